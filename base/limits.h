@@ -67,6 +67,10 @@ enum {
     LOCKS_PER_INODE_MAX = 1024,          /* held ones; one that waits counts for LOCK_WAIT_COST */
     LOCK_WAIT_COST = 3,   /* a lock that is granted may split another one of its owner */
     LOCKS_APART_MAX = 64, /* held ones; from then on an owner's that touch are joined */
+
+    /* claims (fs/store/claims.h) */
+    TERM_CHANGES_MAX = 1 << 17, /* of one term; then its host begins another one */
+    TERM_UNAPPLIED_MAX = 1024,  /* of them, answered and not applied: no more can be lost */
 };
 
 /* Bytes of file data in one record; by measurement, see docs/BENCHMARKS.md. */

@@ -192,7 +192,8 @@ static void consider(struct claimer *c, uint64_t dir, uint64_t now_ns, struct cl
 static void yield_if_due(struct claimer *c, bool is_unknown, uint64_t now_ns,
                          struct claimer_effects *out)
 {
-    if (!goes_on(c) || c->yield || (!c->term.wanted && !is_unknown))
+    bool is_used_up = c->term.ahead >= TERM_CHANGES_MAX;
+    if (!goes_on(c) || c->yield || !(c->term.wanted || is_unknown || is_used_up))
         return;
     if (c->term.wanted)
         pause(c, c->term.wanted, now_ns);

@@ -13,8 +13,8 @@
 #include "base/limits.h"
 
 enum {
-    CLAIMER_QUEUE_MAX = 1024, /* changes that are answered and not applied */
-    CLAIMER_QUEUE_MIN = 256,  /* as many may be, however slow the log is */
+    CLAIMER_QUEUE_MAX = TERM_UNAPPLIED_MAX,
+    CLAIMER_QUEUE_MIN = 256, /* as many may be, however slow the log is */
     /* They leave in commands of many, for a slot costs each host more than what is in it: once so
      * many have gathered, or some time after the last command, or when somebody waits for them. */
     CLAIMER_GATHERED = 64,

@@ -10,7 +10,7 @@
 
 enum {
     CLAIMS_VERSION = 1,
-    TERM_SIZE = 6 * 8 + 1,
+    TERM_SIZE = 7 * 8 + 1,
     SIZE_MAX_ENCODED = 1 + 8 + 1 + SESSIONS_MAX * TERM_SIZE,
 };
 
@@ -37,6 +37,7 @@ static size_t encode(const struct claims *c, uint8_t bytes[SIZE_MAX_ENCODED])
         write_u64(&w, t->wanted);
         write_u64(&w, t->ino);
         write_u64(&w, t->cookie);
+        write_u64(&w, t->numbers);
         write_u8(&w, t->is_over);
     }
     ASSERT(!w.failed);
@@ -60,6 +61,7 @@ static int decode(MDB_val value, struct claims *c)
         t->wanted = cursor_u64(&r);
         t->ino = cursor_u64(&r);
         t->cookie = cursor_u64(&r);
+        t->numbers = cursor_u64(&r);
         t->is_over = cursor_u8(&r);
     }
     return cursor_done(&r) ? 0 : -EBADMSG;
@@ -141,19 +143,42 @@ static struct host_term *find_place(struct claims *c, uint64_t node)
     return c->count < SESSIONS_MAX ? &c->terms[c->count++] : free;
 }
 
+/* False: too few numbers are left behind those of @last, its lost changes included. */
+static bool take_rest(struct host_term *t, const struct host_term *last)
+{
+    uint64_t used = last->ahead + TERM_UNAPPLIED_MAX;
+    if (last->numbers < used + TERM_CHANGES_MAX)
+        return false;
+    t->ino = last->ino + used;
+    t->cookie = last->cookie + used;
+    t->numbers = last->numbers - used;
+    return true;
+}
+
+static void set_aside(struct host_term *t, struct meta *m)
+{
+    t->ino = m->next_ino - 1; /* the first change is number 1 */
+    t->cookie = m->next_cookie - 1;
+    t->numbers = TERM_NUMBERS;
+    m->next_ino += TERM_NUMBERS;
+    m->next_cookie += TERM_NUMBERS;
+}
+
 struct host_term *claims_begin(struct store *s, uint64_t node)
 {
     struct claims *c = s->claims;
-    struct host_term *t = find_place(c, node);
-    if (!t || (t->node == node && !t->is_over))
+    struct host_term *t = claims_find_host(c, node);
+    if (t || s->meta.next_ino >= TERM_NUMBERS_END)
         return t;
-    /* The first change is number 1. */
-    *t = (struct host_term){.node = node,
-                            .number = ++c->last,
-                            .ino = s->meta.next_ino - 1,
-                            .cookie = s->meta.next_cookie - 1};
-    s->meta.next_ino += TERM_CHANGES_MAX;
-    s->meta.next_cookie += TERM_CHANGES_MAX;
+    t = find_place(c, node);
+    if (!t)
+        return NULL;
+    struct host_term next = {.node = node, .number = c->last + 1};
+    bool has_numbers = t->node == node && take_rest(&next, t);
+    if (!has_numbers)
+        set_aside(&next, &s->meta);
+    *t = next;
+    c->last++;
     c->is_changed = true;
     return t;
 }

@@ -15,8 +15,12 @@
 
 #include "fs/store/state.h"
 
-/* Of one term; then its host begins another one. */
-#define TERM_CHANGES_MAX (UINT64_C(1) << 20)
+/* Numbers are set aside for a host so many at a time; each of its terms goes on behind those that
+ * the last one may have used. */
+#define TERM_NUMBERS (UINT64_C(1) << 20)
+/* No more are from here on. The kernel is told 48 bits of an inode's number: the other half of them
+ * is left to changes in slots, which take them one by one. */
+#define TERM_NUMBERS_END (UINT64_C(1) << 47)
 
 struct inode;
 
@@ -29,6 +33,7 @@ struct host_term {
         wanted; /* a directory of it that another host waits for; the root: all of it; 0: none */
     uint64_t ino, cookie; /* the n-th change makes the inode, and the entry, ino + n and cookie + n
                            */
+    uint64_t numbers;     /* how many of each are set aside behind these */
     bool is_over;
 };
 
@@ -51,7 +56,7 @@ struct host_term *claims_find(struct claims *c, uint64_t number);
 struct host_term *claims_find_host(struct claims *c, uint64_t node);
 /* The latest of @node, be it over; NULL: it never had one. */
 const struct host_term *claims_last(const struct claims *c, uint64_t node);
-/* That of @node, a new one if none goes on. NULL: there are too many. */
+/* That of @node, a new one if none goes on. NULL: there are too many, or no numbers left. */
 struct host_term *claims_begin(struct store *s, uint64_t node);
 /* The term that has claimed @inode, and, for it, @dir: itself, or the file's directory. NULL:
  * nobody has. */

@@ -410,8 +410,8 @@ static void judge_claims(struct check *k)
     for (uint32_t i = 0; i < k->claims.count; i++) {
         const struct host_term *t = &k->claims.terms[i];
         if (t->number > k->claims.last || t->ahead > TERM_CHANGES_MAX ||
-            t->ino + TERM_CHANGES_MAX >= k->meta.next_ino ||
-            t->cookie + TERM_CHANGES_MAX >= k->meta.next_cookie)
+            t->numbers < TERM_CHANGES_MAX || t->ino + t->numbers >= k->meta.next_ino ||
+            t->cookie + t->numbers >= k->meta.next_cookie)
             say(k, "term %" PRIu64 " contradicts the numbers that were given out", t->number);
     }
 }

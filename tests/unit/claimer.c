@@ -91,6 +91,18 @@ Test(claimer, claims_nothing_for_a_while_when_all_was_wanted)
     cr_expect(claims_after_change_in(DIR, 0));
 }
 
+Test(claimer, begins_another_term_when_one_has_no_numbers_left)
+{
+    applied((struct claimer_term){.number = 1, .ahead = TERM_CHANGES_MAX - 1});
+    cr_expect_eq(out.count, 0);
+    claimer_made(&c, 100, now_ns, &out);
+    applied((struct claimer_term){.number = 1, .ahead = TERM_CHANGES_MAX});
+    cr_assert_gt(out.count, 0);
+    cr_expect_eq(out.all[out.count - 1].kind, CLAIMER_YIELD);
+    applied((struct claimer_term){.number = 1, .ahead = TERM_CHANGES_MAX, .is_over = true});
+    cr_expect(claims_after_change_in(DIR, 0) || claims_after_change_in(DIR, 0), "without a pause");
+}
+
 /* Make changes until one has to wait. */
 static uint64_t make_all(uint32_t size)
 {

@@ -264,8 +264,31 @@ Test(claims, numbers_belong_to_one_change_also_where_it_is_lost)
     cr_expect_eq(made(op_mkdir(&f, free_dir, "after", 0777)), now + 1);
     cr_assert_eq(op_end(&f, term, 2).error, 0);
     cr_assert_eq(op_claim(&f, dir).error, 0);
-    cr_expect_geq(term_of(1)->ino, first + TERM_CHANGES_MAX - 1);
-    cr_expect_gt(term_of(1)->ino, now);
+    cr_expect_geq(term_of(1)->ino, first + 1 + TERM_UNAPPLIED_MAX);
+    cr_expect_lt(term_of(1)->ino + TERM_CHANGES_MAX, now);
+}
+
+/* Hosts that hand work to each other begin hundreds of them a second. */
+Test(claims, short_terms_use_few_numbers_and_none_twice)
+{
+    enum { TERMS = 2000 };
+    for (int i = 0; i < TERMS; i++) {
+        const struct host_term last = *term_of(1);
+        cr_assert_eq(op_end(&f, last.number, 0).error, 0);
+        cr_assert_eq(op_claim(&f, dir).error, 0);
+        cr_assert_geq(term_of(1)->ino, last.ino + TERM_UNAPPLIED_MAX);
+        cr_assert_geq(term_of(1)->cookie, last.cookie + TERM_UNAPPLIED_MAX);
+        cr_assert_lt(term_of(1)->ino + TERM_CHANGES_MAX, f.store->meta.next_ino);
+    }
+    cr_expect_lt(f.store->meta.next_ino, UINT64_C(2) * TERMS * TERM_UNAPPLIED_MAX);
+}
+
+Test(claims, leave_half_of_all_numbers_to_changes_in_slots)
+{
+    cr_assert_eq(op_end(&f, term, 0).error, 0);
+    f.store->meta.next_ino = TERM_NUMBERS_END;
+    cr_expect_eq(op_claim(&f, dir).error, EUSERS);
+    cr_expect_eq(made(op_mkdir(&f, dir, "in a slot", 0777)), TERM_NUMBERS_END);
 }
 
 /* Else what follows would name another inode's data than the one that its host sees. */
