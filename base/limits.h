@@ -71,6 +71,7 @@ enum {
     /* claims (fs/store/claims.h) */
     TERM_CHANGES_MAX = 1 << 17, /* of one term; then its host begins another one */
     TERM_UNAPPLIED_MAX = 1024,  /* of them, answered and not applied: no more can be lost */
+    CLAIM_ENTRIES_MAX = 256,    /* among which one FS_CLAIM looks for strays */
 };
 
 /* Bytes of file data in one record; by measurement, see docs/BENCHMARKS.md. */

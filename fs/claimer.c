@@ -184,7 +184,7 @@ static void consider(struct claimer *c, uint64_t dir, uint64_t now_ns, struct cl
     p = place_of(c, dir); /* the root may share its place */
     p->changes = 0;
     c->claiming = dir;
-    add(out, CLAIMER_CLAIM, goes_on(c) ? c->term.number : 0, dir);
+    add_all(out, CLAIMER_CLAIM, goes_on(c) ? c->term.number : 0, dir, p->cookie);
 }
 
 /* ---- events ---- */
@@ -242,8 +242,9 @@ void claimer_on_answer(struct claimer *c, uint64_t term, uint64_t number, uint64
         add_all(out, CLAIMER_SEND, term, number, last);
 }
 
-void claimer_on_claimed(struct claimer *c)
+void claimer_on_claimed(struct claimer *c, uint64_t cookie)
 {
+    place_of(c, c->claiming)->cookie = cookie;
     c->claiming = 0;
 }
 

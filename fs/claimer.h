@@ -21,7 +21,7 @@ enum {
     CLAIMER_GATHERED_BYTES = 256 * 1024,
     CLAIMER_COMMAND_CHANGES_MAX = 256,
     CLAIMER_COMMANDS_MAX = CLAIMER_QUEUE_MAX / CLAIMER_COMMAND_CHANGES_MAX, /* under way at once */
-    CLAIMER_LOOKS_MAX = 6, /* inodes that one change looks at, with their directories */
+    CLAIMER_LOOKS_MAX = 8, /* inodes that one change looks at, with their directories */
     CLAIMER_EFFECTS_MAX = CLAIMER_COMMANDS_MAX + 4,
     CLAIMER_PLACES = 64, /* directories that are remembered */
 };
@@ -37,7 +37,8 @@ enum claimer_effect_kind {
     CLAIMER_SEND,  /* FS_AHEAD: the changes `number` to `last`, again perhaps; if they do not fit
                       into one command, in several */
     CLAIMER_YIELD, /* FS_YIELD, as change `number` */
-    CLAIMER_CLAIM, /* FS_CLAIM of the directory `number`, for the term `term` */
+    CLAIMER_CLAIM, /* FS_CLAIM of the directory `number`, for the term `term`, from the cookie
+                      `last` */
     CLAIMER_DROP,  /* the layer needs the changes up to `number` no more */
     CLAIMER_LOST,  /* the changes from `number` on will never be: say so, and drop them all */
 };
@@ -50,8 +51,8 @@ struct claimer_effects {
     } all[CLAIMER_EFFECTS_MAX];
 };
 
-/* The inodes that a change looks at: fs/touched.h's, and the directory that each of them is in. 0:
- * none. */
+/* The inodes that a change looks at: fs/touched.h's, the directory that each of them is in, and
+ * what is behind its names. 0: none. */
 struct claimer_looks {
     uint64_t inos[CLAIMER_LOOKS_MAX];
 };
@@ -85,6 +86,7 @@ struct claimer {
     uint32_t ordinary_count;
     struct claimer_place {
         uint64_t dir;
+        uint64_t cookie;                     /* behind which the next claim looks for strays */
         uint32_t changes;                    /* of this host, in slots */
         uint64_t paused_ns, paused_until_ns; /* how long, since another host wanted it [pause] */
     } places[CLAIMER_PLACES];
@@ -110,8 +112,8 @@ void claimer_on_ending(struct claimer *c, uint64_t slot);
  * was answered with @error. After claimer_on_applied() with what it did. */
 void claimer_on_answer(struct claimer *c, uint64_t term, uint64_t number, uint64_t last, int error,
                        struct claimer_effects *out);
-/* An FS_CLAIM was answered. */
-void claimer_on_claimed(struct claimer *c);
+/* An FS_CLAIM was answered, with @cookie as its offset. */
+void claimer_on_claimed(struct claimer *c, uint64_t cookie);
 
 /* ---- changes ---- */
 

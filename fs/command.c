@@ -91,7 +91,7 @@ static const struct layout {
     [FS_SET_ACL] = {"set-acl", IS_MADE_AHEAD | HAS_INO | HAS_FLAGS | HAS_DATA},
     [FS_FOLLOW_CLOCKS] = {"follow-clocks", HAS_SIZE, LEVEL_SECOND},
     [FS_RAISE_LEVEL] = {"raise-level", HAS_DATA},
-    [FS_CLAIM] = {"claim", HAS_INO | NEEDS_INO | HAS_SIZE, LEVEL_THIRD},
+    [FS_CLAIM] = {"claim", HAS_INO | NEEDS_INO | HAS_OFFSET | HAS_SIZE, LEVEL_THIRD},
     [FS_AHEAD] = {"ahead", HAS_NUMBERED | HAS_DATA, LEVEL_THIRD},
     [FS_YIELD] = {"yield", HAS_NUMBERED, LEVEL_THIRD},
     [FS_WANT] = {"want", HAS_TERM | HAS_PARENT, LEVEL_THIRD},

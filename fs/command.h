@@ -80,8 +80,9 @@ enum fs_op {
     /* Claims (fs/store/claims.h). From LEVEL_THIRD on, any change that looks at what another host
      * has claimed is ERESTART: it goes again once that host's term is over. */
     FS_CLAIM = 43, /* ino(a directory, not the root) number(of this host's term, which the directory
-                      belongs to from now on; 0: of a new one). ESTALE: the term is another one;
-                      EPERM: hosts are not to (FS_WORK_AHEAD) */
+                      belongs to from now on; 0: of a new one) offset(a cookie, behind which strays
+                      are taken in; outcome.offset is where to go on, 0: from the start). ESTALE:
+                      the term is another one; EPERM: hosts are not to (FS_WORK_AHEAD) */
     FS_AHEAD = 44, /* term number(of the first) data(changes, see fs_ahead_put()): what this host
                       has answered already. EAGAIN: that is not the next one of the term, or a later
                       one needs a slot of its own, with all behind it; ESTALE: the term is over. Any

@@ -4,6 +4,38 @@
 #include "fs/apply/apply.h"
 #include "fs/store/members.h"
 
+struct entries {
+    uint32_t count;
+    uint64_t cookie; /* of the last one */
+    uint64_t inos[CLAIM_ENTRIES_MAX];
+};
+
+static int note_entry(void *context, const struct dirent *d, const char *name, size_t size)
+{
+    struct entries *e = context;
+    (void)name, (void)size;
+    e->inos[e->count++] = d->ino;
+    e->cookie = d->cookie;
+    return e->count == CLAIM_ENTRIES_MAX;
+}
+
+/* Nothing changes that a program could see. */
+static int take_in_strays(struct apply *a, uint64_t dir)
+{
+    struct entries e = {.count = 0};
+    int rc = dirent_walk(a->s, a->s->txn, dir, a->c->offset, note_entry, &e);
+    for (uint32_t i = 0; rc == 0 && i < e.count; i++) {
+        struct inode inode;
+        rc = inode_get(a->s, e.inos[i], &inode);
+        if (rc || !inode_is_stray(&inode))
+            continue;
+        inode.parent = dir;
+        rc = inode_put(a->s, &inode);
+    }
+    a->outcome->offset = e.count == CLAIM_ENTRIES_MAX ? e.cookie : 0;
+    return rc == -ENOENT ? -EIO : rc; /* an entry has its inode */
+}
+
 int apply_claim(struct apply *a)
 {
     struct inode inode;
@@ -22,7 +54,8 @@ int apply_claim(struct apply *a)
     if (!t)
         return EUSERS;
     inode.claim = t->number;
-    return inode_put(a->s, &inode);
+    rc = inode_put(a->s, &inode);
+    return rc ? rc : take_in_strays(a, inode.attr.ino);
 }
 
 /* The term of the command, if the command is the next change of it. */

@@ -3,6 +3,8 @@
  * What a host claims belongs to its *term*, which has a number that is never used again: the inode
  * of a claimed directory names it. It counts until the term is over. A file is claimed with the one
  * directory that has all its names (struct inode's `parent`), and what has no name is not claimed.
+ * A *stray* is a file with one name that does not know its directory: it is older than claims, or
+ * had names in several. A claim of that directory takes it in.
  *
  * A change that was made ahead is the n-th of its term, and finds here what it may number things
  * with: so it gives out the same numbers when it applies, and no other change does, not even where

@@ -40,6 +40,12 @@ static inline bool inode_is_tmpfile(const struct inode *i)
     return inode_is_file(i) && i->parent == i->attr.ino;
 }
 
+/* See fs/store/claims.h. */
+static inline bool inode_is_stray(const struct inode *i)
+{
+    return !inode_is_dir(i) && i->attr.nlink == 1 && i->parent == 0;
+}
+
 /* The directory whose claim is the inode's, too; 0: none. */
 static inline uint64_t inode_claimed_with(const struct inode *i)
 {

@@ -264,8 +264,7 @@ static enum pending_verdict take_turn(struct pending *p, uint64_t snapshot, cons
 static bool looks_at_file_of(const struct read_set *set, struct store_reader *r, uint64_t dir)
 {
     for (size_t i = 0; i < ARRAY_COUNT(set->inos); i++) {
-        uint64_t found;
-        if (set->inos[i] && store_directory(r, set->inos[i], &found) == 0 && found == dir)
+        if (set->inos[i] && store_goes_with(r, set->inos[i], dir))
             return true;
     }
     return false;

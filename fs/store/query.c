@@ -40,13 +40,11 @@ int store_getattr(struct store_reader *r, uint64_t ino, struct fs_attr *attr)
     return rc;
 }
 
-int store_directory(struct store_reader *r, uint64_t ino, uint64_t *dir)
+bool store_goes_with(struct store_reader *r, uint64_t ino, uint64_t dir)
 {
     struct inode inode;
-    int rc = get_inode(r, ino, &inode);
-    if (rc == 0)
-        *dir = inode_claimed_with(&inode);
-    return rc;
+    return get_inode(r, ino, &inode) == 0 &&
+           (inode_claimed_with(&inode) == dir || inode_is_stray(&inode));
 }
 
 int store_last_change(struct store_reader *r, uint64_t ino, uint64_t *slot, uint64_t *author)

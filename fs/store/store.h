@@ -208,9 +208,8 @@ void store_look_end(struct store_reader *r);
 
 /* 0, -ESTALE (no such inode), -errno. */
 int store_getattr(struct store_reader *r, uint64_t ino, struct fs_attr *attr);
-/* The directory that @ino is claimed with (fs/store/claims.h): itself, or the one that has all
- * names of a file; 0: there is none. 0, -ESTALE, -errno. */
-int store_directory(struct store_reader *r, uint64_t ino, uint64_t *dir);
+/* A claim of @dir covers @ino, or may take it in (fs/store/claims.h). */
+bool store_goes_with(struct store_reader *r, uint64_t ino, uint64_t dir);
 /* The path of a directory below the root, "" for that, or of a file that is known to have names in
  * one directory alone, into @out; looks at no more than *@entries
  * names, and takes from it what it did. 0, -E2BIG (more names, or no room), -ENOTDIR, -ESTALE,

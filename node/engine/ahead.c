@@ -13,6 +13,7 @@
 #include "base/fault.h"
 #include "base/log.h"
 #include "fs/store/claims.h"
+#include "fs/store/dirent.h"
 #include "fs/store/reader.h"
 #include "fs/touched.h"
 
@@ -89,7 +90,7 @@ static void on_answer(struct request *r, int error, const struct fs_outcome *out
         pthread_mutex_lock(&a->lock);
         note_time(a, true);
         if (s->effect.kind == CLAIMER_CLAIM)
-            claimer_on_claimed(&a->claimer);
+            claimer_on_claimed(&a->claimer, outcome->offset);
         else
             claimer_on_answer(&a->claimer, s->effect.term, s->effect.number, s->effect.last,
                               outcome->error, &out);
@@ -229,8 +230,10 @@ static void perform(struct ahead *a, const struct claimer_effects *out)
                 a, e, &(struct fs_command){.op = FS_YIELD, .term = e->term, .number = e->number});
             break;
         case CLAIMER_CLAIM:
-            send_command(a, e,
-                         &(struct fs_command){.op = FS_CLAIM, .ino = e->number, .number = e->term});
+            send_command(
+                a, e,
+                &(struct fs_command){
+                    .op = FS_CLAIM, .ino = e->number, .offset = e->last, .number = e->term});
             break;
         case CLAIMER_DROP:
             drop(a, e->number);
@@ -336,6 +339,15 @@ static struct view look(const struct store *s, MDB_txn *txn, const struct touche
         v.looks.inos[2 * i + 1] = rc ? 0 : dir;
         if (rc == 0 && v.dir == 0)
             v.dir = dir;
+    }
+    /* A change of the file that is under way may have found it in another directory, or in none. */
+    uint64_t *behind = &v.looks.inos[CLAIMER_LOOKS_MAX - TOUCHED_NAMES_MAX];
+    for (size_t i = 0; i < TOUCHED_NAMES_MAX; i++) {
+        const struct touched_name *t = &touched->names[i];
+        const struct dirent_name name = {t->parent, t->name, t->size};
+        struct dirent d;
+        if (t->is_hidden && t->size > 0 && dirent_get(s, txn, &name, &d) == 0)
+            behind[i] = d.ino;
     }
     return v;
 }

@@ -330,7 +330,7 @@ static void on_answer(const struct fs_command *c, int error)
     if (c->op == FS_AHEAD || c->op == FS_YIELD)
         claimer_on_answer(&claimer, c->term, c->number, last_in(c), error, &effects);
     if (c->op == FS_CLAIM)
-        claimer_on_claimed(&claimer);
+        claimer_on_claimed(&claimer, 0);
     perform(&effects);
     if (c->op != FS_WRITE)
         return;

@@ -4,7 +4,14 @@
 
 void model_claim(struct model *m, uint64_t dir, uint64_t node)
 {
-    model_find(m, dir)->claimer = node;
+    struct model_node *claimed = model_find(m, dir);
+    claimed->claimer = node;
+    for (size_t i = 0; i < MODEL_ENTRIES_MAX; i++) {
+        struct model_node *n =
+            claimed->entries[i].ino ? model_find(m, claimed->entries[i].ino) : NULL;
+        if (n && n->attr.nlink == 1)
+            n->up = dir;
+    }
 }
 
 void model_end_claims(struct model *m, uint64_t node)

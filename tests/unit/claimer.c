@@ -43,7 +43,7 @@ static bool claims_after_change_in(uint64_t dir, uint64_t term)
     cr_expect_eq(out.all[0].kind, CLAIMER_CLAIM);
     cr_expect_eq(out.all[0].number, dir);
     cr_expect_eq(out.all[0].term, term);
-    claimer_on_claimed(&c);
+    claimer_on_claimed(&c, out.all[0].last + CLAIM_ENTRIES_MAX);
     return true;
 }
 
@@ -56,6 +56,14 @@ Test(claimer, claims_a_directory_after_its_second_change_there)
     cr_expect(claims_after_change_in(OTHER, 3), "for the same term");
     for (int i = 0; i < 5; i++)
         cr_expect_not(claims_after_change_in(FS_ROOT_INO, 3), "every path leads through it");
+}
+
+Test(claimer, looks_further_for_strays_while_changes_go_in_slots)
+{
+    for (uint64_t i = 0; i < 3; i++) {
+        cr_assert(claims_after_change_in(DIR, 0) || claims_after_change_in(DIR, 0));
+        cr_expect_eq(out.all[0].last, i * CLAIM_ENTRIES_MAX);
+    }
 }
 
 /* [pause] How long what was wanted is left alone, the @count'th time in a row. */

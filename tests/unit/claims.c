@@ -268,6 +268,29 @@ Test(claims, numbers_belong_to_one_change_also_where_it_is_lost)
     cr_expect_lt(term_of(1)->ino + TERM_CHANGES_MAX, now);
 }
 
+Test(claims, take_in_the_files_from_before_their_level_some_at_a_time)
+{
+    uint64_t old[CLAIM_ENTRIES_MAX + 1];
+    f.store->membership.level = LEVEL_SECOND;
+    for (size_t i = 0; i < ARRAY_COUNT(old); i++) {
+        char name[16];
+        snprintf(name, sizeof name, "%zu", i);
+        old[i] = made(op_create(&f, sub, name, 0666, 0));
+    }
+    op_link(&f, old[0], free_dir, "second name");
+    f.store->membership.level = LEVEL_THIRD;
+    struct fs_command claim = {.op = FS_CLAIM, .ino = sub, .number = term};
+    claim.offset = store_fixture_apply(&f, &claim).offset;
+    store_fixture_as(&f, 2);
+    cr_expect_eq(op_chmod(&f, old[0], 0600).error, 0, "it is in two directories");
+    cr_expect_eq(op_chmod(&f, old[CLAIM_ENTRIES_MAX - 1], 0600).error, ERESTART);
+    cr_expect_eq(op_chmod(&f, old[CLAIM_ENTRIES_MAX], 0600).error, 0);
+    store_fixture_as(&f, 1);
+    cr_expect_eq(store_fixture_apply(&f, &claim).offset, 0, "that was all");
+    store_fixture_as(&f, 2);
+    cr_expect_eq(op_chmod(&f, old[CLAIM_ENTRIES_MAX], 0600).error, ERESTART);
+}
+
 /* Hosts that hand work to each other begin hundreds of them a second. */
 Test(claims, short_terms_use_few_numbers_and_none_twice)
 {

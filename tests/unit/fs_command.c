@@ -93,7 +93,7 @@ static const struct fs_command samples[] = {
     {.op = FS_COPY, .ino = 9, .offset = 1, .size = 2, .from_ino = 8, .from_offset = 3, .flags = 2},
     {.op = FS_FOLLOW_CLOCKS, .clock_ns = 5},
     {.op = FS_RAISE_LEVEL, .data = "a node, its life", .data_size = READY_SIZE},
-    {.op = FS_CLAIM, .ino = 9, .number = 3},
+    {.op = FS_CLAIM, .ino = 9, .offset = 77, .number = 3},
     {.op = FS_AHEAD, .term = 3, .number = 4, .data = "changes", .data_size = 7},
     {.op = FS_YIELD, .term = 3, .number = 4},
     {.op = FS_WANT, .term = 3, .parent = 9},

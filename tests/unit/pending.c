@@ -231,12 +231,13 @@ Test(pending, each_command_is_waited_for_by_the_reads_that_it_touches_and_no_oth
 
 /* ---- what is behind names ---- */
 
-/* What its host does there from then on, ahead of the log, is in no slot yet. Red: the rules "touch"
- * and "files" of tests/model/claims.py. */
+/* What its host does there from then on, ahead of the log, is in no slot yet. Red: the rules
+ * "touch", "files" and "strays" of tests/model/claims.py. */
 Test(pending, a_claim_is_waited_for_by_all_that_looks_into_the_directory)
 {
-    fixture.store->membership.level = LEVEL_THIRD;
     uint64_t d = made(op_mkdir(&fixture, FS_ROOT_INO, "dir", 0755));
+    uint64_t stray = made(op_create(&fixture, d, "stray", 0644, 0));
+    fixture.store->membership.level = LEVEL_THIRD;
     uint64_t file = made(op_create(&fixture, d, "f", 0644, 0));
     uint64_t linked = made(op_create(&fixture, d, "linked", 0644, 0));
     uint64_t sub = made(op_mkdir(&fixture, d, "sub", 0755));
@@ -246,6 +247,7 @@ Test(pending, a_claim_is_waited_for_by_all_that_looks_into_the_directory)
     cr_expect_eq(ask_ino(d), PENDING_TOUCHED);
     cr_expect_eq(ask_ino(file), PENDING_TOUCHED);
     cr_expect_eq(ask((struct read_set){.parent = d, .name = "new"}), PENDING_TOUCHED);
+    cr_expect_eq(ask_ino(stray), PENDING_TOUCHED);
     cr_expect_eq(ask_ino(linked), PENDING_CLEAR, "no claim has it");
     cr_expect_eq(ask_ino(sub), PENDING_CLEAR, "a claim of its own");
     cr_expect_eq(ask((struct read_set){.parent = FS_ROOT_INO, .name = "dir"}), PENDING_CLEAR);
