@@ -118,7 +118,8 @@ static void advance(struct claimer *c, struct claimer_effects *out)
         return;
     for (; c->first <= ahead && !is_empty(c); c->first++) {
         c->bytes -= *size_of(c, c->first);
-        c->done++;
+        c->done.bytes += *size_of(c, c->first);
+        c->done.changes++;
     }
     if (c->sent < c->first - 1)
         c->sent = c->first - 1;
@@ -130,16 +131,21 @@ static void measure(struct claimer *c, uint64_t now_ns)
     if (now_ns - c->since_ns < WINDOW_NS)
         return;
     c->done_before = c->done;
-    c->done = 0;
+    c->done = (struct claimer_done){0, 0};
     c->since_ns = now_ns;
+}
+
+static bool is_within(const struct claimer *c, struct claimer_done done)
+{
+    uint64_t changes = c->last + 1 - c->first;
+    return (changes < CLAIMER_QUEUE_MIN || changes < done.changes) &&
+           (c->bytes < CLAIMER_QUEUE_BYTES_MIN || c->bytes < done.bytes);
 }
 
 static bool has_room(const struct claimer *c)
 {
-    uint64_t bound = c->done_before > c->done ? c->done_before : c->done;
-    bound = bound < CLAIMER_QUEUE_MIN ? CLAIMER_QUEUE_MIN : bound;
-    bound = bound > CLAIMER_QUEUE_MAX ? CLAIMER_QUEUE_MAX : bound;
-    return c->last + 1 - c->first < bound && c->bytes < CLAIMER_QUEUE_BYTES_MAX;
+    const struct claimer_done most = {CLAIMER_QUEUE_MAX, CLAIMER_QUEUE_BYTES_MAX};
+    return is_within(c, most) && (is_within(c, c->done) || is_within(c, c->done_before));
 }
 
 /* ---- what to claim ---- */

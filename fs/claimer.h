@@ -26,6 +26,7 @@ enum {
     CLAIMER_PLACES = 64, /* directories that are remembered */
 };
 #define CLAIMER_QUEUE_BYTES_MAX (16 * MIB) /* who waits for the term waits for these */
+#define CLAIMER_QUEUE_BYTES_MIN (2 * MIB)
 
 /* This host's term as its store has it; number 0: it never had one. */
 struct claimer_term {
@@ -92,7 +93,9 @@ struct claimer {
     } places[CLAIMER_PLACES];
     /* What the log got done lately bounds what may wait for it. */
     uint64_t since_ns;
-    uint32_t done, done_before;
+    struct claimer_done {
+        uint64_t changes, bytes;
+    } done, done_before;
 };
 
 /* A daemon starts, and finds in the layer the changes @first..@last of @term. [anew] A term that

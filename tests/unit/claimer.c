@@ -144,9 +144,16 @@ Test(claimer, takes_on_what_the_log_gets_done_in_a_fifth_of_a_second)
 Test(claimer, takes_on_no_more_bytes_than_another_host_should_wait_for)
 {
     applied((struct claimer_term){.number = 1});
-    cr_expect_eq(make_all(MIB), 16);
-    applied((struct claimer_term){.number = 1, .ahead = 4});
-    cr_expect_eq(make_all(MIB), 4);
+    static const uint64_t taken[] = {2, 2, 4, 8, 16, 16}; /* while the log keeps up */
+    for (size_t i = 0; i < ARRAY_COUNT(taken); i++) {
+        cr_expect_eq(make_all(MIB), taken[i], "%zu", i);
+        applied((struct claimer_term){.number = 1, .ahead = c.last});
+    }
+    for (int i = 0; i < 2; i++) {
+        now_ns += NS_PER_S;
+        applied(c.term);
+    }
+    cr_expect_eq(make_all(MIB), 2, "the link may be slow by now");
 }
 
 /* @count more changes of @size bytes each. */
