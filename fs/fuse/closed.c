@@ -114,11 +114,14 @@ bool closed_on_applied(struct closed *c, uint64_t slot, bool is_unawaited)
     return closed_next(c) != NULL;
 }
 
-void closed_on_asked(struct closed *c, uint64_t dir, pid_t thread)
+bool closed_on_asked(struct closed *c, uint64_t dir, pid_t thread)
 {
     struct closing *closing = thread ? closed_find_ahead(c, dir) : NULL;
-    if (closing && closing->thread == thread)
-        closed_remove(c, closing);
+    if (!closing || closing->thread != thread)
+        return false;
+    bool is_wanted = closing->is_wanted;
+    closed_remove(c, closing);
+    return is_wanted;
 }
 
 void closed_want(struct closed *c, uint64_t dir)

@@ -52,8 +52,8 @@ void closed_on_gone(struct closed *c, uint64_t slot);
  * closed_next() has something. */
 bool closed_on_applied(struct closed *c, uint64_t slot, bool is_unawaited);
 /* @thread, which may have changed names in @dir ahead, asks for more: so the kernel is through with
- * that. */
-void closed_on_asked(struct closed *c, uint64_t dir, pid_t thread);
+ * that. True: somebody waits for that. */
+bool closed_on_asked(struct closed *c, uint64_t dir, pid_t thread);
 /* Somebody waits until @dir is open. */
 void closed_want(struct closed *c, uint64_t dir);
 /* What closed @dir for a change that was made ahead; NULL: nothing. */

@@ -183,7 +183,9 @@ void frontend_on_ending(struct frontend *f)
 
 bool lend_is_closed(struct frontend *f, uint64_t dir, pid_t thread)
 {
-    bool is_closed = lent_is_closed(f->lent, dir, thread, clock_now_ns());
+    if (lent_on_asked(f->lent, dir, thread))
+        lent_let_go(f);
+    bool is_closed = lent_is_closed(f->lent, dir, clock_now_ns());
     if (is_closed)
         notify_wake(f->notify);
     return is_closed;

@@ -46,6 +46,7 @@ struct lent {
     struct node nodes[LENT_SETS][LENT_WAYS];
     uint64_t quiet_ns[LENT_DIRS];   /* from then on names are lent again */
     uint64_t changed_ns[LENT_DIRS]; /* when a name last came or went */
+    pid_t changed_by[LENT_DIRS];    /* the thread that did so, ahead of the log; else 0 */
     struct closed closed;
     _Atomic bool has_closed; /* any directory is, perhaps */
 };
@@ -111,7 +112,17 @@ void lent_close_all(struct lent *l, uint64_t now_ns)
     pthread_mutex_unlock(&l->lock);
 }
 
-bool lent_is_closed(struct lent *l, uint64_t ino, pid_t thread, uint64_t now_ns)
+bool lent_on_asked(struct lent *l, uint64_t ino, pid_t thread)
+{
+    if (!atomic_load(&l->has_closed))
+        return false;
+    pthread_mutex_lock(&l->lock);
+    bool was_wanted = closed_on_asked(&l->closed, ino, thread);
+    pthread_mutex_unlock(&l->lock);
+    return was_wanted;
+}
+
+bool lent_is_closed(struct lent *l, uint64_t ino, uint64_t now_ns)
 {
     if (!atomic_load(&l->has_closed))
         return false;
@@ -119,7 +130,6 @@ bool lent_is_closed(struct lent *l, uint64_t ino, pid_t thread, uint64_t now_ns)
     closed_expire(&l->closed, now_ns);
     if (!l->closed.list && now_ns >= l->closed.all_until_ns)
         atomic_store(&l->has_closed, false);
-    closed_on_asked(&l->closed, ino, thread);
     bool closed = closed_has(&l->closed, ino, now_ns);
     if (closed)
         closed_want(&l->closed, ino);
@@ -159,6 +169,25 @@ static bool is_quiet(const struct lent *l, uint64_t parent, uint64_t now_ns)
     return now_ns >= l->quiet_ns[lent_mix(parent) % LENT_DIRS];
 }
 
+static bool is_changing(const struct lent *l, uint64_t dir, uint64_t now_ns)
+{
+    uint64_t changed_ns = l->changed_ns[lent_mix(dir) % LENT_DIRS];
+    return changed_ns != 0 && now_ns < changed_ns + QUIET_NS;
+}
+
+static void note_change(struct lent *l, uint64_t dir, pid_t thread, uint64_t now_ns)
+{
+    l->changed_ns[lent_mix(dir) % LENT_DIRS] = now_ns;
+    l->changed_by[lent_mix(dir) % LENT_DIRS] = thread;
+}
+
+void lent_on_made(struct lent *l, uint64_t dir, uint64_t now_ns)
+{
+    pthread_mutex_lock(&l->lock);
+    note_change(l, dir, 0, now_ns);
+    pthread_mutex_unlock(&l->lock);
+}
+
 static void end_quiet(struct lent *l, uint64_t parent, uint64_t until_ns)
 {
     uint64_t *quiet_ns = &l->quiet_ns[lent_mix(parent) % LENT_DIRS];
@@ -173,7 +202,8 @@ bool lent_name(struct lent *l, uint64_t parent, const char *name, size_t size, u
     pthread_mutex_lock(&l->lock);
     struct lent_name *n = lent_names_put(&l->names, &t, ino, 0, now_ns);
     struct node *o = n && ino ? place_for_node(l, ino, now_ns) : NULL;
-    bool is_lent = wanted && n && (o || !ino) && is_quiet(l, parent, now_ns) &&
+    bool may_stay = ino ? o != NULL : !is_changing(l, parent, now_ns);
+    bool is_lent = wanted && n && may_stay && is_quiet(l, parent, now_ns) &&
                    !closed_has(&l->closed, parent, now_ns);
     if (is_lent)
         n->lent_ns = now_ns;
@@ -292,8 +322,7 @@ void lent_dropped_pages(struct lent *l, uint64_t ino, uint64_t slot)
 bool lent_keeps_listing(struct lent *l, uint64_t ino, uint64_t now_ns)
 {
     pthread_mutex_lock(&l->lock);
-    uint64_t changed_ns = l->changed_ns[lent_mix(ino) % LENT_DIRS];
-    bool keeps = is_quiet(l, ino, now_ns) && (!changed_ns || now_ns - changed_ns >= QUIET_NS);
+    bool keeps = is_quiet(l, ino, now_ns) && !is_changing(l, ino, now_ns);
     pthread_mutex_unlock(&l->lock);
     return keeps;
 }
@@ -399,6 +428,13 @@ static bool take_listing_back(struct lent *l, const struct change *change, uint6
     return is_listed && !change->is_own;
 }
 
+/* No other thread changes @dir, which would wait with its lock while it is closed. */
+static bool is_alone(const struct lent *l, const struct change *change, uint64_t dir)
+{
+    pid_t last = l->changed_by[lent_mix(dir) % LENT_DIRS];
+    return last == 0 || last == change->thread || !is_changing(l, dir, change->now_ns);
+}
+
 /* The name comes or goes, and with it what the kernel knows of it: nothing more is lent of the
  * inode behind it until that is looked up again. */
 static void take_name_back(struct lent *l, const struct change *change,
@@ -408,14 +444,16 @@ static void take_name_back(struct lent *l, const struct change *change,
     struct node *o = n && t->is_hidden ? take_back(l, n->ino, false, back) : NULL;
     bool is_listed = take_listing_back(l, change, t->parent);
     uint64_t until_ns = is_listed ? change->now_ns + CLOSED_NS : n ? n->lent_ns + CLOSED_NS : 0;
-    l->changed_ns[lent_mix(t->parent) % LENT_DIRS] = change->now_ns;
-    if (!change->thread) /* else nobody has to wait for what is lent */
+    bool closes = n && is_alive(n->lent_ns, change->now_ns);
+    bool was_quiet = is_quiet(l, t->parent, change->now_ns);
+    if (!change->thread || ((closes || !was_quiet) && !is_alone(l, change, t->parent)))
         end_quiet(l, t->parent, change->now_ns + QUIET_NS);
+    note_change(l, t->parent, change->thread, change->now_ns);
     if (o)
         forget_node(o);
-    if (change->thread && n && is_alive(n->lent_ns, change->now_ns))
+    if (change->thread && closes)
         close_ahead(l, change, t, until_ns);
-    else if (is_listed || (n && is_alive(n->lent_ns, change->now_ns)))
+    else if (is_listed || closes)
         close_dir(l, change, t, until_ns, n, is_listed);
 }
 

@@ -17,8 +17,8 @@
  *    waits for a closed one for longer than its names can live.
  * 5. That happens once at most when a busy time begins: in a directory that is being changed no
  *    names are lent.
- *    A change that is made ahead of the log costs no wait at all: whoever made it is through with it
- *    when it asks for the next one.
+ *    A thread that alone changes a directory ahead of the log never waits: it is through with one
+ *    change when it asks for the next. So there the names of what exists are lent on.
  * 6. A notice finds no inode that an answer is still bringing to the kernel: then whoever sent the
  *    notice waits until it is there.
  * 7. After a notice the kernel takes no attributes from answers to what it had asked before. But it
@@ -54,6 +54,8 @@ size_t lent_size(void);
  * if that is @wanted. */
 bool lent_name(struct lent *l, uint64_t parent, const char *name, size_t size, uint64_t ino,
                bool wanted, uint64_t now_ns);
+/* This host has made the directory @dir: names are about to come there. */
+void lent_on_made(struct lent *l, uint64_t dir, uint64_t now_ns);
 /* Attributes that are about to be told to the kernel. */
 struct lent_attr {
     uint64_t ino;
@@ -152,9 +154,11 @@ bool lent_doubts(struct lent *l, uint64_t dir, uint64_t slot, uint64_t now_ns,
 /* True: lent_next() has something. */
 bool lent_settle_doubts(struct lent *l, struct lent_doubts *doubts, uint64_t now_ns);
 
-/* Nobody is to be told the attributes of the directory @ino yet: not @thread, which asks for them.
- * lent_next() may have something then. */
-bool lent_is_closed(struct lent *l, uint64_t ino, pid_t thread, uint64_t now_ns);
+/* @thread asks for the attributes of the directory @ino, so it is through with what it changed
+ * there. True: others have waited for that. */
+bool lent_on_asked(struct lent *l, uint64_t ino, pid_t thread);
+/* Nobody is to be told them yet. lent_next() may have something then. */
+bool lent_is_closed(struct lent *l, uint64_t ino, uint64_t now_ns);
 /* @ino is about to lose a name that is lent, or has lost it, and it is not this one: the kernel may
  * take both for names of one inode. */
 bool lent_is_leaving(struct lent *l, uint64_t ino, const struct touched_name *name);

@@ -27,6 +27,12 @@ static void stop(void)
 
 TestSuite(lent, .init = start, .fini = stop);
 
+static bool is_closed(uint64_t dir, pid_t asking)
+{
+    (void)lent_on_asked(lent, dir, asking);
+    return lent_is_closed(lent, dir, now_ns);
+}
+
 static void pass(uint64_t ms)
 {
     now_ns += ms * NS_PER_MS;
@@ -147,14 +153,14 @@ Test(lent, a_directory_is_closed_until_the_kernel_has_forgotten_the_name)
 {
     cr_expect(lend_name(DIR, "f", A_FILE));
     remove_name(2, false, DIR, "f");
-    cr_expect(lent_is_closed(lent, DIR, 0, now_ns));
-    cr_expect_not(lent_is_closed(lent, OTHER_DIR, 0, now_ns));
+    cr_expect(is_closed(DIR, 0));
+    cr_expect_not(is_closed(OTHER_DIR, 0));
     cr_expect_null(open_next(), "not before the command is applied");
     lent_on_gone(lent, 2);
     cr_expect(lent_on_applied(lent, 2, false));
-    cr_expect(lent_is_closed(lent, DIR, 0, now_ns));
+    cr_expect(is_closed(DIR, 0));
     cr_expect_str_eq(open_next(), "f");
-    cr_expect_not(lent_is_closed(lent, DIR, 0, now_ns));
+    cr_expect_not(is_closed(DIR, 0));
 }
 
 Test(lent, what_failed_leaves_the_name_and_what_is_mounted_there)
@@ -164,7 +170,7 @@ Test(lent, what_failed_leaves_the_name_and_what_is_mounted_there)
     lent_on_applied(lent, 2, false);
     cr_expect_str_eq(open_next(), "");
     remove_name(3, false, DIR, "f");
-    cr_expect(lent_is_closed(lent, DIR, 0, now_ns), "the kernel has the name still");
+    cr_expect(is_closed(DIR, 0), "the kernel has the name still");
 }
 
 /* The directory is closed for its listing alone; what is mounted below the name must stay. */
@@ -173,7 +179,7 @@ Test(lent, what_failed_leaves_a_name_of_which_nothing_is_noted)
     lend_name(OTHER_DIR, "d", DIR);
     lent_dropped_pages(lent, DIR, 1);
     remove_name(2, false, DIR, "unknown");
-    cr_expect(lent_is_closed(lent, DIR, 0, now_ns));
+    cr_expect(is_closed(DIR, 0));
     lent_on_applied(lent, 2, false);
     cr_expect_str_eq(open_next(), "");
 }
@@ -196,7 +202,7 @@ Test(lent, a_name_that_was_nobodys_is_forgotten_when_somebody_makes_it)
     cr_expect(lend_name(DIR, "f", 0));
     struct touched make = {.inos = {DIR}, .names = {{DIR, "f", 1, false}}, .makes = true};
     lent_recall(lent, 2, false, &make, now_ns);
-    cr_expect(lent_is_closed(lent, DIR, 0, now_ns));
+    cr_expect(is_closed(DIR, 0));
     lent_on_applied(lent, 2, false);
     cr_expect_str_eq(open_next(), "f");
 }
@@ -211,9 +217,9 @@ Test(lent, the_new_name_of_an_own_rename_is_lent_as_the_old_one_was)
     lent_on_applied(lent, 2, false);
     while (open_next()) {
     }
-    cr_expect_not(lent_is_closed(lent, OTHER_DIR, 0, now_ns));
+    cr_expect_not(is_closed(OTHER_DIR, 0));
     remove_name(3, false, OTHER_DIR, "b");
-    cr_expect(lent_is_closed(lent, OTHER_DIR, 0, now_ns));
+    cr_expect(is_closed(OTHER_DIR, 0));
 }
 
 Test(lent, nobody_waits_for_a_directory_longer_than_names_live)
@@ -221,16 +227,16 @@ Test(lent, nobody_waits_for_a_directory_longer_than_names_live)
     lend_name(DIR, "f", A_FILE);
     remove_name(2, false, DIR, "f");
     pass(LENT_NS_MAX / NS_PER_MS);
-    cr_expect(lent_is_closed(lent, DIR, 0, now_ns));
+    cr_expect(is_closed(DIR, 0));
     pass(101);
-    cr_expect_not(lent_is_closed(lent, DIR, 0, now_ns));
+    cr_expect_not(is_closed(DIR, 0));
 }
 
 Test(lent, a_directory_that_changes_lends_no_names)
 {
     cr_expect(lend_name(DIR, "f", A_FILE));
     remove_name(2, false, DIR, "other");
-    cr_expect_not(lent_is_closed(lent, DIR, 0, now_ns), "that one was not lent");
+    cr_expect_not(is_closed(DIR, 0), "that one was not lent");
     cr_expect_not(lend_name(DIR, "f", A_FILE));
     pass(999);
     cr_expect_not(lend_name(DIR, "f", A_FILE));
@@ -261,15 +267,15 @@ Test(lent, who_changes_a_directory_ahead_waits_for_nobody)
     cr_expect(lend_name(DIR, "b", OTHER_FILE));
     remove_ahead(THREAD, "a");
     cr_expect_null(open_next(), "nobody waits for that");
-    cr_expect_not(lent_is_closed(lent, DIR, THREAD, now_ns));
+    cr_expect_not(is_closed(DIR, THREAD));
     remove_ahead(THREAD, "b");
-    cr_expect(lent_is_closed(lent, DIR, OTHER_THREAD, now_ns), "the kernel may not have the answer");
+    cr_expect(is_closed(DIR, OTHER_THREAD), "the kernel may not have the answer");
     cr_expect_str_eq(open_next(), "");
-    cr_expect_not(lent_is_closed(lent, DIR, OTHER_THREAD, now_ns));
+    cr_expect_not(is_closed(DIR, OTHER_THREAD));
     remove_ahead(THREAD, "b");
     remove_ahead(OTHER_THREAD, "a");
-    cr_expect(lent_is_closed(lent, DIR, THREAD, now_ns), "that one is not through");
-    cr_expect_not(lent_is_closed(lent, DIR, OTHER_THREAD, now_ns));
+    cr_expect(is_closed(DIR, THREAD), "that one is not through");
+    cr_expect_not(is_closed(DIR, OTHER_THREAD));
     cr_expect_null(open_next());
 }
 
@@ -278,9 +284,9 @@ Test(lent, a_change_made_ahead_of_which_the_kernel_was_not_told_makes_it_forget_
     cr_expect(lend_name(DIR, "a", A_FILE));
     struct touched t = {.inos = {DIR}, .names = {{DIR, "a", 1, true}}};
     lent_recall_unawaited(lent, &t, now_ns);
-    cr_expect(lent_is_closed(lent, DIR, THREAD, now_ns));
+    cr_expect(is_closed(DIR, THREAD));
     cr_expect_str_eq(open_next(), "a");
-    cr_expect_not(lent_is_closed(lent, DIR, THREAD, now_ns));
+    cr_expect_not(is_closed(DIR, THREAD));
 }
 
 Test(lent, a_directory_that_is_changed_ahead_goes_on_lending)
@@ -289,7 +295,7 @@ Test(lent, a_directory_that_is_changed_ahead_goes_on_lending)
     tell(DIR, 1, THREAD, false);
     cr_expect(tell(DIR, 1, THREAD, false));
     remove_ahead(THREAD, "a");
-    cr_expect(lend_name(DIR, "a", 0));
+    cr_expect(lend_name(DIR, "c", A_FILE));
     cr_expect(tell(DIR, 2, OTHER_THREAD, false), "the kernel knows who may search it");
     remove_ahead(THREAD, "b");
     cr_expect_eq(change(3, true, DIR).count, 0, "it was taken back");
@@ -298,15 +304,38 @@ Test(lent, a_directory_that_is_changed_ahead_goes_on_lending)
     remove_name(4, true, DIR, "a");
     remove_ahead(THREAD, "a");
     pass(999);
-    cr_expect_not(lend_name(DIR, "a", 0));
+    cr_expect_not(lend_name(DIR, "c", A_FILE));
+}
+
+Test(lent, who_waits_for_a_change_made_ahead_goes_on_when_its_thread_is_through)
+{
+    cr_expect(lend_name(DIR, "a", A_FILE));
+    remove_ahead(THREAD, "a");
+    cr_expect(is_closed(DIR, OTHER_THREAD));
+    cr_expect(lent_on_asked(lent, DIR, THREAD), "the other one is to be woken");
+}
+
+Test(lent, threads_that_change_one_directory_ahead_do_not_close_it_for_each_other)
+{
+    lent_on_made(lent, DIR, now_ns);
+    cr_expect_not(lend_name(DIR, "new", 0), "it is about to be made");
+    remove_ahead(THREAD, "a");
+    cr_expect(lend_name(DIR, "b", A_FILE));
+    for (int i = 0; i < 4; i++) {
+        remove_ahead(i % 2 ? THREAD : OTHER_THREAD, "b");
+        pass(600);
+        cr_expect_not(lend_name(DIR, "b", A_FILE), "%d", i);
+    }
+    pass(400);
+    cr_expect(lend_name(DIR, "new", 0));
 }
 
 Test(lent, a_directory_that_this_host_claims_lends_names_at_once)
 {
     remove_name(2, true, DIR, "a");
-    cr_expect_not(lend_name(DIR, "a", 0));
+    cr_expect_not(lend_name(DIR, "b", A_FILE));
     lent_on_claim(lent, DIR);
-    cr_expect(lend_name(DIR, "a", 0));
+    cr_expect(lend_name(DIR, "b", A_FILE));
 }
 
 Test(lent, the_kernel_keeps_no_listing_of_a_directory_that_changes)
@@ -343,8 +372,8 @@ Test(lent, what_another_host_claims_is_taken_back_with_all_its_files)
     cr_expect_eq(claim(2, DIR), 0);
     cr_expect_eq(change(3, false, OTHER_FILE).count, 1);
     cr_expect_not(tell(A_FILE, 1, THREAD, true), "it may have another name by now");
-    cr_expect(lent_is_closed(lent, DIR, 0, now_ns));
-    cr_expect_not(lent_is_closed(lent, OTHER_DIR, 0, now_ns));
+    cr_expect(is_closed(DIR, 0));
+    cr_expect_not(is_closed(OTHER_DIR, 0));
 }
 
 Test(lent, a_directory_that_was_claimed_opens_once_its_names_are_compared)
@@ -362,17 +391,17 @@ Test(lent, a_directory_that_was_claimed_opens_once_its_names_are_compared)
     cr_assert(lent_doubts(lent, DIR, 5, now_ns, &doubts));
     cr_expect_eq(doubts.count, 2);
     cr_expect_not(lent_settle_doubts(lent, &doubts, now_ns));
-    cr_expect_not(lent_is_closed(lent, DIR, 0, now_ns));
+    cr_expect_not(is_closed(DIR, 0));
 
     claim(6, DIR);
     cr_assert(lent_doubts(lent, DIR, 6, now_ns, &doubts));
     for (size_t i = 0; i < doubts.count; i++)
         doubts.all[i].is_old = doubts.all[i].ino == 0;
     cr_expect(lent_settle_doubts(lent, &doubts, now_ns));
-    cr_expect(lent_is_closed(lent, DIR, 0, now_ns));
+    cr_expect(is_closed(DIR, 0));
     cr_expect_str_eq(open_next(), "b");
     cr_expect_null(open_next());
-    cr_expect_not(lent_is_closed(lent, DIR, 0, now_ns));
+    cr_expect_not(is_closed(DIR, 0));
 }
 
 Test(lent, a_claimed_directory_of_which_no_name_is_lent_stays_open)
@@ -380,13 +409,13 @@ Test(lent, a_claimed_directory_of_which_no_name_is_lent_stays_open)
     cr_expect(lend_name(DIR, "a", A_FILE));
     pass(LENT_NS_MAX / NS_PER_MS + 101);
     claim(2, DIR);
-    cr_expect_not(lent_is_closed(lent, DIR, 0, now_ns));
+    cr_expect_not(is_closed(DIR, 0));
     pass(1000);
     cr_expect(lend_name(DIR, "a", A_FILE));
     claim(3, DIR);
-    cr_expect(lent_is_closed(lent, DIR, 0, now_ns));
+    cr_expect(is_closed(DIR, 0));
     pass(LENT_NS_MAX / NS_PER_MS + 101);
-    cr_expect_not(lent_is_closed(lent, DIR, 0, now_ns));
+    cr_expect_not(is_closed(DIR, 0));
 }
 
 Test(lent, all_that_is_lent_can_be_taken_back)
