@@ -141,6 +141,9 @@ enum fs_set { /* bits of fs_command.set */
 enum {
     FS_WRITE_APPEND = 1 << 0,    /* at the end of the file as it is at apply */
     FS_WRITE_KILL_PRIV = 1 << 1, /* suid and sgid fall; security.capability always does */
+    /* Its outcome is that of the FS_COPY for which it stands: a call that is repeated to the next
+     * daemon may be the one there and the other here. From LEVEL_THIRD on. */
+    FS_WRITE_COPIED = 1 << 2,
 };
 
 struct fs_command {

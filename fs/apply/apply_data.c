@@ -2,6 +2,7 @@
 #include <linux/falloc.h>
 #include <string.h>
 
+#include "base/level.h"
 #include "fs/apply/apply.h"
 #include "fs/store/chunk.h"
 #include "fs/store/orphan.h"
@@ -61,8 +62,9 @@ int apply_write(struct apply *a)
         rc = apply_put_modified(a, &inode);
         apply_emit_data(a, inode.attr.ino, offset, size);
     }
+    bool is_copied = (a->c->flags & FS_WRITE_COPIED) && a->s->membership.level >= LEVEL_THIRD;
     a->outcome->attr = inode.attr;
-    a->outcome->offset = offset;
+    a->outcome->offset = is_copied ? size : offset;
     return rc;
 }
 

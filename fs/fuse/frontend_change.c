@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 
 #include "base/assert.h"
+#include "base/clock.h"
 #include "base/log.h"
 #include "fs/store/acl.h"
 #include "fs/fuse/caller.h"
@@ -19,6 +20,7 @@
 #include "fs/fuse/frontend_pseudo.h"
 #include "fs/fuse/frontend_reply.h"
 #include "fs/fuse/rights.h"
+#include "fs/fuse/small_copy.h"
 #include "fs/fuse/uncached.h"
 
 /* ESTALE makes the kernel look the name up again and open what it finds, as open(2) of an existing
@@ -128,6 +130,8 @@ static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *
         fuse_reply_err(fuse, refused);
         return;
     }
+    bool is_durable =
+        handle_is_synced(command->through) || (command->op == FS_WRITE && (open_flags & O_DSYNC));
     uint64_t epoch = 0, losses = command->through ? call_losses(f) : 0;
     if (command->through && fence(f, command, &epoch) < 0) {
         fuse_reply_err(fuse, EIO);
@@ -139,7 +143,7 @@ static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *
     rights_tell(fuse, command);
     c->request.complete = change_complete;
     c->request.precede = precede;
-    c->request.is_durable = command->op == FS_WRITE && (open_flags & O_DSYNC);
+    c->request.is_durable = is_durable;
     c->request.call = call_number(f);
     c->request.patient = true;
     c->request.epoch = epoch;
@@ -182,6 +186,12 @@ static void answer_done(struct call *c, const struct fs_outcome *outcome)
 static void answer_entry(struct call *c, const struct fs_outcome *outcome)
 {
     reply_entry(c->frontend, c->fuse, &outcome->attr);
+}
+
+static void answer_mkdir(struct call *c, const struct fs_outcome *outcome)
+{
+    lent_on_made(c->frontend->lent, outcome->attr.ino, clock_now_ns());
+    answer_entry(c, outcome);
 }
 
 static void answer_create(struct call *c, const struct fs_outcome *outcome)
@@ -255,7 +265,7 @@ static void on_mkdir(fuse_req_t fuse, fuse_ino_t parent, const char *name, mode_
 {
     struct fs_command command = {
         .op = FS_MKDIR, .parent = parent, .name = name, .mode = mode_to_make(fuse, mode)};
-    submit(fuse, &command, answer_entry);
+    submit(fuse, &command, answer_mkdir);
 }
 
 static void on_mknod(fuse_req_t fuse, fuse_ino_t parent, const char *name, mode_t mode, dev_t rdev)
@@ -432,6 +442,13 @@ static void answer_copy(struct call *c, const struct fs_outcome *outcome)
     fuse_reply_write(c->fuse, outcome->offset);
 }
 
+static void submit_copy(fuse_req_t fuse, struct fs_command *command)
+{
+    void *bytes = small_copy_as_write(fuse_req_userdata(fuse), command);
+    submit(fuse, command, answer_copy);
+    free(bytes);
+}
+
 static void on_copy_file_range(fuse_req_t fuse, fuse_ino_t from, off_t from_offset,
                                struct fuse_file_info *from_file, fuse_ino_t to, off_t to_offset,
                                struct fuse_file_info *to_file, size_t size, int flags)
@@ -452,7 +469,7 @@ static void on_copy_file_range(fuse_req_t fuse, fuse_ino_t from, off_t from_offs
     else if (locked_look(f->locked, from, from_file->fh).is_lost) /* as a read of it */
         fuse_reply_err(fuse, EIO);
     else
-        submit(fuse, &command, answer_copy);
+        submit_copy(fuse, &command);
 }
 
 /* ---- extended attributes ---- */

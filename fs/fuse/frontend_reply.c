@@ -132,12 +132,23 @@ void reply_twin(struct frontend *f, fuse_req_t fuse, const struct fs_attr *attr)
     reply_node(f, fuse, attr, NODE_TWIN, (struct lifetime){0});
 }
 
+bool handle_is_synced(uint64_t handle)
+{
+    return handle % 2 == 1;
+}
+
+static uint64_t next_handle(const struct frontend *f, bool is_synced)
+{
+    uint64_t first = atomic_fetch_add(f->handles, 2) + 1;
+    return handle_is_synced(first) == is_synced ? first : first + 1;
+}
+
 struct fuse_file_info open_as(const struct frontend *f, int flags)
 {
     int mode = flags & O_ACCMODE;
     /* No keep_cache: what is cached is dropped, and read anew. */
     return (struct fuse_file_info){
-        .fh = atomic_fetch_add(f->handles, 1) + 1,
+        .fh = next_handle(f, flags & O_DSYNC),
         .direct_io = mode == O_WRONLY || (flags & O_APPEND) || (mode != O_RDONLY && f->maps_direct),
     };
 }

@@ -33,5 +33,7 @@ void reply_create(struct frontend *f, fuse_req_t fuse, const struct fs_attr *att
  * the write, and keep it: zeros where the file ended. Before Linux 6.6 one that also reads has to
  * use it, else it could not be mapped. */
 struct fuse_file_info open_as(const struct frontend *f, int flags);
+/* It was opened with O_SYNC or O_DSYNC, which the kernel tells with writes alone. */
+bool handle_is_synced(uint64_t handle);
 
 #endif
