@@ -45,7 +45,7 @@ def large_files_on_slow_links_neither_unseat_a_leader_nor_keep_the_next_one_wait
         check(carried > MBIT / 2, "the link was not full: %d Mbit/s" % carried)
         since = [line for line in doubts(network) if line not in before]
         check(not since, "its links were full, and nothing else: %s" % since)
-        leader.run("kill -9 $(pidof paxfsd)")
+        leader.run("kill -STOP $(pidof paxfs-holder) && kill -9 $(pidof paxfsd)") # or the writers would go on
         began = now()
         other.run("echo small >/srv/shared/small", timeout=FULL_S)
         took = now() - began
