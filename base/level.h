@@ -19,11 +19,11 @@ enum {
     /* The members' record names the level; the clocks can be followed backwards (FS_FOLLOW_CLOCKS);
      * a rename can leave a whiteout; sgid falls with the writes of who is not of the file's group,
      * whatever the mode; a p1a has runs, and long frames come in parts. */
-    LEVEL_SECOND = 2,
-    LEVEL_FINISHED = LEVEL_SECOND,
+    LEVEL_SECOND = 2, /* version 0.2.0 */
     /* Hosts claim directories, to change them ahead of the log (fs/store/claims.h). */
-    LEVEL_THIRD = 3,
-    LEVEL_BEGUN = LEVEL_THIRD,
+    LEVEL_THIRD = 3, /* version 0.3.0 */
+    LEVEL_FINISHED = LEVEL_THIRD,
+    LEVEL_BEGUN = LEVEL_FINISHED + 1, /* nothing belongs to it yet */
 };
 
 /* The highest level that this program knows: the one that is begun counts only where the

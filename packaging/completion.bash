@@ -6,13 +6,16 @@ _paxfs() {
     --state | --dir | --key-file | --token-file | --break)
         return # a path: what `complete -o default` does
         ;;
+    --durable)
+        words='fsync return'
+        ;;
     -o)
-        words='ro timeo= allow_other'
+        words='ro sync timeo= allow_other'
         ;;
     *)
         case $COMP_CWORD:${COMP_WORDS[1]} in
         1:*)
-            words='init join member keys mount umount start stop restart leader upgrade compact status verify top locks ps
+            words='init join member keys mount umount start stop restart leader upgrade ahead compact status verify top locks ps
                 trace fsck doctor debug bench
                 backup restore recover dev --help --version'
             ;;
@@ -20,8 +23,9 @@ _paxfs() {
         2:keys) words='rotate' ;;
         2:leader) words='transfer' ;;
         2:upgrade) words='finish --state' ;;
+        2:ahead) words='on off --state --json' ;;
         2:dev) words='up kill start stop add remove replace status verify down' ;;
-        *:init) words='--state --listen --cluster --name --key --key-file --insecure-plain-text' ;;
+        *:init) words='--state --listen --cluster --name --key --key-file --durable --insecure-plain-text' ;;
         *:join) words='--state --listen --token-file' ;;
         *:member)
             words='--state'
@@ -37,7 +41,7 @@ _paxfs() {
         *:status) words='--state --json --watch' ;;
         *:top) words='--state --interval --once --json' ;;
         *:trace) words='--last --json --state' ;;
-        *:verify | *:ps | *:doctor) words='--state --json' ;;
+        *:ahead | *:verify | *:ps | *:doctor) words='--state --json' ;;
         *:locks) words='--state --json --break' ;;
         *:bench) words='--seconds --json' ;;
         *:restore) words='--new-cluster --state --listen --name' ;;

@@ -8,7 +8,6 @@
 #include <unistd.h>
 
 #include "base/arguments.h"
-#include "base/level.h"
 #include "mount-helper/cli/asking.h"
 #include "mount-helper/complain.h"
 #include "mount-helper/cli/host.h"
@@ -39,6 +38,9 @@ static const char usage[] =
     "                            it with ps, and it stays in the shell's history and sudo's log:\n"
     "                            --key-file FILE reads it from a file, or from stdin (-)\n"
     "  --insecure-plain-text     no key: whoever is on the network reads and changes everything\n"
+    "  --durable fsync|return    when a change is on the disks of a majority: a moment after its\n"
+    "                            call or at fsync (the default), or when its call returns "
+    "(slower)\n"
     "  --state DIR               only make this state directory, in the place of " HOST_STATE_DIR
     ",\n"
     "                            and start nothing\n";
@@ -312,7 +314,7 @@ static void print_durable(const struct arguments *a, const struct config *c, boo
     if (is_begun && a->durable)
         printf("--durable changes nothing any more, for the cluster has begun; use: paxfs ahead "
                "on|off\n");
-    if (is_begun || level_known() < LEVEL_THIRD)
+    if (is_begun)
         return;
     if (c->durable == CHOICE_RETURN)
         printf("each change is durable when its call returns; to work at a local disk's speed: "

@@ -26,6 +26,8 @@ static const char help[] =
     "  leader  transfer [--state DIR|MNT]                  hand the leadership to another node\n"
     "  upgrade [finish] [--state DIR|MNT]                  which version runs where; finish: see\n"
     "                                                      --help\n"
+    "  ahead   [on|off] [--state DIR|MNT] [--json]         on: changes are fast, and durable at\n"
+    "                                                      fsync; off: when their call returns\n"
     "  compact [--state DIR|MNT]                           give space that files left back to the "
     "disk\n"
     "\n"

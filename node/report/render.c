@@ -494,7 +494,9 @@ static const char *why_not_ahead(const msgpack_object *ahead)
         return "its mount has the option sync";
     if (strcmp(why, "holder") == 0)
         return "no paxfs-holder of this version started its daemon; stop it, and start it again";
-    return strcmp(why, "space") == 0 ? "the cluster has too little space left" : NULL;
+    return strcmp(why, "space") == 0
+               ? "the cluster has too little space left, or is too new to know"
+               : NULL;
 }
 
 void render_ahead(FILE *out, const msgpack_object *ahead)

@@ -11,7 +11,6 @@
 
 #include "base/assert.h"
 #include "base/disk.h"
-#include "base/level.h"
 #include "base/note.h"
 #include "node/state/config_internal.h"
 #include "node/state/fitness.h"
@@ -87,11 +86,9 @@ int config_random_id(uint64_t *id)
     return 0;
 }
 
-/* Clusters work ahead of the log unless they are told otherwise, once there is a level for it. */
+/* Clusters work ahead of the log unless they are told otherwise. */
 static int note_choice(const char *dir, enum choice choice)
 {
-    if (level_known() < LEVEL_THIRD)
-        return 0;
     return choice_note(dir, choice == CHOICE_NONE ? CHOICE_FSYNC : choice);
 }
 

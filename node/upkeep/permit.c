@@ -161,10 +161,8 @@ void permit_on_request(void *permit, struct admin_request *r, const msgpack_obje
     else if (h->membership.level < LEVEL_THIRD)
         snprintf(why, sizeof why,
                  "ahead: each change is durable when its call returns, since the cluster is of "
-                 "level %u: hosts work ahead of the log from level %u on%s",
-                 h->membership.level, LEVEL_THIRD,
-                 level_known() < LEVEL_THIRD ? ", which paxfs " PAXFS_VERSION " does not have"
-                                             : "; see paxfs upgrade");
+                 "level %u: hosts work ahead of the log from level %u on; see paxfs upgrade",
+                 h->membership.level, LEVEL_THIRD);
     else if (set[0] && (p->request || p->is_submitted))
         snprintf(why, sizeof why, "ahead: a change of it is under way; run it again in a moment");
     if (why[0]) {

@@ -55,6 +55,13 @@ groups:
         annotations:
           summary: "programs on {{ $labels.instance }} got EIO"
 
+      - alert: PaxfsChangesLost
+        expr: increase(paxfs_changes_lost_total[1h]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} hung or was cut off, and lost changes that were not synced"
+          description: "`paxfs status` there names the files."
+
       - alert: PaxfsMemberLags
         expr: max by (job, member) (paxfs_member_lag_slots) > 10000
         for: 5m

@@ -258,10 +258,6 @@ class Cluster:
         members = self.status(by)["members"]
         return next((m["role"] for m in members if m["name"] == name), None)
 
-    def works_ahead(self):
-        """Whether its hosts may answer changes ahead of the log: so clusters of the level that is begun do."""
-        return "PAXFS_UNFINISHED" in os.environ
-
     def add(self, **options):
         """One more node, which votes in the end. Its number."""
         self.dev("add", timeout=150, **options)

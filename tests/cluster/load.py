@@ -31,6 +31,7 @@ class Operations:
         self.log = os.open(os.path.join(self.dir, "log"), os.O_WRONLY | os.O_CREAT | os.O_APPEND)
         self.slots = [os.open(os.path.join(self.dir, "slot%d" % s), os.O_WRONLY | os.O_CREAT)
                       for s in range(SLOTS)]
+        os.fsync(self.log)
 
     def path(self, kind, group):
         return os.path.join(self.dir, "%s%d" % (kind, group))

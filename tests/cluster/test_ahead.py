@@ -6,7 +6,6 @@ import harness
 from changes import Changes, check_times, found
 from harness import PAXFS, check, note, now, run, test, wait_until
 
-UNFINISHED = True # run with this in the environment alone: PAXFS_UNFINISHED=1 tests/cluster/run ahead.
 QUEUE_MAX = 1024  # changes that were answered, and are in no slot yet
 
 
@@ -155,6 +154,33 @@ def who_has_seen_a_change_makes_a_later_one(c):
             mtime = os.stat(c.mnt(k, "times%d" % k, "f%d" % j)).st_mtime_ns
             check(mtime > last, "round %d: %.3f ms before what it saw" % (i, (last - mtime) / 1e6))
             last = os.stat(c.mnt(k % 3 + 1, "times%d" % k, "f%d" % j)).st_mtime_ns # the next host's
+
+
+@test(shared=True)
+def small_files_are_copied_ahead_as_they_are_at_that_moment(c):
+    def copy(source, flags=0):
+        """Whether it was made ahead."""
+        with open(c.mnt(1, "sources", source), "rb") as f:
+            fd = os.open(c.mnt(1, "copies/f"), os.O_WRONLY | os.O_CREAT | os.O_TRUNC | flags)
+            before, size = c.status(1)["ahead"]["changes_made"], os.fstat(f.fileno()).st_size
+            for _ in range(10): # n2 claims it after n1 has opened it
+                with open(c.mnt(2, "sources", source), "r+b") as there:
+                    there.write(os.urandom(100) if source == "changed" else b"")
+            check(os.copy_file_range(f.fileno(), fd, size, 3, 3) == size - 3, "not all of %s" % source)
+            os.close(fd)
+        check(read(c.mnt(1, "copies/f"))[3:] == read(c.mnt(2, "sources", source))[3:], "%s differs" % source)
+        return c.status(1)["ahead"]["changes_made"] > before
+
+    os.mkdir(c.mnt(1, "copies"))
+    os.mkdir(c.mnt(2, "sources"))
+    for name, offset in ("small", 0), ("changed", 0), ("with a hole", 70000):
+        with open(c.mnt(2, "sources", name), "wb") as f:
+            os.pwrite(f.fileno(), os.urandom(40000), offset)
+    wait_until(lambda: copy("small"), 10, "a copy that is made ahead")
+    check(not copy("small", os.O_SYNC), "O_SYNC did not wait")
+    check(not copy("with a hole"), "the hole was written")
+    time.sleep(1.1) # n2 leaves alone what was wanted
+    copy("changed")
 
 
 # ---- what is durable

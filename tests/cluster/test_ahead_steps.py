@@ -7,7 +7,6 @@ import os, signal
 from changes import Changes
 from harness import REPOSITORY, check, note, run, test, wait_until
 
-UNFINISHED = True # as test_ahead.py
 DEBUG = os.path.join(REPOSITORY, "build", "debug", "bin")
 ANSWERS = 20 # of each daemon, before it is killed
 KILLS = 3

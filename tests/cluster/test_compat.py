@@ -12,6 +12,8 @@ from writers import Load
 TIMED = True # run by themselves, but for those that say otherwise
 
 RELEASED = "f9b9dab" # version 0.1.0
+BEFORE = "cf21b02"   # version 0.2.0, the one before today's
+LEVEL = 3            # today's
 COMPAT = os.path.join(harness.REPOSITORY, "tests", "compat")
 CLONE_NEWNET = 0x40000000
 
@@ -40,8 +42,8 @@ class Programs:
         return os.path.samefile("/proc/%d/exe" % self.c.pid(k), self.paxfs + "d")
 
 
-def released_programs(c: harness.Cluster) -> Programs:
-    said = run(os.path.join(COMPAT, "build"), RELEASED, timeout=100).output
+def released_programs(c: harness.Cluster, commit: str = RELEASED) -> Programs:
+    said = run(os.path.join(COMPAT, "build"), commit, timeout=100).output
     return Programs(c, said.splitlines()[-1])
 
 
@@ -94,13 +96,12 @@ def what_the_released_version_stored_opens_whole(c: harness.Cluster) -> None:
     check_stored(c, stored)
 
 
-@test(up=False)
-def hosts_are_upgraded_one_by_one_under_load_and_can_go_back_until_all_have_finished(c: harness.Cluster) -> None:
+def upgrade_one_by_one(c: harness.Cluster, commit: str, refusal: str) -> None:
     seed = int(os.environ.get("PAXFS_SEED", random.randrange(1 << 32)))
     note("PAXFS_SEED=%d" % seed)
     chance = random.Random(seed)
     order = chance.sample((1, 2, 3), 3)
-    released = released_programs(c)
+    released = released_programs(c, commit)
     released.up()
     load = Load(c, ())
     for k, start in [(k, c.start) for k in order] + [(order[0], released.start), (order[0], c.start)]:
@@ -127,10 +128,20 @@ def hosts_are_upgraded_one_by_one_under_load_and_can_go_back_until_all_have_fini
     load.end()
     do_everything(c)
     c.stop(order[1])
-    check("start a later one" in released.start(order[1], expect=1), "what to do is not said")
+    check(refusal in released.start(order[1], expect=1), "what to do is not said")
     c.start(order[1])
     load.check_kept(order[1])
     check_no_quarantine(c)
+
+
+@test(up=False)
+def hosts_are_upgraded_one_by_one_under_load_and_can_go_back_until_all_have_finished(c: harness.Cluster) -> None:
+    upgrade_one_by_one(c, BEFORE, "upgrade paxfs on this host")
+
+
+@test(up=False)
+def so_are_hosts_of_the_first_version(c: harness.Cluster) -> None:
+    upgrade_one_by_one(c, RELEASED, "start a later one")
 
 
 @test(up=False)
@@ -167,7 +178,7 @@ def an_upgrade_is_finished_only_with_everybody_and_a_promise_that_led_to_nothing
     c.start(1)
 
     finish(c, 3)
-    harness.wait_until(lambda: [level(c, k) for k in (1, 2, 3)] == [2, 2, 2], 10, "the level has risen")
+    harness.wait_until(lambda: [level(c, k) for k in (1, 2, 3)] == [LEVEL] * 3, 10, "the level has risen")
     refused = released.dev("add", expect=1)
     check("is too old for this cluster" in refused, refused)
     check_no_quarantine(c)
@@ -206,9 +217,9 @@ def a_made_up_next_version_changes_commands_and_records_and_hosts_are_upgraded_a
         newer.start(k)
         load.begin(k)
     load.await_progress()
-    check(level(c, 1) == 2, "of the former level as long as there may be an older host")
+    check(level(c, 1) == LEVEL, "of the former level as long as there may be an older host")
     finish(c, 1)
-    check(level(c, 1) == 3, "of the new level")
+    check(level(c, 1) == LEVEL + 1, "of the new level")
     load.await_progress()
     load.end()
     do_everything(c)

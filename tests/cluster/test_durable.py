@@ -4,6 +4,7 @@ import json, os
 import harness
 from harness import check, run, test, wait_until
 from test_backup import Restored, backup
+from test_compat import BEFORE, released_programs
 
 
 def ahead(c, k, *words, **options):
@@ -17,8 +18,7 @@ def setting(c, k):
     return said["on"], said["why_not"]
 
 
-def up_unfinished(c):
-    os.environ["PAXFS_UNFINISHED"] = "1" # a test has a process of its own
+def up(c):
     c.up()
     wait_until(lambda: c.status(1)["membership"]["level"] >= 3, 10, "the level")
 
@@ -30,7 +30,7 @@ def wait_for(c, wanted):
 
 @test(up=False)
 def a_new_cluster_works_ahead_until_it_is_told_otherwise(c):
-    up_unfinished(c)
+    up(c)
     wait_for(c, (True, ""))
     check(ahead(c, 2, "off").startswith("off: "), "it says what holds")
     for k in c.running():
@@ -44,36 +44,38 @@ def a_new_cluster_works_ahead_until_it_is_told_otherwise(c):
 
 @test(up=False)
 def a_cluster_made_before_goes_on_as_it_was(c):
-    os.environ.pop("PAXFS_UNFINISHED", None)
-    c.up()
-    with open(c.mnt(1, "file"), "w") as f:
-        f.write("text")
+    released_programs(c, BEFORE).up()
+    wait_until(lambda: c.status(1)["membership"]["level"] == 2, 10, "the level of that version")
+    os.mkdir(c.mnt(1, "d"))
+    old = write_many(c, 600)
+    for k in (1, 2, 3):
+        c.stop(k)
+        c.start(k)
     for words in ([], ["on"]):
         said = ahead(c, 1, *words, expect=1)
         check("the cluster is of level 2" in said, said)
-    os.environ["PAXFS_UNFINISHED"] = "1"
-    for k in c.running():
-        c.stop(k)
-        c.start(k)
     wait_until(lambda: run(harness.PAXFS, "upgrade", "finish", "--state", c.state(1), expect=None).code == 0, 20,
                "the level")
     wait_for(c, (False, "off"))
     check("paxfs ahead on" in ahead(c, 1), "how it can be faster")
     ahead(c, 1, "on")
     wait_for(c, (True, ""))
+    check(read_many(c.mnt(2, "d")) == old, "files of before have changed")
+    run("rm", "-r", c.mnt(1, "d"))
+    check(c.status(1)["ahead"]["changes_made"] > 0, "files of before are not changed ahead")
+    check(os.listdir(c.mnt(2)) == [], "they are still there")
 
 
 @test(up=False)
 def where_one_host_was_made_to_be_durable_on_return_all_are(c):
     members = ",".join("n%d=127.0.0.%d:%d" % (k, k, c.port) for k in (1, 2, 3))
-    os.environ["PAXFS_UNFINISHED"] = "1"
     os.makedirs(c.node(2))
     init = [harness.PAXFS, "init", "--state", c.state(2), "--name", "n2", "--cluster", members, "--durable"]
     said = run(*init, "soon", expect=1).output
     check("return: when its call returns" in said, said)
     said = run(*init, "return").output
     check("--name n3 --cluster %s --durable return --key" % members in said, said)
-    up_unfinished(c)
+    up(c)
     wait_for(c, (False, "off"))
     wait_until(lambda: not os.path.exists(c.state(2, "durable")), 10, "the end of the choice")
     ahead(c, 1, "on") # whoever says so later is heard
@@ -84,7 +86,7 @@ def where_one_host_was_made_to_be_durable_on_return_all_are(c):
 
 @test(up=False)
 def a_mount_with_the_option_sync_is_durable_on_return(c):
-    up_unfinished(c)
+    up(c)
     wait_for(c, (True, ""))
     run("mount", "-i", "-o", "remount,sync", c.mnt(1))
     wait_until(lambda: setting(c, 1) == (True, "sync"), 10, "the option")
@@ -97,13 +99,13 @@ def a_mount_with_the_option_sync_is_durable_on_return(c):
 @test(up=False)
 def where_a_disk_is_small_hosts_do_not_work_ahead(c):
     c.give_disk(2, 1 << 30)
-    up_unfinished(c)
+    up(c)
     wait_for(c, (True, "space"))
 
 
 @test(up=False, limit=180)
 def a_backup_has_what_another_host_has_just_answered(c):
-    up_unfinished(c)
+    up(c)
     wait_for(c, (True, ""))
     os.mkdir(c.mnt(1, "d"))
     wait_until(lambda: write_many(c, 20) and c.status(1)["ahead"]["claimed_by"] == "n1", 20, "a claim")

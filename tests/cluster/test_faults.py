@@ -115,7 +115,9 @@ def a_leader_cut_from_everybody_is_replaced_and_comes_back(c):
 @test(limit=3600 if harness.LONG else 120, alone=False)
 def all_killed_at_once_under_load_come_back_with_everything_acknowledged(c):
     operations, longest = 0, 0.0
-    for _ in range(KILLS_OF_ALL if harness.LONG else 3):
+    for turn in range(KILLS_OF_ALL if harness.LONG else 4):
+        if turn > 0: # off: also what was not synced
+            run(harness.PAXFS, "ahead", "off" if turn % 2 else "on", "--state", c.state(1))
         load = Load(c, (1, 2, 3))
         load.await_progress(random.randrange(50, 300))
         for k in (1, 2, 3):

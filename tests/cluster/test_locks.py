@@ -55,8 +55,7 @@ def place(c, name, by=1):
     """A new empty file, as path(host). @by has its directory for itself so far, and may work ahead there."""
     def works_ahead():
         return json.loads(run(PAXFS, "ahead", "--state", c.state(by), "--json").output)["allowed_here"]
-    if c.works_ahead():
-        wait_until(works_ahead, 10, "n%d works ahead" % by)
+    wait_until(works_ahead, 10, "n%d works ahead" % by)
     os.mkdir(c.mnt(by, name + ".d"))
     for other in "abcd":
         open(c.mnt(by, name + ".d", other), "w").close()
@@ -225,6 +224,7 @@ def a_host_that_hangs_loses_its_locks_and_writes_nothing_under_them(c):
     loser = holder(path(victim), "loser")
     check(loser.stdout.readline() == "locked\n", "not locked")
     check(tell(loser, "write") == "written", "a holder cannot write")
+    run("sync", path(victim)) # a lock of its last milliseconds it would lose sooner: test_locks_ahead.py
     winner = holder(path(by), "winner")
     # No process is begun from here on until it goes on: it would close this, and wait for that.
     quiet = os.open(c.mnt(victim, "free"), os.O_WRONLY)

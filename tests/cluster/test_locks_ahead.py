@@ -5,7 +5,6 @@ import harness
 from harness import check, note, now, test, wait_until
 from test_locks import COUNTER, locks, place, python, tell
 
-UNFINISHED = True # run with this in the environment alone
 
 # Does to its file what it is told by lines, and says 0 or the errno.
 PROGRAM = """

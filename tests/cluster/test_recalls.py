@@ -5,7 +5,6 @@ import json, os, signal, time
 from changes import Changes
 from harness import PAXFS, check, note, now, run, test, wait_until
 
-UNFINISHED = True # as test_ahead.py
 
 
 def others(*nodes):

@@ -73,7 +73,8 @@ class Writer:
         for name in os.listdir(directory):
             with open(os.path.join(directory, name), "rb") as f:
                 found[name] = f.read()
-        least = (done - 1) // 5 * 5 + 1 if was_killed and done and self.cluster.works_ahead() else done
+        may_lose = was_killed and done and self.cluster.status(node).get("ahead", {}).get("on")
+        least = (done - 1) // 5 * 5 + 1 if may_lose else done
         candidates = [load.expected(count) for count in range(done, least - 1, -1)]
         if begun > done:
             candidates.append(load.expected(begun))

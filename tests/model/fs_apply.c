@@ -490,7 +490,6 @@ static struct fs_history history;
 
 static struct store_digest run_first(uint64_t from_seed, uint32_t at_level)
 {
-    setenv("PAXFS_UNFINISHED", "1", 1);
     level = at_level;
     static struct store_fixture f;
     fs_history_init(&history, from_seed);

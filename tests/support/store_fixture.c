@@ -220,7 +220,6 @@ void store_fixture_as(struct store_fixture *f, uint64_t node)
 
 void store_fixture_raise(struct store_fixture *f, uint32_t level)
 {
-    setenv("PAXFS_UNFINISHED", "1", 1);
     uint8_t ready[SESSIONS_MAX * READY_SIZE];
     struct writer w = writer_of(ready, sizeof ready);
     for (size_t i = 0; i < SESSIONS_MAX; i++) {

@@ -154,6 +154,7 @@ Test(codec, every_message_has_the_bytes_it_always_had)
             other = of_second[k].sample == i ? of_second[k].hash : other;
         cr_expect_eq(first, expected[i], "sample %d: 0x%016lx", i, first);
         cr_expect_eq(second, other ? other : expected[i], "sample %d: 0x%016lx", i, second);
+        cr_expect_eq(hashes[LEVEL_THIRD][i], second, "sample %d", i);
     }
 }
 

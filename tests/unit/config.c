@@ -223,23 +223,17 @@ Test(config, every_init_gives_another_node_id)
 Test(config, init_notes_when_what_programs_write_is_to_be_durable)
 {
     static const struct {
-        const char *unfinished;
         enum choice given, noted;
     } cases[] = {
-        {NULL, CHOICE_NONE, CHOICE_NONE},
-        {NULL, CHOICE_RETURN, CHOICE_NONE}, /* it is so without a word */
-        {"1", CHOICE_NONE, CHOICE_FSYNC},
-        {"1", CHOICE_FSYNC, CHOICE_FSYNC},
-        {"1", CHOICE_RETURN, CHOICE_RETURN},
+        {CHOICE_NONE, CHOICE_FSYNC},
+        {CHOICE_FSYNC, CHOICE_FSYNC},
+        {CHOICE_RETURN, CHOICE_RETURN},
     };
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
         struct config c = cluster("n1");
         c.durable = cases[i].given;
         snprintf(state, sizeof state, "%s/%zu", base, i);
-        if (cases[i].unfinished)
-            setenv("PAXFS_UNFINISHED", cases[i].unfinished, 1);
         cr_expect_eq(config_init(state, &c, error, sizeof error), 0, "%s", error);
-        unsetenv("PAXFS_UNFINISHED");
         cr_expect_eq(choice_read(state), cases[i].noted, "%zu", i);
     }
     write_text("durable", "fsync\n", 6);
