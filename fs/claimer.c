@@ -43,7 +43,7 @@ static bool is_empty(const struct claimer *c)
     return c->first > c->last;
 }
 
-static bool goes_on(const struct claimer *c)
+bool claimer_has_term(const struct claimer *c)
 {
     return c->term.number != 0 && !c->term.is_over;
 }
@@ -183,14 +183,14 @@ static void consider(struct claimer *c, uint64_t dir, uint64_t now_ns, struct cl
     struct claimer_place *p = place_of(c, dir);
     if (++p->changes < CHANGES_TO_CLAIM || c->claiming || !c->is_open || dir == FS_ROOT_INO)
         return;
-    bool ends = goes_on(c) && (c->term.wanted || c->yield);
-    if (ends || (!goes_on(c) && !is_empty(c)) || is_paused(c, dir, now_ns) ||
+    bool ends = claimer_has_term(c) && (c->term.wanted || c->yield);
+    if (ends || (!claimer_has_term(c) && !is_empty(c)) || is_paused(c, dir, now_ns) ||
         is_paused(c, FS_ROOT_INO, now_ns))
         return;
     p = place_of(c, dir); /* the root may share its place */
     p->changes = 0;
     c->claiming = dir;
-    add_all(out, CLAIMER_CLAIM, goes_on(c) ? c->term.number : 0, dir, p->cookie);
+    add_all(out, CLAIMER_CLAIM, claimer_has_term(c) ? c->term.number : 0, dir, p->cookie);
 }
 
 /* ---- events ---- */
@@ -199,7 +199,7 @@ static void yield_if_due(struct claimer *c, bool is_unknown, uint64_t now_ns,
                          struct claimer_effects *out)
 {
     bool is_used_up = c->term.ahead >= TERM_CHANGES_MAX;
-    if (!goes_on(c) || c->yield || !(c->term.wanted || is_unknown || is_used_up))
+    if (!claimer_has_term(c) || c->yield || !(c->term.wanted || is_unknown || is_used_up))
         return;
     if (c->term.wanted)
         pause(c, c->term.wanted, now_ns);
@@ -238,7 +238,7 @@ void claimer_on_ending(struct claimer *c, uint64_t slot)
 void claimer_on_answer(struct claimer *c, uint64_t term, uint64_t number, uint64_t last, int error,
                        struct claimer_effects *out)
 {
-    if (error != EAGAIN || !goes_on(c) || term != c->term.number || last <= c->term.ahead)
+    if (error != EAGAIN || !claimer_has_term(c) || term != c->term.number || last <= c->term.ahead)
         return;
     if (number <= c->term.ahead) /* some of them were made */
         number = c->term.ahead + 1;
@@ -287,14 +287,14 @@ bool claimer_may_read_own(const struct claimer *c)
 enum claimer_way claimer_ask(const struct claimer *c, bool may_read,
                              const struct claimer_looks *looks)
 {
-    if (!may_read || !claimer_may_read_own(c) || !goes_on(c) || c->term.wanted || c->yield)
+    if (!may_read || !claimer_may_read_own(c) || !claimer_has_term(c) || c->term.wanted || c->yield)
         return CLAIMER_ORDINARY;
     return is_busy(c, looks) || !has_room(c) ? CLAIMER_WAIT : CLAIMER_AHEAD;
 }
 
 void claimer_made(struct claimer *c, uint32_t size, uint64_t now_ns, struct claimer_effects *out)
 {
-    ASSERT(goes_on(c) && !c->yield);
+    ASSERT(claimer_has_term(c) && !c->yield);
     ASSERT(c->queue_term == c->term.number);
     c->last++;
     c->bytes += size;

@@ -153,6 +153,8 @@ enum claimer_progress {
 /* To be asked after each event: of two losses only the last is remembered. */
 enum claimer_progress claimer_progress(const struct claimer *c, struct claimer_barrier barrier);
 
+/* A term of this host goes on. */
+bool claimer_has_term(const struct claimer *c);
 /* [foreign, freeze] It may read what it has claimed itself. */
 bool claimer_may_read_own(const struct claimer *c);
 
