@@ -311,7 +311,7 @@ Test(config, a_directory_of_an_unknown_level_is_refused_and_not_called_damaged)
     cr_assert_eq(config_set_level(state, &c, LEVEL_SECOND), -ENOENT, "it has no log yet");
     cr_expect_eq(load(&c), 0, "%s", error);
     cr_expect_eq(c.level, LEVEL_SECOND, "this comes first");
-    change_config("version=2", "version=3");
+    change_config("version=2", "version=99");
     cr_assert_eq(note_read(state, "config", text, sizeof text), 0);
     cr_expect_eq(load(&c), -EPROTONOSUPPORT);
     cr_expect(strstr(error, "upgrade paxfs on this host"), "%s", error);

@@ -9,6 +9,7 @@
 #include <sys/resource.h>
 #include <unistd.h>
 
+#include "base/level.h"
 #include "node/wal/wal_internal.h"
 #include "tests/support/memdisk.h"
 #include "tests/support/store_fixture.h"
@@ -657,6 +658,9 @@ Test(wal, a_format_file_that_changed_is_reported)
     uint8_t *format = memdisk_bytes(l.disk, "wal/format", &size);
     for (size_t i = 0; i < size; i++) {
         for (unsigned bit = 0; bit < 8; bit++) {
+            uint32_t digit = (format[i] ^ (1u << bit)) - '0';
+            if (i == 18 && digit >= LEVEL_FIRST && digit <= LEVEL_FINISHED)
+                continue; /* the file of another level, whose log reads the same */
             format[i] ^= (uint8_t)(1u << bit);
             int rc = log_try_open(&l, l.disk); /* or it looks like a later version's */
             cr_assert(rc == -EBADMSG || (rc == -EPROTO && (i == 18 || i == 19)), "byte %zu bit %u",
