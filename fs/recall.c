@@ -38,6 +38,11 @@ enum recall_step recall_next(struct recall *r, const struct recalled *t, uint64_
         look->ahead = t->ahead;
         look->moved_ns = now_ns;
     }
+    if (look->was_away && t->away_ns == 0 && !look->is_back) {
+        look->is_back = true;
+        look->moved_ns = now_ns;
+    }
+    look->was_away |= t->away_ns > 0;
     if (look->is_asked) /* perhaps nobody is heard just now */
         return RECALL_WAIT;
     /* Who is silent to this host alone still hears in the log that it is wanted, and moves. */
@@ -45,7 +50,8 @@ enum recall_step recall_next(struct recall *r, const struct recalled *t, uint64_
         t->silent_ns >= RECALL_PATIENCE_NS ? RECALL_LITTLE_NS : RECALL_PATIENCE_NS;
     if (!t->is_wanted)
         return ask(look, RECALL_WANT, now_ns);
-    if (now_ns - look->moved_ns >= patience_ns)
+    bool may_restart = t->away_ns > 0 && t->away_ns < RECALL_RESTART_NS && !look->is_back;
+    if (now_ns - look->moved_ns >= patience_ns && !may_restart)
         return ask(look, RECALL_END, now_ns);
     bool is_due = now_ns - look->asked_ns >= RECALL_AGAIN_NS;
     return is_due ? ask(look, RECALL_WANT, now_ns) : RECALL_WAIT;

@@ -16,12 +16,15 @@
 #define RECALL_LITTLE_NS   (300 * NS_PER_MS) /* ... whose host has been silent for as long as that */
 #define RECALL_AGAIN_NS    (200 * NS_PER_MS) /* until it is said again that a term is wanted */
 #define RECALL_STALL_NS    (400 * NS_PER_MS) /* an answer that took longer: the log stood still */
+#define RECALL_RESTART_NS  (1400 * NS_PER_MS) /* for the next daemon, where a connection has ended \
+                                               */
 
 /* A term for which something waits here, as the own store has it. */
 struct recalled {
     uint64_t term, ahead;
     bool is_wanted;
     uint64_t silent_ns; /* since its host was last heard */
+    uint64_t away_ns;   /* ... on a connection that has ended; 0: there is one */
 };
 
 enum recall_step {
@@ -37,6 +40,8 @@ struct recall {
         uint64_t asked_ns; /* when something was last sent, or the term first seen to be wanted */
         uint64_t took_ns;  /* the last answer */
         bool is_asked;     /* what was sent has no answer yet */
+        bool was_away;     /* its host */
+        bool is_back;      /* ... which counts as a move, once: its daemons may crash for ever */
     } looks[SESSIONS_MAX];
 };
 

@@ -22,7 +22,8 @@ enum {
 void dialling_put_off(struct transport *t, struct peer *p, uint64_t now)
 {
     p->dial_at_ns = now + p->backoff_ns / 2 + prng_below(&t->prng, p->backoff_ns / 2);
-    p->backoff_ns *= 2;
+    if (now >= p->expected_until_ns)
+        p->backoff_ns *= 2;
     if (p->backoff_ns > BACKOFF_NS_MAX)
         p->backoff_ns = BACKOFF_NS_MAX;
 }

@@ -95,8 +95,10 @@ static void note_end(struct transport *t, struct connection *c, bool was_live, b
 {
     uint64_t now = clock_now_ns();
     struct peer *p = &t->peers[c->index];
-    if (was_live && now - c->since_ns >= BACKOFF_NS_MAX)
+    if (was_live && now - c->since_ns >= BACKOFF_NS_MAX) {
         p->backoff_ns = BACKOFF_NS_MIN;
+        p->expected_until_ns = now + EXPECTED_NS;
+    }
     if (c->channel && channel_was_refused(c->channel))
         p->keys_refused++;
     dialling_put_off(t, p, now);

@@ -8,6 +8,7 @@
 
 #define BACKOFF_NS_MIN (50 * NS_PER_MS)
 #define BACKOFF_NS_MAX (1000 * NS_PER_MS)
+#define EXPECTED_NS    (2000 * NS_PER_MS) /* the back-off grows only then, after a good connection */
 
 enum { NOBODY = MEMBERS_MAX }; /* no seat */
 
@@ -19,6 +20,7 @@ struct peer {
     struct connection *live;    /* UP */
     struct connection *dialing; /* DIALLING or GREETING */
     uint64_t backoff_ns, dial_at_ns;
+    uint64_t expected_until_ns; /* its daemon has just gone, and the next one may be starting */
     uint64_t sent_frames, received_frames; /* of former connections */
     uint64_t dropped_frames;
     uint64_t last_received_ns;

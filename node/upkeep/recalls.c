@@ -12,18 +12,21 @@
 
 /* ---- one term ---- */
 
-/* Since @node was last heard by this host, or through another one. */
-static uint64_t silent_ns(const struct host *h, uint64_t node)
+/* Notes in @t when @node was last heard by this host, or through another one. */
+static void note_silence(const struct host *h, uint64_t node, struct recalled *t)
 {
     uint32_t seat = roster_seat_of(h, node);
+    t->silent_ns = t->away_ns = UINT64_MAX;
     if (seat == MEMBERS_MAX)
-        return UINT64_MAX;
+        return;
     struct transport_peer_view peer;
     transport_view(h->transport, seat, &peer);
     uint64_t now_ns = clock_now_ns();
     uint64_t heard_ns =
         peer.last_received_ns > h->started_ns ? peer.last_received_ns : h->started_ns;
-    return peer.relayed_by || heard_ns > now_ns ? 0 : now_ns - heard_ns;
+    uint64_t since_ns = heard_ns < now_ns ? now_ns - heard_ns : 1;
+    t->silent_ns = peer.relayed_by ? 0 : since_ns;
+    t->away_ns = peer.connected ? 0 : since_ns;
 }
 
 /* A command on its way. */
@@ -61,10 +64,9 @@ static void recall(struct recalls *r, const struct host_term *t, uint64_t dir)
 {
     const struct host *h = r->host;
     bool is_own = t->node == h->config.node_id;
-    const struct recalled recalled = {.term = t->number,
-                                      .ahead = t->ahead,
-                                      .is_wanted = t->wanted != 0,
-                                      .silent_ns = is_own ? 0 : silent_ns(h, t->node)};
+    struct recalled recalled = {.term = t->number, .ahead = t->ahead, .is_wanted = t->wanted != 0};
+    if (!is_own)
+        note_silence(h, t->node, &recalled);
     const struct fs_command want = {
         .op = FS_WANT, .term = t->number, .parent = dir ? dir : FS_ROOT_INO};
     const struct fs_command end = {.op = FS_END, .term = t->number, .number = t->ahead};

@@ -293,11 +293,12 @@ def a_host_that_loses_power_leaves_a_prefix_of_what_it_did(c):
         check(work.kept(k, least=work.synced) == kept, "it sees something else itself")
 
 
-@test(limit=300)
+@test(limit=300, alone=True) # who wants its files waits for the next daemon, but not for long
 def a_killed_daemon_loses_nothing_that_was_answered(c):
     work = Changes(c, 1, "kills")
     for turn in range(long(4)):
         work.await_more(50 + random.randrange(300))
+        time.sleep(1.2) # what was wanted is claimed again
         pid = c.pid(1)
         os.kill(pid, signal.SIGKILL)
         if turn % 2: # while another host wants all of it

@@ -74,6 +74,21 @@ Test(recall, waits_less_for_a_host_that_has_not_been_heard_for_long)
         cr_expect_eq(ended_after_ms(silent, 200), 200, "others hear it: it moves");
 }
 
+Test(recall, waits_for_the_daemon_after_one_that_crashed_but_not_for_many)
+{
+    struct recalled t = wanted;
+    for (t.away_ns = 1; t.away_ns < 1300 * NS_PER_MS; t.away_ns += 100 * NS_PER_MS) {
+        t.silent_ns = t.away_ns;
+        cr_expect_eq(ended_after_ms(t, 100), 100);
+    }
+    cr_expect_eq(ended_after_ms(wanted, 900), 900, "it has to catch up first");
+    t.away_ns = t.silent_ns = 1;
+    cr_expect_lt(ended_after_ms(t, 1000), 200, "that one has crashed too");
+    t.away_ns = t.silent_ns = RECALL_RESTART_NS;
+    setup();
+    cr_expect_lt(ended_after_ms(t, 1000), 400, "none comes");
+}
+
 /* What the term's host has answered waits for a leader, too. */
 Test(recall, does_not_count_the_time_in_which_the_log_stands_still)
 {
