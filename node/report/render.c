@@ -527,6 +527,16 @@ static void render_loss(FILE *out, const msgpack_object *loss)
         render_line(out, "", admin_get_text(&files->ptr[i], "path", path, sizeof path, "-"));
 }
 
+static void render_claims(FILE *out, const msgpack_object *ahead)
+{
+    char names[MEMBERS_MAX * (MEMBER_NAME_MAX + 2)], line[sizeof names + TEXT_ROOM];
+    if (!admin_get_text(ahead, "claimed_by", names, sizeof names, "")[0])
+        return;
+    snprintf(line, sizeof line, "held by %s; recalls: %" PRIu64 " by this host, %" PRIu64 " of it",
+             names, admin_get_u64(ahead, "recalls", 0), admin_get_u64(ahead, "yields", 0));
+    render_line(out, "claims", line);
+}
+
 static void render_work_ahead(FILE *out, const msgpack_object *status)
 {
     char line[2 * TEXT_ROOM], bytes[TEXT_ROOM];
@@ -549,6 +559,7 @@ static void render_work_ahead(FILE *out, const msgpack_object *status)
                      ? ""
                      : ", as before the upgrade; at a local disk's speed: paxfs ahead on");
     render_line(out, "ahead", line);
+    render_claims(out, ahead);
     for (uint32_t i = 0; losses && i < losses->size; i++)
         render_loss(out, &losses->ptr[i]);
 }

@@ -170,10 +170,11 @@ static void pack_ahead(struct buffer *b, uint64_t changes, const char *lost)
 {
     pack_map(b, 1);
     pack_text(b, "ahead");
-    pack_map(b, 5);
+    pack_map(b, 6);
     pack_text(b, "on");
     pack_bool(b, true);
     pack_key_text(b, "why_not", changes ? "" : "sync");
+    pack_key_text(b, "claimed_by", changes ? "n1, n3" : "");
     pack_key_u64(b, "changes", changes);
     pack_key_u64(b, "bytes", changes * 1024);
     pack_text(b, "losses");
@@ -196,7 +197,10 @@ Test(render, what_is_yet_to_be_sent_and_what_was_lost_is_said)
         const char *lost, *said[2];
     } cases[] = {
         {0, NULL, {"ahead   not now: its mount has the option sync\n", ""}},
-        {12, NULL, {"ahead   12 changes (12.0 KiB) are yet to be sent to the others\n", ""}},
+        {12,
+         NULL,
+         {"ahead   12 changes (12.0 KiB) are yet to be sent to the others\n",
+          "claims  held by n1, n3;"}},
         {12, "/a/b c", {": 7 changes that programs here had made, in:\n", "          /a/b c\n"}},
     };
     setenv("TZ", "UTC", 1);
