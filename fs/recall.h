@@ -24,7 +24,7 @@ struct recalled {
     uint64_t term, ahead;
     bool is_wanted;
     uint64_t silent_ns; /* since its host was last heard */
-    uint64_t away_ns;   /* ... on a connection that has ended; 0: there is one */
+    uint64_t away_ns;   /* since the connection to it has ended; 0: there is one */
 };
 
 enum recall_step {

@@ -24,9 +24,8 @@ static void note_silence(const struct host *h, uint64_t node, struct recalled *t
     uint64_t now_ns = clock_now_ns();
     uint64_t heard_ns =
         peer.last_received_ns > h->started_ns ? peer.last_received_ns : h->started_ns;
-    uint64_t since_ns = heard_ns < now_ns ? now_ns - heard_ns : 1;
-    t->silent_ns = peer.relayed_by ? 0 : since_ns;
-    t->away_ns = peer.connected ? 0 : since_ns;
+    t->silent_ns = peer.relayed_by || heard_ns > now_ns ? 0 : now_ns - heard_ns;
+    t->away_ns = peer.connected ? 0 : now_ns - peer.missed_ns;
 }
 
 /* A command on its way. */
