@@ -617,8 +617,7 @@ bool lent_doubts(struct lent *l, uint64_t dir, uint64_t slot, uint64_t now_ns,
         if (!is_alive(n->lent_ns, now_ns))
             continue;
         struct lent_doubt *d = &doubts->all[doubts->count++];
-        d->ino = n->ino;
-        d->size = n->size;
+        *d = (struct lent_doubt){.ino = n->ino, .size = n->size};
         memcpy(d->name, n->text, n->size);
     }
     pthread_mutex_unlock(&l->lock);

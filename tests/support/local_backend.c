@@ -716,5 +716,6 @@ void local_backend_stop(struct local_backend *b)
     pthread_mutex_destroy(&b->lock);
     if (b->root[0])
         umount2(b->root, MNT_DETACH);
+    free(b->unheld);
     free(b);
 }
