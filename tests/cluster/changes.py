@@ -95,6 +95,7 @@ class Changes:
         self.cluster, self.node, self.name = cluster, node, name
         self.top = cluster.mnt(node, name)
         self.shared = mmap.mmap(-1, 4096) # begun, done, synced, stop; the time of each of the last ones
+        cluster.await_ahead(node)
         os.mkdir(self.top)
         for d in ["log"] + ["d%d" % d for d in range(DIRS)]:
             os.mkdir("%s/%s" % (self.top, d))

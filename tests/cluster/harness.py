@@ -258,6 +258,10 @@ class Cluster:
         members = self.status(by)["members"]
         return next((m["role"] for m in members if m["name"] == name), None)
 
+    def await_ahead(self, k):
+        """Until node @k may work ahead of the log, which it may not in a cluster's first moment."""
+        wait_until(lambda: (self.status(k) or {}).get("ahead", {}).get("allowed_here"), 10, "n%d works ahead" % k)
+
     def add(self, **options):
         """One more node, which votes in the end. Its number."""
         self.dev("add", timeout=150, **options)

@@ -101,6 +101,8 @@ def what_other_kernels_remember_of_a_directory_ends_where_a_host_claims_it(c):
 @test(shared=True)
 def hosts_that_want_what_the_others_have_all_go_on(c):
     works = [Changes(c, k, "mine%d" % k) for k in (1, 2, 3)]
+    for work in works:
+        work.await_more(1)
     end = now() + long(4)
     while now() < end:
         for k in (1, 2, 3):
@@ -171,6 +173,7 @@ def small_files_are_copied_ahead_as_they_are_at_that_moment(c):
         check(read(c.mnt(1, "copies/f"))[3:] == read(c.mnt(2, "sources", source))[3:], "%s differs" % source)
         return c.status(1)["ahead"]["changes_made"] > before
 
+    c.await_ahead(1)
     os.mkdir(c.mnt(1, "copies"))
     os.mkdir(c.mnt(2, "sources"))
     for name, offset in ("small", 0), ("changed", 0), ("with a hole", 70000):
@@ -197,6 +200,7 @@ def who_lists_a_directory_takes_away_none_that_is_in_it(c):
         os.close(os.open(c.mnt(1, "in-root/f%d" % made), os.O_CREAT | os.O_EXCL))
         return of_n1()["changes_made"]
 
+    c.await_ahead(1)
     os.mkdir(c.mnt(1, "in-root"))
     before = make()
     wait_until(lambda: make() > before, 10, "n1 works ahead")
@@ -204,9 +208,9 @@ def who_lists_a_directory_takes_away_none_that_is_in_it(c):
     for k in (2, 3, 2, 3):
         check("in-root" in os.listdir(c.mnt(k)), "it is not listed")
         make()
-    after = of_n1()
-    check(after["yields"] == before["yields"], "n1 had to yield")
-    check(after["changes_made"] == before["changes_made"] + 4, "n1 did not go on")
+    listed = of_n1()["changes_made"]
+    wait_until(lambda: make() > listed, 10, "n1 goes on") # not in a moment without a lease
+    check(of_n1()["yields"] == before["yields"], "n1 had to yield")
 
 
 @test(shared=True)

@@ -53,9 +53,7 @@ def tell(process, line):
 
 def place(c, name, by=1):
     """A new empty file, as path(host). @by has its directory for itself so far, and may work ahead there."""
-    def works_ahead():
-        return json.loads(run(PAXFS, "ahead", "--state", c.state(by), "--json").output)["allowed_here"]
-    wait_until(works_ahead, 10, "n%d works ahead" % by)
+    c.await_ahead(by)
     os.mkdir(c.mnt(by, name + ".d"))
     for other in "abcd":
         open(c.mnt(by, name + ".d", other), "w").close()

@@ -151,7 +151,7 @@ def a_stopped_host_leaves_no_lock_behind_in_what_it_had_not_sent(c):
     end(other)
 
 
-@test(limit=120)
+@test(limit=120, alone=True) # the others wait for the next daemon, but not for long
 def a_number_that_is_guarded_by_a_lock_loses_no_addition_though_daemons_are_killed(c):
     ways, times, turns = ("flock", "fcntl", "ofd"), 400 if harness.LONG else 20, 0
     paths = [place(c, way, k + 1) for k, way in enumerate(ways)]

@@ -91,7 +91,7 @@ def a_host_that_only_the_one_who_waits_cannot_hear_loses_nothing(c):
 
 def claim(c, k, name):
     """Node @k works there ahead of the log."""
-    wait_until(lambda: "event=ahead allowed=1" in c.log(k), 10, "leave to work ahead")
+    c.await_ahead(k)
     os.mkdir(c.mnt(k, name))
     for i in range(40):
         os.mkdir(c.mnt(k, name, str(i)))
