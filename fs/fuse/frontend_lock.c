@@ -482,7 +482,7 @@ static void on_cancelled(struct frontend *f, const struct order *o,
  * not answer, and may be down. */
 static bool is_overdue(const struct call *c, uint64_t now_ns)
 {
-    return !(c->u.lock.as.flags & FS_LOCK_WAIT) && now_ns - c->since_ns > TRY_NS_MAX;
+    return !(c->u.lock.as.flags & FS_LOCK_WAIT) && now_ns > c->since_ns + TRY_NS_MAX;
 }
 
 /* Find a queued lock whose caller a signal has interrupted, and copy it. The caller is in the

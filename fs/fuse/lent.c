@@ -76,10 +76,11 @@ size_t lent_size(void)
 
 /* ---- what is noted ---- */
 
-/* The kernel may still use the name. */
+/* The kernel may still use the name. Threads read the clock before they get the lock: here and
+ * elsewhere a note may be younger than @now_ns. */
 static bool is_alive(uint64_t lent_ns, uint64_t now_ns)
 {
-    return lent_ns != 0 && now_ns - lent_ns < CLOSED_NS;
+    return lent_ns != 0 && now_ns < lent_ns + CLOSED_NS;
 }
 
 static struct node *find_node(struct lent *l, uint64_t ino)
@@ -236,7 +237,7 @@ static bool renew(struct lent *l, struct node *o, uint64_t now_ns)
 static bool has_them(const struct told *t, const struct lent_attr *attr, uint64_t now_ns)
 {
     bool is_thread = t->thread == attr->thread && t->count > t->is_changed;
-    bool is_long_ago = !t->is_changed && now_ns - t->since_ns >= TAKEN_IN_NS;
+    bool is_long_ago = !t->is_changed && now_ns >= t->since_ns + TAKEN_IN_NS;
     bool is_same = t->slot == attr->slot || t->is_same;
     return t->slot != 0 && is_same && (t->is_taken_in || is_thread || is_long_ago);
 }
@@ -340,7 +341,7 @@ bool lent_was_listed(struct lent *l, uint64_t ino, uint64_t now_ns)
 {
     pthread_mutex_lock(&l->lock);
     const struct node *o = find_node(l, ino);
-    bool was_listed = o && o->listed_ns != 0 && now_ns - o->listed_ns < LISTED_NS;
+    bool was_listed = o && o->listed_ns != 0 && now_ns < o->listed_ns + LISTED_NS;
     pthread_mutex_unlock(&l->lock);
     return was_listed;
 }

@@ -30,7 +30,7 @@ uint64_t lent_mix(uint64_t ino)
 
 bool lent_is_noted(uint64_t noted_ns, uint64_t now_ns)
 {
-    return noted_ns != 0 && now_ns - noted_ns < NOTED_NS;
+    return noted_ns != 0 && now_ns < noted_ns + NOTED_NS;
 }
 
 struct lent_name *lent_names_find(struct lent_names *n, struct lent_key key)

@@ -454,3 +454,11 @@ Test(lent, what_is_lent_is_found_however_much_there_is)
         cr_assert_eq(change(2, false, 1000 + i).count, is_lent[i], "%lu", i);
     free(is_lent);
 }
+
+Test(lent, a_name_is_taken_back_also_by_a_thread_that_read_the_clock_before_it_was_lent)
+{
+    cr_expect(lend_name(DIR, "a", A_FILE));
+    now_ns--;
+    remove_name(2, false, DIR, "a");
+    cr_expect(is_closed(DIR, THREAD));
+}
