@@ -79,6 +79,15 @@ static void drain(void *node)
     threads_drain(node);
 }
 
+/* A level rises only while no term goes on, and nobody yields that of a host which was removed. */
+static void tick_levels(void *node)
+{
+    struct node *n = node;
+    levels_tick(&n->levels);
+    if (n->levels.wanted)
+        recalls_want_all(&n->recalls);
+}
+
 static void tick_ahead(void *host)
 {
     ahead_tick(((struct host *)host)->ahead);
@@ -117,7 +126,7 @@ static void on_tick(uv_timer_t *handle)
         {repair_tick, PART(repair), WITH_CORE},
         {changes_tick, PART(changes), WITH_CORE},
         {admission_tick, PART(admissions), WITH_CORE},
-        {levels_tick, PART(levels), WITH_CORE},
+        {tick_levels, PART(host), WITH_CORE},
         {permit_tick, PART(permit), WITH_CORE},
         {tick_ahead, PART(host), WITH_CORE},
         {flush_core, PART(host), WITH_CORE},

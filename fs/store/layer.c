@@ -237,11 +237,6 @@ int layer_save(struct layer *l)
     return saved_write(l->base->state_dir, l->s->env);
 }
 
-bool layer_is_saved(const struct store *store)
-{
-    return saved_is_there(store->state_dir);
-}
-
 void layer_close(struct layer *l)
 {
     if (!l)

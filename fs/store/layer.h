@@ -22,7 +22,6 @@ void layer_close(struct layer *l);
 /* Durably keep what the layer holds in the state directory: the next daemon takes it from there if
  * it gets an empty memory. */
 int layer_save(struct layer *l);
-bool layer_is_saved(const struct store *store);
 
 /* ---- changes ---- */
 

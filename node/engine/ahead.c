@@ -21,7 +21,7 @@ struct layer *ahead_layer(struct ahead *a)
 
 bool ahead_can(const struct ahead *a)
 {
-    return a->layer && a->own_memory < 0;
+    return a->own_memory < 0;
 }
 
 bool ahead_may_read_own(struct ahead *a)
@@ -93,8 +93,6 @@ static void note_numbers(struct ahead *a)
 void ahead_on_applied(struct ahead *a)
 {
     struct store *store = a->edges.store;
-    if (!a->layer)
-        return;
     struct claimer_term term = own_term(a);
     pthread_mutex_lock(&a->lock);
     ahead_note_time(a, false);
@@ -107,8 +105,6 @@ void ahead_on_applied(struct ahead *a)
 
 void ahead_on_repeated(struct ahead *a)
 {
-    if (!a->layer)
-        return;
     pthread_mutex_lock(&a->lock);
     int rc = layer_forget_answers(a->layer);
     pthread_mutex_unlock(&a->lock);
@@ -118,8 +114,6 @@ void ahead_on_repeated(struct ahead *a)
 
 bool ahead_on_ending(struct ahead *a, uint64_t term, uint64_t slot)
 {
-    if (!a->layer)
-        return false;
     pthread_mutex_lock(&a->lock);
     const struct claimer *c = &a->claimer;
     /* An own one that is not known here yet has a higher number than the last. */
@@ -155,7 +149,7 @@ static void ask_to_end(struct ahead *a)
 
 void ahead_tick(struct ahead *a)
 {
-    if (!a->layer || !atomic_load(&a->is_used))
+    if (!atomic_load(&a->is_used))
         return;
     bool is_allowed = atomic_load(&a->is_allowed);
     pthread_mutex_lock(&a->lock);
@@ -181,18 +175,18 @@ static bool is_sent(struct ahead *a, bool *goes)
 bool ahead_is_sent(struct ahead *a)
 {
     bool goes;
-    return !a->layer || is_sent(a, &goes);
+    return is_sent(a, &goes);
 }
 
 bool ahead_has_left(struct ahead *a)
 {
     bool goes;
-    return !a->layer || (is_sent(a, &goes) && !goes);
+    return is_sent(a, &goes) && !goes;
 }
 
 void ahead_save(struct ahead *a)
 {
-    if (!a->layer || layer_is_empty(a->layer))
+    if (layer_is_empty(a->layer))
         return;
     pthread_mutex_lock(&a->lock);
     struct layer_extent extent = layer_extent(a->layer);
@@ -204,14 +198,6 @@ void ahead_save(struct ahead *a)
 }
 
 /* ---- life ---- */
-
-/* What was saved is to reach the log, also where no next daemon gets the memory. */
-static int own_memory(struct ahead *a)
-{
-    if (layer_is_saved(a->edges.store))
-        a->own_memory = memfd_create("paxfs-ahead", MFD_CLOEXEC);
-    return a->own_memory;
-}
 
 /* Changes that follow are to be later than the last one of the queue. */
 static void take_time(struct ahead *a, uint64_t last)
@@ -237,7 +223,7 @@ static int open_layer(struct ahead *a, int memory)
     a->claimer.applied = store_applied(a->edges.store);
     a->from_slot = extent.slot;
     note_numbers(a);
-    a->is_used = extent.last >= extent.first;
+    a->is_used = extent.last >= extent.first || claimer_has_term(&a->claimer);
     return 0;
 }
 
@@ -251,9 +237,9 @@ int ahead_new(const struct ahead_edges *edges, uint64_t node, int memory, struct
     atomic_store(&a->losses, 1);
     pthread_mutex_init(&a->lock, NULL);
     a->own_memory = -1;
-    if (memory < 0)
-        memory = own_memory(a);
-    int rc = memory >= 0 ? open_layer(a, memory) : 0;
+    if (memory < 0) /* what a former daemon saved is to be sent all the same, and its term ended */
+        memory = a->own_memory = memfd_create("paxfs-ahead", MFD_CLOEXEC);
+    int rc = memory >= 0 ? open_layer(a, memory) : -errno;
     if (rc < 0) {
         ahead_free(a);
         return rc;

@@ -43,7 +43,7 @@ void ahead_cancel(struct ahead *a, struct request *r);
 /* Any thread. No call of the last daemon's comes any more. */
 void ahead_on_repeated(struct ahead *a);
 
-/* What reads look at, over the store; NULL: nothing is ever made ahead here. Any thread. */
+/* What reads look at, over the store. Any thread. */
 struct layer *ahead_layer(struct ahead *a);
 /* There is memory that outlives this daemon. */
 bool ahead_can(const struct ahead *a);

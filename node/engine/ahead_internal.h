@@ -8,7 +8,7 @@
 struct ahead {
     struct ahead_edges edges;
     uint64_t node;
-    struct layer *layer; /* NULL: all changes go in slots */
+    struct layer *layer;
     _Atomic uint64_t changes, losses;
     _Atomic bool may_read_own;
     _Atomic uint64_t clock_off_ns; /* from this host's clock to the time that slots get */

@@ -393,16 +393,12 @@ static bool submit_repeated(struct ahead *a, struct request *r)
 void ahead_submit(struct ahead *a, struct request *r)
 {
     struct result result = {0};
-    bool is_weighed = a->layer && atomic_load(&a->is_used);
+    bool is_weighed = atomic_load(&a->is_used);
     r->passing = (struct passing){.ahead = a, .complete = r->complete};
-    if (a->layer && submit_repeated(a, r))
+    if (submit_repeated(a, r))
         return;
     if (!r->bytes && !is_weighed) {
         r->complete(r, 0, &result.outcome);
-        return;
-    }
-    if (!a->layer) {
-        clients_submit(a->edges.clients, r);
         return;
     }
     if (!is_weighed && submit_unweighed(a, r))

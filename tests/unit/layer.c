@@ -12,6 +12,7 @@
 #include "base/level.h"
 #include "fs/store/claims.h"
 #include "fs/store/layer.h"
+#include "fs/store/saved.h"
 #include "tests/support/store_ops.h"
 
 static struct store_fixture f;
@@ -412,17 +413,17 @@ Test(layer, that_was_saved_is_there_until_the_store_has_all_of_it)
 {
     cr_assert_eq(make_file("a"), 0);
     cr_assert_eq(make_file("b"), 0);
-    cr_expect_not(layer_is_saved(f.store));
+    cr_expect_not(saved_is_there(f.dir));
     cr_assert_eq(layer_save(layer), 0);
     for (uint64_t sent = 0; sent < 2; sent++) {
         open_elsewhere();
         cr_expect_eq(layer_extent(layer).last, 2);
         cr_expect(has("a") && has("b"));
-        cr_expect(layer_is_saved(f.store));
+        cr_expect(saved_is_there(f.dir));
         send(1);
         cr_assert_eq(layer_drop(layer, sent + 1), 0);
     }
-    cr_expect_not(layer_is_saved(f.store));
+    cr_expect_not(saved_is_there(f.dir));
     open_elsewhere();
     cr_expect(layer_is_empty(layer));
 }
@@ -450,6 +451,6 @@ Test(layer, takes_no_damaged_file)
     close(fd);
     open_elsewhere();
     cr_expect(layer_is_empty(layer));
-    cr_expect_not(layer_is_saved(f.store));
+    cr_expect_not(saved_is_there(f.dir));
     cr_expect_eq(make_file("b"), 0);
 }
