@@ -43,6 +43,9 @@ struct touched touched_by(const struct fs_command *c)
         add_name(&t, 1, c->new_parent, c->new_name, c->new_name_size, true);
         return t;
     case FS_SETATTR:
+        t.inos[0] = c->ino;
+        t.given = c->set & (FS_SET_UID | FS_SET_GID) ? c->ino : 0;
+        return t;
     case FS_WRITE:
     case FS_FALLOCATE:
     case FS_COPY:

@@ -35,6 +35,20 @@ struct closing *closed_add(struct closed *c, const struct touched_name *name, ui
     return closing;
 }
 
+void closed_for_a_time(struct closed *c, uint64_t dir, uint64_t until_ns)
+{
+    struct closing *closing = c->list;
+    while (closing && !(closing->is_timed && closing->parent == dir))
+        closing = closing->next;
+    if (!closing)
+        closing = closed_add(c, &(struct touched_name){.parent = dir, .name = ""}, until_ns);
+    if (!closing)
+        return;
+    closing->is_timed = true;
+    if (closing->until_ns < until_ns)
+        closing->until_ns = until_ns;
+}
+
 void closed_remove(struct closed *c, struct closing *closing)
 {
     DL_DELETE(c->list, closing);
@@ -108,7 +122,7 @@ bool closed_on_applied(struct closed *c, uint64_t slot, bool is_unawaited)
     struct closing *closing;
     DL_FOREACH(c->list, closing)
     {
-        if (!closing->is_due && !closing->is_claimed && closing->slot <= slot)
+        if (!closing->is_due && !closing->is_claimed && !closing->is_timed && closing->slot <= slot)
             become_due(closing, is_unawaited);
     }
     return closed_next(c) != NULL;
@@ -147,7 +161,8 @@ void closed_expire(struct closed *c, uint64_t now_ns)
     struct closing *closing, *after;
     DL_FOREACH_SAFE(c->list, closing, after)
     {
-        if ((closing->is_claimed || closing->thread) && now_ns >= closing->until_ns)
+        if ((closing->is_claimed || closing->is_timed || closing->thread) &&
+            now_ns >= closing->until_ns)
             closed_remove(c, closing);
     }
 }

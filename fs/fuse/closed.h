@@ -22,6 +22,7 @@ struct closing {
     bool is_gone;         /* it took a name away */
     bool is_listed;       /* the kernel has the directory's entries, too */
     bool is_claimed;      /* ... and whoever sent it changes them all, and tells nobody */
+    bool is_timed;        /* the kernel is told nothing: its names have to run out */
     pid_t thread;         /* that makes the change, ahead of the log; 0: it is in a slot */
     bool is_wanted;       /* ... and another one waits for the directory */
     bool is_due, is_sent; /* the command is applied; the kernel is being told */
@@ -41,6 +42,8 @@ struct closed {
 void closed_deinit(struct closed *c);
 /* NULL: there is no room for it, and all directories are closed instead. */
 struct closing *closed_add(struct closed *c, const struct touched_name *name, uint64_t until_ns);
+/* Nothing opens @dir before @until_ns. */
+void closed_for_a_time(struct closed *c, uint64_t dir, uint64_t until_ns);
 void closed_remove(struct closed *c, struct closing *closing);
 bool closed_has(const struct closed *c, uint64_t dir, uint64_t now_ns);
 /* Another host's command is on its way to the name, or was just applied. */

@@ -28,6 +28,11 @@ static bool has_one_name(struct frontend *f, const struct fs_attr *attr)
     return attr->nlink == 1;
 }
 
+static uint64_t owner_of(const struct fs_attr *attr)
+{
+    return attr ? (uint64_t)attr->uid << 32 | attr->gid : 0;
+}
+
 static bool may_lend(const struct lending *to)
 {
     return to->ns > 0 && atomic_load_explicit(&to->frontend->may_lend, memory_order_relaxed);
@@ -67,8 +72,8 @@ struct lifetime lend_entry(const struct lending *to, uint64_t parent, const char
     struct frontend *f = to->frontend;
     if (!may_lend(to) || inode_refs_node(f->config.inodes, parent) != parent)
         return l;
-    if (lent_name(f->lent, parent, name, size, attr ? attr->ino : 0, f->forgets_names,
-                  clock_now_ns()))
+    if (lent_name(f->lent, parent, name, size, attr ? attr->ino : 0, owner_of(attr),
+                  f->forgets_names, clock_now_ns()))
         l.name_ns = to->ns;
     if (attr && f->counts_evictions)
         lend_known(to, attr, &l);
@@ -136,6 +141,9 @@ void frontend_on_pending(struct frontend *f, uint64_t slot, uint64_t author,
     bool is_own = author == f->config.node_id;
     struct lent_back back = lent_recall(f->lent, slot, is_own, touched, clock_now_ns());
     drop_all(f, &back);
+    while (touched->given && !is_own &&
+           lent_recall_given(f->lent, touched->given, clock_now_ns(), &back))
+        drop_all(f, &back);
     if (touched->claimed && is_own)
         lent_on_claim(f->lent, touched->claimed);
     else if (touched->claimed)
@@ -201,6 +209,7 @@ void lend_compare(struct frontend *f, uint64_t dir, struct store_reader *reader)
         struct fs_attr attr;
         int rc = store_lookup(reader, dir, d->name, d->size, &attr);
         d->is_old = rc == -ENOENT ? d->ino != 0 : rc < 0 || attr.ino != d->ino;
+        d->is_given = rc == 0 && !d->is_old && owner_of(&attr) != d->owner;
     }
     if (lent_settle_doubts(f->lent, &doubts, clock_now_ns()))
         notify_wake(f->notify);

@@ -197,7 +197,7 @@ static void end_quiet(struct lent *l, uint64_t parent, uint64_t until_ns)
 }
 
 bool lent_name(struct lent *l, uint64_t parent, const char *name, size_t size, uint64_t ino,
-               bool wanted, uint64_t now_ns)
+               uint64_t owner, bool wanted, uint64_t now_ns)
 {
     const struct touched_name t = {.parent = parent, .name = name, .size = (uint32_t)size};
     pthread_mutex_lock(&l->lock);
@@ -206,8 +206,10 @@ bool lent_name(struct lent *l, uint64_t parent, const char *name, size_t size, u
     bool may_stay = ino ? o != NULL : !is_changing(l, parent, now_ns);
     bool is_lent = wanted && n && may_stay && is_quiet(l, parent, now_ns) &&
                    !closed_has(&l->closed, parent, now_ns);
-    if (is_lent)
+    if (is_lent) {
         n->lent_ns = now_ns;
+        n->owner = owner;
+    }
     if (o && o->ino != ino)
         *o = (struct node){.ino = ino};
     if (o) {
@@ -479,8 +481,13 @@ static void note_renamed(struct lent *l, const struct touched *t, uint64_t now_n
     }
     for (int i = 0; i < 2; i++) {
         const struct lent_name *from = &before[1 - i];
-        if (is_alive(from->lent_ns, now_ns) &&
-            !lent_names_put(&l->names, &t->names[i], from->ino, from->lent_ns, now_ns))
+        if (!is_alive(from->lent_ns, now_ns))
+            continue;
+        struct lent_name *to =
+            lent_names_put(&l->names, &t->names[i], from->ino, from->lent_ns, now_ns);
+        if (to)
+            to->owner = from->owner;
+        else
             l->closed.all_until_ns = now_ns + CLOSED_NS;
     }
 }
@@ -529,6 +536,39 @@ struct lent_back lent_recall_ahead(struct lent *l, pid_t thread, const struct to
 struct lent_back lent_recall_unawaited(struct lent *l, const struct touched *t, uint64_t now_ns)
 {
     return recall(l, &(struct change){0, now_ns, false, 0}, t);
+}
+
+/* ---- owners ---- */
+
+/* Nobody gets to the name any more while the kernel has it. */
+static void wait_out(struct lent *l, struct lent_name *n, uint64_t now_ns)
+{
+    closed_for_a_time(&l->closed, n->parent, n->lent_ns + CLOSED_NS);
+    atomic_store(&l->has_closed, true);
+    end_quiet(l, n->parent, now_ns + QUIET_NS);
+    n->waited_ns = n->lent_ns;
+}
+
+static bool is_reached(const struct lent_name *n, uint64_t now_ns)
+{
+    return is_alive(n->lent_ns, now_ns) && n->waited_ns != n->lent_ns;
+}
+
+bool lent_recall_given(struct lent *l, uint64_t ino, uint64_t now_ns, struct lent_back *back)
+{
+    struct lent_name *n = NULL;
+    *back = (struct lent_back){.count = 0};
+    pthread_mutex_lock(&l->lock);
+    while ((n = lent_names_next_of(&l->names, ino, n)) && !is_reached(n, now_ns))
+        if (!is_quiet(l, n->parent, now_ns)) /* a busy time goes on */
+            end_quiet(l, n->parent, now_ns + QUIET_NS);
+    if (n) {
+        closed_expire(&l->closed, now_ns);
+        (void)take_back(l, n->parent, false, back);
+        wait_out(l, n, now_ns);
+    }
+    pthread_mutex_unlock(&l->lock);
+    return n != NULL;
 }
 
 /* ---- claims ---- */
@@ -618,7 +658,7 @@ bool lent_doubts(struct lent *l, uint64_t dir, uint64_t slot, uint64_t now_ns,
         if (!is_alive(n->lent_ns, now_ns))
             continue;
         struct lent_doubt *d = &doubts->all[doubts->count++];
-        *d = (struct lent_doubt){.ino = n->ino, .size = n->size};
+        *d = (struct lent_doubt){.ino = n->ino, .owner = n->owner, .size = n->size};
         memcpy(d->name, n->text, n->size);
     }
     pthread_mutex_unlock(&l->lock);
@@ -652,6 +692,9 @@ bool lent_settle_doubts(struct lent *l, struct lent_doubts *doubts, uint64_t now
         name.size = d->size;
         if (d->is_old)
             add_due(l, &name, d->ino, false, now_ns);
+        struct lent_name *n = d->is_given ? lent_names_find(&l->names, lent_key_of(&name)) : NULL;
+        if (n)
+            wait_out(l, n, now_ns);
     }
     bool is_any = closed_next(&l->closed) != NULL;
     pthread_mutex_unlock(&l->lock);

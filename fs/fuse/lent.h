@@ -28,6 +28,10 @@
  * 8. Nobody tells what another host changes in a directory that it has claimed. So the claim takes
  *    back what is lent of all in it, and once that is over the names that are still lent are
  *    compared with what is there.
+ * 9. The kernel judges chmod, chown, utimes and removals from a sticky directory by the owner that
+ *    it has, valid or not: only a look-up brings another one. So where another host gives a file
+ *    away, the directories of its names are closed until these have run out. Forgetting them would
+ *    unmount what is mounted there.
  *
  * Any thread; one lock, and no call out under it. */
 #ifndef FS_LENT_H
@@ -51,9 +55,9 @@ void lent_free(struct lent *l);
 size_t lent_size(void);
 
 /* An answer is about to tell the name, which is @ino's, or, with 0, nobody's. True: it may be lent,
- * if that is @wanted. */
+ * if that is @wanted. @owner: its user and group as one number. */
 bool lent_name(struct lent *l, uint64_t parent, const char *name, size_t size, uint64_t ino,
-               bool wanted, uint64_t now_ns);
+               uint64_t owner, bool wanted, uint64_t now_ns);
 /* This host has made the directory @dir: names are about to come there. */
 void lent_on_made(struct lent *l, uint64_t dir, uint64_t now_ns);
 /* Attributes that are about to be told to the kernel. */
@@ -109,7 +113,10 @@ struct lent_back lent_recall_unawaited(struct lent *l, const struct touched *tou
  * All inodes in it of which attributes are lent: a list that the caller frees. 0 or -ENOMEM. */
 int lent_recall_claimed(struct lent *l, uint64_t slot, uint64_t dir, uint64_t now_ns,
                         uint64_t **inos, size_t *count);
-/* This host is about to claim it: no other one changes it any more. */
+/* Another host is about to give @ino another owner. The next directory that is closed for that,
+ * whose attributes are to be dropped; false: there are no more. */
+bool lent_recall_given(struct lent *l, uint64_t ino, uint64_t now_ns, struct lent_back *back);
+/* This host is about to claim @dir: no other one changes it any more. */
 void lent_on_claim(struct lent *l, uint64_t dir);
 /* All of which anything is lent: a list that the caller frees. 0 or -ENOMEM. */
 int lent_recall_all(struct lent *l, uint64_t **inos, size_t *count);
@@ -138,6 +145,8 @@ void lent_done(struct lent *l, const struct lent_due *due);
 struct lent_doubt {
     uint64_t ino; /* behind it, as the kernel has it; 0: nobody's */
     bool is_old;  /* it is another one's by now */
+    uint64_t owner; /* as the kernel has it */
+    bool is_given;  /* it has another one by now */
     uint32_t size;
     char name[FILE_NAME_MAX];
 };

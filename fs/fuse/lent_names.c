@@ -47,12 +47,26 @@ static struct lent_name **list_of(struct lent_names *n, uint64_t parent)
     return &n->lists[lent_mix(parent) % LENT_DIRS];
 }
 
+static void set_ino(struct lent_names *n, struct lent_name *name, uint64_t ino)
+{
+    struct lent_name **from = &n->lists_of[lent_mix(name->ino) % LENT_DIRS];
+    struct lent_name **to = &n->lists_of[lent_mix(ino) % LENT_DIRS];
+    if (name->ino == ino)
+        return;
+    if (name->ino)
+        DL_DELETE2(*from, name, prev_of, next_of);
+    if (ino)
+        DL_PREPEND2(*to, name, prev_of, next_of);
+    name->ino = ino;
+}
+
 static void clear(struct lent_names *n, struct lent_name *name)
 {
     if (!name->text)
         return;
     struct lent_name **list = list_of(n, name->parent);
     DL_DELETE(*list, name);
+    set_ino(n, name, 0);
     n->text_size -= name->size;
     free(name->text);
     name->text = NULL;
@@ -91,7 +105,7 @@ struct lent_name *lent_names_put(struct lent_names *n, const struct touched_name
         found = add(n, name, key, now_ns);
     if (!found)
         return NULL;
-    found->ino = ino;
+    set_ino(n, found, ino);
     found->noted_ns = now_ns;
     if (lent_ns > found->lent_ns)
         found->lent_ns = lent_ns;
@@ -103,5 +117,13 @@ struct lent_name *lent_names_next(struct lent_names *n, uint64_t parent, struct 
     struct lent_name *name = last ? last->next : *list_of(n, parent);
     while (name && name->parent != parent)
         name = name->next;
+    return name;
+}
+
+struct lent_name *lent_names_next_of(struct lent_names *n, uint64_t ino, struct lent_name *last)
+{
+    struct lent_name *name = last ? last->next_of : n->lists_of[lent_mix(ino) % LENT_DIRS];
+    while (name && name->ino != ino)
+        name = name->next_of;
     return name;
 }

@@ -1,5 +1,5 @@
-/* fs/fuse/lent_names.h: the names that the kernel was told of lately: found by name, and by
- * directory. Its owner locks. */
+/* fs/fuse/lent_names.h: the names that the kernel was told of lately: found by name, by
+ * directory and by inode. Its owner locks. */
 #ifndef FS_LENT_NAMES_H
 #define FS_LENT_NAMES_H
 
@@ -31,7 +31,10 @@ struct lent_name {
     uint64_t ino; /* 0: nobody's */
     uint64_t noted_ns;
     uint64_t lent_ns; /* when it was last; 0: never, or the kernel has forgotten it since */
+    uint64_t waited_ns; /* the `lent_ns` for which its directory is closed until it runs out */
     struct lent_name *prev, *next; /* of the same directory, or another one */
+    struct lent_name *prev_of, *next_of; /* of the same inode, or another one */
+    uint64_t owner;                      /* of the inode, when the name was lent */
     char *text;                    /* not terminated */
     uint32_t size;
 };
@@ -39,6 +42,7 @@ struct lent_name {
 struct lent_names {
     struct lent_name all[LENT_SETS][LENT_WAYS];
     struct lent_name *lists[LENT_DIRS]; /* by directory */
+    struct lent_name *lists_of[LENT_DIRS]; /* by inode */
     size_t text_size;
 };
 
@@ -57,5 +61,7 @@ struct lent_name *lent_names_put(struct lent_names *n, const struct touched_name
                                  uint64_t ino, uint64_t lent_ns, uint64_t now_ns);
 /* The next one after @last, or the first, of the directory @parent; NULL: there is none. */
 struct lent_name *lent_names_next(struct lent_names *n, uint64_t parent, struct lent_name *last);
+/* ... of the inode @ino. */
+struct lent_name *lent_names_next_of(struct lent_names *n, uint64_t ino, struct lent_name *last);
 
 #endif

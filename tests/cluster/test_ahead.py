@@ -5,6 +5,7 @@ import errno, json, mmap, os, random, signal, threading, time
 import harness
 from changes import Changes, check_times, found
 from harness import PAXFS, check, note, now, run, test, wait_until
+from test_posix import as_user
 
 QUEUE_MAX = 1024  # changes that were answered, and are in no slot yet
 
@@ -96,6 +97,28 @@ def what_other_kernels_remember_of_a_directory_ends_where_a_host_claims_it(c):
         for i in range(len(looks)):
             for at in places:
                 check(looks[(turn + i) % len(looks)](at), "turn %d, look %d: %s is old" % (turn, i, at()))
+
+
+@test(shared=True)
+def a_name_that_a_kernel_remembers_does_not_keep_its_file_for_the_former_owner(c):
+    """chmod, chown, utimes and sticky directories go by the owner that the last look-up told."""
+    c.await_ahead(1)
+    for way in "in a slot", "ahead":
+        os.mkdir(c.mnt(1, way))
+        for name in "given", "taken":
+            open(c.mnt(1, way, name), "w").close()
+        os.chown(c.mnt(1, way, "taken"), 1000, 1000)
+    os.listdir(c.mnt(2, "ahead")) # which ends the claims
+    time.sleep(1.3) # what has been at rest is remembered
+    for way in "in a slot", "ahead":
+        for name, uid, wanted in ("given", 1000, 0), ("taken", 0, errno.EPERM):
+            os.stat(c.mnt(2, way, name))
+            for _ in range(8 * (way == "ahead")):
+                os.utime(c.mnt(3, way))
+            os.chown(c.mnt(3, way, name), uid, uid)
+            got = as_user(1000, c.mnt(2, way), lambda name=name: os.chmod(name, 0o600))
+            check(got == wanted, "%s %s: errno %d" % (name, way, got))
+            time.sleep(1.3)
 
 
 @test(shared=True)
@@ -329,6 +352,16 @@ def a_daemon_that_is_stopped_or_restarted_leaves_nothing_behind(c):
     c.stop(2)
     work.kept(1)
     c.start(2)
+    work.kept(2)
+
+
+@test()
+def a_daemon_without_a_holder_gives_up_what_the_one_before_had_claimed(c):
+    work = Changes(c, 2, "work", count=300, syncs_each=300)
+    check(work.wait() == 0, "errno %d" % work.code)
+    c.kill(2)
+    c.start(2, env=dict(os.environ, PAXFS_HOLDER="off"))
+    run("ls", c.mnt(2, "work/d0"), timeout=4)
     work.kept(2)
 
 

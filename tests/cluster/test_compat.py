@@ -5,6 +5,7 @@ import ctypes, os, random, signal, sys
 from collections.abc import Callable
 
 import harness, memory
+from changes import Changes
 from harness import check, note, run, test
 from test_faults import check_stall
 from writers import Load
@@ -209,6 +210,10 @@ def todays_host_joins_released_ones(c: harness.Cluster) -> None:
 @test()
 def a_made_up_next_version_changes_commands_and_records_and_hosts_are_upgraded_all_the_same(c: harness.Cluster) -> None:
     newer, backup = next_programs(c), os.path.join(c.dir, "backup")
+    gone = c.add() # what it has claimed must not hold the level up
+    check(Changes(c, gone, "claimed", count=100).wait() == 0, "its changes failed")
+    c.kill(gone)
+    c.dev("remove", "n%d" % gone)
     load = Load(c, (1, 2, 3))
     for k in (2, 3, 1):
         load.await_progress()

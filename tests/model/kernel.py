@@ -20,7 +20,8 @@ A host may claim D (claims.py): then it changes D ahead of the log, and its chan
 yields. Those of another host H learns only then; it reads nothing in D meanwhile. Its own ones are seen when the call returns, or as soon
 as a process of H was told what they made. What is lost when a term is ended by others is not in it.
 
-Not in it: data and pages, listings, hard links but for one, directories that move, mounts below.
+Not in it: data and pages, listings, hard links but for one, directories that move, mounts below, and calls that go by the
+owner in attributes that are not valid.
 """
 import argparse
 import sys

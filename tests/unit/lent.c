@@ -40,7 +40,7 @@ static void pass(uint64_t ms)
 
 static bool lend_name(uint64_t parent, const char *name, uint64_t ino)
 {
-    return lent_name(lent, parent, name, strlen(name), ino, true, now_ns);
+    return lent_name(lent, parent, name, strlen(name), ino, 0, true, now_ns);
 }
 
 /* A call of @thread is answered with the attributes as of @slot. True: the kernel may keep them. */
