@@ -113,7 +113,6 @@ static void become_due(struct closing *closing, bool is_unawaited)
     bool is_other = closing->is_gone || closing->is_free;
     bool is_known = closing->is_own && !is_unawaited;
     closing->forgets = is_other && !is_known;
-    closing->is_listed &= !is_known;
     closing->is_due = true;
 }
 

@@ -20,8 +20,8 @@ struct closing {
     bool is_free;         /* the kernel knows that there is no such name */
     bool is_own;          /* the kernel knows of it: it has only to be through */
     bool is_gone;         /* it took a name away */
-    bool is_listed;       /* the kernel has the directory's entries, too */
-    bool is_claimed;      /* ... and whoever sent it changes them all, and tells nobody */
+    bool is_claimed;      /* whoever sent it may change all names, and tells nobody */
+    bool is_listed;       /* ... and the kernel has the directory's entries */
     bool is_timed;        /* the kernel is told nothing: its names have to run out */
     pid_t thread;         /* that makes the change, ahead of the log; 0: it is in a slot */
     bool is_wanted;       /* ... and another one waits for the directory */

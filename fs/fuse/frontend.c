@@ -458,11 +458,8 @@ void frontend_on_change(struct frontend *f, const struct fs_change *change)
                          change->is_deleted ? inode_refs_node(f->config.inodes, change->ino) : 0);
         return;
     case FS_MTIME_SET:
-        /* After another host's write, back to the mtime from before: the kernel sees none changed,
-         * and keeps the pages of before the write. */
-        if (is_foreign && inode_refs_holds(f->config.inodes, change->ino) &&
-            notify_inode(f->notify, change->ino) < 0)
-            log_event(LOG_WARN, "event=notice_dropped ino=%lu", change->ino);
+        if (is_foreign && inode_refs_holds(f->config.inodes, change->ino))
+            old_pages_drop(f, change->ino);
         return;
     case FS_DATA: /* attributes have no timeout, and their mtime drops the pages */
     case FS_ORPHANED:
@@ -516,6 +513,7 @@ void frontend_tick(struct frontend *f, uint64_t now_ns)
 {
     note_standstill(f, now_ns);
     lent_let_go(f);
+    old_pages_tick(f, now_ns);
     if (f->config.timeo_ns > 0)
         calls_fail(f, now_ns, f->config.timeo_ns);
     if (atomic_load(&f->has_heirs) && !f->config.backend.has_heirs(f->config.backend.context)) {

@@ -15,6 +15,7 @@
 #include "fs/fuse/look.h"
 #include "fs/fuse/lookups.h"
 #include "fs/fuse/notify.h"
+#include "fs/fuse/old_pages.h"
 
 struct call;
 struct closes;
@@ -85,6 +86,7 @@ struct frontend {
     pthread_mutex_t calls_lock;
     struct call *calls; /* that wait, oldest first */
     uint32_t call_count;
+    struct old_pages old_pages;
     struct call *queued;  /* locks that others hold */
     uint32_t abandoned;   /* changes that nobody waits for, and that unlocks have to wait for */
     struct call *unlocks; /* unlocks that wait for the abandoned changes, linked by `later` */

@@ -243,8 +243,6 @@ bool lent_tell_next(void *frontend)
     (void)fuse_lowlevel_notify_inval_entry(f->session, node, name, size);
     if (node != due.parent)
         (void)fuse_lowlevel_notify_inval_entry(f->session, due.parent, name, size);
-    if (due.drops_listing)
-        (void)kernel_holds_without_pages(f, due.parent);
     lent_done(f->lent, &due);
     lent_let_go(f);
     return true;

@@ -387,7 +387,7 @@ struct change {
 
 /* @until_ns: so long the kernel may use what it has. */
 static void close_dir(struct lent *l, const struct change *change, const struct touched_name *t,
-                      uint64_t until_ns, const struct lent_name *n, bool is_listed)
+                      uint64_t until_ns, const struct lent_name *n)
 {
     struct closing *c = closed_add(&l->closed, t, until_ns);
     atomic_store(&l->has_closed, true);
@@ -398,7 +398,6 @@ static void close_dir(struct lent *l, const struct change *change, const struct 
     c->is_gone = change->slot == 0; /* nobody will say so */
     c->ino = n ? n->ino : 0;
     c->is_free = n && n->ino == 0 && is_alive(n->lent_ns, change->now_ns);
-    c->is_listed = is_listed;
 }
 
 /* Changes of one directory come one after the other: with the last one all are through. */
@@ -421,7 +420,9 @@ static void close_ahead(struct lent *l, const struct change *change, const struc
     c->is_due = true;
 }
 
-/* The kernel may have the directory's entries, and notices an own change itself. */
+/* The kernel may have the directory's entries. It notices an own change itself, and another host's
+ * by the mtime, which it must not get while an old listing is on its way: so the directory closes.
+ * A notice would make it ignore the attributes for which somebody waits. */
 static bool take_listing_back(struct lent *l, const struct change *change, uint64_t dir)
 {
     struct node *o = find_node(l, dir);
@@ -457,7 +458,7 @@ static void take_name_back(struct lent *l, const struct change *change,
     if (change->thread && closes)
         close_ahead(l, change, t, until_ns);
     else if (is_listed || closes)
-        close_dir(l, change, t, until_ns, n, is_listed);
+        close_dir(l, change, t, until_ns, n);
 }
 
 /* An own rename has begun with what the kernel had for the old name, and another host's command has
@@ -466,7 +467,7 @@ static void doubt_renamed(struct lent *l, const struct change *change, const str
 {
     struct change other = {change->slot, change->now_ns, false, 0};
     if (change->is_own && closed_is_foreign(&l->closed, &t->names[0]))
-        close_dir(l, &other, &t->names[1], change->now_ns + CLOSED_NS, NULL, false);
+        close_dir(l, &other, &t->names[1], change->now_ns + CLOSED_NS, NULL);
 }
 
 /* The kernel gives the new name of its own rename what was left of the old one's time, or exchanges
@@ -666,14 +667,12 @@ bool lent_doubts(struct lent *l, uint64_t dir, uint64_t slot, uint64_t now_ns,
 }
 
 /* What the kernel is told is as after any other command. */
-static void add_due(struct lent *l, const struct touched_name *name, uint64_t ino, bool is_listed,
-                    uint64_t now_ns)
+static void add_due(struct lent *l, const struct touched_name *name, uint64_t ino, uint64_t now_ns)
 {
     struct closing *c = closed_add(&l->closed, name, now_ns + CLOSED_NS);
     if (!c)
         return;
     c->ino = ino;
-    c->is_listed = is_listed;
     c->forgets = name->size > 0;
     c->is_due = true;
 }
@@ -685,13 +684,13 @@ bool lent_settle_doubts(struct lent *l, struct lent_doubts *doubts, uint64_t now
     bool is_listed = false;
     closed_remove_claims(&l->closed, doubts->parent, doubts->number, &is_listed);
     if (is_listed)
-        add_due(l, &name, 0, true, now_ns);
+        add_due(l, &name, 0, now_ns);
     for (size_t i = 0; i < doubts->count; i++) {
         const struct lent_doubt *d = &doubts->all[i];
         name.name = d->name;
         name.size = d->size;
         if (d->is_old)
-            add_due(l, &name, d->ino, false, now_ns);
+            add_due(l, &name, d->ino, now_ns);
         struct lent_name *n = d->is_given ? lent_names_find(&l->names, lent_key_of(&name)) : NULL;
         if (n)
             wait_out(l, n, now_ns);
@@ -750,10 +749,8 @@ bool lent_next(struct lent *l, struct lent_due *due)
     struct closing *c = closed_next(&l->closed);
     if (c) {
         c->is_sent = true;
-        *due = (struct lent_due){.number = c->number,
-                                 .parent = c->parent,
-                                 .drops_listing = c->is_listed,
-                                 .name_size = c->forgets ? c->name_size : 0};
+        *due = (struct lent_due){
+            .number = c->number, .parent = c->parent, .name_size = c->forgets ? c->name_size : 0};
         memcpy(due->name, c->name, due->name_size);
     }
     pthread_mutex_unlock(&l->lock);

@@ -134,7 +134,6 @@ bool lent_on_applied(struct lent *l, uint64_t slot, bool is_unawaited);
 struct lent_due {
     uint64_t number; /* of this */
     uint64_t parent;
-    bool drops_listing;           /* the kernel is to drop the directory's entries */
     size_t name_size;             /* 0: there is none, but wait for the directory's lock */
     char name[FILE_NAME_MAX + 1]; /* to be forgotten */
 };

@@ -121,6 +121,46 @@ def a_name_that_a_kernel_remembers_does_not_keep_its_file_for_the_former_owner(c
             time.sleep(1.3)
 
 
+def at_rest(c, name):
+    """Some directories with a file each, whose names and listing n2 may remember."""
+    c.await_ahead(1)
+    names = ["%s%d" % (name, i) for i in range(8)]
+    for each in names:
+        os.mkdir(c.mnt(1, each))
+        with open(c.mnt(1, each, "f"), "w") as f:
+            f.write("before")
+        os.listdir(c.mnt(2, each))
+    time.sleep(1.3)
+    return names
+
+
+def claim(path):
+    for _ in range(6):
+        os.chmod(path, 0o755)
+
+
+@test(shared=True)
+def who_waits_for_a_directory_that_was_listed_is_judged_by_its_new_mode(c):
+    for name in at_rest(c, "listed"):
+        os.listdir(c.mnt(2, name))
+        claim(c.mnt(3, name))
+        os.chmod(c.mnt(3, name), 0o700)
+        got = as_user(1000, c.mnt(2), lambda name=name: os.stat(name + "/f"))
+        check(got == errno.EACCES, "%s: errno %d" % (name, got))
+
+
+@test(shared=True)
+def who_waits_for_a_file_whose_mtime_was_set_reads_all_of_it(c):
+    for name in at_rest(c, "dated"):
+        with open(c.mnt(2, name, "f"), "rb", 0) as held:
+            held.read()
+            claim(c.mnt(3, name))
+            with open(c.mnt(3, name, "f"), "a") as f:
+                f.write(" and after")
+            os.utime(c.mnt(3, name, "f"), (1, 1))
+            check(held.read(100) == b" and after", "%s ends where it did" % name)
+
+
 @test(shared=True)
 def hosts_that_want_what_the_others_have_all_go_on(c):
     works = [Changes(c, k, "mine%d" % k) for k in (1, 2, 3)]
