@@ -2,6 +2,7 @@
 
 #include <errno.h>
 
+#include "fs/fuse/frontend.h"
 
 enum { SNAPSHOTS_MAX = 3 };
 
@@ -69,4 +70,13 @@ void look_from_end(struct look *l)
     if (l->both != l->store)
         layer_read_end(l->over);
     layer_reader_free(l->over);
+}
+
+bool look_is_current(const struct look *l, const struct frontend_backend *backend, uint64_t ino)
+{
+    const struct read_set set = {.inos = {ino}};
+    struct claimed by;
+    if (backend->read_is_claimed && backend->read_is_claimed(backend->context, l->both, &set, &by))
+        return false;
+    return backend->read_verdict(backend->context, l->store, &set) == PENDING_CLEAR;
 }

@@ -24,4 +24,8 @@ void look_end(struct look *l);
 int look_from(struct look *l, struct store_reader *store, struct layer *layer);
 void look_from_end(struct look *l);
 
+struct frontend_backend;
+/* No host can have seen @ino newer than it is in @l, if @backend let a read begin before @l did. */
+bool look_is_current(const struct look *l, const struct frontend_backend *backend, uint64_t ino);
+
 #endif

@@ -64,13 +64,28 @@ static struct fs_attr attr_of(uint64_t ino)
     return attr;
 }
 
+/* @ino has one of the @bits of a mode, or another host may just have given it one. */
+static bool may_have(fuse_req_t fuse, uint64_t ino, uint32_t bits)
+{
+    const struct frontend *f = fuse_req_userdata(fuse);
+    const struct frontend_backend *backend = &f->config.backend;
+    struct look *look = &worker_self()->look;
+    struct fs_attr attr;
+    if (!backend->read_may_begin(backend->context) || look_begin(look) < 0)
+        return true;
+    bool may = store_getattr(look->both, ino, &attr) < 0 || (attr.mode & bits) ||
+               !look_is_current(look, backend, ino);
+    look_end(look);
+    return may;
+}
+
 /* Where nothing tells whose the request is, a file that has neither bit loses none, and nobody
  * needs to look at the caller. */
 bool rights_end_suid(fuse_req_t fuse, uint64_t ino)
 {
     if (is_told(fuse))
         return fuse_req_ctx(fuse)->uid != 0;
-    return !(attr_of(ino).mode & (S_ISUID | S_ISGID)) || uid_of(fuse) != 0;
+    return !may_have(fuse, ino, S_ISUID | S_ISGID) || uid_of(fuse) != 0;
 }
 
 /* Elsewhere nobody needs to look at the caller. */
@@ -105,9 +120,9 @@ static uint32_t gid_to_tell(fuse_req_t fuse, const struct fs_command *c)
     const struct fuse_ctx *caller = fuse_req_ctx(fuse);
     if (c->op != FS_WRITE && c->op != FS_COPY && c->op != FS_FALLOCATE && c->op != FS_SETATTR)
         return caller->gid;
-    struct fs_attr attr = attr_of(c->ino);
-    if (!(attr.mode & S_ISGID) || (attr.mode & S_IXGRP))
+    if (!may_have(fuse, c->ino, S_ISGID))
         return caller->gid;
+    struct fs_attr attr = attr_of(c->ino);
     return uid_of(fuse) == 0 || caller_is_of_group(caller->pid, attr.gid) ? attr.gid : UID_UNKNOWN;
 }
 

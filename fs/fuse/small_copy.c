@@ -25,16 +25,6 @@ static bool is_small_and_dense(struct store_reader *reader, uint64_t ino)
            store_seek(reader, ino, 0, SEEK_HOLE) == (int64_t)attr.size;
 }
 
-/* As for any read: no host can have seen @ino newer than it is in @look. */
-static bool is_current(const struct frontend_backend *backend, const struct look *look,
-                       uint64_t ino)
-{
-    const struct read_set set = {.inos = {ino}, .has_them = true};
-    struct claimed by;
-    return !backend->read_is_claimed(backend->context, look->both, &set, &by) &&
-           backend->read_verdict(backend->context, look->store, &set) == PENDING_CLEAR;
-}
-
 /* NULL: there are no bytes, or no memory for them. */
 static uint8_t *read_source(struct store_reader *reader, const struct fs_command *c, uint32_t *size)
 {
@@ -62,7 +52,7 @@ void *small_copy_as_write(const struct frontend *f, struct fs_command *command)
         return NULL;
     if (is_claimed_here(f, look->both, command->ino) &&
         is_small_and_dense(look->both, command->from_ino) &&
-        is_current(backend, look, command->from_ino))
+        look_is_current(look, backend, command->from_ino))
         bytes = read_source(look->both, command, &size);
     look_end(look);
     if (bytes)

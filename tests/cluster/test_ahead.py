@@ -162,6 +162,17 @@ def who_waits_for_a_file_whose_mtime_was_set_reads_all_of_it(c):
 
 
 @test(shared=True)
+def a_write_of_root_keeps_the_suid_that_another_host_has_just_set(c):
+    for name in at_rest(c, "suid"):
+        with open(c.mnt(2, name, "f"), "r+b", 0) as held:
+            held.write(b"first")
+            claim(c.mnt(3, name))
+            os.chmod(c.mnt(3, name, "f"), 0o6755)
+            held.write(b"second")
+            check(os.fstat(held.fileno()).st_mode & 0o7777 == 0o6755, "%s has lost it" % name)
+
+
+@test(shared=True)
 def hosts_that_want_what_the_others_have_all_go_on(c):
     works = [Changes(c, k, "mine%d" % k) for k in (1, 2, 3)]
     for work in works:
