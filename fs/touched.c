@@ -45,13 +45,16 @@ struct touched touched_by(const struct fs_command *c)
     case FS_SETATTR:
         t.inos[0] = c->ino;
         t.given = c->set & (FS_SET_UID | FS_SET_GID) ? c->ino : 0;
+        t.masked = c->set & FS_SET_MODE ? c->ino : 0;
+        return t;
+    case FS_SET_ACL:
+        t.inos[0] = t.given = c->ino;
         return t;
     case FS_WRITE:
     case FS_FALLOCATE:
     case FS_COPY:
     case FS_SETXATTR:
     case FS_REMOVEXATTR:
-    case FS_SET_ACL:
         t.inos[0] = c->ino;
         return t;
     case FS_CLAIM: /* what its host does there ahead, from its slot on, is in no slot yet */

@@ -24,7 +24,8 @@ struct touched {
     struct touched_name names[TOUCHED_NAMES_MAX];
     bool makes;       /* an inode whose number nobody knows yet */
     uint64_t claimed; /* a directory of which each name and file may change; 0: none */
-    uint64_t given;   /* an inode that may get another owner or group; 0: none */
+    uint64_t given;   /* an inode that may get another owner, group or ACL; 0: none */
+    uint64_t masked;  /* ... another mode, which changes its ACL if it has one */
     uint64_t ended;   /* a term that is to be over; 0: none */
 };
 

@@ -9,6 +9,8 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "fs/fuse/kernel_inodes.h"
+#include "fs/fuse/lent_names.h"
+#include "fs/store/acl.h"
 
 /* An answer that was written is taken in as soon as the asking process runs. */
 #define ARRIVAL_LOOK_NS 20000
@@ -80,6 +82,17 @@ struct lifetime lend_entry(const struct lending *to, uint64_t parent, const char
     return l;
 }
 
+void lend_on_acl(struct frontend *f)
+{
+    atomic_store(&f->acl_told_ns, clock_now_ns());
+}
+
+/* The kernel may have an ACL for a name that is still lent. */
+static bool may_hold_acl(struct frontend *f)
+{
+    return lent_is_noted(atomic_load(&f->acl_told_ns), clock_now_ns());
+}
+
 /* ---- to take back ---- */
 
 /* Until the answers that workers are about to give are out. */
@@ -141,8 +154,8 @@ void frontend_on_pending(struct frontend *f, uint64_t slot, uint64_t author,
     bool is_own = author == f->config.node_id;
     struct lent_back back = lent_recall(f->lent, slot, is_own, touched, clock_now_ns());
     drop_all(f, &back);
-    while (touched->given && !is_own &&
-           lent_recall_given(f->lent, touched->given, clock_now_ns(), &back))
+    uint64_t given = touched->masked && may_hold_acl(f) ? touched->masked : touched->given;
+    while (given && !is_own && lent_recall_given(f->lent, given, clock_now_ns(), &back))
         drop_all(f, &back);
     if (touched->claimed && is_own)
         lent_on_claim(f->lent, touched->claimed);
@@ -199,6 +212,14 @@ bool lend_is_closed(struct frontend *f, uint64_t dir, pid_t thread)
     return is_closed;
 }
 
+static bool has_acl(struct store_reader *reader, uint64_t ino)
+{
+    const void *value;
+    size_t size;
+    return store_getxattr(reader, ino, ACL_ACCESS_NAME, &value, &size) != -ENODATA ||
+           store_getxattr(reader, ino, ACL_DEFAULT_NAME, &value, &size) != -ENODATA;
+}
+
 void lend_compare(struct frontend *f, uint64_t dir, struct store_reader *reader)
 {
     struct lent_doubts doubts;
@@ -209,7 +230,9 @@ void lend_compare(struct frontend *f, uint64_t dir, struct store_reader *reader)
         struct fs_attr attr;
         int rc = store_lookup(reader, dir, d->name, d->size, &attr);
         d->is_old = rc == -ENOENT ? d->ino != 0 : rc < 0 || attr.ino != d->ino;
-        d->is_given = rc == 0 && !d->is_old && owner_of(&attr) != d->owner;
+        bool is_changed = rc == 0 && !d->is_old && attr.slot > doubts.slot;
+        d->is_given = is_changed &&
+                      (owner_of(&attr) != d->owner || may_hold_acl(f) || has_acl(reader, attr.ino));
     }
     if (lent_settle_doubts(f->lent, &doubts, clock_now_ns()))
         notify_wake(f->notify);

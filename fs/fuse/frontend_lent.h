@@ -27,6 +27,8 @@ bool lend_is_closed(struct frontend *f, uint64_t dir, pid_t thread);
 /* The directory @dir is about to be told to who walks through it, from @reader's snapshot, where no
  * other host has claimed it: then names that the kernel has from before a claim must be right. */
 void lend_compare(struct frontend *f, uint64_t dir, struct store_reader *reader);
+/* The kernel is about to get an ACL, which it keeps until it looks up that name again. */
+void lend_on_acl(struct frontend *f);
 /* As libfuse wants it. */
 double lifetime_seconds(uint64_t ns);
 

@@ -628,15 +628,19 @@ int lent_recall_claimed(struct lent *l, uint64_t slot, uint64_t dir, uint64_t no
     return *inos ? 0 : -ENOMEM;
 }
 
-static struct closing *find_claim(struct lent *l, uint64_t dir, uint64_t slot)
+/* The last claim of @dir; *@first is lowered to the slot of the first one. */
+static struct closing *find_claim(struct lent *l, uint64_t dir, uint64_t slot, uint64_t *first)
 {
     struct closing *found = NULL, *c;
     DL_FOREACH(l->closed.list, c)
     {
-        if (c->parent == dir && c->is_claimed && c->slot > slot)
+        if (c->parent != dir || !c->is_claimed)
+            continue;
+        if (c->slot > slot)
             return NULL;
-        if (c->parent == dir && c->is_claimed)
-            found = c;
+        if (c->slot < *first)
+            *first = c->slot;
+        found = c;
     }
     return found;
 }
@@ -648,9 +652,9 @@ bool lent_doubts(struct lent *l, uint64_t dir, uint64_t slot, uint64_t now_ns,
     struct lent_name *n = NULL;
     if (!atomic_load(&l->has_closed))
         return false;
-    *doubts = (struct lent_doubts){.parent = dir};
+    *doubts = (struct lent_doubts){.parent = dir, .slot = slot};
     pthread_mutex_lock(&l->lock);
-    const struct closing *c = find_claim(l, dir, slot);
+    const struct closing *c = find_claim(l, dir, slot, &doubts->slot);
     while (c && (n = lent_names_next(&l->names, dir, n)))
         alive += is_alive(n->lent_ns, now_ns);
     doubts->number = c ? c->number : 0;

@@ -29,9 +29,9 @@
  *    back what is lent of all in it, and once that is over the names that are still lent are
  *    compared with what is there.
  * 9. The kernel judges chmod, chown, utimes and removals from a sticky directory by the owner that
- *    it has, valid or not: only a look-up brings another one. So where another host gives a file
- *    away, the directories of its names are closed until these have run out. Forgetting them would
- *    unmount what is mounted there.
+ *    it has, valid or not: only a look-up brings another one, and so it is with the ACL that
+ * getfacl shows. So where another host changes these of a file, the directories of its names are
+ * closed until these have run out. Forgetting them would unmount what is mounted there.
  *
  * Any thread; one lock, and no call out under it. */
 #ifndef FS_LENT_H
@@ -113,8 +113,8 @@ struct lent_back lent_recall_unawaited(struct lent *l, const struct touched *tou
  * All inodes in it of which attributes are lent: a list that the caller frees. 0 or -ENOMEM. */
 int lent_recall_claimed(struct lent *l, uint64_t slot, uint64_t dir, uint64_t now_ns,
                         uint64_t **inos, size_t *count);
-/* Another host is about to give @ino another owner. The next directory that is closed for that,
- * whose attributes are to be dropped; false: there are no more. */
+/* Another host is about to give @ino another owner or ACL. The next directory that is closed for
+ * that, whose attributes are to be dropped; false: there are no more. */
 bool lent_recall_given(struct lent *l, uint64_t ino, uint64_t now_ns, struct lent_back *back);
 /* This host is about to claim @dir: no other one changes it any more. */
 void lent_on_claim(struct lent *l, uint64_t dir);
@@ -145,12 +145,13 @@ struct lent_doubt {
     uint64_t ino; /* behind it, as the kernel has it; 0: nobody's */
     bool is_old;  /* it is another one's by now */
     uint64_t owner; /* as the kernel has it */
-    bool is_given;  /* it has another one by now */
+    bool is_given;  /* it may have another one by now, or another ACL */
     uint32_t size;
     char name[FILE_NAME_MAX];
 };
 struct lent_doubts {
     uint64_t parent, number;
+    uint64_t slot; /* of the first claim since the names were lent */
     size_t count;
     struct lent_doubt *all;
 };

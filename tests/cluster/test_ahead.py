@@ -173,6 +173,27 @@ def a_write_of_root_keeps_the_suid_that_another_host_has_just_set(c):
 
 
 @test(shared=True)
+def a_name_that_a_kernel_remembers_keeps_no_old_acl(c):
+    def acl(k, name):
+        path, key = c.mnt(k, name, "f"), "system.posix_acl_access"
+        return errno_of(os.getxattr, path, key) or os.getxattr(path, key)
+
+    names, grant = at_rest(c, "acl"), ("setfacl", "-m", "u:7:r")
+    cases = [(change, is_ahead) for change in (grant, ("chmod", "600"), ("setfacl", "-b")) for is_ahead in (0, 1)]
+    for name, (change, _) in zip(names, cases):
+        os.link(c.mnt(2, name, "f"), c.mnt(2, name, "g")) # so its attributes are not remembered
+        if change != grant:
+            run(*grant, c.mnt(1, name, "f"))
+    time.sleep(1.3)
+    for name, (change, is_ahead) in zip(names, cases):
+        before = acl(2, name)
+        if is_ahead:
+            claim(c.mnt(3, name))
+        run(*change, c.mnt(3, name, "f"))
+        check(before != acl(2, name) == acl(3, name), "old after %s, ahead: %d" % (change, is_ahead))
+
+
+@test(shared=True)
 def hosts_that_want_what_the_others_have_all_go_on(c):
     works = [Changes(c, k, "mine%d" % k) for k in (1, 2, 3)]
     for work in works:

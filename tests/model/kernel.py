@@ -21,7 +21,7 @@ yields. Those of another host H learns only then; it reads nothing in D meanwhil
 as a process of H was told what they made. What is lost when a term is ended by others is not in it.
 
 Not in it: data and pages, listings, hard links but for one, directories that move, mounts below, and calls that go by the
-owner in attributes that are not valid.
+owner or ACL of attributes that are not valid.
 """
 import argparse
 import sys
