@@ -72,9 +72,9 @@ static void clear(struct lent_names *n, struct lent_name *name)
     name->text = NULL;
 }
 
-/* In a place that nobody needs. */
+/* In a place that nobody needs, if @spare more are left. */
 static struct lent_name *add(struct lent_names *n, const struct touched_name *name,
-                             struct lent_key key, uint64_t now_ns)
+                             struct lent_key key, int spare, uint64_t now_ns)
 {
     struct lent_name *set = n->all[key.a % LENT_SETS], *place = NULL;
     for (int i = 0; i < LENT_WAYS; i++) {
@@ -82,8 +82,9 @@ static struct lent_name *add(struct lent_names *n, const struct touched_name *na
             continue;
         clear(n, &set[i]);
         place = &set[i];
+        spare--;
     }
-    bool has_room = place && n->text_size + name->size <= LENT_TEXTS_MAX;
+    bool has_room = place && spare < 0 && n->text_size + name->size <= LENT_TEXTS_MAX;
     char *text = has_room ? malloc(name->size) : NULL;
     if (!text)
         return NULL;
@@ -102,7 +103,7 @@ struct lent_name *lent_names_put(struct lent_names *n, const struct touched_name
     struct lent_key key = lent_key_of(name);
     struct lent_name *found = lent_names_find(n, key);
     if (!found)
-        found = add(n, name, key, now_ns);
+        found = add(n, name, key, lent_ns ? 0 : LENT_SPARE, now_ns);
     if (!found)
         return NULL;
     set_ino(n, found, ino);

@@ -15,8 +15,9 @@
 #define NOTED_NS (2 * NS_PER_S)
 
 enum {
-    LENT_WAYS = 4, /* places that one thing may have */
-    LENT_SETS = 16384,
+    LENT_WAYS = 8,  /* places that one thing may have */
+    LENT_SPARE = 2, /* of them are kept for names that the kernel has already: by a rename */
+    LENT_SETS = 8192,
     LENT_DIRS = 4096,
 };
 #define LENT_TEXTS_MAX (4 * MIB) /* of all names together */

@@ -462,3 +462,16 @@ Test(lent, a_name_is_taken_back_also_by_a_thread_that_read_the_clock_before_it_w
     remove_name(2, false, DIR, "a");
     cr_expect(is_closed(DIR, THREAD));
 }
+
+Test(lent, a_rename_finds_room_for_its_note_where_look_ups_find_none)
+{
+    cr_assert(lend_name(DIR, "a", A_FILE));
+    for (int i = 0; i < 400000; i++) {
+        char name[16];
+        snprintf(name, sizeof name, "%d", i);
+        (void)lend_name(DIR, name, 0);
+    }
+    struct touched t = {.inos = {DIR}, .names = {{DIR, "a", 1, true}, {DIR, "b", 1, true}}};
+    lent_recall_ahead(lent, THREAD, &t, now_ns);
+    cr_expect_not(is_closed(OTHER_DIR, THREAD));
+}
