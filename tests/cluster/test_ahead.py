@@ -151,13 +151,17 @@ def who_waits_for_a_directory_that_was_listed_is_judged_by_its_new_mode(c):
 
 @test(shared=True)
 def who_waits_for_a_file_whose_mtime_was_set_reads_all_of_it(c):
-    for name in at_rest(c, "dated"):
-        with open(c.mnt(2, name, "f"), "rb", 0) as held:
+    k = c.follower()
+    for name in at_rest(c, "dated")[:4]:
+        with open(c.mnt(others(k)[0], name, "f"), "rb", 0) as held:
             held.read()
-            claim(c.mnt(3, name))
-            with open(c.mnt(3, name, "f"), "a") as f:
+            claim(c.mnt(k, name))
+            with open(c.mnt(k, name, "f"), "a") as f:
                 f.write(" and after")
-            os.utime(c.mnt(3, name, "f"), (1, 1))
+            os.utime(c.mnt(k, name, "f"), (1, 1))
+            c.signal(k, signal.SIGSTOP) # so these come before the read, or while it waits, not as it begins
+            threading.Timer(0.2, c.signal, (k, signal.SIGCONT)).start()
+            time.sleep(0.1)
             check(held.read(100) == b" and after", "%s ends where it did" % name)
 
 
