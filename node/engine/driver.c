@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "node/engine/gathering.h"
 #include "node/engine/held.h"
 
 struct driver {
@@ -22,6 +23,7 @@ struct driver {
     struct held_list held;            /* wait for a PERSIST */
     struct held_list to_self;         /* wait for their turn */
     bool appended;                    /* records since the last commit */
+    struct gathering gathering;       /* decided slots that the store's thread has not got */
     struct paxos_view view;
     struct peer_message outgoing;
     struct effects effects; /* large: last */
@@ -146,6 +148,7 @@ static void perform_decide(struct driver *d, const struct pvalue *decided)
     d->records[d->decided % SLOTS_HELD_MAX] = d->persisted;
     advance_logged(d);
     store_thread_apply(d->edges.store_thread, decided, d->persisted);
+    gathering_add(&d->gathering, decided->command, d->node);
 }
 
 static void perform_persist(struct driver *d, const struct persist *persist)
@@ -173,6 +176,7 @@ static void perform(struct driver *d, const struct effect *e)
         perform_decide(d, &e->decide);
         break;
     case EFFECT_READ_READY:
+        gathering_on_read(&d->gathering);
         d->edges.on_read_ready(d->edges.context, e->read_ready.read, e->read_ready.slot);
         break;
     case EFFECT_FETCH: /* the log thread reads behind all appended so far: `after` is kept */
@@ -214,7 +218,10 @@ static void step(struct driver *d, struct event *event)
     d->edges.on_view(d->edges.context, &d->view); /* first: see reads_is_current() */
     for (uint32_t i = 0; i < d->effects.count; i++)
         perform(d, &d->effects.list[i]);
-    store_thread_commit(d->edges.store_thread);
+    if (event->kind == EVENT_TICK)
+        gathering_on_tick(&d->gathering);
+    if (gathering_take(&d->gathering))
+        store_thread_commit(d->edges.store_thread);
     effects_clear(&d->effects);
 }
 

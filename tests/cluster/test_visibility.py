@@ -75,6 +75,27 @@ def an_overwrite_is_read_through_a_descriptor_opened_long_before(c):
 
 
 @test(shared=True)
+def the_last_of_many_changes_is_there_for_hosts_that_only_watched_them(c):
+    """They apply such a stream later, and together. Nobody claims the top directory."""
+    at = lambda k, name: c.mnt(k, "stream-%s" % name)
+    open(at(1, 0), "w").close()
+    held = {k: os.open(at(k, 0), os.O_RDWR) for k in (1, 2, 3)}
+    for turn in range(60):
+        k, kind = turn % 3 + 1, turn // 3 % 2
+        for i in range(30):
+            os.pwrite(held[k], b"%04d%04d" % (turn, i), 0)
+        if kind:
+            os.rename(at(k, 0), at(k, 1))
+        for n in others(k):
+            check(os.path.exists(at(n, 0)) != kind, "turn %d: n%d is wrong about the name" % (turn, n))
+            check(os.pread(held[n], 8, 0) == b"%04d0029" % turn, "turn %d: n%d reads what is old" % (turn, n))
+        if kind:
+            os.rename(at(k, 1), at(k, 0))
+    for fd in held.values():
+        os.close(fd)
+
+
+@test(shared=True)
 def what_a_process_has_written_is_read_while_it_writes_on(c):
     at = directory(c, "records")
     record = lambda i: b"%08d" % i * 37 # no divisor of a page

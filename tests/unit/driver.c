@@ -5,7 +5,9 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "fs/command.h"
 #include "node/engine/driver.h"
+#include "node/engine/gathering.h"
 
 enum { SELF = 1, OTHER = 2, EVENTS_MAX = 64 };
 
@@ -294,6 +296,34 @@ Test(driver, what_is_decided_in_one_step_goes_to_the_store_at_once)
     want_decide(12);
     step();
     cr_expect_str_eq(done, "apply 11, send 2, apply 12, commit 2");
+}
+
+/* A step that is no tick. */
+static void flush(void)
+{
+    done[0] = '\0';
+    driver_flush(d);
+}
+
+Test(driver, another_hosts_stream_goes_to_the_store_with_the_next_tick_or_read)
+{
+    static uint8_t bytes[KIB];
+    uint64_t slot = 10;
+    command.node = OTHER;
+    command.bytes = bytes;
+    command.size = (uint32_t)fs_command_encode(&(struct fs_command){.op = FS_WRITE, .ino = 5},
+                                               bytes, sizeof bytes);
+    for (int i = 0; i < GATHERING_STREAM + 2; i++) {
+        want_decide(++slot);
+        flush();
+    }
+    cr_expect_str_eq(done, "apply 20");
+    step();
+    cr_expect_str_eq(done, "commit 2");
+    want_decide(++slot);
+    want((struct effect){.kind = EFFECT_READ_READY, .read_ready = {.read = 1, .slot = slot}});
+    flush();
+    cr_expect_str_eq(done, "apply 21, ready 1, commit 1");
 }
 
 Test(driver, decided_slots_alone_are_given_and_what_the_log_lacks_is_said)

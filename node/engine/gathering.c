@@ -1,0 +1,49 @@
+#include "node/engine/gathering.h"
+
+#include "fs/touched.h"
+
+/* Another host changes files. Whoever looks at them here waits as a read, and so is noticed. */
+static bool could_wait(const struct command *command, uint64_t node)
+{
+    struct fs_command c;
+    if (command->node == node || fs_command_decode(command->bytes, command->size, &c) < 0)
+        return false;
+    const struct touched touched = touched_by(&c);
+    return c.op == FS_AHEAD || (touched.inos[0] != 0 && !touched.claimed);
+}
+
+void gathering_add(struct gathering *g, const struct command *command, uint64_t node)
+{
+    if (!could_wait(command, node)) {
+        g->is_awaited = true;
+    } else if (g->stream < GATHERING_STREAM) {
+        g->is_awaited = true;
+        g->stream++;
+    }
+    g->changes += fs_command_changes(command->bytes, command->size);
+    g->bytes += command->size;
+    g->has_news = true;
+}
+
+void gathering_on_tick(struct gathering *g)
+{
+    if (!g->has_news)
+        g->stream = 0;
+    g->has_news = false;
+    g->is_awaited = true;
+}
+
+void gathering_on_read(struct gathering *g)
+{
+    g->stream = 0;
+    g->is_awaited = true;
+}
+
+bool gathering_take(struct gathering *g)
+{
+    if (!g->is_awaited && g->changes < GATHERING_CHANGES_MAX && g->bytes < GATHERING_BYTES_MAX)
+        return false;
+    g->changes = g->bytes = 0;
+    g->is_awaited = false;
+    return true;
+}
