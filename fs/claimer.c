@@ -300,9 +300,20 @@ void claimer_made(struct claimer *c, uint32_t size, uint64_t now_ns, struct clai
     c->bytes += size;
     c->unsent_bytes += size;
     *size_of(c, c->last) = size;
-    if (now_ns - c->sent_ns >= GATHER_MAX_NS)
+    c->syncs.since++;
+    if (now_ns - c->sent_ns >= GATHER_MAX_NS || c->syncs.since == c->syncs.expected)
         send_all(c, now_ns, out);
     send_gathered(c, out);
+}
+
+void claimer_on_sync(struct claimer *c, uint64_t now_ns)
+{
+    if (c->syncs.since == 0)
+        return;
+    c->syncs.expected = c->syncs.since == c->syncs.before ? c->syncs.since : 0;
+    c->syncs.before = c->syncs.since;
+    c->syncs.since = 0;
+    c->sent_ns = now_ns; /* the next changes have their whole time to gather */
 }
 
 struct claimer_barrier claimer_barrier(const struct claimer *c)

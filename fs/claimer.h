@@ -79,6 +79,11 @@ struct claimer {
     uint64_t yield;                           /* as which change; 0: it does not yield yet */
     struct claimer_barrier lost;              /* the first change of the last loss */
     uint64_t claiming;                        /* the directory of the FS_CLAIM under way */
+    /* Changes from one fsync to the next. Where they were as many twice, the next ones leave once
+     * they are as many again, and are on their way while their caller gets to its fsync. */
+    struct {
+        uint64_t since, before, expected; /* expected 0: there is no such habit */
+    } syncs;
     /* [busy] own changes under way that are not made ahead; id 0: free */
     struct {
         uint64_t id;
@@ -141,6 +146,8 @@ bool claimer_begin(struct claimer *c, uint64_t id, const struct claimer_looks *l
 void claimer_end(struct claimer *c, uint64_t id, uint64_t dir, uint64_t now_ns,
                  struct claimer_effects *out);
 
+/* An fsync has begun, and is about to await the barrier. */
+void claimer_on_sync(struct claimer *c, uint64_t now_ns);
 /* All that was answered ahead so far: what fsync waits for. */
 struct claimer_barrier claimer_barrier(const struct claimer *c);
 /* Somebody waits for @barrier: all before it leaves at once. */

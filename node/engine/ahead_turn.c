@@ -254,6 +254,7 @@ static enum turn take_turn(struct ahead *a, struct request *r, struct result *re
     if (is_after_loss(a, r, result, &turn))
         return turn;
     if (!r->bytes) {
+        claimer_on_sync(&a->claimer, clock_now_ns());
         r->passing.barrier = claimer_barrier(&a->claimer);
         return pass(a, r, result);
     }

@@ -553,6 +553,7 @@ static void one_step(bool is_calm)
     if (chance(100))
         has_lease = false;
     if (chance(30) && !synced_change) {
+        claimer_on_sync(&claimer, now_ns);
         synced = claimer_barrier(&claimer);
         synced_change = last_change;
     }

@@ -213,6 +213,53 @@ Test(claimer, sends_at_once_what_somebody_waits_for)
     cr_expect_eq(out.all[1].number, 5);
 }
 
+/* @count changes, an fsync, and a millisecond until all is applied. True: they had left before the
+ * fsync, and in one command. */
+static bool leave_before_their_sync(int count)
+{
+    make_more(count, 100);
+    bool have_left = out.count > 0;
+    claimer_on_sync(&c, now_ns);
+    claimer_await(&c, claimer_barrier(&c), &out);
+    cr_expect_eq(out.count, 1);
+    expect_sent(0, c.first, c.last);
+    applied_after(1, c.last);
+    return have_left;
+}
+
+Test(claimer, sends_before_the_fsync_where_that_always_follows_as_many_changes)
+{
+    applied((struct claimer_term){.number = 1});
+    for (int count = 3; count > 0; count--) {
+        for (int i = 0; i < 4; i++) {
+            cr_expect_eq(leave_before_their_sync(count), i >= 2, "%d changes, round %d", count, i);
+            claimer_on_sync(&c, now_ns); /* of the directory, which has nothing to wait for */
+        }
+    }
+}
+
+Test(claimer, takes_no_more_slots_than_fsyncs_where_their_changes_differ)
+{
+    static const int counts[] = {17, 1, 2}; /* an INSERT of SQLite */
+    applied((struct claimer_term){.number = 1});
+    for (int i = 0; i < 30; i++)
+        cr_expect_not(leave_before_their_sync(counts[i % 3]), "round %d", i);
+}
+
+Test(claimer, lets_what_follows_an_fsync_gather_for_the_whole_time)
+{
+    applied((struct claimer_term){.number = 1});
+    now_ns += 3 * NS_PER_MS;
+    cr_expect_not(leave_before_their_sync(2));
+    now_ns += 2 * NS_PER_MS;
+    cr_expect_not(leave_before_their_sync(1));
+    make_more(1, 100);
+    applied_after(2, 3);
+    cr_expect_eq(out.count, 0, "the last command has left 3 ms ago");
+    applied_after(1, 3);
+    expect_sent(0, 4, 4);
+}
+
 Test(claimer, has_few_commands_in_the_log_at_once)
 {
     applied((struct claimer_term){.number = 1});
