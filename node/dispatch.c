@@ -181,9 +181,9 @@ static void on_status_tick(uv_timer_t *handle)
 
 /* ---- the loop's other handles ---- */
 
-static void on_wake(uv_async_t *handle)
+static void on_wake(void *node)
 {
-    struct node *n = handle->data;
+    struct node *n = node;
     if (n->host.stop_phase == STOP_CLOSING)
         return;
     threads_drain(n);
@@ -213,8 +213,8 @@ static void on_signal_anew(uv_signal_t *handle, int signal_number)
 void dispatch_init(struct node *n)
 {
     uv_loop_init(&n->host.loop);
-    uv_async_init(&n->host.loop, &n->host.wake, on_wake);
-    n->host.wake.data = n;
+    int rc = waker_open(&n->host.waker, &n->host.loop, on_wake, n);
+    ASSERT(rc == 0); /* one descriptor of a process that has just begun */
 }
 
 void dispatch_open(struct node *n)

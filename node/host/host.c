@@ -21,7 +21,7 @@ enum { OWN_COMMAND_SIZE_MAX = 512 };
 void host_wake(void *host)
 {
     struct host *h = host;
-    uv_async_send(&h->wake);
+    waker_wake(&h->waker);
 }
 
 void host_fail(void *host, const char *doing, int error)
@@ -29,7 +29,7 @@ void host_fail(void *host, const char *doing, int error)
     struct host *h = host;
     atomic_store(&h->failure_doing, doing);
     atomic_store(&h->failure, error);
-    uv_async_send(&h->wake);
+    waker_wake(&h->waker);
 }
 
 bool host_is_serving(const struct host *h)
@@ -96,7 +96,7 @@ static void complete(struct request *r, int error, const struct fs_outcome *outc
     struct host *h = own->host;
     int rc = queue_push(&h->submitted, &r->item, 0);
     ASSERT(rc == 0); /* the queue has no bound and is never closed */
-    uv_async_send(&h->wake);
+    waker_wake(&h->waker);
 }
 
 void host_submit(struct host *h, const struct fs_command *c, host_done done, void *context)

@@ -18,6 +18,7 @@
 #include "node/engine/reads.h"
 #include "node/engine/scrubber.h"
 #include "node/host/estate.h"
+#include "node/host/waker.h"
 #include "node/state/config.h"
 #include "node/state/shares.h"
 #include "rpc/admin.h"
@@ -84,7 +85,7 @@ struct host {
     bool has_session;      /* the last daemon's, which goes on */
 
     uv_loop_t loop;
-    uv_async_t wake; /* runs the loop when another thread left something for it */
+    struct waker waker; /* runs the loop when another thread left something for it */
 
     struct store *store;
     struct wal_thread *wal_thread;

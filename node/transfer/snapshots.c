@@ -167,7 +167,7 @@ static void on_installed(void *context, bool is_installed)
     }
     store_thread_resume(h->store_thread);
     atomic_store(&h->has_progressed, true); /* reads may wait for it */
-    uv_async_send(&h->wake);
+    host_wake(h);
 }
 
 static void wake(void *context)
