@@ -177,11 +177,13 @@ static bool is_in_fcntl(pid_t thread, unsigned long *fd, unsigned long *command)
     return sscanf(text, "%ld %lx %lx", &number, fd, command) == 3 && number == SYS_fcntl;
 }
 
-bool caller_locks_open_file(pid_t thread)
+enum caller_lock caller_lock_kind(pid_t thread)
 {
     unsigned long fd, command;
-    return is_in_fcntl(thread, &fd, &command) &&
-           (command == F_OFD_SETLK || command == F_OFD_SETLKW);
+    if (!is_in_fcntl(thread, &fd, &command))
+        return CALLER_LOCK_UNKNOWN;
+    return command == F_OFD_SETLK || command == F_OFD_SETLKW ? CALLER_LOCK_OF_OPEN_FILE
+                                                             : CALLER_LOCK_OF_PROCESS;
 }
 
 bool caller_writes_in_place(pid_t thread)

@@ -11,9 +11,10 @@
 /* True: @thread is being killed, or has a signal pending that will end its process. False also
  * where nobody can tell: it is gone, or of another pid namespace (0). Any thread; does not wait. */
 bool caller_is_ending(pid_t thread);
-/* True: @thread locks by fcntl(F_OFD_SETLK or F_OFD_SETLKW), whose request looks like any other
- * lock's. False also where nobody can tell. */
-bool caller_locks_open_file(pid_t thread);
+/* Whose the lock is that @thread asks for by fcntl(): the request of F_OFD_SETLK and F_OFD_SETLKW
+ * looks like any other lock's. */
+enum caller_lock { CALLER_LOCK_UNKNOWN, CALLER_LOCK_OF_PROCESS, CALLER_LOCK_OF_OPEN_FILE };
+enum caller_lock caller_lock_kind(pid_t thread);
 /* @thread writes by pwritev2(RWF_NOAPPEND): where it says, also through a descriptor that appends.
  * musl's pwrite() does. False also where nobody can tell. */
 bool caller_writes_in_place(pid_t thread);

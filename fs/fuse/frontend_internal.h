@@ -42,6 +42,10 @@ struct worker {
     _Atomic uint32_t lending; /* odd while it reads and answers what may be lent */
     _Atomic uint64_t passes; /* how often it was about to read a request */
     bool ended;              /* under threads_lock */
+    /* Who has locked through a handle lately, and is a process, not the open file itself. */
+    struct locker {
+        uint64_t handle, owner;
+    } lockers[7]; /* a prime: handles are mostly even */
 };
 
 struct frontend {

@@ -306,13 +306,27 @@ static struct fs_lock lock_of(const struct frontend *f, const struct fuse_file_i
     };
 }
 
+/* To look at the caller takes as long as the lock itself, and SQLite takes five for each row. An
+ * owner that was a process never is the open file behind the same handle. */
+static bool is_of_open_file(fuse_req_t fuse, const struct fs_lock *lock)
+{
+    struct worker *w = worker_self();
+    struct locker *known = &w->lockers[lock->handle % ARRAY_COUNT(w->lockers)];
+    if (known->handle == lock->handle && known->owner == lock->owner)
+        return false;
+    enum caller_lock kind = caller_lock_kind(fuse_req_ctx(fuse)->pid);
+    if (kind == CALLER_LOCK_OF_PROCESS)
+        *known = (struct locker){lock->handle, lock->owner};
+    return kind == CALLER_LOCK_OF_OPEN_FILE;
+}
+
 static void on_setlk(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *file,
                      struct flock *range, int sleeps)
 {
     struct frontend *f = fuse_req_userdata(fuse);
     struct fs_lock lock = lock_of(f, file, range);
     lock.flags |= sleeps ? FS_LOCK_WAIT : FS_LOCK_TRY;
-    if (range->l_type != F_UNLCK && caller_locks_open_file(fuse_req_ctx(fuse)->pid))
+    if (range->l_type != F_UNLCK && is_of_open_file(fuse, &lock))
         lock.flags |= FS_LOCK_OPEN_FILE;
     if (range->l_type != F_UNLCK)
         ask(fuse, ino, &lock);

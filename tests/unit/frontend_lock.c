@@ -67,16 +67,21 @@ static void count(void *context, uint64_t of, const struct lock *l, bool is_held
     counts[is_held]++;
 }
 
-static uint32_t locks(bool held)
+static uint32_t counted(void (*by)(void *, uint64_t, const struct lock *, bool), bool held)
 {
     struct store_reader *reader;
     uint32_t counts[2] = {0};
     cr_assert_eq(store_reader_new(local_backend_store(b), &reader), 0);
     cr_assert_eq(store_read_begin(reader), 0);
-    cr_assert_eq(store_locks(reader, count, counts), 0);
+    cr_assert_eq(store_locks(reader, by, counts), 0);
     store_read_end(reader);
     store_reader_free(reader);
     return counts[held];
+}
+
+static uint32_t locks(bool held)
+{
+    return counted(count, held);
 }
 
 static void wait_for(bool held, uint32_t expected)
@@ -147,6 +152,21 @@ Test(frontend_lock, ends_with_the_last_descriptor_or_with_any_of_the_process)
     cr_expect_eq(lock(other, OPEN_FILE, F_WRLCK, false), 0);
     cr_expect_eq(close(other), 0);
     wait_for(true, 0);
+}
+
+static void count_of_open_files(void *context, uint64_t of, const struct lock *l, bool is_held)
+{
+    count(context, of, l, is_held && (l->as.flags & FS_LOCK_OPEN_FILE));
+}
+
+Test(frontend_lock, tells_those_of_a_process_from_those_of_its_open_file_every_time)
+{
+    for (int i = 0; i < 40; i++) { /* so each worker gets both kinds again */
+        enum way way = i % 3 ? FCNTL : OPEN_FILE;
+        cr_assert_eq(lock(fd, way, F_WRLCK, false), 0);
+        cr_assert_eq(counted(count_of_open_files, true), way == OPEN_FILE, "lock %d", i);
+        cr_assert_eq(lock(fd, way, F_UNLCK, false), 0);
+    }
 }
 
 /* The kernel tells of the last close once that has returned. */
