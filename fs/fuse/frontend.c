@@ -353,9 +353,10 @@ static bool end_threads(struct frontend *f)
     return false;
 }
 
-bool frontend_has_news(const struct frontend *f)
+/* In this order: a notice that was put off is in the queue before it is in no list. */
+bool frontend_has_news(struct frontend *f)
 {
-    return notify_is_busy(f->notify);
+    return old_pages_are_left(f) || notify_is_busy(f->notify);
 }
 
 bool frontend_has_ended(const struct frontend *f)

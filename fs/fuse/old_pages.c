@@ -63,3 +63,11 @@ void old_pages_tick(struct frontend *f, uint64_t now_ns)
     p->count = kept;
     pthread_mutex_unlock(&f->calls_lock);
 }
+
+bool old_pages_are_left(struct frontend *f)
+{
+    pthread_mutex_lock(&f->calls_lock);
+    bool are_left = f->old_pages.count > 0;
+    pthread_mutex_unlock(&f->calls_lock);
+    return are_left;
+}

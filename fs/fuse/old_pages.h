@@ -7,6 +7,7 @@
 #ifndef FS_OLD_PAGES_H
 #define FS_OLD_PAGES_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 struct frontend;
@@ -23,5 +24,7 @@ struct old_pages {
 /* Any thread. */
 void old_pages_drop(struct frontend *f, uint64_t ino);
 void old_pages_tick(struct frontend *f, uint64_t now_ns);
+/* Notices wait: should this daemon end, the next one has to send them. */
+bool old_pages_are_left(struct frontend *f);
 
 #endif

@@ -162,6 +162,36 @@ def programs_notice_no_crash_and_no_restart_of_their_daemon(c):
     check("nothing is locked" in run(PAXFS, "locks", "--state", c.state(k)).output, "locks are left")
 
 
+@test(alone=False)
+def no_old_page_stays_of_a_file_whose_mtime_was_put_back_just_before_a_crash(c):
+    """The kernel is to hear of that a moment after a read that has waited for another host's claim."""
+    if kernel() < (6, 9):
+        return # test_no_repeats.py
+    k, leader = c.follower(), c.leader()
+    c.await_ahead(leader)
+    for turn in range(2):
+        there = c.mnt(leader, "d%d" % turn, "f")
+        os.mkdir(os.path.dirname(there))
+        with open(there, "wb") as f:
+            f.write(b"old")
+        before = os.stat(there)
+        with open(c.mnt(k, "d%d" % turn, "f"), "rb", 0) as held, open(there, "r+b", 0) as f:
+            held.read()
+            made = lambda: c.status(leader)["ahead"]["changes_made"]
+            count, pid, sweeps = made(), c.pid(k), c.log(k).count("event=swept")
+            wait_until(lambda: os.pwrite(f.fileno(), b"new", 0) and made() > count, 10, "a write that is made ahead")
+            os.utime(there, ns=(before.st_atime_ns, before.st_mtime_ns))
+            c.signal(leader, signal.SIGSTOP)
+            threading.Timer(0.1, c.signal, (leader, signal.SIGCONT)).start()
+            os.pread(held.fileno(), 3, 0)
+            end = now() + 0.13
+            while now() < end: # so its log says that the mtime is decided
+                os.utime(c.mnt(leader))
+            os.kill(pid, signal.SIGKILL)
+            wait_until(lambda: c.log(k).count("event=swept") > sweeps, 10, "the next daemon")
+            wait_until(lambda: os.pread(held.fileno(), 3, 0) == b"new", 1, "the new bytes")
+
+
 @test(up=False, alone=False)
 def the_holder_gives_all_to_the_next_daemon_and_ends_with_one_that_was_stopped(c):
     said = run(os.path.join(BIN, "paxfs-holder"), sys.executable, "-c", CRASHES_THEN_STOPS).output
