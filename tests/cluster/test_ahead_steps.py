@@ -12,24 +12,50 @@ ANSWERS = 20 # of each daemon, before it is killed
 KILLS = 3
 
 
-@test(limit=180)
-def what_a_daemon_did_not_come_to_answer_is_done_once(c):
-    k = c.follower()
+def kill_before_answers(c, k):
+    """The daemons of node @k are killed from now on. Returns a function: how many were."""
     steps = os.path.join(c.dir, "steps")
     c.stop(k)
     run(os.path.join(DEBUG, "paxfs"), "dev", "start", "n%d" % k, "--dir", c.dir, timeout=40,
         env=dict(os.environ, PAXFS_FAULT="answer:ahead,%d" % ANSWERS, PAXFS_FAULT_LOG=steps))
-    work = Changes(c, k, "work") # names that must be new, and lines that are appended
 
     def killed():
         with open(steps) as f:
             return f.read().count("answer:ahead !")
+    return killed
+
+
+@test(limit=180)
+def what_a_daemon_did_not_come_to_answer_is_done_once(c):
+    k = c.follower()
+    killed = kill_before_answers(c, k)
+    work = Changes(c, k, "work") # names that must be new, and lines that are appended
     wait_until(lambda: killed() >= KILLS or work.has_ended(), 60, "daemons that were killed before an answer")
     work.end()
     check(killed() >= KILLS, "there were %d kills" % killed())
     for n in (1, 2, 3):
         work.kept(n)
     note("%d kills, %d changes" % (killed(), work.done))
+
+
+@test(limit=180)
+def a_small_copy_that_a_daemon_did_not_come_to_answer_says_how_much_it_was(c):
+    k, content, copies = c.follower(), os.urandom(3000), 0
+    killed = kill_before_answers(c, k)
+    os.mkdir(c.mnt(k, "work"))
+    with open(c.mnt(k, "work/from"), "w+b", 0) as source, open(c.mnt(k, "work/to"), "wb", 0) as to:
+        source.write(content)
+
+        def copy():
+            nonlocal copies
+            size = os.copy_file_range(source.fileno(), to.fileno(), 1 << 20, 0)
+            check(size == len(content), "copy %d was of %d bytes" % (copies, size))
+            copies += 1
+            return killed() >= 2
+        wait_until(copy, 60, "daemons that were killed before an answer")
+    for n in (1, 2, 3):
+        with open(c.mnt(n, "work/to"), "rb") as f:
+            check(f.read() == content * copies, "n%d has something else" % n)
 
 
 @test(limit=180)
