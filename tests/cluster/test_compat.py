@@ -14,6 +14,7 @@ TIMED = True # run by themselves, but for those that say otherwise
 
 RELEASED = "f9b9dab" # version 0.1.0
 BEFORE = "cf21b02"   # version 0.2.0, the one before today's
+CLAIMS = "748500f"   # version 0.3.0, the first with claims
 LEVEL = 3            # today's
 COMPAT = os.path.join(harness.REPOSITORY, "tests", "compat")
 CLONE_NEWNET = 0x40000000
@@ -73,28 +74,37 @@ def level(c: harness.Cluster, k: int) -> int:
 
 
 def check_stored(c: harness.Cluster, stored: list[str]) -> None:
-    for k in (1, 2, 3):
+    for k in (3, 2, 1): # n3 may have changes to send, which nobody is to wait for
         found = run(sys.executable, os.path.join(COMPAT, "manifest.py"), c.mnt(k)).output.splitlines()
         check(found == stored, "n%d lacks, or has besides:\n%s" %
               (k, "\n".join(sorted(set(stored) ^ set(found))[:20])))
     check_no_quarantine(c)
 
 
-@test(up=False, alone=False)
-def what_the_released_version_stored_opens_whole(c: harness.Cluster) -> None:
+def open_stored(c: harness.Cluster, commit: str) -> None:
     # The stored addresses are of port 7600, which another cluster of this machine may have.
     check(ctypes.CDLL(None).unshare(CLONE_NEWNET) == 0, "no network of its own")
     run("ip", "link", "set", "lo", "up")
     os.mkdir(c.dir)
-    run("tar", "--zstd", "-xf", os.path.join(COMPAT, RELEASED + ".tar.zst"), "-C", c.dir)
+    run("tar", "--zstd", "-xf", os.path.join(COMPAT, commit + ".tar.zst"), "-C", c.dir)
     c.dev("up", 3)
-    with open(os.path.join(COMPAT, RELEASED + ".manifest")) as f:
+    with open(os.path.join(COMPAT, commit + ".manifest")) as f:
         stored = f.read().splitlines()
     check_stored(c, stored)
     finish(c, 1)
     c.kill(2) # it opens what is of both levels
     c.start(2)
     check_stored(c, stored)
+
+
+@test(up=False, alone=False)
+def what_the_released_version_stored_opens_whole(c: harness.Cluster) -> None:
+    open_stored(c, RELEASED)
+
+
+@test(up=False, alone=False)
+def so_does_what_hosts_stored_that_worked_ahead_and_what_one_had_not_sent(c: harness.Cluster) -> None:
+    open_stored(c, CLAIMS)
 
 
 def upgrade_one_by_one(c: harness.Cluster, commit: str, refusal: str) -> None:

@@ -1,0 +1,96 @@
+#!/usr/bin/env python3
+"""Keep what a released version stores: sudo unshare --net tests/compat/store.py COMMIT
+
+Writes COMMIT.tar.zst and COMMIT.manifest beside this file, for tests/cluster/test_compat.py. All three hosts
+have claims. Some changes are in a checkpoint, some only in the log, and n3 has saved some that it could not
+send. The manifest is what that version itself shows once it has opened this."""
+import fcntl, os, random, signal, subprocess, sys, tempfile, time
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+CHECKPOINT_S = 7
+
+
+def run(*command: str) -> str:
+    return subprocess.run(command, check=True, stdout=subprocess.PIPE, text=True).stdout
+
+
+def work(top: str) -> None:
+    """Each kind of change, in a new directory that is claimed by then."""
+    os.mkdir(top)
+    os.chdir(top)
+    for i in range(10):
+        os.mkdir("d%d" % i)
+        time.sleep(0.02)
+    with open("d0/data", "wb", 0) as f:
+        fcntl.lockf(f, fcntl.LOCK_EX)
+        f.write(random.randbytes(40000))
+        os.pwrite(f.fileno(), b"behind a hole", 200000)
+        os.posix_fallocate(f.fileno(), 0, 300000)
+    for name in "small", "replaced", "gone", "cut":
+        with open("d1/" + name, "ab") as f:
+            f.write(random.randbytes(500))
+    run("cp", "d1/small", "d1/copy")
+    run("setfacl", "-m", "u:7:r", "d1/small")
+    run("setfacl", "-d", "-m", "g:8:rx", "d2")
+    os.rename("d1/copy", "d1/replaced")
+    os.rename("d3", "d2/moved")
+    os.link("d1/small", "d1/same")
+    os.link("d0/data", "d2/far")
+    os.symlink("../d1/small", "d2/link")
+    os.mkfifo("d2/fifo")
+    os.setxattr("d1/cut", "user.a", b"\0value")
+    os.truncate("d1/cut", 7)
+    os.chown("d1/cut", 1000, 100)
+    os.chmod("d1/cut", 0o4750)
+    os.utime("d1/cut", ns=(1, 2))
+    os.unlink("d1/gone")
+    os.rmdir("d4")
+    os.chdir("/")
+
+
+def store(paxfs: str, place: str, out: str) -> None:
+    def dev(*verb: str) -> None:
+        run(paxfs, "dev", *verb, "--dir", place)
+
+    def pid(node: str) -> int:
+        with open(os.path.join(place, node, "paxfsd.pid")) as f:
+            return int(f.read())
+
+    dev("up", "3")
+    for name, pause in ("checkpointed", CHECKPOINT_S), ("logged", 0):
+        for node in "n1", "n2", "n3":
+            work(os.path.join(place, node, "mnt", name + "-" + node))
+        time.sleep(pause)
+    for node in "n1", "n2":
+        os.kill(pid(node), signal.SIGSTOP)
+    with open(os.path.join(place, "n3/mnt/logged-n3/d5/saved"), "wb") as f:
+        f.write(b"answered, and in no log of a majority")
+    dev("stop", "n3")
+    for node in "n1", "n2":
+        dev("kill", node)
+    with open(os.path.join(place, "n3/paxfsd.log")) as f:
+        if "event=changes_saved" not in f.read():
+            sys.exit("store: n3 has saved nothing")
+    run("tar", "-I", "zstd -19 --long", "-cSf", out + ".tar.zst", "-C", place, "--exclude", "*.sock",
+        "dev", "n1/state", "n2/state", "n3/state")
+    dev("up", "3")
+    with open(out + ".manifest", "w") as f:
+        f.write(run(sys.executable, os.path.join(HERE, "manifest.py"), os.path.join(place, "n3/mnt")))
+
+
+def main() -> None:
+    if len(sys.argv) != 2:
+        sys.exit(__doc__)
+    paxfs = os.path.join(run(os.path.join(HERE, "build"), sys.argv[1]).splitlines()[-1], "paxfs")
+    run("ip", "link", "set", "lo", "up")
+    with tempfile.TemporaryDirectory(dir="/var/tmp") as top:
+        place = os.path.join(top, "cluster")
+        try:
+            store(paxfs, place, os.path.join(HERE, sys.argv[1]))
+        finally:
+            os.chdir("/")
+            run(paxfs, "dev", "down", "--delete", "--dir", place)
+
+
+if __name__ == "__main__":
+    main()
