@@ -54,7 +54,7 @@ int apply_setattr(struct apply *a)
     if (set & FS_SET_GID)
         inode.attr.gid = a->c->set_gid;
     if (set_times(a, &inode.attr))
-        apply_emit_mtime(a, inode.attr.ino);
+        apply_emit_mtime(a, &inode.attr);
     /* Also when nothing is set: chown(-1, -1) changes the ctime. */
     rc = apply_put_changed(a, &inode);
     a->outcome->attr = inode.attr;

@@ -92,7 +92,7 @@ int apply_put_modified(struct apply *a, struct inode *inode)
 {
     /* The time went back, or somebody chose a later one: this one may come a second time. */
     if (a->time_ns <= inode->attr.mtime_ns)
-        apply_emit_mtime(a, inode->attr.ino);
+        apply_emit_mtime(a, &inode->attr);
     inode->attr.mtime_ns = a->time_ns;
     return apply_put_changed(a, inode);
 }
@@ -134,9 +134,10 @@ void apply_emit_moved(struct apply *a, const struct dirent_name *n, const struct
     apply_emit(a, change);
 }
 
-void apply_emit_mtime(struct apply *a, uint64_t ino)
+void apply_emit_mtime(struct apply *a, const struct fs_attr *attr)
 {
-    apply_emit(a, (struct fs_change){.kind = FS_MTIME_SET, .ino = ino});
+    bool is_dir = S_ISDIR(attr->mode);
+    apply_emit(a, (struct fs_change){.kind = FS_MTIME_SET, .ino = attr->ino, .is_dir = is_dir});
 }
 
 void apply_emit_data(struct apply *a, uint64_t ino, uint64_t offset, uint64_t size)

@@ -354,7 +354,7 @@ static bool end_threads(struct frontend *f)
 }
 
 /* In this order: a notice that was put off is in the queue before it is in no list. */
-bool frontend_has_news(struct frontend *f)
+bool frontend_has_news(const struct frontend *f)
 {
     return old_pages_are_left(f) || notify_is_busy(f->notify);
 }
@@ -460,7 +460,7 @@ void frontend_on_change(struct frontend *f, const struct fs_change *change)
         return;
     case FS_MTIME_SET:
         if (is_foreign && inode_refs_holds(f->config.inodes, change->ino))
-            old_pages_drop(f, change->ino);
+            old_pages_drop(f, change->ino, change->is_dir);
         return;
     case FS_DATA: /* attributes have no timeout, and their mtime drops the pages */
     case FS_ORPHANED:

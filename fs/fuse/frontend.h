@@ -171,7 +171,7 @@ struct frontend_wait {
 uint32_t frontend_waits(struct frontend *f, struct frontend_wait *list, uint32_t room);
 
 /* The kernel is yet to be told of changes that came by frontend_on_change(). */
-bool frontend_has_news(struct frontend *f);
+bool frontend_has_news(const struct frontend *f);
 /* @f's mount is gone, and the node was told so (see unmounted()). */
 bool frontend_has_ended(const struct frontend *f);
 /* True: the kernel serves this mount at its directory. False: it was unmounted, lazily perhaps, or

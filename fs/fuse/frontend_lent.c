@@ -47,6 +47,8 @@ static void lend_known(const struct lending *to, const struct fs_attr *attr, str
                               .slot = attr->slot,
                               .is_new = !inode_refs_holds(f->config.inodes, attr->ino),
                               .thread = to->thread};
+    if (old_pages_has(f, attr->ino)) /* a read is to ask */
+        return;
     if (has_one_name(f, attr) && lent_attributes(f->lent, &known, clock_now_ns(), &life->offer))
         life->attributes_ns = to->ns;
 }

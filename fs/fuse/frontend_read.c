@@ -145,6 +145,18 @@ static void reply_attr(const struct read_op *op, const struct found *found)
     fuse_reply_attr(op->fuse, &st, lifetime_seconds(found->life.attributes_ns));
 }
 
+/* The kernel names an open file only where it asks for its own sake, as before a read. */
+static void reply_attr_to_read(const struct read_op *op, const struct found *found)
+{
+    struct fs_attr attr = found->u.attr;
+    attr.mtime_ns ^= old_pages_skew(fuse_req_userdata(op->fuse), attr.ino);
+    struct stat st = attr_to_stat(&attr);
+    if (attr.mtime_ns == found->u.attr.mtime_ns)
+        reply_attr(op, found);
+    else
+        fuse_reply_attr(op->fuse, &st, 0);
+}
+
 static void reply_attr_and_birth(const struct read_op *op, const struct found *found)
 {
     lend_told(fuse_req_userdata(op->fuse), fuse_req_ctx(op->fuse)->pid, &found->u.attr);
@@ -153,11 +165,12 @@ static void reply_attr_and_birth(const struct read_op *op, const struct found *f
 
 static void on_getattr(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *file)
 {
-    (void)file;
     struct read_op op = {look_at_attr,   reply_attr, fuse,
                          .what = "stat", .ino = ino, .is_gate = true};
     if (worker_self()->asked.statx)
         op.reply = reply_attr_and_birth;
+    else if (file)
+        op.reply = reply_attr_to_read;
     read_op_serve(&op);
 }
 

@@ -96,6 +96,23 @@ def the_last_of_many_changes_is_there_for_hosts_that_only_watched_them(c):
 
 
 @test(shared=True)
+def what_was_written_is_read_through_such_a_descriptor_though_the_mtime_was_put_back(c):
+    """Once the kernel is told of such an mtime, it ignores the attributes that it is waiting for."""
+    for top in "", "claimed":
+        os.makedirs(c.mnt(1, top), exist_ok=True)
+        for grows in 0, 1:
+            name = "dated%d" % grows
+            with open(c.mnt(1, top, name), "wb", 0) as f, open(c.mnt(2, top, name), "rb", 0) as held:
+                for i in range(100):
+                    for _ in range(i % 2 * 10 + 1): # alone, or the last of many
+                        os.pwrite(f.fileno(), b"%08d" % i, grows * i)
+                    os.utime(f.fileno(), (5, 5))
+                    found = os.pread(held.fileno(), 8, grows * i)
+                    check(found == b"%08d" % i, "%s/%s has %r after write %d" % (top, name, found, i))
+                    check(os.fstat(held.fileno()).st_mtime_ns == 5 * 10**9, "the mtime is another one")
+
+
+@test(shared=True)
 def what_a_process_has_written_is_read_while_it_writes_on(c):
     at = directory(c, "records")
     record = lambda i: b"%08d" % i * 37 # no divisor of a page
