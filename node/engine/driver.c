@@ -176,7 +176,6 @@ static void perform(struct driver *d, const struct effect *e)
         perform_decide(d, &e->decide);
         break;
     case EFFECT_READ_READY:
-        gathering_on_read(&d->gathering);
         d->edges.on_read_ready(d->edges.context, e->read_ready.read, e->read_ready.slot);
         break;
     case EFFECT_FETCH: /* the log thread reads behind all appended so far: `after` is kept */
@@ -220,6 +219,8 @@ static void step(struct driver *d, struct event *event)
         perform(d, &d->effects.list[i]);
     if (event->kind == EVENT_TICK)
         gathering_on_tick(&d->gathering);
+    if (event->kind == EVENT_READ)
+        gathering_on_read(&d->gathering);
     if (gathering_take(&d->gathering))
         store_thread_commit(d->edges.store_thread);
     effects_clear(&d->effects);

@@ -321,9 +321,9 @@ Test(driver, another_hosts_stream_goes_to_the_store_with_the_next_tick_or_read)
     step();
     cr_expect_str_eq(done, "commit 2");
     want_decide(++slot);
-    want((struct effect){.kind = EFFECT_READ_READY, .read_ready = {.read = 1, .slot = slot}});
     flush();
-    cr_expect_str_eq(done, "apply 21, ready 1, commit 1");
+    driver_step(d, &(struct event){.kind = EVENT_READ, .read = 1});
+    cr_expect_str_eq(done, "apply 21, commit 1");
 }
 
 Test(driver, decided_slots_alone_are_given_and_what_the_log_lacks_is_said)
