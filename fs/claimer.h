@@ -74,7 +74,7 @@ struct claimer {
     uint64_t bytes;
     uint32_t sizes[CLAIMER_QUEUE_MAX]; /* of change n at n % CLAIMER_QUEUE_MAX; 0: not known */
     uint64_t under_way[CLAIMER_COMMANDS_MAX]; /* the last change of each command; 0: free */
-    uint64_t unsent_bytes, sent_ns;           /* when the last ones left */
+    uint64_t unsent_bytes, sent_ns;           /* when the last ones left, by the clock or an fsync */
     uint64_t awaited;                         /* somebody waits for the changes up to this one */
     uint64_t yield;                           /* as which change; 0: it does not yield yet */
     struct claimer_barrier lost;              /* the first change of the last loss */
@@ -146,7 +146,7 @@ bool claimer_begin(struct claimer *c, uint64_t id, const struct claimer_looks *l
 void claimer_end(struct claimer *c, uint64_t id, uint64_t dir, uint64_t now_ns,
                  struct claimer_effects *out);
 
-/* An fsync has begun, and is about to await the barrier. */
+/* An fsync, or a call that waits as one does, is about to await the barrier. */
 void claimer_on_sync(struct claimer *c, uint64_t now_ns);
 /* All that was answered ahead so far: what fsync waits for. */
 struct claimer_barrier claimer_barrier(const struct claimer *c);

@@ -103,7 +103,7 @@ def what_the_released_version_stored_opens_whole(c: harness.Cluster) -> None:
 
 
 @test(up=False, alone=False)
-def so_does_what_hosts_stored_that_worked_ahead_and_what_one_had_not_sent(c: harness.Cluster) -> None:
+def what_hosts_stored_that_worked_ahead_opens_whole_with_what_one_had_not_sent(c: harness.Cluster) -> None:
     open_stored(c, CLAIMS)
 
 
