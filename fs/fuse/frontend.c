@@ -179,6 +179,8 @@ static void serve_device(struct worker *w)
         if (atomic_load(&f->is_paused))
             worker_park(w);
         rc = serve_next(w);
+        if (rc > 0 && device_has_answered()) /* else the node needs the processor, for that call */
+            (void)linger_at(&f->linger, f->config.fuse_fd);
     }
     tell_unmounted(f, rc);
 }

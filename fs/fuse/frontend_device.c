@@ -25,6 +25,13 @@
 
 enum { NOTIFY_RESEND = 7 }; /* linux/fuse.h of Debian 12 is older */
 
+static _Thread_local bool has_answered;
+
+bool device_has_answered(void)
+{
+    return has_answered;
+}
+
 static void to_ino(uint64_t *node)
 {
     *node = NODE_INO(*node);
@@ -68,6 +75,7 @@ static ssize_t device_read(int fd, void *bytes, size_t room, void *context)
 {
     struct frontend *f = context;
     make_pages(bytes, room);
+    has_answered = false;
     ssize_t size = read(fd, bytes, room);
     if (size < (ssize_t)sizeof(struct fuse_in_header))
         return size;
@@ -128,6 +136,7 @@ static ssize_t device_writev(int fd, struct iovec *iov, int count, void *context
         !atomic_exchange(&f->init_answered, true) && answer_init(f, iov, count))
         return (ssize_t)((struct fuse_out_header *)iov[0].iov_base)->len;
     ssize_t size = writev(fd, iov, count);
+    has_answered |= !is_notice;
     if (!is_notice)
         in_flight_end(&f->in_flight, f->config.operations, iov, count);
     /* Expected: the kernel does not hold the notice's inode or name any more, or the mount is gone.

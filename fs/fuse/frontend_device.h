@@ -24,6 +24,8 @@ bool device_is_connected(int fd);
 int device_ask_again(int fd);
 /* A request can be read without waiting. */
 bool device_has_request(int fd);
+/* This thread has written an answer since it last read a request. */
+bool device_has_answered(void);
 /* Detach the mount if it still is at @mountpoint. */
 void device_detach(const char *mountpoint, uint32_t minor);
 /* Let @fd refer to nothing, while others may still use the number. */

@@ -11,6 +11,7 @@
 #include "fs/fuse/frontend.h"
 #include "fs/fuse/inode_refs.h"
 #include "fs/fuse/lent.h"
+#include "fs/fuse/linger.h"
 #include "fs/fuse/locked.h"
 #include "fs/fuse/look.h"
 #include "fs/fuse/lookups.h"
@@ -88,6 +89,7 @@ struct frontend {
 
     _Atomic uint64_t requests;
     struct in_flight in_flight;
+    struct lingering linger;
     pthread_mutex_t calls_lock;
     struct call *calls; /* that wait, oldest first */
     uint32_t call_count;
