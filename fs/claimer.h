@@ -74,7 +74,7 @@ struct claimer {
     uint64_t bytes;
     uint32_t sizes[CLAIMER_QUEUE_MAX]; /* of change n at n % CLAIMER_QUEUE_MAX; 0: not known */
     uint64_t under_way[CLAIMER_COMMANDS_MAX]; /* the last change of each command; 0: free */
-    uint64_t unsent_bytes, sent_ns;           /* when the last ones left, by the clock or an fsync */
+    uint64_t unsent_bytes, sent_ns;           /* when the last ones left, or an fsync came */
     uint64_t awaited;                         /* somebody waits for the changes up to this one */
     uint64_t yield;                           /* as which change; 0: it does not yield yet */
     struct claimer_barrier lost;              /* the first change of the last loss */

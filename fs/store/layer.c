@@ -23,9 +23,9 @@
 
 enum { READERS_MAX = 32 };
 
-/* To be raised when a record of the layer changes, or how one of the store is read. A queue that was
- * left in memory by another layout is lost: a daemon that ends for the next one sends it before.
- * One that was saved (fs/store/saved.h) has to be read still: tests/compat has one. */
+/* To be raised when a record of the layer changes, or how one of the store is read. A queue that
+ * was left in memory by another layout is lost: a daemon that ends for the next one sends it
+ * before. One that was saved (fs/store/saved.h) has to be read still: tests/compat has one. */
 #define LAYOUT UINT64_C(1)
 
 /* Whose layer it is. */

@@ -164,32 +164,23 @@ def programs_notice_no_crash_and_no_restart_of_their_daemon(c):
 
 @test(alone=False)
 def no_old_page_stays_of_a_file_whose_mtime_was_put_back_just_before_a_crash(c):
-    """The kernel is to hear of that a moment after a read that has waited for another host's claim."""
+    """The kernel is to hear of that a moment later: then from the next daemon."""
     if kernel() < (6, 9):
         return # test_no_repeats.py
     k, leader = c.follower(), c.leader()
-    c.await_ahead(leader)
-    for turn in range(2):
-        there = c.mnt(leader, "d%d" % turn, "f")
-        os.mkdir(os.path.dirname(there))
-        with open(there, "wb") as f:
-            f.write(b"old")
-        before = os.stat(there)
-        with open(c.mnt(k, "d%d" % turn, "f"), "rb", 0) as held, open(there, "r+b", 0) as f:
-            held.read()
-            made = lambda: c.status(leader)["ahead"]["changes_made"]
-            count, pid, sweeps = made(), c.pid(k), c.log(k).count("event=swept")
-            wait_until(lambda: os.pwrite(f.fileno(), b"new", 0) and made() > count, 10, "a write that is made ahead")
-            os.utime(there, ns=(before.st_atime_ns, before.st_mtime_ns))
-            c.signal(leader, signal.SIGSTOP)
-            threading.Timer(0.1, c.signal, (leader, signal.SIGCONT)).start()
-            os.pread(held.fileno(), 3, 0)
-            end = now() + 0.13
-            while now() < end: # so its log says that the mtime is decided
-                os.utime(c.mnt(leader))
-            os.kill(pid, signal.SIGKILL)
-            wait_until(lambda: c.log(k).count("event=swept") > sweeps, 10, "the next daemon")
-            wait_until(lambda: os.pread(held.fileno(), 3, 0) == b"new", 1, "the new bytes")
+    with open(c.mnt(leader, "f"), "wb", 0) as f, open(c.mnt(k, "f"), "rb", 0) as held:
+        for turn in range(3):
+            os.pwrite(f.fileno(), b"%d" % turn, 0)
+            os.utime(f.fileno(), (5, 5))
+            if turn > 0:
+                pid, end = c.pid(k), now() + 0.13
+                while now() < end: # so its log says that the mtime is decided
+                    os.utime(c.mnt(leader))
+                os.kill(pid, signal.SIGKILL)
+                wait_until(lambda: c.log(k).count("event=swept") == turn, 10, "the next daemon")
+            wait_until(lambda: os.pread(held.fileno(), 1, 0) == b"%d" % turn, 1, "the new byte")
+            time.sleep(0.4) # no notice is left
+            os.pread(held.fileno(), 1, 0)
 
 
 @test(up=False, alone=False)

@@ -107,6 +107,8 @@ def what_was_written_is_read_through_such_a_descriptor_though_the_mtime_was_put_
                     for _ in range(i % 2 * 10 + 1): # alone, or the last of many
                         os.pwrite(f.fileno(), b"%08d" % i, grows * i)
                     os.utime(f.fileno(), (5, 5))
+                    for _ in range(i // 2 % 2 * 4): # after these the kernel might keep the attributes
+                        os.stat(held.name)
                     found = os.pread(held.fileno(), 8, grows * i)
                     check(found == b"%08d" % i, "%s/%s has %r after write %d" % (top, name, found, i))
                     check(os.fstat(held.fileno()).st_mtime_ns == 5 * 10**9, "the mtime is another one")

@@ -25,6 +25,7 @@ static uint32_t paused, results;
 static bool log_is_stuck, is_waited_for;
 static uint64_t log_holds = UINT64_MAX; /* records up to this one */
 static int failure;
+static uint32_t mtimes_told[2]; /* before their commit, and after it */
 
 static void on_result(void *context, const struct command *command, uint64_t decided_ns,
                       const struct store_applied *result)
@@ -37,7 +38,9 @@ static void on_result(void *context, const struct command *command, uint64_t dec
 
 static void on_change(void *context, const struct fs_change *change)
 {
-    (void)context, (void)change;
+    (void)context;
+    if (change->kind == FS_MTIME_SET)
+        mtimes_told[store_applied(f.store) >= change->slot]++;
 }
 
 static void on_progress(void *context)
@@ -219,6 +222,30 @@ Test(store_thread, what_is_given_together_is_one_transaction)
     cr_expect_eq(view.transactions, 20);
     store_thread_resume(store_thread);
     store_thread_stop(store_thread);
+}
+
+Test(store_thread, tells_of_a_files_mtime_before_any_read_can_find_it)
+{
+    store_thread_stop(store_thread);
+    store_fixture_session(&f, NODE, 1);
+    const uint64_t inos[] = {op_create(&f, ROOT, "f", 0644, 0).attr.ino, ROOT};
+    uint8_t bytes[ARRAY_COUNT(inos)][KIB];
+    struct command commands[ARRAY_COUNT(inos)];
+    start(&(struct store_thread_bounds){CHECKPOINT_BYTES, HELD_BACK_BYTES, UINT64_MAX});
+    for (size_t i = 0; i < ARRAY_COUNT(inos); i++) {
+        const struct fs_command c = {.op = FS_SETATTR, .ino = inos[i], .set = FS_SET_MTIME};
+        commands[i] = (struct command){.refs = 2,
+                                       .node = NODE,
+                                       .epoch = f.epoch,
+                                       .sequence = ++f.sequence,
+                                       .bytes = bytes[i],
+                                       .size = (uint32_t)fs_command_encode(&c, bytes[i], KIB)};
+        store_thread_apply(store_thread,
+                           &(struct pvalue){.slot = ++f.slot, .command = &commands[i]}, 0);
+    }
+    store_thread_stop(store_thread);
+    cr_expect_eq(mtimes_told[0], 1, "not that of the directory");
+    cr_expect_eq(mtimes_told[1], 2);
 }
 
 /* Else the pages that they write would need much memory. */
