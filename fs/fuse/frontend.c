@@ -53,6 +53,7 @@ static void frontend_free(struct frontend *f)
     if (f->lookups)
         lookups_free(f->lookups);
     lent_free(f->lent);
+    followed_free(f->followed);
     closes_free(f->closes);
     core_dumps_free(f->core_dumps);
     if (!f->has_device)
@@ -286,13 +287,14 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
 
     f->lookups = lookups_new();
     f->lent = lent_new();
+    f->followed = followed_new();
     f->has_twins = config->resumes;
     f->may_lend = !config->resumes;
     f->closes = closes_new();
     f->core_dumps = core_dumps_new(config->kept);
 
-    bool has_all =
-        f->config.mountpoint && f->lookups && f->lent && f->locked && f->closes && f->core_dumps;
+    bool has_all = f->config.mountpoint && f->lookups && f->lent && f->followed && f->locked &&
+                   f->closes && f->core_dumps;
     int rc = has_all ? 0 : -ENOMEM;
     if (rc == 0 && config->resumes)
         f->device_minor = config->kept->device_minor;
@@ -400,7 +402,7 @@ enum frontend_pause frontend_pause(struct frontend *f, bool on)
         return FRONTEND_ANSWERS; /* it would be cut */
     /* A notice may wait for a call that no worker has read yet, and its thread outlives SIGKILL. */
     bool is_told = !f->notify || notify_hold(f->notify, on);
-    if (on && !is_told && !atomic_load(&f->is_paused))
+    if (on && (!is_told || atomic_load(&f->renewals) > 0) && !atomic_load(&f->is_paused))
         return FRONTEND_ANSWERS;
     atomic_store(&f->is_paused, on);
     bool are_parked = workers_park(f);

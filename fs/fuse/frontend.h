@@ -3,7 +3,7 @@
  *
  * Worker threads read /dev/fuse; reads are answered there when the node says that what they found
  * is current, else after a read index; changes are handed to the node and answered when applied. A
- * notify thread, and only it, sends cache invalidations that may block. What the kernel may use
+ * cache invalidation that may block is never sent by a worker. What the kernel may use
  * without asking is said in fs/fuse/lent.h. */
 #ifndef FS_FRONTEND_H
 #define FS_FRONTEND_H

@@ -323,7 +323,7 @@ static void describe(const struct call *c, bool is_queued, struct frontend_wait 
         out->what = c->is_lock ? "lock" : "unlock";
         out->ino = c->u.lock.ino;
         out->lock = c->u.lock.as;
-    } else if (c->request.run || c->is_sync) {
+    } else if (!c->request.complete || c->is_sync) {
         out->what = c->u.read.what ? c->u.read.what : "read";
         out->ino = c->u.read.ino;
         if (strcmp(out->what, "lookup") == 0) /* another name is no file's */

@@ -43,10 +43,12 @@ struct call {
     union {
         struct {
             answer_fn *answer;
+            uint64_t ino;    /* 0: it changes names */
             uint64_t offset; /* of a WRITE, as the kernel has it */
             uint32_t size;
             int open_flags;   /* of a CREATE */
             bool look_again;  /* EEXIST becomes ESTALE */
+            bool is_direct;   /* a WRITE past the page cache */
             bool is_uncached; /* fs/fuse/uncached.h */
         } change;
         struct {

@@ -35,6 +35,8 @@ static int error_of(const struct call *c, const struct fs_outcome *outcome)
 static void answer_change(struct call *c, bool is_awaited, int error,
                           const struct fs_outcome *outcome)
 {
+    if (c->u.change.is_direct)
+        followed_on_write(c->frontend->followed, c->u.change.ino, 0, 0);
     if (is_awaited) {
         if (error < 0)
             fuse_reply_err(c->fuse, error == -ENOMEM ? ENOMEM : EIO);
@@ -52,10 +54,20 @@ static void answer_uncached(struct call *c, const struct fs_outcome *outcome)
     answer_change(c, call_claim(c), 0, outcome);
 }
 
+/* The kernel may take the new size of an append before it drops the last page, which a reader has
+ * fetched anew while the append was under way. */
+static bool leaves_old_pages(const struct call *c, const struct fs_outcome *outcome)
+{
+    uint64_t ino = c->u.change.ino;
+    bool was_read = ino && followed_on_own_change(c->frontend->followed, ino);
+    bool is_at_end = outcome->offset + c->u.change.size == outcome->attr.size;
+    return c->u.change.is_uncached || (was_read && c->u.change.is_direct && is_at_end);
+}
+
 static void change_complete(struct request *request, int error, const struct fs_outcome *outcome)
 {
     struct call *c = container_of(request, struct call, request);
-    if (error == 0 && outcome->error == 0 && c->u.change.is_uncached) {
+    if (error == 0 && outcome->error == 0 && leaves_old_pages(c, outcome)) {
         uncached_drop(c, outcome->attr.ino, outcome->offset, c->u.change.size, outcome,
                       answer_uncached);
         return;
@@ -149,9 +161,11 @@ static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *
     c->request.epoch = epoch;
     c->request.losses = losses;
     c->u.change.answer = answer;
+    c->u.change.ino = command->ino;
     c->u.change.offset = command->offset;
     c->u.change.size = (uint32_t)command->size;
     c->u.change.open_flags = open_flags;
+    c->u.change.is_direct = uncached_is_direct(command);
     c->u.change.is_uncached = uncached_is(f, command);
     c->u.change.look_again = has_to_look_again(command);
     if (c->u.change.look_again)
@@ -164,6 +178,8 @@ static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *
     }
     if (!call_wait(c))
         return;
+    if (c->u.change.is_direct)
+        followed_on_write(f->followed, command->ino, command->offset, command->size);
     if (c->u.change.is_uncached)
         uncached_drop(c, command->ino, command->offset, command->size, NULL, hand_over);
     else

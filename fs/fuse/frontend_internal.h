@@ -8,6 +8,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
+#include "fs/fuse/followed.h"
 #include "fs/fuse/frontend.h"
 #include "fs/fuse/inode_refs.h"
 #include "fs/fuse/lent.h"
@@ -76,6 +77,8 @@ struct frontend {
     _Atomic uint64_t *handles; /* the last number that an open file got: each has its own */
     struct notify *notify;
     struct uncached *uncached;
+    struct followed *followed;
+    _Atomic uint32_t renewals; /* that wait, or are being made */
     /* The last own change that was applied was answered before, with an error. Store thread. */
     bool is_unawaited;
     bool was_unawaited; /* ... or another one since frontend_on_applied() */

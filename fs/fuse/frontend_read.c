@@ -104,7 +104,7 @@ static void on_lookup(fuse_req_t fuse, fuse_ino_t parent, const char *name)
         return;
     }
     read_op_serve(&(struct read_op){look_up, reply_lookup, fuse, .what = "lookup", .ino = parent,
-                                    .name = name, .name_size = size});
+                                    .tells_attr = true, .name = name, .name_size = size});
 }
 
 static void forget(struct frontend *f, fuse_ino_t ino, uint64_t count)
@@ -167,6 +167,7 @@ static void on_getattr(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *f
 {
     struct read_op op = {look_at_attr,   reply_attr, fuse,
                          .what = "stat", .ino = ino, .is_gate = true};
+    op.tells_attr = true;
     if (worker_self()->asked.statx)
         op.reply = reply_attr_and_birth;
     else if (file)
@@ -265,6 +266,8 @@ static void on_read(fuse_req_t fuse, fuse_ino_t ino, size_t size, off_t offset,
         fuse_reply_err(fuse, EIO);
         return;
     }
+    if (file->lock_owner == 0) /* only reads past the page cache name one */
+        followed_on_read(f->followed, ino, clock_now_ns());
     read_op_serve(&(struct read_op){
         look_at_data,
         reply_data,

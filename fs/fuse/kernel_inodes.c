@@ -2,13 +2,26 @@
 
 #define ATTRIBUTES_ALONE (-1) /* as an offset in a notice */
 
-static bool holds(struct frontend *f, uint64_t ino, off_t from, off_t size)
+enum { NODES_MAX = 3 };
+
+/* The numbers under which the kernel may know @ino. Returns how many. */
+static size_t nodes_of(struct frontend *f, uint64_t ino, uint64_t nodes[NODES_MAX])
 {
     uint64_t node = inode_refs_node(f->config.inodes, ino);
-    const uint64_t nodes[] = {node, ino, ino | NODE_TWIN};
+    size_t count = 0;
+    if (node != ino)
+        nodes[count++] = node;
+    nodes[count++] = ino;
+    if (atomic_load(&f->has_twins))
+        nodes[count++] = ino | NODE_TWIN;
+    return count;
+}
+
+static bool holds(struct frontend *f, uint64_t ino, off_t from, off_t size)
+{
+    uint64_t nodes[NODES_MAX];
     bool is_held = false;
-    size_t count = atomic_load(&f->has_twins) ? ARRAY_COUNT(nodes) : ARRAY_COUNT(nodes) - 1;
-    for (size_t i = node == ino; i < count; i++)
+    for (size_t i = 0, count = nodes_of(f, ino, nodes); i < count; i++)
         is_held |= fuse_lowlevel_notify_inval_inode(f->session, nodes[i], from, size) == 0;
     return is_held;
 }
@@ -26,4 +39,13 @@ bool kernel_holds_without_pages(struct frontend *f, uint64_t ino)
 void kernel_drop_pages(struct frontend *f, uint64_t ino, uint64_t offset, uint64_t size)
 {
     (void)holds(f, ino, (off_t)offset, (off_t)size);
+}
+
+void kernel_put_byte(struct frontend *f, uint64_t ino, uint64_t offset, char byte)
+{
+    uint64_t nodes[NODES_MAX];
+    for (size_t i = 0, count = nodes_of(f, ino, nodes); i < count; i++) {
+        struct fuse_bufvec bytes = {.count = 1, .buf = {{.size = 1, .mem = &byte}}};
+        (void)fuse_lowlevel_notify_store(f->session, nodes[i], (off_t)offset, &bytes, 0);
+    }
 }

@@ -8,7 +8,10 @@
 bool kernel_holds(struct frontend *f, uint64_t ino);
 /* The same; and what it holds loses its cached pages, for which this may wait. */
 bool kernel_holds_without_pages(struct frontend *f, uint64_t ino);
-/* Cached pages that have any of @size bytes from @offset on go; this may wait too. */
+/* Cached pages that have any of @size bytes from @offset on go, with 0 all from there on; this
+ * may wait too. */
 void kernel_drop_pages(struct frontend *f, uint64_t ino, uint64_t offset, uint64_t size);
+/* Into the page cache: the kernel then takes the file to be at least that long. It may wait. */
+void kernel_put_byte(struct frontend *f, uint64_t ino, uint64_t offset, char byte);
 
 #endif

@@ -5,7 +5,8 @@
  * old size and mode. So the notice is put off until no read has waited for a moment. Meanwhile the
  * file's attributes are not lent, and where the kernel asks for them in order to read, it gets an
  * mtime that is some nanoseconds off: so it drops the pages by itself. A stat that asks gets the
- * true one; should that answer overtake the other, the read goes on with the old pages.
+ * true one; should that answer overtake the other, the read goes on with the old pages, unless
+ * the file is steady (fs/fuse/followed.h).
  *
  * A directory's entries cannot be dropped in that way: its notice waits only for a read that is
  * waiting already. Any thread. */

@@ -8,6 +8,7 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "fs/fuse/frontend_call.h"
+#include "fs/fuse/frontend_followed.h"
 #include "fs/fuse/frontend_lent.h"
 #include "fs/fuse/frontend_pseudo.h"
 #include "fs/fuse/frontend_reply.h"
@@ -103,7 +104,7 @@ static bool is_closed(const struct read_op *op, const struct found *found)
            lend_is_closed(fuse_req_userdata(op->fuse), op->ino, fuse_req_ctx(op->fuse)->pid);
 }
 
-static void answer(const struct read_op *op, const struct found *found)
+static void answer(const struct read_op *op, struct store_reader *reader, const struct found *found)
 {
     if (found->claimed.term)
         serve_unclaimed(op, &found->claimed);
@@ -117,7 +118,7 @@ static void answer(const struct read_op *op, const struct found *found)
         reply_nothing(op->fuse, found->life.name_ns);
     else if (found->error < 0)
         reply_error(op->fuse, found->error);
-    else
+    else if (!op->tells_attr || !renew_first(op, reader, found))
         op->reply(op, found);
 }
 
@@ -127,7 +128,7 @@ static void serve_from(const struct read_op *op, struct store_reader *reader)
     struct found found;
     look(op, reader, 0, &found);
     look_for_claims(op, reader, &found);
-    answer(op, &found);
+    answer(op, reader, &found);
     free(found.memory);
 }
 
@@ -159,7 +160,7 @@ static enum pending_verdict try_from(const struct read_op *op, const struct look
         verdict = PENDING_TOUCHED;
     bool is_clear = verdict == PENDING_CLEAR;
     if (is_clear)
-        answer(op, &found);
+        answer(op, from->both, &found);
     lent_settle(f->lent, found.offers, found.offer_count, is_clear, clock_now_ns());
     free(found.memory);
     return verdict;
@@ -235,8 +236,7 @@ static void read_run(struct request *request, int error, struct store_reader *re
     call_unref(c);
 }
 
-/* NULL: no memory, which is answered. */
-static struct call *call_of(const struct read_op *op)
+struct call *read_op_call(const struct read_op *op)
 {
     struct call *c = call_new(fuse_req_userdata(op->fuse), op->fuse, op->name_size + 1);
     if (!c)
@@ -251,7 +251,7 @@ static struct call *call_of(const struct read_op *op)
 /* @hand_over: the backend's. */
 static void wait_for(const struct read_op *op, void (*hand_over)(void *context, struct request *r))
 {
-    struct call *c = call_of(op);
+    struct call *c = read_op_call(op);
     if (!c)
         return;
     c->request.run = read_run;
@@ -308,7 +308,7 @@ static void read_synced(struct request *request, int error, const struct fs_outc
 
 static void serve_with_slots(const struct read_op *op)
 {
-    struct call *c = call_of(op);
+    struct call *c = read_op_call(op);
     if (!c)
         return;
     c->is_sync = true;
@@ -325,7 +325,7 @@ void read_op_serve_own(const struct read_op *op)
     if (!begin_own(op, own))
         return;
     look(op, own->both, 0, &found);
-    answer(op, &found);
+    answer(op, own->both, &found);
     free(found.memory);
     look_end(own);
 }

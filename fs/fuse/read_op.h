@@ -59,6 +59,7 @@ struct read_op {
     int whence, open_flags;
     uint32_t mended;  /* how often it waited for a damaged record */
     bool is_gate;     /* tells who walks through a directory that its names may be used */
+    bool tells_attr;  /* the kernel takes in `attr` of what is found */
     bool takes_own;   /* does not wait until the store is new enough */
     bool has_index;   /* it has waited for a read index: each later snapshot is new enough */
     bool has_slots;   /* it has waited until all that was changed ahead had its slots */
@@ -74,6 +75,8 @@ void read_op_serve(const struct read_op *op);
 void read_op_serve_later(const struct read_op *op);
 /* At once, whether or not the store is new enough. */
 void read_op_serve_own(const struct read_op *op);
+/* For @op to wait as. NULL: no memory, which is answered. */
+struct call *read_op_call(const struct read_op *op);
 /* From a look(): something of @set is claimed, and not to be told as yet. */
 bool read_op_is_claimed(const struct read_op *op, struct store_reader *reader,
                         const struct read_set *set, struct claimed *by);

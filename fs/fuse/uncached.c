@@ -6,7 +6,6 @@
 
 #include "base/assert.h"
 #include "base/log.h"
-#include "base/queue.h"
 #include "fs/command.h"
 #include "fs/fuse/frontend_call.h"
 #include "fs/fuse/kernel_inodes.h"
@@ -17,7 +16,7 @@ struct uncached {
 };
 
 struct drop {
-    struct queue_item item;
+    struct uncached_job job;
     struct call *call;
     uint64_t ino, offset, size;
     uncached_then_fn *then;
@@ -26,9 +25,28 @@ struct drop {
 };
 
 /* Only writes past the page cache say whose locks they respect. */
+bool uncached_is_direct(const struct fs_command *command)
+{
+    return command->op == FS_WRITE && command->lock.owner != 0;
+}
+
 bool uncached_is(const struct frontend *f, const struct fs_command *command)
 {
-    return !f->maps_direct && command->op == FS_WRITE && command->lock.owner != 0;
+    return !f->maps_direct && uncached_is_direct(command);
+}
+
+bool uncached_run(struct frontend *f, struct uncached_job *job)
+{
+    return queue_push(&f->uncached->drops, &job->item, 0) == 0;
+}
+
+static void drop(struct uncached_job *job)
+{
+    const struct drop *d = container_of(job, struct drop, job);
+    struct frontend *f = d->call->frontend;
+    kernel_drop_pages(f, d->ino, d->offset, d->size);
+    int rc = queue_push(&f->uncached->dropped, &job->item, 0);
+    ASSERT(rc == 0); /* this thread closes it */
 }
 
 void uncached_drop(struct call *c, uint64_t ino, uint64_t offset, uint64_t size,
@@ -37,10 +55,11 @@ void uncached_drop(struct call *c, uint64_t ino, uint64_t offset, uint64_t size,
     struct drop *d = calloc(1, sizeof *d);
     if (d) {
         *d = (struct drop){.call = c, .ino = ino, .offset = offset, .size = size, .then = then};
+        d->job.run = drop;
         d->has_outcome = outcome != NULL;
         if (outcome)
             d->outcome = *outcome;
-        if (queue_push(&c->frontend->uncached->drops, &d->item, 0) == 0)
+        if (uncached_run(c->frontend, &d->job))
             return;
         free(d);
     } else {
@@ -56,10 +75,8 @@ static void *drop_main(void *context)
     struct queue_item *item;
     notify_leave_files(fuse_session_fd(f->session));
     while ((item = queue_take_one_wait(&f->uncached->drops))) {
-        const struct drop *d = container_of(item, struct drop, item);
-        kernel_drop_pages(f, d->ino, d->offset, d->size);
-        int rc = queue_push(&f->uncached->dropped, item, 0);
-        ASSERT(rc == 0); /* closed below */
+        struct uncached_job *job = container_of(item, struct uncached_job, item);
+        job->run(job);
     }
     queue_close(&f->uncached->dropped);
     frontend_thread_ends(f);
@@ -71,7 +88,7 @@ static void *then_main(void *context)
     struct frontend *f = context;
     struct queue_item *item;
     while ((item = queue_take_one_wait(&f->uncached->dropped))) {
-        struct drop *d = container_of(item, struct drop, item);
+        struct drop *d = container_of(item, struct drop, job.item);
         d->then(d->call, d->has_outcome ? &d->outcome : NULL);
         free(d);
     }

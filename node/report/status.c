@@ -7,6 +7,7 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "fs/fuse/followed.h"
 #include "fs/fuse/lent.h"
 #include "fs/store/locks.h"
 #include "fs/store/damage.h"
@@ -295,8 +296,9 @@ static void pack_bounds(struct buffer *b, const struct host *h)
         {"locks", LOCKS_BYTES_MAX}, /* lock tables in use, and calls that wait */
         {"compaction", COMPACTOR_BYTES},
         {"history", history_size()},
-        {"ahead", AHEAD_MEMORY_MAX}, /* what was changed ahead of the log */
-        {"lent", lent_size()},       /* notes of what the kernel may use without asking */
+        {"ahead", AHEAD_MEMORY_MAX},   /* what was changed ahead of the log */
+        {"lent", lent_size()},         /* notes of what the kernel may use without asking */
+        {"followed", followed_size()}, /* ... and of the files of which it has pages */
     };
     uint64_t sum = 0;
     for (size_t i = 0; i < ARRAY_COUNT(parts); i++)

@@ -1,0 +1,117 @@
+#include "fs/fuse/frontend_followed.h"
+
+#include <stdlib.h>
+#include <sys/stat.h>
+
+#include "base/clock.h"
+#include "fs/fuse/frontend_call.h"
+#include "fs/fuse/kernel_inodes.h"
+#include "fs/fuse/uncached.h"
+#include "fs/store/layer.h"
+
+struct held_back {
+    struct uncached_job job;
+    struct call *call;
+    struct fs_attr attr;
+    bool is_twin;
+    char last_byte;         /* after another host's write */
+    uint64_t append_offset; /* during one of this host */
+};
+
+/* Nothing but bytes can make a file longer in the kernel. It is asked twice whether they are
+ * needed, since the pages may take long: meanwhile a program here may have made the file that long,
+ * and be writing there through a mapping. */
+static void renew(struct frontend *f, const struct held_back *h)
+{
+    const struct fs_attr *attr = &h->attr;
+    if (followed_renewal(f->followed, attr) == RENEWAL_NONE)
+        return;
+    kernel_drop_pages(f, attr->ino, 0, 0);
+    if (followed_renewal(f->followed, attr) == RENEWAL_PAGES_AND_SIZE) {
+        kernel_put_byte(f, attr->ino, attr->size - 1, h->last_byte);
+        kernel_drop_pages(f, attr->ino, attr->size - 1, 1); /* it may be another one by now */
+    }
+    followed_on_renewed(f->followed, attr, clock_now_ns());
+}
+
+static void answer(struct held_back *h)
+{
+    struct call *c = h->call;
+    atomic_fetch_sub(&c->frontend->renewals, 1);
+    if (call_claim(c)) {
+        c->u.read.reply(&c->u.read, &(struct found){.u.attr = h->attr, .is_twin = h->is_twin});
+        call_unref(c);
+    }
+    call_unref(c);
+    free(h);
+}
+
+static void renew_and_answer(struct uncached_job *job)
+{
+    struct held_back *h = container_of(job, struct held_back, job);
+    renew(h->call->frontend, h);
+    answer(h);
+}
+
+static void drop_and_answer(struct uncached_job *job)
+{
+    struct held_back *h = container_of(job, struct held_back, job);
+    kernel_drop_pages(h->call->frontend, h->attr.ino, h->append_offset, 0);
+    answer(h);
+}
+
+/* False: the change is this host's, which its kernel has made itself; or the file is damaged. */
+static bool fetch_last_byte(const struct frontend *f, struct store_reader *reader,
+                            struct held_back *h)
+{
+    const struct fs_attr *attr = &h->attr;
+    uint64_t slot, author;
+    struct iovec pieces[STORE_IOV_MAX];
+    int count = STORE_IOV_MAX;
+    if (store_last_change(reader, attr->ino, &slot, &author) < 0 || author == f->config.node_id)
+        return false;
+    if (attr->size == 0)
+        return true;
+    if (store_read(reader, attr->ino, attr->size - 1, 1, pieces, &count, NULL) != 1)
+        return false;
+    h->last_byte = *(const char *)pieces[0].iov_base;
+    return true;
+}
+
+/* False: no memory. */
+static bool hand_over(const struct read_op *op, const struct held_back *what)
+{
+    struct held_back *h = malloc(sizeof *h);
+    if (!h)
+        return false;
+    *h = *what;
+    h->call = read_op_call(op);
+    if (!h->call || !call_wait(h->call)) { /* it is answered */
+        free(h);
+        return true;
+    }
+    atomic_fetch_add(&h->call->frontend->renewals, 1);
+    if (!uncached_run(h->call->frontend, &h->job)) /* the mount ends */
+        answer(h);
+    return true;
+}
+
+bool renew_first(const struct read_op *op, struct store_reader *reader, const struct found *found)
+{
+    struct frontend *f = fuse_req_userdata(op->fuse);
+    const struct fs_attr *attr = &found->u.attr;
+    if (!S_ISREG(attr->mode))
+        return false;
+    bool may_wait = !atomic_load(&f->is_paused); /* else no worker reads what a page waits for */
+    struct held_back h = {.job.run = drop_and_answer, .attr = *attr, .is_twin = found->is_twin};
+    if (followed_shows_append(f->followed, attr, &h.append_offset))
+        return may_wait && hand_over(op, &h);
+    if (layer_is_slot(attr->slot) ||
+        !followed_holds_back(f->followed, attr, old_pages_has(f, attr->ino), clock_now_ns()))
+        return false;
+    h.job.run = renew_and_answer;
+    if (may_wait && fetch_last_byte(f, reader, &h) && hand_over(op, &h))
+        return true;
+    followed_forget_told(f->followed, attr->ino);
+    return false;
+}

@@ -1,0 +1,188 @@
+/* Which answers about a file that is being read have to wait until it is renewed. */
+#include <criterion/criterion.h>
+
+#include <sys/stat.h>
+
+#include "fs/fuse/followed.h"
+
+enum { INO = 7 };
+
+static struct followed *table;
+static struct fs_attr file;
+static uint64_t now_ns;
+
+static bool waits(void)
+{
+    return followed_holds_back(table, &file, false, now_ns);
+}
+
+static void write_more(uint64_t size)
+{
+    file.slot++;
+    file.mtime_ns++;
+    file.size += size;
+}
+
+/* Two answers, and the time to take each in. */
+static void become_steady(void)
+{
+    for (int i = 0; i < 2; i++) {
+        cr_assert_not(waits());
+        now_ns += FOLLOWED_ANSWER_NS;
+    }
+}
+
+static enum renewal renew(void)
+{
+    enum renewal renewal = followed_renewal(table, &file);
+    followed_on_renewed(table, &file, now_ns);
+    return renewal;
+}
+
+static void start(void)
+{
+    table = followed_new();
+    cr_assert(table);
+    file = (struct fs_attr){.ino = INO, .slot = 1, .size = 100, .mode = S_IFREG, .nlink = 1};
+    now_ns = NS_PER_S;
+    followed_on_read(table, INO, now_ns);
+}
+
+static void stop(void)
+{
+    followed_free(table);
+}
+
+TestSuite(followed, .init = start, .fini = stop);
+
+Test(followed, a_file_that_was_not_read_never_waits)
+{
+    file.ino++;
+    become_steady();
+    write_more(1);
+    cr_expect_not(waits());
+}
+
+Test(followed, all_answers_wait_until_a_write_is_renewed)
+{
+    become_steady();
+    cr_expect_not(waits());
+    write_more(1);
+    cr_expect(waits());
+    cr_expect(waits());
+    cr_expect(followed_is_behind(table, &file));
+    cr_expect_eq(renew(), RENEWAL_PAGES_AND_SIZE);
+    cr_expect_eq(renew(), RENEWAL_NONE);
+    cr_expect_not(waits());
+    cr_expect_not(followed_is_behind(table, &file));
+    write_more(0);
+    cr_expect(waits());
+    cr_expect_eq(renew(), RENEWAL_PAGES);
+}
+
+Test(followed, each_of_two_answers_has_its_time_first)
+{
+    for (int answer = 0; answer < 2; answer++) {
+        write_more(1);
+        cr_expect_not(waits());
+        now_ns += FOLLOWED_ANSWER_NS - 1;
+        write_more(1);
+        cr_expect_not(waits());
+        now_ns++;
+    }
+    write_more(0);
+    cr_expect(waits());
+    cr_expect_eq(renew(), RENEWAL_PAGES_AND_SIZE, "the last size was only told");
+}
+
+Test(followed, what_renewing_does_not_bring_is_told_twice_first)
+{
+    uint32_t *const rights[] = {&file.mode, &file.uid, &file.gid, &file.nlink};
+    become_steady();
+    for (size_t i = 0; i < ARRAY_COUNT(rights) + 3; i++) {
+        if (i < ARRAY_COUNT(rights))
+            ++*rights[i];
+        else if (i == ARRAY_COUNT(rights))
+            file.size -= 2;
+        else if (i == ARRAY_COUNT(rights) + 1)
+            (void)followed_on_own_change(table, INO);
+        else
+            followed_forget_told(table, INO);
+        write_more(1);
+        become_steady();
+        write_more(1);
+        cr_expect(waits(), "%zu", i);
+        cr_expect_eq(renew(), RENEWAL_PAGES_AND_SIZE, "%zu", i);
+    }
+}
+
+Test(followed, pages_stay_unless_the_bytes_may_be_others)
+{
+    become_steady();
+    file.slot++;
+    cr_expect_not(waits());
+    cr_expect_not(followed_holds_back(table, &file, true, now_ns));
+    file.slot++;
+    cr_expect(followed_holds_back(table, &file, true, now_ns));
+}
+
+Test(followed, a_late_answer_changes_nothing)
+{
+    struct fs_attr older = file;
+    write_more(1);
+    become_steady();
+    cr_expect_not(followed_holds_back(table, &older, false, now_ns));
+    write_more(0);
+    cr_expect(waits());
+    cr_expect_eq(renew(), RENEWAL_PAGES);
+}
+
+Test(followed, no_byte_is_put_where_this_host_may_be_writing)
+{
+    become_steady();
+    write_more(1);
+    cr_assert(waits());
+    (void)followed_on_own_change(table, INO);
+    cr_expect_eq(renew(), RENEWAL_NONE);
+}
+
+Test(followed, an_own_append_counts_while_it_is_under_way)
+{
+    uint64_t offset = 0;
+    followed_on_write(table, INO, file.size, 5);
+    cr_expect_not(followed_shows_append(table, &file, &offset));
+    write_more(5);
+    cr_expect(followed_shows_append(table, &file, &offset));
+    cr_expect_eq(offset, file.size - 5);
+    cr_expect(followed_is_behind(table, &file));
+    cr_expect(followed_on_own_change(table, INO));
+    cr_expect_not(followed_on_own_change(table, INO), "nothing was read since");
+    followed_on_write(table, INO, 0, 0);
+    cr_expect_not(followed_shows_append(table, &file, &offset));
+    cr_expect_not(followed_is_behind(table, &file));
+}
+
+Test(followed, a_file_is_forgotten_once_it_was_renewed_for_nobody_for_long)
+{
+    become_steady();
+    for (int i = 0; i < 5; i++) {
+        now_ns += FOLLOWED_UNREAD_NS;
+        if (i < 4)
+            followed_on_read(table, INO, now_ns);
+        write_more(1);
+        cr_assert(waits());
+        (void)renew();
+    }
+    write_more(1);
+    cr_expect_not(waits());
+}
+
+Test(followed, a_file_that_changes_outlasts_those_that_are_only_read)
+{
+    become_steady();
+    write_more(1);
+    cr_assert(waits());
+    for (uint64_t i = 1; i <= UINT64_C(2) * FOLLOWED_WAYS; i++)
+        followed_on_read(table, INO + i * FOLLOWED_SETS, now_ns + i);
+    cr_expect(waits());
+}
