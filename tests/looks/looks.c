@@ -67,23 +67,20 @@ static bool stat_descriptor(struct looker *l, int fd, int flags, uint32_t id)
 
 /* ---- data ---- */
 
-/* Through a descriptor opened for reading alone one process of a host reads at a time, and files
- * whose old mtimes come back are not read at all: docs/POSIX.md, "Exceptions between hosts". */
+/* A read through a descriptor opened for reading alone is judged only if no other process of its
+ * host was at the scene meanwhile, and files whose old mtimes come back are not read so at all:
+ * docs/POSIX.md, "Exceptions between hosts". tests/cluster/test_following.py reads in company. */
 static bool read_descriptor(struct looker *l, int fd, int flags, uint32_t id)
 {
     bool is_cached = (flags & O_ACCMODE) == O_RDONLY;
-    if (flags & O_PATH)
+    if (flags & O_PATH || (is_cached && l->scene->history[0].after.has_set_times))
         return true;
-    if (is_cached && (l->scene->history[0].after.has_set_times ||
-                      atomic_exchange(&l->scene->is_reading[l->host], true)))
-        return true;
+    uint64_t solitude = scene_solitude(l->scene, l->host);
     begin(l, (struct sight){.of = SIGHT_DATA, .id = id});
     int64_t size = pread(fd, l->sight.bytes, sizeof l->sight.bytes, 0);
     l->sight.size = size < 0 ? 0 : (uint32_t)size;
-    bool is_right = end(l, size);
-    if (is_cached)
-        l->scene->is_reading[l->host] = false;
-    return is_right;
+    bool was_alone = solitude != 0 && solitude == scene_solitude(l->scene, l->host);
+    return (is_cached && size >= 0 && !was_alone) || end(l, size);
 }
 
 /* Also leaves a descriptor for the looks through held ones, now and then. */

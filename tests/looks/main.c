@@ -81,6 +81,7 @@ static void change(struct scene *s, uint32_t host, struct prng *p)
     fprintf(out, "changing s%u:\n", index);
     bool is_good = true;
     s->alone = is_alone ? host + 1 : 0;
+    scene_enter(s, host);
     for (uint64_t i = prng_below(p, is_alone ? ALONE_MAX : BURST_MAX) + 1; i > 0 && is_good; i--) {
         uint64_t began_ns = clock_now_ns();
         is_good = changes_make(s, at[host][index], host, p, out);
@@ -88,6 +89,7 @@ static void change(struct scene *s, uint32_t host, struct prng *p)
         shared->slowest_ns = took_ns > shared->slowest_ns ? took_ns : shared->slowest_ns;
         shared->changes++;
     }
+    scene_leave(s, host);
     s->alone = 0;
     fclose(out);
     if (is_good) {
@@ -158,12 +160,14 @@ static void visit(struct looker *l, uint32_t way)
 {
     const struct look *look = &looks[way];
     uint64_t before = UINT64_MAX, until_ns = clock_now_ns() + VISIT_NS;
+    scene_enter(l->scene, l->host);
     while (l->count != before && may_look(l) && clock_now_ns() < until_ns) {
         before = l->count;
         l->name = (uint32_t)prng_below(l->random, NAMES);
         if (!look->look(l) && !l->scene->is_broken && shared->wrong[way]++ == 0)
             explain(l, look);
     }
+    scene_leave(l->scene, l->host);
     shared->count[way] += l->count;
 }
 
