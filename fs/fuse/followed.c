@@ -19,7 +19,8 @@ struct file {
     enum stage stage;
     bool is_read;     /* since the last change by this host */
     bool has_grown;   /* by what was told alone, which the kernel may have ignored */
-    bool has_changed; /* since it was first read: more than files that were only read it stays */
+    bool has_changed; /* since it was first read: files that were only read make room first */
+    bool has_twin;
 };
 
 struct followed {
@@ -86,6 +87,26 @@ void followed_on_read(struct followed *t, uint64_t ino, uint64_t now_ns)
     pthread_mutex_unlock(&t->lock);
 }
 
+void followed_on_end(struct followed *t, uint64_t ino, uint64_t size)
+{
+    pthread_mutex_lock(&t->lock);
+    struct file *file = find(t, ino);
+    if (file && size < file->attr.size)
+        file->stage = UNTOLD;
+    pthread_mutex_unlock(&t->lock);
+}
+
+void followed_on_twin(struct followed *t, uint64_t ino)
+{
+    pthread_mutex_lock(&t->lock);
+    struct file *file = find(t, ino);
+    if (file) {
+        file->stage = UNTOLD;
+        file->has_twin = true;
+    }
+    pthread_mutex_unlock(&t->lock);
+}
+
 /* ---- changes of this host ---- */
 
 bool followed_on_own_change(struct followed *t, uint64_t ino)
@@ -126,11 +147,12 @@ bool followed_shows_append(struct followed *t, const struct fs_attr *attr, uint6
 /* ---- answers ---- */
 
 /* All that the kernel would miss in an answer with @attr, renewing gives it. */
-static bool is_only_written(const struct file *file, const struct fs_attr *attr)
+static bool can_renew(const struct file *file, const struct fs_attr *attr)
 {
     const struct fs_attr *told = &file->attr;
-    return file->stage != UNTOLD && attr->size >= told->size && attr->mode == told->mode &&
-           attr->uid == told->uid && attr->gid == told->gid && attr->nlink == told->nlink;
+    return file->stage != UNTOLD && !file->has_twin && attr->size >= told->size &&
+           attr->mode == told->mode && attr->uid == told->uid && attr->gid == told->gid &&
+           attr->nlink == told->nlink;
 }
 
 static bool has_news(const struct file *file, const struct fs_attr *attr, bool has_set_mtime)
@@ -152,10 +174,13 @@ static bool holds_back(struct file *file, const struct fs_attr *attr, bool has_s
     bool is_taken_in = now_ns >= file->stage_ns + FOLLOWED_ANSWER_NS;
     bool is_news = file->stage != UNTOLD && has_news(file, attr, has_set_mtime);
     file->has_changed |= is_news;
-    if (!is_only_written(file, attr)) {
+    bool is_due = is_news && file->stage == TOLD_AGAIN && is_taken_in;
+    /* A byte is put only beyond all that was told, where no mapping here can have changed it. */
+    bool lacks_size = is_due && file->has_grown && attr->size == file->attr.size;
+    if (!can_renew(file, attr) || lacks_size) {
         begin_stage(file, TOLD_ONCE, now_ns);
         file->has_grown = false;
-    } else if (is_news && file->stage == TOLD_AGAIN && is_taken_in) {
+    } else if (is_due) {
         return true;
     } else {
         if (file->stage == TOLD_ONCE && is_taken_in)
@@ -198,10 +223,10 @@ bool followed_is_behind(struct followed *t, const struct fs_attr *attr)
 
 /* ---- to renew ---- */
 
-static bool is_due(const struct file *file, const struct fs_attr *attr)
+static bool is_wanted(const struct file *file, const struct fs_attr *attr)
 {
     return file && file->stage == TOLD_AGAIN && attr->slot > file->attr.slot &&
-           is_only_written(file, attr);
+           can_renew(file, attr);
 }
 
 enum renewal followed_renewal(struct followed *t, const struct fs_attr *attr)
@@ -209,9 +234,8 @@ enum renewal followed_renewal(struct followed *t, const struct fs_attr *attr)
     enum renewal renewal = RENEWAL_NONE;
     pthread_mutex_lock(&t->lock);
     const struct file *file = find(t, attr->ino);
-    if (is_due(file, attr))
-        renewal = file->has_grown || attr->size > file->attr.size ? RENEWAL_PAGES_AND_SIZE
-                                                                  : RENEWAL_PAGES;
+    if (is_wanted(file, attr))
+        renewal = attr->size > file->attr.size ? RENEWAL_PAGES_AND_SIZE : RENEWAL_PAGES;
     pthread_mutex_unlock(&t->lock);
     return renewal;
 }
@@ -220,7 +244,7 @@ void followed_on_renewed(struct followed *t, const struct fs_attr *attr, uint64_
 {
     pthread_mutex_lock(&t->lock);
     struct file *file = find(t, attr->ino);
-    if (is_due(file, attr)) {
+    if (is_wanted(file, attr)) {
         file->attr = *attr;
         file->has_grown = false;
         if (file->unread_ns == 0)

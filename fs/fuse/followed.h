@@ -8,9 +8,9 @@
  * So before anybody is told of another host's write, the daemon itself drops the pages and then
  * sets the size: it *renews* the file (fs/fuse/frontend_followed.h). After that the kernel ignores
  * all answers that it is waiting for. Therefore a file is renewed only while it is *steady*: the
- * kernel has its permissions, and a size that is not too large. Other changes are told as of any
- * file, and the file is steady again once the kernel has had the time for two more answers. The
- * first of these may be one that it ignores (rule 7 of fs/fuse/lent.h).
+ * kernel has its permissions, and either its size, or a smaller one that renewing raises. Other
+ * changes are told as of any file, and the file is steady again once the kernel has had the time
+ * for two more answers. The first of these may be one that it ignores (rule 7 of fs/fuse/lent.h).
  *
  * An append of this host needs less, since the kernel sets the size when it is answered: the last
  * page is dropped before that, and before any other answer that shows the append.
@@ -40,6 +40,11 @@ size_t followed_size(void);
 
 /* The kernel wants pages of @ino. To be said before they are read from the store. */
 void followed_on_read(struct followed *t, uint64_t ino, uint64_t now_ns);
+/* It is about to get pages that end with the file, and will take that end for the size. */
+void followed_on_end(struct followed *t, uint64_t ino, uint64_t size);
+/* It asks about @ino under a second number (fs/fuse/lookups.h). What is told of one number the
+ * other does not get, so the file is never steady. */
+void followed_on_twin(struct followed *t, uint64_t ino);
 /* This host has changed @ino. True: pages were read since it did so last. */
 bool followed_on_own_change(struct followed *t, uint64_t ino);
 /* A write of this host past the page cache is under way; with @size 0, none is any more. The kernel

@@ -58,10 +58,13 @@ static void answer_uncached(struct call *c, const struct fs_outcome *outcome)
  * fetched anew while the append was under way. */
 static bool leaves_old_pages(const struct call *c, const struct fs_outcome *outcome)
 {
-    uint64_t ino = c->u.change.ino;
-    bool was_read = ino && followed_on_own_change(c->frontend->followed, ino);
+    struct frontend *f = c->frontend;
+    uint64_t ino = c->u.change.ino ? c->u.change.ino : outcome->attr.ino;
+    /* A mapping's page changes no size, and may be written back for a renewal that is to go on. */
+    bool was_read = ino && !c->u.change.is_written_back && followed_on_own_change(f->followed, ino);
     bool is_at_end = outcome->offset + c->u.change.size == outcome->attr.size;
-    return c->u.change.is_uncached || (was_read && c->u.change.is_direct && is_at_end);
+    return c->u.change.is_uncached ||
+           (was_read && c->u.change.is_direct && is_at_end && !atomic_load(&f->is_paused));
 }
 
 static void change_complete(struct request *request, int error, const struct fs_outcome *outcome)
@@ -165,6 +168,7 @@ static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *
     c->u.change.offset = command->offset;
     c->u.change.size = (uint32_t)command->size;
     c->u.change.open_flags = open_flags;
+    c->u.change.is_written_back = worker_self()->asked.is_written_back;
     c->u.change.is_direct = uncached_is_direct(command);
     c->u.change.is_uncached = uncached_is(f, command);
     c->u.change.look_again = has_to_look_again(command);

@@ -25,11 +25,16 @@
 
 enum { NOTIFY_RESEND = 7 }; /* linux/fuse.h of Debian 12 is older */
 
-static _Thread_local bool has_answered;
+static _Thread_local bool has_answered, is_for_twin;
 
 bool device_has_answered(void)
 {
     return has_answered;
+}
+
+bool device_is_for_twin(void)
+{
+    return is_for_twin;
 }
 
 static void to_ino(uint64_t *node)
@@ -80,6 +85,7 @@ static ssize_t device_read(int fd, void *bytes, size_t room, void *context)
     if (size < (ssize_t)sizeof(struct fuse_in_header))
         return size;
     struct fuse_in_header *in = bytes;
+    is_for_twin = (in->nodeid & NODE_TWIN) != 0;
     to_ino(&in->nodeid);
     translate_body(in->opcode, in + 1, (size_t)size - sizeof(*in));
     if (in->opcode != FUSE_LOOKUP && in->opcode != FUSE_FORGET && in->opcode != FUSE_BATCH_FORGET)

@@ -13,7 +13,6 @@ struct held_back {
     struct uncached_job job;
     struct call *call;
     struct fs_attr attr;
-    bool is_twin;
     char last_byte;         /* after another host's write */
     uint64_t append_offset; /* during one of this host */
 };
@@ -39,7 +38,7 @@ static void answer(struct held_back *h)
     struct call *c = h->call;
     atomic_fetch_sub(&c->frontend->renewals, 1);
     if (call_claim(c)) {
-        c->u.read.reply(&c->u.read, &(struct found){.u.attr = h->attr, .is_twin = h->is_twin});
+        c->u.read.reply(&c->u.read, &(struct found){.u.attr = h->attr});
         call_unref(c);
     }
     call_unref(c);
@@ -60,16 +59,19 @@ static void drop_and_answer(struct uncached_job *job)
     answer(h);
 }
 
-/* False: the change is this host's, which its kernel has made itself; or the file is damaged. */
-static bool fetch_last_byte(const struct frontend *f, struct store_reader *reader,
-                            struct held_back *h)
+/* The last change of @ino is this host's. */
+static bool is_own(const struct frontend *f, struct store_reader *reader, uint64_t ino)
+{
+    uint64_t slot, author;
+    return store_last_change(reader, ino, &slot, &author) == 0 && author == f->config.node_id;
+}
+
+/* False: the file is damaged. */
+static bool fetch_last_byte(struct store_reader *reader, struct held_back *h)
 {
     const struct fs_attr *attr = &h->attr;
-    uint64_t slot, author;
     struct iovec pieces[STORE_IOV_MAX];
     int count = STORE_IOV_MAX;
-    if (store_last_change(reader, attr->ino, &slot, &author) < 0 || author == f->config.node_id)
-        return false;
     if (attr->size == 0)
         return true;
     if (store_read(reader, attr->ino, attr->size - 1, 1, pieces, &count, NULL) != 1)
@@ -102,15 +104,20 @@ bool renew_first(const struct read_op *op, struct store_reader *reader, const st
     const struct fs_attr *attr = &found->u.attr;
     if (!S_ISREG(attr->mode))
         return false;
+    if (found->is_twin) {
+        followed_on_twin(f->followed, attr->ino);
+        return false;
+    }
     bool may_wait = !atomic_load(&f->is_paused); /* else no worker reads what a page waits for */
-    struct held_back h = {.job.run = drop_and_answer, .attr = *attr, .is_twin = found->is_twin};
-    if (followed_shows_append(f->followed, attr, &h.append_offset))
+    struct held_back h = {.job.run = drop_and_answer, .attr = *attr};
+    if (followed_shows_append(f->followed, attr, &h.append_offset) && is_own(f, reader, attr->ino))
         return may_wait && hand_over(op, &h);
     if (layer_is_slot(attr->slot) ||
         !followed_holds_back(f->followed, attr, old_pages_has(f, attr->ino), clock_now_ns()))
         return false;
     h.job.run = renew_and_answer;
-    if (may_wait && fetch_last_byte(f, reader, &h) && hand_over(op, &h))
+    if (may_wait && !is_own(f, reader, attr->ino) && fetch_last_byte(reader, &h) &&
+        hand_over(op, &h))
         return true;
     followed_forget_told(f->followed, attr->ino);
     return false;

@@ -31,6 +31,7 @@ struct asked {
     bool is_repeat;  /* a former daemon read it too, and may have done it, but did not answer */
     bool tmpfile;    /* a CREATE without a name, in the directory */
     bool statx;      /* a GETATTR that is answered by reply_statx() */
+    bool is_written_back; /* a WRITE of a mapping's pages */
     bool kill_sgid;  /* a SETXATTR of an ACL by who may not keep the inode's sgid */
 };
 

@@ -7,6 +7,7 @@
 
 #include "base/clock.h"
 #include "fs/fuse/atimes.h"
+#include "fs/fuse/frontend_device.h"
 #include "fs/fuse/read_op.h"
 #include "fs/fuse/frontend_lent.h"
 #include "fs/fuse/frontend_reply.h"
@@ -167,7 +168,10 @@ static void on_getattr(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *f
 {
     struct read_op op = {look_at_attr,   reply_attr, fuse,
                          .what = "stat", .ino = ino, .is_gate = true};
+    const struct frontend *f = fuse_req_userdata(fuse);
     op.tells_attr = true;
+    if (device_is_for_twin())
+        followed_on_twin(f->followed, ino);
     if (worker_self()->asked.statx)
         op.reply = reply_attr_and_birth;
     else if (file)
@@ -248,6 +252,8 @@ static void reply_data(const struct read_op *op, const struct found *found)
 {
     struct frontend *f = fuse_req_userdata(op->fuse);
     const struct iovec *pieces = found->u.data.pieces;
+    if (found->u.data.attr.size < op->offset + op->size)
+        followed_on_end(f->followed, op->ino, found->u.data.attr.size);
     if (found->u.data.count == 0)
         fuse_reply_buf(op->fuse, NULL, 0);
     else if (found->u.data.count == 1)

@@ -42,6 +42,10 @@ struct asked translate_request(struct fuse_buf *buffer, bool setxattr_ext)
         header->opcode = FUSE_GETATTR;
         asked.statx = true;
         break;
+    case FUSE_WRITE:
+        asked.is_written_back =
+            ((const struct fuse_write_in *)(header + 1))->write_flags & FUSE_WRITE_CACHE;
+        break;
     case FUSE_SETXATTR:
         asked.kill_sgid = setxattr_ext && shorten_setxattr(buffer);
         break;

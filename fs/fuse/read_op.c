@@ -52,6 +52,7 @@ static void look(const struct read_op *op, struct store_reader *reader, uint64_t
     found->set = (struct read_set){.inos = {op->ino}};
     found->claimed = (struct claimed){0};
     found->has_no_slot = false;
+    found->is_twin = false;
     op->look(op, reader, found);
 }
 

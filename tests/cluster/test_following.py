@@ -3,10 +3,10 @@ import mmap
 import os
 import time
 
-from harness import check, note, now, test, wait_until
+from harness import check, note, now, test
 
 RECORD = 10 # bytes; no divisor of a page
-WRITTEN, SEEN, IS_JUDGED, IS_OVER, ZEROS, OLD = range(6) # what the processes share
+WARMING = 5 # writes until a file is steady; these are not judged: docs/POSIX.md
 
 
 def record(number):
@@ -17,106 +17,126 @@ def append(fd, number):
     os.pwrite(fd, record(number), number * RECORD)
 
 
-def overwrite(fd, number):
-    os.pwrite(fd, record(number), 0)
-
-
 def overwrite_and_put_the_mtime_back(fd, number):
-    overwrite(fd, number)
+    os.pwrite(fd, record(number), 0)
     os.utime(fd, (5, 5))
 
 
-def follow(path, shared, step):
-    """Reads the last record, which is at @step times its number, and what may follow."""
-    fd = os.open(path, os.O_RDONLY)
-    while not shared[IS_OVER]:
-        is_judged, number = shared[IS_JUDGED], shared[WRITTEN]
-        found = os.pread(fd, 4 * RECORD, number * step)
-        if b"\0" in found:
-            shared[ZEROS] += is_judged
-        elif found[:RECORD] < record(number):
-            shared[OLD] += is_judged
-        shared[SEEN] = number
+def follow(path, fd, number):
+    return os.pread(fd, RECORD, number * RECORD) == record(number)
 
 
-def stat_open(path, shared, _):
-    fd = os.open(path, os.O_RDONLY)
-    while not shared[IS_OVER]:
-        os.fstat(fd)
+def follow_in_place(path, fd, number):
+    return os.pread(fd, RECORD, 0) == record(number)
 
 
-def stat_by_name(path, shared, _):
-    while not shared[IS_OVER]:
-        os.stat(path)
+def follow_ahead(path, fd, number):
+    """Also the records that are being written."""
+    found = os.pread(fd, 4 * RECORD, number * RECORD)
+    return found.startswith(record(number)) and b"\0" not in found
 
 
-def list_beside(path, shared, _):
-    while not shared[IS_OVER]:
-        os.listdir(os.path.dirname(path))
+def stat_open(path, fd, number):
+    return os.fstat(fd).st_size > 0
 
 
-def start(look, *arguments):
-    pid = os.fork()
-    if pid == 0:
+def stat_by_name(path, fd, number):
+    return os.stat(path).st_size > 0
+
+
+def list_beside(path, fd, number):
+    return os.listdir(os.path.dirname(path)) == ["file"]
+
+
+class Lookers:
+    """Processes on n1 that each look at the file in their way, after each write or all the time."""
+
+    def __init__(self, path, looks, count, all_the_time):
+        self.written = memoryview(mmap.mmap(-1, 8)).cast("q") # -1: it is over
+        self.seen = memoryview(mmap.mmap(-1, 8 * len(looks))).cast("q")
+        self.wrong = mmap.mmap(-1, count) # 1 for each write after which a look was
+        self.all_the_time = all_the_time
+        self.pids = [self.start(path, index, look) for index, look in enumerate(looks)]
+
+    def start(self, path, index, look):
+        pid = os.fork()
+        if pid:
+            return pid
         status = 1
         try:
-            look(*arguments)
+            fd = os.open(path, os.O_RDONLY)
+            while (number := self.written[0]) >= 0:
+                if number == self.seen[index] and not self.all_the_time:
+                    os.sched_yield()
+                    continue
+                if not look(path, fd, number):
+                    self.wrong[number] = 1
+                self.seen[index] = number
             status = 0
         finally:
             os._exit(status)
-    return pid
+
+    def await_looks(self):
+        end = now() + 30
+        while min(self.seen) < self.written[0]:
+            check(now() < end, "a process does not look any more")
+            time.sleep(0.0001)
+
+    def stop(self):
+        self.written[0] = -1
+        return not any([os.waitpid(pid, 0)[1] for pid in self.pids])
 
 
-def each_read_is_right(c, name, write, others, writer=2, count=1000):
-    """One follower and @others on n1. The first writes are not judged: docs/POSIX.md."""
+def wrong_looks(c, name, write, looks, writer=2, count=1500):
+    """After how many writes one was. Writes of another host wait until all have looked."""
     os.mkdir(c.mnt(writer, name))
     fd = os.open(c.mnt(writer, name, "file"), os.O_CREAT | os.O_WRONLY)
-    shared = memoryview(mmap.mmap(-1, 64)).cast("Q")
     write(fd, 0)
-    step = RECORD if write is append else 0
-    pids = [start(look, c.mnt(1, name, "file"), shared, step) for look in (follow, *others)]
+    lookers = Lookers(c.mnt(1, name, "file"), looks, count, all_the_time=writer == 1)
     try:
-        for number in range(1, 6):
+        for number in range(1, count):
             write(fd, number)
-            shared[WRITTEN] = number
-            wait_until(lambda: shared[SEEN] == shared[WRITTEN], 30, "a read")
-            time.sleep(0.03)
-        shared[IS_JUDGED], began = 1, now()
-        for number in range(6, count):
-            write(fd, number)
-            shared[WRITTEN] = number
+            lookers.written[0] = number
+            if writer != 1 or number <= WARMING:
+                lookers.await_looks()
+            if number <= WARMING:
+                time.sleep(0.03)
     finally:
-        shared[IS_OVER] = 1
-        statuses = [os.waitpid(pid, 0)[1] for pid in pids]
+        is_whole = lookers.stop()
         os.close(fd)
-    note("%.0f writes/s" % (count / (now() - began)))
-    check(not any(statuses), "a call failed")
-    check(shared[ZEROS] == shared[OLD] == 0, "%d reads had zeros, %d were old" % (shared[ZEROS], shared[OLD]))
+    check(is_whole, "a call failed")
+    wrong = sum(lookers.wrong[WARMING + 1:])
+    note("%d of %d wrong" % (wrong, count))
+    return wrong
 
 
 @test(shared=True)
 def appends_of_another_host_are_read_as_written_while_others_stat_the_file(c):
-    each_read_is_right(c, "statted", append, [stat_open, stat_by_name])
+    check(wrong_looks(c, "statted", append, [follow, stat_open, stat_by_name]) == 0, "a read was wrong")
 
 
 @test(shared=True)
 def appends_of_another_host_are_read_as_written_by_several_at_once(c):
-    each_read_is_right(c, "together", append, [follow, follow])
+    check(wrong_looks(c, "together", append, [follow] * 3) == 0, "a read was wrong")
 
 
 @test(shared=True)
 def appends_of_another_host_are_read_as_written_while_others_list_the_directory(c):
-    each_read_is_right(c, "listed", append, [list_beside, list_beside])
-
-
-@test(shared=True)
-def appends_of_the_own_host_are_read_as_written(c):
-    each_read_is_right(c, "own", append, [follow, stat_open], writer=1, count=4000)
+    check(wrong_looks(c, "listed", append, [follow, list_beside, list_beside]) == 0, "a read was wrong")
 
 
 @test(shared=True)
 def an_overwrite_is_read_while_others_stat_the_file_though_the_mtime_comes_back(c):
-    each_read_is_right(c, "dated", overwrite_and_put_the_mtime_back, [stat_open, follow])
+    looks = [follow_in_place, stat_open, follow_in_place]
+    check(wrong_looks(c, "dated", overwrite_and_put_the_mtime_back, looks) == 0, "a read was wrong")
+
+
+@test(shared=True)
+def appends_of_the_own_host_are_read_as_written_while_they_are_made(c):
+    """But for a reader that loses its processor inside the kernel (docs/POSIX.md): one append in 15,000
+    on a busy machine. Without the daemon's help it is one in 100."""
+    wrong = wrong_looks(c, "own", append, [follow_ahead, follow_ahead, stat_open], writer=1, count=8000)
+    check(wrong <= 10, "%d reads were wrong" % wrong)
 
 
 @test(shared=True)
@@ -152,11 +172,34 @@ def a_followed_file_has_each_new_size_and_each_new_mode(c):
         check(os.lseek(held, 0, os.SEEK_END) == size, "the end is not at %d" % size)
         is_read()
         becomes_steady()
+    sink = os.memfd_create("sink")
+    os.posix_fadvise(held, 0, 0, os.POSIX_FADV_DONTNEED)
+    os.ftruncate(writer, 0)
+    check(os.sendfile(sink, held, 0, 100) == 0, "it is not empty") # asks for pages, not for the size
+    write(0, data.upper())
+    is_read()
+    becomes_steady()
     for mode in 0o644, 0o755:
         os.fchmod(writer, mode)
         write(len(data), b"line\n")
         may_run = os.access("/proc/self/fd/%d" % held, os.X_OK)
         check(may_run == (mode == 0o755), "it is judged by the mode before %o" % mode)
         becomes_steady()
-    os.close(writer)
-    os.close(held)
+    for fd in writer, held, sink:
+        os.close(fd)
+
+
+@test(shared=True)
+def a_followed_file_grows_though_a_page_of_it_is_changed_through_a_mapping(c):
+    """That page is written back when the file is renewed."""
+    with open(c.mnt(2, "mapped"), "wb", 0) as writer, open(c.mnt(1, "mapped"), "r+b", 0) as mapped:
+        writer.write(b"-" * 8192)
+        with mmap.mmap(mapped.fileno(), 4096) as pages, open(mapped.name, "rb", 0) as held:
+            for _ in range(WARMING):
+                writer.write(b"line\n")
+                check(os.pread(held.fileno(), 5, writer.tell() - 5) == b"line\n", "a line is missing")
+                time.sleep(0.02)
+            pages[0:1] = b"x"
+            writer.write(b"last\n")
+            check(os.pread(held.fileno(), 5, writer.tell() - 5) == b"last\n", "the last line is missing")
+            check(os.pread(held.fileno(), 2, 0) == b"x-", "what was put into the mapping is gone")

@@ -90,9 +90,40 @@ Test(followed, each_of_two_answers_has_its_time_first)
         cr_expect_not(waits());
         now_ns++;
     }
+    write_more(1);
+    cr_expect(waits());
+}
+
+Test(followed, a_size_that_was_only_told_is_told_again_and_not_put)
+{
+    cr_assert_not(waits());
+    write_more(1);
+    now_ns += FOLLOWED_ANSWER_NS;
+    cr_assert_not(waits());
+    now_ns += FOLLOWED_ANSWER_NS;
+    write_more(0);
+    become_steady();
     write_more(0);
     cr_expect(waits());
-    cr_expect_eq(renew(), RENEWAL_PAGES_AND_SIZE, "the last size was only told");
+    cr_expect_eq(renew(), RENEWAL_PAGES);
+}
+
+Test(followed, an_end_that_a_read_has_found_is_told_over_again)
+{
+    become_steady();
+    followed_on_end(table, INO, file.size);
+    write_more(0);
+    cr_expect(waits());
+    followed_on_end(table, INO, file.size - 1);
+    cr_expect_not(waits());
+}
+
+Test(followed, a_file_with_two_numbers_never_waits)
+{
+    followed_on_twin(table, INO);
+    become_steady();
+    write_more(1);
+    cr_expect_not(waits());
 }
 
 Test(followed, what_renewing_does_not_bring_is_told_twice_first)
