@@ -150,10 +150,22 @@ static void take_dir_back(struct frontend *f, uint64_t slot, uint64_t dir)
     free(inos);
 }
 
+/* Names that were lent before another host moved their directory. */
+static void take_unseen_back(struct frontend *f, uint64_t slot, const struct touched *touched)
+{
+    for (int i = 0; i < TOUCHED_NAMES_MAX; i++) {
+        const struct touched_name *name = &touched->names[i];
+        if (name->size > 0 && inode_refs_node(f->config.inodes, name->parent) != name->parent)
+            lent_recall_unseen(f->lent, slot, name, clock_now_ns());
+    }
+}
+
 void frontend_on_pending(struct frontend *f, uint64_t slot, uint64_t author,
                          const struct touched *touched)
 {
     bool is_own = author == f->config.node_id;
+    if (is_own)
+        take_unseen_back(f, slot, touched);
     struct lent_back back = lent_recall(f->lent, slot, is_own, touched, clock_now_ns());
     drop_all(f, &back);
     uint64_t given = touched->masked && may_hold_acl(f) ? touched->masked : touched->given;
@@ -167,6 +179,7 @@ void frontend_on_pending(struct frontend *f, uint64_t slot, uint64_t author,
 
 void frontend_on_ahead(struct frontend *f, pid_t thread, const struct touched *touched)
 {
+    take_unseen_back(f, 0, touched);
     struct lent_back back = lent_recall_ahead(f->lent, thread, touched, clock_now_ns());
     drop_all(f, &back);
 }

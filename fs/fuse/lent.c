@@ -539,6 +539,16 @@ struct lent_back lent_recall_unawaited(struct lent *l, const struct touched *t, 
     return recall(l, &(struct change){0, now_ns, false, 0}, t);
 }
 
+void lent_recall_unseen(struct lent *l, uint64_t slot, const struct touched_name *name,
+                        uint64_t now_ns)
+{
+    pthread_mutex_lock(&l->lock);
+    const struct lent_name *n = lent_names_find(&l->names, lent_key_of(name));
+    if (n && is_alive(n->lent_ns, now_ns))
+        close_dir(l, &(struct change){slot, now_ns, false, 0}, name, n->lent_ns + CLOSED_NS, n);
+    pthread_mutex_unlock(&l->lock);
+}
+
 /* ---- owners ---- */
 
 /* Nobody gets to the name any more while the kernel has it. */

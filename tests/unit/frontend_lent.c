@@ -201,6 +201,38 @@ Test(frontend_lent, own_changes_that_are_made_ahead_are_seen_at_once, .init = st
     change_and_look();
 }
 
+/* The kernel has that directory twice then, and does not know that a change in one is in both. */
+static void change_what_was_moved(void)
+{
+    struct stat st;
+    cr_assert_eq(mkdir("d", 0755), 0);
+    make("d/a", "text");
+    int before = open("d", O_RDONLY | O_DIRECTORY);
+    int file = open("d/a", O_RDONLY); /* names that nobody uses go with that of the directory */
+    pass(QUIET_MS);
+    (void)look_until_lent();
+    foreign((struct fs_command){.op = FS_RENAME,
+                                .parent = FS_ROOT_INO,
+                                .name = "d",
+                                .new_parent = FS_ROOT_INO,
+                                .new_name = "e"});
+    cr_assert_eq(rename("e/a", "e/b"), 0);
+    cr_expect_eq(fstatat(before, "a", &st, 0), -1);
+    cr_expect_eq(fstatat(before, "b", &st, 0), 0);
+    close(file);
+    close(before);
+}
+
+Test(frontend_lent, own_changes_are_seen_in_a_working_directory_that_another_host_has_moved)
+{
+    change_what_was_moved();
+}
+
+Test(frontend_lent, so_are_those_that_are_made_ahead, .init = start_ahead)
+{
+    change_what_was_moved();
+}
+
 /* Through a directory that is lent: who may not search it any more finds nothing in it. */
 Test(frontend_lent, permissions_taken_away_by_another_host_count_at_once)
 {
