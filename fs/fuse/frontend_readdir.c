@@ -135,11 +135,26 @@ static void take_back(struct frontend *f, const char *bytes, size_t size)
     }
 }
 
+/* An empty answer ends a listing, and lets the kernel use what it has kept of it. Through a
+ * descriptor from before the last change that may be old entries under the new mtime: one process
+ * takes the entries in late, another one has the mtime already. Less than an entry ends it too. */
+static void reply_end(struct frontend *f, const struct read_op *op)
+{
+    static const char no_entry[1];
+    bool may_keep = lent_guards_listing(f->lent, op->ino) &&
+                    inode_refs_node(f->config.inodes, op->ino) == op->ino;
+    fuse_reply_buf(op->fuse, no_entry, may_keep ? 0 : sizeof no_entry);
+}
+
 static void reply_listing(const struct read_op *op, const struct found *found)
 {
     struct frontend *f = fuse_req_userdata(op->fuse);
     char *bytes = found->u.listing.bytes;
     size_t size = found->u.listing.size;
+    if (size == 0) {
+        reply_end(f, op);
+        return;
+    }
     if (op->plus)
         give(f, bytes, size);
     if (fuse_reply_buf(op->fuse, bytes, size) < 0 && op->plus)

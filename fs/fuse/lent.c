@@ -330,6 +330,15 @@ bool lent_keeps_listing(struct lent *l, uint64_t ino, uint64_t now_ns)
     return keeps;
 }
 
+bool lent_guards_listing(struct lent *l, uint64_t ino)
+{
+    pthread_mutex_lock(&l->lock);
+    const struct node *o = find_node(l, ino);
+    bool guards = o && o->pages_slot != 0;
+    pthread_mutex_unlock(&l->lock);
+    return guards;
+}
+
 void lent_listed(struct lent *l, uint64_t ino, uint64_t now_ns)
 {
     pthread_mutex_lock(&l->lock);

@@ -90,6 +90,8 @@ void lent_dropped_pages(struct lent *l, uint64_t ino, uint64_t slot);
 /* A directory is being opened. True: the kernel may keep what it lists. Then it asks for the
  * attributes while it holds the lock that opens a closed directory: not where one may close soon. */
 bool lent_keeps_listing(struct lent *l, uint64_t ino, uint64_t now_ns);
+/* The next change of another host will close the directory for the sake of its listing. */
+bool lent_guards_listing(struct lent *l, uint64_t ino);
 /* It was given the first entries of a directory, and lent their names. */
 void lent_listed(struct lent *l, uint64_t ino, uint64_t now_ns);
 /* ... so short a time ago that a program which looks at each entry will find them lent. */

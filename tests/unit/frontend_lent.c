@@ -278,6 +278,42 @@ Test(frontend_lent, a_listing_that_the_kernel_keeps_is_never_old)
     cr_expect_eq(count_entries("d"), 2);
 }
 
+/* True: the entries came from the daemon. */
+static bool is_asked_for(DIR *dir)
+{
+    uint64_t asked = 0;
+    for (int i = 0; i < 20; i++) { /* until the attributes are lent */
+        uint64_t before = requests();
+        rewinddir(dir);
+        while (readdir(dir)) {
+        }
+        asked = requests() - before;
+        if (asked == 0)
+            break;
+    }
+    return asked > 0;
+}
+
+/* A second change would not wait for an old listing that is on its way to the kernel, which might
+ * then keep it under the new mtime. */
+Test(frontend_lent, a_listing_is_kept_only_if_the_directory_was_opened_since_it_changed)
+{
+    cr_assert_eq(mkdir("d", 0755), 0);
+    uint64_t d = ino_of("d");
+    make("d/a", "text");
+    pass(QUIET_MS);
+    DIR *before = opendir("d");
+    cr_expect_not(is_asked_for(before));
+    foreign((struct fs_command){.op = FS_MKDIR, .parent = d, .name = "b", .mode = 0755});
+    pass(QUIET_MS);
+    (void)ino_of("d");
+    cr_expect(is_asked_for(before));
+    DIR *after = opendir("d");
+    cr_expect_not(is_asked_for(after));
+    closedir(before);
+    closedir(after);
+}
+
 /* Pages are kept from one open file to the next. */
 Test(frontend_lent, pages_that_the_kernel_keeps_are_never_old)
 {
