@@ -318,6 +318,7 @@ bool changes_make(struct scene *s, int at, uint32_t host, struct prng *p, FILE *
     snprintf(c->what, sizeof c->what, "%s %s %s", kind->name, step.from,
              strstr("link rename exchange move home", kind->name) ? step.to : "");
     c->host = host;
+    c->is_truncate = kind->perform == truncate_file;
     c->began_ns = clock_now_ns();
     s->begun = number;
     int64_t rc;

@@ -14,7 +14,7 @@ static void begin(struct looker *l, struct sight sight)
     l->count++;
     l->sight = sight;
     l->began_ns = clock_now_ns();
-    l->from = scene_earliest(l->scene);
+    l->from = scene_earliest(l->scene, l->host, sight.of);
 }
 
 /* @rc < 0: errno says why. */
@@ -80,7 +80,10 @@ static bool read_descriptor(struct looker *l, int fd, int flags, uint32_t id)
     int64_t size = pread(fd, l->sight.bytes, sizeof l->sight.bytes, 0);
     l->sight.size = size < 0 ? 0 : (uint32_t)size;
     bool was_alone = solitude != 0 && solitude == scene_solitude(l->scene, l->host);
-    return (is_cached && size >= 0 && !was_alone) || end(l, size);
+    if (is_cached && size >= 0 && !was_alone)
+        return true;
+    l->scene->cached_reads += is_cached;
+    return end(l, size);
 }
 
 /* Also leaves a descriptor for the looks through held ones, now and then. */

@@ -243,6 +243,10 @@ static bool judge(uint64_t seconds)
         count += shared->count[i];
         wrong += shared->wrong[i];
     }
+    uint64_t cached_reads = 0;
+    for (uint32_t i = 0; i < SCENES; i++)
+        cached_reads += shared->scenes[i].cached_reads;
+    printf("%lu reads through the page cache were judged; ", (unsigned long)cached_reads);
     printf("%lu looks and %lu changes a second, the slowest in %lu ms; %lu wrong\n",
            (unsigned long)(count / seconds), (unsigned long)(shared->changes / seconds),
            (unsigned long)(shared->slowest_ns / 1000000), (unsigned long)wrong);

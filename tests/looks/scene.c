@@ -171,9 +171,14 @@ uint64_t scene_solitude(const struct scene *s, uint32_t host)
     return visits % ONE_VISIT == 1 ? visits : 0;
 }
 
-uint64_t scene_earliest(const struct scene *s)
+/* Until a truncate returns, its host may show the old size though others have seen the new one:
+ * docs/POSIX.md, "Exceptions between hosts". */
+uint64_t scene_earliest(const struct scene *s, uint32_t host, enum sight_of of)
 {
     uint64_t returned = s->returned, seen = s->seen;
+    const struct change *c = change_at(s, seen);
+    if (seen > returned && of == SIGHT_ATTRIBUTES && c->is_truncate && c->host == host)
+        return seen - 1;
     return returned > seen ? returned : seen;
 }
 

@@ -46,6 +46,7 @@ struct state {
 struct change {
     char what[64];
     uint32_t host;
+    bool is_truncate;
     uint64_t began_ns, returned_ns;
     struct state after;
 };
@@ -57,6 +58,7 @@ struct scene {
     _Atomic uint64_t visits[HOSTS];   /* see scene_enter() */
     _Atomic uint64_t begun, returned; /* numbers of changes */
     _Atomic uint64_t seen;            /* a look has shown this one, or a later one */
+    _Atomic uint64_t cached_reads;    /* that were judged */
     struct change history[HISTORY];
 };
 
@@ -87,8 +89,8 @@ void scene_leave(struct scene *s, uint32_t host);
 /* For one that has entered. 0: others of its host are there; else the same until one comes. */
 uint64_t scene_solitude(const struct scene *s, uint32_t host);
 
-/* What a look that begins now may not fall behind. */
-uint64_t scene_earliest(const struct scene *s);
+/* What a look that begins now on @host may not fall behind. */
+uint64_t scene_earliest(const struct scene *s, uint32_t host, enum sight_of of);
 /* Whether @sight could be had since scene_earliest() was @from; call it right after the look. */
 bool scene_allows(struct scene *s, const struct sight *sight, uint64_t from);
 /* The file that @name stood for all the time since @from, or 0. */
