@@ -173,6 +173,11 @@ def a_followed_file_has_each_new_size_and_each_new_mode(c):
         is_read()
         becomes_steady()
     sink = os.memfd_create("sink")
+    write(len(data), b"line\n")
+    open(c.mnt(1, "beside"), "w").close() # so the listing is not the kernel's
+    check("steady" in os.listdir(c.mnt(1)), "it is not listed")
+    check(os.sendfile(sink, held, 0, 1 << 20) == len(data) - 5, "a listing has told the size, and renewed nothing")
+    is_read()
     os.posix_fadvise(held, 0, 0, os.POSIX_FADV_DONTNEED)
     os.ftruncate(writer, 0)
     check(os.sendfile(sink, held, 0, 100) == 0, "it is not empty") # asks for pages, not for the size
