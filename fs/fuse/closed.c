@@ -80,7 +80,7 @@ bool closed_is_foreign(const struct closed *c, const struct touched_name *name)
     const struct closing *closing;
     DL_FOREACH(c->list, closing)
     {
-        if (!closing->is_own && is_for(closing, name))
+        if (!closing->is_own && !closing->is_unseen && is_for(closing, name))
             return true;
     }
     return false;

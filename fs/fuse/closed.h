@@ -19,6 +19,7 @@ struct closing {
     uint64_t ino;         /* behind the name so far; 0: none, or not known */
     bool is_free;         /* the kernel knows that there is no such name */
     bool is_own;          /* the kernel knows of it: it has only to be through */
+    bool is_unseen;       /* not so, though it is this host's: see lent_recall_unseen() */
     bool is_gone;         /* it took a name away */
     bool is_claimed;      /* whoever sent it may change all names, and tells nobody */
     bool is_listed;       /* ... and the kernel has the directory's entries */

@@ -394,19 +394,21 @@ struct change {
     pid_t thread; /* that made it ahead */
 };
 
-/* @until_ns: so long the kernel may use what it has. */
-static void close_dir(struct lent *l, const struct change *change, const struct touched_name *t,
-                      uint64_t until_ns, const struct lent_name *n)
+/* @until_ns: so long the kernel may use what it has. NULL: all directories are closed instead. */
+static struct closing *close_dir(struct lent *l, const struct change *change,
+                                 const struct touched_name *t, uint64_t until_ns,
+                                 const struct lent_name *n)
 {
     struct closing *c = closed_add(&l->closed, t, until_ns);
     atomic_store(&l->has_closed, true);
     if (!c)
-        return;
+        return NULL;
     c->slot = change->slot;
     c->is_own = change->is_own;
     c->is_gone = change->slot == 0; /* nobody will say so */
     c->ino = n ? n->ino : 0;
     c->is_free = n && n->ino == 0 && is_alive(n->lent_ns, change->now_ns);
+    return c;
 }
 
 /* Changes of one directory come one after the other: with the last one all are through. */
@@ -553,8 +555,12 @@ void lent_recall_unseen(struct lent *l, uint64_t slot, const struct touched_name
 {
     pthread_mutex_lock(&l->lock);
     const struct lent_name *n = lent_names_find(&l->names, lent_key_of(name));
+    const struct change change = {slot, now_ns, false, 0};
+    struct closing *c = NULL;
     if (n && is_alive(n->lent_ns, now_ns))
-        close_dir(l, &(struct change){slot, now_ns, false, 0}, name, n->lent_ns + CLOSED_NS, n);
+        c = close_dir(l, &change, name, n->lent_ns + CLOSED_NS, n);
+    if (c)
+        c->is_unseen = true;
     pthread_mutex_unlock(&l->lock);
 }
 

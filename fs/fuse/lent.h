@@ -112,8 +112,8 @@ struct lent_back lent_recall_ahead(struct lent *l, pid_t thread, const struct to
 struct lent_back lent_recall_unawaited(struct lent *l, const struct touched *touched,
                                        uint64_t now_ns);
 /* An own command of @slot, or with 0 one that is made ahead, is about to change a name in a
- * directory that the kernel has under two numbers (fs/fuse/inode_refs.h). Under one of them it will
- * not know. */
+ * directory that the kernel has under two numbers (fs/fuse/inode_refs.h). The directory is closed
+ * until the kernel has forgotten the name under both. */
 void lent_recall_unseen(struct lent *l, uint64_t slot, const struct touched_name *name,
                         uint64_t now_ns);
 /* Another host is about to claim the directory @dir, and nobody will tell what it changes there.

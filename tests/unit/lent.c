@@ -222,6 +222,19 @@ Test(lent, the_new_name_of_an_own_rename_is_lent_as_the_old_one_was)
     cr_expect(is_closed(OTHER_DIR, 0));
 }
 
+Test(lent, an_own_rename_out_of_a_moved_directory_makes_the_kernel_forget_the_old_name_alone)
+{
+    cr_expect(lend_name(DIR, "a", A_FILE));
+    struct touched rename = {.inos = {DIR, OTHER_DIR},
+                             .names = {{DIR, "a", 1, true}, {OTHER_DIR, "b", 1, true}}};
+    lent_recall_unseen(lent, 2, &rename.names[0], now_ns);
+    lent_recall(lent, 2, true, &rename, now_ns);
+    cr_expect_not(is_closed(OTHER_DIR, 0));
+    lent_on_gone(lent, 2);
+    lent_on_applied(lent, 2, false);
+    cr_expect_str_eq(open_next(), "a");
+}
+
 Test(lent, nobody_waits_for_a_directory_longer_than_names_live)
 {
     lend_name(DIR, "f", A_FILE);
