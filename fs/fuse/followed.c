@@ -175,7 +175,7 @@ static bool holds_back(struct file *file, const struct fs_attr *attr, bool has_s
     bool is_news = file->stage != UNTOLD && has_news(file, attr, has_set_mtime);
     file->has_changed |= is_news;
     bool is_due = is_news && file->stage == TOLD_AGAIN && is_taken_in;
-    /* A byte is put only beyond all that was told, where no mapping here can have changed it. */
+    /* The kernel may lack this size. No byte is put within it, where a mapping may be writing. */
     bool lacks_size = is_due && file->has_grown && attr->size == file->attr.size;
     if (!can_renew(file, attr) || lacks_size) {
         begin_stage(file, TOLD_ONCE, now_ns);
@@ -215,8 +215,8 @@ bool followed_is_behind(struct followed *t, const struct fs_attr *attr)
 {
     pthread_mutex_lock(&t->lock);
     const struct file *file = find(t, attr->ino);
-    bool is_behind = file && (file->write_size > 0 ||
-                              (file->stage == TOLD_AGAIN && attr->slot > file->attr.slot));
+    bool is_behind =
+        file && (file->write_size > 0 || (file->stage != UNTOLD && attr->slot > file->attr.slot));
     pthread_mutex_unlock(&t->lock);
     return is_behind;
 }

@@ -57,7 +57,7 @@ bool followed_shows_append(struct followed *t, const struct fs_attr *attr, uint6
  * @has_set_mtime: the bytes may be others though the mtime is not (fs/fuse/old_pages.h). */
 bool followed_holds_back(struct followed *t, const struct fs_attr *attr, bool has_set_mtime,
                          uint64_t now_ns);
-/* One that was held back goes out though the file is not renewed. */
+/* An answer goes out that is not noted, and for which the file is not renewed. */
 void followed_forget_told(struct followed *t, uint64_t ino);
 /* The kernel may have pages of the file from before @attr. */
 bool followed_is_behind(struct followed *t, const struct fs_attr *attr);

@@ -112,7 +112,7 @@ bool renew_first(const struct read_op *op, struct store_reader *reader, const st
     struct held_back h = {.job.run = drop_and_answer, .attr = *attr};
     if (followed_shows_append(f->followed, attr, &h.append_offset) && is_own(f, reader, attr->ino))
         return may_wait && hand_over(op, &h);
-    if (layer_is_slot(attr->slot) ||
+    if (!layer_is_slot(attr->slot) && /* else the change is this host's, and has no order yet */
         !followed_holds_back(f->followed, attr, old_pages_has(f, attr->ino), clock_now_ns()))
         return false;
     h.job.run = renew_and_answer;

@@ -135,9 +135,10 @@ static void take_back(struct frontend *f, const char *bytes, size_t size)
     }
 }
 
-/* An empty answer ends a listing, and lets the kernel use what it has kept of it. Through a
- * descriptor from before the last change that may be old entries under the new mtime: one process
- * takes the entries in late, another one has the mtime already. Less than an entry ends it too. */
+/* An empty answer ends a listing, and completes the kernel's copy of it. Through a descriptor from
+ * before the last change, that copy may have old entries under the new mtime: one process takes the
+ * entries in late, another one has the mtime already. An answer that is shorter than an entry also
+ * ends the listing, and leaves the copy unused. */
 static void reply_end(struct frontend *f, const struct read_op *op)
 {
     static const char no_entry[1];

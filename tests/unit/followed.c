@@ -98,6 +98,7 @@ Test(followed, a_size_that_was_only_told_is_told_again_and_not_put)
 {
     cr_assert_not(waits());
     write_more(1);
+    cr_expect(followed_is_behind(table, &file), "a listing would tell what is not noted");
     now_ns += FOLLOWED_ANSWER_NS;
     cr_assert_not(waits());
     now_ns += FOLLOWED_ANSWER_NS;
