@@ -14,10 +14,12 @@ struct file {
     uint64_t read_ns;
     uint64_t unread_ns; /* when it was first renewed after the last read; 0: not yet */
     uint64_t stage_ns;  /* when the stage began */
-    uint64_t write_offset, write_size; /* see followed_on_write() */
+    uint64_t write_offset, write_end;  /* of the write that has asked to begin; end 0: none */
     struct fs_attr attr;               /* the newest that was told */
     enum stage stage;
-    bool is_read;     /* since the last change by this host */
+    bool is_read;     /* since a write last asked; while there is one, only its pages count */
+    bool is_written;  /* that write has begun */
+    bool is_awaited;  /* the end of that write, by a read */
     bool has_grown;   /* by what was told alone, which the kernel may have ignored */
     bool has_changed; /* since it was first read: files that were only read make room first */
     bool has_twin;
@@ -75,7 +77,8 @@ static struct file *add(struct followed *t, uint64_t ino)
     return place;
 }
 
-void followed_on_read(struct followed *t, uint64_t ino, uint64_t now_ns)
+bool followed_may_read(struct followed *t, uint64_t ino, uint64_t offset, uint64_t size,
+                       uint64_t now_ns)
 {
     pthread_mutex_lock(&t->lock);
     struct file *file = find(t, ino);
@@ -83,8 +86,12 @@ void followed_on_read(struct followed *t, uint64_t ino, uint64_t now_ns)
         file = add(t, ino);
     file->read_ns = now_ns;
     file->unread_ns = 0;
-    file->is_read = true;
+    bool meets = offset < file->write_end && file->write_offset < offset + size;
+    bool waits = meets && file->is_written;
+    file->is_read |= meets || file->write_end == 0;
+    file->is_awaited |= waits;
     pthread_mutex_unlock(&t->lock);
+    return !waits;
 }
 
 void followed_on_end(struct followed *t, uint64_t ino, uint64_t size)
@@ -107,41 +114,35 @@ void followed_on_twin(struct followed *t, uint64_t ino)
     pthread_mutex_unlock(&t->lock);
 }
 
-/* ---- changes of this host ---- */
+/* ---- writes of this host ---- */
 
-bool followed_on_own_change(struct followed *t, uint64_t ino)
+bool followed_may_write(struct followed *t, uint64_t ino, uint64_t offset, uint64_t size,
+                        bool insists)
 {
     pthread_mutex_lock(&t->lock);
     struct file *file = find(t, ino);
-    bool was_read = file && file->is_read;
+    bool may = !file || !file->is_read || insists;
     if (file) {
-        file->stage = UNTOLD;
         file->is_read = false;
+        file->is_written = may;
+        file->write_offset = offset;
+        file->write_end = offset + size;
     }
     pthread_mutex_unlock(&t->lock);
-    return was_read;
+    return may;
 }
 
-void followed_on_write(struct followed *t, uint64_t ino, uint64_t offset, uint64_t size)
+bool followed_on_written(struct followed *t, uint64_t ino)
 {
     pthread_mutex_lock(&t->lock);
     struct file *file = find(t, ino);
+    bool is_awaited = file && file->is_awaited;
     if (file) {
-        file->write_offset = offset;
-        file->write_size = size;
+        file->write_end = 0;
+        file->is_awaited = false;
     }
     pthread_mutex_unlock(&t->lock);
-}
-
-bool followed_shows_append(struct followed *t, const struct fs_attr *attr, uint64_t *offset)
-{
-    pthread_mutex_lock(&t->lock);
-    const struct file *file = find(t, attr->ino);
-    bool shows = file && file->write_size && file->write_offset + file->write_size == attr->size;
-    if (shows)
-        *offset = file->write_offset;
-    pthread_mutex_unlock(&t->lock);
-    return shows;
+    return is_awaited;
 }
 
 /* ---- answers ---- */
@@ -215,8 +216,7 @@ bool followed_is_behind(struct followed *t, const struct fs_attr *attr)
 {
     pthread_mutex_lock(&t->lock);
     const struct file *file = find(t, attr->ino);
-    bool is_behind =
-        file && (file->write_size > 0 || (file->stage != UNTOLD && attr->slot > file->attr.slot));
+    bool is_behind = file && file->stage != UNTOLD && attr->slot > file->attr.slot;
     pthread_mutex_unlock(&t->lock);
     return is_behind;
 }

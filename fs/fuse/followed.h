@@ -12,8 +12,9 @@
  * changes are told as of any file, and the file is steady again once the kernel has had the time
  * for two more answers. The first of these may be one that it ignores (rule 7 of fs/fuse/lent.h).
  *
- * An append of this host needs less, since the kernel sets the size when it is answered: the last
- * page is dropped before that, and before any other answer that shows the append.
+ * A write of this host makes the kernel drop its pages, before and afterwards; but a reader may
+ * fetch the old ones in between, and have them when the size grows. So they are dropped once more
+ * before the write begins, and reads of them wait until it has ended.
  *
  * Any thread; one lock, and no call out under it. */
 #ifndef FS_FOLLOWED_H
@@ -38,26 +39,28 @@ void followed_free(struct followed *t);
 /* Bytes. */
 size_t followed_size(void);
 
-/* The kernel wants pages of @ino. To be said before they are read from the store. */
-void followed_on_read(struct followed *t, uint64_t ino, uint64_t now_ns);
+/* The kernel wants @size bytes of pages. To be said before they are read from the store. False:
+ * they are being written, and the read is to wait. */
+bool followed_may_read(struct followed *t, uint64_t ino, uint64_t offset, uint64_t size,
+                       uint64_t now_ns);
 /* It is about to get pages that end with the file, and will take that end for the size. */
 void followed_on_end(struct followed *t, uint64_t ino, uint64_t size);
 /* It asks about @ino under a second number (fs/fuse/lookups.h). What is told of one number the
  * other does not get, so the file is never steady. */
 void followed_on_twin(struct followed *t, uint64_t ino);
-/* This host has changed @ino. True: pages were read since it did so last. */
-bool followed_on_own_change(struct followed *t, uint64_t ino);
-/* A write of this host past the page cache is under way; with @size 0, none is any more. The kernel
- * makes one at a time. */
-void followed_on_write(struct followed *t, uint64_t ino, uint64_t offset, uint64_t size);
-/* True: @attr ends where that write does, which begins at @offset. */
-bool followed_shows_append(struct followed *t, const struct fs_attr *attr, uint64_t *offset);
+
+/* A write past the page cache is to begin; the kernel makes one at a time. False: not yet, since
+ * pages were read: drop them, and ask again. @insists: it begins all the same. */
+bool followed_may_write(struct followed *t, uint64_t ino, uint64_t offset, uint64_t size,
+                        bool insists);
+/* It has ended. True: reads wait for that. */
+bool followed_on_written(struct followed *t, uint64_t ino);
 
 /* An answer has @attr. True: renew the file first. False: it is noted that the answer goes out.
  * @has_set_mtime: the bytes may be others though the mtime is not (fs/fuse/old_pages.h). */
 bool followed_holds_back(struct followed *t, const struct fs_attr *attr, bool has_set_mtime,
                          uint64_t now_ns);
-/* An answer goes out that is not noted, and for which the file is not renewed. */
+/* The kernel gets attributes that are not noted: as the answer to a change of this host. */
 void followed_forget_told(struct followed *t, uint64_t ino);
 /* The kernel may have pages of the file from before @attr. */
 bool followed_is_behind(struct followed *t, const struct fs_attr *attr);

@@ -80,8 +80,9 @@ struct frontend_backend {
     /* For how long the kernel may believe what is read now, in nanoseconds; 0: not at all. NULL:
      * never. */
     uint64_t (*lend_ns)(void *context);
-    /* Take @r, which waits for a directory that is closed (fs/fuse/lent.h): run it after let_go(),
-     * however new the store is. That may come from the notify thread, which has few files open. */
+    /* Take @r, which waits for a directory that is closed (fs/fuse/lent.h), or for a write of its
+     * pages (fs/fuse/followed.h): run it after let_go(), however new the store is. That may come
+     * from the notify thread, which has few files open. */
     void (*read_closed)(void *context, struct request *r);
     void (*let_go)(void *context);
     /* Take @t, and complete() it with what the file says now: soon, whatever the other hosts do.

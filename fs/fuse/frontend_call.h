@@ -48,6 +48,7 @@ struct call {
             uint32_t size;
             int open_flags;   /* of a CREATE */
             bool look_again;  /* EEXIST becomes ESTALE */
+            uint32_t drops;   /* of its pages that it may yet wait for */
             bool is_written_back; /* a WRITE of a mapping's pages */
             bool is_direct;   /* a WRITE past the page cache */
             bool is_uncached; /* fs/fuse/uncached.h */

@@ -16,6 +16,7 @@
 #include "fs/fuse/caller.h"
 #include "fs/fuse/core_dump.h"
 #include "fs/fuse/frontend_call.h"
+#include "fs/fuse/frontend_followed.h"
 #include "fs/fuse/frontend_lent.h"
 #include "fs/fuse/frontend_pseudo.h"
 #include "fs/fuse/frontend_reply.h"
@@ -35,8 +36,6 @@ static int error_of(const struct call *c, const struct fs_outcome *outcome)
 static void answer_change(struct call *c, bool is_awaited, int error,
                           const struct fs_outcome *outcome)
 {
-    if (c->u.change.is_direct)
-        followed_on_write(c->frontend->followed, c->u.change.ino, 0, 0);
     if (is_awaited) {
         if (error < 0)
             fuse_reply_err(c->fuse, error == -ENOMEM ? ENOMEM : EIO);
@@ -54,23 +53,21 @@ static void answer_uncached(struct call *c, const struct fs_outcome *outcome)
     answer_change(c, call_claim(c), 0, outcome);
 }
 
-/* The kernel may take the new size of an append before it drops the last page, which a reader has
- * fetched anew while the append was under way. */
-static bool leaves_old_pages(const struct call *c, const struct fs_outcome *outcome)
+/* A mapping's page changes no size, and may be written back for a renewal that is to go on. */
+static void tell_followed(struct call *c, const struct fs_outcome *outcome)
 {
-    struct frontend *f = c->frontend;
-    uint64_t ino = c->u.change.ino ? c->u.change.ino : outcome->attr.ino;
-    /* A mapping's page changes no size, and may be written back for a renewal that is to go on. */
-    bool was_read = ino && !c->u.change.is_written_back && followed_on_own_change(f->followed, ino);
-    bool is_at_end = outcome->offset + c->u.change.size == outcome->attr.size;
-    return c->u.change.is_uncached ||
-           (was_read && c->u.change.is_direct && is_at_end && !atomic_load(&f->is_paused));
+    uint64_t ino = c->u.change.ino || !outcome ? c->u.change.ino : outcome->attr.ino;
+    if (ino && !c->u.change.is_written_back)
+        followed_forget_told(c->frontend->followed, ino);
+    if (c->u.change.is_direct)
+        write_has_ended(c);
 }
 
 static void change_complete(struct request *request, int error, const struct fs_outcome *outcome)
 {
     struct call *c = container_of(request, struct call, request);
-    if (error == 0 && outcome->error == 0 && leaves_old_pages(c, outcome)) {
+    tell_followed(c, error == 0 ? outcome : NULL);
+    if (error == 0 && outcome->error == 0 && c->u.change.is_uncached) {
         uncached_drop(c, outcome->attr.ino, outcome->offset, c->u.change.size, outcome,
                       answer_uncached);
         return;
@@ -119,13 +116,6 @@ static bool has_to_look_again(const struct fs_command *command)
     int rc = store_getattr(look->both, command->parent, &dir);
     look_end(look);
     return rc < 0 || (dir.mode & S_ISVTX);
-}
-
-static void hand_over(struct call *c, const struct fs_outcome *none)
-{
-    struct frontend_backend *backend = &c->frontend->config.backend;
-    (void)none;
-    backend->submit(backend->context, &c->request);
 }
 
 static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *answer,
@@ -183,11 +173,9 @@ static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *
     if (!call_wait(c))
         return;
     if (c->u.change.is_direct)
-        followed_on_write(f->followed, command->ino, command->offset, command->size);
-    if (c->u.change.is_uncached)
-        uncached_drop(c, command->ino, command->offset, command->size, NULL, hand_over);
+        write_past_pages(c);
     else
-        hand_over(c, NULL);
+        f->config.backend.submit(f->config.backend.context, &c->request);
 }
 
 static void submit(fuse_req_t fuse, struct fs_command *command, answer_fn *answer)

@@ -5,6 +5,7 @@
 
 #include "base/clock.h"
 #include "fs/fuse/frontend_call.h"
+#include "fs/fuse/frontend_lent.h"
 #include "fs/fuse/kernel_inodes.h"
 #include "fs/fuse/uncached.h"
 #include "fs/store/layer.h"
@@ -13,9 +14,16 @@ struct held_back {
     struct uncached_job job;
     struct call *call;
     struct fs_attr attr;
-    char last_byte;         /* after another host's write */
-    uint64_t append_offset; /* during one of this host */
+    char last_byte;
 };
+
+/* In a pause no worker reads the READ for which a page waits. */
+static bool may_drop(struct frontend *f)
+{
+    return !atomic_load(&f->is_paused);
+}
+
+/* ---- writes of other hosts ---- */
 
 /* Nothing but bytes can make a file longer in the kernel. It is asked twice whether they are
  * needed, since the pages may take long: meanwhile a program here may have made the file that long,
@@ -49,13 +57,6 @@ static void renew_and_answer(struct uncached_job *job)
 {
     struct held_back *h = container_of(job, struct held_back, job);
     renew(h->call->frontend, h);
-    answer(h);
-}
-
-static void drop_and_answer(struct uncached_job *job)
-{
-    struct held_back *h = container_of(job, struct held_back, job);
-    kernel_drop_pages(h->call->frontend, h->attr.ino, h->append_offset, 0);
     answer(h);
 }
 
@@ -108,17 +109,46 @@ bool renew_first(const struct read_op *op, struct store_reader *reader, const st
         followed_on_twin(f->followed, attr->ino);
         return false;
     }
-    bool may_wait = !atomic_load(&f->is_paused); /* else no worker reads what a page waits for */
-    struct held_back h = {.job.run = drop_and_answer, .attr = *attr};
-    if (followed_shows_append(f->followed, attr, &h.append_offset) && is_own(f, reader, attr->ino))
-        return may_wait && hand_over(op, &h);
     if (!layer_is_slot(attr->slot) && /* else the change is this host's, and has no order yet */
         !followed_holds_back(f->followed, attr, old_pages_has(f, attr->ino), clock_now_ns()))
         return false;
-    h.job.run = renew_and_answer;
-    if (may_wait && !is_own(f, reader, attr->ino) && fetch_last_byte(reader, &h) &&
+    struct held_back h = {.job.run = renew_and_answer, .attr = *attr};
+    if (may_drop(f) && !is_own(f, reader, attr->ino) && fetch_last_byte(reader, &h) &&
         hand_over(op, &h))
         return true;
     followed_forget_told(f->followed, attr->ino);
     return false;
+}
+
+/* ---- writes of this host ---- */
+
+enum { DROPS_MAX = 64 }; /* for one write, where a reader fetches the pages again at once */
+
+static void write_on(struct call *c, const struct fs_outcome *none)
+{
+    struct frontend *f = c->frontend;
+    uint64_t ino = c->u.change.ino, offset = c->u.change.offset, size = c->u.change.size;
+    (void)none;
+    if (followed_may_write(f->followed, ino, offset, size,
+                           c->u.change.drops-- == 0 || !may_drop(f)))
+        f->config.backend.submit(f->config.backend.context, &c->request);
+    else
+        uncached_drop(c, ino, offset, size, NULL, write_on);
+}
+
+void write_past_pages(struct call *c)
+{
+    /* A repeat has to be with the node before the next call is read: see backend.resumed(). */
+    c->u.change.drops = worker_self()->asked.is_repeat ? 0 : DROPS_MAX;
+    if (!c->u.change.is_uncached) {
+        write_on(c, NULL);
+        return;
+    }
+    uncached_drop(c, c->u.change.ino, c->u.change.offset, c->u.change.size, NULL, write_on);
+}
+
+void write_has_ended(struct call *c)
+{
+    if (followed_on_written(c->frontend->followed, c->u.change.ino))
+        lent_let_go(c->frontend);
 }

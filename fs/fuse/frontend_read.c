@@ -272,8 +272,6 @@ static void on_read(fuse_req_t fuse, fuse_ino_t ino, size_t size, off_t offset,
         fuse_reply_err(fuse, EIO);
         return;
     }
-    if (file->lock_owner == 0) /* only reads past the page cache name one */
-        followed_on_read(f->followed, ino, clock_now_ns());
     read_op_serve(&(struct read_op){
         look_at_data,
         reply_data,
@@ -281,6 +279,7 @@ static void on_read(fuse_req_t fuse, fuse_ino_t ino, size_t size, off_t offset,
         .what = "read",
         .ino = ino,
         .open_flags = file->flags,
+        .fills_pages = file->lock_owner == 0, /* only reads past the page cache name one */
         .offset = (uint64_t)offset,
         .size = size < WRITE_SIZE_MAX ? size : WRITE_SIZE_MAX,
     });

@@ -20,6 +20,7 @@ enum {
 
 static void serve_mended(const struct read_op *op);
 static void serve_opened(const struct read_op *op);
+static void serve_written(const struct read_op *op);
 static void serve_unclaimed(const struct read_op *op, const struct claimed *claimed);
 static void serve_with_slots(const struct read_op *op);
 
@@ -167,6 +168,13 @@ static enum pending_verdict try_from(const struct read_op *op, const struct look
     return verdict;
 }
 
+static bool meets_write(const struct read_op *op)
+{
+    const struct frontend *f = fuse_req_userdata(op->fuse);
+    return op->fills_pages &&
+           !followed_may_read(f->followed, op->ino, op->offset, op->size, clock_now_ns());
+}
+
 /* False: it is answered, or will be. */
 static bool begin_own(const struct read_op *op, struct look *own)
 {
@@ -208,6 +216,10 @@ static void serve_waited(const struct read_op *op, struct store_reader *reader)
 {
     const struct frontend *f = fuse_req_userdata(op->fuse);
     struct look from;
+    if (op->is_behind_write && meets_write(op)) {
+        serve_written(op);
+        return;
+    }
     int rc = look_from(&from, reader, f->config.layer);
     if (rc == -EAGAIN) {
         read_op_serve_later(op);
@@ -286,6 +298,17 @@ static void serve_opened(const struct read_op *op)
         lent_let_go(f);
 }
 
+/* Likewise the write may have ended. @op may be gone once it waits. */
+static void serve_written(const struct read_op *op)
+{
+    struct frontend *f = fuse_req_userdata(op->fuse);
+    struct read_op again = *op;
+    again.is_behind_write = true;
+    wait_for(&again, backend_of(op)->read_closed);
+    if (followed_may_read(f->followed, again.ino, again.offset, again.size, clock_now_ns()))
+        lent_let_go(f);
+}
+
 static void serve_unclaimed(const struct read_op *op, const struct claimed *claimed)
 {
     struct read_op again = *op;
@@ -334,6 +357,10 @@ void read_op_serve_own(const struct read_op *op)
 void read_op_serve(const struct read_op *op)
 {
     const struct frontend_backend *backend = backend_of(op);
+    if (meets_write(op)) {
+        serve_written(op);
+        return;
+    }
     /* Asked before the snapshot is taken, which then holds all that completed before, but for what
      * the verdict knows to be pending. */
     if (backend->read_may_begin(backend->context) && serve_now(op))

@@ -60,7 +60,9 @@ struct read_op {
     uint32_t mended;  /* how often it waited for a damaged record */
     bool is_gate;     /* tells who walks through a directory that its names may be used */
     bool tells_attr;  /* the kernel takes in `attr` of what is found */
+    bool fills_pages; /* of the kernel's cache, with `size` bytes from `offset` on */
     bool takes_own;   /* does not wait until the store is new enough */
+    bool is_behind_write; /* it has waited for a write of those pages (fs/fuse/followed.h) */
     bool has_index;   /* it has waited for a read index: each later snapshot is new enough */
     bool has_slots;   /* it has waited until all that was changed ahead had its slots */
     struct claimed claimed; /* what it waits for */

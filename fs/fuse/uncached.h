@@ -2,13 +2,11 @@
  * leaves the pages as they are: Linux before 6.6. A shared mapping would go on showing the bytes of
  * before the write; and what was written through the mapping would follow the write, and undo it.
  *
- * So the pages go before the write is handed to the node, and again before it is answered; on all
- * kernels the latter is done for an append to a file that is followed (fs/fuse/followed.h).
- * Dropping them waits for those that are being read or written back: calls that never wait for the
- * answer of a write, but for a worker, the readers or the store's thread. And the notify thread may
- * wait for an unlink of the file, and that for its writer. Therefore a thread of its own, which
- * SIGKILL may not end either, so that it has none of the daemon's files; and another one that goes
- * on. */
+ * So the pages go before the write is handed to the node, and again before it is answered. Dropping
+ * them waits for those that are being read or written back: calls that never wait for the answer of
+ * a write, but for a worker, the readers or the store's thread. And the notify thread may wait for
+ * an unlink of the file, and that for its writer. Therefore a thread of its own, which SIGKILL may
+ * not end either, so that it has none of the daemon's files; and another one that goes on. */
 #ifndef FS_UNCACHED_H
 #define FS_UNCACHED_H
 

@@ -212,6 +212,8 @@ static void explain_read(const struct host *h, const struct wait *w, struct caus
         say(c, "apply", "slot %llu to be applied here", (unsigned long long)w->slot);
     else if (w->stage == READ_DAMAGED)
         say(c, "damaged", "a damaged record, which another host is asked for");
+    else if (w->stage == READ_KEPT_OUT && strcmp(w->call.what, "read") == 0)
+        say(c, "kernel", "a write of the same bytes by this host");
     else if (w->stage == READ_KEPT_OUT)
         say(c, "kernel", "this host's kernel to forget an old name");
     else if (!explain_standstill(h, c))

@@ -1,9 +1,12 @@
 """A file is read through a descriptor that stays open while it is written, and others look at it too."""
 import mmap
 import os
+import signal
+import threading
 import time
 
-from harness import check, note, now, test
+from harness import check, note, now, run, test, wait_until
+from test_posix import kernel
 
 RECORD = 10 # bytes; no divisor of a page
 WARMING = 5 # writes until a file is steady; these are not judged: docs/POSIX.md
@@ -176,7 +179,8 @@ def a_followed_file_has_each_new_size_and_each_new_mode(c):
     write(len(data), b"line\n")
     open(c.mnt(1, "beside"), "w").close() # so the listing is not the kernel's
     check("steady" in os.listdir(c.mnt(1)), "it is not listed")
-    check(os.sendfile(sink, held, 0, 1 << 20) == len(data) - 5, "a listing has told the size, and renewed nothing")
+    kept = run("stat", "-L", "--cached=always", "-c", "%s", "/proc/%d/fd/%d" % (os.getpid(), held))
+    check(int(kept.output) == len(data) - 5, "a listing has told the size, and renewed nothing")
     is_read()
     os.posix_fadvise(held, 0, 0, os.POSIX_FADV_DONTNEED)
     os.ftruncate(writer, 0)
@@ -208,3 +212,53 @@ def a_followed_file_grows_though_a_page_of_it_is_changed_through_a_mapping(c):
             writer.write(b"last\n")
             check(os.pread(held.fileno(), 5, writer.tell() - 5) == b"last\n", "the last line is missing")
             check(os.pread(held.fileno(), 2, 0) == b"x-", "what was put into the mapping is gone")
+
+
+class Log:
+    """A thread appends to a file, and a process on the same host follows it."""
+
+    def __init__(self, path):
+        self.fd = os.open(path, os.O_CREAT | os.O_WRONLY | os.O_APPEND)
+        os.write(self.fd, record(0))
+        self.lookers = Lookers(path, [follow], 1 << 24, all_the_time=True)
+        self.count, self.is_over = 1, False
+        self.writer = threading.Thread(target=self.write_on, daemon=True)
+
+    def write_on(self):
+        while not self.is_over:
+            os.write(self.fd, record(self.count))
+            self.lookers.written[0] = self.count
+            self.count += 1
+
+    def await_more(self):
+        enough = self.count + 100
+        wait_until(lambda: self.count > enough, 30, "more appends")
+
+    def stop(self):
+        self.is_over = True
+        self.writer.join(60)
+        os.close(self.fd)
+        return self.lookers.stop()
+
+
+@test()
+def appends_to_a_followed_file_happen_once_though_the_daemon_is_killed(c):
+    """They wait for pages to go. The node must not have ended one by then: it would forget the outcome."""
+    if kernel() < (6, 9):
+        return # test_no_repeats.py
+    k = c.follower()
+    os.mkdir(c.mnt(k, "logs"))
+    logs = [Log(c.mnt(k, "logs", str(i))) for i in range(4)]
+    for log in logs:
+        log.writer.start()
+    try:
+        for _ in range(3): # a holder gives up a daemon that dies more often at once
+            logs[0].await_more()
+            os.kill(c.pid(k), signal.SIGKILL)
+        logs[0].await_more()
+    finally:
+        are_whole = [log.stop() for log in logs]
+    check(all(are_whole), "a read failed")
+    for i, log in enumerate(logs):
+        with open(c.mnt(c.leader(), "logs", str(i)), "rb") as f:
+            check(f.read() == b"".join(map(record, range(log.count))), "the records are not those appended")

@@ -5,7 +5,7 @@
 
 #include "fs/fuse/followed.h"
 
-enum { INO = 7 };
+enum { INO = 7, PAGE = 4096 };
 
 static struct followed *table;
 static struct fs_attr file;
@@ -14,6 +14,11 @@ static uint64_t now_ns;
 static bool waits(void)
 {
     return followed_holds_back(table, &file, false, now_ns);
+}
+
+static bool may_read(uint64_t page)
+{
+    return followed_may_read(table, INO, page * PAGE, PAGE, now_ns);
 }
 
 static void write_more(uint64_t size)
@@ -45,7 +50,7 @@ static void start(void)
     cr_assert(table);
     file = (struct fs_attr){.ino = INO, .slot = 1, .size = 100, .mode = S_IFREG, .nlink = 1};
     now_ns = NS_PER_S;
-    followed_on_read(table, INO, now_ns);
+    cr_assert(may_read(0));
 }
 
 static void stop(void)
@@ -131,13 +136,11 @@ Test(followed, what_renewing_does_not_bring_is_told_twice_first)
 {
     uint32_t *const rights[] = {&file.mode, &file.uid, &file.gid, &file.nlink};
     become_steady();
-    for (size_t i = 0; i < ARRAY_COUNT(rights) + 3; i++) {
+    for (size_t i = 0; i < ARRAY_COUNT(rights) + 2; i++) {
         if (i < ARRAY_COUNT(rights))
             ++*rights[i];
         else if (i == ARRAY_COUNT(rights))
             file.size -= 2;
-        else if (i == ARRAY_COUNT(rights) + 1)
-            (void)followed_on_own_change(table, INO);
         else
             followed_forget_told(table, INO);
         write_more(1);
@@ -174,24 +177,27 @@ Test(followed, no_byte_is_put_where_this_host_may_be_writing)
     become_steady();
     write_more(1);
     cr_assert(waits());
-    (void)followed_on_own_change(table, INO);
+    followed_forget_told(table, INO);
     cr_expect_eq(renew(), RENEWAL_NONE);
 }
 
-Test(followed, an_own_append_counts_while_it_is_under_way)
+Test(followed, an_own_write_begins_once_nothing_was_read_and_keeps_reads_of_its_pages_out)
 {
-    uint64_t offset = 0;
-    followed_on_write(table, INO, file.size, 5);
-    cr_expect_not(followed_shows_append(table, &file, &offset));
-    write_more(5);
-    cr_expect(followed_shows_append(table, &file, &offset));
-    cr_expect_eq(offset, file.size - 5);
-    cr_expect(followed_is_behind(table, &file));
-    cr_expect(followed_on_own_change(table, INO));
-    cr_expect_not(followed_on_own_change(table, INO), "nothing was read since");
-    followed_on_write(table, INO, 0, 0);
-    cr_expect_not(followed_shows_append(table, &file, &offset));
-    cr_expect_not(followed_is_behind(table, &file));
+    for (int i = 0; i < 2; i++) {
+        cr_assert(may_read(1));
+        cr_expect_not(followed_may_write(table, INO, PAGE + 10, 5, false));
+    }
+    cr_expect(may_read(0));
+    cr_expect(followed_may_write(table, INO, PAGE + 10, 5, false), "that was another page");
+    cr_expect(may_read(0));
+    cr_expect(may_read(2));
+    cr_expect_not(followed_on_written(table, INO));
+
+    cr_expect(followed_may_write(table, INO, PAGE + 10, 5, true));
+    cr_expect_not(may_read(1));
+    cr_expect(followed_on_written(table, INO));
+    cr_expect(may_read(1));
+    cr_expect(followed_may_write(table, INO + 1, 0, 5, false), "that one was never read");
 }
 
 Test(followed, a_file_is_forgotten_once_it_was_renewed_for_nobody_for_long)
@@ -200,7 +206,7 @@ Test(followed, a_file_is_forgotten_once_it_was_renewed_for_nobody_for_long)
     for (int i = 0; i < 5; i++) {
         now_ns += FOLLOWED_UNREAD_NS;
         if (i < 4)
-            followed_on_read(table, INO, now_ns);
+            cr_assert(may_read(0));
         write_more(1);
         cr_assert(waits());
         (void)renew();
@@ -215,6 +221,6 @@ Test(followed, a_file_that_changes_outlasts_those_that_are_only_read)
     write_more(1);
     cr_assert(waits());
     for (uint64_t i = 1; i <= UINT64_C(2) * FOLLOWED_WAYS; i++)
-        followed_on_read(table, INO + i * FOLLOWED_SETS, now_ns + i);
+        cr_assert(followed_may_read(table, INO + i * FOLLOWED_SETS, 0, PAGE, now_ns + i));
     cr_expect(waits());
 }
