@@ -33,6 +33,18 @@ struct call *call_new(struct frontend *f, fuse_req_t fuse, size_t name_room)
     return c;
 }
 
+struct call *call_new_read(const struct read_op *op)
+{
+    struct call *c = call_new(fuse_req_userdata(op->fuse), op->fuse, op->name_size + 1);
+    if (!c)
+        return NULL;
+    c->u.read = *op;
+    c->u.read.name = c->name;
+    if (op->name_size > 0)
+        memcpy(c->name, op->name, op->name_size);
+    return c;
+}
+
 /* ---- unlocks, which come after what was abandoned ---- */
 
 static void submit(struct call *c)

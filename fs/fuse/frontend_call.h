@@ -75,6 +75,8 @@ struct call {
 
 /* NULL: no memory, which @fuse was answered. */
 struct call *call_new(struct frontend *f, fuse_req_t fuse, size_t name_room);
+/* The same, with a copy of @op. */
+struct call *call_new_read(const struct read_op *op);
 /* Let @c wait: from here on it may be interrupted. True: hand it to the node. False: it is answered
  * and gone. */
 bool call_wait(struct call *c);

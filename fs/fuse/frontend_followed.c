@@ -88,7 +88,7 @@ static bool hand_over(const struct read_op *op, const struct held_back *what)
     if (!h)
         return false;
     *h = *what;
-    h->call = read_op_call(op);
+    h->call = call_new_read(op);
     if (!h->call || !call_wait(h->call)) { /* it is answered */
         free(h);
         return true;

@@ -249,22 +249,10 @@ static void read_run(struct request *request, int error, struct store_reader *re
     call_unref(c);
 }
 
-struct call *read_op_call(const struct read_op *op)
-{
-    struct call *c = call_new(fuse_req_userdata(op->fuse), op->fuse, op->name_size + 1);
-    if (!c)
-        return NULL;
-    c->u.read = *op;
-    c->u.read.name = c->name;
-    if (op->name_size > 0)
-        memcpy(c->name, op->name, op->name_size);
-    return c;
-}
-
 /* @hand_over: the backend's. */
 static void wait_for(const struct read_op *op, void (*hand_over)(void *context, struct request *r))
 {
-    struct call *c = read_op_call(op);
+    struct call *c = call_new_read(op);
     if (!c)
         return;
     c->request.run = read_run;
@@ -332,7 +320,7 @@ static void read_synced(struct request *request, int error, const struct fs_outc
 
 static void serve_with_slots(const struct read_op *op)
 {
-    struct call *c = read_op_call(op);
+    struct call *c = call_new_read(op);
     if (!c)
         return;
     c->is_sync = true;

@@ -77,8 +77,6 @@ void read_op_serve(const struct read_op *op);
 void read_op_serve_later(const struct read_op *op);
 /* At once, whether or not the store is new enough. */
 void read_op_serve_own(const struct read_op *op);
-/* For @op to wait as. NULL: no memory, which is answered. */
-struct call *read_op_call(const struct read_op *op);
 /* From a look(): something of @set is claimed, and not to be told as yet. */
 bool read_op_is_claimed(const struct read_op *op, struct store_reader *reader,
                         const struct read_set *set, struct claimed *by);
