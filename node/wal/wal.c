@@ -10,6 +10,9 @@
 
 enum {
     ZEROS_SIZE = 256 << 10,
+    PREWRITE_SIZE = 1 << 20,     /* ahead of the end of the log, at a time */
+    SMALL_BATCH_SIZE = 64 << 10, /* at most; a larger batch gains little from prewritten space */
+    SMALL_BATCHES_MIN = 16,      /* in a row, before space is prewritten */
     PLACE_SIZE_MAX = 256 << 10, /* of small batches, so that the index of a long log is small too */
     BOUND_SEGMENTS_MAX = 4,     /* that one call of wal_bound() lets go */
 };
@@ -67,6 +70,8 @@ static int making_begin(struct wal *w)
         free(s);
         return rc;
     }
+    if (w->io.is_allocated(w->io.context, s->file))
+        s->end = s->unwritten = w->segment_size;
     w->making = s;
     return 0;
 }
@@ -80,7 +85,7 @@ static void making_drop(struct wal *w)
     (void)w->io.remove(w->io.context, path_new); /* else the next start does */
 }
 
-/* The spare segment is written to its end: give it its name, and keep it for when it is needed. */
+/* The spare segment has all its space: give it its name, and keep it for when it is needed. */
 static int making_end(struct wal *w)
 {
     char name[32], path_new[WAL_PATH_SIZE + 32], path[WAL_PATH_SIZE + 32];
@@ -101,22 +106,45 @@ static int making_end(struct wal *w)
     return 0;
 }
 
-/* The space of a new file is written before it is used: a sync into extents that never were writes
- * the filesystem's journal too (188 against 126 us alone; far more with three logs on one disk). */
-static int making_continue(struct wal *w, uint64_t bytes)
+/* Writes zeros from *@at on, until @bytes are written or the segment ends, and advances *@at. */
+static int write_zeros(struct wal *w, const struct segment *s, uint64_t *at, uint64_t bytes)
 {
     static _Alignas(WAL_BLOCK_SIZE) const uint8_t zeros[ZEROS_SIZE];
-    struct segment *s = w->making;
-    for (uint64_t done = 0; done < bytes && s->end < w->segment_size;) {
-        uint64_t size = w->segment_size - s->end;
+    for (uint64_t done = 0; done < bytes && *at < w->segment_size;) {
+        uint64_t size = w->segment_size - *at;
         size = size < ZEROS_SIZE ? size : ZEROS_SIZE;
-        int rc = w->io.write(w->io.context, s->file, zeros, size, s->end);
+        int rc = w->io.write(w->io.context, s->file, zeros, size, *at);
         if (rc < 0)
             return rc;
-        s->end += size;
+        *at += size;
         done += size;
     }
-    return s->end < w->segment_size ? 0 : making_end(w);
+    return 0;
+}
+
+/* Where the filesystem cannot allocate space in advance, only writing the file reserves it. */
+static int making_continue(struct wal *w, uint64_t bytes)
+{
+    struct segment *s = w->making;
+    int rc = write_zeros(w, s, &s->end, bytes);
+    return rc < 0 || s->end < w->segment_size ? rc : making_end(w);
+}
+
+/* A sync into space that was never written also commits the filesystem's journal (188 against
+ * 126 us alone; far more with three logs on one disk). So small batches get space that was written
+ * with zeros. For large batches that would cost more than it saves: it doubles the bytes. */
+int wal_prewrite(struct wal *w)
+{
+    if (w->failure || w->small_batches < SMALL_BATCHES_MIN)
+        return w->failure;
+    struct segment *s = w->live[w->live_count - 1];
+    uint64_t at = w->segment_size - s->unwritten;
+    ASSERT(at >= s->end);
+    if (at >= s->end + SMALL_BATCH_SIZE)
+        return 0;
+    int rc = write_zeros(w, s, &at, PREWRITE_SIZE);
+    s->unwritten = rc < 0 ? 0 : w->segment_size - at;
+    return rc;
 }
 
 int wal_prepare(struct wal *w, uint64_t bytes)
@@ -404,6 +432,9 @@ static int batch_write(struct wal *w)
     rc = wal_segment_index(s, &place);
     ASSERT(rc == 0);
     s->end += size;
+    if (s->unwritten > w->segment_size - s->end)
+        s->unwritten = w->segment_size - s->end;
+    w->small_batches = size <= SMALL_BATCH_SIZE ? w->small_batches + 1 : 0;
     w->number_next++;
     w->batches++;
     w->written += size;

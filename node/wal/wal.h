@@ -69,6 +69,9 @@ int wal_read(struct wal *w, uint64_t first, uint64_t last, uint64_t bytes_max,
 /* Make the next segment ahead of need, if there is no free one, by about @bytes of it. An error
  * does no harm yet: the same is tried again once it is needed. 0 or -errno. */
 int wal_prepare(struct wal *w, uint64_t bytes);
+/* After a run of small batches, writes zeros ahead of the end of the log, which makes the next
+ * syncs faster. An error does no harm. 0 or -errno. */
+int wal_prewrite(struct wal *w);
 
 /* Slots <= @slot may go: whole segments that hold nothing above it are recycled. 0; -ENOSPC as
  * wal_sync(): they stay for now; -errno. */

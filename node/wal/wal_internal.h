@@ -44,6 +44,7 @@ struct segment {
     uint64_t use;                /* 0: never used, as far as one can tell */
     uint64_t number;             /* of its first batch */
     uint64_t end;                /* where the next batch goes */
+    uint64_t unwritten;          /* bytes at the file's end that are allocated, but never written */
     uint64_t slot_min, slot_max; /* 0: no pvalue */
     struct batch_place *places;
     uint32_t place_count, place_room;
@@ -81,6 +82,7 @@ struct wal {
     uint64_t checked_offset,
         checked_size; /* the batch in it whose checksum was right; size 0: none */
 
+    uint64_t small_batches; /* since the last large one */
     uint64_t batches, records_total, written;
 };
 

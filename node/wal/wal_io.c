@@ -172,6 +172,13 @@ static int disk_create(void *context, const char *path, uint64_t size)
     return fd;
 }
 
+static bool disk_is_allocated(void *context, int file)
+{
+    (void)context;
+    struct stat status;
+    return fstat(file, &status) == 0 && status.st_blocks * S_BLKSIZE >= status.st_size;
+}
+
 static int64_t disk_size(void *context, int file)
 {
     (void)context;
@@ -250,6 +257,7 @@ struct wal_io wal_io_disk(void)
         .sync_directory = disk_sync_directory,
         .open = disk_open,
         .create = disk_create,
+        .is_allocated = disk_is_allocated,
         .size = disk_size,
         .read = disk_read,
         .write = disk_write,

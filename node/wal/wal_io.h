@@ -24,8 +24,10 @@ struct wal_io {
     /* Segments. Opening one that exists makes what was written before durable, and what is read
      * afterwards comes from the disk. */
     int (*open)(void *context, const char *path);
-    /* New, empty file with @size bytes allocated, all of it durable but for its name. */
+    /* New file of @size zeros, all of it durable but for its name. */
     int (*create)(void *context, const char *path, uint64_t size);
+    /* False: the file has holes, so writing to it may need space that the disk lacks. */
+    bool (*is_allocated)(void *context, int file);
     int64_t (*size)(void *context, int file);
     /* All @size bytes or an error; @bytes, @size and @offset are multiples of WAL_BLOCK_SIZE. */
     int (*read)(void *context, int file, void *bytes, size_t size, uint64_t offset);

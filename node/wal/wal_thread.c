@@ -194,6 +194,7 @@ static void flush(struct wal_thread *l)
     l->must_sync = false;
     show(l); /* whoever hears of it sees it counted */
     tell_durable(l);
+    (void)wal_prewrite(l->wal);
     /* While there is still a place to note which one is free. */
     if (wal_prepare(l->wal, bytes + PREPARE_BYTES) == -ENOSPC)
         (void)wal_recycle(l->wal, l->checkpointed); /* a log that fails says so again */

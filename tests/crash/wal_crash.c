@@ -248,6 +248,8 @@ static int perform(struct world *w, struct act *a)
 static void live(struct world *w)
 {
     uint32_t steps = (uint32_t)prng_below(&w->p, 60);
+    if (steps % 4 == 0)
+        memdisk_leave_holes(w->disk);
     for (uint32_t i = 0; i < steps && w->act_count < RECORDS_MAX; i++) {
         struct act *a = &w->acts[w->act_count];
         *a = random_act(w);
@@ -259,6 +261,8 @@ static void live(struct world *w)
         if (wal_sync(w->wal) < 0)
             return;
         w->synced = w->act_count;
+        if (wal_prewrite(w->wal) < 0)
+            return;
     }
 }
 

@@ -34,6 +34,8 @@ struct change {
 };
 
 struct memdisk {
+    bool has_holes;
+    uint64_t written;
     struct file *files[FILES_MAX]; /* handles are indexes; kept until the disk is freed */
     uint32_t file_count;
     struct names now, durable;
@@ -229,6 +231,13 @@ static int mem_create(void *context, const char *path, uint64_t size)
     return dies(d) ? -EIO : handle_of(d, f);
 }
 
+static bool mem_is_allocated(void *context, int file)
+{
+    (void)file;
+    const struct memdisk *d = context;
+    return !d->has_holes;
+}
+
 static int64_t mem_size(void *context, int file)
 {
     struct memdisk *d = context;
@@ -266,6 +275,7 @@ static int mem_write(void *context, int file, const void *bytes, size_t size, ui
         return rc;
     }
     memcpy(f->now + offset, bytes, size);
+    d->written += size;
     memset(f->dirty + offset / SECTOR, true, size / SECTOR * sizeof *f->dirty);
     return dies(d) ? -EIO : 0;
 }
@@ -303,6 +313,7 @@ struct wal_io memdisk_io(struct memdisk *d)
         .sync_directory = mem_sync_directory,
         .open = mem_open,
         .create = mem_create,
+        .is_allocated = mem_is_allocated,
         .size = mem_size,
         .read = mem_read,
         .write = mem_write,
@@ -331,6 +342,16 @@ void memdisk_free(struct memdisk *d)
         free(d->files[i]);
     }
     free(d);
+}
+
+void memdisk_leave_holes(struct memdisk *d)
+{
+    d->has_holes = true;
+}
+
+uint64_t memdisk_written(const struct memdisk *d)
+{
+    return d->written;
 }
 
 uint64_t memdisk_operations(const struct memdisk *d)

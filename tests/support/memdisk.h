@@ -15,6 +15,11 @@ struct memdisk *memdisk_new(void);
 void memdisk_free(struct memdisk *d);
 struct wal_io memdisk_io(struct memdisk *d);
 
+/* Behave as a filesystem without fallocate(). */
+void memdisk_leave_holes(struct memdisk *d);
+/* Bytes written to segments, so far. */
+uint64_t memdisk_written(const struct memdisk *d);
+
 /* Operations that change something, so far. */
 uint64_t memdisk_operations(const struct memdisk *d);
 /* Let operation number @operation, and all after it, fail with -EIO; a write that dies may have

@@ -790,6 +790,7 @@ Test(wal, a_disk_that_is_full_where_a_batch_is_written_is_final)
 Test(wal, the_next_segment_is_made_ahead_a_piece_at_a_time)
 {
     struct wal_view view;
+    memdisk_leave_holes(l.disk);
     cr_assert_eq(wal_prepare(l.wal, 1), 0);
     for (int i = 0; i < 2; i++) { /* once there is a free one, nothing more is made */
         cr_assert_eq(wal_prepare(l.wal, SEGMENT), 0);
@@ -801,6 +802,49 @@ Test(wal, the_next_segment_is_made_ahead_a_piece_at_a_time)
     cr_expect_gt(view.segments, 1);
     log_reopen(&l);
     expect_slots(l.wal, 1, 40);
+}
+
+/* Replaces the fixture's log with an empty one that has larger segments. */
+static void open_with_segments(uint64_t size, bool has_holes)
+{
+    log_end(&l);
+    l.disk = memdisk_new();
+    if (has_holes)
+        memdisk_leave_holes(l.disk);
+    struct wal_io io = memdisk_io(l.disk);
+    cr_assert_eq(wal_open_with(&io, "wal", size, &l.wal, &l.recovered, l.error, sizeof l.error), 0);
+}
+
+/* Appends one batch per slot, as the log thread does. Returns the bytes of zeros written so far. */
+static uint64_t zeros_after(uint64_t first, uint64_t last, uint32_t size)
+{
+    for (uint64_t slot = first; slot <= last; slot++) {
+        accept_batches(l.wal, slot, slot, size);
+        cr_assert_eq(wal_prewrite(l.wal), 0);
+        cr_assert_eq(wal_prepare(l.wal, size), 0);
+    }
+    struct wal_view view;
+    wal_view(l.wal, &view);
+    return memdisk_written(l.disk) - view.written;
+}
+
+Test(wal, space_is_prewritten_only_for_a_run_of_small_batches)
+{
+    open_with_segments(4 * MIB, false);
+    cr_expect_eq(zeros_after(1, 20, 256 * KIB), 0);
+    cr_expect_eq(zeros_after(21, 24, 100), 0);
+    cr_expect_eq(zeros_after(25, 25, 256 * KIB), 0);
+    cr_expect_eq(zeros_after(26, 100, 100), MIB);
+    cr_expect_eq(zeros_after(101, 400, 100), 2 * MIB);
+    log_reopen(&l);
+    expect_slots(l.wal, 1, 400);
+}
+
+Test(wal, a_segment_with_holes_is_written_in_full_before_it_is_used)
+{
+    open_with_segments(4 * MIB, true);
+    cr_expect_geq(zeros_after(1, 1, 256 * KIB), 4 * MIB);
+    cr_expect_geq(zeros_after(2, 20, 256 * KIB), 8 * MIB);
 }
 
 Test(wal, a_full_disk_while_preparing_does_no_harm_until_the_segment_is_needed)
