@@ -291,8 +291,11 @@ int recovery_run(struct node *n, struct wal **out, char *error, size_t error_siz
         return rc;
     snprintf(dir, sizeof dir, "%s/wal", h->state_dir);
     rc = find_loss(n, dir, error, error_size);
+    struct wal_options options = {.segment_size = h->room.shares.segment,
+                                  .summaries = h->takeover ? &h->takeover->hints.log : NULL,
+                                  .checkpointed = h->store ? store_checkpointed(h->store) : 0};
     if (rc == 0)
-        rc = wal_open_sized(dir, h->room.shares.segment, &wal, &n->recovered, error, error_size);
+        rc = wal_open_sized(dir, &options, &wal, &n->recovered, error, error_size);
     if (rc < 0)
         return rc;
     struct wal_view log;

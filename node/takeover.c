@@ -18,6 +18,14 @@ struct missed {
     char name[];
 };
 
+/* The hints about the log and the store stay valid when there is no mount to take over. */
+static void open_hints(struct takeover_hints *hints)
+{
+    if (hints->layout == TAKEOVER_HINTS_LAYOUT)
+        return;
+    atomic_store(&hints->layout, TAKEOVER_HINTS_LAYOUT);
+}
+
 void takeover_open(struct node *n, const struct held *held)
 {
     struct takeover_state *e = n->host.takeover;
@@ -37,10 +45,11 @@ void takeover_open(struct node *n, const struct held *held)
         device = -1;
     }
     if (device < 0) {
-        memset(e, 0, sizeof *e);
+        memset(e, 0, offsetof(struct takeover_state, hints));
         e->node_id = n->host.config.node_id;
         atomic_store(&e->layout, TAKEOVER_LAYOUT);
     }
+    open_hints(&e->hints);
     n->heritage.device = device;
     n->heritage.missed_tail = &n->heritage.missed;
 }

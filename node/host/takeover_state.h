@@ -6,6 +6,7 @@
 
 #include "fs/fuse/tables/takeover_mount.h"
 #include "node/engine/takeover_commands.h"
+#include "node/wal/wal_summary.h"
 
 #define MOUNT_DIR_SIZE 4096 /* maximum size of a mount point's path */
 
@@ -13,6 +14,17 @@
  * and opens a new session. Increment the version when a field changes its offset or meaning, or
  * when the FUSE_INIT reply changes. */
 #define TAKEOVER_LAYOUT (UINT64_C(1) << 32 | offsetof(struct takeover_state, held))
+
+/* Increment the version when a field of struct takeover_hints changes its offset or meaning. */
+#define TAKEOVER_HINTS_LAYOUT (UINT64_C(1) << 48 | sizeof(struct takeover_hints))
+
+/* Knowledge that makes a restart independent of the size of the store and the log. Without it, the
+ * next daemon reads or probes everything. Versions up to 0.4.0 do not maintain it, but they erase
+ * it, because each daemon truncates the shared memory to the size that it knows. */
+struct takeover_hints {
+    _Atomic uint64_t layout; /* the hints are valid only if this is TAKEOVER_HINTS_LAYOUT */
+    struct wal_summaries log;
+};
 
 struct takeover_state {
     _Atomic uint64_t layout;    /* the state is valid only if this is TAKEOVER_LAYOUT */
@@ -28,6 +40,7 @@ struct takeover_state {
     struct takeover_mount kept;
     /* Fields from here on are not part of the layout. They are zero after version 0.3.0. */
     struct takeover_held held[KEPT_HELD_MAX];
+    struct takeover_hints hints;
 };
 
 #endif

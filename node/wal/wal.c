@@ -35,11 +35,11 @@ int wal_open(const char *dir, struct wal **out, struct wal_recovered *recovered,
     return wal_open_with(&io, dir, WAL_SEGMENT_SIZE, out, recovered, error, error_size);
 }
 
-int wal_open_sized(const char *dir, uint64_t segment_size, struct wal **out,
+int wal_open_sized(const char *dir, const struct wal_options *options, struct wal **out,
                    struct wal_recovered *recovered, char *error, size_t error_size)
 {
     struct wal_io io = wal_io_disk();
-    return wal_open_with(&io, dir, segment_size, out, recovered, error, error_size);
+    return wal_open_as(&io, dir, options, out, recovered, error, error_size);
 }
 
 /* ---- segments ---- */
@@ -286,6 +286,12 @@ static int let_go(struct wal *w, uint32_t count)
     return w->failure;
 }
 
+void wal_segment_summarize(struct wal *w, const struct segment *s, uint64_t number_next)
+{
+    struct wal_summary summary = {s->use, s->number, number_next, s->slot_min, s->slot_max};
+    wal_summary_save(w->summaries, w->salt, &summary);
+}
+
 /* Begin the next segment: a spare one, else a new one. */
 static int segment_begin(struct wal *w)
 {
@@ -299,7 +305,11 @@ static int segment_begin(struct wal *w)
     if (rc < 0)
         return rc;
     ASSERT(w->spare_count > 0);
+    if (w->live_count > 0)
+        wal_segment_summarize(w, w->live[w->live_count - 1], w->number_next);
     struct segment *s = w->spares[--w->spare_count];
+    wal_summary_forget(w->summaries, s->use);
+    s->is_unread = false;
     s->use = w->use_next++;
     s->number = w->number_next;
     s->end = 0;

@@ -13,6 +13,7 @@
 #include <stddef.h>
 
 #include "consensus/effects.h"
+#include "node/wal/wal_summary.h"
 
 #define WAL_SEGMENT_SIZE (64 * MIB)
 
@@ -36,9 +37,17 @@ struct wal_recovered {
 int wal_open(const char *dir, struct wal **out, struct wal_recovered *recovered, char *error,
              size_t error_size);
 
-/* As wal_open(), but a new log gets segments of @segment_size bytes: WAL_SEGMENT_SIZE, or a few
- * times smaller on a small disk. */
-int wal_open_sized(const char *dir, uint64_t segment_size, struct wal **out,
+struct wal_options {
+    /* Of a new log: WAL_SEGMENT_SIZE, or a few times smaller on a small disk. */
+    uint64_t segment_size;
+    /* Kept up to date while the log is open; NULL: none. The oldest segments are not read if their
+     * summaries show no slot above @checkpointed, the slot of the store's durable checkpoint.
+     * wal_read() reads such a segment when it needs it, and collects it if it is corrupt. */
+    struct wal_summaries *summaries;
+    uint64_t checkpointed;
+};
+/* As wal_open(), with @options. */
+int wal_open_sized(const char *dir, const struct wal_options *options, struct wal **out,
                    struct wal_recovered *recovered, char *error, size_t error_size);
 
 /* Whether @dir holds a log, good or damaged. */

@@ -46,6 +46,7 @@ struct segment {
     uint64_t end;                /* where the next batch goes */
     uint64_t unwritten;          /* bytes at the file's end that are allocated, but never written */
     uint64_t slot_min, slot_max; /* 0: no pvalue */
+    bool is_unread;              /* known from its summary alone: it has no places, and no end */
     struct batch_place *places;
     uint32_t place_count, place_room;
 };
@@ -64,6 +65,7 @@ struct wal {
     const struct segment *reopened; /* the closed one that was read last; NULL: none */
     int reopened_file;
     struct segment *making; /* the next spare one, as segment.new; written up to its end */
+    struct wal_summaries *summaries;
     uint32_t id_next;
     uint64_t number_next, use_next;
     struct batch_state state; /* with all that was appended */
@@ -91,6 +93,14 @@ int wal_open_with(const struct wal_io *io, const char *directory, uint64_t segme
                   struct wal **out, struct wal_recovered *recovered, char *error,
                   size_t error_size);
 
+/* wal_open_sized() with another disk. */
+int wal_open_as(const struct wal_io *io, const char *directory, const struct wal_options *options,
+                struct wal **out, struct wal_recovered *recovered, char *error, size_t error_size);
+
+/* Saves the summary of @s, which is full. The next segment begins with batch @number_next. */
+void wal_segment_summarize(struct wal *w, const struct segment *s, uint64_t number_next);
+/* Reads and indexes the unread segment w->live[@index]. 0; -EBADMSG: it is corrupt; -errno. */
+int wal_segment_read(struct wal *w, uint32_t index);
 void wal_segment_free(struct wal *w, struct segment *s);
 /* A handle to read @s from, until the next call; or -errno. */
 int wal_segment_file(struct wal *w, const struct segment *s);

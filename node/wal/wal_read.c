@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "base/log.h"
 
 enum { READ_SLOTS = 256 };
 #define READ_BYTES (16 * MIB) /* of batches for one window, at most */
@@ -166,6 +167,40 @@ static int read_found(struct wal *w, const struct found *f, struct pvalue *pvalu
     return pvalue->command ? 0 : -ENOMEM;
 }
 
+/* Indexes the unread segments that may hold @slot. If one is corrupt, its slots are collected
+ * with all earlier ones: they are in the store's checkpoint, so no vote is lost. */
+static int read_segments_of(struct wal *w, uint64_t slot)
+{
+    uint64_t through = 0;
+    for (uint32_t i = 0; i < w->live_count; i++) {
+        const struct segment *s = w->live[i];
+        through = s->slot_max > through ? s->slot_max : through;
+        if (!s->is_unread || !overlaps(s->slot_min, s->slot_max, slot, slot))
+            continue;
+        int rc = wal_segment_read(w, i);
+        if (rc == 0)
+            continue;
+        if (rc != -EBADMSG)
+            return rc;
+        log_event(LOG_WARN, "event=old_segment_corrupt segment=%u through=%llu", s->id,
+                  (unsigned long long)through);
+        rc = wal_collect(w, through);
+        return rc == -ENOSPC ? 0 : rc; /* the slots are gone nevertheless */
+    }
+    return 0;
+}
+
+/* Lowers @last so that no unread segment holds a slot from @first to the result. */
+static uint64_t last_indexed(const struct wal *w, uint64_t first, uint64_t last)
+{
+    for (uint32_t i = 0; i < w->live_count; i++) {
+        const struct segment *s = w->live[i];
+        if (s->is_unread && overlaps(s->slot_min, s->slot_max, first, last))
+            last = s->slot_min - 1;
+    }
+    return last;
+}
+
 /* A window from @first on, of batches of no more than @bytes_max, but for a single slot. */
 static void choose_window(const struct wal *w, uint64_t first, uint64_t last, uint64_t bytes_max,
                           struct slots *slots)
@@ -217,7 +252,12 @@ int wal_read(struct wal *w, uint64_t first, uint64_t last, uint64_t bytes_max,
         return -ENOMEM;
     int rc = 0;
     while (rc == 0 && first != 0 && first <= last) {
-        choose_window(w, first, last, window_bytes, slots);
+        rc = read_segments_of(w, first);
+        if (rc < 0 || first <= w->gone) {
+            first = w->gone + 1;
+            continue;
+        }
+        choose_window(w, first, last_indexed(w, first, last), window_bytes, slots);
         rc = find_slots(w, slots);
         if (rc == 0)
             rc = give_slots(w, slots, &r);

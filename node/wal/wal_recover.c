@@ -24,6 +24,7 @@
 struct recovery {
     struct wal *w;
     struct wal_recovered *out;
+    uint64_t checkpointed;
     struct {
         const struct segment *segment;
         uint64_t offset;
@@ -124,6 +125,14 @@ int wal_batch_at(struct wal *w, const struct segment *s, uint64_t offset,
     return 1;
 }
 
+/* Reads the first header of @s without verifying its batch. 1; 0: there is no header; -errno. */
+static int peek_first(struct wal *w, const struct segment *s, struct batch_header *header)
+{
+    w->window_segment = NULL;
+    int rc = w->io.read(w->io.context, s->file, w->window, WAL_BLOCK_SIZE, 0);
+    return rc < 0 ? rc : batch_peek(w->window, header);
+}
+
 /* Find the first whole batch at or after @offset that was written in use @use_min or later, and has
  * at least @number. 1, 0, -errno. */
 static int find_batch(struct wal *w, const struct segment *s, uint64_t offset, uint64_t use_min,
@@ -217,6 +226,15 @@ static int replay_records(struct recovery *r, struct segment *s, const struct ba
     return rc < 0 ? fail_io(r, rc, "replay") : 0;
 }
 
+/* @after is the state in the batch at @offset, and @before the state in the previous batch. */
+static int check_marks(struct recovery *r, const struct segment *s, uint64_t offset,
+                       const struct batch_state *before, const struct batch_state *after)
+{
+    if (ballot_cmp(after->promised, before->promised) < 0 || after->use_first < before->use_first)
+        return fail_damaged(r, s, offset, "the promised ballot or the truncation mark decreases");
+    return 0;
+}
+
 /* Walk the batches of @s from its start. Sets s->end and *@state to what the last one says;
  * *@number is the next batch's. */
 static int replay_segment(struct recovery *r, struct segment *s, struct batch_state *state,
@@ -235,17 +253,72 @@ static int replay_segment(struct recovery *r, struct segment *s, struct batch_st
             return fail_io(r, rc, "read");
         if (rc == 0 || header.use != s->use || header.number != *number)
             return 0;
-        if (ballot_cmp(header.state.promised, state->promised) < 0 ||
-            header.state.use_first < state->use_first)
-            return fail_damaged(r, s, s->end,
-                                "the promised ballot or the truncation mark decreases");
-        rc = replay_records(r, s, &header, records);
+        rc = check_marks(r, s, s->end, state, &header.state);
+        if (rc == 0)
+            rc = replay_records(r, s, &header, records);
         if (rc < 0)
             return rc;
         *state = header.state;
         s->end += batch_blocks_size(header.size);
         (*number)++;
     }
+}
+
+int wal_segment_read(struct wal *w, uint32_t index)
+{
+    ASSERT(index + 1 < w->live_count);
+    struct recovery r = {.w = w};
+    struct segment *s = w->live[index];
+    uint64_t slot_min = s->slot_min, slot_max = s->slot_max, number;
+    struct batch_state state = {.use_first = 0};
+    int rc = replay_segment(&r, s, &state, &number);
+    if (rc == 0 && number != w->live[index + 1]->number)
+        rc = -EBADMSG;
+    s->is_unread = rc < 0;
+    if (rc < 0) {
+        s->slot_min = slot_min;
+        s->slot_max = slot_max;
+    }
+    return rc;
+}
+
+/* Skips the oldest segments as long as their summaries show no slot above the checkpoint, so that
+ * each of them can be collected. Returns their number. */
+static uint32_t skip_segments(struct recovery *r)
+{
+    struct wal *w = r->w;
+    uint32_t count = 0;
+    for (; count + 1 < w->live_count; count++) {
+        struct segment *s = w->live[count];
+        const struct wal_summary *known =
+            wal_summary_find(w->summaries, w->salt, s->use, s->number);
+        if (!known || known->number_next != w->live[count + 1]->number)
+            break;
+        if (known->slot_max > r->checkpointed)
+            break;
+        s->slot_min = known->slot_min;
+        s->slot_max = known->slot_max;
+        s->is_unread = true;
+    }
+    return count;
+}
+
+/* Replays the live segments before the newest one, whose first batch has the state @next. */
+static int replay_full_segments(struct recovery *r, const struct batch_state *next)
+{
+    struct wal *w = r->w;
+    struct batch_state state = {.use_first = 0};
+    for (uint32_t i = skip_segments(r); i + 1 < w->live_count; i++) {
+        struct segment *s = w->live[i];
+        uint64_t number;
+        int rc = replay_segment(r, s, &state, &number);
+        if (rc < 0)
+            return rc;
+        if (number != w->live[i + 1]->number)
+            return fail_damaged(r, s, s->end, "a damaged batch is followed by a valid batch");
+        wal_segment_summarize(w, s, number);
+    }
+    return check_marks(r, w->live[w->live_count - 1], 0, &state, next);
 }
 
 /* The newest segment: its end is the log's, if it is one. */
@@ -318,8 +391,12 @@ static int replay(struct recovery *r)
     /* The last mark says where to begin. */
     struct segment *newest = w->live[w->live_count - 1];
     struct batch_state state = {.use_first = 0};
+    struct batch_header first;
+    int rc = peek_first(w, newest, &first);
+    if (rc < 0)
+        return fail_io(r, rc, "read");
     uint64_t number;
-    int rc = replay_segment(r, newest, &state, &number);
+    rc = replay_segment(r, newest, &state, &number);
     if (rc < 0)
         return rc;
     uint64_t use_first = state.use_first;
@@ -327,19 +404,10 @@ static int replay(struct recovery *r)
         return fail_damaged(r, newest, 0, "invalid truncation mark");
     split_spares(w, use_first);
     rc = check_no_use_missing(r, use_first);
+    if (rc == 0)
+        rc = replay_full_segments(r, &first.state);
     if (rc < 0)
         return rc;
-
-    state = (struct batch_state){.use_first = 0};
-    for (uint32_t i = 0; i < w->live_count; i++) {
-        struct segment *s = w->live[i];
-        rc = replay_segment(r, s, &state, &number);
-        if (rc < 0)
-            return rc;
-        bool is_last = i + 1 == w->live_count;
-        if (!is_last && number != w->live[i + 1]->number)
-            return fail_damaged(r, s, s->end, "a damaged batch is followed by a valid batch");
-    }
     w->state = state;
     w->gone = state.collected;
     rc = check_end(r, newest, number);
@@ -424,7 +492,9 @@ static int segment_load(struct recovery *r, uint32_t id)
 
     struct batch_header header;
     struct cursor records;
-    int rc = wal_batch_at(w, s, 0, &header, &records);
+    int rc = peek_first(w, s, &header);
+    if (rc > 0 && !wal_summary_find(w->summaries, w->salt, header.use, header.number))
+        rc = wal_batch_at(w, s, 0, &header, &records);
     if (rc < 0)
         return fail_io(r, rc, name);
     if (rc == 0)
@@ -599,6 +669,14 @@ static int open_directory(struct recovery *r)
 int wal_open_with(const struct wal_io *io, const char *directory, uint64_t segment_size,
                   struct wal **out, struct wal_recovered *recovered, char *error, size_t error_size)
 {
+    struct wal_options options = {.segment_size = segment_size};
+    return wal_open_as(io, directory, &options, out, recovered, error, error_size);
+}
+
+int wal_open_as(const struct wal_io *io, const char *directory, const struct wal_options *options,
+                struct wal **out, struct wal_recovered *recovered, char *error, size_t error_size)
+{
+    uint64_t segment_size = options->segment_size;
     ASSERT(segment_size % WAL_BLOCK_SIZE == 0 && segment_size > WAL_BLOCK_SIZE);
     *recovered = (struct wal_recovered){.fresh = false};
     if (error_size > 0)
@@ -608,7 +686,9 @@ int wal_open_with(const struct wal_io *io, const char *directory, uint64_t segme
         return -ENOMEM;
     w->io = *io;
     w->segment_size = segment_size;
+    w->summaries = options->summaries;
     struct recovery r = {.w = w, .out = recovered, .error = error, .error_size = error_size};
+    r.checkpointed = options->checkpointed;
     int rc = 0;
     if (strlen(directory) >= sizeof w->directory)
         rc = fail(&r, -ENAMETOOLONG, "the path of the log is too long");

@@ -44,7 +44,8 @@ struct world {
     struct act acts[RECORDS_MAX];
     uint32_t act_count;
     uint32_t synced; /* acts that must be there */
-    uint64_t value_next;
+    uint64_t value_next, opens;
+    struct wal_summaries summaries; /* kept even across power cuts, so that more starts use them */
 };
 
 static uint64_t images, recoveries_cut, opened, torn;
@@ -270,7 +271,11 @@ static int open_log(struct world *w, struct wal_recovered *recovered, char *erro
                     size_t error_size)
 {
     struct wal_io io = memdisk_io(w->disk);
-    return wal_open_with(&io, "wal", SEGMENT_SIZE, &w->wal, recovered, error, error_size);
+    struct wal_options options = {.segment_size = SEGMENT_SIZE,
+                                  .summaries = w->opens % 4 ? &w->summaries : NULL,
+                                  .checkpointed = SLOTS >> w->opens % 3};
+    w->opens++;
+    return wal_open_as(&io, "wal", &options, &w->wal, recovered, error, error_size);
 }
 
 static void lose_power(struct world *w)
