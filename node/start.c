@@ -132,6 +132,8 @@ void node_init(struct node *n)
     queue_init(&h->submitted, SIZE_MAX, SIZE_MAX); /* no bound: the daemon's own commands are few */
     h->mount.inodes = inode_refs_new();
     ASSERT(h->mount.inodes);
+    if (h->takeover)
+        inode_refs_share(h->mount.inodes, &h->takeover->hints.inodes, n->heritage.device >= 0);
 
     n->admissions.host = n->catch_ups.host = n->changes.host = n->comeback.host = h;
     n->expiry.host = n->handover.host = n->keys.host = n->levels.host = n->lookups.host = h;
@@ -330,7 +332,7 @@ int node_open(struct node *n, char *error, size_t error_size)
     dispatch_open(n);
     takeover_resume(n);
     n->sources.http = http_open(h, route_find, &n->sources);
-    h->scrubber = scrubber_start(h->store);
+    h->scrubber = scrubber_start(h->store, h->state_dir, SCRUB_SAVE_STEPS);
     if (!h->scrubber)
         log_event(LOG_WARN, "event=no_scrub");
     if (!h->is_asking_back && (h->config.has_joined || config_is_formed(&h->config))) {

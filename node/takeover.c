@@ -23,6 +23,8 @@ static void open_hints(struct takeover_hints *hints)
 {
     if (hints->layout == TAKEOVER_HINTS_LAYOUT)
         return;
+    atomic_store(&hints->is_store_checked, false);
+    atomic_store(&hints->inodes.is_complete, false);
     atomic_store(&hints->layout, TAKEOVER_HINTS_LAYOUT);
 }
 

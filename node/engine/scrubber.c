@@ -5,9 +5,15 @@
 
 #include "base/limits.h"
 #include "base/wait.h"
+#include "fs/store/damage.h"
+#include "node/engine/scrub_position.h"
 
 struct scrubber {
     struct store *store;
+    const char *state_dir;
+    bool has_resumed; /* the first pass began in a previous daemon */
+    bool has_file;
+    uint32_t save_steps, unsaved_steps;
     pthread_t thread;
     pthread_mutex_t lock;
     pthread_cond_t stopped;
@@ -28,12 +34,32 @@ static bool rest(struct scrubber *s, uint64_t ns)
     return goes_on;
 }
 
+/* The position does not pass a corrupt record, so that the next daemon finds it again. A failure
+ * only makes the next daemon repeat some work. */
+static void save(struct scrubber *s, const struct scrub *scrub)
+{
+    struct store_damage damage;
+    if (s->unsaved_steps > 0 && !store_damage(s->store, &damage))
+        s->has_file |= scrub_position_save(s->state_dir, scrub) == 0;
+    s->unsaved_steps = 0;
+}
+
+static void record_step(struct scrubber *s, const struct scrub *scrub, bool is_end)
+{
+    s->unsaved_steps = is_end ? 0 : s->unsaved_steps + 1;
+    if (is_end && s->has_file)
+        s->has_file = scrub_position_remove(s->state_dir) < 0;
+    if (s->unsaved_steps >= s->save_steps)
+        save(s, scrub);
+}
+
 static bool step(struct scrubber *s, struct store_reader *reader, struct scrub *scrub)
 {
     if (store_read_begin(reader))
         return false; /* there is nothing to check: later */
     bool is_end = store_scrub(reader, scrub, SCRUB_STEP_BYTES);
     store_read_end(reader);
+    record_step(s, scrub, is_end);
     pthread_mutex_lock(&s->lock);
     s->shown = *scrub;
     pthread_mutex_unlock(&s->lock);
@@ -43,23 +69,27 @@ static bool step(struct scrubber *s, struct store_reader *reader, struct scrub *
 static void *scrubber_main(void *argument)
 {
     struct scrubber *s = argument;
-    struct scrub scrub = {0};
+    struct scrub scrub = s->shown;
     struct store_reader *reader = NULL;
     uint64_t pause_ns = SCRUB_STEP_NS;
     while (rest(s, pause_ns)) {
         bool is_ready = reader || store_reader_new(s->store, &reader) == 0;
         pause_ns = is_ready && step(s, reader, &scrub) ? SCRUB_PAUSE_NS : SCRUB_STEP_NS;
     }
+    save(s, &scrub);
     store_reader_free(reader);
     return NULL;
 }
 
-struct scrubber *scrubber_start(struct store *store)
+struct scrubber *scrubber_start(struct store *store, const char *state_dir, uint32_t save_steps)
 {
     struct scrubber *s = calloc(1, sizeof *s);
     if (!s)
         return NULL;
     s->store = store;
+    s->state_dir = state_dir;
+    s->save_steps = save_steps;
+    s->has_file = s->has_resumed = scrub_position_load(state_dir, &s->shown);
     pthread_cond_init(&s->stopped, NULL);
     pthread_mutex_init(&s->lock, NULL);
     if (pthread_create(&s->thread, NULL, scrubber_main, s)) {
@@ -78,6 +108,13 @@ void scrubber_view(struct scrubber *s, struct scrub *view)
     pthread_mutex_lock(&s->lock);
     *view = s->shown;
     pthread_mutex_unlock(&s->lock);
+}
+
+bool scrubber_has_read_all(struct scrubber *s)
+{
+    struct scrub view;
+    scrubber_view(s, &view);
+    return s && view.passes > (s->has_resumed ? 1 : 0);
 }
 
 void scrubber_stop(struct scrubber *s)

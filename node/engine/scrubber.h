@@ -1,4 +1,5 @@
-/* node/engine/scrubber.h: a thread that checks all that is stored, slowly, again and again. */
+/* node/engine/scrubber.h: a thread that checks all that is stored, slowly, again and again.
+ * A pass continues where the previous daemon left it (node/engine/scrub_position.h). */
 #ifndef NODE_SCRUBBER_H
 #define NODE_SCRUBBER_H
 
@@ -7,13 +8,16 @@
 #define SCRUB_STEP_NS    (100 * NS_PER_MS)
 #define SCRUB_STEP_BYTES MIB              /* 10 MiB/s at most */
 #define SCRUB_PAUSE_NS   (600 * NS_PER_S) /* between two passes */
+#define SCRUB_SAVE_STEPS 100              /* between two saves of the position */
 
 struct scrubber;
 
 /* NULL: no memory, or no thread. */
-struct scrubber *scrubber_start(struct store *store);
+struct scrubber *scrubber_start(struct store *store, const char *state_dir, uint32_t save_steps);
 /* How far it is. @s stays NULL where there is none. */
 void scrubber_view(struct scrubber *s, struct scrub *view);
+/* This scrubber has made one pass from the beginning to the end. */
+bool scrubber_has_read_all(struct scrubber *s);
 void scrubber_stop(struct scrubber *s);
 
 #endif

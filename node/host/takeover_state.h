@@ -4,6 +4,7 @@
 #ifndef NODE_HOST_TAKEOVER_STATE_H
 #define NODE_HOST_TAKEOVER_STATE_H
 
+#include "fs/fuse/tables/inode_refs.h"
 #include "fs/fuse/tables/takeover_mount.h"
 #include "node/engine/takeover_commands.h"
 #include "node/wal/wal_summary.h"
@@ -23,7 +24,9 @@
  * it, because each daemon truncates the shared memory to the size that it knows. */
 struct takeover_hints {
     _Atomic uint64_t layout; /* the hints are valid only if this is TAKEOVER_HINTS_LAYOUT */
+    _Atomic bool is_store_checked, has_crashed; /* node/upkeep/page_check.h */
     struct wal_summaries log;
+    struct inode_refs_shared inodes;
 };
 
 struct takeover_state {

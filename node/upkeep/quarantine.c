@@ -197,11 +197,9 @@ static bool is_in_the_way(const struct quarantine *q)
 /* All that is stored was read since the start: a fault of a former daemon is of the past. */
 static void forget_fault(struct quarantine *q)
 {
-    struct scrub scrub;
     if (q->has_read_all)
         return;
-    scrubber_view(q->host->scrubber, &scrub);
-    q->has_read_all = scrub.passes > 0;
+    q->has_read_all = scrubber_has_read_all(q->host->scrubber);
     if (q->has_read_all)
         fault_forget(q->host->state_dir);
 }

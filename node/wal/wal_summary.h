@@ -1,9 +1,10 @@
 /* node/wal/wal_summary.h: summaries of full log segments, which let a restart skip reading them.
  *
  * While a member is down the log grows to over 1 GiB, but a start needs only the slots above the
- * store's checkpoint. The slot range of a segment is not on disk, so the log keeps it in memory that
- * outlives the daemon (node/host/takeover_state.h). A full segment never changes, so its summary
- * stays true until the segment is recycled. A segment without a valid summary is read in full. */
+ * store's checkpoint. The slot range of a segment is not on disk, so the log keeps it in memory
+ * that outlives the daemon (node/host/takeover_state.h). A full segment never changes, so its
+ * summary stays true until the segment is recycled. A segment without a valid summary is read in
+ * full. */
 #ifndef NODE_WAL_SUMMARY_H
 #define NODE_WAL_SUMMARY_H
 

@@ -7,6 +7,7 @@
 #include <utlist.h>
 
 #include "base/assert.h"
+#include "fs/fuse/tables/inode_refs.h"
 #include "fs/writebehind/write_buffer.h"
 
 /* A reply can be overtaken by one with a newer ctime. Beyond this, the clock was set back. */
@@ -38,6 +39,7 @@ struct file {
 struct page_table {
     pthread_mutex_t lock;
     struct file *files, *queue;
+    struct inode_refs *refs; /* NULL unless a takeover is complete */
     bool is_takeover, is_queue_active;
 };
 
@@ -67,20 +69,24 @@ void pages_free(struct page_table *t)
 
 /* ---- the table ---- */
 
-enum if_missing { SKIP, ADD, INHERIT };
+enum if_missing { SKIP, ADD };
 
-/* Locks the table. During a takeover, a file without an entry is assumed to be open and cached. */
+/* Locks the table. A file without an entry is assumed to be open and cached if the kernel may hold
+ * it from before a takeover. */
 static struct file *lock_file(struct page_table *t, uint64_t ino, enum if_missing if_missing)
 {
     struct file *f;
     pthread_mutex_lock(&t->lock);
     HASH_FIND(hh, t->files, &ino, sizeof ino, f);
-    if (f || (if_missing == SKIP && !t->is_takeover))
+    if (f)
         return f;
+    bool is_inherited = t->is_takeover || (t->refs && inode_refs_is_supposed(t->refs, ino));
+    if (if_missing == SKIP && !is_inherited)
+        return NULL;
     f = calloc(1, sizeof *f);
     ASSERT(f); /* without the entry, reads could return old data */
     f->ino = ino;
-    if (if_missing == INHERIT || t->is_takeover)
+    if (is_inherited)
         f->is_inherited = f->is_unknown = f->is_cached = f->has_pages = f->is_stale = true;
     HASH_ADD(hh, t->files, ino, sizeof ino, f);
     return f;
@@ -171,15 +177,11 @@ static bool is_outdated(const struct file *f, const struct fs_attr *attr)
     return has_old_pages(f, attr) || f->is_dropping || (f->is_cached && has_grown(f, attr));
 }
 
-void pages_inherit(struct page_table *t, uint64_t ino)
-{
-    unlock_file(t, lock_file(t, ino, INHERIT));
-}
-
-void pages_on_swept(struct page_table *t)
+void pages_on_swept(struct page_table *t, struct inode_refs *refs)
 {
     pthread_mutex_lock(&t->lock);
     t->is_takeover = false;
+    t->refs = refs;
     pthread_mutex_unlock(&t->lock);
 }
 

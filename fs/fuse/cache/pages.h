@@ -31,14 +31,14 @@
 #define PAGES_DELAY_NS (6 * NS_PER_MS)
 
 struct fs_change;
+struct inode_refs;
 struct page_table;
 
 /* @is_takeover: any file may be open and cached, until pages_on_swept(). NULL: no memory. */
 struct page_table *pages_new(bool is_takeover);
 void pages_free(struct page_table *t);
-/* The kernel holds @ino from before the takeover. */
-void pages_inherit(struct page_table *t, uint64_t ino);
-void pages_on_swept(struct page_table *t);
+/* From now on, only the inodes that are supposed in @refs may be open or cached from before. */
+void pages_on_swept(struct page_table *t, struct inode_refs *refs);
 
 /* A descriptor is opened with @flags; @is_cached: its reads use the page cache. Returns whether the
  * kernel may keep the pages that it has. */

@@ -1,6 +1,7 @@
 #include "fs/fuse/session/takeover_resume.h"
 
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -28,10 +29,10 @@ int resume_session(struct frontend *f)
     return is_quiet ? 0 : device_ask_again(f->config.fuse_fd);
 }
 
-/* ---- the sweep, which rebuilds the state that the previous daemon did not share ---- */
+/* ---- the sweep, which finds the inodes that the kernel holds ---- */
 
 /* Probes the next batch of inodes, starting at *@from. Returns their number, or -errno. */
-static int64_t probe_batch(struct frontend *f, uint64_t *from, bool drops_pages)
+static int64_t probe_batch(struct frontend *f, uint64_t *from, bool drops_pages, uint64_t *probed)
 {
     uint64_t inos[INODES_PER_BATCH];
     struct look look;
@@ -56,40 +57,66 @@ static int64_t probe_batch(struct frontend *f, uint64_t *from, bool drops_pages)
         if (!(drops_pages ? kernel_drop_pages(&f->inodes, inos[i], 0, 0)
                           : kernel_holds(&f->inodes, inos[i])))
             inode_refs_deny(f->config.inodes, inos[i]);
-        else
-            pages_inherit(f->caches.pages, inos[i]);
         *from = inos[i] + 1;
+        ++*probed;
     }
     return count;
 }
 
-/* Inodes created during the sweep are counted by the replies that return them. */
-static int probe_all(struct frontend *f)
+/* Probes every inode of the store, if the previous daemon has left no list. Inodes created
+ * meanwhile are counted by the replies that return them. */
+static int probe_all(struct frontend *f, uint64_t *probed)
 {
     uint32_t installs;
     int64_t count;
     do {
         uint64_t from = 1;
         installs = atomic_load(&f->caches.installs);
-        while ((count = probe_batch(f, &from, installs > 0)) > 0 && !atomic_load(&f->stopping)) {
+        while ((count = probe_batch(f, &from, installs > 0, probed)) > 0 &&
+               !atomic_load(&f->stopping)) {
         }
     } while (count == 0 && installs != atomic_load(&f->caches.installs));
     return (int)count;
 }
 
+/* Probes the inherited inodes. The previous daemon may have read a FORGET without processing it,
+ * and the timeout of one of its replies may have started late. */
+static int probe_inherited(struct frontend *f, uint64_t *probed)
+{
+    for (size_t shard = 0; shard < INODE_REFS_SHARDS; shard++) {
+        uint64_t *inos;
+        size_t count;
+        int rc = inode_refs_list_supposed(f->config.inodes, shard, &inos, &count);
+        if (rc < 0)
+            return rc;
+        for (size_t i = 0; i < count && !atomic_load(&f->stopping); i++, ++*probed)
+            if (!kernel_holds(&f->inodes, inos[i]))
+                inode_refs_deny(f->config.inodes, inos[i]);
+        free(inos);
+    }
+    return 0;
+}
+
 static void *sweep_main(void *context)
 {
     struct frontend *f = context;
+    struct inode_refs *refs = f->config.inodes;
+    bool has_list = inode_refs_has_inherited(refs);
+    uint64_t probed = 0;
     locks_settle(f);
-    int rc = probe_all(f);
-    if (rc < 0) /* every inode then counts as held, and orphans stay until unmount */
-        log_event(LOG_WARN, "event=sweep_failed error=%d", rc);
-    else if (!atomic_load(&f->stopping)) {
-        inode_refs_counted(f->config.inodes);
-        pages_on_swept(f->caches.pages);
+    /* The kernel holds the root without a lookup. */
+    int rc = has_list ? inode_refs_suppose(refs, FS_ROOT_INO) : probe_all(f, &probed);
+    if (rc == 0 && !atomic_load(&f->stopping)) {
+        inode_refs_counted(refs);
+        pages_on_swept(f->caches.pages, refs);
         atomic_store(&f->caches.may_grant, true);
+        log_event(LOG_INFO, "event=caching_resumed probed=%lu", probed);
     }
-    log_event(LOG_INFO, "event=swept inodes=%lu", inode_refs_count(f->config.inodes));
+    if (rc == 0 && has_list)
+        rc = probe_inherited(f, &probed);
+    if (rc < 0) /* some inodes then count as held, and orphans stay until unmount */
+        log_event(LOG_WARN, "event=sweep_failed error=%d", rc);
+    log_event(LOG_INFO, "event=swept inodes=%lu probed=%lu", inode_refs_count(refs), probed);
     frontend_thread_ends(f);
     return NULL;
 }

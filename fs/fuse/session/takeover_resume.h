@@ -9,7 +9,8 @@
  * 2. In resume_repeats(), a single worker serves the resent requests, so that each change finds its
  *    previous sequence number and is applied exactly once. Then the other workers start.
  * 3. Once the store has every change that was ever acknowledged, a thread (the sweep) releases
- *    the locks without a known owner, and asks the kernel which inodes it still holds. */
+ *    the locks without a known owner, and asks the kernel which inodes it still holds. If the
+ *    previous daemon has left a list of them, only those are probed, and caching resumes first. */
 #ifndef FS_FUSE_SESSION_TAKEOVER_RESUME_H
 #define FS_FUSE_SESSION_TAKEOVER_RESUME_H
 

@@ -15,24 +15,24 @@
 #include <utlist.h>
 
 #define INDEX_COUNT (1 << 14) /* values between the inode number and NODE_TWIN */
-#define SHARD_COUNT 64        /* more than threads that ever ask at once */
+#define SHARD_COUNT INODE_REFS_SHARDS
 
+/* Only for an inode that is an orphan, or is held and has more state than its count. */
 struct inode_ref {
     UT_hash_handle hh;
     struct inode_ref *prev, *next; /* among the released */
     uint64_t ino;
-    uint64_t count;    /* the kernel's */
     uint64_t aliases;  /* bit i: the kernel holds the alias with index i */
     uint64_t released; /* gather number at which the orphan was last seen not held */
     struct inode_moves moves;
     uint16_t index; /* of the real node ID; nonzero only if version 0.3.0 issued it */
     bool orphan;
-    bool is_supposed; /* one of count stands for lookups that a former daemon answered */
     bool unlisted;    /* the hash table had no memory for it */
 };
 
 struct shard {
     pthread_mutex_t lock;
+    struct inode_counts counts; /* the kernel's; none is 0 */
     struct inode_ref *table;
     struct inode_ref *released; /* orphans with count 0, longest ago first */
     uint64_t mount;             /* whose counts these are; 0: none */
@@ -45,6 +45,8 @@ struct inode_refs {
     _Atomic uint64_t mounts;
     _Atomic bool is_uncounted;   /* the kernel holds inodes that are not in the table */
     struct takeover_mount *kept; /* of a mount that was taken over, otherwise NULL */
+    struct inode_refs_shared *shared; /* or NULL */
+    bool has_inherited;
 };
 
 static uint64_t mix(uint64_t ino)
@@ -81,9 +83,36 @@ void inode_refs_free(struct inode_refs *refs)
         struct shard *s = &refs->shards[i];
         while (s->table)
             remove_ref(s, s->table);
+        inode_counts_deinit(&s->counts);
         pthread_mutex_destroy(&s->lock);
     }
     free(refs);
+}
+
+static void set_complete(struct inode_refs *refs, bool is_complete)
+{
+    if (refs->shared)
+        atomic_store(&refs->shared->is_complete, is_complete);
+}
+
+void inode_refs_share(struct inode_refs *refs, struct inode_refs_shared *shared, bool inherits)
+{
+    refs->shared = shared;
+    refs->has_inherited = inherits && shared->is_complete;
+    for (size_t i = 0; i < SHARD_COUNT; i++)
+        refs->has_inherited &= shared->shards[i].bits != 0;
+    set_complete(refs, refs->has_inherited);
+    for (size_t i = 0; i < SHARD_COUNT; i++) {
+        struct inode_counts *counts = &refs->shards[i].counts;
+        bool has_table = inode_counts_share(counts, &shared->shards[i], refs->has_inherited);
+        ASSERT(has_table == refs->has_inherited);
+        atomic_fetch_add(&refs->held, counts->used);
+    }
+}
+
+static bool is_held(const struct shard *s, uint64_t ino)
+{
+    return inode_counts_find(&s->counts, ino) != NULL;
 }
 
 static struct inode_ref *find(struct shard *s, uint64_t ino)
@@ -109,6 +138,12 @@ static struct inode_ref *find_or_add(struct shard *s, uint64_t ino)
     return NULL;
 }
 
+/* NULL: the kernel does not hold @ino, or there is no memory. */
+static struct inode_ref *find_held(struct shard *s, uint64_t ino)
+{
+    return is_held(s, ino) ? find_or_add(s, ino) : NULL;
+}
+
 static void release(struct inode_refs *refs, struct shard *s, struct inode_ref *ref)
 {
     ref->released = atomic_load(&refs->gathers);
@@ -125,37 +160,51 @@ static void forget_moves(struct takeover_mount *kept, uint64_t ino)
 }
 
 /* The count is 0 from now on; may free @ref. */
-static void let_go(struct inode_refs *refs, struct shard *s, struct inode_ref *ref)
+static void reset_ref(struct inode_refs *refs, struct shard *s, struct inode_ref *ref)
 {
     if (ref->index && refs->kept)
         forget_moves(refs->kept, ref->ino);
     ref->index = 0;
     ref->aliases = 0;
     ref->moves = (struct inode_moves){0};
-    ref->count = 0;
-    ref->is_supposed = false;
-    atomic_fetch_sub(&refs->held, 1);
     if (ref->orphan)
         release(refs, s, ref);
     else
         remove_ref(s, ref);
 }
 
-/* Let go of all that the mount @former (0: any) held; from now on @mount counts. */
-static void change_mount(struct inode_refs *refs, uint64_t former, uint64_t mount)
+static void let_go(struct inode_refs *refs, struct shard *s, struct inode_count *held)
+{
+    struct inode_ref *ref = find(s, held->ino);
+    inode_counts_remove(&s->counts, held);
+    atomic_fetch_sub(&refs->held, 1);
+    if (ref)
+        reset_ref(refs, s, ref);
+}
+
+static void let_go_of_all(struct inode_refs *refs, struct shard *s)
+{
+    struct inode_ref *ref, *after;
+    HASH_ITER(hh, s->table, ref, after)
+    {
+        if (is_held(s, ref->ino))
+            reset_ref(refs, s, ref);
+    }
+    atomic_fetch_sub(&refs->held, s->counts.used);
+    inode_counts_clear(&s->counts);
+}
+
+/* From now on @mount counts instead of @former (0: any). Unless @keeps, all counts become 0. */
+static void change_mount(struct inode_refs *refs, uint64_t former, uint64_t mount, bool keeps)
 {
     for (size_t i = 0; i < SHARD_COUNT; i++) {
         struct shard *s = &refs->shards[i];
-        struct inode_ref *ref, *after;
         pthread_mutex_lock(&s->lock);
         bool applies = former == 0 || s->mount == former;
         if (applies)
             s->mount = mount;
-        HASH_ITER(hh, s->table, ref, after)
-        {
-            if (applies && ref->count > 0)
-                let_go(refs, s, ref);
-        }
+        if (applies && !keeps)
+            let_go_of_all(refs, s);
         pthread_mutex_unlock(&s->lock);
     }
 }
@@ -163,37 +212,37 @@ static void change_mount(struct inode_refs *refs, uint64_t former, uint64_t moun
 uint64_t inode_refs_begin(struct inode_refs *refs)
 {
     uint64_t mount = atomic_fetch_add(&refs->mounts, 1) + 1;
-    change_mount(refs, 0, mount);
-    atomic_store(&refs->is_uncounted, false);
+    change_mount(refs, 0, mount, false);
+    inode_refs_counted(refs);
     refs->kept = NULL;
     return mount;
 }
 
 void inode_refs_end(struct inode_refs *refs, uint64_t mount)
 {
-    change_mount(refs, mount, 0);
+    if (mount == atomic_load(&refs->mounts))
+        set_complete(refs, false);
+    change_mount(refs, mount, 0, false);
 }
 
-static void count_one(struct inode_refs *refs, struct shard *s, struct inode_ref *ref)
+/* NULL: no memory. */
+static struct inode_count *count_one(struct inode_refs *refs, struct shard *s, uint64_t ino)
 {
-    if (ref->count == 0)
-        atomic_fetch_add(&refs->held, 1);
-    if (ref->count == 0 && ref->orphan)
+    struct inode_count *held = inode_counts_add(&s->counts, ino);
+    if (!held || held->count++ > 0)
+        return held;
+    atomic_fetch_add(&refs->held, 1);
+    struct inode_ref *ref = find(s, ino);
+    if (ref && ref->orphan)
         DL_DELETE(s->released, ref);
-    ref->count++;
+    return held;
 }
 
 int inode_refs_get(struct inode_refs *refs, uint64_t mount, uint64_t ino)
 {
     struct shard *s = shard_of(refs, ino);
     LOCK_UNTIL_RETURN(s);
-    if (s->mount != mount)
-        return 0;
-    struct inode_ref *ref = find_or_add(s, ino);
-    if (!ref)
-        return -ENOMEM;
-    count_one(refs, s, ref);
-    return 0;
+    return s->mount != mount || count_one(refs, s, ino) ? 0 : -ENOMEM;
 }
 
 /* The bit of @node in `aliases`; 0 if it is no alias of a directory. */
@@ -208,20 +257,23 @@ bool inode_refs_put(struct inode_refs *refs, uint64_t mount, uint64_t node, uint
     uint64_t ino = NODE_INO(node);
     struct shard *s = shard_of(refs, ino);
     LOCK_UNTIL_RETURN(s);
-    struct inode_ref *ref = find(s, ino);
+    struct inode_count *held = inode_counts_find(&s->counts, ino);
     /* The root is held without a lookup, and may be forgotten so. */
-    if (s->mount != mount || !ref || ref->count == 0 || count == 0)
+    if (s->mount != mount || !held || count == 0)
         return false;
-    ref->aliases &= ~alias_bit(node);
-    ref->moves.forgets += !(node & NODE_TWIN);
-    if (ref->is_supposed && count >= ref->count) /* it may be held under another node ID */
-        count = ref->count - 1;
-    if (count >= ref->count) {
-        let_go(refs, s, ref);
+    if (held->is_supposed && count >= held->count) /* it may be held under another node ID */
+        count = held->count - 1;
+    if (count >= held->count) {
+        let_go(refs, s, held);
         return false;
     }
-    ref->count -= count;
-    return ref->is_supposed && ref->count == 1;
+    struct inode_ref *ref = find_or_add(s, ino);
+    if (ref) {
+        ref->aliases &= ~alias_bit(node);
+        ref->moves.forgets += !(node & NODE_TWIN);
+    }
+    held->count = (held->count - count) & INT64_MAX;
+    return held->is_supposed && held->count == 1;
 }
 
 /* A copy of the entry of @ino; all zeros if there is none. */
@@ -235,18 +287,20 @@ static struct inode_ref copy_of(struct inode_refs *refs, uint64_t ino)
 
 bool inode_refs_holds(struct inode_refs *refs, uint64_t ino)
 {
-    return atomic_load(&refs->is_uncounted) || copy_of(refs, ino).count > 0;
+    struct shard *s = shard_of(refs, ino);
+    LOCK_UNTIL_RETURN(s);
+    return atomic_load(&refs->is_uncounted) || is_held(s, ino);
 }
 
-/* A former daemon may have answered lookups of it. NULL: no memory. */
-static struct inode_ref *suppose(struct inode_refs *refs, struct shard *s, uint64_t ino)
+/* A former daemon may have answered lookups of it. False: no memory. */
+static bool suppose(struct inode_refs *refs, struct shard *s, uint64_t ino)
 {
-    struct inode_ref *ref = find_or_add(s, ino);
-    if (ref && !ref->is_supposed) {
-        count_one(refs, s, ref);
-        ref->is_supposed = true;
-    }
-    return ref;
+    struct inode_count *held = inode_counts_find(&s->counts, ino);
+    if (!held || !held->is_supposed)
+        held = count_one(refs, s, ino);
+    if (held)
+        held->is_supposed = true;
+    return held != NULL;
 }
 
 /* ---- moves and node IDs ---- */
@@ -255,8 +309,10 @@ void inode_refs_moved(struct inode_refs *refs, uint64_t ino, uint64_t parent)
 {
     struct shard *s = shard_of(refs, ino);
     LOCK_UNTIL_RETURN(s);
-    struct inode_ref *ref = atomic_load(&refs->is_uncounted) ? suppose(refs, s, ino) : find(s, ino);
-    if (ref && ref->count > 0) {
+    if (atomic_load(&refs->is_uncounted))
+        (void)suppose(refs, s, ino);
+    struct inode_ref *ref = find_held(s, ino);
+    if (ref) {
         if (ref->moves.first_parent == 0)
             ref->moves.first_parent = parent;
         ref->moves.count++;
@@ -307,7 +363,7 @@ uint64_t inode_refs_new_alias(struct inode_refs *refs, uint64_t ino)
     struct shard *s = shard_of(refs, ino);
     uint64_t index = 1;
     LOCK_UNTIL_RETURN(s);
-    struct inode_ref *ref = find(s, ino);
+    struct inode_ref *ref = find_held(s, ino);
     while (ref && index < INODE_ALIASES_MAX && (ref->aliases >> index & 1))
         index++;
     if (ref)
@@ -321,7 +377,7 @@ void inode_refs_saw_alias(struct inode_refs *refs, uint64_t node)
     LOCK_UNTIL_RETURN(s);
     struct inode_ref *ref = find(s, NODE_INO(node));
     if (alias_bit(node) && !(ref && (ref->aliases & alias_bit(node))))
-        ref = suppose(refs, s, NODE_INO(node));
+        ref = suppose(refs, s, NODE_INO(node)) ? find_held(s, NODE_INO(node)) : NULL;
     if (ref)
         ref->aliases |= alias_bit(node);
 }
@@ -339,26 +395,40 @@ void inode_refs_deny(struct inode_refs *refs, uint64_t ino)
 {
     struct shard *s = shard_of(refs, ino);
     LOCK_UNTIL_RETURN(s);
-    struct inode_ref *ref = find(s, ino);
-    if (ref && ref->is_supposed) {
-        ref->is_supposed = false;
-        if (ref->count > 1)
-            ref->count--;
+    struct inode_count *held = inode_counts_find(&s->counts, ino);
+    if (held && held->is_supposed) {
+        held->is_supposed = false;
+        if (held->count > 1)
+            held->count--;
         else
-            let_go(refs, s, ref);
+            let_go(refs, s, held);
     }
+}
+
+bool inode_refs_is_supposed(struct inode_refs *refs, uint64_t ino)
+{
+    struct shard *s = shard_of(refs, ino);
+    LOCK_UNTIL_RETURN(s);
+    const struct inode_count *held = inode_counts_find(&s->counts, ino);
+    return held && held->is_supposed;
+}
+
+bool inode_refs_has_inherited(const struct inode_refs *refs)
+{
+    return refs->has_inherited;
 }
 
 uint64_t inode_refs_resume(struct inode_refs *refs, struct takeover_mount *kept)
 {
-    uint64_t mount = inode_refs_begin(refs);
+    uint64_t mount = atomic_fetch_add(&refs->mounts, 1) + 1;
+    change_mount(refs, 0, mount, refs->has_inherited);
     refs->kept = kept;
     atomic_store(&refs->is_uncounted, true);
     for (size_t i = 0; i < KEPT_NODES_MAX; i++) {
         uint64_t ino = kept->nodes[i].ino;
         struct shard *s = shard_of(refs, ino);
         pthread_mutex_lock(&s->lock);
-        struct inode_ref *ref = ino ? suppose(refs, s, ino) : NULL;
+        struct inode_ref *ref = ino && suppose(refs, s, ino) ? find_held(s, ino) : NULL;
         if (ref)
             ref->index = (uint16_t)(kept->nodes[i].moves % INDEX_COUNT);
         pthread_mutex_unlock(&s->lock);
@@ -368,6 +438,7 @@ uint64_t inode_refs_resume(struct inode_refs *refs, struct takeover_mount *kept)
 
 void inode_refs_counted(struct inode_refs *refs)
 {
+    set_complete(refs, true);
     atomic_store(&refs->is_uncounted, false);
 }
 
@@ -378,7 +449,7 @@ int inode_refs_orphaned(struct inode_refs *refs, uint64_t ino)
     struct inode_ref *ref = find_or_add(s, ino);
     if (ref && !ref->orphan) {
         ref->orphan = true;
-        if (ref->count == 0)
+        if (!is_held(s, ino))
             release(refs, s, ref);
     }
     return ref ? 0 : -ENOMEM;
@@ -389,7 +460,7 @@ void inode_refs_adopted(struct inode_refs *refs, uint64_t ino)
     struct shard *s = shard_of(refs, ino);
     LOCK_UNTIL_RETURN(s);
     struct inode_ref *ref = find(s, ino);
-    if (ref && ref->orphan && ref->count == 0) {
+    if (ref && ref->orphan && !is_held(s, ino)) {
         DL_DELETE(s->released, ref);
         remove_ref(s, ref);
     } else if (ref) {
@@ -422,18 +493,24 @@ size_t inode_refs_gather(struct inode_refs *refs, uint64_t *inos, size_t room)
 }
 
 /* Append what one shard holds. */
-static int list_shard(struct shard *s, uint64_t **inos, size_t *count)
+static int list_shard(struct shard *s, bool only_supposed, uint64_t **inos, size_t *count)
 {
     LOCK_UNTIL_RETURN(s);
-    size_t room = *count + HASH_COUNT(s->table);
+    size_t room = *count + s->counts.used;
     uint64_t *list = room ? realloc(*inos, room * sizeof *list) : *inos;
     if (room && !list)
         return -ENOMEM;
     *inos = list;
-    for (const struct inode_ref *ref = s->table; ref; ref = ref->hh.next)
-        if (ref->count > 0)
-            list[(*count)++] = ref->ino;
+    if (list)
+        *count += inode_counts_list(&s->counts, only_supposed, list + *count);
     return 0;
+}
+
+int inode_refs_list_supposed(struct inode_refs *refs, size_t shard, uint64_t **inos, size_t *count)
+{
+    *inos = NULL;
+    *count = 0;
+    return list_shard(&refs->shards[shard], true, inos, count);
 }
 
 int inode_refs_list(struct inode_refs *refs, uint64_t **inos, size_t *count)
@@ -442,7 +519,7 @@ int inode_refs_list(struct inode_refs *refs, uint64_t **inos, size_t *count)
     *count = 0;
     int rc = 0;
     for (size_t i = 0; rc == 0 && i < SHARD_COUNT; i++)
-        rc = list_shard(&refs->shards[i], inos, count);
+        rc = list_shard(&refs->shards[i], false, inos, count);
     if (rc < 0)
         free(*inos);
     return rc;

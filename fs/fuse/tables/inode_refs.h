@@ -20,6 +20,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "fs/fuse/tables/inode_counts.h"
 #include "fs/fuse/tables/takeover_mount.h"
 
 /* A node ID is the inode number in its low bits. An alias has NODE_TWIN set, and for a directory a
@@ -38,10 +39,21 @@ struct inode_moves {
     bool has_alias;        /* the kernel holds an alias from inode_refs_new_alias() */
 };
 
+enum { INODE_REFS_SHARDS = 64 }; /* more than threads that ever ask at once */
+
+/* The inodes that the kernel may hold, in memory that outlives the daemon. */
+struct inode_refs_shared {
+    _Atomic bool is_complete; /* false: the kernel may hold others too */
+    struct inode_counts_shared shards[INODE_REFS_SHARDS];
+};
+
 struct inode_refs;
 
 struct inode_refs *inode_refs_new(void); /* NULL: no memory */
 void inode_refs_free(struct inode_refs *refs);
+/* Keeps the counts in @shared. Call first. With @inherits, the inodes that the previous daemon has
+ * left there are supposed, and inode_refs_resume() must follow. */
+void inode_refs_share(struct inode_refs *refs, struct inode_refs_shared *shared, bool inherits);
 
 /* A new mount begins, with all counts at 0. Returns its number, for get and put. */
 uint64_t inode_refs_begin(struct inode_refs *refs);
@@ -82,8 +94,16 @@ uint64_t inode_refs_count(struct inode_refs *refs);
 
 /* As inode_refs_begin(), for a mount that a former daemon served: the kernel holds inodes that are
  * not counted here. Until inode_refs_counted() any may be held, and no orphan is gathered. Before
- * that, each inode is to be supposed, then the kernel asked, and what it does not hold denied. */
+ * that, unless inode_refs_has_inherited(), each inode is to be supposed, then the kernel asked, and
+ * what it does not hold denied. */
 uint64_t inode_refs_resume(struct inode_refs *refs, struct takeover_mount *kept);
+/* The previous daemon has left a complete list, so every inode that the kernel holds is counted or
+ * supposed. The kernel may have forgotten some of them. */
+bool inode_refs_has_inherited(const struct inode_refs *refs);
+/* The kernel may hold @ino from before the takeover. */
+bool inode_refs_is_supposed(struct inode_refs *refs, uint64_t ino);
+/* Like inode_refs_list(), for the supposed inodes of one of the INODE_REFS_SHARDS. */
+int inode_refs_list_supposed(struct inode_refs *refs, size_t shard, uint64_t **inos, size_t *count);
 /* 0 or -ENOMEM. */
 int inode_refs_suppose(struct inode_refs *refs, uint64_t ino);
 void inode_refs_deny(struct inode_refs *refs, uint64_t ino);

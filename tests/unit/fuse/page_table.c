@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 
 #include "fs/fuse/cache/pages.h"
+#include "fs/fuse/tables/inode_refs.h"
 #include "fs/store/store.h"
 
 enum { INO = 7, READER = 100, OTHER = 101 };
@@ -229,13 +230,16 @@ Test(page_table, after_a_takeover_any_file_may_be_open_and_cached)
     table = pages_new(true);
     cr_expect_eq(reply(), PAGES_REPLY_UNCACHED, "the kernel may have a larger size");
     cr_expect_eq(reply(), PAGES_DROP_FIRST);
-    pages_inherit(table, INO + 1);
-    pages_on_swept(table);
+    struct inode_refs *refs = inode_refs_new();
+    cr_assert_eq(inode_refs_suppose(refs, INO + 1), 0);
+    pages_on_swept(table, refs);
     cr_expect(change(INO + 1, 0));
     cr_expect(pages_may_be_dirty(table, INO + 1));
     cr_expect_not(pages_may_be_dirty(table, INO + 2));
+    inode_refs_deny(refs, INO + 1);
     pages_on_forget(table, INO + 1);
     cr_expect_eq(queued(), 0);
+    inode_refs_free(refs);
 }
 
 Test(page_table, a_truncation_below_a_size_that_was_never_reported_is_noticed)

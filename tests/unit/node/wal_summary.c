@@ -8,7 +8,12 @@
 #include "tests/support/memdisk.h"
 
 /* Each batch holds one slot and fills one block. Slot 16 begins the second segment. */
-enum { BLOCKS = 16, SEGMENT = BLOCKS * WAL_BLOCK_SIZE, SEGMENTS = 20, LAST = SEGMENTS * BLOCKS - 8 };
+enum {
+    BLOCKS = 16,
+    SEGMENT = BLOCKS * WAL_BLOCK_SIZE,
+    SEGMENTS = 20,
+    LAST = SEGMENTS * BLOCKS - 8
+};
 
 static struct memdisk *disk;
 static struct wal *wal;
@@ -156,8 +161,8 @@ Test(wal_summary, a_missing_segment_below_the_checkpoint_fails_the_start)
 Test(wal_summary, a_half_written_summary_is_ignored)
 {
     summaries.entries[3].summary.slot_max = 1;
-    cr_assert_eq(reopen(20), 0);
-    cr_expect_eq(read_slots(21, UINT64_MAX).count, LAST - 20);
+    cr_assert_eq(reopen(31), 0);
+    cr_expect_eq(read_slots(32, UINT64_MAX).count, LAST - 31);
 }
 
 /* A daemon can be killed after it has summarized a segment and before it has begun the next. The
