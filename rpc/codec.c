@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "base/level.h"
 #include "rpc/layouts.h"
+#include "rpc/submitted.h"
 
 enum {
     HEAD_SIZE_MAX = 32,  /* of a message: what comes before its fields */
@@ -63,7 +64,11 @@ static void put_command(msgpack_packer *p, const struct command *c)
     msgpack_pack_uint64(p, c->epoch);
     msgpack_pack_uint64(p, c->sequence);
     msgpack_pack_uint64(p, c->low);
-    put_bytes(p, c->bytes, c->size);
+    const struct command_name *name = command_as_name(c);
+    if (name)
+        msgpack_pack_uint64(p, name->hash);
+    else
+        put_bytes(p, c->bytes, c->size);
 }
 
 static void put_ballot(msgpack_packer *p, const struct ballot *b)

@@ -267,6 +267,10 @@ int codec_encode(const struct peer_message *m, uint32_t level, struct buffer *ou
 struct decoder;
 struct decoder *decoder_new(void);
 void decoder_free(struct decoder *d);
+/* From now on a p2a may name a command in @own (rpc/submitted.h), which is borrowed. Decoding one
+ * that names any other command fails with -ENOENT. */
+struct submitted;
+void decoder_set_submitted(struct decoder *d, const struct submitted *own);
 
 /* Decode one frame. @frame gains a reference for every command that points into it. On success
  * @m is set and lives until the next codec_decode() or decoder_clear() with @d, as do its

@@ -8,6 +8,7 @@
 #include "base/assert.h"
 #include "rpc/layouts.h"
 #include "rpc/msgpack_check.h"
+#include "rpc/submitted.h"
 
 enum {
     /* A p1b's pvalue has the most values: [[round, leader], slot, time, [node, epoch, sequence,
@@ -21,6 +22,8 @@ struct decoder {
     msgpack_zone zone;
     uint32_t command_count; /* references held */
     struct command *held[ENTRIES_MAX];
+    const struct submitted *own; /* NULL: no command can be named */
+    bool is_p2a;                 /* the message that is being decoded */
 };
 
 /* A command and the frame its bytes lie in. */
@@ -49,6 +52,11 @@ struct decoder *decoder_new(void)
         return NULL;
     }
     return d;
+}
+
+void decoder_set_submitted(struct decoder *d, const struct submitted *own)
+{
+    d->own = own;
 }
 
 void decoder_clear(struct decoder *d)
@@ -211,6 +219,22 @@ static void take_own_bytes(struct params *p, uint8_t *to, uint32_t size)
         memcpy(to, bytes, size);
 }
 
+static struct command *hold_named(struct params *p, const struct command_name *name)
+{
+    struct decoder *d = p->decoder;
+    require(p, d->own && d->is_p2a);
+    if (p->error)
+        return NULL;
+    struct command *c = submitted_find(d->own, name);
+    if (!c) {
+        p->error = -ENOENT;
+        return NULL;
+    }
+    ASSERT(d->command_count < ENTRIES_MAX);
+    d->held[d->command_count++] = command_ref(c);
+    return c;
+}
+
 static struct command *take_command(struct params *p)
 {
     struct params inner = take_array(p, 5);
@@ -218,6 +242,11 @@ static struct command *take_command(struct params *p)
     fields.epoch = take_u64(&inner);
     fields.sequence = take_u64(&inner);
     fields.low = take_u64(&inner);
+    if (inner.left > 0 && inner.at->type == MSGPACK_OBJECT_POSITIVE_INTEGER) {
+        const struct command_name name = {fields, take_u64(&inner)};
+        leave_array(p, &inner);
+        return hold_named(p, &name);
+    }
     fields.bytes = take_bytes(&inner, COMMAND_SIZE_MAX, &fields.size);
     leave_array(p, &inner);
     return p->error ? NULL : hold_command(p, &fields);
@@ -328,6 +357,7 @@ static void take_list(struct params *p, const struct field *f, char *in)
 static void take_message(struct params *p, const msgpack_object *method, struct peer_message *m)
 {
     const struct layout *l = layout_find(method->via.str.ptr, method->via.str.size, m);
+    p->decoder->is_p2a = m->kind == PEER_PAXOS && m->paxos.kind == MESSAGE_P2A;
     for (uint32_t i = 0; l && i < l->field_count; i++) {
         const struct field *f = &l->fields[i];
         if (f->level != 0 && p->left == 0)

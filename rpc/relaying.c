@@ -48,6 +48,8 @@ void relaying_on_relay(struct transport *t, struct connection *c, struct peer_me
     if (member == NOBODY) /* the relay has a different member list */
         return;
     int rc = codec_unwrap(t->decoder, m);
+    if (rc == -ENOENT) /* see rpc/submitted.h */
+        return;
     if (rc < 0)
         transport_end_bad(
             t, c, rc == -ENOMEM ? "out of memory for a message" : "relayed a malformed message");

@@ -86,6 +86,7 @@ static bool detach(struct transport *t, struct connection *c)
     p->dropped_frames += c->queued_frames;
     p->last_received_ns = c->last_received_ns;
     p->alive.count = 0;
+    submitted_clear(&p->submitted);
     return true;
 }
 
@@ -185,6 +186,9 @@ static void on_frame_greeting(struct transport *t, struct connection *c,
 
 static void on_frame_up(struct transport *t, struct connection *c, struct peer_message *m)
 {
+    struct peer *p = &t->peers[c->index];
+    if (m->kind == PEER_PAXOS && t->level >= LEVEL_FIFTH)
+        submitted_add(&p->submitted, &m->paxos, p->node_id);
     switch (m->kind) {
     case PEER_HELLO:
         transport_end_bad(t, c, "sent hello twice");
@@ -213,7 +217,7 @@ static void on_frame_up(struct transport *t, struct connection *c, struct peer_m
         break;
     case PEER_ALIVE:
         announce(t, c);
-        t->peers[c->index].alive = m->alive;
+        p->alive = m->alive;
         break;
     case PEER_RELAY:
         announce(t, c);
@@ -232,6 +236,8 @@ static void on_frame(struct connection *c, struct frame *f)
     if (c->state != CONNECTION_GREETING && c->state != CONNECTION_UP)
         return;
     int rc = codec_decode(t->decoder, f, &t->received);
+    if (rc == -ENOENT && c->state == CONNECTION_UP) /* see rpc/submitted.h */
+        return;
     if (rc < 0)
         transport_end_bad(
             t, c, rc == -ENOMEM ? "out of memory for a message" : "sent a malformed message");
@@ -256,6 +262,9 @@ static void on_end(struct connection *c, const char *reason)
 static void release(struct transport *t)
 {
     decoder_free(t->decoder);
+    submitted_clear(&t->submitted);
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++)
+        submitted_clear(&t->peers[i].submitted);
     free(t->scratch);
     free(t->owner.opened);
     free(t->owner.unsealed);
@@ -330,6 +339,9 @@ static void on_tick(uv_timer_t *timer)
     t->ticked_ns = now;
     for (struct connection *c = t->connections; c && !t->closing; c = c->next)
         check_connection(t, c, now, stalled);
+    submitted_sweep(&t->submitted);
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++)
+        submitted_sweep(&t->peers[i].submitted);
     dialling_tend(t, now);
     if (!t->closing && pause < ALIVE_NS) /* else what came in the pause is yet to be read */
         relaying_tend(t, now);
@@ -362,8 +374,8 @@ void transport_send_delayed(struct transport *t)
         c->is_flush_due |= c->unflushed_bytes > 0;
 }
 
-void transport_send_some_later(struct transport *t, uint32_t to, uint32_t later,
-                               const struct peer_message *m)
+/* Encodes @m once, for all members in @to. */
+static void send_to(struct transport *t, uint32_t to, uint32_t later, const struct peer_message *m)
 {
     struct outgoing *o = NULL;
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
@@ -383,6 +395,30 @@ void transport_send_some_later(struct transport *t, uint32_t to, uint32_t later,
     }
     if (o)
         outgoing_unref(o);
+}
+
+/* True: member @index was sent a copy of @m that names its own commands. */
+static bool send_abridged(struct transport *t, uint32_t index, uint32_t later,
+                          const struct message *m)
+{
+    struct abridged_p2a abridged;
+    if (!submitted_abridge(&t->peers[index].submitted, m, &abridged))
+        return false;
+    const struct peer_message copy = {.kind = PEER_PAXOS, .paxos = abridged.message};
+    send_to(t, UINT32_C(1) << index, later, &copy);
+    return true;
+}
+
+void transport_send_some_later(struct transport *t, uint32_t to, uint32_t later,
+                               const struct peer_message *m)
+{
+    if (m->kind == PEER_PAXOS) {
+        submitted_add(&t->submitted, &m->paxos, t->node_id);
+        for (uint32_t i = 0; i < MEMBERS_MAX; i++)
+            if ((to & UINT32_C(1) << i) && send_abridged(t, i, later, &m->paxos))
+                to &= ~(UINT32_C(1) << i);
+    }
+    send_to(t, to, later, m);
 }
 
 void transport_set_level(struct transport *t, uint32_t level)
@@ -417,6 +453,8 @@ void transport_view(const struct transport *t, uint32_t index, struct transport_
 static int allocate(struct transport *t)
 {
     t->decoder = decoder_new();
+    if (t->decoder)
+        decoder_set_submitted(t->decoder, &t->submitted);
     t->scratch = malloc(SCRATCH_SIZE);
     if (t->config.keys.count) {
         t->security =

@@ -114,7 +114,8 @@ void transport_answer_join(struct transport *t, struct join_request *r,
 void transport_set_level(struct transport *t, uint32_t level);
 
 /* Queue @m for every member in the mask @to (own bit ignored); encoded once. Drops, never fails.
- * Bytes leave when the loop turns, or at once where the socket has room. */
+ * Bytes leave when the loop turns, or at once where the socket has room. Keeps references to the
+ * large commands of a submit (rpc/submitted.h). */
 void transport_send(struct transport *t, uint32_t to, const struct peer_message *m);
 /* As transport_send(). For the members in @later, the bytes may wait for the next message to that
  * member, or for transport_send_delayed(). */

@@ -4,6 +4,7 @@
 
 #include "base/prng.h"
 #include "rpc/connection.h"
+#include "rpc/submitted.h"
 #include "rpc/transport.h"
 
 #define BACKOFF_NS_MIN (50 * NS_PER_MS)
@@ -28,6 +29,7 @@ struct peer {
     struct peer_alive alive; /* whom it hears, as it said last on this connection */
     int relay;               /* who passes on what goes to it; -1: none */
     uint32_t keys_refused;   /* of ours, the newest first, since the last connection */
+    struct submitted submitted; /* by it, on the live connection, and not named since */
     bool announced;          /* that it is connected was logged */
     char last_error[sizeof((struct transport_peer_view){0}.last_error)];
 };
@@ -44,6 +46,7 @@ struct transport {
     struct connection_owner owner;
     uint8_t *scratch;
     struct peer_message received; /* large, so not on the stack */
+    struct submitted submitted;   /* by this node */
 
     struct listener *listener;
     uv_timer_t timer;

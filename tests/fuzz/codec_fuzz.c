@@ -6,10 +6,25 @@
 #include "base/level.h"
 #include "base/assert.h"
 #include "rpc/msgpack_check.h"
+#include "rpc/submitted.h"
 #include "tests/support/mutate.h"
 #include "tests/support/wire.h"
 
 enum { ELEMENTS_MAX = 1000 };
+
+/* The only command that a p2a can name. */
+static const uint8_t own_bytes[SUBMITTED_SIZE_MIN];
+static struct command own = {
+    .refs = 1, .size = sizeof own_bytes, .node = 1, .epoch = 2, .sequence = 3, .bytes = own_bytes};
+static const struct submitted submitted = {.count = 1, .commands = {&own}};
+
+/* The bytes of a named command are not in the frame. */
+static bool is_in_range(const struct peer_message *m, const struct frame *f)
+{
+    if (own.refs > 1)
+        return m->kind == PEER_PAXOS && m->paxos.kind == MESSAGE_P2A;
+    return !wire_out_of_range(m, f);
+}
 
 /* What the check lets through, msgpack-c unpacks. */
 static void check_agrees(const struct frame *f)
@@ -46,14 +61,14 @@ static void unwrap(struct decoder *decoder, struct peer_message *m)
 {
     struct frame *inner = wire_frame_of(m->relay.bytes, m->relay.size);
     int rc = codec_unwrap(decoder, m);
-    ASSERT(rc == 0 || rc == -EBADMSG);
+    ASSERT(rc == 0 || rc == -EBADMSG || rc == -ENOENT);
     if (rc == 0) {
         ASSERT(m->kind == PEER_PAXOS);
         decode_again(m);
     }
     int again = codec_decode(decoder, inner, m);
-    ASSERT(again == 0 || rc == -EBADMSG);
-    ASSERT(again < 0 || !wire_out_of_range(m, inner));
+    ASSERT(again == 0 || rc < 0);
+    ASSERT(again < 0 || is_in_range(m, inner));
     decoder_clear(decoder);
     frame_unref(inner);
 }
@@ -64,18 +79,19 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t size)
     static struct peer_message m;
     if (!decoder)
         decoder = decoder_new();
+    decoder_set_submitted(decoder, &submitted);
     struct frame *f = wire_frame_of(bytes, size);
     check_agrees(f);
     int rc = codec_decode(decoder, f, &m);
-    ASSERT(rc == 0 || rc == -EBADMSG);
+    ASSERT(rc == 0 || rc == -EBADMSG || rc == -ENOENT);
     if (rc == 0) {
-        ASSERT(!wire_out_of_range(&m, f));
+        ASSERT(is_in_range(&m, f));
         decode_again(&m);
         if (m.kind == PEER_RELAY)
             unwrap(decoder, &m);
     }
     decoder_clear(decoder);
-    ASSERT(f->refs == 1);
+    ASSERT(f->refs == 1 && own.refs == 1);
     frame_unref(f);
     return 0;
 }
@@ -83,16 +99,32 @@ int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t size)
 #ifndef PAXFS_LIBFUZZER
 static struct wire_samples *samples;
 
+static int encode_abridged(struct buffer *out)
+{
+    static struct abridged_p2a abridged;
+    struct submitted received = {.count = 1, .commands = {command_ref(&own)}};
+    struct peer_message m = samples->messages[MESSAGE_P2A];
+    struct pvalue pvalues[] = {m.paxos.p2a.pvalues[0], m.paxos.p2a.pvalues[1]};
+    pvalues[1].command = &own;
+    m.paxos.p2a.pvalues = pvalues;
+    m.paxos.p2a.count = ARRAY_COUNT(pvalues);
+    bool is_abridged = submitted_abridge(&received, &m.paxos, &abridged);
+    ASSERT(is_abridged);
+    m.paxos = abridged.message;
+    return codec_encode(&m, LEVEL_FINISHED, out);
+}
+
 static void seed_input(uint32_t index, struct buffer *out)
 {
-    int rc = codec_encode(&samples->messages[index], LEVEL_FINISHED, out);
+    int rc = index == WIRE_SAMPLES ? encode_abridged(out)
+                                   : codec_encode(&samples->messages[index], LEVEL_FINISHED, out);
     ASSERT(rc == 0);
 }
 
 int main(int argc, char **argv)
 {
     samples = wire_samples_new(4, 12, 99);
-    int rc = fuzz_main(argc, argv, WIRE_SAMPLES, 1000000, seed_input);
+    int rc = fuzz_main(argc, argv, WIRE_SAMPLES + 1, 1000000, seed_input);
     wire_samples_free(samples);
     return rc;
 }
