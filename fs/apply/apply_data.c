@@ -5,6 +5,7 @@
 #include "base/level.h"
 #include "fs/apply/apply.h"
 #include "fs/store/chunk.h"
+#include "fs/store/local/prefetch.h"
 #include "fs/store/orphan.h"
 #include "fs/store/space.h"
 #include "fs/store/stale.h"
@@ -149,19 +150,26 @@ static int copy_piece(struct apply *a, const struct inode *from, uint64_t offset
                       uint64_t to_offset, uint64_t size)
 {
     uint8_t piece[CHUNK_SIZE];
-    const uint8_t *bytes = NULL;
-    size_t stored, start = offset % CHUNK_SIZE;
-    int rc = chunk_read(a->s, a->s->txn, from->data, offset / CHUNK_SIZE, &bytes, &stored);
+    size_t start = offset % CHUNK_SIZE;
+    uint64_t index = offset / CHUNK_SIZE;
+    int rc = start == 0 && to_offset % CHUNK_SIZE == 0
+                 ? chunk_share(a->s, from->data, index, to->data, to_offset / CHUNK_SIZE, size,
+                               &to->attr.blocks)
+                 : 0;
+    if (rc)
+        return rc < 0 ? rc : 0;
+    struct chunk_view view;
+    prefetch_read(a->s, a->s->txn, from->data, index, index);
+    rc = chunk_read(a->s, a->s->txn, from->data, index, &view);
     if (rc)
         return rc;
-    if (stored <= start) {
+    if (view.size <= start) {
         struct chunk_range left; /* nothing: it lies in two chunks at most */
         return chunk_punch(a->s, to->data, to_offset, to_offset + size, &left, &to->attr.blocks);
     }
-    size_t there = stored - start < size ? stored - start : size;
-    memcpy(piece, bytes + start, there);
-    memset(piece + there, 0, size - there);
-    return chunk_write(a->s, to->data, to_offset, piece, size, &to->attr.blocks);
+    chunk_view_copy(&view, view.size, piece);
+    memset(piece + view.size, 0, CHUNK_SIZE - view.size);
+    return chunk_write(a->s, to->data, to_offset, piece + start, size, &to->attr.blocks);
 }
 
 static int copy_pieces(struct apply *a, const struct inode *from, struct inode *to, uint64_t size)

@@ -3,9 +3,10 @@
 #include <sys/statvfs.h>
 
 #include "base/assert.h"
-#include "fs/store/chunk.h"
 #include "fs/store/claims.h"
+#include "fs/store/damage.h"
 #include "fs/store/inode.h"
+#include "fs/store/local/tables.h"
 #include "fs/store/members.h"
 #include "fs/store/record.h"
 #include "fs/store/sessions.h"
@@ -34,8 +35,14 @@ static int meta_store(struct store *s)
 int store_begin(struct store *s)
 {
     ASSERT(s->txn == NULL);
-    chunk_scratch_begin(s->scratch);
-    return store_errno(mdb_txn_begin(s->env, NULL, 0, &s->txn));
+    s->pages_replaced = 0;
+    int rc = local_create(s);
+    return rc ? rc : store_errno(mdb_txn_begin(s->env, NULL, 0, &s->txn));
+}
+
+bool store_batch_is_full(const struct store *s)
+{
+    return s->pages_replaced >= BATCH_PAGES_FULL;
 }
 
 /* Writes the batch's cached records to its transaction. */
@@ -58,6 +65,27 @@ static int explain_eio(const struct store *s, int rc)
     return disk.f_bavail * disk.f_frsize < FULL_DISK_BYTES ? -ENOSPC : rc;
 }
 
+/* Deletes the bodies that a full batch has left, in as many commits as that takes. The state is
+ * complete without this, so a failure only postpones it until the next commit. */
+static void delete_released(struct store *s)
+{
+    int rc = 0;
+    while (rc == 0 && s->has_released && store_begin(s) == 0) {
+        rc = body_delete_released(s);
+        if (rc)
+            mdb_txn_abort(s->txn);
+        else
+            rc = store_errno(mdb_txn_commit(s->txn));
+        s->txn = NULL;
+        if (rc)
+            s->has_released = true;
+        else if (s->pages_replaced > 0)
+            store_count_freed(s);
+    }
+    if (rc == -EBADMSG)
+        damage_note_text(s, "the table of large records");
+}
+
 int store_commit(struct store *s)
 {
     ASSERT(s->txn != NULL);
@@ -76,8 +104,9 @@ int store_commit(struct store *s)
     members_publish(s); /* before `applied` makes the slot visible */
     atomic_store(&s->time_ns, s->meta.time_ns);
     atomic_store(&s->applied, s->meta.applied);
-    store_count_pages(s);
     store_count_freed(s);
+    delete_released(s);
+    store_count_pages(s);
     return 0;
 }
 

@@ -3,37 +3,34 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#define XXH_STATIC_LINKING_ONLY /* a hash state on the stack */
 #include <xxhash.h>
 
 #include "base/assert.h"
 #include "fs/store/damage.h"
+#include "fs/store/local/prefetch.h"
 #include "fs/store/record.h"
 #include "fs/store/space.h"
 #include "fs/store/stale.h"
 
 #define BLOCK_BYTES 4096u /* what st_blocks is rounded to */
 
-enum { WRITTEN_BITS = 8192 };
-
 struct chunk_scratch {
     uint8_t key_max[CHUNK_KEY_SIZE]; /* no stored chunk has a greater key */
-    uint8_t
-        written[WRITTEN_BITS / 8]; /* set for each chunk this batch wrote; others may share a bit */
-    bool any_written;
     uint8_t bytes[CHUNK_SIZE];
 };
 
-/* The stored bytes of one chunk, and how many of them count. */
+/* One chunk, and how many of its bytes count. */
 struct stored {
-    const uint8_t *bytes; /* behind the head */
-    size_t size;          /* 0: it is not stored */
-    size_t live;          /* 0 when it is stale, else @size */
+    uint8_t key[CHUNK_KEY_SIZE];
+    struct record record;
+    size_t size; /* 0: it is not stored */
+    size_t live; /* 0 when it is stale, else @size */
 };
 
 /* How one chunk changes: it gets @size bytes, the old ones first, then zeroes; of those, @count
  * from @from on are taken from @bytes, or are zeroes if that is NULL. */
 struct edit {
-    uint64_t data, index;
     size_t size, from, count;
     const uint8_t *bytes;
 };
@@ -46,13 +43,6 @@ struct chunk_scratch *chunk_scratch_new(void)
 void chunk_scratch_free(struct chunk_scratch *scratch)
 {
     free(scratch);
-}
-
-void chunk_scratch_begin(struct chunk_scratch *scratch)
-{
-    if (scratch->any_written)
-        memset(scratch->written, 0, sizeof scratch->written);
-    scratch->any_written = false;
 }
 
 int chunk_scratch_load(struct store *s)
@@ -73,38 +63,59 @@ static void chunk_key(uint8_t key[CHUNK_KEY_SIZE], uint64_t data, uint64_t index
     record_key_u64(key + 8, index);
 }
 
-static void put_hash(uint8_t to[CHUNK_HASH_SIZE], const void *bytes, size_t size)
+static void put_hash(uint8_t to[CHUNK_HASH_SIZE], XXH128_hash_t hash)
 {
     XXH128_canonical_t canonical;
-    XXH128_canonicalFromHash(&canonical, XXH3_128bits(bytes, size));
+    XXH128_canonicalFromHash(&canonical, hash);
     static_assert(sizeof canonical == CHUNK_HASH_SIZE, "128 bits");
     memcpy(to, &canonical, sizeof canonical);
 }
 
-static bool has_chunk_size(MDB_val value)
+static bool has_hash(const uint8_t head[CHUNK_HEAD_SIZE], XXH128_hash_t hash)
 {
-    return value.mv_size > CHUNK_HEAD_SIZE && value.mv_size <= CHUNK_HEAD_SIZE + CHUNK_SIZE;
+    uint8_t bytes[CHUNK_HASH_SIZE];
+    put_hash(bytes, hash);
+    return memcmp(bytes, head, sizeof bytes) == 0;
 }
 
-static uint64_t slot_of(MDB_val value)
+static XXH128_hash_t hash_of(const struct chunk_view *view)
 {
-    return record_key_read_u64((const uint8_t *)value.mv_data + CHUNK_HASH_SIZE);
+    if (view->count == 1)
+        return XXH3_128bits(view->parts[0].iov_base, view->parts[0].iov_len);
+    XXH3_state_t state;
+    XXH3_INITSTATE(&state);
+    XXH3_128bits_reset(&state);
+    for (int i = 0; i < view->count; i++)
+        XXH3_128bits_update(&state, view->parts[i].iov_base, view->parts[i].iov_len);
+    return XXH3_128bits_digest(&state);
 }
 
-/* The whole value. */
-static MDB_val value_of(const struct stored *stored)
+static bool has_chunk_size(size_t value_size)
 {
-    return record_val(stored->bytes - CHUNK_HEAD_SIZE, stored->size + CHUNK_HEAD_SIZE);
+    return value_size > CHUNK_HEAD_SIZE && value_size <= CHUNK_HEAD_SIZE + CHUNK_SIZE;
+}
+
+static uint64_t slot_of(const struct record *r)
+{
+    return record_key_read_u64(r->bytes + CHUNK_HASH_SIZE);
+}
+
+static MDB_val key_of(const struct stored *stored)
+{
+    return record_val(stored->key, CHUNK_KEY_SIZE);
+}
+
+/* NULL: it is not stored. */
+static const struct record *record_of(const struct stored *stored)
+{
+    return stored->size ? &stored->record : NULL;
 }
 
 bool chunk_is_sound(MDB_val value)
 {
-    if (!has_chunk_size(value))
-        return false;
     const uint8_t *bytes = value.mv_data;
-    uint8_t hash[CHUNK_HASH_SIZE];
-    put_hash(hash, bytes + CHUNK_HEAD_SIZE, value.mv_size - CHUNK_HEAD_SIZE);
-    return memcmp(hash, bytes, sizeof hash) == 0;
+    return has_chunk_size(value.mv_size) &&
+           has_hash(bytes, XXH3_128bits(bytes + CHUNK_HEAD_SIZE, value.mv_size - CHUNK_HEAD_SIZE));
 }
 
 static uint64_t blocks_of(size_t size)
@@ -125,45 +136,72 @@ static void count_blocks(struct store *s, size_t old_size, size_t size, uint64_t
 static int look(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t index,
                 struct stored *stored)
 {
-    uint8_t key[CHUNK_KEY_SIZE];
-    chunk_key(key, data, index);
-    MDB_val value;
     *stored = (struct stored){.size = 0};
-    int rc = record_get(s, txn, DB_CHUNKS, record_val(key, sizeof key), &value);
+    chunk_key(stored->key, data, index);
+    int rc = record_peek(s, txn, DB_CHUNKS, key_of(stored), &stored->record);
     if (rc)
         return rc == -ENOENT ? 0 : rc;
-    if (!has_chunk_size(value))
+    if (!has_chunk_size(stored->record.size))
         return -EBADMSG;
     bool is_stale;
-    rc = stale_covers(s, txn, data, index, slot_of(value), &is_stale);
-    stored->bytes = (const uint8_t *)value.mv_data + CHUNK_HEAD_SIZE;
-    stored->size = value.mv_size - CHUNK_HEAD_SIZE;
+    rc = stale_covers(s, txn, data, index, slot_of(&stored->record), &is_stale);
+    stored->size = stored->record.size - CHUNK_HEAD_SIZE;
     stored->live = rc || is_stale ? 0 : stored->size;
     return rc;
 }
 
-/* The bytes are those that were written. 0 or -EBADMSG. */
-static int check_bytes(const struct store *s, uint64_t data, uint64_t index,
-                       const struct stored *stored)
+/* The live bytes, if they are those that were written. */
+static int view_of(const struct store *s, MDB_txn *txn, const struct stored *stored,
+                   struct chunk_view *view)
 {
-    if (chunk_is_sound(value_of(stored)))
+    view->size = 0;
+    view->count = 0;
+    if (stored->live == 0)
         return 0;
-    uint8_t key[CHUNK_KEY_SIZE];
-    chunk_key(key, data, index);
-    return damage_note(s, DB_CHUNKS, record_val(key, sizeof key));
+    int count = record_parts(s, txn, &stored->record, DB_CHUNKS, key_of(stored), view->parts);
+    if (count < 0)
+        return count;
+    view->count = count;
+    view->size = stored->live;
+    return has_hash(stored->record.bytes, hash_of(view))
+               ? 0
+               : damage_note(s, DB_CHUNKS, key_of(stored));
 }
 
 int chunk_read(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t index,
-               const uint8_t **bytes, size_t *size)
+               struct chunk_view *view)
 {
     struct stored stored;
     int rc = look(s, txn, data, index, &stored);
-    if (rc == 0 && stored.live)
-        rc = check_bytes(s, data, index, &stored);
-    *size = rc ? 0 : stored.live;
-    if (*size)
-        *bytes = stored.bytes;
-    return rc;
+    return rc ? rc : view_of(s, txn, &stored, view);
+}
+
+void chunk_view_copy(const struct chunk_view *view, size_t size, uint8_t *to)
+{
+    ASSERT(size <= view->size);
+    for (const struct iovec *part = view->parts; size > 0; part++) {
+        size_t count = part->iov_len < size ? part->iov_len : size;
+        memcpy(to, part->iov_base, count);
+        to += count;
+        size -= count;
+    }
+}
+
+int chunk_read_first(const struct store *s, MDB_txn *txn, uint64_t data, const uint8_t **bytes,
+                     size_t *size)
+{
+    uint8_t key[CHUNK_KEY_SIZE];
+    chunk_key(key, data, 0);
+    MDB_val value;
+    *size = 0;
+    int rc = record_get(s, txn, DB_CHUNKS, record_val(key, sizeof key), &value);
+    if (rc)
+        return rc == -ENOENT ? 0 : rc;
+    if (!chunk_is_sound(value))
+        return damage_note(s, DB_CHUNKS, record_val(key, sizeof key));
+    *bytes = (const uint8_t *)value.mv_data + CHUNK_HEAD_SIZE;
+    *size = value.mv_size - CHUNK_HEAD_SIZE;
+    return 0;
 }
 
 int chunk_size(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t index, size_t *size)
@@ -175,13 +213,13 @@ int chunk_size(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t inde
 }
 
 /* @key and @value are of a chunk of @data. 1: here it is; 0: it is stale; -ENOENT; -errno. */
-static int next_step(const struct store *s, MDB_txn *txn, uint64_t data, MDB_val key, MDB_val value,
-                     uint64_t *index)
+static int next_step(const struct store *s, MDB_txn *txn, uint64_t data, MDB_val key,
+                     const struct record *value, uint64_t *index)
 {
     if (record_key_read_u64(key.mv_data) != data)
         return -ENOENT;
     *index = record_key_read_u64((const uint8_t *)key.mv_data + 8);
-    if (!has_chunk_size(value))
+    if (!has_chunk_size(value->size))
         return -EBADMSG;
     bool is_stale;
     int rc = stale_covers(s, txn, data, *index, slot_of(value), &is_stale);
@@ -192,104 +230,75 @@ int chunk_next(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t *ind
 {
     uint8_t bytes[CHUNK_KEY_SIZE];
     chunk_key(bytes, data, *index);
-    MDB_val key = record_val(bytes, sizeof bytes), value;
+    MDB_val key = record_val(bytes, sizeof bytes);
+    struct record value;
     struct record_cursor cursor;
     int rc = record_cursor_open(s, txn, DB_CHUNKS, &cursor);
     if (rc)
         return rc;
-    rc = record_cursor_get(s, &cursor, DB_CHUNKS, &key, &value, MDB_SET_RANGE);
+    rc = record_cursor_peek(s, &cursor, DB_CHUNKS, &key, &value, MDB_SET_RANGE);
     while (rc == 0) {
-        rc = next_step(s, txn, data, key, value, index);
+        rc = next_step(s, txn, data, key, &value, index);
         if (rc == 0)
-            rc = record_cursor_get(s, &cursor, DB_CHUNKS, &key, &value, MDB_NEXT);
+            rc = record_cursor_peek(s, &cursor, DB_CHUNKS, &key, &value, MDB_NEXT);
     }
     record_cursor_close(&cursor);
     if (rc < 0)
         return rc;
-    *size = value.mv_size - CHUNK_HEAD_SIZE;
+    *size = value.size - CHUNK_HEAD_SIZE;
     return 0;
 }
 
-static size_t written_bit(uint64_t data, uint64_t index)
+/* The bytes that @e gives the chunk. */
+static int compose(struct store *s, const struct edit *e, const struct stored *stored,
+                   const uint8_t **bytes)
 {
-    return (size_t)((data * UINT64_C(0x9e3779b97f4a7c15) + index) % WRITTEN_BITS);
-}
-
-static void mark_written(struct chunk_scratch *scratch, const struct edit *e)
-{
-    size_t bit = written_bit(e->data, e->index);
-    scratch->written[bit / 8] |= (uint8_t)(1u << bit % 8);
-    scratch->any_written = true;
-}
-
-/* The old bytes outlive the put that replaces them if their pages are still those of the last
- * commit, which LMDB does not touch before the next. What the batch wrote itself, and what is small
- * enough to lie in a leaf page among others, may be moved or freed under us. */
-static bool outlives_put(const struct store *s, const struct edit *e, size_t old_size)
-{
-    size_t bit = written_bit(e->data, e->index);
-    bool was_written = s->scratch->written[bit / 8] >> bit % 8 & 1;
-    return !was_written && old_size > s->page_size / 2;
-}
-
-static void fill(uint8_t *to, const struct edit *e, const uint8_t *old, size_t old_size)
-{
-    size_t end = e->from + e->count;
-    size_t head = old_size < e->from ? old_size : e->from;
-    if (head)
-        memcpy(to, old, head);
-    if (head < e->from)
-        memset(to + head, 0, e->from - head);
-    if (e->count && e->bytes)
-        memcpy(to + e->from, e->bytes, e->count);
-    else if (e->count)
-        memset(to + e->from, 0, e->count);
-    if (old_size > end)
-        memcpy(to + end, old + end, old_size - end);
-    size_t filled = old_size > end ? old_size : end;
-    if (e->size > filled)
-        memset(to + filled, 0, e->size - filled);
-}
-
-static int edit_store(struct store *s, MDB_val key, const struct edit *e,
-                      const struct stored *stored)
-{
-    struct term term;
-    if (stored->size)
-        term = record_term(DB_CHUNKS, key, value_of(stored));
-    const uint8_t *old = stored->bytes;
+    *bytes = e->bytes;
+    if (e->bytes && e->count == e->size)
+        return 0;
+    uint8_t *to = s->scratch->bytes;
     size_t kept = stored->live < e->size ? stored->live : e->size;
-    bool is_kept = kept > 0 && (e->from > 0 || e->count < kept);
-    if (is_kept) { /* or what is damaged would get a hash that fits it */
-        int rc = check_bytes(s, e->data, e->index, stored);
+    if (e->from == 0 && e->count >= kept)
+        kept = 0;
+    if (kept > 0) {
+        struct chunk_view old; /* verified, or what is damaged would get a hash that fits it */
+        int rc = view_of(s, s->txn, stored, &old);
         if (rc)
             return rc;
+        chunk_view_copy(&old, kept, to);
     }
-    if (is_kept && !outlives_put(s, e, stored->size)) {
-        memcpy(s->scratch->bytes, old, kept);
-        old = s->scratch->bytes;
-    }
-
-    bool is_last = memcmp(key.mv_data, s->scratch->key_max, CHUNK_KEY_SIZE) > 0;
-    void *room;
-    int rc = stored->size ? record_make_room(s, DB_CHUNKS, key, stored->size + CHUNK_HEAD_SIZE,
-                                             e->size + CHUNK_HEAD_SIZE)
-                          : 0;
-    if (rc)
-        return rc;
-    rc = record_reserve(s, DB_CHUNKS, key, e->size + CHUNK_HEAD_SIZE, is_last,
-                        stored->size ? &term : NULL, &room);
-    if (rc)
-        return rc;
-    if (is_last)
-        memcpy(s->scratch->key_max, key.mv_data, CHUNK_KEY_SIZE);
-    mark_written(s->scratch, e);
-    uint8_t *value = room;
-    fill(value + CHUNK_HEAD_SIZE, e, old, is_kept ? kept : 0);
-    put_hash(value, value + CHUNK_HEAD_SIZE, e->size);
-    record_key_u64(value + CHUNK_HASH_SIZE, s->meta.applied);
-    record_reserved(s, DB_CHUNKS, key, record_val(value, e->size + CHUNK_HEAD_SIZE));
+    memset(to + kept, 0, e->size - kept);
+    if (e->bytes)
+        memcpy(to + e->from, e->bytes, e->count);
+    else
+        memset(to + e->from, 0, e->count);
+    *bytes = to;
     return 0;
+}
+
+/* The chunk is about to be stored. True: its key is beyond all others. */
+static bool note_key(struct store *s, const struct stored *stored)
+{
+    bool is_last = memcmp(stored->key, s->scratch->key_max, CHUNK_KEY_SIZE) > 0;
+    if (is_last)
+        memcpy(s->scratch->key_max, stored->key, CHUNK_KEY_SIZE);
+    return is_last;
+}
+
+static int edit_store(struct store *s, const struct edit *e, const struct stored *stored)
+{
+    const uint8_t *bytes;
+    int rc = compose(s, e, stored, &bytes);
+    if (rc)
+        return rc;
+    uint8_t head[CHUNK_HEAD_SIZE];
+    put_hash(head, XXH3_128bits(bytes, e->size));
+    record_key_u64(head + CHUNK_HASH_SIZE, s->meta.applied);
+    struct record_value value = {
+        .prefix = head, .rest = record_val(bytes, e->size), .is_last = note_key(s, stored)};
+    value.changed = stored->live ? (struct byte_range){e->from, e->from + e->count}
+                                 : (struct byte_range){0, e->size};
+    return record_store(s, DB_CHUNKS, key_of(stored), record_of(stored), &value);
 }
 
 /* Where @e leaves no bytes, some were there. */
@@ -297,14 +306,55 @@ static int edit_chunk(struct store *s, const struct edit *e, const struct stored
                       uint64_t *blocks)
 {
     ASSERT(e->size <= CHUNK_SIZE && e->from + e->count <= e->size);
-    uint8_t bytes[CHUNK_KEY_SIZE];
-    chunk_key(bytes, e->data, e->index);
-    MDB_val key = record_val(bytes, sizeof bytes);
-    int rc = e->size == 0 ? record_remove(s, DB_CHUNKS, key, value_of(stored))
-                          : edit_store(s, key, e, stored);
+    int rc = e->size == 0 ? record_remove_at(s, DB_CHUNKS, NULL, key_of(stored), &stored->record)
+                          : edit_store(s, e, stored);
     if (rc == 0)
         count_blocks(s, stored->size, e->size, blocks);
     return rc;
+}
+
+/* Store a chunk from before LEVEL_FIFTH again, with a body. Its value and its term stay. */
+static int give_body(struct store *s, const struct stored *stored)
+{
+    struct chunk_view view;
+    int rc = view_of(s, s->txn, stored, &view);
+    if (rc)
+        return rc;
+    uint8_t head[CHUNK_HEAD_SIZE];
+    memcpy(head, stored->record.bytes, sizeof head);
+    chunk_view_copy(&view, view.size, s->scratch->bytes);
+    struct record_value value = {.prefix = head, .rest = record_val(s->scratch->bytes, view.size)};
+    return record_store(s, DB_CHUNKS, key_of(stored), &stored->record, &value);
+}
+
+int chunk_share(struct store *s, uint64_t from_data, uint64_t from_index, uint64_t data,
+                uint64_t index, size_t size, uint64_t *blocks)
+{
+    if (!record_needs_body(s, DB_CHUNKS, CHUNK_HEAD_SIZE + size))
+        return 0;
+    struct stored from, old;
+    int rc = look(s, s->txn, from_data, from_index, &from);
+    if (rc == 0)
+        rc = look(s, s->txn, data, index, &old);
+    if (rc || from.live != size || old.live > size)
+        return rc;
+    if (!from.record.body.number) {
+        prefetch_read(s, s->txn, from_data, from_index, from_index);
+        rc = give_body(s, &from);
+        if (rc == 0)
+            rc = look(s, s->txn, from_data, from_index, &from);
+        if (rc)
+            return rc;
+    }
+    uint8_t head[CHUNK_HEAD_SIZE];
+    memcpy(head, from.record.bytes, CHUNK_HASH_SIZE);
+    record_key_u64(head + CHUNK_HASH_SIZE, s->meta.applied);
+    (void)note_key(s, &old);
+    rc = record_share(s, key_of(&old), record_of(&old), head, &from.record);
+    if (rc)
+        return rc;
+    count_blocks(s, old.size, size, blocks);
+    return 1;
 }
 
 /* The size of a chunk that held @old, once its bytes from @start on are @count others. */
@@ -336,6 +386,8 @@ int chunk_write(struct store *s, uint64_t data, uint64_t offset, const void *byt
                 uint64_t *blocks)
 {
     const uint8_t *from = bytes;
+    if (size > 0)
+        prefetch_chunks(s, s->txn, data, offset / CHUNK_SIZE, (offset + size - 1) / CHUNK_SIZE);
     while (size > 0) {
         uint64_t index = offset / CHUNK_SIZE, start = offset % CHUNK_SIZE;
         uint64_t count = CHUNK_SIZE - start < size ? CHUNK_SIZE - start : size;
@@ -343,7 +395,7 @@ int chunk_write(struct store *s, uint64_t data, uint64_t offset, const void *byt
         int rc = look(s, s->txn, data, index, &old);
         if (rc)
             return rc;
-        struct edit e = {data, index, size_written(&old, start, count), start, count, from};
+        struct edit e = {size_written(&old, start, count), start, count, from};
         rc = edit_chunk(s, &e, &old, blocks);
         if (rc)
             return rc;
@@ -360,12 +412,13 @@ static int punch_part(struct store *s, uint64_t data, uint64_t index, uint64_t f
                       uint64_t *blocks)
 {
     struct stored old;
+    prefetch_chunks(s, s->txn, data, index, index);
     int rc = look(s, s->txn, data, index, &old);
     if (rc || old.live <= from)
         return rc;
-    struct edit e = {.data = data, .index = index, .size = from};
+    struct edit e = {.size = from};
     if (end < old.live)
-        e = (struct edit){data, index, old.live, from, end - from, NULL};
+        e = (struct edit){old.live, from, end - from, NULL};
     return edit_chunk(s, &e, &old, blocks);
 }
 
@@ -389,13 +442,13 @@ int chunk_punch(struct store *s, uint64_t data, uint64_t offset, uint64_t end,
 
 /* Remove the chunk at @cursor, if it was written before @slot. */
 static int remove_at(struct store *s, struct record_cursor *cursor, const uint8_t *key,
-                     MDB_val value, uint64_t slot, uint64_t *blocks)
+                     const struct record *value, uint64_t slot, uint64_t *blocks)
 {
-    if (!has_chunk_size(value))
+    if (!has_chunk_size(value->size))
         return -EBADMSG;
     if (slot_of(value) >= slot)
         return 0;
-    size_t size = value.mv_size - CHUNK_HEAD_SIZE;
+    size_t size = value->size - CHUNK_HEAD_SIZE;
     int rc = record_remove_at(s, DB_CHUNKS, cursor, record_val(key, CHUNK_KEY_SIZE), value);
     if (rc == 0)
         count_blocks(s, size, 0, blocks);
@@ -405,14 +458,17 @@ static int remove_at(struct store *s, struct record_cursor *cursor, const uint8_
 int chunk_remove(struct store *s, uint64_t data, struct chunk_range *range, uint64_t slot,
                  uint64_t *blocks)
 {
+    /* Twice as many, so that the disk reads those of the next slot meanwhile. */
+    prefetch_removal(s, s->txn, data, range->first, range->last, 2 * s->deletions_left);
     struct record_cursor cursor;
     int rc = record_cursor_open(s, s->txn, DB_CHUNKS, &cursor);
     if (rc)
         return rc;
     uint8_t start[CHUNK_KEY_SIZE];
     chunk_key(start, data, range->first);
-    MDB_val key = record_val(start, sizeof start), value;
-    rc = record_cursor_get(s, &cursor, DB_CHUNKS, &key, &value, MDB_SET_RANGE);
+    MDB_val key = record_val(start, sizeof start);
+    struct record value;
+    rc = record_cursor_peek(s, &cursor, DB_CHUNKS, &key, &value, MDB_SET_RANGE);
     while (rc == 0) {
         uint8_t copy[CHUNK_KEY_SIZE];
         memcpy(copy, key.mv_data, sizeof copy);
@@ -426,9 +482,9 @@ int chunk_remove(struct store *s, uint64_t data, struct chunk_range *range, uint
         if (s->deletions_left == 0)
             break;
         s->deletions_left--;
-        rc = remove_at(s, &cursor, copy, value, slot, blocks);
+        rc = remove_at(s, &cursor, copy, &value, slot, blocks);
         if (rc == 0)
-            rc = record_cursor_get(s, &cursor, DB_CHUNKS, &key, &value, MDB_NEXT);
+            rc = record_cursor_peek(s, &cursor, DB_CHUNKS, &key, &value, MDB_NEXT);
     }
     record_cursor_close(&cursor);
     if (rc == -ENOENT) {

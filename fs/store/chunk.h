@@ -8,6 +8,7 @@
 #include <lmdb.h>
 
 #include "base/limits.h"
+#include "fs/store/local/body.h"
 #include "fs/store/state.h"
 
 /* The head is what the digest takes of a chunk. */
@@ -16,10 +17,24 @@ enum { CHUNK_HASH_SIZE = 16, CHUNK_HEAD_SIZE = CHUNK_HASH_SIZE + 8, CHUNK_KEY_SI
 /* No file has a chunk with a greater index. */
 #define CHUNK_INDEX_MAX ((uint64_t)INT64_MAX / CHUNK_SIZE)
 
+enum { CHUNK_PARTS_MAX = CHUNK_SIZE / BODY_PIECE_SIZE + 1 };
+
+/* The stored bytes of a chunk, as views. */
+struct chunk_view {
+    size_t size; /* 0: a hole */
+    int count;
+    struct iovec parts[CHUNK_PARTS_MAX];
+};
+
 /* From a reader's snapshot or the batch: the stored bytes, which were compared with their hash
- * (some 3 us for a whole chunk); *@size is 0 for a hole. 0, -EBADMSG, -errno. */
+ * (some 3 us for a whole chunk). 0, -EBADMSG, -errno. */
 int chunk_read(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t index,
-               const uint8_t **bytes, size_t *size);
+               struct chunk_view *view);
+/* Copy the first @size of them. */
+void chunk_view_copy(const struct chunk_view *view, size_t size, uint8_t *to);
+/* As chunk_read(), for chunk 0 in one piece; *@size is 0 for a hole. */
+int chunk_read_first(const struct store *s, MDB_txn *txn, uint64_t data, const uint8_t **bytes,
+                     size_t *size);
 /* The size of the stored bytes alone. */
 int chunk_size(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t index, size_t *size);
 /* The first chunk with an index >= @index that is stored. 0, -ENOENT, -errno. */
@@ -31,6 +46,11 @@ int chunk_next(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t *ind
 /* Bytes @offset.. of the file become @bytes, or zeroes if that is NULL (stored, not a hole). */
 int chunk_write(struct store *s, uint64_t data, uint64_t offset, const void *bytes, uint64_t size,
                 uint64_t *blocks);
+/* As chunk_write() of the first @size bytes of chunk @from_index of @from_data to the start of
+ * chunk
+ * @index, but without a copy of the bytes. 1: done; 0: these chunks cannot share them; -errno. */
+int chunk_share(struct store *s, uint64_t from_data, uint64_t from_index, uint64_t data,
+                uint64_t index, size_t size, uint64_t *blocks);
 /* By how much chunk_write() would grow the space (fs/store/space.h). */
 int chunk_growth(struct store *s, uint64_t data, uint64_t offset, uint64_t size, uint64_t *growth);
 struct chunk_range {
@@ -50,8 +70,6 @@ bool chunk_is_sound(MDB_val value);
 
 struct chunk_scratch *chunk_scratch_new(void);
 void chunk_scratch_free(struct chunk_scratch *scratch);
-/* A batch begins. */
-void chunk_scratch_begin(struct chunk_scratch *scratch);
 /* Learn from the open batch what is stored. 0 or -errno. */
 int chunk_scratch_load(struct store *s);
 

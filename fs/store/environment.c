@@ -18,6 +18,8 @@
 #include "base/disk.h"
 #include "fs/store/lmdb/fault.h"
 #include "fs/store/lmdb/format.h"
+#include "fs/store/lmdb/map.h"
+#include "fs/store/local/tables.h"
 #include "fs/store/inode.h"
 #include "fs/store/members.h"
 #include "fs/store/sessions.h"
@@ -34,11 +36,11 @@
 
 enum { READERS_MAX = 126 };
 
-static const char *const db_names[DB_COUNT] = {
+static const char *const db_names[DB_COUNT + LOCAL_COUNT] = {
     [DB_META] = "sessions",   [DB_INODES] = "inodes",     [DB_DIRENTS] = "dirents",
     [DB_COOKIES] = "cookies", [DB_CHUNKS] = "chunks",     [DB_XATTRS] = "xattrs",
     [DB_ORPHANS] = "orphans", [DB_SESSIONS] = "sessions", [DB_STALE] = "stale",
-    [DB_LOCKS] = "locks",
+    [DB_LOCKS] = "locks",     [DB_COUNT] = LOCAL_NAMES,
 };
 
 /* ---- directories ---- */
@@ -162,7 +164,7 @@ static int env_try(struct store *s, const char *path, uint64_t map_size)
     (void)mdb_env_set_assert(s->env, on_assertion);
     rc = mdb_env_set_mapsize(s->env, map_size);
     if (rc == 0)
-        rc = mdb_env_set_maxdbs(s->env, DB_COUNT);
+        rc = mdb_env_set_maxdbs(s->env, DB_COUNT + LOCAL_COUNT);
     if (rc == 0)
         rc = mdb_env_set_maxreaders(s->env, READERS_MAX);
     if (rc == 0)
@@ -257,6 +259,7 @@ int environment_open(struct store *s, const char *name)
         rc = env_try(s, path, size);
     if (rc == 0)
         s->map = environment_find_map(file); /* LMDB does not tell */
+    map_set_read_ahead(s->map, s->map_size, false);
     return store_errno(rc);
 }
 
@@ -280,7 +283,7 @@ int environment_open_dbs(struct store *s, unsigned flags)
         if (rc)
             return rc == MDB_NOTFOUND ? -EBADMSG : store_errno(rc);
     }
-    return 0;
+    return local_open(s);
 }
 
 /* Read all that is kept in memory from the batch just opened. */
@@ -299,6 +302,7 @@ static int load(struct store *s)
         rc = inode_cache_load(s);
     if (rc == 0)
         rc = chunk_scratch_load(s);
+    s->has_released = local_exists(s);
     return rc;
 }
 
@@ -329,7 +333,7 @@ int environment_check_pages(int fd, const uint8_t *metas, uint32_t page_size,
 {
     if (format_check_library() || format_is_foreign(metas))
         return -EMEDIUMTYPE;
-    return pages_check(fd, metas, page_size, db_names, DB_COUNT, found);
+    return pages_check(fd, metas, page_size, db_names, DB_COUNT, LOCAL_COUNT, found);
 }
 
 int environment_check_keys(const struct meta *meta, const struct pages_found *found)

@@ -23,6 +23,15 @@ struct overlay {
     MDB_dbi changed; /* upper database that lists each write: change number, database, key */
 };
 
+/* Returns the store that has the bodies and the map for @s, and sets *@txn to its transaction. */
+static inline const struct store *overlay_base(const struct store *s, MDB_txn **txn)
+{
+    if (!s->over)
+        return s;
+    *txn = s->over->lower->txn;
+    return s->over->lower->s;
+}
+
 int overlay_get(const struct store *s, MDB_txn *txn, enum db db, MDB_val *key, MDB_val *value);
 /* Like mdb_put() with MDB_RESERVE. The only supported flag is MDB_NOOVERWRITE. */
 int overlay_put(struct store *s, enum db db, MDB_val *key, MDB_val *room, unsigned flags);

@@ -12,15 +12,36 @@
  * 0 or -errno; -EIO: the store contradicts itself (a record thought absent is there, or the
  * reverse); -EBADMSG: a record is not what was written, and is noted as damaged. Values that are
  * got are views: of the map, or of the open batch until its next change.
+ *
+ * From LEVEL_FIFTH on, a value that exceeds one page is stored as a head and a body
+ * (fs/store/local/body.h). Its term is the same in both forms. The view of such a value, and of any
+ * chunk, lasts only until the thread gets another value of the same database.
  */
 #ifndef FS_RECORD_H
 #define FS_RECORD_H
 
 #include "base/limits.h"
+#include "fs/store/local/body.h"
 #include "fs/store/state.h"
 
 struct term {
     uint64_t half[2];
+};
+
+enum { RECORD_PREFIX_MAX = 24 };
+
+/* The size of the part of a value that stays in its head: for a chunk, what its term covers. */
+static inline size_t record_prefix_size(enum db db)
+{
+    return db == DB_CHUNKS ? RECORD_PREFIX_MAX : 0;
+}
+
+/* A record that was found, without a read of its body. */
+struct record {
+    size_t size; /* of the value */
+    struct term term;
+    const uint8_t *bytes; /* a view of the value; with a body, of the prefix and the tail */
+    struct body body;
 };
 
 /* A place among the records of a database. */
@@ -71,6 +92,11 @@ static inline uint64_t record_key_read_u64(const void *bytes)
 
 /* 0, -ENOENT, -errno. @txn: the batch's, or a reader's. */
 int record_get(const struct store *s, MDB_txn *txn, enum db db, MDB_val key, MDB_val *value);
+int record_peek(const struct store *s, MDB_txn *txn, enum db db, MDB_val key, struct record *r);
+/* Views of the value of @r after its prefix, which the caller must verify. Returns the number of
+ * @parts, at most body_piece_count() + 1, or -errno. */
+int record_parts(const struct store *s, MDB_txn *txn, const struct record *r, enum db db,
+                 MDB_val key, struct iovec *parts);
 /* How many there are. */
 uint64_t record_count(const struct store *s, MDB_txn *txn, enum db db);
 /* 0 or -errno. */
@@ -79,32 +105,44 @@ void record_cursor_close(struct record_cursor *c);
 /* As mdb_cursor_get(). 0, -ENOENT, -errno. */
 int record_cursor_get(const struct store *s, struct record_cursor *c, enum db db, MDB_val *key,
                       MDB_val *value, MDB_cursor_op op);
+int record_cursor_peek(const struct store *s, struct record_cursor *c, enum db db, MDB_val *key,
+                       struct record *r, MDB_cursor_op op);
 /* The greatest key, in the batch. 0, -ENOENT, -errno. */
 int record_last_key(const struct store *s, enum db db, MDB_val *key);
-/* A record that is not there yet. */
+/* A small record that is not there yet. */
 int record_insert(struct store *s, enum db db, MDB_val key, MDB_val value);
 /* A record that may be there. */
 int record_put(struct store *s, enum db db, MDB_val key, MDB_val value);
-/* A record whose stored term the caller remembers (@was_stored says whether there is one); @stored
- * becomes the new one's. @is_last: the key is beyond all others in the database. */
+/* A small record whose stored term the caller remembers (@was_stored says whether there is one);
+ * @stored becomes the new one's. @is_last: the key is beyond all others in the database. */
 int record_replace(struct store *s, enum db db, MDB_val key, MDB_val value, bool is_last,
                    struct term *stored, bool was_stored);
 /* Remove a record that is there, and is @value. */
 int record_remove(struct store *s, enum db db, MDB_val key, MDB_val value);
-/* Remove the record at @cursor, which is in the batch. */
+/* Remove the record @old; @c is NULL, or a cursor of the batch that is at it. */
 int record_remove_at(struct store *s, enum db db, struct record_cursor *c, MDB_val key,
-                     MDB_val value);
-/* Room for a chunk value of @size bytes in place of the one with term @old (NULL: none): the caller
- * fills it, then calls record_reserved(). */
-int record_reserve(struct store *s, enum db db, MDB_val key, size_t size, bool is_last,
-                   const struct term *old, void **room);
-void record_reserved(struct store *s, enum db db, MDB_val key, MDB_val value);
-/* Before a value of @size bytes takes the place of one of @old_size: LMDB would keep all pages of
- * one that this batch wrote, and a value's pages are to be as many as it needs (record.c). */
-int record_make_room(struct store *s, enum db db, MDB_val key, size_t old_size, size_t size);
+                     const struct record *old);
+
+/* A new value in two parts, neither of which is a view of the batch. */
+struct record_value {
+    const uint8_t *prefix;
+    MDB_val rest;
+    struct byte_range changed; /* where `rest` may differ from the old one, apart from its size */
+    bool is_last;              /* the key is beyond all others in the database */
+};
+/* @value in place of @old; NULL: there is none. */
+int record_store(struct store *s, enum db db, MDB_val key, const struct record *old,
+                 const struct record_value *value);
+/* True if a value of @size bytes would be stored with a body now. */
+bool record_needs_body(const struct store *s, enum db db, size_t size);
+/* As record_store(), for a chunk that has @prefix and shares the body and the tail of @source. */
+int record_share(struct store *s, MDB_val key, const struct record *old, const uint8_t *prefix,
+                 const struct record *source);
 /* @value in place of the damaged record, if it is what was written there: see fs/store/maintenance/repair.h.
  * The digest has it. 0, -ESTALE (it is not), -errno. */
 int record_mend(struct store *s, enum db db, MDB_val key, MDB_val value);
+/* Each body has as many references as heads name it, and no other exists. 0, -EBADMSG, -errno. */
+int record_check_bodies(const struct store *s, MDB_txn *txn);
 /* The one record that holds the digest's sum, and so is not in it. */
 int record_put_unsummed(struct store *s, enum db db, MDB_val key, MDB_val value);
 

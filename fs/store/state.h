@@ -29,6 +29,13 @@ enum db {
     DB_COUNT
 };
 
+/* See fs/store/local/tables.h. */
+enum local_table { LOCAL_BODIES, LOCAL_SUMS, LOCAL_COUNT };
+
+/* A commit should free at most 510 pages, so that LMDB's list of them fits into one page. A batch
+ * is full at this estimate, which leaves room for a slot that overwrites 1 MiB. */
+enum { BATCH_PAGES_FULL = 160, BATCH_PAGES_MAX = 450 };
+
 /* Records that one slot may delete besides those it names: what is more becomes garbage, which
  * FS_REAP frees in slots of its own. Every slot waits for the one before it, on every replica. */
 enum { SLOT_DELETIONS_MAX = 1024 };
@@ -39,6 +46,7 @@ struct chunk_scratch;
 struct damage;
 struct claims;
 struct overlay;
+struct prefetch;
 struct store_reader;
 
 /* Copies of an environment that are being written (store_export). */
@@ -54,6 +62,7 @@ struct store {
      * this one only where that lock is held alone (fs/store/maintenance/import.c). */
     MDB_env *env;
     MDB_dbi dbis[DB_COUNT];
+    _Atomic MDB_dbi local[LOCAL_COUNT]; /* 0 while the tables do not exist */
     _Atomic uint32_t page_size;
     const uint8_t *map; /* of its file; NULL: not known */
     _Atomic uint64_t map_size;
@@ -66,6 +75,8 @@ struct store {
     struct meta committed;   /* as of the last commit: an aborted batch goes back to it */
     uint64_t deletions_max;  /* SLOT_DELETIONS_MAX; fewer in tests: the same on all replicas */
     uint64_t deletions_left; /* in the slot being applied */
+    uint64_t pages_replaced; /* an estimate of the pages that the open batch frees */
+    bool has_released;       /* bodies may be waiting for their deletion */
     struct session_table *sessions;
     struct claims *claims;
     _Atomic uint64_t claimed_through; /* no snapshot above this slot has a term that goes on */
@@ -74,7 +85,8 @@ struct store {
     struct inode_cache *inodes;
     struct chunk_scratch *scratch;
     struct locks_scratch *locks;
-    struct damage *damage; /* any thread */
+    struct damage *damage;     /* any thread */
+    struct prefetch *prefetch; /* any thread */
 
     _Atomic uint64_t applied, time_ns, checkpointed; /* committed; any thread */
 

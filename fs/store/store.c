@@ -21,6 +21,7 @@
 #include "fs/store/environment.h"
 #include "fs/store/inode.h"
 #include "fs/store/lmdb/format.h"
+#include "fs/store/local/prefetch.h"
 #include "fs/store/locks.h"
 
 __attribute__((format(printf, 4, 5))) static int fail(int rc, char *error, size_t error_size,
@@ -197,9 +198,10 @@ struct store *store_new(const char *state_dir)
     s->locks = locks_scratch_new();
     s->exports = calloc(1, sizeof *s->exports);
     s->damage = damage_new();
+    s->prefetch = prefetch_new();
     s->deletions_max = SLOT_DELETIONS_MAX;
     if (s->state_dir && s->sessions && s->claims && s->inodes && s->scratch && s->locks &&
-        s->exports && s->damage)
+        s->exports && s->damage && s->prefetch)
         return s;
     store_close(s);
     return NULL;
@@ -261,6 +263,7 @@ void store_close(struct store *s)
     locks_scratch_free(s->locks);
     free(s->exports);
     damage_free(s->damage);
+    prefetch_free(s->prefetch);
     free(s->sessions);
     free(s->claims);
     free(s->state_dir);

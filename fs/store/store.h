@@ -104,6 +104,8 @@ int store_begin(struct store *s);
 int store_apply(struct store *s, uint64_t slot, uint64_t time_ns, const struct command *command,
                 struct store_applied *result,
                 void (*on_change)(void *context, const struct fs_change *change), void *context);
+/* The batch has freed so many pages that it should be committed before the next slot. */
+bool store_batch_is_full(const struct store *s);
 int store_commit(struct store *s);
 void store_abort(struct store *s);
 /* True when something waits to be reaped by FS_REAP. Store thread. */
@@ -247,13 +249,13 @@ int store_readdir(struct store_reader *r, uint64_t ino, uint64_t cookie,
  * bytes. @attr, if not NULL: the file's. Returns bytes (short at the end of the file), or -errno.
  */
 #ifndef STORE_IOV_MAX /* other chunk sizes are tried with another one */
-#define STORE_IOV_MAX 160
+#define STORE_IOV_MAX 330
 #endif
 int64_t store_read(struct store_reader *r, uint64_t ino, uint64_t offset, uint64_t size,
                    struct iovec *iov, int *count, struct fs_attr *attr);
-/* Target as a view until store_read_end(). 0, -EINVAL (no symlink), -ESTALE. */
+/* Target as a view until store_read_end() or the next call. 0, -EINVAL (no symlink), -ESTALE. */
 int store_readlink(struct store_reader *r, uint64_t ino, const char **target, size_t *size);
-/* Value as a view. 0, -ENODATA, -ESTALE. */
+/* Value as a view until store_read_end() or the next call. 0, -ENODATA, -ESTALE. */
 int store_getxattr(struct store_reader *r, uint64_t ino, const char *name, const void **value,
                    size_t *size);
 /* NUL-separated names into @list (@room 0: only the size). Bytes, -ERANGE, -ESTALE. */

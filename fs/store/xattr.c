@@ -47,12 +47,13 @@ int xattr_walk(const struct store *s, MDB_txn *txn, uint64_t ino,
     if (rc)
         return rc;
     uint8_t start[KEY_SIZE_MAX];
-    MDB_val key = xattr_key(start, ino, NULL, 0), value;
-    rc = record_cursor_get(s, &cursor, DB_XATTRS, &key, &value, MDB_SET_RANGE);
+    MDB_val key = xattr_key(start, ino, NULL, 0);
+    struct record value;
+    rc = record_cursor_peek(s, &cursor, DB_XATTRS, &key, &value, MDB_SET_RANGE);
     while (rc == 0 && record_key_read_u64(key.mv_data) == ino) {
         if (each(context, (const char *)key.mv_data + 8, key.mv_size - 8))
             break;
-        rc = record_cursor_get(s, &cursor, DB_XATTRS, &key, &value, MDB_NEXT);
+        rc = record_cursor_peek(s, &cursor, DB_XATTRS, &key, &value, MDB_NEXT);
     }
     record_cursor_close(&cursor);
     return rc == -ENOENT ? 0 : rc;
@@ -98,8 +99,9 @@ int xattr_remove_some(struct store *s, struct inode *inode)
     if (rc)
         return rc;
     uint8_t start[KEY_SIZE_MAX];
-    MDB_val key = xattr_key(start, inode->attr.ino, NULL, 0), value;
-    rc = record_cursor_get(s, &cursor, DB_XATTRS, &key, &value, MDB_SET_RANGE);
+    MDB_val key = xattr_key(start, inode->attr.ino, NULL, 0);
+    struct record value;
+    rc = record_cursor_peek(s, &cursor, DB_XATTRS, &key, &value, MDB_SET_RANGE);
     while (rc == 0 && inode->xattr_count > 0 && s->deletions_left > 0) {
         if (record_key_read_u64(key.mv_data) != inode->attr.ino) {
             rc = -EBADMSG; /* the count says that there are more */
@@ -107,11 +109,11 @@ int xattr_remove_some(struct store *s, struct inode *inode)
         }
         s->deletions_left--;
         inode->xattr_count--;
-        inode->xattr_bytes -= (uint32_t)(key.mv_size - 8 + value.mv_size);
-        space_subtract(&s->meta, space_of_xattr(key.mv_size - 8, value.mv_size));
-        rc = record_remove_at(s, DB_XATTRS, &cursor, key, value);
+        inode->xattr_bytes -= (uint32_t)(key.mv_size - 8 + value.size);
+        space_subtract(&s->meta, space_of_xattr(key.mv_size - 8, value.size));
+        rc = record_remove_at(s, DB_XATTRS, &cursor, key, &value);
         if (rc == 0)
-            rc = record_cursor_get(s, &cursor, DB_XATTRS, &key, &value, MDB_NEXT);
+            rc = record_cursor_peek(s, &cursor, DB_XATTRS, &key, &value, MDB_NEXT);
     }
     record_cursor_close(&cursor);
     return rc == -ENOENT ? 0 : rc;

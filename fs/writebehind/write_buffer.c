@@ -592,9 +592,6 @@ int write_buffer_read_begin(struct write_buffer_reader *r, struct store_reader *
         *together = store;
         return rc;
     }
-    r->view.map = store->s->map;
-    r->view.map_size = store->s->map_size;
-    r->view.page_size = atomic_load(&store->s->page_size);
     r->together.is_open = true;
     *together = &r->together;
     return 0;

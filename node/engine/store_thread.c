@@ -105,14 +105,15 @@ static void announce_early(struct store_thread *s)
     }
 }
 
-static int apply_batch(struct store_thread *s, size_t count)
+/* Lowers *@count if the store's transaction is full before the batch ends. */
+static int apply_batch(struct store_thread *s, size_t *count)
 {
     s->change_count = 0;
     s->names_size = 0;
     int rc = store_begin(s->store);
     if (rc < 0)
         return rc;
-    for (size_t i = 0; i < count; i++) {
+    for (size_t i = 0; i < *count; i++) {
         const struct decided *d = s->batch[i];
         rc = store_apply(s->store, d->slot, d->time_ns, d->command, &s->results[i], keep_change, s);
         if (rc < 0) {
@@ -120,6 +121,8 @@ static int apply_batch(struct store_thread *s, size_t count)
             return rc;
         }
         s->changes_end[i] = s->change_count;
+        if (store_batch_is_full(s->store))
+            *count = i + 1;
     }
     announce_early(s);
     return store_commit(s->store);
@@ -162,7 +165,7 @@ static int make_room(struct store_thread *s)
 }
 
 /* With no room on the disk the batch was aborted whole: what was decided stays so, and waits. */
-static int apply_batch_with_room(struct store_thread *s, size_t count)
+static int apply_batch_with_room(struct store_thread *s, size_t *count)
 {
     int rc = apply_batch(s, count);
     if (rc == -ENOSPC)
@@ -303,6 +306,18 @@ static struct queue_item *next_batch(struct store_thread *s, struct queue_item *
     return list;
 }
 
+/* Returns the list with the slots of the batch from @first to @end at its front. */
+static struct queue_item *put_back(struct store_thread *s, struct queue_item *list, size_t first,
+                                   size_t end)
+{
+    while (end > first) {
+        struct queue_item *item = &s->batch[--end]->item;
+        item->next = list;
+        list = item;
+    }
+    return list;
+}
+
 /* The next checkpoint has it. */
 static void count_batch(struct store_thread *s, size_t count)
 {
@@ -332,8 +347,10 @@ static void *store_thread_main(void *argument)
             pause_if_asked(s);
             list = next_batch(s, list, &count);
             int rc = repair_if_asked(s);
+            size_t taken = count;
             if (rc == 0 && count)
-                rc = apply_batch_with_room(s, count);
+                rc = apply_batch_with_room(s, &count);
+            list = put_back(s, list, count, taken);
             if (rc == 0) {
                 count_batch(s, count);
                 atomic_fetch_add(&s->transactions, count > 0);

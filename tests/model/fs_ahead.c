@@ -197,7 +197,7 @@ Test(fs_ahead, matches_synchronous_execution)
     seed = given ? strtoull(given, NULL, 0) : clock_wall_ns();
     fprintf(stderr, "fs_ahead seed=0x%" PRIx64 "\n", seed);
     store_fixture_init_cluster(&f, 1);
-    store_fixture_raise(&f, LEVEL_FOURTH);
+    store_fixture_raise(&f, LEVEL_FOURTH + (uint32_t)(seed % 2));
     m = model_new();
     model_raise_level(m);
     model_session(m, HOST, false);

@@ -388,6 +388,7 @@ static void compare(struct store_fixture *f, struct model *m)
     struct store_digest kept = store_fixture_digest(f), is = store_fixture_digest_recompute(f);
     cr_assert_eq(memcmp(&kept, &is, sizeof kept), 0, "slot %" PRIu64 " digest\n" REPLAY, slot_count,
                  seed);
+    cr_assert(store_fixture_has_sound_bodies(f), "slot %" PRIu64 "\n" REPLAY, slot_count, seed);
 }
 
 /* In the end all that is to be freed is. */
@@ -525,6 +526,11 @@ Test(fs_apply, does_what_the_model_does_when_expiry_ends_claims)
     run_first(choose_seed("expiry_ends_claims"), LEVEL_FOURTH);
 }
 
+Test(fs_apply, does_what_the_model_does_with_bodies)
+{
+    run_first(choose_seed("with_bodies"), LEVEL_FIFTH);
+}
+
 /* The same slots with other batches, checkpoints, snapshots and power cuts (a reopen goes back to
  * the last checkpoint, from which the log is replayed). */
 static struct store_digest run_second(struct prng *prng)
@@ -565,11 +571,20 @@ static struct store_digest run_second(struct prng *prng)
     return digest;
 }
 
-Test(fs_apply, gives_one_digest_wherever_batches_end_and_restarts_fall)
+static void expect_one_digest(uint64_t from, uint32_t at_level)
 {
-    uint64_t from = choose_seed("gives_one_digest");
-    struct store_digest first = run_first(from, LEVEL_THIRD);
+    struct store_digest first = run_first(from, at_level);
     struct prng prng = {from ^ 1};
     struct store_digest second = run_second(&prng);
     cr_assert_eq(memcmp(&first, &second, sizeof first), 0, REPLAY, seed);
+}
+
+Test(fs_apply, gives_one_digest_wherever_batches_end_and_restarts_fall)
+{
+    expect_one_digest(choose_seed("gives_one_digest"), LEVEL_THIRD);
+}
+
+Test(fs_apply, gives_one_digest_with_bodies)
+{
+    expect_one_digest(choose_seed("one_digest_with_bodies"), LEVEL_FIFTH);
 }

@@ -13,6 +13,8 @@
 #include "base/cursor.h"
 #include "base/level.h"
 #include "fs/store/inode.h"
+#include "fs/store/reader.h"
+#include "fs/store/record.h"
 
 #define TIME_START_NS (UINT64_C(1700000000) * NS_PER_S)
 
@@ -320,9 +322,18 @@ bool same_digest(struct store_digest a, struct store_digest b)
     return a.slot == b.slot && a.digest[0] == b.digest[0] && a.digest[1] == b.digest[1];
 }
 
+bool store_fixture_has_sound_bodies(struct store_fixture *f)
+{
+    ASSERT(store_read_begin(f->reader) == 0);
+    int rc = record_check_bodies(f->store, f->reader->txn);
+    store_read_end(f->reader);
+    return rc == 0;
+}
+
 bool store_fixture_is_sound(struct store_fixture *f)
 {
-    return same_digest(store_fixture_digest(f), store_fixture_digest_recompute(f));
+    return same_digest(store_fixture_digest(f), store_fixture_digest_recompute(f)) &&
+           store_fixture_has_sound_bodies(f);
 }
 
 void store_fixture_flip(const struct store_fixture *f, const void *bytes, size_t size, size_t at)

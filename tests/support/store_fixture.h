@@ -77,7 +77,9 @@ uint64_t store_fixture_read(struct store_fixture *f, uint64_t ino, void *bytes, 
 struct store_digest store_fixture_digest(struct store_fixture *f);
 struct store_digest store_fixture_digest_recompute(struct store_fixture *f);
 bool same_digest(struct store_digest a, struct store_digest b);
-/* The digest that is kept is the one of what is there. */
+/* Each body has as many references as heads name it. */
+bool store_fixture_has_sound_bodies(struct store_fixture *f);
+/* ... and the digest that is kept is the one of what is there. */
 bool store_fixture_is_sound(struct store_fixture *f);
 
 /* Make the disk give other bytes than it got, wherever @bytes are in the store's file, in any

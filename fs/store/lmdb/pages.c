@@ -49,7 +49,7 @@ struct walk {
     struct pages_found *found;
 
     const char *const *names;
-    uint32_t tree_count;
+    uint32_t tree_count, required_count;
     struct page_tree trees[TREES_MAX];
     uint32_t named; /* a bit for each that was found */
 
@@ -261,8 +261,10 @@ static int on_tree(struct walk *w, const struct page_node *n)
 
 static int on_record(struct walk *w, const struct page_node *n)
 {
-    w->found->keys += pages_key_term(w->tree, n->key, n->key_size);
-    w->found->records++;
+    if (w->tree < w->required_count) {
+        w->found->keys += pages_key_term(w->tree, n->key, n->key_size);
+        w->found->records++;
+    }
     if (n->is_tree)
         return bad(w, "a record of %s is a subtree instead of a value", w->names[w->tree]);
     if (n->value)
@@ -347,7 +349,7 @@ static int walk_records(struct walk *w)
 
 static bool has_all(const struct walk *w)
 {
-    for (uint32_t i = 0; i < w->tree_count; i++) {
+    for (uint32_t i = 0; i < w->required_count; i++) {
         uint32_t first = 0;
         while (strcmp(w->names[first], w->names[i]) != 0)
             first++;
@@ -388,14 +390,18 @@ static int read_metas(struct walk *w, const uint8_t *metas, struct page_meta *me
 }
 
 int pages_check(int fd, const uint8_t *metas, uint32_t page_size, const char *const *trees,
-                uint32_t tree_count, struct pages_found *found)
+                uint32_t tree_count, uint32_t local_count, struct pages_found *found)
 {
     *found = (struct pages_found){.pages = 0};
-    struct walk w = {
-        .fd = fd, .page_size = page_size, .found = found, .names = trees, .tree_count = tree_count};
+    struct walk w = {.fd = fd,
+                     .page_size = page_size,
+                     .found = found,
+                     .names = trees,
+                     .tree_count = tree_count + local_count,
+                     .required_count = tree_count};
     struct page_meta meta;
     struct stat s;
-    if (tree_count > TREES_MAX || page_size < PAGE_SIZE_LEAST || page_size > PAGE_SIZE_MOST)
+    if (w.tree_count > TREES_MAX || page_size < PAGE_SIZE_LEAST || page_size > PAGE_SIZE_MOST)
         return bad(&w, "the LMDB meta pages are invalid");
     int rc = read_metas(&w, metas, &meta);
     if (rc)

@@ -20,10 +20,11 @@ struct pages_found {
 };
 
 /* Walk the file @fd as of the later one of @metas (two pages). @trees: the names of those there
- * must be, and no others. It needs a bit of memory for each page of the file. 0; -EBADMSG with
+ * must be, then of @local_count that there may be, whose keys are not summed; no others. It needs
+ * a bit of memory for each page of the file. 0; -EBADMSG with
  * @found->problem: a page is not as it must be, missing, or cannot be read; -ENOMEM. */
 int pages_check(int fd, const uint8_t *metas, uint32_t page_size, const char *const *trees,
-                uint32_t tree_count, struct pages_found *found);
+                uint32_t tree_count, uint32_t local_count, struct pages_found *found);
 
 /* The part of one record, in the tree trees[@tree], of the sum pages_found.keys. */
 uint64_t pages_key_term(uint32_t tree, const void *key, size_t size);

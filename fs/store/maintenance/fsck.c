@@ -110,7 +110,7 @@ static int open_env(struct store *s, const char *path)
             break;
         rc = mdb_env_set_mapsize(s->env, size);
         if (rc == 0)
-            rc = mdb_env_set_maxdbs(s->env, DB_COUNT);
+            rc = mdb_env_set_maxdbs(s->env, DB_COUNT + LOCAL_COUNT);
         if (rc == 0)
             rc = mdb_env_open(s->env, path, MDB_RDONLY | MDB_NOLOCK | MDB_NOTLS, 0600);
         if (rc) {
@@ -448,8 +448,15 @@ static void judge_losses(struct check *k)
         say(k, "the record of write-behind losses cannot be read");
 }
 
+static void judge_bodies(struct check *k)
+{
+    if (k->f->problems == 0 && record_check_bodies(k->s, k->txn))
+        say(k, "the pieces or reference counts of large records do not match the records");
+}
+
 static void judge(struct check *k)
 {
+    judge_bodies(k);
     judge_claims(k);
     judge_losses(k);
     struct seen *seen, *next;

@@ -17,6 +17,7 @@
 #include "fs/store/maintenance/repage.h"
 #include "fs/store/inode.h"
 #include "fs/store/lmdb/format.h"
+#include "fs/store/lmdb/map.h"
 #include "fs/store/lmdb/page.h"
 #include "fs/store/reader.h"
 #include "fs/store/store.h"
@@ -54,13 +55,17 @@ int store_export(struct store *s, int fd)
     pthread_mutex_lock(&s->lock);
     struct exports *exports = s->exports;
     MDB_env *env = s->env;
-    exports->count++;
+    const uint8_t *map = s->map;
+    uint64_t map_size = s->map_size;
+    if (exports->count++ == 0) /* LMDB reads the whole file through the map */
+        map_set_read_ahead(map, map_size, true);
     pthread_mutex_unlock(&s->lock);
 
     int rc = store_errno(mdb_env_copyfd2(env, fd, MDB_CP_COMPACT));
 
     pthread_mutex_lock(&s->lock);
-    exports->count--;
+    if (--exports->count == 0)
+        map_set_read_ahead(map, map_size, false);
     bool is_last = exports->left && exports->count == 0;
     pthread_mutex_unlock(&s->lock);
     if (is_last) {
@@ -361,6 +366,9 @@ static void exchange(struct store *s, struct store *next)
     EXCHANGE(s->scratch, next->scratch);
     for (int db = 0; db < DB_COUNT; db++)
         EXCHANGE(s->dbis[db], next->dbis[db]);
+    for (int table = 0; table < LOCAL_COUNT; table++)
+        next->local[table] = atomic_exchange(&s->local[table], atomic_load(&next->local[table]));
+    s->has_released = next->has_released;
     char name[sizeof s->name];
     memcpy(name, s->name, sizeof name);
     memcpy(s->name, next->name, sizeof name);

@@ -10,15 +10,17 @@
 #include "fs/store/digest.h"
 #include "fs/store/dirent.h"
 #include "fs/store/inode.h"
+#include "fs/store/local/prefetch.h"
 #include "fs/store/orphan.h"
 #include "fs/store/reader.h"
 #include "fs/store/record.h"
 #include "fs/store/sessions.h"
+#include "fs/store/space.h"
 #include "fs/store/store.h"
 #include "fs/store/xattr.h"
 
-static_assert(STORE_IOV_MAX >= 2 * (WRITE_SIZE_MAX / CHUNK_SIZE + 1),
-              "each chunk may need a piece of bytes and one of zeroes");
+static_assert(STORE_IOV_MAX >= (CHUNK_PARTS_MAX + 1) * (WRITE_SIZE_MAX / CHUNK_SIZE + 1),
+              "each chunk may need its parts and a piece of zeroes");
 
 static const uint8_t zeroes[CHUNK_SIZE];
 
@@ -187,14 +189,18 @@ int store_name(struct store_reader *r, uint64_t ino, uint64_t *dir, char out[FIL
 
 /* ---- data ---- */
 
-/* The pieces of one chunk from @start to @end within it. Returns how many, at most 2. */
-static int chunk_pieces(const uint8_t *bytes, size_t stored, size_t start, size_t end,
-                        struct iovec iov[2])
+/* The pieces of one chunk from @start to @end within it. Returns how many, at most one more than
+ * it has parts. */
+static int chunk_pieces(const struct chunk_view *view, size_t start, size_t end, struct iovec *iov)
 {
     int count = 0;
-    if (start < stored) {
-        size_t stop = end < stored ? end : stored;
-        iov[count++] = (struct iovec){(void *)(uintptr_t)(bytes + start), stop - start};
+    size_t at = 0; /* where the part begins */
+    for (int i = 0; i < view->count && start < end; at += view->parts[i++].iov_len) {
+        size_t part_end = at + view->parts[i].iov_len, stop = end < part_end ? end : part_end;
+        if (start >= stop)
+            continue;
+        iov[count++] =
+            (struct iovec){(uint8_t *)view->parts[i].iov_base + (start - at), stop - start};
         start = stop;
     }
     if (start < end)
@@ -220,16 +226,23 @@ int64_t store_read(struct store_reader *r, uint64_t ino, uint64_t offset, uint64
     if (size > inode.attr.size - offset)
         size = inode.attr.size - offset;
 
-    uint64_t done = 0;
-    while (done < size && *count + 2 <= room) {
+    uint64_t done = 0, first = offset / CHUNK_SIZE,
+             most = size < WRITE_SIZE_MAX ? size : WRITE_SIZE_MAX;
+    if (size > 0 && inode.attr.size > SPACE_IN_PAGE_MAX)
+        prefetch_read(r->s, r->txn, inode.data, first, (offset + most - 1) / CHUNK_SIZE);
+    while (done < size) {
         uint64_t at = offset + done, start = at % CHUNK_SIZE;
         uint64_t end = CHUNK_SIZE - start < size - done ? CHUNK_SIZE : start + (size - done);
-        const uint8_t *bytes = NULL;
-        size_t stored;
-        rc = chunk_read(r->s, r->txn, inode.data, at / CHUNK_SIZE, &bytes, &stored);
+        struct chunk_view view;
+        struct iovec pieces[CHUNK_PARTS_MAX + 1];
+        rc = chunk_read(r->s, r->txn, inode.data, at / CHUNK_SIZE, &view);
         if (rc)
             return rc;
-        *count += chunk_pieces(bytes, stored, start, end, iov + *count);
+        int added = chunk_pieces(&view, start, end, pieces);
+        if (added > room - *count)
+            break;
+        memcpy(iov + *count, pieces, (size_t)added * sizeof *pieces);
+        *count += added;
         done += end - start;
     }
     return (int64_t)done;
@@ -244,7 +257,7 @@ int store_readlink(struct store_reader *r, uint64_t ino, const char **target, si
     if (!S_ISLNK(inode.attr.mode))
         return -EINVAL;
     const uint8_t *bytes = NULL;
-    rc = chunk_read(r->s, r->txn, inode.data, 0, &bytes, size);
+    rc = chunk_read_first(r->s, r->txn, inode.data, &bytes, size);
     if (rc)
         return rc;
     if (*size != inode.attr.size)

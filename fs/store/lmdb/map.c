@@ -1,0 +1,114 @@
+#include "fs/store/lmdb/map.h"
+
+#include <errno.h>
+#include <string.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include "fs/store/lmdb/page.h"
+
+enum { RUN_MAX = 16 }; /* values that one system call copies */
+
+static MDB_val val_of(struct iovec value)
+{
+    return (MDB_val){.mv_size = value.iov_len, .mv_data = value.iov_base};
+}
+
+static uint64_t offset_of(const struct store *s, const void *address)
+{
+    return (uintptr_t)address - (uintptr_t)s->map;
+}
+
+void map_set_read_ahead(const uint8_t *map, uint64_t size, bool is_on)
+{
+    if (map)
+        (void)madvise((void *)(uintptr_t)map, size, is_on ? MADV_NORMAL : MADV_RANDOM);
+}
+
+bool map_has_pages(const struct store *s, MDB_val value)
+{
+    uint64_t at = offset_of(s, value.mv_data);
+    return s->map && at < s->map_size && at % s->page_size == PAGE_HEAD_SIZE;
+}
+
+static bool is_header_of(const struct store *s, const uint8_t *header, MDB_val value)
+{
+    return page_is_of_value(header, offset_of(s, value.mv_data) / s->page_size,
+                            page_count_of(value.mv_size, s->page_size));
+}
+
+bool map_is_header_sound(const struct store *s, MDB_val value)
+{
+    return !map_has_pages(s, value) ||
+           is_header_of(s, (const uint8_t *)value.mv_data - PAGE_HEAD_SIZE, value);
+}
+
+/* The number of leading @values that only page headers separate in the file, at least 1. */
+static size_t run_length(const struct iovec *values, size_t count)
+{
+    size_t n = 1;
+    while (n < count && n < RUN_MAX &&
+           (uintptr_t)values[n].iov_base ==
+               (uintptr_t)values[n - 1].iov_base + values[n - 1].iov_len + PAGE_HEAD_SIZE)
+        n++;
+    return n;
+}
+
+static uint8_t *memory_page_of(void *address)
+{
+    return (uint8_t *)address - (uintptr_t)address % (uintptr_t)getpagesize();
+}
+
+bool map_prefetch(const struct store *s, const struct iovec *values, size_t count)
+{
+    unsigned char state;
+    uint64_t at = count ? offset_of(s, values[0].iov_base) : UINT64_MAX;
+    if (!s->map || at >= s->map_size ||
+        mincore(memory_page_of(values[0].iov_base), 1, &state) != 0 || (state & 1))
+        return false;
+    for (size_t i = 0, n; i < count; i += n) {
+        n = run_length(values + i, count - i);
+        uint8_t *start = memory_page_of(values[i].iov_base);
+        const struct iovec *last = &values[i + n - 1];
+        (void)madvise(start, (size_t)((uint8_t *)last->iov_base - start) + last->iov_len,
+                      MADV_WILLNEED);
+    }
+    return true;
+}
+
+static int read_run(const struct store *s, const struct iovec *values, size_t count, uint8_t *to)
+{
+    uint8_t headers[RUN_MAX][PAGE_HEAD_SIZE];
+    struct iovec targets[2 * RUN_MAX];
+    size_t total = 0;
+    for (size_t i = 0; i < count; i++) {
+        targets[2 * i] = (struct iovec){headers[i], PAGE_HEAD_SIZE};
+        targets[2 * i + 1] = (struct iovec){to, values[i].iov_len};
+        to += values[i].iov_len;
+        total += PAGE_HEAD_SIZE + values[i].iov_len;
+    }
+    int fd;
+    off_t at = (off_t)(offset_of(s, values[0].iov_base) - PAGE_HEAD_SIZE);
+    if (mdb_env_get_fd(s->env, &fd) || preadv(fd, targets, 2 * (int)count, at) != (ssize_t)total)
+        return -EIO;
+    for (size_t i = 0; i < count; i++)
+        if (!is_header_of(s, headers[i], val_of(values[i])))
+            return -EBADMSG;
+    return 0;
+}
+
+int map_copy(const struct store *s, const struct iovec *values, size_t count, uint8_t *to)
+{
+    for (size_t i = 0, n; i < count; i += n) {
+        bool has_pages = map_has_pages(s, val_of(values[i]));
+        n = has_pages ? run_length(values + i, count - i) : 1;
+        int rc = has_pages ? read_run(s, values + i, n, to) : 0;
+        if (rc)
+            return rc;
+        if (!has_pages)
+            memcpy(to, values[i].iov_base, values[i].iov_len);
+        for (size_t k = i; k < i + n; k++)
+            to += values[k].iov_len;
+    }
+    return 0;
+}

@@ -1,0 +1,29 @@
+/* fs/store/lmdb/map.h: access to the values that have pages of their own in the store's map.
+ *
+ * The map is advised as randomly accessed, so a page fault reads a single page. Code that needs
+ * more pages requests exactly those first. Values of the open batch lie outside the map; every
+ * function accepts them. Any thread. */
+#ifndef FS_MAP_H
+#define FS_MAP_H
+
+#include <sys/uio.h>
+
+#include "fs/store/state.h"
+
+/* Turns the kernel's read-ahead on or off for a whole map. @map may be NULL. */
+void map_set_read_ahead(const uint8_t *map, uint64_t size, bool is_on);
+
+/* Returns true if @value begins on a page of its own in the map. Does not read it. */
+bool map_has_pages(const struct store *s, MDB_val value);
+/* Returns false if the header of the first page of @value is corrupt. Such a value must not be
+ * replaced or deleted, because LMDB frees the pages that the header names. */
+bool map_is_header_sound(const struct store *s, MDB_val value);
+
+/* Starts to read @values from disk, unless the first is in memory. Returns true if it was not. */
+bool map_prefetch(const struct store *s, const struct iovec *values, size_t count);
+/* Copies @values to @to, one after the other, with system calls: a scan of the store then builds no
+ * page tables, and gets the file's read-ahead. Returns 0, -EBADMSG for a corrupt page header, or
+ * -EIO. */
+int map_copy(const struct store *s, const struct iovec *values, size_t count, uint8_t *to);
+
+#endif

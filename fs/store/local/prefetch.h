@@ -1,0 +1,25 @@
+/* fs/store/local/prefetch.h: requests file data from the disk before it is used.
+ *
+ * These are hints; errors are left to the access that follows. Any thread. */
+#ifndef FS_PREFETCH_H
+#define FS_PREFETCH_H
+
+#include "fs/store/state.h"
+
+/* The recent readers of a store, for the detection of sequential reads. */
+struct prefetch *prefetch_new(void);
+void prefetch_free(struct prefetch *p);
+
+/* The chunks of @data from @first to @last are about to be changed or copied. */
+void prefetch_chunks(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t first,
+                     uint64_t last);
+/* As prefetch_chunks(), for a read. A reader that proceeds through a file, or through files in the
+ * order of their creation, also gets the chunks that follow. */
+void prefetch_read(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t first,
+                   uint64_t last);
+/* Up to @count of these chunks are about to be deleted. LMDB reads the header of every value that
+ * it frees, so this requests all pieces of a body that is not shared. */
+void prefetch_removal(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t first,
+                      uint64_t last, uint64_t count);
+
+#endif
