@@ -1,6 +1,7 @@
 #include "rpc/connection.h"
 
 #include <errno.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -17,6 +18,18 @@ enum {
     STAGE_SIZE_MIN = RECORD_SIZE,
     STAGE_SIZE_MAX = 8 * RECORD_SIZE,
 };
+
+static _Atomic uint64_t bytes_sent, bytes_received;
+
+uint64_t connection_bytes_sent(void)
+{
+    return atomic_load(&bytes_sent);
+}
+
+uint64_t connection_bytes_received(void)
+{
+    return atomic_load(&bytes_received);
+}
 
 #define URGENT_BYTES MIB /* of the queue are left to urgent frames */
 
@@ -252,6 +265,8 @@ static void write_later(struct connection *c, const uv_buf_t *rest)
     c->is_writing = rc == 0;
     if (rc < 0)
         c->error = rc;
+    else
+        bytes_sent += rest->len;
 }
 
 static void send_staged(struct connection *c)
@@ -264,6 +279,7 @@ static void send_staged(struct connection *c)
     } else if (rc < 0) {
         c->error = rc;
     } else {
+        bytes_sent += (size_t)rc;
         c->staged_sent += (size_t)rc;
         if (c->staged_sent < c->staged.size)
             return;
@@ -411,6 +427,8 @@ static void on_read(uv_stream_t *stream, ssize_t size, const uv_buf_t *buf)
     struct connection *c = stream->data;
     if (size == 0)
         return;
+    if (size > 0)
+        bytes_received += (size_t)size;
     int rc = 0;
     if (size < 0) {
         rc = (int)size;

@@ -111,4 +111,8 @@ void connection_shutdown(struct connection *c);
 /* Idempotent. Drops the queue. */
 void connection_close(struct connection *c);
 
+/* The bytes that all connections of this process have sent and received, including TLS. */
+uint64_t connection_bytes_sent(void);
+uint64_t connection_bytes_received(void);
+
 #endif

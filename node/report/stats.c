@@ -2,10 +2,12 @@
 
 #include <errno.h>
 #include <string.h>
+#include <time.h>
 
 #include "base/clock.h"
 #include "base/level.h"
 #include "node/host/roster.h"
+#include "rpc/connection.h"
 
 static void pack_histogram(struct buffer *b, const struct histogram_view *v)
 {
@@ -162,12 +164,19 @@ static void pack_traffic(struct buffer *b, const struct host *h)
     }
 }
 
+static uint64_t cpu_us(void)
+{
+    struct timespec t = {0};
+    (void)clock_gettime(CLOCK_PROCESS_CPUTIME_ID, &t);
+    return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
+}
+
 void stats_pack(const struct sources *s, struct buffer *b)
 {
     const struct host *h = s->host;
     struct wal_thread_view log;
     wal_thread_view(h->wal_thread, &log);
-    pack_map(b, 15);
+    pack_map(b, 18);
     pack_key_u64(b, "now_ms", clock_wall_ns() / NS_PER_MS);
     pack_key_u64(b, "uptime_ms", (clock_now_ns() - h->started_ns) / NS_PER_MS);
     pack_bounds(b);
@@ -178,6 +187,9 @@ void stats_pack(const struct sources *s, struct buffer *b)
     pack_stages(b, s, &log.syncs);
     pack_work(b, h, &log); /* 6 */
     pack_traffic(b, h);
+    pack_key_u64(b, "cpu_us", cpu_us());
+    pack_key_u64(b, "bytes_sent", connection_bytes_sent());
+    pack_key_u64(b, "bytes_received", connection_bytes_received());
 }
 
 void stats_on_request(void *sources, struct admin_request *r, const msgpack_object *params)

@@ -16,6 +16,8 @@
  *                               buckets: trailing zeros are left out
  *   errnos: [{name, count}]     answers with each errno, of all operations; EIO and ENOSPC always
  *   bytes_read, bytes_written   by programs, through the mount
+ *   bytes_sent, bytes_received  on the connections to other hosts
+ *   cpu_us                      CPU time of all threads of the daemon
  *   traffic: [{name, uptime_ms, calls, bytes_read, bytes_written}]
  *                               of this host and, from feature level 4 on, of each connected
  *                               member, as last reported; uptime_ms is that member's

@@ -108,14 +108,15 @@ static void count(_Atomic uint64_t *counter, uint64_t by)
 }
 
 /* The errno answers what was asked: is there such a name, or attribute, or free lock, or more data?
- * Programs ask thousands of times for what is not there. */
+ * Programs ask thousands of times for what is not there. isatty() is an ioctl, whose ENOSYS the
+ * kernel turns into ENOTTY. */
 static bool is_everyday(uint32_t kind, uint32_t error)
 {
     static const struct {
         uint32_t kind, error;
-    } everyday[] = {{FUSE_LOOKUP, ENOENT},      {FUSE_GETXATTR, ENODATA}, {FUSE_GETXATTR, ERANGE},
-                    {FUSE_LISTXATTR, ERANGE},   {FUSE_SETLK, EAGAIN},     {FUSE_LSEEK, ENXIO},
-                    {FUSE_GETXATTR, EOPNOTSUPP}};
+    } everyday[] = {{FUSE_LOOKUP, ENOENT},       {FUSE_GETXATTR, ENODATA}, {FUSE_GETXATTR, ERANGE},
+                    {FUSE_LISTXATTR, ERANGE},    {FUSE_SETLK, EAGAIN},     {FUSE_LSEEK, ENXIO},
+                    {FUSE_GETXATTR, EOPNOTSUPP}, {FUSE_IOCTL, ENOTTY},     {FUSE_IOCTL, ENOSYS}};
     for (size_t i = 0; i < ARRAY_COUNT(everyday); i++)
         if (everyday[i].kind == kind && everyday[i].error == error)
             return true;

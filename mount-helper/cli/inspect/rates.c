@@ -122,6 +122,8 @@ static void read_status(const msgpack_object *status, struct rates *r)
     admin_get_text(node, "name", r->node, sizeof r->node, "-");
     admin_get_text(status, "health", r->health, sizeof r->health, "-");
     admin_get_text(status, "leader", r->leader, sizeof r->leader, "none");
+    r->resident_bytes = admin_get_u64(admin_get(status, "memory"), "resident_bytes", 0);
+    r->private_bytes = admin_get_u64(admin_get(status, "memory"), "private_bytes", 0);
     r->waiting = admin_get_u64(mount, "waiting", 0);
     r->oldest_wait_ms = admin_get_u64(mount, "oldest_wait_ms", 0);
 }
@@ -145,6 +147,10 @@ int rates_read(const msgpack_object *before, const msgpack_object *after,
     read_status(status, r);
     r->bytes_read_per_s = growth(before, after, "bytes_read") / r->seconds;
     r->bytes_written_per_s = growth(before, after, "bytes_written") / r->seconds;
+    r->has_usage = admin_get(after, "cpu_us") != NULL;
+    r->cpu_percent = growth(before, after, "cpu_us") / 10000 / r->seconds;
+    r->bytes_sent_per_s = growth(before, after, "bytes_sent") / r->seconds;
+    r->bytes_received_per_s = growth(before, after, "bytes_received") / r->seconds;
     r->slots_per_s = before ? growth(before, after, "slot_decided") / r->seconds : 0;
     r->records_a_sync = syncs > 0 ? growth(log_before, log, "records") / syncs : 0;
     r->stage_count = read_list(before, after, "stages", r->seconds, r->stages);
@@ -203,6 +209,12 @@ void rates_render(FILE *out, const struct rates *r)
             r->bytes_written_per_s / MIB);
     fprintf(out, "slots    %.0f/s cluster-wide; %.1f log records per sync\n", r->slots_per_s,
             r->records_a_sync);
+    if (r->has_usage) {
+        fprintf(out, "network  %.2f MiB/s sent, %.2f MiB/s received\n", r->bytes_sent_per_s / MIB,
+                r->bytes_received_per_s / MIB);
+        fprintf(out, "daemon   %.0f%% CPU; %.1f MiB resident, of which %.1f MiB private\n",
+                r->cpu_percent, (double)r->resident_bytes / MIB, (double)r->private_bytes / MIB);
+    }
     render_table(out, "STAGE", r->stages, r->stage_count);
     render_table(out, "OPERATION", r->operations, r->operation_count);
 }
@@ -231,7 +243,7 @@ static void pack_rates(struct buffer *b, const char *key, const struct rate *rat
 void rates_print_json(FILE *out, const struct rates *r)
 {
     struct buffer b = {0};
-    pack_map(&b, 12);
+    pack_map(&b, r->has_usage ? 17 : 14);
     pack_key_text(&b, "node", r->node);
     pack_key_text(&b, "health", r->health);
     pack_key_text(&b, "leader", r->leader);
@@ -242,6 +254,13 @@ void rates_print_json(FILE *out, const struct rates *r)
     pack_double_of(&b, "records_a_sync", r->records_a_sync);
     pack_key_u64(&b, "waiting", r->waiting);
     pack_key_u64(&b, "oldest_wait_ms", r->oldest_wait_ms);
+    pack_key_u64(&b, "resident_bytes", r->resident_bytes);
+    pack_key_u64(&b, "private_bytes", r->private_bytes);
+    if (r->has_usage) {
+        pack_double_of(&b, "cpu_percent", r->cpu_percent);
+        pack_double_of(&b, "bytes_sent_per_s", r->bytes_sent_per_s);
+        pack_double_of(&b, "bytes_received_per_s", r->bytes_received_per_s);
+    }
     pack_rates(&b, "stages", r->stages, r->stage_count);
     pack_rates(&b, "operations", r->operations, r->operation_count);
     print_packed(out, &b, print_json);

@@ -1,5 +1,5 @@
 """What a person sees live: the status page, in a real browser, and `paxfs top`."""
-import contextlib, json, os, pty, re, select, signal, subprocess, termios, threading
+import contextlib, json, os, pty, re, select, signal, subprocess, termios, threading, urllib.request
 
 from browser import Browser
 from harness import PATIENCE, PAXFS, check, note, now, run, test, wait_end, wait_until
@@ -62,8 +62,23 @@ def top_shows_what_programs_do_now(c):
     calls = {o["name"]: o["count_per_s"] for o in top["operations"]}
     check(calls.get("create", 0) > 0 and calls.get("unlink", 0) > 0, "top counts: %s" % top)
     check(top["slots_per_s"] > 0 and top["bytes_written_per_s"] > 0, "top counts: %s" % top)
+    check(top["cpu_percent"] > 0 and top["resident_bytes"] >= top["private_bytes"] > 0, "top: %s" % top)
+    check(top["bytes_sent_per_s"] > 0 and top["bytes_received_per_s"] > 0, "top: %s" % top)
+    check(re.search(rb"% CPU; .* MiB resident", shown) and b"MiB/s sent" in shown, shown)
     check(all(o["p50_us"] <= o["p99_us"] <= o["max_us"] for o in top["operations"]), "top: %s" % top)
     check(shown.endswith(b"\033[?25h\033[?1049l"), "the screen is not given back: %r" % shown[-60:])
+
+
+@test(shared=True)
+def an_unsupported_ioctl_is_not_counted_as_an_error(c):
+    """Programs call isatty() for every file that they open."""
+    with open(c.mnt(1, "no terminal"), "w") as f:
+        directory = os.open(c.mnt(1), os.O_RDONLY)
+        check(not f.isatty() and not os.isatty(directory), "a file is a terminal")
+        os.close(directory)
+    with urllib.request.urlopen("http://%s/stats.json" % c.status(1)["http"]) as reply:
+        ioctl, = (o for o in json.load(reply)["operations"] if o["name"] == "ioctl")
+    check(ioctl["errors"] >= 2 and ioctl["failures"] == 0, ioctl)
 
 
 def text_of(page, selector):

@@ -47,7 +47,10 @@ static void pack_entry(struct buffer *b, const char *name, uint64_t fast, uint64
 /* A daemon that is up for @uptime_ms, and has done something @times over. */
 static void pack_stats(struct buffer *b, uint64_t uptime_ms, uint64_t times, uint64_t bound_more)
 {
-    pack_map(b, 8);
+    pack_map(b, 11);
+    pack_key_u64(b, "cpu_us", 7000 + 500000 * times);
+    pack_key_u64(b, "bytes_sent", 100 + (times << 22));
+    pack_key_u64(b, "bytes_received", 200 + (times << 23));
     pack_key_u64(b, "uptime_ms", uptime_ms);
     pack_key_u64(b, "slot_decided", 1000 * times);
     pack_key_u64(b, "bytes_read", times << 20);
@@ -106,6 +109,9 @@ Test(rates, are_what_was_done_between_two_answers_by_the_time_between_them)
     cr_expect_eq(r.bytes_read_per_s, 1 << 19);
     cr_expect_eq(r.bytes_written_per_s, 1 << 20);
     cr_expect_eq(r.records_a_sync, 2.5);
+    cr_expect_eq(r.cpu_percent, 25);
+    cr_expect_eq(r.bytes_sent_per_s, 1 << 21);
+    cr_expect_eq(r.bytes_received_per_s, 1 << 22);
     cr_expect_eq(r.operation_count, 2, "what did not come is left out");
     cr_expect_str_eq(r.operations[0].name, "lookup", "the most frequent is the first");
     cr_expect_eq(r.operations[0].count_per_s, 50);
