@@ -11,6 +11,7 @@
 #include "node/host/roster.h"
 #include "node/members/members.h"
 #include "node/members/sizing.h"
+#include "rpc/join_client.h"
 
 #define ANSWER_NS (8 * NS_PER_S)
 
@@ -151,9 +152,23 @@ static bool joins_earlier(struct admissions *all, struct join_request *r,
     return true;
 }
 
+/* Replies to `paxfs doctor TOKEN`. */
+static void compare_sizes(const struct host *h, struct join_request *r, uint64_t capacity)
+{
+    struct peer_joined answer = {0};
+    char text[SIZING_TEXT_SIZE];
+    (void)sizing_is_too_small(h, capacity, text);
+    snprintf(answer.refused, sizeof answer.refused, "%s", text);
+    transport_answer_join(h->transport, r, &answer);
+}
+
 void admission_on_join(struct admissions *all, struct join_request *r, const struct peer_join *join)
 {
     struct host *h = all->host;
+    if (strcmp(join->address, JOIN_QUERY_ADDRESS) == 0 && h->driver && !h->is_asking_back) {
+        compare_sizes(h, r, join->capacity);
+        return;
+    }
     char address[ADDRESS_MAX + 1], text[SIZING_TEXT_SIZE];
     const char *why = judge(h, join, address, text);
     if (!why && joins_earlier(all, r, join))

@@ -21,13 +21,12 @@ uint64_t sizing_capacity_of(const struct host *h, uint32_t seat)
 bool sizing_is_too_small(const struct host *h, uint64_t capacity, char why[SIZING_TEXT_SIZE])
 {
     uint64_t used = room_usage(h).space;
-    if (capacity == 0 || capacity >= used)
-        return false;
+    bool is_small = capacity != 0 && capacity < used;
     snprintf(why, SIZING_TEXT_SIZE,
-             JOIN_TOO_SMALL ": it can hold %" PRIu64 " MiB of files, but the cluster has %" PRIu64
-                            " MiB",
-             capacity / MIB, (used + MIB - 1) / MIB);
-    return true;
+             "%s: it can hold %" PRIu64 " MiB of files, %s the cluster has %" PRIu64 " MiB",
+             is_small ? JOIN_TOO_SMALL : JOIN_LARGE_ENOUGH, capacity / MIB,
+             is_small ? "but" : "and", (used + MIB - 1) / MIB);
+    return is_small;
 }
 
 bool sizing_would_shrink(const struct host *h, uint32_t seat, char why[SIZING_TEXT_SIZE])

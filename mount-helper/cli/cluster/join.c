@@ -26,8 +26,9 @@ static const char usage[] =
     "Add this host to a running cluster and start its daemon. TOKEN is printed by `paxfs init` or\n"
     "`paxfs member add` on a host of that cluster.\n"
     "  --listen ADDR[:PORT]      address or host name at which other hosts reach this host;\n"
-    "                            default: the local address that routes to them, port " HOST_PORT
-    "\n  --state DIR               create the state directory DIR instead of " HOST_STATE_DIR ",\n"
+    "                            default: the local address that routes to them, and the port in\n"
+    "                            the token, or " HOST_PORT " if that port is in use\n"
+    "  --state DIR               create the state directory DIR instead of " HOST_STATE_DIR ",\n"
     "                            and do not start the daemon\n"
     "The token is a secret, and arguments are visible in ps, the shell history and the sudo log.\n"
     "Use - for TOKEN to read it from stdin, or --token-file FILE to read it from a file.\n"
@@ -118,11 +119,18 @@ int command_join(int argc, char **argv)
         return EXIT_FAILED;
     }
     const char *state_dir = a.state ? a.state : HOST_STATE_DIR;
-    if (choose_address(&a, &token, address) < 0 || !host_can_listen("join", a.state, address) ||
-        joining_join(state_dir, address, &token) < 0)
+    if (choose_address(&a, &token, address) < 0)
         return EXIT_FAILED;
-    if (a.listen)
-        naming_note(state_dir, token.name, a.listen);
+    bool has_port = a.listen && naming_has_port(a.listen);
+    if (!has_port)
+        host_choose_port(state_dir, token.addresses[0], address);
+    if (!host_can_listen("join", a.state, address) || joining_join(state_dir, address, &token) < 0)
+        return EXIT_FAILED;
+    if (a.listen) {
+        char given[PATH_MAX];
+        snprintf(given, sizeof given, "%s%s", a.listen, has_port ? "" : strrchr(address, ':'));
+        naming_note(state_dir, token.name, given);
+    }
     if (!a.state && host_start_daemon() < 0)
         return EXIT_FAILED;
     print_done(&a, &token, address);

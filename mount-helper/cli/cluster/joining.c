@@ -3,7 +3,6 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
-#include <sys/statvfs.h>
 
 #include "consensus/state/membership.h"
 #include "mount-helper/cli/common/host.h"
@@ -11,7 +10,6 @@
 #include "mount-helper/daemon.h"
 #include "node/state/config.h"
 #include "node/state/known.h"
-#include "node/state/shares.h"
 #include "rpc/join_client.h"
 
 enum { REASON_SIZE = 384 };
@@ -72,17 +70,6 @@ static void complain_of_refusal(const struct token *token, int rc, const char *r
         complain("join: the cluster rejected the request: %s; try again, or create a new token: "
                  "paxfs member add %s",
                  reason, token->name);
-}
-
-/* Bytes of files that the disk of the new @state_dir can hold, at least 1; 0: unknown. */
-static uint64_t measure_capacity(const char *state_dir)
-{
-    struct statvfs disk;
-    if (statvfs(state_dir, &disk) < 0)
-        return 0;
-    struct shares shares = shares_of((uint64_t)disk.f_blocks * disk.f_frsize);
-    uint64_t bytes = shares_for_files(&shares, (uint64_t)disk.f_bavail * disk.f_frsize);
-    return bytes ? bytes : 1;
 }
 
 /* Asks for a seat for the host of @c. @reason as of ask_everyone(). */
@@ -163,7 +150,7 @@ int joining_join(const char *state_dir, const char *listen, const struct token *
         complain("join: %s", error);
         return rc;
     }
-    rc = ask_in(token, &c, measure_capacity(state_dir), &joined, reason);
+    rc = ask_in(token, &c, host_capacity(state_dir), &joined, reason);
     if (rc < 0)
         complain_of_refusal(token, rc, reason);
     if (rc == 0)

@@ -9,11 +9,14 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "mount-helper/complain.h"
 #include "mount-helper/daemon.h"
 #include "mount-helper/service.h"
+#include "node/state/config.h"
+#include "node/state/shares.h"
 #include "rpc/transport.h"
 
 bool host_has_state(void)
@@ -102,6 +105,29 @@ int host_try_listen(const char *state_dir, const char *address)
     if (fd >= 0)
         close(fd);
     return fd < 0 ? fd : 0;
+}
+
+void host_choose_port(const char *state_dir, const char *member, char address[ADDRESS_MAX + 1])
+{
+    struct config earlier;
+    char error[512], wanted[ADDRESS_MAX + 1];
+    bool has_joined = config_load(state_dir, &earlier, error, sizeof error) == 0;
+    const char *port = strrchr(has_joined ? earlier.listen : member, ':');
+    int ip_size = (int)(strrchr(address, ':') - address);
+    if (port &&
+        snprintf(wanted, sizeof wanted, "%.*s%s", ip_size, address, port) < (int)sizeof wanted &&
+        (has_joined || host_try_listen(state_dir, wanted) != -EADDRINUSE))
+        memcpy(address, wanted, sizeof wanted);
+}
+
+uint64_t host_capacity(const char *dir)
+{
+    struct statvfs disk;
+    if (statvfs(dir, &disk) < 0)
+        return 0;
+    struct shares shares = shares_of((uint64_t)disk.f_blocks * disk.f_frsize);
+    uint64_t bytes = shares_for_files(&shares, (uint64_t)disk.f_bavail * disk.f_frsize);
+    return bytes ? bytes : 1;
 }
 
 bool host_can_listen(const char *verb, const char *state_dir, const char *address)

@@ -24,6 +24,14 @@ int host_try_listen(const char *state_dir, const char *address);
  * --state the daemon starts later, so this host need not have the address yet. */
 bool host_can_listen(const char *verb, const char *state_dir, const char *address);
 
+/* Sets the port in @address for a host that joins the cluster of @member ("IP:PORT"): that member's
+ * port, unless it is in use here. If @state_dir has already joined, its port is kept. */
+void host_choose_port(const char *state_dir, const char *member, char address[ADDRESS_MAX + 1]);
+
+/* Returns the bytes of files that a new state directory on the disk of @dir can hold, at least 1;
+ * 0: unknown. */
+uint64_t host_capacity(const char *dir);
+
 /* True: other hosts that are told @address would reach themselves there. */
 bool host_is_loopback(const char *address);
 

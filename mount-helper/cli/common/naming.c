@@ -9,7 +9,7 @@
 #include "node/state/names.h"
 
 /* "10.0.0.1" and "[fe80::1]" have no port. "fe80::1" is rejected later, by the parser. */
-static bool has_port(const char *text)
+bool naming_has_port(const char *text)
 {
     const char *colon = strrchr(text, ':');
     return text[0] == '[' ? text[strlen(text) - 1] != ']' : colon != NULL;
@@ -17,8 +17,8 @@ static bool has_port(const char *text)
 
 static bool add_port(const char *given, char out[HOST_NAME_SIZE])
 {
-    return snprintf(out, HOST_NAME_SIZE, "%s%s", given, has_port(given) ? "" : ":" HOST_PORT) <
-           HOST_NAME_SIZE;
+    return snprintf(out, HOST_NAME_SIZE, "%s%s", given,
+                    naming_has_port(given) ? "" : ":" HOST_PORT) < HOST_NAME_SIZE;
 }
 
 /* Whether @given is meant to be reachable from other hosts. Such a name can still resolve to

@@ -23,4 +23,7 @@ int naming_resolve_list(const char *verb, const char *given, const char *own,
                         char out[NAMING_LIST_SIZE]);
 void naming_note_list(const char *state_dir, const char *given);
 
+/* Whether the address or host name @text ends in a port. */
+bool naming_has_port(const char *text);
+
 #endif

@@ -1,5 +1,5 @@
 """The status reports a nearly full filesystem, and a small disk cannot silently reduce the capacity."""
-import json, os
+import json, os, re
 
 from harness import PAXFS, check, run, test, wait_until
 from test_comeback import daemon
@@ -48,6 +48,36 @@ def a_join_that_cannot_work_is_refused_before_the_token_is_spent(c):
     check(c.role("n2", 1) is None, "n2 became a member")
     join(c, other, 2, token)
     check(c.role("n2", 1) == "learner", "the token no longer works")
+
+
+@test(nodes=1, verify=False)
+def doctor_compares_the_disk_with_the_data_and_does_not_spend_the_token(c):
+    def size_finding(mib, token):
+        printed = run("unshare", "--mount", "sh", "-ec", 'mount -t tmpfs -o size=%dm none /var/lib; exec "$@"' % mib,
+                      "sh", PAXFS, "doctor", token, "--json", expect=None).output
+        finding, = (f for f in json.loads(printed)["findings"] if f["about"] == "capacity")
+        return finding
+
+    fill(c.mnt(1, "big"), 60 * MIB)
+    run("sync", c.mnt(1, "big"))
+    token = invite(c, "add", "n2")
+    small, large = size_finding(128, token), size_finding(1024, token)
+    check(small["level"] == "fail" and re.search(r"the cluster has 6\d MiB", small["text"]), small)
+    check(large["level"] == "ok" and re.search(r"the cluster has 6\d MiB", large["text"]), large)
+    check(c.role("n2", 1) is None and "join_refused" not in c.log(1), "doctor tried to join")
+    join(c, os.path.join(c.dir, "other"), 2, token)
+
+
+@test(nodes=1, verify=False)
+def join_defaults_to_the_port_in_the_token(c):
+    state = os.path.join(c.dir, "second")
+    run(PAXFS, "join", "--state", state, "--listen", "127.0.0.2", invite(c, "add", "n2"))
+    check("127.0.0.2:%d" % c.port in c.member(1, "ls").output, c.member(1, "ls").output)
+
+    # Without --listen, the address is that of n1, whose port is in use.
+    printed = run("unshare", "--mount", "sh", "-ec", 'mount -t tmpfs none /var/lib; exec "$@"', "sh",
+                  PAXFS, "doctor", invite(c, "add", "n3"), expect=None).output
+    check("127.0.0.1:7600" in printed, "no fallback to the port 7600: %s" % printed)
 
 
 def check_needs_shrink(c, invitation, promotion):
