@@ -1,5 +1,5 @@
 """mount.paxfs as mount(8) runs it, and what a mount is afterwards."""
-import ctypes, errno, os, shutil, subprocess, time
+import ctypes, errno, os, re, shutil, subprocess, time
 
 from harness import (MOUNT, PAXFS, PAXFSD, Failed, check, detach, mounts_below, note, now, run, test,
                      wait_end, wait_until)
@@ -40,6 +40,27 @@ def fails_with(number, call, *arguments):
         check(e.errno == number, "%s instead of %s" % (e, errno.errorcode[number]))
         return
     raise Failed("%s%r went well" % (call.__name__, arguments))
+
+
+@test(nodes=1, alone=False)
+def selinux_contexts_reach_the_kernel_only_if_selinux_is_enabled(c):
+    """The helper sees a fake /sys/fs. strace shows its mount(2) call, and makes that call fail."""
+    contexts = 'context="system_u:object_r:container_file_t:s0:c1,c2",rootcontext=u:r:t:s0'
+
+    def data_of_mount(prepare):
+        printed = run("unshare", "--mount", "sh", "-ec", 'mount -t tmpfs none /sys/fs; %s; exec "$@"' % prepare,
+                      "sh", "strace", "-s999", "-etrace=mount", "-einject=mount:error=EINVAL",
+                      MOUNT, c.state(1), c.mnt(1), "-o", "nosuid," + contexts, expect=32).output
+        return re.search(r'^mount\(.*MS_NOSUID.*, "fd=(.*)"\)', printed, re.M).group(1).replace('\\"', '"')
+
+    unmounted(c, 1)
+    data = data_of_mount("mkdir /sys/fs/selinux; touch /sys/fs/selinux/enforce")
+    check(data.endswith(",allow_other," + contexts), "with SELinux: %s" % data)
+    data = data_of_mount("true")
+    check(data.endswith(",allow_other"), "without SELinux: %s" % data)
+    # A host without SELinux mounts the fstab line of a host that has it.
+    run(MOUNT, c.state(1), c.mnt(1), "-o", "defaults" if os.path.exists("/sys/fs/selinux/enforce") else contexts)
+    os.mkdir(c.mnt(1, "d"))
 
 
 @test(shared=True)

@@ -298,6 +298,26 @@ def every_host_reports_a_loss_until_it_is_acknowledged(c):
 
 
 @test(up=False)
+def the_names_of_lost_files_appear_neither_in_the_virtual_files_nor_over_http(c):
+    """Every user can read both, even if the files were in a private directory."""
+    k = prepare(c)
+    lose_changes(c, k)
+    await_stopped(c, k)
+    mount_again(c, k)
+    for by in c.numbers():
+        check_reported(c, by, k)
+        public = {path: ask(c, by, path)[1] for path in ("/", "/status.json", "/stats.json", "/recent.json",
+                                                         "/metrics", "/healthz", "/readyz")}
+        for name in os.listdir(c.mnt(by, ".paxfs")):
+            public[".paxfs/" + name] = run("cat", c.mnt(by, ".paxfs", name)).output
+        for name in "/status.json", ".paxfs/status", ".paxfs/status.json":
+            check("changes_lost" in public[name], "%s of n%d does not report the loss" % (name, by))
+        for name, text in public.items():
+            check(not re.search(r"lost\d|(?<!\w)/d\b", text), "%s of n%d names a file: %s" % (name, by, text))
+    acknowledge(c, k)
+
+
+@test(up=False)
 def an_acknowledgement_needs_a_majority(c):
     k = prepare(c)
     first, second = others(c, k)
