@@ -38,6 +38,13 @@ enum {
     FSCK_UNCHECKED = 2, /* the check could not run */
 };
 
+/* paxfs backup --strict */
+enum {
+    BACKUP_CURRENT = 0, /* the backup is current */
+    BACKUP_FAILED = 1,  /* no backup was written */
+    BACKUP_BEHIND = 2,  /* the backup may lack recent changes */
+};
+
 /* paxfs mount, mount.paxfs: as mount(8) */
 enum mount_exit {
     MOUNT_OK = 0,          /* mounted */

@@ -10,10 +10,16 @@ file(CREATE_LINK ../${CMAKE_INSTALL_SBINDIR}/paxfs ${CMAKE_CURRENT_BINARY_DIR}/p
 install(FILES ${CMAKE_CURRENT_BINARY_DIR}/paxfs DESTINATION ${CMAKE_INSTALL_BINDIR})
 install(FILES man/paxfs.8 man/paxfsd.8 man/mount.paxfs.8 DESTINATION ${CMAKE_INSTALL_MANDIR}/man8)
 install(FILES man/paxfs.7 DESTINATION ${CMAKE_INSTALL_MANDIR}/man7)
-set(STATE /var/lib/paxfs)
-configure_file(paxfsd.service.in paxfsd.service @ONLY)
-set(STATE /var/lib/paxfs-%i)
-configure_file(paxfsd.service.in paxfsd@.service @ONLY)
+# The units contain the daemon's path, which is known only when `cmake --install --prefix` runs.
+install(CODE "
+  get_filename_component(SBIN \"\${CMAKE_INSTALL_PREFIX}/\" ABSOLUTE)
+  get_filename_component(SBIN [[${CMAKE_INSTALL_SBINDIR}]] ABSOLUTE BASE_DIR \"\${SBIN}\")
+  string(REPLACE \" \" [[\\x20]] SBIN \"\${SBIN}\")
+  set(TEMPLATE [[${CMAKE_CURRENT_SOURCE_DIR}/paxfsd.service.in]])
+  set(STATE /var/lib/paxfs)
+  configure_file(\"\${TEMPLATE}\" [[${CMAKE_CURRENT_BINARY_DIR}/paxfsd.service]] @ONLY)
+  set(STATE /var/lib/paxfs-%i)
+  configure_file(\"\${TEMPLATE}\" [[${CMAKE_CURRENT_BINARY_DIR}/paxfsd@.service]] @ONLY)")
 install(FILES ${CMAKE_CURRENT_BINARY_DIR}/paxfsd.service ${CMAKE_CURRENT_BINARY_DIR}/paxfsd@.service
         DESTINATION lib/systemd/system)
 install(FILES completion.bash DESTINATION ${CMAKE_INSTALL_DATADIR}/bash-completion/completions

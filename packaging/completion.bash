@@ -40,7 +40,8 @@ _paxfs() {
             promote | replace) words+=' --shrink' ;;
             esac
             ;;
-        *:config | *:keys | *:leader | *:upgrade | *:start | *:stop | *:restart | *:compact | *:backup | *:debug) words='--state' ;;
+        *:config | *:keys | *:leader | *:upgrade | *:start | *:stop | *:restart | *:compact | *:debug) words='--state' ;;
+        *:backup) words='--state --strict' ;;
         *:mount) words='-o --update-fstab' ;;
         *:umount) words='-l' ;;
         *:status) words='--state --json --watch' ;;

@@ -33,9 +33,10 @@ enum {
 };
 
 static const char usage[] =
-    "usage: paxfs backup FILE [--state DIR|MNT]     write a consistent online backup to FILE\n"
-    "       paxfs backup - [--state DIR|MNT]        write it to stdout\n"
-    "FILE is created or replaced atomically when the backup is complete.\n"
+    "usage: paxfs backup FILE|- [--strict] [--state DIR|MNT]\n"
+    "Write a consistent online backup to FILE, or to stdout (-). FILE is created or replaced\n"
+    "atomically when the backup is complete.\n"
+    "  --strict      exit with 2 if no majority confirmed that the backup is current\n"
     "See also paxfs restore.\n";
 
 /* Copies from the daemon's pipe to the person's file, in a thread of its own: the daemon answers
@@ -115,16 +116,19 @@ static int take(const char *state_dir, int to, const char *where, struct admin_r
     return rc < 0 ? rc : d.rc;
 }
 
-static void tell(FILE *out, const struct admin_response *response, const char *where)
+/* Returns the exit code of --strict. */
+static int tell(FILE *out, const struct admin_response *response, const char *where)
 {
     uint64_t bytes = admin_get_u64(&response->result, "bytes", 0);
     fprintf(out, "%s: %" PRIu64 ".%" PRIu64 " MiB, includes all changes through slot %" PRIu64 "\n",
             ESCAPED(where), bytes / MIB, bytes % MIB * 10 / MIB,
             admin_get_u64(&response->result, "slot", 0));
-    if (admin_get_bool(&response->result, "behind", false))
-        complain("backup: warning: no majority confirmed that this host is up to date. The backup "
-                 "is consistent, but recent changes may be missing, including changes made on this "
-                 "host whose calls have returned. Repeat it when 'paxfs status' shows a majority.");
+    if (!admin_get_bool(&response->result, "behind", false))
+        return BACKUP_CURRENT;
+    complain("backup: warning: no majority confirmed that this host is up to date. The backup "
+             "is consistent, but recent changes may be missing, including changes made on this "
+             "host whose calls have returned. Repeat it when 'paxfs status' shows a majority.");
+    return BACKUP_BEHIND;
 }
 
 static int to_stdout(const char *state_dir)
@@ -136,9 +140,9 @@ static int to_stdout(const char *state_dir)
     }
     if (take(state_dir, STDOUT_FILENO, "stdout", &response) < 0)
         return EXIT_FAILED;
-    tell(stderr, &response, "backup");
+    int code = tell(stderr, &response, "backup");
     admin_response_deinit(&response);
-    return EXIT_FINE;
+    return code;
 }
 
 /* ---- into a file ---- */
@@ -172,31 +176,38 @@ static int to_file(const char *state_dir, const char *file)
         complain("backup: cannot create %s: %s; choose another place", file_new, strerror(errno));
         return EXIT_FAILED;
     }
-    int rc = take(state_dir, fd, file_new, &response);
+    int code = BACKUP_FAILED, rc = take(state_dir, fd, file_new, &response);
     if (rc == 0) {
         rc = finish_file(fd, file_new, file);
         if (rc < 0)
             complain("backup: cannot write %s: %s; free some space, or choose another place", file,
                      strerror(-rc));
         else
-            tell(stdout, &response, file);
+            code = tell(stdout, &response, file);
         admin_response_deinit(&response);
     }
     close(fd);
     if (rc < 0)
         (void)unlink(file_new);
-    return rc < 0 ? EXIT_FAILED : EXIT_FINE;
+    return code;
 }
 
 int command_backup(int argc, char **argv)
 {
     const char *given = NULL;
     char state_dir[PATH_MAX];
-    usage_read_state(argc, argv, usage, &given);
+    bool is_strict = false;
+    const struct argument options[] = {
+        {"state", .text = &given},
+        {"strict", .flag = &is_strict},
+        {"help", 'h', .print = usage},
+    };
+    arguments_read(argc, argv, options, EXIT_FAILED);
     if (argc - optind != 1)
         usage_refuse(usage, EXIT_FAILED);
     const char *file = argv[optind];
     if (locate_state_dir(given, state_dir) < 0)
         return EXIT_FAILED;
-    return strcmp(file, "-") == 0 ? to_stdout(state_dir) : to_file(state_dir, file);
+    int code = strcmp(file, "-") == 0 ? to_stdout(state_dir) : to_file(state_dir, file);
+    return code == BACKUP_BEHIND && !is_strict ? EXIT_FINE : code;
 }

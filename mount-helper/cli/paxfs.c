@@ -54,7 +54,7 @@ static const char help[] =
     "  bench   DIR [--seconds S] [--json]                  benchmark a directory on any "
     "filesystem\n\n"
     "Backup and recovery:\n"
-    "  backup  FILE|- [--state DIR|MNT]                    write a consistent online backup\n"
+    "  backup  FILE|- [--strict] [--state DIR|MNT]         write a consistent online backup\n"
     "  restore FILE|- --new-cluster [--listen ADDR[:PORT]] [--name NAME] [--state DIR]\n"
     "                                                      create a new cluster from a backup\n"
     "  recover --state DIR [--force-new-cluster]           recover from the loss of a majority\n\n"

@@ -207,12 +207,16 @@ def without_a_majority_a_backup_is_of_what_this_host_has_and_says_so(c):
     fill_tree(c.mnt(1))
     wanted = tree_of(c.mnt(1, "a"))
     c.check_equal()
+    path = os.path.join(os.path.dirname(c.dir), "backup")
+    run(PAXFS, "backup", path, "--strict", "--state", c.state(1))
     c.kill(2)
     c.kill(3)
-    path = os.path.join(os.path.dirname(c.dir), "backup")
     result = backup(c, 1, path)
     check("no majority" in result.output, "it does not say so: %s" % result)
     check(result.seconds < 20, "it took %.1f s" % result.seconds)
+    os.unlink(path)
+    check("no majority" in run(PAXFS, "backup", path, "--strict", "--state", c.state(1), expect=2).output,
+          "--strict does not name the cause")
     r = Restored(c, path).mount()
     try:
         check_same_tree(wanted, os.path.join(r.mnt, "a"))
