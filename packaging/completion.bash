@@ -3,7 +3,7 @@ _paxfs() {
     local word=${COMP_WORDS[COMP_CWORD]} before=${COMP_WORDS[COMP_CWORD - 1]} words=
     COMPREPLY=()
     case $before in
-    --state | --dir | --key-file | --token-file | --break)
+    --state | --dir | --key-file | --token-file | --break | --to)
         return # `complete -o default` completes the path
         ;;
     --durable)
@@ -23,6 +23,7 @@ _paxfs() {
                 backup restore recover dev --help --version'
             ;;
         2:member) words='ls add remove replace promote set-addr' ;;
+        2:backup) words='ls extract --state --strict' ;;
         2:config) words='get set --state' ;;
         2:keys) words='rotate' ;;
         2:leader) words='transfer' ;;
@@ -41,7 +42,7 @@ _paxfs() {
             esac
             ;;
         *:config | *:keys | *:leader | *:upgrade | *:start | *:stop | *:restart | *:compact | *:debug) words='--state' ;;
-        *:backup) words='--state --strict' ;;
+        *:backup) words='--state --strict --recursive --to' ;;
         *:mount) words='-o --update-fstab' ;;
         *:umount) words='-l' ;;
         *:status) words='--state --json --watch' ;;

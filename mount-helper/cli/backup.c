@@ -19,6 +19,7 @@
 #include "base/disk.h"
 #include "base/escape.h"
 #include "base/limits.h"
+#include "mount-helper/cli/backup_files.h"
 #include "mount-helper/cli/common/asking.h"
 #include "mount-helper/cli/common/progress.h"
 #include "mount-helper/complain.h"
@@ -34,9 +35,14 @@ enum {
 
 static const char usage[] =
     "usage: paxfs backup FILE|- [--strict] [--state DIR|MNT]\n"
+    "       paxfs backup ls FILE|- [PATH] [--recursive]\n"
+    "       paxfs backup extract FILE|- PATH --to DIR\n"
     "Write a consistent online backup to FILE, or to stdout (-). FILE is created or replaced\n"
     "atomically when the backup is complete.\n"
     "  --strict      exit with 2 if no majority confirmed that the backup is current\n"
+    "ls lists the directory or file PATH in a backup; the default is the root, /. extract copies\n"
+    "PATH into DIR with all attributes, and replaces no existing file. Neither needs a cluster.\n"
+    "Both need room for a temporary copy of the backup in $TMPDIR, by default /var/tmp.\n"
     "See also paxfs restore.\n";
 
 /* Copies from the daemon's pipe to the person's file, in a thread of its own: the daemon answers
@@ -194,16 +200,25 @@ static int to_file(const char *state_dir, const char *file)
 
 int command_backup(int argc, char **argv)
 {
-    const char *given = NULL;
+    const char *given = NULL, *to = NULL;
     char state_dir[PATH_MAX];
-    bool is_strict = false;
+    bool is_strict = false, is_recursive = false;
     const struct argument options[] = {
         {"state", .text = &given},
         {"strict", .flag = &is_strict},
+        {"recursive", .flag = &is_recursive},
+        {"to", .text = &to},
         {"help", 'h', .print = usage},
     };
     arguments_read(argc, argv, options, EXIT_FAILED);
-    if (argc - optind != 1)
+    int count = argc - optind; /* a single operand is always a file name, even "ls" */
+    char **words = argv + optind;
+    bool may_read = count > 1 && count <= 3 && !given && !is_strict;
+    if (may_read && strcmp(words[0], "ls") == 0 && !to)
+        return backup_files_list(words[1], count == 3 ? words[2] : "/", is_recursive);
+    if (may_read && strcmp(words[0], "extract") == 0 && count == 3 && to && !is_recursive)
+        return backup_files_extract(words[1], words[2], to);
+    if (count != 1 || to || is_recursive)
         usage_refuse(usage, EXIT_FAILED);
     const char *file = argv[optind];
     if (locate_state_dir(given, state_dir) < 0)

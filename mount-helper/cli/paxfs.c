@@ -55,6 +55,8 @@ static const char help[] =
     "filesystem\n\n"
     "Backup and recovery:\n"
     "  backup  FILE|- [--strict] [--state DIR|MNT]         write a consistent online backup\n"
+    "  backup  ls FILE|- [PATH] [--recursive]              list the files in a backup\n"
+    "  backup  extract FILE|- PATH --to DIR                copy files out of a backup\n"
     "  restore FILE|- --new-cluster [--listen ADDR[:PORT]] [--name NAME] [--state DIR]\n"
     "                                                      create a new cluster from a backup\n"
     "  recover --state DIR [--force-new-cluster]           recover from the loss of a majority\n\n"

@@ -23,7 +23,7 @@ struct restore {
     int fd;
     uint64_t size; /* of the file; 0: it is a pipe */
     restore_progress *progress;
-    const char *state_dir;
+    const char *state_dir; /* NULL: the backup is only unpacked */
     struct restored *out;
     char *error;
     size_t error_size;
@@ -149,6 +149,7 @@ static int take_directory(const struct restore *r)
 struct pass {
     const struct restore *restore;
     struct store_import *import; /* NULL: the backup is only checked */
+    const char *step;
     uint64_t bytes;
 };
 
@@ -157,7 +158,7 @@ static int take_bytes(void *context, const void *bytes, size_t size)
     struct pass *p = context;
     p->bytes += size;
     if (p->restore->progress)
-        p->restore->progress(p->import ? "restoring" : "checking", p->bytes, p->restore->size);
+        p->restore->progress(p->step, p->bytes, p->restore->size);
     return p->import ? store_import_write(p->import, bytes, size) : 0;
 }
 
@@ -165,7 +166,8 @@ static int take_bytes(void *context, const void *bytes, size_t size)
 static int read_in(const struct restore *r, struct store *s, struct store_import *import)
 {
     struct backup_header header;
-    struct pass pass = {.restore = r, .import = import};
+    struct pass pass = {
+        .restore = r, .import = import, .step = r->state_dir ? "restoring" : "reading"};
     int rc = backup_read(r->fd, &header, take_bytes, &pass, r->error, r->error_size);
     if (rc < 0) {
         store_import_abort(import);
@@ -192,12 +194,32 @@ static int read_in(const struct restore *r, struct store *s, struct store_import
     return rc;
 }
 
-static int fill_store(const struct restore *r, struct store *s)
+static int unpack(const struct restore *r, struct store *s)
 {
     struct store_import *import;
     int rc = store_import_begin(s, &import);
-    if (rc == 0)
-        rc = read_in(r, s, import);
+    return rc < 0 ? rc : read_in(r, s, import);
+}
+
+int restore_unpack(int fd, struct store *s, restore_progress *progress, char *error,
+                   size_t error_size)
+{
+    struct restored restored;
+    struct stat status;
+    const struct restore r = {
+        .fd = fd,
+        .size = fstat(fd, &status) == 0 && S_ISREG(status.st_mode) ? (uint64_t)status.st_size : 0,
+        .progress = progress,
+        .out = &restored,
+        .error = error,
+        .error_size = error_size};
+    error[0] = '\0';
+    return unpack(&r, s);
+}
+
+static int fill_store(const struct restore *r, struct store *s)
+{
+    int rc = unpack(r, s);
     if (rc < 0)
         return rc;
     r->out->slot = store_applied(s);
@@ -251,7 +273,7 @@ static void give_up(const struct restore *r)
 static int check_file(struct restore *r)
 {
     struct backup_header header;
-    struct pass pass = {.restore = r};
+    struct pass pass = {.restore = r, .step = "checking"};
     struct stat status;
     if (fstat(r->fd, &status) < 0)
         return -errno;

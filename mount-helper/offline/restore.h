@@ -27,4 +27,10 @@ typedef void restore_progress(const char *step, uint64_t bytes, uint64_t total);
 int restore_run(int fd, const char *state_dir, const char *name, const char *listen,
                 restore_progress *progress, struct restored *out, char *error, size_t error_size);
 
+/* Fills the new store @s with the state in the backup @fd, and changes nothing in that state.
+ * Returns 0 or -errno. If the backup is at fault, @error has a message; otherwise it is empty. */
+struct store;
+int restore_unpack(int fd, struct store *s, restore_progress *progress, char *error,
+                   size_t error_size);
+
 #endif

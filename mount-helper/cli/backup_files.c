@@ -1,0 +1,236 @@
+#include "mount-helper/cli/backup_files.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "base/escape.h"
+#include "base/exit_codes.h"
+#include "base/limits.h"
+#include "mount-helper/cli/common/progress.h"
+#include "mount-helper/complain.h"
+#include "mount-helper/offline/extract.h"
+#include "mount-helper/offline/restore.h"
+#include "mount-helper/offline/scratch.h"
+#include "mount-helper/offline/walk.h"
+
+/* An unpacked backup, and a file in it. */
+struct selection {
+    struct scratch scratch;
+    struct store *store;
+    struct store_reader *reader;
+    struct fs_attr attr;
+    char *found; /* the file's absolute path */
+};
+
+/* ---- opening a backup ---- */
+
+/* /tmp is often in memory, and too small for a backup. */
+static const char *temporary_directory(void)
+{
+    const char *dir = getenv("TMPDIR");
+    return dir && dir[0] ? dir : "/var/tmp";
+}
+
+static void complain_of_unpacking(const char *file, int rc)
+{
+    complain(
+        "backup: cannot unpack %s in %s: %s; set TMPDIR to a directory with room for a copy of "
+        "the backup",
+        file, temporary_directory(), strerror(-rc));
+}
+
+static int unpack(struct selection *s, const char *file)
+{
+    char error[1024] = "";
+    int fd = strcmp(file, "-") == 0 ? dup(STDIN_FILENO) : open(file, O_RDONLY | O_CLOEXEC);
+    if (fd < 0 || isatty(fd)) {
+        complain("backup: %s: %s; name a backup file, or use a pipe", file,
+                 fd < 0 ? strerror(errno) : "it is a terminal");
+        if (fd >= 0)
+            close(fd);
+        return -EINVAL;
+    }
+    int rc = store_open(s->scratch.path, &s->store, error, sizeof error);
+    if (rc == 0)
+        rc = restore_unpack(fd, s->store, progress_update, error, sizeof error);
+    else
+        s->store = NULL;
+    close(fd);
+    progress_erase();
+    if (rc == 0)
+        rc = store_look(s->store, &s->reader);
+    if (rc < 0 && s->store && error[0])
+        complain("backup: %s: %s", file, error);
+    else if (rc < 0)
+        complain_of_unpacking(file, rc);
+    return rc;
+}
+
+static int find(struct selection *s, const char *file, const char *path)
+{
+    s->found = malloc(strlen(path) + 2);
+    int rc = s->found ? walk_find(s->reader, path, &s->attr, s->found) : -ENOMEM;
+    if (rc == -ELOOP)
+        complain("backup: %s in %s is a symbolic link; use the path of its target, which paxfs "
+                 "backup ls shows",
+                 s->found, file);
+    else if (rc < 0)
+        complain("backup: %s in %s: %s; give the path below the mount point, as paxfs backup ls "
+                 "shows it",
+                 path, file, strerror(-rc));
+    return rc;
+}
+
+static void selection_close(struct selection *s)
+{
+    free(s->found);
+    if (s->reader)
+        store_look_end(s->reader);
+    if (s->store)
+        store_close(s->store);
+    scratch_release(&s->scratch);
+}
+
+static int selection_open(struct selection *s, const char *file, const char *path)
+{
+    *s = (struct selection){.store = NULL};
+    int rc = scratch_create(&s->scratch, temporary_directory());
+    if (rc < 0) {
+        complain_of_unpacking(file, rc);
+        return rc;
+    }
+    rc = unpack(s, file);
+    if (rc == 0)
+        rc = find(s, file, path);
+    if (rc < 0)
+        selection_close(s);
+    return rc;
+}
+
+/* ---- ls ---- */
+
+struct listing {
+    struct store_reader *reader;
+    bool is_recursive;
+    int rc;
+};
+
+static const char *mode_text(uint32_t mode, char text[11])
+{
+    text[0] = "?pc?d?b?-?l?s???"[(mode & S_IFMT) >> 12];
+    for (int i = 0; i < 9; i++)
+        text[1 + i] = mode & (0400u >> i) ? "rwx"[i % 3] : '-';
+    for (int i = 0; i < 3; i++)
+        if (mode & (04000u >> i))
+            text[3 + 3 * i] = (text[3 + 3 * i] == 'x' ? "sst" : "SST")[i];
+    text[10] = '\0';
+    return text;
+}
+
+/* A path can be longer than ESCAPED() allows. */
+static int print_escaped(const char *bytes, size_t size)
+{
+    size_t room = ESCAPE_GROWTH * size + 1;
+    char *text = strndup(bytes, size), *escaped = malloc(room);
+    int rc = text && escaped ? 0 : -ENOMEM;
+    if (rc == 0)
+        fputs(escape(text, "", escaped, room), stdout);
+    free(text);
+    free(escaped);
+    return rc;
+}
+
+static int print_entry(struct store_reader *reader, const struct walk_entry *e)
+{
+    char mode[11], when[32] = "?";
+    const char *target;
+    size_t size;
+    struct tm tm;
+    time_t seconds = extract_time(e->attr.mtime_ns).tv_sec;
+    if (gmtime_r(&seconds, &tm))
+        strftime(when, sizeof when, "%Y-%m-%dT%H:%M:%SZ", &tm);
+    printf("%s %3" PRIu32 " %5" PRIu32 " %5" PRIu32 " %12" PRIu64 " %s ",
+           mode_text(e->attr.mode, mode), e->attr.nlink, e->attr.uid, e->attr.gid, e->attr.size,
+           when);
+    int rc = print_escaped(e->path, strlen(e->path));
+    if (rc == 0 && S_ISLNK(e->attr.mode)) {
+        fputs(" -> ", stdout);
+        rc = store_readlink(reader, e->attr.ino, &target, &size);
+        if (rc == 0)
+            rc = print_escaped(target, size);
+    }
+    putchar('\n');
+    return rc;
+}
+
+static bool list_entry(void *listing, struct walk_entry *e)
+{
+    struct listing *l = listing;
+    bool is_dir = S_ISDIR(e->attr.mode);
+    if (l->rc == 0 && (e->depth > 0 || !is_dir))
+        l->rc = print_entry(l->reader, e);
+    return is_dir && (e->depth == 0 || l->is_recursive);
+}
+
+int backup_files_list(const char *file, const char *path, bool is_recursive)
+{
+    struct selection s;
+    if (selection_open(&s, file, path) < 0)
+        return EXIT_FAILED;
+    struct listing l = {.reader = s.reader, .is_recursive = is_recursive};
+    int rc = walk_tree(s.reader, &s.attr, s.found, &(struct walk_visitor){&l, list_entry, NULL});
+    if (rc == 0)
+        rc = l.rc;
+    if (rc == 0 && (fflush(stdout) != 0 || ferror(stdout)))
+        rc = errno ? -errno : -EIO;
+    if (rc < 0)
+        complain("backup: cannot list %s in %s: %s; the listing is incomplete", path, file,
+                 strerror(-rc));
+    selection_close(&s);
+    return rc < 0 ? EXIT_FAILED : EXIT_FINE;
+}
+
+/* ---- extract ---- */
+
+static void complain_of_file(const char *path, const char *action, int error)
+{
+    const char *remedy = "check the destination";
+    if (error == EEXIST)
+        remedy = "existing files are never replaced, so use an empty directory";
+    else if (error == EBADMSG)
+        remedy = "this file is corrupt in the backup, so use another backup";
+    else if ((error == EPERM || error == EACCES) && geteuid() != 0)
+        remedy = "run the command as root";
+    else if (error == EOPNOTSUPP)
+        remedy = "extract to a filesystem that supports this";
+    complain("backup: cannot %s %s: %s; %s", action, path, strerror(error), remedy);
+}
+
+int backup_files_extract(const char *file, const char *path, const char *to)
+{
+    struct selection s;
+    struct extraction x = {.on_error = complain_of_file, .on_progress = progress_update};
+    if (selection_open(&s, file, path) < 0)
+        return EXIT_FAILED;
+    int rc = extract_tree(s.reader, &s.attr, s.found, to, &x);
+    progress_erase();
+    selection_close(&s);
+    if (rc < 0) {
+        complain("backup: cannot extract %s to %s: %s; check the destination", path, to,
+                 strerror(-rc));
+        return EXIT_FAILED;
+    }
+    if (x.other_owners > 0)
+        complain("backup: warning: the owner or group of %" PRIu64
+                 " files was not restored; to restore them, run the command as root",
+                 x.other_owners);
+    printf("%s: extracted %" PRIu64 " %s, %.1f MiB%s\n", ESCAPED(to), x.files,
+           x.files == 1 ? "file" : "files", (double)x.bytes / MIB, x.errors ? ", with errors" : "");
+    return x.errors ? EXIT_FAILED : EXIT_FINE;
+}
