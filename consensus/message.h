@@ -26,7 +26,7 @@ enum message_kind {
     MESSAGE_LEASE_ASK, /* member to leader: a read lease, please (read_lease.h) */
     MESSAGE_LEASE_GRANT,
     MESSAGE_LEASE_ACK, /* holder to leader: what was proposed is pending here */
-    MESSAGE_HELD,      /* acceptor to author: votes that are not synced yet (witness.h) */
+    MESSAGE_HELD,      /* acceptor to author: votes in undecided slots (witness.h) */
     MESSAGE_KIND_COUNT
 };
 
@@ -157,6 +157,7 @@ struct message {
             struct ballot ballot; /* the sender has promised no higher one */
             uint64_t through;     /* every slot <= through is decided, or has the sender's vote at
                                      the ballot */
+            bool is_synced;       /* those votes are on the sender's disk */
         } held;
     };
 };

@@ -105,6 +105,14 @@ static struct witness_view witness_view_of(const struct paxos *p)
                                  .self = p->self};
 }
 
+static void note_author(struct paxos *p, uint32_t author, const struct pvalue *vote,
+                        const struct witness_view *v)
+{
+    witness_on_vote(&p->witness, author, vote->slot, v);
+    if (p->config.asks_sync && p->config.asks_sync(vote->command))
+        witness_on_sync_request(&p->witness, author, vote->slot, v);
+}
+
 static void note_authors(struct paxos *p, const struct message *m)
 {
     if (!p->config.is_reported || ballot_cmp(m->p2a.ballot, p->acceptor.promised) != 0)
@@ -116,7 +124,7 @@ static void note_authors(struct paxos *p, const struct message *m)
             continue;
         uint32_t author = configuration_seat(&p->configuration, offered->command->node);
         if (author < MEMBERS_MAX && p->config.is_reported(p->config.context, offered->command))
-            witness_on_vote(&p->witness, author, offered->slot, &v);
+            note_author(p, author, offered, &v);
     }
 }
 
@@ -536,6 +544,7 @@ void paxos_view(const struct paxos *p, struct paxos_view *view)
         .decided = p->replica.decided,
         .applied = p->replica.applied,
         .passed = p->witness.passed,
+        .chosen = p->witness.chosen,
         .slot_in = paxos_leads(p) ? p->leader.slot_in : 0,
         .is_serving = is_serving,
         .serving_until_ns =

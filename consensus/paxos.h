@@ -32,6 +32,8 @@ struct paxos_config {
     /* True: the author of @command waits for `held` messages about it (witness.h). NULL: no author
      * does. */
     bool (*is_reported)(void *context, const struct command *command);
+    /* True: the author of the reported @command also waits until it is chosen. May be NULL. */
+    bool (*asks_sync)(const struct command *command);
     void *context;
     bool may_have_reported; /* before the restart; see EVENT_RECOVERED */
 };
@@ -120,6 +122,7 @@ struct paxos_view {
     uint64_t applied;
     uint64_t passed; /* slots <= it are decided, or will be as paxos_command() returns them
                         (witness.h). It can go back when `promised` changes */
+    uint64_t chosen; /* at most `passed`; slots <= it keep their commands after any crashes */
     uint64_t slot_in;          /* leader: next slot to propose */
     bool is_serving;           /* leader that answers reads */
     uint64_t serving_until_ns; /* ... and may do so from `decided`, unasked, until then; else 0 */

@@ -24,6 +24,8 @@ static void follow_promise(struct witness *w, const struct witness_view *v)
     w->passed = 0;
     w->authors = 0;
     memset(w->sent, 0, sizeof w->sent);
+    w->chosen = 0;
+    w->sync_authors = 0;
 }
 
 /* ---- the acceptor ---- */
@@ -50,6 +52,16 @@ void witness_on_vote(struct witness *w, uint32_t author, uint64_t slot,
     w->authors |= bit(author);
 }
 
+void witness_on_sync_request(struct witness *w, uint32_t author, uint64_t slot,
+                             const struct witness_view *v)
+{
+    if (author != v->self && !is_needed(author, slot, v))
+        return;
+    if (!(w->sync_authors & bit(author)) || slot > w->sync_awaited[author])
+        w->sync_awaited[author] = slot;
+    w->sync_authors |= bit(author);
+}
+
 static void advance_own(struct witness *w, const struct witness_view *v)
 {
     if (w->own.through < v->decided)
@@ -60,6 +72,22 @@ static void advance_own(struct witness *w, const struct witness_view *v)
             return;
         w->own.through++;
     }
+}
+
+static void report_after_sync(struct witness *w, const struct witness_view *v, struct outbox *o)
+{
+    uint32_t due = 0;
+    for (uint32_t left = w->sync_authors; left != 0; left &= left - 1) {
+        uint32_t author = (uint32_t)__builtin_ctz(left);
+        due |= w->own.through >= w->sync_awaited[author] ? bit(author) : 0;
+    }
+    w->sync_authors &= ~due;
+    if (w->own.through == v->decided)
+        return;
+    struct message m = {
+        .kind = MESSAGE_HELD,
+        .held = {.ballot = w->own.ballot, .through = w->own.through, .is_synced = true}};
+    outbox_send_after_persists(o, due & o->everyone, &m);
 }
 
 void witness_flush(struct witness *w, const struct witness_view *v, struct outbox *o)
@@ -77,16 +105,35 @@ void witness_flush(struct witness *w, const struct witness_view *v, struct outbo
                             .held = {.ballot = w->own.ballot, .through = w->own.through}};
         outbox_send(o, bit(author), &m);
     }
+    report_after_sync(w, v, o);
 }
 
 /* ---- the author ---- */
 
-void witness_on_report(struct witness *w, uint32_t from, const struct message *m)
+static void keep_best(struct witness_report *known, const struct message *m)
 {
-    struct witness_report *known = &w->reports[from];
     int order = ballot_cmp(m->held.ballot, known->ballot);
     if (order > 0 || (order == 0 && m->held.through > known->through))
         *known = (struct witness_report){.ballot = m->held.ballot, .through = m->held.through};
+}
+
+void witness_on_report(struct witness *w, uint32_t from, const struct message *m)
+{
+    keep_best(&w->reports[from], m);
+    if (m->held.is_synced)
+        keep_best(&w->synced[from], m);
+}
+
+static bool is_synced(const struct witness *w, uint64_t slot, const struct witness_view *v)
+{
+    uint32_t disks = 0;
+    for (uint32_t member = 0; member < MEMBERS_MAX; member++) {
+        const struct witness_report *synced = &w->synced[member];
+        if (synced->through >= slot && ballot_cmp(synced->ballot, w->own.ballot) == 0)
+            disks |= bit(member);
+    }
+    return (disks & bit(v->self)) &&
+           configuration_is_majority(disks, configuration_voters(v->configuration, slot));
 }
 
 static bool has_majority(const struct witness *w, uint64_t slot, const struct witness_view *v)
@@ -110,4 +157,8 @@ void witness_advance(struct witness *w, const struct witness_view *v)
         w->passed = v->decided;
     while (w->passed < w->own.through && has_majority(w, w->passed + 1, v))
         w->passed++;
+    if (w->chosen < v->decided)
+        w->chosen = v->decided;
+    while (w->chosen < w->passed && is_synced(w, w->chosen + 1, v))
+        w->chosen++;
 }

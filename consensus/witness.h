@@ -11,6 +11,11 @@
  * that ballot. A passed slot will be decided with the command that the author holds. Decisions
  * never rest on a report. Reports are not resent: the author then waits for the decision.
  *
+ * A command can also ask for a sync. Each acceptor that reports it, and the author itself, then
+ * sends a second report, `is_synced`, which leaves only when the votes are on disk. A passed slot
+ * is *chosen* when all earlier slots are, and it is either decided, or a majority that includes the
+ * author has sent such a report for it at the author's ballot. No crash can change a chosen slot.
+ *
  * A restarted voter may have forgotten a vote that it reported. It therefore takes no part in
  * phase 1 until a command that it first submitted after the restart is decided, because every slot
  * that it reported precedes that one. If no leader exists, a majority is faulty, and the voter
@@ -38,11 +43,14 @@ struct witness {
     uint32_t authors;              /* mask of members that wait for a report */
     uint64_t awaited[MEMBERS_MAX]; /* per author: the last of its slots that needs a report */
     uint64_t sent[MEMBERS_MAX];    /* per author: `through` of the last report at this ballot */
+    uint32_t sync_authors;         /* mask of members that wait for a synced report */
+    uint64_t sync_awaited[MEMBERS_MAX]; /* per author: the last of its slots that asks for one */
 
     /* The author's side. A report may outlive its sender's membership: it ends within WINDOW slots
      * of the removal, and the next node with that member index votes only on later slots. */
     struct witness_report reports[MEMBERS_MAX]; /* the best report of each other member */
-    uint64_t passed;                            /* valid for own.ballot */
+    struct witness_report synced[MEMBERS_MAX];  /* the best synced report of each member */
+    uint64_t passed, chosen;                    /* valid for own.ballot */
 };
 
 /* The parts of the node's state that the witness reads. */
@@ -64,9 +72,12 @@ bool witness_must_recover(const struct configuration *c, struct ballot promised,
 /* The member @author waits for a report of the vote in @slot. */
 void witness_on_vote(struct witness *w, uint32_t author, uint64_t slot,
                      const struct witness_view *v);
+/* After witness_on_vote(): the command in @slot asks for a sync. */
+void witness_on_sync_request(struct witness *w, uint32_t author, uint64_t slot,
+                             const struct witness_view *v);
 void witness_on_report(struct witness *w, uint32_t from, const struct message *m);
 
-/* Updates `own` and `passed`. To be called after every event. */
+/* Updates `own`, `passed` and `chosen`. To be called after every event. */
 void witness_advance(struct witness *w, const struct witness_view *v);
 /* Sends the reports that are due: at most MEMBERS_MAX SENDs. */
 void witness_flush(struct witness *w, const struct witness_view *v, struct outbox *o);

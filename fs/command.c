@@ -35,6 +35,7 @@ enum {
     IS_MADE_AHEAD = 1 << 21, /* it can be, within an FS_AHEAD */
     INO_IS_TERM = 1 << 22,
     MAY_HAVE_GROUPS = 1 << 23, /* after all other fields, and only if there are any */
+    MAY_ASK_SYNC = 1 << 28, /* after all other fields, and only if it does: flags(FS_ASKS_SYNC) */
     /* Groups that are as one. */
     HAS_LOCKED = HAS_INO | NEEDS_INO | HAS_LOCK,
     HAS_NODE = HAS_NONCE | NEEDS_NONCE,
@@ -69,7 +70,7 @@ static const struct layout {
     [FS_SETXATTR] = {"setxattr",
                      IS_MADE_AHEAD | HAS_INO | HAS_NAME | HAS_FLAGS | HAS_DATA | NAME_IS_XATTR},
     [FS_REMOVEXATTR] = {"removexattr", IS_MADE_AHEAD | HAS_INO | HAS_NAME | NAME_IS_XATTR},
-    [FS_FORGET] = {"forget", HAS_INOS},
+    [FS_FORGET] = {"forget", HAS_INOS | MAY_ASK_SYNC},
     [FS_REAP] = {"reap", HAS_SIZE},
     [FS_SESSION_OPEN] = {"session-open", HAS_NONCE},
     [FS_VERIFY] = {"verify", HAS_NONCE},
@@ -90,13 +91,14 @@ static const struct layout {
     [FS_LOCK_BREAK] = {"lock-break", HAS_INO | NEEDS_INO | HAS_NONCE},
     [FS_LOCK_STANDS] = {"lock-stands", HAS_INO | NEEDS_INO | HAS_NONCE},
     [FS_TMPFILE] = {"tmpfile", HAS_PARENT | HAS_MODE},
-    [FS_COPY] = {"copy", HAS_INO | HAS_OFFSET | HAS_SIZE | HAS_FLAGS | HAS_SOURCE | MAY_HAVE_GROUPS},
+    [FS_COPY] = {"copy",
+                 HAS_INO | HAS_OFFSET | HAS_SIZE | HAS_FLAGS | HAS_SOURCE | MAY_HAVE_GROUPS},
     [FS_READ] = {"read", HAS_INOS},
     [FS_SET_ACL] = {"set-acl", IS_MADE_AHEAD | HAS_INO | HAS_FLAGS | HAS_DATA},
     [FS_FOLLOW_CLOCKS] = {"follow-clocks", HAS_SIZE, LEVEL_SECOND},
     [FS_RAISE_LEVEL] = {"raise-level", HAS_DATA},
     [FS_CLAIM] = {"claim", HAS_INO | NEEDS_INO | HAS_OFFSET | HAS_SIZE, LEVEL_THIRD},
-    [FS_AHEAD] = {"ahead", HAS_NUMBERED | HAS_DATA, LEVEL_THIRD},
+    [FS_AHEAD] = {"ahead", HAS_NUMBERED | HAS_DATA | MAY_ASK_SYNC, LEVEL_THIRD},
     [FS_YIELD] = {"yield", HAS_NUMBERED, LEVEL_THIRD},
     [FS_WANT] = {"want", HAS_TERM | HAS_PARENT, LEVEL_THIRD},
     [FS_END] = {"end", HAS_NUMBERED, LEVEL_THIRD},
@@ -138,8 +140,16 @@ uint32_t fs_op_level(enum fs_op op)
     return l ? l->level : 0;
 }
 
+bool fs_command_asks_sync(const struct fs_command *c)
+{
+    const struct layout *l = layout_of(c->op);
+    return l && (l->has & MAY_ASK_SYNC) && c->flags == FS_ASKS_SYNC;
+}
+
 uint32_t fs_command_level(const struct fs_command *c)
 {
+    if (fs_command_asks_sync(c))
+        return LEVEL_FIFTH;
     bool is_fourth = (c->lock.flags & FS_LOCK_PROBE) || (c->set & FS_SET_AS_OWNER) ||
                      (c->op == FS_SET_ACL && (c->flags & FS_ACL_AS_OWNER)) || c->group_count;
     return is_fourth ? LEVEL_FOURTH : fs_op_level(c->op);
@@ -217,6 +227,8 @@ static void put_fields(struct writer *w, const struct fs_command *c, unsigned ha
         write_u32(w, c->group_count);
         write_bytes(w, c->groups, (size_t)c->group_count * 4);
     }
+    if (fs_command_asks_sync(c))
+        write_u32(w, c->flags);
 }
 
 size_t fs_command_encode(const struct fs_command *c, void *bytes, size_t room)
@@ -311,6 +323,10 @@ static void get_fields(struct cursor *r, struct fs_command *c, unsigned has)
         if (c->group_count == 0 || c->group_count > FS_GROUPS_MAX)
             r->failed = true;
         c->groups = cursor_bytes(r, (size_t)c->group_count * 4);
+    }
+    if ((has & MAY_ASK_SYNC) && r->left > 0) {
+        c->flags = cursor_u32(r);
+        r->failed |= c->flags != FS_ASKS_SYNC;
     }
 }
 

@@ -102,6 +102,9 @@ enum fs_op {
 };
 
 enum { READY_SIZE = 16 }; /* bytes of a member in the data of FS_RAISE_LEVEL */
+/* The flags of an FS_AHEAD, or of an FS_FORGET as a no-op, from LEVEL_FIFTH on: the author waits
+ * until the slot is chosen (consensus/witness.h). Apply ignores them. */
+enum { FS_ASKS_SYNC = 1 };
 /* Bytes of data in an FS_AHEAD: any change fits that FUSE can ask for. */
 enum { AHEAD_DATA_MAX = COMMAND_SIZE_MAX - 64 };
 
@@ -228,6 +231,7 @@ const char *fs_op_name(enum fs_op op);
 uint32_t fs_op_level(enum fs_op op);
 /* The same for @c, including its flags and optional fields. */
 uint32_t fs_command_level(const struct fs_command *c);
+bool fs_command_asks_sync(const struct fs_command *c);
 
 /* The effect of a command, on which all replicas agree. */
 struct fs_outcome {

@@ -29,6 +29,7 @@ struct passing {
     struct barrier_position barrier;     /* the changes that it waits for */
     struct request **list, *prev, *next; /* the list in which it waits; NULL: none */
     bool has_waited;
+    bool expects_fsync;        /* a write that an fsync will probably follow */
     bool is_inherited;         /* the previous daemon had submitted it as a synchronous change */
     bool is_buffered;          /* its own change is the last one that `barrier` covers */
     struct fs_outcome outcome; /* computed in the write buffer */
@@ -47,7 +48,7 @@ struct request {
     bool awaits_terms; /* a change that is not patient, and yet is kept where another host has
                           claimed what it looks at; the caller's */
     bool is_durable; /* a majority is to have it on disk when it ends; the caller's */
-    uint64_t synced_ino; /* of an fsync; the caller's */
+    uint64_t synced_ino; /* of an fsync; 0: a barrier that waits for apply; the caller's */
     bool was_ahead;  /* it was made ahead of the log, and ends before its slot; the node's */
     bool holds_changes; /* a read that keeps write-behind waiting until it has run; the node's */
     struct passing passing;

@@ -64,6 +64,7 @@ static int make_driver(struct node *n)
                                   .is_blank = recovery_is_blank(n),
                                   .asks_majority = h->config.asks_majority,
                                   .is_reported = is_reported,
+                                  .asks_sync = sync_delay_is_ended_by,
                                   .context = h,
                                   .may_have_reported = may_have_reported(n)};
     struct paxos_recovered recovered = {.promised = n->recovered.promised,

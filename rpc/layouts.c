@@ -172,6 +172,7 @@ static const struct field lease_ack[] = {
 static const struct field held[] = {
     {BALLOT, AT(paxos.held.ballot)},
     {U64, AT(paxos.held.through)},
+    {BOOL, AT(paxos.held.is_synced), .level = LEVEL_FIFTH},
 };
 
 /* ---- messages of the transport and the node ---- */

@@ -10,17 +10,18 @@ static uint32_t bit(uint32_t member)
 }
 
 void send_delay_on_report(struct send_delay *d, const struct configuration *c, uint32_t self,
-                          uint32_t from, uint64_t through)
+                          uint32_t from, uint64_t through, bool is_synced)
 {
-    if (through < d->through || !(c->voters & bit(from)))
+    struct report_race *race = is_synced ? &d->synced : &d->held;
+    if (through < race->through || from == self || !(c->voters & bit(from)))
         return;
-    if (through > d->through)
-        *d = (struct send_delay){.through = through, .quickest = d->quickest};
-    if (configuration_is_majority(d->reported | bit(self), c->voters))
+    if (through > race->through)
+        *race = (struct report_race){.through = through, .quickest = race->quickest};
+    if (configuration_is_majority(race->reported | bit(self), c->voters))
         return;
-    d->reported |= bit(from);
-    if (configuration_is_majority(d->reported | bit(self), c->voters))
-        d->quickest = d->reported;
+    race->reported |= bit(from);
+    if (configuration_is_majority(race->reported | bit(self), c->voters))
+        race->quickest = race->reported;
 }
 
 /* The leader knows which voters are quick only for its own changes. */
@@ -33,7 +34,9 @@ static uint32_t needed_for(const struct send_delay *d, const struct configuratio
     if (author == MEMBERS_MAX)
         return EVERYONE;
     uint32_t voters = configuration_voters(c, proposal->slot);
-    uint32_t first = bit(self) | (author == self ? d->quickest : bit(author));
+    const struct report_race *race =
+        sync_delay_is_ended_by(proposal->command) ? &d->synced : &d->held;
+    uint32_t first = bit(self) | (author == self ? race->quickest : bit(author));
     return configuration_is_majority(first, voters) ? first : first | voters;
 }
 

@@ -6,7 +6,13 @@ bool sync_delay_applies(const struct command *command)
 {
     struct fs_command c;
     return !command_is_noop(command) && fs_command_decode(command->bytes, command->size, &c) == 0 &&
-           c.op == FS_AHEAD;
+           (c.op == FS_AHEAD || fs_command_asks_sync(&c));
+}
+
+bool sync_delay_is_ended_by(const struct command *command)
+{
+    struct fs_command c;
+    return fs_command_decode(command->bytes, command->size, &c) == 0 && fs_command_asks_sync(&c);
 }
 
 void sync_delay_add(struct sync_delay *d, const struct command *command, uint64_t now_ns)

@@ -4,7 +4,7 @@
  * be wasted. Every host therefore keeps such votes in memory until enough have accumulated or the
  * oldest is SYNC_DELAY_NS old. Any other record is synced immediately, together with the votes
  * before it. This is only an optimization: a vote counts for a decision after its sync, as always.
- * A host that does wait for the decision, as in fsync, submits a no-op to end the delay.
+ * A host that does wait, as in fsync, ends the delay with a no-op or a flag on its change.
  *
  * Pure; owned by the loop. */
 #ifndef FS_SYNC_DELAY_H
@@ -25,8 +25,10 @@ struct sync_delay {
     bool is_urgent;    /* another record is among them */
 };
 
-/* True: @command is a write-behind change. */
+/* True: @command is a write-behind change, or asks for the sync of such changes. */
 bool sync_delay_applies(const struct command *command);
+/* True: @command asks for a sync (early_sync.h). That does not end the delay of messages. */
+bool sync_delay_is_ended_by(const struct command *command);
 
 /* A vote for @command was appended, and sync_delay_applies() to it. */
 void sync_delay_add(struct sync_delay *d, const struct command *command, uint64_t now_ns);

@@ -1,9 +1,8 @@
 /* fs/writebehind/synced_files.h: detects files that are synced after every write, such as journals.
  *
- * Write-behind only slows such a program down: the write waits for one round trip, and the fsync
- * for a second round trip and the disks. A synchronous write waits for one round trip and the
- * disks, and leaves nothing for the fsync to do. A wrong guess costs time and nothing else.
- * Pure. */
+ * The write of such a program would wait for one round trip, and the fsync for a second round trip
+ * and the disks. The sync therefore begins with the write, which asks for it (early_sync.h) or is
+ * synchronous. A wrong guess costs time and nothing else. Pure. */
 #ifndef FS_SYNCED_FILES_H
 #define FS_SYNCED_FILES_H
 

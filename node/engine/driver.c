@@ -26,6 +26,7 @@ struct driver {
     struct held_list to_self;         /* wait for their turn */
     struct paxos_config config;
     struct sync_delay delay;          /* records since the last commit */
+    struct sync_delay unsent;         /* votes since the delayed messages last left */
     struct send_delay fan_out;
     struct gathering gathering;       /* decided slots that the store's thread has not got */
     struct paxos_view view;
@@ -77,11 +78,11 @@ static bool is_reported(const struct driver *d, const struct command *command)
     return d->config.is_reported && d->config.is_reported(d->config.context, command);
 }
 
-/* The members for which @m may wait until the next sync of the log begins. */
+/* The members for which @m may wait until the current batch of votes ends. */
 static uint32_t may_wait(const struct driver *d, const struct message *m)
 {
     if (m->kind == MESSAGE_LEASE_ACK) /* only the decision needs it */
-        return d->delay.votes > 0 && !d->delay.is_urgent ? UINT32_MAX : 0;
+        return d->unsent.votes > 0 && !d->unsent.is_urgent ? UINT32_MAX : 0;
     if (m->kind != MESSAGE_P2A || !is_reported(d, m->p2a.pvalues[0].command))
         return 0;
     return ~send_delay_needed(&d->fan_out, &d->view.configuration, d->self, m);
@@ -180,10 +181,13 @@ static void perform_persist(struct driver *d, const struct persist *persist)
         pending_put(d->edges.pending, persist->pvalue.slot, persist->pvalue.command);
     }
     wal_thread_append(d->edges.wal_thread, persist);
-    if (persist->kind == PERSIST_ACCEPT && is_reported(d, persist->pvalue.command))
+    if (persist->kind == PERSIST_ACCEPT && is_reported(d, persist->pvalue.command)) {
         sync_delay_add(&d->delay, persist->pvalue.command, d->now_ns);
-    else if (persist->kind != PERSIST_DECIDED || persist->must_last)
-        d->delay.is_urgent = true;
+        sync_delay_add(&d->unsent, persist->pvalue.command, d->now_ns);
+        d->delay.is_urgent |= sync_delay_is_ended_by(persist->pvalue.command);
+    } else if (persist->kind != PERSIST_DECIDED || persist->must_last) {
+        d->delay.is_urgent = d->unsent.is_urgent = true;
+    }
     d->persisted = persist->number;
 }
 
@@ -235,7 +239,8 @@ static void step(struct driver *d, struct event *event)
                            d->now_ns);
     if (event->kind == EVENT_MESSAGE && event->message.message->kind == MESSAGE_HELD)
         send_delay_on_report(&d->fan_out, &d->view.configuration, d->self, event->message.from,
-                             event->message.message->held.through);
+                             event->message.message->held.through,
+                             event->message.message->held.is_synced);
     paxos_step(d->paxos, event, &d->effects);
     paxos_view(d->paxos, &d->view);
     d->self = configuration_seat(&d->view.configuration, d->node);
@@ -281,10 +286,12 @@ void driver_flush(struct driver *d)
     do { /* what a node says to itself may be all that the next flush waits for */
         step(d, &flush);
     } while (deliver_to_self(d));
-    if (!sync_delay_take(&d->delay, d->now_ns))
-        return;
-    wal_thread_commit(d->edges.wal_thread);
-    transport_send_delayed(d->edges.transport);
+    if (sync_delay_take(&d->unsent, d->now_ns)) {
+        transport_send_delayed(d->edges.transport);
+        d->delay.is_urgent = true; /* the decision of that batch needs these votes */
+    }
+    if (sync_delay_take(&d->delay, d->now_ns))
+        wal_thread_commit(d->edges.wal_thread);
 }
 
 void driver_on_durable(struct driver *d, uint64_t number)

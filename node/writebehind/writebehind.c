@@ -128,18 +128,24 @@ static bool confirm(struct writebehind *w)
     return true;
 }
 
-void writebehind_on_view(struct writebehind *w, const struct paxos_view *view)
+static bool scan_passed(struct writebehind *w, const struct paxos_view *view)
 {
     if (!atomic_load(&w->has_unconfirmed))
-        return;
+        return false;
     if (!atomic_exchange(&w->may_rescan, false) && view->passed == w->passed)
-        return;
+        return false;
     w->passed = view->passed;
     pthread_mutex_lock(&w->lock);
     scan(w, view);
     bool has_confirmed = confirm(w);
     pthread_mutex_unlock(&w->lock);
-    if (has_confirmed)
+    return has_confirmed;
+}
+
+void writebehind_on_view(struct writebehind *w, const struct paxos_view *view)
+{
+    bool has_confirmed = scan_passed(w, view);
+    if (writebehind_scan_chosen(w, view) || has_confirmed)
         writebehind_continue(w);
 }
 

@@ -42,8 +42,8 @@ void writebehind_free(struct writebehind *w);
 
 /* ---- requests; any thread ---- */
 
-/* As clients_submit() and clients_cancel(). A request without bytes is an fsync: it ends once all
- * earlier changes are applied. */
+/* As clients_submit() and clients_cancel(). A request without bytes is a barrier: it ends once all
+ * earlier changes are applied, or, if it is an fsync, once they are chosen. */
 void writebehind_submit(struct writebehind *w, struct request *r);
 void writebehind_cancel(struct writebehind *w, struct request *r);
 /* The kernel will resend no more requests of the previous daemon. */

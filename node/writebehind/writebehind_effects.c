@@ -64,6 +64,9 @@ static void send_changes(struct writebehind *w, const struct claimer_effect *e)
         int rc = write_buffer_command(w->buffer, number, &c.data, &size);
         ASSERT(rc == 0);
         c.data_size = (uint32_t)size;
+        const struct barrier_position *requested = &w->early_sync.requested;
+        if (requested->generation == e->generation && requested->number == number)
+            c.flags = FS_ASKS_SYNC;
         writebehind_send(w, &c);
     }
 }

@@ -5,6 +5,7 @@
 
 #include "fs/writebehind/claimer.h"
 #include "fs/writebehind/confirmation.h"
+#include "fs/writebehind/early_sync.h"
 #include "fs/writebehind/synced_files.h"
 #include "node/writebehind/writebehind.h"
 
@@ -28,18 +29,21 @@ struct writebehind {
     _Atomic uint64_t changes;
     _Atomic bool may_read_own, is_allowed, is_stopped;
     _Atomic bool has_unconfirmed;
+    _Atomic bool awaits_chosen;   /* the changes of the last sync request are not chosen yet */
     _Atomic bool may_rescan;      /* `applied` has changed since the last scan */
     _Atomic bool waits_for_reads; /* a change waits because of reads_hold_changes() */
 
     /* Loop thread. */
     uint64_t passed;      /* the slot up to which the last scan could go */
+    uint64_t chosen_slot; /* likewise for the scan of chosen slots */
     struct ballot ballot; /* at which `scanned` is valid */
     bool is_stop_announced;
 
     pthread_mutex_t lock; /* of the following fields */
     bool is_closed;
     struct claimer claimer;
-    struct confirmation applied, scanned;
+    struct confirmation applied, scanned, chosen;
+    struct early_sync early_sync;
     struct synced_files synced_files;
     /* The last removal from the buffer, if that failed. No directory is claimed until it has
      * succeeded: in a later generation, the next daemon would count those changes as lost. */
@@ -51,7 +55,7 @@ struct writebehind {
 
     struct request *waiting;     /* may use write-behind after the next event */
     struct request *unconfirmed; /* have an outcome that rests on unconfirmed changes; in order */
-    struct request *behind;      /* wait until the changes before them are applied */
+    struct request *behind;      /* wait until the changes before them are applied, or chosen */
 
     struct writebehind_view totals;
     uint64_t made_ns[CLAIMER_QUEUE_MAX]; /* when change n was made, at n % CLAIMER_QUEUE_MAX */
@@ -74,6 +78,15 @@ void writebehind_retry_removal(struct writebehind *w);
 void writebehind_send(struct writebehind *w, const struct fs_command *c);
 /* Records a loss and stops the mount. */
 void writebehind_lose(struct writebehind *w, uint64_t generation, uint64_t first, uint64_t last);
+
+/* ---- writebehind_fsync.c ---- */
+
+/* True: fsync may return once the changes are chosen, before they are applied. */
+bool writebehind_syncs_early(struct writebehind *w);
+/* Records a sync request for the changes that @barrier covers. False: there is one already. */
+bool writebehind_request_sync(struct writebehind *w, struct barrier_position barrier);
+/* Loop thread, without the lock. True: more changes are chosen. */
+bool writebehind_scan_chosen(struct writebehind *w, const struct paxos_view *view);
 
 /* ---- writebehind_requests.c ---- */
 

@@ -92,6 +92,8 @@ static int commit(struct writebehind *w, const struct request *r, uint64_t time_
     w->made_ns[w->claimer.queue.last % CLAIMER_QUEUE_MAX] = now_ns;
     w->totals.changes_total++;
     w->totals.bytes_total += size;
+    if (r->passing.expects_fsync)
+        (void)writebehind_request_sync(w, claimer_barrier(&w->claimer));
     writebehind_perform(w, &out);
     return 0;
 }
@@ -182,12 +184,23 @@ static enum claimer_path try_write_behind(struct writebehind *w, struct request 
 
 /* ---- synchronous changes and fsync ---- */
 
+static struct step await_chosen(struct writebehind *w, struct request *r)
+{
+    if (early_sync_covers(&w->early_sync, r->passing.barrier))
+        return end_with(0);
+    if (writebehind_request_sync(w, r->passing.barrier))
+        writebehind_send(w, &(struct fs_command){.op = FS_FORGET, .flags = FS_ASKS_SYNC});
+    return wait_in(&w->behind, r);
+}
+
 static struct step await_barrier(struct writebehind *w, struct request *r)
 {
     if (is_refused(w, r))
         return end_with(-EIO);
     if (!claimer_is_queued(&w->claimer, r->passing.barrier))
         return r->bytes ? (struct step){STEP_SUBMIT, 0} : end_with(0);
+    if (!r->bytes && r->synced_ino && writebehind_syncs_early(w))
+        return await_chosen(w, r);
     struct claimer_effects out = {.count = 0};
     claimer_hurry(&w->claimer, r->passing.barrier, &out);
     writebehind_perform(w, &out);
@@ -235,12 +248,15 @@ static void on_submitted_end(struct request *r, int error, const struct fs_outco
 
 /* ---- steps ---- */
 
-/* Behind queued changes, a synchronous write would wait for the disks twice. */
-static bool is_about_to_be_synced(struct writebehind *w, const struct request *r,
-                                  const struct fs_command *c)
+/* A write that an fsync will follow starts the sync itself: it asks for one, or it is synchronous.
+ * True: the latter. Behind queued changes, a synchronous write would wait for the disks twice. */
+static bool anticipate_fsync(struct writebehind *w, struct request *r, const struct fs_command *c)
 {
-    return c->op == FS_WRITE && !r->passing.has_waited &&
-           synced_files_on_write(&w->synced_files, c->ino) && write_buffer_is_empty(w->buffer);
+    if (c->op != FS_WRITE || r->passing.has_waited ||
+        !synced_files_on_write(&w->synced_files, c->ino))
+        return false;
+    r->passing.expects_fsync = c->data_size <= EARLY_SYNC_WRITE_MAX && writebehind_syncs_early(w);
+    return !r->passing.expects_fsync && write_buffer_is_empty(w->buffer);
 }
 
 static struct step start(struct writebehind *w, struct request *r)
@@ -255,13 +271,14 @@ static struct step start(struct writebehind *w, struct request *r)
         return wait_in(&w->waiting, r);
     if (!r->bytes) {
         synced_files_on_fsync(&w->synced_files, r->synced_ino);
+        early_sync_on_fsync(&w->early_sync);
         r->passing.barrier = claimer_barrier(&w->claimer);
         r->passing.outcome = (struct fs_outcome){.error = 0};
         return await_barrier(w, r);
     }
     if (fs_command_decode(r->bytes, r->size, &c) < 0)
         return end_with(-EBADMSG);
-    if (is_about_to_be_synced(w, r, &c)) {
+    if (anticipate_fsync(w, r, &c)) {
         d = dependencies_find_in_store(w->edges.store, &c);
         d.dir = 0; /* no reason to claim it */
         return begin_synchronous(w, r, &d);

@@ -51,6 +51,13 @@ static void pass_all(void)
     sim_view(sim.proposed);
 }
 
+static void choose_all(void)
+{
+    pass_all();
+    sim_decide(sim.proposed);
+    sim_view(sim.proposed);
+}
+
 static void apply_proposed(void)
 {
     sim_decide(sim.proposed);
@@ -77,13 +84,49 @@ static void finish_with(const struct sim_call *c)
     cr_expect_eq(sim.seen.losses, 0);
 }
 
-Test(rule, a_change_returns_when_its_slot_passes_and_fsync_when_it_is_applied)
+Test(rule, a_change_returns_when_its_slot_passes_and_fsync_when_it_is_chosen)
 {
     returned_change();
     struct sim_call *fsync = call(SIM_FSYNC);
     pass_all();
     cr_expect_not(fsync->ended);
+    choose_all();
+    cr_expect_eq(sim.seen.early_syncs, 1);
     finish_with(fsync);
+}
+
+Test(rule, fsync_fails_if_its_change_is_chosen_behind_the_end_of_the_generation)
+{
+    returned_change();
+    struct sim_call *fsync = call(SIM_FSYNC);
+    sim_forget();
+    sim_propose_end();
+    choose_all();
+    cr_expect_not(fsync->ended);
+    sim_finish();
+    cr_expect_eq(fsync->error, EIO);
+}
+
+Test(rule, a_synchronous_change_waits_for_apply_although_earlier_changes_are_chosen)
+{
+    returned_change();
+    call(SIM_FSYNC);
+    choose_all();
+    struct sim_call *durable = call(SIM_DURABLE);
+    cr_expect_not_null(durable->request.passing.list);
+    finish_with(durable);
+}
+
+Test(rule, a_write_that_an_fsync_will_follow_asks_for_the_sync_itself)
+{
+    for (int i = 0; i < 3; i++) {
+        returned_change();
+        struct sim_call *fsync = call(SIM_FSYNC);
+        cr_expect_eq(sim.sent_count, i < 2, "only the first two need a no-op");
+        choose_all();
+        cr_expect(fsync->ended);
+    }
+    sim_finish();
 }
 
 Test(rule, a_change_that_overtakes_its_predecessor_is_not_confirmed)
@@ -474,7 +517,7 @@ static void run_all(bool forgets)
     const char *given = getenv("PAXFS_SEED"), *histories = getenv("PAXFS_HISTORIES");
     uint64_t seed = given ? strtoull(given, NULL, 0) : clock_wall_ns();
     uint64_t count = histories ? strtoull(histories, NULL, 0) : given ? 1 : HISTORIES;
-    uint64_t early = 0, errors = 0, held_reads = 0, resent = 0, losses = 0;
+    uint64_t early = 0, errors = 0, held_reads = 0, resent = 0, losses = 0, early_syncs = 0;
     for (uint64_t i = 0; i < count; i++) {
         fprintf(stderr, "writebehind seed=0x%" PRIx64 "\n", seed + i);
         run(seed + i, forgets);
@@ -483,11 +526,12 @@ static void run_all(bool forgets)
         held_reads += sim.seen.held_reads;
         resent += sim.seen.resent;
         losses += sim.seen.losses;
+        early_syncs += sim.seen.early_syncs;
     }
     fprintf(stderr,
             "early=%" PRIu64 " errors=%" PRIu64 " held_reads=%" PRIu64 " resent=%" PRIu64
-            " losses=%" PRIu64 "\n",
-            early, errors, held_reads, resent, losses);
+            " losses=%" PRIu64 " early_syncs=%" PRIu64 "\n",
+            early, errors, held_reads, resent, losses, early_syncs);
     if (count >= HISTORIES)
         cr_expect(early > 100 && errors > 0 && held_reads > 0 && resent > 0, "too little happened");
 }

@@ -1004,6 +1004,7 @@ static void add_counts(struct cluster_counts *to, const struct cluster_counts *f
     to->reopened += from->reopened;
     to->resubmitted += from->resubmitted;
     to->passed_early += from->passed_early;
+    to->chosen_early += from->chosen_early;
     to->votes_dropped += from->votes_dropped;
     to->passed_lost += from->passed_lost;
 }
@@ -1019,6 +1020,7 @@ static bool run_history(uint64_t seed, const struct profile *profile, bool trace
         h.faults &= (uint32_t)prng_next(&h.prng);
     struct cluster_options options = choose_options(&h, trace);
     h.late_ns_max = options.spike_permille ? options.spike_ns : 0;
+    options.asks_syncs = options.reports_votes && (seed >> 8 & 1); /* in half of a sweep */
     h.c = cluster_new(&options);
     if (h.faults & (1 << MUFFLE | 1 << STRAND_PASSED)) {
         h.late_ns_max += LATE_NS_MAX;
@@ -1114,6 +1116,7 @@ static bool report_held(const struct totals *totals)
            " slots passed before their decision, %" PRIu64 " reported votes were dropped, %" PRIu64
            " passed slots were lost in the residual case\n",
            histories, k->passed_early, k->votes_dropped, k->passed_lost);
+    printf("sim: %" PRIu64 " slots were found chosen before their decision\n", k->chosen_early);
     if (histories < HISTORIES_MIN || (k->passed_early >= histories * PASSED_PER_HISTORY_MIN &&
                                       k->votes_dropped >= histories / HISTORIES_PER_DROP_MAX))
         return true;

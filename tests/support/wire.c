@@ -82,6 +82,7 @@ static void fill_held(struct message *m, struct prng r)
 {
     m->held.ballot = any_ballot(&r);
     m->held.through = any_u64(&r);
+    m->held.is_synced = prng_below(&r, 2);
 }
 
 static void fill_paxos(struct wire_samples *s, struct message *m, uint32_t count, struct prng *r)
@@ -550,7 +551,8 @@ static bool same_paxos(const struct message *a, const struct message *b)
     case MESSAGE_LEASE_ACK:
         return same_lease(a, b);
     case MESSAGE_HELD:
-        return same_ballot(a->held.ballot, b->held.ballot) && a->held.through == b->held.through;
+        return same_ballot(a->held.ballot, b->held.ballot) && a->held.through == b->held.through &&
+               a->held.is_synced == b->held.is_synced;
     case MESSAGE_KIND_COUNT:
         break;
     }

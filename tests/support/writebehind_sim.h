@@ -7,7 +7,8 @@
  *   - A change returns only after the reference has applied it, and with the outcome it had there.
  *   - No change is applied twice, or after a failure, or while an earlier returned one is missing.
  *   - An error or a read shows a state that the reference had during the call.
- *   - fsync returns only after all earlier changes are decided.
+ *   - fsync returns only after all earlier changes are decided. The host sees a decided slot as
+ *     chosen, and may reply before it has applied the slot.
  *   - A loss is recorded exactly if sim_forget() took a confirmed change away; all calls then fail.
  *
  * A failed check aborts the program. Link with --wrap=clock_now_ns,--wrap=mdb_txn_commit. */
@@ -89,7 +90,7 @@ struct sim {
     uint64_t call_count, first_open;
 
     struct {
-        uint64_t buffered, early, errors, held_reads, resent, losses;
+        uint64_t buffered, early, errors, held_reads, resent, losses, early_syncs;
     } seen;
 };
 

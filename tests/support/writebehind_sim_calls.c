@@ -142,6 +142,8 @@ static void on_complete(struct request *r, int error, const struct fs_outcome *o
     free(request_bytes_take(r));
     if (sim_dies())
         return;
+    sim.seen.early_syncs +=
+        error == 0 && c->kind == SIM_FSYNC && !has_earlier_changes(c, sim.own.slot);
     if (error == 0 && c->kind == SIM_FSYNC)
         sim_check(has_earlier_changes(c, sim.decided), "fsync returns before the decision");
     else if (error == 0)
@@ -251,6 +253,7 @@ static void submit(struct sim_call *c)
     c->is_submitted = true;
     struct request *r = &c->request;
     *r = (struct request){.complete = on_complete, .is_durable = c->kind == SIM_DURABLE};
+    r->synced_ino = sim.files[c->dir];
     if (c->kind != SIM_FSYNC) {
         const struct fs_command command = command_of(c);
         r->call = c->id;

@@ -177,6 +177,7 @@ void sim_tick(uint64_t ns)
 void sim_view(uint64_t slot)
 {
     struct paxos_view view = {.promised = sim.ballot, .passed = slot};
+    view.chosen = slot < sim.decided ? slot : sim.decided;
     ASSERT(slot <= sim.reference.slot);
     writebehind_on_view(sim.writebehind, &view);
     wait_for_readers();

@@ -29,7 +29,7 @@ static void begin_store(struct store_fixture *f)
 {
     store_fixture_init_cluster(f, 2);
     store_fixture_as(f, SIM_OTHER);
-    store_fixture_raise(f, LEVEL_FOURTH);
+    store_fixture_raise(f, sim.seed % 4 == 3 ? LEVEL_FOURTH : LEVEL_FIFTH);
     for (int i = 0; i < SIM_DIRS; i++) {
         sim.dirs[i] = made(op_mkdir(f, FS_ROOT_INO, i ? "b" : "a", 0777));
         sim.files[i] = made(op_create(f, sim.dirs[i], "file", 0666, 0));

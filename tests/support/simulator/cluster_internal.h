@@ -252,6 +252,7 @@ struct slot_record {
     /* see cluster_witness.c */
     struct command *passed; /* before the decision; NULL: none */
     uint32_t dropped_by;    /* mask of indexes: nodes that lost a reported vote for it */
+    struct command *synced; /* a node has found it chosen before the decision; NULL: none */
     bool is_residual, is_lost;
 };
 

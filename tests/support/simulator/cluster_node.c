@@ -231,6 +231,11 @@ static bool is_reported(void *context, const struct command *command)
     return change.kind == MACHINE_INCREMENT && change.arguments[0] != MACHINE_COUNTERS - 1;
 }
 
+static bool asks_sync(const struct command *command)
+{
+    return machine_change_of(command).arguments[0] % 2 == 0;
+}
+
 static bool may_sync_later(const struct persist *p)
 {
     if (p->kind == PERSIST_DECIDED)
@@ -526,6 +531,7 @@ void node_boot(struct cluster *c, struct sim_node *n)
                                   .ahead_max = c->options.ahead_max,
                                   .asks_majority = c->options.asks_majority,
                                   .is_reported = c->options.reports_votes ? is_reported : NULL,
+                                  .asks_sync = c->options.asks_syncs ? asks_sync : NULL,
                                   .may_have_reported = c->options.reports_votes,
                                   .is_blank = node_is_blank(n)};
     if (configuration_seat(&n->seats, n->id) == MEMBERS_MAX) {

@@ -35,6 +35,8 @@ void observer_forget(struct slot_record *r)
         command_unref(r->chosen.command);
     if (r->passed)
         command_unref(r->passed);
+    if (r->synced)
+        command_unref(r->synced);
 }
 
 static void check_proposal(struct cluster *c, const struct sim_node *n, struct ballot ballot,

@@ -30,6 +30,7 @@ struct cluster_options {
     uint64_t silence_ns;     /* the leader ends the sessions of nodes so long silent; 0: never */
     bool asks_majority;      /* of struct paxos_config */
     bool reports_votes;      /* for increments of all counters but the last (consensus/witness.h) */
+    bool asks_syncs;         /* the reported increments of every other counter */
     uint64_t sync_delay_ns;  /* before a sync of nothing but such votes begins */
     bool clocks_drift;       /* rates within CLOCK_RATE_ERROR_PERCENT of each other */
     bool walls_jump;         /* wall clocks may say anything */
@@ -56,6 +57,7 @@ struct cluster_counts {
     uint64_t expiries; /* sessions ended */
     uint64_t reopened, resubmitted;
     uint64_t passed_early;  /* slots that passed before they were decided anywhere */
+    uint64_t chosen_early;  /* likewise, but known to be chosen */
     uint64_t votes_dropped; /* reported votes for undecided slots that were lost in a crash */
     uint64_t passed_lost;   /* passed slots that were lost in the residual case */
 };

@@ -6,7 +6,9 @@
  *     p1b without that vote, after WITNESS_RECOVERY_NS and without having recovered.
  *   - One or two voters govern it, and each of them has lost its reported vote for the slot.
  * A vote counts as reported once a `held` message has covered it, or its slot has passed on the
- * voter itself. The other checks here detect a broken rule before it causes a loss. */
+ * voter itself. The other checks here detect a broken rule before it causes a loss.
+ *
+ * A slot that a node has found chosen is decided with that command, without any exemption. */
 #include <inttypes.h>
 
 #include "consensus/witness.h"
@@ -235,8 +237,45 @@ static void check_passed_command(struct cluster *c, const struct sim_node *n, ui
         c->passed_max = slot;
 }
 
+/* The nodes whose disks have a vote for @command in @slot, at @ballot or a higher one. */
+static uint32_t disks_with(const struct cluster *c, uint64_t slot, struct ballot ballot,
+                           const struct command *command)
+{
+    uint32_t disks = 0;
+    for (uint32_t i = 0; i < c->count; i++) {
+        const struct sim_node *n = &c->nodes[i];
+        if (slot >= n->last_of_slot.count || n->last_of_slot.at[slot] == 0)
+            continue;
+        const struct pvalue *vote = &n->log.at[n->last_of_slot.at[slot] - 1].pvalue;
+        if (ballot_cmp(vote->ballot, ballot) >= 0 && check_is_same(vote->command, command))
+            disks |= bit(i);
+    }
+    return disks;
+}
+
+static void check_chosen(struct cluster *c, const struct sim_node *n, const struct paxos_view *v)
+{
+    for (uint64_t slot = v->decided + 1; slot <= v->chosen && !cluster_failure(c); slot++) {
+        const struct command *command = paxos_command(n->paxos, slot);
+        struct slot_record *r = check_record(c, slot);
+        const struct command *known = r->decided.command ? r->decided.command : r->synced;
+        if (!command || (known && !check_is_same(known, command))) {
+            cluster_fail(c, "synced: node %u has the wrong command for slot %" PRIu64, n->index,
+                         slot);
+        } else if (!known) {
+            uint32_t disks = disks_with(c, slot, v->promised, command);
+            if (!configuration_is_majority(disks, check_governing(c, slot)))
+                cluster_fail(c, "synced: slot %" PRIu64 " is chosen on node %u, but on disks %#x",
+                             slot, n->index, disks);
+            r->synced = command_ref((struct command *)command);
+            c->counts.chosen_early++;
+        }
+    }
+}
+
 void witnessed_step(struct cluster *c, struct sim_node *n, const struct paxos_view *v)
 {
+    check_chosen(c, n, v);
     struct vote_mark *checked = &n->witness.checked;
     if (ballot_cmp(checked->ballot, v->promised) != 0)
         *checked = (struct vote_mark){.ballot = v->promised};
@@ -258,6 +297,8 @@ void witnessed_decision(struct cluster *c, uint64_t slot)
     const struct slot_record *r = check_record(c, slot);
     if (r->passed && !check_is_same(r->passed, r->decided.command))
         lose_passed(c, slot, "is decided with another command");
+    if (r->synced && !check_is_same(r->synced, r->decided.command))
+        cluster_fail(c, "synced: slot %" PRIu64 " is decided with another command", slot);
 }
 
 static bool are_passed_decided(const struct cluster *c, const void *context)

@@ -418,6 +418,20 @@ Test(fs_command, may_end_with_groups_from_the_fourth_level_on)
     cr_expect_eq(fs_command_decode(bytes, size, &out), -EBADMSG);
 }
 
+Test(fs_command, a_sync_request_is_a_trailing_field_of_the_fifth_level)
+{
+    struct fs_command out, c = {.op = FS_FORGET};
+    size_t plain = fs_command_encode(&c, bytes, sizeof bytes);
+    c.flags = FS_ASKS_SYNC;
+    size_t size = fs_command_encode(&c, bytes, sizeof bytes);
+    cr_assert_eq(fs_command_decode(bytes, size, &out), 0);
+    cr_expect(fs_command_asks_sync(&out) && fs_command_level(&out) == LEVEL_FIFTH);
+    cr_assert_eq(fs_command_decode(bytes, plain, &out), 0);
+    cr_expect(!fs_command_asks_sync(&out) && fs_command_level(&out) == 0);
+    bytes[plain] = 0;
+    cr_expect_eq(fs_command_decode(bytes, size, &out), -EBADMSG);
+}
+
 Test(fs_command, holds_the_largest_write_and_no_larger_one)
 {
     static uint8_t data[WRITE_SIZE_MAX + 1];

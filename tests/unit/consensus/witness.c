@@ -11,6 +11,7 @@
 
 enum { SELF = 1, LEADER = 2, OTHER = 3 }; /* node IDs; the member index is one less */
 enum { UNREPORTED = 63 };                 /* the sequence number of a synchronous command */
+enum { SYNCED = 62 };                     /* that of a command that asks for a sync */
 
 static const struct ballot FIRST = {1, LEADER}, SECOND = {2, LEADER}, RIVAL = {3, OTHER};
 
@@ -35,6 +36,11 @@ static bool is_reported(void *context, const struct command *command)
     return command->sequence != UNREPORTED;
 }
 
+static bool asks_sync(const struct command *command)
+{
+    return command->sequence == SYNCED;
+}
+
 static struct configuration voters(uint32_t count)
 {
     return configuration_of((uint64_t[]){1, 2, 3, 4, 5}, count);
@@ -46,6 +52,7 @@ static struct paxos_config config_of(struct configuration configuration)
                                  .node = SELF,
                                  .life = 1,
                                  .is_reported = is_reported,
+                                 .asks_sync = asks_sync,
                                  .may_have_reported = true};
 }
 
@@ -109,7 +116,7 @@ static void propose(struct ballot ballot, uint64_t slot, uint64_t author)
 
 static void report(uint64_t sender, struct ballot ballot, uint64_t through)
 {
-    receive(sender, (struct message){.kind = MESSAGE_HELD, .held = {ballot, through}});
+    receive(sender, (struct message){.kind = MESSAGE_HELD, .held = {ballot, through, false}});
 }
 
 /* Flushes. Returns `through` of the report that is sent, or 0. */
@@ -415,4 +422,70 @@ Test(witness, recovery_depends_on_the_voters_of_the_next_slot)
     config.configuration.from = 10;
     cr_expect(must_recover(config, (struct paxos_recovered){.promised = FIRST, .applied = 8}));
     cr_expect_not(must_recover(config, (struct paxos_recovered){.promised = FIRST, .applied = 9}));
+}
+
+/* ---- chosen slots ---- */
+
+static void report_synced(uint64_t sender, struct ballot ballot, uint64_t through)
+{
+    receive(sender, (struct message){.kind = MESSAGE_HELD, .held = {ballot, through, true}});
+}
+
+static const struct send *flush_synced(void)
+{
+    step((struct event){.kind = EVENT_FLUSH});
+    for (uint32_t i = 0; i < out.count; i++) {
+        const struct send *s = &out.list[i].send;
+        if (out.list[i].kind == EFFECT_SEND && s->message.kind == MESSAGE_HELD &&
+            s->message.held.is_synced)
+            return s;
+    }
+    return NULL;
+}
+
+static uint64_t chosen(void)
+{
+    struct paxos_view view;
+    paxos_view(node, &view);
+    return view.chosen;
+}
+
+Test(witness, a_synced_report_waits_for_the_disk_and_for_earlier_slots)
+{
+    restart(voters(3));
+    propose(FIRST, 1, LEADER);
+    cr_expect_null(flush_synced(), "nobody has asked for it");
+    propose_command(FIRST, 3, command_of(LEADER, SYNCED));
+    cr_expect_null(flush_synced());
+    propose(FIRST, 2, LEADER);
+    const struct send *s = flush_synced();
+    cr_assert_not_null(s);
+    cr_expect(s->to == 1U << (LEADER - 1) && s->after == persists && s->message.held.through == 3);
+    cr_expect_null(flush_synced());
+}
+
+Test(witness, a_slot_is_chosen_by_the_synced_reports_of_a_majority_with_the_author)
+{
+    restart(voters(3));
+    propose_command(FIRST, 1, command_of(SELF, SYNCED));
+    cr_expect_eq(flush_synced()->to, 1U << (SELF - 1));
+    report_synced(LEADER, FIRST, 1);
+    report_synced(OTHER, FIRST, 1);
+    cr_expect(passed() == 1 && chosen() == 0);
+    report_synced(SELF, FIRST, 1);
+    cr_expect_eq(chosen(), 1);
+}
+
+Test(witness, only_synced_reports_at_the_promised_ballot_choose_a_slot)
+{
+    restart(voters(3));
+    propose_command(SECOND, 1, command_of(SELF, SYNCED));
+    report_synced(SELF, SECOND, 1);
+    report(LEADER, SECOND, 1);
+    report_synced(OTHER, FIRST, 1);
+    cr_expect(passed() == 1 && chosen() == 0);
+    report_synced(LEADER, SECOND, 1);
+    cr_expect_eq(chosen(), 1);
+    propose(RIVAL, 2, SELF);
+    cr_expect_eq(chosen(), 0, "it follows `passed`");
 }

@@ -419,6 +419,8 @@ Test(driver, messages_to_oneself_follow_the_own_seat)
 
 /* ---- the delayed sync ---- */
 
+static uint32_t change_flags;
+
 static void vote_for_change(void)
 {
     static uint8_t change[64], data[128], bytes[256];
@@ -426,6 +428,7 @@ static void vote_for_change(void)
     size_t size =
         fs_command_encode(&(struct fs_command){.op = FS_WRITE, .ino = 5}, change, sizeof change);
     struct fs_command c = {.op = FS_AHEAD, .term = 1, .number = 2, .data = data};
+    c.flags = change_flags;
     c.data_size = (uint32_t)fs_ahead_put(data, 0, sizeof data, 1, change, size);
     command.bytes = bytes;
     command.size = (uint32_t)fs_command_encode(&c, bytes, sizeof bytes);
@@ -476,6 +479,16 @@ Test(driver, a_lease_ack_waits_only_for_a_delayed_sync)
     acknowledge_lease();
     cr_expect_eq(sent_later, 2);
     cr_expect_eq(delayed_sends, 0);
+    now_ns += SYNC_DELAY_NS;
+    flush();
+    cr_expect_eq(delayed_sends, 1);
+}
+
+Test(driver, a_sync_request_is_synced_immediately_and_leaves_messages_delayed)
+{
+    change_flags = FS_ASKS_SYNC;
+    vote_for_change();
+    cr_expect(syncs == 1 && delayed_sends == 0);
     now_ns += SYNC_DELAY_NS;
     flush();
     cr_expect_eq(delayed_sends, 1);

@@ -157,6 +157,7 @@ Test(codec, every_message_has_the_bytes_it_always_had)
         cr_expect_eq(second, other ? other : expected[i], "sample %d: 0x%016lx", i, second);
         cr_expect_eq(hashes[LEVEL_THIRD][i], second, "sample %d", i);
     }
+    cr_expect_eq(hashes[LEVEL_FOURTH][MESSAGE_HELD], expected[MESSAGE_HELD]);
 }
 
 /* [2, "p1a", [[1, 1], 5, [[[1, 1], first, last], ...]]] with @params parameters. */

@@ -7,6 +7,7 @@
 enum { LEADER = 0, NODE_FIRST = 11 };
 
 static struct send_delay d;
+static uint32_t flags; /* of the proposed command */
 
 static struct configuration voters(uint32_t count)
 {
@@ -21,7 +22,7 @@ static uint32_t needed(const struct configuration *c, uint32_t author, enum fs_o
 {
     uint8_t change[64], data[128], bytes[256];
     size_t size = fs_command_encode(&(struct fs_command){.op = FS_WRITE, .ino = 5}, change, 64);
-    struct fs_command decoded = {.op = op, .term = 1, .number = 1, .data = data};
+    struct fs_command decoded = {.op = op, .term = 1, .number = 1, .data = data, .flags = flags};
     decoded.data_size = (uint32_t)fs_ahead_put(data, 0, sizeof data, 1, change, size);
     struct command command = {.node = NODE_FIRST + author, .bytes = bytes};
     command.size = (uint32_t)fs_command_encode(&decoded, bytes, sizeof bytes);
@@ -56,11 +57,24 @@ Test(send_delay, sends_own_changes_to_the_majority_that_reported_first)
     const struct configuration c = voters(5);
     cr_expect_eq(needed(&c, LEADER, FS_AHEAD), 0x1f, "before any report");
     for (uint32_t from = 4; from > 0; from--)
-        send_delay_on_report(&d, &c, LEADER, from, 7);
+        send_delay_on_report(&d, &c, LEADER, from, 7, false);
     cr_expect_eq(needed(&c, LEADER, FS_AHEAD), 0x19);
-    send_delay_on_report(&d, &c, LEADER, 3, 8);
-    send_delay_on_report(&d, &c, LEADER, 2, 7);
+    send_delay_on_report(&d, &c, LEADER, 3, 8, false);
+    send_delay_on_report(&d, &c, LEADER, 2, 7, false);
     cr_expect_eq(needed(&c, LEADER, FS_AHEAD), 0x19, "no majority has reported slot 8");
-    send_delay_on_report(&d, &c, LEADER, 1, 8);
+    send_delay_on_report(&d, &c, LEADER, 1, 8, false);
     cr_expect_eq(needed(&c, LEADER, FS_AHEAD), 0xb, "member 1 has replaced member 4");
+}
+
+Test(send_delay, sends_a_sync_request_to_the_majority_that_synced_first)
+{
+    const struct configuration c = voters(3);
+    send_delay_on_report(&d, &c, LEADER, 1, 7, false);
+    send_delay_on_report(&d, &c, LEADER, LEADER, 8, true);
+    send_delay_on_report(&d, &c, LEADER, 2, 7, true);
+    send_delay_on_report(&d, &c, LEADER, 1, 7, true);
+    cr_expect_eq(needed(&c, LEADER, FS_AHEAD), 0x3);
+    flags = FS_ASKS_SYNC;
+    cr_expect_eq(needed(&c, LEADER, FS_AHEAD), 0x5);
+    cr_expect_eq(needed(&c, LEADER, FS_FORGET), 0x5);
 }
