@@ -6,6 +6,7 @@
 #ifndef BASE_HASH_H
 #define BASE_HASH_H
 
+#define XXH_STATIC_LINKING_ONLY /* allows a hash state on the stack */
 #include <xxhash.h>
 
 #ifdef PAXFS_XXHASH_DISPATCH

@@ -32,7 +32,8 @@ enum {
      * and require ownership, and write-behind takes inode numbers and cookies only when needed. */
     LEVEL_FOURTH = 4, /* version 0.4.0 */
     /* A store can have local tables, which differ between hosts: the bodies of large records.
-     * A write-behind command can ask for a sync, which `held` then reports. */
+     * A write-behind command can ask for a sync, which `held` then reports.
+     * A p2a can name a command that its receiver submitted (rpc/submitted.h). */
     LEVEL_FIFTH = 5, /* version 0.5.0 */
     LEVEL_FINISHED = LEVEL_FIFTH,
     LEVEL_BEGUN = LEVEL_FINISHED + 1, /* has no features yet */

@@ -3,10 +3,9 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-#define XXH_STATIC_LINKING_ONLY /* a hash state on the stack */
-#include <xxhash.h>
 
 #include "base/assert.h"
+#include "base/hash.h"
 #include "fs/store/damage.h"
 #include "fs/store/local/prefetch.h"
 #include "fs/store/record.h"
