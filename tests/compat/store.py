@@ -63,9 +63,12 @@ def store(paxfs: str, place: str, out: str) -> None:
         time.sleep(pause)
     for node in "n1", "n2":
         os.kill(pid(node), signal.SIGSTOP)
-    with open(os.path.join(place, "n3/mnt/logged-n3/d5/saved"), "wb") as f:
-        f.write(b"answered, and in no log of a majority")
+    # From version 0.4.0 on, the call waits for a majority, and fails when the daemon stops.
+    writer = subprocess.Popen(["sh", "-c", "echo in no log of a majority >saved"], stderr=subprocess.DEVNULL,
+                              cwd=os.path.join(place, "n3/mnt/logged-n3/d5"))
+    time.sleep(0.2)
     dev("stop", "n3")
+    writer.wait()
     for node in "n1", "n2":
         dev("kill", node)
     with open(os.path.join(place, "n3/paxfsd.log")) as f:

@@ -2,7 +2,7 @@
 
 PAXFS_SEED=N reproduces the order in which hosts are upgraded, and which of them are killed instead of
 stopped."""
-import ctypes, fcntl, json, os, random, shutil, signal, sys
+import ctypes, fcntl, json, os, random, shutil, signal, sys, time
 from collections.abc import Callable, Iterator
 
 import harness, memory
@@ -20,6 +20,7 @@ RELEASED = "f9b9dab" # version 0.1.0
 SECOND = "cf21b02"   # version 0.2.0
 CLAIMS = "748500f"   # the first commit of version 0.3.0 with claims; same formats as PREVIOUS
 PREVIOUS = "e6ee6f5" # version 0.3.0
+FOURTH = "41e1a5a"   # version 0.4.0
 LEVEL = 5            # the current feature level
 COMPAT = os.path.join(harness.REPOSITORY, "tests", "compat")
 CLONE_NEWNET = 0x40000000
@@ -110,6 +111,11 @@ def data_stored_by_version_0_1_opens_intact(c: harness.Cluster) -> None:
 @test(up=False, alone=False)
 def data_stored_with_write_behind_opens_intact_including_unsent_changes(c: harness.Cluster) -> None:
     open_stored(c, CLAIMS)
+
+
+@test(up=False, alone=False)
+def data_stored_by_version_0_4_opens_intact(c: harness.Cluster) -> None:
+    open_stored(c, FOURTH)
 
 
 def upgrade_one_by_one(c: harness.Cluster, commit: str, refusal: str) -> None:
@@ -211,6 +217,27 @@ def crash_with_queue(c: harness.Cluster, k: int) -> None:
     check(False, "n%d never replied while it was cut off" % k)
 
 
+def finish_under_load(c: harness.Cluster, works: dict[int, Changes], previous: Programs, devices: list[int]) -> None:
+    """All hosts are upgraded. Raise the feature level, end the load, and check that nothing was lost."""
+    leader = c.leader()
+    wait_until(lambda: all(m["connected"] for m in c.status(leader)["members"]), 20, "all are connected")
+    finish(c, leader)
+    for k in works:
+        await_write_behind(c, k)
+        check(level(c, k) == LEVEL, "n%d is at level %d" % (k, level(c, k)))
+    for work in works.values():
+        work.end()
+    for k, work in works.items():
+        work.kept(k % 3 + 1)
+    note("%d changes" % sum(work.done for work in works.values()))
+    check([os.stat(c.mnt(k)).st_dev for k in works] == devices, "a filesystem was mounted again")
+    c.stop(leader)
+    check("upgrade paxfs on this host" in previous.start(leader, expect=1), "the remedy is not named")
+    c.start(leader)
+    check_no_loss(c)
+    check_no_quarantine(c)
+
+
 @test(up=False, alone=False, limit=240)
 def version_0_3_is_upgraded_under_write_behind_load_with_its_mounts_kept(c: harness.Cluster) -> None:
     if kernel() < (6, 9):
@@ -249,22 +276,46 @@ def version_0_3_is_upgraded_under_write_behind_load_with_its_mounts_kept(c: harn
     await_write_behind(c, leader)
     hosts[leader].restart(harness.BIN)
     check_synchronous(c, leader, works[leader])
-    wait_until(lambda: all(m["connected"] for m in c.status(leader)["members"]), 20, "all are connected")
-    finish(c, leader)
+    finish_under_load(c, works, previous, devices)
+
+
+@test(up=False, alone=False)
+def version_0_4_is_upgraded_with_write_behind_in_effect_and_its_mounts_kept(c: harness.Cluster) -> None:
+    if kernel() < (6, 9):
+        skip("needs FUSE_NOTIFY_RESEND (Linux 6.9)")
+    previous = released_programs(c, FOURTH)
+    old = os.path.dirname(previous.paxfs)
+    previous.up()
+    hosts = {k: Installation(c, k, old) for k in (1, 2, 3)}
+    devices = [os.stat(c.mnt(k)).st_dev for k in hosts]
+    leader = c.leader()
+    restarted, crashed = random.sample([k for k in hosts if k != leader], 2)
+    works = {k: Changes(c, k, "work%d" % k, syncs_each=50, pause_s=0.005) for k in hosts}
+
+    for folder in harness.BIN, old, harness.BIN:
+        await_write_behind(c, restarted)
+        hosts[restarted].restart(folder)
+    hosts[crashed].install(harness.BIN)
+    await_write_behind(c, crashed)
+    pid = c.pid(crashed)
+    c.isolate(crashed) # the next daemon inherits a call that waits for a majority
+    time.sleep(0.1)
+    os.kill(pid, signal.SIGKILL)
+    wait_until(lambda: c.pid(crashed) not in (None, pid) and c.status(crashed), 10, "the next daemon runs")
+    c.heal()
+    check(hosts[crashed].runs(crashed), "n%d does not run the installed daemon" % crashed)
+    do_everything(c)
+    check("n%d runs paxfs 0.4.0; upgrade it" % leader in finish(c, crashed, expect=1), "the old host is not named")
+
+    hosts[leader].restart(harness.BIN)
+    previous.add() # every donor is upgraded, and must still send a store that version 0.4.0 can read
+    check(previous.runs(4) and "event=snapshot_installed" in c.log(4), "the older version got no snapshot")
     for k in hosts:
         await_write_behind(c, k)
-        check(level(c, k) == LEVEL, "n%d is at level %d" % (k, level(c, k)))
-    for work in works.values():
-        work.end()
-    for k, work in works.items():
-        work.kept(k % 3 + 1)
-    note("%d changes" % sum(work.done for work in works.values()))
-    check([os.stat(c.mnt(k)).st_dev for k in hosts] == devices, "a filesystem was mounted again")
-    c.stop(leader)
-    check("upgrade paxfs on this host" in previous.start(leader, expect=1), "the remedy is not named")
-    c.start(leader)
-    check_no_loss(c)
-    check_no_quarantine(c)
+        check(level(c, k) == 4, "n%d is at level %d" % (k, level(c, k)))
+    c.dev("verify")
+    c.dev("remove", "n4")
+    finish_under_load(c, works, previous, devices)
 
 
 def key_paths(value: object, path: str) -> Iterator[str]:
