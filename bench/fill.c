@@ -1,0 +1,223 @@
+/* bench/fill.c: adds many files to the store of a stopped host, or deletes half of them, by calling
+ * fs/apply directly. This is much faster than a mount, and is meant for bench/scale.
+ *
+ *   fill STATE small|empty|thin COUNT
+ *
+ * `small` creates /filled/dI/fJ with 64 bytes to 8 KiB each, and `empty` creates them without data.
+ * `thin` deletes a random half of the COUNT files that were created in this way.
+ *
+ * The commands bypass the log, so use it only on a disposable cluster whose hosts have all been
+ * stopped. Afterwards, copy the file `checkpoint` and the directory `store.N` to every other host.
+ */
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <unistd.h>
+
+#include "base/cursor.h"
+#include "base/prng.h"
+#include "fs/store/store.h"
+
+#define FILL_NODE       UINT64_C(0x66696c6c) /* the author of the commands; not a member */
+#define TOP             "filled"
+#define HELD_BACK_BYTES (256 * MIB) /* of freed pages that only a checkpoint makes reusable */
+
+enum { DIRECTORY_FILES = 1000, BATCH_DIRECTORIES = 8, REAP_RECORDS = 512, FILE_BYTES_MAX = 8192 };
+
+struct filler {
+    struct store *store;
+    uint64_t slot, epoch, sequence;
+    struct prng prng;
+    uint8_t data[2 * FILE_BYTES_MAX];
+};
+
+static void check(int rc, const char *what)
+{
+    if (rc == 0)
+        return;
+    fprintf(stderr, "fill: %s: %s\n", what, strerror(abs(rc)));
+    exit(1);
+}
+
+static struct fs_outcome apply(struct filler *f, const struct fs_command *c, const char *what)
+{
+    static uint8_t bytes[COMMAND_SIZE_MAX];
+    uint64_t sequence = c->op == FS_SESSION_OPEN ? 0 : ++f->sequence;
+    struct command command = {.size = (uint32_t)fs_command_encode(c, bytes, sizeof bytes),
+                              .node = FILL_NODE,
+                              .epoch = f->epoch,
+                              .sequence = sequence,
+                              .low = sequence,
+                              .bytes = bytes};
+    struct store_applied applied;
+    check(store_apply(f->store, ++f->slot, 0, &command, &applied, NULL, NULL), what);
+    check(applied.verdict == SESSION_NEW ? applied.outcome.error : ESTALE, what);
+    return applied.outcome;
+}
+
+static void checkpoint(struct filler *f)
+{
+    struct store_checkpoint *c;
+    check(store_checkpoint_begin(f->store, &c), "checkpoint");
+    store_checkpoint_hurry(f->store);
+    check(store_checkpoint_finish(f->store, c), "checkpoint");
+}
+
+static void next_batch(struct filler *f)
+{
+    check(store_commit(f->store), "commit");
+    if (store_held_back(f->store) > HELD_BACK_BYTES)
+        checkpoint(f);
+    check(store_begin(f->store), "begin a transaction");
+}
+
+static void expire(struct filler *f, uint64_t node, uint64_t epoch)
+{
+    struct fs_command c = {
+        .op = FS_SESSION_EXPIRE, .node = node, .epoch = epoch, .sequence = UINT64_MAX};
+    apply(f, &c, "end a session");
+}
+
+/* The sessions of the stopped hosts would keep their claims, and every deleted file. */
+static void begin(struct filler *f)
+{
+    struct store_session sessions[SESSIONS_MAX];
+    struct store_reader *r;
+    check(store_look(f->store, &r), "read the store");
+    int count = store_sessions(r, sessions);
+    store_look_end(r);
+    check(count < 0 ? count : 0, "list the sessions");
+
+    f->slot = store_applied(f->store);
+    check(store_begin(f->store), "begin a transaction");
+    struct fs_command open = {.op = FS_SESSION_OPEN, .nonce = f->slot + 1};
+    f->epoch = apply(f, &open, "open a session").epoch;
+    for (int i = 0; i < count; i++) {
+        if (sessions[i].node != FILL_NODE)
+            expire(f, sessions[i].node, sessions[i].epoch);
+    }
+}
+
+static void end(struct filler *f)
+{
+    expire(f, FILL_NODE, f->epoch);
+    check(store_commit(f->store), "commit");
+    checkpoint(f);
+}
+
+static uint64_t apply_named(struct filler *f, enum fs_op op, uint64_t parent, const char *name)
+{
+    struct fs_command c = {.op = op,
+                           .parent = parent,
+                           .name = name,
+                           .name_size = (uint32_t)strlen(name),
+                           .mode = op == FS_MKDIR ? 0755 : 0644};
+    return apply(f, &c, name).attr.ino;
+}
+
+static uint64_t look_up(struct filler *f, uint64_t parent, const char *name)
+{
+    struct store_reader *r;
+    struct fs_attr attr;
+    check(store_look(f->store, &r), "read the store");
+    check(store_lookup(r, parent, name, strlen(name), &attr), name);
+    store_look_end(r);
+    return attr.ino;
+}
+
+/* Each power of two from 64 bytes to 4 KiB is equally likely, and up to as much again is added. */
+static void write_small(struct filler *f, uint64_t ino)
+{
+    uint64_t least = UINT64_C(64) << prng_below(&f->prng, 7);
+    struct fs_command c = {
+        .op = FS_WRITE, .ino = ino, .data = f->data + prng_below(&f->prng, FILE_BYTES_MAX)};
+    c.data_size = (uint32_t)(least + prng_below(&f->prng, least));
+    apply(f, &c, "write");
+}
+
+static void delete_file(struct filler *f, uint64_t dir, const char *name)
+{
+    uint8_t ino[8];
+    struct writer w = writer_of(ino, sizeof ino);
+    write_u64(&w, look_up(f, dir, name));
+    apply_named(f, FS_UNLINK, dir, name);
+    apply(f, &(struct fs_command){.op = FS_FORGET, .inos = ino, .ino_count = 1}, "forget");
+}
+
+static void reap(struct filler *f)
+{
+    while (store_has_garbage(f->store))
+        apply(f, &(struct fs_command){.op = FS_REAP, .deletions_max = REAP_RECORDS}, "reap");
+}
+
+enum task { SMALL, EMPTY, THIN, TASKS };
+
+static void run(struct filler *f, enum task task, uint64_t count)
+{
+    uint64_t top =
+        task == THIN ? look_up(f, FS_ROOT_INO, TOP) : apply_named(f, FS_MKDIR, FS_ROOT_INO, TOP);
+    uint64_t dir = 0;
+    for (uint64_t i = 0; i < count; i++) {
+        char name[32];
+        if (i % ((uint64_t)DIRECTORY_FILES * BATCH_DIRECTORIES) == 0) {
+            reap(f);
+            next_batch(f);
+        }
+        if (i % DIRECTORY_FILES == 0) {
+            snprintf(name, sizeof name, "d%" PRIu64, i / DIRECTORY_FILES);
+            dir = task == THIN ? look_up(f, top, name) : apply_named(f, FS_MKDIR, top, name);
+        }
+        snprintf(name, sizeof name, "f%" PRIu64, i);
+        if (task == SMALL)
+            write_small(f, apply_named(f, FS_CREATE, dir, name));
+        else if (task == EMPTY)
+            apply_named(f, FS_CREATE, dir, name);
+        else if (prng_below(&f->prng, 2))
+            delete_file(f, dir, name);
+    }
+    reap(f);
+}
+
+/* The lock that a daemon holds. It is released at exit. */
+static void lock_state(const char *state)
+{
+    char path[4096];
+    snprintf(path, sizeof path, "%s/checkpoint", state);
+    check(access(path, F_OK) ? errno : 0, path);
+    snprintf(path, sizeof path, "%s/lock", state);
+    int fd = open(path, O_RDWR | O_CLOEXEC);
+    check(fd < 0 ? errno : 0, path);
+    check(flock(fd, LOCK_EX | LOCK_NB) ? EBUSY : 0, "a daemon is running; stop all hosts first");
+}
+
+int main(int argc, char **argv)
+{
+    static const char *const names[TASKS] = {"small", "empty", "thin"};
+    static struct filler f = {.prng = {1}};
+    enum task task = SMALL;
+    while (argc == 4 && task < TASKS && strcmp(argv[2], names[task]) != 0)
+        task++;
+    char *rest = NULL;
+    uint64_t count = argc == 4 ? strtoull(argv[3], &rest, 10) : 0;
+    if (count == 0 || *rest || argv[3][0] == '-' || task == TASKS) {
+        fprintf(stderr, "usage: fill STATE small|empty|thin COUNT\n");
+        return 2;
+    }
+    lock_state(argv[1]);
+    char error[256];
+    if (store_open(argv[1], &f.store, error, sizeof error) < 0) {
+        fprintf(stderr, "fill: %s: %s\n", argv[1], error);
+        return 1;
+    }
+    for (size_t i = 0; i < sizeof f.data; i++)
+        f.data[i] = (uint8_t)prng_next(&f.prng);
+    begin(&f);
+    run(&f, task, count);
+    end(&f);
+    store_close(f.store);
+    return 0;
+}
