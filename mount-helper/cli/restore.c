@@ -43,11 +43,11 @@ static void tell(const struct restored *r, const char *dir)
         snprintf(state, sizeof state, "%s", dir);
     printf("restored: cluster %016" PRIx64 " through slot %" PRIu64 ", as of %s\n"
            "node %s is the only member of the new cluster %016" PRIx64
-           ", listening on %s, state in %s\n"
-           "next: paxfs mount %s /srv/shared      (or: mount -t paxfs %s /srv/shared)\n"
-           "then add other hosts: paxfs member add NAME\n",
+           ", listening on %s, state in %s\n",
            r->from_cluster, r->slot, when, r->config.name, r->config.cluster_id, r->config.listen,
-           ESCAPED(state), ESCAPED(state), ESCAPED(state));
+           ESCAPED(state));
+    host_suggest_mount(state);
+    printf("then add other hosts: paxfs member add NAME\n");
 }
 
 static int choose_address(const char *listen, char address[ADDRESS_MAX + 1])

@@ -347,8 +347,7 @@ static void print_made(const struct arguments *a, const struct config *c, bool i
     if (c->member_count > 1 && !a->has_key)
         print_others(a, c);
     if (!a->starts)
-        printf("next: paxfs mount %s /srv/shared      (or: mount -t paxfs %s /srv/shared)\n",
-               ESCAPED(state), ESCAPED(state));
+        host_suggest_mount(state);
 }
 
 /* Write it down, unless a former run did. */

@@ -79,10 +79,9 @@ static void print_done(const struct arguments *a, const struct token *token, con
     }
     if (mountinfo_resolve(a->state, state) < 0)
         snprintf(state, sizeof state, "%s", a->state);
-    printf("%s is a member; its state is in %s\n"
-           "next: paxfs mount %s /srv/shared      (or: mount -t paxfs %s /srv/shared)\n"
-           "the daemon first copies the files from the cluster; for progress, run: paxfs status\n",
-           token->name, ESCAPED(state), ESCAPED(state), ESCAPED(state));
+    printf("%s is a member; its state is in %s\n", token->name, ESCAPED(state));
+    host_suggest_mount(state);
+    printf("the daemon first copies the files from the cluster; for progress, run: paxfs status\n");
 }
 
 /* The address at which others reach this host: the one that it has towards the first of them that

@@ -12,8 +12,10 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "base/escape.h"
 #include "mount-helper/complain.h"
 #include "mount-helper/daemon.h"
+#include "mount-helper/mountinfo.h"
 #include "mount-helper/service.h"
 #include "node/state/config.h"
 #include "node/state/shares.h"
@@ -140,6 +142,19 @@ bool host_can_listen(const char *verb, const char *state_dir, const char *addres
                                  "another port: --listen ADDR:PORT"
                                : "use an address of this host (see ip address): --listen ADDR");
     return false;
+}
+
+void host_suggest_mount(const char *state_dir)
+{
+    static const char instance[] = HOST_STATE_DIR "-";
+    char dir[PATH_MAX];
+    struct mountinfo taken;
+    bool is_instance = strncmp(state_dir, instance, strlen(instance)) == 0;
+    snprintf(dir, sizeof dir, "/srv/%s", is_instance ? state_dir + strlen(instance) : "shared");
+    if (mountinfo_at(dir, &taken) == 0)
+        snprintf(dir, sizeof dir, "MOUNTPOINT");
+    printf("next: paxfs mount %s %s      (or: mount -t paxfs %s %s)\n", ESCAPED(state_dir),
+           ESCAPED(dir), ESCAPED(state_dir), ESCAPED(dir));
 }
 
 bool host_is_loopback(const char *address)

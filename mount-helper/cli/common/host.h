@@ -32,6 +32,9 @@ void host_choose_port(const char *state_dir, const char *member, char address[AD
  * 0: unknown. */
 uint64_t host_capacity(const char *dir);
 
+/* Prints the command that mounts the absolute @state_dir, on a mount point that is not in use. */
+void host_suggest_mount(const char *state_dir);
+
 /* True: other hosts that are told @address would reach themselves there. */
 bool host_is_loopback(const char *address);
 

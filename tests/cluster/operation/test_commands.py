@@ -113,6 +113,15 @@ def init_refuses_a_port_that_is_in_use(c):
 
 
 @test(shared=True)
+def a_second_filesystem_is_not_told_to_mount_over_the_first(c):
+    script = """mount -t tmpfs none /srv; mount -t tmpfs none /var/lib; mkdir /srv/shared
+        "$0" init --listen $1 --state /var/lib/first; mount -t tmpfs none /srv/shared
+        "$0" init --listen $1 --state /var/lib/paxfs-b; "$0" init --listen $1 --state /var/lib/other"""
+    printed = run("unshare", "--mount", "sh", "-ec", script, PAXFS, "127.0.0.9:%d" % c.port).output
+    check(re.findall(r"next: paxfs mount \S+ (\S+)", printed) == ["/srv/shared", "/srv/b", "MOUNTPOINT"], printed)
+
+
+@test(shared=True)
 def replacing_a_member_with_a_voter_explains_the_alternative(c):
     printed = c.member(1, "replace", "n3", "n3", expect=1).output
     check("needs a new name" in printed and "member remove n3" in printed, printed)
