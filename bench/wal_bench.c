@@ -157,6 +157,8 @@ static void measure_log(const char *dir, const char *name, uint32_t payload, siz
         uint64_t begin = clock_now_ns();
         append_batch(w, &command, ++*slot);
         samples[sample_count++] = clock_now_ns() - begin;
+        if (wal_prewrite(w) < 0)
+            die("prewrite");
         if (*slot % 64 == 0 && wal_collect(w, *slot) < 0)
             die("collect");
     }
