@@ -44,6 +44,7 @@
 #include "node/writebehind/losses.h"
 #include "node/writebehind/permit.h"
 #include "node/upkeep/quarantine.h"
+#include "node/upkeep/page_check.h"
 #include "node/upkeep/reaper.h"
 #include "node/writebehind/recalls.h"
 #include "node/upkeep/pending_space.h"
@@ -104,6 +105,7 @@ struct node {
     struct quarantine quarantine;
     struct repair repair;
     struct reaper reaper;
+    struct page_check page_check;
     struct recalls recalls;
     struct pending_space pending_space;
 

@@ -213,11 +213,14 @@ static int open_store(struct node *n, char *error, size_t error_size)
                  rc == -EBADMSG ? "it is corrupt" : strerror(-rc));
         return rc;
     }
+    char fault[FAULT_TEXT_SIZE];
+    bool is_trusted = page_check_defer(&n->page_check, h, fault_was(h->state_dir, fault));
     rc = handle_previous_fault(n, error, error_size);
     if (rc < 0)
         return rc;
     if (!h->is_quarantined)
-        rc = store_open(h->state_dir, &h->store, error, error_size);
+        rc = (is_trusted ? store_open_unchecked : store_open)(h->state_dir, &h->store, error,
+                                                              error_size);
     if (rc == -EBADMSG && quarantine_begin_at_start(&n->quarantine, error))
         rc = 0;
     if (rc == -EBADMSG && !h->is_quarantined) {

@@ -55,6 +55,7 @@ static void finish(struct node *n)
     catch_up_drain(&n->catch_ups);
     backups_stop(&n->backups);
     compactions_stop(&n->compactions);
+    page_check_stop(&n->page_check);
     scrubber_stop(h->scrubber);
     h->scrubber = NULL;
     snapshots_stop(&n->snapshots); /* completes an install that has begun */

@@ -86,6 +86,7 @@ void takeover_resume(struct node *n)
     struct takeover_state *e = h->takeover;
     if (!e)
         return;
+    page_check_tick(&n->page_check);
     /* A host that lost its log rejoins under a new node ID, which owns none of the locks. */
     bool is_same = n->heritage.device >= 0 && e->node_id == h->config.node_id;
     e->node_id = h->config.node_id;
@@ -113,6 +114,7 @@ void takeover_tick(void *node)
 {
     struct node *n = node;
     takeover_progress_update(&n->host);
+    page_check_tick(&n->page_check);
     if (!n->host.takeover || n->heritage.is_settled || clients_has_heirs(&n->host.clients))
         return;
     n->heritage.is_settled = true;

@@ -336,6 +336,12 @@ int environment_check_pages(int fd, const uint8_t *metas, uint32_t page_size,
     return pages_check(fd, metas, page_size, db_names, DB_COUNT, LOCAL_COUNT, found);
 }
 
+int environment_check_pages_until(int fd, const uint8_t *metas, uint32_t page_size,
+                                  const struct pages_stop *stop, struct pages_found *found)
+{
+    return pages_check_until(fd, metas, page_size, db_names, DB_COUNT, LOCAL_COUNT, stop, found);
+}
+
 int environment_check_keys(const struct meta *meta, const struct pages_found *found)
 {
     /* The record that holds the sum is in none. */

@@ -144,7 +144,7 @@ static int check_pages(const char *path, const struct checkpoint *c, struct page
 }
 
 /* Always the same, after a crash or not; see fs/store/checkpoint.h. */
-static int open_at_checkpoint(struct store *s, const struct checkpoint *c,
+static int open_at_checkpoint(struct store *s, const struct checkpoint *c, bool checks,
                               struct pages_found *found)
 {
     char path[PATH_MAX], lock[PATH_MAX];
@@ -153,7 +153,7 @@ static int open_at_checkpoint(struct store *s, const struct checkpoint *c,
         rc = environment_path(lock, s, s->name, "lock.mdb");
     if (rc == 0 && unlink(lock) && errno != ENOENT)
         rc = -errno;
-    if (rc == 0)
+    if (rc == 0 && checks)
         rc = check_pages(path, c, found);
     if (rc == 0)
         rc = disk_overwrite(path, c->metas, 2 * (size_t)c->page_size);
@@ -168,7 +168,7 @@ static int open_at_checkpoint(struct store *s, const struct checkpoint *c,
     /* Nobody may build on a placeholder (fs/store/maintenance/placeholder.h). */
     if (rc == 0 && s->meta.next_ino == 0)
         rc = -EBADMSG;
-    if (rc == 0 && (rc = environment_check_keys(&s->meta, found)))
+    if (rc == 0 && checks && (rc = environment_check_keys(&s->meta, found)))
         snprintf(found->problem, sizeof found->problem, "records are missing or unexpected");
     return rc;
 }
@@ -207,7 +207,7 @@ struct store *store_new(const char *state_dir)
     return NULL;
 }
 
-static int open_or_make(struct store *s, char *error, size_t error_size)
+static int open_or_make(struct store *s, bool checks, char *error, size_t error_size)
 {
     struct checkpoint c = {.metas = NULL};
     int rc = find_checkpoint(s, &c, error, error_size);
@@ -219,7 +219,7 @@ static int open_or_make(struct store *s, char *error, size_t error_size)
         rc = environment_remove_others(s); /* of a snapshot that was not, or was, installed */
     struct pages_found found = {.pages = 0};
     if (rc == 0)
-        rc = open_at_checkpoint(s, &c, &found);
+        rc = open_at_checkpoint(s, &c, checks, &found);
     checkpoint_free(&c);
     if (rc == -EBADMSG && found.problem[0])
         return fail(rc, error, error_size, "the store in %s is corrupt: %s", s->state_dir,
@@ -227,14 +227,15 @@ static int open_or_make(struct store *s, char *error, size_t error_size)
     return rc;
 }
 
-int store_open(const char *state_dir, struct store **out, char *error, size_t error_size)
+static int open_store(const char *state_dir, bool checks, struct store **out, char *error,
+                      size_t error_size)
 {
     if (error_size)
         error[0] = '\0';
     struct store *s = store_new(state_dir);
     if (!s)
         return fail(-ENOMEM, error, error_size, "out of memory");
-    int rc = open_or_make(s, error, error_size);
+    int rc = open_or_make(s, checks, error, error_size);
     if (rc) {
         if (error_size && error[0] == '\0')
             fail(rc, error, error_size, "cannot open the store in %s: %s", state_dir,
@@ -249,6 +250,16 @@ int store_open(const char *state_dir, struct store **out, char *error, size_t er
     }
     *out = s;
     return 0;
+}
+
+int store_open(const char *state_dir, struct store **out, char *error, size_t error_size)
+{
+    return open_store(state_dir, true, out, error, error_size);
+}
+
+int store_open_unchecked(const char *state_dir, struct store **out, char *error, size_t error_size)
+{
+    return open_store(state_dir, false, out, error, error_size);
 }
 
 void store_close(struct store *s)

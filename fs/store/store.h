@@ -22,6 +22,9 @@ struct store_reader;
  * 0). 0; -EBADMSG: damaged; -EPROTONOSUPPORT: of a level that this program does not know; -errno;
  * @error is what a person reads. */
 int store_open(const char *state_dir, struct store **out, char *error, size_t error_size);
+/* As store_open(), without the check of all tree pages. Only for a store that has been in use since
+ * that check (fs/store/maintenance/recheck.h). */
+int store_open_unchecked(const char *state_dir, struct store **out, char *error, size_t error_size);
 void store_close(struct store *s);
 
 /* Committed, any thread: the last applied slot, its time, and the last one durable here. */

@@ -27,6 +27,7 @@
  *               (fs/writebehind/saved.h)
  *   losses      the changes that this host lost after their calls had returned
  *               (node/writebehind/losses.h)
+ *   scrub       the position of an unfinished scrub (node/engine/scrub_position.h)
  *   fault       why the last process ended by itself (fs/store/lmdb/fault.h)
  *   fault.forgiven      one that did
  *   snapshot-installed  the slots for which the log has no records (node/transfer/snapshots.c)

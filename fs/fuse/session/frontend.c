@@ -322,6 +322,7 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
     sigset_t all, before;
     sigfillset(&all);
     sigdelset(&all, SIGBUS);
+    sigdelset(&all, SIGSEGV); /* its handler notes the crash for the next daemon */
     pthread_sigmask(SIG_SETMASK, &all, &before);
     rc = start_threads(f);
     pthread_sigmask(SIG_SETMASK, &before, NULL);

@@ -47,6 +47,7 @@ struct walk {
     uint8_t *bytes; /* a page for each level */
     struct level levels[DEPTH_MAX];
     struct pages_found *found;
+    const struct pages_stop *stop;
 
     const char *const *names;
     uint32_t tree_count, required_count;
@@ -175,6 +176,8 @@ static int enter(struct walk *w, uint32_t depth, uint32_t tree_depth, uint64_t n
 {
     struct level *l = &w->levels[depth];
     uint8_t *bytes = w->bytes + (size_t)depth * w->page_size;
+    if (w->stop && w->stop->is_due(w->stop->context))
+        return -ECANCELED;
     int rc = take(w, number, 1);
     if (rc == 0)
         rc = read_at(w, number, bytes, w->page_size);
@@ -392,10 +395,18 @@ static int read_metas(struct walk *w, const uint8_t *metas, struct page_meta *me
 int pages_check(int fd, const uint8_t *metas, uint32_t page_size, const char *const *trees,
                 uint32_t tree_count, uint32_t local_count, struct pages_found *found)
 {
+    return pages_check_until(fd, metas, page_size, trees, tree_count, local_count, NULL, found);
+}
+
+int pages_check_until(int fd, const uint8_t *metas, uint32_t page_size, const char *const *trees,
+                      uint32_t tree_count, uint32_t local_count, const struct pages_stop *stop,
+                      struct pages_found *found)
+{
     *found = (struct pages_found){.pages = 0};
     struct walk w = {.fd = fd,
                      .page_size = page_size,
                      .found = found,
+                     .stop = stop,
                      .names = trees,
                      .tree_count = tree_count + local_count,
                      .required_count = tree_count};

@@ -8,6 +8,7 @@
 #ifndef FS_PAGES_H
 #define FS_PAGES_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -25,6 +26,16 @@ struct pages_found {
  * @found->problem: a page is not as it must be, missing, or cannot be read; -ENOMEM. */
 int pages_check(int fd, const uint8_t *metas, uint32_t page_size, const char *const *trees,
                 uint32_t tree_count, uint32_t local_count, struct pages_found *found);
+
+/* Polled for each page. */
+struct pages_stop {
+    bool (*is_due)(const void *context);
+    const void *context;
+};
+/* As pages_check(), but returns -ECANCELED once @stop is due. @stop may be NULL. */
+int pages_check_until(int fd, const uint8_t *metas, uint32_t page_size, const char *const *trees,
+                      uint32_t tree_count, uint32_t local_count, const struct pages_stop *stop,
+                      struct pages_found *found);
 
 /* The part of one record, in the tree trees[@tree], of the sum pages_found.keys. */
 uint64_t pages_key_term(uint32_t tree, const void *key, size_t size);

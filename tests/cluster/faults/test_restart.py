@@ -2,6 +2,7 @@
 import os, re, signal
 
 from harness import PAXFS, check, run, skip, test, wait_until
+from test_integrity import await_rebuilt, environment, flip_all
 from test_posix import kernel
 
 FILES = 300
@@ -48,3 +49,40 @@ def a_restart_probes_only_the_inodes_that_the_kernel_holds(c):
         wait_until(lambda: c.status(k)["space"]["orphans"] <= 1, 10, "the closed file is freed")
         check(unlinked.read() == b"old", "an open unlinked file has lost its data")
     wait_until(lambda: c.status(k)["space"]["orphans"] == 0, 10, "the unlinked file is freed")
+
+
+@test(alone=False)
+def the_pages_are_checked_in_the_background_unless_the_daemon_crashed_by_itself(c):
+    need_resend()
+    k = c.follower()
+    c.crashes_caused = 2
+    # The planned restarts keep the holder from counting four failures in a row.
+    for number, is_deferred in ((signal.SIGKILL, True), (signal.SIGABRT, False), (None, True),
+                                (signal.SIGSEGV, False), (signal.SIGBUS, False), (None, True)):
+        log = restart(c, k, number)
+        check(("event=page_check_deferred" in log()) == is_deferred, "after signal %s: %s" % (number, log()))
+        if is_deferred:
+            wait_until(lambda log=log: "event=pages_checked" in log(), 10, "the background check")
+    size = len(c.log(k))
+    c.kill(k)
+    c.start(k)
+    check("event=page_check_deferred" not in c.log(k)[size:], "the check was deferred without a holder's memory")
+
+
+@test(alone=False)
+def a_corrupt_page_that_the_background_check_finds_leads_to_quarantine(c):
+    need_resend()
+    k = c.follower()
+    for i in range(FILES):
+        os.mkdir(c.mnt(k, "directory-%04d" % i))
+    c.check_equal()
+    c.stop(k) # makes a checkpoint, so that no replay writes the pages again
+    c.start(k)
+    pid = c.pid(k)
+    os.kill(pid, signal.SIGSTOP)
+    flip_all(environment(c, k), b"directory-0150", 0)
+    os.kill(pid, signal.SIGKILL)
+    await_rebuilt(c, k)
+    check(re.search(r"page_check_deferred.*store_fault[^\n]*the store is corrupt", c.log(k), re.DOTALL),
+          "the background check did not find it")
+    check(len(os.listdir(c.mnt(k))) == FILES, "directories are missing")

@@ -142,6 +142,7 @@ def holder_of(pid):
 
 class Cluster:
     def __init__(self, root, nodes=3):
+        self.crashes_caused = 0 # the SIGABRT and SIGSEGV signals that the test sends
         self.dir = os.path.join(root, "d")
         self.nodes = nodes # to begin with
         self.port = free_port(nodes + 4)
@@ -431,10 +432,11 @@ class Cluster:
         return "\n".join(text)
 
     def check_no_assertion(self):
+        crashes = 0
         for k in self.numbers():
             for line in self.log(k).splitlines():
-                is_crash = line.endswith(("daemon_ended number=6", "daemon_ended number=11")) # ABRT, SEGV
-                check("assertion" not in line.lower() and "Sanitizer" not in line and not is_crash,
+                crashes += line.endswith(("daemon_ended number=6", "daemon_ended number=11")) # ABRT, SEGV
+                check("assertion" not in line.lower() and "Sanitizer" not in line and crashes <= self.crashes_caused,
                       "n%d: %s" % (k, line))
 
 
