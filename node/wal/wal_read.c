@@ -11,7 +11,8 @@
 #include "base/log.h"
 
 enum { READ_SLOTS = 256 };
-#define READ_BYTES (16 * MIB) /* of batches for one window, at most */
+/* Of batches for one window, at most. They are read twice, so they should stay in memory. */
+#define READ_BYTES (BATCH_SIZE_MAX / 4)
 
 struct found {
     const struct segment *segment; /* NULL: the log does not hold the slot */

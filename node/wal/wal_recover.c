@@ -71,29 +71,34 @@ static int fail_damaged(struct recovery *r, const struct segment *s, uint64_t of
 
 /* ---- reading ---- */
 
-/* @size bytes at @offset as a view of the window. */
+/* @size bytes at @offset as a view of the window, which grows while reads follow each other. */
 static int window_at(struct wal *w, const struct segment *s, uint64_t offset, uint64_t size,
                      const uint8_t **bytes)
 {
     ASSERT(offset % WAL_BLOCK_SIZE == 0);
     ASSERT(size <= w->segment_size - offset);
-    bool held = w->window_segment == s && offset >= w->window_offset &&
-                offset + size <= w->window_offset + w->window_size;
-    if (!held) {
-        uint64_t more = size < WINDOW_MIN ? WINDOW_MIN : size;
-        if (more > w->segment_size - offset)
-            more = w->segment_size - offset;
-        if (more > w->batch_room)
-            more = w->batch_room;
+    bool continues = w->window_segment == s && offset >= w->window_offset &&
+                     offset <= w->window_offset + w->window_size &&
+                     offset + size <= w->window_offset + w->batch_room;
+    if (!continues) {
+        w->window_offset = offset;
+        w->window_size = w->checked_size = 0;
+    }
+    uint64_t end = w->window_offset + w->window_size;
+    if (offset + size > end) {
+        uint64_t more = offset + size - end < WINDOW_MIN ? WINDOW_MIN : offset + size - end;
+        if (more > w->segment_size - end)
+            more = w->segment_size - end;
+        if (more > w->batch_room - w->window_size)
+            more = w->batch_room - w->window_size;
         w->window_segment = NULL;
         int file = wal_segment_file(w, s);
-        int rc = file < 0 ? file : w->io.read(w->io.context, file, w->window, more, offset);
+        uint8_t *to = w->window + w->window_size;
+        int rc = file < 0 ? file : w->io.read(w->io.context, file, to, more, end);
         if (rc < 0)
             return rc;
         w->window_segment = s;
-        w->window_offset = offset;
-        w->window_size = more;
-        w->checked_size = 0;
+        w->window_size += more;
     }
     *bytes = w->window + (offset - w->window_offset);
     return 0;

@@ -19,7 +19,7 @@ static struct memdisk *disk;
 static struct wal *wal;
 static struct wal_summaries summaries;
 static struct wal_recovered recovered;
-static uint64_t bytes_read;
+static uint64_t bytes_read, segment_size = SEGMENT;
 
 static int counted_read(void *context, int file, void *bytes, size_t size, uint64_t offset)
 {
@@ -31,7 +31,7 @@ static int reopen(uint64_t checkpointed)
 {
     char error[512];
     struct wal_io io = memdisk_io(disk);
-    struct wal_options options = {SEGMENT, &summaries, checkpointed};
+    struct wal_options options = {segment_size, &summaries, checkpointed};
     io.read = counted_read;
     wal_close(wal);
     wal = NULL;
@@ -120,6 +120,27 @@ Test(wal_summary, a_read_indexes_only_the_segments_that_it_needs)
     cr_expect_eq(read_slots(40, 42).count, 3);
     cr_expect_leq(bytes_read, 2 * SEGMENT);
     cr_expect_eq(read_slots(1, UINT64_MAX).count, LAST);
+}
+
+Test(wal_summary, a_replay_reads_each_large_batch_about_once)
+{
+    enum { SLOTS = 40, SIZE = 700 * 1024 };
+    static const uint8_t bytes[SIZE];
+    struct command command = {.size = SIZE, .bytes = bytes};
+    struct persist record = {.kind = PERSIST_ACCEPT};
+    teardown();
+    wal = NULL;
+    disk = memdisk_new();
+    segment_size = 32 * MIB;
+    cr_assert_eq(reopen(0), 0);
+    for (uint64_t slot = 1; slot <= SLOTS; slot++) {
+        record.pvalue = (struct pvalue){.ballot = {1, 9}, .slot = slot, .command = &command};
+        cr_assert_eq(wal_append(wal, &record), 0);
+        cr_assert_eq(wal_sync(wal), 0);
+    }
+    bytes_read = 0;
+    cr_expect_eq(read_slots(1, SLOTS).count, SLOTS);
+    cr_expect_lt(bytes_read, SLOTS * SIZE * 3 / 2);
 }
 
 Test(wal_summary, the_last_vote_for_a_slot_wins_among_unread_segments)
