@@ -66,7 +66,7 @@ static int make_driver(struct node *n)
                                   .is_reported = is_reported,
                                   .asks_sync = sync_delay_is_ended_by,
                                   .context = h,
-                                  .may_have_reported = may_have_reported(n)};
+                                  .may_have_reported = h->votes.is_recovering};
     struct paxos_recovered recovered = {.promised = n->recovered.promised,
                                         .applied = store_applied(h->store),
                                         .checkpointed = host_checkpointed(h),
@@ -78,6 +78,7 @@ static int make_driver(struct node *n)
                                  .transport = h->transport,
                                  .pending = h->pending,
                                  .history = h->history,
+                                 .votes = &h->votes,
                                  .context = n,
                                  .on_read_ready = threads_on_read_ready,
                                  .on_view = threads_on_view,
@@ -90,6 +91,9 @@ static int make_driver(struct node *n)
 static int start_core(struct host *h)
 {
     struct node *n = container_of(h, struct node, host);
+    _Atomic bool *are_synced = h->takeover ? &h->takeover->hints.are_votes_synced : NULL;
+    if (synced_votes_init(&h->votes, are_synced, may_have_reported(n)))
+        log_event(LOG_INFO, "event=recovering_votes");
     int rc = config_take_part(h->state_dir, &h->config);
     if (rc == 0)
         rc = snapshots_open(&n->snapshots, recovery_is_blank(n));
@@ -98,7 +102,7 @@ static int start_core(struct host *h)
     recovery_forget_accepted(n);
     free(n->accepted);
     n->accepted = NULL;
-    if (rc == 0 && may_have_reported(n)) /* a no-op: see consensus/witness.h */
+    if (rc == 0 && h->votes.is_recovering) /* a no-op: see consensus/witness.h */
         host_submit(h, &(struct fs_command){.op = FS_FORGET}, on_recovered, h);
     if (rc < 0 || h->has_session)
         return rc;

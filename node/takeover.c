@@ -24,6 +24,7 @@ static void open_hints(struct takeover_hints *hints)
     if (hints->layout == TAKEOVER_HINTS_LAYOUT)
         return;
     atomic_store(&hints->is_store_checked, false);
+    atomic_store(&hints->are_votes_synced, false);
     atomic_store(&hints->inodes.is_complete, false);
     atomic_store(&hints->layout, TAKEOVER_HINTS_LAYOUT);
 }

@@ -242,6 +242,8 @@ static void step(struct driver *d, struct event *event)
                              event->message.message->held.through,
                              event->message.message->held.is_synced);
     paxos_step(d->paxos, event, &d->effects);
+    if (d->edges.votes)
+        synced_votes_on_step(d->edges.votes, event->kind, &d->effects);
     paxos_view(d->paxos, &d->view);
     d->self = configuration_seat(&d->view.configuration, d->node);
     if (event->kind == EVENT_INSTALLED)
@@ -297,6 +299,8 @@ void driver_flush(struct driver *d)
 void driver_on_durable(struct driver *d, uint64_t number)
 {
     d->durable = number;
+    if (d->edges.votes)
+        synced_votes_on_durable(d->edges.votes, number);
     d->now_ns = clock_now_ns();
     advance_logged(d);
     struct held *h;

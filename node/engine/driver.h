@@ -14,6 +14,7 @@
 #include "node/engine/history.h"
 #include "node/wal/wal_thread.h"
 #include "node/engine/store_thread.h"
+#include "node/engine/synced_votes.h"
 #include "rpc/transport.h"
 
 struct driver;
@@ -25,6 +26,7 @@ struct driver_edges {
     struct transport *transport;
     struct pending *pending; /* hears of a pvalue before anybody else hears that it is held */
     struct history *history;
+    struct synced_votes *votes; /* or NULL */
     void *context;
     /* Reads up to @read may run once @slot is applied. */
     void (*on_read_ready)(void *context, uint64_t read, uint64_t slot);

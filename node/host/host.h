@@ -98,6 +98,7 @@ struct host {
     struct reads reads;
     struct writebehind *writebehind;
     struct queue submitted;    /* completed commands of host_submit() */
+    struct synced_votes votes;
     struct scrubber *scrubber; /* NULL: it could not be started */
     uint64_t elections;        /* number of leader changes observed */
 

@@ -25,6 +25,7 @@
 struct takeover_hints {
     _Atomic uint64_t layout; /* the hints are valid only if this is TAKEOVER_HINTS_LAYOUT */
     _Atomic bool is_store_checked, has_crashed; /* node/upkeep/page_check.h */
+    _Atomic bool are_votes_synced;              /* node/engine/synced_votes.h */
     struct wal_summaries log;
     struct inode_refs_shared inodes;
 };

@@ -6,6 +6,7 @@ from test_integrity import await_rebuilt, environment, flip_all
 from test_posix import kernel
 
 FILES = 300
+MIB = 1 << 20
 
 
 def need_resend():
@@ -86,3 +87,44 @@ def a_corrupt_page_that_the_background_check_finds_leads_to_quarantine(c):
     check(re.search(r"page_check_deferred.*store_fault[^\n]*the store is corrupt", c.log(k), re.DOTALL),
           "the background check did not find it")
     check(len(os.listdir(c.mnt(k))) == FILES, "directories are missing")
+
+
+@test(alone=False)
+def a_restart_does_not_read_the_log_that_is_kept_for_an_absent_member(c):
+    """A start that read the corrupt segment would make the host rejoin under a new node ID."""
+    need_resend()
+    absent = c.follower()
+    k = next(n for n in c.members() if n not in (absent, c.leader()))
+    c.stop(absent)
+    first = c.state(k, "wal", "segment.00000001")
+    with open(c.mnt(k, "file"), "wb", 0) as f:
+        for _ in range(os.path.getsize(first) // MIB + 2):
+            os.pwrite(f.fileno(), b"x" * MIB, 0)
+        os.fsync(f.fileno())
+    slot = c.status(k)["slot_applied"]
+    wait_until(lambda: c.status(k)["slot_checkpointed"] >= slot, 30, "a checkpoint")
+    with open(first, "r+b") as f:
+        f.seek(8 * MIB)
+        f.write(b"corrupt")
+        os.fsync(f.fileno())
+    restart(c, k, signal.SIGKILL)
+    check(not os.path.exists(c.state(k, "former")) and c.status(k)["log"]["slot_first"] == 1, "the log was not kept")
+    c.start(absent)
+    c.check_equal()
+
+
+@test(up=False, alone=False)
+def a_restarted_host_recovers_only_if_it_had_an_unsynced_vote(c):
+    need_resend()
+    c.allow_disk_stalls().up()
+    k, leader = c.follower(), c.leader()
+    os.mkdir(c.mnt(k, "before"))
+    check("event=recovering_votes" not in restart(c, k)(), "a planned restart syncs all votes")
+    c.stall_disk(k)
+    os.mkdir(c.mnt(leader, "unsynced"))
+    os.stat(c.mnt(k, "unsynced"))
+    size = len(c.log(k))
+    os.kill(c.pid(k), signal.SIGKILL)
+    c.release_disk(k)
+    wait_until(lambda: "event=recovering_votes" in c.log(k)[size:], 30, "the next daemon recovers")
+    os.mkdir(c.mnt(k, "after"))
