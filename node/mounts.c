@@ -90,6 +90,7 @@ static int start_frontend(struct node *n, const struct mounting *m)
                                      .held = h->takeover ? h->takeover->held : NULL,
                                      .is_direct = m->is_direct,
                                      .resumes = !m->request,
+                                     .vacated_ns = h->started_ns,
                                      .node_id = h->config.node_id,
                                      .backend = threads_backend(n)};
     struct frontend *f;

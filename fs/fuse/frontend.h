@@ -113,6 +113,7 @@ struct frontend_config {
     struct takeover_held *held; /* KEPT_HELD_MAX of them; NULL without `kept` */
     bool is_direct;         /* cache=none: read() bypasses the page cache */
     bool resumes;           /* a former daemon has served this mount, and filled `kept` */
+    uint64_t vacated_ns;    /* that daemon had ended by this time; 0: not known */
     const char *mountpoint; /* copied */
     uint64_t timeo_ns;      /* calls that waited this long fail with EIO; 0: wait for ever */
     uint32_t workers;

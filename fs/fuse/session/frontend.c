@@ -256,7 +256,8 @@ static int resume(struct frontend *f)
     if (rc != 0)
         return rc;
     f->mount = inode_refs_resume(f->config.inodes, f->config.kept);
-    kcache_block_all(f->caches.names, clock_now_ns()); /* the names that the last daemon lent */
+    /* Until the dentries that the previous daemon granted have expired. */
+    kcache_block_all(f->caches.names, f->config.vacated_ns ? f->config.vacated_ns : clock_now_ns());
     unlocks_hold(&f->calls); /* what was under way must not come after the lock that guarded it */
     atomic_store(&f->calls.has_heirs, true);
     return 0;
