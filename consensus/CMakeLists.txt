@@ -1,1 +1,1 @@
-paxfs_module(consensus FOLDERS state LINKS base)
+paxfs_module(consensus FOLDERS links state LINKS base)

@@ -54,6 +54,7 @@ enum note_kind {
     NOTE_LEASE_LOST, /* own leader lease ran out without renewal */
     NOTE_FOLLOWING,  /* a leader with `ballot` is followed */
     NOTE_HANDOVER,   /* released to `ballot` */
+    NOTE_SLOW_LINKS, /* this leader hands over, because the other voters have faster links */
     NOTE_BEHIND,     /* fetching from slot `slot` */
     NOTE_CAUGHT_UP,
     NOTE_CONFIGURED, /* the voters change at slot `slot` */

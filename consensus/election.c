@@ -245,6 +245,8 @@ void election_follow(struct paxos *p, uint32_t from, struct ballot ballot)
     requests_resend_all(&p->replica.requests);
     reader_restart(&p->reader);
     p->lease.ask_ns = p->now_ns;
+    if (order != 0)
+        comparison_reset(&p->comparison);
     outbox_note(&p->box, NOTE_FOLLOWING, ballot, 0);
 }
 
@@ -311,9 +313,11 @@ static bool knows_its_vote(const struct paxos *p, uint32_t member)
 static uint32_t choose_successor(const struct paxos *p)
 {
     const uint64_t *decided = p->leader.members_decided;
+    struct leader_view v = paxos_leader_view(p);
+    uint32_t fit = leader_has_slow_links(&p->leader, &v) ? p->leader.faster : UINT32_MAX;
     uint32_t best = MEMBERS_MAX;
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
-        bool is_voter = p->configuration.voters & UINT32_C(1) << i;
+        bool is_voter = p->configuration.voters & fit & UINT32_C(1) << i;
         if (!is_voter || i == p->self || !is_connected(p, i) || !knows_its_vote(p, i) ||
             lacks_much(decided[i], p->replica.decided))
             continue;
@@ -367,6 +371,93 @@ static void on_release(struct paxos *p, uint32_t from, const struct message *m)
     bool is_mine = successor.leader == p->configuration.members[p->self];
     if (is_mine && !paxos_leads(p) && p->scout.phase != SCOUT_PHASE1 && may_run(p))
         run_for(p, successor);
+}
+
+/* ---- a leader with slow links ---- */
+
+enum { ENTRY_BYTES = 64 }; /* approximate size of a pvalue in a message, besides its command */
+
+static uint64_t bytes_of(const struct pvalue *pvalues, uint32_t count)
+{
+    uint64_t bytes = 0;
+    for (uint32_t i = 0; i < count; i++)
+        bytes += ENTRY_BYTES + pvalues[i].command->size;
+    return bytes;
+}
+
+/* A prevote serves as the ping: it changes no state, and its reply names the decided slot. A voter
+ * whose store lags may itself be the cause of the delay, so it does not compare. */
+static void compare_on_heartbeat(struct paxos *p, const struct message *m)
+{
+    uint32_t voters = p->configuration.voters;
+    uint32_t others = voters & ~(UINT32_C(1) << p->leader_index);
+    bool may_replace = (voters >> p->self & 1) && configuration_is_majority(others, voters) &&
+                       may_run(p) && !lacks_much(p->replica.applied, p->replica.decided);
+    struct comparison_view v = {.delay_ns = may_replace ? m->heartbeat.delay_ns : 0,
+                                .sync_ns = sync_pace_ns(&p->syncs),
+                                .peers = others & p->box.others,
+                                .receivers = (uint32_t)__builtin_popcount(p->box.others),
+                                .now_ns = p->now_ns};
+    uint32_t to = comparison_on_heartbeat(&p->comparison, &v) & p->box.others;
+    if (to == 0)
+        return;
+    struct message ping = {
+        .kind = MESSAGE_PREVOTE,
+        .prevote = {.ballot = next_ballot(p, p->self), .decided = p->replica.decided}};
+    outbox_send(&p->box, to, &ping);
+}
+
+static void compare_with_leader(struct paxos *p, const struct message *m)
+{
+    if (m->kind == MESSAGE_HEARTBEAT)
+        compare_on_heartbeat(p, m);
+    else if (m->kind == MESSAGE_P2A)
+        comparison_on_leader_bytes(&p->comparison, bytes_of(m->p2a.pvalues, m->p2a.count));
+    else if (m->kind == MESSAGE_DECISIONS)
+        comparison_on_leader_bytes(&p->comparison,
+                                   bytes_of(m->decisions.pvalues, m->decisions.count));
+}
+
+static void compare_with_peer(struct paxos *p, uint32_t peer, const struct message *m)
+{
+    struct comparison *c = &p->comparison;
+    if (m->kind == MESSAGE_PREVOTE_ACK) {
+        uint64_t own = p->replica.decided, theirs = m->prevote_ack.decided;
+        comparison_on_pong(c, peer, theirs < own ? theirs : own, p->now_ns);
+    } else if (m->kind == MESSAGE_DECISIONS) {
+        comparison_on_page(c, peer, bytes_of(m->decisions.pvalues, m->decisions.count),
+                           m->decisions.slot_first);
+    }
+    struct message fetch = {.kind = MESSAGE_FETCH};
+    if (comparison_next_fetch(c, peer, p->now_ns, &fetch.fetch.first, &fetch.fetch.last))
+        outbox_send(&p->box, UINT32_C(1) << peer, &fetch);
+}
+
+void election_compare_links(struct paxos *p, uint32_t from, const struct message *m)
+{
+    if (p->comparison.end_ns == 0 && m->kind != MESSAGE_HEARTBEAT)
+        return;
+    if (from == p->leader_index)
+        compare_with_leader(p, m);
+    else if (p->role == ROLE_FOLLOWER)
+        compare_with_peer(p, from, m);
+}
+
+bool election_has_faster_links(const struct paxos *p)
+{
+    uint32_t faster = p->comparison.faster;
+    return faster != 0 && !paxos_leads(p) &&
+           configuration_is_majority(faster | UINT32_C(1) << p->self, p->configuration.voters);
+}
+
+static void hand_over_if_slow(struct paxos *p)
+{
+    struct leader_view v = paxos_leader_view(p);
+    if (!paxos_leads(p) || !leader_has_slow_links(&p->leader, &v) ||
+        choose_successor(p) == MEMBERS_MAX)
+        return;
+    outbox_note(&p->box, NOTE_SLOW_LINKS, p->leader.ballot, 0);
+    election_hand_over(p);
 }
 
 /* ---- messages and time ---- */
@@ -464,6 +555,7 @@ static void lead_on(struct paxos *p)
         election_hand_over(p);
     if (leader_is_behind(&p->leader, &v) && has_successor_with_all(p))
         election_hand_over(p);
+    hand_over_if_slow(p);
     if (replica_needs_snapshot(&p->replica))
         election_resign(p);
     else if (paxos_leads(p) && leader_is_stranded(&p->leader, &v))

@@ -39,6 +39,7 @@ static void send_heartbeat(struct leader *l, const struct leader_view *v, struct
                         .heartbeat = {.ballot = l->ballot,
                                       .sent_ns = l->beat_ns,
                                       .decided_through = v->decided,
+                                      .delay_ns = reply_delay_ns(&l->delay),
                                       .collect_through = leader_collect_through(l, o->everyone)}};
     outbox_send(o, o->everyone, &m);
 }
@@ -67,6 +68,8 @@ void leader_start(struct leader *l, struct ballot ballot, uint64_t collected, ui
     read_holders_clear(&l->holders);
     wall_init(&l->wall);
     l->laggards = (struct laggards){0};
+    l->delay = (struct reply_delay){0};
+    l->faster = 0;
     memset(l->members_decided, 0, sizeof l->members_decided);
     memset(l->members_checkpointed, 0, sizeof l->members_checkpointed);
     intake_clear(&l->intake);
@@ -104,6 +107,7 @@ void leader_configure(struct leader *l, uint32_t changed, const struct leader_vi
     }
     commanders_forget(&l->commanders, changed);
     l->laggards.mask &= ~changed;
+    l->faster &= ~changed;
     if (v->configuration->clock_from > l->clock_from) {
         l->clock_from = v->configuration->clock_from;
         l->time_ns = v->configuration->clock_ns;
@@ -189,6 +193,8 @@ void leader_on_heartbeat_ack(struct leader *l, uint32_t from, const struct messa
     laggards_on_ack(&l->laggards, from, m->heartbeat_ack.sent_ns, m->heartbeat_ack.decided_through,
                     v->decided);
     wall_heard(&l->wall, from, m->heartbeat_ack.wall_ns, v->now_ns);
+    l->faster &= ~(UINT32_C(1) << from);
+    l->faster |= (uint32_t)m->heartbeat_ack.has_faster_links << from;
     if (!m->heartbeat_ack.granted)
         return;
     lease_granted(&l->lease, from, m->heartbeat_ack.sent_ns);
@@ -274,6 +280,29 @@ bool leader_is_outpaced(const struct leader *l, const struct leader_view *v)
         faster |= (uint32_t)(i != v->self && ns != 0 && ns <= own_ns / 2) << i;
     }
     return configuration_is_majority(faster, v->configuration->voters);
+}
+
+bool leader_has_slow_links(const struct leader *l, const struct leader_view *v)
+{
+    return reply_delay_ns(&l->delay) != 0 &&
+           configuration_is_majority(l->faster, v->configuration->voters);
+}
+
+/* The age of the oldest heartbeat or proposal that no majority has acknowledged. The leader's own
+ * vote is not awaited, because it depends on no link. */
+static uint64_t waited_ns(const struct leader *l, const struct leader_view *v)
+{
+    uint64_t since_ns = l->started_ns;
+    raise(&since_ns, leader_confirmed_ns(l, v) + HEARTBEAT_NS);
+    for (uint64_t slot = v->decided + 1; slot < l->slot_sent; slot++) {
+        uint32_t votes = commanders_votes(&l->commanders, slot) | UINT32_C(1) << v->self;
+        if (configuration_is_majority(votes, configuration_voters(v->configuration, slot)))
+            continue;
+        uint64_t sent_ns = l->commanders.at[slot % WINDOW].first.at_ns;
+        since_ns = sent_ns < since_ns ? sent_ns : since_ns;
+        break;
+    }
+    return v->now_ns > since_ns ? v->now_ns - since_ns : 0;
 }
 
 uint64_t leader_collect_through(const struct leader *l, uint32_t everyone)
@@ -411,6 +440,8 @@ bool leader_on_tick(struct leader *l, const struct leader_view *v, struct outbox
         l->stranded_at = v->decided;
         l->stranded_ns = v->now_ns;
     }
+    if (v->now_ns >= l->delay.next_ns)
+        reply_delay_sample(&l->delay, waited_ns(l, v), l->commanders.bytes, v->now_ns);
     if (v->now_ns >= l->heartbeat_ns) {
         if (are_voting(l, v))
             l->unanswered = l->voting = 0; /* the answers only queue behind what is voted for */

@@ -9,6 +9,7 @@
 #include "consensus/intake.h"
 #include "consensus/laggards.h"
 #include "consensus/lease.h"
+#include "consensus/links/reply_delay.h"
 #include "consensus/outbox.h"
 #include "consensus/paxos.h"
 #include "consensus/pvalue_table.h"
@@ -54,6 +55,8 @@ struct leader {
     struct intake intake;
     struct read_holders holders;
     struct read_round round;
+    struct reply_delay delay;
+    uint32_t faster; /* mask of members whose last heartbeat_ack reported faster links */
 };
 
 /* What a leader needs to know of the node around it. */
@@ -123,6 +126,8 @@ bool leader_is_stranded(const struct leader *l, const struct leader_view *v);
 /* Its own log needs STUCK_NS and more for a vote, and a majority without it half of that or less:
  * they decide, while it can hardly apply. */
 bool leader_is_outpaced(const struct leader *l, const struct leader_view *v);
+/* The leader is slow, and a majority of the voters has much faster links without it. */
+bool leader_has_slow_links(const struct leader *l, const struct leader_view *v);
 /* The slot that the durable checkpoint of all in @everyone covers. */
 uint64_t leader_collect_through(const struct leader *l, uint32_t everyone);
 

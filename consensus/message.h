@@ -100,12 +100,14 @@ struct message {
             uint64_t sent_ns; /* leader's clock; echoed */
             uint64_t decided_through;
             uint64_t collect_through; /* every member's durable checkpoint covers it */
+            uint64_t delay_ns; /* the leader's mean wait for a majority; 0 unless it is slow */
         } heartbeat;
         struct {
             struct ballot ballot; /* the heartbeat's */
             struct ballot promised;
             uint64_t sent_ns;         /* echoed */
             bool granted;             /* a lease of LEASE_NS from the receipt was given */
+            bool has_faster_links;    /* to a majority without the leader (links/comparison.h) */
             uint64_t decided_through; /* in order, known here; below applied + WINDOW */
             uint64_t checkpointed;    /* covered by the own durable checkpoint */
             uint64_t wall_ns;         /* own wall clock, for the leader's bound on time */

@@ -212,6 +212,7 @@ static void on_heartbeat(struct paxos *p, uint32_t from, const struct message *m
                                                .promised = p->acceptor.promised,
                                                .sent_ns = m->heartbeat.sent_ns,
                                                .granted = is_granted,
+                                               .has_faster_links = election_has_faster_links(p),
                                                .decided_through = decided_to_tell(p),
                                                .checkpointed = p->replica.checkpointed,
                                                .wall_ns = p->wall_ns}};
@@ -284,6 +285,14 @@ static void on_lease_ack(struct paxos *p, uint32_t from, const struct message *m
                         p->now_ns);
 }
 
+/* The replica would take these slots for a useless fetch of its own, and delay the next one. */
+static bool is_for_comparison(const struct paxos *p, uint32_t from, const struct message *m)
+{
+    uint32_t count = m->decisions.count;
+    return comparison_is_fetching(&p->comparison, from) && count > 0 &&
+           m->decisions.pvalues[count - 1].slot <= p->replica.decided;
+}
+
 static void on_message(struct paxos *p, uint32_t from, const struct message *m)
 {
     if (from >= MEMBERS_MAX ||
@@ -327,7 +336,8 @@ static void on_message(struct paxos *p, uint32_t from, const struct message *m)
         replica_on_fetch(&p->replica, from, m, &p->box);
         break;
     case MESSAGE_DECISIONS:
-        replica_on_decisions(&p->replica, from, m, &p->box);
+        if (!is_for_comparison(p, from, m))
+            replica_on_decisions(&p->replica, from, m, &p->box);
         break;
     case MESSAGE_LEASE_ASK:
         on_lease_ask(p, from, m);
@@ -344,6 +354,8 @@ static void on_message(struct paxos *p, uint32_t from, const struct message *m)
     case MESSAGE_KIND_COUNT:
         break;
     }
+    if (from != p->self)
+        election_compare_links(p, from, m);
 }
 
 /* ---- the other events ---- */

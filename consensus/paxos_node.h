@@ -5,6 +5,7 @@
 #include "consensus/acceptor.h"
 #include "consensus/detector.h"
 #include "consensus/leader.h"
+#include "consensus/links/comparison.h"
 #include "consensus/paxos.h"
 #include "consensus/read_lease.h"
 #include "consensus/reader.h"
@@ -44,6 +45,7 @@ struct paxos {
     struct detector detector;
     struct read_lease lease;
     struct witness witness;
+    struct comparison comparison;
 };
 
 static inline bool paxos_leads(const struct paxos *p)
@@ -78,6 +80,12 @@ void election_hand_over(struct paxos *p);
 void election_resign(struct paxos *p);
 /* The configuration changed while this node leads: go on with phase 1 where it is needed. */
 void election_on_configuration(struct paxos *p);
+
+/* Compares this node's links with those of a slow leader (links/comparison.h). Call it after each
+ * message from another member. */
+void election_compare_links(struct paxos *p, uint32_t from, const struct message *m);
+/* The last comparison found faster links to a majority of the voters. */
+bool election_has_faster_links(const struct paxos *p);
 
 /* reconfiguration.c: who has a seat. */
 void paxos_configure(struct paxos *p, const struct configuration *c);

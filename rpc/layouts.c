@@ -109,13 +109,18 @@ static const struct field heartbeat[] = {
     {U64, AT(paxos.heartbeat.sent_ns)},
     {U64, AT(paxos.heartbeat.decided_through)},
     {U64, AT(paxos.heartbeat.collect_through)},
+    {U64, AT(paxos.heartbeat.delay_ns), .level = LEVEL_FIFTH},
 };
 
 static const struct field heartbeat_ack[] = {
-    {BALLOT, AT(paxos.heartbeat_ack.ballot)},       {ANY_BALLOT, AT(paxos.heartbeat_ack.promised)},
-    {U64, AT(paxos.heartbeat_ack.sent_ns)},         {BOOL, AT(paxos.heartbeat_ack.granted)},
-    {U64, AT(paxos.heartbeat_ack.decided_through)}, {U64, AT(paxos.heartbeat_ack.checkpointed)},
+    {BALLOT, AT(paxos.heartbeat_ack.ballot)},
+    {ANY_BALLOT, AT(paxos.heartbeat_ack.promised)},
+    {U64, AT(paxos.heartbeat_ack.sent_ns)},
+    {BOOL, AT(paxos.heartbeat_ack.granted)},
+    {U64, AT(paxos.heartbeat_ack.decided_through)},
+    {U64, AT(paxos.heartbeat_ack.checkpointed)},
     {U64, AT(paxos.heartbeat_ack.wall_ns)},
+    {BOOL, AT(paxos.heartbeat_ack.has_faster_links), .level = LEVEL_FIFTH},
 };
 
 static const struct field submit[] = {

@@ -98,7 +98,7 @@ paxfs_tests(threads)
 add_custom_target(tests_exhaust)
 file(GLOB explorers CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/exhaust/*.c)
 file(GLOB core CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/consensus/*.c
-  ${CMAKE_SOURCE_DIR}/consensus/state/*.c)
+  ${CMAKE_SOURCE_DIR}/consensus/*/*.c)
 foreach(source IN LISTS explorers)
   get_filename_component(stem ${source} NAME_WE)
   set(name exhaust_${stem})

@@ -129,6 +129,8 @@ static const char *note_name(enum note_kind kind)
         return "following";
     case NOTE_HANDOVER:
         return "handover";
+    case NOTE_SLOW_LINKS:
+        return "slow_links";
     case NOTE_BEHIND:
         return "behind";
     case NOTE_CAUGHT_UP:
@@ -149,9 +151,10 @@ static const char *note_name(enum note_kind kind)
 
 static void log_note(struct driver *d, const struct note *note)
 {
-    log_event(note->kind == NOTE_LEASE_LOST || note->kind == NOTE_SUSPECT ? LOG_WARN : LOG_INFO,
-              "event=%s ballot=%llu.%s slot=%llu", note_name(note->kind),
-              (unsigned long long)note->ballot.round,
+    bool is_warning = note->kind == NOTE_LEASE_LOST || note->kind == NOTE_SUSPECT ||
+                      note->kind == NOTE_SLOW_LINKS;
+    log_event(is_warning ? LOG_WARN : LOG_INFO, "event=%s ballot=%llu.%s slot=%llu",
+              note_name(note->kind), (unsigned long long)note->ballot.round,
               d->edges.node_name(d->edges.context, note->ballot.leader),
               (unsigned long long)note->slot);
 }

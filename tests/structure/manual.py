@@ -12,7 +12,7 @@ TROUBLESHOOTING = "docs/TROUBLESHOOTING.md"
 # Events whose name is not in the format string of their log_event() call.
 COMPUTED_EVENTS = {
     "LOG_ERROR": {"changes_not_saved"},
-    "LOG_WARN": {"changes_saved", "join_refused", "lease_lost", "suspect_leader"},
+    "LOG_WARN": {"changes_saved", "join_refused", "lease_lost", "slow_links", "suspect_leader"},
 }
 
 

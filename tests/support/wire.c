@@ -482,6 +482,7 @@ static bool same_heartbeat_ack(const struct message *a, const struct message *b)
            a->heartbeat_ack.sent_ns == b->heartbeat_ack.sent_ns &&
            a->heartbeat_ack.granted == b->heartbeat_ack.granted &&
            a->heartbeat_ack.decided_through == b->heartbeat_ack.decided_through &&
+           a->heartbeat_ack.has_faster_links == b->heartbeat_ack.has_faster_links &&
            a->heartbeat_ack.checkpointed == b->heartbeat_ack.checkpointed &&
            a->heartbeat_ack.wall_ns == b->heartbeat_ack.wall_ns;
 }
@@ -525,6 +526,7 @@ static bool same_paxos(const struct message *a, const struct message *b)
         return same_ballot(a->heartbeat.ballot, b->heartbeat.ballot) &&
                a->heartbeat.sent_ns == b->heartbeat.sent_ns &&
                a->heartbeat.decided_through == b->heartbeat.decided_through &&
+               a->heartbeat.delay_ns == b->heartbeat.delay_ns &&
                a->heartbeat.collect_through == b->heartbeat.collect_through;
     case MESSAGE_HEARTBEAT_ACK:
         return same_heartbeat_ack(a, b);

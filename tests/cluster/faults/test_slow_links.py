@@ -1,9 +1,11 @@
-"""Saturated links: heartbeats and election messages must not wait behind file data."""
+"""Slow links: heartbeats and election messages must not wait behind file data, and a leader whose own links are
+slow must be replaced."""
 import re, subprocess, time
 
-from harness import check, note, now, test
+from harness import check, note, now, test, wait_until
 from hosts import Network
 from test_start import begin
+from writers import Load
 
 MBIT, WRITERS = 100, 12 # Mbit/s of each link; writers on the leader's host
 FULL_S = 8              # long enough to fill any queue behind a link
@@ -50,3 +52,19 @@ def saturated_links_neither_depose_a_leader_nor_delay_failover(c):
         took = now() - began
         note("returned after %.1f s at %d Mbit/s" % (took, carried))
         check(took < REPLY_MAX_S, "a change took %.1f s after the leader was killed" % took)
+
+
+@test(alone=False)
+def a_leader_whose_links_drop_packets_is_replaced(c):
+    leader = c.leader()
+    others = [k for k in c.running() if k != leader]
+    load = Load(c, others)
+    load.await_progress()
+    c.slow_down(leader, 128)
+    began = now()
+    wait_until(lambda: any(c.status(k)["role"] == "leader" for k in others), 40, "another host leads")
+    note("replaced after %.1f s%s" % (now() - began, "" if "event=slow_links" in c.log(leader) else " by an election"))
+    load.await_progress(100)
+    c.heal()
+    load.end()
+    load.check_kept(leader)

@@ -155,9 +155,9 @@ static void collect(struct cluster *c, struct sim_node *n, uint64_t slot)
 static void note(struct cluster *c, struct sim_node *n, const struct note *note)
 {
     static const char *const names[] = {
-        "suspect",    "candidate", "leader",     "serving",         "preempted",
-        "lease_lost", "following", "handover",   "behind",          "caught_up",
-        "configured", "left",      "read_lease", "read_lease_lost", "holder_waited_out"};
+        "suspect",   "candidate",  "leader",          "serving",          "preempted", "lease_lost",
+        "following", "handover",   "slow_links",      "behind",           "caught_up", "configured",
+        "left",      "read_lease", "read_lease_lost", "holder_waited_out"};
     cluster_trace(c, "node %u %s ballot=%" PRIu64 ".%" PRIu64 " slot=%" PRIu64, n->index,
                   names[note->kind], note->ballot.round, note->ballot.leader, note->slot);
     if (note->kind == NOTE_LEFT)

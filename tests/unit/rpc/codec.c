@@ -182,6 +182,27 @@ Test(codec, a_p1a_of_the_first_level_has_no_runs)
     wire_samples_free(s);
 }
 
+Test(codec, heartbeats_report_slow_links_from_the_fifth_level_on)
+{
+    struct wire_samples *s = wire_samples_new(3, 1, 15);
+    for (int kind = MESSAGE_HEARTBEAT; kind <= MESSAGE_HEARTBEAT_ACK; kind++) {
+        struct peer_message m = s->messages[kind];
+        if (kind == MESSAGE_HEARTBEAT)
+            m.paxos.heartbeat.delay_ns = 7;
+        else
+            m.paxos.heartbeat_ack.has_faster_links = true;
+        struct frame *fifth = wire_frame_at(&m, LEVEL_FIFTH);
+        struct frame *fourth = wire_frame_at(&m, LEVEL_FOURTH);
+        cr_assert_eq(codec_decode(decoder, fifth, &decoded), 0);
+        cr_expect(wire_equal(&m, &decoded));
+        cr_assert_eq(codec_decode(decoder, fourth, &decoded), 0);
+        cr_expect(wire_equal(&s->messages[kind], &decoded));
+        frame_unref(fifth);
+        frame_unref(fourth);
+    }
+    wire_samples_free(s);
+}
+
 Test(codec, encoding_appends_to_what_is_there)
 {
     struct wire_samples *s = wire_samples_new(3, 10, 6);

@@ -1,0 +1,127 @@
+#include "consensus/links/comparison.h"
+
+#define PAUSE_NS_MIN (2 * NS_PER_S)
+#define PAUSE_NS_MAX (32 * NS_PER_S)
+#define BYTES_MIN    (512 * KIB) /* exceeds the burst that a rate limiter admits on an idle link */
+
+enum { FACTOR = 4 }; /* a peer must be this many times faster than the leader */
+
+void comparison_reset(struct comparison *c)
+{
+    *c = (struct comparison){0};
+}
+
+static bool is_compared(const struct comparison *c, uint32_t peer)
+{
+    return c->end_ns != 0 && (c->peers >> peer & 1);
+}
+
+/* The receivers share the leader's network interface, and would share a successor's as well. */
+static uint64_t bytes_needed(const struct comparison *c)
+{
+    uint64_t bytes = c->leader_bytes * (c->receivers > 2 ? FACTOR * c->receivers / 2 : FACTOR);
+    return bytes > BYTES_MIN ? bytes : BYTES_MIN;
+}
+
+static bool is_faster(const struct comparison *c, const struct compared_peer *p, uint64_t now_ns)
+{
+    if (p->trips == 0 || p->bytes < bytes_needed(c))
+        return false;
+    uint64_t trip_ns = (p->trips_ns + (p->pinged_ns ? now_ns - p->pinged_ns : 0)) / p->trips;
+    return FACTOR * (trip_ns + c->syncs_ns / c->heartbeats) <= c->delays_ns / c->heartbeats;
+}
+
+static void start(struct comparison *c, const struct comparison_view *v)
+{
+    *c = (struct comparison){.end_ns = v->now_ns + COMPARISON_NS,
+                             .pause_ns = c->pause_ns,
+                             .faster = c->faster,
+                             .peers = v->peers,
+                             .receivers = v->receivers};
+}
+
+static void finish(struct comparison *c, uint64_t now_ns)
+{
+    c->faster = 0;
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++)
+        c->faster |= (uint32_t)is_faster(c, &c->at[i], now_ns) << i;
+    if (c->pause_ns < PAUSE_NS_MAX)
+        c->pause_ns = c->pause_ns ? 2 * c->pause_ns : PAUSE_NS_MIN;
+    c->resume_ns = now_ns + c->pause_ns;
+    c->end_ns = 0;
+}
+
+static uint32_t ping(struct comparison *c, uint64_t now_ns)
+{
+    uint32_t to = 0;
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
+        if (!is_compared(c, i) || c->at[i].pinged_ns != 0)
+            continue;
+        c->at[i].pinged_ns = now_ns;
+        to |= UINT32_C(1) << i;
+    }
+    return to;
+}
+
+uint32_t comparison_on_heartbeat(struct comparison *c, const struct comparison_view *v)
+{
+    if (v->delay_ns == 0) {
+        c->end_ns = c->faster = 0;
+        if (v->now_ns >= c->resume_ns + PAUSE_NS_MAX)
+            c->pause_ns = 0;
+        return 0;
+    }
+    if (c->end_ns == 0 && v->now_ns < c->resume_ns)
+        return 0;
+    if (c->end_ns == 0)
+        start(c, v);
+    c->heartbeats++;
+    c->delays_ns += v->delay_ns;
+    c->syncs_ns += v->sync_ns;
+    if (v->now_ns >= c->end_ns)
+        finish(c, v->now_ns);
+    return ping(c, v->now_ns);
+}
+
+void comparison_on_pong(struct comparison *c, uint32_t peer, uint64_t decided, uint64_t now_ns)
+{
+    struct compared_peer *p = &c->at[peer];
+    if (!is_compared(c, peer) || p->pinged_ns == 0)
+        return;
+    p->trips++;
+    p->trips_ns += now_ns - p->pinged_ns;
+    p->pinged_ns = 0;
+    p->last = decided;
+}
+
+void comparison_on_page(struct comparison *c, uint32_t peer, uint64_t bytes, uint64_t slot_first)
+{
+    struct compared_peer *p = &c->at[peer];
+    if (!is_compared(c, peer))
+        return;
+    p->is_fetching = false;
+    p->bytes += bytes;
+    if (slot_first > p->first)
+        p->first = slot_first;
+    if (bytes == 0)
+        p->last = 0; /* the next ping finds out whether the peer has new slots */
+}
+
+/* Pages start small, in case the link is slow. The peer stays half as much again ahead of the
+ * required bytes, because the leader's bytes arrive in bursts. */
+bool comparison_next_fetch(struct comparison *c, uint32_t peer, uint64_t now_ns, uint64_t *first,
+                           uint64_t *last)
+{
+    struct compared_peer *p = &c->at[peer];
+    uint64_t lowest = p->first ? p->first : 1;
+    if (!is_compared(c, peer) || now_ns >= c->end_ns || p->is_fetching || p->last < lowest ||
+        p->bytes >= bytes_needed(c) / 2 * 3)
+        return false;
+    p->is_fetching = true;
+    p->page = p->page == 0 ? 1 : 2 * p->page;
+    if (p->page > ENTRIES_MAX)
+        p->page = ENTRIES_MAX;
+    *last = p->last;
+    *first = p->last - lowest >= p->page ? p->last - p->page + 1 : lowest;
+    return true;
+}
