@@ -128,6 +128,64 @@ Test(dropper, a_read_returns_data_that_another_host_appended)
     close(file);
 }
 
+/* A snapshot reports no changes, and the file in it may have the old size and mtime. */
+Test(dropper, all_pages_are_outdated_after_a_snapshot)
+{
+    char byte;
+    struct frontend *f = local_backend_frontend(backend);
+    struct store_reader *reader;
+    struct fs_attr attr;
+    struct stat st;
+    uint64_t ino = fill(3);
+    cr_assert_eq(pread(file, &byte, 1, 0), 1);
+    cr_assert_eq(fstat(file, &st), 0);
+    pages_on_fill(f->caches.pages, ino, 1, 1);
+    cr_assert_eq(store_look(local_backend_store(backend), &reader), 0);
+    cr_assert_eq(store_getattr(reader, ino, &attr), 0);
+    store_look_end(reader);
+    cr_assert_not(pages_are_outdated(f->caches.pages, &attr));
+    frontend_on_installed(f);
+    cr_expect(pages_are_outdated(f->caches.pages, &attr));
+    close(file);
+}
+
+static void *size_of_file(void *unused)
+{
+    struct statx st = {0};
+    (void)unused;
+    (void)statx(file, "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_SIZE, &st);
+    return (void *)(uintptr_t)st.stx_size;
+}
+
+static struct fs_outcome set_size(uint64_t ino, uint64_t size)
+{
+    return local_backend_apply(
+        backend,
+        &(struct fs_command){.op = FS_SETATTR, .ino = ino, .set = FS_SET_SIZE, .size = size});
+}
+
+/* A drop would make the kernel discard the reply, which alone can report a smaller size. */
+Test(dropper, no_drop_voids_the_reply_to_a_waiting_getattr)
+{
+    char byte;
+    void *size;
+    pthread_t caller;
+    uint64_t ino = fill(100);
+    cr_assert_eq(pread(file, &byte, 1, 0), 1);
+    local_backend_stop_reads(backend, true);
+    cr_assert_eq(pthread_create(&caller, NULL, size_of_file, NULL), 0);
+    local_backend_wait_held(backend, 1);
+    struct fs_command write = {.op = FS_WRITE, .ino = ino, .data = "new", .data_size = 3};
+    cr_expect_eq(local_backend_apply(backend, &write).error, 0);
+    usleep(200000); /* far longer than a drop waits for a pause between requests */
+    cr_expect_eq(set_size(ino, 10).error, 0);
+    local_backend_hold(backend, false);
+    cr_assert_eq(pthread_join(caller, &size), 0);
+    cr_expect_eq((uintptr_t)size, 10);
+    cr_expect_eq(cached_size(), 10, "a read would return zeros up to the old size");
+    close(file);
+}
+
 Test(dropper, the_outcome_of_a_held_write_is_kept_for_the_next_daemon)
 {
     static struct takeover_held held[KEPT_HELD_MAX];

@@ -97,6 +97,17 @@ Test(page_table, a_newer_size_or_mtime_waits_for_a_drop)
     }
 }
 
+/* The kernel may have a larger size than any that was reported since, and a drop cannot lower it.
+ */
+Test(page_table, the_first_reply_after_a_snapshot_precedes_the_drop)
+{
+    open_and_read(O_RDONLY);
+    pages_on_installed(table);
+    cr_expect_not(pages_on_open(table, &file, O_RDONLY, true));
+    cr_expect_eq(reply(), PAGES_REPLY_UNCACHED);
+    cr_expect_eq(reply(), PAGES_DROP_FIRST);
+}
+
 Test(page_table, no_reply_overtakes_a_running_drop)
 {
     open_and_read(O_RDONLY);

@@ -25,7 +25,7 @@ static uint32_t paused, results;
 static bool log_is_stuck, is_waited_for;
 static uint64_t log_holds = UINT64_MAX; /* records up to this one */
 static int failure;
-static uint32_t mtimes_told[2]; /* before their commit, and after it */
+static uint32_t mtimes_told[2], truncations_told[2]; /* before their commit, and after it */
 
 static void on_result(void *context, const struct command *command, uint64_t decided_ns,
                       const struct store_applied *result)
@@ -41,6 +41,8 @@ static void on_change(void *context, const struct fs_change *change)
     (void)context;
     if (change->kind == FS_MTIME_SET)
         mtimes_told[store_applied(f.store) >= change->slot]++;
+    if (change->is_shrink)
+        truncations_told[store_applied(f.store) >= change->slot]++;
 }
 
 static void on_progress(void *context)
@@ -246,6 +248,27 @@ Test(store_thread, tells_of_a_files_mtime_before_any_read_can_find_it)
     store_thread_stop(store_thread);
     cr_expect_eq(mtimes_told[0], 1, "not that of the directory");
     cr_expect_eq(mtimes_told[1], 2);
+}
+
+/* Otherwise a short READ could lower the kernel's size, and a drop raise it again. */
+Test(store_thread, a_truncation_is_announced_before_a_read_can_find_it)
+{
+    store_thread_stop(store_thread);
+    store_fixture_session(&f, NODE, 1);
+    uint64_t ino = op_create(&f, ROOT, "f", 0644, 0).attr.ino;
+    cr_assert_eq(op_truncate(&f, ino, 100).error, 0);
+    start(&(struct store_thread_bounds){CHECKPOINT_BYTES, HELD_BACK_BYTES, UINT64_MAX});
+    const struct fs_command c = {.op = FS_SETATTR, .ino = ino, .set = FS_SET_SIZE, .size = 10};
+    struct command command = {.refs = 2,
+                              .node = NODE,
+                              .epoch = f.epoch,
+                              .sequence = ++f.sequence,
+                              .bytes = given,
+                              .size = (uint32_t)fs_command_encode(&c, given, sizeof given)};
+    store_thread_apply(store_thread, &(struct pvalue){.slot = ++f.slot, .command = &command}, 0);
+    store_thread_stop(store_thread);
+    cr_expect_eq(truncations_told[0], 1);
+    cr_expect_eq(truncations_told[1], 1);
 }
 
 /* Else the pages that they write would need much memory. */
