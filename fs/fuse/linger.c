@@ -1,5 +1,7 @@
 #include "fs/fuse/linger.h"
 
+#include <time.h>
+
 #include "base/clock.h"
 #include "fs/fuse/frontend_device.h"
 
@@ -22,8 +24,10 @@ static enum lingered take_turn(struct lingering *l, int device)
         return LINGERED_NOT;
     if (comes_soon(device)) {
         l->debt -= l->debt > 0;
+        l->hits++;
         return LINGERED_UNTIL_REQUEST;
     }
+    l->hits = 0;
     l->debt += LINGER_MISS;
     if (l->debt > LINGER_DEBT_MAX) {
         l->debt = LINGER_DEBT_MAX;
@@ -32,10 +36,20 @@ static enum lingered take_turn(struct lingering *l, int device)
     return LINGERED_IN_VAIN;
 }
 
+/* Ends soon after the polling worker becomes idle, busy or blocked, or with a signal. */
+static enum lingered stand_by(struct lingering *l)
+{
+    const struct timespec pause = {.tv_nsec = LINGER_STANDBY_NS};
+    for (uint64_t before = 0, hits; (hits = l->hits) >= before + LINGER_STANDBY_HITS; before = hits)
+        if (clock_nanosleep(CLOCK_MONOTONIC, 0, &pause, NULL) != 0)
+            break;
+    return LINGERED_NOT;
+}
+
 enum lingered linger_at(struct lingering *l, int device)
 {
     if (atomic_exchange(&l->is_taken, true))
-        return LINGERED_NOT;
+        return stand_by(l);
     enum lingered how = take_turn(l, device);
     atomic_store(&l->is_taken, false);
     return how;
