@@ -74,20 +74,21 @@ static void advance_own(struct witness *w, const struct witness_view *v)
     }
 }
 
+/* All acceptors name the slot of the request, so that the author can compare their speed. */
 static void report_after_sync(struct witness *w, const struct witness_view *v, struct outbox *o)
 {
-    uint32_t due = 0;
+    w->sync_authors &= o->everyone;
     for (uint32_t left = w->sync_authors; left != 0; left &= left - 1) {
         uint32_t author = (uint32_t)__builtin_ctz(left);
-        due |= w->own.through >= w->sync_awaited[author] ? bit(author) : 0;
+        uint64_t slot = w->sync_awaited[author];
+        if (slot > w->own.through)
+            continue;
+        w->sync_authors &= ~bit(author);
+        struct message m = {.kind = MESSAGE_HELD,
+                            .held = {.ballot = w->own.ballot, .through = slot, .is_synced = true}};
+        if (slot > v->decided)
+            outbox_send_after_persists(o, bit(author), &m);
     }
-    w->sync_authors &= ~due;
-    if (w->own.through == v->decided)
-        return;
-    struct message m = {
-        .kind = MESSAGE_HELD,
-        .held = {.ballot = w->own.ballot, .through = w->own.through, .is_synced = true}};
-    outbox_send_after_persists(o, due & o->everyone, &m);
 }
 
 void witness_flush(struct witness *w, const struct witness_view *v, struct outbox *o)

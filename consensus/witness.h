@@ -79,7 +79,7 @@ void witness_on_report(struct witness *w, uint32_t from, const struct message *m
 
 /* Updates `own`, `passed` and `chosen`. To be called after every event. */
 void witness_advance(struct witness *w, const struct witness_view *v);
-/* Sends the reports that are due: at most MEMBERS_MAX SENDs. */
+/* Sends the reports that are due: at most 2 * MEMBERS_MAX SENDs. */
 void witness_flush(struct witness *w, const struct witness_view *v, struct outbox *o);
 
 #endif

@@ -458,6 +458,7 @@ Test(witness, a_synced_report_waits_for_the_disk_and_for_earlier_slots)
     propose_command(FIRST, 3, command_of(LEADER, SYNCED));
     cr_expect_null(flush_synced());
     propose(FIRST, 2, LEADER);
+    propose(FIRST, 4, LEADER);
     const struct send *s = flush_synced();
     cr_assert_not_null(s);
     cr_expect(s->to == 1U << (LEADER - 1) && s->after == persists && s->message.held.through == 3);
