@@ -202,6 +202,14 @@ static void on_burst_end(uv_check_t *handle)
         driver_flush(n->host.driver);
 }
 
+/* A thread that stands in for the loop relies on the core being usable. */
+static void on_before_poll(uv_prepare_t *handle)
+{
+    struct host *h = handle->data;
+    if (is_time(h, WITH_CORE) && h->stop_phase == STOP_NOT && transport_flush(h->transport))
+        waker_sleep(&h->waker);
+}
+
 static void on_signal(uv_signal_t *handle, int signal_number)
 {
     host_stop(handle->data, signal_number == SIGTERM ? "SIGTERM" : "SIGINT");
@@ -233,6 +241,9 @@ void dispatch_open(struct node *n)
     n->burst_end.data = n->tick.data = n->status_tick.data = n;
     n->sigterm.data = n->sigint.data = n->sigusr2.data = n;
     uv_check_start(&n->burst_end, on_burst_end);
+    uv_prepare_init(loop, &n->before_poll);
+    n->before_poll.data = &n->host;
+    uv_prepare_start(&n->before_poll, on_before_poll);
     uv_timer_start(&n->tick, on_tick, TICK_MS, TICK_MS);
     uv_timer_start(&n->status_tick, on_status_tick, STATUS_MS, STATUS_MS);
     uv_signal_start(&n->sigterm, on_signal, SIGTERM);

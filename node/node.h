@@ -138,6 +138,7 @@ struct node {
     _Atomic bool wants_progress; /* each commit of the store wakes the loop */
 
     uv_check_t burst_end;
+    uv_prepare_t before_poll;
     uv_timer_t tick, status_tick;
     uv_signal_t sigterm, sigint, sigusr2;
     uint64_t ticks;
@@ -181,6 +182,8 @@ void threads_on_pending(void *node, uint64_t slot, uint64_t author, const struct
 void threads_recall(struct node *n);
 void threads_on_read_ready(void *node, uint64_t read, uint64_t slot);
 /* Takes what other threads left for the loop, and submits the session's next commands. */
+/* The callback of clients_init(). Any thread. */
+void threads_wake_for_submit(void *host);
 void threads_drain(struct node *n);
 
 /* dispatch.c */

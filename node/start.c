@@ -307,7 +307,7 @@ static int open_threads(struct node *n, char *error, size_t error_size)
                                          .held_back = shares->held_back,
                                          .commands_meanwhile = shares->log};
     struct store_thread_callbacks store_thread = threads_store_callbacks(n);
-    clients_init(&h->clients, h->config.node_id, h->life, host_wake, h);
+    clients_init(&h->clients, h->config.node_id, h->life, threads_wake_for_submit, h);
     int rc = reads_init(&h->reads, h->store, h->pending, host_wake, h);
     if (rc == 0)
         rc = open_ahead(n);

@@ -18,6 +18,7 @@
 
 #define PROGRESS_SLOTS 32 /* held slots or bytes from which the store's progress wakes the loop */
 #define PROGRESS_BYTES (2 * MIB)
+#define STAND_IN_BYTES (64 * KIB) /* the loop itself sends a larger change */
 
 struct log_answer {
     struct queue_item item;
@@ -26,7 +27,72 @@ struct log_answer {
     struct pvalue pvalues[];
 };
 
+/* ---- the work that another thread may do in place of the loop (node/host/waker.h) ---- */
+
+static void drain_submits(struct host *h)
+{
+    struct command *command;
+    while ((command = clients_next(&h->clients))) {
+        struct event event = {.kind = EVENT_SUBMIT, .submit = command};
+        driver_step(h->driver, &event);
+        command_unref(command);
+    }
+}
+
+static void drain_durable(struct node *n)
+{
+    uint64_t durable = atomic_load(&n->durable.through);
+    if (durable <= n->durable.told)
+        return;
+    n->durable.told = durable;
+    driver_on_durable(n->host.driver, durable);
+}
+
+static bool end_burst(struct host *h)
+{
+    driver_flush(h->driver);
+    return transport_flush(h->transport);
+}
+
+static bool send_submits(void *node)
+{
+    struct host *h = &((struct node *)node)->host;
+    drain_submits(h);
+    return end_burst(h);
+}
+
+/* The core learns that a slot is applied only once it is in the log too: see drain_progress(). */
+static bool send_durable(void *node)
+{
+    struct node *n = node;
+    bool lags = store_applied(n->host.store) > driver_logged(n->host.driver);
+    drain_durable(n);
+    return end_burst(&n->host) && !(lags && atomic_load(&n->wants_progress));
+}
+
 /* ---- from the frontend, any thread ---- */
+
+/* A FUSE worker holds locks while it submits, so it stands in only at the end of its request. */
+static _Thread_local struct {
+    bool is_serving, defers_wake, owes_wake;
+} worker;
+
+void threads_wake_for_submit(void *host)
+{
+    if (worker.defers_wake)
+        worker.owes_wake = true;
+    else
+        host_wake(host);
+}
+
+static void backend_serving(void *context, bool is_serving)
+{
+    worker.is_serving = is_serving;
+    if (!worker.owes_wake)
+        return;
+    worker.owes_wake = false;
+    waker_stand_in(&((struct node *)context)->host.waker, send_submits);
+}
 
 void threads_submit(void *context, struct request *r)
 {
@@ -35,7 +101,9 @@ void threads_submit(void *context, struct request *r)
 
 static void backend_submit(void *context, struct request *r)
 {
+    worker.defers_wake = worker.is_serving && r->size <= STAND_IN_BYTES;
     writebehind_submit(((struct node *)context)->host.writebehind, r);
+    worker.defers_wake = false;
 }
 
 static void backend_read(void *context, struct request *r)
@@ -144,6 +212,7 @@ struct frontend_backend threads_backend(struct node *n)
     return (struct frontend_backend){.context = n,
                                      .submit = backend_submit,
                                      .sync = backend_submit,
+                                     .serving = backend_serving,
                                      .read = backend_read,
                                      .cancel = backend_cancel,
                                      .read_may_begin = backend_read_may_begin,
@@ -257,7 +326,7 @@ static void on_durable(void *context, uint64_t number)
     atomic_store(&d->through, number);
     pthread_mutex_unlock(&d->lock);
     pthread_cond_signal(&d->moved);
-    host_wake(&n->host);
+    waker_stand_in(&n->host.waker, send_durable);
 }
 
 static bool wait_durable(void *context, uint64_t number)
@@ -450,16 +519,6 @@ static void drain_log_answers(struct node *n)
     }
 }
 
-static void drain_submits(struct host *h)
-{
-    struct command *command;
-    while ((command = clients_next(&h->clients))) {
-        struct event event = {.kind = EVENT_SUBMIT, .submit = command};
-        driver_step(h->driver, &event);
-        command_unref(command);
-    }
-}
-
 static void drain_reads(struct node *n)
 {
     bool must_wait = atomic_load(&n->root_owner.is_due) || clock_pause_is_doubted(clock_now_ns());
@@ -525,11 +584,7 @@ void threads_drain(struct node *n)
         return;
     }
     heed_refusal(h);
-    uint64_t durable = atomic_load(&n->durable.through);
-    if (durable > n->durable.told) {
-        n->durable.told = durable;
-        driver_on_durable(h->driver, durable);
-    }
+    drain_durable(n);
     snapshots_drain(&n->snapshots);
     drain_progress(h);
     drain_log_answers(n);

@@ -363,6 +363,17 @@ static void on_prepare(uv_prepare_t *prepare)
 
 /* ---- the public part ---- */
 
+bool transport_flush(struct transport *t)
+{
+    bool is_sound = true;
+    for (struct connection *c = t->connections; c && !t->closing; c = c->next) {
+        if (c->is_flush_due)
+            connection_flush(c);
+        is_sound &= !c->error || c->state == CONNECTION_CLOSED;
+    }
+    return is_sound;
+}
+
 void transport_send(struct transport *t, uint32_t to, const struct peer_message *m)
 {
     transport_send_some_later(t, to, 0, m);

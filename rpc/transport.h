@@ -122,6 +122,9 @@ void transport_send(struct transport *t, uint32_t to, const struct peer_message 
 void transport_send_some_later(struct transport *t, uint32_t to, uint32_t later,
                                const struct peer_message *m);
 void transport_send_delayed(struct transport *t);
+/* Writes the bytes that would leave when the loop turns. False: a connection has failed, and the
+ * loop has to turn to end it. */
+bool transport_flush(struct transport *t);
 
 struct transport_peer_view {
     bool connected;

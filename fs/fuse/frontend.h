@@ -47,6 +47,8 @@ struct frontend_backend {
     /* Take @r, which has no bytes: complete() it once all changes that were answered are durable;
      * -EIO: the mount is stopped. NULL: each is when it returns. */
     void (*sync)(void *context, struct request *r);
+    /* A worker begins or has finished serving a request, and holds no lock. May be NULL. */
+    void (*serving)(void *context, bool is_serving);
     /* Take @r: run() it once the local store holds every change completed before this call. */
     void (*read)(void *context, struct request *r);
     /* Nobody waits for @r any more, which was, or is about to be, given to submit() or read(): end

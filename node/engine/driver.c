@@ -291,10 +291,8 @@ void driver_flush(struct driver *d)
     do { /* what a node says to itself may be all that the next flush waits for */
         step(d, &flush);
     } while (deliver_to_self(d));
-    if (sync_delay_take(&d->unsent, d->now_ns)) {
+    if (sync_delay_take(&d->unsent, d->now_ns))
         transport_send_delayed(d->edges.transport);
-        d->delay.is_urgent = true; /* the decision of that batch needs these votes */
-    }
     if (sync_delay_take(&d->delay, d->now_ns))
         wal_thread_commit(d->edges.wal_thread);
 }

@@ -1,7 +1,11 @@
 #include "node/host/waker.h"
 
 #include <errno.h>
+#include <poll.h>
 #include <sys/eventfd.h>
+
+/* From libuv 1.44.2 on, uv_backend_timeout() is 0 while the backend descriptor lacks a watcher. */
+enum { LIBUV_REPORTS_WATCHERS = 0x012c02 };
 
 static void on_readable(uv_poll_t *handle, int status, int events)
 {
@@ -18,6 +22,8 @@ static void on_readable(uv_poll_t *handle, int status, int events)
 int waker_open(struct waker *w, uv_loop_t *loop, void (*on_wake)(void *context), void *context)
 {
     *w = (struct waker){.on_wake = on_wake, .context = context};
+    pthread_mutex_init(&w->turn, NULL);
+    pthread_mutex_lock(&w->turn);
     w->fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     int rc = w->fd < 0 ? -errno : uv_poll_init(loop, &w->handle, w->fd);
     w->handle.data = w;
@@ -28,4 +34,28 @@ void waker_wake(struct waker *w)
 {
     if (!atomic_exchange(&w->is_due, true))
         (void)eventfd_write(w->fd, 1);
+}
+
+void waker_sleep(struct waker *w)
+{
+    uv_loop_t *loop = w->handle.loop;
+    struct pollfd events = {.fd = uv_backend_fd(loop), .events = POLLIN};
+    int timeout_ms = uv_backend_timeout(loop);
+    if (timeout_ms == 0 || uv_version() < LIBUV_REPORTS_WATCHERS)
+        return;
+    pthread_mutex_unlock(&w->turn);
+    (void)poll(&events, 1, timeout_ms); /* after an error, libuv waits instead */
+    pthread_mutex_lock(&w->turn);
+    uv_update_time(loop);
+}
+
+void waker_stand_in(struct waker *w, bool (*work)(void *context))
+{
+    bool is_done = false;
+    if (pthread_mutex_trylock(&w->turn) == 0) {
+        is_done = work(w->context) && uv_backend_timeout(w->handle.loop) != 0;
+        pthread_mutex_unlock(&w->turn);
+    }
+    if (!is_done)
+        waker_wake(w);
 }

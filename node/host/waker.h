@@ -2,10 +2,15 @@
  *
  * Before libuv 1.45 (Debian 12 has an older version), uv_async_t makes the loop spin until the
  * waking thread has returned from its write(). That thread has often just been preempted by the
- * loop, so this module uses an eventfd directly. */
+ * loop, so this module uses an eventfd directly.
+ *
+ * Waking the loop costs more than the little work that one small change gives it. While the loop
+ * sleeps, another thread may therefore *stand in* and do that work itself. A mutex, which the loop
+ * holds at all other times, ensures that only one thread at a time acts as the loop thread. */
 #ifndef NODE_WAKER_H
 #define NODE_WAKER_H
 
+#include <pthread.h>
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <uv.h>
@@ -16,12 +21,20 @@ struct waker {
     _Atomic bool is_due; /* a call of on_wake() is pending */
     void (*on_wake)(void *context);
     void *context;
+    pthread_mutex_t turn; /* held by the thread that acts as the loop */
 };
 
-/* Returns 0 or -errno. The handle is closed with the other handles of @loop. The descriptor stays
- * open until the process exits, because a stuck thread may wake a loop that has ended. */
+/* Loop thread. Returns 0 or -errno. The handle is closed with the other handles of @loop. The
+ * descriptor stays open until the process exits, because a stuck thread may wake a loop that has
+ * ended. */
 int waker_open(struct waker *w, uv_loop_t *loop, void (*on_wake)(void *context), void *context);
 /* Makes the loop run on_wake() after this call has begun. Calls are coalesced. Any thread. */
 void waker_wake(struct waker *w);
+/* Loop thread, from a uv_prepare_t: waits for the next event or timer, which libuv then handles.
+ * Other threads can stand in only during this call. */
+void waker_sleep(struct waker *w);
+/* Calls @work on this thread in place of the sleeping loop. Wakes the loop if it is not asleep, or
+ * if @work returns false or leaves libuv something to do. The caller must hold no lock. */
+void waker_stand_in(struct waker *w, bool (*work)(void *context));
 
 #endif

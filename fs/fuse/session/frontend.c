@@ -151,6 +151,16 @@ static void refuse(struct frontend *f, const struct fuse_in_header *in, int erro
     (void)device_io.writev(f->config.fuse_fd, &reply, 1, f); /* fails if the caller is gone */
 }
 
+static void process(struct worker *w)
+{
+    const struct frontend_backend *backend = &w->frontend->config.backend;
+    if (backend->serving)
+        backend->serving(backend->context, true);
+    fuse_session_process_buf(w->frontend->session, &w->buffer);
+    if (backend->serving)
+        backend->serving(backend->context, false);
+}
+
 /* Read a request and serve it. Its size, or what the device said. */
 static int serve_next(struct worker *w)
 {
@@ -175,7 +185,7 @@ static int serve_next(struct worker *w)
     if (error)
         refuse(f, in, error);
     else
-        fuse_session_process_buf(f->session, &w->buffer);
+        process(w);
     if (!init_answered)
         device_raise_readahead(f->device_minor);
     return rc;
