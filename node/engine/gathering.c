@@ -10,7 +10,8 @@ static bool could_wait(const struct command *command, uint64_t node)
     if (command->node == node || fs_command_decode(command->bytes, command->size, &c) < 0)
         return false;
     const struct touched touched = touched_by(&c);
-    return c.op == FS_AHEAD || (touched.inos[0] != 0 && !touched.claimed);
+    return c.op == FS_AHEAD || fs_command_asks_sync(&c) ||
+           (touched.inos[0] != 0 && !touched.claimed);
 }
 
 void gathering_add(struct gathering *g, const struct command *command, uint64_t node)

@@ -52,6 +52,7 @@ Test(gathering, only_file_changes_of_other_hosts_are_delayed)
         {OTHER, write_behind(1), true},
         {OTHER, {.op = FS_WRITE, .ino = FILE_INO, .through = 9}, true},
         {OTHER, {.op = FS_UNLINK, .parent = DIR_INO, .name = "f", .name_size = 1}, true},
+        {OTHER, {.op = FS_FORGET, .flags = FS_ASKS_SYNC}, true},
         {SELF, small, false},
         {SELF, write_behind(1), false},
         {OTHER, {.op = FS_LOCK_BREAK, .ino = FILE_INO}, false},
