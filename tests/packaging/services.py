@@ -1,5 +1,5 @@
 """The package under systemd, on test machines (machines.py)."""
-import contextlib, os, re, tempfile, types
+import contextlib, json, os, re, tempfile, types
 
 import machines # first: it finds the next ones
 import hosts
@@ -230,6 +230,20 @@ def custom_units_work_and_a_daemon_without_a_holder_is_left_running(package):
               "not left running, or without advice: %s" % printed)
 
 
+def the_daemon_runs_under_the_system_call_filter_of_version_0_3_0(package):
+    """An administrator's copy of the unit is not upgraded, and its filter kills the daemon."""
+    unit = run("git", "-c", "safe.directory=" + REPOSITORY, "-C", REPOSITORY, "show",
+               PREVIOUS + ":packaging/paxfsd.service").output
+    with network(1, package) as (machine,):
+        machine.run("dpkg -i paxfs.deb && cat >/etc/systemd/system/paxfsd.service <<'END'\n" + unit +
+                    "END\nsystemctl daemon-reload && paxfs init && paxfs mount /srv/shared && sync /srv/shared")
+        pid = machine.daemon()
+        machine.run("set -e; cd /srv/shared; head -c 5000000 /dev/urandom >/root/data; cp -a /usr/include/asm-generic /root/data .; "
+                    "sync .; echo more | tee -a data >>/root/data; cp data copy; sync .; paxfs compact; "
+                    "dd if=copy iflag=direct bs=1M | cmp - /root/data; paxfs backup /root/backup; paxfs verify")
+        check(machine.daemon() == pid, "the daemon was killed")
+
+
 def form_cluster(cluster):
     lines = hosts.joining_lines(cluster[0].run("paxfs init").output)
     for machine, line in zip(cluster[1:], lines):
@@ -303,6 +317,56 @@ def a_cluster_of_version_0_3_0_is_upgraded_under_load_and_a_removed_member_stays
             second.run("paxfs start", expect=1)
 
 
+def three_hosts_of_version_0_3_0_are_upgraded_one_by_one_without_an_error_or_a_hang(package):
+    with network(3, package) as cluster, tempfile.TemporaryDirectory() as temp:
+        previous = as_previous_version(package, temp)
+        for machine in cluster:
+            machine.put(previous, "old.deb")
+        run_on_all(cluster, "dpkg -i old.deb")
+        form_cluster(cluster)
+        wait_until(lambda: "3 of 3 voters are up" in cluster[0].run("paxfs status", expect=None).output, 30,
+                   "all hosts vote")
+        run_on_all(cluster, APP_UNIT.replace("echo A=1 >", "echo A=1 >>"))
+        cluster[0].run("mkdir /srv/shared/volume && cd /srv/shared/volume && touch " + " ".join(m.address for m in cluster))
+        children = [machine.start(line, machine.address) for machine in cluster for line in (CONTAINER, RESTART_APP)]
+
+        def progress(machine):
+            for child in children:
+                if child.poll() is not None:
+                    check(False, "a program failed: %s" % child.communicate()[0])
+            return machine.run("wc -l </srv/shared/volume/%s && systemctl show --value -p InvocationID app"
+                               % machine.address).output.split("\n")[:2]
+
+        def await_progress():
+            for machine in cluster:
+                before = progress(machine)
+                wait_until(lambda m=machine, b=before: all(x != y for x, y in zip(progress(m), b)), 10,
+                           "the container writes and the unit restarts on %s, after %s" % (machine.address, before))
+
+        def status(machine):
+            return json.loads(machine.run("paxfs status --json", expect=None).output)
+
+        for machine in cluster:
+            await_progress()
+            check(status(machine)["node"]["version"] == "0.3.0", status(machine)["node"])
+            machine.run("dpkg -i paxfs.deb")
+            check(machine.run("paxfs --version").output.split()[1] == status(machine)["node"]["version"] != "0.3.0",
+                  "the previous daemon still runs")
+            check_systemd_has_no_mount(machine)
+        await_progress()
+        wait_until(lambda: cluster[0].run("paxfs upgrade finish", expect=None).code == 0, 20, "the feature level rises")
+        await_progress()
+        finish(cluster, children)
+
+        check(len(set(run_on_all(cluster, "cksum /srv/shared/volume/*"))) == 1, "the hosts read different data")
+        for machine in cluster:
+            wait_until(lambda m=machine: status(m)["health"] == "fine", 20, "the host is fine")
+            check(not machine.run("systemctl --failed --quiet").output, "a unit failed")
+            errors = machine.run("journalctl -q -p err -u paxfsd -u app").output
+            check(not errors, "errors were logged: %s" % errors)
+        cluster[0].run("paxfs verify")
+
+
 def a_second_filesystem_has_its_own_unit_and_is_upgraded_and_removed_too(package):
     with network(1, package) as (machine,):
         machine.run("dpkg -i paxfs.deb && paxfs init && paxfs mount /srv/shared --update-fstab && "
@@ -327,7 +391,9 @@ def a_second_filesystem_has_its_own_unit_and_is_upgraded_and_removed_too(package
 
 TESTS = [systemd_can_use_the_mount_while_the_service_restarts_and_at_boot,
          a_cluster_of_version_0_3_0_is_upgraded_under_load_and_a_removed_member_stays_stopped,
+         three_hosts_of_version_0_3_0_are_upgraded_one_by_one_without_an_error_or_a_hang,
          a_second_filesystem_has_its_own_unit_and_is_upgraded_and_removed_too,
          three_hosts_are_installed_upgraded_rebooted_and_removed_while_files_are_copied,
          the_service_tracks_the_daemon_however_it_is_started_and_stopped,
+         the_daemon_runs_under_the_system_call_filter_of_version_0_3_0,
          custom_units_work_and_a_daemon_without_a_holder_is_left_running]
