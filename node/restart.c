@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "node/holder/holder.h"
 #include "node/holder/holding.h"
+#include "node/host/roster.h"
 
 #define LEAVING_NS_MAX  (NS_PER_S / 2)
 #define PAUSING_NS_MAX  (2 * NS_PER_S) /* without a majority, calls never finish */
@@ -70,6 +71,11 @@ static bool is_led(const struct host *h)
     return !v || (v->role != ROLE_LEADER && v->leader != 0);
 }
 
+static bool has_other_voter(const struct host *h)
+{
+    return (roster_voters(h) & ~(UINT32_C(1) << h->self)) != 0;
+}
+
 static void cancel(struct restart *s)
 {
     if (s->host->mount.frontend)
@@ -114,7 +120,7 @@ void restart_tick(void *restart)
     if (!s->since_ns || clock_now_ns() < s->since_ns)
         return;
     uint64_t passed_ns = clock_now_ns() - s->since_ns;
-    if (!is_led(s->host) && passed_ns < LEAVING_NS_MAX)
+    if (!is_led(s->host) && has_other_voter(s->host) && passed_ns < LEAVING_NS_MAX)
         return;
     enum frontend_pause pause = f ? frontend_pause(f, true) : FRONTEND_QUIET;
     /* Drain the write-behind buffer: the next daemon may be a version that cannot read it. */

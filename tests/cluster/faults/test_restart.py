@@ -104,11 +104,11 @@ def a_restart_does_not_read_the_log_that_is_kept_for_an_absent_member(c):
     slot = c.status(k)["slot_applied"]
     wait_until(lambda: c.status(k)["slot_checkpointed"] >= slot, 30, "a checkpoint")
     with open(first, "r+b") as f:
-        f.seek(8 * MIB)
+        f.seek(os.path.getsize(first) // 2)
         f.write(b"corrupt")
         os.fsync(f.fileno())
     restart(c, k, signal.SIGKILL)
-    check(not os.path.exists(c.state(k, "former")) and c.status(k)["log"]["slot_first"] == 1, "the log was not kept")
+    check(not os.path.exists(c.state(k, "former")) and c.status(k)["log"]["segments"] > 1, "the log was not kept")
     c.start(absent)
     c.check_equal()
 
@@ -121,8 +121,9 @@ def a_restarted_host_recovers_only_if_it_had_an_unsynced_vote(c):
     os.mkdir(c.mnt(k, "before"))
     check("event=recovering_votes" not in restart(c, k)(), "a planned restart syncs all votes")
     c.stall_disk(k)
-    os.mkdir(c.mnt(leader, "unsynced"))
-    os.stat(c.mnt(k, "unsynced"))
+    for i in range(5): # the first may arrive as a decision instead of a proposal
+        os.mkdir(c.mnt(leader, "unsynced%d" % i))
+        os.stat(c.mnt(k, "unsynced%d" % i))
     size = len(c.log(k))
     os.kill(c.pid(k), signal.SIGKILL)
     c.release_disk(k)

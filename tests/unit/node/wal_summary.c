@@ -15,6 +15,11 @@ enum {
     LAST = SEGMENTS * BLOCKS - 8
 };
 
+static uint64_t segments(uint64_t count)
+{
+    return count * SEGMENT;
+}
+
 static struct memdisk *disk;
 static struct wal *wal;
 static struct wal_summaries summaries;
@@ -96,7 +101,7 @@ static void corrupt(uint64_t slot)
 Test(wal_summary, a_restart_reads_one_block_of_each_segment_below_the_checkpoint)
 {
     cr_assert_eq(reopen(LAST - 2), 0);
-    cr_expect_leq(bytes_read, 2 * SEGMENT + (SEGMENTS + 1) * WAL_BLOCK_SIZE);
+    cr_expect_leq(bytes_read, segments(2) + (SEGMENTS + UINT64_C(1)) * WAL_BLOCK_SIZE);
     cr_expect_eq(recovered.slot_max, LAST);
     cr_expect_eq(recovered.promised.round, 1);
     struct wal_view view;
@@ -108,9 +113,9 @@ Test(wal_summary, a_start_without_summaries_reads_everything_and_saves_them)
 {
     memset(&summaries, 0, sizeof summaries);
     cr_assert_eq(reopen(LAST), 0);
-    cr_expect_geq(bytes_read, SEGMENTS * SEGMENT);
+    cr_expect_geq(bytes_read, segments(SEGMENTS));
     cr_assert_eq(reopen(LAST), 0);
-    cr_expect_lt(bytes_read, 4 * SEGMENT);
+    cr_expect_lt(bytes_read, segments(4));
 }
 
 Test(wal_summary, a_read_indexes_only_the_segments_that_it_needs)
@@ -118,7 +123,7 @@ Test(wal_summary, a_read_indexes_only_the_segments_that_it_needs)
     cr_assert_eq(reopen(LAST), 0);
     bytes_read = 0;
     cr_expect_eq(read_slots(40, 42).count, 3);
-    cr_expect_leq(bytes_read, 2 * SEGMENT);
+    cr_expect_leq(bytes_read, segments(2));
     cr_expect_eq(read_slots(1, UINT64_MAX).count, LAST);
 }
 
