@@ -98,9 +98,9 @@ Test(rule, a_change_returns_when_its_slot_passes_and_fsync_when_it_is_chosen)
 Test(rule, fsync_fails_if_its_change_is_chosen_behind_the_end_of_the_generation)
 {
     returned_change();
-    struct sim_call *fsync = call(SIM_FSYNC);
     sim_forget();
     sim_propose_end();
+    struct sim_call *fsync = call(SIM_FSYNC);
     choose_all();
     cr_expect_not(fsync->ended);
     sim_finish();
