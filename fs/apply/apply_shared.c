@@ -19,7 +19,11 @@ static int check_claim(struct apply *a, struct inode *inode)
         return term && term->number == a->term ? 0 : ERESTART;
     if (!term || term->node == a->author)
         return 0;
-    claims_want(a->s->claims, term, dir);
+    /* From LEVEL_FIFTH on, the author decides when to recall (fs/writebehind/turns.h). */
+    bool recalls = a->s->membership.level < LEVEL_FIFTH;
+    if (recalls)
+        claims_want(a->s->claims, term, dir);
+    a->outcome->offset = recalls ? 0 : dir;
     a->outcome->from = term->number;
     return ERESTART;
 }
