@@ -38,6 +38,7 @@ enum peer_kind {
     PEER_HOST,     /* what a node says of its host, besides its status */
     PEER_HANDOVER, /* `paxfs leader transfer` on another host: lead no longer */
     PEER_LEVEL,    /* the next level: twice a second, to those whose hello names a level */
+    PEER_DIFF_GET, /* a question about the sender's state; the reply is PEER_SNAPSHOT_DATA */
 };
 
 #define VERSION_TEXT_MAX   31
@@ -152,6 +153,13 @@ struct peer_snapshot_data {
     const uint8_t *bytes; /* in the frame: keep that for as long */
 };
 
+struct peer_diff_get {
+    uint64_t transfer;    /* as in peer_snapshot_get */
+    uint64_t offset;      /* of the first piece that the receiver lacks */
+    uint32_t size;        /* 0: the receiver has all it needs */
+    const uint8_t *bytes; /* the question (fs/store/diff/diff.h); points into the frame */
+};
+
 struct peer_record_get {
     uint64_t number; /* the asker's, for the answer */
     uint32_t db;     /* enum db of fs/store/state.h; whether there is one, is for whoever uses it */
@@ -247,6 +255,7 @@ struct peer_message {
         struct peer_joined joined;
         struct peer_snapshot_get snapshot_get;
         struct peer_snapshot_data snapshot_data;
+        struct peer_diff_get diff_get;
         struct keyring keys;
         struct peer_record_get record_get;
         struct peer_record record;

@@ -254,6 +254,12 @@ static const struct field snapshot_data[] = {
     {BYTES, AT(snapshot_data.bytes), SNAPSHOT_PIECE_MAX, AT(snapshot_data.size)},
 };
 
+static const struct field diff_get[] = {
+    {U64, AT(diff_get.transfer)},
+    {U64, AT(diff_get.offset)},
+    {BYTES, AT(diff_get.bytes), DIFF_QUESTION_MAX, AT(diff_get.size)},
+};
+
 static const struct field keys[] = {
     {ARRAY, AT(keys.keys), KEYS_MAX, AT(keys.count), ENTRIES(struct cluster_key, key)},
 };
@@ -466,6 +472,7 @@ static const struct layout layouts[] = {
     [OWN + PEER_HOST] = {"host", FIELDS(host)},
     [OWN + PEER_HANDOVER] = {"handover", FIELDS(handover)},
     [OWN + PEER_LEVEL] = {"level", FIELDS(level)},
+    [OWN + PEER_DIFF_GET] = {"diff_get", FIELDS(diff_get)}, /* from LEVEL_FIFTH on */
 };
 
 const struct layout *layout_of(const struct peer_message *m)

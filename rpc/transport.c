@@ -200,6 +200,7 @@ static void on_frame_up(struct transport *t, struct connection *c, struct peer_m
     case PEER_STATUS:
     case PEER_SNAPSHOT_GET:
     case PEER_SNAPSHOT_DATA:
+    case PEER_DIFF_GET:
     case PEER_KEYS:
     case PEER_RECORD_GET:
     case PEER_RECORD:

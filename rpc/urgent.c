@@ -42,6 +42,7 @@ bool urgent_is(const struct peer_message *m)
     case PEER_RELAY:
         return m->relay.size <= RELAYED_SIZE_MAX;
     case PEER_SNAPSHOT_DATA:
+    case PEER_DIFF_GET:
     case PEER_RECORD:
     case PEER_EXAMINED:
     case PEER_TRACE:

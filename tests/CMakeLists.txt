@@ -17,7 +17,7 @@ if(PAXFS_LIBFUZZER)
     list(APPEND code ${CMAKE_SOURCE_DIR}/consensus/${noun}.c)
   endforeach()
   add_library(fuzz_support STATIC ${code} support/mutate.c support/memdisk.c support/wire.c
-    support/fs_history.c support/store_fixture.c support/store_copy.c)
+    support/fs_history.c support/store_fixture.c support/store_copy.c support/store_diff.c)
   target_link_libraries(fuzz_support PUBLIC PkgConfig::LMDB PkgConfig::XXHASH ${MSGPACK}
     PkgConfig::UV PkgConfig::OPENSSL Threads::Threads)
   foreach(source IN LISTS sources)

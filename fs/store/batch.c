@@ -5,6 +5,8 @@
 #include "base/assert.h"
 #include "fs/store/claims.h"
 #include "fs/store/damage.h"
+#include "fs/store/local/journal.h"
+#include "fs/store/local/sums.h"
 #include "fs/store/inode.h"
 #include "fs/store/local/tables.h"
 #include "fs/store/members.h"
@@ -13,6 +15,9 @@
 #include "fs/store/store.h"
 
 enum { FULL_DISK_BYTES = 1 << 20 }; /* a disk with less space for unprivileged users is full */
+enum { JOURNAL_BYTES = 1 << 20 };   /* a larger journal is written with the next commit */
+
+enum sums_work { SUMS_WAIT, SUMS_WRITE, SUMS_BUILD };
 
 int store_meta_read(const struct store *s, MDB_txn *txn, struct meta *meta)
 {
@@ -35,7 +40,10 @@ static int meta_store(struct store *s)
 int store_begin(struct store *s)
 {
     ASSERT(s->txn == NULL);
+    if (s->is_inconsistent)
+        return -EIO;
     s->pages_replaced = 0;
+    s->journal->batch_start = s->journal->size;
     int rc = local_create(s);
     return rc ? rc : store_errno(mdb_txn_begin(s->env, NULL, 0, &s->txn));
 }
@@ -86,10 +94,13 @@ static void delete_released(struct store *s)
         damage_note_text(s, "the table of large records");
 }
 
-int store_commit(struct store *s)
+static int commit(struct store *s, enum sums_work work)
 {
     ASSERT(s->txn != NULL);
+    bool writes_sums = work != SUMS_WAIT && local_exists(s) && sums_are_kept(s);
     int rc = flush(s);
+    if (rc == 0 && writes_sums)
+        rc = sums_write(s, work == SUMS_BUILD);
     if (rc) {
         store_abort(s);
         return rc;
@@ -101,6 +112,19 @@ int store_commit(struct store *s)
         return explain_eio(s, rc);
     }
     s->committed = s->meta;
+    s->journal->batch_start = s->journal->size;
+    if (writes_sums)
+        sums_written(s);
+    return 0;
+}
+
+int store_commit(struct store *s)
+{
+    const struct journal *j = s->journal;
+    bool is_due = j->size >= JOURNAL_BYTES || atomic_load(&j->waiters) > 0;
+    int rc = commit(s, is_due ? SUMS_WRITE : SUMS_WAIT);
+    if (rc)
+        return rc;
     members_publish(s); /* before `applied` makes the slot visible */
     atomic_store(&s->time_ns, s->meta.time_ns);
     atomic_store(&s->applied, s->meta.applied);
@@ -110,8 +134,42 @@ int store_commit(struct store *s)
     return 0;
 }
 
+int store_commit_hidden(struct store *s)
+{
+    int rc = commit(s, SUMS_WRITE);
+    if (rc == 0)
+        delete_released(s);
+    return rc;
+}
+
+static int commit_sums(struct store *s, enum sums_work work)
+{
+    int rc = store_begin(s);
+    if (rc == 0)
+        rc = commit(s, work);
+    if (rc)
+        return rc;
+    store_count_freed(s);
+    store_count_pages(s);
+    return 0;
+}
+
+int store_write_sums(struct store *s)
+{
+    return sums_are_kept(s) && sums_are_behind(s) ? commit_sums(s, SUMS_WRITE) : 0;
+}
+
+int store_update_sums(struct store *s)
+{
+    if (s->journal->is_complete || !sums_are_kept(s) || !store_has_room(s))
+        return atomic_load(&s->journal->waiters) > 0 ? store_write_sums(s) : 0;
+    int rc = commit_sums(s, SUMS_BUILD);
+    return rc ? rc : 1;
+}
+
 void store_abort(struct store *s)
 {
+    s->journal->size = s->journal->batch_start;
     if (s->txn)
         mdb_txn_abort(s->txn);
     s->txn = NULL;

@@ -133,6 +133,7 @@ int store_checkpoint_begin(struct store *s, struct store_checkpoint **out)
 {
     if (atomic_exchange(&s->checkpointing, true))
         return -EBUSY;
+    (void)store_write_sums(s); /* otherwise a restart rebuilds them */
     struct store_checkpoint *c = calloc(1, sizeof *c);
     int rc = c ? checkpoint_pin(s, &c->pinned) : -ENOMEM;
     if (rc == 0)

@@ -204,3 +204,51 @@ int dirent_replace(struct store *s, const struct dirent_name *n, const struct di
     int rc = record_replace(s, DB_DIRENTS, key_of(&new), value_of(&new), false, &term, true);
     return rc ? rc : replace_cookie(s, &old, &new);
 }
+
+/* Decodes the record @key of `cookies`. @n->name points into @value. */
+static bool decode_cookie(MDB_val key, MDB_val value, struct dirent_name *n, struct dirent *d)
+{
+    if (key.mv_size != COOKIE_KEY_SIZE)
+        return false;
+    struct cursor c = cursor_of(value.mv_data, value.mv_size);
+    d->cookie = record_key_read_u64((const uint8_t *)key.mv_data + 8);
+    d->ino = cursor_u64(&c);
+    d->mode = (uint32_t)cursor_u8(&c) << 12;
+    *n = (struct dirent_name){record_key_read_u64(key.mv_data), (const char *)c.at, c.left};
+    return !c.failed && c.left > 0 && c.left <= FILE_NAME_MAX;
+}
+
+/* Removes the name that the cookie @key has now, unless another cookie has taken it over. */
+static int forget_cookie(struct store *s, MDB_val key)
+{
+    struct dirent_name n;
+    struct dirent d, named;
+    MDB_val value;
+    int rc = record_get(s, s->txn, DB_COOKIES, key, &value);
+    if (rc)
+        return rc == -ENOENT ? 0 : rc;
+    if (!decode_cookie(key, value, &n, &d))
+        return -EBADMSG;
+    rc = dirent_get(s, s->txn, &n, &named);
+    if (rc)
+        return rc == -ENOENT ? -EBADMSG : rc;
+    if (named.cookie != d.cookie)
+        return 0;
+    struct encoded e;
+    encode(&n, &named, &e);
+    return record_remove(s, DB_DIRENTS, key_of(&e), value_of(&e));
+}
+
+int dirent_follow_cookie(struct store *s, MDB_val key, const MDB_val *value)
+{
+    int rc = forget_cookie(s, key);
+    if (rc || !value)
+        return rc;
+    struct dirent_name n;
+    struct dirent d;
+    if (!decode_cookie(key, *value, &n, &d))
+        return -EBADMSG;
+    struct encoded e;
+    encode(&n, &d, &e);
+    return record_put(s, DB_DIRENTS, key_of(&e), value_of(&e));
+}

@@ -45,4 +45,8 @@ int dirent_rename(struct store *s, const struct dirent_name *n, const struct dir
 int dirent_replace(struct store *s, const struct dirent_name *n, const struct dirent *d,
                    uint64_t ino, uint32_t mode);
 
+/* Call before the record @key of `cookies` is set to *@value, or removed if that is NULL: changes
+ * `dirents` to match. The cookies of a directory may be changed in any order, each at most once. */
+int dirent_follow_cookie(struct store *s, MDB_val key, const MDB_val *value);
+
 #endif

@@ -16,6 +16,7 @@
 #include "fs/store/chunk.h"
 #include "fs/store/claims.h"
 #include "base/disk.h"
+#include "fs/store/local/sums.h"
 #include "fs/store/lmdb/fault.h"
 #include "fs/store/lmdb/format.h"
 #include "fs/store/lmdb/map.h"
@@ -302,6 +303,8 @@ static int load(struct store *s)
         rc = inode_cache_load(s);
     if (rc == 0)
         rc = chunk_scratch_load(s);
+    if (rc == 0)
+        sums_load(s);
     s->has_released = local_exists(s);
     return rc;
 }

@@ -2,16 +2,51 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <time.h>
+#include <unistd.h>
 #include <utlist.h>
 
 #include "base/assert.h"
+
+enum { FROZEN_MAX = 40 }; /* reads at a time: two for each thread that reads */
+
+/* Transactions of one snapshot. LMDB cannot begin another once it is no longer the latest. */
+struct frozen {
+    pthread_mutex_t lock;
+    uint32_t count;
+    MDB_txn *unused[FROZEN_MAX];
+};
+
+static int borrow_frozen(struct store_reader *r, struct frozen *f)
+{
+    pthread_mutex_lock(&f->lock);
+    MDB_txn *txn = f->count > 0 ? f->unused[--f->count] : NULL;
+    pthread_mutex_unlock(&f->lock);
+    if (!txn)
+        return MDB_READERS_FULL;
+    r->frozen = f;
+    r->own = r->txn;
+    r->txn = txn;
+    return 0;
+}
+
+static void return_frozen(struct store_reader *r)
+{
+    struct frozen *f = r->frozen;
+    pthread_mutex_lock(&f->lock);
+    f->unused[f->count++] = r->txn;
+    pthread_mutex_unlock(&f->lock);
+    r->frozen = NULL;
+    r->txn = r->own;
+}
 
 static int begin(struct store_reader *r)
 {
     ASSERT(!r->is_open);
     pthread_rwlock_rdlock(&r->s->swap);
-    int rc = store_errno(r->txn ? mdb_txn_renew(r->txn)
-                                : mdb_txn_begin(r->s->env, NULL, MDB_RDONLY, &r->txn));
+    int rc = store_errno(r->s->frozen ? borrow_frozen(r, r->s->frozen)
+                         : r->txn     ? mdb_txn_renew(r->txn)
+                                      : mdb_txn_begin(r->s->env, NULL, MDB_RDONLY, &r->txn));
     r->is_open = rc == 0;
     if (rc)
         pthread_rwlock_unlock(&r->s->swap);
@@ -61,7 +96,10 @@ int store_read_begin(struct store_reader *r)
 void store_read_end(struct store_reader *r)
 {
     ASSERT(r->is_open);
-    mdb_txn_reset(r->txn);
+    if (r->frozen)
+        return_frozen(r);
+    else
+        mdb_txn_reset(r->txn);
     r->is_open = false;
     pthread_rwlock_unlock(&r->s->swap);
 }
@@ -93,4 +131,61 @@ void reader_detach_all(struct store *s)
             mdb_txn_abort(r->txn);
         r->txn = NULL;
     }
+}
+
+/* A waiting writer blocks new reads, but an open read may depend on a new one: it opens a second
+ * read itself, or waits for a lock whose holder does. So the writer withdraws at intervals. */
+void reader_lock_all(struct store *s)
+{
+    for (uint64_t ns = 20 * NS_PER_MS;; ns = ns < NS_PER_S ? 2 * ns : ns) {
+        struct timespec deadline;
+        clock_gettime(CLOCK_REALTIME, &deadline);
+        uint64_t sum = (uint64_t)deadline.tv_nsec + ns;
+        deadline.tv_sec += (time_t)(sum / NS_PER_S);
+        deadline.tv_nsec = (long)(sum % NS_PER_S);
+        if (pthread_rwlock_timedwrlock(&s->swap, &deadline) == 0)
+            return;
+        usleep(1000);
+    }
+}
+
+int reader_freeze(struct store *s, struct frozen **out)
+{
+    struct frozen *f = calloc(1, sizeof *f);
+    if (!f)
+        return -ENOMEM;
+    pthread_mutex_init(&f->lock, NULL);
+    int rc = 0;
+    while (rc == 0 && f->count < FROZEN_MAX) {
+        rc = store_errno(mdb_txn_begin(s->env, NULL, MDB_RDONLY, &f->unused[f->count]));
+        f->count += rc == 0;
+    }
+    reader_lock_all(s);
+    pthread_mutex_lock(&s->lock);
+    if (rc == 0 && s->exports->count > 0)
+        rc = -EBUSY;
+    if (rc == 0)
+        s->frozen = *out = f;
+    pthread_mutex_unlock(&s->lock);
+    pthread_rwlock_unlock(&s->swap);
+    if (rc)
+        reader_free_frozen(f);
+    return rc;
+}
+
+void reader_thaw(struct store *s)
+{
+    pthread_mutex_lock(&s->lock);
+    s->frozen = NULL;
+    pthread_mutex_unlock(&s->lock);
+}
+
+void reader_free_frozen(struct frozen *f)
+{
+    if (!f)
+        return;
+    while (f->count > 0)
+        mdb_txn_abort(f->unused[--f->count]);
+    pthread_mutex_destroy(&f->lock);
+    free(f);
 }

@@ -13,10 +13,21 @@ struct store_reader {
     struct store *s;
     MDB_txn *txn; /* reset between end and begin; NULL: to be made */
     bool is_open;
+    struct frozen *frozen;            /* NULL, or where `txn` is borrowed from */
+    MDB_txn *own;                     /* the reader's own transaction meanwhile */
     struct store_reader *prev, *next; /* of s->readers */
 };
 
 /* The environment is about to go; `swap` is held alone, and `lock`. */
 void reader_detach_all(struct store *s);
+/* Takes `swap` exclusively: waits until no read is open. */
+void reader_lock_all(struct store *s);
+
+/* Makes all reads see the last commit, whatever is committed later, until reader_thaw(). *@out must
+ * be freed after that. Returns 0; -EBUSY during an export, which would not be frozen; or -errno. */
+int reader_freeze(struct store *s, struct frozen **out);
+/* The caller has called reader_lock_all(). */
+void reader_thaw(struct store *s);
+void reader_free_frozen(struct frozen *f);
 
 #endif

@@ -9,6 +9,7 @@
 #include "base/cursor.h"
 #include "fs/store/chunk.h"
 #include "fs/store/damage.h"
+#include "fs/store/local/journal.h"
 #include "fs/store/members.h"
 #include "fs/store/overlay.h"
 #include "fs/store/lmdb/map.h"
@@ -261,6 +262,8 @@ static void account(struct store *s, enum db db, MDB_val key, const struct term 
         term_add(s->meta.sum, *new);
     else
         s->meta.keys -= key_term(db, key);
+    journal_add(s->journal, db, key, old ? old->half[JOURNAL_HALF] : 0,
+                new ? new->half[JOURNAL_HALF] : 0);
 }
 
 /* ---- records ---- */

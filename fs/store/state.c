@@ -10,6 +10,7 @@
 
 enum {
     CHECKPOINT_ROOM = 1 << 20, /* the checkpoint file contains two LMDB pages */
+    IMPORT_RESERVE_PART = 16,  /* of a small disk */
     /* The database in which LMDB lists free pages, by the transaction that freed them. Each list
      * begins with its length. */
     FREE_DBI = 0,
@@ -100,6 +101,12 @@ uint64_t store_held_back(const struct store *s)
 bool store_has_room(const struct store *s)
 {
     return disk_has_room(s->state_dir, CHECKPOINT_ROOM) == 0;
+}
+
+uint64_t store_import_reserve(const char *state_dir)
+{
+    uint64_t part = disk_size(state_dir) / IMPORT_RESERVE_PART;
+    return part < STORE_IMPORT_ROOM ? part : STORE_IMPORT_ROOM;
 }
 
 uint64_t store_file_size(const struct store *s)

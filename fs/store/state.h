@@ -45,13 +45,16 @@ struct locks_scratch;
 struct chunk_scratch;
 struct damage;
 struct claims;
+struct frozen;
+struct journal;
 struct overlay;
 struct prefetch;
 struct store_reader;
 
 /* Copies of an environment that are being written (store_export). */
 struct exports {
-    uint32_t count;
+    uint32_t count;  /* including other borrowers (fs/store/diff/view.h) */
+    uint32_t copies; /* without them */
     MDB_env *left; /* no store uses it any more: the last one closes it */
 };
 
@@ -77,6 +80,8 @@ struct store {
     uint64_t deletions_left; /* in the slot being applied */
     uint64_t pages_replaced; /* an estimate of the pages that the open batch frees */
     bool has_released;       /* bodies may be waiting for their deletion */
+    bool is_inconsistent;    /* a patch has failed and was not undone: no batch may begin */
+    struct journal *journal;
     struct session_table *sessions;
     struct claims *claims;
     _Atomic uint64_t claimed_through; /* no snapshot above this slot has a term that goes on */
@@ -106,6 +111,7 @@ struct store {
     pthread_rwlock_t swap;               /* held, not alone, by each read */
     pthread_mutex_t lock;                /* of what follows */
     struct membership published;         /* changed by the store thread alone */
+    struct frozen *frozen; /* NULL, or what readers see; changed with `swap` held alone too */
     struct store_reader *readers;        /* all there are */
 };
 
@@ -113,6 +119,10 @@ struct store {
 int store_errno(int code);
 /* The numbers of the state in a snapshot, or as the batch found them. 0, -EBADMSG, -errno. */
 int store_meta_read(const struct store *s, MDB_txn *txn, struct meta *meta);
+/* Commits the open batch with current range sums, but announces nothing. 0 or -errno. */
+int store_commit_hidden(struct store *s);
+/* Between batches: makes the range sums of the last commit current. 0 or -errno. */
+int store_write_sums(struct store *s);
 /* A store with nothing in it and no environment; NULL: no memory. */
 struct store *store_new(const char *state_dir);
 /* Learn how many pages the file has. */

@@ -15,6 +15,7 @@
 #include "fs/store/chunk.h"
 #include "fs/store/claims.h"
 #include "fs/store/damage.h"
+#include "fs/store/local/journal.h"
 #include "fs/store/dirent.h"
 #include "base/disk.h"
 #include "base/level.h"
@@ -23,6 +24,7 @@
 #include "fs/store/lmdb/format.h"
 #include "fs/store/local/prefetch.h"
 #include "fs/store/locks.h"
+#include "fs/store/reader.h"
 
 __attribute__((format(printf, 4, 5))) static int fail(int rc, char *error, size_t error_size,
                                                       const char *format, ...)
@@ -198,10 +200,11 @@ struct store *store_new(const char *state_dir)
     s->locks = locks_scratch_new();
     s->exports = calloc(1, sizeof *s->exports);
     s->damage = damage_new();
+    s->journal = calloc(1, sizeof *s->journal);
     s->prefetch = prefetch_new();
     s->deletions_max = SLOT_DELETIONS_MAX;
     if (s->state_dir && s->sessions && s->claims && s->inodes && s->scratch && s->locks &&
-        s->exports && s->damage && s->prefetch)
+        s->exports && s->damage && s->journal && s->prefetch)
         return s;
     store_close(s);
     return NULL;
@@ -268,7 +271,9 @@ void store_close(struct store *s)
         return;
     if (s->txn)
         mdb_txn_abort(s->txn);
+    reader_free_frozen(s->frozen);
     environment_close(s);
+    journal_free(s->journal);
     inode_cache_free(s->inodes);
     chunk_scratch_free(s->scratch);
     locks_scratch_free(s->locks);

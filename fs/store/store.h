@@ -111,6 +111,9 @@ int store_apply(struct store *s, uint64_t slot, uint64_t time_ns, const struct c
 bool store_batch_is_full(const struct store *s);
 int store_commit(struct store *s);
 void store_abort(struct store *s);
+/* Between batches, now and then: takes one step of building the range sums (fs/store/local/sums.h),
+ * or brings them up to date for a transfer. Returns 1 if it built some, 0, or -errno. */
+int store_update_sums(struct store *s);
 /* True when something waits to be reaped by FS_REAP. Store thread. */
 bool store_has_garbage(const struct store *s);
 
@@ -139,6 +142,9 @@ int store_export(struct store *s, int fd);
  * The remains of an import that did not end are removed by the next one, and by store_open(). */
 struct store_import;
 #define STORE_IMPORT_ROOM (256 * MIB) /* left free for others; less on a small disk */
+/* The space that an import leaves free. Otherwise the log and the store, which are written
+ * meanwhile, would find the disk full and stop the node. */
+uint64_t store_import_reserve(const char *state_dir);
 int store_import_begin(struct store *s, struct store_import **out);
 /* 0 or -errno. -ENOSPC before the disk is full: the own log and store need the rest. */
 int store_import_write(struct store_import *i, const void *bytes, size_t size);

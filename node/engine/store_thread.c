@@ -56,6 +56,7 @@ struct store_thread {
     size_t change_count, change_room;
     char *names;
     size_t names_size, names_room;
+    bool is_ticked; /* store_thread_tick() was called since the last batch */
 
     /* checkpoints */
     uint64_t last_checkpoint_ns, bytes_since;
@@ -273,6 +274,15 @@ static int repair_if_asked(struct store_thread *s)
     return has_failed ? rc : 0;
 }
 
+/* Between two batches. 0 or -errno: the disk failed. */
+static int update_sums_if_ticked(struct store_thread *s)
+{
+    int rc = s->is_ticked && !atomic_load(&s->stops) ? store_update_sums(s->store) : 0;
+    s->is_ticked = false;
+    s->bytes_since += rc > 0; /* so that a checkpoint has them */
+    return rc > 0 || rc == -ENOSPC || rc == -EBADMSG ? 0 : rc;
+}
+
 static void free_decided(struct decided *d)
 {
     if (d->command)
@@ -295,6 +305,7 @@ static struct queue_item *next_batch(struct store_thread *s, struct queue_item *
     while (list && *count < BATCH_MAX && bytes < BATCH_BYTES_MAX && changes < BATCH_CHANGES_MAX) {
         struct decided *d = container_of(list, struct decided, item);
         list = list->next;
+        s->is_ticked = s->is_ticked || !d->command;
         if (!d->command || d->slot <= held) {
             free_decided(d);
             continue;
@@ -361,8 +372,10 @@ static void *store_thread_main(void *argument)
                 announce_batch(s, count);
                 atomic_store(&s->has_garbage, store_has_garbage(s->store));
                 s->callbacks.on_progress(s->callbacks.context);
-                rc = checkpoint_if_due(s);
+                rc = update_sums_if_ticked(s);
             }
+            if (rc == 0)
+                rc = checkpoint_if_due(s);
             free_batch(s, count);
             if (rc < 0) {
                 free_list(list);

@@ -296,7 +296,7 @@ static void pack_bounds(struct buffer *b, const struct host *h)
         {"send_queues", peers * SEND_QUEUE_BYTES_MAX},
         {"store_batch", HELD_BYTES_MAX}, /* being applied, and answered */
         {"log_queue", HELD_BYTES_MAX},   /* being written */
-        {"snapshots", SNAPSHOT_SEND_BYTES + SNAPSHOT_WINDOW},
+        {"snapshots", SNAPSHOT_SEND_BYTES + SNAPSHOT_RECEIVE_BYTES},
         {"locks", LOCKS_BYTES_MAX}, /* lock tables in use, and calls that wait */
         {"compaction", COMPACTOR_BYTES},
         {"history", history_size()},
@@ -388,8 +388,9 @@ static void pack_snapshot(struct buffer *b, const struct sources *s)
     pack_key_text(b, "phase", phases[in.phase]);
     pack_key_text(b, "from", roster_name(h, in.from));
     uint32_t from = membership_seat(&h->membership, in.from);
-    pack_progress(b, in.bytes, from < MEMBERS_MAX ? h->peers[from].host.snapshot_size : 0,
-                  in.since_ns);
+    bool has_total = from < MEMBERS_MAX && !in.is_diff;
+    pack_progress(b, in.bytes, has_total ? h->peers[from].host.snapshot_size : 0, in.since_ns);
+    pack_key_bool(b, "incremental", in.is_diff);
     pack_key_u64(b, "installed", in.installed);
     pack_key_text(b, "last_error", in.last_error[0] ? in.last_error : NULL);
     pack_key_u64(b, "given_now", out.count);

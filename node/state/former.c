@@ -30,8 +30,8 @@ bool former_exists(const char *state_dir)
  * the running daemon has open. */
 static bool is_state(const char *name)
 {
-    static const char *const names[] = {"wal", "checkpoint", "life", "quarantine",
-                                        "snapshot-installed"};
+    static const char *const names[] = {"wal",        "checkpoint",         "life",
+                                        "quarantine", "snapshot-installed", "snapshot-diff"};
     for (size_t i = 0; i < ARRAY_COUNT(names); i++)
         if (strcmp(name, names[i]) == 0)
             return true;

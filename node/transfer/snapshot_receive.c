@@ -11,6 +11,7 @@
 #include "base/level.h"
 #include "base/assert.h"
 #include "base/log.h"
+#include "fs/store/diff/diff.h"
 #include "fs/store/lmdb/format.h"
 #include "base/queue.h"
 
@@ -23,6 +24,11 @@ struct work {
     uint64_t hash; /* of all bytes, with the last piece */
     uint32_t size;
     uint8_t bytes[];
+};
+
+struct question {
+    uint32_t size;
+    uint8_t bytes[DIFF_QUESTION_MAX];
 };
 
 /* How far the thread is; only grows, but for a failure. */
@@ -39,6 +45,7 @@ struct snapshot_receive {
     uint64_t wanted_from, wanted_ns; /* 0: not */
     uint64_t failed_with;            /* the member the last one failed with; 0 */
     uint64_t not_before_ns;
+    bool needs_full; /* an incremental transfer has failed for a reason that would recur */
 
     /* The one under way. */
     uint64_t from, began_ns;
@@ -46,6 +53,12 @@ struct snapshot_receive {
     uint64_t repeated_ns; /* something was asked for, or came */
     uint64_t received;    /* bytes, in order */
     uint64_t asked;       /* pieces before this offset are asked for */
+
+    bool is_diff;
+    uint64_t piece_offset;           /* of the next piece of an answer */
+    struct question *question;       /* NULL: no answer is awaited */
+    _Atomic(struct question *) next; /* from the thread */
+    _Atomic bool discards;           /* the thread deletes what it has fetched when it ends */
 
     struct queue queue; /* of work */
     pthread_t thread;
@@ -65,6 +78,9 @@ struct import {
     struct snapshot_receive *r;
     struct store_import *import; /* NULL: not begun, or gone */
     XXH3_state_t *hash;
+    struct diff *diff; /* instead of `import` */
+    uint8_t *answer;   /* DIFF_ANSWER_MAX bytes */
+    size_t answer_size;
 };
 
 static void set_stage(struct snapshot_receive *r, enum stage stage)
@@ -129,31 +145,95 @@ static void install(struct import *i)
         set_stage(r, rc == 0 ? STAGE_INSTALLED : STAGE_STALE);
 }
 
+/* Passes the next question to the loop. 0 or -errno. */
+static int ask_next(struct import *i)
+{
+    struct snapshot_receive *r = i->r;
+    struct question *q = malloc(sizeof *q);
+    if (!q)
+        return -ENOMEM;
+    q->size = (uint32_t)diff_question(i->diff, q->bytes);
+    if (q->size == 0) {
+        free(q);
+        r->level = store_level(r->edges.store);
+        set_stage(r, STAGE_WHOLE);
+        return 0;
+    }
+    atomic_store(&r->next, q);
+    r->edges.wake(r->edges.context);
+    return 0;
+}
+
+static int take_answer(struct import *i, const struct work *w)
+{
+    if (w->size > DIFF_ANSWER_MAX - i->answer_size)
+        return -EPROTO;
+    memcpy(i->answer + i->answer_size, w->bytes, w->size);
+    i->answer_size += w->size;
+    if (!w->is_last)
+        return 0;
+    size_t size = i->answer_size;
+    i->answer_size = 0;
+    int rc = XXH3_64bits(i->answer, size) == w->hash ? diff_take_answer(i->diff, i->answer, size)
+                                                     : -EPROTO;
+    return rc < 0 ? rc : ask_next(i);
+}
+
+static void install_diff(struct import *i)
+{
+    struct snapshot_receive *r = i->r;
+    bool is_final = false;
+    int rc = r->edges.before_install(r->edges.context, diff_slot(i->diff));
+    if (rc == 0)
+        rc = diff_install(i->diff, r->edges.after_install, r->edges.context, &is_final);
+    if (rc < 0 && (rc != -ESTALE || is_final))
+        thread_fail(r, "install a snapshot", rc, is_final);
+    else
+        set_stage(r, rc == 0 ? STAGE_INSTALLED : STAGE_STALE);
+}
+
+static int begin_diff(struct import *i)
+{
+    struct snapshot_receive *r = i->r;
+    struct diff_edges edges = {r->edges.context, r->edges.wake_store, &r->aborted};
+    i->answer = malloc(DIFF_ANSWER_MAX);
+    int rc = i->answer ? diff_begin(r->edges.store, r->edges.node, &edges, &i->diff) : -ENOMEM;
+    return rc < 0 ? rc : ask_next(i);
+}
+
+static int begin_full(struct import *i)
+{
+    diff_discard(i->r->edges.store);
+    i->hash = XXH3_createState();
+    if (!i->hash)
+        return -ENOMEM;
+    XXH3_64bits_reset(i->hash);
+    return store_import_begin(i->r->edges.store, &i->import);
+}
+
 /* False: it is over. */
 static bool do_work(struct import *i, const struct work *w)
 {
     if (atomic_load(&i->r->aborted))
         return false;
     if (w->is_install) {
-        install(i);
+        (i->diff ? install_diff : install)(i);
         return false;
     }
-    int rc = write_piece(i, w);
+    int rc = i->diff ? take_answer(i, w) : write_piece(i, w);
     if (rc < 0)
-        thread_fail(i->r, w->is_last ? "check" : "write", rc, false);
+        thread_fail(i->r, i->diff ? "compare" : w->is_last ? "check" : "write", rc, false);
     return rc == 0;
 }
 
 static void import_all(struct import *i)
 {
     struct snapshot_receive *r = i->r;
-    i->hash = XXH3_createState();
-    int rc = i->hash ? store_import_begin(r->edges.store, &i->import) : -ENOMEM;
+    int rc = r->is_diff ? begin_diff(i) : begin_full(i);
     if (rc < 0) {
         thread_fail(r, "begin", rc, false);
         return;
     }
-    XXH3_64bits_reset(i->hash);
     struct queue_item *item;
     bool goes_on = true;
     while (goes_on && (item = queue_take_one_wait(&r->queue))) {
@@ -169,6 +249,11 @@ static void *import_main(void *argument)
     import_all(&i);
     if (i.import)
         store_import_abort(i.import);
+    if (i.diff)
+        diff_free(i.diff);
+    if (atomic_load(&i.r->discards))
+        diff_discard(i.r->edges.store);
+    free(i.answer);
     XXH3_freeState(i.hash);
     atomic_store(&i.r->is_done, true);
     i.r->edges.wake(i.r->edges.context);
@@ -184,9 +269,29 @@ static void ask(struct snapshot_receive *r, uint64_t offset)
     r->edges.send(r->edges.context, r->from, &m);
 }
 
-/* Asks for pieces as far ahead of the disk as the window allows. */
+/* Without a question, the message ends the transfer at the donor. */
+static void send_question(struct snapshot_receive *r, uint64_t now_ns)
+{
+    const struct question *q = r->question;
+    struct peer_message m = {.kind = PEER_DIFF_GET,
+                             .diff_get = {.transfer = r->numbers,
+                                          .offset = r->piece_offset,
+                                          .size = q ? q->size : 0,
+                                          .bytes = q ? q->bytes : NULL}};
+    r->repeated_ns = now_ns;
+    r->edges.send(r->edges.context, r->from, &m);
+}
+
+/* Sends the next question, or asks for pieces as far ahead of the disk as the window allows. */
 static void ask_more(struct snapshot_receive *r, uint64_t now_ns)
 {
+    if (r->is_diff) {
+        if (!r->question && (r->question = atomic_exchange(&r->next, NULL))) {
+            r->moved_ns = now_ns;
+            send_question(r, now_ns);
+        }
+        return;
+    }
     while (r->asked - atomic_load(&r->written) < SNAPSHOT_WINDOW) {
         uint64_t offset = r->asked;
         r->asked += SNAPSHOT_PIECE_MAX;
@@ -202,7 +307,9 @@ static void begin(struct snapshot_receive *r, uint64_t from, uint64_t now_ns)
     r->numbers++;
     r->from = from;
     r->began_ns = r->moved_ns = r->repeated_ns = now_ns;
-    r->received = r->asked = 0;
+    r->received = r->asked = r->piece_offset = 0;
+    r->is_diff = r->edges.may_diff && !r->needs_full && diff_is_possible(r->edges.store);
+    atomic_store(&r->discards, false);
     atomic_store(&r->written, 0);
     atomic_store(&r->aborted, false);
     atomic_store(&r->stage, STAGE_WRITING);
@@ -217,7 +324,8 @@ static void begin(struct snapshot_receive *r, uint64_t from, uint64_t now_ns)
     }
     pthread_setname_np(r->thread, "snapshot");
     r->phase = SNAPSHOT_RECEIVING;
-    log_event(LOG_INFO, "event=snapshot_receive from_node=%llx", (unsigned long long)from);
+    log_event(LOG_INFO, "event=snapshot_receive from_node=%llx incremental=%d",
+              (unsigned long long)from, r->is_diff);
     ask_more(r, now_ns);
 }
 
@@ -278,8 +386,24 @@ static void take_piece(struct snapshot_receive *r, const struct peer_snapshot_da
     int rc = queue_push(&r->queue, &w->item, data->size);
     ASSERT(rc == 0); /* open, and without a bound */
     r->received += data->size;
-    if (data->is_last)
+    r->piece_offset += SNAPSHOT_PIECE_MAX;
+    if (data->is_last && r->is_diff) {
+        free(r->question);
+        r->question = NULL;
+    } else if (data->is_last) {
         r->phase = SNAPSHOT_CHECKING;
+    }
+}
+
+static void on_answer_piece(struct snapshot_receive *r, const struct peer_snapshot_data *data,
+                            uint64_t now_ns)
+{
+    if (!r->question || data->offset != r->piece_offset ||
+        queue_count(&r->queue) >= DIFF_ANSWER_MAX / SNAPSHOT_PIECE_MAX)
+        return;
+    r->moved_ns = r->repeated_ns = now_ns;
+    if (data->size > 0) /* an empty piece only shows that the donor is at work */
+        take_piece(r, data);
 }
 
 void snapshot_receive_on_data(struct snapshot_receive *r, uint64_t from,
@@ -289,6 +413,10 @@ void snapshot_receive_on_data(struct snapshot_receive *r, uint64_t from,
         return;
     if (data->refused[0]) {
         fail(r, data->refused, now_ns + SNAPSHOT_PAUSE_NS);
+        return;
+    }
+    if (r->is_diff) {
+        on_answer_piece(r, data, now_ns);
         return;
     }
     if (data->offset != r->received)
@@ -311,8 +439,31 @@ void snapshot_receive_on_gone(struct snapshot_receive *r, uint64_t node, uint64_
         fail(r, "the connection was lost", now_ns + SNAPSHOT_PAUSE_NS);
 }
 
+/* Ends an incremental transfer; a full one begins as soon as the thread has ended. */
+static void fall_back(struct snapshot_receive *r, uint64_t now_ns)
+{
+    const char *why = r->failure == -EXDEV     ? "most data is new, or the feature level differs"
+                      : r->failure == -EPROTO  ? "received an invalid answer"
+                      : r->failure == -EBADMSG ? "a record or a range sum is corrupt"
+                                               : strerror(-r->failure);
+    log_event(LOG_INFO, "event=snapshot_falls_back from_node=%llx bytes=%llu why=\"%s\"",
+              (unsigned long long)r->from, (unsigned long long)r->received, why);
+    bool is_awaited = r->phase == SNAPSHOT_INSTALLING;
+    r->needs_full = true;
+    r->wanted_ns = now_ns;
+    end(r);
+    if (is_awaited)
+        r->edges.on_installed(r->edges.context, false);
+}
+
 static void on_thread_failure(struct snapshot_receive *r, uint64_t now_ns)
 {
+    if (r->is_diff && !r->failure_is_final && r->failure != -ESTALE && r->failure != -EBUSY) {
+        fall_back(r, now_ns);
+        return;
+    }
+    if (r->failure == -ENOSPC)
+        r->needs_full = false; /* the difference may need less space */
     bool is_awaited = r->phase == SNAPSHOT_INSTALLING && !r->failure_is_final;
     char why[160];
     snprintf(why, sizeof why, "%s: %s", r->failure_doing,
@@ -345,6 +496,9 @@ static void let_go(struct snapshot_receive *r)
     pthread_join(r->thread, NULL);
     free_work(queue_take_all(&r->queue));
     queue_deinit(&r->queue);
+    free(r->question);
+    free(atomic_exchange(&r->next, NULL));
+    r->question = NULL;
     r->phase = SNAPSHOT_NONE;
 }
 
@@ -355,7 +509,7 @@ static void on_installed(struct snapshot_receive *r, bool is_installed)
               (unsigned long long)r->received, (unsigned long long)store_applied(r->edges.store));
     r->installed += is_installed;
     r->last_error[0] = '\0';
-    r->has_no_room = false;
+    r->has_no_room = r->needs_full = false;
     r->failed_with = r->wanted_from = 0;
     end(r);
     r->edges.on_installed(r->edges.context, is_installed);
@@ -363,6 +517,10 @@ static void on_installed(struct snapshot_receive *r, bool is_installed)
 
 static void on_stage(struct snapshot_receive *r, enum stage stage, uint64_t now_ns)
 {
+    if (stage == STAGE_WHOLE && r->is_diff && r->phase == SNAPSHOT_RECEIVING) {
+        r->phase = SNAPSHOT_CHECKING;
+        send_question(r, now_ns);
+    }
     if (stage == STAGE_FAILED && r->phase != SNAPSHOT_ENDING) {
         on_thread_failure(r, now_ns);
     } else if (stage == STAGE_WHOLE && r->phase == SNAPSHOT_CHECKING) {
@@ -388,13 +546,13 @@ void snapshot_receive_drain(struct snapshot_receive *r, uint64_t now_ns)
 
 static void look_for_stall(struct snapshot_receive *r, uint64_t now_ns)
 {
-    if (r->received >= r->asked) {
+    if (r->is_diff ? !r->question : r->received >= r->asked) {
         r->moved_ns = now_ns; /* the own disk is what one waits for */
     } else if (now_ns - r->moved_ns >= SNAPSHOT_STALL_NS) {
         fail(r, "no response", now_ns);
     } else if (now_ns - r->repeated_ns >= SNAPSHOT_REPEAT_NS) {
         r->asked = r->received;
-        ask_more(r, now_ns);
+        (r->is_diff ? send_question : ask_more)(r, now_ns);
     }
 }
 
@@ -424,7 +582,14 @@ void snapshot_receive_abort(struct snapshot_receive *r, const char *why)
     log_event(LOG_INFO, "event=snapshot_aborted from_node=%llx why=%s", (unsigned long long)r->from,
               why);
     r->wanted_from = 0;
+    atomic_store(&r->discards, true);
     end(r);
+}
+
+void snapshot_receive_discard(struct snapshot_receive *r)
+{
+    if (r->phase == SNAPSHOT_NONE)
+        diff_discard(r->edges.store);
 }
 
 void snapshot_receive_view(const struct snapshot_receive *r, struct snapshot_receive_view *view)
@@ -435,6 +600,7 @@ void snapshot_receive_view(const struct snapshot_receive *r, struct snapshot_rec
     if (r->phase == SNAPSHOT_NONE)
         return;
     view->from = r->from;
+    view->is_diff = r->is_diff;
     view->bytes = r->received;
     view->since_ns = r->began_ns;
 }

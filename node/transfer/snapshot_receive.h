@@ -4,6 +4,10 @@
  * own state, checks the whole, and once the store is quiet replaces it. What stalls or fails is
  * begun anew, with another member if there is one. One at a time.
  *
+ * If possible the transfer is incremental (fs/store/diff/diff.h): the thread produces one question
+ * at a time, and the loop repeats it until the pieces of its answer have arrived. If that does not
+ * lead to the donor's state, the next transfer is a full one.
+ *
  * Loop thread; nothing here blocks, but snapshot_receive_free(). */
 #ifndef NODE_SNAPSHOT_RECEIVE_H
 #define NODE_SNAPSHOT_RECEIVE_H
@@ -21,6 +25,8 @@
 #define SNAPSHOT_WANTED_NS    (10 * NS_PER_S) /* so long a wish is good for */
 #define SNAPSHOT_PAUSE_NS     (1 * NS_PER_S)  /* after a transfer that failed */
 #define SNAPSHOT_PAUSE_NS_OWN (10 * NS_PER_S) /* after one that failed because of the own disk */
+/* The window; for an incremental transfer also an answer, the spool's buffer and pending items. */
+#define SNAPSHOT_RECEIVE_BYTES (SNAPSHOT_WINDOW + 10 * MIB)
 
 struct snapshot_receive;
 
@@ -28,6 +34,8 @@ struct snapshot_receive_edges {
     void *context;
     struct store *store;
     uint64_t node; /* own id: a member in every state that may be installed */
+    bool may_diff; /* false: every transfer is a full one */
+    void (*wake_store)(void *context); /* see struct diff_edges */
     /* To the member with this node id; may be lost. */
     void (*send)(void *context, uint64_t node, const struct peer_message *m);
     /* snapshot_receive_drain() is worth a call. From any thread. */
@@ -68,6 +76,8 @@ void snapshot_receive_tick(struct snapshot_receive *r, uint64_t now_ns);
 void snapshot_receive_install(struct snapshot_receive *r);
 /* End what is under way, unless it is being installed. @why for the log. */
 void snapshot_receive_abort(struct snapshot_receive *r, const char *why);
+/* Deletes what interrupted incremental transfers have fetched, unless a transfer is in progress. */
+void snapshot_receive_discard(struct snapshot_receive *r);
 
 enum snapshot_phase {
     SNAPSHOT_NONE,
@@ -81,6 +91,7 @@ enum snapshot_phase {
 struct snapshot_receive_view {
     enum snapshot_phase phase;
     uint64_t from, bytes, since_ns;
+    bool is_diff;         /* the transfer is incremental */
     uint64_t installed;   /* how many were, since the start */
     char last_error[160]; /* why the last one failed; "" */
     bool has_no_room;     /* the own disk was too full; true until one is installed */

@@ -13,6 +13,7 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "base/queue.h"
+#include "fs/store/diff/diff.h"
 #include "node/transfer/snapshot_receive.h"
 
 enum {
@@ -32,7 +33,15 @@ struct piece {
     uint8_t bytes[];
 };
 
-static_assert(TRANSFERS_MAX * (READY_MAX + KEPT_MAX + 1) * SNAPSHOT_PIECE_MAX <=
+struct question {
+    struct queue_item item;
+    uint32_t size;
+    uint8_t bytes[];
+};
+
+static_assert(KEPT_MAX * SNAPSHOT_PIECE_MAX >= DIFF_ANSWER_MAX, "a whole answer can be repeated");
+
+static_assert(TRANSFERS_MAX * ((READY_MAX + KEPT_MAX + 1) * SNAPSHOT_PIECE_MAX + DIFF_ANSWER_MAX) <=
                   SNAPSHOT_SEND_BYTES,
               "with the one that waits for room");
 
@@ -52,6 +61,11 @@ struct transfer {
     struct piece *kept[KEPT_MAX]; /* sent, at (offset / SNAPSHOT_PIECE_MAX) % KEPT_MAX */
     bool has_sent_all;            /* it is kept for who asks again, until its room is needed */
     struct queue_item *ready;     /* taken from the queue, in order */
+    uint64_t bytes;               /* sent, without repetitions */
+
+    bool is_diff, is_answering; /* is_answering: the last piece of an answer is still to be sent */
+    struct queue questions;
+    _Atomic bool is_stopped;
 
     struct queue queue; /* of pieces; closed: the transfer ends */
     pthread_t thread;
@@ -188,6 +202,66 @@ static void *cutter_main(void *argument)
     return NULL;
 }
 
+/* Cuts an answer into pieces; *@offset is that of the next piece. */
+static int push_answer(struct transfer *t, const uint8_t *answer, size_t size, uint64_t *offset)
+{
+    for (size_t at = 0; at < size; at += SNAPSHOT_PIECE_MAX, *offset += SNAPSHOT_PIECE_MAX) {
+        struct piece *p = piece_new(*offset);
+        if (!p)
+            return -ENOMEM;
+        p->is_last = size - at <= SNAPSHOT_PIECE_MAX;
+        p->size = (uint32_t)(p->is_last ? size - at : SNAPSHOT_PIECE_MAX);
+        p->hash = p->is_last ? XXH3_64bits(answer, size) : 0;
+        memcpy(p->bytes, answer + at, p->size);
+        int rc = queue_push_wait(&t->queue, &p->item, p->size);
+        if (rc < 0) {
+            free(p);
+            return rc;
+        }
+    }
+    return 0;
+}
+
+static int answer_all(struct transfer *t, struct diff_donor *donor)
+{
+    uint8_t *answer = malloc(DIFF_ANSWER_MAX);
+    int rc = answer ? 0 : -ENOMEM;
+    uint64_t offset = 0;
+    struct queue_item *item;
+    while (rc == 0 && (item = queue_take_one_wait(&t->questions))) {
+        struct question *q = container_of(item, struct question, item);
+        size_t size;
+        rc = diff_donor_answer(donor, q->bytes, q->size, answer, &size);
+        free(q);
+        if (rc == 0)
+            rc = push_answer(t, answer, size, &offset);
+    }
+    free(answer);
+    return rc;
+}
+
+static void *answerer_main(void *argument)
+{
+    struct transfer *t = argument;
+    const struct snapshot_send_edges *edges = &t->owner->edges;
+    struct diff_edges diff_edges = {edges->context, edges->wake_store, &t->is_stopped};
+    struct diff_donor *donor;
+    int rc = diff_donor_open(edges->store, &diff_edges, &donor);
+    if (rc == 0) {
+        rc = answer_all(t, donor);
+        diff_donor_close(donor);
+    }
+    struct piece *failure = rc < 0 ? piece_new(0) : NULL;
+    if (failure) {
+        failure->error = rc;
+        if (queue_push_wait(&t->queue, &failure->item, 0) < 0)
+            free(failure);
+    }
+    atomic_store(&t->is_done, true);
+    edges->wake(edges->context);
+    return NULL;
+}
+
 /* ---- sending ---- */
 
 static void refuse(struct snapshot_send *s, uint64_t node, uint64_t number, const char *why)
@@ -238,9 +312,11 @@ static void transfer_end(struct transfer *t, const char *why)
 {
     if (!t->has_sent_all)
         snapshot_pins_end(&t->owner->pins, t->node, why);
-    log_event(LOG_INFO, "event=snapshot_send_end bytes=%llu why=%s", (unsigned long long)t->next,
+    log_event(LOG_INFO, "event=snapshot_send_end bytes=%llu why=%s", (unsigned long long)t->bytes,
               why);
     t->state = TRANSFER_ENDING;
+    atomic_store(&t->is_stopped, true);
+    queue_close(&t->questions);
     queue_close(&t->queue);
 }
 
@@ -271,7 +347,9 @@ static void pump(struct transfer *t)
         free(*kept);
         *kept = p;
         t->next += SNAPSHOT_PIECE_MAX;
-        t->has_sent_all = p->is_last;
+        t->bytes += p->size;
+        t->has_sent_all = p->is_last && !t->is_diff;
+        t->is_answering = t->is_answering && !p->is_last;
     }
 }
 
@@ -292,6 +370,10 @@ static void transfer_free(struct transfer *t)
     free_list(t->ready);
     free_list(queue_take_all(&t->queue));
     queue_deinit(&t->queue);
+    struct queue_item *unanswered = queue_take_all(&t->questions); /* at most one */
+    if (unanswered)
+        free(container_of(unanswered, struct question, item));
+    queue_deinit(&t->questions);
     for (uint32_t i = 0; i < KEPT_MAX; i++)
         free(t->kept[i]);
     *t = (struct transfer){.state = TRANSFER_FREE};
@@ -323,7 +405,7 @@ static struct transfer *find_room(struct snapshot_send *s)
 
 /* NULL: refused. */
 static struct transfer *transfer_begin(struct snapshot_send *s, uint64_t node, uint64_t number,
-                                       uint64_t now_ns)
+                                       bool is_diff, uint64_t now_ns)
 {
     struct transfer *t = find_room(s);
     if (s->is_forbidden || !t) {
@@ -335,6 +417,8 @@ static struct transfer *transfer_begin(struct snapshot_send *s, uint64_t node, u
     *t = (struct transfer){.owner = s,
                            .node = node,
                            .number = number,
+                           .is_diff = is_diff,
+                           .asked = is_diff ? UINT64_MAX : 0,
                            .began_ns = now_ns,
                            .asked_ns = now_ns,
                            .moved_ns = now_ns};
@@ -343,8 +427,10 @@ static struct transfer *transfer_begin(struct snapshot_send *s, uint64_t node, u
     keep_log(s);
     queue_init(&t->queue, READY_MAX, SIZE_MAX);
     queue_on_arrival(&t->queue, s->edges.wake, s->edges.context);
-    int rc = pthread_create(&t->thread, NULL, cutter_main, t);
+    queue_init(&t->questions, 1, SIZE_MAX);
+    int rc = pthread_create(&t->thread, NULL, is_diff ? answerer_main : cutter_main, t);
     if (rc != 0) {
+        queue_deinit(&t->questions);
         queue_deinit(&t->queue);
         snapshot_pins_end(&s->pins, node, "no_thread");
         refuse(s, node, number, strerror(rc));
@@ -352,7 +438,8 @@ static struct transfer *transfer_begin(struct snapshot_send *s, uint64_t node, u
     }
     pthread_setname_np(t->thread, "snapshot-send");
     t->state = TRANSFER_RUNNING;
-    log_event(LOG_INFO, "event=snapshot_send to_node=%llx", (unsigned long long)node);
+    log_event(LOG_INFO, "event=snapshot_send to_node=%llx incremental=%d", (unsigned long long)node,
+              is_diff);
     return t;
 }
 
@@ -366,23 +453,64 @@ static void repeat(struct transfer *t, uint64_t offset)
                "the requested chunk is no longer buffered; restart the transfer");
 }
 
-void snapshot_send_on_get(struct snapshot_send *s, uint64_t node,
-                          const struct peer_snapshot_get *get, uint64_t now_ns)
+/* The transfer that a request names, which may begin with it. NULL: the request was refused. */
+static struct transfer *transfer_of(struct snapshot_send *s, uint64_t node, uint64_t number,
+                                    uint64_t offset, bool is_diff, uint64_t now_ns)
 {
     struct transfer *t = find_running(s, node);
-    if (t && t->number != get->transfer && get->offset == 0) {
+    if (t && t->number != number && offset == 0) {
         transfer_end(t, "begun_anew");
         t = NULL;
     }
-    if (!t && get->offset == 0)
-        t = transfer_begin(s, node, get->transfer, now_ns);
-    else if (!t || t->number != get->transfer) {
-        refuse(s, node, get->transfer, "the transfer has ended; restart the transfer");
-        return;
+    if (!t && offset == 0)
+        return transfer_begin(s, node, number, is_diff, now_ns);
+    if (!t || t->number != number || t->is_diff != is_diff) {
+        refuse(s, node, number, "the transfer has ended; restart the transfer");
+        return NULL;
     }
+    t->asked_ns = now_ns;
+    return t;
+}
+
+static void take_question(struct transfer *t, const struct peer_diff_get *get)
+{
+    struct question *q = malloc(sizeof *q + get->size);
+    if (!q)
+        return; /* the receiver repeats it */
+    q->size = get->size;
+    memcpy(q->bytes, get->bytes, get->size);
+    int rc = queue_push(&t->questions, &q->item, q->size);
+    ASSERT(rc == 0); /* the previous question is answered */
+    t->is_answering = true;
+}
+
+void snapshot_send_on_diff_get(struct snapshot_send *s, uint64_t node,
+                               const struct peer_diff_get *get, uint64_t now_ns)
+{
+    struct transfer *t = transfer_of(s, node, get->transfer, get->offset, true, now_ns);
+    if (!t || get->offset > t->next)
+        return;
+    if (get->size == 0) {
+        t->has_sent_all = true; /* the log stays pinned */
+        transfer_end(t, "complete");
+    } else if (get->offset < t->next) {
+        uint64_t at = get->offset;
+        for (int i = 0; i < KEPT_MAX && at < t->next; i++, at += SNAPSHOT_PIECE_MAX)
+            repeat(t, at);
+    } else if (t->is_answering) { /* an empty piece shows that the answer is in progress */
+        t->moved_ns = now_ns;
+        send_piece(t, &(struct piece){.offset = t->next});
+    } else {
+        take_question(t, get);
+    }
+}
+
+void snapshot_send_on_get(struct snapshot_send *s, uint64_t node,
+                          const struct peer_snapshot_get *get, uint64_t now_ns)
+{
+    struct transfer *t = transfer_of(s, node, get->transfer, get->offset, false, now_ns);
     if (!t)
         return;
-    t->asked_ns = now_ns;
     if (get->offset < t->next) {
         repeat(t, get->offset);
         return;
@@ -457,7 +585,7 @@ void snapshot_send_view(const struct snapshot_send *s, struct snapshot_send_view
         if (!is_exporting(t))
             continue;
         view->transfers[view->count].node = t->node;
-        view->transfers[view->count].bytes = t->next;
+        view->transfers[view->count].bytes = t->bytes;
         view->transfers[view->count++].since_ns = t->began_ns;
     }
 }

@@ -6,16 +6,20 @@
  * are few at a time, and none that stands still. The log keeps what comes after the state that is
  * given, for as long as node/transfer/snapshot_pins.h says.
  *
+ * An incremental transfer has one thread, which answers questions (fs/store/diff/diff.h). Each
+ * answer is a run of pieces, whose last piece has `is_last` and the hash of the answer.
+ *
  * Loop thread; nothing here blocks, but snapshot_send_free(). */
 #ifndef NODE_SNAPSHOT_SEND_H
 #define NODE_SNAPSHOT_SEND_H
 
+#include "fs/store/store.h"
 #include "node/transfer/snapshot_pins.h"
 #include "rpc/codec.h"
 
 #define SNAPSHOT_SENDS_MAX     2 /* at a time */
 #define SNAPSHOT_SEND_IDLE_NS  (30 * NS_PER_S)
-#define SNAPSHOT_SEND_BYTES    (11 * MIB)       /* of pieces in memory, all transfers together */
+#define SNAPSHOT_SEND_BYTES    (19 * MIB)       /* of pieces and answers, all transfers together */
 #define SNAPSHOT_SEND_STILL_NS (300 * NS_PER_S) /* asked for nothing but what it had */
 
 struct snapshot_send;
@@ -32,6 +36,9 @@ struct snapshot_send_edges {
     void (*send)(void *context, uint64_t node, const struct peer_message *m);
     /* snapshot_send_drain() is worth a call. From any thread. */
     void (*wake)(void *context);
+    /* For incremental transfers; see struct diff_edges. */
+    struct store *store;
+    void (*wake_store)(void *context);
 };
 
 /* NULL: no memory. */
@@ -41,6 +48,9 @@ struct snapshot_send *snapshot_send_new(const struct snapshot_send_edges *edges)
  * former one. What cannot be served is refused, with the reason. */
 void snapshot_send_on_get(struct snapshot_send *s, uint64_t node,
                           const struct peer_snapshot_get *get, uint64_t now_ns);
+/* The same for an incremental transfer. A question is new if its offset follows the last answer. */
+void snapshot_send_on_diff_get(struct snapshot_send *s, uint64_t node,
+                               const struct peer_diff_get *get, uint64_t now_ns);
 /* The connection to @node is gone. */
 void snapshot_send_on_gone(struct snapshot_send *s, uint64_t node);
 /* Send what is asked for and has become ready. */

@@ -1,6 +1,7 @@
 #include "node/transfer/snapshots.h"
 
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/clock.h"
@@ -15,6 +16,8 @@
 #include "node/writebehind/writebehind.h"
 
 enum { ORPHANS_PER_LOOK = 256 };
+/* A host that has needed no snapshot for this long will not resume an interrupted transfer. */
+#define RESUME_NS (60 * NS_PER_S)
 
 static int before_install(void *context, uint64_t slot)
 {
@@ -177,6 +180,11 @@ static void wake(void *context)
     host_wake(((struct snapshots *)context)->host);
 }
 
+static void wake_store(void *context)
+{
+    store_thread_tick(((struct snapshots *)context)->host->store_thread);
+}
+
 static void on_failure(void *context, const char *doing, int error)
 {
     host_fail(((struct snapshots *)context)->host, doing, error);
@@ -190,11 +198,15 @@ int snapshots_open(struct snapshots *s, bool is_blank)
                                        .applied = applied_here,
                                        .keep_log = keep_log,
                                        .send = send_to,
-                                       .wake = wake};
+                                       .wake = wake,
+                                       .store = h->store,
+                                       .wake_store = wake_store};
     s->send = snapshot_send_new(&send);
     struct snapshot_receive_edges receive = {.context = s,
                                              .store = h->store,
                                              .node = h->config.node_id,
+                                             .may_diff = !getenv("PAXFS_FULL_SNAPSHOTS"),
+                                             .wake_store = wake_store,
                                              .send = send_to,
                                              .wake = wake,
                                              .other = other_member,
@@ -207,6 +219,7 @@ int snapshots_open(struct snapshots *s, bool is_blank)
     if (!s->send || !s->receive)
         return -ENOMEM;
     s->compactions->receive = s->receive;
+    s->discard_ns = clock_now_ns() + RESUME_NS;
     snapshot_send_forbid(s->send, is_blank);
     return 0;
 }
@@ -233,6 +246,8 @@ void snapshots_on_message(void *snapshots, uint32_t seat, const struct peer_mess
         host_send_status(s->host); /* it includes the size, for the progress report */
     if (m->kind == PEER_SNAPSHOT_GET)
         snapshot_send_on_get(s->send, node, &m->snapshot_get, clock_now_ns());
+    if (m->kind == PEER_DIFF_GET)
+        snapshot_send_on_diff_get(s->send, node, &m->diff_get, clock_now_ns());
     if (m->kind == PEER_SNAPSHOT_DATA)
         snapshot_receive_on_data(s->receive, node, &m->snapshot_data, clock_now_ns());
 }
@@ -320,12 +335,25 @@ static void look_at_log(struct snapshots *s)
     snapshot_send_look_at_log(s->send, has_room_for_log(h, &log.wal), clock_now_ns());
 }
 
+static void look_at_leftovers(struct snapshots *s)
+{
+    const struct host *h = s->host;
+    uint64_t now_ns = clock_now_ns();
+    if (h->driver && driver_view(h->driver)->needs_snapshot)
+        s->discard_ns = now_ns + RESUME_NS;
+    if (now_ns < s->discard_ns && !h->room.is_short)
+        return;
+    s->discard_ns = UINT64_MAX;
+    snapshot_receive_discard(s->receive);
+}
+
 bool snapshots_check_space(struct snapshots *s)
 {
     if (!s->receive)
         return false;
     look_at_log(s);
     look_at_sends(s);
+    look_at_leftovers(s);
     struct snapshot_receive_view in;
     snapshot_receive_view(s->receive, &in);
     if (in.phase == SNAPSHOT_WHOLE || in.phase == SNAPSHOT_INSTALLING)

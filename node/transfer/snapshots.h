@@ -1,10 +1,11 @@
 /* node/transfer/snapshots.h: installs snapshots from other members, and sends snapshots of the
  * local store. An installation has these steps:
  *
- * 1. The snapshot is complete and verified, next to the store. The store thread is asked to pause.
+ * 1. The snapshot, or its difference from the store, is complete and lies next to the store. The
+ *    store thread is asked to pause.
  * 2. The snapshot's slot is recorded durably. The log may contain losing votes for the slots that
  *    the snapshot covers, and must never be read for them again, even after a crash before step 4.
- * 3. The store is replaced; from now on, a restart finds the new store.
+ * 3. The store is replaced or patched; from now on, a restart finds the new store.
  * 4. The core is notified, and the log is truncated through the slot.
  *
  * Loop thread, unless noted. */
@@ -23,6 +24,7 @@ struct snapshots {
     struct snapshot_receive *receive; /* NULL: there is no core */
     bool is_whole; /* a snapshot is complete, and the store thread must be asked to pause */
     uint64_t room_before_sends; /* bytes free on the disk before snapshots were sent */
+    uint64_t discard_ns;        /* when the data of an interrupted transfer is deleted */
     void *context;
     /* In the receiver's thread: a name or inode that the kernel holds has changed. */
     void (*on_change)(void *context, const struct fs_change *change);

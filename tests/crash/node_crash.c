@@ -10,7 +10,10 @@
  *
  * and then goes on: votes, applies, writes checkpoints, is killed, loses power again.
  *
- *   crash_node_crash [--seed S] [--histories N] [--log] */
+ *   crash_node_crash [--seed S] [--histories N] [--incremental] [--log]
+ *
+ * Every second history is at feature level 5, with range sums and incremental snapshots; with
+ * --incremental the first one is. */
 #include <errno.h>
 #include <inttypes.h>
 #include <malloc.h>
@@ -26,8 +29,11 @@
 
 #include "base/assert.h"
 #include "base/clock.h"
+#include "base/cursor.h"
+#include "base/level.h"
 #include "base/log.h"
 #include "base/disk.h"
+#include "fs/store/diff/diff.h"
 #include "node/node.h"
 #include "node/transfer/install_note.h"
 #include "node/wal/wal.h"
@@ -66,6 +72,7 @@ static struct {
     struct {
         uint64_t slot;
         struct store_copy copy;
+        struct store_fixture donor; /* the same state, for incremental transfers */
     } snapshots[SNAPSHOTS];
 } cluster;
 
@@ -115,7 +122,8 @@ static struct world {
 } world;
 
 static uint64_t started, cuts_in_starts, killed, quarantined, installed, checkpoints, compacted;
-static bool shows_log;
+static uint64_t patched; /* installed snapshots that were incremental */
+static bool shows_log, is_incremental;
 
 #ifdef __SANITIZE_ADDRESS__
 /* A host that is killed in the middle of something leaves what it had allocated for it. */
@@ -129,8 +137,8 @@ const char *__asan_default_options(void)
 
 static void print_replay(void)
 {
-    fprintf(stderr, "replay: crash_node_crash --seed 0x%" PRIx64 " --histories 1 --log\n",
-            world.seed);
+    fprintf(stderr, "replay: crash_node_crash --seed 0x%" PRIx64 " --histories 1%s --log\n",
+            world.seed, is_incremental ? " --incremental" : "");
 }
 
 #define CHECK(condition, ...)                                                                      \
@@ -177,19 +185,39 @@ static void make_command(uint64_t slot, const struct fs_command *c)
                                               .bytes = copy};
 }
 
+/* Every member has opened a session with the incarnation 1. */
+static struct fs_command raise_level(void)
+{
+    static uint8_t ready[MEMBERS * READY_SIZE];
+    struct writer w = writer_of(ready, sizeof ready);
+    for (uint64_t node = 1; node <= MEMBERS; node++) {
+        write_u64(&w, node);
+        write_u64(&w, 1);
+    }
+    return (struct fs_command){
+        .op = FS_RAISE_LEVEL, .level = LEVEL_FIFTH, .data = ready, .data_size = sizeof ready};
+}
+
 static void decide(uint64_t slot, struct fs_history *h)
 {
     struct store_fixture *f = &cluster.reference;
     struct fs_command c = {.op = FS_SESSION_OPEN, .nonce = 1};
-    if (slot > 1) {
+    uint64_t sessions = is_incremental ? MEMBERS : 1;
+    if (slot <= sessions) {
+        f->node = SELF + sessions - slot;
+    } else if (is_incremental && slot == sessions + 1) {
+        c = raise_level();
+    } else {
         c = fs_history_next(h);
         c.data_size = c.data_size > DATA_SIZE_MAX ? c.data_size % DATA_SIZE_MAX : c.data_size;
     }
     make_command(slot, &c);
     struct store_applied applied = store_fixture_apply_bytes(f, &cluster.commands[slot]);
     ASSERT(applied.verdict == SESSION_NEW);
-    if (slot == 1)
+    if (slot <= sessions)
         f->epoch = applied.outcome.epoch;
+    else if (c.op == FS_RAISE_LEVEL)
+        ASSERT(applied.outcome.error == 0);
     else
         fs_history_note(h, &applied.outcome);
     struct store_digest digest = store_fixture_digest(f);
@@ -212,13 +240,17 @@ static void cluster_init(struct prng *p)
         uint64_t i = slot / (SLOTS / SNAPSHOTS) - 1;
         cluster.snapshots[i].slot = slot;
         cluster.snapshots[i].copy = store_copy_of(cluster.reference.store);
+        store_fixture_init_blank(&cluster.snapshots[i].donor);
+        store_fixture_install(&cluster.snapshots[i].donor, &cluster.reference);
     }
 }
 
 static void cluster_deinit(void)
 {
-    for (int i = 0; i < SNAPSHOTS; i++)
+    for (int i = 0; i < SNAPSHOTS; i++) {
         store_copy_free(&cluster.snapshots[i].copy);
+        store_fixture_deinit(&cluster.snapshots[i].donor);
+    }
     for (int i = 1; i <= SLOTS; i++)
         free((void *)(uintptr_t)cluster.commands[i].bytes);
     store_fixture_deinit(&cluster.reference);
@@ -595,6 +627,12 @@ static bool act_checkpoint(struct world *w)
     return true;
 }
 
+static bool act_sums(struct world *w)
+{
+    int rc = store_update_sums(w->node.host.store);
+    return went_well(rc < 0 ? rc : 0, "update the range sums");
+}
+
 static bool act_prepare(struct world *w)
 {
     return went_well(wal_prepare(w->wal, prng_below(&w->p, 3 * SEGMENT)), "prepare a segment");
@@ -666,12 +704,20 @@ struct transfer {
     uint64_t numbers[64], offsets[64]; /* asked for */
     uint32_t asked, given;
     bool is_installed, is_over;
+    struct diff_donor *donor;
+    struct peer_diff_get question; /* unanswered if its size is not 0 */
+    bool is_diff;
 };
 
 static void on_send(void *context, uint64_t node, const struct peer_message *m)
 {
     struct transfer *t = context;
     (void)node;
+    t->is_diff = m->kind == PEER_DIFF_GET;
+    if (t->is_diff) {
+        t->question = m->diff_get;
+        return;
+    }
     ASSERT(m->kind == PEER_SNAPSHOT_GET && t->asked < ARRAY_COUNT(t->offsets));
     t->numbers[t->asked] = m->snapshot_get.transfer;
     t->offsets[t->asked++] = m->snapshot_get.offset;
@@ -736,13 +782,35 @@ static void give(struct transfer *t)
     }
 }
 
-static bool receive(struct world *w, const struct store_copy *copy)
+static void answer(struct transfer *t)
+{
+    static uint8_t bytes[DIFF_ANSWER_MAX];
+    struct peer_diff_get q = t->question;
+    size_t size = 0;
+    t->question.size = 0;
+    int rc = q.size ? diff_donor_answer(t->donor, q.bytes, q.size, bytes, &size) : 0;
+    ASSERT(rc == 0);
+    for (size_t at = 0; at < size; at += SNAPSHOT_PIECE_MAX) {
+        struct peer_snapshot_data data = {.transfer = q.transfer,
+                                          .offset = q.offset + at,
+                                          .is_last = size - at <= SNAPSHOT_PIECE_MAX,
+                                          .hash = XXH3_64bits(bytes, size),
+                                          .bytes = bytes + at};
+        data.size = (uint32_t)(data.is_last ? size - at : SNAPSHOT_PIECE_MAX);
+        snapshot_receive_on_data(t->r, OTHER, &data, clock_now_ns());
+    }
+}
+
+static bool receive(struct world *w, const struct store_copy *copy, struct store *donor)
 {
     struct transfer t = {.w = w, .copy = copy};
+    int rc = diff_donor_open(donor, &(struct diff_edges){0}, &t.donor);
+    ASSERT(rc == 0);
     sem_init(&t.woken, 0, 0);
     struct snapshot_receive_edges edges = {.context = &t,
                                            .store = w->node.host.store,
                                            .node = SELF,
+                                           .may_diff = true,
                                            .send = on_send,
                                            .wake = on_wake,
                                            .other = no_other,
@@ -755,14 +823,19 @@ static bool receive(struct world *w, const struct store_copy *copy)
     ASSERT(t.r);
     snapshot_receive_want(t.r, OTHER, clock_now_ns());
     struct snapshot_receive_view view = {.phase = SNAPSHOT_RECEIVING};
-    while (!t.is_over && view.phase != SNAPSHOT_ENDING && view.phase != SNAPSHOT_NONE) {
+    /* An incremental transfer can end in favour of a full one. */
+    while (!t.is_over && (view.phase != SNAPSHOT_ENDING || t.is_diff) &&
+           view.phase != SNAPSHOT_NONE) {
+        answer(&t);
         give(&t);
         sem_wait(&t.woken);
         snapshot_receive_drain(t.r, clock_now_ns());
         snapshot_receive_view(t.r, &view);
     }
     snapshot_receive_free(t.r);
+    diff_donor_close(t.donor);
     sem_destroy(&t.woken);
+    patched += t.is_installed && t.is_diff;
     CHECK(t.is_installed || recorder_has_stopped(), "not installed: %s", view.last_error);
     return t.is_installed;
 }
@@ -777,7 +850,7 @@ static bool act_install(struct world *w)
     if (i == SNAPSHOTS)
         return true;
     uint64_t slot = m->installing = cluster.snapshots[i].slot;
-    if (!receive(w, &cluster.snapshots[i].copy))
+    if (!receive(w, &cluster.snapshots[i].copy, cluster.snapshots[i].donor.store))
         return false;
     m->decided = m->kept = slot;
     installed++;
@@ -819,6 +892,8 @@ static bool act(struct world *w)
     } acts[] = {{act_vote, 20},   {sync_log, 14},      {act_learn, 12},  {act_apply, 12},
                 {act_promise, 3}, {act_checkpoint, 8}, {act_collect, 6}, {act_prepare, 4},
                 {act_install, 2}, {act_quarantine, 1}, {act_compact, 2}};
+    if (is_incremental && prng_below(&w->p, 10) == 0)
+        return prng_below(&w->p, 2) ? act_sums(w) : act_install(w);
     unsigned total = 0, i = 0;
     for (size_t k = 0; k < ARRAY_COUNT(acts); k++)
         total += acts[k].weight;
@@ -909,6 +984,8 @@ int main(int argc, char **argv)
     for (int i = 1; i < argc; i++) {
         if (strcmp(argv[i], "--log") == 0)
             shows_log = true;
+        else if (strcmp(argv[i], "--incremental") == 0)
+            is_incremental = true;
         else if (i + 1 < argc && strcmp(argv[i], "--seed") == 0)
             seed = strtoull(argv[++i], NULL, 0);
         else if (i + 1 < argc && strcmp(argv[i], "--histories") == 0)
@@ -924,11 +1001,12 @@ int main(int argc, char **argv)
     signal(SIGBUS, on_signal);
     recorder_hide_log(!shows_log);
     disk_hook = on_disk_step;
-    for (uint64_t i = 0; i < histories; i++)
+    for (uint64_t i = 0; i < histories; i++, is_incremental = !is_incremental)
         run_history(seed + i);
     printf("started %" PRIu64 " killed %" PRIu64 " cut while starting %" PRIu64
-           " checkpoints %" PRIu64 " snapshots %" PRIu64 " compactions %" PRIu64
-           " in quarantine %" PRIu64 "\n",
-           started, killed, cuts_in_starts, checkpoints, installed, compacted, quarantined);
+           " checkpoints %" PRIu64 " snapshots %" PRIu64 " (incremental %" PRIu64
+           ") compactions %" PRIu64 " in quarantine %" PRIu64 "\n",
+           started, killed, cuts_in_starts, checkpoints, installed, patched, compacted,
+           quarantined);
     return 0;
 }

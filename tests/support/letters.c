@@ -13,14 +13,16 @@ static uint32_t first, count;
 void letters_post(uint64_t from, uint64_t to, const struct peer_message *m)
 {
     ASSERT(count < LETTERS_MAX);
-    bool has_bytes = m->kind == PEER_SNAPSHOT_DATA && m->snapshot_data.size > 0;
-    size_t size = has_bytes ? m->snapshot_data.size : 0;
+    size_t size = m->kind == PEER_SNAPSHOT_DATA ? m->snapshot_data.size
+                  : m->kind == PEER_DIFF_GET    ? m->diff_get.size
+                                                : 0;
     struct letter *l = malloc(sizeof *l + size);
     ASSERT(l);
     *l = (struct letter){.from = from, .to = to, .message = *m};
-    if (has_bytes) {
-        memcpy(l + 1, m->snapshot_data.bytes, size);
-        l->message.snapshot_data.bytes = (const uint8_t *)(l + 1);
+    if (size > 0) {
+        const uint8_t **bytes =
+            m->kind == PEER_DIFF_GET ? &l->message.diff_get.bytes : &l->message.snapshot_data.bytes;
+        *bytes = memcpy(l + 1, *bytes, size);
     }
     letters[(first + count++) % LETTERS_MAX] = l;
 }

@@ -339,7 +339,7 @@ bool store_fixture_is_sound(struct store_fixture *f)
 void store_fixture_flip(const struct store_fixture *f, const void *bytes, size_t size, size_t at)
 {
     char path[128];
-    snprintf(path, sizeof path, "%s/store.1/data.mdb", f->dir);
+    snprintf(path, sizeof path, "%s/%s/data.mdb", f->dir, f->store->name);
     int fd = open(path, O_RDWR);
     struct stat s;
     ASSERT(fd >= 0 && fstat(fd, &s) == 0);

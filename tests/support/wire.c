@@ -273,6 +273,12 @@ static void fill_record(struct wire_samples *s, uint32_t size, struct prng *r)
                              .is_found = true,
                              .size = size < RECORD_VALUE_MAX ? size : RECORD_VALUE_MAX,
                              .value = s->bytes};
+    m[WIRE_DIFF_GET].kind = PEER_DIFF_GET;
+    m[WIRE_DIFF_GET].diff_get =
+        (struct peer_diff_get){.transfer = UINT64_MAX,
+                               .offset = SNAPSHOT_PIECE_MAX,
+                               .size = size < DIFF_QUESTION_MAX ? size : DIFF_QUESTION_MAX,
+                               .bytes = s->bytes};
 }
 
 static void fill_examined(struct wire_samples *s, uint32_t size, struct prng *r)
@@ -666,6 +672,10 @@ bool wire_equal(const struct peer_message *a, const struct peer_message *b)
         return same_snapshot_data(&a->snapshot_data, &b->snapshot_data);
     case PEER_KEYS:
         return same_keys(&a->keys, &b->keys);
+    case PEER_DIFF_GET:
+        return a->diff_get.transfer == b->diff_get.transfer &&
+               a->diff_get.offset == b->diff_get.offset &&
+               same_bytes(a->diff_get.bytes, a->diff_get.size, b->diff_get.bytes, b->diff_get.size);
     case PEER_RECORD_GET:
         return a->record_get.number == b->record_get.number &&
                a->record_get.db == b->record_get.db &&
@@ -966,6 +976,8 @@ const char *wire_out_of_range(const struct peer_message *m, const struct frame *
         return bad_snapshot_data(&m->snapshot_data, f);
     case PEER_KEYS:
         return keyring_is_valid(&m->keys) ? NULL : "keys";
+    case PEER_DIFF_GET:
+        return bad_view(m->diff_get.bytes, m->diff_get.size, DIFF_QUESTION_MAX, f);
     case PEER_RECORD_GET:
         return bad_view(m->record_get.key, m->record_get.key_size, RECORD_KEY_MAX, f);
     case PEER_RECORD:

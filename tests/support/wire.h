@@ -31,6 +31,7 @@ enum wire_sample { /* above those of the core, which are by enum message_kind */
                    WIRE_HOST,
                    WIRE_HANDOVER,
                    WIRE_LEVEL,
+                   WIRE_DIFF_GET,
                    WIRE_SAMPLES
 };
 

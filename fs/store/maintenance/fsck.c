@@ -18,6 +18,7 @@
 #include "fs/store/checkpoint.h"
 #include "fs/store/chunk.h"
 #include "fs/store/claims.h"
+#include "fs/store/local/sums.h"
 #include "fs/store/digest.h"
 #include "fs/store/dirent.h"
 #include "fs/store/environment.h"
@@ -454,6 +455,16 @@ static void judge_bodies(struct check *k)
         say(k, "the pieces or reference counts of large records do not match the records");
 }
 
+static void judge_sums(struct check *k)
+{
+    struct range_source from = {
+        .s = k->s, .txn = k->txn, .has_sums = sums_are_current(k->s, k->txn, &k->meta)};
+    uint64_t wrong;
+    if (k->f->problems == 0 && (sums_check(&from, &wrong) || wrong > 0))
+        say(k, "the range sums for incremental snapshots are wrong; no file is affected, and "
+               "'paxfs compact' rebuilds them");
+}
+
 static void judge(struct check *k)
 {
     judge_bodies(k);
@@ -482,6 +493,7 @@ static void judge(struct check *k)
         say(k, "the key checksum does not match the stored keys");
     if (memcmp(k->sum, k->meta.sum, sizeof k->sum) != 0)
         say(k, "the digest does not match the records: records are missing or unexpected");
+    judge_sums(k);
 }
 
 static void free_all(struct check *k)

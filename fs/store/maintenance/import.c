@@ -4,12 +4,13 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "base/assert.h"
 #include "fs/store/checkpoint.h"
 #include "fs/store/damage.h"
+#include "fs/store/local/journal.h"
+#include "fs/store/diff/view.h"
 #include "fs/store/digest.h"
 #include "base/disk.h"
 #include "fs/store/environment.h"
@@ -25,10 +26,6 @@
 
 /* Bytes between syncs: a short last one does not hold up the log's, on the same disk. */
 #define SYNC_BYTES (32 * MIB)
-/* Space that an import of any size leaves free. Else the own log and store, which go on meanwhile,
- * would be the ones that find the disk full, and stop the node. */
-#define ROOM_LEFT      STORE_IMPORT_ROOM
-#define ROOM_LEFT_PART 16 /* of a disk that is small */
 /* A damaged state that was set aside is kept, for a look at it, if it takes less than this part of
  * the disk: or this host, and with it the cluster, could hold less than before. */
 #define ASIDE_PART 16
@@ -48,30 +45,26 @@ struct store_import {
 
 /* ---- giving ---- */
 
+/* LMDB reads the whole file through the map, so a copy needs read-ahead. */
+static void count_copy(struct store *s, const struct store *borrowed, bool begins)
+{
+    pthread_mutex_lock(&s->lock);
+    uint32_t *copies = &borrowed->exports->copies;
+    if ((begins ? (*copies)++ : --*copies) == 0)
+        map_set_read_ahead(borrowed->map, borrowed->map_size, begins);
+    pthread_mutex_unlock(&s->lock);
+}
+
 int store_export(struct store *s, int fd)
 {
-    if (atomic_load(&s->is_refused))
-        return -EBADMSG;
-    pthread_mutex_lock(&s->lock);
-    struct exports *exports = s->exports;
-    MDB_env *env = s->env;
-    const uint8_t *map = s->map;
-    uint64_t map_size = s->map_size;
-    if (exports->count++ == 0) /* LMDB reads the whole file through the map */
-        map_set_read_ahead(map, map_size, true);
-    pthread_mutex_unlock(&s->lock);
-
-    int rc = store_errno(mdb_env_copyfd2(env, fd, MDB_CP_COMPACT));
-
-    pthread_mutex_lock(&s->lock);
-    if (--exports->count == 0)
-        map_set_read_ahead(map, map_size, false);
-    bool is_last = exports->left && exports->count == 0;
-    pthread_mutex_unlock(&s->lock);
-    if (is_last) {
-        mdb_env_close(env);
-        free(exports);
-    }
+    struct store *borrowed;
+    int rc = view_borrow(s, &borrowed);
+    if (rc)
+        return rc;
+    count_copy(s, borrowed, true);
+    rc = store_errno(mdb_env_copyfd2(borrowed->env, fd, MDB_CP_COMPACT));
+    count_copy(s, borrowed, false);
+    view_return(s, borrowed);
     return rc;
 }
 
@@ -133,8 +126,7 @@ int store_import_begin(struct store *s, struct store_import **out)
     }
     i->s = s;
     i->fd = -1;
-    uint64_t part = disk_size(s->state_dir) / ROOM_LEFT_PART;
-    i->room_left = part < ROOM_LEFT ? part : ROOM_LEFT;
+    i->room_left = store_import_reserve(s->state_dir);
     i->next = store_new(s->state_dir);
     int rc = i->next ? make_file(i) : -ENOMEM;
     if (rc) {
@@ -374,6 +366,7 @@ static void exchange(struct store *s, struct store *next)
     memcpy(s->name, next->name, sizeof name);
     memcpy(next->name, name, sizeof name);
     s->page_size = atomic_load(&next->page_size);
+    journal_invalidate(s->journal); /* copied sums are not trusted */
     s->meta = next->meta;
     s->committed = next->committed;
     s->membership = next->membership;
@@ -391,26 +384,10 @@ static void announce(struct store *s, const struct store *next)
     atomic_store(&s->pages_held_back, atomic_load(&next->pages_held_back));
 }
 
-/* A waiting writer blocks new reads, but an open read may depend on a new one: it opens a second
- * read itself, or waits for a lock whose holder does. So the writer withdraws at intervals. */
-static void lock_exclusively(struct store *s)
-{
-    for (uint64_t ns = 20 * NS_PER_MS;; ns = ns < NS_PER_S ? 2 * ns : ns) {
-        struct timespec deadline;
-        clock_gettime(CLOCK_REALTIME, &deadline);
-        uint64_t sum = (uint64_t)deadline.tv_nsec + ns;
-        deadline.tv_sec += (time_t)(sum / NS_PER_S);
-        deadline.tv_nsec = (long)(sum % NS_PER_S);
-        if (pthread_rwlock_timedwrlock(&s->swap, &deadline) == 0)
-            return;
-        usleep(1000);
-    }
-}
-
 static void take_over(struct store *s, struct store_import *i)
 {
     struct store *next = i->next;
-    lock_exclusively(s);
+    reader_lock_all(s);
     pthread_mutex_lock(&s->lock);
     reader_detach_all(s);
     exchange(s, next);

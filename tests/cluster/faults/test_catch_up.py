@@ -123,8 +123,7 @@ def a_new_host_catches_up_under_continuous_writes(c):
     check(result == [4], "n4 was not added")
 
 
-@test(up=False, limit=150)
-def a_long_absent_host_catches_up_under_continuous_writes(c):
+def check_long_absence(c, environment):
     c.give_disks(DISK).up()
     fill(c, 200 * MIB)
     victim = c.follower()
@@ -134,10 +133,23 @@ def a_long_absent_host_catches_up_under_continuous_writes(c):
     try:
         wait_until(lambda: writers.total() > 4 * LOG or writers.errors, 60, "more writes than a log retains")
         begun = count(c, victim, "snapshot_receive")
-        c.start(victim)
+        c.start(victim, env=dict(os.environ, **environment))
         check_catches_up(c, victim, writers, begun, 300)
     finally:
         writers.end()
+    return c.log(victim)
+
+
+@test(up=False, limit=150)
+def a_long_absent_host_catches_up_under_continuous_writes(c):
+    log = check_long_absence(c, {"PAXFS_FULL_SNAPSHOTS": "1"})
+    check("incremental=1" not in log, "a transfer was incremental")
+
+
+@test(up=False, limit=150)
+def a_long_absent_host_catches_up_incrementally_under_continuous_writes(c):
+    log = check_long_absence(c, {})
+    check("incremental=0" not in log, "a transfer was a full one")
 
 
 @test(up=False, limit=120)

@@ -15,6 +15,8 @@
 #include "node/transfer/snapshot_receive.h"
 #include "node/transfer/snapshot_send.h"
 #include "tests/support/letters.h"
+#include "tests/support/store_copy.h"
+#include "tests/support/store_diff.h"
 #include "tests/support/store_fixture.h"
 #include "tests/support/store_ops.h"
 #include "tests/support/threads_asleep.h"
@@ -24,6 +26,7 @@ enum { ROOT = 1, RECEIVER = 9, DONORS = 2, TURNS_MAX = 20000 };
 /* ---- the wire ---- */
 
 static uint32_t pieces; /* delivered */
+static uint64_t bytes_delivered;
 static bool is_cut[RECEIVER + 1];
 /* What happens to a letter: how often it is delivered. NULL: once. */
 static uint32_t (*fate)(struct letter *l);
@@ -162,6 +165,7 @@ static void begin_receiver(void)
 {
     struct snapshot_receive_edges edges = {.store = receiver.store,
                                            .node = 1,
+                                           .may_diff = true,
                                            .send = receiver_send,
                                            .wake = wake,
                                            .other = other,
@@ -174,23 +178,32 @@ static void begin_receiver(void)
     cr_assert_not_null(receive);
 }
 
-static void setup(void)
+static void set_up_hosts(bool has_sums)
 {
     now_ns = 1000 * NS_PER_S;
     for (uint32_t i = 0; i < DONORS; i++) {
-        store_fixture_init_cluster(&donors[i], 3);
+        if (has_sums)
+            store_diff_init_fixture(&donors[i]);
+        else
+            store_fixture_init_cluster(&donors[i], 3);
         fill(&donors[i], 6);
         struct snapshot_send_edges edges = {.context = &donors[i],
                                             .export = export_donor,
                                             .applied = donor_applied,
                                             .keep_log = donor_keep_log,
                                             .send = donor_send,
-                                            .wake = wake};
+                                            .wake = wake,
+                                            .store = donors[i].store};
         sends[i] = snapshot_send_new(&edges);
         cr_assert_not_null(sends[i]);
     }
     store_fixture_init_blank(&receiver);
     begin_receiver();
+}
+
+static void setup(void)
+{
+    set_up_hosts(false);
 }
 
 static void teardown(void)
@@ -213,11 +226,16 @@ static void deliver(const struct letter *l)
 {
     if (is_cut[l->from] || is_cut[l->to])
         return;
+    if (l->message.kind == PEER_DIFF_GET) {
+        snapshot_send_on_diff_get(sends[l->to - 1], l->from, &l->message.diff_get, now_ns);
+        return;
+    }
     if (l->to != RECEIVER) {
         snapshot_send_on_get(sends[l->to - 1], l->from, &l->message.snapshot_get, now_ns);
         return;
     }
     pieces++;
+    bytes_delivered += l->message.snapshot_data.size;
     snapshot_receive_on_data(receive, l->from, &l->message.snapshot_data, now_ns);
 }
 
@@ -683,4 +701,136 @@ Test(snapshot, a_stop_while_it_is_received_or_given_waits_for_no_peer)
     cr_expect_eq(phase(), SNAPSHOT_NONE, "it is not wanted any more");
     want(1);
     /* teardown frees both in the middle of it */
+}
+
+/* ---- incremental transfers ---- */
+
+enum { CHANGED_MIB = 3 };
+
+/* The receiver has the donors' files, of which half have changed since. */
+static void setup_incremental(void)
+{
+    static char data[WRITE_SIZE_MAX];
+    set_up_hosts(true);
+    store_fixture_install(&receiver, &donors[0]);
+    for (uint32_t i = 0; i < DONORS * CHANGED_MIB; i++) {
+        struct store_fixture *donor = &donors[i % DONORS];
+        char path[16];
+        snprintf(path, sizeof path, "/f%u", i / DONORS);
+        op_write(donor, store_fixture_find(donor, path), 0, data, sizeof data, 0);
+    }
+}
+
+TestSuite(incremental, .init = setup_incremental, .fini = teardown);
+
+static void expect_only_the_change(struct store_fixture *donor)
+{
+    expect_state_of(donor);
+    cr_expect_lt(bytes_delivered, CHANGED_MIB * MIB + 256 * KIB);
+}
+
+Test(incremental, only_the_change_is_sent_and_the_log_stays_pinned)
+{
+    want(1);
+    expect_only_the_change(&donors[0]);
+    struct snapshot_send_view view;
+    snapshot_send_view(sends[0], &view);
+    cr_expect_eq(view.count, 0);
+    snapshot_send_look_at_log(sends[0], true, now_ns);
+    cr_expect_eq(kept[0], donors[0].slot + 1);
+}
+
+Test(incremental, lost_questions_and_pieces_are_repeated)
+{
+    fate = lose_some;
+    want(1);
+    for (uint32_t i = 0; i < 200 && installs == 0; i++)
+        later(SNAPSHOT_REPEAT_NS);
+    expect_state_of(&donors[0]);
+    cr_expect_eq(last_error()[0], '\0');
+}
+
+Test(incremental, repeated_messages_do_no_harm)
+{
+    fate = repeat_all;
+    want(1);
+    expect_state_of(&donors[0]);
+}
+
+/* Node 1 falls silent after two answers with file data. */
+static uint32_t two_large_answers(struct letter *l)
+{
+    return l->to != 1 || bytes_delivered < MIB + 512 * KIB;
+}
+
+Test(incremental, another_donor_continues_where_the_first_one_ended)
+{
+    fate = two_large_answers;
+    want(1);
+    cr_assert_eq(phase(), SNAPSHOT_RECEIVING);
+    is_cut[1] = true;
+    snapshot_receive_on_gone(receive, 1, now_ns);
+    snapshot_send_on_gone(sends[0], RECEIVER);
+    settle();
+    later(SNAPSHOT_PAUSE_NS);
+    expect_only_the_change(&donors[1]);
+}
+
+Test(incremental, a_silent_donor_is_given_up)
+{
+    fate = two_large_answers;
+    want(1);
+    later(SNAPSHOT_STALL_NS - SNAPSHOT_WANTED_NS / 2);
+    want(1);
+    later(SNAPSHOT_WANTED_NS / 2);
+    expect_only_the_change(&donors[1]);
+}
+
+Test(incremental, an_aborted_transfer_leaves_no_file)
+{
+    fate = two_large_answers;
+    want(1);
+    cr_assert(has_file(receiver.dir, "snapshot-diff"));
+    snapshot_receive_abort(receive, "not_needed");
+    settle();
+    cr_expect_not(has_file(receiver.dir, "snapshot-diff"));
+}
+
+static void expect_full_transfer(void)
+{
+    cr_expect_eq(installs, 1);
+    cr_expect(same_digest(store_fixture_digest(&receiver), store_fixture_digest(&donors[0])));
+    cr_expect_gt(bytes_delivered, 6 * MIB);
+    cr_expect_not(has_file(receiver.dir, "snapshot-diff"));
+}
+
+static uint32_t damage_first_answer(struct letter *l)
+{
+    if (l->to == RECEIVER && pieces == 0)
+        l->message.snapshot_data.hash ^= 1;
+    return 1;
+}
+
+Test(incremental, a_damaged_answer_leads_to_a_full_transfer)
+{
+    fate = damage_first_answer;
+    want(1);
+    expect_full_transfer();
+}
+
+static int fail_first_checkpoint(const char *step, const char *path)
+{
+    static bool has_failed;
+    if (has_failed || strcmp(step, "write") != 0 || !strstr(path, "checkpoint"))
+        return 0;
+    has_failed = true;
+    return -ENOSPC;
+}
+
+Test(incremental, a_patch_that_is_rolled_back_leads_to_a_full_transfer)
+{
+    disk_hook = fail_first_checkpoint;
+    want(1);
+    expect_full_transfer();
+    cr_expect_eq(stales, 1, "the store thread was resumed in between");
 }

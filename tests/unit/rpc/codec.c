@@ -127,7 +127,7 @@ Test(codec, every_message_has_the_bytes_it_always_had)
         UINT64_C(0xaf5a10bbc0f44926), UINT64_C(0xb08dd4d3c4b615c7), UINT64_C(0x6c520385887fb72c),
         UINT64_C(0xf1e5ea138e5b75c4), UINT64_C(0x077c0a38cec0c8e8), UINT64_C(0xc160a3ef0b9c7eea),
         UINT64_C(0xea9cefda98dea75e),
-        UINT64_C(0x6a01b9c08fbd12ec),
+        UINT64_C(0x6a01b9c08fbd12ec), UINT64_C(0xe97726e2e4e0887e),
     };
     static const struct {
         int sample;
