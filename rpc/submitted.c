@@ -34,7 +34,8 @@ void submitted_add(struct submitted *s, const struct message *m, uint64_t author
 {
     for (uint32_t i = 0; m->kind == MESSAGE_SUBMIT && i < m->submit.count; i++) {
         struct command *c = m->submit.commands[i];
-        if (c->size < SUBMITTED_SIZE_MIN || c->node != author || index_of(s, c) < s->count)
+        if (c->size < SUBMITTED_SIZE_MIN || c->node != author || !c->release ||
+            index_of(s, c) < s->count)
             continue;
         if (s->count == SUBMITS_MAX)
             remove_at(s, 0);

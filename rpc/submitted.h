@@ -34,7 +34,8 @@ struct abridged_p2a {
     struct command_name names[ENTRIES_MAX];
 };
 
-/* If @m is a submit, adds its large commands of node @author. A full set forgets its oldest one. */
+/* If @m is a submit, adds its large commands of node @author. A full set forgets its oldest one.
+ * Commands without `release` are left out, because a reference does not keep them alive. */
 void submitted_add(struct submitted *s, const struct message *m, uint64_t author);
 /* Forgets the commands to which the set has the only reference, so that it uses no memory alone. */
 void submitted_sweep(struct submitted *s);

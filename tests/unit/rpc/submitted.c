@@ -39,11 +39,21 @@ static void on_message(struct net_node *n, uint32_t from, const struct peer_mess
         ends[n->index]++;
 }
 
+static void release_own(struct command *c)
+{
+    cr_expect_eq(c, &own);
+}
+
 static void connect_all(void)
 {
     memset(bytes, 7, sizeof bytes);
-    own = (struct command){
-        .refs = 1, .size = SIZE, .node = AUTHOR + 1, .epoch = 2, .sequence = 3, .bytes = bytes};
+    own = (struct command){.refs = 1,
+                           .size = SIZE,
+                           .node = AUTHOR + 1,
+                           .epoch = 2,
+                           .sequence = 3,
+                           .bytes = bytes,
+                           .release = release_own};
     net_init(&net, 3);
     for (uint32_t i = 0; i < 3; i++) {
         net.nodes[i].on_message = on_message;
@@ -122,6 +132,13 @@ Test(submitted, a_small_command_is_sent_in_full)
     submit();
     propose(at_leader);
     expect_copy(AUTHOR, &own);
+}
+
+Test(submitted, a_command_that_references_do_not_keep_alive_is_not_kept)
+{
+    own.release = NULL;
+    submit();
+    cr_expect_eq(own.refs, 1);
 }
 
 Test(submitted, nothing_is_named_below_feature_level_5)
