@@ -239,15 +239,50 @@ static int follow_boundary(struct writing *w, MDB_val key)
     return rc ? rc : range_cut(&w->from, range, put_range, w);
 }
 
+/* The deltas of consecutive changes in one tree that fall into the same range. */
+struct run {
+    bool is_open;
+    struct range_key first; /* a key of the range */
+    struct entry entry;
+};
+
+static int close_run(struct writing *w, struct run *run)
+{
+    bool was_open = run->is_open;
+    run->is_open = false;
+    return was_open ? put(w->s, w->db, range_key_val(&run->entry.through), run->entry.sum) : 0;
+}
+
+static int add_to_run(struct writing *w, struct run *run, MDB_val key, uint64_t delta)
+{
+    if (!run->is_open || range_compare(key, range_key_val(&run->first)) < 0 ||
+        range_compare_ends(key, range_key_val(&run->entry.through)) > 0) {
+        int rc = close_run(w, run);
+        if (rc == 0)
+            rc = find(&w->from, w->db, key, AT_OR_ABOVE, &run->entry);
+        if (rc)
+            return rc == -ENOENT ? 0 : rc;
+        range_key_set(&run->first, key);
+        run->is_open = true;
+    }
+    run->entry.sum += delta;
+    return 0;
+}
+
 /* All deltas come first, because a split takes its sums from the records. */
 static int add_journal(struct writing *w)
 {
     const struct journal *j = w->s->journal;
+    struct run runs[DB_COUNT] = {0};
     struct journal_entry e;
     int rc = 0;
     for (size_t at = 0; rc == 0 && journal_next(j, &at, &e);) {
         w->db = e.db;
-        rc = add(w, e.key, e.delta);
+        rc = add_to_run(w, &runs[e.db], e.key, e.delta);
+    }
+    for (int db = 0; rc == 0 && db < DB_COUNT; db++) {
+        w->db = (enum db)db;
+        rc = close_run(w, &runs[db]);
     }
     for (size_t at = 0; rc == 0 && journal_next(j, &at, &e);) {
         w->db = e.db;
