@@ -126,6 +126,7 @@ def a_new_host_catches_up_under_continuous_writes(c):
 def check_long_absence(c, environment):
     c.give_disks(DISK).up()
     fill(c, 200 * MIB)
+    c.check_equal()
     victim = c.follower()
     rest = [k for k in c.running() if k != victim]
     c.kill(victim)
