@@ -18,7 +18,7 @@
 #include "base/prng.h"
 #include "fs/store/chunk.h"
 #include "fs/store/lmdb/page.h"
-#include "fs/store/state.h"
+#include "fs/store/records/state.h"
 #include "node/engine/store_thread.h"
 #include "tests/support/store_fixture.h"
 

@@ -38,6 +38,8 @@ static int replay_one(void *context, const struct pvalue *pvalue)
                          pvalue->slot > r->told ? takeover_on_replayed : NULL, r->node);
         r->next += rc == 0;
         r->count += rc == 0;
+        if (rc == 0 && store_batch_is_full(r->store) && (rc = store_commit(r->store)) == 0)
+            rc = store_begin(r->store);
     }
     command_unref(pvalue->command);
     return rc;

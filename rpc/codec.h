@@ -162,7 +162,7 @@ struct peer_diff_get {
 
 struct peer_record_get {
     uint64_t number; /* the asker's, for the answer */
-    uint32_t db;     /* enum db of fs/store/state.h; whether there is one, is for whoever uses it */
+    uint32_t db;     /* enum db of fs/store/records/state.h; whether there is one, is for whoever uses it */
     uint32_t key_size;
     const uint8_t *key; /* in the frame: keep that for as long */
 };

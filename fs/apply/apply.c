@@ -9,7 +9,7 @@
 #include "fs/writebehind/write_buffer.h"
 #include "fs/store/members.h"
 #include "fs/store/orphan.h"
-#include "fs/store/overlay.h"
+#include "fs/store/records/overlay.h"
 #include "fs/store/sessions.h"
 
 static int apply_forget(struct apply *a)

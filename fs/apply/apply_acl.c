@@ -5,7 +5,7 @@
 
 #include "fs/store/acl.h"
 #include "fs/apply/apply.h"
-#include "fs/store/record.h"
+#include "fs/store/records/record.h"
 #include "fs/store/space.h"
 #include "fs/store/xattr.h"
 

@@ -5,7 +5,7 @@
 #include "base/level.h"
 #include "fs/apply/apply.h"
 #include "fs/store/chunk.h"
-#include "fs/store/local/prefetch.h"
+#include "fs/store/records/prefetch.h"
 #include "fs/store/orphan.h"
 #include "fs/store/space.h"
 #include "fs/store/stale.h"

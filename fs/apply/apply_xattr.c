@@ -4,7 +4,7 @@
 #include "base/cursor.h"
 #include "base/level.h"
 #include "fs/apply/apply.h"
-#include "fs/store/record.h"
+#include "fs/store/records/record.h"
 #include "fs/store/space.h"
 #include "fs/store/xattr.h"
 

@@ -1,2 +1,2 @@
-paxfs_module(store FOLDERS diff lmdb local read maintenance
+paxfs_module(store FOLDERS diff lmdb read records maintenance
   LINKS base consensus fs PkgConfig::LMDB PkgConfig::XXHASH)

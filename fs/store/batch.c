@@ -4,13 +4,13 @@
 
 #include "base/assert.h"
 #include "fs/store/claims.h"
-#include "fs/store/damage.h"
-#include "fs/store/local/journal.h"
-#include "fs/store/local/sums.h"
+#include "fs/store/records/damage.h"
+#include "fs/store/records/journal.h"
+#include "fs/store/records/sums.h"
 #include "fs/store/inode.h"
-#include "fs/store/local/tables.h"
+#include "fs/store/records/local.h"
 #include "fs/store/members.h"
-#include "fs/store/record.h"
+#include "fs/store/records/record.h"
 #include "fs/store/sessions.h"
 #include "fs/store/store.h"
 

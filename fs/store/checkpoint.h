@@ -10,7 +10,7 @@
 #ifndef FS_CHECKPOINT_H
 #define FS_CHECKPOINT_H
 
-#include "fs/store/state.h"
+#include "fs/store/records/state.h"
 
 enum { CHECKPOINT_NAME_SIZE = 32, CHECKPOINT_PAGE_SIZE_MAX = 65536 };
 

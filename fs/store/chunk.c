@@ -6,9 +6,9 @@
 
 #include "base/assert.h"
 #include "base/hash.h"
-#include "fs/store/damage.h"
-#include "fs/store/local/prefetch.h"
-#include "fs/store/record.h"
+#include "fs/store/records/damage.h"
+#include "fs/store/records/prefetch.h"
+#include "fs/store/records/record.h"
 #include "fs/store/space.h"
 #include "fs/store/stale.h"
 

@@ -8,11 +8,8 @@
 #include <lmdb.h>
 
 #include "base/limits.h"
-#include "fs/store/local/body.h"
-#include "fs/store/state.h"
-
-/* The head is what the digest takes of a chunk. */
-enum { CHUNK_HASH_SIZE = 16, CHUNK_HEAD_SIZE = CHUNK_HASH_SIZE + 8, CHUNK_KEY_SIZE = 16 };
+#include "fs/store/records/body.h"
+#include "fs/store/records/state.h"
 
 /* No file has a chunk with a greater index. */
 #define CHUNK_INDEX_MAX ((uint64_t)INT64_MAX / CHUNK_SIZE)

@@ -7,7 +7,7 @@
 #include "base/cursor.h"
 #include "base/level.h"
 #include "fs/store/inode.h"
-#include "fs/store/record.h"
+#include "fs/store/records/record.h"
 
 enum {
     CLAIMS_VERSION = 1,

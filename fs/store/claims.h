@@ -16,7 +16,7 @@
 #ifndef FS_CLAIMS_H
 #define FS_CLAIMS_H
 
-#include "fs/store/state.h"
+#include "fs/store/records/state.h"
 
 /* The size of a reserved range. A host's next generation continues in the same range. */
 #define TERM_NUMBERS (UINT64_C(1) << 20)

@@ -4,8 +4,8 @@
 #include <xxhash.h>
 
 #include "fs/store/chunk.h"
-#include "fs/store/damage.h"
-#include "fs/store/record.h"
+#include "fs/store/records/damage.h"
+#include "fs/store/records/record.h"
 #include "fs/store/sessions.h"
 
 void digest_fold(const struct meta *m, uint64_t digest[2])

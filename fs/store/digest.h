@@ -1,12 +1,12 @@
 /* fs/store/digest.h: 128 bits that are equal on two replicas if their state is: the sum of the
- * terms of all records (fs/store/record.h), each half modulo 2^64. So a change costs its own record
+ * terms of all records (fs/store/records/record.h), each half modulo 2^64. So a change costs its own record
  * and no other. */
 #ifndef FS_DIGEST_H
 #define FS_DIGEST_H
 
-#include "fs/store/record.h"
+#include "fs/store/records/record.h"
 
-/* The digest of a state: the sum, and the numbers of fs/store/meta.h. */
+/* The digest of a state: the sum, and the numbers of fs/store/records/meta.h. */
 void digest_fold(const struct meta *m, uint64_t digest[2]);
 /* Add the term of a record that was found in @db. */
 void digest_add(uint64_t sum[2], enum db db, MDB_val key, MDB_val value);

@@ -8,7 +8,7 @@
 #include "base/cursor.h"
 #include "base/limits.h"
 #include "fs/store/space.h"
-#include "fs/store/record.h"
+#include "fs/store/records/record.h"
 
 enum {
     KEY_SIZE_MAX = 8 + FILE_NAME_MAX,

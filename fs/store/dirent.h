@@ -4,7 +4,7 @@
 #ifndef FS_DIRENT_H
 #define FS_DIRENT_H
 
-#include "fs/store/state.h"
+#include "fs/store/records/state.h"
 
 enum {
     DIRENT_COOKIE_DOT = 1,

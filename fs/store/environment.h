@@ -7,7 +7,7 @@
 #include <limits.h>
 
 #include "fs/store/lmdb/pages.h"
-#include "fs/store/state.h"
+#include "fs/store/records/state.h"
 
 /* The directory an environment is made in before `checkpoint` names it. */
 #define ENVIRONMENT_UNBORN "store.new"

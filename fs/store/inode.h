@@ -8,7 +8,7 @@
 #include <sys/stat.h>
 
 #include "fs/attr.h"
-#include "fs/store/state.h"
+#include "fs/store/records/state.h"
 
 struct inode {
     struct fs_attr attr;

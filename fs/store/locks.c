@@ -6,7 +6,7 @@
 #include "base/assert.h"
 #include "base/cursor.h"
 #include "base/limits.h"
-#include "fs/store/record.h"
+#include "fs/store/records/record.h"
 
 enum {
     LOCKS_VERSION = 2,

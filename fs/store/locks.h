@@ -7,7 +7,7 @@
 
 #include "base/limits.h"
 #include "fs/lock_table.h"
-#include "fs/store/state.h"
+#include "fs/store/records/state.h"
 
 /* Of memory, with all of them on one host, each waiting in a call of a KiB. */
 #define LOCKS_BYTES_MAX (16 * MIB)

@@ -4,7 +4,7 @@
 #ifndef FS_MEMBERS_H
 #define FS_MEMBERS_H
 
-#include "fs/store/record.h"
+#include "fs/store/records/record.h"
 
 /* Read the membership from the open batch, and publish it; without a record it is empty. */
 int members_load(struct store *s);

@@ -7,7 +7,7 @@
 #include "base/assert.h"
 #include "base/cursor.h"
 #include "fs/store/chunk.h"
-#include "fs/store/record.h"
+#include "fs/store/records/record.h"
 #include "fs/store/stale.h"
 #include "fs/store/xattr.h"
 

@@ -6,17 +6,8 @@
 #ifndef FS_READER_H
 #define FS_READER_H
 
-#include "fs/store/state.h"
+#include "fs/store/records/state.h"
 #include "fs/store/store.h"
-
-struct store_reader {
-    struct store *s;
-    MDB_txn *txn; /* reset between end and begin; NULL: to be made */
-    bool is_open;
-    struct frozen *frozen;            /* NULL, or where `txn` is borrowed from */
-    MDB_txn *own;                     /* the reader's own transaction meanwhile */
-    struct store_reader *prev, *next; /* of s->readers */
-};
 
 /* The environment is about to go; `swap` is held alone, and `lock`. */
 void reader_detach_all(struct store *s);

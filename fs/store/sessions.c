@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/assert.h"
-#include "fs/store/record.h"
+#include "fs/store/records/record.h"
 
 int sessions_read(const struct store *s, MDB_txn *txn, struct session_table *table)
 {

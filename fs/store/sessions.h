@@ -3,9 +3,7 @@
 #ifndef FS_SESSIONS_H
 #define FS_SESSIONS_H
 
-#include "fs/store/state.h"
-
-enum { SESSION_KEY_SIZE = 8 }; /* unlike the other records' in the same tree: meta, members */
+#include "fs/store/records/state.h"
 
 /* Fill the table from the open batch, whatever it held before. */
 int sessions_load(struct store *s);

@@ -12,7 +12,7 @@
 #ifndef FS_SPACE_H
 #define FS_SPACE_H
 
-#include "fs/store/meta.h"
+#include "fs/store/records/meta.h"
 
 enum {
     SPACE_PAGE = 4096,        /* LMDB's (fs/store/lmdb/format.h) */

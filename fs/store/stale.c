@@ -4,7 +4,7 @@
 
 #include "base/assert.h"
 #include "base/cursor.h"
-#include "fs/store/record.h"
+#include "fs/store/records/record.h"
 
 enum {
     STALE_VERSION = 1,

@@ -1,4 +1,4 @@
-#include "fs/store/state.h"
+#include "fs/store/records/state.h"
 
 #include <errno.h>
 #include <string.h>
@@ -15,28 +15,6 @@ enum {
      * begins with its length. */
     FREE_DBI = 0,
 };
-
-int store_errno(int code)
-{
-    if (code >= 0)
-        return -code;
-    switch (code) {
-    case MDB_NOTFOUND:
-        return -ENOENT;
-    case MDB_MAP_FULL:
-        return -ENOSPC;
-    case MDB_READERS_FULL:
-        return -EMFILE;
-    case MDB_CORRUPTED:
-    case MDB_PAGE_NOTFOUND:
-    case MDB_INVALID:
-        return -EBADMSG;
-    case MDB_VERSION_MISMATCH:
-        return -EMEDIUMTYPE;
-    default:
-        return -EIO;
-    }
-}
 
 void store_count_pages(struct store *s)
 {

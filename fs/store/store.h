@@ -111,7 +111,7 @@ int store_apply(struct store *s, uint64_t slot, uint64_t time_ns, const struct c
 bool store_batch_is_full(const struct store *s);
 int store_commit(struct store *s);
 void store_abort(struct store *s);
-/* Between batches, now and then: takes one step of building the range sums (fs/store/local/sums.h),
+/* Between batches, now and then: takes one step of building the range sums (fs/store/records/sums.h),
  * or brings them up to date for a transfer. Returns 1 if it built some, 0, or -errno. */
 int store_update_sums(struct store *s);
 /* True when something waits to be reaped by FS_REAP. Store thread. */

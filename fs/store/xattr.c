@@ -5,7 +5,7 @@
 
 #include "base/assert.h"
 #include "base/limits.h"
-#include "fs/store/record.h"
+#include "fs/store/records/record.h"
 #include "fs/store/space.h"
 
 enum { KEY_SIZE_MAX = 8 + XATTR_NAME_SIZE_MAX };

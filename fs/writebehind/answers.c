@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/assert.h"
-#include "fs/store/record.h"
+#include "fs/store/records/record.h"
 
 void answers_init(struct answers *a)
 {

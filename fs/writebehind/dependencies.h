@@ -5,7 +5,7 @@
 #ifndef FS_DEPENDENCIES_H
 #define FS_DEPENDENCIES_H
 
-#include "fs/store/state.h"
+#include "fs/store/records/state.h"
 #include "fs/touched.h"
 #include "fs/writebehind/claimer.h"
 

@@ -14,7 +14,7 @@
 #include "fs/store/claims.h"
 #include "fs/store/inode.h"
 #include "fs/store/lmdb/format.h"
-#include "fs/store/overlay.h"
+#include "fs/store/records/overlay.h"
 #include "fs/writebehind/saved.h"
 #include "fs/store/sessions.h"
 

@@ -1,7 +1,7 @@
 /* fs/writebehind/write_buffer.h: this host's write-behind changes, until the store has them.
  *
  * The buffer is a second LMDB environment, in memory. It holds the records that the changes wrote,
- * which hide the store's records (fs/store/overlay.h), the encoded changes themselves, and the
+ * which hide the store's records (fs/store/records/overlay.h), the encoded changes themselves, and the
  * number of the last confirmed one. All of these change in transactions. The memory is a memfd that
  * paxfs-holder keeps, so the next daemon knows what to send and which calls may have returned.
  *

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "base/note.h"
-#include "fs/store/state.h"
+#include "fs/store/records/state.h"
 
 enum { TEXT_SIZE = 2 * SCRUB_KEY_SIZE_MAX + 256 };
 

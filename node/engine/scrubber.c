@@ -5,7 +5,7 @@
 
 #include "base/limits.h"
 #include "base/wait.h"
-#include "fs/store/damage.h"
+#include "fs/store/records/damage.h"
 #include "node/engine/scrub_position.h"
 
 struct scrubber {

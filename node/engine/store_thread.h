@@ -6,7 +6,7 @@
 #define NODE_STORER_H
 
 #include "consensus/pvalue.h"
-#include "fs/store/damage.h"
+#include "fs/store/records/damage.h"
 #include "fs/store/read/pending.h"
 #include "fs/store/store.h"
 

@@ -6,7 +6,7 @@
 #include <time.h>
 
 #include "base/clock.h"
-#include "fs/store/damage.h"
+#include "fs/store/records/damage.h"
 #include "node/host/room.h"
 #include "node/host/roster.h"
 #include "node/members/sizing.h"

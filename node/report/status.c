@@ -9,7 +9,7 @@
 #include "base/log.h"
 #include "fs/fuse/cache/kcache.h"
 #include "fs/store/locks.h"
-#include "fs/store/damage.h"
+#include "fs/store/records/damage.h"
 #include "node/transfer/compactor.h"
 #include "node/host/room.h"
 #include "node/host/roster.h"

@@ -14,7 +14,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "fs/store/maintenance/backup.h"
-#include "fs/store/damage.h"
+#include "fs/store/records/damage.h"
 #include "node/transfer/export.h"
 #include "node/host/room.h"
 

@@ -8,7 +8,7 @@
 
 #include "base/clock.h"
 #include "base/log.h"
-#include "fs/store/damage.h"
+#include "fs/store/records/damage.h"
 #include "node/transfer/compactor.h"
 
 enum quiet { QUIET_NOT, QUIET_ASKED, QUIET_TOLD, QUIET_OVER };

@@ -6,7 +6,7 @@
 
 #include "base/clock.h"
 #include "base/log.h"
-#include "fs/store/damage.h"
+#include "fs/store/records/damage.h"
 #include "fs/store/lmdb/fault.h"
 #include "fs/store/maintenance/recheck.h"
 #include "node/host/room.h"

@@ -10,7 +10,7 @@
 #include "base/clock.h"
 #include "base/assert.h"
 #include "base/log.h"
-#include "fs/store/damage.h"
+#include "fs/store/records/damage.h"
 #include "fs/store/lmdb/fault.h"
 #include "fs/store/maintenance/placeholder.h"
 #include "base/note.h"

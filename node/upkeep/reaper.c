@@ -1,6 +1,6 @@
 #include "node/upkeep/reaper.h"
 
-enum { REAP_CHUNKS = 48 }; /* their pages stay below BATCH_PAGES_MAX (fs/store/state.h) */
+enum { REAP_CHUNKS = 48 }; /* their pages stay below BATCH_PAGES_MAX (fs/store/records/state.h) */
 
 static void on_reaped(void *context, int error, const struct fs_outcome *outcome)
 {

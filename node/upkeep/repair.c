@@ -7,7 +7,7 @@
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/log.h"
-#include "fs/store/record.h"
+#include "fs/store/records/record.h"
 #include "fs/store/maintenance/repair.h"
 #include "node/host/roster.h"
 

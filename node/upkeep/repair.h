@@ -7,7 +7,7 @@
 #ifndef NODE_UPKEEP_REPAIR_H
 #define NODE_UPKEEP_REPAIR_H
 
-#include "fs/store/damage.h"
+#include "fs/store/records/damage.h"
 #include "node/host/host.h"
 
 #define REPAIR_ANSWER_NS (500 * NS_PER_MS) /* then another member is asked */

@@ -16,7 +16,7 @@
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/disk.h"
-#include "fs/store/state.h"
+#include "fs/store/records/state.h"
 #include "tests/support/fs_history.h"
 #include "tests/support/store_copy.h"
 

@@ -14,7 +14,7 @@
 #include "base/cursor.h"
 #include "base/level.h"
 #include "fs/store/claims.h"
-#include "fs/store/state.h"
+#include "fs/store/records/state.h"
 #include "tests/support/fs_history.h"
 #include "tests/support/model/fs_model.h"
 #include "tests/support/store_copy.h"

@@ -14,7 +14,7 @@
 #include "base/level.h"
 #include "fs/store/inode.h"
 #include "fs/store/reader.h"
-#include "fs/store/record.h"
+#include "fs/store/records/record.h"
 
 #define TIME_START_NS (UINT64_C(1700000000) * NS_PER_S)
 

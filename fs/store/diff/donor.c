@@ -3,10 +3,10 @@
 #include <stdlib.h>
 
 #include "fs/store/chunk.h"
-#include "fs/store/damage.h"
+#include "fs/store/records/damage.h"
 #include "fs/store/diff/diff.h"
 #include "fs/store/diff/format.h"
-#include "fs/store/local/sums.h"
+#include "fs/store/records/sums.h"
 #include "fs/store/diff/view.h"
 
 /* An answer of this size gets no further reply. The rest has room for the largest record. */

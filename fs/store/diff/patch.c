@@ -9,14 +9,14 @@
 #include "base/disk.h"
 #include "base/fault.h"
 #include "fs/store/checkpoint.h"
-#include "fs/store/local/journal.h"
+#include "fs/store/records/journal.h"
 #include "fs/store/diff/view.h"
 #include "fs/store/dirent.h"
 #include "fs/store/environment.h"
 #include "fs/store/inode.h"
 #include "fs/store/lmdb/page.h"
 #include "fs/store/lmdb/writeback.h"
-#include "fs/store/local/tables.h"
+#include "fs/store/records/local.h"
 #include "fs/store/reader.h"
 
 enum { BATCH_CHANGES = 1024, BATCH_BYTES = 4 << 20 };

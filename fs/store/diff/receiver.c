@@ -6,11 +6,11 @@
 #include "base/assert.h"
 #include "base/level.h"
 #include "fs/store/chunk.h"
-#include "fs/store/damage.h"
+#include "fs/store/records/damage.h"
 #include "fs/store/diff/diff.h"
 #include "fs/store/diff/format.h"
 #include "fs/store/diff/patch.h"
-#include "fs/store/local/sums.h"
+#include "fs/store/records/sums.h"
 #include "fs/store/diff/view.h"
 
 enum {

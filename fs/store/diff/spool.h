@@ -9,7 +9,7 @@
 #ifndef FS_DIFF_SPOOL_H
 #define FS_DIFF_SPOOL_H
 
-#include "fs/store/local/range.h"
+#include "fs/store/records/range.h"
 
 struct spool;
 

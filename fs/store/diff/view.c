@@ -5,10 +5,10 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "fs/store/damage.h"
-#include "fs/store/local/journal.h"
-#include "fs/store/local/sums.h"
-#include "fs/store/local/tables.h"
+#include "fs/store/records/damage.h"
+#include "fs/store/records/journal.h"
+#include "fs/store/records/sums.h"
+#include "fs/store/records/local.h"
 
 enum { WAIT_STEP_US = 10000, WAIT_STEPS = 200 };
 

@@ -4,7 +4,7 @@
 #define FS_DIFF_VIEW_H
 
 #include "fs/store/diff/diff.h"
-#include "fs/store/local/range.h"
+#include "fs/store/records/range.h"
 
 /* Makes a store that shares the environment and the damage list of @s, for reading only. Returns 0;
  * -EBADMSG if @s refuses reads; -EBUSY while it is being patched; or -ENOMEM. */

@@ -3,7 +3,7 @@
  * LMDB believes its pages: a flipped bit in one could hide records, give another's, let it write
  * over what is in use, or end the process. So at each start, and of each snapshot, every page that
  * leads to records is read and compared with what must hold. The records have checks of their own
- * (fs/store/record.h), and are not looked at; their keys are summed up, for a sum that the store
+ * (fs/store/records/record.h), and are not looked at; their keys are summed up, for a sum that the store
  * keeps. A page is read once, and no page of file data. */
 #ifndef FS_PAGES_H
 #define FS_PAGES_H

@@ -8,7 +8,7 @@
 #include "fs/store/locks.h"
 #include "fs/store/members.h"
 #include "fs/store/orphan.h"
-#include "fs/store/record.h"
+#include "fs/store/records/record.h"
 #include "fs/store/sessions.h"
 
 /* Remove the session. FS_REAP, of the new cluster, finds its orphans. */

@@ -7,7 +7,7 @@
 #include "base/disk.h"
 #include "base/limits.h"
 #include "fs/store/lmdb/page.h"
-#include "fs/store/state.h"
+#include "fs/store/records/state.h"
 
 /* Each batch is synced, so that no long sync delays the log on the same disk. */
 #define BATCH_BYTES (16 * MIB)

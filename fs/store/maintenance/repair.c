@@ -6,7 +6,7 @@
 #include "base/assert.h"
 #include "fs/store/chunk.h"
 #include "fs/store/reader.h"
-#include "fs/store/record.h"
+#include "fs/store/records/record.h"
 
 /* The value is sound, also the file data, which the record's check does not cover. */
 static bool is_whole(enum db db, MDB_val value)

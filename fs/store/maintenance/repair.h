@@ -1,7 +1,7 @@
 /* fs/store/maintenance/repair.h: one damaged record put right with what another host has.
  *
  * Nobody needs to ask which version that host has: the damaged record itself says what it was. Its
- * check (fs/store/record.h) covers key, value and, of file data, the slot that wrote it. So a value
+ * check (fs/store/records/record.h) covers key, value and, of file data, the slot that wrote it. So a value
  * that fits the check beside the damaged one is the value that was written here, whatever has
  * happened there since; one that does not fit is another version, and is refused. Where the check
  * itself is damaged, the value must be the same to the byte, and the check but for one byte: equal
@@ -9,7 +9,7 @@
 #ifndef FS_REPAIR_H
 #define FS_REPAIR_H
 
-#include "fs/store/damage.h"
+#include "fs/store/records/damage.h"
 
 /* The record as it is stored here, without its check, copied to @value (@room bytes), for the host
  * whose own is damaged. Between store_read_begin() and _end(). Its size; -ENOENT; -EBADMSG (damaged

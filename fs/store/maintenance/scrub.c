@@ -5,9 +5,9 @@
 
 #include "base/assert.h"
 #include "fs/store/chunk.h"
-#include "fs/store/damage.h"
+#include "fs/store/records/damage.h"
 #include "fs/store/reader.h"
-#include "fs/store/record.h"
+#include "fs/store/records/record.h"
 
 enum { RECORD_COST = 64 }; /* of a small one, in bytes */
 

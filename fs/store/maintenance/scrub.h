@@ -18,7 +18,7 @@ struct scrub {
 };
 
 /* Between store_read_begin() and _end(): check what comes next, about @bytes of it. What is damaged
- * is noted (fs/store/damage.h), counted, and passed over. True: that was the end of a pass; the
+ * is noted (fs/store/records/damage.h), counted, and passed over. True: that was the end of a pass; the
  * numbers of it stand until the next call. */
 bool store_scrub(struct store_reader *r, struct scrub *s, uint64_t bytes);
 

@@ -2,7 +2,7 @@
 
 #include "base/assert.h"
 #include "fs/store/reader.h"
-#include "fs/store/record.h"
+#include "fs/store/records/record.h"
 
 int64_t store_inodes(struct store_reader *r, uint64_t from, uint64_t *inos, size_t room)
 {

@@ -6,7 +6,7 @@
 #include "base/assert.h"
 #include "base/cursor.h"
 #include "fs/store/reader.h"
-#include "fs/store/record.h"
+#include "fs/store/records/record.h"
 
 enum {
     RECORD_VERSION = 1,

@@ -11,7 +11,7 @@
 #ifndef FS_STORE_LOSS_LIST_H
 #define FS_STORE_LOSS_LIST_H
 
-#include "fs/store/state.h"
+#include "fs/store/records/state.h"
 
 enum { LOSSES_MAX = 16 };
 

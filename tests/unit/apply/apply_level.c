@@ -6,7 +6,7 @@
 
 #include "base/cursor.h"
 #include "base/level.h"
-#include "fs/store/state.h"
+#include "fs/store/records/state.h"
 #include "tests/support/store_ops.h"
 
 #define DAY  (UINT64_C(86400) * NS_PER_S)

@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "fs/store/state.h"
+#include "fs/store/records/state.h"
 #include "tests/support/store_ops.h"
 
 static struct store_fixture f;

@@ -5,7 +5,7 @@
 #include <sys/stat.h>
 
 #include "base/level.h"
-#include "fs/store/state.h"
+#include "fs/store/records/state.h"
 #include "tests/support/store_ops.h"
 
 static struct store_fixture f;

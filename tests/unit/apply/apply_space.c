@@ -9,7 +9,7 @@
 
 #include "base/level.h"
 #include "fs/store/space.h"
-#include "fs/store/state.h"
+#include "fs/store/records/state.h"
 #include "tests/support/store_ops.h"
 
 enum { SIZE = 3 * CHUNK_SIZE };

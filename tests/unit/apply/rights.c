@@ -14,7 +14,7 @@
 
 #include "base/assert.h"
 #include "base/level.h"
-#include "fs/store/state.h"
+#include "fs/store/records/state.h"
 #include "tests/support/local_backend.h"
 
 enum { USER = 1000 };

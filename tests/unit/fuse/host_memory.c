@@ -11,7 +11,7 @@
 
 #include "base/level.h"
 #include "fs/fuse/ops/host_memory.h"
-#include "fs/store/state.h"
+#include "fs/store/records/state.h"
 #include "tests/support/local_backend.h"
 
 enum { PLACE = 128 };

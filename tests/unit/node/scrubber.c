@@ -7,7 +7,7 @@
 
 #include "base/limits.h"
 #include "base/note.h"
-#include "fs/store/damage.h"
+#include "fs/store/records/damage.h"
 #include "node/engine/scrub_position.h"
 #include "tests/support/store_ops.h"
 

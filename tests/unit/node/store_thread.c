@@ -9,7 +9,7 @@
 
 #include "base/assert.h"
 #include "base/disk.h"
-#include "fs/store/state.h"
+#include "fs/store/records/state.h"
 #include "node/engine/store_thread.h"
 #include "tests/support/store_fixture.h"
 #include "tests/support/store_ops.h"

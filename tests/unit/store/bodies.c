@@ -1,4 +1,4 @@
-/* Large records as heads and one-page pieces (fs/store/local/body.h). */
+/* Large records as heads and one-page pieces (fs/store/records/body.h). */
 #include <criterion/criterion.h>
 
 #include <errno.h>
@@ -10,11 +10,11 @@
 
 #include "base/level.h"
 #include "base/prng.h"
-#include "fs/store/local/tables.h"
+#include "fs/store/records/local.h"
 #include "fs/store/maintenance/fsck.h"
 #include "fs/store/maintenance/repair.h"
 #include "fs/store/reader.h"
-#include "fs/store/record.h"
+#include "fs/store/records/record.h"
 #include "tests/support/store_ops.h"
 
 #define ROOT FS_ROOT_INO

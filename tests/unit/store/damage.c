@@ -6,7 +6,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "fs/store/damage.h"
+#include "fs/store/records/damage.h"
 #include "fs/store/maintenance/placeholder.h"
 #include "fs/store/maintenance/scrub.h"
 #include "tests/support/store_copy.h"

@@ -9,10 +9,10 @@
 
 #include "base/disk.h"
 #include "base/level.h"
-#include "fs/store/local/journal.h"
-#include "fs/store/local/sums.h"
+#include "fs/store/records/journal.h"
+#include "fs/store/records/sums.h"
 #include "fs/store/diff/view.h"
-#include "fs/store/local/tables.h"
+#include "fs/store/records/local.h"
 #include "fs/store/maintenance/fsck.h"
 #include "tests/support/fs_history.h"
 #include "tests/support/store_copy.h"

@@ -9,7 +9,7 @@
 
 #include "fs/store/maintenance/fsck.h"
 #include "fs/store/inode.h"
-#include "fs/store/state.h"
+#include "fs/store/records/state.h"
 #include "tests/support/store_ops.h"
 
 #define ROOT  FS_ROOT_INO

@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "base/level.h"
-#include "fs/store/state.h"
+#include "fs/store/records/state.h"
 #include "tests/support/store_ops.h"
 
 /* The tree: /x, /d, /d/f, /d/sub, /e, /e/g, /e/link (a second name of x). */

@@ -6,7 +6,7 @@
 #include <pthread.h>
 #include <stdio.h>
 
-#include "fs/store/state.h"
+#include "fs/store/records/state.h"
 #include "tests/support/store_ops.h"
 
 enum { NAMES = 300 };

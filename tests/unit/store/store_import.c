@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "base/disk.h"
-#include "fs/store/state.h"
+#include "fs/store/records/state.h"
 #include "tests/support/store_copy.h"
 #include "tests/support/store_ops.h"
 

@@ -1,14 +1,14 @@
-/* fs/store/local/tables.h: the tables whose contents may differ between hosts.
+/* fs/store/records/local.h: the tables whose contents may differ between hosts.
  *
  * A store gets them with its first batch at LEVEL_FIFTH. They are part of every checkpoint and of
  * every copy of the store's file, but not of the digest, the key checksum or the space accounting.
  * No command's outcome may depend on them.
  *
  * The functions return 0 or -errno. Changes are made in the open batch. */
-#ifndef FS_LOCAL_TABLES_H
-#define FS_LOCAL_TABLES_H
+#ifndef FS_LOCAL_H
+#define FS_LOCAL_H
 
-#include "fs/store/state.h"
+#include "fs/store/records/state.h"
 
 #define LOCAL_NAMES "bodies", "sums" /* in the order of enum local_table */
 

@@ -1,4 +1,4 @@
-#include "fs/store/local/scratch.h"
+#include "fs/store/records/scratch.h"
 
 #include <stdlib.h>
 

@@ -1,8 +1,8 @@
-/* fs/store/local/scratch.h: each thread's buffers for values that are not contiguous in the map. */
+/* fs/store/records/scratch.h: each thread's buffers for values that are not contiguous in the map. */
 #ifndef FS_SCRATCH_H
 #define FS_SCRATCH_H
 
-#include "fs/store/state.h"
+#include "fs/store/records/state.h"
 
 /* Returns the calling thread's buffer for @db with at least @size bytes, or NULL if memory runs
  * out. Its previous contents are lost. */

@@ -1,4 +1,4 @@
-#include "fs/store/lmdb/map.h"
+#include "fs/store/records/map.h"
 
 #include <errno.h>
 #include <stdlib.h>

@@ -1,8 +1,8 @@
-/* fs/store/local/body.h: the bytes of large records, in pieces of one page.
+/* fs/store/records/body.h: the bytes of large records, in pieces of one page.
  *
  * LMDB needs adjacent pages for a value that exceeds one page. When the free pages are scattered,
  * its search takes time in proportion to their number, and then the file grows instead. So a large
- * record is stored as a short head (fs/store/local/head.h) that names a body in the table
+ * record is stored as a short head (fs/store/records/head.h) that names a body in the table
  * LOCAL_BODIES:
  *
  *   number, index   a piece; the record's hash covers it, so it has no checksum
@@ -20,7 +20,7 @@
 #include <sys/uio.h>
 
 #include "fs/store/lmdb/format.h"
-#include "fs/store/state.h"
+#include "fs/store/records/state.h"
 
 enum {
     BODY_PIECE_SIZE = FORMAT_PAGE_SIZE - PAGE_HEAD_SIZE,

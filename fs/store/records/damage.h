@@ -1,13 +1,12 @@
-/* fs/store/damage.h: records of the store that are not as they were written. Any thread.
+/* fs/store/records/damage.h: records of the store that are not as they were written. Any thread.
  *
  * Every record ends with a check over its key and value, and file data has a hash
- * (fs/store/record.h, fs/store/chunk.h). Bytes that fail theirs are never given out: the damage is
+ * (fs/store/records/record.h, fs/store/chunk.h). Bytes that fail theirs are never given out: the damage is
  * noted here, and the read gets -EBADMSG. */
 #ifndef FS_DAMAGE_H
 #define FS_DAMAGE_H
 
-#include "fs/store/state.h"
-#include "fs/store/store.h"
+#include "fs/store/records/state.h"
 
 /* In words, for a person: where the first was found. */
 enum { DAMAGE_TEXT_SIZE = 160 };

@@ -1,4 +1,4 @@
-/* fs/store/overlay.h: a merged view of two stores, in which upper records hide lower ones.
+/* fs/store/records/overlay.h: a merged view of two stores, in which upper records hide lower ones.
  *
  * A host must read its own write-behind changes before its store has applied them. The upper store
  * (fs/writebehind/write_buffer.h) holds the records that these changes wrote. Each upper record
@@ -7,12 +7,11 @@
  * any later time. The view therefore always equals the lower store with all changes applied in
  * order.
  *
- * Only fs/store/record.c calls the read and write functions. They return LMDB's codes. */
+ * Only fs/store/records/record.c calls the read and write functions. They return LMDB's codes. */
 #ifndef FS_OVERLAY_H
 #define FS_OVERLAY_H
 
-#include "fs/store/reader.h"
-#include "fs/store/record.h"
+#include "fs/store/records/record.h"
 
 struct overlay {
     const struct store_reader *lower; /* an open snapshot */

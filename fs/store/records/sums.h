@@ -1,4 +1,4 @@
-/* fs/store/local/sums.h: the sums of the record hashes of key ranges, in the local table
+/* fs/store/records/sums.h: the sums of the record hashes of key ranges, in the local table
  * LOCAL_SUMS.
  *
  * A range ends at each key for which range_is_boundary() holds, so hosts agree on the ranges
@@ -11,7 +11,7 @@
 #ifndef FS_LOCAL_SUMS_H
 #define FS_LOCAL_SUMS_H
 
-#include "fs/store/local/range.h"
+#include "fs/store/records/range.h"
 
 /* ---- any thread ---- */
 

@@ -1,10 +1,10 @@
-/* fs/store/local/journal.h: the changes of record hashes that the range sums (sums.h) do not
+/* fs/store/records/journal.h: the changes of record hashes that the range sums (sums.h) do not
  * contain yet. They are kept in memory, so that an ordinary commit writes no page for the sums.
  * Store thread, unless noted. */
 #ifndef FS_LOCAL_JOURNAL_H
 #define FS_LOCAL_JOURNAL_H
 
-#include "fs/store/state.h"
+#include "fs/store/records/state.h"
 
 enum { JOURNAL_HALF = 1 }; /* the half of a record hash that is summed */
 

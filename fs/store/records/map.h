@@ -1,4 +1,4 @@
-/* fs/store/lmdb/map.h: access to the values that have pages of their own in the store's map.
+/* fs/store/records/map.h: access to the values that have pages of their own in the store's map.
  *
  * The map is advised as randomly accessed, so a page fault reads a single page. Code that needs
  * more pages requests exactly those first. Values of the open batch lie outside the map; every
@@ -8,7 +8,7 @@
 
 #include <sys/uio.h>
 
-#include "fs/store/state.h"
+#include "fs/store/records/state.h"
 
 /* Turns the kernel's read-ahead on or off for a whole map. @map may be NULL. */
 void map_set_read_ahead(const uint8_t *map, uint64_t size, bool is_on);

@@ -1,12 +1,12 @@
-#include "fs/store/local/sums.h"
+#include "fs/store/records/sums.h"
 
 #include <errno.h>
 #include <string.h>
 
 #include "base/level.h"
-#include "fs/store/damage.h"
-#include "fs/store/local/journal.h"
-#include "fs/store/local/tables.h"
+#include "fs/store/records/damage.h"
+#include "fs/store/records/journal.h"
+#include "fs/store/records/local.h"
 
 enum {
     BUILD_RANGES = 32, /* in one step */

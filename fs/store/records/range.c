@@ -1,11 +1,10 @@
-#include "fs/store/local/range.h"
+#include "fs/store/records/range.h"
 
 #include <errno.h>
 #include <string.h>
 #include <xxhash.h>
 
 #include "base/assert.h"
-#include "fs/store/sessions.h"
 
 enum { RECORDS_PER_RANGE = 128 }; /* on average */
 

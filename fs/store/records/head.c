@@ -1,4 +1,4 @@
-#include "fs/store/local/head.h"
+#include "fs/store/records/head.h"
 
 #include <string.h>
 #include <xxhash.h>

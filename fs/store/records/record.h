@@ -1,4 +1,4 @@
-/* fs/store/record.h: the only place where replicated records change, so that the digest changes
+/* fs/store/records/record.h: the only place where replicated records change, so that the digest changes
  * with them.
  *
  * Each record has a term, XXH3_128 over (database, key, value); the digest is the sum of all terms
@@ -14,26 +14,24 @@
  * got are views: of the map, or of the open batch until its next change.
  *
  * From LEVEL_FIFTH on, a value that exceeds one page is stored as a head and a body
- * (fs/store/local/body.h). Its term is the same in both forms. The view of such a value, and of any
+ * (fs/store/records/body.h). Its term is the same in both forms. The view of such a value, and of any
  * chunk, lasts only until the thread gets another value of the same database.
  */
 #ifndef FS_RECORD_H
 #define FS_RECORD_H
 
 #include "base/limits.h"
-#include "fs/store/local/body.h"
-#include "fs/store/state.h"
+#include "fs/store/records/body.h"
+#include "fs/store/records/state.h"
 
 struct term {
     uint64_t half[2];
 };
 
-enum { RECORD_PREFIX_MAX = 24 };
-
 /* The size of the part of a value that stays in its head: for a chunk, what its term covers. */
 static inline size_t record_prefix_size(enum db db)
 {
-    return db == DB_CHUNKS ? RECORD_PREFIX_MAX : 0;
+    return db == DB_CHUNKS ? CHUNK_HEAD_SIZE : 0;
 }
 
 /* A record that was found, without a read of its body. */
@@ -47,7 +45,7 @@ struct record {
 /* A place among the records of a database. */
 struct record_cursor {
     MDB_cursor *own;
-    /* Where they lie over another store's (fs/store/overlay.h): its cursor, and the place, which is
+    /* Where they lie over another store's (fs/store/records/overlay.h): its cursor, and the place, which is
      * also what is given as the key. */
     MDB_cursor *lower;
     bool is_placed;

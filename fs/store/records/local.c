@@ -1,4 +1,4 @@
-#include "fs/store/local/tables.h"
+#include "fs/store/records/local.h"
 
 #include <errno.h>
 #include <string.h>

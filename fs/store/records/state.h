@@ -1,4 +1,4 @@
-/* fs/store/state.h: struct store from the inside: the environment, the open batch, and what the
+/* fs/store/records/state.h: struct store from the inside: the environment, the open batch, and what the
  * batch keeps in memory until its commit. For fs/ alone; the store thread, but for what is said to
  * be any thread's. */
 #ifndef FS_STATE_H
@@ -12,7 +12,7 @@
 
 #include "consensus/state/membership.h"
 #include "consensus/state/session.h"
-#include "fs/store/meta.h"
+#include "fs/store/records/meta.h"
 
 /* Numbers enter the digest: never reuse one. */
 enum db {
@@ -29,7 +29,11 @@ enum db {
     DB_COUNT
 };
 
-/* See fs/store/local/tables.h. */
+enum { SESSION_KEY_SIZE = 8 }; /* no key of DB_META has this size */
+/* The head is what the digest takes of a chunk. */
+enum { CHUNK_HASH_SIZE = 16, CHUNK_HEAD_SIZE = CHUNK_HASH_SIZE + 8, CHUNK_KEY_SIZE = 16 };
+
+/* See fs/store/records/local.h. */
 enum local_table { LOCAL_BODIES, LOCAL_SUMS, LOCAL_COUNT };
 
 /* A commit should free at most 510 pages, so that LMDB's list of them fits into one page. A batch
@@ -49,7 +53,6 @@ struct frozen;
 struct journal;
 struct overlay;
 struct prefetch;
-struct store_reader;
 
 /* Copies of an environment that are being written (store_export). */
 struct exports {
@@ -113,6 +116,16 @@ struct store {
     struct membership published;         /* changed by the store thread alone */
     struct frozen *frozen; /* NULL, or what readers see; changed with `swap` held alone too */
     struct store_reader *readers;        /* all there are */
+};
+
+/* See fs/store/reader.h. */
+struct store_reader {
+    struct store *s;
+    MDB_txn *txn; /* reset between end and begin; NULL: to be made */
+    bool is_open;
+    struct frozen *frozen;            /* NULL, or where `txn` is borrowed from */
+    MDB_txn *own;                     /* the reader's own transaction meanwhile */
+    struct store_reader *prev, *next; /* of s->readers */
 };
 
 /* The one border where LMDB's codes become -errno. MDB_NOTFOUND is -ENOENT. */

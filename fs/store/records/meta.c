@@ -1,4 +1,4 @@
-#include "fs/store/meta.h"
+#include "fs/store/records/meta.h"
 
 #include <errno.h>
 #include <string.h>

@@ -1,13 +1,12 @@
-#include "fs/store/local/prefetch.h"
+#include "fs/store/records/prefetch.h"
 
 #include <stdlib.h>
 
-#include "fs/store/lmdb/map.h"
-#include "fs/store/local/head.h"
-#include "fs/store/overlay.h"
+#include "fs/store/records/map.h"
+#include "fs/store/records/head.h"
+#include "fs/store/records/overlay.h"
 
 enum {
-    KEY_SIZE = 16,
     PIECES_MAX = CHUNK_SIZE / BODY_PIECE_SIZE + 1,
     STREAMS_MAX = 8,
     RUN_MIN = 3,       /* chunks that a reader must pass in order to count as sequential */
@@ -78,13 +77,13 @@ static bool request_range(const struct store *s, MDB_txn *txn, struct position f
     MDB_cursor *cursor;
     if (!s->map || mdb_cursor_open(txn, s->dbis[DB_CHUNKS], &cursor))
         return false;
-    uint8_t start[KEY_SIZE];
+    uint8_t start[CHUNK_KEY_SIZE];
     record_key_u64(start, first.data);
     record_key_u64(start + 8, first.index);
     MDB_val key = record_val(start, sizeof start), stored;
     bool is_cold = false;
     for (MDB_cursor_op op = MDB_SET_RANGE; count > 0; count--, op = MDB_NEXT) {
-        if (mdb_cursor_get(cursor, &key, &stored, op) || key.mv_size != KEY_SIZE)
+        if (mdb_cursor_get(cursor, &key, &stored, op) || key.mv_size != CHUNK_KEY_SIZE)
             break;
         struct position at = {record_key_read_u64(key.mv_data),
                               record_key_read_u64((const uint8_t *)key.mv_data + 8)};

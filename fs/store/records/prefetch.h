@@ -1,10 +1,10 @@
-/* fs/store/local/prefetch.h: requests file data from the disk before it is used.
+/* fs/store/records/prefetch.h: requests file data from the disk before it is used.
  *
  * These are hints; errors are left to the access that follows. Any thread. */
 #ifndef FS_PREFETCH_H
 #define FS_PREFETCH_H
 
-#include "fs/store/state.h"
+#include "fs/store/records/state.h"
 
 /* The recent readers of a store, for the detection of sequential reads. */
 struct prefetch *prefetch_new(void);

@@ -1,4 +1,4 @@
-#include "fs/store/local/journal.h"
+#include "fs/store/records/journal.h"
 
 #include <stdlib.h>
 #include <string.h>

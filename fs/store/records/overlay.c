@@ -1,4 +1,4 @@
-#include "fs/store/overlay.h"
+#include "fs/store/records/overlay.h"
 
 #include <string.h>
 

@@ -1,4 +1,4 @@
-#include "fs/store/local/body.h"
+#include "fs/store/records/body.h"
 
 #include <endian.h>
 #include <errno.h>
@@ -6,8 +6,8 @@
 #include <xxhash.h>
 
 #include "base/assert.h"
-#include "fs/store/lmdb/map.h"
-#include "fs/store/local/tables.h"
+#include "fs/store/records/map.h"
+#include "fs/store/records/local.h"
 
 enum { COUNT_KEY_SIZE = 8, PIECE_KEY_SIZE = 8 + 2, RELEASED_KEY_SIZE = 8 + 8 };
 

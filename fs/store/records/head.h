@@ -1,4 +1,4 @@
-/* fs/store/local/head.h: the stored form of a record whose bytes are in a body.
+/* fs/store/records/head.h: the stored form of a record whose bytes are in a body.
  *
  * A head consists of the record's prefix, its tail, and the fields below. The prefix is the part of
  * a chunk that its hash covers; other records have none. The tail is the end of the value if that
@@ -7,12 +7,12 @@
 #ifndef FS_HEAD_H
 #define FS_HEAD_H
 
-#include "fs/store/record.h"
+#include "fs/store/records/record.h"
 
 enum {
     HEAD_TAIL_MAX = 256,
     HEAD_FIELDS_SIZE = 8 + 4 + 16 + 8, /* body number, size of the value, record hash, checksum */
-    HEAD_SIZE_MAX = RECORD_PREFIX_MAX + HEAD_TAIL_MAX + HEAD_FIELDS_SIZE,
+    HEAD_SIZE_MAX = CHUNK_HEAD_SIZE + HEAD_TAIL_MAX + HEAD_FIELDS_SIZE,
 };
 
 /* How many of the @size bytes after the prefix belong into the body. */

@@ -1,10 +1,10 @@
-/* fs/store/local/range.h: intervals of keys in one tree, and scans of their records. */
+/* fs/store/records/range.h: intervals of keys in one tree, and scans of their records. */
 #ifndef FS_LOCAL_RANGE_H
 #define FS_LOCAL_RANGE_H
 
 #include "base/cursor.h"
-#include "fs/store/local/journal.h"
-#include "fs/store/record.h"
+#include "fs/store/records/journal.h"
+#include "fs/store/records/record.h"
 
 /* The keys above @after, up to and including @through. An empty key is no bound. */
 struct range {

@@ -1,4 +1,4 @@
-#include "fs/store/damage.h"
+#include "fs/store/records/damage.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -6,8 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "fs/store/chunk.h"
-#include "fs/store/record.h"
+#include "fs/store/records/record.h"
 
 struct damage {
     _Atomic uint64_t count;

@@ -1,4 +1,4 @@
-/* fs/store/meta.h: the replicated state's single numbers, one record, written once a batch. */
+/* fs/store/records/meta.h: the replicated state's single numbers, one record, written once a batch. */
 #ifndef FS_META_H
 #define FS_META_H
 
