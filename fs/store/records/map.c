@@ -1,10 +1,8 @@
 #include "fs/store/records/map.h"
 
 #include <errno.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
-#include <sys/prctl.h>
 #include <unistd.h>
 
 #include "fs/store/lmdb/page.h"
@@ -61,33 +59,17 @@ static uint8_t *memory_page_of(void *address)
     return (uint8_t *)address - (uintptr_t)address % (uintptr_t)getpagesize();
 }
 
-/* The systemd units before version 0.5.0 kill a process that calls mincore(), and a host may still
- * use a copy of one. Later units set PAXFS_ALLOWS_MINCORE. */
-static bool may_call_mincore(void)
+/* mincore() could tell whether this is needed, but systemd's system call filter forbids it. */
+void map_prefetch(const struct store *s, const struct iovec *values, size_t count)
 {
-    static _Atomic int answer; /* 0: not checked yet */
-    if (answer == 0) {
-        bool is_filtered = getenv("INVOCATION_ID") && prctl(PR_GET_SECCOMP) != 0;
-        answer = !is_filtered || getenv("PAXFS_ALLOWS_MINCORE") ? 1 : -1;
-    }
-    return answer > 0;
-}
-
-bool map_prefetch(const struct store *s, const struct iovec *values, size_t count)
-{
-    unsigned char state;
-    uint64_t at = count ? offset_of(s, values[0].iov_base) : UINT64_MAX;
-    if (!s->map || at >= s->map_size || !may_call_mincore() ||
-        mincore(memory_page_of(values[0].iov_base), 1, &state) != 0 || (state & 1))
-        return false;
     for (size_t i = 0, n; i < count; i += n) {
         n = run_length(values + i, count - i);
         uint8_t *start = memory_page_of(values[i].iov_base);
         const struct iovec *last = &values[i + n - 1];
-        (void)madvise(start, (size_t)((uint8_t *)last->iov_base - start) + last->iov_len,
-                      MADV_WILLNEED);
+        if (offset_of(s, start) < s->map_size)
+            (void)madvise(start, (size_t)((uint8_t *)last->iov_base - start) + last->iov_len,
+                          MADV_WILLNEED);
     }
-    return true;
 }
 
 static int read_run(const struct store *s, const struct iovec *values, size_t count, uint8_t *to)

@@ -19,8 +19,8 @@ bool map_has_pages(const struct store *s, MDB_val value);
  * replaced or deleted, because LMDB frees the pages that the header names. */
 bool map_is_header_sound(const struct store *s, MDB_val value);
 
-/* Starts to read @values from disk, unless the first is in memory. Returns true if it was not. */
-bool map_prefetch(const struct store *s, const struct iovec *values, size_t count);
+/* Starts to read those of @values that are not in memory. */
+void map_prefetch(const struct store *s, const struct iovec *values, size_t count);
 /* Copies @values to @to, one after the other, with system calls: a scan of the store then builds no
  * page tables, and gets the file's read-ahead. Returns 0, -EBADMSG for a corrupt page header, or
  * -EIO. */
