@@ -52,6 +52,20 @@ bool page_is_of_value(const uint8_t head[PAGE_HEAD_SIZE], uint64_t number, uint6
            u32_at(head + VALUE_COUNT_AT) == count;
 }
 
+uint64_t page_number_of(const uint8_t head[PAGE_HEAD_SIZE])
+{
+    return u64_at(head);
+}
+
+void page_make_value_head(uint8_t head[PAGE_HEAD_SIZE], uint64_t number, uint32_t count)
+{
+    const uint16_t flags = FLAG_VALUE;
+    memset(head, 0, PAGE_HEAD_SIZE);
+    memcpy(head, &number, sizeof number);
+    memcpy(head + FLAGS_AT, &flags, sizeof flags);
+    memcpy(head + VALUE_COUNT_AT, &count, sizeof count);
+}
+
 /* ---- nodes ---- */
 
 static uint32_t offset_of(const struct page *p, uint32_t index)

@@ -48,6 +48,10 @@ uint64_t page_count_of(uint64_t value_size, uint32_t page_size);
 /* @head names the page @number and @count, as it must where a value has pages of its own: LMDB
  * frees the pages that it names. */
 bool page_is_of_value(const uint8_t head[PAGE_HEAD_SIZE], uint64_t number, uint64_t count);
+/* The page number that @head names. */
+uint64_t page_number_of(const uint8_t head[PAGE_HEAD_SIZE]);
+/* Writes the header that page_is_of_value() accepts. */
+void page_make_value_head(uint8_t head[PAGE_HEAD_SIZE], uint64_t number, uint32_t count);
 
 /* A tree, as the file describes it. */
 enum { PAGE_TREE_SIZE = 48 };

@@ -124,27 +124,30 @@ int body_find(const struct store *s, MDB_txn *txn, struct body b, struct iovec *
     return rc == MDB_NOTFOUND ? -EBADMSG : store_errno(rc);
 }
 
+/* Moves @cursor to an existing piece whose page is about to be freed. */
+static int seek_to_free(struct store *s, MDB_cursor *cursor, MDB_val key)
+{
+    MDB_val piece;
+    int rc = mdb_cursor_get(cursor, &key, &piece, MDB_SET);
+    if (rc)
+        return rc == MDB_NOTFOUND ? -EBADMSG : store_errno(rc);
+    s->pages_replaced++;
+    return map_restore_header(s, piece);
+}
+
 /* Deletes an existing piece. */
 static int delete_piece(struct store *s, MDB_cursor *cursor, uint64_t number, size_t index)
 {
     struct key bytes;
-    MDB_val key = piece_key(&bytes, number, index), value;
-    int rc = mdb_cursor_get(cursor, &key, &value, MDB_SET);
-    if (rc == MDB_NOTFOUND || (rc == 0 && !map_is_header_sound(s, value)))
-        return -EBADMSG;
-    s->pages_replaced++;
-    return store_errno(rc ? rc : mdb_cursor_del(cursor, 0));
+    int rc = seek_to_free(s, cursor, piece_key(&bytes, number, index));
+    return rc ? rc : store_errno(mdb_cursor_del(cursor, 0));
 }
 
 /* Replaces an existing piece. */
 static int replace_piece(struct store *s, MDB_cursor *cursor, MDB_val key, MDB_val piece)
 {
-    MDB_val old;
-    int rc = mdb_cursor_get(cursor, &key, &old, MDB_SET);
-    if (rc == MDB_NOTFOUND || (rc == 0 && !map_is_header_sound(s, old)))
-        return -EBADMSG;
-    s->pages_replaced++;
-    return store_errno(rc ? rc : mdb_cursor_put(cursor, &key, &piece, 0));
+    int rc = seek_to_free(s, cursor, key);
+    return rc ? rc : store_errno(mdb_cursor_put(cursor, &key, &piece, 0));
 }
 
 static int take_number(MDB_cursor *cursor, uint64_t *number)

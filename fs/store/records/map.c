@@ -43,6 +43,23 @@ bool map_is_header_sound(const struct store *s, MDB_val value)
            is_header_of(s, (const uint8_t *)value.mv_data - PAGE_HEAD_SIZE, value);
 }
 
+int map_restore_header(const struct store *s, MDB_val piece)
+{
+    if (map_is_header_sound(s, piece))
+        return 0;
+    uint64_t at = offset_of(s, piece.mv_data) - PAGE_HEAD_SIZE, number = at / s->page_size;
+    if (page_number_of(s->map + at) == number || page_count_of(piece.mv_size, s->page_size) != 1)
+        return -EBADMSG;
+    uint8_t header[PAGE_HEAD_SIZE];
+    page_make_value_head(header, number, 1);
+    int fd;
+    if (mdb_env_get_fd(s->env, &fd))
+        return -EIO;
+    if (pwrite(fd, header, sizeof header, (off_t)at) < 0)
+        return -errno;
+    return map_is_header_sound(s, piece) ? 0 : -EIO;
+}
+
 /* The number of leading @values that only page headers separate in the file, at least 1. */
 static size_t run_length(const struct iovec *values, size_t count)
 {

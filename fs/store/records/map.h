@@ -18,6 +18,10 @@ bool map_has_pages(const struct store *s, MDB_val value);
 /* Returns false if the header of the first page of @value is corrupt. Such a value must not be
  * replaced or deleted, because LMDB frees the pages that the header names. */
 bool map_is_header_sound(const struct store *s, MDB_val value);
+/* Makes it safe to replace or delete @piece, a value of one page: if the disk has lost the page,
+ * writes its header to the file again. Returns 0, -errno, or -EBADMSG if the header is corrupt but
+ * names its own page, which may then belong to something else. */
+int map_restore_header(const struct store *s, MDB_val piece);
 
 /* Starts to read those of @values that are not in memory. */
 void map_prefetch(const struct store *s, const struct iovec *values, size_t count);

@@ -106,16 +106,16 @@ int record_parts(const struct store *s, MDB_txn *txn, const struct record *r, en
     const struct store *base = overlay_base(s, &txn);
     for (size_t i = 0; count > 0 && i < body_piece_count(r->body.size); i++)
         if (!map_is_header_sound(base, record_val(parts[i].iov_base, parts[i].iov_len)))
-            return note_bad_header(s);
+            return damage_note(s, db, key);
     return count;
 }
 
-/* @to gets @count @parts. */
-static int copy_parts(const struct store *s, enum db db, MDB_val key, const struct iovec *parts,
-                      size_t count, uint8_t *to)
+/* @to gets a value that has no body. */
+static int copy_whole(const struct store *s, enum db db, MDB_val key, struct iovec whole,
+                      uint8_t *to)
 {
     MDB_txn *unused;
-    int rc = map_copy(overlay_base(s, &unused), parts, count, to);
+    int rc = map_copy(overlay_base(s, &unused), &whole, 1, to);
     if (rc == -EBADMSG)
         return note_bad_header(s);
     return rc ? damage_note(s, db, key) : 0;
@@ -132,11 +132,11 @@ static int assemble(const struct store *s, MDB_txn *txn, const struct record *r,
     if (!bytes)
         return -ENOMEM;
     memcpy(bytes, r->bytes, record_prefix_size(db));
-    int rc = copy_parts(s, db, key, parts, (size_t)count, bytes + record_prefix_size(db));
     *value = record_val(bytes, r->size);
-    if (rc == 0 && !is_same_term(record_term(db, key, *value), r->term))
-        rc = damage_note(s, db, key);
-    return rc;
+    if (map_copy(overlay_base(s, &txn), parts, (size_t)count, bytes + record_prefix_size(db)) ||
+        !is_same_term(record_term(db, key, *value), r->term))
+        return damage_note(s, db, key);
+    return 0;
 }
 
 /* Turn what LMDB found into the record's value. Only scans get chunks this way, so those with pages
@@ -149,7 +149,7 @@ static int read_value(const struct store *s, MDB_txn *txn, enum db db, MDB_val k
         map_has_pages(overlay_base(s, &unused), *value)) {
         struct iovec whole = {value->mv_data, value->mv_size};
         value->mv_data = scratch_for(db, value->mv_size);
-        int rc = value->mv_data ? copy_parts(s, db, key, &whole, 1, value->mv_data) : -ENOMEM;
+        int rc = value->mv_data ? copy_whole(s, db, key, whole, value->mv_data) : -ENOMEM;
         if (rc)
             return rc;
     }

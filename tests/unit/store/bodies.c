@@ -13,6 +13,7 @@
 #include "fs/store/records/local.h"
 #include "fs/store/maintenance/fsck.h"
 #include "fs/store/maintenance/repair.h"
+#include "fs/store/maintenance/scrub.h"
 #include "fs/store/reader.h"
 #include "fs/store/records/record.h"
 #include "tests/support/store_ops.h"
@@ -368,6 +369,56 @@ Test(bodies, a_corrupt_piece_or_tail_is_never_returned_and_is_repaired)
     expect_data(ino, data, 100000);
 }
 
+/* Overwrites bytes from @offset on in the page that holds the second piece of the file. */
+static void overwrite_page(uint64_t ino, off_t offset, const void *bytes, size_t size)
+{
+    struct iovec piece;
+    int count = 1, fd;
+    cr_assert_eq(store_read_begin(f.reader), 0);
+    cr_assert_eq(store_read(f.reader, ino, BODY_PIECE_SIZE, 1, &piece, &count, NULL), 1);
+    store_read_end(f.reader);
+    off_t at = ((const uint8_t *)piece.iov_base - f.store->map) / PAGE * PAGE;
+    cr_assert_eq(mdb_env_get_fd(f.store->env, &fd), 0);
+    cr_assert_eq(pwrite(fd, bytes, size, at + offset), (ssize_t)size);
+}
+
+static void zero_page(uint64_t ino)
+{
+    static const uint8_t zeroes[PAGE];
+    overwrite_page(ino, 0, zeroes, PAGE);
+}
+
+Test(bodies, a_zeroed_page_is_repaired)
+{
+    uint64_t ino = make_both();
+    zero_page(ino);
+    cr_assert_eq(read_all(ino), -EBADMSG);
+    cr_assert_eq(repair(), 0);
+    expect_data(ino, data, 100000);
+    cr_expect(store_fixture_is_sound(&f));
+}
+
+Test(bodies, a_zeroed_page_that_a_scan_finds_is_repaired)
+{
+    zero_page(make_both());
+    struct scrub scrub = {0};
+    cr_assert_eq(store_read_begin(f.reader), 0);
+    cr_assert(store_scrub(f.reader, &scrub, MIB));
+    store_read_end(f.reader);
+    cr_expect_eq(scrub.errors, 1);
+    cr_assert_eq(repair(), 0);
+    cr_expect(store_fixture_is_sound(&f));
+}
+
+Test(bodies, a_page_with_the_header_of_a_tree_page_is_not_freed)
+{
+    const uint16_t leaf_flags = 2;
+    uint64_t ino = make_both();
+    overwrite_page(ino, 10, &leaf_flags, sizeof leaf_flags);
+    cr_assert_eq(read_all(ino), -EBADMSG);
+    cr_expect_eq(repair(), -ESTALE);
+}
+
 Test(bodies, a_repair_refuses_another_version)
 {
     uint64_t ino = make_both();
@@ -421,6 +472,20 @@ static uint64_t fsck_problems(void)
     f.store = NULL;
     store_fixture_reopen(&f);
     return fsck.problems;
+}
+
+/* A sole host has no other way to get rid of the corrupt data. */
+Test(bodies, a_file_with_a_zeroed_page_can_be_overwritten_and_deleted)
+{
+    store_fixture_raise(&f, LEVEL_FIFTH);
+    uint64_t ino = file_of(&f, "a", 100000);
+    zero_page(ino);
+    cr_assert_eq(op_write(&f, ino, 0, data, CHUNK_SIZE, 0).error, 0);
+    expect_data(ino, data, 100000);
+    zero_page(ino);
+    delete ("/a");
+    cr_expect_eq(body_records(), 0);
+    cr_expect_eq(fsck_problems(), 0);
 }
 
 Test(bodies, fsck_finds_a_wrong_reference_count)
