@@ -181,9 +181,9 @@ void threads_on_pending(void *node, uint64_t slot, uint64_t author, const struct
 /* The kernel forgets what it was lent, if leave to lend ends. */
 void threads_recall(struct node *n);
 void threads_on_read_ready(void *node, uint64_t read, uint64_t slot);
-/* Takes what other threads left for the loop, and submits the session's next commands. */
 /* The callback of clients_init(). Any thread. */
 void threads_wake_for_submit(void *host);
+/* Takes what other threads left for the loop, and submits the session's next commands. */
 void threads_drain(struct node *n);
 
 /* dispatch.c */
