@@ -35,8 +35,7 @@ enum {
      * A write-behind command can ask for a sync, which `held` then reports.
      * A p2a can name a command that its receiver submitted (rpc/submitted.h).
      * Heartbeats and their replies report a leader's slow links (consensus/links/).
-     * Hosts keep range sums, and fetch only the differing records of a snapshot (`diff_get`).
-     * A change that a claim refuses does not recall it, and its outcome names the directory. */
+     * Hosts keep range sums, and fetch only the differing records of a snapshot (`diff_get`). */
     LEVEL_FIFTH = 5, /* version 0.5.0 */
     LEVEL_FINISHED = LEVEL_FIFTH,
     LEVEL_BEGUN = LEVEL_FINISHED + 1, /* has no features yet */

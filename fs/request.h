@@ -19,7 +19,6 @@ struct touched;
  */
 struct claimed {
     uint64_t term, dir;
-    bool is_urgent; /* the read does not wait for a turn (fs/writebehind/turns.h) */
 };
 
 /* The state of a request in node/writebehind, which alone uses it. */

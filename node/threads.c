@@ -402,7 +402,6 @@ void threads_on_pending(void *context, uint64_t slot, uint64_t author,
                         const struct touched *touched)
 {
     struct node *n = context;
-    recalls_on_pending(&n->recalls, slot, author, touched);
     bool may_end = writebehind_on_pending(n->host.writebehind, slot, touched);
     if (may_end && n->host.mount.frontend)
         frontend_on_ending(n->host.mount.frontend);

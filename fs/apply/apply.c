@@ -131,16 +131,13 @@ static int apply_command(struct apply *a)
 }
 
 /* Turn apply's answer into an outcome. What an agreed error leaves of the outcome is the error
- * alone, and the generation (`from`) and directory (`offset`) that the change has to wait for. */
+ * alone, and for whom the change has to wait. */
 static int conclude(int rc, struct fs_outcome *outcome)
 {
     if (rc < 0)
         return rc;
-    if (rc == ERESTART && outcome->from)
-        *outcome =
-            (struct fs_outcome){.error = rc, .from = outcome->from, .offset = outcome->offset};
-    else if (rc > 0)
-        *outcome = (struct fs_outcome){.error = rc};
+    if (rc > 0)
+        *outcome = (struct fs_outcome){.error = rc, .from = rc == ERESTART ? outcome->from : 0};
     return 0;
 }
 

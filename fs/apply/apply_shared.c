@@ -19,11 +19,7 @@ static int check_claim(struct apply *a, struct inode *inode)
         return term && term->number == a->term ? 0 : ERESTART;
     if (!term || term->node == a->author)
         return 0;
-    /* From LEVEL_FIFTH on, the author decides when to recall (fs/writebehind/turns.h). */
-    bool recalls = a->s->membership.level < LEVEL_FIFTH;
-    if (recalls)
-        claims_want(a->s->claims, term, dir);
-    a->outcome->offset = recalls ? 0 : dir;
+    claims_want(a->s->claims, term, dir);
     a->outcome->from = term->number;
     return ERESTART;
 }

@@ -137,7 +137,7 @@ static void serve_unblocked(const struct read_op *op)
 static void serve_unclaimed(const struct read_op *op, const struct claimed *claimed)
 {
     struct read_op again = *op;
-    again.claimed = (struct claimed){claimed->term, claimed->dir, .is_urgent = !op->tells_attr};
+    again.claimed = *claimed;
     wait_for(&again, backend_of(op)->read_claimed);
 }
 

@@ -150,14 +150,6 @@ static void pause(struct claimer *c, uint64_t dir, uint64_t now_ns)
     d->changes = 0;
 }
 
-void claimer_end_pause(struct claimer *c, uint64_t dir)
-{
-    struct claimer_directory *d = directory_of(c, dir);
-    /* The host that had the previous turn gives the others a head start. */
-    d->changes = d->paused_ns ? -CHANGES_TO_CLAIM : CHANGES_TO_CLAIM - 1;
-    d->paused_ns = d->paused_until_ns = 0;
-}
-
 static bool is_paused(const struct claimer *c, uint64_t dir, uint64_t now_ns)
 {
     const struct claimer_directory *d = &c->directories[dir % CLAIMER_DIRECTORIES];
@@ -172,8 +164,7 @@ static void consider_claim(struct claimer *c, uint64_t dir, uint64_t now_ns,
     if (dir == FS_ROOT_INO)
         return;
     struct claimer_directory *d = directory_of(c, dir);
-    d->changes += d->changes < CHANGES_TO_CLAIM;
-    if (d->changes < CHANGES_TO_CLAIM || c->claiming || !c->is_open)
+    if (++d->changes < CHANGES_TO_CLAIM || c->claiming || !c->is_open)
         return;
     bool has_generation = claimer_has_generation(c);
     bool is_ending = has_generation ? c->generation.wanted || c->queue.yield : !is_empty(c);

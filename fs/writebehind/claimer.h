@@ -102,8 +102,8 @@ struct claimer {
 
     struct claimer_directory {
         uint64_t dir;
-        uint64_t cookie; /* where the next claim continues its search for unparented files */
-        int32_t changes; /* synchronous changes since the last claim */
+        uint64_t cookie;  /* where the next claim continues its search for unparented files */
+        uint32_t changes; /* synchronous changes since the last claim */
         /* [pause] After a recall, the directory is not claimed for a time that doubles. */
         uint64_t paused_ns, paused_until_ns;
     } directories[CLAIMER_DIRECTORIES];
@@ -131,8 +131,6 @@ void claimer_on_result(struct claimer *c, uint64_t generation, uint64_t number, 
                        struct claimer_effects *out);
 /* The FS_CLAIM was applied, and returned @cookie. */
 void claimer_on_claimed(struct claimer *c, uint64_t cookie, uint64_t now_ns);
-/* [pause] Hosts take turns in @dir (turns.h), so this host may claim it again. */
-void claimer_end_pause(struct claimer *c, uint64_t dir);
 
 /* ---- changes ---- */
 

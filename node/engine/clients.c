@@ -444,7 +444,7 @@ static struct request **list_for(struct clients *c, const struct numbered *n,
         return &c->full;
     if (outcome->error != ERESTART || !(n->request->patient || n->request->awaits_terms))
         return NULL;
-    n->request->claimed = (struct claimed){.term = outcome->from, .dir = outcome->offset};
+    n->request->claimed = (struct claimed){.term = outcome->from};
     return &c->claimed;
 }
 
@@ -456,7 +456,7 @@ bool clients_wait_for_terms(struct clients *c)
     return wait;
 }
 
-uint32_t clients_wait_for(struct clients *c, uint64_t term, uint64_t *dir)
+uint32_t clients_wait_for(struct clients *c, uint64_t term)
 {
     uint32_t count = 0;
     const struct request *r;
@@ -464,8 +464,6 @@ uint32_t clients_wait_for(struct clients *c, uint64_t term, uint64_t *dir)
     DL_FOREACH(c->claimed, r)
     {
         count += r->claimed.term == term;
-        if (r->claimed.term == term && *dir == 0)
-            *dir = r->claimed.dir;
     }
     pthread_mutex_unlock(&c->lock);
     return count;

@@ -85,8 +85,7 @@ void clients_on_space(struct clients *c, uint64_t space, bool is_more_to_come);
 struct claims;
 /* Any thread. Changes wait for the end of a term; how many for that of @term. */
 bool clients_wait_for_terms(struct clients *c);
-/* If *@dir is 0, it is set to a directory that such a change waits for, if one is known. */
-uint32_t clients_wait_for(struct clients *c, uint64_t term, uint64_t *dir);
+uint32_t clients_wait_for(struct clients *c, uint64_t term);
 /* Loop thread. The store has @terms now: whose term is over tries again. */
 void clients_on_terms(struct clients *c, struct claims *terms);
 /* Any thread. All calls that the last daemon left are here. */

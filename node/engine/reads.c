@@ -399,20 +399,6 @@ uint32_t reads_wait_for(struct reads *r, uint64_t term, uint64_t *dir)
     return count;
 }
 
-bool reads_may_await_turn(struct reads *r, uint64_t term, uint64_t dir)
-{
-    bool may_wait = true;
-    const struct request *request;
-    pthread_mutex_lock(&r->lock);
-    DL_FOREACH(r->claimed, request)
-    {
-        const struct claimed *c = &request->claimed;
-        may_wait &= c->term != term || (c->dir == dir && !c->is_urgent);
-    }
-    pthread_mutex_unlock(&r->lock);
-    return may_wait;
-}
-
 /* Moves a read into the next list under one lock: in between it could not be cancelled. */
 static bool index_one(struct reads *r, uint64_t number, uint64_t slot, uint64_t applied)
 {

@@ -133,8 +133,6 @@ bool reads_wait_for_terms(struct reads *r);
 void reads_on_terms(struct reads *r, struct claims *terms);
 /* How many wait for @term, and for which directory the first does. */
 uint32_t reads_wait_for(struct reads *r, uint64_t term, uint64_t *dir);
-/* True if all reads that wait for @term wait for @dir, and none is urgent. */
-bool reads_may_await_turn(struct reads *r, uint64_t term, uint64_t dir);
 enum read_stage {
     READ_NEW,      /* the loop has yet to take it */
     READ_ASKED,    /* for a read index */

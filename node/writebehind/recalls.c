@@ -5,10 +5,10 @@
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/level.h"
+#include "base/level.h"
 #include "base/log.h"
 #include "fs/store/read/claim_query.h"
 #include "node/host/roster.h"
-#include "node/writebehind/writebehind.h"
 
 /* ---- one claim generation ---- */
 
@@ -81,41 +81,6 @@ static void recall(struct recalls *r, const struct host_term *t, uint64_t dir)
     }
 }
 
-/* ---- turns ---- */
-
-void recalls_on_pending(struct recalls *r, uint64_t slot, uint64_t author,
-                        const struct touched *touched)
-{
-    struct host *h = r->host;
-    uint64_t dir = touched->makes ? touched->names[0].parent : 0;
-    r->proposed = slot;
-    if (touched->claimed)
-        turns_on_claim(&r->turns, touched->claimed);
-    if (dir == 0 || h->membership.level < LEVEL_FIFTH)
-        return;
-    if (author != h->config.node_id)
-        turns_on_peer(&r->turns, author, dir, clock_now_ns());
-    else if (turns_on_create(&r->turns, dir, (struct turns_time){clock_now_ns(), slot}))
-        writebehind_end_pause(h->writebehind, dir);
-}
-
-static bool awaits_turn(struct recalls *r, struct recalls_term *t)
-{
-    uint64_t now_ns = clock_now_ns();
-    if (now_ns - t->since_ns >= TURN_NS)
-        return false;
-    t->is_turn = t->dir == r->turns.dir && turns_include(&r->turns, t->node, now_ns) &&
-                 reads_may_await_turn(&r->host->reads, t->number, t->dir);
-    return t->is_turn;
-}
-
-/* Unless turns help, every host backs off after its own turn, and all changes are synchronous. */
-static void end_turn(struct recalls *r)
-{
-    if (turns_on_end(&r->turns, (struct turns_time){clock_now_ns(), r->proposed}))
-        writebehind_end_pause(r->host->writebehind, r->turns.dir);
-}
-
 /* ---- all claim generations ---- */
 
 static bool wants_all(const struct recalls *r)
@@ -140,13 +105,10 @@ static void settle(struct recalls *r, struct claims *terms)
     uint32_t kept = 0;
     for (uint32_t i = 0; i < r->count; i++) {
         const struct recalls_term *t = &r->terms[i];
-        if (!claims_find(terms, t->number)) {
+        if (!claims_find(terms, t->number))
             histogram_add(&r->took, clock_now_ns() - t->since_ns);
-            if (t->is_turn)
-                end_turn(r);
-        } else if (t->calls > 0) {
+        else if (t->calls > 0)
             r->terms[kept++] = *t;
-        }
     }
     r->count = kept;
 }
@@ -167,15 +129,13 @@ static void look_at(struct recalls *r, const struct host_term *t)
     struct host *h = r->host;
     uint64_t dir = 0;
     uint32_t calls = reads_wait_for(&h->reads, t->number, &dir);
-    calls += clients_wait_for(&h->clients, t->number, &dir);
-    bool is_due = wants_all(r);
+    calls += clients_wait_for(&h->clients, t->number);
     if (calls > 0) {
         struct recalls_term *in_the_way = find(r, t);
         in_the_way->calls = calls;
         in_the_way->dir = dir ? dir : t->wanted;
-        is_due |= !awaits_turn(r, in_the_way);
     }
-    if (is_due)
+    if (calls > 0 || wants_all(r))
         recall(r, t, dir);
 }
 
@@ -188,9 +148,9 @@ void recalls_drain(struct recalls *r)
     atomic_store(&r->waits, waits);
     if ((!waits && r->count == 0 && !wants_all(r)) || see_terms(h, &terms))
         return;
-    settle(r, &terms);
     reads_on_terms(&h->reads, &terms);
     clients_on_terms(&h->clients, &terms);
+    settle(r, &terms);
     for (uint32_t i = 0; i < r->count; i++)
         r->terms[i].calls = 0;
     for (uint32_t i = 0; i < terms.count; i++)

@@ -9,9 +9,7 @@
 #define NODE_WRITEBEHIND_RECALLS_H
 
 #include "base/histogram.h"
-#include "fs/touched.h"
 #include "fs/writebehind/recall.h"
-#include "fs/writebehind/turns.h"
 #include "node/host/host.h"
 
 /* An open generation that blocks calls on this host. */
@@ -20,15 +18,12 @@ struct recalls_term {
     uint64_t dir;   /* a directory that a call waits for; 0: unknown */
     uint32_t calls; /* how many calls wait */
     uint64_t since_ns;
-    bool is_turn; /* its recall was delayed (fs/writebehind/turns.h) */
 };
 
 struct recalls {
     struct host *host;
     _Atomic bool waits; /* a call waits, so each commit must wake the loop */
     struct recall recall;
-    struct turns turns;
-    uint64_t proposed;     /* the latest slot */
     uint32_t wanted_level; /* see recalls_want_level() */
 
     /* For reports. */
@@ -42,9 +37,6 @@ struct recalls {
 /* Resumes the calls whose generation has ended, and recalls the other generations. Call it after
  * each commit and several times a second; it returns immediately if no call waits. */
 void recalls_drain(struct recalls *r);
-/* A command of @author that touches @touched is proposed for @slot. */
-void recalls_on_pending(struct recalls *r, uint64_t slot, uint64_t author,
-                        const struct touched *touched);
 /* Recalls all generations, including this host's, until the cluster is at the feature level @level.
  * 0: no level is being raised. */
 void recalls_want_level(struct recalls *r, uint32_t level);

@@ -179,13 +179,6 @@ void writebehind_allow(struct writebehind *w, bool is_allowed)
     atomic_store(&w->is_allowed, is_allowed && writebehind_can(w));
 }
 
-void writebehind_end_pause(struct writebehind *w, uint64_t dir)
-{
-    pthread_mutex_lock(&w->lock);
-    claimer_end_pause(&w->claimer, dir);
-    pthread_mutex_unlock(&w->lock);
-}
-
 void writebehind_on_mount(struct writebehind *w)
 {
     pthread_mutex_lock(&w->lock);

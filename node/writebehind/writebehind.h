@@ -66,8 +66,6 @@ bool writebehind_is_stopped(struct writebehind *w);
 bool writebehind_can(const struct writebehind *w);
 /* Whether this host may claim directories; initially it may not. It then yields those it has. */
 void writebehind_allow(struct writebehind *w, bool is_allowed);
-/* As claimer_end_pause(). */
-void writebehind_end_pause(struct writebehind *w, uint64_t dir);
 /* The filesystem is about to be mounted, which ends a stop. */
 void writebehind_on_mount(struct writebehind *w);
 /* Every few milliseconds. */

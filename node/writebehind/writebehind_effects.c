@@ -23,7 +23,7 @@ static void note_result(struct writebehind *w, const struct sent *s,
     pthread_mutex_lock(&w->lock);
     writebehind_note_time(w, true);
     if (s->op == FS_CLAIM)
-        claimer_on_claimed(&w->claimer, outcome->error ? 0 : outcome->offset, clock_now_ns());
+        claimer_on_claimed(&w->claimer, outcome->offset, clock_now_ns());
     else if (s->op == FS_AHEAD || s->op == FS_YIELD)
         claimer_on_result(&w->claimer, s->generation, s->number, outcome->error, &out);
     writebehind_perform(w, &out);

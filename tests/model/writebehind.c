@@ -107,38 +107,6 @@ Test(rule, fsync_fails_if_its_change_is_chosen_behind_the_end_of_the_generation)
     cr_expect_eq(fsync->error, EIO);
 }
 
-/* Makes changes in the second directory until the host submits an FS_CLAIM, and returns that. */
-static struct fs_command next_claim(void)
-{
-    for (int i = 0; i < 2; i++) {
-        sim_call(SIM_APPEND, 1);
-        sim_loop();
-        pass_all();
-        apply_proposed();
-    }
-    sim_loop();
-    struct fs_command c;
-    cr_assert_eq(sim.sent_count, 1);
-    cr_assert_eq(fs_command_decode(sim.sent[0].bytes, sim.sent[0].size, &c), 0);
-    cr_assert_eq(c.op, FS_CLAIM);
-    return c;
-}
-
-/* A refusal has the claimed directory in the field in which a claim returns its cookie. */
-Test(rule, a_refused_claim_leaves_no_cookie_for_the_next_claim)
-{
-    next_claim();
-    sim_propose_other(&(struct fs_command){.op = FS_CLAIM, .ino = sim.dirs[1]});
-    pass_all();
-    const struct host_term *other = claims_find_host(sim.reference.store->claims, SIM_OTHER);
-    cr_assert_not_null(other);
-    sim_propose_other(&(struct fs_command){.op = FS_YIELD, .term = other->number, .number = 1});
-    pass_all();
-    apply_proposed();
-    cr_expect_eq(next_claim().offset, 0);
-    sim_finish();
-}
-
 Test(rule, a_synchronous_change_waits_for_apply_although_earlier_changes_are_chosen)
 {
     returned_change();

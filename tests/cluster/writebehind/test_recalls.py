@@ -119,37 +119,3 @@ def a_caller_that_waits_for_a_recall_can_be_killed_and_so_can_its_daemon(c):
             check([ends(pid, 0.5) for pid in calls] == [signal.SIGKILL] * 2, "a call returned")
         c.signal(k, signal.SIGCONT)
         check(os.path.isdir(c.mnt(k, name, "by-%d" % n)) == is_daemon, "wrong state after killing the %s" % name)
-
-
-@test()
-def hosts_that_take_turns_in_a_directory_create_each_name_once(c):
-    def create(n, end):
-        created, i = [], 0
-        while now() < end:
-            for name in "own.%d.%d" % (n, i), "shared.%d" % i:
-                try:
-                    with open(c.mnt(n, "d", name), "x") as f:
-                        f.write(str(n))
-                except FileExistsError:
-                    if name.startswith("own"):
-                        raise
-                    continue
-                created.append(name)
-            i += 1
-        with open(c.mnt(n, "created.%d" % n), "w") as f:
-            json.dump(created, f)
-
-    os.mkdir(c.mnt(1, "d"))
-    for pid in [child(create, n, now() + 2) for n in (1, 2, 3)]:
-        check(ends(pid, 60) == 0, "a call failed")
-    creators = {}
-    for n in 1, 2, 3:
-        with open(c.mnt(1, "created.%d" % n)) as f:
-            for name in json.load(f):
-                check(creators.setdefault(name, n) == n, "two hosts have created " + name)
-    for n in 1, 2, 3:
-        check(set(os.listdir(c.mnt(n, "d"))) == set(creators), "the listing on n%d differs" % n)
-    for name, n in creators.items():
-        with open(c.mnt(n % 3 + 1, "d", name)) as f:
-            check(f.read() == str(n), "%s has the wrong contents" % name)
-    note("%d files, %d yields" % (len(creators), sum(c.status(n)["ahead"]["yields"] for n in (1, 2, 3))))

@@ -157,23 +157,21 @@ Test(clients, what_finds_no_space_ends_where_none_is_to_come_and_with_the_node)
 
 /* ---- another host's claims ---- */
 
-enum { TERM = 9, CLAIMED_DIR = 5 };
+enum { TERM = 9 };
 
 /* Submits a call's change, which is refused for something that TERM has claimed. */
 static void find_claimed(struct ended *e)
 {
-    const struct store_applied refused = {
-        .verdict = SESSION_NEW, .outcome = {.error = ERESTART, .from = TERM, .offset = CLAIMED_DIR}};
-    uint64_t dir = 0;
+    const struct store_applied refused = {.verdict = SESSION_NEW,
+                                          .outcome = {.error = ERESTART, .from = TERM}};
     submit(e);
     e->request.awaits_terms = true;
     struct command *command = clients_next(&clients);
     cr_expect(clients_on_result(&clients, command, 0, &refused), "the term is to be recalled");
     command_unref(command);
     cr_expect_eq(e->times, 0);
-    cr_expect(clients_wait_for(&clients, TERM + 1, &dir) == 0 && dir == 0);
-    cr_expect(clients_wait_for_terms(&clients) && clients_wait_for(&clients, TERM, &dir) > 0);
-    cr_expect_eq(dir, CLAIMED_DIR, "a recall without it would suspend all claims of that host");
+    cr_expect(clients_wait_for_terms(&clients) && clients_wait_for(&clients, TERM) > 0);
+    cr_expect_eq(clients_wait_for(&clients, TERM + 1), 0);
 }
 
 Test(clients, what_finds_another_hosts_claim_tries_again_once_that_term_is_over)

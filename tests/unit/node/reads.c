@@ -316,11 +316,6 @@ Test(reads, of_what_another_host_claimed_wait_for_the_end_of_that_term)
     cr_expect(reads_wait_for_terms(&reads));
     uint64_t wanted = 0;
     cr_expect(reads_wait_for(&reads, term, &wanted) == 2 && wanted == dir);
-    cr_expect(reads_may_await_turn(&reads, term, dir));
-    cr_expect_not(reads_may_await_turn(&reads, term, dir + 1));
-    a.request.claimed.is_urgent = true;
-    cr_expect_not(reads_may_await_turn(&reads, term, dir));
-    cr_expect(reads_may_await_turn(&reads, term + 1, dir));
     tell_terms();
     reads_cancel(&reads, &a.request);
     cr_expect_eq(a.error, -ECANCELED);

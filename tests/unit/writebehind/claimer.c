@@ -93,26 +93,6 @@ Test(claimer, backs_off_exponentially_from_a_recalled_directory)
     cr_expect_eq(pause_s(20), 1, "the backoff resets after a long time without recalls");
 }
 
-static int changes_until_claim(void)
-{
-    int changes = 1;
-    while (!claims_after_change_in(DIR, 0) && changes < 100)
-        changes++;
-    return changes;
-}
-
-Test(claimer, claims_again_after_the_turn_of_another_host)
-{
-    cr_expect(pause_s(1) == 1 && pause_s(2) == 2);
-    applied((struct claimer_generation){.number = 3, .wanted = DIR});
-    applied((struct claimer_generation){.number = 3, .is_over = true});
-    claimer_end_pause(&c, DIR);
-    cr_expect_eq(changes_until_claim(), 4, "it had the previous turn");
-    claimer_end_pause(&c, DIR);
-    cr_expect_eq(changes_until_claim(), 1, "it has waited for two turns");
-    cr_expect_eq(pause_s(4), 1, "the backoff starts again");
-}
-
 Test(claimer, claims_nothing_for_a_second_after_a_recall_of_all_claims)
 {
     applied((struct claimer_generation){.number = 1, .wanted = FS_ROOT_INO});

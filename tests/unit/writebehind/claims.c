@@ -133,23 +133,6 @@ Test(claims, refuse_the_changes_of_other_hosts_until_the_generation_ends)
         cr_expect_neq(store_fixture_apply(&f, &cases[i].c).error, ERESTART, "%s", cases[i].what);
 }
 
-Test(claims, a_refused_change_leaves_the_recall_to_its_host_from_level_5_on)
-{
-    const struct fs_command write = {.op = FS_WRITE, .ino = file, .data = "x", .data_size = 1};
-    for (uint32_t level = LEVEL_FOURTH; level <= LEVEL_FIFTH; level++) {
-        cr_assert_eq(op_end(&f, f.store->claims->last, 0).error, 0);
-        cr_assert_eq(store_fixture_apply(&f, &(struct fs_command){.op = FS_WORK_AHEAD}).error, 0);
-        store_fixture_raise(&f, level); /* turns write-behind on again */
-        store_fixture_as(&f, 1);
-        cr_assert_eq(op_claim(&f, dir).error, 0);
-        store_fixture_as(&f, 2);
-        struct fs_outcome refused = store_fixture_apply(&f, &write);
-        cr_expect(refused.error == ERESTART && refused.from == f.store->claims->last);
-        cr_expect_eq(generation_of(1)->wanted, level == LEVEL_FOURTH ? dir : 0);
-        cr_expect_eq(refused.offset, level == LEVEL_FOURTH ? 0 : dir);
-    }
-}
-
 Test(claims, do_not_refuse_background_commands)
 {
     op_unlink(&f, dir, "file");
