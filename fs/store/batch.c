@@ -37,6 +37,15 @@ static int meta_store(struct store *s)
     return record_put_unsummed(s, DB_META, key, value);
 }
 
+/* LMDB reports a short write as EIO, and a full disk causes short writes. */
+static int explain_eio(const struct store *s, int rc)
+{
+    struct statvfs disk;
+    if (rc != -EIO || statvfs(s->state_dir, &disk))
+        return rc;
+    return disk.f_bavail * disk.f_frsize < FULL_DISK_BYTES ? -ENOSPC : rc;
+}
+
 int store_begin(struct store *s)
 {
     ASSERT(s->txn == NULL);
@@ -44,7 +53,7 @@ int store_begin(struct store *s)
         return -EIO;
     s->pages_replaced = 0;
     s->journal->batch_start = s->journal->size;
-    int rc = local_create(s);
+    int rc = explain_eio(s, local_create(s));
     return rc ? rc : store_errno(mdb_txn_begin(s->env, NULL, 0, &s->txn));
 }
 
@@ -62,15 +71,6 @@ static int flush(struct store *s)
     if (rc == 0)
         rc = claims_flush(s);
     return rc ? rc : meta_store(s);
-}
-
-/* LMDB reports a short write as EIO, and a full disk causes short writes. */
-static int explain_eio(const struct store *s, int rc)
-{
-    struct statvfs disk;
-    if (rc != -EIO || statvfs(s->state_dir, &disk))
-        return rc;
-    return disk.f_bavail * disk.f_frsize < FULL_DISK_BYTES ? -ENOSPC : rc;
 }
 
 /* Deletes the bodies that a full batch has left, in as many commits as that takes. The state is

@@ -1,0 +1,81 @@
+/* LMDB reports a short write as EIO. On a full disk, every commit must report ENOSPC instead. */
+#include <criterion/criterion.h>
+#include <dlfcn.h>
+#include <errno.h>
+#include <sys/statvfs.h>
+
+#include "base/level.h"
+#include "fs/store/records/journal.h"
+#include "fs/store/records/local.h"
+#include "tests/support/store_diff.h"
+#include "tests/support/store_ops.h"
+
+static struct store_fixture f;
+static int commits_left = -1; /* then all commits fail; negative: none fails */
+static bool is_full;
+
+int mdb_txn_commit(MDB_txn *txn)
+{
+    typeof(&mdb_txn_commit) real = dlsym(RTLD_NEXT, "mdb_txn_commit");
+    if (commits_left == 0) {
+        mdb_txn_abort(txn);
+        return EIO;
+    }
+    commits_left -= commits_left > 0;
+    return real(txn);
+}
+
+int statvfs(const char *path, struct statvfs *disk)
+{
+    typeof(&statvfs) real = dlsym(RTLD_NEXT, "statvfs");
+    int rc = real(path, disk);
+    if (is_full)
+        disk->f_bavail = 0;
+    return rc;
+}
+
+static void teardown(void)
+{
+    store_fixture_deinit(&f);
+}
+
+TestSuite(full_disk, .fini = teardown);
+
+static void expect_enospc_only_if_full(int (*call)(struct store *))
+{
+    commits_left = 0;
+    cr_expect_eq(call(f.store), -EIO);
+    is_full = true;
+    cr_expect_eq(call(f.store), -ENOSPC);
+    is_full = false;
+    commits_left = -1;
+    cr_assert_eq(call(f.store), 0);
+}
+
+Test(full_disk, creating_the_local_tables_reports_enospc)
+{
+    store_fixture_init_cluster(&f, FIXTURE_HOSTS);
+    cr_assert_not(local_exists(f.store));
+    f.store->membership.level = LEVEL_FIFTH;
+    expect_enospc_only_if_full(store_begin);
+    cr_expect(local_exists(f.store));
+    store_abort(f.store);
+}
+
+Test(full_disk, writing_the_sums_reports_enospc)
+{
+    store_diff_init_fixture(&f);
+    made(op_create(&f, 1, "file", 0644, 0));
+    expect_enospc_only_if_full(store_write_sums);
+}
+
+Test(full_disk, a_failure_to_delete_released_bodies_only_postpones_it)
+{
+    store_diff_init_fixture(&f);
+    cr_assert_eq(store_begin(f.store), 0);
+    f.store->has_released = true;
+    commits_left = 1;
+    is_full = true;
+    cr_expect_eq(store_commit(f.store), 0);
+    cr_expect(f.store->has_released);
+}
