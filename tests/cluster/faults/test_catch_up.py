@@ -80,14 +80,14 @@ def times_caught_up(c, k):
 
 def check_catches_up(c, k, writers, begun, seconds):
     """Pause node @k during each snapshot. @begun is the number of earlier snapshots."""
-    began, paused_at, before = now(), begun, times_caught_up(c, k)
+    began, paused_at = now(), begun
     while True:
         snapshots = count(c, k, "snapshot_receive")
         if snapshots > paused_at:
             paused_at = snapshots
             # If the node caught up before the pause began, the pause is a new absence and allows one more
-            # snapshot.
-            most = SNAPSHOTS_MAX + times_caught_up(c, k) - before
+            # snapshot. So does a comparison that became stale because the node was still applying its log.
+            most = SNAPSHOTS_MAX + times_caught_up(c, k) + count(c, k, "snapshot_stale")
             check(snapshots - begun <= most, "n%d fetches too many snapshots" % k)
             pause_receiver(c, k, writers)
         behind = lag(c, k) if snapshots > begun else None
@@ -131,13 +131,17 @@ def check_long_absence(c, environment):
     rest = [k for k in c.running() if k != victim]
     c.kill(victim)
     writers = Writers(c, rest)
+    # An incremental transfer is complete before c.start() returns, and a later pause would be a new absence.
+    starting = threading.Thread(target=lambda: c.start(victim, env=dict(os.environ, **environment), expect=None))
     try:
         wait_until(lambda: writers.total() > 4 * LOG or writers.errors, 60, "more writes than a log retains")
         begun = count(c, victim, "snapshot_receive")
-        c.start(victim, env=dict(os.environ, **environment))
+        starting.start()
         check_catches_up(c, victim, writers, begun, 300)
     finally:
         writers.end()
+        if starting.ident:
+            starting.join()
     return c.log(victim)
 
 
