@@ -153,6 +153,9 @@ struct peer_snapshot_data {
     const uint8_t *bytes; /* in the frame: keep that for as long */
 };
 
+/* As the offset of a diff_get: the receiver has no question yet, and is still comparing. */
+#define DIFF_STILL_COMPARING UINT64_MAX
+
 struct peer_diff_get {
     uint64_t transfer;    /* as in peer_snapshot_get */
     uint64_t offset;      /* of the first piece that the receiver lacks */

@@ -119,6 +119,7 @@ struct host {
     /* The damaged store and its log are kept, because no other host is known to have the files. */
     bool keeps_damaged;
     bool is_installing; /* a snapshot is being installed; the core is notified afterwards */
+    bool is_patching;   /* an incremental snapshot is complete; no export of the store may begin */
     bool is_compacting; /* a compacted copy of the store is being written */
     bool is_backed_up;  /* a backup is being read from the store */
     _Atomic bool store_is_quiet; /* the store thread has paused for a compaction or install */

@@ -216,6 +216,13 @@ static void judge_snapshot(const struct snapshots *s, struct health *health)
 {
     struct snapshot_receive_view in;
     snapshot_receive_view(s->receive, &in);
+    if (s->host->is_patching && s->host->is_backed_up) {
+        struct reason *r =
+            add_reason(health, "needs_snapshot", "wait for paxfs backup on this host, or stop it");
+        snprintf(r->text, sizeof r->text,
+                 "this host cannot install its snapshot until a backup has finished");
+        return;
+    }
     struct reason *r =
         add_reason(health, "needs_snapshot",
                    in.has_no_room ? "free disk space, or give this host a larger disk; it then "

@@ -59,6 +59,8 @@ struct snapshot_receive {
     struct question *question;       /* NULL: no answer is awaited */
     _Atomic(struct question *) next; /* from the thread */
     _Atomic bool discards;           /* the thread deletes what it has fetched when it ends */
+    _Atomic uint64_t steps;          /* see struct diff_edges */
+    uint64_t steps_told;             /* at the last DIFF_STILL_COMPARING */
 
     struct queue queue; /* of work */
     pthread_t thread;
@@ -195,7 +197,7 @@ static void install_diff(struct import *i)
 static int begin_diff(struct import *i)
 {
     struct snapshot_receive *r = i->r;
-    struct diff_edges edges = {r->edges.context, r->edges.wake_store, &r->aborted};
+    struct diff_edges edges = {r->edges.context, r->edges.wake_store, &r->aborted, &r->steps};
     i->answer = malloc(DIFF_ANSWER_MAX);
     int rc = i->answer ? diff_begin(r->edges.store, r->edges.node, &edges, &i->diff) : -ENOMEM;
     return rc < 0 ? rc : ask_next(i);
@@ -544,10 +546,26 @@ void snapshot_receive_drain(struct snapshot_receive *r, uint64_t now_ns)
     }
 }
 
+/* Keeps the donor from ending the transfer while the comparison makes progress. */
+static void tell_progress(struct snapshot_receive *r, uint64_t now_ns)
+{
+    uint64_t steps = atomic_load(&r->steps);
+    bool has_begun = r->piece_offset > 0; /* at the donor */
+    if (!has_begun || steps == r->steps_told || now_ns - r->repeated_ns < SNAPSHOT_REPEAT_NS)
+        return;
+    struct peer_message m = {.kind = PEER_DIFF_GET,
+                             .diff_get = {.transfer = r->numbers, .offset = DIFF_STILL_COMPARING}};
+    r->steps_told = steps;
+    r->repeated_ns = now_ns;
+    r->edges.send(r->edges.context, r->from, &m);
+}
+
 static void look_for_stall(struct snapshot_receive *r, uint64_t now_ns)
 {
     if (r->is_diff ? !r->question : r->received >= r->asked) {
         r->moved_ns = now_ns; /* the own disk is what one waits for */
+        if (r->is_diff)
+            tell_progress(r, now_ns);
     } else if (now_ns - r->moved_ns >= SNAPSHOT_STALL_NS) {
         fail(r, "no response", now_ns);
     } else if (now_ns - r->repeated_ns >= SNAPSHOT_REPEAT_NS) {

@@ -12,6 +12,7 @@
 #ifndef NODE_SNAPSHOT_RECEIVE_H
 #define NODE_SNAPSHOT_RECEIVE_H
 
+#include "fs/store/diff/diff.h"
 #include "fs/store/store.h"
 #include "rpc/codec.h"
 
@@ -25,8 +26,9 @@
 #define SNAPSHOT_WANTED_NS    (10 * NS_PER_S) /* so long a wish is good for */
 #define SNAPSHOT_PAUSE_NS     (1 * NS_PER_S)  /* after a transfer that failed */
 #define SNAPSHOT_PAUSE_NS_OWN (10 * NS_PER_S) /* after one that failed because of the own disk */
-/* The window; for an incremental transfer also an answer, the spool's buffer and pending items. */
-#define SNAPSHOT_RECEIVE_BYTES (SNAPSHOT_WINDOW + 10 * MIB)
+/* The window; for an incremental transfer also an answer, pending items, and the spool's buffer and
+ * index. */
+#define SNAPSHOT_RECEIVE_BYTES (SNAPSHOT_WINDOW + 10 * MIB + DIFF_INDEX_BYTES)
 
 struct snapshot_receive;
 

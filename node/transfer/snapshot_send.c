@@ -66,6 +66,8 @@ struct transfer {
     bool is_diff, is_answering; /* is_answering: the last piece of an answer is still to be sent */
     struct queue questions;
     _Atomic bool is_stopped;
+    _Atomic uint64_t steps; /* see struct diff_edges */
+    uint64_t steps_told;    /* at the last empty piece */
 
     struct queue queue; /* of pieces; closed: the transfer ends */
     pthread_t thread;
@@ -244,7 +246,7 @@ static void *answerer_main(void *argument)
 {
     struct transfer *t = argument;
     const struct snapshot_send_edges *edges = &t->owner->edges;
-    struct diff_edges diff_edges = {edges->context, edges->wake_store, &t->is_stopped};
+    struct diff_edges diff_edges = {edges->context, edges->wake_store, &t->is_stopped, &t->steps};
     struct diff_donor *donor;
     int rc = diff_donor_open(edges->store, &diff_edges, &donor);
     if (rc == 0) {
@@ -484,10 +486,23 @@ static void take_question(struct transfer *t, const struct peer_diff_get *get)
     t->is_answering = true;
 }
 
+/* An empty piece shows that the answer has made progress. */
+static void tell_progress(struct transfer *t, uint64_t now_ns)
+{
+    uint64_t steps = atomic_load(&t->steps);
+    if (steps == t->steps_told)
+        return;
+    t->steps_told = steps;
+    t->moved_ns = now_ns;
+    send_piece(t, &(struct piece){.offset = t->next});
+}
+
 void snapshot_send_on_diff_get(struct snapshot_send *s, uint64_t node,
                                const struct peer_diff_get *get, uint64_t now_ns)
 {
     struct transfer *t = transfer_of(s, node, get->transfer, get->offset, true, now_ns);
+    if (t && get->offset == DIFF_STILL_COMPARING)
+        t->moved_ns = now_ns;
     if (!t || get->offset > t->next)
         return;
     if (get->size == 0) {
@@ -497,9 +512,8 @@ void snapshot_send_on_diff_get(struct snapshot_send *s, uint64_t node,
         uint64_t at = get->offset;
         for (int i = 0; i < KEPT_MAX && at < t->next; i++, at += SNAPSHOT_PIECE_MAX)
             repeat(t, at);
-    } else if (t->is_answering) { /* an empty piece shows that the answer is in progress */
-        t->moved_ns = now_ns;
-        send_piece(t, &(struct piece){.offset = t->next});
+    } else if (t->is_answering) {
+        tell_progress(t, now_ns);
     } else {
         take_question(t, get);
     }
@@ -556,6 +570,14 @@ void snapshot_send_end(struct snapshot_send *s, const char *why)
     for (uint32_t i = 0; i < TRANSFERS_MAX; i++)
         if (is_exporting(&s->transfers[i]))
             transfer_end(&s->transfers[i], why);
+}
+
+bool snapshot_send_reads_store(const struct snapshot_send *s)
+{
+    for (uint32_t i = 0; i < TRANSFERS_MAX; i++)
+        if (s->transfers[i].state != TRANSFER_FREE && !atomic_load(&s->transfers[i].is_done))
+            return true;
+    return false;
 }
 
 void snapshot_send_on_progress(struct snapshot_send *s, uint64_t node,

@@ -67,6 +67,8 @@ void snapshot_send_look_at_log(struct snapshot_send *s, bool has_room, uint64_t 
 
 /* Refuse all members that ask: there is no state here yet. */
 void snapshot_send_forbid(struct snapshot_send *s, bool is_forbidden);
+/* Returns true until the threads of all transfers, including ended ones, have left the store. */
+bool snapshot_send_reads_store(const struct snapshot_send *s);
 
 struct snapshot_send_view {
     uint32_t count;

@@ -115,10 +115,22 @@ static uint64_t other_member(void *context, uint64_t node)
     return best;
 }
 
+/* An incremental snapshot changes the store in place, so no export may read the store meanwhile. */
+static void set_patching(struct snapshots *s, bool is_patching)
+{
+    s->host->is_patching = is_patching;
+    snapshot_send_forbid(s->send, is_patching || s->is_blank);
+    if (is_patching)
+        snapshot_send_end(s->send, "installing");
+}
+
 /* Waits for the end of a compaction, which was cancelled: it pauses the store thread for itself. */
 static void ask_for_quiet(struct snapshots *s)
 {
-    if (!s->is_whole || s->host->is_compacting)
+    const struct host *h = s->host;
+    if (!s->is_whole || h->is_compacting)
+        return;
+    if (h->is_patching && (h->is_backed_up || snapshot_send_reads_store(s->send)))
         return;
     s->is_whole = false;
     store_thread_pause(s->host->store_thread);
@@ -138,6 +150,9 @@ static void on_whole(void *context, uint32_t level)
     }
     s->on_whole(s->context);
     s->is_whole = true;
+    struct snapshot_receive_view in;
+    snapshot_receive_view(s->receive, &in);
+    set_patching(s, in.is_diff);
     compactions_cancel(s->compactions);
     ask_for_quiet(s);
 }
@@ -168,8 +183,9 @@ static void on_installed(void *context, bool is_installed)
         pending_applied(h->pending, slot);
         tell_core(h, slot);
         s->on_installed(s->context);
-        snapshot_send_forbid(s->send, false);
+        s->is_blank = false;
     }
+    set_patching(s, false);
     store_thread_resume(h->store_thread);
     atomic_store(&h->has_progressed, true); /* reads may wait for it */
     host_wake(h);
@@ -220,6 +236,7 @@ int snapshots_open(struct snapshots *s, bool is_blank)
         return -ENOMEM;
     s->compactions->receive = s->receive;
     s->discard_ns = clock_now_ns() + RESUME_NS;
+    s->is_blank = is_blank;
     snapshot_send_forbid(s->send, is_blank);
     return 0;
 }

@@ -16,12 +16,15 @@
 #include "fs/store/store.h"
 
 #define DIFF_ANSWER_MAX (2 * MIB)
+/* Memory for the index of the values that an interrupted transfer has fetched. */
+#define DIFF_INDEX_BYTES (32 * MIB)
 
 struct diff_edges {
     void *context;
     /* Makes the store thread call store_update_sums(). NULL: stale sums are not waited for. */
     void (*wake_store)(void *context);
     const _Atomic bool *stop; /* NULL, or ends long calls with -ECANCELED once it is true */
+    _Atomic uint64_t *steps;  /* NULL, or increases as long as a call makes progress */
 };
 
 /* ---- the donor ---- */

@@ -103,6 +103,7 @@ static int write_value(const struct diff_donor *d, enum db db, MDB_val key, stru
 {
     const struct range_source *from = &d->view.source;
     MDB_val value;
+    range_count_step(from->steps);
     int rc = record_get(from->s, from->txn, range_db_of(db, key), key, &value);
     if (rc)
         return rc == -ENOENT ? -EPROTO : rc;

@@ -295,7 +295,7 @@ int diff_begin(struct store *s, uint64_t node, const struct diff_edges *edges, s
     d->insert_at = &d->items;
     int rc = add_item(d, DIFF_STATE, (struct range){.db = DB_META}, 0);
     if (rc == 0)
-        rc = spool_open(s->state_dir, edges->stop, &d->spool);
+        rc = spool_open(s->state_dir, edges, &d->spool);
     if (rc == 0)
         rc = view_open(&d->base, s, edges);
     if (rc)

@@ -10,7 +10,6 @@
 
 #include "base/assert.h"
 #include "base/disk.h"
-#include "fs/store/diff/diff.h"
 
 enum {
     HEADER_SIZE = 1 + 1 + 2 + 4 + 8, /* kind, tree, key size, value size, record hash */
@@ -19,7 +18,7 @@ enum {
     SYNC_BYTES = 32 << 20,
     /* The index needs 16 bytes of memory for each value. Other values are fetched again. */
     INDEXED_SIZE_MIN = 512,
-    INDEXED_MAX = 1 << 22,
+    INDEXED_MAX = 1 << 20,
 };
 
 enum kind { KIND_PUT = 1, KIND_REMOVE = 2, KIND_REUSE = 3 /* the value is a put's offset */ };
@@ -34,6 +33,9 @@ struct entry {
 struct indexed {
     uint64_t hash, offset;
 };
+
+static_assert(2 * sizeof(struct indexed) * INDEXED_MAX <= DIFF_INDEX_BYTES,
+              "qsort() may allocate a second copy");
 
 struct spool {
     char dir[PATH_MAX], path[PATH_MAX];
@@ -124,12 +126,13 @@ static int by_hash(const void *a, const void *b)
 }
 
 /* Indexes the file, and truncates it at the first entry that cannot be read. */
-static int recover(struct spool *p, const _Atomic bool *stop)
+static int recover(struct spool *p, const struct diff_edges *edges)
 {
     struct entry e;
     for (uint64_t at = 0; read_entry(p, &p->size, &e) == 0; at = p->size) {
-        if (stop && atomic_load(stop))
+        if (edges->stop && atomic_load(edges->stop))
             return -ECANCELED;
+        range_count_step(edges->steps);
         if (e.kind == KIND_PUT && e.value.mv_size >= INDEXED_SIZE_MIN)
             add_to_index(p, e.hash, at);
     }
@@ -139,15 +142,15 @@ static int recover(struct spool *p, const _Atomic bool *stop)
     return ftruncate(p->fd, (off_t)p->size) ? -errno : 0;
 }
 
-static int open_file(struct spool *p, const _Atomic bool *stop)
+static int open_file(struct spool *p, const struct diff_edges *edges)
 {
     p->fd = open(p->path, O_RDWR | O_APPEND | O_CLOEXEC);
     if (p->fd >= 0)
-        return recover(p, stop);
+        return recover(p, edges);
     return errno == ENOENT ? disk_create(p->path, &p->fd) : -errno;
 }
 
-int spool_open(const char *state_dir, const _Atomic bool *stop, struct spool **out)
+int spool_open(const char *state_dir, const struct diff_edges *edges, struct spool **out)
 {
     struct spool *p = calloc(1, sizeof *p);
     if (!p)
@@ -156,7 +159,7 @@ int spool_open(const char *state_dir, const _Atomic bool *stop, struct spool **o
     snprintf(p->dir, sizeof p->dir, "%s", state_dir);
     int rc = make_path(p->path, state_dir);
     if (rc == 0)
-        rc = open_file(p, stop);
+        rc = open_file(p, edges);
     if (rc)
         spool_close(p);
     else

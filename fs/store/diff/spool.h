@@ -9,6 +9,7 @@
 #ifndef FS_DIFF_SPOOL_H
 #define FS_DIFF_SPOOL_H
 
+#include "fs/store/diff/diff.h"
 #include "fs/store/records/range.h"
 
 struct spool;
@@ -19,8 +20,8 @@ struct spool_change {
     MDB_val key, value;
 };
 
-/* Begins an attempt. @stop: as in struct range_source. */
-int spool_open(const char *state_dir, const _Atomic bool *stop, struct spool **out);
+/* Begins an attempt. */
+int spool_open(const char *state_dir, const struct diff_edges *edges, struct spool **out);
 void spool_close(struct spool *p);
 void spool_delete(const char *state_dir);
 

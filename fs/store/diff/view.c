@@ -94,7 +94,7 @@ static int take_snapshot(struct view *v)
 
 int view_open(struct view *v, struct store *s, const struct diff_edges *edges)
 {
-    *v = (struct view){.owner = s, .source.stop = edges->stop};
+    *v = (struct view){.owner = s, .source = {.stop = edges->stop, .steps = edges->steps}};
     atomic_fetch_add(&s->journal->waiters, 1);
     int rc = take_snapshot(v);
     for (int i = 0; rc == 0 && !v->source.has_sums && edges->wake_store && i < WAIT_STEPS; i++) {

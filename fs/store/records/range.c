@@ -44,6 +44,7 @@ static int step(const struct range_source *from, struct record_cursor *c, enum d
 {
     if (from->stop && atomic_load(from->stop))
         return -ECANCELED;
+    range_count_step(from->steps);
     struct record record;
     int rc = record_cursor_peek(from->s, c, db, key, &record, op);
     if (rc == 0)

@@ -24,7 +24,14 @@ struct range_source {
     MDB_txn *txn;
     bool has_sums;            /* the table of sums.h is current in @txn */
     const _Atomic bool *stop; /* NULL, or ends scans with -ECANCELED once it is true */
+    _Atomic uint64_t *steps;  /* NULL, or counts the records and sums that are read */
 };
+
+static inline void range_count_step(_Atomic uint64_t *steps)
+{
+    if (steps)
+        atomic_fetch_add_explicit(steps, 1, memory_order_relaxed);
+}
 
 /* Receives a record's key and hash, or the last key and the sum of a part of a range. The key is
  * valid during the call. A nonzero result ends the scan, which returns it. */

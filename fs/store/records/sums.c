@@ -82,6 +82,7 @@ static int find(const struct range_source *from, enum db db, MDB_val key, enum d
         k.bytes[0] = (uint8_t)(2 * db);
         k.bytes[at.mv_size++] = 0;
     }
+    range_count_step(from->steps);
     int rc = seek(from, &at, &value, direction == BELOW);
     return rc ? rc : decode(db, at, value, e);
 }

@@ -89,6 +89,28 @@ def a_returning_host_fetches_only_the_changed_data(c):
 
 
 @test(up=False, limit=90)
+def an_incremental_transfer_waits_for_a_backup_of_the_receiver(c):
+    victim, other = prepare(c)
+    before = len(c.log(victim))
+    with subprocess.Popen([PAXFS, "backup", "-", "--state", c.state(victim)], stdout=subprocess.PIPE,
+                          stderr=subprocess.PIPE) as backup:
+        backup.stdout.read(MIB)  # it has begun, and now waits for this reader
+        c.signal(victim, signal.SIGSTOP)
+        try:
+            for _ in range(7):  # more than can be on its way to the stopped node
+                write(c.mnt(other, "hot"), HOT_MIB)
+            outrun_logs(c, victim, other)
+        finally:
+            c.signal(victim, signal.SIGCONT)
+        backup.stdout.read(8 * MIB)  # the daemon aborts a backup that is not read for a minute
+        wait_until(lambda: any("until a backup has finished" in r["text"] for r in c.status(victim)["reasons"]),
+                   20, "the status names the backup")
+        _, errors = backup.communicate()
+    check(backup.returncode == 0, "the backup failed: %s" % errors)
+    check("busy" not in await_patch(c, victim, before), "the installation failed")
+
+
+@test(up=False, limit=90)
 def open_files_and_cached_names_follow_an_incremental_transfer(c):
     victim, other = prepare(c, 2048 * MIB)  # large enough for write-behind
     for name in ("from/moved", "to", "then"):

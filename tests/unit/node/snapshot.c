@@ -1,8 +1,10 @@
 /* tests/unit/node/snapshot.c: one host's state to another, over a wire that loses, repeats, damages
  * and breaks. Two donors and a receiver, their stores on the disk, and a clock that tests set. */
 #include <criterion/criterion.h>
+#include <dlfcn.h>
 #include <errno.h>
 #include <pthread.h>
+#include <semaphore.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -12,6 +14,7 @@
 #include "base/assert.h"
 #include "base/wait.h"
 #include "base/disk.h"
+#include "fs/store/records/state.h"
 #include "node/transfer/snapshot_receive.h"
 #include "node/transfer/snapshot_send.h"
 #include "tests/support/letters.h"
@@ -833,4 +836,95 @@ Test(incremental, a_patch_that_is_rolled_back_leads_to_a_full_transfer)
     want(1);
     expect_full_transfer();
     cr_expect_eq(stales, 1, "the store thread was resumed in between");
+}
+
+/* ---- slow disks ---- */
+
+static _Atomic(MDB_env *) slow_env; /* each read with a cursor takes one of `reads` */
+static sem_t reads;
+
+int mdb_cursor_get(MDB_cursor *cursor, MDB_val *key, MDB_val *data, MDB_cursor_op op)
+{
+    static _Atomic(typeof(&mdb_cursor_get)) real;
+    if (!real)
+        real = dlsym(RTLD_NEXT, "mdb_cursor_get");
+    if (mdb_txn_env(mdb_cursor_txn(cursor)) == slow_env)
+        sem_wait(&reads);
+    return real(cursor, key, data, op);
+}
+
+static void begin_slowly(struct store_fixture *f)
+{
+    sem_init(&reads, 0, 0);
+    slow_env = f->store->env;
+    want(1);
+}
+
+static void end_slowness(void)
+{
+    slow_env = NULL;
+    sem_post(&reads);
+    settle();
+}
+
+static void expect_patience_with(struct store_fixture *f)
+{
+    enum { STEP_S = 5 };
+    begin_slowly(f);
+    for (uint64_t s = 0; s < SNAPSHOT_SEND_STILL_NS / NS_PER_S + 60; s += STEP_S) {
+        sem_post(&reads);
+        settle();
+        later(STEP_S * NS_PER_S);
+    }
+    cr_expect_eq(phase(), SNAPSHOT_RECEIVING);
+    end_slowness();
+    cr_expect_str_eq(last_error(), "");
+    expect_only_the_change(&donors[0]);
+}
+
+Test(incremental, a_receiver_may_compare_for_a_long_time)
+{
+    expect_patience_with(&receiver);
+}
+
+Test(incremental, a_donor_may_compare_for_a_long_time)
+{
+    expect_patience_with(&donors[0]);
+}
+
+static void wait_seconds(uint64_t ns)
+{
+    for (uint64_t s = 0; s < ns / NS_PER_S + 5; s++)
+        later(NS_PER_S);
+}
+
+Test(incremental, a_stuck_receiver_is_given_up)
+{
+    struct snapshot_send_view view;
+    begin_slowly(&receiver);
+    snapshot_send_view(sends[0], &view);
+    cr_expect_eq(view.count, 1);
+    wait_seconds(SNAPSHOT_SEND_IDLE_NS);
+    snapshot_send_view(sends[0], &view);
+    cr_expect_eq(view.count, 0);
+    end_slowness();
+}
+
+Test(incremental, an_ended_transfer_reads_the_store_until_its_thread_returns)
+{
+    cr_expect_not(snapshot_send_reads_store(sends[0]));
+    begin_slowly(&donors[0]);
+    snapshot_send_end(sends[0], "installing");
+    settle();
+    cr_expect(snapshot_send_reads_store(sends[0]));
+    end_slowness();
+    cr_expect_not(snapshot_send_reads_store(sends[0]));
+}
+
+Test(incremental, a_stuck_donor_is_given_up)
+{
+    begin_slowly(&donors[0]);
+    wait_seconds(SNAPSHOT_STALL_NS);
+    cr_expect_str_eq(last_error(), "no response");
+    end_slowness();
 }
