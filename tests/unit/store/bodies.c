@@ -249,7 +249,7 @@ Test(bodies, a_small_overwrite_replaces_only_its_pieces)
         for (int i = 0; i < count; i++)
             places[round][i] = iov[i].iov_base;
         store_read_end(f.reader);
-        op_write(&f, ino, 2 * PAGE, data, PAGE, 0);
+        op_write(&f, ino, 8 * KIB, data, PAGE, 0);
     }
     for (size_t i = 0; i < CHUNK_SIZE / BODY_PIECE_SIZE; i++)
         cr_expect_eq(places[0][i] != places[1][i], i == 2 || i == 3, "piece %zu", i);
@@ -264,14 +264,14 @@ static void expect_shared_copies(uint64_t from)
     copy(first, second, MIB);
     cr_expect_eq(body_records(), PIECES + CHUNKS);
     cr_expect_eq(store_fixture_attr(&f, second).blocks, MIB / 512);
-    op_write(&f, first, 10, "changed", 7, 0);
+    op_write(&f, first, 10, "changed", sizeof "changed", 0);
     op_truncate(&f, from, CHUNK_SIZE + 5000);
     expect_data(from, data, CHUNK_SIZE + 5000);
     expect_data(second, data, MIB);
     cr_expect(store_fixture_is_sound(&f));
     delete ("/from");
     delete ("/second");
-    memcpy(data + 10, "changed", 7);
+    memcpy(data + 10, "changed", sizeof "changed");
     expect_data(first, data, MIB);
     cr_expect_eq(body_records(), PIECES);
     delete ("/first");
@@ -546,7 +546,7 @@ Test(bodies, a_random_read_fetches_only_its_chunk)
     evict();
     for (uint64_t at = 15 * MIB; at > 5 * MIB; at -= MIB)
         read_at(ino, at, PAGE);
-    cr_expect_leq(pages_in_memory() * PAGE, 10 * 70 * KIB);
+    cr_expect_leq(pages_in_memory() * PAGE, 70 * KIB * 10);
 }
 
 Test(bodies, a_sequential_read_fetches_what_follows)
