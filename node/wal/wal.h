@@ -71,7 +71,8 @@ int wal_sync(struct wal *w);
 /* The last value the log holds for each slot first..last, ascending, decided or not (the caller
  * knows which are): calls @each with a pvalue whose command is new (the callee owns the reference
  * it is given). Stops after @bytes_max command bytes or when @each returns non-zero. Slots not held
- * are left out. 0 or -errno; -EBADMSG where a record no longer matches its checksum. */
+ * are left out. 0 or -errno; -EBADMSG where a record no longer matches its checksum. A negative
+ * result of @each is returned. */
 int wal_read(struct wal *w, uint64_t first, uint64_t last, uint64_t bytes_max,
              int (*each)(void *context, const struct pvalue *pvalue), void *context);
 

@@ -231,8 +231,9 @@ static int give_slots(struct wal *w, const struct slots *slots, struct reading *
             return rc;
         ASSERT(pvalue.slot == slots->first + i);
         r->bytes += pvalue.command->size;
-        if (r->each(r->context, &pvalue) != 0 || r->bytes >= r->bytes_max)
-            return 1;
+        rc = r->each(r->context, &pvalue);
+        if (rc != 0 || r->bytes >= r->bytes_max)
+            return rc < 0 ? rc : 1;
     }
     return 0;
 }

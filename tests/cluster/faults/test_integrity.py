@@ -133,6 +133,24 @@ def a_host_that_is_alone_forgives_its_store_one_fault(c):
 
 
 @test(limit=120)
+def a_host_that_meets_a_corrupt_record_while_it_replays_its_log_rebuilds_itself(c):
+    write_file(c, LINES)
+    victim = c.follower()
+    c.stop(victim) # which makes a checkpoint
+    c.start(victim)
+    at = LINES.index(b"line %09d of" % 12346)
+    with open(c.mnt(victim, "file"), "r+b", 0) as f:
+        for _ in range(3): # each log batch records that the previous slots are decided
+            os.pwrite(f.fileno(), b"line", at)
+            os.fsync(f.fileno())
+    c.kill(victim)
+    flip_all(environment(c, victim), b"line %09d of" % 12345, 7)
+    c.start(victim)
+    wait_until(lambda: read_or_error(c.mnt(victim, "file")) == LINES, 40, "the file can be read")
+    c.check_equal()
+
+
+@test(limit=120)
 def a_replica_that_differs_from_the_majority_rebuilds_itself(c):
     write_file(c, b"content" * 1000)
     victim = c.follower()

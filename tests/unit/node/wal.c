@@ -278,6 +278,21 @@ Test(wal, a_read_stops_after_the_bytes_or_when_told_and_leaves_out_what_is_not_h
     cr_expect_eq(stopped.count, 4);
 }
 
+static int refuse_pvalue(void *context, const struct pvalue *p)
+{
+    ++*(int *)context;
+    command_unref(p->command);
+    return -ENOSPC;
+}
+
+Test(wal, a_read_returns_the_error_of_its_callback)
+{
+    accept_batches(l.wal, 1, 5, 100);
+    int calls = 0;
+    cr_expect_eq(wal_read(l.wal, 1, UINT64_MAX, UINT64_MAX, refuse_pvalue, &calls), -ENOSPC);
+    cr_expect_eq(calls, 1);
+}
+
 Test(wal, a_read_sees_what_was_synced_since_the_one_before)
 {
     for (uint64_t slot = 1; slot <= 60; slot++) {
