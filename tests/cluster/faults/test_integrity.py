@@ -145,8 +145,12 @@ def a_host_that_meets_a_corrupt_record_while_it_replays_its_log_rebuilds_itself(
             os.fsync(f.fileno())
     c.kill(victim)
     flip_all(environment(c, victim), b"line %09d of" % 12345, 7)
-    c.start(victim)
-    wait_until(lambda: read_or_error(c.mnt(victim, "file")) == LINES, 40, "the file can be read")
+    c.start(victim, expect=None)
+    check("assertion_failed" not in c.log(victim), "the daemon continued after a half-applied command")
+    if "event=quarantined" in c.log(victim): # unless a checkpoint came before the kill
+        await_rebuilt(c, victim)
+        c.start(victim)
+    wait_until(lambda: read_or_error(c.mnt(victim, "file")) == LINES, 20, "the file can be read")
     c.check_equal()
 
 
