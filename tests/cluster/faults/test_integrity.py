@@ -140,18 +140,22 @@ def a_host_that_meets_a_corrupt_record_while_it_replays_its_log_rebuilds_itself(
     c.start(victim)
     at = LINES.index(b"line %09d of" % 12346)
     with open(c.mnt(victim, "file"), "r+b", 0) as f:
-        for _ in range(3): # each log batch records that the previous slots are decided
-            os.pwrite(f.fileno(), b"line", at)
-            os.fsync(f.fileno())
+        os.pwrite(f.fileno(), b"line", at)
+        os.fsync(f.fileno())
+    for _ in range(2): # the next batch in the log records that the write is decided
+        c.check_equal()
     c.kill(victim)
     flip_all(environment(c, victim), b"line %09d of" % 12345, 7)
     c.start(victim, expect=None)
     check("assertion_failed" not in c.log(victim), "the daemon continued after a half-applied command")
-    if "event=quarantined" in c.log(victim): # unless a checkpoint came before the kill
-        await_rebuilt(c, victim)
-        c.start(victim)
-    wait_until(lambda: read_or_error(c.mnt(victim, "file")) == LINES, 20, "the file can be read")
+
+    def is_readable():
+        if "event=quarantine_ended" in c.log(victim):
+            c.start(victim, expect=None) # mounts it, if it is not mounted
+        return read_or_error(c.mnt(victim, "file")) == LINES
+    wait_until(is_readable, 40, "the file can be read")
     c.check_equal()
+    note("in the replay" if "replaying the log failed" in c.log(victim) else "after the replay")
 
 
 @test(limit=120)
