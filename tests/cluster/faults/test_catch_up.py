@@ -80,14 +80,14 @@ def times_caught_up(c, k):
 
 def check_catches_up(c, k, writers, begun, seconds):
     """Pause node @k during each snapshot. @begun is the number of earlier snapshots."""
-    began, paused_at = now(), begun
+    began, paused_at, before = now(), begun, times_caught_up(c, k)
     while True:
         snapshots = count(c, k, "snapshot_receive")
         if snapshots > paused_at:
             paused_at = snapshots
             # If the node caught up before the pause began, the pause is a new absence and allows one more
-            # snapshot. So does a comparison that became stale because the node was still applying its log.
-            most = SNAPSHOTS_MAX + times_caught_up(c, k) + count(c, k, "snapshot_stale")
+            # snapshot.
+            most = SNAPSHOTS_MAX + times_caught_up(c, k) - before
             check(snapshots - begun <= most, "n%d fetches too many snapshots" % k)
             pause_receiver(c, k, writers)
         behind = lag(c, k) if snapshots > begun else None
