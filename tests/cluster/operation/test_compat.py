@@ -21,7 +21,7 @@ SECOND = "cf21b02"   # version 0.2.0
 CLAIMS = "748500f"   # the first commit of version 0.3.0 with claims; same formats as PREVIOUS
 PREVIOUS = "e6ee6f5" # version 0.3.0
 FOURTH = "41e1a5a"   # version 0.4.0
-LEVEL = 5            # the current feature level
+LEVEL = 6            # the current feature level
 COMPAT = os.path.join(harness.REPOSITORY, "tests", "compat")
 CLONE_NEWNET = 0x40000000
 
