@@ -68,7 +68,7 @@ static void seat_guest(struct host *h)
     tell_transport(h);
     log_event(LOG_WARN,
               "event=members_changed_while_away news_from=%s what=\"no member known to this host "
-              "is the leader; fetching a snapshot from the current members\"",
+              "is the leader; requesting a state transfer from the current members\"",
               h->guest.member.name);
 }
 

@@ -83,7 +83,7 @@ static void judge_member(const struct sources *s, struct health *health, uint32_
     const struct member *m = &h->membership.members[seat], *successor = find_successor(h, seat);
     if (successor) {
         struct reason *r = add_reason(health, "member_comes_back",
-                                      "keep that host running: it fetches a snapshot, then votes "
+                                      "keep that host running: it copies the store, then votes "
                                       "again. To replace it permanently, run paxfs member replace");
         snprintf(r->text, sizeof r->text, "%s lost its log and no longer votes as %s",
                  successor->name, m->name);
@@ -94,10 +94,10 @@ static void judge_member(const struct sources *s, struct health *health, uint32_
         snprintf(r->text, sizeof r->text, "%s is not connected: %s", m->name, peer.last_error);
     }
     if (h->peers[seat].diverged) {
-        struct reason *r = add_reason(
-            health, "digest_differs",
-            "wait: the host that differs from the majority fetches a snapshot automatically. If it "
-            "does not, keep both state directories for a bug report");
+        struct reason *r = add_reason(health, "digest_differs",
+                                      "wait: the host that differs from the majority gets a state "
+                                      "transfer automatically. If it "
+                                      "does not, keep both state directories for a bug report");
         snprintf(r->text, sizeof r->text, "the state of %s differs from this host's state",
                  m->name);
     }
@@ -159,7 +159,7 @@ static void judge_state(const struct sources *s, struct health *health)
             health, "quarantined",
             h->keeps_damaged ? "start the other hosts; if none of them has the files, run paxfs "
                                "fsck, or restore a backup with paxfs restore"
-                             : "check this host's disk and memory; it fetches a snapshot from "
+                             : "check this host's disk and memory; it copies the store from "
                                "another host and then resumes automatically");
         snprintf(r->text, sizeof r->text, "%s: %s",
                  h->keeps_damaged ? "this host's store is unusable; no other copy known"
@@ -220,15 +220,15 @@ static void judge_snapshot(const struct snapshots *s, struct health *health)
         struct reason *r =
             add_reason(health, "needs_snapshot", "wait for paxfs backup on this host, or stop it");
         snprintf(r->text, sizeof r->text,
-                 "this host cannot install its snapshot until a backup has finished");
+                 "this host cannot complete its state transfer until a backup has finished");
         return;
     }
     struct reason *r =
         add_reason(health, "needs_snapshot",
                    in.has_no_room ? "free disk space, or give this host a larger disk; it then "
-                                    "fetches the snapshot automatically"
-                                  : "wait while this host fetches the snapshot");
-    snprintf(r->text, sizeof r->text, "this host needs a snapshot from another host%s",
+                                    "copies the store automatically"
+                                  : "wait while this host copies the store");
+    snprintf(r->text, sizeof r->text, "this host needs a state transfer from another host%s",
              in.has_no_room ? ", but its disk has too little free space" : "");
 }
 

@@ -50,7 +50,7 @@ static const struct number of_status[] = {
     {"process_resident_memory_bytes", GAUGE, "memory.resident_bytes",
      "Resident memory of the daemon, including mapped pages of the store.", 0},
     {"paxfs_snapshots_installed_total", COUNTER, "snapshot.installed",
-     "Snapshots from other hosts that have replaced this host's store.", 0},
+     "State transfers from other hosts that have replaced this host's store.", 0},
     {"paxfs_quarantined", GAUGE, "integrity.quarantined", "1 if this host's store is quarantined.",
      0},
     {"paxfs_damaged_records_total", COUNTER, "integrity.damaged",

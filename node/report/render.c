@@ -509,7 +509,7 @@ static void render_snapshot(FILE *out, const msgpack_object *status)
     admin_get_text(snapshot, "phase", phase, sizeof phase, "none");
     if (strcmp(phase, "none") == 0)
         return;
-    snprintf(line, sizeof line, "a snapshot from %s (%s): %s", text_of(snapshot, "from", from),
+    snprintf(line, sizeof line, "the store from %s (%s): %s", text_of(snapshot, "from", from),
              phase, transfer_text(snapshot, bytes));
     render_line(out, "fetches", line);
 }

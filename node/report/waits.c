@@ -171,7 +171,7 @@ static bool explain_standstill(const struct host *h, struct cause *c)
         say(c, "no_majority", "a majority of the voters; not connected: %s",
             roster_names(h, away, text));
     else if (h->is_quarantined || driver_view(h->driver)->needs_snapshot)
-        say(c, "needs_snapshot", "a snapshot from another host");
+        say(c, "needs_snapshot", "a state transfer from another host");
     else if (driver_view(h->driver)->leader == 0)
         say(c, "no_leader", "the election of a leader");
     else

@@ -181,7 +181,8 @@ static const char *why_not(const struct host *h)
     if (h->is_compacting)
         return "backup: a compaction is in progress; wait for it to finish";
     if (h->is_patching)
-        return "backup: this host is installing a snapshot; wait, or run the backup on another "
+        return "backup: this host is completing a state transfer; wait, or run the backup on "
+               "another "
                "host";
     if (h->stop_phase != STOP_NOT)
         return "backup: the daemon is stopping; start it, then try again";

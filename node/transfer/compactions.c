@@ -56,13 +56,13 @@ static const char *why_not(const struct compactions *all)
     struct store_damage damage;
     if (h->is_quarantined || store_damage(h->store, &damage))
         return "compact: this host's store is damaged (see paxfs status) and will be replaced by a "
-               "snapshot";
+               "state transfer";
     struct snapshot_receive_view snapshot;
     snapshot_receive_view(all->receive, &snapshot);
     if (snapshot.phase != SNAPSHOT_NONE || driver_view(h->driver)->needs_snapshot ||
         store_membership_version(h->store) == 0)
-        return "compact: not needed, because this host is replacing its store with a snapshot, "
-               "which is already compact";
+        return "compact: not needed, because this host is replacing its store with a copy "
+               "that is already compact";
     return NULL;
 }
 
@@ -115,9 +115,10 @@ static void answer_error(struct compaction *c, const struct compactor_result *re
 {
     char text[256];
     if (result->error == -ECANCELED)
-        snprintf(text, sizeof text,
-                 "compact: aborted because the daemon is stopping, needs a snapshot, or has too "
-                 "little disk space; see paxfs status");
+        snprintf(
+            text, sizeof text,
+            "compact: aborted because the daemon is stopping, needs a state transfer, or has too "
+            "little disk space; see paxfs status");
     else if (result->error == -EOVERFLOW)
         snprintf(text, sizeof text,
                  "compact: aborted because more than %d MiB was written during the compaction; try "

@@ -91,7 +91,7 @@ void snapshot_pins_make_room(struct snapshot_pins *p)
     log_event(LOG_WARN,
               "event=log_dropped for_node=%" PRIx64 " slot=%" PRIu64
               " why=\"too little disk space to keep the log until that host has caught up; it may "
-              "need another snapshot\"",
+              "need another state transfer\"",
               lowest->node, lowest->slot);
     *lowest = (struct snapshot_pin){0};
 }

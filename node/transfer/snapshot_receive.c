@@ -132,7 +132,7 @@ static void install(struct import *i)
     struct snapshot_receive *r = i->r;
     int rc = r->edges.before_install(r->edges.context, store_import_slot(i->import));
     if (rc < 0) {
-        thread_fail(r, "record the snapshot's slot", rc, false);
+        thread_fail(r, "record the transferred slot", rc, false);
         return;
     }
     rc = store_import_install(r->edges.store, i->import, r->edges.after_install, r->edges.context);
@@ -142,7 +142,7 @@ static void install(struct import *i)
     }
     i->import = NULL;
     if (rc < 0 && rc != -ESTALE)
-        thread_fail(r, "install a snapshot", rc, rc != -ENOSPC);
+        thread_fail(r, "install the transferred store", rc, rc != -ENOSPC);
     else
         set_stage(r, rc == 0 ? STAGE_INSTALLED : STAGE_STALE);
 }
@@ -189,7 +189,7 @@ static void install_diff(struct import *i)
     if (rc == 0)
         rc = diff_install(i->diff, r->edges.after_install, r->edges.context, &is_final);
     if (rc < 0 && (rc != -ESTALE || is_final))
-        thread_fail(r, "install a snapshot", rc, is_final);
+        thread_fail(r, "install the transferred store", rc, is_final);
     else
         set_stage(r, rc == 0 ? STAGE_INSTALLED : STAGE_STALE);
 }

@@ -412,8 +412,9 @@ static struct transfer *transfer_begin(struct snapshot_send *s, uint64_t node, u
     struct transfer *t = find_room(s);
     if (s->is_forbidden || !t) {
         refuse(s, node, number,
-               s->is_forbidden ? "this host is itself waiting for a snapshot"
-                               : "this host is already sending its maximum number of snapshots");
+               s->is_forbidden
+                   ? "this host is itself waiting for a state transfer"
+                   : "this host is already serving its maximum number of state transfers");
         return NULL;
     }
     *t = (struct transfer){.owner = s,

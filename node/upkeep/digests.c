@@ -167,7 +167,8 @@ static void compare(struct digests *d, uint32_t seat, const struct peer_status *
             log_event(
                 LOG_ERROR,
                 "event=digest_differs member=%s slot=%llu what_to_do=\"the host that differs from "
-                "the majority fetches a snapshot automatically; if there is no majority, stop both "
+                "the majority gets a state transfer automatically; if there is no majority, stop "
+                "both "
                 "hosts and keep their state directories for a bug report\"",
                 h->membership.members[seat].name, (unsigned long long)p->slot);
         h->peers[seat].diverged = true;

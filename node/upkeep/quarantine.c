@@ -111,7 +111,7 @@ static int note(const struct quarantine *q, int rc)
     else
         log_event(LOG_ERROR,
                   "event=quarantine reason=\"%s\" what_to_do=\"check this host's disk and memory; "
-                  "it fetches a snapshot from another host automatically\"",
+                  "it copies the store from another host automatically\"",
                   q->reason);
     return rc;
 }
@@ -226,7 +226,7 @@ void quarantine_tick(void *quarantine)
         return;
     if (is_in_the_way(q)) {
         (void)quarantine_begin(
-            q, "the store is outdated, and the disk cannot hold both it and a snapshot");
+            q, "the store is outdated, and the disk cannot hold both it and a new copy");
         return;
     }
     if (!store_damage(h->store, &damage)) {

@@ -461,7 +461,7 @@ static void judge_sums(struct check *k)
         .s = k->s, .txn = k->txn, .has_sums = sums_are_current(k->s, k->txn, &k->meta)};
     uint64_t wrong;
     if (k->f->problems == 0 && (sums_check(&from, &wrong) || wrong > 0))
-        say(k, "the range sums for incremental snapshots are wrong; no file is affected, and "
+        say(k, "the range sums for incremental state transfers are wrong; no file is affected, and "
                "'paxfs compact' rebuilds them");
 }
 

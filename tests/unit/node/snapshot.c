@@ -563,7 +563,7 @@ Test(snapshot, a_host_without_a_state_refuses)
     snapshot_send_forbid(sends[0], true);
     is_cut[2] = true;
     want(1);
-    cr_expect_str_eq(last_error(), "this host is itself waiting for a snapshot");
+    cr_expect_str_eq(last_error(), "this host is itself waiting for a state transfer");
     snapshot_send_forbid(sends[0], false);
     later(SNAPSHOT_PAUSE_NS);
     expect_state_of(&donors[0]);
@@ -601,7 +601,7 @@ Test(snapshot, a_host_gives_few_snapshots_at_a_time)
     }
     get(8, 1, 0);
     cr_expect_str_eq(answer().refused,
-                     "this host is already sending its maximum number of snapshots");
+                     "this host is already serving its maximum number of state transfers");
     get(5, 2, 0); /* begun anew: in the room of its former one */
     cr_expect_str_eq(answer().refused, "");
     struct snapshot_send_view view;
