@@ -106,6 +106,15 @@ static const struct layout {
     [FS_RECORD_LOSS] = {"record-loss", HAS_INO | INO_IS_TERM | HAS_MEMBER | HAS_OFFSET | HAS_SIZE,
                         LEVEL_FOURTH},
     [FS_ACKNOWLEDGE_LOSSES] = {"acknowledge-losses", HAS_NONCE, LEVEL_FOURTH},
+    [FS_SNAPSHOT] = {"snapshot", HAS_NAME | HAS_FLAGS | HAS_SIZE, LEVEL_SIXTH},
+    [FS_SNAPSHOT_DELETE] = {"snapshot-delete", HAS_NAME, LEVEL_SIXTH},
+    [FS_SNAPSHOT_KEEP] = {"snapshot-keep", HAS_NAME, LEVEL_SIXTH},
+    [FS_SNAPSHOT_SCHEDULE] = {"snapshot-schedule", HAS_DATA, LEVEL_SIXTH},
+    [FS_SNAPSHOT_ACCESS] = {"snapshot-access", HAS_FLAGS | HAS_SIZE, LEVEL_SIXTH},
+    [FS_SNAPSHOT_COPY] = {"snapshot-copy",
+                          HAS_INO | HAS_OFFSET | HAS_SIZE | HAS_FLAGS | HAS_SOURCE | HAS_NONCE |
+                              MAY_HAVE_GROUPS,
+                          LEVEL_SIXTH},
 };
 
 #define THROUGH_BIT 0x80u /* of the op's byte: `through` follows */
@@ -148,6 +157,8 @@ bool fs_command_asks_sync(const struct fs_command *c)
 
 uint32_t fs_command_level(const struct fs_command *c)
 {
+    if (fs_op_level(c->op) > LEVEL_FIFTH)
+        return fs_op_level(c->op);
     if (fs_command_asks_sync(c))
         return LEVEL_FIFTH;
     bool is_fourth = (c->lock.flags & FS_LOCK_PROBE) || (c->set & FS_SET_AS_OWNER) ||

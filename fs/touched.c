@@ -55,6 +55,7 @@ struct touched touched_by(const struct fs_command *c)
     case FS_WRITE:
     case FS_FALLOCATE:
     case FS_COPY:
+    case FS_SNAPSHOT_COPY:
         t.inos[0] = c->ino;
         t.drops_setuid = c->op == FS_FALLOCATE ? c->uid != 0 : c->flags & FS_WRITE_KILL_PRIV;
         return t;
@@ -93,6 +94,11 @@ struct touched touched_by(const struct fs_command *c)
     case FS_WORK_AHEAD:
     case FS_RECORD_LOSS:
     case FS_ACKNOWLEDGE_LOSSES:
+    case FS_SNAPSHOT:
+    case FS_SNAPSHOT_DELETE:
+    case FS_SNAPSHOT_KEEP:
+    case FS_SNAPSHOT_SCHEDULE:
+    case FS_SNAPSHOT_ACCESS:
         return t;
     case FS_SESSION_EXPIRE:
         t.expired = c->node;

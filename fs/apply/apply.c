@@ -11,6 +11,7 @@
 #include "fs/store/orphan.h"
 #include "fs/store/records/overlay.h"
 #include "fs/store/sessions.h"
+#include "fs/store/versions.h"
 
 static int apply_forget(struct apply *a)
 {
@@ -27,7 +28,8 @@ static int apply_reap(struct apply *a)
 {
     if (a->c->deletions_max < a->s->deletions_left)
         a->s->deletions_left = a->c->deletions_max;
-    return orphan_reap(a->s);
+    int rc = orphan_reap(a->s);
+    return rc ? rc : versions_sweep(a->s);
 }
 
 /* Orphans and locks that the session held are free. */
@@ -117,6 +119,12 @@ static int (*const operations[])(struct apply *a) = {
     [FS_WORK_AHEAD] = apply_work_ahead,
     [FS_RECORD_LOSS] = apply_record_loss,
     [FS_ACKNOWLEDGE_LOSSES] = apply_acknowledge_losses,
+    [FS_SNAPSHOT] = apply_snapshot,
+    [FS_SNAPSHOT_DELETE] = apply_snapshot_delete,
+    [FS_SNAPSHOT_KEEP] = apply_snapshot_keep,
+    [FS_SNAPSHOT_SCHEDULE] = apply_snapshot_schedule,
+    [FS_SNAPSHOT_ACCESS] = apply_snapshot_access,
+    [FS_SNAPSHOT_COPY] = apply_snapshot_copy,
 };
 
 static int apply_command(struct apply *a)
@@ -173,6 +181,8 @@ static int report_digest(struct apply *a)
         rc = sessions_flush(a->s);
     if (rc == 0)
         rc = claims_flush(a->s);
+    if (rc == 0)
+        rc = tree_snapshots_flush(a->s);
     if (rc)
         return rc;
     struct fs_change change = {.kind = FS_DIGEST, .nonce = a->c->nonce};

@@ -45,8 +45,10 @@ int apply_rename(struct apply *a);
 int apply_write(struct apply *a);
 int apply_fallocate(struct apply *a);
 int apply_copy(struct apply *a);
-/* Set the size of a regular file; the caller puts @inode. */
-int apply_size(struct apply *a, struct inode *inode, uint64_t size);
+int apply_snapshot_copy(struct apply *a);
+/* Set the size of a regular file; the caller puts @inode. ENOSPC unless there is also room for
+ * @growth, which the rest of the command needs. */
+int apply_size(struct apply *a, struct inode *inode, uint64_t size, uint64_t growth);
 /* apply_attr.c */
 int apply_setattr(struct apply *a);
 int apply_read(struct apply *a);
@@ -64,6 +66,8 @@ int apply_put_xattr(struct apply *a, struct inode *inode, const char *name, size
 int apply_set_acl(struct apply *a);
 /* @inode has a new mode: so has its ACL, if it has one. The caller puts @inode. */
 int apply_acl_chmod(struct apply *a, struct inode *inode);
+/* Adds to *@growth what snapshots need for that. */
+int apply_acl_chmod_growth(struct apply *a, const struct inode *inode, uint64_t *growth);
 int apply_has_acl(const struct apply *a, const struct inode *inode, bool *has);
 /* The ACLs that a new object gets from the default ACL of its directory. */
 struct inherited_acl {
@@ -102,6 +106,13 @@ int apply_yield(struct apply *a);
 int apply_want(struct apply *a);
 int apply_end(struct apply *a);
 int apply_work_ahead(struct apply *a);
+
+/* apply_snapshot.c */
+int apply_snapshot(struct apply *a);
+int apply_snapshot_delete(struct apply *a);
+int apply_snapshot_keep(struct apply *a);
+int apply_snapshot_schedule(struct apply *a);
+int apply_snapshot_access(struct apply *a);
 
 /* apply_loss.c */
 int apply_record_loss(struct apply *a);

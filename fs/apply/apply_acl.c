@@ -96,6 +96,15 @@ int apply_acl_chmod(struct apply *a, struct inode *inode)
     return xattr_set(a->s, inode, access_name, ACCESS_NAME_SIZE, record_val(acl, size));
 }
 
+int apply_acl_chmod_growth(struct apply *a, const struct inode *inode, uint64_t *growth)
+{
+    bool has_acl;
+    int rc = apply_has_acl(a, inode, &has_acl);
+    if (rc || !has_acl)
+        return rc;
+    return xattr_add_growth(a->s, inode->attr.ino, access_name, ACCESS_NAME_SIZE, growth);
+}
+
 int apply_has_acl(const struct apply *a, const struct inode *inode, bool *has)
 {
     uint8_t acl[ACL_SIZE_MAX];

@@ -2,6 +2,7 @@
 
 #include "base/cursor.h"
 #include "fs/apply/apply.h"
+#include "fs/store/space.h"
 
 enum { SETATTR_KNOWN = (FS_SET_AS_OWNER << 1) - 1 };
 
@@ -43,11 +44,13 @@ int apply_setattr(struct apply *a)
     if ((set & FS_SET_AS_OWNER) && a->c->uid != before.uid &&
         !only_clears_set_ids(a->c, before.mode))
         return EPERM;
-    if (set & FS_SET_SIZE) {
-        rc = apply_size(a, &inode, a->c->size);
-        if (rc)
-            return rc;
-    }
+    uint64_t growth = 0;
+    rc = set & FS_SET_MODE ? apply_acl_chmod_growth(a, &inode, &growth) : 0;
+    if (rc == 0)
+        rc = set & FS_SET_SIZE ? apply_size(a, &inode, a->c->size, growth)
+                               : space_check(&a->s->meta, growth);
+    if (rc)
+        return rc;
     if (set & FS_SET_MODE) {
         inode.attr.mode = (inode.attr.mode & S_IFMT) | (a->c->mode & 07777);
         rc = apply_acl_chmod(a, &inode);

@@ -9,6 +9,7 @@
 #include "fs/store/orphan.h"
 #include "fs/store/space.h"
 #include "fs/store/stale.h"
+#include "fs/store/versions.h"
 
 enum { COPY_SIZE_MAX = 4 << 20 }; /* of one slot: those behind it wait */
 
@@ -30,7 +31,7 @@ static bool fits(uint64_t offset, uint64_t size)
 static int check_room(struct apply *a, const struct inode *inode, uint64_t offset, uint64_t size)
 {
     uint64_t chunks = size / CHUNK_SIZE + 2; /* that it may touch */
-    if (space_check(&a->s->meta, chunks * space_of_chunk(CHUNK_SIZE)) == 0)
+    if (space_check(&a->s->meta, chunks * (space_of_chunk(CHUNK_SIZE) + VERSION_OVERHEAD)) == 0)
         return 0;
     uint64_t growth;
     int rc = chunk_growth(a->s, inode->data, offset, size, &growth);
@@ -75,6 +76,16 @@ static bool fits_slot(const struct apply *a, const struct inode *inode)
     return inode->attr.blocks / 8 < a->s->deletions_left;
 }
 
+/* There is room for @growth, and to cut the chunks at the ends of a hole. */
+static int check_hole_room(struct apply *a, const struct inode *inode, uint64_t offset,
+                           uint64_t end, uint64_t growth)
+{
+    uint64_t cut = 0;
+    bool has_snapshot = a->s->snapshots->totals.newest != 0;
+    int rc = has_snapshot ? chunk_punch_growth(a->s, inode->data, offset, end, &cut) : 0;
+    return rc ? rc : space_check(&a->s->meta, growth + cut);
+}
+
 /* The bytes from @offset to @end become zeroes; the caller puts @inode. ENOSPC: so much that is
  * stale hides in the file already that first some of it must be reaped. */
 static int punch(struct apply *a, struct inode *inode, uint64_t offset, uint64_t end)
@@ -99,11 +110,11 @@ static int punch(struct apply *a, struct inode *inode, uint64_t offset, uint64_t
 static uint64_t new_data_id(const struct apply *a)
 {
     if (a->term && a->s->membership.level >= LEVEL_FOURTH)
-        return UINT64_C(1) << 63 | (a->term * TERM_CHANGES_MAX + a->term_change);
+        return DATA_ID_OF_CHANGE | (a->term * TERM_CHANGES_MAX + a->term_change);
     return a->s->meta.next_ino++;
 }
 
-int apply_size(struct apply *a, struct inode *inode, uint64_t size)
+int apply_size(struct apply *a, struct inode *inode, uint64_t size, uint64_t growth)
 {
     int rc = check_file(inode);
     if (rc)
@@ -111,6 +122,9 @@ int apply_size(struct apply *a, struct inode *inode, uint64_t size)
     if (size > FILE_SIZE_MAX)
         return EFBIG;
     uint64_t old = inode->attr.size;
+    rc = check_hole_room(a, inode, size, size < old ? FILE_SIZE_MAX : size, growth);
+    if (rc)
+        return rc;
     /* Ahead, nobody knows how many blocks FS_REAP has left by then. */
     if (size == 0 && (a->term ? old > 0 : orphan_is_large(inode)))
         rc = orphan_shed_data(a->s, inode, new_data_id(a));
@@ -124,43 +138,47 @@ int apply_size(struct apply *a, struct inode *inode, uint64_t size)
     return 0;
 }
 
+/* The file that is copied. */
+struct source {
+    const struct store *store; /* the store itself, or a view of one of its snapshots */
+    struct inode inode;
+};
+
 /* Both files, and what is to be copied, in the order in which Linux checks. */
-static int check_copy(struct apply *a, struct inode *from, struct inode *to)
+static int check_copy(struct apply *a, const struct source *from, struct inode *to)
 {
     const struct fs_command *c = a->c;
-    int rc = apply_inode(a, c->from_ino, from);
+    int rc = apply_inode(a, c->ino, to);
     if (rc == 0)
-        rc = apply_inode(a, c->ino, to);
-    if (rc == 0)
-        rc = check_file(from);
+        rc = check_file(&from->inode);
     if (rc == 0)
         rc = check_file(to);
     if (rc)
         return rc;
     if (!fits(c->from_offset, c->size) || !fits(c->offset, c->size))
         return EFBIG;
-    bool overlaps = c->from_ino == c->ino && c->from_offset < c->offset + c->size &&
-                    c->offset < c->from_offset + c->size;
+    bool overlaps = from->store == a->s && c->from_ino == c->ino &&
+                    c->from_offset < c->offset + c->size && c->offset < c->from_offset + c->size;
     return overlaps ? EINVAL : 0;
 }
 
 /* @size bytes within one chunk of @from; a hole becomes one. The bytes are copied first: they are a
  * view that a change of the batch may move. */
-static int copy_piece(struct apply *a, const struct inode *from, uint64_t offset, struct inode *to,
+static int copy_piece(struct apply *a, const struct source *from, uint64_t offset, struct inode *to,
                       uint64_t to_offset, uint64_t size)
 {
     uint8_t piece[CHUNK_SIZE];
     size_t start = offset % CHUNK_SIZE;
-    uint64_t index = offset / CHUNK_SIZE;
-    int rc = start == 0 && to_offset % CHUNK_SIZE == 0
-                 ? chunk_share(a->s, from->data, index, to->data, to_offset / CHUNK_SIZE, size,
-                               &to->attr.blocks)
-                 : 0;
+    struct chunk_source chunk = {from->store, from->inode.data, offset / CHUNK_SIZE};
+    int rc =
+        start == 0 && to_offset % CHUNK_SIZE == 0
+            ? chunk_share(a->s, chunk, to->data, to_offset / CHUNK_SIZE, size, &to->attr.blocks)
+            : 0;
     if (rc)
         return rc < 0 ? rc : 0;
     struct chunk_view view;
-    prefetch_read(a->s, a->s->txn, from->data, index, index);
-    rc = chunk_read(a->s, a->s->txn, from->data, index, &view);
+    prefetch_read(chunk.store, a->s->txn, chunk.data, chunk.index, chunk.index);
+    rc = chunk_read(chunk.store, a->s->txn, chunk.data, chunk.index, &view);
     if (rc)
         return rc;
     if (view.size <= start) {
@@ -172,7 +190,7 @@ static int copy_piece(struct apply *a, const struct inode *from, uint64_t offset
     return chunk_write(a->s, to->data, to_offset, piece + start, size, &to->attr.blocks);
 }
 
-static int copy_pieces(struct apply *a, const struct inode *from, struct inode *to, uint64_t size)
+static int copy_pieces(struct apply *a, const struct source *from, struct inode *to, uint64_t size)
 {
     for (uint64_t done = 0; done < size;) {
         uint64_t offset = a->c->from_offset + done, left = CHUNK_SIZE - offset % CHUNK_SIZE;
@@ -185,14 +203,14 @@ static int copy_pieces(struct apply *a, const struct inode *from, struct inode *
     return 0;
 }
 
-int apply_copy(struct apply *a)
+static int copy_range(struct apply *a, const struct source *from)
 {
-    struct inode from, to;
-    int rc = check_copy(a, &from, &to);
+    struct inode to;
+    int rc = check_copy(a, from, &to);
     if (rc)
         return rc;
     uint64_t offset = a->c->from_offset, size = a->c->size;
-    uint64_t left = offset < from.attr.size ? from.attr.size - offset : 0;
+    uint64_t left = offset < from->inode.attr.size ? from->inode.attr.size - offset : 0;
     size = size < left ? size : left;
     size = size < COPY_SIZE_MAX ? size : COPY_SIZE_MAX;
     a->outcome->attr = to.attr;
@@ -200,7 +218,7 @@ int apply_copy(struct apply *a)
     rc = check_room(a, &to, a->c->offset, size);
     if (rc || size == 0)
         return rc;
-    rc = copy_pieces(a, &from, &to, size);
+    rc = copy_pieces(a, from, &to, size);
     if (rc == 0)
         rc = apply_drop_privileges(a, &to, a->c->flags & FS_WRITE_KILL_PRIV);
     if (rc)
@@ -211,6 +229,29 @@ int apply_copy(struct apply *a)
     apply_emit_data(a, &to.attr, a->c->offset, size);
     a->outcome->attr = to.attr;
     return rc;
+}
+
+int apply_copy(struct apply *a)
+{
+    struct source from = {.store = a->s};
+    int rc = apply_inode(a, a->c->from_ino, &from.inode);
+    return rc ? rc : copy_range(a, &from);
+}
+
+/* The view ignores the inode cache. That is correct, because a changed inode has a version. */
+int apply_snapshot_copy(struct apply *a)
+{
+    struct tree_snapshot t;
+    const struct past past = {.live = a->s, .watermark = &t.watermark};
+    struct store view;
+    past_open(&view, &past);
+    struct source from = {.store = &view};
+    int rc = tree_snapshot_by_slot(a->s, a->s->txn, a->c->slot, &t);
+    if (rc == 0)
+        rc = inode_read(&view, a->s->txn, a->c->from_ino, &from.inode);
+    if (rc == -ENOENT || (rc == 0 && from.inode.attr.nlink == 0)) /* orphans are not kept */
+        return ESTALE;
+    return rc ? rc : copy_range(a, &from);
 }
 
 /* 0, or the errno for a mode the kernel should not have let through. */
@@ -263,7 +304,9 @@ int apply_fallocate(struct apply *a)
     uint64_t end = a->c->offset + a->c->size, old = inode.attr.size;
     if (a->c->mode & (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE)) {
         uint64_t stored_end = end < old ? end : old;
-        rc = punch(a, &inode, a->c->offset, stored_end);
+        rc = check_hole_room(a, &inode, a->c->offset, stored_end, 0);
+        if (rc == 0)
+            rc = punch(a, &inode, a->c->offset, stored_end);
         if (rc)
             return rc;
         apply_emit_data(a, &inode.attr, a->c->offset, a->c->size);

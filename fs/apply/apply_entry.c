@@ -18,10 +18,18 @@ static int check_new(struct apply *a, struct dirent_name *n, struct inode *paren
     return rc ? rc : apply_absent(a, n);
 }
 
+/* There is room for the new name, and for @more. */
+static int check_name_room(const struct apply *a, const struct dirent_name *n, uint64_t more)
+{
+    uint64_t growth = space_of_name(n->size) + more;
+    int rc = dirent_add_growth(a->s, n, &growth);
+    return rc ? rc : space_check(&a->s->meta, growth);
+}
+
 /* There is room for a new object under that name, and for @more that it takes. */
 static int check_room(const struct apply *a, const struct dirent_name *n, uint64_t more)
 {
-    return space_check(&a->s->meta, SPACE_INODE + space_of_name(n->size) + more);
+    return check_name_room(a, n, SPACE_INODE + more);
 }
 
 static int add_object(struct apply *a, const struct dirent_name *n, struct inode *parent,
@@ -116,7 +124,7 @@ static int open_existing(struct apply *a, uint64_t ino)
     if (!inode_is_file(&inode) || !may_surely_open(a, &inode, has_acl))
         return ESTALE; /* the kernel walks again and follows a symlink, opens a fifo */
     if (a->c->flags & O_TRUNC) {
-        rc = apply_size(a, &inode, 0);
+        rc = apply_size(a, &inode, 0, 0);
         if (rc == 0)
             rc = apply_drop_privileges(a, &inode, a->c->uid != 0);
         if (rc == 0)
@@ -267,7 +275,7 @@ int apply_link(struct apply *a)
         return ENOENT;
     if (inode.attr.nlink >= LINK_MAX_COUNT)
         return EMLINK;
-    rc = space_check(&a->s->meta, space_of_name(n.size));
+    rc = check_name_room(a, &n, 0);
     bool is_first = inode.attr.nlink == 0;
     if (rc == 0 && is_first)
         rc = adopt(a, &inode);

@@ -87,15 +87,17 @@ static int check_target(struct apply *a, const struct rename *r)
     return rc == -ENOTEMPTY ? ENOTEMPTY : rc;
 }
 
-/* A new name that is longer than the old one takes more. */
+/* A new name that is longer than the old one takes more, and a snapshot may keep both. */
 static int check_room(const struct apply *a, const struct rename *r)
 {
-    uint64_t before = space_of_name(r->old.name.size), after = space_of_name(r->new.name.size);
-    if (r->leaves_whiteout)
-        return space_check(&a->s->meta, SPACE_INODE + (r->new.exists ? 0 : after));
-    if (r->new.exists)
-        return 0;
-    return space_check(&a->s->meta, after > before ? after - before : 0);
+    bool keeps_old = r->leaves_whiteout || r->is_exchange;
+    uint64_t before = keeps_old ? 0 : space_of_name(r->old.name.size);
+    uint64_t after = r->new.exists ? 0 : space_of_name(r->new.name.size);
+    after += r->leaves_whiteout ? SPACE_INODE : 0;
+    int rc = dirent_add_growth(a->s, &r->old.name, &after);
+    if (rc == 0)
+        rc = dirent_add_growth(a->s, &r->new.name, &after);
+    return rc ? rc : space_check(&a->s->meta, after > before ? after - before : 0);
 }
 
 /* Both ends, checked in the order in which Linux does. */

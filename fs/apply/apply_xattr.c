@@ -62,7 +62,9 @@ int apply_put_xattr(struct apply *a, struct inode *inode, const char *name, size
         return rc;
     uint64_t before = exists ? space_of_xattr(name_size, old.mv_size) : 0;
     uint64_t after = space_of_xattr(name_size, size);
-    rc = space_check(&a->s->meta, after > before ? after - before : 0);
+    rc = xattr_add_growth(a->s, inode->attr.ino, name, name_size, &after);
+    if (rc == 0)
+        rc = space_check(&a->s->meta, after > before ? after - before : 0);
     return rc ? rc : xattr_set(a->s, inode, name, name_size, record_val(value, size));
 }
 

@@ -13,6 +13,7 @@
 #include "fs/store/records/record.h"
 #include "fs/store/sessions.h"
 #include "fs/store/store.h"
+#include "fs/store/tree_snapshots.h"
 
 enum { FULL_DISK_BYTES = 1 << 20 }; /* a disk with less space for unprivileged users is full */
 enum { JOURNAL_BYTES = 1 << 20 };   /* a larger journal is written with the next commit */
@@ -70,6 +71,8 @@ static int flush(struct store *s)
         rc = sessions_flush(s);
     if (rc == 0)
         rc = claims_flush(s);
+    if (rc == 0)
+        rc = tree_snapshots_flush(s);
     return rc ? rc : meta_store(s);
 }
 
@@ -180,7 +183,7 @@ void store_abort(struct store *s)
      * table stays empty and rejects every command, which is safe. */
     memset(s->sessions, 0, sizeof *s->sessions);
     if (store_begin(s) == 0) {
-        if (claims_load(s) || sessions_load(s))
+        if (claims_load(s) || tree_snapshots_load(s) || sessions_load(s))
             memset(s->sessions, 0, sizeof *s->sessions);
         mdb_txn_abort(s->txn);
         s->txn = NULL;

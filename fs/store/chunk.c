@@ -11,6 +11,7 @@
 #include "fs/store/records/record.h"
 #include "fs/store/space.h"
 #include "fs/store/stale.h"
+#include "fs/store/versions.h"
 
 #define BLOCK_BYTES 4096u /* what st_blocks is rounded to */
 
@@ -137,7 +138,9 @@ static int look(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t ind
 {
     *stored = (struct stored){.size = 0};
     chunk_key(stored->key, data, index);
-    int rc = record_peek(s, txn, DB_CHUNKS, key_of(stored), &stored->record);
+    int rc = s->past ? past_locate_chunk(s->past, txn, stored->key) : 0;
+    if (rc == 0)
+        rc = record_peek(s, txn, DB_CHUNKS, key_of(stored), &stored->record);
     if (rc)
         return rc == -ENOENT ? 0 : rc;
     if (!has_chunk_size(stored->record.size))
@@ -172,7 +175,13 @@ int chunk_read(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t inde
 {
     struct stored stored;
     int rc = look(s, txn, data, index, &stored);
-    return rc ? rc : view_of(s, txn, &stored, view);
+    if (rc)
+        return rc;
+    if (stored.live && record_key_read_u64(stored.key) == SAVED_CHUNKS_ID) {
+        uint64_t number = record_key_read_u64(stored.key + 8); /* the caller could not know it */
+        prefetch_read(s, txn, SAVED_CHUNKS_ID, number, number);
+    }
+    return view_of(s, txn, &stored, view);
 }
 
 void chunk_view_copy(const struct chunk_view *view, size_t size, uint8_t *to)
@@ -193,7 +202,9 @@ int chunk_read_first(const struct store *s, MDB_txn *txn, uint64_t data, const u
     chunk_key(key, data, 0);
     MDB_val value;
     *size = 0;
-    int rc = record_get(s, txn, DB_CHUNKS, record_val(key, sizeof key), &value);
+    int rc = s->past ? past_locate_chunk(s->past, txn, key) : 0;
+    if (rc == 0)
+        rc = record_get(s, txn, DB_CHUNKS, record_val(key, sizeof key), &value);
     if (rc)
         return rc == -ENOENT ? 0 : rc;
     if (!chunk_is_sound(value))
@@ -288,6 +299,8 @@ static int edit_store(struct store *s, const struct edit *e, const struct stored
 {
     const uint8_t *bytes;
     int rc = compose(s, e, stored, &bytes);
+    if (rc == 0)
+        rc = versions_before_put(s, DB_CHUNKS, key_of(stored));
     if (rc)
         return rc;
     uint8_t head[CHUNK_HEAD_SIZE];
@@ -300,13 +313,18 @@ static int edit_store(struct store *s, const struct edit *e, const struct stored
     return record_store(s, DB_CHUNKS, key_of(stored), record_of(stored), &value);
 }
 
+static int edit_remove(struct store *s, const struct stored *stored)
+{
+    int rc = versions_before_remove(s, DB_CHUNKS, key_of(stored));
+    return rc ? rc : record_remove_at(s, DB_CHUNKS, NULL, key_of(stored), &stored->record);
+}
+
 /* Where @e leaves no bytes, some were there. */
 static int edit_chunk(struct store *s, const struct edit *e, const struct stored *stored,
                       uint64_t *blocks)
 {
     ASSERT(e->size <= CHUNK_SIZE && e->from + e->count <= e->size);
-    int rc = e->size == 0 ? record_remove_at(s, DB_CHUNKS, NULL, key_of(stored), &stored->record)
-                          : edit_store(s, e, stored);
+    int rc = e->size == 0 ? edit_remove(s, stored) : edit_store(s, e, stored);
     if (rc == 0)
         count_blocks(s, stored->size, e->size, blocks);
     return rc;
@@ -326,25 +344,29 @@ static int give_body(struct store *s, const struct stored *stored)
     return record_store(s, DB_CHUNKS, key_of(stored), &stored->record, &value);
 }
 
-int chunk_share(struct store *s, uint64_t from_data, uint64_t from_index, uint64_t data,
-                uint64_t index, size_t size, uint64_t *blocks)
+int chunk_share(struct store *s, struct chunk_source source, uint64_t data, uint64_t index,
+                size_t size, uint64_t *blocks)
 {
     if (!record_needs_body(s, DB_CHUNKS, CHUNK_HEAD_SIZE + size))
         return 0;
     struct stored from, old;
-    int rc = look(s, s->txn, from_data, from_index, &from);
+    int rc = look(source.store, s->txn, source.data, source.index, &from);
     if (rc == 0)
         rc = look(s, s->txn, data, index, &old);
     if (rc || from.live != size || old.live > size)
         return rc;
-    if (!from.record.body.number) {
-        prefetch_read(s, s->txn, from_data, from_index, from_index);
+    /* Each step can move both chunks: a snapshot's chunk can be the very one that is replaced. */
+    rc = versions_before_put(s, DB_CHUNKS, key_of(&old));
+    if (rc == 0)
+        rc = look(source.store, s->txn, source.data, source.index, &from);
+    if (rc == 0 && !from.record.body.number) {
+        prefetch_read(s, s->txn, source.data, source.index, source.index);
         rc = give_body(s, &from);
         if (rc == 0)
-            rc = look(s, s->txn, from_data, from_index, &from);
-        if (rc)
-            return rc;
+            rc = look(source.store, s->txn, source.data, source.index, &from);
     }
+    if (rc)
+        return rc;
     uint8_t head[CHUNK_HEAD_SIZE];
     memcpy(head, from.record.bytes, CHUNK_HASH_SIZE);
     record_key_u64(head + CHUNK_HASH_SIZE, s->meta.applied);
@@ -374,6 +396,9 @@ int chunk_growth(struct store *s, uint64_t data, uint64_t offset, uint64_t size,
             return rc;
         before += space_of_chunk(old.size);
         after += space_of_chunk(size_written(&old, start, count));
+        rc = versions_add_growth(s, DB_CHUNKS, key_of(&old), &after);
+        if (rc)
+            return rc;
         offset += count;
         size -= count;
     }
@@ -406,18 +431,58 @@ int chunk_write(struct store *s, uint64_t data, uint64_t offset, const void *byt
     return 0;
 }
 
-/* The part from @from to @end of one chunk; what is stored never ends in punched bytes. */
-static int punch_part(struct store *s, uint64_t data, uint64_t index, uint64_t from, uint64_t end,
-                      uint64_t *blocks)
+/* The part of one chunk that a hole covers. */
+struct hole_edge {
+    uint64_t index, from, end;
+};
+
+/* Finds the first and the last chunk of a hole that is not empty. Returns how many differ. */
+static int edges_of(uint64_t offset, uint64_t end, struct hole_edge edges[2])
+{
+    edges[0] = (struct hole_edge){offset / CHUNK_SIZE, offset % CHUNK_SIZE, CHUNK_SIZE};
+    edges[1] = (struct hole_edge){(end - 1) / CHUNK_SIZE, 0, (end - 1) % CHUNK_SIZE + 1};
+    if (edges[0].index != edges[1].index)
+        return 2;
+    edges[0].end = edges[1].end;
+    return 1;
+}
+
+/* For a chunk with bytes after edge.from. What is stored never ends in punched bytes. */
+static struct edit punched(const struct stored *old, struct hole_edge edge)
+{
+    if (edge.end < old->live)
+        return (struct edit){old->live, edge.from, edge.end - edge.from, NULL};
+    return (struct edit){.size = edge.from};
+}
+
+int chunk_punch_growth(struct store *s, uint64_t data, uint64_t offset, uint64_t end,
+                       uint64_t *growth)
+{
+    struct hole_edge edges[2];
+    uint64_t before = 0, after = 0;
+    for (int i = 0, count = offset < end ? edges_of(offset, end, edges) : 0; i < count; i++) {
+        struct stored old;
+        int rc = look(s, s->txn, data, edges[i].index, &old);
+        if (rc == 0 && old.live > edges[i].from) {
+            before += space_of_chunk(old.size);
+            after += space_of_chunk(punched(&old, edges[i]).size);
+            rc = versions_add_growth(s, DB_CHUNKS, key_of(&old), &after);
+        }
+        if (rc)
+            return rc;
+    }
+    *growth = after > before ? after - before : 0;
+    return 0;
+}
+
+static int punch_edge(struct store *s, uint64_t data, struct hole_edge edge, uint64_t *blocks)
 {
     struct stored old;
-    prefetch_chunks(s, s->txn, data, index, index);
-    int rc = look(s, s->txn, data, index, &old);
-    if (rc || old.live <= from)
+    prefetch_chunks(s, s->txn, data, edge.index, edge.index);
+    int rc = look(s, s->txn, data, edge.index, &old);
+    if (rc || old.live <= edge.from)
         return rc;
-    struct edit e = {.size = from};
-    if (end < old.live)
-        e = (struct edit){old.live, from, end - from, NULL};
+    struct edit e = punched(&old, edge);
     return edit_chunk(s, &e, &old, blocks);
 }
 
@@ -427,35 +492,36 @@ int chunk_punch(struct store *s, uint64_t data, uint64_t offset, uint64_t end,
     *left = (struct chunk_range){1, 0};
     if (offset >= end)
         return 0;
-    uint64_t first = offset / CHUNK_SIZE, last = (end - 1) / CHUNK_SIZE;
-    if (first == last)
-        return punch_part(s, data, first, offset % CHUNK_SIZE, (end - 1) % CHUNK_SIZE + 1, blocks);
-    int rc = punch_part(s, data, first, offset % CHUNK_SIZE, CHUNK_SIZE, blocks);
-    if (rc == 0)
-        rc = punch_part(s, data, last, 0, (end - 1) % CHUNK_SIZE + 1, blocks);
-    if (rc || last - first < 2)
+    struct hole_edge edges[2];
+    int rc = 0, count = edges_of(offset, end, edges);
+    for (int i = 0; rc == 0 && i < count; i++)
+        rc = punch_edge(s, data, edges[i], blocks);
+    if (rc || edges[1].index - edges[0].index < 2)
         return rc;
-    *left = (struct chunk_range){first + 1, last - 1};
-    return chunk_remove(s, data, left, UINT64_MAX, blocks);
+    *left = (struct chunk_range){edges[0].index + 1, edges[1].index - 1};
+    struct chunk_removal all = {.written_before = UINT64_MAX, .unused_since = s->meta.applied};
+    return chunk_remove(s, data, left, all, blocks);
 }
 
-/* Remove the chunk at @cursor, if it was written before @slot. */
+/* Remove the chunk at @cursor, if @removal includes it. */
 static int remove_at(struct store *s, struct record_cursor *cursor, const uint8_t *key,
-                     const struct record *value, uint64_t slot, uint64_t *blocks)
+                     const struct record *value, struct chunk_removal removal, uint64_t *blocks)
 {
     if (!has_chunk_size(value->size))
         return -EBADMSG;
-    if (slot_of(value) >= slot)
+    if (slot_of(value) >= removal.written_before)
         return 0;
     size_t size = value->size - CHUNK_HEAD_SIZE;
-    int rc = record_remove_at(s, DB_CHUNKS, cursor, record_val(key, CHUNK_KEY_SIZE), value);
+    int rc = versions_before_free(s, record_val(key, CHUNK_KEY_SIZE), removal.unused_since);
+    if (rc == 0)
+        rc = record_remove_at(s, DB_CHUNKS, cursor, record_val(key, CHUNK_KEY_SIZE), value);
     if (rc == 0)
         count_blocks(s, size, 0, blocks);
     return rc;
 }
 
-int chunk_remove(struct store *s, uint64_t data, struct chunk_range *range, uint64_t slot,
-                 uint64_t *blocks)
+int chunk_remove(struct store *s, uint64_t data, struct chunk_range *range,
+                 struct chunk_removal removal, uint64_t *blocks)
 {
     /* Twice as many, so that the disk reads those of the next slot meanwhile. */
     prefetch_removal(s, s->txn, data, range->first, range->last, 2 * s->deletions_left);
@@ -481,7 +547,7 @@ int chunk_remove(struct store *s, uint64_t data, struct chunk_range *range, uint
         if (s->deletions_left == 0)
             break;
         s->deletions_left--;
-        rc = remove_at(s, &cursor, copy, &value, slot, blocks);
+        rc = remove_at(s, &cursor, copy, &value, removal, blocks);
         if (rc == 0)
             rc = record_cursor_peek(s, &cursor, DB_CHUNKS, &key, &value, MDB_NEXT);
     }

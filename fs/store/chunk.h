@@ -43,11 +43,14 @@ int chunk_next(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t *ind
 /* Bytes @offset.. of the file become @bytes, or zeroes if that is NULL (stored, not a hole). */
 int chunk_write(struct store *s, uint64_t data, uint64_t offset, const void *bytes, uint64_t size,
                 uint64_t *blocks);
-/* As chunk_write() of the first @size bytes of chunk @from_index of @from_data to the start of
- * chunk
- * @index, but without a copy of the bytes. 1: done; 0: these chunks cannot share them; -errno. */
-int chunk_share(struct store *s, uint64_t from_data, uint64_t from_index, uint64_t data,
-                uint64_t index, size_t size, uint64_t *blocks);
+struct chunk_source {
+    const struct store *store; /* the store itself, or a view of one of its snapshots */
+    uint64_t data, index;
+};
+/* As chunk_write() of the first @size bytes of @source to the start of chunk @index, but without a
+ * copy of the bytes. 1: done; 0: these chunks cannot share them; -errno. */
+int chunk_share(struct store *s, struct chunk_source source, uint64_t data, uint64_t index,
+                size_t size, uint64_t *blocks);
 /* By how much chunk_write() would grow the space (fs/store/space.h). */
 int chunk_growth(struct store *s, uint64_t data, uint64_t offset, uint64_t size, uint64_t *growth);
 struct chunk_range {
@@ -57,10 +60,17 @@ struct chunk_range {
  * the slot may delete, @left is what the caller must make stale. */
 int chunk_punch(struct store *s, uint64_t data, uint64_t offset, uint64_t end,
                 struct chunk_range *left, uint64_t *blocks);
-/* Remove from @range the chunks that were written before @slot, as many as the slot may still
- * delete or look at; @range becomes what was not looked at. */
-int chunk_remove(struct store *s, uint64_t data, struct chunk_range *range, uint64_t slot,
-                 uint64_t *blocks);
+/* By how much chunk_punch() would grow the space, because a snapshot keeps a chunk that it cuts. */
+int chunk_punch_growth(struct store *s, uint64_t data, uint64_t offset, uint64_t end,
+                       uint64_t *growth);
+struct chunk_removal {
+    uint64_t written_before; /* a slot; later chunks stay */
+    uint64_t unused_since;   /* the slot from which on no named file has had the chunks */
+};
+/* Remove chunks from @range, as many as the slot may still delete or look at; @range becomes what
+ * was not looked at. */
+int chunk_remove(struct store *s, uint64_t data, struct chunk_range *range,
+                 struct chunk_removal removal, uint64_t *blocks);
 
 /* The value's bytes have the hash it begins with. */
 bool chunk_is_sound(MDB_val value);

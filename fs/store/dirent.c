@@ -9,6 +9,7 @@
 #include "base/limits.h"
 #include "fs/store/space.h"
 #include "fs/store/records/record.h"
+#include "fs/store/versions.h"
 
 enum {
     KEY_SIZE_MAX = 8 + FILE_NAME_MAX,
@@ -152,14 +153,28 @@ int dirent_check_empty(const struct store *s, MDB_txn *txn, uint64_t parent)
     return rc == 0 && found ? -ENOTEMPTY : rc;
 }
 
+int dirent_add_growth(struct store *s, const struct dirent_name *n, uint64_t *growth)
+{
+    uint8_t key[KEY_SIZE_MAX];
+    return versions_add_growth(s, DB_DIRENTS, record_val(key, name_key(n, key)), growth);
+}
+
 int dirent_add(struct store *s, const struct dirent_name *n, uint64_t ino, uint32_t mode)
 {
     struct dirent d = {.ino = ino, .cookie = s->meta.next_cookie++, .mode = mode & S_IFMT};
     struct encoded e;
     encode(n, &d, &e);
     space_add(&s->meta, space_of_name(n->size));
-    int rc = record_insert(s, DB_DIRENTS, key_of(&e), value_of(&e));
+    int rc = versions_before_put(s, DB_DIRENTS, key_of(&e)); /* no snapshot has the cookie */
+    if (rc == 0)
+        rc = record_insert(s, DB_DIRENTS, key_of(&e), value_of(&e));
     return rc ? rc : record_insert(s, DB_COOKIES, cookie_key_of(&e), cookie_value_of(&e));
+}
+
+static int remove_record(struct store *s, enum db db, MDB_val key, MDB_val value)
+{
+    int rc = versions_before_remove(s, db, key);
+    return rc ? rc : record_remove(s, db, key, value);
 }
 
 int dirent_remove(struct store *s, const struct dirent_name *n, const struct dirent *d)
@@ -167,13 +182,16 @@ int dirent_remove(struct store *s, const struct dirent_name *n, const struct dir
     struct encoded e;
     encode(n, d, &e);
     space_subtract(&s->meta, space_of_name(n->size));
-    int rc = record_remove(s, DB_DIRENTS, key_of(&e), value_of(&e));
-    return rc ? rc : record_remove(s, DB_COOKIES, cookie_key_of(&e), cookie_value_of(&e));
+    int rc = remove_record(s, DB_DIRENTS, key_of(&e), value_of(&e));
+    return rc ? rc : remove_record(s, DB_COOKIES, cookie_key_of(&e), cookie_value_of(&e));
 }
 
 static int replace_cookie(struct store *s, const struct encoded *old, const struct encoded *new)
 {
     struct term term = record_term(DB_COOKIES, cookie_key_of(old), cookie_value_of(old));
+    int rc = versions_before_put(s, DB_COOKIES, cookie_key_of(new));
+    if (rc)
+        return rc;
     return record_replace(s, DB_COOKIES, cookie_key_of(new), cookie_value_of(new), false, &term,
                           true);
 }
@@ -187,7 +205,9 @@ int dirent_rename(struct store *s, const struct dirent_name *n, const struct dir
     encode(to, d, &new);
     space_add(&s->meta, space_of_name(to->size));
     space_subtract(&s->meta, space_of_name(n->size));
-    int rc = record_remove(s, DB_DIRENTS, key_of(&old), value_of(&old));
+    int rc = remove_record(s, DB_DIRENTS, key_of(&old), value_of(&old));
+    if (rc == 0)
+        rc = versions_before_put(s, DB_DIRENTS, key_of(&new));
     if (rc == 0)
         rc = record_insert(s, DB_DIRENTS, key_of(&new), value_of(&new));
     return rc ? rc : replace_cookie(s, &old, &new);
@@ -201,7 +221,9 @@ int dirent_replace(struct store *s, const struct dirent_name *n, const struct di
     encode(n, d, &old);
     encode(n, &replaced, &new);
     struct term term = record_term(DB_DIRENTS, key_of(&old), value_of(&old));
-    int rc = record_replace(s, DB_DIRENTS, key_of(&new), value_of(&new), false, &term, true);
+    int rc = versions_before_put(s, DB_DIRENTS, key_of(&new));
+    if (rc == 0)
+        rc = record_replace(s, DB_DIRENTS, key_of(&new), value_of(&new), false, &term, true);
     return rc ? rc : replace_cookie(s, &old, &new);
 }
 

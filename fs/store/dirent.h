@@ -34,6 +34,8 @@ int dirent_walk(const struct store *s, MDB_txn *txn, uint64_t parent, uint64_t c
                 void *context);
 
 /* In the batch; 0 or -errno. */
+/* Adds to *@growth what snapshots need when the name is added, removed or replaced. */
+int dirent_add_growth(struct store *s, const struct dirent_name *n, uint64_t *growth);
 int dirent_add(struct store *s, const struct dirent_name *n, uint64_t ino, uint32_t mode);
 /* @d is what dirent_get() gave. */
 int dirent_remove(struct store *s, const struct dirent_name *n, const struct dirent *d);

@@ -24,6 +24,7 @@
 #include "fs/store/inode.h"
 #include "fs/store/members.h"
 #include "fs/store/sessions.h"
+#include "fs/store/tree_snapshots.h"
 #include "fs/store/store.h"
 
 /* Addresses, not memory or disk: the map cannot grow while a checkpoint is pinned, and one always
@@ -299,6 +300,8 @@ static int load(struct store *s)
         rc = sessions_load(s);
     if (rc == 0)
         rc = claims_load(s);
+    if (rc == 0)
+        rc = tree_snapshots_load(s);
     if (rc == 0)
         rc = inode_cache_load(s);
     if (rc == 0)

@@ -8,6 +8,7 @@
 #include "base/cursor.h"
 #include "fs/store/records/record.h"
 #include "fs/store/space.h"
+#include "fs/store/versions.h"
 
 enum {
     INODE_VERSION = 1,
@@ -204,11 +205,23 @@ static void cache_mark_dirty(struct inode_cache *cache, struct cached *c)
         cache->dirty[cache->dirty_count++] = (uint16_t)(c - cache->cached);
 }
 
+/* The version is saved at the first change, not when the cache is written. Batches end at different
+ * slots on each host, but the space must be the same after every slot. */
+static int save_version(struct store *s, const struct cached *c)
+{
+    uint8_t key[8];
+    record_key_u64(key, c->inode.attr.ino);
+    bool is_first = c->is_stored && !c->dirty;
+    return is_first ? versions_before_put(s, DB_INODES, record_val(key, sizeof key)) : 0;
+}
+
 int inode_put(struct store *s, const struct inode *inode)
 {
     ASSERT(inode->attr.ino != 0);
     struct cached *c;
     int rc = cache_load(s, inode->attr.ino, &c);
+    if (rc == 0)
+        rc = save_version(s, c);
     if (rc && rc != -ENOENT)
         return rc;
     c->inode = *inode;
@@ -234,6 +247,8 @@ int inode_remove(struct store *s, uint64_t ino)
 {
     struct cached *c;
     int rc = cache_load(s, ino, &c);
+    if (rc == 0)
+        rc = save_version(s, c);
     if (rc)
         return rc;
     ASSERT(s->meta.inodes > 0);

@@ -9,6 +9,7 @@
 #include "fs/store/chunk.h"
 #include "fs/store/records/record.h"
 #include "fs/store/stale.h"
+#include "fs/store/tree_snapshots.h"
 #include "fs/store/xattr.h"
 
 enum {
@@ -22,7 +23,8 @@ enum {
 
 enum kind {
     HELD = 0,     /* ino -> who holds it */
-    GARBAGE = 1,  /* data id -> blocks of the chunks still there */
+    GARBAGE = 1,  /* data id -> blocks of the chunks still there; if a snapshot existed, also the
+                     slot from which on no named file has had them */
     RELEASED = 2, /* ino: nobody holds it; to be freed */
     ENDED = 3,    /* node -> slot at which its session ended, inode number from which on to look:
                      it holds nothing any more of what was an orphan then */
@@ -139,9 +141,19 @@ static int garbage_remove(struct store *s, enum kind kind, uint64_t number)
     return record_remove(s, DB_ORPHANS, key, value);
 }
 
+/* Removes the chunks of @data, which no named file has had since @slot. */
+static int remove_chunks(struct store *s, uint64_t data, uint64_t slot, uint64_t *blocks)
+{
+    struct chunk_range all = {0, CHUNK_INDEX_MAX};
+    struct chunk_removal removal = {.written_before = UINT64_MAX, .unused_since = slot};
+    return chunk_remove(s, data, &all, removal, blocks);
+}
+
 int orphan_shed_data(struct store *s, struct inode *inode, uint64_t new_id)
 {
-    int rc = garbage_put(s, GARBAGE, inode->data, &inode->attr.blocks, 1, true);
+    uint64_t numbers[] = {inode->attr.blocks, inode->attr.nlink ? s->meta.applied : inode->slot};
+    uint32_t count = s->snapshots->totals.newest ? 2 : 1;
+    int rc = garbage_put(s, GARBAGE, inode->data, numbers, count, true);
     if (rc)
         return rc;
     inode->data = new_id;
@@ -160,9 +172,8 @@ static uint64_t cost_of(const struct inode *inode)
 static int free_some(struct store *s, struct inode *inode, bool *is_done)
 {
     int rc = orphan_is_large(inode) ? orphan_shed_data(s, inode, s->meta.next_ino++) : 0;
-    struct chunk_range all = {0, CHUNK_INDEX_MAX};
     if (rc == 0 && inode->attr.blocks)
-        rc = chunk_remove(s, inode->data, &all, UINT64_MAX, &inode->attr.blocks);
+        rc = remove_chunks(s, inode->data, inode->slot, &inode->attr.blocks);
     if (rc == 0 && inode->xattr_count)
         rc = xattr_remove_some(s, inode);
     if (rc)
@@ -267,10 +278,10 @@ static int orphan_next(const struct store *s, MDB_txn *txn, enum kind kind, uint
     if (rc)
         return rc;
     const uint8_t *found = key.mv_data;
-    if (key.mv_size != KEY_SIZE)
-        return -EBADMSG;
     if (found[0] != kind)
         return -ENOENT;
+    if (key.mv_size != KEY_SIZE)
+        return -EBADMSG;
     *number = record_key_read_u64(found + 1);
     return 0;
 }
@@ -318,15 +329,15 @@ int orphan_forget_all(struct store *s, uint64_t node)
 
 static int reap_data(struct store *s, uint64_t number, MDB_val value)
 {
-    uint64_t blocks;
-    int rc = garbage_decode(value, &blocks, 1);
-    struct chunk_range all = {0, CHUNK_INDEX_MAX};
+    uint64_t numbers[2] = {0, 0}; /* blocks, slot */
+    uint32_t count = value.mv_size == NUMBERS_SIZE_MAX ? 2 : 1;
+    int rc = garbage_decode(value, numbers, count);
     if (rc == 0)
-        rc = chunk_remove(s, number, &all, UINT64_MAX, &blocks);
+        rc = remove_chunks(s, number, numbers[1], &numbers[0]);
     if (rc)
         return rc;
-    return blocks ? garbage_put(s, GARBAGE, number, &blocks, 1, false)
-                  : garbage_remove(s, GARBAGE, number);
+    return numbers[0] ? garbage_put(s, GARBAGE, number, numbers, count, false)
+                      : garbage_remove(s, GARBAGE, number);
 }
 
 static int reap_inode(struct store *s, uint64_t ino)
@@ -388,7 +399,8 @@ static int reap_stale(struct store *s)
         return stale_shrink(s, &t);
     }
     uint64_t before = inode.attr.blocks;
-    rc = chunk_remove(s, t.data, &t.range, t.slot, &inode.attr.blocks);
+    struct chunk_removal removal = {.written_before = t.slot, .unused_since = t.slot};
+    rc = chunk_remove(s, t.data, &t.range, removal, &inode.attr.blocks);
     if (rc == 0 && inode.attr.blocks != before)
         rc = inode_put(s, &inode);
     return rc ? rc : stale_shrink(s, &t);

@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "base/cursor.h"
 #include "fs/store/records/record.h"
+#include "fs/store/versions.h"
 
 enum {
     STALE_VERSION = 1,
@@ -28,8 +29,9 @@ static int stale_put(struct store *s, const struct stale *t)
     write_u64(&w, t->range.first);
     write_u64(&w, t->range.last);
     ASSERT(!w.failed);
-    return record_put(s, DB_STALE, stale_key(key, t->data, t->slot),
-                      record_val(value, sizeof value));
+    MDB_val at = stale_key(key, t->data, t->slot);
+    int rc = versions_before_put(s, DB_STALE, at);
+    return rc ? rc : record_put(s, DB_STALE, at, record_val(value, sizeof value));
 }
 
 static int stale_decode(MDB_val key, MDB_val value, struct stale *t)
@@ -51,7 +53,9 @@ static int stale_remove(struct store *s, const struct stale *t)
 {
     uint8_t bytes[KEY_SIZE];
     MDB_val key = stale_key(bytes, t->data, t->slot), value;
-    int rc = record_get(s, s->txn, DB_STALE, key, &value);
+    int rc = versions_before_remove(s, DB_STALE, key);
+    if (rc == 0)
+        rc = record_get(s, s->txn, DB_STALE, key, &value);
     if (rc)
         return rc;
     ASSERT(s->meta.garbage > 0);
@@ -87,7 +91,7 @@ static int stale_walk(const struct store *s, MDB_txn *txn, uint64_t data, uint64
 
 static bool is_empty(const struct store *s, MDB_txn *txn)
 {
-    return record_count(s, txn, DB_STALE) == 0;
+    return !s->past && record_count(s, txn, DB_STALE) == 0;
 }
 
 static int covers(void *context, const struct stale *t)

@@ -14,6 +14,7 @@
 #include "fs/store/checkpoint.h"
 #include "fs/store/chunk.h"
 #include "fs/store/claims.h"
+#include "fs/store/tree_snapshots.h"
 #include "fs/store/records/damage.h"
 #include "fs/store/records/journal.h"
 #include "fs/store/dirent.h"
@@ -195,6 +196,7 @@ struct store *store_new(const char *state_dir)
     s->state_dir = strdup(state_dir);
     s->sessions = calloc(1, sizeof *s->sessions);
     s->claims = calloc(1, sizeof *s->claims);
+    s->snapshots = calloc(1, sizeof *s->snapshots);
     s->inodes = inode_cache_new();
     s->scratch = chunk_scratch_new();
     s->locks = locks_scratch_new();
@@ -203,8 +205,8 @@ struct store *store_new(const char *state_dir)
     s->journal = calloc(1, sizeof *s->journal);
     s->prefetch = prefetch_new();
     s->deletions_max = SLOT_DELETIONS_MAX;
-    if (s->state_dir && s->sessions && s->claims && s->inodes && s->scratch && s->locks &&
-        s->exports && s->damage && s->journal && s->prefetch)
+    if (s->state_dir && s->sessions && s->claims && s->snapshots && s->inodes && s->scratch &&
+        s->locks && s->exports && s->damage && s->journal && s->prefetch)
         return s;
     store_close(s);
     return NULL;
@@ -282,6 +284,7 @@ void store_close(struct store *s)
     prefetch_free(s->prefetch);
     free(s->sessions);
     free(s->claims);
+    free(s->snapshots);
     free(s->state_dir);
     pthread_mutex_destroy(&s->lock);
     pthread_rwlock_destroy(&s->swap);

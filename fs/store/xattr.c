@@ -7,6 +7,7 @@
 #include "base/limits.h"
 #include "fs/store/records/record.h"
 #include "fs/store/space.h"
+#include "fs/store/versions.h"
 
 enum { KEY_SIZE_MAX = 8 + XATTR_NAME_SIZE_MAX };
 
@@ -59,12 +60,21 @@ int xattr_walk(const struct store *s, MDB_txn *txn, uint64_t ino,
     return rc == -ENOENT ? 0 : rc;
 }
 
+int xattr_add_growth(struct store *s, uint64_t ino, const char *name, size_t name_size,
+                     uint64_t *growth)
+{
+    uint8_t key[KEY_SIZE_MAX];
+    return versions_add_growth(s, DB_XATTRS, xattr_key(key, ino, name, name_size), growth);
+}
+
 int xattr_set(struct store *s, struct inode *inode, const char *name, size_t name_size,
               MDB_val value)
 {
     uint8_t bytes[KEY_SIZE_MAX];
     MDB_val key = xattr_key(bytes, inode->attr.ino, name, name_size), old;
-    int rc = record_get(s, s->txn, DB_XATTRS, key, &old);
+    int rc = versions_before_put(s, DB_XATTRS, key);
+    if (rc == 0)
+        rc = record_get(s, s->txn, DB_XATTRS, key, &old);
     if (rc && rc != -ENOENT)
         return rc;
     if (rc == 0) {
@@ -82,7 +92,12 @@ int xattr_remove(struct store *s, struct inode *inode, const char *name, size_t 
 {
     uint8_t bytes[KEY_SIZE_MAX];
     MDB_val key = xattr_key(bytes, inode->attr.ino, name, name_size), old;
-    int rc = record_get(s, s->txn, DB_XATTRS, key, &old);
+    struct record exists;
+    int rc = record_peek(s, s->txn, DB_XATTRS, key, &exists);
+    if (rc == 0)
+        rc = versions_before_remove(s, DB_XATTRS, key);
+    if (rc == 0)
+        rc = record_get(s, s->txn, DB_XATTRS, key, &old);
     if (rc)
         return rc;
     ASSERT(inode->xattr_count > 0);
@@ -103,7 +118,7 @@ int xattr_remove_some(struct store *s, struct inode *inode)
     struct record value;
     rc = record_cursor_peek(s, &cursor, DB_XATTRS, &key, &value, MDB_SET_RANGE);
     while (rc == 0 && inode->xattr_count > 0 && s->deletions_left > 0) {
-        if (record_key_read_u64(key.mv_data) != inode->attr.ino) {
+        if (record_key_read_u64(key.mv_data) != inode->attr.ino || key.mv_size > sizeof start) {
             rc = -EBADMSG; /* the count says that there are more */
             break;
         }
@@ -111,7 +126,11 @@ int xattr_remove_some(struct store *s, struct inode *inode)
         inode->xattr_count--;
         inode->xattr_bytes -= (uint32_t)(key.mv_size - 8 + value.size);
         space_subtract(&s->meta, space_of_xattr(key.mv_size - 8, value.size));
-        rc = record_remove_at(s, DB_XATTRS, &cursor, key, &value);
+        memcpy(start, key.mv_data, key.mv_size);
+        key.mv_data = start;
+        rc = versions_before_remove(s, DB_XATTRS, key);
+        if (rc == 0)
+            rc = record_remove_at(s, DB_XATTRS, &cursor, key, &value);
         if (rc == 0)
             rc = record_cursor_peek(s, &cursor, DB_XATTRS, &key, &value, MDB_NEXT);
     }

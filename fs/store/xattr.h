@@ -15,6 +15,9 @@ int xattr_get(const struct store *s, MDB_txn *txn, uint64_t ino, const char *nam
 int xattr_walk(const struct store *s, MDB_txn *txn, uint64_t ino,
                int (*each)(void *context, const char *name, size_t size), void *context);
 
+/* In the batch: adds to *@growth what snapshots need when the attribute changes. */
+int xattr_add_growth(struct store *s, uint64_t ino, const char *name, size_t name_size,
+                     uint64_t *growth);
 /* In the batch; the counts in @inode follow, the caller puts it. 0 or -errno. */
 int xattr_set(struct store *s, struct inode *inode, const char *name, size_t name_size,
               MDB_val value);

@@ -257,6 +257,12 @@ struct fs_command fs_history_next(struct fs_history *h)
     case FS_WORK_AHEAD:
     case FS_RECORD_LOSS:
     case FS_ACKNOWLEDGE_LOSSES:
+    case FS_SNAPSHOT:
+    case FS_SNAPSHOT_DELETE:
+    case FS_SNAPSHOT_KEEP:
+    case FS_SNAPSHOT_SCHEDULE:
+    case FS_SNAPSHOT_ACCESS:
+    case FS_SNAPSHOT_COPY:
     case FS_CLAIM: /* tests/model/fs_apply.c makes these */
     case FS_AHEAD:
     case FS_YIELD:

@@ -175,7 +175,8 @@ void rights_attach(fuse_req_t fuse, struct fs_command *c)
     const uint32_t owner_only = FS_SET_MODE | FS_SET_UID | FS_SET_GID | FS_SET_ATIME | FS_SET_MTIME;
     bool is_chown = c->set & (FS_SET_UID | FS_SET_GID);
     bool clears_suid = is_chown || (c->set & FS_SET_KILL_PRIV) ||
-                       ((c->op == FS_WRITE || c->op == FS_COPY) && (c->flags & FS_WRITE_KILL_PRIV));
+                       ((c->op == FS_WRITE || c->op == FS_COPY || c->op == FS_SNAPSHOT_COPY) &&
+                        (c->flags & FS_WRITE_KILL_PRIV));
     c->uid = fuse_req_ctx(fuse)->uid;
     c->gid = fuse_req_ctx(fuse)->gid;
     if (c->op == FS_FALLOCATE) { /* apply clears suid for any uid but 0 */

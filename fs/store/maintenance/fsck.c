@@ -18,6 +18,7 @@
 #include "fs/store/checkpoint.h"
 #include "fs/store/chunk.h"
 #include "fs/store/claims.h"
+#include "fs/store/tree_snapshots.h"
 #include "fs/store/records/sums.h"
 #include "fs/store/digest.h"
 #include "fs/store/dirent.h"
@@ -255,6 +256,8 @@ static void on_chunk(struct check *k, MDB_val key, MDB_val value)
         say(k, "file data %" PRIu64 " is corrupt in chunk %" PRIu64,
             record_key_read_u64(key.mv_data),
             record_key_read_u64((const uint8_t *)key.mv_data + 8));
+    if (record_key_read_u64(key.mv_data) == SAVED_CHUNKS_ID)
+        return;
     size_t size = value.mv_size - CHUNK_HEAD_SIZE;
     uint64_t blocks = (size + BLOCK_BYTES - 1) / BLOCK_BYTES * (BLOCK_BYTES / 512);
     data_of(k, record_key_read_u64(key.mv_data))->blocks += blocks;
@@ -278,6 +281,13 @@ static void on_xattr(struct check *k, MDB_val key, MDB_val value)
 static void on_orphan(struct check *k, MDB_val key, MDB_val value)
 {
     const uint8_t *kind = key.mv_data;
+    struct tree_snapshot_totals totals;
+    if (kind[0] == HISTORY_TOTALS && tree_snapshots_read(k->s, k->txn, &totals) == 0) {
+        k->space += totals.held + totals.reserve;
+        k->garbage += totals.deleted;
+    }
+    if (kind[0] >= HISTORY_TOTALS)
+        return;
     if (key.mv_size != 9) {
         say(k, "an orphan record cannot be decoded");
         return;
@@ -285,7 +295,7 @@ static void on_orphan(struct check *k, MDB_val key, MDB_val value)
     k->garbage += kind[0] != 0;
     if (kind[0] == 0 && !find_inode(k, record_key_read_u64(kind + 1)))
         say(k, "orphan inode %" PRIu64 " does not exist", record_key_read_u64(kind + 1));
-    if (kind[0] == 1 && value.mv_size == 9) {
+    if (kind[0] == 1 && value.mv_size >= 9) {
         struct cursor c = cursor_of(value.mv_data, value.mv_size);
         (void)cursor_u8(&c);
         struct data *d = data_of(k, record_key_read_u64(kind + 1));

@@ -353,6 +353,7 @@ static void exchange(struct store *s, struct store *next)
     EXCHANGE(s->pinned, next->pinned);
     EXCHANGE(s->sessions, next->sessions);
     EXCHANGE(s->claims, next->claims);
+    EXCHANGE(s->snapshots, next->snapshots);
     s->claimed_through = atomic_load(&next->claimed_through);
     EXCHANGE(s->inodes, next->inodes);
     EXCHANGE(s->scratch, next->scratch);

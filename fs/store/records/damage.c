@@ -66,7 +66,7 @@ void damage_describe(enum db db, MDB_val key, char text[DAMAGE_TEXT_SIZE])
         [DB_COOKIES] = "an entry (by cookie) of directory",
         [DB_CHUNKS] = "file data",
         [DB_XATTRS] = "an extended attribute of inode",
-        [DB_ORPHANS] = "an orphan record",
+        [DB_ORPHANS] = "a record of orphans or snapshots",
         [DB_SESSIONS] = "the session of node",
         [DB_STALE] = "a truncation record of data",
         [DB_LOCKS] = "the locks of inode",

@@ -11,6 +11,7 @@
 #ifndef FS_OVERLAY_H
 #define FS_OVERLAY_H
 
+#include "fs/store/records/past.h"
 #include "fs/store/records/record.h"
 
 struct overlay {
@@ -25,6 +26,8 @@ struct overlay {
 /* Returns the store that has the bodies and the map for @s, and sets *@txn to its transaction. */
 static inline const struct store *overlay_base(const struct store *s, MDB_txn **txn)
 {
+    if (s->past)
+        return s->past->live;
     if (!s->over)
         return s;
     *txn = s->over->lower->txn;

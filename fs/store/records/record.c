@@ -180,12 +180,16 @@ static int find(const struct store *s, MDB_txn *txn, enum db db, MDB_val key, MD
 
 int record_get(const struct store *s, MDB_txn *txn, enum db db, MDB_val key, MDB_val *value)
 {
+    if (s->past)
+        return past_get(s->past, txn, db, key, value);
     int rc = find(s, txn, db, key, value);
     return rc ? rc : read_value(s, txn, db, key, value);
 }
 
 int record_peek(const struct store *s, MDB_txn *txn, enum db db, MDB_val key, struct record *r)
 {
+    if (s->past)
+        return past_peek(s->past, txn, db, key, r);
     MDB_val stored;
     int rc = find(s, txn, db, key, &stored);
     return rc ? rc : decode(s, db, key, stored, r);
@@ -205,8 +209,9 @@ int record_cursor_open(const struct store *s, MDB_txn *txn, enum db db, struct r
     c->lower = NULL;
     c->is_placed = false;
     int rc = mdb_cursor_open(txn, s->dbis[db], &c->own);
-    if (rc == 0 && s->over) {
-        rc = mdb_cursor_open(s->over->lower->txn, s->over->lower->s->dbis[db], &c->lower);
+    if (rc == 0 && (s->over || s->past)) {
+        rc = s->past ? mdb_cursor_open(txn, s->dbis[DB_HISTORY], &c->lower)
+                     : mdb_cursor_open(s->over->lower->txn, s->over->lower->s->dbis[db], &c->lower);
         if (rc)
             mdb_cursor_close(c->own);
     }
@@ -231,6 +236,11 @@ static int move(const struct store *s, struct record_cursor *c, enum db db, MDB_
 int record_cursor_get(const struct store *s, struct record_cursor *c, enum db db, MDB_val *key,
                       MDB_val *value, MDB_cursor_op op)
 {
+    if (s->past) {
+        struct record r;
+        int rc = past_cursor_peek(s->past, c, db, key, &r, op);
+        return rc ? rc : past_get(s->past, mdb_cursor_txn(c->own), db, *key, value);
+    }
     int rc = move(s, c, db, key, value, op);
     return rc ? rc : read_value(s, mdb_cursor_txn(c->own), db_of(db, *key), *key, value);
 }
@@ -238,6 +248,8 @@ int record_cursor_get(const struct store *s, struct record_cursor *c, enum db db
 int record_cursor_peek(const struct store *s, struct record_cursor *c, enum db db, MDB_val *key,
                        struct record *r, MDB_cursor_op op)
 {
+    if (s->past)
+        return past_cursor_peek(s->past, c, db, key, r, op);
     MDB_val stored;
     int rc = move(s, c, db, key, &stored, op);
     return rc ? rc : decode(s, db_of(db, *key), *key, stored, r);

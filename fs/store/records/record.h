@@ -45,8 +45,9 @@ struct record {
 /* A place among the records of a database. */
 struct record_cursor {
     MDB_cursor *own;
-    /* Where they lie over another store's (fs/store/records/overlay.h): its cursor, and the place, which is
-     * also what is given as the key. */
+    /* Where they lie over another store's (fs/store/records/overlay.h): its cursor, and the place,
+     * which is also what is given as the key. In a view of a snapshot, `lower` is among the
+     * versions. */
     MDB_cursor *lower;
     bool is_placed;
     uint16_t key_size;

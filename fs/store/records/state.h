@@ -26,7 +26,10 @@ enum db {
     DB_SESSIONS = 7,
     DB_STALE = 8,
     DB_LOCKS = 9,
-    DB_COUNT
+    DB_COUNT,
+    /* Shares the tree of the orphans, whose keys begin with other bytes (fs/store/records/past.h).
+     * So all feature levels have the same trees, and whatever handles records covers snapshots. */
+    DB_HISTORY = DB_ORPHANS,
 };
 
 enum { SESSION_KEY_SIZE = 8 }; /* no key of DB_META has this size */
@@ -52,7 +55,9 @@ struct claims;
 struct frozen;
 struct journal;
 struct overlay;
+struct past;
 struct prefetch;
+struct tree_snapshots;
 
 /* Copies of an environment that are being written (store_export). */
 struct exports {
@@ -75,6 +80,7 @@ struct store {
     struct exports *exports; /* of env; under `lock` */
 
     struct overlay *over; /* its records lie over another store's; NULL: they are all */
+    const struct past *past; /* it is a view of a snapshot in another store; NULL: it is not */
 
     MDB_txn *txn;            /* the open batch, or NULL */
     struct meta meta;        /* as of the last applied command */
@@ -87,6 +93,7 @@ struct store {
     struct journal *journal;
     struct session_table *sessions;
     struct claims *claims;
+    struct tree_snapshots *snapshots;
     _Atomic uint64_t claimed_through; /* no snapshot above this slot has a term that goes on */
     struct membership membership; /* as of the last applied command */
     bool membership_changed;      /* `membership` is not `published` yet */

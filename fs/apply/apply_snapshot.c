@@ -1,0 +1,135 @@
+/* fs/apply/apply_snapshot.c: the commands that create and delete snapshots, and set their rules.
+ *
+ * FS_SNAPSHOT recalls no claim. A write-behind call returns only when its slot and all earlier ones
+ * are fixed, so a command that is submitted afterwards gets a later slot. */
+#include <errno.h>
+#include <string.h>
+
+#include "fs/apply/apply.h"
+#include "fs/store/space.h"
+#include "fs/store/versions.h"
+
+/* ENOENT: there is none. */
+static int find(struct apply *a, struct tree_snapshot *t)
+{
+    int rc = tree_snapshots_flush(a->s);
+    if (rc == 0)
+        rc = tree_snapshot_by_name(a->s, a->s->txn, a->c->name, a->c->name_size, t);
+    return rc == -ENOENT ? ENOENT : rc;
+}
+
+/* Counts the snapshots of @rule. Unless @keep is UINT64_MAX, deletes all but the newest @keep. */
+static int apply_retention(struct store *s, enum tree_snapshot_rule rule, uint64_t keep,
+                           uint64_t *count)
+{
+    struct tree_snapshot t = {.watermark.slot = UINT64_MAX};
+    int rc = 0;
+    *count = 0;
+    while (rc == 0 && (rc = tree_snapshot_before(s, s->txn, tree_snapshot_slot(&t), &t)) == 0)
+        if (t.rule == rule && ++*count > keep)
+            rc = tree_snapshot_delete(s, &t);
+    return rc == -ENOENT ? 0 : rc;
+}
+
+/* A scheduled snapshot that replaces an older one fits into a full table. */
+static int check_count(struct apply *a, enum tree_snapshot_rule rule)
+{
+    const struct tree_snapshot_totals *totals = &a->s->snapshots->totals;
+    if (totals->count < TREE_SNAPSHOTS_MAX)
+        return 0;
+    if (rule == TREE_SNAPSHOT_MANUAL)
+        return EOVERFLOW;
+    uint64_t count;
+    int rc = apply_retention(a->s, rule, UINT64_MAX, &count);
+    return rc == 0 && count < totals->keep[rule] ? EOVERFLOW : rc;
+}
+
+static int check_snapshot(struct apply *a, uint64_t reserve)
+{
+    const struct tree_snapshot_totals *totals = &a->s->snapshots->totals;
+    const struct fs_command *c = a->c;
+    if (c->flags >= TREE_SNAPSHOT_RULES || !tree_snapshot_is_name(c->name, c->name_size))
+        return EINVAL;
+    enum tree_snapshot_rule rule = (enum tree_snapshot_rule)c->flags;
+    if (rule != TREE_SNAPSHOT_MANUAL &&
+        (totals->keep[rule] == 0 || totals->period[rule] == c->number))
+        return EALREADY;
+    struct tree_snapshot t;
+    int rc = find(a, &t);
+    if (rc != ENOENT)
+        return rc ? rc : EEXIST;
+    rc = check_count(a, rule);
+    if (rc)
+        return rc;
+    return space_check(&a->s->meta, reserve > totals->reserve ? reserve - totals->reserve : 0);
+}
+
+int apply_snapshot(struct apply *a)
+{
+    struct store *s = a->s;
+    uint64_t reserve = versions_reserve_needed(s), count;
+    int rc = check_snapshot(a, reserve);
+    if (rc)
+        return rc;
+    struct tree_snapshot t = {.time_ns = a->time_ns, .rule = (enum tree_snapshot_rule)a->c->flags};
+    memcpy(t.name, a->c->name, a->c->name_size);
+    if (t.rule != TREE_SNAPSHOT_MANUAL) {
+        s->snapshots->totals.period[t.rule] = a->c->number;
+        rc = apply_retention(s, t.rule, s->snapshots->totals.keep[t.rule] - 1, &count);
+    }
+    if (rc == 0) /* versions are made from stored records */
+        rc = inode_flush(s);
+    if (rc == 0)
+        rc = tree_snapshot_add(s, &t);
+    versions_set_reserve(s, reserve);
+    a->outcome->offset = a->slot;
+    return rc;
+}
+
+int apply_snapshot_delete(struct apply *a)
+{
+    struct tree_snapshot t;
+    int rc = find(a, &t);
+    if (rc == 0)
+        rc = tree_snapshot_delete(a->s, &t);
+    if (rc == 0 && a->s->snapshots->totals.count == 0)
+        versions_set_reserve(a->s, 0);
+    return rc;
+}
+
+int apply_snapshot_keep(struct apply *a)
+{
+    struct tree_snapshot t;
+    int rc = find(a, &t);
+    if (rc)
+        return rc;
+    t.rule = TREE_SNAPSHOT_MANUAL;
+    return tree_snapshot_put(a->s, &t);
+}
+
+int apply_snapshot_schedule(struct apply *a)
+{
+    struct cursor counts = cursor_of(a->c->data, a->c->data_size);
+    uint64_t keep[TREE_SNAPSHOT_RULES] = {0}, sum = 0;
+    for (int rule = TREE_SNAPSHOT_MANUAL + 1; rule < TREE_SNAPSHOT_RULES; rule++) {
+        keep[rule] = cursor_u16(&counts);
+        sum += keep[rule];
+    }
+    if (!cursor_done(&counts))
+        return EINVAL;
+    if (sum > TREE_SNAPSHOTS_MAX)
+        return EOVERFLOW;
+    memcpy(a->s->snapshots->totals.keep, keep, sizeof keep);
+    a->s->snapshots->is_changed = true;
+    return 0;
+}
+
+int apply_snapshot_access(struct apply *a)
+{
+    if (a->c->flags > TREE_SNAPSHOT_ALL)
+        return EINVAL;
+    a->s->snapshots->totals.access = a->c->flags;
+    a->s->snapshots->totals.group = a->c->flags == TREE_SNAPSHOT_GROUP ? a->c->number : 0;
+    a->s->snapshots->is_changed = true;
+    return 0;
+}

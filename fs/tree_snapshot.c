@@ -1,0 +1,19 @@
+#include "fs/tree_snapshot.h"
+
+#include <string.h>
+
+/* Unlike isalnum(), this does not depend on the locale. */
+static bool is_alphanumeric(char c)
+{
+    return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9');
+}
+
+bool tree_snapshot_is_name(const char *name, size_t size)
+{
+    if (size == 0 || size > TREE_SNAPSHOT_NAME_MAX || !is_alphanumeric(name[0]))
+        return false;
+    for (size_t i = 1; i < size; i++)
+        if (!is_alphanumeric(name[i]) && !(name[i] && strchr(TREE_SNAPSHOT_PUNCTUATION, name[i])))
+            return false;
+    return true;
+}

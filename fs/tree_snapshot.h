@@ -1,0 +1,36 @@
+/* fs/tree_snapshot.h: the names, rules and limits of snapshots, the read-only copies of the whole
+ * directory tree that users create. Pure. */
+#ifndef FS_TREE_SNAPSHOT_H
+#define FS_TREE_SNAPSHOT_H
+
+#include <stdbool.h>
+#include <stddef.h>
+
+enum {
+    TREE_SNAPSHOTS_MAX = 1024,
+    TREE_SNAPSHOT_NAME_MAX = 100, /* bytes */
+    TREE_SNAPSHOT_TAG_BITS = 14,  /* a tag identifies a snapshot in FUSE node IDs */
+};
+
+/* The rule of the schedule that created a snapshot and will delete it. The numbers are stored. */
+enum tree_snapshot_rule {
+    TREE_SNAPSHOT_MANUAL = 0, /* none */
+    TREE_SNAPSHOT_HOURLY = 1,
+    TREE_SNAPSHOT_DAILY = 2,
+    TREE_SNAPSHOT_WEEKLY = 3,
+    TREE_SNAPSHOT_MONTHLY = 4,
+    TREE_SNAPSHOT_RULES
+};
+
+/* Who may browse snapshots besides root. The numbers are stored. */
+enum tree_snapshot_access {
+    TREE_SNAPSHOT_ROOT = 0,
+    TREE_SNAPSHOT_GROUP = 1,
+    TREE_SNAPSHOT_ALL = 2,
+};
+
+/* A name begins with an ASCII letter or digit, and may also contain these characters. */
+#define TREE_SNAPSHOT_PUNCTUATION "._:+@-"
+bool tree_snapshot_is_name(const char *name, size_t size);
+
+#endif
