@@ -102,6 +102,12 @@ static const struct fs_command samples[] = {
     {.op = FS_WORK_AHEAD, .flags = FS_WORK_ON | FS_WORK_UNLESS_DECIDED},
     {.op = FS_RECORD_LOSS, .name = "n1", .name_size = 2, .term = 3, .offset = 5, .number = 4},
     {.op = FS_ACKNOWLEDGE_LOSSES, .slot = 77},
+    {.op = FS_SNAPSHOT, .name = "s", .name_size = 1, .flags = 2, .number = 4},
+    {.op = FS_SNAPSHOT_DELETE, .name = "s", .name_size = 1},
+    {.op = FS_SNAPSHOT_KEEP, .name = "s", .name_size = 1},
+    {.op = FS_SNAPSHOT_SCHEDULE, .data = "\x18\0\7\0\4\0\0", .data_size = 8},
+    {.op = FS_SNAPSHOT_ACCESS, .flags = 1, .number = 50},
+    {.op = FS_SNAPSHOT_COPY, .ino = 9, .offset = 1, .size = 2, .from_ino = 8, .slot = 77},
 };
 
 /* The same commands as hexadecimal bytes, which stored logs and members of other versions have. */
@@ -164,6 +170,13 @@ static const char *const encoded[ARRAY_COUNT(samples)] = {
     "0130e80300006400000003000000",
     "0131e803000064000000030000000000000002006e3105000000000000000400000000000000",
     "0132e8030000640000004d00000000000000",
+    "0133e803000064000000010073020000000400000000000000",
+    "0134e803000064000000010073",
+    "0135e803000064000000010073",
+    "0136e803000064000000080000001800070004000000",
+    "0137e803000064000000010000003200000000000000",
+    "0138e80300006400000009000000000000000000000001000000000000000200000000000000080000000000000000"
+    "000000000000004d00000000000000",
 };
 
 static size_t encode_sample(size_t i)
