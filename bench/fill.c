@@ -1,5 +1,5 @@
 /* bench/fill.c: adds many files to the store of a stopped host, or deletes half of them, by calling
- * fs/apply directly. This is much faster than a mount, and is meant for bench/scale.
+ * fs/apply directly. This is much faster than a mount, and is meant for benchmarks.
  *
  *   fill STATE small|empty|thin COUNT
  *
