@@ -37,6 +37,7 @@ static int parse_line(char *line, struct mountinfo *out)
     char *source = strtok_r(NULL, " \n", &save);
     if (!type || !source || sscanf(fields[2], "%u:%u", &out->major, &out->minor) != 2)
         return -EBADMSG;
+    unescape(fields[3], out->root, sizeof(out->root));
     unescape(fields[4], out->dir, sizeof(out->dir));
     unescape(type, out->type, sizeof(out->type));
     unescape(source, out->source, sizeof(out->source));

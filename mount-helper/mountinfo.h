@@ -14,6 +14,7 @@ struct mountinfo {
     unsigned major, minor;
     char dir[PATH_MAX];
     bool is_whole;     /* not a bind mount of a subdirectory */
+    char root[PATH_MAX]; /* that subdirectory, from the root of the filesystem */
     char options[512]; /* of the mount, then of the filesystem */
     char type[64];
     char source[PATH_MAX]; /* a paxfs mount: its state directory, if its user says the truth */

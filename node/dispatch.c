@@ -179,6 +179,7 @@ static void on_status_tick(uv_timer_t *handle)
         {mounts_tick, PART(host), WITH_CORE},
         {recent_tick, PART(recent), TILL_CLOSING},
         {events_tick, PART(events), TILL_CLOSING},
+        {watchers_tick, PART(watchers), TILL_CLOSING},
     };
     run(handle->data, ticks, ARRAY_COUNT(ticks));
 }
@@ -374,6 +375,10 @@ void dispatch_request(void *node, struct admin_request *r, const char *method,
     }
     if (strcmp(method, "backup") == 0) {
         backups_on_request(&n->backups, r, fd);
+        return;
+    }
+    if (strcmp(method, "watch") == 0) {
+        watchers_on_request(&n->watchers, r, params, fd);
         return;
     }
     if (fd >= 0)

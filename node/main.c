@@ -265,6 +265,7 @@ static int serve(struct node *n, const struct options *o)
     clients_deinit(&h->clients);
     if (!atomic_load(&h->failure)) /* on a broken disk a checkpoint may never end */
         store_close(h->store);
+    watch_log_close(h->watch_log);
     inode_refs_free(h->mount.inodes);
     uv_loop_close(&h->loop);
     remove_pid_file(pid_file);

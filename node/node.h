@@ -49,6 +49,7 @@
 #include "node/writebehind/recalls.h"
 #include "node/upkeep/pending_space.h"
 #include "node/upkeep/repair.h"
+#include "node/watch/watchers.h"
 
 #define TICK_MS   10
 #define STATUS_MS 500
@@ -120,6 +121,7 @@ struct node {
     struct events events;
     struct reports reports;
     struct traces traces;
+    struct watchers watchers;
 
     struct forgets forgets;
     struct atimes atimes;

@@ -141,6 +141,8 @@ static int recover(struct node *n, struct wal *wal, char *error, size_t error_si
     int rc = refuse_mismatch(n, error, error_size);
     if (rc < 0)
         return rc;
+    if (h->watch_log)
+        store_set_event_sink(h->store, watch_log_sink(h->watch_log));
     rc = install_note_apply(h->state_dir, h->store, wal);
     if (rc == 0 && !recovery_is_blank(n))
         rc = replay_decided(n, wal);
@@ -347,6 +349,9 @@ int recovery_open(struct node *n, char *error, size_t error_size)
         snprintf(error, error_size, "cannot get the free space of the disk: %s", strerror(-rc));
         return rc;
     }
+    h->watch_log = watch_log_open(h->state_dir, h->config.cluster_id, h->room.shares.watch);
+    if (!h->watch_log)
+        return -ENOMEM;
     /* -EBADMSG means damage that a snapshot cannot repair, so this host rejoins empty under a new
      * node ID. If the disk damages the new state too, the daemon gives up. */
     struct wal *wal = NULL;

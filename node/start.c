@@ -329,6 +329,8 @@ int node_open(struct node *n, char *error, size_t error_size)
     h->checkpointed_told =
         h->keeps_damaged ? store_checkpoint_slot(h->state_dir) : store_checkpointed(h->store);
     losses_open(&n->losses, h);
+    n->watchers = (struct watchers){
+        .log = h->watch_log, .store = h->store, .cluster_id = h->config.cluster_id};
     rc = open_threads(n, error, error_size);
     if (rc == 0)
         rc = open_edges(n, error, error_size);

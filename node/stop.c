@@ -53,6 +53,7 @@ static void finish(struct node *n)
     wal_thread_commit(h->wal_thread); /* also the votes whose sync is delayed */
     reads_stop(&h->reads, -EIO);
     catch_up_drain(&n->catch_ups);
+    watchers_stop(&n->watchers);
     backups_stop(&n->backups);
     compactions_stop(&n->compactions);
     page_check_stop(&n->page_check);

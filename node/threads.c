@@ -307,6 +307,7 @@ static void on_progress(void *context)
 static void on_paused(void *context)
 {
     struct node *n = context;
+    watch_log_flush(n->host.watch_log); /* a compaction writes a checkpoint of its own */
     atomic_store(&n->host.store_is_quiet, true);
     host_wake(&n->host);
 }
@@ -329,9 +330,12 @@ static void on_durable(void *context, uint64_t number)
     waker_stand_in(&n->host.waker, send_durable);
 }
 
+/* Precedes each checkpoint. No restart will produce the change events up to it again. */
 static bool wait_durable(void *context, uint64_t number)
 {
-    struct durability *d = &((struct node *)context)->durable;
+    struct node *n = context;
+    struct durability *d = &n->durable;
+    watch_log_flush(n->host.watch_log);
     pthread_mutex_lock(&d->lock);
     while (atomic_load(&d->through) < number && !d->has_failed)
         pthread_cond_wait(&d->moved, &d->lock);

@@ -19,7 +19,7 @@ _paxfs() {
         case $COMP_CWORD:${COMP_WORDS[1]} in
         1:*)
             words='init join member keys mount umount start stop restart config leader upgrade ahead compact status verify top locks ps
-                trace fsck doctor debug bench
+                trace watch fsck doctor debug bench
                 backup restore recover dev --help --version'
             ;;
         2:member) words='ls add remove replace promote set-addr' ;;
@@ -48,6 +48,7 @@ _paxfs() {
         *:status) words='--state --json --watch' ;;
         *:top) words='--state --interval --once --json' ;;
         *:trace) words='--last --json --state' ;;
+        *:watch) words='--since --json' ;;
         *:ahead | *:verify | *:ps | *:doctor) words='--state --json' ;;
         *:locks) words='--state --json --break' ;;
         *:bench) words='--seconds --json' ;;

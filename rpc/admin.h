@@ -97,6 +97,7 @@ void pack_key_u64(struct buffer *b, const char *key, uint64_t value);
 void pack_key_text(struct buffer *b, const char *key, const char *value);
 /* Names may have any bytes: what is no printable UTF-8, and a backslash, as \\xNN. */
 void pack_key_name(struct buffer *b, const char *key, const char *name);
+void pack_name(struct buffer *b, const char *name);
 void pack_key_bool(struct buffer *b, const char *key, bool value);
 void pack_key_hex(struct buffer *b, const char *key, uint64_t value);
 void pack_key_digest(struct buffer *b, const char *key, const uint64_t digest[2]);

@@ -133,12 +133,21 @@ void pack_key_text(struct buffer *b, const char *key, const char *value)
         pack_nil(b);
 }
 
-void pack_key_name(struct buffer *b, const char *key, const char *name)
+void pack_name(struct buffer *b, const char *name)
 {
     size_t room = ESCAPE_GROWTH * strlen(name) + 1;
     char *text = malloc(room);
-    pack_key_text(b, key, text ? escape(name, "\\", text, room) : NULL);
+    if (text)
+        pack_text(b, escape(name, "\\", text, room));
+    else
+        spoil(b);
     free(text);
+}
+
+void pack_key_name(struct buffer *b, const char *key, const char *name)
+{
+    pack_text(b, key);
+    pack_name(b, name);
 }
 
 void pack_key_bool(struct buffer *b, const char *key, bool value)

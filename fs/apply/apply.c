@@ -135,7 +135,11 @@ static int apply_command(struct apply *a)
     if (rc)
         return rc;
     bool is_known = a->c->op < ARRAY_COUNT(operations) && operations[a->c->op];
-    return is_known ? operations[a->c->op](a) : EINVAL;
+    uint64_t next_ino = a->s->meta.next_ino;
+    rc = is_known ? operations[a->c->op](a) : EINVAL;
+    if (rc == 0)
+        apply_event(a, next_ino);
+    return rc;
 }
 
 /* Turn apply's answer into an outcome. What an agreed error leaves of the outcome is the error
@@ -230,9 +234,10 @@ static int apply_judged(struct apply *a, const struct command *command, bool dec
     return 0;
 }
 
-int store_apply(struct store *s, uint64_t slot, uint64_t time_ns, const struct command *command,
-                struct store_applied *result,
-                void (*on_change)(void *context, const struct fs_change *change), void *context)
+static int apply_slot(struct store *s, uint64_t slot, uint64_t time_ns,
+                      const struct command *command, struct store_applied *result,
+                      void (*on_change)(void *context, const struct fs_change *change),
+                      void *context)
 {
     ASSERT(s->txn != NULL);
     ASSERT(slot == s->meta.applied + 1); /* R3: in slot order, each once */
@@ -262,6 +267,18 @@ int store_apply(struct store *s, uint64_t slot, uint64_t time_ns, const struct c
     if (command->sequence == 0)
         return apply_unsequenced(&a, command, decoded, result);
     return apply_judged(&a, command, decoded, result);
+}
+
+int store_apply(struct store *s, uint64_t slot, uint64_t time_ns, const struct command *command,
+                struct store_applied *result,
+                void (*on_change)(void *context, const struct fs_change *change), void *context)
+{
+    if (s->events)
+        s->events->count = 0;
+    int rc = apply_slot(s, slot, time_ns, command, result, on_change, context);
+    if (rc == 0 && s->events)
+        s->events->on_slot_end(s->events->context, slot);
+    return rc;
 }
 
 int write_buffer_apply(struct store *on, uint64_t time_ns, const void *command, size_t size,

@@ -114,6 +114,13 @@ int apply_snapshot_keep(struct apply *a);
 int apply_snapshot_schedule(struct apply *a);
 int apply_snapshot_access(struct apply *a);
 
+/* apply_event.c */
+/* Reports the event of a command that has succeeded. @next_ino: meta.next_ino before it. */
+void apply_event(const struct apply *a, uint64_t next_ino);
+/* @moved and @other: the entries that the two names had before; @other may be NULL. */
+void apply_event_rename(const struct apply *a, const struct dirent *moved,
+                        const struct dirent *other);
+
 /* apply_loss.c */
 int apply_record_loss(struct apply *a);
 int apply_acknowledge_losses(struct apply *a);

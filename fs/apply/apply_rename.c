@@ -251,6 +251,7 @@ int apply_rename(struct apply *a)
     if (rc)
         return rc;
     a->outcome->attr = r.old.inode.attr;
+    apply_event_rename(a, &r.old.dirent, r.new.exists ? &r.new.dirent : NULL);
     apply_emit_moved(a, &r.old.name, &r.old.inode, r.new.name.parent);
     if (r.is_exchange)
         apply_emit_moved(a, &r.new.name, &r.new.inode, r.old.name.parent);

@@ -13,6 +13,7 @@
 #include "consensus/state/membership.h"
 #include "consensus/state/session.h"
 #include "fs/command.h"
+#include "fs/event.h"
 
 struct store;
 struct store_reader;
@@ -107,6 +108,8 @@ int store_begin(struct store *s);
 int store_apply(struct store *s, uint64_t slot, uint64_t time_ns, const struct command *command,
                 struct store_applied *result,
                 void (*on_change)(void *context, const struct fs_change *change), void *context);
+/* From now on store_apply() reports change events to @sink, which stays the caller's. */
+void store_set_event_sink(struct store *s, struct fs_event_sink *sink);
 /* The batch has freed so many pages that it should be committed before the next slot. */
 bool store_batch_is_full(const struct store *s);
 int store_commit(struct store *s);

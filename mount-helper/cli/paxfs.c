@@ -45,6 +45,8 @@ static const char help[] =
     "mount\n"
     "  trace   SLOT|FILE|--last [--json] [--state DIR|MNT]\n"
     "                                                      show the timeline of a log slot\n"
+    "  watch   DIR [--since POSITION] [--json]             print the changes of all hosts below "
+    "DIR\n"
     "  fsck    STATE_DIR                                   check a stopped replica, read-only; "
     "exit\n"
     "                                                      0 clean, 1 problems, 2 not checked\n"
@@ -84,6 +86,7 @@ int main(int argc, char **argv)
         {"trace", command_trace},     {"debug", command_debug},     {"restart", command_restart},
         {"upgrade", command_upgrade}, {"start", command_start},     {"ahead", command_ahead},
         {"config", command_config},
+        {"watch", command_watch},
     };
 
     if (argc < 2) {

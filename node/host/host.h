@@ -94,6 +94,7 @@ struct host {
     struct driver *driver; /* the core; NULL until the cluster is formed */
     struct pending *pending;
     struct history *history;
+    struct watch_log *watch_log;
     struct clients clients;
     struct reads reads;
     struct writebehind *writebehind;

@@ -4,6 +4,7 @@
 #include <sys/statvfs.h>
 
 #include "node/host/roster.h"
+#include "node/watch/watch_log.h"
 
 bool room_measure(struct host *h)
 {
@@ -47,8 +48,8 @@ uint64_t room_for_files(const struct host *h)
         return 0;
     struct wal_thread_view log;
     wal_thread_view(h->wal_thread, &log);
-    uint64_t bytes = shares_for_files(
-        &h->room.shares, h->room.available + store_file_size(h->store) + log.wal.bytes);
+    uint64_t own = store_file_size(h->store) + log.wal.bytes + watch_log_bytes(h->watch_log);
+    uint64_t bytes = shares_for_files(&h->room.shares, h->room.available + own);
     bytes = store_capacity(h->store, bytes);
     if (h->membership.ahead == AHEAD_ON)
         bytes = shares_beside_ahead(bytes, count_members(h));

@@ -34,6 +34,7 @@
  *   snapshot-diff  the records fetched for an incremental snapshot (fs/store/diff/spool.h)
  *   restoring, recovering  what `paxfs restore` and `paxfs recover` began and did not end: no
  *               daemon starts
+ *   watch-history  recent change events (node/watch/watch_log.h)
  *   store.N/    the LMDB environment; `checkpoint` names the one in use (fs/store/store.h)
  *
  * The text files end with a checksum (base/note.h), so none is to be changed by hand.

@@ -40,6 +40,7 @@ struct shares shares_of(uint64_t total)
         .held = min_u64(HELD_BYTES_MAX, max_u64(total / 16, 4 * MIB)),
         .checkpoint = min_u64(CHECKPOINT_BYTES, max_u64(total / 16, 4 * MIB)),
         .held_back = min_u64(HELD_BACK_BYTES, total / 64),
+        .watch = min_u64(32 * MIB, total / 256),
         .reserve = min_u64(max_u64(GIB, total / 20), total / 10),
         .floor = min_u64(64 * MIB, total / 25),
     };
@@ -53,7 +54,7 @@ struct shares shares_of(uint64_t total)
 
 uint64_t shares_for_files(const struct shares *s, uint64_t available)
 {
-    uint64_t others = s->log_whole + s->slack + s->reserve;
+    uint64_t others = s->log_whole + s->slack + s->watch + s->reserve;
     return available > others ? available - others : 0;
 }
 

@@ -16,6 +16,7 @@ struct shares {
     uint64_t checkpoint; /* bytes of commands after which a checkpoint is due */
     uint64_t held_back;  /* bytes of freed pages after which it is due, too */
     uint64_t slack;      /* of the store's file: freed pages that a checkpoint keeps from reuse */
+    uint64_t watch;      /* the history of change events (node/watch/watch_log.h) */
     uint64_t reserve;    /* for others, and for what a full filesystem still does */
     uint64_t
         floor; /* with less than that free the host takes no part; see node/upkeep/capacity.c */
@@ -30,7 +31,8 @@ struct shares {
 struct shares shares_of(uint64_t total);
 /* The log is there already, in files of @size bytes. */
 void shares_take_segment(struct shares *s, uint64_t size);
-/* Bytes for files on a disk where @available is free or taken by the own log and store. */
+/* Bytes for files on a disk where @available is free or taken by the own log, store and
+ * history of change events. */
 uint64_t shares_for_files(const struct shares *s, uint64_t available);
 /* What remains of these @bytes once there is room for the work ahead of @members. */
 uint64_t shares_beside_ahead(uint64_t bytes, uint32_t members);

@@ -6,19 +6,9 @@
 #ifndef NODE_WATCH_READER_H
 #define NODE_WATCH_READER_H
 
-#include <stdatomic.h>
+#include "node/watch/watch_names.h"
 
-#include "fs/event.h"
-#include "fs/store/store.h"
-
-struct watch_log;
 struct watch_reader;
-
-/* One name of an inode. */
-struct watch_name {
-    struct watch_name *next;
-    struct fs_event_name name;
-};
 
 struct watch_reader_callbacks {
     void *context;

@@ -53,6 +53,7 @@ struct chunk_scratch;
 struct damage;
 struct claims;
 struct frozen;
+struct fs_event_sink;
 struct journal;
 struct overlay;
 struct past;
@@ -91,6 +92,7 @@ struct store {
     bool has_released;       /* bodies may be waiting for their deletion */
     bool is_inconsistent;    /* a patch has failed and was not undone: no batch may begin */
     struct journal *journal;
+    struct fs_event_sink *events; /* NULL: no change events are produced */
     struct session_table *sessions;
     struct claims *claims;
     struct tree_snapshots *snapshots;

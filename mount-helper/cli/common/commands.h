@@ -20,6 +20,7 @@ int command_keys(int argc, char **argv);    /* keys.c */
 int command_locks(int argc, char **argv);   /* locks.c */
 int command_ps(int argc, char **argv);      /* ps.c */
 int command_trace(int argc, char **argv);   /* trace.c */
+int command_watch(int argc, char **argv);   /* watch.c */
 int command_debug(int argc, char **argv);   /* debug.c */
 int command_join(int argc, char **argv);    /* join.c */
 int command_backup(int argc, char **argv);  /* backup.c */

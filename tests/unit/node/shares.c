@@ -17,7 +17,7 @@ Test(shares, leave_files_a_good_part_of_any_disk)
         struct shares s = shares_of(cases[i].total);
         uint64_t files = shares_for_files(&s, cases[i].total);
         cr_expect_geq(files, cases[i].files_min, "%lu: %lu", cases[i].total, files);
-        cr_expect_leq(files + s.reserve + s.log_whole + s.slack, cases[i].total);
+        cr_expect_leq(files + s.reserve + s.log_whole + s.slack + s.watch, cases[i].total);
         cr_expect_lt(2 * s.floor, s.reserve, "a full filesystem is not a short disk");
         cr_expect_leq(s.segment, WAL_SEGMENT_SIZE);
         cr_expect_leq(s.log, LOG_BYTES_MAX);

@@ -1,0 +1,1 @@
+paxfs_module(watch LINKS base consensus rpc fs store apply PkgConfig::XXHASH)
