@@ -2,6 +2,18 @@
 
 #include <string.h>
 
+const char *tree_snapshot_rule_name(enum tree_snapshot_rule rule)
+{
+    static const char *const names[] = {"manual", "hourly", "daily", "weekly", "monthly"};
+    return rule < TREE_SNAPSHOT_RULES ? names[rule] : "unknown";
+}
+
+const char *tree_snapshot_access_name(enum tree_snapshot_access access)
+{
+    static const char *const names[] = {"root", "group", "all"};
+    return access <= TREE_SNAPSHOT_ALL ? names[access] : "unknown";
+}
+
 /* Unlike isalnum(), this does not depend on the locale. */
 static bool is_alphanumeric(char c)
 {

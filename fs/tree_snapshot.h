@@ -29,6 +29,10 @@ enum tree_snapshot_access {
     TREE_SNAPSHOT_ALL = 2,
 };
 
+/* The words that commands and reports use. */
+const char *tree_snapshot_rule_name(enum tree_snapshot_rule rule);
+const char *tree_snapshot_access_name(enum tree_snapshot_access access);
+
 /* A name begins with an ASCII letter or digit, and may also contain these characters. */
 #define TREE_SNAPSHOT_PUNCTUATION "._:+@-"
 bool tree_snapshot_is_name(const char *name, size_t size);

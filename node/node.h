@@ -35,6 +35,7 @@
 #include "node/report/sources.h"
 #include "node/restart.h"
 #include "node/report/trace.h"
+#include "node/snapshots/tree_snapshot_requests.h"
 #include "node/transfer/backups.h"
 #include "node/transfer/compactions.h"
 #include "node/transfer/snapshots.h"
@@ -113,6 +114,8 @@ struct node {
     struct backups backups;
     struct compactions compactions;
     struct snapshots snapshots;
+
+    struct tree_snapshot_requests tree_snapshot_requests;
 
     struct sources sources; /* of the reports */
     struct examinations examinations;

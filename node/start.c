@@ -150,7 +150,7 @@ void node_init(struct node *n)
     n->backups.context = &n->recalls;
     n->root_owner.host = n->clocks.host = n->reaper.host = n->backups.host = h;
     n->examinations.host = n->traces.host = h;
-    n->compactions.host = h;
+    n->compactions.host = n->tree_snapshot_requests.host = h;
     pthread_mutex_init(&n->compactions.lock, NULL);
     n->snapshots = (struct snapshots){.host = h,
                                       .compactions = &n->compactions,

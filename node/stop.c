@@ -64,6 +64,7 @@ static void finish(struct node *n)
     clients_fail(&h->clients, -EIO);
     writebehind_close(h->writebehind);
     host_drain_submitted(h);
+    tree_snapshot_requests_drain(&n->tree_snapshot_requests);
     changes_stop(&n->changes);
     admission_stop(&n->admissions);
     keys_stop(&n->keys);

@@ -578,6 +578,7 @@ void threads_drain(struct node *n)
     heed_failure(n);
     pseudo_drain(&n->pseudo);
     catch_up_drain(&n->catch_ups);
+    tree_snapshot_requests_drain(&n->tree_snapshot_requests);
     compactions_drain(&n->compactions); /* also on a short disk: the store must not stay paused */
     writebehind_drain(h->writebehind);
     if (!h->driver)

@@ -1,4 +1,30 @@
 # Bash completion for paxfs. Does not need the bash-completion package.
+
+# Prints the names of the snapshots, if the daemon replies at once.
+_paxfs_snapshot_names() {
+    local i state=()
+    for ((i = 3; i < COMP_CWORD - 1; i++)); do
+        [[ ${COMP_WORDS[i]} == --state ]] && state=(--state "${COMP_WORDS[i + 1]}")
+    done
+    timeout 2 "${COMP_WORDS[0]}" snapshot list "${state[@]}" 2>/dev/null | awk 'NR > 1 { print $1 }'
+}
+
+_paxfs_snapshot() {
+    local word=$1 words=
+    case $word:$COMP_CWORD:${COMP_WORDS[2]} in
+    -*:delete) words='--state --json --dry-run' ;;
+    -*) words='--state --json' ;;
+    *:delete | *:3:keep) words=$(_paxfs_snapshot_names) ;;
+    *:schedule)
+        words='hourly= daily= weekly= monthly='
+        compopt -o nospace 2>/dev/null || true
+        ;;
+    *:3:access) words='root group all' ;;
+    *:4:access) words=$(compgen -g) ;;
+    esac
+    mapfile -t COMPREPLY < <(compgen -W "$words" -- "$word")
+}
+
 _paxfs() {
     local word=${COMP_WORDS[COMP_CWORD]} before=${COMP_WORDS[COMP_CWORD - 1]} words=
     COMPREPLY=()
@@ -20,10 +46,11 @@ _paxfs() {
         1:*)
             words='init join member keys mount umount start stop restart config leader upgrade ahead compact status verify top locks ps
                 trace watch fsck doctor debug bench
-                backup restore recover dev --help --version'
+                snapshot backup restore recover dev --help --version'
             ;;
         2:member) words='ls add remove replace promote set-addr' ;;
         2:backup) words='ls extract --state --strict' ;;
+        2:snapshot) words='create list delete schedule keep access' ;;
         2:config) words='get set --state' ;;
         2:keys) words='rotate' ;;
         2:leader) words='transfer' ;;
@@ -54,6 +81,10 @@ _paxfs() {
         *:bench) words='--seconds --json' ;;
         *:restore) words='--new-cluster --state --listen --name' ;;
         *:recover) words='--state --force-new-cluster' ;;
+        *:snapshot)
+            _paxfs_snapshot "$word"
+            return
+            ;;
         *:dev)
             words='--dir'
             case ${COMP_WORDS[2]} in

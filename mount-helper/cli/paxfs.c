@@ -55,6 +55,10 @@ static const char help[] =
     "  debug   [FILE|-] [--state DIR|MNT]                  write an archive for a bug report\n"
     "  bench   DIR [--seconds S] [--json]                  benchmark a directory on any "
     "filesystem\n\n"
+    "Snapshots:\n"
+    "  snapshot create NAME | list | delete NAME...        manage read-only copies of all files\n"
+    "  snapshot schedule [RULE=COUNT...] | keep NAME       create and delete them automatically\n"
+    "  snapshot access [root|group GROUP|all]              set who may browse them\n\n"
     "Backup and recovery:\n"
     "  backup  FILE|- [--strict] [--state DIR|MNT]         write a consistent online backup\n"
     "  backup  ls FILE|- [PATH] [--recursive]              list the files in a backup\n"
@@ -85,7 +89,7 @@ int main(int argc, char **argv)
         {"doctor", command_doctor},   {"top", command_top},         {"ps", command_ps},
         {"trace", command_trace},     {"debug", command_debug},     {"restart", command_restart},
         {"upgrade", command_upgrade}, {"start", command_start},     {"ahead", command_ahead},
-        {"config", command_config},
+        {"config", command_config},   {"snapshot", command_snapshot},
         {"watch", command_watch},
     };
 

@@ -8,6 +8,7 @@
 #include "base/escape.h"
 #include "base/exit_codes.h"
 #include "base/limits.h"
+#include "base/units.h"
 #include "rpc/admin.h"
 
 #define TEXT_ROOM 256
@@ -18,17 +19,6 @@
 static const char *text_of(const msgpack_object *map, const char *key, char *out)
 {
     return admin_get_text(map, key, out, TEXT_ROOM, "-");
-}
-
-static const char *bytes_text(uint64_t bytes, char *out)
-{
-    static const char *const units[] = {"B", "KiB", "MiB", "GiB", "TiB", "PiB"};
-    size_t unit = 0;
-    double value = (double)bytes;
-    for (; value >= 1024 && unit + 1 < ARRAY_COUNT(units); unit++)
-        value /= 1024;
-    snprintf(out, TEXT_ROOM, unit == 0 ? "%.0f %s" : "%.1f %s", value, units[unit]);
-    return out;
 }
 
 static const char *duration_text(uint64_t seconds, char *out)
@@ -53,14 +43,14 @@ const char *render_progress(uint64_t bytes, uint64_t total, uint64_t elapsed_ms,
     if (total && total < bytes)
         total = bytes;
     if (total)
-        snprintf(of, sizeof of, " of %.16s (%d %%)", bytes_text(total, a),
+        snprintf(of, sizeof of, " of %.16s (%d %%)", units_bytes(total, a),
                  (int)(100 * (double)bytes / (double)total));
     if (per_s >= 1)
-        snprintf(rate, sizeof rate, ", %.16s/s", bytes_text((uint64_t)per_s, a));
+        snprintf(rate, sizeof rate, ", %.16s/s", units_bytes((uint64_t)per_s, a));
     if (per_s >= 1 && total > bytes)
         snprintf(left, sizeof left, ", %.24s left",
                  duration_text((uint64_t)((double)(total - bytes - 1) / per_s) + 1, a));
-    snprintf(out, RENDER_PROGRESS_SIZE, "%.16s%s%s%s", bytes_text(bytes, a), of, rate, left);
+    snprintf(out, RENDER_PROGRESS_SIZE, "%.16s%s%s%s", units_bytes(bytes, a), of, rate, left);
     return out;
 }
 
@@ -258,7 +248,7 @@ static const char *round_trip_text(const msgpack_object *m, char *out)
 static const char *free_text(const msgpack_object *m, char *out)
 {
     uint64_t total = admin_get_u64(m, "disk_total", 0);
-    return total ? bytes_text(admin_get_u64(m, "disk_free", 0), out) : "-";
+    return total ? units_bytes(admin_get_u64(m, "disk_free", 0), out) : "-";
 }
 
 /* Prints why a member is not connected, and through which other one it is reached. */
@@ -481,23 +471,23 @@ static void render_space(FILE *out, const msgpack_object *status)
     uint64_t held = admin_get_u64(space, "held_bytes", 0);
     uint64_t capacity = admin_get_u64(space, "capacity", 0); /* 0: not settled yet */
     snprintf(line, sizeof line, "%s%s%s used; inodes: %" PRIu64,
-             bytes_text(admin_get_u64(space, "used", 0), a), capacity ? " of " : "",
-             capacity ? bytes_text(capacity, b) : "", admin_get_u64(space, "inodes", 0));
+             units_bytes(admin_get_u64(space, "used", 0), a), capacity ? " of " : "",
+             capacity ? units_bytes(capacity, b) : "", admin_get_u64(space, "inodes", 0));
     render_line(out, "space", line);
     if (held) {
         snprintf(line, sizeof line,
                  "%s of deleted files will be freed within 10 s, unless %s reconnects",
-                 bytes_text(held, a), text_of(space, "held_by", b));
+                 units_bytes(held, a), text_of(space, "held_by", b));
         render_line(out, "", line);
     }
     uint64_t unused = admin_get_u64(space, "store_free_bytes", 0);
     int size = snprintf(line, sizeof line, "%s free of %s; the store uses %s",
-                        bytes_text(admin_get_u64(space, "disk_free", 0), a),
-                        bytes_text(admin_get_u64(space, "disk_total", 0), b),
-                        bytes_text(admin_get_u64(space, "store_bytes", 0), c));
+                        units_bytes(admin_get_u64(space, "disk_free", 0), a),
+                        units_bytes(admin_get_u64(space, "disk_total", 0), b),
+                        units_bytes(admin_get_u64(space, "store_bytes", 0), c));
     if (unused >= GIB)
         snprintf(line + size, sizeof line - (size_t)size, ", of which paxfs compact can free %s",
-                 bytes_text(unused, a));
+                 units_bytes(unused, a));
     render_line(out, "disk", line);
 }
 
@@ -619,7 +609,7 @@ static void render_work_ahead(FILE *out, const msgpack_object *status)
     const char *why = why_not_ahead(ahead);
     if (changes)
         snprintf(line, sizeof line, "%" PRIu64 " changes (%s) are in the write-behind buffer",
-                 changes, bytes_text(admin_get_u64(ahead, "bytes", 0), bytes));
+                 changes, units_bytes(admin_get_u64(ahead, "bytes", 0), bytes));
     else if (why)
         snprintf(line, sizeof line, "not in effect: %s", why);
     else if (admin_get_bool(ahead, "on", false))

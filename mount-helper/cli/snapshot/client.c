@@ -1,0 +1,251 @@
+#include "mount-helper/cli/snapshot/client.h"
+
+#include <errno.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "base/level.h"
+#include "fs/command.h"
+#include "mount-helper/cli/common/asking.h"
+#include "mount-helper/complain.h"
+
+#define REPLY_MS   30000 /* the daemon replies within 10 s */
+#define RESTART_NS (15 * NS_PER_S)
+#define RETRY_US   50000
+
+struct call {
+    const char *state_dir, *method;
+    struct buffer params;
+    int timeout_ms;
+    bool is_repeated; /* an earlier attempt may have taken effect */
+};
+
+static bool has_reached_daemon; /* so a missing daemon is probably being restarted */
+
+/* Sends the request until a running daemon replies, and frees its parameters. Returns 0 with
+ * @response, the positive errno of the reply, or -1 after printing the error. */
+static int call(struct call *c, struct admin_response *response)
+{
+    uint64_t deadline_ns = 0;
+    int rc;
+    for (;;) {
+        rc = admin_call(c->state_dir, c->method, &c->params, -1, c->timeout_ms, response);
+        if (rc == 0 && response->error[0])
+            break;
+        if (rc == 0)
+            rc = (int)admin_get_u64(&response->result, "error", 0);
+        if (rc > 0)
+            admin_response_deinit(response);
+        bool is_interrupted = rc == ESHUTDOWN || rc == -ECONNRESET || rc == -EPIPE;
+        has_reached_daemon |= rc >= 0 || is_interrupted;
+        c->is_repeated |= is_interrupted;
+        if (!is_interrupted && !(has_reached_daemon && asking_found_none(rc)))
+            break;
+        if (deadline_ns == 0)
+            deadline_ns = clock_now_ns() + RESTART_NS;
+        if (clock_now_ns() >= deadline_ns)
+            break;
+        usleep(RETRY_US);
+    }
+    buffer_deinit(&c->params);
+    char problem[ASKING_PROBLEM_SIZE];
+    if (rc < 0) {
+        complain("snapshot: %s", asking_problem(c->state_dir, rc, problem));
+        return -1;
+    }
+    if (rc == 0 && response->error[0]) {
+        complain("snapshot: %s", response->error);
+        admin_response_deinit(response);
+        return -1;
+    }
+    return rc;
+}
+
+/* Prints the errors that any request can have. @error is a result of call(). */
+static int fail(int error, bool is_change)
+{
+    const char *doubt = is_change ? ", but the change may still take effect" : "";
+    if (error == EPROTONOSUPPORT)
+        complain("snapshot: snapshots need feature level %d; upgrade all hosts, then run paxfs "
+                 "upgrade finish",
+                 LEVEL_SIXTH);
+    else if (error == ETIMEDOUT)
+        complain("snapshot: no quorum responded within 10 s%s; see paxfs status", doubt);
+    else if (error == ESHUTDOWN)
+        complain("snapshot: this host is starting or stopping%s; run the command on another host",
+                 doubt);
+    else if (error > 0)
+        complain("snapshot: the request failed: %s; see paxfs status", strerror(error));
+    return error ? -1 : 0;
+}
+
+/* ---- reading ---- */
+
+static int list_with(const char *state_dir, const uint64_t *slots, size_t count,
+                     struct admin_response *list)
+{
+    struct call c = {state_dir, "snapshot_list", .timeout_ms = count ? -1 : REPLY_MS};
+    pack_map(&c.params, 1);
+    pack_text(&c.params, "slots");
+    pack_array(&c.params, (uint32_t)count);
+    for (size_t i = 0; i < count; i++)
+        pack_u64(&c.params, slots[i]);
+    return fail(call(&c, list), false);
+}
+
+int snapshot_client_list(const char *state_dir, struct admin_response *list)
+{
+    return list_with(state_dir, NULL, 0, list);
+}
+
+int snapshot_client_freed(const char *state_dir, const uint64_t *slots, size_t count,
+                          uint64_t *bytes)
+{
+    struct admin_response list;
+    if (list_with(state_dir, slots, count, &list) < 0)
+        return -1;
+    *bytes = admin_get_u64(&list.result, "freed_bytes", 0);
+    admin_response_deinit(&list);
+    return 0;
+}
+
+static const msgpack_object *lookup(const struct admin_response *list, const char *name)
+{
+    const msgpack_object_array *all = admin_get_array(&list->result, "snapshots");
+    char other[TREE_SNAPSHOT_NAME_MAX + 1];
+    for (uint32_t i = 0; i < all->size; i++)
+        if (strcmp(admin_get_text(&all->ptr[i], "name", other, sizeof other, ""), name) == 0)
+            return &all->ptr[i];
+    return NULL;
+}
+
+static int fail_missing(const char *name)
+{
+    complain("snapshot '%s' does not exist; see paxfs snapshot list", name);
+    return -1;
+}
+
+const msgpack_object *snapshot_client_find(const struct admin_response *list, const char *name)
+{
+    const msgpack_object *entry = lookup(list, name);
+    if (!entry)
+        fail_missing(name);
+    return entry;
+}
+
+/* Sets @slot to that of the snapshot @name, or to 0 if there is none. */
+static int find_slot(const char *state_dir, const char *name, uint64_t *slot)
+{
+    struct admin_response list;
+    if (snapshot_client_list(state_dir, &list) < 0)
+        return -1;
+    const msgpack_object *entry = lookup(&list, name);
+    *slot = entry ? admin_get_u64(entry, "slot", 0) : 0;
+    admin_response_deinit(&list);
+    return 0;
+}
+
+/* ---- changing ---- */
+
+/* The caller adds @pairs more parameters. */
+static struct call begin_change(const char *state_dir, enum fs_op op, uint32_t pairs)
+{
+    struct call c = {state_dir, "snapshot_change", .timeout_ms = REPLY_MS};
+    pack_map(&c.params, 1 + pairs);
+    pack_key_u64(&c.params, "op", op);
+    return c;
+}
+
+/* Returns as call() does. @slot may be NULL. */
+static int change(struct call *c, uint64_t *slot)
+{
+    struct admin_response response;
+    int rc = call(c, &response);
+    if (rc == 0 && slot)
+        *slot = admin_get_u64(&response.result, "slot", 0);
+    if (rc == 0)
+        admin_response_deinit(&response);
+    return rc;
+}
+
+static int fail_create(const char *name, int error)
+{
+    if (error == EEXIST)
+        complain("snapshot '%s' already exists; choose another name, or delete it first", name);
+    else if (error == ENOSPC)
+        complain("snapshot '%s' was not created: the filesystem has no room for the snapshot "
+                 "reserve; delete files or snapshots",
+                 name);
+    else if (error == EOVERFLOW)
+        complain("snapshot '%s' was not created: the limit of %d snapshots is reached; delete one "
+                 "first",
+                 name, TREE_SNAPSHOTS_MAX);
+    else
+        return fail(error, true);
+    return -1;
+}
+
+int snapshot_client_create(const char *state_dir, const char *name, uint64_t *slot)
+{
+    if (!tree_snapshot_is_name(name, strlen(name))) {
+        complain("snapshot name '%s' is invalid; use 1 to %d letters, digits and the characters "
+                 "%s, and begin with a letter or digit",
+                 name, TREE_SNAPSHOT_NAME_MAX, TREE_SNAPSHOT_PUNCTUATION);
+        return -1;
+    }
+    /* Without a quorum this fails first, so that no snapshot appears long after the error. */
+    if (find_slot(state_dir, name, slot) < 0)
+        return -1;
+    if (*slot != 0)
+        return fail_create(name, EEXIST);
+    struct call c = begin_change(state_dir, FS_SNAPSHOT, 1);
+    pack_key_text(&c.params, "name", name);
+    int rc = change(&c, slot);
+    if (rc == EEXIST && c.is_repeated) {
+        if (find_slot(state_dir, name, slot) < 0)
+            return -1;
+        return *slot ? 0 : fail_missing(name);
+    }
+    return fail_create(name, rc);
+}
+
+int snapshot_client_delete(const char *state_dir, const char *name)
+{
+    struct call c = begin_change(state_dir, FS_SNAPSHOT_DELETE, 1);
+    pack_key_text(&c.params, "name", name);
+    int rc = change(&c, NULL);
+    return rc == ENOENT ? 0 : fail(rc, true);
+}
+
+int snapshot_client_keep(const char *state_dir, const char *name)
+{
+    struct call c = begin_change(state_dir, FS_SNAPSHOT_KEEP, 1);
+    pack_key_text(&c.params, "name", name);
+    int rc = change(&c, NULL);
+    return rc == ENOENT ? fail_missing(name) : fail(rc, true);
+}
+
+int snapshot_client_schedule(const char *state_dir, const uint64_t keep[TREE_SNAPSHOT_RULES])
+{
+    struct call c = begin_change(state_dir, FS_SNAPSHOT_SCHEDULE, 1);
+    pack_text(&c.params, "keep");
+    pack_array(&c.params, TREE_SNAPSHOT_RULES - 1);
+    for (int rule = TREE_SNAPSHOT_HOURLY; rule < TREE_SNAPSHOT_RULES; rule++)
+        pack_u64(&c.params, keep[rule]);
+    int rc = change(&c, NULL);
+    if (rc != EOVERFLOW)
+        return fail(rc, true);
+    complain("snapshot: the schedule would keep more than the limit of %d snapshots; use lower "
+             "counts",
+             TREE_SNAPSHOTS_MAX);
+    return -1;
+}
+
+int snapshot_client_access(const char *state_dir, enum tree_snapshot_access access, uint64_t gid)
+{
+    struct call c = begin_change(state_dir, FS_SNAPSHOT_ACCESS, 2);
+    pack_key_u64(&c.params, "flags", access);
+    pack_key_u64(&c.params, "number", gid);
+    return fail(change(&c, NULL), true);
+}

@@ -1,0 +1,33 @@
+/* mount-helper/cli/snapshot/client.h: sends the snapshot requests to the daemon
+ * (node/snapshots/tree_snapshot_requests.h).
+ *
+ * The session applies a command once, whatever happens to the leader. A restart of the daemon,
+ * however, loses the reply. The request is then sent again, and the first attempt's effect is not
+ * reported as an error.
+ *
+ * Functions return 0, or -1 after they have printed the error. */
+#ifndef MOUNT_HELPER_SNAPSHOT_CLIENT_H
+#define MOUNT_HELPER_SNAPSHOT_CLIENT_H
+
+#include "fs/tree_snapshot.h"
+#include "rpc/admin.h"
+
+/* Fetches the current table, as `paxfs snapshot list --json` prints it. It needs a quorum. After 0,
+ * free @list with admin_response_deinit(). */
+int snapshot_client_list(const char *state_dir, struct admin_response *list);
+/* Returns the entry of the snapshot @name in @list. If there is none, prints that and returns
+ * NULL. */
+const msgpack_object *snapshot_client_find(const struct admin_response *list, const char *name);
+/* Computes the space that deleting exactly the snapshots @slots would free. */
+int snapshot_client_freed(const char *state_dir, const uint64_t *slots, size_t count,
+                          uint64_t *bytes);
+
+int snapshot_client_create(const char *state_dir, const char *name, uint64_t *slot);
+/* The caller has found the snapshot in the list, so it is no error if it is gone by now. */
+int snapshot_client_delete(const char *state_dir, const char *name);
+int snapshot_client_keep(const char *state_dir, const char *name);
+/* @keep is indexed by rule. */
+int snapshot_client_schedule(const char *state_dir, const uint64_t keep[TREE_SNAPSHOT_RULES]);
+int snapshot_client_access(const char *state_dir, enum tree_snapshot_access access, uint64_t gid);
+
+#endif

@@ -1,0 +1,139 @@
+/* mount-helper/cli/snapshot/settings.c: `paxfs snapshot schedule` and `paxfs snapshot access`. */
+#include <grp.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/exit_codes.h"
+#include "mount-helper/cli/common/print.h"
+#include "mount-helper/cli/common/usage.h"
+#include "mount-helper/cli/snapshot/client.h"
+#include "mount-helper/cli/snapshot/snapshot.h"
+#include "mount-helper/cli/snapshot/usage.h"
+#include "mount-helper/complain.h"
+
+static bool read_number(const char *text, uint64_t most, uint64_t *number)
+{
+    *number = strtoull(text, NULL, 10);
+    return text[0] && text[strspn(text, "0123456789")] == '\0' && *number <= most;
+}
+
+/* ---- schedule ---- */
+
+static int read_rule(const char *text, uint64_t keep[TREE_SNAPSHOT_RULES])
+{
+    for (enum tree_snapshot_rule rule = TREE_SNAPSHOT_HOURLY; rule < TREE_SNAPSHOT_RULES; rule++) {
+        const char *name = tree_snapshot_rule_name(rule);
+        size_t size = strlen(name);
+        if (strncmp(text, name, size) == 0 && text[size] == '=' &&
+            read_number(text + size + 1, TREE_SNAPSHOTS_MAX, &keep[rule]))
+            return 0;
+    }
+    complain("snapshot: the rule '%s' is invalid; use hourly, daily, weekly or monthly with a "
+             "count from 0 to %d, as in daily=14",
+             text, TREE_SNAPSHOTS_MAX);
+    return -1;
+}
+
+static int print_schedule(const uint64_t keep[TREE_SNAPSHOT_RULES], bool as_json)
+{
+    struct buffer b = {0};
+    if (as_json)
+        pack_map(&b, TREE_SNAPSHOT_RULES - 1);
+    for (enum tree_snapshot_rule rule = TREE_SNAPSHOT_HOURLY; rule < TREE_SNAPSHOT_RULES; rule++) {
+        const char *name = tree_snapshot_rule_name(rule);
+        if (as_json)
+            pack_key_u64(&b, name, keep[rule]);
+        else if (keep[rule] > 0)
+            printf("%-8s keeps %" PRIu64 "\n", name, keep[rule]);
+        else
+            printf("%-8s off\n", name);
+    }
+    return as_json && print_packed(stdout, &b, print_json) < 0 ? EXIT_FAILED : EXIT_FINE;
+}
+
+int snapshot_schedule(int argc, char **argv)
+{
+    struct snapshot_options o;
+    struct admin_response list;
+    uint64_t keep[TREE_SNAPSHOT_RULES] = {0};
+    snapshot_read_options(argc, argv, 0, INT_MAX, NULL, &o);
+    if (snapshot_client_list(o.state_dir, &list) < 0)
+        return EXIT_FAILED;
+    const msgpack_object *schedule = admin_get(&list.result, "schedule");
+    for (enum tree_snapshot_rule rule = TREE_SNAPSHOT_HOURLY; rule < TREE_SNAPSHOT_RULES; rule++)
+        keep[rule] = admin_get_u64(schedule, tree_snapshot_rule_name(rule), 0);
+    admin_response_deinit(&list);
+    for (int i = optind; i < argc; i++)
+        if (read_rule(argv[i], keep) < 0)
+            return EXIT_FAILED;
+    if (optind < argc && snapshot_client_schedule(o.state_dir, keep) < 0)
+        return EXIT_FAILED;
+    return print_schedule(keep, o.as_json);
+}
+
+/* ---- access ---- */
+
+static int read_group(const char *text, uint64_t *gid)
+{
+    const struct group *group = getgrnam(text);
+    if (group)
+        *gid = group->gr_gid;
+    if (group || read_number(text, UINT32_MAX - 1, gid))
+        return 0;
+    complain("snapshot: the group '%s' does not exist on this host; give its name or number", text);
+    return -1;
+}
+
+static enum tree_snapshot_access read_access(const char *text)
+{
+    for (enum tree_snapshot_access a = TREE_SNAPSHOT_ROOT; a <= TREE_SNAPSHOT_ALL; a++)
+        if (strcmp(text, tree_snapshot_access_name(a)) == 0)
+            return a;
+    usage_refuse(snapshot_usage, EXIT_FAILED);
+}
+
+static int print_access(enum tree_snapshot_access access, uint64_t gid, bool as_json)
+{
+    if (as_json) {
+        struct buffer b = {0};
+        pack_map(&b, access == TREE_SNAPSHOT_GROUP ? 2 : 1);
+        pack_key_text(&b, "access", tree_snapshot_access_name(access));
+        if (access == TREE_SNAPSHOT_GROUP)
+            pack_key_u64(&b, "gid", gid);
+        return print_packed(stdout, &b, print_json) < 0 ? EXIT_FAILED : EXIT_FINE;
+    }
+    const struct group *group = access == TREE_SNAPSHOT_GROUP ? getgrgid((gid_t)gid) : NULL;
+    if (group)
+        printf("root and group %s (%" PRIu64 ") may browse snapshots\n", group->gr_name, gid);
+    else if (access == TREE_SNAPSHOT_GROUP)
+        printf("root and group %" PRIu64 " may browse snapshots\n", gid);
+    else
+        printf("%s may browse snapshots\n",
+               access == TREE_SNAPSHOT_ALL ? "all users" : "only root");
+    return EXIT_FINE;
+}
+
+int snapshot_access(int argc, char **argv)
+{
+    struct snapshot_options o;
+    struct admin_response list;
+    char text[16];
+    snapshot_read_options(argc, argv, 0, 2, NULL, &o);
+    if (snapshot_client_list(o.state_dir, &list) < 0)
+        return EXIT_FAILED;
+    admin_get_text(&list.result, "access", text, sizeof text, "");
+    uint64_t gid = admin_get_u64(&list.result, "gid", 0);
+    admin_response_deinit(&list);
+    if (optind == argc)
+        return print_access(read_access(text), gid, o.as_json);
+    enum tree_snapshot_access access = read_access(argv[optind]);
+    if (argc - optind != (access == TREE_SNAPSHOT_GROUP ? 2 : 1))
+        usage_refuse(snapshot_usage, EXIT_FAILED);
+    if (access == TREE_SNAPSHOT_GROUP && read_group(argv[optind + 1], &gid) < 0)
+        return EXIT_FAILED;
+    if (snapshot_client_access(o.state_dir, access, gid) < 0)
+        return EXIT_FAILED;
+    return print_access(access, gid, o.as_json);
+}

@@ -1,0 +1,13 @@
+/* mount-helper/cli/snapshot/snapshot.h: the subcommands of `paxfs snapshot`. Each takes its
+ * arguments, where argv[0] is the subcommand, and returns an exit code. */
+#ifndef MOUNT_HELPER_SNAPSHOT_H
+#define MOUNT_HELPER_SNAPSHOT_H
+
+int snapshot_create(int argc, char **argv);   /* create.c */
+int snapshot_keep(int argc, char **argv);     /* create.c */
+int snapshot_list(int argc, char **argv);     /* list.c */
+int snapshot_delete(int argc, char **argv);   /* delete.c */
+int snapshot_schedule(int argc, char **argv); /* settings.c */
+int snapshot_access(int argc, char **argv);   /* settings.c */
+
+#endif

@@ -1,0 +1,37 @@
+#include "mount-helper/cli/snapshot/usage.h"
+
+#include <stdlib.h>
+
+#include "base/arguments.h"
+#include "base/exit_codes.h"
+#include "mount-helper/cli/common/locate.h"
+#include "mount-helper/cli/common/usage.h"
+
+const char snapshot_usage[] =
+    "usage: paxfs snapshot create NAME                 create a snapshot of the whole filesystem\n"
+    "       paxfs snapshot list                        list the snapshots, oldest first\n"
+    "       paxfs snapshot delete NAME... [--dry-run]  delete them, or show what that would free\n"
+    "       paxfs snapshot schedule [RULE=COUNT...]    show or change the schedule\n"
+    "       paxfs snapshot keep NAME                   exempt a snapshot from the schedule\n"
+    "       paxfs snapshot access [root|group GROUP|all]\n"
+    "                                                  show or change who may browse snapshots\n"
+    "All forms accept --state DIR|MNT and --json, and work on any host of the cluster.\n"
+    "A snapshot is a read-only copy of all files, in MNT/.paxfs/snapshots/NAME on every host.\n"
+    "RULE is hourly, daily, weekly or monthly. A rule creates one snapshot per period, and keeps\n"
+    "its newest COUNT; 0 turns it off. Rules that are not named stay as they are.\n";
+
+void snapshot_read_options(int argc, char **argv, int least, int most, bool *is_dry_run,
+                           struct snapshot_options *o)
+{
+    const char *state = NULL;
+    o->as_json = false;
+    const struct argument options[] = {{"dry-run", .flag = is_dry_run},
+                                       {"state", .text = &state},
+                                       {"json", .flag = &o->as_json},
+                                       {"help", 'h', .print = snapshot_usage}};
+    arguments_read(argc, argv, is_dry_run ? options : options + 1, EXIT_FAILED);
+    if (argc - optind < least || argc - optind > most)
+        usage_refuse(snapshot_usage, EXIT_FAILED);
+    if (locate_state_dir(state, o->state_dir) < 0)
+        exit(EXIT_FAILED);
+}

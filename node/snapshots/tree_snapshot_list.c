@@ -1,0 +1,60 @@
+#include "node/snapshots/tree_snapshot_list.h"
+
+#include <errno.h>
+
+void tree_snapshot_pack_totals(struct buffer *b, const struct tree_snapshot_totals *totals)
+{
+    pack_key_u64(b, "count", totals->count);
+    pack_key_u64(b, "deleting", totals->deleted);
+    pack_key_u64(b, "held_bytes", totals->held);
+    pack_key_u64(b, "reserved_bytes", totals->reserve);
+    size_t schedule = pack_begin(b, "schedule");
+    for (enum tree_snapshot_rule rule = TREE_SNAPSHOT_HOURLY; rule < TREE_SNAPSHOT_RULES; rule++)
+        pack_key_u64(b, tree_snapshot_rule_name(rule), totals->keep[rule]);
+    pack_end_map(b, schedule);
+    pack_key_text(b, "access",
+                  tree_snapshot_access_name((enum tree_snapshot_access)totals->access));
+    if (totals->access == TREE_SNAPSHOT_GROUP)
+        pack_key_u64(b, "gid", totals->group);
+}
+
+static int pack_snapshots(struct buffer *b, struct store_reader *reader,
+                          const struct tree_snapshot_totals *totals)
+{
+    struct tree_snapshot t = {.watermark.slot = 0};
+    uint64_t freed = 0;
+    int rc;
+    size_t array = pack_begin(b, "snapshots");
+    while ((rc = store_snapshot_after(reader, tree_snapshot_slot(&t), &t)) == 0) {
+        freed += t.held + (tree_snapshot_slot(&t) == totals->newest ? totals->reserve : 0);
+        size_t map = pack_begin(b, NULL);
+        pack_key_text(b, "name", t.name);
+        pack_key_u64(b, "time_s", t.time_ns / NS_PER_S);
+        pack_key_u64(b, "slot", tree_snapshot_slot(&t));
+        pack_key_text(b, "rule", tree_snapshot_rule_name(t.rule));
+        pack_key_u64(b, "freed_with_older_bytes", freed);
+        pack_end_map(b, map);
+    }
+    pack_end_array(b, array);
+    return rc == -ENOENT ? 0 : rc;
+}
+
+int tree_snapshot_list(struct buffer *b, struct store_reader *reader, const uint64_t *slots,
+                       size_t count)
+{
+    struct tree_snapshot_totals totals;
+    uint64_t freed = 0;
+    int rc = store_snapshot_totals(reader, &totals);
+    if (rc == 0 && count > 0)
+        rc = store_snapshots_freed(reader, slots, count, &freed);
+    if (rc < 0)
+        return rc;
+    size_t map = pack_begin(b, NULL);
+    pack_key_u64(b, "slot", store_read_slot(reader));
+    tree_snapshot_pack_totals(b, &totals);
+    if (count > 0)
+        pack_key_u64(b, "freed_bytes", freed);
+    rc = pack_snapshots(b, reader, &totals);
+    pack_end_map(b, map);
+    return rc;
+}

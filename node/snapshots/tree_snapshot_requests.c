@@ -1,0 +1,250 @@
+#include "node/snapshots/tree_snapshot_requests.h"
+
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <utlist.h>
+
+#include "base/assert.h"
+#include "base/clock.h"
+#include "base/level.h"
+#include "node/members/members.h"
+#include "node/snapshots/tree_snapshot_list.h"
+
+#define REPLY_NS (10 * NS_PER_S)
+
+static void reply_number(struct admin_request *r, const char *key, uint64_t value)
+{
+    struct buffer b = {0};
+    pack_map(&b, 1);
+    pack_key_u64(&b, key, value);
+    admin_reply(r, &b);
+    buffer_deinit(&b);
+}
+
+static void reply_error(struct admin_request *r, int error)
+{
+    reply_number(r, "error", (uint64_t)error);
+}
+
+static bool is_running(const struct host *h)
+{
+    return h->driver && h->stop_phase == STOP_NOT;
+}
+
+/* ---- snapshot_list ---- */
+
+struct tree_snapshot_read {
+    struct tree_snapshot_read *prev, *next;
+    struct request request;
+    struct host *host;
+    struct admin_request *asked;
+    uint64_t deadline_ns;
+    bool is_submitted;
+    uint64_t slots[TREE_SNAPSHOTS_MAX];
+    size_t slot_count;
+    int rc;
+    struct buffer reply;
+    _Atomic bool is_done; /* set last by another thread; then the loop may free this */
+};
+
+/* Runs in a reader thread, or in the thread that ends the read. */
+static void on_turn(struct request *r, int error, struct store_reader *reader)
+{
+    struct tree_snapshot_read *read = container_of(r, struct tree_snapshot_read, request);
+    struct host *h = read->host;
+    read->rc =
+        error ? error : tree_snapshot_list(&read->reply, reader, read->slots, read->slot_count);
+    atomic_store(&read->is_done, true);
+    host_wake(h);
+}
+
+/* Computing the freed space can take long, so it occupies only one of the reader threads. */
+static void submit_reads(struct tree_snapshot_requests *all)
+{
+    bool is_computing = false;
+    for (struct tree_snapshot_read *read = all->reads; read; read = read->next) {
+        if (!read->is_submitted && !(is_computing && read->slot_count > 0)) {
+            read->is_submitted = true;
+            read->deadline_ns = clock_now_ns() + REPLY_NS;
+            reads_submit(&all->host->reads, &read->request);
+        }
+        is_computing |= read->slot_count > 0;
+    }
+}
+
+void tree_snapshot_on_list(void *requests, struct admin_request *r, const msgpack_object *params)
+{
+    struct tree_snapshot_requests *all = requests;
+    const msgpack_object_array *slots = admin_get_array(params, "slots");
+    if (!is_running(all->host) || slots->size > TREE_SNAPSHOTS_MAX) {
+        reply_error(r, is_running(all->host) ? EINVAL : ESHUTDOWN);
+        return;
+    }
+    struct tree_snapshot_read *read = calloc(1, sizeof *read);
+    ASSERT(read);
+    read->request.run = on_turn;
+    read->host = all->host;
+    read->asked = r;
+    for (uint32_t i = 0; i < slots->size; i++)
+        if (slots->ptr[i].type == MSGPACK_OBJECT_POSITIVE_INTEGER)
+            read->slots[read->slot_count++] = slots->ptr[i].via.u64;
+    DL_APPEND(all->reads, read);
+    submit_reads(all);
+}
+
+static void reply_to_read(struct host *h, const struct tree_snapshot_read *read)
+{
+    if (!is_running(h)) {
+        reply_error(read->asked, ESHUTDOWN);
+        return;
+    }
+    members_follow(h); /* the feature level may just have risen */
+    if (read->rc < 0)
+        reply_error(read->asked, read->rc == -ECANCELED ? ETIMEDOUT : -read->rc);
+    else if (h->membership.level < LEVEL_SIXTH)
+        reply_error(read->asked, EPROTONOSUPPORT);
+    else
+        admin_reply(read->asked, &read->reply);
+}
+
+static void drain_reads(struct tree_snapshot_requests *all)
+{
+    struct tree_snapshot_read *read, *next;
+    DL_FOREACH_SAFE(all->reads, read, next)
+    {
+        if (read->is_submitted && !atomic_load(&read->is_done) &&
+            clock_now_ns() >= read->deadline_ns)
+            reads_cancel(&all->host->reads, &read->request);
+        if (read->is_submitted ? !atomic_load(&read->is_done) : is_running(all->host))
+            continue;
+        reply_to_read(all->host, read);
+        DL_DELETE(all->reads, read);
+        buffer_deinit(&read->reply);
+        free(read);
+    }
+    submit_reads(all);
+}
+
+/* ---- snapshot_change ---- */
+
+struct tree_snapshot_change {
+    struct tree_snapshot_change *prev, *next;
+    struct host *host;
+    struct admin_request *asked; /* NULL: it has its reply */
+    uint64_t deadline_ns;
+    bool is_submitted; /* otherwise, without a reply, it waits for space */
+    struct fs_command command;
+    char name[TREE_SNAPSHOT_NAME_MAX + 2];
+    uint8_t keep[2 * (TREE_SNAPSHOT_RULES - 1)];
+};
+
+static void on_applied(void *context, int error, const struct fs_outcome *outcome)
+{
+    struct tree_snapshot_change *change = context;
+    change->is_submitted = false;
+    if (!change->asked)
+        return;
+    if (!error && outcome->error == ENOSPC && store_thread_has_garbage(change->host->store_thread))
+        return;
+    if (error || outcome->error)
+        reply_error(change->asked, error ? ESHUTDOWN : outcome->error);
+    else
+        reply_number(change->asked, "slot", outcome->offset);
+    change->asked = NULL;
+    host_wake(change->host);
+}
+
+static void submit(struct tree_snapshot_change *change)
+{
+    change->is_submitted = true;
+    host_submit(change->host, &change->command, on_applied, change);
+}
+
+static bool read_keep(struct tree_snapshot_change *change, const msgpack_object *params)
+{
+    const msgpack_object_array *keep = admin_get_array(params, "keep");
+    if (keep->size != TREE_SNAPSHOT_RULES - 1)
+        return false;
+    for (size_t i = 0; i < keep->size; i++) {
+        uint64_t count = keep->ptr[i].via.u64;
+        if (keep->ptr[i].type != MSGPACK_OBJECT_POSITIVE_INTEGER || count > UINT16_MAX)
+            return false;
+        change->keep[2 * i] = (uint8_t)count;
+        change->keep[2 * i + 1] = (uint8_t)(count >> 8);
+    }
+    change->command.data = change->keep;
+    change->command.data_size = sizeof change->keep;
+    return true;
+}
+
+/* Returns false if the parameters are invalid. */
+static bool read_command(struct tree_snapshot_change *change, const msgpack_object *params)
+{
+    struct fs_command *c = &change->command;
+    uint64_t op = admin_get_u64(params, "op", 0);
+    if (op < FS_SNAPSHOT || op > FS_SNAPSHOT_ACCESS)
+        return false;
+    c->op = (enum fs_op)op;
+    if (op == FS_SNAPSHOT_SCHEDULE)
+        return read_keep(change, params);
+    if (op == FS_SNAPSHOT_ACCESS) {
+        c->flags = (uint32_t)admin_get_u64(params, "flags", 0);
+        c->number = admin_get_u64(params, "number", 0);
+        return true;
+    }
+    c->name = admin_get_text(params, "name", change->name, sizeof change->name, "");
+    c->name_size = (uint32_t)strlen(c->name);
+    return tree_snapshot_is_name(c->name, c->name_size);
+}
+
+void tree_snapshot_on_change(void *requests, struct admin_request *r, const msgpack_object *params)
+{
+    struct tree_snapshot_requests *all = requests;
+    struct host *h = all->host;
+    if (!is_running(h) || h->membership.level < LEVEL_SIXTH) {
+        reply_error(r, is_running(h) ? EPROTONOSUPPORT : ESHUTDOWN);
+        return;
+    }
+    struct tree_snapshot_change *change = calloc(1, sizeof *change);
+    ASSERT(change);
+    if (!read_command(change, params)) {
+        reply_error(r, EINVAL);
+        free(change);
+        return;
+    }
+    change->host = h;
+    change->asked = r;
+    change->deadline_ns = clock_now_ns() + REPLY_NS;
+    DL_APPEND(all->changes, change);
+    submit(change);
+}
+
+/* A snapshot that does not fit waits for the space that deleted files and snapshots are freeing. */
+static void continue_change(struct tree_snapshot_change *change)
+{
+    const struct host *h = change->host;
+    if (h->stop_phase == STOP_CLOSING || clock_now_ns() >= change->deadline_ns) {
+        int error = change->is_submitted ? ETIMEDOUT : ENOSPC;
+        reply_error(change->asked, h->stop_phase == STOP_CLOSING ? ESHUTDOWN : error);
+        change->asked = NULL;
+    } else if (!change->is_submitted && !store_thread_has_garbage(h->store_thread)) {
+        submit(change);
+    }
+}
+
+void tree_snapshot_requests_drain(struct tree_snapshot_requests *all)
+{
+    struct tree_snapshot_change *change, *next;
+    drain_reads(all);
+    DL_FOREACH_SAFE(all->changes, change, next)
+    {
+        if (change->asked)
+            continue_change(change);
+        if (change->asked || change->is_submitted)
+            continue;
+        DL_DELETE(all->changes, change);
+        free(change);
+    }
+}

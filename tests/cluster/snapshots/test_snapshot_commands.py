@@ -1,0 +1,97 @@
+"""`paxfs snapshot create`, `list`, `delete`, `keep` and `access`."""
+import os
+import time
+
+from harness import check, test, wait_until
+from snapshots import snapshot, snapshot_json, snapshot_names
+
+MIB = 1 << 20
+
+
+def write(path, data):
+    with open(path, "wb") as f:
+        f.write(data)
+        os.fsync(f.fileno())
+
+
+def refused(cluster, message, *arguments):
+    result = snapshot(cluster, 1, *arguments, expect=1)
+    check(message in result.output, "no '%s' in: %s" % (message, result))
+
+
+def delete_all(cluster):
+    snapshot(cluster, 1, "delete", *snapshot_names(cluster, 1))
+    wait_until(lambda: snapshot_json(cluster, 1, "list")["deleting"] == 0, 10, "the sweep ends")
+
+
+@test(shared=True)
+def every_host_lists_a_snapshot_as_soon_as_it_is_created_or_deleted(cluster):
+    check(snapshot(cluster, 1, "list").output == "no snapshots\n", "a new cluster has snapshots")
+    for i in range(6):
+        name, here, there = "s%d" % i, i % 3 + 1, (i + 1) % 3 + 1
+        created = snapshot_json(cluster, here, "create", name)
+        entry = snapshot_json(cluster, there, "list")["snapshots"][-1]
+        check((entry["name"], entry["slot"], entry["rule"]) == (name, created["slot"], "manual"), str(entry))
+        check(abs(entry["time_s"] - time.time()) < 600, "wrong time: %s" % entry)
+    check(snapshot_json(cluster, 2, "delete", "s1", "s4", "s1")["names"] == ["s1", "s4"], "wrong names deleted")
+    check(snapshot_names(cluster, 3) == ["s0", "s2", "s3", "s5"], "wrong snapshots are left")
+    lines = snapshot(cluster, 3, "list").output.splitlines()
+    check([line.split()[0] for line in lines] == ["NAME", "s0", "s2", "s3", "s5"], str(lines))
+    delete_all(cluster)
+
+
+@test(shared=True)
+def wrong_snapshot_commands_name_the_cause_and_change_nothing(cluster):
+    snapshot(cluster, 2, "create", "x" * 100)
+    refused(cluster, "already exists", "create", "x" * 100)
+    for name in "x" * 101, "", ".hidden", "a/b", "a b", "\u00e4":
+        refused(cluster, "is invalid", "create", name)
+    refused(cluster, "'missing' does not exist", "delete", "x" * 100, "missing")
+    refused(cluster, "'missing' does not exist", "keep", "missing")
+    for rule in "daily", "daily=", "daily=-1", "daily=1x", "daily=1025", "yearly=1", "manual=1":
+        refused(cluster, "is invalid", "schedule", "hourly=1", rule)
+    refused(cluster, "limit of 1024", "schedule", "hourly=1000", "daily=25")
+    refused(cluster, "does not exist", "access", "group", "no-such-group")
+    refused(cluster, "unknown subcommand", "rollback")
+    for arguments in ["create"], ["create", "a", "b"], ["create", "a", "--dry-run"], ["list", "a"], ["delete"], \
+            ["access", "nobody"], ["access", "group"], ["access", "all", "0"]:
+        refused(cluster, "usage:", *arguments)
+    table = snapshot_json(cluster, 3, "list")
+    check((table["count"], table["access"], sum(table["schedule"].values())) == (1, "root", 0), str(table))
+    delete_all(cluster)
+
+
+@test(shared=True)
+def the_access_rule_is_the_same_on_every_host(cluster):
+    for arguments, expected in ((["all"], {"access": "all"}), (["group", "4321"], {"access": "group", "gid": 4321}),
+                                (["group", "root"], {"access": "group", "gid": 0}), (["root"], {"access": "root"})):
+        check(snapshot_json(cluster, 1, "access", *arguments) == expected, "wrong reply to %s" % arguments)
+        check(snapshot_json(cluster, 2, "access") == expected, "n2 does not show %s" % arguments)
+
+
+@test(shared=True)
+def a_dry_run_and_the_list_predict_the_space_that_a_deletion_frees(cluster):
+    def used():
+        table = snapshot_json(cluster, 1, "list")
+        return None if table["deleting"] else table["held_bytes"] + table["reserved_bytes"]
+
+    def predicted(*names):
+        return snapshot_json(cluster, 2, "delete", "--dry-run", *names)["freed_bytes"]
+
+    write(cluster.mnt(1, "shared"), os.urandom(2 * MIB))
+    snapshot(cluster, 1, "create", "a")
+    write(cluster.mnt(1, "own"), os.urandom(MIB))
+    snapshot(cluster, 1, "create", "b")
+    for name, size in ("shared", 2 * MIB), ("own", MIB):
+        with open(cluster.mnt(1, name), "r+b") as f:
+            f.write(os.urandom(size))
+    snapshot(cluster, 1, "create", "c")
+    listed = [entry["freed_with_older_bytes"] for entry in snapshot_json(cluster, 3, "list")["snapshots"]]
+    check(listed == [predicted("a"), predicted("a", "b"), predicted("a", "b", "c")], "the list has %s" % listed)
+    check(listed[0] < MIB and listed[1] >= 3 * MIB and listed[2] == used(), "the list has %s" % listed)
+    before, freed = used(), predicted("b")
+    check(MIB <= freed < 2 * MIB, "deleting b alone would free %d bytes" % freed)
+    check(snapshot_names(cluster, 1) == ["a", "b", "c"], "a dry run deleted a snapshot")
+    snapshot(cluster, 1, "delete", "b")
+    check(before - wait_until(used, 10, "the sweep ends") == freed, "the prediction was wrong")
+    delete_all(cluster)
