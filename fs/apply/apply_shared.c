@@ -131,7 +131,8 @@ void apply_emit_moved(struct apply *a, const struct dirent_name *n, const struct
                       uint64_t new_parent)
 {
     struct fs_change change = gone(n, inode->attr.ino);
-    change.is_moved_dir = inode_is_dir(inode) && new_parent != n->parent;
+    change.is_renamed_dir = inode_is_dir(inode);
+    change.is_moved_dir = change.is_renamed_dir && new_parent != n->parent;
     apply_emit(a, change);
 }
 

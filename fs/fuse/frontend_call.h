@@ -54,6 +54,8 @@ struct call {
             answer_fn *answer;
             uint64_t ino;    /* 0: it changes names */
             uint64_t offset; /* of a WRITE, as the kernel has it */
+            uint64_t removed; /* of an RMDIR or RENAME: renamed_dirs_key() of the name that it
+                                 replaces */
             uint32_t size;
             int open_flags;   /* of a CREATE */
             bool look_again;  /* EEXIST becomes ESTALE */

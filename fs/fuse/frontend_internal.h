@@ -9,6 +9,7 @@
 #include <stdatomic.h>
 
 #include "fs/fuse/cache/pages.h"
+#include "fs/fuse/cache/renamed_dirs.h"
 #include "fs/fuse/frontend.h"
 #include "fs/fuse/tables/inode_refs.h"
 #include "fs/fuse/cache/kcache.h"
@@ -56,6 +57,7 @@ struct caches {
     struct page_table *pages;
     struct dropper *dropper;
     struct lookups *lookups;
+    struct renamed_dirs *renamed_dirs;
     _Atomic bool may_grant;    /* it is known which inodes the kernel holds */
     _Atomic uint32_t installs; /* how often a snapshot replaced the store */
     uint64_t last_tick_ns;     /* loop thread */

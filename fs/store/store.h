@@ -74,6 +74,7 @@ struct fs_change {
     const char *name;
     uint32_t name_size;
     bool is_deleted;   /* FS_ENTRY_GONE: by unlink or rmdir, and it was the last name */
+    bool is_renamed_dir; /* FS_ENTRY_GONE: a directory, which has another name or parent now */
     bool is_moved_dir; /* FS_ENTRY_GONE: a directory, which has another parent now */
     bool is_shrink;    /* FS_DATA: a truncation from offset + size to offset */
     struct fs_attr attr; /* FS_DATA, FS_MTIME_SET: has the size, mode and owner after the change */

@@ -39,6 +39,7 @@ struct notify {
     pthread_cond_t arrived;
     struct notice *queue; /* uthash keeps the order of arrival */
     size_t entry_count;
+    uint64_t added;
     _Atomic uint64_t under_way; /* in the queue, and the one being sent */
     bool is_woken;              /* for tell_next() */
     bool stop;
@@ -68,6 +69,7 @@ int notify_entry(struct notify *n, uint64_t parent, const char *name, size_t nam
         free(notice);
         return -ENOMEM;
     }
+    n->added++;
     atomic_fetch_add(&n->under_way, 1);
     n->entry_count += name_size > 0;
     pthread_cond_signal(&n->arrived);
@@ -91,6 +93,18 @@ uint64_t notify_count(struct notify *n)
 {
     LOCK_UNTIL_RETURN(n);
     return HASH_COUNT(n->queue);
+}
+
+uint64_t notify_position(struct notify *n)
+{
+    LOCK_UNTIL_RETURN(n);
+    return n->added;
+}
+
+bool notify_has_sent(struct notify *n, uint64_t position)
+{
+    LOCK_UNTIL_RETURN(n);
+    return n->added - atomic_load(&n->under_way) >= position;
 }
 
 bool notify_is_busy(const struct notify *n)

@@ -31,6 +31,9 @@ int notify_inode(struct notify *n, uint64_t ino);
 /* tell_next() has something. */
 void notify_wake(struct notify *n);
 uint64_t notify_count(struct notify *n);
+/* The position of the latest notice, and whether all notices up to @position have been sent. */
+uint64_t notify_position(struct notify *n);
+bool notify_has_sent(struct notify *n, uint64_t position);
 /* A notice waits, or is being sent. Without a lock. */
 bool notify_is_busy(const struct notify *n);
 

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 #include <sys/stat.h>
@@ -105,6 +106,15 @@ static enum change_pages pages_changed_by(const struct fs_command *command)
     return command->lock.owner ? CHANGE_WRITES_DIRECT : CHANGE_WRITES_CACHED;
 }
 
+static uint64_t removed_by(const struct fs_command *command)
+{
+    if (command->op == FS_RENAME)
+        return renamed_dirs_key(command->new_parent, command->new_name, command->new_name_size);
+    if (command->op == FS_RMDIR)
+        return renamed_dirs_key(command->parent, command->name, command->name_size);
+    return 0;
+}
+
 static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *answer,
                         int open_flags)
 {
@@ -139,6 +149,7 @@ static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *
     c->u.change.answer = answer;
     c->u.change.ino = command->ino;
     c->u.change.offset = command->offset;
+    c->u.change.removed = removed_by(command);
     c->u.change.size = (uint32_t)command->size;
     c->u.change.open_flags = open_flags;
     c->u.change.is_resent = worker_self()->asked.is_repeat;
@@ -172,6 +183,12 @@ static void answer_done(struct call *c, const struct fs_outcome *outcome)
 {
     (void)outcome;
     fuse_reply_err(c->fuse, 0);
+}
+
+static void answer_removal(struct call *c, const struct fs_outcome *outcome)
+{
+    renamed_dirs_on_removal(c->frontend->caches.renamed_dirs, c->caller, c->u.change.removed);
+    answer_done(c, outcome);
 }
 
 static void answer_entry(struct call *c, const struct fs_outcome *outcome)
@@ -272,7 +289,7 @@ static void on_unlink(fuse_req_t fuse, fuse_ino_t parent, const char *name)
 static void on_rmdir(fuse_req_t fuse, fuse_ino_t parent, const char *name)
 {
     struct fs_command command = {.op = FS_RMDIR, .parent = parent, .name = name};
-    submit(fuse, &command, answer_done);
+    submit(fuse, &command, answer_removal);
 }
 
 static void on_rename(fuse_req_t fuse, fuse_ino_t parent, const char *name, fuse_ino_t new_parent,
@@ -286,7 +303,8 @@ static void on_rename(fuse_req_t fuse, fuse_ino_t parent, const char *name, fuse
         .new_name = new_name,
         .flags = flags,
     };
-    submit(fuse, &command, answer_done);
+    submit(fuse, &command,
+           flags & (RENAME_EXCHANGE | RENAME_NOREPLACE) ? answer_done : answer_removal);
 }
 
 /* ---- inodes ---- */

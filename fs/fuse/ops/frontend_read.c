@@ -28,6 +28,10 @@ static void offer(struct found *found, struct lifetime life)
  * exist or was asked for "." or "..". */
 static void look_up(const struct read_op *op, struct store_reader *reader, struct found *found)
 {
+    const struct frontend *f = fuse_req_userdata(op->fuse);
+    renamed_dirs_on_lookup(f->caches.renamed_dirs, fuse_req_ctx(op->fuse)->pid,
+                           renamed_dirs_key(op->ino, op->name, op->name_size),
+                           store_read_slot(reader));
     found->error = store_lookup(reader, op->ino, op->name, op->name_size, &found->u.attr);
     if (found->error == 0 && found->u.attr.nlink == 0) /* a file handle of a deleted file */
         found->error = -ESTALE;

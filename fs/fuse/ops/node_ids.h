@@ -22,6 +22,9 @@
  * was refused. The exception is an offer that only revalidated another inode's dentry: the kernel
  * sends FORGET for it and repeats the lookup.
  *
+ * The real ID changes only if the kernel's inode has become unusable
+ * (fs/fuse/cache/renamed_dirs.h).
+ *
  * All functions are thread-safe. */
 #ifndef FS_NODE_IDS_H
 #define FS_NODE_IDS_H

@@ -52,6 +52,7 @@ static void frontend_free(struct frontend *f)
         fuse_session_destroy(f->session);
     if (f->caches.lookups)
         lookups_free(f->caches.lookups);
+    renamed_dirs_free(f->caches.renamed_dirs);
     kcache_free(f->caches.names);
     pages_free(f->caches.pages);
     free(f->uring_guard);
@@ -301,6 +302,7 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
 
     f->inodes.notify = notify_new();
     f->caches.lookups = lookups_new();
+    f->caches.renamed_dirs = renamed_dirs_new(&f->inodes);
     f->caches.names = kcache_new();
     f->caches.pages = pages_new(config->resumes);
     f->uring_guard = uring_guard_new();
@@ -310,7 +312,7 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
 
     bool has_all = f->config.mountpoint && f->caches.lookups && f->caches.names &&
                    f->caches.pages && f->uring_guard && f->locked && f->inodes.notify &&
-                   f->core_dumps;
+                   f->core_dumps && f->caches.renamed_dirs;
     int rc = has_all ? 0 : -ENOMEM;
     if (rc == 0 && config->resumes)
         f->device_minor = config->kept->device_minor;
@@ -323,7 +325,7 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
     if (rc == 0 && config->resumes)
         rc = resume(f);
     else if (rc == 0)
-        f->mount = inode_refs_begin(config->inodes);
+        f->mount = inode_refs_begin(config->inodes, config->kept);
     if (rc < 0) {
         frontend_unref(f);
         return rc;
@@ -465,8 +467,11 @@ void frontend_on_change(struct frontend *f, const struct fs_change *change)
         if (is_foreign && change->is_moved_dir)
             inode_refs_moved(f->config.inodes, change->ino, change->parent);
         /* A local change removes the dentry under only one node ID of the directory. */
-        if (is_foreign || inode_refs_has_alias(f->config.inodes, change->parent))
-            kernel_remove_name(&f->inodes, change);
+        if (!is_foreign && !inode_refs_has_alias(f->config.inodes, change->parent))
+            return;
+        kernel_remove_name(&f->inodes, change);
+        if (change->is_renamed_dir)
+            renamed_dirs_add(f->caches.renamed_dirs, change);
         return;
     case FS_RIGHTS_SET:
         if (is_foreign)

@@ -29,8 +29,7 @@ static int compare_entry(void *context, const struct dirent *former, const char 
         return 0;
     bool is_deleted = !has_name(c->now, former->ino);
     struct fs_attr parent;
-    bool is_moved_dir = !is_deleted && store_lookup(c->now, former->ino, "..", 2, &parent) == 0 &&
-                        parent.ino != c->dir;
+    bool is_renamed_dir = !is_deleted && store_lookup(c->now, former->ino, "..", 2, &parent) == 0;
     struct fs_change gone = {.kind = FS_ENTRY_GONE,
                              .slot = store_read_slot(c->now),
                              .ino = former->ino,
@@ -38,7 +37,8 @@ static int compare_entry(void *context, const struct dirent *former, const char 
                              .name = name,
                              .name_size = (uint32_t)size,
                              .is_deleted = is_deleted,
-                             .is_moved_dir = is_moved_dir};
+                             .is_renamed_dir = is_renamed_dir,
+                             .is_moved_dir = is_renamed_dir && parent.ino != c->dir};
     c->on_change(c->context, &gone);
     return 0;
 }

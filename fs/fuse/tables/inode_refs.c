@@ -25,7 +25,7 @@ struct inode_ref {
     uint64_t aliases;  /* bit i: the kernel holds the alias with index i */
     uint64_t released; /* gather number at which the orphan was last seen not held */
     struct inode_moves moves;
-    uint16_t index; /* of the real node ID; nonzero only if version 0.3.0 issued it */
+    uint16_t index; /* of the real node ID; nonzero if the directory was renumbered */
     bool orphan;
     bool unlisted;    /* the hash table had no memory for it */
 };
@@ -44,7 +44,7 @@ struct inode_refs {
     _Atomic uint64_t gathers;
     _Atomic uint64_t mounts;
     _Atomic bool is_uncounted;   /* the kernel holds inodes that are not in the table */
-    struct takeover_mount *kept; /* of a mount that was taken over, otherwise NULL */
+    struct takeover_mount *kept; /* of the current mount, or NULL */
     struct inode_refs_shared *shared; /* or NULL */
     bool has_inherited;
 };
@@ -150,7 +150,7 @@ static void release(struct inode_refs *refs, struct shard *s, struct inode_ref *
     DL_APPEND(s->released, ref);
 }
 
-/* The kernel has forgotten the number that the directory @ino got when it was moved. */
+/* The node ID that the directory @ino got when it was renumbered is no longer in use. */
 static void forget_moves(struct takeover_mount *kept, uint64_t ino)
 {
     for (size_t i = 0; i < KEPT_NODES_MAX; i++) {
@@ -209,12 +209,14 @@ static void change_mount(struct inode_refs *refs, uint64_t former, uint64_t moun
     }
 }
 
-uint64_t inode_refs_begin(struct inode_refs *refs)
+uint64_t inode_refs_begin(struct inode_refs *refs, struct takeover_mount *kept)
 {
     uint64_t mount = atomic_fetch_add(&refs->mounts, 1) + 1;
     change_mount(refs, 0, mount, false);
     inode_refs_counted(refs);
-    refs->kept = NULL;
+    refs->kept = kept;
+    for (size_t i = 0; kept && i < KEPT_NODES_MAX; i++)
+        kept->nodes[i].ino = 0;
     return mount;
 }
 
@@ -333,6 +335,24 @@ struct inode_moves inode_refs_moves(struct inode_refs *refs, uint64_t ino)
     struct inode_ref ref = copy_of(refs, ino);
     ref.moves.has_alias = ref.aliases != 0;
     return ref.moves;
+}
+
+void inode_refs_renumber(struct inode_refs *refs, uint64_t ino)
+{
+    struct shard *s = shard_of(refs, ino);
+    LOCK_UNTIL_RETURN(s);
+    struct inode_ref *ref = find_held(s, ino);
+    if (!ref)
+        return;
+    ref->index = (uint16_t)(ref->index % (INDEX_COUNT - 1) + 1);
+    ref->moves.first_parent = 0; /* the new kernel inode has no dentry to move */
+    if (!refs->kept)
+        return;
+    forget_moves(refs->kept, ino);
+    struct takeover_node *node = &refs->kept->nodes[refs->kept->node_next++ % KEPT_NODES_MAX];
+    node->ino = 0;
+    node->moves = ref->index;
+    node->ino = ino;
 }
 
 uint64_t inode_refs_node(struct inode_refs *refs, uint64_t ino)

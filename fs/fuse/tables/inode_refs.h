@@ -7,9 +7,10 @@
  * ignored.
  *
  * For a directory it also records the moves by other hosts that the kernel has not followed yet,
- * and the alias node IDs that the kernel holds (fs/fuse/ops/node_ids.h). Version 0.3.0 gave a
- * directory a new node ID at each move. After a takeover that ID stays in use until the kernel
- * forgets the directory: changing it would detach working directories and mounts.
+ * and the alias node IDs that the kernel holds (fs/fuse/ops/node_ids.h). A directory gets a new
+ * node ID if the kernel wrongly marks it as removed; version 0.3.0 issued one at each move. That ID
+ * stays in use, also after a takeover, until the kernel forgets the directory: changing it would
+ * detach working directories and mounts.
  *
  * An orphan that the kernel does not hold is gathered for an FS_FORGET one gather later: a lookup
  * may have found it in a snapshot from before and be about to give it to the kernel. */
@@ -55,8 +56,9 @@ void inode_refs_free(struct inode_refs *refs);
  * left there are supposed, and inode_refs_resume() must follow. */
 void inode_refs_share(struct inode_refs *refs, struct inode_refs_shared *shared, bool inherits);
 
-/* A new mount begins, with all counts at 0. Returns its number, for get and put. */
-uint64_t inode_refs_begin(struct inode_refs *refs);
+/* A new mount begins, with all counts at 0. Returns its number, for get and put. @kept may be
+ * NULL. */
+uint64_t inode_refs_begin(struct inode_refs *refs, struct takeover_mount *kept);
 /* The mount is gone, and the kernel holds nothing any more (unless another began since). */
 void inode_refs_end(struct inode_refs *refs, uint64_t mount);
 /* Count one more: before the answer that gives @ino to the kernel is written. 0 or -ENOMEM. */
@@ -70,6 +72,8 @@ void inode_refs_moved(struct inode_refs *refs, uint64_t ino, uint64_t parent);
 struct inode_moves inode_refs_moves(struct inode_refs *refs, uint64_t ino);
 /* The kernel has followed the first @count moves of @ino. */
 void inode_refs_placed(struct inode_refs *refs, uint64_t ino, uint32_t count);
+/* Changes the real node ID of the directory @ino, if the kernel holds it. */
+void inode_refs_renumber(struct inode_refs *refs, uint64_t ino);
 /* The real node ID of @ino. */
 uint64_t inode_refs_node(struct inode_refs *refs, uint64_t ino);
 /* An alias for the directory @ino that the kernel does not hold, if one is left. Call

@@ -33,7 +33,7 @@ struct takeover_lock {
     _Atomic bool is_told, is_lost;
 };
 
-/* A directory to which version 0.3.0 gave a new node ID (fs/fuse/tables/inode_refs.h). */
+/* A directory that has got a new node ID (fs/fuse/tables/inode_refs.h). */
 struct takeover_node {
     _Atomic uint64_t ino; /* 0: free */
     _Atomic uint64_t moves;

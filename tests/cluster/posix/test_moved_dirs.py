@@ -1,7 +1,7 @@
 """A directory that another host renames stays the same directory on this host.
 
 Node 1 uses the directory and node 2 renames it, within its parent or into another directory."""
-import contextlib, errno, fcntl, os, struct, subprocess, sys
+import concurrent.futures, contextlib, ctypes, errno, fcntl, mmap, os, select, struct, subprocess, sys, threading
 
 import harness
 from harness import check, skip, test, wait_until
@@ -10,6 +10,7 @@ from test_posix import errno_of, fresh, kernel, libc, read, write
 
 NEW_NAMES = ("from/e", "to/d")
 IN_CREATE, IN_ISDIR = 0x100, 0x40000000
+USERFAULTFD_IOC_NEW, UFFDIO_API, UFFDIO_REGISTER, UFFD_API, MODE_MISSING = 0xaa00, 0xc018aa3f, 0xc020aa00, 0xaa, 1
 # Keeps the lock of the directory argv[1], and the filesystem's rename mutex, most of the time.
 RENAMES = """
 import os, sys
@@ -166,6 +167,97 @@ def the_former_parent_of_a_directory_is_found_inside_it(c):
                 os.stat(name, dir_fd=alias)
                 unlink(c, mount + "to/d/from/" + name)
             await_freed(c, "the files that were looked up under the alias")
+
+
+@contextlib.contextmanager
+def inode_locked(pool, fd):
+    """Holds the kernel's lock of the directory @fd, with a listing that waits for a page of its buffer."""
+    if not os.path.exists("/dev/userfaultfd"):
+        skip("needs /dev/userfaultfd (Linux 6.1)")
+    page = mmap.mmap(-1, mmap.PAGESIZE, mmap.MAP_PRIVATE)
+    address = ctypes.addressof(ctypes.c_char.from_buffer(page))
+    with opened("/dev/userfaultfd") as device:
+        faults = fcntl.ioctl(device, USERFAULTFD_IOC_NEW, os.O_CLOEXEC | os.O_NONBLOCK)
+    try:
+        fcntl.ioctl(faults, UFFDIO_API, struct.pack("3Q", UFFD_API, 0, 0))
+        fcntl.ioctl(faults, UFFDIO_REGISTER, struct.pack("4Q", address, len(page), MODE_MISSING, 0))
+        listing = pool.submit(libc.getdents64, fd, ctypes.c_void_p(address), ctypes.c_size_t(len(page)))
+        wait_until(lambda: select.select([faults], [], [], 0)[0], 10, "the listing waits for its buffer")
+        yield
+    finally:
+        os.close(faults)
+    listing.result()
+
+
+def race(fd, local, remote):
+    """Runs @remote between the lookups and the request of the call @local, which removes the directory @fd."""
+    threads = []
+
+    def call():
+        threads.append(threading.get_native_id())
+        local()
+
+    def waits_for_lock():
+        return threads and read("/proc/self/task/%d/wchan" % threads[0]).startswith((b"vfs_r", b"lock_two", b"rwsem"))
+    with concurrent.futures.ThreadPoolExecutor(2) as pool:
+        with inode_locked(pool, fd):
+            result = pool.submit(call)
+            wait_until(waits_for_lock, 10, "the call waits for the lock of the directory")
+            remote()
+        result.result()
+
+
+def check_intact(path):
+    check(os.listdir(path) == ["f"], "%s lists %s" % (path, os.listdir(path)))
+    check(read(path + "/f") == b"x", "the file has other data")
+    os.mkdir(path + "/new")
+    os.rmdir(path + "/new")
+
+
+def removal_races(c, name, local, is_replaced):
+    for here, there, new in each_move(c, name):
+        write(there + "from/d/f", b"x")
+        os.mkdir(there + "from/other")
+        old = "from/d"
+        with contextlib.ExitStack() as descriptors: # they keep the kernel's inodes
+            for _ in range(2):
+                def remote():
+                    os.rename(there + old, there + new)
+                    if is_replaced:
+                        os.mkdir(there + old)
+                race(descriptors.enter_context(opened(here + old)), lambda: local(here, old), remote)
+                check_intact(here + new)
+                os.makedirs(there + "from/other", exist_ok=True)
+                old, new = new, new + "2"
+
+
+@test(shared=True)
+def a_directory_that_is_renamed_during_an_rmdir_of_its_old_name_keeps_its_entries(c):
+    removal_races(c, "rmdir", lambda here, old: os.rmdir(here + old), is_replaced=True)
+
+
+@test(shared=True)
+def a_directory_that_is_renamed_during_a_rename_to_its_old_name_keeps_its_entries(c):
+    for is_replaced in False, True:
+        removal_races(c, "replace%d" % is_replaced, lambda here, old: os.rename(here + "from/other", here + old),
+                      is_replaced)
+
+
+@test(shared=True)
+def a_moved_directory_keeps_its_lock_when_its_old_name_is_reused(c):
+    """The rename of `stuck` delays the notifications, so that they are outstanding during the local calls."""
+    for here, there, new in each_move(c, "reused"):
+        for name in "from/other", "stuck/d":
+            os.makedirs(there + name)
+        with (opened(here + "from/d") as fd, opened(here + "stuck") as stuck, opened(here + "stuck/d"),
+              concurrent.futures.ThreadPoolExecutor(1) as pool):
+            fcntl.flock(fd, fcntl.LOCK_EX)
+            with inode_locked(pool, stuck):
+                os.rename(there + "stuck/d", there + "stuck/e")
+                os.rename(there + "from/d", there + new)
+                os.rename(here + "from/other", here + "from/d")
+                os.rmdir(here + "from/d")
+            wait_until(lambda: is_locked(here + new), 10, "the new name leads to the locked directory")
 
 
 @test(up=False, limit=240)

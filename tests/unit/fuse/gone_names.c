@@ -25,7 +25,7 @@ static void setup(void)
     store_fixture_init_cluster(&former, 1);
     store_fixture_init_cluster(&now, 1);
     held = inode_refs_new();
-    mount = inode_refs_begin(held);
+    mount = inode_refs_begin(held, NULL);
     hold(file = made(op_create(&now, ROOT, "file", 0644, 0)));
     hold(dir = made(op_mkdir(&now, ROOT, "dir", 0755)));
     hold(inner = made(op_mkdir(&now, dir, "inner", 0755)));

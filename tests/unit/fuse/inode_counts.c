@@ -21,7 +21,7 @@ static void start_daemon(bool inherits)
         inode_refs_free(refs);
     refs = inode_refs_new();
     inode_refs_share(refs, shared, inherits);
-    mount = inherits ? inode_refs_resume(refs, &kept) : inode_refs_begin(refs);
+    mount = inherits ? inode_refs_resume(refs, &kept) : inode_refs_begin(refs, NULL);
 }
 
 static void setup(void)

@@ -10,7 +10,7 @@ static struct inode_refs *refs;
 static void setup(void)
 {
     refs = inode_refs_new();
-    cr_assert_eq(inode_refs_begin(refs), MOUNT);
+    cr_assert_eq(inode_refs_begin(refs, NULL), MOUNT);
 }
 
 static void teardown(void)
@@ -143,7 +143,7 @@ Test(inode_refs, the_end_of_the_mount_lets_go_of_all_that_it_held)
 Test(inode_refs, what_comes_late_from_a_former_mount_does_not_count)
 {
     inode_refs_get(refs, MOUNT, INO);
-    uint64_t next = inode_refs_begin(refs);
+    uint64_t next = inode_refs_begin(refs, NULL);
     cr_expect_eq(inode_refs_count(refs), 0);
     inode_refs_get(refs, next, INO);
     inode_refs_put(refs, MOUNT, INO, 1);
@@ -246,4 +246,29 @@ Test(inode_refs, a_node_id_of_version_0_3_is_used_until_the_kernel_forgets_it)
     cr_expect_eq(inode_refs_node(refs, INO), INO);
     inode_refs_resume(refs, &kept);
     cr_expect_eq(inode_refs_node(refs, INO), INO, "the next daemon uses the forgotten ID");
+}
+
+Test(inode_refs, a_new_node_id_survives_a_takeover_but_not_a_new_mount)
+{
+    static struct takeover_mount kept;
+    uint64_t mount = inode_refs_begin(refs, &kept);
+    inode_refs_renumber(refs, INO);
+    cr_assert_eq(inode_refs_get(refs, mount, INO), 0);
+    cr_expect_eq(inode_refs_node(refs, INO), INO, "the kernel did not hold the directory");
+    inode_refs_renumber(refs, INO);
+    uint64_t first = inode_refs_node(refs, INO);
+    inode_refs_renumber(refs, INO);
+    uint64_t second = inode_refs_node(refs, INO);
+    cr_expect(first != INO && second != INO && first != second && NODE_INO(second) == INO);
+
+    struct inode_refs *next = inode_refs_new();
+    inode_refs_resume(next, &kept);
+    cr_expect_eq(inode_refs_node(next, INO), second);
+    inode_refs_free(next);
+
+    next = inode_refs_new();
+    inode_refs_begin(next, &kept);
+    inode_refs_resume(next, &kept);
+    cr_expect_eq(inode_refs_node(next, INO), INO);
+    inode_refs_free(next);
 }
