@@ -35,6 +35,7 @@ struct options {
     bool has_seed;
     bool together;
     bool has_old_daemons; /* versions before 0.4.0 return ESTALE more often */
+    uint32_t old_hosts;   /* bit mask of the hosts that were given with --old-mount */
     char **files; /* of steps, to be done instead */
 };
 
@@ -43,7 +44,7 @@ static const char usage[] =
     "N] [--steps N] [--seconds S]\n"
     "                    [--workers N] [FILE...]\n"
     "       differential --together --mount DIR --mount DIR... [--seconds S] [--workers N]\n"
-    "                    [--old-daemons]\n"
+    "                    [--old-daemons] [--old-mount DIR]...\n"
     "--seed alone: that sequence. FILE: steps, as a failure prints them.\n";
 
 static bool try_sequence(struct world *w, struct sequence *q, uint64_t seed, atomic_ulong *progress)
@@ -220,7 +221,7 @@ static int run(struct options *o)
     if (result == 0 && o->together && !o->has_old_daemons)
         result = !together_is_stale_rate_low(board->stale, steps_of_all(o, board));
     if (result == 0 && o->together)
-        result = !together_is_one_tree(&o->world);
+        result = !together_is_one_tree(&o->world, o->old_hosts);
     return result;
 }
 
@@ -237,16 +238,17 @@ static uint64_t fresh_seed(void)
 static bool parse(int argc, char **argv, struct options *o)
 {
     static const struct option options[] = {
-        {"local", required_argument, NULL, 'l'},   {"mount", required_argument, NULL, 'm'},
-        {"seed", required_argument, NULL, 's'},    {"steps", required_argument, NULL, 'n'},
-        {"seconds", required_argument, NULL, 't'}, {"workers", required_argument, NULL, 'w'},
-        {"together", no_argument, NULL, 'g'},      {"old-daemons", no_argument, NULL, 'o'},
-        {0},
+        {"local", required_argument, NULL, 'l'},     {"mount", required_argument, NULL, 'm'},
+        {"seed", required_argument, NULL, 's'},      {"steps", required_argument, NULL, 'n'},
+        {"seconds", required_argument, NULL, 't'},   {"workers", required_argument, NULL, 'w'},
+        {"together", no_argument, NULL, 'g'},        {"old-daemons", no_argument, NULL, 'o'},
+        {"old-mount", required_argument, NULL, 'M'}, {0},
     };
     for (int c; (c = getopt_long(argc, argv, "", options, NULL)) != -1;) {
         if (c == 'l') {
             o->world.local = optarg;
-        } else if (c == 'm' && o->world.hosts < HOSTS_MAX) {
+        } else if ((c == 'm' || c == 'M') && o->world.hosts < HOSTS_MAX) {
+            o->old_hosts |= (uint32_t)(c == 'M') << o->world.hosts;
             o->world.mounts[o->world.hosts++] = optarg;
         } else if (c == 's') {
             o->seed = strtoull(optarg, NULL, 0);

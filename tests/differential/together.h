@@ -11,7 +11,9 @@ bool together_run(struct world *w, const struct sequence *q, atomic_ulong *progr
                   atomic_ulong *stale);
 /* Prints how many of @steps were counted in @stale, and checks that against the limit. */
 bool together_is_stale_rate_low(uint64_t stale, uint64_t steps);
-/* When all have ended. @w->local must be the mount of the first host. */
-bool together_is_one_tree(struct world *w);
+/* When all have ended. The hosts in the bit mask @old_hosts run 0.4.0 or 0.5.0, which can
+ * leave a wrong directory in the kernel (fs/fuse/cache/renamed_dirs.h), so their caches are dropped
+ * first. */
+bool together_is_one_tree(struct world *w, uint32_t old_hosts);
 
 #endif

@@ -126,18 +126,28 @@ static int by_name(const void *a, const void *b)
     return strcmp(*(char *const *)a, *(char *const *)b);
 }
 
-static void list(int directory, struct names *names)
+/* 0 or an errno. readdir() would hide the ENOENT of a directory that the kernel takes for removed.
+ */
+static int list(int directory, struct names *names)
 {
+    static _Alignas(struct dirent64) char buffer[32768];
     names->count = 0;
     int fd = openat(directory, ".", O_RDONLY | O_DIRECTORY);
-    DIR *d = fd < 0 ? NULL : fdopendir(fd);
-    if (!d)
-        return;
-    for (struct dirent *e; names->count < LISTED_MAX && (e = readdir(d));)
-        if (strcmp(e->d_name, ".") != 0 && strcmp(e->d_name, "..") != 0)
-            names->name[names->count++] = strdup(e->d_name);
-    closedir(d);
+    if (fd < 0)
+        return errno;
+    ssize_t size;
+    while ((size = getdents64(fd, buffer, sizeof buffer)) > 0) {
+        for (ssize_t at = 0; at < size && names->count < LISTED_MAX;) {
+            const struct dirent64 *e = (const void *)(buffer + at);
+            if (strcmp(e->d_name, ".") != 0 && strcmp(e->d_name, "..") != 0)
+                names->name[names->count++] = strdup(e->d_name);
+            at += e->d_reclen;
+        }
+    }
+    int error = size < 0 ? errno : 0;
+    close(fd);
     qsort(names->name, names->count, sizeof names->name[0], by_name);
+    return error;
 }
 
 static void names_free(struct names *names)
@@ -180,9 +190,13 @@ static bool entry_is_same(struct walk *w, const int directories[SIDES_COUNT], co
 static bool directory_is_same(struct walk *w, const int directories[SIDES_COUNT], int depth)
 {
     struct names names[SIDES_COUNT];
-    for (int side = 0; side < SIDES_COUNT; side++)
-        list(directories[side], &names[side]);
     bool is_same = true;
+    for (int side = 0; side < SIDES_COUNT; side++) {
+        int error = list(directories[side], &names[side]);
+        if (error)
+            is_same = differ(w, "listing on %s: %s",
+                             side == SIDE_LOCAL ? "the local side" : "the mount", strerror(error));
+    }
     uint32_t most = names[0].count > names[1].count ? names[0].count : names[1].count;
     for (uint32_t i = 0; is_same && i < most; i++) {
         const char *local = i < names[0].count ? names[0].name[i] : "";
