@@ -21,7 +21,10 @@ SECOND = "cf21b02"   # version 0.2.0
 CLAIMS = "748500f"   # the first commit of version 0.3.0 with claims; same formats as PREVIOUS
 PREVIOUS = "e6ee6f5" # version 0.3.0
 FOURTH = "41e1a5a"   # version 0.4.0
+FIFTH = "709cacdd"   # version 0.5.0
 LEVEL = 6            # the current feature level
+# These versions can leave a renamed directory empty in their kernel (fs/fuse/cache/renamed_dirs.h).
+KEEP_DEAD_DIRECTORIES = ("0.4.0", "0.5.0")
 COMPAT = os.path.join(harness.REPOSITORY, "tests", "compat")
 CLONE_NEWNET = 0x40000000
 
@@ -67,7 +70,10 @@ def check_no_quarantine(c: harness.Cluster) -> None:
 
 def do_everything(c: harness.Cluster) -> None:
     """Run every kind of change on all hosts concurrently, and check that they end with the same tree."""
-    mounts = [word for k in c.running() for word in ("--mount", c.mnt(k))]
+    mounts = []
+    for k in c.running():
+        version = wait_until(lambda k=k: c.status(k), 10, "the status of n%d" % k)["node"]["version"]
+        mounts += "--old-mount" if version in KEEP_DEAD_DIRECTORIES else "--mount", c.mnt(k)
     run(memory.DIFFERENTIAL, "--together", "--old-daemons", *mounts, "--workers", 3, "--seconds", 1)
 
 
@@ -116,6 +122,11 @@ def data_stored_with_write_behind_opens_intact_including_unsent_changes(c: harne
 @test(up=False, alone=False)
 def data_stored_by_version_0_4_opens_intact(c: harness.Cluster) -> None:
     open_stored(c, FOURTH)
+
+
+@test(up=False, alone=False)
+def data_stored_by_version_0_5_opens_intact(c: harness.Cluster) -> None:
+    open_stored(c, FIFTH)
 
 
 def upgrade_one_by_one(c: harness.Cluster, commit: str, refusal: str) -> None:
@@ -200,55 +211,75 @@ def check_synchronous(c: harness.Cluster, k: int, work: Changes) -> None:
           "n%d at level 3: %s" % (k, found))
 
 
+def crash_while_isolated(c: harness.Cluster, k: int, is_ready: Callable[[dict], object], what: str) -> None:
+    """Kill the daemon of the isolated node @k, and heal the network once the next daemon's status @is_ready."""
+    pid = c.pid(k)
+    os.kill(pid, signal.SIGKILL)
+    wait_until(lambda: c.pid(k) not in (None, pid) and is_ready(c.status(k) or {}), 10, what)
+    c.heal()
+
+
 def crash_with_queue(c: harness.Cluster, k: int) -> None:
     """Kill a daemon of version 0.3.0 that has replied to changes which no other host has."""
     for _ in range(ATTEMPTS):
         await_write_behind(c, k)
-        pid = c.pid(k)
         c.isolate(k)
         before = c.changes_made(k)
         if is_soon(lambda: c.changes_made(k) > before):
-            os.kill(pid, signal.SIGKILL)
-            wait_until(lambda: c.pid(k) not in (None, pid) and (c.status(k) or {}).get("ahead", {}).get("changes"),
-                       10, "the next daemon has inherited the queue")
-            c.heal()
+            crash_while_isolated(c, k, lambda status: status.get("ahead", {}).get("changes"),
+                                 "the next daemon has inherited the queue")
             return
         c.heal()
     check(False, "n%d never replied while it was cut off" % k)
 
 
-def finish_under_load(c: harness.Cluster, works: dict[int, Changes], previous: Programs, devices: list[int]) -> None:
-    """All hosts are upgraded. Raise the feature level, end the load, and check that nothing was lost."""
-    leader = c.leader()
-    wait_until(lambda: all(m["connected"] for m in c.status(leader)["members"]), 20, "all are connected")
-    finish(c, leader)
-    for k in works:
-        await_write_behind(c, k)
-        check(level(c, k) == LEVEL, "n%d is at level %d" % (k, level(c, k)))
-    for work in works.values():
-        work.end()
-    for k, work in works.items():
-        work.kept(k % 3 + 1)
-    note("%d changes" % sum(work.done for work in works.values()))
-    check([os.stat(c.mnt(k)).st_dev for k in works] == devices, "a filesystem was mounted again")
-    c.stop(leader)
-    check("upgrade paxfs on this host" in previous.start(leader, expect=1), "the remedy is not named")
-    c.start(leader)
-    check_no_loss(c)
-    check_no_quarantine(c)
+class Upgrade:
+    """A cluster of a released version whose hosts keep their mounts while they are upgraded. One follower is
+    upgraded by a restart, the other by a crash, and the leader last."""
+
+    def __init__(self, c: harness.Cluster, commit: str, version: str) -> None:
+        if kernel() < (6, 9):
+            skip("needs FUSE_NOTIFY_RESEND (Linux 6.9)")
+        self.c, self.version = c, version
+        self.previous = released_programs(c, commit)
+        self.old = os.path.dirname(self.previous.paxfs)
+        self.previous.up()
+        self.hosts = {k: Installation(c, k, self.old) for k in (1, 2, 3)}
+        self.devices = [os.stat(c.mnt(k)).st_dev for k in self.hosts]
+        self.leader = c.leader()
+        self.restarted, self.crashed = random.sample([k for k in self.hosts if k != self.leader], 2)
+
+    def check_only_leader_is_old(self) -> None:
+        check(self.hosts[self.crashed].runs(self.crashed), "n%d does not run the installed daemon" % self.crashed)
+        check("n%d runs paxfs %s; upgrade it" % (self.leader, self.version) in finish(self.c, self.crashed, expect=1),
+              "the old host is not named")
+
+    def finish_under_load(self, works: dict[int, Changes]) -> None:
+        """All hosts are upgraded. Raise the feature level, end the load, and check that nothing was lost."""
+        c = self.c
+        leader = c.leader()
+        wait_until(lambda: all(m["connected"] for m in c.status(leader)["members"]), 20, "all are connected")
+        finish(c, leader)
+        for k in works:
+            await_write_behind(c, k)
+            check(level(c, k) == LEVEL, "n%d is at level %d" % (k, level(c, k)))
+        for work in works.values():
+            work.end()
+        for k, work in works.items():
+            work.kept(k % 3 + 1)
+        note("%d changes" % sum(work.done for work in works.values()))
+        check([os.stat(c.mnt(k)).st_dev for k in works] == self.devices, "a filesystem was mounted again")
+        c.stop(leader)
+        check("upgrade paxfs on this host" in self.previous.start(leader, expect=1), "the remedy is not named")
+        c.start(leader)
+        check_no_loss(c)
+        check_no_quarantine(c)
 
 
 @test(up=False, alone=False, limit=240)
 def version_0_3_is_upgraded_under_write_behind_load_with_its_mounts_kept(c: harness.Cluster) -> None:
-    if kernel() < (6, 9):
-        skip("needs FUSE_NOTIFY_RESEND (Linux 6.9)")
-    previous = released_programs(c, PREVIOUS)
-    old = os.path.dirname(previous.paxfs)
-    previous.up()
-    hosts = {k: Installation(c, k, old) for k in (1, 2, 3)}
-    devices = [os.stat(c.mnt(k)).st_dev for k in hosts]
-    leader = c.leader()
-    restarted, crashed = random.sample([k for k in hosts if k != leader], 2)
+    upgrade = Upgrade(c, PREVIOUS, "0.3.0")
+    hosts, leader, restarted, crashed = upgrade.hosts, upgrade.leader, upgrade.restarted, upgrade.crashed
 
     # A recall across versions, before the load: version 0.3.0 loses unsynced changes if it replies late.
     hosts[restarted].restart(harness.BIN)
@@ -256,66 +287,62 @@ def version_0_3_is_upgraded_under_write_behind_load_with_its_mounts_kept(c: harn
     os.mkdir(c.mnt(restarted, "recalled/new"))
     check(c.status(restarted)["ahead"]["recalls"] > 0, "n%d ignored the claim of n%d" % (restarted, leader))
     check(os.listdir(c.mnt(leader, "recalled")) == ["new"], "n%d does not see the change" % leader)
-    hosts[restarted].restart(old)
+    hosts[restarted].restart(upgrade.old)
 
     works = {k: Changes(c, k, "work%d" % k, pause_s=0.005) for k in hosts}
-    await_write_behind(c, restarted)
-    hosts[restarted].restart(harness.BIN)
-    check_synchronous(c, restarted, works[restarted])
-    hosts[restarted].restart(old)
-    await_write_behind(c, restarted)
-    hosts[restarted].restart(harness.BIN)
-    check_synchronous(c, restarted, works[restarted])
+
+    def restart_upgraded(k: int) -> None:
+        await_write_behind(c, k)
+        hosts[k].restart(harness.BIN)
+        check_synchronous(c, k, works[k])
+    restart_upgraded(restarted)
+    hosts[restarted].restart(upgrade.old)
+    restart_upgraded(restarted)
 
     hosts[crashed].install(harness.BIN)
     crash_with_queue(c, crashed)
-    check(hosts[crashed].runs(crashed), "n%d does not run the installed daemon" % crashed)
     check_synchronous(c, crashed, works[crashed])
-    check("n%d runs paxfs 0.3.0; upgrade it" % leader in finish(c, crashed, expect=1), "the old host is not named")
+    upgrade.check_only_leader_is_old()
 
-    await_write_behind(c, leader)
-    hosts[leader].restart(harness.BIN)
-    check_synchronous(c, leader, works[leader])
-    finish_under_load(c, works, previous, devices)
+    restart_upgraded(leader)
+    upgrade.finish_under_load(works)
 
 
-@test(up=False, alone=False)
-def version_0_4_is_upgraded_with_write_behind_in_effect_and_its_mounts_kept(c: harness.Cluster) -> None:
-    if kernel() < (6, 9):
-        skip("needs FUSE_NOTIFY_RESEND (Linux 6.9)")
-    previous = released_programs(c, FOURTH)
-    old = os.path.dirname(previous.paxfs)
-    previous.up()
-    hosts = {k: Installation(c, k, old) for k in (1, 2, 3)}
-    devices = [os.stat(c.mnt(k)).st_dev for k in hosts]
-    leader = c.leader()
-    restarted, crashed = random.sample([k for k in hosts if k != leader], 2)
+def upgrade_with_write_behind(c: harness.Cluster, commit: str, old_level: int) -> None:
+    upgrade = Upgrade(c, commit, "0.%d.0" % old_level)
+    hosts, restarted, crashed = upgrade.hosts, upgrade.restarted, upgrade.crashed
     works = {k: Changes(c, k, "work%d" % k, syncs_each=50, pause_s=0.005) for k in hosts}
 
-    for folder in harness.BIN, old, harness.BIN:
+    for folder in harness.BIN, upgrade.old, harness.BIN:
         await_write_behind(c, restarted)
         hosts[restarted].restart(folder)
     hosts[crashed].install(harness.BIN)
     await_write_behind(c, crashed)
-    pid = c.pid(crashed)
     c.isolate(crashed) # the next daemon inherits a call that waits for a majority
     time.sleep(0.1)
-    os.kill(pid, signal.SIGKILL)
-    wait_until(lambda: c.pid(crashed) not in (None, pid) and c.status(crashed), 10, "the next daemon runs")
-    c.heal()
-    check(hosts[crashed].runs(crashed), "n%d does not run the installed daemon" % crashed)
+    crash_while_isolated(c, crashed, bool, "the next daemon runs")
     do_everything(c)
-    check("n%d runs paxfs 0.4.0; upgrade it" % leader in finish(c, crashed, expect=1), "the old host is not named")
+    upgrade.check_only_leader_is_old()
 
-    hosts[leader].restart(harness.BIN)
-    previous.add() # every donor is upgraded, and must still send a store that version 0.4.0 can read
-    check(previous.runs(4) and "event=snapshot_installed" in c.log(4), "the older version got no snapshot")
+    hosts[upgrade.leader].restart(harness.BIN)
+    upgrade.previous.add() # every donor is upgraded, and must still send a store that the old version can read
+    check(upgrade.previous.runs(4) and "event=snapshot_installed" in c.log(4), "the older version got no state transfer")
     for k in hosts:
         await_write_behind(c, k)
-        check(level(c, k) == 4, "n%d is at level %d" % (k, level(c, k)))
+        check(level(c, k) == old_level, "n%d is at level %d" % (k, level(c, k)))
     c.dev("verify")
     c.dev("remove", "n4")
-    finish_under_load(c, works, previous, devices)
+    upgrade.finish_under_load(works)
+
+
+@test(up=False, alone=False)
+def version_0_4_is_upgraded_with_write_behind_in_effect_and_its_mounts_kept(c: harness.Cluster) -> None:
+    upgrade_with_write_behind(c, FOURTH, 4)
+
+
+@test(up=False, alone=False)
+def version_0_5_is_upgraded_with_write_behind_in_effect_and_its_mounts_kept(c: harness.Cluster) -> None:
+    upgrade_with_write_behind(c, FIFTH, 5)
 
 
 def key_paths(value: object, path: str) -> Iterator[str]:
@@ -407,7 +434,7 @@ def add_one(c: harness.Cluster, add: Callable[[], object]) -> None:
     load.end()
     load.check_kept(4)
     do_everything(c)
-    check("event=snapshot_installed" in c.log(4), "n4 got no snapshot")
+    check("event=snapshot_installed" in c.log(4), "n4 got no state transfer")
     check_no_quarantine(c)
 
 
