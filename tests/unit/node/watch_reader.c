@@ -26,7 +26,7 @@ static struct watch_log *history;
 
 static void start(uint32_t level)
 {
-    store_fixture_init_cluster(&f, 3);
+    store_fixture_init_cluster(&f, 1);
     if (level > LEVEL_FIRST)
         store_fixture_raise(&f, level);
     history = watch_log_open(f.dir, CLUSTER, 4 * MIB);
