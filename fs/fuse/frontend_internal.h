@@ -15,6 +15,7 @@
 #include "fs/fuse/cache/kcache.h"
 #include "fs/fuse/linger.h"
 #include "fs/fuse/tables/locked.h"
+#include "fs/fuse/tables/replay_state.h"
 #include "fs/fuse/look.h"
 #include "fs/fuse/system/scoped_lock.h"
 #include "fs/fuse/frontend_init.h"
@@ -131,6 +132,7 @@ struct frontend {
     struct lingering linger;
     struct locked *locked;
     struct closes closes;
+    struct replay_state replay;
     struct core_dumps *core_dumps;
     struct uring_guard *uring_guard;
     uint32_t worker_count;

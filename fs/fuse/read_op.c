@@ -97,6 +97,12 @@ static bool is_blocked(const struct read_op *op, const struct found *found)
                                      fuse_req_ctx(op->fuse)->pid);
 }
 
+static bool is_postponed(const struct read_op *op, const struct found *found)
+{
+    struct frontend *f = fuse_req_userdata(op->fuse);
+    return replay_state_postpones(&f->replay, &found->u.attr);
+}
+
 /* @hand_over is a function of the backend. */
 static void wait_for(const struct read_op *op, void (*hand_over)(void *context, struct request *r))
 {
@@ -199,6 +205,8 @@ static void answer(const struct read_op *op, const struct found *found)
         reply_nothing(op->fuse, found->life.name_ns);
     else if (found->error < 0)
         reply_error(op->fuse, found->error);
+    else if (op->tells_attr && is_postponed(op, found))
+        read_op_serve_later(op);
     else if (op->tells_attr)
         reply_after_drop(op, found);
     else

@@ -25,6 +25,7 @@ static bool is_always_served(uint32_t opcode)
     case FUSE_RELEASEDIR:
     case FUSE_INTERRUPT:
     case FUSE_NOTIFY_REPLY:
+    case FUSE_BMAP: /* fs/fuse/replay/replay_requests.c has its own errors */
         return true;
     default:
         return false;

@@ -27,6 +27,7 @@
 #include "fs/fuse/ops/rights.h"
 #include "fs/fuse/frontend_pages.h"
 #include "fs/fuse/frontend_pseudo.h"
+#include "fs/fuse/replay/replay_requests.h"
 #include "fs/fuse/session/takeover_resume.h"
 #include "fs/fuse/frontend_translate.h"
 #include "fs/fuse/system/io_uring.h"
@@ -61,6 +62,7 @@ static void frontend_free(struct frontend *f)
     if (!f->has_device)
         close(f->config.fuse_fd);
     pthread_mutex_destroy(&f->calls.lock);
+    pthread_mutex_destroy(&f->replay.lock);
     pthread_mutex_destroy(&f->pseudo.lock);
     pthread_mutex_destroy(&f->threads.lock);
     pthread_cond_destroy(&f->threads.ended);
@@ -108,6 +110,7 @@ static int session_new(struct frontend *f)
     frontend_change_ops(&ops);
     frontend_sync_ops(&ops);
     frontend_lock_ops(&ops);
+    replay_ops(&ops);
     frontend_pseudo_ops(&f->pseudo, &ops);
     char *arguments[] = {(char *)"paxfs", NULL};
     struct fuse_args args = FUSE_ARGS_INIT(1, arguments);
@@ -180,6 +183,7 @@ static int serve_next(struct worker *w)
         translate_node_ids(in);
     }
     w->asked = translate_request(&w->buffer, f->kernel.setxattr_ext);
+    replay_divert(f, in);
     atomic_fetch_add_explicit(&f->requests, 1, memory_order_relaxed);
     int error =
         stopped_refuses(f, in->opcode) ? EIO : pseudo_refuses_request(in->opcode, in->nodeid);
@@ -292,6 +296,7 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
     f->free = frontend_free;
     pthread_mutex_init(&f->calls.lock, NULL);
     pthread_mutex_init(&f->closes.lock, NULL);
+    pthread_mutex_init(&f->replay.lock, NULL);
     pthread_mutex_init(&f->pseudo.lock, NULL);
     f->pseudo.started_ns = clock_wall_ns();
     pthread_mutex_init(&f->threads.lock, NULL);

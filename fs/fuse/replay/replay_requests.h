@@ -1,0 +1,18 @@
+/* fs/fuse/replay/replay_requests.h: serves the FUSE requests of the replayer.
+ *
+ * They are served immediately from this host's read view, without a lease or a claim check, and
+ * without a timeout, so that the kernel asks again for any other process. This module submits no
+ * command. Worker threads. */
+#ifndef FS_REPLAY_REQUESTS_H
+#define FS_REPLAY_REQUESTS_H
+
+#include "fs/fuse/frontend_internal.h"
+
+struct fuse_in_header;
+
+/* Keeps the request @in from the ordinary handlers if it belongs to a replay, or has a reserved
+ * argument (fs/fuse/replay/replayer.h). Call it for every request, after translate_request(). */
+void replay_divert(struct frontend *f, struct fuse_in_header *in);
+void replay_ops(struct fuse_lowlevel_ops *ops);
+
+#endif
