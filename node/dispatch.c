@@ -130,6 +130,7 @@ static void on_tick(uv_timer_t *handle)
         {changes_tick, PART(changes), WITH_CORE},
         {admission_tick, PART(admissions), WITH_CORE},
         {tick_levels, PART(host), WITH_CORE},
+        {returned_tick, PART(returned), WITH_CORE},
         {permit_tick, PART(permit), WITH_CORE},
         {tick_ahead, PART(host), WITH_CORE},
         {flush_core, PART(host), WITH_CORE},

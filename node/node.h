@@ -48,6 +48,7 @@
 #include "node/upkeep/page_check.h"
 #include "node/upkeep/reaper.h"
 #include "node/writebehind/recalls.h"
+#include "node/writebehind/returned.h"
 #include "node/upkeep/pending_space.h"
 #include "node/upkeep/repair.h"
 #include "node/watch/watchers.h"
@@ -109,6 +110,7 @@ struct node {
     struct reaper reaper;
     struct page_check page_check;
     struct recalls recalls;
+    struct returned returned;
     struct pending_space pending_space;
 
     struct backups backups;

@@ -146,8 +146,10 @@ void node_init(struct node *n)
     n->restart.host = h;
     n->pending_space.host = n->recalls.host = n->permit.host = h;
     n->permit.recalls = n->changes.recalls = n->promotion.recalls = &n->recalls;
-    n->backups.end_terms = recalls_end;
-    n->backups.context = &n->recalls;
+    n->returned = (struct returned){.host = h, .recalls = &n->recalls};
+    n->backups.end_terms = returned_are_applied;
+    n->backups.context = &n->returned;
+    n->tree_snapshot_requests.returned = &n->returned;
     n->root_owner.host = n->clocks.host = n->reaper.host = n->backups.host = h;
     n->examinations.host = n->traces.host = h;
     n->compactions.host = n->tree_snapshot_requests.host = h;

@@ -129,16 +129,37 @@ static void drain_reads(struct tree_snapshot_requests *all)
 
 /* ---- snapshot_change ---- */
 
+enum stage {
+    STAGE_NOOP,     /* of a new snapshot: see node/writebehind/returned.h */
+    STAGE_RETURNED, /* likewise */
+    STAGE_COMMAND,
+    STAGE_SPACE, /* it did not fit, but deleted files or snapshots are still being freed */
+};
+
 struct tree_snapshot_change {
     struct tree_snapshot_change *prev, *next;
     struct host *host;
     struct admin_request *asked; /* NULL: it has its reply */
     uint64_t deadline_ns;
-    bool is_submitted; /* otherwise, without a reply, it waits for space */
+    enum stage stage;
+    bool is_submitted;
+    bool was_freeing;         /* when it was submitted */
+    uint64_t last_generation; /* for returned_are_applied() */
     struct fs_command command;
     char name[TREE_SNAPSHOT_NAME_MAX + 2];
     uint8_t keep[2 * (TREE_SNAPSHOT_RULES - 1)];
 };
+
+static bool is_freeing(const struct host *h)
+{
+    return store_thread_has_garbage(h->store_thread);
+}
+
+static void fail(struct tree_snapshot_change *change, int error)
+{
+    reply_error(change->asked, error);
+    change->asked = NULL;
+}
 
 static void on_applied(void *context, int error, const struct fs_outcome *outcome)
 {
@@ -146,20 +167,28 @@ static void on_applied(void *context, int error, const struct fs_outcome *outcom
     change->is_submitted = false;
     if (!change->asked)
         return;
-    if (!error && outcome->error == ENOSPC && store_thread_has_garbage(change->host->store_thread))
-        return;
-    if (error || outcome->error)
-        reply_error(change->asked, error ? ESHUTDOWN : outcome->error);
-    else
+    if (error) {
+        fail(change, ESHUTDOWN);
+    } else if (change->stage == STAGE_NOOP) {
+        change->stage = STAGE_RETURNED;
+        host_wake(change->host);
+    } else if (outcome->error == ENOSPC && (change->was_freeing || is_freeing(change->host))) {
+        change->stage = STAGE_SPACE;
+    } else if (outcome->error) {
+        fail(change, outcome->error);
+    } else {
         reply_number(change->asked, "slot", outcome->offset);
-    change->asked = NULL;
-    host_wake(change->host);
+        change->asked = NULL;
+    }
 }
 
-static void submit(struct tree_snapshot_change *change)
+static void submit(struct tree_snapshot_change *change, enum stage stage)
 {
+    static const struct fs_command noop = {.op = FS_FORGET};
+    change->stage = stage;
     change->is_submitted = true;
-    host_submit(change->host, &change->command, on_applied, change);
+    change->was_freeing = is_freeing(change->host);
+    host_submit(change->host, stage == STAGE_NOOP ? &noop : &change->command, on_applied, change);
 }
 
 static bool read_keep(struct tree_snapshot_change *change, const msgpack_object *params)
@@ -218,20 +247,19 @@ void tree_snapshot_on_change(void *requests, struct admin_request *r, const msgp
     change->asked = r;
     change->deadline_ns = clock_now_ns() + REPLY_NS;
     DL_APPEND(all->changes, change);
-    submit(change);
+    submit(change, change->command.op == FS_SNAPSHOT ? STAGE_NOOP : STAGE_COMMAND);
 }
 
-/* A snapshot that does not fit waits for the space that deleted files and snapshots are freeing. */
-static void continue_change(struct tree_snapshot_change *change)
+static void continue_change(struct tree_snapshot_requests *all, struct tree_snapshot_change *change)
 {
-    const struct host *h = change->host;
-    if (h->stop_phase == STOP_CLOSING || clock_now_ns() >= change->deadline_ns) {
-        int error = change->is_submitted ? ETIMEDOUT : ENOSPC;
-        reply_error(change->asked, h->stop_phase == STOP_CLOSING ? ESHUTDOWN : error);
-        change->asked = NULL;
-    } else if (!change->is_submitted && !store_thread_has_garbage(h->store_thread)) {
-        submit(change);
-    }
+    if (all->host->stop_phase == STOP_CLOSING)
+        fail(change, ESHUTDOWN);
+    else if (clock_now_ns() >= change->deadline_ns)
+        fail(change, change->stage == STAGE_SPACE ? ENOSPC : ETIMEDOUT);
+    else if (change->stage == STAGE_RETURNED
+                 ? returned_are_applied(all->returned, &change->last_generation)
+                 : change->stage == STAGE_SPACE && !is_freeing(all->host))
+        submit(change, STAGE_COMMAND);
 }
 
 void tree_snapshot_requests_drain(struct tree_snapshot_requests *all)
@@ -241,7 +269,7 @@ void tree_snapshot_requests_drain(struct tree_snapshot_requests *all)
     DL_FOREACH_SAFE(all->changes, change, next)
     {
         if (change->asked)
-            continue_change(change);
+            continue_change(all, change);
         if (change->asked || change->is_submitted)
             continue;
         DL_DELETE(all->changes, change);

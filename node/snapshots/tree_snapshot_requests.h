@@ -12,10 +12,11 @@
 #ifndef NODE_SNAPSHOTS_TREE_SNAPSHOT_REQUESTS_H
 #define NODE_SNAPSHOTS_TREE_SNAPSHOT_REQUESTS_H
 
-#include "node/host/host.h"
+#include "node/writebehind/returned.h"
 
 struct tree_snapshot_requests {
     struct host *host;
+    struct returned *returned;
     struct tree_snapshot_read *reads;
     struct tree_snapshot_change *changes;
 };

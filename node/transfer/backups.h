@@ -1,10 +1,9 @@
 /* node/transfer/backups.h: `paxfs backup` streams a consistent snapshot of the store into a pipe
  * that the command passes to the daemon.
  *
- * First a no-op goes through the log, and the open claim generations are ended. The local store
- * then has every change that returned on any host before the request. Without a majority, the
- * backup has only the slots that this host has applied, and not its write-behind buffer; the reply
- * reports this.
+ * First a no-op goes through the log (node/writebehind/returned.h). The local store then has every
+ * change that returned on any host before the request. Without a majority, the backup has only the
+ * slots that this host has applied, and not its write-behind buffer; the reply reports this.
  *
  * One thread exports the store into an internal pipe; a second thread copies the data into the
  * command's pipe and adds a header and a trailer. Only one backup runs at a time. The export
@@ -16,7 +15,7 @@
 
 struct backups {
     struct host *host;
-    /* Ends the open claim generations (node/writebehind/recalls.h). */
+    /* Ends the claim generations that the no-op may have overtaken: returned_are_applied(). */
     bool (*end_terms)(void *context, uint64_t *last);
     void *context;
     struct backup *current; /* NULL: none */

@@ -1,6 +1,6 @@
 /* node/writebehind/recalls.h: ends the claim generations (fs/store/claims.h) that something on this
- * host waits for: a read or a change in a directory that another host has claimed, a backup, or the
- * removal of a member.
+ * host waits for: a read or a change in a directory that another host has claimed, the removal of a
+ * member, or in rare cases a backup or snapshot (returned.h).
  *
  * This host submits FS_WANT, and the claimer normally yields within milliseconds. If the claimer
  * has crashed or hangs, this host ends the generation with FS_END (fs/writebehind/recall.h). Loop

@@ -111,7 +111,6 @@ def a_backup_includes_the_returned_changes_of_another_host(c):
     wait_until(lambda: write_many(c, 20) and c.status(1)["ahead"]["claimed_by"] == "n1", 20, "a claim")
     wanted = write_many(c, 500)
     backup(c, 2, os.path.join(c.dir, "backup"))
-    check(c.status(1)["ahead"]["yields"] > 0, "the backup did not recall the claims of n1")
     restored = Restored(c, os.path.join(c.dir, "backup"))
     try:
         restored.mount()

@@ -83,16 +83,20 @@ def an_fsync_continues_when_the_change_before_it_is_discarded(c):
 
 @test()
 def a_stat_of_another_directory_or_a_backup_costs_a_cut_off_host_no_change(c):
-    """All claims of a host form one generation, so both end the claim on the directory that is in use."""
-    visits = {"stat": lambda n: os.stat(c.mnt(n, "stat")),
-              "backup": lambda n: run(PAXFS, "backup", os.path.join(c.dir, "backup"), "--state", c.state(n))}
+    """All claims of a host form one generation, so the stat ends the claim on the directory that is in use.
+    A backup ends no claim, and must not wait for the host that is cut off."""
+    def back_up(k):
+        printed = run(PAXFS, "backup", os.path.join(c.dir, "backup"), "--state", c.state(other_than(c, k))).output
+        check("warning" not in printed, printed)
+
+    visits = {"stat": lambda k: end_generation(c, k, lambda n: os.stat(c.mnt(n, "stat"))), "backup": back_up}
     leader = c.leader()
     for k, (name, visit) in zip((n for n in (1, 2, 3) if n != leader), visits.items()):
         def prepare(directory):
             c.claim(k, name)
             return mixed_changes(c, k)(directory)
         directory, calls = cut_off_during(c, k, name, prepare)
-        end_generation(c, k, visit)
+        visit(k)
         check_waiting(calls)
         c.heal()
         check_applied_once(c, directory, calls)

@@ -1,0 +1,115 @@
+"""Snapshots and backups contain every returned change, and leave write-behind in effect."""
+import os, signal, threading
+
+from harness import PAXFS, check, run, test, wait_until
+from test_backup import backup
+from test_draining import others, start_in_order
+from test_losses import holder_stopped
+
+ROUNDS = 12
+
+
+class Writer:
+    """Appends to a file in a directory that node @k has claimed. `count` appends have returned."""
+
+    def __init__(self, c, k):
+        self.name, self.count, self.error = "w%d" % k, 0, None
+        self.path = os.path.join(c.claim(k, self.name), "log")
+        self.stops = threading.Event()
+        self.thread = threading.Thread(target=self._write, daemon=True)
+        self.thread.start()
+
+    def _write(self):
+        try:
+            with open(self.path, "ab", buffering=0) as f:
+                while not self.stops.wait(0.0005):
+                    f.write(b"%07d\n" % self.count)
+                    self.count += 1
+        except OSError as e:
+            self.error = e
+
+    def stop(self):
+        self.stops.set()
+        self.thread.join()
+        check(self.error is None, "%s: %r" % (self.name, self.error))
+
+    def check_copy(self, root, count):
+        with open(os.path.join(root, self.name, "log")) as f:
+            numbers = [int(line) for line in f]
+        check(numbers == list(range(len(numbers))), "%s/%s is not a prefix of the writes" % (root, self.name))
+        check(len(numbers) >= count, "%s/%s has %d of %d returned writes" % (root, self.name, len(numbers), count))
+
+
+def check_copies_under_load(c, make):
+    """make(k, name) makes a copy of all files on node k, and returns a function that gives its root."""
+    writers = [Writer(c, k) for k in c.members()]
+    copies, undisturbed = [], 0
+    try:
+        wait_until(lambda: all(w.count for w in writers), 10, "all writers have begun")
+        # An election on a busy machine ends the claims, so count only rounds without one.
+        while undisturbed < ROUNDS:
+            check(len(copies) < 5 * ROUNDS, "only %d of %d copies left the claims alone" % (undisturbed, len(copies)))
+            before = [c.status(k)["ahead"] for k in c.members()]
+            counts = [w.count for w in writers]
+            copies.append((make(len(copies) % 3 + 1, "copy%d" % len(copies)), counts))
+            counts = [w.count for w in writers]
+            wait_until(lambda: all(w.count > n + 1 for w, n in zip(writers, counts)), 10, "the writers continue")
+            after = [c.status(k)["ahead"] for k in c.members()]
+            undisturbed += all(a["yields"] == b["yields"] and a["changes_made"] > b["changes_made"]
+                               for a, b in zip(after, before))
+    finally:
+        for w in writers:
+            w.stop()
+    for root_of, counts in copies:
+        root = root_of()
+        for w, count in zip(writers, counts):
+            w.check_copy(root, count)
+
+
+def make_backup(c, k, name):
+    path = os.path.join(c.dir, name)
+    check("warning" not in backup(c, k, path).output, "the backup is behind")
+
+    def extract():
+        run(PAXFS, "backup", "extract", path, "/", "--to", path + ".files")
+        return path + ".files"
+    return extract
+
+
+@test()
+def frequent_backups_contain_every_returned_write_and_leave_write_behind_on(c):
+    check_copies_under_load(c, lambda k, name: make_backup(c, k, name))
+
+
+def check_forgotten_changes_are_not_overtaken(c, make):
+    """A follower and the leader accept changes in memory only, and crash while the third voter is down.
+    The copy is requested before the follower can send them again. It must have them, or they must be
+    reported as lost; it must not silently lack changes that appear later."""
+    c.allow_disk_stalls().up()
+    k, leader = c.follower(), c.leader()
+    third = next(n for n in others(c, k) if n != leader)
+    c.kill(third)
+    path, daemon = c.claim(k, "d"), c.pid(k)
+    run("sync", path)
+    with holder_stopped(c, k):
+        c.stall_disk(k)
+        c.stall_disk(leader)
+        os.mkdir(os.path.join(path, "returned"))
+        os.kill(daemon, signal.SIGKILL)
+        c.kill(leader)
+        c.release_disk(k)
+        c.release_disk(leader)
+        start_in_order(c, (leader, third))
+        c.leader()
+        root_of = make(third, "copy")
+    wait_until(lambda: c.pid(k) not in (None, daemon) and c.status(k), 20, "the next daemon of n%d" % k)
+    wait_until(lambda: c.status(k)["ahead"]["changes"] == 0, 20, "n%d has emptied its buffer" % k)
+    live, copied = os.listdir(c.mnt(third, "d")), os.listdir(os.path.join(root_of(), "d"))
+    check(live == copied, "the copy has %s, but the filesystem has %s" % (copied, live))
+    if not live:
+        wait_until(lambda: c.status(third)["ahead"]["losses"], 20, "the loss is reported")
+
+
+@test(up=False)
+def a_backup_does_not_overtake_changes_that_a_crashed_majority_forgot(c):
+    check_forgotten_changes_are_not_overtaken(c, lambda k, name: make_backup(c, k, name))
