@@ -111,6 +111,11 @@ enum fs_op {
     FS_SNAPSHOT_ACCESS = 55,   /* flags(enum tree_snapshot_access) number(the group) */
     FS_SNAPSHOT_COPY = 56, /* as FS_COPY, with from_ino in the snapshot of `slot`. ESTALE: that is
                               deleted */
+    /* Quotas (fs/store/records/quota.h). From LEVEL_SIXTH on. EBUSY: a scan must finish first. */
+    FS_QUOTA_SET = 57,    /* ino(a directory) flags(FS_QUOTA_*) size(bytes) offset(inodes); a limit
+                             of 0 is none. EOVERFLOW: there are too many quotas */
+    FS_QUOTA_REMOVE = 58, /* ino. ENOENT: it has no quota */
+    FS_QUOTA_SCAN = 59,   /* counts the next files of a new quota. EALREADY: none are left */
 };
 
 enum { READY_SIZE = 16 }; /* bytes of a member in the data of FS_RAISE_LEVEL */
@@ -131,6 +136,8 @@ enum {
 };
 
 enum { FS_INVITE_VOTER = 1 << 0 };
+
+enum { FS_QUOTA_BYTES = 1 << 0, FS_QUOTA_INODES = 1 << 1 }; /* the limits that are to change */
 
 enum {
     FS_WORK_ON = 1 << 0, /* they may; else all terms are to end */
@@ -253,7 +260,8 @@ struct fs_outcome {
     uint64_t epoch;      /* FS_SESSION_OPEN, FS_LOCK: of the session */
     uint32_t verdict;    /* enum membership_verdict, or fs_lock_verdict */
     uint64_t from;       /* membership: the slot from which a change of voters governs; 0: none;
-                            ERESTART: the term that is to end first */
+                            ERESTART: the term that is to end first;
+                            EDQUOT: 1 if deleted data may be about to be freed */
 };
 
 /* At most OUTCOME_SIZE_MAX bytes. */

@@ -86,6 +86,9 @@ struct touched touched_by(const struct fs_command *c)
     case FS_LOCK_CANCEL:
     case FS_LOCK_BREAK:
     case FS_LOCK_STANDS:
+    case FS_QUOTA_SET: /* usage is read after a read index */
+    case FS_QUOTA_REMOVE:
+    case FS_QUOTA_SCAN:
     case FS_RAISE_LEVEL:
     case FS_FOLLOW_CLOCKS:
     case FS_AHEAD: /* only the claimer may read these files, and it has the change */

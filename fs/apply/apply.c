@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "base/cursor.h"
 #include "base/level.h"
+#include "fs/apply/apply_quota.h"
 #include "fs/store/digest.h"
 #include "fs/writebehind/write_buffer.h"
 #include "fs/store/members.h"
@@ -104,6 +105,9 @@ static int (*const operations[])(struct apply *a) = {
     [FS_SET_CAPACITY] = apply_set_capacity,
     [FS_RAISE_LEVEL] = apply_raise_level,
     [FS_FOLLOW_CLOCKS] = apply_follow_clocks,
+    [FS_QUOTA_SET] = apply_quota_set,
+    [FS_QUOTA_REMOVE] = apply_quota_remove,
+    [FS_QUOTA_SCAN] = apply_quota_scan,
     [FS_LOCK] = apply_lock,
     [FS_UNLOCK] = apply_unlock,
     [FS_LOCK_LEAVE] = apply_lock_leave,
@@ -148,8 +152,9 @@ static int conclude(int rc, struct fs_outcome *outcome)
 {
     if (rc < 0)
         return rc;
+    bool keeps_from = rc == ERESTART || rc == EDQUOT;
     if (rc > 0)
-        *outcome = (struct fs_outcome){.error = rc, .from = rc == ERESTART ? outcome->from : 0};
+        *outcome = (struct fs_outcome){.error = rc, .from = keeps_from ? outcome->from : 0};
     return 0;
 }
 

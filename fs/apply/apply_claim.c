@@ -2,6 +2,7 @@
 
 #include "base/assert.h"
 #include "fs/apply/apply.h"
+#include "fs/apply/apply_quota.h"
 #include "fs/store/members.h"
 
 struct entries {
@@ -50,6 +51,9 @@ int apply_claim(struct apply *a)
     const struct host_term *t = claims_find_host(a->s->claims, a->author);
     if ((t ? t->number : 0) != a->c->number)
         return ESTALE;
+    rc = apply_quota_may_claim(a);
+    if (rc)
+        return rc;
     t = claims_begin(a->s, a->author);
     if (!t)
         return EUSERS;

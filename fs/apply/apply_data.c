@@ -4,6 +4,7 @@
 
 #include "base/level.h"
 #include "fs/apply/apply.h"
+#include "fs/apply/apply_quota.h"
 #include "fs/store/chunk.h"
 #include "fs/store/records/prefetch.h"
 #include "fs/store/orphan.h"
@@ -51,6 +52,8 @@ int apply_write(struct apply *a)
     if (!fits(offset, size))
         return EFBIG;
     rc = check_room(a, &inode, offset, size);
+    if (rc == 0)
+        rc = apply_quota_check_write(a, &inode, offset, size);
     if (rc)
         return rc;
     if (size > 0) {
@@ -216,6 +219,9 @@ static int copy_range(struct apply *a, const struct source *from)
     a->outcome->attr = to.attr;
     a->outcome->offset = size;
     rc = check_room(a, &to, a->c->offset, size);
+    const struct quota_source source = {from->store, from->inode.data, offset};
+    if (rc == 0)
+        rc = apply_quota_check_copy(a, &to, a->c->offset, size, &source);
     if (rc || size == 0)
         return rc;
     rc = copy_pieces(a, from, &to, size);
@@ -273,14 +279,15 @@ static int check_fallocate(const struct fs_command *c)
 }
 
 /* Is there room to write all of it? The file's own blocks count as room, wherever they lie. */
-static int check_allocation(const struct apply *a, const struct inode *inode)
+static int check_allocation(struct apply *a, const struct inode *inode)
 {
     uint64_t has = inode->attr.blocks * 512, wants = a->c->size;
     bool is_hole = a->c->mode & (FALLOC_FL_PUNCH_HOLE | FALLOC_FL_ZERO_RANGE);
     if (is_hole || wants <= has)
         return 0;
     /* The write buffer does not know the free space, so the change must be synchronous. */
-    return a->s->over ? ERESTART : space_check(&a->s->meta, wants - has);
+    int rc = a->s->over ? ERESTART : space_check(&a->s->meta, wants - has);
+    return rc ? rc : apply_quota_check_allocation(a, inode, wants - has);
 }
 
 /* Space is not set aside: what is allocated stays a hole until it is written. What could not be

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "fs/apply/apply.h"
+#include "fs/apply/apply_quota.h"
 #include "fs/store/chunk.h"
 #include "fs/store/orphan.h"
 #include "fs/store/space.h"
@@ -59,6 +60,8 @@ static int add_heir(struct apply *a, const struct dirent_name *n, struct inode *
     int rc = apply_acl_inherit(a, parent, inode, &acl);
     if (rc == 0)
         rc = check_room(a, n, acl.space);
+    if (rc == 0)
+        rc = apply_quota_check_new(a, parent, inode, 0);
     if (rc == 0)
         rc = add_object(a, n, parent, inode);
     return rc ? rc : apply_acl_give(a, inode, &acl);
@@ -164,6 +167,8 @@ int apply_tmpfile(struct apply *a)
     rc = apply_acl_inherit(a, &parent, &inode, &acl);
     if (rc == 0)
         rc = space_check(&a->s->meta, SPACE_INODE + acl.space);
+    if (rc == 0)
+        rc = apply_quota_check_new(a, &parent, &inode, 0);
     if (rc)
         return rc;
     inode.attr.nlink = 0;
@@ -245,6 +250,9 @@ int apply_symlink(struct apply *a)
         return rc;
     struct inode inode = apply_new_inode(a, &parent, S_IFLNK | 0777);
     inode.attr.size = a->c->data_size;
+    rc = apply_quota_check_new(a, &parent, &inode, inode.attr.size);
+    if (rc)
+        return rc;
     rc = chunk_write(a->s, a->s->meta.next_ino, 0, a->c->data, a->c->data_size, &inode.attr.blocks);
     return rc ? rc : add_object(a, &n, &parent, &inode);
 }
@@ -276,6 +284,8 @@ int apply_link(struct apply *a)
     if (inode.attr.nlink >= LINK_MAX_COUNT)
         return EMLINK;
     rc = check_name_room(a, &n, 0);
+    if (rc == 0)
+        rc = apply_quota_check_link(a, &inode, &parent);
     bool is_first = inode.attr.nlink == 0;
     if (rc == 0 && is_first)
         rc = adopt(a, &inode);

@@ -4,6 +4,7 @@
 #include "base/assert.h"
 #include "base/level.h"
 #include "fs/apply/apply.h"
+#include "fs/apply/apply_quota.h"
 #include "fs/store/space.h"
 
 /* One end of a rename: a name, and what it stands for. */
@@ -19,6 +20,7 @@ struct rename {
     bool is_exchange;
     bool leaves_whiteout; /* a character device 0/0 in the old place: overlayfs shows no file there
                            */
+    uint64_t whiteout_quota;
 };
 
 static int find_end(struct apply *a, struct end *e, uint64_t parent, const char *name,
@@ -100,6 +102,21 @@ static int check_room(const struct apply *a, const struct rename *r)
     return rc ? rc : space_check(&a->s->meta, after > before ? after - before : 0);
 }
 
+/* Also sets the quotas of the moved inode and of the whiteout. */
+static int check_quota(struct apply *a, struct rename *r)
+{
+    struct inode dir, whiteout = {.quota = 0};
+    int rc = apply_quota_check_move(a, &r->old.inode, r->old.name.parent, r->new.name.parent,
+                                    !r->is_exchange && !r->leaves_whiteout);
+    if (rc || !r->leaves_whiteout)
+        return rc;
+    rc = inode_get(a->s, r->old.name.parent, &dir);
+    if (rc == 0)
+        rc = apply_quota_check_new(a, &dir, &whiteout, 0);
+    r->whiteout_quota = whiteout.quota;
+    return rc;
+}
+
 /* Both ends, checked in the order in which Linux does. */
 static int prepare(struct apply *a, struct rename *r)
 {
@@ -158,7 +175,9 @@ static int move_object(struct apply *a, struct end *e, uint64_t parent)
     }
     if (!inode_is_dir(&e->inode))
         apply_named_in(a, &e->inode, parent, e->inode.attr.nlink == 1);
-    return rc ? rc : apply_put_changed(a, &e->inode);
+    if (rc == 0)
+        rc = apply_put_changed(a, &e->inode);
+    return rc ? rc : apply_quota_adopt(a, e->inode.attr.ino, parent);
 }
 
 static int touch_dir(struct apply *a, uint64_t ino)
@@ -183,7 +202,7 @@ static int exchange(struct apply *a, struct rename *r)
 }
 
 /* In the place of @e, which is being moved. */
-static int put_whiteout(struct apply *a, const struct end *e)
+static int put_whiteout(struct apply *a, const struct end *e, uint64_t quota)
 {
     struct inode parent;
     int rc = inode_get(a->s, e->name.parent, &parent);
@@ -191,6 +210,7 @@ static int put_whiteout(struct apply *a, const struct end *e)
         return rc;
     struct inode whiteout = apply_new_inode(a, &parent, S_IFCHR);
     whiteout.data = a->s->meta.next_ino;
+    whiteout.quota = quota;
     apply_named_in(a, &whiteout, e->name.parent, true);
     rc = inode_add(a->s, &whiteout);
     return rc ? rc
@@ -204,7 +224,7 @@ static int move_name(struct apply *a, const struct rename *r)
 {
     if (!r->new.exists && !r->leaves_whiteout && r->new.name.parent == r->old.name.parent)
         return dirent_rename(a->s, &r->old.name, &r->old.dirent, &r->new.name);
-    int rc = r->leaves_whiteout ? put_whiteout(a, &r->old)
+    int rc = r->leaves_whiteout ? put_whiteout(a, &r->old, r->whiteout_quota)
                                 : dirent_remove(a->s, &r->old.name, &r->old.dirent);
     if (rc)
         return rc;
@@ -242,6 +262,8 @@ int apply_rename(struct apply *a)
     rc = check_target(a, &r);
     if (rc == 0)
         rc = check_room(a, &r);
+    if (rc == 0)
+        rc = check_quota(a, &r);
     if (rc)
         return rc;
 

@@ -6,6 +6,7 @@
 
 #include "base/assert.h"
 #include "base/cursor.h"
+#include "fs/store/records/quota.h"
 #include "fs/store/records/record.h"
 #include "fs/store/space.h"
 #include "fs/store/versions.h"
@@ -13,8 +14,9 @@
 enum {
     INODE_VERSION = 1,
     CLAIMED_VERSION = 2, /* `claim` follows */
+    QUOTA_VERSION = 3,   /* `claim`, which may be 0, and `quota` follow */
     INODE_SIZE = 1 + 7 * 4 + 11 * 8,
-    CLAIMED_SIZE = INODE_SIZE + 8,
+    INODE_SIZE_MAX = INODE_SIZE + 2 * 8,
     CACHE_SIZE = 1024, /* a power of two */
 };
 
@@ -61,10 +63,11 @@ int inode_cache_load(struct store *s)
     return rc == -ENOENT ? 0 : rc;
 }
 
-static size_t inode_encode(const struct inode *i, uint8_t bytes[CLAIMED_SIZE])
+static size_t inode_encode(const struct inode *i, uint8_t bytes[INODE_SIZE_MAX])
 {
-    struct writer w = writer_of(bytes, CLAIMED_SIZE);
-    write_u8(&w, i->claim ? CLAIMED_VERSION : INODE_VERSION);
+    struct writer w = writer_of(bytes, INODE_SIZE_MAX);
+    uint8_t version = i->claim ? CLAIMED_VERSION : INODE_VERSION;
+    write_u8(&w, i->quota ? QUOTA_VERSION : version);
     write_u32(&w, i->attr.mode);
     write_u32(&w, i->attr.nlink);
     write_u32(&w, i->attr.uid);
@@ -83,9 +86,12 @@ static size_t inode_encode(const struct inode *i, uint8_t bytes[CLAIMED_SIZE])
     write_u64(&w, i->slot);
     write_u64(&w, i->author);
     write_u64(&w, i->attr.ino);
-    if (i->claim)
+    ASSERT(w.size == INODE_SIZE);
+    if (i->claim || i->quota)
         write_u64(&w, i->claim);
-    ASSERT(!w.failed && w.size == (i->claim ? CLAIMED_SIZE : INODE_SIZE));
+    if (i->quota)
+        write_u64(&w, i->quota);
+    ASSERT(!w.failed);
     return w.size;
 }
 
@@ -93,7 +99,7 @@ static int inode_decode(MDB_val value, uint64_t ino, struct inode *i)
 {
     struct cursor c = cursor_of(value.mv_data, value.mv_size);
     uint8_t version = cursor_u8(&c);
-    if (version != INODE_VERSION && version != CLAIMED_VERSION)
+    if (version < INODE_VERSION || version > QUOTA_VERSION)
         return -EBADMSG;
     i->attr.mode = cursor_u32(&c);
     i->attr.nlink = cursor_u32(&c);
@@ -113,7 +119,8 @@ static int inode_decode(MDB_val value, uint64_t ino, struct inode *i)
     i->slot = cursor_u64(&c);
     i->author = cursor_u64(&c);
     i->attr.ino = cursor_u64(&c);
-    i->claim = version == CLAIMED_VERSION ? cursor_u64(&c) : 0;
+    i->claim = version >= CLAIMED_VERSION ? cursor_u64(&c) : 0;
+    i->quota = version >= QUOTA_VERSION ? cursor_u64(&c) : 0;
     return cursor_done(&c) && i->attr.ino == ino ? 0 : -EBADMSG;
 }
 
@@ -128,7 +135,7 @@ int inode_read(const struct store *s, MDB_txn *txn, uint64_t ino, struct inode *
 
 static int cached_write(struct store *s, struct cached *c)
 {
-    uint8_t key[8], value[CLAIMED_SIZE];
+    uint8_t key[8], value[INODE_SIZE_MAX];
     record_key_u64(key, c->inode.attr.ino);
     size_t size = inode_encode(&c->inode, value);
     bool is_last = c->inode.attr.ino > s->inodes->ino_max;
@@ -215,14 +222,35 @@ static int save_version(struct store *s, const struct cached *c)
     return is_first ? versions_before_put(s, DB_INODES, record_val(key, sizeof key)) : 0;
 }
 
+static struct quota_charge charge_of(const struct inode *i)
+{
+    return (struct quota_charge){i->quota, {i->attr.blocks * 512, 1, i->attr.nlink == 0}};
+}
+
+/* Updates the quotas for the replacement of @before by @after. NULL stands for no inode. */
+static int account(struct store *s, const struct inode *before, const struct inode *after)
+{
+    if (!(before && before->quota) && !(after && after->quota))
+        return 0;
+    const struct quota_charge none = {.quota = 0};
+    const struct quota_charge was = before ? charge_of(before) : none;
+    const struct quota_charge is = after ? charge_of(after) : none;
+    int rc = quota_account(s, &was, &is);
+    bool is_removed_dir = after && inode_is_dir(after) && after->attr.nlink == 0;
+    return rc || !is_removed_dir ? rc : quota_on_directory_removed(s, is.quota, after->attr.ino);
+}
+
 int inode_put(struct store *s, const struct inode *inode)
 {
     ASSERT(inode->attr.ino != 0);
     struct cached *c;
     int rc = cache_load(s, inode->attr.ino, &c);
+    const struct inode *before = rc ? NULL : &c->inode;
     if (rc == 0)
         rc = save_version(s, c);
-    if (rc && rc != -ENOENT)
+    if (rc == 0 || rc == -ENOENT)
+        rc = account(s, before, inode);
+    if (rc)
         return rc;
     c->inode = *inode;
     cache_mark_dirty(s->inodes, c);
@@ -236,6 +264,8 @@ int inode_add(struct store *s, struct inode *inode)
     space_add(&s->meta, SPACE_INODE);
     struct cached *c;
     int rc = cache_place(s, inode->attr.ino, &c);
+    if (rc == 0)
+        rc = account(s, NULL, inode);
     if (rc)
         return rc;
     c->inode = *inode;
@@ -249,6 +279,8 @@ int inode_remove(struct store *s, uint64_t ino)
     int rc = cache_load(s, ino, &c);
     if (rc == 0)
         rc = save_version(s, c);
+    if (rc == 0)
+        rc = account(s, &c->inode, NULL);
     if (rc)
         return rc;
     ASSERT(s->meta.inodes > 0);

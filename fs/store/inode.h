@@ -22,6 +22,7 @@ struct inode {
     uint64_t author;      /* node id whose command that was */
     uint64_t claim;       /* number of the term that claimed the directory (fs/store/claims.h); 0:
                              none */
+    uint64_t quota;       /* ID of the innermost quota (fs/store/records/quota.h); 0: none */
 };
 
 static inline bool inode_is_dir(const struct inode *i)

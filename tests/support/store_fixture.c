@@ -153,8 +153,8 @@ struct store_applied store_fixture_apply_bytes(struct store_fixture *f,
     struct store_applied applied;
     f->slot++;
     f->change_count = 0;
-    int rc = store_apply(f->store, f->slot, store_fixture_time(f->slot), command, &applied,
-                         on_change, f);
+    uint64_t time_ns = store_fixture_time(f->slot) + f->slot * f->pause_ns;
+    int rc = store_apply(f->store, f->slot, time_ns, command, &applied, on_change, f);
     ASSERT(rc == 0);
     if (alone)
         store_fixture_commit(f);

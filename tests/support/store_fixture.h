@@ -19,6 +19,7 @@ struct store_fixture {
     bool in_batch;              /* between store_fixture_begin and _commit */
     uint64_t
         deletions_max; /* of one slot, where it is less than SLOT_DELETIONS_MAX; 0: it is not */
+    uint64_t pause_ns; /* is added to the time between two slots */
     /* what the last command told */
     struct fs_change changes[FIXTURE_CHANGES_MAX];
     char names[FIXTURE_CHANGES_MAX][FILE_NAME_MAX + 1];

@@ -884,6 +884,9 @@ static int dispatch(struct model *m)
     case FS_SNAPSHOT_SCHEDULE:
     case FS_SNAPSHOT_ACCESS:
     case FS_SNAPSHOT_COPY:
+    case FS_QUOTA_SET: /* tests/model/quotas.c */
+    case FS_QUOTA_REMOVE:
+    case FS_QUOTA_SCAN:
     case FS_CLAIM: /* tests/model/fs_apply.c makes these */
     case FS_AHEAD:
     case FS_YIELD:
