@@ -47,6 +47,7 @@ enum {
 
     /* client sessions */
     SESSIONS_MAX = 64, /* that the replicated state remembers */
+    QUOTAS_MAX = 1024,
 #ifndef SESSION_OPEN_MAX
     SESSION_OPEN_MAX = 256, /* commands of one session above its low mark */
 #endif

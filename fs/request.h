@@ -61,6 +61,7 @@ struct request {
      * new number. Set by the node. */
     struct command *fenced;
     uint64_t full_ns; /* since when a change waits for space; 0: it does not; set by the node */
+    bool is_over_quota, is_last_try; /* of a change that waits for space; set by the node */
     struct claimed claimed; /* what it waits for; the caller's, but of a change the node's */
     uint64_t read;                      /* number of the read; set by the node */
     uint64_t submitted_ns, numbered_ns; /* when; set by the node */

@@ -9,9 +9,10 @@ add_subdirectory(members)
 add_subdirectory(transfer)
 add_subdirectory(snapshots)
 add_subdirectory(upkeep)
+add_subdirectory(quota)
 add_subdirectory(report)
 paxfs_module(node MAINS main.c
   LINKS base holding consensus rpc fs store fs_writebehind fuse wal state engine host writebehind members
-        watch transfer tree_snapshots upkeep report)
+        watch transfer tree_snapshots upkeep quota report)
 add_executable(paxfsd main.c)
 target_link_libraries(paxfsd PRIVATE node)

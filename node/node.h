@@ -27,6 +27,7 @@
 #include "node/members/lookups.h"
 #include "node/members/promotion.h"
 #include "node/members/root_owner.h"
+#include "node/quota/quota_service.h"
 #include "node/report/events.h"
 #include "node/report/examining.h"
 #include "node/report/pseudo.h"
@@ -108,6 +109,7 @@ struct node {
     struct quarantine quarantine;
     struct repair repair;
     struct reaper reaper;
+    struct quota_service quotas;
     struct page_check page_check;
     struct recalls recalls;
     struct returned returned;

@@ -151,6 +151,7 @@ void node_init(struct node *n)
     n->backups.context = &n->returned;
     n->tree_snapshot_requests.returned = &n->returned;
     n->root_owner.host = n->clocks.host = n->reaper.host = n->backups.host = h;
+    n->quotas.host = h;
     n->examinations.host = n->traces.host = h;
     n->compactions.host = n->tree_snapshot_requests.host = h;
     pthread_mutex_init(&n->compactions.lock, NULL);

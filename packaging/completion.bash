@@ -36,7 +36,11 @@ _paxfs() {
         words='fsync return'
         ;;
     get | set)
+        [[ ${COMP_WORDS[1]} == config ]] || return
         words='http log-level reads'
+        ;;
+    --bytes | --inodes)
+        words='none'
         ;;
     -o)
         words='ro sync timeo= cache=none allow_other'
@@ -44,7 +48,7 @@ _paxfs() {
     *)
         case $COMP_CWORD:${COMP_WORDS[1]} in
         1:*)
-            words='init join member keys mount umount start stop restart config leader upgrade ahead compact status verify top locks ps
+            words='init join member keys mount umount start stop restart config leader upgrade ahead quota compact status verify top locks ps
                 trace watch fsck doctor debug bench
                 snapshot backup restore recover dev --help --version'
             ;;
@@ -56,6 +60,7 @@ _paxfs() {
         2:leader) words='transfer' ;;
         2:upgrade) words='finish --state' ;;
         2:ahead) words='on off acknowledge --state --json' ;;
+        2:quota) words='set list remove' ;;
         2:dev) words='up kill start stop add remove replace status verify down' ;;
         *:init) words='--state --listen --cluster --name --key --key-file --durable --insecure-plain-text' ;;
         *:join) words='--state --listen --token-file' ;;
@@ -77,6 +82,7 @@ _paxfs() {
         *:trace) words='--last --json --state' ;;
         *:watch) words='--since --json' ;;
         *:ahead | *:verify | *:ps | *:doctor) words='--state --json' ;;
+        *:quota) words='--bytes --inodes --state --json' ;;
         *:locks) words='--state --json --break' ;;
         *:bench) words='--seconds --json' ;;
         *:restore) words='--new-cluster --state --listen --name' ;;

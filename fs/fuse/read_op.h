@@ -7,6 +7,7 @@
 #define FS_READ_OP_H
 
 #include "fs/fuse/frontend_internal.h"
+#include "fs/store/read/quota_query.h"
 
 /* The timeouts of a reply, in nanoseconds; 0: the kernel may not cache it. */
 struct lifetime {
@@ -41,7 +42,10 @@ struct found {
         } data;
         int64_t offset;
         struct lock lock; /* node 0: none */
-        struct store_usage usage;
+        struct {
+            struct store_usage store;
+            struct quota_bound bounds[QUOTA_LIMITS];
+        } usage;
     } u;
 };
 

@@ -30,6 +30,8 @@ static const char help[] =
     "level\n"
     "  ahead   [on|off|acknowledge] [--state DIR|MNT] [--json]\n"
     "                                                      show or set write-behind; clear losses\n"
+    "  quota   set DIR [--bytes SIZE] [--inodes COUNT] | list [DIR] | remove DIR [--json]\n"
+    "                                                      limit or measure a directory tree\n"
     "  compact [--state DIR|MNT]                           return the store's free space to the "
     "disk\n\n"
     "Monitoring and diagnosis:\n"
@@ -91,6 +93,7 @@ int main(int argc, char **argv)
         {"upgrade", command_upgrade}, {"start", command_start},     {"ahead", command_ahead},
         {"config", command_config},   {"snapshot", command_snapshot},
         {"watch", command_watch},
+        {"quota", command_quota},
     };
 
     if (argc < 2) {

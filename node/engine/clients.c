@@ -427,9 +427,11 @@ static bool is_to_wait_for_space(const struct numbered *n, const struct fs_outco
 {
     struct request *r = n->request;
     uint64_t now_ns = clock_now_ns();
-    if (outcome->error != ENOSPC || !r->patient ||
+    bool may_fit = outcome->error == ENOSPC || (outcome->error == EDQUOT && outcome->from);
+    if (!may_fit || !r->patient || r->is_last_try ||
         (r->full_ns && now_ns - r->full_ns > FULL_NS_MAX))
         return false;
+    r->is_over_quota = outcome->error == EDQUOT;
     if (r->full_ns == 0)
         r->full_ns = now_ns;
     return true;
@@ -521,14 +523,31 @@ static struct request *take_full(struct clients *c, uint64_t *space, bool ends)
     return r;
 }
 
+static void try_once_more(struct clients *c, struct request *r)
+{
+    r->is_last_try = true;
+    pthread_mutex_lock(&c->lock);
+    int error = submit_error(c, r);
+    if (error == 0)
+        wait_again_locked(c, r);
+    pthread_mutex_unlock(&c->lock);
+    if (error)
+        end(c, r, error, NULL);
+    c->wake(c->wake_context);
+}
+
 void clients_on_space(struct clients *c, uint64_t space, bool is_more_to_come)
 {
     static const struct fs_outcome full = {.error = ENOSPC};
     struct request *r;
     while (take_full(c, &space, false))
         c->wake(c->wake_context);
-    while (!is_more_to_come && (r = take_full(c, &space, true)))
-        end(c, r, 0, &full);
+    while (!is_more_to_come && (r = take_full(c, &space, true))) {
+        if (r->is_over_quota) /* the room in its quota is not known here */
+            try_once_more(c, r);
+        else
+            end(c, r, 0, &full);
+    }
 }
 
 /* Requests of the epoch before go on to wait for their own results.

@@ -1,4 +1,4 @@
-paxfs_module(report LINKS base consensus rpc fs store fuse engine host writebehind members transfer upkeep
+paxfs_module(report LINKS base consensus rpc fs store fuse engine host writebehind members transfer upkeep quota
   PkgConfig::MICROHTTPD)
 target_sources(report PRIVATE page.S)
 set_source_files_properties(page.S PROPERTIES

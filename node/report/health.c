@@ -10,6 +10,7 @@
 #include "node/host/room.h"
 #include "node/host/roster.h"
 #include "node/members/sizing.h"
+#include "node/quota/quota_summary.h"
 #include "node/report/http.h"
 #include "node/report/mounted.h"
 #include "node/report/writebehind_report.h"
@@ -284,6 +285,18 @@ static void judge_losses(const struct sources *s, struct health *health)
              newest->host, count, newest->changes == 1 ? "change" : "changes", when, earlier);
 }
 
+/* A full quota affects only its own directory, so it does not degrade the host. */
+static void judge_quotas(const struct host *h, struct health *health)
+{
+    char text[sizeof health->reasons[0].text];
+    if (!quota_summary_warn(h, text, sizeof text))
+        return;
+    struct reason *r = add_reason(health, "quota_low",
+                                  "delete files there, or raise the limit with paxfs quota set; at "
+                                  "100 %, changes there fail with EDQUOT. See paxfs quota list");
+    memcpy(r->text, text, sizeof text);
+}
+
 void health_judge(const struct sources *s, struct health *health)
 {
     const struct host *h = s->host;
@@ -327,6 +340,7 @@ void health_judge(const struct sources *s, struct health *health)
     health->works = view && view->leader != 0 && !h->room.is_short &&
                     (view->role != ROLE_LEADER || host_is_serving(h));
     health->is_degraded = health->reason_count > 0;
+    judge_quotas(h, health);
     if (http_error(s->http)) { /* neither this nor the next degrades the host */
         struct reason *r =
             add_reason(health, "http_failed",

@@ -15,6 +15,7 @@
 #include "node/host/roster.h"
 #include "node/members/keys.h"
 #include "node/members/levels.h"
+#include "node/quota/quota_summary.h"
 #include "node/report/health.h"
 #include "node/report/http.h"
 #include "node/report/writebehind_report.h"
@@ -526,6 +527,7 @@ void status_pack(const struct sources *s, struct buffer *b)
     pack_integrity(b, s);
     pack_latency(b, h);
     pack_space(b, h);
+    quota_summary_pack(b, h);
     writebehind_report_pack(b, s);
     pack_end_map(b, map);
 }

@@ -281,7 +281,7 @@ static void explain(struct host *h, const struct waits *w, const struct wait *wa
         say(c, "queue", "a place in the queue: %d changes of this host are in progress",
             SESSION_OPEN_MAX);
     else if (wait->place == PLACE_FULL)
-        say(c, "full", "deleted files to be freed: the cluster is full; see paxfs status");
+        say(c, "full", "deleted files to be freed: the cluster or a quota is full; see paxfs status");
     else if (wait->place == PLACE_ELSEWHERE && !wait->operation && !explain_standstill(h, c))
         say(c, "queue", "buffer space: %llu MiB of this host's changes are queued",
             (unsigned long long)(clients_bytes(&h->clients) / MIB));

@@ -3,7 +3,8 @@
  * A deleted file keeps its space until every host has confirmed that it does not have the file
  * open, and until its data is freed. That usually takes under a second, or 10 s if a host has just
  * failed. On a full cluster, a program that deletes one file and writes another would therefore get
- * ENOSPC. While such space is expected, the change waits instead (node/engine/clients.h). */
+ * ENOSPC, or EDQUOT in a full quota. While such space is expected, the change waits instead
+ * (node/engine/clients.h). */
 #ifndef NODE_UPKEEP_PENDING_SPACE_H
 #define NODE_UPKEEP_PENDING_SPACE_H
 

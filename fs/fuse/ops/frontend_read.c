@@ -256,15 +256,32 @@ static void on_lseek(fuse_req_t fuse, fuse_ino_t ino, off_t offset, int whence,
 static void look_at_usage(const struct read_op *op, struct store_reader *reader,
                           struct found *found)
 {
-    (void)op;
     found->set = (struct read_set){.parent = 0};
-    found->error = store_usage(reader, &found->u.usage);
+    found->error = store_quota_bounds(reader, op->ino, found->u.usage.bounds);
+    if (found->error == 0 || found->error == -ESTALE)
+        found->error = store_usage(reader, &found->u.usage.store);
+}
+
+/* Shows the tightest quota instead of the filesystem. What is available cannot exceed either. */
+static void show_quotas(struct statvfs *st, const struct quota_bound bounds[QUOTA_LIMITS])
+{
+    const struct quota_bound *bytes = &bounds[QUOTA_BYTES], *inodes = &bounds[QUOTA_INODES];
+    if (bytes->limit) {
+        st->f_blocks = bytes->limit / st->f_frsize;
+        st->f_bfree = bytes->room / st->f_frsize;
+        st->f_bavail = st->f_bfree < st->f_bavail ? st->f_bfree : st->f_bavail;
+    }
+    if (inodes->limit) {
+        st->f_files = inodes->limit;
+        st->f_ffree = inodes->room;
+        st->f_favail = st->f_ffree < st->f_favail ? st->f_ffree : st->f_favail;
+    }
 }
 
 static void reply_usage(const struct read_op *op, const struct found *found)
 {
     const uint64_t block_size = 4096;
-    struct store_usage usage = found->u.usage;
+    struct store_usage usage = found->u.usage.store;
     /* Without a capacity, the size of this host's disk counts. */
     uint64_t total = usage.capacity, free = total > usage.space ? total - usage.space : 0;
     if (usage.capacity == 0) {
@@ -284,6 +301,7 @@ static void reply_usage(const struct read_op *op, const struct found *found)
         .f_favail = files,
         .f_namemax = FILE_NAME_MAX,
     };
+    show_quotas(&st, found->u.usage.bounds);
     fuse_reply_statfs(op->fuse, &st);
 }
 

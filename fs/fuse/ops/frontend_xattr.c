@@ -10,6 +10,7 @@
 #include "fs/fuse/ops/rights.h"
 #include "fs/store/acl.h"
 #include "fs/store/read/lock_query.h"
+#include "fs/store/read/quota_query.h"
 
 #define NUMBER_SIZE 21 /* of a 64-bit number as text */
 
@@ -92,6 +93,21 @@ static void read_author(const struct read_op *op, struct store_reader *reader, s
     found_text(found, index < MEMBERS_MAX ? members.members[index].name : id);
 }
 
+/* The counters of a quota exclude buffered changes, so the call waits until they are applied. */
+static void read_usage(const struct read_op *op, struct store_reader *reader, struct found *found)
+{
+    struct quota q;
+    char text[2 * NUMBER_SIZE + 16];
+    found->has_no_slot = reader->s->over != NULL;
+    found->error = store_quota(reader, op->ino, &q);
+    if (found->error == -EAGAIN)
+        found->error = -ENODATA;
+    if (found->error || found->has_no_slot)
+        return;
+    snprintf(text, sizeof text, "bytes=%lu inodes=%lu", q.used[QUOTA_BYTES], q.used[QUOTA_INODES]);
+    found_text(found, text);
+}
+
 static void on_getxattr(fuse_req_t fuse, fuse_ino_t ino, const char *name, size_t size)
 {
     struct read_op op = {read_xattr, reply_xattr,  fuse,         .what = "getxattr",
@@ -102,12 +118,14 @@ static void on_getxattr(fuse_req_t fuse, fuse_ino_t ino, const char *name, size_
         op.look = read_author;
     else if (strcmp(name, "paxfs.lock_slot") == 0)
         op.look = read_lock_slot;
+    else if (strcmp(name, "paxfs.usage") == 0)
+        op.look = read_usage;
     if (strncmp(name, "system.", 7) == 0 && !acl_is_name(name))
         fuse_reply_err(fuse, EOPNOTSUPP);
     else if (op.name_size > XATTR_NAME_SIZE_MAX)
         fuse_reply_err(fuse, ERANGE);
-    else if (op.look == read_lock_slot) /* pending lock commands are not tracked */
-        read_op_serve_later(&op);
+    else if (op.look == read_lock_slot || op.look == read_usage)
+        read_op_serve_later(&op); /* the pending commands that change these are not tracked */
     else
         read_op_serve(&op);
 }

@@ -25,6 +25,7 @@
 #include "fs/store/environment.h"
 #include "fs/store/inode.h"
 #include "fs/store/locks.h"
+#include "fs/store/maintenance/quota_recount.h"
 #include "fs/store/read/loss_list.h"
 #include "fs/store/members.h"
 #include "fs/store/records/record.h"
@@ -459,6 +460,17 @@ static void judge_losses(struct check *k)
         say(k, "the record of write-behind losses cannot be read");
 }
 
+static void say_sentence(void *check, const char *sentence)
+{
+    say(check, "%s", sentence);
+}
+
+static void judge_quotas(struct check *k)
+{
+    if (k->f->problems == 0 && quota_recount(k->s, k->txn, say_sentence, k))
+        say(k, "the quota records cannot be read");
+}
+
 static void judge_bodies(struct check *k)
 {
     if (k->f->problems == 0 && record_check_bodies(k->s, k->txn))
@@ -499,6 +511,7 @@ static void judge(struct check *k)
     judge_number(k, "garbage records", k->garbage, k->meta.garbage);
     judge_number(k, "names in listings", k->cookies, k->names);
     judge_locks(k);
+    judge_quotas(k);
     if (environment_check_keys(&k->meta, &k->found))
         say(k, "the key checksum does not match the stored keys");
     if (memcmp(k->sum, k->meta.sum, sizeof k->sum) != 0)

@@ -52,6 +52,6 @@ int store_quota_bounds(struct store_reader *r, uint64_t ino,
     for (; rc == 0 && q.id; rc = quota_resolve(r->s, r->txn, q.parent, &q))
         for (int i = 0; i < QUOTA_LIMITS; i++)
             if (quota_room(&q, i) < bounds[i].room)
-                bounds[i] = (struct quota_bound){q.limit[i], q.used[i], quota_room(&q, i)};
+                bounds[i] = (struct quota_bound){q.limit[i], quota_room(&q, i)};
     return rc;
 }

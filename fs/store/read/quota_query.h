@@ -17,7 +17,7 @@ int store_quota_scanning(struct store_reader *r, uint64_t *id);
 /* The limit that has the least room left. */
 struct quota_bound {
     uint64_t limit; /* 0: there is none */
-    uint64_t used, room;
+    uint64_t room;
 };
 /* Finds the tightest limits of all quotas that contain @ino. -ESTALE: there is no such inode. */
 int store_quota_bounds(struct store_reader *r, uint64_t ino,

@@ -11,8 +11,6 @@
 
 #include "fs/store/records/record.h"
 
-enum { QUOTAS_MAX = 1024 };
-
 /* Indexes of the counters. Only the first QUOTA_LIMITS can have a limit. */
 enum {
     QUOTA_BYTES, /* as st_blocks counts them */

@@ -108,6 +108,9 @@ static const struct fs_command samples[] = {
     {.op = FS_SNAPSHOT_SCHEDULE, .data = "\x18\0\7\0\4\0\0", .data_size = 8},
     {.op = FS_SNAPSHOT_ACCESS, .flags = 1, .number = 50},
     {.op = FS_SNAPSHOT_COPY, .ino = 9, .offset = 1, .size = 2, .from_ino = 8, .slot = 77},
+    {.op = FS_QUOTA_SET, .ino = 9, .flags = FS_QUOTA_BYTES, .offset = 5, .size = 4},
+    {.op = FS_QUOTA_REMOVE, .ino = 9},
+    {.op = FS_QUOTA_SCAN},
 };
 
 /* The same commands as hexadecimal bytes, which stored logs and members of other versions have. */
@@ -177,6 +180,9 @@ static const char *const encoded[ARRAY_COUNT(samples)] = {
     "0137e803000064000000010000003200000000000000",
     "0138e80300006400000009000000000000000000000001000000000000000200000000000000080000000000000000"
     "000000000000004d00000000000000",
+    "0139e80300006400000009000000000000000100000005000000000000000400000000000000",
+    "013ae8030000640000000900000000000000",
+    "013be803000064000000",
 };
 
 static size_t encode_sample(size_t i)

@@ -1,0 +1,261 @@
+/* mount-helper/cli/cluster/quota.c: `paxfs quota`: sets, lists and removes directory quotas. */
+#include "mount-helper/cli/common/commands.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/arguments.h"
+#include "base/escape.h"
+#include "base/limits.h"
+#include "base/quantity.h"
+#include "mount-helper/cli/common/asking.h"
+#include "mount-helper/cli/common/locate.h"
+#include "mount-helper/cli/common/usage.h"
+#include "mount-helper/complain.h"
+
+enum { REPLY_MS = 30000, POLL_US = 100000, CELL_SIZE = 32 };
+
+static const char usage[] =
+    "usage: paxfs quota set DIR [--bytes SIZE|none] [--inodes COUNT|none] [--json]\n"
+    "       paxfs quota list [DIR] [--state DIR|MNT] [--json]\n"
+    "       paxfs quota remove DIR [--json]\n"
+    "A quota limits everything below DIR, on all hosts. Quotas can be nested.\n"
+    "set: creates the quota, or changes the given limits. It returns once the existing files are\n"
+    "counted. A quota without limits only counts: getfattr -n paxfs.usage DIR\n"
+    "SIZE is, for example, 100G, 1.5T or '100 GiB' (powers of 1024), or 100GB (powers of 1000).\n"
+    "COUNT is, for example, 5000, 100k or 1M (powers of 1000).\n";
+
+struct target {
+    const char *dir; /* as it was typed */
+    char state_dir[PATH_MAX];
+    uint64_t ino;
+    print_value *print;
+};
+
+/* ---- output ---- */
+
+static void print_usage(FILE *out, const msgpack_object *quota, bool is_size)
+{
+    uint64_t used = admin_get_u64(quota, is_size ? "used_bytes" : "used_inodes", 0);
+    uint64_t limit = admin_get_u64(quota, is_size ? "limit_bytes" : "limit_inodes", 0);
+    char used_text[CELL_SIZE], limit_text[CELL_SIZE] = "-", percent[CELL_SIZE] = "-";
+    if (is_size)
+        quantity_format_size(used, used_text, sizeof used_text);
+    else
+        snprintf(used_text, sizeof used_text, "%" PRIu64, used);
+    if (limit && is_size)
+        quantity_format_size(limit, limit_text, sizeof limit_text);
+    else if (limit)
+        snprintf(limit_text, sizeof limit_text, "%" PRIu64, limit);
+    if (limit)
+        snprintf(percent, sizeof percent, "%.0f%%", 100 * (double)used / (double)limit);
+    fprintf(out, "%10s %10s %5s  ", used_text, limit_text, percent);
+}
+
+static void print_table(FILE *out, const msgpack_object *result)
+{
+    const msgpack_object_array *quotas = admin_get_array(result, "quotas");
+    if (quotas->size == 0)
+        fputs("no quotas\n", out);
+    else
+        fprintf(out, "%10s %10s %5s  %10s %10s %5s  %s\n", "BYTES", "LIMIT", "USE", "INODES",
+                "LIMIT", "USE", "DIRECTORY");
+    for (uint32_t i = 0; i < quotas->size; i++) {
+        const msgpack_object *quota = &quotas->ptr[i];
+        char path[PATH_MAX], unknown[CELL_SIZE];
+        snprintf(unknown, sizeof unknown, "inode %" PRIu64, admin_get_u64(quota, "inode", 0));
+        print_usage(out, quota, true);
+        print_usage(out, quota, false);
+        fprintf(out, "%s%s\n", admin_get_text(quota, "path", path, sizeof path, unknown),
+                admin_get_bool(quota, "counting", false) ? " (still counting)" : "");
+    }
+}
+
+/* Prints {"quotas": [...]} with the @count maps in @quotas. */
+static void print_quotas(const struct target *t, msgpack_object *quotas, uint32_t count)
+{
+    msgpack_object_kv pair = {
+        .key = {.type = MSGPACK_OBJECT_STR, .via.str = {sizeof "quotas" - 1, "quotas"}},
+        .val = {.type = MSGPACK_OBJECT_ARRAY, .via.array = {count, quotas}}};
+    t->print(stdout, &(msgpack_object){.type = MSGPACK_OBJECT_MAP, .via.map = {1, &pair}});
+}
+
+/* ---- list ---- */
+
+static int ask_list(const struct target *t, const char *key, uint64_t value,
+                    struct admin_response *response)
+{
+    struct buffer params = {0};
+    pack_map(&params, 1);
+    pack_key_u64(&params, key, value);
+    int rc = asking_call(t->state_dir, "quota_list", &params, REPLY_MS, response);
+    buffer_deinit(&params);
+    return rc;
+}
+
+/* The daemon replies in pages, each with at least one quota. */
+static int list_all(const struct target *t)
+{
+    static struct admin_response pages[QUOTAS_MAX + 1];
+    static msgpack_object quotas[QUOTAS_MAX];
+    uint32_t page_count = 0, count = 0;
+    uint64_t after = 0;
+    int rc;
+    while ((rc = ask_list(t, "after", after, &pages[page_count])) == 0) {
+        const msgpack_object *page = &pages[page_count++].result;
+        const msgpack_object_array *list = admin_get_array(page, "quotas");
+        for (uint32_t i = 0; i < list->size && count < QUOTAS_MAX; i++)
+            quotas[count++] = list->ptr[i];
+        after = admin_get_u64(page, "next", 0);
+        if (after == 0 || page_count == ARRAY_COUNT(pages))
+            break;
+    }
+    if (rc == 0)
+        print_quotas(t, quotas, count);
+    while (page_count > 0)
+        admin_response_deinit(&pages[--page_count]);
+    return rc ? EXIT_FAILED : EXIT_FINE;
+}
+
+/* Prints the quota of the target; with @waits, once its files are counted. */
+static int list_one(const struct target *t, bool waits)
+{
+    for (uint32_t polls = 0;; polls++) {
+        struct admin_response response;
+        if (ask_list(t, "inode", t->ino, &response) < 0)
+            return EXIT_FAILED;
+        const msgpack_object_array *list = admin_get_array(&response.result, "quotas");
+        bool exists = list->size > 0;
+        bool is_done = !exists || !waits || !admin_get_bool(list->ptr, "counting", false);
+        if (exists && is_done)
+            print_quotas(t, list->ptr, 1);
+        admin_response_deinit(&response);
+        if (!exists)
+            complain("quota: %s has no quota of its own; see paxfs quota list", t->dir);
+        if (is_done)
+            return exists ? EXIT_FINE : EXIT_FAILED;
+        if (polls == 20)
+            complain("quota: counting the files in %s; this continues if you interrupt it", t->dir);
+        usleep(POLL_US);
+    }
+}
+
+/* ---- set and remove ---- */
+
+/* Repeats the request while the cluster counts the files of another quota. Frees @params. */
+static int change(const struct target *t, const char *method, struct buffer *params)
+{
+    struct admin_response response;
+    int rc;
+    for (uint32_t polls = 0;; polls++) {
+        rc = asking_call(t->state_dir, method, params, REPLY_MS, &response);
+        if (rc < 0)
+            break;
+        bool is_busy = admin_get_bool(&response.result, "busy", false);
+        admin_response_deinit(&response);
+        if (!is_busy)
+            break;
+        if (polls == 20)
+            complain("quota: waiting until the files of another new quota are counted");
+        usleep(POLL_US);
+    }
+    buffer_deinit(params);
+    return rc;
+}
+
+/* Adds the limit @key to @params if @text is not NULL. Returns false after an error message. */
+static bool pack_limit(struct buffer *params, const char *key, const char *text)
+{
+    bool is_size = strcmp(key, "bytes") == 0;
+    uint64_t limit = 0;
+    if (text && strcmp(text, "none") != 0) {
+        int rc = is_size ? quantity_parse_size(text, &limit) : quantity_parse_count(text, &limit);
+        const char *problem = is_size ? "is not a size" : "is not a count";
+        if (rc != -EINVAL)
+            problem = rc ? "is too large" : "is less than 1";
+        if (rc || limit == 0) {
+            complain("quota: --%s '%s' %s; write, for example, %s, or none for no limit", key, text,
+                     problem, is_size ? "100G, 100GB, '100 GiB' or 1.5T" : "5000, 100k or 1M");
+            return false;
+        }
+    }
+    if (text)
+        pack_key_u64(params, key, limit);
+    return true;
+}
+
+/* The path is made absolute, so that a directory with a numeric name is not taken for an inode. */
+static int locate(struct target *t, const char *given)
+{
+    char path[PATH_MAX];
+    if (!realpath(t->dir, path)) {
+        complain("quota: %s: %s; check the path", t->dir, strerror(errno));
+        return -ENOENT;
+    }
+    char own[PATH_MAX];
+    if (locate_named("quota", path, NULL, true, t->state_dir, &t->ino) < 0 ||
+        (given && locate_state_dir(given, own) < 0))
+        return -ENOENT;
+    if (!given || strcmp(own, t->state_dir) == 0)
+        return 0;
+    complain("quota: %s is not on the mount of %s; omit --state", t->dir, given);
+    return -EINVAL;
+}
+
+static int set(struct target *t, const char *given, const char *bytes, const char *inodes)
+{
+    struct buffer params = {0};
+    size_t map = pack_begin(&params, NULL);
+    if (!pack_limit(&params, "bytes", bytes) || !pack_limit(&params, "inodes", inodes) ||
+        locate(t, given) < 0) {
+        buffer_deinit(&params);
+        return EXIT_FAILED;
+    }
+    pack_key_u64(&params, "inode", t->ino);
+    pack_end_map(&params, map);
+    return change(t, "quota_set", &params) < 0 ? EXIT_FAILED : list_one(t, true);
+}
+
+static int remove_quota(const struct target *t)
+{
+    struct buffer params = {0};
+    pack_map(&params, 1);
+    pack_key_u64(&params, "inode", t->ino);
+    if (change(t, "quota_remove", &params) < 0)
+        return EXIT_FAILED;
+    if (t->print == print_json)
+        printf("{\"removed\":true,\"inode\":%" PRIu64 "}\n", t->ino);
+    else
+        printf("removed the quota of %s\n", ESCAPED(t->dir));
+    return EXIT_FINE;
+}
+
+int command_quota(int argc, char **argv)
+{
+    const char *given = NULL, *bytes = NULL, *inodes = NULL;
+    bool as_json = false;
+    const struct argument options[] = {
+        {"bytes", .text = &bytes},  {"inodes", .text = &inodes},   {"state", .text = &given},
+        {"json", .flag = &as_json}, {"help", 'h', .print = usage},
+    };
+    arguments_read(argc, argv, options, EXIT_FAILED);
+    const char *verb = optind < argc ? argv[optind++] : "list";
+    struct target t = {.dir = optind < argc ? argv[optind++] : NULL,
+                       .print = as_json ? print_json : print_table};
+    usage_end(argc, argv, EXIT_FAILED);
+    if (t.dir && strcmp(verb, "set") == 0)
+        return set(&t, given, bytes, inodes);
+    bool removes = t.dir && strcmp(verb, "remove") == 0;
+    if (bytes || inodes || (!removes && strcmp(verb, "list") != 0))
+        usage_refuse(usage, EXIT_FAILED);
+    if ((t.dir ? locate(&t, given) : locate_state_dir(given, t.state_dir)) < 0)
+        return EXIT_FAILED;
+    if (removes)
+        return remove_quota(&t);
+    asking_catch_up(t.state_dir);
+    return t.dir ? list_one(&t, false) : list_all(&t);
+}

@@ -1,0 +1,190 @@
+#include "node/quota/quota_service.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/level.h"
+#include "fs/store/read/quota_query.h"
+
+/* Finding a path searches each directory above it, and delays the loop. */
+enum { PATH_ENTRIES_MAX = 200000, REPLY_ENTRIES_MAX = 20000 };
+
+/* ---- the scan ---- */
+
+static void on_scanned(void *service, int error, const struct fs_outcome *outcome)
+{
+    struct quota_service *s = service;
+    s->is_scanning = false;
+    if (error == 0 && outcome->error == 0)
+        quota_service_tick(s);
+}
+
+void quota_service_tick(void *service)
+{
+    struct quota_service *s = service;
+    struct host *h = s->host;
+    struct store_reader *reader;
+    uint64_t scanning = 0;
+    if (s->is_scanning || !h->driver || h->stop_phase != STOP_NOT || !host_is_serving(h) ||
+        h->membership.level < LEVEL_SIXTH || store_look(h->store, &reader) < 0)
+        return;
+    s->is_scanning = store_quota_scanning(reader, &scanning) == 0 && scanning;
+    store_look_end(reader);
+    if (s->is_scanning)
+        host_submit(h, &(struct fs_command){.op = FS_QUOTA_SCAN}, on_scanned, s);
+}
+
+/* ---- changes ---- */
+
+/* Replies with an error and returns false if this host cannot serve @r. */
+static bool is_available(const struct host *h, struct admin_request *r)
+{
+    const char *problem = NULL;
+    if (!h->driver || h->stop_phase != STOP_NOT)
+        problem = "quota: this host is starting or stopping; see paxfs status";
+    else if (h->membership.level < LEVEL_SIXTH)
+        problem = "quota: quotas need feature level 6; upgrade all hosts, then run paxfs upgrade "
+                  "finish";
+    if (problem)
+        admin_reply_error(r, problem);
+    return !problem;
+}
+
+static const char *explain(int error)
+{
+    static_assert(QUOTAS_MAX == 1024, "is in a message");
+    switch (error) {
+    case ENOENT:
+        return "quota: the directory has no quota of its own; see paxfs quota list";
+    case ENOTDIR:
+        return "quota: only a directory can have a quota";
+    case ESTALE:
+        return "quota: the directory has been removed";
+    case EOVERFLOW:
+        return "quota: the cluster has the maximum of 1024 quotas; remove one first";
+    default:
+        return "quota: the change was interrupted, and may have taken effect; see paxfs status and "
+               "paxfs quota list";
+    }
+}
+
+static void on_changed(void *request, int error, const struct fs_outcome *outcome)
+{
+    if (error || (outcome->error && outcome->error != EBUSY)) {
+        admin_reply_error(request, explain(error ? 0 : outcome->error));
+        return;
+    }
+    struct buffer b = {0};
+    pack_map(&b, 1);
+    pack_key_bool(&b, "busy", outcome->error == EBUSY);
+    admin_reply(request, &b);
+    buffer_deinit(&b);
+}
+
+static void submit(struct quota_service *s, struct admin_request *r, const struct fs_command *c)
+{
+    if (c->ino == 0)
+        admin_reply_error(r, "quota: no directory was specified");
+    else if (is_available(s->host, r))
+        host_submit(s->host, c, on_changed, r);
+}
+
+void quota_service_on_set(void *service, struct admin_request *r, const msgpack_object *params)
+{
+    const struct fs_command c = {.op = FS_QUOTA_SET,
+                                 .ino = admin_get_u64(params, "inode", 0),
+                                 .flags = (admin_get(params, "bytes") ? FS_QUOTA_BYTES : 0U) |
+                                          (admin_get(params, "inodes") ? FS_QUOTA_INODES : 0U),
+                                 .size = admin_get_u64(params, "bytes", 0),
+                                 .offset = admin_get_u64(params, "inodes", 0)};
+    submit(service, r, &c);
+}
+
+void quota_service_on_remove(void *service, struct admin_request *r, const msgpack_object *params)
+{
+    const struct fs_command c = {.op = FS_QUOTA_REMOVE, .ino = admin_get_u64(params, "inode", 0)};
+    submit(service, r, &c);
+}
+
+/* ---- the list ---- */
+
+static void pack_limit(struct buffer *b, const char *key, uint64_t limit)
+{
+    if (limit)
+        pack_key_u64(b, key, limit);
+    else
+        pack_key_text(b, key, NULL);
+}
+
+/* Returns the number of directory entries that were searched for the path. */
+static uint32_t pack_quota(struct buffer *b, struct store_reader *reader, const struct quota *q,
+                           bool is_counting)
+{
+    char path[PATH_MAX];
+    uint32_t entries = PATH_ENTRIES_MAX;
+    size_t map = pack_begin(b, NULL);
+    if (store_path(reader, q->root, &entries, path, sizeof path) == 0)
+        pack_key_name(b, "path", path[0] ? path : "/");
+    else
+        pack_key_text(b, "path", NULL);
+    pack_key_u64(b, "inode", q->root);
+    pack_key_u64(b, "used_bytes", q->used[QUOTA_BYTES]);
+    pack_limit(b, "limit_bytes", q->limit[QUOTA_BYTES]);
+    pack_key_u64(b, "used_inodes", q->used[QUOTA_INODES]);
+    pack_limit(b, "limit_inodes", q->limit[QUOTA_INODES]);
+    pack_key_bool(b, "counting", is_counting);
+    pack_end_map(b, map);
+    return PATH_ENTRIES_MAX - entries;
+}
+
+/* Sets *@after to the last ID in the list, or to 0 if no quota follows. */
+static int pack_page(struct buffer *b, struct store_reader *reader, uint64_t *after)
+{
+    struct quota q = {.id = *after};
+    uint64_t scanning;
+    int rc = store_quota_scanning(reader, &scanning);
+    for (uint32_t entries = 0; rc == 0 && entries < REPLY_ENTRIES_MAX;) {
+        rc = store_quota_next(reader, q.id, &q);
+        if (rc == 0)
+            entries += pack_quota(b, reader, &q, q.id == scanning);
+    }
+    *after = rc ? 0 : q.id;
+    return rc == -ENOENT ? 0 : rc;
+}
+
+static int pack_one(struct buffer *b, struct store_reader *reader, uint64_t ino)
+{
+    struct quota q;
+    int rc = store_quota(reader, ino, &q);
+    if (rc && rc != -EAGAIN)
+        return rc == -ENODATA || rc == -ESTALE ? 0 : rc;
+    (void)pack_quota(b, reader, &q, rc == -EAGAIN);
+    return 0;
+}
+
+void quota_service_on_list(void *service, struct admin_request *r, const msgpack_object *params)
+{
+    const struct quota_service *s = service;
+    uint64_t ino = admin_get_u64(params, "inode", 0), after = admin_get_u64(params, "after", 0);
+    struct store_reader *reader;
+    struct buffer b = {0};
+    if (!is_available(s->host, r))
+        return;
+    int rc = store_look(s->host->store, &reader);
+    if (rc == 0) {
+        size_t map = pack_begin(&b, NULL), list = pack_begin(&b, "quotas");
+        rc = ino ? pack_one(&b, reader, ino) : pack_page(&b, reader, &after);
+        pack_end_array(&b, list);
+        pack_key_u64(&b, "next", after);
+        pack_end_map(&b, map);
+        store_look_end(reader);
+    }
+    if (rc)
+        admin_reply_error(r, "quota: cannot read this host's store; see paxfs status, or use "
+                             "another host");
+    else
+        admin_reply(r, &b);
+    buffer_deinit(&b);
+}

@@ -1,0 +1,87 @@
+#include "node/quota/quota_summary.h"
+
+#include <inttypes.h>
+#include <limits.h>
+#include <stdio.h>
+
+#include "base/escape.h"
+#include "fs/store/read/quota_query.h"
+
+#define NEARLY_FULL 0.9
+
+enum { PATH_ENTRIES_MAX = 10000 }; /* the status is computed twice a second */
+
+struct summary {
+    uint32_t count, nearly_full;
+    /* Of the limit that is used most: */
+    double ratio;
+    uint64_t dir;
+    int which;
+};
+
+static void add(struct summary *s, const struct quota *q)
+{
+    bool is_nearly_full = false;
+    for (int i = 0; i < QUOTA_LIMITS; i++) {
+        double ratio = q->limit[i] ? (double)q->used[i] / (double)q->limit[i] : 0;
+        is_nearly_full |= ratio >= NEARLY_FULL;
+        if (ratio > s->ratio) {
+            s->ratio = ratio;
+            s->dir = q->root;
+            s->which = i;
+        }
+    }
+    s->count++;
+    s->nearly_full += is_nearly_full;
+}
+
+/* An unreadable store has its own status codes, and gives an empty summary. */
+static struct summary summarize(const struct host *h)
+{
+    struct summary s = {.count = 0};
+    struct store_reader *reader;
+    if (!h->store || store_look(h->store, &reader) < 0)
+        return s;
+    for (struct quota q = {.id = 0}; store_quota_next(reader, q.id, &q) == 0;)
+        add(&s, &q);
+    store_look_end(reader);
+    return s;
+}
+
+void quota_summary_pack(struct buffer *b, const struct host *h)
+{
+    const struct summary s = summarize(h);
+    size_t map = pack_begin(b, "quotas");
+    pack_key_u64(b, "count", s.count);
+    pack_key_u64(b, "nearly_full", s.nearly_full);
+    pack_text(b, "fullest_ratio");
+    pack_double(b, s.ratio);
+    pack_end_map(b, map);
+}
+
+static void name_directory(const struct host *h, uint64_t dir, char *name, size_t room)
+{
+    char path[PATH_MAX];
+    uint32_t entries = PATH_ENTRIES_MAX;
+    struct store_reader *reader;
+    snprintf(name, room, "directory %" PRIu64, dir);
+    if (store_look(h->store, &reader) < 0)
+        return;
+    if (store_path(reader, dir, &entries, path, sizeof path) == 0)
+        (void)escape(path[0] ? path : "/", "\\", name, room);
+    store_look_end(reader);
+}
+
+bool quota_summary_warn(const struct host *h, char *text, size_t room)
+{
+    const struct summary s = summarize(h);
+    char name[128], others[48] = "";
+    if (s.nearly_full == 0)
+        return false;
+    name_directory(h, s.dir, name, sizeof name);
+    if (s.nearly_full > 1)
+        snprintf(others, sizeof others, "; %" PRIu32 " quotas are nearly full", s.nearly_full);
+    snprintf(text, room, "the quota of %s has used %.0f %% of its %s limit%s", name, 100 * s.ratio,
+             s.which == QUOTA_BYTES ? "byte" : "inode", others);
+    return true;
+}

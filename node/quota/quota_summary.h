@@ -1,0 +1,13 @@
+/* node/quota/quota_summary.h: the quotas in the status and the metrics. Loop thread. */
+#ifndef NODE_QUOTA_SUMMARY_H
+#define NODE_QUOTA_SUMMARY_H
+
+#include "node/host/host.h"
+#include "rpc/admin.h"
+
+/* Adds the map `quotas` to the status. */
+void quota_summary_pack(struct buffer *b, const struct host *h);
+/* Returns true if a quota has used 90 % of a limit, and describes the fullest one in @text. */
+bool quota_summary_warn(const struct host *h, char *text, size_t room);
+
+#endif
