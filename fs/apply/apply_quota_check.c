@@ -42,23 +42,25 @@ static uint64_t growth_bound(uint64_t offset, uint64_t size)
 
 /* Updates *@stored, the size of one chunk, for the change of its bytes from @start to @end. They
  * are at @position in the data of @n. This follows copy_piece() in apply_data.c. */
-static int predict_chunk(MDB_txn *txn, const struct need *n, uint64_t position, size_t start, size_t end,
-                         size_t *stored)
+static int predict_chunk(MDB_txn *txn, const struct need *n, uint64_t position, size_t start,
+                         size_t end, size_t *stored)
 {
     while (start < end) {
-        size_t count = end - start, from = 0, available = CHUNK_SIZE;
+        size_t count = end - start;
+        bool is_hole = false;
         if (n->source) {
-            uint64_t offset = n->source->offset + position;
-            from = offset % CHUNK_SIZE;
-            count = count < CHUNK_SIZE - from ? count : CHUNK_SIZE - from;
-            int rc = chunk_size(n->source->s, txn, n->source->data, offset / CHUNK_SIZE,
-                                &available);
+            uint64_t offset = n->source->offset + position, index = offset / CHUNK_SIZE;
+            size_t left = CHUNK_SIZE - offset % CHUNK_SIZE, size;
+            int rc = chunk_size(n->source->s, txn, n->source->data, index, &size);
             if (rc)
                 return rc;
+            count = count < left ? count : left;
+            /* What is copied from one chunk is a hole only if none of it is stored. */
+            is_hole = size == 0 || index * CHUNK_SIZE + size <= n->source->offset;
         }
-        if (available > from && *stored < start + count)
+        if (!is_hole && *stored < start + count)
             *stored = start + count;
-        if (available <= from && *stored > start && *stored <= start + count)
+        if (is_hole && *stored > start && *stored <= start + count)
             *stored = start;
         start += count;
         position += count;

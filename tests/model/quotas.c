@@ -4,9 +4,9 @@
  * - no usage has grown beyond a limit;
  * - a command that got EDQUOT exceeds a limit when it is applied without limits.
  *
- * A buffered change may be applied arbitrarily late, and must then succeed. A second replica applies
- * the log in other batches and returns to its last checkpoint at random; its digest must be equal.
- * PAXFS_SEED=... replays a history, and PAXFS_HISTORIES=... sets their number. */
+ * A buffered change may be applied arbitrarily late, and must then succeed. A second replica
+ * applies the log in other batches and returns to its last checkpoint at random; its digest must be
+ * equal. PAXFS_SEED=... replays a history, and PAXFS_HISTORIES=... sets their number. */
 #include <criterion/criterion.h>
 
 #include <endian.h>
@@ -67,6 +67,7 @@ static size_t loose_count;
 static struct quota quotas[STEPS];
 static size_t quota_count;
 static uint64_t scanning;
+static bool is_restless; /* quotas and directories change often; otherwise claims last longer */
 static struct command *history[20 * STEPS];
 static struct {
     uint64_t buffered, refused, recalled, crossed, scanned;
@@ -258,7 +259,7 @@ static bool try_write_behind(uint64_t node, const struct fs_command *c, struct f
     CHECK(write_buffer_commit(buffer, bytes, size) == 0, "");
     const struct node *dir = find_node(hosts[node].dir);
     totals.buffered += dir && dir->home && quota_has_limit(quota_at(dir->home)) &&
-                       (c->op == FS_WRITE || c->op == FS_CREATE);
+                       (c->op == FS_WRITE || c->op == FS_SYMLINK || c->op == FS_MKDIR);
     return true;
 }
 
@@ -272,7 +273,8 @@ static struct fs_outcome apply_synchronously(uint64_t node, const struct fs_comm
             return outcome;
         const struct host_term *t = claims_find(f.store->claims, outcome.from);
         CHECK(t && t->wanted && attempt < FIXTURE_HOSTS, "%s cannot finish", fs_op_name(c->op));
-        totals.recalled += t->node == node && c->op != FS_QUOTA_SET;
+        for (size_t i = 0; i < quota_count; i++)
+            totals.recalled += quotas[i].recalled_ns == store_time_ns(f.store);
         yield(t->node);
     }
 }
@@ -306,13 +308,13 @@ static struct fs_command some_change(const struct host *h, bool is_local)
     struct fs_command c = {.op = ops[below(ARRAY_COUNT(ops))], .mode = 0777, .data = data};
     c.parent = is_local ? h->dir : some(S_IFDIR);
     c.ino = is_local ? h->file : some(S_IFREG);
-    c.new_parent = below(2) ? c.parent : some(S_IFDIR);
+    c.new_parent = is_local && below(is_restless ? 2 : 20) ? c.parent : some(S_IFDIR);
     c.name = &names[below(NAMES)];
     c.new_name = &names[below(NAMES)];
     c.name_size = c.new_name_size = 1;
-    c.offset = below(4) * some_size();
+    c.offset = below(below(2) ? 4 : 40) * some_size();
     c.size = some_size();
-    c.from_ino = some(S_IFREG);
+    c.from_ino = is_local && !is_restless ? h->file : some(S_IFREG);
     c.from_offset = some_size();
     c.data_size = c.op == FS_SYMLINK ? 6 : (uint32_t)some_size();
     c.set = FS_SET_SIZE;
@@ -331,10 +333,14 @@ static void change_files(uint64_t node, bool is_local)
 {
     struct host *h = &hosts[node];
     struct fs_command c = some_change(h, is_local);
+    if (is_local && !is_restless && (c.op == FS_COPY || c.op == FS_TMPFILE) && below(8))
+        c.op = FS_WRITE; /* these two are synchronous, and empty the buffer */
     struct fs_outcome outcome;
-    if (below(10) == 0 || !try_write_behind(node, &c, &outcome))
+    if (!claims_find_host(f.store->claims, node) && below(2))
+        (void)op_claim(&f, h->dir);
+    if (below(40) == 0 || !try_write_behind(node, &c, &outcome))
         outcome = apply_synchronously(node, &c);
-    if (is_local && outcome.error == 0 && S_ISREG(outcome.attr.mode))
+    if (is_local && outcome.error == 0 && c.op == FS_CREATE)
         h->file = outcome.attr.ino;
 }
 
@@ -348,8 +354,8 @@ static void change_quota(uint64_t node)
     if (q && below(quota_count > 3 ? 2 : 6) == 0)
         c.op = FS_QUOTA_REMOVE;
     c.flags = (uint32_t)(1 + below(3));
-    c.size = below(6) ? (q ? q->used[QUOTA_BYTES] : 0) + below(2 * MIB) : 0;
-    c.offset = below(6) ? (q ? q->used[QUOTA_INODES] : 0) + below(30) : 0;
+    c.size = below(6) ? (q ? q->used[QUOTA_BYTES] : 0) + below(3 * MIB) : 0;
+    c.offset = below(3) ? (q ? q->used[QUOTA_INODES] : 0) + below(50) : 0;
     (void)apply_synchronously(node, &c);
 }
 
@@ -383,10 +389,11 @@ static void step(void)
     store_fixture_as(&f, node);
     if (scanning && below(3) == 0) {
         totals.scanned += apply(&(struct fs_command){.op = FS_QUOTA_SCAN}).error == 0;
-    } else if (chance < 2) {
+    } else if (chance < 1 || (chance < 3 && is_restless)) {
         change_quota(node);
     } else if (chance < 5) {
-        hosts[node].dir = some(S_IFDIR);
+        if (is_restless || below(8) == 0)
+            hosts[node].dir = some(S_IFDIR);
     } else if (chance < 7) {
         release_orphans();
     } else if (chance < 10) {
@@ -394,9 +401,9 @@ static void step(void)
     } else if (chance < 20) {
         claim(node);
     } else if (chance < 24) {
-        send(node, below(unsent(node) + 1));
+        send(node, below(is_restless ? unsent(node) + 1 : 1 + (unsent(node) > 0)));
     } else {
-        change_files(node, chance >= (scanning ? 80 : 32));
+        change_files(node, chance >= (scanning ? 80 : is_restless ? 32 : 25));
     }
 }
 
@@ -459,6 +466,13 @@ static void run_history(void)
         h->file = h->dir = made(op_mkdir(&f, FS_ROOT_INO, &"\0a\0b\0c"[2 * node - 1], 0777));
     }
     check_state();
+    is_restless = seed % 2;
+    if (!is_restless) /* all hosts share its room */
+        (void)apply(&(struct fs_command){.op = FS_QUOTA_SET,
+                                         .ino = FS_ROOT_INO,
+                                         .flags = FS_QUOTA_BYTES | FS_QUOTA_INODES,
+                                         .size = MIB + below(16 * MIB),
+                                         .offset = 40 + below(100)});
     for (int i = 0; i < STEPS; i++)
         step();
     for (uint64_t node = 1; node <= FIXTURE_HOSTS; node++) {
@@ -480,7 +494,7 @@ Test(quotas, are_exact_in_random_histories)
     for (uint64_t i = 0; i < count; i++, seed++)
         run_history();
     fprintf(stderr,
-            "buffered under a limit %" PRIu64 ", EDQUOT %" PRIu64 ", own grants recalled %" PRIu64
+            "buffered under a limit %" PRIu64 ", EDQUOT %" PRIu64 ", grants recalled %" PRIu64
             ", EXDEV %" PRIu64 ", scan steps %" PRIu64 "\n",
             totals.buffered, totals.refused, totals.recalled, totals.crossed, totals.scanned);
     if (count >= HISTORIES)

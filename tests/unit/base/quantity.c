@@ -48,11 +48,11 @@ Test(quantity, counts_have_decimal_units)
 
 Test(quantity, anything_else_is_refused)
 {
-    static const char *const invalid[] = {"",     "G",   "-1",  "+1",  " 1",   "1 ",    "1  G",
-                                          "1.5",  "1.G", ".5G", "1,5G", "1e3",  "0x10",  "1Gb",
+    static const char *const invalid[] = {"",      "G",   "-1",  "+1",   " 1",   "1 ",    "1  G",
+                                          "1.5",   "1.G", ".5G", "1,5G", "1e3",  "0x10",  "1Gb",
                                           "1GiBs", "1Gi", "1X",  "1.5B", "1G 1", "1.2.3G"};
-    static const char *const too_large[] = {"8192P", "9223372036854775808",
-                                            "18446744073709551617", "99999999999T"};
+    static const char *const too_large[] = {"8192P", "9223372036854775808", "18446744073709551617",
+                                            "99999999999T"};
     uint64_t bytes;
     for (size_t i = 0; i < ARRAY_COUNT(invalid); i++)
         cr_expect_eq(quantity_parse_size(invalid[i], &bytes), -EINVAL, "'%s'", invalid[i]);
