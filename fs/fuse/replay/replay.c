@@ -11,10 +11,11 @@
 
 #include "fs/fuse/replay/replay_process.h"
 
+#define ATTEMPTS_NS_MAX (10 * NS_PER_S) /* after this time, only IN_ATTRIB is raised */
+
 enum {
     NOTIFY_PRUNE = 9,      /* Linux 6.18 */
     EVICTION_ATTEMPTS = 8, /* while queued invalidations may still evict an inode */
-    ATTEMPTS_MAX = 400,    /* after these, only IN_ATTRIB is raised */
 };
 
 struct replay {
@@ -188,11 +189,12 @@ static int raise_change(struct replay *r, const struct replay_item *item)
 
 bool replay_raise(struct replay *r, struct replay_item *item)
 {
-    item->attempts++;
+    if (item->attempts++ == 0)
+        item->since_ns = clock_now_ns();
     /* FUSE_NOTIFY_DELETE raises IN_DELETE_SELF only if no lookup has removed the dentry. */
     if (item->attempts < EVICTION_ATTEMPTS && notify_is_busy(r->frontend->inodes.notify))
         return false;
-    if (item->attempts > ATTEMPTS_MAX) {
+    if (clock_now_ns() - item->since_ns > ATTEMPTS_NS_MAX) {
         (void)perform_on_inode(r, item->ino, REPLAY_ATTRIB);
         (void)perform_on_inode(r, item->parent, REPLAY_ATTRIB);
         return true;

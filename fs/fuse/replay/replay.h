@@ -15,6 +15,7 @@ struct replay_item {
     uint32_t actions; /* enum replay_action; REPLAY_REFRESH alone raises IN_DELETE_SELF */
     uint32_t type;    /* the S_IFMT bits of `ino`; 0 if only REPLAY_ATTRIB is wanted */
     uint32_t attempts;
+    uint64_t since_ns; /* of the first attempt */
     uint64_t ino;
     uint64_t parent; /* 0: no name is known */
     char name[FILE_NAME_MAX + 1];

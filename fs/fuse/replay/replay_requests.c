@@ -14,7 +14,7 @@
 #include "fs/fuse/replay/replayer.h"
 
 /* Other replies are postponed for at most this long, even if the replayer is stopped. */
-#define SETTING_NS_MAX (100 * NS_PER_MS)
+#define SETTING_NS_MAX NS_PER_S
 
 /* Node IDs that no inode has, below those of the files in .paxfs. */
 #define PLACEHOLDER_COUNT (UINT64_C(1) << 24)
