@@ -222,6 +222,18 @@ int chunk_size(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t inde
     return rc;
 }
 
+int chunk_hash(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t index, size_t *size,
+               uint8_t hash[CHUNK_HASH_SIZE])
+{
+    struct stored stored;
+    int rc = look(s, txn, data, index, &stored);
+    *size = stored.live;
+    memset(hash, 0, CHUNK_HASH_SIZE);
+    if (stored.live)
+        memcpy(hash, stored.record.bytes, CHUNK_HASH_SIZE);
+    return rc;
+}
+
 /* @key and @value are of a chunk of @data. 1: here it is; 0: it is stale; -ENOENT; -errno. */
 static int next_step(const struct store *s, MDB_txn *txn, uint64_t data, MDB_val key,
                      const struct record *value, uint64_t *index)

@@ -34,6 +34,9 @@ int chunk_read_first(const struct store *s, MDB_txn *txn, uint64_t data, const u
                      size_t *size);
 /* The size of the stored bytes alone. */
 int chunk_size(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t index, size_t *size);
+/* The same, and their stored hash, which is all zeroes for a hole. Does not read the bytes. */
+int chunk_hash(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t index, size_t *size,
+               uint8_t hash[CHUNK_HASH_SIZE]);
 /* The first chunk with an index >= @index that is stored. 0, -ENOENT, -errno. */
 int chunk_next(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t *index, size_t *size);
 

@@ -19,9 +19,11 @@
 #include "base/disk.h"
 #include "base/escape.h"
 #include "base/limits.h"
+#include "base/units.h"
 #include "mount-helper/cli/backup_files.h"
 #include "mount-helper/cli/common/asking.h"
 #include "mount-helper/cli/common/progress.h"
+#include "mount-helper/cli/common/snapshot_pair.h"
 #include "mount-helper/complain.h"
 #include "mount-helper/cli/common/locate.h"
 #include "mount-helper/cli/common/usage.h"
@@ -34,16 +36,25 @@ enum {
 };
 
 static const char usage[] =
-    "usage: paxfs backup FILE|- [--strict] [--state DIR|MNT]\n"
-    "       paxfs backup ls FILE|- [PATH] [--recursive]\n"
-    "       paxfs backup extract FILE|- PATH --to DIR\n"
+    "usage: paxfs backup FILE|- [--snapshot NAME [--since OLDER]] [--strict] [--state DIR|MNT]\n"
+    "       paxfs backup ls FILE|-... [PATH] [--recursive]\n"
+    "       paxfs backup extract FILE|-... PATH --to DIR\n"
     "Write a consistent online backup to FILE, or to stdout (-). FILE is created or replaced\n"
     "atomically when the backup is complete.\n"
-    "  --strict      exit with 2 if no majority confirmed that the backup is current\n"
+    "  --snapshot NAME  write only the files of this snapshot, instead of the whole store\n"
+    "  --since OLDER    write only its difference from the snapshot OLDER\n"
+    "  --strict         exit with 2 if no majority confirmed that the backup is current\n"
     "ls lists the directory or file PATH in a backup; the default is the root, /. extract copies\n"
     "PATH into DIR with all attributes, and replaces no existing file. Neither needs a cluster.\n"
     "Both need room for a temporary copy of the backup in $TMPDIR, by default /var/tmp.\n"
+    "Both accept a snapshot backup followed by incremental ones, from the oldest to the newest.\n"
     "See also paxfs restore.\n";
+
+struct source {
+    char state_dir[PATH_MAX];
+    const char *snapshot, *since; /* NULL: the whole store; a full backup */
+    struct buffer params;
+};
 
 /* Copies from the daemon's pipe to the person's file, in a thread of its own: the daemon answers
  * only once all is taken. */
@@ -93,10 +104,10 @@ static uint64_t estimate_size(const char *state_dir)
 }
 
 /* 0: all of it was written to @to, and @response is the daemon's answer. Else complains. */
-static int take(const char *state_dir, int to, const char *where, struct admin_response *response)
+static int take(const struct source *from, int to, const char *where, struct admin_response *response)
 {
     int ends[2];
-    struct drain d = {.to = to, .total = estimate_size(state_dir)};
+    struct drain d = {.to = to, .total = from->snapshot ? 0 : estimate_size(from->state_dir)};
     if (pipe2(ends, O_CLOEXEC) < 0) {
         complain("backup: cannot create a pipe: %s", strerror(errno));
         return -errno;
@@ -109,7 +120,11 @@ static int take(const char *state_dir, int to, const char *where, struct admin_r
         complain("backup: cannot create a thread: %s", strerror(-rc));
         return rc;
     }
-    rc = asking_call_with(state_dir, "backup", NULL, ends[1], BACKUP_MS, response);
+    if (from->snapshot)
+        rc = asking_call_with(from->state_dir, "snapshot_backup", &from->params, ends[1], INT_MAX,
+                              response);
+    else
+        rc = asking_call_with(from->state_dir, "backup", NULL, ends[1], BACKUP_MS, response);
     close(ends[1]);
     pthread_join(d.thread, NULL);
     progress_erase();
@@ -122,9 +137,28 @@ static int take(const char *state_dir, int to, const char *where, struct admin_r
     return rc < 0 ? rc : d.rc;
 }
 
-/* Returns the exit code of --strict. */
-static int tell(FILE *out, const struct admin_response *response, const char *where)
+static int tell_of_snapshot(FILE *out, const struct source *from,
+                            const struct admin_response *response, const char *where)
 {
+    char size[UNITS_TEXT_SIZE];
+    fprintf(out, "%s: %s, snapshot %s (slot %" PRIu64 ")%s%s\n", ESCAPED(where),
+            units_bytes(admin_get_u64(&response->result, "bytes", 0), size), from->snapshot,
+            admin_get_u64(&response->result, "slot", 0), from->since ? " since " : "",
+            from->since ? from->since : "");
+    if (!admin_get_bool(&response->result, "behind", false))
+        return BACKUP_CURRENT;
+    complain("backup: warning: no majority confirmed that this host is up to date. The backup is "
+             "complete, but the name '%s' may belong to a newer snapshot by now; see paxfs status",
+             from->snapshot);
+    return BACKUP_BEHIND;
+}
+
+/* Returns the exit code of --strict. */
+static int tell(FILE *out, const struct source *from, const struct admin_response *response,
+                const char *where)
+{
+    if (from->snapshot)
+        return tell_of_snapshot(out, from, response, where);
     uint64_t bytes = admin_get_u64(&response->result, "bytes", 0);
     fprintf(out, "%s: %" PRIu64 ".%" PRIu64 " MiB, includes all changes through slot %" PRIu64 "\n",
             ESCAPED(where), bytes / MIB, bytes % MIB * 10 / MIB,
@@ -137,16 +171,16 @@ static int tell(FILE *out, const struct admin_response *response, const char *wh
     return BACKUP_BEHIND;
 }
 
-static int to_stdout(const char *state_dir)
+static int to_stdout(const struct source *from)
 {
     struct admin_response response;
     if (isatty(STDOUT_FILENO)) {
         complain("backup: stdout is a terminal; name a file, or use a pipe: paxfs backup - | ...");
         return EXIT_FAILED;
     }
-    if (take(state_dir, STDOUT_FILENO, "stdout", &response) < 0)
+    if (take(from, STDOUT_FILENO, "stdout", &response) < 0)
         return EXIT_FAILED;
-    int code = tell(stderr, &response, "backup");
+    int code = tell(stderr, from, &response, "backup");
     admin_response_deinit(&response);
     return code;
 }
@@ -162,7 +196,7 @@ static int finish_file(int fd, const char *file_new, const char *file)
     return disk_sync_dir(dirname(path));
 }
 
-static int to_file(const char *state_dir, const char *file)
+static int to_file(const struct source *from, const char *file)
 {
     char file_new[PATH_MAX];
     struct admin_response response;
@@ -182,14 +216,14 @@ static int to_file(const char *state_dir, const char *file)
         complain("backup: cannot create %s: %s; choose another place", file_new, strerror(errno));
         return EXIT_FAILED;
     }
-    int code = BACKUP_FAILED, rc = take(state_dir, fd, file_new, &response);
+    int code = BACKUP_FAILED, rc = take(from, fd, file_new, &response);
     if (rc == 0) {
         rc = finish_file(fd, file_new, file);
         if (rc < 0)
             complain("backup: cannot write %s: %s; free some space, or choose another place", file,
                      strerror(-rc));
         else
-            code = tell(stdout, &response, file);
+            code = tell(stdout, from, &response, file);
         admin_response_deinit(&response);
     }
     close(fd);
@@ -201,10 +235,12 @@ static int to_file(const char *state_dir, const char *file)
 int command_backup(int argc, char **argv)
 {
     const char *given = NULL, *to = NULL;
-    char state_dir[PATH_MAX];
+    struct source from = {.snapshot = NULL};
     bool is_strict = false, is_recursive = false;
     const struct argument options[] = {
         {"state", .text = &given},
+        {"snapshot", .text = &from.snapshot},
+        {"since", .text = &from.since},
         {"strict", .flag = &is_strict},
         {"recursive", .flag = &is_recursive},
         {"to", .text = &to},
@@ -213,16 +249,18 @@ int command_backup(int argc, char **argv)
     arguments_read(argc, argv, options, EXIT_FAILED);
     int count = argc - optind; /* a single operand is always a file name, even "ls" */
     char **words = argv + optind;
-    bool may_read = count > 1 && count <= 3 && !given && !is_strict;
+    bool may_read = count > 1 && !given && !is_strict && !from.snapshot && !from.since;
     if (may_read && strcmp(words[0], "ls") == 0 && !to)
-        return backup_files_list(words[1], count == 3 ? words[2] : "/", is_recursive);
-    if (may_read && strcmp(words[0], "extract") == 0 && count == 3 && to && !is_recursive)
-        return backup_files_extract(words[1], words[2], to);
-    if (count != 1 || to || is_recursive)
+        return backup_files_list(words + 1, count - 1, is_recursive);
+    if (may_read && strcmp(words[0], "extract") == 0 && count >= 3 && to && !is_recursive)
+        return backup_files_extract(words + 1, count - 1, to);
+    if (count != 1 || to || is_recursive || (from.since && !from.snapshot))
         usage_refuse(usage, EXIT_FAILED);
     const char *file = argv[optind];
-    if (locate_state_dir(given, state_dir) < 0)
-        return EXIT_FAILED;
-    int code = strcmp(file, "-") == 0 ? to_stdout(state_dir) : to_file(state_dir, file);
+    int code = EXIT_FAILED;
+    if (snapshot_pair_pack(&from.params, from.since, from.snapshot) == 0 &&
+        locate_state_dir(given, from.state_dir) >= 0)
+        code = strcmp(file, "-") == 0 ? to_stdout(&from) : to_file(&from, file);
+    buffer_deinit(&from.params);
     return code == BACKUP_BEHIND && !is_strict ? EXIT_FINE : code;
 }

@@ -1,7 +1,6 @@
 #include "mount-helper/cli/backup_files.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -21,6 +20,8 @@
 
 /* An unpacked backup, and a file in it. */
 struct selection {
+    struct chain chain;
+    const char *path;
     struct scratch scratch;
     struct store *store;
     struct store_reader *reader;
@@ -45,35 +46,44 @@ static void complain_of_unpacking(const char *file, int rc)
         file, temporary_directory(), strerror(-rc));
 }
 
-static int unpack(struct selection *s, const char *file)
+/* Unless @has_path, the last word is a path only if it cannot be the next file of the chain. */
+static int open_files(struct selection *s, char **words, int count, bool has_path)
+{
+    char error[1024];
+    s->path = "/";
+    for (int i = 0; i < count; i++) {
+        bool is_last = i > 0 && i == count - 1;
+        if (is_last && (has_path || !s->chain.has_snapshots || !chain_is_file(words[i]))) {
+            s->path = words[i];
+        } else if (chain_add(&s->chain, words[i], error, sizeof error) < 0) {
+            complain("backup: %s: %s", s->chain.current, error);
+            return -EBADMSG;
+        }
+    }
+    return 0;
+}
+
+static int unpack(struct selection *s)
 {
     char error[1024] = "";
-    int fd = strcmp(file, "-") == 0 ? dup(STDIN_FILENO) : open(file, O_RDONLY | O_CLOEXEC);
-    if (fd < 0 || isatty(fd)) {
-        complain("backup: %s: %s; name a backup file, or use a pipe", file,
-                 fd < 0 ? strerror(errno) : "it is a terminal");
-        if (fd >= 0)
-            close(fd);
-        return -EINVAL;
-    }
     int rc = store_open(s->scratch.path, &s->store, error, sizeof error);
     if (rc == 0)
-        rc = restore_unpack(fd, s->store, progress_update, error, sizeof error);
+        rc = restore_unpack(&s->chain, s->store, progress_update, error, sizeof error);
     else
         s->store = NULL;
-    close(fd);
     progress_erase();
     if (rc == 0)
         rc = store_look(s->store, &s->reader);
     if (rc < 0 && s->store && error[0])
-        complain("backup: %s: %s", file, error);
+        complain("backup: %s: %s", s->chain.current, error);
     else if (rc < 0)
-        complain_of_unpacking(file, rc);
+        complain_of_unpacking(s->chain.current, rc);
     return rc;
 }
 
-static int find(struct selection *s, const char *file, const char *path)
+static int find(struct selection *s)
 {
+    const char *file = s->chain.current, *path = s->path;
     s->found = malloc(strlen(path) + 2);
     int rc = s->found ? walk_find(s->reader, path, &s->attr, s->found) : -ENOMEM;
     if (rc == -ELOOP)
@@ -95,19 +105,22 @@ static void selection_close(struct selection *s)
     if (s->store)
         store_close(s->store);
     scratch_release(&s->scratch);
+    chain_close(&s->chain);
 }
 
-static int selection_open(struct selection *s, const char *file, const char *path)
+static int selection_open(struct selection *s, char **words, int count, bool has_path)
 {
     *s = (struct selection){.store = NULL};
     int rc = scratch_create(&s->scratch, temporary_directory());
     if (rc < 0) {
-        complain_of_unpacking(file, rc);
+        complain_of_unpacking(words[0], rc);
         return rc;
     }
-    rc = unpack(s, file);
+    rc = open_files(s, words, count, has_path);
     if (rc == 0)
-        rc = find(s, file, path);
+        rc = unpack(s);
+    if (rc == 0)
+        rc = find(s);
     if (rc < 0)
         selection_close(s);
     return rc;
@@ -178,10 +191,10 @@ static bool list_entry(void *listing, struct walk_entry *e)
     return is_dir && (e->depth == 0 || l->is_recursive);
 }
 
-int backup_files_list(const char *file, const char *path, bool is_recursive)
+int backup_files_list(char **words, int count, bool is_recursive)
 {
     struct selection s;
-    if (selection_open(&s, file, path) < 0)
+    if (selection_open(&s, words, count, false) < 0)
         return EXIT_FAILED;
     struct listing l = {.reader = s.reader, .is_recursive = is_recursive};
     int rc = walk_tree(s.reader, &s.attr, s.found, &(struct walk_visitor){&l, list_entry, NULL});
@@ -190,7 +203,7 @@ int backup_files_list(const char *file, const char *path, bool is_recursive)
     if (rc == 0 && (fflush(stdout) != 0 || ferror(stdout)))
         rc = errno ? -errno : -EIO;
     if (rc < 0)
-        complain("backup: cannot list %s in %s: %s; the listing is incomplete", path, file,
+        complain("backup: cannot list %s in %s: %s; the listing is incomplete", s.path, s.chain.current,
                  strerror(-rc));
     selection_close(&s);
     return rc < 0 ? EXIT_FAILED : EXIT_FINE;
@@ -212,17 +225,17 @@ static void complain_of_file(const char *path, const char *action, int error)
     complain("backup: cannot %s %s: %s; %s", action, path, strerror(error), remedy);
 }
 
-int backup_files_extract(const char *file, const char *path, const char *to)
+int backup_files_extract(char **words, int count, const char *to)
 {
     struct selection s;
     struct extraction x = {.on_error = complain_of_file, .on_progress = progress_update};
-    if (selection_open(&s, file, path) < 0)
+    if (selection_open(&s, words, count, true) < 0)
         return EXIT_FAILED;
     int rc = extract_tree(s.reader, &s.attr, s.found, to, &x);
     progress_erase();
     selection_close(&s);
     if (rc < 0) {
-        complain("backup: cannot extract %s to %s: %s; check the destination", path, to,
+        complain("backup: cannot extract %s to %s: %s; check the destination", s.path, to,
                  strerror(-rc));
         return EXIT_FAILED;
     }

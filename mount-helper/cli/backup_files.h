@@ -6,7 +6,8 @@
 
 #include <stdbool.h>
 
-int backup_files_list(const char *file, const char *path, bool is_recursive);
-int backup_files_extract(const char *file, const char *path, const char *to);
+/* @words: the backup files, then a path, which is optional for `ls`. */
+int backup_files_list(char **words, int count, bool is_recursive);
+int backup_files_extract(char **words, int count, const char *to);
 
 #endif

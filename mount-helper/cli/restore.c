@@ -2,7 +2,6 @@
 #include "mount-helper/cli/common/commands.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <inttypes.h>
 #include <limits.h>
 #include <stdbool.h>
@@ -22,9 +21,10 @@
 #include "mount-helper/offline/restore.h"
 
 static const char usage[] =
-    "usage: paxfs restore FILE --new-cluster [--listen ADDR[:PORT]] [--name NAME] [--state DIR]\n"
+    "usage: paxfs restore FILE... --new-cluster [--listen ADDR[:PORT]] [--name NAME] [--state DIR]\n"
     "Create a new single-host cluster from the backup FILE, or from stdin (-), and start its\n"
-    "daemon. Running clusters are not affected.\n"
+    "daemon. A snapshot backup may be followed by incremental backups, from the oldest to the\n"
+    "newest. Running clusters are not affected.\n"
     "  --listen ADDR[:PORT]      address or host name at which other hosts reach this host;\n"
     "                            default: its own address, port " HOST_PORT "\n"
     "  --name NAME               the name of this member; default: n1\n"
@@ -60,21 +60,6 @@ static int choose_address(const char *listen, char address[ADDRESS_MAX + 1])
     return rc;
 }
 
-/* Returns a descriptor, or -1 after printing an error. */
-static int open_backup(const char *file)
-{
-    int fd = strcmp(file, "-") == 0 ? fcntl(STDIN_FILENO, F_DUPFD_CLOEXEC, 0)
-                                    : open(file, O_RDONLY | O_CLOEXEC);
-    if (fd < 0) {
-        complain("restore: %s: %s; check the path", file, strerror(errno));
-    } else if (isatty(fd)) {
-        complain("restore: the input is a terminal; name a file, or use a pipe");
-        close(fd);
-        return -1;
-    }
-    return fd;
-}
-
 int command_restore(int argc, char **argv)
 {
     const char *state = NULL, *listen = NULL, *name = "n1";
@@ -87,31 +72,32 @@ int command_restore(int argc, char **argv)
         {"help", 'h', .print = usage},
     };
     arguments_read(argc, argv, options, EXIT_FAILED);
-    if (argc - optind != 1)
+    if (argc - optind < 1)
         usage_refuse(usage, EXIT_FAILED);
     if (!is_new) {
         complain("restore: a backup can be restored only as a new cluster, not into a running "
                  "cluster; confirm with --new-cluster");
         return EXIT_FAILED;
     }
-    const char *file = argv[optind], *state_dir = state ? state : HOST_STATE_DIR;
+    const char *state_dir = state ? state : HOST_STATE_DIR;
     if ((!state && !host_is_for_user("restore")) || choose_address(listen, address) < 0 ||
         (!state && !host_can_listen("restore", NULL, address)))
         return EXIT_FAILED;
-    int fd = open_backup(file);
-    if (fd < 0)
-        return EXIT_FAILED;
-    int rc =
-        restore_run(fd, state_dir, name, address, progress_update, &restored, error, sizeof error);
+    struct chain chain = {.count = 0};
+    int rc = 0;
+    for (int i = optind; rc == 0 && i < argc; i++)
+        rc = chain_add(&chain, argv[i], error, sizeof error);
+    if (rc == 0)
+        rc = restore_run(&chain, state_dir, name, address, progress_update, &restored, error,
+                         sizeof error);
     progress_erase();
-    close(fd);
-    if (rc < 0) {
-        if (rc == -EBADMSG)
-            complain("restore: %s: %s; nothing was changed", file, error);
-        else
-            complain("restore: %s", error);
+    if (rc == -EBADMSG)
+        complain("restore: %s: %s; nothing was changed", chain.current, error);
+    else if (rc < 0)
+        complain("restore: %s", error);
+    chain_close(&chain);
+    if (rc < 0)
         return EXIT_FAILED;
-    }
     if (listen)
         naming_note(state_dir, name, listen);
     tell(&restored, state_dir);

@@ -20,9 +20,8 @@
 static const char marker[] = "restoring";
 
 struct restore {
-    int fd;
-    uint64_t size; /* of the file; 0: it is a pipe */
-    restore_progress *progress;
+    struct chain *chain;
+    chain_progress *progress;
     const char *state_dir; /* NULL: the backup is only unpacked */
     struct restored *out;
     char *error;
@@ -158,7 +157,7 @@ static int take_bytes(void *context, const void *bytes, size_t size)
     struct pass *p = context;
     p->bytes += size;
     if (p->restore->progress)
-        p->restore->progress(p->step, p->bytes, p->restore->size);
+        p->restore->progress(p->step, p->bytes, p->restore->chain->files[0].size);
     return p->import ? store_import_write(p->import, bytes, size) : 0;
 }
 
@@ -168,7 +167,9 @@ static int read_in(const struct restore *r, struct store *s, struct store_import
     struct backup_header header;
     struct pass pass = {
         .restore = r, .import = import, .step = r->state_dir ? "restoring" : "reading"};
-    int rc = backup_read(r->fd, &header, take_bytes, &pass, r->error, r->error_size);
+    const struct chain *c = r->chain;
+    int rc = backup_read_rest(c->files[0].fd, c->start, c->start_size, &header, take_bytes, &pass,
+                              r->error, r->error_size);
     if (rc < 0) {
         store_import_abort(import);
         return rc;
@@ -196,19 +197,22 @@ static int read_in(const struct restore *r, struct store *s, struct store_import
 
 static int unpack(const struct restore *r, struct store *s)
 {
+    if (r->chain->has_snapshots) {
+        r->out->from_cluster = r->chain->files[0].header.cluster_id;
+        return chain_unpack(r->chain, s, r->state_dir ? "restoring" : "reading", r->progress,
+                            r->error, r->error_size);
+    }
     struct store_import *import;
     int rc = store_import_begin(s, &import);
     return rc < 0 ? rc : read_in(r, s, import);
 }
 
-int restore_unpack(int fd, struct store *s, restore_progress *progress, char *error,
+int restore_unpack(struct chain *chain, struct store *s, chain_progress *progress, char *error,
                    size_t error_size)
 {
     struct restored restored;
-    struct stat status;
     const struct restore r = {
-        .fd = fd,
-        .size = fstat(fd, &status) == 0 && S_ISREG(status.st_mode) ? (uint64_t)status.st_size : 0,
+        .chain = chain,
         .progress = progress,
         .out = &restored,
         .error = error,
@@ -262,11 +266,14 @@ static int make_state(const struct restore *r)
 }
 
 /* Nothing is to be left that takes room. */
-static void give_up(const struct restore *r)
+static void give_up(const struct restore *r, bool is_new_dir)
 {
     char path[PATH_MAX];
-    if (remove_leftovers(r) == 0 && path_in(r, marker, path) == 0)
-        (void)unlink(path);
+    if (remove_leftovers(r) < 0 || path_in(r, marker, path) < 0)
+        return;
+    (void)unlink(path);
+    if (is_new_dir && path_in(r, "lock", path) == 0 && unlink(path) == 0)
+        (void)rmdir(r->state_dir);
 }
 
 /* A pipe can be read only once, so it is checked while the store is made. */
@@ -274,19 +281,18 @@ static int check_file(struct restore *r)
 {
     struct backup_header header;
     struct pass pass = {.restore = r, .step = "checking"};
-    struct stat status;
-    if (fstat(r->fd, &status) < 0)
-        return -errno;
-    if (S_ISFIFO(status.st_mode) || S_ISSOCK(status.st_mode))
+    const struct chain_file *file = r->chain->files;
+    if (r->chain->has_snapshots)
+        return chain_check(r->chain, r->progress, r->error, r->error_size);
+    if (lseek(file->fd, 0, SEEK_CUR) < 0)
         return 0;
-    r->size = (uint64_t)status.st_size;
-    return backup_read(r->fd, &header, take_bytes, &pass, r->error, r->error_size);
+    return backup_read(file->fd, &header, take_bytes, &pass, r->error, r->error_size);
 }
 
-int restore_run(int fd, const char *state_dir, const char *name, const char *listen,
-                restore_progress *progress, struct restored *out, char *error, size_t error_size)
+int restore_run(struct chain *chain, const char *state_dir, const char *name, const char *listen,
+                chain_progress *progress, struct restored *out, char *error, size_t error_size)
 {
-    struct restore r = {.fd = fd,
+    struct restore r = {.chain = chain,
                         .progress = progress,
                         .state_dir = state_dir,
                         .out = out,
@@ -297,11 +303,12 @@ int restore_run(int fd, const char *state_dir, const char *name, const char *lis
     int rc = config_renew(&out->config, name, listen, error, error_size);
     if (rc == 0)
         rc = check_file(&r);
+    bool is_new_dir = access(state_dir, F_OK) < 0;
     int lock = rc == 0 ? take_directory(&r) : rc;
     if (lock >= 0) {
         rc = make_state(&r);
         if (rc < 0)
-            give_up(&r);
+            give_up(&r, is_new_dir);
         close(lock);
     } else {
         rc = lock;

@@ -176,6 +176,8 @@ int backup_write(int in, int out, const struct backup_header *h, const struct ba
 
 struct input {
     int fd;
+    const uint8_t *start;
+    size_t start_size;
     XXH3_state_t *hash;
     uint8_t *piece;
     char *error;
@@ -210,14 +212,18 @@ static ssize_t read_full(int fd, uint8_t *bytes, size_t size)
 static int read_header(const struct input *i, struct backup_header *h)
 {
     uint8_t bytes[BACKUP_HEADER_SIZE];
-    if (lseek(i->fd, 0, SEEK_SET) < 0 && errno != ESPIPE)
+    bool is_rewound = lseek(i->fd, 0, SEEK_SET) == 0;
+    if (!is_rewound && errno != ESPIPE)
         return -errno;
-    ssize_t got = read_full(i->fd, bytes, sizeof bytes);
+    size_t known = is_rewound ? 0 : i->start_size;
+    if (known)
+        memcpy(bytes, i->start, known);
+    ssize_t got = read_full(i->fd, bytes + known, sizeof bytes - known);
     if (got == -EISDIR)
         return damaged(i, "not a paxfs backup: it is a directory");
     if (got < 0)
         return (int)got;
-    if ((size_t)got < sizeof bytes)
+    if (known + (size_t)got < sizeof bytes)
         return damaged(i, "not a paxfs backup: the file is too short");
     const char *why = header_decode(bytes, h);
     if (why)
@@ -261,7 +267,17 @@ int backup_read(int fd, struct backup_header *h,
                 int (*take)(void *context, const void *bytes, size_t size), void *context,
                 char *error, size_t error_size)
 {
+    return backup_read_rest(fd, NULL, 0, h, take, context, error, error_size);
+}
+
+int backup_read_rest(int fd, const uint8_t *start, size_t start_size, struct backup_header *h,
+                     int (*take)(void *context, const void *bytes, size_t size), void *context,
+                     char *error, size_t error_size)
+{
+    ASSERT(start_size < BACKUP_HEADER_SIZE);
     struct input i = {.fd = fd,
+                      .start = start,
+                      .start_size = start_size,
                       .hash = XXH3_createState(),
                       .piece = malloc(BACKUP_TRAILER_SIZE + PIECE_SIZE),
                       .error = error,

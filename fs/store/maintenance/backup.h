@@ -42,5 +42,9 @@ int backup_write(int in, int out, const struct backup_header *h, const struct ba
 int backup_read(int fd, struct backup_header *h,
                 int (*take)(void *context, const void *bytes, size_t size), void *context,
                 char *error, size_t error_size);
+/* The same, after the caller has read the first bytes of the header from @fd into @start. */
+int backup_read_rest(int fd, const uint8_t *start, size_t start_size, struct backup_header *h,
+                     int (*take)(void *context, const void *bytes, size_t size), void *context,
+                     char *error, size_t error_size);
 
 #endif

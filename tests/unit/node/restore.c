@@ -19,6 +19,7 @@
 #include "tests/support/store_ops.h"
 
 #define ROOT   FS_ROOT_INO
+#define CHAIN_OF(file) (&(struct chain){.files = &(struct chain_file){.fd = (file)}, .count = 1})
 #define LISTEN "10.9.9.9:7600"
 
 static struct store_fixture donor;
@@ -85,7 +86,7 @@ TestSuite(restore, .init = setup, .fini = teardown);
 static int run(void)
 {
     error[0] = '\0';
-    return restore_run(file, state, "solo", LISTEN, NULL, &restored, error, sizeof error);
+    return restore_run(CHAIN_OF(file), state, "solo", LISTEN, NULL, &restored, error, sizeof error);
 }
 
 static struct store *open_restored(void)
@@ -248,9 +249,9 @@ Test(restore, what_is_in_the_way_stays_as_it_is)
 
 Test(restore, names_and_addresses_are_looked_at_first)
 {
-    cr_expect_eq(restore_run(file, state, "No", LISTEN, NULL, &restored, error, sizeof error),
+    cr_expect_eq(restore_run(CHAIN_OF(file), state, "No", LISTEN, NULL, &restored, error, sizeof error),
                  -EINVAL);
-    cr_expect_eq(restore_run(file, state, "n1", "here", NULL, &restored, error, sizeof error),
+    cr_expect_eq(restore_run(CHAIN_OF(file), state, "n1", "here", NULL, &restored, error, sizeof error),
                  -EINVAL);
     cr_expect_neq(access(state, F_OK), 0);
 }

@@ -1,0 +1,23 @@
+#include "mount-helper/cli/common/snapshot_pair.h"
+
+#include <errno.h>
+#include <string.h>
+
+#include "fs/tree_snapshot.h"
+#include "mount-helper/complain.h"
+
+static bool pack_snapshot(struct buffer *params, const char *key, const char *name)
+{
+    if (name && !tree_snapshot_is_name(name, strlen(name))) {
+        complain("'%s' is not a snapshot name; see paxfs snapshot list", name);
+        return false;
+    }
+    pack_key_text(params, key, name);
+    return true;
+}
+
+int snapshot_pair_pack(struct buffer *params, const char *old, const char *new)
+{
+    pack_map(params, 2);
+    return pack_snapshot(params, "old", old) && pack_snapshot(params, "new", new) ? 0 : -EINVAL;
+}
