@@ -266,7 +266,7 @@ def a_host_without_room_for_two_states_gets_the_one_it_needs(c):
     wait_until(lambda: c.status(victim)["space"]["own_capacity"] > capacity * 4 // 5, 10,
                "n%d can hold what it could: %s" % (victim, c.status(victim)["space"]))
 
-    write_whole(c.mnt(by, "big"), capacity * 4 // 5 // MIB)
+    write_whole(c.mnt(by, "big"), capacity * 3 // 4 // MIB) # takes 84 %; space_low begins at 90 %
     c.check_equal()
     c.stop(victim)
     write_whole(c.mnt(by, "big"), capacity * 2 // 5 // MIB) # more than the others keep of their logs
