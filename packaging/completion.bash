@@ -77,6 +77,7 @@ _paxfs() {
         *:backup) words='--state --strict --recursive --to' ;;
         *:mount) words='-o --update-fstab' ;;
         *:umount) words='-l' ;;
+        *:fsck) words='--snapshots' ;;
         *:status) words='--state --json --watch' ;;
         *:top) words='--state --interval --once --json' ;;
         *:trace) words='--last --json --state' ;;

@@ -9,7 +9,7 @@ if(PAXFS_LIBFUZZER)
     ${CMAKE_SOURCE_DIR}/fs/store/*.c ${CMAKE_SOURCE_DIR}/fs/store/*/*.c
     ${CMAKE_SOURCE_DIR}/fs/apply/*.c ${CMAKE_SOURCE_DIR}/rpc/*.c
     ${CMAKE_SOURCE_DIR}/node/wal/wal*.c)
-  set(unused backup fsck note pending rebase repair request scrub address admin_client blocking connection
+  set(unused backup fsck fsck_snapshots fsck_snapshot_trees note pending rebase repair request scrub address admin_client blocking connection
     dialling greeting join_client joining relay relaying resolve round_trip seats strangers transport)
   list(JOIN unused "|" unused)
   list(FILTER code EXCLUDE REGEX "/(${unused})\\.c$")
@@ -17,7 +17,8 @@ if(PAXFS_LIBFUZZER)
     list(APPEND code ${CMAKE_SOURCE_DIR}/consensus/${noun}.c)
   endforeach()
   add_library(fuzz_support STATIC ${code} support/mutate.c support/memdisk.c support/wire.c
-    support/fs_history.c support/store_fixture.c support/store_copy.c support/store_diff.c)
+    support/fs_history.c support/store_fixture.c support/store_copy.c support/store_diff.c
+    support/tree_snapshot_history.c)
   target_link_libraries(fuzz_support PUBLIC PkgConfig::LMDB PkgConfig::XXHASH ${MSGPACK}
     PkgConfig::UV PkgConfig::OPENSSL Threads::Threads)
   foreach(source IN LISTS sources)

@@ -11,8 +11,8 @@ enum { INDEX_HEAD = 1 + 8 + 1 }; /* kind, slot, database */
 
 /* ---- prices ---- */
 
-/* @old is NULL for an absent record. The price of a name covers both of its records. */
-static uint64_t price_of(enum db db, MDB_val key, const struct record *old)
+/* The price of a name covers both of its records. */
+uint64_t versions_price(enum db db, MDB_val key, const struct record *old)
 {
     size_t size = old ? old->size : 0;
     uint64_t price = VERSION_OVERHEAD;
@@ -137,7 +137,7 @@ static int save_chunk(struct store *s, MDB_val key, const struct record *old, ui
 static int save(struct store *s, struct tree_snapshot *t, enum db db, MDB_val key,
                 const struct record *old)
 {
-    uint64_t price = price_of(db, key, old);
+    uint64_t price = versions_price(db, key, old);
     if (!old)
         return add_copy(s, t, db, key, NULL, price);
     versions_set_reserve(s, s->snapshots->totals.reserve - prepaid_of(s, db, old));
@@ -200,7 +200,7 @@ int versions_before_remove(struct store *s, enum db db, MDB_val key)
     /* A temporary file leaves no trace. A deleted snapshot could have a later version of the key,
      * which this snapshot would then read. */
     if (rc == 0 && need.saw_absent && s->snapshots->totals.deleted == 0)
-        return drop(s, t, db, key, price_of(db, key, NULL));
+        return drop(s, t, db, key, versions_price(db, key, NULL));
     return rc;
 }
 
@@ -227,7 +227,7 @@ int versions_add_growth(struct store *s, enum db db, MDB_val key, uint64_t *grow
     struct need need;
     int rc = find_need(s, &s->snapshots->newest, db, key, &need);
     if (rc == 0 && need.must_save)
-        *growth += price_of(db, key, need.old) - prepaid_of(s, db, need.old);
+        *growth += versions_price(db, key, need.old) - prepaid_of(s, db, need.old);
     return rc;
 }
 

@@ -29,6 +29,8 @@ int versions_before_free(struct store *s, MDB_val key, uint64_t slot);
  */
 int versions_add_growth(struct store *s, enum db db, MDB_val key, uint64_t *growth);
 
+/* The space that a version of the record @old takes; NULL stands for an absent record. */
+uint64_t versions_price(enum db db, MDB_val key, const struct record *old);
 /* The reserve that a snapshot of the present state needs. */
 uint64_t versions_reserve_needed(const struct store *s);
 void versions_set_reserve(struct store *s, uint64_t reserve);

@@ -18,11 +18,12 @@
 #include "node/wal/fsck.h"
 
 static const char usage[] =
-    "usage: paxfs fsck STATE_DIR\n"
+    "usage: paxfs fsck [--snapshots] STATE_DIR\n"
     "Check the state directory of a stopped daemon without modifying it: the node identity, each "
     "log\n"
     "batch, each record and all file data as of the last checkpoint, and their mutual "
     "consistency.\n"
+    "  --snapshots  also check the directory tree of each snapshot, which takes one walk for each\n"
     "exit 0 no problems found, 1 problems found, 2 the check could not run\n";
 
 static void print_sentence(void *context, const char *sentence)
@@ -38,9 +39,10 @@ static void show_progress(void *context, uint64_t bytes, uint64_t total)
     progress_update("fsck", bytes, total);
 }
 
-static int check_parts(const char *dir)
+static int check_parts(const char *dir, bool checks_snapshots)
 {
-    struct store_fsck f = {.say = print_sentence, .progress = show_progress};
+    struct store_fsck f = {
+        .say = print_sentence, .progress = show_progress, .checks_snapshots = checks_snapshots};
     char error[1024];
     uint64_t problems = 0;
     int rc = node_fsck_log(dir, error, sizeof error);
@@ -68,6 +70,9 @@ static int check_parts(const char *dir)
     printf("%s: slot %" PRIu64 ", %" PRIu64 " inodes, %" PRIu64 " records, %" PRIu64
            " bytes; %" PRIu64 " problems\n",
            ESCAPED(dir), f.slot, f.inodes, f.records, f.bytes, problems);
+    if (checks_snapshots && f.snapshots)
+        printf("checked the directory tree of %" PRIu64 " snapshot%s\n", f.snapshots,
+               f.snapshots == 1 ? "" : "s");
     if (problems)
         printf("If other hosts are healthy, the daemon repairs this replica from them when it "
                "detects the corruption. Otherwise, restore a backup.\n");
@@ -82,7 +87,10 @@ int command_fsck(int argc, char **argv)
         fputs(usage, stdout);
         return FSCK_WELL;
     }
-    if (argc != 2 || argv[1][0] == '-')
+    bool is_first = argc == 3 && strcmp(argv[1], "--snapshots") == 0;
+    bool checks_snapshots = is_first || (argc == 3 && strcmp(argv[2], "--snapshots") == 0);
+    argv += is_first;
+    if (argc != 2 + checks_snapshots || argv[1][0] == '-')
         usage_refuse(usage, FSCK_UNCHECKED);
     int rc = config_load(argv[1], &config, error, sizeof error);
     if (rc < 0) {
@@ -96,7 +104,7 @@ int command_fsck(int argc, char **argv)
                                       : strerror(-lock));
         return FSCK_UNCHECKED;
     }
-    int code = check_parts(argv[1]);
+    int code = check_parts(argv[1], checks_snapshots);
     close(lock);
     return code;
 }

@@ -13,7 +13,8 @@
  *   crash_node_crash [--seed S] [--histories N] [--incremental] [--log]
  *
  * Every second history is at feature level 5, with range sums and incremental snapshots; with
- * --incremental the first one is. */
+ * --incremental the first one is. Half of those are at feature level 6 instead, and contain each
+ * snapshot command. */
 #include <errno.h>
 #include <inttypes.h>
 #include <malloc.h>
@@ -38,8 +39,8 @@
 #include "node/transfer/install_note.h"
 #include "node/wal/wal.h"
 #include "tests/crash/recorder/recorder.h"
-#include "tests/support/fs_history.h"
 #include "tests/support/store_copy.h"
+#include "tests/support/tree_snapshot_history.h"
 
 #ifdef __SANITIZE_ADDRESS__
 enum { HISTORIES = 3 }; /* it is some ten times slower */
@@ -185,6 +186,14 @@ static void make_command(uint64_t slot, const struct fs_command *c)
                                               .bytes = copy};
 }
 
+static uint64_t history_seed;
+
+/* The small seeds in tests/mutants/storage/seeds keep their histories. */
+static bool has_tree_snapshots(void)
+{
+    return is_incremental && history_seed > UINT32_MAX && history_seed % 4 < 2;
+}
+
 /* Every member has opened a session with the incarnation 1. */
 static struct fs_command raise_level(void)
 {
@@ -194,11 +203,12 @@ static struct fs_command raise_level(void)
         write_u64(&w, node);
         write_u64(&w, 1);
     }
+    uint32_t level = has_tree_snapshots() ? LEVEL_SIXTH : LEVEL_FIFTH;
     return (struct fs_command){
-        .op = FS_RAISE_LEVEL, .level = LEVEL_FIFTH, .data = ready, .data_size = sizeof ready};
+        .op = FS_RAISE_LEVEL, .level = level, .data = ready, .data_size = sizeof ready};
 }
 
-static void decide(uint64_t slot, struct fs_history *h)
+static void decide(uint64_t slot, struct tree_snapshot_history *h)
 {
     struct store_fixture *f = &cluster.reference;
     struct fs_command c = {.op = FS_SESSION_OPEN, .nonce = 1};
@@ -208,7 +218,7 @@ static void decide(uint64_t slot, struct fs_history *h)
     } else if (is_incremental && slot == sessions + 1) {
         c = raise_level();
     } else {
-        c = fs_history_next(h);
+        c = has_tree_snapshots() ? tree_snapshot_history_next(h) : fs_history_next(&h->base);
         c.data_size = c.data_size > DATA_SIZE_MAX ? c.data_size % DATA_SIZE_MAX : c.data_size;
     }
     make_command(slot, &c);
@@ -218,16 +228,19 @@ static void decide(uint64_t slot, struct fs_history *h)
         f->epoch = applied.outcome.epoch;
     else if (c.op == FS_RAISE_LEVEL)
         ASSERT(applied.outcome.error == 0);
+    else if (has_tree_snapshots())
+        tree_snapshot_history_note(h, &c, &applied.outcome);
     else
-        fs_history_note(h, &applied.outcome);
+        fs_history_note(&h->base, &applied.outcome);
     struct store_digest digest = store_fixture_digest(f);
     memcpy(cluster.digests[slot], digest.digest, sizeof digest.digest);
 }
 
 static void cluster_init(struct prng *p)
 {
-    static struct fs_history h;
-    fs_history_init(&h, prng_next(p));
+    static struct tree_snapshot_history h;
+    tree_snapshot_history_init(&h, prng_next(p));
+    tree_snapshot_history_add_prelude(&h);
     store_fixture_init_blank(&cluster.reference);
     begin_members(&cluster.reference);
     cluster.reference.node = SELF;
@@ -948,7 +961,7 @@ static void run_history(uint64_t seed)
 {
     struct world *w = &world;
     memset(w, 0, sizeof *w);
-    w->seed = seed;
+    w->seed = history_seed = seed;
     w->p.state = seed;
     w->cuts.state = ~seed;
     w->lock = -1;

@@ -8,10 +8,11 @@
 
 #include "base/assert.h"
 #include "base/disk.h"
-#include "tests/support/fs_history.h"
+#include "base/level.h"
 #include "tests/support/mutate.h"
 #include "tests/support/store_copy.h"
 #include "tests/support/store_diff.h"
+#include "tests/support/tree_snapshot_history.h"
 
 enum { COMMANDS = 400, DATA_MAX = 3000, HEAD = 3, MESSAGES = 8 };
 
@@ -19,21 +20,24 @@ static struct store_fixture donor, receiver;
 static struct store_diff transfer;
 static struct store_digest old_digest;
 
-static void apply_history(struct fs_history *h, int commands)
+static void apply_history(struct tree_snapshot_history *h, int commands)
 {
     for (int i = 0; i < commands; i++) {
-        struct fs_command c = fs_history_next(h);
+        struct fs_command c = tree_snapshot_history_next(h);
         c.data_size %= DATA_MAX;
         struct fs_outcome outcome = store_fixture_apply(&donor, &c);
-        fs_history_note(h, &outcome);
+        tree_snapshot_history_note(h, &c, &outcome);
     }
 }
 
 static void make_stores(void)
 {
-    static struct fs_history h;
-    fs_history_init(&h, 1);
-    store_diff_init_fixture(&donor);
+    static struct tree_snapshot_history h;
+    tree_snapshot_history_init(&h, 1);
+    tree_snapshot_history_add_prelude(&h);
+    store_fixture_init_cluster(&donor, 1);
+    store_fixture_raise(&donor, LEVEL_SIXTH);
+    store_diff_build_sums(&donor);
     store_fixture_init_blank(&receiver);
     apply_history(&h, COMMANDS);
     store_fixture_install(&receiver, &donor);

@@ -10,7 +10,7 @@
 #include "base/prng.h"
 #include "consensus/state/membership.h"
 #include "fs/command.h"
-#include "tests/support/fs_history.h"
+#include "tests/support/tree_snapshot_history.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t size);
 
@@ -139,25 +139,27 @@ static struct fs_command ahead_command(struct fs_history *history, struct prng *
     return ahead;
 }
 
-static struct fs_command any_command(struct fs_history *history, struct prng *prng, int number)
+static struct fs_command any_command(struct tree_snapshot_history *history, struct prng *prng,
+                                     int number)
 {
-    struct fs_command c = fs_history_next(history);
+    struct fs_command c =
+        number % 4 == 2 ? tree_snapshot_history_next(history) : fs_history_next(&history->base);
     if (c.data_size > 2000)
         c.data_size = 2000;
     if (number % 4 == 0)
         c = member_command(prng);
     if (number % 4 == 1)
-        c = ahead_command(history, prng);
+        c = ahead_command(&history->base, prng);
     return c;
 }
 
 int main(void)
 {
-    static struct fs_history history;
+    static struct tree_snapshot_history history;
     static uint8_t bytes[COMMAND_SIZE_MAX + 64];
     for (uint64_t seed = 1; seed <= SEEDS; seed++) {
         struct prng prng = {seed};
-        fs_history_init(&history, seed);
+        tree_snapshot_history_init(&history, seed);
         for (int i = 0; i < COMMANDS; i++) {
             struct fs_command c = any_command(&history, &prng, i);
             size_t size = fs_command_encode(&c, bytes, COMMAND_SIZE_MAX);

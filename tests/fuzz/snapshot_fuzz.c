@@ -6,14 +6,30 @@
 #include <string.h>
 
 #include "base/assert.h"
-#include "tests/support/fs_history.h"
+#include "base/level.h"
 #include "tests/support/mutate.h"
 #include "tests/support/store_copy.h"
+#include "tests/support/tree_snapshot_history.h"
 
 enum { COMMANDS = 60, DATA_MAX = 3000, HEAD = 4 };
 
 static struct store_fixture receiver;
-static struct store_copy good;
+static struct store_copy good, with_tree_snapshots; /* each input changes both */
+
+static void add_tree_snapshots(struct store_fixture *donor)
+{
+    static struct tree_snapshot_history h;
+    for (uint64_t node = 3; node > 0; node--)
+        store_fixture_as(donor, node);
+    store_fixture_raise(donor, LEVEL_SIXTH);
+    tree_snapshot_history_init(&h, 1);
+    tree_snapshot_history_add_prelude(&h);
+    while (h.prelude_left > 0) {
+        struct fs_command c = tree_snapshot_history_next(&h);
+        struct fs_outcome o = store_fixture_apply(donor, &c);
+        tree_snapshot_history_note(&h, &c, &o);
+    }
+}
 
 static void make_snapshot(void)
 {
@@ -28,39 +44,47 @@ static void make_snapshot(void)
         fs_history_note(&h, &o);
     }
     good = store_copy_of(donor.store);
+    add_tree_snapshots(&donor);
+    with_tree_snapshots = store_copy_of(donor.store);
     store_fixture_deinit(&donor);
     store_fixture_init_cluster(&receiver, 3);
 }
 
-static void change(uint8_t *snapshot, const uint8_t *bytes, size_t size)
+static void change(struct store_copy *c, const uint8_t *bytes, size_t size)
 {
     while (size > HEAD) {
         size_t at = bytes[0] | (size_t)bytes[1] << 8 | (size_t)bytes[2] << 16, count = bytes[3];
         bytes += HEAD;
         size -= HEAD;
         count = count < size ? count : size;
-        at %= good.size;
-        memcpy(snapshot + at, bytes, count < good.size - at ? count : good.size - at);
+        at %= c->size;
+        memcpy(c->bytes + at, bytes, count < c->size - at ? count : c->size - at);
         bytes += count;
         size -= count;
     }
 }
 
-int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t size)
+static void receive_changed(const struct store_copy *original, const uint8_t *bytes, size_t size)
 {
-    if (!good.bytes)
-        make_snapshot();
-    struct store_copy c = good;
+    struct store_copy c = *original;
     c.bytes = malloc(c.size);
     ASSERT(c.bytes);
-    memcpy(c.bytes, good.bytes, c.size);
-    change(c.bytes, bytes, size);
+    memcpy(c.bytes, original->bytes, c.size);
+    change(&c, bytes, size);
     struct store_import *i;
     int rc = store_copy_receive(&c, receiver.store, &i);
     ASSERT(rc == 0 || rc == -EBADMSG || rc == -ESTALE || rc == -EPROTO);
     if (rc == 0)
         store_import_abort(i);
     store_copy_free(&c);
+}
+
+int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t size)
+{
+    if (!good.bytes)
+        make_snapshot();
+    receive_changed(&good, bytes, size);
+    receive_changed(&with_tree_snapshots, bytes, size);
     return 0;
 }
 
@@ -78,6 +102,7 @@ int main(int argc, char **argv)
     make_snapshot();
     int rc = fuzz_main(argc, argv, 1000, 200, seed_input);
     store_copy_free(&good);
+    store_copy_free(&with_tree_snapshots);
     store_fixture_deinit(&receiver);
     return rc;
 }

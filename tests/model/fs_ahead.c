@@ -164,6 +164,17 @@ static void begin_generation(void)
             (void)op_claim(&f, h.dirs[i]);
 }
 
+/* Snapshots have no effect on the live files, whether they come or go. */
+static void change_snapshots(void)
+{
+    const char name[] = {(char)('a' + prng_below(&h.prng, 3))};
+    struct fs_command c = {.op = FS_SNAPSHOT, .name = name, .name_size = sizeof name};
+    if (store_fixture_apply(&f, &c).error != EEXIST)
+        return;
+    c.op = FS_SNAPSHOT_DELETE;
+    cr_assert_eq(store_fixture_apply(&f, &c).error, 0, REPLAY, seed);
+}
+
 static void step(void)
 {
     uint64_t chance = prng_below(&h.prng, 400);
@@ -177,6 +188,8 @@ static void step(void)
         drop_sent();
     else if (chance < 24)
         compare(0);
+    else if (chance < 34 && store_level(f.store) >= LEVEL_SIXTH)
+        change_snapshots();
     if (unsent() > 0 && chance % 6 == 0)
         send(1 + prng_below(&h.prng, unsent()));
     if (c.op == FS_REAP) { /* may run at any time, and has no visible effect */
@@ -197,7 +210,7 @@ Test(fs_ahead, matches_synchronous_execution)
     seed = given ? strtoull(given, NULL, 0) : clock_wall_ns();
     fprintf(stderr, "fs_ahead seed=0x%" PRIx64 "\n", seed);
     store_fixture_init_cluster(&f, 1);
-    store_fixture_raise(&f, LEVEL_FOURTH + (uint32_t)(seed % 2));
+    store_fixture_raise(&f, LEVEL_FOURTH + (uint32_t)(seed % 3));
     m = model_new();
     model_raise_level(m);
     model_session(m, HOST, false);

@@ -18,7 +18,7 @@
 #include "fs/store/checkpoint.h"
 #include "fs/store/chunk.h"
 #include "fs/store/claims.h"
-#include "fs/store/tree_snapshots.h"
+#include "fs/store/records/damage.h"
 #include "fs/store/records/sums.h"
 #include "fs/store/digest.h"
 #include "fs/store/dirent.h"
@@ -26,6 +26,7 @@
 #include "fs/store/inode.h"
 #include "fs/store/locks.h"
 #include "fs/store/maintenance/quota_recount.h"
+#include "fs/store/maintenance/fsck_snapshots.h"
 #include "fs/store/read/loss_list.h"
 #include "fs/store/members.h"
 #include "fs/store/records/record.h"
@@ -247,18 +248,28 @@ static void on_cookie(struct check *k, MDB_val key, MDB_val value)
             n.parent);
 }
 
+static void say_snapshot_corrupt(struct check *k, enum db db, MDB_val key)
+{
+    char record[DAMAGE_TEXT_SIZE];
+    damage_describe(db, key, record);
+    say(k, "%s is corrupt", record);
+}
+
 static void on_chunk(struct check *k, MDB_val key, MDB_val value)
 {
     if (key.mv_size != CHUNK_KEY_SIZE) {
         say(k, "a record of file data cannot be decoded");
         return;
     }
+    if (record_key_read_u64(key.mv_data) == SAVED_CHUNKS_ID) {
+        if (!chunk_is_sound(value))
+            say_snapshot_corrupt(k, DB_CHUNKS, key);
+        return;
+    }
     if (!chunk_is_sound(value))
         say(k, "file data %" PRIu64 " is corrupt in chunk %" PRIu64,
             record_key_read_u64(key.mv_data),
             record_key_read_u64((const uint8_t *)key.mv_data + 8));
-    if (record_key_read_u64(key.mv_data) == SAVED_CHUNKS_ID)
-        return;
     size_t size = value.mv_size - CHUNK_HEAD_SIZE;
     uint64_t blocks = (size + BLOCK_BYTES - 1) / BLOCK_BYTES * (BLOCK_BYTES / 512);
     data_of(k, record_key_read_u64(key.mv_data))->blocks += blocks;
@@ -330,7 +341,9 @@ static void say_damaged(struct check *k, enum db db, MDB_val key)
         [DB_CHUNKS] = "file data",  [DB_XATTRS] = "attributes", [DB_ORPHANS] = "orphans",
         [DB_SESSIONS] = "sessions", [DB_STALE] = "stale data",  [DB_LOCKS] = "locks",
     };
-    if (key.mv_size >= 8)
+    if (damage_is_in_snapshot(db, key))
+        say_snapshot_corrupt(k, db, key);
+    else if (key.mv_size >= 8)
         say(k, "a record of %s is corrupt (number %" PRIu64 ")", names[db],
             record_key_read_u64(key.mv_data));
     else
@@ -487,9 +500,20 @@ static void judge_sums(struct check *k)
                "'paxfs compact' rebuilds them");
 }
 
+static void judge_snapshots(struct check *k)
+{
+    const struct snapshot_check check = {.fsck = k->f, .store = k->s, .txn = k->txn};
+    if (k->f->problems > 0)
+        return;
+    fsck_snapshots(&check);
+    if (k->f->checks_snapshots)
+        fsck_snapshot_trees(&check);
+}
+
 static void judge(struct check *k)
 {
     judge_bodies(k);
+    judge_snapshots(k);
     judge_claims(k);
     judge_losses(k);
     struct seen *seen, *next;

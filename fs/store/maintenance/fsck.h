@@ -3,6 +3,7 @@
 #ifndef FS_FSCK_H
 #define FS_FSCK_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 struct store_fsck {
@@ -11,9 +12,10 @@ struct store_fsck {
     /* Called after each record with estimates of the bytes checked and in all. May be NULL. */
     void (*progress)(void *context, uint64_t bytes, uint64_t total);
     void *context;
+    bool checks_snapshots; /* also walks the directory tree of each snapshot */
     /* out */
     uint64_t problems; /* each was said, but of many only the first */
-    uint64_t slot, inodes, records, bytes;
+    uint64_t slot, inodes, records, bytes, snapshots;
 };
 
 enum { FSCK_SAID_MAX = 50 };

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fs/store/records/past.h"
 #include "fs/store/records/record.h"
 
 struct damage {
@@ -57,7 +58,7 @@ void damage_note_text(const struct store *s, const char *text)
     pthread_mutex_unlock(&d->lock);
 }
 
-void damage_describe(enum db db, MDB_val key, char text[DAMAGE_TEXT_SIZE])
+static void describe_live(enum db db, MDB_val key, char text[DAMAGE_TEXT_SIZE])
 {
     static const char *const names[DB_COUNT] = {
         [DB_META] = "the filesystem's global metadata",
@@ -66,7 +67,7 @@ void damage_describe(enum db db, MDB_val key, char text[DAMAGE_TEXT_SIZE])
         [DB_COOKIES] = "an entry (by cookie) of directory",
         [DB_CHUNKS] = "file data",
         [DB_XATTRS] = "an extended attribute of inode",
-        [DB_ORPHANS] = "a record of orphans or snapshots",
+        [DB_ORPHANS] = "an orphan record",
         [DB_SESSIONS] = "the session of node",
         [DB_STALE] = "a truncation record of data",
         [DB_LOCKS] = "the locks of inode",
@@ -81,6 +82,37 @@ void damage_describe(enum db db, MDB_val key, char text[DAMAGE_TEXT_SIZE])
                  record_key_read_u64(key.mv_data));
     else
         snprintf(text, DAMAGE_TEXT_SIZE, "%s", names[db]);
+}
+
+bool damage_is_in_snapshot(enum db db, MDB_val key)
+{
+    const uint8_t *bytes = key.mv_data;
+    if (db == DB_CHUNKS && key.mv_size == CHUNK_KEY_SIZE)
+        return record_key_read_u64(bytes) == SAVED_CHUNKS_ID;
+    return db == DB_HISTORY && key.mv_size > 8 && bytes[0] >= HISTORY_TOTALS &&
+           bytes[0] <= HISTORY_INDEX;
+}
+
+void damage_describe(enum db db, MDB_val key, char text[DAMAGE_TEXT_SIZE])
+{
+    const uint8_t *bytes = key.mv_data;
+    if (!damage_is_in_snapshot(db, key)) {
+        describe_live(db, key, text);
+        return;
+    }
+    uint64_t last = record_key_read_u64(bytes + key.mv_size - 8);
+    if (db == DB_CHUNKS) {
+        snprintf(text, DAMAGE_TEXT_SIZE, "file data that a snapshot keeps (saved chunk %" PRIu64 ")",
+                 last);
+    } else if (bytes[0] == HISTORY_VERSION && bytes[1] < DB_COUNT &&
+               key.mv_size > VERSION_HEAD + VERSION_TAIL) {
+        char record[DAMAGE_TEXT_SIZE];
+        MDB_val live = record_val(bytes + VERSION_HEAD, key.mv_size - VERSION_HEAD - VERSION_TAIL);
+        describe_live((enum db)bytes[1], live, record);
+        snprintf(text, DAMAGE_TEXT_SIZE, "%.100s in the snapshot of slot %" PRIu64, record, last);
+    } else {
+        snprintf(text, DAMAGE_TEXT_SIZE, "a record of the table of snapshots");
+    }
 }
 
 static bool is_same(const struct damaged *a, const struct damaged *b)

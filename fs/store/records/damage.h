@@ -39,6 +39,8 @@ void damage_mend(const struct store *s, const struct damaged *record);
  * host should mend one by one. */
 bool store_damaged(const struct store *s, struct damaged *record);
 void damage_describe(enum db db, MDB_val key, char text[DAMAGE_TEXT_SIZE]);
+/* Returns true if the record belongs to snapshots, and not to the live files. */
+bool damage_is_in_snapshot(enum db db, MDB_val key);
 /* As damage_note(), where what is wrong is @text. */
 void damage_note_text(const struct store *s, const char *text);
 

@@ -7,11 +7,7 @@
 #include "fs/store/records/damage.h"
 #include "fs/store/records/record_internal.h"
 
-enum {
-    ID_SIZE = 8,
-    VERSION_HEAD = 2,     /* kind, database */
-    VERSION_TAIL = 1 + 8, /* NUL, slot; the NUL sorts a name before the names that extend it */
-};
+enum { ID_SIZE = 8 };
 
 bool past_has_versions(enum db db)
 {

@@ -26,6 +26,12 @@ enum history_kind {
     HISTORY_INDEX = 0x14,    /* slot, database, key -> the price of that version */
 };
 
+/* The parts of a HISTORY_VERSION key around the live key. */
+enum {
+    VERSION_HEAD = 2,     /* kind, database */
+    VERSION_TAIL = 1 + 8, /* NUL, slot; the NUL sorts a name before the names that extend it */
+};
+
 /* An old chunk remains a record of DB_CHUNKS, under this data ID and a serial number, and its
  * version contains only that number. It keeps its body, and is checked like any other chunk. */
 enum { SAVED_CHUNKS_ID = 0 };
