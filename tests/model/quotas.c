@@ -385,11 +385,13 @@ static void claim(uint64_t node)
 
 static void step(void)
 {
-    uint64_t node = 1 + below(FIXTURE_HOSTS), chance = below(100);
+    /* A host that is almost idle keeps its grants until another host needs the room. */
+    uint64_t active = is_restless || below(16) == 0 ? FIXTURE_HOSTS : FIXTURE_HOSTS - 1;
+    uint64_t node = 1 + below(active), chance = below(100);
     store_fixture_as(&f, node);
     if (scanning && below(3) == 0) {
         totals.scanned += apply(&(struct fs_command){.op = FS_QUOTA_SCAN}).error == 0;
-    } else if (chance < 1 || (chance < 3 && is_restless)) {
+    } else if (chance < 3 && (is_restless || below(16) == 0)) {
         change_quota(node);
     } else if (chance < 5) {
         if (is_restless || below(8) == 0)
@@ -403,7 +405,7 @@ static void step(void)
     } else if (chance < 24) {
         send(node, below(is_restless ? unsent(node) + 1 : 1 + (unsent(node) > 0)));
     } else {
-        change_files(node, chance >= (scanning ? 80 : is_restless ? 32 : 25));
+        change_files(node, chance >= (scanning ? 80 : is_restless ? 32 : 24));
     }
 }
 
@@ -471,8 +473,8 @@ static void run_history(void)
         (void)apply(&(struct fs_command){.op = FS_QUOTA_SET,
                                          .ino = FS_ROOT_INO,
                                          .flags = FS_QUOTA_BYTES | FS_QUOTA_INODES,
-                                         .size = MIB + below(16 * MIB),
-                                         .offset = 40 + below(100)});
+                                         .size = MIB + below(3 * MIB),
+                                         .offset = 25 + below(40)});
     for (int i = 0; i < STEPS; i++)
         step();
     for (uint64_t node = 1; node <= FIXTURE_HOSTS; node++) {

@@ -182,6 +182,17 @@ static enum fs_op some_op(struct fs_history *h)
     return (enum fs_op)op;
 }
 
+struct fs_command fs_history_next_quota(struct fs_history *h)
+{
+    static const enum fs_op ops[] = {FS_QUOTA_SET, FS_QUOTA_SET, FS_QUOTA_REMOVE, FS_QUOTA_SCAN};
+    struct fs_command c = {.op = ops[below(h, ARRAY_COUNT(ops))]};
+    c.ino = h->dirs[below(h, ARRAY_COUNT(h->dirs))];
+    c.flags = (uint32_t)below(h, 4);
+    c.size = below(h, 16 * MIB);
+    c.offset = below(h, 400);
+    return c;
+}
+
 struct fs_command fs_history_next(struct fs_history *h)
 {
     static const uint32_t create_flags[] = {O_RDWR, O_EXCL, O_RDWR | O_TRUNC, O_RDONLY};

@@ -21,6 +21,8 @@ struct fs_history {
 void fs_history_init(struct fs_history *h, uint64_t seed);
 /* The next command; views of @h, until the next call. */
 struct fs_command fs_history_next(struct fs_history *h);
+/* A command that sets or removes a quota, or continues its scan. Needs LEVEL_SIXTH. */
+struct fs_command fs_history_next_quota(struct fs_history *h);
 /* What came of it, so that later commands hit what is there. */
 void fs_history_note(struct fs_history *h, const struct fs_outcome *outcome);
 

@@ -175,3 +175,19 @@ def a_scan_and_its_limits_survive_a_crash_of_all_hosts(c):
     c.stop(3)
     run(PAXFS, "fsck", c.state(3))
     c.start(3)
+
+
+@test()
+def the_room_reserved_for_a_dead_host_is_not_lost(c):
+    os.mkdir(c.mnt(1, "top"))
+    quota("set", c.mnt(1, "top"), "--bytes", "8M")
+    own = c.claim(3, "top/n3")
+    before = c.changes_made(3)
+    for _ in range(16):
+        write(own + "/f", BLOCK)
+    check(c.changes_made(3) > before, "n3 did not use write-behind")
+    c.kill(3)
+    count = until_refused(lambda n: write(c.mnt(2, "top", "f"), 16 * BLOCK))
+    check(count == 127, "%d writes succeeded" % count)
+    check(usage(c.mnt(1, "top"))[0] == 8 * MIB, str(listed(c, 1)))
+    c.start(3)

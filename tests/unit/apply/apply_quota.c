@@ -125,6 +125,30 @@ Test(apply_quota, holes_of_a_copy_take_no_room)
     cr_expect_eq(store_fixture_apply(&f, &copy).error, 0);
 }
 
+Test(apply_quota, an_unaligned_copy_stores_the_zeroes_after_data)
+{
+    uint64_t from = make_file(FS_ROOT_INO, "from", 1), to = make_file(dir, "to", 0);
+    cr_assert_eq(op_truncate(&f, from, CHUNK_SIZE).error, 0);
+    struct fs_command copy = {.op = FS_COPY, .ino = to, .offset = 1, .from_ino = from, .size = MIB};
+    cr_assert_eq(set(dir, CHUNK_SIZE, 0).error, 0);
+    cr_expect_eq(store_fixture_apply(&f, &copy).error, EDQUOT);
+    cr_assert_eq(set(dir, CHUNK_SIZE + BLOCK, 0).error, 0);
+    cr_expect_eq(store_fixture_apply(&f, &copy).error, 0);
+    cr_expect_eq(quota_of(dir).used[QUOTA_BYTES], CHUNK_SIZE + BLOCK);
+}
+
+Test(apply_quota, every_new_inode_is_checked_in_all_enclosing_quotas)
+{
+    uint64_t inner = make_dir(dir, "inner");
+    (void)make_file(inner, "file", 0);
+    cr_assert(!set(inner, MIB, 100).error && !set(dir, 0, 3).error);
+    const struct fs_command tmpfile = {.op = FS_TMPFILE, .parent = inner, .mode = 0666};
+    cr_expect_eq(store_fixture_apply(&f, &tmpfile).error, EDQUOT);
+    cr_expect_eq(op_create(&f, inner, "new", 0666, O_RDWR).error, EDQUOT);
+    cr_expect_eq(op_symlink(&f, inner, "new", "target").error, EDQUOT);
+    cr_expect_eq(op_rename(&f, inner, "file", inner, "new", RENAME_WHITEOUT).error, EDQUOT);
+}
+
 Test(apply_quota, a_snapshot_does_not_count_but_a_copy_from_it_does)
 {
     uint64_t ino = make_file(dir, "file", 2 * BLOCK);
@@ -165,6 +189,7 @@ Test(apply_quota, a_move_within_a_full_outer_quota_succeeds)
     cr_expect_eq(quota_of(b).used[QUOTA_BYTES], BLOCK);
     cr_expect_eq(op_rename(&f, dir, "a", b, "a", 0).error, EXDEV);
     cr_expect_eq(op_rename(&f, b, "file", dir, "a", RENAME_EXCHANGE).error, EXDEV);
+    cr_expect_eq(op_link(&f, store_fixture_find(&f, "/dir/b/file"), a, "link").error, EXDEV);
     cr_expect_eq(op_rename(&f, dir, "b", dir, "c", 0).error, 0);
 }
 
@@ -211,6 +236,17 @@ Test(apply_quota, files_stay_usable_during_a_scan)
     cr_expect_eq(quota_of(dir).used[QUOTA_INODES], 6);
     cr_expect_eq(quota_of(dir).used[QUOTA_BYTES], 2 * BLOCK);
     cr_expect_eq(op_claim(&f, other).error, 0);
+}
+
+Test(apply_quota, a_scan_does_not_miss_a_file_that_moves_behind_it)
+{
+    (void)make_file(dir, "visited", 0);
+    (void)make_file(dir, "moved", BLOCK);
+    store_fixture_limit(&f, 1);
+    cr_assert_eq(set(dir, 0, 0).error, 0);
+    cr_assert_eq(op_rename(&f, dir, "moved", dir, "visited", 0).error, 0);
+    finish_scan();
+    cr_expect_eq(quota_of(dir).used[QUOTA_BYTES], BLOCK);
 }
 
 Test(apply_quota, removal_cancels_a_scan)
