@@ -32,7 +32,7 @@
 #include "fs/writebehind/write_buffer.h"
 #include "tests/support/store_ops.h"
 
-enum { HISTORIES = 10, STEPS = 1200, NAMES = 5, NODES_MAX = 2 * STEPS, SIZE_LIMIT = 150000 };
+enum { HISTORIES = 10, STEPS = 1000, NAMES = 5, NODES_MAX = 2 * STEPS, SIZE_LIMIT = 150000 };
 
 /* Criterion's assertions are too slow for the inner loops. */
 #define CHECK(condition, format, ...)                                                              \
@@ -306,6 +306,8 @@ static struct fs_command some_change(const struct host *h, bool is_local)
     static const char names[] = "abcde";
     static uint8_t data[SIZE_LIMIT] = "target";
     struct fs_command c = {.op = ops[below(ARRAY_COUNT(ops))], .mode = 0777, .data = data};
+    if (scanning && below(2))
+        c.op = FS_RENAME;
     c.parent = is_local ? h->dir : some(S_IFDIR);
     c.ino = is_local ? h->file : some(S_IFREG);
     c.new_parent = is_local && below(is_restless ? 2 : 20) ? c.parent : some(S_IFDIR);
@@ -348,6 +350,8 @@ static void change_files(uint64_t node, bool is_local)
 static void change_quota(uint64_t node)
 {
     struct fs_command c = {.op = FS_QUOTA_SET, .ino = some(S_IFDIR)};
+    if (below(2)) /* near the root, so that the scan is long */
+        c.ino = nodes[below(node_count < 4 ? node_count : 4)].ino;
     if (quota_count > 0 && below(2))
         c.ino = quotas[below(quota_count)].root;
     const struct quota *q = quota_at(c.ino);
@@ -383,13 +387,33 @@ static void claim(uint64_t node)
     (void)op_claim(&f, hosts[node].dir);
 }
 
+/* Rewrites a file until the buffer refuses a write or, with @fills, until the quota does. */
+static void write_burst(uint64_t node, bool fills)
+{
+    static const uint8_t data[2 * CHUNK_SIZE];
+    struct fs_command c = {.op = FS_CREATE, .parent = hosts[node].dir, .name = "z", .name_size = 1};
+    c.flags = O_RDWR | O_TRUNC;
+    claim(node);
+    struct fs_outcome outcome = apply_synchronously(node, &c);
+    c = (struct fs_command){
+        .op = FS_WRITE, .ino = outcome.attr.ino, .flags = FS_WRITE_APPEND, .data = data};
+    for (int i = 0; i < 50 && outcome.error == 0; i++) {
+        c.data_size = (uint32_t)(1 + below(2)) * CHUNK_SIZE;
+        if (try_write_behind(node, &c, &outcome))
+            continue;
+        if (i > 0 && !fills)
+            return;
+        outcome = apply_synchronously(node, &c);
+    }
+}
+
 static void step(void)
 {
     /* A host that is almost idle keeps its grants until another host needs the room. */
     uint64_t active = is_restless || below(16) == 0 ? FIXTURE_HOSTS : FIXTURE_HOSTS - 1;
     uint64_t node = 1 + below(active), chance = below(100);
     store_fixture_as(&f, node);
-    if (scanning && below(3) == 0) {
+    if (scanning && below(5) == 0) {
         totals.scanned += apply(&(struct fs_command){.op = FS_QUOTA_SCAN}).error == 0;
     } else if (chance < 3 && (is_restless || below(16) == 0)) {
         change_quota(node);
@@ -400,6 +424,8 @@ static void step(void)
         release_orphans();
     } else if (chance < 10) {
         (void)apply(&(struct fs_command){.op = FS_REAP, .deletions_max = 20});
+    } else if (chance < 13 && !is_restless) {
+        write_burst(node, below(3) == 0);
     } else if (chance < 20) {
         claim(node);
     } else if (chance < 24) {
