@@ -16,7 +16,7 @@
 #include "fs/writebehind/write_buffer.h"
 #include "tests/support/store_ops.h"
 
-enum { BLOCK = 4096 };
+#define BLOCK UINT64_C(4096)
 
 static struct store_fixture f;
 static uint64_t dir;
@@ -331,7 +331,7 @@ Test(apply_quota, a_buffer_stays_within_its_grant_which_the_store_refills)
                                  .flags = FS_WRITE_APPEND,
                                  .data = data,
                                  .data_size = CHUNK_SIZE};
-    cr_assert_eq(set(dir, 41 * CHUNK_SIZE, 0).error, 0);
+    cr_assert_eq(set(dir, UINT64_C(41) * CHUNK_SIZE, 0).error, 0);
     cr_assert_eq(op_claim(&f, dir).error, 0);
     cr_assert_eq(write_buffer_open(f.store, 1, memory, 64 * MIB, &buffer), 0);
     cr_expect_eq(buffer_until_refused(buffer, &c), 0);
