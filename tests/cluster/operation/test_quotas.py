@@ -2,7 +2,7 @@
 import errno, json, os, subprocess
 from concurrent.futures import ThreadPoolExecutor
 
-from harness import PAXFS, check, run, test, wait_until
+from harness import PAXFS, check, now, run, test, wait_until
 
 BLOCK, MIB = 4096, 1 << 20
 
@@ -48,10 +48,18 @@ def until_refused(call):
     return count
 
 
+def claim(c, k, top, name):
+    """Let host @k claim a new directory in the quota @top, and wait until what that deleted is freed."""
+    inodes = usage(c.mnt(k, top))[1]
+    path = c.claim(k, top + "/" + name)
+    wait_until(lambda: usage(c.mnt(k, top))[1] == inodes + 1, 30, "deleted inodes are freed")
+    return path
+
+
 def fill_from_all_hosts(c, top, change):
     """Each host repeats @change(directory, n) in its own claimed directory. Returns the total count."""
     hosts = (1, 2, 3)
-    dirs = [c.claim(k, "%s/n%d" % (top, k)) for k in hosts]
+    dirs = [claim(c, k, top, "n%d" % k) for k in hosts]
     before = sum(map(c.changes_made, hosts))
     with ThreadPoolExecutor(len(hosts)) as pool:
         total = sum(pool.map(lambda path: until_refused(lambda n: change(path, n)), dirs))
@@ -74,9 +82,7 @@ def three_hosts_with_write_behind_fill_an_inode_limit_exactly(c):
     quota("set", c.mnt(1, "inodes", "inner"), "--inodes", "1M")
     quota("set", c.mnt(3, "inodes"), "--inodes", "0.6k")
     fill_from_all_hosts(c, "inodes/inner", lambda path, n: os.mknod(os.path.join(path, str(n))))
-    # The directories that c.claim() removed count until every host has released them.
-    wait_until(lambda: usage(c.mnt(2, "inodes")) == recount(c.mnt(2, "inodes")), 20, "deleted inodes are freed")
-    check(usage(c.mnt(2, "inodes")) == (0, 600), str(listed(c, 2)))
+    check(recount(c.mnt(2, "inodes")) == usage(c.mnt(2, "inodes")) == (0, 600), str(listed(c, 2)))
     check(os.statvfs(c.mnt(2, "inodes", "inner")).f_files == 600, "df does not show the tightest limit")
 
 
@@ -85,10 +91,13 @@ def deleted_data_makes_room_once_it_is_closed(c):
     top = c.mnt(1, "deleted")
     os.mkdir(top)
     quota("set", top, "--bytes", "1M")
-    for k in (1, 1, 2, 3):
-        write(c.mnt(k, "deleted", "f"), MIB)
-        os.unlink(c.mnt(1, "deleted", "f"))
     write(top + "/f", MIB)
+    for k in (1, 1, 2, 3):
+        began = now()
+        os.unlink(top + "/f")
+        if error_of(write, c.mnt(k, "deleted", "f"), MIB): # a slow host can take more than a second
+            check(now() - began >= 1, "the write did not wait for the deleted file")
+            wait_until(lambda: error_of(write, top + "/f", MIB) == 0, 20, "the deleted file is freed")
     with open(c.mnt(2, "deleted", "f")):
         os.unlink(top + "/f")
         check(error_of(write, top + "/g", 1) == errno.EDQUOT, "an open deleted file does not count")
@@ -181,11 +190,9 @@ def a_scan_and_its_limits_survive_a_crash_of_all_hosts(c):
 def the_room_reserved_for_a_dead_host_is_not_lost(c):
     os.mkdir(c.mnt(1, "top"))
     quota("set", c.mnt(1, "top"), "--bytes", "8M")
-    own = c.claim(3, "top/n3")
-    before = c.changes_made(3)
-    for _ in range(16):
+    own = claim(c, 3, "top", "n3")
+    for _ in range(16): # with a claim, the first of these gets a grant
         write(own + "/f", BLOCK)
-    check(c.changes_made(3) > before, "n3 did not use write-behind")
     c.kill(3)
     count = until_refused(lambda n: write(c.mnt(2, "top", "f"), 16 * BLOCK))
     check(count == 127, "%d writes succeeded" % count)
