@@ -8,8 +8,8 @@ if(PAXFS_LIBFUZZER)
   file(GLOB code CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/base/*.c ${CMAKE_SOURCE_DIR}/fs/*.c
     ${CMAKE_SOURCE_DIR}/fs/store/*.c ${CMAKE_SOURCE_DIR}/fs/store/*/*.c
     ${CMAKE_SOURCE_DIR}/fs/apply/*.c ${CMAKE_SOURCE_DIR}/rpc/*.c
-    ${CMAKE_SOURCE_DIR}/node/wal/wal*.c)
-  set(unused backup fsck fsck_snapshots fsck_snapshot_trees note pending rebase repair request scrub address admin_client blocking connection
+    ${CMAKE_SOURCE_DIR}/node/wal/wal*.c ${CMAKE_SOURCE_DIR}/mount-helper/offline/chain.c)
+  set(unused backup fsck_snapshots fsck_snapshot_trees note pending repair request scrub address admin_client blocking connection
     dialling greeting join_client joining relay relaying resolve round_trip seats strangers transport)
   list(JOIN unused "|" unused)
   list(FILTER code EXCLUDE REGEX "/(${unused})\\.c$")
@@ -18,6 +18,7 @@ if(PAXFS_LIBFUZZER)
   endforeach()
   add_library(fuzz_support STATIC ${code} support/mutate.c support/memdisk.c support/wire.c
     support/fs_history.c support/store_fixture.c support/store_copy.c support/store_diff.c
+    support/tree_backup.c
     support/tree_snapshot_history.c)
   target_link_libraries(fuzz_support PUBLIC PkgConfig::LMDB PkgConfig::XXHASH ${MSGPACK}
     PkgConfig::UV PkgConfig::OPENSSL Threads::Threads)

@@ -203,8 +203,8 @@ int backup_files_list(char **words, int count, bool is_recursive)
     if (rc == 0 && (fflush(stdout) != 0 || ferror(stdout)))
         rc = errno ? -errno : -EIO;
     if (rc < 0)
-        complain("backup: cannot list %s in %s: %s; the listing is incomplete", s.path, s.chain.current,
-                 strerror(-rc));
+        complain("backup: cannot list %s in %s: %s; the listing is incomplete", s.path,
+                 s.chain.current, strerror(-rc));
     selection_close(&s);
     return rc < 0 ? EXIT_FAILED : EXIT_FINE;
 }

@@ -278,7 +278,8 @@ int chain_check(struct chain *c, chain_progress *progress, char *error, size_t e
 int chain_unpack(struct chain *c, struct store *s, const char *step, chain_progress *progress,
                  char *error, size_t error_size)
 {
-    struct pass p = {.store = s, .step = step, .progress = progress, .message = {error, error_size}};
+    struct pass p = {
+        .store = s, .step = step, .progress = progress, .message = {error, error_size}};
     int rc = read_files(&p, c);
     return rc ? rc : explain(&p, tree_import_finish(&p.import));
 }

@@ -201,9 +201,10 @@ static void explain(const struct tree_stream *t, char *text, size_t room)
 {
     const char *old = t->names[TREE_OLD], *new = t->names[TREE_NEW];
     if (t->rc == -ENOENT && store_level(t->host->store) < LEVEL_SIXTH)
-        snprintf(text, room,
-                 "snapshots need feature level %d; upgrade all hosts, then run paxfs upgrade finish",
-                 LEVEL_SIXTH);
+        snprintf(
+            text, room,
+            "snapshots need feature level %d; upgrade all hosts, then run paxfs upgrade finish",
+            LEVEL_SIXTH);
     else if (t->rc == -ENOENT)
         snprintf(text, room, "snapshot '%s' does not exist%s; see paxfs %s", t->names[t->missing],
                  t->is_behind ? " on this host, which has no quorum" : "",
@@ -353,8 +354,7 @@ static void start_if_ready(struct tree_streams *all, struct tree_stream *t)
 {
     const struct backups *b = all->backups;
     bool reads_present = !t->names[TREE_NEW][0];
-    t->is_behind =
-        !t->is_confirmed || (reads_present && !b->end_terms(b->context, &t->last_term));
+    t->is_behind = !t->is_confirmed || (reads_present && !b->end_terms(b->context, &t->last_term));
     if (t->is_behind && clock_now_ns() - t->began_ns < BARRIER_NS)
         return;
     t->room_before = t->host->room.available;

@@ -5,6 +5,7 @@
  * PAXFS_HISTORIES sets the number of histories, and PAXFS_SEED the first seed. */
 #include <criterion/criterion.h>
 
+#include <endian.h>
 #include <errno.h>
 #include <linux/falloc.h>
 #include <stdio.h>
@@ -69,8 +70,9 @@ static uint64_t hash_data(struct store_reader *r, const struct fs_attr *attr)
         int count = STORE_IOV_MAX;
         size_t size = 0;
         cr_assert(end > at && end - at <= (int64_t)sizeof bytes);
-        cr_assert_eq(store_read(r, attr->ino, (uint64_t)at, (uint64_t)(end - at), iov, &count, NULL),
-                     end - at);
+        cr_assert_eq(
+            store_read(r, attr->ino, (uint64_t)at, (uint64_t)(end - at), iov, &count, NULL),
+            end - at);
         for (int i = 0; i < count; size += iov[i++].iov_len)
             memcpy(bytes + size, iov[i].iov_base, iov[i].iov_len);
         hash = XXH3_64bits_withSeed(bytes, size, hash + (uint64_t)at);
@@ -164,7 +166,8 @@ static void add_line(struct lines *l, char sign, const char *path, uint32_t mode
     cr_assert_gt(asprintf(&l->of[l->count++], "%c %s %o", sign, path, mode & S_IFMT), 0);
 }
 
-static size_t count_changed_names(const struct listing *l, const struct listing *other, uint64_t ino)
+static size_t count_changed_names(const struct listing *l, const struct listing *other,
+                                  uint64_t ino)
 {
     size_t count = 0;
     for (const struct file *file = l->files; file < l->files + l->count; file++)
@@ -196,7 +199,7 @@ static void compare_listings(const struct listing *old, const struct listing *ne
 static int on_difference(void *comparison, const struct tree_difference *d)
 {
     struct comparison *c = comparison;
-    add_line(&c->lines, "-++M"[d->kind], d->path, d->mode);
+    add_line(&c->lines, "-++M"[d->kind], d -> path, d -> mode);
     if (d->kind == TREE_RENAMED) {
         cr_assert_eq(find_path(c->old, d->from)->attr.ino, find_path(c->new, d->path)->attr.ino);
         add_line(&c->lines, '-', d->from, d->mode);
@@ -324,6 +327,13 @@ static void apply_hidden_write(void)
         .op = FS_SETATTR, .ino = attr.ino, .set = FS_SET_MTIME, .mtime_ns = attr.mtime_ns});
 }
 
+static void apply_read(void)
+{
+    const struct fs_attr attr = store_fixture_attr(&f, some_ino());
+    const uint64_t read[] = {htole64(attr.ino), htole64(attr.mtime_ns)};
+    apply(&(struct fs_command){.op = FS_READ, .inos = (const uint8_t *)read, .ino_count = 2});
+}
+
 static void toggle_extra(void)
 {
     uint64_t i = below(EXTRAS);
@@ -337,13 +347,14 @@ static void toggle_extra(void)
 
 static void apply_random(void)
 {
-    static void (*const special[])(void) = {apply_ahead, apply_tmpfile, apply_hole,        apply_hole,
-                                            apply_hole,  toggle_extra,  apply_hidden_write};
+    static void (*const special[])(void) = {apply_ahead,       apply_tmpfile, apply_hole,
+                                            apply_hole,        apply_hole,    toggle_extra,
+                                            apply_hidden_write};
     uint64_t choice = below(32);
     if (choice < ARRAY_COUNT(special)) {
         special[choice]();
     } else if (choice == 30) {
-        apply(&(struct fs_command){.op = FS_READ, .ino = some_ino()});
+        apply_read();
     } else if (choice == 31) {
         apply_link(some_ino());
     } else {

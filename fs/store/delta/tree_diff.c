@@ -124,7 +124,7 @@ static int list_inode(const struct listing *l, const struct tree_node *old,
 {
     const struct tree_name *lost = old ? first_changed(old->names) : NULL;
     int rc = 0;
-    if (new && new->is_modified && new->ino == FS_ROOT_INO)
+    if (new &&new->is_modified &&new->ino == FS_ROOT_INO)
         rc = report(l, TREE_MODIFIED, new, NULL, NULL);
     for (const struct tree_name *n = new ? new->names : NULL; rc == 0 && n; n = n->next) {
         bool is_added = n->is_changed && !lost;

@@ -190,7 +190,7 @@ static int step_check(struct tree_export *e)
 
 static int step(struct tree_export *e)
 {
-    static int (*const steps[])(struct tree_export *e) = {
+    static int (*const steps[])(struct tree_export * e) = {
         [EXPORT_INODE] = step_inode,  [EXPORT_ENTRIES] = step_entry, [EXPORT_XATTRS] = step_xattr,
         [EXPORT_CHUNKS] = step_chunk, [EXPORT_CHECK] = step_check,
     };

@@ -1,6 +1,6 @@
-/* fs/store/delta/tree_export.h: produces a snapshot backup (fs/store/delta/tree_format.h), one block
- * per read transaction. Snapshots never change, so the store may be written, swept, compacted or
- * replaced between two blocks. Memory use does not depend on the size of the tree. */
+/* fs/store/delta/tree_export.h: produces a snapshot backup (fs/store/delta/tree_format.h), one
+ * block per read transaction. Snapshots never change, so the store may be written, swept, compacted
+ * or replaced between two blocks. Memory use does not depend on the size of the tree. */
 #ifndef FS_TREE_EXPORT_H
 #define FS_TREE_EXPORT_H
 

@@ -286,15 +286,10 @@ static int take_end(struct tree_import *i, struct cursor *c)
 
 static int take_record(struct tree_import *i, struct cursor *c)
 {
-    static int (*const takers[])(struct tree_import *i, struct cursor *c) = {
-        [TREE_END] = take_end,
-        [TREE_INODE] = take_inode,
-        [TREE_INODE_GONE] = take_inode_gone,
-        [TREE_ENTRY] = take_entry,
-        [TREE_XATTR] = take_xattr,
-        [TREE_XATTR_GONE] = take_xattr_gone,
-        [TREE_CHUNK] = take_chunk,
-        [TREE_CHECK] = take_check,
+    static int (*const takers[])(struct tree_import * i, struct cursor * c) = {
+        [TREE_END] = take_end,     [TREE_INODE] = take_inode, [TREE_INODE_GONE] = take_inode_gone,
+        [TREE_ENTRY] = take_entry, [TREE_XATTR] = take_xattr, [TREE_XATTR_GONE] = take_xattr_gone,
+        [TREE_CHUNK] = take_chunk, [TREE_CHECK] = take_check,
     };
     uint8_t kind = cursor_u8(c);
     if (i->is_at_end || kind == 0 || kind >= ARRAY_COUNT(takers) ||

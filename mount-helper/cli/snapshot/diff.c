@@ -127,8 +127,8 @@ static int parse(struct differences *d)
 static const char *type_of(uint32_t mode)
 {
     static const char *const types[16] = {
-        [S_IFREG >> 12] = "file",    [S_IFDIR >> 12] = "directory", [S_IFLNK >> 12] = "symlink",
-        [S_IFIFO >> 12] = "fifo",    [S_IFSOCK >> 12] = "socket",   [S_IFCHR >> 12] = "character",
+        [S_IFREG >> 12] = "file",  [S_IFDIR >> 12] = "directory", [S_IFLNK >> 12] = "symlink",
+        [S_IFIFO >> 12] = "fifo",  [S_IFSOCK >> 12] = "socket",   [S_IFCHR >> 12] = "character",
         [S_IFBLK >> 12] = "block",
     };
     const char *type = types[(mode & S_IFMT) >> 12];

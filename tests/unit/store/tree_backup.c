@@ -1,6 +1,7 @@
 /* The cost of diffs and incremental backups, and the refusal of wrong chains. */
 #include <criterion/criterion.h>
 
+#include <endian.h>
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
@@ -134,9 +135,11 @@ Test(tree_backup, a_change_in_a_large_file_sends_one_chunk)
 Test(tree_backup, reads_and_claims_are_no_differences)
 {
     (void)back_up(FULL);
-    uint64_t atime_ns = store_fixture_attr(&f, file).atime_ns;
-    cr_assert_eq(store_fixture_apply(&f, &(struct fs_command){.op = FS_READ, .ino = file}).error, 0);
-    cr_assert_neq(store_fixture_attr(&f, file).atime_ns, atime_ns);
+    const struct fs_attr before = store_fixture_attr(&f, file);
+    const uint64_t read[] = {htole64(file), htole64(before.mtime_ns)};
+    const struct fs_command c = {.op = FS_READ, .inos = (const uint8_t *)read, .ino_count = 2};
+    cr_assert_eq(store_fixture_apply(&f, &c).error, 0);
+    cr_assert_neq(store_fixture_attr(&f, file).atime_ns, before.atime_ns);
     cr_assert_eq(op_claim(&f, dir).error, 0);
     (void)diff(NULL, 0);
 }
@@ -152,6 +155,24 @@ Test(tree_backup, the_deletion_of_either_snapshot_ends_a_backup)
         cr_expect_eq(tree_backup_step(&f, e, &backups[FULL]), -EIDRM);
         cr_expect_eq(e->changes.deleted, (enum tree_side)side);
     }
+}
+
+Test(tree_backup, changes_are_found_in_any_order_of_data_ids)
+{
+    static const uint8_t data[WRITE_SIZE_MAX];
+    struct store_fixture to;
+    char error[TREE_BACKUP_ERROR_SIZE];
+    uint64_t later = made(op_create(&f, dir, "later", 0644, 0));
+    for (uint64_t i = 0; i < 8; i++)
+        cr_assert_eq(op_write(&f, file, i * sizeof data, data, sizeof data, 0).error, 0);
+    cr_assert_eq(op_truncate(&f, file, 0).error, 0); /* it gets a data ID above that of `later` */
+    (void)back_up(FULL);
+    write_text(file, 0, "one");
+    write_text(later, 0, "two");
+    (void)back_up(SECOND);
+    store_fixture_init_blank(&to);
+    cr_expect_eq(tree_backup_unpack(backups, 2, &to, error), 0, "%s", error);
+    store_fixture_deinit(&to);
 }
 
 /* ---- wrong chains ---- */
