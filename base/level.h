@@ -38,7 +38,8 @@ enum {
      * Hosts keep range sums, and fetch only the differing records of a snapshot (`diff_get`). */
     LEVEL_FIFTH = 5, /* version 0.5.0 */
     /* The store keeps snapshots (fs/store/tree_snapshots.h) and directory quotas
-     * (fs/store/records/quota.h). */
+     * (fs/store/records/quota.h). Every daemon refuses the reserved arguments of
+     * fs/fuse/replay/replayer.h, so `paxfs notify` may use them. */
     LEVEL_SIXTH = 6, /* version 0.6.0 */
     LEVEL_FINISHED = LEVEL_SIXTH,
     LEVEL_BEGUN = LEVEL_FINISHED + 1, /* has no features yet */

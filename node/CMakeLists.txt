@@ -11,8 +11,9 @@ add_subdirectory(snapshots)
 add_subdirectory(upkeep)
 add_subdirectory(quota)
 add_subdirectory(report)
+add_subdirectory(notify)
 paxfs_module(node MAINS main.c
   LINKS base holding consensus rpc fs store fs_writebehind fuse wal state engine host writebehind members
-        watch transfer tree_snapshots upkeep quota report)
+        watch transfer tree_snapshots upkeep quota report notify)
 add_executable(paxfsd main.c)
 target_link_libraries(paxfsd PRIVATE node)

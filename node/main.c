@@ -15,6 +15,7 @@
 #include "base/exit_codes.h"
 #include "base/log.h"
 #include "base/privileges.h"
+#include "fs/fuse/replay/replayer.h"
 #include "fs/store/lmdb/fault.h"
 #include "node/adoption.h"
 #include "node/holder/holder.h"
@@ -207,8 +208,8 @@ static bool is_out_of_reach(const char *state_dir)
 }
 
 /* Restricts this process and all that it executes. No core file is written and no debugger of the
- * same user may attach, since the cluster's key is in memory. */
-static int give_up_privileges(const char *state_dir)
+ * same user may attach, since the cluster's key is in memory. @for_replayer stay available. */
+static int give_up_privileges(const char *state_dir, uint64_t for_replayer)
 {
     uint64_t used = PRIVILEGE(CAP_NET_BIND_SERVICE); /* the address to listen on may change */
     if (is_out_of_reach(state_dir))
@@ -216,7 +217,7 @@ static int give_up_privileges(const char *state_dir)
     uint64_t raised = PRIVILEGE(CAP_SYS_ADMIN)         /* to unmount */
                       | PRIVILEGE(CAP_DAC_READ_SEARCH) /* ... below somebody's home */
                       | PRIVILEGE(CAP_SYS_PTRACE);     /* to see in which call a caller waits */
-    int rc = privileges_restrict(used | raised, used);
+    int rc = privileges_restrict(used | raised | for_replayer, used);
     /* An ordinary user's daemon unmounts through fusermount3, which is setuid root. */
     if (rc == 0 && geteuid() == 0 && prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) < 0)
         rc = -errno;
@@ -278,6 +279,8 @@ int main(int argc, char **argv)
     static struct node node;
     struct options o = {0};
     struct held held;
+    if (argc == 3 && strcmp(argv[0], REPLAYER_NAME) == 0)
+        return replayer_main(argv[1], argv[2]);
     /* First: its descriptors have their numbers. */
     if (holding_begin(sizeof(struct takeover_state), &held))
         node.host.takeover = held.memory;
@@ -323,7 +326,7 @@ int main(int argc, char **argv)
     if (rc < 0)
         return complain(state_dir, strerror(-rc), "");
     umask(0077);
-    rc = give_up_privileges(state_dir);
+    rc = give_up_privileges(state_dir, notifier_init(&node.notifier, &node.host));
     if (rc < 0)
         return complain(state_dir, "cannot drop privileges", strerror(-rc));
     if (!o.foreground && go_to_background(state_dir))

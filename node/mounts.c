@@ -110,6 +110,7 @@ static int start_frontend(struct node *n, const struct mounting *m)
     pthread_mutex_lock(&h->mount.lock);
     h->mount.frontend = f;
     pthread_mutex_unlock(&h->mount.lock);
+    notifier_on_mount(&n->notifier, config.resumes);
     log_event(LOG_INFO, "event=mounted dir=\"%s\" read_only=%d cache=%s",
               ESCAPED_IN_QUOTES(h->mount.dir), h->mount.read_only, m->is_direct ? "none" : "pages");
     return 0;

@@ -27,6 +27,7 @@
 #include "node/members/lookups.h"
 #include "node/members/promotion.h"
 #include "node/members/root_owner.h"
+#include "node/notify/notifier.h"
 #include "node/quota/quota_service.h"
 #include "node/report/events.h"
 #include "node/report/examining.h"
@@ -132,6 +133,7 @@ struct node {
 
     struct forgets forgets;
     struct atimes atimes;
+    struct notifier notifier;
     struct admin_server *admin;
     struct wal_recovered recovered;
     struct accepted *accepted; /* until the core has it */

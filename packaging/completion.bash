@@ -48,7 +48,7 @@ _paxfs() {
     *)
         case $COMP_CWORD:${COMP_WORDS[1]} in
         1:*)
-            words='init join member keys mount umount start stop restart config leader upgrade ahead quota compact status verify top locks ps
+            words='init join member keys mount umount start stop restart config leader upgrade ahead notify quota compact status verify top locks ps
                 trace watch fsck doctor debug bench
                 snapshot backup restore recover dev --help --version'
             ;;
@@ -60,6 +60,7 @@ _paxfs() {
         2:leader) words='transfer' ;;
         2:upgrade) words='finish --state' ;;
         2:ahead) words='on off acknowledge --state --json' ;;
+        2:notify) words='on off --state --json' ;;
         2:quota) words='set list remove' ;;
         2:dev) words='up kill start stop add remove replace status verify down' ;;
         *:init) words='--state --listen --cluster --name --key --key-file --durable --insecure-plain-text' ;;
@@ -82,7 +83,7 @@ _paxfs() {
         *:top) words='--state --interval --once --json' ;;
         *:trace) words='--last --json --state' ;;
         *:watch) words='--since --json' ;;
-        *:ahead | *:verify | *:ps | *:doctor) words='--state --json' ;;
+        *:ahead | *:notify | *:verify | *:ps | *:doctor) words='--state --json' ;;
         *:quota) words='--bytes --inodes --state --json' ;;
         *:locks) words='--state --json --break' ;;
         *:bench) words='--seconds --json' ;;

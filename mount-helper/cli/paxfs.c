@@ -30,6 +30,7 @@ static const char help[] =
     "level\n"
     "  ahead   [on|off|acknowledge] [--state DIR|MNT] [--json]\n"
     "                                                      show or set write-behind; clear losses\n"
+    "  notify  [on|off] [--state DIR|MNT] [--json]         inotify for other hosts' changes\n"
     "  quota   set DIR [--bytes SIZE] [--inodes COUNT] | list [DIR] | remove DIR [--json]\n"
     "                                                      limit or measure a directory tree\n"
     "  compact [--state DIR|MNT]                           return the store's free space to the "
@@ -91,7 +92,7 @@ int main(int argc, char **argv)
         {"doctor", command_doctor},   {"top", command_top},         {"ps", command_ps},
         {"trace", command_trace},     {"debug", command_debug},     {"restart", command_restart},
         {"upgrade", command_upgrade}, {"start", command_start},     {"ahead", command_ahead},
-        {"config", command_config},   {"snapshot", command_snapshot},
+        {"config", command_config},   {"notify", command_notify},   {"snapshot", command_snapshot},
         {"watch", command_watch},
         {"quota", command_quota},
     };

@@ -104,6 +104,12 @@ static pid_t await_next(const char *state_dir, pid_t previous)
     return 0;
 }
 
+int restart_daemon(const char *state_dir)
+{
+    pid_t pid = daemon_asked_pid(state_dir);
+    return request(state_dir, "restart", STOP_MS) < 0 ? 0 : await_next(state_dir, pid);
+}
+
 int command_restart(int argc, char **argv)
 {
     const char *given = NULL;

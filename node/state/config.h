@@ -17,6 +17,7 @@
  *   http        where `paxfsd --http` put metrics and the status page (node/report/http.h)
  *   reads       "majority", where `paxfsd --reads` chose that. A file of its own: earlier versions
  *               refuse a key in `config` that they do not know
+ *   notify, notify.position  the setting and progress of `paxfs notify` (node/notify/notifier.h)
  *   mountpoints directories that paxfs made or guards (mount-helper/mountpoint.h)
  *   admin.sock  admin requests (rpc/admin.h)
  *   wal/        the log (node/wal/wal.h)

@@ -389,7 +389,26 @@ def a_second_filesystem_has_its_own_unit_and_is_upgraded_and_removed_too(package
         check(not left, "left behind: %s" % left)
 
 
-TESTS = [systemd_can_use_the_mount_while_the_service_restarts_and_at_boot,
+def a_path_unit_reacts_to_an_edit_on_another_host(package):
+    with network(2, package) as cluster:
+        first, second = cluster
+        run_on_all(cluster, "dpkg -i paxfs.deb")
+        form_cluster(cluster)
+        first.run("install -o nobody -m 400 /dev/null /srv/shared/site && paxfs notify on && "
+                  "systemd-run --unit reload --path-property PathChanged=/srv/shared/site "
+                  "--property StartLimitIntervalSec=0 cp /srv/shared/site /root/loaded")
+
+        def is_loaded(edit, text): # systemd ignores events while the service runs, so the edit is repeated
+            second.run("cd /srv/shared && %s && sleep 0.3" % edit)
+            return first.run("cat /root/loaded", expect=None).output == text
+        wait_until(lambda: is_loaded("echo 1 >site", "1\n"), 10, "the unit starts after a write")
+        wait_until(lambda: is_loaded("echo 2 >new && mv new site", "2\n"), 10, "the unit starts after a rename")
+        first.run("paxfs stop")
+        check(not first.run("pgrep -a paxfs", expect=None).output, "a process remains")
+
+
+TESTS = [a_path_unit_reacts_to_an_edit_on_another_host,
+         systemd_can_use_the_mount_while_the_service_restarts_and_at_boot,
          a_cluster_of_version_0_3_0_is_upgraded_under_load_and_a_removed_member_stays_stopped,
          three_hosts_of_version_0_3_0_are_upgraded_one_by_one_without_an_error_or_a_hang,
          a_second_filesystem_has_its_own_unit_and_is_upgraded_and_removed_too,

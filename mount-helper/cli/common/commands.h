@@ -32,9 +32,13 @@ int command_doctor(int argc, char **argv);  /* doctor.c */
 int command_bench(int argc, char **argv);   /* bench.c */
 int command_upgrade(int argc, char **argv); /* upgrade.c */
 int command_ahead(int argc, char **argv);   /* ahead.c */
+int command_notify(int argc, char **argv);  /* notify.c */
 int command_quota(int argc, char **argv);   /* quota.c */
 int command_config(int argc, char **argv);  /* config.c */
 int command_snapshot(int argc, char **argv);
 int command_dev(int argc, char **argv);     /* dev.c */
+
+/* stop.c: restarts the daemon. Returns its new process ID, or 0 after printing an error. */
+int restart_daemon(const char *state_dir);
 
 #endif

@@ -1,0 +1,119 @@
+/* mount-helper/cli/notify.c: `paxfs notify`: inotify events for the changes of other hosts. */
+#include <limits.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/arguments.h"
+#include "base/limits.h"
+#include "mount-helper/cli/common/asking.h"
+#include "mount-helper/cli/common/commands.h"
+#include "mount-helper/cli/common/locate.h"
+#include "mount-helper/cli/common/usage.h"
+
+enum { REPLY_MS = 15000, SETTLE_MS = 30000, POLL_MS = 20, WORD_SIZE = 32 };
+
+static const char usage[] =
+    "usage: paxfs notify [--state DIR|MNT] [--json]          show the setting and its state\n"
+    "       paxfs notify on|off [--state DIR|MNT] [--json]   change it for this host\n"
+    "on: programs on this host receive inotify events for the changes of other hosts: CREATE,\n"
+    "MODIFY, ATTRIB and DELETE_SELF. A removal raises ATTRIB on its directory, and a file that is\n"
+    "renamed into place appears as created and modified. DELETE, MOVED_FROM, MOVED_TO and\n"
+    "CLOSE_WRITE are not raised. The daemon must run as root. It may be restarted, without\n"
+    "unmounting, to obtain the necessary capabilities.\n"
+    "off (default): inotify reports only this host's changes, and the deletion of a watched file.\n"
+    "Exit code: 0, or 1 if the setting is on but cannot take effect.\n";
+
+static const struct {
+    const char *word, *text;
+} reasons[] = {
+    {"starting", "the replaying process is starting"},
+    {"unmounted", "the filesystem is not mounted; events start with the next mount"},
+    {"restart", "the daemon lacks the necessary capabilities; run paxfs restart"},
+    {"level", "the cluster is below feature level 6; see paxfs upgrade finish"},
+    {"user", "the daemon does not run as root; use paxfs watch instead"},
+    {"read_only", "the mount is read-only; mount it read-write, and give programs a read-only "
+                  "bind mount"},
+    {"namespace", "the daemon and the mount are in different PID namespaces; mount in the "
+                  "daemon's namespace"},
+    {"failed", "the replaying process cannot start; the daemon needs CAP_SYS_ADMIN, "
+               "CAP_DAC_READ_SEARCH, CAP_DAC_OVERRIDE and CAP_FOWNER, and the system calls "
+               "open_tree and open_by_handle_at"},
+};
+
+static bool has_reason(const msgpack_object *state, const char *word)
+{
+    char why[WORD_SIZE];
+    return strcmp(admin_get_text(state, "why_not", why, sizeof why, ""), word) == 0;
+}
+
+static void render(FILE *out, const msgpack_object *state)
+{
+    char error[128];
+    if (!admin_get_bool(state, "on", false))
+        (void)fputs("off: this host raises no inotify events for the changes of other hosts", out);
+    else if (admin_get_bool(state, "active", false))
+        (void)fputs("on: this host raises inotify events for the changes of other hosts", out);
+    for (size_t i = 0; i < ARRAY_COUNT(reasons); i++)
+        if (has_reason(state, reasons[i].word))
+            (void)fprintf(out, "on, but no events are raised: %s", reasons[i].text);
+    if (admin_get_text(state, "error", error, sizeof error, "")[0])
+        (void)fprintf(out, " (%s)", error);
+    (void)fputc('\n', out);
+}
+
+static int ask(const char *state_dir, const char *set, struct admin_response *response)
+{
+    struct buffer params = {0};
+    pack_map(&params, 1);
+    pack_key_text(&params, "set", set);
+    int rc = asking_call(state_dir, "notify", &params, REPLY_MS, response);
+    buffer_deinit(&params);
+    return rc;
+}
+
+/* A daemon that has just restarted may not know the feature level yet. */
+static bool is_settled(const msgpack_object *state)
+{
+    return !has_reason(state, "starting") && !has_reason(state, "level") &&
+           !(has_reason(state, "off") && admin_get_u64(state, "pid", 0) != 0);
+}
+
+/* Changes the setting, and waits until it has taken effect. */
+static int change(const char *state_dir, const char *set, struct admin_response *response)
+{
+    asking_catch_up(state_dir); /* for the feature level */
+    int rc = ask(state_dir, set, response);
+    if (rc == 0 && has_reason(&response->result, "restart")) {
+        admin_response_deinit(response);
+        rc = restart_daemon(state_dir) > 0 ? ask(state_dir, "", response) : -1;
+    }
+    for (int ms = 0; rc == 0 && !is_settled(&response->result) && ms < SETTLE_MS; ms += POLL_MS) {
+        admin_response_deinit(response);
+        usleep(POLL_MS * 1000);
+        rc = ask(state_dir, "", response);
+    }
+    return rc;
+}
+
+int command_notify(int argc, char **argv)
+{
+    const char *given = NULL;
+    bool as_json = false;
+    char state_dir[PATH_MAX];
+    const struct argument options[] = {
+        {"state", .text = &given}, {"json", .flag = &as_json}, {"help", 'h', .print = usage}};
+    arguments_read(argc, argv, options, EXIT_FAILED);
+    const char *set = optind < argc ? argv[optind++] : NULL;
+    if (optind < argc || (set && strcmp(set, "on") != 0 && strcmp(set, "off") != 0))
+        usage_refuse(usage, EXIT_FAILED);
+    struct admin_response response;
+    if (locate_state_dir(given, state_dir) < 0 ||
+        (set ? change(state_dir, set, &response) : ask(state_dir, "", &response)) < 0)
+        return EXIT_FAILED;
+    const msgpack_object *state = &response.result;
+    (as_json ? print_json : render)(stdout, state);
+    bool is_fine = has_reason(state, "") || has_reason(state, "off") ||
+                   has_reason(state, "unmounted") || (!set && has_reason(state, "starting"));
+    admin_response_deinit(&response);
+    return is_fine ? EXIT_FINE : EXIT_FAILED;
+}

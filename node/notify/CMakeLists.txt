@@ -1,0 +1,1 @@
+paxfs_module(notify LINKS base fs store fuse rpc host watch)

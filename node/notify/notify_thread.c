@@ -1,0 +1,164 @@
+#include "node/notify/notify_thread.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <signal.h>
+#include <stdio.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "node/notify/notify_queue.h"
+#include "node/watch/watch_reader.h"
+
+#define RESTART_DELAY_NS (2 * NS_PER_S) /* after the replayer has failed to start */
+
+enum {
+    QUEUED_MAX = 4096, /* further events stay in the history */
+    ATTEMPT_MS = 5,    /* between two attempts at an event */
+    IDLE_MS = 50,
+};
+
+struct run {
+    struct notify_thread *thread;
+    uint64_t node_id;
+    struct notify_queue queue;
+    struct watch_reader *reader;
+    uint64_t poll_ns, start_ns; /* the earliest times to poll, and to start the replayer */
+    int position_fd;
+    struct fs_position saved;
+};
+
+/* ---- the position ---- */
+
+static const char *position_path(const char *state_dir, char path[PATH_MAX])
+{
+    (void)snprintf(path, PATH_MAX, "%s/notify.position", state_dir);
+    return path;
+}
+
+void notify_thread_forget(const char *state_dir)
+{
+    char path[PATH_MAX];
+    (void)unlink(position_path(state_dir, path));
+}
+
+/* The file is not synced, because no watch survives a reboot. */
+static void save_position(struct run *r, struct fs_position position)
+{
+    const uint64_t words[2] = {position.slot, position.index};
+    if (fs_position_is_before(r->saved, position) &&
+        pwrite(r->position_fd, words, sizeof words, 0) == sizeof words)
+        r->saved = position;
+}
+
+static struct fs_position first_position(struct run *r)
+{
+    const struct host *h = r->thread->host;
+    char path[PATH_MAX];
+    uint64_t words[2];
+    struct fs_position position = fs_position_after_slot(store_applied(h->store));
+    r->position_fd = open(position_path(h->state_dir, path), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+    if (pread(r->position_fd, words, sizeof words, 0) == sizeof words) {
+        const struct fs_position saved = {words[0], (uint32_t)words[1]};
+        position = fs_position_is_before(saved, position) ? saved : position;
+    }
+    save_position(r, position);
+    return position;
+}
+
+/* ---- the thread ---- */
+
+static bool on_event(void *context, const struct fs_event *e)
+{
+    struct run *r = context;
+    if (e->author != r->node_id)
+        notify_queue_add(&r->queue, e, r->reader);
+    return notify_queue_count(&r->queue) < QUEUED_MAX;
+}
+
+static void on_reset(void *context, struct fs_position position)
+{
+    (void)position;
+    notify_queue_reset(&((struct run *)context)->queue);
+}
+
+static bool start_replayer(struct run *r)
+{
+    if (clock_now_ns() < r->start_ns)
+        return false;
+    int status = replay_start(r->thread->replay);
+    atomic_store(&r->thread->status, status);
+    if (status < 0 && status != -EAGAIN && status != -ECHILD && status != -ENODEV)
+        r->start_ns = clock_now_ns() + RESTART_DELAY_NS;
+    return status > 0;
+}
+
+/* Returns the number of milliseconds to sleep. */
+static int work(struct run *r)
+{
+    if (!start_replayer(r))
+        return IDLE_MS;
+    if (clock_now_ns() >= r->poll_ns && notify_queue_count(&r->queue) < QUEUED_MAX) {
+        int ms = watch_reader_poll(r->reader);
+        r->poll_ns = clock_now_ns() + (uint64_t)ms * NS_PER_MS;
+    }
+    atomic_store(&r->thread->queued, notify_queue_count(&r->queue));
+    bool has_progress = notify_queue_raise(&r->queue);
+    size_t count = notify_queue_count(&r->queue);
+    atomic_store(&r->thread->raised, r->queue.raised);
+    atomic_store(&r->thread->queued, count);
+    if (count > 0)
+        return has_progress ? 1 : ATTEMPT_MS;
+    save_position(r, watch_reader_position(r->reader));
+    uint64_t now_ns = clock_now_ns();
+    return now_ns < r->poll_ns ? (int)((r->poll_ns - now_ns) / NS_PER_MS) + 1 : 0;
+}
+
+static void *thread_main(void *context)
+{
+    struct notify_thread *t = context;
+    const atomic_bool *stopping = replay_stopping(t->replay);
+    struct run r = {.thread = t,
+                    .node_id = t->host->config.node_id,
+                    .queue = {.replay = t->replay, .raised = atomic_load(&t->raised)}};
+    const struct watch_reader_callbacks callbacks = {
+        .context = &r, .on_event = on_event, .on_reset = on_reset, .is_cancelled = stopping};
+    r.reader = watch_reader_new(t->host->watch_log, t->host->store, first_position(&r), &callbacks);
+    while (r.reader && !atomic_load(stopping) && !atomic_load(&t->is_cancelled))
+        replay_sleep(t->replay, work(&r));
+    if (r.reader)
+        watch_reader_free(r.reader);
+    if (r.position_fd >= 0)
+        close(r.position_fd);
+    notify_queue_deinit(&r.queue);
+    replay_close(t->replay);
+    atomic_store(&t->queued, 0);
+    atomic_store(&t->is_running, false);
+    return NULL;
+}
+
+void notify_thread_start(struct notify_thread *t)
+{
+    atomic_store(&t->is_cancelled, false);
+    atomic_store(&t->status, -EAGAIN);
+    t->replay = replay_open(t->host->mount.frontend, &t->is_cancelled);
+    if (!t->replay)
+        return;
+    pthread_t thread;
+    sigset_t blocked, before;
+    sigfillset(&blocked);
+    sigdelset(&blocked, SIGBUS); /* fs/store/lmdb/fault.h */
+    sigdelset(&blocked, SIGSEGV);
+    atomic_store(&t->is_running, true);
+    pthread_sigmask(SIG_SETMASK, &blocked, &before);
+    int rc = pthread_create(&thread, NULL, thread_main, t);
+    pthread_sigmask(SIG_SETMASK, &before, NULL);
+    if (rc == 0) {
+        pthread_detach(thread);
+        return;
+    }
+    replay_close(t->replay);
+    atomic_store(&t->status, -rc);
+    atomic_store(&t->is_running, false);
+}

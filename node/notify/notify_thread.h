@@ -1,0 +1,26 @@
+/* node/notify/notify_thread.h: the replay thread, which reads the change events of other hosts and
+ * raises them on one mount. No other thread waits for it; its backlog is the event history. */
+#ifndef NODE_NOTIFY_THREAD_H
+#define NODE_NOTIFY_THREAD_H
+
+#include <stdatomic.h>
+
+#include "node/host/host.h"
+
+struct replay;
+
+struct notify_thread {
+    const struct host *host;
+    struct replay *replay;
+    atomic_bool is_running, is_cancelled;
+    _Atomic int status;              /* the last result of replay_start() */
+    _Atomic uint64_t raised, queued; /* see node/notify/notify_queue.h */
+};
+
+/* Starts the thread for the current mount; `host` is set. It continues where the
+ * previous thread or daemon stopped, and ends with the mount, or after `is_cancelled` is set. */
+void notify_thread_start(struct notify_thread *t);
+/* Makes the next thread skip the changes before its start. */
+void notify_thread_forget(const char *state_dir);
+
+#endif

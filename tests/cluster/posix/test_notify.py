@@ -1,0 +1,356 @@
+"""`paxfs notify`: node 1 raises inotify events for the changes of node 2.
+
+PAXFS_NOTIFY_KILLS sets the number of kills in the test that kills the daemon and the replayer."""
+import contextlib, ctypes, errno, itertools, json, os, random, select, shutil, signal, struct, subprocess
+import threading, time
+
+from harness import PAXFS, Failed, check, detach, note, now, run, skip, test, wait_until
+from test_incremental import HOT_MIB, outrun_logs, prepare, sizes, write as write_mib
+from test_posix import errno_of, fresh, kernel, libc, read, write
+
+MODIFY, ATTRIB, CREATE, DELETE_SELF, ISDIR = 0x2, 0x4, 0x100, 0x400, 0x40000000
+CHANGES = 0xfce # all events except IN_ACCESS, IN_CLOSE_NOWRITE and IN_OPEN
+KILLS = int(os.environ.get("PAXFS_NOTIFY_KILLS", 12))
+RESERVED_MTIME_NS, RESERVED_MODE = 0x7061786673 * 10**9 + 706178667, 0o1052
+
+
+def notify(c, *arguments, **options):
+    return json.loads(run(PAXFS, "notify", *arguments, "--json", "--state", c.state(1), **options).output)
+
+
+def await_active(c, other_than=0):
+    """Returns the process ID of the replayer."""
+    def pid():
+        result = run(PAXFS, "notify", "--json", "--state", c.state(1), expect=None)
+        state = json.loads(result.output) if result.code == 0 else {}
+        return state.get("active") and state["pid"] != other_than and state["pid"]
+    return wait_until(pid, 20, "a replayer is running")
+
+
+def watched_dir(c, name):
+    notify(c, "on")
+    return fresh(c, name)
+
+
+class Watch(contextlib.AbstractContextManager):
+    def __init__(self, path):
+        self.fd, self.events = libc.inotify_init1(os.O_NONBLOCK), []
+        check(libc.inotify_add_watch(self.fd, os.fsencode(path), CHANGES) > 0, "cannot watch " + path)
+
+    def __exit__(self, *_):
+        os.close(self.fd)
+
+    def poll(self):
+        """All events so far, as (mask, name)."""
+        with contextlib.suppress(BlockingIOError):
+            while data := os.read(self.fd, 65536):
+                while data:
+                    _, mask, _, size = struct.unpack_from("iIII", data)
+                    self.events.append((mask, os.fsdecode(data[16:16 + size].rstrip(b"\0"))))
+                    data = data[16 + size:]
+        return self.events
+
+    def expect(self, *events):
+        """Waits for @events. Returns and forgets all events so far."""
+        with contextlib.suppress(Failed):
+            wait_until(lambda: set(events) <= set(self.poll()), 5, "")
+        seen, self.events = self.events, []
+        check(set(events) <= set(seen), "missing %s in %s" % (sorted(set(events) - set(seen))[:9], seen[:30]))
+        return seen
+
+
+def drain(c, *watches):
+    """Waits until the changes of node 2 are replayed. Returns and forgets the events of the first watch."""
+    name = "barrier%d" % random.getrandbits(60)
+    with Watch(c.mnt(1)) as root:
+        os.mkfifo(c.mnt(2, name))
+        root.expect((CREATE, name))
+    wait_until(lambda: notify(c)["queued"] == 0, 10, "the queue is empty")
+    return [watch.expect() for watch in watches][0]
+
+
+@contextlib.contextmanager
+def paused_replayer(c):
+    pid = await_active(c)
+    os.kill(pid, signal.SIGSTOP)
+    try:
+        yield pid
+    finally:
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(pid, signal.SIGCONT)
+
+
+@contextlib.contextmanager
+def repeating(*bodies):
+    """Calls each body with 0, 1, 2 and so on, on a thread of its own."""
+    stop, failures = threading.Event(), []
+
+    def repeat(body):
+        try:
+            for i in itertools.takewhile(lambda _: not stop.is_set(), itertools.count()):
+                body(i)
+        except Exception as e:
+            failures.append(e)
+    threads = [threading.Thread(target=repeat, args=(body,)) for body in bodies]
+    for thread in threads:
+        thread.start()
+    try:
+        yield
+    finally:
+        stop.set()
+        for thread in threads:
+            thread.join()
+    check(not failures, repr(failures))
+
+
+@test(shared=True)
+def a_directory_watch_receives_the_documented_events_for_files_of_any_owner(c):
+    here, there = watched_dir(c, "events")
+    os.chown(here, 1234, 1234)
+    os.chmod(here, 0o500)
+    with Watch(here) as watch:
+        write(there + "/a\nb", b"1")
+        watch.expect((CREATE, "a\nb"), (MODIFY, "a\nb"), (ATTRIB, "a\nb"))
+        os.mkdir(there + "/d")
+        os.symlink("/nonexistent", there + "/" + "l" * 255)
+        check(set(drain(c, watch)) >= {(CREATE | ISDIR, "d"), (CREATE, "l" * 255)}, "no event for a new name")
+        os.chown(there + "/a\nb", 1234, 1234)
+        os.chmod(there + "/a\nb", 0)
+        os.chmod(there + "/d", 0o700)
+        os.lchown(there + "/" + "l" * 255, 1, 1)
+        seen = set(drain(c, watch))
+        check(seen == {(ATTRIB, "a\nb"), (ATTRIB | ISDIR, "d"), (ATTRIB, "l" * 255)}, str(seen))
+        os.truncate(there + "/a\nb", 0)
+        seen = set(drain(c, watch))
+        check(seen == {(MODIFY, "a\nb"), (ATTRIB, "a\nb")}, str(seen))
+        write(there + "/d/new", b"2")
+        os.rename(there + "/d/new", there + "/a\nb")
+        watch.expect((CREATE, "a\nb"), (MODIFY, "a\nb"))
+        drain(c, watch)
+        os.unlink(there + "/a\nb")
+        seen = set(drain(c, watch))
+        check(seen == {(ATTRIB | ISDIR, "")}, str(seen))
+        os.mkdir(here + "/own")
+        seen = drain(c, watch)
+        check(seen == [(CREATE | ISDIR, "own")], "a local change was replayed: %s" % seen)
+
+
+@test(shared=True)
+def a_file_watch_receives_events_while_the_file_is_open_and_through_a_hard_link(c):
+    here, there = watched_dir(c, "file")
+    write(there + "/f", b"0")
+    os.link(there + "/f", there + "/g")
+    with Watch(here + "/f") as watch, open(here + "/f", "rb", buffering=0) as file:
+        check(file.read() == b"0", "wrong content")
+        for data in b"1", b"22":
+            drain(c, watch)
+            write(there + "/g", data, os.O_APPEND)
+            watch.expect((MODIFY, ""), (ATTRIB, ""))
+            check(file.read() == data, "the appended data is missing")
+        drain(c, watch)
+        write(there + "/g", b"x", os.O_TRUNC)
+        watch.expect((MODIFY, ""))
+        check(os.pread(file.fileno(), 9, 0) == b"x", "the old data was read")
+        file.close()
+        os.unlink(there + "/g")
+        write(there + "/new", b"y")
+        os.rename(there + "/new", there + "/f")
+        watch.expect((DELETE_SELF, ""))
+
+
+@test(shared=True)
+def events_arrive_after_the_dentries_are_evicted_and_the_directory_is_moved(c):
+    here, there = watched_dir(c, "evicted")
+    os.makedirs(there + "/a/b")
+    write(there + "/f", b"0")
+    with Watch(here + "/a/b") as directory, Watch(here + "/f") as file:
+        drain(c, directory, file)
+        run("mount", "-i", "-o", "remount", c.mnt(1)) # evicts the unused dentries of this mount alone
+        write(there + "/f", b"1")
+        file.expect((MODIFY, ""))
+        os.rename(there + "/a/b", there + "/moved")
+        write(there + "/moved/new", b"1")
+        directory.expect((CREATE, "new"), (MODIFY, "new"))
+        drain(c, directory, file)
+        run("mount", "-i", "-o", "remount", c.mnt(1))
+        os.unlink(there + "/f")
+        file.expect((DELETE_SELF, ""))
+
+
+@test(shared=True)
+def inotifywait_reports_an_edit(c):
+    if not shutil.which("inotifywait"):
+        skip("needs inotify-tools")
+    here, there = watched_dir(c, "inotifywait")
+    write(here + "/site", b"0")
+    with subprocess.Popen(["inotifywait", "-m", "-e", "modify", "--format", "%e %f", here], text=True,
+                          stdout=subprocess.PIPE, stderr=subprocess.STDOUT) as child:
+        try:
+            check(any("established" in line for line in child.stdout), "inotifywait has failed")
+            began = now()
+            write(there + "/site", b"1")
+            check(child.stdout.readline() == "MODIFY site\n", "a different event")
+            note("%.0f ms" % ((now() - began) * 1000))
+        finally:
+            child.kill()
+
+
+@test(shared=True)
+def a_late_replay_keeps_mounts_and_working_directories_and_delays_no_call(c):
+    here, there = watched_dir(c, "late")
+    with Watch(here) as watch, contextlib.ExitStack() as cleanup:
+        with paused_replayer(c):
+            os.chmod(there, 0o755) # occupies the replay thread
+            for name in "mounted", "open", "listed":
+                os.mkdir(there + "/" + name)
+            write(there + "/file", b"1")
+            for name, source in ("mounted", c.node(2)), ("file", c.log_path(2)):
+                run("mount", "--bind", source, here + "/" + name)
+                cleanup.callback(detach, here + "/" + name)
+            fd = os.open(here + "/open", os.O_RDONLY)
+            cleanup.callback(os.close, fd)
+            os.stat(here + "/listed")
+            write(here + "/own", b"1")
+        seen = drain(c, watch)
+        check(os.path.exists(here + "/mounted/state") and read(here + "/file") != b"1", "a mount was detached")
+        check(os.readlink("/proc/self/fd/%d" % fd) == here + "/open", "an open directory appears deleted")
+        check((MODIFY, "file") in seen and (ATTRIB | ISDIR, "") in seen, str(seen))
+        check((CREATE | ISDIR, "listed") in seen or kernel() < (6, 18), "an unused dentry prevented IN_CREATE")
+
+
+@test(shared=True)
+def replays_recall_no_claim(c):
+    here, there = watched_dir(c, "claimed")
+    c.await_ahead(2)
+    with Watch(here) as watch:
+        c.claim(2, "claimed")
+        before = c.status(1)["ahead"]["recalls"]
+        for i in range(50):
+            write(there + "/%d" % i, b"1")
+        watch.expect(*[(mask, str(i)) for mask in (CREATE, MODIFY) for i in range(50)])
+        check(c.status(1)["ahead"]["recalls"] == before, "a claim was recalled")
+
+
+@test(shared=True)
+def other_processes_see_only_true_names_and_data_during_replays(c):
+    here, there = watched_dir(c, "truth")
+    made, rounds = [], [0]
+    write(there + "/log", b"")
+
+    def change(i):
+        write(there + "/%d" % i, b"x" * (i + 1))
+        write(there + "/log", b"y", os.O_APPEND)
+        made.append(os.stat(there + "/%d" % i).st_ino)
+
+    def verify(_):
+        count = len(made)
+        for i in range(max(count - 3, 0), count):
+            st = os.stat(here + "/%d" % i)
+            check((st.st_ino, st.st_size, st.st_mode) == (made[i], i + 1, 0o100644), str(st))
+        data = os.pread(log.fileno(), 1 << 20, 0)
+        check(len(data) >= count and not data.strip(b"y"), "after %d appends: %r" % (count, data))
+        rounds[0] += 1
+        time.sleep(random.random() / 200)
+    with Watch(here) as watch, open(here + "/log", "rb") as log:
+        with repeating(change, verify, verify):
+            wait_until(lambda: len(made) > 300 and rounds[0] > 300 and watch.poll(), 30, "300 changes")
+        seen = drain(c, watch)
+    check(all((MODIFY, str(i)) in seen for i in range(len(made))), "an IN_MODIFY is missing")
+    note("IN_CREATE for %d of %d" % (sum(mask == CREATE for mask, _ in seen), len(made)))
+
+
+@test(shared=True)
+def a_call_with_a_reserved_argument_is_never_executed(c):
+    """Node 2 has no replayer, like a daemon that receives a late call of its predecessor's."""
+    for directory in watched_dir(c, "reserved"):
+        before = os.stat(directory)
+        times = (ctypes.c_long * 4)(0, (1 << 30) - 2, *divmod(RESERVED_MTIME_NS, 10**9))
+        check(libc.utimensat(-100, os.fsencode(directory), times, 0) < 0, "utimensat has succeeded")
+        mask = os.umask(0o777)
+        errors = [errno_of(os.mkdir, directory + "/d", RESERVED_MODE),
+                  errno_of(os.mknod, directory + "/f", 0o100000 | RESERVED_MODE),
+                  errno_of(os.removexattr, directory, "system.paxfs.replay")]
+        os.umask(mask)
+        check(errors == [errno.EINVAL, errno.EINVAL, errno.EOPNOTSUPP], str(errors))
+        check(os.listdir(directory) == [] and os.stat(directory).st_ctime_ns == before.st_ctime_ns, "a change")
+
+
+@test()
+def the_setting_is_off_by_default_and_follows_the_mount(c):
+    state = notify(c)
+    check(not state["on"] and state["why_not"] == "off" and state["pid"] == 0, str(state))
+    run(PAXFS, "notify", "maybe", "--state", c.state(1), expect=1)
+    check(run(PAXFS, "notify", "on", "--state", c.state(1)).output.startswith("on: "), "not active")
+
+    with repeating(lambda i: os.utime(c.mnt(2))):
+        for _ in range(3):
+            before = notify(c)["replayed"]
+            wait_until(lambda: notify(c)["replayed"] > before, 10, "events are replayed")
+            c.mount_with(1, "rw") # umount(8) must succeed at its first attempt
+        with paused_replayer(c):
+            c.mount_with(1, "ro")
+    wait_until(lambda: notify(c, expect=None)["why_not"] == "read_only", 10, "the read-only mount is reported")
+    check("read-only" in run(PAXFS, "notify", "--state", c.state(1), expect=1).output, "no explanation")
+    c.stop(1)
+    c.start(1)
+    pid = await_active(c)
+
+    check(not notify(c, "off")["on"] and not os.path.exists("/proc/%d" % pid), "the replayer is still running")
+    with Watch(c.mnt(1)) as watch:
+        os.mkdir(c.mnt(2, "unreported"))
+        os.listdir(c.mnt(1))
+        notify(c, "on")
+        check((CREATE | ISDIR, "unreported") not in drain(c, watch), "an event from the time of the setting off")
+
+
+@test(up=False)
+def a_state_transfer_raises_attrib_on_everything_that_is_watched(c):
+    prepare(c)
+    here, there = watched_dir(c, "missed")
+    write(here + "/f", b"0")
+    with Watch(here) as directory, Watch(here + "/f") as file:
+        drain(c, directory, file)
+        c.signal(1, signal.SIGSTOP)
+        try:
+            for _ in range(7): # more than can be on its way to the stopped node
+                write_mib(c.mnt(2, "hot"), HOT_MIB)
+            outrun_logs(c, 1, 2)
+        finally:
+            c.signal(1, signal.SIGCONT)
+        wait_until(lambda: sizes(c.log(1), "snapshot_installed"), 60, "the state transfer")
+        directory.expect((ATTRIB | ISDIR, ""))
+        file.expect((ATTRIB, ""))
+        write(there + "/g", b"1")
+        directory.expect((CREATE, "g"))
+
+
+def state_of(directory, names):
+    """The directory's entries, and the last slot that changed it and each of @names. The store's digest
+    would not do: it includes the sessions, which `paxfs verify` and a restart change."""
+    paths = {name: os.path.join(directory, name) for name in names}
+    return (sorted(os.listdir(directory)), os.getxattr(directory, "paxfs.slot"),
+            {name: (os.getxattr(path, "paxfs.slot"), os.stat(path).st_mtime_ns) for name, path in paths.items()})
+
+
+@test(limit=120 + 3 * KILLS)
+def killing_the_daemon_or_the_replayer_during_replays_changes_nothing_and_loses_no_event(c):
+    if kernel() < (6, 9):
+        skip("needs FUSE_NOTIFY_RESEND (Linux 6.9)")
+    here, there = watched_dir(c, "killed")
+    if c.leader() == 1:
+        run(PAXFS, "leader", "transfer", "--state", c.state(1))
+    with Watch(here) as watch:
+        for kill in range(KILLS):
+            names = ["%d.%d" % (kill, i) for i in range(40)]
+            with paused_replayer(c) as replayer:
+                for i, name in enumerate(names):
+                    os.mkdir(there + "/" + name) if i % 2 else write(there + "/" + name, b"1")
+                before = state_of(there, names)
+            check(select.select([watch.fd], [], [], 60)[0], "the replays do not begin")
+            time.sleep(random.random() / 500)
+            os.kill(c.pid(1) if kill % 2 else replayer, signal.SIGKILL)
+            await_active(c, other_than=replayer)
+            watch.expect(*[(CREATE | ISDIR if i % 2 else MODIFY, name) for i, name in enumerate(names)])
+            wait_until(lambda: notify(c)["queued"] == 0, 10, "the queue is empty")
+            check(state_of(there, names) == before, "kill %d has changed a file" % kill)
+            watch.poll().clear()
