@@ -226,6 +226,12 @@ void leader_ask_round(struct leader *l, const struct leader_view *v, struct outb
         send_heartbeat(l, v, o);
 }
 
+uint64_t leader_wall_ns(const struct leader *l, const struct leader_view *v)
+{
+    uint32_t voters = configuration_voters(v->configuration, l->slot_in);
+    return wall_median_ns(&l->wall, voters, v->now_ns, l->time_ns);
+}
+
 uint64_t leader_lag_ns(const struct leader *l, const struct leader_view *v)
 {
     uint32_t voters = configuration_voters(v->configuration, l->slot_in);

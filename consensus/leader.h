@@ -104,6 +104,8 @@ void leader_flush(struct leader *l, const struct leader_view *v, struct requests
 /* Tell all others what is decided, if they have not been told. */
 void leader_announce(struct leader *l, uint64_t decided, struct outbox *o);
 
+/* The median of the voters' clocks; 0: it is not known. */
+uint64_t leader_wall_ns(const struct leader *l, const struct leader_view *v);
 /* How far the times of slots are ahead of what the clocks of a majority of the voters say. */
 uint64_t leader_lag_ns(const struct leader *l, const struct leader_view *v);
 /* All that a former leader may have decided is decided here. */

@@ -580,6 +580,12 @@ void paxos_view(const struct paxos *p, struct paxos_view *view)
     }
 }
 
+uint64_t paxos_wall_ns(const struct paxos *p)
+{
+    struct leader_view v = paxos_leader_view(p);
+    return paxos_leads(p) ? leader_wall_ns(&p->leader, &v) : 0;
+}
+
 uint64_t paxos_lag_ns(const struct paxos *p)
 {
     struct leader_view v = paxos_leader_view(p);

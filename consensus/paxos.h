@@ -150,5 +150,7 @@ const struct command *paxos_command(const struct paxos *p, uint64_t slot);
 /* How far the times of slots are ahead of what a majority of the voters' clocks says; 0: they are
  * not, or this node does not lead. */
 uint64_t paxos_lag_ns(const struct paxos *p);
+/* The median of the voters' clocks; 0: it is not known, or this node does not lead. */
+uint64_t paxos_wall_ns(const struct paxos *p);
 
 #endif

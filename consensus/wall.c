@@ -65,6 +65,12 @@ uint64_t wall_give(struct wall *w, uint32_t voters, uint64_t wall_ns, uint64_t n
     return time_ns > earliest_ns ? time_ns : earliest_ns;
 }
 
+uint64_t wall_median_ns(const struct wall *w, uint32_t voters, uint64_t now_ns, uint64_t last_ns)
+{
+    uint64_t passed_ns = w->given_ns ? now_ns - w->given_ns : 0;
+    return wall_is_known(w, voters) ? median(w, voters, now_ns, last_ns + passed_ns) : 0;
+}
+
 uint64_t wall_lag_ns(const struct wall *w, uint32_t voters, uint64_t now_ns, uint64_t time_ns)
 {
     int64_t sorted[MEMBERS_MAX];

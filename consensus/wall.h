@@ -34,6 +34,8 @@ bool wall_is_known(const struct wall *w, uint32_t voters);
  * clock. */
 uint64_t wall_give(struct wall *w, uint32_t voters, uint64_t wall_ns, uint64_t now_ns,
                    uint64_t last_ns);
+/* The median of the clocks of @voters, as wall_give() follows it; 0: too few are known. */
+uint64_t wall_median_ns(const struct wall *w, uint32_t voters, uint64_t now_ns, uint64_t last_ns);
 /* How far @time_ns is ahead of what the clocks of a majority of @voters say; 0: it is not, or too
  * few are known. */
 uint64_t wall_lag_ns(const struct wall *w, uint32_t voters, uint64_t now_ns, uint64_t time_ns);

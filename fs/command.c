@@ -405,12 +405,17 @@ static const uint8_t *take_bytes(struct cursor *data, uint64_t *time_ns, uint32_
     return data->failed ? NULL : bytes;
 }
 
+bool fs_command_has_op(const void *bytes, size_t size, enum fs_op op)
+{
+    return size >= 2 && ((const uint8_t *)bytes)[1] == op;
+}
+
 uint32_t fs_command_changes(const void *bytes, size_t size)
 {
     struct fs_command c;
     uint64_t time_ns;
     uint32_t count = 0, change_size;
-    if (size < 2 || ((const uint8_t *)bytes)[1] != FS_AHEAD || fs_command_decode(bytes, size, &c))
+    if (!fs_command_has_op(bytes, size, FS_AHEAD) || fs_command_decode(bytes, size, &c))
         return 1;
     struct cursor changes = cursor_of(c.data, c.data_size);
     while (take_bytes(&changes, &time_ns, &change_size))

@@ -245,6 +245,8 @@ int fs_ahead_take(struct cursor *data, uint64_t *time_ns, struct fs_command *c);
 int fs_ahead_decode(const void *bytes, size_t size, struct fs_command *c);
 /* How many changes the encoded command makes, at most: 1, but for FS_AHEAD. */
 uint32_t fs_command_changes(const void *bytes, size_t size);
+/* Checks the operation of an encoded command without decoding it. */
+bool fs_command_has_op(const void *bytes, size_t size, enum fs_op op);
 const char *fs_op_name(enum fs_op op);
 /* The level from which on @op is a command; 0: it always was. */
 uint32_t fs_op_level(enum fs_op op);

@@ -179,6 +179,7 @@ static void on_status_tick(uv_timer_t *handle)
         {root_owner_tick, PART(root_owner), UNLESS_PAUSED},
         {quota_service_tick, PART(quotas), WITH_CORE},
         {capacity_tick, PART(capacity), WITH_CORE},
+        {tree_snapshot_schedule_tick, PART(tree_snapshot_schedule), WITH_CORE},
         {mounts_tick, PART(host), WITH_CORE},
         {recent_tick, PART(recent), TILL_CLOSING},
         {events_tick, PART(events), TILL_CLOSING},

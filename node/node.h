@@ -38,6 +38,7 @@
 #include "node/restart.h"
 #include "node/report/trace.h"
 #include "node/snapshots/tree_snapshot_requests.h"
+#include "node/snapshots/tree_snapshot_schedule.h"
 #include "node/transfer/backups.h"
 #include "node/transfer/compactions.h"
 #include "node/transfer/snapshots.h"
@@ -121,6 +122,7 @@ struct node {
     struct snapshots snapshots;
 
     struct tree_snapshot_requests tree_snapshot_requests;
+    struct tree_snapshot_schedule tree_snapshot_schedule;
 
     struct sources sources; /* of the reports */
     struct examinations examinations;

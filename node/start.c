@@ -149,7 +149,8 @@ void node_init(struct node *n)
     n->returned = (struct returned){.host = h, .recalls = &n->recalls};
     n->backups.end_terms = returned_are_applied;
     n->backups.context = &n->returned;
-    n->tree_snapshot_requests.returned = &n->returned;
+    n->tree_snapshot_requests.returned = n->tree_snapshot_schedule.returned = &n->returned;
+    n->tree_snapshot_schedule.host = h;
     n->root_owner.host = n->clocks.host = n->reaper.host = n->backups.host = h;
     n->quotas.host = h;
     n->examinations.host = n->traces.host = h;
@@ -173,6 +174,7 @@ void node_init(struct node *n)
                                   .quarantine = &n->quarantine,
                                   .clocks = &n->clocks,
                                   .snapshots = &n->snapshots,
+                                  .schedule = &n->tree_snapshot_schedule,
                                   .losses = &n->losses,
                                   .permit = &n->permit,
                                   .recalls = &n->recalls,

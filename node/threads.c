@@ -235,10 +235,17 @@ struct frontend_backend threads_backend(struct node *n)
 
 /* ---- from the store thread ---- */
 
-static void on_applied(void *context, uint64_t slot, uint64_t time_ns, struct command *command)
+static void on_applied(void *context, uint64_t slot, uint64_t time_ns, struct command *command,
+                       const struct store_applied *result)
 {
     struct node *n = context;
     n->slot_announced = slot;
+    if (fs_command_has_op(command->bytes, command->size, FS_SNAPSHOT)) {
+        tree_snapshot_schedule_on_applied(&n->tree_snapshot_schedule, command, result);
+        permit_on_space_taken(&n->permit);
+    }
+    if (fs_command_has_op(command->bytes, command->size, FS_SNAPSHOT_DELETE))
+        pending_space_on_deleted(&n->pending_space);
     history_on_applied(n->host.history, slot, time_ns, command);
     compactions_on_applied(&n->compactions, slot, time_ns, command);
 }

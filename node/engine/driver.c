@@ -355,6 +355,11 @@ const struct command *driver_command(const struct driver *d, uint64_t slot)
     return paxos_command(d->paxos, slot);
 }
 
+uint64_t driver_wall_ns(const struct driver *d)
+{
+    return paxos_wall_ns(d->paxos);
+}
+
 uint64_t driver_lag_ns(const struct driver *d)
 {
     return paxos_lag_ns(d->paxos);

@@ -69,6 +69,8 @@ bool driver_has_decided(const struct driver *d, uint64_t slot);
 uint64_t driver_logged(const struct driver *d);
 /* See paxos_command(). */
 const struct command *driver_command(const struct driver *d, uint64_t slot);
+/* See paxos_wall_ns(). */
+uint64_t driver_wall_ns(const struct driver *d);
 /* See paxos_lag_ns(). */
 uint64_t driver_lag_ns(const struct driver *d);
 const struct paxos_view *driver_view(const struct driver *d);

@@ -188,7 +188,8 @@ static void announce_batch(struct store_thread *s, size_t count)
     for (size_t i = 0; i < count; i++) {
         const struct decided *d = s->batch[i];
         if (s->callbacks.on_applied)
-            s->callbacks.on_applied(s->callbacks.context, d->slot, d->time_ns, d->command);
+            s->callbacks.on_applied(s->callbacks.context, d->slot, d->time_ns, d->command,
+                                    &s->results[i]);
         if (d->command->node == s->node_id)
             s->callbacks.on_result(s->callbacks.context, d->command, d->decided_ns, &s->results[i]);
         for (; at < s->changes_end[i]; at++) {

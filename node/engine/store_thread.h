@@ -37,7 +37,8 @@ struct store_thread_callbacks {
     /* All from the store thread, after the commit, in slot order; for each slot first the result,
      * if the command is of this node, then its changes. */
     /* Each slot, before its result; may be NULL. */
-    void (*on_applied)(void *context, uint64_t slot, uint64_t time_ns, struct command *command);
+    void (*on_applied)(void *context, uint64_t slot, uint64_t time_ns, struct command *command,
+                       const struct store_applied *result);
     void (*on_result)(void *context, const struct command *command, uint64_t decided_ns,
                       const struct store_applied *result);
     /* A file's FS_MTIME_SET or truncation also comes before the commit, which may yet fail: no read

@@ -1,5 +1,5 @@
 paxfs_module(report LINKS base consensus rpc fs store fuse engine host writebehind members transfer upkeep quota
-  PkgConfig::MICROHTTPD)
+  tree_snapshots PkgConfig::MICROHTTPD)
 target_sources(report PRIVATE page.S)
 set_source_files_properties(page.S PROPERTIES
   COMPILE_DEFINITIONS PAGE="${CMAKE_CURRENT_SOURCE_DIR}/page.html"

@@ -1,5 +1,6 @@
 #include "node/report/health.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,6 +15,7 @@
 #include "node/report/http.h"
 #include "node/report/mounted.h"
 #include "node/report/writebehind_report.h"
+#include "node/snapshots/tree_snapshot_list.h"
 
 static struct reason *add_reason(struct health *health, const char *code, const char *what_to_do)
 {
@@ -180,13 +182,41 @@ static void judge_space(const struct host *h, struct health *health)
     struct store_usage usage = room_usage(h);
     if (!sizing_is_nearly_full(usage.space, usage.capacity))
         return;
-    struct reason *r = add_reason(health, "space_low",
-                                  "delete files, or free space on the voter with the least free "
-                                  "disk space; at 100 %, writes fail with ENOSPC on all hosts");
-    snprintf(r->text, sizeof r->text, "the filesystem is %s (%.0f %%): %llu of %llu MiB are used",
+    struct tree_snapshot_totals snapshots = tree_snapshot_local_totals(h->store);
+    char held[64] = "";
+    if (snapshots.count > 0)
+        snprintf(held, sizeof held, ", of which snapshots take %llu MiB",
+                 (unsigned long long)((snapshots.held + snapshots.reserve) / MIB));
+    struct reason *r = add_reason(
+        health, "space_low",
+        snapshots.count > 0
+            ? "delete snapshots (see paxfs snapshot list) and files, or free space on the voter "
+              "with the least free disk space; a deleted file keeps its space while a snapshot has "
+              "it. At 100 %, writes fail with ENOSPC on all hosts"
+            : "delete files, or free space on the voter with the least free disk space; at 100 %, "
+              "writes fail with ENOSPC on all hosts");
+    snprintf(r->text, sizeof r->text, "the filesystem is %s (%.0f %%): %llu of %llu MiB are used%s",
              usage.space > usage.capacity ? "over capacity" : "running out of space",
              100 * (double)usage.space / (double)usage.capacity,
-             (unsigned long long)(usage.space / MIB), (unsigned long long)(usage.capacity / MIB));
+             (unsigned long long)(usage.space / MIB), (unsigned long long)(usage.capacity / MIB),
+             held);
+}
+
+static void judge_schedule(const struct tree_snapshot_schedule *s, struct health *health)
+{
+    for (enum tree_snapshot_rule rule = TREE_SNAPSHOT_HOURLY; rule < TREE_SNAPSHOT_RULES; rule++) {
+        int error = tree_snapshot_schedule_error(s, rule);
+        if (error == 0)
+            continue;
+        struct reason *r = add_reason(health, "schedule_failing",
+                                      "delete snapshots (see paxfs snapshot list), or free space; "
+                                      "the schedule tries again within a minute");
+        snprintf(r->text, sizeof r->text, "the %s snapshot cannot be created: %s",
+                 tree_snapshot_rule_name(rule),
+                 error == ENOSPC ? "the filesystem has no room for the snapshot reserve"
+                                 : "the limit on the number of snapshots is reached");
+        return;
+    }
 }
 
 static void judge_comeback(const struct comeback *c, struct health *health)
@@ -323,6 +353,7 @@ void health_judge(const struct sources *s, struct health *health)
     }
     const struct paxos_view *view = h->driver ? driver_view(h->driver) : NULL;
     judge_space(h, health);
+    judge_schedule(s->schedule, health);
     judge_state(s, health);
     judge_mount(h, health);
     judge_stopped_mount(h, health);

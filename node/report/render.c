@@ -9,6 +9,7 @@
 #include "base/exit_codes.h"
 #include "base/limits.h"
 #include "base/units.h"
+#include "node/snapshots/tree_snapshot_summary.h"
 #include "rpc/admin.h"
 
 #define TEXT_ROOM 256
@@ -480,6 +481,8 @@ static void render_space(FILE *out, const msgpack_object *status)
                  units_bytes(held, a), text_of(space, "held_by", b));
         render_line(out, "", line);
     }
+    if (tree_snapshot_summary(admin_get(status, "snapshots"), line, sizeof line))
+        render_line(out, "", line);
     uint64_t unused = admin_get_u64(space, "store_free_bytes", 0);
     int size = snprintf(line, sizeof line, "%s free of %s; the store uses %s",
                         units_bytes(admin_get_u64(space, "disk_free", 0), a),

@@ -4,6 +4,7 @@
 
 #include "node/host/host.h"
 #include "node/members/comeback.h"
+#include "node/snapshots/tree_snapshot_schedule.h"
 #include "node/transfer/snapshots.h"
 #include "node/upkeep/clocks.h"
 #include "node/upkeep/quarantine.h"
@@ -19,6 +20,7 @@ struct sources {
     const struct quarantine *quarantine;
     const struct clocks *clocks;
     const struct snapshots *snapshots;
+    const struct tree_snapshot_schedule *schedule;
     struct losses *losses;
     const struct permit *permit;
     const struct recalls *recalls;

@@ -19,6 +19,7 @@
 #include "node/report/health.h"
 #include "node/report/http.h"
 #include "node/report/writebehind_report.h"
+#include "node/snapshots/tree_snapshot_list.h"
 #include "node/upkeep/digests.h"
 #include "node/writebehind/writebehind.h"
 
@@ -528,6 +529,7 @@ void status_pack(const struct sources *s, struct buffer *b)
     pack_latency(b, h);
     pack_space(b, h);
     quota_summary_pack(b, h);
+    tree_snapshot_pack_status(b, h->store);
     writebehind_report_pack(b, s);
     pack_end_map(b, map);
 }

@@ -2,7 +2,7 @@
 
 #include <errno.h>
 
-void tree_snapshot_pack_totals(struct buffer *b, const struct tree_snapshot_totals *totals)
+static void pack_totals(struct buffer *b, const struct tree_snapshot_totals *totals)
 {
     pack_key_u64(b, "count", totals->count);
     pack_key_u64(b, "deleting", totals->deleted);
@@ -51,10 +51,44 @@ int tree_snapshot_list(struct buffer *b, struct store_reader *reader, const uint
         return rc;
     size_t map = pack_begin(b, NULL);
     pack_key_u64(b, "slot", store_read_slot(reader));
-    tree_snapshot_pack_totals(b, &totals);
+    pack_totals(b, &totals);
     if (count > 0)
         pack_key_u64(b, "freed_bytes", freed);
     rc = pack_snapshots(b, reader, &totals);
     pack_end_map(b, map);
     return rc;
+}
+
+/* Returns 0 or -errno. @newest may be NULL; it is read only if there is a snapshot. */
+static int read_local(struct store *store, struct tree_snapshot_totals *totals,
+                      struct tree_snapshot *newest)
+{
+    struct store_reader *reader;
+    int rc = store_look(store, &reader);
+    if (rc < 0)
+        return rc;
+    rc = store_snapshot_totals(reader, totals);
+    if (rc == 0 && newest && totals->newest)
+        rc = store_snapshot_by_slot(reader, totals->newest, newest);
+    store_look_end(reader);
+    return rc;
+}
+
+struct tree_snapshot_totals tree_snapshot_local_totals(struct store *store)
+{
+    struct tree_snapshot_totals totals;
+    return read_local(store, &totals, NULL) < 0 ? (struct tree_snapshot_totals){0} : totals;
+}
+
+void tree_snapshot_pack_status(struct buffer *b, struct store *store)
+{
+    struct tree_snapshot_totals totals;
+    struct tree_snapshot newest = {.time_ns = 0};
+    if (read_local(store, &totals, &newest) < 0)
+        totals = (struct tree_snapshot_totals){0};
+    size_t map = pack_begin(b, "snapshots");
+    pack_totals(b, &totals);
+    pack_key_text(b, "newest", totals.newest ? newest.name : NULL);
+    pack_key_u64(b, "newest_time_s", totals.newest ? newest.time_ns / NS_PER_S : 0);
+    pack_end_map(b, map);
 }

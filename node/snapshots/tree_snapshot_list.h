@@ -10,7 +10,9 @@
  * deleting the snapshots @slots would free, which can take long. Returns 0 or -errno. */
 int tree_snapshot_list(struct buffer *b, struct store_reader *reader, const uint64_t *slots,
                        size_t count);
-/* Adds the totals, the schedule and the access rule to an open map. */
-void tree_snapshot_pack_totals(struct buffer *b, const struct tree_snapshot_totals *totals);
+/* Packs the key `snapshots` of `paxfs status --json`, from the local store. */
+void tree_snapshot_pack_status(struct buffer *b, struct store *store);
+/* Returns the totals in the local store; all zero if it cannot be read. */
+struct tree_snapshot_totals tree_snapshot_local_totals(struct store *store);
 
 #endif

@@ -15,7 +15,7 @@ struct pending_space {
     _Atomic uint64_t deleted_ns; /* when a file last lost its last name; 0: never */
 };
 
-/* Records that a file has lost its last name. Store thread. */
+/* Records that a file has lost its last name, or that a snapshot was deleted. Store thread. */
 void pending_space_on_deleted(struct pending_space *v);
 /* Updates the changes that wait for space. Every tick, on the loop; @pending_space: a struct
  * pending_space. */

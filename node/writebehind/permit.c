@@ -6,12 +6,22 @@
 #include "base/clock.h"
 #include "base/level.h"
 #include "base/log.h"
+#include "fs/writebehind/claimer.h"
 #include "node/holder/holding.h"
 #include "node/host/room.h"
 #include "node/writebehind/writebehind.h"
 
 #define LOOK_NS   (250 * NS_PER_MS)
 #define ANSWER_NS (10 * NS_PER_S)
+
+/* Besides its own bytes, a change can make a snapshot keep two partly written chunks or an extended
+ * attribute, and a few inodes and names. A record costs less than twice its size. */
+#define KEPT_PER_CHANGE (2 * CHUNK_SIZE + 8 * KIB)
+static_assert(XATTR_VALUE_SIZE_MAX <= 2 * CHUNK_SIZE &&
+                  2 * (CLAIMER_QUEUE_BYTES_MAX + COMMAND_SIZE_MAX +
+                       CLAIMER_WINDOW * KEPT_PER_CHANGE) <=
+                      SHARES_AHEAD,
+              "the space that is set aside for a host covers a full write buffer");
 
 /* One word, which scripts rely on. */
 static const char *why_not(enum permit_verdict verdict)
@@ -73,6 +83,11 @@ void permit_look(struct permit *p)
         log_event(LOG_INFO, "event=ahead allowed=%d why=\"%s\"", p->verdict == PERMIT_GIVEN,
                   why_not(p->verdict));
     writebehind_allow(h->writebehind, p->verdict == PERMIT_GIVEN);
+}
+
+void permit_on_space_taken(struct permit *p)
+{
+    atomic_store(&p->is_stale, true);
 }
 
 /* ---- the setting ---- */
@@ -201,7 +216,7 @@ void permit_tick(void *permit)
     }
     if (p->request)
         continue_request(p, now_ns);
-    if (now_ns - p->looked_ns < LOOK_NS)
+    if (!atomic_exchange(&p->is_stale, false) && now_ns - p->looked_ns < LOOK_NS)
         return;
     permit_look(p);
     if (!p->request)

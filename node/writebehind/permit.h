@@ -23,6 +23,7 @@ struct permit {
     struct recalls *recalls;
     enum permit_verdict verdict;
     uint64_t looked_ns;
+    _Atomic bool is_stale; /* the verdict is to be updated at the next tick */
     enum choice choice; /* of `paxfs init`, until the cluster has it */
     bool has_choice;    /* `choice` was read */
     bool is_submitted;  /* an FS_WORK_AHEAD is in flight */
@@ -38,6 +39,8 @@ struct permit {
 void permit_tick(void *permit);
 /* Updates the verdict immediately, because the mount or the free space has changed. */
 void permit_look(struct permit *p);
+/* One command may have taken much of the free space, as a snapshot's reserve does. Any thread. */
+void permit_on_space_taken(struct permit *p);
 /* `paxfs ahead`: applies the parameter `set` ("on" or "off"), if any, and replies with the state.
  */
 void permit_on_request(void *permit, struct admin_request *r, const msgpack_object *params);

@@ -121,7 +121,23 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "the filesystem is full, and writes fail with ENOSPC"
-          description: "Delete files, or free space on the voter with the least free disk space."
+          description: "Delete files and snapshots, or free space on the voter with the least free disk space."
+
+      - alert: PaxfsSnapshotSpace
+        expr: (paxfs_tree_snapshot_held_bytes + paxfs_tree_snapshot_reserved_bytes) / (paxfs_space_capacity_bytes > 0) >= 0.5
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "snapshots take {{ $value | humanizePercentage }} of the capacity"
+          description: "`paxfs snapshot list` shows the space that deleting the oldest snapshots would free."
+
+      - alert: PaxfsSnapshotSchedule
+        expr: paxfs_problem{code="schedule_failing"} > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "scheduled snapshots are not being created"
+          description: "`paxfs status` shows the cause. Delete snapshots, or free space."
 
       - alert: PaxfsDiskShort
         expr: paxfs_disk_short == 1

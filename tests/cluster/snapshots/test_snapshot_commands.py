@@ -1,6 +1,5 @@
 """`paxfs snapshot create`, `list`, `delete`, `keep` and `access`."""
-import os
-import time
+import concurrent.futures, os, signal, threading, time
 
 from harness import check, test, wait_until
 from snapshots import snapshot, snapshot_json, snapshot_names
@@ -95,3 +94,57 @@ def a_dry_run_and_the_list_predict_the_space_that_a_deletion_frees(cluster):
     snapshot(cluster, 1, "delete", "b")
     check(before - wait_until(used, 10, "the sweep ends") == freed, "the prediction was wrong")
     delete_all(cluster)
+
+
+@test(nodes=1)
+def the_limit_of_1024_snapshots_is_reported_by_the_command_and_the_schedule(cluster):
+    with concurrent.futures.ThreadPoolExecutor(8) as pool:
+        list(pool.map(lambda i: snapshot(cluster, 1, "create", "s%d" % i), range(1024)))
+    refused(cluster, "limit of 1024 snapshots", "create", "more")
+    snapshot(cluster, 1, "schedule", "monthly=1")
+    wait_until(lambda: "limit on the number" in str(cluster.status(1)["reasons"]), 10, "the schedule is reported")
+    snapshot(cluster, 1, "delete", "s0")
+    wait_until(lambda: snapshot_names(cluster, 1)[-1].startswith("monthly-"), 70, "the schedule continues")
+    wait_until(lambda: "schedule_failing" not in str(cluster.status(1)["reasons"]), 10, "the report ends")
+
+
+@test()
+def commands_succeed_while_their_daemon_crashes_and_fail_without_a_quorum(cluster):
+    done, leader = threading.Event(), cluster.leader()
+
+    def create_and_delete(prefix):
+        count = 0
+        while not done.is_set():
+            name = "%s%d" % (prefix, count)
+            created = snapshot(cluster, leader, "create", name, expect=None)
+            if "no daemon is running" in created.output: # it began between two daemons, and sent nothing
+                continue
+            check(created.code == 0, str(created))
+            deleted = snapshot(cluster, leader, "delete", name, expect=None)
+            while "no daemon is running" in deleted.output:
+                deleted = snapshot(cluster, leader, "delete", name, expect=None)
+            check(deleted.code == 0, str(deleted))
+            count += 1
+
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        loops = [pool.submit(create_and_delete, prefix) for prefix in "abcd"]
+        try:
+            for _ in range(4):
+                slot, daemon = snapshot_json(cluster, leader, "list")["slot"], cluster.pid(leader)
+                wait_until(lambda: snapshot_json(cluster, leader, "list")["slot"] > slot + 30 or loops[0].done(),
+                           20, "the commands continue")
+                os.kill(daemon, signal.SIGKILL)
+                wait_until(lambda: cluster.pid(leader) not in (None, daemon) and cluster.status(leader), 20,
+                           "the next daemon")
+        finally:
+            done.set()
+        for loop in loops:
+            loop.result()
+    check(snapshot_names(cluster, 1) == [], "a deleted snapshot is left")
+
+    for k in 2, 3:
+        cluster.kill(k)
+    wait_until(lambda: cluster.status(1)["health"] == "not working", 10, "n1 has no quorum")
+    refused(cluster, "no quorum", "create", "late")
+    cluster.start(2)
+    check(snapshot_names(cluster, 1) == [], "the failed command took effect later")

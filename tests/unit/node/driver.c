@@ -64,6 +64,12 @@ const struct command *paxos_command(const struct paxos *p, uint64_t slot)
     return NULL;
 }
 
+uint64_t paxos_wall_ns(const struct paxos *p)
+{
+    (void)p;
+    return 0;
+}
+
 uint64_t paxos_lag_ns(const struct paxos *p)
 {
     (void)p;

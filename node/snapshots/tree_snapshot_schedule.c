@@ -1,0 +1,112 @@
+#include "node/snapshots/tree_snapshot_schedule.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/level.h"
+#include "base/log.h"
+#include "fs/store/read/tree_snapshot_query.h"
+
+#define RESEND_NS (15 * NS_PER_S)  /* a claimer resends its changes, or its session expires */
+#define FORGET_NS (180 * NS_PER_S) /* a rule that still fails has been tried again by then */
+
+static void on_done(void *context, int error, const struct fs_outcome *outcome)
+{
+    (void)error, (void)outcome; /* the next tick observes the result */
+    ((struct tree_snapshot_schedule *)context)->submitted--;
+}
+
+/* A user, or a clock that was set back, may have taken the name. */
+static void choose_name(struct store_reader *reader, enum tree_snapshot_rule rule, uint64_t wall_ns,
+                        char name[TREE_SNAPSHOT_NAME_MAX + 1])
+{
+    struct tree_snapshot other;
+    tree_snapshot_plan_name(rule, wall_ns, name);
+    size_t size = strlen(name);
+    if (store_snapshot_by_name(reader, name, size, &other) == 0)
+        snprintf(name + size, TREE_SNAPSHOT_NAME_MAX + 1 - size, ".%" PRIu64,
+                 store_read_slot(reader));
+}
+
+static void submit_if_due(struct tree_snapshot_schedule *s, struct store_reader *reader,
+                          enum tree_snapshot_rule rule, uint64_t wall_ns)
+{
+    char name[TREE_SNAPSHOT_NAME_MAX + 1];
+    uint64_t period = tree_snapshot_period(rule, wall_ns), now_ns = clock_now_ns();
+    if (!tree_snapshot_plan_is_due(&s->plans[rule], period, now_ns))
+        return;
+    choose_name(reader, rule, wall_ns, name);
+    struct fs_command c = {.op = FS_SNAPSHOT,
+                           .name = name,
+                           .name_size = (uint32_t)strlen(name),
+                           .flags = rule,
+                           .number = period};
+    tree_snapshot_plan_on_attempt(&s->plans[rule], now_ns);
+    s->submitted++;
+    host_submit(s->host, &c, on_done, s);
+}
+
+/* After an election, a snapshot could overtake changes that a claimer is about to send again.
+ * Nobody waits for a scheduled one, so it waits instead of recalling the claims. */
+static bool may_submit(struct tree_snapshot_schedule *s)
+{
+    struct host *h = s->host;
+    return s->submitted == 0 && h->stop_phase == STOP_NOT && host_is_serving(h) &&
+           (clock_now_ns() - s->elected_ns >= RESEND_NS || !returned_are_in_doubt(s->returned));
+}
+
+void tree_snapshot_schedule_tick(void *schedule)
+{
+    struct tree_snapshot_schedule *s = schedule;
+    struct host *h = s->host;
+    struct tree_snapshot_totals totals;
+    struct store_reader *reader;
+    if (s->elections != h->elections) {
+        s->elections = h->elections;
+        s->elected_ns = clock_now_ns();
+    }
+    if (h->membership.level < LEVEL_SIXTH || h->is_quarantined)
+        return;
+    uint64_t wall_ns = may_submit(s) ? driver_wall_ns(h->driver) : 0;
+    if (store_look(h->store, &reader) < 0)
+        return;
+    int rc = store_snapshot_totals(reader, &totals);
+    for (enum tree_snapshot_rule rule = TREE_SNAPSHOT_HOURLY; rc == 0 && rule < TREE_SNAPSHOT_RULES;
+         rule++) {
+        tree_snapshot_plan_observe(&s->plans[rule], rule, totals.period[rule], clock_now_ns());
+        if (totals.keep[rule] == 0)
+            atomic_store(&s->error[rule], 0);
+        else if (wall_ns != 0)
+            submit_if_due(s, reader, rule, wall_ns);
+    }
+    store_look_end(reader);
+}
+
+void tree_snapshot_schedule_on_applied(struct tree_snapshot_schedule *s,
+                                       const struct command *command,
+                                       const struct store_applied *result)
+{
+    struct fs_command c;
+    if (result->verdict != SESSION_NEW ||
+        fs_command_decode(command->bytes, command->size, &c) < 0 ||
+        c.flags == TREE_SNAPSHOT_MANUAL || c.flags >= TREE_SNAPSHOT_RULES)
+        return;
+    int error = result->outcome.error;
+    if (error != ENOSPC && error != EOVERFLOW)
+        error = 0;
+    atomic_store(&s->attempted_ns[c.flags], clock_now_ns());
+    if (atomic_exchange(&s->error[c.flags], error) != error && error)
+        log_event(LOG_WARN, "event=snapshot_not_created rule=%s why=\"%s\"",
+                  tree_snapshot_rule_name((enum tree_snapshot_rule)c.flags),
+                  error == ENOSPC ? "the filesystem is full" : "there are too many snapshots");
+}
+
+int tree_snapshot_schedule_error(const struct tree_snapshot_schedule *s,
+                                 enum tree_snapshot_rule rule)
+{
+    uint64_t attempted_ns = atomic_load(&s->attempted_ns[rule]);
+    return clock_now_ns() - attempted_ns < FORGET_NS ? atomic_load(&s->error[rule]) : 0;
+}

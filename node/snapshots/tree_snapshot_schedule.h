@@ -1,0 +1,34 @@
+/* node/snapshots/tree_snapshot_schedule.h: the leader submits the scheduled snapshots.
+ *
+ * The counts and each rule's latest period are replicated state, and FS_SNAPSHOT refuses a second
+ * snapshot for that period, so two leaders create no duplicate. The time is the median of the
+ * voters' clocks (consensus/wall.h); tree_snapshot_plan.h handles a wrong median. Loop thread,
+ * unless noted. */
+#ifndef NODE_SNAPSHOTS_TREE_SNAPSHOT_SCHEDULE_H
+#define NODE_SNAPSHOTS_TREE_SNAPSHOT_SCHEDULE_H
+
+#include "node/snapshots/tree_snapshot_plan.h"
+#include "node/writebehind/returned.h"
+
+struct tree_snapshot_schedule {
+    struct host *host;
+    struct returned *returned;
+    struct tree_snapshot_plan plans[TREE_SNAPSHOT_RULES];
+    uint32_t submitted;             /* commands in flight */
+    uint64_t elections, elected_ns; /* the latest election, as counted in struct host; its time */
+    /* By rule, the outcome of the latest attempt of any host, and when it was applied. */
+    _Atomic int error[TREE_SNAPSHOT_RULES];
+    _Atomic uint64_t attempted_ns[TREE_SNAPSHOT_RULES];
+};
+
+/* Twice a second; @schedule: a struct tree_snapshot_schedule. */
+void tree_snapshot_schedule_tick(void *schedule);
+/* The FS_SNAPSHOT @command of any host was applied. Store thread. */
+void tree_snapshot_schedule_on_applied(struct tree_snapshot_schedule *s,
+                                       const struct command *command,
+                                       const struct store_applied *result);
+/* Returns ENOSPC or EOVERFLOW if the attempts of @rule, which is on, are failing; otherwise 0. */
+int tree_snapshot_schedule_error(const struct tree_snapshot_schedule *s,
+                                 enum tree_snapshot_rule rule);
+
+#endif
