@@ -68,6 +68,8 @@ static const struct number of_status[] = {
     {"paxfs_tree_snapshots", GAUGE, "snapshots.count", "Number of snapshots.", 0},
     {"paxfs_tree_snapshot_newest_timestamp_seconds", GAUGE, "snapshots.newest_time_s",
      "Unix time of the newest snapshot; 0 if there is none.", 0},
+    {"paxfs_tree_snapshot_schedule_failing", GAUGE, "snapshots.schedule_failing",
+     "1 if a scheduled snapshot cannot be created.", 0},
     {"paxfs_tree_snapshot_held_bytes", GAUGE, "snapshots.held_bytes",
      "Space of the overwritten and deleted data that snapshots keep.", 0},
     {"paxfs_tree_snapshot_reserved_bytes", GAUGE, "snapshots.reserved_bytes",

@@ -529,7 +529,7 @@ void status_pack(const struct sources *s, struct buffer *b)
     pack_latency(b, h);
     pack_space(b, h);
     quota_summary_pack(b, h);
-    tree_snapshot_pack_status(b, h->store);
+    tree_snapshot_pack_status(b, s->schedule);
     writebehind_report_pack(b, s);
     pack_end_map(b, map);
 }

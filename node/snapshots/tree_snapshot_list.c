@@ -80,14 +80,18 @@ struct tree_snapshot_totals tree_snapshot_local_totals(struct store *store)
     return read_local(store, &totals, NULL) < 0 ? (struct tree_snapshot_totals){0} : totals;
 }
 
-void tree_snapshot_pack_status(struct buffer *b, struct store *store)
+void tree_snapshot_pack_status(struct buffer *b, const struct tree_snapshot_schedule *schedule)
 {
+    bool is_failing = false;
+    for (enum tree_snapshot_rule rule = TREE_SNAPSHOT_HOURLY; rule < TREE_SNAPSHOT_RULES; rule++)
+        is_failing |= tree_snapshot_schedule_error(schedule, rule) != 0;
     struct tree_snapshot_totals totals;
     struct tree_snapshot newest = {.time_ns = 0};
-    if (read_local(store, &totals, &newest) < 0)
+    if (read_local(schedule->host->store, &totals, &newest) < 0)
         totals = (struct tree_snapshot_totals){0};
     size_t map = pack_begin(b, "snapshots");
     pack_totals(b, &totals);
+    pack_key_bool(b, "schedule_failing", is_failing);
     pack_key_text(b, "newest", totals.newest ? newest.name : NULL);
     pack_key_u64(b, "newest_time_s", totals.newest ? newest.time_ns / NS_PER_S : 0);
     pack_end_map(b, map);

@@ -4,14 +4,14 @@
 #define NODE_SNAPSHOTS_TREE_SNAPSHOT_LIST_H
 
 #include "fs/store/read/tree_snapshot_query.h"
-#include "rpc/admin.h"
+#include "node/snapshots/tree_snapshot_schedule.h"
 
 /* Packs the output of `paxfs snapshot list --json`. If @count is not 0, adds the space that
  * deleting the snapshots @slots would free, which can take long. Returns 0 or -errno. */
 int tree_snapshot_list(struct buffer *b, struct store_reader *reader, const uint64_t *slots,
                        size_t count);
 /* Packs the key `snapshots` of `paxfs status --json`, from the local store. */
-void tree_snapshot_pack_status(struct buffer *b, struct store *store);
+void tree_snapshot_pack_status(struct buffer *b, const struct tree_snapshot_schedule *schedule);
 /* Returns the totals in the local store; all zero if it cannot be read. */
 struct tree_snapshot_totals tree_snapshot_local_totals(struct store *store);
 

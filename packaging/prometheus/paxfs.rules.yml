@@ -132,7 +132,7 @@ groups:
           description: "`paxfs snapshot list` shows the space that deleting the oldest snapshots would free."
 
       - alert: PaxfsSnapshotSchedule
-        expr: paxfs_problem{code="schedule_failing"} > 0
+        expr: paxfs_tree_snapshot_schedule_failing == 1
         for: 5m
         labels: {severity: warning}
         annotations:

@@ -35,7 +35,7 @@ def check_reports(c):
         metrics = dict(line.split() for line in f if line.startswith("paxfs_tree_snapshot"))
     check({name: float(value) for name, value in metrics.items()} == {
         "paxfs_tree_snapshots": 1, "paxfs_tree_snapshot_newest_timestamp_seconds": kept["newest_time_s"],
-        "paxfs_tree_snapshot_held_bytes": kept["held_bytes"],
+        "paxfs_tree_snapshot_schedule_failing": 0, "paxfs_tree_snapshot_held_bytes": kept["held_bytes"],
         "paxfs_tree_snapshot_reserved_bytes": kept["reserved_bytes"]}, str(metrics))
 
 
@@ -74,6 +74,7 @@ def files_and_snapshots_can_be_deleted_on_a_full_cluster(c):
     snapshot(c, 2, "schedule", "monthly=1")
     for k in c.members():
         wait_until(lambda: "schedule_failing" in reasons(c, k), 20, "n%d reports the schedule" % k)
+        check(c.status(k)["snapshots"]["schedule_failing"], "the status of n%d has no failing schedule" % k)
         check("paxfs snapshot list" in reasons(c, k)["space_low"]["what_to_do"], str(reasons(c, k)))
 
     shutil.rmtree(c.mnt(3, "old"))
