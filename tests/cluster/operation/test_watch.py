@@ -1,5 +1,5 @@
 """`paxfs watch`: the stream of changes is complete, equal on all hosts, and can be resumed anywhere."""
-import contextlib, ctypes, errno, itertools, json, os, random, signal, stat, subprocess, tempfile, threading
+import contextlib, ctypes, itertools, json, os, random, signal, stat, subprocess, tempfile, threading
 
 import harness
 from harness import PAXFS, check, note, run, test, wait_end, wait_until
@@ -196,7 +196,8 @@ def work(top, seed, stop, failures):
 
     def burst(): # in a directory of its own, with write-behind
         own = os.path.join(top, "own%d" % seed)
-        os.makedirs(own, exist_ok=True)
+        with contextlib.suppress(FileExistsError):
+            os.mkdir(own)
         for _ in range(10):
             touch(os.path.join(own, "new"), b"x")
             os.rename(os.path.join(own, "new"), os.path.join(own, str(r.randrange(5))))
@@ -208,8 +209,8 @@ def work(top, seed, stop, failures):
     while not stop.is_set():
         try:
             r.choice(calls)()
-        except OSError as e:
-            if e.errno in (errno.ENOTCONN, errno.ECONNABORTED):
+        except OSError:
+            if not os.path.isdir(top): # the host is down
                 stop.wait(0.05)
         except Exception as e:
             failures.append(e)
@@ -273,6 +274,7 @@ def the_stream_rebuilds_the_tree_across_hosts_and_crashes(c):
                 wait_until(lambda: len(w.changes()) >= 100, 30, "events on n%d" % host)
                 c.kill(victim)
                 c.start(victim)
+                os.listdir(at(victim)) # it has caught up before the next crash
             moving += w.changes()[:r.randint(1, len(w.changes()))] # the client may stop at any record
             position = moving[-1]["position"]
         stop.set()
@@ -303,11 +305,11 @@ def a_stalled_watcher_delays_nobody_and_gets_a_reset(c):
     with Watcher(at(1)) as stalled, Watcher(at(1)) as other:
         first = stalled.position()
         stalled.process.send_signal(signal.SIGSTOP)
-        for part in range(5): # 560 bytes each; the history of this disk has less than 1.6 MiB
+        for _ in range(6): # 560 bytes each; the history of this disk has less than 1.6 MiB
             for i in range(800):
                 os.rename(names[i % 2], names[1 - i % 2])
             records = other.settle(at(1))
-        check(len(records) == 4004, "the other watcher has %d records" % len(records))
+        check(len(records) == 6 * 800 + 5, "the other watcher has %d records" % len(records))
         stalled.process.send_signal(signal.SIGCONT)
         stalled.await_reset()
         kept = stalled.settle(at(1))
@@ -325,7 +327,9 @@ def the_history_survives_a_restart_and_its_loss_is_a_reset(c):
         first = w.position()
         touch(at(1, "a"))
         run(PAXFS, "restart", "--state", c.state(1))
+        run(PAXFS, "compact", "--state", c.state(1))
         touch(at(1, "b"))
+        w.await_path("b")
         run(PAXFS, "compact", "--state", c.state(1))
         c.kill(1)
         c.start(1)
