@@ -138,6 +138,7 @@ static void on_tick(uv_timer_t *handle)
         {handover_tick, PART(handover), TILL_CLOSING},
         {losses_tick, PART(losses), TILL_CLOSING},
         {backups_tick, PART(backups), TILL_CLOSING},
+        {tree_streams_tick, PART(tree_streams), TILL_CLOSING},
         {trace_tick, PART(traces), TILL_CLOSING},
         {reports_tick, PART(reports), TILL_CLOSING},
         {examining_tick, PART(examinations), ALWAYS},
@@ -383,6 +384,8 @@ void dispatch_request(void *node, struct admin_request *r, const char *method,
         adoption_on_request(&n->restart, r, fd);
         return;
     }
+    if (tree_streams_on_request(&n->tree_streams, r, method, params, fd))
+        return;
     if (strcmp(method, "backup") == 0) {
         backups_on_request(&n->backups, r, fd);
         return;

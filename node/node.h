@@ -42,6 +42,7 @@
 #include "node/transfer/backups.h"
 #include "node/transfer/compactions.h"
 #include "node/transfer/snapshots.h"
+#include "node/transfer/tree_streams.h"
 #include "node/upkeep/capacity.h"
 #include "node/upkeep/clocks.h"
 #include "node/upkeep/digests.h"
@@ -118,6 +119,7 @@ struct node {
     struct pending_space pending_space;
 
     struct backups backups;
+    struct tree_streams tree_streams;
     struct compactions compactions;
     struct snapshots snapshots;
 

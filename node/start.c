@@ -149,6 +149,7 @@ void node_init(struct node *n)
     n->returned = (struct returned){.host = h, .recalls = &n->recalls};
     n->backups.end_terms = returned_are_applied;
     n->backups.context = &n->returned;
+    n->tree_streams.backups = &n->backups;
     n->tree_snapshot_requests.returned = n->tree_snapshot_schedule.returned = &n->returned;
     n->tree_snapshot_schedule.host = h;
     n->root_owner.host = n->clocks.host = n->reaper.host = n->backups.host = h;

@@ -55,6 +55,7 @@ static void finish(struct node *n)
     catch_up_drain(&n->catch_ups);
     watchers_stop(&n->watchers);
     backups_stop(&n->backups);
+    tree_streams_stop(&n->tree_streams);
     compactions_stop(&n->compactions);
     page_check_stop(&n->page_check);
     scrubber_stop(h->scrubber);

@@ -14,7 +14,7 @@ _paxfs_snapshot() {
     case $word:$COMP_CWORD:${COMP_WORDS[2]} in
     -*:delete) words='--state --json --dry-run' ;;
     -*) words='--state --json' ;;
-    *:delete | *:3:keep) words=$(_paxfs_snapshot_names) ;;
+    *:delete | *:[34]:diff | *:3:keep) words=$(_paxfs_snapshot_names) ;;
     *:schedule)
         words='hourly= daily= weekly= monthly='
         compopt -o nospace 2>/dev/null || true
@@ -53,8 +53,8 @@ _paxfs() {
                 snapshot backup restore recover dev --help --version'
             ;;
         2:member) words='ls add remove replace promote set-addr' ;;
-        2:backup) words='ls extract --state --strict' ;;
-        2:snapshot) words='create list delete schedule keep access' ;;
+        2:backup) words='ls extract --snapshot --since --state --strict' ;;
+        2:snapshot) words='create list delete diff schedule keep access' ;;
         2:config) words='get set --state' ;;
         2:keys) words='rotate' ;;
         2:leader) words='transfer' ;;
@@ -75,7 +75,7 @@ _paxfs() {
             esac
             ;;
         *:config | *:keys | *:leader | *:upgrade | *:start | *:stop | *:restart | *:compact | *:debug) words='--state' ;;
-        *:backup) words='--state --strict --recursive --to' ;;
+        *:backup) words='--snapshot --since --state --strict --recursive --to' ;;
         *:mount) words='-o --update-fstab' ;;
         *:umount) words='-l' ;;
         *:fsck) words='--snapshots' ;;

@@ -9,7 +9,7 @@ if(PAXFS_LIBFUZZER)
     ${CMAKE_SOURCE_DIR}/fs/store/*.c ${CMAKE_SOURCE_DIR}/fs/store/*/*.c
     ${CMAKE_SOURCE_DIR}/fs/apply/*.c ${CMAKE_SOURCE_DIR}/rpc/*.c
     ${CMAKE_SOURCE_DIR}/node/wal/wal*.c ${CMAKE_SOURCE_DIR}/mount-helper/offline/chain.c)
-  set(unused backup fsck_snapshots fsck_snapshot_trees note pending repair request scrub address admin_client blocking connection
+  set(unused backup note pending repair request scrub address admin_client blocking connection
     dialling greeting join_client joining relay relaying resolve round_trip seats strangers transport)
   list(JOIN unused "|" unused)
   list(FILTER code EXCLUDE REGEX "/(${unused})\\.c$")

@@ -115,7 +115,7 @@ Test(tree_backup, a_directory_is_scanned_once_for_all_its_changed_files)
     (void)back_up(FULL);
     for (uint64_t i = 0; i < 50; i++)
         write_text(last - 50 * i, 0, "changed");
-    cr_expect_lt(diff(NULL, 50), 2 * FILES);
+    cr_expect_lt(diff(NULL, 50), UINT64_C(2) * FILES);
 }
 
 Test(tree_backup, a_change_in_a_large_file_sends_one_chunk)
