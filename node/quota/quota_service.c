@@ -61,7 +61,7 @@ static const char *explain(int error)
     case ENOTDIR:
         return "quota: only a directory can have a quota";
     case ESTALE:
-        return "quota: the directory has been removed";
+        return "quota: the directory has been removed, or is in .paxfs; check the path";
     case EOVERFLOW:
         return "quota: the cluster has the maximum of 1024 quotas; remove one first";
     default:

@@ -14,7 +14,7 @@
  *
  * Every second history is at feature level 5, with range sums and incremental snapshots; with
  * --incremental the first one is. Half of those are at feature level 6 instead, and contain each
- * snapshot command. */
+ * snapshot command and quotas. */
 #include <errno.h>
 #include <inttypes.h>
 #include <malloc.h>
@@ -217,6 +217,8 @@ static void decide(uint64_t slot, struct tree_snapshot_history *h)
         f->node = SELF + sessions - slot;
     } else if (is_incremental && slot == sessions + 1) {
         c = raise_level();
+    } else if (has_tree_snapshots() && h->prelude_left == 0 && slot % 10 == 0) {
+        c = fs_history_next_quota(&h->base);
     } else {
         c = has_tree_snapshots() ? tree_snapshot_history_next(h) : fs_history_next(&h->base);
         c.data_size = c.data_size > DATA_SIZE_MAX ? c.data_size % DATA_SIZE_MAX : c.data_size;
