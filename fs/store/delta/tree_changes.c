@@ -367,20 +367,33 @@ int tree_changes_has_stale(struct tree_changes *c, const struct inode_pair *p, u
     return rc ? rc : found != NONE;
 }
 
+/* Skipping truncated or later chunks takes time, so each gap is searched only once. */
+static int find_gap(struct tree_changes *c, const struct inode_pair *p, enum tree_side side,
+                    uint64_t index)
+{
+    struct chunk_gap *gap = &c->gaps[side];
+    if (gap->ino == p->ino && gap->from <= index && index <= gap->found)
+        return 0;
+    uint64_t found = index;
+    size_t size;
+    int rc = p->has[side] && index * CHUNK_SIZE < p->of[side].attr.size
+                 ? chunk_next(c->sides[side], c->txn, p->of[side].data, &found, &size)
+                 : -ENOENT;
+    if (rc && rc != -ENOENT)
+        return rc;
+    *gap = (struct chunk_gap){p->ino, index, rc ? NONE : found};
+    return 0;
+}
+
 /* Finds the first chunk at or after *@index that is stored in either state. */
 static int next_stored_chunk(struct tree_changes *c, const struct inode_pair *p, uint64_t *index)
 {
-    uint64_t first = NONE;
-    for (int side = 0; side < TREE_SIDES; side++) {
-        uint64_t found = *index;
-        size_t size;
-        if (!p->has[side] || p->of[side].attr.size <= found * CHUNK_SIZE)
-            continue;
-        int rc = chunk_next(c->sides[side], c->txn, p->of[side].data, &found, &size);
-        if (rc && rc != -ENOENT)
-            return rc;
-        first = rc ? first : lesser(first, found);
-    }
+    int rc = find_gap(c, p, TREE_OLD, *index);
+    if (rc == 0)
+        rc = find_gap(c, p, TREE_NEW, *index);
+    if (rc)
+        return rc;
+    uint64_t first = lesser(c->gaps[TREE_OLD].found, c->gaps[TREE_NEW].found);
     *index = first;
     return first == NONE ? -ENOENT : 0;
 }

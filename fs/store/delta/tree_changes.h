@@ -33,11 +33,17 @@ struct index_merge {
     struct history_key position;
 };
 
+/* The file @ino has no chunk from `from` up to `found`. */
+struct chunk_gap {
+    uint64_t ino, from, found;
+};
+
 struct tree_changes {
     /* Slot 0 stands for an empty tree as the old state, and for the present as the new one. */
     struct tree_snapshot snapshots[TREE_SIDES];
     enum tree_side deleted; /* after -EIDRM */
     uint64_t visited;       /* candidates and other records so far */
+    struct chunk_gap gaps[TREE_SIDES];
 
     /* These last for one read transaction. */
     MDB_txn *txn;

@@ -3,6 +3,7 @@
 
 #include <endian.h>
 #include <errno.h>
+#include <linux/falloc.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -130,6 +131,26 @@ Test(tree_backup, a_change_in_a_large_file_sends_one_chunk)
     cr_expect_lt(back_up(SECOND), 4400); /* the sum is given up at its limit */
     cr_expect_lt(backups[SECOND].size, 500);
     cr_expect_lt(diff(&snapshots[SECOND], 1), 30);
+}
+
+Test(tree_backup, a_hole_whose_chunks_are_not_freed_yet_is_restored)
+{
+    enum { CHUNKS = 8 * SLOT_DELETIONS_MAX };
+    struct store_fixture to;
+    char error[TREE_BACKUP_ERROR_SIZE];
+    store_fixture_begin(&f);
+    for (uint64_t i = 0; i <= CHUNKS; i++)
+        write_text(file, i * CHUNK_SIZE, "data");
+    store_fixture_commit(&f);
+    (void)back_up(FULL);
+    const uint32_t mode = FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE;
+    cr_assert_eq(op_fallocate(&f, file, 0, (uint64_t)CHUNKS * CHUNK_SIZE, mode).error, 0);
+    cr_assert(store_fixture_has_garbage(&f));
+    (void)back_up(SECOND);
+    store_fixture_init_blank(&to);
+    cr_expect_eq(tree_backup_unpack(backups, 2, &to, error), 0, "%s", error);
+    cr_expect_eq(store_fixture_attr(&to, file).blocks, 8);
+    store_fixture_deinit(&to);
 }
 
 Test(tree_backup, reads_and_claims_are_no_differences)
