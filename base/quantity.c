@@ -3,10 +3,7 @@
 #include <ctype.h>
 #include <errno.h>
 #include <stdbool.h>
-#include <stdio.h>
 #include <string.h>
-
-#include "base/limits.h"
 
 static const char digits[] = "0123456789";
 
@@ -64,14 +61,4 @@ int quantity_parse_size(const char *text, uint64_t *bytes)
 int quantity_parse_count(const char *text, uint64_t *count)
 {
     return parse(text, false, count);
-}
-
-void quantity_format_size(uint64_t bytes, char *out, size_t room)
-{
-    static const char *const units[] = {"B", "KiB", "MiB", "GiB", "TiB", "PiB"};
-    size_t unit = 0;
-    double value = (double)bytes;
-    for (; value >= 1024 && unit + 1 < ARRAY_COUNT(units); unit++)
-        value /= 1024;
-    snprintf(out, room, unit == 0 ? "%.0f %s" : "%.1f %s", value, units[unit]);
 }

@@ -1,8 +1,7 @@
-/* base/quantity.h: sizes and counts as people type and read them, such as "1.5T" or "100 GB". */
+/* base/quantity.h: parses sizes and counts that people type, such as "1.5T" or "100 GB". */
 #ifndef BASE_QUANTITY_H
 #define BASE_QUANTITY_H
 
-#include <stddef.h>
 #include <stdint.h>
 
 /* A size is a number with an optional unit. As in GNU coreutils, K, M, G, T and P and the forms KiB
@@ -11,8 +10,5 @@
 int quantity_parse_size(const char *text, uint64_t *bytes);
 /* The same for a count, whose units K to P are powers of 1000. */
 int quantity_parse_count(const char *text, uint64_t *count);
-
-/* Formats @bytes as, for example, "1.5 GiB". */
-void quantity_format_size(uint64_t bytes, char *out, size_t room);
 
 #endif

@@ -12,12 +12,13 @@
 #include "base/escape.h"
 #include "base/limits.h"
 #include "base/quantity.h"
+#include "base/units.h"
 #include "mount-helper/cli/common/asking.h"
 #include "mount-helper/cli/common/locate.h"
 #include "mount-helper/cli/common/usage.h"
 #include "mount-helper/complain.h"
 
-enum { REPLY_MS = 30000, POLL_US = 100000, CELL_SIZE = 32 };
+enum { REPLY_MS = 30000, POLL_US = 100000, CELL_SIZE = UNITS_TEXT_SIZE };
 
 static const char usage[] =
     "usage: paxfs quota set DIR [--bytes SIZE|none] [--inodes COUNT|none] [--json]\n"
@@ -44,11 +45,11 @@ static void print_usage(FILE *out, const msgpack_object *quota, bool is_size)
     uint64_t limit = admin_get_u64(quota, is_size ? "limit_bytes" : "limit_inodes", 0);
     char used_text[CELL_SIZE], limit_text[CELL_SIZE] = "-", percent[CELL_SIZE] = "-";
     if (is_size)
-        quantity_format_size(used, used_text, sizeof used_text);
+        (void)units_bytes(used, used_text);
     else
         snprintf(used_text, sizeof used_text, "%" PRIu64, used);
     if (limit && is_size)
-        quantity_format_size(limit, limit_text, sizeof limit_text);
+        (void)units_bytes(limit, limit_text);
     else if (limit)
         snprintf(limit_text, sizeof limit_text, "%" PRIu64, limit);
     if (limit)
