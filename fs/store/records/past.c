@@ -81,8 +81,10 @@ int past_decode(enum db db, MDB_val stored, struct version *v)
     return db != DB_CHUNKS || v->value.mv_size == 8 ? 0 : -EBADMSG;
 }
 
-int past_find(const struct store *live, MDB_txn *txn, enum db db, MDB_val key, uint64_t slot,
-              struct version *v)
+/* A corrupt key misleads a search only into ending next to it. With @checks_previous, the records
+ * on both sides are verified, so such a key cannot hide a version. */
+static int find_version(const struct store *live, MDB_txn *txn, enum db db, MDB_val key,
+                        uint64_t slot, bool checks_previous, struct version *v)
 {
     struct history_key k;
     struct record_cursor c;
@@ -92,6 +94,13 @@ int past_find(const struct store *live, MDB_txn *txn, enum db db, MDB_val key, u
     if (rc)
         return rc;
     rc = record_cursor_peek(live, &c, DB_HISTORY, &found, &r, MDB_SET_RANGE);
+    if (checks_previous && (rc == 0 || rc == -ENOENT)) {
+        MDB_val previous = {0};
+        struct record unused;
+        int failure =
+            record_cursor_peek(live, &c, DB_HISTORY, &previous, &unused, rc ? MDB_LAST : MDB_PREV);
+        rc = failure && failure != -ENOENT ? failure : rc;
+    }
     record_cursor_close(&c);
     if (rc)
         return rc;
@@ -101,6 +110,12 @@ int past_find(const struct store *live, MDB_txn *txn, enum db db, MDB_val key, u
     MDB_val stored = record_val(r.bytes, r.size);
     rc = r.body.number ? record_get(live, txn, DB_HISTORY, found, &stored) : 0;
     return rc ? rc : past_decode(db, stored, v);
+}
+
+int past_find(const struct store *live, MDB_txn *txn, enum db db, MDB_val key, uint64_t slot,
+              struct version *v)
+{
+    return find_version(live, txn, db, key, slot, false, v);
 }
 
 void past_open(struct store *view, const struct past *past)
@@ -118,7 +133,7 @@ static int resolve(const struct past *past, MDB_txn *txn, enum db db, MDB_val ke
         return 0;
     if (watermark_is_new(past->watermark, db, key))
         return -ENOENT;
-    int rc = past_find(past->live, txn, db, key, past->watermark->slot, v);
+    int rc = find_version(past->live, txn, db, key, past->watermark->slot, true, v);
     if (rc)
         return rc == -ENOENT ? 0 : rc;
     return v->is_absent ? -ENOENT : 1;

@@ -15,6 +15,7 @@
 #include "fs/store/maintenance/rebase.h"
 #include "fs/store/maintenance/repair.h"
 #include "fs/store/maintenance/scrub.h"
+#include "fs/store/read/tree_snapshot_query.h"
 #include "fs/store/versions.h"
 #include "mount-helper/offline/restore.h"
 #include "tests/support/model/tree_image.h"
@@ -335,6 +336,24 @@ Test(tree_snapshot_integrity, a_corrupt_version_is_found_and_repaired)
 Test(tree_snapshot_integrity, a_corrupt_large_version_is_found_and_repaired)
 {
     expect_found_and_repaired(LARGE_VALUE, "attribute of inode 3 in the snapshot of slot");
+}
+
+/* The search for the version then ends just after it. */
+Test(tree_snapshot_integrity, a_corrupt_key_does_not_make_a_snapshot_show_later_data)
+{
+    struct history_key k;
+    struct tree_snapshot t;
+    struct tree_snapshot_view view;
+    const void *found;
+    size_t size;
+    cr_assert_eq(op_reap(&f, 1000).error, 0);
+    (void)past_version_key(&k, DB_XATTRS, key_of(file, "user.a", 6), slot);
+    store_fixture_flip(&f, k.bytes, k.size, VERSION_HEAD + 8); /* to "eser.a" */
+    cr_assert_eq(store_read_begin(f.reader), 0);
+    cr_assert_eq(store_snapshot_by_slot(f.reader, slot, &t), 0);
+    struct store_reader *r = store_snapshot_view(f.reader, &t, &view);
+    cr_expect_eq(store_getxattr(r, file, "user.a", &found, &size), -EBADMSG);
+    store_read_end(f.reader);
 }
 
 /* ---- new clusters ---- */
