@@ -119,7 +119,8 @@ static struct fs_outcome submit(uint64_t node, struct fs_command c)
 
 /* ---- checks of the whole store ---- */
 
-/* A hash of all records but those of sessions and claims, which a failed command does change. */
+/* A hash of all records but those of sessions, claims and quotas, which a failed command may
+ * change. */
 static uint64_t hash_of_records(void)
 {
     static const enum db trees[] = {DB_INODES, DB_DIRENTS, DB_COOKIES, DB_CHUNKS,
@@ -132,7 +133,8 @@ static uint64_t hash_of_records(void)
         MDB_val key;
         CHECK(record_cursor_open(f.store, f.reader->txn, trees[i], &c) == 0, "no cursor");
         while (record_cursor_peek(f.store, &c, trees[i], &key, &r, MDB_NEXT) == 0)
-            hash += r.term.half[0];
+            if (trees[i] != DB_HISTORY || *(const uint8_t *)key.mv_data <= HISTORY_INDEX)
+                hash += r.term.half[0];
         record_cursor_close(&c);
     }
     store_read_end(f.reader);
@@ -527,6 +529,16 @@ static void grow_file(void)
         run_synchronously(&c);
 }
 
+/* A scan changes the inodes below a new quota. The limit is never reached. */
+static void change_quotas(void)
+{
+    static const enum fs_op ops[] = {FS_QUOTA_SET, FS_QUOTA_SCAN, FS_QUOTA_SCAN, FS_QUOTA_REMOVE};
+    run_synchronously(&(struct fs_command){.op = ops[below(ARRAY_COUNT(ops))],
+                                           .ino = h.base.dirs[below(ARRAY_COUNT(h.base.dirs))],
+                                           .flags = FS_QUOTA_BYTES,
+                                           .size = 1024 * GIB});
+}
+
 /* Histories go through phases: the last host rests after the upgrade, so that its old range of
  * numbers stays; garbage accumulates; the store is nearly full. */
 static void step(int number)
@@ -546,6 +558,10 @@ static void step(int number)
         check_replicas();
     else if (chance < 90)
         check_snapshot(&f, (int)below(HISTORY_SNAPSHOTS));
+    else if (chance < 94 && number >= 0) /* a restart, after which the host holds no orphans */
+        (void)submit(node, (struct fs_command){.op = FS_SESSION_OPEN, .nonce = f.slot});
+    else if (chance < 100 && number >= STEPS / 2)
+        change_quotas();
     if (is_nearly_full)
         set_capacity();
     else if (f.store->meta.capacity)
