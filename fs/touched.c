@@ -97,11 +97,13 @@ struct touched touched_by(const struct fs_command *c)
     case FS_WORK_AHEAD:
     case FS_RECORD_LOSS:
     case FS_ACKNOWLEDGE_LOSSES:
-    case FS_SNAPSHOT:
-    case FS_SNAPSHOT_DELETE:
     case FS_SNAPSHOT_KEEP:
     case FS_SNAPSHOT_SCHEDULE:
+        return t;
+    case FS_SNAPSHOT:
+    case FS_SNAPSHOT_DELETE:
     case FS_SNAPSHOT_ACCESS:
+        t.inos[0] = TOUCHED_SNAPSHOTS;
         return t;
     case FS_SESSION_EXPIRE:
         t.expired = c->node;

@@ -12,6 +12,9 @@ enum {
     TOUCHED_INOS_MAX = 3, /* of a LINK or RENAME */
 };
 
+/* Stands for the list of snapshots and its permissions. No file gets this inode number. */
+#define TOUCHED_SNAPSHOTS ((UINT64_C(1) << 48) - 1)
+
 /* A directory entry that is added or removed. Its directory changes too, and is listed in
  * `inos`. */
 struct touched_name {

@@ -33,6 +33,9 @@ enum tree_snapshot_access {
 const char *tree_snapshot_rule_name(enum tree_snapshot_rule rule);
 const char *tree_snapshot_access_name(enum tree_snapshot_access access);
 
+/* Snapshots are browsed in this directory of MNT/.paxfs. */
+#define TREE_SNAPSHOT_DIR "snapshots"
+
 /* A name begins with an ASCII letter or digit, and may also contain these characters. */
 #define TREE_SNAPSHOT_PUNCTUATION "._:+@-"
 bool tree_snapshot_is_name(const char *name, size_t size);

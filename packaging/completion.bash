@@ -13,8 +13,9 @@ _paxfs_snapshot() {
     local word=$1 words=
     case $word:$COMP_CWORD:${COMP_WORDS[2]} in
     -*:delete) words='--state --json --dry-run' ;;
+    -*:restore) words='--to --json' ;;
     -*) words='--state --json' ;;
-    *:delete | *:[34]:diff | *:3:keep) words=$(_paxfs_snapshot_names) ;;
+    *:delete | *:[34]:diff | *:3:keep | *:3:restore) words=$(_paxfs_snapshot_names) ;;
     *:schedule)
         words='hourly= daily= weekly= monthly='
         compopt -o nospace 2>/dev/null || true
@@ -54,7 +55,7 @@ _paxfs() {
             ;;
         2:member) words='ls add remove replace promote set-addr' ;;
         2:backup) words='ls extract --snapshot --since --state --strict' ;;
-        2:snapshot) words='create list delete diff schedule keep access' ;;
+        2:snapshot) words='create list delete restore diff schedule keep access' ;;
         2:config) words='get set --state' ;;
         2:keys) words='rotate' ;;
         2:leader) words='transfer' ;;

@@ -31,6 +31,7 @@ struct asked {
     bool is_repeat;  /* a former daemon read it too, and may have done it, but did not answer */
     bool tmpfile;    /* a CREATE without a name, in the directory */
     bool statx;      /* a GETATTR that is answered as a statx */
+    uint32_t diverted_opcode; /* of a request for a snapshot (fs/fuse/browse/browse.h) */
     bool is_written_back; /* a WRITE of a mapping's pages */
     bool kill_suid;  /* a direct WRITE by a caller without CAP_FSETID */
     bool kill_sgid;  /* a SETXATTR of an ACL by who may not keep the inode's sgid */

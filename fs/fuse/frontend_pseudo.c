@@ -12,8 +12,7 @@
 #include "fs/fuse/frontend_call.h"
 #include "fs/fuse/frontend_reply.h"
 
-/* The last numbers that a node of the kernel can have: the state's are counted from 1. */
-#define DIR_INO        (NODE_INO(UINT64_MAX) - 255)
+#define DIR_INO        PSEUDO_DIR_INO
 #define FILE_INO(file) (DIR_INO + 1 + (uint64_t)(file))
 
 #define TEXTS_SIZE_MAX (16 * MIB) /* of all that are open */

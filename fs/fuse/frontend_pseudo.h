@@ -13,6 +13,8 @@
 #include "fs/fuse/frontend_internal.h"
 
 #define PSEUDO_DIR ".paxfs"
+/* The last numbers that a node of the kernel can have: the state's are counted from 1. */
+#define PSEUDO_DIR_INO (NODE_INO(UINT64_MAX) - 255)
 
 /* Put the operations of the pseudo files before the others, which @ops has. */
 void frontend_pseudo_ops(struct pseudo_files *p, struct fuse_lowlevel_ops *ops);

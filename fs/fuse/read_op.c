@@ -37,6 +37,11 @@ static uint64_t changes_ahead(const struct frontend_backend *backend)
     return backend->changes_ahead ? backend->changes_ahead(backend->context) : 0;
 }
 
+static struct store_reader *reader_for(const struct read_op *op, const struct look *from)
+{
+    return op->node ? from->store : from->both;
+}
+
 static void look(const struct read_op *op, struct store_reader *reader, uint64_t lend_ns,
                  struct found *found)
 {
@@ -82,6 +87,7 @@ static void reply_error(fuse_req_t fuse, int error)
     case ENAMETOOLONG:
     case EOPNOTSUPP:
     case EROFS:
+    case EACCES:
         fuse_reply_err(fuse, -error);
         return;
     default:
@@ -195,6 +201,8 @@ static void answer(const struct read_op *op, const struct found *found)
         wait_for(op, backend_of(op)->read_unconfirmed);
     else if (found->has_no_slot)
         serve_with_slots(op);
+    else if (found->needs_index && !op->has_index)
+        read_op_serve_later(op);
     else if (found->error == -EBADMSG && may_repair(op))
         serve_repaired(op);
     else if (is_blocked(op, found))
@@ -221,11 +229,12 @@ static enum pending_verdict try_from(const struct read_op *op, const struct look
     const struct frontend_backend *backend = backend_of(op);
     struct frontend *f = fuse_req_userdata(op->fuse);
     struct found found;
-    look(op, from->both, may_cache && backend->lend_ns ? backend->lend_ns(backend->context) : 0,
+    struct store_reader *reader = reader_for(op, from);
+    look(op, reader, may_cache && backend->lend_ns ? backend->lend_ns(backend->context) : 0,
          &found);
     found.set.is_lent = found.life.name_ns > 0 || found.offer_count > 0;
     found.set.has_them = found.error == 0;
-    look_for_claims(op, from->both, &found); /* first: a claim could end in between */
+    look_for_claims(op, reader, &found); /* first: a claim could end in between */
     enum pending_verdict verdict = backend->read_verdict(backend->context, from->store, &found.set);
     /* A write-behind change invalidates only the replies that were granted before it. */
     if (verdict == PENDING_CLEAR && found.set.is_lent && changes_ahead(backend) != changes)
@@ -294,7 +303,7 @@ static void serve_waited(const struct read_op *op, struct store_reader *reader)
         return;
     }
     if (op->has_index) { /* the snapshot is known to be current */
-        struct store_reader *view = op->has_slots ? from.store : from.both;
+        struct store_reader *view = op->has_slots ? from.store : reader_for(op, &from);
         struct found found;
         look(op, view, 0, &found);
         look_for_claims(op, view, &found);
@@ -326,7 +335,7 @@ static void serve_own(const struct read_op *op)
     struct found found;
     if (!begin_own(op, own))
         return;
-    look(op, own->both, 0, &found);
+    look(op, reader_for(op, own), 0, &found);
     answer(op, &found);
     free(found.memory);
     look_end(own);

@@ -27,6 +27,7 @@ struct found {
     bool is_twin;           /* reply with an alias node ID (fs/fuse/ops/node_ids.h) */
     struct claimed claimed; /* the claim to wait for; term 0: none */
     bool is_unconfirmed;    /* it depends on a change that a majority may not have */
+    bool needs_index;       /* the result is valid only after a read index */
     bool has_hole;          /* the reply would report a hole */
     bool has_no_slot;       /* the result needs a slot number, so it waits for the log */
     union {
@@ -75,6 +76,8 @@ struct read_op {
     const char *name;       /* NUL-terminated, or NULL */
     size_t name_size;
     struct fs_lock lock;
+    uint64_t node; /* of a request for a snapshot, which ignores the write buffer; otherwise 0 */
+    uint32_t opcode;
 };
 
 void read_op_serve(const struct read_op *op);

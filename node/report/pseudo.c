@@ -28,6 +28,7 @@ static const char readme[] =
     "slot\n"
     "               have the same digest\n"
     "  locks        the owners and waiters of all file locks in the cluster\n\n"
+    "Snapshots are in the directory snapshots, which is not listed here; use ls .paxfs/snapshots.\n\n"
     "For any file, getfattr -n paxfs.slot FILE prints the log slot of its last change, and\n"
     "getfattr -n paxfs.author FILE prints the host that made the change.\n"
     "See also: man 7 paxfs\n";

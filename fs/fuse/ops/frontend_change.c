@@ -426,6 +426,19 @@ static void answer_copy(struct call *c, const struct fs_outcome *outcome)
     fuse_reply_write(c->fuse, outcome->offset);
 }
 
+void submit_copy(fuse_req_t fuse, struct fs_command *command)
+{
+    command->flags = rights_clear_suid(fuse, command->ino) ? FS_WRITE_KILL_PRIV : 0;
+    if (rights_are_unknown(fuse) && rights_may_have(fuse, command->ino, S_ISUID | S_ISGID)) {
+        fuse_reply_err(fuse, EOPNOTSUPP); /* the kernel then uses WRITE, which has kill_suid */
+        return;
+    }
+    void *bytes =
+        command->op == FS_COPY ? small_copy_as_write(fuse_req_userdata(fuse), command) : NULL;
+    submit(fuse, command, answer_copy);
+    free(bytes);
+}
+
 static void on_copy_file_range(fuse_req_t fuse, fuse_ino_t from, off_t from_offset,
                                struct fuse_file_info *from_file, fuse_ino_t to, off_t to_offset,
                                struct fuse_file_info *to_file, size_t size, int flags)
@@ -439,18 +452,13 @@ static void on_copy_file_range(fuse_req_t fuse, fuse_ino_t from, off_t from_offs
         .from_ino = from,
         .from_offset = (uint64_t)from_offset,
         .size = size,
-        .flags = rights_clear_suid(fuse, to) ? FS_WRITE_KILL_PRIV : 0,
     };
     if (flags != 0) {
         fuse_reply_err(fuse, EINVAL);
     } else if (locked_look(f->locked, from, from_file->fh).is_lost) { /* as a read of it */
         fuse_reply_err(fuse, EIO);
-    } else if (rights_are_unknown(fuse) && rights_may_have(fuse, to, S_ISUID | S_ISGID)) {
-        fuse_reply_err(fuse, EOPNOTSUPP); /* the kernel then uses WRITE, which has kill_suid */
     } else {
-        void *bytes = small_copy_as_write(f, &command);
-        submit(fuse, &command, answer_copy);
-        free(bytes);
+        submit_copy(fuse, &command);
     }
 }
 

@@ -22,6 +22,16 @@ bool flush_core(fuse_req_t fuse, const struct fuse_file_info *file);
  * or the source is large, sparse or not readable without waiting. Worker threads. */
 void *small_copy_as_write(const struct frontend *f, struct fs_command *command);
 
+/* Submits the FS_COPY or FS_SNAPSHOT_COPY @command, and replies to the COPY_FILE_RANGE. */
+void submit_copy(fuse_req_t fuse, struct fs_command *command);
+
+/* The two steps of GETXATTR and LISTXATTR (fs/fuse/read_op.h), without the paxfs.* attributes. */
+struct read_op;
+struct found;
+void xattr_read_stored(const struct read_op *op, bool is_list, struct store_reader *reader,
+                       struct found *found);
+void xattr_reply(const struct read_op *op, const struct found *found);
+
 static inline bool is_dots(const char *name)
 {
     return strcmp(name, ".") == 0 || strcmp(name, "..") == 0;

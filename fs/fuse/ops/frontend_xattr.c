@@ -168,6 +168,17 @@ static void on_listxattr(fuse_req_t fuse, fuse_ino_t ino, size_t size)
                                     .size = size});
 }
 
+void xattr_read_stored(const struct read_op *op, bool is_list, struct store_reader *reader,
+                       struct found *found)
+{
+    (is_list ? read_xattrs : read_xattr)(op, reader, found);
+}
+
+void xattr_reply(const struct read_op *op, const struct found *found)
+{
+    reply_xattr(op, found);
+}
+
 void frontend_xattr_ops(struct fuse_lowlevel_ops *ops)
 {
     ops->getxattr = on_getxattr;

@@ -15,6 +15,7 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/wait.h"
+#include "fs/fuse/browse/browse.h"
 #include "fs/fuse/tables/core_dump.h"
 #include "fs/fuse/frontend_call.h"
 #include "fs/fuse/ops/frontend_closes.h"
@@ -110,6 +111,7 @@ static int session_new(struct frontend *f)
     frontend_change_ops(&ops);
     frontend_sync_ops(&ops);
     frontend_lock_ops(&ops);
+    browse_ops(&ops);
     replay_ops(&ops);
     frontend_pseudo_ops(&f->pseudo, &ops);
     char *arguments[] = {(char *)"paxfs", NULL};
@@ -177,16 +179,22 @@ static int serve_next(struct worker *w)
     if (!init_answered)
         init_on_request(&f->kernel, &w->buffer);
     struct fuse_in_header *in = w->buffer.mem;
-    if (in->opcode != FUSE_FORGET && in->opcode != FUSE_BATCH_FORGET) { /* these keep node IDs */
+    bool is_snapshot = browse_intercept(in);
+    if (!is_snapshot && in->opcode != FUSE_FORGET &&
+        in->opcode != FUSE_BATCH_FORGET) { /* these keep node IDs */
         if (in->nodeid)
             node_ids_on_request(f, (pid_t)in->pid, in->opcode, in->nodeid);
         translate_node_ids(in);
     }
     w->asked = translate_request(&w->buffer, f->kernel.setxattr_ext);
-    replay_divert(f, in);
+    if (!is_snapshot)
+        replay_divert(f, in);
     atomic_fetch_add_explicit(&f->requests, 1, memory_order_relaxed);
-    int error =
-        stopped_refuses(f, in->opcode) ? EIO : pseudo_refuses_request(in->opcode, in->nodeid);
+    int error = stopped_refuses(f, in->opcode) ? EIO : 0;
+    if (!error && is_snapshot)
+        browse_divert(in, &w->asked);
+    else if (!error)
+        error = pseudo_refuses_request(in->opcode, in->nodeid);
     if (error)
         refuse(f, in, error);
     else

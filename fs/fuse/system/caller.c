@@ -143,6 +143,14 @@ struct caller caller_credentials(pid_t thread)
     return c;
 }
 
+bool caller_shares_uid_map(pid_t thread)
+{
+    char theirs[STATUS_SIZE_MAX], own[STATUS_SIZE_MAX];
+    read_text(thread, "uid_map", theirs);
+    read_text(getpid(), "uid_map", own);
+    return strcmp(theirs, own) == 0;
+}
+
 /* What @thread's system call is. A caller sleeps as soon as its request is on the way, and until
  * then the file says "running". */
 static void read_syscall(pid_t thread, char text[STATUS_SIZE_MAX])

@@ -57,6 +57,8 @@ struct caller {
 };
 /* The credentials of @thread, or UID_UNKNOWN and none. Free `user.groups` afterwards. */
 struct caller caller_credentials(pid_t thread);
+/* @thread has the uid map of this process, as it does in the same user namespace. */
+bool caller_shares_uid_map(pid_t thread);
 /* @thread may reach the filesystem whose st_dev has the minor @device through a mount with mapped
  * ids, where its uid is a different one. */
 bool caller_ids_may_be_mapped(pid_t thread, uint32_t device);

@@ -1,0 +1,141 @@
+#include "fs/fuse/browse/browse.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <string.h>
+
+#include <linux/fuse.h>
+
+#include "fs/fuse/browse/browse_read.h"
+#include "fs/fuse/frontend_pseudo.h"
+#include "fs/fuse/ops/frontend_ops.h"
+
+static bool is_snapshot(uint64_t node)
+{
+    return node & NODE_SNAPSHOT;
+}
+
+static void filter_forgets(struct fuse_batch_forget_in *batch)
+{
+    struct fuse_forget_one *forgets = (struct fuse_forget_one *)(batch + 1);
+    uint32_t count = 0;
+    for (uint32_t i = 0; i < batch->count; i++)
+        if (!is_snapshot(forgets[i].nodeid))
+            forgets[count++] = forgets[i];
+    batch->count = count;
+}
+
+bool browse_intercept(struct fuse_in_header *in)
+{
+    void *body = in + 1;
+    uint64_t other = 0;
+    switch (in->opcode) {
+    case FUSE_LOOKUP:
+        if (in->nodeid == PSEUDO_DIR_INO)
+            return strcmp(body, TREE_SNAPSHOT_DIR) == 0;
+        break;
+    case FUSE_BATCH_FORGET:
+        filter_forgets(body);
+        break;
+    case FUSE_STATFS: /* it describes the whole filesystem */
+        in->nodeid = is_snapshot(in->nodeid) ? FUSE_ROOT_ID : in->nodeid;
+        break;
+    case FUSE_LINK:
+        other = ((const struct fuse_link_in *)body)->oldnodeid;
+        break;
+    case FUSE_RENAME:
+    case FUSE_RENAME2:
+        other = ((const struct fuse_rename_in *)body)->newdir;
+        break;
+    case FUSE_COPY_FILE_RANGE:
+    case OPCODE_COPY_FILE_RANGE_64:
+        other = ((const struct fuse_copy_file_range_in *)body)->nodeid_out;
+        break;
+    default:
+        break;
+    }
+    return is_snapshot(in->nodeid) || is_snapshot(other);
+}
+
+/* The kernel sends no ACCESS to a mount with default_permissions, so that operation is free. */
+void browse_divert(struct fuse_in_header *in, struct asked *asked)
+{
+    asked->diverted_opcode = in->opcode;
+    in->opcode = FUSE_ACCESS;
+}
+
+/* The source's file handle is the slot of its snapshot. */
+static void copy(fuse_req_t fuse, uint64_t node, const struct fuse_copy_file_range_in *in)
+{
+    struct fs_command command = {
+        .op = FS_SNAPSHOT_COPY,
+        .ino = NODE_INO(in->nodeid_out),
+        .through = in->fh_out,
+        .offset = in->off_out,
+        .slot = in->fh_in,
+        .from_ino = NODE_INO(node),
+        .from_offset = in->off_in,
+        .size = in->len,
+    };
+    if (is_snapshot(in->nodeid_out))
+        fuse_reply_err(fuse, EROFS);
+    else if (in->flags != 0)
+        fuse_reply_err(fuse, EINVAL);
+    else
+        submit_copy(fuse, &command);
+}
+
+/* Nobody gets a write lock, so read locks conflict with nothing and need no record. */
+static int lock_error(const struct fuse_lk_in *in)
+{
+    return in->lk.type == F_WRLCK ? EROFS : 0;
+}
+
+static void serve(fuse_req_t fuse, fuse_ino_t node, int unused_mask)
+{
+    (void)unused_mask;
+    const struct worker *w = worker_self();
+    const void *body = (const struct fuse_in_header *)w->buffer.mem + 1;
+    uint32_t opcode = w->asked.diverted_opcode;
+    if (browse_read(fuse, opcode, node, body))
+        return;
+    switch (opcode) {
+    case FUSE_FORGET:
+        fuse_reply_none(fuse);
+        break;
+    case FUSE_FLUSH:
+    case FUSE_FSYNC:
+    case FUSE_FSYNCDIR:
+    case FUSE_RELEASE:
+    case FUSE_RELEASEDIR:
+        fuse_reply_err(fuse, 0);
+        break;
+    case FUSE_GETLK:
+        fuse_reply_lock(fuse, &(struct flock){.l_type = F_UNLCK});
+        break;
+    case FUSE_SETLK:
+    case FUSE_SETLKW:
+        fuse_reply_err(fuse, lock_error(body));
+        break;
+    case FUSE_COPY_FILE_RANGE:
+        copy(fuse, node, body);
+        break;
+    case OPCODE_COPY_FILE_RANGE_64: /* as for live files: the kernel then uses its fallback */
+    case FUSE_POLL:
+    case FUSE_IOCTL:
+        fuse_reply_err(fuse, ENOSYS);
+        break;
+    case FUSE_LINK:
+    case FUSE_RENAME:
+    case FUSE_RENAME2: /* after EXDEV, mv would copy the files and then fail to remove them */
+        fuse_reply_err(fuse, opcode == FUSE_LINK && !is_snapshot(node) ? EXDEV : EROFS);
+        break;
+    default:
+        fuse_reply_err(fuse, EROFS);
+    }
+}
+
+void browse_ops(struct fuse_lowlevel_ops *ops)
+{
+    ops->access = serve;
+}

@@ -1,0 +1,370 @@
+#include "fs/fuse/browse/browse_read.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include <linux/fuse.h>
+
+#include "base/assert.h"
+#include "base/clock.h"
+#include "base/level.h"
+#include "fs/fuse/browse/browse_access.h"
+#include "fs/fuse/frontend_pseudo.h"
+#include "fs/fuse/frontend_reply.h"
+#include "fs/fuse/ops/frontend_ops.h"
+#include "fs/store/read/tree_snapshot_query.h"
+
+#define LIST_NODE (NODE_SNAPSHOT | TOUCHED_SNAPSHOTS)
+/* A process inside a snapshot notices its deletion after this time at the latest. */
+#define CACHE_NS NS_PER_S
+
+static_assert(NODE_INO(TOUCHED_SNAPSHOTS) == TOUCHED_SNAPSHOTS, "the list has tag 0");
+static_assert(NODE_INO_BITS + TREE_SNAPSHOT_TAG_BITS < 63, "a tag fits into a node ID");
+
+/* What one request reads. */
+struct source {
+    const struct read_op *op;
+    struct store_reader *live, *view; /* `view` is NULL in the list */
+    struct tree_snapshot snapshot;
+    uint64_t ino;
+};
+
+/* ---- attributes ---- */
+
+/* st_ino is the node ID without NODE_SNAPSHOT, so it stays positive as a signed number. */
+static uint64_t st_ino_of(const struct tree_snapshot *t, uint64_t ino)
+{
+    return (uint64_t)t->tag << NODE_INO_BITS | ino;
+}
+
+static void qualify(const struct tree_snapshot *t, struct fs_attr *attr)
+{
+    attr->ino = st_ino_of(t, attr->ino);
+    attr->slot = tree_snapshot_slot(t);
+}
+
+/* Tags are reused after a long time. The generation then invalidates old inodes and handles. */
+static struct fuse_entry_param entry_of(const struct fs_attr *attr, struct lifetime life)
+{
+    struct fuse_entry_param entry = attr_to_entry(attr, life);
+    entry.ino |= NODE_SNAPSHOT;
+    entry.generation = (uint32_t)attr->slot;
+    return entry;
+}
+
+static struct lifetime lifetime_of(const struct fs_attr *attr)
+{
+    bool is_root = NODE_INO(attr->ino) == FS_ROOT_INO, is_list = attr->ino == TOUCHED_SNAPSHOTS;
+    return (struct lifetime){.name_ns =
+                                 is_root || is_list || browse_access_is_device(attr) ? 0 : CACHE_NS,
+                             .attributes_ns = is_list ? 0 : CACHE_NS};
+}
+
+static int get_list_attr(const struct source *s, struct fs_attr *attr)
+{
+    const struct frontend *f = fuse_req_userdata(s->op->fuse);
+    struct tree_snapshot_totals totals;
+    struct tree_snapshot newest = {.time_ns = f->pseudo.started_ns};
+    if (store_level(f->config.store) < LEVEL_SIXTH) /* an older daemon may still take over */
+        return -ENOENT;
+    int rc = store_snapshot_totals(s->live, &totals);
+    if (rc == 0 && totals.newest)
+        rc = store_snapshot_by_slot(s->live, totals.newest, &newest);
+    if (rc)
+        return rc;
+    *attr = (struct fs_attr){.ino = TOUCHED_SNAPSHOTS, .nlink = 2 + (uint32_t)totals.count};
+    attr->atime_ns = attr->mtime_ns = attr->ctime_ns = attr->btime_ns = newest.time_ns;
+    browse_access_describe(&totals, attr);
+    return 0;
+}
+
+static int get_attr(const struct source *s, struct fs_attr *attr)
+{
+    if (!s->view)
+        return get_list_attr(s, attr);
+    int rc = store_getattr(s->view, s->ino, attr);
+    qualify(&s->snapshot, attr);
+    return rc == 0 && attr->nlink == 0 ? -ESTALE : rc; /* a file handle of an orphan */
+}
+
+static int find_snapshot(const struct source *s, struct fs_attr *attr)
+{
+    struct tree_snapshot t;
+    struct tree_snapshot_view view;
+    int rc = store_snapshot_by_name(s->live, s->op->name, s->op->name_size, &t);
+    if (rc)
+        return rc;
+    rc = store_getattr(store_snapshot_view(s->live, &t, &view), FS_ROOT_INO, attr);
+    qualify(&t, attr);
+    return rc;
+}
+
+/* The kernel looks up "." and ".." only for file handles. */
+static int look_up(const struct source *s, struct fs_attr *attr)
+{
+    const struct read_op *op = s->op;
+    bool is_parent = strcmp(op->name, "..") == 0;
+    if (op->node == PSEUDO_DIR_INO || strcmp(op->name, ".") == 0)
+        return get_attr(s, attr);
+    if (!s->view)
+        return is_parent ? -ESTALE : find_snapshot(s, attr);
+    if (is_parent && s->ino == FS_ROOT_INO)
+        return get_list_attr(s, attr);
+    int rc = store_lookup(s->view, s->ino, op->name, op->name_size, attr);
+    qualify(&s->snapshot, attr);
+    return rc;
+}
+
+/* ---- listings ---- */
+
+struct listing {
+    const struct source *source;
+    char *bytes;
+    size_t size;
+};
+
+/* Returns false if the reply is full. */
+static bool add_entry(struct listing *l, const char *name, const struct fuse_entry_param *entry,
+                      uint64_t cookie)
+{
+    const struct read_op *op = l->source->op;
+    char *to = l->bytes + l->size;
+    size_t left = op->size - l->size;
+    size_t size = op->plus
+                      ? fuse_add_direntry_plus(op->fuse, to, left, name, entry, (off_t)cookie)
+                      : fuse_add_direntry(op->fuse, to, left, name, &entry->attr, (off_t)cookie);
+    l->size += size <= left ? size : 0;
+    return size <= left;
+}
+
+static int list_file(void *listing, const struct store_dirent *d)
+{
+    struct listing *l = listing;
+    const struct source *s = l->source;
+    struct fs_attr attr;
+    struct fuse_entry_param entry = {
+        .attr = {.st_ino = st_ino_of(&s->snapshot, d->ino), .st_mode = d->mode}};
+    if (s->ino == FS_ROOT_INO && strcmp(d->name, "..") == 0)
+        entry.attr.st_ino = TOUCHED_SNAPSHOTS;
+    if (s->op->plus && !is_dots(d->name) && store_getattr(s->view, d->ino, &attr) == 0 &&
+        !browse_access_is_device(&attr)) {
+        qualify(&s->snapshot, &attr);
+        entry = entry_of(&attr, lifetime_of(&attr));
+    }
+    return !add_entry(l, d->name, &entry, d->cookie);
+}
+
+/* The cookie of a snapshot is its slot. */
+static int list_snapshots(struct listing *l)
+{
+    struct tree_snapshot t = {.watermark.slot = l->source->op->offset};
+    int rc;
+    while ((rc = store_snapshot_after(l->source->live, tree_snapshot_slot(&t), &t)) == 0) {
+        const struct fuse_entry_param entry = {
+            .attr = {.st_ino = st_ino_of(&t, FS_ROOT_INO), .st_mode = S_IFDIR}};
+        if (!add_entry(l, t.name, &entry, tree_snapshot_slot(&t)))
+            break;
+    }
+    return rc == -ENOENT ? 0 : rc;
+}
+
+static int list(const struct source *s, struct found *found)
+{
+    struct listing l = {.source = s, .bytes = malloc(s->op->size)};
+    if (!l.bytes)
+        return -ENOMEM;
+    int rc =
+        s->view ? store_readdir(s->view, s->ino, s->op->offset, list_file, &l) : list_snapshots(&l);
+    found->u.view.bytes = found->memory = l.bytes;
+    found->u.view.size = l.size;
+    return rc;
+}
+
+/* ---- contents ---- */
+
+static int open_node(const struct source *s, struct fs_attr *attr)
+{
+    int rc = get_attr(s, attr);
+    if (rc == 0 && (s->op->open_flags & O_ACCMODE) != O_RDONLY)
+        return -EROFS;
+    if (rc == 0 && s->view && (s->op->open_flags & OPEN_TO_EXECUTE))
+        return browse_access_check_exec(s->view,
+                                        &(struct fs_attr){.ino = s->ino, .mode = attr->mode});
+    return rc;
+}
+
+static int read_xattrs(const struct source *s, struct found *found)
+{
+    struct read_op op = *s->op;
+    op.ino = s->ino;
+    found->u.view.size = 0;
+    found->u.view.bytes = NULL;
+    if (!s->view)
+        return op.opcode == FUSE_GETXATTR ? -ENODATA : 0;
+    xattr_read_stored(&op, op.opcode == FUSE_LISTXATTR, s->view, found);
+    return found->error;
+}
+
+/* Returns a negative errno on failure. */
+static int64_t read_source(const struct source *s, struct found *found)
+{
+    const struct read_op *op = s->op;
+    switch (op->opcode) {
+    case FUSE_LOOKUP:
+        return look_up(s, &found->u.attr);
+    case FUSE_GETATTR:
+        return get_attr(s, &found->u.attr);
+    case FUSE_OPEN:
+        return open_node(s, &found->u.attr);
+    case FUSE_READDIR:
+        return list(s, found);
+    case FUSE_GETXATTR:
+    case FUSE_LISTXATTR:
+        return read_xattrs(s, found);
+    default:
+        break;
+    }
+    if (!s->view)
+        return -EINVAL;
+    if (op->opcode == FUSE_READLINK)
+        return store_readlink(s->view, s->ino, (const char **)&found->u.view.bytes,
+                              &found->u.view.size);
+    if (op->opcode == FUSE_LSEEK)
+        return found->u.offset = store_seek(s->view, s->ino, op->offset, op->whence);
+    found->u.data.count = STORE_IOV_MAX;
+    return store_read(s->view, s->ino, op->offset, op->size, found->u.data.pieces,
+                      &found->u.data.count, NULL);
+}
+
+/* ---- requests ---- */
+
+/* An open descriptor keeps working, and the kernel reads attributes and ACLs on its own behalf. */
+static bool needs_permission(const struct read_op *op)
+{
+    return op->opcode == FUSE_LOOKUP || op->opcode == FUSE_OPEN || op->opcode == FUSE_READLINK ||
+           (op->opcode == FUSE_GETXATTR && strncmp(op->name, "user.", strlen("user.")) == 0);
+}
+
+/* A file handle is the slot of its snapshot, which detects a reused tag. */
+static int enter_snapshot(struct source *s, struct tree_snapshot_view *view)
+{
+    const struct read_op *op = s->op;
+    struct tree_snapshot_totals totals;
+    uint32_t tag = (uint32_t)((op->node & ~NODE_SNAPSHOT) >> NODE_INO_BITS);
+    int rc = store_snapshot_by_tag(s->live, tag, &s->snapshot);
+    if (rc == -ENOENT || (rc == 0 && op->handle && op->handle != tree_snapshot_slot(&s->snapshot)))
+        return -ESTALE;
+    if (rc)
+        return rc;
+    s->view = store_snapshot_view(s->live, &s->snapshot, view);
+    if (!needs_permission(op))
+        return 0;
+    rc = store_snapshot_totals(s->live, &totals);
+    return rc == 0 && !browse_access_permits(op->fuse, &totals) ? -EACCES : rc;
+}
+
+static bool is_list(uint64_t node)
+{
+    return node == LIST_NODE || node == PSEUDO_DIR_INO;
+}
+
+static void look(const struct read_op *op, struct store_reader *reader, struct found *found)
+{
+    struct source s = {.op = op, .live = reader, .ino = NODE_INO(op->node)};
+    struct tree_snapshot_view view;
+    found->set.inos[0] = TOUCHED_SNAPSHOTS;
+    int64_t rc = is_list(op->node) ? 0 : enter_snapshot(&s, &view);
+    found->needs_index = op->takes_own && (rc == -ESTALE || rc == -EACCES);
+    if (rc == 0)
+        rc = read_source(&s, found);
+    if (rc == 0 && op->opcode == FUSE_LOOKUP && browse_access_is_device(&found->u.attr) &&
+        !browse_access_is_root(op->fuse))
+        rc = -EACCES;
+    found->error = rc < 0 ? (int)rc : 0;
+}
+
+static void reply(const struct read_op *op, const struct found *found)
+{
+    const struct fs_attr *attr = &found->u.attr;
+    struct fuse_entry_param entry;
+    switch (op->opcode) {
+    case FUSE_LOOKUP:
+        entry = entry_of(attr, lifetime_of(attr));
+        fuse_reply_entry(op->fuse, &entry);
+        break;
+    case FUSE_GETATTR:
+        reply_attr(op->fuse, attr, lifetime_of(attr).attributes_ns, op->is_statx);
+        break;
+    case FUSE_OPEN:
+        fuse_reply_open(op->fuse, &(struct fuse_file_info){.fh = attr->slot, .keep_cache = true});
+        break;
+    case FUSE_GETXATTR:
+    case FUSE_LISTXATTR:
+        xattr_reply(op, found);
+        break;
+    case FUSE_LSEEK:
+        fuse_reply_lseek(op->fuse, found->u.offset);
+        break;
+    case FUSE_READ:
+        fuse_reply_iov(op->fuse, found->u.data.pieces, found->u.data.count);
+        break;
+    default:
+        fuse_reply_buf(op->fuse, found->u.view.bytes, found->u.view.size);
+    }
+}
+
+static void take_range(struct read_op *op, const struct fuse_read_in *in)
+{
+    op->handle = in->fh;
+    op->offset = in->offset;
+    op->size = in->size < WRITE_SIZE_MAX ? in->size : WRITE_SIZE_MAX;
+}
+
+bool browse_read(fuse_req_t fuse, uint32_t opcode, uint64_t node, const void *body)
+{
+    struct read_op op = {look, reply, fuse, .what = "snapshot", .node = node, .opcode = opcode};
+    const struct fuse_lseek_in *seek = body;
+    const struct fuse_getxattr_in *xattr = body;
+    switch (opcode) {
+    case FUSE_LOOKUP:
+        op.name = body;
+        break;
+    case FUSE_GETATTR:
+        op.is_statx = worker_self()->asked.statx;
+        break;
+    case FUSE_OPEN:
+    case FUSE_OPENDIR:
+        op.opcode = FUSE_OPEN;
+        op.open_flags = (int)((const struct fuse_open_in *)body)->flags;
+        break;
+    case FUSE_READDIR:
+    case FUSE_READDIRPLUS:
+        op.opcode = FUSE_READDIR;
+        op.plus = opcode == FUSE_READDIRPLUS;
+        take_range(&op, body);
+        break;
+    case FUSE_READ:
+        take_range(&op, body);
+        break;
+    case FUSE_LSEEK:
+        op.handle = seek->fh;
+        op.offset = seek->offset;
+        op.whence = (int)seek->whence;
+        break;
+    case FUSE_GETXATTR:
+    case FUSE_LISTXATTR:
+        op.name = opcode == FUSE_GETXATTR ? (const char *)(xattr + 1) : NULL;
+        op.size = xattr->size;
+        break;
+    case FUSE_READLINK:
+        break;
+    default:
+        return false;
+    }
+    op.name_size = op.name ? strlen(op.name) : 0;
+    op.takes_own = !is_list(node) && op.opcode != FUSE_OPEN;
+    read_op_serve(&op);
+    return true;
+}

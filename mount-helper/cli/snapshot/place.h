@@ -1,0 +1,25 @@
+/* mount-helper/cli/snapshot/place.h: resolves the paths of `paxfs snapshot restore`.
+ *
+ * Root restores files in directories that other users can change at any time. Each directory is
+ * therefore opened once, and below the mount point no symbolic link is followed.
+ *
+ * Functions return 0 or a descriptor, or -1 after they have printed the error. */
+#ifndef MOUNT_HELPER_SNAPSHOT_PLACE_H
+#define MOUNT_HELPER_SNAPSHOT_PLACE_H
+
+#include <limits.h>
+#include <stddef.h>
+
+/* A file that need not exist. */
+struct place {
+    char path[PATH_MAX]; /* absolute, without "." and ".." */
+    size_t mount_size;   /* the length of the paxfs mount point at its start; 0: there is none */
+};
+
+int place_find(const char *path, struct place *p);
+/* The last component; "" for the root directory of the mount. */
+const char *place_name(const struct place *p);
+/* Opens the directory that contains the file, in the live tree or in @snapshot, with O_PATH. */
+int place_open_parent(const struct place *p, const char *snapshot);
+
+#endif

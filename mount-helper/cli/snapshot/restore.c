@@ -1,0 +1,177 @@
+/* mount-helper/cli/snapshot/restore.c: `paxfs snapshot restore`. It reads the snapshot through the
+ * mount, builds a copy beside the target, and then renames it. It never deletes an existing file.
+ */
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "base/arguments.h"
+#include "base/exit_codes.h"
+#include "fs/tree_snapshot.h"
+#include "mount-helper/cli/common/print.h"
+#include "mount-helper/cli/common/usage.h"
+#include "mount-helper/cli/snapshot/place.h"
+#include "mount-helper/cli/snapshot/snapshot.h"
+#include "mount-helper/cli/snapshot/staging.h"
+#include "mount-helper/cli/snapshot/usage.h"
+#include "mount-helper/complain.h"
+
+enum { SUFFIX_SIZE = 48, ATTEMPTS_MAX = 100 };
+
+struct restore {
+    const char *snapshot;
+    struct place source, target;
+    bool may_replace;
+    char kept[NAME_MAX + 1]; /* the new name of the previous target; "": there was none */
+};
+
+static int move(int from, const char *from_name, int to, const char *to_name, unsigned flags)
+{
+    return renameat2(from, from_name, to, to_name, flags) < 0 ? -errno : 0;
+}
+
+/* Gives the copy the name under which the previous target will be kept. */
+static int move_beside(struct restore *r, const struct staging *s)
+{
+    char suffix[SUFFIX_SIZE];
+    struct tm utc;
+    int rc = -EEXIST;
+    size_t size = strftime(suffix, sizeof suffix, ".before-restore-%Y%m%dT%H%M%SZ",
+                           gmtime_r(&(time_t){time(NULL)}, &utc));
+    for (int attempt = 1; rc == -EEXIST && attempt <= ATTEMPTS_MAX; attempt++) {
+        if (attempt > 1)
+            snprintf(suffix + size, sizeof suffix - size, "-%d", attempt);
+        snprintf(r->kept, sizeof r->kept, "%.*s%s", NAME_MAX - SUFFIX_SIZE, place_name(&r->target),
+                 suffix);
+        rc = move(s->fd, s->name, s->parent, r->kept, RENAME_NOREPLACE);
+    }
+    return rc;
+}
+
+/* The exchange is the last step, so the previous target is never in the staging directory. If it
+ * fails, the copy stays: other users could already have replaced or changed it. */
+static int install(struct restore *r, const struct staging *s)
+{
+    const char *name = place_name(&r->target);
+    int rc = move(s->fd, s->name, s->parent, name, RENAME_NOREPLACE);
+    bool exists = rc == -EEXIST && r->may_replace;
+    if (exists)
+        rc = move_beside(r, s);
+    if (rc < 0) {
+        complain("cannot rename the copy to %s: %s; nothing was restored", r->target.path,
+                 strerror(-rc));
+        return -1;
+    }
+    rc = exists ? move(s->parent, r->kept, s->parent, name, RENAME_EXCHANGE) : 0;
+    if (rc < 0)
+        complain("cannot replace %s: %s; the restored copy is beside it, as %s", r->target.path,
+                 strerror(-rc), r->kept);
+    else if (staging_sync(s) < 0)
+        complain("cannot sync %s: %s; check that it was restored", r->target.path, strerror(errno));
+    else
+        return 0;
+    return -1;
+}
+
+static int check_ends(const struct restore *r, int from, const char *name, int to)
+{
+    struct stat st;
+    struct statx target;
+    if (fstatat(from, name, &st, AT_SYMLINK_NOFOLLOW) < 0) {
+        if (errno == ENOENT)
+            complain("%s does not exist in snapshot '%s'", r->source.path, r->snapshot);
+        else
+            complain("cannot read %s in the snapshot: %s", r->source.path, strerror(errno));
+        return -1;
+    }
+    if (statx(to, place_name(&r->target), AT_SYMLINK_NOFOLLOW, 0, &target) < 0)
+        return 0;
+    if (!r->may_replace)
+        complain("%s already exists; --to needs a new name", r->target.path);
+    else if (target.stx_attributes & STATX_ATTR_MOUNT_ROOT)
+        complain("%s is a mount point; unmount it, or use --to", r->target.path);
+    else
+        return 0;
+    return -1;
+}
+
+static int restore(struct restore *r)
+{
+    struct staging staging;
+    const char *name = place_name(&r->source)[0] ? place_name(&r->source) : ".";
+    int from = place_open_parent(&r->source, r->snapshot);
+    int to = from < 0 ? -1 : place_open_parent(&r->target, NULL);
+    int rc = to < 0 ? -1 : check_ends(r, from, name, to);
+    if (rc == 0)
+        rc = staging_create(&staging, to);
+    if (rc == 0) {
+        rc = staging_copy(&staging, from, name);
+        if (rc == 0)
+            rc = install(r, &staging);
+        staging_remove(&staging);
+    }
+    if (from >= 0)
+        close(from);
+    if (to >= 0)
+        close(to);
+    return rc;
+}
+
+static int find_places(struct restore *r, const char *path, const char *to)
+{
+    if (place_find(path, &r->source) < 0 || place_find(to ? to : path, &r->target) < 0)
+        return -1;
+    if (!tree_snapshot_is_name(r->snapshot, strlen(r->snapshot)))
+        complain("snapshot '%s' does not exist; see paxfs snapshot list", r->snapshot);
+    else if (!r->source.mount_size)
+        complain("%s is not below a paxfs mount point; give the file's path in the mount", path);
+    else if (!place_name(&r->target)[0])
+        complain("%s is a mount point; restore its entries, or use --to with a new name",
+                 to ? to : path);
+    else
+        return 0;
+    return -1;
+}
+
+static int print_result(const struct restore *r, bool as_json)
+{
+    char kept[PATH_MAX + NAME_MAX + 1];
+    snprintf(kept, sizeof kept, "%.*s%s", (int)(place_name(&r->target) - r->target.path),
+             r->target.path, r->kept);
+    if (!as_json) {
+        printf("restored %s from snapshot %s\n", r->target.path, r->snapshot);
+        if (r->kept[0])
+            printf("the previous version is now %s\n", kept);
+        return 0;
+    }
+    struct buffer b = {0};
+    pack_map(&b, 3);
+    pack_key_text(&b, "name", r->snapshot);
+    pack_key_text(&b, "path", r->target.path);
+    pack_text(&b, "previous_path");
+    if (r->kept[0])
+        pack_text(&b, kept);
+    else
+        pack_nil(&b);
+    return print_packed(stdout, &b, print_json);
+}
+
+int snapshot_restore(int argc, char **argv)
+{
+    const char *to = NULL;
+    bool as_json = false;
+    const struct argument options[] = {
+        {"to", .text = &to}, {"json", .flag = &as_json}, {"help", 'h', .print = snapshot_usage}};
+    arguments_read(argc, argv, options, EXIT_FAILED);
+    if (argc - optind != 2)
+        usage_refuse(snapshot_usage, EXIT_FAILED);
+    struct restore r = {.snapshot = argv[optind], .may_replace = !to};
+    if (find_places(&r, argv[optind + 1], to) < 0 || restore(&r) < 0 ||
+        print_result(&r, as_json) < 0)
+        return EXIT_FAILED;
+    return EXIT_FINE;
+}

@@ -1,0 +1,135 @@
+#include "mount-helper/cli/snapshot/staging.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/random.h>
+#include <sys/stat.h>
+#include <sys/wait.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+
+#include "fs/store/acl.h"
+#include "mount-helper/complain.h"
+
+static sigset_t awaited_signals(void)
+{
+    const int stops[] = {SIGINT, SIGTERM, SIGHUP, SIGQUIT};
+    sigset_t set;
+    sigemptyset(&set);
+    sigaddset(&set, SIGCHLD);
+    for (size_t i = 0; i < sizeof stops / sizeof *stops; i++) {
+        struct sigaction action;
+        if (sigaction(stops[i], NULL, &action) == 0 && action.sa_handler != SIG_IGN) /* nohup */
+            sigaddset(&set, stops[i]);
+    }
+    return set;
+}
+
+/* Runs a program in the directory @cwd; it inherits the descriptor @kept. Returns 0; -EINTR if
+ * @may_stop and a signal came; or another -errno. The program prints its own errors. */
+static int run(const char *const argv[], int cwd, int kept, bool may_stop)
+{
+    const sigset_t signals = awaited_signals();
+    pid_t child = fork();
+    if (child == 0) {
+        if (prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && fchdir(cwd) == 0 &&
+            fcntl(kept, F_SETFD, 0) == 0)
+            execvp(argv[0], (char *const *)argv);
+        complain("cannot run %s: %s", argv[0], strerror(errno));
+        _exit(1);
+    }
+    if (child < 0)
+        return -errno;
+    bool is_stopped = false;
+    int status = 1;
+    while (waitpid(child, &status, WNOHANG) == 0) {
+        int number = sigwaitinfo(&signals, NULL);
+        if (may_stop && number > 0 && number != SIGCHLD) {
+            kill(child, SIGKILL);
+            is_stopped = true;
+        }
+    }
+    return is_stopped ? -EINTR : status == 0 ? 0 : -EIO;
+}
+
+/* Whoever can write to the parent can replace the directory before it is opened. Any private
+ * directory will do, because only the entry with the random name is created and removed. */
+static int open_private(struct staging *s)
+{
+    struct stat st;
+    s->fd = openat(s->parent, s->name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    if (s->fd < 0)
+        return -errno;
+    if (fstat(s->fd, &st) == 0 && st.st_uid == geteuid() && !(st.st_mode & (S_IRWXG | S_IRWXO)))
+        return 0;
+    close(s->fd);
+    return -EPERM;
+}
+
+int staging_create(struct staging *s, int parent)
+{
+    const sigset_t signals = awaited_signals();
+    uint64_t number = 0;
+    (void)signal(SIGCHLD, SIG_DFL);
+    sigprocmask(SIG_BLOCK, &signals, NULL);
+    int rc = getrandom(&number, sizeof number, 0) < 0 ? -errno : 0;
+    s->parent = parent;
+    snprintf(s->name, sizeof s->name, ".paxfs-restore-%016" PRIx64, number);
+    if (rc == 0)
+        rc = mkdirat(parent, s->name, 0700) < 0 ? -errno : open_private(s);
+    if (rc < 0) {
+        (void)unlinkat(parent, s->name, AT_REMOVEDIR);
+        complain("cannot create a private directory beside the target: %s", strerror(-rc));
+        return -1;
+    }
+    /* The copy must inherit neither a default ACL nor the setgid bit. */
+    (void)fremovexattr(s->fd, ACL_DEFAULT_NAME);
+    (void)fchmod(s->fd, 0700);
+    return 0;
+}
+
+/* Older kernels do not pass syncfs() to paxfs, where any fsync() has the same effect. */
+int staging_sync(const struct staging *s)
+{
+    return syncfs(s->fd) < 0 ? -1 : fsync(s->fd);
+}
+
+/* With --archive alone, cp ignores a failure to copy extended attributes. */
+int staging_copy(struct staging *s, int from, const char *name)
+{
+    char to[80];
+    snprintf(to, sizeof to, "/proc/self/fd/%d/%s", s->fd, s->name);
+    const char *const cp[] = {
+        "cp", "--archive", "--preserve=xattr", "--no-target-directory", "--", name, to, NULL};
+    int rc = run(cp, from, s->fd, true);
+    if (rc == 0 && staging_sync(s) < 0)
+        rc = -errno;
+    if (rc == -EINTR)
+        complain("interrupted; nothing was restored");
+    else if (rc < 0)
+        complain("cannot copy the files from the snapshot%s%s; nothing was restored",
+                 rc == -EIO ? "" : ": ", rc == -EIO ? "" : strerror(-rc));
+    return rc < 0 ? -1 : 0;
+}
+
+void staging_remove(struct staging *s)
+{
+    const char *const chmod[] = {"chmod", "-fR", "u+rwX", s->name, NULL};
+    const char *const rm[] = {"rm", "-rf", "--one-file-system", s->name, NULL};
+    struct stat st;
+    if (fstatat(s->fd, s->name, &st, AT_SYMLINK_NOFOLLOW) == 0) {
+        if (S_ISDIR(st.st_mode) && geteuid() != 0)
+            (void)run(chmod, s->fd, s->fd, false);
+        (void)run(rm, s->fd, s->fd, false);
+    }
+    if (unlinkat(s->parent, s->name, AT_REMOVEDIR) < 0)
+        complain("cannot remove the temporary directory %s beside the target: %s; delete it later",
+                 s->name, strerror(errno));
+    close(s->fd);
+}
