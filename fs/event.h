@@ -38,7 +38,6 @@ enum fs_event_kind {
     FS_EVENT_EXCHANGE = 5, /* as a rename, but `other_ino` moved to `name` */
     FS_EVENT_MODIFY = 6,   /* the data or size of `ino` changed */
     FS_EVENT_ATTRIB = 7,   /* the mode, owner, times, ACL or an extended attribute changed */
-    FS_EVENT_CLOSE = 8,    /* `ino` was closed after writing */
 };
 
 /* A directory entry. */

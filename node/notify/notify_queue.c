@@ -104,8 +104,6 @@ void notify_queue_add(struct notify_queue *q, const struct fs_event *e,
     case FS_EVENT_ATTRIB:
         add_change(q, e, watch_reader_names(reader, e->ino), REPLAY_ATTRIB);
         return;
-    case FS_EVENT_CLOSE:
-        return;
     }
 }
 

@@ -114,7 +114,7 @@ static const char *kind_name(enum fs_event_kind kind)
         [FS_EVENT_CREATE] = "create",     [FS_EVENT_LINK] = "link",
         [FS_EVENT_DELETE] = "delete",     [FS_EVENT_RENAME] = "rename",
         [FS_EVENT_EXCHANGE] = "exchange", [FS_EVENT_MODIFY] = "modify",
-        [FS_EVENT_ATTRIB] = "attrib",     [FS_EVENT_CLOSE] = "close",
+        [FS_EVENT_ATTRIB] = "attrib",
     };
     return names[kind];
 }
