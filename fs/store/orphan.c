@@ -149,11 +149,34 @@ static int remove_chunks(struct store *s, uint64_t data, uint64_t slot, uint64_t
     return chunk_remove(s, data, &all, removal, blocks);
 }
 
+/* Finds a slot such that the orphan @inode has no name in the snapshots from that slot on. Its last
+ * change is not enough: a program may go on writing to a deleted file. */
+static int find_unnamed_since(struct store *s, const struct inode *inode, uint64_t *slot)
+{
+    *slot = inode->slot;
+    if (s->snapshots->totals.newest == 0)
+        return 0;
+    struct tree_snapshot t;
+    const struct past past = {.live = s, .watermark = &t.watermark};
+    struct store view;
+    past_open(&view, &past);
+    for (;; *slot = tree_snapshot_slot(&t)) {
+        struct inode old;
+        int rc = tree_snapshot_before(s, s->txn, *slot, &t);
+        if (rc == 0)
+            rc = inode_read(&view, s->txn, inode->attr.ino, &old);
+        if (rc || old.attr.nlink > 0)
+            return rc == -ENOENT ? 0 : rc;
+    }
+}
+
 int orphan_shed_data(struct store *s, struct inode *inode, uint64_t new_id)
 {
-    uint64_t numbers[] = {inode->attr.blocks, inode->attr.nlink ? s->meta.applied : inode->slot};
+    uint64_t numbers[] = {inode->attr.blocks, s->meta.applied};
     uint32_t count = s->snapshots->totals.newest ? 2 : 1;
-    int rc = garbage_put(s, GARBAGE, inode->data, numbers, count, true);
+    int rc = inode->attr.nlink ? 0 : find_unnamed_since(s, inode, &numbers[1]);
+    if (rc == 0)
+        rc = garbage_put(s, GARBAGE, inode->data, numbers, count, true);
     if (rc)
         return rc;
     inode->data = new_id;
@@ -172,8 +195,11 @@ static uint64_t cost_of(const struct inode *inode)
 static int free_some(struct store *s, struct inode *inode, bool *is_done)
 {
     int rc = orphan_is_large(inode) ? orphan_shed_data(s, inode, s->meta.next_ino++) : 0;
+    uint64_t slot = 0;
     if (rc == 0 && inode->attr.blocks)
-        rc = remove_chunks(s, inode->data, inode->slot, &inode->attr.blocks);
+        rc = find_unnamed_since(s, inode, &slot);
+    if (rc == 0 && inode->attr.blocks)
+        rc = remove_chunks(s, inode->data, slot, &inode->attr.blocks);
     if (rc == 0 && inode->xattr_count)
         rc = xattr_remove_some(s, inode);
     if (rc)

@@ -161,7 +161,7 @@ static void check_no_later_inodes(struct store_reader *r, const struct tree_snap
               "snapshot %" PRIu64 " is wrong about inode %" PRIu64, e->slot, inodes[i]);
 }
 
-/* The data of a file without a name is kept only if the file was changed in that state. */
+/* Of a file without a name, a snapshot keeps only chunks that commands have changed. */
 static void check_no_dead_data(struct store_reader *r, const struct expected_snapshot *e)
 {
     struct version_entry entry = {.slot = e->slot};
@@ -377,7 +377,8 @@ static struct fs_outcome run_checked(uint64_t node, const struct fs_command *c)
         check_copy(c, &o, size);
     if (is_snapshot_op)
         model_apply(c, o.error);
-    if (!o.error && inode.data && inode.attr.nlink == 0) {
+    bool changes_chunks = c->op != FS_SETXATTR && c->op != FS_REMOVEXATTR && c->op != FS_SET_ACL;
+    if (!o.error && changes_chunks && inode.data && inode.attr.nlink == 0) {
         model.changed_orphans[model.changed_orphan_count] = inode.data;
         model.changed_orphan_count +=
             !contains(model.changed_orphans, model.changed_orphan_count, inode.data);

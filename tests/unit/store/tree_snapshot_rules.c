@@ -184,6 +184,29 @@ Test(tree_snapshot_rules, a_large_orphan_is_kept_only_for_the_snapshots_that_nam
     expect_intact(unnamed);
 }
 
+/* A deleted log file that its program still appends to. */
+Test(tree_snapshot_rules, an_orphan_that_grows_is_not_kept_for_snapshots_without_its_name)
+{
+    for (int large = 0; large < 2; large++) {
+        for (int i = 0; i < 4 * large; i++)
+            made(op_write(&f, file, 0, data, sizeof data, FS_WRITE_APPEND));
+        struct copy named = take_snapshot("named");
+        cr_assert_eq(op_unlink(&f, dir, "file").error, 0);
+        for (char name[] = "a"; name[0] < 'c'; name[0]++) {
+            run(FS_SNAPSHOT, name);
+            made(op_write(&f, file, 0, data, CHUNK_SIZE, FS_WRITE_APPEND));
+        }
+        cr_assert_eq(op_forget(&f, file).error, 0);
+        reap_all();
+        expect_intact(named);
+        run(FS_SNAPSHOT_DELETE, "named");
+        reap_all();
+        cr_expect_eq(saved_chunks(), 0);
+        teardown();
+        setup();
+    }
+}
+
 static uint64_t verified_digest(bool is_one_batch)
 {
     if (is_one_batch)
