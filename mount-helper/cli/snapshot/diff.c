@@ -16,8 +16,6 @@
 #include "mount-helper/cli/snapshot/usage.h"
 #include "mount-helper/complain.h"
 
-int snapshot_diff(int argc, char **argv);
-
 enum { PIECE_SIZE = 256 << 10 };
 
 static const char *const kinds[TREE_DIFF_KINDS] = {[TREE_REMOVED] = "removed",

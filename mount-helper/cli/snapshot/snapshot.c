@@ -17,7 +17,7 @@ int command_snapshot(int argc, char **argv)
     } subcommands[] = {
         {"create", snapshot_create}, {"list", snapshot_list},         {"ls", snapshot_list},
         {"delete", snapshot_delete}, {"schedule", snapshot_schedule}, {"keep", snapshot_keep},
-        {"access", snapshot_access}, {"restore", snapshot_restore},
+        {"access", snapshot_access}, {"diff", snapshot_diff},         {"restore", snapshot_restore},
     };
     if (argc < 2)
         usage_refuse(snapshot_usage, EXIT_FAILED);

@@ -8,6 +8,7 @@ int snapshot_keep(int argc, char **argv);     /* create.c */
 int snapshot_list(int argc, char **argv);     /* list.c */
 int snapshot_delete(int argc, char **argv);   /* delete.c */
 int snapshot_restore(int argc, char **argv);  /* restore.c */
+int snapshot_diff(int argc, char **argv);     /* diff.c */
 int snapshot_schedule(int argc, char **argv); /* settings.c */
 int snapshot_access(int argc, char **argv);   /* settings.c */
 

@@ -13,6 +13,7 @@ const char snapshot_usage[] =
     "       paxfs snapshot delete NAME... [--dry-run]  delete them, or show what that would free\n"
     "       paxfs snapshot restore NAME PATH [--to NEW]\n"
     "                                                  copy PATH back; keep what it replaces\n"
+    "       paxfs snapshot diff NAME [LATER]           list the changes until LATER, or until now\n"
     "       paxfs snapshot schedule [RULE=COUNT...]    show or change the schedule\n"
     "       paxfs snapshot keep NAME                   exempt a snapshot from the schedule\n"
     "       paxfs snapshot access [root|group GROUP|all]\n"
