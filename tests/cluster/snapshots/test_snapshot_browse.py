@@ -1,4 +1,5 @@
 """MNT/.paxfs/snapshots: what programs can do there, and what they cannot."""
+import ctypes
 import errno
 import fcntl
 import glob
@@ -62,8 +63,34 @@ def ordinary_tools_read_a_deleted_tree_in_a_snapshot(c):
     run("rsync", "-aHAXS", top + "/", c.mnt(2, "tools-rsync"))
     check_same(expected, c.mnt(2, "tools-rsync"))
     run("diff", "-r", top + "/sub", c.mnt(2, "tools-rsync/sub"))
-    run("tar", "cf", c.mnt(2, "tools.tar"), ".", cwd=top)
-    run("tar", "df", c.mnt(2, "tools.tar"), cwd=top)
+    run("tar", "cSf", c.node(2) + "/tools.tar", ".", cwd=top)
+    run("tar", "df", c.node(2) + "/tools.tar", cwd=top)
+
+
+@test(shared=True)
+def a_file_handle_names_the_file_in_its_snapshot(c):
+    libc, handle = ctypes.CDLL(None, use_errno=True), ctypes.create_string_buffer(136)
+    ctypes.c_uint.from_buffer(handle).value = 128
+    write(c.mnt(1, "handle"), b"old")
+    snapshot(c, 1, "create", "handle")
+    write(c.mnt(1, "handle"), b"new")
+    path = inside(c, 1, "handle/handle").encode()
+    check(libc.name_to_handle_at(-1, path, handle, ctypes.byref(ctypes.c_int()), 0) == 0, "no handle")
+
+    def read_by_handle(k, flags=os.O_RDONLY):
+        mount = os.open(c.mnt(k), os.O_RDONLY)
+        fd = libc.open_by_handle_at(mount, handle, flags)
+        os.close(mount)
+        if fd < 0:
+            raise OSError(ctypes.get_errno(), "open_by_handle_at")
+        return read(fd)
+
+    check(read_by_handle(1) == read_by_handle(2) == b"old", "the handle names another file")
+    check_error(errno.EROFS, read_by_handle, 2, os.O_RDWR)
+    snapshot(c, 1, "delete", "handle")
+    snapshot(c, 1, "create", "handle")
+    for k in 1, 3:
+        check_error(errno.ESTALE, read_by_handle, k)
 
 
 @test(shared=True)
