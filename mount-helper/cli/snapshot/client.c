@@ -71,7 +71,9 @@ static int fail(int error, bool is_change)
                  "upgrade finish",
                  LEVEL_SIXTH);
     else if (error == ETIMEDOUT)
-        complain("snapshot: no quorum responded within 10 s%s; see paxfs status", doubt);
+        complain("snapshot: timed out after 10 s%s; this host has no quorum or is catching up, see "
+                 "paxfs status",
+                 doubt);
     else if (error == ESHUTDOWN)
         complain("snapshot: this host is starting or stopping%s; run the command on another host",
                  doubt);

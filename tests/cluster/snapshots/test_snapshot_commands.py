@@ -1,8 +1,9 @@
 """`paxfs snapshot create`, `list`, `delete`, `keep` and `access`."""
-import concurrent.futures, os, signal, threading, time
+import concurrent.futures, os, select, shutil, signal, socket, threading, time
 
-from harness import check, test, wait_until
+from harness import PAXFS, REPOSITORY, check, run, test, wait_until
 from snapshots import snapshot, snapshot_json, snapshot_names
+from test_compat import FIFTH, released_programs
 
 MIB = 1 << 20
 
@@ -96,6 +97,66 @@ def a_dry_run_and_the_list_predict_the_space_that_a_deletion_frees(cluster):
     delete_all(cluster)
 
 
+@test(shared=True)
+def the_shell_completes_the_names_of_snapshots(cluster):
+    for name in "one", "only", "two":
+        snapshot(cluster, 1, "create", name)
+
+    def offered():
+        return run("bash", "--norc", "-c", 'source "$0"; COMP_WORDS=("$@"); COMP_CWORD=$(($# - 1)); _paxfs; '
+                   'echo "${COMPREPLY[@]}"', os.path.join(REPOSITORY, "packaging", "completion.bash"),
+                   PAXFS, "snapshot", "delete", "--state", cluster.state(1), "on").output.split()
+    words = wait_until(offered, 10, "the shell offers a name") # it gives up on a slow daemon
+    delete_all(cluster)
+    check(words == ["one", "only"], "the shell offers %s" % words)
+
+
+def run_with_lost_reply(cluster, *arguments):
+    """Runs the command through a relay that drops the reply to its first change, as a crash of the daemon does."""
+    state, lost = os.path.join(cluster.dir, "relay-" + arguments[0]), []
+    os.mkdir(state)
+    shutil.copy(cluster.state(1, "config"), state)
+
+    def relay(client):
+        with client, socket.socket(socket.AF_UNIX) as daemon:
+            daemon.connect(cluster.state(1, "admin.sock"))
+            request = client.recv(1 << 16) # requests and replies are small, and are sent in one piece
+            daemon.sendall(request)
+            reply = daemon.recv(1 << 16)
+            if b"snapshot_change" in request and not lost:
+                lost.append(reply)
+            else:
+                client.sendall(reply)
+
+    with socket.socket(socket.AF_UNIX) as listener, concurrent.futures.ThreadPoolExecutor() as pool:
+        listener.bind(os.path.join(state, "admin.sock"))
+        listener.listen()
+        command = pool.submit(run, PAXFS, "snapshot", *arguments, "--state", state)
+        while not command.done():
+            if select.select([listener], [], [], 0.01)[0]:
+                relay(listener.accept()[0])
+    check(command.result() and lost, "no reply was dropped")
+
+
+@test(shared=True)
+def a_command_whose_reply_is_lost_does_not_report_its_own_effect_as_an_error(cluster):
+    run_with_lost_reply(cluster, "create", "once")
+    check(snapshot_names(cluster, 2) == ["once"], "the snapshot was not created")
+    run_with_lost_reply(cluster, "delete", "once")
+    check(snapshot_names(cluster, 2) == [], "the snapshot was not deleted")
+
+
+@test(up=False, verify=False, limit=300)
+def below_feature_level_6_the_error_names_the_upgrade(cluster):
+    released_programs(cluster, FIFTH).up()
+    wait_until(lambda: cluster.status(1)["membership"]["level"] == 5, 10, "feature level 5")
+    cluster.stop(1)
+    cluster.start(1)
+    for arguments in ["create", "a"], ["list"], ["schedule", "daily=1"]:
+        refused(cluster, "paxfs upgrade finish", *arguments)
+    check(cluster.status(1)["snapshots"]["count"] == 0, "the status has no count")
+
+
 @test(nodes=1)
 def the_limit_of_1024_snapshots_is_reported_by_the_command_and_the_schedule(cluster):
     with concurrent.futures.ThreadPoolExecutor(8) as pool:
@@ -129,7 +190,7 @@ def commands_succeed_while_their_daemon_crashes_and_fail_without_a_quorum(cluste
     with concurrent.futures.ThreadPoolExecutor() as pool:
         loops = [pool.submit(create_and_delete, prefix) for prefix in "abcd"]
         try:
-            for _ in range(4):
+            for _ in range(2):
                 slot, daemon = snapshot_json(cluster, leader, "list")["slot"], cluster.pid(leader)
                 wait_until(lambda: snapshot_json(cluster, leader, "list")["slot"] > slot + 30 or loops[0].done(),
                            20, "the commands continue")

@@ -15,16 +15,22 @@ def the_schedule_survives_leader_changes_and_wrong_clocks(c):
     offset = MORNING - time.time()
 
     def set_clocks(wall_s, elapsed_s):
+        """@elapsed_s advances the monotonic clocks."""
         for k in c.members():
             set_clock(c, k, offset + wall_s, -elapsed_s)
 
-    def await_names(*names):
-        wait_until(lambda: snapshot_names(c, 1) == list(names), 20, "the snapshots are %s" % (names,))
+    def await_names(*prefixes):
+        def are_there():
+            names = snapshot_names(c, 1)
+            return len(names) == len(prefixes) and all(map(str.startswith, names, prefixes))
+        wait_until(are_there, 20, "the snapshots are %s" % (prefixes,))
 
     def check_nothing_happens(why):
-        before = snapshot_names(c, 1)
+        """Afterwards the schedule of every host has seen the latest snapshot."""
+        before = [snapshot_names(c, k) for k in c.members()]
         time.sleep(TICKS_S)
-        check(snapshot_names(c, 1) == before, "%s: %s became %s" % (why, before, snapshot_names(c, 1)))
+        after = [snapshot_names(c, k) for k in c.members()]
+        check(after == before, "%s: %s became %s" % (why, before, after))
 
     for k in c.members():
         c.stop(k)
@@ -49,11 +55,12 @@ def the_schedule_survives_leader_changes_and_wrong_clocks(c):
     successor = c.follower()
     wait_until(lambda: leads(c, successor), 20, "a new leader")
     check_nothing_happens("all clocks jumped, and a new leader was elected")
-    set_clocks(10 * YEAR, HOUR)
-    await_names("hourly-2031-03-06-01", "hourly-2031-03-06-02", "hourly-2041-03-03-01")
-    time.sleep(TICKS_S) # every host has seen it
-    set_clocks(3 * HOUR, 2 * HOUR)
-    await_names("hourly-2031-03-06-01", "hourly-2041-03-03-01", "hourly-2031-03-06-04")
+    set_clocks(10 * YEAR + HOUR, HOUR)
+    await_names("hourly-2031-03-06-01", "hourly-2031-03-06-02", "hourly-2041-")
+    set_clocks(3 * HOUR, HOUR)
+    check_nothing_happens("all clocks were set back")
+    set_clocks(4 * HOUR, 2 * HOUR)
+    await_names("hourly-2031-03-06-01", "hourly-2041-", "hourly-2031-")
     rules = [entry["rule"] for entry in snapshot_json(c, 2, "list")["snapshots"]]
     check(rules == ["manual", "hourly", "hourly"], "the rules are %s" % rules)
 

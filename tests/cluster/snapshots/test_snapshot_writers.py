@@ -2,6 +2,7 @@
 import os, signal, threading
 
 from harness import PAXFS, check, run, test, wait_until
+from snapshots import snapshot
 from test_backup import backup
 from test_draining import others, start_in_order
 from test_losses import holder_stopped
@@ -41,7 +42,7 @@ class Writer:
 
 
 def check_copies_under_load(c, make):
-    """make(k, name) makes a copy of all files on node k, and returns a function that gives its root."""
+    """make(c, k, name) makes a copy of all files on node k, and returns a function that gives its root."""
     writers = [Writer(c, k) for k in c.members()]
     copies, undisturbed = [], 0
     try:
@@ -51,7 +52,7 @@ def check_copies_under_load(c, make):
             check(len(copies) < 5 * ROUNDS, "only %d of %d copies left the claims alone" % (undisturbed, len(copies)))
             before = [c.status(k)["ahead"] for k in c.members()]
             counts = [w.count for w in writers]
-            copies.append((make(len(copies) % 3 + 1, "copy%d" % len(copies)), counts))
+            copies.append((make(c, len(copies) % 3 + 1, "copy%d" % len(copies)), counts))
             counts = [w.count for w in writers]
             wait_until(lambda: all(w.count > n + 1 for w, n in zip(writers, counts)), 10, "the writers continue")
             after = [c.status(k)["ahead"] for k in c.members()]
@@ -78,12 +79,23 @@ def make_backup(c, k, name):
 
 @test()
 def frequent_backups_contain_every_returned_write_and_leave_write_behind_on(c):
-    check_copies_under_load(c, lambda k, name: make_backup(c, k, name))
+    check_copies_under_load(c, make_backup)
 
 
-def check_forgotten_changes_are_not_overtaken(c, make):
+def make_snapshot(c, k, name):
+    snapshot(c, k, "create", name)
+    return lambda: c.mnt(k, ".paxfs", "snapshots", name)
+
+
+@test()
+def frequent_snapshots_contain_every_returned_write_and_leave_write_behind_on(c):
+    check_copies_under_load(c, make_snapshot)
+
+
+@test(up=False)
+def a_snapshot_does_not_overtake_changes_that_a_crashed_majority_forgot(c):
     """A follower and the leader accept changes in memory only, and crash while the third voter is down.
-    The copy is requested before the follower can send them again. It must have them, or they must be
+    The snapshot is requested before the follower can send them again. It must have them, or they must be
     reported as lost; it must not silently lack changes that appear later."""
     c.allow_disk_stalls().up()
     k, leader = c.follower(), c.leader()
@@ -101,15 +113,10 @@ def check_forgotten_changes_are_not_overtaken(c, make):
         c.release_disk(leader)
         start_in_order(c, (leader, third))
         c.leader()
-        root_of = make(third, "copy")
+        root_of = make_snapshot(c, third, "copy")
     wait_until(lambda: c.pid(k) not in (None, daemon) and c.status(k), 20, "the next daemon of n%d" % k)
     wait_until(lambda: c.status(k)["ahead"]["changes"] == 0, 20, "n%d has emptied its buffer" % k)
     live, copied = os.listdir(c.mnt(third, "d")), os.listdir(os.path.join(root_of(), "d"))
-    check(live == copied, "the copy has %s, but the filesystem has %s" % (copied, live))
+    check(live == copied, "the snapshot has %s, but the filesystem has %s" % (copied, live))
     if not live:
         wait_until(lambda: c.status(third)["ahead"]["losses"], 20, "the loss is reported")
-
-
-@test(up=False)
-def a_backup_does_not_overtake_changes_that_a_crashed_majority_forgot(c):
-    check_forgotten_changes_are_not_overtaken(c, lambda k, name: make_backup(c, k, name))
