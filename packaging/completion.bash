@@ -104,7 +104,7 @@ _paxfs() {
             ;;
         esac
         # Offer options only after a dash. Any other operand is a path.
-        [[ $COMP_CWORD -le 2 && $words != -* || $word == -* ]] || return
+        [[ $COMP_CWORD -le 2 && $words != -* || $word == -* ]] || return 0
         ;;
     esac
     mapfile -t COMPREPLY < <(compgen -W "$words" -- "$word")
