@@ -190,7 +190,7 @@ def restore_reads_a_pipe_and_rejects_a_truncated_one(c):
     line = "%s backup - --state %s | %%s | %s restore - --new-cluster --state %s --listen 127.0.0.2:%d" % (
         PAXFS, c.state(1), PAXFS, state, c.port)
     printed = run("sh", "-c", line % "head -c -1", expect=1).output
-    check("truncated" in printed and os.listdir(state) == ["lock"], "%s %s" % (printed, os.listdir(state)))
+    check("truncated" in printed and not os.path.exists(state), printed)
     run("sh", "-c", line % "dd bs=1000 status=none")
     try:
         run(PAXFS, "mount", state, mnt)

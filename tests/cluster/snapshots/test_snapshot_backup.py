@@ -1,0 +1,154 @@
+"""`paxfs snapshot diff`, and backups of snapshots: full, incremental, listed, extracted and restored."""
+import json, os, subprocess
+
+from harness import PAXFS, check, run, test, wait_end, wait_until
+from snapshots import snapshot, snapshot_names
+from test_backup import MIB, Restored, backup, tree_of
+from test_backup_files import attributes_of, fill_every_kind
+from test_space import KIB, small, write_until_full
+
+
+def shell(directory, script):
+    run("bash", "-ec", script, cwd=directory)
+
+
+def back_up(c, k, name, since=None, **options):
+    """Returns the path of the backup, or the command's result if it is expected to fail."""
+    path = os.path.join(os.path.dirname(c.dir), "%s-since-%s.pax" % (name, since))
+    result = run(PAXFS, "backup", path, "--snapshot", name, *(["--since", since] if since else []),
+                 "--state", c.state(k), **options)
+    return result if options else path
+
+
+def check_says(result, *phrases):
+    check(all(phrase in result.output for phrase in phrases), "expected %s: %s" % (phrases, result))
+
+
+@test()
+def diff_lists_the_changes_that_other_hosts_made(c):
+    shell(c.mnt(1), """mkdir -p www/old keep other; echo 1 >www/old/page; echo 1 >www/index; echo 1 >keep/read
+                       echo 1 >gone; echo 1 >keep/linked; ln keep/linked other/link""")
+    snapshot(c, 1, "create", "before")
+    check(snapshot(c, 2, "diff", "before").output == "", "an unchanged tree differs")
+    shell(c.mnt(1), r"""mv www/old www/new; echo 2 >>www/new/page; rm gone; cat keep/read; echo 2 >>other/link
+                        ln -s index $'www/odd\n -> name'""")
+    wanted = ["modified /", "removed  /gone", "modified /keep/linked", "modified /other/link", "modified /www/",
+              "renamed  /www/old/ -> /www/new/", "modified /www/new/page", r"added    /www/odd\x0a -\x3e name"]
+    found = snapshot(c, 2, "diff", "before").output.splitlines()
+    check(found == wanted, "against the present: %s" % found)
+    check(snapshot_names(c, 2) == ["before"], "the diff left a snapshot")
+
+    snapshot(c, 1, "create", "after")
+    shell(c.mnt(1), "touch later")
+    found = snapshot(c, 3, "diff", "before", "after").output.splitlines()
+    check(found == wanted, "against a snapshot: %s" % found)
+    objects = [json.loads(line) for line in snapshot(c, 3, "diff", "before", "after", "--json").output.splitlines()]
+    check(len(objects) == len(wanted), objects)
+    check(objects[5] == {"change": "renamed", "type": "directory", "path": "/www/new", "from": "/www/old"}, objects)
+    check_says(snapshot(c, 3, "diff", "after", "before", expect=1), "'after' is not older than 'before'")
+    check_says(snapshot(c, 3, "diff", "before", "never", expect=1), "'never' does not exist")
+
+
+@test(up=False)
+def diff_and_snapshot_backups_work_on_a_full_cluster(c):
+    small(c)
+    shell(c.mnt(1), "touch f1")
+    snapshot(c, 1, "create", "before")
+    failures = []
+    for name, size in ("large", MIB), ("medium", 16 * KIB):
+        write_until_full(c.mnt(1, name), [size], failures)
+    check(not failures, str(failures))
+    check_says(snapshot(c, 2, "diff", "before"), "added    /large/\n")
+    check_says(run(PAXFS, "backup", "ls", back_up(c, 2, "before")), " /f1\n")
+
+
+@test(nodes=1)
+def a_chain_of_snapshot_backups_is_extracted_and_restored(c):
+    top, scratch = c.mnt(1, "a"), os.path.dirname(c.dir)
+    fill_every_kind(c.mnt(1))
+    snapshot(c, 1, "create", "mon")
+    shell(top, "echo x | dd of=large bs=1 seek=100000 conv=notrunc; rm b/f7; mv b/f8 moved; setfacl -m u:78:r b/f5")
+    snapshot(c, 1, "create", "tue")
+    shell(top, """truncate -s 100 b/f30; mkdir new; ln b/f9 new/link; setfattr -x user.note b
+                  find -type f -exec touch -a -d '+2 days' {} +; ls -R""")
+    contents, attributes, inode = tree_of(top), attributes_of(top), os.stat(top + "/moved").st_ino
+    snapshot(c, 1, "create", "wed")
+    shell(top, "rm -r b")
+    chain = [back_up(c, 1, "mon"), back_up(c, 1, "tue", "mon"), back_up(c, 1, "wed", "tue")]
+    check(os.path.getsize(chain[1]) < 40000, "the incremental backup has more than the changed chunk")
+
+    def check_copy(copy):
+        check(attributes_of(copy) == attributes, "the attributes differ in " + copy)
+        check(tree_of(copy) == contents, "the contents differ in " + copy)
+        check(os.stat(copy + "/sparse").st_blocks * 512 < MIB, "the holes were filled")
+
+    check_says(run(PAXFS, "backup", "ls", *chain), " /a\n")
+    check_says(run(PAXFS, "backup", "ls", *chain[:2], "a"), " /a/moved\n")
+    check_says(run("bash", "-c", 'cat "$2" | "$0" backup ls "$1" - a/moved', PAXFS, *chain), " /a/moved\n")
+    run(PAXFS, "backup", "extract", *chain, "/a", "--to", scratch + "/out")
+    check_copy(scratch + "/out/a")
+
+    state = os.path.join(scratch, "restored")
+    restore = [PAXFS, "restore", "--new-cluster", "--listen", "127.0.0.9:%d" % c.port, "--state", state]
+    run(*restore, *chain)
+    run(PAXFS, "fsck", state)
+    r = Restored(c, back_up(c, 1, "wed"))
+    try:
+        check_copy(r.mount().mnt + "/a")
+        check(os.stat(r.mnt + "/a/moved").st_ino == inode, "the inode number changed")
+        shell(r.mnt, "rm -r a/b; echo new >a/file; : >a/large; echo more >>a/moved")
+        for name in ("mon", "tue"):
+            run(PAXFS, "snapshot", "create", name, "--state", r.state)
+        run(PAXFS, "backup", scratch + "/other.pax", "--snapshot", "tue", "--since", "mon", "--state", r.state)
+    finally:
+        r.stop()
+    run(PAXFS, "fsck", r.state)
+
+    whole, cut = scratch + "/whole.pax", scratch + "/cut.pax"
+    backup(c, 1, whole)
+    with open(chain[1], "rb") as source, open(cut, "wb") as target:
+        target.write(source.read(300)[:277]) # the header alone
+    restore[-1] = state = os.path.join(scratch, "refused")
+    for files, culprit, cause in [(chain[1:], chain[1], "only the changes since snapshot 'mon'"),
+                                  (chain[::2], chain[2], "missing backups"),
+                                  ([chain[0], scratch + "/other.pax"], scratch + "/other.pax", "is from cluster"),
+                                  ([chain[0], cut, chain[2]], cut, "truncated"),
+                                  ([whole, chain[1]], whole, "not a snapshot backup"),
+                                  ([chain[0], whole], whole, "not a snapshot backup")]:
+        check_says(run(*restore, *files, expect=1), "restore: %s: " % culprit, cause)
+        check(not os.path.exists(state), "the refused restore left a directory")
+
+
+@test(nodes=1)
+def a_stalled_snapshot_backup_fails_when_its_snapshot_or_its_daemon_goes(c):
+    shell(c.mnt(1), "head -c 8M /dev/urandom >large")
+
+    def stall(name):
+        snapshot(c, 1, "create", name)
+        child = subprocess.Popen([PAXFS, "backup", "-", "--snapshot", name, "--state", c.state(1)],
+                                 stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+        check(len(child.stdout.read(1000)) == 1000, "the backup did not begin")
+        return child
+
+    def check_fails(child, phrase):
+        child.stdout.read()
+        error = child.stderr.read().decode()
+        check(wait_end(child, 60) == 1 and phrase in error, error)
+
+    children = []
+    try:
+        children += [stall("one"), stall("two"), stall("three")]
+        run(PAXFS, "compact", "--state", c.state(1)) # no read transaction is open
+        snapshot(c, 1, "delete", "one")
+        check_fails(children[0], "snapshot 'one' was deleted during the backup")
+        check_says(back_up(c, 1, "one", expect=1), "'one' does not exist")
+        check_says(back_up(c, 1, "two", "three", expect=1), "'three' is not older than 'two'")
+        children[1].kill()
+        wait_until(lambda: "Broken pipe" in c.log(1), 60, "the end of the killed backup")
+        c.stop(1)
+        check_fails(children[2], "the daemon is stopping")
+        c.start(1)
+    finally:
+        for child in children:
+            child.kill()
+            child.communicate()
