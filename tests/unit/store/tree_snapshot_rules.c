@@ -170,6 +170,7 @@ Test(tree_snapshot_rules, a_large_orphan_is_kept_only_for_the_snapshots_that_nam
 {
     for (int i = 0; i < 4; i++)
         made(op_write(&f, file, 0, data, sizeof data, FS_WRITE_APPEND));
+    made(op_setxattr(&f, file, "user.a", "value", 5, 0));
     struct copy named = take_snapshot("named");
     cr_assert_eq(op_unlink(&f, dir, "file").error, 0);
     struct copy unnamed = take_snapshot("unnamed");
