@@ -302,15 +302,20 @@ static void serve_waited(const struct read_op *op, struct store_reader *reader)
         reply_error(op->fuse, rc);
         return;
     }
-    if (op->has_index) { /* the snapshot is known to be current */
+    /* After a read index, the snapshot is known to be current. A walk to .paxfs takes any. */
+    bool is_sufficient = op->has_index;
+    if (!is_sufficient && try_from(op, &from, false, 0) != PENDING_CLEAR) {
+        is_sufficient = pseudo_is_on_the_way(op->fuse, op->ino);
+        if (!is_sufficient)
+            read_op_serve_later(op);
+    }
+    if (is_sufficient) {
         struct store_reader *view = op->has_slots ? from.store : reader_for(op, &from);
         struct found found;
         look(op, view, 0, &found);
         look_for_claims(op, view, &found);
         answer(op, &found);
         free(found.memory);
-    } else if (try_from(op, &from, false, 0) != PENDING_CLEAR) {
-        read_op_serve_later(op);
     }
     look_from_end(&from);
 }

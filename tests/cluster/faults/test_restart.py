@@ -129,3 +129,14 @@ def a_restarted_host_recovers_only_if_it_had_an_unsynced_vote(c):
     c.release_disk(k)
     wait_until(lambda: "event=recovering_votes" in c.log(k)[size:], 30, "the next daemon recovers")
     os.mkdir(c.mnt(k, "after"))
+
+
+@test()
+def the_status_file_is_readable_right_after_a_takeover_without_a_quorum(c):
+    """A new daemon first withholds the attributes of all directories."""
+    c.kill(2)
+    c.kill(3)
+    run(PAXFS, "restart", "--state", c.state(1), expect=None)
+    run("cat", c.mnt(1, ".paxfs/status"), timeout=10)
+    c.start(2)
+    c.start(3)
