@@ -152,3 +152,16 @@ def a_stalled_snapshot_backup_fails_when_its_snapshot_or_its_daemon_goes(c):
         for child in children:
             child.kill()
             child.communicate()
+
+
+@test(verify=False)
+def without_a_majority_a_snapshot_backup_is_written_with_a_warning(c):
+    shell(c.mnt(1), "echo 1 >file")
+    snapshot(c, 1, "create", "last")
+    c.stop(2)
+    c.stop(3)
+    path = os.path.join(os.path.dirname(c.dir), "last.pax")
+    check_says(run(PAXFS, "backup", path, "--snapshot", "last", "--strict", "--state", c.state(1), expect=2),
+               "no majority confirmed")
+    check_says(run(PAXFS, "backup", "ls", path), " /file\n")
+    check_says(snapshot(c, 1, "diff", "last"), "no majority confirmed")
