@@ -137,7 +137,8 @@ static void on_current(struct request *request, int error, struct store_reader *
  * queues separately. */
 static bool may_precede_a_repeat(const struct worker *w)
 {
-    uint32_t opcode = ((const struct fuse_in_header *)w->buffer.mem)->opcode;
+    const struct fuse_in_header *in = w->buffer.mem;
+    uint32_t opcode = w->asked.diverted_opcode ? w->asked.diverted_opcode : in->opcode;
     return w->asked.is_repeat || opcode == FUSE_FORGET || opcode == FUSE_BATCH_FORGET ||
            opcode == FUSE_INTERRUPT;
 }

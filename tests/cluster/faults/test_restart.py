@@ -1,7 +1,8 @@
 """The work of a restart does not depend on the size of the store. The tests count work, not time."""
-import os, re, signal
+import os, re, signal, subprocess
 
-from harness import PAXFS, check, run, skip, test, wait_until
+from harness import PAXFS, check, run, skip, test, wait_end, wait_until
+from snapshots import snapshot
 from test_integrity import await_rebuilt, environment, flip_all
 from test_posix import kernel
 
@@ -140,3 +141,30 @@ def the_status_file_is_readable_right_after_a_takeover_without_a_quorum(c):
     run("cat", c.mnt(1, ".paxfs/status"), timeout=10)
     c.start(2)
     c.start(3)
+
+
+@test()
+def a_forget_for_a_snapshot_does_not_end_the_resent_requests(c):
+    """A later request would count as new, and its change could be applied twice."""
+    need_resend()
+    calls = 12 # the kernel delivers a FORGET after 8 requests at the latest
+    snapshot(c, 1, "create", "s")
+    held = os.open(c.mnt(1, ".paxfs/snapshots/s"), os.O_PATH)
+    snapshot(c, 1, "delete", "s")
+    check(not os.path.exists(c.mnt(1, ".paxfs/snapshots/s")), "the snapshot still exists")
+    c.kill(2)
+    c.kill(3)
+    wait_until(lambda: c.status(1)["health"] == "not working", 20, "n1 has no quorum")
+    callers = [subprocess.Popen(["mkdir", c.mnt(1, "d%d" % i)]) for i in range(calls)]
+    wait_until(lambda: c.status(1)["mount"]["waiting"] >= calls, 30, "the calls wait")
+    size, daemon = len(c.log(1)), c.pid(1)
+    os.kill(daemon, signal.SIGSTOP)
+    wait_until(lambda: all(state[0] == "T" for state in run("ps", "-Lo", "state=", str(daemon)).output.split()),
+               20, "the daemon has stopped")
+    os.close(held)
+    os.kill(daemon, signal.SIGKILL)
+    repeats = wait_until(lambda: re.search(r"event=resumed repeats=(\d+)", c.log(1)[size:]), 30, "the takeover")
+    c.start(2)
+    c.start(3)
+    check(all([wait_end(caller, 60) == 0 for caller in callers]), "a call failed")
+    check(int(repeats.group(1)) >= calls, repeats.group(0))
