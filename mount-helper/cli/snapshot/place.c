@@ -37,6 +37,21 @@ static void remove_last(struct place *p)
         p->mount_size = 0;
 }
 
+/* Returns the length of the symbolic link @path; 0 if it is none; or -EPERM if another user owns
+ * it. fs.protected_symlinks does not apply to readlink(). */
+static ssize_t read_trusted_link(const char *path, char target[PATH_MAX])
+{
+    struct stat st;
+    int fd = open(path, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+    if (fd < 0)
+        return 0;
+    ssize_t length = readlinkat(fd, "", target, PATH_MAX);
+    bool is_trusted =
+        length > 0 && fstat(fd, &st) == 0 && (st.st_uid == 0 || st.st_uid == geteuid());
+    close(fd);
+    return length <= 0 ? 0 : is_trusted ? length : -EPERM;
+}
+
 /* Appends the components of @rest. Returns 0; 1 if it met a symbolic link above the mount point,
  * and has replaced @rest with what remains to be resolved; or -errno. */
 static int append(struct place *p, char rest[PATH_MAX])
@@ -52,8 +67,10 @@ static int append(struct place *p, char rest[PATH_MAX])
             return -ENAMETOOLONG;
         if (p->mount_size)
             continue;
-        ssize_t length = next ? readlink(p->path, target, sizeof target) : -1;
-        if (length <= 0) {
+        ssize_t length = next ? read_trusted_link(p->path, target) : 0;
+        if (length < 0)
+            return (int)length;
+        if (length == 0) {
             p->mount_size = is_mount_point(p->path) ? strlen(p->path) : 0;
             continue;
         }
@@ -77,7 +94,9 @@ int place_find(const char *path, struct place *p)
         rc = -ENAMETOOLONG;
     for (int links = 0; rc == 1; links++)
         rc = links > SYMLINKS_MAX ? -ELOOP : append(p, rest);
-    if (rc < 0)
+    if (rc == -EPERM)
+        complain("%s is a symbolic link of another user; use the path that it points to", p->path);
+    else if (rc < 0)
         complain("cannot resolve the path '%s': %s", path, strerror(-rc));
     return rc < 0 ? -1 : 0;
 }

@@ -1,7 +1,8 @@
 /* mount-helper/cli/snapshot/place.h: resolves the paths of `paxfs snapshot restore`.
  *
  * Root restores files in directories that other users can change at any time. Each directory is
- * therefore opened once, and below the mount point no symbolic link is followed.
+ * therefore opened once. Symbolic links are followed only outside the mount, and only if root or
+ * the caller owns them.
  *
  * Functions return 0 or a descriptor, or -1 after they have printed the error. */
 #ifndef MOUNT_HELPER_SNAPSHOT_PLACE_H

@@ -52,15 +52,38 @@ static int move_beside(struct restore *r, const struct staging *s)
     return rc;
 }
 
+/* Only root can move a read-only directory to another parent. Makes such a copy writable, and
+ * returns a descriptor with which to restore its *@mode. Otherwise returns -1. */
+static int make_movable(const struct staging *s, mode_t *mode)
+{
+    struct stat st;
+    if (geteuid() == 0 || fstatat(s->fd, s->name, &st, AT_SYMLINK_NOFOLLOW) < 0 ||
+        !S_ISDIR(st.st_mode) || (st.st_mode & S_IWUSR))
+        return -1;
+    *mode = st.st_mode & ALLPERMS;
+    int fd = openat(s->fd, s->name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    if (fd >= 0)
+        (void)fchmod(fd, *mode | S_IWUSR); /* otherwise the rename fails */
+    return fd;
+}
+
 /* The exchange is the last step, so the previous target is never in the staging directory. If it
  * fails, the copy stays: other users could already have replaced or changed it. */
 static int install(struct restore *r, const struct staging *s)
 {
     const char *name = place_name(&r->target);
+    mode_t mode = 0;
+    int read_only = make_movable(s, &mode);
     int rc = move(s->fd, s->name, s->parent, name, RENAME_NOREPLACE);
     bool exists = rc == -EEXIST && r->may_replace;
     if (exists)
         rc = move_beside(r, s);
+    if (read_only >= 0) {
+        if (fchmod(read_only, mode) < 0)
+            complain("cannot make %s read-only again: %s; use chmod u-w", r->target.path,
+                     strerror(errno));
+        close(read_only);
+    }
     if (rc < 0) {
         complain("cannot rename the copy to %s: %s; nothing was restored", r->target.path,
                  strerror(-rc));

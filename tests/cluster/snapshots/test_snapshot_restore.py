@@ -78,6 +78,9 @@ def restore_refuses_wrong_paths_and_follows_no_symbolic_link_in_the_mount(c):
     os.symlink(outside, top + "/swapped")
     refused("swapped is a symbolic link;", "wrong", top + "/swapped/f")
     refused("link is a symbolic link in the snapshot", "wrong", top + "/link/f")
+    os.symlink(outside, c.node(1) + "/planted")
+    os.lchown(c.node(1) + "/planted", USER, USER)
+    refused("symbolic link of another user", "wrong", top + "/gone", "--to", c.node(1) + "/planted/new")
     refused("gone does not exist; restore or create it", "wrong", top + "/gone/f")
     refused("does not exist in snapshot 'wrong'", "wrong", top + "/never")
     refused("'missing' does not exist", "missing", top)
@@ -110,6 +113,8 @@ def users_restore_their_own_files_if_they_have_access(c):
     check_entries(home, "dir")
     as_user(*command, home + "/dir/read-only/f", "--to", home + "/f")
     check(read(home + "/f") == b"mine", "the user's file")
+    as_user(*command, home + "/dir/read-only")
+    check(os.stat(home + "/dir/read-only").st_mode & 0o7777 == 0o555, "the mode of a read-only directory")
     snapshot(c, 1, "access", "root")
 
 
