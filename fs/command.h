@@ -100,14 +100,15 @@ enum fs_op {
     FS_ACKNOWLEDGE_LOSSES = 50, /* slot: acknowledges the losses recorded up to that slot.
                                    EALREADY: none of them is unacknowledged */
     /* Snapshots (fs/store/tree_snapshots.h). From LEVEL_SIXTH on. ENOENT: none has the name. */
-    FS_SNAPSHOT = 51,          /* name flags(enum tree_snapshot_rule) number(the rule's period);
-                                  outcome.offset          is its slot. Deletes the rule's oldest snapshots beyond its
-                                  count. EEXIST;          ENOSPC; EOVERFLOW: there are too many; EALREADY: the rule is
-                                  off, or its          latest snapshot had that period */
+    /* name flags(enum tree_snapshot_rule) number(the rule's period); outcome.offset is its slot.
+     * Deletes the rule's oldest snapshots beyond its count. EEXIST; ENOSPC; EOVERFLOW: there are
+     * too many; EALREADY: the rule is off, or its latest snapshot had that period */
+    FS_SNAPSHOT = 51,
     FS_SNAPSHOT_DELETE = 52,   /* name */
     FS_SNAPSHOT_KEEP = 53,     /* name: the schedule will not delete it */
     FS_SNAPSHOT_SCHEDULE = 54, /* data(how many to keep, as a little-endian u16 for each rule from
-                                  TREE_SNAPSHOT_HOURLY on). EOVERFLOW: too many in all */
+                                  TREE_SNAPSHOT_HOURLY on, or TREE_SNAPSHOT_KEEP_SAME). EOVERFLOW:
+                                  too many in all */
     FS_SNAPSHOT_ACCESS = 55,   /* flags(enum tree_snapshot_access) number(the group) */
     FS_SNAPSHOT_COPY = 56, /* as FS_COPY, with from_ino in the snapshot of `slot`. ESTALE: that is
                               deleted */

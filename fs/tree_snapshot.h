@@ -8,8 +8,9 @@
 
 enum {
     TREE_SNAPSHOTS_MAX = 1024,
-    TREE_SNAPSHOT_NAME_MAX = 100, /* bytes */
-    TREE_SNAPSHOT_TAG_BITS = 14,  /* a tag identifies a snapshot in FUSE node IDs */
+    TREE_SNAPSHOT_NAME_MAX = 100,     /* bytes */
+    TREE_SNAPSHOT_TAG_BITS = 14,      /* a tag identifies a snapshot in FUSE node IDs */
+    TREE_SNAPSHOT_KEEP_SAME = 0xffff, /* as the count of a rule: leave the rule as it is */
 };
 
 /* The rule of the schedule that created a snapshot and will delete it. The numbers are stored. */

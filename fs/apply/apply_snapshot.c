@@ -113,6 +113,8 @@ int apply_snapshot_schedule(struct apply *a)
     uint64_t keep[TREE_SNAPSHOT_RULES] = {0}, sum = 0;
     for (int rule = TREE_SNAPSHOT_MANUAL + 1; rule < TREE_SNAPSHOT_RULES; rule++) {
         keep[rule] = cursor_u16(&counts);
+        if (keep[rule] == TREE_SNAPSHOT_KEEP_SAME)
+            keep[rule] = a->s->snapshots->totals.keep[rule];
         sum += keep[rule];
     }
     if (!cursor_done(&counts))

@@ -26,7 +26,7 @@ int snapshot_client_create(const char *state_dir, const char *name, uint64_t *sl
 /* The caller has found the snapshot in the list, so it is no error if it is gone by now. */
 int snapshot_client_delete(const char *state_dir, const char *name);
 int snapshot_client_keep(const char *state_dir, const char *name);
-/* @keep is indexed by rule. */
+/* @keep is indexed by rule, and may contain TREE_SNAPSHOT_KEEP_SAME. */
 int snapshot_client_schedule(const char *state_dir, const uint64_t keep[TREE_SNAPSHOT_RULES]);
 int snapshot_client_access(const char *state_dir, enum tree_snapshot_access access, uint64_t gid);
 

@@ -53,22 +53,33 @@ static int print_schedule(const uint64_t keep[TREE_SNAPSHOT_RULES], bool as_json
     return as_json && print_packed(stdout, &b, print_json) < 0 ? EXIT_FAILED : EXIT_FINE;
 }
 
-int snapshot_schedule(int argc, char **argv)
+static int fetch_schedule(const char *state_dir, uint64_t keep[TREE_SNAPSHOT_RULES])
 {
-    struct snapshot_options o;
     struct admin_response list;
-    uint64_t keep[TREE_SNAPSHOT_RULES] = {0};
-    snapshot_read_options(argc, argv, 0, INT_MAX, NULL, &o);
-    if (snapshot_client_list(o.state_dir, &list) < 0)
-        return EXIT_FAILED;
+    if (snapshot_client_list(state_dir, &list) < 0)
+        return -1;
     const msgpack_object *schedule = admin_get(&list.result, "schedule");
     for (enum tree_snapshot_rule rule = TREE_SNAPSHOT_HOURLY; rule < TREE_SNAPSHOT_RULES; rule++)
         keep[rule] = admin_get_u64(schedule, tree_snapshot_rule_name(rule), 0);
     admin_response_deinit(&list);
+    return 0;
+}
+
+int snapshot_schedule(int argc, char **argv)
+{
+    struct snapshot_options o;
+    uint64_t wanted[TREE_SNAPSHOT_RULES], keep[TREE_SNAPSHOT_RULES] = {0};
+    snapshot_read_options(argc, argv, 0, INT_MAX, NULL, &o);
+    for (int rule = 0; rule < TREE_SNAPSHOT_RULES; rule++)
+        wanted[rule] = TREE_SNAPSHOT_KEEP_SAME;
     for (int i = optind; i < argc; i++)
-        if (read_rule(argv[i], keep) < 0)
+        if (read_rule(argv[i], wanted) < 0)
             return EXIT_FAILED;
-    if (optind < argc && snapshot_client_schedule(o.state_dir, keep) < 0)
+    /* Without a quorum this fails first, so that nothing changes long after the error. */
+    if (fetch_schedule(o.state_dir, keep) < 0)
+        return EXIT_FAILED;
+    if (optind < argc && (snapshot_client_schedule(o.state_dir, wanted) < 0 ||
+                          fetch_schedule(o.state_dir, keep) < 0))
         return EXIT_FAILED;
     return print_schedule(keep, o.as_json);
 }

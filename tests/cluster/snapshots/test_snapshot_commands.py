@@ -111,8 +111,10 @@ def the_shell_completes_the_names_of_snapshots(cluster):
     check(words == ["one", "only"], "the shell offers %s" % words)
 
 
-def run_with_lost_reply(cluster, *arguments):
-    """Runs the command through a relay that drops the reply to its first change, as a crash of the daemon does."""
+def run_with_lost_reply(cluster, *arguments, meanwhile=lambda: None):
+    """Runs the command through a relay that drops the reply to its first change, as a crash of the daemon does.
+
+    @meanwhile runs before the command can repeat the change."""
     state, lost = os.path.join(cluster.dir, "relay-" + arguments[0]), []
     os.mkdir(state)
     shutil.copy(cluster.state(1, "config"), state)
@@ -125,6 +127,7 @@ def run_with_lost_reply(cluster, *arguments):
             reply = daemon.recv(1 << 16)
             if b"snapshot_change" in request and not lost:
                 lost.append(reply)
+                meanwhile()
             else:
                 client.sendall(reply)
 
@@ -144,6 +147,14 @@ def a_command_whose_reply_is_lost_does_not_report_its_own_effect_as_an_error(clu
     check(snapshot_names(cluster, 2) == ["once"], "the snapshot was not created")
     run_with_lost_reply(cluster, "delete", "once")
     check(snapshot_names(cluster, 2) == [], "the snapshot was not deleted")
+
+
+@test(nodes=1)
+def simultaneous_commands_that_set_different_rules_both_take_effect(cluster):
+    run_with_lost_reply(cluster, "schedule", "hourly=3", meanwhile=lambda: snapshot(cluster, 1, "schedule", "daily=5"))
+    schedule = snapshot_json(cluster, 1, "schedule")
+    check(schedule == {"hourly": 3, "daily": 5, "weekly": 0, "monthly": 0}, str(schedule))
+    refused(cluster, "limit of 1024", "schedule", "weekly=1017")
 
 
 @test(up=False, verify=False, limit=300)
