@@ -37,7 +37,7 @@ static void emit(const struct apply *a, struct fs_event *e)
 static enum fs_event_kind kind_of(const struct apply *a, uint64_t next_ino)
 {
     const struct fs_command *c = a->c;
-    if (c->op == FS_CREATE && a->s->meta.next_ino == next_ino) /* it opened an existing file */
+    if (c->op == FS_CREATE && a->outcome->attr.ino != next_ino) /* it opened an existing file */
         return c->flags & O_TRUNC ? FS_EVENT_MODIFY : 0;
     if (c->op == FS_SETATTR && (c->set & FS_SET_SIZE))
         return FS_EVENT_MODIFY;

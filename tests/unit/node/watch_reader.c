@@ -140,6 +140,19 @@ Test(watch_reader, reports_only_commands_that_change_something)
     expect(w, "modify a b;attrib .;rename a c;create a;attrib a;");
 }
 
+/* Emptying a large file uses up an inode number, as creating a file does. */
+Test(watch_reader, reports_no_creation_when_create_empties_a_large_file)
+{
+    static const uint8_t data[64 * KIB] = {1};
+    uint64_t file = made(op_create(&f, ROOT, "a", 0644, 0));
+    for (uint64_t offset = 0; offset < 2 * MIB; offset += sizeof data)
+        made(op_write(&f, file, offset, data, sizeof data, 0));
+    struct watcher *w = watch("", now());
+    made(op_chmod(&f, file, 0600));
+    made(op_create(&f, ROOT, "a", 0644, O_WRONLY | O_TRUNC));
+    expect(w, "attrib a;modify a;");
+}
+
 Test(watch_reader, follows_the_path_when_an_ancestor_moves)
 {
     uint64_t top = made(op_mkdir(&f, ROOT, "top", 0755));
