@@ -145,21 +145,25 @@ def no_change_to_a_snapshot_reaches_the_live_file(c):
     check_same(expected, c.mnt(2, "guard"))
 
 
-@test(shared=True)
+@test()
 def forgetting_the_nodes_of_a_snapshot_keeps_open_live_files(c):
     os.mkdir(c.mnt(2, "held"))
-    names = ["held/%d" % i for i in range(40)]
+    names = ["held/%d" % i for i in range(10)]
     for name in names:
         write(c.mnt(2, name), name.encode())
     snapshot(c, 2, "create", "held")
     held = [os.open(c.mnt(1, name), os.O_RDONLY) for name in names]
-    for name in names:
-        os.stat(inside(c, 1, "held", name))
+    for name in names * 10:  # more lookups than the live files have had
+        check_error(errno.EEXIST, os.mkdir, inside(c, 1, "held", name))
     snapshot(c, 2, "delete", "held")
     check_error(errno.ENOENT, os.stat, inside(c, 1, "held"))  # the kernel now forgets its inodes
     shutil.rmtree(c.mnt(2, "held"))
-    c.check_equal()
+    check(not os.path.exists(c.mnt(1, "held")), "n1 has not applied the removal")
+    os.close(held.pop())
+    wait_until(lambda: c.status(1)["space"]["orphans"] <= len(held) + 1, 10,  # and their directory
+               "the closed file is freed")
     for name, fd in zip(names, held):
+        os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
         check(os.pread(fd, 100, 0) == name.encode(), "%s is lost" % name)
         os.close(fd)
 

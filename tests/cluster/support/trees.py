@@ -3,6 +3,7 @@ import hashlib
 import os
 import shutil
 import stat
+import struct
 
 from harness import run
 
@@ -53,7 +54,7 @@ def build_tree(top):
         os.lchown(at(name), USER, GROUP)
     os.chmod(at("setuid"), 0o4755)
     os.chmod(at("setgid"), 0o2755)
-    run("setcap", "cap_net_raw=ep", at("capable"))
+    os.setxattr(at("capable"), "security.capability", struct.pack("<5I", 0x2000001, 1 << 13, 0, 0, 0))  # net_raw
     os.setxattr(at("large"), "user.color", b"blue" * 500)
     os.setxattr(at("sub"), "trusted.mark", b"1")
     run("setfacl", "-m", "u:77:rw", at("large"))
