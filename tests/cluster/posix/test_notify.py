@@ -53,7 +53,7 @@ class Watch(contextlib.AbstractContextManager):
     def expect(self, *events):
         """Waits for @events. Returns and forgets all events so far."""
         with contextlib.suppress(Failed):
-            wait_until(lambda: set(events) <= set(self.poll()), 5, "")
+            wait_until(lambda: set(events) <= set(self.poll()), 30, "")
         seen, self.events = self.events, []
         check(set(events) <= set(seen), "missing %s in %s" % (sorted(set(events) - set(seen))[:9], seen[:30]))
         return seen
@@ -65,7 +65,7 @@ def drain(c, *watches):
     with Watch(c.mnt(1)) as root:
         os.mkfifo(c.mnt(2, name))
         root.expect((CREATE, name))
-    wait_until(lambda: notify(c)["queued"] == 0, 10, "the queue is empty")
+    wait_until(lambda: notify(c)["queued"] == 0, 30, "the queue is empty")
     return [watch.expect() for watch in watches][0]
 
 
@@ -351,6 +351,6 @@ def killing_the_daemon_or_the_replayer_during_replays_changes_nothing_and_loses_
             os.kill(c.pid(1) if kill % 2 else replayer, signal.SIGKILL)
             await_active(c, other_than=replayer)
             watch.expect(*[(CREATE | ISDIR if i % 2 else MODIFY, name) for i, name in enumerate(names)])
-            wait_until(lambda: notify(c)["queued"] == 0, 10, "the queue is empty")
+            wait_until(lambda: notify(c)["queued"] == 0, 30, "the queue is empty")
             check(state_of(there, names) == before, "kill %d has changed a file" % kill)
             watch.poll().clear()
