@@ -168,7 +168,7 @@ def below_feature_level_6_the_error_names_the_upgrade(cluster):
     check(cluster.status(1)["snapshots"]["count"] == 0, "the status has no count")
 
 
-@test(nodes=1)
+@test(nodes=1, limit=400)
 def the_limit_of_1024_snapshots_is_reported_by_the_command_and_the_schedule(cluster):
     with concurrent.futures.ThreadPoolExecutor(8) as pool:
         list(pool.map(lambda i: snapshot(cluster, 1, "create", "s%d" % i), range(1024)))
