@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -165,6 +166,10 @@ static int print_result(const struct restore *r, bool as_json)
     char kept[PATH_MAX + NAME_MAX + 1];
     snprintf(kept, sizeof kept, "%.*s%s", (int)(place_name(&r->target) - r->target.path),
              r->target.path, r->kept);
+    if (r->kept[0] && lgetxattr(kept, "paxfs.usage", NULL, 0) >= 0)
+        complain("warning: the quota of %s stays on the previous version; use paxfs quota set to "
+                 "limit the restored directory",
+                 r->target.path);
     if (!as_json) {
         printf("restored %s from snapshot %s\n", r->target.path, r->snapshot);
         if (r->kept[0])

@@ -119,6 +119,16 @@ def users_restore_their_own_files_if_they_have_access(c):
 
 
 @test(shared=True)
+def restore_warns_that_a_quota_stays_on_the_previous_directory(c):
+    top = c.mnt(1, "limited")
+    os.makedirs(top + "/sub")
+    snapshot(c, 1, "create", "limited")
+    run(PAXFS, "quota", "set", top, "--bytes", "1M", "--state", c.state(1))
+    check("quota" not in restore("limited", top + "/sub").output, "a warning although the quota still applies")
+    check("paxfs quota set" in restore("limited", top).output, "no warning")
+
+
+@test(shared=True)
 def a_failed_restore_leaves_the_target_and_no_temporary_files(c):
     top, tools = c.mnt(1, "failed"), c.node(1) + "/tools"
     os.makedirs(top + "/dir")
