@@ -236,13 +236,14 @@ int versions_add_growth(struct store *s, enum db db, MDB_val key, uint64_t *grow
 int versions_next(const struct store *s, MDB_txn *txn, struct version_entry *e)
 {
     struct history_key k;
-    MDB_val key = past_index_key(&k, e->db, history_val(&e->key), e->slot), value;
+    MDB_val key = past_index_key(&k, e->db, history_val(&e->key), e->slot);
     k.bytes[key.mv_size++] = 0; /* the smallest key that follows */
     struct record_cursor c;
+    struct record r;
     int rc = record_cursor_open(s, txn, DB_HISTORY, &c);
     if (rc)
         return rc;
-    rc = record_cursor_get(s, &c, DB_HISTORY, &key, &value, MDB_SET_RANGE);
+    rc = record_cursor_seek(s, &c, DB_HISTORY, &key, &r);
     record_cursor_close(&c);
     if (rc)
         return rc;
@@ -250,11 +251,11 @@ int versions_next(const struct store *s, MDB_txn *txn, struct version_entry *e)
     if (key.mv_size < INDEX_HEAD || memcmp(found, k.bytes, INDEX_HEAD - 1) != 0)
         return -ENOENT;
     e->db = (enum db)found[INDEX_HEAD - 1];
-    if (!past_has_versions(e->db) || key.mv_size < INDEX_HEAD + 8 || value.mv_size != 8)
+    if (!past_has_versions(e->db) || key.mv_size < INDEX_HEAD + 8 || r.size != 8)
         return -EBADMSG;
     e->key.size = key.mv_size - INDEX_HEAD;
     memcpy(e->key.bytes, found + INDEX_HEAD, e->key.size);
-    e->price = record_key_read_u64(value.mv_data);
+    e->price = record_key_read_u64(r.bytes);
     return 0;
 }
 

@@ -159,7 +159,7 @@ static int seek(const struct store *s, MDB_txn *txn, enum db db, struct record_c
     int rc = record_cursor_open(s, txn, db, cursor);
     if (rc)
         return rc;
-    rc = record_cursor_peek(s, cursor, db, key, &r, MDB_SET_RANGE);
+    rc = record_cursor_seek(s, cursor, db, key, &r);
     if (rc)
         record_cursor_close(cursor);
     return rc;

@@ -81,8 +81,7 @@ int past_decode(enum db db, MDB_val stored, struct version *v)
     return db != DB_CHUNKS || v->value.mv_size == 8 ? 0 : -EBADMSG;
 }
 
-/* A corrupt key misleads a search only into ending next to it. With @checks_previous, the records
- * on both sides are verified, so such a key cannot hide a version. */
+/* With @checks_previous, a corrupt key cannot hide a version. */
 static int find_version(const struct store *live, MDB_txn *txn, enum db db, MDB_val key,
                         uint64_t slot, bool checks_previous, struct version *v)
 {
@@ -93,14 +92,8 @@ static int find_version(const struct store *live, MDB_txn *txn, enum db db, MDB_
     int rc = record_cursor_open(live, txn, DB_HISTORY, &c);
     if (rc)
         return rc;
-    rc = record_cursor_peek(live, &c, DB_HISTORY, &found, &r, MDB_SET_RANGE);
-    if (checks_previous && (rc == 0 || rc == -ENOENT)) {
-        MDB_val previous = {0};
-        struct record unused;
-        int failure =
-            record_cursor_peek(live, &c, DB_HISTORY, &previous, &unused, rc ? MDB_LAST : MDB_PREV);
-        rc = failure && failure != -ENOENT ? failure : rc;
-    }
+    rc = checks_previous ? record_cursor_seek(live, &c, DB_HISTORY, &found, &r)
+                         : record_cursor_peek(live, &c, DB_HISTORY, &found, &r, MDB_SET_RANGE);
     record_cursor_close(&c);
     if (rc)
         return rc;
@@ -185,13 +178,12 @@ int past_peek(const struct past *past, MDB_txn *txn, enum db db, MDB_val key, st
 
 /* ---- cursors ---- */
 
-/* Moves @cursor of @tree to the first key at or after *@key. Its record is verified, because a
- * corrupt key could hide an entry. */
+/* Moves @cursor of @tree to the first key at or after *@key. */
 static int seek(const struct store *live, MDB_cursor *cursor, enum db tree, MDB_val *key)
 {
     struct record_cursor c = {.own = cursor};
     struct record r;
-    return record_cursor_peek(live, &c, tree, key, &r, MDB_SET_RANGE);
+    return record_cursor_seek(live, &c, tree, key, &r);
 }
 
 /* Sets *@key to the first key at or after it that has a version. */

@@ -255,6 +255,18 @@ int record_cursor_peek(const struct store *s, struct record_cursor *c, enum db d
     return rc ? rc : decode(s, db_of(db, *key), *key, stored, r);
 }
 
+int record_cursor_seek(const struct store *s, struct record_cursor *c, enum db db, MDB_val *key,
+                       struct record *r)
+{
+    int rc = record_cursor_peek(s, c, db, key, r, MDB_SET_RANGE);
+    if (s->past || (rc && rc != -ENOENT)) /* a snapshot's cursor uses this function itself */
+        return rc;
+    MDB_val previous = {0};
+    struct record unused;
+    int failure = record_cursor_peek(s, c, db, &previous, &unused, rc ? MDB_LAST : MDB_PREV);
+    return failure && failure != -ENOENT ? failure : rc;
+}
+
 int record_last_key(const struct store *s, enum db db, MDB_val *key)
 {
     MDB_cursor *cursor;

@@ -106,6 +106,11 @@ int record_cursor_get(const struct store *s, struct record_cursor *c, enum db db
                       MDB_val *value, MDB_cursor_op op);
 int record_cursor_peek(const struct store *s, struct record_cursor *c, enum db db, MDB_val *key,
                        struct record *r, MDB_cursor_op op);
+/* As record_cursor_peek() with MDB_SET_RANGE, but also verifies the previous record. A corrupt key
+ * misleads a search only into ending next to it, so it cannot go unnoticed. Afterwards, @c can only
+ * be set again or closed. */
+int record_cursor_seek(const struct store *s, struct record_cursor *c, enum db db, MDB_val *key,
+                       struct record *r);
 /* The greatest key, in the batch. 0, -ENOENT, -errno. */
 int record_last_key(const struct store *s, enum db db, MDB_val *key);
 /* A small record that is not there yet. */

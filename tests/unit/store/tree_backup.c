@@ -327,3 +327,48 @@ Test(tree_backup, a_name_that_leaves_its_directory_is_refused)
         buffer_deinit(&records);
     }
 }
+
+/* ---- corruption ---- */
+
+/* Returns the result of a backup of @new since the snapshot FULL. */
+static int export_result(const struct tree_snapshot *new)
+{
+    struct tree_export *e = tree_backup_begin(&f, &snapshots[FULL], new);
+    size_t size;
+    int rc = 0;
+    while (rc == 0 && e->phase != EXPORT_DONE)
+        rc = tree_export_next(e, f.reader, &size);
+    return rc;
+}
+
+/* In both tests, the key becomes smaller, so a search for it ends at the next record. */
+Test(tree_backup, a_corrupt_index_key_does_not_hide_a_change)
+{
+    struct history_key k;
+    uint8_t key[8];
+    uint64_t last = create_files(dir, 20);
+    (void)back_up(FULL);
+    made(op_chmod(&f, file, 0600));
+    write_text(last, 0, "changed");
+    snapshots[SECOND] = tree_backup_snapshot(&f, "b");
+    record_key_u64(key, last);
+    (void)past_index_key(&k, DB_INODES, record_val(key, sizeof key),
+                         tree_snapshot_slot(&snapshots[FULL]));
+    cr_assert_eq(export_result(&snapshots[SECOND]), 0);
+    store_fixture_flip(&f, k.bytes, k.size, 0); /* to the kind 0x04 */
+    cr_expect_eq(export_result(&snapshots[SECOND]), -EBADMSG);
+}
+
+Test(tree_backup, a_corrupt_name_does_not_hide_an_entry)
+{
+    (void)back_up(FULL);
+    uint64_t added = made(op_mkdir(&f, ROOT, "added", 0755));
+    made(op_create(&f, added, "first", 0644, 0));
+    made(op_create(&f, added, "second", 0644, 0));
+    snapshots[SECOND] = tree_backup_snapshot(&f, "b");
+    uint8_t key[] = "########second";
+    record_key_u64(key, added);
+    cr_assert_eq(export_result(&snapshots[SECOND]), 0);
+    store_fixture_flip(&f, key, sizeof key - 1, 8); /* to "cecond" */
+    cr_expect_eq(export_result(&snapshots[SECOND]), -EBADMSG);
+}
