@@ -12,6 +12,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -20,6 +21,7 @@
 #include "base/escape.h"
 #include "base/limits.h"
 #include "base/units.h"
+#include "fs/store/delta/tree_format.h"
 #include "mount-helper/cli/backup_files.h"
 #include "mount-helper/cli/common/asking.h"
 #include "mount-helper/cli/common/progress.h"
@@ -196,6 +198,56 @@ static int finish_file(int fd, const char *file_new, const char *file)
     return disk_sync_dir(dirname(path));
 }
 
+/* Returns true if @file is a backup of the snapshot @name. */
+static bool is_backup_of(const char *file, const char *name)
+{
+    uint8_t bytes[TREE_HEADER_SIZE];
+    struct tree_header header;
+    uint64_t checksum;
+    int fd = open(file, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return false;
+    ssize_t got = read(fd, bytes, sizeof bytes);
+    close(fd);
+    return got == (ssize_t)sizeof bytes && tree_header_decode(bytes, &header, &checksum) &&
+           strcmp(header.snapshot.name, name) == 0;
+}
+
+static bool is_locked(const char *path)
+{
+    int fd = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+    if (fd < 0)
+        return false;
+    bool is_taken = flock(fd, LOCK_SH | LOCK_NB) < 0 && errno == EWOULDBLOCK;
+    close(fd);
+    return is_taken;
+}
+
+/* The lock distinguishes the file of a running backup from that of an interrupted one. */
+static int create_file(const char *file_new)
+{
+    if (is_locked(file_new)) {
+        complain("backup: another backup is writing %s; wait for it to end, or use another name",
+                 file_new);
+        return -1;
+    }
+    (void)unlink(file_new);
+    int fd = open(file_new, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    if (fd < 0)
+        complain("backup: cannot create %s: %s; choose another place", file_new, strerror(errno));
+    else
+        (void)flock(fd, LOCK_EX); /* not every filesystem has locks */
+    return fd;
+}
+
+/* Without locks, or if two backups start at the same moment, the name can pass to another one. */
+static bool is_own_file(int fd, const char *file_new)
+{
+    struct stat own, named;
+    return fstat(fd, &own) == 0 && lstat(file_new, &named) == 0 && own.st_dev == named.st_dev &&
+           own.st_ino == named.st_ino;
+}
+
 static int to_file(const struct source *from, const char *file)
 {
     char file_new[PATH_MAX];
@@ -210,14 +262,22 @@ static int to_file(const struct source *from, const char *file)
         complain("backup: the file name is too long; use a shorter name");
         return EXIT_FAILED;
     }
-    (void)unlink(file_new); /* of one that was interrupted */
-    int fd = open(file_new, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    if (fd < 0) {
-        complain("backup: cannot create %s: %s; choose another place", file_new, strerror(errno));
+    if (from->since && is_backup_of(file, from->since)) {
+        complain("backup: %s is the backup of snapshot '%s', without which the new one cannot be "
+                 "restored; use another name",
+                 file, from->since);
         return EXIT_FAILED;
     }
+    int fd = create_file(file_new);
+    if (fd < 0)
+        return EXIT_FAILED;
     int code = BACKUP_FAILED, rc = take(from, fd, file_new, &response);
-    if (rc == 0) {
+    if (rc == 0 && !is_own_file(fd, file_new)) {
+        complain("backup: %s was removed or replaced during the backup; make sure that no other "
+                 "backup uses this name, then try again",
+                 file_new);
+        admin_response_deinit(&response);
+    } else if (rc == 0) {
         rc = finish_file(fd, file_new, file);
         if (rc < 0)
             complain("backup: cannot write %s: %s; free some space, or choose another place", file,
@@ -226,9 +286,9 @@ static int to_file(const struct source *from, const char *file)
             code = tell(stdout, from, &response, file);
         admin_response_deinit(&response);
     }
-    close(fd);
-    if (rc < 0)
+    if (rc < 0 && is_own_file(fd, file_new))
         (void)unlink(file_new);
+    close(fd);
     return code;
 }
 

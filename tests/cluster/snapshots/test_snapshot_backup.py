@@ -1,5 +1,5 @@
 """`paxfs snapshot diff`, and backups of snapshots: full, incremental, listed, extracted and restored."""
-import json, os, subprocess
+import fcntl, json, os, signal, subprocess
 
 from harness import PAXFS, check, run, test, wait_end, wait_until
 from snapshots import snapshot, snapshot_names
@@ -165,3 +165,42 @@ def without_a_majority_a_snapshot_backup_is_written_with_a_warning(c):
                "no majority confirmed")
     check_says(run(PAXFS, "backup", "ls", path), " /file\n")
     check_says(snapshot(c, 1, "diff", "last"), "no majority confirmed")
+
+
+@test(nodes=1)
+def a_backup_does_not_take_over_the_file_of_one_that_is_running(c):
+    """Otherwise the first one to finish would rename the other one's incomplete file into place."""
+    shell(c.mnt(1), "echo 1 >file")
+    snapshot(c, 1, "create", "mon")
+    path = back_up(c, 1, "mon")
+    with open(path + ".new", "w") as running:
+        fcntl.flock(running, fcntl.LOCK_EX)
+        check_says(back_up(c, 1, "mon", expect=1), "another backup is writing " + path + ".new")
+        check(os.fstat(running.fileno()).st_nlink == 1, "the file of the running backup was removed")
+    check_says(run(PAXFS, "backup", "ls", back_up(c, 1, "mon")), " /file\n")
+    check(not os.path.exists(path + ".new"), "the file of the interrupted backup remains")
+
+    os.kill(c.pid(1), signal.SIGSTOP) # the backup creates its file, and then waits
+    try:
+        child = subprocess.Popen([PAXFS, "backup", path, "--snapshot", "mon", "--state", c.state(1)],
+                                 stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+        wait_until(lambda: os.path.exists(path + ".new"), 60, "the file of the backup")
+        os.unlink(path + ".new")
+        open(path + ".new", "w").close()
+    finally:
+        os.kill(c.pid(1), signal.SIGCONT)
+    output = child.communicate(timeout=60)[0].decode()
+    check(child.returncode == 1 and "was removed or replaced" in output, output)
+    check_says(run(PAXFS, "backup", "ls", path), " /file\n")
+
+
+@test(nodes=1)
+def an_incremental_backup_does_not_replace_the_backup_of_its_base(c):
+    shell(c.mnt(1), "echo 1 >file")
+    for name in "mon", "tue":
+        snapshot(c, 1, "create", name)
+    full = back_up(c, 1, "mon")
+    check_says(run(PAXFS, "backup", full, "--snapshot", "tue", "--since", "mon", "--state", c.state(1), expect=1),
+               "is the backup of snapshot 'mon'")
+    back_up(c, 1, "tue", "mon")
+    check_says(run(PAXFS, "backup", "ls", full, back_up(c, 1, "tue", "mon")), " /file\n")
