@@ -103,12 +103,6 @@ static bool is_blocked(const struct read_op *op, const struct found *found)
                                      fuse_req_ctx(op->fuse)->pid);
 }
 
-static bool is_postponed(const struct read_op *op, const struct found *found)
-{
-    struct frontend *f = fuse_req_userdata(op->fuse);
-    return replay_state_postpones(&f->replay, &found->u.attr);
-}
-
 /* @hand_over is a function of the backend. */
 static void wait_for(const struct read_op *op, void (*hand_over)(void *context, struct request *r))
 {
@@ -191,6 +185,15 @@ static void serve_with_slots(const struct read_op *op)
         backend_of(op)->sync(c->frontend->config.backend.context, &c->request);
 }
 
+static void reply_attributes(const struct read_op *op, const struct found *found)
+{
+    struct frontend *f = fuse_req_userdata(op->fuse);
+    if (replay_state_postpones(&f->replay, &found->u.attr))
+        read_op_serve_later(op);
+    else
+        reply_after_drop(op, found);
+}
+
 static void answer(const struct read_op *op, const struct found *found)
 {
     if (stopped_is(fuse_req_userdata(op->fuse)))
@@ -213,10 +216,8 @@ static void answer(const struct read_op *op, const struct found *found)
         reply_nothing(op->fuse, found->life.name_ns);
     else if (found->error < 0)
         reply_error(op->fuse, found->error);
-    else if (op->tells_attr && is_postponed(op, found))
-        read_op_serve_later(op);
     else if (op->tells_attr)
-        reply_after_drop(op, found);
+        reply_attributes(op, found);
     else
         op->reply(op, found);
 }

@@ -258,5 +258,6 @@ int command_quota(int argc, char **argv)
     if (removes)
         return remove_quota(&t);
     asking_catch_up(t.state_dir);
-    return t.dir ? list_one(&t, false) : list_all(&t);
+    int code = t.dir ? list_one(&t, false) : list_all(&t);
+    return print_finish("quota list") < 0 ? EXIT_FAILED : code;
 }

@@ -1,6 +1,9 @@
 #include "mount-helper/cli/common/print.h"
 
 #include <errno.h>
+#include <string.h>
+
+#include "mount-helper/complain.h"
 
 void print_json(FILE *out, const msgpack_object *value)
 {
@@ -19,4 +22,14 @@ int print_packed(FILE *out, struct buffer *packed, print_value *print)
     msgpack_unpacked_destroy(&whole);
     buffer_deinit(packed);
     return is_whole ? 0 : -ENOMEM;
+}
+
+int print_finish(const char *command)
+{
+    if (fflush(stdout) == 0 && !ferror(stdout))
+        return 0;
+    int error = errno ? errno : EIO;
+    complain("%s: cannot write to the standard output: %s; the output is incomplete", command,
+             strerror(error));
+    return -error;
 }

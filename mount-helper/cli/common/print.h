@@ -12,5 +12,7 @@ typedef void print_value(FILE *out, const msgpack_object *value);
 void print_json(FILE *out, const msgpack_object *value);
 /* Print the value in @packed, and free the buffer. Returns 0 or -ENOMEM. */
 int print_packed(FILE *out, struct buffer *packed, print_value *print);
+/* Flushes stdout. If any output was lost, complains on behalf of @command and returns -errno. */
+int print_finish(const char *command);
 
 #endif

@@ -176,12 +176,10 @@ static int print_all(const struct differences *d, bool as_json)
             print_line(&d->list[i], text, room);
     }
     free(text);
-    if (rc == 0 && (fflush(stdout) != 0 || ferror(stdout)))
-        rc = errno ? -errno : -EIO;
     if (rc < 0)
-        complain("snapshot diff: cannot write the list: %s; the output is incomplete",
+        complain("snapshot diff: cannot format the list: %s; the output is incomplete",
                  strerror(-rc));
-    return rc;
+    return rc < 0 ? rc : print_finish("snapshot diff");
 }
 
 int snapshot_diff(int argc, char **argv)

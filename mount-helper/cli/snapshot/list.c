@@ -43,5 +43,5 @@ int snapshot_list(int argc, char **argv)
         return EXIT_FAILED;
     (o.as_json ? print_json : print_list)(stdout, &list.result);
     admin_response_deinit(&list);
-    return EXIT_FINE;
+    return print_finish("snapshot list") < 0 ? EXIT_FAILED : EXIT_FINE;
 }

@@ -117,7 +117,7 @@ static void explain(int dir, const char *name, const char *path, const char *sna
     else if (error == ENOENT && snapshot)
         complain("%s does not exist in snapshot '%s'", path, snapshot);
     else if (error == ENOENT)
-        complain("directory %s does not exist; restore or create it first, or use --to", path);
+        complain("directory %s does not exist; restore or create it first", path);
     else
         complain("cannot open directory %s%s: %s", path, in, strerror(error));
 }

@@ -37,6 +37,10 @@ def every_host_lists_a_snapshot_as_soon_as_it_is_created_or_deleted(cluster):
     check(snapshot_names(cluster, 3) == ["s0", "s2", "s3", "s5"], "wrong snapshots are left")
     lines = snapshot(cluster, 3, "list").output.splitlines()
     check([line.split()[0] for line in lines] == ["NAME", "s0", "s2", "s3", "s5"], str(lines))
+    for command in "snapshot", "quota":
+        lost = run("sh", "-c", '"$@" >/dev/full', "sh", PAXFS, command, "list", "--json", "--state",
+                   cluster.state(1), expect=1)
+        check("the output is incomplete" in lost.output, lost.output)
     delete_all(cluster)
 
 
