@@ -60,14 +60,19 @@ def build_tree(top):
     run("setfacl", "-m", "u:77:rw", at("large"))
     run("setfacl", "-d", "-m", "g:78:rx", at("sub"))
     os.chmod(at("sub/deep"), 0o1555)
-    os.utime(at("large"), ns=(10**18, 12 * 10**17 + 123))
+    # rsync does not set the time of a link, special file or directory that is already right to the second.
+    for i, path in enumerate(all_paths(top)):
+        os.utime(path, ns=(10**18, 12 * 10**17 + 123 + i), follow_symlinks=False)
+
+
+def all_paths(top):
+    return sorted([top] + [os.path.join(d, n) for d, dirs, files in os.walk(top) for n in dirs + files])
 
 
 def describe(top):
     """Maps each relative path to everything that a copy must preserve."""
     found, first_names = {}, {}
-    paths = [top] + [os.path.join(d, n) for d, dirs, files in os.walk(top) for n in dirs + files]
-    for path in sorted(paths):
+    for path in all_paths(top):
         st, name = os.lstat(path), os.path.relpath(path, top)
         content = None
         if stat.S_ISREG(st.st_mode):
