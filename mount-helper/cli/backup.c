@@ -21,7 +21,6 @@
 #include "base/escape.h"
 #include "base/limits.h"
 #include "base/units.h"
-#include "fs/store/delta/tree_format.h"
 #include "mount-helper/cli/backup_files.h"
 #include "mount-helper/cli/common/asking.h"
 #include "mount-helper/cli/common/progress.h"
@@ -29,6 +28,7 @@
 #include "mount-helper/complain.h"
 #include "mount-helper/cli/common/locate.h"
 #include "mount-helper/cli/common/usage.h"
+#include "mount-helper/offline/chain_guard.h"
 #include "rpc/admin.h"
 
 enum {
@@ -106,7 +106,8 @@ static uint64_t estimate_size(const char *state_dir)
 }
 
 /* 0: all of it was written to @to, and @response is the daemon's answer. Else complains. */
-static int take(const struct source *from, int to, const char *where, struct admin_response *response)
+static int take(const struct source *from, int to, const char *where,
+                struct admin_response *response)
 {
     int ends[2];
     struct drain d = {.to = to, .total = from->snapshot ? 0 : estimate_size(from->state_dir)};
@@ -198,21 +199,6 @@ static int finish_file(int fd, const char *file_new, const char *file)
     return disk_sync_dir(dirname(path));
 }
 
-/* Returns true if @file is a backup of the snapshot @name. */
-static bool is_backup_of(const char *file, const char *name)
-{
-    uint8_t bytes[TREE_HEADER_SIZE];
-    struct tree_header header;
-    uint64_t checksum;
-    int fd = open(file, O_RDONLY | O_CLOEXEC);
-    if (fd < 0)
-        return false;
-    ssize_t got = read(fd, bytes, sizeof bytes);
-    close(fd);
-    return got == (ssize_t)sizeof bytes && tree_header_decode(bytes, &header, &checksum) &&
-           strcmp(header.snapshot.name, name) == 0;
-}
-
 static bool is_locked(const char *path)
 {
     int fd = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
@@ -232,7 +218,7 @@ static int create_file(const char *file_new)
         return -1;
     }
     (void)unlink(file_new);
-    int fd = open(file_new, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
+    int fd = open(file_new, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
     if (fd < 0)
         complain("backup: cannot create %s: %s; choose another place", file_new, strerror(errno));
     else
@@ -246,6 +232,22 @@ static bool is_own_file(int fd, const char *file_new)
     struct stat own, named;
     return fstat(fd, &own) == 0 && lstat(file_new, &named) == 0 && own.st_dev == named.st_dev &&
            own.st_ino == named.st_ino;
+}
+
+/* The check comes last, because only the header of the new backup @fd identifies its base. */
+static bool may_replace(int fd, const char *file)
+{
+    struct tree_identity found;
+    int rc = chain_may_need(fd, file, &found);
+    if (rc < 0)
+        complain("backup: cannot check whether the new backup needs %s: %s; use another name", file,
+                 strerror(-rc));
+    else if (rc > 0)
+        complain(
+            "backup: %s is the backup of snapshot '%s', which may be needed to restore the new "
+            "one; use another name, or first delete the file if it is from an older chain",
+            file, found.name);
+    return rc == 0;
 }
 
 static int to_file(const struct source *from, const char *file)
@@ -262,12 +264,6 @@ static int to_file(const struct source *from, const char *file)
         complain("backup: the file name is too long; use a shorter name");
         return EXIT_FAILED;
     }
-    if (from->since && is_backup_of(file, from->since)) {
-        complain("backup: %s is the backup of snapshot '%s', without which the new one cannot be "
-                 "restored; use another name",
-                 file, from->since);
-        return EXIT_FAILED;
-    }
     int fd = create_file(file_new);
     if (fd < 0)
         return EXIT_FAILED;
@@ -276,6 +272,9 @@ static int to_file(const struct source *from, const char *file)
         complain("backup: %s was removed or replaced during the backup; make sure that no other "
                  "backup uses this name, then try again",
                  file_new);
+        admin_response_deinit(&response);
+    } else if (rc == 0 && from->since && !may_replace(fd, file)) {
+        rc = -EEXIST;
         admin_response_deinit(&response);
     } else if (rc == 0) {
         rc = finish_file(fd, file_new, file);

@@ -195,12 +195,46 @@ def a_backup_does_not_take_over_the_file_of_one_that_is_running(c):
 
 
 @test(nodes=1)
-def an_incremental_backup_does_not_replace_the_backup_of_its_base(c):
-    shell(c.mnt(1), "echo 1 >file")
-    for name in "mon", "tue":
-        snapshot(c, 1, "create", name)
-    full = back_up(c, 1, "mon")
-    check_says(run(PAXFS, "backup", full, "--snapshot", "tue", "--since", "mon", "--state", c.state(1), expect=1),
-               "is the backup of snapshot 'mon'")
-    back_up(c, 1, "tue", "mon")
-    check_says(run(PAXFS, "backup", "ls", full, back_up(c, 1, "tue", "mon")), " /file\n")
+def a_backup_replaces_any_file_except_those_of_its_own_chain(c):
+    scratch = os.path.join(os.path.dirname(c.dir), "backups")
+    os.mkdir(scratch)
+
+    def write(file, name=None, since=None, **options):
+        return run(PAXFS, "backup", file, *(["--snapshot", name] if name else []),
+                   *(["--since", since] if since else []), "--state", c.state(1), cwd=scratch, **options)
+
+    def check_chain(name, *files):
+        check_says(run(PAXFS, "backup", "ls", *files, cwd=scratch), " /%s\n" % name)
+
+    def create(*names):
+        for name in names:
+            shell(c.mnt(1), "touch " + name)
+            snapshot(c, 1, "create", name)
+
+    create("mon", "tue", "wed", "thu")
+    write("1", "mon")
+    write("2", "tue", "mon")
+    write("3", "wed", "tue")
+    snapshot(c, 1, "delete", "mon", "tue")
+    shell(scratch, "ln -s 1 link; head -c 300 1 >interrupted.new; mkfifo fifo") # none can stand in for 1
+    for file, name in ("1", "mon"), ("2", "tue"), ("3", "wed"):
+        check_says(write(file, "thu", "wed", expect=1), "%s is the backup of snapshot '%s'" % (file, name))
+        check(not os.path.exists("%s/%s.new" % (scratch, file)), "the refused backup left a file")
+    for _ in range(2):
+        write("4", "thu", "wed")
+    check_chain("thu", "1", "2", "3", "4")
+
+    snapshot(c, 1, "delete", "wed", "thu")
+    create("mon", "tue", "wed") # the next week reuses all names
+    write("1", "mon")
+    write("2", "tue", "mon")
+    check_says(write("1", "wed", "tue", expect=1), "1 is the backup of snapshot 'mon'")
+    write(scratch + "/3", "wed", "tue")
+    check_chain("wed", "1", "2", "3")
+
+    shell(scratch, "mkdir elsewhere; mv 2 elsewhere")
+    check_says(write("1", "wed", "tue", expect=1), "1 is the backup of snapshot 'mon'")
+    for name in "first", "second": # a backup of the whole store needs no other file
+        shell(c.mnt(1), "touch " + name)
+        write("1")
+        check_chain(name, "1")

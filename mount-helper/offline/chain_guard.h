@@ -1,0 +1,16 @@
+/* mount-helper/offline/chain_guard.h: keeps an incremental backup from replacing a file of its own
+ * chain.
+ *
+ * A header names only the direct base, so any backup of the same cluster that is not newer than
+ * that base may be a link. It is known to be unneeded only if the other files in its directory form
+ * a complete chain, as they do when a script reuses last week's names. Only headers are read. */
+#ifndef MOUNT_HELPER_OFFLINE_CHAIN_GUARD_H
+#define MOUNT_HELPER_OFFLINE_CHAIN_GUARD_H
+
+#include "fs/store/delta/tree_format.h"
+
+/* Returns 1 if restoring the snapshot backup @fd may need the file @path, and then sets @found to
+ * the snapshot in that file. Otherwise returns 0 or -errno. */
+int chain_may_need(int fd, const char *path, struct tree_identity *found);
+
+#endif
