@@ -35,22 +35,42 @@ static int move(int from, const char *from_name, int to, const char *to_name, un
     return renameat2(from, from_name, to, to_name, flags) < 0 ? -errno : 0;
 }
 
-/* Gives the copy the name under which the previous target will be kept. */
-static int move_beside(struct restore *r, const struct staging *s)
+/* Renames @name in @from to TARGET.@label-TIME beside the target, and sets `kept` to that name. */
+static int move_beside(struct restore *r, const struct staging *s, int from, const char *name,
+                       const char *label)
 {
-    char suffix[SUFFIX_SIZE];
+    char suffix[SUFFIX_SIZE], to[sizeof r->kept];
     struct tm utc;
     int rc = -EEXIST;
-    size_t size = strftime(suffix, sizeof suffix, ".before-restore-%Y%m%dT%H%M%SZ",
-                           gmtime_r(&(time_t){time(NULL)}, &utc));
+    size_t size = (size_t)snprintf(suffix, sizeof suffix, ".%s", label);
+    size += strftime(suffix + size, sizeof suffix - size, "-%Y%m%dT%H%M%SZ",
+                     gmtime_r(&(time_t){time(NULL)}, &utc));
     for (int attempt = 1; rc == -EEXIST && attempt <= ATTEMPTS_MAX; attempt++) {
         if (attempt > 1)
             snprintf(suffix + size, sizeof suffix - size, "-%d", attempt);
-        snprintf(r->kept, sizeof r->kept, "%.*s%s", NAME_MAX - SUFFIX_SIZE, place_name(&r->target),
-                 suffix);
-        rc = move(s->fd, s->name, s->parent, r->kept, RENAME_NOREPLACE);
+        snprintf(to, sizeof to, "%.*s%s", NAME_MAX - SUFFIX_SIZE, place_name(&r->target), suffix);
+        rc = move(from, name, s->parent, to, RENAME_NOREPLACE);
     }
+    if (rc == 0)
+        memcpy(r->kept, to, sizeof to);
     return rc;
+}
+
+/* Exchanges the target with the copy beside it. If that fails, the copy stays: other users could
+ * already have replaced or changed it. */
+static int exchange(struct restore *r, const struct staging *s)
+{
+    int rc = move(s->parent, r->kept, s->parent, place_name(&r->target), RENAME_EXCHANGE);
+    if (rc < 0) {
+        complain("cannot replace %s: %s; the restored copy is beside it, as %s", r->target.path,
+                 strerror(-rc), r->kept);
+        return -1;
+    }
+    rc = move_beside(r, s, s->parent, r->kept, "before-restore");
+    if (rc < 0)
+        complain("warning: cannot rename the previous version of %s: %s; it keeps the name %s",
+                 r->target.path, strerror(-rc), r->kept);
+    return 0;
 }
 
 /* Only root can move a read-only directory to another parent. Makes such a copy writable, and
@@ -68,8 +88,8 @@ static int make_movable(const struct staging *s, mode_t *mode)
     return fd;
 }
 
-/* The exchange is the last step, so the previous target is never in the staging directory. If it
- * fails, the copy stays: other users could already have replaced or changed it. */
+/* The process can be killed between any two renames. One name holds the copy before the exchange
+ * and the previous target after it, so it must be true of both and must not look temporary. */
 static int install(struct restore *r, const struct staging *s)
 {
     const char *name = place_name(&r->target);
@@ -78,7 +98,7 @@ static int install(struct restore *r, const struct staging *s)
     int rc = move(s->fd, s->name, s->parent, name, RENAME_NOREPLACE);
     bool exists = rc == -EEXIST && r->may_replace;
     if (exists)
-        rc = move_beside(r, s);
+        rc = move_beside(r, s, s->fd, s->name, "other-version");
     if (read_only >= 0) {
         if (fchmod(read_only, mode) < 0)
             complain("cannot make %s read-only again: %s; use chmod u-w", r->target.path,
@@ -90,14 +110,11 @@ static int install(struct restore *r, const struct staging *s)
                  strerror(-rc));
         return -1;
     }
-    rc = exists ? move(s->parent, r->kept, s->parent, name, RENAME_EXCHANGE) : 0;
-    if (rc < 0)
-        complain("cannot replace %s: %s; the restored copy is beside it, as %s", r->target.path,
-                 strerror(-rc), r->kept);
-    else if (staging_sync(s) < 0)
-        complain("cannot sync %s: %s; check that it was restored", r->target.path, strerror(errno));
-    else
+    if (exists && exchange(r, s) < 0)
+        return -1;
+    if (staging_sync(s) == 0)
         return 0;
+    complain("cannot sync %s: %s; check that it was restored", r->target.path, strerror(errno));
     return -1;
 }
 

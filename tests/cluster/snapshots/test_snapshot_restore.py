@@ -1,4 +1,5 @@
 """`paxfs snapshot restore`."""
+import itertools
 import json
 import os
 import shutil
@@ -161,3 +162,34 @@ def a_failed_restore_leaves_the_target_and_no_temporary_files(c):
     refused("Stale file handle", "failed", top + "/dir",
             env=with_cp('%s snapshot delete failed --state %s; exec %%(cp)s "$@"' % (PAXFS, c.state(2))))
     check_untouched()
+
+
+@test(shared=True)
+def every_name_is_true_if_a_restore_ends_at_any_of_its_renames(c):
+    """strace makes one rename fail, or kills the command in its place."""
+    allowed = {"www": (b"previous", b"restored"), "www.other-version": (b"previous", b"restored"),
+               "www.before-restore": (b"previous",), ".paxfs-restore": (b"restored",)}
+    top = c.mnt(1, "ended")
+    os.makedirs(top + "/www")
+    write(top + "/www/f", b"restored")
+    snapshot(c, 1, "create", "ended")
+    for fault in "error=EIO:signal=KILL", "error=EIO":
+        for step in itertools.count(1):
+            shutil.rmtree(top)
+            os.makedirs(top + "/www")
+            write(top + "/www/f", b"previous")
+            trace = c.node(1) + "/renames"
+            result = run("strace", "-o", trace, "-etrace=renameat2", "-einject=renameat2:%s:when=%d" % (fault, step),
+                         PAXFS, "snapshot", "restore", "ended", top + "/www", expect=None)
+            found = {os.path.relpath(directory, top).split("/")[0]: read(directory + "/f")
+                     for directory, _, files in os.walk(top) if files}
+            where = "%s at rename %d left %s: %s" % (fault, step, found, result)
+            check("www" in found and b"previous" in found.values(), where)
+            for name, contents in found.items():
+                check(contents in allowed[name.rsplit("-", 1)[0]], where)
+                check("KILL" in fault or name in result.output, where)
+            check("KILL" in fault or (result.code == 0) == (found["www"] == b"restored"), where)
+            if read(trace).count(b"renameat2(") < step:
+                break
+        check(step > 3 and result.code == 0 and "www.before-restore-" in result.output, where)
+    snapshot(c, 1, "delete", "ended")
