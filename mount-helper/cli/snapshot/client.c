@@ -18,13 +18,15 @@ struct call {
     const char *state_dir, *method;
     struct buffer params;
     int timeout_ms;
+    bool is_single;   /* the caller decides whether to repeat it */
     bool is_repeated; /* an earlier attempt may have taken effect */
 };
 
 static bool has_reached_daemon; /* so a missing daemon is probably being restarted */
 
 /* Sends the request until a running daemon replies, and frees its parameters. Returns 0 with
- * @response, the positive errno of the reply, or -1 after printing the error. */
+ * @response, the positive errno of the reply, or -1 after printing the error. A single request that
+ * no running daemon answers returns ESHUTDOWN. */
 static int call(struct call *c, struct admin_response *response)
 {
     uint64_t deadline_ns = 0;
@@ -42,6 +44,10 @@ static int call(struct call *c, struct admin_response *response)
         c->is_repeated |= is_interrupted;
         if (!is_interrupted && !(has_reached_daemon && asking_found_none(rc)))
             break;
+        if (c->is_single) {
+            rc = ESHUTDOWN;
+            break;
+        }
         if (deadline_ns == 0)
             deadline_ns = clock_now_ns() + RESTART_NS;
         if (clock_now_ns() >= deadline_ns)
@@ -212,12 +218,28 @@ int snapshot_client_create(const char *state_dir, const char *name, uint64_t *sl
     return fail_create(name, rc);
 }
 
-int snapshot_client_delete(const char *state_dir, const char *name)
+/* The command has only a name, which may have passed to a newer snapshot while the daemon was
+ * restarting. It is therefore repeated only if the name still belongs to @slot. */
+int snapshot_client_delete(const char *state_dir, const char *name, uint64_t slot)
 {
-    struct call c = begin_change(state_dir, FS_SNAPSHOT_DELETE, 1);
-    pack_key_text(&c.params, "name", name);
-    int rc = change(&c, NULL);
-    return rc == ENOENT ? 0 : fail(rc, true);
+    for (uint64_t deadline_ns = 0;;) {
+        struct call c = begin_change(state_dir, FS_SNAPSHOT_DELETE, 1);
+        c.is_single = true;
+        pack_key_text(&c.params, "name", name);
+        int rc = change(&c, NULL);
+        if (deadline_ns == 0)
+            deadline_ns = clock_now_ns() + RESTART_NS;
+        if (rc != ESHUTDOWN || clock_now_ns() >= deadline_ns)
+            return rc == ENOENT ? 0 : fail(rc, true);
+        usleep(RETRY_US);
+        uint64_t current;
+        if (find_slot(state_dir, name, &current) < 0) {
+            complain("snapshot '%s' may have been deleted; see paxfs snapshot list", name);
+            return -1;
+        }
+        if (current != slot)
+            return 0;
+    }
 }
 
 int snapshot_client_keep(const char *state_dir, const char *name)

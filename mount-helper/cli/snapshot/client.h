@@ -23,8 +23,9 @@ int snapshot_client_freed(const char *state_dir, const uint64_t *slots, size_t c
                           uint64_t *bytes);
 
 int snapshot_client_create(const char *state_dir, const char *name, uint64_t *slot);
-/* The caller has found the snapshot in the list, so it is no error if it is gone by now. */
-int snapshot_client_delete(const char *state_dir, const char *name);
+/* The caller has found the snapshot in the list with @slot, so it is no error if it is gone by now.
+ */
+int snapshot_client_delete(const char *state_dir, const char *name, uint64_t slot);
 int snapshot_client_keep(const char *state_dir, const char *name);
 /* @keep is indexed by rule, and may contain TREE_SNAPSHOT_KEEP_SAME. */
 int snapshot_client_schedule(const char *state_dir, const uint64_t keep[TREE_SNAPSHOT_RULES]);

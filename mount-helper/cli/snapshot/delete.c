@@ -80,7 +80,7 @@ int snapshot_delete(int argc, char **argv)
     if (is_dry_run)
         return dry_run(&o, &s);
     for (size_t i = 0; i < s.count; i++) {
-        if (snapshot_client_delete(o.state_dir, s.names[i]) < 0)
+        if (snapshot_client_delete(o.state_dir, s.names[i], s.slots[i]) < 0)
             return EXIT_FAILED;
         if (!o.as_json)
             printf("deleted snapshot %s\n", s.names[i]);

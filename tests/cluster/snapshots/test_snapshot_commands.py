@@ -1,5 +1,5 @@
 """`paxfs snapshot create`, `list`, `delete`, `keep` and `access`."""
-import concurrent.futures, os, select, shutil, signal, socket, threading, time
+import concurrent.futures, os, select, shutil, signal, socket, tempfile, threading, time
 
 from harness import PAXFS, REPOSITORY, check, run, test, wait_until
 from snapshots import snapshot, snapshot_json, snapshot_names
@@ -115,22 +115,23 @@ def the_shell_completes_the_names_of_snapshots(cluster):
     check(words == ["one", "only"], "the shell offers %s" % words)
 
 
-def run_with_lost_reply(cluster, *arguments, meanwhile=lambda: None):
+def run_with_lost_reply(cluster, *arguments, meanwhile=lambda: None, is_delivered=True):
     """Runs the command through a relay that drops the reply to its first change, as a crash of the daemon does.
 
-    @meanwhile runs before the command can repeat the change."""
-    state, lost = os.path.join(cluster.dir, "relay-" + arguments[0]), []
-    os.mkdir(state)
+    @meanwhile runs before the command can repeat the change. Unless @is_delivered, the request is lost too."""
+    state, lost = tempfile.mkdtemp(prefix="relay", dir=cluster.dir), []
     shutil.copy(cluster.state(1, "config"), state)
 
     def relay(client):
         with client, socket.socket(socket.AF_UNIX) as daemon:
             daemon.connect(cluster.state(1, "admin.sock"))
             request = client.recv(1 << 16) # requests and replies are small, and are sent in one piece
-            daemon.sendall(request)
-            reply = daemon.recv(1 << 16)
-            if b"snapshot_change" in request and not lost:
-                lost.append(reply)
+            is_lost = b"snapshot_change" in request and not lost
+            if is_delivered or not is_lost:
+                daemon.sendall(request)
+                reply = daemon.recv(1 << 16)
+            if is_lost:
+                lost.append(request)
                 meanwhile()
             else:
                 client.sendall(reply)
@@ -151,6 +152,15 @@ def a_command_whose_reply_is_lost_does_not_report_its_own_effect_as_an_error(clu
     check(snapshot_names(cluster, 2) == ["once"], "the snapshot was not created")
     run_with_lost_reply(cluster, "delete", "once")
     check(snapshot_names(cluster, 2) == [], "the snapshot was not deleted")
+
+
+@test(shared=True)
+def a_deletion_whose_reply_is_lost_spares_a_newer_snapshot_of_the_same_name(cluster):
+    snapshot(cluster, 1, "create", "nightly")
+    run_with_lost_reply(cluster, "delete", "nightly", meanwhile=lambda: snapshot(cluster, 2, "create", "nightly"))
+    check(snapshot_names(cluster, 2) == ["nightly"], "the newer snapshot was deleted")
+    run_with_lost_reply(cluster, "delete", "nightly", is_delivered=False)
+    check(snapshot_names(cluster, 2) == [], "the lost request was not repeated")
 
 
 @test(nodes=1)
