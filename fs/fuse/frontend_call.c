@@ -148,6 +148,8 @@ bool call_claim(struct call *c)
         return false;
     list_remove(c);
     call_disarm(c);
+    uint32_t refs = atomic_fetch_sub(&c->refs, 1);
+    ASSERT(refs > 1);
     return true;
 }
 
@@ -191,10 +193,8 @@ static void on_interrupt(fuse_req_t fuse, void *context)
 
 void call_complete(struct call *c, int error)
 {
-    if (call_claim(c)) {
+    if (call_claim(c))
         fuse_reply_err(c->fuse, error);
-        call_unref(c);
-    }
     call_unref(c);
 }
 

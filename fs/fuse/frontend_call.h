@@ -89,7 +89,7 @@ struct call *call_new_read(const struct read_op *op);
  * and gone. */
 bool call_wait(struct call *c);
 /* The right, and duty, to answer @c->fuse, which nothing else touches from now on. False: answered.
- */
+ * For the node's callback, whose reference is then the only one that it has to drop. */
 bool call_claim(struct call *c);
 void call_unref(struct call *c);
 /* The node has ended @c: reply with the errno @error or 0, unless @c is answered already. */
@@ -102,7 +102,7 @@ void call_submit(struct call *c);
 /* Answer what waited longer than @timeo_ns with EIO; 0: everything. */
 void calls_fail(struct call_lists *l, uint64_t now_ns, uint64_t timeo_ns);
 /* As call_claim(), under calls.lock, which keeps @c there; call_disarm() is then to come, without
- * the lock, before the answer. */
+ * the lock, before the answer, and call_unref() after it. */
 bool call_claim_locked(struct call *c);
 void call_disarm(struct call *c);
 /* Move @c into another list of the frontend's. Under calls.lock. */

@@ -24,6 +24,10 @@
 #define OPEN_TO_EXECUTE 040 /* FMODE_EXEC, in the flags of an OPEN for execve() */
 
 struct call;
+struct fuse_in_header;
+
+/* Serves a request in place of the ordinary operation. The arguments follow @in. */
+typedef void diverted_fn(fuse_req_t fuse, const struct fuse_in_header *in);
 
 /* Parts of a request that libfuse does not hand to its callback (fs/fuse/frontend_translate.h). */
 struct asked {
@@ -31,7 +35,6 @@ struct asked {
     bool is_repeat;  /* a former daemon read it too, and may have done it, but did not answer */
     bool tmpfile;    /* a CREATE without a name, in the directory */
     bool statx;      /* a GETATTR that is answered as a statx */
-    uint32_t diverted_opcode; /* of a request for a snapshot (fs/fuse/browse/browse.h) */
     bool is_written_back; /* a WRITE of a mapping's pages */
     bool kill_suid;  /* a direct WRITE by a caller without CAP_FSETID */
     bool kill_sgid;  /* a SETXATTR of an ACL by who may not keep the inode's sgid */
@@ -44,6 +47,8 @@ struct worker {
     struct look look;
     struct fuse_buf buffer;
     struct asked asked;      /* of the request being served */
+    diverted_fn *diverted;   /* serves that request; NULL: the ordinary operation does */
+    uint32_t opcode;         /* of that request, while libfuse sees a different one */
     _Atomic uint32_t lending; /* odd while it reads and answers what may be lent */
     _Atomic uint64_t passes; /* how often it was about to read a request */
     bool ended;              /* under threads.lock */
@@ -87,8 +92,7 @@ struct closes {
 
 /* The files of .paxfs (fs/fuse/frontend_pseudo.h). */
 struct pseudo_files {
-    struct fuse_lowlevel_ops others; /* the operations of all other files */
-    uint64_t started_ns;             /* wall clock */
+    uint64_t started_ns; /* wall clock */
     pthread_mutex_t lock;
     struct open_text *texts; /* of the open files */
     size_t size;
@@ -162,10 +166,12 @@ int frontend_thread_start(struct frontend *f, void *(*run)(void *frontend));
  * it, later ones have higher ones, and a repeat has that of the first try. */
 uint64_t call_number(const struct frontend *f);
 
-/* The mount has lost changes (fs/fuse/stopped.c). */
-bool stopped_is(const struct frontend *f);
-/* The mount is stopped, and a request with @opcode must fail with EIO. */
-bool stopped_refuses(const struct frontend *f, uint32_t opcode);
+/* The mount has lost changes (fs/fuse/session/dispatch.c). */
+static inline bool stopped_is(const struct frontend *f)
+{
+    const struct frontend_backend *backend = &f->config.backend;
+    return backend->is_stopped && backend->is_stopped(backend->context);
+}
 
 /* The worker that runs this callback. */
 struct worker *worker_self(void);

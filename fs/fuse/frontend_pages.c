@@ -219,10 +219,8 @@ static void hold_read(const struct read_op *op, struct job job)
 
 static void resume_reply(struct call *c, const struct fs_outcome *outcome)
 {
-    if (call_claim(c)) {
+    if (call_claim(c))
         c->u.read.reply(&c->u.read, &(struct found){.u.attr = outcome->attr});
-        call_unref(c);
-    }
     call_unref(c);
 }
 

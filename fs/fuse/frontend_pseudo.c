@@ -30,13 +30,7 @@ struct open_text {
     char *bytes;
     size_t size;
     uint64_t handle;
-    uint32_t refs; /* the descriptor, and each read under way */
 };
-
-static struct frontend *frontend_of(fuse_req_t fuse)
-{
-    return fuse_req_userdata(fuse);
-}
 
 static bool is_pseudo(uint64_t ino)
 {
@@ -85,24 +79,12 @@ static uint64_t find(uint64_t parent, const char *name)
 /* Nobody counts these inodes: what the kernel forgets is ignored. */
 static void reply_found(fuse_req_t fuse, uint64_t ino)
 {
-    struct fs_attr attr = attr_of(frontend_of(fuse), ino);
+    struct fs_attr attr = attr_of(fuse_req_userdata(fuse), ino);
     struct fuse_entry_param entry = attr_to_entry(&attr, (struct lifetime){0});
     if (ino == 0)
         fuse_reply_err(fuse, ENOENT);
     else
         fuse_reply_entry(fuse, &entry);
-}
-
-static void on_lookup(fuse_req_t fuse, fuse_ino_t parent, const char *name)
-{
-    if (is_pseudo(parent) && strcmp(name, "..") == 0)
-        frontend_of(fuse)->pseudo.others.lookup(fuse, FS_ROOT_INO, ".");
-    else if (is_pseudo(parent))
-        reply_found(fuse, find(parent, name));
-    else if (is_dir_name(parent, name) && !is_taken())
-        reply_found(fuse, DIR_INO);
-    else
-        frontend_of(fuse)->pseudo.others.lookup(fuse, parent, name);
 }
 
 int pseudo_refuses(const struct fs_command *command)
@@ -121,29 +103,6 @@ bool pseudo_is_on_the_way(fuse_req_t fuse, uint64_t ino)
 {
     return is_pseudo(ino) ||
            (ino == FS_ROOT_INO && caller_looks_for(fuse_req_ctx(fuse)->pid, PSEUDO_DIR));
-}
-
-/* ---- attributes ---- */
-
-static void on_getattr(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *file)
-{
-    struct frontend *f = frontend_of(fuse);
-    if (!is_pseudo(ino)) {
-        f->pseudo.others.getattr(fuse, ino, file);
-        return;
-    }
-    struct fs_attr attr = attr_of(f, ino);
-    reply_attr(fuse, &attr, 0, worker_self()->asked.statx);
-}
-
-static void on_listxattr(fuse_req_t fuse, fuse_ino_t ino, size_t size)
-{
-    if (!is_pseudo(ino))
-        frontend_of(fuse)->pseudo.others.listxattr(fuse, ino, size);
-    else if (size == 0)
-        fuse_reply_xattr(fuse, 0);
-    else
-        fuse_reply_buf(fuse, NULL, 0);
 }
 
 /* ---- the directory ---- */
@@ -168,49 +127,21 @@ static void list(fuse_req_t fuse, size_t size, off_t offset, bool plus)
     fuse_reply_buf(fuse, bytes, used);
 }
 
-static void on_readdir(fuse_req_t fuse, fuse_ino_t ino, size_t size, off_t offset,
-                       struct fuse_file_info *file)
-{
-    if (is_pseudo(ino))
-        list(fuse, size, offset, false);
-    else
-        frontend_of(fuse)->pseudo.others.readdir(fuse, ino, size, offset, file);
-}
-
-static void on_readdirplus(fuse_req_t fuse, fuse_ino_t ino, size_t size, off_t offset,
-                           struct fuse_file_info *file)
-{
-    if (is_pseudo(ino))
-        list(fuse, size, offset, true);
-    else
-        frontend_of(fuse)->pseudo.others.readdirplus(fuse, ino, size, offset, file);
-}
-
-static void on_opendir(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *file)
-{
-    if (is_pseudo(ino))
-        fuse_reply_open(fuse, file);
-    else
-        frontend_of(fuse)->pseudo.others.opendir(fuse, ino, file);
-}
-
 /* ---- files ---- */
 
-/* NULL: this daemon has no such text. */
-static struct open_text *text_get(struct pseudo_files *p, uint64_t handle)
+/* Under the lock. NULL: this daemon has no such text. */
+static struct open_text *text_find(struct pseudo_files *p, uint64_t handle)
 {
     struct open_text *t;
-    LOCK_UNTIL_RETURN(p);
     DL_SEARCH_SCALAR(p->texts, t, handle, handle);
-    if (t)
-        t->refs++;
     return t;
 }
 
-static void text_unref(struct pseudo_files *p, struct open_text *t)
+static void text_remove(struct pseudo_files *p, uint64_t handle)
 {
     LOCK_UNTIL_RETURN(p);
-    if (--t->refs > 0)
+    struct open_text *t = text_find(p, handle);
+    if (!t)
         return;
     DL_DELETE(p->texts, t);
     p->size -= t->size;
@@ -221,32 +152,37 @@ static void text_unref(struct pseudo_files *p, struct open_text *t)
 void pseudo_free_texts(struct pseudo_files *p)
 {
     while (p->texts)
-        text_unref(p, p->texts);
+        text_remove(p, p->texts->handle);
 }
 
-static void reply_part(fuse_req_t fuse, const struct open_text *t, uint64_t offset, size_t size)
+/* Under the lock, as the reader may close before this thread goes on. False: there is no text. */
+static bool reply_part(struct pseudo_files *p, fuse_req_t fuse, uint64_t handle, uint64_t offset,
+                       size_t size)
 {
+    LOCK_UNTIL_RETURN(p);
+    const struct open_text *t = text_find(p, handle);
+    if (!t)
+        return false;
     size_t from = offset < t->size ? (size_t)offset : t->size;
     fuse_reply_buf(fuse, t->bytes + from, size < t->size - from ? size : t->size - from);
+    return true;
 }
 
 /* Make @bytes, which are taken, the text of @handle, unless another reader of that descriptor was
  * faster. 0 or an errno. */
-static int text_add(struct pseudo_files *p, uint64_t handle, char *bytes, size_t size,
-                    struct open_text **t)
+static int text_add(struct pseudo_files *p, uint64_t handle, char *bytes, size_t size)
 {
-    struct open_text *added = bytes ? malloc(sizeof *added) : NULL;
+    struct open_text *t = bytes ? malloc(sizeof *t) : NULL;
     LOCK_UNTIL_RETURN(p);
-    int error = !added ? ENOMEM : p->size + size > TEXTS_SIZE_MAX ? ENFILE : 0;
-    DL_SEARCH_SCALAR(p->texts, *t, handle, handle);
-    if (*t || error) {
+    int error = !t ? ENOMEM : p->size + size > TEXTS_SIZE_MAX ? ENFILE : 0;
+    bool has_text = text_find(p, handle) != NULL;
+    if (has_text || error) {
         free(bytes);
-        free(added);
-        return *t ? 0 : error;
+        free(t);
+        return has_text ? 0 : error;
     }
-    *t = added;
-    **t = (struct open_text){.bytes = bytes, .size = size, .handle = handle, .refs = 1};
-    DL_APPEND(p->texts, *t);
+    *t = (struct open_text){.bytes = bytes, .size = size, .handle = handle};
+    DL_APPEND(p->texts, t);
     p->size += size;
     return 0;
 }
@@ -254,111 +190,116 @@ static int text_add(struct pseudo_files *p, uint64_t handle, char *bytes, size_t
 static void on_text(struct pseudo_text *text, char *bytes, size_t size)
 {
     struct call *c = container_of(text, struct call, u.pseudo.text);
+    struct pseudo_files *p = &c->frontend->pseudo;
     if (call_claim(c)) {
-        struct open_text *t;
         struct fuse_file_info file = {.fh = c->u.pseudo.handle, .direct_io = 1};
         bool is_open = file.fh == 0;
         if (is_open)
             file.fh = atomic_fetch_add(c->frontend->handles, 1) + 1;
-        int error = text_add(&c->frontend->pseudo, file.fh, bytes, size, &t);
+        int error = text_add(p, file.fh, bytes, size);
         if (error)
             fuse_reply_err(c->fuse, error);
-        else if (!is_open)
-            reply_part(c->fuse, t, c->u.pseudo.offset, c->u.pseudo.size);
-        else if (fuse_reply_open(c->fuse, &file) < 0)
-            text_unref(&c->frontend->pseudo, t); /* the caller is gone: no release comes */
-        call_unref(c);
+        else if (is_open && fuse_reply_open(c->fuse, &file) < 0)
+            text_remove(p, file.fh); /* the caller is gone: no release comes */
+        else if (!is_open && !reply_part(p, c->fuse, file.fh, c->u.pseudo.offset, c->u.pseudo.size))
+            fuse_reply_err(c->fuse, EIO);
     } else {
         free(bytes);
     }
     call_unref(c);
 }
 
-/* Has the node write the text of @ino, for an OPEN or, with a @handle, for a READ. */
-static void describe(fuse_req_t fuse, fuse_ino_t ino, uint64_t handle, off_t offset, size_t size)
+/* Has the node write the text of @ino, for an OPEN or, with a handle in @part, for a READ. */
+static void describe(fuse_req_t fuse, uint64_t ino, const struct fuse_read_in *part)
 {
-    const struct frontend_backend *backend = &frontend_of(fuse)->config.backend;
-    struct call *c = call_new(frontend_of(fuse), fuse, 0);
+    struct frontend *f = fuse_req_userdata(fuse);
+    struct call *c = call_new(f, fuse, 0);
     if (!c)
         return;
     c->is_text = true;
     c->u.pseudo.text =
         (struct pseudo_text){.file = (enum pseudo_file)(ino - FILE_INO(0)), .complete = on_text};
-    c->u.pseudo.handle = handle;
-    c->u.pseudo.offset = (uint64_t)offset;
-    c->u.pseudo.size = size;
+    c->u.pseudo.handle = part->fh;
+    c->u.pseudo.offset = part->offset;
+    c->u.pseudo.size = part->size;
     if (call_wait(c))
-        backend->describe(backend->context, &c->u.pseudo.text);
+        f->config.backend.describe(f->config.backend.context, &c->u.pseudo.text);
 }
 
-static void on_open(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *file)
-{
-    if (!is_pseudo(ino))
-        frontend_of(fuse)->pseudo.others.open(fuse, ino, file);
-    else if ((file->flags & O_ACCMODE) != O_RDONLY)
-        fuse_reply_err(fuse, EROFS);
-    else
-        describe(fuse, ino, 0, 0, 0);
-}
-
-static void on_read(fuse_req_t fuse, fuse_ino_t ino, size_t size, off_t offset,
-                    struct fuse_file_info *file)
-{
-    struct frontend *f = frontend_of(fuse);
-    if (!is_pseudo(ino)) {
-        f->pseudo.others.read(fuse, ino, size, offset, file);
-        return;
-    }
-    struct open_text *t =
-        text_get(&f->pseudo, file->fh); /* the reader may close before this thread goes on */
-    if (!t) {
-        /* A former daemon took the text of this descriptor with it: who had read a part of it gets
-         * the rest of a newer one. */
-        describe(fuse, ino, file->fh, offset, size);
-        return;
-    }
-    reply_part(fuse, t, (uint64_t)offset, size);
-    text_unref(&f->pseudo, t);
-}
-
-static void on_release(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *file)
-{
-    if (!is_pseudo(ino)) {
-        frontend_of(fuse)->pseudo.others.release(fuse, ino, file);
-        return;
-    }
-    struct frontend *f = frontend_of(fuse);
-    struct open_text *t = text_get(&f->pseudo, file->fh);
-    if (t) {
-        text_unref(&f->pseudo, t);
-        text_unref(&f->pseudo, t); /* the descriptor's */
-    }
-    fuse_reply_err(fuse, 0);
-}
-
-int pseudo_refuses_request(uint32_t opcode, uint64_t ino)
-{
-    if (!is_pseudo(ino))
-        return 0;
-    if (opcode == FUSE_GETLK || opcode == FUSE_SETLK || opcode == FUSE_SETLKW) /* also flock */
-        return ENOLCK;
-    if (opcode == FUSE_LSEEK) /* SEEK_DATA and SEEK_HOLE alone come here */
-        return EINVAL;
-    return opcode == FUSE_GETXATTR ? ENODATA : 0;
-}
+/* ---- requests ---- */
 
 /* Operations that change something are not here: they ask pseudo_refuses(). To forget or flush an
  * unknown inode does nothing; statfs is of all files, and asks pseudo_is_on_the_way(). */
-void frontend_pseudo_ops(struct pseudo_files *p, struct fuse_lowlevel_ops *ops)
+bool pseudo_intercept(struct fuse_in_header *in)
 {
-    p->others = *ops;
-    ops->lookup = on_lookup;
-    ops->getattr = on_getattr;
-    ops->listxattr = on_listxattr;
-    ops->readdir = on_readdir;
-    ops->readdirplus = on_readdirplus;
-    ops->opendir = on_opendir;
-    ops->open = on_open;
-    ops->read = on_read;
-    ops->release = on_release;
+    static const uint32_t served[] = {
+        FUSE_LOOKUP,  FUSE_GETATTR, FUSE_GETXATTR,    FUSE_LISTXATTR, FUSE_OPEN,
+        FUSE_OPENDIR, FUSE_READDIR, FUSE_READDIRPLUS, FUSE_READ,      FUSE_RELEASE,
+        FUSE_LSEEK,   FUSE_GETLK,   FUSE_SETLK,       FUSE_SETLKW,
+    };
+    char *name = (char *)(in + 1);
+    if (!is_pseudo(in->nodeid))
+        return in->opcode == FUSE_LOOKUP && is_dir_name(in->nodeid, name) && !is_taken();
+    if (in->opcode == FUSE_LOOKUP && strcmp(name, "..") == 0) { /* that is "." in the root */
+        in->nodeid = FS_ROOT_INO;
+        name[1] = '\0';
+        return false;
+    }
+    for (size_t i = 0; i < ARRAY_COUNT(served); i++)
+        if (in->opcode == served[i])
+            return true;
+    return false;
+}
+
+void pseudo_serve(fuse_req_t fuse, const struct fuse_in_header *in)
+{
+    struct frontend *f = fuse_req_userdata(fuse);
+    const struct fs_attr attr = attr_of(f, in->nodeid);
+    const void *body = in + 1;
+    const struct fuse_read_in *part = body;
+    switch (in->opcode) {
+    case FUSE_LOOKUP:
+        reply_found(fuse, is_pseudo(in->nodeid) ? find(in->nodeid, body) : DIR_INO);
+        break;
+    case FUSE_GETATTR:
+        reply_attr(fuse, &attr, 0, worker_self()->asked.statx);
+        break;
+    case FUSE_GETXATTR:
+        fuse_reply_err(fuse, ENODATA);
+        break;
+    case FUSE_LISTXATTR:
+        if (((const struct fuse_getxattr_in *)body)->size == 0)
+            fuse_reply_xattr(fuse, 0);
+        else
+            fuse_reply_buf(fuse, NULL, 0);
+        break;
+    case FUSE_OPENDIR:
+        fuse_reply_open(fuse, &(struct fuse_file_info){0});
+        break;
+    case FUSE_READDIR:
+    case FUSE_READDIRPLUS:
+        list(fuse, part->size, (off_t)part->offset, in->opcode == FUSE_READDIRPLUS);
+        break;
+    case FUSE_OPEN:
+        if ((((const struct fuse_open_in *)body)->flags & O_ACCMODE) != O_RDONLY)
+            fuse_reply_err(fuse, EROFS);
+        else
+            describe(fuse, in->nodeid, &(struct fuse_read_in){0});
+        break;
+    case FUSE_READ:
+        /* If a former daemon took the text of this descriptor with it, who had read a part of it
+         * gets the rest of a newer one. */
+        if (!reply_part(&f->pseudo, fuse, part->fh, part->offset, part->size))
+            describe(fuse, in->nodeid, part);
+        break;
+    case FUSE_RELEASE:
+        text_remove(&f->pseudo, ((const struct fuse_release_in *)body)->fh);
+        fuse_reply_err(fuse, 0);
+        break;
+    case FUSE_LSEEK: /* SEEK_DATA and SEEK_HOLE alone come here */
+        fuse_reply_err(fuse, EINVAL);
+        break;
+    default: /* the locks, also flock */
+        fuse_reply_err(fuse, ENOLCK);
+    }
 }

@@ -16,13 +16,12 @@
 /* The last numbers that a node of the kernel can have: the state's are counted from 1. */
 #define PSEUDO_DIR_INO (NODE_INO(UINT64_MAX) - 255)
 
-/* Put the operations of the pseudo files before the others, which @ops has. */
-void frontend_pseudo_ops(struct pseudo_files *p, struct fuse_lowlevel_ops *ops);
+/* True: the request @in is to be diverted. It may rewrite a request that the root answers. */
+bool pseudo_intercept(struct fuse_in_header *in);
+diverted_fn pseudo_serve;
 
 /* The errno for a change that concerns pseudo files; 0: it does not. */
 int pseudo_refuses(const struct fs_command *command);
-/* The errno for a request for @ino that no pseudo file supports; 0: serve it. */
-int pseudo_refuses_request(uint32_t opcode, uint64_t ino);
 /* True: the kernel looks at @ino only on its way to a pseudo file, so old attributes will do. */
 bool pseudo_is_on_the_way(fuse_req_t fuse, uint64_t ino);
 /* Free the texts that are still open, of a mount that has ended. */

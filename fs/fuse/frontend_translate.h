@@ -7,8 +7,6 @@
 
 #include "fs/fuse/frontend_internal.h"
 
-struct fuse_in_header;
-
 /* Turn all node IDs of the request that begins with @header into inode numbers. */
 void translate_node_ids(struct fuse_in_header *header);
 

@@ -155,7 +155,6 @@ static void serve_again(struct call *c, int error)
             fuse_reply_err(c->fuse, EIO);
         else
             read_op_serve_later(&c->u.read);
-        call_unref(c);
     }
     call_unref(c);
 }
@@ -329,7 +328,6 @@ static void read_run(struct request *request, int error, struct store_reader *re
             fuse_reply_err(c->fuse, EIO);
         else
             serve_waited(&c->u.read, reader);
-        call_unref(c);
     }
     call_unref(c);
 }

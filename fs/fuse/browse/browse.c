@@ -57,13 +57,6 @@ bool browse_intercept(struct fuse_in_header *in)
     return is_snapshot(in->nodeid) || is_snapshot(other);
 }
 
-/* The kernel sends no ACCESS to a mount with default_permissions, so that operation is free. */
-void browse_divert(struct fuse_in_header *in, struct asked *asked)
-{
-    asked->diverted_opcode = in->opcode;
-    in->opcode = FUSE_ACCESS;
-}
-
 /* The source's file handle is the slot of its snapshot. */
 static void copy(fuse_req_t fuse, uint64_t node, const struct fuse_copy_file_range_in *in)
 {
@@ -91,12 +84,11 @@ static int lock_error(const struct fuse_lk_in *in)
     return in->lk.type == F_WRLCK ? EROFS : 0;
 }
 
-static void serve(fuse_req_t fuse, fuse_ino_t node, int unused_mask)
+void browse_serve(fuse_req_t fuse, const struct fuse_in_header *in)
 {
-    (void)unused_mask;
-    const struct worker *w = worker_self();
-    const void *body = (const struct fuse_in_header *)w->buffer.mem + 1;
-    uint32_t opcode = w->asked.diverted_opcode;
+    const void *body = in + 1;
+    uint32_t opcode = in->opcode;
+    uint64_t node = in->nodeid;
     if (browse_read(fuse, opcode, node, body))
         return;
     switch (opcode) {
@@ -133,9 +125,4 @@ static void serve(fuse_req_t fuse, fuse_ino_t node, int unused_mask)
     default:
         fuse_reply_err(fuse, EROFS);
     }
-}
-
-void browse_ops(struct fuse_lowlevel_ops *ops)
-{
-    ops->access = serve;
 }

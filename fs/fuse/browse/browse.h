@@ -12,14 +12,9 @@
 
 #include "fs/fuse/frontend_internal.h"
 
-struct fuse_in_header;
-
 /* Returns true if the request must be diverted. Removes the nodes of snapshots from a
  * BATCH_FORGET. Call it before anything else interprets the request's node IDs. */
 bool browse_intercept(struct fuse_in_header *in);
-/* Makes libfuse pass the request to this module. Call it after translate_request(). */
-void browse_divert(struct fuse_in_header *in, struct asked *asked);
-
-void browse_ops(struct fuse_lowlevel_ops *ops);
+diverted_fn browse_serve;
 
 #endif

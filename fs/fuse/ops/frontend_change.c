@@ -34,7 +34,6 @@ static void answer_change(struct call *c, bool is_awaited, int error,
             fuse_reply_err(c->fuse, outcome->error);
         else
             c->u.change.answer(c, outcome);
-        call_unref(c);
     }
     call_unref(c);
 }

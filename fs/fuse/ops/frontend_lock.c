@@ -225,7 +225,6 @@ static void lock_complete(struct request *request, int error, const struct fs_ou
         if (is_granted)
             locked_tell(c->frontend->locked, key_of(c));
         reply_lock(c, errno_of(error, outcome));
-        call_unref(c);
     } else if (is_granted) {
         give_back(c->frontend, c->u.lock.ino, &c->u.lock.as);
     }

@@ -20,10 +20,6 @@
 #define PLACEHOLDER_COUNT (UINT64_C(1) << 24)
 #define PLACEHOLDER_FIRST (NODE_INO(UINT64_MAX) + 1 - 2 * PLACEHOLDER_COUNT)
 
-/* libfuse passes a diverted request to the handler of FUSE_BMAP, which the kernel sends only for
- * block devices. This is its original opcode. */
-static _Thread_local uint32_t diverted_opcode;
-
 /* A diverted request. Its handlers return 0 if they have replied, and otherwise -errno. */
 struct diverted {
     struct frontend *f;
@@ -82,13 +78,10 @@ static bool is_part_of_step(struct frontend *f, const struct fuse_in_header *in)
            (in->opcode == FUSE_GETXATTR && strncmp(xattr_name(in + 1), "system.", 7) == 0);
 }
 
-void replay_divert(struct frontend *f, struct fuse_in_header *in)
+bool replay_intercept(struct frontend *f, const struct fuse_in_header *in)
 {
-    if (has_reserved_argument(in) ||
-        (is_from_replayer(f, (pid_t)in->pid) && is_part_of_step(f, in))) {
-        diverted_opcode = in->opcode;
-        in->opcode = FUSE_BMAP;
-    }
+    return has_reserved_argument(in) ||
+           (is_from_replayer(f, (pid_t)in->pid) && is_part_of_step(f, in));
 }
 
 /* ---- attributes ---- */
@@ -221,9 +214,9 @@ static int serve_create(const struct diverted *d, mode_t type)
 
 /* ---- dispatch ---- */
 
-static int serve(const struct diverted *d)
+static int serve(const struct diverted *d, uint32_t opcode)
 {
-    switch (diverted_opcode) {
+    switch (opcode) {
     case FUSE_LOOKUP:
         return serve_lookup(d);
     case FUSE_GETATTR:
@@ -249,18 +242,17 @@ static int serve(const struct diverted *d)
     }
 }
 
-static void on_diverted(fuse_req_t fuse, fuse_ino_t ino, size_t block_size, uint64_t block)
+void replay_serve(fuse_req_t fuse, const struct fuse_in_header *in)
 {
-    const struct fuse_in_header *in = worker_self()->buffer.mem;
-    struct diverted d = {.f = fuse_req_userdata(fuse), .fuse = fuse, .ino = ino, .body = in + 1};
+    struct diverted d = {
+        .f = fuse_req_userdata(fuse), .fuse = fuse, .ino = in->nodeid, .body = in + 1};
     struct replay_state *s = &d.f->replay;
-    (void)block_size, (void)block;
     int rc = -EINVAL;
     if (is_from_replayer(d.f, (pid_t)in->pid)) {
         pthread_mutex_lock(&s->lock);
         d.step = s->step;
         pthread_mutex_unlock(&s->lock);
-        rc = serve(&d);
+        rc = serve(&d, in->opcode);
     }
     if (rc == 0)
         return;
@@ -269,10 +261,5 @@ static void on_diverted(fuse_req_t fuse, fuse_ino_t ino, size_t block_size, uint
         s->refusal = rc;
     pthread_mutex_unlock(&s->lock);
     /* After any other error of a LOOKUP, the kernel may invalidate the dentry. */
-    fuse_reply_err(fuse, diverted_opcode == FUSE_LOOKUP ? ENOMEM : EINVAL);
-}
-
-void replay_ops(struct fuse_lowlevel_ops *ops)
-{
-    ops->bmap = on_diverted;
+    fuse_reply_err(fuse, in->opcode == FUSE_LOOKUP ? ENOMEM : EINVAL);
 }

@@ -8,11 +8,9 @@
 
 #include "fs/fuse/frontend_internal.h"
 
-struct fuse_in_header;
-
-/* Keeps the request @in from the ordinary handlers if it belongs to a replay, or has a reserved
+/* Returns true if the request @in must be diverted: it belongs to a replay, or has a reserved
  * argument (fs/fuse/replay/replayer.h). Call it for every request, after translate_request(). */
-void replay_divert(struct frontend *f, struct fuse_in_header *in);
-void replay_ops(struct fuse_lowlevel_ops *ops);
+bool replay_intercept(struct frontend *f, const struct fuse_in_header *in);
+diverted_fn replay_serve;
 
 #endif

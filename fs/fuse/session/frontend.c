@@ -8,14 +8,11 @@
 #include <string.h>
 #include <unistd.h>
 
-#include <linux/fuse.h>
-
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/wait.h"
-#include "fs/fuse/browse/browse.h"
 #include "fs/fuse/tables/core_dump.h"
 #include "fs/fuse/frontend_call.h"
 #include "fs/fuse/ops/frontend_closes.h"
@@ -24,13 +21,11 @@
 #include "fs/fuse/frontend_cache.h"
 #include "fs/fuse/ops/frontend_lock.h"
 #include "fs/fuse/ops/frontend_ops.h"
-#include "fs/fuse/ops/node_ids.h"
 #include "fs/fuse/ops/rights.h"
 #include "fs/fuse/frontend_pages.h"
 #include "fs/fuse/frontend_pseudo.h"
-#include "fs/fuse/replay/replay_requests.h"
 #include "fs/fuse/session/takeover_resume.h"
-#include "fs/fuse/frontend_translate.h"
+#include "fs/fuse/session/dispatch.h"
 #include "fs/fuse/system/io_uring.h"
 
 /* Requests the kernel may have out without a caller waiting for each. */
@@ -111,9 +106,7 @@ static int session_new(struct frontend *f)
     frontend_change_ops(&ops);
     frontend_sync_ops(&ops);
     frontend_lock_ops(&ops);
-    browse_ops(&ops);
-    replay_ops(&ops);
-    frontend_pseudo_ops(&f->pseudo, &ops);
+    ops.access = dispatch_diverted;
     char *arguments[] = {(char *)"paxfs", NULL};
     struct fuse_args args = FUSE_ARGS_INIT(1, arguments);
     fuse_set_log_func(log_of_libfuse);
@@ -149,61 +142,6 @@ static void tell_unmounted(struct frontend *f, int error)
     f->config.backend.unmounted(f->config.backend.context);
 }
 
-/* Fail the request @in without libfuse. */
-static void refuse(struct frontend *f, const struct fuse_in_header *in, int error)
-{
-    struct fuse_out_header out = {.len = sizeof out, .error = -error, .unique = in->unique};
-    struct iovec reply = {.iov_base = &out, .iov_len = sizeof out};
-    (void)device_io.writev(f->config.fuse_fd, &reply, 1, f); /* fails if the caller is gone */
-}
-
-static void process(struct worker *w)
-{
-    const struct frontend_backend *backend = &w->frontend->config.backend;
-    if (backend->serving)
-        backend->serving(backend->context, true);
-    fuse_session_process_buf(w->frontend->session, &w->buffer);
-    if (backend->serving)
-        backend->serving(backend->context, false);
-}
-
-/* Read a request and serve it. Its size, or what the device said. */
-static int serve_next(struct worker *w)
-{
-    struct frontend *f = w->frontend;
-    closes_pass(w);
-    int rc = fuse_session_receive_buf(f->session, &w->buffer);
-    if (rc <= 0)
-        return rc;
-    bool init_answered = atomic_load_explicit(&f->kernel.has_reply, memory_order_relaxed);
-    if (!init_answered)
-        init_on_request(&f->kernel, &w->buffer);
-    struct fuse_in_header *in = w->buffer.mem;
-    bool is_snapshot = browse_intercept(in);
-    if (!is_snapshot && in->opcode != FUSE_FORGET &&
-        in->opcode != FUSE_BATCH_FORGET) { /* these keep node IDs */
-        if (in->nodeid)
-            node_ids_on_request(f, (pid_t)in->pid, in->opcode, in->nodeid);
-        translate_node_ids(in);
-    }
-    w->asked = translate_request(&w->buffer, f->kernel.setxattr_ext);
-    if (!is_snapshot)
-        replay_divert(f, in);
-    atomic_fetch_add_explicit(&f->requests, 1, memory_order_relaxed);
-    int error = stopped_refuses(f, in->opcode) ? EIO : 0;
-    if (!error && is_snapshot)
-        browse_divert(in, &w->asked);
-    else if (!error)
-        error = pseudo_refuses_request(in->opcode, in->nodeid);
-    if (error)
-        refuse(f, in, error);
-    else
-        process(w);
-    if (!init_answered)
-        device_raise_readahead(f->device_minor);
-    return rc;
-}
-
 static void *worker_main(void *context)
 {
     struct worker *w = context;
@@ -213,11 +151,11 @@ static void *worker_main(void *context)
     if (w != &f->workers[0])
         resume_await(f);
     else if (f->config.resumes)
-        resume_repeats(w, serve_next);
+        resume_repeats(w);
     while (!atomic_load(&f->stopping) && (rc > 0 || rc == -EINTR || rc == -EAGAIN)) {
         if (atomic_load(&f->threads.is_paused))
             worker_park(w);
-        rc = serve_next(w);
+        rc = dispatch_next(w);
         if (rc > 0 && device_has_answered()) /* else the node needs the processor, for that call */
             (void)linger_at(&f->linger, f->config.fuse_fd);
     }

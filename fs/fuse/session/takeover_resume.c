@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "fs/fuse/frontend_device.h"
 #include "fs/fuse/ops/frontend_lock.h"
+#include "fs/fuse/session/dispatch.h"
 
 #define INODES_PER_BATCH 1024 /* an open read transaction keeps LMDB from reusing pages */
 
@@ -137,19 +138,17 @@ static void on_current(struct request *request, int error, struct store_reader *
  * queues separately. */
 static bool may_precede_a_repeat(const struct worker *w)
 {
-    const struct fuse_in_header *in = w->buffer.mem;
-    uint32_t opcode = w->asked.diverted_opcode ? w->asked.diverted_opcode : in->opcode;
-    return w->asked.is_repeat || opcode == FUSE_FORGET || opcode == FUSE_BATCH_FORGET ||
-           opcode == FUSE_INTERRUPT;
+    return w->asked.is_repeat || w->opcode == FUSE_FORGET || w->opcode == FUSE_BATCH_FORGET ||
+           w->opcode == FUSE_INTERRUPT;
 }
 
-void resume_repeats(struct worker *w, int (*serve_next)(struct worker *w))
+void resume_repeats(struct worker *w)
 {
     struct frontend *f = w->frontend;
     uint64_t count = 0;
     bool goes_on = true;
     while (goes_on && !atomic_load(&f->stopping) && device_has_request(f->config.fuse_fd)) {
-        int rc = serve_next(w);
+        int rc = dispatch_next(w);
         goes_on = rc > 0 ? may_precede_a_repeat(w) : rc == -EINTR || rc == -EAGAIN;
         count += rc > 0 && w->asked.is_repeat;
     }

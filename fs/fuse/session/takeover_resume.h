@@ -19,8 +19,8 @@
 /* Returns 0; -EPROTO if this daemon's FUSE_INIT reply would differ from the saved reply; or
  * -EOPNOTSUPP if the kernel cannot resend requests. */
 int resume_session(struct frontend *f);
-/* Serves the resent requests through @serve_next as the only worker, then starts the others. */
-void resume_repeats(struct worker *w, int (*serve_next)(struct worker *w));
+/* Serves the resent requests as the only worker, then starts the others. */
+void resume_repeats(struct worker *w);
 /* Waits until resume_repeats() has finished. */
 void resume_await(struct frontend *f);
 

@@ -1,0 +1,91 @@
+#include "fs/fuse/session/dispatch.h"
+
+#include <errno.h>
+
+#include <linux/fuse.h>
+
+#include "fs/fuse/browse/browse.h"
+#include "fs/fuse/frontend_device.h"
+#include "fs/fuse/frontend_pseudo.h"
+#include "fs/fuse/frontend_translate.h"
+#include "fs/fuse/ops/frontend_closes.h"
+#include "fs/fuse/ops/node_ids.h"
+#include "fs/fuse/replay/replay_requests.h"
+
+static bool is_always_served(uint32_t opcode)
+{
+    return opcode == FUSE_INIT || opcode == FUSE_DESTROY || opcode == FUSE_FORGET ||
+           opcode == FUSE_BATCH_FORGET || opcode == FUSE_RELEASE || opcode == FUSE_RELEASEDIR ||
+           opcode == FUSE_INTERRUPT || opcode == FUSE_NOTIFY_REPLY;
+}
+
+/* If write-behind loses a change whose call has returned, programs on this host believe in a state
+ * that does not exist. Anything that they wrote afterwards could depend on it. So every call fails
+ * with EIO until the filesystem is mounted again. Only requests that release something are still
+ * served, so that closing a file frees its locks. */
+static void refuse(fuse_req_t fuse, const struct fuse_in_header *in)
+{
+    (void)in;
+    fuse_reply_err(fuse, EIO);
+}
+
+/* Translates the request of @w. Returns NULL if an ordinary operation serves it. */
+static diverted_fn *route(struct worker *w)
+{
+    struct frontend *f = w->frontend;
+    struct fuse_in_header *in = w->buffer.mem;
+    bool is_snapshot = browse_intercept(in);
+    bool keeps_node_ids = in->opcode == FUSE_FORGET || in->opcode == FUSE_BATCH_FORGET;
+    if (!is_snapshot && !keeps_node_ids) {
+        if (in->nodeid)
+            node_ids_on_request(f, (pid_t)in->pid, in->opcode, in->nodeid);
+        translate_node_ids(in);
+    }
+    w->asked = translate_request(&w->buffer, f->kernel.setxattr_ext);
+    if (!is_snapshot && replay_intercept(f, in))
+        return replay_serve; /* it has its own errors on a stopped mount */
+    if (stopped_is(f) && !is_always_served(in->opcode))
+        return refuse;
+    if (is_snapshot)
+        return browse_serve;
+    return pseudo_intercept(in) ? pseudo_serve : NULL;
+}
+
+void dispatch_diverted(fuse_req_t fuse, fuse_ino_t node, int mask)
+{
+    (void)node, (void)mask;
+    const struct worker *w = worker_self();
+    struct fuse_in_header *in = w->buffer.mem;
+    in->opcode = w->opcode;
+    if (w->diverted)
+        w->diverted(fuse, in);
+    else
+        fuse_reply_err(fuse, EROFS);
+}
+
+int dispatch_next(struct worker *w)
+{
+    struct frontend *f = w->frontend;
+    const struct frontend_backend *backend = &f->config.backend;
+    closes_pass(w);
+    int rc = fuse_session_receive_buf(f->session, &w->buffer);
+    if (rc <= 0)
+        return rc;
+    struct fuse_in_header *in = w->buffer.mem;
+    bool is_init = !atomic_load_explicit(&f->kernel.has_reply, memory_order_relaxed);
+    if (is_init)
+        init_on_request(&f->kernel, &w->buffer);
+    atomic_fetch_add_explicit(&f->requests, 1, memory_order_relaxed);
+    w->diverted = route(w);
+    w->opcode = in->opcode;
+    if (w->diverted)
+        in->opcode = FUSE_ACCESS;
+    if (backend->serving)
+        backend->serving(backend->context, true);
+    fuse_session_process_buf(f->session, &w->buffer);
+    if (backend->serving)
+        backend->serving(backend->context, false);
+    if (is_init)
+        device_raise_readahead(f->device_minor);
+    return rc;
+}
