@@ -113,10 +113,8 @@ static void tick_frontend(void *node)
         return;
     if (h->mount.frontend)
         frontend_tick(h->mount.frontend, clock_now_ns());
-    if (h->driver && h->stop_phase == STOP_NOT && !h->room.is_short) {
-        forgets_tick(&n->forgets);
-        atimes_tick(&n->atimes);
-    }
+    if (h->driver && h->stop_phase == STOP_NOT && !h->room.is_short)
+        inode_reports_tick(&n->inode_reports);
 }
 
 static void on_tick(uv_timer_t *handle)

@@ -80,7 +80,7 @@ static int start_frontend(struct node *n, const struct mounting *m)
     struct frontend_config config = {.store = h->store,
                                      .layer = writebehind_buffer(h->writebehind),
                                      .inodes = h->mount.inodes,
-                                     .atimes = m->keeps_atimes ? NULL : &n->atimes,
+                                     .atimes = m->keeps_atimes ? NULL : &n->inode_reports,
                                      .operations = &h->mount.operations,
                                      .fuse_fd = m->fd,
                                      .mountpoint = m->dir,

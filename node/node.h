@@ -13,8 +13,7 @@
 #ifndef NODE_NODE_H
 #define NODE_NODE_H
 
-#include "fs/fuse/tables/atimes.h"
-#include "fs/fuse/tables/forgets.h"
+#include "fs/fuse/tables/inode_reports.h"
 #include "node/host/host.h"
 #include "node/members/admission.h"
 #include "node/members/catch_up.h"
@@ -135,8 +134,7 @@ struct node {
     struct traces traces;
     struct watchers watchers;
 
-    struct forgets forgets;
-    struct atimes atimes;
+    struct inode_reports inode_reports;
     struct notifier notifier;
     struct admin_server *admin;
     struct wal_recovered recovered;

@@ -186,8 +186,8 @@ void node_init(struct node *n)
     n->events.sources = &n->sources;
     pseudo_init(&n->pseudo, &n->sources);
 
-    forgets_init(&n->forgets, h->mount.inodes, threads_submit, n);
-    atimes_init(&n->atimes, threads_submit, n);
+    n->inode_reports =
+        (struct inode_reports){.inodes = h->mount.inodes, .submit = threads_submit, .context = n};
     pthread_mutex_init(&n->durable.lock, NULL);
     pthread_cond_init(&n->durable.moved, NULL);
     queue_init(&n->from_log, SIZE_MAX, SIZE_MAX); /* no bound: EFFECT_FETCH has one */

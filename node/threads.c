@@ -274,7 +274,7 @@ void threads_on_change(void *context, const struct fs_change *change)
     bool is_held_elsewhere =
         change->kind == FS_ORPHANED && change->node != 0 && change->node != n->host.config.node_id;
     if (!is_held_elsewhere)
-        forgets_on_change(&n->forgets, change);
+        inode_reports_on_change(&n->inode_reports, change);
     if (change->kind == FS_ORPHANED && change->node == 0)
         pending_space_on_deleted(&n->pending_space);
     pthread_mutex_lock(&m->lock);

@@ -106,7 +106,7 @@ struct frontend_config {
     struct write_buffer
         *layer;                /* what this host has changed ahead of the log; NULL: nothing ever */
     struct inode_refs *inodes; /* the node's, which adds the orphans; outlives the frontend */
-    struct atimes *atimes;     /* the node's too; NULL: reads leave the atime (noatime, ro) */
+    struct inode_reports *atimes; /* the node's too; NULL: reads leave the atime (noatime, ro) */
     struct operations *operations; /* the node's too: the requests are counted there */
     uint64_t node_id;              /* this host's: its own changes need no notice to its kernel */
     int fuse_fd;                   /* /dev/fuse, mounted already; the frontend closes it, always */

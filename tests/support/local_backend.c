@@ -15,7 +15,7 @@
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/cursor.h"
-#include "fs/fuse/tables/forgets.h"
+#include "fs/fuse/tables/inode_reports.h"
 #include "fs/fuse/cache/kcache.h"
 
 #define BATCH_MAX    64
@@ -46,7 +46,7 @@ struct local_backend {
     int fuse_fd;
     struct store *store;
     struct inode_refs *inodes;
-    struct forgets forgets;
+    struct inode_reports reports;
     struct operations operations;
     struct frontend *frontend; /* NULL: not mounted */
     struct queue changes, reads;
@@ -142,7 +142,7 @@ static void deliver(struct local_backend *b, struct applied *a)
         struct change *first = a->changes;
         if (first->change.kind == FS_ORPHANED)
             note_unheld(b, first->change.ino);
-        forgets_on_change(&b->forgets, &first->change);
+        inode_reports_on_change(&b->reports, &first->change);
         if (b->frontend)
             frontend_on_change(b->frontend, &first->change);
         a->changes = first->next;
@@ -315,7 +315,7 @@ static void *tick_main(void *context)
         if (b->frontend)
             frontend_tick(b->frontend, clock_now_ns());
         pthread_mutex_unlock(&b->apply_lock);
-        forgets_tick(&b->forgets);
+        inode_reports_tick(&b->reports);
     }
     return NULL;
 }
@@ -544,7 +544,7 @@ static uint64_t orphan_count(struct local_backend *b)
 void local_backend_settle(struct local_backend *b)
 {
     while (orphan_count(b) > 0) {
-        forgets_tick(&b->forgets);
+        inode_reports_tick(&b->reports);
         reap(b);
         sched_yield();
     }
@@ -650,7 +650,8 @@ struct local_backend *local_backend_start(const struct local_backend_config *con
     b->slot = store_applied(b->store);
     b->inodes = inode_refs_new();
     ASSERT(b->inodes);
-    forgets_init(&b->forgets, b->inodes, backend_submit, b);
+    b->reports =
+        (struct inode_reports){.inodes = b->inodes, .submit = backend_submit, .context = b};
     session_open_for(b, &b->local, LOCAL_NODE);
     session_open_for(b, &b->foreign, FOREIGN_NODE);
     local_backend_mount(b);

@@ -50,7 +50,7 @@ uint32_t local_backend_verdicts_left(struct local_backend *b);
 struct read_set local_backend_looked_at(struct local_backend *b);
 /* Apply @command as another host's. */
 struct fs_outcome local_backend_apply(struct local_backend *b, const struct fs_command *command);
-/* Run forgets_tick() until the store has no orphans and no garbage. */
+/* Run inode_reports_tick() until the store has no orphans and no garbage. */
 void local_backend_settle(struct local_backend *b);
 /* Wait until the notify thread has taken all its notices, though it may still hang in the last. */
 void local_backend_wait_notified(struct local_backend *b);

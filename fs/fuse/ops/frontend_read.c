@@ -7,7 +7,7 @@
 
 #include "base/clock.h"
 #include "fs/fuse/ops/node_ids.h"
-#include "fs/fuse/tables/atimes.h"
+#include "fs/fuse/tables/inode_reports.h"
 #include "fs/fuse/read_op.h"
 #include "fs/fuse/frontend_cache.h"
 #include "fs/fuse/frontend_reply.h"
@@ -199,7 +199,7 @@ static void reply_data(const struct read_op *op, const struct found *found)
     else
         fuse_reply_iov(op->fuse, pieces, found->u.data.count);
     if (f->config.atimes && !(op->open_flags & O_NOATIME))
-        atimes_on_read(f->config.atimes, &found->u.data.attr);
+        inode_reports_on_read(f->config.atimes, &found->u.data.attr);
 }
 
 static void on_read(fuse_req_t fuse, fuse_ino_t ino, size_t size, off_t offset,
