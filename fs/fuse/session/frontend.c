@@ -210,7 +210,6 @@ static void begin_numbers(struct frontend *f)
 /* Takes over what the last daemon knew of the mount. 0 or -errno. */
 static int resume(struct frontend *f)
 {
-    core_dumps_cut(f->core_dumps);
     int rc = locked_restore(f->locked);
     if (rc == 0)
         rc = resume_session(f);
@@ -259,7 +258,7 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
     f->uring_guard = uring_guard_new();
     f->inodes.has_twins = config->resumes;
     f->caches.may_grant = !config->resumes;
-    f->core_dumps = core_dumps_new(config->kept);
+    f->core_dumps = core_dumps_new(config->kept, config->resumes);
 
     bool has_all = f->config.mountpoint && f->caches.lookups && f->caches.names &&
                    f->caches.pages && f->uring_guard && f->locked && f->inodes.notify &&

@@ -14,10 +14,9 @@
 
 struct core_dumps;
 
-/* @kept records the open dumps for the next daemon, and may be NULL. NULL if memory runs out. */
-struct core_dumps *core_dumps_new(struct takeover_mount *kept);
-/* Marks the previous daemon's dumps as truncated, because their buffered data is lost. */
-void core_dumps_cut(struct core_dumps *d);
+/* @kept records the open dumps for the next daemon, and may be NULL. With @resumes, the previous
+ * daemon's dumps are truncated, because their buffered data is lost. NULL if memory runs out. */
+struct core_dumps *core_dumps_new(struct takeover_mount *kept, bool resumes);
 /* The dump that is written through @handle was truncated. */
 bool core_dumps_is_cut(struct core_dumps *d, uint64_t handle);
 /* A dump is in progress. */

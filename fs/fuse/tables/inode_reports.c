@@ -9,7 +9,7 @@
 #include "base/log.h"
 
 enum {
-    WORDS_MAX = 4096,                                /* in the list of one command */
+    WORDS_MAX = 4096,                                 /* in the list of one command */
     COMMAND_ROOM = 256 + WORDS_MAX * sizeof(uint64_t) /* the fixed fields, and the list */
 };
 static_assert(2 * INODE_REPORTS_READS <= WORDS_MAX, "a read takes two words");

@@ -13,7 +13,7 @@ static struct core_dumps *dumps;
 
 static void start(void)
 {
-    dumps = core_dumps_new(NULL);
+    dumps = core_dumps_new(NULL, false);
 }
 
 static void stop(void)
@@ -136,18 +136,27 @@ Test(core_dump, a_dump_is_truncated_if_the_daemon_exits_with_buffered_pages)
     static struct takeover_mount kept;
     struct fs_command write = page(0);
     core_dumps_free(dumps);
-    dumps = core_dumps_new(&kept);
+    dumps = core_dumps_new(&kept, false);
     cr_expect(!core_dumps_is_any(dumps));
     begin();
     cr_expect(core_dumps_hold(dumps, &write));
     cr_expect(!core_dumps_is_cut(dumps, HANDLE));
 
     core_dumps_free(dumps);
-    dumps = core_dumps_new(&kept);
-    core_dumps_cut(dumps);
+    dumps = core_dumps_new(&kept, true);
     cr_expect(core_dumps_is_cut(dumps, HANDLE));
     cr_expect(!core_dumps_is_cut(dumps, HANDLE + 1));
     cr_expect(!core_dumps_end(dumps, HANDLE, &write), "there is nothing to write");
     cr_expect(!core_dumps_is_cut(dumps, HANDLE), "a new open file has a different handle");
     cr_expect_eq(kept.cores[0], 0);
+}
+
+/* A dump that the next daemon inherits delays each planned restart until its handle is closed. */
+Test(core_dump, a_dump_of_an_earlier_mount_is_not_inherited)
+{
+    static struct takeover_mount kept = {.cores = {HANDLE}};
+    core_dumps_free(core_dumps_new(&kept, false));
+    core_dumps_free(dumps);
+    dumps = core_dumps_new(&kept, true);
+    cr_expect(!core_dumps_is_any(dumps));
 }
