@@ -295,7 +295,16 @@ static int invite_others(void)
     return rc;
 }
 
-static int start(const struct arguments *a, const struct config *c)
+/* The daemon's own raise comes a moment later, or after a minute if there is a file by then. A
+ * failure therefore does no harm. */
+static void raise_level(void)
+{
+    struct admin_response response;
+    if (admin_call(HOST_STATE_DIR, "upgrade_finish", NULL, -1, INVITE_MS, &response) == 0)
+        admin_response_deinit(&response);
+}
+
+static int start(const struct arguments *a, const struct config *c, bool is_new)
 {
     int rc = host_start_daemon();
     if (rc == 0 && a->given_listen && !a->cluster) /* if it was stopped it has to hear of it now */
@@ -304,6 +313,8 @@ static int start(const struct arguments *a, const struct config *c)
         rc = invite_others();
     if (rc < 0)
         return rc;
+    if (is_new && !a->cluster)
+        raise_level();
     printf("\nnext, on every host, including this one:\n\n"
            "  paxfs mount /srv/shared --update-fstab\n\n");
     fflush(stdout);
@@ -396,5 +407,5 @@ int command_init(int argc, char **argv)
     if (a.given_cluster)
         naming_note_list(a.state, a.given_cluster);
     print_made(&a, &c, goes_on);
-    return a.starts && start(&a, &c) < 0 ? EXIT_FAILED : EXIT_FINE;
+    return a.starts && start(&a, &c, !goes_on) < 0 ? EXIT_FAILED : EXIT_FINE;
 }

@@ -204,7 +204,7 @@ def doctor_join_and_restore_work_with_their_defaults(c):
     with Network(c, 2) as network:
         first, second = network.hosts
         line = joining_lines(first.run("paxfs init").output)[0]
-        first.run("paxfs upgrade finish") # the total of a transfer is sent from feature level 4 on
+        check("rises" not in first.run("paxfs upgrade").output, "a file would now delay the newest feature level")
         first.run("paxfs mount /srv/shared && head -c 20M /dev/urandom >/srv/shared/big && paxfs backup /tmp/backup")
         printed = second.run("mkdir -p /var/lib/paxfs && mount -t tmpfs -o size=777m none /var/lib/paxfs && "
                              "paxfs doctor %s; umount /var/lib/paxfs" % line.split()[-1]).output
