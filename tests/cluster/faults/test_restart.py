@@ -1,10 +1,11 @@
 """The work of a restart does not depend on the size of the store. The tests count work, not time."""
-import os, re, signal, subprocess
+import os, re, signal, subprocess, time
 
 from harness import PAXFS, check, run, skip, test, wait_end, wait_until
 from snapshots import snapshot
 from test_integrity import await_rebuilt, environment, flip_all
 from test_posix import kernel
+from unconfirmed import LEASE_S
 
 FILES = 300
 MIB = 1 << 20
@@ -155,6 +156,8 @@ def a_forget_for_a_snapshot_does_not_end_the_resent_requests(c):
     c.kill(2)
     c.kill(3)
     wait_until(lambda: c.status(1)["health"] == "not working", 20, "n1 has no quorum")
+    # With the root's attributes still cached, the calls would wait in the kernel for the lock of the first one.
+    time.sleep(LEASE_S)
     callers = [subprocess.Popen(["mkdir", c.mnt(1, "d%d" % i)]) for i in range(calls)]
     wait_until(lambda: c.status(1)["mount"]["waiting"] >= calls, 30, "the calls wait")
     size, daemon = len(c.log(1)), c.pid(1)
