@@ -23,8 +23,7 @@
 
 struct order;
 /* @outcome is NULL if the node is stopping. */
-typedef void ordered_fn(struct frontend *f, const struct order *o,
-                        const struct fs_outcome *outcome);
+typedef void ordered_fn(const struct order *o, const struct fs_outcome *outcome);
 
 struct order {
     struct request request;
@@ -32,36 +31,49 @@ struct order {
     uint64_t ino;
     struct fs_lock lock;
     ordered_fn *done;
+    struct order *next;
 };
 
 static void order_complete(struct request *request, int error, const struct fs_outcome *outcome)
 {
     struct order *o = container_of(request, struct order, request);
     if (o->done) {
-        o->done(o->frontend, o, error ? NULL : outcome);
+        o->done(o, error ? NULL : outcome);
         frontend_unref(o->frontend);
     }
     free(o->request.bytes);
     free(o);
 }
 
-/* Submits @command to the node. If @done is NULL, @f may be freed before the command completes. */
-static void order(struct frontend *f, const struct fs_command *command, ordered_fn *done)
+/* Puts @command in front of the list @next. If @done is NULL, @f may be freed before the command
+ * completes. */
+static struct order *order_new(struct frontend *f, const struct fs_command *command,
+                               ordered_fn *done, struct order *next)
 {
     struct order *o = malloc(sizeof *o);
     ASSERT(o);
-    *o = (struct order){{.complete = order_complete}, f, command->ino, command->lock, done};
+    *o = (struct order){{.complete = order_complete}, f, command->ino, command->lock, done, next};
     if (done)
         frontend_ref(f);
     int rc = request_encode(&o->request, command);
     ASSERT(rc == 0); /* it allocates a few hundred bytes */
-    f->config.backend.submit(f->config.backend.context, &o->request);
+    return o;
+}
+
+/* Not under calls.lock, because an order may complete immediately. */
+static void orders_submit(struct frontend *f, struct order *list)
+{
+    for (struct order *next; list; list = next) {
+        next = list->next;
+        f->config.backend.submit(f->config.backend.context, &list->request);
+    }
 }
 
 static void order_lock(struct frontend *f, enum fs_op op, uint64_t ino, const struct fs_lock *l,
                        ordered_fn *done)
 {
-    order(f, &(struct fs_command){.op = op, .ino = ino, .lock = *l}, done);
+    const struct fs_command command = {.op = op, .ino = ino, .lock = *l};
+    orders_submit(f, order_new(f, &command, done, NULL));
 }
 
 /* ---- locks ---- */
@@ -78,11 +90,10 @@ static struct locked_key key_of(const struct call *c)
     return key_of_lock(c->u.lock.ino, &c->u.lock.as);
 }
 
-static void on_given_back(struct frontend *f, const struct order *o,
-                          const struct fs_outcome *outcome)
+static void on_given_back(const struct order *o, const struct fs_outcome *outcome)
 {
     if (outcome && outcome->verdict == FS_LOCK_NOTHING_LEFT)
-        locked_nothing_left(f->locked, o->ino, o->lock.handle);
+        locked_nothing_left(o->frontend->locked, o->ino, o->lock.handle);
 }
 
 /* @l was, or may have been, granted after its caller had gone: the open file, which others may
@@ -94,11 +105,11 @@ static void give_back(struct frontend *f, uint64_t ino, const struct fs_lock *l)
         order_lock(f, FS_UNLOCK, ino, l, on_given_back);
 }
 
-static void on_gone(struct frontend *f, const struct order *o, const struct fs_outcome *outcome)
+static void on_gone(const struct order *o, const struct fs_outcome *outcome)
 {
     if (outcome) /* the cancel may have come too late */
-        give_back(f, o->ino, &o->lock);
-    unlocks_let_go(&f->calls);
+        give_back(o->frontend, o->ino, &o->lock);
+    unlocks_let_go(&o->frontend->calls);
 }
 
 /* Cancel a lock, queued in session @epoch, whose caller has gone. It may still be granted until
@@ -127,22 +138,21 @@ static bool queue_call(struct call *c, uint64_t epoch)
     return true;
 }
 
-/* Take back the lock of @c, granted in session @epoch, where another host shares memory by that
- * file. False: it stands. */
-static bool refuse_memory(const struct call *c, uint64_t epoch)
+/* Records that the lock of @c was granted in session @epoch, or was refused with the errno @error.
+ * It is taken back if another host shares memory by that file. Returns the errno of the reply. */
+static int record_verdict(const struct call *c, int error, uint64_t epoch)
 {
     struct frontend *f = c->frontend;
     const struct fs_lock *l = &c->u.lock.as;
-    if (!c->u.lock.is_memorys)
-        return false;
-    if (!host_memory_is_elsewhere(f->config.store, f->config.node_id, c->u.lock.ino, l->start)) {
-        if (c->u.lock.log)
-            locked_bind(f->locked, c->u.lock.log, l->owner, epoch);
-        return false;
-    }
-    locked_answer(f->locked, key_of(c), epoch);
-    order_lock(f, FS_UNLOCK, c->u.lock.ino, l, on_given_back);
-    return true;
+    bool is_elsewhere =
+        !error && c->u.lock.is_memorys &&
+        host_memory_is_elsewhere(f->config.store, f->config.node_id, c->u.lock.ino, l->start);
+    if (!error && !is_elsewhere && c->u.lock.log)
+        locked_bind(f->locked, c->u.lock.log, l->owner, epoch);
+    locked_answer(f->locked, key_of(c), error ? 0 : epoch);
+    if (is_elsewhere)
+        order_lock(f, FS_UNLOCK, c->u.lock.ino, l, on_given_back);
+    return is_elsewhere ? EAGAIN : error;
 }
 
 static void submit_lock(struct call *c)
@@ -188,6 +198,8 @@ static void find_conflict(fuse_req_t fuse, uint64_t ino, const struct fs_lock *l
 /* After a probe, any closed lock in its way has been released, and F_GETLK reads again. */
 static void reply_lock(const struct call *c, int error)
 {
+    if (error == 0)
+        locked_tell(c->frontend->locked, key_of(c));
     if (c->u.lock.as.flags & FS_LOCK_PROBE)
         find_conflict(c->fuse, c->u.lock.ino, &c->u.lock.as);
     else
@@ -206,27 +218,17 @@ static int errno_of(int error, const struct fs_outcome *outcome)
 static void lock_complete(struct request *request, int error, const struct fs_outcome *outcome)
 {
     struct call *c = container_of(request, struct call, request);
-    bool is_done = error == 0 && outcome->error == 0;
-    if (is_done && outcome->verdict == FS_LOCK_QUEUED) {
+    if (error == 0 && outcome->error == 0 && outcome->verdict == FS_LOCK_QUEUED) {
         if (!queue_call(c, outcome->epoch))
             abandon(c, outcome->epoch);
         else if (c->u.lock.is_repeat) /* queued long ago perhaps, and granted since */
             ask_again(c->frontend, true);
-        call_unref(c);
-        return;
-    }
-    bool is_granted = is_done && outcome->verdict == FS_LOCK_GRANTED;
-    if (is_granted && refuse_memory(c, outcome->epoch)) {
-        call_complete(c, EAGAIN);
-        return;
-    }
-    locked_answer(c->frontend->locked, key_of(c), is_granted ? outcome->epoch : 0);
-    if (call_claim(c)) {
-        if (is_granted)
-            locked_tell(c->frontend->locked, key_of(c));
-        reply_lock(c, errno_of(error, outcome));
-    } else if (is_granted) {
-        give_back(c->frontend, c->u.lock.ino, &c->u.lock.as);
+    } else {
+        error = record_verdict(c, errno_of(error, outcome), error ? 0 : outcome->epoch);
+        if (call_claim(c))
+            reply_lock(c, error);
+        else if (error == 0)
+            give_back(c->frontend, c->u.lock.ino, &c->u.lock.as);
     }
     call_unref(c);
 }
@@ -282,10 +284,15 @@ static void unlock_complete(struct request *request, int error, const struct fs_
 }
 
 /* An unlock is answered once others can have the lock: whoever hears that a file was closed finds
- * it free. */
-static void unlock(fuse_req_t fuse, enum fs_op op, fuse_ino_t ino, const struct fs_lock *lock)
+ * it free. Unless something @may_be_held, there is nothing to do. */
+static void unlock(fuse_req_t fuse, enum fs_op op, fuse_ino_t ino, const struct fs_lock *lock,
+                   bool may_be_held)
 {
     struct frontend *f = fuse_req_userdata(fuse);
+    if (!may_be_held) {
+        fuse_reply_err(fuse, 0);
+        return;
+    }
     struct call *c = call_new(f, fuse, 0);
     ASSERT(c); /* it would hold the lock for ever */
     c->is_certain = true;
@@ -307,24 +314,18 @@ static void on_flush(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *fil
     if (flush_core(fuse, file))
         return;
     /* A repeat: the daemon that read it first may have forgotten the lock, but not unlocked. */
-    if (!locked_leave(f->locked, ino, file->lock_owner) && !worker_self()->asked.is_repeat) {
-        fuse_reply_err(fuse, 0);
-        return;
-    }
+    bool may_be_held =
+        locked_leave(f->locked, ino, file->lock_owner) || worker_self()->asked.is_repeat;
     struct fs_lock lock = {.owner = file->lock_owner, .handle = file->fh, .id = call_number(f)};
-    unlock(fuse, FS_LOCK_LEAVE, ino, &lock);
+    unlock(fuse, FS_LOCK_LEAVE, ino, &lock, may_be_held);
 }
 
 static void on_release(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *file)
 {
     struct frontend *f = fuse_req_userdata(fuse);
     pages_on_release(f->caches.pages, ino, file->flags);
-    if (!locked_drop(f->locked, ino, file->fh) && !worker_self()->asked.is_repeat) {
-        fuse_reply_err(fuse, 0);
-        return;
-    }
-    struct fs_lock lock = {.handle = file->fh};
-    unlock(fuse, FS_LOCK_DROP, ino, &lock);
+    bool may_be_held = locked_drop(f->locked, ino, file->fh) || worker_self()->asked.is_repeat;
+    unlock(fuse, FS_LOCK_DROP, ino, &(struct fs_lock){.handle = file->fh}, may_be_held);
 }
 
 /* ---- what the kernel asks ---- */
@@ -368,10 +369,8 @@ static void on_setlk(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *fil
         lock.flags |= FS_LOCK_OPEN_FILE;
     if (range->l_type != F_UNLCK)
         ask(fuse, ino, &lock);
-    else if (locked_has_owner(f->locked, ino, lock.owner))
-        unlock(fuse, FS_UNLOCK, ino, &lock);
     else
-        fuse_reply_err(fuse, 0);
+        unlock(fuse, FS_UNLOCK, ino, &lock, locked_has_owner(f->locked, ino, lock.owner));
 }
 
 static void on_flock(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *file, int op)
@@ -387,10 +386,8 @@ static void on_flock(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *fil
     lock.flags |= op & LOCK_NB ? FS_LOCK_TRY : FS_LOCK_WAIT;
     if (!(op & LOCK_UN))
         ask(fuse, ino, &lock);
-    else if (locked_look(f->locked, ino, lock.handle).is_locked)
-        unlock(fuse, FS_UNLOCK, ino, &lock);
     else
-        fuse_reply_err(fuse, 0);
+        unlock(fuse, FS_UNLOCK, ino, &lock, locked_look(f->locked, ino, lock.handle).is_locked);
 }
 
 /* ---- looking ---- */
@@ -479,12 +476,7 @@ static void answer_queued(struct frontend *f, uint64_t id, int error)
     struct call *c = claim_queued(f, id);
     if (!c)
         return;
-    if (error == 0 && refuse_memory(c, c->u.lock.epoch))
-        error = EAGAIN;
-    else
-        locked_answer(f->locked, key_of(c), error ? 0 : c->u.lock.epoch);
-    if (error == 0)
-        locked_tell(f->locked, key_of(c));
+    error = record_verdict(c, error, c->u.lock.epoch);
     call_disarm(c);
     reply_lock(c, error);
     call_unref(c);
@@ -495,7 +487,7 @@ static void answer_queued(struct frontend *f, uint64_t id, int error)
 static void tell_stands(struct frontend *f, uint64_t ino, uint64_t slot)
 {
     struct fs_command stands = {.op = FS_LOCK_STANDS, .ino = ino, .slot = slot};
-    order(f, &stands, NULL);
+    orders_submit(f, order_new(f, &stands, NULL, NULL));
 }
 
 void locks_on_change(struct frontend *f, const struct fs_change *change)
@@ -542,11 +534,10 @@ void locks_on_installed(struct frontend *f)
 
 /* ---- signals ---- */
 
-static void on_cancelled(struct frontend *f, const struct order *o,
-                         const struct fs_outcome *outcome)
+static void on_cancelled(const struct order *o, const struct fs_outcome *outcome)
 {
     if (outcome && outcome->verdict == FS_LOCK_CANCELLED)
-        answer_queued(f, o->lock.id, o->lock.flags & FS_LOCK_WAIT ? EINTR : EAGAIN);
+        answer_queued(o->frontend, o->lock.id, o->lock.flags & FS_LOCK_WAIT ? EINTR : EAGAIN);
     /* Else the lock was granted and is answered, or its session ended and it is asked for again. */
 }
 
@@ -557,27 +548,21 @@ static bool is_overdue(const struct call *c, uint64_t now_ns)
     return !(c->u.lock.as.flags & FS_LOCK_WAIT) && now_ns > c->since_ns + TRY_NS_MAX;
 }
 
-/* Find a queued lock whose caller a signal has interrupted, and copy it. The caller is in the
- * kernel: what is copied stays true. */
-static bool next_interrupted(struct frontend *f, struct call *copy)
+void locks_interrupt(struct frontend *f)
 {
+    struct order *cancels = NULL;
     uint64_t now_ns = clock_now_ns();
-    LOCK_UNTIL_RETURN(&f->calls);
+    pthread_mutex_lock(&f->calls.lock);
     for (struct call *c = f->calls.queued; c; c = c->next) {
         if (c->u.lock.cancelling || !(atomic_load(&c->interrupted) || is_overdue(c, now_ns)))
             continue;
         c->u.lock.cancelling = true;
-        copy->u.lock = c->u.lock;
-        return true;
+        struct fs_command cancel = {
+            .op = FS_LOCK_CANCEL, .ino = c->u.lock.ino, .lock = c->u.lock.as};
+        cancels = order_new(f, &cancel, on_cancelled, cancels);
     }
-    return false;
-}
-
-void locks_interrupt(struct frontend *f)
-{
-    struct call copy;
-    while (next_interrupted(f, &copy))
-        order_lock(f, FS_LOCK_CANCEL, copy.u.lock.ino, &copy.u.lock.as, on_cancelled);
+    pthread_mutex_unlock(&f->calls.lock);
+    orders_submit(f, cancels);
 }
 
 void locks_end(struct frontend *f)
@@ -589,15 +574,9 @@ void locks_end(struct frontend *f)
 
 /* ---- of a former daemon ---- */
 
-struct leftover {
-    struct leftover *next;
-    uint64_t ino;
-    struct fs_lock lock;
-};
-
 struct leftovers {
     struct frontend *frontend;
-    struct leftover *first;
+    struct order *cancels;
 };
 
 /* The lock's owner knows that it has it, or waits for it. Who asked for it just now has an entry in
@@ -620,10 +599,10 @@ static void judge_lock(void *context, uint64_t ino, const struct lock *l, bool i
     if (l->as.flags & FS_LOCK_BROKEN) {
         locked_break(f->locked, ino, l->as.handle);
     } else if (!is_known(f, ino, &l->as, is_held)) {
-        struct leftover *one = malloc(sizeof *one);
-        ASSERT(one);
-        *one = (struct leftover){.next = all->first, .ino = ino, .lock = l->as};
-        all->first = one;
+        struct fs_command cancel = {.op = FS_LOCK_CANCEL, .ino = ino, .lock = l->as};
+        log_event(LOG_INFO, "event=lock_left ino=%lu", ino);
+        unlocks_hold(&f->calls);
+        all->cancels = order_new(f, &cancel, on_gone, all->cancels); /* gives back a granted lock */
     }
 }
 
@@ -639,15 +618,7 @@ void locks_settle(struct frontend *f)
         look_end(&look);
     }
     look_deinit(&look);
-    while (all.first) {
-        struct leftover *one = all.first;
-        log_event(LOG_INFO, "event=lock_left ino=%lu", one->ino);
-        unlocks_hold(&f->calls);
-        order_lock(f, FS_LOCK_CANCEL, one->ino, &one->lock,
-                   on_gone); /* gives it back, if it was granted */
-        all.first = one->next;
-        free(one);
-    }
+    orders_submit(f, all.cancels);
 }
 
 static void on_all_sent(struct request *request, int error, const struct fs_outcome *outcome)
