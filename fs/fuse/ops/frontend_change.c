@@ -107,7 +107,7 @@ static enum change_pages pages_changed_by(const struct fs_command *command)
 
 static uint64_t removed_by(const struct fs_command *command)
 {
-    if (command->op == FS_RENAME)
+    if (command->op == FS_RENAME && !(command->flags & (RENAME_EXCHANGE | RENAME_NOREPLACE)))
         return renamed_dirs_key(command->new_parent, command->new_name, command->new_name_size);
     if (command->op == FS_RMDIR)
         return renamed_dirs_key(command->parent, command->name, command->name_size);
@@ -181,24 +181,16 @@ static void submit(fuse_req_t fuse, struct fs_command *command, answer_fn *answe
 static void answer_done(struct call *c, const struct fs_outcome *outcome)
 {
     (void)outcome;
+    if (c->u.change.removed)
+        renamed_dirs_on_removal(c->frontend->caches.renamed_dirs, c->caller, c->u.change.removed);
     fuse_reply_err(c->fuse, 0);
-}
-
-static void answer_removal(struct call *c, const struct fs_outcome *outcome)
-{
-    renamed_dirs_on_removal(c->frontend->caches.renamed_dirs, c->caller, c->u.change.removed);
-    answer_done(c, outcome);
 }
 
 static void answer_entry(struct call *c, const struct fs_outcome *outcome)
 {
+    if (S_ISDIR(outcome->attr.mode))
+        kcache_on_mkdir(c->frontend->caches.names, outcome->attr.ino, clock_now_ns());
     reply_entry(c->frontend, c->fuse, &outcome->attr, false, (struct lifetime){0});
-}
-
-static void answer_mkdir(struct call *c, const struct fs_outcome *outcome)
-{
-    kcache_on_mkdir(c->frontend->caches.names, outcome->attr.ino, clock_now_ns());
-    answer_entry(c, outcome);
 }
 
 static void answer_create(struct call *c, const struct fs_outcome *outcome)
@@ -243,7 +235,7 @@ static void on_mkdir(fuse_req_t fuse, fuse_ino_t parent, const char *name, mode_
 {
     struct fs_command command = {
         .op = FS_MKDIR, .parent = parent, .name = name, .mode = mode_to_make(fuse, mode)};
-    submit(fuse, &command, answer_mkdir);
+    submit(fuse, &command, answer_entry);
 }
 
 static void on_mknod(fuse_req_t fuse, fuse_ino_t parent, const char *name, mode_t mode, dev_t rdev)
@@ -267,10 +259,7 @@ static void on_symlink(fuse_req_t fuse, const char *target, fuse_ino_t parent, c
         .data = target,
         .data_size = (uint32_t)strlen(target),
     };
-    if (command.data_size > SYMLINK_MAX)
-        fuse_reply_err(fuse, ENAMETOOLONG);
-    else
-        submit(fuse, &command, answer_entry);
+    submit(fuse, &command, answer_entry);
 }
 
 static void on_link(fuse_req_t fuse, fuse_ino_t ino, fuse_ino_t parent, const char *name)
@@ -288,7 +277,7 @@ static void on_unlink(fuse_req_t fuse, fuse_ino_t parent, const char *name)
 static void on_rmdir(fuse_req_t fuse, fuse_ino_t parent, const char *name)
 {
     struct fs_command command = {.op = FS_RMDIR, .parent = parent, .name = name};
-    submit(fuse, &command, answer_removal);
+    submit(fuse, &command, answer_done);
 }
 
 static void on_rename(fuse_req_t fuse, fuse_ino_t parent, const char *name, fuse_ino_t new_parent,
@@ -302,38 +291,22 @@ static void on_rename(fuse_req_t fuse, fuse_ino_t parent, const char *name, fuse
         .new_name = new_name,
         .flags = flags,
     };
-    submit(fuse, &command,
-           flags & (RENAME_EXCHANGE | RENAME_NOREPLACE) ? answer_done : answer_removal);
+    submit(fuse, &command, answer_done);
 }
 
 /* ---- inodes ---- */
 
 static uint32_t set_of(int to_set)
 {
-    static const struct {
-        int fuse;
-        uint32_t fs;
-    } bits[] = {
-        {FUSE_SET_ATTR_MODE, FS_SET_MODE},
-        {FUSE_SET_ATTR_UID, FS_SET_UID},
-        {FUSE_SET_ATTR_GID, FS_SET_GID},
-        {FUSE_SET_ATTR_SIZE, FS_SET_SIZE},
-        {FUSE_SET_ATTR_ATIME, FS_SET_ATIME},
-        {FUSE_SET_ATTR_MTIME, FS_SET_MTIME},
-        {FUSE_SET_ATTR_ATIME_NOW, FS_SET_ATIME_NOW},
-        {FUSE_SET_ATTR_MTIME_NOW, FS_SET_MTIME_NOW},
-    };
-    uint32_t set = 0;
-    for (size_t i = 0; i < ARRAY_COUNT(bits); i++) {
-        if (to_set & bits[i].fuse)
-            set |= bits[i].fs;
-    }
+    static_assert(FUSE_SET_ATTR_MODE == FS_SET_MODE && FUSE_SET_ATTR_UID == FS_SET_UID &&
+                      FUSE_SET_ATTR_GID == FS_SET_GID && FUSE_SET_ATTR_SIZE == FS_SET_SIZE &&
+                      FUSE_SET_ATTR_ATIME == FS_SET_ATIME && FUSE_SET_ATTR_MTIME == FS_SET_MTIME,
+                  "these bits need no translation");
+    int set = to_set & (FS_SET_MODE | FS_SET_UID | FS_SET_GID | FS_SET_SIZE);
     /* The kernel sends "now" beside the field itself, whose value is then its own clock's. */
-    if (set & FS_SET_ATIME_NOW)
-        set &= ~(uint32_t)FS_SET_ATIME;
-    if (set & FS_SET_MTIME_NOW)
-        set &= ~(uint32_t)FS_SET_MTIME;
-    return set;
+    set |= to_set & FUSE_SET_ATTR_ATIME_NOW ? FS_SET_ATIME_NOW : to_set & FS_SET_ATIME;
+    set |= to_set & FUSE_SET_ATTR_MTIME_NOW ? FS_SET_MTIME_NOW : to_set & FS_SET_MTIME;
+    return (uint32_t)set;
 }
 
 static void on_setattr(fuse_req_t fuse, fuse_ino_t ino, struct stat *st, int to_set,
@@ -480,8 +453,6 @@ static void change_xattr(fuse_req_t fuse, struct fs_command *c)
         set_acl(fuse, c);
     else if (strncmp(c->name, "system.", 7) == 0 || strncmp(c->name, "paxfs.", 6) == 0)
         fuse_reply_err(fuse, EOPNOTSUPP);
-    else if (c->data_size > XATTR_VALUE_SIZE_MAX)
-        fuse_reply_err(fuse, E2BIG);
     else
         submit(fuse, c, answer_done);
 }
