@@ -29,6 +29,7 @@ struct source {
     struct store_reader *live, *view; /* `view` is NULL in the list */
     struct tree_snapshot snapshot;
     uint64_t ino;
+    struct found *found;
 };
 
 /* ---- attributes ---- */
@@ -45,21 +46,21 @@ static void qualify(const struct tree_snapshot *t, struct fs_attr *attr)
     attr->slot = tree_snapshot_slot(t);
 }
 
-/* Tags are reused after a long time. The generation then invalidates old inodes and handles. */
-static struct fuse_entry_param entry_of(const struct fs_attr *attr, struct lifetime life)
-{
-    struct fuse_entry_param entry = attr_to_entry(attr, life);
-    entry.ino |= NODE_SNAPSHOT;
-    entry.generation = (uint32_t)attr->slot;
-    return entry;
-}
-
 static struct lifetime lifetime_of(const struct fs_attr *attr)
 {
     bool is_root = NODE_INO(attr->ino) == FS_ROOT_INO, is_list = attr->ino == TOUCHED_SNAPSHOTS;
     return (struct lifetime){.name_ns =
                                  is_root || is_list || browse_access_is_device(attr) ? 0 : CACHE_NS,
                              .attributes_ns = is_list ? 0 : CACHE_NS};
+}
+
+/* Tags are reused after a long time. The generation then invalidates old inodes and handles. */
+static struct fuse_entry_param entry_of(const struct fs_attr *attr)
+{
+    struct fuse_entry_param entry = attr_to_entry(attr, lifetime_of(attr));
+    entry.ino |= NODE_SNAPSHOT;
+    entry.generation = (uint32_t)attr->slot;
+    return entry;
 }
 
 static int get_list_attr(const struct source *s, struct fs_attr *attr)
@@ -119,30 +120,9 @@ static int look_up(const struct source *s, struct fs_attr *attr)
 
 /* ---- listings ---- */
 
-struct listing {
-    const struct source *source;
-    char *bytes;
-    size_t size;
-};
-
-/* Returns false if the reply is full. */
-static bool add_entry(struct listing *l, const char *name, const struct fuse_entry_param *entry,
-                      uint64_t cookie)
+static int list_file(void *source, const struct store_dirent *d)
 {
-    const struct read_op *op = l->source->op;
-    char *to = l->bytes + l->size;
-    size_t left = op->size - l->size;
-    size_t size = op->plus
-                      ? fuse_add_direntry_plus(op->fuse, to, left, name, entry, (off_t)cookie)
-                      : fuse_add_direntry(op->fuse, to, left, name, &entry->attr, (off_t)cookie);
-    l->size += size <= left ? size : 0;
-    return size <= left;
-}
-
-static int list_file(void *listing, const struct store_dirent *d)
-{
-    struct listing *l = listing;
-    const struct source *s = l->source;
+    const struct source *s = source;
     struct fs_attr attr;
     struct fuse_entry_param entry = {
         .attr = {.st_ino = st_ino_of(&s->snapshot, d->ino), .st_mode = d->mode}};
@@ -151,35 +131,32 @@ static int list_file(void *listing, const struct store_dirent *d)
     if (s->op->plus && !is_dots(d->name) && store_getattr(s->view, d->ino, &attr) == 0 &&
         !browse_access_is_device(&attr)) {
         qualify(&s->snapshot, &attr);
-        entry = entry_of(&attr, lifetime_of(&attr));
+        entry = entry_of(&attr);
     }
-    return !add_entry(l, d->name, &entry, d->cookie);
+    return !listing_add(s->op, s->found, d->name, &entry, d->cookie);
 }
 
 /* The cookie of a snapshot is its slot. */
-static int list_snapshots(struct listing *l)
+static int list_snapshots(const struct source *s)
 {
-    struct tree_snapshot t = {.watermark.slot = l->source->op->offset};
+    struct tree_snapshot t = {.watermark.slot = s->op->offset};
     int rc;
-    while ((rc = store_snapshot_after(l->source->live, tree_snapshot_slot(&t), &t)) == 0) {
+    while ((rc = store_snapshot_after(s->live, tree_snapshot_slot(&t), &t)) == 0) {
         const struct fuse_entry_param entry = {
             .attr = {.st_ino = st_ino_of(&t, FS_ROOT_INO), .st_mode = S_IFDIR}};
-        if (!add_entry(l, t.name, &entry, tree_snapshot_slot(&t)))
+        if (!listing_add(s->op, s->found, t.name, &entry, tree_snapshot_slot(&t)))
             break;
     }
     return rc == -ENOENT ? 0 : rc;
 }
 
-static int list(const struct source *s, struct found *found)
+static int list(struct source *s)
 {
-    struct listing l = {.source = s, .bytes = malloc(s->op->size)};
-    if (!l.bytes)
+    s->found->u.view.bytes = s->found->memory = malloc(s->op->size);
+    if (!s->found->memory)
         return -ENOMEM;
-    int rc =
-        s->view ? store_readdir(s->view, s->ino, s->op->offset, list_file, &l) : list_snapshots(&l);
-    found->u.view.bytes = found->memory = l.bytes;
-    found->u.view.size = l.size;
-    return rc;
+    return s->view ? store_readdir(s->view, s->ino, s->op->offset, list_file, s)
+                   : list_snapshots(s);
 }
 
 /* ---- contents ---- */
@@ -195,22 +172,23 @@ static int open_node(const struct source *s, struct fs_attr *attr)
     return rc;
 }
 
-static int read_xattrs(const struct source *s, struct found *found)
+static int read_xattrs(const struct source *s)
 {
     struct read_op op = *s->op;
     op.ino = s->ino;
-    found->u.view.size = 0;
-    found->u.view.bytes = NULL;
     if (!s->view)
         return op.opcode == FUSE_GETXATTR ? -ENODATA : 0;
-    xattr_read_stored(&op, op.opcode == FUSE_LISTXATTR, s->view, found);
-    return found->error;
+    (op.opcode == FUSE_GETXATTR ? xattr_read_value : xattr_read_names)(&op, s->view, s->found);
+    return s->found->error;
 }
 
 /* Returns a negative errno on failure. */
-static int64_t read_source(const struct source *s, struct found *found)
+static int64_t read_source(struct source *s)
 {
     const struct read_op *op = s->op;
+    struct found *found = s->found;
+    found->u.view.bytes = NULL;
+    found->u.view.size = 0;
     switch (op->opcode) {
     case FUSE_LOOKUP:
         return look_up(s, &found->u.attr);
@@ -219,10 +197,11 @@ static int64_t read_source(const struct source *s, struct found *found)
     case FUSE_OPEN:
         return open_node(s, &found->u.attr);
     case FUSE_READDIR:
-        return list(s, found);
+    case FUSE_READDIRPLUS:
+        return list(s);
     case FUSE_GETXATTR:
     case FUSE_LISTXATTR:
-        return read_xattrs(s, found);
+        return read_xattrs(s);
     default:
         break;
     }
@@ -272,13 +251,13 @@ static bool is_list(uint64_t node)
 
 static void look(const struct read_op *op, struct store_reader *reader, struct found *found)
 {
-    struct source s = {.op = op, .live = reader, .ino = NODE_INO(op->node)};
+    struct source s = {.op = op, .live = reader, .ino = NODE_INO(op->node), .found = found};
     struct tree_snapshot_view view;
     found->set.inos[0] = TOUCHED_SNAPSHOTS;
     int64_t rc = is_list(op->node) ? 0 : enter_snapshot(&s, &view);
     found->needs_index = op->takes_own && (rc == -ESTALE || rc == -EACCES);
     if (rc == 0)
-        rc = read_source(&s, found);
+        rc = read_source(&s);
     if (rc == 0 && op->opcode == FUSE_LOOKUP && browse_access_is_device(&found->u.attr) &&
         !browse_access_is_root(op->fuse))
         rc = -EACCES;
@@ -291,7 +270,7 @@ static void reply(const struct read_op *op, const struct found *found)
     struct fuse_entry_param entry;
     switch (op->opcode) {
     case FUSE_LOOKUP:
-        entry = entry_of(attr, lifetime_of(attr));
+        entry = entry_of(attr);
         fuse_reply_entry(op->fuse, &entry);
         break;
     case FUSE_GETATTR:
@@ -315,16 +294,10 @@ static void reply(const struct read_op *op, const struct found *found)
     }
 }
 
-static void take_range(struct read_op *op, const struct fuse_read_in *in)
-{
-    op->handle = in->fh;
-    op->offset = in->offset;
-    op->size = in->size < WRITE_SIZE_MAX ? in->size : WRITE_SIZE_MAX;
-}
-
 bool browse_read(fuse_req_t fuse, uint32_t opcode, uint64_t node, const void *body)
 {
     struct read_op op = {look, reply, fuse, .what = "snapshot", .node = node, .opcode = opcode};
+    const struct fuse_read_in *range = body;
     const struct fuse_lseek_in *seek = body;
     const struct fuse_getxattr_in *xattr = body;
     switch (opcode) {
@@ -339,14 +312,13 @@ bool browse_read(fuse_req_t fuse, uint32_t opcode, uint64_t node, const void *bo
         op.opcode = FUSE_OPEN;
         op.open_flags = (int)((const struct fuse_open_in *)body)->flags;
         break;
+    case FUSE_READ:
     case FUSE_READDIR:
     case FUSE_READDIRPLUS:
-        op.opcode = FUSE_READDIR;
         op.plus = opcode == FUSE_READDIRPLUS;
-        take_range(&op, body);
-        break;
-    case FUSE_READ:
-        take_range(&op, body);
+        op.handle = range->fh;
+        op.offset = range->offset;
+        op.size = range->size < WRITE_SIZE_MAX ? range->size : WRITE_SIZE_MAX;
         break;
     case FUSE_LSEEK:
         op.handle = seek->fh;

@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-#include "fs/fuse/frontend_internal.h"
+#include "fs/fuse/read_op.h"
 
 void frontend_read_ops(struct fuse_lowlevel_ops *ops);
 void frontend_readdir_ops(struct fuse_lowlevel_ops *ops);
@@ -26,11 +26,13 @@ void *small_copy_as_write(const struct frontend *f, struct fs_command *command);
 void submit_copy(fuse_req_t fuse, struct fs_command *command);
 
 /* The two steps of GETXATTR and LISTXATTR (fs/fuse/read_op.h), without the paxfs.* attributes. */
-struct read_op;
-struct found;
-void xattr_read_stored(const struct read_op *op, bool is_list, struct store_reader *reader,
-                       struct found *found);
+void xattr_read_value(const struct read_op *op, struct store_reader *reader, struct found *found);
+void xattr_read_names(const struct read_op *op, struct store_reader *reader, struct found *found);
 void xattr_reply(const struct read_op *op, const struct found *found);
+
+/* Appends an entry to the listing in found->u.view. Returns false if op->size would be exceeded. */
+bool listing_add(const struct read_op *op, struct found *found, const char *name,
+                 const struct fuse_entry_param *entry, uint64_t cookie);
 
 static inline bool is_dots(const char *name)
 {

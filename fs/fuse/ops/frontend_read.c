@@ -8,7 +8,6 @@
 #include "base/clock.h"
 #include "fs/fuse/ops/node_ids.h"
 #include "fs/fuse/tables/inode_reports.h"
-#include "fs/fuse/read_op.h"
 #include "fs/fuse/frontend_cache.h"
 #include "fs/fuse/frontend_reply.h"
 #include "fs/fuse/system/io_uring.h"
@@ -58,25 +57,15 @@ static void on_lookup(fuse_req_t fuse, fuse_ino_t parent, const char *name)
                                     .tells_attr = true, .name = name, .name_size = size});
 }
 
-static void forget(struct frontend *f, fuse_ino_t node, uint64_t count)
+/* libfuse also calls this for each node of a BATCH_FORGET. */
+static void on_forget(fuse_req_t fuse, fuse_ino_t node, uint64_t count)
 {
+    struct frontend *f = fuse_req_userdata(fuse);
     uint64_t ino = NODE_INO(node);
     if (inode_refs_put(f->config.inodes, f->mount, node, count) && !kernel_holds(&f->inodes, ino))
         inode_refs_deny(f->config.inodes, ino);
     if (!inode_refs_holds(f->config.inodes, ino))
         pages_on_forget(f->caches.pages, ino);
-}
-
-static void on_forget(fuse_req_t fuse, fuse_ino_t ino, uint64_t count)
-{
-    forget(fuse_req_userdata(fuse), ino, count);
-    fuse_reply_none(fuse);
-}
-
-static void on_forget_multi(fuse_req_t fuse, size_t count, struct fuse_forget_data *forgets)
-{
-    for (size_t i = 0; i < count; i++)
-        forget(fuse_req_userdata(fuse), forgets[i].ino, forgets[i].nlookup);
     fuse_reply_none(fuse);
 }
 
@@ -316,7 +305,6 @@ void frontend_read_ops(struct fuse_lowlevel_ops *ops)
 {
     ops->lookup = on_lookup;
     ops->forget = on_forget;
-    ops->forget_multi = on_forget_multi;
     ops->getattr = on_getattr;
     ops->open = on_open;
     ops->opendir = on_open;

@@ -8,90 +8,75 @@
 
 #include "base/clock.h"
 #include "fs/fuse/frontend_reply.h"
-#include "fs/fuse/read_op.h"
 
 /* A reply that is being built. */
 struct listing {
     const struct read_op *op;
     struct store_reader *reader;
-    uint64_t lend_ns;
-    char *bytes;
-    size_t size;
+    struct found *found;
     uint64_t *children; /* the inodes in the reply */
-    size_t child_count;
     struct kcache_grant *offers;
-    size_t offer_count;
 };
 
-static int list_plain(void *context, const struct store_dirent *d)
+bool listing_add(const struct read_op *op, struct found *found, const char *name,
+                 const struct fuse_entry_param *entry, uint64_t cookie)
 {
-    struct listing *l = context;
-    struct stat st = {.st_ino = d->ino, .st_mode = d->mode};
-    size_t left = l->op->size - l->size;
-    size_t size =
-        fuse_add_direntry(l->op->fuse, l->bytes + l->size, left, d->name, &st, (off_t)d->cookie);
-    if (size > left)
-        return 1;
-    l->size += size;
-    return 0;
+    char *to = (char *)found->u.view.bytes + found->u.view.size;
+    size_t left = op->size - found->u.view.size;
+    size_t size = op->plus
+                      ? fuse_add_direntry_plus(op->fuse, to, left, name, entry, (off_t)cookie)
+                      : fuse_add_direntry(op->fuse, to, left, name, &entry->attr, (off_t)cookie);
+    found->u.view.size += size <= left ? size : 0;
+    return size <= left;
 }
 
-/* An entry includes its attributes, unless it is a directory that another host has claimed: a
- * listing of the parent must not wait for that claim. */
+/* An entry of READDIRPLUS that fits into the reply includes its attributes, unless it is a
+ * directory that another host has claimed: a listing of the parent must not wait for that claim. */
 static bool has_inode(const struct listing *l, const struct store_dirent *d)
 {
     struct read_set set = {.inos = {d->ino}};
     struct claimed by;
-    return !is_dots(d->name) &&
+    size_t size = FUSE_DIRENT_ALIGN(FUSE_NAME_OFFSET_DIRENTPLUS + strlen(d->name));
+    return l->found->u.view.size + size <= l->op->size && !is_dots(d->name) &&
            !(S_ISDIR(d->mode) && read_op_is_claimed(l->op, l->reader, &set, &by));
 }
 
 /* Each entry with an inode is a lookup that the kernel will forget. */
-static int list_plus(void *context, const struct store_dirent *d)
+static int list_entry(void *context, const struct store_dirent *d)
 {
     struct listing *l = context;
+    struct found *found = l->found;
     const struct frontend *f = fuse_req_userdata(l->op->fuse);
     struct fuse_entry_param entry = {.attr = {.st_ino = d->ino, .st_mode = d->mode}};
     struct fs_attr attr;
-    size_t left = l->op->size - l->size;
-    if (fuse_add_direntry_plus(l->op->fuse, NULL, 0, d->name, &entry, 0) > left)
-        return 1;
-    if (has_inode(l, d) && store_getattr(l->reader, d->ino, &attr) == 0 &&
+    if (l->op->plus && has_inode(l, d) && store_getattr(l->reader, d->ino, &attr) == 0 &&
         !pages_are_outdated(f->caches.pages, &attr)) { /* a LOOKUP drops them first */
         struct lifetime lifetime =
-            frontend_cache_entry(l->op, l->lend_ns, d->name, d->name_size, &attr);
+            frontend_cache_entry(l->op, found->lend_ns, d->name, d->name_size, &attr);
         entry = attr_to_entry(&attr, lifetime);
         if (lifetime.attributes_ns > 0)
-            l->offers[l->offer_count++] = lifetime.offer;
-        l->children[l->child_count++] = d->ino;
+            l->offers[found->offer_count++] = lifetime.offer;
+        l->children[found->set.child_count++] = d->ino;
     }
-    l->size += fuse_add_direntry_plus(l->op->fuse, l->bytes + l->size, left, d->name, &entry,
-                                      (off_t)d->cookie);
-    return 0;
+    return !listing_add(l->op, found, d->name, &entry, d->cookie);
 }
 
 static void look_at_entries(const struct read_op *op, struct store_reader *reader,
                             struct found *found)
 {
     size_t child_room = op->plus ? op->size / FUSE_NAME_OFFSET_DIRENTPLUS + 1 : 0;
-    struct listing l = {.op = op, .reader = reader, .lend_ns = found->lend_ns};
+    struct listing l = {.op = op, .reader = reader, .found = found};
     found->memory = malloc(child_room * (sizeof(*l.children) + sizeof(*l.offers)) + op->size);
     if (!found->memory) {
         found->error = -ENOMEM;
         return;
     }
-    l.children = found->memory;
-    l.offers = (struct kcache_grant *)(l.children + child_room);
-    l.bytes = (char *)(l.offers + child_room);
-    found->error =
-        store_readdir(reader, op->ino, op->offset, op->plus ? list_plus : list_plain, &l);
-    found->u.view.bytes = l.bytes;
-    found->u.view.size = l.size;
-    found->set.children = l.children;
-    found->set.child_count = l.child_count;
+    found->set.children = l.children = found->memory;
+    found->offers = l.offers = (struct kcache_grant *)(l.children + child_room);
+    found->u.view.bytes = l.offers + child_room;
+    found->u.view.size = 0;
     found->life.name_ns = found->lend_ns; /* some entries may have a timeout */
-    found->offers = l.offers;
-    found->offer_count = l.offer_count;
+    found->error = store_readdir(reader, op->ino, op->offset, list_entry, &l);
 }
 
 /* Counts the inodes of the reply before it is sent, and then sends it. If memory is exhausted, an
@@ -151,20 +136,12 @@ static void on_readdir(fuse_req_t fuse, fuse_ino_t ino, size_t size, off_t offse
 {
     (void)file;
     read_op_serve(&(struct read_op){look_at_entries, reply_listing, fuse, .what = "readdir",
-                                    .ino = ino, .offset = (uint64_t)offset, .size = size});
-}
-
-static void on_readdirplus(fuse_req_t fuse, fuse_ino_t ino, size_t size, off_t offset,
-                           struct fuse_file_info *file)
-{
-    (void)file;
-    read_op_serve(&(struct read_op){look_at_entries, reply_listing, fuse, .what = "readdir",
                                     .ino = ino, .offset = (uint64_t)offset, .size = size,
-                                    .plus = true});
+                                    .plus = worker_self()->opcode == FUSE_READDIRPLUS});
 }
 
 void frontend_readdir_ops(struct fuse_lowlevel_ops *ops)
 {
     ops->readdir = on_readdir;
-    ops->readdirplus = on_readdirplus;
+    ops->readdirplus = on_readdir;
 }

@@ -6,7 +6,6 @@
 #include <stdlib.h>
 
 #include "base/clock.h"
-#include "fs/fuse/read_op.h"
 #include "fs/fuse/ops/rights.h"
 #include "fs/store/acl.h"
 #include "fs/store/read/lock_query.h"
@@ -15,7 +14,7 @@
 #define NUMBER_SIZE 21 /* of a 64-bit number as text */
 
 /* With size 0 the caller asks how much room it needs. */
-static void reply_xattr(const struct read_op *op, const struct found *found)
+void xattr_reply(const struct read_op *op, const struct found *found)
 {
     size_t size = found->u.view.size;
     if (op->size == 0)
@@ -26,7 +25,7 @@ static void reply_xattr(const struct read_op *op, const struct found *found)
         fuse_reply_buf(op->fuse, found->u.view.bytes, size);
 }
 
-static void read_xattr(const struct read_op *op, struct store_reader *reader, struct found *found)
+void xattr_read_value(const struct read_op *op, struct store_reader *reader, struct found *found)
 {
     const struct frontend *f = fuse_req_userdata(op->fuse);
     found->error =
@@ -47,32 +46,20 @@ static void found_text(struct found *found, const char *text)
     found->error = found->memory ? 0 : -ENOMEM;
 }
 
-/* @rc is the result of reading @slot. */
-static void found_slot(struct found *found, int rc, uint64_t slot)
-{
-    char text[NUMBER_SIZE];
-    snprintf(text, sizeof text, "%lu", slot);
-    found->error = rc;
-    found->has_no_slot = rc == 0 && write_buffer_is_slot(slot);
-    if (rc == 0 && !found->has_no_slot)
-        found_text(found, text);
-}
-
-/* The slot of the latest grant is a fencing token: a program that guards another resource with the
- * lock can use it to reject previous lock owners. */
-static void read_lock_slot(const struct read_op *op, struct store_reader *reader,
-                           struct found *found)
-{
-    uint64_t slot = 0;
-    int rc = store_lock_slot(reader, op->ino, &slot);
-    found_slot(found, rc, slot);
-}
-
+/* The slot of the last change, or of the latest grant of a lock. The latter is a fencing token: a
+ * program that guards another resource with the lock can use it to reject previous lock owners. */
 static void read_slot(const struct read_op *op, struct store_reader *reader, struct found *found)
 {
     uint64_t slot = 0, author;
-    int rc = store_last_change(reader, op->ino, &slot, &author);
-    found_slot(found, rc, slot);
+    char text[NUMBER_SIZE];
+    found->error = strcmp(op->name, "paxfs.slot") == 0
+                       ? store_last_change(reader, op->ino, &slot, &author)
+                       : store_lock_slot(reader, op->ino, &slot);
+    found->has_no_slot = found->error == 0 && write_buffer_is_slot(slot);
+    if (found->error || found->has_no_slot)
+        return;
+    snprintf(text, sizeof text, "%lu", slot);
+    found_text(found, text);
 }
 
 /* The host's name while it is a member, otherwise its node ID. */
@@ -110,21 +97,18 @@ static void read_usage(const struct read_op *op, struct store_reader *reader, st
 
 static void on_getxattr(fuse_req_t fuse, fuse_ino_t ino, const char *name, size_t size)
 {
-    struct read_op op = {read_xattr, reply_xattr,  fuse,         .what = "getxattr",
-                         .ino = ino, .size = size, .name = name, .name_size = strlen(name)};
-    if (strcmp(name, "paxfs.slot") == 0)
+    struct read_op op = {xattr_read_value, xattr_reply,  fuse,         .what = "getxattr",
+                         .ino = ino,       .size = size, .name = name, .name_size = strlen(name)};
+    bool is_lock_slot = strcmp(name, "paxfs.lock_slot") == 0;
+    if (is_lock_slot || strcmp(name, "paxfs.slot") == 0)
         op.look = read_slot;
     else if (strcmp(name, "paxfs.author") == 0)
         op.look = read_author;
-    else if (strcmp(name, "paxfs.lock_slot") == 0)
-        op.look = read_lock_slot;
     else if (strcmp(name, "paxfs.usage") == 0)
         op.look = read_usage;
     if (strncmp(name, "system.", 7) == 0 && !acl_is_name(name))
         fuse_reply_err(fuse, EOPNOTSUPP);
-    else if (op.name_size > XATTR_NAME_SIZE_MAX)
-        fuse_reply_err(fuse, ERANGE);
-    else if (op.look == read_lock_slot || op.look == read_usage)
+    else if (is_lock_slot || op.look == read_usage)
         read_op_serve_later(&op); /* the pending commands that change these are not tracked */
     else
         read_op_serve(&op);
@@ -146,37 +130,23 @@ static size_t hide_trusted(fuse_req_t fuse, char *list, size_t size)
     return to;
 }
 
-static void read_xattrs(const struct read_op *op, struct store_reader *reader, struct found *found)
+void xattr_read_names(const struct read_op *op, struct store_reader *reader, struct found *found)
 {
-    int64_t room = store_listxattr(reader, op->ino, NULL, 0);
-    found->memory = room > 0 ? malloc((size_t)room) : NULL;
-    if (room > 0 && !found->memory) {
-        found->error = -ENOMEM;
-        return;
-    }
-    int64_t size = room > 0 ? store_listxattr(reader, op->ino, found->memory, (size_t)room) : room;
+    int64_t size = store_listxattr(reader, op->ino, NULL, 0);
+    found->u.view.bytes = found->memory = size > 0 ? malloc((size_t)size) : NULL;
+    if (size > 0)
+        size =
+            found->memory ? store_listxattr(reader, op->ino, found->memory, (size_t)size) : -ENOMEM;
     if (size < 0)
         found->error = (int)size;
     else
         found->u.view.size = hide_trusted(op->fuse, found->memory, (size_t)size);
-    found->u.view.bytes = found->memory;
 }
 
 static void on_listxattr(fuse_req_t fuse, fuse_ino_t ino, size_t size)
 {
-    read_op_serve(&(struct read_op){read_xattrs, reply_xattr, fuse, .what = "listxattr", .ino = ino,
-                                    .size = size});
-}
-
-void xattr_read_stored(const struct read_op *op, bool is_list, struct store_reader *reader,
-                       struct found *found)
-{
-    (is_list ? read_xattrs : read_xattr)(op, reader, found);
-}
-
-void xattr_reply(const struct read_op *op, const struct found *found)
-{
-    reply_xattr(op, found);
+    read_op_serve(&(struct read_op){xattr_read_names, xattr_reply, fuse, .what = "listxattr",
+                                    .ino = ino, .size = size});
 }
 
 void frontend_xattr_ops(struct fuse_lowlevel_ops *ops)
