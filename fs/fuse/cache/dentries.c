@@ -4,7 +4,6 @@
 #include <string.h>
 
 #include <utlist.h>
-#include <xxhash.h>
 
 #include "base/assert.h"
 
@@ -16,17 +15,16 @@ void dentries_deinit(struct dentries *t)
         free(t->sets[i / CACHE_WAYS][i % CACHE_WAYS].name);
 }
 
-static struct dentry_key key_of(const struct touched_name *name)
+static XXH128_hash_t key_of(const struct touched_name *name)
 {
-    XXH128_hash_t hash = XXH3_128bits_withSeed(name->name, name->size, name->parent);
-    return (struct dentry_key){hash.low64, hash.high64};
+    return XXH3_128bits_withSeed(name->name, name->size, name->parent);
 }
 
-struct dentry *dentries_get(struct dentries *t, struct dentry_key key)
+struct dentry *dentries_get(struct dentries *t, XXH128_hash_t key)
 {
-    struct dentry *set = t->sets[key.low % CACHE_SETS];
+    struct dentry *set = t->sets[key.low64 % CACHE_SETS];
     for (int i = 0; i < CACHE_WAYS; i++)
-        if (set[i].name && set[i].key.low == key.low && set[i].key.high == key.high)
+        if (set[i].name && set[i].key.low64 == key.low64 && set[i].key.high64 == key.high64)
             return &set[i];
     return NULL;
 }
@@ -59,10 +57,10 @@ static void evict(struct dentries *t, struct dentry *d)
     d->name = NULL;
 }
 
-static struct dentry *add(struct dentries *t, const struct touched_name *name,
-                          struct dentry_key key, int reserve, uint64_t now_ns)
+static struct dentry *add(struct dentries *t, const struct touched_name *name, XXH128_hash_t key,
+                          int reserve, uint64_t now_ns)
 {
-    struct dentry *set = t->sets[key.low % CACHE_SETS], *d = NULL;
+    struct dentry *set = t->sets[key.low64 % CACHE_SETS], *d = NULL;
     for (int i = 0; i < CACHE_WAYS; i++) {
         if (set[i].name && is_within(set[i].recorded_ns, RECORD_NS, now_ns))
             continue;
@@ -86,7 +84,7 @@ struct dentry *dentries_put(struct dentries *t, const struct touched_name *name,
                             bool is_rename, uint64_t now_ns)
 {
     ASSERT(name->size <= FILE_NAME_MAX);
-    struct dentry_key key = key_of(name);
+    XXH128_hash_t key = key_of(name);
     struct dentry *d = dentries_get(t, key);
     if (!d && !(d = add(t, name, key, is_rename ? 0 : RESERVED_WAYS, now_ns)))
         return NULL;

@@ -6,6 +6,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+#include <xxhash.h>
 
 #include "base/limits.h"
 #include "fs/touched.h"
@@ -15,12 +16,8 @@ enum { CACHE_SETS = 8192, CACHE_WAYS = 8, CACHE_BUCKETS = 4096 };
 /* Records outlive grants, because a timeout starts only when the requesting process runs again. */
 #define RECORD_NS (2 * NS_PER_S)
 
-struct dentry_key {
-    uint64_t low, high; /* hash of the parent and the name */
-};
-
 struct dentry {
-    struct dentry_key key;
+    XXH128_hash_t key;    /* of the parent and the name */
     uint64_t parent, ino; /* ino is 0 for a negative dentry */
     uint64_t recorded_ns;
     uint64_t granted_ns;        /* 0 if never granted, or invalidated since */
@@ -52,7 +49,7 @@ static inline bool is_within(uint64_t ns, uint64_t span_ns, uint64_t now_ns)
 }
 
 void dentries_deinit(struct dentries *t);
-struct dentry *dentries_get(struct dentries *t, struct dentry_key key);
+struct dentry *dentries_get(struct dentries *t, XXH128_hash_t key);
 struct dentry *dentries_find(struct dentries *t, const struct touched_name *name);
 /* Record that @name refers to @ino. Returns NULL if the table is full. A rename cannot refuse to
  * cache its new name, so only @is_rename may use the last free records of a set. */

@@ -28,7 +28,7 @@ struct report {
 
 struct cached_inode {
     uint64_t ino;
-    struct dentry_key key; /* of the name by which it was looked up */
+    XXH128_hash_t key; /* of the name by which it was looked up */
     uint64_t recorded_ns;
     bool is_granted;      /* stays set after the timeout, since a reply may be processed late */
     uint32_t open_grants; /* begun and not ended */

@@ -5,7 +5,7 @@
 
 #include "fs/store/store.h"
 
-#define ATTRIBUTES_ONLY (-1) /* as the offset of FUSE_NOTIFY_INVAL_INODE */
+#define ATTRIBUTES_ONLY UINT64_MAX /* -1 as the offset of FUSE_NOTIFY_INVAL_INODE */
 
 enum { NODES_MAX = INODE_NODES_MAX + 1 };
 
@@ -18,23 +18,19 @@ static size_t nodes_of(struct kernel_inodes *k, uint64_t ino, uint64_t nodes[NOD
     return count;
 }
 
-static bool holds(struct kernel_inodes *k, uint64_t ino, off_t from, off_t size)
+bool kernel_drop_pages(struct kernel_inodes *k, uint64_t ino, uint64_t offset, uint64_t size)
 {
     uint64_t nodes[NODES_MAX];
     bool is_held = false;
     for (size_t i = 0, count = nodes_of(k, ino, nodes); i < count; i++)
-        is_held |= fuse_lowlevel_notify_inval_inode(k->session, nodes[i], from, size) == 0;
+        is_held |=
+            fuse_lowlevel_notify_inval_inode(k->session, nodes[i], (off_t)offset, (off_t)size) == 0;
     return is_held;
 }
 
 bool kernel_holds(struct kernel_inodes *k, uint64_t ino)
 {
-    return holds(k, ino, ATTRIBUTES_ONLY, 0);
-}
-
-bool kernel_drop_pages(struct kernel_inodes *k, uint64_t ino, uint64_t offset, uint64_t size)
-{
-    return holds(k, ino, (off_t)offset, (off_t)size);
+    return kernel_drop_pages(k, ino, ATTRIBUTES_ONLY, 0);
 }
 
 /* FUSE_NOTIFY_STORE raises the size before it copies the data. The address of the byte is invalid,

@@ -1,12 +1,12 @@
 #include "fs/fuse/cache/pages.h"
 
 #include <fcntl.h>
-#include <pthread.h>
 #include <stdlib.h>
 #include <uthash.h>
 #include <utlist.h>
 
 #include "base/assert.h"
+#include "fs/fuse/system/scoped_lock.h"
 #include "fs/fuse/tables/inode_refs.h"
 #include "fs/writebehind/write_buffer.h"
 
@@ -71,12 +71,11 @@ void pages_free(struct page_table *t)
 
 enum if_missing { SKIP, ADD };
 
-/* Locks the table. A file without an entry is assumed to be open and cached if the kernel may hold
- * it from before a takeover. */
-static struct file *lock_file(struct page_table *t, uint64_t ino, enum if_missing if_missing)
+/* A file without an entry is assumed to be open and cached if the kernel may hold it from before a
+ * takeover. */
+static struct file *find_file(struct page_table *t, uint64_t ino, enum if_missing if_missing)
 {
     struct file *f;
-    pthread_mutex_lock(&t->lock);
     HASH_FIND(hh, t->files, &ino, sizeof ino, f);
     if (f)
         return f;
@@ -104,14 +103,13 @@ static void dequeue(struct page_table *t, struct file *f)
     f->prev = NULL;
 }
 
-static void unlock_file(struct page_table *t, struct file *f)
+static void remove_if_unused(struct page_table *t, struct file *f)
 {
-    if (f && !is_open(f) && !f->has_pages && !f->is_dropping) {
+    if (!is_open(f) && !f->has_pages && !f->is_dropping) {
         dequeue(t, f);
         HASH_DEL(t->files, f);
         free(f);
     }
-    pthread_mutex_unlock(&t->lock);
 }
 
 static bool is_older(const struct fs_attr *attr, uint64_t ctime_ns)
@@ -179,10 +177,9 @@ static bool is_outdated(const struct file *f, const struct fs_attr *attr)
 
 void pages_on_swept(struct page_table *t, struct inode_refs *refs)
 {
-    pthread_mutex_lock(&t->lock);
+    LOCK_UNTIL_RETURN(t);
     t->is_takeover = false;
     t->refs = refs;
-    pthread_mutex_unlock(&t->lock);
 }
 
 /* ---- descriptors ---- */
@@ -190,7 +187,8 @@ void pages_on_swept(struct page_table *t, struct inode_refs *refs)
 bool pages_on_open(struct page_table *t, const struct fs_attr *attr, int flags, bool is_cached)
 {
     bool reads = (flags & O_ACCMODE) != O_WRONLY;
-    struct file *f = lock_file(t, attr->ino, reads ? ADD : SKIP);
+    LOCK_UNTIL_RETURN(t);
+    struct file *f = find_file(t, attr->ino, reads ? ADD : SKIP);
     if (f && !is_open(f) && !f->has_pages) {
         record_data(f, attr);
         record_permissions(f, attr);
@@ -201,42 +199,43 @@ bool pages_on_open(struct page_table *t, const struct fs_attr *attr, int flags, 
         f->mappers += (flags & O_ACCMODE) == O_RDWR;
         f->is_cached |= is_cached && reads;
     }
-    unlock_file(t, f);
     return keeps;
 }
 
 void pages_on_release(struct page_table *t, uint64_t ino, int flags)
 {
-    struct file *f = lock_file(t, ino, SKIP);
+    LOCK_UNTIL_RETURN(t);
+    struct file *f = find_file(t, ino, SKIP);
     if (f) { /* an inherited descriptor was never counted */
         f->readers -= f->readers > 0 && (flags & O_ACCMODE) != O_WRONLY;
         f->mappers -= f->mappers > 0 && (flags & O_ACCMODE) == O_RDWR;
+        remove_if_unused(t, f);
     }
-    unlock_file(t, f);
 }
 
 void pages_on_forget(struct page_table *t, uint64_t ino)
 {
-    struct file *f = lock_file(t, ino, SKIP);
-    if (f && f->readers == 0) /* otherwise it was looked up and opened again */
+    LOCK_UNTIL_RETURN(t);
+    struct file *f = find_file(t, ino, SKIP);
+    if (f && f->readers == 0) { /* otherwise it was looked up and opened again */
         f->is_inherited = f->has_pages = false;
-    unlock_file(t, f);
+        remove_if_unused(t, f);
+    }
 }
 
 void pages_on_fill(struct page_table *t, uint64_t ino, pid_t thread, uint64_t now_ns)
 {
-    struct file *f = lock_file(t, ino, ADD);
+    LOCK_UNTIL_RETURN(t);
+    struct file *f = find_file(t, ino, ADD);
     f->has_pages = f->is_cached = true;
     record_reader(f, thread, now_ns);
-    unlock_file(t, f);
 }
 
 bool pages_may_be_dirty(struct page_table *t, uint64_t ino)
 {
-    struct file *f = lock_file(t, ino, SKIP);
-    bool may = f && (f->has_pages || f->is_dropping) && (f->mappers > 0 || f->is_inherited);
-    unlock_file(t, f);
-    return may;
+    LOCK_UNTIL_RETURN(t);
+    struct file *f = find_file(t, ino, SKIP);
+    return f && (f->has_pages || f->is_dropping) && (f->mappers > 0 || f->is_inherited);
 }
 
 /* ---- replies ---- */
@@ -283,7 +282,8 @@ enum pages_verdict pages_on_reply(struct page_table *t, const struct fs_attr *at
                                   enum pages_request request, pid_t thread, uint64_t now_ns)
 {
     enum pages_verdict verdict = PAGES_REPLY;
-    struct file *f = lock_file(t, attr->ino, SKIP);
+    LOCK_UNTIL_RETURN(t);
+    struct file *f = find_file(t, attr->ino, SKIP);
     if (f) {
         verdict = decide(t, f, attr,
                          request == PAGES_FOR_OTHER && needs_permissions(f, attr, thread, now_ns));
@@ -292,38 +292,36 @@ enum pages_verdict pages_on_reply(struct page_table *t, const struct fs_attr *at
         if (request == PAGES_FOR_READ)
             record_reader(f, thread, now_ns);
     }
-    unlock_file(t, f);
     return verdict;
 }
 
 bool pages_are_outdated(struct page_table *t, const struct fs_attr *attr)
 {
-    struct file *f = lock_file(t, attr->ino, SKIP);
-    bool are = f && is_outdated(f, attr);
-    unlock_file(t, f);
-    return are;
+    LOCK_UNTIL_RETURN(t);
+    struct file *f = find_file(t, attr->ino, SKIP);
+    return f && is_outdated(f, attr);
 }
 
 bool pages_on_write(struct page_table *t, uint64_t ino, uint64_t *from)
 {
-    struct file *f = lock_file(t, ino, SKIP);
+    LOCK_UNTIL_RETURN(t);
+    struct file *f = find_file(t, ino, SKIP);
     bool drops = f && is_open(f) && (f->has_pages || f->is_dropping);
     if (f) {
         f->is_stale |= f->has_pages;
         *from = f->size < *from ? f->size : *from;
     }
-    unlock_file(t, f);
     return drops;
 }
 
 void pages_on_truncate(struct page_table *t, const struct fs_attr *attr)
 {
-    struct file *f = lock_file(t, attr->ino, SKIP);
+    LOCK_UNTIL_RETURN(t);
+    struct file *f = find_file(t, attr->ino, SKIP);
     if (f) {
         record_truncation(f, attr);
         f->is_stale |= f->has_pages;
     }
-    unlock_file(t, f);
 }
 
 /* ---- drops ---- */
@@ -347,7 +345,8 @@ static void record_change(struct file *f, const struct fs_change *change)
 bool pages_on_change(struct page_table *t, const struct fs_change *change, uint64_t now_ns)
 {
     bool is_dir = S_ISDIR(change->attr.mode), activates = false;
-    struct file *f = lock_file(t, change->ino, is_dir ? ADD : SKIP);
+    LOCK_UNTIL_RETURN(t);
+    struct file *f = find_file(t, change->ino, is_dir ? ADD : SKIP);
     if (f && change->slot > f->dropped_slot) {
         record_change(f, change);
         /* A writable mapping would write the old page back over the change. */
@@ -362,21 +361,21 @@ bool pages_on_change(struct page_table *t, const struct fs_change *change, uint6
             t->is_queue_active = true;
         }
     }
-    unlock_file(t, f);
+    if (f)
+        remove_if_unused(t, f);
     return activates;
 }
 
 void pages_on_installed(struct page_table *t)
 {
-    pthread_mutex_lock(&t->lock);
+    LOCK_UNTIL_RETURN(t);
     for (struct file *f = t->files; f; f = f->hh.next)
         f->is_unknown = f->is_stale = true;
-    pthread_mutex_unlock(&t->lock);
 }
 
 uint64_t pages_next(struct page_table *t, uint64_t *due_ns)
 {
-    pthread_mutex_lock(&t->lock);
+    LOCK_UNTIL_RETURN(t);
     struct file *f = t->queue;
     uint64_t ino = f ? f->ino : 0;
     *due_ns = f ? f->due_ns : 0;
@@ -385,21 +384,19 @@ uint64_t pages_next(struct page_table *t, uint64_t *due_ns)
         DL_DELETE(t->queue, f);
         DL_APPEND(t->queue, f);
     }
-    pthread_mutex_unlock(&t->lock);
     return ino;
 }
 
 bool pages_are_queued(struct page_table *t)
 {
-    pthread_mutex_lock(&t->lock);
-    bool are = t->is_queue_active;
-    pthread_mutex_unlock(&t->lock);
-    return are;
+    LOCK_UNTIL_RETURN(t);
+    return t->is_queue_active;
 }
 
 bool pages_begin_drop(struct page_table *t, uint64_t ino, const struct fs_attr *attr)
 {
-    struct file *f = lock_file(t, ino, SKIP);
+    LOCK_UNTIL_RETURN(t);
+    struct file *f = find_file(t, ino, SKIP);
     bool drops = f && (attr ? has_old_pages(f, attr) : f->has_pages);
     if (drops) {
         ASSERT(!f->is_dropping);
@@ -407,34 +404,34 @@ bool pages_begin_drop(struct page_table *t, uint64_t ino, const struct fs_attr *
         f->is_dropping = true;
         f->has_pages = f->is_stale = false;
     }
-    unlock_file(t, f);
     return drops;
 }
 
 bool pages_must_extend(struct page_table *t, const struct fs_attr *attr)
 {
-    struct file *f = lock_file(t, attr->ino, SKIP);
-    bool must = f && has_grown(f, attr);
-    unlock_file(t, f);
-    return must;
+    LOCK_UNTIL_RETURN(t);
+    struct file *f = find_file(t, attr->ino, SKIP);
+    return f && has_grown(f, attr);
 }
 
 void pages_end_drop(struct page_table *t, uint64_t ino, const struct fs_attr *attr)
 {
-    struct file *f = lock_file(t, ino, SKIP);
+    LOCK_UNTIL_RETURN(t);
+    struct file *f = find_file(t, ino, SKIP);
     if (f && attr) {
         record_data(f, attr);
         record_drop(f, attr);
     }
-    if (f)
+    if (f) {
         f->is_dropping = false;
-    unlock_file(t, f);
+        remove_if_unused(t, f);
+    }
 }
 
 void pages_on_extended(struct page_table *t, uint64_t ino, uint64_t size)
 {
-    struct file *f = lock_file(t, ino, SKIP);
+    LOCK_UNTIL_RETURN(t);
+    struct file *f = find_file(t, ino, SKIP);
     if (f && size > f->size)
         f->size = size;
-    unlock_file(t, f);
 }
