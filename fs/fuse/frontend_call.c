@@ -10,13 +10,6 @@
 #include "base/clock.h"
 #include "fs/fuse/system/caller.h"
 
-enum call_state {
-    CALL_ARMING,      /* its interrupt function is being set */
-    CALL_INTERRUPTED, /* while arming: the worker answers */
-    CALL_WAITING,
-    CALL_CLAIMED,
-};
-
 struct call *call_new(struct frontend *f, fuse_req_t fuse, size_t name_room)
 {
     struct call *c = calloc(1, sizeof(*c) + name_room);
@@ -27,7 +20,6 @@ struct call *call_new(struct frontend *f, fuse_req_t fuse, size_t name_room)
     c->frontend = f;
     c->fuse = fuse;
     c->caller = fuse_req_ctx(fuse)->pid;
-    atomic_init(&c->state, CALL_ARMING);
     atomic_init(&c->refs, 2);
     frontend_ref(f);
     return c;
@@ -123,16 +115,18 @@ void call_move_locked(struct call *c, struct call **list)
     list_add_locked(c, list);
 }
 
-static void list_remove(struct call *c)
+bool call_claim_locked(struct call *c)
 {
-    LOCK_UNTIL_RETURN(&c->frontend->calls);
+    if (!atomic_exchange(&c->is_claimable, false))
+        return false;
     list_remove_locked(c);
+    return true;
 }
 
-static bool claim_state(struct call *c)
+static bool claim(struct call *c)
 {
-    int expected = CALL_WAITING;
-    return atomic_compare_exchange_strong(&c->state, &expected, CALL_CLAIMED);
+    LOCK_UNTIL_RETURN(&c->frontend->calls);
+    return call_claim_locked(c);
 }
 
 /* After this no interrupt callback runs or will run; it waits for one that does. Not from within
@@ -144,9 +138,8 @@ void call_disarm(struct call *c)
 
 bool call_claim(struct call *c)
 {
-    if (!claim_state(c))
+    if (!claim(c))
         return false;
-    list_remove(c);
     call_disarm(c);
     uint32_t refs = atomic_fetch_sub(&c->refs, 1);
     ASSERT(refs > 1);
@@ -170,25 +163,23 @@ static void answer_early(struct call *c, int error)
     call_unref(c);
 }
 
+static bool is_caller_ending(const struct call *c)
+{
+    return atomic_load(&c->interrupted) && !c->is_certain && caller_is_ending(c->caller);
+}
+
 /* From libfuse, which holds the request's lock: either a worker that read INTERRUPT, which also
  * holds a reference to the request; or fuse_req_interrupt_func() itself, which does not: an answer,
- * and with it the end of the request, would pull the lock away from under it. Therefore
- * CALL_ARMING. */
+ * and with it the end of the request, would pull the lock away from under it. Therefore a call is
+ * claimable only after that function has returned. */
 static void on_interrupt(fuse_req_t fuse, void *context)
 {
     struct call *c = context;
+    ASSERT(c->fuse == fuse);
     atomic_store(&c->interrupted,
                  true); /* before the look: a signal that comes later is the tick's */
-    if (c->is_certain || !caller_is_ending(c->caller))
-        return;
-    int expected = CALL_ARMING;
-    if (atomic_compare_exchange_strong(&c->state, &expected, CALL_INTERRUPTED))
-        return;
-    if (!claim_state(c))
-        return;
-    list_remove(c);
-    ASSERT(c->fuse == fuse);
-    answer_early(c, EINTR);
+    if (is_caller_ending(c) && claim(c))
+        answer_early(c, EINTR);
 }
 
 void call_complete(struct call *c, int error)
@@ -212,45 +203,35 @@ bool call_wait(struct call *c)
     list_add_locked(c, &f->calls.waiting);
     pthread_mutex_unlock(&f->calls.lock);
     fuse_req_interrupt_func(c->fuse, on_interrupt, c);
-    int expected = CALL_ARMING;
-    if (!atomic_compare_exchange_strong(&c->state, &expected, CALL_WAITING)) {
-        ASSERT(expected == CALL_INTERRUPTED);
-        list_remove(c);
-        call_disarm(c);
-        call_discard(c, EINTR);
-        return false;
-    }
-    /* frontend_stop() first sets this, then answers what is CALL_WAITING: one of us sees the other.
-     */
-    if (!atomic_load(&f->stopping) || c->is_certain)
+    atomic_store(&c->is_claimable, true);
+    /* on_interrupt() and frontend_stop() first set their flag, and then claim: either they or these
+     * checks find the call. */
+    if (is_caller_ending(c))
+        call_complete(c, EINTR);
+    else if (atomic_load(&f->stopping) && !c->is_certain)
+        call_complete(c, EIO);
+    else
         return true;
-    call_complete(c, EIO);
     return false;
 }
 
-static bool has_waited(const struct call *c, uint64_t now_ns, uint64_t limit_ns)
-{
-    return now_ns >= c->since_ns && now_ns - c->since_ns >= limit_ns;
-}
+typedef bool is_due_fn(const struct call *c, uint64_t now_ns, uint64_t limit_ns);
 
-bool call_claim_locked(struct call *c)
+/* Answer with @error each call that @is_due accepts. */
+static void answer_due(struct call_lists *l, is_due_fn *is_due, uint64_t now_ns, uint64_t limit_ns,
+                       int error)
 {
-    if (!claim_state(c))
-        return false;
-    list_remove_locked(c);
-    return true;
-}
-
-/* Move @c into @claimed, if nobody else has claimed it. */
-static void claim_locked(struct call *c, struct call **claimed)
-{
-    if (call_claim_locked(c))
-        DL_APPEND(*claimed, c);
-}
-
-static void answer_all(struct call *claimed, int error)
-{
-    struct call *c, *after;
+    struct call *claimed = NULL, *c, *after;
+    pthread_mutex_lock(&l->lock);
+    struct call *lists[] = {l->waiting, l->queued};
+    for (size_t i = 0; i < ARRAY_COUNT(lists); i++) {
+        DL_FOREACH_SAFE(lists[i], c, after)
+        {
+            if (is_due(c, now_ns, limit_ns) && call_claim_locked(c))
+                DL_APPEND(claimed, c);
+        }
+    }
+    pthread_mutex_unlock(&l->lock);
     DL_FOREACH_SAFE(claimed, c, after)
     {
         call_disarm(c);
@@ -258,23 +239,35 @@ static void answer_all(struct call *claimed, int error)
     }
 }
 
+/* Never true of a queued lock. It waits for another process, not for a majority; and after a signal
+ * locks_interrupt() tells its caller whether it has the lock. */
+static bool has_waited(const struct call *c, uint64_t now_ns, uint64_t limit_ns)
+{
+    return c->list != &c->frontend->calls.queued && now_ns >= c->since_ns &&
+           now_ns - c->since_ns >= limit_ns;
+}
+
+static bool has_timed_out(const struct call *c, uint64_t now_ns, uint64_t timeo_ns)
+{
+    return timeo_ns == 0 || has_waited(c, now_ns, timeo_ns);
+}
+
 void calls_fail(struct call_lists *l, uint64_t now_ns, uint64_t timeo_ns)
 {
-    struct call *failed = NULL, *c, *after;
-    pthread_mutex_lock(&l->lock);
-    DL_FOREACH_SAFE(l->waiting, c, after)
-    {
-        if (timeo_ns > 0 && !has_waited(c, now_ns, timeo_ns))
-            break;
-        claim_locked(c, &failed);
-    }
-    DL_FOREACH_SAFE(l->queued, c, after)
-    {
-        if (timeo_ns == 0) /* a queued lock waits for another process, not for a majority */
-            claim_locked(c, &failed);
-    }
-    pthread_mutex_unlock(&l->lock);
-    answer_all(failed, EIO);
+    answer_due(l, has_timed_out, now_ns, timeo_ns, EIO);
+}
+
+/* The kernel sends INTERRUPT once: what comes after a harmless signal is for us to see. */
+static bool is_given_up(const struct call *c, uint64_t now_ns, uint64_t patience_ns)
+{
+    return atomic_load(&c->interrupted) &&
+           ((has_waited(c, now_ns, patience_ns) && caller_awaits_handler(c->caller)) ||
+            caller_is_ending(c->caller));
+}
+
+void calls_interrupt(struct call_lists *l, uint64_t now_ns)
+{
+    answer_due(l, is_given_up, now_ns, INTERRUPT_PATIENCE_NS, EINTR);
 }
 
 void calls_view(struct call_lists *l, struct frontend_view *view)
@@ -286,28 +279,6 @@ void calls_view(struct call_lists *l, struct frontend_view *view)
         if (!c->is_text && view->waiting++ == 0 && now_ns > c->since_ns)
             view->oldest_ns = now_ns - c->since_ns;
     }
-}
-
-void calls_interrupt(struct call_lists *l, uint64_t now_ns)
-{
-    struct call *interrupted = NULL, *c, *after;
-    pthread_mutex_lock(&l->lock);
-    DL_FOREACH_SAFE(l->waiting, c, after)
-    {
-        /* The kernel sends INTERRUPT once: what comes after a harmless signal is for us to see. */
-        if (atomic_load(&c->interrupted) &&
-            ((has_waited(c, now_ns, INTERRUPT_PATIENCE_NS) && caller_awaits_handler(c->caller)) ||
-             caller_is_ending(c->caller)))
-            claim_locked(c, &interrupted);
-    }
-    /* Only calls of dying callers: locks_interrupt() tells others whether they have the lock. */
-    DL_FOREACH_SAFE(l->queued, c, after)
-    {
-        if (atomic_load(&c->interrupted) && caller_is_ending(c->caller))
-            claim_locked(c, &interrupted);
-    }
-    pthread_mutex_unlock(&l->lock);
-    answer_all(interrupted, EINTR);
 }
 
 static void describe(const struct call *c, bool is_queued, struct frontend_wait *out)

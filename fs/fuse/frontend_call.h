@@ -40,7 +40,7 @@ struct call {
     pid_t caller;                     /* the thread that waits; 0: unknown */
     struct call **list, *prev, *next; /* list: one of the frontend's, or NULL */
     uint64_t since_ns;
-    _Atomic int state;
+    _Atomic bool is_claimable;
     _Atomic bool interrupted; /* by a signal that its caller may survive */
     bool is_certain; /* an unlock: it happens, whoever still waits for it, and never fails */
     bool is_lock;

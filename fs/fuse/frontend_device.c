@@ -13,7 +13,6 @@
 #include <sys/stat.h>
 #include <sys/uio.h>
 
-#include "base/assert.h"
 #include "base/log.h"
 #include "base/privileges.h"
 #include "fs/fuse/frontend_init.h"
@@ -57,34 +56,12 @@ static ssize_t device_read(int fd, void *bytes, size_t room, void *context)
     return size;
 }
 
-/* The first answer of a session is INIT's. libfuse 3.14.0 takes FUSE_CAP_PARALLEL_DIROPS as wanted,
- * and then does not tell the kernel. True: the kernel was answered by a former daemon. */
-static bool answer_init(struct frontend *f, struct iovec *iov, int count)
-{
-    struct fuse_init_out init;
-    if (count != 2 || iov[1].iov_len < sizeof(init)) /* an error, or a kernel before 2015 */
-        return f->config.resumes;
-    memcpy(&init, iov[1].iov_base, sizeof(init));
-    if (f->kernel.capable & FUSE_CAP_PARALLEL_DIROPS)
-        init.flags |= FUSE_PARALLEL_DIROPS;
-    if (f->kernel.setxattr_ext)
-        init.flags |= FUSE_SETXATTR_EXT;
-    /* Shared mappings of descriptors without page cache (see open_file()); Linux before 6.6 ignores
-     * it and refuses those with ENODEV. */
-    init.flags |= FUSE_INIT_EXT;
-    init.flags2 |= (uint32_t)((INIT_DIRECT_IO_ALLOW_MMAP | INIT_ALLOW_IDMAP) >> 32);
-    if (f->kernel.has_syncfs)
-        init.flags2 |= (uint32_t)(INIT_HAS_SYNCFS >> 32);
-    memcpy(iov[1].iov_base, &init, sizeof(init));
-    return init_on_reply(&f->kernel, iov[1].iov_base, iov[1].iov_len);
-}
-
 static ssize_t device_writev(int fd, struct iovec *iov, int count, void *context)
 {
     struct frontend *f = context;
     bool is_notice = ((struct fuse_out_header *)iov[0].iov_base)->unique == 0;
     if (!is_notice && !atomic_load_explicit(&f->kernel.has_reply, memory_order_relaxed) &&
-        !atomic_exchange(&f->kernel.has_reply, true) && answer_init(f, iov, count))
+        !atomic_exchange(&f->kernel.has_reply, true) && init_on_reply(&f->kernel, iov, count))
         return (ssize_t)((struct fuse_out_header *)iov[0].iov_base)->len;
     ssize_t size = writev(fd, iov, count);
     has_answered |= !is_notice;

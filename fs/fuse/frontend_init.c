@@ -51,7 +51,11 @@ static void record_features(struct kernel_features *k, const struct fuse_buf *re
     k->can_repeat = offered & INIT_HAS_RESEND;
     /* Version 0.3.0 declined FUSE_SYNCFS, and a takeover must reproduce the first reply. */
     uint64_t allowed = k->is_takeover ? upper_flags_replied(k->kept) : UINT64_MAX;
-    k->has_syncfs = offered & allowed & INIT_HAS_SYNCFS;
+    /* libfuse 3.14.0 accepts FUSE_CAP_PARALLEL_DIROPS, but does not tell the kernel. A kernel
+     * before 6.6 ignores the flag for direct descriptors, and refuses their shared mappings. */
+    k->added_flags = FUSE_INIT_EXT | INIT_DIRECT_IO_ALLOW_MMAP | INIT_ALLOW_IDMAP |
+                     (offered & (FUSE_PARALLEL_DIROPS | FUSE_SETXATTR_EXT)) |
+                     (offered & allowed & INIT_HAS_SYNCFS);
     k->forgets_names = kernel_forgets_names();
     k->counts_evictions = in.minor >= MINOR_COUNTS_EVICTIONS;
 }
@@ -66,9 +70,15 @@ void init_on_request(struct kernel_features *k, const struct fuse_buf *request)
     memcpy(k->kept->asked, request->mem, k->kept->asked_size);
 }
 
-bool init_on_reply(struct kernel_features *k, const void *reply, size_t size)
+bool init_on_reply(struct kernel_features *k, const struct iovec *iov, int count)
 {
     struct takeover_init *kept = k->kept;
+    if (count != 2 || iov[1].iov_len < sizeof(struct fuse_init_out))
+        return k->is_takeover; /* an error, or a kernel before 2015 */
+    struct fuse_init_out *reply = iov[1].iov_base;
+    size_t size = iov[1].iov_len;
+    reply->flags |= (uint32_t)k->added_flags;
+    reply->flags2 |= (uint32_t)(k->added_flags >> 32);
     if (k->is_takeover) {
         k->has_same_reply = size == kept->told_size && memcmp(reply, kept->told, size) == 0;
     } else if (kept && kept->asked_size > 0 && size <= KEPT_INIT_MAX) {

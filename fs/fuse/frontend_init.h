@@ -19,6 +19,7 @@
 #define INIT_HAS_SYNCFS (UINT64_C(1) << 43)
 
 struct fuse_buf;
+struct iovec;
 
 /* Constant once the reply is sent. */
 struct kernel_features {
@@ -26,9 +27,8 @@ struct kernel_features {
     bool is_takeover;
     _Atomic bool has_reply;
     bool has_same_reply;   /* as the previous daemon */
-    uint64_t capable;      /* FUSE_CAP_* */
+    uint64_t added_flags;  /* of the reply, which libfuse leaves out */
     bool setxattr_ext;     /* SETXATTR has fields that libfuse does not read */
-    bool has_syncfs;       /* FUSE_SYNCFS was agreed on */
     bool can_repeat;       /* FUSE_NOTIFY_RESEND (Linux 6.9) */
     bool counts_evictions; /* a reply for an inode evicted since the request is not cached (6.14) */
     bool forgets_names;    /* FUSE_NOTIFY_INVAL_ENTRY is reliable */
@@ -38,7 +38,7 @@ struct kernel_features {
 
 /* Records the features that @request offers, and saves it for the next daemon. */
 void init_on_request(struct kernel_features *k, const struct fuse_buf *request);
-/* Saves or compares @reply. True: the kernel already has it from a previous daemon. */
-bool init_on_reply(struct kernel_features *k, const void *reply, size_t size);
+/* Completes, and saves or compares, the reply. True: the kernel has it from a previous daemon. */
+bool init_on_reply(struct kernel_features *k, const struct iovec *iov, int count);
 
 #endif

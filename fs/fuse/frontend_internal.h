@@ -58,11 +58,19 @@ struct worker {
     } lockers[7]; /* a prime: handles are mostly even */
 };
 
+/* The threads that drop pages (fs/fuse/frontend_pages.h). */
+struct dropper {
+    struct queue drops, resumes;
+    _Atomic uint32_t count;       /* of drops that are running or queued, and may need a worker */
+    struct queue_item background; /* stands for the queue of fs/fuse/cache/pages.h */
+    _Atomic bool is_held_used[KEPT_HELD_MAX];
+};
+
 /* The kernel's caches (docs/internals/kernel-cache.md). */
 struct caches {
     struct kcache *names;
     struct page_table *pages;
-    struct dropper *dropper;
+    struct dropper dropper;
     struct lookups *lookups;
     struct renamed_dirs *renamed_dirs;
     _Atomic bool may_grant;    /* it is known which inodes the kernel holds */
@@ -116,7 +124,6 @@ struct frontend {
     void (*free)(struct frontend *f);
 
     struct fuse_session *session;
-    bool has_device;       /* the session closes the descriptor */
     uint32_t device_minor; /* of the mount's st_dev; names it in sysfs */
     _Atomic bool stopping;
     _Atomic bool unmounted; /* the node has been told */
@@ -177,7 +184,7 @@ static inline bool stopped_is(const struct frontend *f)
 struct worker *worker_self(void);
 /* This thread is @w from now on. */
 void worker_begin(struct worker *w);
-/* Wait for the end of the pause. */
+/* Wait for the end of the pause, and until the resent requests are served. */
 void worker_park(struct worker *w);
 /* Make all do so. True: they do. */
 bool workers_park(struct frontend *f);

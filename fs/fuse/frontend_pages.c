@@ -1,10 +1,8 @@
 #include "fs/fuse/frontend_pages.h"
 
-#include <errno.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <time.h>
-#include <utlist.h>
 
 #include "base/assert.h"
 #include "fs/fuse/frontend_call.h"
@@ -23,13 +21,6 @@ struct job {
     struct fs_outcome outcome;
     uint64_t from, to;     /* the bytes to drop */
     _Atomic bool *is_used; /* of its place among the held outcomes; NULL: it has none */
-};
-
-struct dropper {
-    struct queue drops, resumes;
-    _Atomic uint32_t count;       /* of jobs whose drop has not ended */
-    struct queue_item background; /* stands for the queue of fs/fuse/cache/pages.h */
-    _Atomic bool is_held_used[KEPT_HELD_MAX];
 };
 
 /* ---- drops ---- */
@@ -78,15 +69,11 @@ static bool is_quiet(const struct frontend *f)
 /* The reply to a waiting GETATTR may have to convey a change that is not applied yet. */
 static bool is_awaited(struct frontend *f, uint64_t ino)
 {
-    const struct call *c;
-    bool is = false;
-    pthread_mutex_lock(&f->calls.lock);
-    DL_FOREACH(f->calls.waiting, c)
-    {
-        is |= c->request.run && c->u.read.is_gate && c->u.read.ino == ino;
-    }
-    pthread_mutex_unlock(&f->calls.lock);
-    return is;
+    LOCK_UNTIL_RETURN(&f->calls);
+    for (const struct call *c = f->calls.waiting; c; c = c->next)
+        if (c->request.run && c->u.read.is_gate && c->u.read.ino == ino)
+            return true;
+    return false;
 }
 
 /* During a pause no worker reads the READ that a page is locked for. */
@@ -97,7 +84,7 @@ static bool may_drop(const struct frontend *f)
 
 static void drop_in_background(struct frontend *f)
 {
-    struct dropper *d = f->caches.dropper;
+    struct dropper *d = &f->caches.dropper;
     uint64_t due_ns, ino = pages_next(f->caches.pages, &due_ns), now_ns = clock_now_ns();
     if (ino == 0)
         return;
@@ -115,7 +102,7 @@ static void drop_in_background(struct frontend *f)
 void drop_soon(struct frontend *f, const struct fs_change *change)
 {
     if (pages_on_change(f->caches.pages, change, clock_now_ns()))
-        (void)queue_push(&f->caches.dropper->drops, &f->caches.dropper->background, 0);
+        (void)queue_push(&f->caches.dropper.drops, &f->caches.dropper.background, 0);
 }
 
 /* ---- threads ---- */
@@ -130,7 +117,7 @@ static void finish(struct job *job)
 /* If the mount is ending or memory is exhausted, the call is resumed without the drop. */
 static void submit(struct job what)
 {
-    struct dropper *d = what.call->frontend->caches.dropper;
+    struct dropper *d = &what.call->frontend->caches.dropper;
     struct job *job = malloc(sizeof *job);
     if (job)
         *job = what;
@@ -145,7 +132,7 @@ static void submit(struct job what)
 static void *drop_main(void *context)
 {
     struct frontend *f = context;
-    struct dropper *d = f->caches.dropper;
+    struct dropper *d = &f->caches.dropper;
     struct queue_item *item;
     notify_leave_files(fuse_session_fd(f->session));
     while ((item = queue_take_one_wait(&d->drops))) {
@@ -168,7 +155,7 @@ static void *resume_main(void *context)
 {
     struct frontend *f = context;
     struct queue_item *item;
-    while ((item = queue_take_one_wait(&f->caches.dropper->resumes))) {
+    while ((item = queue_take_one_wait(&f->caches.dropper.resumes))) {
         struct job *job = container_of(item, struct job, item);
         finish(job);
         free(job);
@@ -179,33 +166,8 @@ static void *resume_main(void *context)
 
 int dropper_start(struct frontend *f)
 {
-    f->caches.dropper = calloc(1, sizeof *f->caches.dropper);
-    if (!f->caches.dropper)
-        return -ENOMEM;
-    queue_init(&f->caches.dropper->drops, SIZE_MAX, SIZE_MAX); /* bounded by the calls that wait */
-    queue_init(&f->caches.dropper->resumes, SIZE_MAX, SIZE_MAX);
     int rc = frontend_thread_start(f, drop_main);
     return rc < 0 ? rc : frontend_thread_start(f, resume_main);
-}
-
-void dropper_stop(struct frontend *f)
-{
-    if (f->caches.dropper)
-        queue_close(&f->caches.dropper->drops);
-}
-
-void dropper_free(struct dropper *d)
-{
-    if (!d)
-        return;
-    queue_deinit(&d->drops);
-    queue_deinit(&d->resumes);
-    free(d);
-}
-
-bool dropper_is_busy(const struct frontend *f)
-{
-    return atomic_load(&f->caches.dropper->count) > 0;
 }
 
 /* ---- reads ---- */
@@ -263,9 +225,9 @@ static bool keep_outcome(struct frontend *f, struct job *job)
     if (!kept || !f->kernel.can_repeat)
         return true;
     for (size_t i = 0; i < KEPT_HELD_MAX; i++) {
-        if (atomic_exchange(&f->caches.dropper->is_held_used[i], true))
+        if (atomic_exchange(&f->caches.dropper.is_held_used[i], true))
             continue;
-        job->is_used = &f->caches.dropper->is_held_used[i];
+        job->is_used = &f->caches.dropper.is_held_used[i];
         atomic_store(&kept[i].call, 0);
         kept[i].outcome = job->outcome;
         atomic_store(&kept[i].call, job->call->request.call);
@@ -324,13 +286,13 @@ bool hold_change(struct call *c, const struct fs_outcome *outcome, resume_fn *re
 static void resume_submit(struct call *c, const struct fs_outcome *none)
 {
     (void)none;
-    c->frontend->config.backend.submit(c->frontend->config.backend.context, &c->request);
+    call_submit(c);
 }
 
 void submit_after_drop(struct call *c)
 {
     if (!pages_may_be_dirty(c->frontend->caches.pages, c->u.change.ino)) {
-        resume_submit(c, NULL);
+        call_submit(c);
         return;
     }
     submit((struct job){.drop = drop_range,

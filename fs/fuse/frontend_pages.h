@@ -12,13 +12,8 @@
 
 typedef void resume_fn(struct call *c, const struct fs_outcome *outcome);
 
-/* 0 or -errno. */
+/* The threads end once the queue of drops is closed and empty. 0 or -errno. */
 int dropper_start(struct frontend *f);
-/* The threads end when their queues are empty. */
-void dropper_stop(struct frontend *f);
-void dropper_free(struct dropper *d);
-/* A drop is running or queued, and may need a worker. */
-bool dropper_is_busy(const struct frontend *f);
 
 /* Sends @op's reply, now or after a drop. */
 void reply_after_drop(const struct read_op *op, const struct found *found);

@@ -86,7 +86,8 @@ void worker_park(struct worker *w)
     struct frontend *f = w->frontend;
     LOCK_UNTIL_RETURN(&f->threads);
     f->threads.parked++;
-    while (atomic_load(&f->threads.is_paused) && !atomic_load(&f->stopping)) {
+    while ((atomic_load(&f->threads.is_paused) || f->threads.has_repeats) &&
+           !atomic_load(&f->stopping)) {
         struct timespec until = wait_deadline(PARKED_LOOK_NS);
         (void)wait_until(&f->threads.resumed, &f->threads.lock, &until);
     }

@@ -17,7 +17,7 @@ enum {
     MENDED_MAX = 64,
 };
 
-static void read_run(struct request *request, int error, struct store_reader *reader);
+static void serve_waited(const struct read_op *op, struct store_reader *reader);
 
 static const struct frontend_backend *backend_of(const struct read_op *op)
 {
@@ -103,6 +103,22 @@ static bool is_blocked(const struct read_op *op, const struct found *found)
                                      fuse_req_ctx(op->fuse)->pid);
 }
 
+/* The wait has ended with @error or 0. Without a @reader, the request next waits for a read index.
+ */
+static void read_run(struct request *request, int error, struct store_reader *reader)
+{
+    struct call *c = container_of(request, struct call, request);
+    if (call_claim(c)) {
+        if (error < 0)
+            fuse_reply_err(c->fuse, EIO);
+        else if (reader)
+            serve_waited(&c->u.read, reader);
+        else
+            read_op_serve_later(&c->u.read);
+    }
+    call_unref(c);
+}
+
 /* @hand_over is a function of the backend. */
 static void wait_for(const struct read_op *op, void (*hand_over)(void *context, struct request *r))
 {
@@ -147,29 +163,17 @@ static void serve_unclaimed(const struct read_op *op, const struct claimed *clai
     wait_for(&again, backend_of(op)->read_claimed);
 }
 
-/* The wait of @c has ended with @error or 0. */
-static void serve_again(struct call *c, int error)
-{
-    if (call_claim(c)) {
-        if (error < 0)
-            fuse_reply_err(c->fuse, EIO);
-        else
-            read_op_serve_later(&c->u.read);
-    }
-    call_unref(c);
-}
-
 static void serve_written_back(struct call *c, const struct fs_outcome *none)
 {
     (void)none;
     c->u.read.is_written_back = true;
-    serve_again(c, 0);
+    read_run(&c->request, 0, NULL);
 }
 
 static void read_synced(struct request *request, int error, const struct fs_outcome *outcome)
 {
     (void)outcome;
-    serve_again(container_of(request, struct call, request), error);
+    read_run(request, error, NULL);
 }
 
 static void serve_with_slots(const struct read_op *op)
@@ -318,18 +322,6 @@ static void serve_waited(const struct read_op *op, struct store_reader *reader)
         free(found.memory);
     }
     look_from_end(&from);
-}
-
-static void read_run(struct request *request, int error, struct store_reader *reader)
-{
-    struct call *c = container_of(request, struct call, request);
-    if (call_claim(c)) {
-        if (error < 0)
-            fuse_reply_err(c->fuse, EIO);
-        else
-            serve_waited(&c->u.read, reader);
-    }
-    call_unref(c);
 }
 
 /* Serves @op immediately, even if the store is behind. */

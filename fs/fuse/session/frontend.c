@@ -44,7 +44,8 @@ static void frontend_free(struct frontend *f)
     locked_free(f->locked);
     pseudo_free_texts(&f->pseudo);
     notify_free(f->inodes.notify);
-    dropper_free(f->caches.dropper);
+    queue_deinit(&f->caches.dropper.drops);
+    queue_deinit(&f->caches.dropper.resumes);
     if (f->session)
         fuse_session_destroy(f->session);
     if (f->caches.lookups)
@@ -55,7 +56,7 @@ static void frontend_free(struct frontend *f)
     free(f->uring_guard);
     closes_deinit(&f->closes);
     core_dumps_free(f->core_dumps);
-    if (!f->has_device)
+    if (!f->inodes.session) /* otherwise the session has closed it */
         close(f->config.fuse_fd);
     pthread_mutex_destroy(&f->calls.lock);
     pthread_mutex_destroy(&f->replay.lock);
@@ -71,8 +72,7 @@ static void frontend_free(struct frontend *f)
 
 static void on_init(void *context, struct fuse_conn_info *connection)
 {
-    struct frontend *f = context;
-    f->kernel.capable = connection->capable;
+    (void)context;
     connection->want |= connection->capable &
                         (FUSE_CAP_ASYNC_READ | FUSE_CAP_AUTO_INVAL_DATA | FUSE_CAP_READDIRPLUS |
                          FUSE_CAP_READDIRPLUS_AUTO | FUSE_CAP_EXPORT_SUPPORT |
@@ -115,8 +115,7 @@ static int session_new(struct frontend *f)
     if (!f->session)
         return -ENOMEM;
     int rc = fuse_session_custom_io(f->session, &device_io, f->config.fuse_fd);
-    f->has_device = rc == 0;
-    f->inodes.session = f->session;
+    f->inodes.session = rc == 0 ? f->session : NULL;
     return rc;
 }
 
@@ -148,10 +147,9 @@ static void *worker_main(void *context)
     struct frontend *f = w->frontend;
     int rc = -EINTR;
     worker_begin(w);
-    if (w != &f->workers[0])
-        resume_await(f);
-    else if (f->config.resumes)
+    if (w == &f->workers[0] && f->config.resumes)
         resume_repeats(w);
+    worker_park(w);
     while (!atomic_load(&f->stopping) && (rc > 0 || rc == -EINTR || rc == -EAGAIN)) {
         if (atomic_load(&f->threads.is_paused))
             worker_park(w);
@@ -247,6 +245,8 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
     pthread_mutex_init(&f->threads.lock, NULL);
     pthread_cond_init(&f->threads.ended, NULL);
     pthread_cond_init(&f->threads.resumed, NULL);
+    queue_init(&f->caches.dropper.drops, SIZE_MAX, SIZE_MAX); /* bounded by the calls that wait */
+    queue_init(&f->caches.dropper.resumes, SIZE_MAX, SIZE_MAX);
     f->threads.has_repeats = config->resumes;
     begin_numbers(f);
 
@@ -297,12 +297,6 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
         locks_begin(f);
     *out = f;
     return 0;
-}
-
-static bool worker_has_ended(struct frontend *f, const struct worker *w)
-{
-    LOCK_UNTIL_RETURN(&f->threads);
-    return w->ended;
 }
 
 /* True when all have ended. */
@@ -366,7 +360,8 @@ enum frontend_pause frontend_pause(struct frontend *f, bool on)
         return FRONTEND_ANSWERS; /* it would be cut */
     /* A notice may wait for a call that no worker has read yet, and its thread outlives SIGKILL. */
     bool is_told = notify_hold(f->inodes.notify, on);
-    if (on && (!is_told || dropper_is_busy(f)) && !atomic_load(&f->threads.is_paused))
+    if (on && (!is_told || atomic_load(&f->caches.dropper.count) > 0) &&
+        !atomic_load(&f->threads.is_paused))
         return FRONTEND_ANSWERS;
     atomic_store(&f->threads.is_paused, on);
     bool are_parked = workers_park(f);
@@ -386,17 +381,16 @@ bool frontend_stop(struct frontend *f)
     atomic_store(&f->stopping, true);
     calls_fail(&f->calls, 0, 0);
     notify_stop(f->inodes.notify);
-    dropper_stop(f);
+    queue_close(&f->caches.dropper.drops);
     end_session(f);
     bool all_ended = end_threads(f);
     if (!all_ended)
         log_event(LOG_WARN, "event=frontend_threads_left");
     for (uint32_t i = 0; i < f->worker_count; i++) {
-        struct worker *w = &f->workers[i];
-        if (worker_has_ended(f, w))
-            pthread_join(w->thread, NULL);
-        else
-            pthread_detach(w->thread); /* keeps its reference to @f for as long as it hangs */
+        if (all_ended)
+            pthread_join(f->workers[i].thread, NULL);
+        else /* one that hangs keeps its reference to @f */
+            pthread_detach(f->workers[i].thread);
     }
     /* Requests that the node still has keep @f alive, but not the mount. */
     device_blind(f->config.fuse_fd);

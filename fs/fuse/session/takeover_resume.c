@@ -163,10 +163,3 @@ void resume_repeats(struct worker *w)
     frontend_ref(f);
     f->config.backend.read(f->config.backend.context, &f->first);
 }
-
-void resume_await(struct frontend *f)
-{
-    LOCK_UNTIL_RETURN(&f->threads);
-    while (f->threads.has_repeats && !atomic_load(&f->stopping))
-        pthread_cond_wait(&f->threads.resumed, &f->threads.lock);
-}

@@ -21,7 +21,5 @@
 int resume_session(struct frontend *f);
 /* Serves the resent requests as the only worker, then starts the others. */
 void resume_repeats(struct worker *w);
-/* Waits until resume_repeats() has finished. */
-void resume_await(struct frontend *f);
 
 #endif
