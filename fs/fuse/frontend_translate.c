@@ -9,25 +9,25 @@
 /* linux/fuse.h of Debian 12 is older than this. */
 #define UNIQUE_REPEAT (UINT64_C(1) << 63) /* FUSE_UNIQUE_RESEND */
 
-static void to_ino(uint64_t *node)
+uint64_t *translate_other_node(struct fuse_in_header *header)
 {
-    *node = NODE_INO(*node);
+    uint32_t opcode = header->opcode;
+    static_assert(offsetof(struct fuse_link_in, oldnodeid) == 0 &&
+                      offsetof(struct fuse_rename_in, newdir) == 0 &&
+                      offsetof(struct fuse_rename2_in, newdir) == 0,
+                  "the inode comes first");
+    if (opcode == FUSE_LINK || opcode == FUSE_RENAME || opcode == FUSE_RENAME2)
+        return (uint64_t *)(header + 1);
+    if (opcode == FUSE_COPY_FILE_RANGE || opcode == OPCODE_COPY_FILE_RANGE_64)
+        return &((struct fuse_copy_file_range_in *)(header + 1))->nodeid_out;
+    return &header->nodeid;
 }
 
 void translate_node_ids(struct fuse_in_header *header)
 {
-    uint32_t opcode = header->opcode;
-    void *body = header + 1;
-    to_ino(&header->nodeid);
-    if (opcode == FUSE_LINK || opcode == FUSE_RENAME || opcode == FUSE_RENAME2) {
-        static_assert(offsetof(struct fuse_link_in, oldnodeid) == 0 &&
-                          offsetof(struct fuse_rename_in, newdir) == 0 &&
-                          offsetof(struct fuse_rename2_in, newdir) == 0,
-                      "the inode comes first");
-        to_ino(body);
-    } else if (opcode == FUSE_COPY_FILE_RANGE || opcode == OPCODE_COPY_FILE_RANGE_64) {
-        to_ino(&((struct fuse_copy_file_range_in *)body)->nodeid_out);
-    }
+    uint64_t *other = translate_other_node(header);
+    header->nodeid = NODE_INO(header->nodeid);
+    *other = NODE_INO(*other);
 }
 
 /* The part that older kernels do not send is taken out. */

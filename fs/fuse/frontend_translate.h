@@ -7,6 +7,8 @@
 
 #include "fs/fuse/frontend_internal.h"
 
+/* The second node ID of a request, or its only one. */
+uint64_t *translate_other_node(struct fuse_in_header *header);
 /* Turn all node IDs of the request that begins with @header into inode numbers. */
 void translate_node_ids(struct fuse_in_header *header);
 

@@ -8,6 +8,7 @@
 
 #include "fs/fuse/browse/browse_read.h"
 #include "fs/fuse/frontend_pseudo.h"
+#include "fs/fuse/frontend_translate.h"
 #include "fs/fuse/ops/frontend_ops.h"
 
 static bool is_snapshot(uint64_t node)
@@ -28,33 +29,13 @@ static void filter_forgets(struct fuse_batch_forget_in *batch)
 bool browse_intercept(struct fuse_in_header *in)
 {
     void *body = in + 1;
-    uint64_t other = 0;
-    switch (in->opcode) {
-    case FUSE_LOOKUP:
-        if (in->nodeid == PSEUDO_DIR_INO)
-            return strcmp(body, TREE_SNAPSHOT_DIR) == 0;
-        break;
-    case FUSE_BATCH_FORGET:
+    if (in->opcode == FUSE_LOOKUP && in->nodeid == PSEUDO_DIR_INO)
+        return strcmp(body, TREE_SNAPSHOT_DIR) == 0;
+    if (in->opcode == FUSE_BATCH_FORGET)
         filter_forgets(body);
-        break;
-    case FUSE_STATFS: /* it describes the whole filesystem */
-        in->nodeid = is_snapshot(in->nodeid) ? FUSE_ROOT_ID : in->nodeid;
-        break;
-    case FUSE_LINK:
-        other = ((const struct fuse_link_in *)body)->oldnodeid;
-        break;
-    case FUSE_RENAME:
-    case FUSE_RENAME2:
-        other = ((const struct fuse_rename_in *)body)->newdir;
-        break;
-    case FUSE_COPY_FILE_RANGE:
-    case OPCODE_COPY_FILE_RANGE_64:
-        other = ((const struct fuse_copy_file_range_in *)body)->nodeid_out;
-        break;
-    default:
-        break;
-    }
-    return is_snapshot(in->nodeid) || is_snapshot(other);
+    if (in->opcode == FUSE_STATFS && is_snapshot(in->nodeid))
+        in->nodeid = FUSE_ROOT_ID; /* it describes the whole filesystem */
+    return is_snapshot(in->nodeid) || is_snapshot(*translate_other_node(in));
 }
 
 /* The source's file handle is the slot of its snapshot. */
@@ -76,12 +57,6 @@ static void copy(fuse_req_t fuse, uint64_t node, const struct fuse_copy_file_ran
         fuse_reply_err(fuse, EINVAL);
     else
         submit_copy(fuse, &command);
-}
-
-/* Nobody gets a write lock, so read locks conflict with nothing and need no record. */
-static int lock_error(const struct fuse_lk_in *in)
-{
-    return in->lk.type == F_WRLCK ? EROFS : 0;
 }
 
 void browse_serve(fuse_req_t fuse, const struct fuse_in_header *in)
@@ -106,8 +81,8 @@ void browse_serve(fuse_req_t fuse, const struct fuse_in_header *in)
         fuse_reply_lock(fuse, &(struct flock){.l_type = F_UNLCK});
         break;
     case FUSE_SETLK:
-    case FUSE_SETLKW:
-        fuse_reply_err(fuse, lock_error(body));
+    case FUSE_SETLKW: /* nobody gets a write lock, so read locks need no record */
+        fuse_reply_err(fuse, ((const struct fuse_lk_in *)body)->lk.type == F_WRLCK ? EROFS : 0);
         break;
     case FUSE_COPY_FILE_RANGE:
         copy(fuse, node, body);
