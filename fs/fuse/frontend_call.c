@@ -152,7 +152,7 @@ static void answer_early(struct call *c, int error)
 {
     struct frontend_backend *backend = &c->frontend->config.backend;
     if (c->is_lock && c->u.lock.epoch) {
-        c->u.lock.abandoned(c);
+        c->u.lock.abandoned(c, c->u.lock.epoch);
     } else if (!c->is_certain) {
         c->is_abandoned = c->request.complete != NULL;
         if (c->is_abandoned)

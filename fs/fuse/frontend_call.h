@@ -69,7 +69,7 @@ struct call {
             bool is_memorys; /* refused while another host has it (fs/fuse/ops/host_memory.h) */
             uint64_t log;    /* the file that is written under it; 0: none */
             bool is_repeat;  /* a former daemon asked for it too */
-            void (*abandoned)(struct call *c); /* answered early: nobody waits for it any more */
+            void (*abandoned)(struct call *c, uint64_t epoch); /* answered early: nobody waits */
         } lock;
         struct read_op read;
         struct { /* an OPEN of a pseudo file, or a READ of a text that a former daemon had */

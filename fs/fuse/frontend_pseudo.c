@@ -109,22 +109,18 @@ bool pseudo_is_on_the_way(fuse_req_t fuse, uint64_t ino)
 
 /* Without "." and "..": whoever lists it with all attributes (ls -la) would wait for those of the
  * root. No inode comes with an entry: it is looked up when it is used. */
-static void list(fuse_req_t fuse, size_t size, off_t offset, bool plus)
+static void list(fuse_req_t fuse, size_t size, uint64_t offset, bool plus)
 {
     char bytes[4096];
-    size_t room = size < sizeof bytes ? size : sizeof bytes, used = 0;
-    for (off_t i = offset; i < PSEUDO_FILES; i++) {
-        struct stat st = {.st_ino = FILE_INO(i), .st_mode = S_IFREG};
-        struct fuse_entry_param entry = {.attr = st};
-        size_t left = room - used;
-        size_t added =
-            plus ? fuse_add_direntry_plus(fuse, bytes + used, left, names[i], &entry, i + 1)
-                 : fuse_add_direntry(fuse, bytes + used, left, names[i], &st, i + 1);
-        if (added > left)
+    const struct read_op op = {
+        .fuse = fuse, .size = size < sizeof bytes ? size : sizeof bytes, .plus = plus};
+    struct found found = {.u.view.bytes = bytes};
+    for (uint64_t i = offset; i < PSEUDO_FILES; i++) {
+        const struct fuse_entry_param entry = {.attr = {.st_ino = FILE_INO(i), .st_mode = S_IFREG}};
+        if (!listing_add(&op, &found, names[i], &entry, i + 1))
             break;
-        used += added;
     }
-    fuse_reply_buf(fuse, bytes, used);
+    fuse_reply_buf(fuse, bytes, found.u.view.size);
 }
 
 /* ---- files ---- */
@@ -278,7 +274,7 @@ void pseudo_serve(fuse_req_t fuse, const struct fuse_in_header *in)
         break;
     case FUSE_READDIR:
     case FUSE_READDIRPLUS:
-        list(fuse, part->size, (off_t)part->offset, in->opcode == FUSE_READDIRPLUS);
+        list(fuse, part->size, part->offset, in->opcode == FUSE_READDIRPLUS);
         break;
     case FUSE_OPEN:
         if ((((const struct fuse_open_in *)body)->flags & O_ACCMODE) != O_RDONLY)

@@ -74,6 +74,18 @@ struct fuse_entry_param attr_to_entry(const struct fs_attr *attr, struct lifetim
                                      .entry_timeout = lifetime_seconds(lifetime.name_ns)};
 }
 
+bool listing_add(const struct read_op *op, struct found *found, const char *name,
+                 const struct fuse_entry_param *entry, uint64_t cookie)
+{
+    char *to = (char *)found->u.view.bytes + found->u.view.size;
+    size_t left = op->size - found->u.view.size;
+    size_t size = op->plus
+                      ? fuse_add_direntry_plus(op->fuse, to, left, name, entry, (off_t)cookie)
+                      : fuse_add_direntry(op->fuse, to, left, name, &entry->attr, (off_t)cookie);
+    found->u.view.size += size <= left ? size : 0;
+    return size <= left;
+}
+
 static struct statx_timestamp time_of(struct timespec t)
 {
     return (struct statx_timestamp){.tv_sec = t.tv_sec, .tv_nsec = (uint32_t)t.tv_nsec};

@@ -9,6 +9,9 @@
 uint64_t time_to_ns(struct timespec t);
 
 struct fuse_entry_param attr_to_entry(const struct fs_attr *attr, struct lifetime lifetime);
+/* Appends an entry to the listing in found->u.view. Returns false if op->size would be exceeded. */
+bool listing_add(const struct read_op *op, struct found *found, const char *name,
+                 const struct fuse_entry_param *entry, uint64_t cookie);
 
 /* @is_statx: libfuse took a statx for a GETATTR, and the reply has the time of birth. */
 void reply_attr(fuse_req_t fuse, const struct fs_attr *attr, uint64_t lifetime_ns, bool is_statx);

@@ -121,11 +121,6 @@ static void abandon(struct call *c, uint64_t epoch)
     order_lock(c->frontend, FS_LOCK_CANCEL, c->u.lock.ino, &c->u.lock.as, on_gone);
 }
 
-static void on_abandoned(struct call *c)
-{
-    abandon(c, c->u.lock.epoch);
-}
-
 /* Move @c to the queued locks. False: it was answered meanwhile. */
 static bool queue_call(struct call *c, uint64_t epoch)
 {
@@ -242,7 +237,7 @@ static struct call *new_lock_call(fuse_req_t fuse, uint64_t ino, const struct fs
     c->is_lock = true;
     c->u.lock.as = *lock;
     c->u.lock.ino = ino;
-    c->u.lock.abandoned = on_abandoned;
+    c->u.lock.abandoned = abandon;
     c->request = (struct request){.complete = lock_complete, .awaits_terms = true};
     return c;
 }

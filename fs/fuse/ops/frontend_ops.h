@@ -30,10 +30,6 @@ void xattr_read_value(const struct read_op *op, struct store_reader *reader, str
 void xattr_read_names(const struct read_op *op, struct store_reader *reader, struct found *found);
 void xattr_reply(const struct read_op *op, const struct found *found);
 
-/* Appends an entry to the listing in found->u.view. Returns false if op->size would be exceeded. */
-bool listing_add(const struct read_op *op, struct found *found, const char *name,
-                 const struct fuse_entry_param *entry, uint64_t cookie);
-
 static inline bool is_dots(const char *name)
 {
     return strcmp(name, ".") == 0 || strcmp(name, "..") == 0;

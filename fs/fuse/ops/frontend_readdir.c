@@ -18,18 +18,6 @@ struct listing {
     struct kcache_grant *offers;
 };
 
-bool listing_add(const struct read_op *op, struct found *found, const char *name,
-                 const struct fuse_entry_param *entry, uint64_t cookie)
-{
-    char *to = (char *)found->u.view.bytes + found->u.view.size;
-    size_t left = op->size - found->u.view.size;
-    size_t size = op->plus
-                      ? fuse_add_direntry_plus(op->fuse, to, left, name, entry, (off_t)cookie)
-                      : fuse_add_direntry(op->fuse, to, left, name, &entry->attr, (off_t)cookie);
-    found->u.view.size += size <= left ? size : 0;
-    return size <= left;
-}
-
 /* An entry of READDIRPLUS that fits into the reply includes its attributes, unless it is a
  * directory that another host has claimed: a listing of the parent must not wait for that claim. */
 static bool has_inode(const struct listing *l, const struct store_dirent *d)
