@@ -251,8 +251,9 @@ class Upgrade:
 
     def check_only_leader_is_old(self) -> None:
         check(self.hosts[self.crashed].runs(self.crashed), "n%d does not run the installed daemon" % self.crashed)
-        check("n%d runs paxfs %s; upgrade it" % (self.leader, self.version) in finish(self.c, self.crashed, expect=1),
-              "the old host is not named")
+        wanted = "n%d runs paxfs %s; upgrade it" % (self.leader, self.version)
+        # Until the new daemon has connected to both other hosts, the refusal may name the one that is missing.
+        wait_until(lambda: wanted in finish(self.c, self.crashed, expect=1), 20, "the old host is named")
 
     def finish_under_load(self, works: dict[int, Changes]) -> None:
         """All hosts are upgraded. Raise the feature level, end the load, and check that nothing was lost."""
@@ -261,8 +262,8 @@ class Upgrade:
         wait_until(lambda: all(m["connected"] for m in c.status(leader)["members"]), 20, "all are connected")
         finish(c, leader)
         for k in works:
+            wait_until(lambda k=k: level(c, k) == LEVEL, 20, "n%d has the new level" % k)
             await_write_behind(c, k)
-            check(level(c, k) == LEVEL, "n%d is at level %d" % (k, level(c, k)))
         for work in works.values():
             work.end()
         for k, work in works.items():
@@ -330,7 +331,7 @@ def upgrade_with_write_behind(c: harness.Cluster, commit: str, old_level: int) -
     for k in hosts:
         await_write_behind(c, k)
         check(level(c, k) == old_level, "n%d is at level %d" % (k, level(c, k)))
-    c.dev("verify")
+    c.check_equal()
     c.dev("remove", "n4")
     upgrade.finish_under_load(works)
 
