@@ -7,6 +7,7 @@
 #include "base/assert.h"
 #include "base/cursor.h"
 #include "fs/store/chunk.h"
+#include "fs/store/records/kind_key.h"
 #include "fs/store/records/record.h"
 #include "fs/store/stale.h"
 #include "fs/store/tree_snapshots.h"
@@ -15,7 +16,6 @@
 enum {
     FREED_AT_ONCE_BLOCKS = 256 * 8, /* a chunk has 8 blocks at least: 256 chunks at most */
     ORPHAN_VERSION = 1,
-    KEY_SIZE = 1 + 8, /* kind, number */
     /* version, slot of the orphaning, count, node ids in ascending order */
     HELD_SIZE_MAX = 1 + 8 + 1 + SESSIONS_MAX * 8,
     NUMBERS_SIZE_MAX = 1 + 2 * 8, /* version, numbers */
@@ -35,13 +35,6 @@ struct holders {
     uint32_t count;
     uint64_t nodes[SESSIONS_MAX];
 };
-
-static MDB_val orphan_key(uint8_t key[KEY_SIZE], enum kind kind, uint64_t number)
-{
-    key[0] = (uint8_t)kind;
-    record_key_u64(key + 1, number);
-    return record_val(key, KEY_SIZE);
-}
 
 static MDB_val holders_encode(const struct holders *h, uint8_t bytes[HELD_SIZE_MAX])
 {
@@ -108,7 +101,7 @@ bool orphan_is_large(const struct inode *inode)
 static int garbage_put(struct store *s, enum kind kind, uint64_t number, const uint64_t *numbers,
                        uint32_t count, bool is_new)
 {
-    uint8_t key[KEY_SIZE], value[NUMBERS_SIZE_MAX];
+    uint8_t key[KIND_KEY_SIZE], value[NUMBERS_SIZE_MAX];
     struct writer w = writer_of(value, sizeof value);
     write_u8(&w, ORPHAN_VERSION);
     for (uint32_t i = 0; i < count; i++)
@@ -116,7 +109,7 @@ static int garbage_put(struct store *s, enum kind kind, uint64_t number, const u
     ASSERT(!w.failed);
     if (is_new)
         s->meta.garbage++;
-    return record_put(s, DB_ORPHANS, orphan_key(key, kind, number), record_val(value, w.size));
+    return record_put(s, DB_ORPHANS, kind_key(key, kind, number), record_val(value, w.size));
 }
 
 static int garbage_decode(MDB_val value, uint64_t *numbers, uint32_t count)
@@ -131,8 +124,8 @@ static int garbage_decode(MDB_val value, uint64_t *numbers, uint32_t count)
 
 static int garbage_remove(struct store *s, enum kind kind, uint64_t number)
 {
-    uint8_t bytes[KEY_SIZE];
-    MDB_val key = orphan_key(bytes, kind, number), value;
+    uint8_t bytes[KIND_KEY_SIZE];
+    MDB_val key = kind_key(bytes, kind, number), value;
     int rc = record_get(s, s->txn, DB_ORPHANS, key, &value);
     if (rc)
         return rc;
@@ -226,9 +219,9 @@ static int release(struct store *s, struct inode *inode)
 
 static int hold(struct store *s, uint64_t ino, struct holders *h)
 {
-    uint8_t key[KEY_SIZE], value[HELD_SIZE_MAX];
+    uint8_t key[KIND_KEY_SIZE], value[HELD_SIZE_MAX];
     h->slot = s->meta.applied;
-    return record_insert(s, DB_ORPHANS, orphan_key(key, HELD, ino), holders_encode(h, value));
+    return record_insert(s, DB_ORPHANS, kind_key(key, HELD, ino), holders_encode(h, value));
 }
 
 int orphan_add(struct store *s, struct inode *inode)
@@ -250,8 +243,8 @@ int orphan_add_tmpfile(struct store *s, const struct inode *inode, uint64_t node
 
 int orphan_adopt(struct store *s, uint64_t ino)
 {
-    uint8_t bytes[KEY_SIZE];
-    MDB_val key = orphan_key(bytes, HELD, ino), value;
+    uint8_t bytes[KIND_KEY_SIZE];
+    MDB_val key = kind_key(bytes, HELD, ino), value;
     int rc = record_get(s, s->txn, DB_ORPHANS, key, &value);
     if (rc)
         return rc;
@@ -267,8 +260,8 @@ static int forget_at(struct store *s, uint64_t ino, MDB_val value, uint64_t node
     int rc = holders_decode(value, &h);
     if (rc || !holders_remove(&h, node))
         return rc;
-    uint8_t bytes[KEY_SIZE], left[HELD_SIZE_MAX];
-    MDB_val key = orphan_key(bytes, HELD, ino);
+    uint8_t bytes[KIND_KEY_SIZE], left[HELD_SIZE_MAX];
+    MDB_val key = kind_key(bytes, HELD, ino);
     if (h.count > 0)
         return record_put(s, DB_ORPHANS, key, holders_encode(&h, left));
     rc = record_remove(s, DB_ORPHANS, key, value);
@@ -281,35 +274,12 @@ static int forget_at(struct store *s, uint64_t ino, MDB_val value, uint64_t node
 
 int orphan_forget(struct store *s, uint64_t ino, uint64_t node)
 {
-    uint8_t key[KEY_SIZE];
+    uint8_t key[KIND_KEY_SIZE];
     MDB_val value;
-    int rc = record_get(s, s->txn, DB_ORPHANS, orphan_key(key, HELD, ino), &value);
+    int rc = record_get(s, s->txn, DB_ORPHANS, kind_key(key, HELD, ino), &value);
     if (rc)
         return rc == -ENOENT ? 0 : rc;
     return forget_at(s, ino, value, node);
-}
-
-/* The first record of @kind with a number >= *@number. 0, -ENOENT, -errno. */
-static int orphan_next(const struct store *s, MDB_txn *txn, enum kind kind, uint64_t *number,
-                       MDB_val *value)
-{
-    struct record_cursor cursor;
-    int rc = record_cursor_open(s, txn, DB_ORPHANS, &cursor);
-    if (rc)
-        return rc;
-    uint8_t bytes[KEY_SIZE];
-    MDB_val key = orphan_key(bytes, kind, *number);
-    rc = record_cursor_get(s, &cursor, DB_ORPHANS, &key, value, MDB_SET_RANGE);
-    record_cursor_close(&cursor);
-    if (rc)
-        return rc;
-    const uint8_t *found = key.mv_data;
-    if (found[0] != kind)
-        return -ENOENT;
-    if (key.mv_size != KEY_SIZE)
-        return -EBADMSG;
-    *number = record_key_read_u64(found + 1);
-    return 0;
 }
 
 static bool holders_has(const struct holders *h, uint64_t node)
@@ -327,7 +297,7 @@ int64_t orphan_list(const struct store *s, MDB_txn *txn, uint64_t node, uint64_t
     for (uint64_t ino = from; count < room; ino++) {
         MDB_val value;
         struct holders h;
-        int rc = orphan_next(s, txn, HELD, &ino, &value);
+        int rc = kind_key_seek(s, txn, HELD, &ino, &value);
         if (rc == -ENOENT)
             break;
         if (rc == 0)
@@ -344,9 +314,9 @@ int orphan_forget_all(struct store *s, uint64_t node)
 {
     if (s->meta.orphans == 0)
         return 0;
-    uint8_t key[KEY_SIZE];
+    uint8_t key[KIND_KEY_SIZE];
     MDB_val value;
-    int rc = record_get(s, s->txn, DB_ORPHANS, orphan_key(key, ENDED, node), &value);
+    int rc = record_get(s, s->txn, DB_ORPHANS, kind_key(key, ENDED, node), &value);
     if (rc && rc != -ENOENT)
         return rc;
     uint64_t numbers[] = {s->meta.applied, 0};
@@ -383,7 +353,7 @@ static int end_one(struct store *s, uint64_t node, uint64_t slot, uint64_t *ino)
 {
     MDB_val value = {0};
     struct holders h;
-    int rc = orphan_next(s, s->txn, HELD, ino, &value);
+    int rc = kind_key_seek(s, s->txn, HELD, ino, &value);
     if (rc == 0)
         rc = holders_decode(value, &h);
     if (rc)
@@ -437,17 +407,17 @@ static int reap_one(struct store *s)
 {
     uint64_t number = 0;
     MDB_val value = {0};
-    int rc = orphan_next(s, s->txn, ENDED, &number, &value);
+    int rc = kind_key_seek(s, s->txn, ENDED, &number, &value);
     if (rc == 0)
         return reap_session(s, number, value);
     number = 0;
     if (rc == -ENOENT)
-        rc = orphan_next(s, s->txn, RELEASED, &number, &value);
+        rc = kind_key_seek(s, s->txn, RELEASED, &number, &value);
     if (rc == 0)
         return reap_inode(s, number);
     number = 0;
     if (rc == -ENOENT)
-        rc = orphan_next(s, s->txn, GARBAGE, &number, &value);
+        rc = kind_key_seek(s, s->txn, GARBAGE, &number, &value);
     if (rc == 0)
         return reap_data(s, number, value);
     return rc == -ENOENT ? reap_stale(s) : rc;

@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/cursor.h"
+#include "fs/store/records/kind_key.h"
 
 /* A key is a kind and a number. A value is a version and a list of numbers. */
 enum kind {
@@ -16,19 +17,11 @@ enum kind {
 
 enum {
     VERSION = 1,
-    KEY_SIZE = 1 + 8,
     GRANT_SIZE = 8 * (1 + 2 * QUOTA_LIMITS),
     VALUE_SIZE_MAX = 1 + 8 * (3 + QUOTA_LIMITS + QUOTA_COUNTERS) + MEMBERS_MAX * GRANT_SIZE,
 };
 
 /* ---- records ---- */
-
-static MDB_val key_of(uint8_t key[KEY_SIZE], enum kind kind, uint64_t number)
-{
-    key[0] = (uint8_t)kind;
-    record_key_u64(key + 1, number);
-    return record_val(key, KEY_SIZE);
-}
 
 static void write_numbers(struct writer *w, const uint64_t *numbers, size_t count)
 {
@@ -54,9 +47,9 @@ static int decode_numbers(MDB_val value, uint64_t *numbers, size_t count)
 static int get_numbers(const struct store *s, MDB_txn *txn, enum kind kind, uint64_t number,
                        uint64_t *numbers, size_t count)
 {
-    uint8_t key[KEY_SIZE];
+    uint8_t key[KIND_KEY_SIZE];
     MDB_val value;
-    int rc = record_get(s, txn, DB_ORPHANS, key_of(key, kind, number), &value);
+    int rc = record_get(s, txn, DB_ORPHANS, kind_key(key, kind, number), &value);
     if (rc)
         return rc == -ENOENT ? 0 : rc;
     return decode_numbers(value, numbers, count);
@@ -65,43 +58,22 @@ static int get_numbers(const struct store *s, MDB_txn *txn, enum kind kind, uint
 static int put_numbers(struct store *s, enum kind kind, uint64_t number, const uint64_t *numbers,
                        size_t count)
 {
-    uint8_t key[KEY_SIZE], value[VALUE_SIZE_MAX];
+    uint8_t key[KIND_KEY_SIZE], value[VALUE_SIZE_MAX];
     struct writer w = writer_of(value, sizeof value);
     write_u8(&w, VERSION);
     write_numbers(&w, numbers, count);
     ASSERT(!w.failed);
-    return record_put(s, DB_ORPHANS, key_of(key, kind, number), record_val(value, w.size));
+    return record_put(s, DB_ORPHANS, kind_key(key, kind, number), record_val(value, w.size));
 }
 
 static int remove_record(struct store *s, enum kind kind, uint64_t number)
 {
-    uint8_t bytes[KEY_SIZE];
-    MDB_val key = key_of(bytes, kind, number), value;
+    uint8_t bytes[KIND_KEY_SIZE];
+    MDB_val key = kind_key(bytes, kind, number), value;
     int rc = record_get(s, s->txn, DB_ORPHANS, key, &value);
     if (rc)
         return rc == -ENOENT ? 0 : rc;
     return record_remove(s, DB_ORPHANS, key, value);
-}
-
-/* Finds the first record of @kind whose number is at least *@number. */
-static int seek(const struct store *s, MDB_txn *txn, enum kind kind, uint64_t *number,
-                MDB_val *value)
-{
-    struct record_cursor cursor;
-    int rc = record_cursor_open(s, txn, DB_ORPHANS, &cursor);
-    if (rc)
-        return rc;
-    uint8_t bytes[KEY_SIZE];
-    MDB_val key = key_of(bytes, kind, *number);
-    rc = record_cursor_get(s, &cursor, DB_ORPHANS, &key, value, MDB_SET_RANGE);
-    if (rc == 0 && *(const uint8_t *)key.mv_data != kind)
-        rc = -ENOENT;
-    if (rc == 0 && key.mv_size != KEY_SIZE)
-        rc = -EBADMSG;
-    if (rc == 0)
-        *number = record_key_read_u64((const uint8_t *)key.mv_data + 1);
-    record_cursor_close(&cursor);
-    return rc;
 }
 
 /* ---- quotas ---- */
@@ -127,9 +99,9 @@ static int decode(MDB_val value, uint64_t id, struct quota *q)
 
 int quota_read(const struct store *s, MDB_txn *txn, uint64_t id, struct quota *q)
 {
-    uint8_t key[KEY_SIZE];
+    uint8_t key[KIND_KEY_SIZE];
     MDB_val value;
-    int rc = record_get(s, txn, DB_ORPHANS, key_of(key, QUOTA, id), &value);
+    int rc = record_get(s, txn, DB_ORPHANS, kind_key(key, QUOTA, id), &value);
     return rc ? rc : decode(value, id, q);
 }
 
@@ -144,7 +116,7 @@ int quota_next(const struct store *s, MDB_txn *txn, uint64_t after, struct quota
 {
     uint64_t id = after + 1;
     MDB_val value = {0};
-    int rc = seek(s, txn, QUOTA, &id, &value);
+    int rc = kind_key_seek(s, txn, QUOTA, &id, &value);
     return rc ? rc : decode(value, id, q);
 }
 
@@ -163,7 +135,7 @@ int quota_put(struct store *s, const struct quota *q)
 {
     if (q->root == 0 && q->used[QUOTA_INODES] == 0)
         return remove_record(s, QUOTA, q->id);
-    uint8_t key[KEY_SIZE], value[VALUE_SIZE_MAX];
+    uint8_t key[KIND_KEY_SIZE], value[VALUE_SIZE_MAX];
     struct writer w = writer_of(value, sizeof value);
     write_u8(&w, VERSION);
     write_u64(&w, q->root);
@@ -177,7 +149,7 @@ int quota_put(struct store *s, const struct quota *q)
         write_numbers(&w, q->grants[i].spent, QUOTA_LIMITS);
     }
     ASSERT(!w.failed);
-    return record_put(s, DB_ORPHANS, key_of(key, QUOTA, q->id), record_val(value, w.size));
+    return record_put(s, DB_ORPHANS, kind_key(key, QUOTA, q->id), record_val(value, w.size));
 }
 
 int quota_retire(struct store *s, struct quota *q)
@@ -256,7 +228,7 @@ int quota_scan_first(const struct store *s, MDB_txn *txn, uint64_t *dir, uint64_
 {
     MDB_val value = {0};
     *dir = 0;
-    int rc = seek(s, txn, SCAN, dir, &value);
+    int rc = kind_key_seek(s, txn, SCAN, dir, &value);
     return rc ? rc : decode_numbers(value, cookie, 1);
 }
 
