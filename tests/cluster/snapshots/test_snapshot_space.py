@@ -89,3 +89,24 @@ def files_and_snapshots_can_be_deleted_on_a_full_cluster(c):
     write(c.mnt(2, "new"), 4 * MIB) # waits for the sweep
     snapshot(c, 2, "schedule", "monthly=1")
     wait_until(lambda: snapshot_names(c, 1), 70, "the schedule continues")
+
+
+@test(nodes=1, up=False)
+def write_behind_is_suspended_while_the_reserve_of_a_snapshot_leaves_it_no_room(c):
+    def spare():
+        space = c.status(1)["space"]
+        return space["capacity"] - space["used"] - 320 * MIB # shares_least_for_ahead()
+
+    small(c, 800 * MIB).await_ahead(1)
+    for i in range(2000): # their reserve is more than 1 MiB
+        os.mkfifo(c.mnt(1, str(i)))
+    with open(c.mnt(1, "filler"), "wb", buffering=0) as f:
+        os.fsync(f.fileno())
+        while (excess := spare()) > MIB:
+            f.write(os.urandom(max(excess // 2, 64 * KIB)))
+            os.fsync(f.fileno())
+    c.claim(1, "dir")
+    snapshot(c, 1, "create", "large")
+    wait_until(lambda: c.status(1)["ahead"]["why_not"] == "space", 30, "write-behind is suspended")
+    snapshot(c, 1, "delete", "large")
+    c.claim(1, "dir")
