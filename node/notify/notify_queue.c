@@ -7,6 +7,7 @@
 #include <uthash.h>
 
 #include "base/assert.h"
+#include "base/tally.h"
 #include "node/watch/watch_reader.h"
 
 enum { BATCH_MAX = 256 };
@@ -37,7 +38,7 @@ static void add(struct notify_queue *q, uint64_t ino, uint32_t type, struct fs_e
     struct notify_entry *entry;
     HASH_FIND(hh, q->entries, key, key_size, entry);
     if (!entry) {
-        entry = calloc(1, sizeof *entry);
+        entry = tally_calloc(TALLY_WATCHERS, 1, sizeof *entry);
         ASSERT(entry);
         entry->item = item;
         key = (const char *)&entry->item + offsetof(struct replay_item, ino);
@@ -132,7 +133,7 @@ bool notify_queue_raise(struct notify_queue *q)
         struct notify_entry *next = entry->hh.next;
         if (replay_raise(q->replay, &entry->item)) {
             HASH_DEL(q->entries, entry);
-            free(entry);
+            tally_free(TALLY_WATCHERS, entry);
             q->raised++;
         }
         entry = next;
@@ -146,7 +147,7 @@ void notify_queue_deinit(struct notify_queue *q)
     HASH_CLEAR(hh, q->entries);
     for (struct notify_entry *next; entry; entry = next) {
         next = entry->hh.next;
-        free(entry);
+        tally_free(TALLY_WATCHERS, entry);
     }
     free(q->rescan);
 }

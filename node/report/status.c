@@ -7,6 +7,7 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/tally.h"
 #include "fs/fuse/cache/kcache.h"
 #include "fs/store/locks.h"
 #include "fs/store/records/damage.h"
@@ -306,6 +307,8 @@ static void pack_bounds(struct buffer *b, const struct host *h)
         {"lent", kcache_size()},           /* notes of what the kernel may use without asking */
         {"followed",
          KEPT_HELD_MAX * sizeof(struct takeover_held)}, /* replies that wait for a drop */
+        {"watchers", tally_bytes(TALLY_WATCHERS)},
+        {"diffs", tally_bytes(TALLY_DIFFS)},
     };
     uint64_t sum = 0;
     for (size_t i = 0; i < ARRAY_COUNT(parts); i++)

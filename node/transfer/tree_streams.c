@@ -13,6 +13,7 @@
 #include "base/clock.h"
 #include "base/level.h"
 #include "base/log.h"
+#include "base/tally.h"
 #include "fs/store/delta/tree_diff.h"
 #include "fs/store/delta/tree_export.h"
 #include "fs/store/diff/view.h"
@@ -128,12 +129,12 @@ static int write_backup(struct tree_stream *t, struct store_reader *r, struct tr
 static int run_backup(struct tree_stream *t)
 {
     struct store_reader *r = NULL;
-    struct tree_export *e = malloc(sizeof *e);
+    struct tree_export *e = tally_calloc(TALLY_DIFFS, 1, sizeof *e);
     int rc = e ? store_reader_new(t->host->store, &r) : -ENOMEM;
     if (rc == 0)
         rc = write_backup(t, r, e);
     store_reader_free(r);
-    free(e);
+    tally_free(TALLY_DIFFS, e);
     return rc;
 }
 
@@ -169,7 +170,7 @@ static int compare(struct tree_stream *t, struct tree_diff *d)
 
 static int run_diff(struct tree_stream *t)
 {
-    struct tree_diff *d = calloc(1, sizeof *d);
+    struct tree_diff *d = tally_calloc(TALLY_DIFFS, 1, sizeof *d);
     if (!d)
         return -ENOMEM;
     int rc = compare(t, d);
@@ -178,7 +179,7 @@ static int run_diff(struct tree_stream *t)
         rc = tree_diff_list(d, put_difference, t);
     t->visited = d->changes.visited;
     tree_diff_deinit(d);
-    free(d);
+    tally_free(TALLY_DIFFS, d);
     return rc ? rc : flush(t);
 }
 
@@ -274,7 +275,7 @@ static void end(struct tree_streams *all, struct tree_stream *t)
     t->request = NULL;
     DL_DELETE(all->list, t);
     if (!t->is_submitted)
-        free(t);
+        tally_free(TALLY_DIFFS, t);
 }
 
 static void on_barrier(void *stream, int error, const struct fs_outcome *outcome)
@@ -284,7 +285,7 @@ static void on_barrier(void *stream, int error, const struct fs_outcome *outcome
     t->is_submitted = false;
     t->is_confirmed = error == 0;
     if (!t->request)
-        free(t);
+        tally_free(TALLY_DIFFS, t);
 }
 
 /* Returns NULL if the request can be served. */
@@ -317,7 +318,7 @@ bool tree_streams_on_request(struct tree_streams *all, struct admin_request *r, 
     bool is_diff = strcmp(method, "snapshot_diff") == 0;
     if (!is_diff && strcmp(method, "snapshot_backup") != 0)
         return false;
-    struct tree_stream *t = calloc(1, sizeof *t);
+    struct tree_stream *t = tally_calloc(TALLY_DIFFS, 1, sizeof *t);
     ASSERT(t);
     admin_get_text(params, "old", t->names[TREE_OLD], sizeof t->names[0], "");
     admin_get_text(params, "new", t->names[TREE_NEW], sizeof t->names[0], "");
@@ -327,7 +328,7 @@ bool tree_streams_on_request(struct tree_streams *all, struct admin_request *r, 
     if (why) {
         if (fd >= 0)
             close(fd);
-        free(t);
+        tally_free(TALLY_DIFFS, t);
         refuse(r, is_diff, why);
         return true;
     }

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/queue.h"
+#include "base/tally.h"
 #include "fs/store/read/name_query.h"
 
 enum {
@@ -70,13 +71,15 @@ static int add(struct watch_names *n, uint64_t ino, enum state state)
         return 0;
     if (n->open_count == n->open_room) {
         size_t room = n->open_room ? 2 * n->open_room : 64;
-        struct entry **open = reallocarray(n->open, room, sizeof(struct entry *));
+        struct entry **open =
+            tally_reallocarray(TALLY_WATCHERS, n->open, room, sizeof(struct entry *));
         if (!open)
             return -ENOMEM;
         n->open = open;
         n->open_room = room;
     }
-    struct entry *e = malloc(sizeof *e), **bucket = &n->buckets[bucket_of(ino)];
+    struct entry *e = tally_calloc(TALLY_WATCHERS, 1, sizeof *e);
+    struct entry **bucket = &n->buckets[bucket_of(ino)];
     if (!e)
         return -ENOMEM;
     *e = (struct entry){.next = *bucket, .ino = ino, .state = state};
@@ -104,7 +107,7 @@ static struct name *put_name(struct watch_names *n, struct entry *e,
     struct watch_name **link = link_to(e, name);
     if (*link)
         return container_of(*link, struct name, public);
-    struct name *added = malloc(sizeof *added + name->size);
+    struct name *added = tally_calloc(TALLY_WATCHERS, 1, sizeof *added + name->size);
     if (!added)
         return NULL;
     *added = (struct name){.public.name = {name->parent, added->text, name->size}, .existed = true};
@@ -118,14 +121,14 @@ static void drop_name(struct watch_names *n, struct watch_name **link)
 {
     struct name *dropped = container_of(*link, struct name, public);
     *link = dropped->public.next;
-    free(dropped);
+    tally_free(TALLY_WATCHERS, dropped);
     n->count--;
 }
 
 struct watch_names *watch_names_new(struct watch_log *log, struct store *store,
                                     const atomic_bool *is_cancelled)
 {
-    struct watch_names *n = calloc(1, sizeof *n);
+    struct watch_names *n = tally_calloc(TALLY_WATCHERS, 1, sizeof *n);
     if (n) {
         n->log = log;
         n->store = store;
@@ -142,7 +145,7 @@ void watch_names_clear(struct watch_names *n)
             n->buckets[i] = e->next;
             while (e->names)
                 drop_name(n, &e->names);
-            free(e);
+            tally_free(TALLY_WATCHERS, e);
         }
     }
     n->count = n->open_count = 0;
@@ -153,8 +156,8 @@ void watch_names_free(struct watch_names *n)
     if (!n)
         return;
     watch_names_clear(n);
-    free(n->open);
-    free(n);
+    tally_free(TALLY_WATCHERS, n->open);
+    tally_free(TALLY_WATCHERS, n);
 }
 
 size_t watch_names_count(const struct watch_names *n)

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 
 #include "base/clock.h"
+#include "base/tally.h"
 
 enum {
     BATCH_EVENTS = 16384,
@@ -30,7 +31,7 @@ struct watch_reader *watch_reader_new(struct watch_log *log, struct store *store
                                       struct fs_position position,
                                       const struct watch_reader_callbacks *callbacks)
 {
-    struct watch_reader *r = calloc(1, sizeof *r);
+    struct watch_reader *r = tally_calloc(TALLY_WATCHERS, 1, sizeof *r);
     if (!r)
         return NULL;
     r->log = log;
@@ -39,7 +40,7 @@ struct watch_reader *watch_reader_new(struct watch_log *log, struct store *store
     r->position = position;
     r->names = watch_names_new(log, store, callbacks->is_cancelled);
     if (!r->names) {
-        free(r);
+        tally_free(TALLY_WATCHERS, r);
         return NULL;
     }
     return r;
@@ -49,7 +50,7 @@ void watch_reader_free(struct watch_reader *r)
 {
     if (r)
         watch_names_free(r->names);
-    free(r);
+    tally_free(TALLY_WATCHERS, r);
 }
 
 struct fs_position watch_reader_position(const struct watch_reader *r)

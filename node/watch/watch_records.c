@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/tally.h"
 #include "rpc/admin.h"
 
 #define PATH_SIZE_MAX (64 * MIB) /* 250,000 levels of the longest names; a reset replaces more */
@@ -60,7 +61,7 @@ static char *full_path(const struct watch_records *r, const struct fs_event_name
         size += 1 + n->size;
         top = n->parent;
     }
-    char *path = top == FS_ROOT_INO ? calloc(size + 1, 1) : NULL;
+    char *path = top == FS_ROOT_INO ? tally_calloc(TALLY_WATCHERS, size + 1, 1) : NULL;
     for (const struct fs_event_name *n = name; n && path; n = name_above(r, n)) {
         size -= 1 + n->size;
         path[size] = '/';
@@ -164,7 +165,7 @@ static bool add_entry(struct watch_records *r, const struct fs_event *e)
         return false;
     if (path.place >= SELF)
         pack_end_map(&r->out, begin_record(r, e, kind_name(e->kind), &path));
-    free(path.full);
+    tally_free(TALLY_WATCHERS, path.full);
     return true;
 }
 
@@ -205,8 +206,8 @@ static bool add_rename(struct watch_records *r, const struct fs_event *e)
     bool is_found = find_path(r, &e->name, &from) && find_path(r, &e->new_name, &to);
     if (is_found)
         add_rename_of(r, e, &from, &to);
-    free(from.full);
-    free(to.full);
+    tally_free(TALLY_WATCHERS, from.full);
+    tally_free(TALLY_WATCHERS, to.full);
     return is_found;
 }
 
@@ -231,14 +232,14 @@ static bool add_inode(struct watch_records *r, const struct fs_event *e)
     size_t room = 0, count = 0;
     for (const struct watch_name *n = names; n; n = n->next)
         room++;
-    struct path *paths = room ? calloc(room, sizeof *paths) : NULL;
+    struct path *paths = room ? tally_calloc(TALLY_WATCHERS, room, sizeof *paths) : NULL;
     bool is_found = paths != NULL;
     for (const struct watch_name *n = names; n && is_found; n = n->next) {
         is_found = find_path(r, &n->name, &paths[count]);
         if (paths[count].place >= SELF)
             count++;
         else
-            free(paths[count].full);
+            tally_free(TALLY_WATCHERS, paths[count].full);
     }
     if (is_found && count > 0) {
         qsort(paths, count, sizeof *paths, by_path);
@@ -248,8 +249,8 @@ static bool add_inode(struct watch_records *r, const struct fs_event *e)
         pack_end_map(&r->out, map);
     }
     for (size_t i = 0; i < count; i++)
-        free(paths[i].full);
-    free(paths);
+        tally_free(TALLY_WATCHERS, paths[i].full);
+    tally_free(TALLY_WATCHERS, paths);
     return is_found;
 }
 

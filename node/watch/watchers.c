@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/tally.h"
 #include "node/watch/watch_records.h"
 
 #define PROGRESS_NS (5 * NS_PER_S)
@@ -24,6 +25,7 @@ struct watcher {
     int wake; /* an eventfd that is readable once the daemon stops */
     atomic_bool ends, has_ended;
     uint64_t sent_ns;
+    size_t tallied; /* of records.out */
     struct watch_reader *reader;
     struct watch_records records;
     char directory[2 * PATH_MAX];
@@ -43,6 +45,8 @@ static void wait_for(struct watcher *w, short events, int timeout_ms)
 static void send_records(struct watcher *w)
 {
     struct buffer *out = &w->records.out;
+    tally_resize(TALLY_WATCHERS, w->tallied, out->room);
+    w->tallied = out->room;
     if (out->is_spoilt)
         w->ends = true;
     for (size_t sent = 0; sent < out->size && !w->ends;) {
@@ -100,10 +104,11 @@ static void watcher_free(struct watcher *w)
 {
     watch_reader_free(w->reader);
     buffer_deinit(&w->records.out);
+    tally_resize(TALLY_WATCHERS, w->tallied, 0);
     if (w->wake >= 0)
         close(w->wake);
     close(w->pipe);
-    free(w);
+    tally_free(TALLY_WATCHERS, w);
 }
 
 /* Follows no symbolic link. */
@@ -153,7 +158,7 @@ static int watcher_start(struct watcher *w, const struct watchers *all, const ch
 /* 0; -ENOENT: there is no such directory; -EMLINK: there are too many watchers; -errno. */
 static int add(struct watchers *all, const msgpack_object *params, int fd)
 {
-    struct watcher *w = calloc(1, sizeof *w);
+    struct watcher *w = tally_calloc(TALLY_WATCHERS, 1, sizeof *w);
     if (!w) {
         close(fd);
         return -ENOMEM;

@@ -4,7 +4,13 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/tally.h"
 #include "fs/store/dirent.h"
+
+#undef uthash_malloc
+#undef uthash_free
+#define uthash_malloc(size)      tally_calloc(TALLY_DIFFS, 1, size)
+#define uthash_free(block, size) tally_free(TALLY_DIFFS, block)
 
 enum { PROBES = 32 }; /* roughly the cost of one bisection, in entries */
 
@@ -24,7 +30,7 @@ static int node_of(struct tree_paths *p, uint64_t ino, struct tree_node **out)
     int rc = inode_read(p->changes->sides[p->side], p->changes->txn, ino, &inode);
     if (rc)
         return rc == -ENOENT ? -EBADMSG : rc;
-    struct tree_node *n = calloc(1, sizeof *n);
+    struct tree_node *n = tally_calloc(TALLY_DIFFS, 1, sizeof *n);
     if (!n)
         return -ENOMEM;
     n->ino = ino;
@@ -64,7 +70,7 @@ static int add_name(struct tree_paths *p, struct tree_node *n, const struct dire
 {
     if (n->missing == 0)
         return -EBADMSG; /* the inode has more names than links */
-    struct tree_name *added = calloc(1, sizeof *added + name->size + 1);
+    struct tree_name *added = tally_calloc(TALLY_DIFFS, 1, sizeof *added + name->size + 1);
     if (!added)
         return -ENOMEM;
     added->next = n->names;
@@ -133,7 +139,8 @@ static int consider(struct search *s, uint64_t ino, const struct dirent_name *na
 static int enqueue(struct search *s, uint64_t dir)
 {
     if (s->queued == s->queue_room) {
-        uint64_t *larger = reallocarray(s->queue, 2 * s->queue_room + 64, sizeof *larger);
+        uint64_t *larger =
+            tally_reallocarray(TALLY_DIFFS, s->queue, 2 * s->queue_room + 64, sizeof *larger);
         if (!larger)
             return -ENOMEM;
         s->queue = larger;
@@ -230,7 +237,7 @@ static int search_tree(struct tree_paths *p)
         s.cookie = 0;
         rc = scan(&s, UINT64_MAX);
     }
-    free(s.queue);
+    tally_free(TALLY_DIFFS, s.queue);
     return rc == 0 && s.missing > 0 ? -EBADMSG : rc;
 }
 
@@ -261,7 +268,7 @@ int tree_paths_text(struct tree_paths *p, const struct tree_name *name, const ch
         size += 1 + strlen(n->text);
     }
     if (size >= p->text_room) {
-        char *larger = realloc(p->text, 2 * size + 1);
+        char *larger = tally_reallocarray(TALLY_DIFFS, p->text, 2 * size + 1, 1);
         if (!larger)
             return -ENOMEM;
         p->text = larger;
@@ -287,10 +294,10 @@ void tree_paths_deinit(struct tree_paths *p)
         while (n->names) {
             struct tree_name *name = n->names;
             n->names = name->next;
-            free(name);
+            tally_free(TALLY_DIFFS, name);
         }
-        free(n);
+        tally_free(TALLY_DIFFS, n);
         n = next;
     }
-    free(p->text);
+    tally_free(TALLY_DIFFS, p->text);
 }

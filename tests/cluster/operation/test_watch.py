@@ -22,6 +22,13 @@ def touch(path, data=b""):
         f.write(data)
 
 
+def memory_part(c, name):
+    """One part of the memory bound of node 1."""
+    memory = c.status(1)["memory"]
+    check(memory["bound_bytes"] == sum(memory["bound_parts"].values()), str(memory))
+    return memory["bound_parts"][name]
+
+
 class Watcher:
     """A `paxfs watch` that has printed its first line."""
 
@@ -379,3 +386,21 @@ def a_state_transfer_is_a_reset(c):
         os.chmod(c.mnt(other, "missed"), 0o600)
         records = brief(w.settle(c.mnt(other)))
     check("create missed" not in records and records[-1] == "attrib missed", str(records[-5:]))
+
+
+@test(nodes=1)
+def the_memory_bound_includes_the_names_that_watchers_have_cached(c):
+    count, size = 500, 250
+    check(memory_part(c, "watchers") == 0, "memory is reported without a watcher")
+    run(PAXFS, "notify", "on", "--state", c.state(1))
+    with Watcher(c.mnt(1)) as watcher:
+        before = memory_part(c, "watchers")
+        for i in range(count):
+            os.mkfifo(c.mnt(1, str(i).zfill(size)))
+        os.link(c.mnt(1, "0" * size), c.mnt(1, "link"))
+        os.utime(c.mnt(1, "link"))
+        touch(c.mnt(1, "last"))
+        watcher.await_path("last")
+        check(memory_part(c, "watchers") >= before + count * size, "the report lacks the names")
+    run(PAXFS, "notify", "off", "--state", c.state(1))
+    wait_until(lambda: memory_part(c, "watchers") == 0, 60, "the watchers end")

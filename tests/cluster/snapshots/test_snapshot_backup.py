@@ -1,11 +1,12 @@
 """`paxfs snapshot diff`, and backups of snapshots: full, incremental, listed, extracted and restored."""
-import fcntl, json, os, signal, subprocess
+import contextlib, fcntl, json, os, signal, socket, struct, subprocess
 
 from harness import PAXFS, check, run, test, wait_end, wait_until
 from snapshots import snapshot, snapshot_names
 from test_backup import MIB, Restored, backup, tree_of
 from test_backup_files import attributes_of, fill_every_kind
 from test_space import KIB, small, write_until_full
+from test_watch import memory_part
 
 
 def shell(directory, script):
@@ -47,6 +48,40 @@ def diff_lists_the_changes_that_other_hosts_made(c):
     check(objects[5] == {"change": "renamed", "type": "directory", "path": "/www/new", "from": "/www/old"}, objects)
     check_says(snapshot(c, 3, "diff", "after", "before", expect=1), "'after' is not older than 'before'")
     check_says(snapshot(c, 3, "diff", "before", "never", expect=1), "'never' does not exist")
+
+
+@contextlib.contextmanager
+def stalled_diff(c, name):
+    """Requests a diff as the command does, but with a full pipe that nobody reads. Yields that pipe."""
+    request = b"\x94\x00\x01\xadsnapshot_diff\x81\xa3old" + bytes([0xa0 + len(name)]) + name.encode() # msgpack
+    ends = os.pipe()
+    with open(ends[0], "rb") as output, socket.socket(socket.AF_UNIX) as daemon:
+        with open(ends[1], "wb", buffering=0) as pipe:
+            pipe.write(bytes(fcntl.fcntl(pipe, fcntl.F_SETPIPE_SZ, MIB)))
+            daemon.connect(c.state(1, "admin.sock"))
+            socket.send_fds(daemon, [struct.pack("<I", len(request)) + request], [pipe.fileno()])
+        yield output
+
+
+@test(nodes=1)
+def a_host_runs_eight_diffs_at_a_time_and_reports_their_memory(c):
+    count, size = 1000, 250 # more than the daemon buffers, so a stalled diff keeps its result
+    snapshot(c, 1, "create", "empty")
+    for i in range(count):
+        os.mkfifo(c.mnt(1, str(i).zfill(size)))
+    check(memory_part(c, "diffs") == 0, "memory is reported without a diff")
+    with contextlib.ExitStack() as stack:
+        pipes = [stack.enter_context(stalled_diff(c, "empty")) for _ in range(8)]
+        wait_until(lambda: memory_part(c, "diffs") >= 8 * count * size, 60, "the report covers all names")
+        wait_until(lambda: "too many" in snapshot(c, 1, "diff", "empty", expect=None).output, 60, "the refusal")
+        check_says(back_up(c, 1, "empty", expect=1), "too many snapshot backups and diffs", "wait for one to end")
+        check(pipes.pop().read().count(b"/000") == count, "a stalled diff is incomplete")
+        check(snapshot(c, 1, "diff", "empty").output.count("added") == count, "a diff beside seven others")
+        for pipe in pipes[:-1]:
+            check(pipe.read().count(b"/000") == count, "a stalled diff is incomplete")
+    wait_until(lambda: memory_part(c, "diffs") == 0, 60, "the abandoned diff ends")
+    back_up(c, 1, "empty")
+    wait_until(lambda: memory_part(c, "diffs") == 0, 60, "the backup ends")
 
 
 @test(up=False)
