@@ -2,14 +2,14 @@
 
 #include <errno.h>
 
-MDB_val kind_key(uint8_t bytes[KIND_KEY_SIZE], uint8_t kind, uint64_t number)
+MDB_val kind_key(uint8_t bytes[KIND_KEY_SIZE], unsigned kind, uint64_t number)
 {
-    bytes[0] = kind;
+    bytes[0] = (uint8_t)kind;
     record_key_u64(bytes + 1, number);
     return record_val(bytes, KIND_KEY_SIZE);
 }
 
-int kind_key_seek(const struct store *s, MDB_txn *txn, uint8_t kind, uint64_t *number,
+int kind_key_seek(const struct store *s, MDB_txn *txn, unsigned kind, uint64_t *number,
                   MDB_val *value)
 {
     struct record_cursor cursor;

@@ -7,10 +7,10 @@
 
 enum { KIND_KEY_SIZE = 1 + 8 };
 
-MDB_val kind_key(uint8_t bytes[KIND_KEY_SIZE], uint8_t kind, uint64_t number);
+MDB_val kind_key(uint8_t bytes[KIND_KEY_SIZE], unsigned kind, uint64_t number);
 /* Finds the first record of @kind whose number is at least *@number, and sets *@number to its
  * number. Returns 0, -ENOENT or -errno. */
-int kind_key_seek(const struct store *s, MDB_txn *txn, uint8_t kind, uint64_t *number,
+int kind_key_seek(const struct store *s, MDB_txn *txn, unsigned kind, uint64_t *number,
                   MDB_val *value);
 
 #endif
