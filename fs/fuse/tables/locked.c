@@ -9,10 +9,7 @@
 
 #include "fs/fuse/system/scoped_lock.h"
 
-/* uthash would exit() where memory ends; this way it leaves the file out and says so. */
-#define HASH_NONFATAL_OOM          1
-#define uthash_nonfatal_oom(entry) ((entry)->unlisted = true)
-#include <uthash.h>
+enum { BUCKETS = 4093 }; /* a prime, so that inode numbers with any stride spread */
 
 /* The owner in an entry inherited from version 0.3.0, by which all handles up to its own fail
  * because changes of the file were lost. The kernel never uses this number. */
@@ -25,17 +22,11 @@ struct entry {
     struct takeover_lock own;
 };
 
-struct file {
-    UT_hash_handle hh;
-    uint64_t ino;
-    struct entry *entries;
-    bool unlisted;
-};
-
 struct locked {
     pthread_mutex_t lock;
-    struct file *files;
-    _Atomic uint32_t count;      /* of files: mostly 0, and then nobody takes the lock */
+    struct entry *buckets[BUCKETS]; /* by inode number */
+    size_t next_taken;              /* the bucket at which locked_take() continues */
+    _Atomic uint32_t count;      /* of entries: mostly 0, and then nobody takes the lock */
     uint64_t ended;              /* the sessions up to this one have */
     struct takeover_mount *kept; /* NULL: nobody comes after this daemon */
 };
@@ -50,65 +41,47 @@ struct locked *locked_new(struct takeover_mount *kept)
     return l;
 }
 
-/* ---- files and entries; the lock is held ---- */
+/* ---- entries; the lock is held ---- */
 
-static struct file *find_file(struct locked *l, uint64_t ino)
+static struct entry *skip_to(struct entry *e, uint64_t ino)
 {
-    struct file *f;
-    HASH_FIND(hh, l->files, &ino, sizeof ino, f);
-    return f;
-}
-
-static struct file *find_or_add_file(struct locked *l, uint64_t ino)
-{
-    struct file *f = find_file(l, ino);
-    if (f)
-        return f;
-    f = calloc(1, sizeof *f);
-    if (!f)
-        return NULL;
-    f->ino = ino;
-    HASH_ADD(hh, l->files, ino, sizeof f->ino, f);
-    if (f->unlisted) {
-        free(f);
-        return NULL;
-    }
-    atomic_fetch_add(&l->count, 1);
-    return f;
-}
-
-static void remove_file_if_empty(struct locked *l, struct file *f)
-{
-    if (f->entries)
-        return;
-    HASH_DEL(l->files, f);
-    free(f);
-    atomic_fetch_sub(&l->count, 1);
-}
-
-static struct entry *entries_of(struct locked *l, uint64_t ino)
-{
-    struct file *f = find_file(l, ino);
-    return f ? f->entries : NULL;
-}
-
-static struct entry *find_entry(struct locked *l, struct locked_key key)
-{
-    struct entry *e = entries_of(l, key.ino);
-    while (e && (e->is->owner != key.owner || e->is->handle != key.handle))
+    while (e && e->is->ino != ino)
         e = e->next;
     return e;
 }
 
-/* The file goes with its last entry. */
-static void remove_entry(struct locked *l, uint64_t ino, struct entry *e)
+static struct entry *first_of(struct locked *l, uint64_t ino)
 {
-    struct file *f = find_file(l, ino);
-    DL_DELETE(f->entries, e);
+    return skip_to(l->buckets[ino % BUCKETS], ino);
+}
+
+/* The next entry of the same file. */
+static struct entry *next_of(const struct entry *e)
+{
+    return skip_to(e->next, e->is->ino);
+}
+
+static struct entry *find_entry(struct locked *l, struct locked_key key)
+{
+    struct entry *e = first_of(l, key.ino);
+    while (e && (e->is->owner != key.owner || e->is->handle != key.handle))
+        e = next_of(e);
+    return e;
+}
+
+static void link_entry(struct locked *l, struct entry *e)
+{
+    DL_APPEND(l->buckets[e->is->ino % BUCKETS], e);
+    atomic_fetch_add(&l->count, 1);
+}
+
+static void remove_entry(struct locked *l, struct entry *e)
+{
+    DL_DELETE(l->buckets[e->is->ino % BUCKETS], e);
     atomic_store(&e->is->ino, 0);
     atomic_store(&e->is->is_taken, false);
     free(e);
-    remove_file_if_empty(l, f);
+    atomic_fetch_sub(&l->count, 1);
 }
 
 /* A free place in what is kept. A former frontend that hangs may still give some back. NULL: there
@@ -124,7 +97,7 @@ static struct takeover_lock *take_place(struct takeover_mount *kept, uint64_t ha
     return NULL;
 }
 
-static struct entry *add_entry(const struct locked *l, struct file *f, struct locked_key key)
+static struct entry *add_entry(struct locked *l, struct locked_key key)
 {
     struct entry *e = calloc(1, sizeof *e);
     if (!e)
@@ -139,7 +112,7 @@ static struct entry *add_entry(const struct locked *l, struct file *f, struct lo
     e->is->epoch = 0;
     e->is->is_told = e->is->is_lost = false;
     atomic_store(&e->is->ino, key.ino);
-    DL_APPEND(f->entries, e);
+    link_entry(l, e);
     return e;
 }
 
@@ -148,14 +121,11 @@ static struct entry *add_entry(const struct locked *l, struct file *f, struct lo
 int locked_ask(struct locked *l, struct locked_key key)
 {
     LOCK_UNTIL_RETURN(l);
-    struct file *f = find_or_add_file(l, key.ino);
     struct entry *e = find_entry(l, key);
-    if (f && !e)
-        e = add_entry(l, f, key);
+    if (!e)
+        e = add_entry(l, key);
     if (e)
         e->asking++;
-    else if (f)
-        remove_file_if_empty(l, f);
     return e ? 0 : -ENOMEM;
 }
 
@@ -170,7 +140,7 @@ void locked_answer(struct locked *l, struct locked_key key, uint64_t epoch)
         e->is->epoch = epoch;
     e->is->is_lost |= epoch != 0 && epoch <= l->ended;
     if (e->is->epoch == 0 && e->asking == 0)
-        remove_entry(l, key.ino, e);
+        remove_entry(l, e);
 }
 
 void locked_tell(struct locked *l, struct locked_key key)
@@ -185,7 +155,7 @@ bool locked_is_told(struct locked *l, struct locked_key key)
 {
     LOCK_UNTIL_RETURN(l);
     /* Locks of a process count through any handle, a flock (owner 0) through this one. */
-    for (const struct entry *e = entries_of(l, key.ino); e; e = e->next)
+    for (const struct entry *e = first_of(l, key.ino); e; e = next_of(e))
         if (e->is->owner == key.owner && (key.owner || e->is->handle == key.handle) &&
             e->is->is_told)
             return true;
@@ -201,20 +171,20 @@ bool locked_has(struct locked *l, struct locked_key key)
 void locked_nothing_left(struct locked *l, uint64_t ino, uint64_t handle)
 {
     LOCK_UNTIL_RETURN(l);
-    for (const struct entry *e = entries_of(l, ino); e; e = e->next)
+    for (const struct entry *e = first_of(l, ino); e; e = next_of(e))
         if (e->is->handle == handle && e->asking > 0)
             return;
-    for (struct entry *e = entries_of(l, ino), *next; e; e = next) {
-        next = e->next;
+    for (struct entry *e = first_of(l, ino), *next; e; e = next) {
+        next = next_of(e);
         if (e->is->handle == handle && !e->is->is_lost)
-            remove_entry(l, ino, e);
+            remove_entry(l, e);
     }
 }
 
 bool locked_has_owner(struct locked *l, uint64_t ino, uint64_t owner)
 {
     LOCK_UNTIL_RETURN(l);
-    for (const struct entry *e = entries_of(l, ino); e; e = e->next)
+    for (const struct entry *e = first_of(l, ino); e; e = next_of(e))
         if (e->is->owner == owner)
             return true;
     return false;
@@ -227,14 +197,14 @@ static bool forget(struct locked *l, uint64_t ino, uint64_t owner, uint64_t hand
         return false;
     LOCK_UNTIL_RETURN(l);
     bool had = false;
-    for (struct entry *e = entries_of(l, ino), *next; e; e = next) {
-        next = e->next;
+    for (struct entry *e = first_of(l, ino), *next; e; e = next) {
+        next = next_of(e);
         if (e->is->owner == EVERYBODY || (owner ? e->is->owner != owner : e->is->handle != handle))
             continue;
         had = true;
         /* A lock that another thread asks for comes after this close, and is to be closed too. */
         if (!owner || e->asking == 0)
-            remove_entry(l, ino, e);
+            remove_entry(l, e);
     }
     return had;
 }
@@ -252,11 +222,13 @@ bool locked_drop(struct locked *l, uint64_t ino, uint64_t handle)
 bool locked_take(struct locked *l, struct locked_key *key)
 {
     LOCK_UNTIL_RETURN(l);
-    if (!l->files)
+    if (atomic_load(&l->count) == 0)
         return false;
-    struct entry *e = l->files->entries;
-    *key = (struct locked_key){l->files->ino, e->is->owner, e->is->handle};
-    remove_entry(l, key->ino, e);
+    while (!l->buckets[l->next_taken])
+        l->next_taken = (l->next_taken + 1) % BUCKETS;
+    struct entry *e = l->buckets[l->next_taken];
+    *key = (struct locked_key){e->is->ino, e->is->owner, e->is->handle};
+    remove_entry(l, e);
     return true;
 }
 
@@ -280,7 +252,7 @@ static struct locked_fence look(struct locked *l, uint64_t ino, uint64_t handle,
     if (atomic_load(&l->count) == 0)
         return fence;
     LOCK_UNTIL_RETURN(l);
-    for (const struct entry *e = entries_of(l, ino); e; e = e->next) {
+    for (const struct entry *e = first_of(l, ino); e; e = next_of(e)) {
         const struct takeover_lock *is = e->is;
         fence.is_lost |= is->owner == EVERYBODY && handle != 0 && handle <= is->handle;
         if (is->owner == EVERYBODY || is->handle != handle || (owner != 0 && is->owner != owner))
@@ -315,15 +287,15 @@ void locked_lose(struct locked *l, uint64_t epoch)
     LOCK_UNTIL_RETURN(l);
     if (epoch != UINT64_MAX && epoch > l->ended)
         l->ended = epoch;
-    for (const struct file *f = l->files; f; f = f->hh.next)
-        for (struct entry *e = f->entries; e; e = e->next)
+    for (size_t i = 0; i < BUCKETS; i++)
+        for (struct entry *e = l->buckets[i]; e; e = e->next)
             e->is->is_lost |= e->is->epoch != 0 && e->is->epoch <= epoch;
 }
 
 void locked_break(struct locked *l, uint64_t ino, uint64_t handle)
 {
     LOCK_UNTIL_RETURN(l);
-    for (struct entry *e = entries_of(l, ino); e; e = e->next)
+    for (struct entry *e = first_of(l, ino); e; e = next_of(e))
         e->is->is_lost |= e->is->handle == handle;
 }
 
@@ -341,13 +313,10 @@ int locked_restore(struct locked *l)
             continue;
         }
         struct entry *e = calloc(1, sizeof *e);
-        struct file *f = e ? find_or_add_file(l, is->ino) : NULL;
-        if (!f) {
-            free(e);
+        if (!e)
             return -ENOMEM;
-        }
         e->is = is;
-        DL_APPEND(f->entries, e);
+        link_entry(l, e);
     }
     return 0;
 }

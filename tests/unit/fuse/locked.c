@@ -86,3 +86,22 @@ Test(locked, an_inherited_loss_fails_all_handles_that_were_open)
     }
     locked_free(l);
 }
+
+/* There are more files than buckets, so some share one. */
+Test(locked, the_entries_of_different_files_are_independent)
+{
+    enum { FILES = 10000 };
+    struct locked *l = locked_new(NULL);
+    struct locked_key key;
+    for (uint64_t ino = 1; ino <= FILES; ino++)
+        cr_assert_eq(locked_ask(l, (struct locked_key){ino, 10, 100}), 0);
+    for (uint64_t ino = 1; ino <= FILES; ino += 2)
+        cr_assert(locked_drop(l, ino, 100));
+    for (uint64_t ino = 1; ino <= FILES; ino++)
+        cr_assert_eq(locked_has_owner(l, ino, 10), ino % 2 == 0);
+    uint64_t taken = 0;
+    while (locked_take(l, &key))
+        taken += key.ino % 2 == 0;
+    cr_expect_eq(taken, FILES / 2);
+    locked_free(l);
+}
