@@ -7,9 +7,8 @@
 #include "base/assert.h"
 #include "fs/fuse/system/scoped_lock.h"
 
-/* uthash would exit() where memory ends; this way it leaves the entry out and says so. */
+/* uthash would exit() where memory ends; this way it leaves the entry out, with a NULL hh.tbl. */
 #define HASH_NONFATAL_OOM              1
-#define uthash_nonfatal_oom(entry)     ((entry)->unlisted = true)
 #define HASH_FUNCTION(key, size, hash) ((hash) = (unsigned)(mix(*(const uint64_t *)(key)) >> 32))
 #include <uthash.h>
 #include <utlist.h>
@@ -27,7 +26,6 @@ struct inode_ref {
     struct inode_moves moves;
     uint16_t index; /* of the real node ID; nonzero if the directory was renumbered */
     bool orphan;
-    bool unlisted;    /* the hash table had no memory for it */
 };
 
 struct shard {
@@ -35,14 +33,12 @@ struct shard {
     struct inode_counts counts; /* the kernel's; none is 0 */
     struct inode_ref *table;
     struct inode_ref *released; /* orphans with count 0, longest ago first */
-    uint64_t mount;             /* whose counts these are; 0: none */
 } __attribute__((aligned(64)));
 
 struct inode_refs {
     struct shard shards[SHARD_COUNT];
-    _Atomic uint64_t held;
     _Atomic uint64_t gathers;
-    _Atomic uint64_t mounts;
+    _Atomic uint64_t mount; /* whose counts these are; the end of a mount advances it too */
     _Atomic bool is_uncounted;   /* the kernel holds inodes that are not in the table */
     struct takeover_mount *kept; /* of the current mount, or NULL */
     struct inode_refs_shared *shared; /* or NULL */
@@ -106,7 +102,6 @@ void inode_refs_share(struct inode_refs *refs, struct inode_refs_shared *shared,
         struct inode_counts *counts = &refs->shards[i].counts;
         bool has_table = inode_counts_share(counts, &shared->shards[i], refs->has_inherited);
         ASSERT(has_table == refs->has_inherited);
-        atomic_fetch_add(&refs->held, counts->used);
     }
 }
 
@@ -132,7 +127,7 @@ static struct inode_ref *find_or_add(struct shard *s, uint64_t ino)
         return NULL;
     ref->ino = ino;
     HASH_ADD(hh, s->table, ino, sizeof(ref->ino), ref);
-    if (!ref->unlisted)
+    if (ref->hh.tbl)
         return ref;
     free(ref);
     return NULL;
@@ -177,42 +172,30 @@ static void let_go(struct inode_refs *refs, struct shard *s, struct inode_count 
 {
     struct inode_ref *ref = find(s, held->ino);
     inode_counts_remove(&s->counts, held);
-    atomic_fetch_sub(&refs->held, 1);
     if (ref)
         reset_ref(refs, s, ref);
 }
 
-static void let_go_of_all(struct inode_refs *refs, struct shard *s)
+/* Change `mount` first: a late call for the former mount checks it under the shard's lock. */
+static void let_go_of_all(struct inode_refs *refs)
 {
-    struct inode_ref *ref, *after;
-    HASH_ITER(hh, s->table, ref, after)
-    {
-        if (is_held(s, ref->ino))
-            reset_ref(refs, s, ref);
-    }
-    atomic_fetch_sub(&refs->held, s->counts.used);
-    inode_counts_clear(&s->counts);
-}
-
-/* From now on @mount counts instead of @former (0: any). Unless @keeps, all counts become 0. */
-static void change_mount(struct inode_refs *refs, uint64_t former, uint64_t mount, bool keeps)
-{
-    for (size_t i = 0; i < SHARD_COUNT; i++) {
-        struct shard *s = &refs->shards[i];
+    for (struct shard *s = refs->shards; s < refs->shards + SHARD_COUNT; s++) {
+        struct inode_ref *ref, *after;
         pthread_mutex_lock(&s->lock);
-        bool applies = former == 0 || s->mount == former;
-        if (applies)
-            s->mount = mount;
-        if (applies && !keeps)
-            let_go_of_all(refs, s);
+        HASH_ITER(hh, s->table, ref, after)
+        {
+            if (is_held(s, ref->ino))
+                reset_ref(refs, s, ref);
+        }
+        inode_counts_clear(&s->counts);
         pthread_mutex_unlock(&s->lock);
     }
 }
 
 uint64_t inode_refs_begin(struct inode_refs *refs, struct takeover_mount *kept)
 {
-    uint64_t mount = atomic_fetch_add(&refs->mounts, 1) + 1;
-    change_mount(refs, 0, mount, false);
+    uint64_t mount = ++refs->mount;
+    let_go_of_all(refs);
     inode_refs_counted(refs);
     refs->kept = kept;
     for (size_t i = 0; kept && i < KEPT_NODES_MAX; i++)
@@ -222,19 +205,17 @@ uint64_t inode_refs_begin(struct inode_refs *refs, struct takeover_mount *kept)
 
 void inode_refs_end(struct inode_refs *refs, uint64_t mount)
 {
-    if (mount == atomic_load(&refs->mounts))
-        set_complete(refs, false);
-    change_mount(refs, mount, 0, false);
+    if (!atomic_compare_exchange_strong(&refs->mount, &mount, mount + 1))
+        return;
+    set_complete(refs, false);
+    let_go_of_all(refs);
 }
 
 /* NULL: no memory. */
-static struct inode_count *count_one(struct inode_refs *refs, struct shard *s, uint64_t ino)
+static struct inode_count *count_one(struct shard *s, uint64_t ino)
 {
     struct inode_count *held = inode_counts_add(&s->counts, ino);
-    if (!held || held->count++ > 0)
-        return held;
-    atomic_fetch_add(&refs->held, 1);
-    struct inode_ref *ref = find(s, ino);
+    struct inode_ref *ref = held && held->count++ == 0 ? find(s, ino) : NULL;
     if (ref && ref->orphan)
         DL_DELETE(s->released, ref);
     return held;
@@ -244,7 +225,7 @@ int inode_refs_get(struct inode_refs *refs, uint64_t mount, uint64_t ino)
 {
     struct shard *s = shard_of(refs, ino);
     LOCK_UNTIL_RETURN(s);
-    return s->mount != mount || count_one(refs, s, ino) ? 0 : -ENOMEM;
+    return refs->mount != mount || count_one(s, ino) ? 0 : -ENOMEM;
 }
 
 /* The bit of @node in `aliases`; 0 if it is no alias of a directory. */
@@ -261,7 +242,7 @@ bool inode_refs_put(struct inode_refs *refs, uint64_t mount, uint64_t node, uint
     LOCK_UNTIL_RETURN(s);
     struct inode_count *held = inode_counts_find(&s->counts, ino);
     /* The root is held without a lookup, and may be forgotten so. */
-    if (s->mount != mount || !held || count == 0)
+    if (refs->mount != mount || !held || count == 0)
         return false;
     if (held->is_supposed && count >= held->count) /* it may be held under another node ID */
         count = held->count - 1;
@@ -295,11 +276,11 @@ bool inode_refs_holds(struct inode_refs *refs, uint64_t ino)
 }
 
 /* A former daemon may have answered lookups of it. False: no memory. */
-static bool suppose(struct inode_refs *refs, struct shard *s, uint64_t ino)
+static bool suppose(struct shard *s, uint64_t ino)
 {
     struct inode_count *held = inode_counts_find(&s->counts, ino);
     if (!held || !held->is_supposed)
-        held = count_one(refs, s, ino);
+        held = count_one(s, ino);
     if (held)
         held->is_supposed = true;
     return held != NULL;
@@ -312,7 +293,7 @@ void inode_refs_moved(struct inode_refs *refs, uint64_t ino, uint64_t parent)
     struct shard *s = shard_of(refs, ino);
     LOCK_UNTIL_RETURN(s);
     if (atomic_load(&refs->is_uncounted))
-        (void)suppose(refs, s, ino);
+        (void)suppose(s, ino);
     struct inode_ref *ref = find_held(s, ino);
     if (ref) {
         if (ref->moves.first_parent == 0)
@@ -397,7 +378,7 @@ void inode_refs_saw_alias(struct inode_refs *refs, uint64_t node)
     LOCK_UNTIL_RETURN(s);
     struct inode_ref *ref = find(s, NODE_INO(node));
     if (alias_bit(node) && !(ref && (ref->aliases & alias_bit(node))))
-        ref = suppose(refs, s, NODE_INO(node)) ? find_held(s, NODE_INO(node)) : NULL;
+        ref = suppose(s, NODE_INO(node)) ? find_held(s, NODE_INO(node)) : NULL;
     if (ref)
         ref->aliases |= alias_bit(node);
 }
@@ -408,7 +389,7 @@ int inode_refs_suppose(struct inode_refs *refs, uint64_t ino)
 {
     struct shard *s = shard_of(refs, ino);
     LOCK_UNTIL_RETURN(s);
-    return suppose(refs, s, ino) ? 0 : -ENOMEM;
+    return suppose(s, ino) ? 0 : -ENOMEM;
 }
 
 void inode_refs_deny(struct inode_refs *refs, uint64_t ino)
@@ -440,15 +421,16 @@ bool inode_refs_has_inherited(const struct inode_refs *refs)
 
 uint64_t inode_refs_resume(struct inode_refs *refs, struct takeover_mount *kept)
 {
-    uint64_t mount = atomic_fetch_add(&refs->mounts, 1) + 1;
-    change_mount(refs, 0, mount, refs->has_inherited);
+    uint64_t mount = ++refs->mount;
+    if (!refs->has_inherited)
+        let_go_of_all(refs);
     refs->kept = kept;
     atomic_store(&refs->is_uncounted, true);
     for (size_t i = 0; i < KEPT_NODES_MAX; i++) {
         uint64_t ino = kept->nodes[i].ino;
         struct shard *s = shard_of(refs, ino);
         pthread_mutex_lock(&s->lock);
-        struct inode_ref *ref = ino && suppose(refs, s, ino) ? find_held(s, ino) : NULL;
+        struct inode_ref *ref = ino && suppose(s, ino) ? find_held(s, ino) : NULL;
         if (ref)
             ref->index = (uint16_t)(kept->nodes[i].moves % INDEX_COUNT);
         pthread_mutex_unlock(&s->lock);
@@ -516,13 +498,13 @@ size_t inode_refs_gather(struct inode_refs *refs, uint64_t *inos, size_t room)
 static int list_shard(struct shard *s, bool only_supposed, uint64_t **inos, size_t *count)
 {
     LOCK_UNTIL_RETURN(s);
-    size_t room = *count + s->counts.used;
-    uint64_t *list = room ? realloc(*inos, room * sizeof *list) : *inos;
-    if (room && !list)
+    if (s->counts.used == 0)
+        return 0;
+    uint64_t *list = reallocarray(*inos, *count + s->counts.used, sizeof *list);
+    if (!list)
         return -ENOMEM;
     *inos = list;
-    if (list)
-        *count += inode_counts_list(&s->counts, only_supposed, list + *count);
+    *count += inode_counts_list(&s->counts, only_supposed, list + *count);
     return 0;
 }
 
@@ -547,5 +529,11 @@ int inode_refs_list(struct inode_refs *refs, uint64_t **inos, size_t *count)
 
 uint64_t inode_refs_count(struct inode_refs *refs)
 {
-    return atomic_load(&refs->held);
+    uint64_t count = 0;
+    for (struct shard *s = refs->shards; s < refs->shards + SHARD_COUNT; s++) {
+        pthread_mutex_lock(&s->lock);
+        count += s->counts.used;
+        pthread_mutex_unlock(&s->lock);
+    }
+    return count;
 }
