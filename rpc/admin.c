@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "base/descriptor.h"
 #include "base/limits.h"
 #include "base/log.h"
 #include "rpc/msgpack_check.h"
@@ -20,7 +21,6 @@ enum {
     METHOD_SIZE_MAX = 32,
     REQUEST_ELEMENTS_MAX = 4096,
     RESULT_ELEMENTS_MAX = 1 << 20,
-    DESCRIPTORS_SEEN_MAX = 8, /* in one message; the kernel closes what is beyond */
 };
 
 struct admin_client {
@@ -244,46 +244,19 @@ void admin_reply_error(struct admin_request *r, const char *error)
 
 /* ---- requests ---- */
 
-/* The first descriptor that came with a request stays, others are closed. */
-static void take_descriptors(struct admin_client *c, struct msghdr *message)
-{
-    for (struct cmsghdr *h = CMSG_FIRSTHDR(message); h; h = CMSG_NXTHDR(message, h)) {
-        if (h->cmsg_level != SOL_SOCKET || h->cmsg_type != SCM_RIGHTS)
-            continue;
-        size_t count = (h->cmsg_len - CMSG_LEN(0)) / sizeof(int);
-        for (size_t i = 0; i < count; i++) {
-            int fd;
-            memcpy(&fd, CMSG_DATA(h) + i * sizeof fd, sizeof fd);
-            if (c->passed_fd < 0)
-                c->passed_fd = fd;
-            else
-                close(fd);
-        }
-    }
-}
-
 /* Bytes received, 0 at the end, or -errno. */
 static ssize_t receive(struct admin_client *c)
 {
-    union {
-        struct cmsghdr align;
-        char bytes[CMSG_SPACE(DESCRIPTORS_SEEN_MAX * sizeof(int))];
-    } control;
+    int fd;
     size_t room;
     uint8_t *to = frame_reader_room(&c->reader, &room);
     if (!to)
         return -ENOMEM;
-    struct iovec iov = {to, room};
-    struct msghdr message = {
-        .msg_iov = &iov,
-        .msg_iovlen = 1,
-        .msg_control = &control,
-        .msg_controllen = sizeof control,
-    };
-    ssize_t n = recvmsg(c->fd, &message, MSG_CMSG_CLOEXEC);
-    if (n < 0)
-        return -errno;
-    take_descriptors(c, &message);
+    ssize_t n = descriptor_receive(c->fd, to, room, &fd);
+    if (c->passed_fd < 0) /* the first descriptor of a request stays, and others are closed */
+        c->passed_fd = fd;
+    else if (fd >= 0)
+        close(fd);
     return n;
 }
 

@@ -1,3 +1,3 @@
 paxfs_module(holding MAINS paxfs-holder.c LINKS base)
 # paxfs-holder links no shared library except libc.
-add_executable(paxfs-holder paxfs-holder.c manager.c)
+add_executable(paxfs-holder paxfs-holder.c manager.c ${PROJECT_SOURCE_DIR}/base/descriptor.c)

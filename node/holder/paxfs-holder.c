@@ -24,6 +24,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "base/descriptor.h"
 #include "node/holder/holder.h"
 #include "node/holder/manager.h"
 
@@ -175,16 +176,6 @@ static void remount(struct holder *h)
 
 /* ---- messages from the daemon ---- */
 
-/* Returns the descriptor attached to @message, or -1. */
-static int received_descriptor(struct msghdr *message)
-{
-    int fd = -1;
-    const struct cmsghdr *c = CMSG_FIRSTHDR(message);
-    if (c && c->cmsg_type == SCM_RIGHTS)
-        memcpy(&fd, CMSG_DATA(c), sizeof fd);
-    return fd < 0 ? -1 : above_all(fd);
-}
-
 static void keep(struct holder *h, int device, const char *texts, size_t size)
 {
     release_mount(h);
@@ -211,18 +202,14 @@ static void forward_notification(struct holder *h, const char *state)
 /* Handles one message. Returns false if the daemon has exited, which closed all its files. */
 static bool receive_message(struct holder *h)
 {
-    char bytes[HOLDER_MESSAGE_MAX], control[CMSG_SPACE(sizeof(int))];
-    struct iovec piece = {bytes, sizeof bytes};
-    struct msghdr message = {.msg_iov = &piece,
-                             .msg_iovlen = 1,
-                             .msg_control = control,
-                             .msg_controllen = sizeof control};
-    ssize_t size = recvmsg(h->socket, &message, MSG_CMSG_CLOEXEC);
-    if (size < 0 && errno == EINTR)
+    char bytes[HOLDER_MESSAGE_MAX];
+    int fd;
+    ssize_t size = descriptor_receive(h->socket, bytes, sizeof bytes, &fd);
+    if (size == -EINTR)
         return true;
     if (size <= 0)
         return false;
-    int fd = received_descriptor(&message);
+    fd = fd < 0 ? -1 : above_all(fd);
     bytes[size < HOLDER_MESSAGE_MAX ? size : HOLDER_MESSAGE_MAX - 1] = '\0';
     switch ((enum holder_message)bytes[0]) {
     case HOLDER_KEEP:

@@ -4,16 +4,20 @@
 #include <spawn.h>
 #include <stdint.h>
 #include <stdio.h>
-#include <string.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/descriptor.h"
+
 #define PROGRAM "fusermount3"
 
-/* Run it with @arguments, and with @socket (-1: none) open and named in its environment. */
-static int spawn(const char *const arguments[], int socket, pid_t *child)
+/* Run it with @arguments, and with @socket (-1: none) open and named in its environment.
+ * Wait until it has ended; if it failed, it has said why on stderr. */
+static int run(const char *const arguments[], int socket)
 {
+    pid_t child;
+    int status;
     char variable[32];
     posix_spawn_file_actions_t actions;
     snprintf(variable, sizeof variable, "_FUSE_COMMFD=%d", socket);
@@ -22,62 +26,29 @@ static int spawn(const char *const arguments[], int socket, pid_t *child)
     if (socket >= 0) /* onto itself: it stays open */
         posix_spawn_file_actions_adddup2(&actions, socket, socket);
     int rc =
-        posix_spawnp(child, PROGRAM, &actions, NULL, (char **)(uintptr_t)arguments, environment);
+        posix_spawnp(&child, PROGRAM, &actions, NULL, (char **)(uintptr_t)arguments, environment);
     posix_spawn_file_actions_destroy(&actions);
-    return -rc;
-}
-
-/* Wait until @child has ended; if it failed, it has said why on stderr. */
-static int await(pid_t child)
-{
-    int status;
+    if (rc != 0)
+        return -rc;
     while (waitpid(child, &status, 0) < 0)
         if (errno != EINTR)
             return -errno;
     return WIFEXITED(status) && WEXITSTATUS(status) == 0 ? 0 : -EPERM;
 }
 
-/* One byte comes, and the descriptor with it. */
-static int receive_descriptor(int socket, int *fd)
-{
-    char byte;
-    union {
-        struct cmsghdr head;
-        char room[CMSG_SPACE(sizeof(int))];
-    } control;
-    struct iovec bytes = {.iov_base = &byte, .iov_len = 1};
-    struct msghdr message = {.msg_iov = &bytes,
-                             .msg_iovlen = 1,
-                             .msg_control = &control,
-                             .msg_controllen = sizeof control};
-    ssize_t size;
-    do
-        size = recvmsg(socket, &message, MSG_CMSG_CLOEXEC);
-    while (size < 0 && errno == EINTR);
-    const struct cmsghdr *head = size == 1 ? CMSG_FIRSTHDR(&message) : NULL;
-    if (!head || head->cmsg_type != SCM_RIGHTS || head->cmsg_len != CMSG_LEN(sizeof(int)))
-        return size < 0 ? -errno : -EPERM; /* it ended without one */
-    memcpy(fd, CMSG_DATA(head), sizeof(int));
-    return 0;
-}
-
 int fusermount_mount(const char *dir, const char *options, int *fuse_fd)
 {
     const char *const arguments[] = {PROGRAM, "-o", options, "--", dir, NULL};
     int sockets[2];
-    pid_t child;
+    char byte;
     if (socketpair(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, sockets) < 0)
         return -errno;
-    int rc = spawn(arguments, sockets[1], &child);
+    int rc = run(arguments, sockets[1]);
     close(sockets[1]);
-    if (rc == 0) {
-        int received = receive_descriptor(sockets[0], fuse_fd);
-        rc = await(child);
-        if (rc < 0 && received == 0)
-            close(*fuse_fd);
-        if (rc == 0)
-            rc = received;
-    }
+    /* It has left one byte in the socket, and the descriptor with it. */
+    ssize_t size = rc == 0 ? descriptor_receive(sockets[0], &byte, 1, fuse_fd) : rc;
+    if (size < 0 || *fuse_fd < 0)
+        rc = size < 0 ? (int)size : -EPERM;
     close(sockets[0]);
     return rc;
 }
@@ -86,7 +57,5 @@ int fusermount_unmount(const char *dir, bool lazily)
 {
     const char *const arguments[] = {
         PROGRAM, "-u", lazily ? "-z" : "--", lazily ? "--" : dir, lazily ? dir : NULL, NULL};
-    pid_t child;
-    int rc = spawn(arguments, -1, &child);
-    return rc == 0 ? await(child) : rc;
+    return run(arguments, -1);
 }
