@@ -11,11 +11,12 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/syscall.h>
-#include <time.h>
 #include <unistd.h>
 
+#include "base/hash.h"
 #include "base/limits.h"
 #include "base/privileges.h"
+#include "base/wait.h"
 
 #define STATUS_SIZE_MAX   4096
 #define SYSCALL_LOOKS_MAX 100
@@ -151,39 +152,34 @@ bool caller_shares_uid_map(pid_t thread)
     return strcmp(theirs, own) == 0;
 }
 
-/* What @thread's system call is. A caller sleeps as soon as its request is on the way, and until
- * then the file says "running". */
-static void read_syscall(pid_t thread, char text[STATUS_SIZE_MAX])
-{
-    for (int i = 0; i < SYSCALL_LOOKS_MAX; i++) {
-        read_text(thread, "syscall", text);
-        if (strncmp(text, "running", strlen("running")) != 0)
-            return;
-        sched_yield();
-    }
-}
-
 struct syscall {
     long number; /* -1: none, or nobody can tell */
     uint64_t arguments[6];
+    uint64_t id; /* of caller_syscall_id() */
 };
 
-static struct syscall parse_syscall(const char *text)
+/* What @thread's system call is. A caller sleeps as soon as its request is on the way, and until
+ * then the file says "running": it is read up to @looks times. */
+static struct syscall read_syscall(pid_t thread, int looks)
 {
-    char *end;
+    char text[STATUS_SIZE_MAX], *end;
+    read_text(thread, "syscall", text);
+    while (strncmp(text, "running", strlen("running")) == 0 && --looks > 0) {
+        sched_yield();
+        read_text(thread, "syscall", text);
+    }
     struct syscall call = {.number = strtol(text, &end, 10)};
     if (end == text)
-        call.number = -1;
+        return (struct syscall){.number = -1};
     for (size_t i = 0; i < ARRAY_COUNT(call.arguments); i++)
         call.arguments[i] = strtoull(end, &end, 16);
+    call.id = XXH3_64bits(text, strlen(text));
     return call;
 }
 
 static struct syscall syscall_of(pid_t thread)
 {
-    char text[STATUS_SIZE_MAX];
-    read_syscall(thread, text);
-    return parse_syscall(text);
+    return read_syscall(thread, SYSCALL_LOOKS_MAX);
 }
 
 static bool is_among(long number, const long *numbers, size_t count)
@@ -210,22 +206,18 @@ bool caller_writes_in_place(pid_t thread)
     return call.number == SYS_pwritev2 && (call.arguments[5] & WRITE_IN_PLACE);
 }
 
-/* The path behind the descriptor @fd of @thread. False: there is none. */
-static bool read_link(pid_t thread, unsigned long fd, char path[PATH_MAX])
+bool caller_locked_path(pid_t thread, char path[PATH_MAX])
 {
     char link[64];
-    snprintf(link, sizeof(link), "/proc/%d/fd/%lu", (int)thread, fd);
+    struct syscall call = syscall_of(thread);
+    if (call.number != SYS_fcntl)
+        return false;
+    snprintf(link, sizeof(link), "/proc/%d/fd/%lu", (int)thread, call.arguments[0]);
     uint64_t before = privileges_raise(LOOKING);
     ssize_t size = readlink(link, path, PATH_MAX - 1);
     privileges_restore(before);
     path[size < 0 ? 0 : size] = '\0';
     return size >= 0;
-}
-
-bool caller_locked_path(pid_t thread, char path[PATH_MAX])
-{
-    struct syscall call = syscall_of(thread);
-    return call.number == SYS_fcntl && read_link(thread, call.arguments[0], path);
 }
 
 /* The number after @field in the fdinfo of @fd; 0 if there is none. */
@@ -268,30 +260,60 @@ bool caller_ids_may_be_mapped(pid_t thread, uint32_t device)
     return is_mapped || !has_used || !has_device;
 }
 
-static DIR *open_descriptors(pid_t thread)
+/* A search among the descriptors of a thread. */
+struct search {
+    const char *path; /* NULL: any file with the inode number `ino`, at the position `offset` */
+    uint64_t ino, offset;
+    bool has_ino; /* such a file was found at some position */
+};
+
+static bool matches(pid_t thread, unsigned long fd, const char *path, struct search *s)
 {
-    char path[32];
-    snprintf(path, sizeof path, "/proc/%d/fd", (int)thread);
-    return opendir(path);
+    if (s->path)
+        return strcmp(path, s->path) == 0;
+    /* The fdinfo of an io_uring instance waits for a lock that the caller holds. */
+    if (path[0] != '/' || fdinfo_of(thread, fd, "\nino:") != s->ino)
+        return false;
+    s->has_ino = true;
+    return fdinfo_of(thread, fd, "pos:") == s->offset;
 }
 
-uint64_t caller_open_ino(pid_t thread, const char *path)
+/* The first descriptor that matches @s, among the first @limit of @thread; -1: none. */
+static long find_descriptor(pid_t thread, int limit, struct search *s)
 {
-    char found[PATH_MAX];
-    uint64_t ino = 0;
+    char path[PATH_MAX];
+    long found = -1;
+    snprintf(path, sizeof path, "/proc/%d/fd", (int)thread);
     uint64_t before = privileges_raise(LOOKING);
-    DIR *fds = open_descriptors(thread);
-    const struct dirent *e;
-    while (fds && ino == 0 && (e = readdir(fds))) {
-        char *end;
-        unsigned long fd = strtoul(e->d_name, &end, 10);
-        if (end != e->d_name && read_link(thread, fd, found) && strcmp(found, path) == 0)
-            ino = fdinfo_of(thread, fd, "\nino:");
+    DIR *fds = opendir(path);
+    for (const struct dirent *e; fds && found < 0 && limit-- > 0 && (e = readdir(fds));) {
+        ssize_t size = readlinkat(dirfd(fds), e->d_name, path, sizeof path - 1);
+        unsigned long fd = strtoul(e->d_name, NULL, 10);
+        path[size < 0 ? 0 : size] = '\0';
+        if (size > 0 && matches(thread, fd, path, s))
+            found = (long)fd;
     }
     if (fds)
         closedir(fds);
     privileges_restore(before);
-    return ino;
+    return found;
+}
+
+uint64_t caller_open_ino(pid_t thread, const char *path)
+{
+    long fd = find_descriptor(thread, INT_MAX, &(struct search){.path = path});
+    return fd < 0 ? 0 : fdinfo_of(thread, (unsigned long)fd, "\nino:");
+}
+
+bool caller_has_io_uring(pid_t thread)
+{
+    return find_descriptor(thread, 256, &(struct search){.path = "anon_inode:[io_uring]"}) >= 0;
+}
+
+bool caller_may_be_at(pid_t thread, uint64_t ino, uint64_t offset)
+{
+    struct search s = {.ino = ino, .offset = offset};
+    return find_descriptor(thread, INT_MAX, &s) >= 0 || !s.has_ino;
 }
 
 /* Which argument of a call that only looks is its path; -1: of no such call. */
@@ -314,9 +336,15 @@ static int path_argument(long number)
 bool caller_may_rename(pid_t thread)
 {
     static const long others[] = {
-        SYS_inotify_add_watch, SYS_mkdirat, SYS_unlinkat, SYS_mount, SYS_open_tree,
+        SYS_inotify_add_watch,
+        SYS_mkdirat,
+        SYS_unlinkat,
+        SYS_mount,
+        SYS_open_tree,
 #ifdef SYS_mkdir
-        SYS_mkdir,             SYS_unlink,  SYS_rmdir,
+        SYS_mkdir,
+        SYS_unlink,
+        SYS_rmdir,
 #endif
     };
     long number = syscall_of(thread).number;
@@ -325,12 +353,7 @@ bool caller_may_rename(pid_t thread)
 
 uint64_t caller_syscall_id(pid_t thread)
 {
-    char text[STATUS_SIZE_MAX];
-    uint64_t id = 0;
-    read_syscall(thread, text);
-    for (const char *c = text; *c && text[0] != 'r'; c++) /* not "running" */
-        id = id * 1000003 + (uint8_t)*c;
-    return id;
+    return syscall_of(thread).id;
 }
 
 static bool leads_to(const char *path, const char *name)
@@ -379,10 +402,8 @@ static void read_memory(pid_t thread, uint64_t address, char text[STATUS_SIZE_MA
 {
     static pthread_mutex_t reading = PTHREAD_MUTEX_INITIALIZER;
     static atomic_bool hangs;
-    struct timespec until;
+    struct timespec until = wait_deadline(NS_PER_S);
     text[0] = '\0';
-    clock_gettime(CLOCK_MONOTONIC, &until);
-    until.tv_sec++;
     int rc = atomic_load(&hangs) ? pthread_mutex_trylock(&reading)
                                  : pthread_mutex_clocklock(&reading, CLOCK_MONOTONIC, &until);
     atomic_store(&hangs, rc != 0);
@@ -397,8 +418,7 @@ static void read_memory(pid_t thread, uint64_t address, char text[STATUS_SIZE_MA
 bool caller_looks_for(pid_t thread, const char *name)
 {
     char text[STATUS_SIZE_MAX];
-    read_text(thread, "syscall", text);
-    struct syscall call = parse_syscall(text);
+    struct syscall call = read_syscall(thread, 1);
     int index = path_argument(call.number);
     if (index < 0)
         return false;
@@ -411,47 +431,6 @@ bool caller_reads_or_writes(pid_t thread)
     static const long calls[] = {SYS_read,  SYS_pread64,  SYS_readv,  SYS_preadv,  SYS_preadv2,
                                  SYS_write, SYS_pwrite64, SYS_writev, SYS_pwritev, SYS_pwritev2};
     return is_among(syscall_of(thread).number, calls, ARRAY_COUNT(calls));
-}
-
-bool caller_has_io_uring(pid_t thread)
-{
-    static const char ring[] = "anon_inode:[io_uring]";
-    char link[sizeof ring];
-    bool has = false;
-    uint64_t before = privileges_raise(LOOKING);
-    DIR *fds = open_descriptors(thread);
-    const struct dirent *e;
-    for (int left = 256; fds && left > 0 && !has && (e = readdir(fds)); left--)
-        has = readlinkat(dirfd(fds), e->d_name, link, sizeof link) == sizeof ring - 1 &&
-              memcmp(link, ring, sizeof ring - 1) == 0;
-    if (fds)
-        closedir(fds);
-    privileges_restore(before);
-    return has;
-}
-
-bool caller_may_be_at(pid_t thread, uint64_t ino, uint64_t offset)
-{
-    char name[300], text[STATUS_SIZE_MAX];
-    bool is_found = false, is_at = false;
-    uint64_t before = privileges_raise(LOOKING);
-    DIR *fds = open_descriptors(thread);
-    const struct dirent *e;
-    while (fds && !is_at && (e = readdir(fds))) {
-        /* The fdinfo of an io_uring instance waits for a lock that the caller holds. */
-        if (readlinkat(dirfd(fds), e->d_name, text, 1) != 1 || text[0] != '/')
-            continue;
-        snprintf(name, sizeof name, "fdinfo/%s", e->d_name);
-        read_text(thread, name, text);
-        if (number_after(text, "\nino:", 10) != ino)
-            continue;
-        is_found = true;
-        is_at = number_after(text, "pos:", 10) == offset;
-    }
-    if (fds)
-        closedir(fds);
-    privileges_restore(before);
-    return is_at || !is_found;
 }
 
 bool caller_creates(pid_t thread, const char *name)
