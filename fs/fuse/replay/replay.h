@@ -34,6 +34,7 @@ const atomic_bool *replay_stopping(const struct replay *r);
  * -ESRCH            the mount belongs to a different PID namespace
  * another -errno    a system call has failed */
 int replay_start(struct replay *r);
+/* Sleeps for up to @ms, while watching the mount and the replayer. */
 void replay_sleep(struct replay *r, int ms);
 
 /* Returns false if no program can be watching @ino, because the kernel does not hold it. */

@@ -203,9 +203,7 @@ static int serve_lookup(const struct diverted *d)
 static int serve_create(const struct diverted *d, mode_t type)
 {
     struct replay_state *s = &d->f->replay;
-    pthread_mutex_lock(&s->lock);
     uint64_t node = s->placeholder = PLACEHOLDER_FIRST + (s->placeholder + 1) % PLACEHOLDER_COUNT;
-    pthread_mutex_unlock(&s->lock);
     const struct fuse_entry_param entry = {
         .ino = node, .attr = {.st_ino = node, .st_mode = type, .st_nlink = 1}};
     fuse_reply_entry(d->fuse, &entry);
@@ -256,10 +254,8 @@ void replay_serve(fuse_req_t fuse, const struct fuse_in_header *in)
     }
     if (rc == 0)
         return;
-    pthread_mutex_lock(&s->lock);
     if (d.step.node)
-        s->refusal = rc;
-    pthread_mutex_unlock(&s->lock);
+        atomic_store(&s->refusal, rc);
     /* After any other error of a LOOKUP, the kernel may invalidate the dentry. */
     fuse_reply_err(fuse, in->opcode == FUSE_LOOKUP ? ENOMEM : EINVAL);
 }

@@ -38,7 +38,7 @@ struct shard {
 struct inode_refs {
     struct shard shards[SHARD_COUNT];
     _Atomic uint64_t gathers;
-    _Atomic uint64_t mount; /* whose counts these are; the end of a mount advances it too */
+    _Atomic uint64_t mount;      /* whose counts these are; the end of a mount advances it too */
     _Atomic bool is_uncounted;   /* the kernel holds inodes that are not in the table */
     struct takeover_mount *kept; /* of the current mount, or NULL */
     struct inode_refs_shared *shared; /* or NULL */

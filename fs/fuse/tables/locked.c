@@ -26,9 +26,9 @@ struct locked {
     pthread_mutex_t lock;
     struct entry *buckets[BUCKETS]; /* by inode number */
     size_t next_taken;              /* the bucket at which locked_take() continues */
-    _Atomic uint32_t count;      /* of entries: mostly 0, and then nobody takes the lock */
-    uint64_t ended;              /* the sessions up to this one have */
-    struct takeover_mount *kept; /* NULL: nobody comes after this daemon */
+    _Atomic uint32_t count;         /* of entries: mostly 0, and then nobody takes the lock */
+    uint64_t ended;                 /* the sessions up to this one have */
+    struct takeover_mount *kept;    /* NULL: nobody comes after this daemon */
 };
 
 struct locked *locked_new(struct takeover_mount *kept)

@@ -32,11 +32,11 @@ struct replay_step {
 };
 
 struct replay_state {
-    _Atomic pid_t pid; /* of the replayer; 0: there is none */
-    pthread_mutex_t lock;
-    struct replay_step step; /* all zeros between steps */
-    int refusal;             /* why a request of the step was refused: 0 or -errno */
-    uint64_t placeholder;    /* the node ID in the last reply to MKNOD or MKDIR */
+    _Atomic pid_t pid;            /* of the replayer; 0: there is none */
+    pthread_mutex_t lock;         /* of `step` */
+    struct replay_step step;      /* all zeros between steps */
+    _Atomic int refusal;          /* why a request of the step was refused: 0 or -errno */
+    _Atomic uint64_t placeholder; /* the node ID in the last reply to MKNOD or MKDIR */
     /* The SETATTR reply that the kernel may not have applied yet; `ino` 0: none. */
     struct {
         _Atomic uint64_t ino, slot, until_ns;
