@@ -543,7 +543,7 @@ void clients_on_space(struct clients *c, uint64_t space, bool is_more_to_come)
     while (take_full(c, &space, false))
         c->wake(c->wake_context);
     while (!is_more_to_come && (r = take_full(c, &space, true))) {
-        if (r->is_over_quota) /* the room in its quota is not known here */
+        if (r->is_over_quota || space_for(r) <= space) /* a quota's room is not known here */
             try_once_more(c, r);
         else
             end(c, r, 0, &full);

@@ -81,7 +81,7 @@ bool clients_keep(struct clients *c, struct takeover_session *kept, bool resumes
 bool clients_want_space(struct clients *c);
 /* Loop thread. The cluster has space for @space bytes more: changes that need no more try again.
  * @is_more_to_come: the others go on waiting, else they end with ENOSPC, or try once more if they
- * exceeded a quota. */
+ * fit now or exceeded a quota. */
 void clients_on_space(struct clients *c, uint64_t space, bool is_more_to_come);
 struct claims;
 /* Any thread. Changes wait for the end of a term; how many for that of @term. */

@@ -31,11 +31,13 @@ void pending_space_tick(void *pending_space)
     struct host *h = v->host;
     struct store_usage usage;
     struct store_reader *reader;
+    /* Before the read transaction, which then includes all space that has been freed. */
+    bool is_freeing = store_thread_has_garbage(h->store_thread);
     if (!clients_want_space(&h->clients) || store_look(h->store, &reader) < 0)
         return;
     uint64_t deleted_ns = atomic_load(&v->deleted_ns);
-    bool is_to_come = (deleted_ns && clock_now_ns() - deleted_ns < LET_GO_NS) ||
-                      store_thread_has_garbage(h->store_thread) || is_held_by_silent(h, reader);
+    bool is_to_come = (deleted_ns && clock_now_ns() - deleted_ns < LET_GO_NS) || is_freeing ||
+                      is_held_by_silent(h, reader);
     int rc = store_usage(reader, &usage);
     store_look_end(reader);
     uint64_t space = rc == 0 && usage.capacity > usage.space ? usage.capacity - usage.space : 0;

@@ -139,6 +139,18 @@ Test(clients, what_finds_no_space_tries_again_once_there_is_enough)
     cr_expect(!clients_want_space(&clients));
 }
 
+Test(clients, a_change_uses_space_that_was_freed_just_after_its_attempt)
+{
+    struct ended e;
+    find_full(&e);
+    clients_on_space(&clients, MIB, false);
+    struct command *again = clients_next(&clients);
+    cr_assert_not_null(again);
+    apply(again, SESSION_NEW, 42);
+    command_unref(again);
+    cr_expect(e.times == 1 && e.error == 0 && e.ino == 42);
+}
+
 Test(clients, what_finds_no_space_ends_where_none_is_to_come_and_with_the_node)
 {
     struct ended first, second;
