@@ -175,6 +175,7 @@ def a_scan_and_its_limits_survive_a_crash_of_all_hosts(c):
     finally:
         setter.kill()
         setter.wait()
+    wait_until(lambda: not c.running(), 10, "all daemons have ended")
     with ThreadPoolExecutor(3) as pool:
         list(pool.map(c.start, (1, 2, 3)))
     wait_until(lambda: [q for q in listed(c, 3).values() if not q["counting"]], 60, "the scan finishes")

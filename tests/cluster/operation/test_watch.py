@@ -324,7 +324,8 @@ def a_stalled_watcher_delays_nobody_and_gets_a_reset(c):
     check(kept[:count] == records[:count], "the records before the reset differ")
     check(os.path.getsize(c.state(1, "watch-history")) <= DISK // 256, "the history exceeds its share")
     with Watcher(at(1), first) as late:
-        expect(late.settle(at(1))[:1], ["reset"])
+        late.await_reset() # a change before the reset has no record
+        expect(late.settle(at(1)), ["reset"])
 
 
 @test(nodes=1)

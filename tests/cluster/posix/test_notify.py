@@ -253,7 +253,7 @@ def other_processes_see_only_true_names_and_data_during_replays(c):
         time.sleep(random.random() / 200)
     with Watch(here) as watch, open(here + "/log", "rb") as log:
         with repeating(change, verify, verify):
-            wait_until(lambda: len(made) > 300 and rounds[0] > 300 and watch.poll(), 30, "300 changes")
+            wait_until(lambda: watch.poll() and len(made) > 300 and rounds[0] > 300, 30, "300 changes")
         seen = drain(c, watch)
     check(all((MODIFY, str(i)) in seen for i in range(len(made))), "an IN_MODIFY is missing")
     note("IN_CREATE for %d of %d" % (sum(mask == CREATE for mask, _ in seen), len(made)))

@@ -236,9 +236,9 @@ def files_in_a_snapshot_give_no_privileges(c):
 @test(shared=True)
 def copy_file_range_copies_from_a_snapshot_within_the_cluster(c):
     data = os.urandom(3 * MIB)
-    write(c.mnt(1, "copied"), data)
+    write(c.mnt(3, "copied"), data)  # not on n1, whose metrics would count a write only after its reply
     snapshot(c, 1, "create", "copied")
-    write(c.mnt(1, "copied"), b"-" * 10, 0o4777)
+    write(c.mnt(3, "copied"), b"-" * 10, 0o4777)
 
     def bytes_written():
         with open(c.mnt(1, ".paxfs/metrics")) as f:

@@ -41,6 +41,12 @@ class Writer:
         check(len(numbers) >= count, "%s/%s has %d of %d returned writes" % (root, self.name, len(numbers), count))
 
 
+def await_write_behind(c):
+    """After a recall, a host pauses for seconds before it claims again."""
+    made = {k: c.changes_made(k) for k in c.members()}
+    wait_until(lambda: all(c.changes_made(k) > made[k] for k in made), 20, "all hosts use write-behind")
+
+
 def check_copies_under_load(c, make):
     """make(c, k, name) makes a copy of all files on node k, and returns a function that gives its root."""
     writers = [Writer(c, k) for k in c.members()]
@@ -50,6 +56,7 @@ def check_copies_under_load(c, make):
         # An election on a busy machine ends the claims, so count only rounds without one.
         while undisturbed < ROUNDS:
             check(len(copies) < 5 * ROUNDS, "only %d of %d copies left the claims alone" % (undisturbed, len(copies)))
+            await_write_behind(c)
             before = [c.status(k)["ahead"] for k in c.members()]
             counts = [w.count for w in writers]
             copies.append((make(c, len(copies) % 3 + 1, "copy%d" % len(copies)), counts))
