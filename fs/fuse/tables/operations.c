@@ -51,26 +51,15 @@ static const char *const names[OPERATION_KINDS] = {
 };
 
 /* One call has several opcodes. */
-static uint32_t kind_of(uint32_t opcode)
-{
-    switch (opcode) {
-    case FUSE_READDIRPLUS:
-        return FUSE_READDIR;
-    case FUSE_RENAME2:
-        return FUSE_RENAME;
-    case FUSE_FSYNCDIR:
-    case FUSE_SYNCFS:
-        return FUSE_FSYNC;
-    case FUSE_TMPFILE:
-        return FUSE_CREATE;
-    case OPCODE_STATX:
-        return FUSE_GETATTR;
-    case OPCODE_COPY_FILE_RANGE_64:
-        return FUSE_COPY_FILE_RANGE;
-    default:
-        return opcode;
-    }
-}
+static const uint8_t counted_as[OPERATION_KINDS] = {
+    [FUSE_READDIRPLUS] = FUSE_READDIR,
+    [FUSE_RENAME2] = FUSE_RENAME,
+    [FUSE_FSYNCDIR] = FUSE_FSYNC,
+    [FUSE_SYNCFS] = FUSE_FSYNC,
+    [FUSE_TMPFILE] = FUSE_CREATE,
+    [OPCODE_STATX] = FUSE_GETATTR,
+    [OPCODE_COPY_FILE_RANGE_64] = FUSE_COPY_FILE_RANGE,
+};
 
 const char *operation_name(uint32_t opcode)
 {
@@ -85,7 +74,7 @@ static uint32_t place(uint64_t unique, uint32_t probe)
 
 void in_flight_begin(struct in_flight *f, uint64_t unique, uint32_t opcode)
 {
-    uint32_t kind = kind_of(opcode);
+    uint32_t kind = opcode < OPERATION_KINDS && counted_as[opcode] ? counted_as[opcode] : opcode;
     if (!operation_name(kind))
         return;
     for (uint32_t probe = 0; probe < PROBES; probe++) {
