@@ -203,7 +203,8 @@ static int serve_lookup(const struct diverted *d)
 static int serve_create(const struct diverted *d, mode_t type)
 {
     struct replay_state *s = &d->f->replay;
-    uint64_t node = s->placeholder = PLACEHOLDER_FIRST + (s->placeholder + 1) % PLACEHOLDER_COUNT;
+    uint64_t node = PLACEHOLDER_FIRST + (atomic_load(&s->placeholder) + 1) % PLACEHOLDER_COUNT;
+    atomic_store(&s->placeholder, node);
     const struct fuse_entry_param entry = {
         .ino = node, .attr = {.st_ino = node, .st_mode = type, .st_nlink = 1}};
     fuse_reply_entry(d->fuse, &entry);

@@ -31,8 +31,12 @@ struct core_dumps *core_dumps_new(struct takeover_mount *kept, bool resumes)
     if (!d)
         return NULL;
     d->kept = kept;
-    for (int i = 0; kept && i < DUMPS_MAX; i++)
-        d->handles[i] = kept->cores[i] = resumes ? kept->cores[i] : 0;
+    for (int i = 0; kept && i < DUMPS_MAX; i++) {
+        if (resumes)
+            d->handles[i] = atomic_load(&kept->cores[i]);
+        else
+            kept->cores[i] = 0;
+    }
     return d;
 }
 

@@ -194,7 +194,7 @@ static void let_go_of_all(struct inode_refs *refs)
 
 uint64_t inode_refs_begin(struct inode_refs *refs, struct takeover_mount *kept)
 {
-    uint64_t mount = ++refs->mount;
+    uint64_t mount = atomic_fetch_add(&refs->mount, 1) + 1;
     let_go_of_all(refs);
     inode_refs_counted(refs);
     refs->kept = kept;
@@ -421,7 +421,7 @@ bool inode_refs_has_inherited(const struct inode_refs *refs)
 
 uint64_t inode_refs_resume(struct inode_refs *refs, struct takeover_mount *kept)
 {
-    uint64_t mount = ++refs->mount;
+    uint64_t mount = atomic_fetch_add(&refs->mount, 1) + 1;
     if (!refs->has_inherited)
         let_go_of_all(refs);
     refs->kept = kept;
