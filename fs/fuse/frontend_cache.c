@@ -109,10 +109,9 @@ static void invalidate(struct frontend *f, const struct kcache_recall *recall)
         invalidate_inode(f, recall->inos[i]);
 }
 
-/* @rc is the result of the recall that allocated @inos. */
-static void invalidate_and_free(struct frontend *f, int rc, uint64_t *inos, size_t count)
+static void invalidate_and_free(struct frontend *f, uint64_t *inos, size_t count)
 {
-    if (rc < 0)
+    if (!inos)
         log_event(LOG_WARN, "event=recall_dropped why=no_memory");
     for (size_t i = 0; i < count; i++)
         invalidate_inode(f, inos[i]);
@@ -139,13 +138,12 @@ void frontend_on_pending(struct frontend *f, uint64_t slot, uint64_t author,
     if (touched->claimed && is_own) {
         kcache_on_claim(f->caches.names, touched->claimed);
     } else if (touched->claimed) {
-        uint64_t *inos;
         size_t count;
-        int rc = kcache_recall_claimed(f->caches.names, slot, touched->claimed, clock_now_ns(),
-                                       &inos, &count);
+        uint64_t *inos =
+            kcache_recall_claimed(f->caches.names, slot, touched->claimed, clock_now_ns(), &count);
         if (count > 0)
             await_workers(f);
-        invalidate_and_free(f, rc, inos, count);
+        invalidate_and_free(f, inos, count);
     }
 }
 
@@ -166,11 +164,10 @@ void frontend_cache_on_unawaited(struct frontend *f, const struct request *reque
 
 void frontend_recall(struct frontend *f)
 {
-    uint64_t *inos;
     size_t count;
-    int rc = kcache_recall_all(f->caches.names, &inos, &count);
+    uint64_t *inos = kcache_recall_all(f->caches.names, &count);
     await_workers(f);
-    invalidate_and_free(f, rc, inos, count);
+    invalidate_and_free(f, inos, count);
 }
 
 void frontend_on_ending(struct frontend *f)

@@ -13,9 +13,9 @@
 #include <sys/stat.h>
 #include <sys/uio.h>
 
+#include "base/disk.h"
 #include "base/log.h"
 #include "base/privileges.h"
-#include "fs/fuse/frontend_init.h"
 #include "fs/fuse/system/fusermount.h"
 
 #define READAHEAD_KIB 4096
@@ -96,23 +96,12 @@ int device_minor(const char *mountpoint, uint32_t *minor)
     return rc;
 }
 
-static int write_file(const char *path, const char *text)
-{
-    int fd = open(path, O_WRONLY | O_CLOEXEC);
-    if (fd < 0)
-        return -errno;
-    ssize_t size = write(fd, text, strlen(text));
-    int error = size < 0 ? -errno : 0;
-    close(fd);
-    return error;
-}
-
 void device_raise_readahead(uint32_t minor)
 {
     char path[64], text[16];
     snprintf(path, sizeof(path), "/sys/class/bdi/0:%u/read_ahead_kb", minor);
     snprintf(text, sizeof(text), "%d", READAHEAD_KIB);
-    int rc = write_file(path, text);
+    int rc = disk_overwrite(path, text, strlen(text));
     if (rc < 0)
         log_event(LOG_INFO, "event=readahead_unchanged error=%d", rc);
 }
@@ -121,7 +110,7 @@ void device_abort(uint32_t minor)
 {
     char path[64];
     snprintf(path, sizeof(path), "/sys/fs/fuse/connections/%u/abort", minor);
-    int rc = write_file(path, "1");
+    int rc = disk_overwrite(path, "1", 1);
     if (rc < 0 && rc != -ENOENT) /* ENOENT: it is gone, or fusectl is not mounted */
         log_event(LOG_INFO, "event=abort_failed error=%d", rc);
 }

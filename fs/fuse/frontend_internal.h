@@ -8,6 +8,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
+#include "fs/fuse/cache/lookups.h"
 #include "fs/fuse/cache/pages.h"
 #include "fs/fuse/cache/renamed_dirs.h"
 #include "fs/fuse/frontend.h"
@@ -19,7 +20,6 @@
 #include "fs/fuse/look.h"
 #include "fs/fuse/system/scoped_lock.h"
 #include "fs/fuse/frontend_init.h"
-#include "fs/fuse/cache/kernel_inodes.h"
 
 #define OPEN_TO_EXECUTE 040 /* FMODE_EXEC, in the flags of an OPEN for execve() */
 
@@ -72,7 +72,7 @@ struct caches {
     struct page_table *pages;
     struct dropper dropper;
     struct lookups *lookups;
-    struct renamed_dirs *renamed_dirs;
+    struct renamed_dirs renamed_dirs;
     _Atomic bool may_grant;    /* it is known which inodes the kernel holds */
     _Atomic uint32_t installs; /* how often a snapshot replaced the store */
     uint64_t last_tick_ns;     /* loop thread */

@@ -185,7 +185,7 @@ static void serve_with_slots(const struct read_op *op)
     c->u.read.has_slots = true;
     c->request.complete = read_synced;
     if (call_wait(c))
-        backend_of(op)->sync(c->frontend->config.backend.context, &c->request);
+        c->frontend->config.backend.sync(c->frontend->config.backend.context, &c->request);
 }
 
 static void reply_attributes(const struct read_op *op, const struct found *found)

@@ -77,19 +77,18 @@ void kcache_on_claim(struct kcache *c, uint64_t dir);
 
 /* ---- listings.c ---- */
 
-/* Whether an open may keep the cached pages or listing of @ino, last changed in @slot. */
-bool kcache_keeps_pages(struct kcache *c, uint64_t ino, uint64_t slot);
+enum kcache_listing { LISTING_UNCACHED, LISTING_RENEWED, LISTING_KEPT };
+/* How the kernel may cache @dir, last changed in @slot. It validates a cached listing with a
+ * GETATTR under the directory's lock, which would delay unblocking, so a changing directory is
+ * uncached. */
+enum kcache_listing kcache_on_opendir(struct kcache *c, uint64_t dir, uint64_t slot,
+                                      uint64_t now_ns);
 /* An open has dropped the pages older than @slot. 0 means that the kernel will cache none. */
 void kcache_on_pages_dropped(struct kcache *c, uint64_t ino, uint64_t slot);
-/* Whether OPENDIR may set FOPEN_CACHE_DIR. The kernel validates a cached listing with a GETATTR
- * under the directory's lock, which would delay unblocking, so a changing directory may not. */
-bool kcache_may_cache_listing(struct kcache *c, uint64_t dir, uint64_t now_ns);
 /* Whether another host's next change will block @dir because of its cached listing. */
 bool kcache_tracks_listing(struct kcache *c, uint64_t dir);
 /* A READDIRPLUS reply has granted the first entries of @dir. */
 void kcache_on_listed(struct kcache *c, uint64_t dir, uint64_t now_ns);
-/* Whether those grants will last long enough for a program to stat each entry. */
-bool kcache_was_listed(struct kcache *c, uint64_t dir, uint64_t now_ns);
 
 /* ---- recall.c ---- */
 
@@ -119,15 +118,15 @@ bool kcache_recall_owner(struct kcache *c, const struct touched *touched, uint64
  * its two dentries, so the directory is blocked until both are invalidated. */
 void kcache_recall_alias(struct kcache *c, uint64_t slot, const struct touched_name *name,
                          uint64_t now_ns);
-/* Recall all attributes. The caller frees *@inos. Returns 0 or -ENOMEM. */
-int kcache_recall_all(struct kcache *c, uint64_t **inos, size_t *count);
+/* Recall all attributes. The caller frees the list of inodes. NULL: no memory. */
+uint64_t *kcache_recall_all(struct kcache *c, size_t *count);
 
 /* ---- revalidate.c ---- */
 
 /* Another host claims @dir, and will change it without announcing each change. Recall the
- * attributes of all its entries. The caller frees *@inos. Returns 0 or -ENOMEM. */
-int kcache_recall_claimed(struct kcache *c, uint64_t slot, uint64_t dir, uint64_t now_ns,
-                          uint64_t **inos, size_t *count);
+ * attributes of all its entries. The caller frees the list of inodes. NULL: no memory. */
+uint64_t *kcache_recall_claimed(struct kcache *c, uint64_t slot, uint64_t dir, uint64_t now_ns,
+                                size_t *count);
 
 /* The dentries that the kernel has cached since before another host's claim. */
 struct kcache_revalidation {

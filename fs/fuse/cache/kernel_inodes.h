@@ -3,7 +3,6 @@
 #ifndef FS_KERNEL_INODES_H
 #define FS_KERNEL_INODES_H
 
-#include "fs/fuse/cache/lookups.h"
 #include "fs/fuse/cache/notify.h"
 #include "fs/fuse/tables/inode_refs.h"
 

@@ -1,11 +1,17 @@
-/* fs/fuse/cache/listings.c: tracks the age of the directory listings and pages in the kernel. */
+/* fs/fuse/cache/listings.c: tracks the age of the directory listings in the kernel. */
 #include "fs/fuse/cache/kcache_internal.h"
 
-bool kcache_keeps_pages(struct kcache *c, uint64_t ino, uint64_t slot)
+/* The grants of a kept listing must last long enough for a program to stat each entry. */
+enum kcache_listing kcache_on_opendir(struct kcache *c, uint64_t dir, uint64_t slot,
+                                      uint64_t now_ns)
 {
     LOCK_UNTIL_RETURN(c);
-    const struct cached_inode *inode = kcache_find_inode(c, ino);
-    return inode && inode->pages_slot == slot;
+    if (is_busy(c, dir, now_ns) || is_changing(c, dir, now_ns))
+        return LISTING_UNCACHED;
+    const struct cached_inode *inode = kcache_find_inode(c, dir);
+    bool keeps = inode && inode->pages_slot == slot &&
+                 is_within(inode->listed_ns, KCACHE_TIMEOUT_NS / 2, now_ns);
+    return keeps ? LISTING_KEPT : LISTING_RENEWED;
 }
 
 void kcache_on_pages_dropped(struct kcache *c, uint64_t ino, uint64_t slot)
@@ -14,12 +20,6 @@ void kcache_on_pages_dropped(struct kcache *c, uint64_t ino, uint64_t slot)
     struct cached_inode *inode = kcache_find_inode(c, ino);
     if (inode)
         inode->pages_slot = slot;
-}
-
-bool kcache_may_cache_listing(struct kcache *c, uint64_t dir, uint64_t now_ns)
-{
-    LOCK_UNTIL_RETURN(c);
-    return !is_busy(c, dir, now_ns) && !is_changing(c, dir, now_ns);
 }
 
 bool kcache_tracks_listing(struct kcache *c, uint64_t dir)
@@ -35,13 +35,6 @@ void kcache_on_listed(struct kcache *c, uint64_t dir, uint64_t now_ns)
     struct cached_inode *inode = kcache_find_inode(c, dir);
     if (inode)
         inode->listed_ns = now_ns;
-}
-
-bool kcache_was_listed(struct kcache *c, uint64_t dir, uint64_t now_ns)
-{
-    LOCK_UNTIL_RETURN(c);
-    const struct cached_inode *inode = kcache_find_inode(c, dir);
-    return inode && is_within(inode->listed_ns, KCACHE_TIMEOUT_NS / 2, now_ns);
 }
 
 bool listings_recall(struct kcache *c, uint64_t dir)

@@ -14,6 +14,8 @@ struct place {
     _Atomic bool has_offer;
     pid_t offered_to;
     struct lookup_offer offer;
+    pid_t reader;
+    uint64_t key, slot; /* of its last read of a name, whether it was found or not */
 };
 
 struct lookups {
@@ -35,7 +37,7 @@ struct lookups *lookups_new(void)
 
 void lookups_free(struct lookups *l)
 {
-    for (size_t i = 0; i < PLACES; i++)
+    for (size_t i = 0; l && i < PLACES; i++)
         pthread_mutex_destroy(&l->places[i].lock);
     free(l);
 }
@@ -83,4 +85,20 @@ bool lookups_get_offer(struct lookups *l, pid_t thread, struct lookup_offer *off
     LOCK_UNTIL_RETURN(p);
     *offer = p->offer;
     return p->has_offer && p->offered_to == thread;
+}
+
+void lookups_put_slot(struct lookups *l, pid_t thread, uint64_t key, uint64_t slot)
+{
+    struct place *p = place_of(l, thread);
+    LOCK_UNTIL_RETURN(p);
+    p->reader = thread;
+    p->key = key;
+    p->slot = slot;
+}
+
+uint64_t lookups_get_slot(struct lookups *l, pid_t thread, uint64_t key)
+{
+    struct place *p = place_of(l, thread);
+    LOCK_UNTIL_RETURN(p);
+    return thread != 0 && p->reader == thread && p->key == key ? p->slot : 0;
 }

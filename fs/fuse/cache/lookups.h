@@ -46,4 +46,9 @@ void lookups_put_offer(struct lookups *l, pid_t thread, const struct lookup_offe
 /* Returns false, without locking, if there is no offer. */
 bool lookups_get_offer(struct lookups *l, pid_t thread, struct lookup_offer *offer);
 
+/* A lookup by @thread has read the name @key (renamed_dirs_key()) as of @slot. */
+void lookups_put_slot(struct lookups *l, pid_t thread, uint64_t key, uint64_t slot);
+/* Returns that slot, or 0 if it is unknown, as it always is for thread 0. */
+uint64_t lookups_get_slot(struct lookups *l, pid_t thread, uint64_t key);
+
 #endif

@@ -5,7 +5,6 @@
 
 #include <errno.h>
 #include <sched.h>
-#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -39,8 +38,7 @@ struct notify {
     pthread_cond_t arrived;
     struct notice *queue; /* uthash keeps the order of arrival */
     size_t entry_count;
-    uint64_t added;
-    _Atomic uint64_t under_way; /* in the queue, and the one being sent */
+    _Atomic uint64_t added, sent;
     bool is_woken;              /* for tell_next() */
     bool stop;
     bool is_held, is_sending;
@@ -70,7 +68,6 @@ int notify_entry(struct notify *n, uint64_t parent, const char *name, size_t nam
         return -ENOMEM;
     }
     n->added++;
-    atomic_fetch_add(&n->under_way, 1);
     n->entry_count += name_size > 0;
     pthread_cond_signal(&n->arrived);
     return 0;
@@ -97,19 +94,18 @@ uint64_t notify_count(struct notify *n)
 
 uint64_t notify_position(struct notify *n)
 {
-    LOCK_UNTIL_RETURN(n);
     return n->added;
 }
 
 bool notify_has_sent(struct notify *n, uint64_t position)
 {
-    LOCK_UNTIL_RETURN(n);
-    return n->added - atomic_load(&n->under_way) >= position;
+    return n->sent >= position;
 }
 
 bool notify_is_busy(const struct notify *n)
 {
-    return atomic_load(&n->under_way) > 0;
+    uint64_t sent = n->sent; /* first, so that it is never the larger one */
+    return n->added > sent;
 }
 
 bool notify_hold(struct notify *n, bool on)
@@ -189,7 +185,7 @@ void notify_run(struct notify *n, struct fuse_session *session, bool (*tell_next
             struct notice *notice = take_first(n);
             pthread_mutex_unlock(&n->lock);
             send_notice(session, notice);
-            atomic_fetch_sub(&n->under_way, 1);
+            n->sent++;
             free(notice);
             pthread_mutex_lock(&n->lock);
         } else {

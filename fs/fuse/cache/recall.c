@@ -2,7 +2,6 @@
  * attributes to invalidate, and blocks the directories of the affected dentries. */
 #include "fs/fuse/cache/kcache_internal.h"
 
-#include <errno.h>
 #include <stdlib.h>
 
 /* Returns true if the kernel must be notified. A needless notification is harmful, because the
@@ -208,15 +207,15 @@ void kcache_recall_alias(struct kcache *c, uint64_t slot, const struct touched_n
                       (struct block){.until_ns = d->granted_ns + DENTRY_NS, .is_alias = true});
 }
 
-int kcache_recall_all(struct kcache *c, uint64_t **inos, size_t *count)
+uint64_t *kcache_recall_all(struct kcache *c, size_t *count)
 {
     *count = 0;
-    *inos = malloc((size_t)CACHE_SETS * CACHE_WAYS * sizeof **inos);
+    uint64_t *inos = malloc((size_t)CACHE_SETS * CACHE_WAYS * sizeof *inos);
     LOCK_UNTIL_RETURN(c);
-    for (size_t i = 0; *inos && i < (size_t)CACHE_SETS * CACHE_WAYS; i++) {
+    for (size_t i = 0; inos && i < (size_t)CACHE_SETS * CACHE_WAYS; i++) {
         struct cached_inode *inode = &c->inodes[i / CACHE_WAYS][i % CACHE_WAYS];
         if (withdraw(inode, false))
-            (*inos)[(*count)++] = inode->ino;
+            inos[(*count)++] = inode->ino;
     }
-    return *inos ? 0 : -ENOMEM;
+    return inos;
 }

@@ -13,22 +13,30 @@
 #ifndef FS_RENAMED_DIRS_H
 #define FS_RENAMED_DIRS_H
 
-#include <sys/types.h>
+#include <pthread.h>
 
 #include "fs/fuse/cache/kernel_inodes.h"
 
-struct renamed_dirs;
+/* The list fills only while the notifications are stuck behind a system call. The renames that
+ * raced with that call are the first ones, so later ones are dropped. */
+enum { RENAMES_MAX = 1024 };
 
-struct renamed_dirs *renamed_dirs_new(struct kernel_inodes *k); /* NULL: no memory */
-void renamed_dirs_free(struct renamed_dirs *r);
+struct renamed_dirs {
+    struct kernel_inodes *kernel;
+    pthread_mutex_t lock;
+    size_t count;
+    struct rename {
+        uint64_t ino, key, slot;
+        uint64_t position;  /* of its notification */
+    } renames[RENAMES_MAX]; /* oldest first */
+};
 
 /* Identifies a name in the directory @parent. */
 uint64_t renamed_dirs_key(uint64_t parent, const char *name, size_t size);
 /* The FS_ENTRY_GONE @change has renamed a directory. Call after kernel_remove_name(). */
 void renamed_dirs_add(struct renamed_dirs *r, const struct fs_change *change);
-/* A lookup by @thread has read the name @key as of @slot. */
-void renamed_dirs_on_lookup(struct renamed_dirs *r, pid_t thread, uint64_t key, uint64_t slot);
-/* @thread has removed or replaced the name @key. Call before the reply is sent. */
-void renamed_dirs_on_removal(struct renamed_dirs *r, pid_t thread, uint64_t key);
+/* A thread has removed or replaced the name @key, which it had looked up as of @lookup_slot (0 if
+ * unknown). Call before the reply is sent. */
+void renamed_dirs_on_removal(struct renamed_dirs *r, uint64_t key, uint64_t lookup_slot);
 
 #endif

@@ -5,7 +5,6 @@
  * has ended, the dentries that are still cached are compared with the store. */
 #include "fs/fuse/cache/kcache_internal.h"
 
-#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -19,28 +18,28 @@ static size_t count_records(struct kcache *c, uint64_t dir)
     return count;
 }
 
-int kcache_recall_claimed(struct kcache *c, uint64_t slot, uint64_t dir, uint64_t now_ns,
-                          uint64_t **inos, size_t *count)
+uint64_t *kcache_recall_claimed(struct kcache *c, uint64_t slot, uint64_t dir, uint64_t now_ns,
+                                size_t *count)
 {
     LOCK_UNTIL_RETURN(c);
     struct block b = {.kind = BLOCK_CLAIM, .dir = dir, .slot = slot};
-    *inos = malloc((count_records(c, dir) + 1) * sizeof **inos);
+    uint64_t *inos = malloc((count_records(c, dir) + 1) * sizeof *inos);
     *count = 0;
-    for (struct dentry *d = NULL; *inos && (d = dentries_next_in(&c->dentries, dir, d));) {
+    for (struct dentry *d = NULL; inos && (d = dentries_next_in(&c->dentries, dir, d));) {
         struct kcache_recall recall = {0};
         recall_unlinked(c, d->ino, &recall);
         if (recall.count > 0)
-            (*inos)[(*count)++] = d->ino;
+            inos[(*count)++] = d->ino;
         if (is_cached(d, now_ns))
             extend(&b.until_ns, d->granted_ns + DENTRY_NS);
     }
     b.is_listed = listings_recall(c, dir);
-    if (b.is_listed || !*inos)
+    if (b.is_listed || !inos)
         extend(&b.until_ns, now_ns + DENTRY_NS);
     extend(&activity_of(c, dir)->busy_until_ns, now_ns + BUSY_NS);
     if (b.until_ns > 0)
         gate_add(c, b, NULL, now_ns);
-    return *inos ? 0 : -ENOMEM;
+    return inos;
 }
 
 bool kcache_begin_revalidation(struct kcache *c, uint64_t dir, uint64_t slot, uint64_t now_ns,

@@ -182,7 +182,9 @@ static void answer_done(struct call *c, const struct fs_outcome *outcome)
 {
     (void)outcome;
     if (c->u.change.removed)
-        renamed_dirs_on_removal(c->frontend->caches.renamed_dirs, c->caller, c->u.change.removed);
+        renamed_dirs_on_removal(
+            &c->frontend->caches.renamed_dirs, c->u.change.removed,
+            lookups_get_slot(c->frontend->caches.lookups, c->caller, c->u.change.removed));
     fuse_reply_err(c->fuse, 0);
 }
 

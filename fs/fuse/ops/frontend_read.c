@@ -28,9 +28,8 @@ static void offer(struct found *found, struct lifetime life)
 static void look_up(const struct read_op *op, struct store_reader *reader, struct found *found)
 {
     const struct frontend *f = fuse_req_userdata(op->fuse);
-    renamed_dirs_on_lookup(f->caches.renamed_dirs, fuse_req_ctx(op->fuse)->pid,
-                           renamed_dirs_key(op->ino, op->name, op->name_size),
-                           store_read_slot(reader));
+    lookups_put_slot(f->caches.lookups, fuse_req_ctx(op->fuse)->pid,
+                     renamed_dirs_key(op->ino, op->name, op->name_size), store_read_slot(reader));
     found->error = store_lookup(reader, op->ino, op->name, op->name_size, &found->u.attr);
     if (found->error == 0 && found->u.attr.nlink == 0) /* a file handle of a deleted file */
         found->error = -ESTALE;
@@ -111,12 +110,12 @@ static void reply_opened_dir(const struct read_op *op, const struct found *found
     struct frontend *f = fuse_req_userdata(op->fuse);
     const struct fs_attr *attr = &found->u.attr;
     struct fuse_file_info dir = {.fh = next_handle(f, op->open_flags)};
-    uint64_t now_ns = clock_now_ns();
     bool is_current = found->lend_ns > 0;
-    dir.cache_readdir = is_current && kcache_may_cache_listing(f->caches.names, attr->ino, now_ns);
-    dir.keep_cache = dir.cache_readdir &&
-                     kcache_keeps_pages(f->caches.names, attr->ino, attr->slot) &&
-                     kcache_was_listed(f->caches.names, attr->ino, now_ns);
+    enum kcache_listing listing =
+        is_current ? kcache_on_opendir(f->caches.names, attr->ino, attr->slot, clock_now_ns())
+                   : LISTING_UNCACHED;
+    dir.cache_readdir = listing != LISTING_UNCACHED;
+    dir.keep_cache = listing == LISTING_KEPT;
     if (fuse_reply_open(op->fuse, &dir) == 0 && is_current && !dir.keep_cache)
         kcache_on_pages_dropped(f->caches.names, op->ino, dir.cache_readdir ? attr->slot : 0);
 }

@@ -48,9 +48,7 @@ static void frontend_free(struct frontend *f)
     queue_deinit(&f->caches.dropper.resumes);
     if (f->session)
         fuse_session_destroy(f->session);
-    if (f->caches.lookups)
-        lookups_free(f->caches.lookups);
-    renamed_dirs_free(f->caches.renamed_dirs);
+    lookups_free(f->caches.lookups);
     kcache_free(f->caches.names);
     pages_free(f->caches.pages);
     free(f->uring_guard);
@@ -252,7 +250,8 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
 
     f->inodes.notify = notify_new();
     f->caches.lookups = lookups_new();
-    f->caches.renamed_dirs = renamed_dirs_new(&f->inodes);
+    f->caches.renamed_dirs =
+        (struct renamed_dirs){.kernel = &f->inodes, .lock = PTHREAD_MUTEX_INITIALIZER};
     f->caches.names = kcache_new();
     f->caches.pages = pages_new(config->resumes);
     f->uring_guard = uring_guard_new();
@@ -262,7 +261,7 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
 
     bool has_all = f->config.mountpoint && f->caches.lookups && f->caches.names &&
                    f->caches.pages && f->uring_guard && f->locked && f->inodes.notify &&
-                   f->core_dumps && f->caches.renamed_dirs;
+                   f->core_dumps;
     int rc = has_all ? 0 : -ENOMEM;
     if (rc == 0 && config->resumes)
         f->device_minor = config->kept->device_minor;
@@ -415,7 +414,7 @@ void frontend_on_change(struct frontend *f, const struct fs_change *change)
             return;
         kernel_remove_name(&f->inodes, change);
         if (change->is_renamed_dir)
-            renamed_dirs_add(f->caches.renamed_dirs, change);
+            renamed_dirs_add(&f->caches.renamed_dirs, change);
         return;
     case FS_RIGHTS_SET:
         if (is_foreign)

@@ -366,24 +366,24 @@ Test(kcache, a_local_claim_resumes_grants)
 
 Test(kcache, a_changing_directory_caches_no_listing)
 {
-    cr_expect(kcache_may_cache_listing(cache, DIR, now_ns));
+    cr_expect_eq(kcache_on_opendir(cache, DIR, 1, now_ns), LISTING_RENEWED);
     for (int is_write_behind = 0; is_write_behind < 2; is_write_behind++) {
         if (is_write_behind)
             remove_write_behind(THREAD, "a");
         else
             remove_name(2, false, DIR, "a");
         pass(999);
-        cr_expect_not(kcache_may_cache_listing(cache, DIR, now_ns));
+        cr_expect_eq(kcache_on_opendir(cache, DIR, 1, now_ns), LISTING_UNCACHED);
         pass(1);
-        cr_expect(kcache_may_cache_listing(cache, DIR, now_ns));
+        cr_expect_eq(kcache_on_opendir(cache, DIR, 1, now_ns), LISTING_RENEWED);
     }
 }
 
 static size_t claim(uint64_t slot, uint64_t dir)
 {
-    uint64_t *inos;
     size_t count;
-    cr_assert_eq(kcache_recall_claimed(cache, slot, dir, now_ns, &inos, &count), 0);
+    uint64_t *inos = kcache_recall_claimed(cache, slot, dir, now_ns, &count);
+    cr_assert(inos);
     free(inos);
     return count;
 }
@@ -457,10 +457,12 @@ Test(kcache, all_attributes_can_be_recalled)
         cr_expect(grant_name(DIR, name, 1000 + i));
         cr_expect(reply(1000 + i, 1, THREAD, true));
     }
-    cr_assert_eq(kcache_recall_all(cache, &inos, &count), 0);
+    inos = kcache_recall_all(cache, &count);
+    cr_assert(inos);
     cr_expect_eq(count, 1000);
     free(inos);
-    cr_assert_eq(kcache_recall_all(cache, &inos, &count), 0);
+    inos = kcache_recall_all(cache, &count);
+    cr_assert(inos);
     cr_expect_eq(count, 0);
     free(inos);
 }
