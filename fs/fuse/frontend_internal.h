@@ -18,6 +18,7 @@
 #include "fs/fuse/tables/locked.h"
 #include "fs/fuse/tables/replay_state.h"
 #include "fs/fuse/look.h"
+#include "fs/fuse/system/io_uring.h"
 #include "fs/fuse/system/scoped_lock.h"
 #include "fs/fuse/frontend_init.h"
 
@@ -146,7 +147,7 @@ struct frontend {
     struct closes closes;
     struct replay_state replay;
     struct core_dumps *core_dumps;
-    struct uring_guard *uring_guard;
+    struct uring_guard uring_guard;
     uint32_t worker_count;
     struct worker workers[];
 };

@@ -8,7 +8,6 @@
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/limits.h"
-#include "fs/fuse/system/io_uring.h"
 
 /* The size that stdio and others take for their buffers: large, for fewer requests, but below
  * malloc's threshold for mapping. */
@@ -160,7 +159,7 @@ uint64_t next_handle(const struct frontend *f, int flags)
     return handle_is_synced(first) == ((flags & O_DSYNC) != 0) ? first : first + 1;
 }
 
-static bool is_direct(const struct frontend *f, pid_t thread, int flags)
+static bool is_direct(struct frontend *f, pid_t thread, int flags)
 {
     int mode = flags & O_ACCMODE;
     if (f->config.is_direct && f->kernel.maps_direct)
@@ -169,12 +168,12 @@ static bool is_direct(const struct frontend *f, pid_t thread, int flags)
         return true;
     if (mode == O_RDONLY || (mode == O_RDWR && !f->kernel.maps_direct))
         return false;
-    return !f->kernel.guards_uring || !uring_is_used_by(f->uring_guard, thread, clock_now_ns());
+    return !f->kernel.guards_uring || !uring_is_used_by(&f->uring_guard, thread, clock_now_ns());
 }
 
 struct fuse_file_info open_file(fuse_req_t fuse, const struct fs_attr *attr, int flags)
 {
-    const struct frontend *f = fuse_req_userdata(fuse);
+    struct frontend *f = fuse_req_userdata(fuse);
     struct fuse_file_info file = {.fh = next_handle(f, flags)};
     file.direct_io = is_direct(f, fuse_req_ctx(fuse)->pid, flags);
     file.keep_cache = pages_on_open(f->caches.pages, attr, flags, !file.direct_io);
@@ -184,11 +183,11 @@ struct fuse_file_info open_file(fuse_req_t fuse, const struct fs_attr *attr, int
 bool reply_if_stuck(fuse_req_t fuse, uint64_t ino, const struct fuse_file_info *file, off_t offset,
                     size_t size)
 {
-    const struct frontend *f = fuse_req_userdata(fuse);
+    struct frontend *f = fuse_req_userdata(fuse);
     struct direct_io io = {file->fh, ino, (uint64_t)offset, size, fuse_req_ctx(fuse)->pid,
                            file->flags};
     enum uring_verdict verdict =
-        f->kernel.guards_uring ? uring_check(f->uring_guard, &io) : URING_PROCEED;
+        f->kernel.guards_uring ? uring_check(&f->uring_guard, &io) : URING_PROCEED;
     if (verdict == URING_AT_END)
         fuse_reply_buf(fuse, NULL, 0);
     else if (verdict == URING_STUCK)

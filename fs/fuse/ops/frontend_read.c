@@ -10,7 +10,6 @@
 #include "fs/fuse/tables/inode_reports.h"
 #include "fs/fuse/frontend_cache.h"
 #include "fs/fuse/frontend_reply.h"
-#include "fs/fuse/system/io_uring.h"
 #include "fs/fuse/ops/rights.h"
 #include "fs/store/space.h"
 
@@ -179,7 +178,7 @@ static void reply_data(const struct read_op *op, const struct found *found)
     const struct iovec *pieces = found->u.data.pieces;
     uint64_t end = op->offset + op->size, size = found->u.data.attr.size;
     if (f->kernel.guards_uring && op->handle && size > op->offset && size < end)
-        uring_on_short_read(f->uring_guard, op->handle, end - size);
+        uring_on_short_read(&f->uring_guard, op->handle, end - size);
     if (found->u.data.count == 0)
         fuse_reply_buf(op->fuse, NULL, 0);
     else if (found->u.data.count == 1)

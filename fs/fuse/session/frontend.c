@@ -26,7 +26,6 @@
 #include "fs/fuse/frontend_pseudo.h"
 #include "fs/fuse/session/takeover_resume.h"
 #include "fs/fuse/session/dispatch.h"
-#include "fs/fuse/system/io_uring.h"
 
 /* Requests the kernel may have out without a caller waiting for each. */
 #define BACKGROUND_MAX 256
@@ -51,7 +50,6 @@ static void frontend_free(struct frontend *f)
     lookups_free(f->caches.lookups);
     kcache_free(f->caches.names);
     pages_free(f->caches.pages);
-    free(f->uring_guard);
     closes_deinit(&f->closes);
     core_dumps_free(f->core_dumps);
     if (!f->inodes.session) /* otherwise the session has closed it */
@@ -254,14 +252,12 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
         (struct renamed_dirs){.kernel = &f->inodes, .lock = PTHREAD_MUTEX_INITIALIZER};
     f->caches.names = kcache_new();
     f->caches.pages = pages_new(config->resumes);
-    f->uring_guard = uring_guard_new();
     f->inodes.has_twins = config->resumes;
     f->caches.may_grant = !config->resumes;
     f->core_dumps = core_dumps_new(config->kept, config->resumes);
 
     bool has_all = f->config.mountpoint && f->caches.lookups && f->caches.names &&
-                   f->caches.pages && f->uring_guard && f->locked && f->inodes.notify &&
-                   f->core_dumps;
+                   f->caches.pages && f->locked && f->inodes.notify && f->core_dumps;
     int rc = has_all ? 0 : -ENOMEM;
     if (rc == 0 && config->resumes)
         f->device_minor = config->kept->device_minor;

@@ -2,28 +2,13 @@
 
 #include <fcntl.h>
 #include <stdatomic.h>
-#include <stdlib.h>
 
 #include "base/limits.h"
 #include "fs/fuse/system/caller.h"
 
-enum { HANDLES = 8191, THREADS = 251 }; /* primes: handles are mostly even */
-
-struct uring_guard {
-    struct last_io {
-        _Atomic uint64_t handle, offset, missing;
-    } last[HANDLES];
-    _Atomic uint64_t threads[THREADS]; /* second << 33 | thread << 1 | has an instance */
-};
-
-struct uring_guard *uring_guard_new(void)
-{
-    return calloc(1, sizeof(struct uring_guard));
-}
-
 bool uring_is_used_by(struct uring_guard *g, pid_t thread, uint64_t now_ns)
 {
-    _Atomic uint64_t *entry = &g->threads[(uint32_t)thread % THREADS];
+    _Atomic uint64_t *entry = &g->threads[(uint32_t)thread % URING_THREADS];
     uint64_t key = now_ns / NS_PER_S << 33 | (uint64_t)(uint32_t)thread << 1;
     uint64_t known = atomic_load(entry);
     if ((known & ~UINT64_C(1)) != key) {
@@ -35,7 +20,7 @@ bool uring_is_used_by(struct uring_guard *g, pid_t thread, uint64_t now_ns)
 
 enum uring_verdict uring_check(struct uring_guard *g, const struct direct_io *io)
 {
-    struct last_io *last = &g->last[io->handle % HANDLES];
+    struct uring_last_io *last = &g->last[io->handle % URING_HANDLES];
     bool is_same_handle = atomic_exchange(&last->handle, io->handle) == io->handle;
     bool is_same_offset = atomic_exchange(&last->offset, io->offset) == io->offset;
     uint64_t missing = atomic_exchange(&last->missing, 0);
@@ -52,7 +37,7 @@ enum uring_verdict uring_check(struct uring_guard *g, const struct direct_io *io
 
 void uring_on_short_read(struct uring_guard *g, uint64_t handle, uint64_t missing)
 {
-    struct last_io *last = &g->last[handle % HANDLES];
+    struct uring_last_io *last = &g->last[handle % URING_HANDLES];
     if (atomic_load(&last->handle) == handle)
         atomic_store(&last->missing, missing);
 }

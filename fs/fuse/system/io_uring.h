@@ -14,9 +14,15 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-struct uring_guard;
+enum { URING_HANDLES = 8191, URING_THREADS = 251 }; /* primes: handles are mostly even */
 
-struct uring_guard *uring_guard_new(void); /* NULL: no memory; release it with free() */
+/* All zeros is the initial state. */
+struct uring_guard {
+    struct uring_last_io {
+        _Atomic uint64_t handle, offset, missing;
+    } last[URING_HANDLES];
+    _Atomic uint64_t threads[URING_THREADS]; /* second << 33 | thread << 1 | has an instance */
+};
 
 /* The process of @thread had an io_uring instance within the last second. */
 bool uring_is_used_by(struct uring_guard *g, pid_t thread, uint64_t now_ns);
