@@ -90,6 +90,7 @@ def diff_and_snapshot_backups_work_on_a_full_cluster(c):
     shell(c.mnt(1), "touch f1")
     snapshot(c, 1, "create", "before")
     failures = []
+    os.mkdir(c.mnt(1, "medium")) # the large files may leave no room for it
     for name, size in ("large", MIB), ("medium", 16 * KIB):
         write_until_full(c.mnt(1, name), [size], failures)
     check(not failures, str(failures))

@@ -64,6 +64,7 @@ def files_and_snapshots_can_be_deleted_on_a_full_cluster(c):
     write(c.mnt(1, "unchanged"), MIB)
     snapshot(c, 1, "create", "before")
     failures = []
+    os.mkdir(c.mnt(1, "medium")) # the large files may leave no room for it
     for name, size in ("large", MIB), ("medium", 16 * KIB):
         write_until_full(c.mnt(1, name), [size], failures)
     check(not failures, str(failures))

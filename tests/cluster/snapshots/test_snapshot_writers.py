@@ -1,7 +1,7 @@
 """Snapshots and backups contain every returned change, and leave write-behind in effect."""
-import os, signal, threading
+import os, signal, subprocess, threading
 
-from harness import PAXFS, check, run, test, wait_until
+from harness import PAXFS, check, run, test, wait_end, wait_until
 from snapshots import snapshot
 from test_backup import backup
 from test_draining import others, start_in_order
@@ -99,21 +99,37 @@ def frequent_snapshots_contain_every_returned_write_and_leave_write_behind_on(c)
     check_copies_under_load(c, make_snapshot)
 
 
+def mkdir_on_stalled_disks(c, k, leader):
+    """Returns True, with both disks stalled, if node @k has created d/returned with write-behind. That is
+    impossible during an election, which needs the disks; then nothing is changed."""
+    path = os.path.join(c.claim(k, "d"), "returned")
+    run("sync", os.path.dirname(path))
+    c.stall_disk(k)
+    c.stall_disk(leader)
+    mkdir = subprocess.Popen(["mkdir", path])
+    try:
+        check(mkdir.wait(5) == 0, "mkdir has failed")
+        return True
+    except subprocess.TimeoutExpired:
+        c.release_disk(k)
+        c.release_disk(leader)
+        wait_end(mkdir, 20)
+        os.rmdir(path)
+        return False
+
+
 @test(up=False)
 def a_snapshot_does_not_overtake_changes_that_a_crashed_majority_forgot(c):
     """A follower and the leader accept changes in memory only, and crash while the third voter is down.
     The snapshot is requested before the follower can send them again. It must have them, or they must be
     reported as lost; it must not silently lack changes that appear later."""
     c.allow_disk_stalls().up()
-    k, leader = c.follower(), c.leader()
-    third = next(n for n in others(c, k) if n != leader)
+    leader = c.leader()
+    k, third = others(c, leader)
     c.kill(third)
-    path, daemon = c.claim(k, "d"), c.pid(k)
-    run("sync", path)
+    daemon = c.pid(k)
+    wait_until(lambda: mkdir_on_stalled_disks(c, k, leader), 20, "a change returns before it is synced")
     with holder_stopped(c, k):
-        c.stall_disk(k)
-        c.stall_disk(leader)
-        os.mkdir(os.path.join(path, "returned"))
         os.kill(daemon, signal.SIGKILL)
         c.kill(leader)
         c.release_disk(k)
