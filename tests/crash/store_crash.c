@@ -16,6 +16,7 @@
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/disk.h"
+#include "base/level.h"
 #include "fs/store/records/state.h"
 #include "tests/support/fs_history.h"
 #include "tests/support/store_copy.h"
@@ -244,7 +245,12 @@ static void run_round(uint64_t round)
     static struct fs_history h;
     struct prng prng = {seed + round * 7919};
     struct store_fixture f;
-    store_fixture_init(&f);
+    if (round % 2) { /* with bodies (fs/store/records/body.h) */
+        store_fixture_init_cluster(&f, 1);
+        store_fixture_raise(&f, LEVEL_FIFTH);
+    } else {
+        store_fixture_init(&f);
+    }
     fs_history_init(&h, prng_next(&prng));
     for (uint64_t i = prng_below(&prng, 3); i > 0; i--) { /* some life before */
         commit_batches(&f, &h, 10 + prng_below(&prng, 20));

@@ -25,15 +25,25 @@ void map_set_read_ahead(const uint8_t *map, uint64_t size, bool is_on)
         (void)madvise((void *)(uintptr_t)map, size, is_on ? MADV_NORMAL : MADV_RANDOM);
 }
 
+bool map_contains(const struct store *s, const void *address)
+{
+    return s->map && offset_of(s, address) < s->map_size;
+}
+
+uint64_t map_page_of(const struct store *s, const void *address)
+{
+    return offset_of(s, address) / s->page_size;
+}
+
 bool map_has_pages(const struct store *s, MDB_val value)
 {
-    uint64_t at = offset_of(s, value.mv_data);
-    return s->map && at < s->map_size && at % s->page_size == PAGE_HEAD_SIZE;
+    return map_contains(s, value.mv_data) &&
+           offset_of(s, value.mv_data) % s->page_size == PAGE_HEAD_SIZE;
 }
 
 static bool is_header_of(const struct store *s, const uint8_t *header, MDB_val value)
 {
-    return page_is_of_value(header, offset_of(s, value.mv_data) / s->page_size,
+    return page_is_of_value(header, map_page_of(s, value.mv_data),
                             page_count_of(value.mv_size, s->page_size));
 }
 

@@ -13,6 +13,9 @@
 /* Turns the kernel's read-ahead on or off for a whole map. @map may be NULL. */
 void map_set_read_ahead(const uint8_t *map, uint64_t size, bool is_on);
 
+bool map_contains(const struct store *s, const void *address);
+/* The number of the page at @address; meaningless if the map does not contain it. */
+uint64_t map_page_of(const struct store *s, const void *address);
 /* Returns true if @value begins on a page of its own in the map. Does not read it. */
 bool map_has_pages(const struct store *s, MDB_val value);
 /* Returns false if the header of the first page of @value is corrupt. Such a value must not be

@@ -10,7 +10,9 @@
 
 #include "base/level.h"
 #include "base/prng.h"
+#include "fs/store/lmdb/stand_in.h"
 #include "fs/store/records/local.h"
+#include "fs/store/records/map.h"
 #include "fs/store/maintenance/fsck.h"
 #include "fs/store/maintenance/repair.h"
 #include "fs/store/maintenance/scrub.h"
@@ -499,6 +501,124 @@ Test(bodies, fsck_finds_a_wrong_reference_count)
     cr_expect_eq(fsck_problems(), 1);
 }
 
+/* ---- freeing pages without reading them ---- */
+
+static void require_stand_ins(void)
+{
+    if (!stand_in_is_supported())
+        cr_skip_test("this version of LMDB reads every page that it frees");
+}
+
+static uint64_t find_page(uint64_t ino, uint64_t chunk, uint64_t piece)
+{
+    struct iovec iov;
+    int count = 1;
+    uint64_t offset = chunk * CHUNK_SIZE + piece * BODY_PIECE_SIZE;
+    cr_assert_eq(store_read_begin(f.reader), 0);
+    cr_assert_eq(store_read(f.reader, ino, offset, 1, &iov, &count, NULL), 1);
+    store_read_end(f.reader);
+    return map_page_of(f.store, iov.iov_base);
+}
+
+static void write_store(uint64_t at, const void *bytes, size_t size)
+{
+    int fd;
+    cr_assert_eq(mdb_env_get_fd(f.store->env, &fd), 0);
+    cr_assert_eq(pwrite(fd, bytes, size, (off_t)at), (ssize_t)size);
+}
+
+/* A zeroed header that is read is written again, and the checkpoint keeps its page from reuse. */
+Test(bodies, a_deletion_uses_few_page_headers)
+{
+    enum { PIECES = CHUNK_SIZE / BODY_PIECE_SIZE, PAGES = 4 * MIB / CHUNK_SIZE * PIECES };
+    static const uint8_t zeroes[PAGE_HEAD_SIZE];
+    static uint64_t pages[PAGES];
+    require_stand_ins();
+    store_fixture_raise(&f, LEVEL_FIFTH);
+    uint64_t ino = file_of(&f, "a", 4 * MIB);
+    store_fixture_checkpoint(&f);
+    for (size_t i = 0; i < PAGES; i++)
+        pages[i] = find_page(ino, i / PIECES, i % PIECES);
+    for (size_t i = 0; i < PAGES; i++)
+        write_store(pages[i] * PAGE, zeroes, sizeof zeroes);
+    delete ("/a");
+    size_t used = 0;
+    for (size_t i = 0; i < PAGES; i++)
+        used += page_number_of(f.store->map + pages[i] * PAGE) != 0;
+    cr_expect_leq(used, PAGES / 20);
+    cr_expect_eq(body_records(), 0);
+}
+
+Test(bodies, a_deletion_frees_exactly_the_pages_of_the_file)
+{
+    store_fixture_raise(&f, LEVEL_FIFTH);
+    uint64_t kept = file_of(&f, "kept", 0), gone = file_of(&f, "gone", 0);
+    for (size_t at = 0; at < MIB; at += CHUNK_SIZE) {
+        op_write(&f, kept, at, data + at, CHUNK_SIZE, 0);
+        op_write(&f, gone, 4 * at, data, (size_t)4 * CHUNK_SIZE - at / 64, 0);
+        op_write(&f, gone, 4 * at + at / 32, "scattered", sizeof "scattered", 0);
+        store_fixture_checkpoint(&f);
+    }
+    delete ("/gone");
+    cr_assert_eq(fsck_problems(), 0);
+    settle();
+    uint64_t size = store_file_size(f.store), again = file_of(&f, "again", 3 * MIB);
+    cr_expect_eq(store_file_size(f.store), size);
+    expect_data(kept, data, MIB);
+    cr_expect_eq(store_fixture_read(&f, again, got, sizeof got), 3 * MIB);
+    cr_expect_eq(fsck_problems(), 0);
+}
+
+Test(bodies, a_reader_and_the_checkpoint_keep_a_deleted_file)
+{
+    store_fixture_raise(&f, LEVEL_FIFTH);
+    uint64_t ino = file_of(&f, "a", MIB);
+    store_fixture_checkpoint(&f);
+    struct store_reader *reader;
+    cr_assert_eq(store_reader_new(f.store, &reader), 0);
+    cr_assert_eq(store_read_begin(reader), 0);
+    delete ("/a");
+    file_of(&f, "b", 2 * MIB);
+    struct iovec iov[STORE_IOV_MAX];
+    int count = STORE_IOV_MAX;
+    cr_assert_eq(store_read(reader, ino, 0, MIB, iov, &count, NULL), MIB);
+    const uint8_t *expected = data;
+    for (int i = 0; i < count; expected += iov[i++].iov_len)
+        cr_assert_eq(memcmp(iov[i].iov_base, expected, iov[i].iov_len), 0);
+    store_read_end(reader);
+    store_reader_free(reader);
+    store_fixture_reopen(&f);
+    expect_data(ino, data, MIB);
+    cr_expect_eq(fsck_problems(), 0);
+}
+
+/* Makes the leaf name itself as the page of the given piece of the first body. */
+static void misdirect_piece(uint8_t index)
+{
+    uint8_t bytes[10] = {[7] = 1, [9] = index};
+    MDB_val key = {sizeof bytes, bytes}, value;
+    MDB_cursor *cursor;
+    cr_assert_eq(store_read_begin(f.reader), 0);
+    cr_assert_eq(mdb_cursor_open(f.reader->txn, f.store->local[LOCAL_BODIES], &cursor), 0);
+    cr_assert_eq(mdb_cursor_get(cursor, &key, &value, MDB_SET_KEY), 0);
+    uint64_t leaf = map_page_of(f.store, key.mv_data);
+    write_store((uint64_t)((uint8_t *)key.mv_data - f.store->map) + key.mv_size, &leaf,
+                sizeof leaf);
+    mdb_cursor_close(cursor);
+    store_read_end(f.reader);
+}
+
+Test(bodies, a_deletion_does_not_free_a_tree_page_that_a_corrupt_leaf_names)
+{
+    store_fixture_raise(&f, LEVEL_FIFTH);
+    uint64_t ino = file_of(&f, "a", CHUNK_SIZE);
+    misdirect_piece(4);
+    op_truncate(&f, ino, 0);
+    struct store_damage damage;
+    cr_expect(store_damage(f.store, &damage));
+    cr_expect_gt(body_records(), 0);
+}
+
 /* ---- reading from the disk ---- */
 
 /* Pages that are being read do not count yet, so this waits until the number stays the same. */
@@ -571,4 +691,14 @@ Test(bodies, unlinking_a_large_file_or_reaping_a_copy_reads_no_data)
     op_unlink(&f, ROOT, "a");
     op_forget(&f, ino);
     cr_expect_leq(pages_in_memory() * PAGE, MIB);
+}
+
+Test(bodies, reaping_a_large_file_fetches_little_of_its_data)
+{
+    require_stand_ins();
+    store_fixture_raise(&f, LEVEL_FIFTH);
+    file_of(&f, "a", 16 * MIB);
+    evict();
+    delete ("/a");
+    cr_expect_leq(pages_in_memory() * PAGE, 3 * MIB); /* including the pages that it writes */
 }
