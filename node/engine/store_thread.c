@@ -19,6 +19,7 @@ enum {
     BATCH_BYTES_MAX = 8 << 20, /* command bytes in one transaction */
     BATCH_CHANGES_MAX = 1024,  /* each may write a chunk, which is in memory until then */
     REPLAYED_MUCH = 1000,      /* slots: some 30 ms of a start */
+    BULK_COMMAND_SIZE = 512 << 10,
 };
 
 struct decided {
@@ -60,7 +61,8 @@ struct store_thread {
 
     /* checkpoints */
     uint64_t last_checkpoint_ns, bytes_since;
-    uint64_t persisted; /* of the last slot applied */
+    uint64_t bulk_since; /* of bytes_since, those in commands of at least BULK_COMMAND_SIZE */
+    uint64_t persisted;  /* of the last slot applied */
     pthread_mutex_t lock;
     pthread_cond_t due, moved; /* moved: busy or pausing */
     bool pausing;
@@ -136,8 +138,12 @@ static int begin_checkpoint(struct store_thread *s)
     int rc = store_checkpoint_begin(s->store, &checkpoint);
     if (rc < 0)
         return rc == -EBUSY ? 0 : rc; /* a compaction is about to exchange the store */
+    /* Small pieces and pauses keep the log's syncs short, but syncs of large commands are long
+     * anyway. */
+    if (s->bulk_since >= s->bounds.commands / 2)
+        store_checkpoint_hurry(s->store);
     s->last_checkpoint_ns = clock_now_ns();
-    s->bytes_since = 0;
+    s->bytes_since = s->bulk_since = 0;
     pthread_mutex_lock(&s->lock);
     s->pending = checkpoint;
     s->pending_persisted = s->persisted;
@@ -336,6 +342,7 @@ static void count_batch(struct store_thread *s, size_t count)
     for (size_t i = 0; i < count; i++) {
         const struct decided *d = s->batch[i];
         s->bytes_since += d->command->size + 128; /* with what the log adds to it */
+        s->bulk_since += d->command->size >= BULK_COMMAND_SIZE ? d->command->size : 0;
         s->persisted = d->persisted;
     }
 }

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
@@ -14,7 +15,8 @@
 #include "base/in_place.h"
 #include "base/limits.h"
 
-#define ROOM_LEFT (2 * MIB)
+#define ROOM_LEFT      (2 * MIB)
+#define HUGE_PAGE_SIZE (2 * MIB)
 
 static int sync_path(const char *path, int flags)
 {
@@ -264,4 +266,17 @@ struct wal_io wal_io_disk(void)
         .sync = disk_sync,
         .close = disk_close,
     };
+}
+
+/* With O_DIRECT, the kernel pins each page of the buffer and passes it to the disk as a separate
+ * segment. From a huge page, a batch of 1 MiB is one segment instead of up to 257. */
+void *wal_io_new_buffer(size_t size)
+{
+    bool is_large = size >= HUGE_PAGE_SIZE;
+    void *bytes;
+    if (posix_memalign(&bytes, is_large ? HUGE_PAGE_SIZE : WAL_BLOCK_SIZE, size))
+        return NULL;
+    if (is_large)
+        (void)madvise(bytes, size, MADV_HUGEPAGE);
+    return bytes;
 }

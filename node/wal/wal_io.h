@@ -39,4 +39,7 @@ struct wal_io {
 /* The real one: past the page cache (O_DIRECT) where the filesystem knows that. */
 struct wal_io wal_io_disk(void);
 
+/* Returns memory for large writes, to be released with free(), or NULL. */
+void *wal_io_new_buffer(size_t size);
+
 #endif

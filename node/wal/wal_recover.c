@@ -614,7 +614,7 @@ static int create(struct recovery *r)
 static int allocate_buffers(struct wal *w)
 {
     w->batch_room = w->segment_size < BATCH_SIZE_MAX ? w->segment_size : BATCH_SIZE_MAX;
-    w->batch = aligned_alloc(WAL_BLOCK_SIZE, w->batch_room);
+    w->batch = wal_io_new_buffer(w->batch_room);
     w->window = aligned_alloc(WAL_BLOCK_SIZE, w->batch_room);
     if (!w->batch || !w->window)
         return -ENOMEM;

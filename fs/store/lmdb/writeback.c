@@ -16,6 +16,8 @@
 #define CLEAN_NS     (NS_PER_MS / 32) /* nothing was dirty there */
 /* After a pass that kept the disk busy for less than this, the sync may do the rest. */
 #define REST_NS (8 * NS_PER_MS)
+/* Larger requests cost the disk less time per byte. */
+#define HURRIED_PIECE_SIZE (2 * MIB)
 
 enum {
     PIECES_MAX = 16384, /* in one pass: each costs a microsecond even where nothing is dirty */
@@ -41,8 +43,9 @@ static int write_piece(int fd, uint64_t at, uint64_t size, uint64_t *took)
 /* Once through the file. Adds to @busy how long the disk was. */
 static int write_all(int fd, uint64_t file_size, const _Atomic bool *hurry, uint64_t *busy)
 {
-    uint64_t size = file_size / PIECES_MAX > PIECE_SIZE ? file_size / PIECES_MAX : PIECE_SIZE;
-    for (uint64_t at = 0; at < file_size; at += size) {
+    for (uint64_t at = 0, size; at < file_size; at += size) {
+        size = atomic_load(hurry) ? HURRIED_PIECE_SIZE : PIECE_SIZE;
+        size = file_size / PIECES_MAX > size ? file_size / PIECES_MAX : size;
         uint64_t took;
         int rc = write_piece(fd, at, size, &took);
         if (rc)

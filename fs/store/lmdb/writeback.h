@@ -10,8 +10,9 @@
 #include <stdbool.h>
 
 /* Go through the open file @fd until little is dirty, though more is written meanwhile. Sleeps most
- * of the time; once @hurry is set it does not. 0 or -errno, which must count as that of a sync: the
- * kernel tells an error of a page once, and a sync that follows on @fd would succeed. */
+ * of the time; once @hurry is set it does not, and writes larger pieces. 0 or -errno, which must
+ * count as that of a sync: the kernel tells an error of a page once, and a sync that follows on @fd
+ * would succeed. */
 int writeback_gently(int fd, const _Atomic bool *hurry);
 
 #endif
