@@ -248,6 +248,8 @@ static void step(struct driver *d, struct event *event)
     if (d->edges.votes)
         synced_votes_on_step(d->edges.votes, event->kind, &d->effects);
     paxos_view(d->paxos, &d->view);
+    if (d->edges.lease)
+        lease_hint_save(d->edges.lease, d->node, d->config.life, &d->view.granted);
     d->self = configuration_seat(&d->view.configuration, d->node);
     if (event->kind == EVENT_INSTALLED)
         begin_after(d, event->installed.slot);

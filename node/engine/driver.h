@@ -12,6 +12,7 @@
 #include "consensus/paxos.h"
 #include "fs/store/read/pending.h"
 #include "node/engine/history.h"
+#include "node/engine/lease_hint.h"
 #include "node/wal/wal_thread.h"
 #include "node/engine/store_thread.h"
 #include "node/engine/synced_votes.h"
@@ -27,6 +28,7 @@ struct driver_edges {
     struct pending *pending; /* hears of a pvalue before anybody else hears that it is held */
     struct history *history;
     struct synced_votes *votes; /* or NULL */
+    struct lease_hint *lease;   /* or NULL */
     void *context;
     /* Reads up to @read may run once @slot is applied. */
     void (*on_read_ready)(void *context, uint64_t read, uint64_t slot);

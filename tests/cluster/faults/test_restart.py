@@ -133,6 +133,38 @@ def a_restarted_host_recovers_only_if_it_had_an_unsynced_vote(c):
     os.mkdir(c.mnt(k, "after"))
 
 
+def kill_leader(c):
+    """Checks that the next daemon knows its lease, and that changes continue."""
+    k = c.leader()
+    with open(c.mnt(k, "file"), "ab", 0) as f:
+        f.write(b"before ")
+        os.fsync(f.fileno())
+        log = restart(c, k, signal.SIGKILL)
+        f.write(b"after ")
+        os.fsync(f.fileno())
+    check("event=lease_recalled" in log(), "the next daemon does not know the lease")
+    with open(c.mnt(k, "file"), "rb") as f:
+        check(f.read() == b"before after ", "a write was lost or repeated")
+
+
+@test(nodes=1, alone=False)
+def a_sole_host_knows_its_lease_after_a_crash(c):
+    need_resend()
+    kill_leader(c)
+
+
+@test(alone=False)
+def a_leader_knows_its_lease_after_a_crash_while_a_member_is_down(c):
+    need_resend()
+    absent = c.follower()
+    c.stop(absent)
+    kill_leader(c)
+    size = len(c.log(absent))
+    c.start(absent)
+    c.check_equal()
+    check("event=lease_recalled" not in c.log(absent)[size:], "a hint has survived a stop")
+
+
 @test()
 def the_status_file_is_readable_right_after_a_takeover_without_a_quorum(c):
     """A new daemon first withholds the attributes of all directories."""
