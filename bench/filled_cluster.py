@@ -126,6 +126,16 @@ class Host:
         os.close(pidfd)
 
 
+def leader_of(hosts: list[Host]) -> Host:
+    found: list[Host] = []
+
+    def find() -> list[Host]:
+        found[:] = [host for host in hosts if host.status()["role"] == "leader"]
+        return found
+    wait_until(find, "a leader")
+    return found[0]
+
+
 class Cluster:
     def __init__(self, top: str, base: int) -> None:
         self.top, self.base = top, base
