@@ -77,6 +77,7 @@ function(paxfs_tests kind)
 endfunction()
 
 paxfs_tests(unit CRITERION)
+target_link_options(unit_inode_refs PRIVATE -Wl,--wrap=pthread_mutex_lock)
 target_link_options(unit_permit PRIVATE -Wl,--wrap=clock_now_ns)
 paxfs_tests(scenario CRITERION)
 paxfs_tests(model CRITERION)

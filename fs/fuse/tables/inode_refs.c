@@ -176,26 +176,31 @@ static void let_go(struct inode_refs *refs, struct shard *s, struct inode_count 
         reset_ref(refs, s, ref);
 }
 
-/* Change `mount` first: a late call for the former mount checks it under the shard's lock. */
-static void let_go_of_all(struct inode_refs *refs)
+static void let_go_of_shard(struct inode_refs *refs, struct shard *s, uint64_t mount)
 {
-    for (struct shard *s = refs->shards; s < refs->shards + SHARD_COUNT; s++) {
-        struct inode_ref *ref, *after;
-        pthread_mutex_lock(&s->lock);
-        HASH_ITER(hh, s->table, ref, after)
-        {
-            if (is_held(s, ref->ino))
-                reset_ref(refs, s, ref);
-        }
-        inode_counts_clear(&s->counts);
-        pthread_mutex_unlock(&s->lock);
+    struct inode_ref *ref, *after;
+    LOCK_UNTIL_RETURN(s);
+    if (refs->mount != mount) /* the next mount has begun, and the counts may be its own */
+        return;
+    HASH_ITER(hh, s->table, ref, after)
+    {
+        if (is_held(s, ref->ino))
+            reset_ref(refs, s, ref);
     }
+    inode_counts_clear(&s->counts);
+}
+
+/* Set `mount` to @mount first: a late call for the former mount checks it under a shard's lock. */
+static void let_go_of_all(struct inode_refs *refs, uint64_t mount)
+{
+    for (size_t i = 0; i < SHARD_COUNT; i++)
+        let_go_of_shard(refs, &refs->shards[i], mount);
 }
 
 uint64_t inode_refs_begin(struct inode_refs *refs, struct takeover_mount *kept)
 {
     uint64_t mount = atomic_fetch_add(&refs->mount, 1) + 1;
-    let_go_of_all(refs);
+    let_go_of_all(refs, mount);
     inode_refs_counted(refs);
     refs->kept = kept;
     for (size_t i = 0; kept && i < KEPT_NODES_MAX; i++)
@@ -208,7 +213,7 @@ void inode_refs_end(struct inode_refs *refs, uint64_t mount)
     if (!atomic_compare_exchange_strong(&refs->mount, &mount, mount + 1))
         return;
     set_complete(refs, false);
-    let_go_of_all(refs);
+    let_go_of_all(refs, mount + 1);
 }
 
 /* NULL: no memory. */
@@ -423,7 +428,7 @@ uint64_t inode_refs_resume(struct inode_refs *refs, struct takeover_mount *kept)
 {
     uint64_t mount = atomic_fetch_add(&refs->mount, 1) + 1;
     if (!refs->has_inherited)
-        let_go_of_all(refs);
+        let_go_of_all(refs, mount);
     refs->kept = kept;
     atomic_store(&refs->is_uncounted, true);
     for (size_t i = 0; i < KEPT_NODES_MAX; i++) {

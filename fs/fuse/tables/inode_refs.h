@@ -59,8 +59,8 @@ void inode_refs_share(struct inode_refs *refs, struct inode_refs_shared *shared,
 /* A new mount begins, with all counts at 0. Returns its number, for get and put. @kept may be
  * NULL. */
 uint64_t inode_refs_begin(struct inode_refs *refs, struct takeover_mount *kept);
-/* The mount is gone, and the kernel holds nothing any more (unless another began since). It
- * must not run concurrently with the beginning of a mount. */
+/* The mount is gone, and the kernel holds nothing any more (unless another began since). The next
+ * mount may begin while this call runs. */
 void inode_refs_end(struct inode_refs *refs, uint64_t mount);
 /* Count one more: before the answer that gives @ino to the kernel is written. 0 or -ENOMEM. */
 int inode_refs_get(struct inode_refs *refs, uint64_t mount, uint64_t ino);

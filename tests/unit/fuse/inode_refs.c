@@ -1,6 +1,7 @@
 #include "fs/fuse/tables/inode_refs.h"
 
 #include <criterion/criterion.h>
+#include <pthread.h>
 
 #define INO   UINT64_C(17)
 #define MOUNT UINT64_C(1) /* the first */
@@ -153,6 +154,37 @@ Test(inode_refs, what_comes_late_from_a_former_mount_does_not_count)
     cr_expect(!inode_refs_holds(refs, INO + 1));
     inode_refs_put(refs, next, INO, 1);
     cr_expect_eq(inode_refs_count(refs), 0);
+}
+
+static void (*before_next_lock)(void);
+
+// NOLINTBEGIN(cert-dcl51-cpp): the linker chooses the names
+int __real_pthread_mutex_lock(pthread_mutex_t *mutex);
+int __wrap_pthread_mutex_lock(pthread_mutex_t *mutex);
+
+int __wrap_pthread_mutex_lock(pthread_mutex_t *mutex)
+{
+    void (*step)(void) = before_next_lock;
+    before_next_lock = NULL;
+    if (step)
+        step();
+    return __real_pthread_mutex_lock(mutex);
+}
+// NOLINTEND(cert-dcl51-cpp)
+
+static void mount_and_look_up(void)
+{
+    inode_refs_get(refs, inode_refs_begin(refs, NULL), INO);
+}
+
+/* A mount ends in a thread of its own, while the loop thread accepts the next one. */
+Test(inode_refs, a_slow_end_of_a_mount_keeps_the_counts_of_the_next_one)
+{
+    inode_refs_get(refs, MOUNT, INO + 1);
+    before_next_lock = mount_and_look_up;
+    inode_refs_end(refs, MOUNT);
+    cr_expect(inode_refs_holds(refs, INO));
+    cr_expect(!inode_refs_holds(refs, INO + 1));
 }
 
 Test(inode_refs, a_moved_directory_keeps_its_node_id_and_its_first_parent)
