@@ -13,7 +13,6 @@
 #include <sys/stat.h>
 #include <sys/uio.h>
 
-#include "base/disk.h"
 #include "base/log.h"
 #include "base/privileges.h"
 #include "fs/fuse/system/fusermount.h"
@@ -96,12 +95,23 @@ int device_minor(const char *mountpoint, uint32_t *minor)
     return rc;
 }
 
+/* Not disk_overwrite(), which is a fault step of the state directory (base/fault.h). */
+static int write_sysfs(const char *path, const char *text)
+{
+    int fd = open(path, O_WRONLY | O_CLOEXEC);
+    if (fd < 0)
+        return -errno;
+    int rc = write(fd, text, strlen(text)) < 0 ? -errno : 0;
+    close(fd);
+    return rc;
+}
+
 void device_raise_readahead(uint32_t minor)
 {
     char path[64], text[16];
     snprintf(path, sizeof(path), "/sys/class/bdi/0:%u/read_ahead_kb", minor);
     snprintf(text, sizeof(text), "%d", READAHEAD_KIB);
-    int rc = disk_overwrite(path, text, strlen(text));
+    int rc = write_sysfs(path, text);
     if (rc < 0)
         log_event(LOG_INFO, "event=readahead_unchanged error=%d", rc);
 }
@@ -110,7 +120,7 @@ void device_abort(uint32_t minor)
 {
     char path[64];
     snprintf(path, sizeof(path), "/sys/fs/fuse/connections/%u/abort", minor);
-    int rc = disk_overwrite(path, "1", 1);
+    int rc = write_sysfs(path, "1");
     if (rc < 0 && rc != -ENOENT) /* ENOENT: it is gone, or fusectl is not mounted */
         log_event(LOG_INFO, "event=abort_failed error=%d", rc);
 }
