@@ -347,6 +347,9 @@ ssize_t channel_read(struct channel *c, void *to, size_t room)
     size_t size = 0;
     if (c->error)
         return -EPROTO;
+    /* Asking OpenSSL for a record that has not arrived costs as much as decrypting a small one. */
+    if (c->is_ready && c->in_size == 0 && !SSL_has_pending(c->ssl))
+        return 0;
     int rc = conclude(c, SSL_read_ex(c->ssl, to, room, &size));
     return rc < 0 ? rc : (ssize_t)size;
 }
