@@ -2,6 +2,8 @@
 
 #include <time.h>
 
+#include <linux/fuse.h>
+
 #include "base/clock.h"
 #include "fs/fuse/frontend_device.h"
 
@@ -24,10 +26,8 @@ static enum lingered take_turn(struct lingering *l, int device)
         return LINGERED_NOT;
     if (comes_soon(device)) {
         l->debt -= l->debt > 0;
-        l->hits++;
         return LINGERED_UNTIL_REQUEST;
     }
-    l->hits = 0;
     l->debt += LINGER_MISS;
     if (l->debt > LINGER_DEBT_MAX) {
         l->debt = LINGER_DEBT_MAX;
@@ -36,21 +36,36 @@ static enum lingered take_turn(struct lingering *l, int device)
     return LINGERED_IN_VAIN;
 }
 
-/* Ends soon after the polling worker becomes idle, busy or blocked, or with a signal. */
-static enum lingered stand_by(struct lingering *l)
-{
-    const struct timespec pause = {.tv_nsec = LINGER_STANDBY_NS};
-    for (uint64_t before = 0, hits; (hits = l->hits) >= before + LINGER_STANDBY_HITS; before = hits)
-        if (clock_nanosleep(CLOCK_MONOTONIC, 0, &pause, NULL) != 0)
-            break;
-    return LINGERED_NOT;
-}
-
 enum lingered linger_at(struct lingering *l, int device)
 {
     if (atomic_exchange(&l->is_taken, true))
-        return stand_by(l);
+        return LINGERED_NOT;
     enum lingered how = take_turn(l, device);
     atomic_store(&l->is_taken, false);
     return how;
+}
+
+void linger_on_request(struct lingering *l, const struct fuse_in_header *in)
+{
+    if (in->opcode == FUSE_RELEASE || in->opcode == FUSE_RELEASEDIR || in->opcode == FUSE_FORGET ||
+        in->opcode == FUSE_BATCH_FORGET)
+        return; /* they follow a thread's calls, but name no thread */
+    bool is_read_ahead =
+        in->opcode == FUSE_READ && ((const struct fuse_read_in *)(in + 1))->size > LINGER_READ_MAX;
+    if (atomic_exchange(&l->caller, in->pid) == in->pid && in->pid != 0 && !is_read_ahead)
+        l->run++;
+    else
+        l->run = 0;
+}
+
+bool linger_stand_by(struct lingering *l)
+{
+    const struct timespec pause = {.tv_nsec = LINGER_STANDBY_NS};
+    uint64_t before = LINGER_RUN_MIN - 1;
+    for (uint64_t run; (run = l->run) > before;) {
+        before = run;
+        if (clock_nanosleep(CLOCK_MONOTONIC, 0, &pause, NULL) != 0)
+            break;
+    }
+    return before >= LINGER_RUN_MIN;
 }

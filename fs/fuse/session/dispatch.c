@@ -76,6 +76,7 @@ int dispatch_next(struct worker *w)
     if (is_init)
         init_on_request(&f->kernel, &w->buffer);
     atomic_fetch_add_explicit(&f->requests, 1, memory_order_relaxed);
+    linger_on_request(&f->linger, in);
     w->diverted = route(w);
     w->opcode = in->opcode;
     if (w->diverted)

@@ -150,6 +150,8 @@ static void *worker_main(void *context)
         if (atomic_load(&f->threads.is_paused))
             worker_park(w);
         rc = dispatch_next(w);
+        if (rc > 0 && w != &f->workers[0] && linger_stand_by(&f->linger))
+            continue;
         if (rc > 0 && device_has_answered()) /* else the node needs the processor, for that call */
             (void)linger_at(&f->linger, f->config.fuse_fd);
     }

@@ -1,9 +1,11 @@
-/* When a worker polls for the next request instead of sleeping. The test simulates the device. */
+/* When a worker polls for the next request or stands by. The test simulates the device. */
 #include <criterion/criterion.h>
 
 #include <errno.h>
 #include <limits.h>
 #include <time.h>
+
+#include <linux/fuse.h>
 
 #include "fs/fuse/frontend_device.h"
 #include "fs/fuse/linger.h"
@@ -20,13 +22,25 @@ bool device_has_request(int fd)
     return empty_polls-- <= 0;
 }
 
-static int pauses, busy_pauses, interrupted_pause;
+enum { THREAD = 7 };
 
-/* Replaces the C library's function. During a busy pause, another worker polls successfully. */
+static void request(uint32_t opcode, uint32_t thread, uint32_t size)
+{
+    const struct {
+        struct fuse_in_header header;
+        struct fuse_read_in read;
+    } r = {{.opcode = opcode, .pid = thread}, {.size = size}};
+    linger_on_request(&l, &r.header);
+}
+
+static int pauses, busy_pauses, interrupted_pause, shared_pause;
+
+/* Replaces the C library's function. During a busy pause, the first worker serves a request. */
 int clock_nanosleep(clockid_t clock_id, int flags, const struct timespec *req, struct timespec *rem)
 {
     (void)clock_id, (void)flags, (void)req, (void)rem;
-    l.hits += LINGER_STANDBY_HITS - (++pauses > busy_pauses);
+    if (++pauses <= busy_pauses)
+        request(FUSE_GETATTR, pauses == shared_pause ? THREAD + 1 : THREAD, 0);
     return pauses == interrupted_pause ? EINTR : 0;
 }
 
@@ -71,25 +85,38 @@ Test(linger, one_worker_at_a_time)
     cr_expect_eq(count_of(LINGERED_NOT, SOON, 2), 2);
 }
 
-/* How long a worker stands by while another one polls. */
-static int pauses_beside_polling(void)
+/* How long a worker stands by after @count requests with these arguments. */
+static int pauses_after(int count, uint32_t opcode, uint32_t thread, uint32_t size)
 {
+    while (count-- > 0)
+        request(opcode, thread, size);
     pauses = 0;
-    l.is_taken = true;
-    cr_expect_eq(linger_at(&l, -1), LINGERED_NOT);
-    l.is_taken = false;
+    bool has_slept = linger_stand_by(&l);
+    cr_expect_eq(has_slept, pauses > 0);
     return pauses;
 }
 
-Test(linger, other_workers_stand_by_only_while_polling_succeeds_at_a_high_rate)
+Test(linger, workers_stand_by_while_the_requests_of_one_thread_are_served)
 {
     busy_pauses = 5;
-    (void)count_of(LINGERED_UNTIL_REQUEST, SOON, LINGER_STANDBY_HITS - 1);
-    cr_expect_eq(pauses_beside_polling(), 0);
-    (void)count_of(LINGERED_UNTIL_REQUEST, SOON, 1);
-    cr_expect_eq(pauses_beside_polling(), busy_pauses + 1);
-    interrupted_pause = 2;
-    cr_expect_eq(pauses_beside_polling(), 2, "a signal recalls the worker");
-    (void)count_of(LINGERED_IN_VAIN, NEVER, 1);
-    cr_expect_eq(pauses_beside_polling(), 0);
+    cr_expect_eq(pauses_after(LINGER_RUN_MIN, FUSE_LOOKUP, THREAD, 0), 0);
+    cr_expect_eq(pauses_after(1, FUSE_LOOKUP, THREAD, 0), busy_pauses + 1);
+    cr_expect_eq(pauses_after(1, FUSE_RELEASE, 0, 0), busy_pauses + 1);
+    cr_expect_eq(pauses_after(1, FUSE_READ, THREAD, LINGER_READ_MAX), busy_pauses + 1);
+}
+
+Test(linger, a_blocked_worker_a_signal_or_a_second_caller_ends_the_standby)
+{
+    cr_expect_eq(pauses_after(100, FUSE_LOOKUP, THREAD, 0), 1);
+    busy_pauses = 5;
+    interrupted_pause = 3;
+    cr_expect_eq(pauses_after(100, FUSE_LOOKUP, THREAD, 0), interrupted_pause);
+    shared_pause = 2;
+    cr_expect_eq(pauses_after(100, FUSE_LOOKUP, THREAD, 0), shared_pause);
+}
+
+Test(linger, all_workers_serve_read_ahead_and_unknown_callers)
+{
+    cr_expect_eq(pauses_after(100, FUSE_READ, THREAD, LINGER_READ_MAX + 1), 0);
+    cr_expect_eq(pauses_after(100, FUSE_WRITE, 0, 0), 0);
 }
