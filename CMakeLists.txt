@@ -41,6 +41,13 @@ if(PAXFS_LIBFUZZER)
   add_compile_options(-fsanitize=fuzzer-no-link)
 endif()
 
+# The path of a small change crosses many modules, so paxfsd gains from link-time optimization. The
+# objects also contain machine code, which keeps the linking of all other programs fast.
+if(CMAKE_C_COMPILER_ID STREQUAL GNU AND NOT CMAKE_BUILD_TYPE STREQUAL Debug AND NOT PAXFS_SANITIZE)
+  set(LTO_COMPILE_OPTIONS -flto -ffat-lto-objects -fno-plt)
+  add_link_options("$<IF:$<STREQUAL:$<TARGET_PROPERTY:NAME>,paxfsd>,-flto=auto,-fno-lto>")
+endif()
+
 find_package(PkgConfig REQUIRED)
 find_package(Threads REQUIRED)
 pkg_check_modules(FUSE3 REQUIRED IMPORTED_TARGET fuse3>=3.14)
@@ -64,6 +71,7 @@ function(paxfs_module name)
   endforeach()
   add_library(${name} STATIC ${sources})
   target_link_libraries(${name} PUBLIC ${ARG_LINKS})
+  target_compile_options(${name} PRIVATE ${LTO_COMPILE_OPTIONS})
 endfunction()
 
 add_subdirectory(base)
