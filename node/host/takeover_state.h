@@ -46,7 +46,7 @@ struct takeover_state {
     /* Fields from here on are not part of the layout. They are zero after version 0.3.0. */
     struct takeover_held held[KEPT_HELD_MAX];
     struct takeover_hints hints;
-    struct lease_hint lease; /* has its own validity check; versions up to 0.6.0 erase it */
+    struct lease_hint lease; /* has its own validity check; versions up to 0.5.0 erase it */
 };
 
 #endif
