@@ -76,7 +76,7 @@ static int flush(struct store *s)
     return rc ? rc : meta_store(s);
 }
 
-/* Deletes the bodies that a full batch has left, in as many commits as that takes. The state is
+/* Deletes the bodies that the batch has marked, in as many commits as that takes. The state is
  * complete without this, so a failure only postpones it until the next commit. */
 static void delete_released(struct store *s)
 {
