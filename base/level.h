@@ -41,7 +41,11 @@ enum {
      * (fs/store/records/quota.h). Every daemon refuses the reserved arguments of
      * fs/fuse/replay/replayer.h, so `paxfs notify` may use them. */
     LEVEL_SIXTH = 6, /* version 0.6.0 */
-    LEVEL_FINISHED = LEVEL_SIXTH,
+    /* An expired session keeps its locks until another host asks for them, which fences the owner's
+     * service (fs/apply/apply_fence.h). A command can name its caller's service. The membership
+     * record contains the fences and the lock timeout. */
+    LEVEL_SEVENTH = 7, /* version 0.7.0 */
+    LEVEL_FINISHED = LEVEL_SEVENTH,
     LEVEL_BEGUN = LEVEL_FINISHED + 1, /* has no features yet */
 };
 

@@ -119,7 +119,14 @@ static const struct layout {
                           HAS_INO | HAS_OFFSET | HAS_SIZE | HAS_FLAGS | HAS_SOURCE | HAS_NONCE |
                               MAY_HAVE_GROUPS,
                           LEVEL_SIXTH},
+    [FS_FENCE] = {"fence", HAS_MEMBER | HAS_NODE, LEVEL_SEVENTH},
+    [FS_UNFENCE] = {"unfence", HAS_MEMBER | HAS_NODE, LEVEL_SEVENTH},
+    [FS_FENCE_END] = {"fence-end", HAS_TERM | HAS_DATA, LEVEL_SEVENTH},
+    [FS_MOUNTED] = {"mounted", 0, LEVEL_SEVENTH},
+    [FS_SET_LOCK_TIMEOUT] = {"set-lock-timeout", HAS_SIZE, LEVEL_SEVENTH},
 };
+
+enum { VERSION_WITH_SERVICE = FS_COMMAND_VERSION + 1 }; /* `service` follows the op's byte */
 
 #define THROUGH_BIT 0x80u /* of the op's byte: `through` follows */
 
@@ -153,6 +160,19 @@ uint32_t fs_op_level(enum fs_op op)
     return l ? l->level : 0;
 }
 
+bool fs_op_is_fenceable(enum fs_op op)
+{
+    return (op >= FS_CREATE && op <= FS_REMOVEXATTR) || op == FS_SET_ACL || op == FS_TMPFILE ||
+           op == FS_COPY || op == FS_SNAPSHOT_COPY || op == FS_LOCK;
+}
+
+uint64_t fs_command_expires(const struct fs_command *c)
+{
+    if (c->op == FS_RETURN)
+        return c->former;
+    return c->op == FS_SESSION_EXPIRE || c->op == FS_FENCE ? c->node : 0;
+}
+
 bool fs_command_asks_sync(const struct fs_command *c)
 {
     const struct layout *l = layout_of(c->op);
@@ -161,6 +181,8 @@ bool fs_command_asks_sync(const struct fs_command *c)
 
 uint32_t fs_command_level(const struct fs_command *c)
 {
+    if (c->has_service || c->lock.flags >= FS_LOCK_NO_FENCE)
+        return LEVEL_SEVENTH;
     if (fs_op_level(c->op) > LEVEL_FIFTH)
         return fs_op_level(c->op);
     if (fs_command_asks_sync(c))
@@ -251,8 +273,10 @@ size_t fs_command_encode(const struct fs_command *c, void *bytes, size_t room)
     const struct layout *l = layout_of(c->op);
     ASSERT(l != NULL);
     struct writer w = writer_of(bytes, room);
-    write_u8(&w, FS_COMMAND_VERSION);
+    write_u8(&w, c->has_service ? VERSION_WITH_SERVICE : FS_COMMAND_VERSION);
     write_u8(&w, (uint8_t)(c->op | (c->through ? THROUGH_BIT : 0u)));
+    if (c->has_service)
+        write_u16(&w, c->service);
     write_u32(&w, c->uid);
     write_u32(&w, c->gid);
     if (c->through)
@@ -280,7 +304,7 @@ static void get_lock(struct cursor *r, struct fs_lock *l)
     l->end = cursor_u64(r);
     l->pid = cursor_u32(r);
     l->flags = cursor_u32(r);
-    if (l->start > l->end || l->end > LOCK_END_MAX || (l->flags & ~(uint32_t)FS_LOCK_FLAGS))
+    if (l->start > l->end || l->end > LOCK_END_MAX || (l->flags & ~FS_LOCK_REQUEST_BITS))
         r->failed = true;
 }
 
@@ -354,6 +378,8 @@ static bool is_sane(const struct fs_command *c, unsigned has)
            !(c->op == FS_WRITE && c->data_size > WRITE_SIZE_MAX) &&
            !(c->op == FS_INVITE && (c->flags & ~(uint32_t)FS_INVITE_VOTER)) &&
            !(c->op == FS_RETURN && c->node == c->former) &&
+           !(c->op == FS_FENCE_END && c->data_size % 2 != 0) &&
+           (!c->has_service || fs_op_is_fenceable(c->op)) &&
            !(c->op == FS_RAISE_LEVEL && c->data_size % READY_SIZE != 0);
 }
 
@@ -365,8 +391,11 @@ int fs_command_decode(const void *bytes, size_t size, struct fs_command *c)
     struct cursor r = cursor_of(bytes, size);
     uint8_t version = cursor_u8(&r), op = cursor_u8(&r);
     const struct layout *l = layout_of(op & ~THROUGH_BIT);
-    if (version != FS_COMMAND_VERSION || !l)
+    c->has_service = version == VERSION_WITH_SERVICE;
+    if ((version != FS_COMMAND_VERSION && !c->has_service) || !l)
         return -EBADMSG;
+    if (c->has_service)
+        c->service = cursor_u16(&r);
     c->op = (enum fs_op)(op & ~THROUGH_BIT);
     c->uid = cursor_u32(&r);
     c->gid = cursor_u32(&r);

@@ -7,6 +7,7 @@
 #ifndef FS_COMMAND_H
 #define FS_COMMAND_H
 
+#include <errno.h>
 #include <stddef.h>
 
 #include "base/cursor.h"
@@ -117,7 +118,19 @@ enum fs_op {
                              of 0 is none. EOVERFLOW: there are too many quotas */
     FS_QUOTA_REMOVE = 58, /* ino. ENOENT: it has no quota */
     FS_QUOTA_SCAN = 59,   /* counts the next files of a new quota. EALREADY: none are left */
+    /* Fences (fs/apply/apply_fence.h). From LEVEL_SEVENTH on. */
+    FS_FENCE = 60,   /* node name. ENOENT: no member has both; EALREADY */
+    FS_UNFENCE = 61, /* node name. Likewise */
+    /* epoch data(services of the author, as little-endian u16s): their fences end. EAGAIN: the
+     * session is in another epoch, or one of its earlier commands is not applied yet */
+    FS_FENCE_END = 62,
+    FS_MOUNTED = 63,          /* the author has a new mount. EAGAIN: as for FS_FENCE_END */
+    FS_SET_LOCK_TIMEOUT = 64, /* number(seconds). ERANGE */
 };
+
+/* The outcome of a change without `has_service` while its host has a fence. The change has no
+ * effect, and is to be submitted again with its caller's service. */
+#define FS_NEEDS_SERVICE ENOKEY
 
 enum { READY_SIZE = 16 }; /* bytes of a member in the data of FS_RAISE_LEVEL */
 /* The flags of an FS_AHEAD, or of an FS_FORGET as a no-op, from LEVEL_FIFTH on: the author waits
@@ -189,6 +202,8 @@ struct fs_command {
     uint32_t gid;
     uint64_t through; /* handle that something was locked through, of the file `ino`: EIO if that
                          was broken. 0: none; any op */
+    bool has_service; /* from LEVEL_SEVENTH on; any op */
+    uint16_t service; /* of the caller (consensus/state/fences.h) */
     /* Fields that share a union are encoded at the same place. */
     union {
         uint64_t ino, term;
@@ -253,6 +268,10 @@ const char *fs_op_name(enum fs_op op);
 uint32_t fs_op_level(enum fs_op op);
 /* The same for @c, including its flags and optional fields. */
 uint32_t fs_command_level(const struct fs_command *c);
+/* Returns true if a fence refuses @op: it changes files or requests a lock for a program. */
+bool fs_op_is_fenceable(enum fs_op op);
+/* Returns the node whose session @c may expire, or 0. */
+uint64_t fs_command_expires(const struct fs_command *c);
 bool fs_command_asks_sync(const struct fs_command *c);
 
 /* The effect of a command, on which all replicas agree. */

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "consensus/state/fences.h"
 
 /* ---- two locks ---- */
 
@@ -19,6 +20,26 @@ static bool is_exclusive(const struct lock *l)
 static bool is_broken(const struct lock *l)
 {
     return l->as.flags & FS_LOCK_BROKEN;
+}
+
+static bool is_silent(const struct lock *l)
+{
+    return l->as.flags & FS_LOCK_SILENT;
+}
+
+static void revoke_lock(struct lock *l)
+{
+    l->as.flags |= FS_LOCK_BROKEN | FS_LOCK_REVOKED | FS_LOCK_SILENT;
+}
+
+uint16_t lock_service(const struct lock *l)
+{
+    return (uint16_t)(l->as.flags >> FS_LOCK_SERVICE_SHIFT);
+}
+
+bool lock_is_fencing(const struct lock *l)
+{
+    return (l->as.flags & (FS_LOCK_REVOKED | FS_LOCK_NO_FENCE)) == FS_LOCK_REVOKED;
 }
 
 static bool overlaps(const struct lock *a, const struct lock *b)
@@ -73,7 +94,7 @@ uint32_t lock_table_cost(const struct lock_table *t)
 const struct lock *lock_table_conflict(const struct lock_table *t, const struct lock *l)
 {
     for (uint32_t i = 0; i < t->held_count; i++)
-        if (lock_conflicts(&t->held[i], l))
+        if (!is_silent(&t->held[i]) && lock_conflicts(&t->held[i], l))
             return &t->held[i];
     return NULL;
 }
@@ -133,9 +154,20 @@ static void join(struct lock_table *t, struct lock *l)
     }
 }
 
+static void revoke_conflicts(struct lock_table *t, const struct lock *l)
+{
+    struct lock wanted = *l;
+    if (l->as.flags & FS_LOCK_ONE_HOST)
+        wanted.as.flags |= FS_LOCK_EXCLUSIVE;
+    for (uint32_t i = 0; i < t->held_count; i++)
+        if (is_silent(&t->held[i]) && lock_conflicts(&t->held[i], &wanted))
+            revoke_lock(&t->held[i]);
+}
+
 /* Hold @l in place of all that its owner held of that range, whatever the ids. */
 static void hold(struct lock_table *t, const struct lock *l)
 {
+    revoke_conflicts(t, l);
     if (l->as.flags & FS_LOCK_PROBE)
         return;
     struct lock whole = *l;
@@ -177,14 +209,16 @@ bool lock_table_cancel(struct lock_table *t, uint64_t node, uint64_t id)
 void lock_table_leave(struct lock_table *t, const struct lock *l)
 {
     for (uint32_t i = t->held_count; i-- > 0;)
-        if (lock_is_same_owner(&t->held[i], l) && t->held[i].as.id <= l->as.id)
+        if (lock_is_same_owner(&t->held[i], l) && t->held[i].as.id <= l->as.id &&
+            !lock_is_fencing(&t->held[i]))
             remove_at(t->held, &t->held_count, i);
 }
 
 static void drop_from(struct lock *list, uint32_t *count, uint64_t node, uint64_t handle)
 {
     for (uint32_t i = *count; i-- > 0;)
-        if (list[i].node == node && (handle == 0 || list[i].as.handle == handle))
+        if (list[i].node == node && (handle == 0 || list[i].as.handle == handle) &&
+            !lock_is_fencing(&list[i]))
             remove_at(list, count, i);
 }
 
@@ -215,7 +249,7 @@ uint32_t lock_table_break(struct lock_table *t, uint64_t node)
         struct lock *l = &t->held[i];
         if (is_broken(l) || (node != 0 && l->node != node))
             continue;
-        l->as.flags |= FS_LOCK_BROKEN;
+        l->as.flags = (l->as.flags | FS_LOCK_BROKEN) & ~(uint32_t)FS_LOCK_SILENT;
         count++;
     }
     return count;
@@ -224,7 +258,7 @@ uint32_t lock_table_break(struct lock_table *t, uint64_t node)
 bool lock_table_is_alone(const struct lock_table *t, uint64_t node)
 {
     for (uint32_t i = 0; i < t->held_count; i++)
-        if (t->held[i].node != node)
+        if (t->held[i].node != node && !(t->held[i].as.flags & FS_LOCK_REVOKED))
             return false;
     return t->wait_count == 0;
 }
@@ -252,4 +286,49 @@ bool lock_table_grant(struct lock_table *t, uint64_t slot, uint64_t time_ns, str
         return true;
     }
     return false;
+}
+
+/* ---- locks of expired sessions ---- */
+
+void lock_table_set_silent(struct lock_table *t, uint64_t node, bool silent)
+{
+    if (silent)
+        drop_from(t->waits, &t->wait_count, node, 0);
+    for (uint32_t i = 0; i < t->held_count; i++) {
+        struct lock *l = &t->held[i];
+        if (l->node == node && !is_broken(l))
+            l->as.flags = (l->as.flags & ~(uint32_t)FS_LOCK_SILENT) | (silent ? FS_LOCK_SILENT : 0);
+    }
+}
+
+void lock_table_revoke(struct lock_table *t, uint64_t node, uint16_t service)
+{
+    for (uint32_t i = 0; i < t->held_count; i++) {
+        struct lock *l = &t->held[i];
+        if (l->node == node && is_silent(l) && !(l->as.flags & FS_LOCK_NO_FENCE) &&
+            fence_covers(service, lock_service(l)))
+            revoke_lock(l);
+    }
+}
+
+void lock_table_end_fence(struct lock_table *t, uint64_t node, uint16_t service)
+{
+    for (uint32_t i = t->held_count; i-- > 0;) {
+        const struct lock *l = &t->held[i];
+        if (l->node == node && lock_is_fencing(l) && fence_covers(service, lock_service(l)))
+            remove_at(t->held, &t->held_count, i);
+    }
+}
+
+void lock_table_move(struct lock_table *t, uint64_t former, uint64_t node)
+{
+    drop_from(t->waits, &t->wait_count, former, 0);
+    for (uint32_t i = 0; i < t->held_count; i++) {
+        struct lock *l = &t->held[i];
+        if (l->node != former)
+            continue;
+        l->node = node;
+        if (!is_broken(l))
+            revoke_lock(l);
+    }
 }

@@ -31,11 +31,22 @@ enum fs_lock_flags {
     /* With FS_LOCK_TRY, for F_GETLK: waits in the same way, but a grant leaves nothing held. From
      * LEVEL_FOURTH on. */
     FS_LOCK_PROBE = 1 << 6,
-    FS_LOCK_FLAGS = 0xf | FS_LOCK_TRY | FS_LOCK_PROBE,
+    /* From LEVEL_SEVENTH on, like the owner's service in the upper 16 bits. */
+    FS_LOCK_NO_FENCE = 1 << 7, /* its revocation affects only its descriptor */
+    FS_LOCK_ONE_HOST = 1 << 8, /* it revokes shared locks too (fs/fuse/ops/host_memory.h) */
+    FS_LOCK_FLAGS = 0xf | FS_LOCK_TRY | FS_LOCK_PROBE | FS_LOCK_NO_FENCE | FS_LOCK_ONE_HOST,
     /* Of a record alone. It was taken away by an operator: it is in nobody's way, and stays until
      * the file is closed, so that nothing is written through its handle any more. */
     FS_LOCK_BROKEN = 1 << 4,
+    /* Only in a record. The owner's session has expired, so a conflicting grant revokes the lock. */
+    FS_LOCK_SILENT = 1 << 9,
+    /* Only in a record, with FS_LOCK_BROKEN. FS_LOCK_SILENT stays set until apply has fenced the
+     * owner, in the same slot. */
+    FS_LOCK_REVOKED = 1 << 10,
 };
+
+enum { FS_LOCK_SERVICE_SHIFT = 16 };
+#define FS_LOCK_REQUEST_BITS ((uint32_t)FS_LOCK_FLAGS | UINT32_MAX << FS_LOCK_SERVICE_SHIFT)
 
 /* A lock as a host asks for it. */
 struct fs_lock {
@@ -69,9 +80,13 @@ bool lock_may_be_closed(const struct lock *l);
 /* @l waits only until it is known whether the lock in its way was closed. */
 bool lock_is_try(const struct lock *l);
 
+uint16_t lock_service(const struct lock *l);
+/* @l is revoked and its service is fenced. The record stays until the fence ends. */
+bool lock_is_fencing(const struct lock *l);
+
 /* The part of LOCKS_PER_INODE_MAX that @t takes. Grants never raise it. */
 uint32_t lock_table_cost(const struct lock_table *t);
-/* The first one that is held and conflicts with @l; NULL: none. */
+/* The first one that is held, is not silent and conflicts with @l; NULL: none. */
 const struct lock *lock_table_conflict(const struct lock_table *t, const struct lock *l);
 
 /* @l is held from now on, if nothing is in its way: in place of what its owner held of that range.
@@ -93,10 +108,19 @@ void lock_table_drop(struct lock_table *t, uint64_t node, uint64_t handle);
 bool lock_table_has(const struct lock_table *t, uint64_t node, uint64_t handle);
 /* Break what @node (0: anybody) holds. How many. */
 uint32_t lock_table_break(struct lock_table *t, uint64_t node);
-/* Nobody but @node holds anything, and nobody waits. */
+/* Nobody but @node holds anything that is not revoked, and nobody waits. */
 bool lock_table_is_alone(const struct lock_table *t, uint64_t node);
 /* Something that @node held through @handle was broken. */
 bool lock_table_is_broken(const struct lock_table *t, uint64_t node, uint64_t handle);
+
+/* Sets or clears FS_LOCK_SILENT in the locks of @node. A silent node's waits are removed. */
+void lock_table_set_silent(struct lock_table *t, uint64_t node, bool is_silent);
+/* Revokes the silent locks of @node that the fence of @service covers. */
+void lock_table_revoke(struct lock_table *t, uint64_t node, uint16_t service);
+/* Removes the revoked locks of @node that the fence of @service covers. */
+void lock_table_end_fence(struct lock_table *t, uint64_t node, uint16_t service);
+/* Revokes all locks of @former, and assigns the records to @node. */
+void lock_table_move(struct lock_table *t, uint64_t former, uint64_t node);
 
 /* Grant the first waiting lock that has none in its way, in @slot, and copy it to @granted. False:
  * there is none. After all that may free a lock, call this until it returns false. */

@@ -47,6 +47,7 @@ struct request {
                        ended. 0: any; the caller's */
     bool awaits_terms; /* a change that is not patient, and yet is kept where another host has
                           claimed what it looks at; the caller's */
+    bool skips_room_wait; /* a patient change from a thread that must not wait; the caller's */
     bool is_durable; /* a majority is to have it on disk when it ends; the caller's */
     uint64_t synced_ino; /* of an fsync; 0: a barrier that waits for apply; the caller's */
     bool was_ahead;  /* it was made ahead of the log, and ends before its slot; the node's */
@@ -66,7 +67,8 @@ struct request {
     uint64_t read;                      /* number of the read; set by the node */
     uint64_t submitted_ns, numbered_ns; /* when; set by the node */
     /* A change's end: @outcome, or NULL with @error (a negative errno: shutdown, -ENOMEM,
-     * -ECANCELED). Store thread, or loop, or who cancels or submits. */
+     * -ECANCELED). Store thread, or loop, or who cancels or submits. With the outcome
+     * FS_NEEDS_SERVICE, the request has its `bytes` again and can be submitted once more. */
     void (*complete)(struct request *r, int error, const struct fs_outcome *outcome);
     /* A change is about to end before its slot: the kernel is to forget what it touches. Any
      * thread, under a lock: hand nothing to the node. */

@@ -78,7 +78,6 @@ struct touched touched_by(const struct fs_command *c)
     case FS_REPLACE:
     case FS_REMOVE:
     case FS_SET_ADDRESS:
-    case FS_RETURN:
     case FS_LOCK: /* lock queries always use a read index */
     case FS_UNLOCK:
     case FS_LOCK_LEAVE:
@@ -99,6 +98,10 @@ struct touched touched_by(const struct fs_command *c)
     case FS_ACKNOWLEDGE_LOSSES:
     case FS_SNAPSHOT_KEEP:
     case FS_SNAPSHOT_SCHEDULE:
+    case FS_UNFENCE:
+    case FS_FENCE_END:
+    case FS_MOUNTED:
+    case FS_SET_LOCK_TIMEOUT:
         return t;
     case FS_SNAPSHOT:
     case FS_SNAPSHOT_DELETE:
@@ -106,7 +109,9 @@ struct touched touched_by(const struct fs_command *c)
         t.inos[0] = TOUCHED_SNAPSHOTS;
         return t;
     case FS_SESSION_EXPIRE:
-        t.expired = c->node;
+    case FS_FENCE:
+    case FS_RETURN:
+        t.expired = fs_command_expires(c);
         return t;
     case FS_END:
         t.ended = c->term;

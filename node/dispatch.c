@@ -13,6 +13,7 @@
 #include "node/engine/clock_pause.h"
 #include "node/host/room.h"
 #include "node/host/roster.h"
+#include "node/members/fence_requests.h"
 #include "node/members/forming.h"
 #include "node/members/guest.h"
 #include "node/members/members.h"
@@ -347,8 +348,11 @@ void dispatch_request(void *node, struct admin_request *r, const char *method,
         {"catch_up", catch_up_on_request, PART(catch_ups)},
         {"compact", compactions_on_request, PART(compactions)},
         {"examine", examining_on_request, PART(examinations)},
+        {"fence", fence_on_change, PART(host)},
+        {"fence_list", fence_on_list, PART(host)},
         {"keys_rotate", keys_on_rotate, PART(keys)},
         {"lock_break", locks_on_break, PART(host)},
+        {"lock_timeout", fence_on_lock_timeout, PART(host)},
         {"locks", locks_on_request, PART(host)},
         {"member_add", changes_on_add, PART(changes)},
         {"member_promote", changes_on_promote, PART(changes)},

@@ -85,6 +85,7 @@ static int start_frontend(struct node *n, const struct mounting *m)
                                      .fuse_fd = m->fd,
                                      .mountpoint = m->dir,
                                      .timeo_ns = m->timeo_ns,
+                                     .lock_fence = &h->mount.lock_fence,
                                      .workers = FUSE_WORKERS,
                                      .kept = h->takeover ? &h->takeover->kept : NULL,
                                      .held = h->takeover ? h->takeover->held : NULL,

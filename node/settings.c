@@ -5,6 +5,7 @@
 #include "node/node.h"
 #include "node/report/http.h"
 #include "node/report/routes.h"
+#include "node/state/lock_fence.h"
 #include "node/state/log_level.h"
 
 void settings_on_request(void *node, struct admin_request *r, const msgpack_object *params)
@@ -16,6 +17,9 @@ void settings_on_request(void *node, struct admin_request *r, const msgpack_obje
     admin_get_text(params, "name", name, sizeof name, "");
     if (strcmp(name, "log-level") == 0) {
         log_set_level(log_level_load(n->host.state_dir));
+        is_applied = true;
+    } else if (strcmp(name, "lock-fence") == 0) {
+        n->host.mount.lock_fence = lock_fence_load(n->host.state_dir);
         is_applied = true;
     } else if (strcmp(name, "http") == 0 && n->host.stop_phase == STOP_NOT) {
         http_close(n->sources.http);

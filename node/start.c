@@ -15,6 +15,7 @@
 #include "node/members/hello.h"
 #include "node/members/members.h"
 #include "node/node.h"
+#include "node/state/lock_fence.h"
 #include "node/report/http.h"
 #include "node/report/routes.h"
 #include "node/writebehind/writebehind.h"
@@ -150,6 +151,7 @@ void node_init(struct node *n)
     queue_init(&h->submitted, SIZE_MAX, SIZE_MAX); /* no bound: the daemon's own commands are few */
     h->mount.inodes = inode_refs_new();
     ASSERT(h->mount.inodes);
+    h->mount.lock_fence = lock_fence_load(h->state_dir);
     if (h->takeover)
         inode_refs_share(h->mount.inodes, &h->takeover->hints.inodes, n->heritage.device >= 0);
 

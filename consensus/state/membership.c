@@ -80,6 +80,11 @@ bool membership_is_empty(const struct membership *m)
     return m->version == 0;
 }
 
+uint32_t membership_lock_timeout_s(const struct membership *m)
+{
+    return m->lock_timeout_s ? m->lock_timeout_s : LOCK_TIMEOUT_S_DEFAULT;
+}
+
 bool membership_has_retired(const struct membership *m, uint64_t node)
 {
     for (uint32_t i = 0; node != 0 && i < RETIRED_MAX; i++) {
@@ -443,6 +448,10 @@ enum membership_verdict membership_return(struct membership *m, uint64_t former,
                           .role = MEMBER_LEARNER,
                           .wants_vote = m->members[old].wants_vote,
                           .replaces = m->members[old].replaces};
+    /* The host's mount continues under the new node ID, so its fences do too. */
+    uint32_t latest = membership_seat_by_name(m, name);
+    next.fences = m->members[latest < MEMBERS_MAX ? latest : old].fences;
+    next.fences.freed_epoch = 0;
     if (m->members[old].role == MEMBER_VOTER) {
         next.wants_vote = true;
         next.replaces = former;

@@ -12,6 +12,7 @@
 #include <stddef.h>
 
 #include "consensus/configuration.h"
+#include "consensus/state/fences.h"
 
 enum {
     VOTERS_MAX = 7,
@@ -35,6 +36,7 @@ struct member {
     uint64_t replaces;     /* ... in the place of this voter; 0: besides the others */
     char name[MEMBER_NAME_MAX + 1];
     char address[ADDRESS_MAX + 1]; /* "": nobody dials it */
+    struct fences fences;
 };
 
 struct invitation {
@@ -57,6 +59,7 @@ struct membership {
     uint64_t version;                    /* grows with each change */
     uint32_t level;                      /* base/level.h; 0: never begun */
     enum membership_ahead ahead;         /* from LEVEL_THIRD on */
+    uint32_t lock_timeout_s;             /* from LEVEL_SEVENTH on; 0: the default */
     uint64_t from, clock_from, clock_ns; /* see struct configuration */
     struct member members[MEMBERS_MAX];  /* by seat */
     struct invitation invitations[INVITATIONS_MAX];
@@ -130,6 +133,9 @@ bool membership_set_ahead(struct membership *m, enum membership_ahead ahead);
 bool membership_follow_clocks(struct membership *m, uint64_t slot, uint64_t clock_ns);
 /* The time went back by @by_ns: invitations last no longer for it. */
 void membership_shift_time(struct membership *m, uint64_t by_ns);
+
+/* The seconds of silence after which a session expires. */
+uint32_t membership_lock_timeout_s(const struct membership *m);
 
 bool membership_has_retired(const struct membership *m, uint64_t node);
 /* @node has left for good: another host says so, and the log has not told it here. */

@@ -9,16 +9,21 @@
 enum {
     FORMAT_FIRST = 1, /* LEVEL_FIRST: does not contain the feature level */
     FORMAT_SECOND = 2,
-    FORMAT = 3,                 /* from LEVEL_THIRD: adds `ahead` */
+    FORMAT_THIRD = 3, /* from LEVEL_THIRD: adds `ahead` */
+    FORMAT = 4,       /* from LEVEL_SEVENTH: appends the lock timeout and the fences */
+    FENCES_SIZE_MAX = 8 + 1 + 1 + 2 * FENCED_SERVICES_MAX,
     LEVEL_SIZE = 4 + 8 + 8 + 1, /* level, clock_from, clock_ns, ahead */
     MEMBER_SIZE_MAX = 8 + 1 + 1 + 8 + 1 + MEMBER_NAME_MAX + 1 + ADDRESS_MAX,
     INVITATION_SIZE_MAX = 8 + SECRET_SIZE + 1 + MEMBER_NAME_MAX + 1 + 8 + 8,
     FLAG_WAS_VOTER = 1,
     FLAG_WANTS_VOTE = 2,
+    FLAG_HOST_FENCED = 1,
+    FLAG_NEEDS_MOUNT = 2,
 };
 
 static_assert(1 + 8 + 8 + LEVEL_SIZE + MEMBERS_MAX * MEMBER_SIZE_MAX +
-                      INVITATIONS_MAX * INVITATION_SIZE_MAX + 1 + RETIRED_MAX * 8 <=
+                      INVITATIONS_MAX * INVITATION_SIZE_MAX + 1 + RETIRED_MAX * 8 + 4 +
+                      MEMBERS_MAX * FENCES_SIZE_MAX <=
                   MEMBERSHIP_ENCODED_MAX,
               "the longest membership fits");
 static_assert(RETIRED_MAX <= UINT8_MAX, "their count is one byte");
@@ -60,7 +65,25 @@ static uint8_t format_of(uint32_t level)
 {
     if (level <= LEVEL_FIRST)
         return FORMAT_FIRST;
-    return level < LEVEL_THIRD ? FORMAT_SECOND : FORMAT;
+    if (level < LEVEL_THIRD)
+        return FORMAT_SECOND;
+    return level < LEVEL_SEVENTH ? FORMAT_THIRD : FORMAT;
+}
+
+static void encode_fencing(struct writer *w, const struct membership *m)
+{
+    write_u32(w, m->lock_timeout_s);
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
+        const struct fences *f = &m->members[i].fences;
+        if (m->members[i].node == 0)
+            continue;
+        write_u64(w, f->freed_epoch);
+        write_u8(w, (uint8_t)((f->is_host_fenced ? FLAG_HOST_FENCED : 0) |
+                              (f->needs_mount ? FLAG_NEEDS_MOUNT : 0)));
+        write_u8(w, (uint8_t)f->count);
+        for (uint16_t k = 0; k < f->count; k++)
+            write_u16(w, f->services[k]);
+    }
 }
 
 size_t membership_encode(const struct membership *m, void *bytes)
@@ -86,6 +109,8 @@ size_t membership_encode(const struct membership *m, void *bytes)
     write_u8(&w, count);
     for (uint32_t i = 0; i < count; i++)
         write_u64(&w, m->retired[i]);
+    if (m->level >= LEVEL_SEVENTH)
+        encode_fencing(&w, m);
     ASSERT(!w.failed);
     return w.size;
 }
@@ -174,6 +199,29 @@ static bool decode_retired(struct cursor *c, struct membership *m)
     return count <= RETIRED_MAX;
 }
 
+static bool decode_fences(struct cursor *c, struct fences *f)
+{
+    f->freed_epoch = cursor_u64(c);
+    uint8_t flags = cursor_u8(c), count = cursor_u8(c);
+    f->is_host_fenced = flags & FLAG_HOST_FENCED;
+    f->needs_mount = flags & FLAG_NEEDS_MOUNT;
+    for (uint8_t i = 0; i < count; i++)
+        (void)fences_add(f, cursor_u16(c));
+    /* A list that fences_add() cannot have produced comes out shorter. */
+    return flags <= (FLAG_HOST_FENCED | FLAG_NEEDS_MOUNT) && f->count == count;
+}
+
+static bool decode_fencing(struct cursor *c, struct membership *m)
+{
+    m->lock_timeout_s = cursor_u32(c);
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
+        if (m->members[i].node != 0 && !decode_fences(c, &m->members[i].fences))
+            return false;
+    }
+    return m->lock_timeout_s == 0 ||
+           (m->lock_timeout_s >= LOCK_TIMEOUT_S_MIN && m->lock_timeout_s <= LOCK_TIMEOUT_S_MAX);
+}
+
 static bool decode_level(struct cursor *c, struct membership *m)
 {
     m->level = cursor_u32(c);
@@ -201,7 +249,8 @@ static bool decode_all(struct cursor *c, struct membership *m)
             return false;
     }
     bool has_voter = membership_voter_count(m) > 0;
-    return decode_retired(c, m) && cursor_done(c) && has_voter == (m->version > 0);
+    return decode_retired(c, m) && (format < FORMAT || decode_fencing(c, m)) && cursor_done(c) &&
+           has_voter == (m->version > 0);
 }
 
 int membership_decode(const void *bytes, size_t size, struct membership *m)

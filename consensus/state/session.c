@@ -78,6 +78,15 @@ uint64_t session_highest(const struct session *s)
     return highest;
 }
 
+bool session_has_all_before(const struct session *s, uint64_t sequence)
+{
+    for (uint64_t earlier = s->low; earlier < sequence; earlier++) {
+        if (s->outcomes[earlier % SESSION_OPEN_MAX].sequence != earlier)
+            return false;
+    }
+    return true;
+}
+
 bool session_expire(struct session_table *t, uint64_t node, uint64_t epoch, uint64_t sequence)
 {
     struct session *s = session_find(t, node);

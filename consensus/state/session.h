@@ -62,6 +62,9 @@ bool session_expire(struct session_table *t, uint64_t node, uint64_t epoch, uint
 /* Highest sequence applied; 0: none. */
 uint64_t session_highest(const struct session *s);
 
+/* Returns true if every command with a lower number than @sequence has been applied. */
+bool session_has_all_before(const struct session *s, uint64_t sequence);
+
 struct session *session_find(struct session_table *t, uint64_t node);
 
 /* Judge a command, and raise the session's mark to @low (bounded by what is sane). A sequence that

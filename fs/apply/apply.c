@@ -5,6 +5,7 @@
 #include "base/assert.h"
 #include "base/cursor.h"
 #include "base/level.h"
+#include "fs/apply/apply_fence.h"
 #include "fs/apply/apply_quota.h"
 #include "fs/store/digest.h"
 #include "fs/writebehind/write_buffer.h"
@@ -31,26 +32,6 @@ static int apply_reap(struct apply *a)
         a->s->deletions_left = a->c->deletions_max;
     int rc = orphan_reap(a->s);
     return rc ? rc : versions_sweep(a->s);
-}
-
-/* Orphans and locks that the session held are free. */
-static int end_session(struct apply *a, uint64_t node, uint64_t epoch)
-{
-    int rc = orphan_forget_all(a->s, node);
-    if (rc == 0)
-        rc = apply_locks_ended(a, node);
-    apply_emit(a, (struct fs_change){.kind = FS_LOCKS_LOST, .node = node, .nonce = epoch});
-    return rc;
-}
-
-/* A session that has applied a command since, or has ended, stays as it is. */
-static int apply_session_expire(struct apply *a)
-{
-    const struct fs_command *c = a->c;
-    bool is_ended = session_expire(a->s->sessions, c->node, c->epoch, c->sequence);
-    if (is_ended && a->s->membership.level >= LEVEL_FOURTH)
-        claims_end_host(a->s->claims, c->node);
-    return is_ended ? end_session(a, c->node, c->epoch) : 0;
 }
 
 static int apply_set_capacity(struct apply *a)
@@ -129,13 +110,20 @@ static int (*const operations[])(struct apply *a) = {
     [FS_SNAPSHOT_SCHEDULE] = apply_snapshot_schedule,
     [FS_SNAPSHOT_ACCESS] = apply_snapshot_access,
     [FS_SNAPSHOT_COPY] = apply_snapshot_copy,
+    [FS_FENCE] = apply_fence,
+    [FS_UNFENCE] = apply_unfence,
+    [FS_FENCE_END] = apply_fence_end,
+    [FS_MOUNTED] = apply_mounted,
+    [FS_SET_LOCK_TIMEOUT] = apply_set_lock_timeout,
 };
 
 static int apply_command(struct apply *a)
 {
     if (fs_command_level(a->c) > a->s->membership.level)
         return EINVAL;
-    int rc = a->c->through ? apply_check_handle(a) : 0;
+    int rc = apply_check_fences(a);
+    if (rc == 0 && a->c->through)
+        rc = apply_check_handle(a);
     if (rc)
         return rc;
     bool is_known = a->c->op < ARRAY_COUNT(operations) && operations[a->c->op];
@@ -163,13 +151,18 @@ static int conclude(int rc, struct fs_outcome *outcome)
 static int open_session(struct apply *a, uint64_t ended)
 {
     bool changed = false;
-    int rc = session_find(a->s->sessions, a->author) ? 0 : sessions_make_room(a->s);
+    const struct session *session = session_find(a->s->sessions, a->author);
+    int rc = session ? 0 : sessions_make_room(a->s);
     if (rc)
         return rc;
+    uint64_t epoch_before = session ? session->epoch : 0;
+    bool is_new_life = session && session->life != a->c->nonce;
     a->outcome->epoch = session_open_after(a->s->sessions, a->author, a->c->nonce, ended, &changed);
     if (a->outcome->epoch == 0)
         return EUSERS;
-    return changed ? end_session(a, a->author, a->outcome->epoch - 1) : 0;
+    if (!session || a->outcome->epoch == epoch_before)
+        return 0;
+    return apply_session_reopened(a, a->outcome->epoch, !changed, is_new_life);
 }
 
 static void remember(struct store *s, const struct command *command,
@@ -265,13 +258,13 @@ static int apply_slot(struct store *s, uint64_t slot, uint64_t time_ns,
         .slot = slot,
         .time_ns = s->meta.time_ns,
         .author = command->node,
+        .sequence = command->sequence,
         .outcome = &result->outcome,
         .on_change = on_change,
         .context = context,
     };
-    if (command->sequence == 0)
-        return apply_unsequenced(&a, command, decoded, result);
-    return apply_judged(&a, command, decoded, result);
+    rc = (command->sequence == 0 ? apply_unsequenced : apply_judged)(&a, command, decoded, result);
+    return rc ? rc : apply_extend_fences(&a);
 }
 
 int store_apply(struct store *s, uint64_t slot, uint64_t time_ns, const struct command *command,

@@ -21,6 +21,8 @@ struct apply {
     const struct fs_command *c;
     uint64_t slot, time_ns;
     uint64_t author; /* node id */
+    uint64_t sequence; /* of the command in the author's session */
+    bool has_fenced;   /* this slot has revoked a lock (fs/apply/apply_fence.h) */
     /* Of a change that was made ahead (fs/store/claims.h): its term, and its number there; else 0.
      */
     uint64_t term, term_change;
@@ -93,8 +95,10 @@ int apply_lock_break(struct apply *a);
 int apply_lock_stands(struct apply *a);
 /* EIO: something that was locked through the handle of the command was broken. */
 int apply_check_handle(struct apply *a);
-/* The session of @node has ended: its locks are free. */
-int apply_locks_ended(struct apply *a, uint64_t node);
+/* Calls @change for the table of each file in which @node holds or awaits a lock, and then grants
+ * the locks that have become free. */
+typedef void lock_change_fn(struct lock_table *t, uint64_t node, uint64_t argument);
+int apply_locks_change(struct apply *a, uint64_t node, lock_change_fn *change, uint64_t argument);
 
 /* apply_claim.c */
 int apply_claim(struct apply *a);

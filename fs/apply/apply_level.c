@@ -22,6 +22,17 @@ static bool is_ready(const struct apply *a, uint64_t node)
     return false;
 }
 
+/* Below LEVEL_SEVENTH, the end of every epoch has freed its locks. */
+static void record_freed_epochs(struct store *s)
+{
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
+        struct member *member = &s->membership.members[i];
+        const struct session *session = session_find(s->sessions, member->node);
+        if (session)
+            member->fences.freed_epoch = session->epoch - !session->is_expired;
+    }
+}
+
 int apply_raise_level(struct apply *a)
 {
     struct membership *m = &a->s->membership;
@@ -35,6 +46,8 @@ int apply_raise_level(struct apply *a)
         return EAGAIN;
     if (a->c->level > level_known())
         return -EPROTONOSUPPORT;
+    if (m->level < LEVEL_SEVENTH && a->c->level >= LEVEL_SEVENTH)
+        record_freed_epochs(a->s);
     membership_raise_level(m, a->c->level);
     return members_put(a->s);
 }

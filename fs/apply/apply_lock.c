@@ -4,6 +4,7 @@
 #include "base/level.h"
 #include "fs/apply/apply.h"
 #include "fs/store/locks.h"
+#include "fs/store/members.h"
 #include "fs/store/sessions.h"
 
 /* Locks ahead of the log (fs/store/claims.h): who else held something of the file, or waited for
@@ -41,6 +42,30 @@ static int check_room(const struct apply *a)
     return rc == ENOLCK ? ERESTART : rc;
 }
 
+/* Fences the owners of the locks that were just revoked. */
+static int fence_owners(struct apply *a, uint64_t ino, struct lock_table *t)
+{
+    struct membership *m = &a->s->membership;
+    bool is_changed = false;
+    for (uint32_t i = 0; i < t->held_count; i++) {
+        struct lock *l = &t->held[i];
+        if (!(l->as.flags & FS_LOCK_REVOKED) || !(l->as.flags & FS_LOCK_SILENT))
+            continue;
+        l->as.flags &= ~(uint32_t)FS_LOCK_SILENT;
+        apply_emit(a, (struct fs_change){.kind = FS_LOCK_TAKEN_AWAY,
+                                         .ino = ino,
+                                         .nonce = l->as.handle,
+                                         .node = l->node});
+        uint32_t seat = membership_seat(m, l->node);
+        if (seat < MEMBERS_MAX && lock_is_fencing(l)) {
+            is_changed |= fences_add(&m->members[seat].fences, lock_service(l));
+            a->has_fenced = true;
+        }
+    }
+    m->version += is_changed;
+    return is_changed ? members_put(a->s) : 0;
+}
+
 /* Grant each waiting lock that has nothing in its way any more, then store the table. */
 static int finish(struct apply *a, uint64_t ino, struct lock_table *t)
 {
@@ -53,7 +78,8 @@ static int finish(struct apply *a, uint64_t ino, struct lock_table *t)
                                          .ino = ino,
                                          .nonce = granted.as.id,
                                          .node = granted.node});
-    return locks_store(a->s, ino);
+    rc = fence_owners(a, ino, t);
+    return rc ? rc : locks_store(a->s, ino);
 }
 
 static int answer(struct apply *a, enum fs_lock_verdict verdict)
@@ -275,7 +301,7 @@ int apply_check_handle(struct apply *a)
     return lock_table_is_broken(t, a->author, a->c->through) ? EIO : 0;
 }
 
-int apply_locks_ended(struct apply *a, uint64_t node)
+int apply_locks_change(struct apply *a, uint64_t node, lock_change_fn *change, uint64_t argument)
 {
     uint64_t ino = 0;
     int rc;
@@ -283,7 +309,7 @@ int apply_locks_ended(struct apply *a, uint64_t node)
         struct lock_table *t;
         rc = locks_load(a->s, ino, &t);
         if (rc == 0) {
-            lock_table_drop(t, node, 0);
+            change(t, node, argument);
             rc = finish(a, ino, t);
         }
         if (rc)

@@ -2,7 +2,7 @@
 
 #include "base/assert.h"
 #include "base/level.h"
-#include "fs/apply/apply.h"
+#include "fs/apply/apply_fence.h"
 #include "fs/store/members.h"
 
 static void copy_text(char *to, size_t room, const char *from, uint32_t size)
@@ -84,6 +84,30 @@ static enum membership_verdict (*const changes[])(struct apply *a) = {
     [FS_RETURN] = come_back,
 };
 
+/* @predecessor: the node that had the name of a rejoining host before the command. */
+static int update_locks(struct apply *a, uint64_t predecessor)
+{
+    const struct fs_command *c = a->c;
+    if (c->op == FS_REMOVE || c->op == FS_REPLACE)
+        return apply_member_left(a, c->node);
+    if (c->op != FS_RETURN)
+        return 0;
+    int rc = apply_member_rejoined(a, c->former, c->node);
+    if (rc == 0 && predecessor != 0 && predecessor != c->former)
+        rc = apply_member_rejoined(a, predecessor, c->node);
+    return rc;
+}
+
+static uint64_t find_predecessor(const struct apply *a)
+{
+    char name[MEMBER_NAME_MAX + 1];
+    if (a->c->op != FS_RETURN)
+        return 0;
+    copy_text(name, sizeof name, a->c->name, a->c->name_size);
+    uint32_t seat = membership_seat_by_name(&a->s->membership, name);
+    return seat < MEMBERS_MAX ? a->s->membership.members[seat].node : 0;
+}
+
 int apply_membership(struct apply *a)
 {
     struct membership *m = &a->s->membership;
@@ -93,8 +117,9 @@ int apply_membership(struct apply *a)
         a->outcome->verdict = MEMBERSHIP_UNKNOWN;
         return 0;
     }
-    uint64_t version = m->version, from = m->from;
+    uint64_t version = m->version, from = m->from, predecessor = find_predecessor(a);
     a->outcome->verdict = changes[a->c->op](a);
     a->outcome->from = m->from != from ? m->from : 0;
-    return m->version != version ? members_put(a->s) : 0;
+    int rc = a->outcome->verdict == MEMBERSHIP_DONE ? update_locks(a, predecessor) : 0;
+    return rc == 0 && m->version != version ? members_put(a->s) : rc;
 }

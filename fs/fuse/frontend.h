@@ -101,6 +101,9 @@ struct frontend_backend {
     bool (*has_heirs)(void *context);
 };
 
+/* The programs that the revocation of a lock fences. */
+enum lock_fence { LOCK_FENCE_SERVICE, LOCK_FENCE_HOST, LOCK_FENCE_DESCRIPTOR };
+
 struct frontend_config {
     struct store *store;
     struct write_buffer
@@ -118,6 +121,7 @@ struct frontend_config {
     uint64_t vacated_ns;    /* that daemon had ended by this time; 0: not known */
     const char *mountpoint; /* copied */
     uint64_t timeo_ns;      /* calls that waited this long fail with EIO; 0: wait for ever */
+    const _Atomic enum lock_fence *lock_fence; /* for new locks; NULL: LOCK_FENCE_SERVICE */
     uint32_t workers;
     struct frontend_backend backend;
 };
@@ -159,6 +163,8 @@ struct frontend_view {
     uint64_t inodes_known; /* held by the kernel */
     uint64_t requests;     /* since the start */
     uint64_t notify_queued;
+    uint64_t fence_refusals; /* calls that failed because of a fence */
+    bool is_fenced;          /* `paxfs fence` has stopped the mount */
 };
 void frontend_view(struct frontend *f, struct frontend_view *view);
 

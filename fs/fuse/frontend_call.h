@@ -29,8 +29,23 @@ enum change_pages {
     CHANGE_KEEPS_PAGES,
     CHANGE_WRITES_DIRECT,
     CHANGE_WRITES_CACHED,
+    CHANGE_WRITES_BACK,
     CHANGE_SETS_ATTRIBUTES,
     CHANGE_TRUNCATES,
+};
+
+/* The state of a change or a lock request in fs/fuse/ops/fencing.h. */
+struct call_fence {
+    bool applies;      /* a fence can refuse this kind of call */
+    bool is_writeback; /* it has no caller, so `service` is that of its handle */
+    uint16_t service;
+    /* call_number(); 0 if the call counts as earlier than every close. That is true of modified
+     * pages, and of a resent call, because the previous daemon's closes are not known. */
+    uint64_t number;
+    bool is_named; /* its command has the service */
+    uint64_t held_ns;
+    bool are_closes_known;
+    _Atomic bool awaits_end; /* it is held until its fence has ended */
 };
 
 struct call {
@@ -47,7 +62,8 @@ struct call {
     bool is_sync;      /* neither change nor read, of `u.read`: it waits for what is ahead */
     bool is_text;       /* of a pseudo file: it waits for no other host, and is not counted */
     bool is_abandoned;  /* answered before the node has ended it */
-    struct call *later; /* the next one that waits as call_submit_unlock() says */
+    struct call *later; /* the next one that waits as call_submit_unlock() says, or is held */
+    struct call_fence fence;
     _Atomic uint32_t refs;
     union {
         struct {
@@ -58,6 +74,7 @@ struct call {
                                  replaces */
             uint32_t size;
             int open_flags;   /* of a CREATE */
+            uint16_t opener;  /* of a CREATE: the service for its handle */
             bool look_again;  /* EEXIST becomes ESTALE */
             bool is_resent;
             enum change_pages pages;

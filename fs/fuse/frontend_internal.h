@@ -15,6 +15,7 @@
 #include "fs/fuse/tables/inode_refs.h"
 #include "fs/fuse/cache/kcache.h"
 #include "fs/fuse/linger.h"
+#include "fs/fuse/tables/fence_state.h"
 #include "fs/fuse/tables/locked.h"
 #include "fs/fuse/tables/replay_state.h"
 #include "fs/fuse/look.h"
@@ -57,6 +58,12 @@ struct worker {
     struct locker {
         uint64_t handle, owner;
     } lockers[7]; /* a prime: handles are mostly even */
+    /* The services of the threads that have locked lately, by handle. */
+    struct locking_thread {
+        uint64_t handle;
+        pid_t thread;
+        uint16_t service;
+    } locking_threads[7];
 };
 
 /* The threads that drop pages (fs/fuse/frontend_pages.h). */
@@ -64,6 +71,8 @@ struct dropper {
     struct queue drops, resumes;
     _Atomic uint32_t count;       /* of drops that are running or queued, and may need a worker */
     struct queue_item background; /* stands for the queue of fs/fuse/cache/pages.h */
+    struct queue_item all_dirty;  /* stands for write_back_all() */
+    void (*on_written_back)(struct frontend *f, uint64_t ino);
     _Atomic bool is_held_used[KEPT_HELD_MAX];
 };
 
@@ -145,6 +154,7 @@ struct frontend {
     struct lingering linger;
     struct locked *locked;
     struct closes closes;
+    struct fence_state fencing;
     struct replay_state replay;
     struct core_dumps *core_dumps;
     struct uring_guard uring_guard;
@@ -174,11 +184,12 @@ int frontend_thread_start(struct frontend *f, void *(*run)(void *frontend));
  * it, later ones have higher ones, and a repeat has that of the first try. */
 uint64_t call_number(const struct frontend *f);
 
-/* The mount has lost changes (fs/fuse/session/dispatch.c). */
+/* The mount has lost changes, or its host is fenced (fs/fuse/session/dispatch.c). */
 static inline bool stopped_is(const struct frontend *f)
 {
     const struct frontend_backend *backend = &f->config.backend;
-    return backend->is_stopped && backend->is_stopped(backend->context);
+    return atomic_load(&f->fencing.is_stopped) ||
+           (backend->is_stopped && backend->is_stopped(backend->context));
 }
 
 /* The worker that runs this callback. */

@@ -105,6 +105,35 @@ void drop_soon(struct frontend *f, const struct fs_change *change)
         (void)queue_push(&f->caches.dropper.drops, &f->caches.dropper.background, 0);
 }
 
+void write_back_all(struct frontend *f, void (*done)(struct frontend *f, uint64_t ino))
+{
+    f->caches.dropper.on_written_back = done;
+    (void)queue_push(&f->caches.dropper.drops, &f->caches.dropper.all_dirty, 0);
+}
+
+static void drop_dirty_files(struct frontend *f)
+{
+    struct dropper *d = &f->caches.dropper;
+    uint64_t *inos = NULL;
+    size_t count = 0;
+    atomic_fetch_add(&d->count, 1);
+    bool drops = may_drop(f) && inode_refs_list(f->config.inodes, &inos, &count) == 0;
+    for (size_t i = 0; drops && i < count; i++) {
+        if (!pages_may_be_dirty(f->caches.pages, inos[i]))
+            continue;
+        drop_all(f, inos[i], NULL);
+        d->on_written_back(f, inos[i]);
+    }
+    atomic_fetch_sub(&d->count, 1);
+    free(inos);
+    if (drops) {
+        d->on_written_back(f, 0);
+        return;
+    }
+    nanosleep(&(struct timespec){.tv_nsec = QUIET_WAIT_NS}, NULL);
+    (void)queue_push(&d->drops, &d->all_dirty, 0);
+}
+
 /* ---- threads ---- */
 
 static void finish(struct job *job)
@@ -138,6 +167,10 @@ static void *drop_main(void *context)
     while ((item = queue_take_one_wait(&d->drops))) {
         if (item == &d->background) {
             drop_in_background(f);
+            continue;
+        }
+        if (item == &d->all_dirty) {
+            drop_dirty_files(f);
             continue;
         }
         const struct job *job = container_of(item, struct job, item);
@@ -264,6 +297,7 @@ static bool plan_drop(struct frontend *f, const struct call *c, struct job *job)
         pages_on_truncate(f->caches.pages, attr);
         return false;
     case CHANGE_WRITES_CACHED:
+    case CHANGE_WRITES_BACK:
     case CHANGE_KEEPS_PAGES:
         break;
     }

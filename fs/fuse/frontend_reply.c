@@ -8,6 +8,7 @@
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/limits.h"
+#include "fs/fuse/system/service.h"
 
 /* The size that stdio and others take for their buffers: large, for fewer requests, but below
  * malloc's threshold for mapping. */
@@ -171,10 +172,17 @@ static bool is_direct(struct frontend *f, pid_t thread, int flags)
     return !f->kernel.guards_uring || !uring_is_used_by(&f->uring_guard, thread, clock_now_ns());
 }
 
-struct fuse_file_info open_file(fuse_req_t fuse, const struct fs_attr *attr, int flags)
+uint16_t opener_service(fuse_req_t fuse, int flags)
+{
+    return (flags & O_ACCMODE) == O_RDWR ? service_of_thread(fuse_req_ctx(fuse)->pid) : SERVICE_ANY;
+}
+
+struct fuse_file_info open_file(fuse_req_t fuse, const struct fs_attr *attr, int flags,
+                                uint16_t opener)
 {
     struct frontend *f = fuse_req_userdata(fuse);
-    struct fuse_file_info file = {.fh = next_handle(f, flags)};
+    struct fuse_file_info file = {.fh = next_handle(f, flags) |
+                                        (uint64_t)opener << HANDLE_NUMBER_BITS};
     file.direct_io = is_direct(f, fuse_req_ctx(fuse)->pid, flags);
     file.keep_cache = pages_on_open(f->caches.pages, attr, flags, !file.direct_io);
     return file;
@@ -195,14 +203,15 @@ bool reply_if_stuck(fuse_req_t fuse, uint64_t ino, const struct fuse_file_info *
     return verdict != URING_PROCEED;
 }
 
-void reply_create(struct frontend *f, fuse_req_t fuse, const struct fs_attr *attr, int flags)
+void reply_create(struct frontend *f, fuse_req_t fuse, const struct fs_attr *attr, int flags,
+                  uint16_t opener)
 {
     struct fuse_entry_param entry = attr_to_entry(attr, (struct lifetime){0});
     if (inode_refs_get(f->config.inodes, f->mount, attr->ino) < 0) {
         fuse_reply_err(fuse, ENOMEM);
         return;
     }
-    struct fuse_file_info file = open_file(fuse, attr, flags);
+    struct fuse_file_info file = open_file(fuse, attr, flags, opener);
     if (fuse_reply_create(fuse, &entry, &file) < 0) {
         pages_on_release(f->caches.pages, attr->ino, flags);
         inode_refs_put(f->config.inodes, f->mount, attr->ino, 1);

@@ -22,14 +22,19 @@ void reply_entry(struct frontend *f, fuse_req_t fuse, const struct fs_attr *attr
                  struct lifetime lifetime);
 /* There is no such name, and will not be for @name_ns. */
 void reply_nothing(fuse_req_t fuse, uint64_t name_ns);
-void reply_create(struct frontend *f, fuse_req_t fuse, const struct fs_attr *attr, int flags);
+void reply_create(struct frontend *f, fuse_req_t fuse, const struct fs_attr *attr, int flags,
+                  uint16_t opener);
 
 /* Opens the regular file @attr. If the reply fails, call pages_on_release().
  *
  * A descriptor that writes bypasses the page cache, because the kernel splits a cached write at
  * each page that it has not read, and another host's append could fall between the parts. Before
  * Linux 6.6, a direct descriptor cannot be mapped, so O_RDWR is cached there. */
-struct fuse_file_info open_file(fuse_req_t fuse, const struct fs_attr *attr, int flags);
+struct fuse_file_info open_file(fuse_req_t fuse, const struct fs_attr *attr, int flags,
+                                uint16_t opener);
+/* Returns the service to record in a handle that is opened with @flags. The writeback of a mapping
+ * names no process, so a fence recognizes it by its handle. */
+uint16_t opener_service(fuse_req_t fuse, int flags);
 uint64_t next_handle(const struct frontend *f, int flags);
 /* Replies to a direct READ or WRITE whose offset may be wrong (fs/fuse/system/io_uring.h). False:
  * the request is sound, and has no reply yet. */

@@ -1,7 +1,7 @@
 /* fs/store/locks.h: the locks of all files as records of the store, one for each file that has any.
  *
- * Changes are the store thread's, in the batch: load a file's table, change it, store it. Locks end
- * with the session of their host, and others can have them at once. */
+ * Changes are the store thread's, in the batch: load a file's table, change it, store it.
+ * fs/apply/apply_fence.h describes what the end of a session does to its locks. */
 #ifndef FS_LOCKS_H
 #define FS_LOCKS_H
 

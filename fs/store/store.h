@@ -61,8 +61,8 @@ enum fs_change_kind {
     FS_LOCK_GIVEN,  /* `node` waited with the id `nonce` for a lock of ino, and has it now */
     FS_LOCK_DENIED, /* `node` does not get that lock: it was not to wait, and another has it */
     FS_LOCK_DOUBTED, /* `node` has locked ino, and may have closed it: FS_LOCK_STANDS is to tell */
-    FS_LOCKS_LOST,   /* the session `nonce` of `node` has ended: it holds nothing, and nobody of it
-                        waits any more */
+    FS_LOCKS_LOST,   /* a session of `node` has ended: nobody of it waits any more, and it holds
+                        nothing that was granted up to the epoch `nonce` */
     FS_LOCK_TAKEN_AWAY, /* what `node` held of ino through the handle `nonce` was broken */
     FS_DIGEST,          /* FS_VERIFY: digest[2] of the state after this slot, nonce */
 };
@@ -205,6 +205,8 @@ struct store_session {
 };
 /* List the sessions that have not expired (room SESSIONS_MAX). Returns how many, or -errno. */
 int store_sessions(struct store_reader *r, struct store_session *list);
+/* Reads the epoch of @node's session; 0 if it has expired or does not exist. 0 or -errno. */
+int store_session_epoch(struct store_reader *r, uint64_t node, uint64_t *epoch);
 /* Copy what @node's session remembers as of this snapshot; the caller frees @out. 0 or -errno. */
 struct store_outcomes;
 int store_outcomes_read(struct store_reader *r, uint64_t node, struct store_outcomes **out);

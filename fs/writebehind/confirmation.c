@@ -25,7 +25,7 @@ static bool may_end_generation(const struct confirmation *c, const struct fs_com
 static bool may_end_session(const struct confirmation *c, const struct command *command,
                             const struct fs_command *decoded)
 {
-    return (decoded->op == FS_SESSION_EXPIRE && decoded->node == c->node) ||
+    return fs_command_expires(decoded) == c->node ||
            (decoded->op == FS_SESSION_OPEN && command->node == c->node);
 }
 

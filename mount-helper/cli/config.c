@@ -1,12 +1,15 @@
-/* mount-helper/cli/config.c: `paxfs config`: the settings of this host's daemon. */
+/* mount-helper/cli/config.c: `paxfs config`: the settings of this host's daemon, and the cluster's
+ * lock timeout. */
 #include <errno.h>
 #include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "base/limits.h"
 #include "base/note.h"
+#include "mount-helper/cli/common/asking.h"
 #include "mount-helper/cli/common/commands.h"
 #include "mount-helper/cli/common/locate.h"
 #include "mount-helper/cli/common/usage.h"
@@ -14,6 +17,7 @@
 #include "mount-helper/mounting.h"
 #include "node/report/http.h"
 #include "node/state/config.h"
+#include "node/state/lock_fence.h"
 #include "node/state/log_level.h"
 #include "rpc/admin.h"
 
@@ -23,9 +27,14 @@
 static const char usage[] =
     "usage: paxfs config [get [NAME] | set NAME VALUE] [--state DIR|MNT]\n"
     "Show or change the saved settings of this host. The filesystem stays mounted.\n"
-    "  http       ADDR:PORT, off or default: the address of the metrics and the status page\n"
-    "  log-level  error, warn, info or debug\n"
-    "  reads      leases or majority; takes effect after paxfs restart\n";
+    "  http          ADDR:PORT, off or default: the address of the metrics and the status page\n"
+    "  log-level     error, warn, info or debug\n"
+    "  reads         leases or majority; takes effect after paxfs restart\n"
+    "  lock-fence    service, host or descriptor: whose changes fail after another host has taken\n"
+    "                a lock from this host; applies to later locks\n"
+    "This setting belongs to the whole cluster:\n"
+    "  lock-timeout  3 to 3600, or default (10): the seconds for which a host must be silent\n"
+    "                before other hosts can take its locks\n";
 
 static int get_http(const char *state_dir, char value[VALUE_SIZE])
 {
@@ -64,15 +73,61 @@ static int set_reads(const char *state_dir, const char *value)
     return config_choose_reads(state_dir, &unused, value);
 }
 
-/* Both functions return 0 or -errno; set() returns -EINVAL for a value that is not in `values`. */
+static int get_lock_fence(const char *state_dir, char value[VALUE_SIZE])
+{
+    snprintf(value, VALUE_SIZE, "%s", lock_fence_name(lock_fence_load(state_dir)));
+    return 0;
+}
+
+static int get_lock_timeout(const char *state_dir, char value[VALUE_SIZE])
+{
+    struct admin_response response;
+    asking_catch_up(state_dir);
+    if (admin_call(state_dir, "lock_timeout", NULL, -1, APPLY_MS, &response) < 0)
+        return -ENOTCONN;
+    uint64_t seconds = response.error[0] ? 0 : admin_get_u64(&response.result, "seconds", 0);
+    admin_response_deinit(&response);
+    snprintf(value, VALUE_SIZE, "%u", (unsigned)seconds);
+    return seconds ? 0 : -ENOTCONN;
+}
+
+static int set_lock_timeout(const char *state_dir, const char *value)
+{
+    char *unit;
+    unsigned long seconds = strtoul(value, &unit, 10);
+    if (strcmp(value, "default") == 0)
+        seconds = LOCK_TIMEOUT_S_DEFAULT;
+    else if (value[0] == '-' || (unit[0] && strcmp(unit, "s") != 0))
+        return -EINVAL;
+    if (seconds < LOCK_TIMEOUT_S_MIN || seconds > LOCK_TIMEOUT_S_MAX)
+        return -EINVAL;
+    struct buffer params = {0};
+    struct admin_response response;
+    pack_map(&params, 1);
+    pack_key_u64(&params, "seconds", seconds);
+    int rc = asking_cluster("config", state_dir, "lock_timeout", &params, &response);
+    buffer_deinit(&params);
+    if (rc < 0)
+        return -EIO;
+    admin_response_deinit(&response);
+    printf("lock-timeout is now %lu s on all hosts\n", seconds);
+    return 0;
+}
+
+/* Both functions return 0 or -errno; set() returns -EINVAL for a value that is not in `values`. For
+ * a setting of the cluster, set() reports every other result itself. */
 static const struct setting {
     const char *name, *values;
     int (*get)(const char *state_dir, char value[VALUE_SIZE]);
     int (*set)(const char *state_dir, const char *value);
+    bool is_of_cluster;
 } settings[] = {
-    {"http", "ADDR:PORT (with an IP address), off or default", get_http, set_http},
-    {"log-level", "error, warn, info or debug", get_log_level, log_level_save},
-    {"reads", "leases or majority", get_reads, set_reads},
+    {"http", "ADDR:PORT (with an IP address), off or default", get_http, set_http, false},
+    {"log-level", "error, warn, info or debug", get_log_level, log_level_save, false},
+    {"reads", "leases or majority", get_reads, set_reads, false},
+    {"lock-fence", "service, host or descriptor", get_lock_fence, lock_fence_save, false},
+    {"lock-timeout", "whole seconds from 3 to 3600, or default", get_lock_timeout, set_lock_timeout,
+     true},
 };
 
 static const struct setting *find(const char *name)
@@ -81,7 +136,9 @@ static const struct setting *find(const char *name)
         if (strcmp(name, settings[i].name) == 0)
             return &settings[i];
     }
-    complain("config: unknown setting '%s'; the settings are http, log-level and reads", name);
+    complain("config: unknown setting '%s'; the settings are http, log-level, reads, lock-fence "
+             "and lock-timeout",
+             name);
     return NULL;
 }
 
@@ -89,7 +146,15 @@ static int show(const char *state_dir, const struct setting *s, bool with_name)
 {
     char value[VALUE_SIZE];
     int rc = s->get(state_dir, value);
-    if (rc < 0)
+    if (rc < 0 && s->is_of_cluster && with_name) { /* the list works without a daemon */
+        printf("%-10s unknown\n", s->name);
+        return EXIT_FINE;
+    }
+    if (rc < 0 && s->is_of_cluster)
+        complain("config: cannot read %s, because no daemon of this version replies in %s; run "
+                 "paxfs start or paxfs restart",
+                 s->name, state_dir);
+    else if (rc < 0)
         complain("config: cannot read %s in %s: %s; set it again", s->name, state_dir,
                  strerror(-rc));
     else if (with_name)
@@ -132,10 +197,12 @@ static int change(const char *state_dir, const struct setting *s, const char *va
     int rc = s->set(state_dir, value);
     if (rc == -EINVAL)
         complain("config: invalid value '%s' for %s; expected %s", value, s->name, s->values);
-    else if (rc < 0)
+    else if (rc < 0 && !s->is_of_cluster)
         complain("config: cannot save %s in %s: %s; check the disk", s->name, state_dir,
                  strerror(-rc));
-    return rc < 0 ? EXIT_FAILED : apply(state_dir, s->name, value);
+    if (rc < 0)
+        return EXIT_FAILED;
+    return s->is_of_cluster ? EXIT_FINE : apply(state_dir, s->name, value);
 }
 
 int command_config(int argc, char **argv)

@@ -24,7 +24,9 @@ static const char help[] =
     "  stop    [--state DIR|MNT]                           unmount and stop the daemon cleanly\n"
     "  restart [--state DIR|MNT]                           restart the daemon without unmounting\n"
     "  config  [get [NAME] | set NAME VALUE] [--state DIR|MNT]\n"
-    "                                                      show or change this host's settings\n"
+    "                                                      show or change the settings\n"
+    "  fence   HOST | --list [--state DIR|MNT] [--json]    stop all changes by a host\n"
+    "  unfence HOST [--state DIR|MNT] [--json]             allow them again, after a new mount\n"
     "  leader  transfer [--state DIR|MNT]                  transfer leadership to another voter\n"
     "  upgrade [finish] [--state DIR|MNT]                  show versions, or raise the feature "
     "level\n"
@@ -94,7 +96,7 @@ int main(int argc, char **argv)
         {"upgrade", command_upgrade}, {"start", command_start},     {"ahead", command_ahead},
         {"config", command_config},   {"notify", command_notify},   {"snapshot", command_snapshot},
         {"watch", command_watch},
-        {"quota", command_quota},
+        {"quota", command_quota},     {"fence", command_fence},     {"unfence", command_unfence},
     };
 
     if (argc < 2) {

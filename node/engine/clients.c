@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include <utlist.h>
 
@@ -104,7 +105,7 @@ void clients_deinit(struct clients *c)
 /* A request larger than the bound enters when it is alone. */
 static bool has_room(const struct clients *c, const struct request *r)
 {
-    return !r->patient || r->passing.has_waited || c->bytes == 0 ||
+    return !r->patient || r->skips_room_wait || r->passing.has_waited || c->bytes == 0 ||
            (r->size <= CLIENT_BYTES_MAX && c->bytes <= CLIENT_BYTES_MAX - r->size);
 }
 
@@ -616,6 +617,20 @@ static void answer(struct clients *c, struct numbered *n, uint64_t decided_ns,
     pthread_mutex_unlock(&c->lock);
 }
 
+/* Ends the request with FS_NEEDS_SERVICE, and returns its bytes to it. */
+static void return_request(struct clients *c, struct numbered *n)
+{
+    uint8_t *bytes = malloc(n->command.size);
+    ASSERT(bytes);
+    memcpy(bytes, n->command.bytes, n->command.size);
+    pthread_mutex_lock(&c->lock);
+    struct request *r = n->request;
+    n->request = NULL;
+    pthread_mutex_unlock(&c->lock);
+    r->bytes = bytes;
+    end(c, r, 0, &(struct fs_outcome){.error = FS_NEEDS_SERVICE});
+}
+
 bool clients_on_result(struct clients *c, const struct command *command, uint64_t decided_ns,
                        const struct store_applied *result)
 {
@@ -634,7 +649,8 @@ bool clients_on_result(struct clients *c, const struct command *command, uint64_
     struct request **again = NULL;
     if (n->request)
         again = is_fenced ? &c->waiting : list_for(c, n, &result->outcome);
-    if (n->request && !again) {
+    bool is_returned = n->request && !again && result->outcome.error == FS_NEEDS_SERVICE;
+    if (n->request && !again && !is_returned) {
         ASSERT(result->verdict != SESSION_SETTLED); /* the mark never passed it */
         answer(c, n, decided_ns, &result->outcome);
     }
@@ -645,6 +661,8 @@ bool clients_on_result(struct clients *c, const struct command *command, uint64_
     pthread_mutex_unlock(&c->lock);
     if (again) /* its former number is free by now: a repeated call would get it again */
         number_anew(c, n, again);
+    else if (is_returned)
+        return_request(c, n);
     command_unref(&n->command);
     return has_ended || again || has_room_now;
 }
@@ -676,6 +694,8 @@ static int settle_skipped(struct clients *c, struct numbered *n, struct store_ou
         *fenced = n->command.epoch;
     if (again)
         number_anew(c, n, again);
+    else if (outcome.error == FS_NEEDS_SERVICE)
+        return_request(c, n);
     else
         end_skipped(c, n, &outcome);
     return 0;

@@ -5,8 +5,7 @@
 #include "node/host/roster.h"
 #include "node/members/members.h"
 
-#define SESSION_SILENCE_NS (10 * NS_PER_S)
-#define PAUSE_NS           (2 * NS_PER_S) /* a longer gap between two ticks is a pause */
+#define PAUSE_NS (2 * NS_PER_S) /* a longer gap between two ticks is a pause */
 
 static bool is_same(const struct store_session *a, const struct store_session *b)
 {
@@ -65,7 +64,7 @@ static bool is_silent(const struct expiry *e, uint64_t node)
     uint64_t heard = view->members[seat].heard_ns;
     if (heard < e->leads_since_ns)
         heard = e->leads_since_ns;
-    return clock_now_ns() - heard > SESSION_SILENCE_NS;
+    return clock_now_ns() - heard > membership_lock_timeout_s(&h->membership) * NS_PER_S;
 }
 
 void expiry_tick(void *expiry)

@@ -12,6 +12,7 @@
 #include "node/host/roster.h"
 #include "node/members/sizing.h"
 #include "node/quota/quota_summary.h"
+#include "node/report/fence_report.h"
 #include "node/report/http.h"
 #include "node/report/mounted.h"
 #include "node/report/writebehind_report.h"
@@ -292,6 +293,29 @@ static void judge_stopped_mount(const struct host *h, struct health *health)
              "the mount on %.180s has lost changes, and fails every call with EIO", h->mount.dir);
 }
 
+static void judge_fences(const struct host *h, struct health *health)
+{
+    char text[sizeof health->reasons[0].text];
+    EACH_SEAT (h, seat) {
+        const struct member *m = &h->membership.members[seat];
+        if (!m->fences.is_host_fenced && (seat != h->self || !fence_report_is_stopped(h)))
+            continue;
+        struct reason *r = add_reason(
+            health, "host_fenced",
+            m->fences.is_host_fenced
+                ? "stop the services on that host, run paxfs unfence NAME, and mount there again"
+                : "stop the programs that use it, run paxfs umount DIR, and mount it again");
+        snprintf(r->text, sizeof r->text, "%s %s, so its mount fails every call with EIO", m->name,
+                 m->fences.is_host_fenced ? "is fenced" : "was fenced");
+    }
+    if (!fence_report_services(h, text, sizeof text))
+        return;
+    struct reason *r = add_reason(health, "service_fenced",
+                                  "stop or restart that service; the fence ends when it has closed "
+                                  "its revoked locks. See paxfs locks");
+    memcpy(r->text, text, sizeof text);
+}
+
 /* The time is in UTC, so that all hosts show the same text. */
 static void judge_losses(const struct sources *s, struct health *health)
 {
@@ -357,6 +381,7 @@ void health_judge(const struct sources *s, struct health *health)
     judge_state(s, health);
     judge_mount(h, health);
     judge_stopped_mount(h, health);
+    judge_fences(h, health);
     judge_losses(s, health);
     if (view && view->needs_snapshot)
         judge_snapshot(s->snapshots, health);

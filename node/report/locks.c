@@ -25,6 +25,10 @@ static const char *kind_of(const struct lock *l)
 
 static const char *state_of(const struct lock *l, bool is_held)
 {
+    if (l->as.flags & FS_LOCK_REVOKED)
+        return "revoked";
+    if (l->as.flags & FS_LOCK_SILENT)
+        return "silent";
     if (l->as.flags & FS_LOCK_BROKEN)
         return "broken";
     return is_held ? "held" : "waiting";

@@ -105,6 +105,14 @@ static const struct number of_status[] = {
      "Losses of returned changes, on any host, that await `paxfs ahead acknowledge`.", 0},
     {"paxfs_mount_stopped", GAUGE, "ahead.mount_stopped",
      "1 if this host's mount fails every call with EIO because it has lost changes.", 0},
+    {"paxfs_host_fenced", GAUGE, "fencing.host_fenced",
+     "1 if `paxfs fence` has fenced this host, or has stopped its current mount.", 0},
+    {"paxfs_fenced_services", GAUGE, "fencing.fenced_services",
+     "Number of services on this host whose changes fail because a lock was revoked.", 0},
+    {"paxfs_fence_refusals_total", COUNTER, "fencing.refused_calls",
+     "Changes and lock requests on this mount that a fence has refused.", 0},
+    {"paxfs_lock_timeout_seconds", GAUGE, "fencing.lock_timeout_s",
+     "Time for which a host must be silent before other hosts can take its locks.", 0},
 };
 
 static const struct number of_stats[] = {
@@ -141,6 +149,7 @@ static const struct number of_member[] = {
     {"paxfs_member_clock_off_seconds", GAUGE, "clock_off_ms",
      "Offset of the member's clock from the median of all clocks; negative if it is behind.", 1e-3},
     {"paxfs_member_mounted", GAUGE, "mounted", "1 if the member has the filesystem mounted.", 0},
+    {"paxfs_member_fenced", GAUGE, "fenced", "1 if `paxfs fence` has fenced the member.", 0},
     {"paxfs_member_diverged", GAUGE, "diverged",
      "1 if the member's state differs from this host's state.", 0},
 };

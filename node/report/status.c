@@ -17,6 +17,7 @@
 #include "node/members/keys.h"
 #include "node/members/levels.h"
 #include "node/quota/quota_summary.h"
+#include "node/report/fence_report.h"
 #include "node/report/health.h"
 #include "node/report/http.h"
 #include "node/report/writebehind_report.h"
@@ -120,6 +121,7 @@ static void pack_member_role(struct buffer *b, const struct host *h, uint32_t se
     pack_key_text(b, "role", role_name(m->role));
     pack_key_bool(b, "wants_vote", m->wants_vote);
     pack_key_text(b, "replaces", roster_name(h, m->replaces));
+    pack_key_bool(b, "fenced", m->fences.is_host_fenced);
     pack_text(b, "lease_ms");
     if (knows_lease(h, seat, &until_ns))
         pack_u64(b, until_ns > now ? (until_ns - now) / NS_PER_MS : 0);
@@ -534,6 +536,7 @@ void status_pack(const struct sources *s, struct buffer *b)
     quota_summary_pack(b, h);
     tree_snapshot_pack_status(b, s->schedule);
     writebehind_report_pack(b, s);
+    fence_report_pack(b, h);
     pack_end_map(b, map);
 }
 

@@ -18,6 +18,7 @@
 #include "fs/fuse/frontend_cache.h"
 #include "fs/fuse/frontend_pseudo.h"
 #include "fs/fuse/frontend_reply.h"
+#include "fs/fuse/ops/fencing.h"
 #include "fs/fuse/ops/rights.h"
 
 /* ESTALE makes the kernel look the name up again and open what it finds, as open(2) of an existing
@@ -43,16 +44,23 @@ static void answer_held(struct call *c, const struct fs_outcome *outcome)
     answer_change(c, call_claim(c), 0, outcome);
 }
 
+/* The cached pages have the data of a write that failed, or that was applied elsewhere. */
+static void drop_written_pages(struct frontend *f, enum change_pages pages, uint64_t ino)
+{
+    if (pages == CHANGE_WRITES_CACHED || pages == CHANGE_WRITES_BACK)
+        drop_soon(f, &(struct fs_change){.ino = ino, .slot = UINT64_MAX});
+}
+
 static void change_complete(struct request *request, int error, const struct fs_outcome *outcome)
 {
     struct call *c = container_of(request, struct call, request);
+    if (fencing_on_result(c, error, outcome))
+        return;
     bool is_applied = error == 0 && outcome->error == 0;
     if (is_applied && hold_change(c, outcome, answer_held))
         return;
-    /* The cached pages have the data of a write that failed, or that was applied elsewhere. */
-    if (c->u.change.pages == CHANGE_WRITES_CACHED &&
-        (!is_applied || outcome->offset != c->u.change.offset))
-        drop_soon(c->frontend, &(struct fs_change){.ino = c->u.change.ino, .slot = UINT64_MAX});
+    if (!is_applied || outcome->offset != c->u.change.offset)
+        drop_written_pages(c->frontend, c->u.change.pages, c->u.change.ino);
     bool is_awaited = call_claim(c);
     if (error == 0 && request->was_ahead && !is_awaited)
         frontend_cache_on_unawaited(c->frontend, request);
@@ -79,7 +87,7 @@ static int fence(struct frontend *f, struct fs_command *command, uint64_t *epoch
         command->through = 0;
     if (command->op == FS_WRITE && !fence.is_locked)
         bound = locked_look_bound(f->locked, command->ino, command->lock.owner);
-    *epoch = fence.epoch ? fence.epoch : bound.epoch;
+    *epoch = fencing_bind(f, fence.epoch ? fence.epoch : bound.epoch);
     return fence.is_lost || bound.is_lost ? -EIO : 0;
 }
 
@@ -99,9 +107,10 @@ static enum change_pages pages_changed_by(const struct fs_command *command)
 {
     if (command->op == FS_SETATTR)
         return command->set & FS_SET_SIZE ? CHANGE_TRUNCATES : CHANGE_SETS_ATTRIBUTES;
-    if (command->op != FS_WRITE || (command->flags & FS_WRITE_COPIED) ||
-        worker_self()->asked.is_written_back)
+    if (command->op != FS_WRITE || (command->flags & FS_WRITE_COPIED))
         return CHANGE_KEEPS_PAGES;
+    if (worker_self()->asked.is_written_back)
+        return CHANGE_WRITES_BACK;
     return command->lock.owner ? CHANGE_WRITES_DIRECT : CHANGE_WRITES_CACHED;
 }
 
@@ -130,8 +139,9 @@ static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *
     }
     bool is_durable =
         handle_is_synced(command->through) || (command->op == FS_WRITE && (open_flags & O_DSYNC));
-    uint64_t epoch = 0;
+    uint64_t epoch = 0, handle = command->through;
     if (command->through && fence(f, command, &epoch) < 0) {
+        drop_written_pages(f, pages_changed_by(command), command->ino);
         fuse_reply_err(fuse, EIO);
         return;
     }
@@ -154,6 +164,12 @@ static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *
     c->u.change.is_resent = worker_self()->asked.is_repeat;
     c->u.change.pages = pages_changed_by(command);
     c->u.change.look_again = has_to_look_again(command);
+    if (command->op == FS_CREATE || command->op == FS_TMPFILE)
+        c->u.change.opener = opener_service(fuse, open_flags);
+    c->fence.applies = true;
+    c->fence.is_writeback = c->u.change.pages == CHANGE_WRITES_BACK;
+    c->fence.service = (uint16_t)(handle >> HANDLE_NUMBER_BITS);
+    c->fence.number = c->fence.is_writeback || c->u.change.is_resent ? 0 : c->request.call;
     if (c->u.change.look_again)
         command->flags = O_EXCL;
     if (request_encode(&c->request, command) < 0) {
@@ -168,7 +184,7 @@ static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *
     else if (c->u.change.pages == CHANGE_WRITES_DIRECT && !f->kernel.maps_direct)
         submit_after_drop(c);
     else
-        call_submit(c);
+        fencing_submit(c);
 }
 
 static void submit(fuse_req_t fuse, struct fs_command *command, answer_fn *answer)
@@ -197,7 +213,8 @@ static void answer_entry(struct call *c, const struct fs_outcome *outcome)
 
 static void answer_create(struct call *c, const struct fs_outcome *outcome)
 {
-    reply_create(c->frontend, c->fuse, &outcome->attr, c->u.change.open_flags);
+    reply_create(c->frontend, c->fuse, &outcome->attr, c->u.change.open_flags,
+                 c->u.change.opener);
 }
 
 static void answer_setattr(struct call *c, const struct fs_outcome *outcome)

@@ -12,6 +12,7 @@
 #include "base/log.h"
 #include "fs/fuse/system/caller.h"
 #include "fs/fuse/frontend_call.h"
+#include "fs/fuse/ops/fencing.h"
 #include "fs/fuse/ops/frontend_closes.h"
 #include "fs/fuse/ops/frontend_ops.h"
 #include "fs/fuse/ops/host_memory.h"
@@ -78,16 +79,9 @@ static void order_lock(struct frontend *f, enum fs_op op, uint64_t ino, const st
 
 /* ---- locks ---- */
 
-static struct locked_key key_of_lock(uint64_t ino, const struct fs_lock *l)
-{
-    if (l->flags & FS_LOCK_PROBE) /* holds nothing, so it has no entry */
-        return (struct locked_key){0};
-    return (struct locked_key){ino, l->flags & FS_LOCK_FLOCK ? 0 : l->owner, l->handle};
-}
-
 static struct locked_key key_of(const struct call *c)
 {
-    return key_of_lock(c->u.lock.ino, &c->u.lock.as);
+    return locked_key_of(c->u.lock.ino, &c->u.lock.as);
 }
 
 static void on_given_back(const struct order *o, const struct fs_outcome *outcome)
@@ -101,7 +95,7 @@ static void on_given_back(const struct order *o, const struct fs_outcome *outcom
  * lock, which would go too. What is asked for later has a higher id, and stays. */
 static void give_back(struct frontend *f, uint64_t ino, const struct fs_lock *l)
 {
-    if (!(l->flags & FS_LOCK_PROBE) && !locked_is_told(f->locked, key_of_lock(ino, l)))
+    if (!(l->flags & FS_LOCK_PROBE) && !locked_is_told(f->locked, locked_key_of(ino, l)))
         order_lock(f, FS_UNLOCK, ino, l, on_given_back);
 }
 
@@ -142,7 +136,7 @@ static int record_verdict(const struct call *c, int error, uint64_t epoch)
     bool is_elsewhere =
         !error && c->u.lock.is_memorys &&
         host_memory_is_elsewhere(f->config.store, f->config.node_id, c->u.lock.ino, l->start);
-    if (!error && !is_elsewhere && c->u.lock.log)
+    if (!error && !is_elsewhere && c->u.lock.log && !(l->flags & FS_LOCK_ONE_HOST))
         locked_bind(f->locked, c->u.lock.log, l->owner, epoch);
     locked_answer(f->locked, key_of(c), error ? 0 : epoch);
     if (is_elsewhere)
@@ -155,7 +149,8 @@ static void submit_lock(struct call *c)
     struct fs_command command = {.op = FS_LOCK, .ino = c->u.lock.ino, .lock = c->u.lock.as};
     int rc = request_encode(&c->request, &command);
     ASSERT(rc == 0);
-    call_submit(c);
+    c->fence.is_named = false;
+    fencing_submit(c);
 }
 
 static void lock_complete(struct request *request, int error, const struct fs_outcome *outcome);
@@ -183,7 +178,8 @@ static void ask_again(struct frontend *f, bool repeats)
     while ((c = again)) {
         again = c->later;
         c->later = NULL;
-        c->request.epoch = locked_look(f->locked, c->u.lock.ino, c->u.lock.as.handle).epoch;
+        c->request.epoch =
+            fencing_bind(f, locked_look(f->locked, c->u.lock.ino, c->u.lock.as.handle).epoch);
         submit_lock(c);
     }
 }
@@ -213,6 +209,8 @@ static int errno_of(int error, const struct fs_outcome *outcome)
 static void lock_complete(struct request *request, int error, const struct fs_outcome *outcome)
 {
     struct call *c = container_of(request, struct call, request);
+    if (fencing_on_result(c, error, outcome))
+        return;
     if (error == 0 && outcome->error == 0 && outcome->verdict == FS_LOCK_QUEUED) {
         if (!queue_call(c, outcome->epoch))
             abandon(c, outcome->epoch);
@@ -234,7 +232,7 @@ static struct call *new_lock_call(fuse_req_t fuse, uint64_t ino, const struct fs
     struct call *c = call_new(fuse_req_userdata(fuse), fuse, 0);
     if (!c)
         return NULL;
-    c->is_lock = true;
+    c->is_lock = c->fence.applies = true;
     c->u.lock.as = *lock;
     c->u.lock.ino = ino;
     c->u.lock.abandoned = abandon;
@@ -257,7 +255,9 @@ static void ask(fuse_req_t fuse, fuse_ino_t ino, const struct fs_lock *lock)
     c->u.lock.is_memorys =
         host_memory_is_asked(&worker_self()->look, c->caller, ino, lock, &c->u.lock.log);
     c->request.call = call_number(f);
-    c->request.epoch = fence.epoch;
+    c->u.lock.as.flags |= fencing_lock_flags(fuse, lock->handle, c->u.lock.is_memorys);
+    c->fence.number = c->u.lock.is_repeat ? 0 : c->request.call;
+    c->request.epoch = fencing_bind(f, fence.epoch);
     struct locked_key key = key_of(c);
     if (locked_ask(f->locked, key) < 0)
         call_discard(c, ENOLCK);
@@ -308,6 +308,7 @@ static void on_flush(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *fil
     struct frontend *f = fuse_req_userdata(fuse);
     if (flush_core(fuse, file))
         return;
+    fencing_on_close(f, ino);
     /* A repeat: the daemon that read it first may have forgotten the lock, but not unlocked. */
     bool may_be_held =
         locked_leave(f->locked, ino, file->lock_owner) || worker_self()->asked.is_repeat;
@@ -319,6 +320,7 @@ static void on_release(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *f
 {
     struct frontend *f = fuse_req_userdata(fuse);
     pages_on_release(f->caches.pages, ino, file->flags);
+    fencing_on_close(f, ino);
     bool may_be_held = locked_drop(f->locked, ino, file->fh) || worker_self()->asked.is_repeat;
     unlock(fuse, FS_LOCK_DROP, ino, &(struct fs_lock){.handle = file->fh}, may_be_held);
 }
@@ -396,7 +398,8 @@ static void look_for_conflict(const struct read_op *op, struct store_reader *rea
 }
 
 /* The kernel sends RELEASE after close() has returned, so an OFD lock in the store may be closed
- * already. A probe waits until the host of the lock has reported its closes. */
+ * already. A probe waits until the host of the lock has reported its closes. It also revokes a
+ * silent lock, because some programs only test for another host's lock before they start. */
 static void probe(const struct read_op *op)
 {
     struct fs_lock lock = op->lock;
@@ -412,8 +415,8 @@ static void reply_conflict(const struct read_op *op, const struct found *found)
     struct frontend *f = fuse_req_userdata(op->fuse);
     const struct lock *l = &found->u.lock;
     struct flock range = {.l_type = F_UNLCK, .l_whence = SEEK_SET};
-    if (lock_may_be_closed(l) && !(op->lock.flags & FS_LOCK_PROBE) &&
-        store_level(f->config.store) >= LEVEL_FOURTH) {
+    if ((lock_may_be_closed(l) || (l->as.flags & FS_LOCK_SILENT)) &&
+        !(op->lock.flags & FS_LOCK_PROBE) && store_level(f->config.store) >= LEVEL_FOURTH) {
         probe(op);
         return;
     }
@@ -510,6 +513,8 @@ static uint64_t last_ended(struct frontend *f)
     struct store_reader *reader;
     struct store_session list[SESSIONS_MAX];
     uint64_t ended = UINT64_MAX;
+    if (fencing_is_supported(f))
+        return fencing_freed_epoch(f);
     int count = store_look(f->config.store, &reader);
     if (count == 0) {
         count = store_sessions(reader, list);
@@ -521,8 +526,20 @@ static uint64_t last_ended(struct frontend *f)
     return count < 0 ? 0 : ended; /* unread: what is written is fenced all the same */
 }
 
+static void note_broken(void *context, uint64_t ino, const struct lock *l, bool is_held)
+{
+    const struct frontend *f = context;
+    if (is_held && l->node == f->config.node_id && (l->as.flags & FS_LOCK_BROKEN))
+        locked_break(f->locked, ino, l->as.handle);
+}
+
 void locks_on_installed(struct frontend *f)
 {
+    struct store_reader *reader;
+    if (store_look(f->config.store, &reader) == 0) {
+        (void)store_locks(reader, note_broken, f);
+        store_look_end(reader);
+    }
     locked_lose(f->locked, last_ended(f));
     ask_again(f, false);
 }
@@ -582,7 +599,7 @@ static bool is_known(struct frontend *f, uint64_t ino, const struct fs_lock *l, 
     bool has_call =
         find_lock_call(f->calls.waiting, l->id) || find_lock_call(f->calls.queued, l->id);
     pthread_mutex_unlock(&f->calls.lock);
-    return has_call || (is_held && locked_has(f->locked, key_of_lock(ino, l)));
+    return has_call || (is_held && locked_has(f->locked, locked_key_of(ino, l)));
 }
 
 static void judge_lock(void *context, uint64_t ino, const struct lock *l, bool is_held)
@@ -595,6 +612,7 @@ static void judge_lock(void *context, uint64_t ino, const struct lock *l, bool i
         locked_break(f->locked, ino, l->as.handle);
     } else if (!is_known(f, ino, &l->as, is_held)) {
         struct fs_command cancel = {.op = FS_LOCK_CANCEL, .ino = ino, .lock = l->as};
+        cancel.lock.flags &= FS_LOCK_REQUEST_BITS;
         log_event(LOG_INFO, "event=lock_left ino=%lu", ino);
         unlocks_hold(&f->calls);
         all->cancels = order_new(f, &cancel, on_gone, all->cancels); /* gives back a granted lock */

@@ -126,7 +126,8 @@ static void reply_opened(const struct read_op *op, const struct found *found)
         reply_opened_dir(op, found);
         return;
     }
-    struct fuse_file_info file = open_file(op->fuse, &found->u.attr, op->open_flags);
+    struct fuse_file_info file =
+        open_file(op->fuse, &found->u.attr, op->open_flags, opener_service(op->fuse, op->open_flags));
     if (fuse_reply_open(op->fuse, &file) < 0)
         pages_on_release(f->caches.pages, op->ino, op->open_flags);
 }

@@ -22,7 +22,7 @@ static bool is_always_served(uint32_t opcode)
 /* If write-behind loses a change whose call has returned, programs on this host believe in a state
  * that does not exist. Anything that they wrote afterwards could depend on it. So every call fails
  * with EIO until the filesystem is mounted again. Only requests that release something are still
- * served, so that closing a file frees its locks. */
+ * served, so that closing a file frees its locks. `paxfs fence` stops a mount in the same way. */
 static void refuse(fuse_req_t fuse, const struct fuse_in_header *in)
 {
     (void)in;

@@ -15,6 +15,7 @@
 #include "base/wait.h"
 #include "fs/fuse/tables/core_dump.h"
 #include "fs/fuse/frontend_call.h"
+#include "fs/fuse/ops/fencing.h"
 #include "fs/fuse/ops/frontend_closes.h"
 #include "fs/fuse/frontend_device.h"
 #include "fs/fuse/frontend_internal.h"
@@ -51,6 +52,7 @@ static void frontend_free(struct frontend *f)
     kcache_free(f->caches.names);
     pages_free(f->caches.pages);
     closes_deinit(&f->closes);
+    fencing_deinit(&f->fencing);
     core_dumps_free(f->core_dumps);
     if (!f->inodes.session) /* otherwise the session has closed it */
         close(f->config.fuse_fd);
@@ -200,6 +202,9 @@ static void begin_numbers(struct frontend *f)
     f->handles = kept ? &kept->handles : &own_handles;
     if (!f->config.resumes)
         atomic_fetch_add(mounts, 1);
+    /* Revoked locks outlive a reboot, and their handles must not be taken for new ones. */
+    if (atomic_load(f->handles) == 0)
+        atomic_store(f->handles, HANDLE_NUMBER(clock_wall_ns() / 1000) / 2);
     f->calls_from = atomic_load(mounts) << CALL_BITS;
 }
 
@@ -237,6 +242,7 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
     f->free = frontend_free;
     pthread_mutex_init(&f->calls.lock, NULL);
     pthread_mutex_init(&f->closes.lock, NULL);
+    pthread_mutex_init(&f->fencing.lock, NULL);
     pthread_mutex_init(&f->replay.lock, NULL);
     pthread_mutex_init(&f->pseudo.lock, NULL);
     f->pseudo.started_ns = clock_wall_ns();
@@ -277,6 +283,7 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
         frontend_unref(f);
         return rc;
     }
+    fencing_begin(f);
     /* Signals are for the thread that waits for them, not for these; but for the one that a thread
      * brings upon itself, by reading what the disk does not give (fs/store/lmdb/fault.h). */
     sigset_t all, before;
@@ -377,6 +384,7 @@ bool frontend_stop(struct frontend *f)
 {
     atomic_store(&f->stopping, true);
     calls_fail(&f->calls, 0, 0);
+    fencing_stop(f);
     notify_stop(f->inodes.notify);
     queue_close(&f->caches.dropper.drops);
     end_session(f);
@@ -481,6 +489,8 @@ void frontend_tick(struct frontend *f, uint64_t now_ns)
     calls_interrupt(&f->calls, now_ns);
     locks_interrupt(f);
     closes_tick(f);
+    if (fencing_tick(f))
+        frontend_on_stopped(f);
 }
 
 void frontend_view(struct frontend *f, struct frontend_view *view)
@@ -488,5 +498,7 @@ void frontend_view(struct frontend *f, struct frontend_view *view)
     *view = (struct frontend_view){.inodes_known = inode_refs_count(f->config.inodes),
                                    .requests = atomic_load(&f->requests),
                                    .notify_queued = notify_count(f->inodes.notify)};
+    view->fence_refusals = atomic_load(&f->fencing.refused_count);
+    view->is_fenced = atomic_load(&f->fencing.is_stopped);
     calls_view(&f->calls, view);
 }

@@ -118,6 +118,26 @@ static struct entry *add_entry(struct locked *l, struct locked_key key)
 
 /* ---- locks ---- */
 
+struct locked_key locked_key_of(uint64_t ino, const struct fs_lock *l)
+{
+    if (l->flags & FS_LOCK_PROBE) /* holds nothing, so it has no entry */
+        return (struct locked_key){0};
+    return (struct locked_key){ino, l->flags & FS_LOCK_FLOCK ? 0 : l->owner, l->handle};
+}
+
+bool locked_is_empty(struct locked *l)
+{
+    return atomic_load(&l->count) == 0;
+}
+
+bool locked_has_file(struct locked *l, uint64_t ino)
+{
+    if (locked_is_empty(l))
+        return false;
+    LOCK_UNTIL_RETURN(l);
+    return first_of(l, ino) != NULL;
+}
+
 int locked_ask(struct locked *l, struct locked_key key)
 {
     LOCK_UNTIL_RETURN(l);
@@ -254,7 +274,7 @@ static struct locked_fence look(struct locked *l, uint64_t ino, uint64_t handle,
     LOCK_UNTIL_RETURN(l);
     for (const struct entry *e = first_of(l, ino); e; e = next_of(e)) {
         const struct takeover_lock *is = e->is;
-        fence.is_lost |= is->owner == EVERYBODY && handle != 0 && handle <= is->handle;
+        fence.is_lost |= is->owner == EVERYBODY && handle != 0 && HANDLE_NUMBER(handle) <= is->handle;
         if (is->owner == EVERYBODY || is->handle != handle || (owner != 0 && is->owner != owner))
             continue;
         fence.is_locked = true;

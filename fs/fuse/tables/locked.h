@@ -18,6 +18,11 @@ struct locked_key {
     uint64_t ino, owner, handle;
 };
 
+/* A file handle has a number in its lower bits. If it was opened with O_RDWR, the upper bits are the
+ * service that opened it. */
+enum { HANDLE_NUMBER_BITS = 48 };
+#define HANDLE_NUMBER(handle) ((handle) & ((UINT64_C(1) << HANDLE_NUMBER_BITS) - 1))
+
 /* The locks of a handle, which a change that goes through it has to respect. */
 struct locked_fence {
     bool is_locked;
@@ -32,6 +37,11 @@ struct locked *locked_new(struct takeover_mount *kept);
 /* Take over the entries of the daemon before. 0 or -ENOMEM. */
 int locked_restore(struct locked *l);
 void locked_free(struct locked *l);
+
+struct locked_key locked_key_of(uint64_t ino, const struct fs_lock *l);
+bool locked_is_empty(struct locked *l);
+/* Some owner may hold a lock of @ino. */
+bool locked_has_file(struct locked *l, uint64_t ino);
 
 /* A lock is asked for. 0 or -ENOMEM. */
 int locked_ask(struct locked *l, struct locked_key key);

@@ -46,6 +46,7 @@ static int rebase(struct store *s, const struct member *alone)
     s->membership.version = former.version + 1;
     s->membership.level = former.level; /* what is stored is of it */
     s->membership.ahead = former.ahead;
+    s->membership.lock_timeout_s = former.lock_timeout_s;
     return members_put(s);
 }
 

@@ -381,6 +381,12 @@ int64_t store_listxattr(struct store_reader *r, uint64_t ino, char *list, size_t
 
 /* ---- sessions ---- */
 
+int store_session_epoch(struct store_reader *r, uint64_t node, uint64_t *epoch)
+{
+    ASSERT(r->is_open);
+    return sessions_read_epoch(r->s, r->txn, node, epoch);
+}
+
 int store_sessions(struct store_reader *r, struct store_session *list)
 {
     ASSERT(r->is_open);

@@ -91,3 +91,25 @@ void asking_catch_up(const char *state_dir)
     if (admin_call(state_dir, "catch_up", NULL, -1, CATCH_UP_MS, &response) == 0)
         admin_response_deinit(&response);
 }
+
+int asking_cluster(const char *verb, const char *state_dir, const char *method,
+                   const struct buffer *params, struct admin_response *response)
+{
+    enum { QUORUM_S = 15 };
+    char problem[ASKING_PROBLEM_SIZE];
+    asking_catch_up(state_dir);
+    int rc = admin_call(state_dir, method, params, -1, QUORUM_S * 1000, response);
+    if (rc == -ETIMEDOUT) {
+        complain("%s: a majority of the voters did not reply within %d s, and a requested change "
+                 "may still take effect; check for a quorum with paxfs status, then run the "
+                 "command again",
+                 verb, QUORUM_S);
+    } else if (rc < 0) {
+        complain("%s: %s", verb, asking_problem(state_dir, rc, problem));
+    } else if (response->error[0]) {
+        complain("%s", response->error);
+        admin_response_deinit(response);
+        rc = -EIO;
+    }
+    return rc;
+}

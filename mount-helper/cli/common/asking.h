@@ -19,6 +19,10 @@ int asking_print(const char *state_dir, const char *method, const struct buffer 
 int asking_call_with(const char *state_dir, const char *method, const struct buffer *params, int fd,
                      int timeout_ms, struct admin_response *response);
 
+/* As asking_call(), for a request that waits for a quorum. Complains on behalf of @verb. */
+int asking_cluster(const char *verb, const char *state_dir, const char *method,
+                   const struct buffer *params, struct admin_response *response);
+
 enum { ASKING_PROBLEM_SIZE = 2 * PATH_MAX + 128 };
 /* Why admin_call() failed with @rc. Returns @out. */
 const char *asking_problem(const char *state_dir, int rc, char out[ASKING_PROBLEM_SIZE]);

@@ -32,6 +32,8 @@ int command_doctor(int argc, char **argv);  /* doctor.c */
 int command_bench(int argc, char **argv);   /* bench.c */
 int command_upgrade(int argc, char **argv); /* upgrade.c */
 int command_ahead(int argc, char **argv);   /* ahead.c */
+int command_fence(int argc, char **argv);   /* fence.c */
+int command_unfence(int argc, char **argv);
 int command_notify(int argc, char **argv);  /* notify.c */
 int command_quota(int argc, char **argv);   /* quota.c */
 int command_config(int argc, char **argv);  /* config.c */

@@ -1,0 +1,241 @@
+#include "fs/apply/apply_fence.h"
+
+#include <errno.h>
+#include <string.h>
+
+#include "base/level.h"
+#include "fs/store/members.h"
+#include "fs/store/orphan.h"
+
+static bool has_fencing(const struct apply *a)
+{
+    return a->s->membership.level >= LEVEL_SEVENTH;
+}
+
+/* Returns NULL if @node is not a member. */
+static struct member *find_member(const struct apply *a, uint64_t node)
+{
+    uint32_t seat = membership_seat(&a->s->membership, node);
+    return seat < MEMBERS_MAX ? &a->s->membership.members[seat] : NULL;
+}
+
+static int put_membership(struct apply *a)
+{
+    a->s->membership.version++;
+    return members_put(a->s);
+}
+
+/* ---- changes to one file's locks ---- */
+
+/* Keeps the records that belong to a fence. */
+static void free_locks(struct lock_table *t, uint64_t node, uint64_t unused)
+{
+    (void)unused;
+    lock_table_drop(t, node, 0);
+}
+
+static void remove_records(struct lock_table *t, uint64_t node, uint64_t unused)
+{
+    free_locks(t, node, unused);
+    lock_table_end_fence(t, node, SERVICE_ANY);
+}
+
+static void set_silent(struct lock_table *t, uint64_t node, uint64_t is_silent)
+{
+    lock_table_set_silent(t, node, is_silent);
+}
+
+static void revoke_service(struct lock_table *t, uint64_t node, uint64_t service)
+{
+    lock_table_revoke(t, node, (uint16_t)service);
+}
+
+static void end_fence(struct lock_table *t, uint64_t node, uint64_t service)
+{
+    lock_table_end_fence(t, node, (uint16_t)service);
+}
+
+/* ---- services ---- */
+
+int apply_check_fences(const struct apply *a)
+{
+    const struct fs_command *c = a->c;
+    const struct member *author = find_member(a, a->author);
+    if (!author || !fences_exist(&author->fences) || !fs_op_is_fenceable(c->op))
+        return 0;
+    /* The write buffer has checked the change. Whatever adds a fence also ends the generation. */
+    if (a->term && !a->s->over)
+        return 0;
+    if (c->has_service && !fences_refuse(&author->fences, c->service))
+        return 0;
+    if (a->s->over)
+        return ERESTART;
+    return c->has_service ? EIO : FS_NEEDS_SERVICE;
+}
+
+static int extend_fences_of(struct apply *a, const struct member *member)
+{
+    const struct session *session = session_find(a->s->sessions, member->node);
+    int rc = 0;
+    if (!session || !session->is_expired)
+        return 0;
+    for (uint16_t i = 0; rc == 0 && i < member->fences.count; i++)
+        rc = apply_locks_change(a, member->node, revoke_service, member->fences.services[i]);
+    return rc;
+}
+
+/* A revocation can grant a waiting lock, which can revoke a lock of a further service. */
+int apply_extend_fences(struct apply *a)
+{
+    int rc = 0;
+    while (rc == 0 && a->has_fenced) {
+        a->has_fenced = false;
+        for (uint32_t i = 0; rc == 0 && i < MEMBERS_MAX; i++)
+            rc = extend_fences_of(a, &a->s->membership.members[i]);
+    }
+    return rc;
+}
+
+/* The log can order a session's commands differently than its host did. A change that was submitted
+ * under a fence must not come after the fence's end. */
+static bool follows_earlier_commands(const struct apply *a)
+{
+    return session_has_all_before(session_find(a->s->sessions, a->author), a->sequence);
+}
+
+/* Locks are revoked only between two epochs, so the author knew of all of them. */
+int apply_fence_end(struct apply *a)
+{
+    struct member *author = find_member(a, a->author);
+    if (!author || session_find(a->s->sessions, a->author)->epoch != a->c->epoch ||
+        !follows_earlier_commands(a))
+        return EAGAIN;
+    struct cursor services = cursor_of(a->c->data, a->c->data_size);
+    int rc = 0;
+    while (rc == 0 && services.left > 0) {
+        uint16_t service = cursor_u16(&services);
+        if (fences_remove(&author->fences, service))
+            rc = apply_locks_change(a, a->author, end_fence, service);
+    }
+    return rc ? rc : put_membership(a);
+}
+
+/* ---- sessions ---- */
+
+/* Releases what an ended session held, and applies @change to its locks. @freed_epoch is reported
+ * to the host: its locks up to that epoch have ended. */
+static int release(struct apply *a, uint64_t node, lock_change_fn *change, uint64_t argument,
+                   uint64_t freed_epoch)
+{
+    int rc = orphan_forget_all(a->s, node);
+    if (rc == 0)
+        rc = apply_locks_change(a, node, change, argument);
+    apply_emit(a, (struct fs_change){.kind = FS_LOCKS_LOST, .node = node, .nonce = freed_epoch});
+    return rc;
+}
+
+/* A session that has applied a command since, or has ended, stays as it is. */
+int apply_session_expire(struct apply *a)
+{
+    const struct fs_command *c = a->c;
+    const struct member *member = find_member(a, c->node);
+    if (!session_expire(a->s->sessions, c->node, c->epoch, c->sequence))
+        return 0;
+    if (a->s->membership.level >= LEVEL_FOURTH)
+        claims_end_host(a->s->claims, c->node);
+    if (has_fencing(a) && member && member->role != MEMBER_LEAVING)
+        return release(a, c->node, set_silent, true, 0);
+    return release(a, c->node, remove_records, 0, c->epoch);
+}
+
+/* Expires the session of @node although the node is not silent. Returns false if there is none that
+ * continues. */
+static bool force_expiry(struct apply *a, uint64_t node)
+{
+    const struct session *session = session_find(a->s->sessions, node);
+    if (!session || !session_expire(a->s->sessions, node, session->epoch, UINT64_MAX))
+        return false;
+    claims_end_host(a->s->claims, node);
+    return true;
+}
+
+int apply_session_reopened(struct apply *a, uint64_t epoch, bool was_expired, bool is_new_life)
+{
+    if (!was_expired)
+        return release(a, a->author, free_locks, 0, epoch - 1);
+    if (!has_fencing(a))
+        return 0;
+    return apply_locks_change(a, a->author, is_new_life ? free_locks : set_silent, false);
+}
+
+/* ---- members ---- */
+
+/* A session that continues loses its locks when it expires. */
+int apply_member_left(struct apply *a, uint64_t node)
+{
+    const struct session *session = session_find(a->s->sessions, node);
+    if (!has_fencing(a) || (session && !session->is_expired))
+        return 0;
+    return apply_locks_change(a, node, remove_records, 0);
+}
+
+/* The host's programs keep running, but its new session cannot continue their locks. */
+int apply_member_rejoined(struct apply *a, uint64_t former, uint64_t node)
+{
+    if (!has_fencing(a))
+        return 0;
+    struct member *old = find_member(a, former);
+    if (old)
+        old->fences = (struct fences){0};
+    int rc = force_expiry(a, former) ? orphan_forget_all(a->s, former) : 0;
+    return rc ? rc : apply_locks_change(a, former, lock_table_move, node);
+}
+
+/* The name guards against a rejoin that the sender has not seen yet. */
+static struct member *find_named(const struct apply *a)
+{
+    struct member *member = find_member(a, a->c->node);
+    bool is_same = member && strlen(member->name) == a->c->name_size &&
+                   memcmp(member->name, a->c->name, a->c->name_size) == 0;
+    return is_same ? member : NULL;
+}
+
+int apply_fence(struct apply *a)
+{
+    struct member *member = find_named(a);
+    if (!member || member->fences.is_host_fenced)
+        return member ? EALREADY : ENOENT;
+    const struct session *session = session_find(a->s->sessions, member->node);
+    uint64_t epoch = session ? session->epoch : 0;
+    member->fences =
+        (struct fences){.freed_epoch = epoch, .is_host_fenced = true, .needs_mount = true};
+    int rc = force_expiry(a, member->node) ? release(a, member->node, remove_records, 0, epoch)
+                                           : apply_locks_change(a, member->node, remove_records, 0);
+    return rc ? rc : put_membership(a);
+}
+
+int apply_unfence(struct apply *a)
+{
+    struct member *member = find_named(a);
+    if (!member || !member->fences.is_host_fenced)
+        return member ? EALREADY : ENOENT;
+    member->fences.is_host_fenced = false;
+    return put_membership(a);
+}
+
+int apply_mounted(struct apply *a)
+{
+    struct member *author = find_member(a, a->author);
+    if (!author || !follows_earlier_commands(a))
+        return EAGAIN;
+    author->fences.needs_mount = false;
+    return put_membership(a);
+}
+
+int apply_set_lock_timeout(struct apply *a)
+{
+    if (a->c->number < LOCK_TIMEOUT_S_MIN || a->c->number > LOCK_TIMEOUT_S_MAX)
+        return ERANGE;
+    a->s->membership.lock_timeout_s = (uint32_t)a->c->number;
+    return put_membership(a);
+}

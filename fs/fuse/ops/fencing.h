@@ -1,0 +1,42 @@
+/* fs/fuse/ops/fencing.h: the mount's part in fencing (docs/internals/locks.md).
+ *
+ * Only the replicated state refuses a change (fs/apply/apply_fence.h), so an outdated view on this
+ * host cannot let one pass. The mount has two jobs.
+ *
+ * It names the caller's service in each change while this host has a fence. A change that was
+ * submitted without it returns FS_NEEDS_SERVICE, and is then submitted again.
+ *
+ * It ends a fence once the service has closed its revoked locks. Before that, the kernel must write
+ * back all modified pages, and all earlier calls must end, so that the fence refuses them. A call
+ * that began after the close is held until the fence has ended: it belongs to the service's next
+ * instance, which must not fail. */
+#ifndef FS_FUSE_OPS_FENCING_H
+#define FS_FUSE_OPS_FENCING_H
+
+#include "fs/fuse/frontend_call.h"
+
+/* Called before the workers start, and once `stopping` is set. */
+void fencing_begin(struct frontend *f);
+void fencing_stop(struct frontend *f);
+void fencing_deinit(struct fence_state *s);
+/* Loop thread, about ten times a second. Returns true if `paxfs fence` has just stopped the mount.
+ */
+bool fencing_tick(struct frontend *f);
+
+/* Returns true if the cluster has LEVEL_SEVENTH. */
+bool fencing_is_supported(struct frontend *f);
+/* Returns the last epoch whose locks have ended. Requires fencing_is_supported(). */
+uint64_t fencing_freed_epoch(struct frontend *f);
+/* Returns the epoch to which a change under a lock of @lock_epoch must be bound, or 0. */
+uint64_t fencing_bind(struct frontend *f, uint64_t lock_epoch);
+/* Returns the flags that record the caller's service in a new lock. Worker threads. */
+uint32_t fencing_lock_flags(fuse_req_t fuse, uint64_t handle, bool is_shared_memory);
+
+/* Submits a change or a lock request, whose `fence` is filled in. */
+void fencing_submit(struct call *c);
+/* To be called first when the node has ended @c. Returns true if @c was submitted again. */
+bool fencing_on_result(struct call *c, int error, const struct fs_outcome *outcome);
+/* A worker is about to serve a FLUSH or RELEASE of @ino. */
+void fencing_on_close(struct frontend *f, uint64_t ino);
+
+#endif

@@ -1,0 +1,55 @@
+/* fs/fuse/tables/fence_state.h: the state of fs/fuse/ops/fencing.h within a mount. */
+#ifndef FS_FUSE_TABLES_FENCE_STATE_H
+#define FS_FUSE_TABLES_FENCE_STATE_H
+
+#include <pthread.h>
+#include <stdatomic.h>
+
+#include "consensus/state/fences.h"
+#include "fs/fuse/tables/locked.h"
+#include "fs/request.h"
+
+enum { FENCE_CLOSE_BUCKETS = 251 }; /* a prime, so that inode numbers with any stride spread */
+
+struct revoked_lock {
+    struct locked_key key;
+    uint16_t service;
+};
+
+/* The end of the fences whose locks are closed. Loop thread, except for `barriers`. */
+struct fence_ending {
+    enum { ENDING_NONE, ENDING_WRITEBACK, ENDING_CALLS } phase;
+    struct fences services;
+    uint64_t epoch;
+    uint64_t since_ns;         /* the calls that began before this time must end first */
+    _Atomic uint32_t barriers; /* unfinished steps of ENDING_WRITEBACK */
+};
+
+struct fence_state {
+    /* Copies from the membership of `version`, for the path of every change. */
+    _Atomic uint64_t version, freed_epoch;
+    _Atomic bool is_supported, is_any;
+
+    /* The mount has not been usable yet, so every `paxfs fence` so far was meant for earlier ones.
+     */
+    _Atomic bool is_new_mount;
+    _Atomic bool is_current; /* the store has caught up since a new mount began */
+    _Atomic bool is_stopped; /* by `paxfs fence` */
+    _Atomic bool is_command_pending;
+    _Atomic uint64_t refused_count;
+    /* The number of the latest call that may have closed a lock, by inode number. */
+    _Atomic uint64_t closes[FENCE_CLOSE_BUCKETS];
+    struct request first_read, command;
+    struct fence_ending ending;
+
+    pthread_mutex_t lock; /* of the following fields */
+    struct fences own;
+    struct call *held; /* linked by `later` */
+    /* This host's revoked locks, as of the membership `revoked_version` and the session `epoch`. */
+    struct revoked_lock *revoked;
+    size_t revoked_count;
+    uint64_t revoked_version; /* 0: they could not be read */
+    uint64_t epoch;           /* 0: the session has expired */
+};
+
+#endif

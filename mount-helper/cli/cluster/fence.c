@@ -1,0 +1,98 @@
+/* mount-helper/cli/cluster/fence.c: `paxfs fence` and `paxfs unfence`. */
+#include "mount-helper/cli/common/commands.h"
+
+#include <limits.h>
+#include <unistd.h>
+
+#include "base/arguments.h"
+#include "base/limits.h"
+#include "mount-helper/cli/common/asking.h"
+#include "mount-helper/cli/common/locate.h"
+#include "mount-helper/cli/common/usage.h"
+
+static const char fence_usage[] =
+    "usage: paxfs fence HOST [--state DIR|MNT] [--json]     stop all changes by a host\n"
+    "       paxfs fence --list [--state DIR|MNT] [--json]   list the fenced hosts\n"
+    "When the command has succeeded, the locks of HOST are free, and no further change from HOST\n"
+    "takes effect. Its mount fails every call with EIO. HOST need not be reachable, and it "
+    "remains\n"
+    "a voter. The command needs a quorum. paxfs unfence ends the fence.\n";
+
+static const char unfence_usage[] =
+    "usage: paxfs unfence HOST [--state DIR|MNT] [--json]\n"
+    "End the fence of paxfs fence. A mount from before the fence continues to fail, so that the\n"
+    "programs that were using it cannot resume. Stop them, and then mount again on HOST.\n";
+
+static void print_change(FILE *out, const msgpack_object *result)
+{
+    char name[MEMBER_NAME_MAX + 1];
+    bool is_changed = admin_get_bool(result, "changed", false);
+    admin_get_text(result, "name", name, sizeof name, "");
+    if (admin_get_bool(result, "fenced", false))
+        fprintf(out, "%s is %s: none of its changes take effect until paxfs unfence %s\n", name,
+                is_changed ? "fenced" : "already fenced", name);
+    else if (is_changed)
+        fprintf(out, "%s is no longer fenced; stop its old services, then mount there again\n",
+                name);
+    else
+        fprintf(out, "%s is not fenced\n", name);
+}
+
+static void print_list(FILE *out, const msgpack_object *result)
+{
+    char name[MEMBER_NAME_MAX + 1];
+    const msgpack_object_array *members = admin_get_array(result, "members");
+    for (uint32_t i = 0; members && i < members->size; i++) {
+        if (admin_get_bool(&members->ptr[i], "fenced", false))
+            fprintf(out, "%s\n", admin_get_text(&members->ptr[i], "name", name, sizeof name, ""));
+    }
+}
+
+/* @host: NULL lists the fenced hosts. */
+static int ask(const char *given, const char *host, bool is_on, bool as_json)
+{
+    char state_dir[PATH_MAX];
+    struct buffer params = {0};
+    struct admin_response response;
+    if (locate_state_dir(given, state_dir) < 0)
+        return EXIT_FAILED;
+    pack_map(&params, 2);
+    pack_key_text(&params, "name", host);
+    pack_key_bool(&params, "on", is_on);
+    int rc = asking_cluster(is_on ? "fence" : "unfence", state_dir, host ? "fence" : "fence_list",
+                            &params, &response);
+    buffer_deinit(&params);
+    if (rc < 0)
+        return EXIT_FAILED;
+    print_value *print_text = host ? print_change : print_list;
+    (as_json ? print_json : print_text)(stdout, &response.result);
+    admin_response_deinit(&response);
+    return EXIT_FINE;
+}
+
+int command_fence(int argc, char **argv)
+{
+    const char *given = NULL;
+    bool as_json = false, lists = false;
+    const struct argument options[] = {{"state", .text = &given},
+                                       {"json", .flag = &as_json},
+                                       {"list", .flag = &lists},
+                                       {"help", 'h', .print = fence_usage}};
+    arguments_read(argc, argv, options, EXIT_FAILED);
+    if (argc - optind != (lists ? 0 : 1))
+        usage_refuse(fence_usage, EXIT_FAILED);
+    return ask(given, lists ? NULL : argv[optind], true, as_json);
+}
+
+int command_unfence(int argc, char **argv)
+{
+    const char *given = NULL;
+    bool as_json = false;
+    const struct argument options[] = {{"state", .text = &given},
+                                       {"json", .flag = &as_json},
+                                       {"help", 'h', .print = unfence_usage}};
+    arguments_read(argc, argv, options, EXIT_FAILED);
+    if (argc - optind != 1)
+        usage_refuse(unfence_usage, EXIT_FAILED);
+    return ask(given, argv[optind], false, as_json);
+}

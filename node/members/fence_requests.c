@@ -1,0 +1,149 @@
+#include "node/members/fence_requests.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/assert.h"
+#include "base/escape.h"
+#include "base/level.h"
+#include "base/log.h"
+#include "node/host/roster.h"
+#include "node/members/members.h"
+
+enum { ERROR_SIZE = 1024 };
+
+struct fence_request {
+    struct host *host;
+    struct admin_request *admin;
+    const char *verb;
+    void (*pack)(struct buffer *b, const struct fence_request *request, int result);
+    bool is_on;
+    char name[MEMBER_NAME_MAX + 1];
+};
+
+static void on_applied(void *context, int error, const struct fs_outcome *outcome)
+{
+    struct fence_request *request = context;
+    char text[ERROR_SIZE];
+    if (error || (outcome->error && outcome->error != EALREADY)) {
+        snprintf(text, sizeof text, "%s: %s", request->verb,
+                 error ? "the daemon is stopping; run the command on another host"
+                       : "the members have just changed; run the command again");
+        admin_reply_error(request->admin, text);
+    } else {
+        struct buffer b = {0};
+        members_follow(request->host);
+        request->pack(&b, request, outcome->error);
+        admin_reply(request->admin, &b);
+        buffer_deinit(&b);
+    }
+    free(request);
+}
+
+static void submit(const struct fence_request *request, const struct fs_command *command)
+{
+    struct fence_request *kept = malloc(sizeof *kept);
+    ASSERT(kept);
+    *kept = *request;
+    host_submit(request->host, command, on_applied, kept);
+}
+
+/* Replies with an error and returns false if this host cannot submit a command of @level. */
+static bool may_submit(const struct fence_request *request, uint32_t level)
+{
+    const struct host *h = request->host;
+    char text[ERROR_SIZE];
+    if (!h->driver || h->membership.version == 0 || h->stop_phase != STOP_NOT)
+        snprintf(text, sizeof text,
+                 "%s: this host is starting or stopping; run the command on another host",
+                 request->verb);
+    else if (h->membership.level < level)
+        snprintf(text, sizeof text,
+                 "%s: the cluster is at feature level %u, but this needs feature level %u; see "
+                 "paxfs upgrade",
+                 request->verb, h->membership.level, level);
+    else
+        return true;
+    admin_reply_error(request->admin, text);
+    return false;
+}
+
+static void pack_change(struct buffer *b, const struct fence_request *request, int result)
+{
+    if (result == 0)
+        log_event(LOG_INFO, "event=%s name=%s", request->is_on ? "fenced" : "unfenced",
+                  request->name);
+    pack_map(b, 3);
+    pack_key_text(b, "name", request->name);
+    pack_key_bool(b, "fenced", request->is_on);
+    pack_key_bool(b, "changed", result == 0);
+}
+
+void fence_on_change(void *host, struct admin_request *r, const msgpack_object *params)
+{
+    struct host *h = host;
+    bool is_on = admin_get_bool(params, "on", true);
+    struct fence_request request = {h, r, is_on ? "fence" : "unfence", pack_change, is_on, ""};
+    char name[2 * MEMBER_NAME_MAX], names[ROSTER_NAMES_SIZE], text[ERROR_SIZE];
+    if (!may_submit(&request, LEVEL_SEVENTH))
+        return;
+    admin_get_text(params, "name", name, sizeof name, "");
+    uint32_t seat = membership_seat_by_name(&h->membership, name);
+    if (seat == MEMBERS_MAX || strlen(name) > MEMBER_NAME_MAX) {
+        snprintf(text, sizeof text, "%s: there is no member \"%.128s\"; the members are %s",
+                 request.verb, ESCAPED_IN_QUOTES(name), roster_names(h, roster_everyone(h), names));
+        admin_reply_error(r, text);
+        return;
+    }
+    const struct member *member = &h->membership.members[seat];
+    memcpy(request.name, member->name, sizeof request.name);
+    submit(&request, &(struct fs_command){.op = is_on ? FS_FENCE : FS_UNFENCE,
+                                          .node = member->node,
+                                          .name = member->name,
+                                          .name_size = (uint32_t)strlen(member->name)});
+}
+
+static void pack_list(struct buffer *b, const struct fence_request *request, int result)
+{
+    (void)result;
+    const struct host *h = request->host;
+    pack_map(b, 1);
+    size_t list = pack_begin(b, "members");
+    EACH_SEAT (h, seat) {
+        pack_map(b, 2);
+        pack_key_text(b, "name", h->membership.members[seat].name);
+        pack_key_bool(b, "fenced", h->membership.members[seat].fences.is_host_fenced);
+    }
+    pack_end_array(b, list);
+}
+
+void fence_on_list(void *host, struct admin_request *r, const msgpack_object *params)
+{
+    (void)params;
+    const struct fence_request request = {host, r, "fence", pack_list, false, ""};
+    if (may_submit(&request, LEVEL_SEVENTH))
+        submit(&request, &(struct fs_command){.op = FS_FORGET}); /* a no-op */
+}
+
+static void pack_timeout(struct buffer *b, const struct fence_request *request, int result)
+{
+    (void)result;
+    pack_map(b, 1);
+    pack_key_u64(b, "seconds", membership_lock_timeout_s(&request->host->membership));
+}
+
+void fence_on_lock_timeout(void *host, struct admin_request *r, const msgpack_object *params)
+{
+    const struct fence_request request = {host, r, "config: lock-timeout", pack_timeout, false, ""};
+    uint64_t seconds = admin_get_u64(params, "seconds", 0);
+    if (seconds == 0) {
+        struct buffer b = {0};
+        pack_timeout(&b, &request, 0);
+        admin_reply(r, &b);
+        buffer_deinit(&b);
+    } else if (may_submit(&request, LEVEL_SEVENTH)) {
+        submit(&request, &(struct fs_command){.op = FS_SET_LOCK_TIMEOUT, .number = seconds});
+    }
+}
