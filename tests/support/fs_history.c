@@ -277,6 +277,11 @@ struct fs_command fs_history_next(struct fs_history *h)
     case FS_QUOTA_SET: /* tests/model/quotas.c */
     case FS_QUOTA_REMOVE:
     case FS_QUOTA_SCAN:
+    case FS_FENCE: /* tests/unit/apply/apply_fence.c */
+    case FS_UNFENCE:
+    case FS_FENCE_END:
+    case FS_MOUNTED:
+    case FS_SET_LOCK_TIMEOUT:
     case FS_CLAIM: /* tests/model/fs_apply.c makes these */
     case FS_AHEAD:
     case FS_YIELD:

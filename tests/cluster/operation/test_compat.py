@@ -2,7 +2,7 @@
 
 PAXFS_SEED=N reproduces the order in which hosts are upgraded, and which of them are killed instead of
 stopped."""
-import ctypes, fcntl, json, os, random, shutil, signal, sys, time
+import ctypes, errno, fcntl, json, os, random, shutil, signal, subprocess, sys, time
 from collections.abc import Callable, Iterator
 
 import harness, memory
@@ -22,7 +22,8 @@ CLAIMS = "748500f"   # the first commit of version 0.3.0 with claims; same forma
 PREVIOUS = "e6ee6f5" # version 0.3.0
 FOURTH = "41e1a5a"   # version 0.4.0
 FIFTH = "709cacdd"   # version 0.5.0
-LEVEL = 6            # the current feature level
+SIXTH = "c3310ed5"   # version 0.6.0
+LEVEL = 7            # the current feature level
 # These versions can leave a renamed directory empty in their kernel (fs/fuse/cache/renamed_dirs.h).
 KEEP_DEAD_DIRECTORIES = ("0.4.0", "0.5.0")
 COMPAT = os.path.join(harness.REPOSITORY, "tests", "compat")
@@ -127,6 +128,11 @@ def data_stored_by_version_0_4_opens_intact(c: harness.Cluster) -> None:
 @test(up=False, alone=False)
 def data_stored_by_version_0_5_opens_intact(c: harness.Cluster) -> None:
     open_stored(c, FIFTH)
+
+
+@test(up=False, alone=False)
+def data_stored_by_version_0_6_opens_intact(c: harness.Cluster) -> None:
+    open_stored(c, SIXTH)
 
 
 def upgrade_one_by_one(c: harness.Cluster, commit: str, refusal: str) -> None:
@@ -346,6 +352,41 @@ def version_0_5_is_upgraded_with_write_behind_in_effect_and_its_mounts_kept(c: h
     upgrade_with_write_behind(c, FIFTH, 5)
 
 
+@test(up=False, alone=False)
+def version_0_6_is_upgraded_with_write_behind_in_effect_and_its_mounts_kept(c: harness.Cluster) -> None:
+    upgrade_with_write_behind(c, SIXTH, 6)
+
+
+@test(up=False, alone=False)
+def a_lock_of_version_0_6_survives_the_upgrade_and_then_fences_its_host(c: harness.Cluster) -> None:
+    upgrade = Upgrade(c, SIXTH, "0.6.0")
+    old, new = upgrade.restarted, upgrade.crashed
+    with open(c.mnt(old, "lock"), "w") as lock, open(c.mnt(old, "data"), "wb", 0) as data:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        for host in upgrade.hosts.values():
+            host.restart(harness.BIN)
+        refusal = run(harness.PAXFS, "fence", "n%d" % old, "--state", c.state(new), expect=1).output
+        check("needs feature level 7; see paxfs upgrade" in refusal, refusal)
+        wait_until(lambda: all(m["connected"] for m in c.status(new)["members"]), 20, "all are connected")
+        finish(c, new)
+        run(harness.PAXFS, "config", "set", "lock-timeout", 3, "--state", c.state(new))
+        run("flock", "--nonblock", c.mnt(new, "lock"), "true", expect=1)
+        data.write(b"old")
+        standby = subprocess.Popen(["flock", c.mnt(new, "lock"), "sh", "-c", 'printf new >"$0"', c.mnt(new, "data")])
+        c.isolate(old)
+        try:
+            check(standby.wait(60) == 0, "the standby failed")
+        finally:
+            c.heal()
+        try:
+            data.write(b"late")
+            check(False, "the old owner wrote after the failover")
+        except OSError as error:
+            check(error.errno == errno.EIO, str(error))
+    with open(c.mnt(old, "data")) as f:
+        check(f.read() == "new", "the data of the standby was changed")
+
+
 def key_paths(value: object, path: str) -> Iterator[str]:
     """The path of each key in a JSON value."""
     if isinstance(value, dict):
@@ -371,9 +412,8 @@ def public_names(c: harness.Cluster, paxfs: str, directory: str) -> set[str]:
     return names | {line for line in ask(c, 1, "/metrics")[1].splitlines() if line.startswith("# TYPE ")}
 
 
-@test(up=False, alone=False)
-def the_json_keys_and_metrics_of_version_0_3_still_exist(c: harness.Cluster) -> None:
-    previous = released_programs(c, PREVIOUS)
+def check_public_names(c: harness.Cluster, commit: str) -> None:
+    previous = released_programs(c, commit)
     previous.up()
     old = public_names(c, previous.paxfs, "old")
     check({"status.ahead.lost_changes", "locks.locks[].state"} <= old and any("paxfs_ahead" in n for n in old),
@@ -383,6 +423,16 @@ def the_json_keys_and_metrics_of_version_0_3_still_exist(c: harness.Cluster) -> 
     missing = old - public_names(c, harness.PAXFS, "new")
     check(not missing, "missing: %s" % sorted(missing))
     note("%d names" % len(old))
+
+
+@test(up=False, alone=False)
+def the_json_keys_and_metrics_of_version_0_3_still_exist(c: harness.Cluster) -> None:
+    check_public_names(c, PREVIOUS)
+
+
+@test(up=False, alone=False)
+def the_json_keys_and_metrics_of_version_0_6_still_exist(c: harness.Cluster) -> None:
+    check_public_names(c, SIXTH)
 
 
 @test(up=False)

@@ -111,6 +111,12 @@ static const struct fs_command samples[] = {
     {.op = FS_QUOTA_SET, .ino = 9, .flags = FS_QUOTA_BYTES, .offset = 5, .size = 4},
     {.op = FS_QUOTA_REMOVE, .ino = 9},
     {.op = FS_QUOTA_SCAN},
+    {.op = FS_FENCE, .node = 9, .name = "n", .name_size = 1},
+    {.op = FS_UNFENCE, .node = 9, .name = "n", .name_size = 1},
+    {.op = FS_FENCE_END, .epoch = 2, .data = "\x34\x12", .data_size = 2},
+    {.op = FS_MOUNTED},
+    {.op = FS_SET_LOCK_TIMEOUT, .number = 3},
+    {.op = FS_RMDIR, .parent = 7, .name = "r", .name_size = 1, .has_service = true, .service = 0x1234},
 };
 
 /* The same commands as hexadecimal bytes, which stored logs and members of other versions have. */
@@ -183,6 +189,12 @@ static const char *const encoded[ARRAY_COUNT(samples)] = {
     "0139e80300006400000009000000000000000100000005000000000000000400000000000000",
     "013ae8030000640000000900000000000000",
     "013be803000064000000",
+    "013ce80300006400000001006e0900000000000000",
+    "013de80300006400000001006e0900000000000000",
+    "013ee8030000640000000200000000000000020000003412",
+    "013fe803000064000000",
+    "0140e8030000640000000300000000000000",
+    "02073412e8030000640000000700000000000000010072",
 };
 
 static size_t encode_sample(size_t i)

@@ -371,17 +371,20 @@ Test(membership, refuses_bytes_that_are_cut_short_or_garbled)
 Test(membership, has_a_format_for_each_level)
 {
     static uint8_t bytes[MEMBERSHIP_ENCODED_MAX];
-    static const uint8_t formats[] = {[LEVEL_FIRST] = 1, [LEVEL_SECOND] = 2, [LEVEL_THIRD] = 3};
+    static const uint8_t formats[] = {0, 1, 2, 3, 3, 3, 3, 4};
     struct membership copy;
     make_full();
     m.ahead = AHEAD_OFF;
-    for (uint32_t level = LEVEL_FIRST; level <= LEVEL_THIRD; level++) {
+    m.members[0].fences = (struct fences){5, true, true, 2, {7, 8}};
+    for (uint32_t level = LEVEL_FIRST; level <= LEVEL_SEVENTH; level++) {
         m.level = level;
         size_t size = membership_encode(&m, bytes);
         cr_expect_eq(bytes[0], formats[level]);
         cr_assert_eq(membership_decode(bytes, size, &copy), 0);
         cr_expect_eq(copy.level, level);
         cr_expect_eq(copy.ahead, level < LEVEL_THIRD ? AHEAD_UNDECIDED : AHEAD_OFF);
+        cr_expect_eq(fences_cover(&copy.members[0].fences, 8), level == LEVEL_SEVENTH);
+        cr_expect_eq(copy.members[0].fences.needs_mount, level == LEVEL_SEVENTH);
         for (size_t cut = 0; cut < size; cut++)
             cr_expect_eq(membership_decode(bytes, cut, &copy), -EBADMSG, "%zu bytes", cut);
     }

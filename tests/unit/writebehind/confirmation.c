@@ -108,6 +108,14 @@ Test(confirmation, stops_at_a_command_that_may_end_the_generation_or_the_session
     cr_expect_not(step(HOST, 1, used + 1,
                        (struct fs_command){.op = FS_YIELD, .term = generation, .number = 1}));
     cr_expect_not(step(HOST, 0, 0, (struct fs_command){.op = FS_SESSION_OPEN, .nonce = 2}));
+    struct fs_command named = {.op = FS_FENCE, .node = HOST, .name = "n", .name_size = 1};
+    cr_expect_not(step(OTHER, 1, 1, named));
+    named.op = FS_RETURN;
+    named.former = HOST;
+    named.node = 9;
+    named.address = "a";
+    named.address_size = 1;
+    cr_expect_not(step(OTHER, 1, 1, named));
     expire.node = OTHER;
     cr_expect(step(HOST, 1, used + 1, expire));
 }

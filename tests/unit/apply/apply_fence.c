@@ -1,0 +1,433 @@
+#include <criterion/criterion.h>
+
+#include <errno.h>
+#include <string.h>
+
+#include "base/assert.h"
+#include "base/level.h"
+#include "fs/store/read/lock_query.h"
+#include "tests/support/store_ops.h"
+
+/* Host 1 runs the services DATABASE and BYSTANDER, and falls silent. */
+enum { OLD = 1, NEW = 2, THIRD = 3, DATABASE = 100, BYSTANDER = 200, STANDBY = 300 };
+enum { X = FS_LOCK_EXCLUSIVE, SHARED = 0, ERROR = 1000, NO_RECORD = -1 };
+
+static struct store_fixture f;
+static uint64_t first, second, data, last_id;
+
+static void setup_at(uint32_t level)
+{
+    store_fixture_init_cluster(&f, 3);
+    first = made(op_create(&f, FS_ROOT_INO, "first", 0644, 0));
+    second = made(op_create(&f, FS_ROOT_INO, "second", 0644, 0));
+    data = made(op_create(&f, FS_ROOT_INO, "data", 0644, 0));
+    store_fixture_as(&f, NEW);
+    store_fixture_as(&f, THIRD);
+    store_fixture_raise(&f, level);
+}
+
+static void setup(void)
+{
+    setup_at(LEVEL_SEVENTH);
+}
+
+static void setup_sixth(void)
+{
+    setup_at(LEVEL_SIXTH);
+}
+
+static void teardown(void)
+{
+    ASSERT(store_fixture_is_sound(&f));
+    store_fixture_deinit(&f);
+}
+
+TestSuite(apply_fence, .init = setup, .fini = teardown);
+TestSuite(apply_fence_upgrade, .init = setup_sixth, .fini = teardown);
+
+static struct fs_outcome apply_as(uint64_t node, struct fs_command c)
+{
+    store_fixture_as(&f, node);
+    return store_fixture_apply(&f, &c);
+}
+
+static struct fs_lock lock_of(uint16_t service, uint64_t ino, uint32_t flags)
+{
+    return (struct fs_lock){.owner = service + 1U,
+                            .handle = (service + 1U) * UINT64_C(1000) + ino,
+                            .id = ++last_id,
+                            .end = 9,
+                            .flags = flags | (uint32_t)service << FS_LOCK_SERVICE_SHIFT};
+}
+
+/* Returns the verdict, or ERROR plus the errno. */
+static int lock(uint64_t node, uint16_t service, uint64_t ino, uint32_t flags)
+{
+    struct fs_outcome o = apply_as(node, (struct fs_command){.op = FS_LOCK,
+                                                             .ino = ino,
+                                                             .lock = lock_of(service, ino, flags),
+                                                             .has_service = service != SERVICE_ANY,
+                                                             .service = service});
+    return o.error ? ERROR + o.error : (int)o.verdict;
+}
+
+static struct fs_command write_by(uint16_t service)
+{
+    return (struct fs_command){.op = FS_WRITE,
+                               .ino = data,
+                               .data = "x",
+                               .data_size = 1,
+                               .has_service = true,
+                               .service = service};
+}
+
+static int write_error(uint64_t node, uint16_t service)
+{
+    return apply_as(node, write_by(service)).error;
+}
+
+static uint64_t epoch_of(uint64_t node)
+{
+    store_fixture_as(&f, node);
+    return f.epoch;
+}
+
+static void expire(uint64_t node)
+{
+    uint64_t epoch = epoch_of(node);
+    store_fixture_as(&f, THIRD);
+    cr_assert_eq(op_expire(&f, node, epoch, UINT64_MAX).error, 0);
+}
+
+static void reopen(uint64_t node)
+{
+    store_fixture_session_after(&f, node, 1, epoch_of(node));
+}
+
+static int end_fence(uint16_t service, uint64_t epoch)
+{
+    const uint8_t bytes[] = {(uint8_t)service, (uint8_t)(service >> 8)};
+    return apply_as(OLD,
+                    (struct fs_command){
+                        .op = FS_FENCE_END, .epoch = epoch, .data = bytes, .data_size = 2})
+        .error;
+}
+
+static struct member member_of(uint64_t node)
+{
+    struct membership m;
+    store_membership(f.store, &m);
+    cr_assert_lt(membership_seat(&m, node), MEMBERS_MAX);
+    return m.members[membership_seat(&m, node)];
+}
+
+static int fence(enum fs_op op, uint64_t node)
+{
+    const struct member m = member_of(node);
+    struct fs_command c = {
+        .op = op, .node = node, .name = m.name, .name_size = (uint32_t)strlen(m.name)};
+    return apply_as(THIRD, c).error;
+}
+
+struct search {
+    uint64_t node, ino;
+    int state;
+};
+
+static void find_record(void *context, uint64_t ino, const struct lock *l, bool is_held)
+{
+    struct search *s = context;
+    if (is_held && ino == s->ino && l->node == s->node)
+        s->state = (int)(l->as.flags & (FS_LOCK_SILENT | FS_LOCK_REVOKED));
+}
+
+/* Returns 0 for a held lock, FS_LOCK_SILENT, FS_LOCK_REVOKED or NO_RECORD. */
+static int state_of(uint64_t node, uint64_t ino)
+{
+    struct search s = {node, ino, NO_RECORD};
+    cr_assert_eq(store_read_begin(f.reader), 0);
+    cr_assert_eq(store_locks(f.reader, find_record, &s), 0);
+    store_read_end(f.reader);
+    return s.state;
+}
+
+static void fail_over(void)
+{
+    cr_assert_eq(lock(OLD, DATABASE, first, X), FS_LOCK_GRANTED);
+    expire(OLD);
+    cr_assert_eq(lock(NEW, STANDBY, first, X), FS_LOCK_GRANTED);
+    reopen(OLD);
+}
+
+Test(apply_fence, a_lock_that_nobody_wanted_survives_an_expiry)
+{
+    lock(OLD, DATABASE, first, X);
+    expire(OLD);
+    cr_expect_eq(state_of(OLD, first), FS_LOCK_SILENT);
+    reopen(OLD);
+    cr_expect_eq(state_of(OLD, first), 0);
+    cr_expect_eq(lock(NEW, STANDBY, first, X), FS_LOCK_REFUSED);
+    cr_expect_eq(write_error(OLD, DATABASE), 0);
+}
+
+Test(apply_fence, a_grant_fences_only_the_service_of_the_silent_owner)
+{
+    lock(OLD, BYSTANDER, second, X);
+    fail_over();
+    cr_expect_eq(write_error(OLD, DATABASE), EIO);
+    cr_expect_eq(write_error(OLD, SERVICE_ANY), EIO);
+    cr_expect_eq(lock(OLD, DATABASE, data, X), ERROR + EIO);
+    cr_expect_eq(store_fixture_attr(&f, data).size, 0);
+    cr_expect_eq(write_error(OLD, BYSTANDER), 0);
+    cr_expect_eq(write_error(NEW, DATABASE), 0);
+    cr_expect_eq(state_of(OLD, second), 0);
+}
+
+Test(apply_fence, every_kind_of_change_must_name_its_service)
+{
+    static const enum fs_op ops[] = {
+        FS_CREATE,      FS_MKDIR,   FS_MKNOD,   FS_SYMLINK, FS_LINK,          FS_UNLINK,
+        FS_RMDIR,       FS_RENAME,  FS_SETATTR, FS_WRITE,   FS_FALLOCATE,     FS_SETXATTR,
+        FS_REMOVEXATTR, FS_SET_ACL, FS_TMPFILE, FS_COPY,    FS_SNAPSHOT_COPY, FS_LOCK};
+    fail_over();
+    for (size_t i = 0; i < ARRAY_COUNT(ops); i++) {
+        struct fs_command c = {.op = ops[i],
+                               .ino = data,
+                               .parent = FS_ROOT_INO,
+                               .new_parent = FS_ROOT_INO,
+                               .name = "data",
+                               .name_size = 4,
+                               .new_name = "new",
+                               .new_name_size = 3,
+                               .service = DATABASE};
+        cr_expect_eq(apply_as(OLD, c).error, FS_NEEDS_SERVICE, "%s", fs_op_name(c.op));
+        c.has_service = true;
+        cr_expect_eq(apply_as(OLD, c).error, EIO, "%s", fs_op_name(c.op));
+    }
+}
+
+Test(apply_fence, the_expiry_grants_a_waiting_lock_and_revokes_the_other_locks_of_the_service)
+{
+    lock(OLD, DATABASE, first, X);
+    lock(OLD, DATABASE, second, X);
+    cr_expect_eq(lock(NEW, STANDBY, second, X | FS_LOCK_WAIT), FS_LOCK_QUEUED);
+    expire(OLD);
+    cr_expect_eq(state_of(NEW, second), 0);
+    cr_expect_eq(state_of(OLD, first), FS_LOCK_REVOKED);
+    cr_expect_eq(state_of(OLD, second), FS_LOCK_REVOKED);
+}
+
+Test(apply_fence, a_request_that_a_live_lock_refuses_revokes_nothing)
+{
+    lock(OLD, DATABASE, first, SHARED);
+    lock(THIRD, DATABASE, first, SHARED);
+    expire(OLD);
+    cr_expect_eq(lock(NEW, STANDBY, first, X), FS_LOCK_REFUSED);
+    cr_expect_eq(lock(NEW, STANDBY, first, SHARED), FS_LOCK_GRANTED);
+    cr_expect_eq(state_of(OLD, first), FS_LOCK_SILENT);
+}
+
+Test(apply_fence, a_probe_and_a_lock_of_shared_memory_revoke_shared_locks)
+{
+    lock(OLD, DATABASE, first, SHARED);
+    lock(OLD, BYSTANDER, second, SHARED);
+    expire(OLD);
+    lock(NEW, STANDBY, first, X | FS_LOCK_TRY | FS_LOCK_PROBE);
+    cr_expect_eq(state_of(OLD, first), FS_LOCK_REVOKED);
+    cr_expect_eq(state_of(NEW, first), NO_RECORD);
+    lock(NEW, STANDBY, second, SHARED | FS_LOCK_ONE_HOST);
+    cr_expect_eq(state_of(OLD, second), FS_LOCK_REVOKED);
+}
+
+Test(apply_fence, a_lock_without_a_service_fences_the_whole_host)
+{
+    lock(OLD, SERVICE_ANY, first, X);
+    lock(OLD, BYSTANDER, second, X);
+    expire(OLD);
+    lock(NEW, STANDBY, first, X);
+    reopen(OLD);
+    cr_expect_eq(write_error(OLD, BYSTANDER), EIO);
+    cr_expect_eq(state_of(OLD, second), FS_LOCK_REVOKED);
+}
+
+Test(apply_fence, a_lock_that_fences_only_its_descriptor_ends_with_its_close)
+{
+    const struct fs_lock held = lock_of(SERVICE_ANY, data, X | FS_LOCK_NO_FENCE);
+    apply_as(OLD, (struct fs_command){.op = FS_LOCK, .ino = data, .lock = held});
+    expire(OLD);
+    lock(NEW, STANDBY, data, X);
+    reopen(OLD);
+    struct fs_command through = write_by(DATABASE);
+    through.through = held.handle;
+    cr_expect_eq(apply_as(OLD, through).error, EIO);
+    cr_expect_eq(write_error(OLD, DATABASE), 0);
+    apply_as(OLD, (struct fs_command){.op = FS_LOCK_DROP, .ino = data, .lock = held});
+    cr_expect_eq(state_of(OLD, data), NO_RECORD);
+}
+
+Test(apply_fence, too_many_fenced_services_fence_the_whole_host)
+{
+    for (unsigned i = 1; i <= FENCED_SERVICES_MAX + 1; i++)
+        lock(OLD, (uint16_t)i, i % 2 ? first : second, SHARED);
+    expire(OLD);
+    lock(NEW, STANDBY, first, X);
+    lock(NEW, STANDBY, second, X);
+    reopen(OLD);
+    cr_expect_eq(write_error(OLD, BYSTANDER), EIO);
+    cr_expect_eq(end_fence(SERVICE_ANY, epoch_of(OLD)), 0);
+    cr_expect_eq(state_of(OLD, first), NO_RECORD);
+}
+
+Test(apply_fence, a_fence_outlasts_the_close_until_its_host_ends_it)
+{
+    fail_over();
+    const struct fs_lock held = lock_of(DATABASE, first, 0);
+    apply_as(OLD, (struct fs_command){.op = FS_LOCK_LEAVE, .ino = first, .lock = held});
+    apply_as(OLD, (struct fs_command){.op = FS_LOCK_DROP, .ino = first, .lock = held});
+    cr_expect_eq(state_of(OLD, first), FS_LOCK_REVOKED);
+    cr_expect_eq(end_fence(DATABASE, epoch_of(OLD) - 1), EAGAIN);
+    cr_expect_eq(write_error(OLD, DATABASE), EIO);
+    cr_expect_eq(end_fence(DATABASE, epoch_of(OLD)), 0);
+    cr_expect_eq(write_error(OLD, DATABASE), 0);
+    cr_expect_eq(state_of(OLD, first), NO_RECORD);
+}
+
+Test(apply_fence, a_fence_does_not_end_before_an_earlier_command)
+{
+    static const uint8_t services[] = {DATABASE, 0};
+    uint8_t bytes[64];
+    fail_over();
+    const struct fs_command end = {
+        .op = FS_FENCE_END, .epoch = epoch_of(OLD), .data = services, .data_size = 2};
+    const struct command overtaking = {.node = OLD,
+                                       .epoch = f.epoch,
+                                       .sequence = f.sequence + 2,
+                                       .low = f.sequence + 1,
+                                       .bytes = bytes,
+                                       .size = (uint32_t)fs_command_encode(&end, bytes, 64)};
+    cr_expect_eq(store_fixture_apply_bytes(&f, &overtaking).outcome.error, EAGAIN);
+    cr_expect_eq(write_error(OLD, DATABASE), EIO);
+}
+
+Test(apply_fence, a_new_incarnation_frees_its_silent_locks)
+{
+    lock(OLD, DATABASE, first, X);
+    expire(OLD);
+    store_fixture_session(&f, OLD, 2);
+    cr_expect_eq(state_of(OLD, first), NO_RECORD);
+}
+
+Test(apply_fence, fences_survive_a_restart_of_the_store)
+{
+    fail_over();
+    store_fixture_checkpoint(&f);
+    store_fixture_reopen(&f);
+    cr_expect_eq(write_error(OLD, DATABASE), EIO);
+}
+
+Test(apply_fence, a_removed_member_leaves_no_lock)
+{
+    lock(OLD, BYSTANDER, second, X);
+    lock(OLD, DATABASE, first, X);
+    expire(OLD);
+    lock(NEW, STANDBY, first, X);
+    cr_assert_eq(op_remove(&f, OLD).verdict, MEMBERSHIP_DONE);
+    cr_expect_eq(state_of(OLD, first), NO_RECORD);
+    cr_expect_eq(state_of(OLD, second), NO_RECORD);
+}
+
+static void rejoin(uint64_t node)
+{
+    const struct member m = member_of(OLD);
+    const struct fs_command c = {.op = FS_RETURN,
+                                 .level = LEVEL_SEVENTH,
+                                 .node = node,
+                                 .former = OLD,
+                                 .name = m.name,
+                                 .name_size = (uint32_t)strlen(m.name),
+                                 .address = "10.0.0.1:1",
+                                 .address_size = 10};
+    cr_assert_eq(apply_as(THIRD, c).verdict, MEMBERSHIP_DONE);
+}
+
+Test(apply_fence, a_host_that_rejoins_under_a_new_id_has_its_lock_owners_fenced)
+{
+    lock(OLD, DATABASE, first, X);
+    lock(NEW, STANDBY, first, X | FS_LOCK_WAIT);
+    rejoin(9);
+    cr_expect_eq(state_of(NEW, first), 0);
+    cr_expect_eq(state_of(9, first), FS_LOCK_REVOKED);
+    store_fixture_session(&f, 9, 1);
+    struct fs_command c = write_by(DATABASE);
+    cr_expect_eq(store_fixture_apply(&f, &c).error, EIO);
+    c.service = BYSTANDER;
+    cr_expect_eq(store_fixture_apply(&f, &c).error, 0);
+}
+
+Test(apply_fence, the_fence_of_a_host_survives_a_rejoin)
+{
+    fence(FS_FENCE, OLD);
+    rejoin(9);
+    cr_expect(member_of(9).fences.is_host_fenced);
+}
+
+Test(apply_fence, a_fenced_host_needs_an_unfence_and_a_new_mount)
+{
+    lock(OLD, DATABASE, first, X);
+    cr_expect_eq(fence(FS_FENCE, OLD), 0);
+    cr_expect_eq(fence(FS_FENCE, OLD), EALREADY);
+    cr_expect_eq(lock(NEW, STANDBY, first, X), FS_LOCK_GRANTED);
+    reopen(OLD);
+    cr_expect_eq(write_error(OLD, BYSTANDER), EIO);
+    cr_expect_eq(fence(FS_UNFENCE, OLD), 0);
+    cr_expect_eq(fence(FS_UNFENCE, OLD), EALREADY);
+    cr_expect_eq(write_error(OLD, BYSTANDER), EIO);
+    apply_as(OLD, (struct fs_command){.op = FS_MOUNTED});
+    cr_expect_eq(write_error(OLD, BYSTANDER), 0);
+}
+
+Test(apply_fence, a_new_mount_does_not_end_the_fence_of_a_host)
+{
+    fence(FS_FENCE, OLD);
+    store_fixture_session(&f, OLD, 2);
+    store_fixture_apply(&f, &(struct fs_command){.op = FS_MOUNTED});
+    const struct fs_command c = write_by(BYSTANDER);
+    cr_expect_eq(store_fixture_apply(&f, &c).error, EIO);
+    cr_expect(!member_of(OLD).fences.needs_mount);
+}
+
+Test(apply_fence, the_lock_timeout_has_a_range)
+{
+    struct membership m;
+    struct fs_command c = {.op = FS_SET_LOCK_TIMEOUT, .number = LOCK_TIMEOUT_S_MIN - 1};
+    cr_expect_eq(apply_as(OLD, c).error, ERANGE);
+    c.number = LOCK_TIMEOUT_S_MAX + 1;
+    cr_expect_eq(apply_as(OLD, c).error, ERANGE);
+    c.number = LOCK_TIMEOUT_S_MIN;
+    cr_expect_eq(apply_as(OLD, c).error, 0);
+    store_fixture_checkpoint(&f);
+    store_fixture_reopen(&f);
+    store_membership(f.store, &m);
+    cr_expect_eq(membership_lock_timeout_s(&m), LOCK_TIMEOUT_S_MIN);
+}
+
+Test(apply_fence_upgrade, below_level_7_an_expiry_frees_the_locks_and_nothing_is_fenced)
+{
+    cr_expect_eq(lock(OLD, DATABASE, first, X), ERROR + EINVAL);
+    cr_expect_eq(write_error(OLD, DATABASE), EINVAL);
+    cr_expect_eq(fence(FS_FENCE, OLD), EINVAL);
+    cr_expect_eq(lock(OLD, SERVICE_ANY, first, X), FS_LOCK_GRANTED);
+    expire(OLD);
+    cr_expect_eq(state_of(OLD, first), NO_RECORD);
+}
+
+Test(apply_fence_upgrade, the_upgrade_records_which_epochs_have_lost_their_locks)
+{
+    uint64_t lost = epoch_of(OLD);
+    expire(OLD);
+    reopen(OLD);
+    cr_assert_eq(apply_as(OLD, (struct fs_command){.op = FS_WORK_AHEAD}).error, 0);
+    store_fixture_raise(&f, LEVEL_SEVENTH); /* it turns write-behind on */
+    cr_expect_eq(member_of(OLD).fences.freed_epoch, lost);
+    cr_expect_eq(member_of(NEW).fences.freed_epoch, epoch_of(NEW) - 1);
+}
