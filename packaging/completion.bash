@@ -38,7 +38,7 @@ _paxfs() {
         ;;
     get | set)
         [[ ${COMP_WORDS[1]} == config ]] || return
-        words='http log-level reads'
+        words='http log-level reads lock-fence lock-timeout'
         ;;
     --bytes | --inodes)
         words='none'
@@ -49,8 +49,8 @@ _paxfs() {
     *)
         case $COMP_CWORD:${COMP_WORDS[1]} in
         1:*)
-            words='init join member keys mount umount start stop restart config leader upgrade ahead notify quota compact status verify top locks ps
-                trace watch fsck doctor debug bench
+            words='init join member keys mount umount start stop restart config fence unfence leader upgrade ahead notify quota compact
+                status verify top locks ps trace watch fsck doctor debug bench
                 snapshot backup restore recover dev --help --version'
             ;;
         2:member) words='ls add remove replace promote set-addr' ;;
@@ -84,7 +84,8 @@ _paxfs() {
         *:top) words='--state --interval --once --json' ;;
         *:trace) words='--last --json --state' ;;
         *:watch) words='--since --json' ;;
-        *:ahead | *:notify | *:verify | *:ps | *:doctor) words='--state --json' ;;
+        *:fence) words='--list --state --json' ;;
+        *:unfence | *:ahead | *:notify | *:verify | *:ps | *:doctor) words='--state --json' ;;
         *:quota) words='--bytes --inodes --state --json' ;;
         *:locks) words='--state --json --break' ;;
         *:bench) words='--seconds --json' ;;

@@ -139,6 +139,14 @@ groups:
           summary: "scheduled snapshots are not being created"
           description: "`paxfs status` shows the cause. Delete snapshots, or free space."
 
+      - alert: PaxfsFenced
+        expr: paxfs_host_fenced == 1 or paxfs_fenced_services > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} or one of its services is fenced, and its changes fail"
+          description: "`paxfs status` on that host shows the cause and the remedy."
+
       - alert: PaxfsDiskShort
         expr: paxfs_disk_short == 1
         labels: {severity: critical}
