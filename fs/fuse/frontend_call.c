@@ -8,7 +8,10 @@
 
 #include "base/assert.h"
 #include "base/clock.h"
+#include "fs/fuse/lock_queue.h"
 #include "fs/fuse/system/caller.h"
+
+enum { SIGNAL_CHECKS_MAX = 32 }; /* per tick */
 
 struct call *call_new(struct frontend *f, fuse_req_t fuse, size_t name_room)
 {
@@ -42,7 +45,10 @@ struct call *call_new_read(const struct read_op *op)
 void call_submit(struct call *c)
 {
     struct frontend_backend *backend = &c->frontend->config.backend;
-    backend->submit(backend->context, &c->request);
+    if (c->is_lock || c->is_certain)
+        lock_queue_submit(c->frontend, c->u.lock.ino, &c->request, c->is_certain);
+    else
+        backend->submit(backend->context, &c->request);
 }
 
 void call_submit_unlock(struct call *c)
@@ -86,7 +92,9 @@ void call_unref(struct call *c)
     if (atomic_fetch_sub(&c->refs, 1) != 1)
         return;
     struct frontend *f = c->frontend;
-    if (c->is_abandoned)
+    if (c->is_abandoned && c->is_lock)
+        lock_queue_release(f, c->u.lock.ino);
+    else if (c->is_abandoned)
         unlocks_let_go(&f->calls);
     free(c->request.bytes);
     free(c);
@@ -155,7 +163,9 @@ static void answer_early(struct call *c, int error)
         c->u.lock.abandoned(c, c->u.lock.epoch);
     } else if (!c->is_certain) {
         c->is_abandoned = c->request.complete != NULL;
-        if (c->is_abandoned)
+        if (c->is_abandoned && c->is_lock)
+            lock_queue_hold(c->frontend, c->u.lock.ino);
+        else if (c->is_abandoned)
             unlocks_hold(&c->frontend->calls);
         backend->cancel(backend->context, &c->request);
     }
@@ -215,7 +225,7 @@ bool call_wait(struct call *c)
     return false;
 }
 
-typedef bool is_due_fn(const struct call *c, uint64_t now_ns, uint64_t limit_ns);
+typedef bool is_due_fn(struct call *c, uint64_t now_ns, uint64_t limit_ns);
 
 /* Answer with @error each call that @is_due accepts. */
 static void answer_due(struct call_lists *l, is_due_fn *is_due, uint64_t now_ns, uint64_t limit_ns,
@@ -247,7 +257,7 @@ static bool has_waited(const struct call *c, uint64_t now_ns, uint64_t limit_ns)
            now_ns - c->since_ns >= limit_ns;
 }
 
-static bool has_timed_out(const struct call *c, uint64_t now_ns, uint64_t timeo_ns)
+static bool has_timed_out(struct call *c, uint64_t now_ns, uint64_t timeo_ns)
 {
     return timeo_ns == 0 || has_waited(c, now_ns, timeo_ns);
 }
@@ -258,15 +268,24 @@ void calls_fail(struct call_lists *l, uint64_t now_ns, uint64_t timeo_ns)
 }
 
 /* The kernel sends INTERRUPT once: what comes after a harmless signal is for us to see. */
-static bool is_given_up(const struct call *c, uint64_t now_ns, uint64_t patience_ns)
+static bool is_given_up(struct call *c, uint64_t now_ns, uint64_t patience_ns)
 {
-    return atomic_load(&c->interrupted) &&
-           ((has_waited(c, now_ns, patience_ns) && caller_awaits_handler(c->caller)) ||
-            caller_is_ending(c->caller));
+    struct call_lists *l = &c->frontend->calls;
+    if (!atomic_load(&c->interrupted) || c->signal_round == l->signal_round ||
+        l->signal_checks_left == 0)
+        return false;
+    c->signal_round = l->signal_round;
+    l->signal_checks_left--;
+    return (has_waited(c, now_ns, patience_ns) && caller_awaits_handler(c->caller)) ||
+           caller_is_ending(c->caller);
 }
 
+/* Each check reads /proc under the lock. With many interrupted calls, a round over all of them
+ * therefore takes several ticks. */
 void calls_interrupt(struct call_lists *l, uint64_t now_ns)
 {
+    l->signal_round += l->signal_checks_left > 0 || l->signal_round == 0;
+    l->signal_checks_left = SIGNAL_CHECKS_MAX;
     answer_due(l, is_given_up, now_ns, INTERRUPT_PATIENCE_NS, EINTR);
 }
 

@@ -58,6 +58,7 @@ struct call {
     _Atomic bool is_claimable;
     _Atomic bool interrupted; /* by a signal that its caller may survive */
     bool is_certain; /* an unlock: it happens, whoever still waits for it, and never fails */
+    uint32_t signal_round;    /* in which its caller's signals were last read; under calls.lock */
     bool is_lock;
     bool is_sync;      /* neither change nor read, of `u.read`: it waits for what is ahead */
     bool is_text;       /* of a pseudo file: it waits for no other host, and is not counted */
@@ -93,6 +94,7 @@ struct call {
             struct pseudo_text text;
             uint64_t handle, offset; /* of a READ; handle 0: an OPEN */
             size_t size;
+            uid_t user;
         } pseudo;
     } u;
     char name[]; /* u.read.name points here */

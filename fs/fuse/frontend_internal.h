@@ -98,7 +98,15 @@ struct call_lists {
     struct call *queued;                  /* for locks that other owners hold */
     uint32_t abandoned;                   /* changes without a caller, which unlocks wait for */
     struct call *unlocks;                 /* that wait for them, linked by `later` */
+    uint32_t signal_round;                /* see calls_interrupt() */
+    uint32_t signal_checks_left;
     _Atomic bool has_heirs;               /* unlocks also wait for inherited commands */
+};
+
+/* The lock commands that have not ended, by file (fs/fuse/lock_queue.h). */
+struct lock_queue {
+    pthread_mutex_t lock;
+    struct queued_file *files;
 };
 
 /* The waits for closes (fs/fuse/ops/frontend_closes.h). */
@@ -113,7 +121,6 @@ struct pseudo_files {
     uint64_t started_ns; /* wall clock */
     pthread_mutex_t lock;
     struct open_text *texts; /* of the open files */
-    size_t size;
 };
 
 /* The frontend's threads (fs/fuse/frontend_worker.c). */
@@ -153,6 +160,7 @@ struct frontend {
     struct in_flight in_flight;
     struct lingering linger;
     struct locked *locked;
+    struct lock_queue lock_queue;
     struct closes closes;
     struct fence_state fencing;
     struct replay_state replay;

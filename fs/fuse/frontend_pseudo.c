@@ -15,7 +15,10 @@
 #define DIR_INO        PSEUDO_DIR_INO
 #define FILE_INO(file) (DIR_INO + 1 + (uint64_t)(file))
 
-#define TEXTS_SIZE_MAX (16 * MIB) /* of all that are open */
+/* Limits on the open texts. The second one excludes root, whom other users must not lock out. */
+#define USER_TEXTS_SIZE_MAX  (16 * MIB)
+#define USERS_TEXTS_SIZE_MAX (64 * MIB)
+#define TEXT_SIZE_MIN        (4 * KIB) /* a shorter text counts as this, which bounds their number */
 
 static const char *const names[PSEUDO_FILES] = {
     [PSEUDO_README] = "README",           [PSEUDO_STATUS] = "status",
@@ -30,6 +33,7 @@ struct open_text {
     char *bytes;
     size_t size;
     uint64_t handle;
+    uid_t user;
 };
 
 static bool is_pseudo(uint64_t ino)
@@ -140,7 +144,6 @@ static void text_remove(struct pseudo_files *p, uint64_t handle)
     if (!t)
         return;
     DL_DELETE(p->texts, t);
-    p->size -= t->size;
     free(t->bytes);
     free(t);
 }
@@ -164,22 +167,37 @@ static bool reply_part(struct pseudo_files *p, fuse_req_t fuse, uint64_t handle,
     return true;
 }
 
+static size_t charge_for(size_t size)
+{
+    return size > TEXT_SIZE_MIN ? size : TEXT_SIZE_MIN;
+}
+
+/* Under the lock. */
+static bool has_room(const struct pseudo_files *p, uid_t user, size_t size)
+{
+    size_t own = charge_for(size), of_users = own;
+    for (const struct open_text *t = p->texts; t; t = t->next) {
+        own += t->user == user ? charge_for(t->size) : 0;
+        of_users += t->user != 0 ? charge_for(t->size) : 0;
+    }
+    return own <= USER_TEXTS_SIZE_MAX && (user == 0 || of_users <= USERS_TEXTS_SIZE_MAX);
+}
+
 /* Make @bytes, which are taken, the text of @handle, unless another reader of that descriptor was
  * faster. 0 or an errno. */
-static int text_add(struct pseudo_files *p, uint64_t handle, char *bytes, size_t size)
+static int text_add(struct pseudo_files *p, uint64_t handle, uid_t user, char *bytes, size_t size)
 {
     struct open_text *t = bytes ? malloc(sizeof *t) : NULL;
     LOCK_UNTIL_RETURN(p);
-    int error = !t ? ENOMEM : p->size + size > TEXTS_SIZE_MAX ? ENFILE : 0;
+    int error = !t ? ENOMEM : has_room(p, user, size) ? 0 : ENFILE;
     bool has_text = text_find(p, handle) != NULL;
     if (has_text || error) {
         free(bytes);
         free(t);
         return has_text ? 0 : error;
     }
-    *t = (struct open_text){.bytes = bytes, .size = size, .handle = handle};
+    *t = (struct open_text){.bytes = bytes, .size = size, .handle = handle, .user = user};
     DL_APPEND(p->texts, t);
-    p->size += size;
     return 0;
 }
 
@@ -192,7 +210,7 @@ static void on_text(struct pseudo_text *text, char *bytes, size_t size)
         bool is_open = file.fh == 0;
         if (is_open)
             file.fh = atomic_fetch_add(c->frontend->handles, 1) + 1;
-        int error = text_add(p, file.fh, bytes, size);
+        int error = text_add(p, file.fh, c->u.pseudo.user, bytes, size);
         if (error)
             fuse_reply_err(c->fuse, error);
         else if (is_open && fuse_reply_open(c->fuse, &file) < 0)
@@ -218,6 +236,9 @@ static void describe(fuse_req_t fuse, uint64_t ino, const struct fuse_read_in *p
     c->u.pseudo.handle = part->fh;
     c->u.pseudo.offset = part->offset;
     c->u.pseudo.size = part->size;
+    struct caller caller = caller_credentials(c->caller); /* the request has no uid */
+    c->u.pseudo.user = caller.user.uid;
+    free((void *)caller.user.groups);
     if (call_wait(c))
         f->config.backend.describe(f->config.backend.context, &c->u.pseudo.text);
 }

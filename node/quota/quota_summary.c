@@ -1,15 +1,11 @@
 #include "node/quota/quota_summary.h"
 
 #include <inttypes.h>
-#include <limits.h>
 #include <stdio.h>
 
-#include "base/escape.h"
 #include "fs/store/read/quota_query.h"
 
 #define NEARLY_FULL 0.9
-
-enum { PATH_ENTRIES_MAX = 10000 }; /* the status is computed twice a second */
 
 struct summary {
     uint32_t count, nearly_full;
@@ -59,29 +55,15 @@ void quota_summary_pack(struct buffer *b, const struct host *h)
     pack_end_map(b, map);
 }
 
-static void name_directory(const struct host *h, uint64_t dir, char *name, size_t room)
-{
-    char path[PATH_MAX];
-    uint32_t entries = PATH_ENTRIES_MAX;
-    struct store_reader *reader;
-    snprintf(name, room, "directory %" PRIu64, dir);
-    if (store_look(h->store, &reader) < 0)
-        return;
-    if (store_path(reader, dir, &entries, path, sizeof path) == 0)
-        (void)escape(path[0] ? path : "/", "\\", name, room);
-    store_look_end(reader);
-}
-
 bool quota_summary_warn(const struct host *h, char *text, size_t room)
 {
     const struct summary s = summarize(h);
-    char name[128], others[48] = "";
+    char others[48] = "";
     if (s.nearly_full == 0)
         return false;
-    name_directory(h, s.dir, name, sizeof name);
     if (s.nearly_full > 1)
         snprintf(others, sizeof others, "; %" PRIu32 " quotas are nearly full", s.nearly_full);
-    snprintf(text, room, "the quota of %s has used %.0f %% of its %s limit%s", name, 100 * s.ratio,
-             s.which == QUOTA_BYTES ? "byte" : "inode", others);
+    snprintf(text, room, "the quota of inode %" PRIu64 " has used %.0f %% of its %s limit%s", s.dir,
+             100 * s.ratio, s.which == QUOTA_BYTES ? "byte" : "inode", others);
     return true;
 }

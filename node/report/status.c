@@ -508,7 +508,7 @@ static void pack_keys(struct buffer *b, const struct host *h)
     pack_end_map(b, map);
 }
 
-void status_pack(const struct sources *s, struct buffer *b)
+static void pack_status(const struct sources *s, struct buffer *b, bool is_public)
 {
     struct host *h = s->host;
     struct health health;
@@ -534,17 +534,22 @@ void status_pack(const struct sources *s, struct buffer *b)
     pack_latency(b, h);
     pack_space(b, h);
     quota_summary_pack(b, h);
-    tree_snapshot_pack_status(b, s->schedule);
+    tree_snapshot_pack_status(b, s->schedule, is_public);
     writebehind_report_pack(b, s);
     fence_report_pack(b, h);
     pack_end_map(b, map);
+}
+
+void status_pack(const struct sources *s, struct buffer *b)
+{
+    pack_status(s, b, true);
 }
 
 void status_on_request(void *sources, struct admin_request *r, const msgpack_object *params)
 {
     (void)params;
     struct buffer b = {0};
-    status_pack(sources, &b);
+    pack_status(sources, &b, false);
     admin_reply(r, &b);
     buffer_deinit(&b);
 }

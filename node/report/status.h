@@ -5,7 +5,7 @@
 
 #include "node/report/sources.h"
 
-/* Packed msgpack, appended to @b. */
+/* Packed msgpack, appended to @b. All users may read it. */
 void status_pack(const struct sources *s, struct buffer *b);
 /* `status`; @sources: a struct sources. */
 void status_on_request(void *sources, struct admin_request *r, const msgpack_object *params);

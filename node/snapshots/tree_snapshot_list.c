@@ -80,7 +80,8 @@ struct tree_snapshot_totals tree_snapshot_local_totals(struct store *store)
     return read_local(store, &totals, NULL) < 0 ? (struct tree_snapshot_totals){0} : totals;
 }
 
-void tree_snapshot_pack_status(struct buffer *b, const struct tree_snapshot_schedule *schedule)
+void tree_snapshot_pack_status(struct buffer *b, const struct tree_snapshot_schedule *schedule,
+                               bool is_public)
 {
     bool is_failing = false;
     for (enum tree_snapshot_rule rule = TREE_SNAPSHOT_HOURLY; rule < TREE_SNAPSHOT_RULES; rule++)
@@ -92,7 +93,8 @@ void tree_snapshot_pack_status(struct buffer *b, const struct tree_snapshot_sche
     size_t map = pack_begin(b, "snapshots");
     pack_totals(b, &totals);
     pack_key_bool(b, "schedule_failing", is_failing);
-    pack_key_text(b, "newest", totals.newest ? newest.name : NULL);
+    bool is_private = newest.rule == TREE_SNAPSHOT_MANUAL && totals.access != TREE_SNAPSHOT_ALL;
+    pack_key_text(b, "newest", totals.newest && !(is_public && is_private) ? newest.name : NULL);
     pack_key_u64(b, "newest_time_s", totals.newest ? newest.time_ns / NS_PER_S : 0);
     pack_end_map(b, map);
 }

@@ -4,6 +4,8 @@
 
 #include <utlist.h>
 
+#include "fs/fuse/lock_queue.h"
+
 struct question {
     uint64_t ino, slot;
     closes_told_fn *told;
@@ -77,7 +79,7 @@ static bool is_known(struct frontend *f, const struct question *q)
         all = false;
         worker_wake(&f->workers[i]);
     }
-    return all && !unlocks_wait(f);
+    return all && !unlocks_wait(f) && !lock_queue_holds_unlocks(f, q->ino);
 }
 
 void closes_tick(struct frontend *f)

@@ -12,6 +12,7 @@
 #include "base/log.h"
 #include "fs/fuse/system/caller.h"
 #include "fs/fuse/frontend_call.h"
+#include "fs/fuse/lock_queue.h"
 #include "fs/fuse/ops/fencing.h"
 #include "fs/fuse/ops/frontend_closes.h"
 #include "fs/fuse/ops/frontend_ops.h"
@@ -28,7 +29,7 @@ typedef void ordered_fn(const struct order *o, const struct fs_outcome *outcome)
 
 struct order {
     struct request request;
-    struct frontend *frontend; /* referenced only if there is a `done` */
+    struct frontend *frontend; /* NULL: it bypasses the lock queue, because the frontend is being freed */
     uint64_t ino;
     struct fs_lock lock;
     ordered_fn *done;
@@ -38,23 +39,24 @@ struct order {
 static void order_complete(struct request *request, int error, const struct fs_outcome *outcome)
 {
     struct order *o = container_of(request, struct order, request);
-    if (o->done) {
+    if (o->done)
         o->done(o, error ? NULL : outcome);
+    if (o->frontend) {
+        lock_queue_done(o->frontend, o->ino);
         frontend_unref(o->frontend);
     }
     free(o->request.bytes);
     free(o);
 }
 
-/* Puts @command in front of the list @next. If @done is NULL, @f may be freed before the command
- * completes. */
+/* Puts @command in front of the list @next. */
 static struct order *order_new(struct frontend *f, const struct fs_command *command,
                                ordered_fn *done, struct order *next)
 {
     struct order *o = malloc(sizeof *o);
     ASSERT(o);
     *o = (struct order){{.complete = order_complete}, f, command->ino, command->lock, done, next};
-    if (done)
+    if (f)
         frontend_ref(f);
     int rc = request_encode(&o->request, command);
     ASSERT(rc == 0); /* it allocates a few hundred bytes */
@@ -66,7 +68,7 @@ static void orders_submit(struct frontend *f, struct order *list)
 {
     for (struct order *next; list; list = next) {
         next = list->next;
-        f->config.backend.submit(f->config.backend.context, &list->request);
+        lock_queue_submit(f, list->ino, &list->request, false);
     }
 }
 
@@ -101,9 +103,9 @@ static void give_back(struct frontend *f, uint64_t ino, const struct fs_lock *l)
 
 static void on_gone(const struct order *o, const struct fs_outcome *outcome)
 {
-    if (outcome) /* the cancel may have come too late */
+    if (outcome && outcome->verdict != FS_LOCK_CANCELLED) /* the cancel may have come too late */
         give_back(o->frontend, o->ino, &o->lock);
-    unlocks_let_go(&o->frontend->calls);
+    lock_queue_release(o->frontend, o->ino);
 }
 
 /* Cancel a lock, queued in session @epoch, whose caller has gone. It may still be granted until
@@ -111,7 +113,7 @@ static void on_gone(const struct order *o, const struct fs_outcome *outcome)
 static void abandon(struct call *c, uint64_t epoch)
 {
     locked_answer(c->frontend->locked, key_of(c), epoch);
-    unlocks_hold(&c->frontend->calls);
+    lock_queue_hold(c->frontend, c->u.lock.ino);
     order_lock(c->frontend, FS_LOCK_CANCEL, c->u.lock.ino, &c->u.lock.as, on_gone);
 }
 
@@ -209,6 +211,7 @@ static int errno_of(int error, const struct fs_outcome *outcome)
 static void lock_complete(struct request *request, int error, const struct fs_outcome *outcome)
 {
     struct call *c = container_of(request, struct call, request);
+    lock_queue_done(c->frontend, c->u.lock.ino);
     if (fencing_on_result(c, error, outcome))
         return;
     if (error == 0 && outcome->error == 0 && outcome->verdict == FS_LOCK_QUEUED) {
@@ -272,6 +275,7 @@ static void ask(fuse_req_t fuse, fuse_ino_t ino, const struct fs_lock *lock)
 static void unlock_complete(struct request *request, int error, const struct fs_outcome *outcome)
 {
     struct call *c = container_of(request, struct call, request);
+    lock_queue_done(c->frontend, c->u.lock.ino);
     if (error == 0 && outcome->verdict == FS_LOCK_NOTHING_LEFT)
         locked_nothing_left(c->frontend->locked, c->u.lock.ino, c->u.lock.as.handle);
     /* ENOLCK: one range would become two. At a stop all that is held ends. */
@@ -300,6 +304,10 @@ static void unlock(fuse_req_t fuse, enum fs_op op, fuse_ino_t ino, const struct 
     ASSERT(rc == 0);
     bool waits = call_wait(c);
     ASSERT(waits);
+    /* No program waits for a RELEASE, but the kernel has room for only BACKGROUND_MAX of them, its
+     * readahead and its writeback together. The next daemon releases a lock without a descriptor. */
+    if (op == FS_LOCK_DROP && lock_queue_is_long(f, ino) && call_claim(c))
+        fuse_reply_err(fuse, 0);
     call_submit_unlock(c);
 }
 
@@ -580,8 +588,12 @@ void locks_interrupt(struct frontend *f)
 void locks_end(struct frontend *f)
 {
     struct locked_key key;
-    while (locked_take(f->locked, &key))
-        order_lock(f, FS_LOCK_DROP, key.ino, &(struct fs_lock){.handle = key.handle}, NULL);
+    while (locked_take(f->locked, &key)) {
+        const struct fs_command drop = {
+            .op = FS_LOCK_DROP, .ino = key.ino, .lock.handle = key.handle};
+        f->config.backend.submit(f->config.backend.context,
+                                 &order_new(NULL, &drop, NULL, NULL)->request);
+    }
 }
 
 /* ---- of a former daemon ---- */
@@ -614,7 +626,7 @@ static void judge_lock(void *context, uint64_t ino, const struct lock *l, bool i
         struct fs_command cancel = {.op = FS_LOCK_CANCEL, .ino = ino, .lock = l->as};
         cancel.lock.flags &= FS_LOCK_REQUEST_BITS;
         log_event(LOG_INFO, "event=lock_left ino=%lu", ino);
-        unlocks_hold(&f->calls);
+        lock_queue_hold(f, ino);
         all->cancels = order_new(f, &cancel, on_gone, all->cancels); /* gives back a granted lock */
     }
 }

@@ -57,6 +57,7 @@ static void frontend_free(struct frontend *f)
     if (!f->inodes.session) /* otherwise the session has closed it */
         close(f->config.fuse_fd);
     pthread_mutex_destroy(&f->calls.lock);
+    pthread_mutex_destroy(&f->lock_queue.lock);
     pthread_mutex_destroy(&f->replay.lock);
     pthread_mutex_destroy(&f->pseudo.lock);
     pthread_mutex_destroy(&f->threads.lock);
@@ -243,6 +244,7 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
     pthread_mutex_init(&f->calls.lock, NULL);
     pthread_mutex_init(&f->closes.lock, NULL);
     pthread_mutex_init(&f->fencing.lock, NULL);
+    pthread_mutex_init(&f->lock_queue.lock, NULL);
     pthread_mutex_init(&f->replay.lock, NULL);
     pthread_mutex_init(&f->pseudo.lock, NULL);
     f->pseudo.started_ns = clock_wall_ns();
