@@ -92,7 +92,6 @@ struct touched touched_by(const struct fs_command *c)
     case FS_FOLLOW_CLOCKS:
     case FS_AHEAD: /* only the claimer may read these files, and it has the change */
     case FS_YIELD:
-    case FS_WANT:
     case FS_WORK_AHEAD:
     case FS_RECORD_LOSS:
     case FS_ACKNOWLEDGE_LOSSES:
@@ -112,6 +111,10 @@ struct touched touched_by(const struct fs_command *c)
     case FS_FENCE:
     case FS_RETURN:
         t.expired = fs_command_expires(c);
+        return t;
+    case FS_WANT:
+        t.recalled = c->term;
+        t.wanted = c->parent;
         return t;
     case FS_END:
         t.ended = c->term;

@@ -35,6 +35,8 @@ struct touched {
     bool drops_setuid; /* inos[0] may lose its setuid and setgid bits */
     uint64_t ended;   /* a claim generation that may end; 0: none */
     uint64_t expired; /* a node whose session and claim generation may end; 0: none */
+    uint64_t recalled; /* a claim generation that a host waits for; 0: none */
+    uint64_t wanted;   /* the directory for which that host waits */
 };
 
 struct touched touched_by(const struct fs_command *c);

@@ -198,7 +198,10 @@ void claimer_on_applied(struct claimer *c, uint64_t applied, const struct claime
 {
     ASSERT(applied >= c->applied);
     c->applied = applied;
+    uint64_t wanted = g->number == c->generation.number ? c->generation.wanted : 0;
     c->generation = *g;
+    if (!g->wanted) /* see claimer_on_recall() */
+        c->generation.wanted = wanted;
     c->is_open = is_open;
     if (!is_open) /* [judge] a command of the previous daemon may still be applied */
         return;
@@ -227,6 +230,12 @@ void claimer_on_ending(struct claimer *c, uint64_t slot)
 {
     if (slot > c->ending)
         c->ending = slot;
+}
+
+void claimer_on_recall(struct claimer *c, uint64_t generation, uint64_t dir)
+{
+    if (generation == c->generation.number && !c->generation.wanted)
+        c->generation.wanted = dir;
 }
 
 void claimer_on_result(struct claimer *c, uint64_t generation, uint64_t number, int error,

@@ -125,6 +125,10 @@ void claimer_on_confirmed(struct claimer *c, uint64_t number);
 /* [freeze] A command that may end this host's generation is proposed for @slot. To be called before
  * this host acknowledges the proposal. */
 void claimer_on_ending(struct claimer *c, uint64_t slot);
+/* An FS_WANT of @generation for the directory @dir is proposed. The claimer buffers no more
+ * changes, and yields in the next claimer_on_applied(). It does not wait until the FS_WANT is
+ * applied, because its store may be stalled while it continues to confirm changes. */
+void claimer_on_recall(struct claimer *c, uint64_t generation, uint64_t dir);
 /* The FS_AHEAD or FS_YIELD with @number was applied with @error. To be called after
  * claimer_on_applied() for its slot. */
 void claimer_on_result(struct claimer *c, uint64_t generation, uint64_t number, int error,

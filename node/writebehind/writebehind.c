@@ -149,8 +149,17 @@ void writebehind_on_view(struct writebehind *w, const struct paxos_view *view)
         writebehind_continue(w);
 }
 
+static void note_recall(struct writebehind *w, const struct touched *touched)
+{
+    pthread_mutex_lock(&w->lock);
+    claimer_on_recall(&w->claimer, touched->recalled, touched->wanted);
+    pthread_mutex_unlock(&w->lock);
+}
+
 bool writebehind_on_pending(struct writebehind *w, uint64_t slot, const struct touched *touched)
 {
+    if (touched->recalled)
+        note_recall(w, touched);
     bool is_expiry = touched->expired == w->node;
     if (!touched->ended && !is_expiry)
         return false;

@@ -172,9 +172,13 @@ class Cluster:
 
     # ---- verbs
 
+    def environment(self):
+        """The default environment of the daemons."""
+        stalls = {"LD_PRELOAD": self._stall_library()} if os.path.exists(self._stall_library()) else {}
+        return dict(os.environ, **stalls)
+
     def dev(self, *arguments, **options):
-        if os.path.exists(self._stall_library()):
-            options.setdefault("env", dict(os.environ, LD_PRELOAD=self._stall_library()))
+        options.setdefault("env", self.environment())
         return run(PAXFS, "dev", *arguments, "--dir", self.dir, **options)
 
     def up(self):
@@ -401,11 +405,24 @@ class Cluster:
         with contextlib.suppress(FileNotFoundError):
             os.unlink(os.path.join(self.node(k), "stalled"))
 
+    def freeze_disk(self, k):
+        """Block every write to node @k's state directory until thaw_disk(). Needs give_disk()."""
+        check(os.path.ismount(self.state(k)), "freeze_disk() needs give_disk() before up()")
+        open(os.path.join(self.node(k), "frozen"), "w").close() # for down(), in another process
+        run("fsfreeze", "--freeze", self.state(k))
+
+    def thaw_disk(self, k):
+        with contextlib.suppress(FileNotFoundError):
+            os.unlink(os.path.join(self.node(k), "frozen"))
+            subprocess.run(["fsfreeze", "--unfreeze", self.state(k)], stderr=subprocess.DEVNULL)
+
     # ---- the end
 
     def down(self):
         """Bounded and without exceptions, whatever state the cluster is in."""
         self.heal()
+        for k in self.numbers():
+            self.thaw_disk(k)
         for k in self.running():
             for number in (signal.SIGKILL, signal.SIGCONT):
                 try:

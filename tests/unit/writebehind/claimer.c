@@ -173,6 +173,21 @@ Test(claimer, buffers_nothing_without_a_lease_or_while_the_generation_may_end)
     buffer(1, 100);
 }
 
+Test(claimer, yields_to_a_proposed_recall_while_its_store_is_stalled)
+{
+    begin_with(2);
+    claimer_on_recall(&c, 2, DIR);
+    cr_expect_eq(claimer_choose(&c, true, &inodes), CLAIMER_WRITE_BEHIND, "another generation");
+    claimer_on_recall(&c, 1, DIR);
+    cr_expect_eq(claimer_choose(&c, true, &inodes), CLAIMER_SYNCHRONOUS);
+    applied((struct claimer_generation){.number = 1});
+    cr_expect_eq(out.count, 1);
+    expect_effect(0, CLAIMER_YIELD, 3, 0);
+    applied((struct claimer_generation){.number = 1, .applied = 2, .is_over = true});
+    applied((struct claimer_generation){.number = 2});
+    cr_expect_eq(claimer_choose(&c, true, &inodes), CLAIMER_WRITE_BEHIND, "the next generation");
+}
+
 Test(claimer, buffers_no_change_of_an_inode_with_a_synchronous_change_in_flight)
 {
     struct barrier_position barrier;
