@@ -121,6 +121,7 @@ static void tick_frontend(void *node)
 static void on_tick(uv_timer_t *handle)
 {
     static const struct tick ticks[] = {
+        {takeover_check_holder, PART(host), WITH_CORE},
         {tick_core, PART(host), WITH_CORE},
         {drain, PART(host), TILL_CLOSING},
         {reaper_tick, PART(reaper), WITH_CORE},

@@ -257,7 +257,9 @@ static int note_level(struct host *h)
 static int settle(struct node *n, struct wal *wal, char *error, size_t error_size)
 {
     struct host *h = &n->host;
-    int rc = open_placeholder_if_due(n, error, error_size);
+    int rc = takeover_restore_votes(n, wal, error, error_size);
+    if (rc == 0)
+        rc = open_placeholder_if_due(n, error, error_size);
     if (rc == 0)
         rc = recover(n, wal, error, error_size);
     if (rc == -EBADMSG && !h->is_quarantined && quarantine_begin_at_start(&n->quarantine, error)) {

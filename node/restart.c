@@ -108,8 +108,10 @@ static void exit_for_restart(struct host *h)
     log_event(LOG_INFO, "event=ends_for_the_next");
     alarm(SYNCING_S_MAX);
     wal_thread_stop(h->wal_thread);
-    if (!atomic_load(&h->failure))
+    if (!atomic_load(&h->failure)) {
         synced_votes_on_durable(&h->votes, UINT64_MAX);
+        wal_mirror_on_durable(&h->mirror, UINT64_MAX);
+    }
     _exit(HOLDER_EXIT_RESTART);
 }
 

@@ -93,6 +93,7 @@ static int make_driver(struct node *n)
                                  .history = h->history,
                                  .votes = &h->votes,
                                  .lease = hint,
+                                 .mirror = &h->mirror,
                                  .context = n,
                                  .on_read_ready = threads_on_read_ready,
                                  .on_view = threads_on_view,
@@ -108,6 +109,8 @@ static int start_core(struct host *h)
     _Atomic bool *are_synced = h->takeover ? &h->takeover->hints.are_votes_synced : NULL;
     if (synced_votes_init(&h->votes, are_synced, may_have_reported(n)))
         log_event(LOG_INFO, "event=recovering_votes");
+    wal_mirror_init(&h->mirror, h->takeover ? &h->takeover->mirror : NULL, h->config.node_id,
+                    h->life);
     int rc = config_take_part(h->state_dir, &h->config);
     if (rc == 0)
         rc = snapshots_open(&n->snapshots, recovery_is_blank(n));

@@ -1,8 +1,10 @@
 #include "node/takeover.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/escape.h"
@@ -55,6 +57,42 @@ void takeover_open(struct node *n, const struct held *held)
     open_hints(&e->hints);
     n->heritage.device = device;
     n->heritage.missed_tail = &n->heritage.missed;
+}
+
+static void wait_for_space(void)
+{
+    static bool is_logged;
+    if (!is_logged)
+        log_event(LOG_ERROR, "event=log_waits why=\"no disk space for the next log segment\"");
+    is_logged = true;
+    nanosleep(&(struct timespec){.tv_nsec = 100 * NS_PER_MS}, NULL);
+}
+
+int takeover_restore_votes(struct node *n, struct wal *wal, char *error, size_t error_size)
+{
+    const struct host *h = &n->host;
+    if (!h->takeover)
+        return 0;
+    const struct wal_mirror_restore from = {.memory = &h->takeover->mirror,
+                                            .node = h->config.node_id,
+                                            .life = h->life,
+                                            .wait_for_space = wait_for_space};
+    int count = wal_mirror_restore(&from, wal, &n->recovered);
+    if (count < 0) {
+        snprintf(error, error_size,
+                 "cannot write the previous daemon's votes to the log: %s; check the disk",
+                 strerror(-count));
+        return count;
+    }
+    if (count > 0)
+        log_event(LOG_INFO, "event=votes_restored records=%d", count);
+    return 0;
+}
+
+void takeover_check_holder(void *node)
+{
+    struct host *h = &((struct node *)node)->host;
+    h->mirror.is_preserved = holding_preserves_memory();
 }
 
 void takeover_on_replayed(void *node, const struct fs_change *change)

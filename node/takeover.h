@@ -20,6 +20,12 @@
 #include "node/node.h"
 
 void takeover_open(struct node *n, const struct held *held);
+/* Appends the previous daemon's unsynced votes to @wal (node/wal/wal_mirror.h). Call before the log
+ * is read and the next incarnation begins. Waits while the disk is full. Returns 0 or -errno. */
+int takeover_restore_votes(struct node *n, struct wal *wal, char *error, size_t error_size);
+/* Updates whether this daemon's unsynced votes would survive its crash. Every tick; @node: a struct
+ * node. */
+void takeover_check_holder(void *node);
 /* @node: a struct node. */
 void takeover_on_replayed(void *node, const struct fs_change *change);
 void takeover_resume(struct node *n);

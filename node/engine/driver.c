@@ -194,6 +194,34 @@ static void perform_persist(struct driver *d, const struct persist *persist)
     d->persisted = persist->number;
 }
 
+/* The last PERSIST that a crash of the daemon would lose; 0: none. */
+static uint64_t uncovered(const struct driver *d)
+{
+    return d->edges.mirror ? wal_mirror_uncovered(d->edges.mirror) : 0;
+}
+
+/* A `held` message must not report a vote that a crash of the daemon would lose. */
+static void send_when_covered(struct driver *d, const struct send *send)
+{
+    if (send->message.kind != MESSAGE_HELD || uncovered(d) <= send->after) {
+        perform_send(d, send);
+        return;
+    }
+    struct send later = *send;
+    later.after = uncovered(d);
+    d->delay.is_urgent = true;
+    perform_send(d, &later);
+}
+
+/* Nor may this host count such a vote for its own changes. */
+static void limit_passed(struct driver *d)
+{
+    if (d->view.passed <= d->view.chosen || uncovered(d) == 0)
+        return;
+    d->view.passed = d->view.chosen;
+    d->delay.is_urgent = true;
+}
+
 static void perform(struct driver *d, const struct effect *e)
 {
     switch (e->kind) {
@@ -201,7 +229,7 @@ static void perform(struct driver *d, const struct effect *e)
         perform_persist(d, &e->persist);
         break;
     case EFFECT_SEND:
-        perform_send(d, &e->send);
+        send_when_covered(d, &e->send);
         break;
     case EFFECT_DECIDE:
         perform_decide(d, &e->decide);
@@ -245,11 +273,14 @@ static void step(struct driver *d, struct event *event)
                              event->message.message->held.through,
                              event->message.message->held.is_synced);
     paxos_step(d->paxos, event, &d->effects);
+    if (d->edges.mirror)
+        wal_mirror_on_step(d->edges.mirror, &d->effects);
     if (d->edges.votes)
         synced_votes_on_step(d->edges.votes, event->kind, &d->effects);
     paxos_view(d->paxos, &d->view);
     if (d->edges.lease)
         lease_hint_save(d->edges.lease, d->node, d->config.life, &d->view.granted);
+    limit_passed(d);
     d->self = configuration_seat(&d->view.configuration, d->node);
     if (event->kind == EVENT_INSTALLED)
         begin_after(d, event->installed.slot);
@@ -302,6 +333,8 @@ void driver_flush(struct driver *d)
 void driver_on_durable(struct driver *d, uint64_t number)
 {
     d->durable = number;
+    if (d->edges.mirror)
+        wal_mirror_on_durable(d->edges.mirror, number);
     if (d->edges.votes)
         synced_votes_on_durable(d->edges.votes, number);
     d->now_ns = clock_now_ns();

@@ -13,6 +13,7 @@
 #include "fs/store/read/pending.h"
 #include "node/engine/history.h"
 #include "node/engine/lease_hint.h"
+#include "node/wal/wal_mirror.h"
 #include "node/wal/wal_thread.h"
 #include "node/engine/store_thread.h"
 #include "node/engine/synced_votes.h"
@@ -29,6 +30,7 @@ struct driver_edges {
     struct history *history;
     struct synced_votes *votes; /* or NULL */
     struct lease_hint *lease;   /* or NULL */
+    struct wal_mirror *mirror;  /* or NULL: votes are reported without a copy */
     void *context;
     /* Reads up to @read may run once @slot is applied. */
     void (*on_read_ready)(void *context, uint64_t read, uint64_t slot);

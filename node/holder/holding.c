@@ -103,6 +103,13 @@ bool holding_is_there(void)
     return holder_socket >= 0 && poll(&holder, 1, 0) <= 0; /* POLLHUP is always reported */
 }
 
+bool holding_preserves_memory(void)
+{
+    if (had_holder && manager_is_there())
+        return true;
+    return latest.message[0] == HOLDER_KEEP && holding_is_there();
+}
+
 bool holding_had_holder(void)
 {
     return had_holder;

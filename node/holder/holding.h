@@ -22,6 +22,9 @@ struct held {
 bool holding_begin(size_t size, struct held *held);
 /* Returns true if this process has a holder and the holder is still running. */
 bool holding_is_there(void);
+/* Returns true if the shared memory would reach the next daemon after a crash: a service manager
+ * stores it, or the holder has a mount and therefore outlives the daemon. */
+bool holding_preserves_memory(void);
 /* Returns true if a holder started this process, even if that holder has exited. */
 bool holding_had_holder(void);
 /* Passes a copy of @device to the holder, which then holds this mount instead of the previous. */

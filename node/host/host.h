@@ -101,6 +101,7 @@ struct host {
     struct writebehind *writebehind;
     struct queue submitted;    /* completed commands of host_submit() */
     struct synced_votes votes;
+    struct wal_mirror mirror;
     struct scrubber *scrubber; /* NULL: it could not be started */
     uint64_t elections;        /* number of leader changes observed */
 

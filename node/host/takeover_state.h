@@ -8,6 +8,7 @@
 #include "fs/fuse/tables/takeover_mount.h"
 #include "node/engine/lease_hint.h"
 #include "node/engine/takeover_commands.h"
+#include "node/wal/wal_mirror.h"
 #include "node/wal/wal_summary.h"
 
 #define MOUNT_DIR_SIZE 4096 /* maximum size of a mount point's path */
@@ -47,6 +48,8 @@ struct takeover_state {
     struct takeover_held held[KEPT_HELD_MAX];
     struct takeover_hints hints;
     struct lease_hint lease; /* has its own validity check; versions up to 0.5.0 erase it */
+    /* Has its own validity check; versions up to 0.6.0 erase it. */
+    struct wal_mirror_memory mirror;
 };
 
 #endif

@@ -167,9 +167,14 @@ static void on_read_ready(void *context, uint64_t read, uint64_t slot)
     note("ready", read);
 }
 
+static struct wal_mirror_memory mirror_memory;
+static uint64_t passed, mirrored_bytes; /* at the last on_view() */
+
 static void on_view(void *context, const struct paxos_view *v)
 {
-    (void)context, (void)v;
+    (void)context;
+    passed = v->passed;
+    mirrored_bytes = mirror_memory.end - mirror_memory.first;
 }
 
 static void on_time(void *context, uint64_t time_ns)
@@ -214,13 +219,17 @@ static bool is_reported(void *context, const struct command *c)
 
 static struct driver *d;
 static struct history *history;
+static struct wal_mirror mirror;
 static struct command command = {.node = SELF};
 
 static void begin(const struct paxos_recovered *recovered)
 {
     history = history_new();
+    wal_mirror_init(&mirror, &mirror_memory, SELF, 1);
+    mirror.is_preserved = true;
     struct driver_edges edges = {.history = history,
                                  .lease = &lease_hint,
+                                 .mirror = &mirror,
                                  .on_read_ready = on_read_ready,
                                  .on_view = on_view,
                                  .on_time = on_time,
@@ -511,4 +520,48 @@ Test(driver, records_a_lease_before_it_sends_the_grant)
     step();
     cr_expect_str_eq(done, "send 2");
     cr_expect_eq(hinted_ns, 5 * NS_PER_S);
+}
+
+/* ---- votes that a crash of the daemon must not lose ---- */
+
+static void report_vote(void)
+{
+    want((struct effect){.kind = EFFECT_SEND,
+                         .send = {.to = 2, .message = {.kind = MESSAGE_HELD}}});
+    flush();
+}
+
+Test(driver, a_mirrored_vote_counts_and_is_reported_before_its_sync)
+{
+    view.chosen = 10;
+    view.passed = 11;
+    vote_for_change();
+    cr_expect(passed == 11 && mirrored_bytes > 0);
+    report_vote();
+    cr_expect_str_eq(done, "send 2");
+    cr_expect_eq(syncs, 0);
+}
+
+Test(driver, a_vote_that_a_crash_would_lose_is_reported_after_an_immediate_sync)
+{
+    mirror.is_preserved = false;
+    vote_for_change();
+    cr_expect_eq(syncs, 0, "no host waits for it yet");
+    report_vote();
+    cr_expect_str_eq(done, "");
+    cr_expect_eq(syncs, 1);
+    driver_on_durable(d, 1);
+    cr_expect_str_eq(done, "send 2");
+}
+
+Test(driver, a_vote_that_a_crash_would_lose_counts_after_an_immediate_sync)
+{
+    mirror.is_preserved = false;
+    view.chosen = 10;
+    view.passed = 11;
+    vote_for_change();
+    cr_expect(passed == 10 && syncs == 1);
+    driver_on_durable(d, 1);
+    flush();
+    cr_expect_eq(passed, 11);
 }
