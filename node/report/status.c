@@ -301,6 +301,7 @@ static void pack_bounds(struct buffer *b, const struct host *h)
         {"send_queues", peers * SEND_QUEUE_BYTES_MAX},
         {"store_batch", HELD_BYTES_MAX}, /* being applied, and answered */
         {"log_queue", HELD_BYTES_MAX},   /* being written */
+        {"log_mirror", WAL_MIRROR_BYTES},
         {"snapshots", SNAPSHOT_SEND_BYTES + SNAPSHOT_RECEIVE_BYTES},
         {"locks", LOCKS_BYTES_MAX}, /* lock tables in use, and calls that wait */
         {"compaction", COMPACTOR_BYTES},
