@@ -1,5 +1,6 @@
 /* mount-helper/cli/config.c: `paxfs config`: the settings of this host's daemon, and the cluster's
  * lock timeout. */
+#include <ctype.h>
 #include <errno.h>
 #include <limits.h>
 #include <stdio.h>
@@ -97,7 +98,7 @@ static int set_lock_timeout(const char *state_dir, const char *value)
     unsigned long seconds = strtoul(value, &unit, 10);
     if (strcmp(value, "default") == 0)
         seconds = LOCK_TIMEOUT_S_DEFAULT;
-    else if (value[0] == '-' || (unit[0] && strcmp(unit, "s") != 0))
+    else if (!isdigit((unsigned char)value[0]) || (unit[0] && strcmp(unit, "s") != 0))
         return -EINVAL;
     if (seconds < LOCK_TIMEOUT_S_MIN || seconds > LOCK_TIMEOUT_S_MAX)
         return -EINVAL;
