@@ -8,7 +8,10 @@ install(FILES ${CMAKE_CURRENT_BINARY_DIR}/mount.fuse.paxfs DESTINATION ${CMAKE_I
 # Ordinary users also run paxfs, and their PATH does not include sbin.
 file(CREATE_LINK ../${CMAKE_INSTALL_SBINDIR}/paxfs ${CMAKE_CURRENT_BINARY_DIR}/paxfs SYMBOLIC)
 install(FILES ${CMAKE_CURRENT_BINARY_DIR}/paxfs DESTINATION ${CMAKE_INSTALL_BINDIR})
-install(FILES man/paxfs.8 man/paxfsd.8 man/mount.paxfs.8 DESTINATION ${CMAKE_INSTALL_MANDIR}/man8)
+# Pacemaker looks for fence agents in /usr/sbin.
+install(PROGRAMS fence_paxfs DESTINATION ${CMAKE_INSTALL_SBINDIR})
+install(FILES man/paxfs.8 man/paxfsd.8 man/mount.paxfs.8 man/fence_paxfs.8
+        DESTINATION ${CMAKE_INSTALL_MANDIR}/man8)
 install(FILES man/paxfs.7 DESTINATION ${CMAKE_INSTALL_MANDIR}/man7)
 # The units contain the daemon's path, which is known only when `cmake --install --prefix` runs.
 install(CODE "
