@@ -1,0 +1,25 @@
+"""The code blocks of docs/FAILOVER.md, so that the tests run the recipes as they are published."""
+import glob, os, re
+
+from harness import REPOSITORY, check
+
+
+def postgresql_programs():
+    """The directory of the installed version's programs."""
+    found = sorted(glob.glob("/usr/lib/postgresql/*/bin/postgres"))
+    check(found, "PostgreSQL is missing; run scripts/install-deps")
+    return os.path.dirname(found[-1])
+
+
+def code_blocks(heading):
+    """The code blocks of a section, in order."""
+    with open(os.path.join(REPOSITORY, "docs", "FAILOVER.md")) as f:
+        parts = f.read().split("\n## %s\n" % heading)
+    check(len(parts) == 2, 'FAILOVER.md has no section "%s"' % heading)
+    blocks = re.findall(r"^```\w*\n(.*?)^```", parts[1].split("\n## ")[0], re.M | re.S)
+    return [re.sub(r"/usr/lib/postgresql/\d+/bin", lambda _: postgresql_programs(), block) for block in blocks]
+
+
+def when_active():
+    """The script that waits for the lock."""
+    return code_blocks("Active and standby with systemd")[0]
