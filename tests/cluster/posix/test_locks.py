@@ -1,7 +1,8 @@
 """Locks between hosts: processes on different mounts, and daemons that hang."""
-import fcntl, json, os, signal, sqlite3, struct, subprocess, sys
+import errno, fcntl, json, os, signal, sqlite3, struct, subprocess, sys
 
 from harness import PAXFS, check, note, now, run, test, wait_end, wait_until
+from services import Services
 
 # Adds 1 to the number in a file, again and again, each time under a lock. The descriptor stays open.
 COUNTER = """
@@ -240,40 +241,47 @@ def a_database_that_two_hosts_write_to_stays_whole(c):
 
 @test(limit=90)
 def a_host_that_hangs_loses_its_locks_and_writes_nothing_under_them(c):
+    with Services() as services:
+        lose_lock(c, services.new().process(), services.new().process())
+
+
+def lock_file(path):
+    fd = os.open(path, os.O_RDWR)
+    fcntl.flock(fd, fcntl.LOCK_EX)
+    return fd
+
+
+def lose_lock(c, loser, bystander):
     victim = c.follower()
     by = next(k for k in c.running() if k != victim)
     path = place(c, "guarded", victim)
     with open(path(victim), "w") as f:
         f.write("-")
     open(c.mnt(by, "free"), "w").close()
-    loser = holder(path(victim), "loser")
-    check(loser.stdout.readline() == "locked\n", "not locked")
-    check(tell(loser, "write") == "written", "a holder cannot write")
+    write = os.pwrite, loser.call(lock_file, path(victim)), b"loser", 0
+    check(loser.errno(*write) == 0, "a holder cannot write")
     winner = holder(path(by), "winner")
-    # No process is begun from here on until it goes on: it would close this, and wait for that.
-    quiet = os.open(c.mnt(victim, "free"), os.O_WRONLY)
+    quiet = bystander.call(os.open, c.mnt(victim, "free"), os.O_WRONLY)
     c.signal(victim, signal.SIGSTOP)
     began = now()
     try:
         check(winner.stdout.readline() == "locked\n", "not locked")
         took = now() - began
         check(tell(winner, "write") == "written", "the new holder cannot write")
-        loser.stdin.write("write\n") # waits in the daemon that hangs
-        loser.stdin.flush()
+        loser.begin(*write) # waits in the daemon that hangs
     finally:
         c.signal(victim, signal.SIGCONT)
     note("given after %.1f s" % took)
     check(took > 8, "given after %.1f s: the session cannot have expired" % took)
-    check(loser.stdout.readline() == "5\n", "the write under a lost lock did not fail with EIO")
-    check(tell(loser, "write") == "5", "the next one did not fail either")
-    check(os.write(quiet, b"x") == 1, "a file without locks cannot be written")
-    os.close(quiet)
+    check(loser.errno() == errno.EIO, "the write under a lost lock did not fail with EIO")
+    check(loser.errno(*write) == errno.EIO, "the next one did not fail either")
+    check(bystander.call(os.write, quiet, b"x") == 1, "another service cannot write")
     with open(path(victim)) as f:
         text = f.read()
     check(text == "winner", "the file says %r" % text)
-    for process in (loser, winner):
-        process.stdin.close()
-        wait_end(process, 10)
+    loser.end()
+    winner.stdin.close()
+    wait_end(winner, 10)
     again = holder(path(victim), "again!")
     check(again.stdout.readline() == "locked\n", "not locked anew")
     check(tell(again, "write") == "written", "a new descriptor cannot write")
