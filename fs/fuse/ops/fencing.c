@@ -307,12 +307,13 @@ static void on_barrier(struct frontend *f, uint64_t ino, uint64_t unused)
     atomic_fetch_sub(&f->fencing.ending.barriers, 1);
 }
 
-/* The kernel may have queued the WRITE requests of @ino without waiting for them. */
+/* The kernel may have queued the WRITE requests of @ino without waiting for them. This runs in the
+ * thread that drops pages, which has no descriptor to wake the loop, so it must not submit. */
 static void on_written_back(struct frontend *f, uint64_t ino)
 {
     if (ino != 0)
         atomic_fetch_add(&f->fencing.ending.barriers, 1);
-    closes_await(f, ino, 0, on_barrier);
+    (void)closes_enqueue(f, ino, 0, on_barrier);
 }
 
 static void begin_ending(struct frontend *f)

@@ -33,12 +33,12 @@ static void mark_read(struct frontend *f, struct question *q)
     q->is_read = true;
 }
 
-void closes_await(struct frontend *f, uint64_t ino, uint64_t slot, closes_told_fn *told)
+bool closes_enqueue(struct frontend *f, uint64_t ino, uint64_t slot, closes_told_fn *told)
 {
     struct closes *c = &f->closes;
     struct question *q = calloc(1, sizeof *q + f->config.workers * sizeof q->passes[0]);
     if (!q)
-        return;
+        return false;
     q->ino = ino;
     q->slot = slot;
     q->told = told;
@@ -48,10 +48,16 @@ void closes_await(struct frontend *f, uint64_t ino, uint64_t slot, closes_told_f
     pthread_mutex_unlock(&c->lock);
     /* None of its pages, please: the kernel answers that by a request too. */
     if (fuse_lowlevel_notify_retrieve(f->session, ino, 0, 0, q) == 0)
-        return;
+        return false;
     /* The kernel has forgotten the inode, which comes after the last close. */
     mark_read(f, q);
-    closes_tick(f);
+    return true;
+}
+
+void closes_await(struct frontend *f, uint64_t ino, uint64_t slot, closes_told_fn *told)
+{
+    if (closes_enqueue(f, ino, slot, told))
+        closes_tick(f);
 }
 
 void closes_on_retrieved(fuse_req_t fuse, void *cookie, fuse_ino_t ino, off_t offset,

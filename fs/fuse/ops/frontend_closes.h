@@ -18,6 +18,9 @@ typedef void closes_told_fn(struct frontend *f, uint64_t ino, uint64_t slot);
 /* Call @told(@f, @ino, @slot) once all closes until now have reached the node, from any thread.
  * Never, where memory is short or the mount ends. Does not wait. */
 void closes_await(struct frontend *f, uint64_t ino, uint64_t slot, closes_told_fn *told);
+/* Like closes_await(), but runs no callback in this thread. Returns true if the wait makes progress
+ * only with the next closes_tick(). */
+bool closes_enqueue(struct frontend *f, uint64_t ino, uint64_t slot, closes_told_fn *told);
 /* A worker is about to read the next request. */
 void closes_pass(struct worker *w);
 /* Wake whoever is waited for once more. */
