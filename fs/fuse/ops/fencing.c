@@ -115,9 +115,9 @@ static uint64_t closed_by_locked(struct frontend *f, uint16_t service)
     return last;
 }
 
-void fencing_on_close(struct frontend *f, uint64_t ino)
+void fencing_on_close(struct frontend *f, uint64_t ino, uint64_t owner, uint64_t handle)
 {
-    if (!locked_has_file(f->locked, ino))
+    if (!locked_is_closed_by(f->locked, ino, owner, handle))
         return;
     _Atomic uint64_t *latest = &f->fencing.closes[ino % FENCE_CLOSE_BUCKETS];
     uint64_t number = call_number(f), seen = atomic_load(latest);

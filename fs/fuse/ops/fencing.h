@@ -36,7 +36,7 @@ uint32_t fencing_lock_flags(fuse_req_t fuse, uint64_t handle, bool is_shared_mem
 void fencing_submit(struct call *c);
 /* To be called first when the node has ended @c. Returns true if @c was submitted again. */
 bool fencing_on_result(struct call *c, int error, const struct fs_outcome *outcome);
-/* A worker is about to serve a FLUSH or RELEASE of @ino. */
-void fencing_on_close(struct frontend *f, uint64_t ino);
+/* A worker is about to serve a FLUSH by @owner or, if that is 0, the RELEASE of @handle. */
+void fencing_on_close(struct frontend *f, uint64_t ino, uint64_t owner, uint64_t handle);
 
 #endif

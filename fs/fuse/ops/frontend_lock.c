@@ -316,7 +316,7 @@ static void on_flush(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *fil
     struct frontend *f = fuse_req_userdata(fuse);
     if (flush_core(fuse, file))
         return;
-    fencing_on_close(f, ino);
+    fencing_on_close(f, ino, file->lock_owner, 0);
     /* A repeat: the daemon that read it first may have forgotten the lock, but not unlocked. */
     bool may_be_held =
         locked_leave(f->locked, ino, file->lock_owner) || worker_self()->asked.is_repeat;
@@ -328,7 +328,7 @@ static void on_release(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *f
 {
     struct frontend *f = fuse_req_userdata(fuse);
     pages_on_release(f->caches.pages, ino, file->flags);
-    fencing_on_close(f, ino);
+    fencing_on_close(f, ino, 0, file->fh);
     bool may_be_held = locked_drop(f->locked, ino, file->fh) || worker_self()->asked.is_repeat;
     unlock(fuse, FS_LOCK_DROP, ino, &(struct fs_lock){.handle = file->fh}, may_be_held);
 }

@@ -130,12 +130,15 @@ bool locked_is_empty(struct locked *l)
     return atomic_load(&l->count) == 0;
 }
 
-bool locked_has_file(struct locked *l, uint64_t ino)
+bool locked_is_closed_by(struct locked *l, uint64_t ino, uint64_t owner, uint64_t handle)
 {
     if (locked_is_empty(l))
         return false;
     LOCK_UNTIL_RETURN(l);
-    return first_of(l, ino) != NULL;
+    for (const struct entry *e = first_of(l, ino); e; e = next_of(e))
+        if (owner ? e->is->owner == owner : e->is->handle == handle)
+            return true;
+    return false;
 }
 
 int locked_ask(struct locked *l, struct locked_key key)

@@ -40,8 +40,8 @@ void locked_free(struct locked *l);
 
 struct locked_key locked_key_of(uint64_t ino, const struct fs_lock *l);
 bool locked_is_empty(struct locked *l);
-/* Some owner may hold a lock of @ino. */
-bool locked_has_file(struct locked *l, uint64_t ino);
+/* locked_leave() of @owner or, if that is 0, locked_drop() of @handle would find an entry. */
+bool locked_is_closed_by(struct locked *l, uint64_t ino, uint64_t owner, uint64_t handle);
 
 /* A lock is asked for. 0 or -ENOMEM. */
 int locked_ask(struct locked *l, struct locked_key key);
