@@ -61,11 +61,13 @@ int apply_check_fences(const struct apply *a)
 {
     const struct fs_command *c = a->c;
     const struct member *author = find_member(a, a->author);
-    if (!author || !fences_exist(&author->fences) || !fs_op_is_fenceable(c->op))
+    if (!has_fencing(a) || !fs_op_is_fenceable(c->op) || (author && !fences_exist(&author->fences)))
         return 0;
     /* The write buffer has checked the change. Whatever adds a fence also ends the generation. */
     if (a->term && !a->s->over)
         return 0;
+    if (!author) /* the fences of a removed member are gone, but its session can still be open */
+        return a->s->over ? ERESTART : EIO;
     if (c->has_service && !fences_refuse(&author->fences, c->service))
         return 0;
     if (a->s->over)
@@ -134,6 +136,17 @@ static int release(struct apply *a, uint64_t node, lock_change_fn *change, uint6
     return rc;
 }
 
+/* The member is being removed and loses its locks without a fence for each, so its mount must not
+ * resume before it has left. */
+static int stop_mount(struct apply *a, uint64_t node)
+{
+    struct member *member = find_member(a, node);
+    if (!has_fencing(a) || !member)
+        return 0;
+    member->fences.needs_mount = true;
+    return put_membership(a);
+}
+
 /* A session that has applied a command since, or has ended, stays as it is. */
 int apply_session_expire(struct apply *a)
 {
@@ -145,7 +158,8 @@ int apply_session_expire(struct apply *a)
         claims_end_host(a->s->claims, c->node);
     if (has_fencing(a) && member && member->role != MEMBER_LEAVING)
         return release(a, c->node, set_silent, true, 0);
-    return release(a, c->node, remove_records, 0, c->epoch);
+    int rc = stop_mount(a, c->node);
+    return rc ? rc : release(a, c->node, remove_records, 0, c->epoch);
 }
 
 /* Expires the session of @node although the node is not silent. Returns false if there is none that
@@ -176,7 +190,8 @@ int apply_member_left(struct apply *a, uint64_t node)
     const struct session *session = session_find(a->s->sessions, node);
     if (!has_fencing(a) || (session && !session->is_expired))
         return 0;
-    return apply_locks_change(a, node, remove_records, 0);
+    int rc = stop_mount(a, node);
+    return rc ? rc : apply_locks_change(a, node, remove_records, 0);
 }
 
 /* The host's programs keep running, but its new session cannot continue their locks. */

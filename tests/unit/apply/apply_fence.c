@@ -334,6 +334,19 @@ Test(apply_fence, a_removed_member_leaves_no_lock)
     cr_assert_eq(op_remove(&f, OLD).verdict, MEMBERSHIP_DONE);
     cr_expect_eq(state_of(OLD, first), NO_RECORD);
     cr_expect_eq(state_of(OLD, second), NO_RECORD);
+    reopen(OLD);
+    end_fence(DATABASE, epoch_of(OLD));
+    cr_expect_eq(write_error(OLD, DATABASE), EIO);
+}
+
+Test(apply_fence, a_fence_outlasts_the_removal_of_its_member)
+{
+    fail_over();
+    store_fixture_as(&f, THIRD);
+    uint64_t from = op_remove(&f, OLD).from;
+    while (f.slot <= from)
+        apply_as(THIRD, (struct fs_command){.op = FS_FORGET});
+    cr_expect_eq(write_error(OLD, DATABASE), EIO);
 }
 
 static void rejoin(uint64_t node)
