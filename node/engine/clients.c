@@ -679,6 +679,16 @@ static void end_skipped(struct clients *c, struct numbered *n, const struct fs_o
     end(c, r, 0, outcome);
 }
 
+/* The request of @n gets a new number while the old one is still open. After a takeover, its call
+ * must inherit only the new one. */
+static void detach_call(struct clients *c, const struct numbered *n)
+{
+    pthread_mutex_lock(&c->lock);
+    if (n->command.epoch == c->epoch)
+        takeover_session_record(c->kept, c->epoch, n->command.sequence, 0);
+    pthread_mutex_unlock(&c->lock);
+}
+
 /* 0 or -errno: then nothing happened, and the core has the command decided again. */
 static int settle_skipped(struct clients *c, struct numbered *n, struct store_outcomes *o,
                           uint64_t *fenced)
@@ -692,6 +702,8 @@ static int settle_skipped(struct clients *c, struct numbered *n, struct store_ou
     struct request **again = verdict == SESSION_REPEATED ? list_for(c, n, &outcome) : &c->waiting;
     if (verdict != SESSION_REPEATED && n->command.epoch > *fenced)
         *fenced = n->command.epoch;
+    if (again || outcome.error == FS_NEEDS_SERVICE)
+        detach_call(c, n);
     if (again)
         number_anew(c, n, again);
     else if (outcome.error == FS_NEEDS_SERVICE)
