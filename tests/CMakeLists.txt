@@ -13,7 +13,7 @@ if(PAXFS_LIBFUZZER)
     dialling greeting join_client joining relay relaying resolve round_trip seats strangers transport)
   list(JOIN unused "|" unused)
   list(FILTER code EXCLUDE REGEX "/(${unused})\\.c$")
-  foreach(noun command reader state/membership state/membership_codec state/session)
+  foreach(noun command reader state/fences state/membership state/membership_codec state/session)
     list(APPEND code ${CMAKE_SOURCE_DIR}/consensus/${noun}.c)
   endforeach()
   add_library(fuzz_support STATIC ${code} support/mutate.c support/memdisk.c support/wire.c
