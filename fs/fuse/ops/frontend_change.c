@@ -20,6 +20,7 @@
 #include "fs/fuse/frontend_reply.h"
 #include "fs/fuse/ops/fencing.h"
 #include "fs/fuse/ops/rights.h"
+#include "fs/fuse/ops/rollback.h"
 
 /* ESTALE makes the kernel look the name up again and open what it finds, as open(2) of an existing
  * file; once: who makes and removes the file all the time could make it fail. */
@@ -224,6 +225,8 @@ static void answer_setattr(struct call *c, const struct fs_outcome *outcome)
 
 static void answer_write(struct call *c, const struct fs_outcome *outcome)
 {
+    if (c->u.change.pages == CHANGE_WRITES_DIRECT)
+        rollback_on_written(c->u.change.ino, c->caller);
     core_dumps_written(c->frontend->core_dumps, outcome->attr.ino);
     fuse_reply_write(c->fuse, c->u.change.size);
 }
@@ -343,6 +346,13 @@ static void on_setattr(fuse_req_t fuse, fuse_ino_t ino, struct stat *st, int to_
         .atime_ns = time_to_ns(st->st_atim),
         .mtime_ns = time_to_ns(st->st_mtim),
     };
+    if ((command.set & FS_SET_SIZE) &&
+        !rollback_permits_truncation(ino, fuse_req_ctx(fuse)->pid,
+                                     file && command.set == FS_SET_SIZE)) {
+        /* The kernel ignores the result of a rollback. A program can repeat its call. */
+        fuse_reply_err(fuse, EINTR);
+        return;
+    }
     if ((command.set & FS_SET_SIZE) && rights_clear_suid(fuse, ino))
         command.set |= FS_SET_KILL_PRIV;
     submit(fuse, &command, answer_setattr);
@@ -363,6 +373,8 @@ static void on_write(fuse_req_t fuse, fuse_ino_t ino, const char *bytes, size_t 
     };
     const struct frontend *f = fuse_req_userdata(fuse);
     ASSERT(size <= WRITE_SIZE_MAX); /* max_write */
+    if (file->lock_owner)
+        rollback_on_write(ino, fuse_req_ctx(fuse)->pid);
     if (core_dumps_is_cut(f->core_dumps, file->fh)) {
         fuse_reply_err(fuse, EIO);
         return;

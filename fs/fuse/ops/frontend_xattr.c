@@ -7,6 +7,7 @@
 
 #include "base/clock.h"
 #include "fs/fuse/ops/rights.h"
+#include "fs/fuse/ops/rollback.h"
 #include "fs/store/acl.h"
 #include "fs/store/read/lock_query.h"
 #include "fs/store/read/quota_query.h"
@@ -99,6 +100,8 @@ static void on_getxattr(fuse_req_t fuse, fuse_ino_t ino, const char *name, size_
 {
     struct read_op op = {xattr_read_value, xattr_reply,  fuse,         .what = "getxattr",
                          .ino = ino,       .size = size, .name = name, .name_size = strlen(name)};
+    if (size == 0 && strcmp(name, "security.capability") == 0)
+        rollback_on_probe(ino, fuse_req_ctx(fuse)->pid);
     bool is_lock_slot = strcmp(name, "paxfs.lock_slot") == 0;
     if (is_lock_slot || strcmp(name, "paxfs.slot") == 0)
         op.look = read_slot;

@@ -156,6 +156,7 @@ struct syscall {
     long number; /* -1: none, or nobody can tell */
     uint64_t arguments[6];
     uint64_t id; /* of caller_syscall_id() */
+    bool is_copied; /* an io_uring worker shows the call of its creator, with the address 0 */
 };
 
 /* What @thread's system call is. A caller sleeps as soon as its request is on the way, and until
@@ -173,6 +174,8 @@ static struct syscall read_syscall(pid_t thread, int looks)
         return (struct syscall){.number = -1};
     for (size_t i = 0; i < ARRAY_COUNT(call.arguments); i++)
         call.arguments[i] = strtoull(end, &end, 16);
+    (void)strtoull(end, &end, 16); /* the stack pointer */
+    call.is_copied = strtoull(end, &end, 16) == 0;
     call.id = XXH3_64bits(text, strlen(text));
     return call;
 }
@@ -431,6 +434,35 @@ bool caller_reads_or_writes(pid_t thread)
     static const long calls[] = {SYS_read,  SYS_pread64,  SYS_readv,  SYS_preadv,  SYS_preadv2,
                                  SYS_write, SYS_pwrite64, SYS_writev, SYS_pwritev, SYS_pwritev2};
     return is_among(syscall_of(thread).number, calls, ARRAY_COUNT(calls));
+}
+
+/* Only the kernel stack shows the operation of an io_uring worker. */
+static enum caller_resize resize_kind_by_stack(pid_t thread)
+{
+    char text[STATUS_SIZE_MAX];
+    uint64_t before = privileges_raise(PRIVILEGE(CAP_SYS_ADMIN));
+    read_text(thread, "stack", text);
+    privileges_restore(before);
+    if (strstr(text, "fuse_direct_IO"))
+        return CALLER_RESIZE_WRITES;
+    return strstr(text, "notify_change") ? CALLER_RESIZE_TRUNCATES : CALLER_RESIZE_UNKNOWN;
+}
+
+enum caller_resize caller_resize_kind(pid_t thread)
+{
+    static const long writes[] = {SYS_write,   SYS_pwrite64, SYS_writev,
+                                  SYS_pwritev, SYS_pwritev2, SYS_io_submit,
+                                  SYS_splice,  SYS_sendfile, SYS_copy_file_range};
+    if (thread == 0)
+        return CALLER_RESIZE_UNKNOWN;
+    struct syscall call = syscall_of(thread);
+    if (!call.is_copied && call.number == SYS_ftruncate)
+        return CALLER_RESIZE_TRUNCATES;
+    /* A thread that truncates its core file still shows its last call. */
+    if (!call.is_copied && is_among(call.number, writes, ARRAY_COUNT(writes)) &&
+        !caller_dumps_core(thread))
+        return CALLER_RESIZE_WRITES;
+    return resize_kind_by_stack(thread);
 }
 
 bool caller_creates(pid_t thread, const char *name)

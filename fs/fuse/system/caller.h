@@ -47,6 +47,9 @@ bool caller_dumps_core(pid_t thread);
 bool caller_has_io_uring(pid_t thread);
 /* @thread waits in read(), write() or one of their variants. */
 bool caller_reads_or_writes(pid_t thread);
+/* The operation in which @thread has sent a SETATTR with a size. */
+enum caller_resize { CALLER_RESIZE_UNKNOWN, CALLER_RESIZE_TRUNCATES, CALLER_RESIZE_WRITES };
+enum caller_resize caller_resize_kind(pid_t thread);
 /* A descriptor of @ino is at the position @offset, or none was found. */
 bool caller_may_be_at(pid_t thread, uint64_t ino, uint64_t offset);
 

@@ -1,10 +1,10 @@
-"""An io_uring instance that runs one read or write at a time."""
+"""An io_uring instance that runs one operation at a time."""
 import ctypes, mmap, os, struct
 
 from harness import skip
 
 SETUP, ENTER = 425, 426 # the same on all architectures
-READ, WRITE = 22, 23
+READ, WRITE, FTRUNCATE = 22, 23, 55
 AT_POSITION = 2**64 - 1
 
 libc = ctypes.CDLL(None, use_errno=True)
@@ -22,9 +22,9 @@ class Ring:
         self.words = memoryview(mmap.mmap(self.fd, 4096)).cast("i")
         self.entry = mmap.mmap(self.fd, 64, offset=0x10000000)
 
-    def _run(self, opcode, fd, buffer, size, offset):
+    def run(self, opcode, fd, address, size, offset):
         words = self.words
-        self.entry[:] = struct.pack("BBHiQQI36x", opcode, 0, 0, fd, offset, ctypes.addressof(buffer), size)
+        self.entry[:] = struct.pack("BBHiQQI36x", opcode, 0, 0, fd, offset, address, size)
         words[self.submitted_at // 4] += 1
         count, taken = 1, words[self.taken_at // 4]
         while words[self.completed_at // 4] == taken:
@@ -38,7 +38,12 @@ class Ring:
 
     def read(self, fd, size, offset=AT_POSITION):
         buffer = ctypes.create_string_buffer(size)
-        return buffer[:self._run(READ, fd, buffer, size, offset)]
+        return buffer[:self.run(READ, fd, ctypes.addressof(buffer), size, offset)]
 
     def write(self, fd, data, offset=AT_POSITION):
-        return self._run(WRITE, fd, ctypes.create_string_buffer(data), len(data), offset)
+        buffer = ctypes.create_string_buffer(data)
+        return self.run(WRITE, fd, ctypes.addressof(buffer), len(data), offset)
+
+    def truncate(self, fd, size):
+        """Needs Linux 6.9."""
+        self.run(FTRUNCATE, fd, 0, 0, size)
