@@ -388,7 +388,8 @@ static void on_write(fuse_req_t fuse, fuse_ino_t ino, const char *bytes, size_t 
         !caller_writes_in_place(fuse_req_ctx(fuse)->pid))
         command.flags |= FS_WRITE_APPEND;
     /* The kernel has cleared suid by a SETATTR of its own; a chmod may have come in between. */
-    if (!file->writepage && rights_clear_suid(fuse, ino))
+    if (file->lock_owner ? worker_self()->asked.kill_suid
+                         : !file->writepage && rights_clear_suid(fuse, ino))
         command.flags |= FS_WRITE_KILL_PRIV;
     if (core_may_begin(&command, file->flags) && caller_dumps_core(fuse_req_ctx(fuse)->pid))
         core_dumps_begin(f->core_dumps, &command);

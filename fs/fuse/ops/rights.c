@@ -75,14 +75,26 @@ bool rights_may_have(fuse_req_t fuse, uint64_t ino, uint32_t bits)
     return may;
 }
 
+/* @caller has CAP_FSETID, and not only in a user namespace of its own. If /proc lacks the
+ * credentials that the kernel used, as for an NFS server, uid 0 stands for the capability. */
+static bool may_keep_set_ids(fuse_req_t fuse, const struct caller *caller)
+{
+    const struct fuse_ctx *context = fuse_req_ctx(fuse);
+    if (has_uid(fuse) && context->uid != caller->user.uid)
+        return context->uid == 0;
+    return (caller->capabilities & PRIVILEGE(CAP_FSETID)) && caller_shares_uid_map(context->pid);
+}
+
 /* The mode is tested first because that is cheaper than reading /proc. */
 bool rights_clear_suid(fuse_req_t fuse, uint64_t ino)
 {
-    if (has_uid(fuse))
-        return !rights_are_roots(fuse);
     if (rights_are_unknown(fuse))
-        return worker_self()->asked.kill_suid;
-    return !rights_may_have(fuse, ino, S_ISUID | S_ISGID) || !rights_are_roots(fuse);
+        return false;
+    if (!rights_may_have(fuse, ino, S_ISUID | S_ISGID))
+        return true;
+    struct caller caller = caller_credentials(fuse_req_ctx(fuse)->pid);
+    free(caller.user.groups);
+    return !may_keep_set_ids(fuse, &caller);
 }
 
 /* ---- sticky directories ---- */
@@ -158,8 +170,7 @@ static void attach_groups(fuse_req_t fuse, struct fs_command *c, bool is_chown)
     struct writer w = writer_of(groups, sizeof groups);
     struct caller caller = caller_credentials(fuse_req_ctx(fuse)->pid);
     uint32_t gid = look_attr(&worker_self()->look, c->ino, NULL, 0).gid;
-    bool keeps_any = (has_uid(fuse) ? fuse_req_ctx(fuse)->uid : caller.user.uid) == 0 ||
-                     (is_chown && rights_are_unknown(fuse));
+    bool keeps_any = may_keep_set_ids(fuse, &caller) || (is_chown && rights_are_unknown(fuse));
     c->gid = keeps_any || acl_user_is_in(&caller.user, gid) ? gid : c->gid;
     if (keeps_any)
         write_u32(&w, FS_GROUP_ANY);

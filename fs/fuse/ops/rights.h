@@ -20,7 +20,8 @@ bool rights_are_unknown(fuse_req_t fuse);
 bool rights_are_roots(fuse_req_t fuse);
 /* @ino has one of the mode @bits, or another host may just have set one. */
 bool rights_may_have(fuse_req_t fuse, uint64_t ino, uint32_t bits);
-/* The caller's change to the data of @ino must clear suid and sgid. */
+/* The caller's change to the data of @ino must clear suid and sgid. A direct WRITE does not need
+ * this, because its flags contain the kernel's decision. */
 bool rights_clear_suid(fuse_req_t fuse, uint64_t ino);
 /* Adds the credentials that apply checks to @command. They are valid until the next call. */
 void rights_attach(fuse_req_t fuse, struct fs_command *command);

@@ -4,8 +4,8 @@ import ctypes, fcntl, mmap, os, platform, socket, struct
 import ring
 from harness import check, skip
 
-# io_setup, io_destroy, io_submit, io_getevents
-AIO_CALLS = {"x86_64": (206, 207, 209, 208), "aarch64": (0, 1, 2, 4)}
+# io_setup, io_submit, io_getevents
+AIO_CALLS = {"x86_64": (206, 209, 208), "aarch64": (0, 2, 4)}
 AIO_READ, AIO_WRITE = 0, 1
 INVALID_ADDRESS = 4096
 
@@ -72,9 +72,8 @@ class Interfaces:
     def __init__(self):
         if platform.machine() not in AIO_CALLS:
             skip("the numbers of the AIO system calls are unknown on " + platform.machine())
-        setup, _, self.submit, self.get_events = AIO_CALLS[platform.machine()]
+        self.setup, self.submit, self.get_events = AIO_CALLS[platform.machine()]
         self.ring, self.context = ring.Ring(), ctypes.c_ulong()
-        call(libc.syscall, setup, 64, ctypes.addressof(self.context))
         self.reads = {"pread": lambda *a: call(libc.pread, *a),
                       "AIO": lambda *a: self._aio(AIO_READ, *a),
                       "io_uring": lambda *a: self.ring.run(ring.READ, *a)}
@@ -83,6 +82,8 @@ class Interfaces:
                        "io_uring": lambda *a: self.ring.run(ring.WRITE, *a)}
 
     def _aio(self, opcode, fd, address, size, offset):
+        if not self.context: # not earlier, because it delays the exit of the process
+            call(libc.syscall, self.setup, 64, ctypes.addressof(self.context))
         block = ctypes.create_string_buffer(struct.pack("16xHhIQQq16x", opcode, 0, fd, address, size, offset))
         pointer, event = ctypes.c_void_p(ctypes.addressof(block)), ctypes.create_string_buffer(32)
         call(libc.syscall, self.submit, self.context.value, 1, ctypes.addressof(pointer))
