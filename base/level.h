@@ -43,7 +43,8 @@ enum {
     LEVEL_SIXTH = 6, /* version 0.6.0 */
     /* An expired session keeps its locks until another host asks for them, which fences the owner's
      * service (fs/apply/apply_fence.h). A command can name its caller's service. The membership
-     * record contains the fences and the lock timeout. */
+     * record contains the fences and the lock timeout. The writeback of a mapping does not extend
+     * the file (FS_WRITE_MAPPED). */
     LEVEL_SEVENTH = 7, /* version 0.7.0 */
     LEVEL_FINISHED = LEVEL_SEVENTH,
     LEVEL_BEGUN = LEVEL_FINISHED + 1, /* has no features yet */

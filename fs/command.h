@@ -188,6 +188,9 @@ enum {
     /* Its outcome is that of the FS_COPY for which it stands: a call that is repeated to the next
      * daemon may be the one there and the other here. From LEVEL_THIRD on. */
     FS_WRITE_COPIED = 1 << 2,
+    /* Pages of a mapping. The part beyond the end of the file is discarded, because the kernel has
+     * missed a truncation. From LEVEL_SEVENTH on. */
+    FS_WRITE_MAPPED = 1 << 3,
 };
 
 enum { FS_GROUPS_MAX = 1024 };

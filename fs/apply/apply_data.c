@@ -39,6 +39,16 @@ static int check_room(struct apply *a, const struct inode *inode, uint64_t offse
     return rc ? rc : space_check(&a->s->meta, growth);
 }
 
+/* The number of bytes that a write at @offset stores. */
+static uint64_t size_to_write(const struct apply *a, const struct inode *inode, uint64_t offset)
+{
+    uint64_t size = a->c->data_size;
+    if (!(a->c->flags & FS_WRITE_MAPPED) || a->s->membership.level < LEVEL_SEVENTH)
+        return size;
+    uint64_t left = offset < inode->attr.size ? inode->attr.size - offset : 0;
+    return size < left ? size : left;
+}
+
 int apply_write(struct apply *a)
 {
     struct inode inode;
@@ -48,7 +58,7 @@ int apply_write(struct apply *a)
     if (rc)
         return rc;
     uint64_t offset = a->c->flags & FS_WRITE_APPEND ? inode.attr.size : a->c->offset;
-    uint64_t size = a->c->data_size;
+    uint64_t size = size_to_write(a, &inode, offset);
     if (!fits(offset, size))
         return EFBIG;
     rc = check_room(a, &inode, offset, size);

@@ -10,6 +10,7 @@
 
 #include "base/assert.h"
 #include "base/clock.h"
+#include "base/level.h"
 #include "fs/store/acl.h"
 #include "fs/fuse/system/caller.h"
 #include "fs/fuse/tables/core_dump.h"
@@ -387,6 +388,8 @@ static void on_write(fuse_req_t fuse, fuse_ino_t ino, const char *bytes, size_t 
     if ((file->flags & O_APPEND) && !file->writepage &&
         !caller_writes_in_place(fuse_req_ctx(fuse)->pid))
         command.flags |= FS_WRITE_APPEND;
+    if (file->writepage && store_level(f->config.store) >= LEVEL_SEVENTH)
+        command.flags |= FS_WRITE_MAPPED;
     /* The kernel has cleared suid by a SETATTR of its own; a chmod may have come in between. */
     if (file->lock_owner ? worker_self()->asked.kill_suid
                          : !file->writepage && rights_clear_suid(fuse, ino))

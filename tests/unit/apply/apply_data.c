@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/level.h"
 #include "fs/store/stale.h"
 #include "tests/support/store_ops.h"
 
@@ -132,6 +133,27 @@ Test(apply_data, only_regular_files_are_written)
     cr_expect_eq(op_truncate(&f, fifo, 0).error, EINVAL);
     cr_expect_eq(op_fallocate(&f, dir, 0, 1, 0).error, EISDIR);
     cr_expect_eq(op_fallocate(&f, fifo, 0, 1, 0).error, ENODEV);
+}
+
+Test(apply_data, pages_of_a_mapping_do_not_extend_the_file_from_feature_level_7_on)
+{
+    store_fixture_deinit(&f);
+    store_fixture_init_cluster(&f, 1);
+    file = made(op_create(&f, ROOT, "file", 0644, 0));
+    store_fixture_raise(&f, LEVEL_SIXTH);
+    cr_expect_eq(op_write(&f, file, 0, "0123", 4, FS_WRITE_MAPPED).attr.size, 4);
+    store_fixture_apply(&f, &(struct fs_command){.op = FS_WORK_AHEAD}); /* off */
+    store_fixture_raise(&f, LEVEL_SEVENTH);
+    struct fs_outcome cut = op_write(&f, file, 2, "abcd", 4, FS_WRITE_MAPPED);
+    cr_expect(cut.error == 0 && cut.offset == 2 && cut.attr.size == 4);
+    for (uint64_t offset = 4; offset <= 2 * CHUNK_SIZE; offset *= 2) {
+        struct fs_outcome none = op_write(&f, file, offset, "efgh", 4, FS_WRITE_MAPPED);
+        cr_expect(none.error == 0 && none.offset == offset && none.attr.size == 4);
+        cr_expect_eq(none.attr.mtime_ns, cut.attr.mtime_ns);
+    }
+    op_truncate(&f, file, 8);
+    cr_assert_eq(store_fixture_read(&f, file, back, sizeof back), 8);
+    cr_expect_eq(memcmp(back, "01ab\0\0\0\0", 8), 0);
 }
 
 Test(apply_data, no_offset_wraps_around)
