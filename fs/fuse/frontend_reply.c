@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <linux/fuse.h>
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
 
@@ -181,8 +182,8 @@ struct fuse_file_info open_file(fuse_req_t fuse, const struct fs_attr *attr, int
                                 uint16_t opener)
 {
     struct frontend *f = fuse_req_userdata(fuse);
-    struct fuse_file_info file = {.fh = next_handle(f, flags) |
-                                        (uint64_t)opener << HANDLE_NUMBER_BITS};
+    struct fuse_file_info file = {.fh = next_handle(f, flags) | (uint64_t)opener
+                                                                    << HANDLE_NUMBER_BITS};
     file.direct_io = is_direct(f, fuse_req_ctx(fuse)->pid, flags);
     file.keep_cache = pages_on_open(f->caches.pages, attr, flags, !file.direct_io);
     return file;
@@ -192,14 +193,17 @@ bool reply_if_stuck(fuse_req_t fuse, uint64_t ino, const struct fuse_file_info *
                     size_t size)
 {
     struct frontend *f = fuse_req_userdata(fuse);
-    struct direct_io io = {file->fh, ino, (uint64_t)offset, size, fuse_req_ctx(fuse)->pid,
-                           file->flags};
+    struct direct_io io = {.handle = file->fh,
+                           .ino = ino,
+                           .offset = (uint64_t)offset,
+                           .size = size,
+                           .thread = fuse_req_ctx(fuse)->pid,
+                           .flags = file->flags,
+                           .is_read = worker_self()->opcode == FUSE_READ};
     enum uring_verdict verdict =
         f->kernel.guards_uring ? uring_check(&f->uring_guard, &io) : URING_PROCEED;
-    if (verdict == URING_AT_END)
-        fuse_reply_buf(fuse, NULL, 0);
-    else if (verdict == URING_STUCK)
-        fuse_reply_err(fuse, EOPNOTSUPP);
+    if (verdict != URING_PROCEED)
+        fuse_reply_err(fuse, verdict == URING_AT_END ? EINTR : EOPNOTSUPP);
     return verdict != URING_PROCEED;
 }
 

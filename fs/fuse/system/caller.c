@@ -433,7 +433,9 @@ bool caller_reads_or_writes(pid_t thread)
 {
     static const long calls[] = {SYS_read,  SYS_pread64,  SYS_readv,  SYS_preadv,  SYS_preadv2,
                                  SYS_write, SYS_pwrite64, SYS_writev, SYS_pwritev, SYS_pwritev2};
-    return is_among(syscall_of(thread).number, calls, ARRAY_COUNT(calls));
+    struct syscall call = syscall_of(thread);
+    return !call.is_copied &&
+           (call.number == SYS_io_submit || is_among(call.number, calls, ARRAY_COUNT(calls)));
 }
 
 /* Only the kernel stack shows the operation of an io_uring worker. */

@@ -45,7 +45,7 @@ bool caller_dumps_core(pid_t thread);
 
 /* The process of @thread has an io_uring instance among its first 256 descriptors. */
 bool caller_has_io_uring(pid_t thread);
-/* @thread waits in read(), write() or one of their variants. */
+/* @thread waits in read(), write(), one of their variants, or io_submit(). */
 bool caller_reads_or_writes(pid_t thread);
 /* The operation in which @thread has sent a SETATTR with a size. */
 enum caller_resize { CALLER_RESIZE_UNKNOWN, CALLER_RESIZE_TRUNCATES, CALLER_RESIZE_WRITES };

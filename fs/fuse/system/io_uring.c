@@ -27,7 +27,7 @@ enum uring_verdict uring_check(struct uring_guard *g, const struct direct_io *io
     if (!is_same_handle || !is_same_offset || caller_reads_or_writes(io->thread) ||
         !caller_has_io_uring(io->thread))
         return URING_PROCEED;
-    if (missing == io->size)
+    if (io->is_read && missing == io->size)
         return URING_AT_END;
     /* With O_DIRECT, io_uring does not advance the position on ext4 either. */
     return !(io->flags & O_DIRECT) && caller_may_be_at(io->thread, io->ino, io->offset)

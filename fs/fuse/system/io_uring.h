@@ -32,11 +32,14 @@ struct direct_io {
     uint64_t handle, ino, offset, size;
     pid_t thread;
     int flags; /* of the descriptor */
+    bool is_read;
 };
 enum uring_verdict {
     URING_PROCEED,
-    URING_AT_END, /* the continuation of a short read: reply with no data */
-    URING_STUCK,  /* it may be meant for a later offset: fail it */
+    /* Probably the continuation of a short read. After EINTR, io_uring returns the bytes that it
+     * has, and a program repeats a new read. io_uring itself would repeat it after EOPNOTSUPP. */
+    URING_AT_END,
+    URING_STUCK, /* it may be meant for a later offset: fail it */
 };
 enum uring_verdict uring_check(struct uring_guard *g, const struct direct_io *io);
 /* The last READ through @handle is about to return @missing bytes fewer than requested. */

@@ -217,3 +217,23 @@ def the_kernel_does_not_restore_its_cached_mode_when_it_clears_setuid(c):
             check(as_user(USER, "/", lambda: change(fd)) == 0, "%s: change %d failed" % (kind, i))
             check(mode_of(path) == 0o700, "%s: the mode is %o after change %d" % (kind, mode_of(path), i))
             os.close(fd)
+
+
+@test(shared=True)
+def a_request_after_a_short_read_is_not_mistaken_for_its_continuation(c):
+    files, interfaces, data = Files(c, "short"), Interfaces(), Buffer(NEW)
+
+    def after_short_read(perform):
+        fd, path = files.open("plain")
+        check(len(os.pread(fd, 2 * PAGE, PAGE)) == PAGE, "the read is not short")
+        return perform(fd, data.address, PAGE, PAGE), read(path)
+    for name, perform in interfaces.writes.items():
+        check(after_short_read(perform) == (PAGE, OLD[:PAGE] + NEW), "%s: the write has no effect" % name)
+    for name, perform in interfaces.reads.items():
+        try:
+            check(after_short_read(perform)[0] == PAGE, "%s: the read reports the end of the file" % name)
+        except OSError as e:
+            check(name == "io_uring" and e.errno == errno.EINTR, "%s: %s" % (name, e))
+    for kind in "plain", "append", "O_DIRECT":
+        fd, _ = files.open(kind)
+        check(interfaces.ring.read(fd, 3 * PAGE, PAGE) == OLD[PAGE:], "%s: the short read is continued" % kind)
