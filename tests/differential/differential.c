@@ -15,6 +15,7 @@
 
 #include "base/clock.h"
 #include "base/limits.h"
+#include "differential/descriptors.h"
 #include "differential/together.h"
 
 enum { WORKERS_MAX = 16, SHRINK_S = 120, STUCK_S = 60 };
@@ -34,6 +35,8 @@ struct options {
     uint32_t workers;
     bool has_seed;
     bool together;
+    bool has_descriptors; /* the sequences are those of descriptors.h */
+    uint32_t faults;      /* in each of them */
     bool has_old_daemons; /* versions before 0.4.0 return ESTALE more often */
     uint32_t old_hosts;   /* bit mask of the hosts that were given with --old-mount */
     char **files; /* of steps, to be done instead */
@@ -42,7 +45,7 @@ struct options {
 static const char usage[] =
     "usage: differential --local DIR --mount DIR [--mount DIR]... [--seed "
     "N] [--steps N] [--seconds S]\n"
-    "                    [--workers N] [FILE...]\n"
+    "                    [--workers N] [--descriptors [--faults N]] [FILE...]\n"
     "       differential --together --mount DIR --mount DIR... [--seconds S] [--workers N]\n"
     "                    [--old-daemons] [--old-mount DIR]...\n"
     "--seed alone: that sequence. FILE: steps, as a failure prints them.\n";
@@ -68,7 +71,8 @@ static bool try_sequence(struct world *w, struct sequence *q, uint64_t seed, ato
         trial_print(&whole, &before);
     }
     if (seed)
-        printf("replay: scripts/differential --seed 0x%016" PRIx64 "\n", seed);
+        printf("replay: scripts/differential%s --seed 0x%016" PRIx64 "\n",
+               whole.steps[0].op == OP_IO_OPEN ? " --descriptors" : "", seed);
     fflush(stdout);
     return false;
 }
@@ -112,7 +116,10 @@ static int work(const struct options *o, uint32_t me, struct board *board)
             return 1;
     for (uint64_t i = me; !o->files[0] && !atomic_load(&board->stop); i += o->workers) {
         atomic_store(&board->seed[me], o->seed + i);
-        sequence_make(o->seed + i, w.hosts, &q);
+        if (o->has_descriptors)
+            descriptors_make(o->seed + i, w.hosts, o->faults, &q);
+        else
+            sequence_make(o->seed + i, w.hosts, &q);
         if (!try_sequence(&w, &q, o->seed + i, &board->steps[me]))
             return 1;
         if (o->has_seed)
@@ -242,7 +249,8 @@ static bool parse(int argc, char **argv, struct options *o)
         {"seed", required_argument, NULL, 's'},      {"steps", required_argument, NULL, 'n'},
         {"seconds", required_argument, NULL, 't'},   {"workers", required_argument, NULL, 'w'},
         {"together", no_argument, NULL, 'g'},        {"old-daemons", no_argument, NULL, 'o'},
-        {"old-mount", required_argument, NULL, 'M'}, {0},
+        {"old-mount", required_argument, NULL, 'M'}, {"descriptors", no_argument, NULL, 'd'},
+        {"faults", required_argument, NULL, 'f'},    {0},
     };
     for (int c; (c = getopt_long(argc, argv, "", options, NULL)) != -1;) {
         if (c == 'l') {
@@ -261,6 +269,10 @@ static bool parse(int argc, char **argv, struct options *o)
             o->workers = (uint32_t)strtoul(optarg, NULL, 0);
         } else if (c == 'g') {
             o->together = true;
+        } else if (c == 'd') {
+            o->has_descriptors = true;
+        } else if (c == 'f') {
+            o->faults = (uint32_t)strtoul(optarg, NULL, 0);
         } else if (c == 'o') {
             o->has_old_daemons = true;
         } else {

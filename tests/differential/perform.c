@@ -14,6 +14,7 @@
 #include <unistd.h>
 #include <xxhash.h>
 
+#include "differential/descriptors.h"
 #include "differential/facts.h"
 #include "differential/world.h"
 
@@ -566,7 +567,9 @@ void world_do(struct world *w, const struct step *s, enum side side, struct outc
         .fd = &h->fd[side],
         .out = out,
     };
-    if (s->op > OP_TREE)
+    if (s->op >= OP_IO_OPEN)
+        descriptors_do(w, s, side, out);
+    else if (s->op > OP_TREE)
         do_by_handle(&c);
     else
         do_by_path(&c);

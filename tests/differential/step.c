@@ -66,6 +66,11 @@ static const struct {
     {OP_FLOCK, "flock", 25, "hf"},
     {OP_OFD_LOCK, "ofd_lock", 30, "hfmps"},
     {OP_LINK_HANDLE, "link_handle", 8, "ha"},
+    {OP_IO_OPEN, "io_open", 0, "ahf"},
+    {OP_IO_READ, "io_read", 0, "hfps"},
+    {OP_IO_WRITE, "io_write", 0, "hfps"},
+    {OP_IO_INVALID, "io_invalid", 0, "hf"},
+    {OP_IO_REFUSED, "io_refused", 0, "hf"},
 };
 
 static uint32_t weight_of_all(void)

@@ -62,6 +62,12 @@ enum op {
     OP_FLOCK,       /* never waits, as the next */
     OP_OFD_LOCK,    /* or asks who has it */
     OP_LINK_HANDLE, /* linkat(AT_EMPTY_PATH): gives an unlinked file no name again */
+    /* by handle, only in the sequences of descriptors.h */
+    OP_IO_OPEN,
+    OP_IO_READ,
+    OP_IO_WRITE,
+    OP_IO_INVALID, /* a write from an invalid address */
+    OP_IO_REFUSED, /* a write during a fault */
     OP_COUNT,
 };
 

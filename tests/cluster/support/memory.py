@@ -8,8 +8,8 @@ COHERENCE, DIFFERENTIAL, FSX, LOOKS, RACES = (os.path.join(harness.REPOSITORY, "
                                               for name in ("coherence", "differential", "fsx", "looks", "races"))
 
 
-def up(c, size="3g"):
-    """Start @c there. Returns the directory of a local ext4. All of it goes with down()."""
+def up(c, size="3g", start=True):
+    """Start @c there, unless @start is false. Returns the directory of a local ext4. All of it goes with down()."""
     os.makedirs(c.dir)
     run("mount", "-t", "tmpfs", "-o", "mode=755,size=" + size, "paxfs-test", c.dir)
     image, local = os.path.join(c.dir, "local.img"), os.path.join(c.dir, "local")
@@ -18,7 +18,8 @@ def up(c, size="3g"):
         f.truncate(300 << 20)
     run("mkfs.ext4", "-q", "-m", "0", "-F", image)
     run("mount", "-o", "loop", image, local)
-    c.up()
+    if start:
+        c.up()
     return local
 
 
