@@ -200,6 +200,11 @@ static bool backend_has_heirs(void *context)
     return clients_has_heirs(&((struct node *)context)->host.clients);
 }
 
+static bool backend_has_heir(void *context, uint64_t call)
+{
+    return writebehind_has_call(((struct node *)context)->host.writebehind, call);
+}
+
 static void backend_unmounted(void *context)
 {
     struct node *n = context;
@@ -230,6 +235,7 @@ struct frontend_backend threads_backend(struct node *n)
                                      .describe = backend_describe,
                                      .resumed = backend_resumed,
                                      .has_heirs = backend_has_heirs,
+                                     .has_heir = backend_has_heir,
                                      .unmounted = backend_unmounted};
 }
 

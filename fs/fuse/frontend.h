@@ -99,6 +99,8 @@ struct frontend_backend {
     void (*resumed)(void *context);
     /* Of what the former daemon had under way something may yet happen. NULL: as above. */
     bool (*has_heirs)(void *context);
+    /* The previous daemon had accepted a change for the call with this number. NULL: as above. */
+    bool (*has_heir)(void *context, uint64_t call);
 };
 
 /* The programs that the revocation of a lock fences. */

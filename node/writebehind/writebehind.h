@@ -48,6 +48,8 @@ void writebehind_submit(struct writebehind *w, struct request *r);
 void writebehind_cancel(struct writebehind *w, struct request *r);
 /* The kernel will resend no more requests of the previous daemon. */
 void writebehind_on_resent(struct writebehind *w, bool is_mount_gone);
+/* The previous daemon had submitted or buffered a change for the resent request @call. */
+bool writebehind_has_call(struct writebehind *w, uint64_t call);
 
 /* ---- reads; any thread ---- */
 

@@ -400,6 +400,16 @@ void writebehind_submit(struct writebehind *w, struct request *r)
     perform_step(w, r, step);
 }
 
+bool writebehind_has_call(struct writebehind *w, uint64_t call)
+{
+    struct passing p;
+    pthread_mutex_lock(&w->lock);
+    bool has = clients_has_heir(w->edges.clients, call) ||
+               write_buffer_find_answer(w->buffer, call, &p.outcome, &p.barrier);
+    pthread_mutex_unlock(&w->lock);
+    return has;
+}
+
 /* A buffered change cannot be withdrawn: its request ends once it is confirmed or discarded. */
 void writebehind_cancel(struct writebehind *w, struct request *r)
 {

@@ -332,6 +332,17 @@ static uint32_t set_of(int to_set)
     return (uint32_t)set;
 }
 
+static bool permits_truncation(fuse_req_t fuse, uint64_t ino, bool may_be_rollback)
+{
+    const struct frontend *f = fuse_req_userdata(fuse);
+    const struct frontend_backend *backend = &f->config.backend;
+    pid_t thread = fuse_req_ctx(fuse)->pid;
+    if (worker_self()->asked.is_repeat && backend->has_heir &&
+        backend->has_heir(backend->context, call_number(f)))
+        rollback_on_probe(ino, thread); /* the previous daemon has received it */
+    return rollback_permits_truncation(ino, thread, may_be_rollback);
+}
+
 static void on_setattr(fuse_req_t fuse, fuse_ino_t ino, struct stat *st, int to_set,
                        struct fuse_file_info *file)
 {
@@ -348,8 +359,7 @@ static void on_setattr(fuse_req_t fuse, fuse_ino_t ino, struct stat *st, int to_
         .mtime_ns = time_to_ns(st->st_mtim),
     };
     if ((command.set & FS_SET_SIZE) &&
-        !rollback_permits_truncation(ino, fuse_req_ctx(fuse)->pid,
-                                     file && command.set == FS_SET_SIZE)) {
+        !permits_truncation(fuse, ino, file && command.set == FS_SET_SIZE)) {
         /* The kernel ignores the result of a rollback. A program can repeat its call. */
         fuse_reply_err(fuse, EINTR);
         return;

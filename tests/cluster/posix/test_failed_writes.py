@@ -194,3 +194,10 @@ def require_resend():
 def writes_fail_and_truncations_work_across_a_takeover(c):
     require_resend()
     check_takeover(c, c.follower(), c.leader())
+
+
+@test(nodes=2, up=False, verify=False)
+def truncations_from_outside_the_pid_namespace_work_across_a_takeover(c):
+    require_resend()
+    with contained(c):
+        check_takeover(c, 2, 1)
