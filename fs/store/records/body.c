@@ -6,7 +6,6 @@
 #include <xxhash.h>
 
 #include "base/assert.h"
-#include "fs/store/lmdb/stand_in.h"
 #include "fs/store/records/map.h"
 #include "fs/store/records/local.h"
 
@@ -232,70 +231,25 @@ static int delete_pieces(struct store *s, struct body b)
     return rc;
 }
 
-static int release(struct store *s, struct body b, bool is_deferred)
+int body_release(struct store *s, struct body b)
 {
     uint64_t count;
     int rc = read_count(s, b.number, &count);
     if (rc || count > 1)
         return rc ? rc : write_count(s, b.number, count - 1);
-    if (!is_deferred && s->pages_replaced < BATCH_PAGES_MAX)
+    if (s->pages_replaced < BATCH_PAGES_MAX)
         return delete_pieces(s, b);
     struct key key;
     s->has_released = true;
     return put_number(s, released_key(&key, b.number), b.size);
 }
 
-int body_release(struct store *s, struct body b)
-{
-    return release(s, b, false);
-}
-
-int body_discard(struct store *s, struct body b)
-{
-    return release(s, b, body_piece_count(b.size) > 1);
-}
-
 /* ---- marked bodies ---- */
 
-bool body_can_free_unread(const struct store *s, const struct iovec *pieces, size_t count,
-                          size_t index)
+static int delete_marked(struct store *s, struct body b)
 {
-    uint64_t page = map_page_of(s, pieces[index].iov_base);
-    bool follows = index > 0 && map_page_of(s, pieces[index - 1].iov_base) + 1 == page;
-    bool precedes = index + 1 < count && map_page_of(s, pieces[index + 1].iov_base) == page + 1;
-    MDB_val piece = {.mv_size = pieces[index].iov_len, .mv_data = pieces[index].iov_base};
-    return (follows || precedes) && map_has_pages(s, piece) && stand_in_is_supported();
-}
-
-/* Reads the piece if @stand_in is NULL, or if the transaction has no copy of the leaf yet. */
-static int delete_marked_piece(struct store *s, MDB_cursor *cursor, MDB_val key,
-                               const struct stand_in *stand_in)
-{
-    MDB_val piece;
-    int rc = store_errno(mdb_cursor_get(cursor, &key, &piece, MDB_SET_KEY));
-    if (rc)
-        return rc;
-    s->pages_replaced++;
-    if (stand_in && !map_contains(s, key.mv_data))
-        return store_errno(stand_in_delete(stand_in, cursor, key, map_page_of(s, piece.mv_data)));
-    rc = map_restore_header(s, piece);
-    return rc ? rc : store_errno(mdb_cursor_del(cursor, 0));
-}
-
-static int delete_marked(struct store *s, struct body b, const struct stand_in *stand_in)
-{
-    struct iovec pieces[BODY_PIECES_MAX];
-    MDB_cursor *cursor;
-    int rc = b.size <= BODY_SIZE_MAX ? body_find(s, s->txn, b, pieces, NULL) : -EBADMSG;
-    if (rc == 0)
-        rc = open_cursor(s, s->txn, &cursor);
-    if (rc)
-        return rc;
     struct key key;
-    for (size_t i = 0, count = body_piece_count(b.size); rc == 0 && i < count; i++)
-        rc = delete_marked_piece(s, cursor, piece_key(&key, b.number, i),
-                                 body_can_free_unread(s, pieces, count, i) ? stand_in : NULL);
-    mdb_cursor_close(cursor);
+    int rc = b.size <= BODY_SIZE_MAX ? delete_pieces(s, b) : -EBADMSG;
     return rc ? rc : local_remove(s, LOCAL_BODIES, released_key(&key, b.number));
 }
 
@@ -319,7 +273,6 @@ static int first_released(struct store *s, struct body *b)
 
 int body_delete_released(struct store *s)
 {
-    struct stand_in stand_in = {NULL};
     int rc = 0;
     while (rc == 0 && s->pages_replaced < BATCH_PAGES_MAX) {
         struct body b;
@@ -329,13 +282,9 @@ int body_delete_released(struct store *s)
             rc = 0;
             break;
         }
-        if (rc == 0 && !stand_in.page && stand_in_is_supported())
-            rc = store_errno(stand_in_add(s->txn, s->local[LOCAL_BODIES], &stand_in));
         if (rc == 0)
-            rc = delete_marked(s, b, &stand_in);
+            rc = delete_marked(s, b);
     }
-    if (rc == 0 && stand_in.page)
-        rc = store_errno(stand_in_remove(s->txn, s->local[LOCAL_BODIES]));
     return rc;
 }
 

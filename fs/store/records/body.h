@@ -53,16 +53,9 @@ int body_write(struct store *s, struct body *b, MDB_val bytes, struct byte_range
 int body_share(struct store *s, struct body b);
 /* One head fewer names @b. */
 int body_release(struct store *s, struct body b);
-/* As body_release(), but marks a body of several pieces, so that most of them are never read. */
-int body_discard(struct store *s, struct body b);
 /* Deletes marked bodies until the batch is full. Clears s->has_released if none is left. The batch
  * must contain nothing else, and must be aborted after an error. */
 int body_delete_released(struct store *s);
-/* Returns true if a marked body's piece is freed without reading it (fs/store/lmdb/stand_in.h).
- * A page number in a leaf has no checksum. It is confirmed either by the header of the page, or by
- * the preceding or following piece being in the adjacent page. */
-bool body_can_free_unread(const struct store *s, const struct iovec *pieces, size_t count,
-                          size_t index);
 
 /* A head adds body_weight() to a sum. If the table is consistent with the heads, body_weigh_all()
  * gives the same sum. */

@@ -45,16 +45,6 @@ void prefetch_free(struct prefetch *p)
     free(p);
 }
 
-static void request_headers(const struct store *s, const struct iovec *pieces, size_t count)
-{
-    struct iovec needed[PIECES_MAX];
-    size_t needed_count = 0;
-    for (size_t i = 0; i < count; i++)
-        if (!body_can_free_unread(s, pieces, count, i))
-            needed[needed_count++] = pieces[i];
-    map_prefetch(s, needed, needed_count);
-}
-
 static void request(const struct store *s, MDB_txn *txn, MDB_val key, MDB_val stored,
                     bool is_removal)
 {
@@ -69,11 +59,8 @@ static void request(const struct store *s, MDB_txn *txn, MDB_val key, MDB_val st
         map_prefetch(s, pieces, 1);
     } else if (head_decode(DB_CHUNKS, key, stored, &r) && r.body.size <= CHUNK_SIZE &&
                body_find(s, txn, r.body, pieces, &is_shared) == 0) {
-        size_t count = body_piece_count(r.body.size);
-        if (!is_removal)
-            map_prefetch(s, pieces, count);
-        else if (!is_shared)
-            request_headers(s, pieces, count);
+        if (!is_removal || !is_shared)
+            map_prefetch(s, pieces, body_piece_count(r.body.size));
     }
 }
 

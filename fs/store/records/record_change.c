@@ -98,7 +98,7 @@ static MDB_val copy_key(MDB_val key, uint8_t to[KEY_SIZE_MAX])
 /* The write buffer leaves the bodies of the store below it alone. */
 static int release(struct store *s, const struct record *old)
 {
-    return old && old->body.number && !s->over ? note_body(s, body_discard(s, old->body)) : 0;
+    return old && old->body.number && !s->over ? note_body(s, body_release(s, old->body)) : 0;
 }
 
 static void count_pages(struct store *s, const struct record *old)

@@ -10,7 +10,6 @@
 
 #include "base/level.h"
 #include "base/prng.h"
-#include "fs/store/lmdb/stand_in.h"
 #include "fs/store/records/local.h"
 #include "fs/store/records/map.h"
 #include "fs/store/maintenance/fsck.h"
@@ -501,52 +500,13 @@ Test(bodies, fsck_finds_a_wrong_reference_count)
     cr_expect_eq(fsck_problems(), 1);
 }
 
-/* ---- freeing pages without reading them ---- */
-
-static void require_stand_ins(void)
-{
-    if (!stand_in_is_supported())
-        cr_skip_test("this version of LMDB reads every page that it frees");
-}
-
-static uint64_t find_page(uint64_t ino, uint64_t chunk, uint64_t piece)
-{
-    struct iovec iov;
-    int count = 1;
-    uint64_t offset = chunk * CHUNK_SIZE + piece * BODY_PIECE_SIZE;
-    cr_assert_eq(store_read_begin(f.reader), 0);
-    cr_assert_eq(store_read(f.reader, ino, offset, 1, &iov, &count, NULL), 1);
-    store_read_end(f.reader);
-    return map_page_of(f.store, iov.iov_base);
-}
+/* ---- freeing pages ---- */
 
 static void write_store(uint64_t at, const void *bytes, size_t size)
 {
     int fd;
     cr_assert_eq(mdb_env_get_fd(f.store->env, &fd), 0);
     cr_assert_eq(pwrite(fd, bytes, size, (off_t)at), (ssize_t)size);
-}
-
-/* A zeroed header that is read is written again, and the checkpoint keeps its page from reuse. */
-Test(bodies, a_deletion_uses_few_page_headers)
-{
-    enum { PIECES = CHUNK_SIZE / BODY_PIECE_SIZE, PAGES = 4 * MIB / CHUNK_SIZE * PIECES };
-    static const uint8_t zeroes[PAGE_HEAD_SIZE];
-    static uint64_t pages[PAGES];
-    require_stand_ins();
-    store_fixture_raise(&f, LEVEL_FIFTH);
-    uint64_t ino = file_of(&f, "a", 4 * MIB);
-    store_fixture_checkpoint(&f);
-    for (size_t i = 0; i < PAGES; i++)
-        pages[i] = find_page(ino, i / PIECES, i % PIECES);
-    for (size_t i = 0; i < PAGES; i++)
-        write_store(pages[i] * PAGE, zeroes, sizeof zeroes);
-    delete ("/a");
-    size_t used = 0;
-    for (size_t i = 0; i < PAGES; i++)
-        used += page_number_of(f.store->map + pages[i] * PAGE) != 0;
-    cr_expect_leq(used, PAGES / 20);
-    cr_expect_eq(body_records(), 0);
 }
 
 Test(bodies, a_deletion_frees_exactly_the_pages_of_the_file)
@@ -691,14 +651,4 @@ Test(bodies, unlinking_a_large_file_or_reaping_a_copy_reads_no_data)
     op_unlink(&f, ROOT, "a");
     op_forget(&f, ino);
     cr_expect_leq(pages_in_memory() * PAGE, MIB);
-}
-
-Test(bodies, reaping_a_large_file_fetches_little_of_its_data)
-{
-    require_stand_ins();
-    store_fixture_raise(&f, LEVEL_FIFTH);
-    file_of(&f, "a", 16 * MIB);
-    evict();
-    delete ("/a");
-    cr_expect_leq(pages_in_memory() * PAGE, 3 * MIB); /* including the pages that it writes */
 }
