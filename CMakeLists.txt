@@ -54,8 +54,7 @@ pkg_check_modules(FUSE3 REQUIRED IMPORTED_TARGET fuse3>=3.14)
 pkg_check_modules(UV REQUIRED IMPORTED_TARGET libuv)
 pkg_check_modules(OPENSSL REQUIRED IMPORTED_TARGET openssl>=3.0)
 pkg_check_modules(MICROHTTPD REQUIRED IMPORTED_TARGET libmicrohttpd)
-# paxfs reads LMDB's pages itself, and LMDB 1.0 has a different file format.
-pkg_check_modules(LMDB REQUIRED IMPORTED_TARGET lmdb>=0.9.24 lmdb<0.9.90)
+include(fs/store/lmdb/lmdb.cmake)
 pkg_check_modules(XXHASH REQUIRED IMPORTED_TARGET libxxhash)
 # The pkg-config name of msgpack differs between Debian 12 and 13, and on 13 its path is wrong.
 find_library(MSGPACK NAMES msgpack-c msgpackc REQUIRED)

@@ -8,7 +8,6 @@
 #include "base/level.h"
 #include "base/log.h"
 #include "fs/store/lmdb/fault.h"
-#include "fs/store/lmdb/format.h"
 #include "node/takeover.h"
 #include "node/host/room.h"
 #include "node/members/forming.h"
@@ -206,12 +205,7 @@ static void append_remedy(const struct node *n, char *error, size_t error_size)
 static int open_store(struct node *n, char *error, size_t error_size)
 {
     struct host *h = &n->host;
-    int rc = format_check_library();
-    if (rc < 0) {
-        snprintf(error, error_size, "%s", format_problem());
-        return rc;
-    }
-    rc = quarantine_load(&n->quarantine);
+    int rc = quarantine_load(&n->quarantine);
     if (rc < 0) {
         snprintf(error, error_size, "cannot read the file 'quarantine': %s",
                  rc == -EBADMSG ? "it is corrupt" : strerror(-rc));

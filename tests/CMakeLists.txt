@@ -20,7 +20,7 @@ if(PAXFS_LIBFUZZER)
     support/fs_history.c support/store_fixture.c support/store_copy.c support/store_diff.c
     support/tree_backup.c
     support/tree_snapshot_history.c)
-  target_link_libraries(fuzz_support PUBLIC PkgConfig::LMDB PkgConfig::XXHASH ${MSGPACK}
+  target_link_libraries(fuzz_support PUBLIC lmdb PkgConfig::XXHASH ${MSGPACK}
     PkgConfig::UV PkgConfig::OPENSSL Threads::Threads)
   foreach(source IN LISTS sources)
     get_filename_component(stem ${source} NAME_WE)
@@ -78,6 +78,8 @@ endfunction()
 
 paxfs_tests(unit CRITERION)
 target_link_options(unit_inode_refs PRIVATE -Wl,--wrap=pthread_mutex_lock)
+target_link_options(unit_full_disk PRIVATE -Wl,--wrap=mdb_txn_commit)
+target_link_options(unit_snapshot PRIVATE -Wl,--wrap=mdb_cursor_get)
 target_link_options(unit_permit PRIVATE -Wl,--wrap=clock_now_ns)
 paxfs_tests(scenario CRITERION)
 paxfs_tests(model CRITERION)

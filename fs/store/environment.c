@@ -17,6 +17,7 @@
 #include "fs/store/claims.h"
 #include "base/disk.h"
 #include "fs/store/records/sums.h"
+#include "fs/store/lmdb/calls.h"
 #include "fs/store/lmdb/fault.h"
 #include "fs/store/lmdb/format.h"
 #include "fs/store/records/map.h"
@@ -157,6 +158,13 @@ static int open_with_lock(MDB_env *env, const char *path)
     return rc;
 }
 
+/* A test can fill a small map, but not one of MAP_SIZE_MIN. */
+static uint64_t limit_for_test(uint64_t map_size)
+{
+    const char *mib = getenv("PAXFS_TEST_MAP_MIB");
+    return mib ? strtoull(mib, NULL, 10) * MIB : map_size;
+}
+
 /* 0, or an LMDB code with no environment left. */
 static int env_try(struct store *s, const char *path, uint64_t map_size)
 {
@@ -164,7 +172,7 @@ static int env_try(struct store *s, const char *path, uint64_t map_size)
     if (rc)
         return rc;
     (void)mdb_env_set_assert(s->env, on_assertion);
-    rc = mdb_env_set_mapsize(s->env, map_size);
+    rc = mdb_env_set_mapsize(s->env, limit_for_test(map_size));
     if (rc == 0)
         rc = mdb_env_set_maxdbs(s->env, DB_COUNT + LOCAL_COUNT);
     if (rc == 0)
@@ -185,26 +193,6 @@ static int env_try(struct store *s, const char *path, uint64_t map_size)
     mdb_env_close(s->env);
     s->env = NULL;
     return rc;
-}
-
-void *environment_find_map(const char *file)
-{
-    struct stat status;
-    if (stat(file, &status))
-        return NULL;
-    FILE *maps = fopen("/proc/self/maps", "re");
-    char line[4096 + 128];
-    void *found = NULL;
-    while (maps && !found && fgets(line, sizeof line, maps)) {
-        uint64_t start, offset, number;
-        if (sscanf(line, "%" SCNx64 "-%*x %*s %" SCNx64 " %*s %" SCNu64, &start, &offset,
-                   &number) == 3 &&
-            offset == 0 && number == status.st_ino)
-            found = (void *)(uintptr_t)start;
-    }
-    if (maps)
-        fclose(maps);
-    return found;
 }
 
 /* The largest size of which two maps fit into the address space. A snapshot or a compaction opens a
@@ -247,9 +235,7 @@ int environment_create_file(const char *file)
 int environment_open(struct store *s, const char *name)
 {
     char path[PATH_MAX], file[PATH_MAX];
-    int rc = format_check_library();
-    if (rc == 0)
-        rc = environment_path(path, s, name, NULL);
+    int rc = environment_path(path, s, name, NULL);
     if (rc == 0)
         rc = environment_path(file, s, name, "data.mdb");
     if (rc == 0 && access(file, F_OK) != 0)
@@ -260,7 +246,7 @@ int environment_open(struct store *s, const char *name)
     for (uint64_t size = map_size_for(file); rc == ENOMEM && size >= MAP_SIZE_MIN; size /= 2)
         rc = env_try(s, path, size);
     if (rc == 0)
-        s->map = environment_find_map(file); /* LMDB does not tell */
+        s->map = calls_last_map();
     map_set_read_ahead(s->map, s->map_size, false);
     return store_errno(rc);
 }
@@ -337,7 +323,7 @@ int environment_load(struct store *s)
 int environment_check_pages(int fd, const uint8_t *metas, uint32_t page_size,
                             struct pages_found *found)
 {
-    if (format_check_library() || format_is_foreign(metas))
+    if (format_is_foreign(metas))
         return -EMEDIUMTYPE;
     return pages_check(fd, metas, page_size, db_names, DB_COUNT, LOCAL_COUNT, found);
 }

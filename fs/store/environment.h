@@ -27,8 +27,6 @@ int environment_remove(const struct store *s, const char *name);
 /* Remove all environments but s->name and s->spared. */
 int environment_remove_others(const struct store *s);
 
-/* The address at which the process has mapped @file; NULL: none. */
-void *environment_find_map(const char *file);
 /* Create @file as an empty environment (fs/store/lmdb/format.h). Not synced. */
 int environment_create_file(const char *file);
 /* Open STATE/@name as s->env; a directory without a data file gets an empty one. */

@@ -2,7 +2,6 @@
 
 #include <errno.h>
 #include <lmdb.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -10,10 +9,9 @@
 #include "base/assert.h"
 
 /* Development versions of LMDB 1.0 have the number 0.9.90. */
-#define IS_SUPPORTED(major, minor, patch) ((major) == 0 && (minor) == 9 && (patch) < 90)
-
-#if !IS_SUPPORTED(MDB_VERSION_MAJOR, MDB_VERSION_MINOR, MDB_VERSION_PATCH)
-#error "paxfs requires LMDB 0.9; later versions have a different file format"
+#if MDB_VERSION_MAJOR != 0 || MDB_VERSION_MINOR != 9 || MDB_VERSION_PATCH < 24 ||                  \
+    MDB_VERSION_PATCH >= 90
+#error "paxfs requires LMDB 0.9.24 or a later 0.9 release; see PAXFS_LMDB_SOURCE_DIR"
 #endif
 
 enum { MAGIC_AT_IN_LMDB_1 = 24 }; /* its page header also holds a transaction number */
@@ -35,13 +33,6 @@ struct meta_page {
 };
 static_assert(sizeof(struct meta_page) == PAGE_META_SIZE, "the layout has no padding");
 
-int format_check_library(void)
-{
-    int major, minor, patch;
-    (void)mdb_version(&major, &minor, &patch);
-    return IS_SUPPORTED(major, minor, patch) ? 0 : -EMEDIUMTYPE;
-}
-
 bool format_is_foreign(const uint8_t start[PAGE_META_SIZE])
 {
     struct meta_page page;
@@ -55,15 +46,7 @@ bool format_is_foreign(const uint8_t start[PAGE_META_SIZE])
 
 const char *format_problem(void)
 {
-    static _Thread_local char text[128];
-    if (format_check_library() == 0)
-        return "the data is not in the file format of LMDB 0.9; use the paxfs build that wrote it";
-    int major, minor, patch;
-    (void)mdb_version(&major, &minor, &patch);
-    (void)snprintf(text, sizeof text,
-                   "the installed LMDB %d.%d.%d has an unsupported file format; install LMDB 0.9",
-                   major, minor, patch);
-    return text;
+    return "the data is not in the file format of LMDB 0.9; use the paxfs build that wrote it";
 }
 
 int format_write_empty(int fd, uint32_t page_size)

@@ -13,8 +13,6 @@
 
 enum { FORMAT_PAGE_SIZE = 4096 };
 
-/* Returns 0, or -EMEDIUMTYPE if the LMDB library in use has a different file format. */
-int format_check_library(void);
 /* Returns true if @start is the beginning of an LMDB file in a different format. */
 bool format_is_foreign(const uint8_t start[PAGE_META_SIZE]);
 /* Returns the cause of an -EMEDIUMTYPE and its remedy. */

@@ -23,6 +23,7 @@
 #include "fs/store/digest.h"
 #include "fs/store/dirent.h"
 #include "fs/store/environment.h"
+#include "fs/store/lmdb/calls.h"
 #include "fs/store/inode.h"
 #include "fs/store/locks.h"
 #include "fs/store/maintenance/quota_recount.h"
@@ -89,10 +90,8 @@ __attribute__((format(printf, 2, 3))) static void say(struct check *k, const cha
  * the file itself when it starts. LMDB looks at them as a transaction begins. */
 static int lay_metas_over(const struct checkpoint *c, const char *file)
 {
-    void *map = environment_find_map(file);
+    void *map = calls_last_map();
     size_t size = 2 * (size_t)c->page_size;
-    if (!map)
-        return -ENOMEM;
     int fd = open(file, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
         return -errno;

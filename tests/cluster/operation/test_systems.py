@@ -1,5 +1,5 @@
-"""Systems with large memory pages, a small address space or another LMDB (support/other_system.c)."""
-import errno, glob, os, struct
+"""Systems with large memory pages or a small address space (support/other_system.c)."""
+import errno, glob, os, shutil, struct
 
 from harness import PAXFS, REPOSITORY, check, run, test, wait_until
 
@@ -98,13 +98,29 @@ def compaction_keeps_the_size_of_the_map_in_a_small_address_space(c):
     check(before == map_size() == 128 * GIB, "the map had %d bytes and has %d" % (before, map_size()))
 
 
-@test(nodes=2)
-def an_unsupported_lmdb_is_named_and_the_store_is_left_alone(c):
-    os.mkdir(c.mnt(1, "dir"))
-    c.stop(2)
-    env = system(c, lmdb_major=1)
-    for result in c.start(2, env=env, expect=1), run(PAXFS, "fsck", c.state(2), env=env, expect=2):
-        check("install LMDB 0.9" in result.output and "corrupt" not in result.output, str(result))
-    check(not os.path.exists(c.state(2, "quarantine")), "the store is in quarantine")
-    c.start(2)
-    check(os.listdir(c.mnt(2)) == ["dir"], "the directory is missing")
+@test(up=False, nodes=1)
+def the_map_is_found_beside_a_mapped_file_with_the_same_inode_number(c):
+    def is_advised():
+        with open("/proc/%d/smaps" % c.pid(1)) as f:
+            return "rr" in f.read().partition("/data.mdb\n")[2].partition("VmFlags:")[2].split("\n")[0].split()
+
+    state, other = c.state(1), os.path.join(c.dir, "other")
+    for path in state, other:
+        os.makedirs(path)
+        run("mount", "-t", "tmpfs", "-o", "mode=700", "none", path)
+    try:
+        up(c, os.environ)
+        check(is_advised(), "the map does not have MADV_RANDOM")
+        c.stop(1)
+        number = os.stat(c.state(1, "store.1", "data.mdb")).st_ino
+        for i in range(number):
+            open(os.path.join(other, str(i)), "w").close()
+        twin, = (entry.path for entry in os.scandir(other) if entry.inode() == number)
+        os.rename(twin, other + "/paxfsd")
+        for program in "paxfs", "paxfsd", "paxfs-holder", "mount.paxfs":
+            shutil.copy(os.path.join(os.path.dirname(PAXFS), program), other)
+        run(other + "/paxfs", "dev", "start", "n1", "--dir", c.dir)
+        check(is_advised(), "the daemon has taken a different mapping for the store")
+        c.stop(1)
+    finally:
+        run("umount", "-l", state, other)

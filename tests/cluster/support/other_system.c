@@ -1,16 +1,13 @@
 /* An LD_PRELOAD library that imitates other systems, selected by environment variables:
  *
  *   PAXFS_TEST_PAGE_SIZE   The size of a memory page. It applies to sysconf(), to the length of a
- *                          fixed mapping, and, as on OpenZFS, to the alignment of direct I/O.
- *   PAXFS_TEST_MAP_MIB     The size of the store's map.
- *   PAXFS_TEST_LMDB_MAJOR  The major version that LMDB reports. */
+ *                          fixed mapping, and, as on OpenZFS, to the alignment of direct I/O. */
 #ifndef _GNU_SOURCE
 #define _GNU_SOURCE // NOLINT(bugprone-reserved-identifier,cert-dcl51-cpp)
 #endif
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <lmdb.h>
 #include <stdbool.h>
 #include <stdlib.h>
 #include <sys/mman.h>
@@ -58,19 +55,4 @@ ssize_t pread(int fd, void *buf, size_t nbytes, off_t offset)
 ssize_t pwrite(int fd, const void *buf, size_t n, off_t offset)
 {
     return is_misaligned(fd, n, offset) ? -1 : REAL(pwrite)(fd, buf, n, offset);
-}
-
-int mdb_env_set_mapsize(MDB_env *env, size_t size)
-{
-    size_t limit = number_in("PAXFS_TEST_MAP_MIB") << 20;
-    bool is_store = size >> 30 >= 16; /* the write buffer is smaller */
-    return REAL(mdb_env_set_mapsize)(env, limit && is_store ? limit : size);
-}
-
-char *mdb_version(int *major, int *minor, int *patch)
-{
-    char *text = REAL(mdb_version)(major, minor, patch);
-    if (major)
-        *major = (int)number_in("PAXFS_TEST_LMDB_MAJOR");
-    return text;
 }

@@ -1,7 +1,6 @@
 /* tests/unit/node/snapshot.c: one host's state to another, over a wire that loses, repeats, damages
  * and breaks. Two donors and a receiver, their stores on the disk, and a clock that tests set. */
 #include <criterion/criterion.h>
-#include <dlfcn.h>
 #include <errno.h>
 #include <pthread.h>
 #include <semaphore.h>
@@ -843,14 +842,13 @@ Test(incremental, a_patch_that_is_rolled_back_leads_to_a_full_transfer)
 static _Atomic(MDB_env *) slow_env; /* each read with a cursor takes one of `reads` */
 static sem_t reads;
 
-int mdb_cursor_get(MDB_cursor *cursor, MDB_val *key, MDB_val *data, MDB_cursor_op op)
+typeof(mdb_cursor_get) __real_mdb_cursor_get, __wrap_mdb_cursor_get;
+
+int __wrap_mdb_cursor_get(MDB_cursor *cursor, MDB_val *key, MDB_val *data, MDB_cursor_op op)
 {
-    static _Atomic(typeof(&mdb_cursor_get)) real;
-    if (!real)
-        real = dlsym(RTLD_NEXT, "mdb_cursor_get");
     if (mdb_txn_env(mdb_cursor_txn(cursor)) == slow_env)
         sem_wait(&reads);
-    return real(cursor, key, data, op);
+    return __real_mdb_cursor_get(cursor, key, data, op);
 }
 
 static void begin_slowly(struct store_fixture *f)

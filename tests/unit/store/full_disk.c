@@ -14,15 +14,16 @@ static struct store_fixture f;
 static int commits_left = -1; /* then all commits fail; negative: none fails */
 static bool is_full;
 
-int mdb_txn_commit(MDB_txn *txn)
+typeof(mdb_txn_commit) __real_mdb_txn_commit, __wrap_mdb_txn_commit; // NOLINT(cert-dcl51-cpp)
+
+int __wrap_mdb_txn_commit(MDB_txn *txn) // NOLINT(cert-dcl51-cpp)
 {
-    typeof(&mdb_txn_commit) real = dlsym(RTLD_NEXT, "mdb_txn_commit");
     if (commits_left == 0) {
         mdb_txn_abort(txn);
         return EIO;
     }
     commits_left -= commits_left > 0;
-    return real(txn);
+    return __real_mdb_txn_commit(txn);
 }
 
 int statvfs(const char *path, struct statvfs *disk)
