@@ -4,6 +4,7 @@
 
 #include "base/assert.h"
 #include "fs/store/claims.h"
+#include "fs/store/lmdb/guard.h"
 #include "fs/store/records/damage.h"
 #include "fs/store/records/journal.h"
 #include "fs/store/records/sums.h"
@@ -55,7 +56,11 @@ int store_begin(struct store *s)
     s->pages_replaced = 0;
     s->journal->batch_start = s->journal->size;
     int rc = explain_eio(s, local_create(s));
-    return rc ? rc : store_errno(mdb_txn_begin(s->env, NULL, 0, &s->txn));
+    if (rc == 0)
+        rc = store_errno(mdb_txn_begin(s->env, NULL, 0, &s->txn));
+    if (rc == 0)
+        guard_begin(s->txn);
+    return rc;
 }
 
 bool store_batch_is_full(const struct store *s)

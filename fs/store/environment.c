@@ -16,6 +16,7 @@
 #include "fs/store/chunk.h"
 #include "fs/store/claims.h"
 #include "base/disk.h"
+#include "fs/store/lmdb/guard.h"
 #include "fs/store/records/sums.h"
 #include "fs/store/lmdb/calls.h"
 #include "fs/store/lmdb/fault.h"
@@ -232,6 +233,14 @@ int environment_create_file(const char *file)
     return rc;
 }
 
+/* Gives the environment the checksums that the page walk has learned, if there was one. */
+static int attach_guard(struct store *s)
+{
+    struct checksums *c = s->learned ? s->learned : checksums_new(s->page_size);
+    s->learned = NULL;
+    return c ? guard_attach(s->env, s->map, c) : -ENOMEM;
+}
+
 int environment_open(struct store *s, const char *name)
 {
     char path[PATH_MAX], file[PATH_MAX];
@@ -248,7 +257,7 @@ int environment_open(struct store *s, const char *name)
     if (rc == 0)
         s->map = calls_last_map();
     map_set_read_ahead(s->map, s->map_size, false);
-    return store_errno(rc);
+    return rc ? store_errno(rc) : attach_guard(s);
 }
 
 void environment_close(struct store *s)
@@ -258,8 +267,12 @@ void environment_close(struct store *s)
     if (s->pinned_in_doubt)
         mdb_txn_abort(s->pinned_in_doubt);
     s->pinned = s->pinned_in_doubt = NULL;
-    if (s->env)
+    if (s->env) {
+        guard_detach(s->env);
         mdb_env_close(s->env);
+    }
+    checksums_free(s->learned);
+    s->learned = NULL;
     s->env = NULL;
     s->map = NULL;
 }
@@ -328,10 +341,24 @@ int environment_check_pages(int fd, const uint8_t *metas, uint32_t page_size,
     return pages_check(fd, metas, page_size, db_names, DB_COUNT, LOCAL_COUNT, found);
 }
 
-int environment_check_pages_until(int fd, const uint8_t *metas, uint32_t page_size,
+int environment_learn_pages(struct store *s, int fd, const uint8_t *metas, uint32_t page_size,
+                            struct pages_found *found)
+{
+    ASSERT(!s->env && !s->learned);
+    if (format_is_foreign(metas))
+        return -EMEDIUMTYPE;
+    s->learned = checksums_new(page_size);
+    if (!s->learned)
+        return -ENOMEM;
+    return pages_check_until(fd, metas, page_size, db_names, DB_COUNT, LOCAL_COUNT, NULL,
+                             s->learned, found);
+}
+
+int environment_check_pages_until(const struct store *s, int fd, const uint8_t *metas,
                                   const struct pages_stop *stop, struct pages_found *found)
 {
-    return pages_check_until(fd, metas, page_size, db_names, DB_COUNT, LOCAL_COUNT, stop, found);
+    return pages_check_until(fd, metas, s->page_size, db_names, DB_COUNT, LOCAL_COUNT, stop,
+                             guard_checksums(s->env), found);
 }
 
 int environment_check_keys(const struct meta *meta, const struct pages_found *found)

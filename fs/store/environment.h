@@ -42,8 +42,11 @@ int environment_load(struct store *s);
  * -EMEDIUMTYPE: see format_problem(). */
 int environment_check_pages(int fd, const uint8_t *metas, uint32_t page_size,
                             struct pages_found *found);
-/* The same for a file that is open. -ECANCELED: @stop was due. */
-int environment_check_pages_until(int fd, const uint8_t *metas, uint32_t page_size,
+/* The same for the file that @s opens next, which also learns the checksums of its pages. */
+int environment_learn_pages(struct store *s, int fd, const uint8_t *metas, uint32_t page_size,
+                            struct pages_found *found);
+/* The same for the file that @s has open. -ECANCELED: @stop was due. */
+int environment_check_pages_until(const struct store *s, int fd, const uint8_t *metas,
                                   const struct pages_stop *stop, struct pages_found *found);
 /* The records loaded are those whose keys were @found. 0 or -EBADMSG. */
 int environment_check_keys(const struct meta *meta, const struct pages_found *found);

@@ -7,6 +7,7 @@
 #include <utlist.h>
 
 #include "base/assert.h"
+#include "fs/store/lmdb/guard.h"
 
 enum { FROZEN_MAX = 40 }; /* reads at a time: two for each thread that reads */
 
@@ -50,6 +51,8 @@ static int begin(struct store_reader *r)
     r->is_open = rc == 0;
     if (rc)
         pthread_rwlock_unlock(&r->s->swap);
+    else
+        guard_begin(r->txn);
     return rc;
 }
 

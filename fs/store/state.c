@@ -6,14 +6,14 @@
 #include "base/disk.h"
 #include "fs/store/chunk.h"
 #include "fs/store/lmdb/format.h"
+#include "fs/store/lmdb/guard.h"
+#include "fs/store/lmdb/transaction.h"
+#include "fs/store/records/tree.h"
 #include "fs/store/store.h"
 
 enum {
     CHECKPOINT_ROOM = 1 << 20, /* the checkpoint file contains two LMDB pages */
     IMPORT_RESERVE_PART = 16,  /* of a small disk */
-    /* The database in which LMDB lists free pages, by the transaction that freed them. Each list
-     * begins with its length. */
-    FREE_DBI = 0,
 };
 
 void store_count_pages(struct store *s)
@@ -23,6 +23,7 @@ void store_count_pages(struct store *s)
         atomic_store(&s->pages, info.me_last_pgno + 1);
 }
 
+/* LMDB lists free pages by the transaction that freed them. Each list begins with its length. */
 void store_count_freed(struct store *s)
 {
     MDB_txn *txn;
@@ -31,7 +32,7 @@ void store_count_freed(struct store *s)
     size_t count = 0;
     if (mdb_txn_begin(s->env, NULL, MDB_RDONLY, &txn))
         return; /* it is a hint */
-    if (mdb_cursor_open(txn, FREE_DBI, &cursor) == 0) {
+    if (mdb_cursor_open(txn, TRANSACTION_FREE_DBI, &cursor) == 0) {
         if (mdb_cursor_get(cursor, &key, &value, MDB_LAST) == 0)
             memcpy(&count, value.mv_data, sizeof count);
         mdb_cursor_close(cursor);
@@ -45,7 +46,9 @@ void store_count_free(struct store *s, MDB_txn *txn)
     MDB_cursor *cursor;
     MDB_val key, value;
     uint64_t pages = 0;
-    if (mdb_cursor_open(txn, FREE_DBI, &cursor))
+    guard_begin(txn);
+    if (tree_check(s, txn, TRANSACTION_FREE_DBI) ||
+        mdb_cursor_open(txn, TRANSACTION_FREE_DBI, &cursor))
         return; /* it is a hint */
     while (mdb_cursor_get(cursor, &key, &value, MDB_NEXT) == 0) {
         size_t count;

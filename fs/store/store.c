@@ -136,12 +136,13 @@ static int finish_creation(struct store *s)
 }
 
 /* LMDB gets to see its file only once every page is as it must be. */
-static int check_pages(const char *path, const struct checkpoint *c, struct pages_found *found)
+static int check_pages(struct store *s, const char *path, const struct checkpoint *c,
+                       struct pages_found *found)
 {
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     if (fd < 0)
         return -errno;
-    int rc = environment_check_pages(fd, c->metas, c->page_size, found);
+    int rc = environment_learn_pages(s, fd, c->metas, c->page_size, found);
     close(fd);
     return rc;
 }
@@ -157,7 +158,7 @@ static int open_at_checkpoint(struct store *s, const struct checkpoint *c, bool 
     if (rc == 0 && unlink(lock) && errno != ENOENT)
         rc = -errno;
     if (rc == 0 && checks)
-        rc = check_pages(path, c, found);
+        rc = check_pages(s, path, c, found);
     if (rc == 0)
         rc = disk_overwrite(path, c->metas, 2 * (size_t)c->page_size);
     if (rc == 0)

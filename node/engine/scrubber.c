@@ -5,6 +5,7 @@
 
 #include "base/limits.h"
 #include "base/wait.h"
+#include "fs/store/maintenance/audit.h"
 #include "fs/store/records/damage.h"
 #include "node/engine/scrub_position.h"
 
@@ -13,11 +14,12 @@ struct scrubber {
     const char *state_dir;
     bool has_resumed; /* the first pass began in a previous daemon */
     bool has_file;
+    bool has_audited;
     uint32_t save_steps, unsaved_steps;
     pthread_t thread;
     pthread_mutex_t lock;
     pthread_cond_t stopped;
-    bool stopping;
+    _Atomic bool stopping;
     struct scrub shown; /* under lock */
 };
 
@@ -53,6 +55,14 @@ static void record_step(struct scrubber *s, const struct scrub *scrub, bool is_e
         save(s, scrub);
 }
 
+/* One success is enough: from then on, the checksums of the pages reveal every lost write. */
+static void audit_once(struct scrubber *s)
+{
+    struct store_damage damage;
+    if (!s->has_audited && !store_damage(s->store, &damage))
+        s->has_audited = store_audit(s->store, &s->stopping) == 0;
+}
+
 static bool step(struct scrubber *s, struct store_reader *reader, struct scrub *scrub)
 {
     if (store_read_begin(reader))
@@ -60,6 +70,8 @@ static bool step(struct scrubber *s, struct store_reader *reader, struct scrub *
     bool is_end = store_scrub(reader, scrub, SCRUB_STEP_BYTES);
     store_read_end(reader);
     record_step(s, scrub, is_end);
+    if (is_end)
+        audit_once(s);
     pthread_mutex_lock(&s->lock);
     s->shown = *scrub;
     pthread_mutex_unlock(&s->lock);

@@ -13,6 +13,7 @@
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "fs/store/maintenance/audit.h"
 #include "fs/store/maintenance/backup.h"
 #include "fs/store/records/damage.h"
 #include "node/transfer/export.h"
@@ -22,6 +23,9 @@
 #define BACKUP_IDLE_NS (60 * NS_PER_S)
 
 enum { PIPE_SIZE = 1 << 20 };
+
+static const char damaged_text[] =
+    "backup: this host's store is damaged (see paxfs status); run the backup on another host";
 
 /* A command on its way through the log. It may outlive a backup that waits for it no more. */
 struct barrier {
@@ -49,22 +53,41 @@ struct backup {
 
 /* ---- threads ---- */
 
+struct checked_export {
+    struct export export;
+    struct view view;
+    const _Atomic bool *is_cancelled;
+};
+
+/* The backup gets its trailer only if this succeeds. */
+static int finish_export(void *context)
+{
+    struct checked_export *e = context;
+    int rc = export_join(&e->export);
+    int found = audit_after_export(&e->view, e->is_cancelled); /* which may explain a failure */
+    return found ? found : rc;
+}
+
 static int run(struct backup *b)
 {
-    struct export e;
+    struct checked_export e = {.is_cancelled = &b->is_cancelled};
     struct store *store = b->all->host->store;
     struct backup_patience patience = {.idle_ns = BACKUP_IDLE_NS, .is_cancelled = &b->is_cancelled};
     int from = -1;
+    int rc = audit_before_export(store, &b->is_cancelled, &e.view);
+    if (rc < 0)
+        return rc;
     b->header = (struct backup_header){.level = b->header.level,
                                        .cluster_id = b->all->host->config.cluster_id,
                                        .slot = store_applied(store),
                                        .time_ns = store_time_ns(store)};
-    int rc = export_begin(&e, store, &from);
-    if (rc < 0)
-        return rc;
-    rc = backup_write(from, b->out, &b->header, &patience, export_join, &e, &b->size);
-    close(from); /* ends an export that still runs */
-    export_join(&e);
+    rc = export_begin(&e.export, store, &from);
+    if (rc == 0) {
+        rc = backup_write(from, b->out, &b->header, &patience, finish_export, &e, &b->size);
+        close(from); /* ends an export that still runs */
+        export_join(&e.export);
+    }
+    view_close(&e.view);
     return rc;
 }
 
@@ -92,6 +115,8 @@ static void answer_error(struct backup *b)
         snprintf(text, sizeof text,
                  "backup: aborted because this host's disk is running out of space; write the "
                  "backup to a faster disk, or run it on another host");
+    else if (b->rc == -EBADMSG)
+        snprintf(text, sizeof text, "%s", damaged_text);
     else if (b->rc == -ECANCELED)
         snprintf(text, sizeof text, "backup: the daemon is stopping; start it, then try again");
     else
@@ -190,8 +215,7 @@ static const char *why_not(const struct host *h)
         return "backup: the cluster has not formed yet; start paxfsd on every host";
     struct store_damage damage;
     if (h->is_quarantined || store_damage(h->store, &damage))
-        return "backup: this host's store is damaged (see paxfs status); run the backup on another "
-               "host";
+        return damaged_text;
     if (store_membership_version(h->store) == 0)
         return "backup: this host has joined but has no files yet; wait, or run the backup on "
                "another host";

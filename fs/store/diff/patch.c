@@ -14,6 +14,7 @@
 #include "fs/store/dirent.h"
 #include "fs/store/environment.h"
 #include "fs/store/inode.h"
+#include "fs/store/lmdb/guard.h"
 #include "fs/store/lmdb/page.h"
 #include "fs/store/lmdb/writeback.h"
 #include "fs/store/records/local.h"
@@ -128,6 +129,7 @@ static int restore_headers(const struct patch *p)
         if (pwrite(p->fd, p->old_header + PAGE_HEAD_SIZE, SIZE,
                    page * p->s->page_size + PAGE_HEAD_SIZE) != SIZE)
             return -EIO;
+    guard_accept_metas(p->s->env);
     return 0;
 }
 

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "fs/store/lmdb/guard.h"
 #include "fs/store/records/damage.h"
 #include "fs/store/records/journal.h"
 #include "fs/store/records/sums.h"
@@ -86,8 +87,10 @@ static int take_snapshot(struct view *v)
         return rc;
     source->s = v->borrowed;
     rc = store_errno(mdb_txn_begin(source->s->env, NULL, MDB_RDONLY, &source->txn));
-    if (rc == 0)
+    if (rc == 0) {
+        guard_begin(source->txn);
         rc = store_meta_read(source->s, source->txn, &v->meta);
+    }
     source->has_sums = rc == 0 && sums_are_current(source->s, source->txn, &v->meta);
     return rc;
 }
@@ -103,6 +106,15 @@ int view_open(struct view *v, struct store *s, const struct diff_edges *edges)
         rc = edges->stop && atomic_load(edges->stop) ? -ECANCELED : take_snapshot(v);
     }
     atomic_fetch_sub(&s->journal->waiters, 1);
+    if (rc)
+        view_close(v);
+    return rc;
+}
+
+int view_open_latest(struct view *v, struct store *s)
+{
+    *v = (struct view){.owner = s};
+    int rc = take_snapshot(v);
     if (rc)
         view_close(v);
     return rc;

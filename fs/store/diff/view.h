@@ -22,6 +22,8 @@ struct view {
 
 /* Waits up to about 2 s for a commit whose range sums are current. Returns 0 or -errno. */
 int view_open(struct view *v, struct store *s, const struct diff_edges *edges);
+/* The latest commit, whether or not its range sums are current. Returns 0 or -errno. */
+int view_open_latest(struct view *v, struct store *s);
 /* Does nothing if @v is closed or zeroed. */
 void view_close(struct view *v);
 

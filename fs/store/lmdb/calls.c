@@ -1,6 +1,9 @@
 #include "fs/store/lmdb/calls.h"
 
+#include <pthread.h>
 #include <sys/mman.h>
+#include <unistd.h>
+#include <utlist.h>
 
 static _Thread_local void *last_map;
 
@@ -20,4 +23,72 @@ void *lmdb_mmap(void *address, size_t size, int protection, int flags, int fd, o
 void *lmdb_mmap64(void *address, size_t size, int protection, int flags, int fd, off_t offset)
 {
     return lmdb_mmap(address, size, protection, flags, fd, offset);
+}
+
+/* ---- writes ---- */
+
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* a leaf; guards the list */
+static struct watched_file *watched;
+
+void calls_watch(struct watched_file *file)
+{
+    pthread_mutex_lock(&lock);
+    LL_PREPEND(watched, file);
+    pthread_mutex_unlock(&lock);
+}
+
+void calls_unwatch(struct watched_file *file)
+{
+    pthread_mutex_lock(&lock);
+    LL_DELETE(watched, file);
+    pthread_mutex_unlock(&lock);
+}
+
+static struct checksums *checksums_of(int fd)
+{
+    struct watched_file *file;
+    pthread_mutex_lock(&lock);
+    LL_SEARCH_SCALAR(watched, file, fd, fd);
+    pthread_mutex_unlock(&lock);
+    return file ? file->checksums : NULL;
+}
+
+ssize_t lmdb_pwrite(int fd, const void *bytes, size_t size, off_t offset)
+{
+    struct checksums *c = checksums_of(fd);
+    if (c && size == CHECKSUMS_META_SIZE)
+        checksums_remember_meta(c, (uint64_t)offset / checksums_page_size(c), bytes);
+    else if (c)
+        checksums_remember(c, bytes, size / checksums_page_size(c));
+    return pwrite(fd, bytes, size, offset);
+}
+
+ssize_t lmdb_pwrite64(int fd, const void *bytes, size_t size, off_t offset)
+{
+    return lmdb_pwrite(fd, bytes, size, offset);
+}
+
+/* Each part is one tree page, or all pages of one value. */
+static void remember_parts(int fd, const struct iovec *parts, int count)
+{
+    struct checksums *c = checksums_of(fd);
+    for (int i = 0; c && i < count; i++)
+        checksums_remember(c, parts[i].iov_base, parts[i].iov_len / checksums_page_size(c));
+}
+
+ssize_t lmdb_writev(int fd, const struct iovec *parts, int count)
+{
+    remember_parts(fd, parts, count);
+    return writev(fd, parts, count);
+}
+
+ssize_t lmdb_pwritev(int fd, const struct iovec *parts, int count, off_t offset)
+{
+    remember_parts(fd, parts, count);
+    return pwritev(fd, parts, count, offset);
+}
+
+ssize_t lmdb_pwritev64(int fd, const struct iovec *parts, int count, off_t offset)
+{
+    return lmdb_pwritev(fd, parts, count, offset);
 }

@@ -29,7 +29,7 @@ endif()
 
 # In the copy that is linked, LMDB calls the functions of calls.h instead of those of libc. Sections for
 # link-time optimization would bring the original names back.
-foreach(call mmap mmap64)
+foreach(call mmap mmap64 pwrite pwrite64 writev pwritev pwritev64)
   list(APPEND lmdb_renames --redefine-sym ${call}=lmdb_${call})
 endforeach()
 set(lmdb_copy ${CMAKE_BINARY_DIR}/liblmdb.a)

@@ -134,6 +134,24 @@ const char *page_read(const uint8_t *bytes, uint32_t size, uint64_t number, stru
     return check_nodes(page, first);
 }
 
+struct page page_view(const uint8_t *bytes, uint32_t size)
+{
+    return (struct page){.bytes = bytes,
+                         .size = size,
+                         .count = ((uint32_t)u16_at(bytes + OFFSETS_END_AT) - PAGE_HEAD_SIZE) / 2,
+                         .is_branch = u16_at(bytes + FLAGS_AT) & FLAG_BRANCH};
+}
+
+bool page_is_of_tree(const uint8_t head[PAGE_HEAD_SIZE])
+{
+    return u16_at(head + FLAGS_AT) & (FLAG_BRANCH | FLAG_LEAF);
+}
+
+uint32_t page_nodes_start(const struct page *page)
+{
+    return u16_at(page->bytes + NODES_AT);
+}
+
 struct page_node page_node(const struct page *page, uint32_t index)
 {
     ASSERT(index < page->count);

@@ -41,6 +41,12 @@ struct page_node {
 /* See that @bytes are the page @number, and that every node of it lies where it should. NULL, or
  * what is wrong. */
 const char *page_read(const uint8_t *bytes, uint32_t size, uint64_t number, struct page *page);
+/* As page_read(), without any check. */
+struct page page_view(const uint8_t *bytes, uint32_t size);
+/* Returns true if @head is the header of a branch or a leaf. */
+bool page_is_of_tree(const uint8_t head[PAGE_HEAD_SIZE]);
+/* The offset at which the nodes begin. */
+uint32_t page_nodes_start(const struct page *page);
 /* The node at @index, which is in the page. */
 struct page_node page_node(const struct page *page, uint32_t index);
 /* How many pages of its own a value takes. */

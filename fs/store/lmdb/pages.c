@@ -48,6 +48,7 @@ struct walk {
     struct level levels[DEPTH_MAX];
     struct pages_found *found;
     const struct pages_stop *stop;
+    struct checksums *learner;
 
     const char *const *names;
     uint32_t tree_count, required_count;
@@ -189,6 +190,8 @@ static int enter(struct walk *w, uint32_t depth, uint32_t tree_depth, uint64_t n
         return bad(w, "page %" PRIu64 ": %s", number, problem);
     if (l->page.is_branch == (depth + 1 == tree_depth))
         return bad(w, "page %" PRIu64 " is at the wrong depth", number);
+    if (w->learner)
+        checksums_learn(w->learner, bytes, 1);
     l->next = 0;
     rc = check_order(w, l, number);
     if (rc || !l->page.is_branch)
@@ -306,10 +309,11 @@ static int read_freed(struct walk *w, const struct page_node *n)
     uint16_t flags;
     if (n->value_size / sizeof number > w->page_count + 1)
         return bad(w, "a list of free pages is too long");
-    uint8_t *bytes = malloc(PAGE_HEAD_SIZE + n->value_size);
+    uint64_t pages = page_count_of(n->value_size, w->page_size);
+    uint8_t *bytes = malloc(pages * w->page_size);
     if (!bytes)
         return -ENOMEM;
-    int rc = read_at(w, n->pages, bytes, PAGE_HEAD_SIZE + n->value_size);
+    int rc = read_at(w, n->pages, bytes, pages * w->page_size);
     if (rc == 0) {
         memcpy(&number, bytes, sizeof number);
         memcpy(&flags, bytes + VALUE_FLAGS_AT, sizeof flags);
@@ -321,6 +325,8 @@ static int read_freed(struct walk *w, const struct page_node *n)
     }
     if (rc == 0)
         rc = check_freed(w, bytes + PAGE_HEAD_SIZE, n->value_size);
+    if (rc == 0 && w->learner)
+        checksums_learn(w->learner, bytes, pages);
     free(bytes);
     return rc;
 }
@@ -395,18 +401,20 @@ static int read_metas(struct walk *w, const uint8_t *metas, struct page_meta *me
 int pages_check(int fd, const uint8_t *metas, uint32_t page_size, const char *const *trees,
                 uint32_t tree_count, uint32_t local_count, struct pages_found *found)
 {
-    return pages_check_until(fd, metas, page_size, trees, tree_count, local_count, NULL, found);
+    return pages_check_until(fd, metas, page_size, trees, tree_count, local_count, NULL, NULL,
+                             found);
 }
 
 int pages_check_until(int fd, const uint8_t *metas, uint32_t page_size, const char *const *trees,
                       uint32_t tree_count, uint32_t local_count, const struct pages_stop *stop,
-                      struct pages_found *found)
+                      struct checksums *learner, struct pages_found *found)
 {
     *found = (struct pages_found){.pages = 0};
     struct walk w = {.fd = fd,
                      .page_size = page_size,
                      .found = found,
                      .stop = stop,
+                     .learner = learner,
                      .names = trees,
                      .tree_count = tree_count + local_count,
                      .required_count = tree_count};

@@ -12,6 +12,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "fs/store/lmdb/checksums.h"
+
 enum { PAGES_PROBLEM_SIZE = 120 };
 
 struct pages_found {
@@ -32,10 +34,11 @@ struct pages_stop {
     bool (*is_due)(const void *context);
     const void *context;
 };
-/* As pages_check(), but returns -ECANCELED once @stop is due. @stop may be NULL. */
+/* As pages_check(), but returns -ECANCELED once @stop is due. @learner gets the checksums of
+ * the pages that were read. Both may be NULL. */
 int pages_check_until(int fd, const uint8_t *metas, uint32_t page_size, const char *const *trees,
                       uint32_t tree_count, uint32_t local_count, const struct pages_stop *stop,
-                      struct pages_found *found);
+                      struct checksums *learner, struct pages_found *found);
 
 /* The part of one record, in the tree trees[@tree], of the sum pages_found.keys. */
 uint64_t pages_key_term(uint32_t tree, const void *key, size_t size);

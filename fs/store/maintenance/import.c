@@ -187,8 +187,9 @@ static bool has_second_meta(int fd)
     return false;
 }
 
-/* Check the tree pages before LMDB sees them: it believes them. */
-static int check_pages(int fd, struct pages_found *found)
+/* Check the tree pages before LMDB sees them: it believes them. @opener: NULL, or the store
+ * that opens the file next. */
+static int check_pages(struct store *opener, int fd, struct pages_found *found)
 {
     struct page_meta meta;
     uint8_t start[PAGE_META_SIZE];
@@ -200,7 +201,8 @@ static int check_pages(int fd, struct pages_found *found)
     uint8_t *metas = malloc(2 * (size_t)meta.page_size);
     rc = metas ? disk_read_start(fd, metas, 2 * (size_t)meta.page_size) : -ENOMEM;
     if (rc == 0)
-        rc = environment_check_pages(fd, metas, meta.page_size, found);
+        rc = opener ? environment_learn_pages(opener, fd, metas, meta.page_size, found)
+                    : environment_check_pages(fd, metas, meta.page_size, found);
     free(metas);
     return rc;
 }
@@ -217,7 +219,7 @@ static bool has_large_pages(int fd)
 static int write_with_usual_pages(const struct store_import *i, const char *dir, const char *path)
 {
     struct pages_found found;
-    int rc = check_pages(i->fd, &found);
+    int rc = check_pages(NULL, i->fd, &found);
     if (rc == 0)
         rc = disk_make_dir(dir);
     if (rc == 0)
@@ -276,7 +278,7 @@ static int open_file(struct store_import *i)
 {
     struct store *next = i->next;
     struct pages_found found;
-    int rc = check_pages(i->fd, &found);
+    int rc = check_pages(next, i->fd, &found);
     if (rc == 0)
         rc = environment_open(next, next->name);
     if (rc == 0)

@@ -45,7 +45,7 @@ static int check_snapshot(const struct recheck *r, const struct store_reader *re
     if (rc == 0)
         rc = copy_meta(reader, fd, metas);
     if (rc == 0)
-        rc = environment_check_pages_until(fd, metas, r->store->page_size, &stop, found);
+        rc = environment_check_pages_until(r->store, fd, metas, &stop, found);
     free(metas);
     if (rc < 0)
         return rc;

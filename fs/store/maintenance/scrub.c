@@ -5,9 +5,12 @@
 
 #include "base/assert.h"
 #include "fs/store/chunk.h"
+#include "fs/store/lmdb/transaction.h"
 #include "fs/store/records/damage.h"
 #include "fs/store/reader.h"
+#include "fs/store/records/local.h"
 #include "fs/store/records/record.h"
+#include "fs/store/records/tree.h"
 
 enum { RECORD_COST = 64 }; /* of a small one, in bytes */
 
@@ -59,6 +62,13 @@ static bool scrub_db(struct store_reader *r, struct scrub *s, uint64_t *left)
     return rc != 0 && rc != -EBADMSG;
 }
 
+/* The search for a record passes through the pages of all other trees. */
+static bool are_other_trees_sound(struct store_reader *r)
+{
+    return tree_check(r->s, r->txn, TRANSACTION_FREE_DBI) == 0 &&
+           (!local_exists(r->s) || tree_check(r->s, r->txn, r->s->local[LOCAL_SUMS]) == 0);
+}
+
 bool store_scrub(struct store_reader *r, struct scrub *s, uint64_t bytes)
 {
     ASSERT(r->is_open);
@@ -72,6 +82,7 @@ bool store_scrub(struct store_reader *r, struct scrub *s, uint64_t bytes)
     }
     if (s->db < DB_COUNT)
         return false;
+    s->errors += !are_other_trees_sound(r);
     s->passes++;
     return true;
 }

@@ -8,6 +8,7 @@
 #include "base/assert.h"
 #include "fs/store/records/map.h"
 #include "fs/store/records/local.h"
+#include "fs/store/records/tree.h"
 
 enum { COUNT_KEY_SIZE = 8, PIECE_KEY_SIZE = 8 + 2, RELEASED_KEY_SIZE = 8 + 8 };
 
@@ -59,7 +60,7 @@ static int open_cursor(const struct store *s, MDB_txn *txn, MDB_cursor **cursor)
 {
     if (!local_exists(s))
         return -EBADMSG;
-    return store_errno(mdb_cursor_open(txn, s->local[LOCAL_BODIES], cursor));
+    return store_errno(tree_cursor_open(s, txn, s->local[LOCAL_BODIES], cursor));
 }
 
 /* ---- records that hold one number ---- */
@@ -83,7 +84,7 @@ static int read_count(const struct store *s, uint64_t number, uint64_t *count)
     struct key bytes;
     MDB_val key = count_key(&bytes, number), value;
     *count = 1;
-    int rc = mdb_get(s->txn, s->local[LOCAL_BODIES], &key, &value);
+    int rc = tree_get(s, s->txn, s->local[LOCAL_BODIES], &key, &value);
     if (rc)
         return rc == MDB_NOTFOUND ? 0 : store_errno(rc);
     return decode_number(key, value, count);
@@ -108,13 +109,13 @@ int body_find(const struct store *s, MDB_txn *txn, struct body b, struct iovec *
         return rc;
     struct key bytes;
     MDB_val key = count_key(&bytes, b.number), value;
-    rc = mdb_cursor_get(cursor, &key, &value, MDB_SET_RANGE);
+    rc = tree_cursor_get(s, cursor, &key, &value, MDB_SET_RANGE);
     bool has_count = rc == 0 && key.mv_size == COUNT_KEY_SIZE;
     if (is_shared)
         *is_shared = has_count;
     for (size_t i = 0; rc == 0 && i < body_piece_count(b.size); i++) {
         if (i > 0 || has_count)
-            rc = mdb_cursor_get(cursor, &key, &value, MDB_NEXT);
+            rc = tree_cursor_get(s, cursor, &key, &value, MDB_NEXT);
         if (rc == 0 && (!is_equal(key, piece_key(&bytes, b.number, i)) ||
                         value.mv_size != piece_size(b.size, i)))
             rc = MDB_CORRUPTED;
@@ -128,7 +129,7 @@ int body_find(const struct store *s, MDB_txn *txn, struct body b, struct iovec *
 static int seek_to_free(struct store *s, MDB_cursor *cursor, MDB_val key)
 {
     MDB_val piece;
-    int rc = mdb_cursor_get(cursor, &key, &piece, MDB_SET);
+    int rc = tree_cursor_get(s, cursor, &key, &piece, MDB_SET);
     if (rc)
         return rc == MDB_NOTFOUND ? -EBADMSG : store_errno(rc);
     s->pages_replaced++;
@@ -139,21 +140,22 @@ static int seek_to_free(struct store *s, MDB_cursor *cursor, MDB_val key)
 static int delete_piece(struct store *s, MDB_cursor *cursor, uint64_t number, size_t index)
 {
     struct key bytes;
-    int rc = seek_to_free(s, cursor, piece_key(&bytes, number, index));
-    return rc ? rc : store_errno(mdb_cursor_del(cursor, 0));
+    MDB_val key = piece_key(&bytes, number, index);
+    int rc = seek_to_free(s, cursor, key);
+    return rc ? rc : store_errno(tree_cursor_del(s, cursor, key));
 }
 
 /* Replaces an existing piece. */
 static int replace_piece(struct store *s, MDB_cursor *cursor, MDB_val key, MDB_val piece)
 {
     int rc = seek_to_free(s, cursor, key);
-    return rc ? rc : store_errno(mdb_cursor_put(cursor, &key, &piece, 0));
+    return rc ? rc : store_errno(tree_cursor_put(s, cursor, &key, &piece, 0));
 }
 
-static int take_number(MDB_cursor *cursor, uint64_t *number)
+static int take_number(const struct store *s, MDB_cursor *cursor, uint64_t *number)
 {
     MDB_val key, value;
-    int rc = mdb_cursor_get(cursor, &key, &value, MDB_LAST);
+    int rc = tree_cursor_get(s, cursor, &key, &value, MDB_LAST);
     if (rc && rc != MDB_NOTFOUND)
         return store_errno(rc);
     if (rc == 0 && key.mv_size != PIECE_KEY_SIZE)
@@ -175,7 +177,7 @@ static int write_pieces(struct store *s, MDB_cursor *cursor, struct body b, MDB_
         MDB_val piece = {.mv_size = piece_size(bytes.mv_size, i),
                          .mv_data = (uint8_t *)bytes.mv_data + start};
         if (i >= old_count) {
-            rc = store_errno(mdb_cursor_put(cursor, &key, &piece, old_count ? 0 : MDB_APPEND));
+            rc = store_errno(tree_cursor_put(s, cursor, &key, &piece, old_count ? 0 : MDB_APPEND));
         } else if (piece.mv_size != piece_size(b.size, i) ||
                    (changed.from < start + piece.mv_size && start < changed.end)) {
             rc = replace_piece(s, cursor, key, piece);
@@ -202,7 +204,7 @@ int body_write(struct store *s, struct body *b, MDB_val bytes, struct byte_range
         return rc;
     if (is_new) {
         b->size = 0;
-        rc = take_number(cursor, &b->number);
+        rc = take_number(s, cursor, &b->number);
     }
     if (rc == 0)
         rc = write_pieces(s, cursor, *b, bytes, changed);
@@ -262,7 +264,7 @@ static int first_released(struct store *s, struct body *b)
     int rc = open_cursor(s, s->txn, &cursor);
     if (rc)
         return rc;
-    rc = store_errno(mdb_cursor_get(cursor, &key, &value, MDB_FIRST));
+    rc = store_errno(tree_cursor_get(s, cursor, &key, &value, MDB_FIRST));
     mdb_cursor_close(cursor);
     if (rc == 0)
         rc = key.mv_size == RELEASED_KEY_SIZE ? decode_number(key, value, &size) : -ENOENT;
@@ -314,7 +316,7 @@ int body_weigh_all(const struct store *s, MDB_txn *txn, uint64_t *sum)
     int rc = local_exists(s) ? open_cursor(s, txn, &cursor) : -ENOENT;
     if (rc)
         return rc == -ENOENT ? 0 : rc;
-    while (rc == 0 && (rc = store_errno(mdb_cursor_get(cursor, &key, &value, MDB_NEXT))) == 0) {
+    while (rc == 0 && (rc = store_errno(tree_cursor_get(s, cursor, &key, &value, MDB_NEXT))) == 0) {
         const uint8_t *bytes = key.mv_data;
         if (key.mv_size == COUNT_KEY_SIZE) {
             counted = number_at(bytes);

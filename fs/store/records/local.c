@@ -5,6 +5,7 @@
 #include <xxhash.h>
 
 #include "base/level.h"
+#include "fs/store/records/tree.h"
 
 static const char *const names[LOCAL_COUNT] = {LOCAL_NAMES};
 
@@ -79,7 +80,7 @@ int local_verify(enum local_table table, MDB_val key, MDB_val *value)
 int local_get(const struct store *s, MDB_txn *txn, enum local_table table, MDB_val key,
               MDB_val *value)
 {
-    int rc = store_errno(mdb_get(txn, s->local[table], &key, value));
+    int rc = store_errno(tree_get(s, txn, s->local[table], &key, value));
     return rc ? rc : local_verify(table, key, value);
 }
 
@@ -87,7 +88,7 @@ int local_put(struct store *s, enum local_table table, MDB_val key, MDB_val valu
 {
     uint64_t sum = checksum(table, key, value);
     MDB_val room = {.mv_size = value.mv_size + sizeof sum};
-    int rc = mdb_put(s->txn, s->local[table], &key, &room, MDB_RESERVE);
+    int rc = tree_put(s, s->local[table], &key, &room, MDB_RESERVE);
     if (rc)
         return store_errno(rc);
     memcpy(room.mv_data, value.mv_data, value.mv_size);
@@ -99,5 +100,5 @@ int local_put(struct store *s, enum local_table table, MDB_val key, MDB_val valu
 int local_remove(struct store *s, enum local_table table, MDB_val key)
 {
     s->pages_replaced++;
-    return store_errno(mdb_del(s->txn, s->local[table], &key, NULL));
+    return store_errno(tree_del(s, s->local[table], &key));
 }

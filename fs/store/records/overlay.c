@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "fs/store/records/tree.h"
 
 enum {
     MARK_SIZE = 8,        /* change number * 2, plus 1 for a deletion */
@@ -41,7 +42,7 @@ int overlay_get(const struct store *s, MDB_txn *txn, enum db db, MDB_val *key, M
     }
     if (rc && rc != MDB_NOTFOUND)
         return rc;
-    return mdb_get(o->lower->txn, o->lower->s->dbis[db], key, value);
+    return tree_get(o->lower->s, o->lower->txn, o->lower->s->dbis[db], key, value);
 }
 
 /* ---- changes ---- */
@@ -89,23 +90,24 @@ int overlay_remove(struct store *s, enum db db, MDB_val *key)
 /* ---- cursors ---- */
 
 /* Finds the first record of one store at or after the cursor's key; with @is_beyond, after it. */
-static int seek(const struct record_cursor *c, MDB_cursor *cursor, bool is_beyond, MDB_val *key,
-                MDB_val *value)
+static int seek(const struct store *s, const struct record_cursor *c, MDB_cursor *cursor,
+                bool is_beyond, MDB_val *key, MDB_val *value)
 {
     if (!c->is_placed)
-        return mdb_cursor_get(cursor, key, value, MDB_FIRST);
+        return tree_cursor_get(s, cursor, key, value, MDB_FIRST);
     *key = record_val(c->key, c->key_size);
-    int rc = mdb_cursor_get(cursor, key, value, MDB_SET_RANGE);
+    int rc = tree_cursor_get(s, cursor, key, value, MDB_SET_RANGE);
     bool is_there =
         rc == 0 && key->mv_size == c->key_size && memcmp(key->mv_data, c->key, c->key_size) == 0;
-    return is_there && is_beyond ? mdb_cursor_get(cursor, key, value, MDB_NEXT) : rc;
+    return is_there && is_beyond ? tree_cursor_get(s, cursor, key, value, MDB_NEXT) : rc;
 }
 
 /* Like seek() for the upper store, but skips records whose changes the lower store already has. */
-static int seek_upper(const struct record_cursor *c, const struct overlay *o, bool is_beyond,
+static int seek_upper(const struct store *s, const struct record_cursor *c, bool is_beyond,
                       MDB_val *key, MDB_val *value, struct mark *mark)
 {
-    int rc = seek(c, c->own, is_beyond, key, value);
+    const struct overlay *o = s->over;
+    int rc = seek(s, c, c->own, is_beyond, key, value);
     while (rc == 0) {
         *mark = take_mark(value);
         if (mark->number > o->lower_has)
@@ -135,8 +137,8 @@ int overlay_cursor_get(const struct store *s, struct record_cursor *c, enum db d
     for (;; is_beyond = true) { /* each iteration advances by one record */
         MDB_val upper_key, upper;
         struct mark mark = {0};
-        int upper_rc = seek_upper(c, s->over, is_beyond, &upper_key, &upper, &mark);
-        int rc = seek(c, c->lower, is_beyond, key, value);
+        int upper_rc = seek_upper(s, c, is_beyond, &upper_key, &upper, &mark);
+        int rc = seek(s->over->lower->s, c, c->lower, is_beyond, key, value);
         if ((upper_rc && upper_rc != MDB_NOTFOUND) || (rc && rc != MDB_NOTFOUND))
             return upper_rc && upper_rc != MDB_NOTFOUND ? upper_rc : rc;
         if (upper_rc && rc)

@@ -5,6 +5,7 @@
 #include "fs/store/records/map.h"
 #include "fs/store/records/head.h"
 #include "fs/store/records/overlay.h"
+#include "fs/store/records/tree.h"
 
 enum {
     PIECES_MAX = CHUNK_SIZE / BODY_PIECE_SIZE + 1,
@@ -80,14 +81,14 @@ static void request_all(const struct store *s, MDB_txn *txn, struct selection of
 {
     s = overlay_base(s, &txn);
     MDB_cursor *cursor;
-    if (!s->map || mdb_cursor_open(txn, s->dbis[DB_CHUNKS], &cursor))
+    if (!s->map || tree_cursor_open(s, txn, s->dbis[DB_CHUNKS], &cursor))
         return;
     uint8_t start[CHUNK_KEY_SIZE];
     record_key_u64(start, of.first.data);
     record_key_u64(start + 8, of.first.index);
     MDB_val key = record_val(start, sizeof start), stored;
     for (uint64_t i = 0; i < of.count; i++) {
-        if (mdb_cursor_get(cursor, &key, &stored, i ? MDB_NEXT : MDB_SET_RANGE) ||
+        if (tree_cursor_get(s, cursor, &key, &stored, i ? MDB_NEXT : MDB_SET_RANGE) ||
             key.mv_size != CHUNK_KEY_SIZE)
             break;
         struct position at = {record_key_read_u64(key.mv_data),

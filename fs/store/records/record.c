@@ -13,6 +13,7 @@
 #include "fs/store/records/head.h"
 #include "fs/store/records/record_internal.h"
 #include "fs/store/records/scratch.h"
+#include "fs/store/records/tree.h"
 
 enum { VALUE_SIZE_MAX = 1 << 20, TERM_BUFFER_SIZE = 1024 };
 
@@ -75,6 +76,8 @@ static int decode(const struct store *s, enum db db, MDB_val key, MDB_val stored
     MDB_txn *unused;
     if (!map_is_header_sound(overlay_base(s, &unused), stored))
         return note_bad_header(s);
+    if (!tree_is_latest(overlay_base(s, &unused), db, stored, stored.mv_data))
+        return damage_note(s, db, key);
     *r = (struct record){.size = stored.mv_size - CHECK_SIZE, .bytes = stored.mv_data};
     r->term = record_term(db, key, record_val(r->bytes, r->size));
     if (record_key_read_u64(r->bytes + r->size) == check_of(r->term))
@@ -115,10 +118,13 @@ static int copy_whole(const struct store *s, enum db db, MDB_val key, struct iov
                       uint8_t *to)
 {
     MDB_txn *unused;
-    int rc = map_copy(overlay_base(s, &unused), &whole, 1, to);
+    const struct store *base = overlay_base(s, &unused);
+    int rc = map_copy(base, &whole, 1, to);
     if (rc == -EBADMSG)
         return note_bad_header(s);
-    return rc ? damage_note(s, db, key) : 0;
+    if (rc || !tree_is_latest(base, db, record_val(whole.iov_base, whole.iov_len), to))
+        return damage_note(s, db, key);
+    return 0;
 }
 
 static int assemble(const struct store *s, MDB_txn *txn, const struct record *r, enum db db,
@@ -167,7 +173,8 @@ static int read_value(const struct store *s, MDB_txn *txn, enum db db, MDB_val k
 
 static int raw_get(const struct store *s, MDB_txn *txn, enum db db, MDB_val *key, MDB_val *value)
 {
-    return s->over ? overlay_get(s, txn, db, key, value) : mdb_get(txn, s->dbis[db], key, value);
+    return s->over ? overlay_get(s, txn, db, key, value)
+                   : tree_get(s, txn, s->dbis[db], key, value);
 }
 
 /* ---- records ---- */
@@ -208,10 +215,11 @@ int record_cursor_open(const struct store *s, MDB_txn *txn, enum db db, struct r
 {
     c->lower = NULL;
     c->is_placed = false;
-    int rc = mdb_cursor_open(txn, s->dbis[db], &c->own);
+    int rc = tree_cursor_open(s, txn, s->dbis[db], &c->own);
     if (rc == 0 && (s->over || s->past)) {
-        rc = s->past ? mdb_cursor_open(txn, s->dbis[DB_HISTORY], &c->lower)
-                     : mdb_cursor_open(s->over->lower->txn, s->over->lower->s->dbis[db], &c->lower);
+        rc = s->past ? tree_cursor_open(s, txn, s->dbis[DB_HISTORY], &c->lower)
+                     : tree_cursor_open(s->over->lower->s, s->over->lower->txn,
+                                        s->over->lower->s->dbis[db], &c->lower);
         if (rc)
             mdb_cursor_close(c->own);
     }
@@ -229,7 +237,7 @@ static int move(const struct store *s, struct record_cursor *c, enum db db, MDB_
                 MDB_val *stored, MDB_cursor_op op)
 {
     int rc = store_errno(s->over ? overlay_cursor_get(s, c, db, key, stored, op)
-                                 : mdb_cursor_get(c->own, key, stored, op));
+                                 : tree_cursor_get(s, c->own, key, stored, op));
     return rc == -EBADMSG ? damage_note(s, db, (MDB_val){0}) : rc;
 }
 
@@ -270,11 +278,11 @@ int record_cursor_seek(const struct store *s, struct record_cursor *c, enum db d
 int record_last_key(const struct store *s, enum db db, MDB_val *key)
 {
     MDB_cursor *cursor;
-    int rc = mdb_cursor_open(s->txn, s->dbis[db], &cursor);
+    int rc = tree_cursor_open(s, s->txn, s->dbis[db], &cursor);
     if (rc)
         return store_errno(rc);
     MDB_val value;
-    rc = mdb_cursor_get(cursor, key, &value, MDB_LAST);
+    rc = tree_cursor_get(s, cursor, key, &value, MDB_LAST);
     mdb_cursor_close(cursor);
     return store_errno(rc);
 }

@@ -13,6 +13,7 @@
 #include "fs/store/records/map.h"
 #include "fs/store/records/overlay.h"
 #include "fs/store/records/record_internal.h"
+#include "fs/store/records/tree.h"
 
 static size_t pages_of(const struct store *s, size_t size)
 {
@@ -39,13 +40,13 @@ static int raw_put(struct store *s, enum db db, MDB_val *key, MDB_val *room, uns
 {
     s->pages_replaced += !(flags & MDB_APPEND);
     return s->over ? overlay_put(s, db, key, room, flags)
-                   : mdb_put(s->txn, s->dbis[db], key, room, flags | MDB_RESERVE);
+                   : tree_put(s, s->dbis[db], key, room, flags | MDB_RESERVE);
 }
 
 static int raw_remove(struct store *s, enum db db, MDB_val *key)
 {
     s->pages_replaced++;
-    return s->over ? overlay_remove(s, db, key) : mdb_del(s->txn, s->dbis[db], key, NULL);
+    return s->over ? overlay_remove(s, db, key) : tree_del(s, s->dbis[db], key);
 }
 
 /* @value and its check; @term is its own. */
@@ -115,7 +116,7 @@ static int make_way(struct store *s, enum db db, MDB_val key, const struct recor
     if (!old || old->body.number || s->over)
         return 0;
     count_pages(s, old);
-    return pages_of(s, old->size) > pages_needed ? mdb_del(s->txn, s->dbis[db], &key, NULL) : 0;
+    return pages_of(s, old->size) > pages_needed ? tree_del(s, s->dbis[db], &key) : 0;
 }
 
 static int put_head(struct store *s, enum db db, MDB_val key, const struct record *old,
@@ -257,7 +258,7 @@ int record_remove_at(struct store *s, enum db db, struct record_cursor *c, MDB_v
     uint8_t key_bytes[KEY_SIZE_MAX];
     key = copy_key(key, key_bytes);
     count_pages(s, old);
-    int rc = c && !s->over ? mdb_cursor_del(c->own, 0) : raw_remove(s, db, &key);
+    int rc = c && !s->over ? tree_cursor_del(s, c->own, key) : raw_remove(s, db, &key);
     if (rc)
         return rc == MDB_NOTFOUND ? -EIO : store_errno(rc);
     account(s, db, key, &old->term, NULL);
@@ -282,7 +283,7 @@ static int mend_body(struct store *s, enum db db, MDB_val key, struct record *ol
 int record_mend(struct store *s, enum db db, MDB_val key, MDB_val value)
 {
     MDB_val old;
-    int rc = store_errno(mdb_get(s->txn, s->dbis[db], &key, &old));
+    int rc = store_errno(tree_get(s, s->txn, s->dbis[db], &key, &old));
     if (rc)
         return rc;
     struct record head;

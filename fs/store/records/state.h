@@ -49,6 +49,7 @@ enum { SLOT_DELETIONS_MAX = 1024 };
 
 struct inode_cache;
 struct locks_scratch;
+struct checksums;
 struct chunk_scratch;
 struct damage;
 struct claims;
@@ -78,6 +79,7 @@ struct store {
     _Atomic uint32_t page_size;
     const uint8_t *map; /* of its file; NULL: not known */
     _Atomic uint64_t map_size;
+    struct checksums *learned; /* by the page walk, until the environment is opened */
     struct exports *exports; /* of env; under `lock` */
 
     struct overlay *over; /* its records lie over another store's; NULL: they are all */

@@ -7,6 +7,7 @@
 #include "fs/store/records/damage.h"
 #include "fs/store/records/journal.h"
 #include "fs/store/records/local.h"
+#include "fs/store/records/tree.h"
 
 enum {
     BUILD_RANGES = 32, /* in one step */
@@ -54,19 +55,20 @@ static int decode(enum db db, MDB_val key, MDB_val value, struct entry *e)
 static int seek(const struct range_source *from, MDB_val *key, MDB_val *value, bool is_below)
 {
     MDB_cursor *cursor;
-    int rc = mdb_cursor_open(from->txn, from->s->local[LOCAL_SUMS], &cursor);
+    int rc = tree_cursor_open(from->s, from->txn, from->s->local[LOCAL_SUMS], &cursor);
     if (rc)
         return store_errno(rc);
-    rc = mdb_cursor_get(cursor, key, value, MDB_SET_RANGE);
+    rc = tree_cursor_get(from->s, cursor, key, value, MDB_SET_RANGE);
     if (is_below && (rc == 0 || rc == MDB_NOTFOUND))
-        rc = mdb_cursor_get(cursor, key, value, rc ? MDB_LAST : MDB_PREV);
+        rc = tree_cursor_get(from->s, cursor, key, value, rc ? MDB_LAST : MDB_PREV);
     mdb_cursor_close(cursor);
     return rc ? store_errno(rc) : local_verify(LOCAL_SUMS, *key, value);
 }
 
 static int clear(struct store *s)
 {
-    return store_errno(mdb_drop(s->txn, s->local[LOCAL_SUMS], 0));
+    int rc = tree_check(s, s->txn, s->local[LOCAL_SUMS]);
+    return store_errno(rc ? rc : mdb_drop(s->txn, s->local[LOCAL_SUMS], 0));
 }
 
 enum direction { AT_OR_ABOVE, ABOVE, BELOW };

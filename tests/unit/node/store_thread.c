@@ -9,6 +9,8 @@
 
 #include "base/assert.h"
 #include "base/disk.h"
+#include "fs/store/lmdb/calls.h"
+#include "fs/store/lmdb/guard.h"
 #include "fs/store/records/state.h"
 #include "node/engine/store_thread.h"
 #include "tests/support/store_fixture.h"
@@ -395,6 +397,9 @@ Test(store_thread, where_room_is_missing_a_checkpoint_waits_for_no_more_than_it_
         wait_applied(slot);
     }
     cr_assert_eq(mdb_env_set_mapsize(f.store->env, 1), 0); /* no more than there is by now */
+    f.store->map = calls_last_map();                       /* LMDB has mapped the file again */
+    guard_detach(f.store->env);
+    cr_assert_eq(guard_attach(f.store->env, f.store->map, checksums_new(f.store->page_size)), 0);
     log_holds = 20;
     decide_one(21, 100);
     wait_checkpointed(20);

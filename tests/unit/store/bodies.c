@@ -571,12 +571,17 @@ static void misdirect_piece(uint8_t index)
 Test(bodies, a_deletion_does_not_free_a_tree_page_that_a_corrupt_leaf_names)
 {
     store_fixture_raise(&f, LEVEL_FIFTH);
-    uint64_t ino = file_of(&f, "a", CHUNK_SIZE);
+    file_of(&f, "a", CHUNK_SIZE);
     misdirect_piece(4);
-    op_truncate(&f, ino, 0);
+    uint64_t records = body_records();
+    cr_assert_eq(store_begin(f.store), 0);
+    cr_expect_eq(body_release(f.store, (struct body){1, CHUNK_SIZE / BODY_PIECE_SIZE *
+                                                            (size_t)BODY_PIECE_SIZE}),
+                 -EBADMSG);
+    store_abort(f.store);
     struct store_damage damage;
     cr_expect(store_damage(f.store, &damage));
-    cr_expect_gt(body_records(), 0);
+    cr_expect_eq(body_records(), records);
 }
 
 /* ---- reading from the disk ---- */

@@ -195,8 +195,8 @@ Test(damage, of_any_kind_is_found_by_a_scrub_which_goes_on_behind_it)
     store_fixture_flip(&f, NAME, strlen(NAME), 3);
     scrub_all(&s, 1000);
     cr_expect_eq(s.errors, 4, "data, attribute, and both records of the name");
-    cr_expect_eq(s.records, whole.records);
-    cr_expect_eq(noted().count, 4);
+    cr_expect_eq(s.records, whole.records - 1, "the leaf with the corrupt key is not entered");
+    cr_expect_eq(noted().count, 5, "that leaf counts as a page and as a part of its table");
 }
 
 Test(damage, set_aside_leaves_a_placeholder_that_gives_nothing_and_takes_the_same_slot)

@@ -348,9 +348,9 @@ Test(tree_snapshot_integrity, a_corrupt_key_does_not_make_a_snapshot_show_later_
     size_t size;
     cr_assert_eq(op_reap(&f, 1000).error, 0);
     (void)past_version_key(&k, DB_XATTRS, key_of(file, "user.a", 6), slot);
-    store_fixture_flip(&f, k.bytes, k.size, VERSION_HEAD + 8); /* to "eser.a" */
     cr_assert_eq(store_read_begin(f.reader), 0);
-    cr_assert_eq(store_snapshot_by_slot(f.reader, slot, &t), 0);
+    cr_assert_eq(store_snapshot_by_slot(f.reader, slot, &t), 0); /* verifies the same leaf */
+    store_fixture_flip(&f, k.bytes, k.size, VERSION_HEAD + 8); /* to "eser.a" */
     struct store_reader *r = store_snapshot_view(f.reader, &t, &view);
     cr_expect_eq(store_getxattr(r, file, "user.a", &found, &size), -EBADMSG);
     store_read_end(f.reader);
