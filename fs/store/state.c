@@ -8,6 +8,7 @@
 #include "fs/store/lmdb/format.h"
 #include "fs/store/lmdb/guard.h"
 #include "fs/store/lmdb/transaction.h"
+#include "fs/store/overhead.h"
 #include "fs/store/records/tree.h"
 #include "fs/store/store.h"
 
@@ -21,6 +22,7 @@ void store_count_pages(struct store *s)
     MDB_envinfo info;
     if (mdb_env_info(s->env, &info) == 0)
         atomic_store(&s->pages, info.me_last_pgno + 1);
+    overhead_measure(s);
 }
 
 /* LMDB lists free pages by the transaction that freed them. Each list begins with its length. */

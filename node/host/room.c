@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <sys/statvfs.h>
 
+#include "fs/store/overhead.h"
 #include "node/host/roster.h"
 #include "node/watch/watch_log.h"
 
@@ -42,6 +43,16 @@ bool room_allows_ahead(const struct host *h, uint64_t free)
     return free >= shares_least_for_ahead(count_members(h));
 }
 
+/* The capacity of a store whose file may grow to @bytes. */
+static uint64_t capacity_of(const struct store *store, uint64_t bytes)
+{
+    uint64_t estimate = store_capacity(store, bytes), overhead = store_overhead(store);
+    /* With large pages, the estimate already includes most of the overhead. */
+    uint64_t limit = store_has_large_pages(store) ? bytes : estimate;
+    uint64_t measured = limit > overhead ? limit - overhead : 0;
+    return measured < estimate ? measured : estimate;
+}
+
 uint64_t room_for_files(const struct host *h)
 {
     if (h->is_compacting || (h->driver && driver_view(h->driver)->needs_snapshot))
@@ -50,7 +61,7 @@ uint64_t room_for_files(const struct host *h)
     wal_thread_view(h->wal_thread, &log);
     uint64_t own = store_file_size(h->store) + log.wal.bytes + watch_log_bytes(h->watch_log);
     uint64_t bytes = shares_for_files(&h->room.shares, h->room.available + own);
-    bytes = store_capacity(h->store, bytes);
+    bytes = capacity_of(h->store, bytes);
     if (h->membership.ahead == AHEAD_ON)
         bytes = shares_beside_ahead(bytes, count_members(h));
     return bytes ? bytes : 1;

@@ -2,6 +2,7 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "fs/store/overhead.h"
 #include "node/host/room.h"
 #include "node/host/roster.h"
 #include "node/writebehind/writebehind.h"
@@ -115,6 +116,16 @@ static bool is_due(struct capacity *c, uint64_t capacity, uint64_t least, bool a
     return direction != 0 && now - c->since_ns >= (rises ? RISE_NS : FALL_NS);
 }
 
+/* Returns the capacity after the growth of the overhead, if that is worth a slot; otherwise 0. */
+static uint64_t less_overhead(const struct capacity *c, uint64_t capacity, uint64_t least,
+                              uint64_t overhead)
+{
+    uint64_t growth = overhead > c->overhead ? overhead - c->overhead : 0;
+    if (c->direction >= 0 || least >= capacity || growth <= capacity / CHANGE_MIN)
+        return 0;
+    return growth < capacity - least ? capacity - growth : least;
+}
+
 static void on_decided(void *context, int error, const struct fs_outcome *outcome)
 {
     (void)error, (void)outcome; /* after a failure it is due again */
@@ -126,17 +137,23 @@ void capacity_tick(void *capacity)
 {
     struct capacity *c = capacity;
     struct host *h = c->host;
-    uint64_t now_set;
+    uint64_t now_set, overhead = store_overhead(h->store);
     bool all;
     bool leads = h->driver && h->stop_phase == STOP_NOT && !h->has_left && !h->room.is_short &&
                  host_is_serving(h);
     if (!leads || !read_capacity(h, &now_set)) {
         c->direction = 0;
+        c->overhead = overhead;
         return;
     }
     uint64_t least = smallest(h, &all);
-    if (least == 0 || c->is_asking || !is_due(c, now_set, least, all))
+    if (least == 0 || c->is_asking)
         return;
+    if (!is_due(c, now_set, least, all))
+        least = less_overhead(c, now_set, least, overhead);
+    if (least == 0)
+        return;
+    c->overhead = overhead;
     c->is_asking = true;
     log_event(LOG_INFO, "event=capacity bytes=%llu before=%llu", (unsigned long long)least,
               (unsigned long long)now_set);

@@ -4,7 +4,8 @@
  * The leader keeps the replicated capacity (fs/store/space.h) at the amount that the smallest
  * voter's disk can hold. The capacity rises soon after all voters have more space. It falls only
  * after a longer delay, so that a briefly full disk affects only its own host. Inactive voters are
- * ignored.
+ * ignored. The overhead of the store (fs/store/overhead.h) grows on all hosts together, so the
+ * capacity follows it without that delay.
  *
  * A host whose free space falls below its floor suspends itself before any write fails. It hands
  * over the leadership, sends its write-behind buffer and yields its claims, and then delivers no
@@ -30,6 +31,7 @@ struct capacity {
     uint64_t short_ns; /* since when the disk is short */
     int direction;     /* the voters can hold more (1) or less (-1) than the current capacity */
     uint64_t since_ns; /* when `direction` last changed */
+    uint64_t overhead; /* of the store, as far as the capacity allows for it */
     bool is_asking;    /* a command that sets the capacity is in flight */
 };
 

@@ -384,6 +384,7 @@ static void announce(struct store *s, const struct store *next)
     atomic_store(&s->applied, s->meta.applied);
     atomic_store(&s->checkpointed, atomic_load(&next->checkpointed));
     atomic_store(&s->pages, atomic_load(&next->pages));
+    atomic_store(&s->overhead, atomic_load(&next->overhead));
     atomic_store(&s->pages_held_back, atomic_load(&next->pages_held_back));
 }
 

@@ -119,6 +119,7 @@ struct store {
     char spared[32]; /* a damaged environment, which environment_remove_others() leaves */
     _Atomic uint64_t pages;           /* of the file */
     _Atomic uint64_t pages_free;      /* that held nothing at the last checkpoint */
+    _Atomic uint64_t overhead;        /* see fs/store/overhead.h */
     _Atomic uint64_t pages_held_back; /* freed since the latest checkpoint began */
 
     _Atomic uint64_t membership_version; /* of `published` */
@@ -149,7 +150,7 @@ int store_commit_hidden(struct store *s);
 int store_write_sums(struct store *s);
 /* A store with nothing in it and no environment; NULL: no memory. */
 struct store *store_new(const char *state_dir);
-/* Learn how many pages the file has. */
+/* Learn how many pages the file has, and its overhead. */
 void store_count_pages(struct store *s);
 /* Learn how many of them the last commit freed. */
 void store_count_freed(struct store *s);
