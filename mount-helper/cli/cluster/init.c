@@ -18,6 +18,7 @@
 #include "node/report/render.h"
 #include "mount-helper/cli/common/report.h"
 #include "mount-helper/cli/common/secret_input.h"
+#include "mount-helper/cli/common/shared_disk.h"
 #include "mount-helper/cli/common/usage.h"
 #include "node/state/config.h"
 #include "node/state/keyfile.h"
@@ -354,6 +355,7 @@ static void print_made(const struct arguments *a, const struct config *c, bool i
     if (c->member_count == 1 && host_is_loopback(self->address))
         printf("WARNING: this is a loopback address, so other machines cannot connect or join; to "
                "change it, run: paxfs init --listen ADDR\n");
+    shared_disk_warn(a->state);
     print_durable(a, c, is_begun);
     if (c->member_count > 1 && !a->has_key)
         print_others(a, c);

@@ -9,6 +9,7 @@
 
 #include "base/arguments.h"
 #include "base/escape.h"
+#include "mount-helper/cli/common/shared_disk.h"
 #include "mount-helper/cli/common/usage.h"
 #include "mount-helper/complain.h"
 #include "mount-helper/cli/doctor/doctor.h"
@@ -67,6 +68,7 @@ static void read_arguments(int argc, char **argv, struct arguments *a)
 static void print_done(const struct arguments *a, const struct token *token, const char *address)
 {
     char state[PATH_MAX];
+    shared_disk_warn(a->state ? a->state : HOST_STATE_DIR);
     if (!a->state) {
         printf("%s is a member, listening on %s; its state is in " HOST_STATE_DIR
                ", and its daemon is running\n",

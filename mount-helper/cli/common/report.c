@@ -16,6 +16,7 @@
 #include "mount-helper/cli/common/progress.h"
 #include "mount-helper/cli/common/public_status.h"
 #include "mount-helper/cli/common/screen.h"
+#include "mount-helper/cli/common/shared_disk.h"
 #include "mount-helper/complain.h"
 #include "mount-helper/cli/common/locate.h"
 #include "mount-helper/cli/common/usage.h"
@@ -47,9 +48,13 @@ int report_status(const char *state_dir, bool json)
     struct admin_response response;
     char problem[ASKING_PROBLEM_SIZE];
     int rc = admin_call(state_dir, "status", NULL, -1, STATUS_MS, &response);
-    if (rc == 0)
-        return print_answer("status", &response, json ? print_json : render_status,
-                            render_status_exit, STATUS_NOT_WORKING);
+    if (rc == 0) {
+        int code = print_answer("status", &response, json ? print_json : render_status,
+                                render_status_exit, STATUS_NOT_WORKING);
+        if (!json)
+            shared_disk_warn(state_dir);
+        return code;
+    }
     if (asking_found_none(rc) && json)
         puts("{\"health\":\"no daemon\"}");
     complain("%s", asking_problem(state_dir, rc, problem));
