@@ -148,6 +148,10 @@ set_tests_properties(structure_selections PROPERTIES LABELS unit)
 add_executable(store_edit tools/store_edit.c)
 target_link_libraries(store_edit PRIVATE apply)
 
+# A disk that loses its unflushed writes at a power cut.
+add_executable(volatile_disk tools/volatile_disk.c)
+target_link_libraries(volatile_disk PRIVATE PkgConfig::FUSE3)
+
 # The programs of a made-up next version, in a separate folder, for tests of rolling upgrades.
 add_executable(next_paxfsd ${CMAKE_SOURCE_DIR}/node/main.c compat/next_level.c)
 target_link_libraries(next_paxfsd PRIVATE node)
@@ -161,7 +165,7 @@ add_custom_command(TARGET next_paxfsd POST_BUILD
 add_dependencies(next_paxfsd paxfs mount.paxfs)
 
 # The programs that cluster tests run beside those of scripts/build.
-add_custom_target(cluster_tools DEPENDS store_edit next_paxfsd)
+add_custom_target(cluster_tools DEPENDS store_edit volatile_disk next_paxfsd)
 foreach(program coherence differential fsx looks races)
   file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${program}/*.c)
   add_executable(${program} ${sources})
