@@ -39,7 +39,7 @@ enum {
     LEVEL_FIFTH = 5, /* version 0.5.0 */
     /* The store keeps snapshots (fs/store/tree_snapshots.h) and directory quotas
      * (fs/store/records/quota.h). Every daemon refuses the reserved arguments of
-     * fs/fuse/replay/replayer.h, so `paxfs notify` may use them. */
+     * fs/fuse/inotify/replayer.h, so `paxfs notify` may use them. */
     LEVEL_SIXTH = 6, /* version 0.6.0 */
     /* An expired session keeps its locks until another host asks for them, which fences the owner's
      * service (fs/apply/apply_fence.h). A command can name its caller's service. The membership

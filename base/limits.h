@@ -85,7 +85,7 @@ enum {
 #define FRAME_SIZE_MAX     (8 * MIB)             /* bytes of one frame */
 #define RELAY_SIZE_MAX     (FRAME_SIZE_MAX - 64) /* bytes of a frame within a relay's frame */
 #define SNAPSHOT_PIECE_MAX (128 * KIB) /* small, so that consensus never queues behind much */
-#define DIFF_QUESTION_MAX  (32 * KIB)  /* fs/store/diff/diff.h */
+#define DIFF_QUESTION_MAX  (32 * KIB)  /* fs/store/catch_up/diff.h */
 #define RECORD_KEY_MAX     511         /* bytes; LMDB's */
 #define RECORD_VALUE_MAX   (128 * KIB) /* what is larger is not repaired one by one */
 #define ACCOUNTS_SIZE_MAX  (16 * KIB)  /* bytes of node/report/accounts.h in a message */

@@ -15,7 +15,7 @@
 #include "base/exit_codes.h"
 #include "base/log.h"
 #include "base/privileges.h"
-#include "fs/fuse/replay/replayer.h"
+#include "fs/fuse/inotify/replayer.h"
 #include "fs/store/lmdb/fault.h"
 #include "node/adoption.h"
 #include "node/holder/holder.h"

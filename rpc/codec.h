@@ -160,7 +160,7 @@ struct peer_diff_get {
     uint64_t transfer;    /* as in peer_snapshot_get */
     uint64_t offset;      /* of the first piece that the receiver lacks */
     uint32_t size;        /* 0: the receiver has all it needs */
-    const uint8_t *bytes; /* the question (fs/store/diff/diff.h); points into the frame */
+    const uint8_t *bytes; /* the question (fs/store/catch_up/diff.h); points into the frame */
 };
 
 struct peer_record_get {

@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "base/level.h"
-#include "fs/store/delta/tree_import.h"
+#include "fs/store/snapshot_diff/tree_import.h"
 
 #define COPY_AGAIN "; copy the file again, or make a new backup"
 

@@ -1,13 +1,13 @@
 /* mount-helper/offline/chain.h: the files that a restore reads. They are either one backup of the
  * whole store (fs/store/maintenance/backup.h), or a full snapshot backup and any number of
- * incremental ones (fs/store/delta/tree_format.h).
+ * incremental ones (fs/store/snapshot_diff/tree_format.h).
  *
  * Functions return 0 or -errno. -EBADMSG means that the file `current` is at fault, and that @error
  * has the cause and the remedy. */
 #ifndef MOUNT_HELPER_CHAIN_H
 #define MOUNT_HELPER_CHAIN_H
 
-#include "fs/store/delta/tree_format.h"
+#include "fs/store/snapshot_diff/tree_format.h"
 
 struct chain_file {
     const char *name;

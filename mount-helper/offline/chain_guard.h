@@ -7,7 +7,7 @@
 #ifndef MOUNT_HELPER_OFFLINE_CHAIN_GUARD_H
 #define MOUNT_HELPER_OFFLINE_CHAIN_GUARD_H
 
-#include "fs/store/delta/tree_format.h"
+#include "fs/store/snapshot_diff/tree_format.h"
 
 /* Returns 1 if restoring the snapshot backup @fd may need the file @path, and then sets @found to
  * the snapshot in that file. Otherwise returns 0 or -errno. */

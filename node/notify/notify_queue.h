@@ -6,7 +6,7 @@
 #define NODE_NOTIFY_QUEUE_H
 
 #include "fs/event.h"
-#include "fs/fuse/replay/replay.h"
+#include "fs/fuse/inotify/replay.h"
 
 struct notify_entry;
 struct watch_reader;

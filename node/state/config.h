@@ -32,7 +32,7 @@
  *   fault       why the last process ended by itself (fs/store/lmdb/fault.h)
  *   fault.forgiven      one that did
  *   snapshot-installed  the slots for which the log has no records (node/transfer/snapshots.c)
- *   snapshot-diff  the records fetched for an incremental snapshot (fs/store/diff/spool.h)
+ *   snapshot-diff  the records fetched for an incremental snapshot (fs/store/catch_up/spool.h)
  *   restoring, recovering  what `paxfs restore` and `paxfs recover` began and did not end: no
  *               daemon starts
  *   watch-history  recent change events (node/watch/watch_log.h)

@@ -11,7 +11,7 @@
 #include "base/level.h"
 #include "base/assert.h"
 #include "base/log.h"
-#include "fs/store/diff/diff.h"
+#include "fs/store/catch_up/diff.h"
 #include "fs/store/lmdb/format.h"
 #include "base/queue.h"
 

@@ -4,7 +4,7 @@
  * own state, checks the whole, and once the store is quiet replaces it. What stalls or fails is
  * begun anew, with another member if there is one. One at a time.
  *
- * If possible the transfer is incremental (fs/store/diff/diff.h): the thread produces one question
+ * If possible the transfer is incremental (fs/store/catch_up/diff.h): the thread produces one question
  * at a time, and the loop repeats it until the pieces of its answer have arrived. If that does not
  * lead to the donor's state, the next transfer is a full one.
  *
@@ -12,7 +12,7 @@
 #ifndef NODE_SNAPSHOT_RECEIVE_H
 #define NODE_SNAPSHOT_RECEIVE_H
 
-#include "fs/store/diff/diff.h"
+#include "fs/store/catch_up/diff.h"
 #include "fs/store/store.h"
 #include "rpc/codec.h"
 

@@ -13,7 +13,7 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "base/queue.h"
-#include "fs/store/diff/diff.h"
+#include "fs/store/catch_up/diff.h"
 #include "node/transfer/snapshot_receive.h"
 
 enum {

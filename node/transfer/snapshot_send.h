@@ -6,7 +6,7 @@
  * are few at a time, and none that stands still. The log keeps what comes after the state that is
  * given, for as long as node/transfer/snapshot_pins.h says.
  *
- * An incremental transfer has one thread, which answers questions (fs/store/diff/diff.h). Each
+ * An incremental transfer has one thread, which answers questions (fs/store/catch_up/diff.h). Each
  * answer is a run of pieces, whose last piece has `is_last` and the hash of the answer.
  *
  * Loop thread; nothing here blocks, but snapshot_send_free(). */

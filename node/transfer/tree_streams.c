@@ -14,9 +14,9 @@
 #include "base/level.h"
 #include "base/log.h"
 #include "base/tally.h"
-#include "fs/store/delta/tree_diff.h"
-#include "fs/store/delta/tree_export.h"
-#include "fs/store/diff/view.h"
+#include "fs/store/snapshot_diff/tree_diff.h"
+#include "fs/store/snapshot_diff/tree_export.h"
+#include "fs/store/catch_up/view.h"
 #include "node/host/room.h"
 
 #define BARRIER_NS (5 * NS_PER_S)

@@ -34,7 +34,7 @@
 #include "base/level.h"
 #include "base/log.h"
 #include "base/disk.h"
-#include "fs/store/diff/diff.h"
+#include "fs/store/catch_up/diff.h"
 #include "node/node.h"
 #include "node/transfer/install_note.h"
 #include "node/wal/wal.h"

@@ -15,7 +15,7 @@
 
 #include "base/hash.h"
 #include "fs/store/claims.h"
-#include "fs/store/delta/tree_diff.h"
+#include "fs/store/snapshot_diff/tree_diff.h"
 #include "mount-helper/offline/walk.h"
 #include "tests/support/fs_history.h"
 #include "tests/support/store_ops.h"

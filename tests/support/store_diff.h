@@ -3,7 +3,7 @@
 #ifndef SUPPORT_STORE_DIFF_H
 #define SUPPORT_STORE_DIFF_H
 
-#include "fs/store/diff/diff.h"
+#include "fs/store/catch_up/diff.h"
 #include "tests/support/store_fixture.h"
 
 struct store_diff {

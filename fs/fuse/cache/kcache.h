@@ -8,7 +8,7 @@
  * directory's attributes before it uses a dentry in it, so withholding the attributes of the
  * directory makes its dentries unreachable. There are three rules:
  *
- * Recall (recall.c). Record a grant before replying. Invalidate the granted attributes that a
+ * Recall (invalidate.c). Record a grant before replying. Invalidate the granted attributes that a
  *     command touches before acknowledging the command.
  * Gate (gate.c). Withhold a directory's attributes ("block" it) until its doubtful dentries are
  *     invalidated or have expired.
@@ -90,7 +90,7 @@ bool kcache_tracks_listing(struct kcache *c, uint64_t dir);
 /* A READDIRPLUS reply has granted the first entries of @dir. */
 void kcache_on_listed(struct kcache *c, uint64_t dir, uint64_t now_ns);
 
-/* ---- recall.c ---- */
+/* ---- invalidate.c ---- */
 
 /* A change that is not visible yet. */
 struct kcache_change {

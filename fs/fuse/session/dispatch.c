@@ -10,7 +10,7 @@
 #include "fs/fuse/frontend_translate.h"
 #include "fs/fuse/ops/frontend_closes.h"
 #include "fs/fuse/ops/node_ids.h"
-#include "fs/fuse/replay/replay_requests.h"
+#include "fs/fuse/inotify/replay_requests.h"
 
 static bool is_always_served(uint32_t opcode)
 {

@@ -9,7 +9,7 @@
 
 #include <stdatomic.h>
 
-#include "fs/store/diff/view.h"
+#include "fs/store/catch_up/view.h"
 
 /* Checks the latest commit, without the data of large records. It is also cancelled if the store
  * is being replaced, or if its transaction makes the file grow too much. */

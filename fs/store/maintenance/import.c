@@ -10,7 +10,7 @@
 #include "fs/store/checkpoint.h"
 #include "fs/store/records/damage.h"
 #include "fs/store/records/journal.h"
-#include "fs/store/diff/view.h"
+#include "fs/store/catch_up/view.h"
 #include "fs/store/digest.h"
 #include "base/disk.h"
 #include "fs/store/environment.h"

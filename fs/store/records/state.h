@@ -63,7 +63,7 @@ struct tree_snapshots;
 
 /* Copies of an environment that are being written (store_export). */
 struct exports {
-    uint32_t count;  /* including other borrowers (fs/store/diff/view.h) */
+    uint32_t count;  /* including other borrowers (fs/store/catch_up/view.h) */
     uint32_t copies; /* without them */
     MDB_env *left; /* no store uses it any more: the last one closes it */
 };

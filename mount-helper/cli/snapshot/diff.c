@@ -9,7 +9,7 @@
 
 #include "base/escape.h"
 #include "base/exit_codes.h"
-#include "fs/store/delta/tree_diff.h"
+#include "fs/store/snapshot_diff/tree_diff.h"
 #include "mount-helper/cli/common/asking.h"
 #include "mount-helper/cli/common/snapshot_pair.h"
 #include "mount-helper/cli/snapshot/snapshot.h"

@@ -11,7 +11,7 @@
 #include "base/level.h"
 #include "fs/store/records/journal.h"
 #include "fs/store/records/sums.h"
-#include "fs/store/diff/view.h"
+#include "fs/store/catch_up/view.h"
 #include "fs/store/records/local.h"
 #include "fs/store/maintenance/fsck.h"
 #include "tests/support/fs_history.h"

@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "fs/store/delta/tree_diff.h"
+#include "fs/store/snapshot_diff/tree_diff.h"
 #include "tests/support/store_ops.h"
 #include "tests/support/tree_backup.h"
 

@@ -1,0 +1,48 @@
+/* fs/fuse/inotify/replay.h: raises inotify events on a mount (docs/internals/inotify.md).
+ *
+ * The functions block, so they need a thread of their own. frontend_stop() waits for
+ * replay_close(). */
+#ifndef FS_REPLAY_H
+#define FS_REPLAY_H
+
+#include "fs/fuse/frontend.h"
+#include "fs/fuse/tables/replay_state.h"
+
+struct replay;
+
+/* The events that remain to be raised for one name of an inode. */
+struct replay_item {
+    uint32_t actions; /* enum replay_action; REPLAY_REFRESH alone raises IN_DELETE_SELF */
+    uint32_t type;    /* the S_IFMT bits of `ino`; 0 if only REPLAY_ATTRIB is wanted */
+    uint32_t attempts;
+    uint64_t since_ns; /* of the first attempt */
+    uint64_t ino;
+    uint64_t parent; /* 0: no name is known */
+    char name[FILE_NAME_MAX + 1];
+};
+
+/* Any thread. Calls return early once *@is_cancelled is set. NULL: no memory, or @f is stopping. */
+struct replay *replay_open(struct frontend *f, const atomic_bool *is_cancelled);
+void replay_close(struct replay *r);
+/* Becomes true when the frontend stops. */
+const atomic_bool *replay_stopping(const struct replay *r);
+
+/* Starts the replayer unless it is running. Returns its process ID, or:
+ * -EAGAIN, -ECHILD  try again
+ * -ENODEV, -EROFS   the filesystem is not mounted, or read-only
+ * -EXDEV            a different filesystem is at the mount point
+ * -ESRCH            the mount belongs to a different PID namespace
+ * another -errno    a system call has failed */
+int replay_start(struct replay *r);
+/* Sleeps for up to @ms, while watching the mount and the replayer. */
+void replay_sleep(struct replay *r, int ms);
+
+/* Returns false if no program can be watching @ino, because the kernel does not hold it. */
+bool replay_may_be_watched(struct replay *r, uint64_t ino);
+/* Lists all such inodes, as inode_refs_list() does. */
+int replay_list_watchable(struct replay *r, uint64_t **inos, size_t *count);
+/* Raises the events of @item. False: call it again a few milliseconds later, after replay_start().
+ */
+bool replay_raise(struct replay *r, struct replay_item *item);
+
+#endif

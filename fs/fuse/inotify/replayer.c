@@ -1,0 +1,156 @@
+#include "fs/fuse/inotify/replayer.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/mount.h>
+#include <sys/prctl.h>
+#include <sys/socket.h>
+#include <sys/stat.h>
+#include <sys/xattr.h>
+#include <unistd.h>
+
+#include "base/privileges.h"
+#include "fs/fuse/tables/replay_state.h"
+
+enum { FILEID_INO64_GEN = 0x81, ROOT_NODE = 1 };
+
+/* A path for an O_PATH descriptor. It refers to a symbolic link itself, not to its target. */
+struct fd_path {
+    char text[32];
+};
+
+static struct fd_path path_of(int fd)
+{
+    struct fd_path path;
+    (void)snprintf(path.text, sizeof path.text, "/proc/self/fd/%d", fd);
+    return path;
+}
+
+static int checked(int result)
+{
+    return result < 0 ? -errno : result;
+}
+
+/* Opens a private copy of the mount. Calls on the copy do not make `umount` fail with EBUSY, and
+ * cannot reach the filesystems that are mounted below it. Returns a descriptor or -errno. */
+static int copy_mount(const char *mountpoint, const char *minor)
+{
+    struct statx st;
+    int root = open_tree(AT_FDCWD, mountpoint, OPEN_TREE_CLONE | AT_NO_AUTOMOUNT);
+    if (root < 0 || statx(root, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, 0, &st) < 0)
+        return -errno;
+    return st.stx_dev_major == 0 && st.stx_dev_minor == strtoul(minor, NULL, 10) ? root : -EXDEV;
+}
+
+/* Opens an inode that the kernel holds. */
+static int open_node(uint64_t node)
+{
+    const uint32_t words[3] = {(uint32_t)(node >> 32), (uint32_t)node, 0 /* generation */};
+    union {
+        struct file_handle handle;
+        char bytes[sizeof(struct file_handle) + sizeof words];
+    } u = {.handle = {.handle_bytes = sizeof words, .handle_type = FILEID_INO64_GEN}};
+    memcpy(u.bytes + sizeof u.handle, words, sizeof words);
+    return checked(open_by_handle_at(AT_FDCWD, &u.handle, O_PATH));
+}
+
+static int hello(int root)
+{
+    if (root < 0)
+        return root;
+    return getxattr(path_of(root).text, REPLAY_XATTR, NULL, 0) == REPLAY_HELLO_SIZE ? 0 : -ESRCH;
+}
+
+/* Closing @root detaches the copy from mount propagation. */
+static int enter(int root)
+{
+    if (fchdir(root) < 0)
+        return -errno;
+    int fd = open_node(ROOT_NODE);
+    if (fd < 0)
+        return fd;
+    close(fd);
+    return checked(close(root));
+}
+
+static int create(int dir, const struct replay_step *step)
+{
+    return checked(S_ISDIR(step->type) ? mkdirat(dir, step->name, REPLAY_MODE)
+                                       : mknodat(dir, step->name, S_IFREG | REPLAY_MODE, 0));
+}
+
+static int touch(int fd, uint32_t actions)
+{
+    /* The kernel reports a change of the mtime alone as IN_MODIFY. */
+    const struct timespec times[2] = {{.tv_nsec = UTIME_OMIT}, {REPLAY_MTIME_S, REPLAY_MTIME_NS}};
+    const struct fd_path path = path_of(fd);
+    struct statx st;
+    int rc = 0;
+    if (actions & REPLAY_REFRESH)
+        rc = statx(fd, "", AT_EMPTY_PATH | AT_STATX_FORCE_SYNC, STATX_BASIC_STATS, &st);
+    if (rc == 0 && actions & REPLAY_MODIFY)
+        rc = utimensat(AT_FDCWD, path.text, times, 0);
+    if (rc == 0 && actions & REPLAY_ATTRIB)
+        rc = removexattr(path.text, REPLAY_XATTR);
+    return checked(rc);
+}
+
+static int touch_name(int dir, const struct replay_step *step)
+{
+    int fd = openat(dir, step->name, O_PATH | O_NOFOLLOW);
+    if (fd < 0)
+        return -errno;
+    int rc = touch(fd, step->actions);
+    close(fd);
+    return rc;
+}
+
+static int perform(const struct replay_step *step)
+{
+    int rc, fd = open_node(step->parent ? step->parent : step->node);
+    if (fd < 0)
+        return -ESTALE;
+    if (step->actions & REPLAY_CREATE)
+        rc = create(fd, step);
+    else if (step->parent)
+        rc = touch_name(fd, step);
+    else
+        rc = touch(fd, step->actions);
+    close(fd);
+    return rc;
+}
+
+int replayer_main(const char *mountpoint, const char *minor)
+{
+    const uint64_t needed =
+        PRIVILEGE(CAP_DAC_OVERRIDE) | PRIVILEGE(CAP_DAC_READ_SEARCH) | PRIVILEGE(CAP_FOWNER);
+    int root = copy_mount(mountpoint, minor);
+    sigset_t none;
+    sigemptyset(&none);
+    sigprocmask(SIG_SETMASK, &none, NULL); /* the replay thread blocks all signals */
+    umask(REPLAY_UMASK);
+    if (privileges_restrict(needed, needed) < 0 || prctl(PR_SET_NAME, REPLAYER_NAME) < 0 ||
+        prctl(PR_SET_PDEATHSIG, SIGKILL) < 0)
+        return EXIT_FAILURE;
+    bool is_recognized = false, has_entered = false;
+    struct replay_step step;
+    while (recv(REPLAYER_SOCKET, &step, sizeof step, 0) == sizeof step) {
+        int rc = -EPROTO;
+        if (has_entered) {
+            rc = perform(&step);
+        } else if (step.actions == REPLAY_HELLO) {
+            rc = hello(root);
+            is_recognized = rc == 0;
+        } else if (step.actions == REPLAY_ENTER && is_recognized) {
+            rc = enter(root);
+            has_entered = rc == 0;
+        }
+        if (send(REPLAYER_SOCKET, &rc, sizeof rc, MSG_NOSIGNAL) < 0)
+            break;
+    }
+    return EXIT_SUCCESS;
+}
