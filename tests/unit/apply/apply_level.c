@@ -1,3 +1,4 @@
+/* Rolling upgrades: raising the feature level, and the commands that depend on it. */
 #include <criterion/criterion.h>
 
 #include <errno.h>

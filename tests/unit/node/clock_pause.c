@@ -1,3 +1,4 @@
+/* No stale reads after a pause of a virtual machine that its clock did not count. */
 #include "node/engine/clock_pause.h"
 
 #include <criterion/criterion.h>

@@ -1,3 +1,4 @@
+/* The snapshot schedule across elections, restarts and wrong clocks. */
 #include "node/snapshots/tree_snapshot_plan.h"
 
 #include <string.h>
