@@ -77,7 +77,7 @@ enum {
     CLAIM_ENTRIES_MAX = 256,    /* among which one FS_CLAIM looks for strays */
 };
 
-/* Bytes of file data in one record; by measurement, see docs/BENCHMARKS.md. */
+/* Bytes of file data in one record; bench/chunks has the costs of other sizes. */
 #ifndef CHUNK_SIZE
 #define CHUNK_SIZE (32 * KIB)
 #endif

@@ -20,6 +20,7 @@
 
 #define REQUEST_TIMEOUT_NS_MIN (15 * NS_PER_S) /* the kernel's FUSE_TIMEOUT_TIMER_FREQ */
 
+/* Fewer workers make stat slower. */
 enum { FUSE_WORKERS = 4, MOUNT_OPTIONS_SIZE = 1024 };
 
 /* A request to mount. */

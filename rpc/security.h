@@ -6,6 +6,9 @@
  * tickets or early data: a recording that is played again authenticates nobody. A secret is the
  * cluster's key, or an invitation's, which is good for nothing but to ask to join.
  *
+ * Encryption makes small synced writes 7 % slower (bench/beside). A message of 4 KiB needs 9 us of
+ * CPU time instead of 5 us (codec_bench).
+ *
  * Between the frames of a connection and its socket there is one struct channel. */
 #ifndef RPC_SECURITY_H
 #define RPC_SECURITY_H

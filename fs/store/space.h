@@ -3,9 +3,9 @@
  * The replicated state holds a capacity in bytes (FS_SET_CAPACITY; 0: none set) and the space that
  * its records take (struct meta). Space is counted in prices: what a record costs of LMDB's file at
  * worst, so that a host which can hold `capacity` bytes can hold the state, whatever it is full of.
- * The prices are part of how commands apply: the same on every replica, for ever. They were
- * measured; see docs/BENCHMARKS.md. Not counted is what has a bound of its own or goes by itself:
- * sessions, members, and what says which garbage is to be reaped.
+ * The prices are part of how commands apply: the same on every replica, for ever. 48 MiB take
+ * 49 MiB in LMDB with files of 700 kB, and 60 MiB with files of 100 B to 33 kB. Sessions, members
+ * and the records of garbage to be reaped are not counted, because they are bounded or temporary.
  *
  * A command that would grow the space beyond the capacity is answered ENOSPC and changes nothing.
  * What does not grow it always succeeds, also where the capacity was lowered below what is used. */

@@ -3,7 +3,10 @@
  *
  * A burst of events is stepped one by one and ends with driver_flush(), so that what belongs
  * together shares one message and one sync. Messages that depend on a PERSIST are held until it is
- * durable. */
+ * durable.
+ *
+ * Changes are proposed immediately. Waiting for earlier decisions costs four callers a third of
+ * their throughput, and waiting only for the local log gains nothing (bench/stream). */
 #ifndef NODE_DRIVER_H
 #define NODE_DRIVER_H
 

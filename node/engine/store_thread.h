@@ -10,6 +10,8 @@
 #include "fs/store/read/pending.h"
 #include "fs/store/store.h"
 
+/* With a HELD_BACK_BYTES of 64 MiB, small synced writes cause one checkpoint per second, and take
+ * 1.3 ms instead of 0.74 ms (bench/growth). */
 #define CHECKPOINT_INTERVAL_NS (5 * NS_PER_S)
 #define CHECKPOINT_BYTES       (64 * MIB)
 #define HELD_BACK_BYTES        (256 * MIB)
@@ -68,7 +70,7 @@ int store_thread_start(struct store *s, uint64_t node_id, const struct store_thr
  * checkpoint that covers it waits for them. */
 void store_thread_apply(struct store_thread *s, const struct pvalue *decided, uint64_t persisted);
 /* Hand over what was given so far: once for all that was decided at once, so that one transaction
- * has it. */
+ * has it. With 64 changes in flight, this saves 40 % of the CPU time (bench/stream). */
 void store_thread_commit(struct store_thread *s);
 /* Look whether a checkpoint is due though nothing is decided. Loop thread, now and then. */
 void store_thread_tick(struct store_thread *s);

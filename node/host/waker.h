@@ -2,7 +2,8 @@
  *
  * Before libuv 1.45 (Debian 12 has an older version), uv_async_t makes the loop spin until the
  * waking thread has returned from its write(). That thread has often just been preempted by the
- * loop, so this module uses an eventfd directly.
+ * loop, so this module uses an eventfd directly. A pipe, pinning the daemon to a core, and spinning
+ * while a change waits for a majority are no faster.
  *
  * Waking the loop costs more than the little work that one small change gives it. While the loop
  * sleeps, another thread may therefore *stand in* and do that work itself. A mutex, which the loop

@@ -1,7 +1,8 @@
 /* node/report/stats.h: counts what this host has done since its daemon started, from which `paxfs
  * top`, the status page and Prometheus compute rates. Counts only grow: the difference of two
  * answers is what happened between them. If uptime_ms went back, the daemon was started anew, and
- * the second answer alone counts.
+ * the second answer alone counts. Counting is always on: it makes small synced writes 3 % slower,
+ * and does not affect reads (bench/beside).
  *
  *   now_ms, uptime_ms           of the wall clock; since the start
  *   bucket_us: [...]            bucket i of each `buckets` below counts those that took less

@@ -8,6 +8,8 @@
 
 #include "base/assert.h"
 
+/* Small batches sync faster in prewritten space than in space that is only allocated (wal_bench).
+ * For large batches, prewriting would write every byte twice. */
 enum {
     ZEROS_SIZE = 256 << 10,
     PREWRITE_SIZE = 1 << 20,     /* ahead of the end of the log, at a time */

@@ -36,7 +36,9 @@ struct wal_io {
     void (*close)(void *context, int file);
 };
 
-/* The real one: past the page cache (O_DIRECT) where the filesystem knows that. */
+/* The real one: past the page cache (O_DIRECT) where the filesystem knows that. This keeps the log
+ * out of the cache, at no cost for 4 KiB writes; 1 MiB writes are a third slower. RWF_DSYNC is no
+ * faster than fdatasync (wal_bench). */
 struct wal_io wal_io_disk(void);
 
 /* Returns memory for large writes, to be released with free(), or NULL. */
