@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <stdbool.h>
 #include <string.h>
+#include <strings.h>
 
 static const char digits[] = "0123456789";
 
@@ -11,15 +12,15 @@ static const char digits[] = "0123456789";
 static uint64_t value_of_unit(const char *unit, bool is_size)
 {
     static const char prefixes[] = "KMGTP";
-    if (unit[0] == '\0' || (is_size && strcmp(unit, "B") == 0))
+    if (unit[0] == '\0' || (is_size && strcasecmp(unit, "B") == 0))
         return 1;
     const char *prefix = strchr(prefixes, toupper((unsigned char)unit[0]));
     uint64_t base = 0, value = 1;
     if (unit[1] == '\0')
         base = is_size ? 1024 : 1000;
-    else if (is_size && strcmp(unit + 1, "iB") == 0)
+    else if (is_size && (strcasecmp(unit + 1, "i") == 0 || strcasecmp(unit + 1, "iB") == 0))
         base = 1024;
-    else if (is_size && strcmp(unit + 1, "B") == 0)
+    else if (is_size && strcasecmp(unit + 1, "B") == 0)
         base = 1000;
     if (!prefix)
         return 0;

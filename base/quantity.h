@@ -4,8 +4,8 @@
 
 #include <stdint.h>
 
-/* A size is a number with an optional unit. As in GNU coreutils, K, M, G, T and P and the forms KiB
- * to PiB are powers of 1024, and KB to PB are powers of 1000. A fraction needs a unit, and the
+/* A size is a number with an optional unit, in upper or lower case. K, M, G, T and P and the forms
+ * Ki and KiB are powers of 1024, and KB to PB are powers of 1000. A fraction needs a unit, and the
  * result is rounded down. Returns 0, -EINVAL, or -ERANGE for a result above INT64_MAX. */
 int quantity_parse_size(const char *text, uint64_t *bytes);
 /* The same for a count, whose units K to P are powers of 1000. */

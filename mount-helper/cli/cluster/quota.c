@@ -27,7 +27,7 @@ static const char usage[] =
     "A quota limits everything below DIR, on all hosts. Quotas can be nested.\n"
     "set: creates the quota, or changes the given limits. It returns once the existing files are\n"
     "counted. A quota without limits only counts: getfattr -n paxfs.usage DIR\n"
-    "SIZE is, for example, 100G, 1.5T or '100 GiB' (powers of 1024), or 100GB (powers of 1000).\n"
+    "SIZE is, for example, 100G, 1.5Ti or '100 GiB' (powers of 1024), or 100GB (powers of 1000).\n"
     "COUNT is, for example, 5000, 100k or 1M (powers of 1000).\n";
 
 struct target {

@@ -70,7 +70,7 @@ def fill_from_all_hosts(c, top, change):
 @test(shared=True)
 def three_hosts_with_write_behind_fill_a_byte_limit_exactly(c):
     os.mkdir(c.mnt(1, "bytes"))
-    quota("set", c.mnt(2, "bytes"), "--bytes", "6M")
+    quota("set", c.mnt(2, "bytes"), "--bytes", "6mib")
     total = fill_from_all_hosts(c, "bytes", lambda path, n: write(os.path.join(path, "f"), BLOCK))
     check(total * BLOCK == 6 * MIB, "%d blocks were written" % total)
     check(recount(c.mnt(3, "bytes"))[0] == usage(c.mnt(1, "bytes"))[0] == 6 * MIB, str(listed(c, 1)))
@@ -131,7 +131,7 @@ def mv_works_between_quotas_and_links_do_not(c):
 def the_command_df_and_status_show_a_quota(c):
     top = c.mnt(1, "1000")
     os.mkdir(top)
-    for option, value in ("--bytes", "100Gb"), ("--bytes", "0"), ("--bytes", "9999P"), ("--inodes", "1MB"):
+    for option, value in ("--bytes", "100Gbit"), ("--bytes", "0"), ("--bytes", "9999P"), ("--inodes", "1MB"):
         printed = quota("set", top, option, value, expect=1)
         check(value in printed and "for example" in printed, printed)
     check("no quota of its own" in quota("remove", top, expect=1), "removed a missing quota")

@@ -20,6 +20,12 @@ Test(quantity, sizes_have_binary_or_decimal_units)
         {"100G", UINT64_C(100) << 30},
         {"100GB", UINT64_C(100000000000)},
         {"100 GiB", UINT64_C(100) << 30},
+        {"10gb", UINT64_C(10000000000)},
+        {"10Gb", UINT64_C(10000000000)},
+        {"10gib", UINT64_C(10) << 30},
+        {"10GIB", UINT64_C(10) << 30},
+        {"10Gi", UINT64_C(10) << 30},
+        {"512b", 512},
         {"1.5T", UINT64_C(3) << 39},
         {"0.001kB", 1},
         {"0.1K", 102},
@@ -43,14 +49,15 @@ Test(quantity, counts_have_decimal_units)
     }
     cr_expect_eq(quantity_parse_count("1MB", &count), -EINVAL);
     cr_expect_eq(quantity_parse_count("1MiB", &count), -EINVAL);
+    cr_expect_eq(quantity_parse_count("1Mi", &count), -EINVAL);
     cr_expect_eq(quantity_parse_count("1B", &count), -EINVAL);
 }
 
 Test(quantity, anything_else_is_refused)
 {
     static const char *const invalid[] = {"",      "G",   "-1",  "+1",   " 1",   "1 ",    "1  G",
-                                          "1.5",   "1.G", ".5G", "1,5G", "1e3",  "0x10",  "1Gb",
-                                          "1GiBs", "1Gi", "1X",  "1.5B", "1G 1", "1.2.3G"};
+                                          "1.5",   "1.G", ".5G", "1,5G", "1e3",  "0x10",  "1Gbit",
+                                          "1GiBs", "1iB", "1X",  "1.5B", "1G 1", "1.2.3G"};
     static const char *const too_large[] = {"8192P", "9223372036854775808", "18446744073709551617",
                                             "99999999999T"};
     uint64_t bytes;
