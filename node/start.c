@@ -281,8 +281,8 @@ static int open_edges(struct node *n, char *error, size_t error_size)
     if (rc < 0) {
         snprintf(
             error, error_size,
-            "cannot listen on %s: %s; free the port. If this host's address has changed, run this "
-            "command on this host and on one other host: paxfs member set-addr %s ADDR:PORT",
+            "cannot listen on %s: %s; free the port. If this host's address has changed, run on "
+            "this host: paxfs member set-addr %s ADDR:PORT",
             h->config.listen, strerror(-rc), h->config.name);
         return rc;
     }

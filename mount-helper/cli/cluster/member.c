@@ -14,6 +14,7 @@
 #include "mount-helper/cli/common/usage.h"
 #include "mount-helper/complain.h"
 #include "mount-helper/cli/cluster/joining.h"
+#include "mount-helper/cli/cluster/moving.h"
 #include "mount-helper/cli/common/locate.h"
 #include "mount-helper/cli/common/naming.h"
 #include "node/report/render.h"
@@ -32,7 +33,7 @@ static const char usage[] =
     "       paxfs member remove NAME [--force]             remove a member permanently, or cancel\n"
     "                                                      its invitation\n"
     "       paxfs member set-addr NAME ADDR:PORT           change a member's address; if it is\n"
-    "                                                      stopped, also run this on that host\n"
+    "                                                      stopped, run this on that host\n"
     "--shrink confirms a new voter whose small disk sharply reduces the capacity.\n"
     "All subcommands accept --state DIR|MNT, work on any host of the cluster, and can be "
     "repeated.\n";
@@ -120,43 +121,12 @@ static int resolve(const struct arguments *a, const char *state_dir, struct chan
     return -EINVAL;
 }
 
-/* A host that has moved while it was stopped cannot hear of it from the others: it is told in its
- * own state directory where to listen. True: that was asked, and is done or complained of. */
-static bool set_own_address(const struct arguments *a, const char *state_dir, int *code)
-{
-    struct config config;
-    char error[512];
-    if (strcmp(a->verb, "set-addr") != 0 ||
-        config_load(state_dir, &config, error, sizeof error) < 0 ||
-        strcmp(config.name, a->operands[0]) != 0)
-        return false;
-    int lock = config_lock(state_dir);
-    if (lock < 0)
-        return false; /* its daemon runs, and puts it into the log */
-    int rc = config_set_listen(state_dir, a->operands[1]);
-    close(lock);
-    *code = rc < 0 ? EXIT_FAILED : EXIT_FINE;
-    if (rc == -EINVAL)
-        complain("member set-addr: \"%s\" is not a valid address; use IPV4:PORT or [IPV6]:PORT",
-                 a->operands[1]);
-    else if (rc < 0)
-        complain("member set-addr: cannot write %s/config: %s", state_dir, strerror(-rc));
-    else
-        printf("%s will listen on %s from its next start\n"
-               "to update the other members, run on one of them: paxfs member set-addr %s %s\n",
-               config.name, a->operands[1], config.name, a->operands[1]);
-    return true;
-}
-
 static int change(const struct arguments *a, const char *state_dir, const struct change *named)
 {
     struct change c = *named;
     struct buffer params = {0};
     struct admin_response response;
     char token[4096];
-    int code;
-    if (set_own_address(a, state_dir, &code))
-        return code;
     asking_catch_up(state_dir);
     int rc = resolve(a, state_dir, &c);
     if (rc == 0)
@@ -185,7 +155,9 @@ static int set_address(struct arguments *a, const char *state_dir, const struct 
     if (naming_resolve("member set-addr", given, false, address) < 0)
         return EXIT_FAILED;
     a->operands[1] = address;
-    int code = change(a, state_dir, named);
+    int code;
+    if (!moving_stopped_host(state_dir, a->operands[0], address, &code))
+        code = change(a, state_dir, named);
     if (code == EXIT_FINE)
         naming_note(state_dir, a->operands[0], given);
     return code;

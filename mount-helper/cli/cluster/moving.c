@@ -2,13 +2,20 @@
 
 #include <errno.h>
 #include <string.h>
+#include <unistd.h>
 
+#include "base/clock.h"
+#include "base/exit_codes.h"
 #include "mount-helper/cli/common/asking.h"
+#include "mount-helper/cli/common/starting.h"
 #include "mount-helper/complain.h"
 #include "mount-helper/daemon.h"
 #include "node/state/config.h"
+#include "rpc/address.h"
 
 #define REPLY_MS 15000 /* the daemon replies within 10 s */
+#define START_MS 80000 /* a large store takes long to open */
+#define POLL_US  20000
 
 static bool is_text(const msgpack_object *map, const char *key, const char *text)
 {
@@ -39,10 +46,23 @@ static int check_move(const char *state_dir, const char *name, const char *addre
     return rc;
 }
 
-int moving_first_host(const char *state_dir, const char *name, const char *address)
+/* Commits the address to the log. Returns 0, or -errno after printing an error. */
+static int register_address(const char *state_dir, const char *name, const char *address)
 {
     struct buffer params = {0};
     struct admin_response response;
+    pack_map(&params, 2);
+    pack_key_text(&params, "name", name);
+    pack_key_text(&params, "address", address);
+    int rc = asking_call(state_dir, "member_set_addr", &params, REPLY_MS, &response);
+    buffer_deinit(&params);
+    if (rc == 0)
+        admin_response_deinit(&response);
+    return rc;
+}
+
+int moving_first_host(const char *state_dir, const char *name, const char *address)
+{
     int rc = daemon_probe(state_dir);
     if (rc == -ENOENT) {
         rc = config_set_listen(state_dir, address);
@@ -53,12 +73,65 @@ int moving_first_host(const char *state_dir, const char *name, const char *addre
     rc = check_move(state_dir, name, address);
     if (rc != 0)
         return rc < 0 ? rc : 0;
-    pack_map(&params, 2);
-    pack_key_text(&params, "name", name);
-    pack_key_text(&params, "address", address);
-    rc = asking_call(state_dir, "member_set_addr", &params, REPLY_MS, &response);
-    buffer_deinit(&params);
-    if (rc == 0)
-        admin_response_deinit(&response);
-    return rc;
+    return register_address(state_dir, name, address);
+}
+
+/* Locks the state directory, or returns -errno if a daemon runs. A service manager keeps starting a
+ * daemon that cannot listen, and each attempt holds the lock until it fails. */
+static int lock_stopped(const char *state_dir)
+{
+    uint64_t deadline = clock_now_ns() + START_MS * NS_PER_MS;
+    for (;;) {
+        int lock = config_lock(state_dir);
+        if (lock != -EWOULDBLOCK || daemon_probe(state_dir) != -ENOENT ||
+            clock_now_ns() >= deadline)
+            return lock;
+        usleep(POLL_US);
+    }
+}
+
+static void suggest_other_member(const char *name, const char *address)
+{
+    printf("to update the other members, run on one of them: paxfs member set-addr %s %s\n", name,
+           address);
+}
+
+/* Without a quorum, the address is saved but not registered. That is no failure: if all hosts have
+ * moved, the first ones cannot have a quorum. */
+static int resume(const char *state_dir, const char *name, const char *address)
+{
+    if (starting_daemon("member set-addr", state_dir) < 0)
+        return EXIT_FAILED;
+    printf("%s listens on %s\n", name, address);
+    fflush(stdout);
+    if (register_address(state_dir, name, address) < 0)
+        suggest_other_member(name, address);
+    return starting_mount(state_dir) < 0 ? EXIT_FAILED : EXIT_FINE;
+}
+
+bool moving_stopped_host(const char *state_dir, const char *name, const char *address, int *code)
+{
+    struct config config;
+    char error[512];
+    if (config_load(state_dir, &config, error, sizeof error) < 0 || strcmp(config.name, name) != 0)
+        return false;
+    int lock = lock_stopped(state_dir);
+    if (lock < 0)
+        return false;
+    bool has_moved = !address_is_here(config.listen) && address_is_here(address);
+    int rc = config_set_listen(state_dir, address);
+    close(lock);
+    *code = rc < 0 ? EXIT_FAILED : EXIT_FINE;
+    if (rc == -EINVAL) {
+        complain("member set-addr: \"%s\" is not a valid address; use IPV4:PORT or [IPV6]:PORT",
+                 address);
+    } else if (rc < 0) {
+        complain("member set-addr: cannot write %s/config: %s", state_dir, strerror(-rc));
+    } else if (has_moved) {
+        *code = resume(state_dir, name, address);
+    } else {
+        printf("%s will listen on %s from its next start\n", name, address);
+        suggest_other_member(name, address);
+    }
+    return true;
 }

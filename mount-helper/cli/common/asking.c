@@ -7,6 +7,8 @@
 #include "mount-helper/complain.h"
 #include "node/state/config.h"
 #include "node/state/known.h"
+#include "node/state/names.h"
+#include "rpc/address.h"
 
 #define CATCH_UP_MS 3000             /* the daemon answers within 2 s */
 #define UNKNOWN     "unknown method" /* daemons of all versions begin like this */
@@ -26,6 +28,24 @@ static bool was_removed(const char *state_dir, struct config *c)
     return membership_has_retired(&known, c->node_id);
 }
 
+bool asking_has_lost_address(const char *state_dir, struct config *c)
+{
+    char error[512], resolved[ADDRESS_MAX + 1];
+    struct membership known;
+    struct names names;
+    if (config_load(state_dir, c, error, sizeof error) < 0 || address_is_here(c->listen))
+        return false;
+    /* A starting daemon also tries the address in the member list, and its host name. */
+    known_read(state_dir, &known);
+    uint32_t own = membership_seat(&known, c->node_id);
+    if (membership_has_retired(&known, c->node_id) ||
+        (own < MEMBERS_MAX && address_is_here(known.members[own].address)))
+        return false;
+    names_read(state_dir, &names);
+    const char *name = names_find(&names, c->name);
+    return !name || resolve(name, true, resolved) < 0 || !address_is_here(resolved);
+}
+
 const char *asking_problem(const char *state_dir, int rc, char out[ASKING_PROBLEM_SIZE])
 {
     struct config c;
@@ -34,6 +54,12 @@ const char *asking_problem(const char *state_dir, int rc, char out[ASKING_PROBLE
                  "no daemon is running on %s: this host was removed from the cluster. To join "
                  "again, move that directory away, and run on another host: paxfs member add %s",
                  state_dir, c.name);
+    else if (asking_found_none(rc) && asking_has_lost_address(state_dir, &c))
+        snprintf(out, ASKING_PROBLEM_SIZE,
+                 "no daemon is running on %s, and none can start, because this host does not have "
+                 "its address %s. Assign that address and run paxfs start, or register the new "
+                 "one: paxfs member set-addr %s ADDR:PORT --state %s",
+                 state_dir, c.listen, c.name, state_dir);
     else if (asking_found_none(rc))
         snprintf(out, ASKING_PROBLEM_SIZE,
                  "no daemon is running on %s; start it: paxfs mount %s MNT", state_dir, state_dir);

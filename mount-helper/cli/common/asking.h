@@ -7,6 +7,7 @@
 #include <stdbool.h>
 
 #include "mount-helper/cli/common/print.h"
+#include "node/state/config.h"
 
 /* Complains by itself: no daemon, no answer, or the daemon's refusal. 0: free @response with
  * admin_response_deinit(); else -errno. @params: packed map or NULL. */
@@ -23,9 +24,11 @@ int asking_call_with(const char *state_dir, const char *method, const struct buf
 int asking_cluster(const char *verb, const char *state_dir, const char *method,
                    const struct buffer *params, struct admin_response *response);
 
-enum { ASKING_PROBLEM_SIZE = 2 * PATH_MAX + 128 };
+enum { ASKING_PROBLEM_SIZE = 2 * PATH_MAX + 512 };
 /* Why admin_call() failed with @rc. Returns @out. */
 const char *asking_problem(const char *state_dir, int rc, char out[ASKING_PROBLEM_SIZE]);
+/* Whether no daemon can start on @state_dir because this host lacks its address. Loads @c. */
+bool asking_has_lost_address(const char *state_dir, struct config *c);
 /* True when admin_call() failed with @rc because no daemon runs. */
 bool asking_found_none(int rc);
 

@@ -43,6 +43,18 @@ static int print_answer(const char *method, struct admin_response *response, pri
     return failed;
 }
 
+static void print_no_daemon(const char *state_dir)
+{
+    struct config c;
+    fputs("{\"health\":\"no daemon\"", stdout);
+    if (asking_has_lost_address(state_dir, &c))
+        printf(",\"reasons\":[{\"code\":\"address_lost\",\"text\":\"this host does not have its "
+               "address %s, so no daemon can start\",\"what_to_do\":\"assign that address and run "
+               "paxfs start, or run on this host: paxfs member set-addr %s ADDR:PORT\"}]",
+               c.listen, c.name);
+    puts("}");
+}
+
 int report_status(const char *state_dir, bool json)
 {
     struct admin_response response;
@@ -56,7 +68,7 @@ int report_status(const char *state_dir, bool json)
         return code;
     }
     if (asking_found_none(rc) && json)
-        puts("{\"health\":\"no daemon\"}");
+        print_no_daemon(state_dir);
     complain("%s", asking_problem(state_dir, rc, problem));
     return asking_found_none(rc) ? STATUS_NO_DAEMON : STATUS_NOT_WORKING;
 }

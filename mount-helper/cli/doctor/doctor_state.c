@@ -174,7 +174,7 @@ void doctor_look_at_free_address(struct findings *f, const char *address)
                      fd == -EADDRINUSE
                          ? "stop the program that uses the port (see ss -ltnp)"
                          : "assign that address to this host, or set the new address with paxfs "
-                           "member set-addr, both here and on another host",
+                           "member set-addr on this host",
                      "the daemon cannot listen on %s: %s", address, strerror(-fd));
     }
 }
