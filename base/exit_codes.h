@@ -38,6 +38,13 @@ enum {
     FSCK_UNCHECKED = 2, /* the check could not run */
 };
 
+/* paxfs restart */
+enum {
+    RESTART_DONE = 0,        /* restarted */
+    RESTART_FAILED = 1,      /* the restart failed */
+    RESTART_NOT_WORKING = 2, /* restarted, but the host does not work again yet */
+};
+
 /* paxfs backup --strict */
 enum {
     BACKUP_CURRENT = 0, /* the backup is current */

@@ -1,4 +1,4 @@
-/* mount-helper/cli/stop.c: `paxfs stop`, `paxfs restart` and `paxfs leader transfer`. */
+/* mount-helper/cli/stop.c: `paxfs stop` and `paxfs leader transfer`. */
 #include "mount-helper/cli/common/commands.h"
 
 #include <limits.h>
@@ -6,7 +6,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/clock.h"
 #include "base/escape.h"
 #include "base/limits.h"
 #include "mount-helper/cli/common/asking.h"
@@ -20,8 +19,6 @@
 
 #define STOP_MS     15000 /* the daemon exits within 10 s */
 #define TRANSFER_MS 10000
-#define START_MS    80000 /* a large store takes long to open */
-#define POLL_US     10000
 
 /* Sends a request and discards the result. Returns 0, or -errno after printing an error. */
 static int request(const char *state_dir, const char *method, int timeout_ms)
@@ -55,7 +52,9 @@ int command_stop(int argc, char **argv)
     usage_read_state(argc, argv, stop_usage, &given);
     if (optind < argc)
         given = argv[optind];
-    if (locate_state_dir(given, state_dir) < 0)
+    /* This command detaches the current directory, so a repetition would stop another filesystem.
+     */
+    if ((given ? locate_state_dir(given, state_dir) : locate_default(false, state_dir)) < 0)
         return EXIT_FAILED;
     find_mount(state_dir, dir);
     pid_t pid = daemon_asked_pid(state_dir); /* to wait for its exit */
@@ -81,66 +80,6 @@ int command_stop(int argc, char **argv)
         complain("warning: containers still have the filesystem mounted, and their calls now fail: "
                  "%s. Restart them after paxfs start.",
                  containers.names);
-    return EXIT_FINE;
-}
-
-static const char restart_usage[] = "usage: paxfs restart [--state DIR|MNT]\n"
-                                    "Restart the daemon with the installed version. The mount and "
-                                    "its open files stay valid; calls\n"
-                                    "block until the new daemon is ready.\n";
-
-/* Waits for a daemon other than @previous. Returns its pid, or 0 after printing an error. */
-static pid_t await_next(const char *state_dir, pid_t previous)
-{
-    uint64_t deadline = clock_now_ns() + START_MS * NS_PER_MS;
-    while (clock_now_ns() < deadline) {
-        usleep(POLL_US);
-        pid_t next = daemon_asked_pid(state_dir);
-        if (next != 0 && next != previous)
-            return next;
-    }
-    complain("restart: the new paxfsd of %s did not respond within %d s; see its log", state_dir,
-             START_MS / 1000);
-    return 0;
-}
-
-int restart_daemon(const char *state_dir)
-{
-    pid_t pid = daemon_asked_pid(state_dir);
-    return request(state_dir, "restart", STOP_MS) < 0 ? 0 : await_next(state_dir, pid);
-}
-
-int command_restart(int argc, char **argv)
-{
-    const char *given = NULL;
-    char state_dir[PATH_MAX];
-    usage_read_state(argc, argv, restart_usage, &given);
-    if (optind < argc)
-        given = argv[optind];
-    if (locate_state_dir(given, state_dir) < 0)
-        return EXIT_FAILED;
-    pid_t pid = daemon_asked_pid(state_dir);
-    /* The holder starts the next daemon, so this does not depend on systemd. */
-    if (request(state_dir, "restart", STOP_MS) < 0)
-        return EXIT_FAILED;
-    pid = await_next(state_dir, pid);
-    struct service service;
-    bool is_service = service_find(state_dir, &service);
-    pid_t holder = daemon_holder(pid);
-    if (is_service && service_has_old_holder(&service, holder)) {
-        if (service_replace_holder(&service, holder) < 0) {
-            complain("restart: the service did not start again; see: systemctl status %s",
-                     service.unit);
-            return EXIT_FAILED;
-        }
-        pid = await_next(state_dir, pid);
-    }
-    if (pid == 0)
-        return EXIT_FAILED;
-    printf("restarted: paxfsd now has pid %d\n", (int)pid);
-    if (is_service && !service_is_up(&service)) /* started manually or by an older version */
-        puts("systemd does not manage this daemon yet; it will after the next boot, or after paxfs "
-             "stop, then paxfs start");
     return EXIT_FINE;
 }
 

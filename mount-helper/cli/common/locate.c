@@ -15,6 +15,18 @@
 #include "mount-helper/cli/common/host.h"
 #include "mount-helper/mountinfo.h"
 
+bool locate_current(struct mountinfo *mount)
+{
+    char dir[PATH_MAX];
+    return getcwd(dir, sizeof dir) && mountinfo_of(dir, mount) == 0 &&
+           strcmp(mount->type, PAXFS_MOUNT_TYPE) == 0;
+}
+
+static bool is_candidate(bool own, const struct mountinfo *mount)
+{
+    return own ? mount->user == geteuid() : access(mount->source, X_OK) == 0 || errno != EACCES;
+}
+
 /* As locate_mounted(), among the caller's own mounts or, without @own, those of others whose state
  * the caller may look into. */
 static int locate_among(bool own, char *out)
@@ -22,7 +34,7 @@ static int locate_among(bool own, char *out)
     struct mountinfo mount;
     bool is_found = false;
     for (unsigned i = 0; mountinfo_paxfs(i, &mount) == 0; i++) {
-        if (own ? mount.user != geteuid() : access(mount.source, X_OK) < 0 && errno == EACCES)
+        if (!is_candidate(own, &mount))
             continue;
         if (is_found && strcmp(out, mount.source) != 0)
             return -EEXIST;
@@ -38,15 +50,26 @@ int locate_mounted(char *out)
     return rc == -ENOENT ? locate_among(false, out) : rc;
 }
 
-static int locate_only_mount(char *out)
+/* Returns 0, 1 if the current directory made the choice, or -errno after printing an error. */
+static int locate_only_mount(bool uses_current, char *out)
 {
-    int rc = locate_among(true, out);
+    struct mountinfo current;
+    bool own = true;
+    int rc = locate_among(own, out);
     if (rc == -ENOENT && host_has_state()) { /* before somebody else's */
         memcpy(out, HOST_STATE_DIR, sizeof HOST_STATE_DIR);
         return 0;
     }
-    if (rc == -ENOENT)
-        rc = locate_among(false, out);
+    if (rc == -ENOENT) {
+        own = false;
+        rc = locate_among(own, out);
+    }
+    /* Any user can mount a filesystem with any source, so the current directory only chooses among
+     * the candidates. */
+    if (rc == -EEXIST && uses_current && locate_current(&current) && is_candidate(own, &current)) {
+        memcpy(out, current.source, sizeof current.source);
+        return 1;
+    }
     if (rc == -EEXIST)
         complain("several paxfs filesystems are mounted on this host; select one with --state DIR");
     else if (rc < 0)
@@ -60,6 +83,13 @@ static int locate_only_mount(char *out)
 static void name_choice(const char *state_dir)
 {
     glob_t found;
+    struct mountinfo current;
+    if (locate_current(&current) && strcmp(current.source, state_dir) != 0) {
+        complain("using %s, because the mount on %s belongs to another user; to select that "
+                 "filesystem, add --state %s",
+                 state_dir, current.dir, current.dir);
+        return;
+    }
     if (glob(HOST_STATE_DIR "{,-*}/config", GLOB_BRACE, NULL, &found) != 0)
         return;
     size_t size = strlen(state_dir);
@@ -70,15 +100,21 @@ static void name_choice(const char *state_dir)
     globfree(&found);
 }
 
+int locate_default(bool uses_current, char *out)
+{
+    int rc = locate_only_mount(uses_current, out);
+    if (rc == 0)
+        name_choice(out);
+    if (rc == 1)
+        complain("using %s, the filesystem of the current directory", out);
+    return rc < 0 ? rc : 0;
+}
+
 int locate_state_dir(const char *given, char *out)
 {
     struct mountinfo mount;
-    if (!given) {
-        int rc = locate_only_mount(out);
-        if (rc == 0)
-            name_choice(out);
-        return rc;
-    }
+    if (!given)
+        return locate_default(true, out);
     int rc = mountinfo_resolve(given, out);
     if (rc < 0) {
         complain("state directory %s: %s; check the path, or create it: paxfs init --state %s",

@@ -5,13 +5,20 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "mount-helper/mountinfo.h"
+
 /**
- * @given  a state directory, a paxfs mount point, or NULL: the one paxfs mount of this host
+ * @given  a state directory, a paxfs mount point, or NULL: as locate_default(true, out)
  * @out    PATH_MAX bytes: the state directory, absolute
  *
  * Returns 0 or -errno, after complaining.
  */
 int locate_state_dir(const char *given, char *out);
+/* Finds the caller's only paxfs mount, or otherwise HOST_STATE_DIR. With @uses_current, the current
+ * directory selects one of several mounts. Returns 0, or -errno after printing an error. */
+int locate_default(bool uses_current, char *out);
+/* Finds the paxfs mount that contains the current directory, without a call into that mount. */
+bool locate_current(struct mountinfo *mount);
 /* The state directory of the caller's one paxfs that is mounted here or, without one, of the one
  * they may look into. Quiet. 0; -ENOENT: none; -EEXIST: there are several. */
 int locate_mounted(char *out);

@@ -10,17 +10,27 @@
 #include "mount-helper/complain.h"
 #include "mount-helper/mountinfo.h"
 
+/* Only root's mounts are trusted: any user can mount a filesystem of this type. */
+static bool is_public(const struct mountinfo *mount)
+{
+    return mount->user == 0 && access(mount->source, X_OK) < 0 && errno == EACCES;
+}
+
 int public_status_find(const char *given, char dir[PATH_MAX])
 {
     char wanted[PATH_MAX], source[PATH_MAX] = "";
     struct mountinfo mount;
     if (given ? mountinfo_resolve(given, wanted) < 0 : locate_mounted(wanted) != -ENOENT)
         return -ENOENT;
+    bool is_selected = given != NULL;
+    if (!given && locate_current(&mount) && is_public(&mount)) {
+        memcpy(wanted, mount.source, sizeof wanted);
+        is_selected = true;
+    }
     for (unsigned i = 0; mountinfo_paxfs(i, &mount) == 0; i++) {
-        /* Only root's mounts are trusted: any user can mount a filesystem of this type. */
-        if (mount.user != 0 || access(mount.source, X_OK) == 0 || errno != EACCES)
+        if (!is_public(&mount))
             continue;
-        if (given && strcmp(wanted, mount.dir) != 0 && strcmp(wanted, mount.source) != 0)
+        if (is_selected && strcmp(wanted, mount.dir) != 0 && strcmp(wanted, mount.source) != 0)
             continue;
         if (source[0] && strcmp(source, mount.source) != 0) {
             complain("several paxfs filesystems are mounted on this host; select one with --state "

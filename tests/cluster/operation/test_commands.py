@@ -220,3 +220,39 @@ def doctor_join_and_restore_work_with_their_defaults(c):
         printed = first.run("paxfs stop && mv /var/lib/paxfs /tmp/old && paxfs restore /tmp/backup --new-cluster").output
         check("listening on 10.0.0.1:7600" in printed, printed)
         first.run("paxfs mount /srv/shared && test -s /srv/shared/big")
+
+
+# ---- several filesystems
+
+@test(nodes=1, up=False, verify=False)
+def the_current_directory_selects_one_of_several_filesystems(c):
+    with Network(c, 1) as network:
+        host, = network.hosts
+        for name, port in ("a", 7610), ("b", 7620):
+            host.run("paxfs init --state /var/lib/paxfs-{0} --name {0} --listen 10.0.0.1:{1} && "
+                     "paxfs mount /var/lib/paxfs-{0} /srv/{0} && mkdir /srv/{0}/dir".format(name, port))
+        host.run("mkdir /srv/bound && mount --bind /srv/b/dir /srv/bound && cp /usr/sbin/paxfs /tmp")
+        user = "setpriv --reuid 65534 --regid 65534 --clear-groups /tmp/paxfs"
+
+        def selected(directory, command):
+            output = host.run("cd %s && %s --json 2>/dev/null" % (directory, command), expect=None).output
+            return json.loads(output)["node"]["name"] if output else None
+        for program in "paxfs", user:
+            for directory, name in ("/srv/a", "a"), ("/srv/b/dir", "b"), ("/srv/bound", "b"), ("/srv", None):
+                check(selected(directory, program + " status") == name, "%s in %s" % (program, directory))
+            check(selected("/srv/a", program + " status --state /srv/b") == "b", "--state does not win")
+        output = host.run("cd /srv/b/dir && paxfs config set log-level debug").output
+        check("using /var/lib/paxfs-b" in output, "the filesystem is not named: %s" % output)
+        check(host.run("paxfs config get log-level --state /srv/a").output == "info\n", "the other one is changed")
+        check("--state" in host.run("cd /srv/a && paxfs stop", expect=1).output, "stop does not ask for --state")
+
+        # Another user's mount can have any source, and must not direct root's commands there.
+        def in_other_users_mount():
+            return host.run("cd $(mktemp -d) && mount -i -t fuse.paxfs -o fd=9,rootmode=40000,user_id=65534,"
+                            "group_id=65534 /var/lib/paxfs-b $PWD 9<>/dev/fuse && paxfs config get log-level; "
+                            "umount -l $PWD").output
+        output = in_other_users_mount()
+        check("several paxfs filesystems" in output, output)
+        host.run("umount /srv/bound && paxfs stop --state /srv/b")
+        output = in_other_users_mount()
+        check(re.search(r"using /var/lib/paxfs-a, because .* another user.*\ninfo\n", output), output)

@@ -373,6 +373,10 @@ class Cluster:
         """Cut node @k off from all other nodes, in one or both directions, until heal()."""
         self._drop([(a, b, "") for a, b in self._links(k, sending, receiving)])
 
+    def refuse_connections(self, k):
+        """Prevent new connections from and to node @k, until heal(). Existing connections continue."""
+        self._drop([(a, b, "tcp flags & syn == syn") for a, b in self._links(k, True, True)])
+
     def slow_down(self, k, kib_per_s):
         """Limit each link of node @k to this rate in each direction, until heal(). Packets above the
         rate are dropped, not queued. The burst admits the largest packet of the loopback device."""
