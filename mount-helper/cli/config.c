@@ -1,229 +1,258 @@
-/* mount-helper/cli/config.c: `paxfs config`: the settings of this host's daemon, and the cluster's
- * lock timeout. */
-#include <ctype.h>
+/* mount-helper/cli/config.c: `paxfs config`: lists, shows and changes the settings (setting.h). */
 #include <errno.h>
 #include <limits.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
-#include <unistd.h>
 
-#include "base/limits.h"
-#include "base/note.h"
+#include "base/arguments.h"
 #include "mount-helper/cli/common/asking.h"
 #include "mount-helper/cli/common/commands.h"
 #include "mount-helper/cli/common/locate.h"
 #include "mount-helper/cli/common/usage.h"
+#include "mount-helper/cli/setting.h"
 #include "mount-helper/complain.h"
 #include "mount-helper/mounting.h"
-#include "node/report/http.h"
-#include "node/state/config.h"
-#include "node/state/lock_fence.h"
-#include "node/state/log_level.h"
-#include "rpc/admin.h"
+#include "node/report/render.h"
 
-#define APPLY_MS   10000
-#define VALUE_SIZE 512
+#define STATUS_MS 10000
 
 static const char usage[] =
-    "usage: paxfs config [get [NAME] | set NAME VALUE] [--state DIR|MNT]\n"
-    "Show or change the saved settings of this host. The filesystem stays mounted.\n"
-    "  http          ADDR:PORT, off or default: the address of the metrics and the status page\n"
-    "  log-level     error, warn, info or debug\n"
-    "  reads         leases or majority; takes effect after paxfs restart\n"
-    "  lock-fence    service, host or descriptor: whose changes fail after another host has taken\n"
-    "                a lock from this host; applies to later locks\n"
-    "This setting belongs to the whole cluster:\n"
-    "  lock-timeout  3 to 3600, or default (10): the seconds for which a host must be silent\n"
-    "                before other hosts can take its locks\n";
+    "usage: paxfs config list            list all settings; the same as paxfs config\n"
+    "       paxfs config get [NAME]      print one value, or all names and values\n"
+    "       paxfs config set NAME VALUE  change a setting; also NAME=VALUE\n"
+    "All forms accept --json and --state DIR|MNT. The filesystem stays mounted.\n"
+    "The value default restores the default, which is listed first below.\n"
+    "Settings of this host:\n"
+    "  http               default, ADDR:PORT or off: the metrics and the status page\n"
+    "  log-level          info, error, warn or debug\n"
+    "  reads              leases or majority; takes effect after paxfs restart\n"
+    "  lock-fence         service, host or descriptor: whose changes fail after\n"
+    "                     another host has taken a lock; applies to later locks\n"
+    "  notify             off or on: inotify events for the changes of other hosts\n"
+    "Settings of the cluster, whose change needs a quorum:\n"
+    "  lock-timeout       10, or 3 to 3600: the seconds for which a host must be\n"
+    "                     silent before other hosts can take its locks\n"
+    "  ahead              on or off: write-behind; see paxfs help ahead\n"
+    "  snapshot-schedule  off, or how many hourly, daily, weekly and monthly snapshots\n"
+    "                     to keep, as in hourly=24,daily=7; other rules are turned off\n"
+    "  snapshot-access    root, group:GROUP or all: who may browse snapshots\n";
 
-static int get_http(const char *state_dir, char value[VALUE_SIZE])
-{
-    int rc = note_read(state_dir, "http", value, VALUE_SIZE);
-    if (rc == -ENOENT)
-        snprintf(value, VALUE_SIZE, "default");
-    else if (rc < 0)
-        return rc;
-    value[strcspn(value, "\n")] = '\0';
-    return 0;
-}
-
-static int set_http(const char *state_dir, const char *value)
-{
-    return http_check_choice(value) < 0 ? -EINVAL : http_choose(state_dir, value);
-}
-
-static int get_log_level(const char *state_dir, char value[VALUE_SIZE])
-{
-    snprintf(value, VALUE_SIZE, "%s", log_level_name(log_level_load(state_dir)));
-    return 0;
-}
-
-static int get_reads(const char *state_dir, char value[VALUE_SIZE])
-{
-    struct config config;
-    int rc = config_load(state_dir, &config, value, VALUE_SIZE);
-    if (rc == 0)
-        snprintf(value, VALUE_SIZE, "%s", config.asks_majority ? "majority" : "leases");
-    return rc;
-}
-
-static int set_reads(const char *state_dir, const char *value)
-{
-    struct config unused;
-    return config_choose_reads(state_dir, &unused, value);
-}
-
-static int get_lock_fence(const char *state_dir, char value[VALUE_SIZE])
-{
-    snprintf(value, VALUE_SIZE, "%s", lock_fence_name(lock_fence_load(state_dir)));
-    return 0;
-}
-
-static int get_lock_timeout(const char *state_dir, char value[VALUE_SIZE])
-{
-    struct admin_response response;
-    asking_catch_up(state_dir);
-    if (admin_call(state_dir, "lock_timeout", NULL, -1, APPLY_MS, &response) < 0)
-        return -ENOTCONN;
-    uint64_t seconds = response.error[0] ? 0 : admin_get_u64(&response.result, "seconds", 0);
-    admin_response_deinit(&response);
-    snprintf(value, VALUE_SIZE, "%u", (unsigned)seconds);
-    return seconds ? 0 : -ENOTCONN;
-}
-
-static int set_lock_timeout(const char *state_dir, const char *value)
-{
-    char *unit;
-    unsigned long seconds = strtoul(value, &unit, 10);
-    if (strcmp(value, "default") == 0)
-        seconds = LOCK_TIMEOUT_S_DEFAULT;
-    else if (!isdigit((unsigned char)value[0]) || (unit[0] && strcmp(unit, "s") != 0))
-        return -EINVAL;
-    if (seconds < LOCK_TIMEOUT_S_MIN || seconds > LOCK_TIMEOUT_S_MAX)
-        return -EINVAL;
-    struct buffer params = {0};
-    struct admin_response response;
-    pack_map(&params, 1);
-    pack_key_u64(&params, "seconds", seconds);
-    int rc = asking_cluster("config", state_dir, "lock_timeout", &params, &response);
-    buffer_deinit(&params);
-    if (rc < 0)
-        return -EIO;
-    admin_response_deinit(&response);
-    printf("lock-timeout is now %lu s on all hosts\n", seconds);
-    return 0;
-}
-
-/* Both functions return 0 or -errno; set() returns -EINVAL for a value that is not in `values`. For
- * a setting of the cluster, set() reports every other result itself. */
-static const struct setting {
-    const char *name, *values;
-    int (*get)(const char *state_dir, char value[VALUE_SIZE]);
-    int (*set)(const char *state_dir, const char *value);
-    bool is_of_cluster;
-} settings[] = {
-    {"http", "ADDR:PORT (with an IP address), off or default", get_http, set_http, false},
-    {"log-level", "error, warn, info or debug", get_log_level, log_level_save, false},
-    {"reads", "leases or majority", get_reads, set_reads, false},
-    {"lock-fence", "service, host or descriptor", get_lock_fence, lock_fence_save, false},
-    {"lock-timeout", "whole seconds from 3 to 3600, or default", get_lock_timeout, set_lock_timeout,
-     true},
+struct row {
+    const struct setting *setting;
+    char value[SETTING_VALUE_SIZE];
+    bool is_known;
 };
 
 static const struct setting *find(const char *name)
 {
-    for (size_t i = 0; i < ARRAY_COUNT(settings); i++) {
-        if (strcmp(name, settings[i].name) == 0)
-            return &settings[i];
+    for (size_t i = 0; i < SETTINGS_COUNT; i++) {
+        if (strcmp(name, setting_table[i].name) == 0)
+            return &setting_table[i];
     }
-    complain("config: unknown setting '%s'; the settings are http, log-level, reads, lock-fence "
-             "and lock-timeout",
-             name);
+    complain("config: unknown setting '%s'; paxfs config --help lists the settings", name);
     return NULL;
 }
 
-static int show(const char *state_dir, const struct setting *s, bool with_name)
-{
-    char value[VALUE_SIZE];
-    int rc = s->get(state_dir, value);
-    if (rc < 0 && s->is_of_cluster && with_name) { /* the list works without a daemon */
-        printf("%-10s unknown\n", s->name);
-        return EXIT_FINE;
-    }
-    if (rc < 0 && s->is_of_cluster)
-        complain("config: cannot read %s, because no daemon of this version replies in %s; run "
-                 "paxfs start or paxfs restart",
-                 s->name, state_dir);
-    else if (rc < 0)
-        complain("config: cannot read %s in %s: %s; set it again", s->name, state_dir,
-                 strerror(-rc));
-    else if (with_name)
-        printf("%-10s %s\n", s->name, value);
-    else
-        puts(value);
-    return rc < 0 ? EXIT_FAILED : EXIT_FINE;
-}
+/* ---- reading ---- */
 
-/* Asks the daemon to apply a saved setting, and reports when it takes effect. */
-static int apply(const char *state_dir, const char *name, const char *value)
+static bool read_saved(const char *state_dir, struct row *row)
 {
-    struct buffer params = {0};
-    struct admin_response response;
-    bool is_applied = false;
-    int error = 0;
-    pack_map(&params, 1);
-    pack_key_text(&params, "name", name);
-    int rc = admin_call(state_dir, "setting", &params, -1, APPLY_MS, &response);
-    buffer_deinit(&params);
-    if (rc == 0) {
-        is_applied = admin_get_bool(&response.result, "is_applied", false);
-        error = (int)admin_get_u64(&response.result, "errno", 0);
-        admin_response_deinit(&response);
-    }
-    if (error)
-        complain("config: %s is saved, but the daemon cannot listen on %s: %s; set another address",
-                 name, value, strerror(error));
-    else if (is_applied)
-        printf("%s is now %s\n", name, value);
-    else if (rc == -ENOENT || rc == -ECONNREFUSED)
-        printf("%s will be %s when the daemon starts\n", name, value);
-    else
-        printf("%s will be %s after: paxfs restart --state %s\n", name, value, state_dir);
-    return error ? EXIT_FAILED : EXIT_FINE;
-}
-
-static int change(const char *state_dir, const struct setting *s, const char *value)
-{
-    int rc = s->set(state_dir, value);
-    if (rc == -EINVAL)
-        complain("config: invalid value '%s' for %s; expected %s", value, s->name, s->values);
-    else if (rc < 0 && !s->is_of_cluster)
-        complain("config: cannot save %s in %s: %s; check the disk", s->name, state_dir,
-                 strerror(-rc));
+    int rc = row->setting->get_saved(state_dir, row->value);
     if (rc < 0)
+        complain("config: cannot read %s in %s: %s; set it again", row->setting->name, state_dir,
+                 strerror(-rc));
+    row->is_known = rc == 0;
+    return row->is_known;
+}
+
+/* Reads the cluster's settings among @rows. Returns false after printing why one is unknown. */
+static bool read_replicated(const char *state_dir, struct row *rows, size_t count)
+{
+    struct admin_response status;
+    char problem[ASKING_PROBLEM_SIZE];
+    bool knows_all = true;
+    asking_catch_up(state_dir);
+    int rc = admin_call(state_dir, "status", NULL, -1, STATUS_MS, &status);
+    if (rc < 0) {
+        complain("config: cannot read the cluster's settings: %s",
+                 asking_problem(state_dir, rc, problem));
+        return false;
+    }
+    for (struct row *row = rows; row < rows + count; row++) {
+        if (!row->setting->get_replicated)
+            continue;
+        row->is_known = row->setting->get_replicated(&status.result, row->value);
+        knows_all &= row->is_known;
+    }
+    if (!knows_all)
+        complain("config: the daemon of %s has not joined its cluster yet, or is too old to report "
+                 "the cluster's settings; see paxfs status, or run paxfs restart",
+                 state_dir);
+    else if (render_status_exit(&status.result) == STATUS_NOT_WORKING)
+        complain("warning: this host is not working, so the cluster's settings may be out of date; "
+                 "see paxfs status");
+    admin_response_deinit(&status);
+    return knows_all;
+}
+
+static bool read_one(const char *state_dir, struct row *row)
+{
+    return row->setting->get_saved ? read_saved(state_dir, row)
+                                   : read_replicated(state_dir, row, 1);
+}
+
+/* ---- output ---- */
+
+static const char *value_of(const struct row *row)
+{
+    return row->is_known ? row->value : "unknown";
+}
+
+static const char *scope_of(const struct row *row)
+{
+    return row->setting->get_saved ? "host" : "cluster";
+}
+
+static bool is_default(const struct row *row)
+{
+    return strcmp(row->value, row->setting->default_value) == 0;
+}
+
+/* @takes_effect may be NULL. */
+static void pack_row(struct buffer *b, const struct row *row, const char *takes_effect)
+{
+    size_t map = pack_begin(b, NULL);
+    pack_key_text(b, "name", row->setting->name);
+    pack_key_text(b, "value", row->is_known ? row->value : NULL);
+    pack_key_text(b, "scope", scope_of(row));
+    pack_key_text(b, "default", row->setting->default_value);
+    pack_text(b, "is_default");
+    if (row->is_known)
+        pack_bool(b, is_default(row));
+    else
+        pack_nil(b);
+    if (takes_effect)
+        pack_key_text(b, "takes_effect", takes_effect);
+    pack_end_map(b, map);
+}
+
+static int print_row_json(const struct row *row, const char *takes_effect)
+{
+    struct buffer b = {0};
+    pack_row(&b, row, takes_effect);
+    return print_packed(stdout, &b, print_json) < 0 ? EXIT_FAILED : EXIT_FINE;
+}
+
+static int print_all_json(const struct row rows[SETTINGS_COUNT])
+{
+    struct buffer b = {0};
+    pack_map(&b, 1);
+    size_t array = pack_begin(&b, "settings");
+    for (size_t i = 0; i < SETTINGS_COUNT; i++)
+        pack_row(&b, &rows[i], NULL);
+    pack_end_array(&b, array);
+    return print_packed(stdout, &b, print_json);
+}
+
+static void print_table(const struct row rows[SETTINGS_COUNT])
+{
+    int width = 0;
+    for (size_t i = 0; i < SETTINGS_COUNT; i++)
+        if ((int)strlen(value_of(&rows[i])) > width)
+            width = (int)strlen(value_of(&rows[i]));
+    printf("%-17s  %-*s  %-7s  %s\n", "NAME", width, "VALUE", "SCOPE", "DEFAULT");
+    for (const struct row *row = rows; row < rows + SETTINGS_COUNT; row++) {
+        printf("%-17s  %-*s  %-7s  ", row->setting->name, width, value_of(row), scope_of(row));
+        if (!row->is_known)
+            puts("-");
+        else if (is_default(row))
+            puts("yes");
+        else
+            printf("no (%s)\n", row->setting->default_value);
+    }
+}
+
+/* ---- commands ---- */
+
+/* A stopped daemon is no failure here: the settings of the host are still listed. */
+static int list(const char *state_dir, bool as_table, bool as_json)
+{
+    struct row rows[SETTINGS_COUNT] = {0};
+    int status = EXIT_FINE;
+    for (size_t i = 0; i < SETTINGS_COUNT; i++) {
+        rows[i].setting = &setting_table[i];
+        if (setting_table[i].get_saved && !read_saved(state_dir, &rows[i]))
+            status = EXIT_FAILED;
+    }
+    (void)read_replicated(state_dir, rows, SETTINGS_COUNT);
+    if (as_json)
+        return print_all_json(rows) < 0 ? EXIT_FAILED : status;
+    if (as_table)
+        print_table(rows);
+    for (size_t i = 0; !as_table && i < SETTINGS_COUNT; i++)
+        printf("%-10s %s\n", rows[i].setting->name, value_of(&rows[i]));
+    return status;
+}
+
+static int get(const char *state_dir, const struct setting *s, bool as_json)
+{
+    struct row row = {.setting = s};
+    if (!read_one(state_dir, &row))
         return EXIT_FAILED;
-    return s->is_of_cluster ? EXIT_FINE : apply(state_dir, s->name, value);
+    if (as_json)
+        return print_row_json(&row, NULL);
+    puts(row.value);
+    return EXIT_FINE;
+}
+
+static int set(const char *state_dir, const struct setting *s, const char *value, bool as_json)
+{
+    static const char *const effects[] = {
+        [SETTING_NOW] = "now", [SETTING_AT_START] = "start", [SETTING_AFTER_RESTART] = "restart"};
+    struct row row = {.setting = s};
+    int effect = s->set(state_dir, strcmp(value, "default") == 0 ? s->default_value : value);
+    if (effect == -EINVAL)
+        complain("config: invalid value '%s' for %s; expected %s or default", value, s->name,
+                 s->values);
+    if (effect < 0)
+        return EXIT_FAILED;
+    if (!read_one(state_dir, &row)) /* for the canonical form; the change has succeeded anyway */
+        snprintf(row.value, sizeof row.value, "%s", value);
+    if (as_json)
+        return print_row_json(&row, effects[effect]);
+    if (effect == SETTING_AT_START)
+        printf("%s will be %s when the daemon starts\n", s->name, row.value);
+    else if (effect == SETTING_AFTER_RESTART)
+        printf("%s will be %s after: paxfs restart --state %s\n", s->name, row.value, state_dir);
+    else
+        printf("%s is now %s%s%s\n", s->name, row.value,
+               strcmp(s->name, "lock-timeout") == 0 ? " s" : "",
+               s->get_saved ? "" : " on all hosts");
+    return EXIT_FINE;
 }
 
 int command_config(int argc, char **argv)
 {
     const char *given = NULL;
+    bool as_json = false;
     char state_dir[PATH_MAX];
-    usage_read_state(argc, argv, usage, &given);
-    char **words = argv + optind;
-    int count = argc - optind;
-    bool is_set = count == 3 && strcmp(words[0], "set") == 0;
-    if (!is_set && count > 0 && (count > 2 || strcmp(words[0], "get") != 0))
+    const struct argument options[] = {
+        {"state", .text = &given}, {"json", .flag = &as_json}, {"help", 'h', .print = usage}};
+    arguments_read(argc, argv, options, EXIT_FAILED);
+    const char *verb = optind < argc ? argv[optind++] : "list";
+    char *name = optind < argc ? argv[optind++] : NULL;
+    char *value = optind < argc ? argv[optind++] : NULL;
+    bool is_set = strcmp(verb, "set") == 0, is_list = strcmp(verb, "list") == 0 && !name;
+    if (is_set && name && !value && (value = strchr(name, '=')))
+        *value++ = '\0';
+    if (optind < argc || is_set != (value != NULL) ||
+        (!is_set && !is_list && strcmp(verb, "get") != 0))
         usage_refuse(usage, EXIT_FAILED);
-    const struct setting *s = count > 1 ? find(words[1]) : NULL;
-    if ((count > 1 && !s) || locate_state_dir(given, state_dir) < 0 ||
+    const struct setting *s = name ? find(name) : NULL;
+    if ((name && !s) || locate_state_dir(given, state_dir) < 0 ||
         mounting_check_state(state_dir) != MOUNT_OK)
         return EXIT_FAILED;
-    if (s)
-        return is_set ? change(state_dir, s, words[2]) : show(state_dir, s, false);
-    int status = EXIT_FINE;
-    for (size_t i = 0; i < ARRAY_COUNT(settings); i++)
-        status |= show(state_dir, &settings[i], true);
-    return status;
+    if (!s)
+        return list(state_dir, is_list, as_json);
+    return value ? set(state_dir, s, value, as_json) : get(state_dir, s, as_json);
 }

@@ -95,6 +95,25 @@ static int change(const char *state_dir, const char *set, struct admin_response 
     return rc;
 }
 
+static bool is_fine(const msgpack_object *state)
+{
+    return has_reason(state, "") || has_reason(state, "off") || has_reason(state, "unmounted");
+}
+
+int notify_change(const char *state_dir, const char *value)
+{
+    struct admin_response response;
+    if (change(state_dir, value, &response) < 0)
+        return -1;
+    int rc = is_fine(&response.result) ? 0 : -1;
+    if (rc < 0) {
+        (void)fputs("paxfs: notify is ", stderr);
+        render(stderr, &response.result);
+    }
+    admin_response_deinit(&response);
+    return rc;
+}
+
 int command_notify(int argc, char **argv)
 {
     const char *given = NULL;
@@ -112,8 +131,7 @@ int command_notify(int argc, char **argv)
         return EXIT_FAILED;
     const msgpack_object *state = &response.result;
     (as_json ? print_json : render)(stdout, state);
-    bool is_fine = has_reason(state, "") || has_reason(state, "off") ||
-                   has_reason(state, "unmounted") || (!set && has_reason(state, "starting"));
+    bool succeeds = is_fine(state) || (!set && has_reason(state, "starting"));
     admin_response_deinit(&response);
-    return is_fine ? EXIT_FINE : EXIT_FAILED;
+    return succeeds ? EXIT_FINE : EXIT_FAILED;
 }

@@ -10,7 +10,7 @@ int command_mount(int argc, char **argv); /* mount.c */
 int command_umount(int argc, char **argv);
 int command_start(int argc, char **argv);
 int command_stop(int argc, char **argv);
-int command_restart(int argc, char **argv); /* stop.c */
+int command_restart(int argc, char **argv); /* restart.c */
 int command_leader(int argc, char **argv);
 int command_status(int argc, char **argv); /* report.c */
 int command_verify(int argc, char **argv);
@@ -40,7 +40,10 @@ int command_config(int argc, char **argv);  /* config.c */
 int command_snapshot(int argc, char **argv);
 int command_dev(int argc, char **argv);     /* dev.c */
 
-/* stop.c: restarts the daemon. Returns its new process ID, or 0 after printing an error. */
+/* restart.c: restarts the daemon. Returns its new process ID, or 0 after printing an error. */
 int restart_daemon(const char *state_dir);
+/* notify.c: sets `notify` to "on" or "off" in a running daemon, and waits for the effect. Returns 0,
+ * or -1 after printing an error. */
+int notify_change(const char *state_dir, const char *value);
 
 #endif

@@ -1,4 +1,5 @@
 /* mount-helper/cli/snapshot/settings.c: `paxfs snapshot schedule` and `paxfs snapshot access`. */
+#include <errno.h>
 #include <grp.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -21,15 +22,22 @@ static bool read_number(const char *text, uint64_t most, uint64_t *number)
 
 /* ---- schedule ---- */
 
-static int read_rule(const char *text, uint64_t keep[TREE_SNAPSHOT_RULES])
+static bool parse_rule(const char *text, uint64_t keep[TREE_SNAPSHOT_RULES])
 {
     for (enum tree_snapshot_rule rule = TREE_SNAPSHOT_HOURLY; rule < TREE_SNAPSHOT_RULES; rule++) {
         const char *name = tree_snapshot_rule_name(rule);
         size_t size = strlen(name);
         if (strncmp(text, name, size) == 0 && text[size] == '=' &&
             read_number(text + size + 1, TREE_SNAPSHOTS_MAX, &keep[rule]))
-            return 0;
+            return true;
     }
+    return false;
+}
+
+static int read_rule(const char *text, uint64_t keep[TREE_SNAPSHOT_RULES])
+{
+    if (parse_rule(text, keep))
+        return 0;
     complain("snapshot: the rule '%s' is invalid; use hourly, daily, weekly or monthly with a "
              "count from 0 to %d, as in daily=14",
              text, TREE_SNAPSHOTS_MAX);
@@ -82,6 +90,25 @@ int snapshot_schedule(int argc, char **argv)
                           fetch_schedule(o.state_dir, keep) < 0))
         return EXIT_FAILED;
     return print_schedule(keep, o.as_json);
+}
+
+int snapshot_set_schedule(const char *state_dir, const char *value)
+{
+    uint64_t wanted[TREE_SNAPSHOT_RULES] = {0}, previous[TREE_SNAPSHOT_RULES];
+    char rule[32];
+    for (const char *at = strcmp(value, "off") == 0 ? NULL : value; at;) {
+        size_t size = strcspn(at, ",");
+        if (size >= sizeof rule)
+            return -EINVAL;
+        snprintf(rule, sizeof rule, "%.*s", (int)size, at);
+        if (!parse_rule(rule, wanted))
+            return -EINVAL;
+        at = at[size] ? at + size + 1 : NULL;
+    }
+    /* Without a quorum this fails first, so that nothing changes long after the error. */
+    if (fetch_schedule(state_dir, previous) < 0 || snapshot_client_schedule(state_dir, wanted) < 0)
+        return -EIO;
+    return 0;
 }
 
 /* ---- access ---- */
@@ -147,4 +174,20 @@ int snapshot_access(int argc, char **argv)
     if (snapshot_client_access(o.state_dir, access, gid) < 0)
         return EXIT_FAILED;
     return print_access(access, gid, o.as_json);
+}
+
+int snapshot_set_access(const char *state_dir, const char *value)
+{
+    static const char prefix[] = "group:";
+    struct admin_response list;
+    uint64_t gid = 0;
+    bool is_group = strncmp(value, prefix, strlen(prefix)) == 0;
+    if (!is_group && strcmp(value, "root") != 0 && strcmp(value, "all") != 0)
+        return -EINVAL;
+    if ((is_group && read_group(value + strlen(prefix), &gid) < 0) ||
+        snapshot_client_list(state_dir, &list) < 0) /* fails first without a quorum */
+        return -EIO;
+    admin_response_deinit(&list);
+    enum tree_snapshot_access access = is_group ? TREE_SNAPSHOT_GROUP : read_access(value);
+    return snapshot_client_access(state_dir, access, gid) < 0 ? -EIO : 0;
 }

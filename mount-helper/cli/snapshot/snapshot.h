@@ -12,4 +12,9 @@ int snapshot_diff(int argc, char **argv);     /* diff.c */
 int snapshot_schedule(int argc, char **argv); /* settings.c */
 int snapshot_access(int argc, char **argv);   /* settings.c */
 
+/* For `paxfs config set`. The schedule is "off" or all its rules, as in "hourly=24,daily=7"; the
+ * access is "root", "group:GROUP" or "all". Return 0, -EINVAL, or -EIO after printing an error. */
+int snapshot_set_schedule(const char *state_dir, const char *value);
+int snapshot_set_access(const char *state_dir, const char *value);
+
 #endif

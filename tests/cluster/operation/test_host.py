@@ -17,7 +17,7 @@ def settings_apply_while_mounted_and_persist(c):
     def config(*words, expect=0):
         return run(PAXFS, "config", *words, "--state", c.state(1), expect=expect).output
 
-    check(config().split() == ["http", "default", "log-level", "info", "reads", "leases"], config())
+    check(config("get").split()[:6] == ["http", "default", "log-level", "info", "reads", "leases"], config("get"))
     for wrong in ("http", "nowhere"), ("reads", "quorum"), ("log-level", "loud"), ("color", "red"):
         check("'%s'" % wrong[wrong[0] != "color"] in config("set", *wrong, expect=1), "the mistake is not named")
     check("cannot listen" in config("set", "http", "127.0.0.1:%d" % c.port, expect=1), "the port is in use")

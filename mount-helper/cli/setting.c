@@ -1,0 +1,241 @@
+#include "mount-helper/cli/setting.h"
+
+#include <ctype.h>
+#include <errno.h>
+#include <grp.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/limits.h"
+#include "base/note.h"
+#include "fs/tree_snapshot.h"
+#include "mount-helper/cli/common/asking.h"
+#include "mount-helper/cli/common/commands.h"
+#include "mount-helper/cli/snapshot/snapshot.h"
+#include "mount-helper/complain.h"
+#include "mount-helper/daemon.h"
+#include "node/report/http.h"
+#include "node/state/config.h"
+#include "node/state/lock_fence.h"
+#include "node/state/log_level.h"
+
+#define APPLY_MS 10000
+
+static bool is_switch(const char *value)
+{
+    return strcmp(value, "on") == 0 || strcmp(value, "off") == 0;
+}
+
+/* ---- the host ---- */
+
+static int fail_save(const char *state_dir, const char *name, int error)
+{
+    if (error == -EINVAL)
+        return error;
+    complain("config: cannot save %s in %s: %s; check the disk", name, state_dir, strerror(-error));
+    return -EIO;
+}
+
+/* Asks the daemon to apply a setting. @saved is the result of saving it. Returns as set() does. */
+static int apply(const char *state_dir, const char *name, const char *value, int saved)
+{
+    struct buffer params = {0};
+    struct admin_response response;
+    if (saved < 0)
+        return fail_save(state_dir, name, saved);
+    pack_map(&params, 1);
+    pack_key_text(&params, "name", name);
+    int rc = admin_call(state_dir, "setting", &params, -1, APPLY_MS, &response);
+    buffer_deinit(&params);
+    if (rc < 0)
+        return asking_found_none(rc) ? SETTING_AT_START : SETTING_AFTER_RESTART;
+    bool is_applied = admin_get_bool(&response.result, "is_applied", false);
+    int error = (int)admin_get_u64(&response.result, "errno", 0);
+    admin_response_deinit(&response);
+    if (error) {
+        complain("config: %s is saved, but the daemon cannot listen on %s: %s; set another address",
+                 name, value, strerror(error));
+        return -EIO;
+    }
+    return is_applied ? SETTING_NOW : SETTING_AFTER_RESTART;
+}
+
+static int get_http(const char *state_dir, char value[SETTING_VALUE_SIZE])
+{
+    int rc = note_read(state_dir, "http", value, SETTING_VALUE_SIZE);
+    if (rc == -ENOENT)
+        snprintf(value, SETTING_VALUE_SIZE, "default");
+    else if (rc < 0)
+        return rc;
+    value[strcspn(value, "\n")] = '\0';
+    return 0;
+}
+
+static int set_http(const char *state_dir, const char *value)
+{
+    if (http_check_choice(value) < 0)
+        return -EINVAL;
+    return apply(state_dir, "http", value, http_choose(state_dir, value));
+}
+
+static int get_log_level(const char *state_dir, char value[SETTING_VALUE_SIZE])
+{
+    snprintf(value, SETTING_VALUE_SIZE, "%s", log_level_name(log_level_load(state_dir)));
+    return 0;
+}
+
+static int set_log_level(const char *state_dir, const char *value)
+{
+    return apply(state_dir, "log-level", value, log_level_save(state_dir, value));
+}
+
+static int get_reads(const char *state_dir, char value[SETTING_VALUE_SIZE])
+{
+    struct config config;
+    int rc = config_load(state_dir, &config, value, SETTING_VALUE_SIZE);
+    if (rc == 0)
+        snprintf(value, SETTING_VALUE_SIZE, "%s", config.asks_majority ? "majority" : "leases");
+    return rc;
+}
+
+static int set_reads(const char *state_dir, const char *value)
+{
+    struct config unused;
+    return apply(state_dir, "reads", value, config_choose_reads(state_dir, &unused, value));
+}
+
+static int get_lock_fence(const char *state_dir, char value[SETTING_VALUE_SIZE])
+{
+    snprintf(value, SETTING_VALUE_SIZE, "%s", lock_fence_name(lock_fence_load(state_dir)));
+    return 0;
+}
+
+static int set_lock_fence(const char *state_dir, const char *value)
+{
+    return apply(state_dir, "lock-fence", value, lock_fence_save(state_dir, value));
+}
+
+/* As in the daemon (node/notify/notifier.h), an unreadable file means off. */
+static int get_notify(const char *state_dir, char value[SETTING_VALUE_SIZE])
+{
+    bool is_on = note_read(state_dir, "notify", value, SETTING_VALUE_SIZE) == 0;
+    snprintf(value, SETTING_VALUE_SIZE, "%s", is_on ? "on" : "off");
+    return 0;
+}
+
+static int set_notify(const char *state_dir, const char *value)
+{
+    if (!is_switch(value))
+        return -EINVAL;
+    if (daemon_probe(state_dir) != -ENOENT)
+        return notify_change(state_dir, value) < 0 ? -EIO : SETTING_NOW;
+    int rc = strcmp(value, "on") == 0 ? note_write(state_dir, "notify", "on\n")
+                                      : note_remove(state_dir, "notify");
+    return rc < 0 ? fail_save(state_dir, "notify", rc) : SETTING_AT_START;
+}
+
+/* ---- the cluster ---- */
+
+/* Sends a change to the cluster, and frees @params. Returns as set() does. */
+static int submit(const char *state_dir, const char *method, struct buffer *params)
+{
+    struct admin_response response;
+    int rc = asking_cluster("config", state_dir, method, params, &response);
+    buffer_deinit(params);
+    if (rc < 0)
+        return -EIO;
+    admin_response_deinit(&response);
+    return SETTING_NOW;
+}
+
+static bool get_lock_timeout(const msgpack_object *status, char value[SETTING_VALUE_SIZE])
+{
+    uint64_t seconds = admin_get_u64(admin_get(status, "fencing"), "lock_timeout_s", 0);
+    snprintf(value, SETTING_VALUE_SIZE, "%" PRIu64, seconds);
+    return seconds != 0;
+}
+
+static int set_lock_timeout(const char *state_dir, const char *value)
+{
+    char *unit;
+    unsigned long seconds = strtoul(value, &unit, 10);
+    if (!isdigit((unsigned char)value[0]) || (unit[0] && strcmp(unit, "s") != 0) ||
+        seconds < LOCK_TIMEOUT_S_MIN || seconds > LOCK_TIMEOUT_S_MAX)
+        return -EINVAL;
+    struct buffer params = {0};
+    pack_map(&params, 1);
+    pack_key_u64(&params, "seconds", seconds);
+    return submit(state_dir, "lock_timeout", &params);
+}
+
+/* A host that is still joining has not read the cluster's settings. */
+static bool is_member(const msgpack_object *status)
+{
+    return admin_get_u64(admin_get(status, "membership"), "version", 0) != 0;
+}
+
+static bool get_ahead(const msgpack_object *status, char value[SETTING_VALUE_SIZE])
+{
+    bool is_on = admin_get_bool(admin_get(status, "ahead"), "on", false);
+    snprintf(value, SETTING_VALUE_SIZE, "%s", is_on ? "on" : "off");
+    return is_member(status);
+}
+
+static int set_ahead(const char *state_dir, const char *value)
+{
+    struct buffer params = {0};
+    if (!is_switch(value))
+        return -EINVAL;
+    pack_map(&params, 1);
+    pack_key_text(&params, "set", value);
+    return submit(state_dir, "ahead", &params);
+}
+
+static bool get_schedule(const msgpack_object *status, char value[SETTING_VALUE_SIZE])
+{
+    const msgpack_object *schedule = admin_get(admin_get(status, "snapshots"), "schedule");
+    size_t size = 0;
+    snprintf(value, SETTING_VALUE_SIZE, "off");
+    for (enum tree_snapshot_rule rule = TREE_SNAPSHOT_HOURLY; rule < TREE_SNAPSHOT_RULES; rule++) {
+        const char *name = tree_snapshot_rule_name(rule);
+        uint64_t count = admin_get_u64(schedule, name, 0);
+        if (count > 0)
+            size += (size_t)snprintf(value + size, SETTING_VALUE_SIZE - size, "%s%s=%" PRIu64,
+                                     size ? "," : "", name, count);
+    }
+    return schedule && is_member(status);
+}
+
+static bool get_access(const msgpack_object *status, char value[SETTING_VALUE_SIZE])
+{
+    const msgpack_object *snapshots = admin_get(status, "snapshots");
+    admin_get_text(snapshots, "access", value, SETTING_VALUE_SIZE, "");
+    if (strcmp(value, "group") == 0) {
+        uint64_t gid = admin_get_u64(snapshots, "gid", 0);
+        const struct group *group = getgrgid((gid_t)gid);
+        if (group && !strchr(group->gr_name, ' '))
+            snprintf(value, SETTING_VALUE_SIZE, "group:%s", group->gr_name);
+        else
+            snprintf(value, SETTING_VALUE_SIZE, "group:%" PRIu64, gid);
+    }
+    return value[0] && is_member(status);
+}
+
+static_assert(LOCK_TIMEOUT_S_DEFAULT == 10 && LOCK_TIMEOUT_S_MIN == 3 && LOCK_TIMEOUT_S_MAX == 3600,
+              "the table quotes these limits");
+static_assert(SETTING_NOW == 0, "the functions of snapshot.h return 0");
+
+const struct setting setting_table[SETTINGS_COUNT] = {
+    {"http", "default", "ADDR:PORT (with an IP address), off", get_http, NULL, set_http},
+    {"log-level", "info", "error, warn, info, debug", get_log_level, NULL, set_log_level},
+    {"reads", "leases", "leases, majority", get_reads, NULL, set_reads},
+    {"lock-fence", "service", "service, host, descriptor", get_lock_fence, NULL, set_lock_fence},
+    {"notify", "off", "on, off", get_notify, NULL, set_notify},
+    {"lock-timeout", "10", "whole seconds from 3 to 3600", NULL, get_lock_timeout,
+     set_lock_timeout},
+    {"ahead", "on", "on, off", NULL, get_ahead, set_ahead},
+    {"snapshot-schedule", "off", "rules such as hourly=24,daily=7,weekly=4,monthly=12, off", NULL,
+     get_schedule, snapshot_set_schedule},
+    {"snapshot-access", "root", "root, group:GROUP, all", NULL, get_access, snapshot_set_access},
+};
