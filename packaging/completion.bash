@@ -26,8 +26,28 @@ _paxfs_snapshot() {
     mapfile -t COMPREPLY < <(compgen -W "$words" -- "$word")
 }
 
+_paxfs_config() {
+    local word=$1 words=
+    case $word:$COMP_CWORD:${COMP_WORDS[2]}:${COMP_WORDS[3]-} in
+    -*) words='--state --json' ;;
+    *:2:*) words='list get set' ;;
+    *:3:[gs]et:*) words='http log-level reads lock-fence notify lock-timeout ahead snapshot-schedule snapshot-access' ;;
+    *:4:set:http | *:4:set:snapshot-schedule) words='default off' ;;
+    *:4:set:log-level) words='default error warn info debug' ;;
+    *:4:set:reads) words='default leases majority' ;;
+    *:4:set:lock-fence) words='default service host descriptor' ;;
+    *:4:set:notify | *:4:set:ahead) words='default on off' ;;
+    *:4:set:lock-timeout) words='default' ;;
+    *:4:set:snapshot-access) words='default root all' ;;
+    esac
+    mapfile -t COMPREPLY < <(compgen -W "$words" -- "$word")
+}
+
 _paxfs() {
     local word=${COMP_WORDS[COMP_CWORD]} before=${COMP_WORDS[COMP_CWORD - 1]} words=
+    local commands='init join member keys mount umount start stop restart config fence unfence leader upgrade ahead
+        notify quota compact status verify top locks ps trace watch fsck doctor debug bench snapshot backup restore
+        recover dev'
     COMPREPLY=()
     case $before in
     --state | --dir | --key-file | --token-file | --break | --to)
@@ -35,10 +55,6 @@ _paxfs() {
         ;;
     --durable)
         words='fsync return'
-        ;;
-    get | set)
-        [[ ${COMP_WORDS[1]} == config ]] || return
-        words='http log-level reads lock-fence lock-timeout'
         ;;
     --bytes | --inodes)
         words='none'
@@ -48,15 +64,11 @@ _paxfs() {
         ;;
     *)
         case $COMP_CWORD:${COMP_WORDS[1]} in
-        1:*)
-            words='init join member keys mount umount start stop restart config fence unfence leader upgrade ahead notify quota compact
-                status verify top locks ps trace watch fsck doctor debug bench
-                snapshot backup restore recover dev --help --version'
-            ;;
+        1:*) words="$commands help --help --version" ;;
+        2:help) words="all $commands" ;;
         2:member) words='ls add remove replace promote set-addr' ;;
         2:backup) words='ls extract --snapshot --since --state --strict' ;;
         2:snapshot) words='create list delete restore diff schedule keep access' ;;
-        2:config) words='get set --state' ;;
         2:keys) words='rotate' ;;
         2:leader) words='transfer' ;;
         2:upgrade) words='finish --state' ;;
@@ -75,7 +87,8 @@ _paxfs() {
             promote | replace) words+=' --shrink' ;;
             esac
             ;;
-        *:config | *:keys | *:leader | *:upgrade | *:start | *:stop | *:restart | *:compact | *:debug) words='--state' ;;
+        *:keys | *:leader | *:upgrade | *:start | *:stop | *:compact | *:debug) words='--state' ;;
+        *:restart) words='--state --timeout' ;;
         *:backup) words='--snapshot --since --state --strict --recursive --to' ;;
         *:mount) words='-o --update-fstab' ;;
         *:umount) words='-l' ;;
@@ -91,8 +104,8 @@ _paxfs() {
         *:bench) words='--seconds --json' ;;
         *:restore) words='--new-cluster --state --listen --name' ;;
         *:recover) words='--state --force-new-cluster' ;;
-        *:snapshot)
-            _paxfs_snapshot "$word"
+        *:config | *:snapshot)
+            "_paxfs_${COMP_WORDS[1]}" "$word"
             return
             ;;
         *:dev)
