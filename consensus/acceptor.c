@@ -188,17 +188,6 @@ bool acceptor_on_heartbeat(struct acceptor *a, struct ballot ballot, uint64_t no
     return lease_give(&a->lease, ballot, now_ns);
 }
 
-struct lease_memory acceptor_granted(const struct acceptor *a, uint64_t now_ns)
-{
-    struct lease_memory granted = {a->lease.ballot, a->lease.until_ns};
-    if (now_ns >= a->silent_until_ns)
-        return granted;
-    granted.ballot = (struct ballot){0}; /* a lease of an earlier incarnation may be running too */
-    if (a->silent_until_ns > granted.until_ns)
-        granted.until_ns = a->silent_until_ns;
-    return granted;
-}
-
 void acceptor_flush(struct acceptor *a, uint32_t leader, struct outbox *o)
 {
     /* After a higher promise they are as good as lost. */

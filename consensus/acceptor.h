@@ -52,9 +52,6 @@ void acceptor_on_p2a(struct acceptor *a, uint32_t from, const struct message *m,
 bool acceptor_on_heartbeat(struct acceptor *a, struct ballot ballot, uint64_t now_ns,
                            struct outbox *o);
 
-/* What the next incarnation has to respect. */
-struct lease_memory acceptor_granted(const struct acceptor *a, uint64_t now_ns);
-
 /* Send the gathered p2bs to member @leader: at most SLOTS_HELD_MAX / ENTRIES_MAX messages. */
 void acceptor_flush(struct acceptor *a, uint32_t leader, struct outbox *o);
 

@@ -124,60 +124,8 @@ static struct ballot next_ballot(const struct paxos *p, uint32_t member)
     return (struct ballot){round + 1, p->configuration.members[member]};
 }
 
-/* ---- the lease of the previous incarnation ---- */
-
-void election_recall_lease(struct paxos *p, const struct lease_memory *granted, uint64_t ended_ns)
-{
-    struct acceptor *a = &p->acceptor;
-    if (granted->ballot.leader == p->config.node) {
-        a->lease = lease_of_ended_leader(granted, ended_ns);
-        a->silent_until_ns = 0;
-        p->former = granted->ballot;
-    } else {
-        a->silent_until_ns = granted->until_ns;
-    }
-}
-
-/* The other voters are probably still bound to the previous incarnation of this node. */
-static bool has_former_lease(const struct paxos *p)
-{
-    const struct lease_given *l = &p->acceptor.lease;
-    return lease_is_released(l, p->now_ns) && ballot_cmp(l->ballot, p->former) == 0;
-}
-
-static void release_former(struct paxos *p, struct ballot successor)
-{
-    const struct lease_reader *all = &p->acceptor.lease.readers[0];
-    struct message m = {.kind = MESSAGE_RELEASE,
-                        .release = {.ballot = p->former, .successor = successor}};
-    if (all->until_ns > p->now_ns) {
-        struct holder holder = {all->node, all->life, all->until_ns - p->now_ns};
-        m.release.holders = outbox_add_holder(&p->box, holder);
-        m.release.holder_count = 1;
-    }
-    outbox_send(&p->box, p->box.others, &m);
-}
-
-/* A node that is recovering cannot run itself, so it hands over to the first fit candidate. */
-static void release_former_to(struct paxos *p, uint32_t candidate, const struct message *prevote)
-{
-    struct ballot ballot = prevote->prevote.ballot;
-    bool is_fit = candidate != p->self && (p->configuration.voters >> candidate & 1) &&
-                  ballot_cmp(ballot, p->former) > 0 &&
-                  !lacks_much(prevote->prevote.decided, p->replica.decided);
-    if (!is_fit || waits_for_candidate(p) || p->now_ns >= p->acceptor.recovering_until_ns)
-        return;
-    release_former(p, ballot);
-    wait_for_candidate(p, ballot);
-}
-
-/* ---- running for election ---- */
-
 static void ask_for_votes(struct paxos *p)
 {
-    /* Repeated with each prevote, because the connections may not be established yet. */
-    if (has_former_lease(p) && p->now_ns >= p->acceptor.recovering_until_ns)
-        release_former(p, next_ballot(p, p->self));
     if (p->role == ROLE_FOLLOWER) {
         outbox_note(&p->box, NOTE_SUSPECT, p->following, 0);
         p->role = ROLE_CANDIDATE;
@@ -527,8 +475,6 @@ static void on_prevote(struct paxos *p, uint32_t from, const struct message *m)
                                              .decided = decided,
                                              .would_promise = would_promise}};
     outbox_send(&p->box, UINT32_C(1) << from, &answer);
-    if (has_former_lease(p))
-        release_former_to(p, from, m);
 }
 
 static void on_prevote_ack(struct paxos *p, uint32_t from, const struct message *m)

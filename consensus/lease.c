@@ -38,19 +38,6 @@ void lease_release(struct lease_given *l, const struct message *m, uint64_t now_
     }
 }
 
-struct lease_given lease_of_ended_leader(const struct lease_memory *granted, uint64_t ended_ns)
-{
-    struct lease_reader all = {.node = granted->ballot.leader,
-                               .life = LIFE_NONE,
-                               .until_ns = ended_ns + lease_waited_ns(READ_LEASE_NS)};
-    return (struct lease_given){.ballot = granted->ballot,
-                                .until_ns = granted->until_ns,
-                                .released = true,
-                                .successor = {.round = granted->ballot.round + 1},
-                                .reader_count = 1,
-                                .readers = {all}};
-}
-
 bool lease_is_released(const struct lease_given *l, uint64_t now_ns)
 {
     return l->released && is_running(l, now_ns);

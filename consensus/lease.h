@@ -26,15 +26,12 @@ static inline uint64_t lease_told_ns(uint64_t left_ns)
     return lease_waited_ns(left_ns < LEASE_NS ? left_ns : LEASE_NS);
 }
 
-/* Of a lease that nobody can acknowledge for: no process has this life. */
-enum { LIFE_NONE = 0 };
-
 /* A read lease that is out, until when by this node's clock. */
 struct lease_reader {
     uint64_t node, life, until_ns;
 };
 
-/* The acceptor's side. Not durable: see struct lease_memory. */
+/* The acceptor's side. Not durable: a restarted acceptor is silent instead. */
 struct lease_given {
     struct ballot ballot; /* bottom: never given */
     uint64_t until_ns;
@@ -49,9 +46,6 @@ bool lease_permits(const struct lease_given *l, struct ballot ballot, uint64_t n
 /* Give or renew; false when another ballot's lease is still running. */
 bool lease_give(struct lease_given *l, struct ballot ballot, uint64_t now_ns);
 void lease_release(struct lease_given *l, const struct message *m, uint64_t now_ns);
-/* The lease @granted, whose leader had ended by @ended_ns. It counts as released to any later
- * round, with one anonymous read lease that outlasts those of the leader and its kernel's cache. */
-struct lease_given lease_of_ended_leader(const struct lease_memory *granted, uint64_t ended_ns);
 /* It was released and would still run: a promise now comes early. */
 bool lease_is_released(const struct lease_given *l, uint64_t now_ns);
 

@@ -69,8 +69,6 @@ struct paxos *paxos_init(void *memory, const struct paxos_config *config,
     struct prng prng = {config->seed ^ now_ns};
     reader_init(&p->reader, prng_next(&prng));
     detector_init(&p->detector, prng_next(&prng), p->self, now_ns);
-    if (recovered->granted)
-        election_recall_lease(p, recovered->granted, recovered->ended_ns);
     return p;
 }
 
@@ -569,7 +567,6 @@ void paxos_view(const struct paxos *p, struct paxos_view *view)
         .bytes_held = p->held.bytes,
         .configuration = p->configuration,
         .needs_snapshot = replica_needs_snapshot(&p->replica),
-        .granted = acceptor_granted(&p->acceptor, p->now_ns),
     };
     if (read_lease_is_valid(&p->lease, p->now_ns)) {
         view->lease.until_ns = p->lease.until_ns;

@@ -13,7 +13,6 @@
 /* Timing; all in nanoseconds of the event's clock. */
 #define LEASE_NS                                                                                   \
     (1000 * NS_PER_MS)             /* leader lease, from the heartbeat's send (leader) or receipt */
-#define READ_LEASE_NS            (500 * NS_PER_MS)
 #define CLOCK_RATE_ERROR_PERCENT 1 /* bound on how much faster one clock runs than another */
 #define HEARTBEAT_NS             (100 * NS_PER_MS)
 #define SUSPECT_NS_MIN           (300 * NS_PER_MS) /* failure detector's timeout: AIMD between these */
@@ -39,12 +38,6 @@ struct paxos_config {
     bool may_have_reported; /* before the restart; see EVENT_RECOVERED */
 };
 
-/* What an acceptor must know after a restart about the leader leases that it has granted. */
-struct lease_memory {
-    struct ballot ballot; /* of the only lease that may be running; bottom: unknown */
-    uint64_t until_ns;    /* all leases have ended by then */
-};
-
 /* What the log and the store remember, for paxos_init(). */
 struct paxos_recovered {
     struct ballot promised;
@@ -53,10 +46,6 @@ struct paxos_recovered {
     uint64_t time_ns;      /* time of the last applied slot */
     uint32_t count;        /* accepted pvalues above applied, one per slot, any order */
     const struct pvalue *accepted;
-    /* The last `granted` in the view of the immediately preceding incarnation, on the same clock.
-     * NULL: unknown. */
-    const struct lease_memory *granted;
-    uint64_t ended_ns; /* with `granted`: that incarnation had ended by then */
 };
 
 enum event_kind {
@@ -107,8 +96,8 @@ struct paxos;
 /* Bytes of a struct paxos, for the caller to allocate. */
 uint64_t paxos_size(void);
 
-/* @memory: paxos_size() bytes, zeroed. Without @recovered->granted, a restarted acceptor answers no
- * p1a until a whole lease has passed after @now_ns, unless it is @fresh: it has never voted. */
+/* @memory: paxos_size() bytes, zeroed. A restarted acceptor answers no p1a until a whole lease has
+ * passed after @now_ns; @fresh: this node never voted in any former life (no such silence). */
 struct paxos *paxos_init(void *memory, const struct paxos_config *config,
                          const struct paxos_recovered *recovered, bool fresh, uint64_t now_ns);
 void paxos_deinit(struct paxos *p);
@@ -143,7 +132,6 @@ struct paxos_view {
     uint64_t bytes_held;
     struct configuration configuration;
     bool needs_snapshot;
-    struct lease_memory granted; /* if it is kept, then before the step's effects are performed */
     struct {               /* read lease held here */
         uint64_t until_ns; /* 0: none */
         uint64_t bound;    /* nothing is to be served before this slot is applied */

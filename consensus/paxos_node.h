@@ -27,7 +27,6 @@ struct paxos {
     uint64_t round_max;      /* highest round seen anywhere */
     struct ballot following; /* highest ballot known to be adopted; never goes down */
     struct ballot released;  /* highest whose leader gave it up: its late messages lead nobody */
-    struct ballot former;    /* of an earlier incarnation, released at the start; else bottom */
     uint32_t leader_index;   /* its leader's seat while it is trusted; MEMBERS_MAX: none */
     uint64_t collect_through;
     uint64_t heard_ns[MEMBERS_MAX];
@@ -65,9 +64,6 @@ void paxos_saw_round(struct paxos *p, struct ballot ballot);
 
 /* election.c: who leads. */
 void election_on_tick(struct paxos *p);
-/* Replaces the silence after a restart by what @granted requires. The incarnation that left it had
- * ended by @ended_ns. */
-void election_recall_lease(struct paxos *p, const struct lease_memory *granted, uint64_t ended_ns);
 void election_on_message(struct paxos *p, uint32_t from, const struct message *m);
 /* A message of the leader of @ballot came from @from: follow it, unless it was replaced. */
 void election_follow(struct paxos *p, uint32_t from, struct ballot ballot);

@@ -7,6 +7,9 @@
 #include "base/assert.h"
 #include "consensus/lease.h"
 
+/* Of a lease that nobody can acknowledge for: no process has this life. */
+enum { LIFE_NONE = 0 };
+
 /* ---- the holder ---- */
 
 void read_lease_init(struct read_lease *l, uint64_t life)

@@ -15,7 +15,8 @@
 #include "consensus/paxos.h"
 #include "consensus/pvalue_table.h"
 
-#define READ_ASK_NS (150 * NS_PER_MS) /* a holder renews this often */
+#define READ_LEASE_NS (500 * NS_PER_MS)
+#define READ_ASK_NS   (150 * NS_PER_MS) /* a holder renews this often */
 /* A holder that made a decision wait for the end of its lease gets the next one after a pause,
  * which doubles from the one to the other; after PAUSE_FORGET_NS without such a wait it is new. */
 #define READ_PAUSE_NS_MIN    (1 * NS_PER_S)

@@ -7,7 +7,6 @@
 #include "base/clock.h"
 #include "base/level.h"
 #include "base/log.h"
-#include "fs/fuse/cache/kcache.h"
 #include "fs/store/maintenance/placeholder.h"
 #include "fs/writebehind/sync_delay.h"
 #include "node/takeover.h"
@@ -21,9 +20,6 @@
 #include "node/writebehind/writebehind.h"
 
 /* ---- the core ---- */
-
-static_assert(KCACHE_TIMEOUT_NS < READ_LEASE_NS,
-              "the wait for a crashed leader's read leases also covers its kernel's cache");
 
 static const char *name_of(void *context, uint64_t node_id)
 {
@@ -72,27 +68,18 @@ static int make_driver(struct node *n)
                                   .asks_sync = sync_delay_is_ended_by,
                                   .context = h,
                                   .may_have_reported = h->votes.is_recovering};
-    struct lease_hint *hint = h->takeover ? &h->takeover->lease : NULL;
-    struct lease_memory granted;
-    bool knows_lease = hint && lease_hint_load(hint, h->config.node_id, h->life, &granted);
-    if (knows_lease)
-        log_event(LOG_INFO, "event=lease_recalled was_leader=%d",
-                  granted.ballot.leader == h->config.node_id);
     struct paxos_recovered recovered = {.promised = n->recovered.promised,
                                         .applied = store_applied(h->store),
                                         .checkpointed = host_checkpointed(h),
                                         .time_ns = store_time_ns(h->store),
                                         .count = n->accepted->count,
-                                        .accepted = n->accepted->pvalues,
-                                        .granted = knows_lease ? &granted : NULL,
-                                        .ended_ns = h->started_ns};
+                                        .accepted = n->accepted->pvalues};
     struct driver_edges edges = {.wal_thread = h->wal_thread,
                                  .store_thread = h->store_thread,
                                  .transport = h->transport,
                                  .pending = h->pending,
                                  .history = h->history,
                                  .votes = &h->votes,
-                                 .lease = hint,
                                  .mirror = &h->mirror,
                                  .context = n,
                                  .on_read_ready = threads_on_read_ready,
@@ -149,7 +136,7 @@ void node_init(struct node *n)
 {
     struct host *h = &n->host;
     h->start_core = start_core;
-    h->started_ns = clock_now_ns(); /* under the state directory's lock: no earlier daemon runs */
+    h->started_ns = clock_now_ns();
     pthread_mutex_init(&h->mount.lock, NULL);
     queue_init(&h->submitted, SIZE_MAX, SIZE_MAX); /* no bound: the daemon's own commands are few */
     h->mount.inodes = inode_refs_new();

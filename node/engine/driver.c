@@ -278,8 +278,6 @@ static void step(struct driver *d, struct event *event)
     if (d->edges.votes)
         synced_votes_on_step(d->edges.votes, event->kind, &d->effects);
     paxos_view(d->paxos, &d->view);
-    if (d->edges.lease)
-        lease_hint_save(d->edges.lease, d->node, d->config.life, &d->view.granted);
     limit_passed(d);
     d->self = configuration_seat(&d->view.configuration, d->node);
     if (event->kind == EVENT_INSTALLED)

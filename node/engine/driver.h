@@ -15,7 +15,6 @@
 #include "consensus/paxos.h"
 #include "fs/store/read/pending.h"
 #include "node/engine/history.h"
-#include "node/engine/lease_hint.h"
 #include "node/wal/wal_mirror.h"
 #include "node/wal/wal_thread.h"
 #include "node/engine/store_thread.h"
@@ -32,7 +31,6 @@ struct driver_edges {
     struct pending *pending; /* hears of a pvalue before anybody else hears that it is held */
     struct history *history;
     struct synced_votes *votes; /* or NULL */
-    struct lease_hint *lease;   /* or NULL */
     struct wal_mirror *mirror;  /* or NULL: votes are reported without a copy */
     void *context;
     /* Reads up to @read may run once @slot is applied. */

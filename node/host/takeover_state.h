@@ -6,7 +6,6 @@
 
 #include "fs/fuse/tables/inode_refs.h"
 #include "fs/fuse/tables/takeover_mount.h"
-#include "node/engine/lease_hint.h"
 #include "node/engine/takeover_commands.h"
 #include "node/wal/wal_mirror.h"
 #include "node/wal/wal_summary.h"
@@ -47,7 +46,9 @@ struct takeover_state {
     /* Fields from here on are not part of the layout. They are zero after version 0.3.0. */
     struct takeover_held held[KEPT_HELD_MAX];
     struct takeover_hints hints;
-    struct lease_hint lease; /* has its own validity check; versions up to 0.5.0 erase it */
+    /* Only version 0.6.0 uses this. It records its leader lease here, and trusts the record only if
+     * no other daemon has run since. */
+    uint64_t reserved[5];
     /* Has its own validity check; versions up to 0.6.0 erase it. */
     struct wal_mirror_memory mirror;
 };

@@ -6,10 +6,8 @@
  *   sim --seconds S [--seed X]           as many as fit
  *   sim --profile swarm|dense|crash|network|lease|delay|burst|members|snapshots|
  *                 reads|unheard|reborn|suspended|learners|
- *                 held-crash|held-leaders|held-members|held-minority|
- *                 takeover|takeover-late|takeover-members|takeover-held
+ *                 held-crash|held-leaders|held-members|held-minority
  *   sim --held ...                       only the held-* profiles, in which votes are reported
- *   sim --takeover ...                   only the takeover* profiles: restarts under the holder
  *   sim --seed X --trace                 one history, with its last events
  */
 #include <getopt.h>
@@ -23,7 +21,7 @@
 
 #include "tests/support/simulator/cluster_sim.h"
 
-enum { DEFAULT_COUNT = 3000, DEFAULT_HELD_COUNT = 2000, DEFAULT_TAKEOVER_COUNT = 200 };
+enum { DEFAULT_COUNT = 3000, DEFAULT_HELD_COUNT = 2000 };
 #define DEFAULT_SEED UINT64_C(0x9e3779b97f4a7c15)
 #define SETTLE_NS    (12 * NS_PER_S) /* after the faults everything outstanding is done within */
 #define STALL_NS_MAX (2 * NS_PER_S)  /* of a call while a minority is faulty */
@@ -61,7 +59,6 @@ enum fault {
     STRAND_PASSED,   /* as DROP_REPORTED, and the other nodes that hold the slot are cut off */
     DELAY_REPORTS,   /* reports arrive late, perhaps under the next leader */
     MINORITY,        /* instead of all others: only a minority is faulty, and calls must go on */
-    TAKE_OVER,       /* nodes crash, and most restart knowing the lease that they had granted */
     FAULTS
 };
 
@@ -120,22 +117,9 @@ static const struct profile profiles[] = {
          1 << SLOW_DISK | 1 << TINY_LOGS,
      true, 60 * NS_PER_MS},
     {"held-minority", 1 << REPORTS | 1 << MINORITY, true, 60 * NS_PER_MS},
-    {"takeover", 1 << TAKE_OVER | 1 << ISOLATE | 1 << CUT_ONE_WAY | 1 << HAND_OVER | 1 << PAUSE,
-     true, 150 * NS_PER_MS},
-    {"takeover-late", 1 << TAKE_OVER | 1 << MUFFLE | 1 << HAND_ON | 1 << PAUSE_HOLDER, true,
-     150 * NS_PER_MS},
-    {"takeover-members",
-     1 << TAKE_OVER | 1 << LEARNERS | 1 << ADD | 1 << REMOVE | 1 << REPLACE | 1 << CUT_AT_CHANGE,
-     true, 150 * NS_PER_MS},
-    {"takeover-held", 1 << TAKE_OVER | HELD_FAULTS | 1 << ISOLATE, true, 100 * NS_PER_MS},
 };
 
-enum {
-    TAKEOVER_PROFILES = 4,
-    TAKEOVER_FIRST = ARRAY_COUNT(profiles) - TAKEOVER_PROFILES,
-    HELD_PROFILES = 4,
-    HELD_FIRST = TAKEOVER_FIRST - HELD_PROFILES,
-};
+enum { HELD_PROFILES = 4, HELD_FIRST = ARRAY_COUNT(profiles) - HELD_PROFILES };
 
 /* Seeds that found a bug, with the profile that did; always run first. */
 static const struct {
@@ -327,34 +311,6 @@ static void crash(struct history *h, uint32_t node)
     if (coin(h, 2) && cluster_is_up(h->c, node))
         cluster_run_until(h->c, 200 * NS_PER_MS, is_syncing, &node);
     cluster_crash(h->c, node);
-}
-
-/* Under the holder, the knowledge of the lease is lost only now and then. */
-static void restart(struct history *h, uint32_t node)
-{
-    if ((h->faults >> TAKE_OVER & 1) && !coin(h, 6))
-        cluster_take_over(h->c, node);
-    else
-        cluster_restart(h->c, node);
-}
-
-/* Up to three nodes restart in quick succession, or one node does so repeatedly. A node that is cut
- * off meanwhile still relies on its lease. */
-static void take_over(struct history *h, uint32_t node)
-{
-    uint32_t cut_off = leader_or_any(h);
-    if (cut_off != node && !coin(h, 4))
-        cluster_isolate(h->c, cut_off, true);
-    for (uint64_t left = 1 + prng_below(&h->prng, 3); left > 0; left--) {
-        crash(h, node);
-        cluster_run(h->c, prng_below(&h->prng, coin(h, 4) ? NS_PER_S : 50 * NS_PER_MS));
-        restart(h, node);
-        cluster_run(h->c, prng_below(&h->prng, 400 * NS_PER_MS));
-        if (coin(h, 2))
-            node = leader_or_any(h);
-    }
-    cluster_run(h->c, prng_below(&h->prng, NS_PER_S));
-    cluster_isolate(h->c, cut_off, false);
 }
 
 static void restart_and_cut(struct history *h)
@@ -708,7 +664,7 @@ static void restart_quickly(struct history *h, uint32_t nodes)
         cluster_crash(h->c, (uint32_t)__builtin_ctz(left));
     cluster_run(h->c, prng_below(&h->prng, 50 * NS_PER_MS));
     for (uint32_t left = nodes; left != 0; left &= left - 1)
-        restart(h, (uint32_t)__builtin_ctz(left));
+        cluster_restart(h->c, (uint32_t)__builtin_ctz(left));
 }
 
 static void isolate_all(struct history *h, uint32_t nodes)
@@ -895,9 +851,6 @@ static void inject(struct history *h, enum fault fault)
     case DELAY_REPORTS:
         delay_reports(h);
         break;
-    case TAKE_OVER:
-        take_over(h, node);
-        break;
     case MINORITY:
     case REPORTS:
     case LEARNERS:
@@ -926,8 +879,6 @@ static enum fault choose_fault(struct history *h)
     uint32_t enabled[FAULTS], count = 0;
     if ((h->faults >> REPLACE_UNHEARD & 1) && coin(h, 2))
         return REPLACE_UNHEARD;
-    if ((h->faults >> TAKE_OVER & 1) && coin(h, 2))
-        return TAKE_OVER;
     for (uint32_t i = 0; i < FAULTS; i++) {
         if (h->faults >> i & 1)
             enabled[count++] = i;
@@ -1056,7 +1007,6 @@ static void add_counts(struct cluster_counts *to, const struct cluster_counts *f
     to->chosen_early += from->chosen_early;
     to->votes_dropped += from->votes_dropped;
     to->passed_lost += from->passed_lost;
-    to->takeovers += from->takeovers;
 }
 
 static bool run_history(uint64_t seed, const struct profile *profile, bool trace,
@@ -1177,20 +1127,15 @@ static bool report_held(const struct totals *totals)
 int main(int argc, char **argv)
 {
     static const struct option options[] = {
-        {"seed", required_argument, NULL, 's'},
-        {"count", required_argument, NULL, 'c'},
-        {"profile", required_argument, NULL, 'p'},
-        {"seconds", required_argument, NULL, 't'},
-        {"trace", no_argument, NULL, 'v'},
-        {"held", no_argument, NULL, 'h'},
-        {"half", required_argument, NULL, 'f'},
-        {"takeover", no_argument, NULL, 'k'},
-        {0},
+        {"seed", required_argument, NULL, 's'},    {"count", required_argument, NULL, 'c'},
+        {"profile", required_argument, NULL, 'p'}, {"seconds", required_argument, NULL, 't'},
+        {"trace", no_argument, NULL, 'v'},         {"held", no_argument, NULL, 'h'},
+        {"half", required_argument, NULL, 'f'},    {0},
     };
     uint64_t seed = DEFAULT_SEED, count = 0, half = 0;
     double seconds = 0;
     const struct profile *only = NULL;
-    bool trace = false, has_seed = false, is_held = false, is_takeover = false;
+    bool trace = false, has_seed = false, is_held = false;
     for (int o; (o = getopt_long(argc, argv, "", options, NULL)) != -1;) {
         if (o == 's') {
             seed = strtoull(optarg, NULL, 0);
@@ -1205,8 +1150,6 @@ int main(int argc, char **argv)
             trace = true;
         } else if (o == 'h') {
             is_held = true;
-        } else if (o == 'k') {
-            is_takeover = true;
         } else if (o == 'f' && (strcmp(optarg, "1") == 0 || strcmp(optarg, "2") == 0)) {
             half = strtoull(optarg, NULL, 0);
         } else {
@@ -1215,10 +1158,10 @@ int main(int argc, char **argv)
     }
     snprintf(program, sizeof program, "%s", argv[0]);
     signal(SIGABRT, on_abort);
-    bool is_default = count == 0 && seconds == 0 && !has_seed && !only && !is_held && !is_takeover;
+    bool is_default = count == 0 && seconds == 0 && !has_seed && !only && !is_held;
     if (count == 0)
         count = seconds > 0 ? UINT64_MAX : has_seed ? 1 : DEFAULT_COUNT;
-    const char *group = is_held ? "held-*" : is_takeover ? "takeover*" : "all";
+    const char *group = is_held ? "held-*" : "all";
     printf("sim: seed 0x%016" PRIx64 " profile %s\n", seed, only ? only->name : group);
     fflush(stdout);
 
@@ -1231,24 +1174,16 @@ int main(int argc, char **argv)
     double until = seconds > 0 ? start + seconds : 0;
     struct sweep sweep = {profiles, ARRAY_COUNT(profiles), seed, count, until, trace, half};
     struct sweep held = {&profiles[HELD_FIRST], HELD_PROFILES, seed, count, until, trace, half};
-    struct sweep takeover = held;
-    takeover.first = &profiles[TAKEOVER_FIRST];
-    takeover.profile_count = TAKEOVER_PROFILES;
     if (only) {
         sweep.first = only;
         sweep.profile_count = 1;
     } else if (is_held) {
         sweep = held;
-    } else if (is_takeover) {
-        sweep = takeover;
     } else if (is_default) { /* the held-* histories are short, so more of them follow */
         sweep.profile_count = HELD_FIRST;
         held.count = DEFAULT_HELD_COUNT;
-        takeover.count = DEFAULT_TAKEOVER_COUNT;
     }
-    if (!run_sweep(&sweep, &totals))
-        return 1;
-    if (is_default && !(run_sweep(&held, &totals) && run_sweep(&takeover, &totals)))
+    if (!run_sweep(&sweep, &totals) || (is_default && !run_sweep(&held, &totals)))
         return 1;
     double took = seconds_now() - start;
     printf("sim: %" PRIu64 " histories, %" PRIu64 " steps (%.0f/s), %" PRIu64 " slots, %" PRIu64
@@ -1261,6 +1196,5 @@ int main(int argc, char **argv)
            " sessions expired, %" PRIu64 " opened anew, %" PRIu64 " commands sent again\n",
            k->reads, k->reads_local, k->changes, k->snapshots, k->snapshots_torn, k->expiries,
            k->reopened, k->resubmitted);
-    printf("sim: %" PRIu64 " leaders restarted within their lease, and knew it\n", k->takeovers);
     return report_held(&totals) ? 0 : 1;
 }

@@ -157,8 +157,6 @@ struct sim_node {
     bool is_suspended; /* its clock too, for that pause */
     struct paxos *paxos;
     bool flush_pending, apply_pending;
-    bool takes_over;             /* during node_boot(): `granted` has survived */
-    struct lease_memory granted; /* at the last crash */
 
     int64_t rate_ppm;
     uint64_t clock_offset_ns;
@@ -221,8 +219,6 @@ struct sim_node {
     struct {
         uint64_t sent_ns, ns;
     } beats[BEATS_KEPT]; /* heartbeats that came: the leader's clock, the own one; newest last */
-    /* It crashed as the leader, and its kernel's cache knows only the slots below this one. */
-    uint64_t cached_below, cached_until_ns;
     struct announcement announced;                 /* by this node, last */
     struct announcement heard[ANNOUNCEMENTS_KEPT]; /* in this life, one for each ballot */
     uint64_t recalled; /* slots through this one the log says are decided as this life found them */
@@ -399,7 +395,6 @@ void observe_persist(struct cluster *c, const struct sim_node *n, const struct p
 void observe_serving(struct cluster *c, const struct sim_node *n, const struct paxos_view *v);
 void observe_decision(struct cluster *c, const struct sim_node *n, uint64_t slot);
 void observe_decided_as_held(struct cluster *c, const struct sim_node *n, const struct pvalue *p);
-void observe_crash(struct cluster *c, struct sim_node *n, const struct paxos_view *last);
 void observe_recovered(struct sim_node *n, const struct paxos_recovered *r);
 void observer_forget(struct slot_record *r);
 

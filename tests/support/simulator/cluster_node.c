@@ -472,9 +472,6 @@ void node_crash(struct cluster *c, struct sim_node *n)
         make_durable(n);
     n->is_syncing = n->is_sync_delayed = false;
     witnessed_crash(c, n);
-    struct paxos_view last = cluster_view(c, n->index);
-    n->granted = last.granted;
-    observe_crash(c, n, &last);
     drop_records(n, n->durable);
     n->next_records = 0;
     link_break_all(c, n->index);
@@ -556,7 +553,6 @@ void node_boot(struct cluster *c, struct sim_node *n)
         }
     }
     r.accepted = accepted;
-    r.granted = n->takes_over ? &n->granted : NULL;
     check_recovered(c, n, &r);
     if (cluster_failure(c))
         return;
@@ -567,9 +563,6 @@ void node_boot(struct cluster *c, struct sim_node *n)
     void *memory = calloc(1, paxos_size());
     ASSERT(memory != NULL);
     n->life_base = n->log.count;
-    r.ended_ns = node_clock_ns(c, n);
-    c->counts.takeovers +=
-        r.granted && r.granted->ballot.leader == n->id && r.granted->until_ns > r.ended_ns;
     n->paxos = paxos_init(memory, &config, &r, n->log.count == 0, node_clock_ns(c, n));
     witnessed_boot(c, n, &r);
     n->promised_seen = (struct ballot){0};

@@ -241,8 +241,6 @@ void observe_decided_as_held(struct cluster *c, const struct sim_node *n, const 
 void observe_recovered(struct sim_node *n, const struct paxos_recovered *r)
 {
     memset(n->heard, 0, sizeof n->heard);
-    if (r->granted && n->bound_to.leader == n->id)
-        n->bound_until_ns = 0; /* it knows that this leader has ended */
     n->recalled = 0;
     for (uint32_t i = 0; i < r->count; i++) {
         bool is_decided = ballot_is_bottom(r->accepted[i].ballot);
@@ -355,31 +353,8 @@ static void check_successors(struct cluster *c, const struct sim_node *n, uint64
                      n->index, slot);
 }
 
-/* A leader lets its kernel cache results for up to READ_LEASE_NS, within its own lease. */
-void observe_crash(struct cluster *c, struct sim_node *n, const struct paxos_view *last)
-{
-    uint64_t until_ns = node_clock_ns(c, n) + READ_LEASE_NS;
-    if (last->serving_until_ns == 0)
-        return;
-    n->cached_until_ns = last->serving_until_ns < until_ns ? last->serving_until_ns : until_ns;
-    n->cached_below = last->slot_in;
-}
-
-static void check_kernels(struct cluster *c, const struct sim_node *n, uint64_t slot)
-{
-    for (uint32_t i = 0; i < c->count; i++) {
-        const struct sim_node *former = &c->nodes[i];
-        if (slot >= former->cached_below && node_clock_ns(c, former) < former->cached_until_ns)
-            cluster_fail(c,
-                         "kernel: node %u decides slot %" PRIu64
-                         " while the cache of the crashed leader %u is valid",
-                         n->index, slot, i);
-    }
-}
-
 void observe_decision(struct cluster *c, const struct sim_node *n, uint64_t slot)
 {
-    check_kernels(c, n, slot);
     check_heirs(c, n, slot);
     check_successors(c, n, slot);
 }

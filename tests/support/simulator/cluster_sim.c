@@ -666,13 +666,6 @@ void cluster_restart(struct cluster *c, uint32_t node)
     cluster_trace(c, "node %u restarts, applied=%" PRIu64, node, c->nodes[node].machine.applied);
 }
 
-void cluster_take_over(struct cluster *c, uint32_t node)
-{
-    c->nodes[node].takes_over = true;
-    cluster_restart(c, node);
-    c->nodes[node].takes_over = false;
-}
-
 uint64_t cluster_paused_until_ns(const struct cluster *c, uint32_t node)
 {
     return c->nodes[node].paused_until_ns;

@@ -60,7 +60,6 @@ struct cluster_counts {
     uint64_t chosen_early;  /* likewise, but known to be chosen */
     uint64_t votes_dropped; /* reported votes for undecided slots that were lost in a crash */
     uint64_t passed_lost;   /* passed slots that were lost in the residual case */
-    uint64_t takeovers;     /* of a leader whose lease was still running */
 };
 struct cluster_counts cluster_counts(const struct cluster *c);
 
@@ -123,9 +122,6 @@ void cluster_stop_clients(struct cluster *c);
 /* Faults. */
 void cluster_crash(struct cluster *c, uint32_t node); /* loses what was not synced */
 void cluster_restart(struct cluster *c, uint32_t node);
-/* A restart under the holder: the node knows the lease that it granted last, and its kernel keeps
- * what it had cached. */
-void cluster_take_over(struct cluster *c, uint32_t node);
 void cluster_pause(struct cluster *c, uint32_t node, uint64_t ns);
 /* As a hypervisor stops a guest: its clocks do not count that. */
 void cluster_suspend(struct cluster *c, uint32_t node, uint64_t ns);

@@ -223,15 +223,3 @@ Test(acceptor, an_early_promise_tells_of_the_read_leases_that_are_out)
     acceptor_on_p1a(&acceptor, 1, &m, 0, 1000 + LEASE_GIVEN_NS, out);
     cr_expect_eq(fixture_send(MESSAGE_P1B, 2)->message.p1b.holder_count, 0);
 }
-
-Test(acceptor, names_no_ballot_to_its_next_incarnation_while_it_is_silent)
-{
-    struct ballot leads = {1, 2};
-    acceptor.promised = leads;
-    acceptor.silent_until_ns = 5000;
-    cr_expect_eq(acceptor_granted(&acceptor, 1000).until_ns, 5000);
-    cr_assert(acceptor_on_heartbeat(&acceptor, leads, 1000, out));
-    cr_expect_eq(acceptor_granted(&acceptor, 4999).until_ns, 1000 + LEASE_GIVEN_NS);
-    cr_expect(ballot_is_bottom(acceptor_granted(&acceptor, 4999).ballot));
-    cr_expect_eq(ballot_cmp(acceptor_granted(&acceptor, 5000).ballot, leads), 0);
-}

@@ -328,6 +328,21 @@ Test(paxos, a_release_tells_of_the_read_leases_that_are_out)
     cr_expect_eq(m->release.holders[0].life, 77);
 }
 
+/* Version 0.6.0 sends such a release after a restart, for the lease of its previous incarnation. */
+Test(paxos, a_release_with_an_anonymous_read_lease_is_honoured)
+{
+    struct ballot former = {1, 2}, next = {2, 2};
+    struct holder anonymous = {.node = 2, .left_ns = READ_LEASE_NS};
+    tell(1, (struct message){.kind = MESSAGE_HEARTBEAT, .heartbeat = {.ballot = former}});
+    tell(1, (struct message){.kind = MESSAGE_RELEASE, .release = {former, next, 1, &anonymous}});
+    tell(1, (struct message){.kind = MESSAGE_P1A, .p1a = {.ballot = next, .slot_first = 1}});
+    cr_assert_not_null(sent(MESSAGE_P1B));
+    const struct message *m = &sent(MESSAGE_P1B)->message;
+    cr_expect_eq(ballot_cmp(m->p1b.promised, next), 0);
+    cr_assert_eq(m->p1b.holder_count, 1);
+    cr_expect_geq(m->p1b.holders[0].left_ns, READ_LEASE_NS);
+}
+
 Test(paxos, a_new_leader_respects_the_read_leases_that_early_promises_tell_of)
 {
     now_ns += NS_PER_S;

@@ -138,8 +138,6 @@ void pending_put(struct pending *p, uint64_t slot, const struct command *command
 }
 
 static uint32_t sent_later, delayed_sends;
-static struct lease_hint lease_hint;
-static uint64_t hinted_ns; /* in lease_hint when the last message was sent */
 
 void transport_send_delayed(struct transport *t)
 {
@@ -155,7 +153,6 @@ void transport_send_some_later(struct transport *t, uint32_t to, uint32_t later,
     note("send", to);
     sent = *m;
     sent_to = to;
-    hinted_ns = lease_hint.until_ns;
     if (m->paxos.kind == MESSAGE_DECISIONS)
         for (uint32_t i = 0; i < m->paxos.decisions.count; i++)
             sent_slots[i] = m->paxos.decisions.pvalues[i].slot;
@@ -228,7 +225,6 @@ static void begin(const struct paxos_recovered *recovered)
     wal_mirror_init(&mirror, &mirror_memory, SELF, 1);
     mirror.is_preserved = true;
     struct driver_edges edges = {.history = history,
-                                 .lease = &lease_hint,
                                  .mirror = &mirror,
                                  .on_read_ready = on_read_ready,
                                  .on_view = on_view,
@@ -511,15 +507,6 @@ Test(driver, a_sync_request_is_synced_immediately_and_leaves_messages_delayed)
     now_ns += SYNC_DELAY_NS;
     flush();
     cr_expect_eq(delayed_sends, 1);
-}
-
-Test(driver, records_a_lease_before_it_sends_the_grant)
-{
-    view.granted.until_ns = 5 * NS_PER_S;
-    want_send(1 << 1, 0);
-    step();
-    cr_expect_str_eq(done, "send 2");
-    cr_expect_eq(hinted_ns, 5 * NS_PER_S);
 }
 
 /* ---- votes that a crash of the daemon must not lose ---- */
