@@ -8,7 +8,6 @@
 #include "base/log.h"
 #include "fs/writebehind/send_delay.h"
 #include "fs/writebehind/sync_delay.h"
-#include "node/engine/gathering.h"
 #include "node/engine/held.h"
 
 struct driver {
@@ -28,7 +27,6 @@ struct driver {
     struct sync_delay delay;          /* records since the last commit */
     struct sync_delay unsent;         /* votes since the delayed messages last left */
     struct send_delay fan_out;
-    struct gathering gathering;       /* decided slots that the store's thread has not got */
     struct paxos_view view;
     struct peer_message outgoing;
     struct effects effects; /* large: last */
@@ -173,7 +171,6 @@ static void perform_decide(struct driver *d, const struct pvalue *decided)
     d->records[d->decided % SLOTS_HELD_MAX] = d->persisted;
     advance_logged(d);
     store_thread_apply(d->edges.store_thread, decided, d->persisted);
-    gathering_add(&d->gathering, decided->command, d->node);
 }
 
 static void perform_persist(struct driver *d, const struct persist *persist)
@@ -285,12 +282,7 @@ static void step(struct driver *d, struct event *event)
     d->edges.on_view(d->edges.context, &d->view); /* first: see reads_is_current() */
     for (uint32_t i = 0; i < d->effects.count; i++)
         perform(d, &d->effects.list[i]);
-    if (event->kind == EVENT_TICK)
-        gathering_on_tick(&d->gathering);
-    if (event->kind == EVENT_READ)
-        gathering_on_read(&d->gathering);
-    if (gathering_take(&d->gathering))
-        store_thread_commit(d->edges.store_thread);
+    store_thread_commit(d->edges.store_thread);
     effects_clear(&d->effects);
 }
 

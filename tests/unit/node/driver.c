@@ -9,7 +9,6 @@
 #include "fs/command.h"
 #include "fs/writebehind/sync_delay.h"
 #include "node/engine/driver.h"
-#include "node/engine/gathering.h"
 
 enum { SELF = 1, OTHER = 2, EVENTS_MAX = 64 };
 
@@ -361,27 +360,6 @@ static void flush(void)
 {
     done[0] = '\0';
     driver_flush(d);
-}
-
-Test(driver, another_hosts_stream_goes_to_the_store_with_the_next_tick_or_read)
-{
-    static uint8_t bytes[KIB];
-    uint64_t slot = 10;
-    command.node = OTHER;
-    command.bytes = bytes;
-    command.size = (uint32_t)fs_command_encode(&(struct fs_command){.op = FS_WRITE, .ino = 5},
-                                               bytes, sizeof bytes);
-    for (int i = 0; i < GATHERING_STREAM + 2; i++) {
-        want_decide(++slot);
-        flush();
-    }
-    cr_expect_str_eq(done, "apply 20");
-    step();
-    cr_expect_str_eq(done, "commit 2");
-    want_decide(++slot);
-    flush();
-    driver_step(d, &(struct event){.kind = EVENT_READ, .read = 1});
-    cr_expect_str_eq(done, "apply 21, commit 1");
 }
 
 Test(driver, decided_slots_alone_are_given_and_what_the_log_lacks_is_said)
