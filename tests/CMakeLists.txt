@@ -80,7 +80,7 @@ paxfs_tests(unit CRITERION)
 target_link_options(unit_inode_refs PRIVATE -Wl,--wrap=pthread_mutex_lock)
 target_link_options(unit_full_disk PRIVATE -Wl,--wrap=mdb_txn_commit)
 target_link_options(unit_snapshot PRIVATE -Wl,--wrap=mdb_cursor_get)
-target_link_options(unit_permit PRIVATE -Wl,--wrap=clock_now_ns)
+target_link_options(unit_permit PRIVATE -Wl,--wrap=clock_now_ns,--wrap=host_submit,--wrap=admin_reply_error)
 paxfs_tests(scenario CRITERION)
 paxfs_tests(model CRITERION)
 # The simulated host has its own clock, and can fail or be killed at any commit.

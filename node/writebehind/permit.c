@@ -96,7 +96,7 @@ static void on_decided(void *context, int error, const struct fs_outcome *outcom
 {
     struct permit *p = context;
     p->is_submitted = false;
-    if (!error && (outcome->error == 0 || outcome->error == EALREADY))
+    if (!error && (outcome->error == 0 || outcome->error == EALREADY) && p->is_requested)
         p->is_decided = true;
 }
 
@@ -104,6 +104,7 @@ static void submit(struct permit *p, uint32_t flags)
 {
     struct fs_command c = {.op = FS_WORK_AHEAD, .flags = flags};
     p->is_submitted = true;
+    p->is_requested = p->request != NULL;
     p->is_decided = false;
     host_submit(p->host, &c, on_decided, p);
 }
@@ -184,7 +185,7 @@ void permit_on_request(void *permit, struct admin_request *r, const msgpack_obje
                  "ahead: the cluster is at feature level %u, where every change is synchronous; "
                  "write-behind needs feature level %u. See 'paxfs upgrade'.",
                  h->membership.level, LEVEL_FOURTH);
-    else if (set[0] && (p->request || p->is_submitted))
+    else if (set[0] && p->request)
         snprintf(why, sizeof why,
                  "ahead: the setting is already being changed; run the command again");
     if (why[0]) {
@@ -197,6 +198,7 @@ void permit_on_request(void *permit, struct admin_request *r, const msgpack_obje
         return;
     }
     p->request = r;
+    p->is_requested = false;
     p->is_wanted = strcmp(set, "on") == 0;
     p->is_decided = false;
     p->deadline_ns = clock_now_ns() + ANSWER_NS;

@@ -24,13 +24,14 @@ struct permit {
     enum permit_verdict verdict;
     uint64_t looked_ns;
     _Atomic bool is_stale; /* the verdict is to be updated at the next tick */
-    enum choice choice; /* of `paxfs init`, until the cluster has it */
-    bool has_choice;    /* `choice` was read */
-    bool is_submitted;  /* an FS_WORK_AHEAD is in flight */
+    enum choice choice;    /* of `paxfs init`, until the cluster has it */
+    bool has_choice;       /* `choice` was read */
+    bool is_submitted;     /* an FS_WORK_AHEAD is in flight */
     /* `paxfs ahead on|off` */
     struct admin_request *request;
-    bool is_wanted;  /* the request is for `on` */
-    bool is_decided; /* its command is applied; `off` then waits for the open generations */
+    bool is_requested; /* the command in flight is that of this request */
+    bool is_wanted;    /* the request is for `on` */
+    bool is_decided;   /* its command is applied; `off` then waits for the open generations */
     uint64_t deadline_ns;
     uint64_t last; /* for recalls_end() */
 };

@@ -8,8 +8,32 @@
 
 static struct node node;
 
-/* The program is linked with --wrap, so the periodic check is never due. */
+static struct {
+    uint32_t count, flags;
+    host_done done;
+    void *context;
+} submitted;
+static uint32_t refusals;
+
+/* The program is linked with --wrap. The clock stands still, so the periodic check is due once. */
 // NOLINTBEGIN(cert-dcl51-cpp): the linker chooses the name
+void __wrap_host_submit(struct host *h, const struct fs_command *c, host_done done, void *context);
+void __wrap_host_submit(struct host *h, const struct fs_command *c, host_done done, void *context)
+{
+    (void)h;
+    submitted.count++;
+    submitted.flags = c->flags;
+    submitted.done = done;
+    submitted.context = context;
+}
+
+void __wrap_admin_reply_error(struct admin_request *r, const char *error);
+void __wrap_admin_reply_error(struct admin_request *r, const char *error)
+{
+    (void)r, (void)error;
+    refusals++;
+}
+
 uint64_t __wrap_clock_now_ns(void);
 uint64_t __wrap_clock_now_ns(void)
 {
@@ -57,5 +81,37 @@ Test(permit, is_checked_in_the_first_tick_after_a_snapshot)
     cr_expect_eq(node.permit.verdict, PERMIT_SYNC, "one snapshot causes two checks");
     writebehind_free(h->writebehind);
     history_free(h->history);
+    store_fixture_deinit(&fixture);
+}
+
+Test(permit, a_request_waits_for_the_initial_choice_and_then_overrides_it)
+{
+    struct host *h = &node.host;
+    struct store_fixture fixture;
+    store_fixture_init(&fixture);
+    h->store = fixture.store;
+    h->driver = (struct driver *)&node; /* never used */
+    const struct writebehind_edges edges = {.store = h->store};
+    cr_assert_eq(writebehind_new(&edges, 1, -1, &h->writebehind), 0);
+    node.permit = (struct permit){.host = h, .has_choice = true, .choice = CHOICE_FSYNC};
+    h->membership.version = 1;
+    h->membership.level = LEVEL_SIXTH;
+    permit_tick(&node.permit);
+    cr_assert(submitted.count == 1 && submitted.flags & FS_WORK_ON);
+
+    msgpack_object_kv off = {.key = {.type = MSGPACK_OBJECT_STR, .via.str = {3, "set"}},
+                             .val = {.type = MSGPACK_OBJECT_STR, .via.str = {3, "off"}}};
+    const msgpack_object params = {.type = MSGPACK_OBJECT_MAP, .via.map = {1, &off}};
+    permit_on_request(&node.permit, (struct admin_request *)&off, &params);
+    permit_tick(&node.permit);
+    cr_assert_eq(refusals, 0);
+    cr_assert_eq(submitted.count, 1);
+
+    h->membership.ahead = AHEAD_ON;
+    h->mount.is_sync = true;
+    submitted.done(submitted.context, 0, &(struct fs_outcome){0});
+    permit_tick(&node.permit);
+    cr_expect(submitted.count == 2 && submitted.flags == 0);
+    writebehind_free(h->writebehind);
     store_fixture_deinit(&fixture);
 }
