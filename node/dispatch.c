@@ -92,6 +92,12 @@ static void tick_levels(void *node)
     recalls_want_level(&n->recalls, n->levels.wanted);
 }
 
+static void tick_deferred(void *host)
+{
+    struct host *h = host;
+    deferred_expire(&h->deferred, h->stop_phase != STOP_NOT);
+}
+
 static void tick_ahead(void *host)
 {
     writebehind_tick(((struct host *)host)->writebehind);
@@ -121,6 +127,7 @@ static void tick_frontend(void *node)
 static void on_tick(uv_timer_t *handle)
 {
     static const struct tick ticks[] = {
+        {tick_deferred, PART(host), ALWAYS},
         {takeover_check_holder, PART(host), WITH_CORE},
         {tick_core, PART(host), WITH_CORE},
         {drain, PART(host), TILL_CLOSING},

@@ -59,7 +59,7 @@ static void look_at_options(struct node *n)
 {
     struct host *h = &n->host;
     h->mount.is_sync = mounted_is_sync(MOUNTS, h->state_dir);
-    permit_look(&n->permit);
+    permit_update(&n->permit);
 }
 
 void mounts_tick(void *node)

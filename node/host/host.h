@@ -17,6 +17,7 @@
 #include "node/engine/driver.h"
 #include "node/engine/reads.h"
 #include "node/engine/scrubber.h"
+#include "node/host/deferred.h"
 #include "node/host/takeover_state.h"
 #include "node/host/waker.h"
 #include "node/state/config.h"
@@ -68,7 +69,7 @@ struct mount {
     struct frontend *frontend; /* NULL: not mounted */
     char dir[MOUNT_DIR_SIZE];
     bool read_only;
-    bool is_sync;              /* each change must be durable before its call returns */
+    bool is_sync; /* each change must be durable before its call returns */
     _Atomic enum lock_fence lock_fence;
     struct inode_refs *inodes; /* inodes that the kernel holds */
     struct operations operations;
@@ -99,6 +100,7 @@ struct host {
     struct clients clients;
     struct reads reads;
     struct writebehind *writebehind;
+    struct deferred *deferred; /* the open admin requests that can time out */
     struct queue submitted;    /* completed commands of host_submit() */
     struct synced_votes votes;
     struct wal_mirror mirror;

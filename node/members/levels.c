@@ -14,7 +14,6 @@
 #define ABLE_NS     (60 * NS_PER_S) /* delay before the level is raised automatically */
 #define SEND_NS     (500 * NS_PER_MS)
 #define RESUBMIT_NS (200 * NS_PER_MS) /* retry interval; the session may not be open yet */
-#define REPLY_NS    (10 * NS_PER_S)
 
 uint32_t levels_now(const struct host *h)
 {
@@ -110,11 +109,11 @@ static bool find_missing(const struct host *h, uint32_t level, char *text, size_
             continue;
         if (known == 0)
             snprintf(text, size,
-                     "upgrade finish: %s is not connected; start it, or first remove or replace it "
+                     "%s is not connected; start it, or first remove or replace it "
                      "(paxfs member remove %s)",
                      name, name);
         else
-            snprintf(text, size, "upgrade finish: %s runs paxfs %s; upgrade it first", name,
+            snprintf(text, size, "%s runs paxfs %s; upgrade it first", name,
                      h->peers[i].host.version[0] ? h->peers[i].host.version : "0.1.0");
         return true;
     }
@@ -123,21 +122,13 @@ static bool find_missing(const struct host *h, uint32_t level, char *text, size_
 
 /* ---- raising ---- */
 
-static void reply(struct levels *l, const char *error)
+static void reply(struct levels *l)
 {
     struct buffer b = {0};
-    if (!l->request)
-        return;
-    if (error) {
-        admin_reply_error(l->request, error);
-    } else {
-        size_t map = pack_begin(&b, NULL);
-        pack_key_u64(&b, "level", levels_now(l->host));
-        pack_end_map(&b, map);
-        admin_reply(l->request, &b);
-    }
+    pack_map(&b, 1);
+    pack_key_u64(&b, "level", levels_now(l->host));
+    deferred_reply(&l->request, &b);
     buffer_deinit(&b);
-    l->request = NULL;
 }
 
 static void on_decided(void *context, int error, const struct fs_outcome *outcome)
@@ -184,8 +175,10 @@ static void start_if_due(struct levels *l, uint64_t now_ns)
     l->able = able;
     if (able <= levels_now(h) || h->membership.level == 0 || !host_is_serving(h))
         return;
-    if (now_ns - l->able_ns >= ABLE_NS || has_no_files(h))
+    if (now_ns - l->able_ns >= ABLE_NS || has_no_files(h)) {
         l->wanted = able;
+        l->is_requested = false;
+    }
 }
 
 static void advance(struct levels *l, uint64_t now_ns)
@@ -193,32 +186,27 @@ static void advance(struct levels *l, uint64_t now_ns)
     if (levels_now(l->host) >= l->wanted) {
         log_event(LOG_INFO, "event=level_raised level=%u", levels_now(l->host));
         l->wanted = 0;
-        reply(l, NULL);
+        reply(l);
         return;
     }
-    if (known_by_all(l->host) < l->wanted && !l->request)
-        l->wanted = 0; /* a member has disconnected */
-    else if (!l->is_under_way && now_ns - l->submitted_ns >= RESUBMIT_NS && have_all_promised(l))
+    char missing[256];
+    if (find_missing(l->host, l->wanted, missing, sizeof missing)) {
+        deferred_fail(&l->request, missing);
+        l->wanted = 0;
+    } else if (l->is_requested && !deferred_is_open(&l->request)) {
+        l->wanted = 0; /* the request has timed out */
+    } else if (!l->is_under_way && now_ns - l->submitted_ns >= RESUBMIT_NS &&
+               have_all_promised(l)) {
         submit(l);
+    }
 }
 
 void levels_tick(void *levels)
 {
     struct levels *l = levels;
     uint64_t now_ns = clock_now_ns();
-    if (l->host->stop_phase != STOP_NOT || l->host->has_left) {
-        reply(l, "this host is stopping");
+    if (l->host->stop_phase != STOP_NOT || l->host->has_left)
         return;
-    }
-    char missing[256];
-    if (l->request && find_missing(l->host, l->wanted, missing, sizeof missing)) {
-        reply(l, missing);
-        l->wanted = 0;
-    }
-    if (l->request && now_ns >= l->deadline_ns) {
-        reply(l, "upgrade finish: not all members responded; see paxfs status, then try again");
-        l->wanted = 0;
-    }
     if (l->wanted)
         advance(l, now_ns);
     if (now_ns - l->told_ns < SEND_NS)
@@ -247,21 +235,24 @@ void levels_on_finish(void *levels, struct admin_request *r, const msgpack_objec
     (void)params;
     struct levels *l = levels;
     struct host *h = l->host;
+    if (deferred_is_open(&l->request)) {
+        admin_reply_error(r, "upgrade finish: already in progress; check the result with paxfs "
+                             "upgrade");
+        return;
+    }
+    deferred_open(&l->request, &h->deferred, r, "upgrade finish",
+                  "not all members responded; see paxfs status, then try again");
+    if (!h->driver || h->membership.level == 0 || h->stop_phase != STOP_NOT) {
+        deferred_fail(&l->request,
+                      "this host is not an active member yet; see paxfs status, then try again");
+        return;
+    }
     char missing[256];
-    if (l->request || !h->driver || h->membership.level == 0 || h->stop_phase != STOP_NOT) {
-        admin_reply_error(
-            r, l->request
-                   ? "upgrade finish: already in progress; check the result with paxfs upgrade"
-                   : "upgrade finish: this host is not an active member yet; see paxfs status, "
-                     "then try again");
-        return;
-    }
     if (find_missing(h, level_known(), missing, sizeof missing)) {
-        admin_reply_error(r, missing);
+        deferred_fail(&l->request, missing);
         return;
     }
-    l->request = r;
-    l->deadline_ns = clock_now_ns() + REPLY_NS;
+    l->is_requested = true;
     l->wanted = level_known();
     promise(l, l->wanted);
     send_levels(l);

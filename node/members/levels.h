@@ -22,10 +22,10 @@ struct levels {
     uint32_t able;     /* highest level that all members support */
     uint64_t able_ns;  /* when `able` last changed */
     uint64_t told_ns;
-    bool is_under_way;             /* the raise command is in flight */
-    uint64_t submitted_ns;         /* when the raise command was last submitted */
-    struct admin_request *request; /* a pending `paxfs upgrade finish` */
-    uint64_t deadline_ns;
+    bool is_under_way;       /* the raise command is in flight */
+    uint64_t submitted_ns;   /* when the raise command was last submitted */
+    struct deferred request; /* `paxfs upgrade finish` */
+    bool is_requested;       /* `wanted` is that of a request, and ends with it */
 };
 
 /* Every tick; @levels: a struct levels. */

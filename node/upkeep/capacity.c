@@ -29,7 +29,7 @@ static void become_short(struct capacity *c)
               h->state_dir);
     if (!h->driver)
         return;
-    permit_look(c->permit);
+    permit_update(c->permit);
     struct event handover = {.kind = EVENT_HANDOVER};
     driver_step(h->driver, &handover);
     driver_flush(h->driver);

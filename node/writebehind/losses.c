@@ -14,7 +14,6 @@
 
 #define FILE_NAME "losses"
 #define PAUSE_NS  NS_PER_S /* before a failed write or command is retried */
-#define REPLY_NS  (10 * NS_PER_S)
 
 /* The file has the line "total=CHANGES", then "loss=GENERATION TIME_NS CHANGES CLOSED" per entry.
  */
@@ -218,17 +217,11 @@ static void replicate(struct losses *l)
 
 /* ---- paxfs ahead acknowledge ---- */
 
-static void refuse(struct losses *l, const char *why)
-{
-    admin_reply_error(l->request, why);
-    l->request = NULL;
-}
-
 static void finish_acknowledging(struct losses *l)
 {
     if (!close_own(l, l->acknowledged.losses, l->acknowledged.count)) {
-        refuse(l, "ahead acknowledge: cannot write the file 'losses' in the state directory; check "
-                  "its disk and its free space, then run the command again");
+        deferred_fail(&l->request, "cannot write the file 'losses' in the state directory; check "
+                                   "its disk and its free space, then run the command again");
         return;
     }
     if (l->acknowledged.count > 0)
@@ -237,16 +230,16 @@ static void finish_acknowledging(struct losses *l)
     struct buffer b = {0};
     pack_map(&b, 1);
     losses_pack(&b, &l->acknowledged);
-    admin_reply(l->request, &b);
+    deferred_reply(&l->request, &b);
     buffer_deinit(&b);
-    l->request = NULL;
 }
 
 static void on_acknowledged(void *losses, int error, const struct fs_outcome *outcome)
 {
     struct losses *l = losses;
     l->is_submitted = false;
-    if (l->request && error == 0 && (outcome->error == 0 || outcome->error == EALREADY))
+    if (deferred_is_open(&l->request) && error == 0 &&
+        (outcome->error == 0 || outcome->error == EALREADY))
         finish_acknowledging(l);
 }
 
@@ -271,29 +264,23 @@ void losses_on_acknowledge(void *losses, struct admin_request *r, const msgpack_
 {
     struct losses *l = losses;
     (void)params;
-    if (l->request) {
+    if (deferred_is_open(&l->request)) {
         admin_reply_error(r, "ahead acknowledge: another acknowledgement is in progress on this "
                              "host; wait for it, then check 'paxfs status'");
         return;
     }
-    l->request = r;
-    l->deadline_ns = clock_now_ns() + REPLY_NS;
+    deferred_open(&l->request, &l->host->deferred, r, "ahead acknowledge",
+                  "no majority responded within 10 s; the acknowledgement may still take effect. "
+                  "Check 'paxfs status'.");
 }
 
 void losses_tick(void *losses)
 {
     struct losses *l = losses;
-    uint64_t now_ns = clock_now_ns();
-    bool is_stopping = l->host->stop_phase != STOP_NOT;
-    if (l->request && is_stopping)
-        refuse(l, "ahead acknowledge: this host is stopping; run the command on another host");
-    if (l->request && now_ns >= l->deadline_ns)
-        refuse(l, "ahead acknowledge: no majority responded within 10 s; the acknowledgement may "
-                  "still take effect. Check 'paxfs status'.");
-    if (l->is_submitted || is_stopping)
+    if (l->is_submitted || l->host->stop_phase != STOP_NOT)
         return;
-    if (l->request)
+    if (deferred_is_open(&l->request))
         acknowledge(l);
-    else if (now_ns >= l->next_try_ns)
+    else if (clock_now_ns() >= l->next_try_ns)
         replicate(l);
 }

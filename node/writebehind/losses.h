@@ -34,8 +34,7 @@ struct losses {
     uint64_t next_try_ns;
 
     /* `paxfs ahead acknowledge` */
-    struct admin_request *request;
-    uint64_t deadline_ns;
+    struct deferred request;
     struct losses_view acknowledged; /* the losses that the request covers */
 };
 

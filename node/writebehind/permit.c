@@ -11,8 +11,7 @@
 #include "node/host/room.h"
 #include "node/writebehind/writebehind.h"
 
-#define LOOK_NS   (250 * NS_PER_MS)
-#define ANSWER_NS (10 * NS_PER_S)
+#define UPDATE_NS (250 * NS_PER_MS)
 
 /* Besides its own bytes, a change can make a snapshot keep two partly written chunks or an extended
  * attribute, and a few inodes and names. A record costs less than twice its size. */
@@ -58,7 +57,7 @@ static bool has_room(struct host *h)
            room_allows_ahead(h, usage.capacity - usage.space);
 }
 
-static enum permit_verdict judge(struct host *h)
+static enum permit_verdict evaluate(struct host *h)
 {
     if (h->membership.level < LEVEL_THIRD)
         return PERMIT_NO_LEVEL;
@@ -73,12 +72,12 @@ static enum permit_verdict judge(struct host *h)
     return !h->room.is_short && has_room(h) ? PERMIT_GIVEN : PERMIT_NO_ROOM;
 }
 
-void permit_look(struct permit *p)
+void permit_update(struct permit *p)
 {
     struct host *h = p->host;
     enum permit_verdict previous = p->verdict;
-    p->looked_ns = clock_now_ns();
-    p->verdict = judge(h);
+    p->updated_ns = clock_now_ns();
+    p->verdict = evaluate(h);
     if (p->verdict != previous)
         log_event(LOG_INFO, "event=ahead allowed=%d why=\"%s\"", p->verdict == PERMIT_GIVEN,
                   why_not(p->verdict));
@@ -104,7 +103,7 @@ static void submit(struct permit *p, uint32_t flags)
 {
     struct fs_command c = {.op = FS_WORK_AHEAD, .flags = flags};
     p->is_submitted = true;
-    p->is_requested = p->request != NULL;
+    p->is_requested = deferred_is_open(&p->request);
     p->is_decided = false;
     host_submit(p->host, &c, on_decided, p);
 }
@@ -130,12 +129,6 @@ static void settle(struct permit *p)
 
 /* ---- paxfs ahead ---- */
 
-static void refuse(struct permit *p, const char *why)
-{
-    admin_reply_error(p->request, why);
-    p->request = NULL;
-}
-
 void permit_pack(struct buffer *b, const struct permit *p)
 {
     pack_key_bool(b, "on", p->host->membership.ahead == AHEAD_ON);
@@ -144,30 +137,27 @@ void permit_pack(struct buffer *b, const struct permit *p)
     pack_key_text(b, "why_not", why_not(p->verdict));
 }
 
-static void answer(const struct permit *p, struct admin_request *r)
+static struct buffer current_state(struct permit *p)
 {
     struct buffer b = {0};
+    permit_update(p);
     size_t map = pack_begin(&b, NULL);
     permit_pack(&b, p);
     pack_end_map(&b, map);
-    admin_reply(r, &b);
-    buffer_deinit(&b);
+    return b;
 }
 
-static void continue_request(struct permit *p, uint64_t now_ns)
+static void continue_request(struct permit *p)
 {
     const struct host *h = p->host;
     bool is_set =
         (h->membership.ahead == AHEAD_ON) == p->is_wanted && h->membership.ahead != AHEAD_UNDECIDED;
-    if (now_ns >= p->deadline_ns) {
-        refuse(p, "ahead: timed out after 10 s; the setting may still take effect. Check for a "
-                  "majority with 'paxfs status', then run 'paxfs ahead' to see the setting.");
-    } else if (!p->is_decided && !p->is_submitted) {
+    if (!p->is_decided && !p->is_submitted) {
         submit(p, p->is_wanted ? FS_WORK_ON : 0);
     } else if (p->is_decided && is_set && (p->is_wanted || recalls_end(p->recalls, &p->last))) {
-        permit_look(p);
-        answer(p, p->request);
-        p->request = NULL;
+        struct buffer b = current_state(p);
+        deferred_reply(&p->request, &b);
+        buffer_deinit(&b);
     }
 }
 
@@ -185,7 +175,7 @@ void permit_on_request(void *permit, struct admin_request *r, const msgpack_obje
                  "ahead: the cluster is at feature level %u, where every change is synchronous; "
                  "write-behind needs feature level %u. See 'paxfs upgrade'.",
                  h->membership.level, LEVEL_FOURTH);
-    else if (set[0] && p->request)
+    else if (set[0] && deferred_is_open(&p->request))
         snprintf(why, sizeof why,
                  "ahead: the setting is already being changed; run the command again");
     if (why[0]) {
@@ -193,15 +183,17 @@ void permit_on_request(void *permit, struct admin_request *r, const msgpack_obje
         return;
     }
     if (!set[0]) {
-        permit_look(p);
-        answer(p, r);
+        struct buffer b = current_state(p);
+        admin_reply(r, &b);
+        buffer_deinit(&b);
         return;
     }
-    p->request = r;
+    deferred_open(&p->request, &p->host->deferred, r, "ahead",
+                  "timed out after 10 s; the setting may still take effect. Check for a majority "
+                  "with 'paxfs status', then run 'paxfs ahead' to see the setting.");
     p->is_requested = false;
     p->is_wanted = strcmp(set, "on") == 0;
     p->is_decided = false;
-    p->deadline_ns = clock_now_ns() + ANSWER_NS;
     p->last = 0;
 }
 
@@ -212,15 +204,13 @@ void permit_tick(void *permit)
     uint64_t now_ns = clock_now_ns();
     if (h->stop_phase != STOP_NOT || h->has_left) {
         writebehind_allow(h->writebehind, false);
-        if (p->request)
-            refuse(p, "ahead: this host is stopping; run the command on another host");
         return;
     }
-    if (p->request)
-        continue_request(p, now_ns);
-    if (!atomic_exchange(&p->is_stale, false) && now_ns - p->looked_ns < LOOK_NS)
+    if (deferred_is_open(&p->request))
+        continue_request(p);
+    if (!atomic_exchange(&p->is_stale, false) && now_ns - p->updated_ns < UPDATE_NS)
         return;
-    permit_look(p);
-    if (!p->request)
+    permit_update(p);
+    if (!deferred_is_open(&p->request))
         settle(p);
 }

@@ -22,24 +22,23 @@ struct permit {
     struct host *host;
     struct recalls *recalls;
     enum permit_verdict verdict;
-    uint64_t looked_ns;
+    uint64_t updated_ns;
     _Atomic bool is_stale; /* the verdict is to be updated at the next tick */
     enum choice choice;    /* of `paxfs init`, until the cluster has it */
     bool has_choice;       /* `choice` was read */
     bool is_submitted;     /* an FS_WORK_AHEAD is in flight */
     /* `paxfs ahead on|off` */
-    struct admin_request *request;
+    struct deferred request;
     bool is_requested; /* the command in flight is that of this request */
     bool is_wanted;    /* the request is for `on` */
     bool is_decided;   /* its command is applied; `off` then waits for the open generations */
-    uint64_t deadline_ns;
-    uint64_t last; /* for recalls_end() */
+    uint64_t last;     /* for recalls_end() */
 };
 
 /* Every tick; @permit: a struct permit. */
 void permit_tick(void *permit);
 /* Updates the verdict immediately, because the mount or the free space has changed. */
-void permit_look(struct permit *p);
+void permit_update(struct permit *p);
 /* One command may have taken much of the free space, as a snapshot's reserve does. Any thread. */
 void permit_on_space_taken(struct permit *p);
 /* `paxfs ahead`: applies the parameter `set` ("on" or "off"), if any, and replies with the state.

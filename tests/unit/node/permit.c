@@ -67,7 +67,7 @@ Test(permit, is_checked_in_the_first_tick_after_a_snapshot)
     node.permit = (struct permit){.host = h, .has_choice = true, .choice = CHOICE_NONE};
     h->membership.level = LEVEL_SIXTH;
     h->membership.ahead = AHEAD_OFF;
-    permit_look(&node.permit);
+    permit_update(&node.permit);
 
     h->membership.ahead = AHEAD_ON;
     h->mount.is_sync = true;
