@@ -128,6 +128,7 @@ static void on_tick(uv_timer_t *handle)
 {
     static const struct tick ticks[] = {
         {tick_deferred, PART(host), ALWAYS},
+        {founding_tick, PART(founding), ALWAYS},
         {takeover_check_holder, PART(host), WITH_CORE},
         {tick_core, PART(host), WITH_CORE},
         {drain, PART(host), TILL_CLOSING},
@@ -350,40 +351,41 @@ void dispatch_request(void *node, struct admin_request *r, const char *method,
         const char *method;
         void (*handle)(void *part, struct admin_request *r, const msgpack_object *params);
         size_t part;
+        bool needs_level; /* its result depends on the feature level */
     } methods[] = {
-        {"ahead", permit_on_request, PART(permit)},
-        {"ahead_acknowledge", losses_on_acknowledge, PART(losses)},
-        {"catch_up", catch_up_on_request, PART(catch_ups)},
-        {"compact", compactions_on_request, PART(compactions)},
-        {"examine", examining_on_request, PART(examinations)},
-        {"fence", fence_on_change, PART(host)},
-        {"fence_list", fence_on_list, PART(host)},
-        {"keys_rotate", keys_on_rotate, PART(keys)},
-        {"lock_break", locks_on_break, PART(host)},
-        {"lock_timeout", fence_on_lock_timeout, PART(host)},
-        {"locks", locks_on_request, PART(host)},
-        {"member_add", changes_on_add, PART(changes)},
-        {"member_promote", changes_on_promote, PART(changes)},
-        {"member_remove", changes_on_remove, PART(changes)},
-        {"member_replace", changes_on_replace, PART(changes)},
-        {"member_set_addr", changes_on_set_address, PART(changes)},
-        {"notify", notifier_on_request, PART(notifier)},
-        {"ps", waits_on_request, PART(host)},
-        {"quota_list", quota_service_on_list, PART(quotas)},
-        {"quota_remove", quota_service_on_remove, PART(quotas)},
-        {"quota_set", quota_service_on_set, PART(quotas)},
-        {"report", reports_on_request, PART(reports)},
-        {"restart", restart_on_request, PART(restart)},
-        {"setting", settings_on_request, PART(host)},
-        {"snapshot_change", tree_snapshot_on_change, PART(tree_snapshot_requests)},
-        {"snapshot_list", tree_snapshot_on_list, PART(tree_snapshot_requests)},
-        {"stats", stats_on_request, PART(sources)},
-        {"status", status_on_request, PART(sources)},
-        {"stop", on_stop, PART(host)},
-        {"trace", trace_on_request, PART(traces)},
-        {"transfer", handover_on_request, PART(handover)},
-        {"upgrade_finish", levels_on_finish, PART(levels)},
-        {"verify", digests_on_verify, PART(digests)},
+        {"ahead", permit_on_request, PART(permit), true},
+        {"ahead_acknowledge", losses_on_acknowledge, PART(losses), false},
+        {"catch_up", catch_up_on_request, PART(catch_ups), false},
+        {"compact", compactions_on_request, PART(compactions), false},
+        {"examine", examining_on_request, PART(examinations), false},
+        {"fence", fence_on_change, PART(host), true},
+        {"fence_list", fence_on_list, PART(host), true},
+        {"keys_rotate", keys_on_rotate, PART(keys), false},
+        {"lock_break", locks_on_break, PART(host), false},
+        {"lock_timeout", fence_on_lock_timeout, PART(host), true},
+        {"locks", locks_on_request, PART(host), false},
+        {"member_add", changes_on_add, PART(changes), false},
+        {"member_promote", changes_on_promote, PART(changes), false},
+        {"member_remove", changes_on_remove, PART(changes), false},
+        {"member_replace", changes_on_replace, PART(changes), false},
+        {"member_set_addr", changes_on_set_address, PART(changes), false},
+        {"notify", notifier_on_request, PART(notifier), true},
+        {"ps", waits_on_request, PART(host), false},
+        {"quota_list", quota_service_on_list, PART(quotas), true},
+        {"quota_remove", quota_service_on_remove, PART(quotas), true},
+        {"quota_set", quota_service_on_set, PART(quotas), true},
+        {"report", reports_on_request, PART(reports), false},
+        {"restart", restart_on_request, PART(restart), false},
+        {"setting", settings_on_request, PART(host), false},
+        {"snapshot_change", tree_snapshot_on_change, PART(tree_snapshot_requests), true},
+        {"snapshot_list", tree_snapshot_on_list, PART(tree_snapshot_requests), true},
+        {"stats", stats_on_request, PART(sources), false},
+        {"status", status_on_request, PART(sources), false},
+        {"stop", on_stop, PART(host), false},
+        {"trace", trace_on_request, PART(traces), false},
+        {"transfer", handover_on_request, PART(handover), false},
+        {"upgrade_finish", levels_on_finish, PART(levels), false},
+        {"verify", digests_on_verify, PART(digests), false},
     };
     struct node *n = node;
     if (strcmp(method, "mount") == 0) {
@@ -407,10 +409,14 @@ void dispatch_request(void *node, struct admin_request *r, const char *method,
     if (fd >= 0)
         close(fd);
     for (size_t i = 0; i < ARRAY_COUNT(methods); i++) {
-        if (strcmp(method, methods[i].method) == 0) {
-            methods[i].handle(part_of(n, methods[i].part), r, params);
-            return;
-        }
+        if (strcmp(method, methods[i].method) != 0)
+            continue;
+        void *part = part_of(n, methods[i].part);
+        if (methods[i].needs_level)
+            founding_dispatch(&n->founding, methods[i].handle, part, r, params);
+        else
+            methods[i].handle(part, r, params);
+        return;
     }
     admin_reply_error(r, "unknown method: the daemon and the paxfs command are different versions; "
                          "install the same version of both, then run paxfs restart");

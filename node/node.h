@@ -20,6 +20,7 @@
 #include "node/members/changes.h"
 #include "node/members/comeback.h"
 #include "node/members/expiry.h"
+#include "node/members/founding.h"
 #include "node/members/handover.h"
 #include "node/members/keys.h"
 #include "node/members/levels.h"
@@ -94,6 +95,7 @@ struct node {
     struct changes changes;
     struct comeback comeback;
     struct expiry expiry;
+    struct founding founding;
     struct handover handover;
     struct keys keys;
     struct levels levels;

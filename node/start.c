@@ -168,6 +168,7 @@ void node_init(struct node *n)
                                       .on_change = threads_on_change,
                                       .on_whole = on_whole,
                                       .on_installed = on_installed};
+    founding_init(&n->founding, &n->levels);
     repair_init(&n->repair, h);
     n->quarantine =
         (struct quarantine){.host = h, .repair = &n->repair, .snapshots = &n->snapshots};

@@ -66,6 +66,7 @@ static void finish(struct node *n)
     writebehind_close(h->writebehind);
     host_drain_submitted(h);
     tree_snapshot_requests_drain(&n->tree_snapshot_requests);
+    founding_tick(&n->founding);
     deferred_expire(&h->deferred, true);
     changes_stop(&n->changes);
     admission_stop(&n->admissions);

@@ -120,10 +120,16 @@ static void backend_cancel(void *context, struct request *r)
         reads_cancel(&h->reads, r);
 }
 
+/* The first commands of a new cluster are not applied yet. */
+static bool is_being_founded(struct node *n)
+{
+    return atomic_load(&n->root_owner.is_due) || atomic_load(&n->founding.is_due);
+}
+
 static bool backend_read_may_begin(void *context)
 {
     struct node *n = context;
-    return !atomic_load(&n->root_owner.is_due) && reads_may_begin(&n->host.reads);
+    return !is_being_founded(n) && reads_may_begin(&n->host.reads);
 }
 
 static enum pending_verdict backend_read_verdict(void *context, struct store_reader *reader,
@@ -538,7 +544,7 @@ static void drain_log_answers(struct node *n)
 
 static void drain_reads(struct node *n)
 {
-    bool must_wait = atomic_load(&n->root_owner.is_due) || clock_pause_is_doubted(clock_now_ns());
+    bool must_wait = is_being_founded(n) || clock_pause_is_doubted(clock_now_ns());
     uint64_t number = must_wait ? 0 : reads_gather(&n->host.reads);
     if (number == 0)
         return;

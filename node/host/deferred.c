@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/clock.h"
+#include "base/limits.h"
 
 #define TIMEOUT_NS (10 * NS_PER_S)
 

@@ -181,6 +181,21 @@ static void start_if_due(struct levels *l, uint64_t now_ns)
     }
 }
 
+bool levels_can_rise(const struct host *h)
+{
+    return known_by_all(h) > levels_now(h);
+}
+
+void levels_raise_now(struct levels *l)
+{
+    if (l->wanted || !host_is_serving(l->host))
+        return;
+    l->wanted = known_by_all(l->host);
+    l->is_requested = false;
+    promise(l, l->wanted);
+    send_levels(l);
+}
+
 static void advance(struct levels *l, uint64_t now_ns)
 {
     if (levels_now(l->host) >= l->wanted) {

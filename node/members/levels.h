@@ -32,6 +32,10 @@ struct levels {
 void levels_tick(void *levels);
 void levels_on_message(void *levels, uint32_t seat, const struct peer_message *m);
 void levels_on_finish(void *levels, struct admin_request *r, const msgpack_object *params);
+/* Returns true if all members are connected, and support a higher feature level. */
+bool levels_can_rise(const struct host *h);
+/* Starts that raise without the usual delay, if this host is the leader. */
+void levels_raise_now(struct levels *l);
 /* Returns the feature level of the replicated state, as far as this host knows. */
 uint32_t levels_now(const struct host *h);
 /* Records that a program must support @level to open this state directory. 0 or -errno. */
