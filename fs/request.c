@@ -6,3 +6,10 @@ uint8_t *request_bytes_take(struct request *r)
     r->bytes = NULL;
     return bytes;
 }
+
+void request_set_wait(struct request *r, enum wait_reason reason)
+{
+    if (reason == WAIT_CLAIM)
+        atomic_store(&r->wait.generation, r->claimed.term);
+    atomic_store(&r->wait.reason, reason);
+}

@@ -11,6 +11,7 @@
 #include "consensus/command.h"
 #include "fs/barrier.h"
 #include "fs/command.h"
+#include "fs/wait_reason.h"
 
 struct store_reader;
 struct touched;
@@ -38,6 +39,7 @@ struct passing {
 
 struct request {
     struct queue_item item; /* the node's, from hand-over to callback */
+    struct wait_state wait; /* written by the owner of the list in which it waits */
     /* The list it waits in, until it is taken; NULL: none. The node's, as is what follows. */
     struct request **list, *prev, *next;
     bool cancelled; /* before the hand-over, which is then its end */
@@ -80,5 +82,8 @@ struct request {
 
 /* The bytes of a change, which are from now on the caller's to free(). Before its callback. */
 uint8_t *request_bytes_take(struct request *r);
+
+/* Records that @r waits for @reason. With WAIT_CLAIM, `claimed` must be set. */
+void request_set_wait(struct request *r, enum wait_reason reason);
 
 #endif

@@ -106,9 +106,9 @@ static void backend_submit(void *context, struct request *r)
     worker.defers_wake = false;
 }
 
-static void backend_read(void *context, struct request *r)
+static void backend_wait(void *context, struct request *r, enum wait_reason reason)
 {
-    reads_submit(&((struct node *)context)->host.reads, r);
+    reads_enqueue(&((struct node *)context)->host.reads, r, reason);
 }
 
 static void backend_cancel(void *context, struct request *r)
@@ -143,11 +143,6 @@ static bool backend_is_stopped(void *context)
     return writebehind_is_stopped(((struct node *)context)->host.writebehind);
 }
 
-static void backend_read_unconfirmed(void *context, struct request *r)
-{
-    reads_submit_unconfirmed(&((struct node *)context)->host.reads, r);
-}
-
 static uint64_t backend_changes_ahead(void *context)
 {
     return writebehind_changes(((struct node *)context)->host.writebehind);
@@ -158,19 +153,9 @@ static bool backend_may_mend(void *context)
     return atomic_load(&((struct node *)context)->repair.may_mend);
 }
 
-static void backend_read_damaged(void *context, struct request *r)
-{
-    reads_submit_damaged(&((struct node *)context)->host.reads, r);
-}
-
 static uint64_t backend_lend_ns(void *context)
 {
     return reads_lend_ns(&((struct node *)context)->host.reads);
-}
-
-static void backend_read_closed(void *context, struct request *r)
-{
-    reads_submit_kept_out(&((struct node *)context)->host.reads, r);
 }
 
 static void backend_let_go(void *context)
@@ -182,11 +167,6 @@ static bool backend_read_is_claimed(void *context, struct store_reader *reader,
                                     const struct read_set *set, struct claimed *by)
 {
     return reads_is_claimed(&((struct node *)context)->host.reads, reader, set, by);
-}
-
-static void backend_read_claimed(void *context, struct request *r)
-{
-    reads_submit_claimed(&((struct node *)context)->host.reads, r);
 }
 
 static void backend_describe(void *context, struct pseudo_text *t)
@@ -224,20 +204,16 @@ struct frontend_backend threads_backend(struct node *n)
                                      .submit = backend_submit,
                                      .sync = backend_submit,
                                      .serving = backend_serving,
-                                     .read = backend_read,
+                                     .wait = backend_wait,
                                      .cancel = backend_cancel,
                                      .read_may_begin = backend_read_may_begin,
                                      .read_verdict = backend_read_verdict,
                                      .changes_ahead = backend_changes_ahead,
-                                     .read_unconfirmed = backend_read_unconfirmed,
                                      .is_stopped = backend_is_stopped,
                                      .may_mend = backend_may_mend,
-                                     .read_damaged = backend_read_damaged,
                                      .lend_ns = backend_lend_ns,
-                                     .read_closed = backend_read_closed,
                                      .let_go = backend_let_go,
                                      .read_is_claimed = backend_read_is_claimed,
-                                     .read_claimed = backend_read_claimed,
                                      .describe = backend_describe,
                                      .resumed = backend_resumed,
                                      .has_heirs = backend_has_heirs,

@@ -37,7 +37,7 @@ struct pseudo_text {
     void (*complete)(struct pseudo_text *t, char *bytes, size_t size);
 };
 
-/* The functions of the node that the frontend calls. Any thread. */
+/* The functions of the node that the frontend calls. Any thread. None may be NULL. */
 struct frontend_backend {
     void *context;
     /* Take @r (bytes set): order it, then complete() it once. Blocks for two seconds at most, and
@@ -45,61 +45,52 @@ struct frontend_backend {
      * INTERRUPT. */
     void (*submit)(void *context, struct request *r);
     /* Take @r, which has no bytes: complete() it once all changes that were answered are durable;
-     * -EIO: the mount is stopped. NULL: each is when it returns. */
+     * -EIO: the mount is stopped. */
     void (*sync)(void *context, struct request *r);
-    /* A worker begins or has finished serving a request, and holds no lock. May be NULL. */
+    /* A worker begins or has finished serving a request, and holds no lock. */
     void (*serving)(void *context, bool is_serving);
-    /* Take @r: run() it once the local store holds every change completed before this call. */
-    void (*read)(void *context, struct request *r);
-    /* Nobody waits for @r any more, which was, or is about to be, given to submit() or read(): end
+    /* Takes the read @r, and runs it when @reason is over; see reads_enqueue(). Only after
+     * WAIT_READ_INDEX and WAIT_REPAIR does the store hold all changes completed before the call. */
+    void (*wait)(void *context, struct request *r, enum wait_reason reason);
+    /* Nobody waits for @r any more, which was, or is about to be, given to submit() or wait(): end
      * it with -ECANCELED at once, if it is not ordered yet; else it ends as it would have. */
     void (*cancel)(void *context, struct request *r);
     /* True: a read may be tried now, from a snapshot taken after this call: this host leads and
      * serves, or holds a read lease. */
     bool (*read_may_begin)(void *context);
     /* After reading from the snapshot of @r, before answering: CLEAR, what was read is as new as
-     * this moment; TOUCHED, hand it to read(); RENEW, take another snapshot and read again. */
+     * this moment; TOUCHED, hand it to wait(); RENEW, take another snapshot and read again. */
     enum pending_verdict (*read_verdict)(void *context, struct store_reader *r,
                                          const struct read_set *set);
     /* True: what was read through @r, a snapshot with what this host has changed ahead of the log
      * over it, is claimed (fs/store/claims.h), and not to be told as yet: hand the read to
-     * read_claimed(), with @by in it; term 0: it cannot be told, for that is damaged (-EBADMSG). To
+     * wait(), with @by in it; term 0: it cannot be told, for that is damaged (-EBADMSG). To
      * be asked before read_verdict(). The children of a listing do not count: they are asked for
-     * one by one. NULL: nothing ever is. */
+     * one by one. */
     bool (*read_is_claimed)(void *context, struct store_reader *r, const struct read_set *set,
                             struct claimed *by);
-    /* Take @r, whose `claimed` is set: run() it once that is over, or may be read again. */
-    void (*read_claimed)(void *context, struct request *r);
     /* Grows before each change that this host makes ahead of the log, and after it: odd meanwhile.
-     * What is read then, or was read before, is not lent. NULL: none ever is made. */
+     * What is read then, or was read before, is not lent. */
     uint64_t (*changes_ahead)(void *context);
-    /* Take @r, which has read an unconfirmed write-behind change: run() it once there is none. */
-    void (*read_unconfirmed)(void *context, struct request *r);
-    /* Changes were lost after their calls had returned, so every call is to fail. NULL: never. */
+    /* Changes were lost after their calls had returned, so every call is to fail. */
     bool (*is_stopped)(void *context);
-    /* A read found damage. True: it may be mended soon, so the read is to wait for that: give it to
-     * read_damaged(), which runs it then as read() does. NULL: never. */
+    /* A read found damage. True: it may be mended soon, so the read is to wait for that. */
     bool (*may_mend)(void *context);
-    void (*read_damaged)(void *context, struct request *r);
-    /* For how long the kernel may believe what is read now, in nanoseconds; 0: not at all. NULL:
-     * never. */
+    /* For how long the kernel may believe what is read now, in nanoseconds; 0: not at all. */
     uint64_t (*lend_ns)(void *context);
-    /* Take @r, which waits for a directory that is closed (fs/fuse/cache/kcache.h): run it after
-     * let_go(), however new the store is. That may come from the notify thread, which has few files
-     * open. */
-    void (*read_closed)(void *context, struct request *r);
+    /* Ends every WAIT_DIRECTORY. May be called by the notify thread, which has few files open. */
     void (*let_go)(void *context);
     /* Take @t, and complete() it with what the file says now: soon, whatever the other hosts do.
      */
     void (*describe)(void *context, struct pseudo_text *t);
     /* The mount is gone (umount, or a broken descriptor). From a worker thread; once. */
     void (*unmounted)(void *context);
-    /* All that a former daemon had under way for callers that still wait was submitted again. NULL:
-     * no mount is ever resumed. From a worker thread; once. */
+    /* All that a former daemon had under way for callers that still wait was submitted again.
+     * From a worker thread; once. */
     void (*resumed)(void *context);
-    /* Of what the former daemon had under way something may yet happen. NULL: as above. */
+    /* Of what the former daemon had under way something may yet happen. */
     bool (*has_heirs)(void *context);
-    /* The previous daemon had accepted a change for the call with this number. NULL: as above. */
+    /* The previous daemon had accepted a change for the call with this number. */
     bool (*has_heir)(void *context, uint64_t call);
 };
 
@@ -172,14 +163,14 @@ void frontend_view(struct frontend *f, struct frontend_view *view);
 
 /* A call that waits. */
 struct frontend_wait {
-    const struct request *request; /* to find it again in the node's lists: it may be gone by now */
-    pid_t thread;                  /* the caller's; 0: unknown */
+    pid_t thread; /* the caller's; 0: unknown */
     uint64_t since_ns;
-    const char *what; /* the kind of read or lock; NULL: a change, which its command describes */
-    uint64_t ino;     /* of a read or a lock; in a lookup the directory of `name` */
+    const char *what; /* the operation; NULL: a change that the node has not queued */
+    uint64_t ino;     /* the directory of `name`, if there is one */
     char name[FILE_NAME_MAX + 1];
-    bool is_queued; /* waits for a lock that another owner has */
     struct fs_lock lock;
+    enum wait_reason reason;
+    uint64_t generation, slot, epoch, sequence; /* as in struct wait_state */
 };
 /* List the calls that wait, at most @room of them, the oldest first, queued locks last. Returns how
  * many there are in all. */

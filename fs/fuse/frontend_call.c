@@ -45,6 +45,7 @@ struct call *call_new_read(const struct read_op *op)
 void call_submit(struct call *c)
 {
     struct frontend_backend *backend = &c->frontend->config.backend;
+    request_set_wait(&c->request, WAIT_NONE);
     if (c->is_lock || c->is_certain)
         lock_queue_submit(c->frontend, c->u.lock.ino, &c->request, c->is_certain);
     else
@@ -56,8 +57,10 @@ void call_submit_unlock(struct call *c)
     struct frontend *f = c->frontend;
     pthread_mutex_lock(&f->calls.lock);
     bool has_to_wait = f->calls.abandoned > 0;
-    if (has_to_wait)
+    if (has_to_wait) {
         LL_APPEND2(f->calls.unlocks, c, later);
+        request_set_wait(&c->request, WAIT_ABANDONED);
+    }
     pthread_mutex_unlock(&f->calls.lock);
     if (!has_to_wait)
         call_submit(c);
@@ -300,21 +303,29 @@ void calls_view(struct call_lists *l, struct frontend_view *view)
     }
 }
 
-static void describe(const struct call *c, bool is_queued, struct frontend_wait *out)
+static void describe(const struct call *c, struct frontend_wait *out)
 {
-    *out = (struct frontend_wait){.request = &c->request,
-                                  .thread = c->caller,
-                                  .since_ns = c->since_ns,
-                                  .is_queued = is_queued};
+    const struct wait_state *wait = &c->request.wait;
+    *out = (struct frontend_wait){
+        .thread = c->caller, .since_ns = c->since_ns, .reason = atomic_load(&wait->reason)};
+    out->generation = atomic_load(&wait->generation);
+    out->slot = atomic_load(&wait->slot);
+    out->epoch = atomic_load(&wait->epoch);
+    out->sequence = atomic_load(&wait->sequence);
+    bool has_command = c->op && wait_is_in_node(out->reason);
     if (c->is_lock || c->is_certain) {
-        out->what = c->is_lock ? "lock" : "unlock";
+        out->what = has_command ? fs_op_name(c->op) : c->is_lock ? "lock" : "unlock";
         out->ino = c->u.lock.ino;
         out->lock = c->u.lock.as;
-    } else if (!c->request.complete || c->is_sync) {
+    } else if (!c->op) {
         out->what = c->u.read.what ? c->u.read.what : "read";
         out->ino = c->u.read.ino;
         if (strcmp(out->what, "lookup") == 0) /* another name is no file's */
             memcpy(out->name, c->name, c->u.read.name_size);
+    } else if (has_command) {
+        out->what = fs_op_name(c->op);
+        out->ino = c->u.change.parent ? c->u.change.parent : c->u.change.ino;
+        memcpy(out->name, c->name, strlen(c->name));
     } else {
         out->ino = c->u.change.ino;
     }
@@ -326,10 +337,10 @@ uint32_t frontend_waits(struct frontend *f, struct frontend_wait *list, uint32_t
     LOCK_UNTIL_RETURN(&f->calls);
     for (const struct call *c = f->calls.waiting; c; c = c->next)
         if (!c->is_text && count++ < room)
-            describe(c, false, &list[count - 1]);
+            describe(c, &list[count - 1]);
     for (const struct call *c = f->calls.queued; c; c = c->next)
         if (count++ < room)
-            describe(c, true, &list[count - 1]);
+            describe(c, &list[count - 1]);
     return count;
 }
 

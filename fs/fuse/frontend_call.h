@@ -55,6 +55,7 @@ struct call {
     pid_t caller;                     /* the thread that waits; 0: unknown */
     struct call **list, *prev, *next; /* list: one of the frontend's, or NULL */
     uint64_t since_ns;
+    enum fs_op op; /* of its command; 0: it has none */
     _Atomic bool is_claimable;
     _Atomic bool interrupted; /* by a signal that its caller may survive */
     bool is_certain; /* an unlock: it happens, whoever still waits for it, and never fails */
@@ -70,6 +71,7 @@ struct call {
         struct {
             answer_fn *answer;
             uint64_t ino;    /* 0: it changes names */
+            uint64_t parent; /* the directory of `name`; 0: there is none */
             uint64_t offset; /* of a WRITE, as the kernel has it */
             uint64_t removed; /* of an RMDIR or RENAME: renamed_dirs_key() of the name that it
                                  replaces */
@@ -97,7 +99,7 @@ struct call {
             uid_t user;
         } pseudo;
     } u;
-    char name[]; /* u.read.name points here */
+    char name[]; /* of a read or a change; u.read.name points here */
 };
 
 /* NULL: no memory, which @fuse was answered. */

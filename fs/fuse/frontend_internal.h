@@ -196,8 +196,7 @@ uint64_t call_number(const struct frontend *f);
 static inline bool stopped_is(const struct frontend *f)
 {
     const struct frontend_backend *backend = &f->config.backend;
-    return atomic_load(&f->fencing.is_stopped) ||
-           (backend->is_stopped && backend->is_stopped(backend->context));
+    return atomic_load(&f->fencing.is_stopped) || backend->is_stopped(backend->context);
 }
 
 /* The worker that runs this callback. */

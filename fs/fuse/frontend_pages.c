@@ -138,6 +138,7 @@ static void drop_dirty_files(struct frontend *f)
 
 static void finish(struct job *job)
 {
+    request_set_wait(&job->call->request, WAIT_NONE);
     job->resume(job->call, &job->outcome);
     if (job->is_used)
         atomic_store(job->is_used, false);
@@ -150,6 +151,7 @@ static void submit(struct job what)
     struct job *job = malloc(sizeof *job);
     if (job)
         *job = what;
+    request_set_wait(&what.call->request, WAIT_PAGES);
     atomic_fetch_add(&d->count, 1);
     if (job && queue_push(&d->drops, &job->item, 0) == 0)
         return;

@@ -65,6 +65,7 @@ static void submit_ready(struct frontend *f, struct queued_file *file)
             struct request *r = container_of(file->ready.first, struct request, item);
             file->ready.first = r->item.next;
             file->submitted++;
+            request_set_wait(r, WAIT_NONE);
             pthread_mutex_unlock(&q->lock);
             backend->submit(backend->context, r);
             pthread_mutex_lock(&q->lock);
@@ -84,6 +85,7 @@ void lock_queue_submit(struct frontend *f, uint64_t ino, struct request *r, bool
     struct queued_file *file = open_file(&f->lock_queue, ino);
     r->item.next = NULL;
     file->count++;
+    request_set_wait(r, WAIT_LOCK_TURN);
     append(is_unlock && file->holds > 0 ? &file->unlocks : &file->ready,
            (struct requests){&r->item, &r->item});
     submit_ready(f, file);

@@ -84,7 +84,7 @@ bool look_is_current(const struct look *l, const struct frontend_backend *backen
     struct claimed by;
     if (write_buffer_read_is_unconfirmed(l->both))
         return false;
-    if (backend->read_is_claimed && backend->read_is_claimed(backend->context, l->both, &set, &by))
+    if (backend->read_is_claimed(backend->context, l->both, &set, &by))
         return false;
     return backend->read_verdict(backend->context, l->store, &set) == PENDING_CLEAR;
 }

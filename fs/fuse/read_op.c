@@ -29,12 +29,7 @@ bool read_op_is_claimed(const struct read_op *op, struct store_reader *reader,
                         const struct read_set *set, struct claimed *by)
 {
     const struct frontend_backend *backend = backend_of(op);
-    return backend->read_is_claimed && backend->read_is_claimed(backend->context, reader, set, by);
-}
-
-static uint64_t changes_ahead(const struct frontend_backend *backend)
-{
-    return backend->changes_ahead ? backend->changes_ahead(backend->context) : 0;
+    return backend->read_is_claimed(backend->context, reader, set, by);
 }
 
 static struct store_reader *reader_for(const struct read_op *op, const struct look *from)
@@ -68,7 +63,7 @@ static void look_for_claims(const struct read_op *op, struct store_reader *reade
 static bool may_repair(const struct read_op *op)
 {
     const struct frontend_backend *backend = backend_of(op);
-    return op->mended < MENDED_MAX && backend->may_mend && backend->may_mend(backend->context);
+    return op->mended < MENDED_MAX && backend->may_mend(backend->context);
 }
 
 /* Errors that a file operation cannot return become EIO. */
@@ -119,31 +114,25 @@ static void read_run(struct request *request, int error, struct store_reader *re
     call_unref(c);
 }
 
-/* @hand_over is a function of the backend. */
-static void wait_for(const struct read_op *op, void (*hand_over)(void *context, struct request *r))
+/* @claim: of WAIT_CLAIM, otherwise NULL. The node follows a repair with a read index. */
+static void wait_for(const struct read_op *op, enum wait_reason reason, const struct claimed *claim)
 {
+    const struct frontend_backend *backend = backend_of(op);
     struct call *c = call_new_read(op);
     if (!c)
         return;
+    c->u.read.has_index |= reason == WAIT_READ_INDEX || reason == WAIT_REPAIR;
+    c->u.read.mended += reason == WAIT_REPAIR;
     c->request.run = read_run;
-    c->request.claimed = op->claimed;
+    if (claim)
+        c->request.claimed = *claim;
     if (call_wait(c))
-        hand_over(c->frontend->config.backend.context, &c->request);
+        backend->wait(backend->context, &c->request, reason);
 }
 
 void read_op_serve_later(const struct read_op *op)
 {
-    struct read_op later = *op;
-    later.has_index = true;
-    wait_for(&later, backend_of(op)->read);
-}
-
-static void serve_repaired(const struct read_op *op)
-{
-    struct read_op again = *op;
-    again.mended++;
-    again.has_index = true;
-    wait_for(&again, backend_of(op)->read_damaged);
+    wait_for(op, WAIT_READ_INDEX, NULL);
 }
 
 /* The directory may have been unblocked before the request was queued. */
@@ -151,16 +140,9 @@ static void serve_unblocked(const struct read_op *op)
 {
     struct frontend *f = fuse_req_userdata(op->fuse);
     uint64_t ino = op->ino;
-    wait_for(op, backend_of(op)->read_closed);
+    wait_for(op, WAIT_DIRECTORY, NULL);
     if (!frontend_cache_is_blocked(f, ino, 0))
         frontend_cache_wake(f);
-}
-
-static void serve_unclaimed(const struct read_op *op, const struct claimed *claimed)
-{
-    struct read_op again = *op;
-    again.claimed = *claimed;
-    wait_for(&again, backend_of(op)->read_claimed);
 }
 
 static void serve_written_back(struct call *c, const struct fs_outcome *none)
@@ -202,15 +184,15 @@ static void answer(const struct read_op *op, const struct found *found)
     if (stopped_is(fuse_req_userdata(op->fuse)))
         fuse_reply_err(op->fuse, EIO);
     else if (found->claimed.term)
-        serve_unclaimed(op, &found->claimed);
+        wait_for(op, WAIT_CLAIM, &found->claimed);
     else if (found->is_unconfirmed)
-        wait_for(op, backend_of(op)->read_unconfirmed);
+        wait_for(op, WAIT_CONFIRMATION, NULL);
     else if (found->has_no_slot)
         serve_with_slots(op);
     else if (found->needs_index && !op->has_index)
         read_op_serve_later(op);
     else if (found->error == -EBADMSG && may_repair(op))
-        serve_repaired(op);
+        wait_for(op, WAIT_REPAIR, NULL);
     else if (is_blocked(op, found))
         serve_unblocked(op);
     else if (found->has_hole && has_dirty_pages(op))
@@ -234,14 +216,14 @@ static enum pending_verdict try_from(const struct read_op *op, const struct look
     struct frontend *f = fuse_req_userdata(op->fuse);
     struct found found;
     struct store_reader *reader = reader_for(op, from);
-    look(op, reader, may_cache && backend->lend_ns ? backend->lend_ns(backend->context) : 0,
-         &found);
+    look(op, reader, may_cache ? backend->lend_ns(backend->context) : 0, &found);
     found.set.is_lent = found.life.name_ns > 0 || found.offer_count > 0;
     found.set.has_them = found.error == 0;
     look_for_claims(op, reader, &found); /* first: a claim could end in between */
     enum pending_verdict verdict = backend->read_verdict(backend->context, from->store, &found.set);
     /* A write-behind change invalidates only the replies that were granted before it. */
-    if (verdict == PENDING_CLEAR && found.set.is_lent && changes_ahead(backend) != changes)
+    if (verdict == PENDING_CLEAR && found.set.is_lent &&
+        backend->changes_ahead(backend->context) != changes)
         verdict = PENDING_PASSING;
     /* A write-behind change may wait for this worker's reply while it holds the lock that sync()
      * takes, so a reader thread must wait for the slots. */
@@ -272,11 +254,12 @@ static bool begin_own(const struct read_op *op, struct look *own)
 /* False: the request has to wait. */
 static bool serve_now(const struct read_op *op)
 {
+    const struct frontend_backend *backend = backend_of(op);
     struct worker *w = worker_self();
     enum pending_verdict verdict = PENDING_RENEW;
     bool may_cache = true;
     for (int i = 0; i < SNAPSHOTS_MAX && verdict == PENDING_RENEW; i++) {
-        uint64_t changes = changes_ahead(backend_of(op));
+        uint64_t changes = backend->changes_ahead(backend->context);
         may_cache &= changes % 2 == 0; /* odd while a change is being made */
         if (!begin_own(op, &w->look))
             return true;

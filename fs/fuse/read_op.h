@@ -62,18 +62,17 @@ struct read_op {
     uint64_t ino, offset, handle;
     size_t size;
     int whence, open_flags;
-    uint32_t mended;        /* how often it waited for the repair of a record */
-    bool is_gate;           /* the reply lets path walks use a directory's cached names */
-    bool tells_attr;        /* the reply reports the attributes that were found */
-    bool is_for_read;       /* a GETATTR that the kernel sends before a read */
-    bool is_statx;          /* a GETATTR whose reply has the time of birth */
-    bool takes_own;         /* the local store suffices, even if it is behind */
-    bool is_written_back;   /* it has waited for the modified pages of mappings */
-    bool has_index;         /* it has waited for a read index, so any later snapshot is current */
-    bool has_slots;         /* it has waited for this host's write-behind changes */
-    struct claimed claimed; /* the claim that it waits for */
-    bool plus;              /* READDIRPLUS */
-    const char *name;       /* NUL-terminated, or NULL */
+    uint32_t mended;      /* how often it waited for the repair of a record */
+    bool is_gate;         /* the reply lets path walks use a directory's cached names */
+    bool tells_attr;      /* the reply reports the attributes that were found */
+    bool is_for_read;     /* a GETATTR that the kernel sends before a read */
+    bool is_statx;        /* a GETATTR whose reply has the time of birth */
+    bool takes_own;       /* the local store suffices, even if it is behind */
+    bool is_written_back; /* it has waited for the modified pages of mappings */
+    bool has_index;       /* it has waited for a read index, so any later snapshot is current */
+    bool has_slots;       /* it has waited for this host's write-behind changes */
+    bool plus;            /* READDIRPLUS */
+    const char *name;     /* NUL-terminated, or NULL */
     size_t name_size;
     struct fs_lock lock;
     uint64_t node; /* of a request for a snapshot, which ignores the write buffer; otherwise 0 */

@@ -130,6 +130,14 @@ static int wait_for_space(struct clients *c, const struct request *r)
     return error;
 }
 
+/* Under the lock: @r was added to @list. A change that found no space counts as waiting for it
+ * until it has a number again. */
+static void note_list(struct clients *c, struct request *r, struct request **list)
+{
+    r->list = list;
+    request_set_wait(r, list == &c->claimed ? WAIT_CLAIM : r->full_ns ? WAIT_SPACE : WAIT_SEQUENCE);
+}
+
 void clients_submit(struct clients *c, struct request *r)
 {
     r->submitted_ns = clock_now_ns();
@@ -139,7 +147,7 @@ void clients_submit(struct clients *c, struct request *r)
     if (error == 0) {
         c->bytes += r->size;
         DL_APPEND(c->waiting, r);
-        r->list = &c->waiting;
+        note_list(c, r, &c->waiting);
     }
     pthread_mutex_unlock(&c->lock);
     if (error)
@@ -152,6 +160,7 @@ static void take_out(struct request *r)
 {
     DL_DELETE(*r->list, r);
     r->list = NULL;
+    request_set_wait(r, WAIT_NONE);
 }
 
 /* @r is in no list and no table any more. */
@@ -166,6 +175,7 @@ static void end(struct clients *c, struct request *r, int error, const struct fs
     pthread_cond_broadcast(&c->room);
     if (fenced)
         command_unref(fenced);
+    request_set_wait(r, WAIT_NONE);
     r->complete(r, error, outcome);
 }
 
@@ -265,6 +275,9 @@ static int number(struct clients *c, struct request *r, struct numbered *n)
     r->numbered_ns = clock_now_ns();
     uint64_t inherited = inherited_find(&c->heirs, r->call);
     number_locked(c, n, inherited ? inherited : c->sequence_next++, r->call);
+    atomic_store(&r->wait.epoch, n->command.epoch);
+    atomic_store(&r->wait.sequence, n->command.sequence);
+    request_set_wait(r, WAIT_RESULT);
     pthread_mutex_unlock(&c->lock);
     return 0;
 }
@@ -393,7 +406,7 @@ static void wait_again_locked(struct clients *c, struct request *r)
         DL_PREPEND_ELEM(c->waiting, after, r);
     else
         DL_APPEND(c->waiting, r);
-    r->list = &c->waiting;
+    note_list(c, r, &c->waiting);
 }
 
 /* An epoch has ended that was not known to have. */
@@ -415,7 +428,7 @@ static void number_anew(struct clients *c, struct numbered *n, struct request **
     r->fenced = command_ref(&n->command);
     if (error == 0 && first != &c->waiting) {
         DL_APPEND(*first, r);
-        r->list = first;
+        note_list(c, r, first);
     } else if (error == 0) {
         wait_again_locked(c, r);
     }
@@ -783,39 +796,6 @@ bool clients_since(struct clients *c, const struct command *command, uint64_t *s
     }
     pthread_mutex_unlock(&c->lock);
     return r != NULL;
-}
-
-void clients_each(struct clients *c,
-                  void (*each)(void *context, const struct request *r,
-                               const struct command *numbered, const uint8_t *bytes, uint32_t size),
-                  void *context)
-{
-    const struct request *r;
-    const struct numbered *n;
-    pthread_mutex_lock(&c->lock);
-    DL_FOREACH(c->former, n)
-    {
-        if (n->request)
-            each(context, n->request, &n->command, n->command.bytes, n->command.size);
-    }
-    for (uint64_t sequence = c->low; sequence < c->sequence_next; sequence++) {
-        n = c->open[sequence % SESSION_OPEN_MAX];
-        if (n && n->request)
-            each(context, n->request, &n->command, n->command.bytes, n->command.size);
-    }
-    DL_FOREACH(c->waiting, r)
-    {
-        each(context, r, NULL, r->fenced ? r->fenced->bytes : r->bytes, r->size);
-    }
-    DL_FOREACH(c->full, r)
-    {
-        each(context, r, NULL, r->fenced->bytes, r->size);
-    }
-    DL_FOREACH(c->claimed, r)
-    {
-        each(context, r, NULL, r->fenced->bytes, r->size);
-    }
-    pthread_mutex_unlock(&c->lock);
 }
 
 uint64_t clients_bytes(struct clients *c)

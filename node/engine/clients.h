@@ -126,12 +126,6 @@ void clients_on_installed(struct clients *c, struct store *store);
  * (any more). Any thread. */
 bool clients_since(struct clients *c, const struct command *command, uint64_t *submitted_ns,
                    uint64_t *numbered_ns);
-/* Each change that has not ended: its bytes and, where it is the core's, the command. Any thread;
- * under a lock. */
-void clients_each(struct clients *c,
-                  void (*each)(void *context, const struct request *r,
-                               const struct command *numbered, const uint8_t *bytes, uint32_t size),
-                  void *context);
 /* Bytes of all changes that have not ended. */
 uint64_t clients_bytes(struct clients *c);
 

@@ -225,19 +225,32 @@ static void append(struct request **list, struct request *request)
     request->list = list;
 }
 
+static void wait_in(struct reads *r, struct request *request, enum wait_reason reason)
+{
+    append(&r->waiting[reason], request);
+    request_set_wait(request, reason);
+}
+
 static void take_out(struct request *request)
 {
     DL_DELETE(*request->list, request);
     request->list = NULL;
+    request_set_wait(request, WAIT_NONE);
 }
 
-static void submit_to(struct reads *r, struct request **list, struct request *request)
+void reads_enqueue(struct reads *r, struct request *request, enum wait_reason reason)
 {
+    ASSERT(reason >= WAIT_READ_INDEX && reason <= WAIT_CONFIRMATION);
+    if (reason == WAIT_CONFIRMATION) {
+        request->holds_changes = true;
+        atomic_fetch_add(&r->holding_changes, 1);
+    }
     pthread_mutex_lock(&r->lock);
     int error = request->cancelled ? -ECANCELED : r->closed ? -EIO : 0;
-    bool is_first = !*list || list == &r->claimed; /* each of these may need another term to end */
+    /* Each claim may need the end of a different generation. */
+    bool is_first = !r->waiting[reason] || reason == WAIT_CLAIM;
     if (error == 0)
-        append(list, request);
+        wait_in(r, request, reason);
     pthread_mutex_unlock(&r->lock);
     if (error)
         run(r, request, error, NULL);
@@ -247,29 +260,7 @@ static void submit_to(struct reads *r, struct request **list, struct request *re
 
 void reads_submit(struct reads *r, struct request *request)
 {
-    submit_to(r, &r->incoming, request);
-}
-
-void reads_submit_damaged(struct reads *r, struct request *request)
-{
-    submit_to(r, &r->damaged, request);
-}
-
-void reads_submit_kept_out(struct reads *r, struct request *request)
-{
-    submit_to(r, &r->kept_out, request);
-}
-
-void reads_submit_claimed(struct reads *r, struct request *request)
-{
-    submit_to(r, &r->claimed, request);
-}
-
-void reads_submit_unconfirmed(struct reads *r, struct request *request)
-{
-    request->holds_changes = true;
-    atomic_fetch_add(&r->holding_changes, 1);
-    submit_to(r, &r->unconfirmed, request);
+    reads_enqueue(r, request, WAIT_READ_INDEX);
 }
 
 bool reads_hold_changes(struct reads *r)
@@ -281,7 +272,7 @@ void reads_on_confirmed(struct reads *r)
 {
     struct request *request;
     pthread_mutex_lock(&r->lock);
-    while (!r->closed && (request = r->unconfirmed)) {
+    while (!r->closed && (request = r->waiting[WAIT_CONFIRMATION])) {
         take_out(request);
         int rc = queue_push(&r->ready, &request->item, 0);
         ASSERT(rc == 0); /* it is closed after `closed` is set */
@@ -292,11 +283,11 @@ void reads_on_confirmed(struct reads *r)
 void reads_on_mended(struct reads *r)
 {
     pthread_mutex_lock(&r->lock);
-    bool any = r->damaged != NULL;
+    bool any = r->waiting[WAIT_REPAIR] != NULL;
     struct request *request;
-    while ((request = r->damaged)) {
+    while ((request = r->waiting[WAIT_REPAIR])) {
         take_out(request);
-        append(&r->incoming, request);
+        wait_in(r, request, WAIT_READ_INDEX);
     }
     pthread_mutex_unlock(&r->lock);
     if (any)
@@ -318,12 +309,12 @@ void reads_cancel(struct reads *r, struct request *request)
 uint64_t reads_gather(struct reads *r)
 {
     pthread_mutex_lock(&r->lock);
-    uint64_t number = r->incoming ? ++r->number : 0;
+    uint64_t number = r->waiting[WAIT_READ_INDEX] ? ++r->number : 0;
     struct request *request;
-    while ((request = r->incoming)) {
+    while ((request = r->waiting[WAIT_READ_INDEX])) {
         take_out(request);
         request->read = number;
-        append(&r->asked, request);
+        wait_in(r, request, WAIT_LEADER);
     }
     pthread_mutex_unlock(&r->lock);
     return number;
@@ -351,7 +342,7 @@ void reads_let_go(struct reads *r)
 {
     struct request *go = NULL, *request;
     pthread_mutex_lock(&r->lock);
-    while ((request = r->kept_out)) {
+    while ((request = r->waiting[WAIT_DIRECTORY])) {
         take_out(request);
         append(&go, request);
     }
@@ -363,7 +354,7 @@ void reads_let_go(struct reads *r)
 bool reads_wait_for_terms(struct reads *r)
 {
     pthread_mutex_lock(&r->lock);
-    bool wait = r->claimed != NULL;
+    bool wait = r->waiting[WAIT_CLAIM] != NULL;
     pthread_mutex_unlock(&r->lock);
     return wait;
 }
@@ -373,7 +364,7 @@ void reads_on_terms(struct reads *r, struct claims *terms)
     struct request *go = NULL, *request, *next;
     (void)leave_those_in_the_way(r, terms);
     pthread_mutex_lock(&r->lock);
-    DL_FOREACH_SAFE(r->claimed, request, next)
+    DL_FOREACH_SAFE(r->waiting[WAIT_CLAIM], request, next)
     {
         if (claims_find(terms, request->claimed.term))
             continue;
@@ -390,7 +381,7 @@ uint32_t reads_wait_for(struct reads *r, uint64_t term, uint64_t *dir)
     uint32_t count = 0;
     const struct request *request;
     pthread_mutex_lock(&r->lock);
-    DL_FOREACH(r->claimed, request)
+    DL_FOREACH(r->waiting[WAIT_CLAIM], request)
     {
         if (request->claimed.term == term && count++ == 0)
             *dir = request->claimed.dir;
@@ -403,13 +394,15 @@ uint32_t reads_wait_for(struct reads *r, uint64_t term, uint64_t *dir)
 static bool index_one(struct reads *r, uint64_t number, uint64_t slot, uint64_t applied)
 {
     pthread_mutex_lock(&r->lock);
-    struct request *request = r->asked && r->asked->read <= number ? r->asked : NULL;
-    bool ready = slot <= applied && !r->indexed;
+    struct request *first = r->waiting[WAIT_LEADER];
+    struct request *request = first && first->read <= number ? first : NULL;
+    bool ready = slot <= applied && !r->waiting[WAIT_APPLY];
     if (request) {
         take_out(request);
         request->read = slot; /* from now on: the slot */
+        atomic_store(&request->wait.slot, slot);
         if (!ready)
-            append(&r->indexed, request);
+            wait_in(r, request, WAIT_APPLY);
     }
     pthread_mutex_unlock(&r->lock);
     if (request && ready)
@@ -426,7 +419,7 @@ void reads_on_index(struct reads *r, uint64_t number, uint64_t slot, uint64_t ap
 bool reads_wait_for_store(struct reads *r)
 {
     pthread_mutex_lock(&r->lock);
-    bool wait = r->indexed != NULL;
+    bool wait = r->waiting[WAIT_APPLY] != NULL;
     pthread_mutex_unlock(&r->lock);
     return wait;
 }
@@ -434,30 +427,8 @@ bool reads_wait_for_store(struct reads *r)
 void reads_on_applied(struct reads *r, uint64_t applied)
 {
     struct request *request;
-    while ((request = take_up_to(r, &r->indexed, applied)))
+    while ((request = take_up_to(r, &r->waiting[WAIT_APPLY], applied)))
         make_ready(r, request);
-}
-
-void reads_each(struct reads *r,
-                void (*each)(void *context, const struct request *request, enum read_stage stage,
-                             uint64_t slot),
-                void *context)
-{
-    pthread_mutex_lock(&r->lock);
-    struct request *const lists[] = {
-        [READ_NEW] = r->incoming,           [READ_ASKED] = r->asked,
-        [READ_INDEXED] = r->indexed,        [READ_DAMAGED] = r->damaged,
-        [READ_KEPT_OUT] = r->kept_out,      [READ_CLAIMED] = r->claimed,
-        [READ_UNCONFIRMED] = r->unconfirmed};
-    for (size_t stage = 0; stage < ARRAY_COUNT(lists); stage++) {
-        const struct request *request;
-        DL_FOREACH(lists[stage], request)
-        {
-            each(context, request, (enum read_stage)stage,
-                 stage == READ_INDEXED ? request->read : 0);
-        }
-    }
-    pthread_mutex_unlock(&r->lock);
 }
 
 static void fail_all(struct reads *r, struct request **list, int error)
@@ -476,12 +447,7 @@ void reads_stop(struct reads *r, int error)
     queue_close(&r->ready);
     for (int i = 0; i < READER_THREADS; i++)
         pthread_join(r->threads[i], NULL);
-    fail_all(r, &r->incoming, error);
-    fail_all(r, &r->damaged, error);
-    fail_all(r, &r->kept_out, error);
-    fail_all(r, &r->claimed, error);
-    fail_all(r, &r->unconfirmed, error);
-    fail_all(r, &r->asked, error);
-    fail_all(r, &r->indexed, error);
+    for (size_t reason = 0; reason < WAIT_READ_REASONS; reason++)
+        fail_all(r, &r->waiting[reason], error);
     queue_deinit(&r->ready);
 }

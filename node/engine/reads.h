@@ -47,15 +47,10 @@ struct reads {
     struct queue ready; /* for the reader threads */
     pthread_t threads[READER_THREADS];
 
-    pthread_mutex_t lock;     /* of the lists, which any thread may shorten */
-    struct request *incoming; /* from the frontend's threads */
-    struct request *asked;    /* wait for a read index, by number */
-    struct request *indexed;  /* wait for a slot to be applied, by slot */
-    struct request *damaged;  /* wait for a record to be mended */
-    struct request *kept_out; /* wait for a directory that is closed (fs/fuse/cache/kcache.h) */
-    struct request *claimed;  /* wait for the end of a term (fs/store/claims.h) */
-    struct request *unconfirmed; /* wait until all write-behind changes are confirmed */
-    _Atomic uint32_t holding_changes; /* these, and those of them that are about to run */
+    pthread_mutex_t lock; /* of the lists, which any thread may shorten */
+    /* One list per reason. WAIT_LEADER is ordered by number, and WAIT_APPLY by slot. */
+    struct request *waiting[WAIT_READ_REASONS];
+    _Atomic uint32_t holding_changes; /* reads that are in WAIT_CONFIRMATION, or leave it to run */
     bool closed;
 
     uint64_t number; /* of the newest read; loop thread */
@@ -92,22 +87,21 @@ enum pending_verdict reads_verdict(struct reads *r, struct store_reader *reader,
  * cannot tell. */
 bool reads_is_claimed(struct reads *r, struct store_reader *reader, const struct read_set *set,
                       struct claimed *by);
-/* Any thread. */
+/* Any thread. Runs @request on a reader thread when @reason is over:
+ *
+ *   WAIT_READ_INDEX    the store holds every change that completed before this call.
+ *   WAIT_REPAIR        after reads_on_mended(), the read continues as with WAIT_READ_INDEX.
+ *   WAIT_DIRECTORY     after reads_let_go().
+ *   WAIT_CLAIM         the generation in `request->claimed` has ended in this host's store.
+ *   WAIT_CONFIRMATION  after reads_on_confirmed(). Until the read has run, reads_hold_changes() is
+ *                      true, so that a stream of changes cannot starve it. The wake function is
+ *                      called whenever that value changes.
+ *
+ * After the last three, the store may be outdated, and another generation may have begun. */
+void reads_enqueue(struct reads *r, struct request *request, enum wait_reason reason);
+/* reads_enqueue() with WAIT_READ_INDEX. */
 void reads_submit(struct reads *r, struct request *request);
-/* Any thread. What @request read is damaged: again from the start after reads_on_mended(). */
-void reads_submit_damaged(struct reads *r, struct request *request);
-/* Any thread. What @request asks for is not to be told yet: it runs after reads_let_go(), on a reader
- * thread, however new the store is. */
-void reads_submit_kept_out(struct reads *r, struct request *request);
 void reads_let_go(struct reads *r);
-/* Any thread. What @request asks for is claimed, as `request->claimed` says: it runs on a reader
- * thread once that term is over here. Whether the store is as new as it has to be, and whether
- * another term has begun, is to be asked again then. */
-void reads_submit_claimed(struct reads *r, struct request *request);
-/* Any thread. @request has read an unconfirmed write-behind change. It runs again on a reader thread
- * after reads_on_confirmed(). Until it has, reads_hold_changes() is true: otherwise a stream of
- * changes could starve it. The wake function is called whenever that value changes. */
-void reads_submit_unconfirmed(struct reads *r, struct request *request);
 bool reads_hold_changes(struct reads *r);
 /* No change is unconfirmed. Any thread; runs no request in the caller. */
 void reads_on_confirmed(struct reads *r);
@@ -133,20 +127,6 @@ bool reads_wait_for_terms(struct reads *r);
 void reads_on_terms(struct reads *r, struct claims *terms);
 /* How many wait for @term, and for which directory the first does. */
 uint32_t reads_wait_for(struct reads *r, uint64_t term, uint64_t *dir);
-enum read_stage {
-    READ_NEW,      /* the loop has yet to take it */
-    READ_ASKED,    /* for a read index */
-    READ_INDEXED,  /* until `slot` is applied */
-    READ_DAMAGED,  /* until a record is mended */
-    READ_KEPT_OUT, /* until the kernel has forgotten an old name */
-    READ_CLAIMED,  /* until a term is over */
-    READ_UNCONFIRMED, /* until a majority has this host's changes */
-};
-/* Each read that waits. Any thread; under a lock. */
-void reads_each(struct reads *r,
-                void (*each)(void *context, const struct request *request, enum read_stage stage,
-                             uint64_t slot),
-                void *context);
 /* Loop thread: what was damaged is whole, or will not be. */
 void reads_on_mended(struct reads *r);
 /* End every read that waits, and every later one, with @error; stop the threads. */

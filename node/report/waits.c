@@ -9,128 +9,15 @@
 #include "fs/store/read/claim_query.h"
 #include "fs/store/read/lock_query.h"
 #include "node/host/roster.h"
-#include "node/writebehind/writebehind.h"
 
 #define CAUSE_SIZE 512
-
-/* Where a call's request is. */
-enum place {
-    PLACE_ELSEWHERE,   /* in no list: it is being worked on, or waits for room */
-    PLACE_WAITING,     /* for its sequence number */
-    PLACE_FULL,        /* for space */
-    PLACE_NUMBERED,    /* the core has it */
-    PLACE_READ,        /* in the reads, at `stage` */
-    PLACE_CLAIMED,     /* until `claimed` is over */
-    PLACE_UNCONFIRMED, /* until a majority has accepted a write-behind change */
-    PLACE_BUFFERED,    /* until earlier write-behind changes are applied */
-};
-
-struct wait {
-    struct frontend_wait call;
-    enum place place;
-    struct command command; /* if numbered: its session and sequence */
-    enum read_stage stage;
-    uint64_t slot; /* the slot that a read waits for */
-    struct claimed claimed;
-    const char *operation;
-    uint64_t ino; /* of the directory, if there is a name */
-    char name[FILE_NAME_MAX + 1];
-};
 
 struct waits {
     const struct host *host;
     struct store_reader *reader; /* NULL: the store cannot be read */
     uint32_t entries;            /* names that may still be looked at */
-    uint32_t count;
-    struct wait list[WAITS_MAX];
-    struct wait *by_request[WAITS_MAX];
+    struct frontend_wait list[WAITS_MAX];
 };
-
-/* ---- gathering ---- */
-
-static int compare(const void *a, const void *b)
-{
-    const struct request *x = (*(struct wait *const *)a)->call.request;
-    const struct request *y = (*(struct wait *const *)b)->call.request;
-    return (x > y) - (x < y);
-}
-
-static struct wait *find(struct waits *w, const struct request *r)
-{
-    struct wait key = {.call.request = r}, *key_at = &key;
-    struct wait **found =
-        bsearch(&key_at, w->by_request, w->count, sizeof w->by_request[0], compare);
-    return found ? *found : NULL;
-}
-
-static void on_change(void *context, const struct request *r, const struct command *numbered,
-                      const uint8_t *bytes, uint32_t size)
-{
-    struct wait *wait = find(context, r);
-    struct fs_command c;
-    if (!wait || fs_command_decode(bytes, size, &c) < 0)
-        return;
-    wait->claimed = r->claimed;
-    wait->place = numbered          ? PLACE_NUMBERED
-                  : r->claimed.term ? PLACE_CLAIMED
-                  : r->full_ns      ? PLACE_FULL
-                                    : PLACE_WAITING;
-    if (numbered)
-        wait->command = (struct command){
-            .node = numbered->node, .epoch = numbered->epoch, .sequence = numbered->sequence};
-    wait->operation = fs_op_name(c.op);
-    wait->ino = c.parent ? c.parent : c.ino;
-    if (c.parent && c.name_size <= FILE_NAME_MAX)
-        memcpy(wait->name, c.name, c.name_size);
-}
-
-static void on_write_behind(void *context, const struct request *r, bool is_unconfirmed)
-{
-    struct wait *wait = find(context, r);
-    if (!wait)
-        return;
-    if (r->bytes)
-        on_change(context, r, NULL, r->bytes, r->size);
-    wait->place = is_unconfirmed ? PLACE_UNCONFIRMED : PLACE_BUFFERED;
-}
-
-static void on_read(void *context, const struct request *r, enum read_stage stage, uint64_t slot)
-{
-    struct wait *wait = find(context, r);
-    if (!wait)
-        return;
-    wait->place = stage == READ_CLAIMED       ? PLACE_CLAIMED
-                  : stage == READ_UNCONFIRMED ? PLACE_UNCONFIRMED
-                                              : PLACE_READ;
-    wait->claimed = r->claimed;
-    wait->stage = stage;
-    wait->slot = slot;
-}
-
-/* Lists the calls that wait, WAITS_MAX at most. Returns how many there are in all. */
-static uint32_t gather(struct host *h, struct waits *w)
-{
-    struct frontend_wait *calls = calloc(WAITS_MAX, sizeof *calls);
-    if (!calls || !h->mount.frontend) {
-        free(calls);
-        return 0;
-    }
-    uint32_t count = frontend_waits(h->mount.frontend, calls, WAITS_MAX);
-    w->count = count < WAITS_MAX ? count : WAITS_MAX;
-    for (uint32_t i = 0; i < w->count; i++) {
-        struct wait *wait = w->by_request[i] = &w->list[i];
-        wait->call = calls[i];
-        wait->operation = calls[i].what;
-        wait->ino = calls[i].ino;
-        memcpy(wait->name, calls[i].name, sizeof wait->name);
-    }
-    free(calls);
-    qsort(w->by_request, w->count, sizeof w->by_request[0], compare);
-    writebehind_each(h->writebehind, on_write_behind, w);
-    clients_each(&h->clients, on_change, w);
-    reads_each(&h->reads, on_read, w);
-    return count;
-}
 
 /* ---- causes ---- */
 
@@ -205,11 +92,13 @@ static void explain_votes(const struct host *h, uint64_t slot, uint32_t voted, s
             roster_names(h, missing, text));
 }
 
-static void explain_numbered(struct host *h, const struct wait *w, struct cause *c)
+static void explain_numbered(struct host *h, const struct frontend_wait *w, struct cause *c)
 {
     uint32_t voted;
     bool is_decided;
-    c->slot = history_find(h->history, store_applied(h->store), &w->command, &voted, &is_decided);
+    const struct command command = {
+        .node = h->clients.node_id, .epoch = w->epoch, .sequence = w->sequence};
+    c->slot = history_find(h->history, store_applied(h->store), &command, &voted, &is_decided);
     if (c->slot && is_decided)
         say(c, "apply", "slot %llu to be applied on this host", (unsigned long long)c->slot);
     else if (explain_standstill(h, c))
@@ -222,37 +111,23 @@ static void explain_numbered(struct host *h, const struct wait *w, struct cause 
         explain_leader(h, c);
 }
 
-static void explain_read(const struct host *h, const struct wait *w, struct cause *c)
-{
-    c->slot = w->slot;
-    if (w->stage == READ_INDEXED)
-        say(c, "apply", "slot %llu to be applied on this host", (unsigned long long)w->slot);
-    else if (w->stage == READ_DAMAGED)
-        say(c, "damaged", "the repair of a damaged record from another host");
-    else if (w->stage == READ_KEPT_OUT && strcmp(w->call.what, "read") == 0)
-        say(c, "kernel", "an overlapping write on this host");
-    else if (w->stage == READ_KEPT_OUT)
-        say(c, "kernel", "this host's kernel to invalidate a cached name");
-    else if (!explain_standstill(h, c))
-        explain_leader(h, c);
-}
-
 /* Names the host that has claimed what the call is for; the term may be over by now. */
-static void explain_claimed(const struct waits *w, const struct wait *wait, struct cause *c)
+static void explain_claimed(const struct waits *w, const struct frontend_wait *wait,
+                            struct cause *c)
 {
     struct claims claims;
     const struct host_term *t = NULL;
     if (w->reader && store_claims(w->reader, &claims) == 0)
-        t = claims_find(&claims, wait->claimed.term);
+        t = claims_find(&claims, wait->generation);
     const char *host = t ? roster_name(w->host, t->node) : NULL;
     say(c, "claimed", "%s to yield its claim on the directory", host ? host : "another host");
 }
 
 /* Names the holder of the lock that is in the way; it may have gone meanwhile. */
-static void explain_lock(const struct waits *w, const struct wait *wait, struct cause *c)
+static void explain_lock(const struct waits *w, const struct frontend_wait *wait, struct cause *c)
 {
     struct lock found = {.node = 0};
-    const struct lock asked = {.as = wait->call.lock, .node = w->host->config.node_id};
+    const struct lock asked = {.as = wait->lock, .node = w->host->config.node_id};
     int rc = w->reader ? store_lock_conflict(w->reader, wait->ino, &asked, &found) : -1;
     const char *host = roster_name(w->host, found.node);
     c->slot = found.slot;
@@ -262,41 +137,82 @@ static void explain_lock(const struct waits *w, const struct wait *wait, struct 
         say(c, "lock", "a lock held by another process");
 }
 
-static void explain(struct host *h, const struct waits *w, const struct wait *wait, struct cause *c)
+/* The call is in none of the node's lists. */
+static void explain_unqueued(struct host *h, const struct frontend_wait *wait, struct cause *c)
 {
-    *c = (struct cause){.slot = 0};
-    if (wait->call.is_queued)
-        explain_lock(w, wait, c);
-    else if (wait->place == PLACE_NUMBERED)
-        explain_numbered(h, wait, c);
-    else if (wait->place == PLACE_READ)
-        explain_read(h, wait, c);
-    else if (wait->place == PLACE_CLAIMED && !explain_standstill(h, c))
-        explain_claimed(w, wait, c);
-    else if (wait->place == PLACE_UNCONFIRMED && !explain_standstill(h, c))
-        say(c, "unconfirmed", "a majority of the voters to accept a write-behind change");
-    else if (wait->place == PLACE_BUFFERED && !explain_standstill(h, c))
-        say(c, "write_behind", "earlier write-behind changes to reach the disks of a majority");
-    else if (wait->place == PLACE_WAITING && !explain_standstill(h, c))
-        say(c, "queue", "a place in the queue: %d changes of this host are in progress",
-            SESSION_OPEN_MAX);
-    else if (wait->place == PLACE_FULL)
-        say(c, "full", "deleted files to be freed: the cluster or a quota is full; see paxfs status");
-    else if (wait->place == PLACE_ELSEWHERE && !wait->operation && !explain_standstill(h, c))
+    if (wait->what && strcmp(wait->what, "unlock") == 0)
+        say(c, "queue", "the pending calls of a killed process");
+    else if (wait->what)
+        say(c, "store", "a read from this host's store");
+    else if (!explain_standstill(h, c))
         say(c, "queue", "buffer space: %llu MiB of this host's changes are queued",
             (unsigned long long)(clients_bytes(&h->clients) / MIB));
-    else if (wait->place != PLACE_ELSEWHERE || !wait->operation)
-        return; /* explain_standstill() has given the cause */
-    else if (strcmp(wait->operation, "unlock") == 0)
-        say(c, "queue", "the pending calls of a killed process");
-    else
-        say(c, "store", "a read from this host's store");
+}
+
+static void explain(struct host *h, const struct waits *w, const struct frontend_wait *wait,
+                    struct cause *c)
+{
+    *c = (struct cause){.slot = 0};
+    switch (wait->reason) {
+    case WAIT_READ_INDEX:
+    case WAIT_LEADER:
+        if (!explain_standstill(h, c))
+            explain_leader(h, c);
+        break;
+    case WAIT_APPLY:
+        c->slot = wait->slot;
+        say(c, "apply", "slot %llu to be applied on this host", (unsigned long long)wait->slot);
+        break;
+    case WAIT_REPAIR:
+        say(c, "damaged", "the repair of a damaged record from another host");
+        break;
+    case WAIT_DIRECTORY:
+        if (strcmp(wait->what, "read") == 0)
+            say(c, "kernel", "an overlapping write on this host");
+        else
+            say(c, "kernel", "this host's kernel to invalidate a cached name");
+        break;
+    case WAIT_CLAIM:
+        if (!explain_standstill(h, c))
+            explain_claimed(w, wait, c);
+        break;
+    case WAIT_CONFIRMATION:
+        if (!explain_standstill(h, c))
+            say(c, "unconfirmed", "a majority of the voters to accept a write-behind change");
+        break;
+    case WAIT_BUFFER:
+    case WAIT_BARRIER:
+        if (!explain_standstill(h, c))
+            say(c, "write_behind", "earlier write-behind changes to reach the disks of a majority");
+        break;
+    case WAIT_SEQUENCE:
+        if (!explain_standstill(h, c))
+            say(c, "queue", "a place in the queue: %d changes of this host are in progress",
+                SESSION_OPEN_MAX);
+        break;
+    case WAIT_RESULT:
+        explain_numbered(h, wait, c);
+        break;
+    case WAIT_SPACE:
+        say(c, "full", "deleted files to be freed: the cluster or a quota is full; see paxfs status");
+        break;
+    case WAIT_LOCK:
+        explain_lock(w, wait, c);
+        break;
+    case WAIT_NONE:
+    case WAIT_PAGES:
+    case WAIT_FENCE:
+    case WAIT_ABANDONED:
+    case WAIT_LOCK_TURN:
+        explain_unqueued(h, wait, c);
+        break;
+    }
 }
 
 /* ---- the answer ---- */
 
 /* The path of the file that a call is for; NULL: there is none, or it would take long. */
-static const char *path_of(struct waits *w, const struct wait *wait, char out[4096])
+static const char *path_of(struct waits *w, const struct frontend_wait *wait, char out[4096])
 {
     const size_t room = 4096 - sizeof wait->name - 1;
     if (!w->reader || wait->ino == 0 || store_path(w->reader, wait->ino, &w->entries, out, room))
@@ -307,23 +223,23 @@ static const char *path_of(struct waits *w, const struct wait *wait, char out[40
     return out;
 }
 
-static void pack_wait(struct buffer *b, struct host *h, struct waits *w, const struct wait *wait,
-                      uint64_t now_ns)
+static void pack_wait(struct buffer *b, struct host *h, struct waits *w,
+                      const struct frontend_wait *wait, uint64_t now_ns)
 {
     char path[4096];
     struct cause cause;
     explain(h, w, wait, &cause);
     const char *found = path_of(w, wait, path);
     pack_map(b, 8);
-    pack_key_text(b, "operation", wait->operation ? wait->operation : "change");
+    pack_key_text(b, "operation", wait->what ? wait->what : "change");
     pack_key_u64(b, "inode", wait->ino);
     if (found)
         pack_key_name(b, "path", found);
     else
         pack_key_text(b, "path", NULL);
-    pack_key_u64(b, "pid", (uint64_t)wait->call.thread);
+    pack_key_u64(b, "pid", (uint64_t)wait->thread);
     pack_key_u64(b, "age_ms",
-                 now_ns > wait->call.since_ns ? (now_ns - wait->call.since_ns) / NS_PER_MS : 0);
+                 now_ns > wait->since_ns ? (now_ns - wait->since_ns) / NS_PER_MS : 0);
     pack_key_text(b, "cause", cause.code);
     pack_key_text(b, "waits_for", cause.text);
     pack_text(b, "slot");
@@ -336,13 +252,14 @@ static void pack_wait(struct buffer *b, struct host *h, struct waits *w, const s
 static void pack_waits(struct buffer *b, struct host *h, struct waits *w)
 {
     uint64_t now_ns = clock_now_ns();
-    uint32_t count = gather(h, w);
+    uint32_t count = h->mount.frontend ? frontend_waits(h->mount.frontend, w->list, WAITS_MAX) : 0;
+    uint32_t listed = count < WAITS_MAX ? count : WAITS_MAX;
     pack_map(b, 3);
     pack_key_text(b, "mount", h->mount.frontend ? h->mount.dir : NULL);
     pack_key_u64(b, "count", count);
     pack_text(b, "waits");
-    pack_array(b, w->count);
-    for (uint32_t i = 0; i < w->count; i++)
+    pack_array(b, listed);
+    for (uint32_t i = 0; i < listed; i++)
         pack_wait(b, h, w, &w->list[i], now_ns);
 }
 

@@ -6,8 +6,6 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include <utlist.h>
-
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/log.h"
@@ -342,20 +340,5 @@ void writebehind_view(struct writebehind *w, struct writebehind_view *view)
     view->unconfirmed = (uint32_t)(q->last - q->confirmed);
     view->queued_bytes = q->bytes;
     view->oldest_ns = view->queued ? w->made_ns[q->first % CLAIMER_QUEUE_MAX] : 0;
-    pthread_mutex_unlock(&w->lock);
-}
-
-void writebehind_each(struct writebehind *w,
-                      void (*each)(void *context, const struct request *r, bool is_unconfirmed),
-                      void *context)
-{
-    pthread_mutex_lock(&w->lock);
-    const struct request *const lists[] = {w->unconfirmed, w->behind, w->waiting}, *r;
-    for (size_t i = 0; i < ARRAY_COUNT(lists); i++) {
-        DL_FOREACH2(lists[i], r, passing.next)
-        {
-            each(context, r, i == 0);
-        }
-    }
     pthread_mutex_unlock(&w->lock);
 }

@@ -107,10 +107,5 @@ struct writebehind_view {
 };
 /* Any thread. */
 void writebehind_view(struct writebehind *w, struct writebehind_view *view);
-/* Calls @each, under the lock, for every request that waits here. @is_unconfirmed: it waits for a
- * majority to accept a change; otherwise for earlier changes to be applied. Any thread. */
-void writebehind_each(struct writebehind *w,
-                      void (*each)(void *context, const struct request *r, bool is_unconfirmed),
-                      void *context);
 
 #endif

@@ -34,16 +34,21 @@ static void take_out(struct request *r)
     if (r->passing.list)
         DL_DELETE2(*r->passing.list, r, passing.prev, passing.next);
     r->passing.list = NULL;
+    request_set_wait(r, WAIT_NONE);
 }
 
-/* A request that is already in @list keeps its place. */
-static struct step wait_in(struct request **list, struct request *r)
+/* A request that already waits for @reason keeps its place. */
+static struct step wait_for(struct writebehind *w, struct request *r, enum wait_reason reason)
 {
+    struct request **list = reason == WAIT_CONFIRMATION ? &w->unconfirmed
+                            : reason == WAIT_BARRIER    ? &w->behind
+                                                        : &w->waiting;
     if (r->passing.list != list) {
         take_out(r);
         DL_APPEND2(*list, r, passing.prev, passing.next);
         r->passing.list = list;
         r->passing.has_waited = true;
+        request_set_wait(r, reason);
     }
     return (struct step){STEP_WAIT, 0};
 }
@@ -125,7 +130,7 @@ static struct step await_confirmation(struct writebehind *w, struct request *r)
     if (w->is_closed)
         return end_with(-EIO);
     if (claimer_is_unconfirmed(&w->claimer, r->passing.barrier))
-        return wait_in(&w->unconfirmed, r);
+        return wait_for(w, r, WAIT_CONFIRMATION);
     r->was_ahead = true;
     return end_with(0);
 }
@@ -139,7 +144,7 @@ void writebehind_run_again(struct writebehind *w, uint64_t generation, uint64_t 
         if (r->passing.barrier.generation != generation || r->passing.barrier.number < number)
             continue;
         r->passing.is_buffered = false;
-        wait_in(&w->waiting, r);
+        wait_for(w, r, WAIT_BUFFER);
     }
     DL_CONCAT2(w->waiting, later, passing.prev, passing.next);
 }
@@ -190,7 +195,7 @@ static struct step await_chosen(struct writebehind *w, struct request *r)
         return end_with(0);
     if (writebehind_request_sync(w, r->passing.barrier))
         writebehind_send(w, &(struct fs_command){.op = FS_FORGET, .flags = FS_ASKS_SYNC});
-    return wait_in(&w->behind, r);
+    return wait_for(w, r, WAIT_BARRIER);
 }
 
 static struct step await_barrier(struct writebehind *w, struct request *r)
@@ -204,7 +209,7 @@ static struct step await_barrier(struct writebehind *w, struct request *r)
     struct claimer_effects out = {.count = 0};
     claimer_hurry(&w->claimer, r->passing.barrier, &out);
     writebehind_perform(w, &out);
-    return wait_in(&w->behind, r);
+    return wait_for(w, r, WAIT_BARRIER);
 }
 
 static struct step begin_synchronous(struct writebehind *w, struct request *r,
@@ -215,7 +220,7 @@ static struct step begin_synchronous(struct writebehind *w, struct request *r,
     bool is_reserved = w->claimer.synchronous_count >= SUBMITS_MAX - SESSION_OPEN_MAX &&
                        clients_has_heirs(w->edges.clients);
     if (is_reserved || !claimer_begin(&w->claimer, id, &d->inodes, &r->passing.barrier))
-        return wait_in(&w->waiting, r);
+        return wait_for(w, r, WAIT_BUFFER);
     r->passing.id = id;
     r->passing.dir = d->dir;
     return await_barrier(w, r);
@@ -268,7 +273,7 @@ static struct step start(struct writebehind *w, struct request *r)
     if (is_refused(w, r))
         return end_with(-EIO);
     if (write_buffer_extent(w->buffer).former_node) /* it is not known yet whether any is lost */
-        return wait_in(&w->waiting, r);
+        return wait_for(w, r, WAIT_BUFFER);
     if (!r->bytes) {
         synced_files_on_fsync(&w->synced_files, r->synced_ino);
         early_sync_on_fsync(&w->early_sync);
@@ -288,7 +293,7 @@ static struct step start(struct writebehind *w, struct request *r)
         r->passing.barrier = claimer_barrier(&w->claimer);
         return await_confirmation(w, r);
     case CLAIMER_WAIT:
-        return wait_in(&w->waiting, r);
+        return wait_for(w, r, WAIT_BUFFER);
     case CLAIMER_SYNCHRONOUS:
         break;
     }

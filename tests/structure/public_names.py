@@ -10,7 +10,7 @@ import circles
 
 PUBLIC = {"node/report/pseudo.c", "node/report/routes.c", "node/report/events.c", "node/report/recent.c"}
 PRIVATE = {"store_path", "store_name", "store_readdir", "store_scan_names", "store_readlink", "store_read",
-           "store_getxattr", "store_listxattr", "frontend_waits", "clients_each", "writebehind_each"}
+           "store_getxattr", "store_listxattr", "frontend_waits"}
 
 
 def main() -> int:

@@ -370,9 +370,10 @@ static void backend_describe(void *context, struct pseudo_text *t)
     t->complete(t, text, size);
 }
 
-static void backend_read(void *context, struct request *r)
+static void backend_wait(void *context, struct request *r, enum wait_reason reason)
 {
     struct local_backend *b = context;
+    (void)reason;
     take_in(b, &b->reads, r);
 }
 
@@ -418,11 +419,50 @@ static uint64_t backend_lend_ns(void *context)
     return b->config.lends_nothing || b->config.reads_wait ? 0 : KCACHE_TIMEOUT_NS;
 }
 
-/* Reads that find a directory closed come again and again. */
-static void backend_let_go(void *context)
+/* ---- defaults: this backend has no write buffer, claims, repairs or takeovers ---- */
+
+static void do_nothing(void *context)
 {
     (void)context;
 }
+
+static bool never(void *context)
+{
+    (void)context;
+    return false;
+}
+
+static void backend_sync(void *context, struct request *r)
+{
+    (void)context;
+    r->complete(r, 0, &(struct fs_outcome){.error = 0});
+}
+
+static void backend_serving(void *context, bool is_serving)
+{
+    (void)context, (void)is_serving;
+}
+
+static bool backend_read_is_claimed(void *context, struct store_reader *r,
+                                    const struct read_set *set, struct claimed *by)
+{
+    (void)context, (void)r, (void)set, (void)by;
+    return false;
+}
+
+static uint64_t backend_changes_ahead(void *context)
+{
+    (void)context;
+    return 0;
+}
+
+static bool backend_has_heir(void *context, uint64_t call)
+{
+    (void)context, (void)call;
+    return false;
+}
+
+/* ---- control by the tests ---- */
 
 void local_backend_judge(struct local_backend *b, enum pending_verdict verdict, uint32_t count)
 {
@@ -590,13 +630,21 @@ struct frontend_config local_backend_frontend_config(struct local_backend *b, in
             {
                 .context = b,
                 .submit = backend_submit,
-                .read = backend_read,
+                .sync = backend_sync,
+                .serving = backend_serving,
+                .wait = backend_wait,
                 .read_may_begin = backend_read_may_begin,
                 .read_verdict = backend_read_verdict,
                 .cancel = backend_cancel,
                 .lend_ns = backend_lend_ns,
-                .read_closed = backend_read,
-                .let_go = backend_let_go,
+                .read_is_claimed = backend_read_is_claimed,
+                .changes_ahead = backend_changes_ahead,
+                .is_stopped = never,
+                .may_mend = never,
+                .let_go = do_nothing, /* reads of a blocked directory are repeated immediately */
+                .resumed = do_nothing,
+                .has_heirs = never,
+                .has_heir = backend_has_heir,
                 .describe = backend_describe,
                 .unmounted = backend_unmounted,
             },

@@ -14,7 +14,7 @@
 #define FOREIGN_NODE UINT64_C(2) /* what local_backend_apply() does, "another host" did */
 
 struct local_backend_config {
-    bool reads_wait;    /* read_may_begin() is false: each read goes through backend.read() */
+    bool reads_wait;    /* read_may_begin() is false: each read goes through backend.wait() */
     bool reads_touched; /* each read is found to be PENDING_TOUCHED: tried, then as with reads_wait
                          */
     bool lends_nothing; /* the kernel asks each time */

@@ -45,7 +45,7 @@ struct sim_call {
     uint64_t began, ended; /* in the order of all such events; 0: not yet */
     int error;             /* as a positive errno */
     bool is_submitted, is_cancelled, began_stopped;
-    _Atomic bool is_held; /* a read in reads_submit_unconfirmed() */
+    _Atomic bool is_held; /* a read in WAIT_CONFIRMATION */
     uint64_t size_before; /* of the file in the reference, when a read began */
 
     uint64_t slot;               /* in which the reference has applied it; 0: none */

@@ -194,7 +194,7 @@ static void read_from(struct sim_call *c, struct look *look)
     if (write_buffer_read_is_unconfirmed(look->both)) {
         atomic_store(&c->is_held, true);
         c->request = (struct request){.run = on_read_again};
-        reads_submit_unconfirmed(sim_reads(), &c->request);
+        reads_enqueue(sim_reads(), &c->request, WAIT_CONFIRMATION);
         sim.seen.held_reads++;
         return;
     }

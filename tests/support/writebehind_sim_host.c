@@ -106,17 +106,20 @@ static void send_command(struct command *c)
     command_unref(c);
 }
 
-static void count_read(void *context, const struct request *r, enum read_stage stage, uint64_t slot)
+static uint32_t count_held_reads(void)
 {
-    (void)r, (void)stage, (void)slot;
-    ++*(uint32_t *)context;
+    uint32_t count = 0;
+    pthread_mutex_lock(&reads.lock);
+    for (const struct request *r = reads.waiting[WAIT_CONFIRMATION]; r; r = r->next)
+        count++;
+    pthread_mutex_unlock(&reads.lock);
+    return count;
 }
 
 /* Reader threads run only in here, so that a history does not depend on their speed. */
 static void wait_for_readers(void)
 {
-    uint32_t waiting = 0;
-    reads_each(&reads, count_read, &waiting);
+    uint32_t waiting = count_held_reads();
     if (atomic_load(&reads.holding_changes) == waiting)
         return;
     pthread_mutex_unlock(&turn);

@@ -237,6 +237,7 @@ static bool hold(struct frontend *f, struct call *c, uint64_t now_ns)
     c->fence.held_ns = now_ns;
     c->fence.are_closes_known = false;
     LL_APPEND2(s->held, c, later);
+    request_set_wait(&c->request, WAIT_FENCE);
     return true;
 }
 
@@ -396,7 +397,7 @@ void fencing_begin(struct frontend *f)
     atomic_store(&s->is_new_mount, true);
     s->first_read.run = on_current;
     frontend_ref(f);
-    f->config.backend.read(f->config.backend.context, &s->first_read);
+    f->config.backend.wait(f->config.backend.context, &s->first_read, WAIT_READ_INDEX);
 }
 
 /* A store that lags can still have a fence that has ended. After a takeover, the mount also knows

@@ -147,9 +147,13 @@ static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *
         fuse_reply_err(fuse, EIO);
         return;
     }
-    struct call *c = call_new(f, fuse, 0);
+    size_t name_size = command->parent ? command->name_size : 0;
+    struct call *c = call_new(f, fuse, name_size + 1);
     if (!c)
         return;
+    if (name_size > 0)
+        memcpy(c->name, command->name, name_size);
+    c->op = command->op;
     rights_attach(fuse, command);
     c->request.complete = change_complete;
     c->request.precede = precede;
@@ -159,6 +163,7 @@ static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *
     c->request.epoch = epoch;
     c->u.change.answer = answer;
     c->u.change.ino = command->ino;
+    c->u.change.parent = command->parent;
     c->u.change.offset = command->offset;
     c->u.change.removed = removed_by(command);
     c->u.change.size = (uint32_t)command->size;
@@ -337,8 +342,7 @@ static bool permits_truncation(fuse_req_t fuse, uint64_t ino, bool may_be_rollba
     const struct frontend *f = fuse_req_userdata(fuse);
     const struct frontend_backend *backend = &f->config.backend;
     pid_t thread = fuse_req_ctx(fuse)->pid;
-    if (worker_self()->asked.is_repeat && backend->has_heir &&
-        backend->has_heir(backend->context, call_number(f)))
+    if (worker_self()->asked.is_repeat && backend->has_heir(backend->context, call_number(f)))
         rollback_on_probe(ino, thread); /* the previous daemon has received it */
     return rollback_permits_truncation(ino, thread, may_be_rollback);
 }

@@ -126,6 +126,7 @@ static bool queue_call(struct call *c, uint64_t epoch)
         return false;
     c->u.lock.epoch = epoch;
     call_move_locked(c, &f->calls.queued);
+    request_set_wait(&c->request, WAIT_LOCK);
     return true;
 }
 
@@ -235,6 +236,7 @@ static struct call *new_lock_call(fuse_req_t fuse, uint64_t ino, const struct fs
     struct call *c = call_new(fuse_req_userdata(fuse), fuse, 0);
     if (!c)
         return NULL;
+    c->op = FS_LOCK;
     c->is_lock = c->fence.applies = true;
     c->u.lock.as = *lock;
     c->u.lock.ino = ino;
@@ -294,6 +296,7 @@ static void unlock(fuse_req_t fuse, enum fs_op op, fuse_ino_t ino, const struct 
     }
     struct call *c = call_new(f, fuse, 0);
     ASSERT(c); /* it would hold the lock for ever */
+    c->op = op;
     c->is_certain = true;
     c->u.lock.as = *lock;
     c->u.lock.ino = ino;
@@ -658,7 +661,7 @@ static void on_all_sent(struct request *request, int error, const struct fs_outc
 void locks_begin(struct frontend *f)
 {
     const struct frontend_backend *backend = &f->config.backend;
-    if (!backend->sync || !f->config.layer || write_buffer_is_empty(f->config.layer))
+    if (!f->config.layer || write_buffer_is_empty(f->config.layer))
         return;
     f->first.complete = on_all_sent;
     frontend_ref(f);

@@ -18,9 +18,8 @@ static void on_fsync(fuse_req_t fuse, fuse_ino_t ino, int datasync, struct fuse_
 {
     struct frontend *f = fuse_req_userdata(fuse);
     (void)datasync;
-    bool is_lost = locked_look(f->locked, ino, file->fh).is_lost;
-    if (is_lost || !f->config.backend.sync) {
-        fuse_reply_err(fuse, is_lost ? EIO : 0);
+    if (locked_look(f->locked, ino, file->fh).is_lost) {
+        fuse_reply_err(fuse, EIO);
         return;
     }
     struct call *c = call_new(f, fuse, 0);

@@ -81,11 +81,9 @@ int dispatch_next(struct worker *w)
     w->opcode = in->opcode;
     if (w->diverted)
         in->opcode = FUSE_ACCESS;
-    if (backend->serving)
-        backend->serving(backend->context, true);
+    backend->serving(backend->context, true);
     fuse_session_process_buf(f->session, &w->buffer);
-    if (backend->serving)
-        backend->serving(backend->context, false);
+    backend->serving(backend->context, false);
     if (is_init)
         device_raise_readahead(f->device_minor);
     return rc;

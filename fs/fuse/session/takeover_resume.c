@@ -153,13 +153,12 @@ void resume_repeats(struct worker *w)
         count += rc > 0 && w->asked.is_repeat;
     }
     log_event(LOG_INFO, "event=resumed repeats=%lu", count);
-    if (f->config.backend.resumed)
-        f->config.backend.resumed(f->config.backend.context);
+    f->config.backend.resumed(f->config.backend.context);
     pthread_mutex_lock(&f->threads.lock);
     f->threads.has_repeats = false;
     pthread_mutex_unlock(&f->threads.lock);
     pthread_cond_broadcast(&f->threads.resumed);
     f->first.run = on_current;
     frontend_ref(f);
-    f->config.backend.read(f->config.backend.context, &f->first);
+    f->config.backend.wait(f->config.backend.context, &f->first, WAIT_READ_INDEX);
 }

@@ -211,6 +211,25 @@ Test(clients, what_finds_another_hosts_claim_tries_again_once_that_term_is_over)
     cr_expect_eq(clients_bytes(&clients), 0);
 }
 
+Test(clients, a_change_records_the_reason_of_each_wait)
+{
+    struct ended claimed, full;
+    const struct wait_state *wait = &claimed.request.wait;
+    find_full(&full);
+    cr_expect(full.request.wait.reason == WAIT_SPACE);
+    find_claimed(&claimed);
+    cr_expect(wait->reason == WAIT_CLAIM && wait->generation == TERM);
+    clients_on_terms(&clients, &(struct claims){.count = 0});
+    cr_expect(wait->reason == WAIT_SEQUENCE);
+    struct command *command = clients_next(&clients);
+    cr_expect(wait->reason == WAIT_RESULT && wait->epoch == command->epoch &&
+              wait->sequence == command->sequence);
+    apply(command, SESSION_NEW, 42);
+    command_unref(command);
+    cr_expect(wait->reason == WAIT_NONE);
+    clients_fail(&clients, -EIO);
+}
+
 Test(clients, the_nodes_own_changes_hear_of_a_claim)
 {
     const struct store_applied refused = {.verdict = SESSION_NEW, .outcome = {.error = ERESTART}};

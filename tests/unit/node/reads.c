@@ -96,6 +96,27 @@ Test(reads, one_that_waits_for_the_store_can_be_cancelled)
     finish();
 }
 
+Test(reads, a_read_records_the_reason_of_each_wait)
+{
+    const struct wait_state *wait = &a.request.wait;
+    uint64_t later = store_applied(fixture.store) + 1;
+    reads_enqueue(&reads, &a.request, WAIT_REPAIR);
+    cr_expect(wait->reason == WAIT_REPAIR);
+    reads_on_mended(&reads);
+    cr_expect(wait->reason == WAIT_READ_INDEX);
+    uint64_t number = reads_gather(&reads);
+    cr_expect(wait->reason == WAIT_LEADER);
+    reads_on_index(&reads, number, later, later - 1);
+    cr_expect(wait->reason == WAIT_APPLY && wait->slot == later);
+    reads_cancel(&reads, &a.request);
+    cr_expect(wait->reason == WAIT_NONE);
+
+    b.request.claimed.term = 9;
+    reads_enqueue(&reads, &b.request, WAIT_CLAIM);
+    cr_expect(b.request.wait.reason == WAIT_CLAIM && b.request.wait.generation == 9);
+    finish();
+}
+
 /* A worker is about to hand it over when its caller is killed. */
 Test(reads, one_that_has_not_come_yet_can_be_cancelled)
 {
@@ -311,8 +332,8 @@ Test(reads, of_what_another_host_claimed_wait_for_the_end_of_that_term)
     cr_assert(is_claimed(dir, &by));
     cr_expect(by.term == term && by.dir == dir);
     a.request.claimed = b.request.claimed = by;
-    reads_submit_claimed(&reads, &a.request);
-    reads_submit_claimed(&reads, &b.request);
+    reads_enqueue(&reads, &a.request, WAIT_CLAIM);
+    reads_enqueue(&reads, &b.request, WAIT_CLAIM);
     cr_expect(reads_wait_for_terms(&reads));
     uint64_t wanted = 0;
     cr_expect(reads_wait_for(&reads, term, &wanted) == 2 && wanted == dir);
@@ -338,13 +359,13 @@ Test(reads, of_what_this_host_claimed_wait_until_it_knows_that_to_be_its_own)
     may_read_own = false;
     cr_assert(is_claimed(dir, &by));
     a.request.claimed = by;
-    reads_submit_claimed(&reads, &a.request);
+    reads_enqueue(&reads, &a.request, WAIT_CLAIM);
     tell_terms();
     cr_expect_eq(a.times, 0);
     may_read_own = true;
     tell_terms();
     wait_for(&a);
-    reads_submit_claimed(&reads, &b.request);
+    reads_enqueue(&reads, &b.request, WAIT_CLAIM);
     reads_stop(&reads, -EIO);
     cr_expect_eq(b.error, -EIO);
 }
@@ -354,7 +375,7 @@ Test(reads, of_what_this_host_claimed_wait_until_it_knows_that_to_be_its_own)
 Test(reads, of_unconfirmed_changes_hold_new_changes_until_they_have_run)
 {
     cr_expect_not(reads_hold_changes(&reads));
-    reads_submit_unconfirmed(&reads, &a.request);
+    reads_enqueue(&reads, &a.request, WAIT_CONFIRMATION);
     reads_on_applied(&reads, fixture.slot);
     reads_let_go(&reads);
     cr_expect(reads_hold_changes(&reads));
@@ -368,8 +389,8 @@ Test(reads, of_unconfirmed_changes_hold_new_changes_until_they_have_run)
 
 Test(reads, of_unconfirmed_changes_can_be_cancelled_and_stopped)
 {
-    reads_submit_unconfirmed(&reads, &a.request);
-    reads_submit_unconfirmed(&reads, &b.request);
+    reads_enqueue(&reads, &a.request, WAIT_CONFIRMATION);
+    reads_enqueue(&reads, &b.request, WAIT_CONFIRMATION);
     reads_cancel(&reads, &a.request);
     cr_expect(reads_hold_changes(&reads));
     finish();
@@ -379,7 +400,7 @@ Test(reads, of_unconfirmed_changes_can_be_cancelled_and_stopped)
 Test(reads, that_were_cancelled_in_advance_hold_no_changes)
 {
     reads_cancel(&reads, &a.request);
-    reads_submit_unconfirmed(&reads, &a.request);
+    reads_enqueue(&reads, &a.request, WAIT_CONFIRMATION);
     cr_expect_eq(a.error, -ECANCELED);
     cr_expect_not(reads_hold_changes(&reads));
     reads_stop(&reads, -EIO);

@@ -26,11 +26,14 @@ static int memory;
 static uint64_t dir;
 static struct request *_Atomic held;
 static _Atomic bool is_stopped;
+static void (*local_wait)(void *context, struct request *r, enum wait_reason reason);
 
-static void on_read_unconfirmed(void *context, struct request *r)
+static void on_wait(void *context, struct request *r, enum wait_reason reason)
 {
-    (void)context;
-    held = r;
+    if (reason == WAIT_CONFIRMATION)
+        held = r;
+    else
+        local_wait(context, r, reason);
 }
 
 static bool on_is_stopped(void *context)
@@ -71,7 +74,8 @@ static void setup(void)
     cr_assert_eq(write_buffer_open(store, FOREIGN_NODE, memory, 2 * MIB, &buffer), 0);
     config = local_backend_frontend_config(backend, local_backend_mount_fuse(backend));
     config.layer = buffer;
-    config.backend.read_unconfirmed = on_read_unconfirmed;
+    local_wait = config.backend.wait;
+    config.backend.wait = on_wait;
     config.backend.is_stopped = on_is_stopped;
     cr_assert_eq(frontend_start(&config, &frontend), 0);
     cr_assert_eq(chdir(local_backend_mountpoint(backend)), 0);
@@ -132,7 +136,7 @@ static int finish_stat(void)
 {
     struct request *r = atomic_exchange(&held, NULL);
     if (r)
-        config.backend.read(backend, r);
+        local_wait(backend, r, WAIT_READ_INDEX);
     pthread_join(caller, NULL);
     return result;
 }
