@@ -25,45 +25,46 @@ static struct kcache_target target_of(const struct fs_attr *attr)
                 : (struct kcache_target){0};
 }
 
-static bool may_grant(const struct frontend *f, uint64_t lend_ns)
+static bool may_grant(const struct frontend *f, uint64_t timeout_ns)
 {
-    return lend_ns > 0 && atomic_load_explicit(&f->caches.may_grant, memory_order_relaxed);
+    return timeout_ns > 0 && atomic_load_explicit(&f->caches.may_grant, memory_order_relaxed);
 }
 
-struct lifetime frontend_cache_attr(const struct read_op *op, uint64_t lend_ns,
+struct lifetime frontend_cache_attr(const struct read_op *op, uint64_t timeout_ns,
                                     const struct fs_attr *attr)
 {
     struct frontend *f = fuse_req_userdata(op->fuse);
     struct lifetime life = {0};
-    if (!may_grant(f, lend_ns))
+    if (!may_grant(f, timeout_ns))
         return life;
     if (fs_attr_is_sparse(attr) && pages_may_be_dirty(f->caches.pages, attr->ino))
         return life; /* st_blocks can change without a request */
-    /* A recall by name would miss an inode that also has an unrecorded name. */
+    /* An invalidation by name would miss an inode that also has an unrecorded name. */
     if (S_ISDIR(attr->mode) ? has_alias(f, attr->ino) : attr->nlink != 1)
         return life;
     bool is_new = !inode_refs_holds(f->config.inodes, attr->ino);
     struct kcache_attr reported = {attr->ino, attr->slot, is_new, fuse_req_ctx(op->fuse)->pid};
     if (kcache_grant_attr(f->caches.names, &reported, clock_now_ns(), &life.offer))
-        life.attributes_ns = lend_ns;
+        life.attributes_ns = timeout_ns;
     return life;
 }
 
-struct lifetime frontend_cache_entry(const struct read_op *op, uint64_t lend_ns, const char *name,
-                                     size_t size, const struct fs_attr *attr)
+struct lifetime frontend_cache_entry(const struct read_op *op, uint64_t timeout_ns,
+                                     const char *name, size_t size, const struct fs_attr *attr)
 {
     struct frontend *f = fuse_req_userdata(op->fuse);
     struct lifetime life = {0};
-    if (!may_grant(f, lend_ns) || has_alias(f, op->ino))
+    if (!may_grant(f, timeout_ns) || has_alias(f, op->ino))
         return life;
     struct touched_name entry = {op->ino, name, (uint32_t)size, false};
     struct kcache_target target = target_of(attr);
     bool is_granted = kcache_grant_entry(f->caches.names, &entry, &target, f->kernel.forgets_names,
                                          clock_now_ns());
-    /* Before Linux 6.14, evicting an inode erases the effect of a recall on replies in flight. */
+    /* Before Linux 6.14, evicting an inode erases the effect of an invalidation on replies in
+     * flight. */
     if (attr && f->kernel.counts_evictions)
-        life = frontend_cache_attr(op, lend_ns, attr);
-    life.name_ns = is_granted ? lend_ns : 0;
+        life = frontend_cache_attr(op, timeout_ns, attr);
+    life.name_ns = is_granted ? timeout_ns : 0;
     return life;
 }
 
@@ -101,12 +102,12 @@ static void invalidate_inode(struct frontend *f, uint64_t ino)
     }
 }
 
-static void invalidate(struct frontend *f, const struct kcache_recall *recall)
+static void invalidate(struct frontend *f, const struct kcache_invalidation *stale)
 {
-    if (recall->has_open_grants)
+    if (stale->has_open_grants)
         await_workers(f);
-    for (uint32_t i = 0; i < recall->count; i++)
-        invalidate_inode(f, recall->inos[i]);
+    for (uint32_t i = 0; i < stale->count; i++)
+        invalidate_inode(f, stale->inos[i]);
 }
 
 static void invalidate_and_free(struct frontend *f, uint64_t *inos, size_t count)
@@ -118,29 +119,30 @@ static void invalidate_and_free(struct frontend *f, uint64_t *inos, size_t count
     free(inos);
 }
 
-static void recall_change(struct frontend *f, struct kcache_change change, const struct touched *t)
+static void invalidate_change(struct frontend *f, struct kcache_change change,
+                              const struct touched *t)
 {
     change.now_ns = clock_now_ns();
     for (int i = 0; change.is_own && i < TOUCHED_NAMES_MAX; i++)
         if (t->names[i].size > 0 && has_alias(f, t->names[i].parent))
-            kcache_recall_alias(f->caches.names, change.slot, &t->names[i], change.now_ns);
-    struct kcache_recall recall = kcache_recall(f->caches.names, &change, t);
-    invalidate(f, &recall);
-    while (!change.is_own && kcache_recall_owner(f->caches.names, t, clock_now_ns(), &recall))
-        invalidate(f, &recall);
+            kcache_invalidate_alias(f->caches.names, change.slot, &t->names[i], change.now_ns);
+    struct kcache_invalidation stale = kcache_invalidate(f->caches.names, &change, t);
+    invalidate(f, &stale);
+    while (!change.is_own && kcache_invalidate_owner(f->caches.names, t, clock_now_ns(), &stale))
+        invalidate(f, &stale);
 }
 
 void frontend_on_pending(struct frontend *f, uint64_t slot, uint64_t author,
                          const struct touched *touched)
 {
     bool is_own = author == f->config.node_id;
-    recall_change(f, (struct kcache_change){.slot = slot, .is_own = is_own}, touched);
+    invalidate_change(f, (struct kcache_change){.slot = slot, .is_own = is_own}, touched);
     if (touched->claimed && is_own) {
         kcache_on_claim(f->caches.names, touched->claimed);
     } else if (touched->claimed) {
         size_t count;
-        uint64_t *inos =
-            kcache_recall_claimed(f->caches.names, slot, touched->claimed, clock_now_ns(), &count);
+        uint64_t *inos = kcache_invalidate_claimed(f->caches.names, slot, touched->claimed,
+                                                   clock_now_ns(), &count);
         if (count > 0)
             await_workers(f);
         invalidate_and_free(f, inos, count);
@@ -149,7 +151,7 @@ void frontend_on_pending(struct frontend *f, uint64_t slot, uint64_t author,
 
 void frontend_on_ahead(struct frontend *f, pid_t thread, const struct touched *touched)
 {
-    recall_change(f, (struct kcache_change){.is_own = true, .thread = thread}, touched);
+    invalidate_change(f, (struct kcache_change){.is_own = true, .thread = thread}, touched);
 }
 
 void frontend_cache_on_unawaited(struct frontend *f, const struct request *request)
@@ -158,14 +160,14 @@ void frontend_cache_on_unawaited(struct frontend *f, const struct request *reque
     if (fs_command_decode(request->bytes, request->size, &c) < 0)
         return;
     const struct touched touched = touched_by(&c);
-    recall_change(f, (struct kcache_change){.is_own = false}, &touched);
+    invalidate_change(f, (struct kcache_change){.is_own = false}, &touched);
     notify_wake(f->inodes.notify);
 }
 
 void frontend_recall(struct frontend *f)
 {
     size_t count;
-    uint64_t *inos = kcache_recall_all(f->caches.names, &count);
+    uint64_t *inos = kcache_invalidate_all(f->caches.names, &count);
     await_workers(f);
     invalidate_and_free(f, inos, count);
 }

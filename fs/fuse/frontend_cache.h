@@ -5,12 +5,12 @@
 
 #include "fs/fuse/read_op.h"
 
-/* The timeouts, of @lend_ns or 0, for a LOOKUP reply or a READDIRPLUS entry of @op. @attr is NULL
- * for a missing name. Call before checking the read against the pending commands. */
-struct lifetime frontend_cache_entry(const struct read_op *op, uint64_t lend_ns, const char *name,
-                                     size_t size, const struct fs_attr *attr);
+/* The timeouts, of @timeout_ns or 0, for a LOOKUP reply or a READDIRPLUS entry of @op. @attr is
+ * NULL for a missing name. Call before checking the read against the pending commands. */
+struct lifetime frontend_cache_entry(const struct read_op *op, uint64_t timeout_ns,
+                                     const char *name, size_t size, const struct fs_attr *attr);
 /* The timeout for a GETATTR reply, under the same condition. */
-struct lifetime frontend_cache_attr(const struct read_op *op, uint64_t lend_ns,
+struct lifetime frontend_cache_attr(const struct read_op *op, uint64_t timeout_ns,
                                     const struct fs_attr *attr);
 /* Call before every reply to @thread that reports @attr. */
 void frontend_cache_on_reply(struct frontend *f, pid_t thread, const struct fs_attr *attr);

@@ -226,7 +226,7 @@ void reply_after_drop(const struct read_op *op, const struct found *found)
     struct frontend *f = fuse_req_userdata(op->fuse);
     const struct fs_attr *attr = &found->u.attr;
     enum pages_verdict verdict = PAGES_REPLY;
-    if (S_ISREG(attr->mode) && !found->is_twin)
+    if (S_ISREG(attr->mode) && !found->needs_alias)
         verdict = pages_on_reply(f->caches.pages, attr,
                                  op->is_for_read ? PAGES_FOR_READ : PAGES_FOR_OTHER,
                                  fuse_req_ctx(op->fuse)->pid, clock_now_ns());

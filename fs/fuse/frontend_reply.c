@@ -131,7 +131,7 @@ void reply_entry(struct frontend *f, fuse_req_t fuse, const struct fs_attr *attr
 {
     struct fuse_entry_param entry = attr_to_entry(attr, lifetime);
     if (is_alias)
-        atomic_store(&f->inodes.has_twins, true); /* before the kernel has it */
+        atomic_store(&f->inodes.has_aliases, true); /* before the kernel has it */
     if (inode_refs_get(f->config.inodes, f->mount, attr->ino) < 0) {
         fuse_reply_err(fuse, ENOMEM);
         return;

@@ -14,7 +14,7 @@
 
 enum {
     SNAPSHOTS_MAX = 3, /* snapshots that a read tries before it waits for a read index */
-    MENDED_MAX = 64,
+    REPAIRS_MAX = 64,
 };
 
 static void serve_waited(const struct read_op *op, struct store_reader *reader);
@@ -37,15 +37,15 @@ static struct store_reader *reader_for(const struct read_op *op, const struct lo
     return op->node ? from->store : from->both;
 }
 
-static void look(const struct read_op *op, struct store_reader *reader, uint64_t lend_ns,
+static void look(const struct read_op *op, struct store_reader *reader, uint64_t timeout_ns,
                  struct found *found)
 {
     memset(found, 0, offsetof(struct found, u)); /* `u` is large, and op->look() fills it */
-    found->lend_ns = lend_ns;
+    found->timeout_ns = timeout_ns;
     found->set.inos[0] = op->ino;
     op->look(op, reader, found);
     /* An open returns no data, and waits for nothing. */
-    found->is_unconfirmed = !op->takes_own && write_buffer_read_is_unconfirmed(reader);
+    found->is_unconfirmed = !op->accepts_local && write_buffer_read_is_unconfirmed(reader);
 }
 
 static void look_for_claims(const struct read_op *op, struct store_reader *reader,
@@ -63,7 +63,7 @@ static void look_for_claims(const struct read_op *op, struct store_reader *reade
 static bool may_repair(const struct read_op *op)
 {
     const struct frontend_backend *backend = backend_of(op);
-    return op->mended < MENDED_MAX && backend->may_mend(backend->context);
+    return op->repairs < REPAIRS_MAX && backend->may_mend(backend->context);
 }
 
 /* Errors that a file operation cannot return become EIO. */
@@ -122,7 +122,7 @@ static void wait_for(const struct read_op *op, enum wait_reason reason, const st
     if (!c)
         return;
     c->u.read.has_index |= reason == WAIT_READ_INDEX || reason == WAIT_REPAIR;
-    c->u.read.mended += reason == WAIT_REPAIR;
+    c->u.read.repairs += reason == WAIT_REPAIR;
     c->request.run = read_run;
     if (claim)
         c->request.claimed = *claim;
@@ -201,7 +201,7 @@ static void answer(const struct read_op *op, const struct found *found)
         reply_nothing(op->fuse, found->life.name_ns);
     else if (found->error < 0)
         reply_error(op->fuse, found->error);
-    else if (op->tells_attr)
+    else if (op->has_attributes)
         reply_attributes(op, found);
     else
         op->reply(op, found);
@@ -227,7 +227,7 @@ static enum pending_verdict try_from(const struct read_op *op, const struct look
         verdict = PENDING_PASSING;
     /* A write-behind change may wait for this worker's reply while it holds the lock that sync()
      * takes, so a reader thread must wait for the slots. */
-    if (found.has_no_slot || (found.claimed.term && op->takes_own))
+    if (found.has_no_slot || (found.claimed.term && op->accepts_local))
         verdict = PENDING_TOUCHED;
     bool is_clear = verdict == PENDING_CLEAR;
     if (is_clear)
@@ -327,7 +327,7 @@ void read_op_serve(const struct read_op *op)
      * for the pending ones, which the verdict covers. */
     if (backend->read_may_begin(backend->context) && serve_now(op))
         return;
-    if (op->takes_own || pseudo_is_on_the_way(op->fuse, op->ino))
+    if (op->accepts_local || pseudo_is_on_the_way(op->fuse, op->ino))
         serve_own(op);
     else
         read_op_serve_later(op);

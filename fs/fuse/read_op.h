@@ -20,11 +20,11 @@ struct found {
     int error;                         /* 0, or a negative errno of the store */
     struct read_set set;               /* the objects that were read */
     void *memory;                      /* freed after the reply; may be NULL */
-    uint64_t lend_ns;                  /* the longest allowed timeout */
+    uint64_t timeout_ns;               /* the longest allowed timeout */
     struct lifetime life;              /* of the reply */
     const struct kcache_grant *offers; /* grants to settle after the reply */
     size_t offer_count;
-    bool is_twin;           /* reply with an alias node ID (fs/fuse/ops/node_ids.h) */
+    bool needs_alias;       /* reply with an alias node ID (fs/fuse/ops/node_ids.h) */
     struct claimed claimed; /* the claim to wait for; term 0: none */
     bool is_unconfirmed;    /* it depends on a change that a majority may not have */
     bool needs_index;       /* the result is valid only after a read index */
@@ -62,12 +62,12 @@ struct read_op {
     uint64_t ino, offset, handle;
     size_t size;
     int whence, open_flags;
-    uint32_t mended;      /* how often it waited for the repair of a record */
+    uint32_t repairs;     /* how often it waited for the repair of a record */
     bool is_gate;         /* the reply lets path walks use a directory's cached names */
-    bool tells_attr;      /* the reply reports the attributes that were found */
+    bool has_attributes;  /* the reply reports the attributes that were found */
     bool is_for_read;     /* a GETATTR that the kernel sends before a read */
     bool is_statx;        /* a GETATTR whose reply has the time of birth */
-    bool takes_own;       /* the local store suffices, even if it is behind */
+    bool accepts_local;   /* the local store suffices, even if it is behind */
     bool is_written_back; /* it has waited for the modified pages of mappings */
     bool has_index;       /* it has waited for a read index, so any later snapshot is current */
     bool has_slots;       /* it has waited for this host's write-behind changes */

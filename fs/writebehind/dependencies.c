@@ -19,7 +19,7 @@ static bool is_lock(enum fs_op op)
 
 /* Other hosts' kernels may use the owner, ACL and sticky bit of a directory through a cached dentry
  * in its parent. Only a synchronous change or a claim of the parent blocks that dentry
- * (kcache_recall_owner() in fs/fuse/cache/kcache.h). */
+ * (kcache_invalidate_owner() in fs/fuse/cache/kcache.h). */
 static bool is_exposed_by_parent(const struct store *s, MDB_txn *txn, const struct touched *t,
                                  uint64_t generation)
 {

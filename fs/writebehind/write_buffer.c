@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "base/assert.h"
-#include "fs/writebehind/answers.h"
+#include "fs/writebehind/outcomes.h"
 #include "fs/store/claims.h"
 #include "fs/store/inode.h"
 #include "fs/store/lmdb/format.h"
@@ -44,7 +44,7 @@ struct write_buffer {
     struct store_reader *lower;
     uint64_t lower_slot; /* for which `s->inodes` is valid */
     uint64_t membership_version;
-    struct answers answers;
+    struct outcomes outcomes;
     uint64_t confirmed_at_open; /* a position */
     bool is_saved;              /* the state directory has a copy */
 };
@@ -110,7 +110,7 @@ static int open_dbs(struct write_buffer *b)
     if (rc == 0)
         rc = mdb_dbi_open(s->txn, "head", MDB_CREATE, &b->head);
     if (rc == 0)
-        rc = mdb_dbi_open(s->txn, "answers", MDB_CREATE | MDB_INTEGERKEY, &b->answers.dbi);
+        rc = mdb_dbi_open(s->txn, "answers", MDB_CREATE | MDB_INTEGERKEY, &b->outcomes.dbi);
     return store_errno(rc);
 }
 
@@ -144,7 +144,7 @@ static int take_over(struct write_buffer *b, uint64_t former_node)
     int rc = 0;
     for (int db = 0; rc == 0 && db < DB_COUNT; db++)
         rc = mdb_drop(b->s->txn, b->s->dbis[db], 0);
-    const MDB_dbi others[] = {b->changed, b->queue, b->answers.dbi};
+    const MDB_dbi others[] = {b->changed, b->queue, b->outcomes.dbi};
     for (size_t i = 0; rc == 0 && i < ARRAY_COUNT(others); i++)
         rc = mdb_drop(b->s->txn, others[i], 0);
     if (extent->confirmed >= extent->first)
@@ -224,7 +224,7 @@ static int open_buffer(struct write_buffer *b, int memory, uint64_t size_max)
     if (rc == 0)
         rc = read_head(b);
     if (rc == 0)
-        rc = store_errno(answers_load(&b->answers, s->txn));
+        rc = store_errno(outcomes_load(&b->outcomes, s->txn));
     return rc ? rc : commit(b);
 }
 
@@ -235,7 +235,7 @@ static int try_open(struct store *store, uint64_t node, int memory, uint64_t siz
     struct write_buffer *b = calloc(1, sizeof *b);
     if (!b)
         return -ENOMEM;
-    answers_init(&b->answers);
+    outcomes_init(&b->outcomes);
     b->base = store;
     b->node = node;
     b->s = store_new(store->state_dir);
@@ -296,7 +296,7 @@ void write_buffer_close(struct write_buffer *b)
         return;
     store_reader_free(b->lower);
     store_close(b->s);
-    answers_free(&b->answers);
+    outcomes_free(&b->outcomes);
     free(b);
 }
 
@@ -416,11 +416,11 @@ int write_buffer_commit(struct write_buffer *b, const void *command, size_t size
     extent.last++;
     extent.slot = b->lower_slot;
     size_t number = extent.last;
-    uint32_t answered = 0;
+    uint32_t replied = 0;
     MDB_val key = record_val(&number, sizeof number), value = record_val(command, size);
     int rc = inode_flush(b->s);
     if (rc == 0)
-        rc = store_errno(answers_remove(&b->answers, b->s->txn, &answered));
+        rc = store_errno(outcomes_remove(&b->outcomes, b->s->txn, &replied));
     if (rc == 0)
         rc = store_errno(mdb_put(b->s->txn, b->queue, &key, &value, 0));
     rc = finish(b, rc, &extent);
@@ -428,7 +428,7 @@ int write_buffer_commit(struct write_buffer *b, const void *command, size_t size
         write_buffer_abort(b);
         return rc;
     }
-    answers_removed(&b->answers, answered);
+    outcomes_removed(&b->outcomes, replied);
     store_read_end(b->lower);
     return 0;
 }
@@ -458,7 +458,7 @@ static int drop(struct write_buffer *b, uint64_t last, uint64_t discarded)
     extent.slot = store_applied(b->base);
     int rc = store_begin(b->s);
     if (rc == 0 && discarded)
-        rc = store_errno(answers_discard(&b->answers, b->s->txn, discarded));
+        rc = store_errno(outcomes_discard(&b->outcomes, b->s->txn, discarded));
     if (rc == 0)
         rc = store_errno(overlay_drop(b->s, b->changed, last));
     for (size_t number = b->extent.first; rc == 0 && number <= last; number++) {
@@ -484,42 +484,43 @@ int write_buffer_discard(struct write_buffer *b, uint64_t number)
 
 /* ---- replies ---- */
 
-int write_buffer_keep_answer(struct write_buffer *b, uint64_t call,
-                             const struct fs_outcome *outcome)
+int write_buffer_keep_outcome(struct write_buffer *b, uint64_t call,
+                              const struct fs_outcome *outcome)
 {
-    const struct answer answer = {.call = call,
-                                  .position = position_of(b->extent.generation, b->over.number),
-                                  .outcome = *outcome};
-    return store_errno(answers_keep(&b->answers, b->s->txn, &answer));
+    const struct stored_outcome entry = {.call = call,
+                                         .position =
+                                             position_of(b->extent.generation, b->over.number),
+                                         .outcome = *outcome};
+    return store_errno(outcomes_keep(&b->outcomes, b->s->txn, &entry));
 }
 
-void write_buffer_answered(struct write_buffer *b, uint64_t call)
+void write_buffer_on_replied(struct write_buffer *b, uint64_t call)
 {
-    answers_given(&b->answers, call);
+    outcomes_on_replied(&b->outcomes, call);
 }
 
-bool write_buffer_find_answer(const struct write_buffer *b, uint64_t call,
-                              struct fs_outcome *outcome, struct barrier_position *position)
+bool write_buffer_find_outcome(const struct write_buffer *b, uint64_t call,
+                               struct fs_outcome *outcome, struct barrier_position *position)
 {
-    const struct answer *answer = answers_find(&b->answers, call);
-    if (!answer)
+    const struct stored_outcome *entry = outcomes_find(&b->outcomes, call);
+    if (!entry)
         return false;
-    *outcome = answer->outcome;
+    *outcome = entry->outcome;
     *position = (struct barrier_position){0, 0};
-    if (answer->position)
-        *position = (struct barrier_position){(answer->position - 1) / TERM_CHANGES_MAX,
-                                              (answer->position - 1) % TERM_CHANGES_MAX + 1};
+    if (entry->position)
+        *position = (struct barrier_position){(entry->position - 1) / TERM_CHANGES_MAX,
+                                              (entry->position - 1) % TERM_CHANGES_MAX + 1};
     return true;
 }
 
-int write_buffer_forget_answers(struct write_buffer *b, bool is_mount_gone)
+int write_buffer_forget_outcomes(struct write_buffer *b, bool is_mount_gone)
 {
-    if (b->answers.inherited_count == 0)
+    if (b->outcomes.inherited_count == 0)
         return 0;
     uint64_t through = is_mount_gone ? UINT64_MAX : b->confirmed_at_open;
     int rc = store_begin(b->s);
     if (rc == 0)
-        rc = store_errno(answers_forget(&b->answers, b->s->txn, through));
+        rc = store_errno(outcomes_forget(&b->outcomes, b->s->txn, through));
     return finish(b, rc, &b->extent);
 }
 

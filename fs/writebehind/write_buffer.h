@@ -1,9 +1,9 @@
 /* fs/writebehind/write_buffer.h: this host's write-behind changes, until the store has them.
  *
  * The buffer is a second LMDB environment, in memory. It holds the records that the changes wrote,
- * which hide the store's records (fs/store/records/overlay.h), the encoded changes themselves, and the
- * number of the last confirmed one. All of these change in transactions. The memory is a memfd that
- * paxfs-holder keeps, so the next daemon knows what to send and which calls may have returned.
+ * which hide the store's records (fs/store/records/overlay.h), the encoded changes themselves, and
+ * the number of the last confirmed one. All of these change in transactions. The memory is a memfd
+ * that paxfs-holder keeps, so the next daemon knows what to send and which calls may have returned.
  *
  * The records are valid only over a snapshot of the store in which their claim generation is open
  * (fs/store/claims.h). One thread at a time changes the buffer; others use readers. Functions
@@ -70,16 +70,16 @@ void write_buffer_abort(struct write_buffer *b);
  * The kernel resends a request without a reply to the next daemon, even if its change was made. */
 
 /* Before write_buffer_commit(): the FUSE request @call is to get @outcome for this change. */
-int write_buffer_keep_answer(struct write_buffer *b, uint64_t call,
-                             const struct fs_outcome *outcome);
+int write_buffer_keep_outcome(struct write_buffer *b, uint64_t call,
+                              const struct fs_outcome *outcome);
 /* The reply to @call was sent. Any thread. */
-void write_buffer_answered(struct write_buffer *b, uint64_t call);
+void write_buffer_on_replied(struct write_buffer *b, uint64_t call);
 /* True: the previous daemon made the change of @call, with @outcome, at @position. */
-bool write_buffer_find_answer(const struct write_buffer *b, uint64_t call,
-                              struct fs_outcome *outcome, struct barrier_position *position);
+bool write_buffer_find_outcome(const struct write_buffer *b, uint64_t call,
+                               struct fs_outcome *outcome, struct barrier_position *position);
 /* The kernel has resent all requests of the previous daemon, or its mount is gone. Forgets their
  * outcomes, except those whose replies may still have to wait. */
-int write_buffer_forget_answers(struct write_buffer *b, bool is_mount_gone);
+int write_buffer_forget_outcomes(struct write_buffer *b, bool is_mount_gone);
 
 /* ---- the queue ---- */
 

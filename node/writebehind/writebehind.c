@@ -91,7 +91,7 @@ void writebehind_on_applied(struct writebehind *w)
 void writebehind_on_resent(struct writebehind *w, bool is_mount_gone)
 {
     pthread_mutex_lock(&w->lock);
-    int rc = write_buffer_forget_answers(w->buffer, is_mount_gone);
+    int rc = write_buffer_forget_outcomes(w->buffer, is_mount_gone);
     pthread_mutex_unlock(&w->lock);
     if (rc < 0)
         log_event(LOG_WARN, "event=answers_kept error=%d", rc);

@@ -82,7 +82,7 @@ static int commit(struct writebehind *w, const struct request *r, uint64_t time_
     ASSERT(bytes);
     size_t size = fs_ahead_put(bytes, 0, room, time_ns, r->bytes, r->size);
     ASSERT(size > 0);
-    int rc = r->call ? write_buffer_keep_answer(w->buffer, r->call, &r->passing.outcome) : 0;
+    int rc = r->call ? write_buffer_keep_outcome(w->buffer, r->call, &r->passing.outcome) : 0;
     if (rc)
         write_buffer_abort(w->buffer);
     else
@@ -310,7 +310,7 @@ static void reply(struct writebehind *w, struct request *r, int error)
         (void)FAULT_STEP("answer", "ahead");
     r->complete(r, error, error ? NULL : &outcome);
     if (call)
-        write_buffer_answered(w->buffer, call);
+        write_buffer_on_replied(w->buffer, call);
 }
 
 static void perform_step(struct writebehind *w, struct request *r, struct step step)
@@ -398,7 +398,7 @@ void writebehind_submit(struct writebehind *w, struct request *r)
     if (r->call && clients_has_heir(w->edges.clients, r->call)) {
         step = resume_synchronous(w, r);
     } else {
-        p->is_buffered = write_buffer_find_answer(w->buffer, r->call, &p->outcome, &p->barrier);
+        p->is_buffered = write_buffer_find_outcome(w->buffer, r->call, &p->outcome, &p->barrier);
         step = p->is_buffered ? await_confirmation(w, r) : start(w, r);
     }
     pthread_mutex_unlock(&w->lock);
@@ -410,7 +410,7 @@ bool writebehind_has_call(struct writebehind *w, uint64_t call)
     struct passing p;
     pthread_mutex_lock(&w->lock);
     bool has = clients_has_heir(w->edges.clients, call) ||
-               write_buffer_find_answer(w->buffer, call, &p.outcome, &p.barrier);
+               write_buffer_find_outcome(w->buffer, call, &p.outcome, &p.barrier);
     pthread_mutex_unlock(&w->lock);
     return has;
 }

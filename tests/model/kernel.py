@@ -34,19 +34,19 @@ from typing import NamedTuple
 
 # Each rule is necessary: `mutants` finds a violation without it.
 RULES = {
-    # Recall
+    # Invalidation
     'recorded':     'a grant is recorded before the read is checked against pending commands',
     'stays':        'the record of a grant outlives its timeout, because the reply may be processed late',
-    'dir':          'a command that changes names recalls the attributes of their directory',
-    'behind':       'a command that changes names recalls the attributes of their inodes',
-    'own':          "this host's commands recall attributes too",
-    'arrived':      'a command is acknowledged only after an inode in flight to the kernel has arrived and been recalled',
-    'early':        'a lease that ends early recalls all attributes first',
-    'natural':      'a lease that is not renewed recalls all attributes first',
-    'swept':        'a daemon that takes over a mount recalls all attributes first',
-    'foreign':      "another host's claim recalls the attributes of the directory",
-    'files':        "another host's claim recalls the attributes of the files in the directory",
-    'write_behind': 'a write-behind change recalls the attributes that it touches',
+    'dir':          'a command that changes names invalidates the attributes of their directory',
+    'behind':       'a command that changes names invalidates the attributes of their inodes',
+    'own':          "this host's commands invalidate attributes too",
+    'arrived':      'a command is acknowledged only after an inode in flight to the kernel has arrived and been invalidated',
+    'early':        'a lease that ends early invalidates all attributes first',
+    'natural':      'a lease that is not renewed invalidates all attributes first',
+    'swept':        'a daemon that takes over a mount invalidates all attributes first',
+    'foreign':      "another host's claim invalidates the attributes of the directory",
+    'files':        "another host's claim invalidates the attributes of the files in the directory",
+    'write_behind': 'a write-behind change invalidates the attributes that it touches',
     # Gate
     'blocks':       'a change to a cached name blocks its directory',
     'through':      'a block lasts until the kernel has invalidated the dentry or finished its own change',
@@ -63,7 +63,7 @@ RULES = {
     'lease':        'no timeout exceeds the read lease',
     'known':        'GETATTR grants attributes only if the current name of the inode is recorded',
     'links':        'the attributes of a file with several names are not granted',
-    'accepted':     'a SETATTR reply grants nothing, because the kernel accepts it even after a recall',
+    'accepted':     'a SETATTR reply grants nothing, because the kernel accepts it even after an invalidation',
     'others':       "no other reply grants a blocked directory's attributes",
     'quiet':        'a busy directory grants no dentries',
     'between':      'a read that overlaps a write-behind change grants nothing',
@@ -119,7 +119,7 @@ class Lookup(NamedTuple):
     attr_ticks: int = 0
     reveals: int = 0
     owner: int = 0
-    overlaps: bool = False  # a chown recalled a after the request was sent
+    overlaps: bool = False  # a chown invalidated a after the request was sent
 
 
 class Call(NamedTuple):
@@ -149,7 +149,7 @@ class State(NamedTuple):
     recorded: tuple = (0, 0)               # the recorded dentry grants: ticks left
     known: tuple = (False, False)          # whether the kernel may know a by each name
     blocks: frozenset = frozenset()        # directory, slot
-    owed: bool = False                     # a was in flight when it had to be recalled
+    owed: bool = False                     # a was in flight when it had to be invalidated
     # requests in progress
     getattrs: tuple[Getattr | None, ...] = (None, None, None)
     lookup_request: Lookup | None = None
@@ -307,9 +307,9 @@ class Model:
             if log and (s.holder(st.log, len(ops)) is None or s.holder(st.log, st.decided) is False):
                 yield f'another host: {kind}, slot {len(ops) + 1}', st._replace(log=log), False
         if st.announced < len(ops) and not st.owed:
-            yield f'slot {st.announced + 1} becomes pending at H', s.recall(st, st.announced + 1), True
+            yield f'slot {st.announced + 1} becomes pending at H', s.invalidate_slot(st, st.announced + 1), True
         if st.owed and not s.is_arriving(st):
-            yield 'a has arrived, and is recalled', s.inval(st, A), True
+            yield 'a has arrived, and is invalidated', s.inval(st, A), True
         if st.applied < min(st.decided, st.announced):
             yield f'H applies slot {st.applied + 1}', s.applies(st), True
         yield from s.clock(st)
@@ -369,7 +369,7 @@ class Model:
         if s.scope.jumps and not st.lease and st.applied < st.decided:
             new = st
             while new.announced < new.decided:
-                new = s.recall(new, new.announced + 1, s.on['skipped'])
+                new = s.invalidate_slot(new, new.announced + 1, s.on['skipped'])
             yield f'H installs a snapshot of slot {st.decided}', new._replace(applied=st.decided), False
 
     def restart(s, st: State) -> State:
@@ -401,14 +401,14 @@ class Model:
             st = s.inval(st, i)
         return st
 
-    def recall(s, st: State, slot: int, may_block: bool = True) -> State:
+    def invalidate_slot(s, st: State, slot: int, may_block: bool = True) -> State:
         kind, own = s.logs[st.log][0][slot - 1]
         st = st._replace(announced=slot)
         if own and not s.on['own']:
             return st
         if not own and s.holder(st.log, slot) is False:
             return s.claimed(st, slot) if kind == 'claim D' else st
-        return s.recall_change(st, slot, may_block)
+        return s.invalidate_change(st, slot, may_block)
 
     def claimed(s, st: State, slot: int) -> State:
         """Another host has claimed D, and will change it without announcing each change."""
@@ -424,7 +424,7 @@ class Model:
         ops = s.logs[st.log][0]
         return ops[slot - 1] if slot <= len(ops) else (st.call.kind, True)
 
-    def recall_change(s, st: State, slot: int, may_block: bool = True, write_behind: bool = False) -> State:
+    def invalidate_change(s, st: State, slot: int, may_block: bool = True, write_behind: bool = False) -> State:
         kind, own = s.cause(st, slot)
         names, numbers = NAMES[kind], set(NUMBERS.get(kind, ()))
         if s.on['behind'] and any(st.known[n] for n in names):
@@ -641,7 +641,7 @@ class Model:
             log = s.propose(st.log, c.kind, True)
             if log and st.lease and s.holder(st.log, st.applied) and st.applied == len(ops):
                 new = st._replace(call=c._replace(stage=MAKE, slot=len(ops) + 1, hidden=True))
-                yield f'H: {c.kind}, with write-behind', s.recall_change(new, len(ops) + 1, write_behind=True), True
+                yield f'H: {c.kind}, with write-behind', s.invalidate_change(new, len(ops) + 1, write_behind=True), True
             elif log:
                 yield f'H: {c.kind}, slot {len(ops) + 1}', st._replace(log=log, call=c._replace(stage=WAIT, slot=len(ops) + 1)), True
             elif st.applied == len(ops) and s.holder(st.log, len(ops)) is not False:

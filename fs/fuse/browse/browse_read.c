@@ -255,7 +255,7 @@ static void look(const struct read_op *op, struct store_reader *reader, struct f
     struct tree_snapshot_view view;
     found->set.inos[0] = TOUCHED_SNAPSHOTS;
     int64_t rc = is_list(op->node) ? 0 : enter_snapshot(&s, &view);
-    found->needs_index = op->takes_own && (rc == -ESTALE || rc == -EACCES);
+    found->needs_index = op->accepts_local && (rc == -ESTALE || rc == -EACCES);
     if (rc == 0)
         rc = read_source(&s);
     if (rc == 0 && op->opcode == FUSE_LOOKUP && browse_access_is_device(&found->u.attr) &&
@@ -336,7 +336,7 @@ bool browse_read(fuse_req_t fuse, uint32_t opcode, uint64_t node, const void *bo
         return false;
     }
     op.name_size = op.name ? strlen(op.name) : 0;
-    op.takes_own = !is_list(node) && op.opcode != FUSE_OPEN;
+    op.accepts_local = !is_list(node) && op.opcode != FUSE_OPEN;
     read_op_serve(&op);
     return true;
 }

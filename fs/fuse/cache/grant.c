@@ -4,9 +4,9 @@
  * the directory is blocked, the notification cannot be delivered, and the process waits until the
  * dentries expire. A busy directory therefore grants nothing, so this wait happens at most once.
  *
- * After a recall the kernel discards the replies to earlier requests, and the calls that sent them
- * continue with the previous attributes. Attributes are therefore granted only if the kernel has
- * already received the same ones, so a discarded reply contains nothing new. */
+ * After an invalidation the kernel discards the replies to earlier requests, and the calls that
+ * sent them continue with the previous attributes. Attributes are therefore granted only if the
+ * kernel has already received the same ones, so a discarded reply contains nothing new. */
 #include "fs/fuse/cache/kcache_internal.h"
 
 #define RECEIVED_NS (1 * NS_PER_S) /* the kernel is assumed to process a reply within this time */
@@ -56,8 +56,8 @@ static bool renew_records(struct kcache *c, struct cached_inode *inode, uint64_t
 /* A thread has processed its previous reply when it sends another request. */
 static bool is_received(const struct report *r, const struct kcache_attr *attr, uint64_t now_ns)
 {
-    bool is_repeated = r->thread == attr->thread && r->count > r->is_recalled;
-    bool is_old = !r->is_recalled && now_ns >= r->since_ns + RECEIVED_NS;
+    bool is_repeated = r->thread == attr->thread && r->count > r->is_invalidated;
+    bool is_old = !r->is_invalidated && now_ns >= r->since_ns + RECEIVED_NS;
     bool is_same = r->slot == attr->slot || r->is_current;
     return r->slot != 0 && is_same && (r->is_received || is_repeated || is_old);
 }
@@ -73,7 +73,7 @@ bool kcache_grant_attr(struct kcache *c, const struct kcache_attr *attr, uint64_
     if (!may_grant_in(c, attr->ino, now_ns) || !renew_records(c, inode, now_ns))
         return false;
     inode->open_grants++;
-    *grant = (struct kcache_grant){attr->ino, inode->recalls};
+    *grant = (struct kcache_grant){attr->ino, inode->invalidations};
     return true;
 }
 
@@ -87,8 +87,8 @@ void kcache_end_grants(struct kcache *c, const struct kcache_grant *grants, size
         struct cached_inode *inode = kcache_find_inode(c, grants[i].ino);
         ASSERT(inode && inode->open_grants > 0); /* an open grant pins its record */
         inode->open_grants--;
-        /* A recall in the meantime waits for this reply, and then invalidates it. */
-        inode->is_granted |= is_sent && inode->recalls == grants[i].recalls;
+        /* An invalidation in the meantime waits for this reply, and covers it. */
+        inode->is_granted |= is_sent && inode->invalidations == grants[i].invalidations;
     }
 }
 

@@ -1,5 +1,5 @@
-/* fs/fuse/cache/invalidate.c: the recall rule. Finds the grants that a change affects, returns the
- * attributes to invalidate, and blocks the directories of the affected dentries. */
+/* fs/fuse/cache/invalidate.c: the invalidation rule. Finds the grants that a change affects,
+ * returns the attributes to invalidate, and blocks the directories of the affected dentries. */
 #include "fs/fuse/cache/kcache_internal.h"
 
 #include <stdlib.h>
@@ -10,33 +10,33 @@ static bool withdraw(struct cached_inode *inode, bool only_entries)
 {
     bool is_granted = inode->is_granted || inode->open_grants > 0;
     inode->is_granted = false;
-    inode->recalls++;
+    inode->invalidations++;
     if (only_entries && inode->report.is_received)
         inode->report.is_current = true;
     else
-        inode->report = (struct report){.is_recalled = true};
+        inode->report = (struct report){.is_invalidated = true};
     return is_granted;
 }
 
-static struct cached_inode *recall_inode(struct kcache *c, uint64_t ino, bool only_entries,
-                                         struct kcache_recall *recall)
+static struct cached_inode *invalidate_inode(struct kcache *c, uint64_t ino, bool only_entries,
+                                             struct kcache_invalidation *stale)
 {
     struct cached_inode *inode = kcache_find_inode(c, ino);
     if (inode && withdraw(inode, only_entries)) {
-        ASSERT(recall->count < TOUCHED_INOS_MAX + TOUCHED_NAMES_MAX);
-        recall->inos[recall->count++] = ino;
-        recall->has_open_grants |= inode->open_grants > 0;
+        ASSERT(stale->count < TOUCHED_INOS_MAX + TOUCHED_NAMES_MAX);
+        stale->inos[stale->count++] = ino;
+        stale->has_open_grants |= inode->open_grants > 0;
     }
     return inode;
 }
 
-void recall_unlinked(struct kcache *c, uint64_t ino, struct kcache_recall *recall)
+void invalidate_unlinked(struct kcache *c, uint64_t ino, struct kcache_invalidation *stale)
 {
-    struct cached_inode *inode = recall_inode(c, ino, false, recall);
+    struct cached_inode *inode = invalidate_inode(c, ino, false, stale);
     if (inode)
         *inode = (struct cached_inode){.ino = inode->open_grants ? ino : 0,
                                        .open_grants = inode->open_grants,
-                                       .recalls = inode->recalls,
+                                       .invalidations = inode->invalidations,
                                        .report = inode->report};
 }
 
@@ -88,16 +88,16 @@ static void record_activity(struct kcache *c, const struct kcache_change *change
     a->changed_by = change->thread;
 }
 
-static void recall_name(struct kcache *c, const struct kcache_change *change,
-                        const struct touched_name *name, struct kcache_recall *recall)
+static void invalidate_name(struct kcache *c, const struct kcache_change *change,
+                            const struct touched_name *name, struct kcache_invalidation *stale)
 {
     const struct dentry *d = dentries_find(&c->dentries, name);
     bool blocks = is_cached(d, change->now_ns);
     if (d && name->is_hidden)
-        recall_unlinked(c, d->ino, recall);
+        invalidate_unlinked(c, d->ino, stale);
     /* The kernel detects a remote change to a cached listing by the directory's mtime, which it
      * must not receive while an older listing is still in flight. */
-    bool is_listed = listings_recall(c, name->parent) && !change->is_own;
+    bool is_listed = listings_invalidate(c, name->parent) && !change->is_own;
     record_activity(c, change, name->parent, blocks);
     if (!blocks && !is_listed)
         return;
@@ -152,14 +152,14 @@ static bool is_parent(const struct touched *t, uint64_t ino)
            (t->names[1].size > 0 && t->names[1].parent == ino);
 }
 
-struct kcache_recall kcache_recall(struct kcache *c, const struct kcache_change *change,
-                                   const struct touched *t)
+struct kcache_invalidation kcache_invalidate(struct kcache *c, const struct kcache_change *change,
+                                             const struct touched *t)
 {
     ASSERT(!change->thread || (change->is_own && change->slot == 0));
     LOCK_UNTIL_RETURN(c);
-    struct kcache_recall recall = {0};
+    struct kcache_invalidation stale = {0};
     for (int i = 0; i < TOUCHED_INOS_MAX; i++)
-        recall_inode(c, t->inos[i], change->thread && is_parent(t, t->inos[i]), &recall);
+        invalidate_inode(c, t->inos[i], change->thread && is_parent(t, t->inos[i]), &stale);
     bool is_rename = t->names[0].size > 0 && t->names[1].size > 0;
     /* If another host has just replaced the source, the kernel will move a stale dentry. */
     if (is_rename && change->is_own && gate_has_remote_change(c, &t->names[0]))
@@ -167,15 +167,15 @@ struct kcache_recall kcache_recall(struct kcache *c, const struct kcache_change 
                       (struct block){.until_ns = change->now_ns + DENTRY_NS});
     for (int i = 0; i < TOUCHED_NAMES_MAX; i++)
         if (t->names[i].size > 0)
-            recall_name(c, change, &t->names[i], &recall);
+            invalidate_name(c, change, &t->names[i], &stale);
     if (is_rename)
         record_rename(c, t, change->now_ns);
     record_setattr(c, t, change->now_ns);
-    return recall;
+    return stale;
 }
 
-bool kcache_recall_owner(struct kcache *c, const struct touched *t, uint64_t now_ns,
-                         struct kcache_recall *recall)
+bool kcache_invalidate_owner(struct kcache *c, const struct touched *t, uint64_t now_ns,
+                             struct kcache_invalidation *stale)
 {
     if (!t->given && !t->masked && !t->drops_setuid)
         return false;
@@ -185,20 +185,20 @@ bool kcache_recall_owner(struct kcache *c, const struct touched *t, uint64_t now
         if (!affects_all && !is_within(d->special_ns, DENTRY_NS, now_ns))
             continue;
         if (is_cached(d, now_ns) && d->gated_ns != d->granted_ns) {
-            *recall = (struct kcache_recall){0};
-            recall_inode(c, d->parent, false, recall);
+            *stale = (struct kcache_invalidation){0};
+            invalidate_inode(c, d->parent, false, stale);
             gate_until_expiry(c, d, now_ns);
             return true;
         }
-        /* The recall makes the kernel discard the attributes of a LOOKUP in flight, but not its
-         * dentry. This also lets a series of such changes block only once. */
+        /* The invalidation makes the kernel discard the attributes of a LOOKUP in flight, but not
+         * its dentry. This also lets a series of such changes block only once. */
         extend(&activity_of(c, d->parent)->busy_until_ns, now_ns + BUSY_NS);
     }
     return false;
 }
 
-void kcache_recall_alias(struct kcache *c, uint64_t slot, const struct touched_name *name,
-                         uint64_t now_ns)
+void kcache_invalidate_alias(struct kcache *c, uint64_t slot, const struct touched_name *name,
+                             uint64_t now_ns)
 {
     LOCK_UNTIL_RETURN(c);
     const struct dentry *d = dentries_find(&c->dentries, name);
@@ -207,7 +207,7 @@ void kcache_recall_alias(struct kcache *c, uint64_t slot, const struct touched_n
                       (struct block){.until_ns = d->granted_ns + DENTRY_NS, .is_alias = true});
 }
 
-uint64_t *kcache_recall_all(struct kcache *c, size_t *count)
+uint64_t *kcache_invalidate_all(struct kcache *c, size_t *count)
 {
     *count = 0;
     uint64_t *inos = malloc((size_t)CACHE_SETS * CACHE_WAYS * sizeof *inos);

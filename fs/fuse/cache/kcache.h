@@ -8,8 +8,8 @@
  * directory's attributes before it uses a dentry in it, so withholding the attributes of the
  * directory makes its dentries unreachable. There are three rules:
  *
- * Recall (invalidate.c). Record a grant before replying. Invalidate the granted attributes that a
- *     command touches before acknowledging the command.
+ * Invalidation (invalidate.c). Record a grant before replying. Invalidate the granted attributes
+ *     that a command touches before acknowledging the command.
  * Gate (gate.c). Withhold a directory's attributes ("block" it) until its doubtful dentries are
  *     invalidated or have expired.
  * Restraint (grant.c). Grant nothing that is changing, and no attributes that the kernel may not
@@ -54,7 +54,7 @@ struct kcache_attr {
 /* A grant of attributes whose reply has not been sent yet. */
 struct kcache_grant {
     uint64_t ino;
-    uint32_t recalls; /* the inode's recall count when the grant began */
+    uint32_t invalidations; /* the inode's invalidation count when the grant began */
 };
 
 /* Record a lookup result. Returns true if @wanted is set and the kernel may cache the dentry. */
@@ -100,33 +100,33 @@ struct kcache_change {
     uint64_t now_ns;
 };
 /* Inodes whose attributes the caller must invalidate before the change becomes visible. */
-struct kcache_recall {
+struct kcache_invalidation {
     uint32_t count;
     bool has_open_grants; /* the replies in progress must be sent first */
     uint64_t inos[TOUCHED_INOS_MAX + TOUCHED_NAMES_MAX];
 };
 
-struct kcache_recall kcache_recall(struct kcache *c, const struct kcache_change *change,
-                                   const struct touched *touched);
+struct kcache_invalidation kcache_invalidate(struct kcache *c, const struct kcache_change *change,
+                                             const struct touched *touched);
 /* The kernel checks the owner, the ACL and the setuid, setgid and sticky bits without refreshing
  * them. If a change that the kernel did not request affects these, block the parent of each cached
  * dentry of the inode until the dentry expires; invalidating it would detach mounts on it. Call
- * after kcache_recall(). Each call handles one parent; returns false when none is left. */
-bool kcache_recall_owner(struct kcache *c, const struct touched *touched, uint64_t now_ns,
-                         struct kcache_recall *recall);
+ * after kcache_invalidate(). Each call handles one parent; returns false when none is left. */
+bool kcache_invalidate_owner(struct kcache *c, const struct touched *touched, uint64_t now_ns,
+                             struct kcache_invalidation *stale);
 /* This host changes @name in a directory that has an alias node ID. The kernel updates only one of
  * its two dentries, so the directory is blocked until both are invalidated. */
-void kcache_recall_alias(struct kcache *c, uint64_t slot, const struct touched_name *name,
-                         uint64_t now_ns);
-/* Recall all attributes. The caller frees the list of inodes. NULL: no memory. */
-uint64_t *kcache_recall_all(struct kcache *c, size_t *count);
+void kcache_invalidate_alias(struct kcache *c, uint64_t slot, const struct touched_name *name,
+                             uint64_t now_ns);
+/* Invalidate all attributes. The caller frees the list of inodes. NULL: no memory. */
+uint64_t *kcache_invalidate_all(struct kcache *c, size_t *count);
 
 /* ---- revalidate.c ---- */
 
-/* Another host claims @dir, and will change it without announcing each change. Recall the
+/* Another host claims @dir, and will change it without announcing each change. Invalidate the
  * attributes of all its entries. The caller frees the list of inodes. NULL: no memory. */
-uint64_t *kcache_recall_claimed(struct kcache *c, uint64_t slot, uint64_t dir, uint64_t now_ns,
-                                size_t *count);
+uint64_t *kcache_invalidate_claimed(struct kcache *c, uint64_t slot, uint64_t dir, uint64_t now_ns,
+                                    size_t *count);
 
 /* The dentries that the kernel has cached since before another host's claim. */
 struct kcache_revalidation {

@@ -17,13 +17,13 @@ static_assert(DENTRY_NS < RECORD_NS, "a dentry must expire before its record is 
 
 /* The attributes last reported to the kernel for an inode. */
 struct report {
-    uint64_t slot;     /* of the inode's last change; 0 if there was no report */
-    uint64_t since_ns; /* of the first reply with this slot */
-    pid_t thread;      /* that received the last reply */
-    uint32_t count;    /* consecutive replies to that thread */
-    bool is_recalled;  /* the kernel may discard the first reply after a recall */
-    bool is_received;  /* the kernel is known to have the attributes */
-    bool is_current;   /* only this host's write-behind changes to entries have happened since */
+    uint64_t slot;       /* of the inode's last change; 0 if there was no report */
+    uint64_t since_ns;   /* of the first reply with this slot */
+    pid_t thread;        /* that received the last reply */
+    uint32_t count;      /* consecutive replies to that thread */
+    bool is_invalidated; /* the kernel may discard the first reply after an invalidation */
+    bool is_received;    /* the kernel is known to have the attributes */
+    bool is_current;     /* only this host's write-behind changes to entries have happened since */
 };
 
 struct cached_inode {
@@ -32,7 +32,7 @@ struct cached_inode {
     uint64_t recorded_ns;
     bool is_granted;      /* stays set after the timeout, since a reply may be processed late */
     uint32_t open_grants; /* begun and not ended */
-    uint32_t recalls;
+    uint32_t invalidations;
     struct report report;
     uint64_t pages_slot; /* the kernel's pages are no older than this; 0 if unknown */
     uint64_t listed_ns;
@@ -57,7 +57,7 @@ struct block {
     uint64_t id, dir, slot, until_ns;
     uint64_t ino; /* the cached target of `name`; 0 if negative or unknown */
     pid_t thread;
-    bool is_own, is_alias; /* see struct kcache_change and kcache_recall_alias() */
+    bool is_own, is_alias; /* see struct kcache_change and kcache_invalidate_alias() */
     bool is_stale;         /* the notification must invalidate `name` */
     bool is_listed;        /* BLOCK_CLAIM: the kernel has cached the listing */
     bool is_due, is_sent;  /* the state of the notification */
@@ -115,11 +115,11 @@ struct cached_inode *kcache_find_inode(struct kcache *c, uint64_t ino);
 /* Find or create the record of @ino. Returns NULL if the table is full. */
 struct cached_inode *kcache_put_inode(struct kcache *c, uint64_t ino, uint64_t now_ns);
 
-/* Recall the attributes of an inode that may lose its name, and grant none until its next lookup.
- */
-void recall_unlinked(struct kcache *c, uint64_t ino, struct kcache_recall *recall);
+/* Invalidate the attributes of an inode that may lose its name, and grant none until its next
+ * lookup. */
+void invalidate_unlinked(struct kcache *c, uint64_t ino, struct kcache_invalidation *stale);
 /* Stop tracking the cached listing of @dir. Returns true if there was one. */
-bool listings_recall(struct kcache *c, uint64_t dir);
+bool listings_invalidate(struct kcache *c, uint64_t dir);
 
 /* Add a copy of @block, for @name if it is not NULL. Without room, block all directories. */
 void gate_add(struct kcache *c, struct block block, const char *name, uint64_t now_ns);

@@ -13,7 +13,7 @@ enum { NODES_MAX = INODE_NODES_MAX + 1 };
 static size_t nodes_of(struct kernel_inodes *k, uint64_t ino, uint64_t nodes[NODES_MAX])
 {
     size_t count = inode_refs_nodes(k->refs, ino, nodes);
-    if (atomic_load(&k->has_twins))
+    if (atomic_load(&k->has_aliases))
         nodes[count++] = ino | NODE_TWIN;
     return count;
 }

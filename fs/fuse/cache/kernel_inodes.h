@@ -12,7 +12,7 @@ struct kernel_inodes {
     struct fuse_session *session;
     struct inode_refs *refs;
     struct notify *notify;
-    _Atomic bool has_twins; /* the kernel may hold inodes under alias node IDs */
+    _Atomic bool has_aliases; /* the kernel may hold inodes under alias node IDs */
 };
 
 /* Invalidates the cached attributes of @ino, without blocking. Returns whether the kernel holds the

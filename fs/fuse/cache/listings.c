@@ -37,7 +37,7 @@ void kcache_on_listed(struct kcache *c, uint64_t dir, uint64_t now_ns)
         inode->listed_ns = now_ns;
 }
 
-bool listings_recall(struct kcache *c, uint64_t dir)
+bool listings_invalidate(struct kcache *c, uint64_t dir)
 {
     struct cached_inode *inode = kcache_find_inode(c, dir);
     bool was_tracked = inode && inode->pages_slot != 0;

@@ -1,8 +1,8 @@
 /* fs/fuse/cache/revalidate.c: the gate rule for directories that another host claims.
  *
  * The claimer's write-behind changes are visible before this host receives them, so they cannot be
- * recalled one by one. The claim recalls everything in the directory and blocks it. When the claim
- * has ended, the dentries that are still cached are compared with the store. */
+ * invalidated one by one. The claim invalidates everything in the directory and blocks it. When the
+ * claim has ended, the dentries that are still cached are compared with the store. */
 #include "fs/fuse/cache/kcache_internal.h"
 
 #include <stdlib.h>
@@ -18,22 +18,22 @@ static size_t count_records(struct kcache *c, uint64_t dir)
     return count;
 }
 
-uint64_t *kcache_recall_claimed(struct kcache *c, uint64_t slot, uint64_t dir, uint64_t now_ns,
-                                size_t *count)
+uint64_t *kcache_invalidate_claimed(struct kcache *c, uint64_t slot, uint64_t dir, uint64_t now_ns,
+                                    size_t *count)
 {
     LOCK_UNTIL_RETURN(c);
     struct block b = {.kind = BLOCK_CLAIM, .dir = dir, .slot = slot};
     uint64_t *inos = malloc((count_records(c, dir) + 1) * sizeof *inos);
     *count = 0;
     for (struct dentry *d = NULL; inos && (d = dentries_next_in(&c->dentries, dir, d));) {
-        struct kcache_recall recall = {0};
-        recall_unlinked(c, d->ino, &recall);
-        if (recall.count > 0)
+        struct kcache_invalidation stale = {0};
+        invalidate_unlinked(c, d->ino, &stale);
+        if (stale.count > 0)
             inos[(*count)++] = d->ino;
         if (is_cached(d, now_ns))
             extend(&b.until_ns, d->granted_ns + DENTRY_NS);
     }
-    b.is_listed = listings_recall(c, dir);
+    b.is_listed = listings_invalidate(c, dir);
     if (b.is_listed || !inos)
         extend(&b.until_ns, now_ns + DENTRY_NS);
     extend(&activity_of(c, dir)->busy_until_ns, now_ns + BUSY_NS);
@@ -65,7 +65,7 @@ bool kcache_begin_revalidation(struct kcache *c, uint64_t dir, uint64_t slot, ui
     return r->checks != NULL;
 }
 
-/* Whether the inode may have changed in a way that kcache_recall_owner() would have blocked. */
+/* Whether the inode may have changed in a way that kcache_invalidate_owner() would have blocked. */
 static bool has_other_owner(struct kcache *c, const struct dentry *d,
                             const struct kcache_check *check, uint64_t now_ns)
 {

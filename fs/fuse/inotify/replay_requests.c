@@ -94,7 +94,7 @@ static bool is_awaited(struct frontend *f, uint64_t ino, uint64_t parent)
     LOCK_UNTIL_RETURN(&f->calls);
     DL_FOREACH(f->calls.waiting, c)
     {
-        if (c->request.run && c->u.read.tells_attr &&
+        if (c->request.run && c->u.read.has_attributes &&
             (c->u.read.ino == ino || (parent && c->u.read.ino == parent)))
             return true;
     }

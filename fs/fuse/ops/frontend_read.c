@@ -32,10 +32,10 @@ static void look_up(const struct read_op *op, struct store_reader *reader, struc
     found->error = store_lookup(reader, op->ino, op->name, op->name_size, &found->u.attr);
     if (found->error == 0 && found->u.attr.nlink == 0) /* a file handle of a deleted file */
         found->error = -ESTALE;
-    found->is_twin = found->error == 0 && node_ids_needs_alias(op, reader, &found->u.attr);
+    found->needs_alias = found->error == 0 && node_ids_needs_alias(op, reader, &found->u.attr);
     const struct fs_attr *attr = found->error ? NULL : &found->u.attr;
-    if (!found->is_twin && !is_dots(op->name) && (attr || found->error == -ENOENT))
-        offer(found, frontend_cache_entry(op, found->lend_ns, op->name, op->name_size, attr));
+    if (!found->needs_alias && !is_dots(op->name) && (attr || found->error == -ENOENT))
+        offer(found, frontend_cache_entry(op, found->timeout_ns, op->name, op->name_size, attr));
     found->set = (struct read_set){
         .inos = {attr ? attr->ino : 0, found->error == -ESTALE || is_dots(op->name) ? op->ino : 0},
         .parent = op->ino,
@@ -52,7 +52,7 @@ static void on_lookup(fuse_req_t fuse, fuse_ino_t parent, const char *name)
         return;
     }
     read_op_serve(&(struct read_op){look_up, node_ids_reply, fuse, .what = "lookup", .ino = parent,
-                                    .tells_attr = true, .name = name, .name_size = size});
+                                    .has_attributes = true, .name = name, .name_size = size});
 }
 
 /* libfuse also calls this for each node of a BATCH_FORGET. */
@@ -77,7 +77,7 @@ static void look_at_attr(const struct read_op *op, struct store_reader *reader, 
         !read_op_is_claimed(op, reader, &found->set, &by))
         frontend_cache_revalidate(f, op->ino, reader);
     if (found->error == 0)
-        offer(found, frontend_cache_attr(op, found->lend_ns, &found->u.attr));
+        offer(found, frontend_cache_attr(op, found->timeout_ns, &found->u.attr));
 }
 
 static void reply_getattr(const struct read_op *op, const struct found *found)
@@ -91,7 +91,7 @@ static void on_getattr(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *f
 {
     struct read_op op = {look_at_attr,   reply_getattr, fuse,
                          .what = "stat", .ino = ino,    .is_gate = true};
-    op.tells_attr = true;
+    op.has_attributes = true;
     op.is_for_read = file != NULL; /* the kernel names an open file only for its own purposes */
     op.is_statx = worker_self()->asked.statx;
     read_op_serve(&op);
@@ -109,7 +109,7 @@ static void reply_opened_dir(const struct read_op *op, const struct found *found
     struct frontend *f = fuse_req_userdata(op->fuse);
     const struct fs_attr *attr = &found->u.attr;
     struct fuse_file_info dir = {.fh = next_handle(f, op->open_flags)};
-    bool is_current = found->lend_ns > 0;
+    bool is_current = found->timeout_ns > 0;
     enum kcache_listing listing =
         is_current ? kcache_on_opendir(f->caches.names, attr->ino, attr->slot, clock_now_ns())
                    : LISTING_UNCACHED;
@@ -141,7 +141,7 @@ static void on_open(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *file
         return;
     }
     read_op_serve(&(struct read_op){look_at_opened, reply_opened, fuse, .what = "open", .ino = ino,
-                                    .open_flags = file->flags, .takes_own = true});
+                                    .open_flags = file->flags, .accepts_local = true});
 }
 
 static void look_at_link(const struct read_op *op, struct store_reader *reader, struct found *found)

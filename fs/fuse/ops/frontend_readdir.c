@@ -40,7 +40,7 @@ static int list_entry(void *context, const struct store_dirent *d)
     if (l->op->plus && has_inode(l, d) && store_getattr(l->reader, d->ino, &attr) == 0 &&
         !pages_are_outdated(f->caches.pages, &attr)) { /* a LOOKUP drops them first */
         struct lifetime lifetime =
-            frontend_cache_entry(l->op, found->lend_ns, d->name, d->name_size, &attr);
+            frontend_cache_entry(l->op, found->timeout_ns, d->name, d->name_size, &attr);
         entry = attr_to_entry(&attr, lifetime);
         if (lifetime.attributes_ns > 0)
             l->offers[found->offer_count++] = lifetime.offer;
@@ -63,7 +63,7 @@ static void look_at_entries(const struct read_op *op, struct store_reader *reade
     found->offers = l.offers = (struct kcache_grant *)(l.children + child_room);
     found->u.view.bytes = l.offers + child_room;
     found->u.view.size = 0;
-    found->life.name_ns = found->lend_ns; /* some entries may have a timeout */
+    found->life.name_ns = found->timeout_ns; /* some entries may have a timeout */
     found->error = store_readdir(reader, op->ino, op->offset, list_entry, &l);
 }
 
@@ -115,7 +115,7 @@ static void reply_listing(const struct read_op *op, const struct found *found)
         fuse_reply_buf(op->fuse, bytes, size);
     else if (reply_plus(f, op->fuse, bytes, size) < 0)
         return;
-    if (op->offset == 0 && found->lend_ns > 0)
+    if (op->offset == 0 && found->timeout_ns > 0)
         kcache_on_listed(f->caches.names, op->ino, clock_now_ns());
 }
 

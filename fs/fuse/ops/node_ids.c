@@ -104,14 +104,14 @@ void node_ids_reply(const struct read_op *op, const struct found *found)
     struct frontend *f = fuse_req_userdata(op->fuse);
     const struct fs_attr *attr = &found->u.attr;
     struct lookup last = {thread_of(op), op->ino, attr->ino, op->name_size, ""};
-    bool is_moved = !found->is_twin && is_displaced(op, attr);
+    bool is_moved = !found->needs_alias && is_displaced(op, attr);
     if (is_moved && !op->has_index) {
         /* The reply of a reader thread has no timeouts, that thread may wait for the caller's
          * memory, and a FORGET that this request has overtaken is served in the meantime. */
         read_op_serve_later(op);
         return;
     }
-    if (found->is_twin || (is_moved && !try_offer(op, attr->ino))) {
+    if (found->needs_alias || (is_moved && !try_offer(op, attr->ino))) {
         /* Keep the previous lookup: this one may be sent twice. */
         reply_entry(f, op->fuse, attr, true, (struct lifetime){0});
         return;

@@ -262,7 +262,7 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
         (struct renamed_dirs){.kernel = &f->inodes, .lock = PTHREAD_MUTEX_INITIALIZER};
     f->caches.names = kcache_new();
     f->caches.pages = pages_new(config->resumes);
-    f->inodes.has_twins = config->resumes;
+    f->inodes.has_aliases = config->resumes;
     f->caches.may_grant = !config->resumes;
     f->core_dumps = core_dumps_new(config->kept, config->resumes);
 

@@ -1,5 +1,5 @@
-/* The recall, gate and restraint rules of fs/fuse/cache/kcache.h, one case at a time. The patches
- * in tests/mutants/cache name these tests. */
+/* The invalidation, gate and restraint rules of fs/fuse/cache/kcache.h, one case at a time. The
+ * patches in tests/mutants/cache name these tests. */
 #include <criterion/criterion.h>
 
 #include <stdio.h>
@@ -50,9 +50,9 @@ static bool grant_name(uint64_t parent, const char *name, uint64_t ino)
     return grant_target(parent, name, (struct kcache_target){.ino = ino, .mode = S_IFREG | 0644});
 }
 
-static struct kcache_recall announce(uint64_t slot, bool is_own, const struct touched *t)
+static struct kcache_invalidation announce(uint64_t slot, bool is_own, const struct touched *t)
 {
-    return kcache_recall(cache, &(struct kcache_change){slot, is_own, 0, now_ns}, t);
+    return kcache_invalidate(cache, &(struct kcache_change){slot, is_own, 0, now_ns}, t);
 }
 
 /* Reply to @thread with the attributes as of @slot. Returns true if they are granted. */
@@ -66,14 +66,14 @@ static bool reply(uint64_t ino, uint64_t slot, pid_t thread, bool is_new)
     return is_granted;
 }
 
-static struct kcache_recall change(uint64_t slot, bool is_own, uint64_t ino)
+static struct kcache_invalidation change(uint64_t slot, bool is_own, uint64_t ino)
 {
     struct touched t = {.inos = {ino}};
     return announce(slot, is_own, &t);
 }
 
-static struct kcache_recall remove_name(uint64_t slot, bool is_own, uint64_t parent,
-                                        const char *name)
+static struct kcache_invalidation remove_name(uint64_t slot, bool is_own, uint64_t parent,
+                                              const char *name)
 {
     struct touched t = {.inos = {parent}, .names = {{parent, name, (uint32_t)strlen(name), true}}};
     return announce(slot, is_own, &t);
@@ -96,26 +96,26 @@ static const char *notify(void)
     return due.name;
 }
 
-Test(kcache, granted_attributes_are_recalled_once)
+Test(kcache, granted_attributes_are_invalidated_once)
 {
     cr_expect(grant_name(DIR, "f", A_FILE));
     cr_expect(reply(A_FILE, 1, THREAD, true));
-    struct kcache_recall recall = change(2, false, A_FILE);
-    cr_assert_eq(recall.count, 1);
-    cr_expect_eq(recall.inos[0], A_FILE);
+    struct kcache_invalidation stale = change(2, false, A_FILE);
+    cr_assert_eq(stale.count, 1);
+    cr_expect_eq(stale.inos[0], A_FILE);
     cr_expect_eq(change(3, false, A_FILE).count, 0,
                  "a needless notification discards newer replies");
     cr_expect_eq(change(4, false, OTHER_FILE).count, 0);
 }
 
-Test(kcache, a_removed_name_recalls_its_inode)
+Test(kcache, a_removed_name_invalidates_its_inode)
 {
     grant_name(DIR, "f", A_FILE);
     reply(A_FILE, 1, THREAD, true);
     pass(5000); /* the kernel may process a reply late */
-    struct kcache_recall recall = remove_name(2, false, DIR, "f");
-    cr_assert_eq(recall.count, 1);
-    cr_expect_eq(recall.inos[0], A_FILE);
+    struct kcache_invalidation stale = remove_name(2, false, DIR, "f");
+    cr_assert_eq(stale.count, 1);
+    cr_expect_eq(stale.inos[0], A_FILE);
 }
 
 Test(kcache, attributes_need_a_recorded_name)
@@ -137,7 +137,7 @@ Test(kcache, only_received_attributes_are_granted)
     cr_expect(reply(A_FILE, 2, OTHER_THREAD, false));
 }
 
-Test(kcache, the_first_reply_after_a_recall_does_not_count)
+Test(kcache, the_first_reply_after_an_invalidation_does_not_count)
 {
     grant_name(DIR, "f", A_FILE);
     cr_expect(reply(A_FILE, 1, THREAD, true));
@@ -147,18 +147,18 @@ Test(kcache, the_first_reply_after_a_recall_does_not_count)
     cr_expect(reply(A_FILE, 2, THREAD, false));
 }
 
-Test(kcache, a_recall_waits_for_open_grants)
+Test(kcache, an_invalidation_waits_for_open_grants)
 {
     for (int is_sent = 0; is_sent < 2; is_sent++) {
         struct kcache_attr attr = {.ino = A_FILE, .slot = 1, .is_new = true};
         struct kcache_grant grant;
         grant_name(DIR, "f", A_FILE);
         cr_expect(kcache_grant_attr(cache, &attr, now_ns, &grant));
-        struct kcache_recall recall = change(2, false, A_FILE);
-        cr_expect_eq(recall.count, 1);
-        cr_expect(recall.has_open_grants);
+        struct kcache_invalidation stale = change(2, false, A_FILE);
+        cr_expect_eq(stale.count, 1);
+        cr_expect(stale.has_open_grants);
         kcache_end_grants(cache, &grant, 1, is_sent);
-        cr_expect_eq(change(3, false, A_FILE).count, 0, "already recalled");
+        cr_expect_eq(change(3, false, A_FILE).count, 0, "already invalidated");
     }
 }
 
@@ -240,7 +240,7 @@ Test(kcache, a_rename_out_of_an_alias_invalidates_only_the_source)
     cr_expect(grant_name(DIR, "a", A_FILE));
     struct touched rename = {.inos = {DIR, OTHER_DIR},
                              .names = {{DIR, "a", 1, true}, {OTHER_DIR, "b", 1, true}}};
-    kcache_recall_alias(cache, 2, &rename.names[0], now_ns);
+    kcache_invalidate_alias(cache, 2, &rename.names[0], now_ns);
     announce(2, true, &rename);
     cr_expect_not(is_blocked(OTHER_DIR, 0));
     kcache_on_removed(cache, 2);
@@ -284,7 +284,7 @@ Test(kcache, a_stale_second_name_is_detected)
 static void remove_write_behind(pid_t thread, const char *name)
 {
     struct touched t = {.inos = {DIR}, .names = {{DIR, name, (uint32_t)strlen(name), true}}};
-    kcache_recall(cache, &(struct kcache_change){0, true, thread, now_ns}, &t);
+    kcache_invalidate(cache, &(struct kcache_change){0, true, thread, now_ns}, &t);
 }
 
 Test(kcache, write_behind_blocks_only_other_threads)
@@ -324,7 +324,7 @@ Test(kcache, write_behind_by_one_thread_keeps_granting)
     cr_expect(grant_name(DIR, "c", A_FILE));
     cr_expect(reply(DIR, 2, OTHER_THREAD, false), "the permissions are unchanged");
     remove_write_behind(THREAD, "b");
-    cr_expect_eq(change(3, true, DIR).count, 0, "already recalled");
+    cr_expect_eq(change(3, true, DIR).count, 0, "already invalidated");
     cr_expect_not(reply(DIR, 3, THREAD, false), "the permissions may have changed");
 
     remove_name(4, true, DIR, "a");
@@ -382,13 +382,13 @@ Test(kcache, a_changing_directory_caches_no_listing)
 static size_t claim(uint64_t slot, uint64_t dir)
 {
     size_t count;
-    uint64_t *inos = kcache_recall_claimed(cache, slot, dir, now_ns, &count);
+    uint64_t *inos = kcache_invalidate_claimed(cache, slot, dir, now_ns, &count);
     cr_assert(inos);
     free(inos);
     return count;
 }
 
-Test(kcache, a_remote_claim_recalls_all_entries)
+Test(kcache, a_remote_claim_invalidates_all_entries)
 {
     cr_expect(grant_name(DIR, "a", A_FILE));
     cr_expect(reply(A_FILE, 1, THREAD, true));
@@ -447,7 +447,7 @@ Test(kcache, a_claim_blocks_only_while_dentries_are_cached)
     cr_expect_not(is_blocked(DIR, 0));
 }
 
-Test(kcache, all_attributes_can_be_recalled)
+Test(kcache, all_attributes_can_be_invalidated)
 {
     uint64_t *inos;
     size_t count;
@@ -457,11 +457,11 @@ Test(kcache, all_attributes_can_be_recalled)
         cr_expect(grant_name(DIR, name, 1000 + i));
         cr_expect(reply(1000 + i, 1, THREAD, true));
     }
-    inos = kcache_recall_all(cache, &count);
+    inos = kcache_invalidate_all(cache, &count);
     cr_assert(inos);
     cr_expect_eq(count, 1000);
     free(inos);
-    inos = kcache_recall_all(cache, &count);
+    inos = kcache_invalidate_all(cache, &count);
     cr_assert(inos);
     cr_expect_eq(count, 0);
     free(inos);
@@ -485,7 +485,7 @@ Test(kcache, a_full_table_loses_no_grant)
     free(is_granted);
 }
 
-Test(kcache, a_recall_may_have_an_earlier_time_than_the_grant)
+Test(kcache, an_invalidation_may_have_an_earlier_time_than_the_grant)
 {
     cr_expect(grant_name(DIR, "a", A_FILE));
     now_ns--;
@@ -502,7 +502,7 @@ Test(kcache, a_full_table_has_room_for_a_rename)
         (void)grant_name(DIR, name, 0);
     }
     struct touched t = {.inos = {DIR}, .names = {{DIR, "a", 1, true}, {DIR, "b", 1, true}}};
-    kcache_recall(cache, &(struct kcache_change){0, true, THREAD, now_ns}, &t);
+    kcache_invalidate(cache, &(struct kcache_change){0, true, THREAD, now_ns}, &t);
     cr_expect_not(is_blocked(OTHER_DIR, THREAD));
 }
 
@@ -568,9 +568,9 @@ static int change_inode(bool is_own, struct fs_command command)
 {
     command.ino = A_FILE;
     struct touched t = touched_by(&command);
-    struct kcache_recall recall = announce(2, is_own, &t);
+    struct kcache_invalidation stale = announce(2, is_own, &t);
     int count = 0;
-    while (!is_own && count < 10 && kcache_recall_owner(cache, &t, now_ns, &recall))
+    while (!is_own && count < 10 && kcache_invalidate_owner(cache, &t, now_ns, &stale))
         count++;
     return count;
 }
@@ -610,16 +610,16 @@ Test(kcache, a_lookup_that_overlaps_a_remote_chown_grants_no_dentry)
     cr_expect_not(grant_name(DIR, "f", A_FILE));
 }
 
-Test(kcache, a_remote_chown_recalls_the_parent)
+Test(kcache, a_remote_chown_invalidates_the_parent)
 {
     struct touched t = {.inos = {A_FILE}, .given = A_FILE};
-    struct kcache_recall recall;
+    struct kcache_invalidation stale;
     grant_name(OTHER_DIR, "d", DIR);
     cr_expect(reply(DIR, 1, THREAD, true));
     cr_expect(grant_name(DIR, "f", A_FILE));
-    cr_assert(kcache_recall_owner(cache, &t, now_ns, &recall));
-    cr_assert_eq(recall.count, 1);
-    cr_expect_eq(recall.inos[0], DIR);
+    cr_assert(kcache_invalidate_owner(cache, &t, now_ns, &stale));
+    cr_assert_eq(stale.count, 1);
+    cr_expect_eq(stale.inos[0], DIR);
 }
 
 Test(kcache, a_remote_chmod_blocks_only_for_special_modes)

@@ -70,7 +70,7 @@ static int make_for(uint64_t call, const struct fs_command *c)
         return rc;
     rc = write_buffer_apply(on, store_fixture_time(1000), bytes, size, &outcome);
     if (rc == 0 && outcome.error == 0) {
-        cr_assert_eq(call ? write_buffer_keep_answer(buffer, call, &outcome) : 0, 0);
+        cr_assert_eq(call ? write_buffer_keep_outcome(buffer, call, &outcome) : 0, 0);
         return write_buffer_commit(buffer, bytes, size);
     }
     write_buffer_abort(buffer);
@@ -371,28 +371,28 @@ static void make_dir_for(uint64_t call, const char *name)
 Test(write_buffer, keeps_an_outcome_until_its_reply_is_sent)
 {
     make_dir_for(5, "told");
-    write_buffer_answered(buffer, 5);
+    write_buffer_on_replied(buffer, 5);
     make_dir_for(7, "not_told");
     uint64_t ino = outcome.attr.ino;
-    cr_expect_not(write_buffer_find_answer(buffer, 7, &found, &position),
+    cr_expect_not(write_buffer_find_outcome(buffer, 7, &found, &position),
                   "a request is never resent to the same daemon");
     close_buffer();
     open_buffer();
-    cr_expect_not(write_buffer_find_answer(buffer, 5, &found, &position));
-    cr_assert(write_buffer_find_answer(buffer, 7, &found, &position));
+    cr_expect_not(write_buffer_find_outcome(buffer, 5, &found, &position));
+    cr_assert(write_buffer_find_outcome(buffer, 7, &found, &position));
     cr_expect_eq(found.attr.ino, ino);
     send(2);
     cr_assert_eq(write_buffer_drop(buffer, 2), 0);
     close_buffer(); /* before the reply */
     open_buffer();
-    cr_assert(write_buffer_find_answer(buffer, 7, &found, &position),
+    cr_assert(write_buffer_find_outcome(buffer, 7, &found, &position),
               "even after the change is applied");
-    write_buffer_answered(buffer, 7);
+    write_buffer_on_replied(buffer, 7);
     make_dir_for(9, "next");
     close_buffer();
     open_buffer();
-    cr_expect_not(write_buffer_find_answer(buffer, 7, &found, &position));
-    cr_expect(write_buffer_find_answer(buffer, 9, &found, &position));
+    cr_expect_not(write_buffer_find_outcome(buffer, 7, &found, &position));
+    cr_expect(write_buffer_find_outcome(buffer, 9, &found, &position));
 }
 
 Test(write_buffer, forgets_the_calls_of_a_mount_that_is_gone)
@@ -401,9 +401,9 @@ Test(write_buffer, forgets_the_calls_of_a_mount_that_is_gone)
     for (int daemons = 0; daemons < 2; daemons++) {
         close_buffer();
         open_buffer();
-        cr_expect_eq(write_buffer_find_answer(buffer, 5, &found, &position), daemons == 0);
-        cr_assert_eq(write_buffer_forget_answers(buffer, true), 0);
-        cr_expect_not(write_buffer_find_answer(buffer, 5, &found, &position));
+        cr_expect_eq(write_buffer_find_outcome(buffer, 5, &found, &position), daemons == 0);
+        cr_assert_eq(write_buffer_forget_outcomes(buffer, true), 0);
+        cr_expect_not(write_buffer_find_outcome(buffer, 5, &found, &position));
     }
     cr_expect(has("a"));
 }
@@ -424,7 +424,7 @@ Test(write_buffer, stores_the_position_of_a_change_with_its_outcome)
     make_dir_for(5, "a");
     make_dir_for(7, "b");
     reopen();
-    cr_assert(write_buffer_find_answer(buffer, 7, &found, &position));
+    cr_assert(write_buffer_find_outcome(buffer, 7, &found, &position));
     cr_expect_eq(position.generation, generation());
     cr_expect_eq(position.number, 2);
 }
@@ -437,10 +437,10 @@ Test(write_buffer, keeps_the_outcome_of_an_unconfirmed_change_after_the_resend)
     cr_assert_eq(write_buffer_confirm(buffer, 1), 0);
     reopen();
     cr_assert_eq(write_buffer_confirm(buffer, 2), 0);
-    cr_assert_eq(write_buffer_forget_answers(buffer, false), 0);
+    cr_assert_eq(write_buffer_forget_outcomes(buffer, false), 0);
     reopen();
-    cr_expect_not(write_buffer_find_answer(buffer, 5, &found, &position));
-    cr_expect(write_buffer_find_answer(buffer, 7, &found, &position));
+    cr_expect_not(write_buffer_find_outcome(buffer, 5, &found, &position));
+    cr_expect(write_buffer_find_outcome(buffer, 7, &found, &position));
 }
 
 Test(write_buffer, discards_outcomes_with_their_changes)
@@ -453,9 +453,9 @@ Test(write_buffer, discards_outcomes_with_their_changes)
     cr_assert_eq(write_buffer_discard(buffer, 2), 0);
     cr_expect(write_buffer_is_empty(buffer));
     for (int daemon = 0; daemon < 2; daemon++) {
-        cr_expect(write_buffer_find_answer(buffer, 5, &found, &position));
-        cr_expect_not(write_buffer_find_answer(buffer, 7, &found, &position));
-        cr_expect_not(write_buffer_find_answer(buffer, 9, &found, &position));
+        cr_expect(write_buffer_find_outcome(buffer, 5, &found, &position));
+        cr_expect_not(write_buffer_find_outcome(buffer, 7, &found, &position));
+        cr_expect_not(write_buffer_find_outcome(buffer, 9, &found, &position));
         reopen();
     }
 }

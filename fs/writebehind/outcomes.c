@@ -1,4 +1,4 @@
-#include "fs/writebehind/answers.h"
+#include "fs/writebehind/outcomes.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -7,13 +7,13 @@
 #include "base/assert.h"
 #include "fs/store/records/record.h"
 
-void answers_init(struct answers *a)
+void outcomes_init(struct outcomes *a)
 {
-    *a = (struct answers){.given_count = 0};
+    *a = (struct outcomes){.replied_count = 0};
     pthread_mutex_init(&a->lock, NULL);
 }
 
-void answers_free(struct answers *a)
+void outcomes_free(struct outcomes *a)
 {
     pthread_mutex_destroy(&a->lock);
     free(a->inherited);
@@ -24,32 +24,32 @@ void answers_free(struct answers *a)
  * The value is an encoded outcome. The position is in its field `from`, which no buffered change
  * uses, so version 0.3.0 has the same format. */
 
-int answers_keep(struct answers *a, MDB_txn *txn, const struct answer *answer)
+int outcomes_keep(struct outcomes *a, MDB_txn *txn, const struct stored_outcome *entry)
 {
     uint8_t bytes[OUTCOME_SIZE_MAX];
-    struct fs_outcome stored = answer->outcome;
+    struct fs_outcome stored = entry->outcome;
     ASSERT(stored.from == 0);
-    stored.from = answer->position;
-    MDB_val key = record_val(&answer->call, sizeof answer->call);
+    stored.from = entry->position;
+    MDB_val key = record_val(&entry->call, sizeof entry->call);
     MDB_val value = record_val(bytes, fs_outcome_encode(&stored, bytes, sizeof bytes));
     return mdb_put(txn, a->dbi, &key, &value, 0);
 }
 
-static int read_next(MDB_cursor *cursor, struct answer *answer)
+static int read_next(MDB_cursor *cursor, struct stored_outcome *entry)
 {
     MDB_val key, value;
     int rc = mdb_cursor_get(cursor, &key, &value, MDB_NEXT);
     if (rc)
         return rc;
-    memcpy(&answer->call, key.mv_data, sizeof answer->call);
-    if (fs_outcome_decode(value.mv_data, value.mv_size, &answer->outcome) < 0)
+    memcpy(&entry->call, key.mv_data, sizeof entry->call);
+    if (fs_outcome_decode(value.mv_data, value.mv_size, &entry->outcome) < 0)
         return MDB_CORRUPTED;
-    answer->position = answer->outcome.from;
-    answer->outcome.from = 0;
+    entry->position = entry->outcome.from;
+    entry->outcome.from = 0;
     return 0;
 }
 
-static int remove_one(struct answers *a, MDB_txn *txn, uint64_t call)
+static int remove_one(struct outcomes *a, MDB_txn *txn, uint64_t call)
 {
     MDB_val key = record_val(&call, sizeof call);
     int rc = mdb_del(txn, a->dbi, &key, NULL);
@@ -58,7 +58,7 @@ static int remove_one(struct answers *a, MDB_txn *txn, uint64_t call)
 
 /* ---- records of the previous daemon ---- */
 
-int answers_load(struct answers *a, MDB_txn *txn)
+int outcomes_load(struct outcomes *a, MDB_txn *txn)
 {
     MDB_stat stat;
     MDB_cursor *cursor;
@@ -75,7 +75,7 @@ int answers_load(struct answers *a, MDB_txn *txn)
     return rc == MDB_NOTFOUND ? 0 : rc;
 }
 
-const struct answer *answers_find(const struct answers *a, uint64_t call)
+const struct stored_outcome *outcomes_find(const struct outcomes *a, uint64_t call)
 {
     for (uint32_t i = 0; i < a->inherited_count; i++)
         if (a->inherited[i].call == call)
@@ -83,7 +83,7 @@ const struct answer *answers_find(const struct answers *a, uint64_t call)
     return NULL;
 }
 
-int answers_forget(struct answers *a, MDB_txn *txn, uint64_t position)
+int outcomes_forget(struct outcomes *a, MDB_txn *txn, uint64_t position)
 {
     int rc = 0;
     for (uint32_t i = 0; rc == 0 && i < a->inherited_count; i++)
@@ -93,7 +93,7 @@ int answers_forget(struct answers *a, MDB_txn *txn, uint64_t position)
     return rc;
 }
 
-int answers_discard(struct answers *a, MDB_txn *txn, uint64_t position)
+int outcomes_discard(struct outcomes *a, MDB_txn *txn, uint64_t position)
 {
     uint32_t kept = 0;
     for (uint32_t i = 0; i < a->inherited_count; i++)
@@ -102,12 +102,12 @@ int answers_discard(struct answers *a, MDB_txn *txn, uint64_t position)
     a->inherited_count = kept;
 
     MDB_cursor *cursor;
-    struct answer answer;
+    struct stored_outcome entry;
     int rc = mdb_cursor_open(txn, a->dbi, &cursor);
     if (rc)
         return rc;
-    while (rc == 0 && (rc = read_next(cursor, &answer)) == 0)
-        if (answer.position >= position)
+    while (rc == 0 && (rc = read_next(cursor, &entry)) == 0)
+        if (entry.position >= position)
             rc = mdb_cursor_del(cursor, 0);
     mdb_cursor_close(cursor);
     return rc == MDB_NOTFOUND ? 0 : rc;
@@ -115,29 +115,29 @@ int answers_discard(struct answers *a, MDB_txn *txn, uint64_t position)
 
 /* ---- replies that were sent ---- */
 
-void answers_given(struct answers *a, uint64_t call)
+void outcomes_on_replied(struct outcomes *a, uint64_t call)
 {
     pthread_mutex_lock(&a->lock);
-    if (a->given_count < ANSWERS_GIVEN_MAX)
-        a->given[a->given_count++] = call;
+    if (a->replied_count < OUTCOMES_REPLIED_MAX)
+        a->replied[a->replied_count++] = call;
     pthread_mutex_unlock(&a->lock);
 }
 
-int answers_remove(struct answers *a, MDB_txn *txn, uint32_t *count)
+int outcomes_remove(struct outcomes *a, MDB_txn *txn, uint32_t *count)
 {
     int rc = 0;
     pthread_mutex_lock(&a->lock);
-    *count = a->given_count;
+    *count = a->replied_count;
     for (uint32_t i = 0; rc == 0 && i < *count; i++)
-        rc = remove_one(a, txn, a->given[i]);
+        rc = remove_one(a, txn, a->replied[i]);
     pthread_mutex_unlock(&a->lock);
     return rc;
 }
 
-void answers_removed(struct answers *a, uint32_t count)
+void outcomes_removed(struct outcomes *a, uint32_t count)
 {
     pthread_mutex_lock(&a->lock);
-    a->given_count -= count;
-    memmove(a->given, a->given + count, a->given_count * sizeof *a->given);
+    a->replied_count -= count;
+    memmove(a->replied, a->replied + count, a->replied_count * sizeof *a->replied);
     pthread_mutex_unlock(&a->lock);
 }

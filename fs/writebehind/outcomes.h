@@ -1,4 +1,4 @@
-/* fs/writebehind/answers.h: the outcomes of buffered changes, kept until their replies are sent.
+/* fs/writebehind/outcomes.h: the outcomes of buffered changes, kept until their replies are sent.
  *
  * A daemon can be killed between a change and its reply. The kernel then resends the request to the
  * next daemon, which must not make the change again. So each outcome is stored in the write buffer,
@@ -7,8 +7,8 @@
  *
  * Invariant: the change of a stored outcome is applied or still in the buffer. Functions return
  * LMDB's codes. */
-#ifndef FS_ANSWERS_H
-#define FS_ANSWERS_H
+#ifndef FS_OUTCOMES_H
+#define FS_OUTCOMES_H
 
 #include <lmdb.h>
 #include <pthread.h>
@@ -16,40 +16,40 @@
 #include "fs/command.h"
 
 /* Replies tracked between two changes. Further records remain until the next daemon starts. */
-#define ANSWERS_GIVEN_MAX 1024
+#define OUTCOMES_REPLIED_MAX 1024
 
-struct answer {
+struct stored_outcome {
     uint64_t call;
     uint64_t position; /* 0: stored by version 0.3.0, which confirmed every change immediately */
     struct fs_outcome outcome;
 };
 
-struct answers {
+struct outcomes {
     MDB_dbi dbi;
     uint32_t inherited_count; /* records of the previous daemon */
-    struct answer *inherited;
-    pthread_mutex_t lock; /* of the following fields */
-    uint32_t given_count; /* requests that have their replies; their records can be removed */
-    uint64_t given[ANSWERS_GIVEN_MAX];
+    struct stored_outcome *inherited;
+    pthread_mutex_t lock;   /* of the following fields */
+    uint32_t replied_count; /* requests that have their replies; their records can be removed */
+    uint64_t replied[OUTCOMES_REPLIED_MAX];
 };
 
-void answers_init(struct answers *a);
-void answers_free(struct answers *a);
+void outcomes_init(struct outcomes *a);
+void outcomes_free(struct outcomes *a);
 /* Reads the records of the previous daemon. @a->dbi is open in @txn. */
-int answers_load(struct answers *a, MDB_txn *txn);
+int outcomes_load(struct outcomes *a, MDB_txn *txn);
 /* The inherited record of @call; NULL: there is none. */
-const struct answer *answers_find(const struct answers *a, uint64_t call);
+const struct stored_outcome *outcomes_find(const struct outcomes *a, uint64_t call);
 
-int answers_keep(struct answers *a, MDB_txn *txn, const struct answer *answer);
+int outcomes_keep(struct outcomes *a, MDB_txn *txn, const struct stored_outcome *entry);
 /* The reply to @call was sent. Any thread. */
-void answers_given(struct answers *a, uint64_t call);
-/* Removes the records of all replies sent so far, *@count of them. Call answers_removed() once
+void outcomes_on_replied(struct outcomes *a, uint64_t call);
+/* Removes the records of all replies sent so far, *@count of them. Call outcomes_removed() once
  * @txn is committed. */
-int answers_remove(struct answers *a, MDB_txn *txn, uint32_t *count);
-void answers_removed(struct answers *a, uint32_t count);
+int outcomes_remove(struct outcomes *a, MDB_txn *txn, uint32_t *count);
+void outcomes_removed(struct outcomes *a, uint32_t count);
 /* Removes the inherited records with positions up to @position. */
-int answers_forget(struct answers *a, MDB_txn *txn, uint64_t position);
+int outcomes_forget(struct outcomes *a, MDB_txn *txn, uint64_t position);
 /* Removes all records with positions from @position on. */
-int answers_discard(struct answers *a, MDB_txn *txn, uint64_t position);
+int outcomes_discard(struct outcomes *a, MDB_txn *txn, uint64_t position);
 
 #endif
