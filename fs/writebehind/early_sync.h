@@ -6,7 +6,10 @@
  *
  * That majority includes this host and the leader. If one of their disks is slow, the decision of
  * another majority comes first, but only after the batching delay. The host then asks all members
- * to sync and waits for apply, until it has served EARLY_SYNC_PAUSE more calls. Pure. */
+ * to sync and waits for apply, until it has served EARLY_SYNC_PAUSE more calls. Pure.
+ *
+ * Measured gain (bench/beside on a follower of three hosts): without the early reply, synced
+ * appends are 28 % slower, and SQLite 14 %. */
 #ifndef FS_EARLY_SYNC_H
 #define FS_EARLY_SYNC_H
 

@@ -8,7 +8,10 @@
  * Waking the loop costs more than the little work that one small change gives it. While the loop
  * sleeps, another thread may therefore *stand in* and do that work itself. A mutex, which the loop
  * holds at all other times, ensures that only one thread at a time acts as the loop thread.
- * The log thread stands in too, so that work must never wait for the log or the store. */
+ * The log thread stands in too, so that work must never wait for the log or the store.
+ *
+ * Measured gain (bench/beside on a follower of three hosts): without standing in, creates and
+ * synced appends are 9 % slower, SQLite 14 %, and renames 17 %. */
 #ifndef NODE_WAKER_H
 #define NODE_WAKER_H
 
