@@ -72,6 +72,24 @@ def control_characters_in_paths_are_escaped(c):
         check(ESCAPED in host.run("paxfs stop").output, "paxfs stop does not escape the path")
 
 
+@test(nodes=1, up=False)
+def ps_names_the_new_entry_and_the_slot_of_a_synchronous_change(c):
+    c.allow_disk_stalls().up()
+    run(PAXFS, "ahead", "off", "--state", c.state(1))
+    os.mkdir(c.mnt(1, "parent"))
+    c.stall_disk(1)
+    maker = subprocess.Popen(["mkdir", c.mnt(1, "parent", "child")])
+    try:
+        def is_explained():
+            waits = json.loads(run(PAXFS, "ps", "--json", "--state", c.state(1)).output)["waits"]
+            return [(w["operation"], w["path"], w["cause"], w["pid"]) for w in waits if w["slot"]] == [
+                ("mkdir", "/parent/child", "log_disk", maker.pid)]
+        wait_until(is_explained, 30, "ps explains the mkdir")
+    finally:
+        c.release_disk(1)
+        maker.wait()
+
+
 @test(verify=False)
 def ps_names_the_file_and_the_missing_majority(c):
     with open(c.mnt(1, "file"), "wb", buffering=0) as f:
