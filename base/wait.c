@@ -2,6 +2,15 @@
 
 #include "base/limits.h"
 
+void wait_init(pthread_cond_t *condition)
+{
+    pthread_condattr_t attributes;
+    pthread_condattr_init(&attributes);
+    pthread_condattr_setclock(&attributes, CLOCK_MONOTONIC);
+    pthread_cond_init(condition, &attributes);
+    pthread_condattr_destroy(&attributes);
+}
+
 struct timespec wait_deadline(uint64_t ns)
 {
     struct timespec t;
@@ -14,5 +23,5 @@ struct timespec wait_deadline(uint64_t ns)
 
 int wait_until(pthread_cond_t *condition, pthread_mutex_t *lock, const struct timespec *deadline)
 {
-    return pthread_cond_clockwait(condition, lock, CLOCK_MONOTONIC, deadline);
+    return pthread_cond_timedwait(condition, lock, deadline);
 }

@@ -9,9 +9,11 @@
 #include <stdint.h>
 #include <time.h>
 
+/* Initializes @condition for wait_until(). */
+void wait_init(pthread_cond_t *condition);
 /* Returns the deadline @ns nanoseconds from now, for wait_until(). */
 struct timespec wait_deadline(uint64_t ns);
-/* Like pthread_cond_timedwait(), but independent of the clock that @condition was created with. The
+/* Waits on a @condition from wait_init(); any other condition would time out immediately. The
  * caller holds @lock. Returns ETIMEDOUT, or 0 after a signal or a spurious wakeup. */
 int wait_until(pthread_cond_t *condition, pthread_mutex_t *lock, const struct timespec *deadline);
 

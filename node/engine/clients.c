@@ -74,7 +74,7 @@ void clients_init(struct clients *c, uint64_t node_id, uint64_t life, void (*wak
     c->wake = wake;
     c->wake_context = context;
     pthread_mutex_init(&c->lock, NULL);
-    pthread_cond_init(&c->room, NULL);
+    wait_init(&c->room);
 }
 
 bool clients_keep(struct clients *c, struct takeover_session *kept, bool resumes)

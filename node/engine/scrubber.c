@@ -102,7 +102,7 @@ struct scrubber *scrubber_start(struct store *store, const char *state_dir, uint
     s->state_dir = state_dir;
     s->save_steps = save_steps;
     s->has_file = s->has_resumed = scrub_position_load(state_dir, &s->shown);
-    pthread_cond_init(&s->stopped, NULL);
+    wait_init(&s->stopped);
     pthread_mutex_init(&s->lock, NULL);
     if (pthread_create(&s->thread, NULL, scrubber_main, s)) {
         free(s);

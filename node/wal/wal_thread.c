@@ -366,7 +366,7 @@ int wal_thread_start_with(struct wal *w, const struct wal_bound *bound,
     wal_view(w, &l->counts.wal);
     l->shown = l->counts;
     pthread_mutex_init(&l->lock, NULL);
-    pthread_cond_init(&l->arrived, NULL);
+    wait_init(&l->arrived);
     int rc = pthread_create(&l->thread, NULL, log_thread, l);
     if (rc != 0) {
         pthread_mutex_destroy(&l->lock);

@@ -46,7 +46,7 @@ static uint64_t now_ns = 1000 * NS_PER_S;
 static _Atomic bool done;
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-static pthread_cond_t woken = PTHREAD_COND_INITIALIZER;
+static pthread_cond_t woken;
 static bool is_woken;
 
 static void wake(void *context)
@@ -319,6 +319,7 @@ static void turn(void)
 
 int main(void)
 {
+    wait_init(&woken);
     for (uint32_t i = 0; i < HOSTS; i++)
         open_host(&hosts[i], i + 1);
     for (uint32_t turns = 0; hosts[1].installs < INSTALLS || hosts[2].installs < INSTALLS;

@@ -249,8 +249,8 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
     pthread_mutex_init(&f->pseudo.lock, NULL);
     f->pseudo.started_ns = clock_wall_ns();
     pthread_mutex_init(&f->threads.lock, NULL);
-    pthread_cond_init(&f->threads.ended, NULL);
-    pthread_cond_init(&f->threads.resumed, NULL);
+    wait_init(&f->threads.ended);
+    wait_init(&f->threads.resumed);
     queue_init(&f->caches.dropper.drops, SIZE_MAX, SIZE_MAX); /* bounded by the calls that wait */
     queue_init(&f->caches.dropper.resumes, SIZE_MAX, SIZE_MAX);
     f->threads.has_repeats = config->resumes;

@@ -399,21 +399,52 @@ static size_t readable_at(pid_t thread, uint64_t address)
     return room < STATUS_SIZE_MAX - 1 ? room : STATUS_SIZE_MAX - 1;
 }
 
+/* A mutex with a timeout on CLOCK_MONOTONIC, which musl does not have. */
+static struct {
+    pthread_once_t once;
+    pthread_mutex_t lock;
+    pthread_cond_t ended;
+    bool is_busy, hangs;
+} reading = {.once = PTHREAD_ONCE_INIT, .lock = PTHREAD_MUTEX_INITIALIZER};
+
+static void init_reading(void)
+{
+    wait_init(&reading.ended);
+}
+
+/* Returns false after a timeout, and then immediately until the other thread has finished. */
+static bool begin_reading(void)
+{
+    struct timespec until = wait_deadline(NS_PER_S);
+    pthread_once(&reading.once, init_reading);
+    pthread_mutex_lock(&reading.lock);
+    int rc = 0;
+    while (reading.is_busy && !reading.hangs && rc == 0)
+        rc = wait_until(&reading.ended, &reading.lock, &until);
+    bool begins = !reading.is_busy;
+    reading.is_busy = true;
+    reading.hangs = !begins;
+    pthread_mutex_unlock(&reading.lock);
+    return begins;
+}
+
+static void end_reading(void)
+{
+    pthread_mutex_lock(&reading.lock);
+    reading.is_busy = false;
+    pthread_cond_signal(&reading.ended);
+    pthread_mutex_unlock(&reading.lock);
+}
+
 /* The text at @address of @thread's memory. It can still make us wait, with a fault of its own that
  * holds the list of its mappings: then this thread waits, and no other one follows it there. */
 static void read_memory(pid_t thread, uint64_t address, char text[STATUS_SIZE_MAX])
 {
-    static pthread_mutex_t reading = PTHREAD_MUTEX_INITIALIZER;
-    static atomic_bool hangs;
-    struct timespec until = wait_deadline(NS_PER_S);
     text[0] = '\0';
-    int rc = atomic_load(&hangs) ? pthread_mutex_trylock(&reading)
-                                 : pthread_mutex_clocklock(&reading, CLOCK_MONOTONIC, &until);
-    atomic_store(&hangs, rc != 0);
-    if (rc != 0)
+    if (!begin_reading())
         return;
     read_text_at(thread, "mem", address, readable_at(thread, address), text);
-    pthread_mutex_unlock(&reading);
+    end_reading();
 }
 
 /* The kernel has its own copy of the path: a caller that changes it meanwhile deceives us, and

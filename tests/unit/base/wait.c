@@ -29,7 +29,8 @@ static uint64_t now_ns(void)
 static uint64_t wait_for_timeout(uint64_t ns)
 {
     pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-    pthread_cond_t condition = PTHREAD_COND_INITIALIZER;
+    pthread_cond_t condition;
+    wait_init(&condition);
     uint64_t began_ns = now_ns();
     struct timespec deadline = wait_deadline(ns);
     int rc = 0;

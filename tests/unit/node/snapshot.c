@@ -36,7 +36,7 @@ static uint32_t (*fate)(struct letter *l);
 /* ---- donors and receiver ---- */
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-static pthread_cond_t woken = PTHREAD_COND_INITIALIZER;
+static pthread_cond_t woken;
 static bool is_woken;
 static uint64_t now_ns;
 
@@ -205,6 +205,7 @@ static void set_up_hosts(bool has_sums)
 
 static void setup(void)
 {
+    wait_init(&woken);
     set_up_hosts(false);
 }
 
