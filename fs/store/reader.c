@@ -7,6 +7,7 @@
 #include <utlist.h>
 
 #include "base/assert.h"
+#include "base/clock.h"
 #include "fs/store/lmdb/guard.h"
 
 enum { FROZEN_MAX = 40 }; /* reads at a time: two for each thread that reads */
@@ -41,9 +42,19 @@ static void return_frozen(struct store_reader *r)
     r->txn = r->own;
 }
 
+/* Overlapping reads would starve a writer of `swap`, and only glibc has an rwlock that prefers
+ * writers. A new read therefore waits for the end of the writer's current attempt. */
+static void yield_to_writer(struct store *s)
+{
+    uint64_t attempt = atomic_load(&s->swap_wanted_ns);
+    while (attempt && attempt == atomic_load(&s->swap_wanted_ns))
+        usleep(100);
+}
+
 static int begin(struct store_reader *r)
 {
     ASSERT(!r->is_open);
+    yield_to_writer(r->s);
     pthread_rwlock_rdlock(&r->s->swap);
     int rc = store_errno(r->s->frozen ? borrow_frozen(r, r->s->frozen)
                          : r->txn     ? mdb_txn_renew(r->txn)
@@ -146,7 +157,10 @@ void reader_lock_all(struct store *s)
         uint64_t sum = (uint64_t)deadline.tv_nsec + ns;
         deadline.tv_sec += (time_t)(sum / NS_PER_S);
         deadline.tv_nsec = (long)(sum % NS_PER_S);
-        if (pthread_rwlock_timedwrlock(&s->swap, &deadline) == 0)
+        atomic_store(&s->swap_wanted_ns, clock_now_ns());
+        int rc = pthread_rwlock_timedwrlock(&s->swap, &deadline);
+        atomic_store(&s->swap_wanted_ns, 0);
+        if (rc == 0)
             return;
         usleep(1000);
     }

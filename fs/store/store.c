@@ -177,14 +177,9 @@ static int open_at_checkpoint(struct store *s, const struct checkpoint *c, bool 
     return rc;
 }
 
-/* A reader waits while another one is to be let in alone: reads come all the time. */
 static void init_locks(struct store *s)
 {
-    pthread_rwlockattr_t attributes;
-    pthread_rwlockattr_init(&attributes);
-    pthread_rwlockattr_setkind_np(&attributes, PTHREAD_RWLOCK_PREFER_WRITER_NONRECURSIVE_NP);
-    pthread_rwlock_init(&s->swap, &attributes);
-    pthread_rwlockattr_destroy(&attributes);
+    pthread_rwlock_init(&s->swap, NULL);
     pthread_mutex_init(&s->lock, NULL);
 }
 

@@ -123,6 +123,7 @@ struct store {
     _Atomic uint64_t pages_held_back; /* freed since the latest checkpoint began */
 
     _Atomic uint64_t membership_version; /* of `published` */
+    _Atomic uint64_t swap_wanted_ns;     /* since when a writer waits for `swap`, or 0 */
     pthread_rwlock_t swap;               /* held, not alone, by each read */
     pthread_mutex_t lock;                /* of what follows */
     struct membership published;         /* changed by the store thread alone */

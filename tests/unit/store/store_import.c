@@ -492,10 +492,8 @@ static void *read_twice(void *unused)
     struct store_reader *first, *second;
     cr_assert_eq(store_look(f.store, &first), 0);
     pthread_barrier_wait(&is_reading);
-    while (pthread_rwlock_tryrdlock(&f.store->swap) == 0) {
-        pthread_rwlock_unlock(&f.store->swap);
+    while (!atomic_load(&f.store->swap_wanted_ns))
         usleep(100);
-    }
     cr_assert_eq(store_look(f.store, &second), 0);
     store_look_end(second);
     store_look_end(first);
@@ -510,6 +508,38 @@ Test(store_import, a_nested_read_does_not_deadlock_with_an_installation, .timeou
     pthread_barrier_wait(&is_reading);
     store_fixture_install(&f, &donor);
     pthread_join(thread, NULL);
+    pthread_barrier_destroy(&is_reading);
+    expect_same_state();
+}
+
+static atomic_bool is_installed;
+
+static void *read_continuously(void *unused)
+{
+    for (bool is_first = true; !atomic_load(&is_installed); is_first = false) {
+        struct store_reader *r;
+        cr_assert_eq(store_look(f.store, &r), 0);
+        if (is_first)
+            pthread_barrier_wait(&is_reading);
+        usleep(50000);
+        store_look_end(r);
+    }
+    return unused;
+}
+
+Test(store_import, overlapping_reads_do_not_starve_an_installation, .timeout = 60)
+{
+    pthread_t threads[8];
+    pthread_barrier_init(&is_reading, NULL, 2);
+    for (size_t i = 0; i < ARRAY_COUNT(threads); i++) {
+        cr_assert_eq(pthread_create(&threads[i], NULL, read_continuously, NULL), 0);
+        pthread_barrier_wait(&is_reading);
+        usleep(5000); /* the reads end at different times */
+    }
+    store_fixture_install(&f, &donor);
+    atomic_store(&is_installed, true);
+    for (size_t i = 0; i < ARRAY_COUNT(threads); i++)
+        pthread_join(threads[i], NULL);
     pthread_barrier_destroy(&is_reading);
     expect_same_state();
 }
