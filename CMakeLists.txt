@@ -21,6 +21,8 @@ if(PAXFS_WERROR)
 endif()
 add_compile_definitions(_GNU_SOURCE PAXFS_VERSION="${PROJECT_VERSION}")
 include_directories(${CMAKE_SOURCE_DIR})
+# musl takes the stack size of threads from the program; its default of 128 KiB is too small.
+add_link_options(LINKER:-z,stack-size=8388608)
 
 foreach(sanitizer IN LISTS PAXFS_SANITIZE)
   add_compile_options(-fsanitize=${sanitizer})

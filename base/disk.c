@@ -11,6 +11,7 @@
 
 #include "base/fault.h"
 #include "base/in_place.h"
+#include "base/libc.h"
 
 int (*disk_hook)(const char *step, const char *path);
 

@@ -3,6 +3,8 @@
 #include <linux/fs.h>
 #include <sys/ioctl.h>
 
+#include "base/libc.h"
+
 void in_place_keep(int fd)
 {
     int flags;

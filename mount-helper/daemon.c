@@ -13,6 +13,7 @@
 
 #include "base/clock.h"
 #include "base/disk.h"
+#include "base/libc.h"
 #include "base/limits.h"
 #include "base/programs.h"
 #include "node/holder/holding.h"

@@ -4,7 +4,6 @@
 #include <fcntl.h>
 #include <libgen.h>
 #include <limits.h>
-#include <mntent.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -15,6 +14,7 @@
 
 #include "base/disk.h"
 #include "base/limits.h"
+#include "fs/fuse/system/mount_table.h"
 
 enum { OPTIONS_SIZE = 4096 };
 
@@ -55,7 +55,7 @@ static struct fields split(const char *line)
 static bool parse(const char *line, size_t size, struct mntent *entry, char *room, int room_size)
 {
     FILE *file = size ? fmemopen((void *)(uintptr_t)line, size, "r") : NULL;
-    bool found = file && getmntent_r(file, entry, room, room_size);
+    bool found = file && mount_table_next(file, entry, room, room_size);
     if (file)
         fclose(file);
     return found;
@@ -303,19 +303,19 @@ int fstab_find(const char *path, const char *state_dir, char *dir)
     char room[2 * PATH_MAX + OPTIONS_SIZE];
     struct mntent entry;
     int rc = -ENOENT;
-    FILE *file = setmntent(path, "re");
-    while (file && rc < 0 && getmntent_r(file, &entry, room, sizeof room)) {
+    FILE *file = fopen(path, "re");
+    while (file && rc < 0 && mount_table_next(file, &entry, room, sizeof room)) {
         cut_at_return(entry.mnt_type);
         cut_at_return(entry.mnt_opts);
         if (!is_paxfs(&entry) || !is_state_dir(entry.mnt_fsname, state_dir) ||
-            hasmntopt(&entry, "noauto"))
+            mount_table_has_option(&entry, "noauto"))
             continue;
         normalize(entry.mnt_dir);
         snprintf(dir, PATH_MAX, "%s", entry.mnt_dir);
         rc = 0;
     }
     if (file)
-        endmntent(file);
+        fclose(file);
     return rc;
 }
 

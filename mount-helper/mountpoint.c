@@ -1,4 +1,5 @@
 #include "base/escape.h"
+#include "base/libc.h"
 #include "mount-helper/mountpoint.h"
 
 #include <dirent.h>

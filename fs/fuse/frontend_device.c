@@ -13,6 +13,7 @@
 #include <sys/stat.h>
 #include <sys/uio.h>
 
+#include "base/libc.h"
 #include "base/log.h"
 #include "base/privileges.h"
 #include "fs/fuse/system/fusermount.h"

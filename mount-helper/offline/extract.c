@@ -13,6 +13,7 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#include "base/libc.h"
 #include "base/limits.h"
 #include "fs/store/acl.h"
 #include "mount-helper/offline/scratch.h"

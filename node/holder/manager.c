@@ -39,7 +39,7 @@ int manager_watchdog_ms(void)
     return (int)(number_in("WATCHDOG_USEC") / 1000);
 }
 
-static void attach(struct msghdr *message, char *control, size_t size, int fd)
+static void attach(struct msghdr *message, char *control, socklen_t size, int fd)
 {
     message->msg_control = control;
     message->msg_controllen = size;

@@ -25,6 +25,7 @@
 #include <unistd.h>
 
 #include "base/descriptor.h"
+#include "base/libc.h"
 #include "node/holder/holder.h"
 #include "node/holder/manager.h"
 
@@ -303,7 +304,7 @@ static int reap(struct holder *h)
 {
     int status = SIGKILL, other;
     if (h->is_adopted) /* only its parent receives the status */
-        status = W_EXITCODE(h->is_ending ? 0 : HOLDER_EXIT_RESTART, 0);
+        status = h->is_ending ? 0 : HOLDER_EXIT_RESTART << 8; /* as WEXITSTATUS() reads it */
     for (int waited_ms = 0; waited_ms < REAP_MS; waited_ms++) {
         if (h->is_adopted ? kill(h->daemon, 0) < 0
                           : waitpid(h->daemon, &status, WNOHANG) == h->daemon)

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <grp.h>
+#include <pthread.h>
 #include <pwd.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -27,20 +28,22 @@ static void add(struct accounts *a, bool is_group, const char *name, uint32_t id
 
 void accounts_read(struct accounts *a, const char *passwd, const char *group)
 {
-    char room[256 * 1024]; /* for one line, as a group of thousands has */
-    struct passwd user, *is_user;
-    struct group some, *is_some;
+    static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER; /* musl has no fgetpwent_r() */
+    const struct passwd *user;
+    const struct group *some;
     a->count = 0;
+    pthread_mutex_lock(&lock);
     FILE *f = fopen(passwd, "re");
-    while (f && fgetpwent_r(f, &user, room, sizeof room, &is_user) == 0)
-        add(a, false, user.pw_name, user.pw_uid);
+    while (f && (user = fgetpwent(f)))
+        add(a, false, user->pw_name, user->pw_uid);
     if (f)
         fclose(f);
     f = fopen(group, "re");
-    while (f && fgetgrent_r(f, &some, room, sizeof room, &is_some) == 0)
-        add(a, true, some.gr_name, some.gr_gid);
+    while (f && (some = fgetgrent(f)))
+        add(a, true, some->gr_name, some->gr_gid);
     if (f)
         fclose(f);
+    pthread_mutex_unlock(&lock);
 }
 
 size_t accounts_pack(const struct accounts *a, uint8_t *out)

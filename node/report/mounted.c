@@ -1,8 +1,9 @@
 #include "node/report/mounted.h"
 
-#include <mntent.h>
 #include <stdio.h>
 #include <string.h>
+
+#include "fs/fuse/system/mount_table.h"
 
 #define LINE_SIZE 16384 /* two paths and the options */
 
@@ -16,16 +17,16 @@ bool mounted_find(const char *table, const char *state_dir, char dir[MOUNT_DIR_S
 {
     char line[LINE_SIZE];
     struct mntent m;
-    FILE *f = setmntent(table, "re");
+    FILE *f = fopen(table, "re");
     bool is_found = false;
-    while (f && !is_found && getmntent_r(f, &m, line, sizeof line)) {
+    while (f && !is_found && mount_table_next(f, &m, line, sizeof line)) {
         is_found = is_paxfs(m.mnt_type) && strcmp(m.mnt_fsname, state_dir) == 0 &&
-                   !hasmntopt(&m, "noauto");
+                   !mount_table_has_option(&m, "noauto");
         if (is_found)
             snprintf(dir, MOUNT_DIR_SIZE, "%s", m.mnt_dir);
     }
     if (f)
-        endmntent(f);
+        fclose(f);
     return is_found;
 }
 
@@ -33,13 +34,13 @@ bool mounted_is_sync(const char *table, const char *state_dir)
 {
     char line[LINE_SIZE];
     struct mntent m;
-    FILE *f = setmntent(table, "re");
+    FILE *f = fopen(table, "re");
     bool is_sync = false;
-    while (f && !is_sync && getmntent_r(f, &m, line, sizeof line))
+    while (f && !is_sync && mount_table_next(f, &m, line, sizeof line))
         is_sync = is_paxfs(m.mnt_type) && strcmp(m.mnt_fsname, state_dir) == 0 &&
-                  (hasmntopt(&m, "sync") || hasmntopt(&m, "dirsync"));
+                  (mount_table_has_option(&m, "sync") || mount_table_has_option(&m, "dirsync"));
     if (f)
-        endmntent(f);
+        fclose(f);
     return is_sync;
 }
 

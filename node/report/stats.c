@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 #include "base/level.h"
+#include "fs/fuse/tables/errno_name.h"
 #include "node/host/roster.h"
 #include "rpc/connection.h"
 
@@ -69,7 +70,7 @@ static void pack_errnos(struct buffer *b, const struct operations *o)
     for (int i = 0; i < ERRNOS_MAX; i++) {
         if (!is_told[i])
             continue;
-        const char *name = i ? strerrorname_np(i) : NULL;
+        const char *name = errno_name(i);
         pack_map(b, 2);
         pack_key_text(b, "name", name ? name : "other");
         pack_key_u64(b, "count", counts[i]);

@@ -13,6 +13,7 @@
 
 #include "base/fault.h"
 #include "base/in_place.h"
+#include "base/libc.h"
 #include "base/limits.h"
 
 #define ROOM_LEFT      (2 * MIB)

@@ -1,5 +1,6 @@
 /* fs/fuse/cache/invalidate.c: the invalidation rule. Finds the grants that a change affects,
  * returns the attributes to invalidate, and blocks the directories of the affected dentries. */
+#include "base/libc.h"
 #include "fs/fuse/cache/kcache_internal.h"
 
 #include <stdlib.h>

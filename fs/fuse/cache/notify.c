@@ -9,6 +9,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/libc.h"
 #include "base/log.h"
 #include "fs/fuse/system/scoped_lock.h"
 

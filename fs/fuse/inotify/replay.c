@@ -75,7 +75,6 @@ static void stop(struct replay *r)
     r->pid = 0;
 }
 
-/* The process inherits only its socket. With /dev/fuse, it could wait for itself forever. */
 static int spawn(struct replay *r)
 {
     char name[] = REPLAYER_NAME, minor[16];
@@ -87,8 +86,6 @@ static int spawn(struct replay *r)
         return -errno;
     (void)posix_spawn_file_actions_init(&files); /* allocates nothing */
     int rc = posix_spawn_file_actions_adddup2(&files, sockets[1], REPLAYER_SOCKET);
-    if (rc == 0)
-        rc = posix_spawn_file_actions_addclosefrom_np(&files, REPLAYER_SOCKET + 1);
     if (rc == 0)
         rc = posix_spawn(&r->pid, "/proc/self/exe", &files, NULL, arguments, environ);
     posix_spawn_file_actions_destroy(&files);

@@ -13,6 +13,7 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#include "base/libc.h"
 #include "base/privileges.h"
 #include "fs/fuse/tables/replay_state.h"
 
@@ -128,6 +129,8 @@ int replayer_main(const char *mountpoint, const char *minor)
 {
     const uint64_t needed =
         PRIVILEGE(CAP_DAC_OVERRIDE) | PRIVILEGE(CAP_DAC_READ_SEARCH) | PRIVILEGE(CAP_FOWNER);
+    /* With /dev/fuse open, this process could wait for itself forever. */
+    close_range(REPLAYER_SOCKET + 1, ~0U, 0);
     int root = copy_mount(mountpoint, minor);
     sigset_t none;
     sigemptyset(&none);

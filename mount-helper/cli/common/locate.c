@@ -82,7 +82,7 @@ static int locate_only_mount(bool uses_current, char *out)
 /* On a host with several filesystems, names the one that was chosen without --state. */
 static void name_choice(const char *state_dir)
 {
-    glob_t found;
+    glob_t found = {0};
     struct mountinfo current;
     if (locate_current(&current) && strcmp(current.source, state_dir) != 0) {
         complain("using %s, because the mount on %s belongs to another user; to select that "
@@ -90,7 +90,9 @@ static void name_choice(const char *state_dir)
                  state_dir, current.dir, current.dir);
         return;
     }
-    if (glob(HOST_STATE_DIR "{,-*}/config", GLOB_BRACE, NULL, &found) != 0)
+    bool has_default = glob(HOST_STATE_DIR "/config", 0, NULL, &found) == 0;
+    if (glob(HOST_STATE_DIR "-*/config", has_default ? GLOB_APPEND : 0, NULL, &found) != 0 &&
+        !has_default)
         return;
     size_t size = strlen(state_dir);
     if (found.gl_pathc > 1 || strncmp(found.gl_pathv[0], state_dir, size) != 0 ||

@@ -3,7 +3,6 @@
 #include <dirent.h>
 #include <fcntl.h>
 #include <limits.h>
-#include <mntent.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -11,6 +10,7 @@
 #include <sys/stat.h>
 
 #include "base/escape.h"
+#include "fs/fuse/system/mount_table.h"
 #include "node/state/config.h"
 
 struct search {
@@ -70,12 +70,14 @@ static bool search_directory(struct search *s, const char *parent)
 /* The source of a paxfs mount is its state directory. */
 static bool search_mounts(struct search *s)
 {
-    FILE *mounts = setmntent("/proc/self/mounts", "re");
+    FILE *mounts = fopen("/proc/self/mounts", "re");
     bool is_found = false;
-    for (const struct mntent *m; mounts && !is_found && (m = getmntent(mounts));)
-        is_found = strcmp(m->mnt_type, "fuse.paxfs") == 0 && competes(s, m->mnt_fsname);
+    char line[3 * PATH_MAX];
+    struct mntent m;
+    while (mounts && !is_found && mount_table_next(mounts, &m, line, sizeof line))
+        is_found = strcmp(m.mnt_type, "fuse.paxfs") == 0 && competes(s, m.mnt_fsname);
     if (mounts)
-        endmntent(mounts);
+        fclose(mounts);
     return is_found;
 }
 

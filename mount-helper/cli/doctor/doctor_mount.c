@@ -5,12 +5,13 @@
 #include <fcntl.h>
 #include <libgen.h>
 #include <limits.h>
-#include <mntent.h>
 #include <string.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/libc.h"
+#include "fs/fuse/system/mount_table.h"
 #include "mount-helper/mounting.h"
 #include "mount-helper/mountinfo.h"
 #include "mount-helper/mountpoint.h"
@@ -21,16 +22,17 @@
 static int wanted_at(const char *state_dir, char dir[PATH_MAX])
 {
     int rc = -ENOENT;
-    FILE *f = setmntent("/etc/fstab", "re");
-    const struct mntent *entry;
-    while (f && rc < 0 && (entry = getmntent(f))) {
-        if (strcmp(entry->mnt_type, "paxfs") != 0 || strcmp(entry->mnt_fsname, state_dir) != 0)
+    FILE *f = fopen("/etc/fstab", "re");
+    char line[3 * PATH_MAX];
+    struct mntent entry;
+    while (f && rc < 0 && mount_table_next(f, &entry, line, sizeof line)) {
+        if (strcmp(entry.mnt_type, "paxfs") != 0 || strcmp(entry.mnt_fsname, state_dir) != 0)
             continue;
-        snprintf(dir, PATH_MAX, "%s", entry->mnt_dir);
+        snprintf(dir, PATH_MAX, "%s", entry.mnt_dir);
         rc = 0;
     }
     if (f)
-        endmntent(f);
+        fclose(f);
     return rc;
 }
 

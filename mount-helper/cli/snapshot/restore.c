@@ -12,6 +12,7 @@
 
 #include "base/arguments.h"
 #include "base/exit_codes.h"
+#include "base/libc.h"
 #include "fs/tree_snapshot.h"
 #include "mount-helper/cli/common/print.h"
 #include "mount-helper/cli/common/usage.h"
