@@ -199,11 +199,19 @@ static void explain(struct host *h, const struct waits *w, const struct frontend
     case WAIT_LOCK:
         explain_lock(w, wait, c);
         break;
-    case WAIT_NONE:
     case WAIT_PAGES:
+        say(c, "kernel", "this host's kernel to drop cached pages of the file");
+        break;
     case WAIT_FENCE:
-    case WAIT_ABANDONED:
+        if (!explain_standstill(h, c))
+            say(c, "lock", "the end of the fence of a service that has lost a lock");
+        break;
     case WAIT_LOCK_TURN:
+        if (!explain_standstill(h, c))
+            say(c, "lock", "earlier lock requests of this host for the same file");
+        break;
+    case WAIT_NONE:
+    case WAIT_ABANDONED:
         explain_unqueued(h, wait, c);
         break;
     }
