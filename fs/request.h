@@ -22,7 +22,7 @@ struct claimed {
     uint64_t term, dir;
 };
 
-/* The state of a request in node/writebehind, which alone uses it. */
+/* The state of a request in node/writebehind, which alone changes it. */
 struct passing {
     struct writebehind *writebehind;
     uint64_t id;  /* among the synchronous changes; 0: it is not one */
@@ -34,7 +34,8 @@ struct passing {
     bool is_inherited;         /* the previous daemon had submitted it as a synchronous change */
     bool is_buffered;          /* its own change is the last one that `barrier` covers */
     struct fs_outcome outcome; /* computed in the write buffer */
-    void (*complete)(struct request *r, int error, const struct fs_outcome *outcome);
+    /* If set, the session calls this instead of the request's `complete`. */
+    void (*intercept)(struct request *r, int error, const struct fs_outcome *outcome);
 };
 
 struct request {

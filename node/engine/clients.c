@@ -138,6 +138,11 @@ static void note_list(struct clients *c, struct request *r, struct request **lis
     request_set_wait(r, list == &c->claimed ? WAIT_CLAIM : r->full_ns ? WAIT_SPACE : WAIT_SEQUENCE);
 }
 
+static void complete(struct request *r, int error, const struct fs_outcome *outcome)
+{
+    (r->passing.intercept ? r->passing.intercept : r->complete)(r, error, outcome);
+}
+
 void clients_submit(struct clients *c, struct request *r)
 {
     r->submitted_ns = clock_now_ns();
@@ -151,7 +156,7 @@ void clients_submit(struct clients *c, struct request *r)
     }
     pthread_mutex_unlock(&c->lock);
     if (error)
-        r->complete(r, error, NULL);
+        complete(r, error, NULL);
     else if (is_first)
         c->wake(c->wake_context);
 }
@@ -176,7 +181,7 @@ static void end(struct clients *c, struct request *r, int error, const struct fs
     if (fenced)
         command_unref(fenced);
     request_set_wait(r, WAIT_NONE);
-    r->complete(r, error, outcome);
+    complete(r, error, outcome);
 }
 
 void clients_cancel(struct clients *c, struct request *r)

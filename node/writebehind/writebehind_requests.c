@@ -240,7 +240,7 @@ static void on_synchronous_end(struct request *r, int error, const struct fs_out
     claimer_end(&w->claimer, r->passing.id, may_claim ? r->passing.dir : 0, clock_now_ns(), &out);
     writebehind_perform(w, &out);
     pthread_mutex_unlock(&w->lock);
-    r->complete = r->passing.complete;
+    r->passing.intercept = NULL;
     r->complete(r, error, outcome);
 }
 
@@ -316,7 +316,7 @@ static void reply(struct writebehind *w, struct request *r, int error)
 static void perform_step(struct writebehind *w, struct request *r, struct step step)
 {
     if (step.kind == STEP_SUBMIT) {
-        r->complete = on_submitted_end;
+        r->passing.intercept = on_submitted_end;
         clients_submit(w->edges.clients, r);
     } else if (step.kind == STEP_END && r->passing.id) {
         ASSERT(step.error < 0);
@@ -391,7 +391,7 @@ static struct step resume_synchronous(struct writebehind *w, struct request *r)
 
 void writebehind_submit(struct writebehind *w, struct request *r)
 {
-    r->passing = (struct passing){.writebehind = w, .complete = r->complete};
+    r->passing = (struct passing){.writebehind = w};
     pthread_mutex_lock(&w->lock);
     struct passing *p = &r->passing;
     struct step step;
