@@ -250,6 +250,16 @@ static bool may_replace(int fd, const char *file)
     return rc == 0;
 }
 
+/* An existing FILE.new is normally the remains of an interrupted backup, and is deleted. If it is
+ * complete, though, it may be a base of the new backup, which then takes a longer name. */
+static bool choose_new_name(const struct source *from, const char *file, char file_new[PATH_MAX])
+{
+    int size = snprintf(file_new, PATH_MAX, "%s.new", file);
+    while (size < PATH_MAX && from->since && !is_locked(file_new) && chain_is_complete_at(file_new))
+        size += snprintf(file_new + size, (size_t)(PATH_MAX - size), ".new");
+    return size < PATH_MAX;
+}
+
 static int to_file(const struct source *from, const char *file)
 {
     char file_new[PATH_MAX];
@@ -260,7 +270,7 @@ static int to_file(const struct source *from, const char *file)
                  file);
         return EXIT_FAILED;
     }
-    if (snprintf(file_new, sizeof file_new, "%s.new", file) >= (int)sizeof file_new) {
+    if (!choose_new_name(from, file, file_new)) {
         complain("backup: the file name is too long; use a shorter name");
         return EXIT_FAILED;
     }

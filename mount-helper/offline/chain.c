@@ -250,6 +250,37 @@ static int read_file(struct pass *p, const struct chain_file *f)
     return rc;
 }
 
+static bool is_last_block(const uint8_t *records, size_t size)
+{
+    struct cursor c = cursor_of(records, size);
+    enum tree_record kind;
+    do
+        kind = tree_record_skip(&c);
+    while (kind != TREE_MALFORMED && c.left > 0);
+    return kind == TREE_END;
+}
+
+int chain_file_is_complete(int fd, struct tree_header *h)
+{
+    char error[128];
+    uint8_t header[TREE_HEADER_SIZE];
+    uint64_t checksum;
+    size_t size;
+    bool is_at_end = false;
+    struct pass p = {.message = {error, sizeof error}};
+    if (read_exactly(fd, header, sizeof header, p.message) ||
+        !tree_header_decode(header, h, &checksum))
+        return 0;
+    p.records = malloc(TREE_BLOCK_SIZE_MAX);
+    if (!p.records)
+        return -ENOMEM;
+    int rc;
+    while ((rc = read_block(&p, fd, &checksum, &size)) == 0 && size > 0)
+        is_at_end = is_last_block(p.records, size);
+    free(p.records);
+    return rc == 0 && is_at_end;
+}
+
 static int read_files(struct pass *p, struct chain *c)
 {
     bool has_pipe = false;

@@ -37,6 +37,10 @@ int chain_add(struct chain *c, const char *name, char *error, size_t error_size)
 bool chain_is_file(const char *name);
 void chain_close(struct chain *c);
 
+/* Reads @fd to its end. Returns 1 and sets @h if it is a snapshot backup that is neither truncated
+ * nor damaged; otherwise 0 or -ENOMEM. */
+int chain_file_is_complete(int fd, struct tree_header *h);
+
 /* These need `has_snapshots`. @progress may be NULL. */
 
 /* Verifies the checksums of the regular files. Pipes can be read only once. */

@@ -67,6 +67,28 @@ uint64_t tree_block_checksum(const uint8_t *records, size_t size, uint64_t previ
     return XXH3_64bits_withSeed(records, size, previous);
 }
 
+enum tree_record tree_record_skip(struct cursor *c)
+{
+    struct inode inode;
+    uint8_t kind = cursor_u8(c);
+    if (kind == TREE_ENTRY || kind == TREE_XATTR || kind == TREE_XATTR_GONE)
+        (void)cursor_bytes(c, cursor_u8(c));
+    if (kind == TREE_INODE_GONE || kind == TREE_ENTRY || kind == TREE_CHUNK)
+        (void)cursor_u64(c);
+    if (kind == TREE_INODE || kind == TREE_ENTRY)
+        (void)cursor_u8(c);
+    if (kind == TREE_INODE)
+        tree_inode_decode(c, &inode);
+    if (kind == TREE_XATTR || kind == TREE_CHUNK)
+        (void)cursor_bytes(c, cursor_u32(c));
+    if (kind == TREE_CHECK) {
+        uint8_t fields = cursor_u8(c);
+        (void)cursor_bytes(c, 8u + (fields & TREE_CHECK_SUM ? 8u : 0u) +
+                                  (fields & TREE_CHECK_BLOCKS ? 8u : 0u));
+    }
+    return c->failed || kind > TREE_CHECK ? TREE_MALFORMED : (enum tree_record)kind;
+}
+
 void tree_inode_encode(const struct inode *inode, struct writer *to)
 {
     const struct fs_attr *a = &inode->attr;

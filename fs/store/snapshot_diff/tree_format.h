@@ -20,6 +20,7 @@ enum {
 };
 
 enum tree_record {
+    TREE_MALFORMED = 0, /* never stored */
     TREE_END = 1,
     TREE_INODE = 2,
     TREE_INODE_GONE = 3,
@@ -53,6 +54,9 @@ uint64_t tree_header_encode(const struct tree_header *h, uint8_t bytes[TREE_HEAD
 bool tree_header_decode(const uint8_t bytes[TREE_HEADER_SIZE], struct tree_header *h,
                         uint64_t *checksum);
 uint64_t tree_block_checksum(const uint8_t *records, size_t size, uint64_t previous);
+
+/* Moves @c past one record, and returns its kind. */
+enum tree_record tree_record_skip(struct cursor *c);
 
 /* The fields of TREE_INODE. */
 void tree_inode_encode(const struct inode *inode, struct writer *to);

@@ -274,3 +274,45 @@ def a_backup_replaces_any_file_except_those_of_its_own_chain(c):
         shell(c.mnt(1), "touch " + name)
         write("1")
         check_chain(name, "1")
+
+
+@test(nodes=1)
+def only_a_complete_copy_stands_in_for_a_file_of_the_chain(c):
+    scratch = os.path.join(os.path.dirname(c.dir), "backups")
+    os.mkdir(scratch)
+
+    def write(file, name, since=None, **options):
+        return run(PAXFS, "backup", file, "--snapshot", name, *(["--since", since] if since else []),
+                   "--state", c.state(1), cwd=scratch, **options)
+
+    def read(file):
+        with open(os.path.join(scratch, file), "rb") as f:
+            return f.read()
+
+    def write_copy(contents):
+        with open(scratch + "/copy", "wb") as f:
+            f.write(contents)
+
+    for name in "mon", "tue", "wed":
+        with open(c.mnt(1, name), "wb") as f:
+            f.write(b"\1" * (3 * MIB // 2)) # a block of data ends with the same byte as the last block
+        snapshot(c, 1, "create", name)
+    write("1", "mon")
+    write("2", "tue", "mon")
+    header = 269
+    for file in "1", "2":
+        good = read(file)
+        first_block = header + 12 + struct.unpack_from("<I", good, header)[0]
+        for copy in (good[:header], good[:100 * KIB], good[:first_block], good[:-1], good + b"x",
+                     good[:MIB] + bytes(4096) + good[MIB + 4096:]):
+            write_copy(copy)
+            check_says(write(file, "wed", "tue", expect=1), file + " is the backup of snapshot")
+            check(read(file) == good, "the file was replaced")
+    write_copy(good)
+    shell(scratch, "head -c 100K 2 >a-part; cp a-part z-part")
+    write("2", "wed", "tue")
+    check_says(run(PAXFS, "backup", "ls", "1", "copy", "2", cwd=scratch), " /wed\n")
+
+    shell(scratch, "mv 1 3.new") # the name under which the next backup would be written
+    write("3", "tue", "mon")
+    check_says(run(PAXFS, "backup", "ls", "3.new", "3", cwd=scratch), " /tue\n")
