@@ -58,7 +58,7 @@ void log_event(enum log_level level, const char *format, ...)
     if (vsnprintf(raw, sizeof raw, format, arguments) < 0)
         raw[0] = '\0';
     va_end(arguments);
-    at += strlen(escape(raw, "", line + at, sizeof line - at - 1));
+    at += strlen(escape_line(raw, line + at, sizeof line - at - 1));
     bool is_taken =
         level <= threshold && line_sink && line_sink(priorities[level], node_name, event);
     line[at++] = '\n';

@@ -13,6 +13,7 @@
 
 #include "base/clock.h"
 #include "base/disk.h"
+#include "base/escape.h"
 #include "base/libc.h"
 #include "base/limits.h"
 #include "base/programs.h"
@@ -102,6 +103,7 @@ static void last_log_line(const char *path, off_t start, char *out, size_t room)
     char *newline = strrchr(bytes, '\n');
     const char *line = newline ? newline + 1 : bytes;
     snprintf(out, room, "%.*s", (int)room - 1, line);
+    escape_undo(out); /* complain() escapes it again */
 }
 
 int daemon_status(const char *state_dir, struct admin_response *response)

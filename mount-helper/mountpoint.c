@@ -157,7 +157,8 @@ void mountpoint_remember(const char *state_dir, const char *dir, bool is_made)
 {
     char path[PATH_MAX + 16], line[PATH_MAX + 16];
     snprintf(path, sizeof path, "%s/mountpoints", state_dir);
-    snprintf(line, sizeof line, "%s %s\n", is_made ? "made" : "guarded", ESCAPED(dir));
+    snprintf(line, sizeof line, "%s %s\n", is_made ? "made" : "guarded",
+             escape_line(dir, (char[PATH_MAX]){0}, PATH_MAX));
     FILE *file = fopen(path, "a+e");
     if (!file)
         return;

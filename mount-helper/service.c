@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "base/disk.h"
+#include "base/escape.h"
 #include "node/holder/holder.h"
 
 #define DEFAULT_UNIT        "paxfsd"
@@ -124,6 +125,8 @@ static void read_last_line(const struct service *s, char *line, size_t size)
     run(sync, line, size);
     if (run(last, line, size) != 0 || !line[0])
         snprintf(line, size, "see: journalctl -u %s", s->unit);
+    else
+        escape_undo(line); /* complain() escapes it again */
 }
 
 int service_start(const struct service *s, char *line, size_t line_size)

@@ -138,7 +138,7 @@ void pack_name(struct buffer *b, const char *name)
     size_t room = ESCAPE_GROWTH * strlen(name) + 1;
     char *text = malloc(room);
     if (text)
-        pack_text(b, escape(name, "\\", text, room));
+        pack_text(b, escape(name, "", text, room));
     else
         spoil(b);
     free(text);

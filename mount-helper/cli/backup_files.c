@@ -146,24 +146,23 @@ static const char *mode_text(uint32_t mode, char text[11])
     return text;
 }
 
-/* A path can be longer than ESCAPED() allows. */
-static int print_escaped(const char *bytes, size_t size)
+static int print_target(struct store_reader *reader, uint64_t ino)
 {
-    size_t room = ESCAPE_GROWTH * size + 1;
-    char *text = strndup(bytes, size), *escaped = malloc(room);
-    int rc = text && escaped ? 0 : -ENOMEM;
-    if (rc == 0)
-        fputs(escape(text, "", escaped, room), stdout);
-    free(text);
-    free(escaped);
-    return rc;
+    const char *bytes;
+    size_t size;
+    int rc = store_readlink(reader, ino, &bytes, &size);
+    char *target = rc == 0 ? strndup(bytes, size) : NULL;
+    if (!target)
+        return rc ? rc : -ENOMEM;
+    fputs(" -> ", stdout);
+    escape_print(stdout, target, ESCAPE_ARROW);
+    free(target);
+    return 0;
 }
 
 static int print_entry(struct store_reader *reader, const struct walk_entry *e)
 {
     char mode[11], when[32] = "?";
-    const char *target;
-    size_t size;
     struct tm tm;
     time_t seconds = extract_time(e->attr.mtime_ns).tv_sec;
     if (gmtime_r(&seconds, &tm))
@@ -171,13 +170,8 @@ static int print_entry(struct store_reader *reader, const struct walk_entry *e)
     printf("%s %3" PRIu32 " %5" PRIu32 " %5" PRIu32 " %12" PRIu64 " %s ",
            mode_text(e->attr.mode, mode), e->attr.nlink, e->attr.uid, e->attr.gid, e->attr.size,
            when);
-    int rc = print_escaped(e->path, strlen(e->path));
-    if (rc == 0 && S_ISLNK(e->attr.mode)) {
-        fputs(" -> ", stdout);
-        rc = store_readlink(reader, e->attr.ino, &target, &size);
-        if (rc == 0)
-            rc = print_escaped(target, size);
-    }
+    escape_print(stdout, e->path, ESCAPE_ARROW);
+    int rc = S_ISLNK(e->attr.mode) ? print_target(reader, e->attr.ino) : 0;
     putchar('\n');
     return rc;
 }

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/arguments.h"
+#include "base/escape.h"
 #include "mount-helper/cli/common/asking.h"
 #include "mount-helper/cli/common/commands.h"
 #include "mount-helper/cli/common/locate.h"
@@ -223,7 +224,8 @@ static int set(const char *state_dir, const struct setting *s, const char *value
     if (effect == SETTING_AT_START)
         printf("%s will be %s when the daemon starts\n", s->name, row.value);
     else if (effect == SETTING_AFTER_RESTART)
-        printf("%s will be %s after: paxfs restart --state %s\n", s->name, row.value, state_dir);
+        printf("%s will be %s after: paxfs restart --state %s\n", s->name, row.value,
+               ESCAPED(state_dir));
     else
         printf("%s is now %s%s%s\n", s->name, row.value,
                strcmp(s->name, "lock-timeout") == 0 ? " s" : "",

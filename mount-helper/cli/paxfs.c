@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/escape.h"
 #include "base/limits.h"
 #include "mount-helper/cli/common/commands.h"
 #include "mount-helper/cli/help.h"
@@ -51,6 +52,8 @@ int main(int argc, char **argv)
         puts("paxfs " PAXFS_VERSION);
         return EXIT_FINE;
     }
+    for (int i = 2; i < argc; i++)
+        escape_read_path(argv[i]); /* every command accepts a path as it was printed */
     for (size_t i = 0; i < ARRAY_COUNT(verbs); i++) {
         if (strcmp(argv[1], verbs[i].name) == 0)
             return verbs[i].run(argc - 1, argv + 1);

@@ -91,7 +91,7 @@ static unsigned answer_ready(void *sources, FILE *out)
     fprintf(out, "not ready: calls on this host's mount %s\n", h.has_lost_mount ? "fail" : "wait");
     for (uint32_t i = 0; i < h.reason_count; i++)
         fprintf(out, "%s: %s: %s\n", h.reasons[i].code, ESCAPED(h.reasons[i].text),
-                h.reasons[i].what_to_do);
+                ESCAPED(h.reasons[i].what_to_do));
     return UNAVAILABLE;
 }
 

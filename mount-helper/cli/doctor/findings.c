@@ -30,7 +30,7 @@ void findings_print(FILE *out, const struct findings *f)
     for (uint32_t i = 0; i < f->count; i++) {
         const struct finding *at = &f->list[i];
         fprintf(out, "%-4s  %-10s  %s%s%s\n", levels[at->level], at->about, ESCAPED(at->text),
-                at->what_to_do[0] ? "; " : "", at->what_to_do);
+                at->what_to_do[0] ? "; " : "", ESCAPED(at->what_to_do));
         counts[at->level]++;
     }
     if (f->worst == FINDING_OK)

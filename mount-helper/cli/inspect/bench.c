@@ -142,7 +142,7 @@ static int measure(const struct arguments *a, const char *type)
     if (!a->json)
         printf("%-36s %12s %12s %12s\n", type, "", "p50 latency", "p99 latency");
     pack_map(&b, 4);
-    pack_key_text(&b, "dir", a->dir);
+    pack_key_name(&b, "dir", a->dir);
     pack_key_text(&b, "type", type);
     pack_key_u64(&b, "seconds", a->seconds);
     pack_text(&b, "steps");

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/arguments.h"
+#include "base/escape.h"
 #include "mount-helper/cli/common/asking.h"
 #include "mount-helper/complain.h"
 #include "mount-helper/cli/common/locate.h"
@@ -103,8 +104,9 @@ static int look(struct top *t, struct rates *r)
 }
 
 /* Prints problem, reason and remedy on a line each: a longer line would be cut. */
-static void print_problem(FILE *out, const char *problem)
+static void print_problem(FILE *out, const char *raw)
 {
+    const char *problem = ESCAPED(raw);
     for (const char *end; (end = strstr(problem, "; ")) != NULL; problem = end + 2)
         fprintf(out, "%.*s\n", (int)(end - problem), problem);
     fprintf(out, "%s\n", problem);

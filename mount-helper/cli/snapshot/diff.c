@@ -28,7 +28,7 @@ struct differences {
     struct buffer received;
     int rc;
     struct tree_difference *list; /* views of `received` */
-    size_t count, path_size_max;
+    size_t count;
 };
 
 /* ---- receiving ---- */
@@ -81,10 +81,9 @@ static int receive(const char *state_dir, const struct buffer *params, struct di
     return d->rc < 0 ? fail(d->rc) : rc;
 }
 
-static const char *read_path(struct cursor *c, size_t *size_max)
+static const char *read_path(struct cursor *c)
 {
     size_t size = c->left ? strnlen((const char *)c->at, c->left) : 0;
-    *size_max = size > *size_max ? size : *size_max;
     return (const char *)cursor_bytes(c, size + 1);
 }
 
@@ -109,8 +108,8 @@ static int parse(struct differences *d)
         struct tree_difference *one = &d->list[d->count];
         uint8_t kind = cursor_u8(&c);
         one->mode = (uint32_t)cursor_u8(&c) << 12;
-        one->path = read_path(&c, &d->path_size_max);
-        one->from = read_path(&c, &d->path_size_max);
+        one->path = read_path(&c);
+        one->from = read_path(&c);
         if (c.failed || kind >= TREE_DIFF_KINDS)
             return fail(-EPROTO);
         one->kind = (enum tree_diff_kind)kind;
@@ -133,49 +132,46 @@ static const char *type_of(uint32_t mode)
     return type ? type : "unknown";
 }
 
-/* An escaped '>' keeps the arrow of a rename unambiguous. */
-static void print_path(const char *path, uint32_t mode, char *text, size_t room)
+static void print_path(const char *path, uint32_t mode)
 {
     bool needs_slash = S_ISDIR(mode) && strcmp(path, "/") != 0;
-    printf("%s%s", escape(path, "\\>", text, room), needs_slash ? "/" : "");
+    escape_print(stdout, path, ESCAPE_ARROW);
+    fputs(needs_slash ? "/" : "", stdout);
 }
 
-static void print_line(const struct tree_difference *one, char *text, size_t room)
+static void print_line(const struct tree_difference *one)
 {
     printf("%-9s", kinds[one->kind]);
     if (one->kind == TREE_RENAMED) {
-        print_path(one->from, one->mode, text, room);
+        print_path(one->from, one->mode);
         fputs(" -> ", stdout);
     }
-    print_path(one->path, one->mode, text, room);
+    print_path(one->path, one->mode);
     putchar('\n');
 }
 
-static int print_object(const struct tree_difference *one, char *text, size_t room)
+static int print_object(const struct tree_difference *one)
 {
     struct buffer b = {0};
     size_t map = pack_begin(&b, NULL);
     pack_key_text(&b, "change", kinds[one->kind]);
     pack_key_text(&b, "type", type_of(one->mode));
-    pack_key_text(&b, "path", escape(one->path, "\\", text, room));
+    pack_key_name(&b, "path", one->path);
     if (one->kind == TREE_RENAMED)
-        pack_key_text(&b, "from", escape(one->from, "\\", text, room));
+        pack_key_name(&b, "from", one->from);
     pack_end_map(&b, map);
     return print_packed(stdout, &b, print_json);
 }
 
 static int print_all(const struct differences *d, bool as_json)
 {
-    size_t room = ESCAPE_GROWTH * d->path_size_max + 1;
-    char *text = malloc(room);
-    int rc = text ? 0 : -ENOMEM;
+    int rc = 0;
     for (size_t i = 0; rc == 0 && i < d->count; i++) {
         if (as_json)
-            rc = print_object(&d->list[i], text, room);
+            rc = print_object(&d->list[i]);
         else
-            print_line(&d->list[i], text, room);
+            print_line(&d->list[i]);
     }
-    free(text);
     if (rc < 0)
         complain("snapshot diff: cannot format the list: %s; the output is incomplete",
                  strerror(-rc));

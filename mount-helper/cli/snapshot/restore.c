@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/arguments.h"
+#include "base/escape.h"
 #include "base/exit_codes.h"
 #include "base/libc.h"
 #include "fs/tree_snapshot.h"
@@ -189,18 +190,18 @@ static int print_result(const struct restore *r, bool as_json)
                  "limit the restored directory",
                  r->target.path);
     if (!as_json) {
-        printf("restored %s from snapshot %s\n", r->target.path, r->snapshot);
+        printf("restored %s from snapshot %s\n", ESCAPED(r->target.path), r->snapshot);
         if (r->kept[0])
-            printf("the previous version is now %s\n", kept);
+            printf("the previous version is now %s\n", ESCAPED(kept));
         return 0;
     }
     struct buffer b = {0};
     pack_map(&b, 3);
     pack_key_text(&b, "name", r->snapshot);
-    pack_key_text(&b, "path", r->target.path);
+    pack_key_name(&b, "path", r->target.path);
     pack_text(&b, "previous_path");
     if (r->kept[0])
-        pack_text(&b, kept);
+        pack_name(&b, kept);
     else
         pack_nil(&b);
     return print_packed(stdout, &b, print_json);

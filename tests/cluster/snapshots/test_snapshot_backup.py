@@ -316,3 +316,39 @@ def only_a_complete_copy_stands_in_for_a_file_of_the_chain(c):
     shell(scratch, "mv 1 3.new") # the name under which the next backup would be written
     write("3", "tue", "mon")
     check_says(run(PAXFS, "backup", "ls", "3.new", "3", cwd=scratch), " /tue\n")
+
+
+@test(nodes=1)
+def every_command_prints_a_name_alike_and_accepts_it_back(c):
+    names = {b"\x1b[31mred": r"\x1b[31mred", b"a\nb": r"a\x0ab", br"a\x0ab": r"a\x5cx0ab", b"\xff": r"\xff",
+             b"x -> y": r"x -\x3e y", br"a\x2db": r"a\x5cx2db"}
+    snapshot(c, 1, "create", "empty")
+    for name in names:
+        os.mkdir(c.mnt(1, os.fsdecode(name)))
+        with open(c.mnt(1, os.fsdecode(name), "file"), "wb") as f:
+            f.write(name)
+    snapshot(c, 1, "create", "s")
+    file = back_up(c, 1, "s")
+    listed = [line.split(None, 6)[6] for line in run(PAXFS, "backup", "ls", file).output.splitlines()]
+    check(sorted(listed) == sorted("/" + printed for printed in names.values()), listed)
+    differences = snapshot(c, 1, "diff", "empty", "s")
+
+    def check_file(directory, name):
+        with open(os.path.join(directory, "file"), "rb") as f:
+            check(f.read() == name, "another file than %r is in %r" % (name, directory))
+
+    for i, (name, printed) in enumerate(names.items()):
+        live, alone = c.mnt(1, os.fsdecode(name)), c.mnt(1, printed.replace(r"\x3e", ">"))
+        check_says(differences, "added    /%s/\n" % printed)
+        run(PAXFS, "backup", "extract", file, "/%s/file" % printed, "--to", "%s-%d" % (file, i))
+        check_file("%s-%d" % (file, i), name)
+        os.unlink(live + "/file")
+        restore = PAXFS, "snapshot", "restore", "s", c.mnt(1, printed, "file")
+        check_says(run(*restore), "restored %s/file from" % alone)
+        check_file(live, name)
+        check_says(run(*restore), "is now %s/file.before-restore" % alone)
+        result = json.loads(run(*restore, "--json").output)
+        check(result["path"] == alone + "/file" and result["previous_path"].startswith(result["path"]), result)
+        check_says(run(*restore[:-1], c.mnt(1, printed, "none"), expect=1), alone + "/none does not exist")
+        check_says(run(PAXFS, "quota", "set", c.mnt(1, printed)), " /%s\n" % os.path.basename(alone))
+    check_says(run(PAXFS, "backup", "ls", file, r"a\x2db"), r" /a\x5cx2db/file")

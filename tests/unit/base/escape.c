@@ -13,10 +13,53 @@ Test(escape, controls_and_invalid_bytes_are_escaped)
                      "\\xff\\xc0\\xaf\\xed\\xa0\\x80\\xe2\\x82");
 }
 
-Test(escape, printable_text_and_escaped_text_are_unchanged)
+Test(escape, printable_text_is_unchanged)
 {
-    const char *text = "\xc2\xa0\xc3\xa9 \xe2\x82\xac \xf0\x9f\x98\x80 \" \\x0a";
+    const char *text = "\xc2\xa0\xc3\xa9 \xe2\x82\xac \xf0\x9f\x98\x80 \" x0a";
     cr_expect_str_eq(ESCAPED(text), text);
+}
+
+Test(escape, a_backslash_is_escaped_in_a_name_but_not_again_in_its_line)
+{
+    char out[32];
+    cr_expect_str_eq(ESCAPED("\\x0a"), "\\x5cx0a");
+    cr_expect_str_eq(escape_line("\\x0a\n", out, sizeof out), "\\x0a\\x0a");
+}
+
+Test(escape, every_printed_path_is_read_back)
+{
+    static const char bytes[] = "\\x05ca/>\"\n\xc2\x9b\xff\xa9";
+    static const char *const variants[] = {"", ESCAPE_ARROW, ESCAPE_QUOTE};
+    const size_t base = sizeof bytes; /* the NUL gives the shorter paths */
+    for (size_t number = 0; number < base * base * base * base; number++) {
+        char path[5] = "", printed[32];
+        for (size_t i = 0, rest = number; i < 4; i++, rest /= base)
+            path[i] = bytes[rest % base];
+        for (size_t i = 0; i < 3; i++) {
+            escape(path, variants[i], printed, sizeof printed);
+            escape_read_path(printed);
+            if (strcmp(printed, path) != 0)
+                cr_assert_fail("%s", ESCAPED(path));
+        }
+    }
+}
+
+Test(escape, a_component_that_no_command_prints_is_literal)
+{
+    static const char *const cases[][2] = {
+        {"a\\x2db.mount", "a\\x2db.mount"},
+        {"\\xc3\\xa9", "\\xc3\\xa9"},
+        {"a\\x00b\\x2fc", "a\\x00b\\x2fc"},
+        {"\\x0A\\x0\\", "\\x0A\\x0\\"},
+        {"\n\\x0a", "\n\\x0a"},
+        {"/a\\b//\\x0a/\n/", "/a\\b//\n/\n/"},
+    };
+    for (size_t i = 0; i < sizeof cases / sizeof cases[0]; i++) {
+        char path[32];
+        snprintf(path, sizeof path, "%s", cases[i][0]);
+        escape_read_path(path);
+        cr_expect_str_eq(path, cases[i][1]);
+    }
 }
 
 Test(escape, a_quoted_value_cannot_end_its_quotes)
