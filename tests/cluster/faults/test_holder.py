@@ -1,8 +1,10 @@
 """The mount survives its daemon. Under paxfs-holder, the next daemon continues to serve open files, and each
 call takes effect exactly once."""
-import fcntl, os, signal, sys, threading, time
+import contextlib, fcntl, os, re, signal, sys, threading, time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 
-from harness import BIN, PAXFS, Failed, check, note, now, run, skip, test, wait_until
+from harness import BIN, PATIENCE, PAXFS, Failed, check, note, now, run, skip, test, wait_until
 from test_posix import kernel
 
 TIMED = True # these tests run alone
@@ -190,27 +192,41 @@ def the_holder_passes_its_state_to_the_next_daemon_and_exits_after_a_normal_stop
     check([line for line in printed.splitlines() if "holder:" not in line] == ["none ", "mount ahead"], printed)
 
 
-@test(alone=False)
+def bytes_read(pid):
+    """By the FUSE workers and the loop, which have no thread name of their own."""
+    total = 0
+    for thread in Path("/proc/%d/task" % pid).iterdir():
+        with contextlib.suppress(OSError): # the thread has ended
+            if (thread / "comm").read_text() == "paxfsd\n":
+                total += int((thread / "io").read_text().split()[1]) # rchar
+    return total
+
+
+@test(alone=False, nodes=1, up=False)
 def a_write_being_read_by_a_killed_daemon_is_resent_to_the_next_daemon(c):
+    """The daemon is killed as soon as it has read one write, while its other workers read theirs. Its
+    stalled log keeps every write from returning before the kill."""
     if kernel() < (6, 9):
         skip("needs FUSE_NOTIFY_RESEND (Linux 6.9)")
-    k, failed = c.follower(), []
-    fds = [os.open(c.mnt(k, "large%d" % i), os.O_CREAT | os.O_WRONLY) for i in range(8)]
-
-    def write(fd):
-        try:
-            os.pwrite(fd, bytes(1 << 20), 0)
-        except OSError as e:
-            failed.append(e.errno)
-    for _ in range(4):
-        pid = c.pid(k)
-        time.sleep(0.7) # until the new daemon is serving
-        threads = [threading.Thread(target=write, args=(fd,)) for fd in fds]
-        for thread in threads:
-            thread.start()
-        time.sleep(0.001)
-        os.kill(pid, signal.SIGKILL)
-        for thread in threads:
-            thread.join(20)
-        wait_until(lambda: c.pid(k) not in (None, pid), 10, "the next daemon")
-    check(not failed, "errno %s" % failed)
+    c.allow_disk_stalls().up()
+    size, paths = 1 << 20, [c.mnt(1, "large%d" % i) for i in range(8)]
+    fds = [os.open(path, os.O_CREAT | os.O_WRONLY | os.O_SYNC) for path in paths]
+    with ThreadPoolExecutor(len(fds)) as pool:
+        for turn in range(1, 5):
+            pid, data = c.pid(1), bytes([turn]) * size
+            c.stall_disk(1)
+            try:
+                before, deadline = bytes_read(pid), now() + 10 * PATIENCE
+                writes = [pool.submit(os.pwrite, fd, data, 0) for fd in fds]
+                while bytes_read(pid) < before + size: # wait_until() would sleep past the other reads
+                    check(now() < deadline, "the daemon read no write")
+                os.kill(pid, signal.SIGKILL)
+                check(not any(w.done() and not w.exception() for w in writes), "a write returned before the kill")
+            finally:
+                c.release_disk(1)
+            check([w.result() for w in writes] == [size] * len(fds), "a short write")
+            wait_until(lambda: c.log(1).count("event=swept") == turn, 10, "the takeover is complete")
+            check(re.findall(r"event=resumed repeats=(\d+)", c.log(1))[-1] != "0", "no request was resent")
+            for path in paths:
+                with open(path, "rb") as f:
+                    check(f.read() == data, "%s lacks the write" % path)

@@ -1,10 +1,11 @@
 """A host whose disk, or whose state, turns out to be wrong gives nothing wrong out and repairs itself."""
-import glob, os, time
+import glob, os, signal, time
 
 import harness
 from harness import PAXFS, PAXFSD, REPOSITORY, check, note, now, run, test, wait_until
 
 MIB = 1 << 20
+HINT_S = 0.1 # HINT_NS in consensus/replica.c
 # One of the tests' own programs, made by: cmake --build --preset release --target store_edit
 STORE_EDIT = os.path.join(REPOSITORY, "build", "release", "bin", "store_edit")
 
@@ -136,15 +137,23 @@ def a_host_that_is_alone_forgives_its_store_one_fault(c):
 def a_host_that_meets_a_corrupt_record_while_it_replays_its_log_rebuilds_itself(c):
     write_file(c, LINES)
     victim = c.follower()
-    c.stop(victim) # which makes a checkpoint
-    c.start(victim)
+    c.stop(victim) # which makes the last checkpoint
+    c.start(victim, env=dict(c.environment(), PAXFS_CHECKPOINTS="off"))
     at = LINES.index(b"line %09d of" % 12346)
     with open(c.mnt(victim, "file"), "r+b", 0) as f:
         os.pwrite(f.fileno(), b"line", at)
         os.fsync(f.fileno())
-    for _ in range(2): # the next batch in the log records that the write is decided
-        c.check_equal()
+    c.check_equal()
+    # After HINT_NS, the victim's next log batch records that the write is decided. Without a third host, each
+    # fsync waits for a batch.
+    third = min({1, 2, 3} - {victim, c.leader()})
+    c.signal(third, signal.SIGSTOP)
+    for i in range(3):
+        time.sleep(HINT_S)
+        with open(c.mnt(victim, "later%d" % i), "wb") as f:
+            os.fsync(f.fileno())
     c.kill(victim)
+    c.signal(third, signal.SIGCONT)
     flip_all(environment(c, victim), b"line %09d of" % 12345, 7)
     c.start(victim, expect=None)
     check("assertion_failed" not in c.log(victim), "the daemon continued after a half-applied command")
@@ -155,7 +164,7 @@ def a_host_that_meets_a_corrupt_record_while_it_replays_its_log_rebuilds_itself(
         return read_or_error(c.mnt(victim, "file")) == LINES
     wait_until(is_readable, 40, "the file can be read")
     c.check_equal()
-    note("in the replay" if "replaying the log failed" in c.log(victim) else "after the replay")
+    check("replaying the log failed" in c.log(victim), "the replay did not meet the corrupt record")
 
 
 @test(limit=120)

@@ -192,10 +192,19 @@ def the_room_reserved_for_a_dead_host_is_not_lost(c):
     os.mkdir(c.mnt(1, "top"))
     quota("set", c.mnt(1, "top"), "--bytes", "8M")
     own = claim(c, 3, "top", "n3")
-    for _ in range(16): # with a claim, the first of these gets a grant
+    write(own + "/f", BLOCK)
+    blocks = 1
+
+    def has_grant(): # a file can grow with write-behind only within a grant
+        nonlocal blocks
+        before = c.changes_made(3)
         write(own + "/f", BLOCK)
+        blocks += 1
+        return c.changes_made(3) > before
+    wait_until(has_grant, 10, "n3 has a grant")
+    write(own + "/f", (16 - blocks % 16) * BLOCK)
     c.kill(3)
     count = until_refused(lambda n: write(c.mnt(2, "top", "f"), 16 * BLOCK))
-    check(count == 127, "%d writes succeeded" % count)
+    check(count == 127 - blocks // 16, "%d writes succeeded after %d blocks" % (count, blocks))
     check(usage(c.mnt(1, "top"))[0] == 8 * MIB, str(listed(c, 1)))
     c.start(3)
