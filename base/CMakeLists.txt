@@ -1,4 +1,7 @@
 paxfs_module(base LINKS Threads::Threads PkgConfig::XXHASH)
+if(CMAKE_BUILD_TYPE STREQUAL Debug)
+  add_subdirectory(debug)
+endif()
 
 # See hash.h.
 include(CheckSymbolExists)

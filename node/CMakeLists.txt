@@ -17,3 +17,6 @@ paxfs_module(node MAINS main.c
         watch transfer tree_snapshots upkeep quota report notify)
 add_executable(paxfsd main.c)
 target_link_libraries(paxfsd PRIVATE node)
+if(TARGET lock_hooks)
+  target_link_libraries(paxfsd PRIVATE lock_hooks)
+endif()

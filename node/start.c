@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/level.h"
+#include "base/lock_order.h"
 #include "base/log.h"
 #include "fs/store/maintenance/placeholder.h"
 #include "fs/writebehind/sync_delay.h"
@@ -138,6 +139,7 @@ void node_init(struct node *n)
     h->start_core = start_core;
     h->started_ns = clock_now_ns();
     pthread_mutex_init(&h->mount.lock, NULL);
+    lock_order_set(&h->mount.lock, LOCK_MOUNT);
     queue_init(&h->submitted, SIZE_MAX, SIZE_MAX); /* no bound: the daemon's own commands are few */
     h->mount.inodes = inode_refs_new();
     ASSERT(h->mount.inodes);
@@ -313,7 +315,7 @@ static int open_threads(struct node *n, char *error, size_t error_size)
 {
     struct host *h = &n->host;
     const struct shares *shares = &h->room.shares;
-    const char *checkpoints = getenv("PAXFS_CHECKPOINTS"); /* for bench/checkpoints alone */
+    const char *checkpoints = getenv("PAXFS_CHECKPOINTS"); /* for benchmarks and tests */
     bool is_off = checkpoints && strcmp(checkpoints, "off") == 0;
     struct store_thread_bounds bounds = {.commands = is_off ? CHECKPOINT_NEVER : shares->checkpoint,
                                          .held_back = shares->held_back,

@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/clock.h"
+#include "base/lock_order.h"
 #include "base/log.h"
 #include "fs/writebehind/send_delay.h"
 #include "fs/writebehind/sync_delay.h"
@@ -304,6 +305,7 @@ static bool deliver_to_self(struct driver *d)
 
 void driver_step(struct driver *d, struct event *event)
 {
+    lock_order_assert_held(LOCK_TURN);
     step(d, event);
     deliver_to_self(d);
 }

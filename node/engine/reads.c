@@ -6,6 +6,7 @@
 
 #include "base/assert.h"
 #include "base/clock.h"
+#include "base/lock_order.h"
 #include "fs/fuse/cache/kcache.h"
 #include "fs/store/read/claim_query.h"
 #include "node/engine/clock_pause.h"
@@ -47,6 +48,7 @@ int reads_init(struct reads *r, struct store *store, struct pending *pending,
     r->wake = wake;
     r->wake_context = context;
     pthread_mutex_init(&r->lock, NULL);
+    lock_order_set(&r->lock, LOCK_READS);
     queue_init(&r->ready, SIZE_MAX, SIZE_MAX); /* bounded by the callers that wait */
     for (int i = 0; i < READER_THREADS; i++) {
         int rc = pthread_create(&r->threads[i], NULL, reader_main, r);

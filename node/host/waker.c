@@ -4,6 +4,8 @@
 #include <poll.h>
 #include <sys/eventfd.h>
 
+#include "base/lock_order.h"
+
 /* From libuv 1.44.2 on, uv_backend_timeout() is 0 while the backend descriptor lacks a watcher. */
 enum { LIBUV_REPORTS_WATCHERS = 0x012c02 };
 
@@ -23,6 +25,7 @@ int waker_open(struct waker *w, uv_loop_t *loop, void (*on_wake)(void *context),
 {
     *w = (struct waker){.on_wake = on_wake, .context = context};
     pthread_mutex_init(&w->turn, NULL);
+    lock_order_set(&w->turn, LOCK_TURN);
     pthread_mutex_lock(&w->turn);
     w->fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
     int rc = w->fd < 0 ? -errno : uv_poll_init(loop, &w->handle, w->fd);

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/lock_order.h"
 #include "base/queue.h"
 #include "base/tally.h"
 #include "fs/store/read/name_query.h"
@@ -255,6 +256,7 @@ static int prepare_read(struct search *s)
     if (n->is_cancelled && atomic_load(n->is_cancelled))
         return -ECANCELED;
     uint64_t applied = store_applied(n->store);
+    lock_order_set(&reading, LOCK_WATCH_NAMES);
     pthread_mutex_lock(&reading);
     int rc = store_look(n->store, &reader);
     if (rc) {

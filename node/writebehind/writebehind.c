@@ -8,6 +8,7 @@
 
 #include "base/assert.h"
 #include "base/clock.h"
+#include "base/lock_order.h"
 #include "base/log.h"
 #include "fs/store/claims.h"
 #include "fs/touched.h"
@@ -304,6 +305,7 @@ int writebehind_new(const struct writebehind_edges *edges, uint64_t node, int me
     w->edges = *edges;
     w->node = node;
     pthread_mutex_init(&w->lock, NULL);
+    lock_order_set(&w->lock, LOCK_WRITEBEHIND);
     w->own_memory = -1;
     if (memory < 0) /* a saved queue must still be sent, and its generation ended */
         memory = w->own_memory = memfd_create("paxfs-ahead", MFD_CLOEXEC);

@@ -11,6 +11,7 @@
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/limits.h"
+#include "base/lock_order.h"
 #include "base/log.h"
 #include "base/wait.h"
 #include "fs/fuse/tables/core_dump.h"
@@ -243,7 +244,9 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
     f->free = frontend_free;
     pthread_mutex_init(&f->calls.lock, NULL);
     pthread_mutex_init(&f->closes.lock, NULL);
+    lock_order_set(&f->closes.lock, LOCK_CLOSES);
     pthread_mutex_init(&f->fencing.lock, NULL);
+    lock_order_set(&f->fencing.lock, LOCK_FENCES);
     pthread_mutex_init(&f->lock_queue.lock, NULL);
     pthread_mutex_init(&f->replay.lock, NULL);
     pthread_mutex_init(&f->pseudo.lock, NULL);

@@ -5,6 +5,8 @@
 #include <unistd.h>
 #include <utlist.h>
 
+#include "base/lock_order.h"
+
 static _Thread_local void *last_map;
 
 void *calls_last_map(void)
@@ -23,6 +25,13 @@ void *lmdb_mmap(void *address, size_t size, int protection, int flags, int fd, o
 void *lmdb_mmap64(void *address, size_t size, int protection, int flags, int fd, off_t offset)
 {
     return lmdb_mmap(address, size, protection, flags, fd, offset);
+}
+
+int lmdb_pthread_mutex_lock(pthread_mutex_t *mutex)
+{
+    int rc = pthread_mutex_lock(mutex);
+    lock_order_on_unlock(mutex);
+    return rc;
 }
 
 /* ---- writes ---- */

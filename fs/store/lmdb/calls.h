@@ -6,6 +6,7 @@
 #ifndef FS_LMDB_CALLS_H
 #define FS_LMDB_CALLS_H
 
+#include <pthread.h>
 #include <sys/types.h>
 #include <sys/uio.h>
 
@@ -31,5 +32,8 @@ ssize_t lmdb_pwrite64(int fd, const void *bytes, size_t size, off_t offset);
 ssize_t lmdb_writev(int fd, const struct iovec *parts, int count);
 ssize_t lmdb_pwritev(int fd, const struct iovec *parts, int count, off_t offset);
 ssize_t lmdb_pwritev64(int fd, const struct iovec *parts, int count, off_t offset);
+/* Debug builds only. LMDB's write lock lasts for a transaction, but is never contended: each
+ * environment has one writer at a time. It is therefore left out of base/lock_order.h. */
+int lmdb_pthread_mutex_lock(pthread_mutex_t *mutex);
 
 #endif

@@ -32,6 +32,9 @@ endif()
 foreach(call mmap mmap64 pwrite pwrite64 writev pwritev pwritev64)
   list(APPEND lmdb_renames --redefine-sym ${call}=lmdb_${call})
 endforeach()
+if(CMAKE_BUILD_TYPE STREQUAL Debug)
+  list(APPEND lmdb_renames --redefine-sym pthread_mutex_lock=lmdb_pthread_mutex_lock)
+endif()
 set(lmdb_copy ${CMAKE_BINARY_DIR}/liblmdb.a)
 add_custom_command(OUTPUT ${lmdb_copy}
   COMMAND ${CMAKE_OBJCOPY} ${lmdb_renames} --remove-section=.gnu.lto_* --remove-section=.gnu.debuglto_*
