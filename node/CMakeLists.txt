@@ -17,6 +17,8 @@ paxfs_module(node MAINS main.c
         watch transfer tree_snapshots upkeep quota report notify)
 add_executable(paxfsd main.c)
 target_link_libraries(paxfsd PRIVATE node)
-if(TARGET lock_hooks)
-  target_link_libraries(paxfsd PRIVATE lock_hooks)
-endif()
+foreach(hooks lock_hooks tsan_hooks) # see base/debug
+  if(TARGET ${hooks})
+    target_link_libraries(paxfsd PRIVATE ${hooks})
+  endif()
+endforeach()

@@ -145,7 +145,8 @@ endforeach()
 # Fails if a name in cluster/selections matches no test.
 add_test(NAME structure_selections
   COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/cluster/run --list --only asan --without quick)
-set_tests_properties(structure_selections PROPERTIES LABELS unit)
+add_test(NAME structure_selection_tsan COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/cluster/run --list --only tsan)
+set_tests_properties(structure_selections structure_selection_tsan PROPERTIES LABELS unit)
 
 # Cluster tests use this tool to change the store of one host.
 add_executable(store_edit tools/store_edit.c)

@@ -14,11 +14,29 @@ void *calls_last_map(void)
     return last_map;
 }
 
+#ifdef __SANITIZE_THREAD__
+void AnnotateBenignRaceSized(const char *file, int line, const void *address, size_t size,
+                             const char *description);
+
+/* The write buffer's pages are written in place. LMDB publishes a page through its meta page, and
+ * reuses it according to its reader table, but is not instrumented. The sanitizer therefore sees the
+ * calls of memcpy() without the order between them. An annotation of each transaction would instead
+ * order all other accesses of these threads too, and hide their races. */
+static void exempt_from_race_check(const void *map, size_t size)
+{
+    AnnotateBenignRaceSized(__FILE__, __LINE__, map, size, "ordered by LMDB's transactions");
+}
+#else
+#define exempt_from_race_check(map, size) ((void)0)
+#endif
+
 void *lmdb_mmap(void *address, size_t size, int protection, int flags, int fd, off_t offset)
 {
     void *map = mmap(address, size, protection, flags, fd, offset);
     if (map != MAP_FAILED && protection == PROT_READ) /* the reader table is writable */
         last_map = map;
+    else if (map != MAP_FAILED)
+        exempt_from_race_check(map, size);
     return map;
 }
 
