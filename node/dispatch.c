@@ -166,7 +166,9 @@ static void send_status(void *host)
 {
     struct host *h = host;
     host_send_status(h);
-    store_thread_tick(h->store_thread);
+    /* The loop writes the first membership itself, so the store thread must be idle until then. */
+    if (h->driver || store_membership_version(h->store) > 0)
+        store_thread_tick(h->store_thread);
 }
 
 static void on_status_tick(uv_timer_t *handle)
