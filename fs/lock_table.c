@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "base/debug_assert.h"
 #include "consensus/state/fences.h"
 
 /* ---- two locks ---- */
@@ -176,6 +177,8 @@ static void hold(struct lock_table *t, const struct lock *l)
     whole.as.id = l->as.id;
     whole.as.flags &= ~(uint32_t)(FS_LOCK_WAIT | FS_LOCK_TRY);
     join(t, &whole);
+    for (uint32_t i = 0; i < t->held_count; i++) /* each silent lock in the way is revoked */
+        DEBUG_ASSERT(!lock_conflicts(&t->held[i], l));
     add_held(t, &whole);
 }
 

@@ -1,6 +1,7 @@
 #include <errno.h>
 
 #include "base/assert.h"
+#include "base/debug_assert.h"
 #include "base/level.h"
 #include "fs/apply/apply.h"
 #include "fs/store/locks.h"
@@ -58,6 +59,8 @@ static int fence_owners(struct apply *a, uint64_t ino, struct lock_table *t)
                                          .node = l->node});
         uint32_t seat = membership_seat(m, l->node);
         if (seat < MEMBERS_MAX && lock_is_fencing(l)) {
+            /* The write buffer checks fences, so none may begin within a claim generation. */
+            DEBUG_ASSERT(!claims_find_host(a->s->claims, l->node));
             is_changed |= fences_add(&m->members[seat].fences, lock_service(l));
             a->has_fenced = true;
         }

@@ -7,6 +7,7 @@
 #include <time.h>
 
 #include "base/clock.h"
+#include "base/debug_assert.h"
 #include "base/log.h"
 #include "fs/store/acl.h"
 
@@ -27,6 +28,7 @@ static struct kcache_target target_of(const struct fs_attr *attr)
 
 static bool may_grant(const struct frontend *f, uint64_t timeout_ns)
 {
+    DEBUG_ASSERT(timeout_ns <= KCACHE_TIMEOUT_NS); /* or a dentry would outlast its block */
     return timeout_ns > 0 && atomic_load_explicit(&f->caches.may_grant, memory_order_relaxed);
 }
 

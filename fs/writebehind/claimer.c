@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "base/debug_assert.h"
 #include "fs/attr.h"
 
 #define PAUSE_NS        NS_PER_S
@@ -87,6 +88,8 @@ static void drop_applied(struct claimer *c, struct claimer_effects *out)
 static void restart_queue(struct claimer *c, struct claimer_effects *out)
 {
     struct claimer_queue *q = &c->queue;
+    /* A call runs again only after the end of its generation is applied. */
+    DEBUG_ASSERT(is_empty(c) || q->generation != c->generation.number || c->generation.is_over);
     if (q->confirmed >= q->first)
         add(out, CLAIMER_LOST, q->generation, q->first, q->confirmed);
     if (!is_empty(c))
@@ -197,6 +200,10 @@ void claimer_on_applied(struct claimer *c, uint64_t applied, const struct claime
                         bool is_open, uint64_t now_ns, struct claimer_effects *out)
 {
     ASSERT(applied >= c->applied);
+    if (g->number != 0 && g->number == c->generation.number) { /* a generation never goes back */
+        DEBUG_ASSERT(g->applied >= c->generation.applied);
+        DEBUG_ASSERT(g->is_over || !c->generation.is_over);
+    }
     c->applied = applied;
     uint64_t wanted = g->number == c->generation.number ? c->generation.wanted : 0;
     c->generation = *g;
@@ -307,6 +314,7 @@ void claimer_on_buffered(struct claimer *c, uint32_t size, uint64_t now_ns,
     struct claimer_queue *q = &c->queue;
     ASSERT(c->is_open && claimer_has_generation(c) && !q->yield);
     ASSERT(q->generation == c->generation.number);
+    DEBUG_ASSERT(!c->generation.wanted && claimer_may_read_own(c)); /* no recall, no proposed end */
     q->last++;
     q->bytes += size;
     c->sizes[q->last % CLAIMER_QUEUE_MAX] = size;

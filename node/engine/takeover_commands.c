@@ -2,6 +2,8 @@
 
 #include <string.h>
 
+#include "base/debug_assert.h"
+
 /* ---- recording for the next daemon ---- */
 
 void takeover_session_begin(struct takeover_session *k, uint64_t epoch)
@@ -17,6 +19,7 @@ void takeover_session_record(struct takeover_session *k, uint64_t epoch, uint64_
 {
     if (!k)
         return;
+    DEBUG_ASSERT(k->at[epoch % 2].epoch == epoch); /* or the next daemon would ignore the entry */
     uint64_t i = sequence % SESSION_OPEN_MAX;
     atomic_store(&k->open[i].sequence, 0);
     atomic_store(&k->open[i].epoch, epoch);

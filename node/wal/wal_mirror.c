@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "base/debug_assert.h"
 #include "base/hash.h"
 #include "base/log.h"
 
@@ -93,6 +94,7 @@ static bool can_copy(const struct wal_mirror *m, uint64_t size)
 static void copy(struct wal_mirror *m, const struct persist *record)
 {
     const struct command *c = record->pvalue.command;
+    DEBUG_ASSERT(record->number > m->last); /* entries leave the ring in this order */
     m->last = record->number;
     if (!can_copy(m, sizeof(struct entry) + c->size)) {
         m->omitted = record->number;
@@ -144,6 +146,7 @@ void wal_mirror_on_durable(struct wal_mirror *m, uint64_t number)
         }
         first += sizeof e + e.size;
     }
+    DEBUG_ASSERT(first == end);
     /* An empty ring continues at its start, so that a light load uses only a few pages. */
     uint64_t start = (end + WAL_MIRROR_BYTES - 1) / WAL_MIRROR_BYTES * WAL_MIRROR_BYTES;
     atomic_store(&m->memory->first, start);

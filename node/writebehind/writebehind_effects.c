@@ -5,6 +5,8 @@
 
 #include "base/assert.h"
 #include "base/clock.h"
+#include "base/debug_assert.h"
+#include "base/lock_order.h"
 #include "base/log.h"
 
 /* ---- commands ---- */
@@ -138,6 +140,10 @@ static void perform(struct writebehind *w, const struct claimer_effect *e)
 void writebehind_perform(struct writebehind *w, const struct claimer_effects *out)
 {
     const struct claimer *c = &w->claimer;
+    lock_order_assert_held(LOCK_WRITEBEHIND);
+    /* The next daemon must know of each confirmed change that is not applied. */
+    DEBUG_ASSERT(c->queue.confirmed < c->queue.first ||
+                 c->queue.confirmed <= write_buffer_extent(w->buffer).confirmed);
     atomic_store(&w->has_unconfirmed, c->queue.confirmed < c->queue.last);
     for (uint32_t i = 0; i < out->count; i++)
         perform(w, &out->all[i]);

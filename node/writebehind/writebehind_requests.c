@@ -12,6 +12,7 @@
 
 #include "base/assert.h"
 #include "base/clock.h"
+#include "base/debug_assert.h"
 #include "base/fault.h"
 #include "fs/writebehind/dependencies.h"
 
@@ -77,6 +78,7 @@ static bool is_without_effect(const struct fs_outcome *outcome)
 /* Commits the change of @r, which is applied to the buffer, and submits it. 0 or -errno. */
 static int commit(struct writebehind *w, const struct request *r, uint64_t time_ns)
 {
+    DEBUG_ASSERT(!atomic_load(&w->is_stopped)); /* no change is applied over a lost one */
     size_t room = r->size + 64;
     uint8_t *bytes = malloc(room);
     ASSERT(bytes);

@@ -5,6 +5,8 @@
 
 #include <stdlib.h>
 
+#include "base/debug_assert.h"
+
 /* Returns true if the kernel must be notified. A needless notification is harmful, because the
  * kernel would discard newer replies. @only_entries: no attribute that affects access changes. */
 static bool withdraw(struct cached_inode *inode, bool only_entries)
@@ -153,6 +155,14 @@ static bool is_parent(const struct touched *t, uint64_t ino)
            (t->names[1].size > 0 && t->names[1].parent == ino);
 }
 
+/* A path walk reaches a cached dentry only with valid attributes of its directory. */
+static bool is_unreachable(struct kcache *c, const struct touched_name *name, uint64_t now_ns)
+{
+    const struct cached_inode *dir = kcache_find_inode(c, name->parent);
+    return name->size == 0 || !is_cached(dentries_find(&c->dentries, name), now_ns) ||
+           (gate_is_blocked(c, name->parent, now_ns) && !(dir && dir->is_granted));
+}
+
 struct kcache_invalidation kcache_invalidate(struct kcache *c, const struct kcache_change *change,
                                              const struct touched *t)
 {
@@ -169,6 +179,8 @@ struct kcache_invalidation kcache_invalidate(struct kcache *c, const struct kcac
     for (int i = 0; i < TOUCHED_NAMES_MAX; i++)
         if (t->names[i].size > 0)
             invalidate_name(c, change, &t->names[i], &stale);
+    for (int i = 0; i < TOUCHED_NAMES_MAX; i++)
+        DEBUG_ASSERT(is_unreachable(c, &t->names[i], change->now_ns));
     if (is_rename)
         record_rename(c, t, change->now_ns);
     record_setattr(c, t, change->now_ns);

@@ -5,7 +5,9 @@
 #include <utlist.h>
 
 #include "base/assert.h"
+#include "base/debug_assert.h"
 #include "base/level.h"
+#include "base/lock_order.h"
 #include "base/log.h"
 #include "fs/fuse/frontend_pages.h"
 #include "fs/fuse/ops/frontend_closes.h"
@@ -27,6 +29,7 @@ static void follow_membership_locked(struct frontend *f)
 {
     struct fence_state *s = &f->fencing;
     struct membership m;
+    lock_order_assert_held(LOCK_FENCES);
     if (store_membership_version(f->config.store) == atomic_load(&s->version))
         return;
     store_membership(f->config.store, &m);
@@ -292,6 +295,7 @@ static void on_command_done(struct request *request, int error, const struct fs_
 static void submit_command(struct frontend *f, const struct fs_command *command)
 {
     struct fence_state *s = &f->fencing;
+    DEBUG_ASSERT(!atomic_load(&s->is_command_pending));
     s->command = (struct request){.complete = on_command_done};
     if (request_encode(&s->command, command) < 0)
         return;
