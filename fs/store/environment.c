@@ -40,7 +40,7 @@
 
 enum { READERS_MAX = 126 };
 
-static const char *const db_names[DB_COUNT + LOCAL_COUNT] = {
+static const char *const db_names[(int)DB_COUNT + LOCAL_COUNT] = {
     [DB_META] = "sessions",   [DB_INODES] = "inodes",     [DB_DIRENTS] = "dirents",
     [DB_COOKIES] = "cookies", [DB_CHUNKS] = "chunks",     [DB_XATTRS] = "xattrs",
     [DB_ORPHANS] = "orphans", [DB_SESSIONS] = "sessions", [DB_STALE] = "stale",
@@ -175,7 +175,7 @@ static int env_try(struct store *s, const char *path, uint64_t map_size)
     (void)mdb_env_set_assert(s->env, on_assertion);
     rc = mdb_env_set_mapsize(s->env, limit_for_test(map_size));
     if (rc == 0)
-        rc = mdb_env_set_maxdbs(s->env, DB_COUNT + LOCAL_COUNT);
+        rc = mdb_env_set_maxdbs(s->env, (int)DB_COUNT + LOCAL_COUNT);
     if (rc == 0)
         rc = mdb_env_set_maxreaders(s->env, READERS_MAX);
     if (rc == 0)

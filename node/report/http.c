@@ -294,6 +294,7 @@ static void on_ready(uv_poll_t *poll, int status, int events)
     run(poll->data);
 }
 
+__attribute__((format(printf, 2, 0)))
 static void on_message(void *context, const char *format, va_list arguments)
 {
     char text[256];

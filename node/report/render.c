@@ -702,8 +702,8 @@ void render_verify(FILE *out, const msgpack_object *result)
     static const char *const verdicts[] = {
         "all members have the same digest",
         "some members did not respond; the others have the same digest. See paxfs status",
-        "THE REPLICAS DIFFER: keep the state directories, and stop the host that differs from the "
-        "majority",
+        ("THE REPLICAS DIFFER: keep the state directories, and stop the host that differs from the "
+         "majority"),
     };
     char name[TEXT_ROOM], digest[TEXT_ROOM];
     const msgpack_object_array *members = array_of(result, "members");

@@ -89,6 +89,7 @@ static void on_init(void *context, struct fuse_conn_info *connection)
     connection->congestion_threshold = BACKGROUND_MAX * 3 / 4;
 }
 
+__attribute__((format(printf, 2, 0)))
 static void log_of_libfuse(enum fuse_log_level level, const char *format, va_list arguments)
 {
     char text[256];

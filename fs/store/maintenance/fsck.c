@@ -113,7 +113,7 @@ static int open_env(struct store *s, const char *path)
             break;
         rc = mdb_env_set_mapsize(s->env, size);
         if (rc == 0)
-            rc = mdb_env_set_maxdbs(s->env, DB_COUNT + LOCAL_COUNT);
+            rc = mdb_env_set_maxdbs(s->env, (int)DB_COUNT + LOCAL_COUNT);
         if (rc == 0)
             rc = mdb_env_open(s->env, path, MDB_RDONLY | MDB_NOLOCK | MDB_NOTLS, 0600);
         if (rc) {

@@ -30,7 +30,7 @@ static int open_file(const char *path, unsigned flags, uint64_t map_size, MDB_en
     if (rc == 0)
         rc = mdb_env_set_mapsize(*env, map_size);
     if (rc == 0)
-        rc = mdb_env_set_maxdbs(*env, DB_COUNT + LOCAL_COUNT);
+        rc = mdb_env_set_maxdbs(*env, (int)DB_COUNT + LOCAL_COUNT);
     return rc ? rc : mdb_env_open(*env, path, flags | MDB_NOSUBDIR | MDB_NOLOCK, 0600);
 }
 
