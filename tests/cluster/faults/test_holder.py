@@ -212,7 +212,7 @@ def a_write_being_read_by_a_killed_daemon_is_resent_to_the_next_daemon(c):
     size, paths = 1 << 20, [c.mnt(1, "large%d" % i) for i in range(8)]
     fds = [os.open(path, os.O_CREAT | os.O_WRONLY | os.O_SYNC) for path in paths]
     with ThreadPoolExecutor(len(fds)) as pool:
-        for turn in range(1, 5):
+        for turn in 1, 2, 3: # after four deaths in such quick succession, the holder gives up the mount
             pid, data = c.pid(1), bytes([turn]) * size
             c.stall_disk(1)
             try:
