@@ -1,13 +1,13 @@
 # The installation rules, and the package that `cpack` makes from them. The programs expect each
-# other in one directory; mount(8) looks for its helpers in /sbin, which is /usr/sbin on Debian.
+# other in one directory.
 include(GNUInstallDirs)
 
 install(TARGETS paxfs paxfsd paxfs-holder mount.paxfs RUNTIME DESTINATION ${CMAKE_INSTALL_SBINDIR})
 file(CREATE_LINK mount.paxfs ${CMAKE_CURRENT_BINARY_DIR}/mount.fuse.paxfs SYMBOLIC)
 install(FILES ${CMAKE_CURRENT_BINARY_DIR}/mount.fuse.paxfs DESTINATION ${CMAKE_INSTALL_SBINDIR})
-# Ordinary users also run paxfs, and their PATH does not include sbin.
-file(CREATE_LINK ../${CMAKE_INSTALL_SBINDIR}/paxfs ${CMAKE_CURRENT_BINARY_DIR}/paxfs SYMBOLIC)
-install(FILES ${CMAKE_CURRENT_BINARY_DIR}/paxfs DESTINATION ${CMAKE_INSTALL_BINDIR})
+install(CODE "set(BINDIR [[${CMAKE_INSTALL_BINDIR}]])
+  set(SBINDIR [[${CMAKE_INSTALL_SBINDIR}]])")
+install(SCRIPT links.cmake)
 # Pacemaker looks for fence agents in /usr/sbin.
 install(PROGRAMS fence_paxfs DESTINATION ${CMAKE_INSTALL_SBINDIR})
 install(FILES man/paxfs.8 man/paxfsd.8 man/mount.paxfs.8 man/fence_paxfs.8
