@@ -1,5 +1,6 @@
 """Test machines: hosts (tests/cluster/support/hosts.py) in namespaces, with systemd as process 1 as on any
-Debian system. They have the package but none of the real machine's services, and can be rebooted."""
+Debian system. They have the package but none of the real machine's services, and can be rebooted.
+Their disks are overlays on the real machine's root, or on the directory PAXFS_MACHINE_ROOT."""
 import json, os, shlex, shutil, subprocess, sys, types
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "cluster",
@@ -10,10 +11,10 @@ from harness import wait_until # pylint: disable=wrong-import-position
 # The disk and the network survive a reboot.
 POWER = r"""
 set -e
-top=$1 root=$1/root boot=$2
+top=$1 root=$1/root boot=$2 system=$3
 mount -t tmpfs tmpfs "$top"
 mkdir "$root" "$top/upper" "$top/work" "$top/groups"
-mount -t overlay overlay -o "lowerdir=/,upperdir=$top/upper,workdir=$top/work" "$root"
+mount -t overlay overlay -o "lowerdir=$system,upperdir=$top/upper,workdir=$top/work" "$root"
 mount -t cgroup2 none "$top/groups"
 rm -rf "$root"/var/lib/paxfs "$root"/var/lib/dpkg/updates/* "$root"/etc/systemd/system "$root"/etc/rc?.d "$root"/var/log/journal \
     "$root"/usr/sbin/policy-rc.d "$root"/var/lib/man-db/auto-update
@@ -74,7 +75,7 @@ class Machine(hosts.Host):
     directory = "/root"
 
     def __init__(self, top): # pylint: disable=super-init-not-called
-        self.process = hosts.hold(POWER, top, BOOT)
+        self.process = hosts.hold(POWER, top, BOOT, os.environ.get("PAXFS_MACHINE_ROOT", "/"))
         self.address = None
 
     def inside(self):

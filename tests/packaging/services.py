@@ -1,5 +1,5 @@
 """The package under systemd, on test machines (machines.py)."""
-import contextlib, json, os, re, tempfile, types
+import contextlib, fcntl, json, os, re, tempfile, types
 
 import machines # first: it finds the next ones
 import hosts
@@ -77,19 +77,28 @@ def as_later_version(package, directory):
 
 
 @contextlib.contextmanager
-def network(count, package):
-    """Machines with the package in /root, as paxfs.deb and, with a higher version, as later.deb."""
-    with tempfile.TemporaryDirectory() as temp:
+def bare_network(count):
+    """Machines without paxfs."""
+    with tempfile.TemporaryDirectory() as temp, open(machines.__file__) as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX) # remove_groups() would disturb the machines of a concurrent runner
         os.mkdir(temp + "/test")
-        later = as_later_version(package, temp)
         try:
             with hosts.Network(types.SimpleNamespace(dir=temp + "/test"), count, machines.Machine) as net:
-                for machine in net.hosts:
-                    machine.put(package, "paxfs.deb")
-                    machine.put(later, "later.deb")
                 yield net.hosts
         finally:
             machines.remove_groups()
+
+
+@contextlib.contextmanager
+def network(count, package):
+    """Machines with the package in /root, as paxfs.deb and, with a higher version, as later.deb."""
+    with tempfile.TemporaryDirectory() as temp:
+        later = as_later_version(package, temp)
+        with bare_network(count) as cluster:
+            for machine in cluster:
+                machine.put(package, "paxfs.deb")
+                machine.put(later, "later.deb")
+            yield cluster
 
 
 def run_on_all(cluster, line):
