@@ -51,6 +51,10 @@ class Round:
             name, time.strftime("%T", time.gmtime()), self.leader,
             ", ".join("%s n%d" % (fault.__name__, k) for k, fault in self.faults.items()),
             ", ".join("n%d visits n%d" % (visitor, claimer) for claimer, visitor in pairs)), flush=True)
+        # The writers' lock guards none of their files, and all writers share the test's cgroup. By default, a writer
+        # that loses the lock would fence all of them; test_fencing_random.py covers that.
+        for k in self.faults:
+            run(harness.PAXFS, "config", "set", "lock-fence", "descriptor", "--state", c.state(k))
         large_share = 0.3 if slow_link in faults else 0.02
         self.works = [Work(c, "%s-n%d" % (name, claimer), rng, claimer, visitor, large_share)
                       for claimer, visitor in pairs]
