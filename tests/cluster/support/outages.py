@@ -120,6 +120,12 @@ def outrun_logs(c, k, process):
     def are_collected():
         process.call(write_ballast, c.mnt(others[0], "ballast"))
         return all(c.status(n)["log"]["slot_first"] > missed for n in others)
+
+    def is_disconnected():
+        return not any(member["connected"] for n in others for member in c.status(n)["members"]
+                       if member["name"] == "n%d" % k)
+    # A connection that outlasts the outage would deliver the slots from its queue.
+    wait_until(is_disconnected, 30, "the connections to n%d are closed" % k)
     process.call(write_ballast, c.mnt(others[0], "ballast"))
     missed = c.status(others[0])["slot_applied"]
     wait_until(are_collected, 60, "the logs are collected")
