@@ -21,8 +21,9 @@
 #include "base/cursor.h"
 #include "base/prng.h"
 #include "fs/store/store.h"
+#include "node/state/config.h"
 
-#define FILL_NODE       UINT64_C(0x66696c6c) /* the author of the commands; not a member */
+#define FILL_NODE       UINT64_C(0x66696c6c) /* ends the sessions; not a member */
 #define TOP             "filled"
 #define HELD_BACK_BYTES (256 * MIB) /* of freed pages that only a checkpoint makes reusable */
 
@@ -30,6 +31,7 @@ enum { DIRECTORY_FILES = 1000, BATCH_DIRECTORIES = 8, REAP_RECORDS = 512, FILE_B
 
 struct filler {
     struct store *store;
+    uint64_t node; /* the author of the commands */
     uint64_t slot, epoch, sequence;
     struct prng prng;
     uint8_t data[2 * FILE_BYTES_MAX];
@@ -48,7 +50,7 @@ static struct fs_outcome apply(struct filler *f, const struct fs_command *c, con
     static uint8_t bytes[COMMAND_SIZE_MAX];
     uint64_t sequence = c->op == FS_SESSION_OPEN ? 0 : ++f->sequence;
     struct command command = {.size = (uint32_t)fs_command_encode(c, bytes, sizeof bytes),
-                              .node = FILL_NODE,
+                              .node = f->node,
                               .epoch = f->epoch,
                               .sequence = sequence,
                               .low = sequence,
@@ -92,6 +94,7 @@ static void begin(struct filler *f)
     store_look_end(r);
     check(count < 0 ? count : 0, "list the sessions");
 
+    f->node = FILL_NODE;
     f->slot = store_applied(f->store);
     check(store_begin(f->store), "begin a transaction");
     struct fs_command open = {.op = FS_SESSION_OPEN, .nonce = f->slot + 1};
@@ -102,9 +105,24 @@ static void begin(struct filler *f)
     }
 }
 
+/* Only a member may change files. The host must find no later incarnation than its own. */
+static void become_member(struct filler *f, const char *state)
+{
+    static struct config config;
+    char error[256];
+    struct fs_command open = {.op = FS_SESSION_OPEN};
+    check(config_load(state, &config, error, sizeof error), "read the configuration");
+    check(config_life(state, &open.nonce), "read the incarnation");
+    expire(f, FILL_NODE, f->epoch);
+    f->node = config.node_id;
+    f->epoch = f->sequence = 0;
+    f->epoch = apply(f, &open, "find the ended session").epoch;
+    f->epoch = apply(f, &open, "open a session").epoch;
+}
+
 static void end(struct filler *f)
 {
-    expire(f, FILL_NODE, f->epoch);
+    expire(f, f->node, f->epoch);
     check(store_commit(f->store), "commit");
     checkpoint(f);
 }
@@ -216,6 +234,7 @@ int main(int argc, char **argv)
     for (size_t i = 0; i < sizeof f.data; i++)
         f.data[i] = (uint8_t)prng_next(&f.prng);
     begin(&f);
+    become_member(&f, argv[1]);
     run(&f, task, count);
     end(&f);
     store_close(f.store);
