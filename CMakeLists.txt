@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.25)
-project(paxfs VERSION 0.7.0 LANGUAGES C ASM)
+project(paxfs VERSION 0.9.0 LANGUAGES C ASM)
 
 set(CMAKE_C_STANDARD 11)
 set(CMAKE_C_STANDARD_REQUIRED ON)
@@ -56,6 +56,12 @@ pkg_check_modules(FUSE3 REQUIRED IMPORTED_TARGET fuse3>=3.14)
 pkg_check_modules(UV REQUIRED IMPORTED_TARGET libuv)
 pkg_check_modules(OPENSSL REQUIRED IMPORTED_TARGET openssl>=3.0)
 pkg_check_modules(MICROHTTPD REQUIRED IMPORTED_TARGET libmicrohttpd)
+# Only the programs in volumes/ use these.
+pkg_check_modules(JSONC REQUIRED IMPORTED_TARGET json-c)
+pkg_check_modules(NGHTTP2 REQUIRED IMPORTED_TARGET libnghttp2)
+pkg_check_modules(PROTOBUFC REQUIRED IMPORTED_TARGET libprotobuf-c)
+find_program(PROTOC_C protoc-c REQUIRED)
+
 include(fs/store/lmdb/lmdb.cmake)
 pkg_check_modules(XXHASH REQUIRED IMPORTED_TARGET libxxhash)
 # The pkg-config name of msgpack differs between Debian 12 and 13, and on 13 its path is wrong.
@@ -81,6 +87,7 @@ add_subdirectory(rpc)
 add_subdirectory(fs)
 add_subdirectory(node)
 add_subdirectory(mount-helper)
+add_subdirectory(volumes)
 add_subdirectory(packaging)
 
 include(CTest)

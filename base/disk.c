@@ -1,5 +1,6 @@
 #include "base/disk.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <ftw.h>
@@ -200,9 +201,30 @@ int disk_remove(const char *path)
     return remove(path) && errno != ENOENT ? -errno : 0;
 }
 
+/* FTW_MOUNT skips the files of an overlayfs over several filesystems, whose device differs from
+ * that of their directory. unlink refuses a real mount point. */
+static void remove_skipped_files(const char *path)
+{
+    int fd = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+    if (fd < 0)
+        return;
+    DIR *dir = fdopendir(fd);
+    if (!dir) {
+        close(fd);
+        return;
+    }
+    for (const struct dirent *entry; (entry = readdir(dir));)
+        (void)unlinkat(fd, entry->d_name, 0);
+    closedir(dir);
+}
+
 static int remove_one(const char *path, const struct stat *s, int kind, struct FTW *where)
 {
     (void)s, (void)kind, (void)where;
+    int rc = disk_remove(path);
+    if (rc != -ENOTEMPTY)
+        return rc;
+    remove_skipped_files(path);
     return disk_remove(path);
 }
 
@@ -246,6 +268,14 @@ int disk_sync(int fd, const char *path)
     if (rc)
         return rc;
     return fsync(fd) ? -errno : 0;
+}
+
+int disk_write_back(int fd, const char *path)
+{
+    int rc = before("write-back", path);
+    if (rc || sync_file_range(fd, 0, 0, SYNC_FILE_RANGE_WAIT_BEFORE | SYNC_FILE_RANGE_WRITE) == 0)
+        return rc;
+    return errno == ESPIPE || errno == ENOSYS ? 0 : -errno;
 }
 
 int disk_has_room(const char *path, uint64_t size)

@@ -34,6 +34,12 @@ int disk_remove_env(const char *path);
 int disk_create(const char *path, int *fd);
 int disk_append(int fd, const char *path, const void *bytes, size_t size);
 int disk_sync(int fd, const char *path);
+/* Waits for the writes that the previous call started, and starts to write the other dirty pages.
+ * Calling this every DISK_WRITE_BACK_BYTES keeps a large file from reaching the disk in bursts of
+ * gigabytes, behind which the log's syncs wait. Makes nothing durable, and ignores a pipe or device.
+ * An error counts as that of a sync, because the kernel reports it only once. */
+enum { DISK_WRITE_BACK_BYTES = 4 << 20 };
+int disk_write_back(int fd, const char *path);
 /* -ENOSPC: the disk of @path has less than @size bytes left for users other than root. */
 int disk_has_room(const char *path, uint64_t size);
 /* Bytes of the whole disk of @path; UINT64_MAX: it does not say. */

@@ -52,6 +52,27 @@ enum {
     BACKUP_BEHIND = 2,  /* the backup may lack recent changes */
 };
 
+/* paxfs backup run, paxfs backup prune */
+enum {
+    BACKUP_RUN_DONE = 0,    /* success */
+    BACKUP_RUN_FAILED = 1,  /* no backup was added or deleted */
+    BACKUP_RUN_WARNING = 2, /* the newest backup is good, but another problem was found */
+};
+
+/* paxfs backup verify */
+enum {
+    RESTORABLE_YES = 0,     /* every backup would restore */
+    RESTORABLE_UNKNOWN = 1, /* the check could not run */
+    RESTORABLE_NO = 2,      /* a backup would not restore */
+};
+
+/* paxfs backup ls, paxfs backup extract, paxfs restore, with --salvage */
+enum {
+    SALVAGE_COMPLETE = 0, /* nothing was lost */
+    SALVAGE_FAILED = 1,   /* the command failed */
+    SALVAGE_PARTIAL = 3,  /* only a part was recovered */
+};
+
 /* paxfs mount, mount.paxfs: as mount(8) */
 enum mount_exit {
     MOUNT_OK = 0,          /* mounted */

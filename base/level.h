@@ -46,7 +46,16 @@ enum {
      * record contains the fences and the lock timeout. The writeback of a mapping does not extend
      * the file (FS_WRITE_MAPPED). */
     LEVEL_SEVENTH = 7, /* version 0.7.0 */
-    LEVEL_FINISHED = LEVEL_SEVENTH,
+    /* Data that several files or snapshots share is charged once. A quota can belong to one host.
+     * Backups of the store and of snapshots consist of frames (fs/store/backup/framing.h). The
+     * store records the last good backup (FS_SNAPSHOT_BACKED_UP). A member can be an arbiter
+     * (consensus/arbiter/). Heartbeats and their replies report distant members
+     * (consensus/links/distance.h). */
+    LEVEL_EIGHTH = 8, /* version 0.8.0 */
+    /* A member that waits for a slot counts the votes and lease acknowledgements itself
+     * (consensus/delegation.h). A refused FS_CLAIM does not recall the other host. */
+    LEVEL_NINTH = 9, /* version 0.9.0 */
+    LEVEL_FINISHED = LEVEL_NINTH,
     LEVEL_BEGUN = LEVEL_FINISHED + 1, /* has no features yet */
 };
 

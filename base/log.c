@@ -2,6 +2,7 @@
 
 #include <pthread.h>
 #include <stdarg.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
 #include <time.h>
@@ -39,6 +40,28 @@ void log_set_sink(log_sink *sink)
     line_sink = sink;
 }
 
+static void write_line(const char *line, size_t size)
+{
+    ssize_t written = write(STDERR_FILENO, line, size);
+    (void)written; /* nowhere left to say it */
+}
+
+static log_writer *_Atomic line_writer = write_line;
+static void (*_Atomic flush_lines)(void);
+
+void log_set_writer(log_writer *writer, void (*flush)(void))
+{
+    atomic_store(&flush_lines, flush);
+    atomic_store(&line_writer, writer);
+}
+
+void log_flush(void)
+{
+    void (*flush)(void) = atomic_load(&flush_lines);
+    if (flush)
+        flush();
+}
+
 void log_event(enum log_level level, const char *format, ...)
 {
     char line[LINE_SIZE];
@@ -69,8 +92,8 @@ void log_event(enum log_level level, const char *format, ...)
     pthread_mutex_unlock(&recent_lock);
 
     if (level <= threshold && !is_taken) {
-        ssize_t written = write(STDERR_FILENO, line, at);
-        (void)written; /* nowhere left to say it */
+        log_writer *writer = atomic_load(&line_writer);
+        writer(line, at);
     }
 }
 

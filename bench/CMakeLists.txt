@@ -6,6 +6,7 @@ if(TARGET test_support)
     add_executable(${name} EXCLUDE_FROM_ALL ${source})
     target_link_libraries(${name} PRIVATE test_support)
   endforeach()
+  add_dependencies(cluster_tools fill) # for the test of bench/large
 
   # A daemon that generates its own load, in a folder with copies of the other programs.
   add_executable(flood_paxfsd EXCLUDE_FROM_ALL ${CMAKE_SOURCE_DIR}/node/main.c flood/flood.c)

@@ -2,9 +2,11 @@
  * fs/apply directly. This is much faster than a mount, and is meant for benchmarks.
  *
  *   fill STATE small|empty|thin COUNT
+ *   fill STATE aged MIB
  *
  * `small` creates /filled/dI/fJ with 64 bytes to 8 KiB each, and `empty` creates them without data.
  * `thin` deletes a random half of the COUNT files that were created in this way.
+ * `aged` creates MIB of files of mixed sizes, and then deletes, overwrites and replaces some.
  *
  * The commands bypass the log, so use it only on a disposable cluster whose hosts have all been
  * stopped. Afterwards, copy the file `checkpoint` and the directory `store.N` to every other host.
@@ -28,13 +30,17 @@
 #define HELD_BACK_BYTES (256 * MIB) /* of freed pages that only a checkpoint makes reusable */
 
 enum { DIRECTORY_FILES = 1000, BATCH_DIRECTORIES = 8, REAP_RECORDS = 512, FILE_BYTES_MAX = 8192 };
+enum { AGING_ROUNDS = 2, DELETED_ONE_IN = 8 };
+#define BATCH_BYTES       (4 * MIB)
+#define OVERWRITE_SPACING MIB /* the file data for each overwrite of one round */
 
 struct filler {
     struct store *store;
     uint64_t node; /* the author of the commands */
     uint64_t slot, epoch, sequence;
     struct prng prng;
-    uint8_t data[2 * FILE_BYTES_MAX];
+    uint64_t batch_bytes;
+    uint8_t data[2 * WRITE_SIZE_MAX];
 };
 
 static void check(int rc, const char *what)
@@ -72,6 +78,7 @@ static void checkpoint(struct filler *f)
 static void next_batch(struct filler *f)
 {
     check(store_commit(f->store), "commit");
+    f->batch_bytes = 0;
     if (store_held_back(f->store) > HELD_BACK_BYTES)
         checkpoint(f);
     check(store_begin(f->store), "begin a transaction");
@@ -168,11 +175,122 @@ static void delete_file(struct filler *f, uint64_t dir, const char *name)
 
 static void reap(struct filler *f)
 {
-    while (store_has_garbage(f->store))
+    while (store_has_garbage(f->store)) { /* as of the last commit */
         apply(f, &(struct fs_command){.op = FS_REAP, .deletions_max = REAP_RECORDS}, "reap");
+        next_batch(f);
+    }
 }
 
-enum task { SMALL, EMPTY, THIN, TASKS };
+/* ---- an aged store ---- */
+
+struct aged_file {
+    uint64_t dir, ino;
+    uint64_t size; /* 0: deleted */
+};
+
+struct aged {
+    uint64_t top, dir;
+    uint64_t bytes, count;
+    struct aged_file *files;
+};
+
+/* Commits about as often as a busy daemon, because that determines the lists of free pages. */
+static void commit_if_due(struct filler *f)
+{
+    if (f->batch_bytes >= BATCH_BYTES || store_batch_is_full(f->store))
+        next_batch(f);
+}
+
+static void write_range(struct filler *f, uint64_t ino, uint64_t offset, uint64_t end)
+{
+    while (offset < end) {
+        struct fs_command c = {.op = FS_WRITE,
+                               .ino = ino,
+                               .offset = offset,
+                               .data = f->data + prng_below(&f->prng, WRITE_SIZE_MAX)};
+        c.data_size = (uint32_t)(end - offset < WRITE_SIZE_MAX ? end - offset : WRITE_SIZE_MAX);
+        apply(f, &c, "write");
+        offset += c.data_size;
+        f->batch_bytes += c.data_size;
+        commit_if_due(f);
+    }
+}
+
+/* Of 1,000 files, 800 have 64 bytes to 8 KiB, 197 have 16 KiB to 1 MiB, and 3 have 4 to 64 MiB. */
+static uint64_t mixed_size(struct prng *prng)
+{
+    uint64_t kind = prng_below(prng, 1000);
+    uint64_t least = kind < 800   ? UINT64_C(64) << prng_below(prng, 7)
+                     : kind < 997 ? 16 * KIB << prng_below(prng, 6)
+                                  : 4 * MIB << prng_below(prng, 4);
+    return least + prng_below(prng, least);
+}
+
+static void grow_to(struct filler *f, struct aged *a, uint64_t bytes)
+{
+    for (; a->bytes < bytes; a->count++) {
+        char name[32];
+        if (a->count % DIRECTORY_FILES == 0) {
+            snprintf(name, sizeof name, "d%" PRIu64, a->count / DIRECTORY_FILES);
+            a->dir = apply_named(f, FS_MKDIR, a->top, name);
+            struct aged_file *files =
+                realloc(a->files, (a->count + DIRECTORY_FILES) * sizeof *files);
+            check(files ? 0 : ENOMEM, "list the files");
+            a->files = files;
+        }
+        snprintf(name, sizeof name, "f%" PRIu64, a->count);
+        uint64_t ino = apply_named(f, FS_CREATE, a->dir, name), size = mixed_size(&f->prng);
+        size = size < bytes - a->bytes ? size : bytes - a->bytes;
+        write_range(f, ino, 0, size);
+        a->files[a->count] = (struct aged_file){a->dir, ino, size};
+        a->bytes += size;
+    }
+    next_batch(f); /* look_up() sees only committed files */
+}
+
+/* Overwrites ranges of 4 to 64 KiB. */
+static void overwrite_some(struct filler *f, const struct aged_file *file)
+{
+    uint64_t count = (file->size + prng_below(&f->prng, OVERWRITE_SPACING)) / OVERWRITE_SPACING;
+    for (uint64_t i = 0; i < count; i++) {
+        uint64_t offset = prng_below(&f->prng, file->size) / (4 * KIB) * (4 * KIB);
+        uint64_t end = offset + (4 * KIB << prng_below(&f->prng, 5));
+        write_range(f, file->ino, offset, end < file->size ? end : file->size);
+    }
+}
+
+static void delete_aged(struct filler *f, struct aged *a, uint64_t index)
+{
+    char name[32];
+    snprintf(name, sizeof name, "f%" PRIu64, index);
+    delete_file(f, a->files[index].dir, name);
+    reap(f);
+    commit_if_due(f);
+    a->bytes -= a->files[index].size;
+    a->files[index].size = 0;
+}
+
+static void fill_aged(struct filler *f, uint64_t bytes)
+{
+    struct aged a = {.top = apply_named(f, FS_MKDIR, FS_ROOT_INO, TOP)};
+    grow_to(f, &a, bytes);
+    for (int round = 0; round < AGING_ROUNDS; round++) {
+        for (uint64_t i = 0; i < a.count; i++) {
+            if (a.files[i].size > 0 && prng_below(&f->prng, DELETED_ONE_IN) == 0)
+                delete_aged(f, &a, i);
+            overwrite_some(f, &a.files[i]);
+        }
+        check(store_commit(f->store), "commit");
+        checkpoint(f); /* the new files can then use the freed pages */
+        check(store_begin(f->store), "begin a transaction");
+        grow_to(f, &a, bytes);
+    }
+    free(a.files);
+}
+
+/* ---- tasks ---- */
+
+enum task { SMALL, EMPTY, THIN, AGED, TASKS };
 
 static void run(struct filler *f, enum task task, uint64_t count)
 {
@@ -214,7 +332,7 @@ static void lock_state(const char *state)
 
 int main(int argc, char **argv)
 {
-    static const char *const names[TASKS] = {"small", "empty", "thin"};
+    static const char *const names[TASKS] = {"small", "empty", "thin", "aged"};
     static struct filler f = {.prng = {1}};
     enum task task = SMALL;
     while (argc == 4 && task < TASKS && strcmp(argv[2], names[task]) != 0)
@@ -222,7 +340,7 @@ int main(int argc, char **argv)
     char *rest = NULL;
     uint64_t count = argc == 4 ? strtoull(argv[3], &rest, 10) : 0;
     if (count == 0 || *rest || argv[3][0] == '-' || task == TASKS) {
-        fprintf(stderr, "usage: fill STATE small|empty|thin COUNT\n");
+        fprintf(stderr, "usage: fill STATE small|empty|thin COUNT\n       fill STATE aged MIB\n");
         return 2;
     }
     lock_state(argv[1]);
@@ -235,7 +353,10 @@ int main(int argc, char **argv)
         f.data[i] = (uint8_t)prng_next(&f.prng);
     begin(&f);
     become_member(&f, argv[1]);
-    run(&f, task, count);
+    if (task == AGED)
+        fill_aged(&f, count * MIB);
+    else
+        run(&f, task, count);
     end(&f);
     store_close(f.store);
     return 0;

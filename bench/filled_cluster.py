@@ -1,4 +1,4 @@
-"""Disposable three-node clusters with many files, for bench/scale and bench/snapshots.
+"""Disposable clusters with many files, for bench/scale, bench/snapshots and bench/large.
 
 PAXFS_BIN selects the programs under test, and PAXFS_FILL the program bench/fill.c."""
 import contextlib, ctypes, glob, json, os, re, shutil, subprocess, tempfile, time
@@ -26,12 +26,12 @@ def run(*command: str) -> str:
     return done.stdout
 
 
-def wait_until(condition: Callable[[], object], what: str) -> None:
-    deadline = now() + 300
+def wait_until(condition: Callable[[], object], what: str, seconds: float = 300, pause_s: float = 0.05) -> None:
+    deadline = now() + seconds
     while not condition():
         if now() > deadline:
             raise Failure("timed out waiting for " + what)
-        time.sleep(0.05)
+        time.sleep(pause_s)
 
 
 def read_text(path: str) -> str:
@@ -186,6 +186,7 @@ def new_cluster(parent: str, base: int = 7600) -> Iterator[Cluster]:
     try:
         yield Cluster(top, base)
     finally:
-        subprocess.run([PAXFS, "dev", "down", "--delete", "--dir", top], stdout=subprocess.DEVNULL)
+        if os.path.exists(top):
+            subprocess.run([PAXFS, "dev", "down", "--delete", "--dir", top], stdout=subprocess.DEVNULL)
         if not os.path.exists(top): # otherwise a filesystem may still be mounted
             os.rmdir(scratch)

@@ -17,6 +17,7 @@ struct configuration {
     uint64_t from;                 /* slots >= from are governed by `voters`, ... */
     uint32_t voters_before;        /* ... those below by these: masks of seats */
     uint32_t voters;
+    uint32_t arbiters; /* members without a store (arbiter/standby.h) */
     /* Clocks that had been ahead were set back, and the slots follow: from slot `clock_from` on
      * their times go on from `clock_ns`. The times of slots before it say nothing any more. */
     uint64_t clock_from, clock_ns;

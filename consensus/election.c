@@ -22,6 +22,8 @@ struct leader_view paxos_leader_view(const struct paxos *p)
                                 .wall_ns = p->wall_ns,
                                 .configuration = &p->configuration,
                                 .promised = p->scout.done,
+                                .heard_ns = p->heard_ns,
+                                .lowest_mark = p->base.heard.lowest_mark,
                                 .self = p->self};
 }
 
@@ -35,6 +37,8 @@ struct in_play paxos_in_play(const struct paxos *p)
 /* A voter that can do the work. */
 static bool may_run(const struct paxos *p)
 {
+    if (p->config.is_arbiter)
+        return false;
     const struct configuration *c = &p->configuration;
     uint32_t voters = configuration_voters(c, p->replica.decided + 1) | c->voters;
     return (voters & UINT32_C(1) << p->self) && !replica_needs_snapshot(&p->replica) &&
@@ -309,12 +313,12 @@ static bool knows_its_vote(const struct paxos *p, uint32_t member)
     return (c->voters_before >> member & 1) || p->leader.members_decided[member] + 1 >= c->from;
 }
 
-/* The best other voter of the newest configuration; MEMBERS_MAX: none can take over. */
-static uint32_t choose_successor(const struct paxos *p)
+/* The best other voter of the newest configuration in the mask @fit; MEMBERS_MAX: none can take
+ * over. */
+static uint32_t choose_among(const struct paxos *p, uint32_t fit)
 {
     const uint64_t *decided = p->leader.members_decided;
-    struct leader_view v = paxos_leader_view(p);
-    uint32_t fit = leader_has_slow_links(&p->leader, &v) ? p->leader.faster : UINT32_MAX;
+    fit &= ~p->configuration.arbiters;
     uint32_t best = MEMBERS_MAX;
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
         bool is_voter = p->configuration.voters & fit & UINT32_C(1) << i;
@@ -325,6 +329,17 @@ static uint32_t choose_successor(const struct paxos *p)
             best = i;
     }
     return best;
+}
+
+static uint32_t choose_successor(const struct paxos *p)
+{
+    struct leader_view v = paxos_leader_view(p);
+    uint32_t fit = leader_has_slow_links(&p->leader, &v) ? p->leader.faster : UINT32_MAX;
+    uint32_t near = 0;
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++)
+        near |= (uint32_t)!leader_is_distant(&p->leader, i, &v) << i;
+    uint32_t best = choose_among(p, fit & near);
+    return best < MEMBERS_MAX ? best : choose_among(p, fit);
 }
 
 /* Who could take over has what this leader lacks, and for which all wait. */
@@ -385,8 +400,30 @@ static uint64_t bytes_of(const struct pvalue *pvalues, uint32_t count)
     return bytes;
 }
 
-/* A prevote serves as the ping: it changes no state, and its reply names the decided slot. A voter
- * whose store lags may itself be the cause of the delay, so it does not compare. */
+/* A prevote serves as the ping: it changes no state, and its reply names the decided slot. */
+static void ping(struct paxos *p, uint32_t to)
+{
+    if (to == 0)
+        return;
+    struct message m = {
+        .kind = MESSAGE_PREVOTE,
+        .prevote = {.ballot = next_ballot(p, p->self), .decided = p->replica.decided}};
+    outbox_send(&p->box, to, &m);
+}
+
+static uint32_t other_data_voters(const struct paxos *p)
+{
+    return p->configuration.voters & ~p->configuration.arbiters & p->box.others;
+}
+
+uint64_t election_trip_ns(const struct paxos *p)
+{
+    return distances_nearest_ns(&p->distances, other_data_voters(p),
+                                configuration_count(p->configuration.voters) / 2, DISTANCE_MEDIAN,
+                                p->now_ns);
+}
+
+/* A voter whose store lags may itself be the cause of the delay, so it does not compare. */
 static void compare_on_heartbeat(struct paxos *p, const struct message *m)
 {
     uint32_t voters = p->configuration.voters;
@@ -399,12 +436,8 @@ static void compare_on_heartbeat(struct paxos *p, const struct message *m)
                                 .receivers = (uint32_t)__builtin_popcount(p->box.others),
                                 .now_ns = p->now_ns};
     uint32_t to = comparison_on_heartbeat(&p->comparison, &v) & p->box.others;
-    if (to == 0)
-        return;
-    struct message ping = {
-        .kind = MESSAGE_PREVOTE,
-        .prevote = {.ballot = next_ballot(p, p->self), .decided = p->replica.decided}};
-    outbox_send(&p->box, to, &ping);
+    uint32_t measured = may_replace && m->heartbeat.asks_trips ? other_data_voters(p) : 0;
+    ping(p, to | distances_ping(&p->distances, measured, p->now_ns));
 }
 
 static void compare_with_leader(struct paxos *p, const struct message *m)
@@ -460,6 +493,15 @@ static void hand_over_if_slow(struct paxos *p)
     election_hand_over(p);
 }
 
+static void hand_over_if_distant(struct paxos *p)
+{
+    uint32_t nearer = paxos_leads(p) ? choose_among(p, p->leader.nearer) : MEMBERS_MAX;
+    if (nearer == MEMBERS_MAX)
+        return;
+    outbox_note(&p->box, NOTE_SLOW_LINKS, p->leader.ballot, 0);
+    hand_over_to(p, nearer);
+}
+
 /* ---- messages and time ---- */
 
 static void on_prevote(struct paxos *p, uint32_t from, const struct message *m)
@@ -479,6 +521,7 @@ static void on_prevote(struct paxos *p, uint32_t from, const struct message *m)
 
 static void on_prevote_ack(struct paxos *p, uint32_t from, const struct message *m)
 {
+    distance_on_pong(&p->distances.at[from], p->now_ns);
     paxos_saw_round(p, m->prevote_ack.promised);
     replica_on_others_decided(&p->replica, from, m->prevote_ack.decided);
     struct in_play play = paxos_in_play(p);
@@ -556,6 +599,7 @@ static void lead_on(struct paxos *p)
     if (leader_is_behind(&p->leader, &v) && has_successor_with_all(p))
         election_hand_over(p);
     hand_over_if_slow(p);
+    hand_over_if_distant(p);
     if (replica_needs_snapshot(&p->replica))
         election_resign(p);
     else if (paxos_leads(p) && leader_is_stranded(&p->leader, &v))

@@ -241,8 +241,13 @@ void fetcher_ask_for_snapshot(struct fetcher *f, const struct fetch_need *need, 
         f->snapshot_from = next_member(f, f->snapshot_from, o->everyone);
     else if (f->snapshot_first == 0)
         f->snapshot_from = need->leader < MEMBERS_MAX ? need->leader : need->known_by;
-    if (f->snapshot_from == f->self)
-        f->snapshot_from = next_member(f, f->self, o->everyone);
+    if (f->snapshot_from == f->self || (o->arbiters >> f->snapshot_from & 1))
+        f->snapshot_from = next_member(f, f->snapshot_from, o->everyone & ~o->arbiters);
     if (f->snapshot_from != f->self)
         outbox_snapshot(o, f->snapshot_from);
+    /* The other store may be gone, and the arbiter's log may have been unreachable before. */
+    uint64_t next = need->decided + 1;
+    if (need->leader == MEMBERS_MAX)
+        outbox_send(o, o->arbiters,
+                    &(struct message){.kind = MESSAGE_FETCH, .fetch = {next, next}});
 }

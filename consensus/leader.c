@@ -26,8 +26,103 @@ void leader_stop(struct leader *l)
     l->lease_before_ns = l->lease_after_ns = 0;
     read_holders_clear(&l->holders);
     l->round.open = 0;
+    l->delegator = (struct delegator){0};
     intake_clear(&l->intake);
 }
+
+/* ---- the arbiter, and distant members ---- */
+
+/* The members that are sent no proposals and no decisions. */
+static uint32_t on_standby(const struct leader *l, uint32_t arbiters)
+{
+    return l->standby.state.is_used ? 0 : arbiters;
+}
+
+/* A voter that works through a long queue is not late. */
+static bool is_late(struct leader *l, uint32_t member, const struct leader_view *v)
+{
+    uint64_t slot = v->decided + 1 < l->slot_sent ? v->decided + 1 : v->decided;
+    bool is_current =
+        l->members_decided[member] >= slot || (commanders_votes(&l->commanders, slot) >> member & 1);
+    uint64_t voting_ns = is_current ? v->now_ns : l->commanders.members[member].voted_ns;
+    return standby_is_late(&l->standby, member, voting_ns, v->now_ns) ||
+           (member != v->self && v->now_ns >= v->heard_ns[member] + STANDBY_LATE_NS);
+}
+
+/* Returns true if the use of the arbiter begins now. */
+static bool update_use_of_arbiter(struct leader *l, const struct leader_view *v)
+{
+    const struct configuration *c = v->configuration;
+    if (!(c->arbiters & (c->voters | c->voters_before)))
+        return l->standby.state.is_used = false;
+    uint32_t voting = 0;
+    for (uint32_t data = c->voters & ~c->arbiters; data != 0; data &= data - 1) {
+        uint32_t i = (uint32_t)__builtin_ctz(data);
+        voting |= (uint32_t)!is_late(l, i, v) << i;
+    }
+    bool is_needed = v->decided < c->from || !configuration_is_majority(voting, c->voters);
+    return standby_update_use(&l->standby, is_needed, v->now_ns);
+}
+
+static struct standby_state next_standby_state(struct leader *l, const struct leader_view *v)
+{
+    const struct configuration *c = v->configuration;
+    if (!c->arbiters)
+        return (struct standby_state){0};
+    standby_update_base(&l->standby, c->voters & ~c->arbiters, v->self, v->now_ns);
+    return l->standby.state;
+}
+
+static uint64_t majority_trip_ns(const struct leader *l, enum distance_rank rank,
+                                 const struct leader_view *v)
+{
+    const struct configuration *c = v->configuration;
+    uint32_t peers = c->voters & ~on_standby(l, c->arbiters) & ~(UINT32_C(1) << v->self);
+    return distances_nearest_ns(&l->distances, peers, configuration_count(c->voters) / 2, rank,
+                                v->now_ns);
+}
+
+bool leader_is_distant(const struct leader *l, uint32_t member, const struct leader_view *v)
+{
+    return distance_is_far(distance_trip_ns(&l->distances.at[member], DISTANCE_BEST, v->now_ns),
+                           majority_trip_ns(l, DISTANCE_MEDIAN, v));
+}
+
+static bool asks_trips(const struct leader *l, const struct leader_view *v)
+{
+    return l->delay.mean_bytes < DISTANCE_QUIET_BYTES &&
+           majority_trip_ns(l, DISTANCE_BEST, v) > DISTANCE_LEADER_NS;
+}
+
+static void note_distance(struct leader *l, uint32_t from, const struct message *m,
+                          const struct leader_view *v)
+{
+    distance_on_reply(&l->distances.at[from], m->heartbeat_ack.sent_ns, v->now_ns);
+    l->nearer &= ~(UINT32_C(1) << from);
+    if (distance_is_far(majority_trip_ns(l, DISTANCE_BEST, v), m->heartbeat_ack.trip_ns))
+        l->nearer |= UINT32_C(1) << from;
+}
+
+static void note_standby(struct leader *l, uint32_t from, const struct message *m,
+                         const struct leader_view *v)
+{
+    l->laggards.mask &= ~v->configuration->arbiters; /* they are needed, or get nothing anyway */
+    if (v->configuration->arbiters >> from & 1)
+        standby_on_arbiter(&l->standby, &m->heartbeat_ack.standby,
+                           m->heartbeat_ack.decided_through);
+    else
+        standby_on_mark(&l->standby, from, m->heartbeat_ack.standby.mark, m->heartbeat_ack.sent_ns,
+                        v->decided, v->now_ns);
+}
+
+static void set_lease_refusal(struct leader *l, uint32_t member, enum lease_refusal refusal)
+{
+    static_assert(2 * MEMBERS_MAX <= 32, "two bits for each member");
+    l->lease_refusals &= ~(UINT32_C(3) << 2 * member);
+    l->lease_refusals |= (uint32_t)refusal << 2 * member;
+}
+
+/* ---- heartbeats and decisions ---- */
 
 static void send_heartbeat(struct leader *l, const struct leader_view *v, struct outbox *o)
 {
@@ -35,12 +130,16 @@ static void send_heartbeat(struct leader *l, const struct leader_view *v, struct
     l->unanswered++;
     l->beat_ns = v->now_ns > l->beat_ns ? v->now_ns : l->beat_ns + 1;
     laggards_on_heartbeat(&l->laggards, l->beat_ns, v->decided);
+    uint32_t data = o->everyone & ~o->arbiters;
     struct message m = {.kind = MESSAGE_HEARTBEAT,
                         .heartbeat = {.ballot = l->ballot,
                                       .sent_ns = l->beat_ns,
                                       .decided_through = v->decided,
                                       .delay_ns = reply_delay_ns(&l->delay),
-                                      .collect_through = leader_collect_through(l, o->everyone)}};
+                                      .asks_trips = asks_trips(l, v),
+                                      .lease_refusals = l->lease_refusals,
+                                      .standby = next_standby_state(l, v),
+                                      .collect_through = leader_collect_through(l, data)}};
     outbox_send(o, o->everyone, &m);
 }
 
@@ -69,10 +168,14 @@ void leader_start(struct leader *l, struct ballot ballot, uint64_t collected, ui
     wall_init(&l->wall);
     l->laggards = (struct laggards){0};
     l->delay = (struct reply_delay){0};
-    l->faster = 0;
+    l->faster = l->nearer = l->lease_refusals = 0;
+    l->distances = (struct distances){0};
     memset(l->members_decided, 0, sizeof l->members_decided);
     memset(l->members_checkpointed, 0, sizeof l->members_checkpointed);
     intake_clear(&l->intake);
+    l->standby = (struct standby){.assumed_mark = v->lowest_mark};
+    standby_forget(&l->standby, o->everyone, v->now_ns);
+    (void)update_use_of_arbiter(l, v);
     send_heartbeat(l, v, o); /* the leases and the clocks */
 }
 
@@ -102,12 +205,17 @@ void leader_configure(struct leader *l, uint32_t changed, const struct leader_vi
         l->members_decided[i] = l->members_checkpointed[i] = 0;
         lease_forget(&l->lease, i);
         wall_forget(&l->wall, i);
+        l->distances.at[i] = (struct distance){0};
+        set_lease_refusal(l, i, LEASE_NOT_REFUSED);
         intake_forget(&l->intake, i);
         read_holders_forget(&l->holders, i);
+        raise(&l->delegator.unattributed, l->delegator.deciders[i].through);
     }
     commanders_forget(&l->commanders, changed);
     l->laggards.mask &= ~changed;
     l->faster &= ~changed;
+    l->nearer &= ~changed;
+    standby_forget(&l->standby, changed, v->now_ns);
     if (v->configuration->clock_from > l->clock_from) {
         l->clock_from = v->configuration->clock_from;
         l->time_ns = v->configuration->clock_ns;
@@ -192,6 +300,11 @@ void leader_on_heartbeat_ack(struct leader *l, uint32_t from, const struct messa
     raise(&l->members_checkpointed[from], m->heartbeat_ack.checkpointed);
     laggards_on_ack(&l->laggards, from, m->heartbeat_ack.sent_ns, m->heartbeat_ack.decided_through,
                     v->decided);
+    if (v->configuration->arbiters)
+        note_standby(l, from, m, v);
+    if (l->measures_distance)
+        note_distance(l, from, m, v);
+    delegator_on_heartbeat_ack(&l->delegator, from, m);
     wall_heard(&l->wall, from, m->heartbeat_ack.wall_ns, v->now_ns);
     l->faster &= ~(UINT32_C(1) << from);
     l->faster |= (uint32_t)m->heartbeat_ack.has_faster_links << from;
@@ -338,6 +451,16 @@ static bool is_far_behind(const struct leader *l, uint32_t member, uint64_t life
            commanders_is_long_ago(&l->commanders, has + 1, v->now_ns);
 }
 
+static enum lease_refusal find_refusal(const struct leader *l, uint32_t from, uint64_t life,
+                                       const struct leader_view *v)
+{
+    if (leader_is_distant(l, from, v))
+        return LEASE_DISTANT;
+    if (is_far_behind(l, from, life, v))
+        return LEASE_BEHIND;
+    return read_holders_may_have(&l->holders, from, v->now_ns) ? LEASE_NOT_REFUSED : LEASE_SLOW;
+}
+
 void leader_on_lease_ask(struct leader *l, uint32_t from, const struct message *m,
                          const struct leader_view *v, struct outbox *o)
 {
@@ -346,7 +469,12 @@ void leader_on_lease_ask(struct leader *l, uint32_t from, const struct message *
     uint64_t life = m->lease_ask.life;
     if (configuration_is_leaving(v->configuration, from))
         return; /* it stops soon, and every decision would wait until its lease has ended */
-    if (is_far_behind(l, from, life, v) || !read_holders_may_have(&l->holders, from, v->now_ns))
+    if (l->measures_distance && l->distances.at[from].count < DISTANCE_SAMPLES &&
+        !(v->configuration->voters >> from & 1))
+        return; /* a learner may be at another site */
+    enum lease_refusal refusal = find_refusal(l, from, life, v);
+    set_lease_refusal(l, from, refusal);
+    if (refusal != LEASE_NOT_REFUSED)
         return;
     uint64_t left_ns =
         read_holders_grant(&l->holders, from, life, leader_lease_until_ns(l, v), v->now_ns);
@@ -391,6 +519,8 @@ static uint64_t send_p2a(struct leader *l, uint64_t first, uint64_t end, uint32_
             m.p2a.pvalues = added;
         bytes += p->command->size;
     }
+    if (leader_may_serve(l, v))
+        delegator_fill(l, v, &m, o);
     commanders_sent(&l->commanders, first, slot, to, v->now_ns);
     outbox_send(o, to, &m);
     return slot;
@@ -400,6 +530,7 @@ static uint64_t send_p2a(struct leader *l, uint64_t first, uint64_t end, uint32_
  * some of them there is no majority. */
 static uint32_t receivers(const struct leader *l, const struct leader_view *v, uint32_t everyone)
 {
+    everyone &= ~on_standby(l, v->configuration->arbiters);
     if (l->laggards.mask == 0)
         return everyone;
     uint32_t near = everyone & (~l->laggards.mask | l->holders.out | UINT32_C(1) << v->self);
@@ -446,6 +577,8 @@ bool leader_on_tick(struct leader *l, const struct leader_view *v, struct outbox
         l->stranded_at = v->decided;
         l->stranded_ns = v->now_ns;
     }
+    if (update_use_of_arbiter(l, v))
+        l->heartbeat_ns = v->now_ns;
     if (v->now_ns >= l->delay.next_ns)
         reply_delay_sample(&l->delay, waited_ns(l, v), l->commanders.bytes, v->now_ns);
     if (v->now_ns >= l->heartbeat_ns) {
@@ -500,6 +633,8 @@ static bool propose_new(struct leader *l, const struct leader_view *v, struct re
 
     propose(l, c, wall_give(&l->wall, voters, v->wall_ns, v->now_ns, l->time_ns));
     uint32_t origin = configuration_seat(v->configuration, c->node);
+    if (origin < MEMBERS_MAX && l->is_delegated && l->is_delegated(l->context, c))
+        delegator_on_proposal(&l->delegator, origin, l->slot_in - 1);
     if (is_forwarded && origin < MEMBERS_MAX)
         intake_note(&l->intake, origin, c, l->slot_in - 1);
     if (is_forwarded)
@@ -546,7 +681,7 @@ void leader_announce(struct leader *l, uint64_t decided, struct outbox *o)
     l->announced = decided;
     struct message m = {.kind = MESSAGE_DECIDED,
                         .decided = {.ballot = l->ballot, .through = decided}};
-    outbox_send(o, o->others, &m);
+    outbox_send(o, o->others & ~on_standby(l, o->arbiters), &m);
 }
 
 void leader_flush(struct leader *l, const struct leader_view *v, struct requests *own,

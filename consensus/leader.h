@@ -5,10 +5,12 @@
 #ifndef CONSENSUS_LEADER_H
 #define CONSENSUS_LEADER_H
 
-#include "consensus/commander.h"
+#include "consensus/links/commander.h"
+#include "consensus/delegation.h"
 #include "consensus/intake.h"
-#include "consensus/laggards.h"
+#include "consensus/links/laggards.h"
 #include "consensus/lease.h"
+#include "consensus/links/distance.h"
 #include "consensus/links/reply_delay.h"
 #include "consensus/outbox.h"
 #include "consensus/paxos.h"
@@ -57,6 +59,14 @@ struct leader {
     struct read_round round;
     struct reply_delay delay;
     uint32_t faster; /* mask of members whose last heartbeat_ack reported faster links */
+    bool measures_distance;
+    struct distances distances;
+    uint32_t nearer; /* mask of the voters that are much closer to a majority than this leader */
+    uint32_t lease_refusals;
+    struct standby standby;
+    struct delegator delegator;
+    bool (*is_delegated)(void *context, const struct command *command); /* of paxos_config */
+    void *context;
 };
 
 /* What a leader needs to know of the node around it. */
@@ -66,6 +76,8 @@ struct leader_view {
     const struct configuration *configuration; /* governs slots <= applied + WINDOW */
     uint32_t promised; /* mask: promised the ballot and reported; kept from the scout */
     uint32_t self;     /* own seat */
+    const uint64_t *heard_ns; /* by member index: the time of its last message */
+    uint64_t lowest_mark;     /* from the last heartbeat of any leader */
 };
 
 void leader_init(struct leader *l, struct pvalue_table *proposals);
@@ -130,6 +142,8 @@ bool leader_is_stranded(const struct leader *l, const struct leader_view *v);
 bool leader_is_outpaced(const struct leader *l, const struct leader_view *v);
 /* The leader is slow, and a majority of the voters has much faster links without it. */
 bool leader_has_slow_links(const struct leader *l, const struct leader_view *v);
+/* A round trip to @member takes much longer than one to a majority. */
+bool leader_is_distant(const struct leader *l, uint32_t member, const struct leader_view *v);
 /* The slot that the durable checkpoint of all in @everyone covers. */
 uint64_t leader_collect_through(const struct leader *l, uint32_t everyone);
 

@@ -5,6 +5,7 @@
 #ifndef CONSENSUS_MESSAGE_H
 #define CONSENSUS_MESSAGE_H
 
+#include "consensus/arbiter/standby.h"
 #include "consensus/pvalue.h"
 
 enum message_kind {
@@ -43,6 +44,15 @@ struct vote_run {
 };
 
 enum { VOTE_RUNS_MAX = 8 };
+
+/* Why the leader refused a member's last request for a read lease. */
+enum lease_refusal { LEASE_NOT_REFUSED, LEASE_DISTANT, LEASE_BEHIND, LEASE_SLOW };
+
+/* @refusals has two bits for each member index. */
+static inline enum lease_refusal lease_refusal_of(uint32_t refusals, uint32_t member)
+{
+    return (enum lease_refusal)(refusals >> 2 * member & 3);
+}
 
 struct message {
     enum message_kind kind;
@@ -83,6 +93,9 @@ struct message {
             uint64_t decided_through; /* as in decided */
             uint32_t count;           /* 1..ENTRIES_MAX */
             struct pvalue *pvalues;
+            uint32_t deciders;      /* mask; see delegation.h */
+            uint32_t holder_count;  /* <= MEMBERS_MAX */
+            struct holder *holders; /* the leases that the deciders wait for; left_ns is unused */
         } p2a;
         struct {
             struct ballot asked;    /* the p2a's ballot */
@@ -101,6 +114,9 @@ struct message {
             uint64_t decided_through;
             uint64_t collect_through; /* every member's durable checkpoint covers it */
             uint64_t delay_ns; /* the leader's mean wait for a majority; 0 unless it is slow */
+            bool asks_trips;   /* the leader is far from its majority (links/distance.h) */
+            uint32_t lease_refusals;
+            struct standby_state standby;
         } heartbeat;
         struct {
             struct ballot ballot; /* the heartbeat's */
@@ -111,6 +127,9 @@ struct message {
             uint64_t decided_through; /* in order, known here; below applied + WINDOW */
             uint64_t checkpointed;    /* covered by the own durable checkpoint */
             uint64_t wall_ns;         /* own wall clock, for the leader's bound on time */
+            uint64_t trip_ns;         /* to a majority, if the leader asks for it; 0: unknown */
+            struct standby_report standby;
+            uint64_t undecided; /* see delegation_undecided(); 0: unknown */
         } heartbeat_ack;
         struct {
             uint32_t count; /* 1..ENTRIES_MAX */

@@ -12,6 +12,7 @@ struct outbox {
     uint64_t persists;   /* number of the newest PERSIST */
     uint32_t everyone;   /* mask of all with a seat, oneself included */
     uint32_t others;     /* ... without oneself */
+    uint32_t arbiters;   /* mask of the members without a store */
 };
 
 void outbox_persist_promise(struct outbox *o, struct ballot ballot);

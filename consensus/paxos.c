@@ -41,6 +41,9 @@ struct paxos *paxos_init(void *memory, const struct paxos_config *config,
     p->leader_index = MEMBERS_MAX;
     p->box.everyone = configuration_everyone(&p->configuration);
     p->box.others = p->box.everyone & ~(UINT32_C(1) << p->self);
+    p->box.arbiters = p->configuration.arbiters;
+    p->base.slot = recovered->collected;
+    p->base.next_mark = recovered->applied;
     p->held.base = p->proposals.base = recovered->applied;
     p->held.bytes_max = config->held_max ? config->held_max : HELD_BYTES_MAX;
     p->proposals.bytes_max =
@@ -51,6 +54,9 @@ struct paxos *paxos_init(void *memory, const struct paxos_config *config,
     p->acceptor.ahead_max = config->ahead_max ? config->ahead_max : SLOTS_HELD_MAX;
     scout_init(&p->scout, &p->proposals, &p->held);
     leader_init(&p->leader, &p->proposals);
+    p->leader.measures_distance = config->measures_distance;
+    p->leader.is_delegated = config->is_delegated;
+    p->leader.context = config->context;
     replica_init(&p->replica, &p->held, p->self);
     if (p->held.bytes_max / 4 < FETCHED_BYTES_MAX)
         p->replica.fetcher.early.bytes_max = p->held.bytes_max / 4;
@@ -61,6 +67,7 @@ struct paxos *paxos_init(void *memory, const struct paxos_config *config,
     p->replica.time_ns = recovered->time_ns;
     replica_follow_clocks(&p->replica, &p->configuration);
     recover_pvalues(p, recovered);
+    p->delegation.inherited = p->held.last;
     p->round_max = p->acceptor.promised.round;
     if (config->may_have_reported &&
         witness_must_recover(&p->configuration, p->acceptor.promised, recovered->applied))
@@ -88,6 +95,8 @@ void paxos_deinit(struct paxos *p)
  * voters of a slot are known up to WINDOW slots above the applied one. */
 static uint64_t reportable_through(const struct paxos *p)
 {
+    if (p->config.is_arbiter) /* it has no session with which to recover */
+        return 0;
     if (p->acceptor.first_persist > p->durable)
         return 0;
     if (p->replica.remembered + 1 < p->configuration.from || p->told_persist > p->durable)
@@ -159,6 +168,10 @@ static void on_p2a(struct paxos *p, uint32_t from, const struct message *m)
         read_lease_on_p2a(&p->lease, m);
     replica_on_decided(&p->replica, from, m->p2a.ballot, m->p2a.decided_through, &p->box);
     note_authors(p, m);
+    if (m->p2a.deciders != 0) {
+        struct witness_view v = witness_view_of(p);
+        delegation_on_p2a(&p->delegation, m, p->config.life, &p->witness, &v);
+    }
 }
 
 static void on_p2b(struct paxos *p, uint32_t from, const struct message *m)
@@ -199,13 +212,33 @@ static void answer_heartbeat(struct paxos *p, uint32_t from, struct message *ans
     outbox_send_after(&p->box, UINT32_C(1) << from, lived, answer);
 }
 
+/* A replaced leader must not move the base past a voter that has been elected since. */
+static bool is_from_leader(const struct paxos *p, uint32_t from)
+{
+    return from == p->leader_index && ballot_cmp(p->following, p->acceptor.promised) >= 0;
+}
+
+static struct standby_report follow_standby(struct paxos *p, uint32_t from, const struct message *m)
+{
+    if (is_from_leader(p, from) && ballot_cmp(m->heartbeat.ballot, p->following) == 0) {
+        p->lease_refusals = m->heartbeat.lease_refusals;
+        base_on_heartbeat(&p->base, &m->heartbeat.standby);
+        if (p->config.is_arbiter)
+            base_raise(&p->base, &p->replica, m->heartbeat.standby.base, &p->box);
+    }
+    return p->config.is_arbiter ? base_report_of_arbiter(&p->base)
+                                : base_report_mark(&p->base, &p->replica, p->durable, &p->box);
+}
+
 static void on_heartbeat(struct paxos *p, uint32_t from, const struct message *m)
 {
     struct ballot ballot = m->heartbeat.ballot;
     paxos_saw_round(p, ballot);
     election_follow(p, from, ballot);
     replica_on_decided(&p->replica, from, ballot, m->heartbeat.decided_through, &p->box);
-    collect(p, m->heartbeat.collect_through);
+    if (!p->config.is_arbiter)
+        collect(p, m->heartbeat.collect_through);
+    struct standby_report standby = follow_standby(p, from, m);
     bool is_granted = acceptor_on_heartbeat(&p->acceptor, ballot, p->now_ns, &p->box);
     struct message answer = {.kind = MESSAGE_HEARTBEAT_ACK,
                              .heartbeat_ack = {.ballot = ballot,
@@ -215,7 +248,11 @@ static void on_heartbeat(struct paxos *p, uint32_t from, const struct message *m
                                                .has_faster_links = election_has_faster_links(p),
                                                .decided_through = decided_to_tell(p),
                                                .checkpointed = p->replica.checkpointed,
+                                               .trip_ns = election_trip_ns(p),
+                                               .standby = standby,
                                                .wall_ns = p->wall_ns}};
+    if (!p->replica.is_blank)
+        answer.heartbeat_ack.undecided = delegation_undecided(&p->delegation, p->replica.decided);
     answer_heartbeat(p, from, &answer);
 }
 
@@ -225,8 +262,12 @@ static void on_heartbeat_ack(struct paxos *p, uint32_t from, const struct messag
     if (!paxos_leads(p) || ballot_cmp(m->heartbeat_ack.ballot, p->leader.ballot) != 0)
         return;
     struct leader_view v = paxos_leader_view(p);
+    /* A decider is often slightly ahead. Fetch from it only what it has reported before. */
+    uint64_t decided = m->heartbeat_ack.decided_through;
+    if (decided <= p->leader.delegator.through && decided > p->leader.members_decided[from])
+        decided = p->leader.members_decided[from];
     leader_on_heartbeat_ack(&p->leader, from, m, &v);
-    replica_on_others_decided(&p->replica, from, m->heartbeat_ack.decided_through);
+    replica_on_others_decided(&p->replica, from, decided);
     election_on_preemption(p, m->heartbeat_ack.promised);
 }
 
@@ -248,12 +289,23 @@ static void answer_read(struct paxos *p, uint32_t to, uint64_t id, bool ok)
     outbox_send(&p->box, UINT32_C(1) << to, &answer);
 }
 
+/* The leader's decided slot is not a valid read index yet. */
+static bool must_reads_wait(const struct paxos *p)
+{
+    return p->config.asks_majority || p->leader.delegator.through > p->replica.decided;
+}
+
+static void queue_read(struct paxos *p, uint32_t member, uint64_t id)
+{
+    read_round_ask(&p->leader.round, member, id, p->leader.beat_ns, p->leader.delegator.through);
+}
+
 static void on_read(struct paxos *p, uint32_t from, const struct message *m)
 {
     struct leader_view v = paxos_leader_view(p);
     bool may_serve = leader_may_serve(&p->leader, &v);
-    if (may_serve && p->config.asks_majority)
-        read_round_ask(&p->leader.round, from, m->read.id, p->leader.beat_ns);
+    if (may_serve && must_reads_wait(p))
+        queue_read(p, from, m->read.id);
     else
         answer_read(p, from, m->read.id, may_serve);
 }
@@ -279,6 +331,8 @@ static void on_lease_grant(struct paxos *p, uint32_t from, const struct message 
 
 static void on_lease_ack(struct paxos *p, uint32_t from, const struct message *m)
 {
+    if (m->lease_ack.ballot.leader != p->config.node)
+        delegation_on_lease_ack(&p->delegation, from, p->configuration.members[from], m);
     if (!paxos_leads(p) || ballot_cmp(m->lease_ack.ballot, p->leader.ballot) != 0)
         return;
     read_holders_on_ack(&p->leader.holders, from, m->lease_ack.life, m->lease_ack.through,
@@ -291,6 +345,18 @@ static bool is_for_comparison(const struct paxos *p, uint32_t from, const struct
     uint32_t count = m->decisions.count;
     return comparison_is_fetching(&p->comparison, from) && count > 0 &&
            m->decisions.pvalues[count - 1].slot <= p->replica.decided;
+}
+
+/* An arbiter cannot install a snapshot. It skips the slots that have left the leader's log, which
+ * the leader's checkpoint covers. Its base on disk can be months old. */
+static void on_decisions(struct paxos *p, uint32_t from, const struct message *m)
+{
+    if (!p->config.is_arbiter || m->decisions.slot_first <= p->replica.decided + 1) {
+        replica_on_decisions(&p->replica, from, m, &p->box);
+    } else if (is_from_leader(p, from)) {
+        base_raise(&p->base, &p->replica, m->decisions.slot_first - 1, &p->box);
+        fetcher_reset(&p->replica.fetcher);
+    }
 }
 
 static void on_message(struct paxos *p, uint32_t from, const struct message *m)
@@ -308,7 +374,8 @@ static void on_message(struct paxos *p, uint32_t from, const struct message *m)
         election_on_message(p, from, m);
         break;
     case MESSAGE_P2A:
-        on_p2a(p, from, m);
+        if (!base_is_full(&p->base, &p->replica))
+            on_p2a(p, from, m);
         break;
     case MESSAGE_P2B:
         on_p2b(p, from, m);
@@ -337,7 +404,7 @@ static void on_message(struct paxos *p, uint32_t from, const struct message *m)
         break;
     case MESSAGE_DECISIONS:
         if (!is_for_comparison(p, from, m))
-            replica_on_decisions(&p->replica, from, m, &p->box);
+            on_decisions(p, from, m);
         break;
     case MESSAGE_LEASE_ASK:
         on_lease_ask(p, from, m);
@@ -405,17 +472,21 @@ static void serve_round(struct paxos *p, const struct leader_view *v)
 {
     struct read_round *round = &p->leader.round;
     if (p->reader.wanted > p->reader.ready)
-        read_round_ask(round, p->self, p->reader.wanted, p->leader.beat_ns);
-    uint64_t confirmed_ns = leader_confirmed_ns(&p->leader, v);
+        queue_read(p, p->self, p->reader.wanted);
+    uint64_t confirmed_ns =
+        p->config.asks_majority ? leader_confirmed_ns(&p->leader, v) : UINT64_MAX;
+    uint64_t cleared_ns = round->open ? delegator_cleared_ns(&p->leader.delegator, v->decided) : 0;
     uint32_t seat;
-    while ((seat = read_round_take(round, confirmed_ns)) < MEMBERS_MAX) {
+    while ((seat = read_round_take(round, confirmed_ns, v->decided, cleared_ns)) < MEMBERS_MAX) {
         uint64_t id = round->asked[seat].id;
         if (seat == p->self)
             reader_serve(&p->reader, id, p->replica.decided, &p->box);
         else
             answer_read(p, seat, id, true);
     }
-    if (round->open)
+    if (!p->config.asks_majority && p->reader.wanted > p->reader.ready)
+        queue_read(p, p->self, p->reader.wanted); /* those that came during the wait */
+    if (read_round_is_unconfirmed(round, confirmed_ns))
         leader_ask_round(&p->leader, v, &p->box);
 }
 
@@ -425,24 +496,29 @@ static void flush_leader(struct paxos *p)
     leader_flush(&p->leader, &v, &p->replica.requests, &p->box);
     bool is_serving = leader_may_serve(&p->leader, &v);
     note_serving(p, is_serving);
-    if (is_serving && p->config.asks_majority)
-        serve_round(p, &v);
-    else if (is_serving)
+    if (is_serving && !must_reads_wait(p))
         reader_serve(&p->reader, p->reader.wanted, p->replica.decided, &p->box);
+    if (is_serving)
+        serve_round(p, &v);
 }
 
 /* At once: what is held is pending already, though not yet on disk. */
 static void acknowledge(struct paxos *p)
 {
     uint32_t leader = configuration_seat(&p->configuration, p->lease.ack_ballot.leader);
+    uint32_t to = UINT32_C(1) << leader | (p->delegation.deciders & p->box.others);
+    p->delegation.deciders = 0;
     if (leader < MEMBERS_MAX && leader != p->self)
-        read_lease_acknowledge(&p->lease, &p->held, p->replica.decided, leader, &p->box);
+        read_lease_acknowledge(&p->lease, &p->held, p->replica.decided, to, &p->box);
 }
 
 static void on_flush(struct paxos *p)
 {
     if (paxos_leads(p)) {
         flush_leader(p);
+    } else if (p->config.is_arbiter) {
+        if (!p->base.heard.is_used || base_is_full(&p->base, &p->replica))
+            p->replica.known = p->replica.decided; /* fetch nothing */
     } else if (p->leader_index < MEMBERS_MAX) {
         replica_forward(&p->replica, p->leader_index, p->now_ns, &p->box);
         reader_flush(&p->reader, p->leader_index, p->now_ns, &p->box);
@@ -486,6 +562,9 @@ static void conclude(struct paxos *p)
         election_check_promise(p);
     struct witness_view v = witness_view_of(p);
     witness_advance(&p->witness, &v);
+    uint64_t delegated = delegation_decided(&p->delegation, &p->witness, &v);
+    if (delegated > v.decided && !p->replica.is_blank)
+        replica_on_decided(&p->replica, p->self, p->delegation.ballot, delegated, &p->box);
 }
 
 /* Without a seat a node only hears what its own store did. */
@@ -508,6 +587,7 @@ void paxos_step(struct paxos *p, const struct event *event, struct effects *out)
         return;
     switch (event->kind) {
     case EVENT_TICK:
+        p->base.log_percent = p->config.is_arbiter ? event->log_percent : 0;
         on_tick(p);
         break;
     case EVENT_MESSAGE:
@@ -561,12 +641,15 @@ void paxos_view(const struct paxos *p, struct paxos_view *view)
         .is_serving = is_serving,
         .serving_until_ns =
             is_serving && !p->config.asks_majority ? leader_lease_until_ns(&p->leader, &v) : 0,
-        .collect_through = p->collect_through,
+        .delegated = p->leader.delegator.through,
+        .collect_through = p->config.is_arbiter ? p->base.slot : p->collect_through,
         .submits = p->replica.requests.count,
         .slots_held = p->held.count,
         .bytes_held = p->held.bytes,
         .configuration = p->configuration,
         .needs_snapshot = replica_needs_snapshot(&p->replica),
+        .standby = p->base.heard,
+        .lease_refusals = p->lease_refusals,
     };
     if (read_lease_is_valid(&p->lease, p->now_ns)) {
         view->lease.until_ns = p->lease.until_ns;

@@ -34,8 +34,14 @@ struct paxos_config {
     bool (*is_reported)(void *context, const struct command *command);
     /* True: the author of the reported @command also waits until it is chosen. May be NULL. */
     bool (*asks_sync)(const struct command *command);
+    /* True: the author of @command may decide its slot (delegation.h). May be NULL. */
+    bool (*is_delegated)(void *context, const struct command *command);
     void *context;
     bool may_have_reported; /* before the restart; see EVENT_RECOVERED */
+    /* There is no store. A slot counts as applied when the log has it, and EFFECT_COLLECT can skip
+     * slots. The log must not write a later record without the collected slot. */
+    bool is_arbiter;
+    bool measures_distance; /* see links/distance.h */
 };
 
 /* What the log and the store remember, for paxos_init(). */
@@ -43,6 +49,7 @@ struct paxos_recovered {
     struct ballot promised;
     uint64_t applied;      /* the store holds every slot <= this; all of them are decided */
     uint64_t checkpointed; /* ... durably */
+    uint64_t collected;    /* the log has no slot up to this one */
     uint64_t time_ns;      /* time of the last applied slot */
     uint32_t count;        /* accepted pvalues above applied, one per slot, any order */
     const struct pvalue *accepted;
@@ -80,6 +87,7 @@ struct event {
         struct command *submit; /* borrowed; node == own id; never refused if fewer than SUBMITS_MAX
                                    are undecided (the caller counts) */
         uint64_t read;
+        uint32_t log_percent; /* EVENT_TICK on an arbiter: the used part of its log */
         struct {
             uint64_t applied, checkpointed;
         } applied;
@@ -126,12 +134,15 @@ struct paxos_view {
     uint64_t slot_in;          /* leader: next slot to propose */
     bool is_serving;           /* leader that answers reads */
     uint64_t serving_until_ns; /* ... and may do so from `decided`, unasked, until then; else 0 */
+    uint64_t delegated; /* leader: pending slots up to this one may be decided elsewhere already */
     uint64_t collect_through;
     uint32_t submits; /* own commands not yet decided */
     uint32_t slots_held;
     uint64_t bytes_held;
     struct configuration configuration;
     bool needs_snapshot;
+    struct standby_state standby; /* from the last heartbeat */
+    uint32_t lease_refusals;      /* from the last heartbeat */
     struct {               /* read lease held here */
         uint64_t until_ns; /* 0: none */
         uint64_t bound;    /* nothing is to be served before this slot is applied */

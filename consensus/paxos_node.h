@@ -3,6 +3,7 @@
 #define CONSENSUS_PAXOS_NODE_H
 
 #include "consensus/acceptor.h"
+#include "consensus/arbiter_base.h"
 #include "consensus/detector.h"
 #include "consensus/leader.h"
 #include "consensus/links/comparison.h"
@@ -11,7 +12,7 @@
 #include "consensus/reader.h"
 #include "consensus/replica.h"
 #include "consensus/scout.h"
-#include "consensus/sync_pace.h"
+#include "consensus/links/sync_pace.h"
 #include "consensus/witness.h"
 
 struct paxos {
@@ -45,7 +46,11 @@ struct paxos {
     struct detector detector;
     struct read_lease lease;
     struct witness witness;
+    struct delegation delegation;
     struct comparison comparison;
+    struct distances distances; /* measured for a distant leader */
+    uint32_t lease_refusals;    /* from the last heartbeat */
+    struct base base;
 };
 
 static inline bool paxos_leads(const struct paxos *p)
@@ -86,6 +91,8 @@ void election_on_configuration(struct paxos *p);
 void election_compare_links(struct paxos *p, uint32_t from, const struct message *m);
 /* The last comparison found faster links to a majority of the voters. */
 bool election_has_faster_links(const struct paxos *p);
+/* This voter's round-trip time to a majority; 0: unknown. */
+uint64_t election_trip_ns(const struct paxos *p);
 
 /* reconfiguration.c: who has a seat. */
 void paxos_configure(struct paxos *p, const struct configuration *c);

@@ -93,7 +93,7 @@ void read_lease_on_p2a(struct read_lease *l, const struct message *m)
 }
 
 void read_lease_acknowledge(struct read_lease *l, const struct pvalue_table *held, uint64_t decided,
-                            uint32_t leader, struct outbox *o)
+                            uint32_t to, struct outbox *o)
 {
     if (ballot_is_bottom(l->ack_ballot) || !l->has_asked)
         return;
@@ -114,7 +114,7 @@ void read_lease_acknowledge(struct read_lease *l, const struct pvalue_table *hel
     struct message m = {
         .kind = MESSAGE_LEASE_ACK,
         .lease_ack = {.ballot = l->ack_ballot, .life = l->life, .through = l->acked}};
-    outbox_send(o, UINT32_C(1) << leader, &m);
+    outbox_send(o, to, &m);
 }
 
 /* ---- the leader ---- */

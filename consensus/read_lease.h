@@ -57,9 +57,10 @@ void read_lease_ask(struct read_lease *l, uint32_t leader, struct ballot ballot,
 void read_lease_on_grant(struct read_lease *l, const struct message *m, uint64_t now_ns,
                          struct outbox *o);
 void read_lease_on_p2a(struct read_lease *l, const struct message *m);
-/* Acknowledge to member @leader, the one of `ack_ballot`, what is new: at most one SEND. */
+/* Acknowledge what is new to the mask @to, which includes the leader of `ack_ballot`: at most
+ * one SEND. */
 void read_lease_acknowledge(struct read_lease *l, const struct pvalue_table *held, uint64_t decided,
-                            uint32_t leader, struct outbox *o);
+                            uint32_t to, struct outbox *o);
 
 /* The leader's side: one for each seat. */
 struct read_holder {

@@ -45,6 +45,7 @@ void paxos_configure(struct paxos *p, const struct configuration *c)
     p->self = self;
     p->box.everyone = configuration_everyone(c);
     p->box.others = p->box.everyone & ~(UINT32_C(1) << self);
+    p->box.arbiters = c->arbiters;
     forget_seats(p, changed);
     replica_configure(&p->replica, changed, self);
     replica_follow_clocks(&p->replica, c);

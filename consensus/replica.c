@@ -184,6 +184,8 @@ void replica_on_decisions(struct replica *r, uint32_t from, const struct message
         return;
     }
     bool is_of_use = fetcher_on_reply(&r->fetcher, from, m, r->decided, r->ticked_ns);
+    if (is_of_use && (o->arbiters >> from & 1) && replica_needs_snapshot(r))
+        fetcher_reset(&r->fetcher);
     if (m->decisions.count > 0)
         note_use(r, is_of_use);
     replica_advance(r, o);

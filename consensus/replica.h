@@ -1,6 +1,7 @@
 /* consensus/replica.h: learns decisions and hands them on in slot order (PMMC §2.1, Fig. 1).
  *
- * Departures: only a leader concludes that a slot is decided, and tells so in slot order: "decided
+ * Departures: a leader concludes that a slot is decided (but see delegation.h), and
+ * tells so in slot order: "decided
  * through s at ballot b" covers the slots one holds at exactly b; the others are fetched from
  * another node's log, in order too. So every decision known here is below one number. Pure. */
 #ifndef CONSENSUS_REPLICA_H

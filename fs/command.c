@@ -106,6 +106,7 @@ static const struct layout {
                       LEVEL_SIXTH},
     [FS_QUOTA_REMOVE] = {"quota-remove", HAS_INO | NEEDS_INO, LEVEL_SIXTH},
     [FS_QUOTA_SCAN] = {"quota-scan", 0, LEVEL_SIXTH},
+    [FS_QUOTA_OWNER] = {"quota-owner", HAS_INO | NEEDS_INO | HAS_FLAGS | HAS_SIZE, LEVEL_EIGHTH},
     [FS_WORK_AHEAD] = {"work-ahead", HAS_FLAGS, LEVEL_THIRD},
     [FS_RECORD_LOSS] = {"record-loss", HAS_INO | INO_IS_TERM | HAS_MEMBER | HAS_OFFSET | HAS_SIZE,
                         LEVEL_FOURTH},
@@ -113,6 +114,7 @@ static const struct layout {
     [FS_SNAPSHOT] = {"snapshot", HAS_NAME | HAS_FLAGS | HAS_SIZE, LEVEL_SIXTH},
     [FS_SNAPSHOT_DELETE] = {"snapshot-delete", HAS_NAME, LEVEL_SIXTH},
     [FS_SNAPSHOT_KEEP] = {"snapshot-keep", HAS_NAME, LEVEL_SIXTH},
+    [FS_SNAPSHOT_BACKED_UP] = {"snapshot-backed-up", HAS_NAME, LEVEL_EIGHTH},
     [FS_SNAPSHOT_SCHEDULE] = {"snapshot-schedule", HAS_DATA, LEVEL_SIXTH},
     [FS_SNAPSHOT_ACCESS] = {"snapshot-access", HAS_FLAGS | HAS_SIZE, LEVEL_SIXTH},
     [FS_SNAPSHOT_COPY] = {"snapshot-copy",
@@ -376,7 +378,7 @@ static bool is_sane(const struct fs_command *c, unsigned has)
            !((has & HAS_ADDRESS) && c->address_size > ADDRESS_MAX) &&
            !((has & DATA_IS_SECRET) && c->data_size != SECRET_SIZE) &&
            !(c->op == FS_WRITE && c->data_size > WRITE_SIZE_MAX) &&
-           !(c->op == FS_INVITE && (c->flags & ~(uint32_t)FS_INVITE_VOTER)) &&
+           !(c->op == FS_INVITE && (c->flags & ~(uint32_t)(FS_INVITE_VOTER | FS_INVITE_ARBITER))) &&
            !(c->op == FS_RETURN && c->node == c->former) &&
            !(c->op == FS_FENCE_END && c->data_size % 2 != 0) &&
            (!c->has_service || fs_op_is_fenceable(c->op)) &&

@@ -113,11 +113,17 @@ enum fs_op {
     FS_SNAPSHOT_ACCESS = 55,   /* flags(enum tree_snapshot_access) number(the group) */
     FS_SNAPSHOT_COPY = 56, /* as FS_COPY, with from_ino in the snapshot of `slot`. ESTALE: that is
                               deleted */
+    FS_SNAPSHOT_BACKED_UP = 71, /* name: it has a good backup. From LEVEL_EIGHTH on */
     /* Quotas (fs/store/records/quota.h). From LEVEL_SIXTH on. EBUSY: a scan must finish first. */
     FS_QUOTA_SET = 57,    /* ino(a directory) flags(FS_QUOTA_*) size(bytes) offset(inodes); a limit
                              of 0 is none. EOVERFLOW: there are too many quotas */
-    FS_QUOTA_REMOVE = 58, /* ino. ENOENT: it has no quota */
+    FS_QUOTA_REMOVE = 58, /* ino. ENOENT: it has no quota; EPERM: it is exclusive */
     FS_QUOTA_SCAN = 59,   /* counts the next files of a new quota. EALREADY: none are left */
+    /* From LEVEL_EIGHTH on: ino flags(FS_OWNER_*) number(the quota's generation); outcome.offset
+     * is the new generation. ENOENT; ECANCELED: the generation differs; EBUSY: a different owner is
+     * alive; EPERM: the author is fenced or removed; EAGAIN: the quota's scan, or an earlier
+     * command of the session, must come first */
+    FS_QUOTA_OWNER = 65,
     /* Fences (fs/apply/apply_fence.h). From LEVEL_SEVENTH on. */
     FS_FENCE = 60,   /* node name. ENOENT: no member has both; EALREADY */
     FS_UNFENCE = 61, /* node name. Likewise */
@@ -149,9 +155,16 @@ enum {
     FS_ACL_AS_OWNER = 1 << 2,  /* as FS_SET_AS_OWNER */
 };
 
-enum { FS_INVITE_VOTER = 1 << 0 };
+enum { FS_INVITE_VOTER = 1 << 0, FS_INVITE_ARBITER = 1 << 1 /* from LEVEL_EIGHTH on */ };
 
 enum { FS_QUOTA_BYTES = 1 << 0, FS_QUOTA_INODES = 1 << 1 }; /* the limits that are to change */
+
+enum {
+    FS_OWNER_TAKE = 1 << 0,    /* only the author may make changes */
+    FS_OWNER_RELEASE = 1 << 1, /* no host may, if the quota is exclusive */
+    FS_OWNER_CLEAR = 1 << 2,   /* every host may */
+    FS_OWNER_FORCE = 1 << 3,   /* with one of the above: even if the owner is alive */
+};
 
 enum {
     FS_WORK_ON = 1 << 0, /* they may; else all terms are to end */

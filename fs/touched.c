@@ -88,6 +88,7 @@ struct touched touched_by(const struct fs_command *c)
     case FS_QUOTA_SET: /* usage is read after a read index */
     case FS_QUOTA_REMOVE:
     case FS_QUOTA_SCAN:
+    case FS_QUOTA_OWNER:
     case FS_RAISE_LEVEL:
     case FS_FOLLOW_CLOCKS:
     case FS_AHEAD: /* only the claimer may read these files, and it has the change */
@@ -96,6 +97,7 @@ struct touched touched_by(const struct fs_command *c)
     case FS_RECORD_LOSS:
     case FS_ACKNOWLEDGE_LOSSES:
     case FS_SNAPSHOT_KEEP:
+    case FS_SNAPSHOT_BACKED_UP:
     case FS_SNAPSHOT_SCHEDULE:
     case FS_UNFENCE:
     case FS_FENCE_END:

@@ -1,6 +1,5 @@
 #include "mount-helper/containers.h"
 
-#include <ctype.h>
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -10,7 +9,8 @@
 #include <sys/stat.h>
 
 #include "base/disk.h"
-#include "mount-helper/mountinfo.h"
+#include "fs/fuse/system/mountinfo.h"
+#include "mount-helper/complain.h"
 #include "mount-helper/mounting.h"
 
 #define NAMESPACES_MAX 1024 /* beyond that, a namespace may be named more than once */
@@ -41,11 +41,18 @@ static bool is_same(struct identity a, struct identity b)
     return a.major == b.major && a.minor == b.minor && a.inode == b.inode;
 }
 
+static bool is_inherited(pid_t pid, const struct mountinfo *mount)
+{
+    struct mountinfo own;
+    return is_same(identify(pid, "root", ""), identify(0, "root", "")) &&
+           (mount->is_whole || (mountinfo_at(mount->dir, &own) == 0 && own.major == mount->major &&
+                                own.minor == mount->minor));
+}
+
 static bool find_volume(pid_t pid, const char *state_dir, struct mountinfo *mount)
 {
     for (unsigned i = 0; mountinfo_paxfs_of(pid, i, mount) == 0; i++) {
-        if (strcmp(mount->source, state_dir) != 0 ||
-            (mount->is_whole && is_same(identify(pid, "root", ""), identify(0, "root", ""))))
+        if (strcmp(mount->source, state_dir) != 0 || is_inherited(pid, mount))
             continue;
         /* The container may run its own paxfs, with a state directory of the same name. */
         struct identity state = identify(pid, "root", state_dir);
@@ -54,26 +61,30 @@ static bool find_volume(pid_t pid, const char *state_dir, struct mountinfo *moun
     return false;
 }
 
-static void add(struct containers *found, pid_t pid, const struct mountinfo *mount)
+static void add(struct containers *found, const char *name, const char *path)
 {
-    char path[PATH_MAX + ENTRY_SIZE], name[ENTRY_SIZE] = "";
-    size_t size = 0, used = strlen(found->names);
-    snprintf(path, sizeof path, "/proc/%d/comm", (int)pid);
-    if (disk_read_all(path, name, sizeof name - 1, &size) < 0 || size == 0)
-        return;
-    name[size - 1] = '\0';
-    for (char *c = name; *c; c++)
-        *c = isprint((unsigned char)*c) ? *c : '?';
-    if (used + ENTRY_SIZE < sizeof found->names)
-        snprintf(found->names + used, ENTRY_SIZE, "%s%.16s (pid %d)", used ? ", " : "", name,
-                 (int)pid);
-    else if (found->names[used - 1] == ')')
-        snprintf(found->names + used, sizeof found->names - used, " and more");
+    size_t used = strlen(found->names), room = sizeof found->names - used;
+    bool fits = used == 0 || strlen(name) + ENTRY_SIZE < room;
+    if (!found->is_cut_short)
+        snprintf(found->names + used, room, "%s%.900s", used ? ", " : "", fits ? name : "and more");
+    found->is_cut_short |= !fits;
     if (found->is_served)
         return;
-    snprintf(path, sizeof path, "/proc/%d/root%s", (int)pid, mount->dir);
     int rc = mounting_await_usable(path, PROBE_MS);
     found->is_served = rc == 0 || rc == -ETIMEDOUT;
+}
+
+static void add_process(struct containers *found, pid_t pid, const struct mountinfo *mount)
+{
+    char path[PATH_MAX + ENTRY_SIZE], command[ENTRY_SIZE] = "", name[ENTRY_SIZE];
+    size_t size = 0;
+    snprintf(path, sizeof path, "/proc/%d/comm", (int)pid);
+    if (disk_read_all(path, command, sizeof command - 1, &size) < 0 || size == 0)
+        return;
+    command[size - 1] = '\0';
+    snprintf(name, sizeof name, "%.16s (pid %d)", command, (int)pid);
+    snprintf(path, sizeof path, "/proc/%d/root%s", (int)pid, mount->dir);
+    add(found, name, path);
 }
 
 bool containers_find(const char *state_dir, struct containers *found)
@@ -82,6 +93,10 @@ bool containers_find(const char *state_dir, struct containers *found)
     size_t count = 1;
     struct mountinfo mount;
     *found = (struct containers){0};
+    for (unsigned i = 0; mountinfo_paxfs(i, &mount) == 0; i++) {
+        if (strcmp(mount.source, state_dir) == 0)
+            add(found, mount.dir, mount.dir);
+    }
     DIR *processes = opendir("/proc");
     if (!processes)
         return false;
@@ -96,8 +111,36 @@ bool containers_find(const char *state_dir, struct containers *found)
         if (count < NAMESPACES_MAX)
             seen[count++] = space;
         if (find_volume(pid, state_dir, &mount))
-            add(found, pid, &mount);
+            add_process(found, pid, &mount);
     }
     closedir(processes);
     return found->names[0] != '\0';
+}
+
+static bool find_detached(const char *state_dir, struct containers *found)
+{
+    char dir[PATH_MAX];
+    return mounting_of_daemon(state_dir, dir) == DAEMON_DETACHED &&
+           containers_find(state_dir, found);
+}
+
+bool containers_prevent_mount(const char *state_dir)
+{
+    struct containers found;
+    if (!find_detached(state_dir, &found) || !found.is_served)
+        return false;
+    complain("cannot mount %s: bind mounts or containers still use its previous mount, which a new "
+             "mount would end: %s. Unmount or stop them first, or disconnect them: paxfs stop "
+             "--state %s",
+             state_dir, found.names, state_dir);
+    return true;
+}
+
+void containers_warn_if_detached(const char *state_dir)
+{
+    struct containers found;
+    if (find_detached(state_dir, &found))
+        complain("warning: bind mounts or containers still use the filesystem: %s. Unmount or stop "
+                 "them before you mount it again.",
+                 found.names);
 }

@@ -4,18 +4,20 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mount.h>
 #include <unistd.h>
 
 #include "base/arguments.h"
 #include "base/limits.h"
 #include "mount-helper/complain.h"
+#include "mount-helper/containers.h"
 #include "mount-helper/mounting.h"
-#include "mount-helper/mountinfo.h"
+#include "fs/fuse/system/mountinfo.h"
 
 static const char usage[] =
     "usage: mount.paxfs STATE_DIR DIR [-sfnv] [-o OPTIONS]\n"
     "Mount the paxfs filesystem of STATE_DIR on DIR, and start its daemon if necessary.\n"
-    "  -o ro, timeo=SECONDS, cache=none, allow_other, and generic mount(8) options\n"
+    "  -o ro, timeo=SECONDS, fallback=SECONDS, cache=none, allow_other, and generic mount(8) options\n"
     "  -s ignore unknown options   -f check, but do not mount   -n no mtab (ignored)   -v verbose\n"
     "Exit codes as for mount(8): 0 mounted, 1 usage or permission error, 2 system error,\n"
     "8 interrupted, 32 mount failed.\n";
@@ -88,6 +90,8 @@ int main(int argc, char **argv)
     int status = mounting_check_state(state_dir);
     if (status != MOUNT_OK)
         return status;
+    if (!(m.options.flags & MS_REMOUNT) && containers_prevent_mount(state_dir))
+        return MOUNT_FAILED;
     snprintf(log_path, sizeof(log_path), "%s/paxfsd.log", state_dir);
     m.launch = (struct daemon_launch){.state_dir = state_dir, .log_path = log_path};
     m.dir = dir;

@@ -21,7 +21,7 @@
 #include "base/limits.h"
 #include "fs/fuse/system/fusermount.h"
 #include "mount-helper/complain.h"
-#include "mount-helper/mountinfo.h"
+#include "fs/fuse/system/mountinfo.h"
 #include "mount-helper/mountpoint.h"
 #include "mount-helper/user_mount.h"
 #include "node/state/config.h"
@@ -90,6 +90,21 @@ enum mount_state mounting_state(const char *dir, const char *state_dir)
     if (!is_served(&mount))
         return MOUNT_DEAD;
     return strcmp(mount.source, state_dir) == 0 ? MOUNT_OURS : MOUNT_OTHER;
+}
+
+enum daemon_mount mounting_of_daemon(const char *state_dir, char *dir)
+{
+    struct admin_response status;
+    struct mountinfo mount;
+    dir[0] = '\0';
+    if (daemon_status(state_dir, &status) < 0)
+        return DAEMON_UNMOUNTED;
+    admin_get_text(admin_get(&status.result, "mount"), "dir", dir, PATH_MAX, "");
+    admin_response_deinit(&status);
+    if (!dir[0])
+        return DAEMON_UNMOUNTED;
+    bool is_there = mountinfo_at(dir, &mount) == 0 && strcmp(mount.source, state_dir) == 0;
+    return is_there ? DAEMON_MOUNTED : DAEMON_DETACHED;
 }
 
 /* End what still waits inside a mount whose daemon is gone but, held by the kernel, not its
@@ -190,11 +205,12 @@ static int hand_over(const struct mounting *m, int fuse_fd, char *error, size_t 
     struct buffer params = {0};
     char options[1024];
     options_print(&m->options, options, sizeof options);
-    pack_map(&params, 6);
+    pack_map(&params, 7);
     pack_key_text(&params, "dir", m->dir);
     pack_key_bool(&params, "read_only", (m->options.flags & MS_RDONLY) != 0);
     pack_key_bool(&params, "keeps_atimes", (m->options.flags & (MS_RDONLY | MS_NOATIME)) != 0);
     pack_key_u64(&params, "timeo_ns", m->options.timeo_ns);
+    pack_key_u64(&params, "fallback_ns", m->options.fallback_ns);
     pack_key_bool(&params, "cache_none", m->options.cache_none);
     pack_key_text(&params, "options", options);
 
@@ -212,6 +228,10 @@ static int hand_over(const struct mounting *m, int fuse_fd, char *error, size_t 
     } else if (m->options.cache_none && !admin_get_bool(&response.result, "cache_none", false)) {
         snprintf(error, error_size,
                  "the running daemon is too old for cache=none; run 'paxfs restart' and mount again");
+        rc = -EOPNOTSUPP;
+    } else if (m->options.fallback_ns != admin_get_u64(&response.result, "fallback_ns", 0)) {
+        snprintf(error, error_size,
+                 "the running daemon is too old for fallback=; run 'paxfs restart' and mount again");
         rc = -EOPNOTSUPP;
     }
     admin_response_deinit(&response);
@@ -367,11 +387,11 @@ static int remount(const struct mounting *m)
                  m->dir);
         return MOUNT_FAILED;
     }
-    if (m->options.timeo_given) {
-        complain("cannot remount %s: timeo= cannot be changed by a remount; omit it (given both "
+    if (m->options.timeo_given || m->options.fallback_given) {
+        complain("cannot remount %s: %s= cannot be changed by a remount; omit it (given both "
                  "STATE_DIR and DIR, mount(8) does not add options from /etc/fstab), or unmount "
                  "and mount again",
-                 m->dir);
+                 m->dir, m->options.timeo_given ? "timeo" : "fallback");
         return MOUNT_FAILED;
     }
     if (!m->fake && mount(NULL, m->dir, NULL, m->options.flags, NULL) < 0)
@@ -450,6 +470,10 @@ int mounting_mount(const struct mounting *m)
     sigaction(SIGTERM, &action, NULL);
     interrupted = 0;
 
+    if (config_is_arbiter(m->launch.state_dir)) {
+        complain("cannot mount %s: " CONFIG_ARBITER_REFUSAL, m->launch.state_dir);
+        return MOUNT_FAILED;
+    }
     if (m->options.flags & MS_REMOUNT)
         return remount(m);
     if (!kernel_supports(&m->options))

@@ -49,4 +49,13 @@ int mounting_sync(const char *dir, int timeout_ms);
 /* Reports that the source of a mount could not be resolved, with the -errno @rc. */
 void mounting_complain_of_source(const char *source, int rc);
 
+enum daemon_mount {
+    DAEMON_UNMOUNTED, /* the daemon has no FUSE connection, or does not reply */
+    DAEMON_MOUNTED,
+    DAEMON_DETACHED, /* its mount point was unmounted, but the connection is still in use */
+};
+/* Asks the daemon for its mount point, because a bind mount looks the same in the mount table.
+ * @dir has PATH_MAX bytes. */
+enum daemon_mount mounting_of_daemon(const char *state_dir, char *dir);
+
 #endif

@@ -130,6 +130,21 @@ static int parse_cache(const char *text, size_t size, struct mount_options *o, c
     return -EINVAL;
 }
 
+static int parse_fallback(const char *text, size_t size, struct mount_options *o, char *error,
+                          size_t error_size)
+{
+    const size_t prefix = strlen("fallback=");
+    o->fallback_given = true;
+    if (parse_seconds(text + prefix, size - prefix, &o->fallback_ns) == 0 &&
+        (o->fallback_ns == 0 || o->fallback_ns >= NS_PER_S))
+        return 0;
+    snprintf(error, error_size,
+             "mount option '%.*s': not a number of seconds from 1 up; use fallback=10, for "
+             "example, or fallback=0 to wait for a quorum",
+             (int)size, text);
+    return -EINVAL;
+}
+
 static bool is_context(const char *text, size_t size)
 {
     static const char *const prefixes[] = {"context=", "fscontext=", "defcontext=", "rootcontext="};
@@ -182,13 +197,15 @@ static int parse_one(const char *text, size_t size, bool sloppy, struct mount_op
     }
     if (text_starts_with(text, size, "cache="))
         return parse_cache(text, size, o, error, error_size);
+    if (text_starts_with(text, size, "fallback="))
+        return parse_fallback(text, size, o, error, error_size);
     if (is_context(text, size))
         return add_context(text, size, o, error, error_size);
     if (sloppy)
         return 0;
     snprintf(error, error_size,
              "unknown mount option '%.*s'; paxfs supports ro, timeo=SECONDS, cache=none, "
-             "allow_other and the generic options of mount(8)",
+             "fallback=SECONDS, allow_other and the generic options of mount(8)",
              (int)size, text);
     return -EINVAL;
 }
@@ -238,6 +255,10 @@ void options_print(const struct mount_options *o, char *text, size_t room)
         snprintf(text, room, "timeo=%llu.%09llu%s%s", (unsigned long long)(o->timeo_ns / NS_PER_S),
                  (unsigned long long)(o->timeo_ns % NS_PER_S), o->cache_none ? ",cache=none" : "",
                  o->contexts);
+    if (o->fallback_ns > 0 && (size_t)size < room) /* older programs refuse the option */
+        size += snprintf(text + size, room - (size_t)size, ",fallback=%llu.%09llu",
+                         (unsigned long long)(o->fallback_ns / NS_PER_S),
+                         (unsigned long long)(o->fallback_ns % NS_PER_S));
     for (size_t i = 0; i < ARRAY_COUNT(flag_options); i++) {
         const struct flag_option *f = &flag_options[i];
         if (f->set && f->set != MS_REMOUNT && (o->flags & f->set) && (size_t)size < room)

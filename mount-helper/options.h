@@ -13,6 +13,8 @@ struct mount_options {
     bool cache_none;     /* reads bypass the page cache */
     bool cache_given;    /* a remount cannot change it */
     bool timeo_given;    /* a remount cannot change it */
+    bool fallback_given; /* a remount cannot change it */
+    uint64_t fallback_ns; /* reads are stale after this long without a quorum; 0: never */
 };
 
 /**

@@ -13,6 +13,7 @@
 #include "node/engine/clock_pause.h"
 #include "node/host/room.h"
 #include "node/host/roster.h"
+#include "node/members/arbiter.h"
 #include "node/members/fence_requests.h"
 #include "node/members/forming.h"
 #include "node/members/guest.h"
@@ -124,6 +125,54 @@ static void tick_frontend(void *node)
         inode_reports_tick(&n->inode_reports);
 }
 
+static void send_status(void *host)
+{
+    struct host *h = host;
+    host_send_status(h);
+    /* The loop writes the first membership itself, so the store thread must be idle until then. */
+    if (h->driver || store_membership_version(h->store) > 0)
+        store_thread_tick(h->store_thread);
+}
+
+/* ---- the services of an arbiter: all others need a store or a session ---- */
+
+static const struct tick arbiter_ticks[] = {
+    {arbiter_tick_core, PART(host), WITH_CORE},     {drain, PART(host), TILL_CLOSING},
+    {levels_tick, PART(levels), WITH_CORE},         {flush_core, PART(host), WITH_CORE},
+    {comeback_tick, PART(comeback), UNLESS_PAUSED}, {handover_tick, PART(handover), TILL_CLOSING},
+    {reports_tick, PART(reports), TILL_CLOSING},    {examining_tick, PART(examinations), ALWAYS},
+    {restart_tick, PART(restart), ALWAYS},          {stop_tick, PART(host), ALWAYS},
+};
+
+static const struct tick arbiter_status_ticks[] = {
+    {send_status, PART(host), TILL_CLOSING},
+    {takeover_tick, PART(host), TILL_CLOSING},
+    {capacity_check_disk, PART(capacity), TILL_CLOSING},
+    {clocks_tick, PART(clocks), TILL_CLOSING},
+    {keys_tick, PART(keys), TILL_CLOSING},
+    {members_tick, PART(host), WITH_CORE},
+    {guest_tick, PART(host), WITH_CORE},
+    {recent_tick, PART(recent), TILL_CLOSING},
+    {events_tick, PART(events), TILL_CLOSING},
+};
+
+static const uint32_t arbiter_messages =
+    1 << PEER_PAXOS | 1 << PEER_STATUS | 1 << PEER_HOST | 1 << PEER_KEYS | 1 << PEER_LEVEL |
+    1 << PEER_EXAMINE | 1 << PEER_EXAMINED | 1 << PEER_TRACE_GET | 1 << PEER_REPORT_GET |
+    1 << PEER_REPORT | 1 << PEER_MEMBERS;
+
+static bool is_for_arbiter(const char *method)
+{
+    static const char *const methods[] = {"adopt", "examine", "report", "restart", "setting",
+                                          "stats", "status",  "stop",   "transfer"};
+    for (size_t i = 0; i < ARRAY_COUNT(methods); i++)
+        if (strcmp(method, methods[i]) == 0)
+            return true;
+    return false;
+}
+
+/* ---- the ticks ---- */
+
 static void on_tick(uv_timer_t *handle)
 {
     static const struct tick ticks[] = {
@@ -151,6 +200,7 @@ static void on_tick(uv_timer_t *handle)
         {reports_tick, PART(reports), TILL_CLOSING},
         {examining_tick, PART(examinations), ALWAYS},
         {tick_frontend, PART(host), ALWAYS},
+        {owner_service_tick, PART(quota_owners), WITH_CORE},
         {notifier_tick, PART(notifier), TILL_CLOSING},
         {restart_tick, PART(restart), ALWAYS},
         {stop_tick, PART(host), ALWAYS},
@@ -159,16 +209,10 @@ static void on_tick(uv_timer_t *handle)
     clock_pause_tick();
     if (n->ticks++ % ALIVE_EVERY_TICKS == 0)
         holding_notify("WATCHDOG=1");
-    run(n, ticks, ARRAY_COUNT(ticks));
-}
-
-static void send_status(void *host)
-{
-    struct host *h = host;
-    host_send_status(h);
-    /* The loop writes the first membership itself, so the store thread must be idle until then. */
-    if (h->driver || store_membership_version(h->store) > 0)
-        store_thread_tick(h->store_thread);
+    if (n->host.config.is_arbiter)
+        run(n, arbiter_ticks, ARRAY_COUNT(arbiter_ticks));
+    else
+        run(n, ticks, ARRAY_COUNT(ticks));
 }
 
 static void on_status_tick(uv_timer_t *handle)
@@ -181,6 +225,7 @@ static void on_status_tick(uv_timer_t *handle)
         {clocks_tick, PART(clocks), TILL_CLOSING},
         {keys_tick, PART(keys), TILL_CLOSING},
         {members_tick, PART(host), WITH_CORE},
+        {arbiter_send_members, PART(host), WITH_CORE},
         {lookups_tick, PART(lookups), WITH_CORE},
         {promotion_tick, PART(promotion), WITH_CORE},
         {recalls_tick, PART(recalls), WITH_CORE},
@@ -189,6 +234,7 @@ static void on_status_tick(uv_timer_t *handle)
         {expiry_tick, PART(expiry), WITH_CORE},
         {root_owner_tick, PART(root_owner), UNLESS_PAUSED},
         {quota_service_tick, PART(quotas), WITH_CORE},
+        {owner_service_renew, PART(quota_owners), WITH_CORE},
         {capacity_tick, PART(capacity), WITH_CORE},
         {tree_snapshot_schedule_tick, PART(tree_snapshot_schedule), WITH_CORE},
         {mounts_tick, PART(host), WITH_CORE},
@@ -196,7 +242,11 @@ static void on_status_tick(uv_timer_t *handle)
         {events_tick, PART(events), TILL_CLOSING},
         {watchers_tick, PART(watchers), TILL_CLOSING},
     };
-    run(handle->data, ticks, ARRAY_COUNT(ticks));
+    struct node *n = handle->data;
+    if (n->host.config.is_arbiter)
+        run(n, arbiter_status_ticks, ARRAY_COUNT(arbiter_status_ticks));
+    else
+        run(n, ticks, ARRAY_COUNT(ticks));
 }
 
 /* ---- the loop's other handles ---- */
@@ -316,6 +366,7 @@ void dispatch_message(void *node, uint32_t seat, const struct peer_message *m)
         {PEER_HANDOVER, handover_on_message, PART(handover), 0},
         {PEER_KEYS, keys_on_message, PART(keys), ALSO_PAUSED},
         {PEER_LEVEL, levels_on_message, PART(levels), 0},
+        {PEER_MEMBERS, arbiter_on_members, PART(host), ALSO_OF_GUESTS},
         {PEER_EXAMINE, examining_on_message, PART(examinations), ALSO_PAUSED},
         {PEER_EXAMINED, examining_on_message, PART(examinations), ALSO_PAUSED},
         {PEER_EXAMINED, clocks_on_message, PART(clocks), ALSO_PAUSED},
@@ -330,6 +381,8 @@ void dispatch_message(void *node, uint32_t seat, const struct peer_message *m)
         {PEER_REPORT, reports_on_message, PART(reports), 0},
     };
     struct node *n = node;
+    if (n->host.config.is_arbiter ? !(arbiter_messages >> m->kind & 1) : m->kind == PEER_MEMBERS)
+        return;
     unsigned needed = (room_is_paused(&n->host) ? ALSO_PAUSED : 0u) |
                       (roster_is_guest(&n->host, seat) ? ALSO_OF_GUESTS : 0u);
     for (size_t i = 0; i < ARRAY_COUNT(handlers); i++)
@@ -374,6 +427,7 @@ void dispatch_request(void *node, struct admin_request *r, const char *method,
         {"notify", notifier_on_request, PART(notifier), true},
         {"ps", waits_on_request, PART(host), false},
         {"quota_list", quota_service_on_list, PART(quotas), true},
+        {"quota_owner", owner_service_on_request, PART(quota_owners), true},
         {"quota_remove", quota_service_on_remove, PART(quotas), true},
         {"quota_set", quota_service_on_set, PART(quotas), true},
         {"report", reports_on_request, PART(reports), false},
@@ -390,6 +444,12 @@ void dispatch_request(void *node, struct admin_request *r, const char *method,
         {"verify", digests_on_verify, PART(digests), false},
     };
     struct node *n = node;
+    if (n->host.config.is_arbiter && !is_for_arbiter(method)) {
+        if (fd >= 0)
+            close(fd);
+        admin_reply_error(r, CONFIG_ARBITER_REFUSAL);
+        return;
+    }
     if (strcmp(method, "mount") == 0) {
         mounts_on_request(n, r, params, fd);
         return;

@@ -14,6 +14,7 @@
 #include "base/escape.h"
 #include "base/exit_codes.h"
 #include "base/log.h"
+#include "base/log_sink.h"
 #include "base/privileges.h"
 #include "fs/fuse/inotify/replayer.h"
 #include "fs/store/lmdb/fault.h"
@@ -23,6 +24,7 @@
 #include "node/holder/manager.h"
 #include "node/takeover.h"
 #include "node/journal.h"
+#include "node/log_file.h"
 #include "node/node.h"
 #include "node/report/http.h"
 #include "node/state/keyfile.h"
@@ -179,6 +181,7 @@ static void execute_anew(const struct options *o)
 
 static void begin_anew(const struct options *o)
 {
+    log_flush();
     if (holding_is_there())
         _exit(HOLDER_EXIT_RESTART);
     execute_anew(o);
@@ -248,6 +251,7 @@ static int serve(struct node *n, const struct options *o)
     holding_notify("READY=1");
     if (!o->foreground)
         leave_terminal(o->state_dir);
+    log_file_start(h->state_dir);
     given = *o;
     fault_set_restart(begin_anew_after_fault);
     uv_run(&h->loop, UV_RUN_DEFAULT);
@@ -257,6 +261,7 @@ static int serve(struct node *n, const struct options *o)
         log_event(LOG_WARN, "event=stopped threads_left=1");
         if (h->restarts)
             begin_anew(o);
+        log_flush();
         _exit(final_code(h, h->exit_code));
     }
 

@@ -29,7 +29,7 @@ struct mounting {
     int fd;
     char dir[MOUNT_DIR_SIZE];
     bool read_only, keeps_atimes, is_direct;
-    uint64_t timeo_ns;
+    uint64_t timeo_ns, fallback_ns;
     char options[MOUNT_OPTIONS_SIZE]; /* as text, to mount as now */
 };
 
@@ -51,6 +51,7 @@ static void leave_mount(const struct host *h, const struct mounting *m)
     e->mount.keeps_atimes = m->keeps_atimes;
     e->mount.is_direct = m->is_direct;
     e->mount.timeo_ns = m->timeo_ns;
+    e->fallback = (struct takeover_fallback){.after_ns = m->fallback_ns};
     holding_keep(m->fd, h->state_dir, m->dir, m->options);
 }
 
@@ -67,10 +68,11 @@ void mounts_tick(void *node)
     struct node *n = node;
     if (n->host.membership.level < LEVEL_THIRD)
         return;
-    if (n->mounts <= 0)
+    bool is_first = n->mounts <= 0; /* poll() reports only the changes after open() */
+    if (is_first)
         n->mounts = open(MOUNTS, O_RDONLY | O_CLOEXEC);
     struct pollfd changed = {.fd = n->mounts, .events = POLLPRI};
-    if (n->mounts < 0 || poll(&changed, 1, 0) > 0)
+    if (is_first || poll(&changed, 1, 0) > 0)
         look_at_options(n);
 }
 
@@ -86,6 +88,8 @@ static int start_frontend(struct node *n, const struct mounting *m)
                                      .fuse_fd = m->fd,
                                      .mountpoint = m->dir,
                                      .timeo_ns = m->timeo_ns,
+                                     .fallback_ns = m->fallback_ns,
+                                     .kept_fallback = h->takeover ? &h->takeover->fallback : NULL,
                                      .lock_fence = &h->mount.lock_fence,
                                      .workers = FUSE_WORKERS,
                                      .kept = h->takeover ? &h->takeover->kept : NULL,
@@ -125,7 +129,8 @@ static void mount_and_answer(struct node *n, struct mounting *m)
     int rc = start_frontend(n, m);
     snprintf(error, sizeof error, "mount: the FUSE session did not start: %s", strerror(-rc));
     struct buffer result = {0};
-    pack_map(&result, 1);
+    pack_map(&result, 2);
+    pack_key_u64(&result, "fallback_ns", m->fallback_ns);
     pack_key_bool(&result, "cache_none", m->is_direct);
     if (rc < 0)
         admin_reply_error(m->request, error);
@@ -137,11 +142,14 @@ static void mount_and_answer(struct node *n, struct mounting *m)
 
 int mounts_resume(struct node *n, int fd)
 {
-    const struct takeover_state *e = n->host.takeover;
+    struct takeover_state *e = n->host.takeover;
+    if (e->announced > e->fallback.min_slot)
+        e->fallback.min_slot = e->announced;
     struct mounting m = {.fd = fd,
                          .read_only = e->mount.read_only,
                          .keeps_atimes = e->mount.keeps_atimes,
                          .is_direct = e->mount.is_direct,
+                         .fallback_ns = e->fallback.after_ns,
                          .timeo_ns = e->mount.timeo_ns};
     memcpy(m.dir, e->mount.dir, sizeof m.dir);
     return start_frontend(n, &m);
@@ -171,9 +179,8 @@ static void frontend_stopped(uv_work_t *work, int status)
     struct unmounting *u = work->data;
     (void)status;
     const struct host *h = &u->node->host;
-    char dir[MOUNT_DIR_SIZE];
     if (u->has_timed_out && h->stop_phase == STOP_NOT && !h->mount.frontend && holding_is_there() &&
-        mounted_find(MOUNTS, h->state_dir, dir) && strcmp(dir, h->mount.dir) == 0) {
+        mounted_is_listed(h)) {
         log_event(LOG_WARN,
                   "event=mount_aborted what_to_do=\"disable fs.fuse.default_request_timeout "
                   "and fs.fuse.max_request_timeout with sysctl\"");
@@ -263,6 +270,7 @@ void mounts_on_request(struct node *n, struct admin_request *r, const msgpack_ob
     m->keeps_atimes = admin_get_bool(params, "keeps_atimes", false);
     m->is_direct = admin_get_bool(params, "cache_none", false);
     m->timeo_ns = admin_get_u64(params, "timeo_ns", 0);
+    m->fallback_ns = admin_get_u64(params, "fallback_ns", 0);
     admin_get_text(params, "options", m->options, sizeof m->options, "");
     try_mount(n, m);
 }

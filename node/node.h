@@ -28,6 +28,7 @@
 #include "node/members/promotion.h"
 #include "node/members/root_owner.h"
 #include "node/notify/notifier.h"
+#include "node/quota/owner_service.h"
 #include "node/quota/quota_service.h"
 #include "node/report/events.h"
 #include "node/report/examining.h"
@@ -114,6 +115,7 @@ struct node {
     struct repair repair;
     struct reaper reaper;
     struct quota_service quotas;
+    struct owner_service quota_owners;
     struct page_check page_check;
     struct recalls recalls;
     struct returned returned;

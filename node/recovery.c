@@ -10,6 +10,7 @@
 #include "fs/store/lmdb/fault.h"
 #include "node/takeover.h"
 #include "node/host/room.h"
+#include "node/members/arbiter.h"
 #include "node/members/forming.h"
 #include "node/members/members.h"
 #include "node/node.h"
@@ -127,6 +128,8 @@ static int refuse_mismatch(struct node *n, char *error, size_t error_size)
 bool recovery_is_blank(const struct node *n)
 {
     const struct host *h = &n->host;
+    if (h->config.is_arbiter)
+        return false;
     return h->is_quarantined || (h->config.has_joined && store_membership_version(h->store) == 0);
 }
 
@@ -157,7 +160,13 @@ static int recover(struct node *n, struct wal *wal, char *error, size_t error_si
 /* In quarantine, opens a placeholder for the store, at the slot that this host had reached. */
 static int open_placeholder_if_due(struct node *n, char *error, size_t error_size)
 {
-    const struct host *h = &n->host;
+    struct host *h = &n->host;
+    if (h->config.is_arbiter) {
+        int rc = arbiter_open_placeholder(h, &n->recovered, &n->quarantine.membership);
+        if (rc < 0)
+            snprintf(error, error_size, "cannot write to the state directory: %s", strerror(-rc));
+        return rc;
+    }
     if (!h->is_quarantined)
         return 0;
     int rc = quarantine_open_store(&n->quarantine, &n->recovered);
@@ -211,6 +220,9 @@ static int open_store(struct node *n, char *error, size_t error_size)
                  rc == -EBADMSG ? "it is corrupt" : strerror(-rc));
         return rc;
     }
+    n->page_check.host = h;
+    if (h->config.is_arbiter)
+        return 0;
     char fault[FAULT_TEXT_SIZE];
     bool is_trusted = page_check_defer(&n->page_check, h, fault_was(h->state_dir, fault));
     rc = handle_previous_fault(n, error, error_size);

@@ -5,6 +5,7 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/log_sink.h"
 #include "node/holder/holder.h"
 #include "node/holder/holding.h"
 #include "node/host/roster.h"
@@ -73,7 +74,7 @@ static bool is_led(const struct host *h)
 
 static bool has_other_voter(const struct host *h)
 {
-    return (roster_voters(h) & ~(UINT32_C(1) << h->self)) != 0;
+    return (roster_voters(h) & roster_data(h) & ~(UINT32_C(1) << h->self)) != 0;
 }
 
 static void cancel(struct restart *s)
@@ -112,6 +113,7 @@ static void exit_for_restart(struct host *h)
         synced_votes_on_durable(&h->votes, UINT64_MAX);
         wal_mirror_on_durable(&h->mirror, UINT64_MAX);
     }
+    log_flush();
     _exit(HOLDER_EXIT_RESTART);
 }
 

@@ -39,10 +39,18 @@ static bool is_reported(void *context, const struct command *command)
     return h->membership.level >= LEVEL_FOURTH && sync_delay_applies(command);
 }
 
+/* No call waits for the decision of a write-behind command. */
+static bool is_delegated(void *context, const struct command *command)
+{
+    const struct host *h = context;
+    return h->membership.level >= LEVEL_NINTH && !sync_delay_applies(command);
+}
+
 /* The state directory names a level before the cluster can reach it. */
 static bool may_have_reported(const struct node *n)
 {
-    return n->host.config.level >= LEVEL_FOURTH && !n->recovered.fresh;
+    return n->host.config.level >= LEVEL_FOURTH && !n->recovered.fresh &&
+           !n->host.config.is_arbiter;
 }
 
 static void on_recovered(void *context, int error, const struct fs_outcome *outcome)
@@ -52,6 +60,23 @@ static void on_recovered(void *context, int error, const struct fs_outcome *outc
     (void)outcome;
     if (error == 0 && h->stop_phase != STOP_CLOSING)
         driver_step(h->driver, &event);
+}
+
+/* An arbiter has no store, no reads and no session, and reports no vote before it is synced. */
+static void add_store(struct node *n, struct paxos_config *config, struct driver_edges *edges)
+{
+    struct host *h = &n->host;
+    config->is_reported = is_reported;
+    config->is_delegated = is_delegated;
+    config->asks_sync = sync_delay_is_ended_by;
+    edges->store_thread = h->store_thread;
+    edges->pending = h->pending;
+    edges->votes = &h->votes;
+    edges->mirror = &h->mirror;
+    edges->on_read_ready = threads_on_read_ready;
+    edges->on_view = threads_on_view;
+    edges->on_time = threads_on_time;
+    edges->on_snapshot = on_snapshot;
 }
 
 static int make_driver(struct node *n)
@@ -65,29 +90,24 @@ static int make_driver(struct node *n)
                                   .ahead_max = h->room.shares.ahead,
                                   .is_blank = recovery_is_blank(n),
                                   .asks_majority = h->config.asks_majority,
-                                  .is_reported = is_reported,
-                                  .asks_sync = sync_delay_is_ended_by,
+                                  .is_arbiter = h->config.is_arbiter,
+                                  .measures_distance = true,
                                   .context = h,
                                   .may_have_reported = h->votes.is_recovering};
     struct paxos_recovered recovered = {.promised = n->recovered.promised,
                                         .applied = store_applied(h->store),
                                         .checkpointed = host_checkpointed(h),
+                                        .collected = n->recovered.collected,
                                         .time_ns = store_time_ns(h->store),
                                         .count = n->accepted->count,
                                         .accepted = n->accepted->pvalues};
     struct driver_edges edges = {.wal_thread = h->wal_thread,
-                                 .store_thread = h->store_thread,
                                  .transport = h->transport,
-                                 .pending = h->pending,
                                  .history = h->history,
-                                 .votes = &h->votes,
-                                 .mirror = &h->mirror,
                                  .context = n,
-                                 .on_read_ready = threads_on_read_ready,
-                                 .on_view = threads_on_view,
-                                 .on_time = threads_on_time,
-                                 .on_snapshot = on_snapshot,
                                  .node_name = name_of};
+    if (!h->config.is_arbiter)
+        add_store(n, &config, &edges);
     return driver_new(&config, &recovered, n->recovered.fresh, &edges, &h->driver);
 }
 
@@ -109,7 +129,7 @@ static int start_core(struct host *h)
     n->accepted = NULL;
     if (rc == 0 && h->votes.is_recovering) /* a no-op: see consensus/witness.h */
         host_submit(h, &(struct fs_command){.op = FS_FORGET}, on_recovered, h);
-    if (rc < 0 || h->has_session)
+    if (rc < 0 || h->has_session || h->config.is_arbiter)
         return rc;
 
     struct command *open = clients_session_open(&h->clients);
@@ -160,7 +180,7 @@ void node_init(struct node *n)
     n->tree_snapshot_requests.returned = n->tree_snapshot_schedule.returned = &n->returned;
     n->tree_snapshot_schedule.host = h;
     n->root_owner.host = n->clocks.host = n->reaper.host = n->backups.host = h;
-    n->quotas.host = h;
+    n->quotas.host = n->quota_owners.host = h;
     n->examinations.host = n->traces.host = h;
     n->compactions.host = n->tree_snapshot_requests.host = h;
     pthread_mutex_init(&n->compactions.lock, NULL);
@@ -353,8 +373,8 @@ int node_open(struct node *n, char *error, size_t error_size)
     dispatch_open(n);
     takeover_resume(n);
     n->sources.http = http_open(h, route_find, &n->sources);
-    h->scrubber = scrubber_start(h->store, h->state_dir, SCRUB_SAVE_STEPS);
-    if (!h->scrubber)
+    if (!h->config.is_arbiter &&
+        !(h->scrubber = scrubber_start(h->store, h->state_dir, SCRUB_SAVE_STEPS)))
         log_event(LOG_WARN, "event=no_scrub");
     if (!h->is_asking_back && (h->config.has_joined || config_is_formed(&h->config))) {
         rc = start_core(h);

@@ -9,6 +9,7 @@
 
 #include "base/escape.h"
 #include "base/log.h"
+#include "base/log_sink.h"
 #include "fs/fuse/frontend_device.h"
 #include "node/holder/holder.h"
 #include "node/host/takeover_progress.h"
@@ -140,6 +141,7 @@ void takeover_resume(struct node *n)
         log_event(LOG_WARN, "event=mount_not_resumed dir=\"%s\" error=%d",
                   ESCAPED_IN_QUOTES(e->mount.dir), rc);
         atomic_store(&e->layout, 0); /* the next daemon starts fresh and remounts */
+        log_flush();
         _exit(HOLDER_EXIT_RESTART);
     }
     atomic_store(&e->announced, store_applied(h->store));

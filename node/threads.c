@@ -532,8 +532,11 @@ static void heed_failure(struct node *n)
 {
     struct host *h = &n->host;
     int failure = atomic_load(&h->failure);
-    if (failure == -EBADMSG && h->stop_phase == STOP_NOT)
+    if (failure == -EBADMSG && h->stop_phase == STOP_NOT && !h->config.is_arbiter) {
+        if (quarantine_awaits_status(&n->quarantine))
+            return;
         (void)quarantine_begin(&n->quarantine, "damaged: found while applying a change");
+    }
     if (!failure || h->stop_phase != STOP_NOT)
         return;
     if (failure == -EPROTONOSUPPORT) {
@@ -567,10 +570,23 @@ static void heed_refusal(struct host *h)
     host_stop(h, "old_copy");
 }
 
+/* The log is told of no checkpoint, so it never drops a slot above the base. */
+static void drain_arbiter(struct node *n)
+{
+    if (!n->host.driver || room_is_paused(&n->host))
+        return;
+    drain_durable(n);
+    drain_log_answers(n);
+}
+
 void threads_drain(struct node *n)
 {
     struct host *h = &n->host;
     heed_failure(n);
+    if (h->config.is_arbiter) {
+        drain_arbiter(n);
+        return;
+    }
     pseudo_drain(&n->pseudo);
     catch_up_drain(&n->catch_ups);
     tree_snapshot_requests_drain(&n->tree_snapshot_requests);

@@ -25,10 +25,16 @@ install(CODE "
   configure_file(\"\${TEMPLATE}\" [[${CMAKE_CURRENT_BINARY_DIR}/paxfsd@.service]] @ONLY)")
 install(FILES ${CMAKE_CURRENT_BINARY_DIR}/paxfsd.service ${CMAKE_CURRENT_BINARY_DIR}/paxfsd@.service
         DESTINATION lib/systemd/system)
+add_subdirectory(docker)
+install(CODE "configure_file([[${CMAKE_CURRENT_SOURCE_DIR}/paxfs-backup@.service.in]]
+  [[${CMAKE_CURRENT_BINARY_DIR}/paxfs-backup@.service]] @ONLY)")
+install(FILES ${CMAKE_CURRENT_BINARY_DIR}/paxfs-backup@.service paxfs-backup@.timer
+        DESTINATION lib/systemd/system)
 install(FILES completion.bash DESTINATION ${CMAKE_INSTALL_DATADIR}/bash-completion/completions
         RENAME paxfs)
 install(FILES prometheus/paxfs.rules.yml prometheus/grafana.json
         DESTINATION ${CMAKE_INSTALL_DATADIR}/paxfs/prometheus)
+add_subdirectory(csi)
 install(FILES ${CMAKE_SOURCE_DIR}/README.md DESTINATION ${CMAKE_INSTALL_DOCDIR})
 install(DIRECTORY ${CMAKE_SOURCE_DIR}/docs DESTINATION ${CMAKE_INSTALL_DOCDIR})
 install(FILES ${CMAKE_SOURCE_DIR}/LICENSE DESTINATION ${CMAKE_INSTALL_DOCDIR} RENAME copyright)

@@ -13,7 +13,7 @@ _paxfs_snapshot() {
     local word=$1 words=
     case $word:$COMP_CWORD:${COMP_WORDS[2]} in
     -*:delete) words='--state --json --dry-run' ;;
-    -*:restore) words='--to --json' ;;
+    -*:restore) words='--to --in-place --dry-run --no-undo --json' ;;
     -*) words='--state --json' ;;
     *:delete | *:[34]:diff | *:3:keep | *:3:restore) words=$(_paxfs_snapshot_names) ;;
     *:schedule)
@@ -47,7 +47,7 @@ _paxfs() {
     local word=${COMP_WORDS[COMP_CWORD]} before=${COMP_WORDS[COMP_CWORD - 1]} words=
     local commands='init join member keys mount umount start stop restart config fence unfence leader upgrade ahead
         notify quota compact status verify top locks ps trace watch fsck doctor debug bench snapshot backup restore
-        recover dev'
+        recover volume dev'
     COMPREPLY=()
     case $before in
     --state | --dir | --key-file | --token-file | --break | --to)
@@ -60,36 +60,41 @@ _paxfs() {
         words='none'
         ;;
     -o)
-        words='ro sync timeo= cache=none allow_other'
+        words='ro sync timeo= fallback= cache=none allow_other'
         ;;
     *)
         case $COMP_CWORD:${COMP_WORDS[1]} in
         1:*) words="$commands help --help --version" ;;
         2:help) words="all $commands" ;;
         2:member) words='ls add remove replace promote set-addr' ;;
-        2:backup) words='ls extract --snapshot --since --state --strict' ;;
+        2:backup) words='init run prune record ls extract verify --snapshot --since --state --strict' ;;
         2:snapshot) words='create list delete restore diff schedule keep access' ;;
         2:keys) words='rotate' ;;
         2:leader) words='transfer' ;;
         2:upgrade) words='finish --state' ;;
         2:ahead) words='on off acknowledge --state --json' ;;
         2:notify) words='on off --state --json' ;;
-        2:quota) words='set list remove' ;;
+        2:quota) words='set list remove take release share' ;;
         2:dev) words='up kill start stop add remove replace status verify down' ;;
+        2:volume) words='create list resize snapshot restore remove undelete purge retention release' ;;
+        *:volume)
+            words='--size --owner --mode --exclusive --from --snapshots --removed --no-undo --as --all --state --json'
+            ;;
         *:init) words='--state --listen --cluster --name --key --key-file --durable --insecure-plain-text' ;;
         *:join) words='--state --listen --token-file' ;;
         *:member)
             words='--state'
             case ${COMP_WORDS[2]} in
             ls) words+=' --json' ;;
-            add) words+=' --learner' ;;
+            add) words+=' --learner --arbiter' ;;
             remove) words+=' --force' ;;
-            promote | replace) words+=' --shrink' ;;
+            promote) words+=' --shrink' ;;
+            replace) words+=' --shrink --arbiter' ;;
             esac
             ;;
         *:keys | *:leader | *:upgrade | *:start | *:stop | *:compact | *:debug) words='--state' ;;
         *:restart) words='--state --timeout' ;;
-        *:backup) words='--snapshot --since --state --strict --recursive --to' ;;
+        *:backup) words='--keep --full-every --full --dry-run --snapshot --since --state --strict --recursive --to --json --salvage' ;;
         *:mount) words='-o --update-fstab' ;;
         *:umount) words='-l' ;;
         *:fsck) words='--snapshots' ;;
@@ -99,10 +104,10 @@ _paxfs() {
         *:watch) words='--since --json' ;;
         *:fence) words='--list --state --json' ;;
         *:unfence | *:ahead | *:notify | *:verify | *:ps | *:doctor) words='--state --json' ;;
-        *:quota) words='--bytes --inodes --state --json' ;;
+        *:quota) words='--bytes --inodes --force --state --json' ;;
         *:locks) words='--state --json --break' ;;
         *:bench) words='--seconds --json' ;;
-        *:restore) words='--new-cluster --state --listen --name' ;;
+        *:restore) words='--new-cluster --salvage --state --listen --name' ;;
         *:recover) words='--state --force-new-cluster' ;;
         *:config | *:snapshot)
             "_paxfs_${COMP_WORDS[1]}" "$word"
@@ -111,7 +116,8 @@ _paxfs() {
         *:dev)
             words='--dir'
             case ${COMP_WORDS[2]} in
-            up) words+=' --base --insecure-plain-text' ;;
+            up) words+=' --base --insecure-plain-text --arbiter' ;;
+            add | replace) words+=' --arbiter' ;;
             status | verify) words+=' --json' ;;
             down) words+=' --delete' ;;
             esac

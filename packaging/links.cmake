@@ -27,7 +27,7 @@ if(NOT "$ENV{DESTDIR}" STREQUAL "")
 elseif(NOT prefix MATCHES "^/usr(/local)?$")
   message(STATUS "For mount(8) and systemd to find this installation, run:\n"
     "   ln -s '${sbin}/mount.paxfs' '${sbin}/mount.fuse.paxfs' /sbin\n"
-    "   systemctl link '${prefix}'/lib/systemd/system/paxfsd*.service")
+    "   systemctl link '${prefix}'/lib/systemd/system/paxfs*")
 elseif(prefix STREQUAL "/usr/local" AND EXISTS /sbin/mount.paxfs AND NOT IS_SYMLINK /sbin/mount.paxfs)
   message(WARNING "/sbin/mount.paxfs belongs to another installation of paxfs, which mount(8) will "
     "continue to use; remove that installation, and install again")

@@ -7,7 +7,7 @@
 # Without lmdb_source, the build needs the system's liblmdb.a.
 
 Name:           paxfs
-Version:        0.7.0
+Version:        0.9.0
 Release:        1%{?dist}
 Summary:        Replicated POSIX filesystem for small clusters
 License:        Apache-2.0 AND OLDAP-2.8
@@ -19,6 +19,10 @@ BuildRequires:  gcc
 BuildRequires:  msgpack-devel
 BuildRequires:  pkgconfig(fuse3) >= 3.14
 BuildRequires:  pkgconfig(libmicrohttpd)
+BuildRequires:  pkgconfig(json-c)
+BuildRequires:  pkgconfig(libnghttp2)
+BuildRequires:  pkgconfig(libprotobuf-c)
+BuildRequires:  protobuf-c-compiler
 BuildRequires:  pkgconfig(libuv)
 BuildRequires:  pkgconfig(libxxhash)
 BuildRequires:  pkgconfig(openssl) >= 3.0
@@ -81,10 +85,18 @@ rm %{buildroot}%{_datadir}/doc/paxfs/copyright
 %{_sbindir}/mount.fuse.paxfs
 %{_sbindir}/mount.paxfs
 %{_sbindir}/paxfs
+%{_sbindir}/paxfs-docker
 %{_sbindir}/paxfs-holder
+%{_sbindir}/paxfs-csi
 %{_sbindir}/paxfsd
+%{_unitdir}/paxfs-docker-announce.service
+%{_unitdir}/paxfs-docker.service
+%{_unitdir}/paxfs-docker.socket
+%{_unitdir}/paxfs-backup@.service
+%{_unitdir}/paxfs-backup@.timer
 %{_unitdir}/paxfsd.service
 %{_unitdir}/paxfsd@.service
+%{_unitdir}/paxfs-csi.service
 %{_datadir}/bash-completion/completions/paxfs
 %{_datadir}/paxfs/
 %{_mandir}/man7/*.7*

@@ -39,6 +39,7 @@ enum peer_kind {
     PEER_HANDOVER, /* `paxfs leader transfer` on another host: lead no longer */
     PEER_LEVEL,    /* the next level: twice a second, to those whose hello names a level */
     PEER_DIFF_GET, /* a question about the sender's state; the reply is PEER_SNAPSHOT_DATA */
+    PEER_MEMBERS,  /* the membership record, for an arbiter, twice a second */
 };
 
 #define VERSION_TEXT_MAX   31
@@ -77,6 +78,7 @@ struct peer_status {
     uint64_t met;      /* hash of all members' ids as this node knows them; 0: it has not met all */
     uint64_t capacity; /* bytes of files that its disk can hold; 0: not known */
     bool disk_short;   /* so short of them that it takes no part */
+    bool is_damaged;   /* its store has a corrupt record; from LEVEL_EIGHTH on */
 };
 
 /* node/members/levels.h */
@@ -137,6 +139,12 @@ struct peer_joined {
     char refused[256];                         /* why not; "": it is a member */
     struct joined_member members[MEMBERS_MAX]; /* by seat */
     struct keyring keys;                       /* of the cluster; none: it speaks plain text */
+    bool is_arbiter;                           /* of the new member; from LEVEL_EIGHTH on */
+};
+
+struct peer_members {
+    uint32_t size;
+    const uint8_t *bytes; /* from membership_encode(), unchecked; points into the frame */
 };
 
 struct peer_snapshot_get {
@@ -226,6 +234,7 @@ struct peer_trace {
     uint32_t op, size;     /* enum fs_op, for who knows it; of its bytes */
     uint32_t vote_count;   /* the leader: when the p2b of whom came */
     struct trace_vote votes[MEMBERS_MAX];
+    bool is_decider; /* it decided the slot without an announcement from the leader */
 };
 
 struct peer_report_get {
@@ -256,6 +265,7 @@ struct peer_message {
         struct peer_relay relay;
         struct peer_join join;
         struct peer_joined joined;
+        struct peer_members members;
         struct peer_snapshot_get snapshot_get;
         struct peer_snapshot_data snapshot_data;
         struct peer_diff_get diff_get;

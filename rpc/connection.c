@@ -11,7 +11,8 @@
 #include "rpc/unsent.h"
 
 enum {
-    FLUSH_BYTES = 64 * 1024,     /* more than that is not left for the end of the turn */
+    BULK_BYTES = 64 * 1024,      /* a queue of this size is flushed after the shorter ones */
+    FLUSH_BYTES = 2048 * 1024,   /* more than that is not left for the end of the turn */
     DIRECT_SIZE_MIN = 32 * 1024, /* missing bytes of a frame that are received without a copy */
     /* Staged at a time; the next is for when that has left. More costs less, and cannot be passed.
      */
@@ -320,10 +321,20 @@ bool connection_send(struct connection *c, struct outgoing *o)
     c->queued_bytes += cost(o);
     c->queued_frames++;
     c->unflushed_bytes += o->buffer.size;
-    c->is_flush_due |= !o->may_wait;
+    c->is_flush_due |= !o->may_wait || c->unflushed_bytes >= BULK_BYTES;
     if (c->unflushed_bytes >= FLUSH_BYTES)
         connection_flush(c);
     return true;
+}
+
+void connection_flush_due(struct connection *list)
+{
+    for (struct connection *c = list; c; c = c->next)
+        if (c->is_flush_due && c->queued_bytes < BULK_BYTES)
+            connection_flush(c);
+    for (struct connection *c = list; c; c = c->next)
+        if (c->is_flush_due)
+            connection_flush(c);
 }
 
 void connection_shutdown(struct connection *c)

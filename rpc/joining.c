@@ -17,7 +17,8 @@ struct join_request {
 static void answer_on(struct connection *c, const struct peer_joined *answer)
 {
     struct peer_message m = {.kind = PEER_JOINED, .joined = *answer};
-    transport_send_on(c, &m, 0);
+    /* A host of any version must be able to read a refusal. */
+    transport_send_on(c, &m, answer->is_arbiter ? LEVEL_EIGHTH : 0);
     transport_part(c);
 }
 

@@ -91,6 +91,9 @@ static const struct field p2a[] = {
     {BALLOT, AT(paxos.p2a.ballot)},
     {U64, AT(paxos.p2a.decided_through)},
     {LIST, AT(paxos.p2a.pvalues), ENTRIES_MAX, AT(paxos.p2a.count), ENTRIES(struct pvalue, value)},
+    {LIST, AT(paxos.p2a.holders), MEMBERS_MAX, AT(paxos.p2a.holder_count),
+     ENTRIES(struct holder, holder), .level = LEVEL_NINTH},
+    {U32, AT(paxos.p2a.deciders), .level = LEVEL_NINTH},
 };
 
 static const struct field p2b[] = {
@@ -110,6 +113,13 @@ static const struct field heartbeat[] = {
     {U64, AT(paxos.heartbeat.decided_through)},
     {U64, AT(paxos.heartbeat.collect_through)},
     {U64, AT(paxos.heartbeat.delay_ns), .level = LEVEL_FIFTH},
+    {BOOL, AT(paxos.heartbeat.asks_trips), .level = LEVEL_EIGHTH},
+    {U32, AT(paxos.heartbeat.lease_refusals), .level = LEVEL_EIGHTH},
+    {U64, AT(paxos.heartbeat.standby.base), .level = LEVEL_EIGHTH},
+    {U64, AT(paxos.heartbeat.standby.lowest_mark), .level = LEVEL_EIGHTH},
+    {U32, AT(paxos.heartbeat.standby.outdated), .level = LEVEL_EIGHTH},
+    {U32, AT(paxos.heartbeat.standby.log_percent), .level = LEVEL_EIGHTH},
+    {BOOL, AT(paxos.heartbeat.standby.is_used), .level = LEVEL_EIGHTH},
 };
 
 static const struct field heartbeat_ack[] = {
@@ -121,6 +131,11 @@ static const struct field heartbeat_ack[] = {
     {U64, AT(paxos.heartbeat_ack.checkpointed)},
     {U64, AT(paxos.heartbeat_ack.wall_ns)},
     {BOOL, AT(paxos.heartbeat_ack.has_faster_links), .level = LEVEL_FIFTH},
+    {U64, AT(paxos.heartbeat_ack.trip_ns), .level = LEVEL_EIGHTH},
+    {U64, AT(paxos.heartbeat_ack.standby.mark), .level = LEVEL_EIGHTH},
+    {U64, AT(paxos.heartbeat_ack.standby.base), .level = LEVEL_EIGHTH},
+    {U32, AT(paxos.heartbeat_ack.standby.log_percent), .level = LEVEL_EIGHTH},
+    {U64, AT(paxos.heartbeat_ack.undecided), .level = LEVEL_NINTH},
 };
 
 static const struct field submit[] = {
@@ -204,10 +219,17 @@ static const struct field refuse[] = {
 };
 
 static const struct field status[] = {
-    {U64, AT(status.applied)},     {U64, AT(status.checkpointed)}, {U64, AT(status.digest_slot)},
-    {U64, AT(status.digest[0])},   {U64, AT(status.digest[1])},    {U64, AT(status.verify_nonce)},
-    {BOOL, AT(status.mounted)},    {U64, AT(status.met)},          {U64, AT(status.capacity)},
+    {U64, AT(status.applied)},
+    {U64, AT(status.checkpointed)},
+    {U64, AT(status.digest_slot)},
+    {U64, AT(status.digest[0])},
+    {U64, AT(status.digest[1])},
+    {U64, AT(status.verify_nonce)},
+    {BOOL, AT(status.mounted)},
+    {U64, AT(status.met)},
+    {U64, AT(status.capacity)},
     {BOOL, AT(status.disk_short)},
+    {BOOL, AT(status.is_damaged), .level = LEVEL_EIGHTH},
 };
 
 static const struct field alive[] = {
@@ -238,6 +260,11 @@ static const struct field joined[] = {
     {SEATS, AT(joined.members), MEMBERS_MAX, 0, ENTRIES(struct joined_member, member)},
     {ARRAY, AT(joined.keys.keys), KEYS_MAX, AT(joined.keys.count),
      ENTRIES(struct cluster_key, key)},
+    {BOOL, AT(joined.is_arbiter), .level = LEVEL_EIGHTH},
+};
+
+static const struct field members[] = {
+    {BYTES, AT(members.bytes), MEMBERSHIP_ENCODED_MAX, AT(members.size)},
 };
 
 static const struct field snapshot_get[] = {
@@ -308,6 +335,7 @@ static const struct field trace[] = {
     {U32, AT(trace.size)},
     {ARRAY, AT(trace.votes), MEMBERS_MAX, AT(trace.vote_count),
      ENTRIES(struct trace_vote, trace_vote)},
+    {BOOL, AT(trace.is_decider), .level = LEVEL_NINTH},
 };
 
 static const struct field report_get[] = {
@@ -473,6 +501,7 @@ static const struct layout layouts[] = {
     [OWN + PEER_HANDOVER] = {"handover", FIELDS(handover)},
     [OWN + PEER_LEVEL] = {"level", FIELDS(level)},
     [OWN + PEER_DIFF_GET] = {"diff_get", FIELDS(diff_get)}, /* from LEVEL_FIFTH on */
+    [OWN + PEER_MEMBERS] = {"members", FIELDS(members)},    /* from LEVEL_EIGHTH on */
 };
 
 const struct layout *layout_of(const struct peer_message *m)

@@ -213,6 +213,7 @@ static void on_frame_up(struct transport *t, struct connection *c, struct peer_m
     case PEER_HOST:
     case PEER_HANDOVER:
     case PEER_LEVEL:
+    case PEER_MEMBERS:
         announce(t, c);
         t->config.callbacks.on_message(t->config.callbacks.context, c->index, m);
         break;
@@ -352,14 +353,15 @@ static void on_tick(uv_timer_t *timer)
 static void on_prepare(uv_prepare_t *prepare)
 {
     struct transport *t = prepare->data;
+    if (transport_flush(t))
+        return;
     for (struct connection *c = t->connections; c && !t->closing; c = c->next) {
         if (c->state == CONNECTION_CLOSED)
             continue;
-        if (c->is_flush_due)
-            connection_flush(c);
         if (c->error)
             transport_end(t, c, uv_strerror(c->error));
     }
+    transport_flush(t); /* the callbacks may have queued messages */
 }
 
 /* ---- the public part ---- */
@@ -367,11 +369,10 @@ static void on_prepare(uv_prepare_t *prepare)
 bool transport_flush(struct transport *t)
 {
     bool is_sound = true;
-    for (struct connection *c = t->connections; c && !t->closing; c = c->next) {
-        if (c->is_flush_due)
-            connection_flush(c);
+    if (!t->closing)
+        connection_flush_due(t->connections);
+    for (struct connection *c = t->connections; c && !t->closing; c = c->next)
         is_sound &= !c->error || c->state == CONNECTION_CLOSED;
-    }
     return is_sound;
 }
 

@@ -63,6 +63,7 @@ bool urgent_is(const struct peer_message *m)
     case PEER_HOST:
     case PEER_HANDOVER:
     case PEER_LEVEL:
+    case PEER_MEMBERS:
         break;
     }
     return true;

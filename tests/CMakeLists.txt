@@ -8,8 +8,9 @@ if(PAXFS_LIBFUZZER)
   file(GLOB code CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/base/*.c ${CMAKE_SOURCE_DIR}/fs/*.c
     ${CMAKE_SOURCE_DIR}/fs/store/*.c ${CMAKE_SOURCE_DIR}/fs/store/*/*.c
     ${CMAKE_SOURCE_DIR}/fs/apply/*.c ${CMAKE_SOURCE_DIR}/rpc/*.c
-    ${CMAKE_SOURCE_DIR}/node/wal/wal*.c ${CMAKE_SOURCE_DIR}/mount-helper/offline/chain.c)
-  set(unused backup note pending repair request scrub address admin_client blocking connection
+    ${CMAKE_SOURCE_DIR}/node/wal/wal*.c ${CMAKE_SOURCE_DIR}/mount-helper/offline/chain.c
+    ${CMAKE_SOURCE_DIR}/mount-helper/offline/whole_backup.c)
+  set(unused note pending repair request scrub address admin_client blocking connection
     dialling greeting join_client joining relay relaying resolve round_trip seats strangers transport)
   list(JOIN unused "|" unused)
   list(FILTER code EXCLUDE REGEX "/(${unused})\\.c$")
@@ -18,7 +19,7 @@ if(PAXFS_LIBFUZZER)
   endforeach()
   add_library(fuzz_support STATIC ${code} support/mutate.c support/memdisk.c support/wire.c
     support/fs_history.c support/store_fixture.c support/store_copy.c support/store_diff.c
-    support/tree_backup.c
+    support/backup_files.c support/tree_backup.c
     support/tree_snapshot_history.c)
   target_link_libraries(fuzz_support PUBLIC lmdb PkgConfig::XXHASH ${MSGPACK}
     PkgConfig::UV PkgConfig::OPENSSL Threads::Threads)
@@ -30,7 +31,14 @@ if(PAXFS_LIBFUZZER)
     target_link_options(${stem} PRIVATE -fsanitize=fuzzer)
     list(APPEND fuzzers ${stem})
   endforeach()
+  target_sources(docker_fuzz PRIVATE ${CMAKE_SOURCE_DIR}/volumes/docker/request.c
+    ${CMAKE_SOURCE_DIR}/volumes/options.c)
+  target_link_libraries(docker_fuzz PRIVATE PkgConfig::JSONC)
   add_custom_target(fuzzers DEPENDS ${fuzzers})
+  foreach(stem csi/decode csi/fields csi/grpc csi/page csi/reply options)
+    target_sources(csi_fuzz PRIVATE ${CMAKE_SOURCE_DIR}/volumes/${stem}.c)
+  endforeach()
+  target_link_libraries(csi_fuzz PRIVATE csi_messages PkgConfig::NGHTTP2)
   return()
 endif()
 
@@ -84,6 +92,7 @@ endif()
 target_link_options(unit_full_disk PRIVATE -Wl,--wrap=mdb_txn_commit)
 target_link_options(unit_snapshot PRIVATE -Wl,--wrap=mdb_cursor_get)
 target_link_options(unit_permit PRIVATE -Wl,--wrap=clock_now_ns,--wrap=host_submit,--wrap=admin_reply_error)
+target_link_options(unit_transport PRIVATE -Wl,--wrap=clock_now_ns)
 paxfs_tests(scenario CRITERION)
 paxfs_tests(model CRITERION)
 # The simulated host has its own clock, and can fail or be killed at any commit.
@@ -101,7 +110,9 @@ paxfs_tests(crash)
 # The recorder replaces the libc functions that write to a disk, so no other program may link it.
 target_sources(crash_node_crash PRIVATE crash/recorder/recorder.c)
 paxfs_tests(fuzz)
+target_link_libraries(fuzz_docker_fuzz PRIVATE docker)
 paxfs_tests(threads)
+target_link_libraries(fuzz_csi_fuzz PRIVATE csi)
 
 # The consensus core with small tables, which keep each explored state small.
 add_custom_target(tests_exhaust)
@@ -129,6 +140,11 @@ foreach(what "exhaust --alive" mutants)
   add_test(NAME exhaust_claims_${stem} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/model/claims.py ${arguments})
   set_tests_properties(exhaust_claims_${stem} PROPERTIES LABELS exhaust TIMEOUT 600)
 endforeach()
+# The same two checks for the model of exclusive quotas.
+foreach(what exhaust mutants)
+  add_test(NAME exhaust_ownership_${what} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/model/ownership.py ${what})
+  set_tests_properties(exhaust_ownership_${what} PROPERTIES LABELS exhaust TIMEOUT 600)
+endforeach()
 # The same two checks for the model of the kernel cache.
 foreach(what exhaust mutants)
   add_test(NAME exhaust_kernel_${what} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/model/kernel.py ${what})
@@ -152,6 +168,10 @@ set_tests_properties(structure_selections structure_selection_tsan PROPERTIES LA
 add_executable(store_edit tools/store_edit.c)
 target_link_libraries(store_edit PRIVATE apply)
 
+# Attaches volumes, as the container services do.
+add_executable(volume_user tools/volume_user.c)
+target_link_libraries(volume_user PRIVATE volumes)
+
 # A disk that loses its unflushed writes at a power cut.
 add_executable(volatile_disk tools/volatile_disk.c)
 target_link_libraries(volatile_disk PRIVATE PkgConfig::FUSE3)
@@ -169,7 +189,7 @@ add_custom_command(TARGET next_paxfsd POST_BUILD
 add_dependencies(next_paxfsd paxfs mount.paxfs)
 
 # The programs that cluster tests run beside those of scripts/build.
-add_custom_target(cluster_tools DEPENDS store_edit volatile_disk next_paxfsd)
+add_custom_target(cluster_tools DEPENDS volume_user store_edit volatile_disk next_paxfsd)
 foreach(program coherence differential fsx looks races)
   file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${program}/*.c)
   add_executable(${program} ${sources})

@@ -44,6 +44,8 @@ const char *membership_reason(enum membership_verdict verdict)
     case MEMBERSHIP_OUTDATED:
         return "the paxfs version on the refused host is too old for this cluster: upgrade it "
                "there, then join again";
+    case MEMBERSHIP_ARBITER:
+        return "a cluster can have one arbiter, beside two voters that store the files";
     case MEMBERSHIP_VERDICT_COUNT:
         break;
     }
@@ -119,6 +121,7 @@ struct configuration membership_configuration(const struct membership *m)
         c.members[i] = m->members[i].node;
         c.voters |= (uint32_t)(m->members[i].role == MEMBER_VOTER) << i;
         c.voters_before |= (uint32_t)m->members[i].was_voter << i;
+        c.arbiters |= (uint32_t)m->members[i].is_arbiter << i;
     }
     return c;
 }
@@ -310,6 +313,7 @@ enum membership_verdict membership_invite(struct membership *m, const struct inv
     room->expires_ns = invitation->expires_ns;
     set_text(room->name, MEMBER_NAME_MAX, invitation->name);
     room->wants_vote = invitation->wants_vote;
+    room->is_arbiter = invitation->is_arbiter;
     room->replaces = invitation->replaces;
     m->version++;
     return MEMBERSHIP_DONE;
@@ -328,6 +332,7 @@ static void take_seat(struct membership *m, uint32_t seat, uint64_t node,
     member->node = node;
     member->role = MEMBER_LEARNER;
     member->wants_vote = invitation->wants_vote;
+    member->is_arbiter = invitation->is_arbiter;
     member->replaces = invitation->replaces;
     set_text(member->name, MEMBER_NAME_MAX, invitation->name);
     set_text(member->address, ADDRESS_MAX, address);
@@ -446,6 +451,7 @@ enum membership_verdict membership_return(struct membership *m, uint64_t former,
 
     struct member next = {.node = node,
                           .role = MEMBER_LEARNER,
+                          .is_arbiter = m->members[old].is_arbiter,
                           .wants_vote = m->members[old].wants_vote,
                           .replaces = m->members[old].replaces};
     /* The host's mount continues under the new node ID, so its fences do too. */
@@ -487,6 +493,23 @@ enum membership_verdict membership_set_address(struct membership *m, uint64_t no
 
 /* ---- changes of voters ---- */
 
+/* The voters of one kind, other than @node. */
+static uint32_t count_other_voters(const struct membership *m, bool are_arbiters, uint64_t node)
+{
+    uint32_t count = 0;
+    for (const struct member *v = m->members; v < m->members + MEMBERS_MAX; v++)
+        count += v->role == MEMBER_VOTER && v->is_arbiter == are_arbiters && v->node != node;
+    return count;
+}
+
+bool membership_admits_voter(const struct membership *m, bool is_arbiter, uint64_t replaces)
+{
+    uint32_t data = count_other_voters(m, false, replaces);
+    if (count_other_voters(m, true, replaces) > 0)
+        return !is_arbiter && data < 2;
+    return !is_arbiter || data == 2 || count_other_voters(m, true, 0) > 0;
+}
+
 static void govern_from(struct membership *m, uint64_t slot)
 {
     m->from = slot + WINDOW;
@@ -521,6 +544,8 @@ enum membership_verdict membership_promote(struct membership *m, uint64_t slot, 
         return MEMBERSHIP_BUSY;
     if (membership_voter_count(m) >= VOTERS_MAX)
         return MEMBERSHIP_VOTERS_FULL;
+    if (!membership_admits_voter(m, member->is_arbiter, 0))
+        return MEMBERSHIP_ARBITER;
     make_voter(member);
     govern_from(m, slot);
     return MEMBERSHIP_DONE;
@@ -547,6 +572,8 @@ enum membership_verdict membership_replace(struct membership *m, uint64_t slot, 
         return MEMBERSHIP_NOT_VOTER;
     if (slot < m->from)
         return MEMBERSHIP_BUSY;
+    if (!membership_admits_voter(m, new_member->is_arbiter, voter))
+        return MEMBERSHIP_ARBITER;
     start_leaving(m, old_member);
     make_voter(new_member);
     govern_from(m, slot);
@@ -566,7 +593,7 @@ enum membership_verdict membership_remove(struct membership *m, uint64_t slot, u
         m->version++;
         return MEMBERSHIP_DONE;
     }
-    if (membership_voter_count(m) == 1)
+    if (count_other_voters(m, false, node) == 0)
         return MEMBERSHIP_LAST_VOTER;
     if (slot < m->from)
         return MEMBERSHIP_BUSY;

@@ -31,6 +31,7 @@ enum member_role {
 struct member {
     uint64_t node;         /* 0: the seat is free */
     enum member_role role; /* from slot `from` on */
+    bool is_arbiter;       /* it has no store; this never changes. From LEVEL_EIGHTH on */
     bool was_voter;        /* on slots below `from` */
     bool wants_vote;       /* a learner to be promoted once it has caught up ... */
     uint64_t replaces;     /* ... in the place of this voter; 0: besides the others */
@@ -44,6 +45,7 @@ struct invitation {
     uint64_t expires_ns; /* by the time of slots; 0: free */
     char name[MEMBER_NAME_MAX + 1];
     bool wants_vote;
+    bool is_arbiter;
     uint64_t replaces;
     uint64_t used_by; /* node id; 0: not yet. The same node may come again */
 };
@@ -84,6 +86,7 @@ enum membership_verdict {
     MEMBERSHIP_USED,     /* by another node */
     MEMBERSHIP_TOO_MANY, /* invitations */
     MEMBERSHIP_OUTDATED, /* its program does not know the level */
+    MEMBERSHIP_ARBITER,  /* see membership_admits_voter() */
     MEMBERSHIP_VERDICT_COUNT
 };
 
@@ -115,6 +118,11 @@ enum membership_verdict membership_return(struct membership *m, uint64_t former,
                                           const char *name, const char *address);
 /* The member in @seat is a learner that has come back thus, and replaces its former self. */
 bool membership_has_returned(const struct membership *m, uint32_t seat);
+
+/* Whether a new voter may be added, or replace the node @replaces. Every majority must contain a
+ * member with a store. So one arbiter can be added, to exactly two data voters, and there are at
+ * most two data voters beside it. */
+bool membership_admits_voter(const struct membership *m, bool is_arbiter, uint64_t replaces);
 
 /* Changes of voters, decided in @slot. A removed learner leaves at once. */
 enum membership_verdict membership_promote(struct membership *m, uint64_t slot, uint64_t node);

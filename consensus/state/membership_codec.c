@@ -17,6 +17,8 @@ enum {
     INVITATION_SIZE_MAX = 8 + SECRET_SIZE + 1 + MEMBER_NAME_MAX + 1 + 8 + 8,
     FLAG_WAS_VOTER = 1,
     FLAG_WANTS_VOTE = 2,
+    FLAG_ARBITER = 4, /* of a member or an invitation, from LEVEL_EIGHTH on */
+    FLAG_INVITED_VOTER = 1,
     FLAG_HOST_FENCED = 1,
     FLAG_NEEDS_MOUNT = 2,
 };
@@ -43,7 +45,8 @@ static void encode_member(struct writer *w, const struct member *member)
         return;
     write_u8(w, (uint8_t)member->role);
     write_u8(w, (uint8_t)((member->was_voter ? FLAG_WAS_VOTER : 0) |
-                          (member->wants_vote ? FLAG_WANTS_VOTE : 0)));
+                          (member->wants_vote ? FLAG_WANTS_VOTE : 0) |
+                          (member->is_arbiter ? FLAG_ARBITER : 0)));
     write_u64(w, member->replaces);
     write_text(w, member->name, MEMBER_NAME_MAX);
     write_text(w, member->address, ADDRESS_MAX);
@@ -56,7 +59,8 @@ static void encode_invitation(struct writer *w, const struct invitation *v)
         return;
     write_bytes(w, v->secret, SECRET_SIZE);
     write_text(w, v->name, MEMBER_NAME_MAX);
-    write_u8(w, v->wants_vote);
+    write_u8(w, (uint8_t)((v->wants_vote ? FLAG_INVITED_VOTER : 0) |
+                          (v->is_arbiter ? FLAG_ARBITER : 0)));
     write_u64(w, v->replaces);
     write_u64(w, v->used_by);
 }
@@ -145,6 +149,11 @@ static bool is_consistent(const struct member *member)
     return false;
 }
 
+static bool are_known(const struct membership *m, unsigned flags, unsigned known)
+{
+    return (flags & ~(known | (m->level >= LEVEL_EIGHTH ? FLAG_ARBITER : 0))) == 0;
+}
+
 static bool decode_member(struct cursor *c, struct membership *m, uint32_t index)
 {
     struct member *member = &m->members[index];
@@ -154,11 +163,12 @@ static bool decode_member(struct cursor *c, struct membership *m, uint32_t index
     if (membership_seat(m, node) < MEMBERS_MAX)
         return false;
     uint8_t role = cursor_u8(c), flags = cursor_u8(c);
-    if (role > MEMBER_LEAVING || flags > (FLAG_WAS_VOTER | FLAG_WANTS_VOTE))
+    if (role > MEMBER_LEAVING || !are_known(m, flags, FLAG_WAS_VOTER | FLAG_WANTS_VOTE))
         return false;
     member->role = (enum member_role)role;
     member->was_voter = flags & FLAG_WAS_VOTER;
     member->wants_vote = flags & FLAG_WANTS_VOTE;
+    member->is_arbiter = flags & FLAG_ARBITER;
     member->replaces = cursor_u64(c);
     if (!read_text(c, member->name, 1, MEMBER_NAME_MAX) ||
         !read_text(c, member->address, 0, ADDRESS_MAX) ||
@@ -179,12 +189,13 @@ static bool decode_invitation(struct cursor *c, struct membership *m, uint32_t i
         !read_text(c, v->name, 1, MEMBER_NAME_MAX))
         return false;
     memcpy(v->secret, secret, SECRET_SIZE);
-    uint8_t wants_vote = cursor_u8(c);
-    v->wants_vote = wants_vote;
+    uint8_t flags = cursor_u8(c);
+    v->wants_vote = flags & FLAG_INVITED_VOTER;
+    v->is_arbiter = flags & FLAG_ARBITER;
     v->replaces = cursor_u64(c);
     v->used_by = cursor_u64(c);
     v->expires_ns = expires_ns;
-    return !c->failed && wants_vote <= 1;
+    return !c->failed && are_known(m, flags, FLAG_INVITED_VOTER);
 }
 
 static bool decode_retired(struct cursor *c, struct membership *m)

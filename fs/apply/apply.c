@@ -7,6 +7,7 @@
 #include "base/level.h"
 #include "fs/apply/apply_fence.h"
 #include "fs/apply/apply_quota.h"
+#include "fs/apply/apply_reserve.h"
 #include "fs/store/digest.h"
 #include "fs/writebehind/write_buffer.h"
 #include "fs/store/members.h"
@@ -89,6 +90,7 @@ static int (*const operations[])(struct apply *a) = {
     [FS_QUOTA_SET] = apply_quota_set,
     [FS_QUOTA_REMOVE] = apply_quota_remove,
     [FS_QUOTA_SCAN] = apply_quota_scan,
+    [FS_QUOTA_OWNER] = apply_quota_owner,
     [FS_LOCK] = apply_lock,
     [FS_UNLOCK] = apply_unlock,
     [FS_LOCK_LEAVE] = apply_lock_leave,
@@ -107,6 +109,7 @@ static int (*const operations[])(struct apply *a) = {
     [FS_SNAPSHOT] = apply_snapshot,
     [FS_SNAPSHOT_DELETE] = apply_snapshot_delete,
     [FS_SNAPSHOT_KEEP] = apply_snapshot_keep,
+    [FS_SNAPSHOT_BACKED_UP] = apply_snapshot_backed_up,
     [FS_SNAPSHOT_SCHEDULE] = apply_snapshot_schedule,
     [FS_SNAPSHOT_ACCESS] = apply_snapshot_access,
     [FS_SNAPSHOT_COPY] = apply_snapshot_copy,
@@ -124,11 +127,13 @@ static int apply_command(struct apply *a)
     int rc = apply_check_fences(a);
     if (rc == 0 && a->c->through)
         rc = apply_check_handle(a);
+    if (rc == 0)
+        rc = apply_quota_check_owner(a);
     if (rc)
         return rc;
     bool is_known = a->c->op < ARRAY_COUNT(operations) && operations[a->c->op];
     uint64_t next_ino = a->s->meta.next_ino;
-    rc = is_known ? operations[a->c->op](a) : EINVAL;
+    rc = is_known ? apply_with_reserve(a, operations[a->c->op]) : EINVAL;
     if (rc == 0)
         apply_event(a, next_ino);
     return rc;
@@ -162,7 +167,8 @@ static int open_session(struct apply *a, uint64_t ended)
         return EUSERS;
     if (!session || a->outcome->epoch == epoch_before)
         return 0;
-    return apply_session_reopened(a, a->outcome->epoch, !changed, is_new_life);
+    rc = is_new_life ? apply_quota_author_restarted(a) : 0;
+    return rc ? rc : apply_session_reopened(a, a->outcome->epoch, !changed, is_new_life);
 }
 
 static void remember(struct store *s, const struct command *command,

@@ -115,6 +115,7 @@ int apply_work_ahead(struct apply *a);
 int apply_snapshot(struct apply *a);
 int apply_snapshot_delete(struct apply *a);
 int apply_snapshot_keep(struct apply *a);
+int apply_snapshot_backed_up(struct apply *a);
 int apply_snapshot_schedule(struct apply *a);
 int apply_snapshot_access(struct apply *a);
 

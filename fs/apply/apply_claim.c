@@ -1,6 +1,7 @@
 #include <errno.h>
 
 #include "base/assert.h"
+#include "base/level.h"
 #include "fs/apply/apply.h"
 #include "fs/apply/apply_quota.h"
 #include "fs/store/members.h"
@@ -37,12 +38,30 @@ static int adopt_strays(struct apply *a, uint64_t dir)
     return rc == -ENOENT ? -EIO : rc; /* the inode of an entry must exist */
 }
 
+/* A claim may be speculative, and no call waits for it, so it does not recall another host. */
+static int check_unclaimed(struct apply *a)
+{
+    struct inode inode;
+    struct host_term *t;
+    uint64_t dir;
+    int rc = inode_get(a->s, a->c->ino, &inode);
+    if (rc)
+        return rc == -ENOENT ? ESTALE : rc;
+    rc = claims_of(a->s, &inode, &t, &dir);
+    if (rc || !t || t->node == a->author)
+        return rc;
+    a->outcome->from = t->number;
+    return ERESTART;
+}
+
 int apply_claim(struct apply *a)
 {
     struct inode inode;
     if (a->s->membership.ahead != AHEAD_ON)
         return EPERM;
-    int rc = apply_dir(a, a->c->ino, &inode);
+    int rc = a->s->membership.level >= LEVEL_NINTH ? check_unclaimed(a) : 0;
+    if (rc == 0)
+        rc = apply_dir(a, a->c->ino, &inode);
     if (rc)
         return rc;
     if (inode.attr.ino == FS_ROOT_INO) /* every path leads through it */

@@ -8,6 +8,7 @@
 #include "fs/store/chunk.h"
 #include "fs/store/records/prefetch.h"
 #include "fs/store/orphan.h"
+#include "fs/store/sharing/chunk_clone.h"
 #include "fs/store/space.h"
 #include "fs/store/stale.h"
 #include "fs/store/versions.h"
@@ -27,12 +28,17 @@ static bool fits(uint64_t offset, uint64_t size)
     return offset <= FILE_SIZE_MAX && size <= FILE_SIZE_MAX - offset;
 }
 
-/* There is room for @size bytes at @offset. Mostly there is even if nothing were stored there: then
- * nobody looks. */
-static int check_room(struct apply *a, const struct inode *inode, uint64_t offset, uint64_t size)
+/* There is room for @size bytes even if none of them replaces stored data. */
+static bool has_ample_room(const struct apply *a, uint64_t size)
 {
     uint64_t chunks = size / CHUNK_SIZE + 2; /* that it may touch */
-    if (space_check(&a->s->meta, chunks * (space_of_chunk(CHUNK_SIZE) + VERSION_OVERHEAD)) == 0)
+    return space_check(&a->s->meta, chunks * (space_of_chunk(CHUNK_SIZE) + VERSION_OVERHEAD)) == 0;
+}
+
+/* There is room for @size bytes at @offset. */
+static int check_room(struct apply *a, const struct inode *inode, uint64_t offset, uint64_t size)
+{
+    if (has_ample_room(a, size))
         return 0;
     uint64_t growth;
     int rc = chunk_growth(a->s, inode->data, offset, size, &growth);
@@ -94,8 +100,9 @@ static int check_hole_room(struct apply *a, const struct inode *inode, uint64_t 
                            uint64_t end, uint64_t growth)
 {
     uint64_t cut = 0;
-    bool has_snapshot = a->s->snapshots->totals.newest != 0;
-    int rc = has_snapshot ? chunk_punch_growth(a->s, inode->data, offset, end, &cut) : 0;
+    const struct tree_snapshot_totals *totals = &a->s->snapshots->totals;
+    bool may_be_shared = totals->newest != 0 || totals->saved_chunks != 0;
+    int rc = may_be_shared ? chunk_punch_growth(a->s, inode->data, offset, end, &cut) : 0;
     return rc ? rc : space_check(&a->s->meta, growth + cut);
 }
 
@@ -175,6 +182,51 @@ static int check_copy(struct apply *a, const struct source *from, struct inode *
     return overlaps ? EINVAL : 0;
 }
 
+/* True if the whole chunks of this copy become clones. Within one file, a first partial chunk could
+ * change the last chunk of the source after its space was checked. */
+static bool makes_clones(const struct apply *a, const struct source *from)
+{
+    const struct fs_command *c = a->c;
+    bool is_same_file = from->store == a->s && c->from_ino == c->ino;
+    return a->s->membership.level >= LEVEL_EIGHTH &&
+           c->from_offset % CHUNK_SIZE == c->offset % CHUNK_SIZE &&
+           (!is_same_file || c->offset % CHUNK_SIZE == 0);
+}
+
+static int check_copy_room(struct apply *a, const struct source *from, const struct inode *to,
+                           uint64_t size)
+{
+    if (!makes_clones(a, from) || has_ample_room(a, size))
+        return check_room(a, to, a->c->offset, size);
+    uint64_t total = 0;
+    for (uint64_t done = 0; done < size;) {
+        uint64_t offset = a->c->offset + done, left = CHUNK_SIZE - offset % CHUNK_SIZE, growth = 0;
+        const struct chunk_clone clone = {
+            .source = {from->store, from->inode.data, (a->c->from_offset + done) / CHUNK_SIZE},
+            .data = to->data,
+            .index = offset / CHUNK_SIZE,
+            .size = left < size - done ? left : size - done};
+        int rc = left == CHUNK_SIZE ? chunk_clone_growth(a->s, &clone, &growth) : 0;
+        if (rc == 0)
+            rc = chunk_growth(a->s, to->data, offset, clone.size, &growth);
+        if (rc < 0)
+            return rc;
+        total += growth;
+        done += clone.size;
+    }
+    return space_check(&a->s->meta, total);
+}
+
+/* Returns 1 if the start of @chunk was copied to chunk @index without its bytes, 0, or -errno. */
+static int share_piece(struct apply *a, const struct source *from, struct chunk_source chunk,
+                       struct inode *to, uint64_t index, size_t size)
+{
+    if (a->s->membership.level < LEVEL_EIGHTH)
+        return chunk_share(a->s, chunk, to->data, index, size, &to->attr.blocks);
+    const struct chunk_clone clone = {chunk, to->data, index, size};
+    return makes_clones(a, from) ? chunk_clone(a->s, &clone, &to->attr.blocks) : 0;
+}
+
 /* @size bytes within one chunk of @from; a hole becomes one. The bytes are copied first: they are a
  * view that a change of the batch may move. */
 static int copy_piece(struct apply *a, const struct source *from, uint64_t offset, struct inode *to,
@@ -183,10 +235,8 @@ static int copy_piece(struct apply *a, const struct source *from, uint64_t offse
     uint8_t piece[CHUNK_SIZE];
     size_t start = offset % CHUNK_SIZE;
     struct chunk_source chunk = {from->store, from->inode.data, offset / CHUNK_SIZE};
-    int rc =
-        start == 0 && to_offset % CHUNK_SIZE == 0
-            ? chunk_share(a->s, chunk, to->data, to_offset / CHUNK_SIZE, size, &to->attr.blocks)
-            : 0;
+    bool is_aligned = start == 0 && to_offset % CHUNK_SIZE == 0;
+    int rc = is_aligned ? share_piece(a, from, chunk, to, to_offset / CHUNK_SIZE, size) : 0;
     if (rc)
         return rc < 0 ? rc : 0;
     struct chunk_view view;
@@ -228,8 +278,9 @@ static int copy_range(struct apply *a, const struct source *from)
     size = size < COPY_SIZE_MAX ? size : COPY_SIZE_MAX;
     a->outcome->attr = to.attr;
     a->outcome->offset = size;
-    rc = check_room(a, &to, a->c->offset, size);
-    const struct quota_source source = {from->store, from->inode.data, offset};
+    rc = check_copy_room(a, from, &to, size);
+    const struct quota_source source = {from->store, from->inode.data, offset,
+                                        makes_clones(a, from)};
     if (rc == 0)
         rc = apply_quota_check_copy(a, &to, a->c->offset, size, &source);
     if (rc || size == 0)

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/level.h"
+#include "fs/apply/apply_quota.h"
 #include "fs/store/members.h"
 #include "fs/store/orphan.h"
 
@@ -203,6 +204,8 @@ int apply_member_rejoined(struct apply *a, uint64_t former, uint64_t node)
     if (old)
         old->fences = (struct fences){0};
     int rc = force_expiry(a, former) ? orphan_forget_all(a->s, former) : 0;
+    if (rc == 0)
+        rc = apply_quota_member_rejoined(a, former, node);
     return rc ? rc : apply_locks_change(a, former, lock_table_move, node);
 }
 

@@ -38,8 +38,10 @@ int apply_raise_level(struct apply *a)
     struct membership *m = &a->s->membership;
     if (membership_is_empty(m) || a->c->level <= m->level)
         return EINVAL;
+    /* An arbiter has no session and applies nothing. The author has waited for its promise. */
     for (uint32_t i = 0; i < MEMBERS_MAX; i++)
-        if (m->members[i].node != 0 && !is_ready(a, m->members[i].node))
+        if (m->members[i].node != 0 && !m->members[i].is_arbiter &&
+            !is_ready(a, m->members[i].node))
             return EINVAL;
     /* At another level, a buffered change could apply differently than it did in the buffer. */
     if (claims_want_all(a->s->claims))

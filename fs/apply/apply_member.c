@@ -1,3 +1,4 @@
+#include <errno.h>
 #include <string.h>
 
 #include "base/assert.h"
@@ -19,6 +20,7 @@ static enum membership_verdict invite(struct apply *a)
         .expires_ns =
             c->good_for_ns < UINT64_MAX - a->time_ns ? a->time_ns + c->good_for_ns : UINT64_MAX,
         .wants_vote = c->flags & FS_INVITE_VOTER,
+        .is_arbiter = c->flags & FS_INVITE_ARBITER,
         .replaces = c->replaces,
     };
     memcpy(invitation.secret, c->data, sizeof invitation.secret);
@@ -113,6 +115,8 @@ int apply_membership(struct apply *a)
     struct membership *m = &a->s->membership;
     ASSERT(a->c->op < ARRAY_COUNT(changes));
     ASSERT(changes[a->c->op] != NULL);
+    if (a->c->op == FS_INVITE && (a->c->flags & FS_INVITE_ARBITER) && m->level < LEVEL_EIGHTH)
+        return EINVAL;
     if (membership_is_empty(m)) { /* a state without members: nobody to change it */
         a->outcome->verdict = MEMBERSHIP_UNKNOWN;
         return 0;

@@ -194,10 +194,9 @@ static int recall_all(struct apply *a, uint64_t dir)
     return rc || a->outcome->from == 0 ? rc : ERESTART;
 }
 
-/* Finds the directory of the command and its innermost quota. Claims do not matter here: a
- * write-behind change cannot move a directory to a different quota. */
-static int find_target(struct apply *a, struct inode *dir, struct quota *q,
-                       struct quota_setup *setup)
+/* Claims do not matter here: a write-behind change cannot move a directory to another quota. */
+int apply_quota_find_target(struct apply *a, struct inode *dir, struct quota *q,
+                            struct quota_setup *setup)
 {
     int rc = inode_get(a->s, a->c->ino, dir);
     if (rc)
@@ -261,7 +260,7 @@ int apply_quota_set(struct apply *a)
     struct quota_setup setup;
     if (a->c->flags & ~(uint32_t)(FS_QUOTA_BYTES | FS_QUOTA_INODES))
         return EINVAL;
-    int rc = find_target(a, &dir, &q, &setup);
+    int rc = apply_quota_find_target(a, &dir, &q, &setup);
     if (rc)
         return rc;
     if (q.root != dir.attr.ino)
@@ -276,11 +275,13 @@ int apply_quota_remove(struct apply *a)
     struct inode dir;
     struct quota q;
     struct quota_setup setup;
-    int rc = find_target(a, &dir, &q, &setup);
+    int rc = apply_quota_find_target(a, &dir, &q, &setup);
     if (rc)
         return rc;
     if (q.root != dir.attr.ino)
         return ENOENT;
+    if (q.owner.is_exclusive)
+        return EPERM;
     if (setup.scanning && setup.scanning != q.id)
         return EBUSY;
     return quota_retire(a->s, &q);

@@ -24,6 +24,9 @@ static inline bool apply_quota_is_recalling(const struct apply *a, uint64_t reca
 int apply_quota_set(struct apply *a);
 int apply_quota_remove(struct apply *a);
 int apply_quota_scan(struct apply *a);
+/* Finds the directory of the command and its innermost quota. ESTALE, ENOTDIR. */
+int apply_quota_find_target(struct apply *a, struct inode *dir, struct quota *q,
+                            struct quota_setup *setup);
 /* EAGAIN: no directory may be claimed now, because a quota is being set. */
 int apply_quota_may_claim(struct apply *a);
 /* Sets *@id to the innermost quota that contains directory @dir, or 0. */
@@ -31,6 +34,17 @@ int apply_quota_of(struct apply *a, const struct inode *dir, uint64_t *id);
 /* Call after the stored inode @ino has been renamed into @dir, where a running scan could miss
  * it. */
 int apply_quota_adopt(struct apply *a, uint64_t ino, uint64_t dir);
+
+/* ---- apply_quota_owner.c: exclusive quotas ---- */
+
+int apply_quota_owner(struct apply *a);
+/* Precedes every command. EROFS: it would change or claim an inode in an exclusive quota that its
+ * author does not own. */
+int apply_quota_check_owner(struct apply *a);
+/* Gives the quotas of @former, whose claims have ended, to the same host's new ID @node. */
+int apply_quota_member_rejoined(struct apply *a, uint64_t former, uint64_t node);
+/* The author has started without a takeover, so other hosts can take its quotas. */
+int apply_quota_author_restarted(struct apply *a);
 
 /* ---- apply_quota_check.c: limits and grants ---- */
 
@@ -44,6 +58,7 @@ int apply_quota_check_write(struct apply *a, const struct inode *inode, uint64_t
 struct quota_source {
     const struct store *s; /* the store, or a view of one of its snapshots */
     uint64_t data, offset;
+    bool makes_clones; /* see fs/store/sharing/chunk_clone.h */
 };
 /* Checks that @size bytes can be copied from @source to @offset. */
 int apply_quota_check_copy(struct apply *a, const struct inode *inode, uint64_t offset,

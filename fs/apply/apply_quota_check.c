@@ -55,6 +55,10 @@ static int predict_chunk(MDB_txn *txn, const struct need *n, uint64_t position, 
             if (rc)
                 return rc;
             count = count < left ? count : left;
+            if (n->source->makes_clones && start == 0 && size <= count && *stored <= count) {
+                *stored = size;
+                return 0;
+            }
             /* What is copied from one chunk is a hole only if none of it is stored. */
             is_hole = size == 0 || index * CHUNK_SIZE + size <= n->source->offset;
         }

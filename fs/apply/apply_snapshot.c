@@ -107,6 +107,20 @@ int apply_snapshot_keep(struct apply *a)
     return tree_snapshot_put(a->s, &t);
 }
 
+/* Slots decide which backup is the newest, because a time can be wrong. */
+int apply_snapshot_backed_up(struct apply *a)
+{
+    struct tree_snapshot_totals *totals = &a->s->snapshots->totals;
+    struct tree_snapshot t;
+    int rc = find(a, &t);
+    if (rc || tree_snapshot_slot(&t) <= totals->backup_slot)
+        return rc;
+    totals->backup_slot = tree_snapshot_slot(&t);
+    totals->backup_time_ns = t.time_ns;
+    a->s->snapshots->is_changed = true;
+    return 0;
+}
+
 int apply_snapshot_schedule(struct apply *a)
 {
     struct cursor counts = cursor_of(a->c->data, a->c->data_size);

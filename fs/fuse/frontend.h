@@ -114,6 +114,8 @@ struct frontend_config {
     uint64_t vacated_ns;    /* that daemon had ended by this time; 0: not known */
     const char *mountpoint; /* copied */
     uint64_t timeo_ns;      /* calls that waited this long fail with EIO; 0: wait for ever */
+    uint64_t fallback_ns;   /* reads are stale after this long without a quorum; 0: never */
+    struct takeover_fallback *kept_fallback; /* NULL without `kept` */
     const _Atomic enum lock_fence *lock_fence; /* for new locks; NULL: LOCK_FENCE_SERVICE */
     uint32_t workers;
     struct frontend_backend backend;
@@ -148,6 +150,9 @@ void frontend_on_stopped(struct frontend *f);
 /* From the loop, about ten times a second: end what waited longer than timeo, and what a signal
  * interrupted some time ago. */
 void frontend_tick(struct frontend *f, uint64_t now_ns);
+/* From the loop, after each tick until it returns true: all changes that programs made in the quota
+ * of @dir before @since_ns, including those in mappings, have taken effect or have been refused. */
+bool frontend_drain(struct frontend *f, uint64_t dir, uint64_t since_ns);
 
 struct frontend_view {
     uint32_t waiting;      /* requests not yet answered */
@@ -158,6 +163,7 @@ struct frontend_view {
     uint64_t notify_queued;
     uint64_t fence_refusals; /* calls that failed because of a fence */
     bool is_fenced;          /* `paxfs fence` has stopped the mount */
+    bool has_fallen_back;    /* the mount is read-only and may be outdated */
 };
 void frontend_view(struct frontend *f, struct frontend_view *view);
 

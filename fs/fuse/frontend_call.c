@@ -270,6 +270,16 @@ void calls_fail(struct call_lists *l, uint64_t now_ns, uint64_t timeo_ns)
     answer_due(l, has_timed_out, now_ns, timeo_ns, EIO);
 }
 
+static bool is_overdue_change(struct call *c, uint64_t now_ns, uint64_t limit_ns)
+{
+    return (c->op || c->is_sync) && !c->fence.is_writeback && has_waited(c, now_ns, limit_ns);
+}
+
+void calls_fail_changes(struct call_lists *l, uint64_t now_ns, uint64_t limit_ns)
+{
+    answer_due(l, is_overdue_change, now_ns, limit_ns, EIO);
+}
+
 /* The kernel sends INTERRUPT once: what comes after a harmless signal is for us to see. */
 static bool is_given_up(struct call *c, uint64_t now_ns, uint64_t patience_ns)
 {

@@ -63,6 +63,7 @@ struct call {
     bool is_lock;
     bool is_sync;      /* neither change nor read, of `u.read`: it waits for what is ahead */
     bool is_text;       /* of a pseudo file: it waits for no other host, and is not counted */
+    bool awaits_cluster; /* a read whose wait only other hosts can end */
     bool is_abandoned;  /* answered before the node has ended it */
     struct call *later; /* the next one that waits as call_submit_unlock() says, or is held */
     struct call_fence fence;
@@ -122,6 +123,8 @@ void call_submit(struct call *c);
 
 /* Answer what waited longer than @timeo_ns with EIO; 0: everything. */
 void calls_fail(struct call_lists *l, uint64_t now_ns, uint64_t timeo_ns);
+/* The same, only for changes, locks and syncs, and not for the writeback of mappings. */
+void calls_fail_changes(struct call_lists *l, uint64_t now_ns, uint64_t limit_ns);
 /* As call_claim(), under calls.lock, which keeps @c there; call_disarm() is then to come, without
  * the lock, before the answer, and call_unref() after it. */
 bool call_claim_locked(struct call *c);

@@ -43,6 +43,18 @@ static void make_pages(void *bytes, size_t room)
     made = bytes;
 }
 
+static bool needs_reply(uint32_t opcode)
+{
+    return opcode != FUSE_FORGET && opcode != FUSE_BATCH_FORGET && opcode != FUSE_INTERRUPT &&
+           opcode != FUSE_NOTIFY_REPLY;
+}
+
+/* libfuse also replies to some interrupts, which have odd IDs. */
+static bool ends_request(const struct fuse_out_header *out)
+{
+    return out->unique != 0 && out->unique % 2 == 0;
+}
+
 static ssize_t device_read(int fd, void *bytes, size_t room, void *context)
 {
     struct frontend *f = context;
@@ -52,6 +64,8 @@ static ssize_t device_read(int fd, void *bytes, size_t room, void *context)
     if (size < (ssize_t)sizeof(struct fuse_in_header))
         return size;
     const struct fuse_in_header *in = bytes;
+    if (needs_reply(in->opcode))
+        atomic_fetch_add(&f->open_requests, 1);
     in_flight_begin(&f->in_flight, in->unique, in->opcode);
     return size;
 }
@@ -64,6 +78,8 @@ static ssize_t device_writev(int fd, struct iovec *iov, int count, void *context
         !atomic_exchange(&f->kernel.has_reply, true) && init_on_reply(&f->kernel, iov, count))
         return (ssize_t)((struct fuse_out_header *)iov[0].iov_base)->len;
     ssize_t size = writev(fd, iov, count);
+    if (ends_request(iov[0].iov_base))
+        atomic_fetch_sub(&f->open_requests, 1);
     has_answered |= !is_notice;
     if (!is_notice)
         in_flight_end(&f->in_flight, f->config.operations, iov, count);

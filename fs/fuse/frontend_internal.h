@@ -72,6 +72,7 @@ struct dropper {
     _Atomic uint32_t count;       /* of drops that are running or queued, and may need a worker */
     struct queue_item background; /* stands for the queue of fs/fuse/cache/pages.h */
     struct queue_item all_dirty;  /* stands for write_back_all() */
+    bool (*is_wanted)(struct frontend *f, uint64_t ino);
     void (*on_written_back)(struct frontend *f, uint64_t ino);
     _Atomic bool is_held_used[KEPT_HELD_MAX];
 };
@@ -133,6 +134,14 @@ struct frontend_threads {
     bool has_repeats;       /* one worker serves the resent requests, and the others wait */
 };
 
+/* The mount option fallback= (fs/fuse/session/fallback.h). */
+struct fallback {
+    _Atomic bool is_active;
+    struct request probe;
+    _Atomic bool is_probing, has_reply;
+    uint64_t confirmed_ns; /* the start of the time without a quorum; loop thread */
+};
+
 struct frontend {
     struct frontend_config config;
     /* The owner's, one for each thread, one for each call the node has: with the last one goes all
@@ -149,6 +158,7 @@ struct frontend {
     uint64_t calls_from;       /* of call_number(): above those of all former mounts */
     _Atomic uint64_t *handles; /* the last number that an open file got: each has its own */
     _Atomic uint64_t requests;
+    _Atomic uint32_t open_requests; /* read from the device, and their replies are not written */
     struct request first; /* waits for earlier changes: of locks_begin(), or else of the sweep */
 
     struct kernel_features kernel;
@@ -163,6 +173,7 @@ struct frontend {
     struct lock_queue lock_queue;
     struct closes closes;
     struct fence_state fencing;
+    struct fallback fallback;
     struct replay_state replay;
     struct core_dumps *core_dumps;
     struct uring_guard uring_guard;
@@ -199,8 +210,16 @@ static inline bool stopped_is(const struct frontend *f)
     return atomic_load(&f->fencing.is_stopped) || backend->is_stopped(backend->context);
 }
 
+static inline bool has_fallen_back(const struct frontend *f)
+{
+    return atomic_load(&f->fallback.is_active);
+}
+
 /* The worker that runs this callback. */
 struct worker *worker_self(void);
+/* The change that this worker serves must fail with EROFS. A resent change never does, because the
+ * previous daemon may have submitted it. */
+bool worker_refuses_change(void);
 /* This thread is @w from now on. */
 void worker_begin(struct worker *w);
 /* Wait for the end of the pause, and until the resent requests are served. */

@@ -105,8 +105,10 @@ void drop_soon(struct frontend *f, const struct fs_change *change)
         (void)queue_push(&f->caches.dropper.drops, &f->caches.dropper.background, 0);
 }
 
-void write_back_all(struct frontend *f, void (*done)(struct frontend *f, uint64_t ino))
+void write_back_all(struct frontend *f, bool (*is_wanted)(struct frontend *f, uint64_t ino),
+                    void (*done)(struct frontend *f, uint64_t ino))
 {
+    f->caches.dropper.is_wanted = is_wanted;
     f->caches.dropper.on_written_back = done;
     (void)queue_push(&f->caches.dropper.drops, &f->caches.dropper.all_dirty, 0);
 }
@@ -119,7 +121,8 @@ static void drop_dirty_files(struct frontend *f)
     atomic_fetch_add(&d->count, 1);
     bool drops = may_drop(f) && inode_refs_list(f->config.inodes, &inos, &count) == 0;
     for (size_t i = 0; drops && i < count; i++) {
-        if (!pages_may_be_dirty(f->caches.pages, inos[i]))
+        if (!pages_may_be_dirty(f->caches.pages, inos[i]) ||
+            (d->is_wanted && !d->is_wanted(f, inos[i])))
             continue;
         drop_all(f, inos[i], NULL);
         d->on_written_back(f, inos[i]);

@@ -22,8 +22,10 @@ bool has_dirty_pages(const struct read_op *op);
 /* Has the kernel write those pages back, and then calls @resume with a copy of @op. */
 void write_back_first(const struct read_op *op, resume_fn *resume);
 /* Has the kernel write back and drop the pages of every file that may have modified ones. Calls
- * @done after each file, and finally with 0. Only one may run at a time. */
-void write_back_all(struct frontend *f, void (*done)(struct frontend *f, uint64_t ino));
+ * @done after each file, and finally with 0. Only one may run at a time. @is_wanted selects the
+ * files, unless it is NULL. */
+void write_back_all(struct frontend *f, bool (*is_wanted)(struct frontend *f, uint64_t ino),
+                    void (*done)(struct frontend *f, uint64_t ino));
 /* The change @c was applied. True: @resume replies after a drop. */
 bool hold_change(struct call *c, const struct fs_outcome *outcome, resume_fn *resume);
 /* The outcome of the resent request @call, if the previous daemon held its reply; otherwise NULL.

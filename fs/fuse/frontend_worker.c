@@ -22,6 +22,12 @@ uint64_t call_number(const struct frontend *f)
     return f->calls_from | worker_self()->asked.unique;
 }
 
+bool worker_refuses_change(void)
+{
+    const struct worker *w = worker_self();
+    return has_fallen_back(w->frontend) && !w->asked.is_repeat && !w->asked.is_written_back;
+}
+
 static void on_wake(int signal_number)
 {
     (void)signal_number; /* that it came is all: read() ends with EINTR */

@@ -11,6 +11,7 @@
 #include "fs/fuse/frontend_cache.h"
 #include "fs/fuse/frontend_pseudo.h"
 #include "fs/fuse/frontend_reply.h"
+#include "fs/fuse/stale_read.h"
 
 enum {
     SNAPSHOTS_MAX = 3, /* snapshots that a read tries before it waits for a read index */
@@ -122,8 +123,10 @@ static void wait_for(const struct read_op *op, enum wait_reason reason, const st
     if (!c)
         return;
     c->u.read.has_index |= reason == WAIT_READ_INDEX || reason == WAIT_REPAIR;
+    c->u.read.is_stale = false;
     c->u.read.repairs += reason == WAIT_REPAIR;
     c->request.run = read_run;
+    c->awaits_cluster = reason != WAIT_DIRECTORY;
     if (claim)
         c->request.claimed = *claim;
     if (call_wait(c))
@@ -132,7 +135,18 @@ static void wait_for(const struct read_op *op, enum wait_reason reason, const st
 
 void read_op_serve_later(const struct read_op *op)
 {
-    wait_for(op, WAIT_READ_INDEX, NULL);
+    struct frontend *f = fuse_req_userdata(op->fuse);
+    if (!has_fallen_back(f)) {
+        wait_for(op, WAIT_READ_INDEX, NULL);
+        return;
+    }
+    /* This only passes the request to a reader thread. Its wait for a read index may have been
+     * cancelled, and the fallback may end before it runs. */
+    struct read_op again = *op;
+    again.has_index = false;
+    again.is_passed_on = true;
+    wait_for(&again, WAIT_DIRECTORY, NULL);
+    frontend_cache_wake(f);
 }
 
 /* The directory may have been unblocked before the request was queued. */
@@ -275,10 +289,48 @@ static bool serve_now(const struct read_op *op)
     return verdict == PENDING_CLEAR;
 }
 
+static void serve_stale(const struct read_op *request, struct store_reader *store)
+{
+    struct read_op op = *request;
+    struct found found;
+    op.is_stale = true;
+    look(&op, store, 0, &found);
+    if (found.error < 0)
+        reply_error(op.fuse, found.error);
+    else if (op.has_attributes)
+        reply_after_drop(&op, &found);
+    else
+        op.reply(&op, &found);
+    free(found.memory);
+}
+
+void read_op_serve_stale(const struct read_op *op)
+{
+    struct store_reader *store = worker_self()->look.store;
+    int rc = store_read_begin(store);
+    if (rc < 0) {
+        reply_error(op->fuse, rc);
+        return;
+    }
+    serve_stale(op, store);
+    store_read_end(store);
+}
+
 /* Reader thread. Unless the request waited for a read index, the snapshot may be outdated. */
 static void serve_waited(const struct read_op *op, struct store_reader *reader)
 {
     const struct frontend *f = fuse_req_userdata(op->fuse);
+    if (has_fallen_back(f)) {
+        if (stopped_is(f) || stale_read_refuses(op, reader))
+            fuse_reply_err(op->fuse, EIO);
+        else
+            serve_stale(op, reader);
+        return;
+    }
+    if (op->is_passed_on && !op->has_index) {
+        read_op_serve_later(op);
+        return;
+    }
     struct look from;
     int rc = look_from(&from, reader, f->config.layer);
     if (rc == -EAGAIN) {
@@ -325,9 +377,14 @@ void read_op_serve(const struct read_op *op)
     const struct frontend_backend *backend = backend_of(op);
     /* Checked before the snapshot is taken. The snapshot then has every completed change, except
      * for the pending ones, which the verdict covers. */
-    if (backend->read_may_begin(backend->context) && serve_now(op))
+    bool has_lease = backend->read_may_begin(backend->context);
+    if (has_lease && serve_now(op))
         return;
-    if (op->accepts_local || pseudo_is_on_the_way(op->fuse, op->ino))
+    bool is_walk = !op->accepts_local && pseudo_is_on_the_way(op->fuse, op->ino);
+    /* A walk to .paxfs must not wait for a claim or an unconfirmed change of the root. */
+    if (is_walk && !has_lease && !read_op_is_lookup(op))
+        read_op_serve_stale(op);
+    else if ((op->accepts_local || is_walk) && !has_fallen_back(fuse_req_userdata(op->fuse)))
         serve_own(op);
     else
         read_op_serve_later(op);

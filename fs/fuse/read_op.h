@@ -60,6 +60,7 @@ struct read_op {
     fuse_req_t fuse;
     const char *what; /* the name of the call, for `paxfs ps` */
     uint64_t ino, offset, handle;
+    uint64_t through; /* the file handle of a read or a listing; otherwise 0 */
     size_t size;
     int whence, open_flags;
     uint32_t repairs;     /* how often it waited for the repair of a record */
@@ -71,6 +72,9 @@ struct read_op {
     bool is_written_back; /* it has waited for the modified pages of mappings */
     bool has_index;       /* it has waited for a read index, so any later snapshot is current */
     bool has_slots;       /* it has waited for this host's write-behind changes */
+    bool needs_quorum;    /* it fails on a mount that has fallen back */
+    bool is_passed_on;    /* it has skipped a read index because the mount had fallen back */
+    bool is_stale;        /* it is being served as fs/fuse/stale_read.h describes */
     bool plus;            /* READDIRPLUS */
     const char *name;     /* NUL-terminated, or NULL */
     size_t name_size;
@@ -79,7 +83,14 @@ struct read_op {
     uint32_t opcode;
 };
 
+static inline bool read_op_is_lookup(const struct read_op *op)
+{
+    return op->has_attributes && !op->is_gate;
+}
+
 void read_op_serve(const struct read_op *op);
+/* Serves @op immediately from the store, without the write buffer. Worker threads. */
+void read_op_serve_stale(const struct read_op *op);
 /* Serves @op after a read index: for reads that fs/store/read/pending.h cannot check. */
 void read_op_serve_later(const struct read_op *op);
 /* For use in look(): another host has claimed a part of @set. */

@@ -6,27 +6,16 @@
 
 #include "base/assert.h"
 #include "base/hash.h"
+#include "fs/store/chunk_internal.h"
 #include "fs/store/records/damage.h"
 #include "fs/store/records/prefetch.h"
 #include "fs/store/records/record.h"
+#include "fs/store/shared_chunks.h"
 #include "fs/store/space.h"
 #include "fs/store/stale.h"
 #include "fs/store/versions.h"
 
 #define BLOCK_BYTES 4096u /* what st_blocks is rounded to */
-
-struct chunk_scratch {
-    uint8_t key_max[CHUNK_KEY_SIZE]; /* no stored chunk has a greater key */
-    uint8_t bytes[CHUNK_SIZE];
-};
-
-/* One chunk, and how many of its bytes count. */
-struct stored {
-    uint8_t key[CHUNK_KEY_SIZE];
-    struct record record;
-    size_t size; /* 0: it is not stored */
-    size_t live; /* 0 when it is stale, else @size */
-};
 
 /* How one chunk changes: it gets @size bytes, the old ones first, then zeroes; of those, @count
  * from @from on are taken from @bytes, or are zeroes if that is NULL. */
@@ -42,6 +31,8 @@ struct chunk_scratch *chunk_scratch_new(void)
 
 void chunk_scratch_free(struct chunk_scratch *scratch)
 {
+    if (scratch)
+        free(scratch->imported);
     free(scratch);
 }
 
@@ -95,6 +86,24 @@ static bool has_chunk_size(size_t value_size)
     return value_size > CHUNK_HEAD_SIZE && value_size <= CHUNK_HEAD_SIZE + CHUNK_SIZE;
 }
 
+/* Sets the fields that follow from stored->record, except `live`. */
+static int decode(struct stored *stored)
+{
+    const struct record *r = &stored->record;
+    if (chunk_reference_decode(r->bytes, r->size, &stored->reference))
+        stored->size = stored->reference.size;
+    else if (has_chunk_size(r->size))
+        stored->size = r->size - CHUNK_HEAD_SIZE;
+    else
+        return -EBADMSG;
+    return 0;
+}
+
+static uint64_t price_of(const struct stored *stored)
+{
+    return stored->size ? space_of_chunk_record(stored->record.size) : 0;
+}
+
 static uint64_t slot_of(const struct record *r)
 {
     return record_key_read_u64(r->bytes + CHUNK_HASH_SIZE);
@@ -114,6 +123,9 @@ static const struct record *record_of(const struct stored *stored)
 bool chunk_is_sound(MDB_val value)
 {
     const uint8_t *bytes = value.mv_data;
+    struct chunk_reference ref;
+    if (chunk_reference_decode(bytes, value.mv_size, &ref))
+        return true;
     return has_chunk_size(value.mv_size) &&
            has_hash(bytes, XXH3_128bits(bytes + CHUNK_HEAD_SIZE, value.mv_size - CHUNK_HEAD_SIZE));
 }
@@ -123,18 +135,21 @@ static uint64_t blocks_of(size_t size)
     return (size + BLOCK_BYTES - 1) / BLOCK_BYTES * (BLOCK_BYTES / 512);
 }
 
-static void count_blocks(struct store *s, size_t old_size, size_t size, uint64_t *blocks)
+/* Accounts for the replacement of @old by a chunk of @size bytes whose record costs @price. */
+static int count_blocks(struct store *s, const struct stored *old, size_t size, uint64_t price,
+                        uint64_t *blocks)
 {
-    uint64_t was = blocks_of(old_size), is = blocks_of(size);
+    uint64_t was = blocks_of(old->size), is = blocks_of(size);
     ASSERT(*blocks + is >= was);
     *blocks = *blocks + is - was;
     s->meta.bytes = s->meta.bytes + (is - was) * 512;
-    space_add(&s->meta, space_of_chunk(size));
-    space_subtract(&s->meta, space_of_chunk(old_size));
+    space_add(&s->meta, price);
+    space_subtract(&s->meta, price_of(old));
+    return shared_chunk_drop_reference(s, old->reference, OWNER_LIVE);
 }
 
-static int look(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t index,
-                struct stored *stored)
+int chunk_find(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t index,
+               struct stored *stored)
 {
     *stored = (struct stored){.size = 0};
     chunk_key(stored->key, data, index);
@@ -143,13 +158,22 @@ static int look(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t ind
         rc = record_peek(s, txn, DB_CHUNKS, key_of(stored), &stored->record);
     if (rc)
         return rc == -ENOENT ? 0 : rc;
-    if (!has_chunk_size(stored->record.size))
+    if (decode(stored))
         return -EBADMSG;
     bool is_stale;
     rc = stale_covers(s, txn, data, index, slot_of(&stored->record), &is_stale);
-    stored->size = stored->record.size - CHUNK_HEAD_SIZE;
     stored->live = rc || is_stale ? 0 : stored->size;
     return rc;
+}
+
+/* Finds the record with the data and the hash of @stored: its own, or that of a shared chunk. */
+static int find_data(const struct store *s, MDB_txn *txn, const struct stored *stored,
+                     struct stored *data)
+{
+    *data = *stored;
+    return stored->reference.number
+               ? chunk_reference_follow(s, txn, stored->reference, data->key, &data->record)
+               : 0;
 }
 
 /* The live bytes, if they are those that were written. */
@@ -160,6 +184,11 @@ static int view_of(const struct store *s, MDB_txn *txn, const struct stored *sto
     view->count = 0;
     if (stored->live == 0)
         return 0;
+    struct stored data;
+    int rc = find_data(s, txn, stored, &data);
+    if (rc)
+        return rc;
+    stored = &data;
     int count = record_parts(s, txn, &stored->record, DB_CHUNKS, key_of(stored), view->parts);
     if (count < 0)
         return count;
@@ -174,7 +203,7 @@ int chunk_read(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t inde
                struct chunk_view *view)
 {
     struct stored stored;
-    int rc = look(s, txn, data, index, &stored);
+    int rc = chunk_find(s, txn, data, index, &stored);
     if (rc)
         return rc;
     if (stored.live && record_key_read_u64(stored.key) == SAVED_CHUNKS_ID) {
@@ -207,6 +236,15 @@ int chunk_read_first(const struct store *s, MDB_txn *txn, uint64_t data, const u
         rc = record_get(s, txn, DB_CHUNKS, record_val(key, sizeof key), &value);
     if (rc)
         return rc == -ENOENT ? 0 : rc;
+    struct chunk_reference ref;
+    if (chunk_reference_decode(value.mv_data, value.mv_size, &ref)) {
+        struct record shared;
+        rc = chunk_reference_follow(s, txn, ref, key, &shared);
+        if (rc == 0)
+            rc = record_get(s, txn, DB_CHUNKS, record_val(key, sizeof key), &value);
+        if (rc)
+            return rc;
+    }
     if (!chunk_is_sound(value))
         return damage_note(s, DB_CHUNKS, record_val(key, sizeof key));
     *bytes = (const uint8_t *)value.mv_data + CHUNK_HEAD_SIZE;
@@ -217,7 +255,7 @@ int chunk_read_first(const struct store *s, MDB_txn *txn, uint64_t data, const u
 int chunk_size(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t index, size_t *size)
 {
     struct stored stored;
-    int rc = look(s, txn, data, index, &stored);
+    int rc = chunk_find(s, txn, data, index, &stored);
     *size = stored.live;
     return rc;
 }
@@ -226,11 +264,15 @@ int chunk_hash(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t inde
                uint8_t hash[CHUNK_HASH_SIZE])
 {
     struct stored stored;
-    int rc = look(s, txn, data, index, &stored);
+    int rc = chunk_find(s, txn, data, index, &stored);
     *size = stored.live;
     memset(hash, 0, CHUNK_HASH_SIZE);
-    if (stored.live)
-        memcpy(hash, stored.record.bytes, CHUNK_HASH_SIZE);
+    if (stored.live == 0)
+        return rc;
+    struct stored found;
+    rc = find_data(s, txn, &stored, &found);
+    if (rc == 0)
+        memcpy(hash, found.record.bytes, CHUNK_HASH_SIZE);
     return rc;
 }
 
@@ -241,8 +283,6 @@ static int next_step(const struct store *s, MDB_txn *txn, uint64_t data, MDB_val
     if (record_key_read_u64(key.mv_data) != data)
         return -ENOENT;
     *index = record_key_read_u64((const uint8_t *)key.mv_data + 8);
-    if (!has_chunk_size(value->size))
-        return -EBADMSG;
     bool is_stale;
     int rc = stale_covers(s, txn, data, *index, slot_of(value), &is_stale);
     return rc ? rc : !is_stale;
@@ -267,8 +307,10 @@ int chunk_next(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t *ind
     record_cursor_close(&cursor);
     if (rc < 0)
         return rc;
-    *size = value.size - CHUNK_HEAD_SIZE;
-    return 0;
+    struct stored found = {.record = value};
+    rc = decode(&found);
+    *size = found.size;
+    return rc;
 }
 
 /* The bytes that @e gives the chunk. */
@@ -337,9 +379,22 @@ static int edit_chunk(struct store *s, const struct edit *e, const struct stored
 {
     ASSERT(e->size <= CHUNK_SIZE && e->from + e->count <= e->size);
     int rc = e->size == 0 ? edit_remove(s, stored) : edit_store(s, e, stored);
+    return rc ? rc : count_blocks(s, stored, e->size, space_of_chunk(e->size), blocks);
+}
+
+int chunk_put_reference(struct store *s, const struct stored *old, struct chunk_reference ref,
+                        uint64_t *blocks)
+{
+    uint8_t bytes[CHUNK_REFERENCE_SIZE];
+    chunk_reference_encode(ref, s->meta.applied, bytes);
+    struct record_value value = {
+        .prefix = bytes, .rest = record_val(bytes, 0), .is_last = note_key(s, old)};
+    int rc = versions_before_put(s, DB_CHUNKS, key_of(old));
     if (rc == 0)
-        count_blocks(s, stored->size, e->size, blocks);
-    return rc;
+        rc = shared_chunk_add_reference(s, ref, OWNER_LIVE);
+    if (rc == 0)
+        rc = record_store(s, DB_CHUNKS, key_of(old), record_of(old), &value);
+    return rc ? rc : count_blocks(s, old, ref.size, SPACE_REFERENCE, blocks);
 }
 
 /* Store a chunk from before LEVEL_FIFTH again, with a body. Its value and its term stay. */
@@ -362,20 +417,20 @@ int chunk_share(struct store *s, struct chunk_source source, uint64_t data, uint
     if (!record_needs_body(s, DB_CHUNKS, CHUNK_HEAD_SIZE + size))
         return 0;
     struct stored from, old;
-    int rc = look(source.store, s->txn, source.data, source.index, &from);
+    int rc = chunk_find(source.store, s->txn, source.data, source.index, &from);
     if (rc == 0)
-        rc = look(s, s->txn, data, index, &old);
+        rc = chunk_find(s, s->txn, data, index, &old);
     if (rc || from.live != size || old.live > size)
         return rc;
     /* Each step can move both chunks: a snapshot's chunk can be the very one that is replaced. */
     rc = versions_before_put(s, DB_CHUNKS, key_of(&old));
     if (rc == 0)
-        rc = look(source.store, s->txn, source.data, source.index, &from);
+        rc = chunk_find(source.store, s->txn, source.data, source.index, &from);
     if (rc == 0 && !from.record.body.number) {
         prefetch_read(s, s->txn, source.data, source.index, source.index);
         rc = give_body(s, &from);
         if (rc == 0)
-            rc = look(source.store, s->txn, source.data, source.index, &from);
+            rc = chunk_find(source.store, s->txn, source.data, source.index, &from);
     }
     if (rc)
         return rc;
@@ -384,10 +439,21 @@ int chunk_share(struct store *s, struct chunk_source source, uint64_t data, uint
     record_key_u64(head + CHUNK_HASH_SIZE, s->meta.applied);
     (void)note_key(s, &old);
     rc = record_share(s, key_of(&old), record_of(&old), head, &from.record);
-    if (rc)
-        return rc;
-    count_blocks(s, old.size, size, blocks);
-    return 1;
+    if (rc == 0)
+        rc = count_blocks(s, &old, size, space_of_chunk(size), blocks);
+    return rc ? rc : 1;
+}
+
+int chunk_add_replacement(struct store *s, const struct stored *old, uint64_t *freed,
+                          uint64_t *taken)
+{
+    uint64_t version = 0, references = 0;
+    int rc = versions_add_growth(s, DB_CHUNKS, key_of(old), &version);
+    if (rc == 0 && old->reference.number && version == 0)
+        rc = chunk_reference_count(s, s->txn, old->reference.number, 1, &references);
+    *freed += price_of(old) + (references == 1 ? space_of_chunk(old->size) : 0);
+    *taken += version;
+    return rc;
 }
 
 /* The size of a chunk that held @old, once its bytes from @start on are @count others. */
@@ -403,12 +469,11 @@ int chunk_growth(struct store *s, uint64_t data, uint64_t offset, uint64_t size,
         uint64_t index = offset / CHUNK_SIZE, start = offset % CHUNK_SIZE;
         uint64_t count = CHUNK_SIZE - start < size ? CHUNK_SIZE - start : size;
         struct stored old;
-        int rc = look(s, s->txn, data, index, &old);
+        int rc = chunk_find(s, s->txn, data, index, &old);
         if (rc)
             return rc;
-        before += space_of_chunk(old.size);
         after += space_of_chunk(size_written(&old, start, count));
-        rc = versions_add_growth(s, DB_CHUNKS, key_of(&old), &after);
+        rc = chunk_add_replacement(s, &old, &before, &after);
         if (rc)
             return rc;
         offset += count;
@@ -428,7 +493,7 @@ int chunk_write(struct store *s, uint64_t data, uint64_t offset, const void *byt
         uint64_t index = offset / CHUNK_SIZE, start = offset % CHUNK_SIZE;
         uint64_t count = CHUNK_SIZE - start < size ? CHUNK_SIZE - start : size;
         struct stored old;
-        int rc = look(s, s->txn, data, index, &old);
+        int rc = chunk_find(s, s->txn, data, index, &old);
         if (rc)
             return rc;
         struct edit e = {size_written(&old, start, count), start, count, from};
@@ -474,11 +539,10 @@ int chunk_punch_growth(struct store *s, uint64_t data, uint64_t offset, uint64_t
     uint64_t before = 0, after = 0;
     for (int i = 0, count = offset < end ? edges_of(offset, end, edges) : 0; i < count; i++) {
         struct stored old;
-        int rc = look(s, s->txn, data, edges[i].index, &old);
+        int rc = chunk_find(s, s->txn, data, edges[i].index, &old);
         if (rc == 0 && old.live > edges[i].from) {
-            before += space_of_chunk(old.size);
             after += space_of_chunk(punched(&old, edges[i]).size);
-            rc = versions_add_growth(s, DB_CHUNKS, key_of(&old), &after);
+            rc = chunk_add_replacement(s, &old, &before, &after);
         }
         if (rc)
             return rc;
@@ -491,7 +555,7 @@ static int punch_edge(struct store *s, uint64_t data, struct hole_edge edge, uin
 {
     struct stored old;
     prefetch_chunks(s, s->txn, data, edge.index, edge.index);
-    int rc = look(s, s->txn, data, edge.index, &old);
+    int rc = chunk_find(s, s->txn, data, edge.index, &old);
     if (rc || old.live <= edge.from)
         return rc;
     struct edit e = punched(&old, edge);
@@ -519,16 +583,16 @@ int chunk_punch(struct store *s, uint64_t data, uint64_t offset, uint64_t end,
 static int remove_at(struct store *s, struct record_cursor *cursor, const uint8_t *key,
                      const struct record *value, struct chunk_removal removal, uint64_t *blocks)
 {
-    if (!has_chunk_size(value->size))
+    struct stored old = {.record = *value};
+    if (decode(&old))
         return -EBADMSG;
     if (slot_of(value) >= removal.written_before)
         return 0;
-    size_t size = value->size - CHUNK_HEAD_SIZE;
     int rc = versions_before_free(s, record_val(key, CHUNK_KEY_SIZE), removal.unused_since);
+    if (rc == 0) /* may delete a shared chunk, so the cursor must still be at a record */
+        rc = count_blocks(s, &old, 0, 0, blocks);
     if (rc == 0)
         rc = record_remove_at(s, DB_CHUNKS, cursor, record_val(key, CHUNK_KEY_SIZE), value);
-    if (rc == 0)
-        count_blocks(s, size, 0, blocks);
     return rc;
 }
 

@@ -1,7 +1,8 @@
 /* fs/store/chunk.h: file data in pieces of CHUNK_SIZE. Key: data id, index; value: XXH3_128 of the
  * bytes, the slot that wrote them, then the bytes up to the last one written: what a chunk lacks at
  * its end, a missing chunk, and a stale one (fs/store/stale.h) are zeroes. No byte at or beyond the
- * end of the file is ever stored but in stale chunks. */
+ * end of the file is ever stored but in stale chunks. A value can also be a reference to a shared
+ * chunk (fs/store/records/chunk_reference.h), which these functions follow. */
 #ifndef FS_CHUNK_H
 #define FS_CHUNK_H
 
@@ -51,7 +52,8 @@ struct chunk_source {
     uint64_t data, index;
 };
 /* As chunk_write() of the first @size bytes of @source to the start of chunk @index, but without a
- * copy of the bytes. 1: done; 0: these chunks cannot share them; -errno. */
+ * copy of the bytes. 1: done; 0: these chunks cannot share them; -errno. Only this host shares the
+ * bytes, so both chunks are charged. From LEVEL_EIGHTH on, chunk_clone() is used instead. */
 int chunk_share(struct store *s, struct chunk_source source, uint64_t data, uint64_t index,
                 size_t size, uint64_t *blocks);
 /* By how much chunk_write() would grow the space (fs/store/space.h). */
@@ -63,7 +65,7 @@ struct chunk_range {
  * the slot may delete, @left is what the caller must make stale. */
 int chunk_punch(struct store *s, uint64_t data, uint64_t offset, uint64_t end,
                 struct chunk_range *left, uint64_t *blocks);
-/* By how much chunk_punch() would grow the space, because a snapshot keeps a chunk that it cuts. */
+/* By how much chunk_punch() would grow the space, because a chunk that it cuts is kept or shared. */
 int chunk_punch_growth(struct store *s, uint64_t data, uint64_t offset, uint64_t end,
                        uint64_t *growth);
 struct chunk_removal {
@@ -75,7 +77,7 @@ struct chunk_removal {
 int chunk_remove(struct store *s, uint64_t data, struct chunk_range *range,
                  struct chunk_removal removal, uint64_t *blocks);
 
-/* The value's bytes have the hash it begins with. */
+/* The value's bytes have the hash it begins with, or it is a reference. */
 bool chunk_is_sound(MDB_val value);
 
 struct chunk_scratch *chunk_scratch_new(void);

@@ -47,6 +47,11 @@ static const char *const db_names[(int)DB_COUNT + LOCAL_COUNT] = {
     [DB_LOCKS] = "locks",     [DB_COUNT] = LOCAL_NAMES,
 };
 
+const char *environment_table_name(unsigned table)
+{
+    return db_names[table];
+}
+
 /* ---- directories ---- */
 
 int environment_path(char path[PATH_MAX], const struct store *s, const char *name, const char *file)

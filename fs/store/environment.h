@@ -13,6 +13,9 @@
 #define ENVIRONMENT_UNBORN "store.new"
 #define ENVIRONMENT_FIRST  "store.1"
 
+/* @table: an enum db, or DB_COUNT plus an enum local_table. */
+const char *environment_table_name(unsigned table);
+
 /* STATE/@name, or the file @file in it. */
 int environment_path(char path[PATH_MAX], const struct store *s, const char *name,
                      const char *file);

@@ -4,17 +4,31 @@
 #include <stdbool.h>
 
 #include "base/assert.h"
-#include "fs/store/chunk.h"
+#include "fs/store/records/chunk_reference.h"
 
 uint64_t space_of_chunk(uint64_t size)
 {
     return size ? space_of_record(CHUNK_KEY_SIZE, CHUNK_HEAD_SIZE + size) : 0;
 }
 
+uint64_t space_of_chunk_record(uint64_t value_size)
+{
+    return value_size == CHUNK_REFERENCE_SIZE ? SPACE_REFERENCE
+                                              : space_of_chunk(value_size - CHUNK_HEAD_SIZE);
+}
+
 void space_subtract(struct meta *m, uint64_t price)
 {
     ASSERT(m->space >= price);
     m->space -= price;
+}
+
+void space_change(struct meta *m, int64_t bytes)
+{
+    if (bytes < 0)
+        space_subtract(m, (uint64_t)-bytes);
+    else
+        space_add(m, (uint64_t)bytes);
 }
 
 int space_check(const struct meta *m, uint64_t growth)

@@ -19,6 +19,10 @@ enum {
     SPACE_PAGE_HEAD = 16,     /* of a value that has pages to itself */
     SPACE_IN_PAGE_MAX = 2000, /* a value with its key beyond this has */
     SPACE_INODE = 256,
+    /* A reference to a shared chunk, and a counter of its own, so that passing the reference to a
+     * snapshot needs no more space (fs/store/records/chunk_reference.h). */
+    SPACE_REFERENCE = 194,
+    SPACE_FIRST_CLONE = 2 * SPACE_REFERENCE, /* the source becomes a reference too */
 };
 
 /* A key and its value: with others in a page, which deletions may leave half empty, or alone. */
@@ -38,6 +42,8 @@ static inline uint64_t space_of_name(uint64_t size)
 
 /* A chunk of @size bytes; 0: there is none. */
 uint64_t space_of_chunk(uint64_t size);
+/* A record of DB_CHUNKS, which may be a reference. */
+uint64_t space_of_chunk_record(uint64_t value_size);
 
 static inline uint64_t space_of_xattr(uint64_t name_size, uint64_t value_size)
 {
@@ -51,6 +57,8 @@ static inline void space_add(struct meta *m, uint64_t price)
 
 /* @price was added before. */
 void space_subtract(struct meta *m, uint64_t price);
+/* Adds or subtracts. */
+void space_change(struct meta *m, int64_t bytes);
 
 /* 0, or ENOSPC: there is no room for @growth bytes more. */
 int space_check(const struct meta *m, uint64_t growth);

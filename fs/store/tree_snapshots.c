@@ -10,11 +10,12 @@ enum {
     FORMAT = 1,
     KEY_SIZE = 1 + 8,
     TOTALS_NUMBERS = sizeof(struct tree_snapshot_totals) / sizeof(uint64_t),
+    TOTALS_NUMBERS_MIN = offsetof(struct tree_snapshot_totals, backup_slot) / sizeof(uint64_t),
     ENTRY_SIZE_MAX = 1 + 2 * 8 + 4 + 3 + TREE_SNAPSHOT_NAME_MAX + WATERMARK_SIZE_MAX,
     TAGS = 1 << TREE_SNAPSHOT_TAG_BITS,
 };
 
-static_assert(TOTALS_NUMBERS == 20, "the fields of the totals are stored in their order");
+static_assert(TOTALS_NUMBERS == 22, "the fields of the totals are stored in their order");
 
 static MDB_val key_of(uint8_t key[KEY_SIZE], enum history_kind kind, uint64_t number)
 {
@@ -45,10 +46,11 @@ int tree_snapshots_read(const struct store *s, MDB_txn *txn, struct tree_snapsho
     if (rc)
         return rc == -ENOENT ? 0 : rc;
     struct cursor c = cursor_of(value.mv_data, value.mv_size);
-    uint64_t numbers[TOTALS_NUMBERS];
+    uint64_t numbers[TOTALS_NUMBERS] = {0};
     if (cursor_u8(&c) != FORMAT)
         return -EBADMSG;
-    for (size_t i = 0; i < TOTALS_NUMBERS; i++)
+    size_t count = c.left == sizeof numbers ? TOTALS_NUMBERS : TOTALS_NUMBERS_MIN;
+    for (size_t i = 0; i < count; i++)
         numbers[i] = cursor_u64(&c);
     memcpy(totals, numbers, sizeof numbers);
     return cursor_done(&c) ? 0 : -EBADMSG;
@@ -61,7 +63,8 @@ static int put_totals(struct store *s)
     memcpy(numbers, &s->snapshots->totals, sizeof numbers);
     struct writer w = writer_of(value, sizeof value);
     write_u8(&w, FORMAT);
-    for (size_t i = 0; i < TOTALS_NUMBERS; i++)
+    size_t count = s->snapshots->totals.backup_slot ? TOTALS_NUMBERS : TOTALS_NUMBERS_MIN;
+    for (size_t i = 0; i < count; i++)
         write_u64(&w, numbers[i]);
     ASSERT(!w.failed);
     return record_put(s, DB_HISTORY, key_of(key, HISTORY_TOTALS, 0), record_val(value, w.size));

@@ -29,11 +29,14 @@ struct tree_snapshot_totals {
     /* Both are part of meta.space: the price of all versions, and the space that is set aside so
      * that deleting files never needs more. */
     uint64_t held, reserve;
+    /* Saved chunks include shared ones, and `held` those to which no file refers. */
     uint64_t saved_chunks, last_saved_chunk; /* their count; the highest serial number so far */
     uint64_t last_tag;
     uint64_t access, group; /* enum tree_snapshot_access */
     /* By rule: how many snapshots to keep (0: create none), and the period of the latest one. */
     uint64_t keep[TREE_SNAPSHOT_RULES], period[TREE_SNAPSHOT_RULES];
+    /* The newest snapshot with a good backup, which may be deleted. Stored only if there is one. */
+    uint64_t backup_slot, backup_time_ns;
 };
 
 /* The part that the store caches. */

@@ -5,9 +5,11 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "fs/store/shared_chunks.h"
 #include "fs/store/space.h"
 
 enum { INDEX_HEAD = 1 + 8 + 1 }; /* kind, slot, database */
+enum { REFERENCE_VERSION_PRICE = (int)VERSION_OVERHEAD + SPACE_REFERENCE };
 
 /* ---- prices ---- */
 
@@ -23,7 +25,7 @@ uint64_t versions_price(enum db db, MDB_val key, const struct record *old)
     else if (db == DB_XATTRS)
         price += space_of_xattr(key.mv_size - 8, size);
     else if (db == DB_CHUNKS && old)
-        price += space_of_chunk(size - CHUNK_HEAD_SIZE);
+        price += space_of_chunk_record(size);
     return price;
 }
 
@@ -116,14 +118,18 @@ static int add_copy(struct store *s, struct tree_snapshot *t, enum db db, MDB_va
 
 /* ---- saving ---- */
 
-/* Stores the chunk @old again under a new serial number. Only a chunk without a body is copied. */
-static int save_chunk(struct store *s, MDB_val key, const struct record *old, uint8_t number[8])
+uint64_t versions_take_chunk_number(struct store *s)
 {
-    struct tree_snapshot_totals *totals = &s->snapshots->totals;
+    s->snapshots->totals.saved_chunks++;
+    s->snapshots->is_changed = true;
+    return ++s->snapshots->totals.last_saved_chunk;
+}
+
+/* Only the data of a chunk without a body is copied. */
+int versions_copy_chunk(struct store *s, MDB_val key, const struct record *old, uint64_t number)
+{
     uint8_t bytes[CHUNK_KEY_SIZE];
-    MDB_val saved = past_saved_chunk_key(bytes, ++totals->last_saved_chunk), value;
-    record_key_u64(number, totals->last_saved_chunk);
-    totals->saved_chunks++;
+    MDB_val saved = past_saved_chunk_key(bytes, number), value;
     if (old->body.number)
         return record_share(s, saved, NULL, old->bytes, old);
     uint8_t copy[CHUNK_HEAD_SIZE + CHUNK_SIZE];
@@ -132,6 +138,17 @@ static int save_chunk(struct store *s, MDB_val key, const struct record *old, ui
         return rc ? rc : -EBADMSG;
     memcpy(copy, value.mv_data, value.mv_size);
     return record_put(s, DB_CHUNKS, saved, record_val(copy, value.mv_size));
+}
+
+static int save_chunk(struct store *s, const struct tree_snapshot *t, MDB_val key,
+                      const struct record *old, uint8_t number[8])
+{
+    struct chunk_reference ref;
+    (void)chunk_reference_decode(old->bytes, old->size, &ref);
+    uint64_t serial = versions_take_chunk_number(s);
+    record_key_u64(number, serial);
+    int rc = versions_copy_chunk(s, key, old, serial);
+    return rc ? rc : shared_chunk_add_reference(s, ref, tree_snapshot_slot(t));
 }
 
 static int save(struct store *s, struct tree_snapshot *t, enum db db, MDB_val key,
@@ -143,8 +160,8 @@ static int save(struct store *s, struct tree_snapshot *t, enum db db, MDB_val ke
     versions_set_reserve(s, s->snapshots->totals.reserve - prepaid_of(s, db, old));
     uint8_t number[8];
     MDB_val value = record_val(number, sizeof number);
-    int rc =
-        db == DB_CHUNKS ? save_chunk(s, key, old, number) : record_get(s, s->txn, db, key, &value);
+    int rc = db == DB_CHUNKS ? save_chunk(s, t, key, old, number)
+                             : record_get(s, s->txn, db, key, &value);
     return rc ? rc : add_copy(s, t, db, key, &value, price);
 }
 
@@ -238,13 +255,8 @@ int versions_next(const struct store *s, MDB_txn *txn, struct version_entry *e)
     struct history_key k;
     MDB_val key = past_index_key(&k, e->db, history_val(&e->key), e->slot);
     k.bytes[key.mv_size++] = 0; /* the smallest key that follows */
-    struct record_cursor c;
     struct record r;
-    int rc = record_cursor_open(s, txn, DB_HISTORY, &c);
-    if (rc)
-        return rc;
-    rc = record_cursor_seek(s, &c, DB_HISTORY, &key, &r);
-    record_cursor_close(&c);
+    int rc = record_seek(s, txn, DB_HISTORY, &key, &r);
     if (rc)
         return rc;
     const uint8_t *found = key.mv_data;
@@ -271,7 +283,89 @@ int versions_is_needed(const struct store *s, MDB_txn *txn, const struct version
     return rc == -ENOENT ? -EIO : rc; /* the index lists a version that does not exist */
 }
 
+/* ---- versions that are references ---- */
+
+struct saved_chunk {
+    uint64_t owner, number;
+    struct record record;
+};
+
+/* Finds the saved chunk that the snapshot of @slot reads for @key. It must exist. */
+static int find_saved_chunk(const struct store *s, MDB_txn *txn, MDB_val key, uint64_t slot,
+                            struct saved_chunk *saved)
+{
+    uint8_t bytes[CHUNK_KEY_SIZE];
+    struct version v;
+    int rc = past_find(s, txn, DB_CHUNKS, key, slot, &v);
+    if (rc || v.is_absent)
+        return rc == 0 || rc == -ENOENT ? -EIO : rc;
+    saved->owner = v.slot;
+    saved->number = record_key_read_u64(v.value.mv_data);
+    rc = record_peek(s, txn, DB_CHUNKS, past_saved_chunk_key(bytes, saved->number), &saved->record);
+    return rc == -ENOENT ? -EIO : rc;
+}
+
+int versions_reference(const struct store *s, MDB_txn *txn, const struct version_entry *e,
+                       struct chunk_reference *ref)
+{
+    *ref = (struct chunk_reference){0, 0};
+    if (e->db != DB_CHUNKS || e->price != REFERENCE_VERSION_PRICE)
+        return 0;
+    struct saved_chunk saved;
+    int rc = find_saved_chunk(s, txn, history_val(&e->key), e->slot, &saved);
+    if (rc == 0)
+        (void)chunk_reference_decode(saved.record.bytes, saved.record.size, ref);
+    return rc;
+}
+
+/* Replaces the version of @key in @t, which costs @price, by the encoded @reference. */
+static int replace_by_reference(struct store *s, struct tree_snapshot *t, MDB_val key,
+                                uint64_t price, MDB_val reference)
+{
+    uint8_t saved[CHUNK_KEY_SIZE], number[8];
+    uint64_t serial = versions_take_chunk_number(s);
+    record_key_u64(number, serial);
+    const MDB_val value = record_val(number, sizeof number);
+    int rc = record_insert(s, DB_CHUNKS, past_saved_chunk_key(saved, serial), reference);
+    if (rc == 0)
+        rc = drop(s, t, DB_CHUNKS, key, price);
+    return rc ? rc : add_copy(s, t, DB_CHUNKS, key, &value, REFERENCE_VERSION_PRICE);
+}
+
+int versions_share_chunk(struct store *s, MDB_val key, uint64_t slot, struct chunk_reference *ref)
+{
+    struct saved_chunk saved;
+    int rc = find_saved_chunk(s, s->txn, key, slot, &saved);
+    if (rc)
+        return rc;
+    uint8_t bytes[CHUNK_REFERENCE_SIZE];
+    *ref = (struct chunk_reference){saved.number, saved.record.size - CHUNK_HEAD_SIZE};
+    chunk_reference_encode(*ref, record_key_read_u64(saved.record.bytes + CHUNK_HASH_SIZE), bytes);
+    struct tree_snapshot other, *t = &s->snapshots->newest;
+    if (saved.owner != s->snapshots->totals.newest) { /* it may be a deleted snapshot */
+        t = &other;
+        rc = tree_snapshot_after(s, s->txn, saved.owner - 1, t);
+    }
+    if (rc == 0)
+        rc = replace_by_reference(s, t, key, versions_price(DB_CHUNKS, key, &saved.record),
+                                  record_val(bytes, sizeof bytes));
+    if (rc == 0 && t == &other)
+        rc = tree_snapshot_put(s, t);
+    return rc ? rc : shared_chunk_add_reference(s, *ref, saved.owner);
+}
+
 /* ---- sweeping ---- */
+
+/* If the version @e is a reference, passes it to @heir, or drops it if that is NULL. */
+static int sweep_reference(struct store *s, const struct version_entry *e,
+                           const struct tree_snapshot *heir)
+{
+    struct chunk_reference ref;
+    int rc = versions_reference(s, s->txn, e, &ref);
+    if (rc == 0 && heir)
+        rc = shared_chunk_add_reference(s, ref, tree_snapshot_slot(heir));
+    return rc ? rc : shared_chunk_drop_reference(s, ref, e->slot);
+}
 
 /* @older: the snapshot before @t, or NULL. */
 static int sweep_version(struct store *s, struct tree_snapshot *t, struct tree_snapshot *older,
@@ -281,6 +375,8 @@ static int sweep_version(struct store *s, struct tree_snapshot *t, struct tree_s
     struct version v;
     bool is_needed = false;
     int rc = older ? versions_is_needed(s, s->txn, e, older, &is_needed) : 0;
+    if (rc == 0)
+        rc = sweep_reference(s, e, is_needed ? older : NULL);
     if (rc == 0)
         rc = past_find(s, s->txn, e->db, key, e->slot, &v);
     if (rc)

@@ -14,6 +14,7 @@
 #ifndef FS_VERSIONS_H
 #define FS_VERSIONS_H
 
+#include "fs/store/records/chunk_reference.h"
 #include "fs/store/tree_snapshots.h"
 
 enum { VERSION_OVERHEAD = 192 };
@@ -35,6 +36,14 @@ uint64_t versions_price(enum db db, MDB_val key, const struct record *old);
 uint64_t versions_reserve_needed(const struct store *s);
 void versions_set_reserve(struct store *s, uint64_t reserve);
 
+/* Allocates the serial number of a new saved or shared chunk. Also works without a snapshot. */
+uint64_t versions_take_chunk_number(struct store *s);
+/* Stores the chunk @old again under SAVED_CHUNKS_ID and @number. Also works without a snapshot. */
+int versions_copy_chunk(struct store *s, MDB_val key, const struct record *old, uint64_t number);
+/* Turns the saved chunk that the snapshot of @slot reads for @key into the shared chunk *@ref. The
+ * data stays in place, and the version gets a reference to it. */
+int versions_share_chunk(struct store *s, MDB_val key, uint64_t slot, struct chunk_reference *ref);
+
 /* An entry of the index. */
 struct version_entry {
     uint64_t slot, price;
@@ -49,6 +58,10 @@ int versions_next(const struct store *s, MDB_txn *txn, struct version_entry *e);
  */
 int versions_is_needed(const struct store *s, MDB_txn *txn, const struct version_entry *e,
                        const struct tree_snapshot *older, bool *is_needed);
+/* Sets @ref if the version @e is a reference, and otherwise clears it. Also for read transactions.
+ */
+int versions_reference(const struct store *s, MDB_txn *txn, const struct version_entry *e,
+                       struct chunk_reference *ref);
 
 /* Frees the versions of deleted snapshots, or passes them to older snapshots that need them, as far
  * as the slot may still delete records. */

@@ -141,42 +141,91 @@ static struct claimer_directory *directory_of(struct claimer *c, uint64_t dir)
     return d;
 }
 
-/* A pause of the root directory applies to all directories. */
+static void extend_pause(struct claimer_pause *p, uint64_t now_ns)
+{
+    bool is_repeated = p->length_ns && now_ns < p->until_ns + PAUSE_FORGET_NS;
+    p->length_ns = is_repeated ? 2 * p->length_ns : PAUSE_NS;
+    if (p->length_ns > PAUSE_MAX_NS)
+        p->length_ns = PAUSE_MAX_NS;
+    p->until_ns = now_ns + p->length_ns;
+}
+
+/* A pause of the root directory applies to all directories. Speculation pauses as a whole, because
+ * the other host may need a different directory each time. */
 static void pause(struct claimer *c, uint64_t dir, uint64_t now_ns)
 {
     struct claimer_directory *d = directory_of(c, dir);
-    bool is_repeated = d->paused_ns && now_ns < d->paused_until_ns + PAUSE_FORGET_NS;
-    d->paused_ns = is_repeated ? 2 * d->paused_ns : PAUSE_NS;
-    if (d->paused_ns > PAUSE_MAX_NS)
-        d->paused_ns = PAUSE_MAX_NS;
-    d->paused_until_ns = now_ns + d->paused_ns;
+    extend_pause(&d->pause, now_ns);
     d->changes = 0;
+    if (c->speculation.is_used)
+        extend_pause(&c->speculation.pause, now_ns);
 }
 
 static bool is_paused(const struct claimer *c, uint64_t dir, uint64_t now_ns)
 {
     const struct claimer_directory *d = &c->directories[dir % CLAIMER_DIRECTORIES];
-    return d->dir == dir && now_ns < d->paused_until_ns;
+    return d->dir == dir && now_ns < d->pause.until_ns;
 }
 
 /* A generation that is ending gets no more directories, and a new one begins only once the queue of
  * the previous one is empty. */
+static bool may_claim(const struct claimer *c, uint64_t now_ns)
+{
+    bool is_ending =
+        claimer_has_generation(c) ? c->generation.wanted || c->queue.yield : !is_empty(c);
+    return c->is_open && !is_ending && !is_paused(c, FS_ROOT_INO, now_ns);
+}
+
+static void claim(struct claimer *c, struct claimer_directory *d, uint64_t now_ns,
+                  struct claimer_effects *out)
+{
+    d->changes = 0;
+    c->claiming = d->dir;
+    c->active_ns = now_ns;
+    add(out, CLAIMER_CLAIM, claimer_has_generation(c) ? c->generation.number : 0, d->dir,
+        d->cookie);
+}
+
 static void consider_claim(struct claimer *c, uint64_t dir, uint64_t now_ns,
                            struct claimer_effects *out)
 {
     if (dir == FS_ROOT_INO)
         return;
     struct claimer_directory *d = directory_of(c, dir);
-    if (++d->changes < CHANGES_TO_CLAIM || c->claiming || !c->is_open)
+    if (++d->changes >= CHANGES_TO_CLAIM && !c->claiming && may_claim(c, now_ns) &&
+        !is_paused(c, dir, now_ns))
+        claim(c, d, now_ns, out);
+}
+
+uint32_t claimer_speculation_room(const struct claimer *c, uint64_t now_ns)
+{
+    if (!may_claim(c, now_ns) || c->speculation.in_flight || now_ns < c->speculation.pause.until_ns)
+        return 0;
+    if (claimer_has_generation(c))
+        return CLAIMER_SPECULATIVE_MAX;
+    return c->claiming ? 0 : 1; /* further claims must name the generation that this one begins */
+}
+
+void claimer_speculate(struct claimer *c, uint64_t dir, uint64_t now_ns,
+                       struct claimer_effects *out)
+{
+    if (dir == c->claiming || is_paused(c, dir, now_ns))
         return;
-    bool has_generation = claimer_has_generation(c);
-    bool is_ending = has_generation ? c->generation.wanted || c->queue.yield : !is_empty(c);
-    if (is_ending || is_paused(c, dir, now_ns) || is_paused(c, FS_ROOT_INO, now_ns))
+    c->speculation.is_used = true;
+    if (!claimer_has_generation(c)) {
+        ASSERT(!c->claiming);
+        claim(c, directory_of(c, dir), now_ns, out);
         return;
-    d->changes = 0;
-    c->claiming = dir;
+    }
+    c->speculation.in_flight++;
     c->active_ns = now_ns;
-    add(out, CLAIMER_CLAIM, has_generation ? c->generation.number : 0, dir, d->cookie);
+    add(out, CLAIMER_SPECULATE, c->generation.number, dir, 0);
+}
+
+void claimer_on_speculated(struct claimer *c)
+{
+    ASSERT(c->speculation.in_flight > 0);
+    c->speculation.in_flight--;
 }
 
 /* ---- events ---- */
@@ -192,6 +241,7 @@ static void yield_if_due(struct claimer *c, bool is_unknown, uint64_t now_ns,
         return;
     if (c->generation.wanted)
         pause(c, c->generation.wanted, now_ns);
+    c->speculation.is_used = false;
     q->yield = q->last + 1; /* [last] */
     add(out, CLAIMER_YIELD, q->generation, q->yield, 0);
 }

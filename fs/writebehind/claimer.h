@@ -32,7 +32,8 @@ enum {
     CLAIMER_QUEUE_MAX = TERM_UNAPPLIED_MAX,
     CLAIMER_INODES_MAX = 8, /* inodes per change, including their directories */
     CLAIMER_EFFECTS_MAX = 6,
-    CLAIMER_DIRECTORIES = 64, /* directories whose recent use is tracked */
+    CLAIMER_DIRECTORIES = 64,     /* directories whose recent use is tracked */
+    CLAIMER_SPECULATIVE_MAX = 32, /* speculative claims in flight */
 };
 /* No change is added to a queue of this size: another host that recalls a claim waits for it. */
 #define CLAIMER_QUEUE_BYTES_MAX (4 * MIB)
@@ -48,13 +49,14 @@ struct claimer_generation {
 };
 
 enum claimer_effect_kind {
-    CLAIMER_SEND,    /* submit one FS_AHEAD for each of the changes `number` to `last` */
-    CLAIMER_HURRY,   /* submit a no-op, which makes all hosts sync their logs without delay */
-    CLAIMER_YIELD,   /* submit FS_YIELD as change `number` */
-    CLAIMER_CLAIM,   /* submit FS_CLAIM of the directory `number`, from the cookie `last` */
-    CLAIMER_DROP,    /* the changes up to `number` are applied: remove them from the buffer */
-    CLAIMER_LOST,    /* the confirmed changes `number` to `last` will never be applied */
-    CLAIMER_DISCARD, /* no change from `number` on will be applied: remove them from the buffer */
+    CLAIMER_SEND,      /* submit one FS_AHEAD for each of the changes `number` to `last` */
+    CLAIMER_HURRY,     /* submit a no-op, which makes all hosts sync their logs without delay */
+    CLAIMER_YIELD,     /* submit FS_YIELD as change `number` */
+    CLAIMER_CLAIM,     /* submit FS_CLAIM of the directory `number`, from the cookie `last` */
+    CLAIMER_SPECULATE, /* as CLAIMER_CLAIM, but the result goes to claimer_on_speculated() */
+    CLAIMER_DROP,      /* the changes up to `number` are applied: remove them from the buffer */
+    CLAIMER_LOST,      /* the confirmed changes `number` to `last` will never be applied */
+    CLAIMER_DISCARD,   /* no change from `number` on will be applied: remove them from the buffer */
 };
 
 struct claimer_effects {
@@ -82,6 +84,11 @@ struct claimer_queue {
     uint64_t bytes;
 };
 
+/* [pause] After a recall, claims are suspended for a time that doubles. */
+struct claimer_pause {
+    uint64_t length_ns, until_ns;
+};
+
 struct claimer {
     struct claimer_generation generation;
     struct claimer_queue queue;
@@ -104,9 +111,14 @@ struct claimer {
         uint64_t dir;
         uint64_t cookie;  /* where the next claim continues its search for unparented files */
         uint32_t changes; /* synchronous changes since the last claim */
-        /* [pause] After a recall, the directory is not claimed for a time that doubles. */
-        uint64_t paused_ns, paused_until_ns;
+        struct claimer_pause pause;
     } directories[CLAIMER_DIRECTORIES];
+
+    struct {
+        uint32_t in_flight; /* CLAIMER_SPECULATE effects without a result */
+        bool is_used;       /* since the last yield */
+        struct claimer_pause pause;
+    } speculation;
 };
 
 /* The daemon starts with the changes @first to @last of @generation in its buffer. */
@@ -156,6 +168,16 @@ bool claimer_begin(struct claimer *c, uint64_t id, const struct claimer_inodes *
 /* The change @id was applied, or never will be. @dir: a candidate for a claim; 0: none. */
 void claimer_end(struct claimer *c, uint64_t id, uint64_t dir, uint64_t now_ns,
                  struct claimer_effects *out);
+
+/* ---- speculative claims, of directories that a program is expected to change ---- */
+
+/* How many times claimer_speculate() may be called now. */
+uint32_t claimer_speculation_room(const struct claimer *c, uint64_t now_ns);
+/* Claims @dir, unless it was recalled recently. */
+void claimer_speculate(struct claimer *c, uint64_t dir, uint64_t now_ns,
+                       struct claimer_effects *out);
+/* The command of a CLAIMER_SPECULATE was applied, successfully or not. */
+void claimer_on_speculated(struct claimer *c);
 
 /* ---- the queue ---- */
 

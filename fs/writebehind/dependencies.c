@@ -33,6 +33,14 @@ static bool is_exposed_by_parent(const struct store *s, MDB_txn *txn, const stru
     return claims_place(s, txn, inode.parent, &dir, &claimed_in) < 0 || claimed_in != generation;
 }
 
+/* Recursive commands remove files or change their attributes. A program that creates a tree needs
+ * no prediction, because a new directory inherits the claim of its parent. */
+static bool is_typical_of_walk(const struct fs_command *c)
+{
+    return c->op == FS_UNLINK || c->op == FS_RMDIR || c->op == FS_SET_ACL || c->op == FS_SETXATTR ||
+           c->op == FS_REMOVEXATTR || (c->op == FS_SETATTR && !(c->set & FS_SET_SIZE));
+}
+
 struct dependencies dependencies_find(const struct store *s, MDB_txn *txn,
                                       const struct fs_command *c, uint64_t generation)
 {
@@ -61,6 +69,9 @@ struct dependencies dependencies_find(const struct store *s, MDB_txn *txn,
         if (t->is_hidden && t->size > 0 && dirent_get(s, txn, &name, &entry) == 0)
             behind[i] = entry.ino;
     }
+    if (is_typical_of_walk(c))
+        d.visited = c->op == FS_RMDIR ? behind[0] : d.dir;
+    d.is_claim_useless = c->op == FS_RMDIR ? d.is_claimed : touched.given == d.dir;
     return d;
 }
 

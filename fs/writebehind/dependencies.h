@@ -13,6 +13,10 @@ struct dependencies {
     struct claimer_inodes inodes;
     uint64_t dir;    /* the directory of the change; 0: unknown */
     bool is_claimed; /* all inodes belong to the given generation */
+    /* The directory that a tree walk has reached if it makes this change; 0: no walk would. */
+    uint64_t visited;
+    /* With a claim of `dir`, the change would still need that of the parent or a subdirectory. */
+    bool is_claim_useless;
 };
 
 struct dependencies dependencies_find(const struct store *s, MDB_txn *txn,

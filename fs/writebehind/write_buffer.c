@@ -603,6 +603,12 @@ bool write_buffer_read_is_unconfirmed(const struct store_reader *together)
     return together->s->over && together->s->over->has_read_unconfirmed;
 }
 
+bool write_buffer_read_has_confirmed(const struct store_reader *together)
+{
+    const struct overlay *over = together->s->over;
+    return over && over->confirmed > over->lower_has;
+}
+
 void write_buffer_read_end(struct write_buffer_reader *r)
 {
     if (r->together.is_open)

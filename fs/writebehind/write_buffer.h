@@ -106,6 +106,8 @@ int write_buffer_read_begin(struct write_buffer_reader *r, struct store_reader *
                             struct store_reader **together);
 /* True: something that was read through @together depends on an unconfirmed change. */
 bool write_buffer_read_is_unconfirmed(const struct store_reader *together);
+/* True: the buffer has confirmed changes that the snapshot below @together lacks. */
+bool write_buffer_read_has_confirmed(const struct store_reader *together);
 void write_buffer_read_end(struct write_buffer_reader *r);
 
 #endif

@@ -1,6 +1,4 @@
-/* mount-helper/cli/backup.c: `paxfs backup`: the daemon writes into a pipe, and the command from
- * there into a file or to stdout: so no daemon waits for a slow disk of somebody else's, or for its
- * own mount. */
+/* mount-helper/cli/backup.c: `paxfs backup`: writes a backup to a file or to stdout. */
 #include "mount-helper/cli/common/commands.h"
 
 #include <errno.h>
@@ -8,7 +6,6 @@
 #include <inttypes.h>
 #include <libgen.h>
 #include <limits.h>
-#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -21,9 +18,10 @@
 #include "base/escape.h"
 #include "base/limits.h"
 #include "base/units.h"
+#include "mount-helper/cli/backup_dir/verbs.h"
 #include "mount-helper/cli/backup_files.h"
-#include "mount-helper/cli/common/asking.h"
-#include "mount-helper/cli/common/progress.h"
+#include "mount-helper/cli/backup_verify.h"
+#include "mount-helper/cli/common/backup_stream.h"
 #include "mount-helper/cli/common/snapshot_pair.h"
 #include "mount-helper/complain.h"
 #include "mount-helper/cli/common/locate.h"
@@ -31,16 +29,13 @@
 #include "mount-helper/offline/chain_guard.h"
 #include "rpc/admin.h"
 
-enum {
-    BACKUP_MS = (2 * 3600 + 60) * 1000, /* the daemon gives up before */
-    STATUS_MS = 5000,
-    PIECE_SIZE = 256 << 10,
-};
-
 static const char usage[] =
     "usage: paxfs backup FILE|- [--snapshot NAME [--since OLDER]] [--strict] [--state DIR|MNT]\n"
-    "       paxfs backup ls FILE|-... [PATH] [--recursive]\n"
-    "       paxfs backup extract FILE|-... PATH --to DIR\n"
+    "       paxfs backup ls FILE|-... [PATH] [--recursive] [--salvage]\n"
+    "       paxfs backup extract FILE|-... PATH --to DIR [--salvage]\n"
+    "       paxfs backup verify FILE|-...|DIR [--json]\n"
+    "       paxfs backup init DIR [--keep RULES] [--full-every N]\n"
+    "       paxfs backup run DIR [--full] | prune DIR [--dry-run] | record SNAPSHOT\n"
     "Write a consistent online backup to FILE, or to stdout (-). FILE is created or replaced\n"
     "atomically when the backup is complete.\n"
     "  --snapshot NAME  write only the files of this snapshot, instead of the whole store\n"
@@ -50,97 +45,11 @@ static const char usage[] =
     "PATH into DIR with all attributes, and replaces no existing file. Neither needs a cluster.\n"
     "Both need room for a temporary copy of the backup in $TMPDIR, by default /var/tmp.\n"
     "Both accept a snapshot backup followed by incremental ones, from the oldest to the newest.\n"
-    "See also paxfs restore.\n";
+    "  --salvage        read a damaged backup, list the losses, and exit with 3 if there are any\n"
+    "verify unpacks such a chain, or all backups in DIR, and exits with 2 if one would not restore.\n"
+    "See also paxfs restore, and for scheduled backups paxfs backup run --help.\n";
 
-struct source {
-    char state_dir[PATH_MAX];
-    const char *snapshot, *since; /* NULL: the whole store; a full backup */
-    struct buffer params;
-};
-
-/* Copies from the daemon's pipe to the person's file, in a thread of its own: the daemon answers
- * only once all is taken. */
-struct drain {
-    int from, to;
-    uint64_t total; /* estimated bytes; 0: unknown */
-    int rc;
-    pthread_t thread;
-};
-
-static int copy(const struct drain *d, char *piece)
-{
-    for (uint64_t bytes = 0;;) {
-        ssize_t got = read(d->from, piece, PIECE_SIZE);
-        if (got < 0 && errno == EINTR)
-            continue;
-        if (got <= 0)
-            return got < 0 ? -errno : 0;
-        int rc = disk_append(d->to, "backup", piece, (size_t)got);
-        if (rc < 0)
-            return rc;
-        bytes += (uint64_t)got;
-        progress_update("backup", bytes, d->total);
-    }
-}
-
-static void *drain_main(void *argument)
-{
-    struct drain *d = argument;
-    char *piece = malloc(PIECE_SIZE);
-    d->rc = piece ? copy(d, piece) : -ENOMEM;
-    free(piece);
-    close(d->from); /* where it failed the daemon ends too */
-    return NULL;
-}
-
-static uint64_t estimate_size(const char *state_dir)
-{
-    struct admin_response response;
-    if (!progress_is_shown() || admin_call(state_dir, "status", NULL, -1, STATUS_MS, &response) < 0)
-        return 0;
-    const msgpack_object *space = admin_get(&response.result, "space");
-    uint64_t size = admin_get_u64(space, "store_bytes", 0);
-    uint64_t unused = admin_get_u64(space, "store_free_bytes", 0);
-    admin_response_deinit(&response);
-    return size > unused ? size - unused : 0;
-}
-
-/* 0: all of it was written to @to, and @response is the daemon's answer. Else complains. */
-static int take(const struct source *from, int to, const char *where,
-                struct admin_response *response)
-{
-    int ends[2];
-    struct drain d = {.to = to, .total = from->snapshot ? 0 : estimate_size(from->state_dir)};
-    if (pipe2(ends, O_CLOEXEC) < 0) {
-        complain("backup: cannot create a pipe: %s", strerror(errno));
-        return -errno;
-    }
-    d.from = ends[0];
-    int rc = -pthread_create(&d.thread, NULL, drain_main, &d);
-    if (rc < 0) {
-        close(ends[0]);
-        close(ends[1]);
-        complain("backup: cannot create a thread: %s", strerror(-rc));
-        return rc;
-    }
-    if (from->snapshot)
-        rc = asking_call_with(from->state_dir, "snapshot_backup", &from->params, ends[1], INT_MAX,
-                              response);
-    else
-        rc = asking_call_with(from->state_dir, "backup", NULL, ends[1], BACKUP_MS, response);
-    close(ends[1]);
-    pthread_join(d.thread, NULL);
-    progress_erase();
-    if (d.rc < 0)
-        complain("backup: cannot write %s: %s; the output is incomplete and cannot be restored. "
-                 "Check the destination, then try again",
-                 where, strerror(-d.rc));
-    if (rc == 0 && d.rc < 0)
-        admin_response_deinit(response);
-    return rc < 0 ? rc : d.rc;
-}
-
-static int tell_of_snapshot(FILE *out, const struct source *from,
+static int tell_of_snapshot(FILE *out, const struct backup_source *from,
                             const struct admin_response *response, const char *where)
 {
     char size[UNITS_TEXT_SIZE];
@@ -157,7 +66,7 @@ static int tell_of_snapshot(FILE *out, const struct source *from,
 }
 
 /* Returns the exit code of --strict. */
-static int tell(FILE *out, const struct source *from, const struct admin_response *response,
+static int tell(FILE *out, const struct backup_source *from, const struct admin_response *response,
                 const char *where)
 {
     if (from->snapshot)
@@ -174,14 +83,14 @@ static int tell(FILE *out, const struct source *from, const struct admin_respons
     return BACKUP_BEHIND;
 }
 
-static int to_stdout(const struct source *from)
+static int to_stdout(const struct backup_source *from)
 {
     struct admin_response response;
     if (isatty(STDOUT_FILENO)) {
         complain("backup: stdout is a terminal; name a file, or use a pipe: paxfs backup - | ...");
         return EXIT_FAILED;
     }
-    if (take(from, STDOUT_FILENO, "stdout", &response) < 0)
+    if (backup_stream(from, STDOUT_FILENO, "stdout", &response) < 0)
         return EXIT_FAILED;
     int code = tell(stderr, from, &response, "backup");
     admin_response_deinit(&response);
@@ -252,7 +161,8 @@ static bool may_replace(int fd, const char *file)
 
 /* An existing FILE.new is normally the remains of an interrupted backup, and is deleted. If it is
  * complete, though, it may be a base of the new backup, which then takes a longer name. */
-static bool choose_new_name(const struct source *from, const char *file, char file_new[PATH_MAX])
+static bool choose_new_name(const struct backup_source *from, const char *file,
+                            char file_new[PATH_MAX])
 {
     int size = snprintf(file_new, PATH_MAX, "%s.new", file);
     while (size < PATH_MAX && from->since && !is_locked(file_new) && chain_is_complete_at(file_new))
@@ -260,7 +170,7 @@ static bool choose_new_name(const struct source *from, const char *file, char fi
     return size < PATH_MAX;
 }
 
-static int to_file(const struct source *from, const char *file)
+static int to_file(const struct backup_source *from, const char *file)
 {
     char file_new[PATH_MAX];
     struct admin_response response;
@@ -277,7 +187,7 @@ static int to_file(const struct source *from, const char *file)
     int fd = create_file(file_new);
     if (fd < 0)
         return EXIT_FAILED;
-    int code = BACKUP_FAILED, rc = take(from, fd, file_new, &response);
+    int code = BACKUP_FAILED, rc = backup_stream(from, fd, file_new, &response);
     if (rc == 0 && !is_own_file(fd, file_new)) {
         complain("backup: %s was removed or replaced during the backup; make sure that no other "
                  "backup uses this name, then try again",
@@ -303,15 +213,19 @@ static int to_file(const struct source *from, const char *file)
 
 int command_backup(int argc, char **argv)
 {
+    if (backup_verbs_match(argc, argv))
+        return backup_verbs_run(argc - 1, argv + 1);
     const char *given = NULL, *to = NULL;
-    struct source from = {.snapshot = NULL};
-    bool is_strict = false, is_recursive = false;
+    struct backup_source from = {.snapshot = NULL};
+    bool is_strict = false, is_recursive = false, as_json = false, salvages = false;
     const struct argument options[] = {
         {"state", .text = &given},
         {"snapshot", .text = &from.snapshot},
         {"since", .text = &from.since},
         {"strict", .flag = &is_strict},
         {"recursive", .flag = &is_recursive},
+        {"json", .flag = &as_json},
+        {"salvage", .flag = &salvages},
         {"to", .text = &to},
         {"help", 'h', .print = usage},
     };
@@ -319,11 +233,15 @@ int command_backup(int argc, char **argv)
     int count = argc - optind; /* a single operand is always a file name, even "ls" */
     char **words = argv + optind;
     bool may_read = count > 1 && !given && !is_strict && !from.snapshot && !from.since;
+    if (may_read && strcmp(words[0], "verify") == 0 && !to && !is_recursive && !salvages)
+        return backup_verify(words + 1, count - 1, as_json);
+    if (as_json)
+        usage_refuse(usage, EXIT_FAILED);
     if (may_read && strcmp(words[0], "ls") == 0 && !to)
-        return backup_files_list(words + 1, count - 1, is_recursive);
+        return backup_files_list(words + 1, count - 1, is_recursive, salvages);
     if (may_read && strcmp(words[0], "extract") == 0 && count >= 3 && to && !is_recursive)
-        return backup_files_extract(words + 1, count - 1, to);
-    if (count != 1 || to || is_recursive || (from.since && !from.snapshot))
+        return backup_files_extract(words + 1, count - 1, to, salvages);
+    if (count != 1 || to || is_recursive || salvages || (from.since && !from.snapshot))
         usage_refuse(usage, EXIT_FAILED);
     const char *file = argv[optind];
     int code = EXIT_FAILED;

@@ -12,6 +12,7 @@
 #include "base/exit_codes.h"
 #include "base/limits.h"
 #include "mount-helper/cli/common/progress.h"
+#include "mount-helper/cli/salvage_report.h"
 #include "mount-helper/complain.h"
 #include "mount-helper/offline/extract.h"
 #include "mount-helper/offline/restore.h"
@@ -31,19 +32,25 @@ struct selection {
 
 /* ---- opening a backup ---- */
 
-/* /tmp is often in memory, and too small for a backup. */
-static const char *temporary_directory(void)
-{
-    const char *dir = getenv("TMPDIR");
-    return dir && dir[0] ? dir : "/var/tmp";
-}
-
 static void complain_of_unpacking(const char *file, int rc)
 {
     complain(
         "backup: cannot unpack %s in %s: %s; set TMPDIR to a directory with room for a copy of "
         "the backup",
-        file, temporary_directory(), strerror(-rc));
+        file, scratch_default_parent(), strerror(-rc));
+}
+
+/* The first bytes of a damaged backup prove nothing, so any file beside @previous counts. */
+static bool may_continue(const struct chain *chain, const char *previous, const char *word)
+{
+    struct stat status;
+    if (!chain->salvages)
+        return chain->has_snapshots && chain_is_file(word);
+    const char *slash = strrchr(previous, '/');
+    size_t size = slash ? (size_t)(slash + 1 - previous) : 0;
+    return chain_is_file(word) ||
+           (strncmp(word, previous, size) == 0 && !strchr(word + size, '/') &&
+            stat(word, &status) == 0 && S_ISREG(status.st_mode));
 }
 
 /* Unless @has_path, the last word is a path only if it cannot be the next file of the chain. */
@@ -53,7 +60,7 @@ static int open_files(struct selection *s, char **words, int count, bool has_pat
     s->path = "/";
     for (int i = 0; i < count; i++) {
         bool is_last = i > 0 && i == count - 1;
-        if (is_last && (has_path || !s->chain.has_snapshots || !chain_is_file(words[i]))) {
+        if (is_last && (has_path || !may_continue(&s->chain, words[i - 1], words[i]))) {
             s->path = words[i];
         } else if (chain_add(&s->chain, words[i], error, sizeof error) < 0) {
             complain("backup: %s: %s", s->chain.current, error);
@@ -86,7 +93,11 @@ static int find(struct selection *s)
     const char *file = s->chain.current, *path = s->path;
     s->found = malloc(strlen(path) + 2);
     int rc = s->found ? walk_find(s->reader, path, &s->attr, s->found) : -ENOMEM;
-    if (rc == -ELOOP)
+    if (rc == -ENOENT && salvage_report_path(&s->chain.losses, s->found, false))
+        complain(
+            "backup: %s is not among the files that were recovered from %s; use another backup",
+            path, file);
+    else if (rc == -ELOOP)
         complain("backup: %s in %s is a symbolic link; use the path of its target, which paxfs "
                  "backup ls shows",
                  s->found, file);
@@ -108,10 +119,11 @@ static void selection_close(struct selection *s)
     chain_close(&s->chain);
 }
 
-static int selection_open(struct selection *s, char **words, int count, bool has_path)
+static int selection_open(struct selection *s, char **words, int count, bool has_path,
+                          bool salvages)
 {
-    *s = (struct selection){.store = NULL};
-    int rc = scratch_create(&s->scratch, temporary_directory());
+    *s = (struct selection){.chain.salvages = salvages};
+    int rc = scratch_create(&s->scratch, scratch_default_parent());
     if (rc < 0) {
         complain_of_unpacking(words[0], rc);
         return rc;
@@ -185,10 +197,10 @@ static bool list_entry(void *listing, struct walk_entry *e)
     return is_dir && (e->depth == 0 || l->is_recursive);
 }
 
-int backup_files_list(char **words, int count, bool is_recursive)
+int backup_files_list(char **words, int count, bool is_recursive, bool salvages)
 {
     struct selection s;
-    if (selection_open(&s, words, count, false) < 0)
+    if (selection_open(&s, words, count, false, salvages) < 0)
         return EXIT_FAILED;
     struct listing l = {.reader = s.reader, .is_recursive = is_recursive};
     int rc = walk_tree(s.reader, &s.attr, s.found, &(struct walk_visitor){&l, list_entry, NULL});
@@ -199,8 +211,9 @@ int backup_files_list(char **words, int count, bool is_recursive)
     if (rc < 0)
         complain("backup: cannot list %s in %s: %s; the listing is incomplete", s.path,
                  s.chain.current, strerror(-rc));
+    int code = salvage_report_path(&s.chain.losses, s.found, true);
     selection_close(&s);
-    return rc < 0 ? EXIT_FAILED : EXIT_FINE;
+    return rc < 0 ? EXIT_FAILED : code;
 }
 
 /* ---- extract ---- */
@@ -219,14 +232,15 @@ static void complain_of_file(const char *path, const char *action, int error)
     complain("backup: cannot %s %s: %s; %s", action, path, strerror(error), remedy);
 }
 
-int backup_files_extract(char **words, int count, const char *to)
+int backup_files_extract(char **words, int count, const char *to, bool salvages)
 {
     struct selection s;
     struct extraction x = {.on_error = complain_of_file, .on_progress = progress_update};
-    if (selection_open(&s, words, count, true) < 0)
+    if (selection_open(&s, words, count, true, salvages) < 0)
         return EXIT_FAILED;
     int rc = extract_tree(s.reader, &s.attr, s.found, to, &x);
     progress_erase();
+    int code = salvage_report_path(&s.chain.losses, s.found, true);
     selection_close(&s);
     if (rc < 0) {
         complain("backup: cannot extract %s to %s: %s; check the destination", s.path, to,
@@ -238,6 +252,7 @@ int backup_files_extract(char **words, int count, const char *to)
                  " files was not restored; to restore them, run the command as root",
                  x.other_owners);
     printf("%s: extracted %" PRIu64 " %s, %.1f MiB%s\n", ESCAPED(to), x.files,
-           x.files == 1 ? "file" : "files", (double)x.bytes / MIB, x.errors ? ", with errors" : "");
-    return x.errors ? EXIT_FAILED : EXIT_FINE;
+           x.files == 1 ? "file" : "files", (double)x.bytes / MIB,
+           x.errors || code ? ", with errors" : "");
+    return x.errors ? EXIT_FAILED : code;
 }

@@ -7,7 +7,7 @@
 #include <stdbool.h>
 
 /* @words: the backup files, then a path, which is optional for `ls`. */
-int backup_files_list(char **words, int count, bool is_recursive);
-int backup_files_extract(char **words, int count, const char *to);
+int backup_files_list(char **words, int count, bool is_recursive, bool salvages);
+int backup_files_extract(char **words, int count, const char *to, bool salvages);
 
 #endif

@@ -16,9 +16,8 @@
 #include "mount-helper/cli/common/locate.h"
 #include "mount-helper/cli/common/usage.h"
 
-#define COMPACT_MS (24 * 3600 * 1000) /* the daemon ends it before */
-#define STATUS_MS  5000
-#define POLL_US    50000
+#define STATUS_MS 5000
+#define POLL_US   50000
 
 static const char usage[] =
     "usage: paxfs compact [--state DIR|MNT]\n"
@@ -64,7 +63,7 @@ static int compact(const char *state_dir)
     struct admin_response response;
     pthread_t thread;
     bool watches = progress_is_shown() && pthread_create(&thread, NULL, watch, &w) == 0;
-    int rc = asking_call(state_dir, "compact", NULL, COMPACT_MS, &response);
+    int rc = asking_call(state_dir, "compact", NULL, INT_MAX, &response);
     atomic_store(&w.is_done, true);
     if (watches)
         pthread_join(thread, NULL);

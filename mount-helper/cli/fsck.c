@@ -50,6 +50,10 @@ static int check_parts(const char *dir, bool checks_snapshots)
         printf("problem in the log: %s\n", ESCAPED(error));
         problems++;
     }
+    if (config_is_arbiter(dir)) {
+        printf("%s: an arbiter's log; %" PRIu64 " problems\n", ESCAPED(dir), problems);
+        return problems ? FSCK_WRONG : FSCK_WELL;
+    }
     char note[4096];
     snprintf(note, sizeof note, "%s/quarantine", dir);
     if (access(note, F_OK) == 0) {

@@ -19,7 +19,7 @@
 #include "mount-helper/service.h"
 #include "mount-helper/cli/common/host.h"
 #include "mount-helper/mounting.h"
-#include "mount-helper/mountinfo.h"
+#include "fs/fuse/system/mountinfo.h"
 #include "mount-helper/cli/common/report.h"
 #include "rpc/admin.h"
 
@@ -30,7 +30,8 @@ static const char mount_usage[] =
     "usage: paxfs mount [STATE_DIR] DIR [-o OPTIONS] [--update-fstab]\n"
     "Mount the filesystem on DIR. Creates DIR and starts the daemon if necessary.\n"
     "STATE_DIR defaults to " HOST_STATE_DIR ".\n"
-    "  -o OPTIONS                ro, timeo=SECONDS, cache=none, and generic mount(8) options\n"
+    "  -o OPTIONS                ro, timeo=SECONDS, fallback=SECONDS, cache=none, and generic\n"
+    "                            mount(8) options\n"
     "  --update-fstab            also mount at boot: add or update the entry in /etc/fstab\n";
 
 struct mount_arguments {
@@ -148,19 +149,6 @@ static void keep_current_flags(const char *state_dir, const char *dir,
         options->flags = options_flags_of(dead.options);
 }
 
-/* A daemon serves one FUSE connection, so a new mount would end that of the containers. */
-static bool would_break_containers(const char *state_dir)
-{
-    struct containers containers;
-    if (mountinfo_has(state_dir) || !containers_find(state_dir, &containers) ||
-        !containers.is_served)
-        return false;
-    complain("cannot mount %s: containers still use its previous mount, which a new mount would "
-             "end: %s. Stop them first, or disconnect them: paxfs stop --state %s",
-             state_dir, containers.names, state_dir);
-    return true;
-}
-
 /* The write-behind state of a daemon. All zeros if it does not reply. */
 struct buffered {
     uint64_t changes;
@@ -199,7 +187,7 @@ int command_mount(int argc, char **argv)
     };
     if (daemon_holder(getpid()))
         keep_current_flags(state_dir, dir, &m.options);
-    else if (would_break_containers(state_dir))
+    else if (!(a.options.flags & MS_REMOUNT) && containers_prevent_mount(state_dir))
         return MOUNT_FAILED;
     bool is_mounted =
         !(a.options.flags & MS_REMOUNT) && mounting_state(dir, state_dir) == MOUNT_OURS;
@@ -249,15 +237,6 @@ static void sync_before_unmount(const char *dir)
                  dir, rc == -ETIMEDOUT ? "no majority completed it within 5 s" : strerror(-rc));
 }
 
-static void warn_of_containers(const char *state_dir)
-{
-    struct containers containers;
-    if (!mountinfo_has(state_dir) && containers_find(state_dir, &containers))
-        complain("warning: containers still have the filesystem mounted: %s. Stop them before you "
-                 "mount it again.",
-                 containers.names);
-}
-
 int command_umount(int argc, char **argv)
 {
     char dir[PATH_MAX];
@@ -276,7 +255,7 @@ int command_umount(int argc, char **argv)
         sync_before_unmount(dir);
         rc = mounting_unmount(dir, lazily);
         if (rc == 0 && is_listed)
-            warn_of_containers(mount.source);
+            containers_warn_if_detached(mount.source);
     }
     if (rc == 0)
         return EXIT_FINE;

@@ -11,7 +11,7 @@
 #include "base/escape.h"
 #include "mount-helper/cli/common/usage.h"
 #include "mount-helper/complain.h"
-#include "mount-helper/mountinfo.h"
+#include "fs/fuse/system/mountinfo.h"
 #include "mount-helper/offline/recover.h"
 
 static const char usage[] =

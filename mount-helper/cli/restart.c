@@ -156,6 +156,7 @@ int command_restart(int argc, char **argv)
         given = argv[optind];
     if (locate_state_dir(given, state_dir) < 0)
         return RESTART_FAILED;
+    asking_warn_of_one_copy(state_dir);
     bool has_worked = await_working(state_dir, 0);
     if (!restart_with_holder(state_dir))
         return RESTART_FAILED;

@@ -16,12 +16,14 @@
 #include "mount-helper/cli/common/naming.h"
 #include "mount-helper/cli/common/progress.h"
 #include "mount-helper/cli/common/usage.h"
+#include "mount-helper/cli/salvage_report.h"
 #include "mount-helper/complain.h"
-#include "mount-helper/mountinfo.h"
+#include "fs/fuse/system/mountinfo.h"
 #include "mount-helper/offline/restore.h"
 
 static const char usage[] =
     "usage: paxfs restore FILE... --new-cluster [--listen ADDR[:PORT]] [--name NAME] [--state DIR]\n"
+    "                     [--salvage]\n"
     "Create a new single-host cluster from the backup FILE, or from stdin (-), and start its\n"
     "daemon. A snapshot backup may be followed by incremental backups, from the oldest to the\n"
     "newest. Running clusters are not affected.\n"
@@ -30,6 +32,8 @@ static const char usage[] =
     "  --name NAME               the name of this member; default: n1\n"
     "  --state DIR               use the new or empty directory DIR instead of " HOST_STATE_DIR
     ",\n                            and do not start the daemon\n"
+    "  --salvage                 restore the undamaged files of a damaged backup, list the\n"
+    "                            losses, and exit with 3 if there are any\n"
     "Add more hosts afterwards with paxfs member add and paxfs join.\n";
 
 static void tell(const struct restored *r, const char *dir)
@@ -65,10 +69,12 @@ int command_restore(int argc, char **argv)
     const char *state = NULL, *listen = NULL, *name = "n1";
     bool is_new = false;
     struct restored restored;
+    struct chain chain = {.count = 0};
     char error[1024], address[ADDRESS_MAX + 1];
     const struct argument options[] = {
         {"new-cluster", .flag = &is_new}, {"state", .text = &state},
         {"listen", .text = &listen},      {"name", .text = &name},
+        {"salvage", .flag = &chain.salvages},
         {"help", 'h', .print = usage},
     };
     arguments_read(argc, argv, options, EXIT_FAILED);
@@ -83,7 +89,6 @@ int command_restore(int argc, char **argv)
     if ((!state && !host_is_for_user("restore")) || choose_address(listen, address) < 0 ||
         (!state && !host_can_listen("restore", NULL, address)))
         return EXIT_FAILED;
-    struct chain chain = {.count = 0};
     int rc = 0;
     for (int i = optind; rc == 0 && i < argc; i++)
         rc = chain_add(&chain, argv[i], error, sizeof error);
@@ -95,11 +100,12 @@ int command_restore(int argc, char **argv)
         complain("restore: %s: %s; nothing was changed", chain.current, error);
     else if (rc < 0)
         complain("restore: %s", error);
+    int code = rc < 0 ? EXIT_FAILED : salvage_report_all(&chain.losses);
     chain_close(&chain);
     if (rc < 0)
         return EXIT_FAILED;
     if (listen)
         naming_note(state_dir, name, listen);
     tell(&restored, state_dir);
-    return !state && host_start_daemon() < 0 ? EXIT_FAILED : EXIT_FINE;
+    return !state && host_start_daemon() < 0 ? EXIT_FAILED : code;
 }

@@ -8,7 +8,6 @@
 #include "mount-helper/cli/common/starting.h"
 #include "mount-helper/cli/common/usage.h"
 #include "mount-helper/fstab.h"
-#include "mount-helper/mountinfo.h"
 #include "mount-helper/mounting.h"
 
 static const char usage[] =
@@ -23,7 +22,7 @@ int command_start(int argc, char **argv)
     usage_take_state(argc, argv, &given, EXIT_FAILED);
     /* The only mounted filesystem, which other commands choose, does not need to be started. */
     bool is_default = !given && geteuid() == 0 && host_has_state() &&
-                      !mountinfo_has(HOST_STATE_DIR) &&
+                      mounting_of_daemon(HOST_STATE_DIR, dir) != DAEMON_MOUNTED &&
                       fstab_find("/etc/fstab", HOST_STATE_DIR, dir) == 0;
     if (locate_state_dir(is_default ? HOST_STATE_DIR : given, state_dir) < 0 ||
         mounting_check_state(state_dir) != MOUNT_OK)

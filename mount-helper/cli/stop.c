@@ -14,7 +14,7 @@
 #include "mount-helper/complain.h"
 #include "mount-helper/containers.h"
 #include "mount-helper/daemon.h"
-#include "mount-helper/mountinfo.h"
+#include "mount-helper/mounting.h"
 #include "mount-helper/service.h"
 
 #define STOP_MS     15000 /* the daemon exits within 10 s */
@@ -28,16 +28,6 @@ static int request(const char *state_dir, const char *method, int timeout_ms)
     if (rc == 0)
         admin_response_deinit(&response);
     return rc;
-}
-
-/* Sets @dir to the mount point of @state_dir, or to "" if it is not mounted. */
-static void find_mount(const char *state_dir, char dir[PATH_MAX])
-{
-    struct mountinfo mount;
-    dir[0] = '\0';
-    for (unsigned i = 0; mountinfo_paxfs(i, &mount) == 0; i++)
-        if (strcmp(mount.source, state_dir) == 0)
-            memcpy(dir, mount.dir, sizeof mount.dir);
 }
 
 static const char stop_usage[] =
@@ -56,7 +46,8 @@ int command_stop(int argc, char **argv)
      */
     if ((given ? locate_state_dir(given, state_dir) : locate_default(false, state_dir)) < 0)
         return EXIT_FAILED;
-    find_mount(state_dir, dir);
+    asking_warn_of_one_copy(state_dir);
+    bool was_mounted = mounting_of_daemon(state_dir, dir) == DAEMON_MOUNTED;
     pid_t pid = daemon_asked_pid(state_dir); /* to wait for its exit */
     /* The service also counts as up while it is in a restart loop, with no daemon running. */
     struct service service;
@@ -73,12 +64,12 @@ int command_stop(int argc, char **argv)
         complain("stop: the service is still running; see: systemctl status %s", service.unit);
         return EXIT_FAILED;
     }
-    printf(dir[0] ? "stopped; %s is unmounted\n" : "stopped\n", ESCAPED(dir));
+    printf(was_mounted ? "stopped; %s is unmounted\n" : "stopped\n", ESCAPED(dir));
     fflush(stdout);
     struct containers containers;
     if (containers_find(state_dir, &containers))
-        complain("warning: containers still have the filesystem mounted, and their calls now fail: "
-                 "%s. Restart them after paxfs start.",
+        complain("warning: bind mounts or containers still use the filesystem, and their calls now "
+                 "fail: %s. Mount or start them again after paxfs start.",
                  containers.names);
     return EXIT_FINE;
 }

@@ -10,9 +10,9 @@
 #include <unistd.h>
 
 #include "base/level.h"
+#include "fs/store/backup/framing_reader.h"
+#include "fs/store/maintenance/backup.h"
 #include "fs/store/snapshot_diff/tree_import.h"
-
-#define COPY_AGAIN "; copy the file again, or make a new backup"
 
 struct message {
     char *text;
@@ -38,7 +38,7 @@ static int read_full(int fd, uint8_t *bytes, size_t size, size_t *got, struct me
         if (count < 0 && errno == EISDIR)
             return fail(m, "not a paxfs backup: it is a directory");
         if (count < 0 && errno != EINTR)
-            return fail(m, "cannot read it: %s; check the file and its disk", strerror(errno));
+            return fail(m, "cannot read it: %s" BACKUP_REMEDY, strerror(errno));
         *got += count < 0 ? 0 : (size_t)count;
     }
     return 0;
@@ -48,7 +48,7 @@ static int read_exactly(int fd, uint8_t *bytes, size_t size, struct message m)
 {
     size_t got;
     int rc = read_full(fd, bytes, size, &got, m);
-    return rc || got == size ? rc : fail(m, "the backup is truncated" COPY_AGAIN);
+    return rc || got == size ? rc : fail(m, "the backup is truncated" BACKUP_REMEDY);
 }
 
 static bool is_magic(const uint8_t *bytes, size_t size)
@@ -102,6 +102,13 @@ static int check_link(const struct chain_file *previous, const struct tree_heade
     return 0;
 }
 
+int chain_check_place(const struct chain *c, size_t index, char *error, size_t error_size)
+{
+    const struct message m = {error, error_size};
+    const struct chain_file *f = &c->files[index];
+    return index == 0 ? check_first(&f->header, m) : check_link(f - 1, &f->header, m);
+}
+
 static int read_header(struct chain *c, struct chain_file *f, struct message m)
 {
     uint8_t bytes[TREE_HEADER_SIZE];
@@ -119,26 +126,26 @@ static int read_header(struct chain *c, struct chain_file *f, struct message m)
     if (!is_magic(bytes, got))
         return fail(m,
                     "it is not a snapshot backup, so it cannot follow %s; name only files that "
-                    "paxfs backup --snapshot wrote",
+                    "paxfs backup --snapshot wrote" BACKUP_MAGIC_REMEDY,
                     f[-1].name);
     rc = read_exactly(f->fd, bytes + got, sizeof bytes - got, m);
     if (rc)
         return rc;
     if (!tree_header_decode(bytes, &f->header, &f->checksum) || f->header.level < LEVEL_SIXTH)
-        return fail(m, "the backup header is corrupt" COPY_AGAIN);
+        return fail(m, "the backup header is corrupt" BACKUP_REMEDY);
     if (f->header.level > level_known())
         return fail(m, LEVEL_UNKNOWN);
-    return f == c->files ? check_first(&f->header, m) : check_link(f - 1, &f->header, m);
+    return chain_check_place(c, c->count - 1, m.text, m.room);
 }
 
 int chain_add(struct chain *c, const char *name, char *error, size_t error_size)
 {
     const struct message m = {error, error_size};
     struct stat status;
-    if (c->count > 0 && !c->has_snapshots)
+    if (c->count > 0 && !c->has_snapshots && !c->salvages)
         return fail(m,
                     "it is not a snapshot backup, so %s cannot follow it; name it alone, or begin "
-                    "with a file that paxfs backup --snapshot wrote",
+                    "with a file that paxfs backup --snapshot wrote" BACKUP_MAGIC_REMEDY,
                     name);
     c->current = name;
     struct chain_file *files = reallocarray(c->files, c->count + 1, sizeof *files);
@@ -156,7 +163,7 @@ int chain_add(struct chain *c, const char *name, char *error, size_t error_size)
         return fail(m, "it is a terminal; name a backup file, or use a pipe");
     if (fstat(fd, &status) == 0 && S_ISREG(status.st_mode) && lseek(fd, 0, SEEK_SET) == 0)
         f->size = (uint64_t)status.st_size;
-    return read_header(c, f, m);
+    return c->salvages ? 0 : read_header(c, f, m);
 }
 
 bool chain_is_file(const char *name)
@@ -180,6 +187,7 @@ void chain_close(struct chain *c)
     for (size_t i = 0; i < c->count; i++)
         close(c->files[i].fd);
     free(c->files);
+    salvage_losses_deinit(&c->losses);
     *c = (struct chain){.count = 0};
 }
 
@@ -194,6 +202,8 @@ struct pass {
     uint64_t bytes, total;
     struct message message;
     uint8_t *records;
+    const struct tree_header *header; /* of the current file, until its first block is read */
+    struct framing_reader *frames;    /* NULL unless the current file has frames */
 };
 
 static int explain(const struct pass *p, int rc)
@@ -204,34 +214,70 @@ static int explain(const struct pass *p, int rc)
     if (p->import.ino)
         snprintf(where, sizeof where, " (near inode %" PRIu64 ")", p->import.ino);
     return fail(p->message,
-                "the backup is faulty: %s%s; end the chain before this file, and make a new full "
-                "backup",
+                "the backup is faulty: %s%s; end the chain before this file or use --salvage, and "
+                "make a new full backup",
                 p->import.problem, where);
+}
+
+static void count_bytes(struct pass *p, uint64_t bytes)
+{
+    p->bytes += bytes;
+    if (p->progress)
+        p->progress(p->step, p->bytes, p->total);
+}
+
+/* Joins frames to a block, because each block costs a commit. */
+static int read_frames(struct pass *p, size_t *size)
+{
+    struct writer w = writer_of(p->records, TREE_BLOCK_SIZE_MAX);
+    struct backup_frame f;
+    const uint64_t start = p->frames->offset;
+    int rc = 0;
+    while (!w.failed && w.room - w.size >= TREE_RECORD_SIZE_MAX &&
+           (rc = framing_read(p->frames, &f)) > 0)
+        write_bytes(&w, f.payload, f.size);
+    if (rc < 0 || w.failed)
+        return framing_explain(w.failed ? -EBADMSG : rc, p->message.text, p->message.room);
+    *size = w.size;
+    count_bytes(p, p->frames->offset - start);
+    return 0;
+}
+
+static int begin_frames(struct pass *p, int fd, const uint8_t *head, size_t *size)
+{
+    uint8_t start[TREE_HEADER_SIZE + TREE_BLOCK_HEAD_SIZE];
+    (void)tree_header_encode(p->header, start);
+    memcpy(start + TREE_HEADER_SIZE, head, TREE_BLOCK_HEAD_SIZE);
+    p->frames = framing_reader_new(fd, start, sizeof start, TREE_HEADER_SIZE);
+    return p->frames ? read_frames(p, size) : -ENOMEM;
 }
 
 /* *@size is 0 at the end of the file. */
 static int read_block(struct pass *p, int fd, uint64_t *checksum, size_t *size)
 {
     uint8_t head[TREE_BLOCK_HEAD_SIZE];
+    if (p->frames)
+        return read_frames(p, size);
     int rc = read_full(fd, head, 1, size, p->message);
     if (rc || *size == 0)
         return rc;
     rc = read_exactly(fd, head + 1, sizeof head - 1, p->message);
     if (rc)
         return rc;
+    if (p->header && memcmp(head, FRAMING_MARKER, FRAMING_MARKER_SIZE) == 0)
+        return begin_frames(p, fd, head, size);
+    p->header = NULL;
     struct cursor c = cursor_of(head, sizeof head);
     *size = cursor_u32(&c);
     if (*size == 0 || *size > TREE_BLOCK_SIZE_MAX)
-        return fail(p->message, "the backup has a corrupt block" COPY_AGAIN);
+        return fail(p->message, "the backup has a corrupt block" BACKUP_REMEDY);
     rc = read_exactly(fd, p->records, *size, p->message);
     if (rc)
         return rc;
     *checksum = tree_block_checksum(p->records, *size, *checksum);
     if (cursor_u64(&c) != *checksum)
-        return fail(p->message, "the backup has a wrong checksum" COPY_AGAIN);
-    p->bytes += sizeof head + *size;
-    if (p->progress)
-        p->progress(p->step, p->bytes, p->total);
+        return fail(p->message, "the backup has a wrong checksum" BACKUP_REMEDY);
+    count_bytes(p, sizeof head + *size);
     return 0;
 }
 
@@ -242,11 +288,12 @@ static int read_file(struct pass *p, const struct chain_file *f)
     if (f->size && lseek(f->fd, TREE_HEADER_SIZE, SEEK_SET) < 0)
         return -errno;
     p->bytes += TREE_HEADER_SIZE;
+    p->header = &f->header;
     int rc = p->store ? explain(p, tree_import_begin(&p->import, p->store, &f->header)) : 0;
     while (rc == 0 && (rc = read_block(p, f->fd, &checksum, &size)) == 0 && size > 0)
         rc = p->store ? explain(p, tree_import_block(&p->import, p->records, size)) : 0;
     if (rc == 0 && p->store && !p->import.is_at_end)
-        return fail(p->message, "the backup is truncated" COPY_AGAIN);
+        return fail(p->message, "the backup is truncated" BACKUP_REMEDY);
     return rc;
 }
 
@@ -267,7 +314,7 @@ int chain_file_is_complete(int fd, struct tree_header *h)
     uint64_t checksum;
     size_t size;
     bool is_at_end = false;
-    struct pass p = {.message = {error, sizeof error}};
+    struct pass p = {.message = {error, sizeof error}, .header = h};
     if (read_exactly(fd, header, sizeof header, p.message) ||
         !tree_header_decode(header, h, &checksum))
         return 0;
@@ -278,6 +325,7 @@ int chain_file_is_complete(int fd, struct tree_header *h)
     while ((rc = read_block(&p, fd, &checksum, &size)) == 0 && size > 0)
         is_at_end = is_last_block(p.records, size);
     free(p.records);
+    free(p.frames);
     return rc == 0 && is_at_end;
 }
 
@@ -295,6 +343,8 @@ static int read_files(struct pass *p, struct chain *c)
         c->current = c->files[i].name;
         if (p->store || c->files[i].size)
             rc = read_file(p, &c->files[i]);
+        free(p->frames);
+        p->frames = NULL;
     }
     free(p->records);
     return rc;

@@ -7,6 +7,7 @@
 #ifndef MOUNT_HELPER_CHAIN_H
 #define MOUNT_HELPER_CHAIN_H
 
+#include "fs/store/salvage/losses.h"
 #include "fs/store/snapshot_diff/tree_format.h"
 
 struct chain_file {
@@ -26,6 +27,9 @@ struct chain {
     /* The bytes that were read from the first file to learn its format. */
     uint8_t start[TREE_MAGIC_SIZE];
     size_t start_size;
+    /* If this is set, chain_add() only opens the files (mount-helper/offline/chain_salvage.h). */
+    bool salvages;
+    struct salvage_losses losses;
 };
 
 /* @total: the size of all files; 0: unknown. */
@@ -33,6 +37,8 @@ typedef void chain_progress(const char *step, uint64_t bytes, uint64_t total);
 
 /* Opens the file @name, or stdin for "-", and checks that it continues the chain. */
 int chain_add(struct chain *c, const char *name, char *error, size_t error_size);
+/* Checks that the header of the file @index fits its place in the chain. */
+int chain_check_place(const struct chain *c, size_t index, char *error, size_t error_size);
 /* Returns true if @name is "-", a pipe, or a file that begins like a snapshot backup. */
 bool chain_is_file(const char *name);
 void chain_close(struct chain *c);

@@ -91,6 +91,8 @@ static int open_log(struct work *w)
 /* On failure all is closed. */
 static int open_state(struct work *w)
 {
+    if (w->config.is_arbiter)
+        return fail(w, -EINVAL, "%s: " CONFIG_ARBITER_REFUSAL, w->dir);
     if (!is_there(w, "checkpoint"))
         return fail(w, -EBADMSG,
                     "%s contains no data: no daemon has written a checkpoint there; use another "

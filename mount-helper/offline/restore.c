@@ -11,11 +11,12 @@
 
 #include "base/level.h"
 #include "base/assert.h"
-#include "fs/store/maintenance/backup.h"
 #include "base/disk.h"
 #include "fs/store/lmdb/format.h"
 #include "fs/store/store.h"
+#include "mount-helper/offline/chain_salvage.h"
 #include "mount-helper/offline/rebirth.h"
+#include "mount-helper/offline/whole_backup.h"
 
 static const char marker[] = "restoring";
 
@@ -144,37 +145,19 @@ static int take_directory(const struct restore *r)
 
 /* ---- the store ---- */
 
-/* One pass over the backup. */
-struct pass {
-    const struct restore *restore;
-    struct store_import *import; /* NULL: the backup is only checked */
-    const char *step;
-    uint64_t bytes;
-};
-
-static int take_bytes(void *context, const void *bytes, size_t size)
-{
-    struct pass *p = context;
-    p->bytes += size;
-    if (p->restore->progress)
-        p->restore->progress(p->step, p->bytes, p->restore->chain->files[0].size);
-    return p->import ? store_import_write(p->import, bytes, size) : 0;
-}
-
 /* Takes @import. */
 static int read_in(const struct restore *r, struct store *s, struct store_import *import)
 {
-    struct backup_header header;
-    struct pass pass = {
-        .restore = r, .import = import, .step = r->state_dir ? "restoring" : "reading"};
-    const struct chain *c = r->chain;
-    int rc = backup_read_rest(c->files[0].fd, c->start, c->start_size, &header, take_bytes, &pass,
-                              r->error, r->error_size);
+    struct whole_backup pass = {.chain = r->chain,
+                                .import = import,
+                                .step = r->state_dir ? "restoring" : "reading",
+                                .progress = r->progress};
+    int rc = whole_backup_read(&pass, r->error, r->error_size);
     if (rc < 0) {
         store_import_abort(import);
         return rc;
     }
-    r->out->from_cluster = header.cluster_id;
+    r->out->from_cluster = pass.header.cluster_id;
     rc = store_import_finish(import, 0);
     if (rc == -ESTALE)
         return fail(r, -EBADMSG,
@@ -189,7 +172,7 @@ static int read_in(const struct restore *r, struct store *s, struct store_import
         return rc;
     uint64_t slot = store_import_slot(import);
     rc = store_import_install(s, import, NULL, NULL);
-    if (rc == 0 && slot < header.slot)
+    if (rc == 0 && slot < pass.header.slot)
         return fail(r, -EBADMSG,
                     "the backup's data is older than its header states; use another backup");
     return rc;
@@ -197,6 +180,11 @@ static int read_in(const struct restore *r, struct store *s, struct store_import
 
 static int unpack(const struct restore *r, struct store *s)
 {
+    if (r->chain->salvages) {
+        int rc = chain_salvage(r->chain, s, r->progress, r->error, r->error_size);
+        r->out->from_cluster = r->chain->files[0].header.cluster_id;
+        return rc;
+    }
     if (r->chain->has_snapshots) {
         r->out->from_cluster = r->chain->files[0].header.cluster_id;
         return chain_unpack(r->chain, s, r->state_dir ? "restoring" : "reading", r->progress,
@@ -279,14 +267,13 @@ static void give_up(const struct restore *r, bool is_new_dir)
 /* A pipe can be read only once, so it is checked while the store is made. */
 static int check_file(struct restore *r)
 {
-    struct backup_header header;
-    struct pass pass = {.restore = r, .step = "checking"};
+    struct whole_backup pass = {.chain = r->chain, .step = "checking", .progress = r->progress};
     const struct chain_file *file = r->chain->files;
     if (r->chain->has_snapshots)
         return chain_check(r->chain, r->progress, r->error, r->error_size);
     if (lseek(file->fd, 0, SEEK_CUR) < 0)
         return 0;
-    return backup_read(file->fd, &header, take_bytes, &pass, r->error, r->error_size);
+    return whole_backup_read(&pass, r->error, r->error_size);
 }
 
 int restore_run(struct chain *chain, const char *state_dir, const char *name, const char *listen,
@@ -301,7 +288,7 @@ int restore_run(struct chain *chain, const char *state_dir, const char *name, co
     *out = (struct restored){.slot = 0};
     error[0] = '\0';
     int rc = config_renew(&out->config, name, listen, error, error_size);
-    if (rc == 0)
+    if (rc == 0 && !chain->salvages)
         rc = check_file(&r);
     bool is_new_dir = access(state_dir, F_OK) < 0;
     int lock = rc == 0 ? take_directory(&r) : rc;

@@ -28,6 +28,13 @@ static pid_t start_remover(const char *path, const int ends[2])
     return child < 0 ? -error : child;
 }
 
+/* /tmp is often in memory, and too small for a backup. */
+const char *scratch_default_parent(void)
+{
+    const char *dir = getenv("TMPDIR");
+    return dir && dir[0] ? dir : "/var/tmp";
+}
+
 int scratch_create(struct scratch *s, const char *parent)
 {
     int ends[2];

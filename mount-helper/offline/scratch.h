@@ -12,6 +12,8 @@ struct scratch {
     int pipe; /* the remover waits until this descriptor is closed */
 };
 
+/* Returns $TMPDIR, or /var/tmp. */
+const char *scratch_default_parent(void);
 /* Creates the directory in @parent, with mode 0700. Returns 0 or -errno. */
 int scratch_create(struct scratch *s, const char *parent);
 /* Removes the directory and its contents. Release several in the reverse order of creation. */

@@ -51,7 +51,7 @@ int driver_new(const struct paxos_config *config, const struct paxos_recovered *
     held_list_init(&d->held);
     held_list_init(&d->to_self);
     effects_init(&d->effects);
-    for (uint32_t i = 0; i < recovered->count; i++) /* the leader may count on these votes */
+    for (uint32_t i = 0; edges->pending && i < recovered->count; i++) /* the leader may count on them */
         pending_put(edges->pending, recovered->accepted[i].slot, recovered->accepted[i].command);
     d->paxos = paxos_init(memory, config, recovered, fresh, clock_now_ns());
     paxos_view(d->paxos, &d->view);
@@ -171,13 +171,14 @@ static void perform_decide(struct driver *d, const struct pvalue *decided)
     ASSERT(d->decided - d->logged <= SLOTS_HELD_MAX); /* the core holds no more than that */
     d->records[d->decided % SLOTS_HELD_MAX] = d->persisted;
     advance_logged(d);
-    store_thread_apply(d->edges.store_thread, decided, d->persisted);
+    if (d->edges.store_thread)
+        store_thread_apply(d->edges.store_thread, decided, d->persisted);
 }
 
 static void perform_persist(struct driver *d, const struct persist *persist)
 {
     /* The pvalue is pending before any SEND that follows, which may acknowledge it. */
-    if (persist->kind == PERSIST_ACCEPT || persist->kind == PERSIST_DECISION) {
+    if (d->edges.pending && (persist->kind == PERSIST_ACCEPT || persist->kind == PERSIST_DECISION)) {
         d->edges.on_time(d->edges.context, persist->pvalue.time_ns);
         pending_put(d->edges.pending, persist->pvalue.slot, persist->pvalue.command);
     }
@@ -239,6 +240,8 @@ static void perform(struct driver *d, const struct effect *e)
         wal_thread_read(d->edges.wal_thread, e->fetch.to, e->fetch.first, e->fetch.last);
         break;
     case EFFECT_COLLECT:
+        if (e->collect.slot > d->decided) /* an arbiter skips slots */
+            d->decided = d->logged = e->collect.slot;
         wal_thread_collect(d->edges.wal_thread, e->collect.slot);
         break;
     case EFFECT_SNAPSHOT:
@@ -280,10 +283,12 @@ static void step(struct driver *d, struct event *event)
     d->self = configuration_seat(&d->view.configuration, d->node);
     if (event->kind == EVENT_INSTALLED)
         begin_after(d, event->installed.slot);
-    d->edges.on_view(d->edges.context, &d->view); /* first: see reads_is_current() */
+    if (d->edges.on_view)
+        d->edges.on_view(d->edges.context, &d->view); /* first: see reads_is_current() */
     for (uint32_t i = 0; i < d->effects.count; i++)
         perform(d, &d->effects.list[i]);
-    store_thread_commit(d->edges.store_thread);
+    if (d->edges.store_thread)
+        store_thread_commit(d->edges.store_thread);
     effects_clear(&d->effects);
 }
 
@@ -313,6 +318,8 @@ void driver_step(struct driver *d, struct event *event)
 void driver_flush(struct driver *d)
 {
     struct event flush = {.kind = EVENT_FLUSH};
+    if (!d->edges.store_thread && d->logged > d->view.applied)
+        step(d, &(struct event){.kind = EVENT_APPLIED, .applied = {.applied = d->logged}});
     do { /* what a node says to itself may be all that the next flush waits for */
         step(d, &flush);
     } while (deliver_to_self(d));

@@ -23,7 +23,8 @@
 
 struct driver;
 
-/* The parts of the node that perform the driver's effects. All borrowed. */
+/* The parts of the node that perform the driver's effects. All borrowed. An arbiter has only
+ * wal_thread, transport, history and node_name. */
 struct driver_edges {
     struct wal_thread *wal_thread;
     struct store_thread *store_thread;

@@ -32,7 +32,10 @@ static struct arrays arrays_of(struct message *m)
                                .holders = &m->p1b.holders,
                                .holder_count = m->p1b.holder_count};
     case MESSAGE_P2A:
-        return (struct arrays){.pvalues = &m->p2a.pvalues, .count = m->p2a.count};
+        return (struct arrays){.pvalues = &m->p2a.pvalues,
+                               .count = m->p2a.count,
+                               .holders = &m->p2a.holders,
+                               .holder_count = m->p2a.holder_count};
     case MESSAGE_DECISIONS:
         return (struct arrays){.pvalues = &m->decisions.pvalues, .count = m->decisions.count};
     case MESSAGE_P2B:

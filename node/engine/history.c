@@ -16,6 +16,7 @@ struct seen {
     uint64_t node, epoch, sequence; /* of the command */
     uint64_t proposed_ns, received_ns, accepted_ns, decided_ns;
     uint32_t voted_ns[MEMBERS_MAX]; /* after the proposal, by seat; 0: not yet */
+    bool is_decider;                /* decided here before a leader announced it */
 };
 
 /* The store thread's record of a slot. */
@@ -27,6 +28,7 @@ struct applied {
 
 struct history {
     struct seen seen[HISTORY_SLOTS]; /* at slot % HISTORY_SLOTS */
+    uint64_t announced;              /* the highest slot that a message has named as decided */
     pthread_mutex_t lock;            /* of what follows; waited for only while somebody asks */
     struct applied applied[HISTORY_SLOTS];
 };
@@ -86,9 +88,21 @@ static void on_vote(struct seen *s, uint32_t from, uint64_t now_ns)
         s->voted_ns[from] = ns == 0 ? 1 : ns < VOTED_LATE ? (uint32_t)ns : VOTED_LATE;
 }
 
+static uint64_t announced_by(const struct message *m)
+{
+    if (m->kind == MESSAGE_DECISIONS && m->decisions.count > 0)
+        return m->decisions.pvalues[m->decisions.count - 1].slot;
+    return m->kind == MESSAGE_DECIDED     ? m->decided.through
+           : m->kind == MESSAGE_P2A       ? m->p2a.decided_through
+           : m->kind == MESSAGE_HEARTBEAT ? m->heartbeat.decided_through
+                                          : 0;
+}
+
 void history_on_message(struct history *h, uint32_t from, const struct message *m, uint64_t now_ns)
 {
     struct seen *s;
+    if (announced_by(m) > h->announced)
+        h->announced = announced_by(m);
     if (m->kind == MESSAGE_P2A) {
         for (uint32_t i = 0; i < m->p2a.count; i++) {
             if (!(s = place(h, m->p2a.pvalues[i].slot, m->p2a.ballot)))
@@ -128,6 +142,7 @@ void history_on_decided(struct history *h, const struct pvalue *decided, uint64_
     if (s->slot < decided->slot) /* it was fetched: nobody proposed it here */
         *s = (struct seen){.slot = decided->slot};
     name_command(s, decided->command);
+    s->is_decider = decided->slot > h->announced;
     note(&s->decided_ns, now_ns);
 }
 
@@ -217,6 +232,7 @@ bool history_get(struct history *h, uint64_t slot, const uint64_t node_of[MEMBER
         out->at_ns[TRACE_RECEIVED] = s->received_ns;
         out->at_ns[TRACE_ACCEPTED] = s->accepted_ns;
         out->at_ns[TRACE_DECIDED] = s->decided_ns;
+        out->is_decider = s->is_decider;
         get_votes(s, node_of, out);
     }
     pthread_mutex_lock(&h->lock);

@@ -91,7 +91,8 @@ static void leave_publish(struct read_leave *l, uint64_t slot, uint64_t until_ns
 
 void reads_publish(struct reads *r, const struct paxos_view *view)
 {
-    leave_publish(&r->leading, view->decided, view->serving_until_ns, true);
+    uint64_t last = view->delegated > view->decided ? view->delegated : view->decided;
+    leave_publish(&r->leading, last, view->serving_until_ns, true);
     /* A lease that ended and began between two views may have a higher bound: which must not be
      * missed beside the new end. */
     const struct read_leave *held = &r->holding;

@@ -10,7 +10,8 @@
  * Why a leader or holder may answer. Be t a moment after the read began at which this host leads
  * and serves, or holds a lease whose bound its snapshot covers. Every change completed before the
  * read began was decided before t. A leader decided it itself, or had decided it when it began to
- * serve; a holder acknowledged its slot, or had not to, as it held no lease then: the bound covers
+ * serve, or delegated it and voted for it;
+ * a holder acknowledged its slot, or had not to, as it held no lease then: the bound covers
  * it. So its slot is pending here or applied (both are marked before anybody is told), and
  * pending_check() knows of it. */
 #ifndef NODE_READS_H
@@ -34,7 +35,7 @@ struct read_leave {
     /* 0 while there is none; differs between two stretches, and when one changes so that its old
      * parts and its new ones do not go together. */
     _Atomic uint64_t stint;
-    _Atomic uint64_t slot; /* a leader's: decided; a holder's: the lease's bound */
+    _Atomic uint64_t slot; /* a leader's: decided or delegated; a holder's: the lease's bound */
     _Atomic uint64_t until_ns;
     uint64_t stints; /* loop thread */
 };

@@ -2,6 +2,7 @@
 
 #include <pthread.h>
 #include <stdlib.h>
+#include <unistd.h>
 
 #include "base/limits.h"
 #include "base/wait.h"
@@ -78,6 +79,13 @@ static bool step(struct scrubber *s, struct store_reader *reader, struct scrub *
     return is_end;
 }
 
+/* bench/large cannot wait for hours, so it names a file whose existence removes the pauses. */
+static uint64_t step_pause_ns(void)
+{
+    const char *path = getenv("PAXFS_TEST_FAST_SCRUB");
+    return path && access(path, F_OK) == 0 ? 0 : SCRUB_STEP_NS;
+}
+
 static void *scrubber_main(void *argument)
 {
     struct scrubber *s = argument;
@@ -86,7 +94,7 @@ static void *scrubber_main(void *argument)
     uint64_t pause_ns = SCRUB_STEP_NS;
     while (rest(s, pause_ns)) {
         bool is_ready = reader || store_reader_new(s->store, &reader) == 0;
-        pause_ns = is_ready && step(s, reader, &scrub) ? SCRUB_PAUSE_NS : SCRUB_STEP_NS;
+        pause_ns = is_ready && step(s, reader, &scrub) ? SCRUB_PAUSE_NS : step_pause_ns();
     }
     save(s, &scrub);
     store_reader_free(reader);

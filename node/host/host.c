@@ -12,6 +12,8 @@
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/log.h"
+#include "base/log_sink.h"
+#include "fs/store/records/damage.h"
 #include "node/holder/holding.h"
 #include "node/host/room.h"
 #include "node/host/roster.h"
@@ -51,6 +53,7 @@ static void *force_stop(void *context)
     struct timespec limit = {.tv_sec = STOP_LIMIT_NS / NS_PER_S};
     nanosleep(&limit, NULL);
     log_event(LOG_WARN, "event=stop_forced why=\"the clean shutdown timed out\"");
+    log_flush();
     _exit(h->exit_code);
 }
 
@@ -189,12 +192,24 @@ static void send_host_info(struct host *h)
         transport_send(h->transport, to, &m);
 }
 
+/* An arbiter reports its base, so that an outdated host knows why it has no leader. */
+static uint64_t reported_checkpoint(const struct host *h)
+{
+    if (!h->config.is_arbiter)
+        return store_checkpointed(h->store);
+    return h->driver ? driver_view(h->driver)->collect_through : 0;
+}
+
 void host_send_status(struct host *h)
 {
-    uint64_t applied = h->is_quarantined ? 0 /* no files */ : store_applied(h->store);
+    uint64_t applied =
+        h->is_quarantined || h->config.is_arbiter ? 0 /* no files */ : store_applied(h->store);
+    struct store_damage damage;
+    bool is_damaged = store_damage(h->store, &damage) || atomic_load(&h->failure);
     struct peer_message m = {.kind = PEER_STATUS,
                              .status = {.applied = applied,
-                                        .checkpointed = store_checkpointed(h->store),
+                                        .checkpointed = reported_checkpoint(h),
+                                        .is_damaged = is_damaged,
                                         .digest_slot = h->digest_slot,
                                         .digest = {h->digest[0], h->digest[1]},
                                         .verify_nonce = h->digest_nonce,

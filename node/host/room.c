@@ -21,7 +21,7 @@ int room_open(struct host *h)
 {
     if (!room_measure(h))
         return -errno;
-    h->room.shares = shares_of(h->room.total);
+    h->room.shares = (h->config.is_arbiter ? shares_of_arbiter : shares_of)(h->room.total);
     return 0;
 }
 
@@ -32,10 +32,7 @@ bool room_is_paused(const struct host *h)
 
 static uint32_t count_members(const struct host *h)
 {
-    uint32_t count = 0;
-    EACH_SEAT (h, i)
-        count++;
-    return count;
+    return (uint32_t)__builtin_popcount(roster_data(h));
 }
 
 bool room_allows_ahead(const struct host *h, uint64_t free)
@@ -55,7 +52,8 @@ static uint64_t capacity_of(const struct store *store, uint64_t bytes)
 
 uint64_t room_for_files(const struct host *h)
 {
-    if (h->is_compacting || (h->driver && driver_view(h->driver)->needs_snapshot))
+    if (h->config.is_arbiter || h->is_compacting ||
+        (h->driver && driver_view(h->driver)->needs_snapshot))
         return 0;
     struct wal_thread_view log;
     wal_thread_view(h->wal_thread, &log);

@@ -14,6 +14,30 @@ uint32_t roster_everyone(const struct host *h)
     return mask;
 }
 
+uint32_t roster_data(const struct host *h)
+{
+    uint32_t mask = 0;
+    EACH_DATA_SEAT (h, i)
+        mask |= UINT32_C(1) << i;
+    return mask;
+}
+
+uint32_t roster_arbiters(const struct host *h)
+{
+    return roster_everyone(h) & ~roster_data(h);
+}
+
+/* Without a leader, a data voter can still compare itself with the arbiter's base. */
+uint32_t roster_outdated(const struct host *h)
+{
+    uint32_t arbiter = roster_arbiters(h) & roster_voters(h);
+    if (!h->driver || !arbiter)
+        return 0;
+    const struct paxos_view *v = driver_view(h->driver);
+    bool is_behind = h->peers[__builtin_ctz(arbiter)].status.checkpointed > v->decided;
+    return (v->standby.outdated | (uint32_t)is_behind << h->self) & roster_voters(h);
+}
+
 uint32_t roster_voters(const struct host *h)
 {
     uint32_t mask = 0;
@@ -86,7 +110,8 @@ void roster_on_status(struct host *h, uint32_t seat, const struct peer_status *s
     h->peers[seat].status = *status;
     h->peers[seat].told_ns = clock_now_ns();
     /* Compare applied slots on both sides: under load, decided slots run far ahead of applied. */
-    h->peers[seat].lag_slots = mine > status->applied ? mine - status->applied : 0;
+    bool applies = !h->membership.members[seat].is_arbiter;
+    h->peers[seat].lag_slots = applies && mine > status->applied ? mine - status->applied : 0;
 }
 
 bool roster_connected(const struct host *h, uint32_t seat, struct transport_peer_view *peer)
@@ -161,7 +186,7 @@ bool roster_is_up(const struct host *h, uint32_t seat)
 static uint64_t lag_of(const struct host *h, uint32_t seat)
 {
     const struct paxos_view *view = h->driver ? driver_view(h->driver) : NULL;
-    if (seat == h->self)
+    if (seat == h->self || h->membership.members[seat].is_arbiter)
         return 0;
     if (is_recent(h->peers[seat].told_ns))
         return h->peers[seat].lag_slots;
@@ -191,5 +216,5 @@ uint64_t roster_missing_slots(const struct host *h)
     EACH_SEAT (h, seat)
         if (seat != h->self && h->peers[seat].status.applied > most)
             most = h->peers[seat].status.applied;
-    return most - own;
+    return h->config.is_arbiter ? 0 : most - own;
 }

@@ -16,9 +16,17 @@ enum { CAUGHT_UP_SLOTS = 64 /* a learner may vote if it lags by no more than thi
 #define EACH_SEAT(h, seat)                                                                         \
     for (uint32_t seat = 0; seat < MEMBERS_MAX; seat++)                                            \
         if ((h)->membership.members[seat].name[0])
+#define EACH_DATA_SEAT(h, seat)                                                                    \
+    EACH_SEAT (h, seat)                                                                            \
+        if (!(h)->membership.members[seat].is_arbiter)
 /* NOLINTEND(bugprone-macro-parentheses) */
 
 uint32_t roster_everyone(const struct host *h);
+/* The members with and without a store. */
+uint32_t roster_data(const struct host *h);
+uint32_t roster_arbiters(const struct host *h);
+/* The data voters that cannot continue with the arbiter alone (consensus/arbiter/standby.h). */
+uint32_t roster_outdated(const struct host *h);
 /* The voters from slot membership.from on, and the voters before that slot. The two sets are equal
  * once that slot is applied. */
 uint32_t roster_voters(const struct host *h);

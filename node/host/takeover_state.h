@@ -51,6 +51,8 @@ struct takeover_state {
     uint64_t reserved[5];
     /* Has its own validity check; versions up to 0.6.0 erase it. */
     struct wal_mirror_memory mirror;
+    /* Versions up to 0.6.0 erase this too, which turns the option off. */
+    struct takeover_fallback fallback;
 };
 
 #endif

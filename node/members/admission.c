@@ -58,6 +58,8 @@ static void welcome(struct admission *a)
 {
     const struct host *h = a->all->host;
     struct peer_joined answer = {.keys = h->config.keys};
+    uint32_t seat = membership_seat(&h->membership, a->node_id);
+    answer.is_arbiter = seat < MEMBERS_MAX && h->membership.members[seat].is_arbiter;
     EACH_SEAT (h, i) {
         if (membership_is_at_home(&h->membership, i)) /* no config has two at one address */
             put_member(&answer, &h->membership, i);
@@ -115,10 +117,23 @@ static const char *judge_return(const struct host *h, const struct peer_join *jo
                : "only the leader can check whether the member to replace is still up";
 }
 
+/* The capacity that must hold the files; 0: it does not matter. */
+static uint64_t capacity_of(const struct host *h, const struct peer_join *join)
+{
+    for (uint32_t i = 0; i < INVITATIONS_MAX; i++) {
+        const struct invitation *v = &h->membership.invitations[i];
+        if (v->is_arbiter && memcmp(v->secret, join->secret, SECRET_SIZE) == 0)
+            return 0;
+    }
+    return join->capacity;
+}
+
 /* The reason why this node cannot let the host in; NULL: it can. */
 static const char *judge(const struct host *h, const struct peer_join *join,
                          char address[ADDRESS_MAX + 1], char text[SIZING_TEXT_SIZE])
 {
+    if (h->config.is_arbiter)
+        return "this host is an arbiter";
     if (h->is_asking_back)
         return "this host has also lost its log";
     if (!h->driver || h->membership.version == 0)
@@ -130,7 +145,7 @@ static const char *judge(const struct host *h, const struct peer_join *join,
     if (!config_address(join->address, address))
         return "invalid member address";
     bool is_new = membership_seat(&h->membership, join->node_id) == MEMBERS_MAX;
-    if (is_new && sizing_is_too_small(h, join->capacity, text))
+    if (is_new && sizing_is_too_small(h, capacity_of(h, join), text))
         return text;
     return judge_return(h, join);
 }
@@ -166,7 +181,7 @@ void admission_on_join(struct admissions *all, struct join_request *r, const str
 {
     struct host *h = all->host;
     if (strcmp(join->address, JOIN_QUERY_ADDRESS) == 0 && h->driver && !h->is_asking_back) {
-        compare_sizes(h, r, join->capacity);
+        compare_sizes(h, r, capacity_of(h, join));
         return;
     }
     char address[ADDRESS_MAX + 1], text[SIZING_TEXT_SIZE];

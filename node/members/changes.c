@@ -9,6 +9,7 @@
 
 #include "base/assert.h"
 #include "base/clock.h"
+#include "base/level.h"
 #include "node/host/roster.h"
 #include "node/members/members.h"
 #include "node/members/sizing.h"
@@ -38,6 +39,7 @@ struct change {
     bool force;
     bool shrinks;         /* PROMOTE, REPLACE: the capacity may fall sharply */
     bool votes;           /* ADD */
+    bool is_arbiter;      /* ADD, REPLACE */
     bool ends_invitation; /* REMOVE: of an invitation that nobody used */
     char name[MEMBER_NAME_MAX + 2], other[MEMBER_NAME_MAX + 2]; /* other: the member to replace */
     char address[ADDRESS_MAX + 1];
@@ -78,7 +80,7 @@ static void answer_token(struct change *c, uint64_t expires_s)
     struct buffer b = {0};
     memcpy(token.secret, c->secret, SECRET_SIZE);
     snprintf(token.name, sizeof token.name, "%.*s", MEMBER_NAME_MAX, c->name);
-    EACH_SEAT (h, i)
+    EACH_DATA_SEAT (h, i)
         memcpy(token.addresses[token.address_count++], h->membership.members[i].address,
                sizeof token.addresses[0]);
     token_format(&token, text);
@@ -164,6 +166,9 @@ static void answer_verdict(struct change *c, uint32_t verdict)
         what = "keep it as a learner, or replace a voter with paxfs member replace OLD NEW";
     else if (verdict == MEMBERSHIP_LAST_VOTER)
         what = "add another voter first with paxfs member add NAME";
+    else if (verdict == MEMBERSHIP_ARBITER)
+        what = "see paxfs member ls. To convert between three copies and two with an arbiter, use "
+               "paxfs member replace OLD NEW [--arbiter]";
     else if (verdict == MEMBERSHIP_TOO_MANY)
         what = "use the open invitations, or wait until they expire";
     else if (verdict == MEMBERSHIP_NAME_TAKEN)
@@ -240,6 +245,10 @@ static bool keeps_quorum(struct change *c, uint32_t voters)
 {
     const struct host *h = c->host;
     uint32_t ready = roster_ready(h, voters);
+    if ((voters & ~roster_voters(h) & roster_arbiters(h)) && ready != voters)
+        return refuse(c, "%s is down or behind, so the files would have only one current copy; "
+                         "wait until it has caught up",
+                      h->membership.members[__builtin_ctz(voters & ~ready)].name);
     if (c->force || voters == 0 || configuration_is_majority(ready, voters))
         return true;
     const char *down = h->membership.members[__builtin_ctz(voters & ~ready)].name;
@@ -253,7 +262,8 @@ static bool has_caught_up(struct change *c, uint32_t seat)
 {
     const struct host *h = c->host;
     uint32_t bit = UINT32_C(1) << seat;
-    if (c->force || (roster_ready(h, bit) && h->peers[seat].status.applied > 0) || seat == h->self)
+    bool has_state = h->peers[seat].status.applied > 0 || h->membership.members[seat].is_arbiter;
+    if (c->force || (roster_ready(h, bit) && has_state) || seat == h->self)
         return true;
     return refuse(c, "%s has not caught up yet; wait until paxfs member ls shows that it has",
                   h->membership.members[seat].name);
@@ -299,8 +309,15 @@ static bool look_at_add(struct change *c)
             return false;
         replaces = h->membership.members[seat].node;
     }
+    if (c->is_arbiter && h->membership.level < LEVEL_EIGHTH)
+        return refuse(c, "an arbiter needs feature level %d; see paxfs upgrade", LEVEL_EIGHTH);
+    if (c->votes && !membership_admits_voter(&h->membership, c->is_arbiter, replaces)) {
+        answer_verdict(c, MEMBERSHIP_ARBITER);
+        return false;
+    }
     const struct invitation *open = find_invitation(c);
-    if (open && open->wants_vote == c->votes && open->replaces == replaces) {
+    if (open && open->wants_vote == c->votes && open->replaces == replaces &&
+        open->is_arbiter == c->is_arbiter) {
         memcpy(c->secret, open->secret, SECRET_SIZE);
         answer_token(c, roster_open_for_s(h, open));
         return false;
@@ -318,7 +335,8 @@ static bool look_at_add(struct change *c)
                                      .data = c->secret,
                                      .data_size = SECRET_SIZE,
                                      .good_for_ns = INVITED_NS,
-                                     .flags = c->votes ? FS_INVITE_VOTER : 0,
+                                     .flags = (c->votes ? FS_INVITE_VOTER : 0u) |
+                                              (c->is_arbiter ? FS_INVITE_ARBITER : 0u),
                                      .replaces = replaces};
     return true;
 }
@@ -385,6 +403,9 @@ static bool look_at_replace(struct change *c)
     if (!find(c, c->name, &new))
         return false;
     const struct member *m = &h->membership.members[new];
+    if (c->is_arbiter && !m->is_arbiter)
+        return refuse(c, "%s stores the files, and a member cannot become an arbiter; choose a new name",
+                      c->name);
     old = membership_seat_by_name(&h->membership, c->other);
     if (old == MEMBERS_MAX && m->role == MEMBER_VOTER) {
         char did[SENTENCE_SIZE];
@@ -479,6 +500,7 @@ static void read_params(struct change *c, const msgpack_object *params)
     admin_get_text(params, "address", c->address, sizeof c->address, "");
     c->force = admin_get_bool(params, "force", false);
     c->shrinks = admin_get_bool(params, "shrink", false);
+    c->is_arbiter = admin_get_bool(params, "arbiter", false);
     c->votes = !admin_get_bool(params, "learner", false);
 }
 

@@ -73,7 +73,7 @@ static bool find_others(const struct host *h, const struct membership *known, st
         store_membership(h->store, &m);
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
         bool is_other = m.members[i].node != 0 && m.members[i].node != c->node_id;
-        voters += is_other && m.members[i].role == MEMBER_VOTER;
+        voters += is_other && m.members[i].role == MEMBER_VOTER && !m.members[i].is_arbiter;
         if (is_other)
             add_address(next, m.members[i].address);
     }
@@ -152,6 +152,7 @@ static void become(struct config *c, uint64_t node_id)
                           .cluster_id = c->cluster_id,
                           .node_id = node_id,
                           .has_joined = true,
+                          .is_arbiter = c->is_arbiter,
                           .keys = c->keys};
     memcpy(next.name, c->name, sizeof next.name);
     memcpy(next.listen, c->listen, sizeof next.listen);
@@ -341,7 +342,7 @@ void comeback_tick(void *comeback)
         return;
     if (!h->is_asking_back) {
         c->again_ns = now + AGAIN_NS_MIN;
-        if (store_membership_version(h->store) > 0)
+        if (h->membership.version > 0)
             finish(c);
         return;
     }

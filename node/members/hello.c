@@ -18,6 +18,8 @@ void hello_fill(void *host, struct peer_hello *hello)
     hello->life = h->life;
     hello->process = h->process;
     hello->version = h->driver ? h->membership.version : 0;
+    if (h->config.is_arbiter && hello->version > 1)
+        hello->version = 1; /* a host with an older list must not ask it for a state transfer */
     if (h->config.has_joined)
         return; /* a host that joined later does not know the founding members */
     hello->member_count = h->config.member_count;

@@ -20,12 +20,24 @@ uint32_t levels_now(const struct host *h)
     return h->membership.level ? h->membership.level : LEVEL_FIRST;
 }
 
-int levels_note(struct host *h, uint32_t level)
+/* @rc: the result of writing @level to the state directory. Returns it. */
+static int finish_note(struct host *h, uint32_t level, int rc)
 {
-    int rc = level > h->config.level ? config_set_level(h->state_dir, &h->config, level) : 0;
     if (rc < 0)
         log_event(LOG_WARN, "event=level_not_noted level=%u error=\"%s\"", level, strerror(-rc));
+    else if (level > h->config.level)
+        h->config.level = level;
     return rc;
+}
+
+int levels_note(struct host *h, uint32_t level)
+{
+    if (level <= h->config.level)
+        return 0;
+    /* Before the core starts, the file can be older than h->config. */
+    return finish_note(h, level,
+                       h->driver ? config_raise_level(h->state_dir, level)
+                                 : config_set_level(h->state_dir, &h->config, level));
 }
 
 /* ---- supported and promised levels ---- */
@@ -73,12 +85,38 @@ static void send_levels(struct levels *l)
     l->told_ns = clock_now_ns();
 }
 
-static void promise(struct levels *l, uint32_t level)
+/* Runs in libuv's thread pool. On the loop, a frozen disk would cost this host its locks. */
+static void write_promise(uv_work_t *work)
 {
-    if (level <= l->promised || level > level_known() || levels_note(l->host, level) < 0)
+    struct levels *l = container_of(work, struct levels, writing.work);
+    l->writing.error = config_raise_level(l->host->state_dir, l->writing.level);
+}
+
+static void on_promise_written(uv_work_t *work, int status)
+{
+    struct levels *l = container_of(work, struct levels, writing.work);
+    uint32_t level = l->writing.level;
+    l->writing.level = 0;
+    if (finish_note(l->host, level, status < 0 ? status : l->writing.error) < 0 ||
+        l->host->stop_phase == STOP_CLOSING)
         return;
     l->promised = level;
     send_levels(l);
+}
+
+static void promise(struct levels *l, uint32_t level)
+{
+    struct host *h = l->host;
+    if (level <= l->promised || level > level_known() || l->writing.level)
+        return;
+    if (h->driver && level > h->config.level) {
+        l->writing.level = level;
+        if (uv_queue_work(&h->loop, &l->writing.work, write_promise, on_promise_written) < 0)
+            l->writing.level = 0;
+    } else if (levels_note(h, level) == 0) {
+        l->promised = level;
+        send_levels(l);
+    }
 }
 
 /* Withdraws an unused promise of a previous incarnation. This is safe once the current incarnation
@@ -89,7 +127,7 @@ static void withdraw_promise(struct levels *l)
 {
     struct host *h = l->host;
     struct membership now;
-    if (l->promised != 0 || l->wanted != 0 || h->config.level <= levels_now(h) ||
+    if (l->promised || l->wanted || l->writing.level || h->config.level <= levels_now(h) ||
         h->membership.level == 0 || h->clients.life != h->life || !clients_are_open(&h->clients))
         return;
     store_membership(h->store, &now);

@@ -26,6 +26,11 @@ struct levels {
     uint64_t submitted_ns;   /* when the raise command was last submitted */
     struct deferred request; /* `paxfs upgrade finish` */
     bool is_requested;       /* `wanted` is that of a request, and ends with it */
+    struct {
+        uv_work_t work;
+        uint32_t level; /* is being written to the state directory; 0: none */
+        int error;
+    } writing;
 };
 
 /* Every tick; @levels: a struct levels. */

@@ -40,6 +40,7 @@ static void take_from_config(struct host *h)
         m->node = from->node_id;
         m->role = votes ? MEMBER_VOTER : MEMBER_LEARNER;
         m->was_voter = votes;
+        m->is_arbiter = i == h->config.self && h->config.is_arbiter;
         memcpy(m->name, from->name, sizeof m->name);
         memcpy(m->address, from->address, sizeof m->address);
     }
@@ -48,7 +49,7 @@ static void take_from_config(struct host *h)
 /* For a later start without the store. */
 static void keep(const struct host *h, const struct membership *m)
 {
-    int rc = known_note(h->state_dir, m);
+    int rc = known_note(h->state_dir, m, h->config.is_arbiter);
     if (rc < 0)
         log_event(LOG_WARN, "event=members_not_written error=\"%s\"", strerror(-rc));
 }
@@ -196,8 +197,13 @@ void members_follow(struct host *h)
         store_membership_version(h->store) == h->membership.version)
         return;
     store_membership(h->store, &next);
-    adopt(h, &next);
-    struct configuration configuration = membership_configuration(&next);
+    members_change_to(h, &next);
+}
+
+void members_change_to(struct host *h, const struct membership *next)
+{
+    adopt(h, next);
+    struct configuration configuration = membership_configuration(next);
     struct event event = {.kind = EVENT_CONFIGURE, .configure = &configuration};
     if (h->driver && h->stop_phase != STOP_CLOSING) /* else the store's thread may be gone */
         driver_step(h->driver, &event);

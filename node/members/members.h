@@ -23,6 +23,8 @@ void members_use_committed_address(struct host *h, uint64_t node);
 /* Updates this copy, the transport and the core from the membership in the store. Call before the
  * EVENT_APPLIED of the slot that changed it. */
 void members_follow(struct host *h);
+/* Makes @next the membership of the loop, the transport and the core. */
+void members_change_to(struct host *h, const struct membership *next);
 /* Updates this copy and the transport from an installed snapshot. The core must receive the
  * returned configuration through EVENT_INSTALLED in the same iteration of the loop. */
 struct configuration members_installed(struct host *h);

@@ -36,6 +36,8 @@ static bool may_vote(const struct host *h, uint32_t seat, uint32_t replaced)
     /* A learner that has applied nothing has yet to install a snapshot, however short the log. */
     bool has_state = h->peers[seat].status.applied > 0;
     uint32_t ready = roster_ready(h, voters);
+    if (h->membership.members[seat].is_arbiter) /* or the files could be left with one copy */
+        return ready == voters;
     return has_state && ready & bit && configuration_is_majority(ready, voters);
 }
 
@@ -46,8 +48,10 @@ static bool promote(struct promotion *p, uint32_t seat)
     uint32_t replaced = membership_seat(&h->membership, m->replaces);
     if (m->role != MEMBER_LEARNER || !m->wants_vote || !may_vote(h, seat, replaced))
         return false;
+    if (!membership_admits_voter(&h->membership, m->is_arbiter, m->replaces))
+        return false;
     char why[SIZING_TEXT_SIZE]; /* reported by paxfs status */
-    if (sizing_capacity_of(h, seat) == 0 || sizing_would_shrink(h, seat, why))
+    if (!m->is_arbiter && (sizing_capacity_of(h, seat) == 0 || sizing_would_shrink(h, seat, why)))
         return false;
     /* A rejoining host claims that its old node is gone. The leader verifies this: it receives
      * messages from all active members, and never replaces an active member. */

@@ -7,6 +7,7 @@
 
 #include "base/level.h"
 #include "fs/store/read/quota_query.h"
+#include "node/quota/owner_service.h"
 
 /* Finding a path searches each directory above it, and delays the loop. */
 enum { PATH_ENTRIES_MAX = 200000, REPLY_ENTRIES_MAX = 20000 };
@@ -58,6 +59,9 @@ static const char *explain(int error)
     switch (error) {
     case ENOENT:
         return "quota: the directory has no quota of its own; see paxfs quota list";
+    case EPERM:
+        return "quota: the quota is exclusive, and its removal would let every host write; run "
+               "paxfs quota share first";
     case ENOTDIR:
         return "quota: only a directory can have a quota";
     case ESTALE:
@@ -119,8 +123,8 @@ static void pack_limit(struct buffer *b, const char *key, uint64_t limit)
 }
 
 /* Returns the number of directory entries that were searched for the path. */
-static uint32_t pack_quota(struct buffer *b, struct store_reader *reader, const struct quota *q,
-                           bool is_counting)
+static uint32_t pack_quota(struct buffer *b, const struct host *h, struct store_reader *reader,
+                           const struct quota *q, bool is_counting)
 {
     char path[PATH_MAX];
     uint32_t entries = PATH_ENTRIES_MAX;
@@ -135,12 +139,14 @@ static uint32_t pack_quota(struct buffer *b, struct store_reader *reader, const 
     pack_key_u64(b, "used_inodes", q->used[QUOTA_INODES]);
     pack_limit(b, "limit_inodes", q->limit[QUOTA_INODES]);
     pack_key_bool(b, "counting", is_counting);
+    owner_service_pack(b, h, &q->owner);
     pack_end_map(b, map);
     return PATH_ENTRIES_MAX - entries;
 }
 
 /* Sets *@after to the last ID in the list, or to 0 if no quota follows. */
-static int pack_page(struct buffer *b, struct store_reader *reader, uint64_t *after)
+static int pack_page(struct buffer *b, const struct host *h, struct store_reader *reader,
+                     uint64_t *after)
 {
     struct quota q = {.id = *after};
     uint64_t scanning;
@@ -148,19 +154,20 @@ static int pack_page(struct buffer *b, struct store_reader *reader, uint64_t *af
     for (uint32_t entries = 0; rc == 0 && entries < REPLY_ENTRIES_MAX;) {
         rc = store_quota_next(reader, q.id, &q);
         if (rc == 0)
-            entries += pack_quota(b, reader, &q, q.id == scanning);
+            entries += pack_quota(b, h, reader, &q, q.id == scanning);
     }
     *after = rc ? 0 : q.id;
     return rc == -ENOENT ? 0 : rc;
 }
 
-static int pack_one(struct buffer *b, struct store_reader *reader, uint64_t ino)
+static int pack_one(struct buffer *b, const struct host *h, struct store_reader *reader,
+                    uint64_t ino)
 {
     struct quota q;
     int rc = store_quota(reader, ino, &q);
     if (rc && rc != -EAGAIN)
         return rc == -ENODATA || rc == -ESTALE ? 0 : rc;
-    (void)pack_quota(b, reader, &q, rc == -EAGAIN);
+    (void)pack_quota(b, h, reader, &q, rc == -EAGAIN);
     return 0;
 }
 
@@ -175,7 +182,7 @@ void quota_service_on_list(void *service, struct admin_request *r, const msgpack
     int rc = store_look(s->host->store, &reader);
     if (rc == 0) {
         size_t map = pack_begin(&b, NULL), list = pack_begin(&b, "quotas");
-        rc = ino ? pack_one(&b, reader, ino) : pack_page(&b, reader, &after);
+        rc = ino ? pack_one(&b, s->host, reader, ino) : pack_page(&b, s->host, reader, &after);
         pack_end_array(&b, list);
         pack_key_u64(&b, "next", after);
         pack_end_map(&b, map);

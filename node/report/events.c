@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/log.h"
 #include "node/host/roster.h"
 
 enum { CODES_EVERY_TICKS = 10 }; /* the health check may read the mount table and /etc/fstab */
@@ -48,6 +49,8 @@ static void observe(const struct sources *s, struct observed_state *now)
     *now = (struct observed_state){.leader = h->driver ? driver_view(h->driver)->leader : 0,
                                    .level = h->membership.level,
                                    .is_mounted = h->mount.frontend != NULL};
+    now->is_arbiter_used = h->driver && (roster_arbiters(h) & roster_voters(h)) &&
+                           driver_view(h->driver)->standby.is_used;
     EACH_SEAT (h, seat) {
         struct observed_member *m = &now->members[seat];
         struct transport_peer_view peer;
@@ -107,6 +110,11 @@ void events_tick(void *events)
         add(e, false, "The feature level is now %u", now.level);
     if (now.is_mounted != before->is_mounted)
         add(e, false, "%s on this host", now.is_mounted ? "Mounted" : "Unmounted");
+    if (now.is_arbiter_used != before->is_arbiter_used) {
+        add(e, now.is_arbiter_used, "The arbiter %s",
+            now.is_arbiter_used ? "votes" : "is on standby");
+        log_event(LOG_WARN, "event=arbiter voting=%d", now.is_arbiter_used);
+    }
     *before = now;
     if (e->ticks++ % CODES_EVERY_TICKS == 0) {
         struct observed_codes codes;

@@ -25,7 +25,7 @@ struct observed_state {
     struct observed_member members[MEMBERS_MAX];
     uint64_t leader;
     uint32_t level;
-    bool is_mounted;
+    bool is_mounted, is_arbiter_used;
 };
 
 struct observed_codes {

@@ -68,6 +68,13 @@ static void judge_learner_size(const struct host *h, struct health *health, uint
 {
     char why[SIZING_TEXT_SIZE];
     const struct member *m = &h->membership.members[seat];
+    if (m->wants_vote && !membership_admits_voter(&h->membership, m->is_arbiter, m->replaces)) {
+        struct reason *r = add_reason(health, "member_not_admitted",
+                                      "let it replace a voter with paxfs member replace OLD NEW, or "
+                                      "remove it with paxfs member remove NAME");
+        snprintf(r->text, sizeof r->text, "%s does not vote: %s", m->name,
+                 membership_reason(MEMBERSHIP_ARBITER));
+    }
     if (!m->wants_vote || !sizing_would_shrink(h, seat, why))
         return;
     struct reason *r = add_reason(
@@ -138,6 +145,29 @@ static void judge_own_address(const struct host *h, struct health *health)
                  "this host no longer has its address %s, so other hosts cannot connect to it",
                  h->config.listen);
     }
+}
+
+static void judge_copies(const struct host *h, struct health *health)
+{
+    char names[ROSTER_NAMES_SIZE];
+    uint32_t outdated = roster_outdated(h), data = roster_voters(h) & roster_data(h);
+    health->has_one_copy = (roster_voters(h) & roster_arbiters(h)) &&
+                           __builtin_popcount(data & ~outdated) < 2;
+    if (!health->has_one_copy)
+        return;
+    struct reason *r = add_reason(
+        health, "one_copy",
+        outdated ? "start both data hosts, and stop neither until this reason has gone. If one is "
+                   "lost, see docs/SITES.md"
+                 : "add a second host that stores the files with paxfs member add NAME");
+    if (outdated)
+        snprintf(r->text, sizeof r->text,
+                 "new data has only one copy: the arbiter's log does not reach back to the last "
+                 "known state of %.70s, which cannot take over until it has caught up",
+                 roster_names(h, outdated, names));
+    else
+        snprintf(r->text, sizeof r->text, "the files have only one copy among the voters, on %.70s",
+                 roster_names(h, data, names));
 }
 
 static void judge_members(const struct sources *s, struct health *health)
@@ -264,22 +294,32 @@ static void judge_snapshot(const struct snapshots *s, struct health *health)
              in.has_no_room ? ", but its disk has too little free space" : "");
 }
 
+static void describe_mount(struct reason *r, const char *dir, const char *problem)
+{
+    snprintf(r->text, sizeof r->text, "%.200s %.50s", dir, problem);
+}
+
 static void judge_mount(const struct host *h, struct health *health)
 {
     char dir[MOUNT_DIR_SIZE];
     enum mounted mounted = mounted_check(h, dir);
-    if (mounted == MOUNTED_FINE)
-        return;
-    bool is_dead = mounted == MOUNTED_DEAD;
-    health->has_lost_mount = true;
-    struct reason *r = is_dead
-                           ? add_reason(health, "mount_dead", "mount it again with paxfs mount DIR")
-                           : add_reason(health, "mount_missing",
-                                        "run mount DIR, or remove its line from /etc/fstab");
-    snprintf(r->text, sizeof r->text,
-             is_dead ? "%.200s belongs to a previous daemon; all calls fail"
-                     : "%.200s is in /etc/fstab but is not mounted",
-             dir);
+    health->has_lost_mount = mounted != MOUNTED_FINE && mounted != MOUNTED_BIND_DEAD;
+    if (mounted == MOUNTED_DEAD)
+        describe_mount(add_reason(health, "mount_dead", "mount it again with paxfs mount DIR"), dir,
+                       "belongs to a previous daemon; all calls fail");
+    if (mounted == MOUNTED_MISSING)
+        describe_mount(add_reason(health, "mount_missing",
+                                  "run mount DIR, or remove its line from /etc/fstab"),
+                       dir, "is in /etc/fstab but is not mounted");
+    if (mounted == MOUNTED_DETACHED)
+        describe_mount(add_reason(health, "mount_detached",
+                                  "unmount the bind mounts (see findmnt -t fuse.paxfs) or stop "
+                                  "their pods, then run paxfs mount DIR"),
+                       dir, "is a bind mount whose source was unmounted");
+    if (mounted == MOUNTED_BIND_DEAD)
+        describe_mount(add_reason(health, "bind_mount_dead",
+                                  "unmount it and bind it again, or recreate its pod"),
+                       dir, "is bound to a previous mount; all calls fail");
 }
 
 static void judge_stopped_mount(const struct host *h, struct health *health)
@@ -291,6 +331,21 @@ static void judge_stopped_mount(const struct host *h, struct health *health)
                                   "it again; restarting the daemon does not help");
     snprintf(r->text, sizeof r->text,
              "the mount on %.180s has lost changes, and fails every call with EIO", h->mount.dir);
+}
+
+static void judge_fallback(const struct host *h, struct health *health)
+{
+    struct frontend_view view = {0};
+    if (h->mount.frontend)
+        frontend_view(h->mount.frontend, &view);
+    if (!view.has_fallen_back)
+        return;
+    struct reason *r = add_reason(health, "mount_fallback",
+                                  "restore the quorum; the mount becomes current and writable "
+                                  "automatically when this host has caught up");
+    snprintf(r->text, sizeof r->text,
+             "the mount on %.160s has fallen back: it is read-only and may be outdated",
+             h->mount.dir);
 }
 
 static void judge_fences(const struct host *h, struct health *health)
@@ -365,6 +420,7 @@ void health_judge(const struct sources *s, struct health *health)
     }
     judge_own_address(h, health);
     judge_members(s, health);
+    judge_copies(h, health);
     if (h->room.is_short) {
         struct reason *r = add_reason(health, "disk_short",
                                       "free space on that disk; the host then resumes "
@@ -381,6 +437,7 @@ void health_judge(const struct sources *s, struct health *health)
     judge_state(s, health);
     judge_mount(h, health);
     judge_stopped_mount(h, health);
+    judge_fallback(h, health);
     judge_fences(h, health);
     judge_losses(s, health);
     if (view && view->needs_snapshot)

@@ -16,6 +16,7 @@ struct health {
     bool works; /* calls are answered: there is a leader to ask, or this is it */
     bool is_degraded;
     bool has_lost_mount; /* its mount is dead, or missing */
+    bool has_one_copy;   /* beside an arbiter, only one data voter is current */
     uint32_t reason_count;
     struct reason reasons[REASONS_MAX];
 };

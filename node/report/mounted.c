@@ -2,8 +2,10 @@
 
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "fs/fuse/system/mount_table.h"
+#include "fs/fuse/system/mountinfo.h"
 
 #define LINE_SIZE 16384 /* two paths and the options */
 
@@ -44,11 +46,50 @@ bool mounted_is_sync(const char *table, const char *state_dir)
     return is_sync;
 }
 
+struct wanted {
+    const char *state_dir;
+    bool is_whole;      /* skip bind mounts of subdirectories */
+    unsigned not_minor; /* skip the mounts of this FUSE connection; 0: none */
+};
+
+static bool is_wanted(const struct mountinfo *mount, const void *context)
+{
+    const struct wanted *w = context;
+    return mount->user == geteuid() && strcmp(mount->source, w->state_dir) == 0 &&
+           (mount->is_whole || !w->is_whole) && mount->minor != w->not_minor;
+}
+
+static bool find(struct wanted wanted, char dir[MOUNT_DIR_SIZE])
+{
+    struct mountinfo mount;
+    if (mountinfo_find(is_wanted, &wanted, &mount) < 0)
+        return false;
+    snprintf(dir, MOUNT_DIR_SIZE, "%.*s", MOUNT_DIR_SIZE - 1, mount.dir);
+    return true;
+}
+
+bool mounted_is_listed(const struct host *h)
+{
+    struct mountinfo mount;
+    return mountinfo_at(h->mount.dir, &mount) == 0 && strcmp(mount.source, h->state_dir) == 0;
+}
+
 enum mounted mounted_check(const struct host *h, char dir[MOUNT_DIR_SIZE])
 {
-    if (h->mount.frontend && frontend_is_mounted(h->mount.frontend))
-        return MOUNTED_FINE;
-    if (!h->mount.frontend && mounted_find("/proc/self/mounts", h->state_dir, dir))
+    struct wanted others = {.state_dir = h->state_dir};
+    struct mountinfo own;
+    if (h->mount.frontend && frontend_is_mounted(h->mount.frontend)) {
+        if (mountinfo_at(h->mount.dir, &own) < 0)
+            return MOUNTED_FINE;
+        others.not_minor = own.minor;
+        return find(others, dir) ? MOUNTED_BIND_DEAD : MOUNTED_FINE;
+    }
+    if (h->mount.frontend && !mounted_is_listed(h) && find(others, dir))
+        return MOUNTED_DETACHED;
+    if (!h->mount.frontend &&
+        find((struct wanted){.state_dir = h->state_dir, .is_whole = true}, dir))
         return MOUNTED_DEAD;
-    return mounted_find("/etc/fstab", h->state_dir, dir) ? MOUNTED_MISSING : MOUNTED_FINE;
+    if (mounted_find("/etc/fstab", h->state_dir, dir))
+        return MOUNTED_MISSING;
+    return !h->mount.frontend && find(others, dir) ? MOUNTED_BIND_DEAD : MOUNTED_FINE;
 }

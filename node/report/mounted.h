@@ -8,12 +8,17 @@
 #include "node/host/host.h"
 
 enum mounted {
-    MOUNTED_FINE,    /* this daemon serves the mount, or no mount is expected */
-    MOUNTED_DEAD,    /* a mount exists that this daemon does not serve */
-    MOUNTED_MISSING, /* /etc/fstab lists a mount that does not exist */
+    MOUNTED_FINE,      /* this daemon serves the mount, or no mount is expected */
+    MOUNTED_DEAD,      /* a mount exists that this daemon does not serve */
+    MOUNTED_MISSING,   /* /etc/fstab lists a mount that does not exist */
+    MOUNTED_DETACHED,  /* the mount point was unmounted, but a bind mount remains */
+    MOUNTED_BIND_DEAD, /* a bind mount of a previous mount remains */
 };
 
-/* Sets @dir to the mount point if the mount is dead or missing. Loop thread. */
+/* Whether the daemon's last mount point is still mounted, even if the connection has ended. */
+bool mounted_is_listed(const struct host *h);
+
+/* Sets @dir to the affected directory, unless the result is MOUNTED_FINE. Loop thread. */
 enum mounted mounted_check(const struct host *h, char dir[MOUNT_DIR_SIZE]);
 
 /* Finds the first mount of @state_dir in @table, a file like /etc/fstab. Lines with the option

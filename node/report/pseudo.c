@@ -29,6 +29,9 @@ static const char readme[] =
     "               have the same digest\n"
     "  locks        the owners and waiters of all file locks in the cluster\n\n"
     "Snapshots are in the directory snapshots, which is not listed here; use ls .paxfs/snapshots.\n\n"
+    "The directory stale, which is not listed either, is a read-only view of this host's copy of\n"
+    "all files. It needs no quorum, and MAY BE OUTDATED: it has only the changes up to the number\n"
+    "in the file slot.\n\n"
     "For any file, getfattr -n paxfs.slot FILE prints the log slot of its last change, and\n"
     "getfattr -n paxfs.author FILE prints the host that made the change.\n"
     "See also: man 7 paxfs\n";

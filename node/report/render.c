@@ -261,6 +261,12 @@ static void render_member_notes(FILE *out, const msgpack_object *m)
         fputs("      ", out);
         wrap(out, 6, text);
     }
+    admin_get_text(m, "no_lease", text, sizeof text, "");
+    if (admin_get_bool(m, "connected", false) && text[0] && strcmp(text, "arbiter") != 0)
+        fprintf(out, "      no read lease: %s\n",
+                strcmp(text, "distant") == 0  ? "it is much further away than the majority"
+                : strcmp(text, "behind") == 0 ? "it is behind"
+                                              : "it has recently delayed a change");
     admin_get_text(m, "relayed_by", text, sizeof text, "");
     if (text[0]) {
         snprintf(line, sizeof line, "relayed through %s", text);
@@ -269,13 +275,33 @@ static void render_member_notes(FILE *out, const msgpack_object *m)
     }
 }
 
+static const char *kind_text(const msgpack_object *m, char *out)
+{
+    if (admin_get_bool(m, "arbiter", false))
+        return strcpy(out, "arbiter");
+    return text_of(m, "role", out);
+}
+
+static void render_arbiter(FILE *out, const msgpack_object *arbiter)
+{
+    char name[TEXT_ROOM], line[2 * TEXT_ROOM];
+    if (!is_map(arbiter))
+        return;
+    snprintf(line, sizeof line, "%s: %s, log %" PRIu64 " %% full", text_of(arbiter, "name", name),
+             admin_get_bool(arbiter, "voting", false) ? "voting"
+             : admin_get_bool(arbiter, "up", true)    ? "standby"
+                                                      : "down",
+             admin_get_u64(arbiter, "log_percent", 0));
+    render_line(out, "arbiter", line);
+}
+
 static void render_member(FILE *out, const msgpack_object *m, const char *leader, int width)
 {
     char name[TEXT_ROOM], role[TEXT_ROOM], heard[TEXT_ROOM], lag[TEXT_ROOM], lease[TEXT_ROOM];
     char round_trip[TEXT_ROOM], disk[TEXT_ROOM], version[TEXT_ROOM];
     text_of(m, "name", name);
     fprintf(out, "  %-*s  %-7s  %-4s %6s %6s %5s %7s %9s  %-5s  %s\n", width, name,
-            strcmp(name, leader) == 0 ? "leader" : text_of(m, "role", role),
+            strcmp(name, leader) == 0 ? "leader" : kind_text(m, role),
             admin_get_bool(m, "connected", false) ? "up" : "DOWN",
             since_text(m, "last_heard_ms", heard), number_text(m, "lag_slots", lag),
             number_text(m, "lease_ms", lease), round_trip_text(m, round_trip), free_text(m, disk),
@@ -302,7 +328,7 @@ static void render_members(FILE *out, const msgpack_object *status)
 static const char *role_text(const msgpack_object *m, char *out)
 {
     char role[TEXT_ROOM], replaces[TEXT_ROOM];
-    text_of(m, "role", role);
+    kind_text(m, role);
     admin_get_text(m, "replaces", replaces, sizeof(replaces), "");
     if (replaces[0])
         snprintf(out, TEXT_ROOM, "%.32s, will replace %.32s", role, replaces);
@@ -454,8 +480,9 @@ static void render_mount(FILE *out, const msgpack_object *status)
     }
     uint64_t waiting = admin_get_u64(mount, "waiting", 0);
     int size =
-        snprintf(line, sizeof line, "%s%s", admin_get_text(mount, "dir", dir, sizeof dir, "-"),
-                 admin_get_bool(mount, "read_only", false) ? ", read-only" : "");
+        snprintf(line, sizeof line, "%s%s%s", admin_get_text(mount, "dir", dir, sizeof dir, "-"),
+                 admin_get_bool(mount, "read_only", false) ? ", read-only" : "",
+                 admin_get_bool(mount, "detached", false) ? ", unmounted but still in use" : "");
     if (waiting)
         snprintf(line + size, sizeof line - (size_t)size,
                  "; waiting calls: %" PRIu64 ", the oldest for %s", waiting,
@@ -492,6 +519,19 @@ static void render_space(FILE *out, const msgpack_object *status)
         snprintf(line + size, sizeof line - (size_t)size, ", of which paxfs compact can free %s",
                  units_bytes(unused, a));
     render_line(out, "disk", line);
+}
+
+static void render_backup(FILE *out, const msgpack_object *backup)
+{
+    char time[UNITS_TEXT_SIZE], age[TEXT_ROOM], line[2 * TEXT_ROOM];
+    uint64_t age_s = admin_get_u64(backup, "age_s", UINT64_MAX);
+    if (admin_get_u64(backup, "slot", 0) == 0)
+        return;
+    snprintf(line, sizeof line, "the last good one is from %s, %s%s",
+             units_time(admin_get_u64(backup, "time_s", 0), time),
+             age_s == UINT64_MAX ? "in the future; check the clocks" : duration_text(age_s, age),
+             age_s == UINT64_MAX ? "" : " ago");
+    render_line(out, "backup", line);
 }
 
 /* Prints how far the snapshot is that comes from another member. */
@@ -541,6 +581,8 @@ static const char *why_not_ahead(const msgpack_object *ahead)
                "upgrade finish";
     if (strcmp(why, "sync") == 0)
         return "the mount has the option sync";
+    if (strcmp(why, "arbiter") == 0)
+        return "the arbiter votes in place of a host that stores the files";
     if (strcmp(why, "holder") == 0)
         return "the daemon has no paxfs-holder, or an outdated one; run paxfs stop, then "
                "paxfs start";
@@ -643,11 +685,15 @@ void render_status(FILE *out, const msgpack_object *status)
     render_reasons(out, status);
     render_cluster(out, status);
     render_leader(out, status);
-    render_reads(out, status);
-    render_slots(out, status);
-    render_mount(out, status);
-    render_space(out, status);
-    render_work_ahead(out, status);
+    render_arbiter(out, admin_get(status, "arbiter"));
+    if (!admin_get_bool(admin_get(status, "node"), "arbiter", false)) {
+        render_reads(out, status);
+        render_slots(out, status);
+        render_mount(out, status);
+        render_space(out, status);
+        render_backup(out, admin_get(status, "last_backup"));
+        render_work_ahead(out, status);
+    }
     render_snapshot(out, status);
     render_compaction(out, status);
     render_http(out, status);

@@ -65,7 +65,8 @@ static void find_pairs(const struct account accounts[MEMBERS_MAX], uint32_t prop
             continue;
         add(out, "p2a", proposer, p->at_ns[TRACE_PROPOSED], i, t->at_ns[TRACE_RECEIVED]);
         add(out, "p2b", i, t->at_ns[TRACE_ACCEPTED], proposer, vote_of(p, accounts[i].node));
-        add(out, decided, proposer, p->at_ns[TRACE_DECIDED], i, t->at_ns[TRACE_DECIDED]);
+        if (!t->is_decider)
+            add(out, decided, proposer, p->at_ns[TRACE_DECIDED], i, t->at_ns[TRACE_DECIDED]);
     }
 }
 

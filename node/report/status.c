@@ -45,6 +45,7 @@ static void pack_node(struct buffer *b, const struct host *h)
     pack_key_text(b, "name", h->config.name);
     pack_key_hex(b, "node_id", h->config.node_id);
     pack_key_u64(b, "seat", h->self);
+    pack_key_bool(b, "arbiter", h->config.is_arbiter);
     pack_key_text(b, "version", PAXFS_VERSION);
     pack_key_u64(b, "pid", (uint64_t)getpid());
     pack_key_text(b, "state_dir", h->state_dir);
@@ -75,7 +76,7 @@ static void pack_consensus(struct buffer *b, const struct host *h)
     pack_key_text(b, "role", roles[v->role]);
     pack_key_text(b, "ballot", ballot);
     pack_key_text(b, "leader", roster_name(h, v->leader));
-    pack_key_u64(b, "slot_applied", store_applied(h->store));
+    pack_key_u64(b, "slot_applied", h->config.is_arbiter ? v->applied : store_applied(h->store));
     pack_key_u64(b, "slot_decided", v->decided);
     pack_key_u64(b, "slot_checkpointed", store_checkpointed(h->store));
     pack_key_u64(b, "slot_collected", v->collect_through);
@@ -114,11 +115,43 @@ static bool knows_lease(const struct host *h, uint32_t seat, uint64_t *until_ns)
     return true;
 }
 
+/* Why the member has no read lease, or NULL. */
+static const char *no_lease_reason(const struct host *h, uint32_t seat)
+{
+    static const char *const reasons[] = {
+        [LEASE_DISTANT] = "distant", [LEASE_BEHIND] = "behind", [LEASE_SLOW] = "slow"};
+    if (h->membership.members[seat].is_arbiter)
+        return "arbiter";
+    return h->driver ? reasons[lease_refusal_of(driver_view(h->driver)->lease_refusals, seat)] : NULL;
+}
+
+static void pack_arbiter(struct buffer *b, const struct host *h)
+{
+    uint32_t arbiter = roster_arbiters(h) & roster_voters(h);
+    pack_text(b, "arbiter");
+    if (!arbiter || !h->driver) {
+        pack_nil(b);
+        return;
+    }
+    const struct standby_state *standby = &driver_view(h->driver)->standby;
+    size_t map = pack_begin(b, NULL);
+    pack_key_text(b, "name", h->membership.members[__builtin_ctz(arbiter)].name);
+    bool is_up = roster_is_up(h, (uint32_t)__builtin_ctz(arbiter));
+    pack_key_bool(b, "up", is_up);
+    pack_key_bool(b, "voting", is_up && standby->is_used);
+    pack_key_u64(b, "log_percent", standby->log_percent);
+    pack_key_u64(b, "base", standby->base);
+    pack_end_map(b, map);
+}
+
 static void pack_member_role(struct buffer *b, const struct host *h, uint32_t seat)
 {
     const struct member *m = &h->membership.members[seat];
     uint64_t until_ns = 0, now = clock_now_ns();
     pack_key_text(b, "role", role_name(m->role));
+    pack_key_bool(b, "arbiter", m->is_arbiter);
+    pack_key_bool(b, "outdated", roster_outdated(h) >> seat & 1);
+    pack_key_text(b, "no_lease", no_lease_reason(h, seat));
     pack_key_bool(b, "wants_vote", m->wants_vote);
     pack_key_text(b, "replaces", roster_name(h, m->replaces));
     pack_key_bool(b, "fenced", m->fences.is_host_fenced);
@@ -169,7 +202,7 @@ static void pack_member(struct buffer *b, const struct sources *s, uint32_t seat
     pack_key_u64(b, "applied", applied);
     pack_key_u64(b, "checkpointed",
                  is_self ? store_checkpointed(h->store) : m->status.checkpointed);
-    pack_key_u64(b, "lag_slots", lag);
+    pack_key_u64(b, "lag_slots", h->membership.members[seat].is_arbiter ? 0 : lag);
     pack_text(b, "last_heard_ms");
     if (heard)
         pack_u64(b, (clock_now_ns() - heard) / NS_PER_MS);
@@ -231,7 +264,7 @@ static void pack_membership(struct buffer *b, const struct host *h)
     uint32_t voters = roster_voters(h);
     int spare = roster_can_lose(h, voters),
         spare_before = roster_can_lose(h, roster_voters_before(h));
-    bool is_pending = store_applied(h->store) < h->membership.from;
+    bool is_pending = voters != roster_voters_before(h);
     if (is_pending && spare_before < spare) /* until the change is in force both sets must agree */
         spare = spare_before;
     size_t map = pack_begin(b, "membership");
@@ -240,7 +273,7 @@ static void pack_membership(struct buffer *b, const struct host *h)
     pack_key_u64(b, "from", h->membership.from);
     pack_key_u64(b, "voters", (uint64_t)__builtin_popcount(voters));
     pack_key_u64(b, "voters_up", (uint64_t)__builtin_popcount(roster_connected_of(h, voters)));
-    pack_key_u64(b, "can_lose", spare < 0 ? 0 : (uint64_t)spare);
+    pack_key_u64(b, "can_lose", spare < 0 || roster_outdated(h) ? 0 : (uint64_t)spare);
     pack_key_bool(b, "change_pending", is_pending);
     pack_invited(b, h);
     pack_end_map(b, map);
@@ -258,6 +291,8 @@ static void pack_mount(struct buffer *b, const struct host *h)
     size_t map = pack_begin(b, NULL);
     pack_key_text(b, "dir", h->mount.dir);
     pack_key_bool(b, "read_only", h->mount.read_only);
+    pack_key_bool(b, "fallback", v.has_fallen_back);
+    pack_key_bool(b, "detached", !frontend_is_mounted(h->mount.frontend));
     pack_key_u64(b, "waiting", v.waiting);
     pack_key_u64(b, "oldest_wait_ms", v.oldest_ns / NS_PER_MS);
     pack_key_u64(b, "requests", v.requests);
@@ -470,7 +505,7 @@ static uint64_t bytes_held(const struct host *h, struct store_reader *reader, ui
 
 static void pack_space(struct buffer *b, const struct host *h)
 {
-    struct store_usage usage = {0};
+    struct store_usage usage = {.disk_total = h->room.total, .disk_free = h->room.available};
     struct store_reader *reader;
     char names[ROSTER_NAMES_SIZE];
     uint64_t held = 0;
@@ -525,6 +560,8 @@ static void pack_status(const struct sources *s, struct buffer *b, bool is_publi
     pack_key_bool(b, "needs_snapshot", h->driver && driver_view(h->driver)->needs_snapshot);
     pack_members(b, s);
     pack_membership(b, h);
+    pack_arbiter(b, h);
+    pack_key_bool(b, "one_copy", health.has_one_copy);
     pack_mount(b, h);
     pack_key_bool(b, "mount_lost", health.has_lost_mount);
     pack_log(b, h);

@@ -2,6 +2,8 @@
 
 #include <errno.h>
 
+#include "base/clock.h"
+
 static void pack_totals(struct buffer *b, const struct tree_snapshot_totals *totals)
 {
     pack_key_u64(b, "count", totals->count);
@@ -26,7 +28,11 @@ static int pack_snapshots(struct buffer *b, struct store_reader *reader,
     int rc;
     size_t array = pack_begin(b, "snapshots");
     while ((rc = store_snapshot_after(reader, tree_snapshot_slot(&t), &t)) == 0) {
-        freed += t.held + (tree_snapshot_slot(&t) == totals->newest ? totals->reserve : 0);
+        uint64_t held;
+        rc = store_snapshot_held(reader, &t, &held);
+        if (rc)
+            break;
+        freed += held + (tree_snapshot_slot(&t) == totals->newest ? totals->reserve : 0);
         size_t map = pack_begin(b, NULL);
         pack_key_text(b, "name", t.name);
         pack_key_u64(b, "time_s", t.time_ns / NS_PER_S);
@@ -80,6 +86,21 @@ struct tree_snapshot_totals tree_snapshot_local_totals(struct store *store)
     return read_local(store, &totals, NULL) < 0 ? (struct tree_snapshot_totals){0} : totals;
 }
 
+/* A backup from the future has no known age; reporting 0 would hide that backups have stopped. */
+static void pack_backup(struct buffer *b, const struct tree_snapshot_totals *totals)
+{
+    const uint64_t skew_s = 3600;
+    uint64_t time_s = totals->backup_time_ns / NS_PER_S, now_s = clock_wall_ns() / NS_PER_S;
+    size_t map = pack_begin(b, "last_backup");
+    pack_key_u64(b, "slot", totals->backup_slot);
+    pack_key_u64(b, "time_s", time_s);
+    if (totals->backup_slot && time_s <= now_s + skew_s)
+        pack_key_u64(b, "age_s", now_s > time_s ? now_s - time_s : 0);
+    else
+        pack_key_text(b, "age_s", NULL);
+    pack_end_map(b, map);
+}
+
 void tree_snapshot_pack_status(struct buffer *b, const struct tree_snapshot_schedule *schedule,
                                bool is_public)
 {
@@ -97,4 +118,5 @@ void tree_snapshot_pack_status(struct buffer *b, const struct tree_snapshot_sche
     pack_key_text(b, "newest", totals.newest && !(is_public && is_private) ? newest.name : NULL);
     pack_key_u64(b, "newest_time_s", totals.newest ? newest.time_ns / NS_PER_S : 0);
     pack_end_map(b, map);
+    pack_backup(b, &totals);
 }

@@ -10,8 +10,8 @@
  * deleting the snapshots @slots would free, which can take long. Returns 0 or -errno. */
 int tree_snapshot_list(struct buffer *b, struct store_reader *reader, const uint64_t *slots,
                        size_t count);
-/* Packs the key `snapshots` of `paxfs status --json`, from the local store. @is_public: all users
- * can read the result, so it has no name that only some of them can list. */
+/* Packs the keys `snapshots` and `last_backup` of `paxfs status --json`, from the local store.
+ * @is_public: all users can read the result, so it has no name that only some of them can list. */
 void tree_snapshot_pack_status(struct buffer *b, const struct tree_snapshot_schedule *schedule,
                                bool is_public);
 /* Returns the totals in the local store; all zero if it cannot be read. */

@@ -213,7 +213,7 @@ static bool read_command(struct tree_snapshot_change *change, const msgpack_obje
 {
     struct fs_command *c = &change->command;
     uint64_t op = admin_get_u64(params, "op", 0);
-    if (op < FS_SNAPSHOT || op > FS_SNAPSHOT_ACCESS)
+    if ((op < FS_SNAPSHOT || op > FS_SNAPSHOT_ACCESS) && op != FS_SNAPSHOT_BACKED_UP)
         return false;
     c->op = (enum fs_op)op;
     if (op == FS_SNAPSHOT_SCHEDULE)
@@ -238,8 +238,9 @@ void tree_snapshot_on_change(void *requests, struct admin_request *r, const msgp
     }
     struct tree_snapshot_change *change = calloc(1, sizeof *change);
     ASSERT(change);
-    if (!read_command(change, params)) {
-        reply_error(r, EINVAL);
+    bool is_valid = read_command(change, params);
+    if (!is_valid || h->membership.level < fs_op_level(change->command.op)) {
+        reply_error(r, is_valid ? EPROTONOSUPPORT : EINVAL);
         free(change);
         return;
     }

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <limits.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -104,6 +105,8 @@ static int parse_line(const struct config_lines *l, struct config *c)
         return parse_flag(l, &c->has_joined);
     if (strcmp(l->key, "took_part") == 0)
         return parse_flag(l, &c->has_taken_part);
+    if (strcmp(l->key, "arbiter") == 0)
+        return parse_flag(l, &c->is_arbiter);
     if (strcmp(l->key, "pin") == 0)
         return parse_pin(l, c);
     if (strcmp(l->key, "member") != 0)
@@ -235,15 +238,23 @@ int config_load(const char *dir, struct config *c, char *error, size_t error_siz
     return 0;
 }
 
+bool config_is_arbiter(const char *dir)
+{
+    struct config c;
+    struct config_complaint to = {NULL, 0};
+    return config_read(dir, &c, &to) == 0 && c.is_arbiter;
+}
+
 int config_write(const char *dir, const struct config *c,
                  int (*put)(const char *dir, const char *name, const char *text))
 {
     char text[CONFIG_SIZE_MAX];
     size_t size = (size_t)snprintf(
         text, sizeof text,
-        "version=%u\ncluster_id=%016" PRIx64 "\nnode_id=%016" PRIx64 "\nname=%s\nlisten=%s\n%s%s",
+        "version=%u\ncluster_id=%016" PRIx64 "\nnode_id=%016" PRIx64 "\nname=%s\nlisten=%s\n%s%s%s",
         c->level ? c->level : LEVEL_FIRST, c->cluster_id, c->node_id, c->name, c->listen,
-        c->has_joined ? "joined=1\n" : "", c->has_taken_part ? "took_part=1\n" : "");
+        c->has_joined ? "joined=1\n" : "", c->has_taken_part ? "took_part=1\n" : "",
+        c->is_arbiter ? "arbiter=1\n" : "");
     for (uint32_t i = 0; i < c->member_count; i++)
         size += (size_t)snprintf(text + size, sizeof text - size, "member=%s=%s\n",
                                  c->members[i].name, c->members[i].address);
@@ -268,8 +279,11 @@ int config_take_part(const char *dir, struct config *c)
     return config_write(dir, c, note_write);
 }
 
+/* Orders config_raise_level() with the other changes that a running member makes to the file. */
+static pthread_mutex_t file_lock = PTHREAD_MUTEX_INITIALIZER;
+
 /* Each file alone makes a program refuse the directory; `config` is what says that all is done. */
-int config_set_level(const char *dir, struct config *c, uint32_t level)
+static int write_level(const char *dir, struct config *c, uint32_t level)
 {
     char log_dir[PATH_MAX];
     bool is_raised = level > c->level;
@@ -284,6 +298,26 @@ int config_set_level(const char *dir, struct config *c, uint32_t level)
             c->level = former;
     }
     return rc == 0 && is_raised ? wal_set_level(log_dir, level) : rc;
+}
+
+int config_set_level(const char *dir, struct config *c, uint32_t level)
+{
+    pthread_mutex_lock(&file_lock);
+    int rc = write_level(dir, c, level);
+    pthread_mutex_unlock(&file_lock);
+    return rc;
+}
+
+int config_raise_level(const char *dir, uint32_t level)
+{
+    struct config c;
+    struct config_complaint to = {NULL, 0};
+    pthread_mutex_lock(&file_lock);
+    int rc = config_read(dir, &c, &to);
+    if (rc == 0)
+        rc = write_level(dir, &c, level > c.level ? level : c.level);
+    pthread_mutex_unlock(&file_lock);
+    return rc;
 }
 
 void config_begin_membership(const struct config *c, struct membership *m)
@@ -313,9 +347,12 @@ int config_set_listen(const char *dir, const char *listen)
     char canonical[ADDRESS_MAX + 1];
     if (!config_address(listen, canonical))
         return -EINVAL;
+    pthread_mutex_lock(&file_lock);
     int rc = config_read(dir, &c, &to);
-    if (rc < 0)
-        return rc;
-    memcpy(c.listen, canonical, sizeof c.listen);
-    return config_write(dir, &c, note_write);
+    if (rc == 0) {
+        memcpy(c.listen, canonical, sizeof c.listen);
+        rc = config_write(dir, &c, note_write);
+    }
+    pthread_mutex_unlock(&file_lock);
+    return rc;
 }

@@ -68,6 +68,7 @@ struct config {
     char name[MEMBER_NAME_MAX + 1];
     char listen[ADDRESS_MAX + 1]; /* the own address */
     bool has_joined;              /* a running cluster, rather than begun one */
+    bool is_arbiter;              /* arbiter=1 in the file: this host stores no files */
     bool has_taken_part;          /* a core has run here */
     /* As known at first; later the replicated membership tells. Sorted by name: where the cluster
      * was begun, the index is the same on every host. */
@@ -77,6 +78,9 @@ struct config {
     bool asks_majority;  /* for each read, rather than rely on a lease */
     enum choice durable; /* for config_init(): of the cluster that begins; none: as new ones are */
 };
+
+#define CONFIG_ARBITER_REFUSAL                                                                     \
+    "this host is an arbiter and has no files; run the command on a host that stores them"
 
 /* Is @name one for a member? */
 bool config_name_is_valid(const char *name);
@@ -95,6 +99,8 @@ int config_init(const char *dir, struct config *c, char *error, size_t error_siz
  * level that this program does not know; other
  * -errno; @error is what a person reads: what, why, what to do. */
 int config_load(const char *dir, struct config *c, char *error, size_t error_size);
+/* Whether @dir is the state directory of an arbiter. */
+bool config_is_arbiter(const char *dir);
 /* `paxfs join`, in two steps: make @dir for a host that is to join cluster @cluster_id as @name,
  * or, where a former try left it unfinished or finished, find its identity again; fills @c (name,
  * listen, node_id, cluster_id). @listen may differ from the former try's: it is taken over.
@@ -120,6 +126,8 @@ int config_random_id(uint64_t *id);
  * @c. Before anything of that level is written there; a lower one again only where nothing is. 0 or
  * -errno. */
 int config_set_level(const char *dir, struct config *c, uint32_t level);
+/* Like config_set_level(), but only on disk, and never to a lower level. Any thread. */
+int config_raise_level(const char *dir, uint32_t level);
 /* The own address has changed: durably. 0 or -errno. */
 int config_set_listen(const char *dir, const char *listen);
 /* Set the kind of reads, as `paxfsd --reads` does: "leases" or "majority". Durably, and in @c. 0;

@@ -11,6 +11,7 @@
 
 #include "base/assert.h"
 #include "base/disk.h"
+#include "base/level.h"
 #include "base/note.h"
 #include "node/state/config_internal.h"
 #include "node/state/fitness.h"
@@ -210,6 +211,9 @@ void config_note_members(struct config *c, const struct peer_joined *joined)
 {
     c->member_count = 0;
     c->keys = joined->keys;
+    c->is_arbiter = joined->is_arbiter;
+    if (c->is_arbiter && c->level < LEVEL_EIGHTH)
+        c->level = LEVEL_EIGHTH;
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
         if (joined->members[i].node_id == 0)
             continue;

@@ -34,22 +34,24 @@ void known_read(const char *state_dir, struct membership *m)
 }
 
 /* Omits the invitations, which change more often and are not needed here. */
-static size_t encode_members(const struct membership *m, uint8_t bytes[MEMBERSHIP_ENCODED_MAX])
+static size_t encode_members(const struct membership *m, uint64_t version,
+                             uint8_t bytes[MEMBERSHIP_ENCODED_MAX])
 {
     struct membership bare = *m;
-    bare.version = 1;
+    bare.version = version;
     memset(bare.invitations, 0, sizeof bare.invitations);
     return membership_encode(&bare, bytes);
 }
 
-int known_note(const char *state_dir, const struct membership *m)
+int known_note(const char *state_dir, const struct membership *m, bool keeps_version)
 {
     struct membership before;
     uint8_t bytes[MEMBERSHIP_ENCODED_MAX], old[MEMBERSHIP_ENCODED_MAX];
     char text[TEXT_SIZE];
     known_read(state_dir, &before);
-    size_t size = encode_members(m, bytes);
-    if (encode_members(&before, old) == size && memcmp(bytes, old, size) == 0)
+    uint64_t version = keeps_version ? m->version : 1;
+    size_t size = encode_members(m, version, bytes);
+    if (encode_members(&before, version, old) == size && memcmp(bytes, old, size) == 0)
         return 0;
     for (size_t i = 0; i < size; i++)
         snprintf(text + 2 * i, 3, "%02x", bytes[i]);

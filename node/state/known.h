@@ -8,7 +8,8 @@
 
 /* Returns an empty membership if the file is missing or damaged. */
 void known_read(const char *state_dir, struct membership *m);
-/* Writes @m durably if its members or addresses have changed. Returns 0 or -errno. */
-int known_note(const char *state_dir, const struct membership *m);
+/* Writes @m durably if its members or addresses have changed. An arbiter needs its version too, to
+ * ignore older records. Returns 0 or -errno. */
+int known_note(const char *state_dir, const struct membership *m, bool keeps_version);
 
 #endif

@@ -52,6 +52,15 @@ struct shares shares_of(uint64_t total)
     return s;
 }
 
+struct shares shares_of_arbiter(uint64_t total)
+{
+    struct shares s = shares_of(total);
+    s.held = min_u64(s.held, 16 * MIB);
+    s.log = max_u64(s.log, 4 * SEGMENT_MIN);
+    shares_take_segment(&s, SEGMENT_MIN);
+    return s;
+}
+
 uint64_t shares_for_files(const struct shares *s, uint64_t available)
 {
     uint64_t others = s->log_whole + s->slack + s->watch + s->reserve;

@@ -29,6 +29,8 @@ struct shares {
 
 /* The shares of a disk of @total bytes, however small. */
 struct shares shares_of(uint64_t total);
+/* The same for an arbiter, which has little memory and frees its log in small steps. */
+struct shares shares_of_arbiter(uint64_t total);
 /* The log is there already, in files of @size bytes. */
 void shares_take_segment(struct shares *s, uint64_t size);
 /* Bytes for files on a disk where @available is free or taken by the own log, store and

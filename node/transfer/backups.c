@@ -12,7 +12,9 @@
 
 #include "base/assert.h"
 #include "base/clock.h"
+#include "base/level.h"
 #include "base/log.h"
+#include "fs/store/backup/dump.h"
 #include "fs/store/maintenance/audit.h"
 #include "fs/store/maintenance/backup.h"
 #include "fs/store/records/damage.h"
@@ -79,10 +81,11 @@ static int run(struct backup *b)
         return rc;
     b->header = (struct backup_header){.level = b->header.level,
                                        .cluster_id = b->all->host->config.cluster_id,
-                                       .slot = store_applied(store),
-                                       .time_ns = store_time_ns(store)};
-    rc = export_begin(&e.export, store, &from);
-    if (rc == 0) {
+                                       .slot = e.view.meta.applied,
+                                       .time_ns = e.view.meta.time_ns};
+    if (b->header.level >= LEVEL_EIGHTH) {
+        rc = dump_write(&e.view, b->out, &b->header, &patience, &b->size);
+    } else if ((rc = export_begin(&e.export, store, &from)) == 0) {
         rc = backup_write(from, b->out, &b->header, &patience, finish_export, &e, &b->size);
         close(from); /* ends an export that still runs */
         export_join(&e.export);

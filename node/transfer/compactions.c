@@ -95,7 +95,7 @@ void compactions_on_request(void *compactions, struct admin_request *r,
         return;
     }
     struct compaction *c = calloc(1, sizeof *c);
-    struct compactor *compactor = compactor_new(h->store, host_wake, h);
+    struct compactor *compactor = compactor_new(h->store, h->state_dir, host_wake, h);
     int rc = c && compactor ? 0 : -ENOMEM;
     if (rc == 0) {
         *c = (struct compaction){.request = r, .compactor = compactor, .began_ns = clock_now_ns()};
@@ -121,7 +121,7 @@ static void answer_error(struct compaction *c, const struct compactor_result *re
             "little disk space; see paxfs status");
     else if (result->error == -EOVERFLOW)
         snprintf(text, sizeof text,
-                 "compact: aborted because more than %d MiB was written during the compaction; try "
+                 "compact: aborted because the copy fell more than %d MiB behind the store; try "
                  "again under a lighter write load",
                  (int)(COMPACTOR_BYTES / MIB));
     else

@@ -8,11 +8,15 @@
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "base/disk.h"
 #include "base/queue.h"
+#include "node/transfer/backlog.h"
 #include "node/transfer/export.h"
 
 enum { BATCH_MAX = 256 }; /* slots in one transaction of the copy */
 #define PIECE_SIZE    MIB
+#define BATCH_BYTES   (4 * MIB)  /* of the backlog in one transaction */
+#define SETTLE_BYTES  (32 * MIB) /* of the backlog and of freed pages between two syncs */
 #define HOLD_AGAIN_NS (10 * NS_PER_MS) /* while a checkpoint is under way */
 
 struct applied {
@@ -23,12 +27,15 @@ struct applied {
 
 struct compactor {
     struct store *store;
+    const char *state_dir;
     void (*wake)(void *context);
     void *context;
     pthread_t thread;
     bool is_started;
     struct queue queue; /* of struct applied; closed: it is over */
-    _Atomic bool is_cancelled, is_overrun;
+    struct backlog *backlog; /* precedes the queue */
+    _Atomic bool is_cancelled;
+    _Atomic int refusal; /* the error with which a command could not be kept */
     _Atomic int phase; /* enum compactor_phase */
     _Atomic uint64_t slot, copied;
     struct compactor_result result;
@@ -107,6 +114,52 @@ static int copy(struct compactor *c)
 }
 
 /* ---- what the store has applied since ---- */
+
+/* Applies one transaction, and adds to *@bytes. Returns 1, 0 at the backlog's end, or -errno. */
+static int apply_backlog_batch(struct compactor *c, struct store *copy, uint64_t *bytes)
+{
+    uint64_t copied_slot = store_applied(copy), end = *bytes + BATCH_BYTES;
+    int more = 1, rc = store_begin(copy);
+    if (rc < 0)
+        return rc;
+    for (int i = 0; rc == 0 && i < BATCH_MAX && *bytes < end && !store_batch_is_full(copy); i++) {
+        struct backlog_entry e;
+        struct store_applied result;
+        more = backlog_take(c->backlog, &e);
+        if (more <= 0)
+            break;
+        if (e.slot > copied_slot)
+            rc = store_apply(copy, e.slot, e.time_ns, &e.command, &result, NULL, NULL);
+        *bytes += e.command.size;
+    }
+    if (rc == 0)
+        rc = store_commit(copy);
+    else
+        store_abort(copy);
+    return rc < 0 ? rc : more;
+}
+
+/* The syncs let the copy reuse its freed pages, and keep the last sync short. */
+static int apply_backlog(struct compactor *c)
+{
+    struct store *copy = store_import_copy(c->import);
+    uint64_t bytes = 0, settled = 0;
+    int rc;
+    while ((rc = apply_backlog_batch(c, copy, &bytes)) > 0) {
+        if (atomic_load(&c->is_cancelled))
+            return -ECANCELED;
+        rc = disk_has_room(c->state_dir, store_import_reserve(c->state_dir) + BATCH_BYTES);
+        if (rc < 0)
+            return rc;
+        if (bytes + store_held_back(copy) - settled < SETTLE_BYTES)
+            continue;
+        settled = bytes + store_held_back(copy);
+        rc = store_import_settle(c->import);
+        if (rc < 0)
+            return rc;
+    }
+    return rc;
+}
 
 static int apply_one(struct store *copy, const struct applied *a)
 {
@@ -208,6 +261,7 @@ static int exchange(struct compactor *c)
     if (rc < 0)
         return rc;
     c->result.bytes_after = store_file_size(c->store);
+    queue_close(&c->queue);
     set_phase(c, COMPACTOR_EXCHANGED);
     store_import_end(c->import);
     c->import = NULL;
@@ -236,6 +290,7 @@ static int run(struct compactor *c)
         const char *doing;
         int (*run)(struct compactor *c);
     } steps[] = {{"copy the store", copy},
+                 {"bring the copy up to date", apply_backlog},
                  {"bring the copy up to date", catch_up},
                  {"make the copy durable", settle},
                  {"bring the copy up to date", catch_up_until_quiet},
@@ -252,21 +307,31 @@ static void *compactor_main(void *argument)
 {
     struct compactor *c = argument;
     int rc = run(c);
+    queue_close(&c->queue);
     if (c->import)
         store_import_abort(c->import);
-    c->result.error = rc == -ECANCELED && atomic_load(&c->is_overrun) ? -EOVERFLOW : rc;
+    backlog_discard(c->backlog);
+    int refusal = atomic_load(&c->refusal);
+    c->result.error = rc == -ECANCELED && refusal ? refusal : rc;
     set_phase(c, rc < 0 ? COMPACTOR_FAILED : COMPACTOR_DONE);
     return NULL;
 }
 
 /* ---- the owner's side ---- */
 
-struct compactor *compactor_new(struct store *s, void (*wake)(void *context), void *context)
+struct compactor *compactor_new(struct store *s, const char *state_dir, void (*wake)(void *context),
+                                void *context)
 {
     struct compactor *c = calloc(1, sizeof *c);
     if (!c)
         return NULL;
+    c->backlog = backlog_new(state_dir, COMPACTOR_BYTES);
+    if (!c->backlog) {
+        free(c);
+        return NULL;
+    }
     c->store = s;
+    c->state_dir = state_dir;
     c->wake = wake;
     c->context = context;
     c->result.bytes_before = store_file_size(s);
@@ -283,18 +348,27 @@ int compactor_start(struct compactor *c)
     return rc;
 }
 
-void compactor_on_applied(struct compactor *c, uint64_t slot, uint64_t time_ns,
-                          struct command *command)
+static int enqueue(struct compactor *c, uint64_t slot, uint64_t time_ns, struct command *command)
 {
     struct applied *a = malloc(sizeof *a);
     ASSERT(a);
     *a = (struct applied){.slot = slot, .time_ns = time_ns, .command = command_ref(command)};
     int rc = queue_push(&c->queue, &a->item, command->size + sizeof *a);
-    if (rc == 0)
+    if (rc < 0)
+        free_applied(a);
+    return rc == -EAGAIN ? -EOVERFLOW : 0;
+}
+
+void compactor_on_applied(struct compactor *c, uint64_t slot, uint64_t time_ns,
+                          struct command *command)
+{
+    if (atomic_load(&c->is_cancelled))
         return;
-    free_applied(a);
-    if (rc == -EAGAIN) {
-        atomic_store(&c->is_overrun, true);
+    int rc = backlog_add(c->backlog, slot, time_ns, command);
+    if (rc == -EPIPE)
+        rc = enqueue(c, slot, time_ns, command);
+    if (rc < 0) {
+        atomic_store(&c->refusal, rc);
         compactor_cancel(c);
     }
 }
@@ -336,5 +410,6 @@ void compactor_free(struct compactor *c, struct compactor_result *result)
         *result = c->result;
     free_list(queue_take_all(&c->queue));
     queue_deinit(&c->queue);
+    backlog_free(c->backlog);
     free(c);
 }

@@ -2,7 +2,8 @@
  * use.
  *
  *   1. A thread copies the state into a directory of its own. What is applied from then on is kept
- *      in a queue, and applied to the copy too.
+ *      in a file (node/transfer/backlog.h), and applied to the copy too. Once the copy has caught
+ *      up, further commands wait in a queue in memory.
  *   2. The copy is synced: it is what a restart would find after the exchange. Until that is done
  *      the store makes no checkpoint.
  *   3. The owner makes the store quiet; the last slots are applied; the copy takes the store's
@@ -17,7 +18,7 @@
 #include "consensus/command.h"
 #include "fs/store/store.h"
 
-/* Command bytes applied to the store and not yet to the copy: beyond, compacting is given up. */
+/* The compaction fails if the commands in the queue exceed this size. */
 #define COMPACTOR_BYTES (128 * MIB)
 
 enum compactor_phase {
@@ -38,7 +39,8 @@ struct compactor_result {
 struct compactor;
 
 /* @wake: the phase has changed. From another thread. NULL: no memory. */
-struct compactor *compactor_new(struct store *s, void (*wake)(void *context), void *context);
+struct compactor *compactor_new(struct store *s, const char *state_dir, void (*wake)(void *context),
+                                void *context);
 /* Call this once the store thread tells what it applies. 0 or -errno. */
 int compactor_start(struct compactor *c);
 /* From the store thread: applied and committed. In slot order, each one from the start on. */

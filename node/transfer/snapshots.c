@@ -103,7 +103,7 @@ static uint64_t other_member(void *context, uint64_t node)
     const struct snapshots *s = context;
     const struct host *h = s->host;
     uint64_t best = 0, applied = 0;
-    EACH_SEAT (h, seat) {
+    EACH_DATA_SEAT (h, seat) {
         uint64_t id = h->membership.members[seat].node;
         if (id == 0 || id == node || seat == h->self || !roster_is_up(h, seat))
             continue;
@@ -340,7 +340,7 @@ static void look_at_log(struct snapshots *s)
     const struct host *h = s->host;
     struct wal_thread_view log;
     wal_thread_view(h->wal_thread, &log);
-    EACH_SEAT (h, seat) {
+    EACH_DATA_SEAT (h, seat) {
         const struct peer *m = &h->peers[seat];
         struct pin_progress progress = {.applied = m->status.applied,
                                         .checkpointed = m->status.checkpointed,

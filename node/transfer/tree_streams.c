@@ -14,8 +14,9 @@
 #include "base/level.h"
 #include "base/log.h"
 #include "base/tally.h"
+#include "fs/store/backup/tree_framing.h"
 #include "fs/store/snapshot_diff/tree_diff.h"
-#include "fs/store/snapshot_diff/tree_export.h"
+#include "fs/store/snapshot_diff/tree_listing.h"
 #include "fs/store/catch_up/view.h"
 #include "node/host/room.h"
 
@@ -27,7 +28,8 @@ struct tree_stream {
     struct tree_stream *prev, *next;
     struct host *host;
     struct admin_request *request; /* NULL: it has its reply, but its no-op is still in the log */
-    bool is_diff;
+    bool is_diff, is_listing; /* a listing is a kind of diff */
+    struct tree_listing_scope scope;
     char names[TREE_SIDES][TREE_SNAPSHOT_NAME_MAX + 2]; /* "": none */
     int out;
     uint64_t began_ns, room_before, last_term;
@@ -48,8 +50,9 @@ struct tree_stream {
 
 /* ---- the thread ---- */
 
-static int put(struct tree_stream *t, const uint8_t *bytes, size_t size)
+static int put(void *stream, const uint8_t *bytes, size_t size)
 {
+    struct tree_stream *t = stream;
     while (!atomic_load(&t->is_cancelled)) {
         if (size == 0)
             return 0;
@@ -104,8 +107,10 @@ static int find_snapshots(struct tree_stream *t, struct store_reader *r)
     return new == 0 || old < new || (old == new && t->is_diff) ? 0 : -ERANGE;
 }
 
-static int write_backup(struct tree_stream *t, struct store_reader *r, struct tree_export *e)
+static int write_backup(struct tree_stream *t, struct store_reader *r, struct tree_export *e,
+                        struct framing_writer *w)
 {
+    w->sink = (struct framing_sink){put, t};
     int rc = store_read_begin(r);
     if (rc)
         return rc;
@@ -119,7 +124,7 @@ static int write_backup(struct tree_stream *t, struct store_reader *r, struct tr
         size_t size;
         rc = tree_export_next(e, r, &size);
         if (rc == 0)
-            rc = put(t, e->block, size);
+            rc = atomic_load(&t->is_cancelled) ? -ECANCELED : tree_framing_write(w, e, size);
     }
     t->missing = e->changes.deleted;
     t->visited = e->changes.visited;
@@ -130,10 +135,12 @@ static int run_backup(struct tree_stream *t)
 {
     struct store_reader *r = NULL;
     struct tree_export *e = tally_calloc(TALLY_DIFFS, 1, sizeof *e);
-    int rc = e ? store_reader_new(t->host->store, &r) : -ENOMEM;
+    struct framing_writer *w = tally_calloc(TALLY_DIFFS, 1, sizeof *w);
+    int rc = e && w ? store_reader_new(t->host->store, &r) : -ENOMEM;
     if (rc == 0)
-        rc = write_backup(t, r, e);
+        rc = write_backup(t, r, e, w);
     store_reader_free(r);
+    tally_free(TALLY_DIFFS, w);
     tally_free(TALLY_DIFFS, e);
     return rc;
 }
@@ -149,7 +156,7 @@ static int put_difference(void *stream, const struct tree_difference *d)
 
 /* The present must be read in one transaction. A borrowed store keeps that from delaying the end of
  * a compaction or a state transfer. */
-static int compare(struct tree_stream *t, struct tree_diff *d)
+static int compare(struct tree_stream *t, struct tree_diff *d, void **listing, size_t *size)
 {
     struct store *borrowed;
     struct store_reader *r;
@@ -162,6 +169,8 @@ static int compare(struct tree_stream *t, struct tree_diff *d)
         if (rc == 0)
             rc = tree_diff_compute(d, r, snapshot_of(t, TREE_OLD), snapshot_of(t, TREE_NEW),
                                    &t->is_cancelled);
+        if (rc == 0 && t->is_listing)
+            rc = tree_listing_compute(d, r, &t->scope, listing, size);
         store_look_end(r);
     }
     view_return(t->host->store, borrowed);
@@ -173,10 +182,13 @@ static int run_diff(struct tree_stream *t)
     struct tree_diff *d = tally_calloc(TALLY_DIFFS, 1, sizeof *d);
     if (!d)
         return -ENOMEM;
-    int rc = compare(t, d);
+    void *listing = NULL;
+    size_t size = 0;
+    int rc = compare(t, d, &listing, &size);
     atomic_store(&t->is_comparing, false);
     if (rc == 0)
-        rc = tree_diff_list(d, put_difference, t);
+        rc = t->is_listing ? put(t, listing, size) : tree_diff_list(d, put_difference, t);
+    tally_free(TALLY_DIFFS, listing);
     t->visited = d->changes.visited;
     tree_diff_deinit(d);
     tally_free(TALLY_DIFFS, d);
@@ -315,7 +327,8 @@ static const char *why_not(const struct tree_streams *all, int fd)
 bool tree_streams_on_request(struct tree_streams *all, struct admin_request *r, const char *method,
                              const msgpack_object *params, int fd)
 {
-    bool is_diff = strcmp(method, "snapshot_diff") == 0;
+    bool is_listing = strcmp(method, "snapshot_listing") == 0;
+    bool is_diff = is_listing || strcmp(method, "snapshot_diff") == 0;
     if (!is_diff && strcmp(method, "snapshot_backup") != 0)
         return false;
     struct tree_stream *t = tally_calloc(TALLY_DIFFS, 1, sizeof *t);
@@ -335,6 +348,11 @@ bool tree_streams_on_request(struct tree_streams *all, struct admin_request *r, 
     t->host = all->backups->host;
     t->request = r;
     t->is_diff = is_diff;
+    t->is_listing = is_listing;
+    t->scope.dirs[TREE_OLD] = admin_get_u64(params, "old_dir", 0);
+    t->scope.dirs[TREE_NEW] = admin_get_u64(params, "new_dir", 0);
+    t->scope.is_complete = admin_get_bool(params, "complete", false);
+    admin_get_text(params, "only", t->scope.only, sizeof t->scope.only, "");
     t->out = fd;
     t->began_ns = clock_now_ns();
     t->cluster_id = t->host->config.cluster_id;

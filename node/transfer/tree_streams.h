@@ -3,6 +3,8 @@
  *
  *   snapshot_backup {old, new} -> {slot, bytes, behind}   without `old`: a full backup
  *   snapshot_diff {old, new}   -> {slot, bytes, behind}   without `new`: against the present
+ *   snapshot_listing {old, new, old_dir, new_dir, only, complete}
+ *                              -> as snapshot_diff       fs/store/snapshot_diff/tree_listing.h
  *
  * `old` and `new` are names. A no-op goes through the log first, so that this host knows the latest
  * snapshots and changes; `behind` says that no majority confirmed it in time. A difference is sent

@@ -89,7 +89,7 @@ static uint64_t smallest(struct host *h, bool *all)
 {
     uint64_t least = 0;
     *all = true;
-    EACH_SEAT (h, i) {
+    EACH_DATA_SEAT (h, i) {
         if (h->membership.members[i].role != MEMBER_VOTER)
             continue;
         uint64_t own = i == h->self ? room_for_files(h) : h->peers[i].status.capacity;

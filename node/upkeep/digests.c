@@ -49,7 +49,7 @@ static void end_verification(struct digests *d)
     struct verification *v = &d->verification;
     uint32_t missing = 0;
     bool equal = true;
-    EACH_SEAT (h, i) {
+    EACH_DATA_SEAT (h, i) {
         missing += !has_answered(d, i);
         if (has_answered(d, i) && has_answered(d, h->self))
             equal = equal && memcmp(v->digests[i], v->digests[h->self], sizeof v->digests[i]) == 0;
@@ -60,8 +60,8 @@ static void end_verification(struct digests *d)
     pack_key_bool(&b, "equal", equal);
     pack_key_u64(&b, "missing", missing);
     pack_text(&b, "members");
-    pack_array(&b, (uint32_t)__builtin_popcount(roster_everyone(h)));
-    EACH_SEAT (h, i) {
+    pack_array(&b, (uint32_t)__builtin_popcount(roster_data(h)));
+    EACH_DATA_SEAT (h, i) {
         pack_map(&b, 2);
         pack_key_text(&b, "name", h->membership.members[i].name);
         if (has_answered(d, i))
@@ -84,7 +84,7 @@ static void verification_note(struct digests *d, uint32_t seat, uint64_t nonce, 
     v->slot = slot;
     v->answered[seat] = h->membership.members[seat].node;
     memcpy(v->digests[seat], digest, sizeof v->digests[seat]);
-    EACH_SEAT (h, i)
+    EACH_DATA_SEAT (h, i)
         if (!has_answered(d, i))
             return;
     end_verification(d);
@@ -122,7 +122,7 @@ void digests_on_verify(void *digests, struct admin_request *r, const msgpack_obj
 static uint32_t count_equal(const struct host *h, uint64_t slot, const uint64_t digest[2])
 {
     uint32_t count = 0, voters = roster_voters(h);
-    EACH_SEAT (h, i) {
+    EACH_DATA_SEAT (h, i) {
         const struct peer_status *s = &h->peers[i].status;
         bool is_of_slot = i != h->self && h->peers[i].told_ns && s->digest_slot == slot;
         count +=
@@ -137,7 +137,7 @@ static void judge_own(struct digests *d, const struct digest_point *own)
 {
     const struct host *h = d->host;
     uint32_t majority = (uint32_t)__builtin_popcount(roster_voters(h)) / 2 + 1;
-    EACH_SEAT (h, i) {
+    EACH_DATA_SEAT (h, i) {
         const struct peer_status *s = &h->peers[i].status;
         bool differs = i != h->self && h->peers[i].told_ns && s->digest_slot == own->slot &&
                        memcmp(own->digest, s->digest, sizeof own->digest) != 0;
@@ -198,7 +198,7 @@ static void take(struct digests *d, const struct digest_point *point)
     memcpy(h->digest, point->digest, sizeof h->digest);
     host_send_status(h);
     verification_note(d, h->self, point->nonce, point->slot, point->digest);
-    EACH_SEAT (h, i)
+    EACH_DATA_SEAT (h, i)
         if (h->peers[i].told_ns)
             compare(d, i, &h->peers[i].status);
 }

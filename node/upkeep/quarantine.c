@@ -122,7 +122,8 @@ static bool is_alone(const struct quarantine *q)
     const struct config *c = &q->host->config;
     uint32_t others = 0;
     for (uint32_t i = 0; i < MEMBERS_MAX; i++)
-        others += q->membership.members[i].node && q->membership.members[i].node != c->node_id;
+        others += q->membership.members[i].node && q->membership.members[i].node != c->node_id &&
+                  !q->membership.members[i].is_arbiter;
     if (!membership_is_empty(&q->membership))
         return others == 0;
     return !c->has_joined && c->member_count <= 1;
@@ -130,7 +131,7 @@ static bool is_alone(const struct quarantine *q)
 
 bool quarantine_begin_at_start(struct quarantine *q, const char *reason)
 {
-    if (is_alone(q) || describe(q, reason) < 0)
+    if (q->host->config.is_arbiter || is_alone(q) || describe(q, reason) < 0)
         return false;
     q->host->is_quarantined = q->host->keeps_damaged = true;
     return true;
@@ -150,13 +151,35 @@ int quarantine_open_store(struct quarantine *q, const struct wal_recovered *log)
     return rc < 0 || h->keeps_damaged ? rc : placeholder_replace(h->store);
 }
 
+/* Beside an arbiter, this host may have the only current copy. A status is too old to show this
+ * host's slot under load, but a voter that is not outdated can get every later slot elsewhere. */
+static bool can_replace_this_copy(const struct host *h, uint32_t seat)
+{
+    const struct peer *p = &h->peers[seat];
+    if (!roster_arbiters(h))
+        return true;
+    if (clock_now_ns() - p->told_ns > UP_NS)
+        return false; /* a relayed member sends neither a status nor a state */
+    bool follows = ((roster_voters(h) & ~roster_outdated(h)) >> seat & 1) && h->driver &&
+                   driver_view(h->driver)->leader != 0 && p->lag_slots <= WINDOW;
+    return !p->status.is_damaged && (follows || p->status.applied >= store_applied(h->store));
+}
+
 /* Another member is up and has files. In quarantine a member tells 0 applied slots. */
 static bool another_has_a_state(const struct host *h)
 {
     EACH_SEAT (h, seat)
-        if (seat != h->self && roster_is_up(h, seat) && h->peers[seat].status.applied > 0)
+        if (seat != h->self && roster_is_up(h, seat) && h->peers[seat].status.applied > 0 &&
+            can_replace_this_copy(h, seat))
             return true;
     return false;
+}
+
+bool quarantine_awaits_status(struct quarantine *q)
+{
+    if (q->damaged_ns == 0)
+        q->damaged_ns = clock_now_ns();
+    return roster_arbiters(q->host) && clock_now_ns() - q->damaged_ns < 2 * UP_NS;
 }
 
 bool quarantine_begin(struct quarantine *q, const char *reason)
@@ -194,6 +217,12 @@ static bool is_in_the_way(const struct quarantine *q)
     return in.has_no_room && can_be_spared(h);
 }
 
+/* Runs in libuv's thread pool. On the loop, a frozen disk would cost this host its locks. */
+static void remove_fault_files(uv_work_t *work)
+{
+    fault_forget(container_of(work, struct quarantine, fault_removal)->host->state_dir);
+}
+
 /* All that is stored was read since the start: a fault of a former daemon is of the past. */
 static void forget_fault(struct quarantine *q)
 {
@@ -201,7 +230,7 @@ static void forget_fault(struct quarantine *q)
         return;
     q->has_read_all = scrubber_has_read_all(q->host->scrubber);
     if (q->has_read_all)
-        fault_forget(q->host->state_dir);
+        (void)uv_queue_work(&q->host->loop, &q->fault_removal, remove_fault_files, NULL);
 }
 
 void quarantine_give_up_damaged(struct quarantine *q)
@@ -222,7 +251,7 @@ void quarantine_tick(void *quarantine)
     struct store_damage damage;
     if (h->keeps_damaged && another_has_a_state(h))
         quarantine_give_up_damaged(q);
-    if (h->is_quarantined || h->stop_phase != STOP_NOT)
+    if (h->is_quarantined || h->stop_phase != STOP_NOT || atomic_load(&h->failure))
         return;
     if (is_in_the_way(q)) {
         (void)quarantine_begin(
@@ -230,13 +259,14 @@ void quarantine_tick(void *quarantine)
         return;
     }
     if (!store_damage(h->store, &damage)) {
+        q->damaged_ns = 0;
         forget_fault(q);
         return;
     }
     if (damage.count != q->damage_logged && q->damage_logged == 0)
         log_event(LOG_ERROR, "event=damaged what=\"%s\"", damage.first);
     q->damage_logged = damage.count;
-    if (repair_is_hopeful(q->repair))
+    if (quarantine_awaits_status(q) || repair_is_hopeful(q->repair))
         return;
     if (!can_be_spared(h)) {
         q->waits = true;

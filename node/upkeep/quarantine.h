@@ -21,12 +21,14 @@ struct quarantine {
     struct repair *repair;
     const struct snapshots *snapshots;
     uint64_t damage_logged; /* count of damaged records when it was last logged */
+    uint64_t damaged_ns;    /* since when the store is known to be corrupt; 0: it is not */
     bool has_read_all;      /* the scrubber has, without an error */
     bool waits;             /* until enough others are up to spare this host */
     uint64_t spared_ns;     /* since when it could be spared again; 0: it cannot, or did not wait */
     char reason[QUARANTINE_REASON_SIZE];
     char bad[32];                 /* name of the wrong environment */
     struct membership membership; /* as last known */
+    uv_work_t fault_removal;      /* queued once, when `has_read_all` is set */
 };
 
 /* Reads STATE/quarantine at the start. 0; -EBADMSG: the file is damaged; -errno. */
@@ -44,6 +46,9 @@ void quarantine_give_up_damaged(struct quarantine *q);
 /* Quarantines this host if its store is damaged, once the others can do without it. Twice a second;
  * @quarantine: a struct quarantine. */
 void quarantine_tick(void *quarantine);
+/* Call this when the store is corrupt. Beside an arbiter, it returns true for the first seconds: if
+ * both copies are corrupt, each host must learn that before it gives up its own. */
+bool quarantine_awaits_status(struct quarantine *q);
 /* Stops the daemon, to start again in quarantine. False: not now, since no other member is up that
  * has a state to send. */
 bool quarantine_begin(struct quarantine *q, const char *reason);

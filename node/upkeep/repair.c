@@ -131,7 +131,7 @@ static void ask_another(struct repair *r)
     const struct host *h = r->host;
     r->number++; /* a late answer to this question does not count */
     r->phase = REPAIR_ASKED;
-    if ((int)r->tries < __builtin_popcount(roster_everyone(h)) - 1)
+    if ((int)r->tries < __builtin_popcount(roster_data(h)) - 1)
         ask(r);
 }
 

@@ -9,6 +9,7 @@
 #include "fs/writebehind/claimer.h"
 #include "node/holder/holding.h"
 #include "node/host/room.h"
+#include "node/host/roster.h"
 #include "node/writebehind/writebehind.h"
 
 #define UPDATE_NS (250 * NS_PER_MS)
@@ -38,6 +39,8 @@ static const char *why_not(enum permit_verdict verdict)
         return "holder";
     case PERMIT_NO_ROOM:
         return "space";
+    case PERMIT_ARBITER:
+        return "arbiter";
     }
     return "";
 }
@@ -69,6 +72,10 @@ static enum permit_verdict evaluate(struct host *h)
         return PERMIT_SYNC;
     if (!writebehind_can(h->writebehind) || !holding_is_there())
         return PERMIT_NO_HOLDER;
+    uint32_t voters = roster_voters(h);
+    if ((voters & roster_arbiters(h)) &&
+        !configuration_is_majority(roster_ready(h, roster_data(h)), voters))
+        return PERMIT_ARBITER;
     return !h->room.is_short && has_room(h) ? PERMIT_GIVEN : PERMIT_NO_ROOM;
 }
 
@@ -108,6 +115,19 @@ static void submit(struct permit *p, uint32_t flags)
     host_submit(p->host, &c, on_decided, p);
 }
 
+/* Runs in libuv's thread pool. On the loop, a frozen disk would cost this host its locks. */
+static void remove_choice(uv_work_t *work)
+{
+    struct permit *p = container_of(work, struct permit, removal);
+    p->removal_error = choice_note(p->host->state_dir, CHOICE_NONE);
+}
+
+static void on_choice_removed(uv_work_t *work, int status)
+{
+    struct permit *p = container_of(work, struct permit, removal);
+    p->is_removal_due = status < 0 || p->removal_error < 0;
+}
+
 /* Applies the choice of `paxfs init --durable` to a new cluster. If the founding hosts were given
  * different values, `return` takes precedence. */
 static void settle(struct permit *p)
@@ -119,12 +139,14 @@ static void settle(struct permit *p)
     if (p->choice == CHOICE_NONE || h->membership.level < LEVEL_THIRD || p->is_submitted)
         return;
     enum membership_ahead now = h->membership.ahead;
-    if (p->choice == CHOICE_FSYNC && now == AHEAD_UNDECIDED)
+    if (p->choice == CHOICE_FSYNC && now == AHEAD_UNDECIDED) {
         submit(p, FS_WORK_ON | FS_WORK_UNLESS_DECIDED);
-    else if (p->choice == CHOICE_RETURN && now != AHEAD_OFF)
+    } else if (p->choice == CHOICE_RETURN && now != AHEAD_OFF) {
         submit(p, 0);
-    else if (choice_note(h->state_dir, CHOICE_NONE) == 0)
+    } else {
         p->choice = CHOICE_NONE;
+        p->is_removal_due = true;
+    }
 }
 
 /* ---- paxfs ahead ---- */
@@ -213,4 +235,7 @@ void permit_tick(void *permit)
     permit_update(p);
     if (!deferred_is_open(&p->request))
         settle(p);
+    if (p->is_removal_due)
+        p->is_removal_due =
+            uv_queue_work(&p->host->loop, &p->removal, remove_choice, on_choice_removed) < 0;
 }

@@ -16,6 +16,7 @@ enum permit_verdict {
     PERMIT_SYNC,      /* the mount has the option `sync` or `dirsync` */
     PERMIT_NO_HOLDER, /* no paxfs-holder would preserve the buffer if the daemon crashed */
     PERMIT_NO_ROOM,   /* the cluster or the local disk is nearly full */
+    PERMIT_ARBITER,   /* a majority needs the arbiter, which confirms no change early */
 };
 
 struct permit {
@@ -27,6 +28,10 @@ struct permit {
     enum choice choice;    /* of `paxfs init`, until the cluster has it */
     bool has_choice;       /* `choice` was read */
     bool is_submitted;     /* an FS_WORK_AHEAD is in flight */
+    /* The file with the choice is removed once the cluster has the setting. */
+    bool is_removal_due;
+    uv_work_t removal;
+    int removal_error;
     /* `paxfs ahead on|off` */
     struct deferred request;
     bool is_requested; /* the command in flight is that of this request */

@@ -15,6 +15,7 @@ struct sent {
     struct request request;
     struct writebehind *writebehind;
     enum fs_op op;
+    bool is_speculative;
     uint64_t generation, number;
 };
 
@@ -24,7 +25,9 @@ static void note_result(struct writebehind *w, const struct sent *s,
     struct claimer_effects out = {.count = 0};
     pthread_mutex_lock(&w->lock);
     writebehind_note_time(w, true);
-    if (s->op == FS_CLAIM)
+    if (s->is_speculative)
+        claimer_on_speculated(&w->claimer);
+    else if (s->op == FS_CLAIM)
         claimer_on_claimed(&w->claimer, outcome->offset, clock_now_ns());
     else if (s->op == FS_AHEAD || s->op == FS_YIELD)
         claimer_on_result(&w->claimer, s->generation, s->number, outcome->error, &out);
@@ -42,7 +45,7 @@ static void on_result(struct request *r, int error, const struct fs_outcome *out
     free(s);
 }
 
-void writebehind_send(struct writebehind *w, const struct fs_command *c)
+static void submit(struct writebehind *w, const struct fs_command *c, bool is_speculative)
 {
     size_t room = COMMAND_SIZE_MAX - AHEAD_DATA_MAX + c->data_size;
     uint8_t *bytes = malloc(room);
@@ -53,9 +56,15 @@ void writebehind_send(struct writebehind *w, const struct fs_command *c)
     *s = (struct sent){.request = {.bytes = bytes, .size = (uint32_t)size, .complete = on_result},
                        .writebehind = w,
                        .op = c->op,
+                       .is_speculative = is_speculative,
                        .generation = c->term,
                        .number = c->number};
     clients_submit(w->edges.clients, &s->request);
+}
+
+void writebehind_send(struct writebehind *w, const struct fs_command *c)
+{
+    submit(w, c, false);
 }
 
 static void send_changes(struct writebehind *w, const struct claimer_effect *e)
@@ -120,6 +129,7 @@ static void perform(struct writebehind *w, const struct claimer_effect *e)
         c = (struct fs_command){.op = FS_YIELD, .term = e->generation, .number = e->number};
         break;
     case CLAIMER_CLAIM:
+    case CLAIMER_SPECULATE:
         c = (struct fs_command){
             .op = FS_CLAIM, .ino = e->number, .offset = e->last, .number = e->generation};
         break;
@@ -134,7 +144,7 @@ static void perform(struct writebehind *w, const struct claimer_effect *e)
         writebehind_run_again(w, e->generation, e->number);
         return;
     }
-    writebehind_send(w, &c);
+    submit(w, &c, e->kind == CLAIMER_SPECULATE);
 }
 
 void writebehind_perform(struct writebehind *w, const struct claimer_effects *out)

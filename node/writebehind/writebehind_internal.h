@@ -7,6 +7,7 @@
 #include "fs/writebehind/confirmation.h"
 #include "fs/writebehind/early_sync.h"
 #include "fs/writebehind/synced_files.h"
+#include "fs/writebehind/tree_walk.h"
 #include "node/writebehind/writebehind.h"
 
 /* The cluster's time, as estimated by this host (writebehind_time.c). */
@@ -45,6 +46,7 @@ struct writebehind {
     struct confirmation applied, scanned, chosen;
     struct early_sync early_sync;
     struct synced_files synced_files;
+    struct tree_walk walk;
     /* The last removal from the buffer, if that failed. No directory is claimed until it has
      * succeeded: in a later generation, the next daemon would count those changes as lost. */
     struct claimer_effect removal;
@@ -87,6 +89,11 @@ bool writebehind_syncs_early(struct writebehind *w);
 bool writebehind_request_sync(struct writebehind *w, struct barrier_position barrier);
 /* Loop thread, without the lock. True: more changes are chosen. */
 bool writebehind_scan_chosen(struct writebehind *w, const struct paxos_view *view);
+
+/* ---- writebehind_walk.c ---- */
+
+/* A change that is typical of a tree walk is made in @dir; 0: the change is of another kind. */
+void writebehind_follow_walk(struct writebehind *w, uint64_t dir, bool is_synchronous);
 
 /* ---- writebehind_requests.c ---- */
 

@@ -14,6 +14,7 @@
 #include "base/clock.h"
 #include "base/debug_assert.h"
 #include "base/fault.h"
+#include "base/level.h"
 #include "fs/writebehind/dependencies.h"
 
 struct step {
@@ -224,7 +225,8 @@ static struct step begin_synchronous(struct writebehind *w, struct request *r,
     if (is_reserved || !claimer_begin(&w->claimer, id, &d->inodes, &r->passing.barrier))
         return wait_for(w, r, WAIT_BUFFER);
     r->passing.id = id;
-    r->passing.dir = d->dir;
+    bool skips_claim = d->is_claim_useless && store_level(w->edges.store) >= LEVEL_NINTH;
+    r->passing.dir = skips_claim ? 0 : d->dir;
     return await_barrier(w, r);
 }
 
@@ -292,6 +294,7 @@ static struct step start(struct writebehind *w, struct request *r)
     }
     switch (try_write_behind(w, r, &c, &d)) {
     case CLAIMER_WRITE_BEHIND:
+        writebehind_follow_walk(w, d.visited, false);
         r->passing.barrier = claimer_barrier(&w->claimer);
         return await_confirmation(w, r);
     case CLAIMER_WAIT:
@@ -301,6 +304,8 @@ static struct step start(struct writebehind *w, struct request *r)
     }
     if (!d.dir)
         d = dependencies_find_in_store(w->edges.store, &c);
+    if (!r->is_durable)
+        writebehind_follow_walk(w, d.visited, true);
     return begin_synchronous(w, r, &d);
 }
 

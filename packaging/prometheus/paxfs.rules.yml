@@ -42,6 +42,14 @@ groups:
           summary: "calls will block if one more voter fails"
           description: "Restart the missing voter, or replace it with `paxfs member replace`."
 
+      - alert: PaxfsOneCopy
+        expr: max by (job) (paxfs_one_copy) == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "new data has only one copy"
+          description: "A host has missed more than the arbiter's log holds. Start it, or replace it."
+
       - alert: PaxfsCallsWait
         expr: paxfs_calls_oldest_seconds > 10
         for: 30s
@@ -138,6 +146,22 @@ groups:
         annotations:
           summary: "scheduled snapshots are not being created"
           description: "`paxfs status` shows the cause. Delete snapshots, or free space."
+
+      # For daily backups. A time in the future, from a wrong clock, must not silence the alert.
+      - alert: PaxfsBackupOld
+        expr: min by (job) (abs(time() - (paxfs_backup_timestamp_seconds > 0))) > 36 * 3600
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "the last good backup is {{ $value | humanizeDuration }} old"
+          description: "`journalctl -u 'paxfs-backup@*'` on the host that takes the backups shows the cause."
+
+      - alert: PaxfsBackupMissing
+        expr: max by (job) (paxfs_backup_timestamp_seconds) == 0 and max by (job) (paxfs_uptime_seconds) > 48 * 3600
+        labels: {severity: info}
+        annotations:
+          summary: "no good backup has ever been recorded"
+          description: "Set up `paxfs backup run`, or end your own backup script with `paxfs backup record`."
 
       - alert: PaxfsFenced
         expr: paxfs_host_fenced == 1 or paxfs_fenced_services > 0

@@ -58,6 +58,7 @@ struct scope {
     uint32_t crashers;
     bool syncs;   /* are steps of their own; else at once */
     bool applies; /* likewise */
+    bool delegates;
     uint32_t submit_count;
     struct {
         uint32_t at, command;
@@ -256,6 +257,7 @@ static uint32_t packet_keep(uint32_t from, uint32_t to, const struct message *m)
         take_holders(&p, &p.m.p1b.holders, m->p1b.holder_count);
     } else if (m->kind == MESSAGE_P2A) {
         take_pvalues(&p, &p.m.p2a.pvalues, m->p2a.count);
+        take_holders(&p, &p.m.p2a.holders, m->p2a.holder_count);
     } else if (m->kind == MESSAGE_DECISIONS) {
         take_pvalues(&p, &p.m.decisions.pvalues, m->decisions.count);
     } else if (m->kind == MESSAGE_RELEASE) {
@@ -291,6 +293,7 @@ static const struct message *message_of(struct packet *p)
         p->m.p1b.holders = p->holders;
     } else if (p->m.kind == MESSAGE_P2A) {
         p->m.p2a.pvalues = p->pvalues;
+        p->m.p2a.holders = p->holders;
     } else if (p->m.kind == MESSAGE_DECISIONS) {
         p->m.decisions.pvalues = p->pvalues;
     } else if (p->m.kind == MESSAGE_RELEASE) {
@@ -325,6 +328,13 @@ static struct configuration configuration_after(const uint64_t *chosen, uint64_t
         }
     }
     return c;
+}
+
+static bool is_delegated(void *context, const struct command *command)
+{
+    (void)context;
+    (void)command;
+    return scope->delegates;
 }
 
 /* ---- invariants ---- */
@@ -364,7 +374,11 @@ static void check_decided_survives(uint64_t floor)
 static void check_reads(uint32_t i, uint64_t floor)
 {
     const struct node *n = nodes[i];
-    if (n->view.serving_until_ns > now.now_ns && n->view.decided < floor)
+    uint64_t known = n->view.decided;
+    while (known < floor && known < n->view.delegated &&
+           n->pending[known + 1] == now.decided[known + 1])
+        known++;
+    if (n->view.serving_until_ns > now.now_ns && known < floor)
         broken = "a leader serves reads below a decided slot";
     if (n->view.lease.until_ns <= now.now_ns || n->applied < n->view.lease.bound)
         return;
@@ -505,6 +519,7 @@ static void step(uint32_t i, struct event *event, struct local *local)
     struct node *n = nodes[i];
     touched |= NODE(i);
     event->now_ns = event->wall_ns = now.now_ns;
+    event->durable = scope->delegates ? n->synced : 0; /* `held` needs it; it multiplies the states */
     effects_clear(&effects);
     paxos_step(cores[i], event, &effects);
     for (uint32_t k = 0; k < effects.count; k++) {
@@ -590,6 +605,7 @@ static void boot(uint32_t i, bool fresh)
     struct paxos_config config = {.configuration = configuration_after(n->chosen, n->applied),
                                   .node = i + 1,
                                   .life = life,
+                                  .is_delegated = is_delegated,
                                   .seed = i + 1};
     cores[i] = paxos_init((char *)memory[i] + sizeof(struct node), &config, &r, fresh, now.now_ns);
     touched |= NODE(i);
@@ -1007,6 +1023,13 @@ static void begin_leased(void)
     ASSERT(nodes[2]->view.lease.until_ns > now.now_ns + 400 * NS_PER_MS);
 }
 
+static void begin_delegated(void)
+{
+    begin_leased();
+    submit(1, 0);
+    deliver_to(0, MESSAGE_SUBMIT);
+}
+
 static void begin_leased_handing_over(void)
 {
     begin_leased();
@@ -1136,6 +1159,11 @@ static bool is_decided_by_another_with_a_holder(void)
     return is_decided_by_another() && is_decided_with_a_holder();
 }
 
+static bool is_decided_by_a_follower_first(void)
+{
+    return nodes[0]->view.is_serving && nodes[1]->view.decided > nodes[0]->view.decided;
+}
+
 static const struct scope scopes[] = {
     {.name = "leader_change",
      .begin = begin_in_flight,
@@ -1221,6 +1249,16 @@ static const struct scope scopes[] = {
      .applies = true,
      .submit_count = 1,
      .submits = {{0, 0}}},
+    {.name = "delegated",
+     .begin = begin_delegated,
+     .point = is_decided_by_a_follower_first,
+     .depth = 10,
+     .depth_deep = 14,
+     .nodes = 3,
+     .kinds = PHASE1 | PHASE2 | KIND(SUBMIT) | KIND(HELD) | KIND(LEASE_ACK) | KIND(RELEASE),
+     .handovers = 1,
+     .syncs = true,
+     .delegates = true},
     {.name = "read_lease_handed_over",
      .begin = begin_leased_handing_over,
      .point = is_decided_by_another_with_a_holder,

@@ -25,6 +25,7 @@
 enum {
     OBSERVERS = 3, /* observing processes per host */
     CHANGERS = 4,  /* changing processes per host */
+    SETUP_S = 60,
     VISIT_NS = 300000,
     BURST_MAX = 6,  /* consecutive changes */
     ALONE_MAX = 40, /* the same, without observers on other hosts, to allow a claim */
@@ -38,12 +39,13 @@ static struct shared {
     /* The scene that each changer will change next. Observers prefer these scenes so that the
      * kernel has cached them, and other changers prefer them to cause contention. */
     _Atomic uint32_t next[HOSTS * CHANGERS];
+    _Atomic uint64_t end_ns; /* the run is timed from when all observers are ready */
     _Atomic uint64_t changes, failed_changes, slowest_ns;
     _Atomic uint64_t count[OBSERVATIONS_MAX], wrong[OBSERVATIONS_MAX];
 } * shared;
 
 static int at[HOSTS][SCENES]; /* the parent directories of the homes */
-static uint64_t end_ns;
+static uint64_t duration_ns;
 
 static void must(int64_t rc, const char *what)
 {
@@ -66,8 +68,8 @@ static void print_text(char *text, size_t size)
 static void pause_ms(uint64_t ms)
 {
     uint64_t now_ns = clock_now_ns(), ns = ms * 1000000;
-    if (now_ns + ns > end_ns)
-        ns = now_ns < end_ns ? end_ns - now_ns : 0;
+    if (now_ns + ns > shared->end_ns)
+        ns = now_ns < shared->end_ns ? shared->end_ns - now_ns : 0;
     struct timespec t = {.tv_sec = (time_t)(ns / 1000000000), .tv_nsec = (long)(ns % 1000000000)};
     nanosleep(&t, NULL);
 }
@@ -106,9 +108,9 @@ static uint32_t next_scene(struct prng *p)
 
 static void changer_main(uint32_t me, struct prng *p)
 {
-    while (shared->ready < HOSTS * OBSERVERS && clock_now_ns() < end_ns)
+    while (shared->ready < HOSTS * OBSERVERS && clock_now_ns() < shared->end_ns)
         pause_ms(1);
-    while (clock_now_ns() < end_ns) {
+    while (clock_now_ns() < shared->end_ns) {
         uint32_t index = prng_below(p, 2) ? next_scene(p) : (uint32_t)prng_below(p, SCENES);
         struct scene *s = &shared->scenes[index];
         shared->next[me] = index;
@@ -176,11 +178,12 @@ static void observer_main(uint32_t host, struct prng *p, char **names)
         held[i].home = openat(at[host][i], scene_homes[0], O_RDONLY | O_DIRECTORY);
         must(held[i].home, "open a directory");
     }
-    shared->ready++;
+    if (++shared->ready == HOSTS * OBSERVERS)
+        shared->end_ns = clock_now_ns() + duration_ns;
     uint32_t kinds = 0;
     while (observations[kinds].name)
         kinds++;
-    while (clock_now_ns() < end_ns) {
+    while (clock_now_ns() < shared->end_ns) {
         uint32_t i = prng_below(p, 4) ? next_scene(p) : (uint32_t)prng_below(p, SCENES);
         uint32_t kind = (uint32_t)prng_below(p, kinds);
         struct observer l = {.scene = &shared->scenes[i],
@@ -269,7 +272,8 @@ int main(int argc, char **argv)
     prepare(argv + 3);
     for (uint32_t i = 0; i < SCENES; i++)
         shared->scenes[i].never_truncates = never_truncates;
-    end_ns = clock_now_ns() + seconds * 1000000000;
+    duration_ns = seconds * NS_PER_S;
+    shared->end_ns = clock_now_ns() + SETUP_S * NS_PER_S;
     start(seed, argv + 3 + HOSTS);
     bool is_whole = true;
     for (int status; wait(&status) > 0;)

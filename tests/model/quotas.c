@@ -448,8 +448,10 @@ static void record(void *context, uint64_t slot, const struct command *command)
 
 static void set_up(struct store_fixture *fixture, uint64_t deletions_max)
 {
-    store_fixture_init_cluster(fixture, 1);
-    store_fixture_raise(fixture, LEVEL_SIXTH);
+    store_fixture_init_cluster(fixture, FIXTURE_HOSTS);
+    for (uint64_t node = FIXTURE_HOSTS; node > 0; node--)
+        store_fixture_as(fixture, node);
+    store_fixture_raise(fixture, seed / 2 % 2 ? LEVEL_EIGHTH : LEVEL_SIXTH);
     store_fixture_limit(fixture, deletions_max);
     fixture->pause_ns = 100 * NS_PER_MS; /* so that recalls expire */
 }

@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "base/hash.h"
+#include "base/level.h"
 #include "fs/store/claims.h"
 #include "fs/store/snapshot_diff/tree_diff.h"
 #include "mount-helper/offline/walk.h"
@@ -417,15 +418,34 @@ static void check_chain(void)
         buffer_deinit(&chain[--count]);
 }
 
+/* Makes files share chunks with each other, and with the first @count snapshots. */
+static void copy_files(size_t count)
+{
+    for (int i = 0; i < 12; i++) {
+        struct fs_command c = {.op = FS_COPY, .size = MIB};
+        c.from_ino = history.inos[below(HISTORY_INOS)];
+        c.ino = history.inos[below(HISTORY_INOS)];
+        if (count > 0 && below(2)) {
+            c.op = FS_SNAPSHOT_COPY;
+            c.slot = tree_snapshot_slot(&snapshots[below(count)]);
+        }
+        (void)store_fixture_apply(&f, &c);
+    }
+}
+
 static void run_history(void)
 {
     fs_history_init(&history, seed);
     tree_backup_init_fixture(&f);
+    if (seed % 2)
+        store_fixture_raise(&f, LEVEL_EIGHTH);
     store_fixture_limit(&f, 2 + below(6));
     memset(has_extra, 0, sizeof has_extra);
     for (size_t round = 0; round < ROUNDS; round++) {
         for (uint64_t count = round == 0 ? 150 : below(100); count > 0; count--)
             apply_random();
+        if (store_level(f.store) >= LEVEL_EIGHTH)
+            copy_files(round);
         list(&f, &listings[round]);
         if (round > 0)
             check_diff(below(round), NULL, &listings[round]);

@@ -15,6 +15,8 @@
 #include "fs/store/inode.h"
 #include "fs/store/maintenance/fsck.h"
 #include "fs/store/read/tree_snapshot_query.h"
+#include "fs/store/records/kind_key.h"
+#include "fs/store/sharing/restore_reserve.h"
 #include "fs/store/versions.h"
 #include "tests/support/model/follower.h"
 #include "tests/support/model/tree_image.h"
@@ -35,6 +37,7 @@ static struct {
     uint64_t comparisons, comparisons_while_sweeping, expired, predictions, copies, restores;
     uint64_t with_claims, with_sparse_ranges, with_stale_chunks, with_orphans, with_garbage;
     uint64_t write_behind, emptied_by_write_behind, lost_generations, refused, removals_when_full;
+    uint64_t with_shared_chunks, with_shared_held, reserve_spent;
     uint64_t saved_chunks, follower[FOLLOWER_EVENTS];
 } reached;
 
@@ -133,7 +136,7 @@ static uint64_t hash_of_records(void)
         MDB_val key;
         CHECK(record_cursor_open(f.store, f.reader->txn, trees[i], &c) == 0, "no cursor");
         while (record_cursor_peek(f.store, &c, trees[i], &key, &r, MDB_NEXT) == 0)
-            if (trees[i] != DB_HISTORY || *(const uint8_t *)key.mv_data <= HISTORY_INDEX)
+            if (trees[i] != DB_HISTORY || *(const uint8_t *)key.mv_data <= HISTORY_RESTORE_RESERVE)
                 hash += r.term.half[0];
         record_cursor_close(&c);
     }
@@ -300,7 +303,22 @@ static void model_apply(const struct fs_command *c, int error)
 
 /* ---- synchronous commands ---- */
 
-static uint8_t old_bytes[DATA_SIZE_MAX], new_bytes[DATA_SIZE_MAX];
+static uint8_t old_bytes[DATA_SIZE_MAX], new_bytes[DATA_SIZE_MAX], source_bytes[DATA_SIZE_MAX];
+
+static void check_copied_bytes(const struct fs_command *c, const struct fs_outcome *o,
+                               const uint8_t *source, uint64_t source_size, uint64_t old_size)
+{
+    uint64_t left = source_size > c->from_offset ? source_size - c->from_offset : 0;
+    uint64_t count = left < c->size ? left : c->size, size = old_size;
+    if (count > 0) {
+        size = c->offset + count > old_size ? c->offset + count : old_size;
+        memset(old_bytes + old_size, 0, size - old_size);
+        memcpy(old_bytes + c->offset, source + c->from_offset, count);
+    }
+    CHECK(o->offset == count && store_fixture_read(&f, c->ino, new_bytes, DATA_SIZE_MAX) == size &&
+              memcmp(old_bytes, new_bytes, size) == 0,
+          "the result of %s is wrong", fs_op_name(c->op));
+}
 
 static void check_copy(const struct fs_command *c, const struct fs_outcome *o, uint64_t old_size)
 {
@@ -314,18 +332,9 @@ static void check_copy(const struct fs_command *c, const struct fs_outcome *o, u
     CHECK(o->error == 0 || o->error == ENOSPC || o->error == ERESTART, "copy: %d", o->error);
     if (o->error)
         return;
-    uint64_t left = from->attr.size > c->from_offset ? from->attr.size - c->from_offset : 0;
-    uint64_t count = left < c->size ? left : c->size, size = old_size;
-    if (count > 0) {
-        size = c->offset + count > old_size ? c->offset + count : old_size;
-        memset(old_bytes + old_size, 0, size - old_size);
-        memcpy(old_bytes + c->offset, from->bytes + c->from_offset, count);
-    }
-    CHECK(o->offset == count && store_fixture_read(&f, c->ino, new_bytes, DATA_SIZE_MAX) == size &&
-              memcmp(old_bytes, new_bytes, size) == 0,
-          "the copy from snapshot %" PRIu64 " is wrong", c->slot);
-    reached.copies += count > 0;
-    reached.restores += count > 0 && c->ino == c->from_ino;
+    check_copied_bytes(c, o, from->bytes, from->attr.size, old_size);
+    reached.copies += o->offset > 0;
+    reached.restores += o->offset > 0 && c->ino == c->from_ino;
 }
 
 static bool never_grows(const struct fs_command *c)
@@ -358,6 +367,15 @@ static struct inode inode_of(uint64_t ino)
     return inode;
 }
 
+static uint64_t restore_reserve(void)
+{
+    uint64_t bytes = 0;
+    CHECK(store_read_begin(f.reader) == 0, "no read");
+    CHECK(restore_reserve_read(f.store, f.reader->txn, &bytes) == 0, "no reserve");
+    store_read_end(f.reader);
+    return bytes;
+}
+
 static struct fs_outcome run_checked(uint64_t node, const struct fs_command *c)
 {
     const struct meta before = f.store->meta;
@@ -365,8 +383,11 @@ static struct fs_outcome run_checked(uint64_t node, const struct fs_command *c)
     bool is_snapshot_op = c->op >= FS_SNAPSHOT && c->op <= FS_SNAPSHOT_ACCESS;
     bool is_copy = c->op == FS_SNAPSHOT_COPY && store_level(f.store) >= LEVEL_SIXTH;
     uint64_t hash = is_snapshot_op || before.capacity || below(8) == 0 ? hash_of_records() : 0;
-    uint64_t size = UINT64_MAX;
-    if (is_copy && inode_is_file(&inode))
+    uint64_t size = UINT64_MAX, source_size = 0, reserve = restore_reserve();
+    const struct inode source = inode_of(c->from_ino);
+    if (c->op == FS_COPY && inode_is_file(&source))
+        source_size = store_fixture_read(&f, c->from_ino, source_bytes, DATA_SIZE_MAX);
+    if ((is_copy || c->op == FS_COPY) && inode_is_file(&inode))
         size = store_fixture_read(&f, c->ino, old_bytes, DATA_SIZE_MAX);
 
     struct fs_outcome o = submit(node, *c);
@@ -375,6 +396,9 @@ static struct fs_outcome run_checked(uint64_t node, const struct fs_command *c)
     check_space(c, o.error, &before);
     if (is_copy)
         check_copy(c, &o, size);
+    if (c->op == FS_COPY && !o.error)
+        check_copied_bytes(c, &o, source_bytes, source_size, size);
+    reached.reserve_spent += !is_snapshot_op && restore_reserve() < reserve;
     if (is_snapshot_op)
         model_apply(c, o.error);
     bool changes_chunks = c->op != FS_SETXATTR && c->op != FS_REMOVEXATTR && c->op != FS_SET_ACL;
@@ -418,6 +442,12 @@ static void delete_as_predicted(uint64_t chosen)
             slots[count++] = model.snapshots[i].slot;
     CHECK(store_read_begin(f.reader) == 0, "no read");
     CHECK(store_snapshots_freed(f.reader, slots, count, &predicted) == 0, "no prediction");
+    struct chunk_owner owner = {.owner = OWNER_LIVE};
+    uint64_t slot = 0;
+    MDB_val held;
+    reached.with_shared_chunks += chunk_owner_seek(f.store, f.reader->txn, &owner) == 0;
+    reached.with_shared_held +=
+        kind_key_seek(f.store, f.reader->txn, HISTORY_SHARED_HELD, &slot, &held) == 0;
     store_read_end(f.reader);
     uint64_t before = f.store->meta.space;
     for (char name[] = "s0"; name[1] < '0' + HISTORY_SNAPSHOTS; name[1]++, chosen >>= 1)
@@ -504,7 +534,7 @@ static void raise_level(uint32_t level)
     for (uint64_t node = 1; node <= FIXTURE_HOSTS; node++) {
         end_generation(node, below(2));
         write_u64(&w, node);
-        write_u64(&w, 1);
+        write_u64(&w, session_find(f.store->sessions, node)->life);
     }
     (void)submit(
         1, (struct fs_command){
@@ -527,6 +557,22 @@ static void grow_file(void)
     c.data = h.base.data;
     c.data_size = sizeof h.base.data;
     for (; c.offset < MIB; c.offset += c.data_size)
+        run_synchronously(&c);
+}
+
+/* Copies a file as `cp` does, from the live tree or from a snapshot. */
+static void clone_file(void)
+{
+    uint64_t snapshot = below(HISTORY_SNAPSHOTS), file = below(HISTORY_FILES);
+    struct fs_command c = {.op = FS_COPY, .from_ino = h.files[file].ino, .size = 6 * CHUNK_SIZE};
+    if (model.snapshots[snapshot].slot) {
+        c.op = FS_SNAPSHOT_COPY;
+        c.slot = model.snapshots[snapshot].slot;
+        c.from_ino = h.snapshots[snapshot].files[file];
+    }
+    c.ino = h.files[below(HISTORY_FILES)].ino;
+    c.offset = below(4) ? 0 : below(8) * CHUNK_SIZE;
+    if (c.ino && c.from_ino)
         run_synchronously(&c);
 }
 
@@ -567,6 +613,8 @@ static void step(int number)
         set_capacity();
     else if (f.store->meta.capacity)
         (void)submit(1, (struct fs_command){.op = FS_SET_CAPACITY});
+    if (store_level(f.store) >= LEVEL_EIGHTH && below(3) == 0)
+        clone_file();
 
     struct fs_command c = tree_snapshot_history_next(&h);
     if (c.op == FS_REAP && !is_reaping)
@@ -580,12 +628,15 @@ static void step(int number)
 static void check_nothing_remains(void)
 {
     const struct tree_snapshot_totals *t = &f.store->snapshots->totals;
-    CHECK(t->held + t->reserve + t->saved_chunks + t->count + t->deleted + t->newest == 0,
+    /* Files may still share chunks. */
+    uint64_t saved_chunks = store_level(f.store) < LEVEL_EIGHTH ? t->saved_chunks : 0;
+    CHECK(t->held + t->reserve + saved_chunks + t->count + t->deleted + t->newest == 0,
           "the totals are not zero without snapshots");
     run_fsck(&f); /* it finds each record that belongs to no snapshot */
 }
 
-/* The seed also selects the feature level at which the cluster starts. */
+/* The seed also selects the feature level at which the cluster starts. Except with the first
+ * seeds, the cluster is upgraded to shared chunks while it has snapshots. */
 static void run_history(uint64_t from)
 {
     seed = from;
@@ -602,8 +653,11 @@ static void run_history(uint64_t from)
     for (int i = -STEPS_BEFORE_UPGRADE; i < 0; i++)
         step(i);
     raise_level(LEVEL_SIXTH);
-    for (int i = 0; i < STEPS; i++)
+    for (int i = 0; i < STEPS; i++) {
+        if (i == STEPS / 4 && seed >= LEVEL_SIXTH)
+            raise_level(LEVEL_EIGHTH);
         step(i);
+    }
     reached.saved_chunks += f.store->snapshots->totals.last_saved_chunk;
     check_replicas();
     run_fsck(&f);
@@ -640,6 +694,20 @@ Test(tree_snapshots, fixed_histories_reach_every_situation)
     EXPECT_REACHED(removals_when_full, 20);
     for (int event = 0; event < FOLLOWER_EVENTS; event++)
         EXPECT_REACHED(follower[event], 2);
+}
+
+Test(tree_snapshots, fixed_histories_with_shared_chunks)
+{
+    for (uint64_t i = 0; i < 3; i++)
+        run_history(LEVEL_SIXTH + 1 + 2 * i);
+    EXPECT_REACHED(copies, 100);
+    EXPECT_REACHED(with_shared_chunks, 10);
+    EXPECT_REACHED(with_shared_held, 5);
+    EXPECT_REACHED(reserve_spent, 20);
+    EXPECT_REACHED(write_behind, 20);
+    EXPECT_REACHED(refused, 30);
+    for (int event = 0; event < FOLLOWER_EVENTS; event++)
+        EXPECT_REACHED(follower[event], 1);
 }
 
 Test(tree_snapshots, random_histories)

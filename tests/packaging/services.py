@@ -3,6 +3,7 @@ import contextlib, fcntl, json, os, re, tempfile, types
 
 import machines # first: it finds the next ones
 import hosts
+from failover_recipes import code_blocks
 from harness import REPOSITORY, check, run, wait_until
 
 # Copies files repeatedly until /tmp/enough exists. No copy may fail or differ.
@@ -114,6 +115,26 @@ def service(machine, *properties):
     printed = machine.run("systemctl show %s paxfsd" % " ".join("-p " + p for p in properties)).output
     values = dict(line.split("=", 1) for line in printed.splitlines())
     return [values[p] for p in properties]
+
+
+def two_servers_and_an_arbiter_without_fuse_follow_the_manual(package):
+    with network(3, package) as cluster:
+        first, second, small = cluster
+        small.run("umount /dev/fuse; rm /dev/fuse")
+        run_on_all(cluster, "dpkg -i paxfs.deb")
+        second.run(hosts.joining_lines(first.run("paxfs init").output)[0])
+        run_on_all([first, second], "paxfs mount /srv/shared --update-fstab")
+        invitation = first.run("paxfs member remove n3 && paxfs member add pi --arbiter").output
+        printed = small.run(hosts.joining_lines(invitation)[0]).output
+        check("is an arbiter" in printed and "paxfs mount" not in printed, printed)
+        wait_until(lambda: first.status()["membership"]["can_lose"] == 1, 20, "the arbiter is a voter")
+        small.run("systemctl restart paxfsd")
+        first.run("paxfs stop")
+        second.run("echo hello >/srv/shared/file")
+        small.reboot()
+        second.run("paxfs stop")
+        first.run("paxfs start")
+        check(first.run("cat /srv/shared/file").output == "hello\n", "the file has other data")
 
 
 def three_hosts_are_installed_upgraded_rebooted_and_removed_while_files_are_copied(package):
@@ -381,12 +402,16 @@ def a_second_filesystem_has_its_own_unit_and_is_upgraded_and_removed_too(package
         machine.run("dpkg -i paxfs.deb && paxfs init && paxfs mount /srv/shared --update-fstab && "
                     "paxfs init --state /var/lib/paxfs-b --listen 10.0.0.1:7610 && "
                     "paxfs mount /var/lib/paxfs-b /srv/b --update-fstab && systemctl is-enabled paxfsd@b")
+        machine.run("echo 'OPTIONS=--mount /srv/b' >/etc/default/paxfs-docker && systemctl enable paxfs-docker")
         machine.reboot()
+        plugin = machine.run("pgrep -x paxfs-docker").output
         pids = "for unit in paxfsd paxfsd@b; do pgrep -P $(systemctl show --value -p MainPID $unit) || exit; done"
         before = set(machine.run(pids).output.split())
         machine.run("exec 5>/srv/b/open 6>/srv/shared/open && dpkg -i later.deb && echo x >&5 && echo x >&6")
         after = set(machine.run(pids).output.split())
         check(len(after) == 2 and not before & after, "not both were restarted: %s, %s" % (before, after))
+        check(machine.run("pgrep -x paxfs-docker && rm /etc/default/paxfs-docker").output != plugin,
+              "the volume plugin was not restarted")
         printed = machine.run("paxfs stop --state /srv/shared && paxfs config").output
         check("using /var/lib/paxfs-b;" in printed, "the filesystem is not named: %s" % printed)
         printed = machine.run("paxfs start").output
@@ -395,6 +420,26 @@ def a_second_filesystem_has_its_own_unit_and_is_upgraded_and_removed_too(package
         check("mount(8) cannot find mount.paxfs" in printed, "no warning: %s" % printed)
         machine.run("dpkg -P paxfs")
         left = machine.run("pgrep -a paxfs; findmnt -t fuse.paxfs; ls /srv; find /etc -name '*paxfs*'").output
+        check(not left, "left behind: %s" % left)
+
+
+def the_backup_timer_of_the_manual_runs_and_survives_a_reinstallation(package):
+    def status(machine):
+        return json.loads(machine.run("paxfs status --json", expect=None).output)
+
+    with network(1, package) as (machine,):
+        machine.run("dpkg -i paxfs.deb && paxfs init && paxfs mount /srv/shared && echo saved >/srv/shared/file && "
+                    "mkdir -p /mnt/backup")
+        machine.run("set -e\n" + code_blocks("Scheduled backups", "BACKUPS.md")[0])
+        timer = "paxfs-backup@mnt-backup-paxfs.timer"
+        machine.run("dpkg -r paxfs && ! systemctl is-active {0} && dpkg -i paxfs.deb && systemctl is-active {0}".format(timer))
+        wait_until(lambda: status(machine)["health"] == "fine", 20, "the host is fine")
+        first = status(machine)["last_backup"]["slot"]
+        machine.run("mkdir /run/systemd/system/{0}.d && printf '[Timer]\\nOnActiveSec=1\\nAccuracySec=1\\nRandomizedDelaySec=0\\n' "
+                    ">/run/systemd/system/{0}.d/now.conf && systemctl daemon-reload && systemctl restart {0}".format(timer))
+        wait_until(lambda: status(machine)["last_backup"]["slot"] > first, 30, "the timer has made a backup")
+        machine.run("paxfs backup extract /mnt/backup/paxfs/000001-*.pax /file --to out && grep saved out/file")
+        left = machine.run("dpkg -P paxfs >/dev/null 2>&1 && find /etc -name '*paxfs*'").output
         check(not left, "left behind: %s" % left)
 
 
@@ -421,6 +466,8 @@ TESTS = [a_path_unit_reacts_to_an_edit_on_another_host,
          a_cluster_of_version_0_3_0_is_upgraded_under_load_and_a_removed_member_stays_stopped,
          three_hosts_of_version_0_3_0_are_upgraded_one_by_one_without_an_error_or_a_hang,
          a_second_filesystem_has_its_own_unit_and_is_upgraded_and_removed_too,
+         the_backup_timer_of_the_manual_runs_and_survives_a_reinstallation,
+         two_servers_and_an_arbiter_without_fuse_follow_the_manual,
          three_hosts_are_installed_upgraded_rebooted_and_removed_while_files_are_copied,
          the_service_tracks_the_daemon_however_it_is_started_and_stopped,
          the_daemon_runs_under_the_system_call_filter_of_version_0_3_0,

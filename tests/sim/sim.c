@@ -6,7 +6,9 @@
  *   sim --seconds S [--seed X]           as many as fit
  *   sim --profile swarm|dense|crash|network|lease|delay|burst|members|snapshots|
  *                 reads|unheard|reborn|suspended|learners|
- *                 held-crash|held-leaders|held-members|held-minority
+ *                 held-crash|held-leaders|held-members|held-minority|
+ *                 arbiter|arbiter-held|arbiter-members|distant
+ *   sim --profile delegated-NAME         the profile NAME, in which followers decide slots too
  *   sim --held ...                       only the held-* profiles, in which votes are reported
  *   sim --seed X --trace                 one history, with its last events
  */
@@ -21,7 +23,8 @@
 
 #include "tests/support/simulator/cluster_sim.h"
 
-enum { DEFAULT_COUNT = 3000, DEFAULT_HELD_COUNT = 2000 };
+enum { DEFAULT_COUNT = 3000, DEFAULT_HELD_COUNT = 2000, DEFAULT_SITE_COUNT = 240 };
+#define DELEGATED    "delegated-"
 #define DEFAULT_SEED UINT64_C(0x9e3779b97f4a7c15)
 #define SETTLE_NS    (12 * NS_PER_S) /* after the faults everything outstanding is done within */
 #define STALL_NS_MAX (2 * NS_PER_S)  /* of a call while a minority is faulty */
@@ -59,6 +62,7 @@ enum fault {
     STRAND_PASSED,   /* as DROP_REPORTED, and the other nodes that hold the slot are cut off */
     DELAY_REPORTS,   /* reports arrive late, perhaps under the next leader */
     MINORITY,        /* instead of all others: only a minority is faulty, and calls must go on */
+    ARBITER,         /* from the start on: two data voters and an arbiter; long absences */
     FAULTS
 };
 
@@ -117,15 +121,28 @@ static const struct profile profiles[] = {
          1 << SLOW_DISK | 1 << TINY_LOGS,
      true, 60 * NS_PER_MS},
     {"held-minority", 1 << REPORTS | 1 << MINORITY, true, 60 * NS_PER_MS},
+    {"arbiter", 1 << ARBITER | (COMMON_FAULTS & ~MEMBER_FAULTS) | 1 << MUFFLE, false,
+     150 * NS_PER_MS},
+    {"arbiter-held", 1 << ARBITER | HELD_FAULTS | 1 << CRASH | 1 << CRASH_ALL | 1 << HAND_OVER, true,
+     100 * NS_PER_MS},
+    {"arbiter-members",
+     1 << ARBITER | (MEMBER_FAULTS & ~(1 << LOSE)) | 1 << CRASH | 1 << ISOLATE | 1 << HAND_ON, true,
+     150 * NS_PER_MS},
+    {"distant", COMMON_FAULTS, false, 500 * NS_PER_MS},
 };
 
-enum { HELD_PROFILES = 4, HELD_FIRST = ARRAY_COUNT(profiles) - HELD_PROFILES };
+enum { SITE_PROFILES = 4, SITE_FIRST = ARRAY_COUNT(profiles) - SITE_PROFILES };
+enum { HELD_PROFILES = 4, HELD_FIRST = SITE_FIRST - HELD_PROFILES };
+
+static bool delegates; /* in the current history */
 
 /* Seeds that found a bug, with the profile that did; always run first. */
 static const struct {
     uint64_t seed;
     const char *profile;
 } found[] = {
+    {0x421d2f2dc7cc1cb3, "delegated-arbiter-members"}, /* a last command on a removed node */
+    {0x5ab564424b016f0d, "delegated-arbiter"}, /* an election before the wait at a full log */
     {0x133, "crash"},                /* a checkpoint durable before the log */
     {0x7777002f, "delay"},           /* the open of a former life came late */
     {0x00202611220012a9, "members"}, /* away while all it knew were replaced */
@@ -140,6 +157,8 @@ static const struct {
     {0x2026122100001bc3, "dense"},   /* as patient with a dead member as with a slow one before */
     {0x2026121500001061, "members"}, /* removed, while all it knew were replaced */
     {0x202612e10000748b, "suspended"}, /* woken by a crash: the simulator's clock wrapped */
+    {0x60c, "arbiter"}, /* waited for a snapshot, although the arbiter's log had the slots */
+    {0x51a7039, "arbiter-held"}, /* the wait at a full log follows a delayed election */
 };
 
 struct history {
@@ -165,8 +184,8 @@ static void print_replay(void)
 {
     char line[512];
     int size =
-        snprintf(line, sizeof line, "replay: %s --seed 0x%016" PRIx64 " --profile %s --trace\n",
-                 program, current_seed, current_profile->name);
+        snprintf(line, sizeof line, "replay: %s --seed 0x%016" PRIx64 " --profile %s%s --trace\n",
+                 program, current_seed, delegates ? DELEGATED : "", current_profile->name);
     ssize_t written = write(STDERR_FILENO, line, (size_t)size);
     (void)written;
 }
@@ -581,7 +600,11 @@ static uint32_t member_count(const struct history *h)
 
 static void add_node(struct history *h, uint32_t replaces)
 {
-    if (member_count(h) < VOTERS_MAX && !cluster_is_joining(h->c))
+    if (member_count(h) >= VOTERS_MAX || cluster_is_joining(h->c))
+        return;
+    if ((h->faults >> ARBITER & 1) && coin(h, 2))
+        cluster_add_arbiter(h->c, replaces);
+    else
         cluster_add(h->c, replaces);
 }
 
@@ -769,6 +792,61 @@ static void fail_minority(struct history *h)
         cluster_fail(h->c, "passed: a slot is lost although only %#x are faulty", faulty);
 }
 
+/* ---- unequal hosts ---- */
+
+static bool are_members_settled(const struct cluster *c, const void *context)
+{
+    (void)context;
+    struct configuration seats = membership_configuration(cluster_membership(c));
+    return configuration_count(seats.voters_before) == 3;
+}
+
+static void choose_site(struct history *h, struct cluster_options *o)
+{
+    o->measures_distance = true;
+    if (!(h->faults >> ARBITER & 1))
+        return;
+    o->nodes = h->nodes = 2;
+    o->arbiter_slots_max = 16 << prng_below(&h->prng, 6);
+    o->client_ns += 20 * NS_PER_MS; /* these histories are long */
+    o->padding_max /= 16;
+}
+
+static void build_site(struct history *h)
+{
+    uint32_t distant = any_node(h);
+    if (h->faults >> ARBITER & 1) {
+        distant = cluster_add_arbiter(h->c, MEMBERS_MAX);
+        cluster_run_until(h->c, 60 * NS_PER_S, are_members_settled, NULL);
+    }
+    uint64_t delay_ns = prng_below(&h->prng, 30 * NS_PER_MS);
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
+        cluster_set_link(h->c, i, distant, 0, delay_ns);
+        cluster_set_link(h->c, distant, i, 0, delay_ns);
+    }
+}
+
+/* The others work for long enough that @node may become outdated. */
+static void stay_away(struct history *h, uint32_t node)
+{
+    cluster_heal(h->c);
+    for (uint32_t i = 0; i < cluster_count(h->c); i++)
+        cluster_restart(h->c, i);
+    if (coin(h, 2))
+        crash(h, node);
+    else
+        cluster_isolate(h->c, node, true);
+    cluster_run(h->c, STANDBY_FAILED_NS + prng_below(&h->prng, 4 * NS_PER_S));
+}
+
+/* Any one of the three hosts may be destroyed, unless it has the only copy. */
+static void destroy_one(struct history *h)
+{
+    uint32_t node = any_node(h);
+    if (are_members_settled(h->c, NULL) && (node == 2 || !cluster_is_outdated(h->c, 1 - node)))
+        cluster_lose(h->c, node);
+}
+
 static void inject(struct history *h, enum fault fault)
 {
     struct prng *r = &h->prng;
@@ -851,6 +929,7 @@ static void inject(struct history *h, enum fault fault)
     case DELAY_REPORTS:
         delay_reports(h);
         break;
+    case ARBITER:
     case MINORITY:
     case REPORTS:
     case LEARNERS:
@@ -931,7 +1010,8 @@ static void outlive_a_hung_store(struct history *h)
 static uint32_t first_up(const struct history *h, uint32_t without)
 {
     uint32_t node = 0, count = cluster_count(h->c);
-    while (node < count && (!cluster_is_up(h->c, node) || without >> node & 1))
+    while (node < count &&
+           (!cluster_is_up(h->c, node) || cluster_is_arbiter(h->c, node) || without >> node & 1))
         node++;
     return node;
 }
@@ -946,6 +1026,16 @@ static void await_paused(struct history *h)
         until_ns = paused_ns > until_ns ? paused_ns : until_ns;
     }
     cluster_run(h->c, until_ns - cluster_now_ns(h->c));
+}
+
+/* The nodes that are not members. A removed node that reaches no member it knows keeps running. */
+static uint32_t outsiders(const struct history *h)
+{
+    uint32_t mask = 0;
+    for (uint32_t i = 0; i < cluster_count(h->c); i++)
+        if (membership_seat(cluster_membership(h->c), cluster_id(h->c, i)) == MEMBERS_MAX)
+            mask |= UINT32_C(1) << i;
+    return mask;
 }
 
 static void settle(struct history *h)
@@ -963,6 +1053,11 @@ static void settle(struct history *h)
     if (h->nodes > 2 && h->faults >> HANG_STORE & 1 && !(h->faults & MEMBER_FAULTS))
         outlive_a_hung_store(h);
     cluster_stop_clients(h->c);
+    /* A full log waits for a destroyed host from the election on. That takes up to 2 s, and a
+     * restarted voter that has reported votes delays it by 3 s. */
+    if (h->faults >> ARBITER & 1)
+        cluster_run(h->c, STALL_NS_MAX + STANDBY_FAILED_NS +
+                              (h->faults >> REPORTS & 1 ? 3 * NS_PER_S : 0));
     uint64_t start_ns = cluster_now_ns(h->c);
     if (!cluster_run_until(h->c, SETTLE_NS, is_settled, h))
         cluster_fail(h->c,
@@ -974,7 +1069,7 @@ static void settle(struct history *h)
     /* And it still works, as one sees who stays: a removal may be submitted again even now. */
     uint32_t node = first_up(h, h->doomed);
     if (node == cluster_count(h->c))
-        node = first_up(h, 0);
+        node = first_up(h, outsiders(h));
     uint64_t id = cluster_increment(h->c, node, 0);
     if (h->faults >> REPORTS & 1) /* these histories are many, so they do not idle */
         cluster_run_until(h->c, 2 * NS_PER_S, is_last_done, &id);
@@ -1005,8 +1100,11 @@ static void add_counts(struct cluster_counts *to, const struct cluster_counts *f
     to->resubmitted += from->resubmitted;
     to->passed_early += from->passed_early;
     to->chosen_early += from->chosen_early;
+    to->delegated += from->delegated;
     to->votes_dropped += from->votes_dropped;
     to->passed_lost += from->passed_lost;
+    to->arbiter_votes += from->arbiter_votes;
+    to->outdated += from->outdated;
 }
 
 static bool run_history(uint64_t seed, const struct profile *profile, bool trace,
@@ -1017,11 +1115,17 @@ static bool run_history(uint64_t seed, const struct profile *profile, bool trace
     struct history h = {.prng = {seed}, .fault_ns = profile->fault_ns, .lost = MEMBERS_MAX};
     h.faults = profile->faults;
     if (!profile->all_on)
-        h.faults &= (uint32_t)prng_next(&h.prng);
+        h.faults &= (uint32_t)prng_next(&h.prng) | 1 << ARBITER;
     struct cluster_options options = choose_options(&h, trace);
     h.late_ns_max = options.spike_permille ? options.spike_ns : 0;
     options.asks_syncs = options.reports_votes && (seed >> 8 & 1); /* in half of a sweep */
+    options.delegates = delegates;
+    bool is_site = profile >= &profiles[SITE_FIRST];
+    if (is_site)
+        choose_site(&h, &options);
     h.c = cluster_new(&options);
+    if (is_site)
+        build_site(&h);
     if (h.faults & (1 << MUFFLE | 1 << STRAND_PASSED)) {
         h.late_ns_max += LATE_NS_MAX;
         cluster_filter(h.c, is_muffled, &h);
@@ -1035,6 +1139,12 @@ static bool run_history(uint64_t seed, const struct profile *profile, bool trace
         fail_minority(&h);
     else
         make_trouble(&h);
+    if ((h.faults >> ARBITER & 1) && coin(&h, 2)) {
+        stay_away(&h, leader_or_any(&h));
+        make_trouble(&h);
+    }
+    if ((h.faults >> ARBITER & 1) && !(h.faults & MEMBER_FAULTS))
+        destroy_one(&h);
     settle(&h);
     bool is_good = cluster_failure(h.c) == NULL;
     if (!is_good)
@@ -1055,8 +1165,11 @@ static bool run_history(uint64_t seed, const struct profile *profile, bool trace
     return is_good;
 }
 
+/* Also sets `delegates`. */
 static const struct profile *find_profile(const char *name)
 {
+    delegates = strncmp(name, DELEGATED, strlen(DELEGATED)) == 0;
+    name += delegates ? strlen(DELEGATED) : 0;
     for (size_t i = 0; i < ARRAY_COUNT(profiles); i++) {
         if (strcmp(profiles[i].name, name) == 0)
             return &profiles[i];
@@ -1093,6 +1206,7 @@ struct sweep {
     double until; /* by seconds_now(); 0: no limit */
     bool trace;
     uint64_t half; /* 1 or 2: only every other round of the profiles; 0: all rounds */
+    uint64_t delegating; /* so many of every four rounds use delegation */
 };
 
 static bool run_sweep(const struct sweep *s, struct totals *totals)
@@ -1100,6 +1214,7 @@ static bool run_sweep(const struct sweep *s, struct totals *totals)
     for (uint64_t i = 0; i < s->count && (s->until == 0 || seconds_now() < s->until); i++) {
         if (s->half && i / s->profile_count % 2 + 1 != s->half)
             continue;
+        delegates = i / s->profile_count % 4 < s->delegating;
         if (!check_history(s->seed + i, &s->first[i % s->profile_count], s->trace, totals))
             return false;
     }
@@ -1132,7 +1247,7 @@ int main(int argc, char **argv)
         {"trace", no_argument, NULL, 'v'},         {"held", no_argument, NULL, 'h'},
         {"half", required_argument, NULL, 'f'},    {0},
     };
-    uint64_t seed = DEFAULT_SEED, count = 0, half = 0;
+    uint64_t seed = DEFAULT_SEED, count = 0, half = 0, delegating = 3;
     double seconds = 0;
     const struct profile *only = NULL;
     bool trace = false, has_seed = false, is_held = false;
@@ -1144,6 +1259,7 @@ int main(int argc, char **argv)
             count = strtoull(optarg, NULL, 0);
         } else if (o == 'p') {
             only = find_profile(optarg);
+            delegating = delegates ? 4 : 0;
         } else if (o == 't') {
             seconds = strtod(optarg, NULL);
         } else if (o == 'v') {
@@ -1172,8 +1288,8 @@ int main(int argc, char **argv)
             return 1;
     }
     double until = seconds > 0 ? start + seconds : 0;
-    struct sweep sweep = {profiles, ARRAY_COUNT(profiles), seed, count, until, trace, half};
-    struct sweep held = {&profiles[HELD_FIRST], HELD_PROFILES, seed, count, until, trace, half};
+    struct sweep sweep = {profiles, ARRAY_COUNT(profiles), seed, count, until, trace, half, delegating};
+    struct sweep held = {&profiles[HELD_FIRST], HELD_PROFILES, seed, count, until, trace, half, delegating};
     if (only) {
         sweep.first = only;
         sweep.profile_count = 1;
@@ -1184,6 +1300,9 @@ int main(int argc, char **argv)
         held.count = DEFAULT_HELD_COUNT;
     }
     if (!run_sweep(&sweep, &totals) || (is_default && !run_sweep(&held, &totals)))
+        return 1;
+    struct sweep sites = {&profiles[SITE_FIRST], SITE_PROFILES, seed, DEFAULT_SITE_COUNT, 0, trace, half, delegating};
+    if (is_default && !run_sweep(&sites, &totals))
         return 1;
     double took = seconds_now() - start;
     printf("sim: %" PRIu64 " histories, %" PRIu64 " steps (%.0f/s), %" PRIu64 " slots, %" PRIu64
@@ -1196,5 +1315,12 @@ int main(int argc, char **argv)
            " sessions expired, %" PRIu64 " opened anew, %" PRIu64 " commands sent again\n",
            k->reads, k->reads_local, k->changes, k->snapshots, k->snapshots_torn, k->expiries,
            k->reopened, k->resubmitted);
+    printf("sim: %" PRIu64 " votes of arbiters, whose base passed a host %" PRIu64 " times\n",
+           k->arbiter_votes, k->outdated);
+    printf("sim: %" PRIu64 " slots were first decided by a follower\n", k->delegated);
+    if (is_default && k->delegated < totals.histories) {
+        fprintf(stderr, "sim: too few decisions were delegated\n");
+        return 1;
+    }
     return report_held(&totals) ? 0 : 1;
 }

@@ -15,7 +15,7 @@ from collections import defaultdict
 from typing import Iterable, Iterator
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-PARTS = ("base", "consensus", "rpc", "fs", "node", "mount-helper")
+PARTS = ("base", "consensus", "rpc", "volumes", "fs", "node", "mount-helper")
 Graph = dict[str, set[str]]
 
 
@@ -30,22 +30,25 @@ def objects(build: str) -> Iterator[tuple[str, str]]:
                     yield os.path.join(folder, name), source
 
 
-def symbols(path: str) -> tuple[set[str], set[str]]:
-    """The global symbols that an object file defines, and its undefined symbols."""
-    defined, needed = set(), set()
-    listed = subprocess.run(["nm", "-P", "-g", path], capture_output=True, text=True, check=True)
+def symbols(build: str) -> Iterator[tuple[str, str, bool]]:
+    """Yield each global symbol: its source file, its name, and whether that file defines it."""
+    sources = dict(objects(build))
+    listed = subprocess.run(["nm", "-APg", *sources], capture_output=True, text=True, check=True)
     for line in listed.stdout.splitlines():
-        name, kind = line.split()[:2]
-        (needed if kind == "U" else defined).add(name)
-    return defined, needed
+        path, _, rest = line.rpartition(": ")
+        name, kind = rest.split()[:2]
+        yield sources[path], name, kind != "U"
 
 
 def read_calls(build: str) -> tuple[dict[tuple[str, str], set[str]], set[str]]:
     """The functions called for each pair of source files, and the set of all source files."""
-    needs, home = {}, {}
-    for path, source in objects(build):
-        defined, needs[source] = symbols(path)
-        home.update((name, source) for name in defined if name != "main")
+    needs: Graph = {source: set() for _, source in objects(build)}
+    home = {}
+    for source, name, is_defined in symbols(build):
+        if not is_defined:
+            needs[source].add(name)
+        elif name != "main":
+            home[name] = source
     calls = defaultdict(set)
     for source, names in needs.items():
         for name in names:

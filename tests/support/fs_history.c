@@ -271,12 +271,14 @@ struct fs_command fs_history_next(struct fs_history *h)
     case FS_SNAPSHOT:
     case FS_SNAPSHOT_DELETE:
     case FS_SNAPSHOT_KEEP:
+    case FS_SNAPSHOT_BACKED_UP:
     case FS_SNAPSHOT_SCHEDULE:
     case FS_SNAPSHOT_ACCESS:
     case FS_SNAPSHOT_COPY:
     case FS_QUOTA_SET: /* tests/model/quotas.c */
     case FS_QUOTA_REMOVE:
     case FS_QUOTA_SCAN:
+    case FS_QUOTA_OWNER:
     case FS_FENCE: /* tests/unit/apply/apply_fence.c */
     case FS_UNFENCE:
     case FS_FENCE_END:

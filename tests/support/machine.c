@@ -120,6 +120,7 @@ static enum membership_verdict apply_invite(struct machine *m, const uint64_t *a
     struct member guest = member_of(arguments[0]);
     struct invitation v = {
         .expires_ns = m->time_ns + INVITATION_NS, .wants_vote = true, .replaces = arguments[1]};
+    v.is_arbiter = arguments[2];
     memcpy(v.secret, &guest.node, sizeof guest.node);
     memcpy(v.name, guest.name, sizeof v.name);
     return membership_invite(&m->membership, &v, m->time_ns);

@@ -20,7 +20,7 @@ struct machine {
 enum machine_kind {
     MACHINE_OPEN = 1,
     MACHINE_INCREMENT,
-    MACHINE_INVITE,        /* node to come, voter it is to replace or 0 */
+    MACHINE_INVITE,        /* node to come, voter it is to replace or 0, is an arbiter */
     MACHINE_JOIN,          /* node */
     MACHINE_PROMOTE,       /* node */
     MACHINE_REPLACE,       /* voter, learner */

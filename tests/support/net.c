@@ -2,6 +2,7 @@
 
 #include <arpa/inet.h>
 #include <errno.h>
+#include <signal.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -34,7 +35,9 @@ static void choose_address(char *out, size_t room, uint32_t k)
 void net_init(struct net *net, uint32_t count)
 {
     *net = (struct net){.count = count};
+    signal(SIGPIPE, SIG_IGN); /* as in paxfsd */
     uv_loop_init(&net->loop);
+    tick_clock_open(&net->clock, &net->loop);
     net->keys = (struct keyring){.count = 1, .keys = {{.number = 1, .bytes = "of the tests"}}};
     net->security = security_new(NULL, NULL);
     ASSERT(net->security);
@@ -185,6 +188,7 @@ void net_deinit(struct net *net)
 {
     for (uint32_t i = 0; i < NET_NODES_MAX; i++)
         net_close(net, i);
+    tick_clock_close(&net->clock);
     uv_run(&net->loop, UV_RUN_DEFAULT);
     security_free(net->security);
     int rc = uv_loop_close(&net->loop);

@@ -6,6 +6,7 @@
 #define TESTS_SUPPORT_NET_H
 
 #include "rpc/transport.h"
+#include "tests/support/tick_clock.h"
 #include "tests/support/wire.h"
 
 enum { NET_NODES_MAX = 4 };
@@ -37,6 +38,7 @@ struct net_node {
 
 struct net {
     uv_loop_t loop;
+    struct tick_clock clock;
     uint32_t count;
     char addresses[NET_NODES_MAX][ADDRESS_MAX + 1];
     /* What a node is told when it is opened: n0, n1, ... with the ids 1, 2, ... in their seats. */

@@ -236,7 +236,7 @@ void store_fixture_raise(struct store_fixture *f, uint32_t level)
         return;
     struct fs_command on = {.op = FS_WORK_AHEAD, .flags = FS_WORK_ON};
     outcome = store_fixture_apply(f, &on);
-    ASSERT(outcome.error == 0);
+    ASSERT(outcome.error == 0 || outcome.error == EALREADY);
 }
 
 struct fs_outcome store_fixture_apply(struct store_fixture *f, const struct fs_command *c)

@@ -299,6 +299,8 @@ static void fill_examined(struct wire_samples *s, uint32_t size, struct prng *r)
 static void fill_report(struct wire_samples *s, uint32_t size, struct prng *r)
 {
     struct peer_message *m = s->messages;
+    m[WIRE_MEMBERS].kind = PEER_MEMBERS;
+    m[WIRE_MEMBERS].members = (struct peer_members){6, (const uint8_t *)"record"};
     m[WIRE_LEVEL].kind = PEER_LEVEL;
     m[WIRE_LEVEL].level = (struct peer_level){2, UINT32_MAX, UINT64_MAX};
     m[WIRE_HOST].kind = PEER_HOST;
@@ -362,12 +364,12 @@ struct wire_samples *wire_samples_new(uint32_t count, uint32_t command_size, uin
     m[WIRE_STATUS].kind = PEER_STATUS;
     m[WIRE_STATUS].status = (struct peer_status){
         any_u64(&r), any_u64(&r), any_u64(&r), {any_u64(&r), any_u64(&r)}, any_u64(&r), true,
-        any_u64(&r), any_u64(&r), true};
+        any_u64(&r), any_u64(&r), true, false};
     m[WIRE_ALIVE].kind = PEER_ALIVE;
     m[WIRE_ALIVE].alive.count = s->holder_count;
     for (uint32_t i = 0; i < s->holder_count; i++)
         m[WIRE_ALIVE].alive.hears[i] = any_u64(&r) | 1;
-    s->relayed = wire_frame(&s->messages[MESSAGE_P2A]);
+    s->relayed = wire_frame_at(&s->messages[MESSAGE_P2A], LEVEL_FIRST);
     m[WIRE_RELAY].kind = PEER_RELAY;
     m[WIRE_RELAY].relay =
         (struct peer_relay){any_u64(&r) | 1, 0, s->relayed->size, s->relayed->bytes};
@@ -520,6 +522,9 @@ static bool same_paxos(const struct message *a, const struct message *b)
     case MESSAGE_P2A:
         return same_ballot(a->p2a.ballot, b->p2a.ballot) &&
                a->p2a.decided_through == b->p2a.decided_through &&
+               a->p2a.deciders == b->p2a.deciders &&
+               same_holders(a->p2a.holders, a->p2a.holder_count, b->p2a.holders,
+                            b->p2a.holder_count) &&
                same_pvalues(a->p2a.pvalues, a->p2a.count, b->p2a.pvalues, b->p2a.count);
     case MESSAGE_P2B:
         return same_ballot(a->p2b.asked, b->p2b.asked) &&
@@ -636,7 +641,8 @@ static bool same_trace(const struct peer_trace *a, const struct peer_trace *b)
            a->is_known == b->is_known && same_ballot(a->ballot, b->ballot) &&
            memcmp(a->at_ns, b->at_ns, sizeof a->at_ns) == 0 && a->is_applied == b->is_applied &&
            a->author == b->author && a->ino == b->ino && a->time_ns == b->time_ns &&
-           a->op == b->op && a->size == b->size && a->vote_count == b->vote_count;
+           a->op == b->op && a->size == b->size && a->vote_count == b->vote_count &&
+           a->is_decider == b->is_decider;
 }
 
 bool wire_equal(const struct peer_message *a, const struct peer_message *b)
@@ -672,6 +678,10 @@ bool wire_equal(const struct peer_message *a, const struct peer_message *b)
         return same_snapshot_data(&a->snapshot_data, &b->snapshot_data);
     case PEER_KEYS:
         return same_keys(&a->keys, &b->keys);
+    case PEER_MEMBERS:
+        return a->members.size == b->members.size &&
+               (a->members.size == 0 ||
+                memcmp(a->members.bytes, b->members.bytes, a->members.size) == 0);
     case PEER_DIFF_GET:
         return a->diff_get.transfer == b->diff_get.transfer &&
                a->diff_get.offset == b->diff_get.offset &&
@@ -976,6 +986,8 @@ const char *wire_out_of_range(const struct peer_message *m, const struct frame *
         return bad_snapshot_data(&m->snapshot_data, f);
     case PEER_KEYS:
         return keyring_is_valid(&m->keys) ? NULL : "keys";
+    case PEER_MEMBERS:
+        return bad_view(m->members.bytes, m->members.size, MEMBERSHIP_ENCODED_MAX, f);
     case PEER_DIFF_GET:
         return bad_view(m->diff_get.bytes, m->diff_get.size, DIFF_QUESTION_MAX, f);
     case PEER_RECORD_GET:

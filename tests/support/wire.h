@@ -32,6 +32,7 @@ enum wire_sample { /* above those of the core, which are by enum message_kind */
                    WIRE_HANDOVER,
                    WIRE_LEVEL,
                    WIRE_DIFF_GET,
+                   WIRE_MEMBERS,
                    WIRE_SAMPLES
 };
 

@@ -7,6 +7,7 @@
 #include <linux/fuse.h>
 
 #include "fs/fuse/browse/browse_read.h"
+#include "fs/fuse/browse/browse_times.h"
 #include "fs/fuse/frontend_pseudo.h"
 #include "fs/fuse/frontend_translate.h"
 #include "fs/fuse/ops/frontend_ops.h"
@@ -29,8 +30,11 @@ static void filter_forgets(struct fuse_batch_forget_in *batch)
 bool browse_intercept(struct fuse_in_header *in)
 {
     void *body = in + 1;
+    if (in->opcode == FUSE_STATFS && browse_is_stale(in->nodeid))
+        in->nodeid = PSEUDO_DIR_INO; /* this needs no quorum */
     if (in->opcode == FUSE_LOOKUP && in->nodeid == PSEUDO_DIR_INO)
-        return strcmp(body, TREE_SNAPSHOT_DIR) == 0;
+        return strcmp(body, TREE_SNAPSHOT_DIR) == 0 || strcmp(body, BROWSE_TIMES_DIR) == 0 ||
+               strcmp(body, BROWSE_STALE_DIR) == 0;
     if (in->opcode == FUSE_BATCH_FORGET)
         filter_forgets(body);
     if (in->opcode == FUSE_STATFS && is_snapshot(in->nodeid))
@@ -55,6 +59,8 @@ static void copy(fuse_req_t fuse, uint64_t node, const struct fuse_copy_file_ran
         fuse_reply_err(fuse, EROFS);
     else if (in->flags != 0)
         fuse_reply_err(fuse, EINVAL);
+    else if (browse_is_stale(node))
+        fuse_reply_err(fuse, EXDEV); /* the kernel then reads and writes */
     else
         submit_copy(fuse, &command);
 }
@@ -66,6 +72,11 @@ void browse_serve(fuse_req_t fuse, const struct fuse_in_header *in)
     uint64_t node = in->nodeid;
     if (browse_read(fuse, opcode, node, body))
         return;
+    bool is_lock = opcode == FUSE_GETLK || opcode == FUSE_SETLK || opcode == FUSE_SETLKW;
+    if (is_lock && browse_is_stale(node)) { /* the file would change under the lock */
+        fuse_reply_err(fuse, ENOLCK);
+        return;
+    }
     switch (opcode) {
     case FUSE_FORGET:
         fuse_reply_none(fuse);

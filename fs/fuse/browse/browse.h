@@ -3,6 +3,10 @@
  * The node ID of a file in a snapshot is NODE_SNAPSHOT | tag << NODE_INO_BITS | inode number. The
  * tag is stored with the snapshot, so the daemon keeps no state about these nodes: it counts no
  * references, and a takeover needs nothing. Tag 0 belongs to the list, the directory `snapshots`.
+ * A second list names the snapshots by their times (browse_times.h).
+ *
+ * MNT/.paxfs/stale is served in the same way, with tag 0. It shows this host's store, which changes,
+ * so the kernel may cache nothing of it (fs/fuse/stale_read.h).
  *
  * The live operations reduce a node ID to its inode number, which the live file shares. A request
  * that names a snapshot's node must therefore never reach them. The worker diverts it to a single

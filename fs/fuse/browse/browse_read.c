@@ -11,17 +11,22 @@
 #include "base/clock.h"
 #include "base/level.h"
 #include "fs/fuse/browse/browse_access.h"
+#include "fs/fuse/browse/browse_times.h"
 #include "fs/fuse/frontend_pseudo.h"
 #include "fs/fuse/frontend_reply.h"
 #include "fs/fuse/ops/frontend_ops.h"
+#include "fs/fuse/stale_read.h"
 #include "fs/store/read/tree_snapshot_query.h"
 
 #define LIST_NODE (NODE_SNAPSHOT | TOUCHED_SNAPSHOTS)
+/* Set in the nodes of the list by time and of all files below it. The kernel allows a directory
+ * only one name, so the two lists cannot share nodes. */
+#define NODE_BY_TIME (UINT64_C(1) << 62)
 /* A process inside a snapshot notices its deletion after this time at the latest. */
 #define CACHE_NS NS_PER_S
 
 static_assert(NODE_INO(TOUCHED_SNAPSHOTS) == TOUCHED_SNAPSHOTS, "the list has tag 0");
-static_assert(NODE_INO_BITS + TREE_SNAPSHOT_TAG_BITS < 63, "a tag fits into a node ID");
+static_assert(NODE_INO_BITS + TREE_SNAPSHOT_TAG_BITS <= 62, "a tag fits into a node ID");
 
 /* What one request reads. */
 struct source {
@@ -29,26 +34,37 @@ struct source {
     struct store_reader *live, *view; /* `view` is NULL in the list */
     struct tree_snapshot snapshot;
     uint64_t ino;
+    uint64_t by_time; /* NODE_BY_TIME or 0 */
     struct found *found;
 };
+
+/* NODE_BY_TIME gives these files another st_ino than the live ones, for cp and diff. */
+bool browse_is_stale(uint64_t node)
+{
+    return node - NODE_INO(node) == (NODE_SNAPSHOT | NODE_BY_TIME) &&
+           NODE_INO(node) != TOUCHED_SNAPSHOTS;
+}
 
 /* ---- attributes ---- */
 
 /* st_ino is the node ID without NODE_SNAPSHOT, so it stays positive as a signed number. */
-static uint64_t st_ino_of(const struct tree_snapshot *t, uint64_t ino)
+static uint64_t st_ino_of(const struct source *s, const struct tree_snapshot *t, uint64_t ino)
 {
-    return (uint64_t)t->tag << NODE_INO_BITS | ino;
+    return s->by_time | (uint64_t)t->tag << NODE_INO_BITS | ino;
 }
 
-static void qualify(const struct tree_snapshot *t, struct fs_attr *attr)
+static void qualify(const struct source *s, const struct tree_snapshot *t, struct fs_attr *attr)
 {
-    attr->ino = st_ino_of(t, attr->ino);
+    attr->ino = st_ino_of(s, t, attr->ino);
     attr->slot = tree_snapshot_slot(t);
 }
 
 static struct lifetime lifetime_of(const struct fs_attr *attr)
 {
-    bool is_root = NODE_INO(attr->ino) == FS_ROOT_INO, is_list = attr->ino == TOUCHED_SNAPSHOTS;
+    if (browse_is_stale(attr->ino | NODE_SNAPSHOT))
+        return (struct lifetime){0};
+    bool is_root = NODE_INO(attr->ino) == FS_ROOT_INO;
+    bool is_list = NODE_INO(attr->ino) == TOUCHED_SNAPSHOTS;
     return (struct lifetime){.name_ns =
                                  is_root || is_list || browse_access_is_device(attr) ? 0 : CACHE_NS,
                              .attributes_ns = is_list ? 0 : CACHE_NS};
@@ -75,7 +91,8 @@ static int get_list_attr(const struct source *s, struct fs_attr *attr)
         rc = store_snapshot_by_slot(s->live, totals.newest, &newest);
     if (rc)
         return rc;
-    *attr = (struct fs_attr){.ino = TOUCHED_SNAPSHOTS, .nlink = 2 + (uint32_t)totals.count};
+    *attr = (struct fs_attr){.ino = s->by_time | TOUCHED_SNAPSHOTS};
+    attr->nlink = s->by_time ? 1 : 2 + (uint32_t)totals.count; /* 1: not counted */
     attr->atime_ns = attr->mtime_ns = attr->ctime_ns = attr->btime_ns = newest.time_ns;
     browse_access_describe(&totals, attr);
     return 0;
@@ -86,7 +103,7 @@ static int get_attr(const struct source *s, struct fs_attr *attr)
     if (!s->view)
         return get_list_attr(s, attr);
     int rc = store_getattr(s->view, s->ino, attr);
-    qualify(&s->snapshot, attr);
+    qualify(s, &s->snapshot, attr);
     return rc == 0 && attr->nlink == 0 ? -ESTALE : rc; /* a file handle of an orphan */
 }
 
@@ -94,11 +111,12 @@ static int find_snapshot(const struct source *s, struct fs_attr *attr)
 {
     struct tree_snapshot t;
     struct tree_snapshot_view view;
-    int rc = store_snapshot_by_name(s->live, s->op->name, s->op->name_size, &t);
+    int rc = s->by_time ? browse_times_find(s->live, s->op->name, &t)
+                        : store_snapshot_by_name(s->live, s->op->name, s->op->name_size, &t);
     if (rc)
         return rc;
     rc = store_getattr(store_snapshot_view(s->live, &t, &view), FS_ROOT_INO, attr);
-    qualify(&t, attr);
+    qualify(s, &t, attr);
     return rc;
 }
 
@@ -112,9 +130,9 @@ static int look_up(const struct source *s, struct fs_attr *attr)
     if (!s->view)
         return is_parent ? -ESTALE : find_snapshot(s, attr);
     if (is_parent && s->ino == FS_ROOT_INO)
-        return get_list_attr(s, attr);
+        return browse_is_stale(op->node) ? -ESTALE : get_list_attr(s, attr);
     int rc = store_lookup(s->view, s->ino, op->name, op->name_size, attr);
-    qualify(&s->snapshot, attr);
+    qualify(s, &s->snapshot, attr);
     return rc;
 }
 
@@ -125,28 +143,44 @@ static int list_file(void *source, const struct store_dirent *d)
     const struct source *s = source;
     struct fs_attr attr;
     struct fuse_entry_param entry = {
-        .attr = {.st_ino = st_ino_of(&s->snapshot, d->ino), .st_mode = d->mode}};
+        .attr = {.st_ino = st_ino_of(s, &s->snapshot, d->ino), .st_mode = d->mode}};
     if (s->ino == FS_ROOT_INO && strcmp(d->name, "..") == 0)
-        entry.attr.st_ino = TOUCHED_SNAPSHOTS;
+        entry.attr.st_ino =
+            browse_is_stale(s->op->node) ? PSEUDO_DIR_INO : s->by_time | TOUCHED_SNAPSHOTS;
     if (s->op->plus && !is_dots(d->name) && store_getattr(s->view, d->ino, &attr) == 0 &&
         !browse_access_is_device(&attr)) {
-        qualify(&s->snapshot, &attr);
+        qualify(s, &s->snapshot, &attr);
         entry = entry_of(&attr);
     }
     return !listing_add(s->op, s->found, d->name, &entry, d->cookie);
 }
 
-/* The cookie of a snapshot is its slot. */
+/* The cookie of a snapshot is its slot. Returns false if the reply is full. */
+static bool list_snapshot(const struct source *s, const struct tree_snapshot *t, const char *name)
+{
+    const struct fuse_entry_param entry = {
+        .attr = {.st_ino = st_ino_of(s, t, FS_ROOT_INO), .st_mode = S_IFDIR}};
+    return listing_add(s->op, s->found, name, &entry, tree_snapshot_slot(t));
+}
+
+static int list_times(const struct source *s)
+{
+    struct browse_times at = {.count = 0};
+    int rc;
+    while ((rc = browse_times_next(s->live, &at)) == 0)
+        if (tree_snapshot_slot(&at.snapshot) > s->op->offset &&
+            !list_snapshot(s, &at.snapshot, at.name))
+            break;
+    return rc == -ENOENT ? 0 : rc;
+}
+
 static int list_snapshots(const struct source *s)
 {
     struct tree_snapshot t = {.watermark.slot = s->op->offset};
     int rc;
-    while ((rc = store_snapshot_after(s->live, tree_snapshot_slot(&t), &t)) == 0) {
-        const struct fuse_entry_param entry = {
-            .attr = {.st_ino = st_ino_of(&t, FS_ROOT_INO), .st_mode = S_IFDIR}};
-        if (!listing_add(s->op, s->found, t.name, &entry, tree_snapshot_slot(&t)))
+    while ((rc = store_snapshot_after(s->live, tree_snapshot_slot(&t), &t)) == 0)
+        if (!list_snapshot(s, &t, t.name))
             break;
-    }
     return rc == -ENOENT ? 0 : rc;
 }
 
@@ -155,8 +189,9 @@ static int list(struct source *s)
     s->found->u.view.bytes = s->found->memory = malloc(s->op->size);
     if (!s->found->memory)
         return -ENOMEM;
-    return s->view ? store_readdir(s->view, s->ino, s->op->offset, list_file, s)
-                   : list_snapshots(s);
+    if (s->view)
+        return store_readdir(s->view, s->ino, s->op->offset, list_file, s);
+    return s->by_time ? list_times(s) : list_snapshots(s);
 }
 
 /* ---- contents ---- */
@@ -231,7 +266,7 @@ static int enter_snapshot(struct source *s, struct tree_snapshot_view *view)
 {
     const struct read_op *op = s->op;
     struct tree_snapshot_totals totals;
-    uint32_t tag = (uint32_t)((op->node & ~NODE_SNAPSHOT) >> NODE_INO_BITS);
+    uint32_t tag = (uint32_t)((op->node & ~(NODE_SNAPSHOT | NODE_BY_TIME)) >> NODE_INO_BITS);
     int rc = store_snapshot_by_tag(s->live, tag, &s->snapshot);
     if (rc == -ENOENT || (rc == 0 && op->handle && op->handle != tree_snapshot_slot(&s->snapshot)))
         return -ESTALE;
@@ -244,17 +279,52 @@ static int enter_snapshot(struct source *s, struct tree_snapshot_view *view)
     return rc == 0 && !browse_access_permits(op->fuse, &totals) ? -EACCES : rc;
 }
 
+static bool is_for_stale(const struct read_op *op)
+{
+    if (op->node == PSEUDO_DIR_INO && op->opcode == FUSE_LOOKUP)
+        return strcmp(op->name, BROWSE_STALE_DIR) == 0;
+    return browse_is_stale(op->node);
+}
+
+/* These nodes do not keep a deleted file, so every request checks that it still has a name. */
+static int enter_stale(struct source *s)
+{
+    const struct frontend *f = fuse_req_userdata(s->op->fuse);
+    struct fs_attr attr;
+    if (!stale_read_is_possible(f))
+        return -EIO;
+    if (store_level(f->config.store) < LEVEL_SIXTH) /* an older daemon may still take over */
+        return -ENOENT;
+    s->view = s->live;
+    s->by_time = NODE_BY_TIME;
+    if (s->op->node == PSEUDO_DIR_INO)
+        s->ino = FS_ROOT_INO;
+    return get_attr(s, &attr);
+}
+
 static bool is_list(uint64_t node)
 {
-    return node == LIST_NODE || node == PSEUDO_DIR_INO;
+    return (node & ~NODE_BY_TIME) == LIST_NODE || node == PSEUDO_DIR_INO;
+}
+
+static uint64_t by_time_of(const struct read_op *op)
+{
+    if (op->node == PSEUDO_DIR_INO && op->opcode == FUSE_LOOKUP)
+        return strcmp(op->name, BROWSE_TIMES_DIR) == 0 ? NODE_BY_TIME : 0;
+    return op->node & NODE_BY_TIME;
 }
 
 static void look(const struct read_op *op, struct store_reader *reader, struct found *found)
 {
     struct source s = {.op = op, .live = reader, .ino = NODE_INO(op->node), .found = found};
+    s.by_time = by_time_of(op);
     struct tree_snapshot_view view;
     found->set.inos[0] = TOUCHED_SNAPSHOTS;
-    int64_t rc = is_list(op->node) ? 0 : enter_snapshot(&s, &view);
+    int64_t rc = 0;
+    if (is_for_stale(op))
+        rc = enter_stale(&s);
+    else if (!is_list(op->node))
+        rc = enter_snapshot(&s, &view);
     found->needs_index = op->accepts_local && (rc == -ESTALE || rc == -EACCES);
     if (rc == 0)
         rc = read_source(&s);
@@ -262,6 +332,17 @@ static void look(const struct read_op *op, struct store_reader *reader, struct f
         !browse_access_is_root(op->fuse))
         rc = -EACCES;
     found->error = rc < 0 ? (int)rc : 0;
+}
+
+static void reply_open(const struct read_op *op, const struct fs_attr *attr)
+{
+    struct frontend *f = fuse_req_userdata(op->fuse);
+    struct fuse_file_info file = {.fh = attr->slot, .keep_cache = !browse_is_stale(op->node)};
+    if (!file.keep_cache && S_ISREG(attr->mode) && !(op->open_flags & OPEN_TO_EXECUTE))
+        file.direct_io =
+            !f->kernel.guards_uring ||
+            !uring_is_used_by(&f->uring_guard, fuse_req_ctx(op->fuse)->pid, clock_now_ns());
+    fuse_reply_open(op->fuse, &file);
 }
 
 static void reply(const struct read_op *op, const struct found *found)
@@ -277,7 +358,7 @@ static void reply(const struct read_op *op, const struct found *found)
         reply_attr(op->fuse, attr, lifetime_of(attr).attributes_ns, op->is_statx);
         break;
     case FUSE_OPEN:
-        fuse_reply_open(op->fuse, &(struct fuse_file_info){.fh = attr->slot, .keep_cache = true});
+        reply_open(op, attr);
         break;
     case FUSE_GETXATTR:
     case FUSE_LISTXATTR:
@@ -337,6 +418,9 @@ bool browse_read(fuse_req_t fuse, uint32_t opcode, uint64_t node, const void *bo
     }
     op.name_size = op.name ? strlen(op.name) : 0;
     op.accepts_local = !is_list(node) && op.opcode != FUSE_OPEN;
-    read_op_serve(&op);
+    if (is_for_stale(&op))
+        read_op_serve_stale(&op);
+    else
+        read_op_serve(&op);
     return true;
 }

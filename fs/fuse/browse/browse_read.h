@@ -12,6 +12,10 @@
 
 #define NODE_SNAPSHOT (UINT64_C(1) << 63)
 
+#define BROWSE_STALE_DIR "stale"
+
+/* Returns true if @node is MNT/.paxfs/stale or a file below it. */
+bool browse_is_stale(uint64_t node);
 /* Serves the request whose arguments are @body. Returns false if @opcode is not a read. */
 bool browse_read(fuse_req_t fuse, uint32_t opcode, uint64_t node, const void *body);
 

@@ -10,6 +10,7 @@
 #include "base/lock_order.h"
 #include "base/log.h"
 #include "fs/fuse/frontend_pages.h"
+#include "fs/fuse/ops/exclusive.h"
 #include "fs/fuse/ops/frontend_closes.h"
 #include "fs/fuse/system/service.h"
 #include "fs/store/read/lock_query.h"
@@ -304,7 +305,7 @@ static void submit_command(struct frontend *f, const struct fs_command *command)
     f->config.backend.submit(f->config.backend.context, &s->command);
 }
 
-/* ---- the end of a fence ---- */
+/* ---- the end of a fence, and the drain of an exclusive quota ---- */
 
 static void on_barrier(struct frontend *f, uint64_t ino, uint64_t unused)
 {
@@ -334,11 +335,11 @@ static void begin_ending(struct frontend *f)
             (void)fences_add(&e->services, s->own.services[i]);
     }
     pthread_mutex_unlock(&s->lock);
-    if (e->services.count == 0)
+    if (!exclusive_begin_round(f) && e->services.count == 0)
         return;
     e->phase = ENDING_WRITEBACK;
     atomic_store(&e->barriers, 1);
-    write_back_all(f, on_written_back);
+    write_back_all(f, e->services.count ? NULL : exclusive_round_covers, on_written_back);
 }
 
 /* Returns true if a call that a fence may have to refuse has been waiting since @since_ns. */
@@ -373,7 +374,9 @@ static void continue_ending(struct frontend *f)
     }
     if (e->phase == ENDING_CALLS && !has_earlier_call(&f->calls, e->since_ns)) {
         e->phase = ENDING_NONE;
-        submit_end(f, e);
+        exclusive_end_round(f);
+        if (e->services.count > 0)
+            submit_end(f, e);
     }
 }
 
@@ -447,7 +450,7 @@ bool fencing_tick(struct frontend *f)
         submit_command(f, &(struct fs_command){.op = FS_FORGET});
     else if (s->ending.phase != ENDING_NONE)
         continue_ending(f);
-    else if (own.count > 0)
+    else if (own.count > 0 || s->drains.next.count > 0)
         begin_ending(f);
     return has_stopped;
 }

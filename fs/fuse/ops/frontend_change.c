@@ -64,8 +64,10 @@ static void change_complete(struct request *request, int error, const struct fs_
     if (!is_applied || outcome->offset != c->u.change.offset)
         drop_written_pages(c->frontend, c->u.change.pages, c->u.change.ino);
     bool is_awaited = call_claim(c);
-    if (error == 0 && request->was_ahead && !is_awaited)
+    if (error == 0 && request->was_ahead && !is_awaited) {
         frontend_cache_on_unawaited(c->frontend, request);
+        drop_written_pages(c->frontend, c->u.change.pages, c->u.change.ino);
+    }
     if (error == 0 && !request->was_ahead) {
         c->frontend->caches.is_unawaited = !is_awaited;
         c->frontend->caches.was_unawaited |= !is_awaited;
@@ -145,6 +147,11 @@ static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *
     if (command->through && fence(f, command, &epoch) < 0) {
         drop_written_pages(f, pages_changed_by(command), command->ino);
         fuse_reply_err(fuse, EIO);
+        return;
+    }
+    if (worker_refuses_change()) {
+        drop_written_pages(f, pages_changed_by(command), command->ino);
+        fuse_reply_err(fuse, EROFS);
         return;
     }
     size_t name_size = command->parent ? command->name_size : 0;

@@ -253,6 +253,10 @@ static void ask(fuse_req_t fuse, fuse_ino_t ino, const struct fs_lock *lock)
         fuse_reply_err(fuse, EIO);
         return;
     }
+    if (worker_refuses_change()) {
+        fuse_reply_err(fuse, EROFS); /* after ENOLCK, some programs continue without the lock */
+        return;
+    }
     struct call *c = new_lock_call(fuse, ino, lock);
     if (!c)
         return;
@@ -443,7 +447,7 @@ static void reply_conflict(const struct read_op *op, const struct found *found)
 static void find_conflict(fuse_req_t fuse, uint64_t ino, const struct fs_lock *lock)
 {
     read_op_serve_later(&(struct read_op){look_for_conflict, reply_conflict, fuse, .what = "getlk",
-                                          .ino = ino, .lock = *lock});
+                                          .ino = ino, .lock = *lock, .needs_quorum = true});
 }
 
 static void on_getlk(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *file,

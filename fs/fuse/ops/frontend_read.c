@@ -93,6 +93,7 @@ static void on_getattr(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *f
                          .what = "stat", .ino = ino,    .is_gate = true};
     op.has_attributes = true;
     op.is_for_read = file != NULL; /* the kernel names an open file only for its own purposes */
+    op.through = file ? file->fh : 0;
     op.is_statx = worker_self()->asked.statx;
     read_op_serve(&op);
 }
@@ -109,7 +110,9 @@ static void reply_opened_dir(const struct read_op *op, const struct found *found
     struct frontend *f = fuse_req_userdata(op->fuse);
     const struct fs_attr *attr = &found->u.attr;
     struct fuse_file_info dir = {.fh = next_handle(f, op->open_flags)};
-    bool is_current = found->timeout_ns > 0;
+    /* A cached listing would still be served after the mount has fallen back. */
+    bool is_strict = f->config.fallback_ns > 0 && handle_is_synced(dir.fh);
+    bool is_current = found->timeout_ns > 0 && !is_strict;
     enum kcache_listing listing =
         is_current ? kcache_on_opendir(f->caches.names, attr->ino, attr->slot, clock_now_ns())
                    : LISTING_UNCACHED;
@@ -136,6 +139,11 @@ static void reply_opened(const struct read_op *op, const struct found *found)
  * GETATTR after them are as new as theirs. Only an inode that is gone is refused here. */
 static void on_open(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *file)
 {
+    bool writes = (file->flags & O_ACCMODE) != O_RDONLY;
+    if (writes && has_fallen_back(fuse_req_userdata(fuse))) {
+        fuse_reply_err(fuse, EROFS);
+        return;
+    }
     if (rights_deny_open(fuse, ino, file->flags)) {
         fuse_reply_err(fuse, EACCES);
         return;
@@ -186,7 +194,7 @@ static void reply_data(const struct read_op *op, const struct found *found)
         fuse_reply_buf(op->fuse, pieces[0].iov_base, pieces[0].iov_len); /* saves an allocation */
     else
         fuse_reply_iov(op->fuse, pieces, found->u.data.count);
-    if (f->config.atimes && !(op->open_flags & O_NOATIME))
+    if (f->config.atimes && !op->is_stale && !(op->open_flags & O_NOATIME))
         inode_reports_on_read(f->config.atimes, &found->u.data.attr);
 }
 
@@ -210,6 +218,7 @@ static void on_read(fuse_req_t fuse, fuse_ino_t ino, size_t size, off_t offset,
         .what = "read",
         .ino = ino,
         .open_flags = file->flags,
+        .through = file->fh,
         .handle = is_direct ? file->fh : 0,
         .offset = (uint64_t)offset,
         .size = size < WRITE_SIZE_MAX ? size : WRITE_SIZE_MAX,
@@ -233,9 +242,9 @@ static void reply_offset(const struct read_op *op, const struct found *found)
 static void on_lseek(fuse_req_t fuse, fuse_ino_t ino, off_t offset, int whence,
                      struct fuse_file_info *file)
 {
-    (void)file;
     read_op_serve(&(struct read_op){look_for_offset, reply_offset, fuse, .what = "lseek",
-                                    .ino = ino, .offset = (uint64_t)offset, .whence = whence});
+                                    .ino = ino, .through = file->fh, .offset = (uint64_t)offset,
+                                    .whence = whence});
 }
 
 /* ---- statfs ---- */

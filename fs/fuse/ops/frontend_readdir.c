@@ -24,6 +24,8 @@ static bool has_inode(const struct listing *l, const struct store_dirent *d)
 {
     struct read_set set = {.inos = {d->ino}};
     struct claimed by;
+    if (l->op->is_stale) /* stale_read_refuses() must check each file */
+        return false;
     size_t size = FUSE_DIRENT_ALIGN(FUSE_NAME_OFFSET_DIRENTPLUS + strlen(d->name));
     return l->found->u.view.size + size <= l->op->size && !is_dots(d->name) &&
            !(S_ISDIR(d->mode) && read_op_is_claimed(l->op, l->reader, &set, &by));
@@ -97,7 +99,7 @@ static int reply_plus(struct frontend *f, fuse_req_t fuse, char *bytes, size_t s
 static void reply_end(struct frontend *f, const struct read_op *op)
 {
     static const char no_entry[1];
-    bool may_keep = kcache_tracks_listing(f->caches.names, op->ino) &&
+    bool may_keep = !op->is_stale && kcache_tracks_listing(f->caches.names, op->ino) &&
                     !inode_refs_has_alias(f->config.inodes, op->ino);
     fuse_reply_buf(op->fuse, no_entry, may_keep ? 0 : sizeof no_entry);
 }
@@ -122,9 +124,9 @@ static void reply_listing(const struct read_op *op, const struct found *found)
 static void on_readdir(fuse_req_t fuse, fuse_ino_t ino, size_t size, off_t offset,
                        struct fuse_file_info *file)
 {
-    (void)file;
     read_op_serve(&(struct read_op){look_at_entries, reply_listing, fuse, .what = "readdir",
                                     .ino = ino, .offset = (uint64_t)offset, .size = size,
+                                    .through = file->fh,
                                     .plus = worker_self()->opcode == FUSE_READDIRPLUS});
 }
 

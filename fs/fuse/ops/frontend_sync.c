@@ -5,6 +5,7 @@
 #include <errno.h>
 
 #include "fs/fuse/frontend_call.h"
+#include "fs/fuse/ops/exclusive.h"
 
 static void sync_complete(struct request *request, int error, const struct fs_outcome *outcome)
 {
@@ -18,7 +19,7 @@ static void on_fsync(fuse_req_t fuse, fuse_ino_t ino, int datasync, struct fuse_
 {
     struct frontend *f = fuse_req_userdata(fuse);
     (void)datasync;
-    if (locked_look(f->locked, ino, file->fh).is_lost) {
+    if (locked_look(f->locked, ino, file->fh).is_lost || exclusive_refuses(f, ino)) {
         fuse_reply_err(fuse, EIO);
         return;
     }

@@ -103,6 +103,7 @@ static void on_getxattr(fuse_req_t fuse, fuse_ino_t ino, const char *name, size_
     if (size == 0 && strcmp(name, "security.capability") == 0)
         rollback_on_probe(ino, fuse_req_ctx(fuse)->pid);
     bool is_lock_slot = strcmp(name, "paxfs.lock_slot") == 0;
+    op.needs_quorum = is_lock_slot;
     if (is_lock_slot || strcmp(name, "paxfs.slot") == 0)
         op.look = read_slot;
     else if (strcmp(name, "paxfs.author") == 0)

@@ -105,7 +105,7 @@ void node_ids_reply(const struct read_op *op, const struct found *found)
     const struct fs_attr *attr = &found->u.attr;
     struct lookup last = {thread_of(op), op->ino, attr->ino, op->name_size, ""};
     bool is_moved = !found->needs_alias && is_displaced(op, attr);
-    if (is_moved && !op->has_index) {
+    if (is_moved && !op->has_index && !op->is_stale) {
         /* The reply of a reader thread has no timeouts, that thread may wait for the caller's
          * memory, and a FORGET that this request has overtaken is served in the meantime. */
         read_op_serve_later(op);

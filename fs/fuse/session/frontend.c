@@ -28,6 +28,7 @@
 #include "fs/fuse/frontend_pseudo.h"
 #include "fs/fuse/session/takeover_resume.h"
 #include "fs/fuse/session/dispatch.h"
+#include "fs/fuse/session/fallback.h"
 
 /* Requests the kernel may have out without a caller waiting for each. */
 #define BACKGROUND_MAX 256
@@ -258,6 +259,8 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
     queue_init(&f->caches.dropper.drops, SIZE_MAX, SIZE_MAX); /* bounded by the calls that wait */
     queue_init(&f->caches.dropper.resumes, SIZE_MAX, SIZE_MAX);
     f->threads.has_repeats = config->resumes;
+    if (config->kept && !config->resumes) /* a failed takeover may have left it set */
+        atomic_store(&config->kept->is_quiet, false);
     begin_numbers(f);
 
     f->inodes.notify = notify_new();
@@ -290,6 +293,7 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
         return rc;
     }
     fencing_begin(f);
+    fallback_begin(f);
     /* Signals are for the thread that waits for them, not for these; but for the one that a thread
      * brings upon itself, by reading what the disk does not give (fs/store/lmdb/fault.h). */
     sigset_t all, before;
@@ -355,11 +359,15 @@ static void end_session(struct frontend *f)
     device_abort(f->device_minor);
 }
 
-/* Calls that wait, but for those of pseudo files: their programs read again. */
+/* The workers are parked. An open request need not be in a list: a thread removes its call before
+ * it replies, or before it makes the request wait again. */
 static enum frontend_pause judge_calls(struct frontend *f)
 {
     LOCK_UNTIL_RETURN(&f->calls);
-    if (f->calls.waiting)
+    uint32_t queued = 0;
+    for (const struct call *c = f->calls.queued; c; c = c->next)
+        queued++;
+    if (atomic_load(&f->open_requests) > queued)
         return FRONTEND_ANSWERS;
     return f->calls.queued ? FRONTEND_WAITS : FRONTEND_QUIET;
 }
@@ -391,6 +399,7 @@ bool frontend_stop(struct frontend *f)
     atomic_store(&f->stopping, true);
     calls_fail(&f->calls, 0, 0);
     fencing_stop(f);
+    fallback_stop(f);
     notify_stop(f->inodes.notify);
     queue_close(&f->caches.dropper.drops);
     end_session(f);
@@ -485,6 +494,7 @@ void frontend_tick(struct frontend *f, uint64_t now_ns)
         frontend_recall(f);
     f->caches.last_tick_ns = now_ns;
     frontend_cache_wake(f);
+    fallback_tick(f, now_ns);
     if (f->config.timeo_ns > 0)
         calls_fail(&f->calls, now_ns, f->config.timeo_ns);
     if (atomic_load(&f->calls.has_heirs) &&
@@ -506,5 +516,6 @@ void frontend_view(struct frontend *f, struct frontend_view *view)
                                    .notify_queued = notify_count(f->inodes.notify)};
     view->fence_refusals = atomic_load(&f->fencing.refused_count);
     view->is_fenced = atomic_load(&f->fencing.is_stopped);
+    view->has_fallen_back = has_fallen_back(f);
     calls_view(&f->calls, view);
 }

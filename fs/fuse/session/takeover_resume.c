@@ -27,7 +27,9 @@ int resume_session(struct frontend *f)
     if (!f->kernel.has_same_reply)
         return -EPROTO;
     bool is_quiet = atomic_exchange(&f->config.kept->is_quiet, false);
-    return is_quiet ? 0 : device_ask_again(f->config.fuse_fd);
+    /* A resend has no effect if no request is open, so only older kernels rely on is_quiet. */
+    int rc = device_ask_again(f->config.fuse_fd);
+    return is_quiet ? 0 : rc;
 }
 
 /* ---- the sweep, which finds the inodes that the kernel holds ---- */

@@ -361,15 +361,18 @@ uint64_t caller_syscall_id(pid_t thread)
 
 static bool leads_to(const char *path, const char *name)
 {
-    bool is_there = false;
+    int depth = 0; /* 1: in the directory @name */
     while (*path) {
         size_t size = strcspn(path, "/");
-        if (is_there && size == 2 && memcmp(path, "..", 2) == 0)
+        if (depth == 0)
+            depth = size == strlen(name) && memcmp(path, name, size) == 0;
+        else if (size > 2 || strspn(path, ".") != size)
+            depth++;
+        else if (size == 2 && --depth == 0)
             return false;
-        is_there = is_there || (size == strlen(name) && memcmp(path, name, size) == 0);
         path += size + (path[size] == '/');
     }
-    return is_there;
+    return depth > 0;
 }
 
 /* How much can be read of @thread's memory at @address, as far as a path needs it, without a wait

@@ -25,6 +25,18 @@ struct fence_ending {
     _Atomic uint32_t barriers; /* unfinished steps of ENDING_WRITEBACK */
 };
 
+/* The directories of the quotas that are drained together (fs/fuse/ops/exclusive.h). */
+struct drain_round {
+    uint64_t began_ns;
+    uint32_t count;
+    uint64_t dirs[32];
+};
+
+/* Loop thread. The thread that drops pages reads `current` during ENDING_WRITEBACK. */
+struct drains {
+    struct drain_round next, current, finished;
+};
+
 struct fence_state {
     /* Copies from the membership of `version`, for the path of every change. */
     _Atomic uint64_t version, freed_epoch;
@@ -41,6 +53,7 @@ struct fence_state {
     _Atomic uint64_t closes[FENCE_CLOSE_BUCKETS];
     struct request first_read, command;
     struct fence_ending ending;
+    struct drains drains;
 
     pthread_mutex_t lock; /* of the following fields */
     struct fences own;

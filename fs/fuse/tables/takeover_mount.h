@@ -53,6 +53,13 @@ struct takeover_held {
     struct fs_outcome outcome;
 };
 
+/* The mount option fallback= (fs/fuse/session/fallback.h). Loop thread. */
+struct takeover_fallback {
+    uint64_t after_ns; /* 0: the mount never falls back */
+    uint64_t min_slot; /* programs have seen this slot, which a crash can take from the store */
+    bool is_active;
+};
+
 struct takeover_mount {
     _Atomic uint64_t mounts;  /* number of mounts that this state directory's daemons have served */
     uint32_t device_minor;    /* identifies the mount even after it was moved */

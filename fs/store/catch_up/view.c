@@ -10,6 +10,7 @@
 #include "fs/store/records/journal.h"
 #include "fs/store/records/sums.h"
 #include "fs/store/records/local.h"
+#include "fs/store/records/map.h"
 
 enum { WAIT_STEP_US = 10000, WAIT_STEPS = 200 };
 
@@ -75,6 +76,15 @@ void view_return(struct store *s, struct store *borrowed)
     borrowed->damage = NULL;
     borrowed->frozen = NULL;
     store_close(borrowed);
+}
+
+void view_count_copy(struct store *s, const struct store *borrowed, bool begins)
+{
+    pthread_mutex_lock(&s->lock);
+    uint32_t *copies = &borrowed->exports->copies;
+    if ((begins ? (*copies)++ : --*copies) == 0)
+        map_set_read_ahead(borrowed->map, borrowed->map_size, begins);
+    pthread_mutex_unlock(&s->lock);
 }
 
 /* Borrows the store each time, because it may have got its local tables meanwhile. */

@@ -13,6 +13,8 @@ int view_borrow(struct store *s, struct store **out);
 void view_return(struct store *s, struct store *borrowed);
 /* The same during a patch, for the thread that patches. Its readers see the frozen state. */
 int view_borrow_frozen(struct store *s, struct store **out);
+/* Call before and after reading the whole file through the map, which needs read-ahead. */
+void view_count_copy(struct store *s, const struct store *borrowed, bool begins);
 
 /* One snapshot of a store. */
 struct view {

@@ -18,15 +18,14 @@ enum {
     PIECE_SIZE = 256 << 10,
     LOOK_MS = 100, /* how often one that waits looks whether it is still to */
 };
-#define HEADER_MAGIC  UINT64_C(0x316b7562736678f0) /* not text: no editor makes one */
 #define TRAILER_MAGIC UINT64_C(0x31646e65736678f0)
 
 /* ---- header and trailer ---- */
 
-static void header_encode(const struct backup_header *h, uint8_t bytes[BACKUP_HEADER_SIZE])
+void backup_header_encode(const struct backup_header *h, uint8_t bytes[BACKUP_HEADER_SIZE])
 {
     struct writer w = writer_of(bytes, BACKUP_HEADER_SIZE);
-    write_u64(&w, HEADER_MAGIC);
+    write_u64(&w, BACKUP_MAGIC);
     write_u32(&w, h->level ? h->level : LEVEL_FIRST);
     write_u64(&w, h->cluster_id);
     write_u64(&w, h->slot);
@@ -47,20 +46,17 @@ static void trailer_encode(XXH3_state_t *hash, uint64_t body, uint8_t bytes[BACK
     ASSERT(w.size == BACKUP_TRAILER_SIZE);
 }
 
-/* NULL, or the reason why @bytes are no header of a backup. */
-static const char *header_decode(const uint8_t bytes[BACKUP_HEADER_SIZE], struct backup_header *h)
+const char *backup_header_decode(const uint8_t bytes[BACKUP_HEADER_SIZE], struct backup_header *h)
 {
     struct cursor c = cursor_of(bytes, BACKUP_HEADER_SIZE);
-    if (cursor_u64(&c) != HEADER_MAGIC)
-        return "not a paxfs backup";
+    if (cursor_u64(&c) != BACKUP_MAGIC)
+        return "not a paxfs backup" BACKUP_MAGIC_REMEDY;
     h->level = cursor_u32(&c);
     h->cluster_id = cursor_u64(&c);
     h->slot = cursor_u64(&c);
     h->time_ns = cursor_u64(&c);
     if (cursor_u64(&c) != XXH3_64bits(bytes, BACKUP_HEADER_SIZE - 8))
-        return "the backup header is corrupt; copy the file again, or use a different backup";
-    if (h->level > level_known())
-        return LEVEL_UNKNOWN;
+        return "the backup header is corrupt" BACKUP_REMEDY;
     return NULL;
 }
 
@@ -112,6 +108,11 @@ static int put(struct output *o, const uint8_t *bytes, size_t size)
     return 0;
 }
 
+int backup_put(int out, const struct backup_patience *p, const uint8_t *bytes, size_t size)
+{
+    return put(&(struct output){.fd = out, .patience = p}, bytes, size);
+}
+
 static int put_hashed(struct output *o, const uint8_t *bytes, size_t size)
 {
     XXH3_64bits_update(o->hash, bytes, size);
@@ -144,7 +145,7 @@ static int write_parts(struct output *o, int in, uint8_t *piece, const struct ba
                        int (*is_whole)(void *context), void *context)
 {
     uint8_t header[BACKUP_HEADER_SIZE], trailer[BACKUP_TRAILER_SIZE];
-    header_encode(h, header);
+    backup_header_encode(h, header);
     int rc = put_hashed(o, header, sizeof header);
     if (rc == 0)
         rc = put_body(o, in, piece);
@@ -191,8 +192,7 @@ static int damaged(const struct input *i, const char *why)
     return -EBADMSG;
 }
 
-static const char cut_text[] =
-    "the backup is truncated (cut short); copy the file again, or use a different backup";
+static const char cut_text[] = "the backup is truncated (cut short)" BACKUP_REMEDY;
 
 /* Fills @bytes. Returns the size read, which is less than @size only at the end, or -errno. */
 static ssize_t read_full(int fd, uint8_t *bytes, size_t size)
@@ -225,7 +225,9 @@ static int read_header(const struct input *i, struct backup_header *h)
         return (int)got;
     if (known + (size_t)got < sizeof bytes)
         return damaged(i, "not a paxfs backup: the file is too short");
-    const char *why = header_decode(bytes, h);
+    const char *why = backup_header_decode(bytes, h);
+    if (!why && h->level > level_known())
+        why = LEVEL_UNKNOWN;
     if (why)
         return damaged(i, why);
     XXH3_64bits_update(i->hash, bytes, sizeof bytes);
@@ -259,8 +261,7 @@ static int check_trailer(const struct input *i, uint64_t body)
         return damaged(i, cut_text);
     return memcmp(i->piece, right, sizeof right) == 0
                ? 0
-               : damaged(i, "the backup has a wrong checksum; copy the file again, or use a "
-                            "different backup");
+               : damaged(i, "the backup has a wrong checksum" BACKUP_REMEDY);
 }
 
 int backup_read(int fd, struct backup_header *h,
@@ -274,7 +275,7 @@ int backup_read_rest(int fd, const uint8_t *start, size_t start_size, struct bac
                      int (*take)(void *context, const void *bytes, size_t size), void *context,
                      char *error, size_t error_size)
 {
-    ASSERT(start_size < BACKUP_HEADER_SIZE);
+    ASSERT(start_size <= BACKUP_HEADER_SIZE);
     struct input i = {.fd = fd,
                       .start = start,
                       .start_size = start_size,

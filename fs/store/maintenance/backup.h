@@ -6,6 +6,8 @@
  *   body     an LMDB file
  *   trailer  magic, size of the body; XXH3 of all before it
  *
+ * From LEVEL_EIGHTH on, fs/store/backup/dump.h replaces the body and the trailer.
+ *
  * Integers are little-endian. Streaming over descriptors; any thread; 0 or -errno. */
 #ifndef FS_BACKUP_H
 #define FS_BACKUP_H
@@ -14,6 +16,13 @@
 #include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
+
+#define BACKUP_MAGIC UINT64_C(0x316b7562736678f0) /* not text: no editor makes one */
+
+/* The ends of error messages. */
+#define BACKUP_REMEDY                                                                              \
+    "; copy the file again, or extract or restore its undamaged files with --salvage"
+#define BACKUP_MAGIC_REMEDY "; if its first bytes are damaged, extract or restore it with --salvage"
 
 enum { BACKUP_HEADER_SIZE = 8 + 4 + 3 * 8 + 8, BACKUP_TRAILER_SIZE = 8 + 8 + 8 };
 
@@ -24,11 +33,18 @@ struct backup_header {
     uint64_t time_ns; /* of that slot */
 };
 
+void backup_header_encode(const struct backup_header *h, uint8_t bytes[BACKUP_HEADER_SIZE]);
+/* Returns NULL, or an error message. Accepts any feature level. */
+const char *backup_header_decode(const uint8_t bytes[BACKUP_HEADER_SIZE], struct backup_header *h);
+
 /* How long one waits for the reader of a pipe. */
 struct backup_patience {
     uint64_t idle_ns; /* while it takes nothing */
     const _Atomic bool *is_cancelled;
 };
+
+/* Writes @bytes to @out, which does not block. Returns the errors of backup_write(). */
+int backup_put(int out, const struct backup_patience *p, const uint8_t *bytes, size_t size);
 
 /* Write a backup of what comes out of @in, until its end, to @out, which does not block. @is_whole
  * is asked at the end of @in: 0, or the error of who fed it, and then there is no trailer: what was

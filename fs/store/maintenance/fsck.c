@@ -18,6 +18,7 @@
 #include "fs/store/checkpoint.h"
 #include "fs/store/chunk.h"
 #include "fs/store/claims.h"
+#include "fs/store/records/chunk_reference.h"
 #include "fs/store/records/damage.h"
 #include "fs/store/records/sums.h"
 #include "fs/store/digest.h"
@@ -27,6 +28,7 @@
 #include "fs/store/inode.h"
 #include "fs/store/locks.h"
 #include "fs/store/maintenance/quota_recount.h"
+#include "fs/store/maintenance/fsck_shared.h"
 #include "fs/store/maintenance/fsck_snapshots.h"
 #include "fs/store/read/loss_list.h"
 #include "fs/store/members.h"
@@ -269,11 +271,13 @@ static void on_chunk(struct check *k, MDB_val key, MDB_val value)
         say(k, "file data %" PRIu64 " is corrupt in chunk %" PRIu64,
             record_key_read_u64(key.mv_data),
             record_key_read_u64((const uint8_t *)key.mv_data + 8));
-    size_t size = value.mv_size - CHUNK_HEAD_SIZE;
+    struct chunk_reference ref;
+    bool is_reference = chunk_reference_decode(value.mv_data, value.mv_size, &ref);
+    size_t size = is_reference ? ref.size : value.mv_size - CHUNK_HEAD_SIZE;
     uint64_t blocks = (size + BLOCK_BYTES - 1) / BLOCK_BYTES * (BLOCK_BYTES / 512);
     data_of(k, record_key_read_u64(key.mv_data))->blocks += blocks;
     k->blocks += blocks;
-    k->space += space_of_chunk(size);
+    k->space += space_of_chunk_record(value.mv_size);
 }
 
 static void on_xattr(struct check *k, MDB_val key, MDB_val value)
@@ -297,6 +301,7 @@ static void on_orphan(struct check *k, MDB_val key, MDB_val value)
         k->space += totals.held + totals.reserve;
         k->garbage += totals.deleted;
     }
+    k->space += fsck_shared_space(k->s, k->txn, key, value);
     if (kind[0] >= HISTORY_TOTALS)
         return;
     if (key.mv_size != 9) {

@@ -7,6 +7,7 @@
 #include <string.h>
 #include <xxhash.h>
 
+#include "fs/store/maintenance/fsck_shared.h"
 #include "fs/store/records/damage.h"
 #include "fs/store/space.h"
 #include "fs/store/versions.h"
@@ -127,6 +128,17 @@ static void check_table(const struct snapshot_check *k, struct recount *found)
                               tree_snapshot_slot(&t));
 }
 
+static void check_shared_chunks(const struct snapshot_check *k, struct recount *found)
+{
+    struct shared_recount shared;
+    const char *problem = fsck_shared(k->store, k->txn, &shared);
+    if (problem && k->fsck->problems++ < FSCK_SAID_MAX)
+        k->fsck->say(k->fsck->context, problem);
+    found->totals.saved_chunks += shared.chunks;
+    found->totals.held += shared.held;
+    found->saved_chunk_sum += shared.number_sum;
+}
+
 /* ---- records that nothing refers to ---- */
 
 /* Calls @each for the keys of @db until it returns false. */
@@ -164,6 +176,8 @@ static void check_record_counts(const struct snapshot_check *k, const struct rec
     compare(k, NULL, "tags", counts[HISTORY_TAG - HISTORY_TOTALS], found->totals.count);
     compare(k, NULL, "versions", counts[HISTORY_VERSION - HISTORY_TOTALS], found->versions);
     compare(k, NULL, "index entries", counts[HISTORY_INDEX - HISTORY_TOTALS], found->versions);
+    if (found->totals.count == 0 && counts[HISTORY_RESTORE_RESERVE - HISTORY_TOTALS])
+        fsck_snapshot_problem(k, NULL, "space is reserved for restores, but there is no snapshot");
 }
 
 struct saved_chunks {
@@ -176,8 +190,10 @@ static bool count_saved_chunk(void *context, enum db db, MDB_val key)
     struct saved_chunks *saved = context;
     if (record_key_read_u64(key.mv_data) != SAVED_CHUNKS_ID)
         return false;
-    saved->last = record_key_read_u64((const uint8_t *)key.mv_data + 8);
-    saved->sum += hash_of(saved->last);
+    uint64_t number = record_key_read_u64((const uint8_t *)key.mv_data + 8);
+    if ((number & ~SHARED_FROM_LIVE) > saved->last)
+        saved->last = number & ~SHARED_FROM_LIVE;
+    saved->sum += hash_of(number);
     saved->count++;
     return true;
 }
@@ -243,6 +259,7 @@ void fsck_snapshots(const struct snapshot_check *k)
         return;
     }
     check_table(k, &found);
+    check_shared_chunks(k, &found);
     k->fsck->snapshots = found.totals.count;
     compare(k, NULL, "count", found.totals.count, recorded.count);
     compare(k, NULL, "deleted snapshots", found.totals.deleted, recorded.deleted);

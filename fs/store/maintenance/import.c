@@ -10,15 +10,14 @@
 #include "fs/store/checkpoint.h"
 #include "fs/store/records/damage.h"
 #include "fs/store/records/journal.h"
-#include "fs/store/catch_up/view.h"
 #include "fs/store/digest.h"
 #include "base/disk.h"
 #include "fs/store/environment.h"
+#include "fs/store/maintenance/import.h"
 #include "fs/store/maintenance/placeholder.h"
 #include "fs/store/maintenance/repage.h"
 #include "fs/store/inode.h"
 #include "fs/store/lmdb/format.h"
-#include "fs/store/records/map.h"
 #include "fs/store/lmdb/page.h"
 #include "fs/store/reader.h"
 #include "fs/store/store.h"
@@ -45,29 +44,6 @@ struct store_import {
 
 /* ---- giving ---- */
 
-/* LMDB reads the whole file through the map, so a copy needs read-ahead. */
-static void count_copy(struct store *s, const struct store *borrowed, bool begins)
-{
-    pthread_mutex_lock(&s->lock);
-    uint32_t *copies = &borrowed->exports->copies;
-    if ((begins ? (*copies)++ : --*copies) == 0)
-        map_set_read_ahead(borrowed->map, borrowed->map_size, begins);
-    pthread_mutex_unlock(&s->lock);
-}
-
-int store_export(struct store *s, int fd)
-{
-    struct store *borrowed;
-    int rc = view_borrow(s, &borrowed);
-    if (rc)
-        return rc;
-    count_copy(s, borrowed, true);
-    rc = store_errno(mdb_env_copyfd2(borrowed->env, fd, MDB_CP_COMPACT));
-    count_copy(s, borrowed, false);
-    view_return(s, borrowed);
-    return rc;
-}
-
 /* @old is not s's environment any more. Where it is still being exported, that goes on to its end,
  * though the files have no names. */
 static void leave_to_exports(struct store *s, struct store *old)
@@ -85,17 +61,25 @@ static void leave_to_exports(struct store *s, struct store *old)
 
 /* ---- receiving ---- */
 
+/* Call before a store is deleted. That takes about a second per GiB on some disks, and without
+ * checkpoints the log and the store grow with every change. */
+static void allow_checkpoints(struct store_import *i)
+{
+    if (i->holds)
+        atomic_store(&i->s->checkpointing, false);
+    i->holds = false;
+}
+
 /* @is_named: `checkpoint` may speak of its directory. */
 static void import_free(struct store_import *i, bool is_named)
 {
+    allow_checkpoints(i);
     if (i->fd >= 0)
         close(i->fd);
     checkpoint_free(&i->checkpoint);
     store_close(i->next);
     if (!is_named)
         (void)disk_remove_env(i->dir); /* else the next one does it, or a restart */
-    if (i->holds)
-        atomic_store(&i->s->checkpointing, false);
     atomic_store(&i->s->importing, false);
     free(i);
 }
@@ -135,6 +119,11 @@ int store_import_begin(struct store *s, struct store_import **out)
     }
     *out = i;
     return 0;
+}
+
+const char *store_import_directory(const struct store_import *i)
+{
+    return i->dir;
 }
 
 void store_import_abort(struct store_import *i)
@@ -543,5 +532,6 @@ int store_import_exchange(struct store_import *i, bool *is_final)
 
 void store_import_end(struct store_import *i)
 {
+    allow_checkpoints(i);
     leave_old(i->s, i);
 }

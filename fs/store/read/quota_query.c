@@ -42,6 +42,23 @@ int store_quota_next(struct store_reader *r, uint64_t after, struct quota *q)
     return rc;
 }
 
+int store_quota_contains(struct store_reader *r, uint64_t dir, uint64_t ino, bool *contains)
+{
+    struct quota q;
+    int rc = find_innermost(r, ino, &q);
+    while (rc == 0 && q.id && q.root != dir)
+        rc = quota_resolve(r->s, r->txn, q.parent, &q);
+    *contains = rc == 0 && q.id;
+    return rc;
+}
+
+int store_quota_excludes(struct store_reader *r, uint64_t ino, uint64_t node, bool *is_excluded)
+{
+    struct quota q;
+    int rc = find_innermost(r, ino, &q);
+    return rc ? rc : quota_excludes(r->s, r->txn, q.id, node, is_excluded);
+}
+
 int store_quota_bounds(struct store_reader *r, uint64_t ino,
                        struct quota_bound bounds[QUOTA_LIMITS])
 {

@@ -8,6 +8,7 @@
 #include "fs/store/store.h"
 #include "fs/store/tree_snapshots.h"
 
+/* Here `reserve` includes the restore reserve. */
 int store_snapshot_totals(struct store_reader *r, struct tree_snapshot_totals *totals);
 /* Finds the first snapshot after @slot; 0 finds the oldest. */
 int store_snapshot_after(struct store_reader *r, uint64_t slot, struct tree_snapshot *t);
@@ -16,6 +17,8 @@ int store_snapshot_by_name(struct store_reader *r, const char *name, size_t size
 int store_snapshot_by_slot(struct store_reader *r, uint64_t slot, struct tree_snapshot *t);
 int store_snapshot_by_tag(struct store_reader *r, uint32_t tag, struct tree_snapshot *t);
 
+/* The space that deleting @t frees once all older snapshots are deleted, without the reserves. */
+int store_snapshot_held(struct store_reader *r, const struct tree_snapshot *t, uint64_t *bytes);
 /* Computes the space that deleting exactly the snapshots @slots would free. It reads all of their
  * versions. */
 int store_snapshots_freed(struct store_reader *r, const uint64_t *slots, size_t count,

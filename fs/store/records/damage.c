@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "fs/store/records/chunk_reference.h"
 #include "fs/store/records/past.h"
 #include "fs/store/records/record.h"
 
@@ -101,7 +102,10 @@ void damage_describe(enum db db, MDB_val key, char text[DAMAGE_TEXT_SIZE])
         return;
     }
     uint64_t last = record_key_read_u64(bytes + key.mv_size - 8);
-    if (db == DB_CHUNKS) {
+    if (db == DB_CHUNKS && (last & SHARED_FROM_LIVE)) {
+        snprintf(text, DAMAGE_TEXT_SIZE, "file data that copies share (shared chunk %" PRIu64 ")",
+                 last & ~SHARED_FROM_LIVE);
+    } else if (db == DB_CHUNKS) {
         snprintf(text, DAMAGE_TEXT_SIZE, "file data that a snapshot keeps (saved chunk %" PRIu64 ")",
                  last);
     } else if (bytes[0] == HISTORY_VERSION && bytes[1] < DB_COUNT &&

@@ -7,7 +7,10 @@
 
 #include "fs/store/lmdb/page.h"
 
-enum { RUN_MAX = 16 }; /* values that one system call copies */
+enum {
+    RUN_MAX = 16,                /* values that one system call copies */
+    READ_AHEAD_SIZE = 128 << 10, /* the kernel's default for a device */
+};
 
 static MDB_val val_of(struct iovec value)
 {
@@ -81,21 +84,38 @@ static size_t run_length(const struct iovec *values, size_t count)
     return n;
 }
 
-static uint8_t *memory_page_of(void *address)
+static void advise(const struct store *s, uint64_t from, uint64_t size)
 {
-    return (uint8_t *)address - (uintptr_t)address % (uintptr_t)getpagesize();
+    (void)madvise((void *)(uintptr_t)(s->map + from), size, MADV_WILLNEED);
 }
 
-/* mincore() could tell whether this is needed, but systemd's system call filter forbids it. */
-void map_prefetch(const struct store *s, const struct iovec *values, size_t count)
+/* The kernel silently shortens a request to the device's read-ahead or largest transfer, whichever
+ * is larger. So the rest of a long run is requested again in parts, which skip the pages that are
+ * already being read. mincore() could avoid that, but systemd's system call filter forbids it. */
+static void request_run(const struct store *s, struct page_run run)
 {
-    for (size_t i = 0, n; i < count; i += n) {
-        n = run_length(values + i, count - i);
-        uint8_t *start = memory_page_of(values[i].iov_base);
-        const struct iovec *last = &values[i + n - 1];
-        if (offset_of(s, start) < s->map_size)
-            (void)madvise(start, (size_t)((uint8_t *)last->iov_base - start) + last->iov_len,
-                          MADV_WILLNEED);
+    advise(s, run.from, run.end - run.from);
+    for (uint64_t at = run.from + READ_AHEAD_SIZE; at < run.end; at += READ_AHEAD_SIZE)
+        advise(s, at, run.end - at < READ_AHEAD_SIZE ? run.end - at : READ_AHEAD_SIZE);
+}
+
+void map_prefetch(const struct store *s, struct page_runs *wanted)
+{
+    page_runs_join(wanted);
+    for (size_t i = 0; i < wanted->count; i++)
+        request_run(s, wanted->runs[i]);
+    wanted->count = 0;
+}
+
+void map_want(const struct store *s, struct page_runs *wanted, const struct iovec *values,
+              size_t count)
+{
+    uint64_t mask = (uint64_t)getpagesize() - 1;
+    for (size_t i = 0; i < count; i++) {
+        uint64_t at = offset_of(s, values[i].iov_base);
+        struct page_run pages = {at & ~mask, (at + values[i].iov_len + mask) & ~mask};
+        if (map_contains(s, values[i].iov_base) && page_runs_add(wanted, pages))
+            map_prefetch(s, wanted);
     }
 }
 

@@ -1,13 +1,14 @@
 /* fs/store/records/map.h: access to the values that have pages of their own in the store's map.
  *
  * The map is advised as randomly accessed, so a page fault reads a single page. Code that needs
- * more pages requests exactly those first. Values of the open batch lie outside the map; every
+ * more pages requests those first. Values of the open batch lie outside the map; every
  * function accepts them. Any thread. */
 #ifndef FS_MAP_H
 #define FS_MAP_H
 
 #include <sys/uio.h>
 
+#include "fs/store/records/page_runs.h"
 #include "fs/store/records/state.h"
 
 /* Turns the kernel's read-ahead on or off for a whole map. @map may be NULL. */
@@ -26,8 +27,11 @@ bool map_is_header_sound(const struct store *s, MDB_val value);
  * names its own page, which may then belong to something else. */
 int map_restore_header(const struct store *s, MDB_val piece);
 
-/* Starts to read those of @values that are not in memory. */
-void map_prefetch(const struct store *s, const struct iovec *values, size_t count);
+/* Adds the pages of @values to @wanted, and calls map_prefetch() whenever that is full. */
+void map_want(const struct store *s, struct page_runs *wanted, const struct iovec *values,
+              size_t count);
+/* Starts to read the pages of @wanted that are not in memory, and empties it. */
+void map_prefetch(const struct store *s, struct page_runs *wanted);
 /* Copies @values to @to, one after the other, with system calls: a scan of the store then builds no
  * page tables, and gets the file's read-ahead. Returns 0, -EBADMSG for a corrupt page header, or
  * -EIO. */

@@ -2,9 +2,11 @@
 
 #include <stdlib.h>
 
+#include "fs/store/records/chunk_reference.h"
 #include "fs/store/records/map.h"
 #include "fs/store/records/head.h"
 #include "fs/store/records/overlay.h"
+#include "fs/store/records/record_internal.h"
 #include "fs/store/records/tree.h"
 
 enum {
@@ -46,22 +48,39 @@ void prefetch_free(struct prefetch *p)
     free(p);
 }
 
-static void request(const struct store *s, MDB_txn *txn, MDB_val key, MDB_val stored,
-                    bool is_removal)
+/* Replaces a reference by its shared chunk. Returns false if there is nothing to request. */
+static bool follow(const struct store *s, MDB_txn *txn, uint8_t bytes[CHUNK_KEY_SIZE], MDB_val *key,
+                   MDB_val *stored, bool is_removal)
 {
+    struct chunk_reference ref;
+    uint64_t count;
+    if (!chunk_reference_decode(stored->mv_data, stored->mv_size - CHECK_SIZE, &ref))
+        return true;
+    if (is_removal && (chunk_reference_count(s, txn, ref.number, 1, &count) || count > 1))
+        return false;
+    *key = past_saved_chunk_key(bytes, ref.number);
+    return tree_get(s, txn, s->dbis[DB_CHUNKS], key, stored) == 0;
+}
+
+static void request(const struct store *s, MDB_txn *txn, MDB_val key, MDB_val stored,
+                    bool is_removal, struct page_runs *wanted)
+{
+    uint8_t shared_key[CHUNK_KEY_SIZE];
+    if (!follow(s, txn, shared_key, &key, &stored, is_removal))
+        return;
     struct iovec pieces[PIECES_MAX] = {{stored.mv_data, stored.mv_size}};
     struct record r;
     bool is_shared;
     if (map_has_pages(s, stored) && is_removal) { /* the page header, and the checksum at the end */
         pieces[0].iov_len = 1;
         pieces[1] = (struct iovec){(uint8_t *)stored.mv_data + stored.mv_size - 1, 1};
-        map_prefetch(s, pieces, stored.mv_size > BODY_PIECE_SIZE ? 2 : 1);
+        map_want(s, wanted, pieces, stored.mv_size > BODY_PIECE_SIZE ? 2 : 1);
     } else if (map_has_pages(s, stored)) {
-        map_prefetch(s, pieces, 1);
+        map_want(s, wanted, pieces, 1);
     } else if (head_decode(DB_CHUNKS, key, stored, &r) && r.body.size <= CHUNK_SIZE &&
                body_find(s, txn, r.body, pieces, &is_shared) == 0) {
         if (!is_removal || !is_shared)
-            map_prefetch(s, pieces, body_piece_count(r.body.size));
+            map_want(s, wanted, pieces, body_piece_count(r.body.size));
     }
 }
 
@@ -87,6 +106,8 @@ static void request_all(const struct store *s, MDB_txn *txn, struct selection of
     record_key_u64(start, of.first.data);
     record_key_u64(start + 8, of.first.index);
     MDB_val key = record_val(start, sizeof start), stored;
+    struct page_runs wanted;
+    wanted.count = 0;
     for (uint64_t i = 0; i < of.count; i++) {
         if (tree_cursor_get(s, cursor, &key, &stored, i ? MDB_NEXT : MDB_SET_RANGE) ||
             key.mv_size != CHUNK_KEY_SIZE)
@@ -96,9 +117,10 @@ static void request_all(const struct store *s, MDB_txn *txn, struct selection of
         if (is_before(of.last, at))
             break;
         if (i >= of.skipped)
-            request(s, txn, key, stored, of.is_removal);
+            request(s, txn, key, stored, of.is_removal, &wanted);
     }
     mdb_cursor_close(cursor);
+    map_prefetch(s, &wanted);
 }
 
 void prefetch_chunks(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t first,

@@ -17,8 +17,11 @@ enum kind {
 
 enum {
     VERSION = 1,
+    VERSION_WITH_OWNER = 2, /* of a quota: struct quota_owner precedes the grants */
+    OWNER_SIZE = 2 + 8 * 2,
     GRANT_SIZE = 8 * (1 + 2 * QUOTA_LIMITS),
-    VALUE_SIZE_MAX = 1 + 8 * (3 + QUOTA_LIMITS + QUOTA_COUNTERS) + MEMBERS_MAX * GRANT_SIZE,
+    VALUE_SIZE_MAX =
+        1 + 8 * (3 + QUOTA_LIMITS + QUOTA_COUNTERS) + OWNER_SIZE + MEMBERS_MAX * GRANT_SIZE,
 };
 
 /* ---- records ---- */
@@ -78,6 +81,11 @@ static int remove_record(struct store *s, enum kind kind, uint64_t number)
 
 /* ---- quotas ---- */
 
+static uint8_t version_of(const struct quota *q)
+{
+    return q->owner.generation ? VERSION_WITH_OWNER : VERSION;
+}
+
 static int decode(MDB_val value, uint64_t id, struct quota *q)
 {
     struct cursor c = cursor_of(value.mv_data, value.mv_size);
@@ -88,13 +96,20 @@ static int decode(MDB_val value, uint64_t id, struct quota *q)
     read_numbers(&c, q->limit, QUOTA_LIMITS);
     read_numbers(&c, q->used, QUOTA_COUNTERS);
     q->recalled_ns = cursor_u64(&c);
+    q->owner = (struct quota_owner){.generation = 0};
+    if (version == VERSION_WITH_OWNER) {
+        q->owner.is_exclusive = cursor_u8(&c);
+        q->owner.has_restarted = cursor_u8(&c);
+        q->owner.node = cursor_u64(&c);
+        q->owner.generation = cursor_u64(&c);
+    }
     for (q->grant_count = 0; c.left >= GRANT_SIZE && q->grant_count < MEMBERS_MAX;) {
         struct quota_grant *g = &q->grants[q->grant_count++];
         g->generation = cursor_u64(&c);
         read_numbers(&c, g->granted, QUOTA_LIMITS);
         read_numbers(&c, g->spent, QUOTA_LIMITS);
     }
-    return version == VERSION && cursor_done(&c) ? 0 : -EBADMSG;
+    return version == version_of(q) && cursor_done(&c) ? 0 : -EBADMSG;
 }
 
 int quota_read(const struct store *s, MDB_txn *txn, uint64_t id, struct quota *q)
@@ -131,18 +146,37 @@ int quota_resolve(const struct store *s, MDB_txn *txn, uint64_t id, struct quota
     return 0;
 }
 
+int quota_excludes(const struct store *s, MDB_txn *txn, uint64_t id, uint64_t node,
+                   bool *is_excluded)
+{
+    struct quota q;
+    for (*is_excluded = false; id && !*is_excluded; id = q.parent) {
+        int rc = follow(s, txn, id, &q);
+        if (rc)
+            return rc;
+        *is_excluded = q.owner.is_exclusive && q.owner.node != node;
+    }
+    return 0;
+}
+
 int quota_put(struct store *s, const struct quota *q)
 {
     if (q->root == 0 && q->used[QUOTA_INODES] == 0)
         return remove_record(s, QUOTA, q->id);
     uint8_t key[KIND_KEY_SIZE], value[VALUE_SIZE_MAX];
     struct writer w = writer_of(value, sizeof value);
-    write_u8(&w, VERSION);
+    write_u8(&w, version_of(q));
     write_u64(&w, q->root);
     write_u64(&w, q->parent);
     write_numbers(&w, q->limit, QUOTA_LIMITS);
     write_numbers(&w, q->used, QUOTA_COUNTERS);
     write_u64(&w, q->recalled_ns);
+    if (version_of(q) == VERSION_WITH_OWNER) {
+        write_u8(&w, q->owner.is_exclusive);
+        write_u8(&w, q->owner.has_restarted);
+        write_u64(&w, q->owner.node);
+        write_u64(&w, q->owner.generation);
+    }
     for (uint32_t i = 0; i < q->grant_count; i++) {
         write_u64(&w, q->grants[i].generation);
         write_numbers(&w, q->grants[i].granted, QUOTA_LIMITS);
@@ -156,6 +190,7 @@ int quota_retire(struct store *s, struct quota *q)
 {
     q->root = 0;
     q->grant_count = 0;
+    q->owner = (struct quota_owner){.generation = 0};
     memset(q->limit, 0, sizeof q->limit);
     return quota_put(s, q);
 }

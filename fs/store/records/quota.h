@@ -27,6 +27,14 @@ struct quota_grant {
     uint64_t granted[QUOTA_LIMITS], spent[QUOTA_LIMITS];
 };
 
+/* From LEVEL_EIGHTH on. All zero until the first FS_QUOTA_OWNER. */
+struct quota_owner {
+    bool is_exclusive;
+    bool has_restarted;  /* the mount through which `node` used the quota has ended */
+    uint64_t node;       /* the only host that may make changes; 0: none */
+    uint64_t generation; /* the slot of the last FS_QUOTA_OWNER */
+};
+
 struct quota {
     uint64_t id;                   /* the slot that created it */
     uint64_t root;                 /* its directory; 0: the quota was removed */
@@ -34,6 +42,7 @@ struct quota {
     uint64_t limit[QUOTA_LIMITS];  /* 0: none */
     uint64_t used[QUOTA_COUNTERS]; /* including nested quotas */
     uint64_t recalled_ns;          /* when its grants were last recalled */
+    struct quota_owner owner;
     uint32_t grant_count;
     struct quota_grant grants[MEMBERS_MAX]; /* some may belong to ended generations */
 };
@@ -71,6 +80,9 @@ int quota_read(const struct store *s, MDB_txn *txn, uint64_t id, struct quota *q
 int quota_next(const struct store *s, MDB_txn *txn, uint64_t after, struct quota *q);
 /* Reads quota @id or, if it was removed, the nearest enclosing one. q->id is 0 if there is none. */
 int quota_resolve(const struct store *s, MDB_txn *txn, uint64_t id, struct quota *q);
+/* Finds out whether quota @id, which may be 0, or an enclosing one refuses the changes of @node. */
+int quota_excludes(const struct store *s, MDB_txn *txn, uint64_t id, uint64_t node,
+                   bool *is_excluded);
 int quota_setup_read(const struct store *s, MDB_txn *txn, struct quota_setup *setup);
 /* Finds a directory that the scan has yet to finish, and the cookie after which it continues.
  * -ENOENT: there is none. */

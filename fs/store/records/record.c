@@ -275,6 +275,17 @@ int record_cursor_seek(const struct store *s, struct record_cursor *c, enum db d
     return failure && failure != -ENOENT ? failure : rc;
 }
 
+int record_seek(const struct store *s, MDB_txn *txn, enum db db, MDB_val *key, struct record *r)
+{
+    struct record_cursor c;
+    int rc = record_cursor_open(s, txn, db, &c);
+    if (rc)
+        return rc;
+    rc = record_cursor_seek(s, &c, db, key, r);
+    record_cursor_close(&c);
+    return rc;
+}
+
 int record_last_key(const struct store *s, enum db db, MDB_val *key)
 {
     MDB_cursor *cursor;

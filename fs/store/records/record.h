@@ -111,6 +111,8 @@ int record_cursor_peek(const struct store *s, struct record_cursor *c, enum db d
  * be set again or closed. */
 int record_cursor_seek(const struct store *s, struct record_cursor *c, enum db db, MDB_val *key,
                        struct record *r);
+/* As record_cursor_seek(), with a temporary cursor. */
+int record_seek(const struct store *s, MDB_txn *txn, enum db db, MDB_val *key, struct record *r);
 /* The greatest key, in the batch. 0, -ENOENT, -errno. */
 int record_last_key(const struct store *s, enum db db, MDB_val *key);
 /* A small record that is not there yet. */

@@ -6,6 +6,7 @@
 #include "base/cursor.h"
 #include "fs/store/lmdb/page.h"
 #include "fs/store/lmdb/pages.h"
+#include "fs/store/records/chunk_reference.h"
 #include "fs/store/records/damage.h"
 #include "fs/store/records/head.h"
 #include "fs/store/records/journal.h"
@@ -150,9 +151,12 @@ static int store_whole(struct store *s, enum db db, MDB_val key, const struct re
                        const struct record_value *value, const struct record *new)
 {
     MDB_val room = {.mv_size = new->size + CHECK_SIZE};
+    /* LMDB merges leaves only after a deletion. A reference that merely replaced a small chunk
+     * would leave its leaf nearly empty. */
+    bool is_reference = db == DB_CHUNKS && new->size == CHUNK_REFERENCE_SIZE;
     int rc = release(s, old);
     if (rc == 0)
-        rc = store_errno(make_way(s, db, key, old, pages_of(s, new->size)));
+        rc = store_errno(make_way(s, db, key, old, is_reference ? 0 : pages_of(s, new->size)));
     if (rc == 0)
         rc = store_errno(raw_put(s, db, &key, &room, value->is_last ? MDB_APPEND : 0));
     if (rc)

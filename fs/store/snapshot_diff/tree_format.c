@@ -89,6 +89,13 @@ enum tree_record tree_record_skip(struct cursor *c)
     return c->failed || kind > TREE_CHECK ? TREE_MALFORMED : (enum tree_record)kind;
 }
 
+uint64_t tree_record_ino(struct cursor record)
+{
+    if (cursor_u8(&record) == TREE_INODE)
+        (void)cursor_u8(&record);
+    return cursor_u64(&record);
+}
+
 void tree_inode_encode(const struct inode *inode, struct writer *to)
 {
     const struct fs_attr *a = &inode->attr;

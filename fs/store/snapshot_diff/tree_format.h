@@ -3,7 +3,8 @@
  *
  * A header is followed by blocks of records. The checksum of each block is seeded with the previous
  * checksum, so a block is valid only at its own place in its own file. The records describe one
- * inode after the other, in ascending order. A full backup is the difference from an empty tree. */
+ * inode after the other, in ascending order. A full backup is the difference from an empty tree.
+ * From LEVEL_EIGHTH on, the file has frames instead of blocks (fs/store/backup/tree_framing.h). */
 #ifndef FS_TREE_FORMAT_H
 #define FS_TREE_FORMAT_H
 
@@ -57,6 +58,8 @@ uint64_t tree_block_checksum(const uint8_t *records, size_t size, uint64_t previ
 
 /* Moves @c past one record, and returns its kind. */
 enum tree_record tree_record_skip(struct cursor *c);
+/* Returns the inode number in a TREE_INODE or TREE_INODE_GONE. */
+uint64_t tree_record_ino(struct cursor record);
 
 /* The fields of TREE_INODE. */
 void tree_inode_encode(const struct inode *inode, struct writer *to);

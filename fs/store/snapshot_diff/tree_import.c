@@ -8,6 +8,7 @@
 #include "fs/store/chunk.h"
 #include "fs/store/dirent.h"
 #include "fs/store/members.h"
+#include "fs/store/sharing/chunk_import.h"
 #include "fs/store/space.h"
 #include "fs/store/xattr.h"
 
@@ -147,7 +148,7 @@ static int take_chunk(struct tree_import *i, struct cursor *c)
         (S_ISLNK(a->mode) && memchr(bytes, '\0', size)))
         return refuse(i, malformed);
     int rc = remove_chunks(i, index, index);
-    return rc ? rc : chunk_write(i->s, i->inode.data, index * CHUNK_SIZE, bytes, size, &a->blocks);
+    return rc ? rc : chunk_import(i->s, i->inode.data, index, bytes, size, &a->blocks);
 }
 
 /* ---- inodes ---- */
@@ -332,7 +333,6 @@ int tree_import_begin(struct tree_import *i, struct store *s, const struct tree_
 
 int tree_import_block(struct tree_import *i, const uint8_t *records, size_t size)
 {
-    struct store_checkpoint *checkpoint;
     struct cursor c = cursor_of(records, size);
     int rc = store_begin(i->s);
     if (rc)
@@ -343,7 +343,18 @@ int tree_import_block(struct tree_import *i, const uint8_t *records, size_t size
         store_abort(i->s);
         return rc;
     }
-    rc = store_commit(i->s);
+    return tree_import_commit(i);
+}
+
+int tree_import_record(struct tree_import *i, struct cursor record)
+{
+    return take_record(i, &record);
+}
+
+int tree_import_commit(struct tree_import *i)
+{
+    struct store_checkpoint *checkpoint;
+    int rc = store_commit(i->s);
     if (rc || store_held_back(i->s) < CHECKPOINT_BYTES)
         return rc;
     rc = store_checkpoint_begin(i->s, &checkpoint);

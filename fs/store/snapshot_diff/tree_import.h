@@ -28,6 +28,10 @@ struct tree_import {
 /* Starts the next backup of the chain. For the first one, @i is zeroed and @s is a new store. */
 int tree_import_begin(struct tree_import *i, struct store *s, const struct tree_header *h);
 int tree_import_block(struct tree_import *i, const uint8_t *records, size_t size);
+/* The steps of tree_import_block(), in an open batch. After -EILSEQ, the batch remains usable, but
+ * the tree may be inconsistent. */
+int tree_import_record(struct tree_import *i, struct cursor record);
+int tree_import_commit(struct tree_import *i);
 /* Call after the last backup. */
 int tree_import_finish(struct tree_import *i);
 

@@ -47,7 +47,7 @@ struct tree_node *tree_paths_find(const struct tree_paths *p, uint64_t ino);
 int tree_paths_add(struct tree_paths *p, uint64_t ino, const struct history_key *key);
 /* Asks for all paths of @ino. */
 int tree_paths_want(struct tree_paths *p, uint64_t ino);
-/* Finds the missing names. Call once, after the functions above. */
+/* Finds the missing names. Afterwards, more can be wanted but none added. */
 int tree_paths_resolve(struct tree_paths *p);
 /* Sets *@path to the absolute path of @name, or to "/" for NULL. It lasts until the next call. */
 int tree_paths_text(struct tree_paths *p, const struct tree_name *name, const char **path);

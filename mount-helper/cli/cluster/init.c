@@ -14,7 +14,7 @@
 #include "mount-helper/cli/common/host.h"
 #include "mount-helper/cli/cluster/moving.h"
 #include "mount-helper/cli/common/naming.h"
-#include "mount-helper/mountinfo.h"
+#include "fs/fuse/system/mountinfo.h"
 #include "node/report/render.h"
 #include "mount-helper/cli/common/report.h"
 #include "mount-helper/cli/common/secret_input.h"

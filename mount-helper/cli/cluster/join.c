@@ -16,9 +16,10 @@
 #include "mount-helper/cli/common/host.h"
 #include "mount-helper/cli/cluster/joining.h"
 #include "mount-helper/cli/common/naming.h"
-#include "mount-helper/mountinfo.h"
+#include "fs/fuse/system/mountinfo.h"
 #include "mount-helper/cli/common/report.h"
 #include "mount-helper/cli/common/secret_input.h"
+#include "node/state/config.h"
 
 #define VOTES_MS 5000 /* to fetch what a new cluster has */
 
@@ -69,6 +70,15 @@ static void print_done(const struct arguments *a, const struct token *token, con
 {
     char state[PATH_MAX];
     shared_disk_warn(a->state ? a->state : HOST_STATE_DIR);
+    if (config_is_arbiter(a->state ? a->state : HOST_STATE_DIR)) {
+        printf("%s is an arbiter, listening on %s; it stores no files and has no mount\n",
+               token->name, address);
+        if (a->state)
+            printf("next: paxfs start --state %s\n", ESCAPED(a->state));
+        else
+            report_joined(HOST_STATE_DIR, VOTES_MS);
+        return;
+    }
     if (!a->state) {
         printf("%s is a member, listening on %s; its state is in " HOST_STATE_DIR
                ", and its daemon is running\n",

@@ -34,6 +34,7 @@ static const char usage[] =
     "                                                      its invitation\n"
     "       paxfs member set-addr NAME ADDR:PORT           change a member's address; if it is\n"
     "                                                      stopped, run this on that host\n"
+    "--arbiter, with add or replace, invites a third voter that stores no files.\n"
     "--shrink confirms a new voter whose small disk sharply reduces the capacity.\n"
     "All subcommands accept --state DIR|MNT, work on any host of the cluster, and can be "
     "repeated.\n";
@@ -42,7 +43,7 @@ struct arguments {
     const char *state, *verb;
     const char *operands[2];
     int operand_count;
-    bool json, learner, force, shrink;
+    bool json, learner, force, shrink, arbiter;
 };
 
 /* A change of the members: its verb, the daemon's method, and its operands. */
@@ -72,6 +73,8 @@ static void print_token(const struct arguments *a, const msgpack_object *result,
                parsed.addresses[0]);
     if (a->learner)
         puts("it joins as a learner, and does not vote until you run: paxfs member promote");
+    else if (a->arbiter)
+        puts("it becomes the arbiter automatically, once both hosts that store the files are up");
     else if (strcmp(a->verb, "replace") == 0)
         puts("when it has caught up, it replaces the old member automatically");
     else
@@ -89,7 +92,7 @@ static void print_done(const msgpack_object *result)
 
 static int pack_request(const struct arguments *a, const struct change *c, struct buffer *params)
 {
-    uint32_t pairs = (uint32_t)a->operand_count + a->learner + a->force + a->shrink;
+    uint32_t pairs = (uint32_t)a->operand_count + a->learner + a->force + a->shrink + a->arbiter;
     pack_map(params, pairs);
     for (int i = 0; i < a->operand_count; i++)
         pack_key_text(params, c->keys[i], a->operands[i]);
@@ -99,6 +102,8 @@ static int pack_request(const struct arguments *a, const struct change *c, struc
         pack_key_bool(params, "force", true);
     if (a->shrink)
         pack_key_bool(params, "shrink", true);
+    if (a->arbiter)
+        pack_key_bool(params, "arbiter", true);
     return params->bytes ? 0 : -ENOMEM;
 }
 
@@ -182,7 +187,8 @@ static void read_arguments(int argc, char **argv, struct arguments *a)
     const struct argument options[] = {
         {"state", .text = &a->state},     {"json", .flag = &a->json},
         {"learner", .flag = &a->learner}, {"force", .flag = &a->force},
-        {"shrink", .flag = &a->shrink},   {"help", 'h', .print = usage},
+        {"shrink", .flag = &a->shrink},   {"arbiter", .flag = &a->arbiter},
+        {"help", 'h', .print = usage},
     };
     arguments_read(argc, argv, options, EXIT_FAILED);
     if (optind < argc)
@@ -197,6 +203,8 @@ static bool options_fit(const struct arguments *a)
 {
     if (a->learner && strcmp(a->verb, "add") != 0)
         complain("member %s: --learner applies only to add; omit it", a->verb);
+    else if (a->arbiter && (a->learner || (strcmp(a->verb, "add") && strcmp(a->verb, "replace"))))
+        complain("member %s: --arbiter applies only to add and replace, without --learner", a->verb);
     else if (a->force && strcmp(a->verb, "remove") != 0)
         complain("member %s: --force applies only to remove; omit it", a->verb);
     else if (a->shrink && strcmp(a->verb, "promote") != 0 && strcmp(a->verb, "replace") != 0)

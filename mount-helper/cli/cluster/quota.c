@@ -1,4 +1,4 @@
-/* mount-helper/cli/cluster/quota.c: `paxfs quota`: sets, lists and removes directory quotas. */
+/* mount-helper/cli/cluster/quota.c: `paxfs quota`: manages directory quotas. */
 #include "mount-helper/cli/common/commands.h"
 
 #include <errno.h>
@@ -17,6 +17,7 @@
 #include "mount-helper/cli/common/locate.h"
 #include "mount-helper/cli/common/usage.h"
 #include "mount-helper/complain.h"
+#include "rpc/quota/ownership.h"
 
 enum { REPLY_MS = 30000, POLL_US = 100000, CELL_SIZE = UNITS_TEXT_SIZE };
 
@@ -24,9 +25,13 @@ static const char usage[] =
     "usage: paxfs quota set DIR [--bytes SIZE|none] [--inodes COUNT|none] [--json]\n"
     "       paxfs quota list [DIR] [--state DIR|MNT] [--json]\n"
     "       paxfs quota remove DIR [--json]\n"
+    "       paxfs quota take|share DIR [--force] [--json]\n"
+    "       paxfs quota release DIR [--json]\n"
     "A quota limits everything below DIR, on all hosts. Quotas can be nested.\n"
     "set: creates the quota, or changes the given limits. It returns once the existing files are\n"
     "counted. A quota without limits only counts: getfattr -n paxfs.usage DIR\n"
+    "take: from now on, only this host can change DIR. release: no host can. share: all can.\n"
+    "--force takes DIR from an owner that is still alive.\n"
     "SIZE is, for example, 100G, 1.5Ti or '100 GiB' (powers of 1024), or 100GB (powers of 1000).\n"
     "COUNT is, for example, 5000, 100k or 1M (powers of 1000).\n";
 
@@ -57,6 +62,15 @@ static void print_usage(FILE *out, const msgpack_object *quota, bool is_size)
     fprintf(out, "%10s %10s %5s  ", used_text, limit_text, percent);
 }
 
+static void print_owner(FILE *out, const msgpack_object *quota)
+{
+    char owner[MEMBER_NAME_MAX + 1];
+    if (!admin_get_bool(quota, "exclusive", false))
+        return;
+    admin_get_text(quota, "owner", owner, sizeof owner, "");
+    fprintf(out, " (exclusive, %s%s)", owner[0] ? "owned by " : "no owner", owner);
+}
+
 static void print_table(FILE *out, const msgpack_object *result)
 {
     const msgpack_object_array *quotas = admin_get_array(result, "quotas");
@@ -71,8 +85,10 @@ static void print_table(FILE *out, const msgpack_object *result)
         snprintf(unknown, sizeof unknown, "inode %" PRIu64, admin_get_u64(quota, "inode", 0));
         print_usage(out, quota, true);
         print_usage(out, quota, false);
-        fprintf(out, "%s%s\n", admin_get_text(quota, "path", path, sizeof path, unknown),
+        fprintf(out, "%s%s", admin_get_text(quota, "path", path, sizeof path, unknown),
                 admin_get_bool(quota, "counting", false) ? " (still counting)" : "");
+        print_owner(out, quota);
+        fputc('\n', out);
     }
 }
 
@@ -235,19 +251,51 @@ static int remove_quota(const struct target *t)
     return EXIT_FINE;
 }
 
+/* ---- take, release and share ---- */
+
+static int release(const struct target *t, struct ownership *o)
+{
+    int rc = ownership_query(t->state_dir, t->ino, o);
+    if (rc || o->is_exclusive)
+        return rc ? rc : ownership_release(t->state_dir, t->ino, o->generation, o);
+    snprintf(o->error, sizeof o->error, "it is not exclusive; see paxfs quota list");
+    return -EINVAL;
+}
+
+static int change_owner(const struct target *t, const char *verb, bool is_forced)
+{
+    struct ownership o;
+    uint64_t evicts = is_forced ? OWNERSHIP_FORCE : 0;
+    int rc;
+    if (strcmp(verb, "take") == 0)
+        rc = ownership_take(t->state_dir, t->ino, evicts, &o);
+    else if (strcmp(verb, "share") == 0)
+        rc = ownership_clear(t->state_dir, t->ino, evicts, &o);
+    else
+        rc = release(t, &o);
+    if (rc)
+        complain("quota: cannot %s %s: %s", verb, t->dir, o.error);
+    return rc ? EXIT_FAILED : list_one(t, false);
+}
+
 int command_quota(int argc, char **argv)
 {
     const char *given = NULL, *bytes = NULL, *inodes = NULL;
-    bool as_json = false;
+    bool as_json = false, is_forced = false;
     const struct argument options[] = {
         {"bytes", .text = &bytes},  {"inodes", .text = &inodes},   {"state", .text = &given},
-        {"json", .flag = &as_json}, {"help", 'h', .print = usage},
+        {"json", .flag = &as_json}, {"force", .flag = &is_forced}, {"help", 'h', .print = usage},
     };
     arguments_read(argc, argv, options, EXIT_FAILED);
     const char *verb = optind < argc ? argv[optind++] : "list";
     struct target t = {.dir = optind < argc ? argv[optind++] : NULL,
                        .print = as_json ? print_json : print_table};
     usage_end(argc, argv, EXIT_FAILED);
+    bool can_force = strcmp(verb, "take") == 0 || strcmp(verb, "share") == 0;
+    if (is_forced && !can_force)
+        usage_refuse(usage, EXIT_FAILED);
+    if (t.dir && !bytes && !inodes && (can_force || strcmp(verb, "release") == 0))
+        return locate(&t, given) < 0 ? EXIT_FAILED : change_owner(&t, verb, is_forced);
     if (t.dir && strcmp(verb, "set") == 0)
         return set(&t, given, bytes, inodes);
     bool removes = t.dir && strcmp(verb, "remove") == 0;

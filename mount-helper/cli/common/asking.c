@@ -5,6 +5,7 @@
 
 #include "base/exit_codes.h"
 #include "mount-helper/complain.h"
+#include "mount-helper/daemon.h"
 #include "node/state/config.h"
 #include "node/state/known.h"
 #include "node/state/names.h"
@@ -138,4 +139,15 @@ int asking_cluster(const char *verb, const char *state_dir, const char *method,
         rc = -EIO;
     }
     return rc;
+}
+
+void asking_warn_of_one_copy(const char *state_dir)
+{
+    struct admin_response status;
+    if (daemon_status(state_dir, &status) < 0)
+        return;
+    if (admin_get_bool(&status.result, "one_copy", false))
+        complain("warning: only one host has a current copy of the files, and calls wait while "
+                 "that host or the arbiter is down; see paxfs status");
+    admin_response_deinit(&status);
 }

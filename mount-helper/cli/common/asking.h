@@ -36,4 +36,7 @@ bool asking_found_none(int rc);
  * knows of all that was acknowledged on any host, as far as that is to be had in a moment. */
 void asking_catch_up(const char *state_dir);
 
+/* Before a daemon stops: prints a warning if its host has the only current copy of the files. */
+void asking_warn_of_one_copy(const char *state_dir);
+
 #endif

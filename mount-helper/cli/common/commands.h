@@ -38,6 +38,7 @@ int command_notify(int argc, char **argv);  /* notify.c */
 int command_quota(int argc, char **argv);   /* quota.c */
 int command_config(int argc, char **argv);  /* config.c */
 int command_snapshot(int argc, char **argv);
+int command_volume(int argc, char **argv);
 int command_dev(int argc, char **argv);     /* dev.c */
 
 /* restart.c: restarts the daemon. Returns its new process ID, or 0 after printing an error. */

@@ -15,7 +15,7 @@
 #include "base/escape.h"
 #include "mount-helper/complain.h"
 #include "mount-helper/daemon.h"
-#include "mount-helper/mountinfo.h"
+#include "fs/fuse/system/mountinfo.h"
 #include "mount-helper/service.h"
 #include "node/state/config.h"
 #include "node/state/shares.h"

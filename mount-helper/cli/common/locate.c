@@ -13,7 +13,7 @@
 
 #include "mount-helper/complain.h"
 #include "mount-helper/cli/common/host.h"
-#include "mount-helper/mountinfo.h"
+#include "fs/fuse/system/mountinfo.h"
 
 bool locate_current(struct mountinfo *mount)
 {

@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "mount-helper/mountinfo.h"
+#include "fs/fuse/system/mountinfo.h"
 
 /**
  * @given  a state directory, a paxfs mount point, or NULL: as locate_default(true, out)

@@ -8,12 +8,18 @@
 #include "base/exit_codes.h"
 #include "mount-helper/cli/common/locate.h"
 #include "mount-helper/complain.h"
-#include "mount-helper/mountinfo.h"
+#include "fs/fuse/system/mountinfo.h"
 
 /* Only root's mounts are trusted: any user can mount a filesystem of this type. */
 static bool is_public(const struct mountinfo *mount)
 {
     return mount->user == 0 && access(mount->source, X_OK) < 0 && errno == EACCES;
+}
+
+/* A bind mount of a subdirectory has no .paxfs. */
+static bool is_root_of(const struct mountinfo *mount, const void *source)
+{
+    return mount->is_whole && is_public(mount) && strcmp(mount->source, source) == 0;
 }
 
 int public_status_find(const char *given, char dir[PATH_MAX])
@@ -37,11 +43,12 @@ int public_status_find(const char *given, char dir[PATH_MAX])
                      "DIR");
             return -EEXIST;
         }
-        if (!source[0]) /* later mounts may be bind mounts of subdirectories, without .paxfs */
-            memcpy(dir, mount.dir, sizeof mount.dir);
         memcpy(source, mount.source, sizeof source);
     }
-    return source[0] ? 0 : -ENOENT;
+    if (!source[0] || mountinfo_find(is_root_of, source, &mount) < 0)
+        return -ENOENT;
+    memcpy(dir, mount.dir, sizeof mount.dir);
+    return 0;
 }
 
 /* The text begins with `NAME: VERDICT`, and the JSON with `{"health": "VERDICT"`. */

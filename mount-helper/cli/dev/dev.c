@@ -20,9 +20,10 @@
 #include "mount-helper/daemon.h"
 #include "mount-helper/cli/dev/dev_cluster.h"
 #include "mount-helper/mounting.h"
-#include "mount-helper/mountinfo.h"
+#include "fs/fuse/system/mountinfo.h"
 #include "mount-helper/mountpoint.h"
 #include "mount-helper/cli/common/report.h"
+#include "node/state/config.h"
 #include "rpc/admin.h"
 
 #define DEFAULT_DIR  "paxfs-dev"
@@ -42,6 +43,7 @@ static const char usage[] =
     "       paxfs dev status [--dir D] [--json]      show the status of all nodes\n"
     "       paxfs dev verify [--dir D] [--json]      compare the replicas\n"
     "       paxfs dev down [--dir D] [--delete]      stop all nodes; --delete also removes D\n"
+    "--arbiter, with up 2, add or replace, adds a node that votes but stores no files.\n"
     "D is the cluster's directory, ./" DEFAULT_DIR " by default.\n";
 
 /* ---- up ---- */
@@ -56,6 +58,10 @@ static int up_prepare(const struct dev_arguments *a, struct dev_cluster *c, bool
                  MEMBERS_MAX);
         return -EINVAL;
     }
+    if (a->arbiter && count != 2) {
+        complain("dev up: an arbiter needs exactly two other nodes; use paxfs dev up 2 --arbiter");
+        return -EINVAL;
+    }
     if (mkdir(a->dir, 0755) < 0 && errno != EEXIST) {
         int error = errno;
         complain("cannot create %s: %s; check --dir", a->dir, strerror(error));
@@ -67,7 +73,8 @@ static int up_prepare(const struct dev_arguments *a, struct dev_cluster *c, bool
     rc = mountinfo_resolve(a->dir, c->dir);
     if (rc == 0)
         rc = dev_cluster_load(c);
-    if (rc == 0 && (c->count != count || (a->port && a->port != c->port))) {
+    bool has_count = c->count == count || c->count == count + a->arbiter;
+    if (rc == 0 && (!has_count || (a->port && a->port != c->port))) {
         complain("%s already holds a cluster of %u nodes on port %u; run paxfs dev up %u without "
                  "--base, or use another --dir",
                  c->dir, c->count, c->port, c->count);
@@ -185,9 +192,16 @@ static int up(const struct dev_arguments *a, struct dev_node *nodes)
         return EXIT_FAILED;
     if (is_new)
         finish_upgrade(&nodes[0]);
-    printf("%d nodes are up, and the filesystem is mounted %d times:\n", count, count);
+    if (a->arbiter && c.count == 2 &&
+        (dev_add(a) != EXIT_FINE || dev_cluster_load(&c) < 0 || (count = up_nodes(&c, nodes)) < 0))
+        return EXIT_FAILED;
+    int mounts = 0;
     for (int k = 0; k < count; k++)
-        printf("  %-4s %-20s %s\n", nodes[k].name, nodes[k].address, ESCAPED(nodes[k].mnt));
+        mounts += !config_is_arbiter(nodes[k].state);
+    printf("%d nodes are up, and the filesystem is mounted %d times:\n", count, mounts);
+    for (int k = 0; k < count; k++)
+        printf("  %-4s %-20s %s\n", nodes[k].name, nodes[k].address,
+               config_is_arbiter(nodes[k].state) ? "(arbiter)" : ESCAPED(nodes[k].mnt));
     print_page(&nodes[0]);
     printf("try:       paxfs dev kill n1 --dir %s      (also: start n1, status, verify)\n"
            "shut down: paxfs dev down --dir %s         (--delete also removes the data)\n",
@@ -352,6 +366,7 @@ static void read_arguments(int argc, char **argv, struct dev_arguments *a)
         {"dir", .text = &a->dir},
         {"base", .read = read_port, .into = &a->port},
         {"json", .flag = &a->json},
+        {"arbiter", .flag = &a->arbiter},
         {"delete", .flag = &a->delete},
         {"insecure-plain-text", .flag = &a->plain_text},
         {"help", 'h', .print = usage},

@@ -8,7 +8,8 @@
 #include <unistd.h>
 
 #include "mount-helper/complain.h"
-#include "mount-helper/mountinfo.h"
+#include "node/state/config.h"
+#include "fs/fuse/system/mountinfo.h"
 
 int dev_cluster_path(const struct dev_cluster *c, char *out)
 {
@@ -110,7 +111,7 @@ int dev_cluster_running(const struct dev_cluster *c, unsigned but, struct dev_no
         int rc = dev_cluster_node(c, k, n);
         if (rc < 0)
             return rc;
-        if (!dev_node_is_retired(n) && dev_node_pid(n) > 0)
+        if (!dev_node_is_retired(n) && dev_node_pid(n) > 0 && !config_is_arbiter(n->state))
             return 0;
     }
     complain("no node is running in %s; start the cluster: paxfs dev up %u --dir %s", c->dir,

@@ -13,7 +13,7 @@ enum { DEV_NODES_MAX = 64 }; /* ever made, with those removed since */
 struct dev_arguments {
     const char *dir, *verb, *operand;
     unsigned port; /* 0: not given */
-    bool json, delete, plain_text;
+    bool json, delete, plain_text, arbiter;
 };
 
 struct dev_cluster {
@@ -33,7 +33,7 @@ int dev_cluster_node(const struct dev_cluster *c, unsigned number, struct dev_no
 /* The node that @operand, "n2" say, names. */
 int dev_cluster_named(const struct dev_cluster *c, const struct dev_arguments *a,
                       struct dev_node *n);
-/* A node that runs, but not number @but. -ESRCH: none does. */
+/* A node with files that runs, but not number @but. -ESRCH: none does. */
 int dev_cluster_running(const struct dev_cluster *c, unsigned but, struct dev_node *n);
 
 /* A number from 1 to @max. 0 or -EINVAL; quiet. */

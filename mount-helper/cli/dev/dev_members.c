@@ -22,11 +22,12 @@
 
 /* {key: value}, and {key2: value2} unless that is NULL. */
 static int ask(const struct dev_node *n, const char *method, const char *const pairs[4],
-               struct admin_response *response)
+               bool is_arbiter, struct admin_response *response)
 {
     struct buffer params = {0};
     uint32_t count = pairs[2] ? 2 : 1;
-    pack_map(&params, count);
+    pack_map(&params, count + 1);
+    pack_key_bool(&params, "arbiter", is_arbiter);
     for (uint32_t i = 0; i < 2 * count; i++)
         pack_text(&params, pairs[i]);
     int rc = params.bytes ? asking_call(n->state, method, &params, CHANGE_MS, response) : -ENOMEM;
@@ -49,6 +50,8 @@ static int votes(const struct dev_node *by, const char *name)
         if (strcmp(admin_get_text(m, "name", text, sizeof text, ""), name) == 0)
             rc = strcmp(admin_get_text(m, "role", text, sizeof text, ""), "voter") == 0;
     }
+    if (rc == 1 && admin_get_bool(admin_get(&response.result, "membership"), "change_pending", false))
+        rc = 0;
     admin_response_deinit(&response);
     return rc;
 }
@@ -73,11 +76,11 @@ static int await_role(const struct dev_node *by, const char *name, int wanted)
 
 /* Adds a node, invited by @by with @pairs; its number is the next one. */
 static int join_next(struct dev_cluster *c, const struct dev_node *by, const struct dev_node *n,
-                     const char *const pairs[4])
+                     const char *const pairs[4], bool is_arbiter)
 {
     char token[TOKEN_SIZE_MAX];
     struct admin_response response;
-    int rc = ask(by, "member_add", pairs, &response);
+    int rc = ask(by, "member_add", pairs, is_arbiter, &response);
     if (rc < 0)
         return rc;
     admin_get_text(&response.result, "token", token, sizeof token, "");
@@ -110,9 +113,13 @@ int dev_add(const struct dev_arguments *a)
         next_node(&c, &n) < 0)
         return EXIT_FAILED;
     const char *const pairs[4] = {"name", n.name};
-    if (join_next(&c, &by, &n, pairs) < 0 || await_role(&by, n.name, 1) < 0)
+    if (join_next(&c, &by, &n, pairs, a->arbiter) < 0 ||
+        await_role(&by, n.name, 1) < 0)
         return EXIT_FAILED;
-    printf("%s is a voter and is mounted on %s\n", n.name, ESCAPED(n.mnt));
+    if (a->arbiter)
+        printf("%s is the arbiter\n", n.name);
+    else
+        printf("%s is a voter and is mounted on %s\n", n.name, ESCAPED(n.mnt));
     return EXIT_FINE;
 }
 
@@ -135,7 +142,7 @@ int dev_remove(const struct dev_arguments *a)
         dev_cluster_running(&c, n.number, &by) < 0)
         return EXIT_FAILED;
     const char *const pairs[4] = {"name", n.name};
-    if (ask(&by, "member_remove", pairs, &response) < 0)
+    if (ask(&by, "member_remove", pairs, false, &response) < 0)
         return EXIT_FAILED;
     admin_response_deinit(&response);
     if (await_role(&by, n.name, -ENOENT) < 0 || see_it_end(&n) < 0)
@@ -152,10 +159,14 @@ int dev_replace(const struct dev_arguments *a)
         dev_cluster_running(&c, old.number, &by) < 0 || next_node(&c, &n) < 0)
         return EXIT_FAILED;
     const char *const pairs[4] = {"name", n.name, "replaces", old.name};
-    if (join_next(&c, &by, &n, pairs) < 0 || await_role(&by, old.name, -ENOENT) < 0 ||
+    if (join_next(&c, &by, &n, pairs, a->arbiter) < 0 ||
+        await_role(&by, old.name, -ENOENT) < 0 ||
         see_it_end(&old) < 0)
         return EXIT_FAILED;
-    printf("%s has replaced %s as a voter and is mounted on %s\n", n.name, old.name,
-           ESCAPED(n.mnt));
+    if (a->arbiter)
+        printf("%s has replaced %s, and is the arbiter\n", n.name, old.name);
+    else
+        printf("%s has replaced %s as a voter and is mounted on %s\n", n.name, old.name,
+               ESCAPED(n.mnt));
     return EXIT_FINE;
 }

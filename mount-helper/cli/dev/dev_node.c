@@ -154,7 +154,7 @@ int dev_node_mount(const struct dev_node *n, const struct daemon_child *child)
             return rc;
         }
     }
-    if (mounting_state(n->mnt, n->state) == MOUNT_OURS)
+    if (config_is_arbiter(n->state) || mounting_state(n->mnt, n->state) == MOUNT_OURS)
         return 0;
     struct mounting m = {.launch = launch, .dir = n->mnt};
     return mounting_mount(&m) == MOUNT_OK ? 0 : -EIO;

@@ -54,7 +54,8 @@ static void look_at_paxfs(struct doctor *d)
         return;
     }
     doctor_look_at_state(d);
-    doctor_look_at_mount(d);
+    if (!d->config.is_arbiter)
+        doctor_look_at_mount(d);
     doctor_look_at_members(d);
 }
 
@@ -84,7 +85,8 @@ int command_doctor(int argc, char **argv)
     d->state_dir = state_dir;
     if (rc == 0)
         ask_daemon(d);
-    doctor_look_at_host(&d->findings, d->daemon);
+    if (rc < 0 || !config_is_arbiter(state_dir))
+        doctor_look_at_host(&d->findings, d->daemon);
     if (rc == 0)
         look_at_paxfs(d);
     else

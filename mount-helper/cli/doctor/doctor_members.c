@@ -72,7 +72,8 @@ static void judge_clock(struct findings *f, const char *name, const msgpack_obje
     double trip_ms = (double)admin_get_u64(member, "round_trip_us", 0) / 1000;
     bool is_far = trip_ms > FAR_MS, is_off = fabs(ms) - trip_ms / 2 > CLOCK_MS;
     findings_add(f, is_far ? FINDING_WARN : FINDING_OK, name,
-                 is_far ? "check the network and the load on that host; most changes wait for it"
+                 is_far ? "check the network and the load on that host, unless it is at another "
+                          "site; changes wait for it whenever a majority needs it"
                         : NULL,
                  "round-trip time %.1f ms", trip_ms);
     if (is_off)

@@ -13,7 +13,7 @@
 #include "base/libc.h"
 #include "fs/fuse/system/mount_table.h"
 #include "mount-helper/mounting.h"
-#include "mount-helper/mountinfo.h"
+#include "fs/fuse/system/mountinfo.h"
 #include "mount-helper/mountpoint.h"
 
 #define ANSWER_MS 1000
@@ -40,7 +40,7 @@ static int mounted_at(const char *state_dir, struct mountinfo *mount)
 {
     int rc;
     for (unsigned i = 0; (rc = mountinfo_paxfs(i, mount)) == 0; i++)
-        if (strcmp(mount->source, state_dir) == 0)
+        if (mount->is_whole && strcmp(mount->source, state_dir) == 0)
             return 0;
     return rc;
 }

@@ -12,7 +12,7 @@
 
 #include "base/clock.h"
 #include "mount-helper/cli/common/host.h"
-#include "mount-helper/mountinfo.h"
+#include "fs/fuse/system/mountinfo.h"
 #include "node/state/fitness.h"
 #include "node/state/shares.h"
 #include "rpc/address.h"

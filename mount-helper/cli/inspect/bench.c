@@ -14,7 +14,7 @@
 #include "mount-helper/cli/common/commands.h"
 #include "mount-helper/cli/common/print.h"
 #include "mount-helper/complain.h"
-#include "mount-helper/mountinfo.h"
+#include "fs/fuse/system/mountinfo.h"
 #include "mount-helper/cli/inspect/workload.h"
 #include "rpc/admin.h"
 

@@ -15,7 +15,7 @@
 #include "mount-helper/cli/common/commands.h"
 #include "mount-helper/cli/common/usage.h"
 #include "mount-helper/complain.h"
-#include "mount-helper/mountinfo.h"
+#include "fs/fuse/system/mountinfo.h"
 
 enum { ASK_MS = 30000, RETRY_MS = 200, READ_SIZE = 64 * 1024, POSITION_SIZE = 64 };
 

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <string.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/clock.h"
@@ -218,6 +219,26 @@ int snapshot_client_create(const char *state_dir, const char *name, uint64_t *sl
     return fail_create(name, rc);
 }
 
+/* An existing snapshot is never adopted, even after a repeated request: it may be another's. */
+int snapshot_client_create_dated(const char *state_dir, const char *prefix,
+                                 char name[TREE_SNAPSHOT_NAME_MAX + 1], uint64_t *slot)
+{
+    char date[32];
+    struct tm utc;
+    int rc = EEXIST;
+    strftime(date, sizeof date, "%Y%m%dT%H%M%SZ", gmtime_r(&(time_t){time(NULL)}, &utc));
+    for (int attempt = 1; rc == EEXIST && attempt <= TREE_SNAPSHOTS_MAX; attempt++) {
+        if (attempt == 1)
+            snprintf(name, TREE_SNAPSHOT_NAME_MAX + 1, "%.40s-%s", prefix, date);
+        else
+            snprintf(name, TREE_SNAPSHOT_NAME_MAX + 1, "%.40s-%s-%d", prefix, date, attempt);
+        struct call c = begin_change(state_dir, FS_SNAPSHOT, 1);
+        pack_key_text(&c.params, "name", name);
+        rc = change(&c, slot);
+    }
+    return fail_create(name, rc);
+}
+
 /* The command has only a name, which may have passed to a newer snapshot while the daemon was
  * restarting. It is therefore repeated only if the name still belongs to @slot. */
 int snapshot_client_delete(const char *state_dir, const char *name, uint64_t slot)
@@ -248,6 +269,21 @@ int snapshot_client_keep(const char *state_dir, const char *name)
     pack_key_text(&c.params, "name", name);
     int rc = change(&c, NULL);
     return rc == ENOENT ? fail_missing(name) : fail(rc, true);
+}
+
+int snapshot_client_backed_up(const char *state_dir, const char *name)
+{
+    if (!tree_snapshot_is_name(name, strlen(name)))
+        return fail_missing(name);
+    struct call c = begin_change(state_dir, FS_SNAPSHOT_BACKED_UP, 1);
+    pack_key_text(&c.params, "name", name);
+    int rc = change(&c, NULL);
+    if (rc != EPROTONOSUPPORT && rc != EINVAL) /* an older daemon replies with EINVAL */
+        return rc == ENOENT ? fail_missing(name) : fail(rc, true);
+    complain("backup: paxfs status shows backups only from feature level %d on; upgrade all hosts, "
+             "then run paxfs upgrade finish",
+             LEVEL_EIGHTH);
+    return 1;
 }
 
 int snapshot_client_schedule(const char *state_dir, const uint64_t keep[TREE_SNAPSHOT_RULES])

@@ -23,10 +23,16 @@ int snapshot_client_freed(const char *state_dir, const uint64_t *slots, size_t c
                           uint64_t *bytes);
 
 int snapshot_client_create(const char *state_dir, const char *name, uint64_t *slot);
+/* Creates the snapshot @prefix-TIME, with a number appended if that name is taken. */
+int snapshot_client_create_dated(const char *state_dir, const char *prefix,
+                                 char name[TREE_SNAPSHOT_NAME_MAX + 1], uint64_t *slot);
 /* The caller has found the snapshot in the list with @slot, so it is no error if it is gone by now.
  */
 int snapshot_client_delete(const char *state_dir, const char *name, uint64_t slot);
 int snapshot_client_keep(const char *state_dir, const char *name);
+/* Records that @name has a good backup. Returns 1, after a message, if the feature level is too low.
+ */
+int snapshot_client_backed_up(const char *state_dir, const char *name);
 /* @keep is indexed by rule, and may contain TREE_SNAPSHOT_KEEP_SAME. */
 int snapshot_client_schedule(const char *state_dir, const uint64_t keep[TREE_SNAPSHOT_RULES]);
 int snapshot_client_access(const char *state_dir, enum tree_snapshot_access access, uint64_t gid);

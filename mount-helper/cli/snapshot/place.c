@@ -12,6 +12,7 @@
 
 #include "fs/attr.h"
 #include "fs/tree_snapshot.h"
+#include "mount-helper/cli/common/locate.h"
 #include "mount-helper/complain.h"
 
 #define DIRECTORY (O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
@@ -105,6 +106,14 @@ const char *place_name(const struct place *p)
 {
     const char *slash = strrchr(p->path + p->mount_size, '/');
     return slash ? slash + 1 : "";
+}
+
+int place_state_dir(const struct place *p, char *state_dir)
+{
+    char point[PATH_MAX];
+    uint64_t ino;
+    snprintf(point, sizeof point, "%.*s", (int)p->mount_size, p->path);
+    return locate_named("snapshot restore", point, NULL, false, state_dir, &ino) < 0 ? -1 : 0;
 }
 
 static void explain(int dir, const char *name, const char *path, const char *snapshot)

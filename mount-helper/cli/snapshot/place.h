@@ -20,7 +20,10 @@ struct place {
 int place_find(const char *path, struct place *p);
 /* The last component; "" for the root directory of the mount. */
 const char *place_name(const struct place *p);
-/* Opens the directory that contains the file, in the live tree or in @snapshot, with O_PATH. */
+/* Finds the state directory of the mount, which has PATH_MAX bytes. */
+int place_state_dir(const struct place *p, char *state_dir);
+/* Opens the directory that contains the file, in the live tree or in @snapshot, with O_PATH. For
+ * the root directory of the mount, it opens the root of @snapshot. */
 int place_open_parent(const struct place *p, const char *snapshot);
 
 #endif

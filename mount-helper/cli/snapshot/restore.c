@@ -1,6 +1,6 @@
 /* mount-helper/cli/snapshot/restore.c: `paxfs snapshot restore`. It reads the snapshot through the
  * mount, builds a copy beside the target, and then renames it. It never deletes an existing file.
- */
+ * in_place.h has the other form, which is also used if a quota has no room for both versions. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
@@ -17,9 +17,13 @@
 #include "fs/tree_snapshot.h"
 #include "mount-helper/cli/common/print.h"
 #include "mount-helper/cli/common/usage.h"
+#include "mount-helper/cli/snapshot/in_place.h"
+#include "mount-helper/cli/snapshot/left_behind.h"
 #include "mount-helper/cli/snapshot/place.h"
+#include "mount-helper/cli/snapshot/quotas.h"
 #include "mount-helper/cli/snapshot/snapshot.h"
 #include "mount-helper/cli/snapshot/staging.h"
+#include "mount-helper/cli/snapshot/volume_guard.h"
 #include "mount-helper/cli/snapshot/usage.h"
 #include "mount-helper/complain.h"
 
@@ -29,6 +33,8 @@ struct restore {
     const char *snapshot;
     struct place source, target;
     bool may_replace;
+    char state_dir[PATH_MAX];
+    bool has_copied_quota;
     char kept[NAME_MAX + 1]; /* the new name of the previous target; "": there was none */
 };
 
@@ -142,21 +148,37 @@ static int check_ends(const struct restore *r, int from, const char *name, int t
     return -1;
 }
 
-static int restore(struct restore *r)
+static int copy_and_install(struct restore *r, int from, const char *name, int to, bool sees_quotas)
 {
     struct staging staging;
+    if (staging_create(&staging, to) < 0)
+        return -1;
+    int rc = staging_copy(&staging, from, name);
+    if (rc == 0 && sees_quotas)
+        rc = quotas_copy(r->state_dir, &r->target, staging.fd, staging.name);
+    r->has_copied_quota = rc > 0;
+    if (rc >= 0)
+        rc = install(r, &staging);
+    staging_remove(&staging);
+    return rc;
+}
+
+/* Returns 0, -1, or 1 if the restore must be done in place. */
+static int restore(struct restore *r)
+{
     const char *name = place_name(&r->source)[0] ? place_name(&r->source) : ".";
     int from = place_open_parent(&r->source, r->snapshot);
     int to = from < 0 ? -1 : place_open_parent(&r->target, NULL);
     int rc = to < 0 ? -1 : check_ends(r, from, name, to);
+    if (rc == 0 && r->may_replace)
+        rc = place_state_dir(&r->target, r->state_dir);
+    bool sees_quotas = rc == 0 && r->may_replace && quotas_are_accessible(r->state_dir);
+    if (sees_quotas)
+        rc = quotas_check_owner(r->state_dir, &r->target);
+    if (sees_quotas && rc == 0)
+        rc = quotas_prevent_copy(r->state_dir, to, from, name);
     if (rc == 0)
-        rc = staging_create(&staging, to);
-    if (rc == 0) {
-        rc = staging_copy(&staging, from, name);
-        if (rc == 0)
-            rc = install(r, &staging);
-        staging_remove(&staging);
-    }
+        rc = copy_and_install(r, from, name, to, sees_quotas);
     if (from >= 0)
         close(from);
     if (to >= 0)
@@ -164,7 +186,7 @@ static int restore(struct restore *r)
     return rc;
 }
 
-static int find_places(struct restore *r, const char *path, const char *to)
+static int find_places(struct restore *r, const char *path, const char *to, bool is_in_place)
 {
     if (place_find(path, &r->source) < 0 || place_find(to ? to : path, &r->target) < 0)
         return -1;
@@ -172,9 +194,8 @@ static int find_places(struct restore *r, const char *path, const char *to)
         complain("snapshot '%s' does not exist; see paxfs snapshot list", r->snapshot);
     else if (!r->source.mount_size)
         complain("%s is not below a paxfs mount point; give the file's path in the mount", path);
-    else if (!place_name(&r->target)[0])
-        complain("%s is a mount point; restore its entries, or use --to with a new name",
-                 to ? to : path);
+    else if (!place_name(&r->target)[0] && !is_in_place)
+        complain("%s is a mount point; use --in-place, or --to with a new name", to ? to : path);
     else
         return 0;
     return -1;
@@ -185,9 +206,15 @@ static int print_result(const struct restore *r, bool as_json)
     char kept[PATH_MAX + NAME_MAX + 1];
     snprintf(kept, sizeof kept, "%.*s%s", (int)(place_name(&r->target) - r->target.path),
              r->target.path, r->kept);
-    if (r->kept[0] && lgetxattr(kept, "paxfs.usage", NULL, 0) >= 0)
+    if (r->kept[0])
+        left_behind_warn(&r->target, kept);
+    if (r->kept[0] && !r->has_copied_quota && lgetxattr(kept, "paxfs.usage", NULL, 0) >= 0)
         complain("warning: the quota of %s stays on the previous version; use paxfs quota set to "
                  "limit the restored directory",
+                 r->target.path);
+    if (r->has_copied_quota)
+        complain("warning: the quotas in %s stay on the previous version; the restored directories "
+                 "have new quotas with the same limits, which paxfs quota set changes",
                  r->target.path);
     if (!as_json) {
         printf("restored %s from snapshot %s\n", ESCAPED(r->target.path), r->snapshot);
@@ -210,15 +237,33 @@ static int print_result(const struct restore *r, bool as_json)
 int snapshot_restore(int argc, char **argv)
 {
     const char *to = NULL;
-    bool as_json = false;
-    const struct argument options[] = {
-        {"to", .text = &to}, {"json", .flag = &as_json}, {"help", 'h', .print = snapshot_usage}};
+    bool is_in_place = false;
+    struct in_place_options o = {.as_json = false};
+    const struct argument options[] = {{"to", .text = &to},
+                                       {"in-place", .flag = &is_in_place},
+                                       {"dry-run", .flag = &o.is_dry_run},
+                                       {"no-undo", .flag = &o.skips_undo},
+                                       {"json", .flag = &o.as_json},
+                                       {"help", 'h', .print = snapshot_usage}};
     arguments_read(argc, argv, options, EXIT_FAILED);
     if (argc - optind != 2)
         usage_refuse(snapshot_usage, EXIT_FAILED);
-    struct restore r = {.snapshot = argv[optind], .may_replace = !to};
-    if (find_places(&r, argv[optind + 1], to) < 0 || restore(&r) < 0 ||
-        print_result(&r, as_json) < 0)
+    if (is_in_place ? to != NULL : o.is_dry_run || o.skips_undo) {
+        complain("snapshot restore: %s", is_in_place
+                                             ? "--in-place and --to exclude each other; omit one"
+                                             : "--dry-run and --no-undo need --in-place");
         return EXIT_FAILED;
-    return EXIT_FINE;
+    }
+    struct restore r = {.snapshot = argv[optind], .may_replace = !to};
+    if (find_places(&r, argv[optind + 1], to, is_in_place) < 0)
+        return EXIT_FAILED;
+    if (!to && !o.is_dry_run && volume_guard_check(&r.target, is_in_place) < 0)
+        return EXIT_FAILED;
+    int rc = is_in_place ? 1 : restore(&r);
+    if (rc == 1 && !is_in_place)
+        complain("a quota has no room for a separate copy of %s; restoring it in place",
+                 r.target.path);
+    if (rc >= 0)
+        rc = rc == 1 ? in_place_restore(r.snapshot, &r.target, &o) : print_result(&r, o.as_json);
+    return rc < 0 ? EXIT_FAILED : EXIT_FINE;
 }

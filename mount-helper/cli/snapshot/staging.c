@@ -14,6 +14,8 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#include "base/escape.h"
+#include "fs/mirror/mirror.h"
 #include "fs/store/acl.h"
 #include "mount-helper/complain.h"
 
@@ -31,19 +33,11 @@ static sigset_t awaited_signals(void)
     return set;
 }
 
-/* Runs a program in the directory @cwd; it inherits the descriptor @kept. Returns 0; -EINTR if
- * @may_stop and a signal came; or another -errno. The program prints its own errors. */
-static int run(const char *const argv[], int cwd, int kept, bool may_stop)
+/* Waits for @child, a result of fork(). Returns 0; -EINTR if @may_stop and a signal came; or
+ * another -errno. The child prints its own errors. */
+static int await(pid_t child, bool may_stop)
 {
     const sigset_t signals = awaited_signals();
-    pid_t child = fork();
-    if (child == 0) {
-        if (prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && fchdir(cwd) == 0 &&
-            fcntl(kept, F_SETFD, 0) == 0)
-            execvp(argv[0], (char *const *)argv);
-        complain("cannot run %s: %s", argv[0], strerror(errno));
-        _exit(1);
-    }
     if (child < 0)
         return -errno;
     bool is_stopped = false;
@@ -56,6 +50,33 @@ static int run(const char *const argv[], int cwd, int kept, bool may_stop)
         }
     }
     return is_stopped ? -EINTR : status == 0 ? 0 : -EIO;
+}
+
+/* Runs a program in the directory @cwd; it inherits the descriptor @kept. */
+static int run(const char *const argv[], int cwd, int kept, bool may_stop)
+{
+    pid_t child = fork();
+    if (child != 0)
+        return await(child, may_stop);
+    if (prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && fchdir(cwd) == 0 && fcntl(kept, F_SETFD, 0) == 0)
+        execvp(argv[0], (char *const *)argv);
+    complain("cannot run %s: %s", argv[0], strerror(errno));
+    _exit(1);
+}
+
+/* cp reads and writes sparse files, so their copies would not share the snapshot's data. */
+static int copy_shared(const struct staging *s, int from, const char *name)
+{
+    char message[MIRROR_MESSAGE_SIZE];
+    pid_t child = fork();
+    if (child != 0)
+        return await(child, true);
+    (void)prctl(PR_SET_PDEATHSIG, SIGKILL);
+    if (mirror_copy(from, name, s->fd, s->name, message) == 0)
+        _exit(0);
+    escape_undo(message); /* complain() escapes it again */
+    complain("%s", message);
+    _exit(1);
 }
 
 /* Whoever can write to the parent can replace the directory before it is opened. Any private
@@ -100,14 +121,18 @@ int staging_sync(const struct staging *s)
     return syncfs(s->fd) < 0 ? -1 : fsync(s->fd);
 }
 
-/* With --archive alone, cp ignores a failure to copy extended attributes. */
+/* cp handles the attributes that a user or another filesystem cannot keep. With --archive alone, it
+ * ignores a failure to copy extended attributes. */
 int staging_copy(struct staging *s, int from, const char *name)
 {
     char to[80];
     snprintf(to, sizeof to, "/proc/self/fd/%d/%s", s->fd, s->name);
     const char *const cp[] = {
         "cp", "--archive", "--preserve=xattr", "--no-target-directory", "--", name, to, NULL};
-    int rc = run(cp, from, s->fd, true);
+    struct stat source, target;
+    bool is_exact = geteuid() == 0 && fstat(from, &source) == 0 && fstat(s->fd, &target) == 0 &&
+                    source.st_dev == target.st_dev;
+    int rc = is_exact ? copy_shared(s, from, name) : run(cp, from, s->fd, true);
     if (rc == 0 && staging_sync(s) < 0)
         rc = -errno;
     if (rc == -EINTR)

@@ -1,5 +1,5 @@
 /* mount-helper/cli/snapshot/staging.h: a private directory beside the target of a restore, in
- * which cp(1) builds the copy. No other user can enter it, so nobody can interfere with cp.
+ * which the copy is built. No other user can enter it and interfere.
  *
  * Functions return 0, or -1 after they have printed the error. */
 #ifndef MOUNT_HELPER_SNAPSHOT_STAGING_H

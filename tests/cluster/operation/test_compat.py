@@ -23,7 +23,7 @@ PREVIOUS = "e6ee6f5" # version 0.3.0
 FOURTH = "41e1a5a"   # version 0.4.0
 FIFTH = "709cacdd"   # version 0.5.0
 SIXTH = "c3310ed5"   # version 0.6.0
-LEVEL = 7            # the current feature level
+LEVEL = 9            # the current feature level
 # These versions can leave a renamed directory empty in their kernel (fs/fuse/cache/renamed_dirs.h).
 KEEP_DEAD_DIRECTORIES = ("0.4.0", "0.5.0")
 COMPAT = os.path.join(harness.REPOSITORY, "tests", "compat")

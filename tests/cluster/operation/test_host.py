@@ -88,3 +88,31 @@ def umount_mount_and_stop_name_the_containers_that_use_the_filesystem(c):
         c.start(1)
     check("warning" not in run(PAXFS, "umount", c.mnt(1)).output, "a warning without a container")
     run(PAXFS, "mount", c.state(1), c.mnt(1))
+
+
+@test(nodes=1)
+def umount_mount_stop_and_status_name_the_bind_mounts_of_the_host(c):
+    def reasons():
+        return {r["code"]: r["text"] for r in c.status(1)["reasons"]}
+    volume = os.path.join(c.dir, "volume")
+    os.mkdir(volume)
+    os.mkdir(c.mnt(1, "app"))
+    for source in c.mnt(1, "app"), c.mnt(1):
+        run("mount", "--bind", source, volume)
+        try:
+            wait_until(lambda: not reasons(), 10, "a working bind mount is no problem")
+            check(volume in run(PAXFS, "umount", c.mnt(1)).output, "umount does not name the bind mount")
+            check(volume in reasons().get("mount_detached", ""), "status: %s" % reasons())
+            for mount in (PAXFS, "mount"), (MOUNT,):
+                check(volume in run(*mount, c.state(1), c.mnt(1), expect=32).output, "mount does not name it")
+            run("touch", os.path.join(volume, "file"))
+            run("umount", volume)
+            run(PAXFS, "mount", c.state(1), c.mnt(1))
+
+            run("mount", "--bind", source, volume)
+            output = run(PAXFS, "stop", "--state", c.state(1)).output
+            check(c.mnt(1) + " is unmounted" in output and "fail: " + volume in output, output)
+            c.start(1)
+            check(volume in reasons().get("bind_mount_dead", ""), "status: %s" % reasons())
+        finally:
+            run("umount", "-l", volume)

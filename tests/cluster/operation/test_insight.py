@@ -77,7 +77,9 @@ def a_followers_write_is_traced_through_all_hosts_in_the_order_of_cause_and_effe
     for host in names:
         own = [at[host, p] for p in ("received", "accepted")]
         check(at[l, "proposed"] <= own[0] <= own[1], (host, at))
-        check(at[l, "decided"] <= at[host, "decided"] <= at[host, "applied"], (host, at))
+        is_told = any(m["what"] == "decided" and m["to"] == host for m in trace["messages"])
+        cause = at[l, "decided"] if is_told or host == l else at[host, "received"] # delegated
+        check(cause <= at[host, "decided"] <= at[host, "applied"], (host, at))
     for m in trace["messages"]:
         check(m["sent_ns"] <= m["received_ns"], m)
     said = [(m["what"], m["from"], m["to"]) for m in trace["messages"]]

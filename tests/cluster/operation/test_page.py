@@ -111,6 +111,10 @@ def the_status_page_shows_capacity_events_and_the_traffic_of_other_hosts(c):
         check([title.split()[0] for title in text_of(page, "h2")[:3]] == ["Capacity", "Recent", "Traffic"],
               "the sections are %s" % text_of(page, "h2"))
         wait_until(lambda: re.fullmatch(r"[0-9.,]+ [MGT]iB free", text_of(page, "#free")[0]), 10, "the free space")
+        check(text_of(page, "#backup") == ["Last good backup: none recorded."], text_of(page, "#backup"))
+        for command in ("snapshot", "create"), ("backup", "record"), ("snapshot", "delete"):
+            run(PAXFS, *command, "saved", "--state", c.state(2))
+        wait_until(lambda: text_of(page, "#backup")[0].endswith(" ago."), 10, "the age of the backup")
 
         def written(row):
             return (text_of(page, "#traffic tbody tr:nth-child(%d) td:last-child" % row) or ["–"])[0]

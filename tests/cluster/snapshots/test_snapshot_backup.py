@@ -302,8 +302,8 @@ def only_a_complete_copy_stands_in_for_a_file_of_the_chain(c):
     header = 269
     for file in "1", "2":
         good = read(file)
-        first_block = header + 12 + struct.unpack_from("<I", good, header)[0]
-        for copy in (good[:header], good[:100 * KIB], good[:first_block], good[:-1], good + b"x",
+        frame = good.index(b"\xf0fr\xd7", MIB)
+        for copy in (good[:header], good[:100 * KIB], good[:frame], good[:-1], good + b"x",
                      good[:MIB] + bytes(4096) + good[MIB + 4096:]):
             write_copy(copy)
             check_says(write(file, "wed", "tue", expect=1), file + " is the backup of snapshot")

@@ -4,10 +4,9 @@ import json
 import os
 import shutil
 import signal
-import subprocess
 
-from harness import PAXFS, check, run, test, wait_end, wait_until
-from snapshots import snapshot
+from harness import PAXFS, check, run, test, wait_end
+from snapshots import paused, snapshot
 from trees import GROUP, MIB, USER, as_user, build_tree, describe, differences, read, write
 
 
@@ -63,6 +62,8 @@ def restore_keeps_what_it_replaces(c):
     restore("kept", c.node(1) + "/shortcut", "--to", c.node(1) + "/never", expect=1)
     restore("kept", c.node(1) + "/shortcut/", "--to", c.node(1) + "/whole")
     check(read(c.node(1) + "/whole/kept/file") == b"old", "the root, to a local disk")
+    restore("kept", c.mnt(1), "--to", top + "/whole")
+    check(read(top + "/whole/kept/file") == b"old", "the root, within the mount")
 
 
 @test(shared=True)
@@ -131,9 +132,9 @@ def restore_warns_that_a_quota_stays_on_the_previous_directory(c):
 
 @test(shared=True)
 def a_failed_restore_leaves_the_target_and_no_temporary_files(c):
-    top, tools = c.mnt(1, "failed"), c.node(1) + "/tools"
+    top = c.mnt(1, "failed")
     os.makedirs(top + "/dir")
-    write(top + "/dir/a", os.urandom(2 * MIB))
+    write(top + "/dir/a", os.urandom(5 * MIB))  # more than one copy_file_range
     snapshot(c, 1, "create", "failed")
     write(top + "/dir/a", b"new")
 
@@ -146,21 +147,14 @@ def a_failed_restore_leaves_the_target_and_no_temporary_files(c):
     check_untouched()
     run(PAXFS, "quota", "remove", top, "--state", c.state(1))
 
-    def with_cp(script):
-        os.makedirs(tools, exist_ok=True)
-        write(tools + "/cp", ("#!/bin/sh\n" + script % {"cp": shutil.which("cp")}).encode(), 0o755)
-        return dict(os.environ, PATH=tools + ":" + os.environ["PATH"])
-
-    process = subprocess.Popen([PAXFS, "snapshot", "restore", "failed", top + "/dir"],
-                               env=with_cp('%%(cp)s "$@"; touch %s/copied; exec sleep 600' % tools))
-    try:
-        wait_until(lambda: os.path.exists(tools + "/copied"), 20, "the files are copied")
-    finally:
+    command = PAXFS, "snapshot", "restore", "failed", top + "/dir"
+    with paused(command, "copy_file_range", 1) as process:
         process.send_signal(signal.SIGTERM)
-    check(wait_end(process, 20) == 1, "the exit code after a signal")
+        check(wait_end(process, 20) == 1, "the exit code after a signal")
     check_untouched()
-    refused("Stale file handle", "failed", top + "/dir",
-            env=with_cp('%s snapshot delete failed --state %s; exec %%(cp)s "$@"' % (PAXFS, c.state(2))))
+    with paused(command, "copy_file_range", 1) as process:
+        snapshot(c, 1, "delete", "failed")
+    check(process.returncode == 1 and "Stale file handle" in process.output, process.output)
     check_untouched()
 
 

@@ -1,4 +1,4 @@
-"""The code blocks of docs/FAILOVER.md, so that the tests run the recipes as they are published."""
+"""The code blocks of the manual, so that the tests run the recipes as they are published."""
 import glob, os, re
 
 from harness import REPOSITORY, check
@@ -11,11 +11,11 @@ def postgresql_programs():
     return os.path.dirname(found[-1])
 
 
-def code_blocks(heading):
+def code_blocks(heading, page="FAILOVER.md"):
     """The code blocks of a section, in order."""
-    with open(os.path.join(REPOSITORY, "docs", "FAILOVER.md")) as f:
+    with open(os.path.join(REPOSITORY, "docs", page)) as f:
         parts = f.read().split("\n## %s\n" % heading)
-    check(len(parts) == 2, 'FAILOVER.md has no section "%s"' % heading)
+    check(len(parts) == 2, '%s has no section "%s"' % (page, heading))
     blocks = re.findall(r"^```\w*\n(.*?)^```", parts[1].split("\n## ")[0], re.M | re.S)
     return [re.sub(r"/usr/lib/postgresql/\d+/bin", lambda _: postgresql_programs(), block) for block in blocks]
 

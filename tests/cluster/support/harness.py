@@ -4,6 +4,8 @@ Everything lives in a fresh directory; ports are free ones, so that other cluste
 not in the way. down() always ends the processes and detaches the mounts."""
 import contextlib, ctypes, json, os, random, select, shutil, signal, socket, subprocess, tempfile, time
 
+from failure_report import decisive_lines
+
 REPOSITORY = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
 BIN = os.environ.get("PAXFS_BIN", os.path.join(REPOSITORY, "build", "bin"))
 PAXFS, PAXFSD, MOUNT = (os.path.join(BIN, name) for name in ("paxfs", "paxfsd", "mount.paxfs"))
@@ -145,6 +147,7 @@ class Cluster:
         self.crashes_caused = 0 # the SIGABRT and SIGSEGV signals that the test sends
         self.dir = os.path.join(root, "d")
         self.nodes = nodes # to begin with
+        self.has_arbiter = False # whether up() makes the third node an arbiter
         self.port = free_port(nodes + 4)
         self.table = "paxfs_test_%d" % self.port # of nft
         self.killed = {} # node -> (pid, pidfd)
@@ -182,8 +185,19 @@ class Cluster:
         return run(PAXFS, "dev", *arguments, "--dir", self.dir, **options)
 
     def up(self):
-        self.dev("up", self.nodes, "--base", self.port, timeout=60)
+        self.dev("up", *((2, "--arbiter") if self.has_arbiter else (self.nodes,)), "--base", self.port, timeout=60)
         return self
+
+    def with_arbiter(self):
+        self.has_arbiter = True
+        return self
+
+    def is_arbiter(self, k):
+        with open(self.state(k, "config")) as f:
+            return any(line.startswith("arbiter=") for line in f)
+
+    def data_hosts(self):
+        return [k for k in self.members() if not self.is_arbiter(k)]
 
     def give_disk(self, k, size):
         """Before its first start: node @k's state on a disk of its own. It is unmounted with all else
@@ -303,13 +317,13 @@ class Cluster:
         wait_until(uses_write_behind, 10, "n%d uses write-behind in %s" % (k, name))
         return path
 
-    def add(self, **options):
+    def add(self, *arguments, **options):
         """One more node, which votes in the end. Its number."""
-        self.dev("add", timeout=150, **options)
+        self.dev("add", *arguments, timeout=150, **options)
         return self.numbers()[-1]
 
-    def replace(self, k, **options):
-        self.dev("replace", "n%d" % k, timeout=150, **options)
+    def replace(self, k, *arguments, **options):
+        self.dev("replace", "n%d" % k, *arguments, timeout=150, **options)
         return self.numbers()[-1]
 
     def status(self, k):
@@ -444,6 +458,13 @@ class Cluster:
             time.sleep(0.01)
         if not mounts_below(self.dir):
             remove(self.dir)
+
+    def log_summary(self):
+        """The lines of all nodes that most likely explain a failure."""
+        stopped = ["n%d" % k for k in self.members() if not self.pid(k)]
+        title = "---- decisive log lines at %s; not running: %s" % (time.strftime("%T", time.gmtime()),
+                                                                    ", ".join(stopped) or "none")
+        return "\n".join([title] + decisive_lines({k: self.log(k) for k in self.numbers()}))
 
     def log_tails(self, lines=25):
         text = []

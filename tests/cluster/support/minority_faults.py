@@ -140,7 +140,7 @@ def remove(v):
 
 def replace(v):
     v.random.choice((v.expect_down, v.power_off))()
-    v.c.replace(v.k)
+    v.c.replace(v.k, *["--arbiter"] * v.c.is_arbiter(v.k))
     v.hold()
 
 

@@ -1,7 +1,13 @@
 """Runs `paxfs snapshot` on the nodes of a test cluster."""
+import contextlib
 import json
+import os
+import signal
+import subprocess
+import tempfile
 
-from harness import PAXFS, run
+from harness import PAXFS, run, wait_until
+from trees import read
 
 
 def snapshot(cluster, k, *arguments, **options):
@@ -15,3 +21,21 @@ def snapshot_json(cluster, k, *arguments):
 def snapshot_names(cluster, k):
     """Oldest first."""
     return [entry["name"] for entry in snapshot_json(cluster, k, "list")["snapshots"]]
+
+
+@contextlib.contextmanager
+def paused(arguments, calls, number):
+    """Runs the block after the @number-th of one of the system @calls in a thread, or at the end of the command.
+    Yields the process, which afterwards has `returncode` and `output`."""
+    with tempfile.NamedTemporaryFile() as trace, tempfile.NamedTemporaryFile() as output:
+        process = subprocess.Popen(
+            ["strace", "-Df", "-o", trace.name, "-etrace=" + calls, "-einject=%s:signal=STOP:when=%d" % (calls, number),
+             *arguments], stdout=output, stderr=output, start_new_session=True,
+            env=dict(os.environ, ASAN_OPTIONS="detect_leaks=0"))
+        try:
+            wait_until(lambda: process.poll() is not None or b"stopped by" in read(trace.name), 60, "it pauses")
+            yield process
+            wait_until(lambda: process.poll() is not None or os.killpg(process.pid, signal.SIGCONT), 60, "it ends")
+            process.output = read(output.name).decode()
+        finally:
+            process.kill()

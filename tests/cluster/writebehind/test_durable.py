@@ -97,6 +97,18 @@ def a_mount_with_the_option_sync_is_durable_on_return(c):
 
 
 @test(up=False)
+def a_remount_with_sync_before_the_daemon_watches_the_mount_table_takes_effect(c):
+    """The daemon starts to watch at its first tick in a formed cluster."""
+    members = ",".join("n%d=127.0.0.%d:%d" % (k, k, c.port) for k in (1, 2, 3))
+    os.makedirs(c.mnt(1))
+    run(harness.PAXFS, "init", "--state", c.state(1), "--name", "n1", "--cluster", members)
+    run(harness.MOUNT, c.state(1), c.mnt(1))
+    run("mount", "-i", "--no-canonicalize", "-o", "remount,sync", c.mnt(1))
+    run("unshare", "--mount", harness.PAXFS, "dev", "up", 3, "--base", c.port, "--dir", c.dir) # n1 sees no new mount
+    wait_until(lambda: c.status(1)["ahead"]["why_not"] == "sync", 10, "the option sync takes effect")
+
+
+@test(up=False)
 def a_small_disk_disables_write_behind_on_all_hosts(c):
     c.give_disk(2, 1 << 30)
     up(c)

@@ -43,24 +43,25 @@ class Round:
         self.leader = c.leader()
         self.faults = dict(zip(self._choose_victims(faults), faults))
         self.is_held_for_visitors = is_required or rng.random() < 0.5
-        healthy = [k for k in c.members() if k not in self.faults]
-        pairs = [(k, rng.choice(healthy)) for k in self.faults if is_required or rng.random() < 0.85]
+        healthy = [k for k in c.data_hosts() if k not in self.faults]
+        pairs = [(k, rng.choice(healthy)) for k in self.faults
+                 if not c.is_arbiter(k) and (is_required or rng.random() < 0.85)]
         bystander = rng.choice(healthy) # for its changes, the victims are witnesses
-        pairs.append((bystander, rng.choice([k for k in c.members() if k != bystander])))
+        pairs.append((bystander, rng.choice([k for k in c.data_hosts() if k != bystander])))
         print("%s at %s: leader n%d; %s; %s" % (
             name, time.strftime("%T", time.gmtime()), self.leader,
             ", ".join("%s n%d" % (fault.__name__, k) for k, fault in self.faults.items()),
             ", ".join("n%d visits n%d" % (visitor, claimer) for claimer, visitor in pairs)), flush=True)
         # The writers' lock guards none of their files, and all writers share the test's cgroup. By default, a writer
         # that loses the lock would fence all of them; test_fencing_random.py covers that.
-        for k in self.faults:
+        for k in set(self.faults) & set(c.data_hosts()):
             run(harness.PAXFS, "config", "set", "lock-fence", "descriptor", "--state", c.state(k))
         large_share = 0.3 if slow_link in faults else 0.02
         self.works = [Work(c, "%s-n%d" % (name, claimer), rng, claimer, visitor, large_share)
                       for claimer, visitor in pairs]
 
     def _choose_victims(self, faults):
-        members = self.c.members()
+        members = self.c.data_hosts() if self.is_required else self.c.members()
         while True:
             victims = self.random.choices(members, [2 if k == self.leader else 1 for k in members], k=len(faults))
             # `paxfs dev` sends a membership change to the first other member, which must be healthy.
@@ -113,11 +114,11 @@ class Round:
         for work in self.works:
             work.stop()
         if len(self.c.members()) < self.c.nodes:
-            self.c.add()
-        for k in self.c.members():
+            self.c.add(*["--arbiter"] * any(map(self.c.is_arbiter, self.faults)))
+        for k in self.c.data_hosts():
             self._await_recovery(k)
         for work in self.works:
-            work.audit(self.c.members())
+            work.audit(self.c.data_hosts())
 
     def _await_recovery(self, k):
         """A restarted voter has recovered once a command from its new daemon is decided. A change in the
@@ -195,7 +196,7 @@ class Campaign:
         """Later faults have not damaged the files of earlier rounds."""
         for round_ in self.rounds:
             for work in round_.works:
-                work.audit([self.random.choice(self.c.members())])
+                work.audit([self.random.choice(self.c.data_hosts())])
         self.c.check_equal()
         self.c.check_no_assertion()
         for k in self.c.numbers():
@@ -223,3 +224,8 @@ def no_returned_call_is_lost_while_one_of_three_hosts_is_faulty(c):
 @test(nodes=5, up=False, limit=LIMIT_S)
 def no_returned_call_is_lost_while_two_of_five_hosts_are_faulty(c):
     Campaign(c).run()
+
+
+@test(up=False, limit=LIMIT_S)
+def no_returned_call_is_lost_on_two_hosts_with_an_arbiter(c):
+    Campaign(c.with_arbiter()).run()

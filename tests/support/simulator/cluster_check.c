@@ -34,6 +34,7 @@ uint32_t check_governing(const struct cluster *c, uint64_t slot)
 void check_delivered(struct cluster *c, struct sim_node *n, uint32_t from, const struct message *m)
 {
     observe_delivered(c, n, from, m);
+    witnessed_delivery(n, m);
     if (m->kind != MESSAGE_P2B || m->p2b.asked.leader != n->id ||
         ballot_cmp(m->p2b.asked, m->p2b.promised) != 0)
         return;
@@ -99,6 +100,19 @@ static void check_holders(struct cluster *c, const struct sim_node *n, const str
     }
 }
 
+/* The last decided slot that the local reads of the leader @n allow for. */
+static uint64_t known_to_reads(struct cluster *c, const struct sim_node *n,
+                               const struct paxos_view *v)
+{
+    uint64_t slot = v->decided;
+    for (; slot < v->delegated && slot < c->decided_max; slot++) {
+        const struct command *pending = node_pending(n, slot + 1);
+        if (!pending || !check_is_same(pending, check_record(c, slot + 1)->decided.command))
+            break;
+    }
+    return slot;
+}
+
 /* Whoever may answer reads knows every decision that anyone knows. Looked at when either changes.
  */
 static void check_serving(struct cluster *c, const struct sim_node *n)
@@ -107,7 +121,7 @@ static void check_serving(struct cluster *c, const struct sim_node *n)
         return;
     struct paxos_view v;
     paxos_view(n->paxos, &v);
-    if (v.serving_until_ns > node_clock_ns(c, n) && v.decided < c->decided_max)
+    if (v.serving_until_ns > node_clock_ns(c, n) && known_to_reads(c, n, &v) < c->decided_max)
         cluster_fail(c, "lease: node %u serves reads at slot %" PRIu64 ", %" PRIu64 " is decided",
                      n->index, v.decided, c->decided_max);
     if (v.serving_until_ns > node_clock_ns(c, n))
@@ -124,7 +138,9 @@ void check_decision(struct cluster *c, struct sim_node *n, const struct pvalue *
     n->decided_seen = p->slot;
     struct slot_record *r = check_record(c, p->slot);
     bool is_first = !r->decided.command, is_own = p->ballot.leader == n->id;
-    if (is_first || (is_own && p->slot > n->recalled))
+    if (!is_own && witnessed_is_delegated(n, p))
+        witnessed_delegated_decision(c, n, p);
+    else if (is_first || (is_own && p->slot > n->recalled))
         check_quorum(c, n, p);
     else
         observe_decided_as_held(c, n, p);

@@ -34,7 +34,7 @@ static uint64_t session_life(const struct sim_node *n)
 
 void client_open(struct cluster *c, struct sim_node *n)
 {
-    if (n->epoch || n->is_opening)
+    if (n->epoch || n->is_opening || n->is_arbiter)
         return;
     n->is_opening = true;
     submit(c, n, machine_open(n->id, session_life(n), n->ended));

@@ -133,7 +133,10 @@ struct vote_mark {
 };
 
 /* What cluster_witness.c records about a node. */
+enum { DELEGATIONS_KEPT = 3 };
+
 struct sim_witness {
+    struct vote_mark delegated[DELEGATIONS_KEPT]; /* to this node, by descending ballot */
     VECTOR(struct ballot) votes;      /* by slot: the votes in memory */
     VECTOR(struct vote_mark) reports; /* per ballot: the highest slot that it ever reported */
     VECTOR(struct vote_mark) dropped; /* reported votes that it lost in a crash */
@@ -149,6 +152,7 @@ struct sim_node {
     uint64_t id;
     bool up;
     bool is_joiner;              /* not of those the cluster began with */
+    bool is_arbiter;             /* its machine has only the membership */
     bool is_leaving;             /* the core said so, or a peer: it stops */
     bool is_gone;                /* stopped for ever, or its host is lost */
     struct configuration seats;  /* as the core knows it: masks are of these */
@@ -172,6 +176,7 @@ struct sim_node {
     size_t life_base; /* records before this life's PERSIST 1 */
     uint64_t slow_sync_ns;
     uint64_t collected;
+    uint64_t collected_syncing, collected_durable; /* an arbiter forgets the rest in a crash */
     VECTOR(struct held_effect) held;
 
     /* store */
@@ -300,6 +305,8 @@ struct cluster {
     VECTOR(struct slot_record) slots;
     uint64_t decided_max;
     uint64_t passed_max; /* the highest slot that passed before its decision */
+    uint64_t base_max;   /* the highest base that was ever sent to an arbiter */
+    bool was_nearly_full; /* an arbiter has reported that of its log */
     uint64_t floor[MACHINE_COUNTERS];
 
     VECTOR(char *) trace;
@@ -340,6 +347,7 @@ void node_on_recovered(struct cluster *c, struct sim_node *n);
 void node_on_flush(struct cluster *c, struct sim_node *n);
 void node_on_sync_due(struct cluster *c, struct sim_node *n);
 void node_on_synced(struct cluster *c, struct sim_node *n);
+void node_on_arbiter_tick(struct cluster *c, struct sim_node *n);
 void node_on_apply(struct cluster *c, struct sim_node *n);
 void node_install(struct cluster *c, struct sim_node *n,
                   struct machine_image *image); /* takes it */
@@ -347,6 +355,14 @@ void node_install(struct cluster *c, struct sim_node *n,
 const struct command *node_pending(const struct sim_node *n, uint64_t slot);
 bool node_is_blank(const struct sim_node *n);
 uint64_t node_clock_ns(const struct cluster *c, const struct sim_node *n);
+
+/* cluster_arbiter.c */
+uint32_t arbiter_log_percent(const struct cluster *c, const struct sim_node *n);
+void arbiter_collect(struct cluster *c, struct sim_node *n, uint64_t base);
+/* Returns true if the arbiter has received a newer membership. */
+bool arbiter_receive_members(struct cluster *c, struct sim_node *n);
+void arbiter_check_sent(struct cluster *c, const struct sim_node *n, uint32_t to,
+                        const struct message *m);
 
 /* cluster_snapshot.c */
 void snapshot_fetch(struct cluster *c, struct sim_node *n, uint32_t donor);
@@ -404,6 +420,11 @@ void witnessed_sync(struct sim_node *n, const struct persist *record);
 /* When the core creates @m, which may be before it leaves. */
 void witnessed_send(struct cluster *c, struct sim_node *n, const struct message *m);
 void witnessed_step(struct cluster *c, struct sim_node *n, const struct paxos_view *v);
+void witnessed_delivery(struct sim_node *n, const struct message *m);
+/* A leader has allowed @n to decide @p (consensus/delegation.h). */
+bool witnessed_is_delegated(const struct sim_node *n, const struct pvalue *p);
+void witnessed_delegated_decision(struct cluster *c, const struct sim_node *n,
+                                  const struct pvalue *p);
 void witnessed_decision(struct cluster *c, uint64_t slot); /* the first one, anywhere */
 /* Before the records that are not durable are dropped. */
 void witnessed_crash(struct cluster *c, struct sim_node *n);

@@ -68,6 +68,7 @@ static void submit_stage(struct cluster *c, struct sim_node *n, uint32_t index)
     struct joining *j = &c->joining[index];
     struct machine_change change = {.kind = j->stage == JOIN_INVITE ? MACHINE_INVITE : MACHINE_JOIN,
                                     .arguments = {c->nodes[index].id, j->replaces}};
+    change.arguments[2] = c->nodes[index].is_arbiter;
     j->via = n->index;
     j->call = client_change(c, n, change);
 }
@@ -129,7 +130,13 @@ static bool is_caught_up(const struct cluster *c, const struct sim_node *n,
 {
     uint64_t now_ns = node_clock_ns(c, n);
     return v->members[seat].heard_ns + NS_PER_S > now_ns &&
-           v->members[seat].decided + PROMOTE_LAG_MAX >= v->decided;
+           ((v->configuration.arbiters >> seat & 1) ||
+            v->members[seat].decided + PROMOTE_LAG_MAX >= v->decided);
+}
+
+static bool will_vote(const struct membership *m, const struct member *member)
+{
+    return member->wants_vote && membership_admits_voter(m, member->is_arbiter, member->replaces);
 }
 
 /* A learner that is to vote, once it can. */
@@ -139,7 +146,7 @@ static bool find_promotion(const struct cluster *c, const struct sim_node *n,
     const struct membership *m = &n->machine.membership;
     for (uint32_t seat = 0; n->machine.applied >= m->from && seat < MEMBERS_MAX; seat++) {
         const struct member *member = &m->members[seat];
-        bool waits = member->role == MEMBER_LEARNER && member->wants_vote &&
+        bool waits = member->role == MEMBER_LEARNER && will_vote(m, member) &&
                      v->configuration.members[seat] == member->node;
         if (!waits || !is_caught_up(c, n, v, seat))
             continue;
@@ -234,9 +241,9 @@ void cluster_lose(struct cluster *c, uint32_t node)
 
 /* ---- the end ---- */
 
-static bool is_member_settled(const struct member *member)
+static bool is_member_settled(const struct membership *m, const struct member *member)
 {
-    return member->role != MEMBER_LEAVING && !member->wants_vote;
+    return member->role != MEMBER_LEAVING && !will_vote(m, member);
 }
 
 /* It was down while it was removed, and all whom it knew have gone since: nobody can tell it. */
@@ -259,7 +266,7 @@ static bool is_node_settled(const struct cluster *c, const struct sim_node *n,
     bool is_member = membership_seat(m, n->id) < MEMBERS_MAX;
     if (!is_member && is_forsaken(c, n))
         return true;
-    return n->up && is_member && n->machine.applied == c->decided_max &&
+    return n->up && is_member && (n->is_arbiter || n->machine.applied == c->decided_max) &&
            (!c->clients_stopped || n->open.count == 0);
 }
 
@@ -269,7 +276,7 @@ bool cluster_is_settled(const struct cluster *c)
         return false;
     const struct membership *m = cluster_membership(c);
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
-        if (m->members[i].node && !is_member_settled(&m->members[i]))
+        if (m->members[i].node && !is_member_settled(m, &m->members[i]))
             return false;
     }
     for (uint32_t i = 0; i < c->count; i++) {

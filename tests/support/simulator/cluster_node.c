@@ -77,6 +77,7 @@ static void persist(struct cluster *c, struct sim_node *n, const struct persist 
 static void send(struct cluster *c, struct sim_node *n, uint32_t to, struct packet *packet)
 {
     check_message(c, n, &packet->message);
+    arbiter_check_sent(c, n, to, &packet->message);
     for (uint32_t i = 0; i < c->count; i++) {
         if (to & UINT32_C(1) << i)
             cluster_transmit(c, n, i, packet);
@@ -134,8 +135,10 @@ static void hold_or_perform(struct cluster *c, struct sim_node *n, struct held_e
 static void decide(struct cluster *c, struct sim_node *n, const struct pvalue *p)
 {
     check_decision(c, n, p);
-    vector_push(&n->decided, *p);
     vector_push(&n->untold, ((struct logged){p->slot, n->log.count}));
+    if (n->is_arbiter)
+        return;
+    vector_push(&n->decided, *p);
     command_ref(p->command);
     if (n->apply_pending)
         return;
@@ -145,7 +148,9 @@ static void decide(struct cluster *c, struct sim_node *n, const struct pvalue *p
 
 static void collect(struct cluster *c, struct sim_node *n, uint64_t slot)
 {
-    if (slot > n->checkpoint.state.applied)
+    if (n->is_arbiter)
+        arbiter_collect(c, n, slot);
+    else if (slot > n->checkpoint.state.applied)
         cluster_fail(c, "collect: node %u drops slot %" PRIu64 " beyond its checkpoint", n->index,
                      slot);
     if (slot > n->collected)
@@ -193,6 +198,8 @@ static void perform(struct cluster *c, struct sim_node *n, const struct effect *
         collect(c, n, e->collect.slot);
         break;
     case EFFECT_SNAPSHOT:
+        if (n->is_arbiter || (n->seats.arbiters >> e->snapshot.from & 1))
+            cluster_fail(c, "arbiter: node %u wants a snapshot for or from one", n->index);
         if (n->seats.members[e->snapshot.from] != 0)
             snapshot_fetch(c, n, cluster_node_of(c, n->seats.members[e->snapshot.from]));
         break;
@@ -231,6 +238,12 @@ static bool is_reported(void *context, const struct command *command)
     return change.kind == MACHINE_INCREMENT && change.arguments[0] != MACHINE_COUNTERS - 1;
 }
 
+static bool is_delegated(void *context, const struct command *command)
+{
+    const struct cluster *c = context;
+    return !c->options.reports_votes || !is_reported(NULL, command);
+}
+
 static bool asks_sync(const struct command *command)
 {
     return machine_change_of(command).arguments[0] % 2 == 0;
@@ -250,6 +263,7 @@ static void sync_now(struct cluster *c, struct sim_node *n)
         return;
     n->is_syncing = true;
     n->syncing = n->log.count;
+    n->collected_syncing = n->collected;
     uint64_t ns = n->slow_sync_ns;
     if (ns == 0)
         ns = cluster_between(c, c->options.sync_ns_min, c->options.sync_ns_max);
@@ -290,6 +304,7 @@ static void index_record(struct sim_node *n, size_t at)
 
 static void make_durable(struct sim_node *n)
 {
+    n->collected_durable = n->collected_syncing;
     for (; n->durable < n->syncing; n->durable++)
         index_record(n, n->durable);
 }
@@ -326,7 +341,8 @@ static void finish_checkpoint(struct cluster *c, struct sim_node *n)
 static void tell_applied(struct cluster *c, struct sim_node *n)
 {
     size_t told = 0;
-    while (told < n->untold.count && n->untold.at[told].slot <= n->machine.applied &&
+    while (told < n->untold.count &&
+           (n->is_arbiter || n->untold.at[told].slot <= n->machine.applied) &&
            n->untold.at[told].records <= n->durable)
         n->told = n->untold.at[told++].slot;
     for (size_t i = told; i < n->untold.count; i++)
@@ -375,6 +391,13 @@ static void configure(struct cluster *c, struct sim_node *n)
     n->seats = seats;
     struct event e = {.kind = EVENT_CONFIGURE, .configure = &seats};
     node_step(c, n, &e);
+}
+
+void node_on_arbiter_tick(struct cluster *c, struct sim_node *n)
+{
+    if (arbiter_receive_members(c, n))
+        configure(c, n);
+    tell_applied(c, n);
 }
 
 void node_on_apply(struct cluster *c, struct sim_node *n)
@@ -521,7 +544,10 @@ void node_boot(struct cluster *c, struct sim_node *n)
 {
     struct paxos_recovered r = {0};
     uint64_t decided = recover_log(n, &r);
-    replay(c, n, decided);
+    if (n->is_arbiter)
+        r.collected = n->collected = n->collected_durable;
+    else
+        replay(c, n, decided);
     n->seats = node_is_blank(n) ? n->joined : membership_configuration(&n->machine.membership);
     struct paxos_config config = {.configuration = n->seats,
                                   .node = n->id,
@@ -532,13 +558,19 @@ void node_boot(struct cluster *c, struct sim_node *n)
                                   .asks_majority = c->options.asks_majority,
                                   .is_reported = c->options.reports_votes ? is_reported : NULL,
                                   .asks_sync = c->options.asks_syncs ? asks_sync : NULL,
-                                  .may_have_reported = c->options.reports_votes,
-                                  .is_blank = node_is_blank(n)};
+                                  .is_delegated = c->options.delegates ? is_delegated : NULL,
+                                  .context = c,
+                                  .may_have_reported = c->options.reports_votes && !n->is_arbiter,
+                                  .is_arbiter = n->is_arbiter,
+                                  .measures_distance = c->options.measures_distance,
+                                  .is_blank = node_is_blank(n) && !n->is_arbiter};
     if (configuration_seat(&n->seats, n->id) == MEMBERS_MAX) {
         n->is_gone = true;
         return;
     }
     r.applied = n->machine.applied;
+    if (n->is_arbiter)
+        r.applied = decided > r.collected ? decided : r.collected;
     r.checkpointed = n->checkpoint.state.applied;
     r.time_ns = n->machine.time_ns;
     struct pvalue accepted[SLOTS_HELD_MAX];

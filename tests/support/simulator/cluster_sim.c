@@ -54,9 +54,11 @@ static struct holder **holders_of(struct message *m, uint32_t *count)
 {
     *count = m->kind == MESSAGE_P1B       ? m->p1b.holder_count
              : m->kind == MESSAGE_RELEASE ? m->release.holder_count
+             : m->kind == MESSAGE_P2A     ? m->p2a.holder_count
                                           : 0;
     return m->kind == MESSAGE_P1B       ? &m->p1b.holders
            : m->kind == MESSAGE_RELEASE ? &m->release.holders
+           : m->kind == MESSAGE_P2A     ? &m->p2a.holders
                                         : NULL;
 }
 
@@ -217,7 +219,7 @@ static bool takes_news_of(const struct cluster *c, const struct sim_node *n,
 /* No member of @n's: one that has left is told so, and stops. */
 static void refuse(struct cluster *c, struct sim_node *n, struct sim_node *from)
 {
-    if (takes_news_of(c, n, from))
+    if (!n->is_arbiter && takes_news_of(c, n, from))
         snapshot_fetch(c, n, from->index);
     bool is_heard = from->up && !c->cut[n->index][from->index];
     if (!is_heard || !membership_has_retired(&n->machine.membership, from->id))
@@ -254,8 +256,10 @@ static void deliver(struct cluster *c, struct sim_node *n, const struct sim_even
 
 static void tick(struct cluster *c, struct sim_node *n)
 {
-    struct event event = {.kind = EVENT_TICK};
+    struct event event = {.kind = EVENT_TICK, .log_percent = arbiter_log_percent(c, n)};
     node_step(c, n, &event);
+    if (n->is_arbiter)
+        node_on_arbiter_tick(c, n);
     if (cluster_view(c, n->index).leader)
         n->leaderless_ns = 0;
     else if (n->leaderless_ns == 0)

@@ -31,7 +31,10 @@ struct cluster_options {
     bool asks_majority;      /* of struct paxos_config */
     bool reports_votes;      /* for increments of all counters but the last (consensus/witness.h) */
     bool asks_syncs;         /* the reported increments of every other counter */
+    bool delegates;          /* commands that are not reported (consensus/delegation.h) */
     uint64_t sync_delay_ns;  /* before a sync of nothing but such votes begins */
+    bool measures_distance;  /* of struct paxos_config */
+    uint32_t arbiter_slots_max; /* the limit of an arbiter's log; 0: none */
     bool clocks_drift;       /* rates within CLOCK_RATE_ERROR_PERCENT of each other */
     bool walls_jump;         /* wall clocks may say anything */
     bool trace;              /* keep lines for cluster_print_trace() */
@@ -58,8 +61,11 @@ struct cluster_counts {
     uint64_t reopened, resubmitted;
     uint64_t passed_early;  /* slots that passed before they were decided anywhere */
     uint64_t chosen_early;  /* likewise, but known to be chosen */
+    uint64_t delegated;     /* slots that a follower decided first */
     uint64_t votes_dropped; /* reported votes for undecided slots that were lost in a crash */
     uint64_t passed_lost;   /* passed slots that were lost in the residual case */
+    uint64_t arbiter_votes;
+    uint64_t outdated; /* times that an arbiter's base was raised above a data voter's mark */
 };
 struct cluster_counts cluster_counts(const struct cluster *c);
 
@@ -99,6 +105,11 @@ bool cluster_is_gone(const struct cluster *c, uint32_t node); /* for ever */
  * none. Any member that runs lets it in; the leader promotes it. Its index; MEMBERS_MAX: no more.
  */
 uint32_t cluster_add(struct cluster *c, uint32_t replaces);
+uint32_t cluster_add_arbiter(struct cluster *c, uint32_t replaces);
+bool cluster_is_arbiter(const struct cluster *c, uint32_t node);
+/* The disk of @node lacks slots that an arbiter has dropped, or may be about to drop. */
+bool cluster_is_outdated(const struct cluster *c, uint32_t node);
+uint64_t cluster_log_records(const struct cluster *c, uint32_t node); /* ever written */
 bool cluster_is_joining(const struct cluster *c); /* one that is not a member yet */
 /* While they are held, learners stay learners. */
 void cluster_hold_promotions(struct cluster *c, bool are_held);

@@ -139,7 +139,7 @@ bool cluster_has_recovered(const struct cluster *c, uint32_t node)
 
 void witnessed_crash(struct cluster *c, struct sim_node *n)
 {
-    for (size_t i = n->durable; i < n->log.count; i++) {
+    for (size_t i = n->durable; c->options.reports_votes && i < n->log.count; i++) {
         const struct pvalue *vote = &n->log.at[i].pvalue;
         if (!is_reported_vote(n, &n->log.at[i]) || is_decided(c, vote->slot))
             continue;
@@ -273,9 +273,51 @@ static void check_chosen(struct cluster *c, const struct sim_node *n, const stru
     }
 }
 
+void witnessed_delivery(struct sim_node *n, const struct message *m)
+{
+    if (m->kind != MESSAGE_P2A || !(m->p2a.deciders >> configuration_seat(&n->seats, n->id) & 1))
+        return;
+    uint64_t slot = m->p2a.pvalues[m->p2a.count - 1].slot;
+    struct vote_mark *known = n->witness.delegated;
+    while (known < &n->witness.delegated[DELEGATIONS_KEPT - 1] &&
+           ballot_cmp(known->ballot, m->p2a.ballot) > 0)
+        known++;
+    if (ballot_cmp(known->ballot, m->p2a.ballot) != 0) {
+        for (struct vote_mark *k = &n->witness.delegated[DELEGATIONS_KEPT - 1]; k > known; k--)
+            k[0] = k[-1];
+        *known = (struct vote_mark){.ballot = m->p2a.ballot};
+    }
+    if (slot > known->slot)
+        known->slot = slot;
+}
+
+bool witnessed_is_delegated(const struct sim_node *n, const struct pvalue *p)
+{
+    for (uint32_t i = 0; i < DELEGATIONS_KEPT; i++) {
+        const struct vote_mark *known = &n->witness.delegated[i];
+        if (ballot_cmp(known->ballot, p->ballot) == 0 && known->slot >= p->slot)
+            return true;
+    }
+    return false;
+}
+
+void witnessed_delegated_decision(struct cluster *c, const struct sim_node *n,
+                                  const struct pvalue *p)
+{
+    if (is_decided(c, p->slot))
+        return;
+    c->counts.delegated++;
+    uint32_t disks = disks_with(c, p->slot, p->ballot, p->command);
+    if (!configuration_is_majority(disks, check_governing(c, p->slot)))
+        cluster_fail(c, "delegation: node %u decides slot %" PRIu64 ", which is on disks %#x",
+                     n->index, p->slot, disks);
+}
+
 void witnessed_step(struct cluster *c, struct sim_node *n, const struct paxos_view *v)
 {
     check_chosen(c, n, v);
+    if (!c->options.reports_votes)
+        return; /* no client relies on a passed slot, so no node recovers */
     struct vote_mark *checked = &n->witness.checked;
     if (ballot_cmp(checked->ballot, v->promised) != 0)
         *checked = (struct vote_mark){.ballot = v->promised};

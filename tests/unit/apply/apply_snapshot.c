@@ -235,3 +235,27 @@ Test(apply_snapshot, a_file_is_restored_over_itself_and_after_its_deletion)
     cr_expect_eq(store_fixture_read(&f, restored, found, SIZE), SIZE);
     cr_expect_arr_eq(found, data, SIZE);
 }
+
+static uint64_t backup_slot(void)
+{
+    struct store_reader *reader;
+    struct tree_snapshot_totals stored;
+    cr_assert_eq(store_look(f.store, &reader), 0);
+    cr_assert_eq(store_snapshot_totals(reader, &stored), 0);
+    store_look_end(reader);
+    return stored.backup_slot;
+}
+
+Test(apply_snapshot, the_newest_backup_is_recorded_from_the_eighth_level_on)
+{
+    named(FS_SNAPSHOT, "old", TREE_SNAPSHOT_MANUAL, 0);
+    uint64_t slot = named(FS_SNAPSHOT, "new", TREE_SNAPSHOT_MANUAL, 0).offset;
+    cr_expect_eq(fs_op_level(FS_SNAPSHOT_BACKED_UP), LEVEL_EIGHTH);
+    store_fixture_raise(&f, LEVEL_EIGHTH);
+    cr_expect_eq(named(FS_SNAPSHOT_BACKED_UP, "none", TREE_SNAPSHOT_MANUAL, 0).error, ENOENT);
+    cr_expect_eq(backup_slot(), 0);
+    cr_expect_eq(named(FS_SNAPSHOT_BACKED_UP, "new", TREE_SNAPSHOT_MANUAL, 0).error, 0);
+    cr_expect_eq(named(FS_SNAPSHOT_DELETE, "new", TREE_SNAPSHOT_MANUAL, 0).error, 0);
+    cr_expect_eq(named(FS_SNAPSHOT_BACKED_UP, "old", TREE_SNAPSHOT_MANUAL, 0).error, 0);
+    cr_expect_eq(backup_slot(), slot);
+}

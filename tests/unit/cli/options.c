@@ -134,6 +134,19 @@ Test(options, an_unknown_one_is_an_error_that_names_it)
     }
 }
 
+Test(options, fallback_is_off_or_at_least_a_second_and_is_printed_for_the_holder)
+{
+    struct mount_options o = {0}, again = {0};
+    char error[256], text[256];
+    cr_expect_eq(options_parse("fallback=", true, &o, error, sizeof error), -EINVAL);
+    cr_expect_eq(options_parse("fallback=0.5", true, &o, error, sizeof error), -EINVAL);
+    cr_expect_eq(options_parse("fallback=0", false, &o, error, sizeof error), 0);
+    cr_assert_eq(options_parse("fallback=2.5", false, &o, error, sizeof error), 0);
+    options_print(&o, text, sizeof text);
+    cr_assert_eq(options_parse(text, false, &again, error, sizeof error), 0);
+    cr_expect_eq(again.fallback_ns, 2500 * NS_PER_MS);
+}
+
 Test(options, sloppy_takes_unknown_ones_but_no_bad_timeo)
 {
     struct mount_options o = {0};

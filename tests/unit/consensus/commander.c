@@ -1,6 +1,6 @@
 #include <criterion/criterion.h>
 
-#include "consensus/commander.h"
+#include "consensus/links/commander.h"
 #include "consensus/paxos.h"
 
 enum { ONE = 1 << 1, TWO = 1 << 2 };

@@ -96,7 +96,7 @@ static void offer(struct ballot ballot, uint64_t slot, uint64_t decided_through)
 static uint64_t acknowledged(uint64_t decided)
 {
     struct outbox *o = fixture_outbox(3);
-    read_lease_acknowledge(&lease, &held, decided, 1, o);
+    read_lease_acknowledge(&lease, &held, decided, 1 << 1, o);
     const struct send *s = fixture_send(MESSAGE_LEASE_ACK, 0);
     if (s)
         cr_expect_eq(s->after, 0, "at once, not after the disk");
@@ -162,7 +162,7 @@ Test(read_lease, who_is_about_to_leave_holds_none_again_and_acknowledges_all_tha
     read_lease_end(&lease, out);
     cr_expect_not(read_lease_is_valid(&lease, 1000));
     fixture_clear();
-    read_lease_acknowledge(&lease, &held, 3, 1, out);
+    read_lease_acknowledge(&lease, &held, 3, 1 << 1, out);
     const struct send *ack = fixture_send(MESSAGE_LEASE_ACK, 0);
     cr_assert_not_null(ack);
     cr_expect_eq(ack->message.lease_ack.through, READ_ACKED_ALL);

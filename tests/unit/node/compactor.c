@@ -4,11 +4,13 @@
 #include <criterion/criterion.h>
 #include <errno.h>
 #include <pthread.h>
+#include <semaphore.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/disk.h"
+#include "node/transfer/backlog.h"
 #include "tests/support/cut_short.h"
 #include "tests/support/store_ops.h"
 
@@ -80,7 +82,7 @@ TestSuite(compactor, .init = setup, .fini = teardown);
 
 static struct compactor *begin(void)
 {
-    struct compactor *c = compactor_new(f.store, wake, NULL);
+    struct compactor *c = compactor_new(f.store, f.dir, wake, NULL);
     cr_assert(c);
     f.on_applied = keep;
     f.on_applied_context = c;
@@ -165,6 +167,115 @@ Test(compactor, that_is_cancelled_changes_nothing)
     cr_expect_eq(store_file_size(f.store), size);
     expect_whole(before);
     store_fixture_checkpoint(&f); /* they are made again */
+}
+
+/* ---- large stores, whose copying and deletion take long ---- */
+
+static const char *slow_step, *slow_path;
+static sem_t has_paused, may_continue;
+static _Atomic bool was_slow;
+static _Atomic int backlog_error, room_error;
+
+static int pause_once(const char *step, const char *path)
+{
+    if (strcmp(step, slow_step) == 0 && strstr(path, slow_path) &&
+        !atomic_exchange(&was_slow, true)) {
+        sem_post(&has_paused);
+        sem_wait(&may_continue);
+    }
+    if (strcmp(step, "room") == 0)
+        return room_error;
+    return strstr(path, "compact-backlog") ? backlog_error : 0;
+}
+
+static struct compactor *begin_with_pause(const char *step, const char *path)
+{
+    sem_init(&has_paused, 0, 0);
+    sem_init(&may_continue, 0, 0);
+    slow_step = step;
+    slow_path = path;
+    disk_hook = pause_once;
+    return begin();
+}
+
+Test(compactor, keeps_more_changes_than_fit_into_its_memory)
+{
+    struct compactor *c = begin_with_pause("sync", "store.2/data.mdb");
+    sem_wait(&has_paused);
+    for (uint64_t i = 0; i < COMPACTOR_BYTES / sizeof data + 8; i++) {
+        memset(data, (int)i, sizeof data);
+        op_write(&f, store_fixture_find(&f, "/f0"), i, data, sizeof data, 0);
+    }
+    sem_post(&may_continue);
+    for (int i = 0; i < CHANGES; i++)
+        change(i);
+    cr_assert_eq(await(c, COMPACTOR_SETTLED), COMPACTOR_SETTLED);
+    change(CHANGES);
+    struct store_digest before = store_fixture_digest(&f);
+    compactor_on_quiet(c);
+    struct compactor_result result = end(c);
+    cr_expect_eq(result.error, 0);
+    cr_expect_lt(result.bytes_after, COMPACTOR_BYTES / 2, "the copy did not reuse its pages");
+    cr_expect_not(has_file(f.dir, "compact-backlog"));
+    expect_whole(before);
+}
+
+Test(compactor, fails_if_a_change_cannot_be_kept)
+{
+    struct compactor *c = begin_with_pause("sync", "store.2/data.mdb");
+    sem_wait(&has_paused);
+    for (int i = 0; i < 3; i++) {
+        backlog_error = i == 1 ? -ENOSPC : 0;
+        change(i);
+    }
+    struct store_digest before = store_fixture_digest(&f);
+    sem_post(&may_continue);
+    cr_expect_eq(end(c).error, -ENOSPC);
+    cr_expect_not(has_file(f.dir, "store.2"));
+    expect_whole(before);
+}
+
+Test(compactor, fails_before_the_kept_changes_fill_the_disk)
+{
+    struct compactor *c = begin_with_pause("sync", "store.2/data.mdb");
+    sem_wait(&has_paused);
+    for (uint64_t i = 0; i < 8; i++)
+        op_write(&f, store_fixture_find(&f, "/f0"), i * sizeof data, data, sizeof data, 0);
+    room_error = -ENOSPC;
+    sem_post(&may_continue);
+    cr_assert_eq(await(c, COMPACTOR_SETTLED), COMPACTOR_FAILED);
+    cr_expect_eq(end(c).error, -ENOSPC);
+}
+
+Test(compactor, a_backlog_fails_if_its_reader_loses_ground)
+{
+    const struct command command = {.size = 1000, .bytes = data};
+    struct backlog_entry entry;
+    struct backlog *b = backlog_new(f.dir, 100);
+    for (uint64_t slot = 1; slot <= 100; slot++) {
+        cr_assert_eq(backlog_add(b, slot, 0, &command), 0);
+        if (slot >= 10)
+            cr_assert(backlog_take(b, &entry) == 1 && entry.slot == slot - 9);
+    }
+    for (uint64_t unread = 10; unread <= 21; unread++)
+        cr_assert_eq(backlog_add(b, 91 + unread, 0, &command), unread <= 20 ? 0 : -EOVERFLOW);
+    cr_expect_eq(backlog_take(b, &entry), -EOVERFLOW);
+    backlog_free(b);
+}
+
+Test(compactor, allows_checkpoints_while_it_deletes_the_old_store)
+{
+    struct compactor *c = begin_with_pause("remove", "store.1/data.mdb");
+    cr_assert_eq(await(c, COMPACTOR_SETTLED), COMPACTOR_SETTLED);
+    compactor_on_quiet(c);
+    sem_wait(&has_paused);
+    change(0);
+    store_fixture_checkpoint(&f);
+    struct store_digest before = store_fixture_digest(&f);
+    sem_post(&may_continue);
+    cr_expect_eq(end(c).error, 0);
+    store_fixture_reopen(&f);
+    expect_whole(before);
 }
 
 /* ---- killed at any step ---- */

@@ -223,7 +223,10 @@ static void begin(const struct paxos_recovered *recovered)
     history = history_new();
     wal_mirror_init(&mirror, &mirror_memory, SELF, 1);
     mirror.is_preserved = true;
+    static max_align_t mock; /* without a store, the driver would be that of an arbiter */
     struct driver_edges edges = {.history = history,
+                                 .store_thread = (void *)&mock,
+                                 .pending = (void *)&mock,
                                  .mirror = &mirror,
                                  .on_read_ready = on_read_ready,
                                  .on_view = on_view,

@@ -28,13 +28,13 @@ Test(known, members_are_kept_and_written_again_only_if_they_change)
     known_read(dir, &read);
     cr_expect(membership_is_empty(&read));
     membership_begin(&m, members, 2);
-    cr_assert_eq(known_note(dir, &m), 0);
+    cr_assert_eq(known_note(dir, &m, false), 0);
     ino_t first = file_of(dir);
     m.version++; /* as by an invitation */
-    cr_assert_eq(known_note(dir, &m), 0);
+    cr_assert_eq(known_note(dir, &m, false), 0);
     cr_expect_eq(file_of(dir), first);
     cr_assert_eq(membership_set_address(&m, 8, "10.0.0.3:7600"), MEMBERSHIP_DONE);
-    cr_assert_eq(known_note(dir, &m), 0);
+    cr_assert_eq(known_note(dir, &m, false), 0);
     known_read(dir, &read);
     cr_expect_eq(membership_seat(&read, 8), 1);
     cr_expect_str_eq(read.members[1].address, "10.0.0.3:7600");

@@ -229,6 +229,17 @@ Test(reads, a_leader_that_has_yet_to_apply_answers_what_that_does_not_touch)
     end();
 }
 
+Test(reads, a_leader_waits_for_a_slot_that_another_host_may_have_decided)
+{
+    uint64_t now = fixture.slot;
+    put_write(now + 1, FS_ROOT_INO);
+    struct paxos_view view = {.decided = now, .delegated = now + 1, .serving_until_ns = later()};
+    reads_publish(&reads, &view);
+    cr_expect_eq(verdict(FS_ROOT_INO), PENDING_TOUCHED);
+    cr_expect_eq(verdict(77), PENDING_CLEAR);
+    end();
+}
+
 Test(reads, a_holder_answers_what_nothing_pending_touches)
 {
     uint64_t now = fixture.slot;

@@ -127,7 +127,7 @@ Test(codec, every_message_has_the_bytes_it_always_had)
         UINT64_C(0xaf5a10bbc0f44926), UINT64_C(0xb08dd4d3c4b615c7), UINT64_C(0x6c520385887fb72c),
         UINT64_C(0xf1e5ea138e5b75c4), UINT64_C(0x077c0a38cec0c8e8), UINT64_C(0xc160a3ef0b9c7eea),
         UINT64_C(0xea9cefda98dea75e),
-        UINT64_C(0x6a01b9c08fbd12ec), UINT64_C(0xe97726e2e4e0887e),
+        UINT64_C(0x6a01b9c08fbd12ec), UINT64_C(0xe97726e2e4e0887e), UINT64_C(0x4381e53187de5163),
     };
     static const struct {
         int sample;
@@ -179,6 +179,24 @@ Test(codec, a_p1a_of_the_first_level_has_no_runs)
     cr_expect(wire_equal(&m, &decoded));
     frame_unref(f);
     buffer_deinit(&old);
+    wire_samples_free(s);
+}
+
+Test(codec, decisions_are_delegated_from_the_ninth_level_on)
+{
+    struct wire_samples *s = wire_samples_new(3, 1, 15);
+    struct peer_message m = s->messages[MESSAGE_P2A];
+    m.paxos.p2a.deciders = 6;
+    m.paxos.p2a.holder_count = 2;
+    m.paxos.p2a.holders = s->holders;
+    struct frame *ninth = wire_frame_at(&m, LEVEL_NINTH);
+    struct frame *eighth = wire_frame_at(&m, LEVEL_EIGHTH);
+    cr_assert_eq(codec_decode(decoder, ninth, &decoded), 0);
+    cr_expect(wire_equal(&m, &decoded));
+    cr_assert_eq(codec_decode(decoder, eighth, &decoded), 0);
+    cr_expect(wire_equal(&s->messages[MESSAGE_P2A], &decoded));
+    frame_unref(ninth);
+    frame_unref(eighth);
     wire_samples_free(s);
 }
 

@@ -13,6 +13,14 @@
 static struct net net;
 static struct decoder *decoder;
 
+// NOLINTBEGIN(cert-dcl51-cpp): the linker chooses the name
+uint64_t __wrap_clock_now_ns(void);
+uint64_t __wrap_clock_now_ns(void)
+{
+    return net.clock.now_ns;
+}
+// NOLINTEND(cert-dcl51-cpp)
+
 static void init(void)
 {
     decoder = decoder_new();
@@ -284,13 +292,28 @@ Test(transport, what_is_sent_to_a_member_that_is_not_connected_is_lost_quietly)
     cr_expect_not(net_view(&net, 0, 1).connected);
 }
 
+/* Waits until @to has read everything from @from. Closing a socket with an unread keep-alive would
+ * reset the connection. */
+static void drain(uint32_t from, uint32_t to)
+{
+    struct peer_message last = numbered(1);
+    uint64_t sent;
+    do {
+        uint64_t received = net.nodes[to].received[from];
+        sent = net_view(&net, from, to).sent_frames;
+        net_send(&net, from, UINT32_C(1) << to, &last);
+        TURN_UNTIL(net.nodes[to].received[from] > received);
+    } while (net_view(&net, from, to).sent_frames != sent + 1);
+}
+
 Test(transport, connects_anew_after_the_other_side_was_away)
 {
     connect_all(3);
     for (uint32_t gone = 0; gone < 3; gone++) {
-        net_close(&net, gone);
         uint32_t others = 7 ^ UINT32_C(1) << gone;
         uint32_t a = gone == 0 ? 1 : 0, b = gone == 2 ? 1 : 2;
+        drain(a, gone);
+        net_close(&net, gone);
         TURN_UNTIL(!((net.nodes[a].connected | net.nodes[b].connected) & ~others));
         cr_expect(net_is_up(&net, a, b), "the others stay");
         cr_expect_str_eq(net.nodes[a].reason, "closed by the peer");
@@ -688,7 +711,7 @@ Test(transport, the_own_seat_may_move)
     net_send(&net, 0, UINT32_MAX, &m);
     TURN_UNTIL(net.nodes[1].received[0] == 1 && net.nodes[2].received[0] == 1);
     cr_expect_eq(all_downs(), 0);
-    for (uint64_t since = uv_hrtime(); uv_hrtime() - since < NS_PER_S / 2; net_turn(&net))
+    for (uint64_t since = net.clock.now_ns; net.clock.now_ns - since < NS_PER_S / 2; net_turn(&net))
         cr_assert_null(net_view(&net, 0, 1).relayed_by, "it sees that it is heard");
 }
 
@@ -896,9 +919,9 @@ Test(transport, a_joiner_that_gets_no_answer_is_let_go)
     struct raw r;
     struct peer_message m = joining();
     raw_begin(&r, &m);
-    uint64_t since = uv_hrtime();
+    uint64_t since = net.clock.now_ns;
     raw_wait_end(&r);
-    cr_expect_geq(uv_hrtime() - since, JOIN_NS - NS_PER_S);
+    cr_expect_geq(net.clock.now_ns - since, JOIN_NS - NS_PER_S);
     struct peer_joined answer = {0};
     transport_answer_join(net.nodes[1].transport, net.nodes[1].joins[0], &answer);
     raw_close(&r);
@@ -1157,6 +1180,10 @@ static void open_half_cut(struct half_cut *h)
     net_init(&net, 3);
     net_open(&net, 1);
     net_open(&net, 2);
+    /* Both hear member 0 at the same time, between two of their keep-alives. */
+    uint64_t opened_ns = net.clock.now_ns;
+    TURN_UNTIL(net.clock.now_ns - opened_ns >= ALIVE_NS / 4);
+    net.clock.is_stopped = true;
     struct peer_message hello = raw_hello(&net, 0);
     raw_connect(&h->to_1, &net, 1);
     raw_connect(&h->to_2, &net, 2);
@@ -1164,6 +1191,7 @@ static void open_half_cut(struct half_cut *h)
     raw_send(&h->to_2, &hello);
     cr_assert_str_eq(next_answer(&h->to_1), "hello");
     cr_assert_str_eq(next_answer(&h->to_2), "hello");
+    net.clock.is_stopped = false;
     TURN_UNTIL(net_is_up(&net, 1, 2));
 }
 

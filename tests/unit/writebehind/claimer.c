@@ -297,3 +297,53 @@ Test(claimer, yields_a_generation_that_the_buffer_does_not_know)
     applied((struct claimer_generation){.number = 4, .applied = 9});
     expect_effect(0, CLAIMER_YIELD, 10, 0);
 }
+
+/* ---- speculative claims ---- */
+
+static bool speculates(uint64_t dir, enum claimer_effect_kind kind)
+{
+    out.count = 0;
+    claimer_speculate(&c, dir, now_ns, &out);
+    return out.count == 1 && out.all[0].kind == kind && out.all[0].number == dir;
+}
+
+Test(claimer, speculates_in_one_batch_at_a_time_once_it_has_a_generation)
+{
+    cr_assert_eq(claimer_speculation_room(&c, now_ns), 1);
+    cr_expect(speculates(DIR, CLAIMER_CLAIM));
+    cr_expect_eq(claimer_speculation_room(&c, now_ns), 0);
+    applied((struct claimer_generation){.number = 3});
+    claimer_on_claimed(&c, 0, now_ns);
+    cr_assert_eq(claimer_speculation_room(&c, now_ns), CLAIMER_SPECULATIVE_MAX);
+    cr_expect(speculates(OTHER, CLAIMER_SPECULATE) && speculates(OTHER + 1, CLAIMER_SPECULATE));
+    cr_expect_eq(out.all[0].generation, 3);
+    claimer_on_speculated(&c);
+    cr_expect_eq(claimer_speculation_room(&c, now_ns), 0);
+    claimer_on_speculated(&c);
+    cr_expect_eq(claimer_speculation_room(&c, now_ns), CLAIMER_SPECULATIVE_MAX);
+    claimer_on_recall(&c, 3, DIR);
+    cr_expect_eq(claimer_speculation_room(&c, now_ns), 0);
+}
+
+Test(claimer, backs_off_from_all_speculation_after_recalls_of_different_directories)
+{
+    for (uint64_t i = 0; i < 4; i++) {
+        applied((struct claimer_generation){.number = i + 1});
+        cr_assert(speculates(DIR + i, CLAIMER_SPECULATE));
+        claimer_on_speculated(&c);
+        applied((struct claimer_generation){.number = i + 1, .wanted = DIR + i});
+        applied((struct claimer_generation){.number = i + 1, .is_over = true});
+        now_ns += NS_PER_S << i;
+        cr_expect_eq(claimer_speculation_room(&c, now_ns - 1), 0);
+        cr_expect_eq(claimer_speculation_room(&c, now_ns), 1);
+    }
+}
+
+Test(claimer, does_not_speculate_on_a_recalled_directory)
+{
+    applied((struct claimer_generation){.number = 1, .wanted = DIR});
+    applied((struct claimer_generation){.number = 1, .is_over = true});
+    cr_assert_eq(claimer_speculation_room(&c, now_ns), 1);
+    cr_expect_not(speculates(DIR, CLAIMER_CLAIM));
+    cr_expect(speculates(OTHER, CLAIMER_CLAIM));
+}

@@ -133,6 +133,19 @@ Test(claims, refuse_the_changes_of_other_hosts_until_the_generation_ends)
         cr_expect_neq(store_fixture_apply(&f, &cases[i].c).error, ERESTART, "%s", cases[i].what);
 }
 
+Test(claims, are_not_recalled_by_a_claim_from_the_ninth_level_on)
+{
+    cr_assert_eq(op_yield(&f, generation, 1).error, 0);
+    store_fixture_raise(&f, LEVEL_NINTH);
+    cr_assert_eq(op_claim(&f, dir).error, 0);
+    store_fixture_as(&f, 2);
+    cr_expect_eq(op_claim(&f, dir).error, ERESTART);
+    cr_expect_eq(generation_of(1)->wanted, 0);
+    cr_expect_null(generation_of(2));
+    cr_expect_eq(op_unlink(&f, dir, "file").error, ERESTART);
+    cr_expect_eq(generation_of(1)->wanted, dir);
+}
+
 Test(claims, do_not_refuse_background_commands)
 {
     op_unlink(&f, dir, "file");

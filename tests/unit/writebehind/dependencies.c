@@ -94,3 +94,19 @@ Test(dependencies, of_a_directorys_owner_and_sticky_bit_include_the_claim_of_its
     chown.ino = file;
     cr_expect(find(chown, generation).is_claimed);
 }
+
+Test(dependencies, name_the_directory_that_a_walk_has_reached)
+{
+    uint64_t sub = made(op_mkdir(&f, dir, "sub", 0777));
+    const struct fs_command removal = {
+        .op = FS_RMDIR, .parent = dir, .name = "sub", .name_size = 3};
+    struct fs_command attributes = {.op = FS_SETATTR, .ino = file, .set = FS_SET_UID};
+    cr_expect_eq(find(removal, 0).visited, sub);
+    cr_expect_eq(find(attributes, 0).visited, dir);
+    cr_expect_eq(find((struct fs_command){.op = FS_WRITE, .ino = file}, 0).visited, 0);
+
+    cr_expect(find(removal, generation).is_claim_useless);
+    cr_expect_not(find(removal, 0).is_claim_useless || find(attributes, 0).is_claim_useless);
+    attributes.ino = other;
+    cr_expect(find(attributes, generation).is_claim_useless);
+}

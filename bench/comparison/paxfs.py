@@ -1,0 +1,70 @@
+"""paxfs with three voters. The clients are the two followers."""
+import json, re
+from pathlib import Path
+
+from .hosts import HOSTS, address, on
+from .processes import require, retry, run
+from .system import Replicated
+
+COUNTED = {"copy_file_range", "create", "fallocate", "flock", "fsync", "fsyncdir", "link", "mkdir", "mknod",
+           "removexattr", "rename", "rmdir", "setattr", "setlk", "setlkw", "setxattr", "symlink", "unlink", "write"}
+
+
+class Paxfs(Replicated):
+    roles = ("data server", "leader")
+
+    def __init__(self, name: str, directory: Path, programs: Path, port: int) -> None:
+        super().__init__(name, directory)
+        self.program, self.port = str(programs / "paxfs"), port
+
+    def state(self, host: int) -> str:
+        return f"{self.directory}/n{host}"
+
+    def command(self, host: int, *arguments: str) -> str:
+        return run(*on(host), self.program, *arguments, "--state", self.state(host))
+
+    def start(self) -> None:
+        members = ",".join(f"n{host}={address(host)}:{self.port}" for host in HOSTS)
+        key: list[str] = []
+        for host in HOSTS:
+            output = self.command(host, "init", "--cluster", members, "--name", f"n{host}", *key)
+            key = key or ["--key", re.findall(r"--key (\S+)", output)[0]]
+        for host in HOSTS:
+            self.start_server(host)
+
+    def start_server(self, host: int) -> None:
+        run(*on(host), self.program, "mount", self.state(host), str(self.mount(host)))
+
+    def server_pids(self, host: int) -> list[int]:
+        """The supervisor fails too. Otherwise it would restart a killed daemon immediately."""
+        daemon = json.loads(run(self.program, "status", "--json", "--state", self.state(host), accept=1))["node"]["pid"]
+        parent = int(re.findall(r"PPid:\s*(\d+)", Path(f"/proc/{daemon}/status").read_text())[0])
+        require(Path(f"/proc/{parent}/comm").read_text() == "paxfs-holder\n", "the daemon has no paxfs-holder")
+        return [parent, daemon]
+
+    def version(self) -> str:
+        return run(self.program, "--version").strip()
+
+    def metrics(self, host: int) -> str:
+        return (self.mount(host) / ".paxfs/metrics").read_text()
+
+    def leader(self) -> int:
+        leaders = [host for host in HOSTS if "\npaxfs_leader 1\n" in self.metrics(host)]
+        require(len(leaders) == 1, f"{len(leaders)} hosts are leaders")
+        return leaders[0]
+
+    def clients(self) -> tuple[int, int]:
+        first, second = sorted(set(HOSTS) - {retry(self.leader)})
+        return first, second
+
+    def victim(self, role: str) -> int:
+        return retry(self.leader) if role == "leader" else self.clients()[1]
+
+    def calls(self, host: int) -> int:
+        counts = re.findall(r'paxfs_operation_duration_seconds_count\{operation="(\w+)"\} (\d+)', self.metrics(host))
+        return sum(int(count) for operation, count in counts if operation in COUNTED)
+
+    def check_copies(self, file: str) -> None:
+        result = json.loads(self.command(self.leader(), "verify", "--json"))
+        require(result["equal"] and len(result["members"]) == len(HOSTS), f"paxfs verify: {result}")
+        require(len({(self.mount(host) / file).read_bytes() for host in HOSTS}) == 1, f"the copies of {file} differ")

@@ -1,0 +1,100 @@
+#include "consensus/arbiter/standby.h"
+
+enum { DROP_DIVISOR = 4 }; /* a full log loses this fraction of its slots at a time */
+
+static uint64_t lower(uint64_t a, uint64_t b)
+{
+    return a < b ? a : b;
+}
+
+static uint64_t higher(uint64_t a, uint64_t b)
+{
+    return a > b ? a : b;
+}
+
+void standby_forget(struct standby *s, uint32_t members, uint64_t now_ns)
+{
+    for (; members != 0; members &= members - 1)
+        s->at[__builtin_ctz(members)] =
+            (struct standby_member){.moved_ns = now_ns, .voting_ns = now_ns};
+}
+
+/* The newest report counts, not the highest, because a member can lose its store. */
+void standby_on_mark(struct standby *s, uint32_t member, uint64_t mark, uint64_t sent_ns,
+                     uint64_t decided, uint64_t now_ns)
+{
+    struct standby_member *m = &s->at[member];
+    if (sent_ns <= m->sent_ns)
+        return;
+    if (mark > m->mark || mark >= decided)
+        m->moved_ns = now_ns;
+    m->mark = mark;
+    m->sent_ns = sent_ns;
+}
+
+void standby_on_arbiter(struct standby *s, const struct standby_report *report, uint64_t decided)
+{
+    s->assumed_mark = higher(s->assumed_mark, report->mark);
+    s->state.base = higher(s->state.base, report->base);
+    s->state.log_percent = report->log_percent;
+    if (report->log_percent >= STANDBY_NEARLY_FULL_PERCENT && decided > report->base)
+        s->wanted_base = report->base + 1 + (decided - report->base) / DROP_DIVISOR;
+}
+
+static uint64_t mark_of(const struct standby *s, uint32_t member)
+{
+    return s->at[member].mark ? s->at[member].mark : s->assumed_mark;
+}
+
+/* 0 if the mask @members is empty. */
+static uint64_t lowest_mark(const struct standby *s, uint32_t members)
+{
+    uint64_t lowest = members ? UINT64_MAX : 0;
+    for (; members != 0; members &= members - 1)
+        lowest = lower(lowest, mark_of(s, (uint32_t)__builtin_ctz(members)));
+    return lowest;
+}
+
+static uint32_t below_base(const struct standby *s)
+{
+    uint32_t mask = 0;
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++)
+        mask |= (uint32_t)(mark_of(s, i) < s->state.base) << i;
+    return mask;
+}
+
+/* A member whose mark is only assumed gets the full time, because it may not be outdated. */
+static uint32_t failed(const struct standby *s, uint64_t now_ns)
+{
+    uint32_t mask = 0;
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
+        bool is_outdated = s->at[i].mark != 0 && s->at[i].mark < s->state.base;
+        mask |= (uint32_t)(is_outdated || now_ns >= s->at[i].moved_ns + STANDBY_FAILED_NS) << i;
+    }
+    return mask;
+}
+
+void standby_update_base(struct standby *s, uint32_t data_voters, uint32_t self, uint64_t now_ns)
+{
+    uint32_t working = data_voters & (~failed(s, now_ns) | UINT32_C(1) << self);
+    uint64_t drop_through = lower(s->wanted_base, lowest_mark(s, working));
+    s->wanted_base = 0;
+    s->state.lowest_mark = lowest_mark(s, data_voters);
+    s->state.base = higher(s->state.base, higher(s->state.lowest_mark, drop_through));
+    s->state.outdated = data_voters & below_base(s);
+}
+
+bool standby_is_late(struct standby *s, uint32_t member, uint64_t voting_ns, uint64_t now_ns)
+{
+    s->at[member].voting_ns = higher(s->at[member].voting_ns, voting_ns);
+    return now_ns >= s->at[member].voting_ns + STANDBY_LATE_NS;
+}
+
+bool standby_update_use(struct standby *s, bool is_needed, uint64_t now_ns)
+{
+    bool was_used = s->state.is_used;
+    if (is_needed)
+        s->used_until_ns = now_ns + STANDBY_LINGER_NS;
+    s->state.is_used = now_ns < s->used_until_ns;
+    return s->state.is_used && !was_used;
+}

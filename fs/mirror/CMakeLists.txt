@@ -1,0 +1,1 @@
+paxfs_module(mirror LINKS base)

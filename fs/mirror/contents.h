@@ -1,0 +1,30 @@
+/* fs/mirror/contents.h: compares and copies the data and holes of regular files. Functions return 0
+ * or -errno; -EAGAIN if a file has become shorter meanwhile. */
+#ifndef FS_MIRROR_CONTENTS_H
+#define FS_MIRROR_CONTENTS_H
+
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+struct mirror_range {
+    uint64_t start, end;
+    bool is_hole; /* in the source */
+};
+
+/* In ascending order. The owner frees `list`. */
+struct mirror_ranges {
+    struct mirror_range *list;
+    size_t count, room;
+};
+
+int mirror_ranges_add(struct mirror_ranges *r, struct mirror_range range);
+
+/* Adds to @r where the first @size bytes differ. A @target of -1 stands for an empty file. */
+int mirror_contents_compare(int source, int target, uint64_t size, struct mirror_ranges *r);
+/* Truncates a file that is longer than @size, and punches the holes in @r. */
+int mirror_contents_release(int target, uint64_t size, const struct mirror_ranges *r);
+/* Copies a part of @range, and advances its start. Within paxfs, the files then share the data. */
+int mirror_contents_copy(int source, int target, struct mirror_range *range);
+
+#endif

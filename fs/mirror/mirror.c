@@ -1,0 +1,86 @@
+#include "fs/mirror/mirror.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+#include "base/escape.h"
+#include "fs/mirror/execute.h"
+#include "fs/mirror/steps.h"
+
+static void describe_first(void *context, const char *verb, const struct mirror_entry *e, int error)
+{
+    char *message = context, escaped[MIRROR_MESSAGE_SIZE / 2];
+    if (message[0])
+        return;
+    char *path = e && e->parent ? mirror_entry_path(e, "") : NULL;
+    snprintf(message, MIRROR_MESSAGE_SIZE, "cannot %s %s: %s", verb,
+             escape(path ? path + 1 : "the directory", "", escaped, sizeof escaped),
+             mirror_strerror(error));
+    free(path);
+}
+
+int mirror_directory(int source, int target, char message[MIRROR_MESSAGE_SIZE])
+{
+    struct mirror_plan p = {.source.root = source,
+                            .target.root = target,
+                            .context = message,
+                            .on_error = describe_first};
+    const struct mirror_entry *failed;
+    message[0] = '\0';
+    int rc = mirror_tree_scan(&p.source, &failed);
+    if (rc == 0)
+        rc = mirror_tree_scan(&p.target, &failed);
+    if (rc < 0)
+        describe_first(message, "read", failed, -rc);
+    if (rc == 0)
+        rc = mirror_plan_make(&p);
+    if (rc == 0)
+        rc = mirror_execute(&p);
+    mirror_plan_deinit(&p);
+    return rc;
+}
+
+/* Builds a plan in which *@e, the source's entry @name, is missing from the target. */
+static int plan_copy(struct mirror_plan *p, const char *name, struct mirror_entry **e)
+{
+    const struct stat dir = {.st_mode = S_IFDIR};
+    struct stat st;
+    if (fstatat(p->source.root, name, &st, AT_SYMLINK_NOFOLLOW) < 0)
+        return -errno;
+    struct mirror_entry *root = mirror_tree_add(&p->source, NULL, "", &dir);
+    if (root && (root->partner = mirror_tree_add(&p->target, NULL, "", &dir)))
+        *e = mirror_tree_add(&p->source, root, name, &st);
+    return *e ? 0 : -ENOMEM;
+}
+
+static int fill_directory(struct mirror_worker *w, const struct mirror_entry *e,
+                          char message[MIRROR_MESSAGE_SIZE])
+{
+    int source = mirror_cursor_enter(&w->source, e);
+    int target = source < 0 ? source : mirror_cursor_enter(&w->target, e->partner);
+    return target < 0 ? target : mirror_directory(source, target, message);
+}
+
+int mirror_copy(int from, const char *name, int to, const char *new_name,
+                char message[MIRROR_MESSAGE_SIZE])
+{
+    struct mirror_plan p = {.source.root = from,
+                            .target.root = to,
+                            .skips_root = true,
+                            .lock = PTHREAD_MUTEX_INITIALIZER};
+    struct mirror_worker w = mirror_worker_of(&p);
+    struct mirror_entry *e = NULL;
+    message[0] = '\0';
+    int rc = plan_copy(&p, name, &e);
+    if (rc == 0)
+        rc = mirror_step_create_copy(&w, e, new_name);
+    if (rc == 0 && mirror_entry_is_dir(e))
+        rc = fill_directory(&w, e, message);
+    if (rc < 0)
+        describe_first(message, "copy", e, -rc);
+    mirror_worker_close(&w);
+    mirror_plan_deinit(&p);
+    return rc;
+}

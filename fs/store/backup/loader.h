@@ -1,0 +1,34 @@
+/* fs/store/backup/loader.h: builds the file of a store import from raw keys and values
+ * (fs/store/backup/dump.h). It does not interpret them; store_import_finish() checks the result.
+ * Functions return 0; -EBADMSG if a record is malformed; or another -errno. */
+#ifndef FS_BACKUP_LOADER_H
+#define FS_BACKUP_LOADER_H
+
+#include "fs/store/backup/dump.h"
+#include "fs/store/store.h"
+
+#define LOADER_UNKNOWN UINT64_MAX
+
+struct loader {
+    struct store *store; /* has only its environment and tables */
+    uint64_t batch_bytes;
+    uint64_t loaded[DUMP_TABLES];
+    uint64_t expected[DUMP_TABLES]; /* or LOADER_UNKNOWN */
+};
+
+/* Nothing has been written to @import yet. Call loader_close() also after an error. */
+int loader_open(struct loader *l, struct store_import *import);
+/* Returns -EEXIST, and changes nothing, if the table has the key. */
+int loader_put(struct loader *l, unsigned table, MDB_val key, MDB_val value);
+/* Puts the records of one frame. */
+int loader_put_frame(struct loader *l, const uint8_t *records, size_t size);
+/* Afterwards, l->store->txn is a read transaction. */
+int loader_finish(struct loader *l);
+void loader_close(struct loader *l);
+
+static inline bool loader_has_all(const struct loader *l, unsigned table)
+{
+    return l->loaded[table] == l->expected[table];
+}
+
+#endif

@@ -1,0 +1,34 @@
+/* fs/store/chunk_internal.h: the parts of chunk.c that fs/store/sharing/ builds on. Functions
+ * return 0 or -errno. */
+#ifndef FS_STORE_CHUNK_INTERNAL_H
+#define FS_STORE_CHUNK_INTERNAL_H
+
+#include "fs/store/chunk.h"
+#include "fs/store/records/chunk_reference.h"
+
+struct chunk_scratch {
+    uint8_t key_max[CHUNK_KEY_SIZE]; /* no stored chunk has a greater key */
+    uint8_t bytes[CHUNK_SIZE];
+    struct chunk_index *imported; /* NULL, or one allocation of sharing/chunk_import.c */
+};
+
+/* A chunk that was looked up. */
+struct stored {
+    uint8_t key[CHUNK_KEY_SIZE];
+    struct record record;
+    struct chunk_reference reference; /* cleared unless the record is a reference */
+    size_t size;                      /* of the data; 0: the chunk is not stored */
+    size_t live;                      /* 0 if the chunk is stale, otherwise `size` */
+};
+
+int chunk_find(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t index,
+               struct stored *stored);
+/* Adds to *@freed the space that replacing or removing the live chunk @old frees, and to *@taken
+ * the space of the version that this saves. */
+int chunk_add_replacement(struct store *s, const struct stored *old, uint64_t *freed,
+                          uint64_t *taken);
+/* Replaces the live chunk @old by a reference. */
+int chunk_put_reference(struct store *s, const struct stored *old, struct chunk_reference ref,
+                        uint64_t *blocks);
+
+#endif

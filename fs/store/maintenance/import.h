@@ -1,0 +1,12 @@
+/* fs/store/maintenance/import.h: the part of a store import (fs/store/store.h) that only fs/ uses.
+ */
+#ifndef FS_IMPORT_H
+#define FS_IMPORT_H
+
+struct store_import;
+
+/* The directory with the import's data.mdb, for a caller that writes this file itself instead of
+ * calling store_import_write(). */
+const char *store_import_directory(const struct store_import *i);
+
+#endif

@@ -1,0 +1,249 @@
+#include "mount-helper/cli/backup_dir/directory.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/file.h>
+#include <sys/random.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/disk.h"
+#include "base/escape.h"
+#include "base/note.h"
+#include "base/quantity.h"
+#include "mount-helper/cli/common/asking.h"
+#include "mount-helper/cli/common/locate.h"
+#include "mount-helper/complain.h"
+
+#define SETTINGS_FILE "paxfs-backups"
+#define LOCK_FILE     "paxfs-backups.lock"
+
+enum { SETTINGS_SIZE = ESCAPED_SIZE + 512, STATUS_MS = 30000 };
+
+int backup_dir_fail(const struct backup_dir *d, const char *action, const char *name, int rc)
+{
+    complain("backup: cannot %s %s/%s: %s; %s", action, d->path, name, strerror(-rc),
+             rc == -ENOSPC || rc == -EDQUOT ? "free some space on that disk"
+                                            : "check the directory and its disk");
+    return -1;
+}
+
+void backup_dir_name_snapshot(const struct backup_dir *d, uint64_t number,
+                              char name[TREE_SNAPSHOT_NAME_MAX + 1])
+{
+    snprintf(name, TREE_SNAPSHOT_NAME_MAX + 1, "backup-%s-%" PRIu64, d->id, number);
+}
+
+bool backup_dir_owns_snapshot(const struct backup_dir *d, const char *name)
+{
+    char own[TREE_SNAPSHOT_NAME_MAX + 1];
+    const char *dash = strrchr(name, '-');
+    backup_dir_name_snapshot(d, dash ? strtoull(dash + 1, NULL, 10) : 0, own);
+    return strcmp(name, own) == 0;
+}
+
+/* ---- settings ---- */
+
+static int parse_policy(struct backup_dir *d, const char *keep, const char *full_every)
+{
+    if (keep && !retention_parse(keep, &d->retention)) {
+        complain("backup: --keep '%s' is invalid; use a list such as " BACKUP_KEEP_DEFAULT
+                 " that keeps at least one backup. The rules are last, hourly, daily, weekly, "
+                 "monthly and yearly, with counts up to %d",
+                 keep, RETENTION_COUNT_MAX);
+        return -1;
+    }
+    if (full_every && (quantity_parse_count(full_every, &d->full_every) < 0 || d->full_every == 0 ||
+                       d->full_every > BACKUP_CHAIN_MAX)) {
+        complain("backup: --full-every '%s' is invalid; use a number of backups from 1 to %d",
+                 full_every, BACKUP_CHAIN_MAX);
+        return -1;
+    }
+    return 0;
+}
+
+static bool take_line(char **text, const char *key, char *out, size_t room)
+{
+    const char *value = note_next(text, key);
+    return value && value[0] && (size_t)snprintf(out, room, "%s", value) < room;
+}
+
+static int read_settings(struct backup_dir *d)
+{
+    char text[SETTINGS_SIZE], *rest = text, keep[RETENTION_TEXT_SIZE], full_every[16];
+    int rc = note_read(".", SETTINGS_FILE, text, sizeof text);
+    if (rc < 0 && rc != -EBADMSG)
+        return backup_dir_fail(d, "read", SETTINGS_FILE, rc);
+    if (rc < 0 || !take_line(&rest, "id=", d->id, sizeof d->id) ||
+        !take_line(&rest, "cluster=", d->cluster_id, sizeof d->cluster_id) ||
+        !take_line(&rest, "state=", d->state_dir, sizeof d->state_dir) ||
+        !take_line(&rest, "keep=", keep, sizeof keep) ||
+        !take_line(&rest, "full-every=", full_every, sizeof full_every)) {
+        complain("backup: %s/" SETTINGS_FILE
+                 " is corrupt or was edited; undo the change, or delete the file and run paxfs "
+                 "backup init, after which the existing backups no longer expire",
+                 d->path);
+        return -1;
+    }
+    escape_undo(d->state_dir);
+    return parse_policy(d, keep, full_every);
+}
+
+static int write_settings(const struct backup_dir *d)
+{
+    char text[SETTINGS_SIZE], keep[RETENTION_TEXT_SIZE];
+    snprintf(text, sizeof text, "id=%s\ncluster=%s\nstate=%s\nkeep=%s\nfull-every=%" PRIu64 "\n",
+             d->id, d->cluster_id, ESCAPED(d->state_dir), retention_format(&d->retention, keep),
+             d->full_every);
+    int rc = note_write(".", SETTINGS_FILE, text);
+    if (rc < 0)
+        return backup_dir_fail(d, "write", SETTINGS_FILE, rc);
+    printf("%s: keeps %s; one backup in %" PRIu64 " is full\n", ESCAPED(d->path), keep,
+           d->full_every);
+    return 0;
+}
+
+static bool has_settings(void)
+{
+    return access(SETTINGS_FILE, F_OK) == 0 || errno != ENOENT;
+}
+
+/* ---- opening ---- */
+
+static int enter(struct backup_dir *d, const char *path)
+{
+    if (chdir(path) == 0 && getcwd(d->path, sizeof d->path))
+        return 0;
+    complain("backup: cannot open %s: %s; check the path and that its disk is mounted. A new "
+             "directory needs paxfs backup init",
+             path, strerror(errno));
+    return -1;
+}
+
+static int lock(struct backup_dir *d)
+{
+    d->lock = open(LOCK_FILE, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+    if (d->lock >= 0 && flock(d->lock, LOCK_EX | LOCK_NB) == 0)
+        return 0;
+    if (errno != EWOULDBLOCK)
+        return backup_dir_fail(d, "lock", LOCK_FILE, -errno);
+    complain("backup: another command is using %s; wait for it to end", d->path);
+    return -1;
+}
+
+int backup_dir_open(struct backup_dir *d, const char *path)
+{
+    *d = (struct backup_dir){.lock = -1};
+    if (enter(d, path) < 0)
+        return -1;
+    if (!has_settings()) {
+        complain("backup: %s is not a backup directory; check that its disk is mounted. A new "
+                 "directory needs paxfs backup init",
+                 d->path);
+        return -1;
+    }
+    return lock(d) < 0 ? -1 : read_settings(d);
+}
+
+void backup_dir_close(struct backup_dir *d)
+{
+    if (d->lock >= 0)
+        close(d->lock);
+}
+
+int backup_dir_check_cluster(struct backup_dir *d)
+{
+    struct admin_response status;
+    char id[BACKUP_ID_SIZE + 1] = "";
+    if (asking_call(d->state_dir, "status", NULL, STATUS_MS, &status) < 0)
+        return -1;
+    admin_get_text(&status.result, "cluster_id", id, sizeof id, "");
+    admin_response_deinit(&status);
+    if (strtoull(id, NULL, 16) == 0) {
+        complain("backup: the daemon of %s has no cluster yet; see paxfs status", d->state_dir);
+        return -1;
+    }
+    if (!d->cluster_id[0])
+        memcpy(d->cluster_id, id, sizeof id);
+    if (strcmp(id, d->cluster_id) == 0)
+        return 0;
+    complain("backup: %s has the backups of cluster %s, but %s belongs to cluster %s; give each "
+             "cluster its own directory, also after a restore",
+             d->path, d->cluster_id, d->state_dir, id);
+    return -1;
+}
+
+/* ---- init ---- */
+
+static int check_disk(const struct backup_dir *d)
+{
+    struct mountinfo mount;
+    struct stat here, state;
+    if (locate_current(&mount) && strcmp(mount.source, d->state_dir) == 0) {
+        complain("backup: %s is inside the filesystem that it would back up; use a directory on "
+                 "another disk",
+                 d->path);
+        return -1;
+    }
+    if (stat(".", &here) == 0 && stat(d->state_dir, &state) == 0 && here.st_dev == state.st_dev)
+        complain("backup: warning: %s is on the same disk as %s, so backups take space from the "
+                 "cluster and are lost with that disk; is the backup disk mounted?",
+                 d->path, d->state_dir);
+    return 0;
+}
+
+static int choose_id(struct backup_dir *d)
+{
+    uint64_t id = 0;
+    int rc = getrandom(&id, sizeof id, 0) < 0 ? -errno : 0;
+    snprintf(d->id, sizeof d->id, "%016" PRIx64, id);
+    return rc < 0 ? backup_dir_fail(d, "create", SETTINGS_FILE, rc) : 0;
+}
+
+/* @state_dir is empty if the present one stays. A full disk can be pruned without a cluster. */
+static int update(struct backup_dir *d, const char *state_dir, const struct backup_settings *given)
+{
+    if (lock(d) < 0 || (has_settings() ? read_settings(d) : choose_id(d)) < 0)
+        return -1;
+    if (state_dir[0]) {
+        snprintf(d->state_dir, sizeof d->state_dir, "%s", state_dir);
+        if (backup_dir_check_cluster(d) < 0)
+            return -1;
+    }
+    return parse_policy(d, given->keep, given->full_every) < 0 ? -1 : write_settings(d);
+}
+
+static bool is_initialized(const char *path)
+{
+    char file[PATH_MAX];
+    return snprintf(file, sizeof file, "%s/" SETTINGS_FILE, path) < PATH_MAX &&
+           access(file, F_OK) == 0;
+}
+
+int backup_dir_init(const char *path, const struct backup_settings *given)
+{
+    struct backup_dir d = {.lock = -1};
+    char state_dir[PATH_MAX] = "";
+    if (parse_policy(&d, BACKUP_KEEP_DEFAULT, BACKUP_FULL_EVERY_DEFAULT) < 0 ||
+        parse_policy(&d, given->keep, given->full_every) < 0)
+        return -1;
+    if ((given->state || !is_initialized(path)) && locate_state_dir(given->state, state_dir) < 0)
+        return -1;
+    bool is_new = mkdir(path, 0700) == 0;
+    if (!is_new && errno != EEXIST) {
+        complain("backup: cannot create %s: %s; check the path and that its disk is mounted", path,
+                 strerror(errno));
+        return -1;
+    }
+    memcpy(d.state_dir, state_dir, sizeof state_dir);
+    int rc = enter(&d, path) < 0 || check_disk(&d) < 0 ? -1 : update(&d, state_dir, given);
+    backup_dir_close(&d);
+    if (is_new && rc < 0)
+        (void)rmdir(d.path);
+    else if (is_new && (rc = disk_sync_dir("..")) < 0)
+        return backup_dir_fail(&d, "sync", "..", rc);
+    return rc;
+}

@@ -1,0 +1,13 @@
+/* mount-helper/cli/backup_dir/verbs.h: `paxfs backup init`, `run`, `prune` and `record`. */
+#ifndef MOUNT_HELPER_BACKUP_DIR_VERBS_H
+#define MOUNT_HELPER_BACKUP_DIR_VERBS_H
+
+#include <stdbool.h>
+
+/* Returns true if the arguments of `paxfs backup` begin with one of these verbs. A single operand
+ * is not a verb: `paxfs backup run` writes a file named "run". */
+bool backup_verbs_match(int argc, char **argv);
+/* argv[0] is the verb. Returns the exit code. */
+int backup_verbs_run(int argc, char **argv);
+
+#endif

@@ -1,0 +1,28 @@
+/* mount-helper/cli/snapshot/quotas.h: the quotas around and inside the target of a restore.
+ * Functions return -1 after they have printed an error. */
+#ifndef MOUNT_HELPER_SNAPSHOT_QUOTAS_H
+#define MOUNT_HELPER_SNAPSHOT_QUOTAS_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "mount-helper/cli/snapshot/place.h"
+
+struct quota_amount {
+    int64_t bytes, inodes;
+};
+
+/* The functions below need the admin socket, which ordinary users cannot open. */
+bool quotas_are_accessible(const char *state_dir);
+/* Fails if @target is in an exclusive quota that this host does not own. */
+int quotas_check_owner(const char *state_dir, const struct place *target);
+/* Returns 0 if the directory @dir can grow by @growth, and otherwise 1 with the @excess. */
+int quotas_prevent_growth(const char *state_dir, int dir, struct quota_amount growth,
+                          struct quota_amount *excess);
+/* Returns 0 if @dir has room for a staged copy of the entry @name of @from, and otherwise 1. */
+int quotas_prevent_copy(const char *state_dir, int dir, int from, const char *name);
+/* Sets the limits of the quotas at and below @target on the same directories of its copy, the entry
+ * @name of @dir. Returns the number of new quotas. */
+int quotas_copy(const char *state_dir, const struct place *target, int dir, const char *name);
+
+#endif

@@ -1,0 +1,41 @@
+/* node/quota/owner_service.h: serves the requests of rpc/quota/ownership.h.
+ *
+ *   quota_owner {inode, action, generation, force} -> {result, exclusive, owner, local, generation}
+ *
+ * `action` is query, take, release or clear. A change applies only to the given generation.
+ * `result` is done, busy, changed, again, missing, fenced or unsupported. The other fields describe
+ * the quota at a time between the request and the reply.
+ *
+ * Loop thread. @service is a struct owner_service. */
+#ifndef NODE_QUOTA_OWNER_SERVICE_H
+#define NODE_QUOTA_OWNER_SERVICE_H
+
+#include "fs/store/records/quota.h"
+#include "node/host/host.h"
+
+enum { OWNER_REQUESTS_MAX = 2 * ADMIN_CLIENTS_MAX };
+
+/* A request is in use while its reply or its command is outstanding. */
+struct owner_request {
+    struct host *host;
+    struct deferred reply;
+    bool is_submitted;
+    uint32_t flags; /* of FS_QUOTA_OWNER; 0: a query */
+    uint64_t ino, generation, since_ns;
+};
+
+struct owner_service {
+    struct host *host;
+    bool is_reopening; /* a command that reopens the session is in flight */
+    struct owner_request requests[OWNER_REQUESTS_MAX];
+};
+
+void owner_service_on_request(void *service, struct admin_request *r, const msgpack_object *params);
+/* Submits the requests for which the mount has been drained. Call it after frontend_tick(). */
+void owner_service_tick(void *service);
+/* Reopens the expired session of an idle owner, so that other hosts see that it is alive. */
+void owner_service_renew(void *service);
+/* Adds `exclusive`, `owner` and `generation` to a map. */
+void owner_service_pack(struct buffer *b, const struct host *h, const struct quota_owner *owner);
+
+#endif

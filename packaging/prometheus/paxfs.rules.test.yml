@@ -1,0 +1,44 @@
+# Tests of the alert rules that depend on long periods: promtool test rules paxfs.rules.test.yml
+rule_files: [paxfs.rules.yml]
+evaluation_interval: 5m
+tests:
+  - name: backups stop for two days, and a stale host does not prolong the alert
+    interval: 5m
+    input_series:
+      - {series: 'paxfs_backup_timestamp_seconds{job="a",instance="n1"}', values: 3600+0x600 180000+0x20}
+      - {series: 'paxfs_backup_timestamp_seconds{job="a",instance="n2"}', values: 3600+0x620}
+      - {series: 'paxfs_uptime_seconds{job="a",instance="n1"}', values: 0+300x620}
+    alert_rule_test:
+      - {eval_time: 36h, alertname: PaxfsBackupOld}
+      - eval_time: 49h
+        alertname: PaxfsBackupOld
+        exp_alerts: &two_days
+          - exp_labels: {job: a, severity: warning}
+            exp_annotations:
+              summary: the last good backup is 2d 0h 0m 0s old
+              description: "`journalctl -u 'paxfs-backup@*'` on the host that takes the backups shows the cause."
+      - {eval_time: 49h, alertname: PaxfsBackupMissing}
+      - {eval_time: 51h, alertname: PaxfsBackupOld}
+
+  - name: the last backup is dated in the future
+    interval: 5m
+    input_series:
+      - {series: 'paxfs_backup_timestamp_seconds{job="a",instance="n1"}', values: 176400+0x20}
+    alert_rule_test:
+      - {eval_time: 1h, alertname: PaxfsBackupOld, exp_alerts: *two_days}
+
+  - name: there has never been a backup
+    interval: 5m
+    input_series:
+      - {series: 'paxfs_backup_timestamp_seconds{job="a",instance="n1"}', values: 0+0x600}
+      - {series: 'paxfs_uptime_seconds{job="a",instance="n1"}', values: 0+300x600}
+    alert_rule_test:
+      - {eval_time: 47h, alertname: PaxfsBackupMissing}
+      - {eval_time: 49h, alertname: PaxfsBackupOld}
+      - eval_time: 49h
+        alertname: PaxfsBackupMissing
+        exp_alerts:
+          - exp_labels: {job: a, severity: info}
+            exp_annotations:
+              summary: no good backup has ever been recorded
+              description: Set up `paxfs backup run`, or end your own backup script with `paxfs backup record`.

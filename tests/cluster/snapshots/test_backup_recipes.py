@@ -1,0 +1,160 @@
+"""Runs the manual's recipes for rclone, restic, borg and Samba."""
+import contextlib, glob, os, pathlib, re, signal, subprocess, time
+
+from failover_recipes import code_blocks
+from harness import PAXFS, Failed, check, free_port, run, test, wait_until
+from snapshots import snapshot, snapshot_json, snapshot_names
+from test_backup import fill_tree, tree_of
+from test_backup_directory import Directory
+from test_snapshot_backup import check_says
+
+
+class Recipe:
+    """The code blocks of a section, with their paths moved into the test's directory."""
+
+    def __init__(self, c, heading, page="BACKUPS.md"):
+        paths = {"/srv/shared": c.mnt(1), "/mnt/backup": c.dir, "/etc": c.dir, "/run": c.dir}
+        self.c = c
+        self.blocks = [re.sub("|".join(paths), lambda m: paths[m[0]], block) for block in code_blocks(heading, page)]
+        self.prelude = 'paxfs() { "%s" "$@" --state "%s"; }\n' % (PAXFS, c.state(1))
+        self.prelude += "".join(re.findall(r"^export .*\n", self.blocks[0], re.M))
+        self.environment = {"PATH": os.environ["PATH"], "HOME": c.dir}
+        pathlib.Path(c.dir, "backup-password").write_text("secret")
+
+    def shell(self, script, **options):
+        return run("sh", "-ec", self.prelude + script, cwd=self.c.dir, env=self.environment, **options)
+
+    def run(self, block, **options):
+        return self.shell(self.blocks[block], **options)
+
+
+@test(nodes=1)
+def the_rclone_recipe_mirrors_backups_but_not_their_loss(c):
+    recipe, d = Recipe(c, "Remote copies with rclone"), Directory(c, "--keep", "last=1", name="paxfs")
+    recipe.environment.update(RCLONE_CONFIG_OFFSITE_TYPE="alias", RCLONE_CONFIG_OFFSITE_REMOTE=c.dir + "/remote")
+    for _ in range(2):
+        d.back_up("--full")
+        recipe.run(0)
+    os.truncate(d.files()[0], 100)
+    check_says(recipe.run(0, expect=None), "immutable file modified")
+    os.rename(d.path, d.path + ".lost")
+    os.mkdir(d.path)
+    recipe.run(0, expect=2)
+    Directory(c, name="paxfs")
+    recipe.run(0)
+    recipe.run(1)
+    d.path, = glob.glob(c.dir + "/fetched/*")
+    d.check_has("2.0")
+    d.check_current()
+
+
+def back_up_twice_and_restore(c, program, init):
+    """Returns the output of the second backup, before which only a/b/f1 has changed."""
+    recipe = Recipe(c, program)
+    fill_tree(c.mnt(1))
+    changing = pathlib.Path(c.mnt(1, "a/b/f1"))
+    changing.touch() # borg does not cache the newest file
+    check(recipe.run(0, expect=None).code != 0, "the script succeeded without a repository")
+    check(c.status(1)["last_backup"]["slot"] == 0, "a failed backup was recorded")
+    recipe.shell(init)
+    recipe.run(0)
+    first = c.status(1)["last_backup"]["slot"]
+    snapshot(c, 1, "create", program) # as after a kill
+    changing.write_text("changed")
+    output = recipe.run(0).output
+    check(c.status(1)["last_backup"]["slot"] > first > 0, "the backups were not recorded")
+    check(not snapshot_names(c, 1), "the snapshot was left behind")
+    recipe.run(1)
+    check(tree_of(c.dir + "/recovered") == tree_of(c.mnt(1)), "the restored files differ")
+    return output
+
+
+@test(nodes=1)
+def the_restic_recipe_reads_only_changed_files_and_restores(c):
+    output = back_up_twice_and_restore(c, "restic", "restic init")
+    check(re.search(r"Files: +0 new, +1 changed, +40 unmodified", output), output)
+
+
+@test(nodes=1)
+def the_borg_recipe_reads_only_changed_files_and_restores(c):
+    output = back_up_twice_and_restore(c, "borg", "borg init --encryption repokey")
+    check(re.findall(r"^[AME] (.*)", output, re.M) == ["a/b/f1"], output)
+
+
+@contextlib.contextmanager
+def samba(c, share):
+    """Serves @share to guests on the loopback address. Yields a function that runs a command of smbclient."""
+    home, port = pathlib.Path(c.dir, "samba"), free_port(1)
+    home.mkdir()
+    places = "private dir", "lock directory", "state directory", "cache directory", "pid directory", "ncalrpc dir"
+    lines = ["[global]", "interfaces = 127.0.0.1", "bind interfaces only = yes", "smb ports = %d" % port,
+             "disable netbios = yes", "load printers = no", "map to guest = bad user", "guest ok = yes",
+             "log file = %s/log" % home, *("%s = %s" % (place, home) for place in places), share]
+    config = home / "smb.conf"
+    config.write_text("\n".join(lines))
+
+    def client(command, **options):
+        return run("smbclient", "-s", config, "-p", port, "-U", "%", "//127.0.0.1/office", "-c", command, **options)
+
+    with subprocess.Popen(["smbd", "--foreground", "--no-process-group", "-s", config, "-l", home],
+                          stdin=subprocess.PIPE, start_new_session=True) as server:
+        try:
+            wait_until(lambda: server.poll() is not None or "REFUSED" not in client("ls", expect=None).output, 20, "smbd")
+            client("ls")
+            yield client
+        except Failed:
+            print(*(log.read_text() for log in home.glob("log*")))
+            raise
+        finally:
+            with contextlib.suppress(ProcessLookupError):
+                os.killpg(server.pid, signal.SIGKILL)
+
+
+def time_names(c):
+    """The name by time of each snapshot, oldest first."""
+    return [time.strftime("@GMT-%Y.%m.%d-%H.%M.%S", time.gmtime(entry["time_s"]))
+            for entry in snapshot_json(c, 1, "list")["snapshots"]]
+
+
+@test(nodes=1)
+def the_samba_recipe_shows_the_snapshots_of_all_rules(c):
+    recipe = Recipe(c, "Samba with Previous Versions", "RECIPES.md")
+    for directory in pathlib.Path(c.mnt(1)).parents[:4]: # up to that of the test run
+        os.chmod(directory, 0o755)
+    os.makedirs(c.mnt(1, "office/letters"))
+    letter, versions = pathlib.Path(c.mnt(1, "office/letters/one")), {}
+    for rule in "monthly", "weekly", "daily", "hourly":
+        letter.write_text(rule)
+        snapshot(c, 1, "schedule", rule + "=2")
+        wait_until(lambda: any(name.startswith(rule) for name in snapshot_names(c, 1)), 20, "the snapshot")
+        versions[time_names(c)[-1]] = rule
+        time.sleep(1.01 - time.time() % 1)
+    letter.write_text("present")
+    with samba(c, recipe.blocks[1]) as client:
+        check_says(client("get %s/letters/one -" % min(versions), expect=1), "NT_STATUS_") # only root has access
+        recipe.run(0)
+        listed = set(re.findall(r"^@GMT\S+", client("allinfo letters/one").output, re.M))
+        check(len(versions) == 4 and listed >= set(versions), "listed %s of %s" % (listed, versions))
+        letter.unlink()
+        for name, rule in versions.items():
+            check_says(client("get %s/letters/one -" % name), rule)
+        check_says(client("ls %s/letters/*" % min(versions)), " one ")
+
+
+@test(nodes=1)
+def the_list_by_time_has_the_first_snapshot_of_each_second(c):
+    for i in range(12):
+        pathlib.Path(c.mnt(1, "file")).write_text(str(i))
+        snapshot(c, 1, "create", "s%d" % i)
+    names, top = time_names(c), pathlib.Path(c.mnt(1, ".paxfs/snapshots-by-time"))
+    check(os.listdir(top) == sorted(set(names)), "%s, not %s" % (os.listdir(top), names))
+    for name in set(names):
+        check((top / name / "file").read_text() == str(names.index(name)), "%s is another snapshot" % name)
+    first = top / names[0]
+    output = run("sh", "-ec", "ls ../../snapshots/s0 >/dev/null; env pwd -P", cwd=first).output
+    check(output == "%s\n" % first, "the other name moved the working directory to %s" % output)
+    check_says(run("sh", "-c", "echo x >file", cwd=first, expect=2), "Read-only")
+    run("cp", first / "file", c.mnt(1, "copy"))
+    check(pathlib.Path(c.mnt(1, "copy")).read_text() == "0", "the copy differs")
+    snapshot(c, 1, "delete", *snapshot_names(c, 1))
+    check(not os.listdir(top) and not first.exists(), "a deleted snapshot is still there")

@@ -1,0 +1,85 @@
+#include "tests/support/backup_files.h"
+
+#include <stdlib.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+#include "base/assert.h"
+#include "base/level.h"
+#include "fs/store/backup/dump.h"
+#include "fs/store/backup/tree_framing.h"
+#include "mount-helper/offline/whole_backup.h"
+
+static int succeed(void *context)
+{
+    (void)context;
+    return 0;
+}
+
+static int append(void *buffer, const uint8_t *bytes, size_t size)
+{
+    return size ? buffer_append(buffer, bytes, size) : 0;
+}
+
+void backup_file_of_store(struct store_fixture *f, struct buffer *out)
+{
+    static const _Atomic bool never;
+    const struct backup_patience patience = {.is_cancelled = &never};
+    const struct backup_header h = {.level = store_level(f->store), .slot = f->slot};
+    int fd = memfd_create("backup", 0), pages = memfd_create("pages", 0);
+    uint64_t size;
+    struct view view;
+    if (h.level >= LEVEL_EIGHTH) {
+        ASSERT(view_open_latest(&view, f->store) == 0);
+        ASSERT(dump_write(&view, fd, &h, &patience, &size) == 0);
+        view_close(&view);
+    } else {
+        ASSERT(store_export(f->store, pages) == 0 && lseek(pages, 0, SEEK_SET) == 0);
+        ASSERT(backup_write(pages, fd, &h, &patience, succeed, NULL, &size) == 0);
+    }
+    void *bytes = mmap(NULL, size, PROT_READ, MAP_PRIVATE, fd, 0);
+    ASSERT(bytes != MAP_FAILED && append(out, bytes, size) == 0);
+    munmap(bytes, size);
+    close(pages);
+    close(fd);
+}
+
+void backup_file_of_export(struct store_fixture *f, struct tree_export *e, struct buffer *out)
+{
+    struct framing_writer *w = calloc(1, sizeof *w);
+    ASSERT(w);
+    w->sink = (struct framing_sink){append, out};
+    for (size_t size; e->phase != EXPORT_DONE;)
+        ASSERT(tree_export_next(e, f->reader, &size) == 0 && tree_framing_write(w, e, size) == 0);
+    free(w);
+}
+
+int backup_files_salvage(const struct buffer *files, size_t count, struct store_fixture *to,
+                         struct salvage_losses *losses)
+{
+    struct salvage_source sources[BACKUP_FILES_MAX] = {{0}};
+    ASSERT(count <= BACKUP_FILES_MAX);
+    for (size_t i = 0; i < count; i++) {
+        sources[i] = (struct salvage_source){.bytes = files[i].bytes, .size = files[i].size};
+        salvage_identify(&sources[i]);
+    }
+    return salvage_unpack(sources, count, to->store, NULL, losses);
+}
+
+int backup_files_read(const struct buffer *files, size_t count, bool is_whole_store,
+                      struct store_fixture *to, char error[TREE_BACKUP_ERROR_SIZE])
+{
+    if (!is_whole_store)
+        return tree_backup_unpack(files, count, to, error);
+    struct chain_file file = {.fd = memfd_create("backup", 0)};
+    struct whole_backup b = {.chain = &(struct chain){.files = &file, .count = 1}};
+    ASSERT(write(file.fd, files->bytes, files->size) == (ssize_t)files->size);
+    ASSERT(store_import_begin(to->store, &b.import) == 0);
+    int rc = whole_backup_read(&b, error, TREE_BACKUP_ERROR_SIZE);
+    close(file.fd);
+    if (rc)
+        store_import_abort(b.import);
+    else
+        rc = store_import_finish(b.import, 0);
+    return rc ? rc : store_import_install(to->store, b.import, NULL, NULL);
+}

@@ -1,0 +1,225 @@
+#include "volumes/docker/plugin.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <time.h>
+
+#include "base/assert.h"
+#include "base/escape.h"
+#include "base/log.h"
+#include "volumes/docker/name_cache.h"
+
+/* podman counts the users of a volume itself, and always sends this ID. */
+#define PODMAN_ID   "2f73349cfc4630255319c6c8dfc1b46a8996ace9d14d8e07563b165915918ec2"
+#define USER_PREFIX "docker:"
+
+enum { USER_SIZE = sizeof USER_PREFIX + DOCKER_ID_MAX };
+
+/* Without memory, these two abort instead of sending an incomplete reply. They return @value. */
+static struct json_object *add(struct json_object *object, const char *key,
+                               struct json_object *value)
+{
+    int rc = json_object_object_add(object, key, value);
+    ASSERT(value && rc == 0);
+    return value;
+}
+
+static struct json_object *append(struct json_object *array, struct json_object *value)
+{
+    int rc = json_object_array_add(array, value);
+    ASSERT(value && rc == 0);
+    return value;
+}
+
+static void add_text(struct json_object *object, const char *key, const char *text)
+{
+    add(object, key, json_object_new_string(text));
+}
+
+static void describe(const struct volume_info *info, struct json_object *volume)
+{
+    add_text(volume, "Name", info->name);
+    add_text(volume, "Mountpoint", info->path);
+    time_t created = (time_t)info->created_s;
+    struct tm parts;
+    char text[32];
+    if (gmtime_r(&created, &parts) && strftime(text, sizeof text, "%Y-%m-%dT%H:%M:%SZ", &parts) > 0)
+        add_text(volume, "CreatedAt", text);
+
+    struct json_object *status = add(volume, "Status", json_object_new_object());
+    if (info->options.size_bytes > 0)
+        add(status, "size_bytes", json_object_new_uint64(info->options.size_bytes));
+    add(status, "used_bytes", json_object_new_uint64(info->space.used_bytes));
+    add(status, "exclusive", json_object_new_boolean(info->options.is_exclusive));
+    struct json_object *hosts = add(status, "hosts", json_object_new_array());
+    for (uint32_t k = 0; k < info->host_count; k++)
+        append(hosts, json_object_new_string(info->hosts[k]));
+}
+
+static enum volume_code list_and_cache(const struct docker_plugin *plugin, struct volume_list *list,
+                                       struct volume_error *error)
+{
+    time_t began = time(NULL);
+    if (volume_list(plugin->volumes, list, error) != VOLUME_OK)
+        return error->code;
+    name_cache_update(plugin->name_cache, list, began);
+    return VOLUME_OK;
+}
+
+static enum volume_code call_list(const struct docker_plugin *plugin, struct json_object *reply,
+                                  struct volume_error *error)
+{
+    struct volume_list list;
+    if (list_and_cache(plugin, &list, error) != VOLUME_OK)
+        return error->code;
+    struct json_object *volumes = add(reply, "Volumes", json_object_new_array());
+    for (size_t k = 0; k < list.count; k++)
+        describe(&list.items[k], append(volumes, json_object_new_object()));
+    free(list.items);
+    return VOLUME_OK;
+}
+
+static enum volume_code call_create(const struct docker_plugin *plugin,
+                                    const struct docker_request *request,
+                                    struct volume_error *error)
+{
+    if (volume_create(plugin->volumes, request->name, &request->options, NULL, error) != VOLUME_OK)
+        return error->code;
+    name_cache_add(plugin->name_cache, request->name);
+    return VOLUME_OK;
+}
+
+static enum volume_code call_get(const struct docker_plugin *plugin, const char *name,
+                                 struct json_object *reply, struct volume_error *error)
+{
+    struct volume_info info;
+    bool is_cached = name_cache_has(plugin->name_cache, name);
+    enum volume_code code =
+        volume_get(is_cached ? plugin->lookups : plugin->volumes, name, &info, error);
+    if (code == VOLUME_NOT_FOUND) {
+        name_cache_remove(plugin->name_cache, name);
+        return code;
+    }
+    if (code != VOLUME_OK && !is_cached)
+        return code;
+
+    struct json_object *volume = add(reply, "Volume", json_object_new_object());
+    if (code == VOLUME_OK) {
+        name_cache_add(plugin->name_cache, name);
+        describe(&info, volume);
+    } else {
+        add_text(volume, "Name", name);
+        add_text(add(volume, "Status", json_object_new_object()), "error", error->message);
+    }
+    return VOLUME_OK;
+}
+
+static enum volume_code call_path(const struct docker_plugin *plugin, const char *name,
+                                  struct json_object *reply, struct volume_error *error)
+{
+    struct volume_info info;
+    if (volume_get(plugin->lookups, name, &info, error) != VOLUME_OK)
+        return error->code;
+    add_text(reply, "Mountpoint", info.path);
+    return VOLUME_OK;
+}
+
+static enum volume_code call_remove(const struct docker_plugin *plugin, const char *name,
+                                    struct volume_error *error)
+{
+    enum volume_code code = volume_remove(plugin->volumes, name, error);
+    if (code != VOLUME_OK && code != VOLUME_NOT_FOUND)
+        return code;
+    name_cache_remove(plugin->name_cache, name);
+    return VOLUME_OK;
+}
+
+static const char *user_of(const struct docker_request *request, char user[USER_SIZE])
+{
+    snprintf(user, USER_SIZE, USER_PREFIX "%s", request->id);
+    return user;
+}
+
+static enum volume_code call_mount(const struct docker_plugin *plugin,
+                                   const struct docker_request *request, struct json_object *reply,
+                                   struct volume_error *error)
+{
+    /* After a crash, Docker may never send Unmount. podman's user must not expire, because
+     * `podman volume mount` uses the directory without a bind mount. */
+    unsigned flags = strcmp(request->id, PODMAN_ID) == 0 ? 0 : VOLUME_EXPIRES;
+    char user[USER_SIZE];
+    struct volume_info info;
+    if (volume_attach(plugin->volumes, request->name, user_of(request, user), flags, &info,
+                      error) != VOLUME_OK)
+        return error->code;
+    add_text(reply, "Mountpoint", info.path);
+    return VOLUME_OK;
+}
+
+static void log_failure(const struct docker_request *request, const struct volume_error *error)
+{
+    log_event(LOG_WARN, "event=plugin_call_failed call=%s volume=%s error=\"%s\"",
+              docker_call_path(request->call), request->name, ESCAPED_IN_QUOTES(error->message));
+}
+
+/* Always succeeds. No engine repeats the call, and after an error podman would regard the volume as
+ * mounted, and start the next container without calling Mount. */
+static void call_unmount(const struct docker_plugin *plugin, const struct docker_request *request)
+{
+    char user[USER_SIZE];
+    struct volume_error error;
+    if (volume_detach(plugin->volumes, request->name, user_of(request, user), &error) != VOLUME_OK)
+        log_failure(request, &error);
+}
+
+static enum volume_code dispatch(const struct docker_plugin *plugin,
+                                 const struct docker_request *request, struct json_object *reply,
+                                 struct volume_error *error)
+{
+    switch (request->call) {
+    case DOCKER_ACTIVATE:
+        append(add(reply, "Implements", json_object_new_array()),
+               json_object_new_string("VolumeDriver"));
+        break;
+    case DOCKER_CAPABILITIES:
+        add_text(add(reply, "Capabilities", json_object_new_object()), "Scope", "global");
+        break;
+    case DOCKER_LIST:
+        return call_list(plugin, reply, error);
+    case DOCKER_CREATE:
+        return call_create(plugin, request, error);
+    case DOCKER_GET:
+        return call_get(plugin, request->name, reply, error);
+    case DOCKER_PATH:
+        return call_path(plugin, request->name, reply, error);
+    case DOCKER_REMOVE:
+        return call_remove(plugin, request->name, error);
+    case DOCKER_MOUNT:
+        return call_mount(plugin, request, reply, error);
+    case DOCKER_UNMOUNT:
+        call_unmount(plugin, request);
+        break;
+    }
+    return VOLUME_OK;
+}
+
+enum volume_code docker_plugin_call(const struct docker_plugin *plugin,
+                                    const struct docker_request *request, struct json_object *reply,
+                                    struct volume_error *error)
+{
+    enum volume_code code = dispatch(plugin, request, reply, error);
+    /* Docker asks every plugin for every name that it does not know. */
+    bool is_routine = request->call == DOCKER_GET && code == VOLUME_NOT_FOUND;
+    if (code != VOLUME_OK && !is_routine)
+        log_failure(request, error);
+    return code;
+}
+
+void docker_plugin_refresh(const struct docker_plugin *plugin)
+{
+    struct volume_list list;
+    struct volume_error error;
+    if (list_and_cache(plugin, &list, &error) == VOLUME_OK)
+        free(list.items);
+}

@@ -1,0 +1,289 @@
+/* volumes/entry.c: the settings, size and usage of one volume or snapshot. */
+#include "volumes/volume_internal.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
+
+#include "base/units.h"
+
+#define SETTINGS "settings"
+enum { SETTINGS_SIZE = 2048 };
+
+/* ---- the settings file: key=value lines ---- */
+
+/* Ignores unknown keys, which a later version may have added. */
+static void parse_settings(char *text, struct volume_info *info)
+{
+    struct volume_error ignored;
+    for (char *value; (value = strsep(&text, "\n"));) {
+        const char *key = strsep(&value, "=");
+        if (!value)
+            continue;
+        if (strcmp(key, "id") == 0)
+            TEXT_COPY(info->id, value);
+        else if (strcmp(key, "created") == 0)
+            info->created_s = strtoull(value, NULL, 10);
+        else if (strcmp(key, "used_bytes") == 0)
+            info->space.used_bytes = strtoull(value, NULL, 10);
+        else if (strcmp(key, "used_inodes") == 0)
+            info->space.used_inodes = strtoull(value, NULL, 10);
+        else
+            volume_options_set(&info->options, key, value, &ignored);
+    }
+}
+
+int entry_save(struct volume_job *j, const struct volume_entry *e)
+{
+    const struct volume_info *i = &e->info;
+    const struct volume_options *o = &i->options;
+    char text[SETTINGS_SIZE], usage[128] = "";
+    if (i->snapshot[0])
+        snprintf(usage, sizeof usage, "used_bytes=%" PRIu64 "\nused_inodes=%" PRIu64 "\n",
+                 i->space.used_bytes, i->space.used_inodes);
+    snprintf(text, sizeof text,
+             "id=%s\ncreated=%" PRIu64 "\nsize=%" PRIu64 "\nowner=%u:%u\nmode=%04o\nexclusive=%s\n"
+             "from=%s\n%s",
+             i->id, i->created_s, o->size_bytes, o->uid, o->gid, o->mode,
+             o->is_exclusive ? "true" : "false", o->from, usage);
+    return directory_write(e->dir, SETTINGS, text) < 0 ? job_fail_errno(j, "write its settings")
+                                                       : 0;
+}
+
+/* ---- opening ---- */
+
+void entry_set_name(const struct volume_job *j, struct volume_info *info, const char *name)
+{
+    const char *at = strchr(name, '@');
+    char path[2 * PATH_MAX];
+    snprintf(path, sizeof path, "%s/" VOLUMES_DIR "/%s%s/" DATA_DIR, j->host.mount,
+             at ? SNAPSHOTS_DIR "/" : "", name);
+    TEXT_COPY(info->path, path);
+    TEXT_COPY(info->snapshot, at ? at + 1 : "");
+    TEXT_COPY(info->name, name);
+    info->name[strcspn(info->name, "@")] = '\0';
+}
+
+int entry_fail_missing(struct volume_job *j, const char *name)
+{
+    bool is_snapshot = strchr(name, '@') != NULL;
+    volume_error_set(&j->error, VOLUME_NOT_FOUND, "%s '%s' does not exist; see paxfs volume list%s",
+                     is_snapshot ? "snapshot" : "volume", name, is_snapshot ? " --snapshots" : "");
+    return -1;
+}
+
+static int open_parts(struct volume_job *j, int parent, const char *name, struct volume_entry *e)
+{
+    char text[SETTINGS_SIZE];
+    struct stat st;
+    if ((e->dir = directory_open(parent, name)) < 0 ||
+        directory_read(e->dir, SETTINGS, text, sizeof text) < 0 ||
+        (e->data = directory_open(e->dir, DATA_DIR)) < 0 || fstat(e->data, &st) < 0) {
+        if (directory_is_gone() || errno == ENOTDIR || errno == ELOOP || errno == EISDIR)
+            return entry_fail_missing(j, name);
+        return job_fail_errno(j, "open its directory");
+    }
+    e->data_ino = st.st_ino;
+    parse_settings(text, &e->info);
+    if (!volume_is_name(e->info.id))
+        return entry_fail_missing(j, name);
+    entry_set_name(j, &e->info, name);
+    return layout_check_trusted(j, e->dir, name);
+}
+
+int entry_open(struct volume_job *j, int parent, const char *name, struct volume_entry *e)
+{
+    *e = (struct volume_entry){.dir = -1, .data = -1};
+    int rc = open_parts(j, parent, name, e);
+    if (rc < 0)
+        entry_close(e);
+    return rc;
+}
+
+void entry_close(struct volume_entry *e)
+{
+    directory_close(e->dir);
+    directory_close(e->data);
+    e->dir = e->data = -1;
+}
+
+int entry_with_volume(struct volume_job *j, entry_action *action)
+{
+    struct volume_entry e;
+    int rc = entry_open(j, j->root, j->name, &e) < 0 ? -1 : action(j, &e);
+    entry_close(&e);
+    return rc;
+}
+
+static bool is_selected(const struct volume_job *j, const char *file)
+{
+    char name[NAME_MAX + 1], *snapshot = name;
+    TEXT_COPY(name, file);
+    strsep(&snapshot, "@");
+    if (!volume_is_name(name) || (j->name[0] && strcmp(j->name, name) != 0))
+        return false;
+    return !snapshot || (volume_is_snapshot_name(snapshot) &&
+                         (!j->snapshot[0] || strcmp(j->snapshot, snapshot) == 0));
+}
+
+int entry_for_each(struct volume_job *j, int parent, entry_action *action)
+{
+    struct directory_names list;
+    if (directory_list(parent, &list) < 0)
+        return job_fail_errno(j, "list a directory");
+    int rc = 0;
+    for (size_t i = 0; rc == 0 && i < list.count; i++) {
+        struct volume_entry e;
+        if (!is_selected(j, list.names[i]))
+            continue;
+        if ((entry_open(j, parent, list.names[i], &e) < 0 || action(j, &e) < 0) &&
+            j->error.code != VOLUME_NOT_FOUND)
+            rc = -1;
+        entry_close(&e);
+    }
+    free(list.names);
+    return rc;
+}
+
+/* ---- state ---- */
+
+int entry_is_restoring(struct volume_job *j, const struct volume_entry *e)
+{
+    struct stat st;
+    if (fstatat(e->dir, RESTORING, &st, AT_SYMLINK_NOFOLLOW) == 0)
+        return 1;
+    return directory_is_gone() ? 0 : job_fail_errno(j, "examine its directory");
+}
+
+int entry_check_complete(struct volume_job *j, const struct volume_entry *e)
+{
+    int rc = entry_is_restoring(j, e);
+    if (rc <= 0)
+        return rc;
+    return job_fail(j, VOLUME_IN_USE,
+                    "a restore of '%s' is running or was interrupted; wait for it, or run paxfs "
+                    "volume restore again",
+                    e->info.name);
+}
+
+int entry_require_quota(struct volume_job *j, const struct volume_entry *e,
+                        struct volume_quota *quota)
+{
+    requests_catch_up(j);
+    if (requests_get_quota(j, e->data_ino, quota) < 0)
+        return -1;
+    if (quota->exists)
+        return 0;
+    if (requests_set_quota(j, e->data_ino, e->info.options.size_bytes) < 0)
+        return -1;
+    return requests_get_quota(j, e->data_ino, quota);
+}
+
+static int measure(struct volume_job *j, int dir, struct volume_space *space)
+{
+    struct statvfs st;
+    if (fstatvfs(dir, &st) < 0)
+        return job_fail_errno(j, "read the free space");
+    *space = (struct volume_space){.total_bytes = st.f_blocks * st.f_frsize,
+                                   .used_bytes = (st.f_blocks - st.f_bfree) * st.f_frsize,
+                                   .available_bytes = st.f_bavail * st.f_frsize,
+                                   .total_inodes = st.f_files,
+                                   .used_inodes = st.f_files - st.f_ffree,
+                                   .available_inodes = st.f_ffree};
+    return 0;
+}
+
+int entry_describe(struct volume_job *j, struct volume_entry *e)
+{
+    struct volume_info *info = &j->info;
+    struct volume_quota quota;
+    struct volume_users users;
+    *info = e->info;
+    int restoring = entry_is_restoring(j, e);
+    if (restoring < 0 || measure(j, e->data, &info->space) < 0 ||
+        requests_get_quota(j, e->data_ino, &quota) < 0)
+        return -1;
+    info->is_restoring = restoring;
+    if (quota.exists)
+        info->options.size_bytes = quota.limit_bytes;
+    info->space.used_bytes = quota.used_bytes;
+    info->space.used_inodes = quota.used_inodes;
+    TEXT_COPY(info->writer, quota.owner);
+    int rc = users_open(j, e, 0, &users);
+    users_summarize(&users, info);
+    users_close(&users);
+    return rc;
+}
+
+int entry_append(struct volume_job *j, const struct volume_info *info)
+{
+    size_t count = j->list.count;
+    if ((count & (count - 1)) == 0) { /* the array doubles at each power of two */
+        void *grown = realloc(j->list.items, (count ? 2 * count : 1) * sizeof *info);
+        if (!grown)
+            return job_fail_errno(j, "build the list");
+        j->list.items = grown;
+    }
+    j->list.items[j->list.count++] = *info;
+    return 0;
+}
+
+int entry_check_fits(struct volume_job *j, uint64_t used_bytes, uint64_t size_bytes)
+{
+    char used[UNITS_TEXT_SIZE], size[UNITS_TEXT_SIZE];
+    if (size_bytes == 0 || used_bytes <= size_bytes)
+        return 0;
+    return job_fail(j, VOLUME_TOO_SMALL,
+                    "%s of data does not fit a size of %s; give the volume a larger size",
+                    units_bytes(used_bytes, used), units_bytes(size_bytes, size));
+}
+
+/* ---- jobs ---- */
+
+int entry_run_get(struct volume_job *j)
+{
+    requests_catch_up(j);
+    return entry_with_volume(j, entry_describe);
+}
+
+static int append_volume(struct volume_job *j, struct volume_entry *e)
+{
+    return entry_describe(j, e) < 0 ? -1 : entry_append(j, &j->info);
+}
+
+int entry_run_list(struct volume_job *j)
+{
+    requests_catch_up(j);
+    return entry_for_each(j, j->root, append_volume);
+}
+
+/* The quota decides the size. The settings only have a copy, for when the quota is lost. */
+static int resize(struct volume_job *j, struct volume_entry *e)
+{
+    struct volume_quota quota;
+    uint64_t size = j->options.size_bytes;
+    if (entry_require_quota(j, e, &quota) < 0)
+        return -1;
+    bool shrinks = size && (quota.limit_bytes == 0 || size < quota.limit_bytes);
+    if (shrinks && j->only_grows)
+        return entry_describe(j, e);
+    e->info.options.size_bytes = size;
+    if ((shrinks && entry_check_fits(j, quota.used_bytes, size) < 0) ||
+        requests_set_quota(j, e->data_ino, size) < 0 || entry_save(j, e) < 0)
+        return -1;
+    return entry_describe(j, e);
+}
+
+int entry_run_resize(struct volume_job *j)
+{
+    return entry_with_volume(j, resize);
+}
+
+int entry_run_capacity(struct volume_job *j)
+{
+    return measure(j, j->root >= 0 ? j->root : j->mount, &j->info.space);
+}

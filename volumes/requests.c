@@ -1,0 +1,182 @@
+/* volumes/requests.c: the admin requests for quotas, members and filesystem snapshots. */
+#include "volumes/volume_internal.h"
+
+#include <errno.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/clock.h"
+#include "fs/command.h"
+
+enum { REPLY_MS = 30000, POLL_US = 20000 };
+#define RESTART_NS (10 * NS_PER_S)
+
+/* Every request is idempotent, and is repeated while the daemon restarts or has too many clients.
+ * Frees @params. */
+static int call(struct volume_job *j, const char *method, struct buffer *params,
+                struct admin_response *response)
+{
+    uint64_t deadline_ns = clock_now_ns() + RESTART_NS;
+    int rc;
+    while ((rc = admin_call(j->host.state_dir, method, params, -1, REPLY_MS, response)) < 0 &&
+           rc != -EACCES && clock_now_ns() < deadline_ns)
+        usleep(POLL_US);
+    if (params)
+        buffer_deinit(params);
+    if (rc < 0)
+        return job_fail(j, VOLUME_UNAVAILABLE,
+                        "the paxfs daemon did not reply: %s; see paxfs status", strerror(-rc));
+    if (!response->error[0])
+        return 0;
+    /* The quota requests report their errors only as text. */
+    if (strstr(response->error, "maximum"))
+        job_fail(j, VOLUME_NO_SPACE,
+                 "the cluster has the maximum of %d quotas, and each volume needs one; remove "
+                 "volumes, and run paxfs volume purge --all",
+                 QUOTAS_MAX);
+    else
+        job_fail(j,
+                 strstr(response->error, "feature level") ? VOLUME_UNSUPPORTED : VOLUME_UNAVAILABLE,
+                 "%s", response->error);
+    admin_response_deinit(response);
+    return -1;
+}
+
+void requests_catch_up(struct volume_job *j)
+{
+    struct admin_response response;
+    if (admin_call(j->host.state_dir, "catch_up", NULL, -1, REPLY_MS, &response) == 0)
+        admin_response_deinit(&response);
+}
+
+int requests_get_quota(struct volume_job *j, uint64_t ino, struct volume_quota *quota)
+{
+    struct admin_response response;
+    struct buffer params = {0};
+    *quota = (struct volume_quota){0};
+    pack_map(&params, 1);
+    pack_key_u64(&params, "inode", ino);
+    if (call(j, "quota_list", &params, &response) < 0)
+        return -1;
+    const msgpack_object_array *list = admin_get_array(&response.result, "quotas");
+    if (list->size > 0) {
+        quota->exists = true;
+        quota->is_counting = admin_get_bool(list->ptr, "counting", false);
+        quota->is_exclusive = admin_get_bool(list->ptr, "exclusive", false);
+        quota->limit_bytes = admin_get_u64(list->ptr, "limit_bytes", 0);
+        quota->used_bytes = admin_get_u64(list->ptr, "used_bytes", 0);
+        quota->used_inodes = admin_get_u64(list->ptr, "used_inodes", 0);
+        admin_get_text(list->ptr, "owner", quota->owner, sizeof quota->owner, "");
+    }
+    admin_response_deinit(&response);
+    return 0;
+}
+
+int requests_set_quota(struct volume_job *j, uint64_t ino, uint64_t limit_bytes)
+{
+    for (;; usleep(POLL_US)) {
+        struct admin_response response;
+        struct buffer params = {0};
+        if (job_check_wanted(j) < 0)
+            return -1;
+        pack_map(&params, 2);
+        pack_key_u64(&params, "inode", ino);
+        pack_key_u64(&params, "bytes", limit_bytes);
+        if (call(j, "quota_set", &params, &response) < 0)
+            return -1;
+        bool is_busy = admin_get_bool(&response.result, "busy", false);
+        admin_response_deinit(&response);
+        if (!is_busy)
+            break;
+    }
+    for (struct volume_quota quota; requests_get_quota(j, ino, &quota) == 0; usleep(POLL_US))
+        if (!quota.is_counting)
+            return 0;
+    return -1;
+}
+
+int requests_check_ownership(struct volume_job *j, int rc, const struct ownership *o)
+{
+    if (rc == 0)
+        return 0;
+    if (rc == -EBUSY || rc == -ESTALE)
+        return job_fail(j, VOLUME_IN_USE, "%s", o->error);
+    return job_fail(j, rc == -EOPNOTSUPP ? VOLUME_UNSUPPORTED : VOLUME_UNAVAILABLE, "%s", o->error);
+}
+
+static void fetch_members(struct volume_job *j, struct volume_members *members)
+{
+    struct admin_response response;
+    if (call(j, "catch_up", NULL, &response) < 0)
+        return;
+    admin_response_deinit(&response);
+    if (call(j, "status", NULL, &response) < 0)
+        return;
+    const msgpack_object_array *list = admin_get_array(&response.result, "members");
+    for (; members->count < list->size && members->count < MEMBERS_MAX; members->count++)
+        admin_get_text(&list->ptr[members->count], "name", members->names[members->count],
+                       sizeof members->names[0], "");
+    admin_response_deinit(&response);
+}
+
+static bool contains(const struct volume_members *members, const char *host)
+{
+    for (uint32_t i = 0; i < members->count; i++)
+        if (strcmp(members->names[i], host) == 0)
+            return true;
+    return false;
+}
+
+/* Only a fresh list proves that a host has left, because it may have just joined. */
+bool requests_has_left(struct volume_job *j, const char *host)
+{
+    if (contains(&j->members, host))
+        return false;
+    j->members.count = 0;
+    fetch_members(j, &j->members);
+    return j->members.count > 0 && !contains(&j->members, host);
+}
+
+int requests_list_snapshots(struct volume_job *j, struct admin_response *response)
+{
+    if (call(j, "snapshot_list", NULL, response) < 0)
+        return -1;
+    int error = (int)admin_get_u64(&response->result, "error", 0);
+    if (error == 0)
+        return 0;
+    admin_response_deinit(response);
+    return job_fail(j, VOLUME_UNAVAILABLE, "cannot list the snapshots: %s; see paxfs status",
+                    strerror(error));
+}
+
+/* @harmless is the error of a repeated request. */
+static int change_snapshot(struct volume_job *j, enum fs_op op, const char *name, int harmless)
+{
+    struct admin_response response;
+    struct buffer params = {0};
+    pack_map(&params, 2);
+    pack_key_u64(&params, "op", op);
+    pack_key_text(&params, "name", name);
+    if (call(j, "snapshot_change", &params, &response) < 0)
+        return -1;
+    int error = (int)admin_get_u64(&response.result, "error", 0);
+    admin_response_deinit(&response);
+    if (error == 0 || error == harmless)
+        return 0;
+    if (error == ENOSPC || error == EOVERFLOW)
+        return job_fail(j, VOLUME_NO_SPACE,
+                        "there is no room for a temporary filesystem snapshot; delete files or "
+                        "snapshots");
+    return job_fail(j, VOLUME_UNAVAILABLE, "filesystem snapshot %s: %s; see paxfs status", name,
+                    strerror(error));
+}
+
+int requests_create_snapshot(struct volume_job *j, const char *name)
+{
+    return change_snapshot(j, FS_SNAPSHOT, name, EEXIST);
+}
+
+int requests_delete_snapshot(struct volume_job *j, const char *name)
+{
+    return change_snapshot(j, FS_SNAPSHOT_DELETE, name, ENOENT);
+}

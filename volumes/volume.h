@@ -1,0 +1,206 @@
+/* volumes/volume.h: named volumes for containers, as directories of a paxfs mount. This is the
+ * common layer of `paxfs volume`, the Docker plugin and the CSI driver. All state is in the
+ * filesystem (docs/internals/volumes.md), so any host can serve any request.
+ *
+ * All functions are thread-safe. Those with a struct volume_error return its code, and set their
+ * outputs only on success. Outputs other than lists may be NULL. A successful change is durable.
+ *
+ * No call waits longer than the timeout, because it accesses the mount from a separate thread.
+ * Changes to one volume run in the order of their calls. After a timeout, a copy or a detach still
+ * completes, an attach is undone, and any other change happens only if its last step had begun. */
+#ifndef VOLUMES_VOLUME_H
+#define VOLUMES_VOLUME_H
+
+#include <limits.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+#include "base/limits.h"
+
+enum {
+    VOLUME_NAME_MAX = 128, /* sizes are in bytes, without the NUL */
+    VOLUME_SNAPSHOT_NAME_MAX = 120,
+    VOLUME_SOURCE_MAX = VOLUME_NAME_MAX + 1 + VOLUME_SNAPSHOT_NAME_MAX,
+    VOLUME_USER_MAX = 1024,
+    VOLUME_ID_MAX = 16,
+    VOLUME_TIMEOUT_MS = 20000,
+};
+
+enum volume_code {
+    VOLUME_OK = 0,
+    VOLUME_INVALID,     /* a malformed name or option */
+    VOLUME_NOT_FOUND,   /* the volume, snapshot or source does not exist */
+    VOLUME_EXISTS,      /* the name exists with different settings */
+    VOLUME_IN_USE,      /* a user of the volume, or an unfinished restore, prevents the call */
+    VOLUME_IN_PROGRESS, /* a copy continues in the background; repeat the call */
+    VOLUME_TOO_SMALL,   /* the data does not fit the size */
+    VOLUME_NO_SPACE,    /* the filesystem is full, or has the maximum number of quotas */
+    VOLUME_NOT_MOUNTED, /* paxfs is not mounted */
+    VOLUME_UNAVAILABLE, /* no quorum or no daemon; repeat the call */
+    VOLUME_UNSUPPORTED, /* the cluster's feature level is too low */
+    VOLUME_FAILED,      /* any other error */
+};
+
+struct volume_error {
+    enum volume_code code;
+    char message[1024]; /* one line of valid UTF-8: the object, the cause and the remedy */
+};
+
+/* ---- errors, names and options: pure, in options.c ---- */
+
+/* Returns @code. */
+enum volume_code volume_error_set(struct volume_error *error, enum volume_code code,
+                                  const char *format, ...) __attribute__((format(printf, 3, 4)));
+
+/* A name begins with an ASCII letter or digit, and may also contain '_', '.' and '-'. */
+bool volume_is_name(const char *name);
+bool volume_is_snapshot_name(const char *name);
+
+/* All zero: the defaults, which are no limit, root:root and mode 0755, or those of the source. */
+struct volume_options {
+    uint64_t size_bytes; /* 0: not specified */
+    bool has_uid, has_gid, has_mode, has_exclusive;
+    uint32_t uid, gid, mode;          /* of the volume's root directory */
+    bool is_exclusive;                /* only one host at a time can change the volume */
+    char from[VOLUME_SOURCE_MAX + 1]; /* "", "VOLUME" or "VOLUME@SNAPSHOT" */
+};
+
+/* Keys: size, owner (UID[:GID]), uid, gid, mode (octal), exclusive (true, false; "" is true) and
+ * from. */
+enum volume_code volume_options_set(struct volume_options *options, const char *key,
+                                    const char *value, struct volume_error *error);
+
+/* ---- the handle ---- */
+
+struct volumes;
+
+struct volumes_config {
+    const char *mount;     /* a mount point or state directory; NULL: root's only paxfs mount */
+    uint32_t timeout_ms;   /* 0: VOLUME_TIMEOUT_MS */
+    bool waits_for_copies; /* while there is a quorum, instead of VOLUME_IN_PROGRESS */
+    bool maintains;        /* for services: a thread calls volumes_maintain() every 30 s */
+};
+
+/* Returns NULL without memory. paxfs need not be mounted, because every call looks for the mount.
+ */
+struct volumes *volumes_open(const struct volumes_config *config);
+/* Does not wait for calls that have timed out. No other call may be running. */
+void volumes_close(struct volumes *v);
+
+struct volume_space {
+    uint64_t total_bytes, used_bytes, available_bytes;
+    uint64_t total_inodes, used_inodes, available_inodes;
+};
+
+struct volumes_host {
+    char name[MEMBER_NAME_MAX + 1]; /* of this member */
+    char mount[PATH_MAX], state_dir[PATH_MAX];
+};
+
+/* Needs the mount, but no quorum. */
+enum volume_code volumes_host(struct volumes *v, struct volumes_host *host,
+                              struct volume_error *error);
+/* The space for all volumes together. */
+enum volume_code volumes_capacity(struct volumes *v, struct volume_space *space,
+                                  struct volume_error *error);
+/* Deletes expired removed volumes, the remains of killed calls, and stale users. */
+enum volume_code volumes_maintain(struct volumes *v, struct volume_error *error);
+/* Gets the time for which removed volumes are kept, after setting it if @set_s is not NULL. */
+enum volume_code volumes_retention(struct volumes *v, const uint64_t *set_s, uint64_t *retention_s,
+                                   struct volume_error *error);
+
+/* ---- volumes ---- */
+
+/* A volume, a removed volume or a snapshot. */
+struct volume_info {
+    char name[VOLUME_NAME_MAX + 1];              /* for a snapshot, that of its volume */
+    char snapshot[VOLUME_SNAPSHOT_NAME_MAX + 1]; /* "" for a volume */
+    char id[VOLUME_ID_MAX + 1];                  /* random; differs if a name is used again */
+    char path[PATH_MAX];                         /* the directory with the files */
+    struct volume_options options;               /* as created, but with the current size */
+    struct volume_space space;                   /* for a snapshot, only the used amounts */
+    uint64_t created_s, removed_s;
+    bool is_restoring;                /* a restore is running, or was interrupted */
+    char writer[MEMBER_NAME_MAX + 1]; /* the only host that can change it, or "" */
+    uint32_t user_count, host_count;
+    char hosts[MEMBERS_MAX][MEMBER_NAME_MAX + 1]; /* of the users, sorted */
+};
+
+struct volume_list {
+    struct volume_info *items; /* sorted by name, then snapshot; the caller calls free() */
+    size_t count;
+};
+
+/* Succeeds if the volume exists and agrees with every option that is specified. */
+enum volume_code volume_create(struct volumes *v, const char *name,
+                               const struct volume_options *options, struct volume_info *info,
+                               struct volume_error *error);
+enum volume_code volume_get(struct volumes *v, const char *name, struct volume_info *info,
+                            struct volume_error *error);
+enum volume_code volume_list(struct volumes *v, struct volume_list *list,
+                             struct volume_error *error);
+/* A size of 0 removes the limit. With @only_grows, a larger or unlimited volume stays as it is. */
+enum volume_code volume_resize(struct volumes *v, const char *name, uint64_t size_bytes,
+                               bool only_grows, struct volume_info *info,
+                               struct volume_error *error);
+/* Fails with VOLUME_IN_USE if any host uses the volume. Its snapshots remain. */
+enum volume_code volume_remove(struct volumes *v, const char *name, struct volume_error *error);
+
+/* @name is a name, an ID, or NULL for all. */
+enum volume_code volume_list_removed(struct volumes *v, const char *name, struct volume_list *list,
+                                     struct volume_error *error);
+/* @name is an ID, or selects the last removed volume of that name. @new_name may be NULL. */
+enum volume_code volume_undelete(struct volumes *v, const char *name, const char *new_name,
+                                 struct volume_info *info, struct volume_error *error);
+/* Permanently deletes the removed volumes with this name or ID; NULL: all. */
+enum volume_code volume_purge(struct volumes *v, const char *name, struct volume_error *error);
+
+/* ---- users ---- */
+
+enum volume_attach_flag {
+    VOLUME_READ_ONLY = 1, /* the caller mounts it read-only; never moves an exclusive volume */
+    VOLUME_EXCLUSIVE = 2, /* treat the volume as exclusive, even if it was not created so */
+    VOLUME_SINGLE = 4,    /* exclusive, and no second user on this host either */
+    VOLUME_EXPIRES = 8,   /* the user is stale if, after 2 minutes, this host has no mount of the
+                             volume in any mount namespace; such a mount also defers a detach */
+};
+
+/* Records that @user, any text that is unique on this host, uses the volume until it is detached or
+ * the host reboots. Mounts nothing. A repeated call succeeds, but fails with VOLUME_EXISTS if the
+ * flags differ.
+ *
+ * An exclusive volume moves to this host, unless a reachable host is writing to it, or a user on
+ * this host remains from before it moved away. Both give VOLUME_IN_USE. */
+enum volume_code volume_attach(struct volumes *v, const char *name, const char *user,
+                               unsigned flags, struct volume_info *info,
+                               struct volume_error *error);
+/* Succeeds if @user is not attached. */
+enum volume_code volume_detach(struct volumes *v, const char *name, const char *user,
+                               struct volume_error *error);
+/* Detaches all users on @host. */
+enum volume_code volume_release(struct volumes *v, const char *name, const char *host,
+                                struct volume_error *error);
+
+/* ---- snapshots ---- */
+
+/* Fails with VOLUME_EXISTS if any volume has a snapshot of that name. Among concurrent calls with
+ * one snapshot name, on any hosts, at most one succeeds. */
+enum volume_code volume_snapshot_create_unique(struct volumes *v, const char *name,
+                                               const char *snapshot, struct volume_info *info,
+                                               struct volume_error *error);
+/* Fails with VOLUME_EXISTS if the volume has a snapshot of that name. */
+enum volume_code volume_snapshot_create(struct volumes *v, const char *name, const char *snapshot,
+                                        struct volume_info *info, struct volume_error *error);
+/* @name and @snapshot are filters, and may be NULL. No match gives an empty list. */
+enum volume_code volume_snapshot_list(struct volumes *v, const char *name, const char *snapshot,
+                                      struct volume_list *list, struct volume_error *error);
+enum volume_code volume_snapshot_delete(struct volumes *v, const char *name, const char *snapshot,
+                                        struct volume_error *error);
+/* Makes an unused volume equal to its snapshot. With @keeps_previous, first saves its files in a
+ * new snapshot, whose name is returned in @info->snapshot. */
+enum volume_code volume_restore(struct volumes *v, const char *name, const char *snapshot,
+                                bool keeps_previous, struct volume_info *info,
+                                struct volume_error *error);
+
+#endif

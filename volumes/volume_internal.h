@@ -1,0 +1,273 @@
+/* volumes/volume_internal.h: shared by the files that implement volumes/volume.h.
+ * docs/internals/volumes.md describes the layout and the protocols.
+ *
+ * Functions that take a job and return int return 0 or a descriptor, or -1 after they have set the
+ * job's error. */
+#ifndef VOLUMES_VOLUME_INTERNAL_H
+#define VOLUMES_VOLUME_INTERNAL_H
+
+#include <sys/file.h>
+#include <sys/types.h>
+
+#include "rpc/admin.h"
+#include "rpc/quota/ownership.h"
+#include "volumes/volume.h"
+
+#define VOLUMES_DIR   "volumes"
+#define SNAPSHOTS_DIR ".snapshots"
+#define TRASH_DIR     ".trash"
+#define WORK_DIR      ".work"
+#define DATA_DIR      "data"
+#define USERS_DIR     "users"
+#define RESTORING     "restoring"
+
+/* ---- job.c: runs each call in a thread ---- */
+
+struct volume_members {
+    uint32_t count; /* 0: not fetched yet */
+    char names[MEMBERS_MAX][MEMBER_NAME_MAX + 1];
+};
+
+/* A job has copies of its arguments and results, because it can outlive its caller. */
+struct volume_job {
+    int (*run)(struct volume_job *j);
+    bool is_change;   /* waits for the earlier changes of `name`, and syncs afterwards */
+    bool is_creation; /* creates the volumes directory if necessary */
+    bool frees_space; /* may spend the reserve */
+    bool must_finish; /* runs even after its caller has given up */
+    int (*undo)(struct volume_job *j); /* runs unless the caller receives a success */
+
+    char name[VOLUME_NAME_MAX + 1], snapshot[VOLUME_SNAPSHOT_NAME_MAX + 1];
+    char new_name[VOLUME_NAME_MAX + 1], user[VOLUME_USER_MAX + 1], member[MEMBER_NAME_MAX + 1];
+    struct volume_options options;
+    unsigned flags;
+    bool only_grows, keeps_previous, is_unique;
+    uint64_t retention_s;
+
+    struct volume_error error;
+    struct volume_info info;
+    struct volume_list list;
+
+    struct volumes_host host;
+    struct volume_members members;
+    dev_t device;
+    int mount, root, snapshots, trash, work; /* directories; -1 if they do not exist */
+    struct volume_thread *thread;
+};
+
+/* Unless @j already has an error, runs a copy of it, and copies it back if it ends in time. */
+enum volume_code job_run(struct volumes *v, struct volume_job *j, struct volume_error *error);
+/* Fails if the caller has given up. Call it before the step that makes a change visible. */
+int job_check_wanted(struct volume_job *j);
+/* Declares that the job takes time in proportion to the data, and continues after the timeout. */
+int job_begin_long(struct volume_job *j);
+/* Sets the error. The message is prefixed with the name of the volume. */
+int job_fail(struct volume_job *j, enum volume_code code, const char *format, ...)
+    __attribute__((format(printf, 3, 4)));
+/* Sets the error from errno. @action completes "cannot ...". */
+int job_fail_errno(struct volume_job *j, const char *action);
+
+/* ---- directory.c: file operations that follow no symbolic link; -1 with errno on failure ---- */
+
+struct directory_names {
+    char (*names)[NAME_MAX + 1]; /* the caller calls free() */
+    size_t count;
+};
+
+/* Copies as much of @text as fits into the array @to. */
+#define TEXT_COPY(to, text) text_copy(to, sizeof(to), text)
+void text_copy(char *to, size_t room, const char *text);
+void text_random_id(char id[VOLUME_ID_MAX + 1]);
+
+/* Whether errno says that a file or its directory does not exist. */
+bool directory_is_gone(void);
+/* In these functions, a @dir of -1 is an empty directory. */
+int directory_open(int dir, const char *name);
+int directory_list(int dir, struct directory_names *list);
+int directory_read(int dir, const char *name, char *text, size_t room);
+/* Ignores -1, and preserves errno. */
+void directory_close(int dir);
+/* Opens a subdirectory, after creating it if necessary. */
+int directory_make(int dir, const char *name, mode_t mode);
+/* Replaces a file atomically. */
+int directory_write(int dir, const char *name, const char *text);
+/* Never replaces the target. */
+int directory_move(int from_dir, const char *from, int to_dir, const char *to);
+/* Deletes a tree of any depth. */
+int directory_delete(int dir, const char *name);
+
+/* ---- layout.c: the mount and the volumes directory ---- */
+
+/* Sets `host` and `device`, without a call into the mount. @given may be "". */
+int layout_find_mount(struct volume_job *j, const char *given);
+int layout_open(struct volume_job *j);
+void layout_close(struct volume_job *j);
+/* The reserve is a file whose deletion makes room for a removal on a full filesystem. */
+void layout_fill_reserve(const struct volume_job *j);
+bool layout_spend_reserve(const struct volume_job *j);
+/* Whether any process of this host has a bind mount of the volume, or of a part of it. */
+bool layout_is_bound(const struct volume_job *j, const char *name);
+/* Fails if a user other than root or the caller can replace the entries of @dir. */
+int layout_check_trusted(struct volume_job *j, int dir, const char *path);
+
+/* ---- requests.c: admin requests to the local daemon ---- */
+
+struct volume_quota {
+    bool exists, is_counting, is_exclusive;
+    uint64_t limit_bytes, used_bytes, used_inodes;
+    char owner[MEMBER_NAME_MAX + 1];
+};
+
+void requests_catch_up(struct volume_job *j);
+int requests_get_quota(struct volume_job *j, uint64_t ino, struct volume_quota *quota);
+/* Returns once the files are counted. A limit of 0 only counts. */
+int requests_set_quota(struct volume_job *j, uint64_t ino, uint64_t limit_bytes);
+/* Turns the result of a function of rpc/quota/ownership.h into that of a job. */
+int requests_check_ownership(struct volume_job *j, int rc, const struct ownership *o);
+/* Whether @host is known not to be a member. */
+bool requests_has_left(struct volume_job *j, const char *host);
+/* Lists, creates and deletes snapshots of the whole filesystem. All need a quorum. */
+int requests_list_snapshots(struct volume_job *j, struct admin_response *response);
+int requests_create_snapshot(struct volume_job *j, const char *name);
+int requests_delete_snapshot(struct volume_job *j, const char *name);
+
+/* ---- entry.c: the directory of a volume, a removed volume or a snapshot ---- */
+
+struct volume_entry {
+    int dir, data;
+    uint64_t data_ino;
+    struct volume_info info; /* the names, the path and the stored settings */
+};
+
+/* Opens the entry @name of @parent. Fails with VOLUME_NOT_FOUND if it has no settings. */
+int entry_open(struct volume_job *j, int parent, const char *name, struct volume_entry *e);
+void entry_close(struct volume_entry *e);
+/* Sets the names and the path from @name, which is "VOLUME" or "VOLUME@SNAPSHOT". */
+void entry_set_name(const struct volume_job *j, struct volume_info *info, const char *name);
+int entry_fail_missing(struct volume_job *j, const char *name);
+int entry_check_fits(struct volume_job *j, uint64_t used_bytes, uint64_t size_bytes);
+
+typedef int entry_action(struct volume_job *j, struct volume_entry *e);
+/* Calls @action for the job's volume. */
+int entry_with_volume(struct volume_job *j, entry_action *action);
+/* Calls @action for each entry of @parent that has the job's names, as far as they are set. */
+int entry_for_each(struct volume_job *j, int parent, entry_action *action);
+
+int entry_save(struct volume_job *j, const struct volume_entry *e);
+/* Returns 1 if a restore has begun and not finished. */
+int entry_is_restoring(struct volume_job *j, const struct volume_entry *e);
+int entry_check_complete(struct volume_job *j, const struct volume_entry *e);
+/* Gets the quota, and first sets it again if a backup or a copy of the tree has lost it. */
+int entry_require_quota(struct volume_job *j, const struct volume_entry *e,
+                        struct volume_quota *quota);
+/* Sets the job's `info` to the settings, the usage and the users of a volume. */
+int entry_describe(struct volume_job *j, struct volume_entry *e);
+/* Appends @info to the job's list. */
+int entry_append(struct volume_job *j, const struct volume_info *info);
+int entry_run_get(struct volume_job *j);
+int entry_run_list(struct volume_job *j);
+int entry_run_resize(struct volume_job *j);
+int entry_run_capacity(struct volume_job *j);
+
+/* ---- users.c: the records in NAME/users ---- */
+
+/* Stored together with enum volume_attach_flag. */
+enum {
+    USER_OWNS = 0x100,     /* needs the ownership of the quota */
+    USER_RESTORES = 0x200, /* tolerates no other user */
+    USER_LINGERS = 0x400,  /* detached while its host had a mount of the volume */
+};
+enum { USER_BOOT_ID_SIZE = 36 };
+
+struct volume_user {
+    char file[NAME_MAX + 1], host[MEMBER_NAME_MAX + 1], boot_id[USER_BOOT_ID_SIZE + 1];
+    unsigned flags;
+    uint64_t generation, since_s; /* of the ownership; on the host's boot clock */
+    bool is_local, is_pending, is_released;
+};
+
+struct volume_users {
+    int dir;
+    struct volume_user *items;
+    size_t count;
+};
+
+/* Opens and loads the records. With @lock, an operation of flock(), first locks the volume against
+ * the other processes of this host. Call users_close() even after a failure. */
+int users_open(struct volume_job *j, const struct volume_entry *e, int lock,
+               struct volume_users *users);
+void users_close(struct volume_users *users);
+int users_reload(struct volume_job *j, struct volume_users *users);
+/* Deletes the records that are provably stale. Needs the lock. */
+int users_prune(struct volume_job *j, const char *name, struct volume_users *users);
+/* Finds the record of the job's user on this host. */
+const struct volume_user *users_find(const struct volume_job *j, const struct volume_users *users);
+/* Creates and deletes this host's pending record. */
+int users_announce(struct volume_job *j, const struct volume_users *users, unsigned flags);
+void users_withdraw(const struct volume_job *j, const struct volume_users *users);
+/* Creates or replaces the record of the job's user. */
+int users_record(struct volume_job *j, const struct volume_users *users, unsigned flags,
+                 uint64_t generation);
+int users_delete(struct volume_job *j, const struct volume_users *users,
+                 const struct volume_user *user);
+void users_summarize(const struct volume_users *users, struct volume_info *info);
+int users_fail_in_use(struct volume_job *j, const struct volume_user *user);
+int users_run_release(struct volume_job *j);
+
+/* ---- attach.c ---- */
+
+/* Leaves a pending record, which prevents conflicting users and removal until the caller withdraws
+ * it. With USER_OWNS, sets @generation. Needs the lock. */
+int attach_admit(struct volume_job *j, const struct volume_entry *e, struct volume_users *users,
+                 unsigned flags, uint64_t *generation);
+int attach_run(struct volume_job *j);
+int attach_run_detach(struct volume_job *j);
+
+/* ---- work.c: the directories in .work, in which entries are built and deleted ---- */
+
+struct volume_work {
+    int dir;
+    char name[MEMBER_NAME_MAX + 1 + VOLUME_ID_MAX + 1];
+    bool has_snapshot;
+};
+
+int work_begin(struct volume_job *j, struct volume_work *w);
+/* Opens an unchanging view of @source, "VOLUME" or "VOLUME@SNAPSHOT", valid until work_end(). */
+int work_freeze(struct volume_job *j, struct volume_work *w, const char *source,
+                struct volume_entry *frozen);
+/* Deletes the directory, unless it was moved into place. Preserves the job's error. */
+void work_end(struct volume_job *j, struct volume_work *w);
+/* Atomically takes the entry @name from @parent, and deletes it. Fails with VOLUME_NOT_FOUND. */
+int work_discard(struct volume_job *j, int parent, const char *name);
+/* Deletes the remains of killed jobs. */
+int work_collect(struct volume_job *j);
+
+/* ---- create.c, snapshots.c ---- */
+
+/* Creates an entry with an empty data directory in @w. Close @e even after a failure. */
+int create_entry(struct volume_job *j, const struct volume_work *w, struct volume_entry *e);
+/* Makes the files of @to equal to those of @from. */
+int create_copy(struct volume_job *j, const struct volume_entry *from,
+                const struct volume_entry *to);
+int create_run(struct volume_job *j);
+int snapshots_run_create(struct volume_job *j);
+int snapshots_run_list(struct volume_job *j);
+int snapshots_run_delete(struct volume_job *j);
+int snapshots_run_restore(struct volume_job *j);
+
+/* ---- trash.c ---- */
+
+/* Makes every unfinished removal of @name fail. */
+int trash_cancel(struct volume_job *j, const char *name);
+int trash_run_remove(struct volume_job *j);
+int trash_run_list(struct volume_job *j);
+int trash_run_undelete(struct volume_job *j);
+int trash_run_purge(struct volume_job *j);
+int trash_run_retention(struct volume_job *j);
+int trash_expire(struct volume_job *j);
+
+/* ---- maintain.c ---- */
+
+int maintain_run(struct volume_job *j);
+
+#endif
