@@ -9,7 +9,11 @@
 #define TIMEOUT_NS_MAX (4 * NS_PER_S)    /* timeout limit for a slow member */
 #define QUEUE_NS       (500 * NS_PER_MS) /* slower replies indicate a congested link */
 #define SNAPSHOT_NS    (3 * NS_PER_S)    /* interval between snapshot requests */
-#define LOGS_NS        (4 * NS_PER_S)    /* wait for slots that some logs have dropped */
+
+/* If some logs have dropped the next slot, the other members may miss this many replies in a row,
+ * which takes about 4 s. A limit in time would also expire while this node is paused, or has no
+ * room for more slots, and a slow node would then need one snapshot after another. */
+enum { TIMEOUTS_MAX = 7 };
 
 void fetcher_init(struct fetcher *f, uint32_t self)
 {
@@ -87,6 +91,7 @@ static void check_timeout(struct fetcher *f, const struct fetch_need *need, uint
     if (f->request_count == 0 || need->now_ns < f->retry_ns)
         return;
     forget_requests(f);
+    f->timeouts++;
     f->from = next_member(f, f->from, everyone);
     /* The next member may be down, so it does not inherit a long timeout. */
     f->timeout_ns = f->timeout_ns < BACKOFF_NS_MAX ? 2 * f->timeout_ns : RETRY_NS;
@@ -198,6 +203,8 @@ bool fetcher_on_reply(struct fetcher *f, uint32_t from, const struct message *m,
 {
     bool is_new = false;
     uint64_t last = keep(f, m, decided, &is_new);
+    if (m->decisions.count > 0)
+        f->timeouts = 0;
     if (last == 0 || from != f->from)
         return is_new;
     uint64_t first = m->decisions.pvalues[0].slot;
@@ -208,14 +215,13 @@ bool fetcher_on_reply(struct fetcher *f, uint32_t from, const struct message *m,
         break;
     }
     f->retry_ns = now_ns + f->timeout_ns;
-    f->short_ns = now_ns;
     return is_new;
 }
 
-void fetcher_on_short_log(struct fetcher *f, uint32_t from, uint64_t slot, uint64_t now_ns)
+void fetcher_on_short_log(struct fetcher *f, uint32_t from, uint64_t slot)
 {
     if (!f->short_logs)
-        f->short_ns = now_ns;
+        f->timeouts = 0;
     f->short_logs |= UINT32_C(1) << from;
     f->short_first = slot;
     f->snapshot_from = from;
@@ -227,7 +233,7 @@ void fetcher_check_logs(struct fetcher *f, const struct fetch_need *need, uint32
     if (need->decided + 1 >= f->short_first)
         f->short_logs = 0;
     uint32_t others = everyone & ~(UINT32_C(1) << f->self);
-    if (f->short_logs && (!(others & ~f->short_logs) || need->now_ns >= f->short_ns + LOGS_NS))
+    if (f->short_logs && (!(others & ~f->short_logs) || f->timeouts >= TIMEOUTS_MAX))
         f->snapshot_first = f->short_first;
 }
 

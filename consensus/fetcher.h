@@ -45,7 +45,7 @@ struct fetcher {
 
     uint32_t short_logs;     /* mask of members whose logs begin after the next slot */
     uint64_t short_first;    /* the first slot of the last such log reported */
-    uint64_t short_ns;       /* time of the first such report, or of later progress */
+    uint32_t timeouts;       /* since the first such report, or since a later reply */
     uint64_t snapshot_first; /* no member's log has a slot below this one */
     uint32_t snapshot_from;  /* the member to request a snapshot from */
     uint64_t snapshot_ns;    /* when to repeat the snapshot request */
@@ -70,9 +70,9 @@ static inline const struct pvalue *fetcher_next(const struct fetcher *f, uint64_
     return f->early.count ? pvalue_table_get(&f->early, slot) : NULL;
 }
 /* The log of @from begins at @slot, after the next slot that this node needs. */
-void fetcher_on_short_log(struct fetcher *f, uint32_t from, uint64_t slot, uint64_t now_ns);
+void fetcher_on_short_log(struct fetcher *f, uint32_t from, uint64_t slot);
 
-/* Determines whether a member in @everyone can still supply the next slot in time. Call it before
+/* Determines whether a member in @everyone can still supply the next slot. Call it before
  * the two functions below. */
 void fetcher_check_logs(struct fetcher *f, const struct fetch_need *need, uint32_t everyone);
 /* True if no log contains the slot after @decided. */

@@ -180,7 +180,7 @@ void replica_on_decisions(struct replica *r, uint32_t from, const struct message
     if (r->is_blank)
         return;
     if (m->decisions.slot_first > r->decided + 1) { /* it has dropped them; another may have not */
-        fetcher_on_short_log(&r->fetcher, from, m->decisions.slot_first, r->ticked_ns);
+        fetcher_on_short_log(&r->fetcher, from, m->decisions.slot_first);
         return;
     }
     bool is_of_use = fetcher_on_reply(&r->fetcher, from, m, r->decided, r->ticked_ns);
