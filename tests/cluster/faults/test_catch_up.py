@@ -62,6 +62,9 @@ def pause_receiver(c, k, writers, size=2 * LOG):
                 time.sleep(0.01)
         finally:
             c.signal(k, signal.SIGCONT)
+        # Unless its event loop sends something between two pauses, the other hosts close the connections, which
+        # ends the transfer. On a busy machine, only a reply shows that the loop has run.
+        c.status(k)
         time.sleep(0.2)
 
 
