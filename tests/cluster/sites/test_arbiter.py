@@ -5,6 +5,7 @@ import harness, memory
 from harness import PAXFS, check, note, run, test, wait_until
 from test_compat import finish, level, next_programs, released_programs
 from test_integrity import LINES, STORE_EDIT, codes, environment, flip_all, read_or_error, write_file
+from test_operator import doctor
 from writers import Load
 
 MIB = 1 << 20
@@ -305,7 +306,9 @@ def a_cluster_of_version_0_6_gets_an_arbiter_and_a_third_copy_again(c):
     arbiter = c.replace(3, "--arbiter")
     check("arbiter" in c.member(1, "add", "pi", "--arbiter", expect=1).output, "a second arbiter")
     check("is an arbiter" in run(PAXFS, "mount", c.state(arbiter), c.mnt(arbiter), expect=None).output, "it was mounted")
-    check("fuse" not in run(PAXFS, "doctor", "--state", c.state(arbiter), expect=None).output, "doctor requires FUSE")
+    check("fuse" in doctor(c, 1), "doctor ignores FUSE on a data host")
+    findings = doctor(c, arbiter)
+    check("fuse" not in findings, "doctor requires FUSE: %s" % findings)
     load.await_progress()
     third = c.replace(arbiter)
     load.await_progress()
