@@ -224,6 +224,8 @@ Test(replica, asks_the_others_at_once_where_one_log_begins_later)
     cr_expect_eq(asked_for_slots(2, 2000), 1 << 1);
     cr_expect_not(replica_needs_snapshot(&replica));
     cr_expect_eq(asked_for_slots(2, 2000 + RETRY_NS), 1 << 1, "it may be slow");
+    for (uint64_t now_ns = 2 * RETRY_NS; now_ns < 5 * NS_PER_S; now_ns += RETRY_NS)
+        asked_for_slots(2, now_ns);
     cr_assert_not_null(asked_for_snapshot(2, 10 * NS_PER_S), "or not be there");
 }
 
