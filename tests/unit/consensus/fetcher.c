@@ -103,3 +103,16 @@ Test(fetcher, waits_for_a_store_that_has_all_the_bytes_that_it_may_hold)
     stall_store();
     cr_expect_eq(replica.decided, 100);
 }
+
+Test(fetcher, asks_the_arbiter_again_while_it_waits_for_a_snapshot_without_a_leader)
+{
+    while (!replica_needs_snapshot(&replica))
+        tick(STEP_NS);
+    struct outbox *out = fixture_outbox(3);
+    out->arbiters = 1 << FOLLOWER;
+    replica_fetch(&replica, MEMBERS_MAX, now_ns + 10 * NS_PER_S, out);
+    const struct send *send = fixture_send(MESSAGE_FETCH, 0);
+    cr_assert_not_null(send);
+    cr_expect_eq(send->to, 1 << FOLLOWER);
+    cr_expect_eq(send->message.fetch.first, 1);
+}
