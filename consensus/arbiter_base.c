@@ -44,5 +44,7 @@ struct standby_report base_report_mark(struct base *b, const struct replica *r, 
             b->next_persist = o->persists;
         }
     }
-    return (struct standby_report){.mark = b->mark};
+    /* The leader trims its log up to the checkpoint, and the arbiter's base can then skip to it. A
+     * lower mark would make this member outdated. */
+    return (struct standby_report){.mark = b->mark > r->checkpointed ? b->mark : r->checkpointed};
 }
