@@ -22,12 +22,14 @@ class Victim:
         self.c.kill(self.k)
 
     def kill_daemon(self):
-        """paxfs-holder keeps the mount, and starts the next daemon."""
+        """paxfs-holder keeps the mount, and starts the next daemon. An arbiter has no mount, so its holder exits."""
         pid = self.c.pid(self.k)
         os.kill(pid, signal.SIGKILL)
         wait_until(lambda: not os.path.exists("/proc/%d" % pid), 10, "the daemon of n%d exits" % self.k)
 
     def await_daemon(self):
+        if self.c.is_arbiter(self.k): # systemd does this on a real host
+            self.c.start(self.k)
         wait_until(lambda: self.c.status(self.k), 10, "a new daemon runs on n%d" % self.k)
 
 
