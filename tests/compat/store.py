@@ -3,8 +3,9 @@
 
 Writes COMMIT.tar.zst and COMMIT.manifest beside this file, for tests/cluster/operation/test_compat.py. All
 three hosts have claims. Some changes are in a checkpoint, some are only in the log, and n3 has saved some
-unsent changes. The manifest lists the files that the same version shows after opening this data."""
-import fcntl, os, random, signal, subprocess, sys, tempfile, time
+unsent changes. Versions that have them also store snapshots, quotas and backups. The manifest lists the files
+that the same version shows after opening this data."""
+import fcntl, glob, os, random, signal, subprocess, sys, tempfile, time
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 CHECKPOINT_S = 7
@@ -48,6 +49,38 @@ def work(top: str) -> None:
     os.chdir("/")
 
 
+def use_later_features(paxfs: str, place: str, level: int) -> None:
+    """Store snapshots, quotas, shared data and backups."""
+    mount = os.path.join(place, "n1/mnt")
+
+    def command(*words: str) -> None:
+        run(paxfs, *words, "--state", os.path.join(place, "n1/state"))
+
+    def back_up(folder: str, name: str, *options: str) -> None:
+        os.makedirs(os.path.join(place, "backups", folder), exist_ok=True)
+        command("backup", os.path.join(place, "backups", folder, name), *options)
+
+    os.mkdir(mount + "/quota")
+    run(paxfs, "quota", "set", mount + "/quota", "--bytes", "10M", "--inodes", "1000")
+    work(mount + "/quota/work")
+    command("snapshot", "create", "first")
+    back_up("chain", "1.pax", "--snapshot", "first")
+    run("cp", mount + "/quota/work/d0/data", mount + "/quota/shared")
+    with open(mount + "/quota/work/d0/data", "r+b") as f:
+        f.write(b"after the snapshot")
+    os.unlink(mount + "/quota/work/d1/replaced")
+    command("snapshot", "create", "second")
+    back_up("chain", "2.pax", "--snapshot", "second", "--since", "first")
+    back_up("whole", "1.pax")
+    command("config", "set", "lock-timeout", "12")
+    if level >= 8:
+        run(paxfs, "quota", "take", mount + "/quota")
+    for folder in glob.glob(place + "/backups/*"):
+        with tempfile.TemporaryDirectory(dir=place) as temp, open(folder + "/manifest", "w") as manifest:
+            run(paxfs, "backup", "extract", *sorted(glob.glob(folder + "/*.pax")), "/", "--to", temp + "/tree")
+            manifest.write(run(sys.executable, os.path.join(HERE, "manifest.py"), "--copy", temp + "/tree"))
+
+
 def store(paxfs: str, place: str, out: str) -> None:
     def dev(*verb: str) -> None:
         run(paxfs, "dev", *verb, "--dir", place)
@@ -56,7 +89,11 @@ def store(paxfs: str, place: str, out: str) -> None:
         with open(os.path.join(place, node, "paxfsd.pid")) as f:
             return int(f.read())
 
+    level = int(run(paxfs, "--version").split()[1].split(".")[1]) # version 0.N has feature level N
     dev("up", "3")
+    os.mkdir(os.path.join(place, "backups"))
+    if level >= 7:
+        use_later_features(paxfs, place, level)
     for name, pause in ("checkpointed", CHECKPOINT_S), ("logged", 0):
         for node in "n1", "n2", "n3":
             work(os.path.join(place, node, "mnt", name + "-" + node))
@@ -72,10 +109,10 @@ def store(paxfs: str, place: str, out: str) -> None:
     for node in "n1", "n2":
         dev("kill", node)
     with open(os.path.join(place, "n3/paxfsd.log")) as f:
-        if "event=changes_saved" not in f.read():
+        if level >= 3 and "event=changes_saved" not in f.read():
             sys.exit("store: n3 has saved nothing")
     run("tar", "-I", "zstd -19 --long", "-cSf", out + ".tar.zst", "-C", place, "--exclude", "*.sock",
-        "dev", "n1/state", "n2/state", "n3/state")
+        "dev", "backups", "n1/state", "n2/state", "n3/state")
     dev("up", "3")
     with open(out + ".manifest", "w") as f:
         f.write(run(sys.executable, os.path.join(HERE, "manifest.py"), os.path.join(place, "n3/mnt")))

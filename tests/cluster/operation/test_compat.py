@@ -2,7 +2,7 @@
 
 PAXFS_SEED=N reproduces the order in which hosts are upgraded, and which of them are killed instead of
 stopped."""
-import ctypes, errno, fcntl, json, os, random, shutil, signal, subprocess, sys, time
+import ctypes, errno, fcntl, glob, json, os, random, shutil, signal, subprocess, sys, time
 from collections.abc import Callable, Iterator
 
 import harness, memory
@@ -23,6 +23,8 @@ PREVIOUS = "e6ee6f5" # version 0.3.0
 FOURTH = "41e1a5a"   # version 0.4.0
 FIFTH = "709cacdd"   # version 0.5.0
 SIXTH = "c3310ed5"   # version 0.6.0
+SEVENTH = "4558a28c" # version 0.7.0
+NINTH = "c86b1343"   # version 0.9.0, which also contains feature level 8
 LEVEL = 9            # the current feature level
 # These versions can leave a renamed directory empty in their kernel (fs/fuse/cache/renamed_dirs.h).
 KEEP_DEAD_DIRECTORIES = ("0.4.0", "0.5.0")
@@ -94,6 +96,16 @@ def check_stored(c: harness.Cluster, stored: list[str]) -> None:
     check_no_quarantine(c)
 
 
+def check_stored_backups(c: harness.Cluster) -> None:
+    """Each folder of backups/ has a backup or a chain, and the manifest of what its own version extracted."""
+    for folder in glob.glob(os.path.join(c.dir, "backups", "*")):
+        files = sorted(glob.glob(folder + "/*.pax"))
+        run(harness.PAXFS, "backup", "extract", *files, "/", "--to", folder + "/tree")
+        found = run(sys.executable, os.path.join(COMPAT, "manifest.py"), "--copy", folder + "/tree").output
+        with open(folder + "/manifest") as f:
+            check(found == f.read(), "the files of the backup %s differ:\n%s" % (folder, found))
+
+
 def open_stored(c: harness.Cluster, commit: str) -> None:
     # The stored addresses use port 7600, which another cluster on this machine may be using.
     check(ctypes.CDLL(None).unshare(CLONE_NEWNET) == 0, "cannot create a network namespace")
@@ -108,11 +120,17 @@ def open_stored(c: harness.Cluster, commit: str) -> None:
     c.kill(2) # the restart opens data of both feature levels
     c.start(2)
     check_stored(c, stored)
+    check_stored_backups(c)
 
 
 @test(up=False, alone=False)
 def data_stored_by_version_0_1_opens_intact(c: harness.Cluster) -> None:
     open_stored(c, RELEASED)
+
+
+@test(up=False, alone=False)
+def data_stored_by_version_0_2_opens_intact(c: harness.Cluster) -> None:
+    open_stored(c, SECOND)
 
 
 @test(up=False, alone=False)
@@ -133,6 +151,17 @@ def data_stored_by_version_0_5_opens_intact(c: harness.Cluster) -> None:
 @test(up=False, alone=False)
 def data_stored_by_version_0_6_opens_intact(c: harness.Cluster) -> None:
     open_stored(c, SIXTH)
+
+
+@test(up=False, alone=False)
+def data_stored_by_version_0_7_opens_intact(c: harness.Cluster) -> None:
+    open_stored(c, SEVENTH)
+
+
+@test(up=False, alone=False)
+def data_stored_by_version_0_9_opens_intact(c: harness.Cluster) -> None:
+    open_stored(c, NINTH)
+    check(len(os.listdir(os.path.join(c.dir, "backups"))) == 2, "the archive lacks its backups")
 
 
 def upgrade_one_by_one(c: harness.Cluster, commit: str, refusal: str) -> None:
@@ -247,6 +276,7 @@ class Upgrade:
         if kernel() < (6, 9):
             skip("needs FUSE_NOTIFY_RESEND (Linux 6.9)")
         self.c, self.version = c, version
+        self.raises_level = int(version.split(".")[1]) < LEVEL
         self.previous = released_programs(c, commit)
         self.old = os.path.dirname(self.previous.paxfs)
         self.previous.up()
@@ -257,6 +287,8 @@ class Upgrade:
 
     def check_only_leader_is_old(self) -> None:
         check(self.hosts[self.crashed].runs(self.crashed), "n%d does not run the installed daemon" % self.crashed)
+        if not self.raises_level:
+            return
         wanted = "n%d runs paxfs %s; upgrade it" % (self.leader, self.version)
         # Until the new daemon has connected to both other hosts, the refusal may name the one that is missing.
         wait_until(lambda: wanted in finish(self.c, self.crashed, expect=1), 20, "the old host is named")
@@ -277,7 +309,8 @@ class Upgrade:
         note("%d changes" % sum(work.done for work in works.values()))
         check([os.stat(c.mnt(k)).st_dev for k in works] == self.devices, "a filesystem was mounted again")
         c.stop(leader)
-        check("upgrade paxfs on this host" in self.previous.start(leader, expect=1), "the remedy is not named")
+        if self.raises_level:
+            check("upgrade paxfs on this host" in self.previous.start(leader, expect=1), "the remedy is not named")
         c.start(leader)
         check_no_loss(c)
         check_no_quarantine(c)
@@ -358,6 +391,16 @@ def version_0_6_is_upgraded_with_write_behind_in_effect_and_its_mounts_kept(c: h
 
 
 @test(up=False, alone=False)
+def version_0_7_is_upgraded_with_write_behind_in_effect_and_its_mounts_kept(c: harness.Cluster) -> None:
+    upgrade_with_write_behind(c, SEVENTH, 7)
+
+
+@test(up=False, alone=False)
+def version_0_9_is_upgraded_with_write_behind_in_effect_and_its_mounts_kept(c: harness.Cluster) -> None:
+    upgrade_with_write_behind(c, NINTH, 9)
+
+
+@test(up=False, alone=False)
 def a_lock_of_version_0_6_survives_the_upgrade_and_then_fences_its_host(c: harness.Cluster) -> None:
     upgrade = Upgrade(c, SIXTH, "0.6.0")
     old, new = upgrade.restarted, upgrade.crashed
@@ -433,6 +476,11 @@ def the_json_keys_and_metrics_of_version_0_3_still_exist(c: harness.Cluster) -> 
 @test(up=False, alone=False)
 def the_json_keys_and_metrics_of_version_0_6_still_exist(c: harness.Cluster) -> None:
     check_public_names(c, SIXTH)
+
+
+@test(up=False, alone=False)
+def the_json_keys_and_metrics_of_version_0_9_still_exist(c: harness.Cluster) -> None:
+    check_public_names(c, NINTH)
 
 
 @test(up=False)
