@@ -58,7 +58,8 @@ file(GLOB_RECURSE support CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/support/
 add_library(test_support STATIC ${support})
 target_link_libraries(test_support PUBLIC cli node)
 
-# The variable <kind>_<name>_ARGUMENTS, if set, holds the arguments of that program.
+# The variable <kind>_<name>_ARGUMENTS, if set, holds the arguments of that program. The timeouts are long
+# because scripts/test gives some kinds only idle processor time.
 function(paxfs_tests kind)
   cmake_parse_arguments(ARG "CRITERION" "" "" ${ARGN})
   file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/${kind}/*.c)
@@ -79,7 +80,7 @@ function(paxfs_tests kind)
       endif()
     endif()
     add_test(NAME ${name} COMMAND ${name} ${${name}_ARGUMENTS})
-    set_tests_properties(${name} PROPERTIES LABELS ${kind} TIMEOUT 600
+    set_tests_properties(${name} PROPERTIES LABELS ${kind} TIMEOUT 1800
       FAIL_REGULAR_EXPRESSION "Sanitizer:|runtime error:")
   endforeach()
 endfunction()
@@ -102,7 +103,7 @@ if("address" IN_LIST PAXFS_SANITIZE) # the default number of histories would tak
 else() # one half for each core
   set(sim_sim_ARGUMENTS --half 1)
   add_test(NAME sim_sim_second_half COMMAND sim_sim --half 2)
-  set_tests_properties(sim_sim_second_half PROPERTIES LABELS sim TIMEOUT 600 COST 100)
+  set_tests_properties(sim_sim_second_half PROPERTIES LABELS sim TIMEOUT 1800 COST 100)
 endif()
 paxfs_tests(sim)
 set_tests_properties(sim_sim PROPERTIES COST 100) # the longest tests start first
@@ -128,7 +129,7 @@ foreach(source IN LISTS explorers)
     SESSION_OPEN_MAX=4 INTAKE_MAX=8)
   target_link_libraries(${name} PRIVATE base)
   add_test(NAME ${name} COMMAND ${name})
-  set_tests_properties(${name} PROPERTIES LABELS exhaust TIMEOUT 600
+  set_tests_properties(${name} PROPERTIES LABELS exhaust TIMEOUT 1800
     FAIL_REGULAR_EXPRESSION "Sanitizer:|runtime error:")
 endforeach()
 
@@ -138,17 +139,14 @@ foreach(what "exhaust --alive" mutants)
   separate_arguments(arguments UNIX_COMMAND ${what})
   list(GET arguments 0 stem)
   add_test(NAME exhaust_claims_${stem} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/model/claims.py ${arguments})
-  set_tests_properties(exhaust_claims_${stem} PROPERTIES LABELS exhaust TIMEOUT 600)
+  set_tests_properties(exhaust_claims_${stem} PROPERTIES LABELS exhaust TIMEOUT 1800)
 endforeach()
-# The same two checks for the model of exclusive quotas.
-foreach(what exhaust mutants)
-  add_test(NAME exhaust_ownership_${what} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/model/ownership.py ${what})
-  set_tests_properties(exhaust_ownership_${what} PROPERTIES LABELS exhaust TIMEOUT 600)
-endforeach()
-# The same two checks for the model of the kernel cache.
-foreach(what exhaust mutants)
-  add_test(NAME exhaust_kernel_${what} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/model/kernel.py ${what})
-  set_tests_properties(exhaust_kernel_${what} PROPERTIES LABELS exhaust TIMEOUT 600)
+# The same two checks for the models of exclusive quotas, the kernel cache and the leases.
+foreach(model ownership kernel leases)
+  foreach(what exhaust mutants)
+    add_test(NAME exhaust_${model}_${what} COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/model/${model}.py ${what})
+    set_tests_properties(exhaust_${model}_${what} PROPERTIES LABELS exhaust TIMEOUT 1800)
+  endforeach()
 endforeach()
 
 # Each structure/*.py checks a property of the source tree. It receives the build folder as an argument.
@@ -159,10 +157,13 @@ foreach(check IN LISTS checks)
   set_tests_properties(structure_${stem} PROPERTIES LABELS unit)
 endforeach()
 # Fails if a name in cluster/selections matches no test.
-add_test(NAME structure_selections
-  COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/cluster/run --list --only asan --without quick)
-add_test(NAME structure_selection_tsan COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/cluster/run --list --only tsan)
-set_tests_properties(structure_selections structure_selection_tsan PROPERTIES LABELS unit)
+file(GLOB selections CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}/cluster/selections
+  ${CMAKE_CURRENT_SOURCE_DIR}/cluster/selections/*)
+foreach(selection IN LISTS selections)
+  add_test(NAME structure_selection_${selection}
+    COMMAND ${CMAKE_CURRENT_SOURCE_DIR}/cluster/run --list --only ${selection})
+  set_tests_properties(structure_selection_${selection} PROPERTIES LABELS unit)
+endforeach()
 
 # Cluster tests use this tool to change the store of one host.
 add_executable(store_edit tools/store_edit.c)
