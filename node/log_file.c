@@ -13,6 +13,7 @@
 #include "base/log.h"
 #include "base/log_sink.h"
 #include "base/wait.h"
+#include "node/holder/log_rotation.h"
 
 #define WAIT_NS  (100 * NS_PER_MS)
 #define FLUSH_NS NS_PER_S
@@ -63,6 +64,7 @@ static uint64_t write_lines(void)
     size_t size = file.size;
     pthread_mutex_unlock(&file.lock);
 
+    log_rotation_follow();
     ssize_t written = write(STDERR_FILENO, file.lines, size);
     (void)written; /* an error cannot be logged */
 

@@ -21,6 +21,7 @@
 #include "node/adoption.h"
 #include "node/holder/holder.h"
 #include "node/holder/holding.h"
+#include "node/holder/log_rotation.h"
 #include "node/holder/manager.h"
 #include "node/takeover.h"
 #include "node/journal.h"
@@ -137,6 +138,7 @@ static void leave_terminal(const char *state_dir)
     }
     if (log >= 0)
         dup2(log, STDERR_FILENO);
+    log_rotation_follow();
     char ok = 0;
     ssize_t written = write(ready_pipe, &ok, 1);
     (void)written; /* the parent is gone: nobody to tell */
@@ -289,6 +291,7 @@ int main(int argc, char **argv)
     /* First: its descriptors have their numbers. */
     if (holding_begin(sizeof(struct takeover_state), &held))
         node.host.takeover = held.memory;
+    log_rotation_follow();
     parse(argc, argv, &o);
     if (o.foreground) {
         adoption_begin(o.state_dir);

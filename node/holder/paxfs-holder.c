@@ -27,6 +27,7 @@
 #include "base/descriptor.h"
 #include "base/libc.h"
 #include "node/holder/holder.h"
+#include "node/holder/log_rotation.h"
 #include "node/holder/manager.h"
 
 #define FAILURES_MAX    4       /* consecutive failures after which the filesystem is remounted */
@@ -66,6 +67,7 @@ static void log_warning(const char *event, int number)
 {
     const char *warning =
         manager_is_there() ? "<4>" : ""; /* sd-daemon(3): the journal's priority */
+    log_rotation_follow();
     dprintf(STDERR_FILENO, "%sholder: event=%s number=%d\n", warning, event, number);
 }
 
@@ -125,6 +127,7 @@ static int above_all(int fd)
 static int start_daemon(struct holder *h)
 {
     int ends[2];
+    log_rotation_follow();
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) < 0)
         return -errno;
     h->socket = above_all(ends[0]);
