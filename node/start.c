@@ -248,7 +248,8 @@ static bool find_own_name(const struct host *h, char address[ADDRESS_MAX + 1])
     struct names names;
     names_read(h->state_dir, &names);
     const char *name = names_find(&names, h->config.name);
-    return name && resolve(name, true, address) == 0 && address_is_here(address);
+    return name && resolve_again(name, true, h->config.listen, address) == 0 &&
+           address_is_here(address);
 }
 
 /* Listens at the address that the members know. If this host does not have that one any more, or

@@ -122,3 +122,8 @@ bool address_is_same_ip(const struct sockaddr_storage *a, const struct sockaddr_
     return ((const struct sockaddr_in *)a)->sin_addr.s_addr ==
            ((const struct sockaddr_in *)b)->sin_addr.s_addr;
 }
+
+bool address_is_loopback(const char *text)
+{
+    return strncmp(text, "127.", 4) == 0 || strncmp(text, "[::1]", 5) == 0;
+}

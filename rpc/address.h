@@ -14,6 +14,8 @@ socklen_t address_size(const struct sockaddr_storage *address);
 int address_listen(const struct sockaddr_storage *address, int backlog);
 /* False: no interface of this host has the IP of @text any more, which was its own. */
 bool address_is_here(const char *text);
+/* Returns true if @text is in 127.0.0.0/8 or is ::1. The port is optional. */
+bool address_is_loopback(const char *text);
 /* The text for address_parse(), cut to @room. */
 void address_print(const struct sockaddr_storage *address, char *out, size_t room);
 /* True when the IPs are equal, whatever the ports. */

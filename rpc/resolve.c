@@ -66,3 +66,14 @@ int resolve(const char *text, bool is_own, char out[ADDRESS_MAX + 1])
     freeaddrinfo(found);
     return rc;
 }
+
+int resolve_again(const char *text, bool is_own, const char *previous, char out[ADDRESS_MAX + 1])
+{
+    char found[ADDRESS_MAX + 1];
+    int rc = resolve(text, is_own, found);
+    if (rc == 0 && address_is_loopback(found) && !address_is_loopback(previous))
+        rc = -EADDRNOTAVAIL;
+    if (rc == 0)
+        memcpy(out, found, sizeof found);
+    return rc;
+}

@@ -14,5 +14,8 @@ enum { HOST_NAME_SIZE = 256 + 8 /* "NAME:PORT" and its NUL */ };
  * seconds. Returns 0, -EINVAL (missing or invalid port), -ENOENT (unknown name) or -EAGAIN (no name
  * server responds). */
 int resolve(const char *text, bool is_own, char out[ADDRESS_MAX + 1]);
+/* Like resolve(), for a member that may have left the address @previous. Returns -EADDRNOTAVAIL
+ * instead of moving it to a loopback address: Debian maps a host's own name to 127.0.1.1. */
+int resolve_again(const char *text, bool is_own, const char *previous, char out[ADDRESS_MAX + 1]);
 
 #endif

@@ -15,7 +15,7 @@
 static void *look_up(void *lookups)
 {
     struct lookups *l = lookups;
-    if (resolve(l->name, l->is_own, l->found) < 0)
+    if (resolve_again(l->name, l->is_own, l->previous, l->found) < 0)
         l->found[0] = '\0';
     atomic_store(&l->is_asking, false);
     return NULL;
@@ -47,6 +47,7 @@ static void start_lookup(struct lookups *l)
         l->asked_node = h->membership.members[seat].node;
         l->is_own = seat == h->self;
         memcpy(l->name, name, strlen(name) + 1);
+        memcpy(l->previous, h->membership.members[seat].address, sizeof l->previous);
         atomic_store(&l->is_asking, true);
         if (pthread_create(&thread, NULL, look_up, l) == 0)
             pthread_detach(thread);

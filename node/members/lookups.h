@@ -15,10 +15,11 @@ struct lookups {
     uint64_t asked_node;
     char name[HOST_NAME_SIZE];
     bool is_own;
-    char found[ADDRESS_MAX + 1]; /* "": no result */
-    _Atomic bool is_asking;      /* while true, the resolver thread owns the fields above */
-    uint32_t sought;             /* members that are being tried at a resolved address */
-    uint64_t told_node;          /* member whose new address is being committed; 0: none */
+    char previous[ADDRESS_MAX + 1]; /* the registered address */
+    char found[ADDRESS_MAX + 1];    /* "": no result */
+    _Atomic bool is_asking;         /* while true, the resolver thread owns the fields above */
+    uint32_t sought;                /* members that are being tried at a resolved address */
+    uint64_t told_node;             /* member whose new address is being committed; 0: none */
 };
 
 /* Twice a second; @lookups: a struct lookups. */

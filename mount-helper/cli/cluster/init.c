@@ -22,6 +22,7 @@
 #include "mount-helper/cli/common/usage.h"
 #include "node/state/config.h"
 #include "node/state/keyfile.h"
+#include "rpc/address.h"
 
 #define INVITE_MS 15000 /* the daemon answers within 10 s */
 
@@ -352,7 +353,7 @@ static void print_made(const struct arguments *a, const struct config *c, bool i
     if (a->plain_text)
         printf("WARNING: traffic between the hosts is in plain text: anyone on their network can "
                "read and modify all files\n");
-    if (c->member_count == 1 && host_is_loopback(self->address))
+    if (c->member_count == 1 && address_is_loopback(self->address))
         printf("WARNING: this is a loopback address, so other machines cannot connect or join; to "
                "change it, run: paxfs init --listen ADDR\n");
     shared_disk_warn(a->state);

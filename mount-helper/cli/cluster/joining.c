@@ -11,6 +11,7 @@
 #include "node/state/config.h"
 #include "node/state/known.h"
 #include "rpc/join_client.h"
+#include "rpc/address.h"
 
 enum { REASON_SIZE = 384 };
 
@@ -41,7 +42,7 @@ static int ask_everyone(const struct token *token, const struct peer_join *join,
 bool joining_is_local(const struct token *token)
 {
     uint32_t i = 0;
-    while (i < token->address_count && host_is_loopback(token->addresses[i]))
+    while (i < token->address_count && address_is_loopback(token->addresses[i]))
         i++;
     return i == token->address_count;
 }

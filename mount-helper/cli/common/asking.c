@@ -44,7 +44,8 @@ bool asking_has_lost_address(const char *state_dir, struct config *c)
         return false;
     names_read(state_dir, &names);
     const char *name = names_find(&names, c->name);
-    return !name || resolve(name, true, resolved) < 0 || !address_is_here(resolved);
+    return !name || resolve_again(name, true, c->listen, resolved) < 0 ||
+           !address_is_here(resolved);
 }
 
 const char *asking_problem(const char *state_dir, int rc, char out[ASKING_PROBLEM_SIZE])

@@ -157,11 +157,6 @@ void host_suggest_mount(const char *state_dir)
            ESCAPED(dir), ESCAPED(state_dir), ESCAPED(dir));
 }
 
-bool host_is_loopback(const char *address)
-{
-    return strncmp(address, "127.", 4) == 0 || strncmp(address, "[::1]", 5) == 0;
-}
-
 bool host_is_for_user(const char *verb)
 {
     if (geteuid() == 0)

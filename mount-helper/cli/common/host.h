@@ -35,9 +35,6 @@ uint64_t host_capacity(const char *dir);
 /* Prints the command that mounts the absolute @state_dir, on a mount point that is not in use. */
 void host_suggest_mount(const char *state_dir);
 
-/* True: other hosts that are told @address would reach themselves there. */
-bool host_is_loopback(const char *address);
-
 /* May this user have HOST_STATE_DIR? Else says what to do, for @verb. */
 bool host_is_for_user(const char *verb);
 

@@ -7,6 +7,7 @@
 #include "mount-helper/cli/common/host.h"
 #include "mount-helper/complain.h"
 #include "node/state/names.h"
+#include "rpc/address.h"
 
 /* "10.0.0.1" and "[fe80::1]" have no port. "fe80::1" is rejected later, by the parser. */
 bool naming_has_port(const char *text)
@@ -25,7 +26,7 @@ static bool add_port(const char *given, char out[HOST_NAME_SIZE])
  * loopback, because Debian's installer maps the host's own name to 127.0.1.1. */
 static bool is_name_for_others(const char *given)
 {
-    return !host_is_loopback(given) && strncmp(given, "localhost", strlen("localhost")) != 0;
+    return !address_is_loopback(given) && strncmp(given, "localhost", strlen("localhost")) != 0;
 }
 
 int naming_resolve(const char *verb, const char *given, bool is_own, char out[ADDRESS_MAX + 1])
@@ -39,7 +40,7 @@ int naming_resolve(const char *verb, const char *given, bool is_own, char out[AD
             : rc == -EAGAIN
                 ? "cannot be resolved: no name server responded; try again, or use an IP address"
                 : "is not a known host name; check DNS and /etc/hosts, or use an IP address");
-    if (rc == 0 && host_is_loopback(out) && is_name_for_others(given)) {
+    if (rc == 0 && address_is_loopback(out) && is_name_for_others(given)) {
         complain("%s: \"%.80s\" resolves to the loopback address %s, which other hosts cannot "
                  "reach; check /etc/hosts, or use an IP address",
                  verb, given, out);

@@ -182,8 +182,8 @@ void doctor_look_at_free_address(struct findings *f, const char *address)
 /* Finds a loopback address of this host that other hosts are told to connect to. */
 static void look_at_loopback(struct findings *f, const struct config *c)
 {
-    for (uint32_t i = 0; host_is_loopback(c->listen) && i < c->member_count; i++) {
-        if (host_is_loopback(c->members[i].address))
+    for (uint32_t i = 0; address_is_loopback(c->listen) && i < c->member_count; i++) {
+        if (address_is_loopback(c->members[i].address))
             continue;
         findings_add(
             f, FINDING_FAIL, "address", "run paxfs member set-addr, both here and on another host",
