@@ -366,3 +366,23 @@ int request_encode(struct request *r, const struct fs_command *command)
     r->size = (uint32_t)size;
     return 0;
 }
+
+void calls_restart_reads(struct frontend *f, bool (*is_due)(const struct call *c, uint64_t now_ns),
+                         uint64_t now_ns, void (*serve)(const struct read_op *op))
+{
+    struct call *claimed = NULL, *c, *next;
+    pthread_mutex_lock(&f->calls.lock);
+    DL_FOREACH_SAFE(f->calls.waiting, c, next)
+    {
+        if (is_due(c, now_ns) && call_claim_locked(c))
+            DL_APPEND(claimed, c);
+    }
+    pthread_mutex_unlock(&f->calls.lock);
+    DL_FOREACH_SAFE(claimed, c, next)
+    {
+        call_disarm(c);
+        f->config.backend.cancel(f->config.backend.context, &c->request);
+        serve(&c->u.read);
+        call_unref(c);
+    }
+}

@@ -125,6 +125,9 @@ void call_submit(struct call *c);
 void calls_fail(struct call_lists *l, uint64_t now_ns, uint64_t timeo_ns);
 /* The same, only for changes, locks and syncs, and not for the writeback of mappings. */
 void calls_fail_changes(struct call_lists *l, uint64_t now_ns, uint64_t limit_ns);
+/* Ends the wait of each read for which @is_due returns true, and passes it to @serve. */
+void calls_restart_reads(struct frontend *f, bool (*is_due)(const struct call *c, uint64_t now_ns),
+                         uint64_t now_ns, void (*serve)(const struct read_op *op));
 /* As call_claim(), under calls.lock, which keeps @c there; call_disarm() is then to come, without
  * the lock, before the answer, and call_unref() after it. */
 bool call_claim_locked(struct call *c);

@@ -12,6 +12,7 @@
 #include "fs/fuse/frontend_pseudo.h"
 #include "fs/fuse/frontend_reply.h"
 #include "fs/fuse/stale_read.h"
+#include "fs/fuse/system/caller.h"
 
 enum {
     SNAPSHOTS_MAX = 3, /* snapshots that a read tries before it waits for a read index */
@@ -127,6 +128,8 @@ static void wait_for(const struct read_op *op, enum wait_reason reason, const st
     c->u.read.repairs += reason == WAIT_REPAIR;
     c->request.run = read_run;
     c->awaits_cluster = reason != WAIT_DIRECTORY;
+    if (c->awaits_cluster && op->is_gate && op->ino == FS_ROOT_INO && !op->examines_mount)
+        c->u.read.examines_mount = caller_examines(c->caller, c->frontend->config.mountpoint);
     if (claim)
         c->request.claimed = *claim;
     if (call_wait(c))
@@ -145,6 +148,15 @@ void read_op_serve_later(const struct read_op *op)
     struct read_op again = *op;
     again.has_index = false;
     again.is_passed_on = true;
+    wait_for(&again, WAIT_DIRECTORY, NULL);
+    frontend_cache_wake(f);
+}
+
+void read_op_serve_overdue(const struct read_op *op)
+{
+    struct frontend *f = fuse_req_userdata(op->fuse);
+    struct read_op again = *op;
+    again.is_overdue = true;
     wait_for(&again, WAIT_DIRECTORY, NULL);
     frontend_cache_wake(f);
 }
@@ -320,6 +332,10 @@ void read_op_serve_stale(const struct read_op *op)
 static void serve_waited(const struct read_op *op, struct store_reader *reader)
 {
     const struct frontend *f = fuse_req_userdata(op->fuse);
+    if (op->is_overdue && !stopped_is(f)) {
+        serve_stale(op, reader);
+        return;
+    }
     if (has_fallen_back(f)) {
         if (stopped_is(f) || stale_read_refuses(op, reader))
             fuse_reply_err(op->fuse, EIO);

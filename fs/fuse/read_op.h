@@ -75,6 +75,8 @@ struct read_op {
     bool needs_quorum;    /* it fails on a mount that has fallen back */
     bool is_passed_on;    /* it has skipped a read index because the mount had fallen back */
     bool is_stale;        /* it is being served as fs/fuse/stale_read.h describes */
+    bool examines_mount;  /* a statfs, or a stat of the mount point (session/mount_point.h) */
+    bool is_overdue;      /* such a request has waited too long, and accepts a stale result */
     bool plus;            /* READDIRPLUS */
     const char *name;     /* NUL-terminated, or NULL */
     size_t name_size;
@@ -93,6 +95,8 @@ void read_op_serve(const struct read_op *op);
 void read_op_serve_stale(const struct read_op *op);
 /* Serves @op after a read index: for reads that fs/store/read/pending.h cannot check. */
 void read_op_serve_later(const struct read_op *op);
+/* Passes @op, which has waited, to a reader thread that serves it from the store as it is. */
+void read_op_serve_overdue(const struct read_op *op);
 /* For use in look(): another host has claimed a part of @set. */
 bool read_op_is_claimed(const struct read_op *op, struct store_reader *reader,
                         const struct read_set *set, struct claimed *by);

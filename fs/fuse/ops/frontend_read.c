@@ -304,8 +304,8 @@ static void reply_usage(const struct read_op *op, const struct found *found)
 
 static void on_statfs(fuse_req_t fuse, fuse_ino_t ino)
 {
-    read_op_serve(
-        &(struct read_op){look_at_usage, reply_usage, fuse, .what = "statfs", .ino = ino});
+    read_op_serve(&(struct read_op){look_at_usage, reply_usage, fuse, .what = "statfs", .ino = ino,
+                                    .examines_mount = true});
 }
 
 /* Left out on purpose: access, which default_permissions does without. */

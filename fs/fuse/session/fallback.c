@@ -1,7 +1,5 @@
 #include "fs/fuse/session/fallback.h"
 
-#include <utlist.h>
-
 #include "base/log.h"
 #include "fs/fuse/frontend_call.h"
 #include "fs/fuse/stale_read.h"
@@ -61,23 +59,10 @@ static void set_active(struct frontend *f, bool is_active)
         log_event(LOG_INFO, "event=fallback_ended slot=%lu", store_applied(f->config.store));
 }
 
-static void restart_reads(struct frontend *f)
+static bool awaits_cluster(const struct call *c, uint64_t now_ns)
 {
-    struct call *claimed = NULL, *c, *next;
-    pthread_mutex_lock(&f->calls.lock);
-    DL_FOREACH_SAFE(f->calls.waiting, c, next)
-    {
-        if (c->awaits_cluster && call_claim_locked(c))
-            DL_APPEND(claimed, c);
-    }
-    pthread_mutex_unlock(&f->calls.lock);
-    DL_FOREACH_SAFE(claimed, c, next)
-    {
-        call_disarm(c);
-        f->config.backend.cancel(f->config.backend.context, &c->request);
-        read_op_serve_later(&c->u.read);
-        call_unref(c);
-    }
+    (void)now_ns;
+    return c->awaits_cluster;
 }
 
 void fallback_begin(struct frontend *f)
@@ -108,6 +93,6 @@ void fallback_tick(struct frontend *f, uint64_t now_ns)
     set_active(f, !is_confirmed && is_due && has_usable_store(f));
     if (!has_fallen_back(f))
         return;
-    restart_reads(f);
+    calls_restart_reads(f, awaits_cluster, now_ns, read_op_serve_later);
     calls_fail_changes(&f->calls, now_ns, GRACE_NS);
 }

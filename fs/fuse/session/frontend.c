@@ -29,6 +29,7 @@
 #include "fs/fuse/session/takeover_resume.h"
 #include "fs/fuse/session/dispatch.h"
 #include "fs/fuse/session/fallback.h"
+#include "fs/fuse/session/mount_point.h"
 
 /* Requests the kernel may have out without a caller waiting for each. */
 #define BACKGROUND_MAX 256
@@ -495,6 +496,7 @@ void frontend_tick(struct frontend *f, uint64_t now_ns)
     f->caches.last_tick_ns = now_ns;
     frontend_cache_wake(f);
     fallback_tick(f, now_ns);
+    mount_point_tick(f, now_ns);
     if (f->config.timeo_ns > 0)
         calls_fail(&f->calls, now_ns, f->config.timeo_ns);
     if (atomic_load(&f->calls.has_heirs) &&

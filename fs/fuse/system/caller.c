@@ -463,6 +463,22 @@ bool caller_looks_for(pid_t thread, const char *name)
     return leads_to(text, name);
 }
 
+bool caller_examines(pid_t thread, const char *dir)
+{
+    static const long stats[] = {
+        SYS_newfstatat, SYS_statx,
+#ifdef SYS_stat
+        SYS_stat,       SYS_lstat,
+#endif
+    };
+    char text[STATUS_SIZE_MAX];
+    struct syscall call = read_syscall(thread, 1);
+    if (!is_among(call.number, stats, ARRAY_COUNT(stats)))
+        return false;
+    read_memory(thread, call.arguments[path_argument(call.number)], text);
+    return strcmp(text, dir) == 0 || strcmp(text, strrchr(dir, '/') + 1) == 0;
+}
+
 bool caller_reads_or_writes(pid_t thread)
 {
     static const long calls[] = {SYS_read,  SYS_pread64,  SYS_readv,  SYS_preadv,  SYS_preadv2,

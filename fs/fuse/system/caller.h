@@ -31,6 +31,9 @@ bool caller_locked_path(pid_t thread, char path[PATH_MAX]);
 /* True: @thread waits in a call that looks up, and changes nothing, and its path ends in @name, or
  * passes it and does not turn back. False also where nobody can tell. */
 bool caller_looks_for(pid_t thread, const char *name);
+/* Returns true if @thread waits in a stat whose path is the absolute path @dir, or only its last
+ * component. Also false if that cannot be determined. */
+bool caller_examines(pid_t thread, const char *dir);
 
 /* @thread is in mkdir(), mknod(), symlink() or link(), and the new path ends in @name. May wait for
  * the thread's memory. */
