@@ -319,6 +319,25 @@ int fstab_find(const char *path, const char *state_dir, char *dir)
     return rc;
 }
 
+int fstab_source(const char *path, unsigned index, char *state_dir)
+{
+    char room[2 * PATH_MAX + OPTIONS_SIZE];
+    struct mntent entry;
+    int rc = -ENOENT;
+    FILE *file = fopen(path, "re");
+    while (file && rc < 0 && mount_table_next(file, &entry, room, sizeof room)) {
+        cut_at_return(entry.mnt_type);
+        if (!is_paxfs(&entry) || index-- > 0)
+            continue;
+        normalize(entry.mnt_fsname);
+        snprintf(state_dir, PATH_MAX, "%s", entry.mnt_fsname);
+        rc = 0;
+    }
+    if (file)
+        fclose(file);
+    return rc;
+}
+
 bool fstab_has_helper(void)
 {
     static const char *const helpers[] = {"/sbin/mount.paxfs", "/sbin/fs.d/mount.paxfs",

@@ -20,6 +20,10 @@ int fstab_update(const char *path, const char *state_dir, const char *dir, const
 /* Where @path has @state_dir mounted at each boot: @dir, of PATH_MAX bytes. 0; -ENOENT: nowhere. */
 int fstab_find(const char *path, const char *state_dir, char *dir);
 
+/* Sets @state_dir (PATH_MAX bytes) to the source of paxfs entry number @index in @path, from 0. Returns
+ * 0, or -ENOENT if there are fewer entries. */
+int fstab_source(const char *path, unsigned index, char *state_dir);
+
 /* Whether mount(8) finds mount.paxfs, without which it cannot mount the line. */
 bool fstab_has_helper(void);
 

@@ -18,6 +18,7 @@
 #include "mount-helper/fstab.h"
 #include "mount-helper/service.h"
 #include "mount-helper/cli/common/host.h"
+#include "mount-helper/cli/common/own_state.h"
 #include "mount-helper/mounting.h"
 #include "fs/fuse/system/mountinfo.h"
 #include "mount-helper/cli/common/report.h"
@@ -66,7 +67,10 @@ static void read_mount_arguments(int argc, char **argv, struct mount_arguments *
         complain("mount: expected a mount point: paxfs mount DIR, or paxfs mount STATE_DIR DIR");
         exit(MOUNT_USAGE);
     }
-    a->state = argc - optind == 2 ? argv[optind] : HOST_STATE_DIR;
+    static char standard[PATH_MAX];
+    a->state = argc - optind == 2            ? argv[optind]
+               : own_state_default(standard) ? standard
+                                             : HOST_STATE_DIR;
     a->dir = argv[argc - 1];
 }
 
@@ -75,8 +79,9 @@ static int resolve_mount(const struct mount_arguments *a, char *state_dir, char 
 {
     int rc = mountinfo_resolve(a->state, state_dir);
     if (rc == -ENOENT && strcmp(a->state, HOST_STATE_DIR) == 0) {
-        complain("this host is not in a cluster yet; create one with paxfs init, or join one with "
-                 "paxfs join TOKEN");
+        complain(own_state_is_unmounted() ? OWN_STATE_UNMOUNTED
+                                          : "this host is not in a cluster yet; create one with "
+                                            "paxfs init, or join one with paxfs join TOKEN");
         return MOUNT_FAILED;
     }
     if (rc < 0) {

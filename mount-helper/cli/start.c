@@ -3,8 +3,8 @@
 #include <unistd.h>
 
 #include "mount-helper/cli/common/commands.h"
-#include "mount-helper/cli/common/host.h"
 #include "mount-helper/cli/common/locate.h"
+#include "mount-helper/cli/common/own_state.h"
 #include "mount-helper/cli/common/starting.h"
 #include "mount-helper/cli/common/usage.h"
 #include "mount-helper/fstab.h"
@@ -17,14 +17,14 @@ static const char usage[] =
 int command_start(int argc, char **argv)
 {
     const char *given = NULL;
-    char state_dir[PATH_MAX], dir[PATH_MAX];
+    char state_dir[PATH_MAX], standard[PATH_MAX], dir[PATH_MAX];
     usage_read_state(argc, argv, usage, &given);
     usage_take_state(argc, argv, &given, EXIT_FAILED);
     /* The only mounted filesystem, which other commands choose, does not need to be started. */
-    bool is_default = !given && geteuid() == 0 && host_has_state() &&
-                      mounting_of_daemon(HOST_STATE_DIR, dir) != DAEMON_MOUNTED &&
-                      fstab_find("/etc/fstab", HOST_STATE_DIR, dir) == 0;
-    if (locate_state_dir(is_default ? HOST_STATE_DIR : given, state_dir) < 0 ||
+    bool is_default = !given && geteuid() == 0 && own_state_default(standard) &&
+                      mounting_of_daemon(standard, dir) != DAEMON_MOUNTED &&
+                      fstab_find("/etc/fstab", standard, dir) == 0;
+    if (locate_state_dir(is_default ? standard : given, state_dir) < 0 ||
         mounting_check_state(state_dir) != MOUNT_OK)
         return EXIT_FAILED;
     if (starting_daemon("start", state_dir) < 0 || starting_mount(state_dir) < 0)

@@ -16,7 +16,9 @@
 #include "base/quantity.h"
 #include "mount-helper/cli/common/asking.h"
 #include "mount-helper/cli/common/locate.h"
+#include "mount-helper/cli/common/own_state.h"
 #include "mount-helper/complain.h"
+#include "mount-helper/daemon.h"
 
 #define SETTINGS_FILE "paxfs-backups"
 #define LOCK_FILE     "paxfs-backups.lock"
@@ -154,6 +156,14 @@ void backup_dir_close(struct backup_dir *d)
         close(d->lock);
 }
 
+void backup_dir_follow_state(struct backup_dir *d)
+{
+    char found[PATH_MAX];
+    if (daemon_probe(d->state_dir) != 0 &&
+        own_state_of_cluster(strtoull(d->cluster_id, NULL, 16), found))
+        memcpy(d->state_dir, found, sizeof found);
+}
+
 int backup_dir_check_cluster(struct backup_dir *d)
 {
     struct admin_response status;
@@ -171,7 +181,7 @@ int backup_dir_check_cluster(struct backup_dir *d)
     if (strcmp(id, d->cluster_id) == 0)
         return 0;
     complain("backup: %s has the backups of cluster %s, but %s belongs to cluster %s; give each "
-             "cluster its own directory, also after a restore",
+             "cluster its own directory, also after a restore or a reinstallation",
              d->path, d->cluster_id, d->state_dir, id);
     return -1;
 }

@@ -42,6 +42,9 @@ int backup_dir_init(const char *path, const struct backup_settings *given);
 /* Enters and locks the directory. Call backup_dir_close() even after a failure. */
 int backup_dir_open(struct backup_dir *d, const char *path);
 void backup_dir_close(struct backup_dir *d);
+/* If `state_dir` has no daemon, replaces it by the directory in which this host now runs the
+ * cluster, if there is one. The settings file is not changed. */
+void backup_dir_follow_state(struct backup_dir *d);
 /* Fails unless the daemon of `state_dir` belongs to the directory's cluster. */
 int backup_dir_check_cluster(struct backup_dir *d);
 

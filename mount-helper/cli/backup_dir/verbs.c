@@ -63,6 +63,8 @@ static int run(int argc, char **argv)
     int code = BACKUP_RUN_FAILED, rc = backup_dir_open(&d, path);
     if (state)
         memcpy(d.state_dir, state_dir, sizeof state_dir);
+    else if (rc == 0)
+        backup_dir_follow_state(&d);
     if (rc == 0 && backup_dir_check_cluster(&d) == 0 && catalog_load(&c, &d) == 0)
         code = backup_run(&c, is_full);
     catalog_free(&c);

@@ -13,6 +13,7 @@
 
 #include "mount-helper/complain.h"
 #include "mount-helper/cli/common/host.h"
+#include "mount-helper/cli/common/own_state.h"
 #include "fs/fuse/system/mountinfo.h"
 
 bool locate_current(struct mountinfo *mount)
@@ -56,10 +57,8 @@ static int locate_only_mount(bool uses_current, char *out)
     struct mountinfo current;
     bool own = true;
     int rc = locate_among(own, out);
-    if (rc == -ENOENT && host_has_state()) { /* before somebody else's */
-        memcpy(out, HOST_STATE_DIR, sizeof HOST_STATE_DIR);
+    if (rc == -ENOENT && own_state_default(out)) /* before somebody else's */
         return 0;
-    }
     if (rc == -ENOENT) {
         own = false;
         rc = locate_among(own, out);
@@ -72,6 +71,8 @@ static int locate_only_mount(bool uses_current, char *out)
     }
     if (rc == -EEXIST)
         complain("several paxfs filesystems are mounted on this host; select one with --state DIR");
+    else if (rc < 0 && own_state_is_unmounted())
+        complain(OWN_STATE_UNMOUNTED);
     else if (rc < 0)
         complain(
             "no paxfs is mounted on this host, and there is no state directory at " HOST_STATE_DIR
@@ -94,9 +95,12 @@ static void name_choice(const char *state_dir)
     if (glob(HOST_STATE_DIR "-*/config", has_default ? GLOB_APPEND : 0, NULL, &found) != 0 &&
         !has_default)
         return;
-    size_t size = strlen(state_dir);
-    if (found.gl_pathc > 1 || strncmp(found.gl_pathv[0], state_dir, size) != 0 ||
-        strcmp(found.gl_pathv[0] + size, "/config") != 0)
+    char own[PATH_MAX + sizeof "/config"], real[PATH_MAX];
+    bool has_other = false;
+    snprintf(own, sizeof own, "%s/config", state_dir);
+    for (size_t i = 0; i < found.gl_pathc; i++)
+        has_other |= !realpath(found.gl_pathv[i], real) || strcmp(real, own) != 0;
+    if (has_other)
         complain("using %s; this host has several filesystems, select one with --state DIR",
                  state_dir);
     globfree(&found);

@@ -12,6 +12,7 @@
 #include "mount-helper/complain.h"
 #include "mount-helper/cli/common/host.h"
 #include "mount-helper/cli/common/locate.h"
+#include "mount-helper/cli/common/own_state.h"
 #include "mount-helper/cli/common/usage.h"
 
 #define STATUS_MS 2000
@@ -28,7 +29,7 @@ static const char usage[] =
  * -errno, complained about. */
 static int find_state(const char *given, char state_dir[PATH_MAX])
 {
-    if (!given && locate_mounted(state_dir) == -ENOENT && !host_has_state())
+    if (!given && locate_mounted(state_dir) == -ENOENT && !own_state_default(state_dir))
         return -ENOENT;
     return locate_state_dir(given, state_dir) < 0 ? -EINVAL : 0;
 }
@@ -44,7 +45,7 @@ static void ask_daemon(struct doctor *d)
 
 static void look_at_paxfs(struct doctor *d)
 {
-    char error[512];
+    char error[1024];
     int rc = config_load(d->state_dir, &d->config, error, sizeof error);
     if (rc < 0) {
         findings_add(&d->findings, FINDING_FAIL, "state",

@@ -1,0 +1,69 @@
+#include "mount-helper/cli/common/own_state.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "fs/fuse/system/mountinfo.h"
+#include "mount-helper/cli/common/host.h"
+#include "mount-helper/daemon.h"
+#include "mount-helper/fstab.h"
+#include "node/state/config.h"
+
+#define FSTAB "/etc/fstab"
+
+static bool load(const char *dir, struct config *c)
+{
+    return config_load_any_copy(dir, c, NULL, 0) == 0;
+}
+
+static bool find_same_node(char *out)
+{
+    struct config standard, listed;
+    char source[PATH_MAX];
+    if (!load(HOST_STATE_DIR, &standard))
+        return false;
+    for (unsigned i = 0; fstab_source(FSTAB, i, source) == 0; i++)
+        if (load(source, &listed) && listed.node_id == standard.node_id)
+            return realpath(source, out) != NULL;
+    return false;
+}
+
+bool own_state_default(char *out)
+{
+    struct config c;
+    char source[PATH_MAX];
+    if (host_has_state())
+        return find_same_node(out) || realpath(HOST_STATE_DIR, out);
+    return fstab_source(FSTAB, 1, source) == -ENOENT && fstab_source(FSTAB, 0, source) == 0 &&
+           load(source, &c) && realpath(source, out);
+}
+
+static bool runs_cluster(const char *dir, uint64_t cluster_id, char *out)
+{
+    struct config c;
+    return load(dir, &c) && c.cluster_id == cluster_id && daemon_probe(dir) == 0 &&
+           realpath(dir, out);
+}
+
+bool own_state_of_cluster(uint64_t cluster_id, char *out)
+{
+    struct mountinfo mount;
+    char source[PATH_MAX];
+    for (unsigned i = 0; mountinfo_paxfs(i, &mount) == 0; i++)
+        if (mount.user == geteuid() && runs_cluster(mount.source, cluster_id, out))
+            return true;
+    for (unsigned i = 0; fstab_source(FSTAB, i, source) == 0; i++)
+        if (runs_cluster(source, cluster_id, out))
+            return true;
+    return runs_cluster(HOST_STATE_DIR, cluster_id, out);
+}
+
+bool own_state_is_unmounted(void)
+{
+    struct stat status;
+    return lstat(HOST_STATE_DIR, &status) == 0 && stat(HOST_STATE_DIR, &status) < 0 &&
+           errno == ENOENT;
+}
