@@ -5,6 +5,7 @@
 #include <fcntl.h>
 #include <ftw.h>
 #include <limits.h>
+#include <stdbool.h>
 #include <stdio.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
@@ -118,15 +119,20 @@ int disk_sync_dir(const char *dir)
     return close_after(fd, fsync(fd) ? -errno : 0);
 }
 
-static int write_synced(const char *path, const void *bytes, size_t size)
+/* @is_reused: overwrites the blocks that the file has, instead of freeing them first. */
+static int write_synced(const char *path, const void *bytes, size_t size, bool is_reused)
 {
     int rc = before("write", path);
     if (rc)
         return rc;
-    int fd = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    int fd = open(path, O_WRONLY | O_CREAT | (is_reused ? 0 : O_TRUNC) | O_CLOEXEC, 0600);
     if (fd < 0)
         return -errno;
-    rc = write_all(fd, bytes, size);
+    if (is_reused && lseek(fd, 0, SEEK_END) == 0)
+        in_place_keep(fd);
+    rc = lseek(fd, 0, SEEK_SET) < 0 ? -errno : write_all(fd, bytes, size);
+    if (rc == 0 && is_reused && ftruncate(fd, (off_t)size) < 0)
+        rc = -errno;
     if (rc == 0)
         rc = before("sync", path);
     if (rc == 0 && fsync(fd))
@@ -134,7 +140,7 @@ static int write_synced(const char *path, const void *bytes, size_t size)
     return close_after(fd, rc);
 }
 
-/* @flags: RENAME_NOREPLACE or 0. */
+/* @flags: RENAME_NOREPLACE, RENAME_EXCHANGE or 0. */
 static int rename_as(const char *from, const char *to, unsigned flags)
 {
     int rc = before("rename", to);
@@ -154,7 +160,7 @@ static int put(const char *dir, const char *name, const void *bytes, size_t size
     if (rc == 0)
         rc = join(path, dir, name, "");
     if (rc == 0)
-        rc = write_synced(temporary, bytes, size);
+        rc = write_synced(temporary, bytes, size, false);
     if (rc == 0)
         rc = rename_as(temporary, path, flags);
     if (rc)
@@ -171,6 +177,24 @@ int disk_replace(const char *dir, const char *name, const void *bytes, size_t si
 int disk_make(const char *dir, const char *name, const void *bytes, size_t size)
 {
     return put(dir, name, bytes, size, RENAME_NOREPLACE);
+}
+
+int disk_exchange(const char *dir, const char *name, const void *bytes, size_t size)
+{
+    char spare[PATH_MAX], path[PATH_MAX];
+    int rc = join(spare, dir, name, ".spare");
+    if (rc == 0)
+        rc = join(path, dir, name, "");
+    if (rc == 0)
+        rc = write_synced(spare, bytes, size, true);
+    if (rc == 0)
+        rc = rename_as(spare, path, access(path, F_OK) == 0 ? RENAME_EXCHANGE : 0);
+    if (rc)
+        return rc;
+    rc = disk_sync_dir(dir);
+    if (rc == 0 && access(spare, F_OK) < 0)
+        (void)write_synced(spare, bytes, size, true); /* it only reserves the space */
+    return rc == -ENOSPC ? -EIO : rc;
 }
 
 int disk_rename(const char *from, const char *to)

@@ -17,6 +17,9 @@ int disk_read_all(const char *path, void *bytes, size_t room, size_t *size);
 int disk_replace(const char *dir, const char *name, const void *bytes, size_t size);
 /* The same, but -EEXIST where it is there already. */
 int disk_make(const char *dir, const char *name, const void *bytes, size_t size);
+/* Like disk_replace(), but keeps the previous file as @name.spare and overwrites that next time. A
+ * call after the first therefore needs no free space, unless the file grows by a block. */
+int disk_exchange(const char *dir, const char *name, const void *bytes, size_t size);
 int disk_sync_dir(const char *dir);
 
 int disk_make_dir(const char *path);

@@ -55,7 +55,11 @@ enum {
     /* A member that waits for a slot counts the votes and lease acknowledgements itself
      * (consensus/delegation.h). A refused FS_CLAIM does not recall the other host. */
     LEVEL_NINTH = 9, /* version 0.9.0 */
-    LEVEL_FINISHED = LEVEL_NINTH,
+    /* Members report their progress, and refuse an outdated copy of a state directory
+     * (node/members/copies.h). The cluster ID depends on the founders' node IDs. FS_SET_ADDRESS
+     * gives a member that has the new address the previous one. */
+    LEVEL_TENTH = 10, /* version 0.10.0 */
+    LEVEL_FINISHED = LEVEL_TENTH,
     LEVEL_BEGUN = LEVEL_FINISHED + 1, /* has no features yet */
 };
 

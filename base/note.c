@@ -38,6 +38,11 @@ int note_write(const char *state_dir, const char *name, const char *text)
     return put(state_dir, name, text, disk_replace);
 }
 
+int note_exchange(const char *state_dir, const char *name, const char *text)
+{
+    return put(state_dir, name, text, disk_exchange);
+}
+
 int note_make(const char *state_dir, const char *name, const char *text)
 {
     return put(state_dir, name, text, disk_make);

@@ -8,7 +8,9 @@
 
 /* Durably replace STATE/@name by @text and its check. */
 int note_write(const char *state_dir, const char *name, const char *text);
-/* The same for a new file: -EEXIST where there is one. */
+/* Like note_write(), but also on a full disk: see disk_exchange(). */
+int note_exchange(const char *state_dir, const char *name, const char *text);
+/* Like note_write(), for a new file: -EEXIST where there is one. */
 int note_make(const char *state_dir, const char *name, const char *text);
 /* @text: what was written, NUL-terminated, at most @room bytes with its check. -ENOENT; -EBADMSG:
  * damaged, or changed by hand. */

@@ -139,7 +139,7 @@ static bool is_taken(const char *state_dir)
 int daemon_await(const struct daemon_launch *launch, const struct daemon_child *child,
                  const volatile int *interrupted, char *error, size_t error_size)
 {
-    char line[512];
+    char line[768];
     uint64_t deadline = clock_now_ns() + ANSWER_S * NS_PER_S;
     do {
         if (daemon_probe(launch->state_dir) == 0)
@@ -175,7 +175,7 @@ int daemon_await(const struct daemon_launch *launch, const struct daemon_child *
 static int start_service(const struct service *service, const char *state_dir,
                          const volatile int *interrupted, char *error, size_t error_size)
 {
-    char line[512];
+    char line[768];
     uint64_t deadline = clock_now_ns() + ANSWER_S * NS_PER_S;
     int rc = service_start(service, line, sizeof line);
     while (rc == 0 && daemon_probe(state_dir) != 0) { /* it may be between two daemons */

@@ -422,7 +422,7 @@ void mounting_complain_of_source(const char *source, int rc)
 int mounting_check_state(const char *state_dir)
 {
     struct config config;
-    char error[512];
+    char error[1024];
     int rc = config_load(state_dir, &config, error, sizeof(error));
     if (rc == 0 && is_of_a_user(state_dir)) {
         complain("%s belongs to an unprivileged user; run paxfs mount as that user, or stop the "

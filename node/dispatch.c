@@ -150,6 +150,7 @@ static const struct tick arbiter_status_ticks[] = {
     {capacity_check_disk, PART(capacity), TILL_CLOSING},
     {clocks_tick, PART(clocks), TILL_CLOSING},
     {keys_tick, PART(keys), TILL_CLOSING},
+    {copies_tick, PART(copies), TILL_CLOSING},
     {members_tick, PART(host), WITH_CORE},
     {guest_tick, PART(host), WITH_CORE},
     {recent_tick, PART(recent), TILL_CLOSING},
@@ -159,7 +160,7 @@ static const struct tick arbiter_status_ticks[] = {
 static const uint32_t arbiter_messages =
     1 << PEER_PAXOS | 1 << PEER_STATUS | 1 << PEER_HOST | 1 << PEER_KEYS | 1 << PEER_LEVEL |
     1 << PEER_EXAMINE | 1 << PEER_EXAMINED | 1 << PEER_TRACE_GET | 1 << PEER_REPORT_GET |
-    1 << PEER_REPORT | 1 << PEER_MEMBERS;
+    1 << PEER_REPORT | 1 << PEER_MEMBERS | 1 << PEER_PROGRESS;
 
 static bool is_for_arbiter(const char *method)
 {
@@ -224,6 +225,7 @@ static void on_status_tick(uv_timer_t *handle)
         {digests_tick, PART(digests), TILL_CLOSING},
         {clocks_tick, PART(clocks), TILL_CLOSING},
         {keys_tick, PART(keys), TILL_CLOSING},
+        {copies_tick, PART(copies), TILL_CLOSING},
         {members_tick, PART(host), WITH_CORE},
         {arbiter_send_members, PART(host), WITH_CORE},
         {lookups_tick, PART(lookups), WITH_CORE},
@@ -365,6 +367,7 @@ void dispatch_message(void *node, uint32_t seat, const struct peer_message *m)
         {PEER_HOST, on_host, PART(host), ALSO_PAUSED},
         {PEER_HANDOVER, handover_on_message, PART(handover), 0},
         {PEER_KEYS, keys_on_message, PART(keys), ALSO_PAUSED},
+        {PEER_PROGRESS, copies_on_message, PART(copies), ALSO_PAUSED},
         {PEER_LEVEL, levels_on_message, PART(levels), 0},
         {PEER_MEMBERS, arbiter_on_members, PART(host), ALSO_OF_GUESTS},
         {PEER_EXAMINE, examining_on_message, PART(examinations), ALSO_PAUSED},
@@ -381,6 +384,8 @@ void dispatch_message(void *node, uint32_t seat, const struct peer_message *m)
         {PEER_REPORT, reports_on_message, PART(reports), 0},
     };
     struct node *n = node;
+    if (n->host.is_copy)
+        return;
     if (n->host.config.is_arbiter ? !(arbiter_messages >> m->kind & 1) : m->kind == PEER_MEMBERS)
         return;
     unsigned needed = (room_is_paused(&n->host) ? ALSO_PAUSED : 0u) |

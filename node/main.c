@@ -19,6 +19,7 @@
 #include "fs/fuse/inotify/replayer.h"
 #include "fs/store/lmdb/fault.h"
 #include "node/adoption.h"
+#include "node/full_disk.h"
 #include "node/holder/holder.h"
 #include "node/holder/holding.h"
 #include "node/holder/log_rotation.h"
@@ -231,10 +232,10 @@ static int give_up_privileges(const char *state_dir, uint64_t for_replayer)
     return rc;
 }
 
-/* A service manager must not restart the daemon of a removed member. */
+/* A service manager must not restart the daemon of a removed member, or of a copy. */
 static int final_code(const struct host *h, int code)
 {
-    return h->has_left && manager_is_there() ? HOLDER_EXIT_REMOVED : code;
+    return (h->has_left || h->is_copy) && manager_is_there() ? HOLDER_EXIT_REMOVED : code;
 }
 
 static int serve(struct node *n, const struct options *o)
@@ -243,7 +244,12 @@ static int serve(struct node *n, const struct options *o)
     char error[1024];
     dispatch_init(n);
     node_init(n);
-    if (node_open(n, error, sizeof error) < 0) {
+    int rc = node_open(n, error, sizeof error);
+    if (rc == -ENOSPC && o->foreground) {
+        full_disk_wait(h, error);
+        begin_anew(o);
+    }
+    if (rc < 0) {
         remove_pid_file(o->pid_file); /* there is one, if this process began anew */
         return final_code(h, complain(o->state_dir, error, ""));
     }
@@ -257,6 +263,7 @@ static int serve(struct node *n, const struct options *o)
     given = *o;
     fault_set_restart(begin_anew_after_fault);
     uv_run(&h->loop, UV_RUN_DEFAULT);
+    copies_save(&n->copies);
     const char *pid_file = h->restarts ? NULL : o->pid_file; /* execv() keeps the pid */
     if (n->threads_left) { /* hung workers may still use all this: free nothing */
         remove_pid_file(pid_file);
@@ -305,8 +312,9 @@ int main(int argc, char **argv)
     node.host.state_dir = state_dir;
     /* Checks that this is a state directory, before a lock file is made in it. */
     int rc = config_load(state_dir, &node.host.config, error, sizeof error);
+    node.host.is_copy = rc == -EPERM;
     if (rc < 0)
-        return complain(state_dir, error, "");
+        return final_code(&node.host, complain(state_dir, error, ""));
     int lock = config_lock(state_dir);
     if (lock < 0)
         return complain(state_dir,

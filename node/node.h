@@ -19,6 +19,7 @@
 #include "node/members/catch_up.h"
 #include "node/members/changes.h"
 #include "node/members/comeback.h"
+#include "node/members/copies.h"
 #include "node/members/expiry.h"
 #include "node/members/founding.h"
 #include "node/members/handover.h"
@@ -95,6 +96,7 @@ struct node {
     struct catch_ups catch_ups;
     struct changes changes;
     struct comeback comeback;
+    struct copies copies;
     struct expiry expiry;
     struct founding founding;
     struct handover handover;

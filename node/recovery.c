@@ -259,6 +259,21 @@ static int note_level(struct host *h)
     return config_set_level(h->state_dir, &h->config, level);
 }
 
+static int begin_incarnation(struct node *n, const struct wal *wal)
+{
+    struct host *h = &n->host;
+    struct wal_view log;
+    wal_view(wal, &log);
+    h->start_batch = log.batch_last;
+    /* A last batch that was corrupted after its sync cannot be told from a torn one. */
+    struct progress last = {h->life, log.batch_last + (n->recovered.torn_bytes > 0)};
+    seen_read(h->state_dir, &h->seen);
+    int rc = incarnations_begin(h->state_dir, &h->config, last, &h->incarnations, &h->life);
+    if (rc == 0 && getrandom(&h->process, sizeof h->process, 0) != (ssize_t)sizeof h->process)
+        rc = -EIO;
+    return rc;
+}
+
 /* Brings the store and the membership up to date with the log, and begins a new incarnation. */
 static int settle(struct node *n, struct wal *wal, char *error, size_t error_size)
 {
@@ -286,9 +301,7 @@ static int settle(struct node *n, struct wal *wal, char *error, size_t error_siz
         snprintf(error, error_size, "cannot record the feature level: %s", strerror(-rc));
         return rc;
     }
-    rc = config_begin_life(h->state_dir, ++h->life);
-    if (rc == 0 && getrandom(&h->process, sizeof h->process, 0) != (ssize_t)sizeof h->process)
-        rc = -EIO;
+    rc = begin_incarnation(n, wal);
     if (rc < 0)
         snprintf(error, error_size, "cannot write the file 'life': %s", strerror(-rc));
     return rc;

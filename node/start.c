@@ -12,6 +12,7 @@
 #include "fs/writebehind/sync_delay.h"
 #include "node/takeover.h"
 #include "node/host/roster.h"
+#include "node/members/forming.h"
 #include "node/members/hello.h"
 #include "node/members/members.h"
 #include "node/node.h"
@@ -119,6 +120,9 @@ static int start_core(struct host *h)
         log_event(LOG_INFO, "event=recovering_votes");
     wal_mirror_init(&h->mirror, h->takeover ? &h->takeover->mirror : NULL, h->config.node_id,
                     h->life);
+    transport_set_cluster(h->transport, h->config.cluster_id);
+    watch_log_set_cluster(h->watch_log, h->config.cluster_id);
+    n->watchers.cluster_id = h->config.cluster_id;
     int rc = config_take_part(h->state_dir, &h->config);
     if (rc == 0)
         rc = snapshots_open(&n->snapshots, recovery_is_blank(n));
@@ -169,7 +173,7 @@ void node_init(struct node *n)
 
     n->admissions.host = n->catch_ups.host = n->changes.host = n->comeback.host = h;
     n->expiry.host = n->handover.host = n->keys.host = n->levels.host = n->lookups.host = h;
-    n->promotion.host = h;
+    n->promotion.host = n->copies.host = h;
     n->restart.host = h;
     n->pending_space.host = n->recalls.host = n->permit.host = h;
     n->permit.recalls = n->changes.recalls = n->promotion.recalls = &n->recalls;
@@ -232,6 +236,7 @@ static void on_state(void *context, uint32_t seat, bool connected, const char *r
     if (connected) {
         host_send_status(&n->host);
         keys_send_to_peers(&n->host);
+        copies_send(&n->host);
     } else {
         snapshots_on_gone(&n->snapshots, seat);
     }
@@ -267,7 +272,9 @@ static int open_transport(struct node *n)
                                                .on_state = on_state,
                                                .on_message = dispatch_message,
                                                .on_refused = hello_on_refused,
-                                               .find_invitation = keys_find_invitation},
+                                               .find_invitation = keys_find_invitation,
+                                               .get_seen = copies_seen,
+                                               .is_same_cluster = forming_is_same_cluster},
                                  .fill_hello = hello_fill};
     members_for_transport(h, &h->membership, t.members);
     if (h->membership.version) {
@@ -290,11 +297,13 @@ static int open_edges(struct node *n, char *error, size_t error_size)
     struct host *h = &n->host;
     int rc = open_transport(n);
     if (rc < 0) {
+        char clone[CONFIG_ADVICE_SIZE];
         snprintf(
             error, error_size,
             "cannot listen on %s: %s; free the port. If this host's address has changed, run on "
-            "this host: paxfs member set-addr %s ADDR:PORT",
-            h->config.listen, strerror(-rc), h->config.name);
+            "this host: paxfs member set-addr %s ADDR:PORT%s%s",
+            h->config.listen, strerror(-rc), h->config.name, rc == -EADDRNOTAVAIL ? ". " : "",
+            rc == -EADDRNOTAVAIL ? config_advise_clone(h->state_dir, h->config.name, clone) : "");
         return rc;
     }
     transport_set_level(h->transport, h->membership.level);

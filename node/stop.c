@@ -90,13 +90,14 @@ void stop_tick(void *node)
         return;
     uint64_t since = clock_now_ns() - h->stop_ns;
     if (h->stop_phase == STOP_SENDING &&
-        (writebehind_has_left(h->writebehind) || h->has_left || atomic_load(&h->failure) ||
-         since > STOP_SEND_NS)) /* nobody hears a host that has left */
+        (writebehind_has_left(h->writebehind) || h->has_left || h->is_copy ||
+         atomic_load(&h->failure) || since > STOP_SEND_NS)) /* nobody hears a host that has left */
         finish(n);
     if (h->stop_phase != STOP_DRAINING)
         return;
     if (atomic_load(&h->failure) || since > STOP_DRAIN_NS ||
         (since > NS_PER_S / 4 && !has_waiting(h))) {
+        copies_send(h);
         h->stop_phase = STOP_UNMOUNTING;
         mounts_release(n, on_unmounted);
     }

@@ -561,13 +561,8 @@ static void heed_refusal(struct host *h)
 {
     if (!atomic_load(&h->clients.refused) || h->stop_phase != STOP_NOT)
         return;
-    log_event(
-        LOG_ERROR,
-        "event=session_refused life=%llu what_to_do=\"the cluster has seen a later incarnation of "
-        "this host, so %s is an old copy of its state directory; restore the latest copy\"",
-        (unsigned long long)h->life, h->state_dir);
-    h->exit_code = 1;
-    host_stop(h, "old_copy");
+    log_event(LOG_ERROR, "event=session_refused life=%llu", (unsigned long long)h->life);
+    copies_stop(h, "-");
 }
 
 /* The log is told of no checkpoint, so it never drops a slot above the base. */

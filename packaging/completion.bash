@@ -87,7 +87,7 @@ _paxfs() {
             case ${COMP_WORDS[2]} in
             ls) words+=' --json' ;;
             add) words+=' --learner --arbiter' ;;
-            remove) words+=' --force' ;;
+            remove | set-addr) words+=' --force' ;;
             promote) words+=' --shrink' ;;
             replace) words+=' --shrink --arbiter' ;;
             esac

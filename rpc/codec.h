@@ -40,10 +40,24 @@ enum peer_kind {
     PEER_LEVEL,    /* the next level: twice a second, to those whose hello names a level */
     PEER_DIFF_GET, /* a question about the sender's state; the reply is PEER_SNAPSHOT_DATA */
     PEER_MEMBERS,  /* the membership record, for an arbiter, twice a second */
+    PEER_PROGRESS, /* the sender's incarnation and last synced log batch, twice a second */
 };
 
 #define VERSION_TEXT_MAX   31
 #define HOST_NAME_TEXT_MAX 64
+
+/* The latest state of the receiver that the sender knows (node/members/copies.h). From LEVEL_TENTH
+ * on; a zero means that it knows none. */
+struct peer_seen {
+    uint64_t node_id;
+    uint64_t life, batch;  /* from the receiver's last PEER_PROGRESS */
+    uint64_t session_life; /* the incarnation of its session in the sender's store */
+};
+
+struct peer_progress {
+    uint64_t life, batch;
+    struct peer_seen seen;
+};
 
 struct peer_hello {
     uint64_t cluster_id;
@@ -60,6 +74,7 @@ struct peer_hello {
     uint64_t life, process;
     uint32_t level; /* the highest that the sender's program knows (base/level.h); 0: the first */
     char program[VERSION_TEXT_MAX + 1]; /* its version */
+    struct peer_seen seen;
 };
 
 struct peer_refuse {
@@ -67,6 +82,7 @@ struct peer_refuse {
     bool retired;  /* the refused node has left the cluster for good */
     bool copied;   /* the refused node runs on a copy of another one's directory */
     bool outdated; /* its program does not know the cluster's level */
+    struct peer_seen seen;
 };
 
 struct peer_status {
@@ -266,6 +282,7 @@ struct peer_message {
         struct peer_join join;
         struct peer_joined joined;
         struct peer_members members;
+        struct peer_progress progress;
         struct peer_snapshot_get snapshot_get;
         struct peer_snapshot_data snapshot_data;
         struct peer_diff_get diff_get;

@@ -8,9 +8,16 @@
 #include "base/log.h"
 #include "rpc/transport_internal.h"
 
+static struct peer_seen seen_of(const struct transport *t, uint32_t index)
+{
+    const struct transport_callbacks *cb = &t->config.callbacks;
+    return index != NOBODY && cb->get_seen ? cb->get_seen(cb->context, index)
+                                           : (struct peer_seen){0};
+}
+
 void greeting_send(struct transport *t, struct connection *c)
 {
-    struct peer_message m = {.kind = PEER_HELLO};
+    struct peer_message m = {.kind = PEER_HELLO, .hello.seen = seen_of(t, c->index)};
     if (t->config.fill_hello)
         t->config.fill_hello(t->config.callbacks.context, &m.hello);
     m.hello.cluster_id = t->config.cluster_id;
@@ -22,13 +29,15 @@ void greeting_send(struct transport *t, struct connection *c)
     transport_send_on(c, &m, m.hello.level);
 }
 
-/* @level: that the refused side knows. */
-static void refuse(struct transport *t, struct connection *c, const char *reason, uint32_t level)
+/* @index: the refused member, or NOBODY. @level: that the refused side knows. */
+static void refuse(struct transport *t, struct connection *c, uint32_t index, const char *reason,
+                   uint32_t level)
 {
     struct peer_message m = {.kind = PEER_REFUSE,
                              .refuse = {.retired = reason == transport_retired,
                                         .copied = reason == transport_copied,
-                                        .outdated = reason == transport_outdated}};
+                                        .outdated = reason == transport_outdated,
+                                        .seen = seen_of(t, index)}};
     snprintf(m.refuse.reason, sizeof m.refuse.reason, "%s", reason);
     transport_send_on(c, &m, level);
     transport_part(c);
@@ -66,7 +75,8 @@ static const char *judge(struct transport *t, const struct connection *c,
     const struct transport_callbacks *cb = &t->config.callbacks;
     if (h->protocol_min > PROTOCOL || h->protocol_max < PROTOCOL)
         return "no common protocol version: upgrade the older host";
-    if (h->cluster_id != t->config.cluster_id)
+    if (h->cluster_id != t->config.cluster_id &&
+        !(cb->is_same_cluster && cb->is_same_cluster(cb->context, h)))
         return "the hosts belong to different clusters";
     if (t->self == NOBODY)
         return "the refusing host is not a member";
@@ -153,7 +163,7 @@ void greeting_on_hello(struct transport *t, struct connection *c, const struct p
             snprintf(t->peers[index].last_error, sizeof t->peers[index].last_error,
                      "refused by this host: %s", reason);
     }
-    refuse(t, c, reason, h->level);
+    refuse(t, c, index, reason, h->level);
 }
 
 void greeting_on_refuse(struct transport *t, struct connection *c, const struct peer_refuse *r)
@@ -168,5 +178,6 @@ void greeting_on_refuse(struct transport *t, struct connection *c, const struct 
                                    r->retired    ? transport_retired
                                    : r->copied   ? transport_copied
                                    : r->outdated ? transport_outdated
-                                                 : r->reason);
+                                                 : r->reason,
+                                   &r->seen);
 }

@@ -209,6 +209,10 @@ static const struct field hello[] = {
     {U64, AT(hello.process)},
     {U32, AT(hello.level), .level = LEVEL_SECOND},
     {TEXT, AT(hello.program), SIZE(hello.program), .level = LEVEL_SECOND},
+    {U64, AT(hello.seen.node_id), .level = LEVEL_TENTH},
+    {U64, AT(hello.seen.life), .level = LEVEL_TENTH},
+    {U64, AT(hello.seen.batch), .level = LEVEL_TENTH},
+    {U64, AT(hello.seen.session_life), .level = LEVEL_TENTH},
 };
 
 static const struct field refuse[] = {
@@ -216,6 +220,10 @@ static const struct field refuse[] = {
     {BOOL, AT(refuse.retired)},
     {BOOL, AT(refuse.copied)},
     {BOOL, AT(refuse.outdated), .level = LEVEL_SECOND},
+    {U64, AT(refuse.seen.node_id), .level = LEVEL_TENTH},
+    {U64, AT(refuse.seen.life), .level = LEVEL_TENTH},
+    {U64, AT(refuse.seen.batch), .level = LEVEL_TENTH},
+    {U64, AT(refuse.seen.session_life), .level = LEVEL_TENTH},
 };
 
 static const struct field status[] = {
@@ -369,6 +377,12 @@ static const struct field level[] = {
     {U64, AT(level.life)},
 };
 
+static const struct field progress[] = {
+    {NONZERO, AT(progress.life)},     {U64, AT(progress.batch)},
+    {U64, AT(progress.seen.node_id)}, {U64, AT(progress.seen.life)},
+    {U64, AT(progress.seen.batch)},   {U64, AT(progress.seen.session_life)},
+};
+
 /* ---- rules between fields ---- */
 
 static bool is_ascending(const struct pvalue *pvalues, uint32_t count)
@@ -502,6 +516,7 @@ static const struct layout layouts[] = {
     [OWN + PEER_LEVEL] = {"level", FIELDS(level)},
     [OWN + PEER_DIFF_GET] = {"diff_get", FIELDS(diff_get)}, /* from LEVEL_FIFTH on */
     [OWN + PEER_MEMBERS] = {"members", FIELDS(members)},    /* from LEVEL_EIGHTH on */
+    [OWN + PEER_PROGRESS] = {"progress", FIELDS(progress)}, /* from LEVEL_TENTH on */
 };
 
 const struct layout *layout_of(const struct peer_message *m)

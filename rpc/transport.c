@@ -214,6 +214,7 @@ static void on_frame_up(struct transport *t, struct connection *c, struct peer_m
     case PEER_HANDOVER:
     case PEER_LEVEL:
     case PEER_MEMBERS:
+    case PEER_PROGRESS:
         announce(t, c);
         t->config.callbacks.on_message(t->config.callbacks.context, c->index, m);
         break;
@@ -439,6 +440,21 @@ void transport_set_level(struct transport *t, uint32_t level)
     t->level = level;
     for (struct connection *c = t->connections; c; c = c->next)
         c->sends_parts = level >= LEVEL_SECOND;
+}
+
+void transport_set_cluster(struct transport *t, uint64_t cluster_id)
+{
+    t->config.cluster_id = cluster_id;
+}
+
+bool transport_is_at(const struct transport *t, uint32_t index, const char *address)
+{
+    ASSERT(index < MEMBERS_MAX);
+    const struct connection *c = t->peers[index].live;
+    struct sockaddr_storage remote, wanted;
+    int size = sizeof remote;
+    return c && uv_tcp_getpeername(&c->tcp, (struct sockaddr *)&remote, &size) == 0 &&
+           address_parse(address, &wanted) == 0 && address_is_same_ip(&remote, &wanted);
 }
 
 void transport_view(const struct transport *t, uint32_t index, struct transport_peer_view *view)

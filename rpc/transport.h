@@ -64,9 +64,14 @@ struct transport_callbacks {
     /* Member @index, which dialled or was dialled, does not want this node: @reason, which is
      * transport_retired if this node has left for good, transport_copied if it is a copy,
      * transport_outdated if its program is too old. NULL: nobody cares. */
-    void (*on_refused)(void *context, uint32_t index, const char *reason);
+    void (*on_refused)(void *context, uint32_t index, const char *reason,
+                       const struct peer_seen *seen);
     /* Finds the invitation whose secret a host proves to know. NULL: nobody is invited. */
     security_find *find_invitation;
+    /* Returns the `seen` of a hello or a refusal for member @index. May be NULL. */
+    struct peer_seen (*get_seen)(void *context, uint32_t index);
+    /* Returns true if a peer with a different cluster ID belongs to this cluster. May be NULL. */
+    bool (*is_same_cluster)(void *context, const struct peer_hello *hello);
 };
 
 /* Of two members the one whose name comes first dials. */
@@ -113,6 +118,9 @@ void transport_answer_join(struct transport *t, struct join_request *r,
  * that are sent. What comes may be of any that this program knows. */
 void transport_set_level(struct transport *t, uint32_t level);
 
+/* Replaces the cluster ID, for the following connections. */
+void transport_set_cluster(struct transport *t, uint64_t cluster_id);
+
 /* Queue @m for every member in the mask @to (own bit ignored); encoded once. Drops, never fails.
  * Bytes leave when the loop turns, or at once where the socket has room. Keeps references to the
  * large commands of a submit (rpc/submitted.h). */
@@ -136,6 +144,9 @@ struct transport_peer_view {
     char last_error[160];   /* why it is not connected, as a person reads it */
 };
 void transport_view(const struct transport *t, uint32_t index, struct transport_peer_view *view);
+
+/* Returns true if member @index is connected from the IP address of @address. */
+bool transport_is_at(const struct transport *t, uint32_t index, const char *address);
 
 /* Close everything; @closed runs once libuv let go of all handles, and frees @t. */
 void transport_close(struct transport *t, void (*closed)(void *context), void *context);

@@ -64,6 +64,7 @@ bool urgent_is(const struct peer_message *m)
     case PEER_HANDOVER:
     case PEER_LEVEL:
     case PEER_MEMBERS:
+    case PEER_PROGRESS:
         break;
     }
     return true;

@@ -141,17 +141,24 @@ static enum membership_verdict why_no_seat(const struct membership *m, uint64_t 
 
 /* A member other than @own is reached at @address. One that takes another's place may take over its
  * address too: the same host, set up anew. Not every member has one. */
-static bool is_address_taken(const struct membership *m, const char *address, uint64_t own,
-                             uint64_t replaces)
+static uint32_t find_occupants(const struct membership *m, const char *address, uint64_t own,
+                               uint64_t replaces)
 {
+    uint32_t mask = 0;
     for (uint32_t i = 0; address[0] != '\0' && i < MEMBERS_MAX; i++) {
         const struct member *other = &m->members[i];
         bool may_share = other->node == own || other->node == replaces ||
                          (other->replaces != 0 && other->replaces == own);
         if (other->node != 0 && !may_share && is_text(other->address, address, ADDRESS_MAX))
-            return true;
+            mask |= UINT32_C(1) << i;
     }
-    return false;
+    return mask;
+}
+
+static bool is_address_taken(const struct membership *m, const char *address, uint64_t own,
+                             uint64_t replaces)
+{
+    return find_occupants(m, address, own, replaces) != 0;
 }
 
 bool membership_is_at_home(const struct membership *m, uint32_t seat)
@@ -489,6 +496,27 @@ enum membership_verdict membership_set_address(struct membership *m, uint64_t no
     set_text(member->address, ADDRESS_MAX, address);
     m->version++;
     return MEMBERSHIP_DONE;
+}
+
+uint32_t membership_occupants(const struct membership *m, uint64_t node, const char *address)
+{
+    uint32_t seat = membership_seat(m, node);
+    return seat < MEMBERS_MAX ? find_occupants(m, address, node, m->members[seat].replaces) : 0;
+}
+
+enum membership_verdict membership_take_address(struct membership *m, uint64_t node,
+                                                const char *address)
+{
+    uint32_t occupants = membership_occupants(m, node, address);
+    const char *previous = occupants ? m->members[membership_seat(m, node)].address : "";
+    /* A member that shares the previous address stays there, so no other member can have it. */
+    if (occupants == 0 || is_address_taken(m, previous, node, 0) ||
+        !membership_is_at_home(m, membership_seat(m, node)))
+        return membership_set_address(m, node, address);
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++)
+        if (occupants >> i & 1)
+            set_text(m->members[i].address, ADDRESS_MAX, previous);
+    return membership_set_address(m, node, address);
 }
 
 /* ---- changes of voters ---- */

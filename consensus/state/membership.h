@@ -131,6 +131,13 @@ enum membership_verdict membership_replace(struct membership *m, uint64_t slot, 
 enum membership_verdict membership_remove(struct membership *m, uint64_t slot, uint64_t node);
 enum membership_verdict membership_set_address(struct membership *m, uint64_t node,
                                                const char *address);
+/* Returns the members other than @node that must leave @address before @node can have it, as a mask
+ * of member indexes. */
+uint32_t membership_occupants(const struct membership *m, uint64_t node, const char *address);
+/* Like membership_set_address(), but gives the occupants of @address the previous address of @node.
+ * From LEVEL_TENTH on. */
+enum membership_verdict membership_take_address(struct membership *m, uint64_t node,
+                                                const char *address);
 
 /* From the next slot on the state is of a higher level. */
 void membership_raise_level(struct membership *m, uint32_t level);

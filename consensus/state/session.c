@@ -192,6 +192,15 @@ int session_decode_epoch(const void *bytes, size_t size, uint64_t *epoch)
     return c.failed ? -EBADMSG : 0;
 }
 
+int session_decode_life(const void *bytes, size_t size, uint64_t *life)
+{
+    struct cursor c = cursor_of(bytes, size);
+    (void)cursor_u64(&c); /* node */
+    (void)cursor_u64(&c); /* epoch */
+    *life = cursor_u64(&c);
+    return c.failed ? -EBADMSG : 0;
+}
+
 static int decode_outcomes(struct session *s, struct cursor *c, uint32_t count)
 {
     uint64_t before = 0;

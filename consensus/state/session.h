@@ -85,5 +85,7 @@ size_t session_encode(const struct session *s, void *bytes);
 int session_decode(struct session_table *t, const void *bytes, size_t size);
 /* Its epoch alone; 0: it has expired. 0 or -EBADMSG. */
 int session_decode_epoch(const void *bytes, size_t size, uint64_t *epoch);
+/* Decodes only the incarnation that opened the session. 0 or -EBADMSG. */
+int session_decode_life(const void *bytes, size_t size, uint64_t *life);
 
 #endif

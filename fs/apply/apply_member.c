@@ -76,7 +76,9 @@ static enum membership_verdict set_address(struct apply *a)
 {
     char address[ADDRESS_MAX + 1];
     copy_text(address, sizeof address, a->c->address, a->c->address_size);
-    return membership_set_address(&a->s->membership, a->c->node, address);
+    struct membership *m = &a->s->membership;
+    return m->level >= LEVEL_TENTH ? membership_take_address(m, a->c->node, address)
+                                   : membership_set_address(m, a->c->node, address);
 }
 
 static enum membership_verdict (*const changes[])(struct apply *a) = {

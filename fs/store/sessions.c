@@ -36,16 +36,29 @@ int sessions_read_one(const struct store *s, MDB_txn *txn, uint64_t node,
     return rc == -ENOENT ? 0 : rc;
 }
 
-int sessions_read_epoch(const struct store *s, MDB_txn *txn, uint64_t node, uint64_t *epoch)
+/* Reads one field of @node's session, which is 0 if there is none. */
+static int read_field(const struct store *s, MDB_txn *txn, uint64_t node,
+                      int (*decode)(const void *bytes, size_t size, uint64_t *field),
+                      uint64_t *field)
 {
     uint8_t key[SESSION_KEY_SIZE];
     record_key_u64(key, node);
     MDB_val value;
-    *epoch = 0;
+    *field = 0;
     int rc = record_get(s, txn, DB_SESSIONS, record_val(key, sizeof key), &value);
     if (rc == 0)
-        rc = session_decode_epoch(value.mv_data, value.mv_size, epoch);
+        rc = decode(value.mv_data, value.mv_size, field);
     return rc == -ENOENT ? 0 : rc;
+}
+
+int sessions_read_epoch(const struct store *s, MDB_txn *txn, uint64_t node, uint64_t *epoch)
+{
+    return read_field(s, txn, node, session_decode_epoch, epoch);
+}
+
+int sessions_read_life(const struct store *s, MDB_txn *txn, uint64_t node, uint64_t *life)
+{
+    return read_field(s, txn, node, session_decode_life, life);
 }
 
 int sessions_load(struct store *s)

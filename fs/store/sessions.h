@@ -18,5 +18,6 @@ int sessions_read_one(const struct store *s, MDB_txn *txn, uint64_t node,
                       struct session_table *table);
 /* The epoch of @node's session; 0: it has none that goes on. */
 int sessions_read_epoch(const struct store *s, MDB_txn *txn, uint64_t node, uint64_t *epoch);
+int sessions_read_life(const struct store *s, MDB_txn *txn, uint64_t node, uint64_t *life);
 
 #endif

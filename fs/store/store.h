@@ -207,6 +207,8 @@ struct store_session {
 int store_sessions(struct store_reader *r, struct store_session *list);
 /* Reads the epoch of @node's session; 0 if it has expired or does not exist. 0 or -errno. */
 int store_session_epoch(struct store_reader *r, uint64_t node, uint64_t *epoch);
+/* Reads the incarnation that opened @node's last session; 0 if there is none. 0 or -errno. */
+int store_session_life(struct store_reader *r, uint64_t node, uint64_t *life);
 /* Copy what @node's session remembers as of this snapshot; the caller frees @out. 0 or -errno. */
 struct store_outcomes;
 int store_outcomes_read(struct store_reader *r, uint64_t node, struct store_outcomes **out);

@@ -96,7 +96,7 @@ int command_fsck(int argc, char **argv)
     argv += is_first;
     if (argc != 2 + checks_snapshots || argv[1][0] == '-')
         usage_refuse(usage, FSCK_UNCHECKED);
-    int rc = config_load(argv[1], &config, error, sizeof error);
+    int rc = config_load_any_copy(argv[1], &config, error, sizeof error);
     if (rc < 0) {
         complain("fsck: %s: %s", argv[1], error);
         return rc == -EBADMSG ? FSCK_WRONG : FSCK_UNCHECKED;

@@ -356,7 +356,9 @@ static int write_record(const struct work *w)
 
 static int finish(const struct work *w)
 {
-    int rc = note_remove(w->dir, journal_name);
+    int rc = note_remove(w->dir, "copied"); /* the mark concerned the previous node ID */
+    if (rc == 0)
+        rc = note_remove(w->dir, journal_name);
     if (rc == 0)
         tell_log(w);
     return rc;
@@ -472,7 +474,7 @@ static int run(struct work *w, bool is_forced)
         return go_on(w);
     if (rc != -ENOENT)
         return rc;
-    rc = config_load(w->dir, &w->config, w->error, w->error_size);
+    rc = config_load_any_copy(w->dir, &w->config, w->error, w->error_size);
     if (rc < 0)
         return rc;
     if (is_forced)

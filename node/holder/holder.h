@@ -30,8 +30,8 @@ enum {
  * service manager starts a new holder, which takes over. */
 #define HOLDER_EXIT_RESTART 111 /* also in packaging/paxfsd.service.in */
 
-/* In a service, the daemon of a removed member exits with this code, so that it is not restarted.
- */
+/* In a service, the daemon of a removed member or of a copied state directory exits with this code,
+ * so that it is not restarted. */
 #define HOLDER_EXIT_REMOVED 78 /* also in packaging/paxfsd.service.in */
 
 /* Requests a restart of the daemon, like `paxfs restart`. SIGUSR1 is used to wake its threads. */

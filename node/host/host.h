@@ -21,6 +21,7 @@
 #include "node/host/takeover_state.h"
 #include "node/host/waker.h"
 #include "node/state/config.h"
+#include "node/state/seen.h"
 #include "node/state/shares.h"
 #include "rpc/admin.h"
 
@@ -41,6 +42,7 @@ struct peer {
     uint64_t lag_slots;              /* its lag when it last reported its status */
     uint64_t lease_asked_ns;         /* when it asked this host for a read lease; 0: never */
     uint64_t node_id, life, process; /* of the last daemon that connected under its name */
+    uint64_t rival_process;          /* the last daemon that was refused as a second one */
     char moves_to[ADDRESS_MAX + 1];  /* its new address, until the change is committed */
     bool diverged;                   /* its digest differed from this host's at the same slot */
     bool is_stranger;                /* a different node ID is using its name */
@@ -81,8 +83,12 @@ struct host {
     const char *state_dir;
     struct config config; /* with the keys in use */
     uint64_t started_ns;
-    uint64_t process; /* a random number that identifies this process */
-    uint64_t life;    /* incarnation: the number of daemon starts on this state directory */
+    uint64_t process;     /* a random number that identifies this process */
+    uint64_t life;        /* incarnation: a number that grows with each start of a daemon */
+    uint64_t start_batch; /* the last log batch when this incarnation began */
+    struct incarnations incarnations;
+    struct seen seen;
+    bool is_copy; /* the state directory is outdated: the host stops, and ignores all messages */
     struct takeover_state *takeover; /* in shared memory; NULL: there is no holder */
     bool has_session;                /* the previous daemon's session continues */
 

@@ -123,6 +123,18 @@ bool roster_connected(const struct host *h, uint32_t seat, struct transport_peer
     return peer->connected;
 }
 
+uint32_t roster_listening_at(const struct host *h, uint32_t seats, const char *address)
+{
+    uint32_t mask = 0;
+    EACH_SEAT (h, i) {
+        bool is_there = i == h->self
+                            ? strcmp(h->config.listen, address) == 0 && address_is_here(address)
+                            : roster_is_up(h, i) && transport_is_at(h->transport, i, address);
+        mask |= (uint32_t)is_there << i;
+    }
+    return mask & seats;
+}
+
 uint32_t roster_connected_of(const struct host *h, uint32_t voters)
 {
     uint32_t mask = 0;

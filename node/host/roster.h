@@ -45,6 +45,8 @@ int roster_can_lose(const struct host *h, uint32_t voters);
 uint64_t roster_queued_bytes(const struct host *h);
 /* Returns true if the member is another host and is connected. */
 bool roster_may_ask(const struct host *h, uint32_t seat);
+/* Returns those of the members @seats that are known to run at the IP address of @address. */
+uint32_t roster_listening_at(const struct host *h, uint32_t seats, const char *address);
 /* Returns true if the member is responsive and its disk has enough space. */
 bool roster_is_up(const struct host *h, uint32_t seat);
 /* The members among @voters that are up and have caught up, as far as this host knows. */

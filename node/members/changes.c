@@ -43,6 +43,7 @@ struct change {
     bool ends_invitation; /* REMOVE: of an invitation that nobody used */
     char name[MEMBER_NAME_MAX + 2], other[MEMBER_NAME_MAX + 2]; /* other: the member to replace */
     char address[ADDRESS_MAX + 1];
+    uint64_t displaced; /* SET_ADDRESS: the member that had the address; 0: none */
     uint8_t secret[SECRET_SIZE];
     struct fs_command command; /* points to the above */
 };
@@ -110,6 +111,18 @@ static void answer_did(struct change *c, const char *did, const char *missing)
     c->request = NULL;
 }
 
+static void describe_move(const struct change *c, char out[SENTENCE_SIZE])
+{
+    const struct membership *m = &c->host->membership;
+    uint32_t seat = c->displaced ? membership_seat(m, c->displaced) : MEMBERS_MAX;
+    int size = snprintf(out, SENTENCE_SIZE, "the address of %s is now %s", c->name, c->address);
+    if (seat < MEMBERS_MAX)
+        snprintf(out + size, SENTENCE_SIZE - (size_t)size,
+                 ", and that of %s is now %s; if that is wrong, run: paxfs member set-addr %s "
+                 "ADDR:PORT",
+                 m->members[seat].name, m->members[seat].address, m->members[seat].name);
+}
+
 static void tell_what_it_did(const struct change *c, char out[SENTENCE_SIZE])
 {
     switch (c->kind) {
@@ -132,7 +145,7 @@ static void tell_what_it_did(const struct change *c, char out[SENTENCE_SIZE])
                  c->other);
         break;
     case CHANGE_SET_ADDRESS:
-        snprintf(out, SENTENCE_SIZE, "the address of %s is now %s", c->name, c->address);
+        describe_move(c, out);
         break;
     }
 }
@@ -173,6 +186,8 @@ static void answer_verdict(struct change *c, uint32_t verdict)
         what = "use the open invitations, or wait until they expire";
     else if (verdict == MEMBERSHIP_NAME_TAKEN)
         what = "choose another name";
+    else if (verdict == MEMBERSHIP_ADDRESS_TAKEN)
+        what = "first give that member an unused port with paxfs member set-addr";
     else if (verdict == MEMBERSHIP_BUSY)
         what = "run the command again";
     refuse(c, "%s; %s", why, what);
@@ -446,6 +461,22 @@ static void look_there(const struct change *c)
         members_try_address(h, seat, c->address);
 }
 
+/* A typing error must not move a member that works at the address. */
+static bool may_take_address(struct change *c)
+{
+    const struct host *h = c->host;
+    uint32_t occupants = membership_occupants(&h->membership, c->command.node, c->address);
+    uint32_t present = roster_listening_at(h, occupants, c->address);
+    c->displaced = occupants ? h->membership.members[__builtin_ctz(occupants)].node : 0;
+    if (!present || c->force)
+        return true;
+    const char *name = h->membership.members[__builtin_ctz(present)].name;
+    return refuse(c,
+                  "another member has that address: %s is running at %s. Change its address "
+                  "first, or add --force to exchange the addresses of %s and %s",
+                  name, c->address, c->name, name);
+}
+
 static bool look_at_address(struct change *c)
 {
     const struct host *h = c->host;
@@ -463,6 +494,8 @@ static bool look_at_address(struct change *c)
                                      .node = h->membership.members[seat].node,
                                      .address = c->address,
                                      .address_size = (uint32_t)strlen(c->address)};
+    if (!may_take_address(c))
+        return false;
     look_there(c);
     return true;
 }

@@ -4,6 +4,7 @@
 #include <stdio.h>
 
 #include "base/assert.h"
+#include "base/level.h"
 #include "base/log.h"
 #include "node/host/roster.h"
 #include "node/members/members.h"
@@ -40,6 +41,14 @@ static void form(struct host *h)
     host_send_status(h);
 }
 
+static bool do_all_support(const struct host *h, uint32_t level)
+{
+    for (uint32_t i = 0; i < h->config.member_count; i++)
+        if (i != h->config.self && h->peers[i].level < level)
+            return false;
+    return true;
+}
+
 void forming_on_status(struct host *h)
 {
     uint64_t met = host_met(h);
@@ -48,6 +57,8 @@ void forming_on_status(struct host *h)
     for (uint32_t i = 0; i < h->config.member_count; i++)
         if (i != h->config.self && h->peers[i].status.met != met)
             return;
+    if (do_all_support(h, LEVEL_TENTH))
+        h->config.cluster_id = config_unique_cluster_id(&h->config, NULL);
     form(h);
 }
 
@@ -71,6 +82,7 @@ static const char *learn_pins(struct host *h, uint32_t seat, const struct peer_h
     }
     for (uint32_t i = 0; i < c->member_count; i++)
         c->members[i].node_id = hello->pinned[i];
+    c->cluster_id = hello->cluster_id;
     form(h);
     return hello->pinned[seat] == hello->node_id
                ? NULL
@@ -91,12 +103,25 @@ const char *forming_check_hello(struct host *h, uint32_t seat, const struct peer
     if (hello->pinned[c->self])
         return learn_pins(h, seat, hello);
     if (is_anothers_id(h, seat, hello->node_id))
-        return "two members have the same node ID because a state directory was copied; delete the "
-               "copy and run paxfs init again";
+        return "two members have the same node ID because a state directory was copied; move the "
+               "copy aside and run paxfs init again";
 
     c->members[seat].node_id = hello->node_id;
     h->membership.members[seat].node = hello->node_id;
     h->peers[seat].status.met = 0; /* told by another node, or before */
     host_send_status(h);
     return NULL;
+}
+
+bool forming_is_same_cluster(void *host, const struct peer_hello *hello)
+{
+    const struct host *h = host;
+    const struct config *c = &h->config;
+    if (c->has_joined || hello->member_count != c->member_count)
+        return false;
+    /* Two formed clusters with the same member list differ in their node IDs. */
+    if (h->driver && hello->pinned[c->self] != 0 && hello->pinned[c->self] != c->node_id)
+        return false;
+    return hello->cluster_id == config_cluster_id(c) ||
+           hello->cluster_id == config_unique_cluster_id(c, hello->pinned);
 }

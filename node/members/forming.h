@@ -24,5 +24,8 @@ int forming_begin_membership(struct host *h);
 void forming_on_status(struct host *h);
 /* Checks @hello while the cluster is not formed. Returns the reason to refuse it, or NULL. */
 const char *forming_check_hello(struct host *h, uint32_t seat, const struct peer_hello *hello);
+/* Returns true if the sender of @hello, whose cluster ID differs from this host's, is a founder
+ * with the same member list: the ID changes when the cluster is formed. @host: a struct host. */
+bool forming_is_same_cluster(void *host, const struct peer_hello *hello);
 
 #endif

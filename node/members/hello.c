@@ -4,9 +4,10 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/log.h"
-#include "base/note.h"
+#include "base/clock.h"
+#include "base/level.h"
 #include "node/host/roster.h"
+#include "node/members/copies.h"
 #include "node/members/forming.h"
 #include "node/members/guest.h"
 #include "node/members/members.h"
@@ -33,19 +34,44 @@ static bool may_be_news(const struct host *h, const struct peer_hello *hello)
     return hello->version > h->membership.version || hello->member_count == 0;
 }
 
-/* Detects two daemons that run on copies of one state directory, and so do not know each other's
- * votes. Incarnations are counted on disk, so a copy shows as two processes with the same
- * incarnation, or as an incarnation that decreases. */
-static bool is_copy(struct peer *m, const struct peer_hello *hello)
+/* Below LEVEL_TENTH, which has node/members/copies.h, a copy of a state directory shows only as two
+ * processes with the same incarnation, or as an incarnation that decreases. */
+static bool is_copy(const struct host *h, const struct peer *m, const struct peer_hello *hello)
 {
-    bool is_known = m->node_id == hello->node_id;
-    if (is_known &&
-        (hello->life < m->life || (hello->life == m->life && hello->process != m->process)))
-        return true;
-    m->node_id = hello->node_id;
-    m->life = hello->life;
-    m->process = hello->process;
-    return false;
+    return h->membership.level < LEVEL_TENTH && m->node_id == hello->node_id &&
+           (hello->life < m->life || (hello->life == m->life && hello->process != m->process));
+}
+
+/* Returns true if a different daemon is connected as the member, and responds. A restarted member
+ * can look like that briefly, so the refusal is not final. */
+static bool is_rival(const struct host *h, uint32_t seat, const struct peer_hello *hello)
+{
+    struct transport_peer_view view;
+    const struct peer *m = &h->peers[seat];
+    return m->node_id == hello->node_id && m->process != hello->process &&
+           roster_connected(h, seat, &view) &&
+           clock_now_ns() - view.last_received_ns < 3 * ALIVE_NS;
+}
+
+/* Returns the reason to refuse a daemon that has a member's node ID, or NULL. */
+static const char *check_member(struct host *h, uint32_t seat, const struct peer_hello *hello)
+{
+    struct peer *m = &h->peers[seat];
+    if (is_copy(h, m, hello))
+        return transport_copied;
+    if (!is_rival(h, seat, hello)) {
+        m->node_id = hello->node_id;
+        m->life = hello->life;
+        m->process = hello->process;
+        return NULL;
+    }
+    /* A clone of an idle host lacks nothing yet. The original logs this no-op, and a later refusal
+     * then proves to the clone that it is outdated. */
+    if (m->rival_process != hello->process && !h->config.is_arbiter && h->stop_phase == STOP_NOT)
+        host_submit(h, &(struct fs_command){.op = FS_FORGET}, NULL, NULL);
+    m->rival_process = hello->process;
+    return "another daemon is connected under this name, so this one runs on a copy of its state "
+           "directory";
 }
 
 static void note_program(struct peer *m, const struct peer_hello *hello)
@@ -60,8 +86,11 @@ const char *hello_check(void *host, uint32_t seat, const struct peer_hello *hell
     static char reason[160];
     struct host *h = host;
     bool is_member = h->driver && roster_node_at(h, seat) == hello->node_id;
-    if (is_member && is_copy(&h->peers[seat], hello))
-        return transport_copied;
+    if (!copies_check(h, seat, &hello->seen))
+        return "the refusing host runs on a copy of its state directory, and is stopping";
+    const char *refusal = is_member ? check_member(h, seat, hello) : NULL;
+    if (refusal)
+        return refusal;
     if (is_member || !h->driver)
         note_program(&h->peers[seat], hello);
     if (!h->driver)
@@ -102,28 +131,15 @@ const char *hello_check_unknown(void *host, const struct peer_hello *hello)
                : NULL;
 }
 
-/* Stops this host permanently with a marker file. Without the file, a restart would raise the
- * incarnation and be accepted. */
-static void stop_copy(struct host *h, uint32_t seat)
+void hello_on_refused(void *host, uint32_t seat, const char *reason, const struct peer_seen *seen)
 {
-    if (h->stop_phase != STOP_NOT)
-        return;
-    int rc = note_write(h->state_dir, "copied", "version=1\n");
-    log_event(LOG_ERROR,
-              "event=copied told_by=%s noted=%d what_to_do=\"another host is running as %s, so one "
-              "of the two state directories is a copy; delete %s, then add this host again with "
-              "paxfs member add\"",
-              h->membership.members[seat].name, rc == 0, h->config.name, h->state_dir);
-    h->exit_code = 1;
-    host_stop(h, "copied");
-}
-
-void hello_on_refused(void *host, uint32_t seat, const char *reason)
-{
+    struct host *h = host;
     if (reason == transport_retired)
-        members_leave(host);
+        members_leave(h);
     else if (reason == transport_copied)
-        stop_copy(host, seat);
+        copies_stop(h, h->membership.members[seat].name);
     else if (reason == transport_outdated)
         host_fail(host, "connect to the other members", -EPROTONOSUPPORT);
+    else
+        (void)copies_check(h, seat, seen);
 }

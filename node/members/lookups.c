@@ -86,7 +86,7 @@ static void on_submitted(void *context, int error, const struct fs_outcome *outc
     l->told_node = 0;
 }
 
-/* Submits the new address of a member that has reconnected. */
+/* Submits the new address of a member that has reconnected there. */
 static void submit_address(struct lookups *l)
 {
     struct host *h = l->host;
@@ -99,7 +99,13 @@ static void submit_address(struct lookups *l)
         l->sought &= ~(UINT32_C(1) << seat);
         if (!p->moves_to[0])
             continue; /* `paxfs member set-addr` was faster */
-        l->told_node = h->membership.members[seat].node;
+        uint64_t node = h->membership.members[seat].node;
+        if (roster_listening_at(h, membership_occupants(&h->membership, node, p->moves_to),
+                                p->moves_to)) {
+            members_use_committed_address(h, node); /* the name leads to a different member */
+            continue;
+        }
+        l->told_node = node;
         struct fs_command c = {.op = FS_SET_ADDRESS,
                                .node = l->told_node,
                                .address = p->moves_to,

@@ -65,8 +65,8 @@ int members_open(struct host *h, char *error, size_t error_size)
     if (h->self < MEMBERS_MAX)
         return 0;
     snprintf(error, error_size,
-             "this host was removed from the cluster; you can delete its state directory. To add "
-             "the host again, use a new state directory and run paxfs member add %s",
+             "this host was removed from the cluster. To add the host again, move its "
+             "state directory aside and run paxfs member add %s",
              h->config.name);
     return -EPERM;
 }
@@ -152,9 +152,8 @@ void members_leave(struct host *h)
     h->has_left = true;
     h->exit_code = 1;
     log_event(LOG_ERROR,
-              "event=removed name=%s what_to_do=\"this host is no longer a member and is stopping; "
-              "you can delete its state directory %s. To add the host again, use a new state "
-              "directory and run paxfs member add %s\"",
+              "event=removed name=%s what_to_do=\"this host is no longer a member and is stopping. "
+              "To add the host again, move its state directory %s aside and run paxfs member add %s\"",
               h->config.name, h->state_dir, h->config.name);
     host_stop(h, "removed");
 }

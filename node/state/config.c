@@ -130,11 +130,12 @@ static int check_parsed(const struct config_lines *l, struct config *c)
         return 0;
     if (config_settle_members(c, c->name, &inner) < 0)
         return config_damaged(l, why);
-    if (!c->has_joined && c->cluster_id != config_cluster_id(c))
-        return config_damaged(l, "cluster_id does not match the members: a line was changed");
     if (c->members[c->self].node_id != 0)
         return config_damaged(l, "this host is pinned as if it were another member");
     c->members[c->self].node_id = c->node_id;
+    if (!c->has_joined && c->cluster_id != config_cluster_id(c) &&
+        c->cluster_id != config_unique_cluster_id(c, NULL))
+        return config_damaged(l, "cluster_id does not match the members: a line was changed");
     return 0;
 }
 
@@ -186,12 +187,6 @@ static int refuse_unfinished(const char *dir, const struct config_complaint *to)
                                "%s: a recovery was interrupted; finish it with paxfs recover "
                                "--force-new-cluster --state %s",
                                dir, dir);
-    if (is_there(dir, "copied"))
-        return config_complain(
-            to, -EPERM,
-            "%s: another host is running with a copy of this state directory; delete the "
-            "directory, then add this host again with paxfs member add",
-            dir);
     if (is_there(dir, "restoring") && !is_there(dir, "config"))
         return config_complain(to, -EINPROGRESS,
                                "%s: a restore was interrupted; run paxfs restore again", dir);
@@ -221,7 +216,7 @@ int config_choose_reads(const char *dir, struct config *c, const char *choice)
     return rc;
 }
 
-int config_load(const char *dir, struct config *c, char *error, size_t error_size)
+int config_load_any_copy(const char *dir, struct config *c, char *error, size_t error_size)
 {
     struct config_complaint to = {error, error_size};
     int rc = refuse_unfinished(dir, &to);
@@ -236,6 +231,16 @@ int config_load(const char *dir, struct config *c, char *error, size_t error_siz
                                dir, c->listen, c->name);
     c->asks_majority = read_asks_majority(dir);
     return 0;
+}
+
+int config_load(const char *dir, struct config *c, char *error, size_t error_size)
+{
+    char advice[CONFIG_ADVICE_SIZE];
+    struct config_complaint to = {error, error_size};
+    int rc = config_load_any_copy(dir, c, error, error_size);
+    if (rc == 0 && is_there(dir, "copied"))
+        return config_complain(&to, -EPERM, "%s", config_advise_copy(dir, c->name, advice));
+    return rc;
 }
 
 bool config_is_arbiter(const char *dir)

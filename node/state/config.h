@@ -11,8 +11,10 @@
  *   names       members that a person called by a host name (node/state/names.h)
  *   durable     what was chosen for a new cluster (node/state/choice.h)
  *   members     who belonged to the cluster when this host last heard (node/state/known.h)
- *   copied      the cluster knows another host that runs on a copy of it: no daemon starts
- *   life        how often a daemon has started on this directory
+ *   copied      the directory is an outdated copy or a clone: no daemon starts
+ *   life, incarnations  the current and the earlier incarnations (node/state/incarnations.h)
+ *   seen        the latest state of each other member (node/state/seen.h)
+ *   NAME.spare  reserves the space for the next version of NAME (disk_exchange())
  *   lock        flock()ed by the daemon, so that a second one refuses
  *   http        where `paxfsd --http` put metrics and the status page (node/report/http.h)
  *   reads       "majority", where `paxfsd --reads` chose that. A file of its own: earlier versions
@@ -99,6 +101,15 @@ int config_init(const char *dir, struct config *c, char *error, size_t error_siz
  * level that this program does not know; other
  * -errno; @error is what a person reads: what, why, what to do. */
 int config_load(const char *dir, struct config *c, char *error, size_t error_size);
+/* Like config_load(), but also accepts a copy, which may be the only one that is left. */
+int config_load_any_copy(const char *dir, struct config *c, char *error, size_t error_size);
+/* Durably makes config_load() refuse @dir as a copy. 0 or -errno. */
+int config_mark_copy(const char *dir);
+enum { CONFIG_ADVICE_SIZE = 768 };
+/* Returns what an administrator can do about the copy @dir of member @name. */
+const char *config_advise_copy(const char *dir, const char *name, char out[CONFIG_ADVICE_SIZE]);
+/* Returns how a clone of member @name, with the state directory @dir, becomes a member. */
+const char *config_advise_clone(const char *dir, const char *name, char out[CONFIG_ADVICE_SIZE]);
 /* Whether @dir is the state directory of an arbiter. */
 bool config_is_arbiter(const char *dir);
 /* `paxfs join`, in two steps: make @dir for a host that is to join cluster @cluster_id as @name,
@@ -137,9 +148,15 @@ int config_choose_reads(const char *dir, struct config *c, const char *choice);
 int config_pin_members(const char *dir, const struct config *c);
 /* The members of the cluster that @c began, as its state has them before slot 1. */
 void config_begin_membership(const struct config *c, struct membership *m);
+/* Returns a hash of the founders' names and addresses, by which they find each other. It is the
+ * cluster ID until all have met, and stays so if one of them does not support LEVEL_TENTH. */
+uint64_t config_cluster_id(const struct config *c);
+/* Returns the cluster ID of founders that have met: it also depends on their random @node_ids, in
+ * the order of c->members. NULL: the pinned IDs. */
+uint64_t config_unique_cluster_id(const struct config *c, const uint64_t *node_ids);
 /* True when every member's id is pinned. */
 bool config_is_formed(const struct config *c);
-/* How many daemons have started on @dir: 0 before the first. 0, -EBADMSG, -errno. */
+/* Reads the number of the last incarnation: 0 before the first. 0, -EBADMSG, -errno. */
 int config_life(const char *dir, uint64_t *life);
 /* Durably begin life number @life. 0 or -errno. */
 int config_begin_life(const char *dir, uint64_t life);

@@ -4,6 +4,7 @@
  *   config_lines   key=value lines, and what a person is told of a wrong one
  *   config_list    names, addresses, and lists of members
  *   config_make    a directory becomes a state directory: init, join, renew
+ *   config_copy    the mark of an outdated copy or a clone
  *   config_life    the lock, and how often a daemon has started */
 #ifndef NODE_CONFIG_INTERNAL_H
 #define NODE_CONFIG_INTERNAL_H
@@ -43,8 +44,6 @@ int config_lines_next(struct config_lines *l);
 int config_add_member(struct config *c, const char *text, const struct config_complaint *to);
 /* Sort the members, find @name. 0 or -EINVAL. */
 int config_settle_members(struct config *c, const char *name, const struct config_complaint *to);
-/* The id of a cluster that begins with these members. */
-uint64_t config_cluster_id(const struct config *c);
 
 /* `config` alone, of whatever state. 0 or as config_load(). */
 int config_read(const char *dir, struct config *c, const struct config_complaint *to);

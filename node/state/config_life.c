@@ -39,7 +39,7 @@ int config_begin_life(const char *dir, uint64_t life)
 {
     char text[32];
     snprintf(text, sizeof text, "%" PRIu64 "\n", life);
-    return note_write(dir, "life", text);
+    return note_exchange(dir, "life", text);
 }
 
 /* ---- lock ---- */

@@ -7,6 +7,7 @@
 #include <xxhash.h>
 
 #include "base/assert.h"
+#include "base/cursor.h"
 #include "node/state/config_internal.h"
 
 enum { LIST_SIZE_MAX = MEMBERS_MAX * (MEMBER_NAME_MAX + ADDRESS_MAX + 2) + 1 };
@@ -111,6 +112,15 @@ uint64_t config_cluster_id(const struct config *c)
                                  c->members[i].address);
     ASSERT(size < sizeof list);
     return XXH3_64bits(list, size);
+}
+
+uint64_t config_unique_cluster_id(const struct config *c, const uint64_t *node_ids)
+{
+    uint8_t bytes[MEMBERS_MAX * sizeof(uint64_t)];
+    struct writer w = writer_of(bytes, sizeof bytes);
+    for (uint32_t i = 0; i < c->member_count; i++)
+        write_u64(&w, node_ids ? node_ids[i] : c->members[i].node_id);
+    return XXH3_64bits_withSeed(bytes, w.size, config_cluster_id(c));
 }
 
 int config_settle_members(struct config *c, const char *name, const struct config_complaint *to)

@@ -113,6 +113,8 @@ int config_init(const char *dir, struct config *c, char *error, size_t error_siz
         rc = config_random_id(&c->node_id);
     if (rc == 0) {
         c->members[c->self].node_id = c->node_id;
+        if (config_is_formed(c))
+            c->cluster_id = config_unique_cluster_id(c, NULL);
         rc = keyfile_write(dir, &c->keys); /* first: config is what makes it a member's */
     }
     if (rc == 0)

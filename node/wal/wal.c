@@ -592,6 +592,7 @@ void wal_view(const struct wal *w, struct wal_view *view)
         .batches = w->batches,
         .records = w->records_total,
         .written = w->written,
+        .batch_last = w->number_next - 1,
         .slot_first = slot_first(w),
         .collected = w->gone,
     };

@@ -105,6 +105,7 @@ struct wal_view {
     uint64_t segment_size;
     uint64_t bytes;                     /* on disk */
     uint64_t batches, records, written; /* since it was opened; bytes */
+    uint64_t batch_last;                /* the number of the last synced batch; 0: none */
     uint64_t slot_first;                /* lowest slot that wal_read can give; 0: none */
     uint64_t collected;                 /* wal_read gives none <= this */
 };

@@ -234,6 +234,14 @@ struct watch_log *watch_log_open(const char *state_dir, uint64_t cluster_id, uin
     return log;
 }
 
+void watch_log_set_cluster(struct watch_log *log, uint64_t cluster_id)
+{
+    pthread_mutex_lock(&log->lock);
+    if (log->seed != cluster_id + FORMAT)
+        log->seed = cluster_id + FORMAT;
+    pthread_mutex_unlock(&log->lock);
+}
+
 void watch_log_close(struct watch_log *log)
 {
     if (!log)

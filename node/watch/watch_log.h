@@ -32,6 +32,8 @@ struct watch_block {
  * Returns NULL without memory. */
 struct watch_log *watch_log_open(const char *state_dir, uint64_t cluster_id, uint64_t bytes);
 /* Writes nothing. */
+/* Replaces the cluster ID, which changes when a cluster is formed, before the first event. */
+void watch_log_set_cluster(struct watch_log *log, uint64_t cluster_id);
 void watch_log_close(struct watch_log *log);
 
 /* For store_set_event_sink(). Events that the history already has are ignored. If slots are

@@ -101,8 +101,10 @@ static bool find_invitation(void *context, const uint8_t id[SECRET_ID_SIZE], str
     return memcmp(out->id, id, SECRET_ID_SIZE) == 0;
 }
 
-static void on_refused(void *context, uint32_t index, const char *reason)
+static void on_refused(void *context, uint32_t index, const char *reason,
+                       const struct peer_seen *seen)
 {
+    (void)seen;
     struct net_node *n = context;
     ASSERT(n->transport && index < MEMBERS_MAX);
     n->refused_by |= UINT32_C(1) << index;
@@ -163,8 +165,8 @@ void net_open(struct net *net, uint32_t index)
     memcpy(c.members, net->members, sizeof c.members);
     while (c.members[c.self].node_id != index + 1)
         c.self++;
-    c.callbacks = (struct transport_callbacks){n,        on_hello,   on_unknown, on_join,
-                                               on_state, on_message, on_refused, find_invitation};
+    c.callbacks = (struct transport_callbacks){
+        n, on_hello, on_unknown, on_join, on_state, on_message, on_refused, find_invitation, NULL, NULL};
     c.fill_hello = fill_hello;
     int rc = transport_open(&net->loop, &c, &n->transport);
     ASSERT(rc == 0);

@@ -198,6 +198,7 @@ static void fill_hello(struct peer_hello *h, const char *name, uint32_t members,
     h->life = any_u64(r);
     h->process = any_u64(r);
     h->level = 7;
+    h->seen = (struct peer_seen){UINT64_MAX, 2, 3, 4};
     strcpy(h->program, "0.2.0");
     h->member_count = members;
     for (uint32_t i = 0; i < members; i++)
@@ -301,6 +302,8 @@ static void fill_report(struct wire_samples *s, uint32_t size, struct prng *r)
     struct peer_message *m = s->messages;
     m[WIRE_MEMBERS].kind = PEER_MEMBERS;
     m[WIRE_MEMBERS].members = (struct peer_members){6, (const uint8_t *)"record"};
+    m[WIRE_PROGRESS].kind = PEER_PROGRESS;
+    m[WIRE_PROGRESS].progress = (struct peer_progress){UINT64_MAX, 2, {3, 4, 5, 6}};
     m[WIRE_LEVEL].kind = PEER_LEVEL;
     m[WIRE_LEVEL].level = (struct peer_level){2, UINT32_MAX, UINT64_MAX};
     m[WIRE_HOST].kind = PEER_HOST;
@@ -579,6 +582,7 @@ static bool same_hello(const struct peer_hello *a, const struct peer_hello *b)
            a->protocol_max == b->protocol_max && a->member_count == b->member_count &&
            a->version == b->version && a->life == b->life && a->process == b->process &&
            a->level == b->level && strcmp(a->program, b->program) == 0 &&
+           memcmp(&a->seen, &b->seen, sizeof a->seen) == 0 &&
            memcmp(a->pinned, b->pinned, sizeof a->pinned) == 0;
 }
 
@@ -655,7 +659,10 @@ bool wire_equal(const struct peer_message *a, const struct peer_message *b)
     case PEER_REFUSE:
         return strcmp(a->refuse.reason, b->refuse.reason) == 0 &&
                a->refuse.retired == b->refuse.retired && a->refuse.copied == b->refuse.copied &&
-               a->refuse.outdated == b->refuse.outdated;
+               a->refuse.outdated == b->refuse.outdated &&
+               memcmp(&a->refuse.seen, &b->refuse.seen, sizeof a->refuse.seen) == 0;
+    case PEER_PROGRESS:
+        return memcmp(&a->progress, &b->progress, sizeof a->progress) == 0;
     case PEER_PAXOS:
         return same_paxos(&a->paxos, &b->paxos);
     case PEER_STATUS:
@@ -972,6 +979,8 @@ const char *wire_out_of_range(const struct peer_message *m, const struct frame *
         return bad_paxos(&m->paxos, f);
     case PEER_STATUS:
         return NULL;
+    case PEER_PROGRESS:
+        return m->progress.life ? NULL : "life";
     case PEER_ALIVE:
         return bad_alive(&m->alive);
     case PEER_RELAY:

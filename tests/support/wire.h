@@ -33,6 +33,7 @@ enum wire_sample { /* above those of the core, which are by enum message_kind */
                    WIRE_LEVEL,
                    WIRE_DIFF_GET,
                    WIRE_MEMBERS,
+                   WIRE_PROGRESS,
                    WIRE_SAMPLES
 };
 

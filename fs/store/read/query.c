@@ -387,6 +387,12 @@ int store_session_epoch(struct store_reader *r, uint64_t node, uint64_t *epoch)
     return sessions_read_epoch(r->s, r->txn, node, epoch);
 }
 
+int store_session_life(struct store_reader *r, uint64_t node, uint64_t *life)
+{
+    ASSERT(r->is_open);
+    return sessions_read_life(r->s, r->txn, node, life);
+}
+
 int store_sessions(struct store_reader *r, struct store_session *list)
 {
     ASSERT(r->is_open);

@@ -201,7 +201,7 @@ static bool is_begun(const struct arguments *a, const struct config *former, str
 {
     char error[512];
     struct keyring given = {0}, keys;
-    if (former->has_joined || former->cluster_id != c->cluster_id ||
+    if (former->has_joined || config_cluster_id(former) != c->cluster_id ||
         strcmp(former->name, c->name) != 0 ||
         keyfile_read(a->state, &keys, error, sizeof(error)) < 0 ||
         (keys.count == 0) != a->plain_text)
@@ -218,7 +218,7 @@ static bool is_begun(const struct arguments *a, const struct config *former, str
 static bool is_begun_elsewhere(const struct arguments *a, const struct config *former,
                                struct config *c)
 {
-    struct config there = {.cluster_id = former->cluster_id};
+    struct config there = {.cluster_id = config_cluster_id(former)};
     const char *address = c->members[c->self].address;
     if (!a->given_listen || a->cluster || former->member_count != 1 ||
         strcmp(former->listen, address) == 0)

@@ -32,9 +32,10 @@ static const char usage[] =
     "       paxfs member promote NAME [--shrink]           make a learner a voter\n"
     "       paxfs member remove NAME [--force]             remove a member permanently, or cancel\n"
     "                                                      its invitation\n"
-    "       paxfs member set-addr NAME ADDR:PORT           change a member's address; if it is\n"
+    "       paxfs member set-addr NAME ADDR:PORT [--force] change a member's address; if it is\n"
     "                                                      stopped, run this on that host\n"
     "--arbiter, with add or replace, invites a third voter that stores no files.\n"
+    "--force lets set-addr exchange addresses with a member that is running.\n"
     "--shrink confirms a new voter whose small disk sharply reduces the capacity.\n"
     "All subcommands accept --state DIR|MNT, work on any host of the cluster, and can be "
     "repeated.\n";
@@ -205,8 +206,8 @@ static bool options_fit(const struct arguments *a)
         complain("member %s: --learner applies only to add; omit it", a->verb);
     else if (a->arbiter && (a->learner || (strcmp(a->verb, "add") && strcmp(a->verb, "replace"))))
         complain("member %s: --arbiter applies only to add and replace, without --learner", a->verb);
-    else if (a->force && strcmp(a->verb, "remove") != 0)
-        complain("member %s: --force applies only to remove; omit it", a->verb);
+    else if (a->force && strcmp(a->verb, "remove") != 0 && strcmp(a->verb, "set-addr") != 0)
+        complain("member %s: --force applies only to remove and set-addr; omit it", a->verb);
     else if (a->shrink && strcmp(a->verb, "promote") != 0 && strcmp(a->verb, "replace") != 0)
         complain("member %s: --shrink applies only to promote and replace; omit it", a->verb);
     else

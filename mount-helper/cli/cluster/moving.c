@@ -100,11 +100,18 @@ static void suggest_other_member(const char *name, const char *address)
  * moved, the first ones cannot have a quorum. */
 static int resume(const char *state_dir, const char *name, const char *address)
 {
+    struct config config;
+    char error[CONFIG_ADVICE_SIZE];
     if (starting_daemon("member set-addr", state_dir) < 0)
         return EXIT_FAILED;
     printf("%s listens on %s\n", name, address);
     fflush(stdout);
-    if (register_address(state_dir, name, address) < 0)
+    int rc = register_address(state_dir, name, address);
+    if (rc < 0 && config_load(state_dir, &config, error, sizeof error) == -EPERM) {
+        complain("member set-addr: %s", error);
+        return EXIT_FAILED;
+    }
+    if (rc < 0)
         suggest_other_member(name, address);
     return starting_mount(state_dir) < 0 ? EXIT_FAILED : EXIT_FINE;
 }

@@ -51,7 +51,10 @@ bool asking_has_lost_address(const char *state_dir, struct config *c)
 const char *asking_problem(const char *state_dir, int rc, char out[ASKING_PROBLEM_SIZE])
 {
     struct config c;
-    if (asking_found_none(rc) && was_removed(state_dir, &c))
+    char advice[CONFIG_ADVICE_SIZE];
+    if (asking_found_none(rc) && config_load(state_dir, &c, advice, sizeof advice) == -EPERM)
+        snprintf(out, ASKING_PROBLEM_SIZE, "no daemon is running, and none can start: %s", advice);
+    else if (asking_found_none(rc) && was_removed(state_dir, &c))
         snprintf(out, ASKING_PROBLEM_SIZE,
                  "no daemon is running on %s: this host was removed from the cluster. To join "
                  "again, move that directory away, and run on another host: paxfs member add %s",
@@ -60,8 +63,9 @@ const char *asking_problem(const char *state_dir, int rc, char out[ASKING_PROBLE
         snprintf(out, ASKING_PROBLEM_SIZE,
                  "no daemon is running on %s, and none can start, because this host does not have "
                  "its address %s. Assign that address and run paxfs start, or register the new "
-                 "one: paxfs member set-addr %s ADDR:PORT --state %s",
-                 state_dir, c.listen, c.name, state_dir);
+                 "one: paxfs member set-addr %s ADDR:PORT --state %s. %s",
+                 state_dir, c.listen, c.name, state_dir,
+                 config_advise_clone(state_dir, c.name, advice));
     else if (asking_found_none(rc))
         snprintf(out, ASKING_PROBLEM_SIZE,
                  "no daemon is running on %s; start it: paxfs mount %s MNT", state_dir, state_dir);

@@ -24,7 +24,7 @@ int asking_call_with(const char *state_dir, const char *method, const struct buf
 int asking_cluster(const char *verb, const char *state_dir, const char *method,
                    const struct buffer *params, struct admin_response *response);
 
-enum { ASKING_PROBLEM_SIZE = 2 * PATH_MAX + 512 };
+enum { ASKING_PROBLEM_SIZE = 2 * PATH_MAX + 1536 };
 /* Why admin_call() failed with @rc. Returns @out. */
 const char *asking_problem(const char *state_dir, int rc, char out[ASKING_PROBLEM_SIZE]);
 /* Whether no daemon can start on @state_dir because this host lacks its address. Loads @c. */

@@ -50,7 +50,8 @@ static void print_no_daemon(const char *state_dir)
     if (asking_has_lost_address(state_dir, &c))
         printf(",\"reasons\":[{\"code\":\"address_lost\",\"text\":\"this host does not have its "
                "address %s, so no daemon can start\",\"what_to_do\":\"assign that address and run "
-               "paxfs start, or run on this host: paxfs member set-addr %s ADDR:PORT\"}]",
+               "paxfs start, or run on this host: paxfs member set-addr %s ADDR:PORT. A clone "
+               "must instead join as a new member\"}]",
                c.listen, c.name);
     puts("}");
 }

@@ -108,7 +108,7 @@ def a_copy_of_a_state_directory_is_locked_out_for_good(c):
     run(PAXFS, "member", "set-addr", "n3", "127.0.0.9:%d" % c.port, "--state", copy)
     said = run(PAXFSD, "--state", copy, "--foreground", expect=1, timeout=60)
     check("event=copied" in said.output, "it stopped for another reason: %s" % said)
-    check("running with a copy of this state directory" in run(PAXFSD, "--state", copy, "--foreground", expect=1).output, "it may start")
+    check("is an outdated copy or a clone" in run(PAXFSD, "--state", copy, "--foreground", expect=1).output, "it may start")
     check("runs on a copy" in c.log(1) + c.log(2), "n1 and n2 say nothing")
     with open(c.mnt(3, "f"), "w") as f:
         f.write("n3 is n3")

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "base/level.h"
 #include "fs/store/records/state.h"
 #include "tests/support/store_ops.h"
 
@@ -168,6 +169,19 @@ Test(apply_member, a_member_moves)
     cr_expect_str_eq(member(2).address, "[fe80::2]:7600");
     expect_verdict(op_set_address(&f, 2, "10.0.0.3:7600"), MEMBERSHIP_ADDRESS_TAKEN);
     expect_verdict(op_set_address(&f, 77, "10.0.0.4:7600"), MEMBERSHIP_UNKNOWN);
+}
+
+Test(apply_member, from_level_10_a_member_that_has_the_new_address_gets_the_previous_one)
+{
+    for (uint64_t node = 2; node <= 3; node++)
+        store_fixture_session(&f, node, 1);
+    store_fixture_raise(&f, LEVEL_NINTH);
+    expect_verdict(op_set_address(&f, 2, "10.0.0.3:7600"), MEMBERSHIP_ADDRESS_TAKEN);
+    store_fixture_raise(&f, LEVEL_TENTH);
+    expect_verdict(op_set_address(&f, 2, "10.0.0.3:7600"), MEMBERSHIP_DONE);
+    cr_expect_str_eq(member(2).address, "10.0.0.3:7600");
+    cr_expect_str_eq(member(3).address, "10.0.0.2:7600");
+    expect_verdict(op_set_address(&f, 3, "10.0.0.2:7600"), MEMBERSHIP_ALREADY);
 }
 
 Test(apply_member, a_retry_gets_the_same_answer)

@@ -95,6 +95,7 @@ Test(roster, a_rejected_hello_under_a_members_name_changes_nothing)
     struct peer_hello hello = {
         .node_id = 7, .name = "n1", .member_count = 3, .level = LEVEL_SECOND};
     h.driver = any_core();
+    h.config.node_id = 2;
     h.membership.members[0].node = 7;
     cr_expect_null(hello_check(&h, 0, &hello));
     hello.node_id = 9;

@@ -128,6 +128,7 @@ Test(codec, every_message_has_the_bytes_it_always_had)
         UINT64_C(0xf1e5ea138e5b75c4), UINT64_C(0x077c0a38cec0c8e8), UINT64_C(0xc160a3ef0b9c7eea),
         UINT64_C(0xea9cefda98dea75e),
         UINT64_C(0x6a01b9c08fbd12ec), UINT64_C(0xe97726e2e4e0887e), UINT64_C(0x4381e53187de5163),
+        UINT64_C(0x1595977f73199834), /* progress, which is sent only from LEVEL_TENTH on */
     };
     static const struct {
         int sample;
@@ -635,7 +636,7 @@ Test(codec, refuses_what_is_no_notification_of_ours)
 Test(codec, reads_the_hello_of_a_later_version_that_says_more)
 {
     struct buffer b = {0};
-    pack_head(&b, 2, "hello", 12);
+    pack_head(&b, 2, "hello", 16);
     pack_u64(&b, 1);
     pack_u64(&b, 9);
     pack_u64(&b, 77);
@@ -646,6 +647,8 @@ Test(codec, reads_the_hello_of_a_later_version_that_says_more)
         pack_u64(&b, i);
     pack_u64(&b, LEVEL_SECOND + 1);
     pack_text(&b, "9.9");
+    for (uint64_t i = 0; i < 4; i++)
+        pack_u64(&b, i);
     pack_map(&b, 0);
     cr_expect_eq(decode_buffer(&b), 0);
 }

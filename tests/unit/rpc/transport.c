@@ -1000,13 +1000,14 @@ Test(transport, a_long_hello_is_not_even_read)
         /* The same hello with a parameter more, as a later version might say, of that length in
          * all. */
         static uint8_t bytes[4 + 8192];
-        size_t size = more[i], text_size = size - f->size - 3;
+        size_t size = more[i], text_size = size - f->size - 2 - 3;
         memset(bytes, 'x', sizeof bytes);
         bytes[0] = (uint8_t)size, bytes[1] = (uint8_t)(size >> 8), bytes[2] = bytes[3] = 0;
-        memcpy(bytes + 4, f->bytes, f->size);
-        cr_assert_eq(bytes[4 + 8], 0x9b, "the array of parameters");
-        bytes[4 + 8]++;
-        uint8_t *text = bytes + 4 + f->size;
+        cr_assert_eq(f->bytes[8], 0x9f, "the array of 15 parameters");
+        memcpy(bytes + 4, f->bytes, 8);
+        memcpy(bytes + 4 + 8, (uint8_t[]){0xdc, 0, 16}, 3);
+        memcpy(bytes + 4 + 11, f->bytes + 9, f->size - 9);
+        uint8_t *text = bytes + 4 + f->size + 2;
         text[0] = 0xda, text[1] = (uint8_t)(text_size >> 8), text[2] = (uint8_t)text_size;
         struct raw r;
         raw_connect(&r, &net, 1);

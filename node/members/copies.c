@@ -1,0 +1,144 @@
+#include "node/members/copies.h"
+
+#include "base/clock.h"
+#include "base/level.h"
+#include "base/log.h"
+#include "node/host/roster.h"
+
+#define WRITE_NS (5 * NS_PER_S) /* delay for a new batch number; a new incarnation has none */
+
+static struct progress own_progress(const struct host *h)
+{
+    struct wal_thread_view log;
+    wal_thread_view(h->wal_thread, &log);
+    /* The view is empty until the log thread has run. */
+    uint64_t batch = log.wal.batch_last > h->start_batch ? log.wal.batch_last : h->start_batch;
+    return (struct progress){h->life, batch};
+}
+
+/* ---- checking ---- */
+
+static uint64_t session_life(const struct host *h, uint64_t node_id)
+{
+    struct store_reader *reader = NULL;
+    uint64_t life = 0;
+    if (h->config.is_arbiter || store_look(h->store, &reader) < 0)
+        return 0;
+    int rc = store_session_life(reader, node_id, &life);
+    store_look_end(reader);
+    return rc < 0 ? 0 : life;
+}
+
+struct peer_seen copies_seen(void *host, uint32_t seat)
+{
+    const struct host *h = host;
+    uint64_t node_id = roster_node_at(h, seat);
+    if (node_id == 0 || h->stop_phase == STOP_CLOSING)
+        return (struct peer_seen){0};
+    struct progress seen = seen_find(&h->seen, node_id);
+    uint64_t life = h->membership.level >= LEVEL_TENTH ? session_life(h, node_id) : 0;
+    return (struct peer_seen){node_id, seen.life, seen.batch, life};
+}
+
+static bool is_contained(const struct host *h, const struct peer_seen *seen)
+{
+    struct progress own = own_progress(h);
+    /* A member reports its progress only after its directory has this feature level. */
+    if (seen->life != 0 && h->config.level < LEVEL_TENTH)
+        return false;
+    return incarnations_contain(&h->incarnations, own,
+                                (struct progress){seen->life, seen->batch}) &&
+           incarnations_contain(&h->incarnations, own, (struct progress){seen->session_life, 0});
+}
+
+bool copies_check(struct host *h, uint32_t seat, const struct peer_seen *seen)
+{
+    /* The other host may still know a previous node under this host's name. */
+    if (seen->node_id == h->config.node_id && h->stop_phase != STOP_CLOSING &&
+        !is_contained(h, seen))
+        copies_stop(h, h->membership.members[seat].name);
+    return !h->is_copy;
+}
+
+void copies_stop(struct host *h, const char *witness)
+{
+    char advice[CONFIG_ADVICE_SIZE];
+    if (h->is_copy)
+        return;
+    h->is_copy = true;
+    int rc = config_mark_copy(h->state_dir);
+    log_event(LOG_ERROR, "event=copied told_by=%s noted=%d what_to_do=\"%s\"", witness, rc == 0,
+              config_advise_copy(h->state_dir, h->config.name, advice));
+    h->exit_code = 1;
+    host_stop(h, "copied");
+}
+
+/* ---- reporting and recording ---- */
+
+void copies_send(struct host *h)
+{
+    if (h->membership.level < LEVEL_TENTH || h->config.level < LEVEL_TENTH || h->is_copy ||
+        h->stop_phase == STOP_CLOSING)
+        return;
+    struct progress own = own_progress(h);
+    EACH_SEAT (h, i) {
+        if (!roster_may_ask(h, i))
+            continue;
+        struct peer_message m = {.kind = PEER_PROGRESS,
+                                 .progress = {own.life, own.batch, copies_seen(h, i)}};
+        transport_send(h->transport, UINT32_C(1) << i, &m);
+    }
+}
+
+static void write_file(uv_work_t *work)
+{
+    struct copies *c = container_of(work, struct copies, work);
+    c->error = seen_write(c->host->state_dir, &c->written);
+}
+
+static void on_written(uv_work_t *work, int status)
+{
+    struct copies *c = container_of(work, struct copies, work);
+    c->is_writing = false;
+    if ((status < 0 || c->error < 0) && c->due_ns == 0)
+        c->due_ns = clock_now_ns() + WRITE_NS;
+}
+
+static void write_if_due(struct copies *c)
+{
+    if (c->due_ns == 0 || c->is_writing || clock_now_ns() < c->due_ns)
+        return;
+    c->written = c->host->seen;
+    c->is_writing = uv_queue_work(&c->host->loop, &c->work, write_file, on_written) == 0;
+    if (c->is_writing)
+        c->due_ns = 0;
+}
+
+void copies_on_message(void *copies, uint32_t seat, const struct peer_message *m)
+{
+    struct copies *c = copies;
+    struct host *h = c->host;
+    uint64_t node_id = roster_node_at(h, seat);
+    bool has_restarted = seen_find(&h->seen, node_id).life != m->progress.life;
+    if (h->stop_phase == STOP_CLOSING || !copies_check(h, seat, &m->progress.seen) ||
+        !seen_update(&h->seen, &h->membership, node_id,
+                     (struct progress){m->progress.life, m->progress.batch}))
+        return;
+    if (has_restarted || c->due_ns == 0)
+        c->due_ns = clock_now_ns() + (has_restarted ? 0 : WRITE_NS);
+    write_if_due(c);
+}
+
+void copies_tick(void *copies)
+{
+    struct copies *c = copies;
+    copies_send(c->host);
+    write_if_due(c);
+}
+
+void copies_save(struct copies *c)
+{
+    /* After a failure, the file only lacks the last seconds, as after a crash. */
+    if (c->due_ns && !c->is_writing && !atomic_load(&c->host->failure))
+        (void)seen_write(c->host->state_dir, &c->host->seen);
+}

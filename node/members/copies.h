@@ -1,0 +1,43 @@
+/* node/members/copies.h: stops a daemon whose state directory is an outdated copy or a clone. Such
+ * a node has forgotten votes, so a majority that includes it can lose decided changes. Loop thread.
+ *
+ * From LEVEL_TENTH on, each member reports its progress to the others twice a second: its
+ * incarnation, and its last synced log batch. They store it (node/state/seen.h), and return it in
+ * `hello`, `refuse` and their own reports, together with the incarnation of the member's session in
+ * their store. The member compares that with its history (node/state/incarnations.h) before it
+ * accepts the connection. A copy thus neither votes on that connection nor replaces the other
+ * host's record, and the current directory still works when it returns.
+ *
+ * A copy marks its directory with the file `copied`, so that it cannot later join members that know
+ * less. */
+#ifndef NODE_MEMBERS_COPIES_H
+#define NODE_MEMBERS_COPIES_H
+
+#include "node/host/host.h"
+
+/* Writes host->seen in libuv's thread pool, because a frozen disk must not block the loop. */
+struct copies {
+    struct host *host;
+    uint64_t due_ns; /* when to write the file; 0: it is current */
+    bool is_writing;
+    uv_work_t work;
+    struct seen written;
+    int error;
+};
+
+/* Returns what this host knows of member @seat, for the transport. @host: a struct host. */
+struct peer_seen copies_seen(void *host, uint32_t seat);
+/* Stops this host and returns false if its directory lacks what member @seat has @seen of it. */
+bool copies_check(struct host *h, uint32_t seat, const struct peer_seen *seen);
+/* Marks the directory as a copy, and stops the daemon. @witness: the member that knows better. */
+void copies_stop(struct host *h, const char *witness);
+
+/* Reports this host's progress to the connected members. */
+void copies_send(struct host *h);
+void copies_on_message(void *copies, uint32_t seat, const struct peer_message *m);
+/* Twice a second; @copies: a struct copies. */
+void copies_tick(void *copies);
+/* Writes the file if it is not current, before the process exits. May block. */
+void copies_save(struct copies *c);
+
+#endif

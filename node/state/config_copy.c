@@ -1,0 +1,31 @@
+/* The mark of a state directory that is a copy, and the advice for its administrator. */
+#include <stdio.h>
+
+#include "base/note.h"
+#include "node/state/config.h"
+
+int config_mark_copy(const char *dir)
+{
+    return note_write(dir, "copied", "version=1\n");
+}
+
+const char *config_advise_copy(const char *dir, const char *name, char out[CONFIG_ADVICE_SIZE])
+{
+    (void)snprintf(
+        out, CONFIG_ADVICE_SIZE,
+        "%.200s is an outdated copy or a clone: the cluster has seen a later state of "
+        "%s. If the current one is on an unmounted disk, mount it and run paxfs start. "
+        "Otherwise move this one aside, and join with a token from: paxfs member replace "
+        "%s NEW (for a clone: paxfs member add NEW)",
+        dir, name, name);
+    return out;
+}
+
+const char *config_advise_clone(const char *dir, const char *name, char out[CONFIG_ADVICE_SIZE])
+{
+    (void)snprintf(out, CONFIG_ADVICE_SIZE,
+                   "If this host is a clone of %s, do not change the address: move %.200s aside, "
+                   "run paxfs member add NEW on a member, and join with its token",
+                   name, dir);
+    return out;
+}

@@ -1,0 +1,268 @@
+"""A state directory that is an outdated copy or a clone is refused before it votes.
+
+PAXFS_SEED=N repeats the choices of the random test."""
+import contextlib, glob, hashlib, os, random, shutil, signal
+
+import harness
+from harness import PAXFS, PAXFSD, check, note, run, test, wait_until
+
+
+def write(c, k, name):
+    with open(c.mnt(k, name), "w") as f:
+        f.write(name)
+        os.fsync(f.fileno())
+
+
+def read(c, k, name):
+    with open(c.mnt(k, name)) as f:
+        return f.read()
+
+
+def take_copy(c, k):
+    """A running daemon is paused meanwhile, as for the snapshot of a virtual machine."""
+    copy, pid = c.state(k) + ".copy", c.pid(k)
+    shutil.rmtree(copy, ignore_errors=True)
+    if pid:
+        os.kill(pid, signal.SIGSTOP)
+        wait_until(lambda: all(stat_of(task)[0] == "T" for task in glob.glob("/proc/%d/task/*" % pid)), 10, "a pause")
+    run("cp", "-a", "--sparse=always", c.state(k), copy)
+    if pid:
+        os.kill(pid, signal.SIGCONT)
+    return copy
+
+
+def stat_of(task):
+    with contextlib.suppress(OSError), open(task + "/stat") as f:
+        return f.read().rpartition(")")[2].split()
+    return ["T"] # the thread has ended
+
+
+def votes(state):
+    """The batches in the log, which only a vote or a promise changes."""
+    digests = []
+    for path in sorted(glob.glob(state + "/wal/segment.[0-9]*")):
+        with open(path, "rb") as f:
+            digests.append(hashlib.blake2b(f.read().rstrip(b"\0")).hexdigest())
+    return set(digests) - {hashlib.blake2b(b"").hexdigest()}
+
+
+def recorded(c, witness, k):
+    """The incarnation and the log batch of node @k that are on the disk of @witness."""
+    with open(c.state(k, "config")) as f:
+        node_id = next(line[8:24] for line in f if line.startswith("node_id="))
+    with contextlib.suppress(FileNotFoundError), open(c.state(witness, "seen")) as f:
+        return next((tuple(int(word, 16) for word in line.split()[1:]) for line in f if line[:16] == node_id), (0, 0))
+    return 0, 0
+
+
+def life(state):
+    with open(state + "/life") as f:
+        return int(f.readline())
+
+
+def last_batch(state):
+    numbers = [0]
+    for path in glob.glob(state + "/wal/segment.[0-9]*"):
+        with open(path, "rb") as f:
+            numbers += [int.from_bytes(block[24:32], "little") for block in iter(lambda: f.read(4096), b"")
+                        if block[8:12] == b"PXXL"]
+    return max(numbers)
+
+
+def knows_more(c, witness, k, copy):
+    """The batch after the copy's last one may have been in progress, and then counts as part of the copy."""
+    return recorded(c, witness, k) > (life(copy), last_batch(copy) + 1)
+
+
+def await_witnesses(c, k, copy, witnesses):
+    for name in "a", "b", "c":
+        write(c, witnesses[0], name)
+    wait_until(lambda: all(knows_more(c, w, k, copy) for w in witnesses), 10, "the later state is recorded")
+
+
+@contextlib.contextmanager
+def rolled_back(c, k, copy):
+    """The copy is in the place of the stopped node's state directory."""
+    os.rename(c.state(k), c.state(k) + ".current")
+    os.rename(copy, c.state(k))
+    yield
+    os.rename(c.state(k), copy)
+    os.rename(c.state(k) + ".current", c.state(k))
+
+
+def check_refused(state):
+    before = votes(state)
+    output = run(PAXFSD, "--state", state, "--foreground", expect=1, timeout=15).output
+    check("event=copied" in output and "assertion" not in output, output)
+    check(votes(state) == before or "event=torn_tail" in output, "the copy has voted:\n" + output)
+    for command in (PAXFSD, "--state", state, "--foreground"), (PAXFS, "start", "--state", state):
+        output = run(*command, expect=1).output
+        check("is an outdated copy or a clone" in output and "aside" in output and "delete" not in output, output)
+
+
+def start_alone(c, k, state, count):
+    """Start and stop a daemon that reaches no other host."""
+    c.isolate(k)
+    for _ in range(count):
+        run(PAXFSD, "--state", state)
+        run(PAXFS, "stop", "--state", state)
+    c.heal()
+
+
+@test()
+def an_old_state_directory_stays_refused_after_all_hosts_restart_and_the_current_one_works(c):
+    c.stop(2)
+    copy = take_copy(c, 2)
+    c.start(2)
+    await_witnesses(c, 2, copy, (1, 3))
+    c.kill(3)
+    write(c, 1, "synced") # only n1 and n2 have this
+    c.stop(2)
+    c.stop(1)
+    with rolled_back(c, 2, copy):
+        start_alone(c, 2, c.state(2), 3) # more starts than the current directory has had
+        c.start(3)
+        check_refused(c.state(2))
+        check("outdated copy" in run(PAXFS, "status", "--state", c.state(2), expect=3).output, "status names no cause")
+    c.start(2)
+    check(read(c, 3, "synced") == "synced", "the synced file is lost")
+    c.start(1)
+
+
+@test()
+def a_copy_from_the_same_incarnation_is_refused(c):
+    copy = take_copy(c, 2)
+    await_witnesses(c, 2, copy, (1, 3))
+    c.kill(2)
+    with rolled_back(c, 2, copy):
+        check_refused(c.state(2))
+    c.start(2)
+
+
+@test()
+def a_member_that_knows_the_later_state_only_from_the_log_refuses_the_copy(c):
+    c.stop(2)
+    copy = take_copy(c, 2)
+    c.stop(3)
+    c.start(2)
+    write(c, 2, "later")
+    c.stop(2)
+    c.start(3)
+    check(read(c, 3, "later") == "later", "n3 has not caught up")
+    c.stop(1)
+    check(not knows_more(c, 3, 2, copy), "n3 has met the later incarnation")
+    with rolled_back(c, 2, copy):
+        check_refused(c.state(2))
+    c.start(2)
+    c.start(1)
+
+
+@test(up=False)
+def an_arbiter_refuses_a_copy_and_a_copy_of_an_arbiter_is_refused(c):
+    c.with_arbiter().up()
+    for k, witness, other in (2, 3, 1), (3, 1, 2):
+        c.stop(k)
+        copy = take_copy(c, k)
+        c.start(k)
+        wait_until(lambda: knows_more(c, witness, k, copy), 10, "the later state is recorded")
+        c.stop(other)
+        c.stop(k)
+        with rolled_back(c, k, copy):
+            check_refused(c.state(k))
+        c.start(k)
+        c.start(other)
+
+
+@test()
+def a_clone_of_an_idle_host_does_not_displace_it(c):
+    write(c, 3, "file")
+    clone = take_copy(c, 3)
+    with open(c.mnt(3, "file")) as f:
+        run(PAXFS, "member", "set-addr", "n3", "127.0.0.6:%d" % c.port, "--state", clone)
+        check_refused(clone)
+        check(f.read() == "file", "the original has lost its mount")
+    c.stop(3)
+    c.start(3)
+    write(c, 3, "again")
+
+
+@test(verify=False)
+def a_refused_copy_can_be_checked_and_recovered_if_nothing_else_is_left(c):
+    write(c, 2, "kept")
+    c.stop(2)
+    copy = take_copy(c, 2)
+    c.start(2)
+    await_witnesses(c, 2, copy, (1, 3))
+    c.stop(2)
+    shutil.rmtree(c.state(2))
+    os.rename(copy, c.state(2))
+    check_refused(c.state(2))
+    c.stop(1)
+    c.stop(3)
+    run(PAXFS, "fsck", c.state(2))
+    run(PAXFS, "recover", "--force-new-cluster", "--state", c.state(2))
+    c.start(2)
+    check(read(c, 2, "kept") == "kept", "the file is lost")
+
+
+def disturb(c, chance):
+    """One random event. All nodes run again afterwards."""
+    k = chance.choice((1, 2, 3))
+    other = chance.choice([n for n in (1, 2, 3) if n != k])
+    kind = chance.choice(("stop", "kill", "crash", "crash while starting", "isolate", "write"))
+    if kind in ("stop", "kill", "crash while starting"):
+        (c.stop if kind == "stop" else c.kill)(k)
+        write(c, other, "while-down")
+        if kind == "crash while starting":
+            run("timeout", "--signal=KILL", chance.uniform(0.001, 0.05), PAXFSD, "--state", c.state(k), "--foreground",
+                expect=None)
+        c.start(k)
+    elif kind == "crash":
+        pid = c.pid(k)
+        os.kill(pid, signal.SIGKILL)
+        wait_until(lambda: c.pid(k) not in (None, pid) and (c.status(k) or {}).get("mount"), 10, "the next daemon")
+    elif kind == "isolate":
+        c.isolate(k)
+        write(c, other, "while-cut")
+        c.heal()
+    else:
+        write(c, k, "plain")
+
+
+@test(limit=600)
+def random_rollbacks_are_refused_before_a_vote_and_a_current_directory_never_is(c):
+    seed = int(os.environ.get("PAXFS_SEED", random.randrange(1 << 32)))
+    note("PAXFS_SEED=%d" % seed)
+    chance = random.Random(seed)
+    for turn in range(30 if harness.LONG else 2):
+        k = chance.choice((1, 2, 3))
+        others = [n for n in (1, 2, 3) if n != k]
+        disturb(c, chance)
+        was_stopped = chance.random() < 0.5
+        if was_stopped:
+            c.stop(k)
+        copy = take_copy(c, k)
+        if was_stopped:
+            c.start(k)
+        for _ in range(chance.randrange(3)):
+            disturb(c, chance)
+        await_witnesses(c, k, copy, others)
+        for _ in range(chance.randrange(2)):
+            disturb(c, chance)
+        write(c, k, "synced%d" % turn)
+
+        stopped = chance.sample(others, chance.randrange(3))
+        for n in chance.sample([k] + stopped, 1 + len(stopped)):
+            chance.choice((c.stop, c.kill))(n)
+        with rolled_back(c, k, copy):
+            if chance.random() < 0.5:
+                start_alone(c, k, c.state(k), 1)
+            for n in stopped:
+                c.start(n)
+            if chance.random() < 0.5:
+                c.cut(k, chance.choice(others))
+            check_refused(c.state(k))
+            c.heal()
+        c.start(k)
+        check(all(read(c, n, "synced%d" % turn) for n in (1, 2, 3)), "a synced file is lost")
+    check(not any("event=copied" in c.log(k) for k in (1, 2, 3)), "a current directory was refused")
