@@ -1,0 +1,95 @@
+"""Another program has filled the disk of a host's state directory to its last block."""
+import glob, os, signal
+
+from harness import PAXFS, check, run, skip, test, wait_until
+from test_posix import kernel
+
+
+def prepare(c):
+    c.give_disk(3, 1 << 30)
+    c.up()
+    with open(c.mnt(1, "file"), "w") as f:
+        f.write("text")
+    check(os.path.exists(c.mnt(3, "file")), "n3 lacks the file")
+
+
+def is_suspended(c):
+    return any(reason["code"] == "disk_short" for reason in (c.status(3) or {}).get("reasons", ()))
+
+
+def fill(c):
+    filler = c.state(3, "filler")
+    run("sh", "-c", 'fallocate -l 2G "$0"; sync -f "$0"; head -c 32M /dev/zero | split -b 4k -a 4 - "$0-"; sync -f "$0"',
+        filler, expect=None)
+    check(os.statvfs(c.state(3)).f_bavail == 0, "the disk is not full")
+    wait_until(lambda: is_suspended(c), 10, "n3 is suspended")
+
+
+def free(c):
+    for path in glob.glob(c.state(3, "filler*")):
+        os.unlink(path)
+
+
+def crash(c):
+    pid = c.pid(3)
+    os.kill(pid, signal.SIGKILL)
+    return pid
+
+
+@test(up=False)
+def a_daemon_that_restarts_on_a_full_disk_is_suspended_and_keeps_its_open_files(c):
+    if kernel() < (6, 9):
+        skip("needs FUSE_NOTIFY_RESEND (Linux 6.9)")
+    prepare(c)
+    with open(c.mnt(3, "file")) as f:
+        fill(c)
+        for _ in range(2):
+            pid = crash(c)
+            wait_until(lambda: is_suspended(c) and c.status(3)["node"]["pid"] != pid, 10, "the next daemon")
+            run(PAXFS, "restart", "--timeout", 0, "--state", c.state(3), expect=None)
+            wait_until(lambda: is_suspended(c), 10, "the restarted daemon")
+        free(c)
+        check(f.read() == "text", "the descriptor has not survived")
+
+
+@test(up=False)
+def a_host_that_boots_with_a_full_disk_mounts_and_resumes_by_itself(c):
+    prepare(c)
+    fill(c)
+    for end in c.kill, c.stop:
+        end(3)
+        run(PAXFS, "mount", c.state(3), c.mnt(3))
+        wait_until(lambda: is_suspended(c), 10, "n3 is suspended")
+    free(c)
+    check(run("cat", c.mnt(3, "file")).output == "text", "the mount does not work")
+
+
+@test(up=False)
+def a_start_that_needs_disk_space_waits_for_it_and_keeps_the_open_files(c):
+    if kernel() < (6, 9):
+        skip("needs FUSE_NOTIFY_RESEND (Linux 6.9)")
+    prepare(c)
+    for path in glob.glob(c.state(3, "*.spare")): # as after an upgrade from 0.9.0
+        os.unlink(path)
+    with open(c.mnt(3, "file")) as f:
+        fill(c)
+        crash(c)
+        wait_until(lambda: "event=start_waits" in c.log(3), 10, "the daemon waits")
+        free(c)
+        check(f.read() == "text", "the descriptor has not survived")
+
+
+@test(up=False)
+def programs_that_examine_all_mount_points_return_on_a_suspended_host(c):
+    prepare(c)
+    fill(c)
+    wait_until(lambda: run("timeout", "-s", "KILL", 1, "stat", c.mnt(3, "file"), expect=None).code, 10, "calls wait")
+    table = c.node(3) + "/df"
+    run("sh", "-c", '''df -l >"$0" & du -x "$1" >/dev/null & find "$1" -xdev >/dev/null & findmnt --df >/dev/null &
+                       wait''', table, c.node(3), timeout=15)
+    with open(table) as f:
+        check(c.state(3) + "\n" in f.read(), "df does not list the full disk")
+    # Only the mount point is examined without a quorum.
+    for command in ("ls", c.mnt(3)), ("stat", c.mnt(3, "missing")):
+        check(run("timeout", "-s", "KILL", 3.5, *command, expect=None).code in (-9, 137), "%s has returned" % command[0])
+    free(c)

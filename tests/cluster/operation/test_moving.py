@@ -1,0 +1,195 @@
+"""Hosts that get new addresses, are cloned or reinstalled, move their state directories, or rotate their logs."""
+import contextlib, os, re
+
+from harness import PAXFS, REPOSITORY, check, run, test, wait_until
+from hosts import Network, joining_lines
+
+
+def found(hosts, options=""):
+    for host, line in zip(hosts[1:], joining_lines(hosts[0].run("paxfs init " + options.format(1)).output)):
+        host.run(line + " " + options.format(hosts.index(host) + 1))
+    for host in hosts:
+        host.run("paxfs mount /srv/shared --update-fstab")
+    await_fine(hosts)
+
+
+def await_fine(hosts):
+    def is_fine(host):
+        result = host.run("paxfs status", expect=None)
+        return result.code == 0 and "%d of %d voters are up" % (len(hosts), len(hosts)) in result.output
+    wait_until(lambda: all(map(is_fine, hosts)), 20, "all hosts are fine")
+
+
+@contextlib.contextmanager
+def cluster(c, count, spare=0):
+    with Network(c, count + spare) as network:
+        found(network.hosts[:count])
+        network.hosts[0].run("echo hello >/srv/shared/file && sync /srv/shared/file")
+        yield network.hosts
+
+
+def set_address(host, address):
+    host.run("ip address flush dev eth0 && ip address add %s/24 dev eth0" % address)
+
+
+def forget_neighbors(hosts):
+    for host in hosts:
+        host.run("ip neighbor flush all")
+
+
+def root_of(host):
+    return "/proc/%d/root" % host.process.pid
+
+
+def host_test(function):
+    return test(nodes=1, up=False, verify=False)(function)
+
+
+@host_test
+def a_clone_is_told_how_to_join_and_cannot_take_the_place_of_its_original(c):
+    with cluster(c, 3, spare=1) as (first, second, original, clone):
+        original.run("paxfs stop")
+        for path in "/var/lib/paxfs", "/etc/fstab":
+            run("cp", "-aT", root_of(original) + path, root_of(clone) + path)
+        original.run("paxfs start")
+        await_fine([first, second, original])
+        for command, code in ("paxfs start", 1), ("paxfs status", 3):
+            output = clone.run(command, expect=code).output
+            check("If this host is a clone of n3" in output and "paxfs member add NEW" in output, output)
+        output = clone.run("paxfs member set-addr n3 10.0.0.4:7600", expect=1).output
+        check("outdated copy or a clone" in output and "run on one of them" not in output, output)
+        check(original.run("cat /srv/shared/file").output == "hello\n", "the original has lost its mount")
+
+        clone.run("mv /var/lib/paxfs /var/lib/paxfs.old && mkdir -p /srv/shared")
+        clone.run(joining_lines(first.run("paxfs member add n4").output)[0] + " && paxfs start")
+        await_fine([first, second, original, clone])
+        check(clone.run("cat /srv/shared/file").output == "hello\n", "the clone lacks the file")
+
+
+@host_test
+def two_hosts_exchange_their_addresses(c):
+    with cluster(c, 3) as hosts:
+        output = hosts[0].run("paxfs member set-addr n2 10.0.0.3:7600", expect=1).output
+        check("n3 is running at 10.0.0.3:7600" in output and "--force" in output, output)
+        for host, address in (hosts[1], "10.0.0.3"), (hosts[2], "10.0.0.2"):
+            host.run("paxfs stop")
+            set_address(host, address)
+        forget_neighbors(hosts)
+        hosts[1].run("paxfs member set-addr n2 10.0.0.3:7600")
+        hosts[2].run("paxfs member set-addr n3 10.0.0.2:7600")
+        await_fine(hosts)
+        check([m["address"] for m in hosts[0].status()["members"]] == ["10.0.0.%d:7600" % k for k in (1, 3, 2)],
+              "the addresses are not registered")
+
+
+@host_test
+def all_hosts_rotate_their_addresses(c):
+    with cluster(c, 3) as hosts:
+        addresses = "10.0.0.2", "10.0.0.3", "10.0.0.1"
+        for host in hosts:
+            host.run("paxfs stop")
+        for host, address in zip(hosts, addresses):
+            set_address(host, address)
+        for k in 1, 2, 3:
+            hosts[k - 1].run("paxfs member set-addr n%d %s:7600" % (k, addresses[k - 1]))
+        for k in 2, 3:
+            hosts[0].run("paxfs member set-addr n%d %s:7600" % (k, addresses[k - 1]), expect=None)
+        await_fine(hosts)
+        check([m["address"] for m in hosts[1].status()["members"]] == [a + ":7600" for a in addresses],
+              "the addresses are not registered")
+
+
+@host_test
+def a_host_whose_name_resolves_to_loopback_rejoins_when_its_address_returns(c):
+    with Network(c, 3) as network:
+        hosts = network.hosts
+        for host in hosts:
+            host.run("printf '10.0.0.%d web%d\\n' 1 1 2 2 3 3 >/etc/hosts")
+        found(hosts, "--listen web{}")
+        hosts[2].run("sed -i 's/10.0.0.3 web3/127.0.1.1 web3/' /etc/hosts && ip address flush dev eth0")
+        hosts[2].run("sleep 7") # two lookups
+        hosts[2].run("paxfs stop")
+        hosts[2].run("paxfs start", expect=1)
+        set_address(hosts[2], "10.0.0.3")
+        hosts[2].run("paxfs start")
+        await_fine(hosts)
+        log = hosts[2].run("cat /var/lib/paxfs/paxfsd.log").output
+        check("127.0.1.1" not in log, log)
+
+
+def procedure(heading):
+    with open(os.path.join(REPOSITORY, "docs", "OPERATING.md")) as f:
+        return f.read().split("\n### %s\n" % heading)[1].split("```")[1].removeprefix("sh\n")
+
+
+@host_test
+def commands_and_backups_follow_a_moved_state_directory(c):
+    with cluster(c, 3) as hosts:
+        for host in hosts[:2]:
+            host.run("mkdir -p /mnt/large && paxfs backup init /mnt/backup && paxfs backup run /mnt/backup")
+        hosts[0].run("paxfs stop && mv /var/lib/paxfs /mnt/state && paxfs mount /mnt/state /srv/shared --update-fstab")
+        hosts[1].run("set -e\n" + procedure("Moving the state directory"))
+        for host in hosts[:2]:
+            await_fine(hosts)
+            output = host.run("paxfs backup run /mnt/backup && paxfs status && paxfs stop && paxfs start").output
+            check("several" not in output, output)
+            check(host.run("cat /srv/shared/file").output == "hello\n", "not mounted")
+        hosts[1].run("paxfs stop")
+        check("outdated copy" in hosts[1].run("paxfs start --state /var/lib/paxfs.old", expect=1).output,
+              "the old directory is usable")
+        hosts[1].run("mv /mnt/large /mnt/away")
+        for command in "paxfs start", "paxfs mount /srv/shared":
+            output = hosts[1].run(command, expect=None).output
+            check("mount the disk" in output and "paxfs init" not in output, output)
+
+
+@host_test
+def a_reinstalled_cluster_has_a_new_identity_and_keeps_the_backups_of_the_old_one(c):
+    with cluster(c, 2) as hosts:
+        hosts[0].run("paxfs backup init /mnt/backup --keep last=1 && paxfs backup run /mnt/backup")
+        before, backups = hosts[0].status()["cluster_id"], hosts[0].run("ls /mnt/backup").output
+        for host in hosts:
+            host.run("paxfs stop && rm -r /var/lib/paxfs")
+        found(hosts)
+        check(hosts[0].status()["cluster_id"] != before, "the cluster has the same ID")
+        for verb in "run", "init --state /var/lib/paxfs":
+            output = hosts[0].run("paxfs backup %s /mnt/backup" % verb, expect=1).output
+            check("has the backups of cluster " + before in output, output)
+        check(hosts[0].run("ls /mnt/backup").output == backups, "the backups have changed")
+
+
+@test()
+def founders_with_the_same_member_list_and_key_get_a_new_identity_each_time(c):
+    def identity():
+        ids = {c.status(k)["cluster_id"] for k in (1, 2, 3)}
+        check(len(ids) == 1, "the founders have different IDs: %s" % ids)
+        return ids
+    first = identity()
+    for k in 1, 2, 3:
+        c.stop(k)
+        c.start(k)
+    check(identity() == first, "a restart has changed the ID")
+    with open(c.state(1, "keys")) as f:
+        key = re.search("[0-9a-f]{64}", f.read())[0]
+    members = ",".join("n%d=127.0.0.%d:%d" % (k, k, c.port) for k in (1, 2, 3))
+    for k in 1, 2, 3:
+        c.stop(k)
+        os.rename(c.state(k), c.state(k) + ".old")
+        run(PAXFS, "init", "--state", c.state(k), "--name", "n%d" % k, "--cluster", members, "--key", key)
+    c.up()
+    check(identity() != first, "the second cluster has the same ID")
+
+
+@host_test
+def the_log_continues_in_a_new_file_after_logrotate(c):
+    with cluster(c, 2) as (first, second):
+        second.run("cat >/etc/logrotate.d/paxfs <<'END'\n%sEND" % procedure("Log rotation"))
+        for action in "true", "paxfs restart":
+            second.run("logrotate --force --state /run/rotated /etc/logrotate.d/paxfs && " + action)
+            first.run("paxfs stop")
+            wait_until(lambda: "event=peer_down" in second.run("cat /var/lib/paxfs/paxfsd.log", expect=None).output,
+                       5, "the event is in the new file")
+            first.run("paxfs start")
+            await_fine([first, second])
+        files = second.run("readlink /proc/$(pidof paxfsd)/fd/2 /proc/$(pidof paxfs-holder)/fd/2").output
+        check(files == "/var/lib/paxfs/paxfsd.log\n" * 2, files)
