@@ -330,7 +330,7 @@ static bool relies_on_lease(const struct message *m)
 static void on_core_message(void *host, uint32_t seat, const struct peer_message *m)
 {
     struct host *h = host;
-    if (!h->driver || h->stop_phase == STOP_CLOSING)
+    if (!h->driver || h->stop_phase == STOP_CLOSING || !copies_is_checked(h))
         return;
     if (m->paxos.kind == MESSAGE_LEASE_ASK)
         h->peers[seat].lease_asked_ns = clock_now_ns();

@@ -295,6 +295,7 @@ static int open_transport(struct node *n)
 static int open_edges(struct node *n, char *error, size_t error_size)
 {
     struct host *h = &n->host;
+    copies_begin(h);
     int rc = open_transport(n);
     if (rc < 0) {
         char clone[CONFIG_ADVICE_SIZE];

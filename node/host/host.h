@@ -88,6 +88,7 @@ struct host {
     uint64_t start_batch; /* the last log batch when this incarnation began */
     struct incarnations incarnations;
     struct seen seen;
+    uint64_t unchecked_until_ns; /* see copies_is_checked(); 0: checked */
     bool is_copy; /* the state directory is outdated: the host stops, and ignores all messages */
     struct takeover_state *takeover; /* in shared memory; NULL: there is no holder */
     bool has_session;                /* the previous daemon's session continues */

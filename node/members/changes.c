@@ -468,7 +468,7 @@ static bool may_take_address(struct change *c)
     uint32_t occupants = membership_occupants(&h->membership, c->command.node, c->address);
     uint32_t present = roster_listening_at(h, occupants, c->address);
     c->displaced = occupants ? h->membership.members[__builtin_ctz(occupants)].node : 0;
-    if (!present || c->force)
+    if (!present || c->force || h->membership.level < LEVEL_TENTH) /* apply then refuses it */
         return true;
     const char *name = h->membership.members[__builtin_ctz(present)].name;
     return refuse(c,

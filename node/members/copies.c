@@ -6,6 +6,8 @@
 #include "node/host/roster.h"
 
 #define WRITE_NS (5 * NS_PER_S) /* delay for a new batch number; a new incarnation has none */
+/* A running member dials this host at least once a second (rpc/dialling.c). */
+#define CHECK_NS (1500 * NS_PER_MS)
 
 static struct progress own_progress(const struct host *h)
 {
@@ -60,6 +62,22 @@ bool copies_check(struct host *h, uint32_t seat, const struct peer_seen *seen)
     return !h->is_copy;
 }
 
+void copies_begin(struct host *h)
+{
+    bool may_be_copy = h->incarnations.count > 0 && !h->has_session;
+    h->unchecked_until_ns = may_be_copy ? clock_now_ns() + CHECK_NS : 0;
+}
+
+bool copies_is_checked(struct host *h)
+{
+    if (h->unchecked_until_ns == 0)
+        return true;
+    uint32_t voters = roster_voters(h);
+    if (roster_connected_of(h, voters) == voters || clock_now_ns() >= h->unchecked_until_ns)
+        h->unchecked_until_ns = 0;
+    return h->unchecked_until_ns == 0;
+}
+
 void copies_stop(struct host *h, const char *witness)
 {
     char advice[CONFIG_ADVICE_SIZE];
@@ -78,7 +96,7 @@ void copies_stop(struct host *h, const char *witness)
 void copies_send(struct host *h)
 {
     if (h->membership.level < LEVEL_TENTH || h->config.level < LEVEL_TENTH || h->is_copy ||
-        h->stop_phase == STOP_CLOSING)
+        h->stop_phase == STOP_CLOSING || !copies_is_checked(h))
         return;
     struct progress own = own_progress(h);
     EACH_SEAT (h, i) {

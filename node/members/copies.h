@@ -29,6 +29,12 @@ struct copies {
 struct peer_seen copies_seen(void *host, uint32_t seat);
 /* Stops this host and returns false if its directory lacks what member @seat has @seen of it. */
 bool copies_check(struct host *h, uint32_t seat, const struct peer_seen *seen);
+/* To be called when the host begins to accept connections. */
+void copies_begin(struct host *h);
+/* Returns false until each voter has connected or has had the time to do so. Until then, this host
+ * must not vote or report progress: a member that knows less would record the state of a copy, and
+ * then refuse the current directory. */
+bool copies_is_checked(struct host *h);
 /* Marks the directory as a copy, and stops the daemon. @witness: the member that knows better. */
 void copies_stop(struct host *h, const char *witness);
 

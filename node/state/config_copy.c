@@ -1,12 +1,12 @@
 /* The mark of a state directory that is a copy, and the advice for its administrator. */
 #include <stdio.h>
 
-#include "base/note.h"
+#include "base/disk.h"
 #include "node/state/config.h"
 
 int config_mark_copy(const char *dir)
 {
-    return note_write(dir, "copied", "version=1\n");
+    return disk_replace(dir, "copied", "", 0); /* an empty file fits on a full disk */
 }
 
 const char *config_advise_copy(const char *dir, const char *name, char out[CONFIG_ADVICE_SIZE])

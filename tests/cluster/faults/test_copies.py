@@ -157,6 +157,24 @@ def a_member_that_knows_the_later_state_only_from_the_log_refuses_the_copy(c):
     c.start(1)
 
 
+@test()
+def a_copy_that_first_meets_a_member_that_knows_less_does_not_cost_the_current_directory(c):
+    c.stop(3)
+    c.stop(2)
+    copy = take_copy(c, 2)
+    c.start(2)
+    await_witnesses(c, 2, copy, (1,))
+    c.stop(2)
+    c.cut(1, 3)
+    c.start(3)
+    with rolled_back(c, 2, copy): # n2 dials n3 at once, but has to wait until n1 dials it
+        check_refused(c.state(2))
+    c.heal()
+    c.start(2)
+    write(c, 2, "again")
+    check("event=copied" not in c.log(2), "the current directory was refused")
+
+
 @test(up=False)
 def an_arbiter_refuses_a_copy_and_a_copy_of_an_arbiter_is_refused(c):
     c.with_arbiter().up()
