@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <limits.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -9,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "base/clock.h"
 #include "base/descriptor.h"
 #include "base/limits.h"
 #include "base/log.h"
@@ -37,8 +39,10 @@ struct admin_client {
 };
 
 struct admin_request {
-    struct admin_client *client; /* NULL: hung up */
+    struct admin_client *client; /* NULL: hung up, or answered */
     uint32_t id;
+    uint32_t extra_refs; /* the answer drops the first reference */
+    uint64_t arrived_ns;
 };
 
 struct admin_server {
@@ -211,11 +215,33 @@ static int build_response(struct buffer *b, uint32_t id, const char *error,
     return frame_end(b);
 }
 
+struct admin_request *admin_request_ref(struct admin_request *r)
+{
+    r->extra_refs++;
+    return r;
+}
+
+void admin_request_unref(struct admin_request *r)
+{
+    if (r->extra_refs-- == 0)
+        free(r);
+}
+
+/* The loop may not have seen the hang-up yet, for example after a pause of this process. */
+bool admin_request_is_awaited(const struct admin_request *r, uint64_t limit_ns)
+{
+    if (!r->client || clock_now_ns() - r->arrived_ns >= limit_ns)
+        return false;
+    struct pollfd hang_up = {.fd = r->client->fd, .events = POLLRDHUP};
+    return poll(&hang_up, 1, 0) <= 0;
+}
+
 static void answer(struct admin_request *r, const char *error, const struct buffer *result)
 {
     struct admin_client *c = r->client;
     uint32_t id = r->id;
-    free(r);
+    r->client = NULL;
+    admin_request_unref(r);
     if (!c)
         return;
     c->request = NULL;
@@ -279,7 +305,8 @@ static int hand_over(struct admin_client *c, const msgpack_object *at)
         return -ENOMEM;
     char method[METHOD_SIZE_MAX] = "";
     memcpy(method, at[2].via.str.ptr, at[2].via.str.size);
-    *r = (struct admin_request){.client = c, .id = (uint32_t)at[1].via.u64};
+    *r = (struct admin_request){
+        .client = c, .id = (uint32_t)at[1].via.u64, .arrived_ns = clock_now_ns()};
     int fd = c->passed_fd;
     c->passed_fd = -1;
     c->request = r;

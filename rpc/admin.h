@@ -48,6 +48,11 @@ int admin_server_open(uv_loop_t *loop, const char *path, const struct admin_call
  * client that hung up is harmless. */
 void admin_reply(struct admin_request *r, const struct buffer *result);
 void admin_reply_error(struct admin_request *r, const char *error);
+/* Keep @r valid for admin_request_is_awaited() after it has been answered. */
+struct admin_request *admin_request_ref(struct admin_request *r);
+void admin_request_unref(struct admin_request *r);
+/* Returns true if @r arrived less than @limit_ns ago, is unanswered, and its client still waits. */
+bool admin_request_is_awaited(const struct admin_request *r, uint64_t limit_ns);
 void admin_server_close(struct admin_server *s, void (*closed)(void *context), void *context);
 
 /* ---- client: blocking, any process ---- */

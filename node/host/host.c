@@ -20,7 +20,6 @@
 
 #define STOP_LIMIT_NS (9 * NS_PER_S) /* after this the process ends anyway */
 
-enum { OWN_COMMAND_SIZE_MAX = 512 };
 
 void host_wake(void *host)
 {
@@ -104,21 +103,33 @@ static void complete(struct request *r, int error, const struct fs_outcome *outc
     waker_wake(&h->waker);
 }
 
-void host_submit(struct host *h, const struct fs_command *c, host_done done, void *context)
+struct host_command host_encode(const struct fs_command *c)
 {
-    uint8_t bytes[OWN_COMMAND_SIZE_MAX];
-    size_t size = fs_command_encode(c, bytes, sizeof bytes);
-    ASSERT(size > 0);
+    struct host_command encoded;
+    encoded.size = (uint32_t)fs_command_encode(c, encoded.bytes, sizeof encoded.bytes);
+    ASSERT(encoded.size > 0);
+    return encoded;
+}
+
+void host_submit_in(struct host *h, const struct host_command *c, uint64_t epoch, host_done done,
+                    void *context)
+{
     struct own_command *own = calloc(1, sizeof *own);
-    uint8_t *copy = malloc(size);
+    uint8_t *copy = malloc(c->size);
     ASSERT(own && copy);
-    memcpy(copy, bytes, size);
+    memcpy(copy, c->bytes, c->size);
     own->host = h;
     own->done = done;
     own->context = context;
     own->request = (struct request){
-        .bytes = copy, .size = (uint32_t)size, .complete = complete, .awaits_terms = true};
+        .bytes = copy, .size = c->size, .epoch = epoch, .complete = complete, .awaits_terms = true};
     clients_submit(&h->clients, &own->request);
+}
+
+void host_submit(struct host *h, const struct fs_command *c, host_done done, void *context)
+{
+    const struct host_command encoded = host_encode(c);
+    host_submit_in(h, &encoded, 0, done, context);
 }
 
 void host_drain_submitted(struct host *h)

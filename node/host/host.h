@@ -2,6 +2,7 @@
  * connections and consensus core, and its view of the members. Loop thread, unless noted.
  *
  *   host.c               waking the loop, internal commands, failing and stopping
+ *   operator.h           the commands of an administrator
  *   roster.h             the members, their roles and their liveness
  *   room.h               free space on the local disk
  *   takeover_state.h     the state that the next daemon takes over
@@ -162,6 +163,18 @@ bool host_is_serving(const struct host *h);
 typedef void (*host_done)(void *context, int error, const struct fs_outcome *outcome);
 /* Submits the internal command @c to the log. @done, which may be NULL, runs once. */
 void host_submit(struct host *h, const struct fs_command *c, host_done done, void *context);
+
+enum { OWN_COMMAND_SIZE_MAX = 512 };
+
+struct host_command {
+    uint32_t size;
+    uint8_t bytes[OWN_COMMAND_SIZE_MAX];
+};
+
+struct host_command host_encode(const struct fs_command *c);
+/* Like host_submit(), but @done gets -EIO if the session epoch @epoch ends first. */
+void host_submit_in(struct host *h, const struct host_command *c, uint64_t epoch, host_done done,
+                    void *context);
 /* Runs @done for the commands of host_submit() that are done. */
 void host_drain_submitted(struct host *h);
 

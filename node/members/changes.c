@@ -10,6 +10,7 @@
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/level.h"
+#include "node/host/operator.h"
 #include "node/host/roster.h"
 #include "node/members/members.h"
 #include "node/members/sizing.h"
@@ -33,6 +34,7 @@ struct change {
     uint64_t deadline_ns;
     bool is_under_way; /* its command is not decided yet */
     bool is_decided;
+    bool has_begun; /* the first of two commands has been applied */
     uint64_t again_ns;        /* when to submit it again; 0: never */
     uint64_t from;            /* the slot from which it is in force, once decided */
     uint64_t last_generation; /* for recalls_end_host() */
@@ -206,14 +208,13 @@ static void on_decided(void *context, int error, const struct fs_outcome *outcom
         members_use_committed_address(h, c->command.node);
     if (!c->request)
         return;
-    if (error && h->stop_phase != STOP_NOT) {
-        refuse(c, "the daemon is stopping; run the command on another host");
-    } else if (error) {
-        refuse(c, "the change failed: %s; run the command again", strerror(-error));
+    if (error) {
+        refuse(c, "%s", operator_explain(error));
     } else if (outcome->verdict == MEMBERSHIP_BUSY) {
         c->again_ns = clock_now_ns() + BUSY_AGAIN_NS;
     } else if (outcome->verdict == MEMBERSHIP_DONE && c->command.op == FS_JOIN) {
         c->command = (struct fs_command){.op = FS_REMOVE, .node = c->command.node};
+        c->has_begun = true;
         c->again_ns = clock_now_ns();
     } else if (outcome->verdict == MEMBERSHIP_DONE || outcome->verdict == MEMBERSHIP_ALREADY) {
         members_follow(h);
@@ -239,7 +240,10 @@ static void submit(struct change *c)
     }
     c->again_ns = 0;
     c->is_under_way = true;
-    host_submit(h, &c->command, on_decided, c);
+    if (c->has_begun)
+        host_submit(h, &c->command, on_decided, c);
+    else
+        operator_submit(h, c->request, &c->command, on_decided, c);
 }
 
 /* ---- checks before a change ---- */

@@ -9,6 +9,8 @@
 #include "base/escape.h"
 #include "base/level.h"
 #include "base/log.h"
+#include "fs/store/read/lock_query.h"
+#include "node/host/operator.h"
 #include "node/host/roster.h"
 #include "node/members/members.h"
 
@@ -29,7 +31,7 @@ static void on_applied(void *context, int error, const struct fs_outcome *outcom
     char text[ERROR_SIZE];
     if (error || (outcome->error && outcome->error != EALREADY)) {
         snprintf(text, sizeof text, "%s: %s", request->verb,
-                 error ? "the daemon is stopping; run the command on another host"
+                 error ? operator_explain(error)
                        : "the members have just changed; run the command again");
         admin_reply_error(request->admin, text);
     } else {
@@ -47,7 +49,10 @@ static void submit(const struct fence_request *request, const struct fs_command 
     struct fence_request *kept = malloc(sizeof *kept);
     ASSERT(kept);
     *kept = *request;
-    host_submit(request->host, command, on_applied, kept);
+    if (command->op == FS_FORGET)
+        host_submit(request->host, command, on_applied, kept);
+    else
+        operator_submit(request->host, request->admin, command, on_applied, kept);
 }
 
 /* Replies with an error and returns false if this host cannot submit a command of @level. */

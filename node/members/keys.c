@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "node/state/keyfile.h"
+#include "node/host/operator.h"
 #include "node/host/roster.h"
 
 #define ANSWER_NS (10 * NS_PER_S)
@@ -155,6 +156,8 @@ void keys_on_rotate(void *keys, struct admin_request *r, const msgpack_object *p
         why = "this cluster is not encrypted, so it has no key";
     else if (!h->driver || h->membership.version == 0 || h->stop_phase != STOP_NOT)
         why = "this host is starting or stopping; run the command on another host";
+    else if (h->membership.members[h->self].fences.is_host_fenced)
+        why = operator_explain(-EPERM);
     else if (k->request || k->is_writing)
         why = "a key change is already in progress on this host; wait for it, then run the command "
               "again";

@@ -9,6 +9,7 @@
 #include "base/level.h"
 #include "base/log.h"
 #include "fs/store/store.h"
+#include "node/host/operator.h"
 #include "node/host/roster.h"
 
 #define ABLE_NS     (60 * NS_PER_S) /* delay before the level is raised automatically */
@@ -171,9 +172,11 @@ static void reply(struct levels *l)
 
 static void on_decided(void *context, int error, const struct fs_outcome *outcome)
 {
-    (void)error, (void)outcome; /* the result is visible in the membership */
+    (void)outcome; /* the result is visible in the membership */
     struct levels *l = context;
     l->is_under_way = false;
+    if (error == -EPERM)
+        deferred_fail(&l->request, operator_explain(error));
 }
 
 static void submit(struct levels *l)
@@ -189,7 +192,10 @@ static void submit(struct levels *l)
         .op = FS_RAISE_LEVEL, .level = l->wanted, .data = ready, .data_size = (uint32_t)w.size};
     l->is_under_way = true;
     l->submitted_ns = clock_now_ns();
-    host_submit(h, &c, on_decided, l);
+    if (l->is_requested)
+        operator_submit(h, l->request.request, &c, on_decided, l);
+    else
+        host_submit(h, &c, on_decided, l);
 }
 
 static bool has_no_files(struct host *h)

@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "fs/store/read/lock_query.h"
 #include "fs/store/read/quota_query.h"
+#include "node/host/operator.h"
 #include "node/host/roster.h"
 
 #define NO_QUORUM                                                                                  \
@@ -101,8 +102,10 @@ static void on_applied(void *request, int error, const struct fs_outcome *outcom
 {
     struct owner_request *r = request;
     r->is_submitted = false;
-    if (error)
-        deferred_fail(&r->reply, "this host is stopping; see paxfs status");
+    if (error == -EPERM)
+        reply(r, result_of(EPERM), &(struct quota_owner){.node = 0});
+    else if (error)
+        deferred_fail(&r->reply, operator_explain(error));
     else if (outcome->error == 0 && (r->flags & FS_OWNER_TAKE))
         on_taken(r, outcome->offset);
     else if (deferred_is_open(&r->reply))
@@ -117,7 +120,10 @@ static void submit_if_drained(struct owner_request *r)
         return;
     const struct fs_command c = command_of(r);
     r->is_submitted = true;
-    host_submit(r->host, &c, on_applied, r);
+    if (c.op == FS_FORGET)
+        host_submit(r->host, &c, on_applied, r);
+    else
+        operator_submit(r->host, r->reply.request, &c, on_applied, r);
 }
 
 void owner_service_tick(void *service)

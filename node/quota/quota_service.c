@@ -7,6 +7,7 @@
 
 #include "base/level.h"
 #include "fs/store/read/quota_query.h"
+#include "node/host/operator.h"
 #include "node/quota/owner_service.h"
 
 /* Finding a path searches each directory above it, and delays the loop. */
@@ -76,6 +77,10 @@ static const char *explain(int error)
 
 static void on_changed(void *request, int error, const struct fs_outcome *outcome)
 {
+    if (error == -EPERM || error == -ETIMEDOUT) {
+        operator_reply_error(request, "quota", error);
+        return;
+    }
     if (error || (outcome->error && outcome->error != EBUSY)) {
         admin_reply_error(request, explain(error ? 0 : outcome->error));
         return;
@@ -92,7 +97,7 @@ static void submit(struct quota_service *s, struct admin_request *r, const struc
     if (c->ino == 0)
         admin_reply_error(r, "quota: no directory was specified");
     else if (is_available(s->host, r))
-        host_submit(s->host, c, on_changed, r);
+        operator_submit(s->host, r, c, on_changed, r);
 }
 
 void quota_service_on_set(void *service, struct admin_request *r, const msgpack_object *params)

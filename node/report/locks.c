@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "fs/store/read/lock_query.h"
+#include "node/host/operator.h"
 #include "node/host/roster.h"
 
 struct listing {
@@ -105,7 +106,7 @@ static void on_broken(void *context, int error, const struct fs_outcome *outcome
     struct admin_request *r = context;
     struct buffer b = {0};
     if (error || outcome->error) {
-        admin_reply_error(r, "locks: the daemon is stopping; run the command on another host");
+        operator_reply_error(r, "locks", error);
         return;
     }
     pack_map(&b, 1);
@@ -120,5 +121,5 @@ void locks_on_break(void *host, struct admin_request *r, const msgpack_object *p
     if (c.ino == 0)
         admin_reply_error(r, "locks: no file was specified");
     else
-        host_submit(host, &c, on_broken, r);
+        operator_submit(host, r, &c, on_broken, r);
 }

@@ -9,6 +9,7 @@
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/level.h"
+#include "node/host/operator.h"
 #include "node/members/members.h"
 #include "node/snapshots/tree_snapshot_list.h"
 
@@ -167,7 +168,10 @@ static void on_applied(void *context, int error, const struct fs_outcome *outcom
     change->is_submitted = false;
     if (!change->asked)
         return;
-    if (error) {
+    if (error == -EPERM || error == -ETIMEDOUT) {
+        admin_reply_error(change->asked, operator_explain(error));
+        change->asked = NULL;
+    } else if (error) {
         fail(change, ESHUTDOWN);
     } else if (change->stage == STAGE_NOOP) {
         change->stage = STAGE_RETURNED;
@@ -188,7 +192,10 @@ static void submit(struct tree_snapshot_change *change, enum stage stage)
     change->stage = stage;
     change->is_submitted = true;
     change->was_freeing = is_freeing(change->host);
-    host_submit(change->host, stage == STAGE_NOOP ? &noop : &change->command, on_applied, change);
+    if (stage == STAGE_NOOP)
+        host_submit(change->host, &noop, on_applied, change);
+    else
+        operator_submit(change->host, change->asked, &change->command, on_applied, change);
 }
 
 static bool read_keep(struct tree_snapshot_change *change, const msgpack_object *params)

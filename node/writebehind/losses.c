@@ -11,6 +11,7 @@
 #include "base/level.h"
 #include "base/log.h"
 #include "base/note.h"
+#include "node/host/operator.h"
 
 #define FILE_NAME "losses"
 #define PAUSE_NS  NS_PER_S /* before a failed write or command is retried */
@@ -241,6 +242,8 @@ static void on_acknowledged(void *losses, int error, const struct fs_outcome *ou
     if (deferred_is_open(&l->request) && error == 0 &&
         (outcome->error == 0 || outcome->error == EALREADY))
         finish_acknowledging(l);
+    else if (error == -EPERM)
+        deferred_fail(&l->request, operator_explain(error));
 }
 
 /* Covers only the losses that are visible now, and the reply lists them. A loss that is recorded
@@ -256,7 +259,7 @@ static void acknowledge(struct losses *l)
         finish_acknowledging(l);
     } else if (can_submit(l->host)) {
         l->is_submitted = true;
-        host_submit(l->host, &c, on_acknowledged, l);
+        operator_submit(l->host, l->request.request, &c, on_acknowledged, l);
     }
 }
 

@@ -1,5 +1,6 @@
 #include "node/writebehind/permit.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -8,6 +9,7 @@
 #include "base/log.h"
 #include "fs/writebehind/claimer.h"
 #include "node/holder/holding.h"
+#include "node/host/operator.h"
 #include "node/host/room.h"
 #include "node/host/roster.h"
 #include "node/writebehind/writebehind.h"
@@ -104,6 +106,8 @@ static void on_decided(void *context, int error, const struct fs_outcome *outcom
     p->is_submitted = false;
     if (!error && (outcome->error == 0 || outcome->error == EALREADY) && p->is_requested)
         p->is_decided = true;
+    if (error == -EPERM && p->is_requested)
+        deferred_fail(&p->request, operator_explain(error));
 }
 
 static void submit(struct permit *p, uint32_t flags)
@@ -112,7 +116,10 @@ static void submit(struct permit *p, uint32_t flags)
     p->is_submitted = true;
     p->is_requested = deferred_is_open(&p->request);
     p->is_decided = false;
-    host_submit(p->host, &c, on_decided, p);
+    if (p->is_requested)
+        operator_submit(p->host, p->request.request, &c, on_decided, p);
+    else
+        host_submit(p->host, &c, on_decided, p);
 }
 
 /* Runs in libuv's thread pool. On the loop, a frozen disk would cost this host its locks. */
