@@ -129,6 +129,8 @@ static void send_status(void *host)
 {
     struct host *h = host;
     host_send_status(h);
+    if (!h->config.is_arbiter)
+        roster_count_stalls(h, STATUS_MS * NS_PER_MS);
     /* The loop writes the first membership itself, so the store thread must be idle until then. */
     if (h->driver || store_membership_version(h->store) > 0)
         store_thread_tick(h->store_thread);

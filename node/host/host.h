@@ -41,6 +41,7 @@ struct peer {
     uint32_t level;   /* highest feature level that it supports, from its last hello; 0: level 1 */
     uint64_t told_ns; /* when it last reported its status; 0: never */
     uint64_t lag_slots;              /* its lag when it last reported its status */
+    uint64_t stalled_at, stalled_ns; /* its applied slot, and for how long it has lagged there */
     uint64_t lease_asked_ns;         /* when it asked this host for a read lease; 0: never */
     uint64_t node_id, life, process; /* of the last daemon that connected under its name */
     uint64_t rival_process;          /* the last daemon that was refused as a second one */

@@ -230,3 +230,18 @@ uint64_t roster_missing_slots(const struct host *h)
             most = h->peers[seat].status.applied;
     return h->config.is_arbiter ? 0 : most - own;
 }
+
+/* The size of the lag means nothing: a host with a hung disk is behind by only its own calls. */
+void roster_count_stalls(struct host *h, uint64_t elapsed_ns)
+{
+    uint64_t own = store_applied(h->store), most = own + roster_missing_slots(h);
+    EACH_SEAT (h, seat) {
+        struct peer *p = &h->peers[seat];
+        uint64_t applied = seat == h->self ? own : p->status.applied;
+        bool is_known = !h->membership.members[seat].is_arbiter &&
+                        (seat == h->self || is_recent(p->told_ns));
+        bool is_stalled = is_known && applied < most && applied == p->stalled_at;
+        p->stalled_ns = is_stalled ? p->stalled_ns + elapsed_ns : 0;
+        p->stalled_at = applied;
+    }
+}

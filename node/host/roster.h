@@ -53,6 +53,9 @@ bool roster_is_up(const struct host *h, uint32_t seat);
 uint32_t roster_ready(const struct host *h, uint32_t voters);
 /* Returns how many slots this host is behind the most advanced member's last status. */
 uint64_t roster_missing_slots(const struct host *h);
+/* Adds @elapsed_ns to the stall of each member, including this host, whose store lags and has not
+ * advanced since the last call. Counting calls keeps a pause of this process from adding to it. */
+void roster_count_stalls(struct host *h, uint64_t elapsed_ns);
 
 /* Convert between member index and node ID, including the guest (members/guest.h). */
 uint64_t roster_node_at(const struct host *h, uint32_t seat);

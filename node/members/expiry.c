@@ -6,6 +6,7 @@
 #include "node/members/members.h"
 
 #define PAUSE_NS (2 * NS_PER_S) /* a longer gap between two ticks is a pause */
+#define STALL_NS (60 * NS_PER_S) /* so that freezing a disk for a snapshot costs no lock */
 
 static bool is_same(const struct store_session *a, const struct store_session *b)
 {
@@ -52,6 +53,14 @@ static int read_sessions(struct host *h, struct store_session list[SESSIONS_MAX]
     return count > 0 ? count : 0;
 }
 
+/* A member whose disk hangs still answers messages, but its programs cannot continue. */
+static bool is_stalled(const struct expiry *e, uint32_t seat, uint64_t timeout_ns)
+{
+    uint64_t limit_ns = timeout_ns > STALL_NS ? timeout_ns : STALL_NS;
+    return e->host->peers[seat].stalled_ns > limit_ns &&
+           clock_now_ns() - e->own_stall_ns > limit_ns;
+}
+
 static bool is_silent(const struct expiry *e, uint64_t node)
 {
     const struct host *h = e->host;
@@ -64,7 +73,8 @@ static bool is_silent(const struct expiry *e, uint64_t node)
     uint64_t heard = view->members[seat].heard_ns;
     if (heard < e->leads_since_ns)
         heard = e->leads_since_ns;
-    return clock_now_ns() - heard > membership_lock_timeout_s(&h->membership) * NS_PER_S;
+    uint64_t timeout_ns = membership_lock_timeout_s(&h->membership) * NS_PER_S;
+    return clock_now_ns() - heard > timeout_ns || is_stalled(e, seat, timeout_ns);
 }
 
 void expiry_tick(void *expiry)
@@ -82,6 +92,8 @@ void expiry_tick(void *expiry)
     }
     if (e->leads_since_ns == 0 || has_paused)
         e->leads_since_ns = now_ns;
+    if (h->peers[h->self].stalled_ns > PAUSE_NS)
+        e->own_stall_ns = now_ns;
     if (e->is_pending)
         return;
     /* The sessions first: members_follow() then knows each member that has one. */

@@ -13,6 +13,7 @@
 struct expiry {
     struct host *host;
     uint64_t leads_since_ns; /* since when this host has led without a pause; 0: not the leader */
+    uint64_t own_stall_ns;   /* when the store of this host last stalled, perhaps on a shared disk */
     uint64_t looked_ns;
     bool is_pending; /* the command that expires `asked` is in flight */
     struct store_session asked;

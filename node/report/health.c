@@ -18,6 +18,8 @@
 #include "node/report/writebehind_report.h"
 #include "node/snapshots/tree_snapshot_list.h"
 
+#define STALL_REPORT_NS (20 * NS_PER_S)
+
 static struct reason *add_reason(struct health *health, const char *code, const char *what_to_do)
 {
     struct reason *r =
@@ -86,6 +88,24 @@ static void judge_learner_size(const struct host *h, struct health *health, uint
     snprintf(r->text, sizeof r->text, "%s does not vote: %s", m->name, why);
 }
 
+/* A learner that is copying the store applies nothing either. */
+static void judge_stall(const struct host *h, struct health *health, uint32_t seat)
+{
+    const struct member *m = &h->membership.members[seat];
+    const struct peer *p = &h->peers[seat];
+    bool is_suspended = seat == h->self ? h->room.is_short : p->status.disk_short;
+    bool is_mounted = seat == h->self ? h->mount.frontend != NULL : p->status.mounted;
+    if (p->stalled_ns < STALL_REPORT_NS || is_suspended ||
+        (m->role == MEMBER_LEARNER && !is_mounted))
+        return;
+    struct reason *r = add_reason(health, "store_stalled",
+                                  "check the disk of that host, and paxfs status there, which also "
+                                  "shows a state transfer. After 60 s, its locks can be taken");
+    snprintf(r->text, sizeof r->text,
+             "%s has applied no change for %llu s, so calls on its mount hang", m->name,
+             (unsigned long long)(p->stalled_ns / NS_PER_S));
+}
+
 /* A learner may be away: the others do without it. */
 static void judge_member(const struct sources *s, struct health *health, uint32_t seat)
 {
@@ -117,6 +137,7 @@ static void judge_member(const struct sources *s, struct health *health, uint32_
         snprintf(r->text, sizeof r->text, "the disk of %s is full, so that host is suspended",
                  m->name);
     }
+    judge_stall(h, health, seat);
     judge_learner_size(h, health, seat);
     judge_clock(s, health, seat);
     judge_reads(h, health, seat);
