@@ -59,7 +59,10 @@ enum {
      * (node/members/copies.h). The cluster ID depends on the founders' node IDs. FS_SET_ADDRESS
      * gives a member that has the new address the previous one. */
     LEVEL_TENTH = 10, /* version 0.10.0 */
-    LEVEL_FINISHED = LEVEL_TENTH,
+    /* An unlock releases a revoked lock, which also fences its own file (fs/apply/apply_fence.h).
+     * A lock records the name of its owner's unit. */
+    LEVEL_ELEVENTH = 11, /* version 0.11.0 */
+    LEVEL_FINISHED = LEVEL_ELEVENTH,
     LEVEL_BEGUN = LEVEL_FINISHED + 1, /* has no features yet */
 };
 

@@ -35,6 +35,7 @@ enum {
     IS_MADE_AHEAD = 1 << 21, /* it can be, within an FS_AHEAD */
     INO_IS_TERM = 1 << 22,
     MAY_HAVE_GROUPS = 1 << 23, /* after all other fields, and only if there are any */
+    MAY_HAVE_UNIT = 1 << 24,   /* likewise: name */
     MAY_ASK_SYNC = 1 << 28, /* after all other fields, and only if it does: flags(FS_ASKS_SYNC) */
     /* Groups that are as one. */
     HAS_LOCKED = HAS_INO | NEEDS_INO | HAS_LOCK,
@@ -83,7 +84,7 @@ static const struct layout {
     [FS_SESSION_EXPIRE] = {"session-expire", HAS_INO | NEEDS_INO | HAS_SIZE | HAS_NODE},
     [FS_SET_CAPACITY] = {"set-capacity", HAS_SIZE},
     [FS_RETURN] = {"return", HAS_INO | NEEDS_INO | HAS_MEMBER | HAS_ADDRESS | HAS_NODE},
-    [FS_LOCK] = {"lock", IS_MADE_AHEAD | HAS_LOCKED},
+    [FS_LOCK] = {"lock", IS_MADE_AHEAD | HAS_LOCKED | MAY_HAVE_UNIT},
     [FS_UNLOCK] = {"unlock", IS_MADE_AHEAD | HAS_LOCKED},
     [FS_LOCK_LEAVE] = {"lock-leave", IS_MADE_AHEAD | HAS_LOCKED},
     [FS_LOCK_DROP] = {"lock-drop", IS_MADE_AHEAD | HAS_LOCKED},
@@ -183,6 +184,8 @@ bool fs_command_asks_sync(const struct fs_command *c)
 
 uint32_t fs_command_level(const struct fs_command *c)
 {
+    if (c->op == FS_LOCK && c->name_size)
+        return LEVEL_ELEVENTH;
     if (c->has_service || c->lock.flags >= FS_LOCK_NO_FENCE)
         return LEVEL_SEVENTH;
     if (fs_op_level(c->op) > LEVEL_FIFTH)
@@ -262,6 +265,8 @@ static void put_fields(struct writer *w, const struct fs_command *c, unsigned ha
     }
     if (has & HAS_LOCK)
         put_lock(w, &c->lock);
+    if ((has & MAY_HAVE_UNIT) && c->name_size)
+        put_name(w, c->name, c->name_size);
     if ((has & MAY_HAVE_GROUPS) && c->group_count) {
         write_u32(w, c->group_count);
         write_bytes(w, c->groups, (size_t)c->group_count * 4);
@@ -359,6 +364,8 @@ static void get_fields(struct cursor *r, struct fs_command *c, unsigned has)
     }
     if (has & HAS_LOCK)
         get_lock(r, &c->lock);
+    if ((has & MAY_HAVE_UNIT) && r->left > 0)
+        get_name(r, &c->name, &c->name_size, false);
     if ((has & MAY_HAVE_GROUPS) && r->left > 0) {
         c->group_count = cursor_u32(r);
         if (c->group_count == 0 || c->group_count > FS_GROUPS_MAX)
@@ -375,6 +382,7 @@ static bool is_sane(const struct fs_command *c, unsigned has)
 {
     return !((has & NEEDS_INO) && c->ino == 0) && !((has & NEEDS_NONCE) && c->nonce == 0) &&
            !((has & NAME_IS_MEMBER) && c->name_size > MEMBER_NAME_MAX) &&
+           !((has & MAY_HAVE_UNIT) && c->name_size >= LOCK_UNIT_SIZE) &&
            !((has & HAS_ADDRESS) && c->address_size > ADDRESS_MAX) &&
            !((has & DATA_IS_SECRET) && c->data_size != SECRET_SIZE) &&
            !(c->op == FS_WRITE && c->data_size > WRITE_SIZE_MAX) &&

@@ -54,7 +54,8 @@ enum fs_op {
     FS_RETURN = 26,         /* node former(the id that the host had before) name address level */
     /* Locks (fs/lock_table.h). Their outcome's error is 0 where `verdict` tells more. */
     FS_LOCK = 28, /* ino lock: enum fs_lock_verdict; EDEADLK, ENOLCK; EIO: through a handle of which
-                     a lock was broken. Again under the same id: the same lock */
+                     a lock was broken. Again under the same id: the same lock. From LEVEL_ELEVENTH
+                     on, an optional name is the owner's unit */
     FS_UNLOCK = 29, /* ino lock(its range of what its owner asked for up to its id) */
     FS_LOCK_LEAVE =
         30,            /* ino lock: its owner closes the file: all that it asked for up to its id */

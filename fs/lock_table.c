@@ -28,6 +28,16 @@ static bool is_silent(const struct lock *l)
     return l->as.flags & FS_LOCK_SILENT;
 }
 
+static bool is_released(const struct lock *l)
+{
+    return l->as.flags & FS_LOCK_RELEASED;
+}
+
+static bool awaits_release(const struct lock *l)
+{
+    return (l->as.flags & FS_LOCK_REVOKED) && !is_released(l);
+}
+
 static void revoke_lock(struct lock *l)
 {
     l->as.flags |= FS_LOCK_BROKEN | FS_LOCK_REVOKED | FS_LOCK_SILENT;
@@ -41,6 +51,16 @@ uint16_t lock_service(const struct lock *l)
 bool lock_is_fencing(const struct lock *l)
 {
     return (l->as.flags & (FS_LOCK_REVOKED | FS_LOCK_NO_FENCE)) == FS_LOCK_REVOKED;
+}
+
+bool lock_is_spent(const struct lock *l)
+{
+    return is_released(l) && !lock_is_fencing(l);
+}
+
+static bool survives_close(const struct lock *l)
+{
+    return lock_is_fencing(l) || is_released(l);
 }
 
 static bool overlaps(const struct lock *a, const struct lock *b)
@@ -213,7 +233,7 @@ void lock_table_leave(struct lock_table *t, const struct lock *l)
 {
     for (uint32_t i = t->held_count; i-- > 0;)
         if (lock_is_same_owner(&t->held[i], l) && t->held[i].as.id <= l->as.id &&
-            !lock_is_fencing(&t->held[i]))
+            !survives_close(&t->held[i]))
             remove_at(t->held, &t->held_count, i);
 }
 
@@ -221,7 +241,7 @@ static void drop_from(struct lock *list, uint32_t *count, uint64_t node, uint64_
 {
     for (uint32_t i = *count; i-- > 0;)
         if (list[i].node == node && (handle == 0 || list[i].as.handle == handle) &&
-            !lock_is_fencing(&list[i]))
+            !survives_close(&list[i]))
             remove_at(list, count, i);
 }
 
@@ -234,7 +254,7 @@ void lock_table_drop(struct lock_table *t, uint64_t node, uint64_t handle)
 static bool is_in(const struct lock *list, uint32_t count, uint64_t node, uint64_t handle)
 {
     for (uint32_t i = 0; i < count; i++)
-        if (list[i].node == node && list[i].as.handle == handle)
+        if (list[i].node == node && list[i].as.handle == handle && !lock_is_spent(&list[i]))
             return true;
     return false;
 }
@@ -270,7 +290,7 @@ bool lock_table_is_broken(const struct lock_table *t, uint64_t node, uint64_t ha
 {
     for (uint32_t i = 0; i < t->held_count; i++) {
         const struct lock *l = &t->held[i];
-        if (is_broken(l) && l->node == node && l->as.handle == handle)
+        if (is_broken(l) && l->node == node && l->as.handle == handle && !lock_is_spent(l))
             return true;
     }
     return false;
@@ -308,7 +328,9 @@ void lock_table_revoke(struct lock_table *t, uint64_t node, uint16_t service)
 {
     for (uint32_t i = 0; i < t->held_count; i++) {
         struct lock *l = &t->held[i];
-        if (l->node == node && is_silent(l) && !(l->as.flags & FS_LOCK_NO_FENCE) &&
+        /* Below LEVEL_ELEVENTH, a lock with FS_LOCK_NO_FENCE names no service. */
+        bool has_service = !(l->as.flags & FS_LOCK_NO_FENCE) || lock_service(l) != SERVICE_ANY;
+        if (l->node == node && is_silent(l) && has_service &&
             fence_covers(service, lock_service(l)))
             revoke_lock(l);
     }
@@ -323,6 +345,14 @@ void lock_table_end_fence(struct lock_table *t, uint64_t node, uint16_t service)
     }
 }
 
+void lock_table_forget(struct lock_table *t, uint64_t node)
+{
+    drop_from(t->waits, &t->wait_count, node, 0);
+    for (uint32_t i = t->held_count; i-- > 0;)
+        if (t->held[i].node == node)
+            remove_at(t->held, &t->held_count, i);
+}
+
 void lock_table_move(struct lock_table *t, uint64_t former, uint64_t node)
 {
     drop_from(t->waits, &t->wait_count, former, 0);
@@ -334,4 +364,97 @@ void lock_table_move(struct lock_table *t, uint64_t former, uint64_t node)
         if (!is_broken(l))
             revoke_lock(l);
     }
+}
+
+/* ---- released locks ---- */
+
+static void release(struct lock *l, uint64_t id)
+{
+    l->as.flags |= FS_LOCK_RELEASED;
+    l->as.id = id;
+}
+
+void lock_table_release(struct lock_table *t, const struct lock *l)
+{
+    for (uint32_t i = t->held_count; i-- > 0;) {
+        struct lock *lost = &t->held[i], right = *lost;
+        if (!awaits_release(lost) || !lock_is_same_owner(lost, l) || !overlaps(lost, l) ||
+            lost->as.id > l->as.id)
+            continue;
+        bool keeps_left = lost->as.start < l->as.start, keeps_right = lost->as.end > l->as.end;
+        right.as.start = l->as.end + 1;
+        if (!keeps_left && !keeps_right) {
+            release(lost, l->as.id);
+        } else if (!keeps_left) {
+            *lost = right;
+        } else if (!keeps_right || t->held_count < LOCKS_PER_INODE_MAX) { /* else it stays whole */
+            lost->as.end = l->as.start - 1;
+            if (keeps_right)
+                add_held(t, &right);
+        }
+    }
+}
+
+void lock_table_release_handle(struct lock_table *t, uint64_t node, uint64_t handle, uint64_t id)
+{
+    for (uint32_t i = 0; i < t->held_count; i++) {
+        struct lock *l = &t->held[i];
+        if (awaits_release(l) && l->node == node && l->as.handle == handle)
+            release(l, id);
+    }
+}
+
+void lock_table_spend(struct lock_table *t, uint64_t node, uint16_t service)
+{
+    for (uint32_t i = 0; i < t->held_count; i++) {
+        struct lock *l = &t->held[i];
+        if (l->node == node && lock_is_fencing(l) && fence_covers(service, lock_service(l)))
+            l->as.flags |= FS_LOCK_RELEASED | FS_LOCK_NO_FENCE;
+    }
+}
+
+static bool is_needed(const struct lock_table *t, uint32_t index)
+{
+    const struct lock *spent = &t->held[index];
+    bool has_successor = false;
+    for (uint32_t i = 0; i < t->held_count; i++) {
+        const struct lock *l = &t->held[i];
+        if (i != index && l->node == spent->node && lock_is_spent(l) &&
+            lock_service(l) == lock_service(spent))
+            return false;
+        has_successor |= l->node != spent->node && !is_broken(l);
+    }
+    return has_successor;
+}
+
+void lock_table_prune(struct lock_table *t)
+{
+    for (uint32_t i = t->held_count; i-- > 0;)
+        if (lock_is_spent(&t->held[i]) && !is_needed(t, i))
+            remove_at(t->held, &t->held_count, i);
+}
+
+bool lock_table_awaits_release(const struct lock_table *t, const struct lock *l)
+{
+    for (uint32_t i = 0; i < t->held_count; i++)
+        if (awaits_release(&t->held[i]) && lock_is_same_owner(&t->held[i], l))
+            return true;
+    return false;
+}
+
+bool lock_table_has_revoked(const struct lock_table *t, uint64_t node)
+{
+    return lock_table_refuses(t, node, SERVICE_ANY, true);
+}
+
+bool lock_table_refuses(const struct lock_table *t, uint64_t node, uint16_t service,
+                        bool removes_name)
+{
+    for (uint32_t i = 0; i < t->held_count; i++) {
+        const struct lock *l = &t->held[i];
+        if (l->node == node && (awaits_release(l) || (is_released(l) && removes_name)) &&
+            (service == SERVICE_ANY || fence_covers(lock_service(l), service)))
+            return true;
+    }
+    return false;
 }

@@ -32,7 +32,7 @@ enum fs_lock_flags {
      * LEVEL_FOURTH on. */
     FS_LOCK_PROBE = 1 << 6,
     /* From LEVEL_SEVENTH on, like the owner's service in the upper 16 bits. */
-    FS_LOCK_NO_FENCE = 1 << 7, /* its revocation affects only its descriptor */
+    FS_LOCK_NO_FENCE = 1 << 7, /* its revocation does not fence its service */
     FS_LOCK_ONE_HOST = 1 << 8, /* it revokes shared locks too (fs/fuse/ops/host_memory.h) */
     FS_LOCK_FLAGS = 0xf | FS_LOCK_TRY | FS_LOCK_PROBE | FS_LOCK_NO_FENCE | FS_LOCK_ONE_HOST,
     /* Of a record alone. It was taken away by an operator: it is in nobody's way, and stays until
@@ -43,9 +43,12 @@ enum fs_lock_flags {
     /* Only in a record, with FS_LOCK_BROKEN. FS_LOCK_SILENT stays set until apply has fenced the
      * owner, in the same slot. */
     FS_LOCK_REVOKED = 1 << 10,
+    /* Only in a record, with FS_LOCK_REVOKED, from LEVEL_ELEVENTH on. The owner has unlocked or
+     * closed it, and `id` is that of the unlock. FS_LOCK_NO_FENCE is added when the fence ends. */
+    FS_LOCK_RELEASED = 1 << 11,
 };
 
-enum { FS_LOCK_SERVICE_SHIFT = 16 };
+enum { FS_LOCK_SERVICE_SHIFT = 16, LOCK_UNIT_SIZE = 48 };
 #define FS_LOCK_REQUEST_BITS ((uint32_t)FS_LOCK_FLAGS | UINT32_MAX << FS_LOCK_SERVICE_SHIFT)
 
 /* A lock as a host asks for it. */
@@ -62,6 +65,7 @@ struct lock {
     uint64_t node;    /* of its host */
     uint64_t slot;    /* of the grant, or of the request that waits */
     uint64_t time_ns; /* of that slot */
+    char unit[LOCK_UNIT_SIZE]; /* the owner's unit or container, for display; "": unknown */
 };
 
 struct lock_table {
@@ -83,6 +87,8 @@ bool lock_is_try(const struct lock *l);
 uint16_t lock_service(const struct lock *l);
 /* @l is revoked and its service is fenced. The record stays until the fence ends. */
 bool lock_is_fencing(const struct lock *l);
+/* @l is released and fences no service. The record only protects the names of the file. */
+bool lock_is_spent(const struct lock *l);
 
 /* The part of LOCKS_PER_INODE_MAX that @t takes. Grants never raise it. */
 uint32_t lock_table_cost(const struct lock_table *t);
@@ -119,8 +125,30 @@ void lock_table_set_silent(struct lock_table *t, uint64_t node, bool is_silent);
 void lock_table_revoke(struct lock_table *t, uint64_t node, uint16_t service);
 /* Removes the revoked locks of @node that the fence of @service covers. */
 void lock_table_end_fence(struct lock_table *t, uint64_t node, uint16_t service);
+/* Removes all records of @node. */
+void lock_table_forget(struct lock_table *t, uint64_t node);
 /* Revokes all locks of @former, and assigns the records to @node. */
 void lock_table_move(struct lock_table *t, uint64_t former, uint64_t node);
+
+/* ---- from LEVEL_ELEVENTH on ---- */
+
+/* Removes the range of the unlock @l from its owner's revoked locks. A lock of which nothing
+ * remains is released. */
+void lock_table_release(struct lock_table *t, const struct lock *l);
+/* Releases the revoked locks that @node took through @handle, as of the call @id. */
+void lock_table_release_handle(struct lock_table *t, uint64_t node, uint64_t handle, uint64_t id);
+/* Like lock_table_end_fence(), but the records stay, and are spent. */
+void lock_table_spend(struct lock_table *t, uint64_t node, uint16_t service);
+/* Removes the spent records that protect nothing: no other host holds a lock, or they are repeated. */
+void lock_table_prune(struct lock_table *t);
+/* The owner of @l has a revoked lock that it has not released. */
+bool lock_table_awaits_release(const struct lock_table *t, const struct lock *l);
+/* @node has a revoked lock. */
+bool lock_table_has_revoked(const struct lock_table *t, uint64_t node);
+/* A revoked lock refuses a change of the file by @service of @node. A released one does so only if
+ * the change @removes_name. */
+bool lock_table_refuses(const struct lock_table *t, uint64_t node, uint16_t service,
+                        bool removes_name);
 
 /* Grant the first waiting lock that has none in its way, in @slot, and copy it to @granted. False:
  * there is none. After all that may free a lock, call this until it returns false. */

@@ -80,6 +80,9 @@ void mounts_tick(void *node)
 static int start_frontend(struct node *n, const struct mounting *m)
 {
     struct host *h = &n->host;
+    if (m->request && h->takeover)
+        h->takeover->has_current_services = true;
+    bool is_current = !h->takeover || h->takeover->has_current_services;
     struct frontend_config config = {.store = h->store,
                                      .layer = writebehind_buffer(h->writebehind),
                                      .inodes = h->mount.inodes,
@@ -90,7 +93,9 @@ static int start_frontend(struct node *n, const struct mounting *m)
                                      .timeo_ns = m->timeo_ns,
                                      .fallback_ns = m->fallback_ns,
                                      .kept_fallback = h->takeover ? &h->takeover->fallback : NULL,
-                                     .lock_fence = &h->mount.lock_fence,
+                                     .lock_policy = &h->mount.lock_policy,
+                                     .service_rules =
+                                         is_current ? SERVICE_RULES_CURRENT : SERVICE_RULES_OLD,
                                      .workers = FUSE_WORKERS,
                                      .kept = h->takeover ? &h->takeover->kept : NULL,
                                      .held = h->takeover ? h->takeover->held : NULL,

@@ -18,8 +18,8 @@ void settings_on_request(void *node, struct admin_request *r, const msgpack_obje
     if (strcmp(name, "log-level") == 0) {
         log_set_level(log_level_load(n->host.state_dir));
         is_applied = true;
-    } else if (strcmp(name, "lock-fence") == 0) {
-        n->host.mount.lock_fence = lock_fence_load(n->host.state_dir);
+    } else if (strcmp(name, "lock-fence") == 0 || strcmp(name, "lock-servers") == 0) {
+        lock_fence_apply(n->host.state_dir, &n->host.mount.lock_policy);
         is_applied = true;
     } else if (strcmp(name, "http") == 0 && n->host.stop_phase == STOP_NOT) {
         http_close(n->sources.http);

@@ -167,7 +167,8 @@ void node_init(struct node *n)
     queue_init(&h->submitted, SIZE_MAX, SIZE_MAX); /* no bound: the daemon's own commands are few */
     h->mount.inodes = inode_refs_new();
     ASSERT(h->mount.inodes);
-    h->mount.lock_fence = lock_fence_load(h->state_dir);
+    pthread_mutex_init(&h->mount.lock_policy.lock, NULL);
+    lock_fence_apply(h->state_dir, &h->mount.lock_policy);
     if (h->takeover)
         inode_refs_share(h->mount.inodes, &h->takeover->hints.inodes, n->heritage.device >= 0);
 

@@ -5,8 +5,10 @@
 
 #include "base/level.h"
 #include "fs/apply/apply_quota.h"
+#include "fs/store/locks.h"
 #include "fs/store/members.h"
 #include "fs/store/orphan.h"
+#include "fs/touched.h"
 
 static bool has_fencing(const struct apply *a)
 {
@@ -37,8 +39,8 @@ static void free_locks(struct lock_table *t, uint64_t node, uint64_t unused)
 
 static void remove_records(struct lock_table *t, uint64_t node, uint64_t unused)
 {
-    free_locks(t, node, unused);
-    lock_table_end_fence(t, node, SERVICE_ANY);
+    (void)unused;
+    lock_table_forget(t, node);
 }
 
 static void set_silent(struct lock_table *t, uint64_t node, uint64_t is_silent)
@@ -56,25 +58,70 @@ static void end_fence(struct lock_table *t, uint64_t node, uint64_t service)
     lock_table_end_fence(t, node, (uint16_t)service);
 }
 
-/* ---- services ---- */
+static void spend_records(struct lock_table *t, uint64_t node, uint64_t service)
+{
+    lock_table_spend(t, node, (uint16_t)service);
+}
+
+/* ---- checking a change ---- */
+
+/* These return 0, EIO if a fence may cover the change, or -errno. */
+static int check_file(const struct apply *a, uint64_t ino, bool removes_name)
+{
+    struct lock_table *t;
+    int rc = locks_load(a->s, ino, &t);
+    if (rc)
+        return rc;
+    uint16_t service = a->c->has_service ? a->c->service : SERVICE_ANY;
+    return lock_table_refuses(t, a->author, service, removes_name) ? EIO : 0;
+}
+
+/* The command itself reports a name that does not exist. */
+static int check_entry(const struct apply *a, const struct touched_name *name)
+{
+    const struct dirent_name n = {.parent = name->parent, .name = name->name, .size = name->size};
+    struct dirent d;
+    int rc = dirent_get(a->s, a->s->txn, &n, &d);
+    if (rc)
+        return rc == -ENOENT ? 0 : rc;
+    return check_file(a, d.ino, a->c->op != FS_CREATE);
+}
+
+static int check_files(const struct apply *a)
+{
+    const struct touched t = touched_by(a->c);
+    struct locks_totals totals;
+    if (a->s->membership.level < LEVEL_ELEVENTH || t.inos[0] == 0)
+        return 0;
+    int rc = locks_read_totals(a->s, a->s->txn, &totals);
+    if (rc || totals.cost == 0)
+        return rc;
+    if (a->c->ino) /* the other inodes are directories, which have no locks */
+        rc = check_file(a, a->c->ino, false);
+    for (int i = 0; rc == 0 && i < TOUCHED_NAMES_MAX; i++)
+        rc = t.names[i].is_hidden ? check_entry(a, &t.names[i]) : 0;
+    return rc;
+}
 
 int apply_check_fences(const struct apply *a)
 {
     const struct fs_command *c = a->c;
     const struct member *author = find_member(a, a->author);
-    if (!has_fencing(a) || !fs_op_is_fenceable(c->op) || (author && !fences_exist(&author->fences)))
-        return 0;
     /* The write buffer has checked the change. Whatever adds a fence also ends the generation. */
-    if (a->term && !a->s->over)
+    if (!has_fencing(a) || !fs_op_is_fenceable(c->op) || (a->term && !a->s->over))
         return 0;
     if (!author) /* the fences of a removed member are gone, but its session can still be open */
         return a->s->over ? ERESTART : EIO;
-    if (c->has_service && !fences_refuse(&author->fences, c->service))
-        return 0;
+    uint16_t service = c->has_service ? c->service : SERVICE_ANY;
+    int rc = fences_refuse(&author->fences, service) ? EIO : check_files(a);
+    if (rc != EIO)
+        return rc;
     if (a->s->over)
         return ERESTART;
     return c->has_service ? EIO : FS_NEEDS_SERVICE;
 }
+
+/* ---- services ---- */
 
 static int extend_fences_of(struct apply *a, const struct member *member)
 {
@@ -114,11 +161,12 @@ int apply_fence_end(struct apply *a)
         !follows_earlier_commands(a))
         return EAGAIN;
     struct cursor services = cursor_of(a->c->data, a->c->data_size);
+    lock_change_fn *end = a->s->membership.level >= LEVEL_ELEVENTH ? spend_records : end_fence;
     int rc = 0;
     while (rc == 0 && services.left > 0) {
         uint16_t service = cursor_u16(&services);
         if (fences_remove(&author->fences, service))
-            rc = apply_locks_change(a, a->author, end_fence, service);
+            rc = apply_locks_change(a, a->author, end, service);
     }
     return rc ? rc : put_membership(a);
 }

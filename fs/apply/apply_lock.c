@@ -1,4 +1,5 @@
 #include <errno.h>
+#include <string.h>
 
 #include "base/assert.h"
 #include "base/debug_assert.h"
@@ -16,8 +17,15 @@
 /* The lock of the command, asked for in this slot. */
 static struct lock asked(const struct apply *a)
 {
-    return (struct lock){
-        .as = a->c->lock, .node = a->author, .slot = a->slot, .time_ns = a->time_ns};
+    struct lock l = {.as = a->c->lock, .node = a->author, .slot = a->slot, .time_ns = a->time_ns};
+    if (a->c->name_size)
+        memcpy(l.unit, a->c->name, a->c->name_size);
+    return l;
+}
+
+static bool has_releases(const struct apply *a)
+{
+    return a->s->membership.level >= LEVEL_ELEVENTH;
 }
 
 /* Load the table of the command's file. In their slots unlocks do not look at claims: nobody is
@@ -28,6 +36,9 @@ static int load(struct apply *a, struct lock_table **t)
     int rc = a->term || a->c->op == FS_LOCK ? apply_inode(a, a->c->ino, &inode) : 0;
     if (rc == 0)
         rc = locks_load(a->s, a->c->ino, t);
+    /* The mount learns from the store that a revoked lock is released. */
+    if (rc == 0 && a->s->over && has_releases(a) && lock_table_has_revoked(*t, a->author))
+        return ERESTART;
     return rc == 0 && a->term && !lock_table_is_alone(*t, a->author) ? ERESTART : rc;
 }
 
@@ -56,7 +67,8 @@ static int fence_owners(struct apply *a, uint64_t ino, struct lock_table *t)
         apply_emit(a, (struct fs_change){.kind = FS_LOCK_TAKEN_AWAY,
                                          .ino = ino,
                                          .nonce = l->as.handle,
-                                         .node = l->node});
+                                         .node = l->node,
+                                         .is_revoked = true});
         uint32_t seat = membership_seat(m, l->node);
         if (seat < MEMBERS_MAX && lock_is_fencing(l)) {
             /* The write buffer checks fences, so none may begin within a claim generation. */
@@ -82,6 +94,7 @@ static int finish(struct apply *a, uint64_t ino, struct lock_table *t)
                                          .nonce = granted.as.id,
                                          .node = granted.node});
     rc = fence_owners(a, ino, t);
+    lock_table_prune(t);
     return rc ? rc : locks_store(a->s, ino);
 }
 
@@ -173,7 +186,8 @@ int apply_lock(struct apply *a)
     int rc = load(a, &t);
     if (rc)
         return rc;
-    if (lock_table_is_broken(t, l.node, l.as.handle))
+    if (lock_table_is_broken(t, l.node, l.as.handle) ||
+        (has_releases(a) && lock_table_awaits_release(t, &l)))
         return EIO;
     if (is_waiting(t, &l))
         return answer(a, FS_LOCK_QUEUED);
@@ -200,6 +214,8 @@ int apply_unlock(struct apply *a)
     if (rc)
         return rc;
     lock_table_unlock(t, &l);
+    if (has_releases(a))
+        lock_table_release(t, &l);
     rc = finish(a, a->c->ino, t);
     if (rc)
         return rc;
@@ -213,6 +229,10 @@ int apply_lock_leave(struct apply *a)
     int rc = load(a, &t);
     if (rc)
         return rc;
+    l.as.start = 0;
+    l.as.end = LOCK_END_MAX;
+    if (has_releases(a))
+        lock_table_release(t, &l);
     lock_table_leave(t, &l);
     return finish(a, a->c->ino, t);
 }
@@ -223,6 +243,8 @@ int apply_lock_drop(struct apply *a)
     int rc = load(a, &t);
     if (rc || a->c->lock.handle == 0)
         return rc;
+    if (has_releases(a))
+        lock_table_release_handle(t, a->author, a->c->lock.handle, a->c->lock.id);
     lock_table_drop(t, a->author, a->c->lock.handle);
     return finish(a, a->c->ino, t);
 }
@@ -269,7 +291,8 @@ static void tell_broken(struct apply *a, const struct lock_table *t, uint64_t no
 {
     for (uint32_t i = 0; i < t->held_count; i++) {
         const struct lock *l = &t->held[i];
-        if ((l->as.flags & FS_LOCK_BROKEN) && (node == 0 || l->node == node))
+        if ((l->as.flags & (FS_LOCK_BROKEN | FS_LOCK_REVOKED)) == FS_LOCK_BROKEN &&
+            (node == 0 || l->node == node))
             apply_emit(a, (struct fs_change){.kind = FS_LOCK_TAKEN_AWAY,
                                              .ino = a->c->ino,
                                              .nonce = l->as.handle,

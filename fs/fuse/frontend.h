@@ -8,6 +8,8 @@
 #ifndef FS_FRONTEND_H
 #define FS_FRONTEND_H
 
+#include "fs/fuse/system/service.h"
+#include "fs/fuse/tables/lock_policy.h"
 #include "fs/fuse/tables/takeover_mount.h"
 #include "fs/fuse/tables/operations.h"
 #include "fs/store/read/pending.h"
@@ -94,9 +96,6 @@ struct frontend_backend {
     bool (*has_heir)(void *context, uint64_t call);
 };
 
-/* The programs that the revocation of a lock fences. */
-enum lock_fence { LOCK_FENCE_SERVICE, LOCK_FENCE_HOST, LOCK_FENCE_DESCRIPTOR };
-
 struct frontend_config {
     struct store *store;
     struct write_buffer
@@ -116,7 +115,8 @@ struct frontend_config {
     uint64_t timeo_ns;      /* calls that waited this long fail with EIO; 0: wait for ever */
     uint64_t fallback_ns;   /* reads are stale after this long without a quorum; 0: never */
     struct takeover_fallback *kept_fallback; /* NULL without `kept` */
-    const _Atomic enum lock_fence *lock_fence; /* for new locks; NULL: LOCK_FENCE_SERVICE */
+    struct lock_policy *lock_policy; /* for new locks; NULL: each fences its service */
+    enum service_rules service_rules;
     uint32_t workers;
     struct frontend_backend backend;
 };

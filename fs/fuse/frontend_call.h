@@ -86,6 +86,8 @@ struct call {
         struct {
             struct fs_lock as;
             uint64_t ino, epoch; /* epoch: of the session in which it is queued; 0: it is not */
+            uint64_t revocations; /* for locked_renew() */
+            char unit[LOCK_UNIT_SIZE];
             bool cancelling;
             bool is_memorys; /* refused while another host has it (fs/fuse/ops/host_memory.h) */
             uint64_t log;    /* the file that is written under it; 0: none */

@@ -62,7 +62,7 @@ struct worker {
     struct locking_thread {
         uint64_t handle;
         pid_t thread;
-        uint16_t service;
+        struct service service;
     } locking_threads[7];
 };
 

@@ -175,7 +175,9 @@ static bool is_direct(struct frontend *f, pid_t thread, int flags)
 
 uint16_t opener_service(fuse_req_t fuse, int flags)
 {
-    return (flags & O_ACCMODE) == O_RDWR ? service_of_thread(fuse_req_ctx(fuse)->pid) : SERVICE_ANY;
+    const struct frontend *f = fuse_req_userdata(fuse);
+    pid_t thread = (flags & O_ACCMODE) == O_RDWR ? fuse_req_ctx(fuse)->pid : 0;
+    return service_of_thread(thread, f->config.service_rules).number;
 }
 
 struct fuse_file_info open_file(fuse_req_t fuse, const struct fs_attr *attr, int flags,

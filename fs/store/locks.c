@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/assert.h"
 #include "base/cursor.h"
@@ -10,14 +11,17 @@
 
 enum {
     LOCKS_VERSION = 2,
+    VERSION_WITH_UNITS = 3, /* of a table in which a lock has a unit, so from LEVEL_ELEVENTH on */
     KEY_SIZE = 8,              /* inode number; 0: the totals */
     HEAD_SIZE = 1 + 2 * 4,     /* version, held, waiting */
-    LOCK_SIZE = 8 * 8 + 2 * 4, /* struct lock */
+    LOCK_SIZE = 8 * 8 + 2 * 4 + LOCK_UNIT_SIZE, /* struct lock, at most */
     TOTALS_SIZE = 1 + 2 * 4,   /* version, struct locks_totals */
     EDGES_MAX = 1024,          /* in a search for deadlocks; more: none is found */
     TABLE_LOCKS_MAX = sizeof((struct lock_table *)0)->held / sizeof(struct lock) +
                       sizeof((struct lock_table *)0)->waits / sizeof(struct lock),
 };
+
+static_assert(HEAD_SIZE + LOCKS_PER_INODE_MAX * LOCK_SIZE < MIB, "a record has at most 1 MiB");
 
 /* A waiting lock, and a held one that is in its way. */
 struct edge {
@@ -44,7 +48,7 @@ void locks_scratch_free(struct locks_scratch *scratch)
 
 /* ---- as bytes ---- */
 
-static void put_lock(struct writer *w, const struct lock *l)
+static void put_lock(struct writer *w, const struct lock *l, uint8_t version)
 {
     write_u64(w, l->as.owner);
     write_u64(w, l->as.handle);
@@ -56,9 +60,14 @@ static void put_lock(struct writer *w, const struct lock *l)
     write_u64(w, l->node);
     write_u64(w, l->slot);
     write_u64(w, l->time_ns);
+    if (version != VERSION_WITH_UNITS)
+        return;
+    size_t size = strlen(l->unit);
+    write_u8(w, (uint8_t)size);
+    write_bytes(w, l->unit, size);
 }
 
-static void get_lock(struct cursor *c, struct lock *l)
+static void get_lock(struct cursor *c, struct lock *l, uint8_t version)
 {
     l->as.owner = cursor_u64(c);
     l->as.handle = cursor_u64(c);
@@ -70,18 +79,35 @@ static void get_lock(struct cursor *c, struct lock *l)
     l->node = cursor_u64(c);
     l->slot = cursor_u64(c);
     l->time_ns = cursor_u64(c);
+    size_t size = version == VERSION_WITH_UNITS ? cursor_u8(c) : 0;
+    const uint8_t *unit = size ? cursor_bytes(c, size) : NULL;
+    c->failed |= size >= sizeof l->unit;
+    size = unit && !c->failed ? size : 0;
+    if (size)
+        memcpy(l->unit, unit, size);
+    l->unit[size] = '\0';
+}
+
+static bool has_unit(const struct lock *list, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++)
+        if (list[i].unit[0])
+            return true;
+    return false;
 }
 
 static size_t table_encode(const struct lock_table *t, uint8_t *bytes, size_t room)
 {
     struct writer w = writer_of(bytes, room);
-    write_u8(&w, LOCKS_VERSION);
+    bool has_units = has_unit(t->held, t->held_count) || has_unit(t->waits, t->wait_count);
+    uint8_t version = has_units ? VERSION_WITH_UNITS : LOCKS_VERSION;
+    write_u8(&w, version);
     write_u32(&w, t->held_count);
     write_u32(&w, t->wait_count);
     for (uint32_t i = 0; i < t->held_count; i++)
-        put_lock(&w, &t->held[i]);
+        put_lock(&w, &t->held[i], version);
     for (uint32_t i = 0; i < t->wait_count; i++)
-        put_lock(&w, &t->waits[i]);
+        put_lock(&w, &t->waits[i], version);
     ASSERT(!w.failed);
     return w.size;
 }
@@ -92,13 +118,14 @@ static int table_decode(MDB_val value, struct lock_table *t)
     uint8_t version = cursor_u8(&c);
     t->held_count = cursor_u32(&c);
     t->wait_count = cursor_u32(&c);
-    if (version != LOCKS_VERSION || t->held_count > LOCKS_PER_INODE_MAX ||
+    if ((version != LOCKS_VERSION && version != VERSION_WITH_UNITS) ||
+        t->held_count > LOCKS_PER_INODE_MAX ||
         t->wait_count > LOCKS_PER_INODE_MAX / LOCK_WAIT_COST)
         return -EBADMSG;
     for (uint32_t i = 0; i < t->held_count; i++)
-        get_lock(&c, &t->held[i]);
+        get_lock(&c, &t->held[i], version);
     for (uint32_t i = 0; i < t->wait_count; i++)
-        get_lock(&c, &t->waits[i]);
+        get_lock(&c, &t->waits[i], version);
     return cursor_done(&c) ? 0 : -EBADMSG;
 }
 

@@ -116,6 +116,11 @@ static int set_lock_fence(const char *state_dir, const char *value)
     return apply(state_dir, "lock-fence", value, lock_fence_save(state_dir, value));
 }
 
+static int set_lock_servers(const char *state_dir, const char *value)
+{
+    return apply(state_dir, "lock-servers", value, lock_servers_save(state_dir, value));
+}
+
 /* As in the daemon (node/notify/notifier.h), an unreadable file means off. */
 static int get_notify(const char *state_dir, char value[SETTING_VALUE_SIZE])
 {
@@ -230,7 +235,10 @@ const struct setting setting_table[SETTINGS_COUNT] = {
     {"http", "default", "ADDR:PORT (with an IP address), off", get_http, NULL, set_http},
     {"log-level", "info", "error, warn, info, debug", get_log_level, NULL, set_log_level},
     {"reads", "leases", "leases, majority", get_reads, NULL, set_reads},
-    {"lock-fence", "service", "service, host, descriptor", get_lock_fence, NULL, set_lock_fence},
+    {"lock-fence", "service", "service, host, file", get_lock_fence, NULL, set_lock_fence},
+    {"lock-servers", LOCK_SERVERS_DEFAULT,
+     "units as paxfs locks shows them, separated by commas, with * and ? as wildcards; none",
+     lock_servers_load, NULL, set_lock_servers},
     {"notify", "off", "on, off", get_notify, NULL, set_notify},
     {"lock-timeout", "10", "whole seconds from 3 to 3600", NULL, get_lock_timeout,
      set_lock_timeout},

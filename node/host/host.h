@@ -74,7 +74,7 @@ struct mount {
     char dir[MOUNT_DIR_SIZE];
     bool read_only;
     bool is_sync; /* each change must be durable before its call returns */
-    _Atomic enum lock_fence lock_fence;
+    struct lock_policy lock_policy;
     struct inode_refs *inodes; /* inodes that the kernel holds */
     struct operations operations;
 };

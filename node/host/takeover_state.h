@@ -53,6 +53,8 @@ struct takeover_state {
     struct wal_mirror_memory mirror;
     /* Versions up to 0.6.0 erase this too, which turns the option off. */
     struct takeover_fallback fallback;
+    /* The mount uses SERVICE_RULES_CURRENT. Versions up to 0.10.0 erase this. */
+    bool has_current_services;
 };
 
 #endif

@@ -110,6 +110,40 @@ void fence_on_change(void *host, struct admin_request *r, const msgpack_object *
                                           .name_size = (uint32_t)strlen(member->name)});
 }
 
+struct fenced_units {
+    uint64_t node;
+    uint32_t count;
+    char names[FENCED_SERVICES_MAX][LOCK_UNIT_SIZE];
+};
+
+static void add_unit(void *units, uint64_t ino, const struct lock *l, bool is_held)
+{
+    (void)ino, (void)is_held;
+    struct fenced_units *all = units;
+    const char *name = l->unit[0] ? l->unit : "unknown";
+    if (l->node != all->node || !lock_is_fencing(l) || all->count == FENCED_SERVICES_MAX)
+        return;
+    for (uint32_t i = 0; i < all->count; i++)
+        if (strcmp(all->names[i], name) == 0)
+            return;
+    snprintf(all->names[all->count++], LOCK_UNIT_SIZE, "%s", name);
+}
+
+/* Only strings, because fence_paxfs takes each object in the reply for a member. */
+static void pack_services(struct buffer *b, const struct host *h, const struct member *member)
+{
+    struct fenced_units units = {.node = member->node};
+    struct store_reader *reader;
+    if (member->fences.count > 0 && store_look(h->store, &reader) == 0) {
+        (void)store_locks(reader, add_unit, &units);
+        store_look_end(reader);
+    }
+    size_t list = pack_begin(b, "services");
+    for (uint32_t i = 0; i < units.count; i++)
+        pack_text(b, units.names[i]);
+    pack_end_array(b, list);
+}
+
 static void pack_list(struct buffer *b, const struct fence_request *request, int result)
 {
     (void)result;
@@ -117,9 +151,10 @@ static void pack_list(struct buffer *b, const struct fence_request *request, int
     pack_map(b, 1);
     size_t list = pack_begin(b, "members");
     EACH_SEAT (h, seat) {
-        pack_map(b, 2);
+        pack_map(b, 3);
         pack_key_text(b, "name", h->membership.members[seat].name);
         pack_key_bool(b, "fenced", h->membership.members[seat].fences.is_host_fenced);
+        pack_services(b, h, &h->membership.members[seat]);
     }
     pack_end_array(b, list);
 }

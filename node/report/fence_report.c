@@ -31,7 +31,7 @@ void fence_report_pack(struct buffer *b, const struct host *h)
     const struct frontend_view view = view_of(h);
     size_t map = pack_begin(b, "fencing");
     pack_key_u64(b, "lock_timeout_s", membership_lock_timeout_s(&h->membership));
-    pack_key_text(b, "lock_fence", lock_fence_name(h->mount.lock_fence));
+    pack_key_text(b, "lock_fence", lock_fence_name(h->mount.lock_policy.settings.scope));
     pack_key_bool(b, "host_fenced", own.is_host_fenced || view.is_fenced);
     pack_key_u64(b, "fenced_services", h->mount.frontend ? own.count : 0);
     pack_key_u64(b, "refused_calls", view.fence_refusals);
@@ -40,14 +40,14 @@ void fence_report_pack(struct buffer *b, const struct host *h)
 
 struct search {
     uint64_t node, ino;
-    uint32_t pid;
+    struct lock lock;
 };
 
 static void find_first(void *context, uint64_t ino, const struct lock *l, bool is_held)
 {
     struct search *search = context;
     if (search->ino == 0 && is_held && l->node == search->node && lock_is_fencing(l))
-        *search = (struct search){l->node, ino, l->as.pid};
+        *search = (struct search){l->node, ino, *l};
 }
 
 bool fence_report_services(const struct host *h, char *text, size_t size)
@@ -64,10 +64,11 @@ bool fence_report_services(const struct host *h, char *text, size_t size)
     }
     if (own.count > 1)
         snprintf(others, sizeof others, " (one of %u fenced services)", own.count);
+    const char *service = first.lock.unit[0] ? first.lock.unit : "its service";
     snprintf(text, size,
              "process %" PRIu32 " lost its lock on inode %" PRIu64
              " to another host, so changes by %s fail with EIO%s",
-             first.pid, first.ino,
-             own.services[0] == SERVICE_ANY ? "all programs on this host" : "its service", others);
+             first.lock.as.pid, first.ino,
+             own.services[0] == SERVICE_ANY ? "all programs on this host" : service, others);
     return true;
 }

@@ -387,8 +387,8 @@ static void judge_fences(const struct host *h, struct health *health)
     if (!fence_report_services(h, text, sizeof text))
         return;
     struct reason *r = add_reason(health, "service_fenced",
-                                  "stop or restart that service; the fence ends when it has closed "
-                                  "its revoked locks. See paxfs locks");
+                                  "stop or restart that service; the fence ends when it has unlocked "
+                                  "or closed its revoked locks. See paxfs locks");
     memcpy(r->text, text, sizeof text);
 }
 

@@ -40,7 +40,7 @@ static void list_one(void *context, uint64_t ino, const struct lock *l, bool is_
     struct listing *list = context;
     struct buffer *b = &list->entries;
     list->count++;
-    pack_map(b, 11);
+    pack_map(b, 12);
     pack_key_u64(b, "inode", ino);
     pack_key_text(b, "state", state_of(l, is_held));
     pack_key_text(b, "kind", kind_of(l));
@@ -57,6 +57,7 @@ static void list_one(void *context, uint64_t ino, const struct lock *l, bool is_
     pack_key_u64(b, "since_s",
                  list->now_ns > l->time_ns ? (list->now_ns - l->time_ns) / NS_PER_S : 0);
     pack_key_u64(b, "slot", l->slot);
+    pack_key_text(b, "unit", l->unit[0] ? l->unit : NULL);
 }
 
 static int read_locks(struct listing *list)

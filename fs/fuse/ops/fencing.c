@@ -1,6 +1,7 @@
 #include "fs/fuse/ops/fencing.h"
 
 #include <stdlib.h>
+#include <string.h>
 
 #include <utlist.h>
 
@@ -37,6 +38,7 @@ static void follow_membership_locked(struct frontend *f)
     s->own = own_fences(f, &m);
     atomic_store(&s->freed_epoch, s->own.freed_epoch);
     atomic_store(&s->is_supported, m.level >= LEVEL_SEVENTH);
+    atomic_store(&s->has_releases, m.level >= LEVEL_ELEVENTH);
     atomic_store(&s->is_any, fences_exist(&s->own));
     atomic_store(&s->version, m.version);
 }
@@ -54,6 +56,11 @@ static struct fence_state *follow_membership(struct frontend *f)
 bool fencing_is_supported(struct frontend *f)
 {
     return atomic_load(&follow_membership(f)->is_supported);
+}
+
+bool fencing_has_releases(struct frontend *f)
+{
+    return atomic_load(&follow_membership(f)->has_releases);
 }
 
 uint64_t fencing_freed_epoch(struct frontend *f)
@@ -76,11 +83,12 @@ static void add_revoked(void *context, uint64_t ino, const struct lock *l, bool 
     s->revoked = reallocarray(s->revoked, s->revoked_count + 1, sizeof *s->revoked);
     ASSERT(s->revoked);
     s->revoked[s->revoked_count++] =
-        (struct revoked_lock){locked_key_of(ino, &l->as), lock_service(l)};
+        (struct revoked_lock){locked_key_of(ino, &l->as), lock_service(l),
+                              l->as.flags & FS_LOCK_RELEASED ? l->as.id : UINT64_MAX};
 }
 
 /* Reads the epoch and the revoked locks in one transaction. Within an epoch, the locks change only
- * together with the membership. */
+ * together with the membership, or by an unlock of this mount. */
 static void follow_store_locked(struct frontend *f)
 {
     struct fence_state *s = &f->fencing;
@@ -88,6 +96,8 @@ static void follow_store_locked(struct frontend *f)
     uint64_t epoch = 0;
     follow_membership_locked(f);
     uint64_t version = atomic_load(&s->version);
+    if (atomic_exchange(&s->has_unlocked, false))
+        s->revoked_version = 0;
     int rc = store_look(f->config.store, &reader);
     if (rc == 0) {
         rc = store_session_epoch(reader, f->config.node_id, &epoch);
@@ -101,8 +111,8 @@ static void follow_store_locked(struct frontend *f)
     s->revoked_version = rc == 0 ? version : 0;
 }
 
-/* Returns the number of a call that came no earlier than the close of the last revoked lock of the
- * fence @service, or UINT64_MAX if one of them may still be open. */
+/* Returns the number of a call that came no earlier than the release of the last revoked lock of
+ * the fence @service, or UINT64_MAX if the program may still rely on one of them. */
 static uint64_t closed_by_locked(struct frontend *f, uint16_t service)
 {
     struct fence_state *s = &f->fencing;
@@ -114,6 +124,7 @@ static uint64_t closed_by_locked(struct frontend *f, uint16_t service)
         uint64_t close = locked_has(f->locked, l->key)
                              ? UINT64_MAX
                              : atomic_load(&s->closes[l->key.ino % FENCE_CLOSE_BUCKETS]);
+        close = l->released_by < close ? l->released_by : close;
         last = close > last ? close : last;
     }
     return last;
@@ -129,37 +140,59 @@ void fencing_on_close(struct frontend *f, uint64_t ino, uint64_t owner, uint64_t
     }
 }
 
-/* ---- services ---- */
-
-uint32_t fencing_lock_flags(fuse_req_t fuse, uint64_t handle, bool is_shared_memory)
+void fencing_on_unlocked(struct frontend *f)
 {
-    struct frontend *f = fuse_req_userdata(fuse);
-    if (!fencing_is_supported(f))
-        return 0;
-    enum lock_fence scope =
-        f->config.lock_fence ? atomic_load(f->config.lock_fence) : LOCK_FENCE_SERVICE;
-    uint32_t flags = is_shared_memory ? FS_LOCK_ONE_HOST : 0;
-    if (scope == LOCK_FENCE_HOST)
-        return flags;
-    /* SQLite and LMDB write other files under the lock of their shared memory. */
-    if (scope == LOCK_FENCE_DESCRIPTOR && !is_shared_memory)
-        return FS_LOCK_NO_FENCE;
-    struct worker *w = worker_self();
-    struct locking_thread *known = &w->locking_threads[handle % ARRAY_COUNT(w->locking_threads)];
-    pid_t thread = fuse_req_ctx(fuse)->pid;
-    if (known->handle != handle || known->thread != thread)
-        *known = (struct locking_thread){handle, thread, service_of_thread(thread)};
-    return flags | (uint32_t)known->service << FS_LOCK_SERVICE_SHIFT;
+    atomic_store(&f->fencing.has_unlocked, true);
 }
 
+/* ---- services ---- */
+
+static const struct service *locking_service(const struct call *c)
+{
+    struct worker *w = worker_self();
+    uint64_t handle = c->u.lock.as.handle;
+    struct locking_thread *known = &w->locking_threads[handle % ARRAY_COUNT(w->locking_threads)];
+    if (known->handle != handle || known->thread != c->caller)
+        *known = (struct locking_thread){
+            handle, c->caller, service_of_thread(c->caller, c->frontend->config.service_rules)};
+    return &known->service;
+}
+
+void fencing_name_owner(struct call *c)
+{
+    struct frontend *f = c->frontend;
+    struct fs_lock *l = &c->u.lock.as;
+    if (!fencing_is_supported(f))
+        return;
+    const struct service *owner = locking_service(c);
+    bool fences_files = fencing_has_releases(f);
+    bool may_be_for_client = fences_files && !(l->flags & FS_LOCK_FLOCK);
+    enum lock_fence scope =
+        lock_policy_scope(f->config.lock_policy, may_be_for_client ? owner->unit : "");
+    bool is_file = scope == LOCK_FENCE_FILE || scope == LOCK_FENCE_DESCRIPTOR;
+    /* SQLite and LMDB write other files under the lock of their shared memory. */
+    if (c->u.lock.is_memorys)
+        l->flags |= FS_LOCK_ONE_HOST;
+    else if (is_file)
+        l->flags |= FS_LOCK_NO_FENCE;
+    if (scope != LOCK_FENCE_HOST && (fences_files || !(l->flags & FS_LOCK_NO_FENCE)))
+        l->flags |= (uint32_t)owner->number << FS_LOCK_SERVICE_SHIFT;
+    if (fences_files)
+        memcpy(c->u.lock.unit, owner->unit, sizeof owner->unit);
+}
+
+/* A change by an unidentified caller, such as a loop device, belongs to the opener of its handle.
+ * An identified caller takes precedence, because descriptors are passed between services. */
 static void name_service(struct call *c)
 {
     struct fs_command command;
     uint8_t *bytes = c->request.bytes;
     int rc = fs_command_decode(bytes, c->request.size, &command);
     ASSERT(rc == 0);
-    if (!c->fence.is_writeback)
-        c->fence.service = service_of_thread(c->caller);
+    pid_t caller = c->fence.is_writeback ? 0 : c->caller;
+    uint16_t service = service_of_thread(caller, c->frontend->config.service_rules).number;
+    if (service != SERVICE_ANY)
+        c->fence.service = service;
     command.has_service = c->fence.is_named = true;
     command.service = c->fence.service;
     rc = request_encode(&c->request, &command);

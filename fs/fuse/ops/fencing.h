@@ -6,10 +6,10 @@
  * It names the caller's service in each change while this host has a fence. A change that was
  * submitted without it returns FS_NEEDS_SERVICE, and is then submitted again.
  *
- * It ends a fence once the service has closed its revoked locks. Before that, the kernel must write
- * back all modified pages, and all earlier calls must end, so that the fence refuses them. A call
- * that began after the close is held until the fence has ended: it belongs to the service's next
- * instance, which must not fail. */
+ * It ends a fence once the service has unlocked or closed its revoked locks. Before that, the
+ * kernel must write back all modified pages, and all earlier calls must end, so that the fence
+ * refuses them. A call that began after the release is held until the fence has ended: it may
+ * belong to the service's next instance, which must not fail. */
 #ifndef FS_FUSE_OPS_FENCING_H
 #define FS_FUSE_OPS_FENCING_H
 
@@ -25,12 +25,14 @@ bool fencing_tick(struct frontend *f);
 
 /* Returns true if the cluster has LEVEL_SEVENTH. */
 bool fencing_is_supported(struct frontend *f);
+/* Returns true if the cluster has LEVEL_ELEVENTH. */
+bool fencing_has_releases(struct frontend *f);
 /* Returns the last epoch whose locks have ended. Requires fencing_is_supported(). */
 uint64_t fencing_freed_epoch(struct frontend *f);
 /* Returns the epoch to which a change under a lock of @lock_epoch must be bound, or 0. */
 uint64_t fencing_bind(struct frontend *f, uint64_t lock_epoch);
-/* Returns the flags that record the caller's service in a new lock. Worker threads. */
-uint32_t fencing_lock_flags(fuse_req_t fuse, uint64_t handle, bool is_shared_memory);
+/* Records the caller's service and the scope of its fence in the lock request @c. Worker threads. */
+void fencing_name_owner(struct call *c);
 
 /* Submits a change or a lock request, whose `fence` is filled in. */
 void fencing_submit(struct call *c);
@@ -38,5 +40,7 @@ void fencing_submit(struct call *c);
 bool fencing_on_result(struct call *c, int error, const struct fs_outcome *outcome);
 /* A worker is about to serve a FLUSH by @owner or, if that is 0, the RELEASE of @handle. */
 void fencing_on_close(struct frontend *f, uint64_t ino, uint64_t owner, uint64_t handle);
+/* An unlock or a close has been applied, and may have released a revoked lock. Any thread. */
+void fencing_on_unlocked(struct frontend *f);
 
 #endif

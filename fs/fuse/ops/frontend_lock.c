@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/file.h>
 
 #include <utlist.h>
@@ -88,6 +89,7 @@ static struct locked_key key_of(const struct call *c)
 
 static void on_given_back(const struct order *o, const struct fs_outcome *outcome)
 {
+    fencing_on_unlocked(o->frontend);
     if (outcome && outcome->verdict == FS_LOCK_NOTHING_LEFT)
         locked_nothing_left(o->frontend->locked, o->ino, o->lock.handle);
 }
@@ -142,6 +144,8 @@ static int record_verdict(const struct call *c, int error, uint64_t epoch)
     if (!error && !is_elsewhere && c->u.lock.log && !(l->flags & FS_LOCK_ONE_HOST))
         locked_bind(f->locked, c->u.lock.log, l->owner, epoch);
     locked_answer(f->locked, key_of(c), error ? 0 : epoch);
+    if (!error && !is_elsewhere && fencing_has_releases(f))
+        locked_renew(f->locked, key_of(c), c->u.lock.revocations);
     if (is_elsewhere)
         order_lock(f, FS_UNLOCK, c->u.lock.ino, l, on_given_back);
     return is_elsewhere ? EAGAIN : error;
@@ -149,7 +153,11 @@ static int record_verdict(const struct call *c, int error, uint64_t epoch)
 
 static void submit_lock(struct call *c)
 {
-    struct fs_command command = {.op = FS_LOCK, .ino = c->u.lock.ino, .lock = c->u.lock.as};
+    struct fs_command command = {.op = FS_LOCK,
+                                 .ino = c->u.lock.ino,
+                                 .lock = c->u.lock.as,
+                                 .name = c->u.lock.unit,
+                                 .name_size = (uint32_t)strlen(c->u.lock.unit)};
     int rc = request_encode(&c->request, &command);
     ASSERT(rc == 0);
     c->fence.is_named = false;
@@ -241,6 +249,7 @@ static struct call *new_lock_call(fuse_req_t fuse, uint64_t ino, const struct fs
     c->u.lock.as = *lock;
     c->u.lock.ino = ino;
     c->u.lock.abandoned = abandon;
+    c->u.lock.revocations = locked_revocations(c->frontend->locked);
     c->request = (struct request){.complete = lock_complete, .awaits_terms = true};
     return c;
 }
@@ -249,7 +258,7 @@ static void ask(fuse_req_t fuse, fuse_ino_t ino, const struct fs_lock *lock)
 {
     struct frontend *f = fuse_req_userdata(fuse);
     struct locked_fence fence = locked_look(f->locked, ino, lock->handle);
-    if (fence.is_lost) {
+    if (fence.is_lost && !fencing_has_releases(f)) { /* otherwise apply decides */
         fuse_reply_err(fuse, EIO);
         return;
     }
@@ -264,7 +273,7 @@ static void ask(fuse_req_t fuse, fuse_ino_t ino, const struct fs_lock *lock)
     c->u.lock.is_memorys =
         host_memory_is_asked(&worker_self()->look, c->caller, ino, lock, &c->u.lock.log);
     c->request.call = call_number(f);
-    c->u.lock.as.flags |= fencing_lock_flags(fuse, lock->handle, c->u.lock.is_memorys);
+    fencing_name_owner(c);
     c->fence.number = c->u.lock.is_repeat ? 0 : c->request.call;
     c->request.epoch = fencing_bind(f, fence.epoch);
     struct locked_key key = key_of(c);
@@ -282,6 +291,7 @@ static void unlock_complete(struct request *request, int error, const struct fs_
 {
     struct call *c = container_of(request, struct call, request);
     lock_queue_done(c->frontend, c->u.lock.ino);
+    fencing_on_unlocked(c->frontend);
     if (error == 0 && outcome->verdict == FS_LOCK_NOTHING_LEFT)
         locked_nothing_left(c->frontend->locked, c->u.lock.ino, c->u.lock.as.handle);
     /* ENOLCK: one range would become two. At a stop all that is held ends. */
@@ -337,7 +347,8 @@ static void on_release(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *f
     pages_on_release(f->caches.pages, ino, file->flags);
     fencing_on_close(f, ino, 0, file->fh);
     bool may_be_held = locked_drop(f->locked, ino, file->fh) || worker_self()->asked.is_repeat;
-    unlock(fuse, FS_LOCK_DROP, ino, &(struct fs_lock){.handle = file->fh}, may_be_held);
+    const struct fs_lock lock = {.handle = file->fh, .id = call_number(f)};
+    unlock(fuse, FS_LOCK_DROP, ino, &lock, may_be_held);
 }
 
 /* ---- what the kernel asks ---- */
@@ -515,7 +526,7 @@ void locks_on_change(struct frontend *f, const struct fs_change *change)
         closes_await(f, change->ino, change->slot, tell_stands);
     } else if (change->kind == FS_LOCK_TAKEN_AWAY) {
         log_event(LOG_WARN, "event=lock_broken ino=%lu", change->ino);
-        locked_break(f->locked, change->ino, change->nonce);
+        locked_break(f->locked, change->ino, change->nonce, change->is_revoked);
     } else {
         locked_lose(f->locked, change->nonce);
         ask_again(f, false);
@@ -545,7 +556,7 @@ static void note_broken(void *context, uint64_t ino, const struct lock *l, bool 
 {
     const struct frontend *f = context;
     if (is_held && l->node == f->config.node_id && (l->as.flags & FS_LOCK_BROKEN))
-        locked_break(f->locked, ino, l->as.handle);
+        locked_break(f->locked, ino, l->as.handle, l->as.flags & FS_LOCK_REVOKED);
 }
 
 void locks_on_installed(struct frontend *f)
@@ -628,7 +639,7 @@ static void judge_lock(void *context, uint64_t ino, const struct lock *l, bool i
     if (l->node != f->config.node_id)
         return;
     if (l->as.flags & FS_LOCK_BROKEN) {
-        locked_break(f->locked, ino, l->as.handle);
+        locked_break(f->locked, ino, l->as.handle, l->as.flags & FS_LOCK_REVOKED);
     } else if (!is_known(f, ino, &l->as, is_held)) {
         struct fs_command cancel = {.op = FS_LOCK_CANCEL, .ino = ino, .lock = l->as};
         cancel.lock.flags &= FS_LOCK_REQUEST_BITS;

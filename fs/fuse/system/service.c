@@ -1,10 +1,12 @@
 #include "fs/fuse/system/service.h"
 
+#include <ctype.h>
 #include <fcntl.h>
 #include <fnmatch.h>
 #include <limits.h>
 #include <stdbool.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -13,8 +15,10 @@
 #include "base/privileges.h"
 
 #define DELETED " (deleted)"
+#define HEX     "0123456789abcdef"
+#define SESSION "session-"
 
-enum { CONTAINER_ID_SIZE = 64, CGROUPS_SIZE_MAX = 2 * PATH_MAX };
+enum { CONTAINER_ID_SIZE = 64, SHORT_ID_SIZE = 12, CGROUPS_SIZE_MAX = 2 * PATH_MAX };
 
 static bool has_suffix(const char *name, size_t size, const char *suffix)
 {
@@ -22,73 +26,127 @@ static bool has_suffix(const char *name, size_t size, const char *suffix)
     return size >= suffix_size && memcmp(name + size - suffix_size, suffix, suffix_size) == 0;
 }
 
-/* Returns true if the cgroup @name contains exactly one service. */
-static bool is_service(const char *name)
+static bool has_prefix(const char *name, const char *prefix)
+{
+    return strncmp(name, prefix, strlen(prefix)) == 0;
+}
+
+static bool is_container(const char *name, enum service_rules rules)
 {
     size_t size = strlen(name);
+    if (rules == SERVICE_RULES_OLD ? size != CONTAINER_ID_SIZE : size < CONTAINER_ID_SIZE)
+        return false;
+    return strspn(name + size - CONTAINER_ID_SIZE, HEX) == CONTAINER_ID_SIZE;
+}
+
+static bool has_slurm_jobs(const char *name, enum service_rules rules)
+{
+    return rules != SERVICE_RULES_OLD && has_suffix(name, strlen(name), "slurmstepd.scope");
+}
+
+/* Returns true if the cgroup @name in @parent contains exactly one service. */
+static bool is_service(const char *parent, const char *name, enum service_rules rules)
+{
+    size_t size = strlen(name);
+    if (has_slurm_jobs(parent, rules) || has_slurm_jobs(name, rules))
+        return has_slurm_jobs(parent, rules);
     if (has_suffix(name, size, ".slice")) /* the pods of Kubernetes and podman */
         return fnmatch("kube*-pod*", name, 0) == 0 || strstr(name, "libpod_pod_") != NULL;
     return has_suffix(name, size, ".service") || has_suffix(name, size, ".scope") ||
            has_suffix(name, size, ".libvirt-qemu") ||
            /* Pods and containers with the cgroupfs driver. */
-           (size > strlen("pod") + 30 && strncmp(name, "pod", strlen("pod")) == 0) ||
-           (size == CONTAINER_ID_SIZE && strspn(name, "0123456789abcdef") == size);
+           (size > strlen("pod") + 30 && has_prefix(name, "pod")) || is_container(name, rules);
 }
 
-/* su and runuser -l move a process out of its unit into a session of this name, so the process may
- * belong to any service. */
-static bool is_session_of_unit(const char *name)
+/* su and runuser -l move a process out of its unit into a session, so the process may belong to any
+ * service. The session is named session-cN, unless the unit has an audit session, as a cron job
+ * does. The login user of the process then differs from the user of the session. */
+static bool is_session_of_unit(const char *parent, const char *name, uint32_t login_uid)
 {
-    return strncmp(name, "session-c", strlen("session-c")) == 0;
+    if (has_prefix(name, SESSION "c"))
+        return true;
+    return has_prefix(name, SESSION) && has_prefix(parent, "user-") &&
+           login_uid != LOGIN_UID_NONE && strtoul(parent + strlen("user-"), NULL, 10) != login_uid;
 }
 
-/* Cuts @path after the first service. Returns its new size, or 0 if it identifies no service. */
-static size_t cut_path(char *path)
+/* Shortens container IDs as Docker and podman do. The result needs no quoting in JSON or a table. */
+static void name_unit(const char *name, char unit[LOCK_UNIT_SIZE])
 {
     size_t size = 0;
-    char *rest;
+    while (*name && size < LOCK_UNIT_SIZE - 1) {
+        if (strspn(name, HEX) == CONTAINER_ID_SIZE - SHORT_ID_SIZE && size >= SHORT_ID_SIZE &&
+            strspn(name - SHORT_ID_SIZE, HEX) == CONTAINER_ID_SIZE) {
+            name += CONTAINER_ID_SIZE - SHORT_ID_SIZE;
+            continue;
+        }
+        bool is_plain = isalnum((unsigned char)*name) || strchr("-_.:@\\", *name);
+        unit[size++] = is_plain ? *name : '?';
+        name++;
+    }
+    unit[size] = '\0';
+}
+
+/* Cuts the path @start of @size bytes after the first service. */
+static struct service service_of_path(const char *start, size_t size, uint32_t login_uid,
+                                      enum service_rules rules)
+{
+    struct service service = {SERVICE_ANY, ""};
+    char path[PATH_MAX], *rest;
+    const char *parent = "", *last = "";
+    memcpy(path, start, size);
+    path[size] = '\0';
     for (char *name = strtok_r(path, "/", &rest); name; name = strtok_r(NULL, "/", &rest)) {
         if (strcmp(name, "..") == 0) /* outside the daemon's cgroup namespace */
             continue;
-        size = (size_t)(name - path) + strlen(name);
-        if (is_service(name))
-            return is_session_of_unit(name) ? 0 : size;
+        parent = last;
+        last = name;
+        if (is_service(parent, name, rules))
+            break;
     }
-    return size;
+    name_unit(last, service.unit);
+    if (last[0] && !(is_service(parent, last, rules) && is_session_of_unit(parent, last, login_uid)))
+        service.number =
+            (uint16_t)(1 + XXH3_64bits(start, (size_t)(last - path) + strlen(last)) % UINT16_MAX);
+    return service;
 }
 
-uint16_t service_of_cgroups(const char *text)
+struct service service_of_cgroups(const char *text, uint32_t login_uid, enum service_rules rules)
 {
-    char path[PATH_MAX];
-    const char *line = strncmp(text, "0::", 3) == 0 ? text : strstr(text, "\n0::");
+    const char *line = has_prefix(text, "0::") ? text : strstr(text, "\n0::");
     const char *start = line ? strchr(line, '/') : NULL, *end = start ? strchr(start, '\n') : NULL;
     if (!end || end - start >= PATH_MAX)
-        return SERVICE_ANY;
+        return (struct service){SERVICE_ANY, ""};
     size_t size = (size_t)(end - start);
     if (has_suffix(start, size, DELETED))
         size -= strlen(DELETED);
-    memcpy(path, start, size);
-    path[size] = '\0';
-    size = cut_path(path);
-    return size ? (uint16_t)(1 + XXH3_64bits(start, size) % UINT16_MAX) : SERVICE_ANY;
+    return service_of_path(start, size, login_uid, rules);
 }
 
-uint16_t service_of_thread(pid_t thread)
+/* Reads /proc/@thread/@name. The text is empty if that fails. */
+static void read_proc(pid_t thread, const char *name, char *text, size_t room)
 {
-    char path[32], text[CGROUPS_SIZE_MAX];
-    if (thread == 0)
-        return SERVICE_ANY;
-    snprintf(path, sizeof path, "/proc/%d/cgroup", (int)thread);
+    char path[32];
+    snprintf(path, sizeof path, "/proc/%d/%s", (int)thread, name);
     int fd = open(path, O_RDONLY | O_CLOEXEC);
     if (fd < 0) { /* /proc may be mounted with hidepid */
         uint64_t before = privileges_raise(PRIVILEGE(CAP_SYS_PTRACE));
         fd = open(path, O_RDONLY | O_CLOEXEC);
         privileges_restore(before);
     }
-    if (fd < 0)
-        return SERVICE_ANY;
-    ssize_t size = read(fd, text, sizeof text - 1);
-    close(fd);
+    ssize_t size = fd < 0 ? 0 : read(fd, text, room - 1);
+    if (fd >= 0)
+        close(fd);
     text[size > 0 ? size : 0] = '\0';
-    return service_of_cgroups(text);
+}
+
+struct service service_of_thread(pid_t thread, enum service_rules rules)
+{
+    char text[CGROUPS_SIZE_MAX], login[16] = "";
+    if (thread == 0)
+        return (struct service){SERVICE_ANY, ""};
+    read_proc(thread, "cgroup", text, sizeof text);
+    if (strstr(text, "/" SESSION))
+        read_proc(thread, "loginuid", login, sizeof login);
+    uint32_t login_uid = login[0] ? (uint32_t)strtoul(login, NULL, 10) : LOGIN_UID_NONE;
+    return service_of_cgroups(text, login_uid, rules);
 }

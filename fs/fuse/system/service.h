@@ -11,10 +11,24 @@
 #include <sys/types.h>
 
 #include "consensus/state/fences.h"
+#include "fs/lock_table.h"
 
-/* Returns the service of the content of /proc/PID/cgroup, or SERVICE_ANY. */
-uint16_t service_of_cgroups(const char *text);
-/* Returns the service of @thread, or SERVICE_ANY. Takes several microseconds. */
-uint16_t service_of_thread(pid_t thread);
+/* Locks and handles record numbers, so a mount keeps its rules when a newer daemon takes it over. */
+enum service_rules {
+    SERVICE_RULES_CURRENT,
+    SERVICE_RULES_OLD, /* up to version 0.10.0: without podman's subgroups and Slurm's jobs */
+};
+
+struct service {
+    uint16_t number;           /* SERVICE_ANY: unidentified */
+    char unit[LOCK_UNIT_SIZE]; /* the last name in the cut path, shortened; "": there is none */
+};
+
+#define LOGIN_UID_NONE UINT32_MAX
+
+/* @text is the content of /proc/PID/cgroup, and @login_uid that of /proc/PID/loginuid. */
+struct service service_of_cgroups(const char *text, uint32_t login_uid, enum service_rules rules);
+/* Takes several microseconds, unless @thread is 0. */
+struct service service_of_thread(pid_t thread, enum service_rules rules);
 
 #endif

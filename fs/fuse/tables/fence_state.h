@@ -14,9 +14,10 @@ enum { FENCE_CLOSE_BUCKETS = 251 }; /* a prime, so that inode numbers with any s
 struct revoked_lock {
     struct locked_key key;
     uint16_t service;
+    uint64_t released_by; /* the number of the call that released it; UINT64_MAX: none has */
 };
 
-/* The end of the fences whose locks are closed. Loop thread, except for `barriers`. */
+/* The end of the fences whose locks are released. Loop thread, except for `barriers`. */
 struct fence_ending {
     enum { ENDING_NONE, ENDING_WRITEBACK, ENDING_CALLS } phase;
     struct fences services;
@@ -40,7 +41,7 @@ struct drains {
 struct fence_state {
     /* Copies from the membership of `version`, for the path of every change. */
     _Atomic uint64_t version, freed_epoch;
-    _Atomic bool is_supported, is_any;
+    _Atomic bool is_supported, has_releases, is_any;
 
     /* The mount has not been usable yet, so every `paxfs fence` so far was meant for earlier ones.
      */
@@ -48,6 +49,7 @@ struct fence_state {
     _Atomic bool is_current; /* the store has caught up since a new mount began */
     _Atomic bool is_stopped; /* by `paxfs fence` */
     _Atomic bool is_command_pending;
+    _Atomic bool has_unlocked; /* since `revoked` was read */
     _Atomic uint64_t refused_count;
     /* The number of the latest call that may have closed a lock, by inode number. */
     _Atomic uint64_t closes[FENCE_CLOSE_BUCKETS];

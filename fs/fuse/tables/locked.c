@@ -18,6 +18,7 @@ enum { BUCKETS = 4093 }; /* a prime, so that inode numbers with any stride sprea
 struct entry {
     struct entry *prev, *next;
     uint32_t asking;          /* requests under way */
+    uint64_t lost_at;         /* `revocations` at the last one; UINT64_MAX: broken by an operator */
     struct takeover_lock *is; /* in memory that is kept, or `own` */
     struct takeover_lock own;
 };
@@ -28,6 +29,7 @@ struct locked {
     size_t next_taken;              /* the bucket at which locked_take() continues */
     _Atomic uint32_t count;         /* of entries: mostly 0, and then nobody takes the lock */
     uint64_t ended;                 /* the sessions up to this one have */
+    _Atomic uint64_t revocations;   /* counts the calls of locked_break() */
     struct takeover_mount *kept;    /* NULL: nobody comes after this daemon */
 };
 
@@ -315,11 +317,32 @@ void locked_lose(struct locked *l, uint64_t epoch)
             e->is->is_lost |= e->is->epoch != 0 && e->is->epoch <= epoch;
 }
 
-void locked_break(struct locked *l, uint64_t ino, uint64_t handle)
+void locked_break(struct locked *l, uint64_t ino, uint64_t handle, bool is_revoked)
 {
     LOCK_UNTIL_RETURN(l);
-    for (struct entry *e = first_of(l, ino); e; e = next_of(e))
-        e->is->is_lost |= e->is->handle == handle;
+    uint64_t count = atomic_fetch_add(&l->revocations, 1) + 1;
+    for (struct entry *e = first_of(l, ino); e; e = next_of(e)) {
+        if (e->is->handle != handle)
+            continue;
+        e->is->is_lost = true;
+        if (e->lost_at != UINT64_MAX)
+            e->lost_at = is_revoked ? count : UINT64_MAX;
+    }
+}
+
+uint64_t locked_revocations(struct locked *l)
+{
+    return atomic_load(&l->revocations);
+}
+
+void locked_renew(struct locked *l, struct locked_key key, uint64_t revocations)
+{
+    LOCK_UNTIL_RETURN(l);
+    for (struct entry *e = first_of(l, key.ino); e; e = next_of(e)) {
+        bool is_own = e->is->handle == key.handle || (key.owner && e->is->owner == key.owner);
+        if (e->is->is_lost && is_own && e->lost_at <= revocations && e->is->epoch > l->ended)
+            e->is->is_lost = false;
+    }
 }
 
 /* ---- of a former daemon ---- */

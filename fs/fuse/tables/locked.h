@@ -27,7 +27,7 @@ enum { HANDLE_NUMBER_BITS = 48 };
 struct locked_fence {
     bool is_locked;
     /* It held a lock that others may have by now, or what went through it is lost: EIO until it is
-     * closed. */
+     * closed, or until locked_renew(). */
     bool is_lost;
     uint64_t epoch; /* session in which it was locked; 0: it waits for its first lock */
 };
@@ -72,7 +72,12 @@ void locked_bind(struct locked *l, uint64_t ino, uint64_t owner, uint64_t epoch)
 struct locked_fence locked_look_bound(struct locked *l, uint64_t ino, uint64_t owner);
 /* The sessions up to @epoch have ended. */
 void locked_lose(struct locked *l, uint64_t epoch);
-/* The locks held through @handle were broken. */
-void locked_break(struct locked *l, uint64_t ino, uint64_t handle);
+/* The locks held through @handle were revoked, or broken by an operator. */
+void locked_break(struct locked *l, uint64_t ino, uint64_t handle, bool is_revoked);
+/* The lock @key was granted, so its owner has released its revoked locks, and their descriptors work
+ * again. @revocations is the result of locked_revocations() before the request: a revocation that
+ * was reported later can be that of the new lock. */
+void locked_renew(struct locked *l, struct locked_key key, uint64_t revocations);
+uint64_t locked_revocations(struct locked *l);
 
 #endif

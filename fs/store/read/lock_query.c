@@ -75,7 +75,8 @@ static int list_locks(void *context, uint64_t ino, const struct lock_table *tabl
 {
     const struct locks_listing *l = context;
     for (uint32_t i = 0; i < table->held_count; i++)
-        l->each(l->context, ino, &table->held[i], true);
+        if (!lock_is_spent(&table->held[i]))
+            l->each(l->context, ino, &table->held[i], true);
     for (uint32_t i = 0; i < table->wait_count; i++)
         l->each(l->context, ino, &table->waits[i], false);
     return 0;

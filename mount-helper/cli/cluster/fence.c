@@ -12,11 +12,12 @@
 
 static const char fence_usage[] =
     "usage: paxfs fence HOST [--state DIR|MNT] [--json]     stop all changes by a host\n"
-    "       paxfs fence --list [--state DIR|MNT] [--json]   list the fenced hosts\n"
+    "       paxfs fence --list [--state DIR|MNT] [--json]   list the fenced hosts and services\n"
     "When the command has succeeded, the locks of HOST are free, and no further change from HOST\n"
     "takes effect. Its mount fails every call with EIO. HOST need not be reachable, and it "
     "remains\n"
-    "a voter. The command needs a quorum. paxfs unfence ends the fence.\n";
+    "a voter. The command needs a quorum. paxfs unfence ends the fence. A fenced host can run no\n"
+    "other command that changes the cluster. --list prints the services to standard error.\n";
 
 static const char unfence_usage[] =
     "usage: paxfs unfence HOST [--state DIR|MNT] [--json]\n"
@@ -38,13 +39,20 @@ static void print_change(FILE *out, const msgpack_object *result)
         fprintf(out, "%s is not fenced\n", name);
 }
 
+/* Scripts take the standard output for a list of hosts, so the services go to standard error. */
 static void print_list(FILE *out, const msgpack_object *result)
 {
     char name[MEMBER_NAME_MAX + 1];
     const msgpack_object_array *members = admin_get_array(result, "members");
-    for (uint32_t i = 0; members && i < members->size; i++) {
+    for (uint32_t i = 0; i < members->size; i++) {
+        const msgpack_object_array *units = admin_get_array(&members->ptr[i], "services");
+        admin_get_text(&members->ptr[i], "name", name, sizeof name, "");
         if (admin_get_bool(&members->ptr[i], "fenced", false))
-            fprintf(out, "%s\n", admin_get_text(&members->ptr[i], "name", name, sizeof name, ""));
+            fprintf(out, "%s\n", name);
+        for (uint32_t k = 0; k < units->size; k++)
+            if (units->ptr[k].type == MSGPACK_OBJECT_STR)
+                fprintf(stderr, "fenced service on %s: %.*s\n", name,
+                        (int)units->ptr[k].via.str.size, units->ptr[k].via.str.ptr);
     }
 }
 

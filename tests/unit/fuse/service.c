@@ -1,7 +1,9 @@
 #include <criterion/criterion.h>
 
 #include <stdio.h>
+#include <string.h>
 
+#include "base/hash.h"
 #include "base/limits.h"
 #include "fs/fuse/system/service.h"
 
@@ -9,12 +11,23 @@
 #define OTHER "f123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef"
 #define SLICE "/kubepods.slice/kubepods-burstable.slice/kubepods-burstable-pod"
 #define POD   "/kubepods/burstable/pod0f1e2d3c-1111-2222-3333-44445555666"
+#define SLURM "/system.slice/node1_slurmstepd.scope"
 
-static uint16_t service_of(const char *path)
+static struct service identify(const char *path, uint32_t login_uid, enum service_rules rules)
 {
     char text[512];
     snprintf(text, sizeof text, "2:cpu:/elsewhere\n1:name=systemd:/\n0::%s\n", path);
-    return service_of_cgroups(text);
+    return service_of_cgroups(text, login_uid, rules);
+}
+
+static uint16_t service_of(const char *path)
+{
+    return identify(path, LOGIN_UID_NONE, SERVICE_RULES_CURRENT).number;
+}
+
+static uint16_t service_of_text(const char *text)
+{
+    return service_of_cgroups(text, LOGIN_UID_NONE, SERVICE_RULES_CURRENT).number;
 }
 
 Test(service, the_subgroups_of_a_unit_a_container_or_a_pod_are_one_service)
@@ -29,6 +42,10 @@ Test(service, the_subgroups_of_a_unit_a_container_or_a_pod_are_one_service)
         {"/machine.slice/machine-libpod_pod_" ID ".slice/libpod-a.scope/container",
          "/machine.slice/machine-libpod_pod_" ID ".slice/libpod-b.scope/container"},
         {"/machine/qemu-1-a.libvirt-qemu/emulator", "/machine/qemu-1-a.libvirt-qemu/iothread1"},
+        {"/libpod_parent/libpod-" ID, "/libpod_parent/libpod-" ID "/workers"},
+        {"/libpod_parent/libpod-" ID "/init.scope",
+         "/libpod_parent/libpod-" ID "/system.slice/a.service"},
+        {SLURM "/job_41/step_batch/user/task_0", SLURM "/job_41/step_0/user/task_0"},
     };
     for (size_t i = 0; i < ARRAY_COUNT(pairs); i++) {
         cr_expect_neq(service_of(pairs[i][0]), SERVICE_ANY, "%s", pairs[i][0]);
@@ -49,6 +66,8 @@ Test(service, different_units_containers_and_pods_are_different_services)
         {"/lxc.payload.c/system.slice/a.service", "/lxc.payload.c/system.slice/b.service"},
         {"/../a.service", "/../b.service"},
         {"/openrc.a", "/openrc.b"},
+        {"/libpod_parent/libpod-" ID, "/libpod_parent/libpod-" OTHER},
+        {SLURM "/job_41/step_0", SLURM "/job_42/step_0"},
     };
     for (size_t i = 0; i < ARRAY_COUNT(pairs); i++)
         cr_expect_neq(service_of(pairs[i][0]), service_of(pairs[i][1]), "%s", pairs[i][1]);
@@ -59,13 +78,56 @@ Test(service, a_process_that_may_belong_to_any_service_is_unidentified)
     cr_expect_eq(service_of("/"), SERVICE_ANY);
     cr_expect_eq(service_of("/../.."), SERVICE_ANY);
     cr_expect_eq(service_of("/user.slice/user-106.slice/session-c1.scope"), SERVICE_ANY);
-    cr_expect_eq(service_of_cgroups("1:name=systemd:/system.slice/a.service\n"), SERVICE_ANY);
-    cr_expect_eq(service_of_cgroups("0::/system.slice/trunc"), SERVICE_ANY);
-    cr_expect_eq(service_of_cgroups(""), SERVICE_ANY);
-    cr_expect_eq(service_of_thread(0), SERVICE_ANY);
+    cr_expect_eq(service_of_text("1:name=systemd:/system.slice/a.service\n"), SERVICE_ANY);
+    cr_expect_eq(service_of_text("0::/system.slice/trunc"), SERVICE_ANY);
+    cr_expect_eq(service_of_text(""), SERVICE_ANY);
+    cr_expect_eq(service_of_thread(0, SERVICE_RULES_CURRENT).number, SERVICE_ANY);
 }
 
 Test(service, the_line_of_cgroup_v2_may_be_the_only_one)
 {
-    cr_expect_eq(service_of_cgroups("0::/a.service\n"), service_of("/a.service"));
+    cr_expect_eq(service_of_text("0::/a.service\n"), service_of("/a.service"));
+}
+
+Test(service, a_session_is_identified_only_if_its_user_has_logged_in)
+{
+    const char *session = "/user.slice/user-106.slice/session-7.scope";
+    cr_expect_eq(identify(session, 106, SERVICE_RULES_CURRENT).number, service_of(session));
+    cr_expect_neq(service_of(session), SERVICE_ANY);
+    cr_expect_eq(identify(session, 0, SERVICE_RULES_CURRENT).number, SERVICE_ANY);
+    cr_expect_neq(identify("/user.slice/user-106.slice/user@106.service", 0, SERVICE_RULES_CURRENT)
+                      .number,
+                  SERVICE_ANY);
+}
+
+/* Version 0.9.0 hashed these parts of the paths. */
+Test(service, the_old_rules_give_the_numbers_of_inherited_locks)
+{
+    static const char *const cuts[][2] = {
+        {"/libpod_parent/libpod-" ID "/workers", "/libpod_parent/libpod-" ID "/workers"},
+        {"/libpod_parent/libpod-" ID "/init.scope/a", "/libpod_parent/libpod-" ID "/init.scope"},
+        {SLURM "/job_41/step_0", SLURM},
+        {"/docker/" ID "/init.scope", "/docker/" ID},
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(cuts); i++)
+        cr_expect_eq(identify(cuts[i][0], LOGIN_UID_NONE, SERVICE_RULES_OLD).number,
+                     1 + XXH3_64bits(cuts[i][1], strlen(cuts[i][1])) % UINT16_MAX, "%s", cuts[i][0]);
+}
+
+Test(service, the_unit_is_the_name_at_which_the_path_is_cut)
+{
+    static const char *const names[][2] = {
+        {"/system.slice/smbd.service/.control", "smbd.service"},
+        {"/system.slice/docker-" ID ".scope/init.scope", "docker-0123456789ab.scope"},
+        {"/docker/" ID, "0123456789ab"},
+        {SLURM "/job_41/step_0", "job_41"},
+        {"/a \"b{}\033.scope", "a??b???.scope"},
+        {"/run-a-very-long-name-of-a-transient-unit-that-does-not-fit.scope",
+         "run-a-very-long-name-of-a-transient-unit-that-d"},
+        {"/", ""},
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(names); i++) {
+        struct service service = identify(names[i][0], LOGIN_UID_NONE, SERVICE_RULES_CURRENT);
+        cr_expect_str_eq(service.unit, names[i][1]);
+    }
 }
