@@ -21,5 +21,6 @@ def code_blocks(heading, page="FAILOVER.md"):
 
 
 def when_active():
-    """The script that waits for the lock."""
-    return code_blocks("Active and standby with systemd")[0]
+    """The text of the packaged script that waits for the lock."""
+    with open(os.path.join(REPOSITORY, "packaging", "paxfs-when-active")) as f:
+        return f.read()
