@@ -11,6 +11,7 @@
 #include "node/settings.h"
 #include "node/takeover.h"
 #include "node/engine/clock_pause.h"
+#include "node/host/operator.h"
 #include "node/host/room.h"
 #include "node/host/roster.h"
 #include "node/members/arbiter.h"
@@ -180,6 +181,7 @@ static void on_tick(uv_timer_t *handle)
 {
     static const struct tick ticks[] = {
         {tick_deferred, PART(host), ALWAYS},
+        {operator_tick, PART(host), TILL_CLOSING},
         {founding_tick, PART(founding), ALWAYS},
         {takeover_check_holder, PART(host), WITH_CORE},
         {tick_core, PART(host), WITH_CORE},

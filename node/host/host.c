@@ -111,8 +111,8 @@ struct host_command host_encode(const struct fs_command *c)
     return encoded;
 }
 
-void host_submit_in(struct host *h, const struct host_command *c, uint64_t epoch, host_done done,
-                    void *context)
+struct request *host_submit_in(struct host *h, const struct host_command *c, uint64_t epoch,
+                               host_done done, void *context)
 {
     struct own_command *own = calloc(1, sizeof *own);
     uint8_t *copy = malloc(c->size);
@@ -124,12 +124,13 @@ void host_submit_in(struct host *h, const struct host_command *c, uint64_t epoch
     own->request = (struct request){
         .bytes = copy, .size = c->size, .epoch = epoch, .complete = complete, .awaits_terms = true};
     clients_submit(&h->clients, &own->request);
+    return &own->request;
 }
 
 void host_submit(struct host *h, const struct fs_command *c, host_done done, void *context)
 {
     const struct host_command encoded = host_encode(c);
-    host_submit_in(h, &encoded, 0, done, context);
+    (void)host_submit_in(h, &encoded, 0, done, context);
 }
 
 void host_drain_submitted(struct host *h)

@@ -110,6 +110,7 @@ struct host {
     struct reads reads;
     struct writebehind *writebehind;
     struct deferred *deferred; /* the open admin requests that can time out */
+    struct operator_command *operator_commands; /* submitted, and without a result */
     struct queue submitted;    /* completed commands of host_submit() */
     struct synced_votes votes;
     struct wal_mirror mirror;
@@ -173,9 +174,10 @@ struct host_command {
 };
 
 struct host_command host_encode(const struct fs_command *c);
-/* Like host_submit(), but @done gets -EIO if the session epoch @epoch ends first. */
-void host_submit_in(struct host *h, const struct host_command *c, uint64_t epoch, host_done done,
-                    void *context);
+/* Like host_submit(), but @done gets -EIO if the session epoch @epoch ends first. Returns the
+ * request for clients_cancel(), which is valid until @done runs. */
+struct request *host_submit_in(struct host *h, const struct host_command *c, uint64_t epoch,
+                               host_done done, void *context);
 /* Runs @done for the commands of host_submit() that are done. */
 void host_drain_submitted(struct host *h);
 

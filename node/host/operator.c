@@ -4,11 +4,15 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include <utlist.h>
+
 #include "base/assert.h"
 
 #define DEADLINE_NS (10 * NS_PER_S)
 
-struct operation {
+struct operator_command {
+    struct operator_command *next;
+    struct request *submitted;
     struct host *host;
     struct admin_request *request;
     struct host_command command;
@@ -17,7 +21,7 @@ struct operation {
     void *context;
 };
 
-static void finish(struct operation *o, int error, const struct fs_outcome *outcome)
+static void finish(struct operator_command *o, int error, const struct fs_outcome *outcome)
 {
     o->done(o->context, error, outcome);
     admin_request_unref(o->request);
@@ -44,21 +48,28 @@ static bool is_fenced(const struct host *h)
     return seat < MEMBERS_MAX && m.members[seat].fences.is_host_fenced;
 }
 
-static void begin(struct operation *o);
+static void begin(struct operator_command *o);
 
-static void on_applied(void *operation, int error, const struct fs_outcome *outcome)
+static void on_applied(void *context, int error, const struct fs_outcome *outcome)
 {
-    struct operation *o = operation;
+    struct operator_command *o = context;
+    LL_DELETE(o->host->operator_commands, o);
     if (error == -EIO && o->host->stop_phase == STOP_NOT) /* the epoch has ended */
         begin(o);
     else
-        finish(o, error, outcome);
+        finish(o, error == -ECANCELED ? -ETIMEDOUT : error, outcome);
 }
 
-static void on_quorum(void *operation, int error, const struct fs_outcome *outcome)
+static void submit(struct operator_command *o, uint64_t epoch)
+{
+    LL_PREPEND(o->host->operator_commands, o);
+    o->submitted = host_submit_in(o->host, &o->command, epoch, on_applied, o);
+}
+
+static void on_quorum(void *context, int error, const struct fs_outcome *outcome)
 {
     (void)outcome;
-    struct operation *o = operation;
+    struct operator_command *o = context;
     if (error || o->host->stop_phase != STOP_NOT) {
         finish(o, -EIO, NULL);
         return;
@@ -72,10 +83,10 @@ static void on_quorum(void *operation, int error, const struct fs_outcome *outco
     else if (epoch == 0)
         begin(o);
     else
-        host_submit_in(o->host, &o->command, epoch, on_applied, o);
+        submit(o, epoch);
 }
 
-static void begin(struct operation *o)
+static void begin(struct operator_command *o)
 {
     host_submit(o->host, &(struct fs_command){.op = FS_FORGET}, on_quorum, o);
 }
@@ -83,15 +94,24 @@ static void begin(struct operation *o)
 void operator_submit(struct host *h, struct admin_request *r, const struct fs_command *c,
                      host_done done, void *context)
 {
-    struct operation *o = malloc(sizeof *o);
+    struct operator_command *o = malloc(sizeof *o);
     ASSERT(o);
-    *o = (struct operation){.host = h,
+    *o = (struct operator_command){.host = h,
                             .request = admin_request_ref(r),
                             .command = host_encode(c),
                             .unfences_self = c->op == FS_UNFENCE && c->node == h->config.node_id,
                             .done = done,
                             .context = context};
     begin(o);
+}
+
+void operator_tick(void *host)
+{
+    struct host *h = host;
+    for (const struct operator_command *o = h->operator_commands; o; o = o->next) {
+        if (!admin_request_is_awaited(o->request, UINT64_MAX))
+            clients_cancel(&h->clients, o->submitted);
+    }
 }
 
 const char *operator_explain(int error)

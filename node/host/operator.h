@@ -16,6 +16,9 @@
  * had no effect. A fenced host may unfence itself. */
 void operator_submit(struct host *h, struct admin_request *r, const struct fs_command *c,
                      host_done done, void *context);
+/* Cancels the commands whose callers have gone while they wait, as for another host's claim.
+ * @host: a struct host. */
+void operator_tick(void *host);
 /* Returns the cause and the remedy of an error that @done has received. */
 const char *operator_explain(int error);
 /* Answers @r with that text. @command begins the message. */
