@@ -138,6 +138,9 @@ enum fs_op {
 /* The outcome of a change without `has_service` while its host has a fence. The change has no
  * effect, and is to be submitted again with its caller's service. */
 #define FS_NEEDS_SERVICE ENOKEY
+/* With FS_NEEDS_SERVICE, `from` can be this plus a service whose change must fail instead, because
+ * the file was fenced for it in that slot. From LEVEL_ELEVENTH on. */
+#define FS_FENCED_SERVICE (UINT64_C(1) << 16)
 
 enum { READY_SIZE = 16 }; /* bytes of a member in the data of FS_RAISE_LEVEL */
 /* The flags of an FS_AHEAD, or of an FS_FORGET as a no-op, from LEVEL_FIFTH on: the author waits
@@ -300,7 +303,8 @@ struct fs_outcome {
     uint32_t verdict;    /* enum membership_verdict, or fs_lock_verdict */
     uint64_t from;       /* membership: the slot from which a change of voters governs; 0: none;
                             ERESTART: the term that is to end first;
-                            EDQUOT: 1 if deleted data may be about to be freed */
+                            EDQUOT: 1 if deleted data may be about to be freed;
+                            FS_NEEDS_SERVICE: see FS_FENCED_SERVICE */
 };
 
 /* At most OUTCOME_SIZE_MAX bytes. */

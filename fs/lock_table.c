@@ -413,18 +413,27 @@ void lock_table_spend(struct lock_table *t, uint64_t node, uint16_t service)
     }
 }
 
+bool lock_table_has_successor(const struct lock_table *t, uint64_t node, uint16_t service)
+{
+    bool has_lost = false, is_held = false;
+    for (uint32_t i = 0; i < t->held_count; i++) {
+        const struct lock *l = &t->held[i];
+        has_lost |= l->node == node && (l->as.flags & FS_LOCK_REVOKED) && lock_service(l) == service;
+        is_held |= l->node != node && !is_broken(l);
+    }
+    return has_lost && is_held;
+}
+
 static bool is_needed(const struct lock_table *t, uint32_t index)
 {
     const struct lock *spent = &t->held[index];
-    bool has_successor = false;
     for (uint32_t i = 0; i < t->held_count; i++) {
         const struct lock *l = &t->held[i];
         if (i != index && l->node == spent->node && lock_is_spent(l) &&
             lock_service(l) == lock_service(spent))
             return false;
-        has_successor |= l->node != spent->node && !is_broken(l);
     }
-    return has_successor;
+    return lock_table_has_successor(t, spent->node, lock_service(spent));
 }
 
 void lock_table_prune(struct lock_table *t)
@@ -445,6 +454,19 @@ bool lock_table_awaits_release(const struct lock_table *t, const struct lock *l)
 bool lock_table_has_revoked(const struct lock_table *t, uint64_t node)
 {
     return lock_table_refuses(t, node, SERVICE_ANY, true);
+}
+
+bool lock_table_find_file_fence(const struct lock_table *t, uint64_t node, uint16_t *service)
+{
+    bool is_found = false;
+    for (uint32_t i = 0; i < t->held_count; i++) {
+        const struct lock *l = &t->held[i];
+        if (l->node != node || !awaits_release(l) || lock_is_fencing(l))
+            continue;
+        *service = is_found && *service != lock_service(l) ? SERVICE_ANY : lock_service(l);
+        is_found = true;
+    }
+    return is_found;
 }
 
 bool lock_table_refuses(const struct lock_table *t, uint64_t node, uint16_t service,

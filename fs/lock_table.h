@@ -143,8 +143,13 @@ void lock_table_spend(struct lock_table *t, uint64_t node, uint16_t service);
 void lock_table_prune(struct lock_table *t);
 /* The owner of @l has a revoked lock that it has not released. */
 bool lock_table_awaits_release(const struct lock_table *t, const struct lock *l);
+/* @service of @node has lost a lock, and another host holds one. */
+bool lock_table_has_successor(const struct lock_table *t, uint64_t node, uint16_t service);
 /* @node has a revoked lock. */
 bool lock_table_has_revoked(const struct lock_table *t, uint64_t node);
+/* Returns true if a lock of @node with FS_LOCK_NO_FENCE is revoked and not released. Sets @service to
+ * its service, or to SERVICE_ANY if there are several. */
+bool lock_table_find_file_fence(const struct lock_table *t, uint64_t node, uint16_t *service);
 /* A revoked lock refuses a change of the file by @service of @node. A released one does so only if
  * the change @removes_name. */
 bool lock_table_refuses(const struct lock_table *t, uint64_t node, uint16_t service,

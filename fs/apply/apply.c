@@ -145,7 +145,7 @@ static int conclude(int rc, struct fs_outcome *outcome)
 {
     if (rc < 0)
         return rc;
-    bool keeps_from = rc == ERESTART || rc == EDQUOT;
+    bool keeps_from = rc == ERESTART || rc == EDQUOT || rc == FS_NEEDS_SERVICE;
     if (rc > 0)
         *outcome = (struct fs_outcome){.error = rc, .from = keeps_from ? outcome->from : 0};
     return 0;

@@ -72,7 +72,10 @@ static int check_file(const struct apply *a, uint64_t ino, bool removes_name)
     int rc = locks_load(a->s, ino, &t);
     if (rc)
         return rc;
-    uint16_t service = a->c->has_service ? a->c->service : SERVICE_ANY;
+    uint16_t service = a->c->has_service ? a->c->service : SERVICE_ANY, fenced;
+    /* An unlock ends such a fence at once, possibly before the mount has named the service. */
+    if (!a->c->has_service && !a->s->over && lock_table_find_file_fence(t, a->author, &fenced))
+        a->outcome->from = FS_FENCED_SERVICE + fenced;
     return lock_table_refuses(t, a->author, service, removes_name) ? EIO : 0;
 }
 
@@ -113,8 +116,8 @@ int apply_check_fences(const struct apply *a)
     if (!author) /* the fences of a removed member are gone, but its session can still be open */
         return a->s->over ? ERESTART : EIO;
     uint16_t service = c->has_service ? c->service : SERVICE_ANY;
-    int rc = fences_refuse(&author->fences, service) ? EIO : check_files(a);
-    if (rc != EIO)
+    int rc = check_files(a);
+    if (rc < 0 || (rc == 0 && !fences_refuse(&author->fences, service)))
         return rc;
     if (a->s->over)
         return ERESTART;

@@ -39,6 +39,7 @@ struct call_fence {
     bool applies;      /* a fence can refuse this kind of call */
     bool is_writeback; /* it has no caller, so `service` is that of its handle */
     uint16_t service;
+    uint64_t handle; /* of a change; 0: it uses a path */
     /* call_number(); 0 if the call counts as earlier than every close. That is true of modified
      * pages, and of a resent call, because the previous daemon's closes are not known. */
     uint64_t number;

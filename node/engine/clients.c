@@ -636,7 +636,7 @@ static void answer(struct clients *c, struct numbered *n, uint64_t decided_ns,
 }
 
 /* Ends the request with FS_NEEDS_SERVICE, and returns its bytes to it. */
-static void return_request(struct clients *c, struct numbered *n)
+static void return_request(struct clients *c, struct numbered *n, const struct fs_outcome *outcome)
 {
     uint8_t *bytes = malloc(n->command.size);
     ASSERT(bytes);
@@ -646,7 +646,7 @@ static void return_request(struct clients *c, struct numbered *n)
     n->request = NULL;
     pthread_mutex_unlock(&c->lock);
     r->bytes = bytes;
-    end(c, r, 0, &(struct fs_outcome){.error = FS_NEEDS_SERVICE});
+    end(c, r, 0, outcome);
 }
 
 bool clients_on_result(struct clients *c, const struct command *command, uint64_t decided_ns,
@@ -680,7 +680,7 @@ bool clients_on_result(struct clients *c, const struct command *command, uint64_
     if (again) /* its former number is free by now: a repeated call would get it again */
         number_anew(c, n, again);
     else if (is_returned)
-        return_request(c, n);
+        return_request(c, n, &result->outcome);
     command_unref(&n->command);
     return has_ended || again || has_room_now;
 }
@@ -725,7 +725,7 @@ static int settle_skipped(struct clients *c, struct numbered *n, struct store_ou
     if (again)
         number_anew(c, n, again);
     else if (outcome.error == FS_NEEDS_SERVICE)
-        return_request(c, n);
+        return_request(c, n, &outcome);
     else
         end_skipped(c, n, &outcome);
     return 0;

@@ -13,6 +13,7 @@
 #include "fs/fuse/frontend_pages.h"
 #include "fs/fuse/ops/exclusive.h"
 #include "fs/fuse/ops/frontend_closes.h"
+#include "fs/fuse/ops/refused_handles.h"
 #include "fs/fuse/system/service.h"
 #include "fs/store/read/lock_query.h"
 
@@ -132,6 +133,8 @@ static uint64_t closed_by_locked(struct frontend *f, uint16_t service)
 
 void fencing_on_close(struct frontend *f, uint64_t ino, uint64_t owner, uint64_t handle)
 {
+    if (handle)
+        refused_handles_remove(&f->fencing.refused_handles, handle, 0);
     if (!locked_is_closed_by(f->locked, ino, owner, handle))
         return;
     _Atomic uint64_t *latest = &f->fencing.closes[ino % FENCE_CLOSE_BUCKETS];
@@ -282,7 +285,6 @@ static void submit_with_service(struct call *c)
 {
     struct frontend *f = c->frontend;
     uint64_t now_ns = clock_now_ns();
-    name_service(c);
     frontend_ref(f); /* another thread may end the call as soon as it is held */
     if (hold(f, c, now_ns))
         closes_await(f, 0, now_ns, release_held); /* a different worker may have read the close */
@@ -293,26 +295,55 @@ static void submit_with_service(struct call *c)
 
 void fencing_submit(struct call *c)
 {
-    if (atomic_load(&follow_membership(c->frontend)->is_any))
-        submit_with_service(c);
-    else
+    if (!atomic_load(&follow_membership(c->frontend)->is_any)) {
         call_submit(c);
+        return;
+    }
+    name_service(c);
+    submit_with_service(c);
 }
 
-bool fencing_on_result(struct call *c, int error, const struct fs_outcome *outcome)
+static bool was_file_fenced(const struct call *c, const struct fs_outcome *outcome)
 {
+    uint16_t fenced = (uint16_t)(outcome->from - FS_FENCED_SERVICE);
+    return outcome->from != 0 &&
+           (c->fence.service == SERVICE_ANY || fence_covers(fenced, c->fence.service));
+}
+
+/* Not for a fence of the whole host or of one file, which also stops unrelated programs. */
+static void note_refusal(const struct call *c)
+{
+    struct fence_state *s = &c->frontend->fencing;
+    struct membership m;
+    atomic_fetch_add(&s->refused_count, 1);
+    if (c->fence.handle == 0 || c->fence.service == SERVICE_ANY)
+        return;
+    store_membership(c->frontend->config.store, &m);
+    const struct fences own = own_fences(c->frontend, &m);
+    if (m.level >= LEVEL_ELEVENTH && fences_cover(&own, c->fence.service))
+        refused_handles_add(&s->refused_handles, c->fence.handle, c->fence.service);
+}
+
+bool fencing_on_result(struct call *c, int error, const struct fs_outcome **outcome)
+{
+    static const struct fs_outcome refused = {.error = EIO};
     struct fence_state *s = &c->frontend->fencing;
     if (error < 0)
         return false;
-    if (outcome->error == 0 && atomic_load(&s->is_new_mount)) /* the host was not fenced */
+    if ((*outcome)->error == FS_NEEDS_SERVICE) {
+        name_service(c);
+        if (!was_file_fenced(c, *outcome)) {
+            c->request.skips_room_wait = true;
+            submit_with_service(c);
+            return true;
+        }
+        *outcome = &refused;
+    }
+    if ((*outcome)->error == 0 && atomic_load(&s->is_new_mount)) /* the host was not fenced */
         atomic_store(&s->is_new_mount, false);
-    if (outcome->error == EIO && c->fence.is_named)
-        atomic_fetch_add(&s->refused_count, 1);
-    if (outcome->error != FS_NEEDS_SERVICE)
-        return false;
-    c->request.skips_room_wait = true;
-    submit_with_service(c);
-    return true;
+    if ((*outcome)->error == EIO && c->fence.is_named)
+        note_refusal(c);
+    return false;
 }
 
 /* ---- commands; one is pending at a time ---- */
@@ -497,5 +528,7 @@ void fencing_deinit(struct fence_state *s)
 {
     ASSERT(!s->held);
     free(s->revoked);
+    free(s->refused_handles.list);
+    pthread_mutex_destroy(&s->refused_handles.lock);
     pthread_mutex_destroy(&s->lock);
 }

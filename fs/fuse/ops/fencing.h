@@ -36,8 +36,9 @@ void fencing_name_owner(struct call *c);
 
 /* Submits a change or a lock request, whose `fence` is filled in. */
 void fencing_submit(struct call *c);
-/* To be called first when the node has ended @c. Returns true if @c was submitted again. */
-bool fencing_on_result(struct call *c, int error, const struct fs_outcome *outcome);
+/* To be called first when the node has ended @c. Returns true if @c was submitted again.
+ * Otherwise it may have replaced @outcome. */
+bool fencing_on_result(struct call *c, int error, const struct fs_outcome **outcome);
 /* A worker is about to serve a FLUSH by @owner or, if that is 0, the RELEASE of @handle. */
 void fencing_on_close(struct frontend *f, uint64_t ino, uint64_t owner, uint64_t handle);
 /* An unlock or a close has been applied, and may have released a revoked lock. Any thread. */

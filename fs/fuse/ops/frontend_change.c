@@ -20,6 +20,7 @@
 #include "fs/fuse/frontend_pseudo.h"
 #include "fs/fuse/frontend_reply.h"
 #include "fs/fuse/ops/fencing.h"
+#include "fs/fuse/ops/refused_handles.h"
 #include "fs/fuse/ops/rights.h"
 #include "fs/fuse/ops/rollback.h"
 
@@ -56,7 +57,7 @@ static void drop_written_pages(struct frontend *f, enum change_pages pages, uint
 static void change_complete(struct request *request, int error, const struct fs_outcome *outcome)
 {
     struct call *c = container_of(request, struct call, request);
-    if (fencing_on_result(c, error, outcome))
+    if (fencing_on_result(c, error, &outcome))
         return;
     bool is_applied = error == 0 && outcome->error == 0;
     if (is_applied && hold_change(c, outcome, answer_held))
@@ -144,7 +145,7 @@ static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *
     bool is_durable =
         handle_is_synced(command->through) || (command->op == FS_WRITE && (open_flags & O_DSYNC));
     uint64_t epoch = 0, handle = command->through;
-    if (command->through && fence(f, command, &epoch) < 0) {
+    if (handle && (fence(f, command, &epoch) < 0 || refused_handles_fail(f, handle))) {
         drop_written_pages(f, pages_changed_by(command), command->ino);
         fuse_reply_err(fuse, EIO);
         return;
@@ -181,6 +182,7 @@ static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *
     if (command->op == FS_CREATE || command->op == FS_TMPFILE)
         c->u.change.opener = opener_service(fuse, open_flags);
     c->fence.applies = true;
+    c->fence.handle = handle;
     c->fence.is_writeback = c->u.change.pages == CHANGE_WRITES_BACK;
     c->fence.service = (uint16_t)(handle >> HANDLE_NUMBER_BITS);
     c->fence.number = c->fence.is_writeback || c->u.change.is_resent ? 0 : c->request.call;

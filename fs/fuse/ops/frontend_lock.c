@@ -18,6 +18,7 @@
 #include "fs/fuse/ops/frontend_closes.h"
 #include "fs/fuse/ops/frontend_ops.h"
 #include "fs/fuse/ops/host_memory.h"
+#include "fs/fuse/ops/refused_handles.h"
 #include "fs/store/read/lock_query.h"
 
 #define TRY_NS_MAX (1500 * NS_PER_MS) /* until a lock that may be closed is taken for held */
@@ -144,8 +145,11 @@ static int record_verdict(const struct call *c, int error, uint64_t epoch)
     if (!error && !is_elsewhere && c->u.lock.log && !(l->flags & FS_LOCK_ONE_HOST))
         locked_bind(f->locked, c->u.lock.log, l->owner, epoch);
     locked_answer(f->locked, key_of(c), error ? 0 : epoch);
-    if (!error && !is_elsewhere && fencing_has_releases(f))
+    if (!error && !is_elsewhere && !(l->flags & FS_LOCK_PROBE) && fencing_has_releases(f)) {
         locked_renew(f->locked, key_of(c), c->u.lock.revocations);
+        refused_handles_remove(&f->fencing.refused_handles, 0,
+                               (uint16_t)(l->flags >> FS_LOCK_SERVICE_SHIFT));
+    }
     if (is_elsewhere)
         order_lock(f, FS_UNLOCK, c->u.lock.ino, l, on_given_back);
     return is_elsewhere ? EAGAIN : error;
@@ -221,7 +225,7 @@ static void lock_complete(struct request *request, int error, const struct fs_ou
 {
     struct call *c = container_of(request, struct call, request);
     lock_queue_done(c->frontend, c->u.lock.ino);
-    if (fencing_on_result(c, error, outcome))
+    if (fencing_on_result(c, error, &outcome))
         return;
     if (error == 0 && outcome->error == 0 && outcome->verdict == FS_LOCK_QUEUED) {
         if (!queue_call(c, outcome->epoch))
@@ -526,7 +530,8 @@ void locks_on_change(struct frontend *f, const struct fs_change *change)
         closes_await(f, change->ino, change->slot, tell_stands);
     } else if (change->kind == FS_LOCK_TAKEN_AWAY) {
         log_event(LOG_WARN, "event=lock_broken ino=%lu", change->ino);
-        locked_break(f->locked, change->ino, change->nonce, change->is_revoked);
+        locked_break(f->locked, change->ino, change->nonce,
+                     change->is_revoked ? FS_LOCK_REVOKED : 0);
     } else {
         locked_lose(f->locked, change->nonce);
         ask_again(f, false);
@@ -556,7 +561,7 @@ static void note_broken(void *context, uint64_t ino, const struct lock *l, bool 
 {
     const struct frontend *f = context;
     if (is_held && l->node == f->config.node_id && (l->as.flags & FS_LOCK_BROKEN))
-        locked_break(f->locked, ino, l->as.handle, l->as.flags & FS_LOCK_REVOKED);
+        locked_break(f->locked, ino, l->as.handle, l->as.flags);
 }
 
 void locks_on_installed(struct frontend *f)
@@ -639,7 +644,7 @@ static void judge_lock(void *context, uint64_t ino, const struct lock *l, bool i
     if (l->node != f->config.node_id)
         return;
     if (l->as.flags & FS_LOCK_BROKEN) {
-        locked_break(f->locked, ino, l->as.handle, l->as.flags & FS_LOCK_REVOKED);
+        locked_break(f->locked, ino, l->as.handle, l->as.flags);
     } else if (!is_known(f, ino, &l->as, is_held)) {
         struct fs_command cancel = {.op = FS_LOCK_CANCEL, .ino = ino, .lock = l->as};
         cancel.lock.flags &= FS_LOCK_REQUEST_BITS;

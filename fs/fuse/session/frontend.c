@@ -248,6 +248,7 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
     pthread_mutex_init(&f->calls.lock, NULL);
     pthread_mutex_init(&f->closes.lock, NULL);
     lock_order_set(&f->closes.lock, LOCK_CLOSES);
+    pthread_mutex_init(&f->fencing.refused_handles.lock, NULL);
     pthread_mutex_init(&f->fencing.lock, NULL);
     lock_order_set(&f->fencing.lock, LOCK_FENCES);
     pthread_mutex_init(&f->lock_queue.lock, NULL);

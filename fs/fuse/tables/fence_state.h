@@ -17,6 +17,16 @@ struct revoked_lock {
     uint64_t released_by; /* the number of the call that released it; UINT64_MAX: none has */
 };
 
+/* fs/fuse/ops/refused_handles.h */
+struct refused_handles {
+    pthread_mutex_t lock; /* never held across a call out */
+    _Atomic size_t count; /* mostly 0, and then nobody takes the lock */
+    struct refused_handle {
+        uint64_t handle;
+        uint16_t service;
+    } *list;
+};
+
 /* The end of the fences whose locks are released. Loop thread, except for `barriers`. */
 struct fence_ending {
     enum { ENDING_NONE, ENDING_WRITEBACK, ENDING_CALLS } phase;
@@ -56,6 +66,7 @@ struct fence_state {
     struct request first_read, command;
     struct fence_ending ending;
     struct drains drains;
+    struct refused_handles refused_handles;
 
     pthread_mutex_t lock; /* of the following fields */
     struct fences own;

@@ -317,7 +317,7 @@ void locked_lose(struct locked *l, uint64_t epoch)
             e->is->is_lost |= e->is->epoch != 0 && e->is->epoch <= epoch;
 }
 
-void locked_break(struct locked *l, uint64_t ino, uint64_t handle, bool is_revoked)
+void locked_break(struct locked *l, uint64_t ino, uint64_t handle, uint32_t flags)
 {
     LOCK_UNTIL_RETURN(l);
     uint64_t count = atomic_fetch_add(&l->revocations, 1) + 1;
@@ -325,8 +325,8 @@ void locked_break(struct locked *l, uint64_t ino, uint64_t handle, bool is_revok
         if (e->is->handle != handle)
             continue;
         e->is->is_lost = true;
-        if (e->lost_at != UINT64_MAX)
-            e->lost_at = is_revoked ? count : UINT64_MAX;
+        if (e->lost_at != UINT64_MAX && !(flags & FS_LOCK_RELEASED))
+            e->lost_at = flags & FS_LOCK_REVOKED ? count : UINT64_MAX;
     }
 }
 

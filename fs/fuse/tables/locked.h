@@ -72,8 +72,9 @@ void locked_bind(struct locked *l, uint64_t ino, uint64_t owner, uint64_t epoch)
 struct locked_fence locked_look_bound(struct locked *l, uint64_t ino, uint64_t owner);
 /* The sessions up to @epoch have ended. */
 void locked_lose(struct locked *l, uint64_t epoch);
-/* The locks held through @handle were revoked, or broken by an operator. */
-void locked_break(struct locked *l, uint64_t ino, uint64_t handle, bool is_revoked);
+/* The locks held through @handle were taken away. @flags are those of the record, and tell whether
+ * it is revoked or released. */
+void locked_break(struct locked *l, uint64_t ino, uint64_t handle, uint32_t flags);
 /* The lock @key was granted, so its owner has released its revoked locks, and their descriptors work
  * again. @revocations is the result of locked_revocations() before the request: a revocation that
  * was reported later can be that of the new lock. */

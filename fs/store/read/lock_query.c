@@ -66,6 +66,29 @@ int store_lock_slot(struct store_reader *r, uint64_t ino, uint64_t *slot)
     return rc == 0 && *slot == 0 ? -ENODATA : rc;
 }
 
+struct predecessor {
+    uint64_t node;
+    uint16_t service;
+};
+
+static int find_successor(void *context, uint64_t ino, const struct lock_table *table)
+{
+    (void)ino;
+    const struct predecessor *p = context;
+    return lock_table_has_successor(table, p->node, p->service);
+}
+
+int store_lock_has_successor(struct store_reader *r, uint64_t node, uint16_t service)
+{
+    ASSERT(r->is_open);
+    struct lock_table *table = malloc(sizeof *table);
+    if (!table)
+        return -ENOMEM;
+    int rc = locks_walk(r->s, r->txn, table, find_successor, &(struct predecessor){node, service});
+    free(table);
+    return rc;
+}
+
 struct locks_listing {
     void (*each)(void *context, uint64_t ino, const struct lock *l, bool is_held);
     void *context;

@@ -14,6 +14,8 @@ int store_lock_conflict(struct store_reader *r, uint64_t ino, const struct lock 
 int store_lock_first(struct store_reader *r, uint64_t ino, uint64_t offset, struct lock *found);
 /* The slot in which the latest of the held locks was granted. 0, -ENODATA, -errno. */
 int store_lock_slot(struct store_reader *r, uint64_t ino, uint64_t *slot);
+/* Returns 1 if lock_table_has_successor() is true for any file, 0, or -errno. */
+int store_lock_has_successor(struct store_reader *r, uint64_t node, uint16_t service);
 /* All locks that are held or waited for, file by file, except for spent records. 0 or -errno. */
 int store_locks(struct store_reader *r,
                 void (*each)(void *context, uint64_t ino, const struct lock *l, bool is_held),

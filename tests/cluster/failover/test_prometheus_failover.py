@@ -1,7 +1,5 @@
 """Prometheus removes its lock file after it has unlocked and closed it, so the removal follows the end of its fence.
-
-The old instance receives no samples while it is fenced. It would keep their refused records in memory and append them
-to its log after the unlock, which fencing does not prevent (docs/GUARANTEES.md, "Limits of fencing")."""
+It then also writes the records that the fence has refused."""
 import contextlib, http.client, json, os, struct, time
 
 import outages
@@ -91,6 +89,7 @@ def an_old_prometheus_cannot_remove_the_lock_file_of_its_successor(c):
                 confirmed |= new.store("during")
             inode = os.stat(lock).st_ino
             await_return(c, 1, services)
+            confirmed |= old.offer("fenced")
             old.stop()
             check(os.path.exists(lock) and os.stat(lock).st_ino == inode,
                   "the old instance has removed the lock file of its successor")
