@@ -349,7 +349,7 @@ def a_service_is_a_unit_with_all_its_cgroups(c):
 
 
 @test()
-def lock_fence_descriptor_fences_only_the_descriptors_of_later_locks(c):
+def lock_fence_descriptor_is_accepted_and_fences_only_the_files_of_later_locks(c):
     with scene(c) as s:
         earlier = s.owner()
         outages.paxfs(c, s.victim, "config", "set", "lock-fence", "descriptor")

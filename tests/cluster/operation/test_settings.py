@@ -9,6 +9,7 @@ SETTINGS = {
     "log-level": ("host", "info", "debug"),
     "reads": ("host", "leases", "majority"),
     "lock-fence": ("host", "service", "host"),
+    "lock-servers": ("host", "smbd.service,smb.service,nfs-ganesha.service", "none"),
     "notify": ("host", "off", "on"),
     "lock-timeout": ("cluster", "10", "20"),
     "ahead": ("cluster", "on", "off"),

@@ -36,6 +36,11 @@ static void setup_sixth(void)
     setup_at(LEVEL_SIXTH);
 }
 
+static void setup_eleventh(void)
+{
+    setup_at(LEVEL_ELEVENTH);
+}
+
 static void teardown(void)
 {
     ASSERT(store_fixture_is_sound(&f));
@@ -44,6 +49,7 @@ static void teardown(void)
 
 TestSuite(apply_fence, .init = setup, .fini = teardown);
 TestSuite(apply_fence_upgrade, .init = setup_sixth, .fini = teardown);
+TestSuite(apply_release, .init = setup_eleventh, .fini = teardown);
 
 static struct fs_outcome apply_as(uint64_t node, struct fs_command c)
 {
@@ -200,6 +206,7 @@ Test(apply_fence, every_kind_of_change_must_name_its_service)
                                .new_name = "new",
                                .new_name_size = 3,
                                .service = DATABASE};
+        c.name_size = c.op == FS_LOCK ? 0 : c.name_size; /* it would be the owner's unit */
         cr_expect_eq(apply_as(OLD, c).error, FS_NEEDS_SERVICE, "%s", fs_op_name(c.op));
         c.has_service = true;
         cr_expect_eq(apply_as(OLD, c).error, EIO, "%s", fs_op_name(c.op));
@@ -443,4 +450,137 @@ Test(apply_fence_upgrade, the_upgrade_records_which_epochs_have_lost_their_locks
     store_fixture_raise(&f, LEVEL_SEVENTH); /* it turns write-behind on */
     cr_expect_eq(member_of(OLD).fences.freed_epoch, lost);
     cr_expect_eq(member_of(NEW).fences.freed_epoch, epoch_of(NEW) - 1);
+}
+
+/* ---- released locks ---- */
+
+static void unlock(uint64_t node, uint16_t service, uint64_t ino, uint64_t start, uint64_t end)
+{
+    struct fs_command c = {.op = FS_UNLOCK, .ino = ino, .lock = lock_of(service, ino, 0)};
+    c.lock.start = start;
+    c.lock.end = end;
+    cr_assert_eq(apply_as(node, c).error, 0);
+}
+
+static int unlink_error(uint16_t service, const char *name)
+{
+    return apply_as(OLD, (struct fs_command){.op = FS_UNLINK,
+                                             .parent = FS_ROOT_INO,
+                                             .name = name,
+                                             .name_size = (uint32_t)strlen(name),
+                                             .has_service = true,
+                                             .service = service})
+        .error;
+}
+
+static void lose_lock_of_data(uint32_t flags)
+{
+    cr_assert_eq(lock(OLD, DATABASE, data, X | flags), FS_LOCK_GRANTED);
+    expire(OLD);
+    cr_assert_eq(lock(NEW, STANDBY, data, X), FS_LOCK_GRANTED);
+    reopen(OLD);
+}
+
+Test(apply_fence, below_level_11_a_lost_lock_does_not_fence_its_file_and_has_no_unit)
+{
+    store_fixture_raise(&f, LEVEL_TENTH);
+    lose_lock_of_data(0);
+    unlock(OLD, DATABASE, data, 0, 9);
+    cr_expect_eq(end_fence(DATABASE, epoch_of(OLD)), 0);
+    cr_expect_eq(unlink_error(DATABASE, "data"), 0);
+    const struct fs_command named = {
+        .op = FS_LOCK, .ino = first, .lock = lock_of(0, first, X), .name = "a", .name_size = 1};
+    cr_expect_eq(apply_as(OLD, named).error, EINVAL);
+}
+
+Test(apply_release, the_name_is_protected_until_no_other_host_holds_a_lock)
+{
+    lose_lock_of_data(0);
+    unlock(OLD, DATABASE, data, 0, 9);
+    cr_expect_eq(write_error(OLD, DATABASE), EIO);
+    cr_expect_eq(end_fence(DATABASE, epoch_of(OLD)), 0);
+    cr_expect_eq(write_error(OLD, DATABASE), 0);
+    cr_expect_eq(unlink_error(DATABASE, "second"), 0);
+    cr_expect_eq(unlink_error(SERVICE_ANY, "data"), EIO);
+    cr_expect_eq(lock(THIRD, STANDBY, data, X | FS_LOCK_WAIT), FS_LOCK_QUEUED);
+    cr_expect_eq(lock(OLD, DATABASE, data, X | FS_LOCK_WAIT), FS_LOCK_QUEUED);
+    unlock(NEW, STANDBY, data, 0, 9);
+    cr_expect_eq(unlink_error(DATABASE, "data"), EIO);
+    unlock(THIRD, STANDBY, data, 0, 9);
+    cr_expect_eq(state_of(OLD, data), 0);
+    cr_expect_eq(unlink_error(DATABASE, "data"), 0);
+}
+
+Test(apply_release, a_file_fence_lasts_until_the_last_byte_is_unlocked)
+{
+    lose_lock_of_data(FS_LOCK_NO_FENCE);
+    cr_expect_eq(member_of(OLD).fences.count, 0);
+    cr_expect_eq(write_error(OLD, BYSTANDER), 0);
+    const uint64_t ranges[][2] = {{4, 5}, {0, 2}, {8, 20}, {3, 3}, {6, 7}};
+    for (size_t i = 0; i < ARRAY_COUNT(ranges); i++) {
+        cr_expect_eq(write_error(OLD, DATABASE), EIO, "before unlock %zu", i);
+        unlock(OLD, DATABASE, data, ranges[i][0], ranges[i][1]);
+    }
+    cr_expect_eq(write_error(OLD, DATABASE), 0);
+    cr_expect_eq(unlink_error(DATABASE, "data"), EIO);
+    cr_expect_eq(unlink_error(BYSTANDER, "data"), 0);
+}
+
+Test(apply_release, an_owner_cannot_lock_through_another_descriptor_before_it_unlocks)
+{
+    lose_lock_of_data(FS_LOCK_NO_FENCE);
+    unlock(NEW, STANDBY, data, 0, 9);
+    struct fs_command again = {.op = FS_LOCK, .ino = data, .lock = lock_of(DATABASE, data, X)};
+    again.lock.handle++;
+    cr_expect_eq(apply_as(OLD, again).error, EIO);
+    cr_expect_eq(lock(OLD, BYSTANDER, data, X), FS_LOCK_GRANTED);
+}
+
+Test(apply_release, each_kind_of_close_releases_a_file_fence)
+{
+    static const enum fs_op closes[] = {FS_LOCK_LEAVE, FS_LOCK_DROP};
+    for (size_t i = 0; i < ARRAY_COUNT(closes); i++) {
+        lose_lock_of_data(FS_LOCK_NO_FENCE);
+        apply_as(OLD, (struct fs_command){
+                          .op = closes[i], .ino = data, .lock = lock_of(DATABASE, data, 0)});
+        cr_expect_eq(write_error(OLD, DATABASE), 0);
+        cr_expect_eq(unlink_error(DATABASE, "data"), EIO);
+        unlock(NEW, STANDBY, data, 0, 9);
+    }
+}
+
+Test(apply_release, a_fence_of_the_host_removes_its_released_locks)
+{
+    lose_lock_of_data(FS_LOCK_NO_FENCE);
+    unlock(OLD, DATABASE, data, 0, 9);
+    cr_assert_eq(fence(FS_FENCE, OLD), 0);
+    cr_assert_eq(fence(FS_UNFENCE, OLD), 0);
+    reopen(OLD);
+    cr_assert_eq(apply_as(OLD, (struct fs_command){.op = FS_MOUNTED}).error, 0);
+    cr_expect_eq(unlink_error(DATABASE, "data"), 0);
+}
+
+static void copy_unit(void *unit, uint64_t ino, const struct lock *l, bool is_held)
+{
+    if (ino == first && l->node == OLD && is_held)
+        memcpy(unit, l->unit, sizeof l->unit);
+}
+
+Test(apply_release, a_lock_keeps_the_name_of_its_unit)
+{
+    char name[LOCK_UNIT_SIZE + 1], found[LOCK_UNIT_SIZE] = "";
+    memset(name, 'x', sizeof name);
+    struct fs_command c = {.op = FS_LOCK, .ino = first, .lock = lock_of(DATABASE, first, SHARED)};
+    c.name = name;
+    c.name_size = LOCK_UNIT_SIZE;
+    cr_expect_eq(apply_as(OLD, c).error, EINVAL);
+    name[--c.name_size] = '\0';
+    cr_expect_eq(apply_as(OLD, c).verdict, FS_LOCK_GRANTED);
+    cr_expect_eq(lock(NEW, STANDBY, first, SHARED), FS_LOCK_GRANTED);
+    store_fixture_checkpoint(&f);
+    store_fixture_reopen(&f);
+    cr_assert_eq(store_read_begin(f.reader), 0);
+    cr_assert_eq(store_locks(f.reader, copy_unit, found), 0);
+    store_read_end(f.reader);
+    cr_expect_str_eq(found, name);
 }
