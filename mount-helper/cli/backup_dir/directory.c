@@ -160,7 +160,7 @@ void backup_dir_follow_state(struct backup_dir *d)
 {
     char found[PATH_MAX];
     if (daemon_probe(d->state_dir) != 0 &&
-        own_state_of_cluster(strtoull(d->cluster_id, NULL, 16), found))
+        own_state_moved_from(d->state_dir, strtoull(d->cluster_id, NULL, 16), found))
         memcpy(d->state_dir, found, sizeof found);
 }
 

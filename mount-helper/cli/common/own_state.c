@@ -41,24 +41,30 @@ bool own_state_default(char *out)
            load(source, &c) && realpath(source, out);
 }
 
-static bool runs_cluster(const char *dir, uint64_t cluster_id, char *out)
+/* @wanted has the cluster ID, and a node ID unless that is 0. */
+static bool runs(const char *dir, const struct config *wanted, char *out)
 {
     struct config c;
-    return load(dir, &c) && c.cluster_id == cluster_id && daemon_probe(dir) == 0 &&
+    return load(dir, &c) && c.cluster_id == wanted->cluster_id &&
+           (wanted->node_id == 0 || c.node_id == wanted->node_id) && daemon_probe(dir) == 0 &&
            realpath(dir, out);
 }
 
-bool own_state_of_cluster(uint64_t cluster_id, char *out)
+bool own_state_moved_from(const char *previous, uint64_t cluster_id, char *out)
 {
     struct mountinfo mount;
+    struct config wanted;
     char source[PATH_MAX];
+    if (!load(previous, &wanted))
+        wanted.node_id = 0;
+    wanted.cluster_id = cluster_id;
     for (unsigned i = 0; mountinfo_paxfs(i, &mount) == 0; i++)
-        if (mount.user == geteuid() && runs_cluster(mount.source, cluster_id, out))
+        if (mount.user == geteuid() && runs(mount.source, &wanted, out))
             return true;
     for (unsigned i = 0; fstab_source(FSTAB, i, source) == 0; i++)
-        if (runs_cluster(source, cluster_id, out))
+        if (runs(source, &wanted, out))
             return true;
-    return runs_cluster(HOST_STATE_DIR, cluster_id, out);
+    return runs(HOST_STATE_DIR, &wanted, out);
 }
 
 bool own_state_is_unmounted(void)

@@ -13,8 +13,9 @@
 bool own_state_default(char *out);
 
 /* Finds the state directory of cluster @cluster_id among the caller's mounts, the entries of
- * /etc/fstab and HOST_STATE_DIR. Returns false unless it has a running daemon. */
-bool own_state_of_cluster(uint64_t cluster_id, char *out);
+ * /etc/fstab and HOST_STATE_DIR. If the directory @previous still has a state, it must be the same
+ * node. Returns false unless it has a running daemon. */
+bool own_state_moved_from(const char *previous, uint64_t cluster_id, char *out);
 
 /* Returns true if HOST_STATE_DIR is a symbolic link whose target is missing. */
 bool own_state_is_unmounted(void);
