@@ -9,7 +9,7 @@
  * mount {dir, read_only, keeps_atimes, timeo_ns, fallback_ns, cache_none} + fd
  *     -> {fallback_ns, cache_none}
  * backup {} + fd, a pipe's end to write to -> {slot, bytes, behind}: answered once all is written
- * catch_up {}: answered once this host has all that was acknowledged anywhere before, or in 2 s
+ * catch_up {} -> {is_current}: answered once this host has all that was acknowledged, or in 2 s
  * examine {} -> {members}: clocks, accounts and ways back, for `paxfs doctor`
  * member_add {name, learner, replaces} -> {token, expires_s}
  * member_remove {name, force} · member_promote {name, force} · member_replace {old, new, force} ·

@@ -237,7 +237,8 @@ const struct setting setting_table[SETTINGS_COUNT] = {
     {"reads", "leases", "leases, majority", get_reads, NULL, set_reads},
     {"lock-fence", "service", "service, host, file", get_lock_fence, NULL, set_lock_fence},
     {"lock-servers", LOCK_SERVERS_DEFAULT,
-     "units as paxfs locks shows them, separated by commas, with * and ? as wildcards; none",
+     "a list such as smbd.service,libpod-1f3e*, in which each name has a suffix or a * and at most "
+     "47 characters; none",
      lock_servers_load, NULL, set_lock_servers},
     {"notify", "off", "on, off", get_notify, NULL, set_notify},
     {"lock-timeout", "10", "whole seconds from 3 to 3600", NULL, get_lock_timeout,

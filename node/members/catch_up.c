@@ -17,15 +17,17 @@ struct catch_up {
     struct host *host;
     struct admin_request *asked;
     uint64_t until_ns;
+    bool is_current;
     _Atomic bool is_done; /* set last by another thread; then the loop may free this */
 };
 
 /* Runs in a reader thread, or in the thread that ends the read. */
 static void on_turn(struct request *r, int error, struct store_reader *reader)
 {
-    (void)error, (void)reader;
+    (void)reader;
     struct catch_up *c = container_of(r, struct catch_up, request);
     struct host *h = c->host; /* the loop may free @c from here on */
+    c->is_current = error == 0;
     atomic_store(&c->is_done, true);
     host_wake(h);
 }
@@ -59,7 +61,11 @@ void catch_up_drain(struct catch_ups *all)
             continue;
         if (h->driver)
             members_follow(h);
-        admin_reply(c->asked, NULL);
+        struct buffer result = {0};
+        pack_map(&result, 1);
+        pack_key_bool(&result, "is_current", c->is_current);
+        admin_reply(c->asked, &result);
+        buffer_deinit(&result);
         DL_DELETE(all->list, c);
         free(c);
     }

@@ -139,6 +139,8 @@ static void pack_services(struct buffer *b, const struct host *h, const struct m
         store_look_end(reader);
     }
     size_t list = pack_begin(b, "services");
+    if (fences_cover(&member->fences, SERVICE_ANY))
+        pack_text(b, "all programs");
     for (uint32_t i = 0; i < units.count; i++)
         pack_text(b, units.names[i]);
     pack_end_array(b, list);

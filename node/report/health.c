@@ -100,7 +100,8 @@ static void judge_stall(const struct host *h, struct health *health, uint32_t se
         return;
     struct reason *r = add_reason(health, "store_stalled",
                                   "check the disk of that host, and paxfs status there, which also "
-                                  "shows a state transfer. After 60 s, its locks can be taken");
+                                  "shows a state transfer. From 60 s on, other hosts can take its "
+                                  "locks");
     snprintf(r->text, sizeof r->text,
              "%s has applied no change for %llu s, so calls on its mount hang", m->name,
              (unsigned long long)(p->stalled_ns / NS_PER_S));

@@ -53,24 +53,31 @@ enum lock_fence lock_fence_load(const char *state_dir)
     return rc < 0 ? LOCK_FENCE_HOST : (enum lock_fence)rc;
 }
 
-/* A longer name could never match, because the names of units are shortened. */
-static bool is_list(const char *units)
+/* A longer name could never match, because the names of units are shortened. One without a suffix
+ * or a wildcard, such as "smbd", is almost certainly a mistake. */
+static bool is_pattern(const char *text, size_t size)
 {
-    size_t size = 0;
-    for (const char *c = units; *c; c++) {
-        if (*c == ',' ? size == 0 : !isalnum((unsigned char)*c) && !strchr("-_.:@\\*?", *c))
-            return false;
-        size = *c == ',' ? 0 : size + 1;
-        if (size >= LOCK_UNIT_SIZE)
+    for (size_t i = 0; i < size; i++) {
+        if (!isalnum((unsigned char)text[i]) && !strchr("-_.:@\\*?", text[i]))
             return false;
     }
-    return size > 0 && strlen(units) < LOCK_SERVERS_SIZE;
+    return size < LOCK_UNIT_SIZE && strcspn(text, ".*") < size;
+}
+
+static bool is_list(const char *units)
+{
+    size_t size = strcspn(units, ",");
+    while (units[size] == ',' && is_pattern(units, size)) {
+        units += size + 1;
+        size = strcspn(units, ",");
+    }
+    return is_pattern(units, size);
 }
 
 int lock_servers_save(const char *state_dir, const char *units)
 {
     char text[LOCK_SERVERS_SIZE + 1];
-    if (!is_list(units))
+    if (strlen(units) >= LOCK_SERVERS_SIZE || (strcmp(units, NO_SERVERS) != 0 && !is_list(units)))
         return -EINVAL;
     snprintf(text, sizeof text, "%s\n", units);
     return note_write(state_dir, SERVERS_NOTE, text);

@@ -117,11 +117,15 @@ int asking_print(const char *state_dir, const char *method, const struct buffer 
     return EXIT_FINE;
 }
 
-void asking_catch_up(const char *state_dir)
+bool asking_catch_up(const char *state_dir)
 {
     struct admin_response response;
-    if (admin_call(state_dir, "catch_up", NULL, -1, CATCH_UP_MS, &response) == 0)
-        admin_response_deinit(&response);
+    int rc = admin_call(state_dir, "catch_up", NULL, -1, CATCH_UP_MS, &response);
+    if (rc < 0)
+        return rc != -ETIMEDOUT;
+    bool is_current = admin_get_bool(&response.result, "is_current", true);
+    admin_response_deinit(&response);
+    return is_current;
 }
 
 int asking_cluster(const char *verb, const char *state_dir, const char *method,

@@ -33,8 +33,9 @@ bool asking_has_lost_address(const char *state_dir, struct config *c);
 bool asking_found_none(int rc);
 
 /* Call this before a question about state that all hosts share, or a change to it: the answer then
- * knows of all that was acknowledged on any host, as far as that is to be had in a moment. */
-void asking_catch_up(const char *state_dir);
+ * knows of all that was acknowledged on any host, as far as that is to be had in a moment.
+ * Returns false if the host has not caught up in time. */
+bool asking_catch_up(const char *state_dir);
 
 /* Before a daemon stops: prints a warning if its host has the only current copy of the files. */
 void asking_warn_of_one_copy(const char *state_dir);

@@ -56,6 +56,8 @@ int command_locks(int argc, char **argv)
         return EXIT_FAILED;
     if (file)
         return break_locks(state_dir, ino);
-    asking_catch_up(state_dir);
+    if (!asking_catch_up(state_dir) && !json)
+        complain("warning: this host has no quorum or is behind, so the list may be out of date; "
+                 "run the command on another host");
     return asking_print(state_dir, "locks", NULL, LOCKS_MS, json ? print_json : render_locks);
 }

@@ -194,6 +194,7 @@ def sqlite_readers_and_writers_recover_on_their_connections_after_they_unlock(c)
         with outages.cut(c, s.victim):
             for name in programs:
                 s.standby.call(sql, s.there(name), "insert into t values ('second')")
+            check("may be out of date" in outages.paxfs(c, s.victim, "locks").output, "an old list has no warning")
         s.await_return()
         for name, process in old.items():
             s.check_fenced(process, "the user of " + name)
@@ -238,7 +239,8 @@ def the_byte_range_locks_of_a_listed_server_fence_only_their_files(c):
         for old in wide:
             s.check_fenced(old.process, "the owner of " + old.name)
         s.await_states("revoked", client_of_fenced_server)
-        for value in "", "a,,b", "a,", "a b", "a/b", 48 * "x", ",".join(60 * ["a.service"]):
+        for value in "", "a.b,,c.d", "a.b,", "a b.service", "smbd", "none,a.service", 47 * "x" + "*", \
+                ",".join(60 * ["a.service"]):
             output = outages.paxfs(c, 1, "config", "set", "lock-servers", value, expect=1).output
             check("invalid value" in output, output)
 
