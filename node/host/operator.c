@@ -17,6 +17,7 @@ struct operator_command {
     struct admin_request *request;
     struct host_command command;
     bool unfences_self;
+    bool may_be_late;
     host_done done;
     void *context;
 };
@@ -78,7 +79,7 @@ static void on_quorum(void *context, int error, const struct fs_outcome *outcome
     uint64_t epoch = read_epoch(o->host);
     if (is_fenced(o->host) && !o->unfences_self)
         finish(o, -EPERM, NULL);
-    else if (!admin_request_is_awaited(o->request, DEADLINE_NS))
+    else if (!o->may_be_late && !admin_request_is_awaited(o->request, DEADLINE_NS))
         finish(o, -ETIMEDOUT, NULL);
     else if (epoch == 0)
         begin(o);
@@ -100,7 +101,8 @@ void operator_submit(struct host *h, struct admin_request *r, const struct fs_co
                             .request = admin_request_ref(r),
                             .command = host_encode(c),
                             .unfences_self = c->op == FS_UNFENCE && c->node == h->config.node_id,
-                            .done = done,
+                            .may_be_late = c->op == FS_SET_ADDRESS,
+                                   .done = done,
                             .context = context};
     begin(o);
 }
@@ -109,7 +111,7 @@ void operator_tick(void *host)
 {
     struct host *h = host;
     for (const struct operator_command *o = h->operator_commands; o; o = o->next) {
-        if (!admin_request_is_awaited(o->request, UINT64_MAX))
+        if (!o->may_be_late && !admin_request_is_awaited(o->request, UINT64_MAX))
             clients_cancel(&h->clients, o->submitted);
     }
 }

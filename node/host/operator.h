@@ -13,7 +13,8 @@
 
 /* Like host_submit(), for the unanswered request @r, which may be answered before @done runs. With
  * the errors -ETIMEDOUT (the caller no longer waits) and -EPERM (this host is fenced), the command
- * had no effect. A fenced host may unfence itself. */
+ * had no effect. A fenced host may unfence itself. FS_SET_ADDRESS has no deadline: after several
+ * hosts have moved, the quorum returns only when each has a pending change of address. */
 void operator_submit(struct host *h, struct admin_request *r, const struct fs_command *c,
                      host_done done, void *context);
 /* Cancels the commands whose callers have gone while they wait, as for another host's claim.

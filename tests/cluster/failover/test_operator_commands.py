@@ -25,7 +25,7 @@ def commands_of(c):
                ("snapshot", "create", "late"), ("snapshot", "delete", "kept"), ("ahead", "off"),
                ("config", "set", "lock-timeout", 99), ("config", "set", "snapshot-schedule", "daily=1"),
                ("config", "set", "snapshot-access", "all"), ("member", "add", "n9"), ("member", "remove", "n2"),
-               ("member", "replace", "n2", "n8"), ("member", "set-addr", "n2", "127.0.0.9:%d" % c.port)]
+               ("member", "replace", "n2", "n8")]
     finally:
         os.close(fd)
 
@@ -72,7 +72,7 @@ def a_fenced_host_changes_nothing_but_can_unfence_itself(c):
     with commands_of(c) as commands:
         paxfs(c, 3, "fence", "n1")
         before = replicated_state(c)
-        for words in commands + [("keys", "rotate")]:
+        for words in commands + [("keys", "rotate"), ("member", "set-addr", "n2", "127.0.0.9:%d" % c.port)]:
             output = paxfs(c, 1, *words, expect=1).output
             check("this host is fenced" in output, "%s: %s" % (words, output))
         with quota_requests(c) as sockets:
