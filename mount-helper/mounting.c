@@ -502,7 +502,10 @@ static _Noreturn void ask_mount(const char *dir)
 {
     struct statvfs space;
     struct stat st;
-    if (statvfs(dir, &space) < 0 || stat(dir, &st) < 0)
+    char inside[PATH_MAX + 2];
+    /* A stat of the mount point itself also returns without a quorum. */
+    snprintf(inside, sizeof inside, "%s/.", dir);
+    if ((stat(inside, &st) < 0 && errno != EACCES) || statvfs(dir, &space) < 0)
         _exit(errno & 0xff);
     _exit(0);
 }

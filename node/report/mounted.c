@@ -1,6 +1,8 @@
 #include "node/report/mounted.h"
 
+#include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -15,6 +17,14 @@ static bool is_paxfs(const char *type)
     return strcmp(type, "paxfs") == 0 || strcmp(type, "fuse.paxfs") == 0;
 }
 
+/* /etc/fstab can name a moved state directory by a symbolic link. */
+static bool is_source(const char *source, const char *state_dir)
+{
+    char real[PATH_MAX];
+    return strcmp(source, state_dir) == 0 ||
+           (realpath(source, real) && strcmp(real, state_dir) == 0);
+}
+
 bool mounted_find(const char *table, const char *state_dir, char dir[MOUNT_DIR_SIZE])
 {
     char line[LINE_SIZE];
@@ -22,7 +32,7 @@ bool mounted_find(const char *table, const char *state_dir, char dir[MOUNT_DIR_S
     FILE *f = fopen(table, "re");
     bool is_found = false;
     while (f && !is_found && mount_table_next(f, &m, line, sizeof line)) {
-        is_found = is_paxfs(m.mnt_type) && strcmp(m.mnt_fsname, state_dir) == 0 &&
+        is_found = is_paxfs(m.mnt_type) && is_source(m.mnt_fsname, state_dir) &&
                    !mount_table_has_option(&m, "noauto");
         if (is_found)
             snprintf(dir, MOUNT_DIR_SIZE, "%s", m.mnt_dir);

@@ -143,8 +143,9 @@ static int read_failed(const struct config_complaint *to, const char *dir, int r
 {
     if (rc == -ENOENT)
         return config_complain(to, rc,
-                               "%s is not a state directory (it has no file `config`); create one "
-                               "with `paxfs init --state %s ...`",
+                               "%s is not a state directory (it has no file `config`); if it is on "
+                               "another disk, mount that. Otherwise create one with `paxfs init "
+                               "--state %s ...`",
                                dir, dir);
     if (rc == -EBADMSG)
         return config_complain(

@@ -6,6 +6,7 @@
 
 #include "mount-helper/cli/doctor/doctor.h"
 #include "mount-helper/cli/common/host.h"
+#include "mount-helper/cli/common/own_state.h"
 #include "rpc/blocking.h"
 #include "rpc/join_client.h"
 
@@ -69,8 +70,12 @@ static void check_capacity(struct findings *f, const struct token *token, const 
 void doctor_look_before(struct findings *f, const struct token *token)
 {
     char own[ADDRESS_MAX + 1], state[] = HOST_STATE_DIR;
-    findings_add(f, FINDING_WARN, "state", "create one with paxfs init or paxfs join",
-                 "this host has no state directory yet");
+    if (own_state_is_unmounted())
+        findings_add(f, FINDING_FAIL, "state", "mount the disk that has the state directory",
+                     HOST_STATE_DIR " is a symbolic link to a missing directory");
+    else
+        findings_add(f, FINDING_WARN, "state", "create one with paxfs init or paxfs join",
+                     "this host has no state directory yet");
     /* The directory may already exist as the mount point of a separate disk. */
     const char *dir = access(state, F_OK) == 0 ? state : dirname(state);
     doctor_look_at_disk(f, dir);

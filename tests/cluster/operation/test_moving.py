@@ -134,6 +134,11 @@ def commands_and_backups_follow_a_moved_state_directory(c):
             output = host.run("paxfs backup run /mnt/backup && paxfs status && paxfs stop && paxfs start").output
             check("several" not in output, output)
             check(host.run("cat /srv/shared/file").output == "hello\n", "not mounted")
+        hosts[1].run("mkdir /mnt/large/second\n" + procedure("Moving the state directory").replace("large/", "large/second/"))
+        await_fine(hosts)
+        hosts[1].run("paxfs umount /srv/shared")
+        wait_until(lambda: "mount_missing" in hosts[1].run("paxfs status", expect=None).output, 10,
+                   "the missing mount is reported through the link")
         hosts[1].run("paxfs stop")
         check("outdated copy" in hosts[1].run("paxfs start --state /var/lib/paxfs.old", expect=1).output,
               "the old directory is usable")
