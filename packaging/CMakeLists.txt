@@ -10,9 +10,13 @@ install(CODE "set(BINDIR [[${CMAKE_INSTALL_BINDIR}]])
 install(SCRIPT links.cmake)
 # Pacemaker looks for fence agents in /usr/sbin.
 install(PROGRAMS fence_paxfs DESTINATION ${CMAKE_INSTALL_SBINDIR})
+install(FILES paxfs-monitor@.service DESTINATION lib/systemd/system)
 install(FILES man/paxfs.8 man/paxfsd.8 man/mount.paxfs.8 man/fence_paxfs.8
         DESTINATION ${CMAKE_INSTALL_MANDIR}/man8)
 install(FILES man/paxfs.7 DESTINATION ${CMAKE_INSTALL_MANDIR}/man7)
+install(PROGRAMS paxfs-when-active DESTINATION ${CMAKE_INSTALL_BINDIR})
+install(FILES man/paxfs-when-active.1 DESTINATION ${CMAKE_INSTALL_MANDIR}/man1)
+install(FILES failover.conf DESTINATION ${CMAKE_INSTALL_DATADIR}/paxfs)
 # The units contain the daemon's path, which is known only when `cmake --install --prefix` runs.
 install(CODE "
   get_filename_component(SBIN \"\${CMAKE_INSTALL_PREFIX}/\" ABSOLUTE)

@@ -81,6 +81,7 @@ rm %{buildroot}%{_datadir}/doc/paxfs/copyright
 %if "%{_sbindir}" != "%{_bindir}"
 %{_bindir}/paxfs
 %endif
+%{_bindir}/paxfs-when-active
 %{_sbindir}/fence_paxfs
 %{_sbindir}/mount.fuse.paxfs
 %{_sbindir}/mount.paxfs
@@ -94,10 +95,12 @@ rm %{buildroot}%{_datadir}/doc/paxfs/copyright
 %{_unitdir}/paxfs-docker.socket
 %{_unitdir}/paxfs-backup@.service
 %{_unitdir}/paxfs-backup@.timer
+%{_unitdir}/paxfs-monitor@.service
 %{_unitdir}/paxfsd.service
 %{_unitdir}/paxfsd@.service
 %{_unitdir}/paxfs-csi.service
 %{_datadir}/bash-completion/completions/paxfs
 %{_datadir}/paxfs/
+%{_mandir}/man1/*.1*
 %{_mandir}/man7/*.7*
 %{_mandir}/man8/*.8*

@@ -19,8 +19,9 @@ def build_tree(package):
 
 def check_installation(machine, prefix):
     """Mounts a new filesystem at /srv/shared, and again after a reboot."""
-    for page in "7 paxfs", "8 paxfs", "8 paxfsd", "8 mount.paxfs":
+    for page in "1 paxfs-when-active", "7 paxfs", "8 paxfs", "8 paxfsd", "8 mount.paxfs":
         machine.run("man -w %s | grep ^%s/" % (page, prefix))
+    machine.run("{0}/bin/paxfs-when-active --help && test -f {0}/share/paxfs/failover.conf".format(prefix))
     machine.run("source %s/share/bash-completion/completions/paxfs && complete -p paxfs" % prefix)
     machine.run("export PATH={0}/bin:/usr/bin; paxfs init && paxfs mount /srv/shared --update-fstab && "
                 "echo kept >/srv/shared/file".format(prefix))

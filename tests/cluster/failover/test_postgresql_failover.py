@@ -52,7 +52,7 @@ def supervise(command, log, options):
 
 
 class Host(Server):
-    """Node @k with the unit pg.service. Sockets and scripts are in the directory @local, outside the mounts."""
+    """Node @k with the unit pg@.service. Sockets and scripts are in the directory @local, outside the mounts."""
 
     def __init__(self, c, k, service, local):
         super().__init__(c, k)
@@ -75,7 +75,7 @@ class Host(Server):
     def start(self):
         unit = configparser.ConfigParser(interpolation=None)
         unit.read_string(failover_recipes.code_blocks("PostgreSQL")[1].replace("\\\n", ""))
-        line = unit["Service"]["ExecStart"].replace("/usr/local/bin/when-active", self.install_script())
+        line = unit["Service"]["ExecStart"].replace("paxfs-when-active", self.install_script())
         words = shlex.split(line.replace("/var/lib/pg", self.c.mnt(self.k, "pg")))
         command = ["setpriv", "--reuid=postgres", "--regid=postgres", "--init-groups"] + words
         self.service.process().begin(supervise, command, self.log, self.options())
