@@ -1,5 +1,5 @@
 """Another program has filled the disk of a host's state directory to its last block."""
-import glob, os, signal
+import contextlib, glob, os, signal, subprocess
 
 from harness import PAXFS, check, run, skip, test, wait_until
 from test_posix import kernel
@@ -30,6 +30,19 @@ def free(c):
         os.unlink(path)
 
 
+@contextlib.contextmanager
+def surviving_descriptor(c):
+    """Another process has it: each child of this one would close it, and that can wait on a suspended host."""
+    with subprocess.Popen(["sh", "-c", 'exec 3<"$0"; echo open; read -r _; cat <&3', c.mnt(3, "file")],
+                          stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as reader:
+        reader.stdout.readline()
+        try:
+            yield
+        finally:
+            free(c)
+        check(reader.communicate("\n")[0] == "text", "the descriptor has not survived")
+
+
 def crash(c):
     pid = c.pid(3)
     os.kill(pid, signal.SIGKILL)
@@ -41,15 +54,13 @@ def a_daemon_that_restarts_on_a_full_disk_is_suspended_and_keeps_its_open_files(
     if kernel() < (6, 9):
         skip("needs FUSE_NOTIFY_RESEND (Linux 6.9)")
     prepare(c)
-    with open(c.mnt(3, "file")) as f:
+    with surviving_descriptor(c):
         fill(c)
         for _ in range(2):
             pid = crash(c)
             wait_until(lambda: is_suspended(c) and c.status(3)["node"]["pid"] != pid, 10, "the next daemon")
             run(PAXFS, "restart", "--timeout", 0, "--state", c.state(3), expect=None)
             wait_until(lambda: is_suspended(c), 10, "the restarted daemon")
-        free(c)
-        check(f.read() == "text", "the descriptor has not survived")
 
 
 @test(up=False)
@@ -71,12 +82,10 @@ def a_start_that_needs_disk_space_waits_for_it_and_keeps_the_open_files(c):
     prepare(c)
     for path in glob.glob(c.state(3, "*.spare")): # as after an upgrade from 0.9.0
         os.unlink(path)
-    with open(c.mnt(3, "file")) as f:
+    with surviving_descriptor(c):
         fill(c)
         crash(c)
         wait_until(lambda: "event=start_waits" in c.log(3), 10, "the daemon waits")
-        free(c)
-        check(f.read() == "text", "the descriptor has not survived")
 
 
 @test(up=False)
