@@ -138,7 +138,7 @@ def a_host_of_a_former_cluster_is_not_taken_for_one_of_the_next(c):
         line = joining_lines(first.run("paxfs init").output)[0]
         for before in "true", "paxfs stop": # its daemon runs, or does not
             said = second.run("%s; cp /var/lib/paxfs/keys /keys; %s" % (before, line), expect=1).output
-            check("previous cluster" in said, "not why: %s" % said)
+            check("is the state directory of n2 in another cluster" in said, "not why: %s" % said)
             second.run("cmp /var/lib/paxfs/keys /keys")
         first.run("paxfs member remove n2")
         line, = joining_lines(first.run("paxfs member add n2").output)
