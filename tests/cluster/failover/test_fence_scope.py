@@ -52,10 +52,10 @@ def a_service_stays_fenced_until_it_has_unlocked_every_range(c):
         old = s.owner("fcntl")
         second = old.process.call(os.open, s.here(old.name), os.O_RDWR)
         fail_over(s, old)
-        for start, size in (10, 10), (0, 10):
+        for start, size in (10, 10), (0, 10), (20, 10):
             old.process.call(range_command, second, fcntl.F_SETLK, fcntl.F_UNLCK, start, size)
             s.check_fenced(old.process, "the owner of the remaining range")
-        old.process.call(range_command, second, fcntl.F_SETLK, fcntl.F_UNLCK, 20)
+        old.process.call(range_command, second, fcntl.F_SETLK, fcntl.F_UNLCK, 30)
         s.check_unfenced(old.process, "a process that has unlocked through another descriptor")
         s.standby.call(os.close, old.standbys_fd)
         old.process.call(lock, second, "fcntl")
