@@ -30,6 +30,7 @@ struct naming {
     enum naming_kind kind;
     char name[NAME_SIZE], to[NAME_SIZE];
     struct object *object;
+    struct object *exchanged; /* NAMING_MOVE: it takes `name` in the same step; NULL: none */
 };
 
 struct entry {
@@ -177,6 +178,8 @@ static void apply_naming(struct object *d, const struct naming *n)
         entry_drop(d, n->name);
     if (n->kind != NAMING_REMOVE)
         entry_put(d, n->kind == NAMING_MOVE ? n->to : n->name, n->object);
+    if (n->exchanged)
+        entry_put(d, n->name, n->exchanged);
 }
 
 static void forget_changes(struct object *o)
@@ -732,16 +735,18 @@ int renameat2(int from_dir, const char *from, int to_dir, const char *to, unsign
 {
     if (!is_recorded(to))
         return (int)done(syscall(SYS_renameat2, from_dir, from, to_dir, to, flags));
-    ASSERT(from_dir == AT_FDCWD && to_dir == AT_FDCWD && !(flags & RENAME_EXCHANGE));
+    ASSERT(from_dir == AT_FDCWD && to_dir == AT_FDCWD);
     if (!begin())
         return -1;
     const char *name, *name_to;
     struct object *d = parent_of(from, &name), *d_to = parent_of(to, &name_to);
-    struct object *o = object_at(from);
+    struct object *o = object_at(from), *exchanged = flags & RENAME_EXCHANGE ? object_at(to) : NULL;
     ASSERT(d == d_to); /* one that moves between directories is not known here */
     int rc = (int)done(syscall(SYS_renameat2, from_dir, from, to_dir, to, flags));
-    if (rc == 0)
+    if (rc == 0) {
         note_naming(d, NAMING_MOVE, name, name_to, o);
+        d->namings[d->naming_count - 1].exchanged = exchanged;
+    }
     return (int)end(rc);
 }
 
