@@ -126,6 +126,7 @@ struct pseudo_files {
 
 /* The frontend's threads (fs/fuse/frontend_worker.c). */
 struct frontend_threads {
+    uint32_t without_files; /* under `lock`; `ended` is signalled */
     pthread_mutex_t lock;
     pthread_cond_t ended;
     pthread_cond_t resumed; /* the resent requests are served, or a pause may have ended */
@@ -198,6 +199,11 @@ bool frontend_thread_begins(struct frontend *f);
 void frontend_thread_ends(struct frontend *f);
 /* Start a detached thread, which calls frontend_thread_ends(). 0 or -errno. */
 int frontend_thread_start(struct frontend *f, void *(*run)(void *frontend));
+/* notify_leave_files() for the calling thread. */
+void frontend_thread_leave_files(struct frontend *f);
+/* Waits until @count threads have done that. A later one would copy and close the descriptors that
+ * this process has opened on the mount, and its FLUSH could follow the end of the workers. */
+void frontend_threads_await_files(struct frontend *f, uint32_t count);
 
 /* The number of the call that this worker serves: no other call that the cluster still knows of has
  * it, later ones have higher ones, and a repeat has that of the first try. */

@@ -168,7 +168,7 @@ static void *drop_main(void *context)
     struct frontend *f = context;
     struct dropper *d = &f->caches.dropper;
     struct queue_item *item;
-    notify_leave_files(fuse_session_fd(f->session));
+    frontend_thread_leave_files(f);
     while ((item = queue_take_one_wait(&d->drops))) {
         if (item == &d->background) {
             drop_in_background(f);

@@ -79,6 +79,21 @@ int frontend_thread_start(struct frontend *f, void *(*run)(void *frontend))
     return rc;
 }
 
+void frontend_thread_leave_files(struct frontend *f)
+{
+    notify_leave_files(fuse_session_fd(f->session));
+    LOCK_UNTIL_RETURN(&f->threads);
+    f->threads.without_files++;
+    pthread_cond_broadcast(&f->threads.ended);
+}
+
+void frontend_threads_await_files(struct frontend *f, uint32_t count)
+{
+    LOCK_UNTIL_RETURN(&f->threads);
+    while (f->threads.without_files < count)
+        pthread_cond_wait(&f->threads.ended, &f->threads.lock);
+}
+
 void worker_wake(struct worker *w)
 {
     struct frontend *f = w->frontend;

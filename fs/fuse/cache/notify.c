@@ -176,7 +176,6 @@ void notify_leave_files(int device)
 void notify_run(struct notify *n, struct fuse_session *session, bool (*tell_next)(void *context),
                 void *context)
 {
-    notify_leave_files(fuse_session_fd(session));
     pthread_mutex_lock(&n->lock);
     while (!n->stop) {
         n->is_sending = !n->is_held && (n->queue || n->is_woken);

@@ -183,6 +183,7 @@ static int worker_start(struct frontend *f, struct worker *w)
 static void *notify_main(void *context)
 {
     struct frontend *f = context;
+    frontend_thread_leave_files(f);
     notify_run(f->inodes.notify, f->session, frontend_cache_notify_next, f);
     frontend_thread_ends(f);
     return NULL;
@@ -193,6 +194,8 @@ static int start_threads(struct frontend *f)
     int rc = frontend_thread_start(f, notify_main);
     if (rc == 0)
         rc = dropper_start(f);
+    if (rc == 0)
+        frontend_threads_await_files(f, 2);
     for (; rc == 0 && f->worker_count < f->config.workers; f->worker_count += rc == 0)
         rc = worker_start(f, &f->workers[f->worker_count]);
     return rc;
