@@ -5,7 +5,9 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "base/disk.h"
 #include "fs/store/maintenance/rebase.h"
+#include "node/state/shares.h"
 #include "node/wal/wal.h"
 
 static struct member alone_in(const struct config *c)
@@ -40,7 +42,9 @@ int rebirth_log(const char *state_dir, uint64_t slot, char *error, size_t error_
     struct wal_recovered recovered;
     int size = snprintf(dir, sizeof dir, "%s/wal", state_dir);
     ASSERT(size > 0 && size < (int)sizeof dir);
-    int rc = wal_open(dir, &wal, &recovered, error, error_size);
+    /* The log keeps this size, and the capacity is reduced by several segments. */
+    const struct wal_options options = {.segment_size = shares_of(disk_size(state_dir)).segment};
+    int rc = wal_open_sized(dir, &options, &wal, &recovered, error, error_size);
     if (rc < 0)
         return rc;
     rc = wal_collect(wal, slot);

@@ -372,6 +372,9 @@ static int replace_state(struct work *w, struct config *c)
     rc = begin_anew(w, c);
     rebirth_note_level(w->store, c);
     uint64_t slot = store_applied(w->store);
+    /* The saved log reduces the capacity, and the store's checkpoint now has these slots. */
+    if (rc == 0 && w->wal)
+        (void)wal_shrink(w->wal, w->r->kept);
     close_state(w);
     if (rc == 0)
         rc = set_aside(w, "wal");
@@ -594,8 +597,8 @@ void recover_text(const struct recovery *r, char *out)
         return;
     add(&t,
         "done:   this directory is now the single-host cluster %016" PRIx64 ", as node %016" PRIx64
-        "\n        the previous log and config are saved in it as *.before-recover-%s;\n"
-        "        delete them when you no longer need them\n"
+        "\n        the previous config and the end of the log are saved as *.before-recover-%s;\n"
+        "        they reduce the capacity, so delete them when you no longer need them\n"
         "next:   check the files, then add other hosts: paxfs member add\n"
         "        the other state directories of the previous cluster cannot be used in the new\n"
         "        cluster: move them away, and join those hosts with new state directories\n",

@@ -522,6 +522,14 @@ int wal_collect(struct wal *w, uint64_t slot)
     return rc < 0 ? rc : let_go(w, count_kept(w, slot));
 }
 
+int wal_shrink(struct wal *w, uint64_t slot)
+{
+    int rc = wal_collect(w, slot);
+    while (rc == 0 && w->spare_count > 0)
+        rc = wal_segment_remove(w, w->spares[--w->spare_count]);
+    return rc;
+}
+
 int wal_recycle(struct wal *w, uint64_t slot)
 {
     if (w->failure || count_collectable(w, slot) == 0)

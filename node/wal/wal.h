@@ -86,6 +86,8 @@ int wal_prewrite(struct wal *w);
 /* Slots <= @slot may go: whole segments that hold nothing above it are recycled. 0; -ENOSPC as
  * wal_sync(): they stay for now; -errno. */
 int wal_collect(struct wal *w, uint64_t slot);
+/* Like wal_collect(), but also deletes the free segments. */
+int wal_shrink(struct wal *w, uint64_t slot);
 /* The part of the log that is kept, however far a member lags. */
 struct wal_bound {
     uint64_t bytes, slots;

@@ -2,7 +2,9 @@
 
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 
+#include "base/disk.h"
 #include "base/hash.h"
 #include "fs/store/acl.h"
 #include "fs/store/chunk.h"
@@ -12,8 +14,11 @@
 #include "fs/store/space.h"
 #include "fs/store/xattr.h"
 
-#define CHECKPOINT_BYTES (256 * MIB) /* of freed pages, which only a checkpoint makes reusable */
-#define UNLIMITED        (UINT64_C(1) << 40)
+/* Only a checkpoint makes freed pages reusable, and the file never shrinks. They must therefore
+ * stay within the part of the disk that the daemon allows for them (node/state/shares.h). */
+#define CHECKPOINT_BYTES     (256 * MIB)
+#define CHECKPOINT_DISK_PART 32
+#define UNLIMITED            (UINT64_C(1) << 40)
 
 static const char malformed[] = "a record is malformed";
 
@@ -355,7 +360,8 @@ int tree_import_commit(struct tree_import *i)
 {
     struct store_checkpoint *checkpoint;
     int rc = store_commit(i->s);
-    if (rc || store_held_back(i->s) < CHECKPOINT_BYTES)
+    uint64_t limit = MIN(CHECKPOINT_BYTES, disk_size(i->s->state_dir) / CHECKPOINT_DISK_PART);
+    if (rc || store_held_back(i->s) < limit)
         return rc;
     rc = store_checkpoint_begin(i->s, &checkpoint);
     return rc ? rc : store_checkpoint_finish(i->s, checkpoint);
