@@ -241,7 +241,7 @@ static bool is_daemon_of(pid_t pid, const char *state_dir)
     return false;
 }
 
-static pid_t parent_of(pid_t pid)
+pid_t daemon_parent_of(pid_t pid)
 {
     char path[64], text[512];
     size_t size;
@@ -258,7 +258,7 @@ pid_t daemon_holder(pid_t pid)
 {
     char path[64], name[sizeof(HOLDER_NAME) + 1] = "";
     size_t size;
-    pid_t parent = parent_of(pid);
+    pid_t parent = daemon_parent_of(pid);
     snprintf(path, sizeof(path), "/proc/%d/comm", (int)parent);
     bool is_one = parent > 1 && disk_read_all(path, name, sizeof(name) - 1, &size) == 0 &&
                   strncmp(name, HOLDER_NAME, strlen(HOLDER_NAME)) == 0;

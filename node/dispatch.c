@@ -21,6 +21,7 @@
 #include "node/members/members.h"
 #include "node/node.h"
 #include "node/report/locks.h"
+#include "node/report/locks_below.h"
 #include "node/report/stats.h"
 #include "node/report/status.h"
 #include "node/report/waits.h"
@@ -428,6 +429,7 @@ void dispatch_request(void *node, struct admin_request *r, const char *method,
         {"lock_break", locks_on_break, PART(host), false},
         {"lock_timeout", fence_on_lock_timeout, PART(host), true},
         {"locks", locks_on_request, PART(host), false},
+        {"locks_below", locks_below_on_request, PART(host), false},
         {"member_add", changes_on_add, PART(changes), false},
         {"member_promote", changes_on_promote, PART(changes), false},
         {"member_remove", changes_on_remove, PART(changes), false},

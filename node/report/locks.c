@@ -12,6 +12,9 @@
 
 struct listing {
     const struct host *host;
+    locks_filter *filter; /* may be NULL */
+    void *context;
+    struct store_reader *reader;
     struct buffer entries;
     uint32_t count;  /* LOCKS_MAX at most: one answer has room for all */
     uint64_t now_ns; /* wall clock, as in the time of a lock */
@@ -39,6 +42,8 @@ static void list_one(void *context, uint64_t ino, const struct lock *l, bool is_
 {
     struct listing *list = context;
     struct buffer *b = &list->entries;
+    if (list->filter && !list->filter(list->context, list->reader, ino))
+        return;
     list->count++;
     pack_map(b, 12);
     pack_key_u64(b, "inode", ino);
@@ -66,6 +71,7 @@ static int read_locks(struct listing *list)
     int rc = store_look(list->host->store, &reader);
     if (rc < 0)
         return rc;
+    list->reader = reader;
     rc = store_locks(reader, list_one, list);
     store_look_end(reader);
     return rc;
@@ -73,7 +79,12 @@ static int read_locks(struct listing *list)
 
 int locks_pack(const struct host *h, struct buffer *b)
 {
-    struct listing list = {.host = h, .now_ns = clock_wall_ns()};
+    return locks_pack_some(h, NULL, NULL, b);
+}
+
+int locks_pack_some(const struct host *h, locks_filter *filter, void *context, struct buffer *b)
+{
+    struct listing list = {h, filter, context, .now_ns = clock_wall_ns()};
     int rc = read_locks(&list);
     if (rc == 0) {
         pack_map(b, 1);

@@ -12,6 +12,7 @@
 #include "mount-helper/cli/common/locate.h"
 #include "mount-helper/cli/common/print.h"
 #include "mount-helper/cli/common/usage.h"
+#include "mount-helper/cli/snapshot/locks_in_use.h"
 #include "mount-helper/cli/volume/output.h"
 #include "mount-helper/complain.h"
 
@@ -21,7 +22,7 @@ static const char usage[] =
     "       paxfs volume list [NAME] [--snapshots | --removed]\n"
     "       paxfs volume resize NAME SIZE|none\n"
     "       paxfs volume snapshot NAME@SNAPSHOT\n"
-    "       paxfs volume restore NAME@SNAPSHOT [--no-undo]\n"
+    "       paxfs volume restore NAME@SNAPSHOT [--no-undo] [--ignore-locks]\n"
     "       paxfs volume remove NAME[@SNAPSHOT]\n"
     "       paxfs volume undelete NAME|ID [--as NEW]\n"
     "       paxfs volume purge NAME|ID|--all\n"
@@ -31,6 +32,7 @@ static const char usage[] =
     "A volume is the directory MNT/volumes/NAME/data, for Docker, podman or Kubernetes.\n"
     "create: with --exclusive, only one host at a time can change the volume.\n"
     "restore: first saves the current files in a new snapshot, except with --no-undo.\n"
+    "It refuses while a program has a lock in the volume, except with --ignore-locks.\n"
     "remove: fails if any host uses the volume. It can be undeleted for the retention\n"
     "TIME (such as 0, 30m or 12h; by default 7d), or until it is purged. Its snapshots\n"
     "remain. A removed snapshot cannot be undeleted.\n"
@@ -39,6 +41,7 @@ static const char usage[] =
 struct invocation {
     const char *state, *size, *owner, *mode, *from, *new_name;
     bool as_json, is_exclusive, lists_snapshots, lists_removed, has_no_undo, purges_all;
+    bool ignores_locks;
     char *first, *second; /* the operands; NULL if absent */
     struct volumes *volumes;
     struct volume_info info;
@@ -165,8 +168,23 @@ static bool run_snapshot(struct invocation *c)
     return true;
 }
 
+/* A program that uses the volume's directory without a container has no user record. */
+static bool check_locks(struct invocation *c)
+{
+    struct place data;
+    if (volume_get(c->volumes, c->first, &c->info, &c->error))
+        return false;
+    if (place_find(c->info.path, &data) == 0 && locks_in_use_check(&data) == 0)
+        return true;
+    snprintf(c->error.message, sizeof c->error.message, "volume '%s' was not restored",
+             c->info.name);
+    return false;
+}
+
 static bool run_restore(struct invocation *c)
 {
+    if (!c->ignores_locks && !check_locks(c))
+        return false;
     if (volume_restore(c->volumes, c->first, c->second, !c->has_no_undo, &c->info, &c->error))
         return false;
     const char *undo = c->info.snapshot[0] ? c->info.snapshot : NULL;
@@ -274,7 +292,8 @@ static bool has_valid_options(const struct subcommand *s, const struct invocatio
     if (s->run != run_create && (c->size || c->owner || c->mode || c->from || c->is_exclusive))
         return false;
     return c->lists_snapshots + c->lists_removed <= (s->run == run_list) &&
-           (!c->has_no_undo || s->run == run_restore) && (!c->new_name || s->run == run_undelete) &&
+           (!(c->has_no_undo || c->ignores_locks) || s->run == run_restore) &&
+           (!c->new_name || s->run == run_undelete) &&
            c->purges_all == (s->run == run_purge && !c->first);
 }
 
@@ -289,6 +308,7 @@ static const struct subcommand *read_arguments(int argc, char **argv, struct inv
         {"snapshots", .flag = &c->lists_snapshots},
         {"removed", .flag = &c->lists_removed},
         {"no-undo", .flag = &c->has_no_undo},
+        {"ignore-locks", .flag = &c->ignores_locks},
         {"as", .text = &c->new_name},
         {"all", .flag = &c->purges_all},
         {"state", .text = &c->state},
