@@ -63,7 +63,9 @@ enum {
      * A lock records the name of its owner's unit. */
     LEVEL_ELEVENTH = 11, /* version 0.11.0 */
     LEVEL_FINISHED = LEVEL_ELEVENTH,
-    LEVEL_BEGUN = LEVEL_FINISHED + 1, /* has no features yet */
+    /* The store records restores in place, backup directories and the snapshots that are in use
+     * (fs/store/read/job_record.h). The schedule does not delete such a snapshot. */
+    LEVEL_BEGUN = LEVEL_FINISHED + 1,
 };
 
 /* The highest feature level that this program supports. LEVEL_BEGUN counts only if PAXFS_UNFINISHED

@@ -115,6 +115,12 @@ enum fs_op {
     FS_SNAPSHOT_COPY = 56, /* as FS_COPY, with from_ino in the snapshot of `slot`. ESTALE: that is
                               deleted */
     FS_SNAPSHOT_BACKED_UP = 71, /* name: it has a good backup. From LEVEL_EIGHTH on */
+    /* Jobs and snapshots in use (fs/store/read/job_record.h). From LEVEL_BEGUN on. */
+    FS_SNAPSHOT_PIN = 72,    /* data(struct pin_set): replaces the pins of the author */
+    FS_SNAPSHOT_EXPIRE = 73, /* name: as FS_SNAPSHOT_DELETE. EBUSY: it is in use */
+    /* flags(enum job_step) data(struct job). The errors of job_list_step(); EBUSY: another restore
+     * of these files is running; ESTALE: the snapshot is deleted */
+    FS_JOB = 74,
     /* Quotas (fs/store/records/quota.h). From LEVEL_SIXTH on. EBUSY: a scan must finish first. */
     FS_QUOTA_SET = 57,    /* ino(a directory) flags(FS_QUOTA_*) size(bytes) offset(inodes); a limit
                              of 0 is none. EOVERFLOW: there are too many quotas */

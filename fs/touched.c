@@ -98,6 +98,8 @@ struct touched touched_by(const struct fs_command *c)
     case FS_ACKNOWLEDGE_LOSSES:
     case FS_SNAPSHOT_KEEP:
     case FS_SNAPSHOT_BACKED_UP:
+    case FS_SNAPSHOT_PIN:
+    case FS_JOB:
     case FS_SNAPSHOT_SCHEDULE:
     case FS_UNFENCE:
     case FS_FENCE_END:
@@ -106,6 +108,7 @@ struct touched touched_by(const struct fs_command *c)
         return t;
     case FS_SNAPSHOT:
     case FS_SNAPSHOT_DELETE:
+    case FS_SNAPSHOT_EXPIRE:
     case FS_SNAPSHOT_ACCESS:
         t.inos[0] = TOUCHED_SNAPSHOTS;
         return t;

@@ -39,6 +39,7 @@
 #include "node/report/sources.h"
 #include "node/restart.h"
 #include "node/report/trace.h"
+#include "node/snapshots/job_service.h"
 #include "node/snapshots/tree_snapshot_requests.h"
 #include "node/snapshots/tree_snapshot_schedule.h"
 #include "node/transfer/backups.h"
@@ -128,6 +129,7 @@ struct node {
     struct compactions compactions;
     struct snapshots snapshots;
 
+    struct job_service jobs;
     struct tree_snapshot_requests tree_snapshot_requests;
     struct tree_snapshot_schedule tree_snapshot_schedule;
 

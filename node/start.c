@@ -182,6 +182,7 @@ void node_init(struct node *n)
     n->backups.end_terms = returned_are_applied;
     n->backups.context = &n->returned;
     n->tree_streams.backups = &n->backups;
+    n->jobs = (struct job_service){.host = h, .streams = &n->tree_streams};
     n->tree_snapshot_requests.returned = n->tree_snapshot_schedule.returned = &n->returned;
     n->tree_snapshot_schedule.host = h;
     n->root_owner.host = n->clocks.host = n->reaper.host = n->backups.host = h;

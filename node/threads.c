@@ -232,7 +232,8 @@ static void on_applied(void *context, uint64_t slot, uint64_t time_ns, struct co
         tree_snapshot_schedule_on_applied(&n->tree_snapshot_schedule, command, result);
         permit_on_space_taken(&n->permit);
     }
-    if (fs_command_has_op(command->bytes, command->size, FS_SNAPSHOT_DELETE))
+    if (fs_command_has_op(command->bytes, command->size, FS_SNAPSHOT_DELETE) ||
+        fs_command_has_op(command->bytes, command->size, FS_SNAPSHOT_EXPIRE))
         pending_space_on_deleted(&n->pending_space);
     history_on_applied(n->host.history, slot, time_ns, command);
     compactions_on_applied(&n->compactions, slot, time_ns, command);

@@ -69,7 +69,7 @@ _paxfs() {
         2:help) words="all $commands" ;;
         2:member) words='ls add remove replace promote set-addr' ;;
         2:backup) words='init run prune record ls extract verify --snapshot --since --state --strict' ;;
-        2:snapshot) words='create list delete restore diff schedule keep access' ;;
+        2:snapshot) words='create list delete restore abandon diff schedule keep access' ;;
         2:keys) words='rotate' ;;
         2:leader) words='transfer' ;;
         2:upgrade) words='finish --state' ;;

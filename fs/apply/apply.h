@@ -114,10 +114,15 @@ int apply_work_ahead(struct apply *a);
 /* apply_snapshot.c */
 int apply_snapshot(struct apply *a);
 int apply_snapshot_delete(struct apply *a);
+int apply_snapshot_expire(struct apply *a);
 int apply_snapshot_keep(struct apply *a);
 int apply_snapshot_backed_up(struct apply *a);
 int apply_snapshot_schedule(struct apply *a);
 int apply_snapshot_access(struct apply *a);
+
+/* apply_job.c */
+int apply_job(struct apply *a);
+int apply_snapshot_pin(struct apply *a);
 
 /* apply_event.c */
 /* Reports the event of a command that has succeeded. @next_ino: meta.next_ino before it. */

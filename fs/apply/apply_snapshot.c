@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "fs/apply/apply.h"
+#include "fs/store/read/job_record.h"
 #include "fs/store/space.h"
 #include "fs/store/versions.h"
 
@@ -18,16 +19,25 @@ static int find(struct apply *a, struct tree_snapshot *t)
     return rc == -ENOENT ? ENOENT : rc;
 }
 
-/* Counts the snapshots of @rule. Unless @keep is UINT64_MAX, deletes all but the newest @keep. */
-static int apply_retention(struct store *s, enum tree_snapshot_rule rule, uint64_t keep,
+/* Counts the snapshots that a new one of @rule expires, and with @deletes, deletes them. One that is
+ * in use stays until the rule's next snapshot. */
+static int apply_retention(struct apply *a, enum tree_snapshot_rule rule, bool deletes,
                            uint64_t *count)
 {
+    struct store *s = a->s;
     struct tree_snapshot t = {.watermark.slot = UINT64_MAX};
-    int rc = 0;
+    struct job_record jobs;
+    uint64_t position = 1;
+    int rc = job_record_read(s, s->txn, &jobs);
     *count = 0;
-    while (rc == 0 && (rc = tree_snapshot_before(s, s->txn, tree_snapshot_slot(&t), &t)) == 0)
-        if (t.rule == rule && ++*count > keep)
+    while (rc == 0 && (rc = tree_snapshot_before(s, s->txn, tree_snapshot_slot(&t), &t)) == 0) {
+        if (t.rule != rule || ++position <= s->snapshots->totals.keep[rule] ||
+            job_record_pins(&jobs, tree_snapshot_slot(&t), a->time_ns))
+            continue;
+        ++*count;
+        if (deletes)
             rc = tree_snapshot_delete(s, &t);
+    }
     return rc == -ENOENT ? 0 : rc;
 }
 
@@ -40,8 +50,8 @@ static int check_count(struct apply *a, enum tree_snapshot_rule rule)
     if (rule == TREE_SNAPSHOT_MANUAL)
         return EOVERFLOW;
     uint64_t count;
-    int rc = apply_retention(a->s, rule, UINT64_MAX, &count);
-    return rc == 0 && count < totals->keep[rule] ? EOVERFLOW : rc;
+    int rc = apply_retention(a, rule, false, &count);
+    return rc == 0 && count == 0 ? EOVERFLOW : rc;
 }
 
 static int check_snapshot(struct apply *a, uint64_t reserve)
@@ -75,7 +85,7 @@ int apply_snapshot(struct apply *a)
     memcpy(t.name, a->c->name, a->c->name_size);
     if (t.rule != TREE_SNAPSHOT_MANUAL) {
         s->snapshots->totals.period[t.rule] = a->c->number;
-        rc = apply_retention(s, t.rule, s->snapshots->totals.keep[t.rule] - 1, &count);
+        rc = apply_retention(a, t.rule, true, &count);
     }
     if (rc == 0) /* versions are made from stored records */
         rc = inode_flush(s);
@@ -95,6 +105,19 @@ int apply_snapshot_delete(struct apply *a)
     if (rc == 0 && a->s->snapshots->totals.count == 0)
         versions_set_reserve(a->s, 0);
     return rc;
+}
+
+int apply_snapshot_expire(struct apply *a)
+{
+    struct tree_snapshot t;
+    struct job_record jobs;
+    int rc = find(a, &t);
+    if (rc == 0)
+        rc = job_record_read(a->s, a->s->txn, &jobs);
+    if (rc)
+        return rc;
+    return job_record_pins(&jobs, tree_snapshot_slot(&t), a->time_ns) ? EBUSY
+                                                                      : apply_snapshot_delete(a);
 }
 
 int apply_snapshot_keep(struct apply *a)

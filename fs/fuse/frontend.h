@@ -13,6 +13,7 @@
 #include "fs/fuse/tables/takeover_mount.h"
 #include "fs/fuse/tables/operations.h"
 #include "fs/store/read/pending.h"
+#include "fs/pin_set.h"
 #include "fs/request.h"
 #include "fs/store/store.h"
 
@@ -166,6 +167,8 @@ struct frontend_view {
     bool has_fallen_back;    /* the mount is read-only and may be outdated */
 };
 void frontend_view(struct frontend *f, struct frontend_view *view);
+/* Adds the snapshots that programs on this mount are reading to @set. */
+void frontend_used_snapshots(struct frontend *f, struct pin_set *set);
 
 /* A call that waits. */
 struct frontend_wait {

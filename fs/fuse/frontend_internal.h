@@ -18,6 +18,7 @@
 #include "fs/fuse/tables/fence_state.h"
 #include "fs/fuse/tables/locked.h"
 #include "fs/fuse/tables/replay_state.h"
+#include "fs/fuse/tables/snapshot_use.h"
 #include "fs/fuse/look.h"
 #include "fs/fuse/system/io_uring.h"
 #include "fs/fuse/system/scoped_lock.h"
@@ -178,6 +179,7 @@ struct frontend {
     struct replay_state replay;
     struct core_dumps *core_dumps;
     struct uring_guard uring_guard;
+    struct snapshot_use snapshot_use;
     uint32_t worker_count;
     struct worker workers[];
 };

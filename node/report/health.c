@@ -16,6 +16,7 @@
 #include "node/report/http.h"
 #include "node/report/mounted.h"
 #include "node/report/writebehind_report.h"
+#include "node/snapshots/job_report.h"
 #include "node/snapshots/tree_snapshot_list.h"
 
 #define STALL_REPORT_NS (20 * NS_PER_S)
@@ -272,6 +273,15 @@ static void judge_schedule(const struct tree_snapshot_schedule *s, struct health
     }
 }
 
+static void add_job_problems(const struct host *h, struct health *health)
+{
+    struct job_problem problems[JOB_PROBLEMS];
+    size_t count = job_report_problems(h, problems);
+    for (size_t i = 0; i < count; i++)
+        memcpy(add_reason(health, problems[i].code, problems[i].remedy)->text, problems[i].text,
+               sizeof problems[i].text);
+}
+
 static void judge_comeback(const struct comeback *c, struct health *health)
 {
     struct reason *r = add_reason(health, "comes_back",
@@ -462,6 +472,7 @@ void health_judge(const struct sources *s, struct health *health)
     judge_fallback(h, health);
     judge_fences(h, health);
     judge_losses(s, health);
+    add_job_problems(h, health);
     if (view && view->needs_snapshot)
         judge_snapshot(s->snapshots, health);
     else if (view)

@@ -9,7 +9,7 @@ enum { REASONS_MAX = 16 };
 
 struct reason {
     const char *code, *what_to_do;
-    char text[256];
+    char text[512];
 };
 
 struct health {

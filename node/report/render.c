@@ -9,6 +9,7 @@
 #include "base/exit_codes.h"
 #include "base/limits.h"
 #include "base/units.h"
+#include "node/snapshots/job_report.h"
 #include "node/snapshots/tree_snapshot_summary.h"
 #include "rpc/admin.h"
 
@@ -201,12 +202,12 @@ static void render_head(FILE *out, const msgpack_object *status)
 /* Prints each problem, then what to do about it. */
 void render_reasons(FILE *out, const msgpack_object *status)
 {
-    char code[TEXT_ROOM], text[TEXT_ROOM], todo[TEXT_ROOM], line[3 * TEXT_ROOM];
+    char code[TEXT_ROOM], text[2 * TEXT_ROOM], todo[TEXT_ROOM], line[4 * TEXT_ROOM];
     const msgpack_object_array *reasons = array_of(status, "reasons");
     for (uint32_t i = 0; reasons && i < reasons->size; i++) {
         const msgpack_object *reason = &reasons->ptr[i];
         snprintf(line, sizeof line, "%s: %s", text_of(reason, "code", code),
-                 text_of(reason, "text", text));
+                 admin_get_text(reason, "text", text, sizeof text, "-"));
         fputs("  ! ", out);
         wrap(out, 4, line);
         fputs("    -> ", out);
@@ -534,6 +535,16 @@ static void render_backup(FILE *out, const msgpack_object *backup)
     render_line(out, "backup", line);
 }
 
+static void render_restores(FILE *out, const msgpack_object *status)
+{
+    char mount[PATH_ROOM], line[2 * PATH_ROOM];
+    const msgpack_object_array *all = admin_get_array(admin_get(status, "jobs"), "restores");
+    admin_get_text(admin_get(status, "mount"), "dir", mount, sizeof mount, "MNT");
+    for (uint32_t i = 0; i < all->size; i++)
+        render_line(out, "restore",
+                    job_report_restore_line(&all->ptr[i], mount, line, sizeof line));
+}
+
 /* Prints how far the snapshot is that comes from another member. */
 static void render_snapshot(FILE *out, const msgpack_object *status)
 {
@@ -692,6 +703,7 @@ void render_status(FILE *out, const msgpack_object *status)
         render_mount(out, status);
         render_space(out, status);
         render_backup(out, admin_get(status, "last_backup"));
+        render_restores(out, status);
         render_work_ahead(out, status);
     }
     render_snapshot(out, status);

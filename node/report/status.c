@@ -21,6 +21,7 @@
 #include "node/report/health.h"
 #include "node/report/http.h"
 #include "node/report/writebehind_report.h"
+#include "node/snapshots/job_report.h"
 #include "node/snapshots/tree_snapshot_list.h"
 #include "node/upkeep/digests.h"
 #include "node/writebehind/writebehind.h"
@@ -573,6 +574,7 @@ static void pack_status(const struct sources *s, struct buffer *b, bool is_publi
     pack_space(b, h);
     quota_summary_pack(b, h);
     tree_snapshot_pack_status(b, s->schedule, is_public);
+    job_report_pack(b, s->host, is_public);
     writebehind_report_pack(b, s);
     fence_report_pack(b, h);
     pack_end_map(b, map);

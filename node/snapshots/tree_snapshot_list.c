@@ -3,6 +3,7 @@
 #include <errno.h>
 
 #include "base/clock.h"
+#include "fs/store/read/job_record.h"
 
 static void pack_totals(struct buffer *b, const struct tree_snapshot_totals *totals)
 {
@@ -25,7 +26,10 @@ static int pack_snapshots(struct buffer *b, struct store_reader *reader,
 {
     struct tree_snapshot t = {.watermark.slot = 0};
     uint64_t freed = 0;
-    int rc;
+    struct job_record jobs;
+    int rc = job_record_read(reader->s, reader->txn, &jobs);
+    if (rc)
+        return rc;
     size_t array = pack_begin(b, "snapshots");
     while ((rc = store_snapshot_after(reader, tree_snapshot_slot(&t), &t)) == 0) {
         uint64_t held;
@@ -38,6 +42,7 @@ static int pack_snapshots(struct buffer *b, struct store_reader *reader,
         pack_key_u64(b, "time_s", t.time_ns / NS_PER_S);
         pack_key_u64(b, "slot", tree_snapshot_slot(&t));
         pack_key_text(b, "rule", tree_snapshot_rule_name(t.rule));
+        pack_key_bool(b, "in_use", job_record_pins(&jobs, tree_snapshot_slot(&t), clock_wall_ns()));
         pack_key_u64(b, "freed_with_older_bytes", freed);
         pack_end_map(b, map);
     }

@@ -9,6 +9,7 @@
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/level.h"
+#include "fs/job.h"
 #include "node/host/operator.h"
 #include "node/members/members.h"
 #include "node/snapshots/tree_snapshot_list.h"
@@ -149,6 +150,7 @@ struct tree_snapshot_change {
     struct fs_command command;
     char name[TREE_SNAPSHOT_NAME_MAX + 2];
     uint8_t keep[2 * (TREE_SNAPSHOT_RULES - 1)];
+    uint8_t job[JOB_SIZE_MAX];
 };
 
 static bool is_freeing(const struct host *h)
@@ -215,14 +217,38 @@ static bool read_keep(struct tree_snapshot_change *change, const msgpack_object 
     return true;
 }
 
+static void read_job(struct tree_snapshot_change *change, const msgpack_object *params)
+{
+    const struct host *h = change->host;
+    struct writer w = writer_of(change->job, sizeof change->job);
+    struct job job = {.kind = (enum job_kind)admin_get_u64(params, "kind", 0),
+                      .result = (enum job_result)admin_get_u64(params, "result", 0),
+                      .path_hash = admin_get_u64(params, "path_hash", 0),
+                      .token = admin_get_u64(params, "token", 0),
+                      .snapshot = admin_get_u64(params, "snapshot", 0),
+                      .overdue_s = admin_get_u64(params, "overdue_s", 0)};
+    admin_get_text(params, "host", job.host, sizeof job.host, h->membership.members[h->self].name);
+    admin_get_text(params, "path", job.path, sizeof job.path, "");
+    admin_get_text(params, "detail", job.detail, sizeof job.detail, "");
+    job_encode(&w, &job);
+    change->command.flags = (uint32_t)admin_get_u64(params, "flags", 0);
+    change->command.data = change->job;
+    change->command.data_size = (uint32_t)w.size;
+}
+
 /* Returns false if the parameters are invalid. */
 static bool read_command(struct tree_snapshot_change *change, const msgpack_object *params)
 {
     struct fs_command *c = &change->command;
     uint64_t op = admin_get_u64(params, "op", 0);
-    if ((op < FS_SNAPSHOT || op > FS_SNAPSHOT_ACCESS) && op != FS_SNAPSHOT_BACKED_UP)
+    if ((op < FS_SNAPSHOT || op > FS_SNAPSHOT_ACCESS) && op != FS_SNAPSHOT_BACKED_UP &&
+        op != FS_SNAPSHOT_EXPIRE && op != FS_JOB)
         return false;
     c->op = (enum fs_op)op;
+    if (op == FS_JOB) {
+        read_job(change, params);
+        return true;
+    }
     if (op == FS_SNAPSHOT_SCHEDULE)
         return read_keep(change, params);
     if (op == FS_SNAPSHOT_ACCESS) {
@@ -245,13 +271,13 @@ void tree_snapshot_on_change(void *requests, struct admin_request *r, const msgp
     }
     struct tree_snapshot_change *change = calloc(1, sizeof *change);
     ASSERT(change);
+    change->host = h;
     bool is_valid = read_command(change, params);
     if (!is_valid || h->membership.level < fs_op_level(change->command.op)) {
         reply_error(r, is_valid ? EPROTONOSUPPORT : EINVAL);
         free(change);
         return;
     }
-    change->host = h;
     change->asked = r;
     change->deadline_ns = clock_now_ns() + REPLY_NS;
     DL_APPEND(all->changes, change);

@@ -4,6 +4,8 @@
  *                             `slots`, the reply also has the space that deleting them would free.
  *   snapshot_change {op, name, flags, number, keep}
  *                             submits one of the FS_SNAPSHOT* commands -> {slot}
+ *   snapshot_change {op, flags, the fields of struct job}
+ *                             submits FS_JOB; the default `host` is this one
  *
  * A failure is not an error message but the reply {error: errno}, so that the command can decide
  * whether to try again. Besides the outcomes of the commands, the errors are ETIMEDOUT (no quorum;

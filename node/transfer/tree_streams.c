@@ -37,6 +37,7 @@ struct tree_stream {
     int cancel_reason;
     pthread_t thread;
     _Atomic bool is_cancelled, is_comparing, is_done;
+    _Atomic uint64_t slots[TREE_SIDES]; /* of a backup; a diff reads in a single transaction */
 
     /* These belong to the thread until it is done. */
     uint64_t cluster_id;
@@ -118,6 +119,8 @@ static int write_backup(struct tree_stream *t, struct store_reader *r, struct tr
     store_read_end(r);
     if (rc)
         return rc;
+    for (int side = 0; side < TREE_SIDES; side++)
+        atomic_store(&t->slots[side], tree_snapshot_slot(&t->snapshots[side]));
     tree_export_init(e, t->host->store, t->cluster_id, snapshot_of(t, TREE_OLD),
                      snapshot_of(t, TREE_NEW));
     while (rc == 0 && e->phase != EXPORT_DONE) {
@@ -412,6 +415,13 @@ void tree_streams_tick(void *streams)
         else
             supervise(t);
     }
+}
+
+void tree_streams_used_snapshots(const struct tree_streams *all, struct pin_set *set)
+{
+    for (struct tree_stream *t = all->list; t; t = t->next)
+        for (int side = 0; side < TREE_SIDES; side++)
+            pin_set_add(set, atomic_load(&t->slots[side]));
 }
 
 void tree_streams_stop(struct tree_streams *all)

@@ -27,6 +27,8 @@ bool tree_streams_on_request(struct tree_streams *all, struct admin_request *r, 
                              const msgpack_object *params, int fd);
 /* Every tick; @streams: a struct tree_streams. */
 void tree_streams_tick(void *streams);
+/* Adds the snapshots that running backups need to @set. */
+void tree_streams_used_snapshots(const struct tree_streams *all, struct pin_set *set);
 /* Before the store closes. */
 void tree_streams_stop(struct tree_streams *all);
 

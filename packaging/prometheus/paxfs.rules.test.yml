@@ -42,3 +42,44 @@ tests:
             exp_annotations:
               summary: no good backup has ever been recorded
               description: Set up `paxfs backup run`, or end your own backup script with `paxfs backup record`.
+
+  - name: backups and a restore have problems for a while
+    interval: 5m
+    input_series:
+      - {series: 'paxfs_backup_directories_failed{job="a",instance="n2"}', values: 0 1 1 1 0 0}
+      - {series: 'paxfs_backup_directories_damaged{job="a",instance="n2"}', values: 0 1 1 1 0 0}
+      - {series: 'paxfs_backup_directories_overdue{job="a",instance="n2"}', values: 0 1 1 1 0 0}
+      - {series: 'paxfs_restores_incomplete{job="a",instance="n2"}', values: 0 1 1 1 0 0}
+    alert_rule_test:
+      - eval_time: 15m
+        alertname: PaxfsBackupFailed
+        exp_alerts:
+          - exp_labels: {job: a, severity: warning}
+            exp_annotations:
+              summary: the last run of a backup directory has failed
+              description: "`paxfs status` shows the host, the path and the remedy."
+      - {eval_time: 25m, alertname: PaxfsBackupFailed}
+      - eval_time: 15m
+        alertname: PaxfsBackupLost
+        exp_alerts:
+          - exp_labels: {job: a, severity: warning}
+            exp_annotations:
+              summary: kept backups can no longer be restored
+              description: "`paxfs status` shows the host, the path and the remedy."
+      - {eval_time: 25m, alertname: PaxfsBackupLost}
+      - eval_time: 15m
+        alertname: PaxfsBackupOverdue
+        exp_alerts:
+          - exp_labels: {job: a, severity: warning}
+            exp_annotations:
+              summary: a backup directory has received no backup within its time limit
+              description: "`paxfs status` shows the host, the path and the remedy."
+      - {eval_time: 25m, alertname: PaxfsBackupOverdue}
+      - eval_time: 15m
+        alertname: PaxfsRestoreIncomplete
+        exp_alerts:
+          - exp_labels: {job: a, severity: warning}
+            exp_annotations:
+              summary: a restore in place has left its files partly restored
+              description: "`paxfs status` shows the host, the path and the remedy."
+      - {eval_time: 25m, alertname: PaxfsRestoreIncomplete}

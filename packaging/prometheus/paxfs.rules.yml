@@ -163,6 +163,38 @@ groups:
           summary: "no good backup has ever been recorded"
           description: "Set up `paxfs backup run`, or end your own backup script with `paxfs backup record`."
 
+      - alert: PaxfsBackupFailed
+        expr: max by (job) (paxfs_backup_directories_failed) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "the last run of a backup directory has failed"
+          description: "`paxfs status` shows the host, the path and the remedy."
+
+      - alert: PaxfsBackupLost
+        expr: max by (job) (paxfs_backup_directories_damaged) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "kept backups can no longer be restored"
+          description: "`paxfs status` shows the host, the path and the remedy."
+
+      - alert: PaxfsBackupOverdue
+        expr: max by (job) (paxfs_backup_directories_overdue) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "a backup directory has received no backup within its time limit"
+          description: "`paxfs status` shows the host, the path and the remedy."
+
+      - alert: PaxfsRestoreIncomplete
+        expr: max by (job) (paxfs_restores_incomplete) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "a restore in place has left its files partly restored"
+          description: "`paxfs status` shows the host, the path and the remedy."
+
       - alert: PaxfsFenced
         expr: paxfs_host_fenced == 1 or paxfs_fenced_services > 0
         for: 5m

@@ -6,6 +6,7 @@
 
 #include <linux/fuse.h>
 
+#include "base/clock.h"
 #include "fs/fuse/browse/browse_read.h"
 #include "fs/fuse/browse/browse_times.h"
 #include "fs/fuse/frontend_pseudo.h"
@@ -65,11 +66,22 @@ static void copy(fuse_req_t fuse, uint64_t node, const struct fuse_copy_file_ran
         submit_copy(fuse, &command);
 }
 
+/* Reads count because a previous daemon may have opened the file. */
+static void note_use(struct frontend *f, uint32_t opcode, const void *body)
+{
+    struct snapshot_use *use = &f->snapshot_use;
+    if (opcode == FUSE_READ)
+        snapshot_use_note(use, ((const struct fuse_read_in *)body)->fh, 0, clock_now_ns());
+    else if (opcode == FUSE_RELEASE || opcode == FUSE_RELEASEDIR)
+        snapshot_use_note(use, ((const struct fuse_release_in *)body)->fh, -1, clock_now_ns());
+}
+
 void browse_serve(fuse_req_t fuse, const struct fuse_in_header *in)
 {
     const void *body = in + 1;
     uint32_t opcode = in->opcode;
     uint64_t node = in->nodeid;
+    note_use(fuse_req_userdata(fuse), opcode, body);
     if (browse_read(fuse, opcode, node, body))
         return;
     bool is_lock = opcode == FUSE_GETLK || opcode == FUSE_SETLK || opcode == FUSE_SETLKW;

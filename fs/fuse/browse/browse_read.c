@@ -342,7 +342,9 @@ static void reply_open(const struct read_op *op, const struct fs_attr *attr)
         file.direct_io =
             !f->kernel.guards_uring ||
             !uring_is_used_by(&f->uring_guard, fuse_req_ctx(op->fuse)->pid, clock_now_ns());
-    fuse_reply_open(op->fuse, &file);
+    snapshot_use_note(&f->snapshot_use, file.fh, 1, clock_now_ns());
+    if (fuse_reply_open(op->fuse, &file) < 0)
+        snapshot_use_note(&f->snapshot_use, file.fh, -1, clock_now_ns());
 }
 
 static void reply(const struct read_op *op, const struct found *found)

@@ -248,6 +248,7 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
     f->locked = locked_new(config->kept);
     atomic_init(&f->refs, 1);
     f->free = frontend_free;
+    pthread_mutex_init(&f->snapshot_use.lock, NULL);
     pthread_mutex_init(&f->calls.lock, NULL);
     pthread_mutex_init(&f->closes.lock, NULL);
     lock_order_set(&f->closes.lock, LOCK_CLOSES);
@@ -513,6 +514,11 @@ void frontend_tick(struct frontend *f, uint64_t now_ns)
     closes_tick(f);
     if (fencing_tick(f))
         frontend_on_stopped(f);
+}
+
+void frontend_used_snapshots(struct frontend *f, struct pin_set *set)
+{
+    snapshot_use_collect(&f->snapshot_use, clock_now_ns(), set);
 }
 
 void frontend_view(struct frontend *f, struct frontend_view *view)

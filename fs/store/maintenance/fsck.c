@@ -30,6 +30,7 @@
 #include "fs/store/maintenance/quota_recount.h"
 #include "fs/store/maintenance/fsck_shared.h"
 #include "fs/store/maintenance/fsck_snapshots.h"
+#include "fs/store/read/job_record.h"
 #include "fs/store/read/loss_list.h"
 #include "fs/store/members.h"
 #include "fs/store/records/record.h"
@@ -477,6 +478,13 @@ static void judge_losses(struct check *k)
         say(k, "the record of write-behind losses cannot be read");
 }
 
+static void check_jobs(struct check *k)
+{
+    struct job_record record;
+    if (job_record_read(k->s, k->txn, &record))
+        say(k, "the record of restores and backup directories cannot be read");
+}
+
 static void say_sentence(void *check, const char *sentence)
 {
     say(check, "%s", sentence);
@@ -520,6 +528,7 @@ static void judge(struct check *k)
     judge_snapshots(k);
     judge_claims(k);
     judge_losses(k);
+    check_jobs(k);
     struct seen *seen, *next;
     struct data *d, *after;
     HASH_ITER(by_ino, k->inodes, seen, next)

@@ -8,6 +8,7 @@
 #include "fs/store/locks.h"
 #include "fs/store/members.h"
 #include "fs/store/orphan.h"
+#include "fs/store/read/job_record.h"
 #include "fs/store/records/record.h"
 #include "fs/store/sessions.h"
 
@@ -39,6 +40,8 @@ static int rebase(struct store *s, const struct member *alone)
             rc = forget_session(s, &s->sessions->sessions[i]);
     if (rc == 0)
         rc = locks_remove_all(s);
+    if (rc == 0)
+        rc = job_record_rebase(s);
     if (rc)
         return rc;
     claims_end_all(s->claims);

@@ -143,8 +143,7 @@ const msgpack_object *snapshot_client_find(const struct admin_response *list, co
     return entry;
 }
 
-/* Sets @slot to that of the snapshot @name, or to 0 if there is none. */
-static int find_slot(const char *state_dir, const char *name, uint64_t *slot)
+int snapshot_client_find_slot(const char *state_dir, const char *name, uint64_t *slot)
 {
     struct admin_response list;
     if (snapshot_client_list(state_dir, &list) < 0)
@@ -192,7 +191,7 @@ static int fail_create(const char *name, int error)
                  name, TREE_SNAPSHOTS_MAX);
     else
         return fail(error, true);
-    return -1;
+    return error == ENOSPC ? -ENOSPC : -1;
 }
 
 int snapshot_client_create(const char *state_dir, const char *name, uint64_t *slot)
@@ -204,7 +203,7 @@ int snapshot_client_create(const char *state_dir, const char *name, uint64_t *sl
         return -1;
     }
     /* Without a quorum this fails first, so that no snapshot appears long after the error. */
-    if (find_slot(state_dir, name, slot) < 0)
+    if (snapshot_client_find_slot(state_dir, name, slot) < 0)
         return -1;
     if (*slot != 0)
         return fail_create(name, EEXIST);
@@ -212,7 +211,7 @@ int snapshot_client_create(const char *state_dir, const char *name, uint64_t *sl
     pack_key_text(&c.params, "name", name);
     int rc = change(&c, slot);
     if (rc == EEXIST && c.is_repeated) {
-        if (find_slot(state_dir, name, slot) < 0)
+        if (snapshot_client_find_slot(state_dir, name, slot) < 0)
             return -1;
         return *slot ? 0 : fail_missing(name);
     }
@@ -254,13 +253,48 @@ int snapshot_client_delete(const char *state_dir, const char *name, uint64_t slo
             return rc == ENOENT ? 0 : fail(rc, true);
         usleep(RETRY_US);
         uint64_t current;
-        if (find_slot(state_dir, name, &current) < 0) {
+        if (snapshot_client_find_slot(state_dir, name, &current) < 0) {
             complain("snapshot '%s' may have been deleted; see paxfs snapshot list", name);
             return -1;
         }
         if (current != slot)
             return 0;
     }
+}
+
+/* A daemon of an older version replies with EINVAL. */
+static bool is_unsupported(int error)
+{
+    return error == EPROTONOSUPPORT || error == EINVAL;
+}
+
+int snapshot_client_expire(const char *state_dir, const char *name, uint64_t slot)
+{
+    struct call c = begin_change(state_dir, FS_SNAPSHOT_EXPIRE, 1);
+    pack_key_text(&c.params, "name", name);
+    int rc = change(&c, NULL);
+    if (is_unsupported(rc))
+        return snapshot_client_delete(state_dir, name, slot);
+    return rc == EBUSY ? 1 : rc == ENOENT ? 0 : fail(rc, true);
+}
+
+int snapshot_client_job(const char *state_dir, enum job_step step, const struct job *job)
+{
+    struct call c = begin_change(state_dir, FS_JOB, 10);
+    pack_key_u64(&c.params, "flags", step);
+    pack_key_u64(&c.params, "kind", job->kind);
+    pack_key_u64(&c.params, "result", job->result);
+    pack_key_u64(&c.params, "path_hash", job->path_hash);
+    pack_key_u64(&c.params, "token", job->token);
+    pack_key_u64(&c.params, "snapshot", job->snapshot);
+    pack_key_u64(&c.params, "overdue_s", job->overdue_s);
+    pack_key_text(&c.params, "host", job->host[0] ? job->host : NULL);
+    pack_key_text(&c.params, "path", job->path);
+    pack_key_text(&c.params, "detail", job->detail);
+    int rc = change(&c, NULL);
+    if (is_unsupported(rc))
+        return EPROTONOSUPPORT;
+    return rc == ENOENT || rc == EOVERFLOW || rc == EBUSY || rc == ESTALE ? rc : fail(rc, false);
 }
 
 int snapshot_client_keep(const char *state_dir, const char *name)
@@ -278,7 +312,7 @@ int snapshot_client_backed_up(const char *state_dir, const char *name)
     struct call c = begin_change(state_dir, FS_SNAPSHOT_BACKED_UP, 1);
     pack_key_text(&c.params, "name", name);
     int rc = change(&c, NULL);
-    if (rc != EPROTONOSUPPORT && rc != EINVAL) /* an older daemon replies with EINVAL */
+    if (!is_unsupported(rc))
         return rc == ENOENT ? fail_missing(name) : fail(rc, true);
     complain("backup: paxfs status shows backups only from feature level %d on; upgrade all hosts, "
              "then run paxfs upgrade finish",

@@ -18,6 +18,7 @@ int command_snapshot(int argc, char **argv)
         {"create", snapshot_create}, {"list", snapshot_list},         {"ls", snapshot_list},
         {"delete", snapshot_delete}, {"schedule", snapshot_schedule}, {"keep", snapshot_keep},
         {"access", snapshot_access}, {"diff", snapshot_diff},         {"restore", snapshot_restore},
+        {"abandon", snapshot_abandon},
     };
     if (argc < 2)
         usage_refuse(snapshot_usage, EXIT_FAILED);

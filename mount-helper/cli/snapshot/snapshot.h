@@ -6,6 +6,7 @@
 int snapshot_create(int argc, char **argv);   /* create.c */
 int snapshot_keep(int argc, char **argv);     /* create.c */
 int snapshot_list(int argc, char **argv);     /* list.c */
+int snapshot_abandon(int argc, char **argv);  /* abandon.c */
 int snapshot_delete(int argc, char **argv);   /* delete.c */
 int snapshot_restore(int argc, char **argv);  /* restore.c */
 int snapshot_diff(int argc, char **argv);     /* diff.c */

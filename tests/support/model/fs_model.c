@@ -880,8 +880,11 @@ static int dispatch(struct model *m)
     case FS_ACKNOWLEDGE_LOSSES:
     case FS_SNAPSHOT:
     case FS_SNAPSHOT_DELETE:
+    case FS_SNAPSHOT_EXPIRE:
     case FS_SNAPSHOT_KEEP:
     case FS_SNAPSHOT_BACKED_UP:
+    case FS_SNAPSHOT_PIN:
+    case FS_JOB:
     case FS_SNAPSHOT_SCHEDULE:
     case FS_SNAPSHOT_ACCESS:
     case FS_SNAPSHOT_COPY:

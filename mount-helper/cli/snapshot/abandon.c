@@ -1,0 +1,37 @@
+/* mount-helper/cli/snapshot/abandon.c: `paxfs snapshot abandon`. */
+#include <unistd.h>
+
+#include "base/arguments.h"
+#include "base/escape.h"
+#include "base/exit_codes.h"
+#include "mount-helper/cli/common/usage.h"
+#include "mount-helper/cli/snapshot/jobs.h"
+#include "mount-helper/cli/snapshot/place.h"
+#include "mount-helper/cli/snapshot/snapshot.h"
+#include "mount-helper/cli/snapshot/usage.h"
+#include "mount-helper/complain.h"
+
+int snapshot_abandon(int argc, char **argv)
+{
+    const struct argument options[] = {{"help", 'h', .print = snapshot_usage}};
+    char state_dir[PATH_MAX];
+    struct place place;
+    arguments_read(argc, argv, options, EXIT_FAILED);
+    if (argc - optind != 1)
+        usage_refuse(snapshot_usage, EXIT_FAILED);
+    if (place_find(argv[optind], &place) < 0)
+        return EXIT_FAILED;
+    if (!place.mount_size) {
+        complain("%s is not below a paxfs mount point; give the path that paxfs status shows",
+                 place.path);
+        return EXIT_FAILED;
+    }
+    if (place_state_dir(&place, state_dir) < 0)
+        return EXIT_FAILED;
+    int rc = jobs_forget(state_dir, JOB_RESTORE, place.path + place.mount_size, NULL);
+    if (rc > 0)
+        complain("there is no incomplete restore at or below %s; see paxfs status", place.path);
+    if (rc == 0)
+        printf("abandoned the restore of %s; its files stay as they are\n", ESCAPED(place.path));
+    return rc ? EXIT_FAILED : EXIT_FINE;
+}

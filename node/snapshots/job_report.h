@@ -1,0 +1,23 @@
+/* node/snapshots/job_report.h: restores in place and backup directories in `paxfs status`, from the
+ * local store. docs/REFERENCE.md describes the keys. */
+#ifndef NODE_SNAPSHOTS_JOB_REPORT_H
+#define NODE_SNAPSHOTS_JOB_REPORT_H
+
+#include "node/host/host.h"
+
+enum { JOB_PROBLEMS = 4, JOB_PROBLEM_SIZE = 512 };
+
+struct job_problem {
+    const char *code, *remedy;
+    char text[JOB_PROBLEM_SIZE];
+};
+
+/* Describes the first job with each kind of problem, and returns their number. Loop thread. */
+size_t job_report_problems(const struct host *h, struct job_problem problems[JOB_PROBLEMS]);
+/* Packs the key `jobs`. With @is_public, restores have no paths and names. Loop thread. */
+void job_report_pack(struct buffer *b, const struct host *h, bool is_public);
+/* Formats one entry of `jobs.restores`. @mount is the mount point. */
+const char *job_report_restore_line(const msgpack_object *restore, const char *mount, char *out,
+                                    size_t room);
+
+#endif

@@ -1,0 +1,173 @@
+"""Snapshots that are in use, and what every host reports about restores in place and backup directories."""
+import os, signal, subprocess, time
+
+from harness import PAXFS, check, run, test, wait_until
+from snapshots import paused, snapshot, snapshot_json, snapshot_names
+from test_backup import MIB, tree_of
+from test_clocks import HOUR, set_clock, start_with_clock
+from test_snapshot_schedule import MORNING, TICKS_S
+from trees import read
+
+METRICS = {"backup_failed": "paxfs_backup_directories_failed", "backup_lost": "paxfs_backup_directories_damaged",
+           "backup_overdue": "paxfs_backup_directories_overdue", "restore_incomplete": "paxfs_restores_incomplete"}
+
+
+class Clocks:
+    def __init__(self, c):
+        self.c, self.offset, self.hours = c, MORNING - time.time(), 0
+        for k in c.members():
+            c.stop(k)
+            start_with_clock(c, k, self.offset)
+
+    def advance(self, hours):
+        self.hours += hours
+        for k in self.c.members():
+            set_clock(self.c, k, self.offset + self.hours * HOUR, -self.hours * HOUR)
+
+    def next_hourly(self):
+        """Returns the name of the new snapshot."""
+        before = set(snapshot_names(self.c, 1))
+        time.sleep(TICKS_S) # the pause between two snapshots starts when a host sees the first
+        self.advance(1)
+        snapshot(self.c, 1, "schedule", "hourly=1")
+        return wait_until(lambda: set(snapshot_names(self.c, 1)) - before, 30, "an hourly snapshot").pop()
+
+
+def fill(directory, count, size=100):
+    os.makedirs(directory, exist_ok=True)
+    for i in range(count):
+        with open("%s/%d" % (directory, i), "wb") as f:
+            f.write(os.urandom(size))
+
+
+def await_in_use(c, *names):
+    def in_use():
+        return [s["name"] for s in snapshot_json(c, 1, "list")["snapshots"] if s["in_use"]]
+    wait_until(lambda: in_use() == list(names), 20, "exactly %s are in use" % (names,))
+
+
+def await_problems(c, *codes):
+    def reports(k):
+        status, metrics = c.status(k), read(c.mnt(k, ".paxfs", "metrics")).decode()
+        return ({r["code"] for r in status["reasons"]} & set(METRICS) == set(codes) and
+                (not codes or status["health"] == "degraded") and
+                all("\n%s %d\n" % (metric, code in codes) in metrics for code, metric in METRICS.items()))
+    for k in c.running():
+        wait_until(lambda: reports(k), 20, "n%d reports exactly %s" % (k, codes))
+
+
+def status_text(c, k):
+    return " ".join(run(PAXFS, "status", "--state", c.state(k), expect=None).output.split())
+
+
+def restore_command(c, k, name):
+    return [PAXFS, "snapshot", "restore", name, c.mnt(k, "secret"), "--in-place"]
+
+
+@test()
+def the_schedule_spares_the_source_of_a_restore_which_every_host_reports_when_it_is_interrupted(c):
+    clocks = Clocks(c)
+    fill(c.mnt(1, "secret"), 20)
+    wanted = tree_of(c.mnt(1, "secret"))
+    source = clocks.next_hourly()
+    run("find", c.mnt(1, "secret"), "-type", "f", "-delete")
+    with paused(restore_command(c, 2, source), "copy_file_range", 1) as process:
+        clocks.next_hourly()
+        await_problems(c)
+        wait_until(lambda: "running on n2" in status_text(c, 3), 10, "n3 shows the restore")
+        os.killpg(process.pid, signal.SIGKILL)
+    await_problems(c, "restore_incomplete")
+    text = status_text(c, 3)
+    check("%s from snapshot %s" % (c.mnt(3, "secret"), source) in text and "before-restore-" in text, text)
+    check(b"secret" not in read(c.mnt(3, ".paxfs", "status")), "all users can see the path")
+    clocks.next_hourly()
+    run(*restore_command(c, 3, source))
+    check(tree_of(c.mnt(1, "secret")) == wanted, "the repeated restore is incomplete")
+    await_problems(c)
+    await_in_use(c)
+    clocks.next_hourly()
+    check(source not in snapshot_names(c, 1), "the source never expires")
+
+
+@test()
+def a_restore_outlives_its_daemon_excludes_another_and_can_be_abandoned_after_its_host_fails(c):
+    fill(c.mnt(1, "secret"), 20)
+    snapshot(c, 1, "create", "good")
+    run("find", c.mnt(1, "secret"), "-type", "f", "-delete")
+    with paused(restore_command(c, 2, "good"), "copy_file_range", 1) as process:
+        run(PAXFS, "restart", "--state", c.state(2))
+        second = run(*restore_command(c, 3, "good"), expect=1)
+        check("another restore" in second.output, second)
+        await_problems(c)
+        c.kill(2)
+        os.killpg(process.pid, signal.SIGKILL)
+    await_problems(c, "restore_incomplete")
+    run(PAXFS, "snapshot", "abandon", c.mnt(1, "other"), expect=1)
+    run(PAXFS, "snapshot", "abandon", c.mnt(1, "secret"))
+    c.start(2)
+    await_problems(c)
+
+
+@test()
+def the_schedule_spares_what_a_backup_or_any_program_reads_until_it_dies(c):
+    clocks = Clocks(c)
+    fill(c.mnt(1, "d"), 4, MIB)
+    backed_up = clocks.next_hourly()
+    with subprocess.Popen([PAXFS, "backup", "-", "--snapshot", backed_up, "--state", c.state(2)],
+                          stdout=subprocess.PIPE) as backup:
+        await_in_use(c, backed_up)
+        browsed = clocks.next_hourly()
+        with subprocess.Popen(["sh", "-c", 'exec cat 3<"$0"', c.mnt(3, ".paxfs", "snapshots", browsed, "d")],
+                              stdin=subprocess.PIPE) as reader:
+            await_in_use(c, backed_up, browsed)
+            clocks.next_hourly()
+            await_in_use(c, backed_up, browsed)
+            reader.kill()
+        check(len(backup.stdout.read()) > 4 * MIB and backup.wait() == 0, "the backup has failed")
+    await_in_use(c)
+    check([clocks.next_hourly()] == snapshot_names(c, 1), "unused snapshots stay")
+
+
+@test()
+def every_host_reports_failed_killed_lost_and_overdue_backups(c):
+    clocks = Clocks(c)
+    disk, path = c.dir + "/disk", c.dir + "/disk/backups"
+    command = [PAXFS, "backup", "run", path, "--state", c.state(1)]
+
+    def recover():
+        run(*command)
+        await_problems(c)
+
+    os.mkdir(disk)
+    run("mount", "-t", "tmpfs", "-o", "size=1M", "tmpfs", disk)
+    fill(c.mnt(1, "d"), 2, MIB)
+    run(PAXFS, "backup", "init", path, "--state", c.state(1), "--keep", "last=1", "--full-every", "1")
+    await_problems(c)
+    run(*command, expect=1)
+    await_problems(c, "backup_failed")
+    check(path + " on n1" in status_text(c, 2), status_text(c, 2))
+    run("mount", "-o", "remount,size=60M", disk)
+    recover()
+
+    with paused(command, "mkdir,mkdirat", 1) as process:
+        run(*command, expect=1) # a second run is refused, which is no failure of the first
+        await_problems(c)
+        os.killpg(process.pid, signal.SIGKILL)
+    await_problems(c, "backup_failed")
+    recover()
+
+    run("find", path, "-name", "*.pax", "-delete")
+    run(*command, expect=2)
+    await_problems(c, "backup_lost")
+    recover()
+
+    clocks.advance(35)
+    await_problems(c)
+    clocks.advance(2)
+    await_problems(c, "backup_overdue")
+    run("umount", disk)
+    run(*command, expect=1)
+    await_problems(c, "backup_overdue", "backup_failed")
+    run(PAXFS, "backup", "forget", path, "--host", "n1", "--state", c.state(3))
+    run(*command, expect=1)
+    await_problems(c)
