@@ -8,11 +8,14 @@
 #include <xxhash.h>
 
 #include "base/clock.h"
+#include "base/escape.h"
+#include "mount-helper/cli/common/asking.h"
 #include "mount-helper/cli/snapshot/client.h"
 #include "mount-helper/complain.h"
 
 #define BUSY_NS  (15 * NS_PER_S) /* by default, the session of a dead host has expired by then */
 #define RETRY_US 100000
+#define REPLY_MS 30000
 
 static void copy_truncated(char *to, size_t room, const char *text)
 {
@@ -76,6 +79,28 @@ static int begin(struct running_job *j, const char *state_dir, struct job job)
 int jobs_begin_restore(struct running_job *j, const char *state_dir, const char *path)
 {
     return begin(j, state_dir, job_of(JOB_RESTORE, path, 0));
+}
+
+int jobs_is_incomplete(const char *state_dir, const char *path, const char *snapshot)
+{
+    const struct job job = job_of(JOB_RESTORE, path[0] ? path : "/", 0);
+    char listed[4 * JOB_PATH_MAX + 1], source[TREE_SNAPSHOT_NAME_MAX + 1];
+    struct admin_response status;
+    uint64_t slot;
+    if (snapshot_client_find_slot(state_dir, snapshot, &slot) < 0 || /* makes the store current */
+        asking_call_with(state_dir, "status", NULL, -1, REPLY_MS, &status) < 0)
+        return -1;
+    const msgpack_object_array *all =
+        admin_get_array(admin_get(&status.result, "jobs"), "restores");
+    bool is_found = false;
+    for (uint32_t i = 0; i < all->size && !is_found; i++) {
+        admin_get_text(&all->ptr[i], "snapshot", source, sizeof source, "");
+        admin_get_text(&all->ptr[i], "path", listed, sizeof listed, "");
+        escape_undo(listed);
+        is_found = strcmp(listed, job.path) == 0 && strcmp(source, snapshot) == 0;
+    }
+    admin_response_deinit(&status);
+    return is_found;
 }
 
 int jobs_change_files(struct running_job *j, const char *snapshot, const char *undo)

@@ -18,6 +18,8 @@ struct running_job {
 /* @path starts at the root of the filesystem, which is "". Fails if another restore of any of these
  * files does not end within 15 s. */
 int jobs_begin_restore(struct running_job *j, const char *state_dir, const char *path);
+/* Returns 1 if a restore of @path from @snapshot has changed files and is not complete. */
+int jobs_is_incomplete(const char *state_dir, const char *path, const char *snapshot);
 /* Must precede the first change of a file. Protects @snapshot from the schedule. @undo may be "".
  */
 int jobs_change_files(struct running_job *j, const char *snapshot, const char *undo);

@@ -46,7 +46,7 @@ static struct fs_outcome create(enum tree_snapshot_rule rule)
 
 static uint64_t create_hourly_after(uint64_t pause_ns)
 {
-    f.pause_ns = pause_ns;
+    f.pause_ns = (f.store->meta.time_ns + pause_ns - store_fixture_time(f.slot)) / (f.slot + 1);
     struct fs_outcome outcome = create(TREE_SNAPSHOT_HOURLY);
     f.pause_ns = 0;
     cr_assert_eq(outcome.error, 0);
