@@ -55,11 +55,11 @@ enum {
 /* paxfs backup run, paxfs backup prune */
 enum {
     BACKUP_RUN_DONE = 0,    /* success */
-    BACKUP_RUN_FAILED = 1,  /* no backup was added or deleted */
-    BACKUP_RUN_WARNING = 2, /* the newest backup is good, but another problem was found */
+    BACKUP_RUN_FAILED = 1,  /* no backup was added, or prune could not run */
+    BACKUP_RUN_WARNING = 2, /* done, but a kept backup is lost or another problem was found */
 };
 
-/* paxfs backup verify */
+/* paxfs backup verify, paxfs backup list */
 enum {
     RESTORABLE_YES = 0,     /* every backup would restore */
     RESTORABLE_UNKNOWN = 1, /* the check could not run */

@@ -68,7 +68,7 @@ _paxfs() {
         1:*) words="$commands help --help --version" ;;
         2:help) words="all $commands" ;;
         2:member) words='ls add remove replace promote set-addr' ;;
-        2:backup) words='init run prune record ls extract verify --snapshot --since --state --strict' ;;
+        2:backup) words='init run list prune forget record ls extract verify --snapshot --since --state --strict' ;;
         2:snapshot) words='create list delete restore abandon diff schedule keep access' ;;
         2:keys) words='rotate' ;;
         2:leader) words='transfer' ;;
@@ -95,7 +95,7 @@ _paxfs() {
             ;;
         *:keys | *:leader | *:upgrade | *:start | *:stop | *:compact | *:debug) words='--state' ;;
         *:restart) words='--state --timeout' ;;
-        *:backup) words='--keep --full-every --full --dry-run --snapshot --since --state --strict --recursive --to --json --salvage' ;;
+        *:backup) words='--keep --full-every --overdue-after --lost --host --full --dry-run --snapshot --since --state --strict --recursive --to --json --salvage' ;;
         *:mount) words='-o --update-fstab' ;;
         *:umount) words='-l' ;;
         *:fsck) words='--snapshots' ;;

@@ -14,6 +14,7 @@
 #include "base/escape.h"
 #include "base/note.h"
 #include "base/quantity.h"
+#include "mount-helper/cli/backup_dir/full_disk.h"
 #include "mount-helper/cli/common/asking.h"
 #include "mount-helper/cli/common/locate.h"
 #include "mount-helper/cli/common/own_state.h"
@@ -28,9 +29,9 @@ enum { SETTINGS_SIZE = ESCAPED_SIZE + 512, STATUS_MS = 30000 };
 int backup_dir_fail(const struct backup_dir *d, const char *action, const char *name, int rc)
 {
     complain("backup: cannot %s %s/%s: %s; %s", action, d->path, name, strerror(-rc),
-             rc == -ENOSPC || rc == -EDQUOT ? "free some space on that disk"
-                                            : "check the directory and its disk");
-    return -1;
+             full_disk_is_cause(rc) ? "free some space on that disk"
+                                    : "check the directory and its disk");
+    return rc;
 }
 
 void backup_dir_name_snapshot(const struct backup_dir *d, uint64_t number,
@@ -49,8 +50,9 @@ bool backup_dir_owns_snapshot(const struct backup_dir *d, const char *name)
 
 /* ---- settings ---- */
 
-static int parse_policy(struct backup_dir *d, const char *keep, const char *full_every)
+int backup_dir_change(struct backup_dir *d, const struct backup_settings *given)
 {
+    const char *keep = given->keep, *full_every = given->full_every, *hours = given->overdue_after;
     if (keep && !retention_parse(keep, &d->retention)) {
         complain("backup: --keep '%s' is invalid; use a list such as " BACKUP_KEEP_DEFAULT
                  " that keeps at least one backup. The rules are last, hourly, daily, weekly, "
@@ -64,7 +66,20 @@ static int parse_policy(struct backup_dir *d, const char *keep, const char *full
                  full_every, BACKUP_CHAIN_MAX);
         return -1;
     }
+    if (hours && (quantity_parse_count(hours, &d->overdue_hours) < 0 ||
+                  d->overdue_hours > BACKUP_OVERDUE_MAX)) {
+        complain("backup: --overdue-after '%s' is invalid; use a number of hours up to %d, or 0 "
+                 "for never",
+                 hours, BACKUP_OVERDUE_MAX);
+        return -1;
+    }
+    d->has_overdue |= hours != NULL;
     return 0;
+}
+
+uint64_t backup_dir_overdue_s(const struct backup_dir *d)
+{
+    return d->overdue_hours * 60 * 60;
 }
 
 static bool take_line(char **text, const char *key, char *out, size_t room)
@@ -91,16 +106,24 @@ static int read_settings(struct backup_dir *d)
         return -1;
     }
     escape_undo(d->state_dir);
-    return parse_policy(d, keep, full_every);
+    snprintf(d->work_dir, sizeof d->work_dir, "unfinished-%s", d->id);
+    const char *hours = note_next(&rest, "overdue-after="); /* version 0.9.0 ignores this line */
+    struct backup_settings stored = {NULL, keep, full_every,
+                                     hours ? hours : BACKUP_OVERDUE_DEFAULT};
+    rc = backup_dir_change(d, &stored);
+    d->has_overdue = hours != NULL;
+    return rc;
 }
 
-static int write_settings(const struct backup_dir *d)
+int backup_dir_save(const struct backup_dir *d)
 {
-    char text[SETTINGS_SIZE], keep[RETENTION_TEXT_SIZE];
-    snprintf(text, sizeof text, "id=%s\ncluster=%s\nstate=%s\nkeep=%s\nfull-every=%" PRIu64 "\n",
+    char text[SETTINGS_SIZE], keep[RETENTION_TEXT_SIZE], overdue[48] = "";
+    if (d->has_overdue)
+        snprintf(overdue, sizeof overdue, "overdue-after=%" PRIu64 "\n", d->overdue_hours);
+    snprintf(text, sizeof text, "id=%s\ncluster=%s\nstate=%s\nkeep=%s\nfull-every=%" PRIu64 "\n%s",
              d->id, d->cluster_id, ESCAPED(d->state_dir), retention_format(&d->retention, keep),
-             d->full_every);
-    int rc = note_write(".", SETTINGS_FILE, text);
+             d->full_every, overdue);
+    int rc = full_disk_write_note(SETTINGS_FILE, text);
     if (rc < 0)
         return backup_dir_fail(d, "write", SETTINGS_FILE, rc);
     printf("%s: keeps %s; one backup in %" PRIu64 " is full\n", ESCAPED(d->path), keep,
@@ -136,7 +159,7 @@ static int lock(struct backup_dir *d)
     return -1;
 }
 
-int backup_dir_open(struct backup_dir *d, const char *path)
+static int enter_existing(struct backup_dir *d, const char *path)
 {
     *d = (struct backup_dir){.lock = -1};
     if (enter(d, path) < 0)
@@ -147,13 +170,29 @@ int backup_dir_open(struct backup_dir *d, const char *path)
                  d->path);
         return -1;
     }
-    return lock(d) < 0 ? -1 : read_settings(d);
+    return 0;
+}
+
+int backup_dir_open(struct backup_dir *d, const char *path)
+{
+    return enter_existing(d, path) < 0 || lock(d) < 0 ? -1 : read_settings(d);
+}
+
+int backup_dir_open_unlocked(struct backup_dir *d, const char *path)
+{
+    return enter_existing(d, path) < 0 ? -1 : read_settings(d);
 }
 
 void backup_dir_close(struct backup_dir *d)
 {
     if (d->lock >= 0)
         close(d->lock);
+}
+
+int backup_dir_remove_work(const struct backup_dir *d)
+{
+    int rc = disk_remove_tree(d->work_dir);
+    return rc < 0 ? backup_dir_fail(d, "delete", d->work_dir, rc) : 0;
 }
 
 void backup_dir_follow_state(struct backup_dir *d)
@@ -171,6 +210,7 @@ int backup_dir_check_cluster(struct backup_dir *d)
     if (asking_call(d->state_dir, "status", NULL, STATUS_MS, &status) < 0)
         return -1;
     admin_get_text(&status.result, "cluster_id", id, sizeof id, "");
+    d->recorded_slot = admin_get_u64(admin_get(&status.result, "last_backup"), "slot", 0);
     admin_response_deinit(&status);
     if (strtoull(id, NULL, 16) == 0) {
         complain("backup: the daemon of %s has no cluster yet; see paxfs status", d->state_dir);
@@ -213,17 +253,24 @@ static int choose_id(struct backup_dir *d)
     return rc < 0 ? backup_dir_fail(d, "create", SETTINGS_FILE, rc) : 0;
 }
 
-/* @state_dir is empty if the present one stays. A full disk can be pruned without a cluster. */
+/* @state_dir is empty if none was given. A full disk can be pruned without a cluster. */
 static int update(struct backup_dir *d, const char *state_dir, const struct backup_settings *given)
 {
     if (lock(d) < 0 || (has_settings() ? read_settings(d) : choose_id(d)) < 0)
         return -1;
-    if (state_dir[0]) {
+    if (state_dir[0])
         snprintf(d->state_dir, sizeof d->state_dir, "%s", state_dir);
-        if (backup_dir_check_cluster(d) < 0)
-            return -1;
-    }
-    return parse_policy(d, given->keep, given->full_every) < 0 ? -1 : write_settings(d);
+    else
+        backup_dir_follow_state(d);
+    bool is_offline = !state_dir[0] && daemon_probe(d->state_dir) != 0;
+    if (is_offline)
+        complain("backup: warning: %s has the backups of cluster %s, whose daemon is not running "
+                 "in %s; the settings apply to those backups. Another cluster needs its own "
+                 "directory",
+                 d->path, d->cluster_id, d->state_dir);
+    else if (backup_dir_check_cluster(d) < 0)
+        return -1;
+    return backup_dir_change(d, given) < 0 || backup_dir_save(d) < 0 ? -1 : is_offline;
 }
 
 static bool is_initialized(const char *path)
@@ -233,12 +280,13 @@ static bool is_initialized(const char *path)
            access(file, F_OK) == 0;
 }
 
-int backup_dir_init(const char *path, const struct backup_settings *given)
+int backup_dir_init(struct backup_dir *d, const char *path, const struct backup_settings *given)
 {
-    struct backup_dir d = {.lock = -1};
+    const struct backup_settings defaults = {NULL, BACKUP_KEEP_DEFAULT, BACKUP_FULL_EVERY_DEFAULT,
+                                             BACKUP_OVERDUE_DEFAULT};
     char state_dir[PATH_MAX] = "";
-    if (parse_policy(&d, BACKUP_KEEP_DEFAULT, BACKUP_FULL_EVERY_DEFAULT) < 0 ||
-        parse_policy(&d, given->keep, given->full_every) < 0)
+    *d = (struct backup_dir){.lock = -1};
+    if (backup_dir_change(d, &defaults) < 0 || backup_dir_change(d, given) < 0)
         return -1;
     if ((given->state || !is_initialized(path)) && locate_state_dir(given->state, state_dir) < 0)
         return -1;
@@ -248,12 +296,12 @@ int backup_dir_init(const char *path, const struct backup_settings *given)
                  strerror(errno));
         return -1;
     }
-    memcpy(d.state_dir, state_dir, sizeof state_dir);
-    int rc = enter(&d, path) < 0 || check_disk(&d) < 0 ? -1 : update(&d, state_dir, given);
-    backup_dir_close(&d);
+    memcpy(d->state_dir, state_dir, sizeof state_dir);
+    int rc = enter(d, path) < 0 || check_disk(d) < 0 ? -1 : update(d, state_dir, given);
+    backup_dir_close(d);
     if (is_new && rc < 0)
-        (void)rmdir(d.path);
+        (void)rmdir(d->path);
     else if (is_new && (rc = disk_sync_dir("..")) < 0)
-        return backup_dir_fail(&d, "sync", "..", rc);
+        return backup_dir_fail(d, "sync", "..", rc);
     return rc;
 }

@@ -44,8 +44,19 @@ const char *retention_format(const struct retention *r, char out[RETENTION_TEXT_
     return out;
 }
 
-static uint64_t period_of(enum retention_rule rule, const struct tree_identity *snapshot)
+bool retention_halve(struct retention *r)
 {
+    bool is_lower = false;
+    for (int rule = 0; rule < RETENTION_RULES; rule++) {
+        is_lower |= r->keep[rule] > 1;
+        r->keep[rule] -= r->keep[rule] / 2;
+    }
+    return is_lower;
+}
+
+static uint64_t period_of(enum retention_rule rule, const struct backup_entry *all, size_t index)
+{
+    const struct tree_identity *snapshot = &all[index].header.snapshot;
     switch (rule) {
     case RETENTION_HOURLY:
         return tree_snapshot_period(TREE_SNAPSHOT_HOURLY, snapshot->time_ns);
@@ -60,7 +71,7 @@ static uint64_t period_of(enum retention_rule rule, const struct tree_identity *
     case RETENTION_LAST:
     case RETENTION_RULES:
     default:
-        return snapshot->slot;
+        return index;
     }
 }
 
@@ -69,7 +80,7 @@ static void apply_rule(enum retention_rule rule, uint64_t keep, struct backup_en
 {
     uint64_t previous = UINT64_MAX;
     for (size_t i = count; i-- > 0 && keep > 0;) {
-        uint64_t period = period_of(rule, &all[i].header.snapshot);
+        uint64_t period = period_of(rule, all, i);
         if (period == previous || (needs_restorable && !all[i].is_restorable))
             continue;
         all[i].is_kept = true;
@@ -80,7 +91,7 @@ static void apply_rule(enum retention_rule rule, uint64_t keep, struct backup_en
 
 static bool continues(const struct backup_entry *e, const struct backup_entry *previous)
 {
-    return previous->is_restorable && e->chain == previous->chain &&
+    return previous && previous->is_restorable && e->chain == previous->chain &&
            e->index == previous->index + 1 &&
            e->header.base.slot == previous->header.snapshot.slot &&
            e->header.base.time_ns == previous->header.snapshot.time_ns;
@@ -88,10 +99,14 @@ static bool continues(const struct backup_entry *e, const struct backup_entry *p
 
 void retention_select(const struct retention *r, struct backup_entry *all, size_t count)
 {
+    const struct backup_entry *previous = NULL;
     for (size_t i = 0; i < count; i++) {
         struct backup_entry *e = &all[i];
         e->is_kept = false;
-        e->is_restorable = !e->is_damaged && (e->index == 0 || (i > 0 && continues(e, e - 1)));
+        e->is_restorable =
+            !e->is_damaged && !e->is_missing && (e->index == 0 || continues(e, previous));
+        if (!e->is_missing) /* version 0.9.0 reuses the numbers of missing files */
+            previous = e;
     }
     for (enum retention_rule rule = RETENTION_LAST; rule < RETENTION_RULES; rule++) {
         apply_rule(rule, r->keep[rule], all, count, false);

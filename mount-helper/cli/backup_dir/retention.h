@@ -26,9 +26,11 @@ struct retention {
 
 struct backup_entry {
     char name[BACKUP_NAME_SIZE];
-    unsigned chain, index; /* the full backup of a chain has index 0 */
-    struct tree_header header;
+    unsigned chain, index;     /* the full backup of a chain has index 0 */
+    struct tree_header header; /* if it is unreadable, only the snapshot's time is set */
+    uint64_t bytes;
     bool is_damaged;
+    bool is_missing; /* only the inventory has it */
     /* Set by retention_select(). */
     bool is_restorable; /* no file that it needs is missing or known to be damaged */
     bool is_kept;
@@ -37,6 +39,8 @@ struct backup_entry {
 /* Parses a list such as "last=3,daily=7". Returns false if it is invalid or keeps nothing. */
 bool retention_parse(const char *text, struct retention *r);
 const char *retention_format(const struct retention *r, char out[RETENTION_TEXT_SIZE]);
+/* Halves each count, rounding up. Returns false if that changes nothing. */
+bool retention_halve(struct retention *r);
 
 /* @all is sorted by chain and index. A backup that cannot be restored is kept as long as a good one
  * would be, because it can be salvaged, but it never displaces a good one. */

@@ -3,29 +3,39 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/disk.h"
 #include "base/escape.h"
 #include "base/exit_codes.h"
 #include "base/units.h"
+#include "mount-helper/cli/backup_dir/advice.h"
+#include "mount-helper/cli/backup_dir/full_disk.h"
 #include "mount-helper/cli/common/backup_stream.h"
 #include "mount-helper/cli/common/progress.h"
 #include "mount-helper/cli/common/snapshot_pair.h"
 #include "mount-helper/cli/snapshot/client.h"
+#include "mount-helper/cli/snapshot/jobs.h"
 #include "mount-helper/complain.h"
 #include "mount-helper/offline/verify.h"
 
-enum { WORK_DIR_SIZE = 32, FILE_SIZE = WORK_DIR_SIZE + TREE_SNAPSHOT_NAME_MAX + 1 };
+enum { FILE_SIZE = BACKUP_WORK_DIR_SIZE + TREE_SNAPSHOT_NAME_MAX + 1 };
 
 struct run {
     const struct backup_dir *dir;
     struct catalog *catalog;
     struct backup_entry *base; /* NULL: a full backup */
     char snapshot[TREE_SNAPSHOT_NAME_MAX + 1];
-    char work_dir[WORK_DIR_SIZE], file[FILE_SIZE];
+    char file[FILE_SIZE];
     uint64_t bytes;
+    const char *cause; /* for paxfs status, if the current step fails */
+    /* Set by clean_up(). */
+    uint64_t cluster_slot;
+    struct tree_identity
+        previous; /* the snapshot of the newest backup; slot 0: it does not exist */
 };
 
 static struct backup_entry *newest_of(const struct catalog *c)
@@ -35,49 +45,71 @@ static struct backup_entry *newest_of(const struct catalog *c)
 
 /* ---- cleaning up ---- */
 
-struct snapshot_state {
-    uint64_t slot; /* of the cluster */
-    bool has_base; /* the snapshot of the newest backup exists */
-};
-
 static bool is_snapshot_of(const struct backup_entry *e, const char *name, uint64_t slot)
 {
     return e && e->header.snapshot.slot == slot && strcmp(e->header.snapshot.name, name) == 0;
 }
 
-/* Deletes the directory's snapshots, except that of the newest backup. */
-static int delete_snapshots(const struct run *r, struct snapshot_state *found)
+/* Detects the loss of the newest backup even if the inventory lacks it too. */
+static void check_recorded(struct catalog *c, const char *name, uint64_t slot)
+{
+    const struct backup_entry *newest = newest_of(c);
+    if (slot != c->dir->recorded_slot ||
+        (newest && (!newest->is_restorable || newest->header.snapshot.slot > slot)))
+        return;
+    complain("backup: warning: the last good backup, of snapshot %s, is missing from %s; check the "
+             "disk",
+             name, c->dir->path);
+    c->has_found_damage = true;
+}
+
+/* Deletes the directory's snapshots, except that of the newest backup and those in use. */
+static int delete_snapshots(struct run *r)
 {
     struct admin_response list;
     if (snapshot_client_list(r->dir->state_dir, &list) < 0)
         return -1;
-    *found = (struct snapshot_state){.slot = admin_get_u64(&list.result, "slot", 0)};
+    r->cluster_slot = admin_get_u64(&list.result, "slot", 0);
+    r->previous.slot = 0;
     const msgpack_object_array *all = admin_get_array(&list.result, "snapshots");
     int rc = 0;
-    for (uint32_t i = 0; rc == 0 && i < all->size; i++) {
+    for (uint32_t i = 0; rc >= 0 && i < all->size; i++) {
         char buffer[TREE_SNAPSHOT_NAME_MAX + 1];
         const char *name = admin_get_text(&all->ptr[i], "name", buffer, sizeof buffer, "");
         uint64_t slot = admin_get_u64(&all->ptr[i], "slot", 0);
-        if (is_snapshot_of(newest_of(r->catalog), name, slot))
-            found->has_base = true;
-        else if (backup_dir_owns_snapshot(r->dir, name))
-            rc = snapshot_client_delete(r->dir->state_dir, name, slot);
+        if (is_snapshot_of(newest_of(r->catalog), name, slot)) {
+            r->previous = newest_of(r->catalog)->header.snapshot;
+        } else if (backup_dir_owns_snapshot(r->dir, name)) {
+            check_recorded(r->catalog, name, slot);
+            rc = snapshot_client_expire(r->dir->state_dir, name, slot);
+        }
     }
     admin_response_deinit(&list);
     return rc;
 }
 
-static int clean_up(const struct run *r, struct snapshot_state *found)
+static int clean_up(struct run *r)
 {
-    int rc = disk_remove_tree(r->work_dir);
-    if (rc < 0)
-        backup_dir_fail(r->dir, "delete", r->work_dir, rc);
-    return delete_snapshots(r, found) < 0 || rc < 0 ? -1 : 0;
+    int rc = backup_dir_remove_work(r->dir);
+    return delete_snapshots(r) < 0 || rc < 0 ? -1 : 0;
+}
+
+/* While runs fail, the previous snapshot holds more and more deleted data. */
+static void report_held_space(const struct run *r)
+{
+    char size[UNITS_TEXT_SIZE];
+    uint64_t bytes;
+    if (r->previous.slot &&
+        snapshot_client_freed(r->dir->state_dir, &r->previous.slot, 1, &bytes) == 0 && bytes > 0)
+        complain("backup: the snapshot of the last backup holds %s in the cluster until a run "
+                 "succeeds. Without it, the next backup is full. If the cluster needs the space: "
+                 "paxfs snapshot delete %s --state %s",
+                 units_bytes(bytes, size), r->previous.name, r->dir->state_dir);
 }
 
 /* ---- the new backup ---- */
 
-static struct backup_entry *choose_base(const struct run *r, bool has_snapshot)
+static struct backup_entry *choose_base(const struct run *r)
 {
     struct catalog *c = r->catalog;
     struct backup_entry *newest = newest_of(c);
@@ -90,10 +122,29 @@ static struct backup_entry *choose_base(const struct run *r, bool has_snapshot)
     }
     if (!newest || newest->index + 1 >= r->dir->full_every)
         return NULL;
-    if (has_snapshot)
+    if (r->previous.slot)
         return newest;
     printf("the snapshot of %s no longer exists; starting a new chain\n", newest->name);
     return NULL;
+}
+
+/* The previous snapshot may hold the space that the new one needs. No backup depends on it. */
+static int create_snapshot(struct run *r)
+{
+    uint64_t slot;
+    int rc = snapshot_client_create(r->dir->state_dir, r->snapshot, &slot);
+    if (rc != -ENOSPC || !r->previous.slot)
+        return rc;
+    rc = snapshot_client_expire(r->dir->state_dir, r->previous.name, r->previous.slot);
+    if (rc > 0)
+        complain("backup: the snapshot %s is in use, so it was not deleted to make room; repeat "
+                 "the run later",
+                 r->previous.name);
+    if (rc != 0)
+        return -ENOSPC;
+    printf("deleted the snapshot %s to make room; starting a new chain\n", r->previous.name);
+    r->base = NULL;
+    return snapshot_client_create(r->dir->state_dir, r->snapshot, &slot);
 }
 
 static int fetch(struct run *r, int fd)
@@ -109,7 +160,7 @@ static int fetch(struct run *r, int fd)
         rc = backup_stream(&from, fd, where, &response);
     buffer_deinit(&from.params);
     if (rc < 0)
-        return -1;
+        return full_disk_is_cause(rc) ? rc : -1;
     r->bytes = admin_get_u64(&response.result, "bytes", 0);
     admin_response_deinit(&response);
     rc = disk_sync(fd, r->file);
@@ -128,8 +179,9 @@ static int write_file(struct run *r)
     return rc;
 }
 
-/* Returns 0, -EBADMSG if a file of the chain is at fault, or -1. By default the temporary store is
- * on the backup disk, because filling /var/tmp often takes this host out of the quorum. */
+/* Returns 0, -EBADMSG if a file of the chain is at fault, or as add_backup() does. By default the
+ * temporary store is on the backup disk, because filling /var/tmp often takes this host out of the
+ * quorum. */
 static int verify(struct run *r)
 {
     const char *names[BACKUP_CHAIN_MAX], *scratch = getenv("TMPDIR");
@@ -141,8 +193,8 @@ static int verify(struct run *r)
         names[i] = i < older ? first[i].name : r->file;
         catalog_drop_cache(names[i]);
     }
-    int rc =
-        verify_chain(names, older + 1, has_tmpdir ? scratch : r->work_dir, progress_update, &found);
+    int rc = verify_chain(names, older + 1, has_tmpdir ? scratch : r->dir->work_dir,
+                          progress_update, &found);
     progress_erase();
     if (rc == -EBADMSG && found.culprit < older)
         catalog_mark_damaged(r->catalog, &first[found.culprit], found.error);
@@ -152,23 +204,35 @@ static int verify(struct run *r)
         complain("backup: cannot verify the new backup in %s: %s; make room there for a copy of "
                  "all files, or set TMPDIR to another directory",
                  has_tmpdir ? scratch : r->dir->path, strerror(-rc));
-    return rc == 0 || rc == -EBADMSG ? rc : -1;
+    return rc == 0 || rc == -EBADMSG || !has_tmpdir ? rc : -1;
 }
 
+static int write_and_verify(struct run *r)
+{
+    int rc = write_file(r);
+    return rc < 0 ? rc : verify(r);
+}
+
+/* Returns 0 or a negative number, which is -ENOSPC or -EDQUOT only if the backup disk is full. */
 static int add_backup(struct run *r)
 {
     char size[UNITS_TEXT_SIZE];
     struct catalog *c = r->catalog;
-    uint64_t slot;
-    if (mkdir(r->work_dir, 0700) < 0)
-        return backup_dir_fail(r->dir, "create", r->work_dir, -errno);
-    if (snapshot_client_create(r->dir->state_dir, r->snapshot, &slot) < 0)
+    backup_dir_name_snapshot(r->dir, r->cluster_slot, r->snapshot);
+    snprintf(r->file, sizeof r->file, "%s/%s", r->dir->work_dir, r->snapshot);
+    int rc = create_snapshot(r);
+    r->cause =
+        rc == -ENOSPC ? "the cluster has no room for a snapshot" : "no snapshot could be created";
+    if (rc < 0)
         return -1;
-    int rc = write_file(r) < 0 ? -1 : verify(r);
+    r->cause = "the backup could not be written or verified";
+    if (mkdir(r->dir->work_dir, 0700) < 0)
+        return backup_dir_fail(r->dir, "create", r->dir->work_dir, -errno);
+    rc = write_and_verify(r);
     if (rc == -EBADMSG && r->base) {
         c->has_found_damage = true;
         r->base = NULL;
-        rc = write_file(r) < 0 ? -1 : verify(r);
+        rc = write_and_verify(r);
     }
     if (rc == 0)
         rc = r->base ? catalog_add(c, r->file, r->base->chain, r->base->index + 1)
@@ -179,23 +243,63 @@ static int add_backup(struct run *r)
     return rc;
 }
 
-int backup_run(struct catalog *c, bool is_full)
+static int perform(struct run *r, bool is_full)
 {
-    struct run r = {.dir = c->dir, .catalog = c};
-    struct snapshot_state found = {0};
-    snprintf(r.work_dir, sizeof r.work_dir, "unfinished-%s", r.dir->id);
-    if (clean_up(&r, &found) < 0)
+    struct catalog *c = r->catalog;
+    r->cause = "the files and snapshots of earlier runs could not be removed";
+    if (clean_up(r) < 0)
         return BACKUP_RUN_FAILED;
-    r.base = is_full ? NULL : choose_base(&r, found.has_base);
-    backup_dir_name_snapshot(r.dir, found.slot, r.snapshot);
-    snprintf(r.file, sizeof r.file, "%s/%s", r.work_dir, r.snapshot);
-    if (add_backup(&r) < 0) {
-        (void)clean_up(&r, &found);
-        return BACKUP_RUN_FAILED;
+    /* A problem with the older backups must not prevent a new one. */
+    bool can_prune = catalog_scrub(c) == 0 && (!catalog_has_restorable(c) || catalog_prune(c) == 0);
+    r->base = is_full ? NULL : choose_base(r);
+    int rc = add_backup(r);
+    bool has_problem = rc == 0 && snapshot_client_backed_up(r->dir->state_dir, r->snapshot) < 0;
+    if (clean_up(r) < 0)
+        has_problem = true;
+    else if (rc < 0)
+        report_held_space(r);
+    has_problem |= !can_prune || (rc == 0 && catalog_prune(c) < 0);
+    has_problem |= catalog_save(c) < 0;
+    c->has_found_damage |= advice_on_losses(c) > 0;
+    if (full_disk_is_cause(rc)) {
+        r->cause = "the backup disk is full";
+        advice_on_full_disk(c);
     }
-    bool has_problem = snapshot_client_backed_up(r.dir->state_dir, r.snapshot) < 0;
-    has_problem |= clean_up(&r, &found) < 0;
-    /* Nothing else reads the older chains, so they are checked whenever a chain begins. */
-    has_problem |= (!r.base && catalog_scrub(c, c->count - 1) < 0) || catalog_prune(c) < 0;
+    if (rc < 0)
+        return BACKUP_RUN_FAILED;
+    r->cause = "a backup was added, but a later step failed";
     return has_problem || c->has_found_damage ? BACKUP_RUN_WARNING : BACKUP_RUN_DONE;
+}
+
+/* A directory without the setting may be used only weekly, so its own interval counts. */
+static uint64_t choose_overdue_s(const struct catalog *c)
+{
+    uint64_t limit_s = backup_dir_overdue_s(c->dir), later_s = (uint64_t)time(NULL);
+    for (size_t age = 1; !c->dir->has_overdue && age <= MIN(c->count, 2); age++) {
+        uint64_t time_s = c->entries[c->count - age].header.snapshot.time_ns / NS_PER_S;
+        if (time_s < later_s)
+            limit_s = MAX(limit_s, (later_s - time_s) * 3 / 2);
+        later_s = time_s;
+    }
+    return limit_s;
+}
+
+int backup_run(struct backup_dir *d, bool is_full)
+{
+    struct catalog c;
+    struct run r = {.dir = d,
+                    .catalog = &c,
+                    .cause = "the directory is unreadable or belongs to another cluster"};
+    struct running_job job;
+    int code = BACKUP_RUN_FAILED;
+    bool is_loaded = catalog_load(&c, d) == 0;
+    if (jobs_begin_backup(&job, d->state_dir, d->path, choose_overdue_s(&c)) == 0 && is_loaded &&
+        backup_dir_check_cluster(d) == 0)
+        code = perform(&r, is_full);
+    enum job_result result = code == BACKUP_RUN_DONE ? JOB_GOOD : JOB_FAILED;
+    if (code == BACKUP_RUN_WARNING && c.has_found_damage)
+        result = JOB_BACKUPS_LOST;
+    catalog_free(&c);
+    int rc = jobs_end(&job, result, result == JOB_FAILED ? r.cause : "");
+    return rc < 0 && code == BACKUP_RUN_DONE ? BACKUP_RUN_WARNING : code;
 }

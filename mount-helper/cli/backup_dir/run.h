@@ -1,7 +1,9 @@
 /* mount-helper/cli/backup_dir/run.h: `paxfs backup run` adds one backup to a directory.
  *
- *   1. Remove the temporary files and snapshots of an interrupted run.
- *   2. Create a snapshot, and write it to a temporary file.
+ *   1. Remove the temporary files and snapshots of an interrupted run. Verify the checksums of
+ *      all backups, and delete those that have already expired.
+ *   2. Create a snapshot, and write it to a temporary file. If the cluster has no room for the
+ *      snapshot, first delete the previous one, and write a full backup.
  *   3. Restore that file's whole chain into a temporary store. If an incremental backup fails this
  *      check, write a full one instead.
  *   4. Rename the file, and record the backup in the cluster.
@@ -12,9 +14,9 @@
 #ifndef MOUNT_HELPER_BACKUP_DIR_RUN_H
 #define MOUNT_HELPER_BACKUP_DIR_RUN_H
 
-#include "mount-helper/cli/backup_dir/catalog.h"
+#include "mount-helper/cli/backup_dir/directory.h"
 
-/* Returns the exit code. */
-int backup_run(struct catalog *c, bool is_full);
+/* Reports the outcome to the cluster, and returns the exit code. */
+int backup_run(struct backup_dir *d, bool is_full);
 
 #endif

@@ -5,24 +5,38 @@
 #include "base/arguments.h"
 #include "base/escape.h"
 #include "base/exit_codes.h"
+#include "mount-helper/cli/backup_dir/advice.h"
+#include "mount-helper/cli/backup_dir/list.h"
+#include "mount-helper/cli/backup_dir/monitoring.h"
 #include "mount-helper/cli/backup_dir/run.h"
 #include "mount-helper/cli/common/locate.h"
 #include "mount-helper/cli/common/usage.h"
 #include "mount-helper/cli/snapshot/client.h"
+#include "mount-helper/cli/snapshot/jobs.h"
 #include "mount-helper/complain.h"
 
 static const char usage[] =
-    "usage: paxfs backup init DIR [--keep RULES] [--full-every N] [--state DIR|MNT]\n"
+    "usage: paxfs backup init DIR [--keep RULES] [--full-every N] [--overdue-after HOURS]\n"
+    "                             [--state DIR|MNT]\n"
     "       paxfs backup run DIR [--full] [--state DIR|MNT]\n"
-    "       paxfs backup prune DIR [--dry-run]\n"
+    "       paxfs backup list DIR [--json]\n"
+    "       paxfs backup prune DIR [--keep RULES] [--lost] [--dry-run]\n"
+    "       paxfs backup forget DIR [--host NAME] [--state DIR|MNT]\n"
     "       paxfs backup record SNAPSHOT [--state DIR|MNT]\n"
     "init prepares a directory of backups, or changes its settings.\n"
     "  --keep RULES    how many backups to keep; the default is " BACKUP_KEEP_DEFAULT ".\n"
     "                  The rules are last, hourly, daily, weekly, monthly and yearly\n"
     "  --full-every N  make one backup in N full; the default is " BACKUP_FULL_EVERY_DEFAULT "\n"
+    "  --overdue-after HOURS  paxfs status reports a problem after this time without a backup;\n"
+    "                  the default is " BACKUP_OVERDUE_DEFAULT ", and 0 means never\n"
     "run adds a backup, verifies it, and then deletes the expired ones. To run it daily:\n"
     "  systemctl enable --now \"paxfs-backup@$(systemd-escape --path DIR).timer\"\n"
+    "list checks and prints the backups, and exits with 2 if a kept one cannot be restored.\n"
     "prune checks the backups and deletes the expired ones, without a cluster.\n"
+    "  --keep RULES    use these rules from now on; this works on a full disk\n"
+    "  --lost          also delete the backups that cannot be restored\n"
+    "forget removes DIR of this host, or of the host NAME, from paxfs status. It deletes no "
+    "backup.\n"
     "record shows in paxfs status that another program has backed up SNAPSHOT.\n";
 
 static const char *read_operand(int argc, char **argv, const struct argument *options)
@@ -40,15 +54,23 @@ static int init(int argc, char **argv)
         {"state", .text = &given.state},
         {"keep", .text = &given.keep},
         {"full-every", .text = &given.full_every},
+        {"overdue-after", .text = &given.overdue_after},
         {"help", 'h', .print = usage},
     };
-    return backup_dir_init(read_operand(argc, argv, options), &given) < 0 ? EXIT_FAILED : EXIT_FINE;
+    struct backup_dir d;
+    int rc = backup_dir_init(&d, read_operand(argc, argv, options), &given);
+    if (rc == 0 && d.has_overdue &&
+        jobs_expect_backups(d.state_dir, d.path, backup_dir_overdue_s(&d)) < 0)
+        complain("backup: warning: the settings are stored, but paxfs status may not use them "
+                 "until the next run in %s",
+                 d.path);
+    return rc < 0 ? EXIT_FAILED : EXIT_FINE;
 }
 
 static int run(int argc, char **argv)
 {
     const char *state = NULL;
-    char state_dir[PATH_MAX];
+    char state_dir[PATH_MAX], resolved[PATH_MAX];
     bool is_full = false;
     const struct argument options[] = {
         {"state", .text = &state},
@@ -59,55 +81,117 @@ static int run(int argc, char **argv)
     if (state && locate_state_dir(state, state_dir) < 0)
         return BACKUP_RUN_FAILED;
     struct backup_dir d;
-    struct catalog c = {.count = 0};
+    monitoring_resolve(path, resolved);
     int code = BACKUP_RUN_FAILED, rc = backup_dir_open(&d, path);
     if (state)
         memcpy(d.state_dir, state_dir, sizeof state_dir);
     else if (rc == 0)
         backup_dir_follow_state(&d);
-    if (rc == 0 && backup_dir_check_cluster(&d) == 0 && catalog_load(&c, &d) == 0)
-        code = backup_run(&c, is_full);
-    catalog_free(&c);
+    if (rc == 0)
+        code = backup_run(&d, is_full);
+    else
+        monitoring_report_failure(d.state_dir, resolved,
+                                  "the directory is not mounted, unreadable or in use");
     backup_dir_close(&d);
     return code;
+}
+
+static int list(int argc, char **argv)
+{
+    bool as_json = false;
+    const struct argument options[] = {
+        {"json", .flag = &as_json},
+        {"help", 'h', .print = usage},
+    };
+    const char *path = read_operand(argc, argv, options);
+    return backup_list(path, as_json);
 }
 
 static int print_plan(const struct catalog *c)
 {
     for (const struct backup_entry *e = c->entries; e < c->entries + c->count; e++)
-        printf("%-6s %s/%s%s\n", e->is_kept ? "keep" : "delete", ESCAPED(c->dir->path), e->name,
-               e->is_restorable ? "" : " (cannot be restored)");
+        if (e->is_kept || !e->is_missing)
+            printf("%-6s %s/%s%s\n", e->is_kept ? "keep" : "delete", ESCAPED(c->dir->path), e->name,
+                   e->is_restorable ? "" : " (cannot be restored)");
     return BACKUP_RUN_DONE;
 }
 
-static int check_and_prune(struct catalog *c)
+struct prune_options {
+    struct backup_settings settings;
+    bool is_dry_run, deletes_lost;
+};
+
+/* Files are deleted before any is written, because the disk may be full. */
+static int check_and_prune(struct catalog *c, const struct prune_options *given)
 {
-    if (catalog_scrub(c, c->count) < 0)
+    bool has_problem = !given->is_dry_run && backup_dir_remove_work(c->dir) < 0;
+    if (catalog_scrub(c) < 0)
         return BACKUP_RUN_FAILED;
-    if (c->count > 0 && !c->entries[c->count - 1].is_restorable) {
-        complain("backup: the newest backup in %s cannot be restored, so nothing was deleted; "
-                 "first use paxfs backup run",
+    if (given->deletes_lost)
+        catalog_give_up_lost(c);
+    if (given->is_dry_run)
+        return print_plan(c);
+    if (c->count > 0 && !catalog_has_restorable(c) && !given->deletes_lost) {
+        complain("backup: no backup in %s can be restored, so nothing was deleted; first use paxfs "
+                 "backup run, or add --lost if you will not salvage them",
                  c->dir->path);
         return BACKUP_RUN_FAILED;
     }
-    return catalog_prune(c) < 0 || c->has_found_damage ? BACKUP_RUN_WARNING : BACKUP_RUN_DONE;
+    has_problem |= catalog_prune(c) < 0;
+    has_problem |= given->settings.keep && backup_dir_save(c->dir) < 0;
+    has_problem |= catalog_save(c) < 0;
+    has_problem |= advice_on_losses(c) > 0;
+    return has_problem || c->has_found_damage ? BACKUP_RUN_WARNING : BACKUP_RUN_DONE;
 }
 
 static int prune(int argc, char **argv)
 {
-    bool is_dry_run = false;
+    struct prune_options given = {.is_dry_run = false};
     const struct argument options[] = {
-        {"dry-run", .flag = &is_dry_run},
+        {"keep", .text = &given.settings.keep},
+        {"lost", .flag = &given.deletes_lost},
+        {"dry-run", .flag = &given.is_dry_run},
         {"help", 'h', .print = usage},
     };
+    const char *path = read_operand(argc, argv, options);
     struct backup_dir d;
     struct catalog c = {.count = 0};
     int code = BACKUP_RUN_FAILED;
-    if (backup_dir_open(&d, read_operand(argc, argv, options)) == 0 && catalog_load(&c, &d) == 0)
-        code = is_dry_run ? print_plan(&c) : check_and_prune(&c);
+    int rc = given.is_dry_run ? backup_dir_open_unlocked(&d, path) : backup_dir_open(&d, path);
+    if (rc == 0 && backup_dir_change(&d, &given.settings) == 0 && catalog_load(&c, &d) == 0)
+        code = check_and_prune(&c, &given);
     catalog_free(&c);
     backup_dir_close(&d);
     return code;
+}
+
+static int forget(int argc, char **argv)
+{
+    const char *state = NULL, *host = NULL;
+    char state_dir[PATH_MAX], resolved[PATH_MAX];
+    const struct argument options[] = {
+        {"state", .text = &state},
+        {"host", .text = &host},
+        {"help", 'h', .print = usage},
+    };
+    const char *path = read_operand(argc, argv, options);
+    if (locate_state_dir(state, state_dir) < 0)
+        return EXIT_FAILED;
+    monitoring_resolve(path, resolved);
+    /* The recorded path comes first: it may resolve differently on this host, or by now. */
+    int rc = path[0] == '/' ? jobs_forget(state_dir, JOB_BACKUP, path, host) : 1;
+    if (rc > 0)
+        rc = jobs_forget(state_dir, JOB_BACKUP, resolved, host);
+    if (rc > 0)
+        complain("backup: the cluster has no record of %s on %s; use the path and the --host that "
+                 "paxfs status shows",
+                 resolved, host ? host : "this host");
+    if (rc != 0)
+        return EXIT_FAILED;
+    printf("paxfs status no longer shows %s; also disable its timer, and delete its snapshot "
+           "backup-ID-N\n",
+           ESCAPED(path));
+    return EXIT_FINE;
 }
 
 static int record(int argc, char **argv)
@@ -128,7 +212,8 @@ static int record(int argc, char **argv)
 static const struct verb {
     const char *name;
     int (*run)(int argc, char **argv);
-} verbs[] = {{"init", init}, {"run", run}, {"prune", prune}, {"record", record}};
+} verbs[] = {{"init", init},   {"run", run},       {"list", list},
+             {"prune", prune}, {"forget", forget}, {"record", record}};
 
 static const struct verb *find_verb(const char *name)
 {

@@ -1,4 +1,4 @@
-/* mount-helper/cli/backup_dir/verbs.h: `paxfs backup init`, `run`, `prune` and `record`. */
+/* mount-helper/cli/backup_dir/verbs.h: the verbs of `paxfs backup` for scheduled backups. */
 #ifndef MOUNT_HELPER_BACKUP_DIR_VERBS_H
 #define MOUNT_HELPER_BACKUP_DIR_VERBS_H
 

@@ -97,5 +97,5 @@ int backup_stream(const struct backup_source *from, int to, const char *where,
                  where, strerror(-d.rc));
     if (rc == 0 && d.rc < 0)
         admin_response_deinit(response);
-    return rc < 0 ? rc : d.rc;
+    return d.rc < 0 ? d.rc : rc;
 }

@@ -51,12 +51,12 @@ def check_same_tree(wanted, directory):
 class Restored:
     """A cluster of one restored host, mounted, on an address that no node of @c has."""
 
-    def __init__(self, c, backup, name="r"):
+    def __init__(self, c, backup, name="r", incrementals=()):
         self.root = os.path.join(c.dir, name) # so that down() detaches the mount
         self.state, self.mnt = os.path.join(self.root, "state"), os.path.join(self.root, "mnt")
         self.address = "127.0.0.%d:%d" % (c.nodes + 3, c.port)
         os.makedirs(self.mnt)
-        self.result = run(PAXFS, "restore", backup, "--new-cluster", "--state", self.state,
+        self.result = run(PAXFS, "restore", backup, *incrementals, "--new-cluster", "--state", self.state,
                           "--listen", self.address, "--name", "r1")
 
     def mount(self):

@@ -1,5 +1,5 @@
-"""`paxfs backup init`, `run`, `prune` and `record`, and the age of the last good backup."""
-import fcntl, glob, itertools, os, shutil, tempfile, time
+"""`paxfs backup init`, `run`, `list`, `prune` and `record`, and the age of the last good backup."""
+import fcntl, glob, itertools, json, os, shlex, shutil, tempfile, time
 
 import harness
 from harness import PAXFS, REPOSITORY, check, run, test, wait_until
@@ -10,18 +10,18 @@ from test_compat import SIXTH, level, released_programs
 from test_metrics import ask
 from test_snapshot_backup import check_says
 
-SETTINGS = {"paxfs-backups", "paxfs-backups.lock"}
+SETTINGS = {"paxfs-backups", "paxfs-backups.list", "paxfs-backups.lock"}
 
 
 class Directory:
     """A backup directory of node 1."""
 
-    def __init__(self, c, *settings, name="backups"):
-        self.c, self.path = c, os.path.join(c.dir, name)
+    def __init__(self, c, *settings, name="backups", program=PAXFS):
+        self.c, self.path, self.program = c, os.path.join(c.dir, name), program
         self.command("init", "--state", c.state(1), *settings)
 
     def command(self, verb, *arguments, **options):
-        return run(PAXFS, "backup", verb, self.path, *arguments, **options)
+        return run(self.program, "backup", verb, self.path, *arguments, **options)
 
     def back_up(self, *arguments, size=5000, **options):
         """First changes a file."""
@@ -31,6 +31,17 @@ class Directory:
 
     def files(self, prefix=""):
         return sorted(glob.glob("%s/%s*.pax" % (self.path, prefix)))
+
+    def listed(self):
+        result = self.command("list", "--json", expect=None)
+        found = json.loads(result.output)
+        is_lost = any(b["kept"] and b["state"] != "good" for b in found["backups"])
+        check((result.code, found["restorable"]) == ((2, False) if is_lost else (0, True)), result)
+        return found["backups"]
+
+    def check_states(self, wanted):
+        found = " ".join(b["state"] for b in self.listed())
+        check(found == wanted, "the backups are %s, not %s" % (found, wanted))
 
     def check_has(self, wanted):
         """@wanted: CHAIN.INDEX of each file."""
@@ -47,6 +58,14 @@ class Directory:
         left = {name for name in os.listdir(self.path) if not name.endswith(".pax")} - SETTINGS
         snapshots = snapshot_names(self.c, 1)
         check(not left and len(snapshots) == 1, "left behind: %s, %s" % (left, snapshots))
+
+
+def follow_advice(result, word, **options):
+    """Runs the command that @result advises and that contains @word, as it is printed."""
+    commands = [line.partition(": paxfs ")[2] for line in result.output.splitlines()]
+    found = [command for command in commands if word in command]
+    check(len(found) == 1, "no advice with '%s': %s" % (word, result))
+    return run(PAXFS, *shlex.split(found[0]), **options)
 
 
 def flip(path, offset):
@@ -97,11 +116,11 @@ def a_backup_directory_replaces_a_damaged_chain_and_keeps_the_good_one(c):
     snapshot(c, 1, "delete", *snapshot_names(c, 1))
     check_says(d.back_up(), "no longer exists")
     d.check_has("4.0 5.0")
-    os.truncate(d.files()[1], 3000) # only the check of the older chains can find this
+    os.truncate(d.files()[1], 3000)
     d.back_up("--full", expect=2)
     d.check_has("4.0 5.0 6.0")
     flip(d.files()[2], 20)
-    check_says(d.back_up(expect=2), "ignoring " + d.files("000006")[0])
+    check_says(d.back_up(expect=2), d.files("000006")[0] + " is damaged")
     d.check_current()
 
 
@@ -118,6 +137,7 @@ def a_backup_directory_leaves_foreign_files_and_snapshots_alone(c):
         shutil.copy(own, os.path.join(d.path, name))
     os.mkfifo(os.path.join(d.path, "000001-001-20200101T000000Z-incr.pax"))
     before = tree_of(d.path)
+    del before["paxfs-backups.list"]
     d.back_up()
     after = tree_of(d.path)
     check([name for name in before if after.get(name) != before[name]] == [os.path.basename(own)], after)
@@ -133,7 +153,7 @@ def a_backup_directory_leaves_foreign_files_and_snapshots_alone(c):
         fcntl.flock(lock, fcntl.LOCK_EX)
         for verb in "run", "prune", "init":
             check_says(d.command(verb, expect=1), "another command is using")
-    for option in "--keep=daily=0", "--full-every=0":
+    for option in "--keep=daily=0", "--full-every=0", "--overdue-after=soon":
         check_says(d.command("init", option, expect=1), "is invalid")
     check(tree_of(d.path) == after, "a refused command changed the directory")
     check_says(run(PAXFS, "backup", "init", c.mnt(1, "inside"), "--state", c.state(1), expect=1), "another disk")

@@ -1,0 +1,12 @@
+/* mount-helper/cli/backup_dir/advice.h: prints the remedies for lost backups and a full disk. */
+#ifndef MOUNT_HELPER_BACKUP_DIR_ADVICE_H
+#define MOUNT_HELPER_BACKUP_DIR_ADVICE_H
+
+#include "mount-helper/cli/backup_dir/catalog.h"
+
+/* Names the kept backups that cannot be restored, if there are any. Returns their number. */
+size_t advice_on_losses(const struct catalog *c);
+/* Proposes a lower retention that frees space, if there is one. */
+void advice_on_full_disk(struct catalog *c);
+
+#endif

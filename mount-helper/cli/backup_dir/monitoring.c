@@ -1,0 +1,61 @@
+#include "mount-helper/cli/backup_dir/monitoring.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "mount-helper/cli/common/locate.h"
+#include "mount-helper/cli/common/own_state.h"
+#include "mount-helper/cli/snapshot/jobs.h"
+#include "mount-helper/daemon.h"
+
+enum { LINKS_MAX = 40 };
+
+static void append(char path[PATH_MAX], const char *name)
+{
+    size_t size = strlen(path);
+    if (snprintf(path + size, PATH_MAX - size, "/%s", name) >= (int)(PATH_MAX - size))
+        path[size] = '\0';
+}
+
+static void remove_last(char *path)
+{
+    char *slash = strrchr(path, '/');
+    if (slash)
+        *slash = '\0';
+}
+
+/* Until the end, an empty @out is the root. */
+void monitoring_resolve(const char *path, char out[PATH_MAX])
+{
+    char pending[PATH_MAX], *rest = pending;
+    snprintf(pending, sizeof pending, "%s", path);
+    if (path[0] == '/' || !getcwd(out, PATH_MAX) || strcmp(out, "/") == 0)
+        out[0] = '\0';
+    for (int links = 0; rest;) {
+        char target[PATH_MAX] = "";
+        const char *name = strsep(&rest, "/");
+        if (strcmp(name, "..") == 0)
+            remove_last(out);
+        else if (name[0] && strcmp(name, ".") != 0)
+            append(out, name);
+        if (readlink(out, target, sizeof target - 1) < 0 || ++links > LINKS_MAX)
+            continue;
+        remove_last(out);
+        if (target[0] == '/')
+            out[0] = '\0';
+        append(target, rest ? rest : "");
+        rest = memcpy(pending, target, sizeof pending);
+    }
+    if (!out[0])
+        append(out, "");
+}
+
+void monitoring_report_failure(const char *state_dir, const char *path, const char *cause)
+{
+    char found[PATH_MAX];
+    if (!state_dir[0] && (locate_mounted(found) == 0 || own_state_default(found)))
+        state_dir = found;
+    if (state_dir[0] && daemon_probe(state_dir) == 0)
+        (void)jobs_fail_backup(state_dir, path, cause);
+}

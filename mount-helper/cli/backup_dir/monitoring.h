@@ -1,0 +1,14 @@
+/* mount-helper/cli/backup_dir/monitoring.h: finds the cluster's record of a backup directory that
+ * cannot be opened, usually because its disk is not mounted (mount-helper/cli/snapshot/jobs.h). */
+#ifndef MOUNT_HELPER_BACKUP_DIR_MONITORING_H
+#define MOUNT_HELPER_BACKUP_DIR_MONITORING_H
+
+#include <limits.h>
+
+/* Like realpath(), but @path and the targets of its symbolic links need not exist. */
+void monitoring_resolve(const char *path, char out[PATH_MAX]);
+/* Records a run in the resolved @path that could not begin. If @state_dir is empty, it uses
+ * this host's default cluster, which ignores a path that it does not know. */
+void monitoring_report_failure(const char *state_dir, const char *path, const char *cause);
+
+#endif

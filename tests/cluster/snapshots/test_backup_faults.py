@@ -1,0 +1,206 @@
+"""Backup directories with a full cluster, a full backup disk, and backups that get lost."""
+import errno, itertools, os, shutil
+
+from harness import PAXFS, check, run, test, wait_until
+from snapshots import snapshot_names
+from test_backup import MIB, tree_of
+from test_backup_directory import Directory, flip, follow_advice
+from test_snapshot_backup import check_says
+
+NO_TMPDIR = dict(os.environ, TMPDIR="") # the temporary store is then on the backup disk
+
+
+def mount_disk(c, kind, size=32 * MIB, inodes=128):
+    disk = os.path.join(c.dir, kind)
+    os.mkdir(disk)
+    if kind == "tmpfs":
+        run("mount", "-t", "tmpfs", "-o", "size=%d,nr_inodes=%d" % (size, inodes), "none", disk)
+    else:
+        run("mkfs.ext4", "-q", "-m", 0, "-b", 4096, "-N", inodes, disk + ".image", size // 4096)
+        run("mount", "-o", "loop", disk + ".image", disk)
+    return disk
+
+
+def fill(directory, size):
+    """Adds files of @size bytes until one does not fit."""
+    os.makedirs(directory, exist_ok=True)
+    try:
+        for number in itertools.count(len(os.listdir(directory))):
+            with open(os.path.join(directory, str(number)), "wb") as f:
+                f.write(os.urandom(size))
+    except OSError as e:
+        check(e.errno == errno.ENOSPC, e)
+
+
+def fill_bytes(disk, free=0):
+    with open(disk + "/filler", "ab", buffering=0) as f:
+        for size in MIB, 4096, 4096:
+            try:
+                while True:
+                    os.posix_fallocate(f.fileno(), f.seek(0, os.SEEK_END), size)
+            except OSError as e:
+                check(e.errno == errno.ENOSPC, e)
+            os.fsync(f.fileno())
+        check(os.statvfs(disk).f_bavail == 0, "the disk is not full")
+        f.truncate(max(0, f.seek(0, os.SEEK_END) - free))
+        os.fsync(f.fileno())
+
+
+def fill_inodes(disk):
+    fill(disk + "/empty", 0)
+    check(os.statvfs(disk).f_favail == 0, "the disk has free inodes")
+
+
+@test(nodes=1, up=False)
+def a_run_frees_the_cluster_that_its_last_snapshot_keeps_full(c):
+    c.give_disks(200 * MIB).up()
+    with open(c.mnt(1, "export"), "wb") as f:
+        f.write(os.urandom(20 * MIB))
+    d = Directory(c)
+    d.back_up()
+    os.unlink(c.mnt(1, "export"))
+    for size in MIB, 16384:
+        fill(c.mnt(1, "logs"), size)
+    check_says(d.command("run"), "to make room")
+    d.check_has("1.0 2.0")
+    d.check_current()
+    d.check_clean()
+    wait_until(lambda: shutil.disk_usage(c.mnt(1)).free > 10 * MIB, 10, "the deleted file's space is free")
+
+
+def leave_full_disk(c, kind):
+    disk = mount_disk(c, kind)
+    for exhaust in fill_bytes, fill_inodes:
+        d = Directory(c, "--keep", "last=100", "--full-every", 1, name="%s/my %s" % (kind, exhaust.__name__))
+        for _ in range(20):
+            d.back_up(size=MIB // 4)
+        os.truncate(d.files()[-1], 9000)
+        before = d.files()
+        os.mkdir("%s/unfinished-%s" % (d.path, snapshot_names(c, 1)[-1].split("-")[1])) # as after a killed run
+        exhaust(disk)
+        for keep in "last=100,yearly=100", "last=18": # the settings grow and shrink
+            d.command("init", "--keep", keep)
+        d.command("prune", expect=2)
+        check(d.files() == before[1:] and "unfinished" not in str(os.listdir(d.path)), os.listdir(d.path))
+
+        exhaust(disk)
+        failed = d.back_up(env=NO_TMPDIR, expect=1)
+        check(d.files() == before[1:], "a failed run deleted a kept backup")
+        follow_advice(failed, "snapshot delete")
+        check_says(follow_advice(failed, "--keep", expect=2), "keeps last=9")
+        d.check_states("good " * 9 + "damaged")
+        d.back_up(env=NO_TMPDIR, expect=2)
+
+        exhaust(disk)
+        d.command("init", "--keep", "last=1")
+        d.back_up(env=NO_TMPDIR) # prunes before it writes
+        d.check_states("good")
+        d.check_current()
+        os.truncate(disk + "/filler", 0)
+
+
+@test(nodes=1)
+def a_backup_disk_with_ext4_and_no_free_byte_or_inode_has_a_way_out(c):
+    leave_full_disk(c, "ext4")
+
+
+@test(nodes=1)
+def a_backup_disk_with_tmpfs_and_no_free_byte_or_inode_has_a_way_out(c):
+    leave_full_disk(c, "tmpfs")
+
+
+@test(nodes=1)
+def a_run_reports_a_full_disk_at_whichever_step_it_fills(c):
+    for kind in "tmpfs", "ext4":
+        disk = mount_disk(c, kind)
+        d = Directory(c, name=kind + "/backups")
+        d.back_up()
+        before = tree_of(d.path)
+        for free in range(0, MIB, 4096):
+            fill_bytes(disk, free)
+            result = d.back_up(env=NO_TMPDIR, expect=None)
+            if result.code == 0:
+                break
+            check(result.code == 1 and tree_of(d.path) == before, result)
+            check_says(result, "a lower --keep would free nothing")
+        d.check_states("good good")
+        d.check_has("1.0 1.1")
+
+
+@test(nodes=1)
+def every_run_exits_with_2_while_any_kept_backup_is_lost(c):
+    d = Directory(c, "--keep", "last=99")
+    for arguments in (), (), ("--full",), ("--full",):
+        d.back_up(*arguments)
+    saved = os.path.join(c.dir, "saved")
+    faults = ("missing", os.unlink), ("damaged", lambda f: flip(f, 30)), ("damaged", lambda f: flip(f, 3000))
+    for (state, spoil), index in itertools.product(faults, (0, 1, 2, -1)):
+        file = d.files()[index]
+        shutil.copy(file, saved)
+        spoil(file)
+        before = tree_of(d.path)
+        check(d.listed()[index]["state"] == state and tree_of(d.path) == before, d.listed())
+        for _ in range(2):
+            check_says(d.back_up(expect=2), "%s is %s" % (file, state))
+        shutil.copy(saved, file)
+        run("rm", "-f", file + ".damaged")
+        d.back_up()
+
+    before = d.files()
+    flip(before[0], 30)
+    os.unlink(before[2])
+    listing = d.command("list", expect=2)
+    check_says(listing, "\ndamaged ", "\nno-base ", "\nmissing ", "\ngood ", "3 of the kept backups")
+    follow_advice(listing, "--lost")
+    check(d.files() == before[3:], d.files())
+    d.back_up()
+    d.check_clean()
+
+
+@test(nodes=1)
+def a_loss_is_reported_without_an_intact_inventory(c):
+    d = Directory(c, "--keep", "last=9", "--full-every", 1)
+    inventory = d.path + "/paxfs-backups.list"
+    d.back_up()
+    flip(inventory, 30)
+    check_says(d.back_up(expect=2), inventory, "corrupt")
+    d.back_up()
+    run("rm", inventory, d.files()[-1])
+    check_says(d.back_up(expect=2), "the last good backup", "is missing")
+    os.unlink(inventory)
+    flip(d.files()[0], 30)
+    check_says(d.back_up(expect=2), "ignoring " + d.files()[0])
+
+
+def await_report(c, k, d, is_wanted):
+    wait_until(lambda: (d.path in str(c.status(k)["reasons"])) == is_wanted, 10,
+               "n%d reports %s problem with %s" % (k, "a" if is_wanted else "no", d.path))
+
+
+@test()
+def another_host_reports_an_unmounted_disk_until_the_directory_is_forgotten(c):
+    disk = mount_disk(c, "tmpfs")
+    d = Directory(c, name="tmpfs/backups")
+    d.back_up()
+    await_report(c, 2, d, False)
+    os.symlink("n1/../tmpfs/backups/", c.dir + "/link")
+    run("umount", disk)
+    run(PAXFS, "backup", "run", "./link", "--state", c.state(1), cwd=c.dir, expect=1)
+    await_report(c, 2, d, True)
+    check_says(d.command("forget", "--state", c.state(2), expect=1), "no record", "--host")
+    d.command("forget", "--host", "n1", "--state", c.state(2))
+    await_report(c, 3, d, False)
+
+
+@test(nodes=1, verify=False)
+def init_does_not_silently_change_the_directory_of_another_cluster(c):
+    d = Directory(c)
+    d.back_up()
+    c.stop(1)
+    check_says(d.command("init", "--keep", "last=5"), "warning", "has the backups of cluster", "keeps last=5")
+    before = tree_of(d.path)
+    os.rename(c.state(1), c.state(1) + ".old")
+    run(PAXFS, "init", "--state", c.state(1), "--listen", "127.0.0.1:%d" % c.port)
+    c.start(1)
+    check_says(d.command("init", "--keep", "last=1", expect=1), "has the backups of cluster")
+    check(tree_of(d.path) == before, "the settings have changed")
