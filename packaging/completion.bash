@@ -13,7 +13,7 @@ _paxfs_snapshot() {
     local word=$1 words=
     case $word:$COMP_CWORD:${COMP_WORDS[2]} in
     -*:delete) words='--state --json --dry-run' ;;
-    -*:restore) words='--to --in-place --dry-run --no-undo --json' ;;
+    -*:restore) words='--to --in-place --dry-run --no-undo --ignore-locks --json' ;;
     -*) words='--state --json' ;;
     *:delete | *:[34]:diff | *:3:keep | *:3:restore) words=$(_paxfs_snapshot_names) ;;
     *:schedule)
@@ -79,7 +79,7 @@ _paxfs() {
         2:dev) words='up kill start stop add remove replace status verify down' ;;
         2:volume) words='create list resize snapshot restore remove undelete purge retention release' ;;
         *:volume)
-            words='--size --owner --mode --exclusive --from --snapshots --removed --no-undo --as --all --state --json'
+            words='--size --owner --mode --exclusive --from --snapshots --removed --no-undo --ignore-locks --as --all --state --json'
             ;;
         *:init) words='--state --listen --cluster --name --key --key-file --durable --insecure-plain-text' ;;
         *:join) words='--state --listen --token-file' ;;
