@@ -64,7 +64,8 @@ enum {
     LEVEL_ELEVENTH = 11, /* version 0.11.0 */
     LEVEL_FINISHED = LEVEL_ELEVENTH,
     /* The store records restores in place, backup directories and the snapshots that are in use
-     * (fs/store/read/job_record.h). The schedule does not delete such a snapshot. */
+     * (fs/store/read/job_record.h). The schedule does not delete such a snapshot. A change with
+     * FS_GID_RESTORE may exceed the limits of quotas. */
     LEVEL_BEGUN = LEVEL_FINISHED + 1,
 };
 

@@ -62,6 +62,7 @@ enum {
     XATTR_COUNT_MAX = 255, /* of one inode: their names fit the 64 KiB that listxattr can return */
     XATTR_TOTAL_MAX_BYTES = 1 << 20,     /* names and values of one inode: freed within one slot */
     WRITE_SIZE_MAX = 1 << 20,            /* bytes of one FUSE WRITE, hence of one slot's data */
+    COPY_SIZE_MAX = 4 << 20,             /* bytes that one command copies; later slots wait */
     COMMAND_SIZE_MAX = (1 << 20) + 8192, /* bytes of one encoded command */
     FORGET_INOS_MAX = 4096,              /* inodes in one FS_FORGET */
     LOCKS_MAX = 32768,                   /* of all files; `paxfs locks` lists them in one frame */
@@ -76,6 +77,10 @@ enum {
     TERM_UNAPPLIED_MAX = 1024,  /* of them, answered and not applied: no more can be lost */
     CLAIM_ENTRIES_MAX = 256,    /* among which one FS_CLAIM looks for strays */
 };
+
+/* From LEVEL_BEGUN on, quotas do not limit a change with this group ID. A restore uses it as its
+ * fsgid, so that it can build a file beside the version that it replaces. It needs CAP_SYS_ADMIN. */
+#define FS_GID_RESTORE UINT32_C(4294967200)
 
 /* Bytes of file data in one record; bench/chunks has the costs of other sizes. */
 #ifndef CHUNK_SIZE

@@ -20,6 +20,7 @@
 #include "node/members/guest.h"
 #include "node/members/members.h"
 #include "node/node.h"
+#include "node/quota/restore_room.h"
 #include "node/report/locks.h"
 #include "node/report/locks_below.h"
 #include "node/report/stats.h"
@@ -445,6 +446,7 @@ void dispatch_request(void *node, struct admin_request *r, const char *method,
         {"quota_set", quota_service_on_set, PART(quotas), true},
         {"report", reports_on_request, PART(reports), false},
         {"restart", restart_on_request, PART(restart), false},
+        {"restore_room", restore_room_on_request, PART(host), true},
         {"setting", settings_on_request, PART(host), false},
         {"snapshot_change", tree_snapshot_on_change, PART(tree_snapshot_requests), true},
         {"snapshot_list", tree_snapshot_on_list, PART(tree_snapshot_requests), true},

@@ -13,8 +13,6 @@
 #include "fs/store/stale.h"
 #include "fs/store/versions.h"
 
-enum { COPY_SIZE_MAX = 4 << 20 }; /* of one slot: those behind it wait */
-
 static int check_file(const struct inode *inode)
 {
     if (inode_is_dir(inode))

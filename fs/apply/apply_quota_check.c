@@ -2,11 +2,13 @@
  *
  * Invariant: a quota's usage plus the unspent grants of open claim generations grows only up to its
  * limit. A write-behind change spends an upper bound of its growth that depends on the command and
- * the file size alone, so the write buffer and the store subtract the same amount. */
+ * the file size alone, so the write buffer and the store subtract the same amount. Only a restore
+ * (FS_GID_RESTORE) can exceed a limit. */
 #include "fs/apply/apply_quota.h"
 
 #include <errno.h>
 
+#include "base/level.h"
 #include "fs/store/chunk.h"
 
 enum { BLOCK_SIZE = 4096 }; /* the unit in which a chunk adds to st_blocks */
@@ -197,6 +199,8 @@ static bool fits(const struct quota *q, const struct need *n,
 static int refuse(struct apply *a, const struct quota *q)
 {
     struct quota_setup setup;
+    if (a->c->gid == FS_GID_RESTORE && a->s->membership.level >= LEVEL_BEGUN)
+        return 0;
     int rc = quota_setup_read(a->s, a->s->txn, &setup);
     if (rc || setup.scanning == q->id)
         return rc;

@@ -93,30 +93,33 @@ int mirror_contents_compare(int source, int target, uint64_t size, struct mirror
     return rc;
 }
 
-/* Cutting a chunk that a snapshot holds needs space for a copy of the rest. If @before will
- * overwrite that rest anyway, the cut at @offset moves to the start of the chunk. */
-static off_t cut_point(const struct mirror_range *before, uint64_t offset)
+struct mirror_range mirror_ranges_span(const struct mirror_ranges *r)
 {
-    uint64_t start = offset / CHUNK_SIZE * CHUNK_SIZE;
-    return (off_t)(before && before->start <= start && before->end >= offset ? start : offset);
+    return r->count ? (struct mirror_range){r->list[0].start, r->list[r->count - 1].end, false}
+                    : (struct mirror_range){0};
 }
 
-int mirror_contents_release(int target, uint64_t size, const struct mirror_ranges *r)
+static bool has_same_bytes(int source, int target, struct mirror_range range)
 {
-    const struct mirror_range *before = NULL;
-    struct stat st;
-    for (size_t i = 0; i < r->count && r->list[i].start < size; before = &r->list[i++]) {
-        const struct mirror_range *range = &r->list[i];
-        /* The last block is freed only if the hole covers all of it. */
-        uint64_t end = range->end < size ? range->end : MIN(size + CHUNK_SIZE, (uint64_t)INT64_MAX);
-        off_t start = cut_point(before, range->start);
-        if (range->is_hole && fallocate(target, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, start,
-                                        (off_t)end - start) < 0)
-            return -errno;
-    }
-    if (fstat(target, &st) < 0)
-        return -errno;
-    return st.st_size > (off_t)size && ftruncate(target, cut_point(before, size)) < 0 ? -errno : 0;
+    char bytes[2][CHUNK_SIZE];
+    return range.end - range.start <= CHUNK_SIZE &&
+           read_exactly(source, bytes[0], range.start, range.end) == 0 &&
+           read_exactly(target, bytes[1], range.start, range.end) == 0 &&
+           memcmp(bytes[0], bytes[1], range.end - range.start) == 0;
+}
+
+bool mirror_contents_is_atomic(int source, int target, const struct mirror_ranges *r)
+{
+    const struct mirror_range span = mirror_ranges_span(r);
+    struct stat from, to;
+    if (r->count == 0)
+        return true;
+    if (span.end - span.start > COPY_SIZE_MAX || fstat(source, &from) < 0 ||
+        fstat(target, &to) < 0 || lseek(source, (off_t)span.start, SEEK_HOLE) < (off_t)span.end)
+        return false;
+    if (to.st_size > from.st_size) /* after an append, the copy only shares the last chunk again */
+        return has_same_bytes(source, target, span);
+    return to.st_size == from.st_size || (off_t)span.end == from.st_size;
 }
 
 int mirror_contents_copy(int source, int target, struct mirror_range *range)

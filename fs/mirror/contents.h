@@ -19,11 +19,14 @@ struct mirror_ranges {
 };
 
 int mirror_ranges_add(struct mirror_ranges *r, struct mirror_range range);
+/* From the start of the first range to the end of the last. */
+struct mirror_range mirror_ranges_span(const struct mirror_ranges *r);
 
 /* Adds to @r where the first @size bytes differ. A @target of -1 stands for an empty file. */
 int mirror_contents_compare(int source, int target, uint64_t size, struct mirror_ranges *r);
-/* Truncates a file that is longer than @size, and punches the holes in @r. */
-int mirror_contents_release(int target, uint64_t size, const struct mirror_ranges *r);
+/* Returns true if a single call makes the bytes of @target equal: a truncation, or a copy of the
+ * span of its differences @r that paxfs applies as one command. */
+bool mirror_contents_is_atomic(int source, int target, const struct mirror_ranges *r);
 /* Copies a part of @range, and advances its start. Within paxfs, the files then share the data. */
 int mirror_contents_copy(int source, int target, struct mirror_range *range);
 

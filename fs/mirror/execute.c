@@ -2,8 +2,10 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <sys/fsuid.h>
 #include <unistd.h>
 
+#include "base/limits.h"
 #include "fs/mirror/steps.h"
 
 /* Each copy waits for the disks of a majority, and concurrent ones share that wait. Restoring 300
@@ -16,7 +18,11 @@ typedef void phase_step(struct executor *x, struct mirror_entry *e);
 struct execution {
     int rc; /* guarded by the plan's lock */
     _Atomic bool is_stopped;
+    size_t original_count; /* of the target's entries */
     /* The current phase. */
+    enum mirror_pass pass;
+    bool is_parallel;
+    _Atomic bool lacks_room; /* for several temporary files, so one thread continues */
     phase_step *step;
     const struct mirror_tree *tree;
     _Atomic size_t next;
@@ -51,32 +57,38 @@ static bool check(struct executor *x, const char *verb, struct mirror_entry *e, 
     struct mirror_plan *p = x->worker.plan;
     if (rc == 0)
         return true;
+    if (x->all->is_parallel && (rc == -EDQUOT || rc == -ENOSPC)) {
+        x->all->lacks_room = true;
+        return false;
+    }
     if (rc == -ESTALE || rc == -ENOENT)
         rc = has_source(&x->worker) ? -EAGAIN : -ESTALE;
     pthread_mutex_lock(&p->lock);
     if (!x->all->is_stopped)
         p->on_error(p->context, verb, e, -rc);
-    x->all->rc = x->all->rc ? x->all->rc : rc;
+    x->all->rc = x->all->rc && x->all->rc != -EMLINK ? x->all->rc : rc;
     if (!concerns_one_file(-rc))
         x->all->is_stopped = true;
     pthread_mutex_unlock(&p->lock);
-    e->has_failed = true;
-    return false;
+    e->has_failed = rc != -EMLINK;
+    return !e->has_failed;
 }
 
 /* ---- running a phase ---- */
 
-/* The steps for such an entry change no other entry's state, except for atomic flags. */
+/* The steps for such an entry change no state that another entry's steps use, except for atomic
+ * flags. */
 static bool is_independent(const struct mirror_entry *e)
 {
-    return !mirror_entry_is_dir(e) && e->file->name_count == 1;
+    return !mirror_entry_is_dir(e) && e->file->name_count == 1 &&
+           !(e->occupant && mirror_entry_is_dir(e->occupant));
 }
 
 static void *run_independent(void *executor)
 {
     struct executor *x = executor;
     struct execution *all = x->all;
-    for (size_t i; !all->is_stopped && (i = all->next++) < all->tree->count;)
+    for (size_t i; !all->is_stopped && !all->lacks_room && (i = all->next++) < all->tree->count;)
         if (is_independent(all->tree->entries[i]) && !all->tree->entries[i]->has_failed)
             all->step(x, all->tree->entries[i]);
     mirror_worker_close(&x->worker);
@@ -91,6 +103,8 @@ static void run_in_parallel(struct executor *x, const struct mirror_tree *tree, 
     x->all->step = step;
     x->all->tree = tree;
     x->all->next = 0;
+    x->all->lacks_room = false;
+    x->all->is_parallel = true;
     for (; count < THREADS_MAX - 1 && count < p->total.changes / CHANGES_PER_THREAD; count++) {
         others[count] = (struct executor){.all = x->all, .worker = mirror_worker_of(p)};
         if (pthread_create(&others[count].thread, NULL, run_independent, &others[count]) != 0)
@@ -99,112 +113,195 @@ static void run_in_parallel(struct executor *x, const struct mirror_tree *tree, 
     run_independent(x);
     while (count > 0)
         pthread_join(others[--count].thread, NULL);
+    x->all->is_parallel = false;
 }
 
 /* Runs @step for the source's entries, parents first. */
-static void run_phase(struct executor *x, phase_step *step, bool is_parallel)
+static void run_in_order(struct executor *x, phase_step *step)
 {
     const struct mirror_tree *source = &x->worker.plan->source;
     for (size_t i = 0; !x->all->is_stopped && i < source->count; i++) {
         struct mirror_entry *e = source->entries[i];
         if (e->parent && e->parent->has_failed)
             e->has_failed = true;
-        if (!e->has_failed && !(is_parallel && is_independent(e)))
+        if (!e->has_failed)
             step(x, e);
     }
-    if (is_parallel)
-        run_in_parallel(x, source, step);
 }
 
-/* ---- the phases ---- */
+/* ---- removing ---- */
 
 static void remove_one(struct executor *x, struct mirror_entry *old)
 {
-    if (!old->partner && !old->is_replaced &&
-        (old->has_failed || !check(x, "remove", old, mirror_step_remove(&x->worker, old))))
+    if (old->is_gone)
+        return;
+    if (old->partner || old->has_failed || old->file->must_stay ||
+        !check(x, "remove", old, mirror_step_remove(&x->worker, old)))
         old->parent->has_failed = true;
 }
 
-/* Children first. A directory that contains a moved entry can be removed only after the move. */
-static void remove_unpaired(struct executor *x, bool contains_move)
+static void remove_unless_kept(struct executor *x, struct mirror_entry *old)
+{
+    if (!old->is_kept)
+        remove_one(x, old);
+}
+
+/* Children first. */
+static void remove_added(struct executor *x)
 {
     const struct mirror_tree *target = &x->worker.plan->target;
-    if (!contains_move)
-        run_in_parallel(x, target, remove_one);
-    for (size_t i = target->count; !x->all->is_stopped && i-- > 1;) {
-        struct mirror_entry *old = target->entries[i];
-        if (!is_independent(old) && old->contains_move == contains_move)
+    run_in_parallel(x, target, remove_unless_kept);
+    for (size_t i = target->count; !x->all->is_stopped && i-- > 1;)
+        remove_unless_kept(x, target->entries[i]);
+}
+
+static bool awaits_successor(const struct mirror_entry *old)
+{
+    while (old->is_covered && !old->successor)
+        old = old->parent;
+    return old->successor && !old->has_left;
+}
+
+/* Covered entries come first, because an exchange may have put them into any other directory. */
+static void remove_kept(struct executor *x, bool is_covered)
+{
+    for (size_t i = x->all->original_count; !x->all->is_stopped && i-- > 1;) {
+        struct mirror_entry *old = x->worker.plan->target.entries[i];
+        if (old->is_covered == is_covered && !awaits_successor(old))
             remove_one(x, old);
     }
 }
 
-/* The parent of @e already has its final place, so no directory moves into itself. */
+/* Removes the new files that an error has left under their temporary names. */
+static void remove_staged(struct executor *x)
+{
+    const struct mirror_tree *target = &x->worker.plan->target;
+    for (size_t i = x->all->original_count; i < target->count; i++)
+        if (target->entries[i]->partner->is_moved)
+            (void)mirror_step_remove(&x->worker, target->entries[i]);
+}
+
+/* ---- restoring one entry ---- */
+
+/* Lets this thread, and those that it starts, exceed quotas. Returns the previous fsgid. */
+static gid_t exceed_quotas(void)
+{
+    return (gid_t)setfsgid(FS_GID_RESTORE);
+}
+
+/* For mirror_directory(): a quota may have no room for both versions of @e. */
+static int create_successor(struct executor *x, struct mirror_entry *e)
+{
+    gid_t gid = exceed_quotas();
+    int rc = mirror_step_create(&x->worker, e);
+    (void)setfsgid(gid);
+    if (rc == -EDQUOT && !x->all->is_parallel && mirror_step_remove(&x->worker, e->occupant) == 0)
+        rc = mirror_step_create(&x->worker, e);
+    return rc;
+}
+
+static bool create(struct executor *x, struct mirror_entry *e)
+{
+    const char *verb = e->file->partner ? "link" : "create";
+    if (e->partner)
+        return true;
+    bool is_successor = e->occupant && !x->worker.plan->is_listing;
+    return check(x, verb, e,
+                 is_successor ? create_successor(x, e) : mirror_step_create(&x->worker, e));
+}
+
 static void move(struct executor *x, struct mirror_entry *e)
 {
-    if (!e->contains_move || (e->partner && !e->is_moved))
+    if (!e->is_moved)
         return;
-    int rc = 0;
-    if (e->occupant && !e->occupant->has_left)
-        rc = mirror_step_set_aside(&x->worker, e->occupant);
-    if (rc == 0)
-        rc = e->is_moved ? mirror_step_move(&x->worker, e) : mirror_step_create(&x->worker, e);
-    if (rc == -EXDEV || rc == -EDQUOT) {
-        x->all->rc = -EXDEV;
-        x->all->is_stopped = true;
-    } else {
-        check(x, "move back", e, rc);
+    if (e->is_incomplete || (e->occupant && e->occupant->file->must_stay))
+        e->has_failed = true; /* the cause has been reported */
+    else
+        check(x, e->occupant ? "replace" : "move back", e, mirror_step_move(&x->worker, e));
+}
+
+static bool copy_attributes(struct executor *x, struct mirror_entry *e)
+{
+    if (!check(x, "set the attributes of", e, mirror_step_copy_attributes(&x->worker, e)))
+        return false;
+    e->file->has_other_data = e->file->has_other_attributes = false;
+    return true;
+}
+
+/* Restores the data and attributes of an existing file, before it gets any other name. */
+static bool modify(struct executor *x, const struct mirror_file *f)
+{
+    struct mirror_entry *e = f->names;
+    if (!f->has_other_data && !f->has_other_attributes)
+        return true;
+    while (!e->partner)
+        e = e->next_name;
+    if (f->has_other_data && !check(x, "write", e, mirror_step_copy_data(&x->worker, e)))
+        return false;
+    return copy_attributes(x, e);
+}
+
+/* Gives @e a partner that is complete, but may still have another name. */
+static bool prepare(struct executor *x, struct mirror_entry *e)
+{
+    if (!modify(x, e->file)) {
+        if (!x->all->is_parallel)
+            e->has_failed = true;
+        return false;
+    }
+    if (e->is_linked) {
+        e->partner->partner = NULL;
+        e->partner = NULL;
+        e->is_linked = e->is_moved = false;
+    }
+    return create(x, e);
+}
+
+/* ---- the phases ---- */
+
+/* A directory gets its permissions back before the files that they protect. */
+static void prepare_directory(struct executor *x, struct mirror_entry *e)
+{
+    bool is_new = !e->partner;
+    if (mirror_entry_is_dir(e) && prepare(x, e) && is_new)
+        move(x, e);
+}
+
+/* A renamed file gets its previous name, or a temporary one, before any file is overwritten. */
+static void secure_moved(struct executor *x, struct mirror_entry *e)
+{
+    if (mirror_entry_is_dir(e) || !mirror_plan_find_moved(x->worker.plan, e))
+        return;
+    if (prepare(x, e) && !e->occupant)
+        move(x, e);
+}
+
+static void keep_unsecured(const struct mirror_plan *p)
+{
+    for (size_t i = 1; i < p->source.count; i++) {
+        const struct mirror_entry *e = p->source.entries[i];
+        struct mirror_file *moved = e->has_failed ? mirror_plan_find_moved(p, e) : NULL;
+        if (moved)
+            moved->must_stay = true;
     }
 }
 
-static void copy_attributes(struct executor *x, struct mirror_entry *e)
+/* Has no effect on a file that is already restored. */
+static void restore_file(struct executor *x, struct mirror_entry *e)
 {
-    if (check(x, "set the attributes of", e, mirror_step_copy_attributes(&x->worker, e)))
-        e->file->has_other_data = e->file->has_other_attributes = false;
+    if (!mirror_entry_is_dir(e) && mirror_plan_pass(e) <= x->all->pass && prepare(x, e))
+        move(x, e);
 }
 
-/* A directory gets its permissions back before the files that they protect. A file that does not
- * grow is completed immediately; if that fails, modify() tries again. */
-static void release(struct executor *x, struct mirror_entry *e)
+/* Children first, so that a directory is complete when it replaces another one. */
+static void move_directories(struct executor *x)
 {
-    const struct mirror_file *f = e->file;
-    if (mirror_entry_is_dir(e) && f->has_other_attributes)
-        copy_attributes(x, e);
-    if (!e->partner || !f->has_other_data ||
-        !check(x, "write", e, mirror_step_release_data(&x->worker, e)))
-        return;
-    if (f->bytes <= f->partner->bytes && mirror_step_copy_data(&x->worker, e) == 0)
-        copy_attributes(x, e);
-}
-
-static int replace(struct executor *x, struct mirror_entry *e)
-{
-    struct mirror_entry *old = e->occupant;
-    int rc = old && old->is_replaced && !old->has_left ? mirror_step_remove(&x->worker, old) : 0;
-    return rc < 0 ? rc : mirror_step_create(&x->worker, e);
-}
-
-/* A quota that is exceeded may have room only after this phase, so create() tries again. */
-static void replace_larger(struct executor *x, struct mirror_entry *e)
-{
-    if (!e->occupant || !e->occupant->is_replaced || e->occupant->file->bytes <= e->file->bytes)
-        return;
-    int rc = replace(x, e);
-    check(x, "replace", e, rc == -EDQUOT ? 0 : rc);
-}
-
-static void modify(struct executor *x, struct mirror_entry *e)
-{
-    const struct mirror_file *f = e->file;
-    if (!e->partner || (!f->has_other_data && !f->has_other_attributes))
-        return;
-    if (!f->has_other_data || check(x, "write", e, mirror_step_copy_data(&x->worker, e)))
-        copy_attributes(x, e);
-}
-
-static void create(struct executor *x, struct mirror_entry *e)
-{
-    if (!e->partner)
-        check(x, e->file->partner ? "link" : "create", e, replace(x, e));
+    for (size_t i = x->worker.plan->source.count; !x->all->is_stopped && i-- > 1;) {
+        struct mirror_entry *e = x->worker.plan->source.entries[i];
+        if (mirror_entry_is_dir(e) && !e->has_failed)
+            move(x, e);
+        e->parent->is_incomplete |= e->has_failed || e->is_incomplete;
+    }
 }
 
 /* ---- the end ---- */
@@ -221,21 +318,27 @@ static void finish_directories(struct executor *x)
 
 static void run_phases(struct executor *x)
 {
-    remove_unpaired(x, false);
-    run_phase(x, move, false);
-    remove_unpaired(x, true);
-    run_phase(x, release, true);
-    run_phase(x, replace_larger, true);
-    run_phase(x, modify, true);
-    run_phase(x, create, true);
+    remove_added(x);
+    run_in_order(x, prepare_directory);
+    run_in_order(x, secure_moved);
+    keep_unsecured(x->worker.plan);
+    for (x->all->pass = 0; x->all->pass < MIRROR_PASSES; x->all->pass++) {
+        run_in_parallel(x, &x->worker.plan->source, restore_file);
+        run_in_order(x, restore_file);
+    }
+    move_directories(x);
+    remove_staged(x);
+    remove_kept(x, true);
+    remove_kept(x, false);
     finish_directories(x);
 }
 
 int mirror_execute(struct mirror_plan *p)
 {
-    struct execution all = {.rc = 0};
+    struct execution all = {.original_count = p->target.count};
     struct executor x = {.all = &all, .worker = mirror_worker_of(p)};
     struct mirror_entry *root = p->target.entries[0];
+    gid_t gid = p->fits_quotas ? exceed_quotas() : 0;
     pthread_mutex_init(&p->lock, NULL);
     int fd = mirror_cursor_open(&x.worker.target, root, O_RDONLY | O_DIRECTORY);
     if (check(&x, "open", root, fd < 0 ? fd : 0)) {
@@ -247,5 +350,7 @@ int mirror_execute(struct mirror_plan *p)
     }
     mirror_worker_close(&x.worker);
     pthread_mutex_destroy(&p->lock);
+    if (p->fits_quotas)
+        (void)setfsgid(gid);
     return all.rc;
 }

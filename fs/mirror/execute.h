@@ -1,4 +1,8 @@
-/* fs/mirror/execute.h: makes the changes of a plan, in an order that frees space before using any.
+/* fs/mirror/execute.h: makes the changes of a plan, so that it can stop after any system call.
+ *
+ * A path that both trees have always shows the whole data of one of them: a new version is built
+ * under a temporary name and renamed over the previous one, and a directory is moved only when its
+ * contents are restored. A renamed file keeps its current name until its previous path exists.
  *
  * An error that concerns one file, such as a concurrent change or a full quota, does not prevent
  * the other changes. A file that is not in the plan is never removed. */
@@ -7,8 +11,8 @@
 
 #include "fs/mirror/plan.h"
 
-/* Reports each error, syncs the target, and returns 0 or the first -errno. The exception is -EXDEV,
- * which is not reported: a quota prevents a rename, so a plan without common files is needed. */
+/* Reports each error, syncs the target, and returns 0 or the first -errno. -EMLINK means that
+ * everything is restored except for hard links between quotas. */
 int mirror_execute(struct mirror_plan *p);
 
 #endif

@@ -1,11 +1,15 @@
 #include "fs/mirror/mirror.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
 
 #include "base/escape.h"
+#include "fs/mirror/attributes.h"
 #include "fs/mirror/execute.h"
 #include "fs/mirror/steps.h"
 
@@ -82,5 +86,46 @@ int mirror_copy(int from, const char *name, int to, const char *new_name,
         describe_first(message, "copy", e, -rc);
     mirror_worker_close(&w);
     mirror_plan_deinit(&p);
+    return rc;
+}
+
+static int remove_tree(int dir, const char *name)
+{
+    if (unlinkat(dir, name, 0) == 0 || errno == ENOENT)
+        return 0;
+    if (errno != EISDIR)
+        return -errno;
+    struct mirror_plan p = {.target.root = openat(dir, name, O_PATH | O_NOFOLLOW | O_CLOEXEC),
+                            .lock = PTHREAD_MUTEX_INITIALIZER};
+    if (p.target.root < 0)
+        return -errno;
+    struct mirror_worker w = mirror_worker_of(&p);
+    const struct mirror_entry *failed;
+    int rc = mirror_tree_scan(&p.target, &failed);
+    for (size_t i = p.target.count; rc == 0 && i-- > 1;)
+        rc = mirror_step_remove(&w, p.target.entries[i]);
+    mirror_worker_close(&w);
+    mirror_plan_deinit(&p);
+    close(p.target.root);
+    return rc == 0 && unlinkat(dir, name, AT_REMOVEDIR) < 0 ? -errno : rc;
+}
+
+int mirror_remove_temporaries(int dir, const char *name)
+{
+    const struct mirror_temporary temporary = mirror_temporary_of(name, 0);
+    DIR *stream = opendir(mirror_link_of(dir).path);
+    int rc = 0;
+    if (!stream)
+        return -errno;
+    for (bool is_done = false; rc == 0 && !is_done;) {
+        errno = 0;
+        const struct dirent *d = readdir(stream);
+        is_done = !d;
+        if (!d)
+            rc = -errno;
+        else if (strncmp(d->d_name, temporary.name, MIRROR_PREFIX_SIZE) == 0)
+            rc = remove_tree(dir, d->d_name);
+    }
+    closedir(stream);
     return rc;
 }

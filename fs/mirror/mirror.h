@@ -5,7 +5,9 @@
  * extended attributes (including ACLs) and mtimes, also for the directory itself. A file that is
  * changed also gets the source's atime.
  *
- * - Space is released before any is used, so a result that fits a quota can be reached.
+ * - Each file is replaced atomically (fs/mirror/execute.h). If a quota has no room for both
+ * versions of a file, the new one exceeds it (FS_GID_RESTORE). Only if paxfs does not permit that
+ * either is the previous one removed first. The caller must therefore check that the result fits.
  * - No state is kept. After an interruption, a second call completes the work.
  * - Other users may change both trees meanwhile. No symbolic link is followed, no mount point is
  *   crossed, and a file that also has a name outside the target is replaced instead of modified.
@@ -25,5 +27,8 @@ int mirror_directory(int source, int target, char message[MIRROR_MESSAGE_SIZE]);
  * other user may change. Returns as above, and may leave a partial copy. The caller syncs. */
 int mirror_copy(int from, const char *name, int to, const char *new_name,
                 char message[MIRROR_MESSAGE_SIZE]);
+/* Removes the temporary files that an interrupted restore of the entry @name has left in @dir.
+ * Returns 0 or -errno. */
+int mirror_remove_temporaries(int dir, const char *name);
 
 #endif

@@ -17,7 +17,7 @@ const char *mirror_strerror(int error)
     if (error == EBUSY)
         return "a mount point is in the way";
     if (error == EMLINK)
-        return "its other name is in another quota, so it is now a separate copy";
+        return "its other name is in another quota, so it becomes a separate copy";
     return strerror(error);
 }
 
@@ -92,15 +92,24 @@ static int compare(struct mirror_worker *w, struct mirror_file *f, const struct 
 
 /* ---- pairing ---- */
 
-static bool is_program(struct mirror_worker *w, const struct mirror_file *f)
+static bool is_program(int fd)
 {
     char magic[SELFMAG];
-    int fd = mirror_cursor_open(&w->target, f->names, O_RDONLY);
-    if (fd < 0)
-        return false;
-    bool is_elf = read(fd, magic, SELFMAG) == SELFMAG && memcmp(magic, ELFMAG, SELFMAG) == 0;
-    close(fd);
-    return is_elf;
+    return pread(fd, magic, SELFMAG, 0) == SELFMAG && memcmp(magic, ELFMAG, SELFMAG) == 0;
+}
+
+static bool can_modify(struct mirror_worker *w, const struct mirror_file *f,
+                       const struct mirror_file *other)
+{
+    int source = mirror_cursor_open(&w->source, f->names, O_RDONLY);
+    int target = source < 0 ? source : mirror_cursor_open(&w->target, other->names, O_RDONLY);
+    bool can =
+        target >= 0 && !is_program(target) && mirror_contents_is_atomic(source, target, &f->ranges);
+    if (target >= 0)
+        close(target);
+    if (source >= 0)
+        close(source);
+    return can;
 }
 
 /* Makes @other the partner of the source's file @f, if the rules in the header allow it. */
@@ -116,7 +125,7 @@ static int try_pair(struct mirror_worker *w, struct mirror_file *f, struct mirro
     if (rc < 0 || (has_other_names && (f->has_other_data || f->has_other_attributes)))
         return rc;
     bool has_ranges = !w->plan->is_listing || (is_same && f->is_common);
-    if (f->has_other_data && (!S_ISREG(f->mode) || !has_ranges || is_program(w, other)))
+    if (f->has_other_data && (!S_ISREG(f->mode) || !has_ranges || !can_modify(w, f, other)))
         return 0;
     f->partner = other;
     other->partner = f;
@@ -149,6 +158,7 @@ static int pair_by_place(struct mirror_worker *w, struct mirror_entry *e, void *
     if (!found)
         return 0;
     e->occupant = *found;
+    e->occupant->successor = e;
     int rc = try_pair(w, e->file, e->occupant->file);
     if (e->file->partner == e->occupant->file)
         pair_names(e, e->occupant);
@@ -169,9 +179,11 @@ static int pair_files(struct mirror_worker *w, const struct mirror_entry **faile
     int rc = try_pair(w, root->file, root->partner->file);
     root->file->has_other_attributes &= !w->plan->skips_root;
     for (struct mirror_file *f = w->plan->source.files; rc == 0 && f; f = f->hh.next) {
-        struct mirror_file *same = f->is_common ? mirror_tree_find(&w->plan->target, f->ino) : NULL;
+        struct mirror_file *same = mirror_tree_find(&w->plan->target, f->ino);
         if (f->is_common)
             rc = same ? try_pair(w, f, same) : -EPROTO;
+        else if (same && w->plan->is_listing && !S_ISDIR(f->mode))
+            rc = try_pair(w, f, same);
     }
     for (size_t i = 1; rc == 0 && i < w->plan->source.count; i++) {
         *failed = w->plan->source.entries[i];
@@ -181,17 +193,25 @@ static int pair_files(struct mirror_worker *w, const struct mirror_entry **faile
     return rc;
 }
 
-static void mark_move(struct mirror_entry *e)
+/* ---- moves ---- */
+
+/* The source has, or may have, another file at the path of @old, so that path must not be vacated.
+ */
+static bool is_contested(const struct mirror_entry *old)
 {
-    for (; e && !e->contains_move; e = e->parent)
-        e->contains_move = true;
+    return old->is_covered || (old->successor && old->successor != old->partner);
 }
 
-/* A name that a common file has lost and one that it has gained make a rename. */
-static void plan_move(struct mirror_entry *e)
+static bool changes_quota(const struct mirror_entry *e)
+{
+    return e->parent->file->quota != e->partner->parent->file->quota;
+}
+
+/* A name that an inode has lost and one that it has gained make a rename. */
+static void pair_moved(const struct mirror_plan *p, struct mirror_entry *e)
 {
     struct mirror_file *other = e->file->partner;
-    if (e->partner || !other || !e->file->is_common)
+    if (e->partner || !other || other != mirror_plan_find_moved(p, e))
         return;
     while (other->spare && other->spare->partner)
         other->spare = other->spare->next_name;
@@ -199,16 +219,117 @@ static void plan_move(struct mirror_entry *e)
         return;
     pair_names(e, other->spare);
     e->is_moved = true;
-    mark_move(e);
-    mark_move(e->partner);
 }
 
-static bool is_single_unpaired_file(const struct mirror_entry *e)
+static bool is_below_move(const struct mirror_entry *old)
 {
-    return e && !mirror_entry_is_dir(e) && !e->file->partner && e->file->nlink == 1;
+    while ((old = old->parent))
+        if (old->partner && old->partner->is_moved)
+            return true;
+    return false;
+}
+
+/* Directories are moved children first. The loop rules out that one would move into itself. */
+static bool can_move_directory(const struct mirror_entry *e)
+{
+    for (const struct mirror_entry *up = e->parent; up; up = up->parent)
+        if (up->is_moved && is_below_move(up->partner))
+            return false;
+    return !is_contested(e->partner) && !changes_quota(e);
+}
+
+static bool can_rename_file(const struct mirror_entry *e)
+{
+    return !is_contested(e->partner) && !changes_quota(e) &&
+           !(e->occupant && mirror_entry_is_dir(e->occupant));
+}
+
+static void unpair(struct mirror_file *f)
+{
+    for (struct mirror_entry *e = f->names; e; e = e->next_name) {
+        if (e->partner)
+            e->partner->partner = NULL;
+        e->partner = NULL;
+        e->is_moved = e->is_linked = false;
+    }
+    f->partner->partner = NULL;
+    f->partner = NULL;
+    f->quota = f->names->parent->file->quota;
+}
+
+/* Decides how the partner of @f gets its names. A copy is made instead if a quota prevents a link,
+ * or if some path would meanwhile show data that it has in neither tree. */
+static void plan_names(struct mirror_file *f)
+{
+    bool trades_paths = false, is_split = false, has_one_quota = true;
+    f->quota = f->partner->quota;
+    for (const struct mirror_entry *old = f->partner->names; old; old = old->next_name)
+        trades_paths |= is_contested(old);
+    for (struct mirror_entry *e = f->names; e; e = e->next_name) {
+        e->is_linked = e->is_moved && !can_rename_file(e);
+        trades_paths |= e->occupant && e->occupant != e->partner;
+        is_split |= mirror_plan_splits(e);
+        has_one_quota &= e->parent->file->quota == f->names->parent->file->quota;
+    }
+    if ((trades_paths && f->has_other_data) || (is_split && has_one_quota))
+        unpair(f);
+}
+
+static int plan_moves(struct mirror_plan *p)
+{
+    p->source.entries[0]->file->quota = p->target.entries[0]->file->quota;
+    for (size_t i = 1; i < p->source.count; i++) {
+        struct mirror_entry *e = p->source.entries[i];
+        const struct mirror_file *other = e->file->partner;
+        e->file->quota = other && other->quota == other->ino ? other->ino : e->parent->file->quota;
+        pair_moved(p, e);
+    }
+    for (size_t i = 1; i < p->target.count; i++) {
+        struct mirror_entry *old = p->target.entries[i];
+        old->is_covered =
+            old->parent->is_covered || (is_contested(old) && mirror_entry_is_dir(old->successor));
+    }
+    for (struct mirror_file *f = p->source.files; f; f = f->hh.next) {
+        if (S_ISDIR(f->mode) && f->names->is_moved && !can_move_directory(f->names))
+            return -EXDEV;
+        if (!S_ISDIR(f->mode) && f->partner)
+            plan_names(f);
+    }
+    return 0;
+}
+
+static void mark_kept(struct mirror_plan *p)
+{
+    for (size_t i = p->target.count; i-- > 1;) {
+        struct mirror_entry *old = p->target.entries[i];
+        old->is_kept |= old->partner || is_contested(old) ||
+                        (p->is_listing && mirror_tree_find(&p->source, old->file->ino));
+        old->parent->is_kept |= old->is_kept;
+    }
 }
 
 /* ---- results ---- */
+
+struct mirror_file *mirror_plan_find_moved(const struct mirror_plan *p,
+                                           const struct mirror_entry *e)
+{
+    struct mirror_file *same = p->is_listing ? mirror_tree_find(&p->target, e->file->ino) : NULL;
+    return e->occupant && e->occupant->file == same ? NULL : same;
+}
+
+bool mirror_plan_splits(const struct mirror_entry *e)
+{
+    return (!e->partner || e->is_linked) && e->file->quota != e->parent->file->quota;
+}
+
+enum mirror_pass mirror_plan_pass(const struct mirror_entry *e)
+{
+    if (e->partner)
+        return e->file->bytes < e->partner->file->bytes ? MIRROR_TRUNCATED : MIRROR_EXISTING;
+    if (e->occupant)
+        return e->file->bytes < e->occupant->file->bytes ? MIRROR_SMALLER : MIRROR_EXISTING;
+    return MIRROR_NEW;
+}
 
 int mirror_plan_list(const struct mirror_plan *p,
                      int (*each)(void *context, enum mirror_change change,
@@ -239,12 +360,10 @@ static int count_change(void *count, enum mirror_change change, const struct mir
 
 static uint64_t bytes_to_copy(const struct mirror_file *f)
 {
-    uint64_t bytes = 0;
+    const struct mirror_range span = mirror_ranges_span(&f->ranges);
     if (!f->partner)
         return !S_ISREG(f->mode) ? 0 : f->bytes < f->size ? f->bytes : f->size;
-    for (size_t i = 0; i < f->ranges.count; i++)
-        bytes += f->ranges.list[i].is_hole ? 0 : f->ranges.list[i].end - f->ranges.list[i].start;
-    return bytes;
+    return span.end - span.start;
 }
 
 int mirror_plan_make(struct mirror_plan *p)
@@ -257,12 +376,10 @@ int mirror_plan_make(struct mirror_plan *p)
         p->on_error(p->context, "compare", failed, -rc);
         return rc;
     }
-    for (size_t i = 1; i < p->source.count; i++) {
-        struct mirror_entry *e = p->source.entries[i];
-        plan_move(e);
-        if (is_single_unpaired_file(e) && is_single_unpaired_file(e->occupant))
-            e->occupant->is_replaced = true;
-    }
+    rc = plan_moves(p);
+    if (rc < 0)
+        return rc;
+    mark_kept(p);
     for (struct mirror_file *f = p->source.files; f; f = f->hh.next) {
         if (!f->partner)
             f->has_other_data = f->has_other_attributes = false;

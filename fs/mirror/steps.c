@@ -5,8 +5,11 @@
 #include <inttypes.h>
 #include <limits.h>
 #include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
 #include <sys/random.h>
 
+#include "base/hash.h"
 #include "base/libc.h"
 #include "fs/mirror/attributes.h"
 
@@ -26,8 +29,8 @@ static int closing(int fd, int rc)
 static void add_work(struct mirror_worker *w, uint64_t changes, uint64_t bytes)
 {
     pthread_mutex_lock(&w->plan->lock);
-    w->plan->done.changes += changes;
-    w->plan->done.bytes += bytes;
+    w->plan->done.changes = MIN(w->plan->done.changes + changes, w->plan->total.changes);
+    w->plan->done.bytes = MIN(w->plan->done.bytes + bytes, w->plan->total.bytes);
     if (w->plan->on_progress)
         w->plan->on_progress(w->plan->context);
     pthread_mutex_unlock(&w->plan->lock);
@@ -62,46 +65,49 @@ int mirror_step_remove(struct mirror_worker *w, struct mirror_entry *old)
         rc = result_of(unlinkat(rc, old->name, mirror_entry_is_dir(old) ? AT_REMOVEDIR : 0));
     if (rc < 0 && rc != -ENOENT)
         return rc;
-    old->has_left = true;
+    old->has_left = old->is_gone = true;
     add_work(w, 1, 0);
     return 0;
 }
 
-static int rename_to(struct mirror_worker *w, struct mirror_entry *old, struct mirror_entry *dir,
-                     const char *name)
+struct mirror_temporary mirror_temporary_of(const char *name, uint32_t number)
 {
-    int to = enter_to_change(w, dir);
-    if (to >= 0)
-        to = result_of(fcntl(to, F_DUPFD_CLOEXEC, 0));
-    int rc = to < 0 ? to : enter_parent(w, old);
-    if (rc >= 0)
-        rc = result_of(renameat2(rc, old->name, to, name, RENAME_NOREPLACE));
-    if (rc == 0) {
-        old->parent = dir;
-        old->name = name;
-        old->has_left = true;
-    }
-    return closing(to, rc);
+    struct mirror_temporary t;
+    snprintf(t.name, sizeof t.name, ".paxfs-moving-%08" PRIx32 "%08" PRIx32,
+             (uint32_t)XXH3_64bits(name, strlen(name)), number);
+    return t;
 }
 
-int mirror_step_set_aside(struct mirror_worker *w, struct mirror_entry *old)
+static void set_place(struct mirror_entry *old, struct mirror_entry *dir, const char *name)
 {
-    uint64_t number;
-    char *name;
-    if (getrandom(&number, sizeof number, 0) < 0)
-        return -errno;
-    if (asprintf(&name, ".paxfs-moving-%016" PRIx64, number) < 0)
-        return -ENOMEM;
-    old->temporary_name = name;
-    return rename_to(w, old, old->parent, name);
+    old->parent = dir;
+    old->name = name;
+    old->has_left = true;
 }
 
 int mirror_step_move(struct mirror_worker *w, struct mirror_entry *e)
 {
-    int rc = rename_to(w, e->partner, e->parent->partner, e->name);
-    e->is_moved = rc < 0;
-    add_work(w, rc == 0, 0);
-    return rc;
+    struct mirror_entry *moved = e->partner;
+    struct mirror_entry *old = e->occupant && !e->occupant->has_left ? e->occupant : NULL;
+    unsigned flags = RENAME_NOREPLACE;
+    if (old)
+        flags = mirror_entry_is_dir(old) || mirror_entry_is_dir(e) ? RENAME_EXCHANGE : 0;
+    int to = old ? enter_parent(w, old) : enter_to_change(w, e->parent->partner);
+    if (to >= 0)
+        to = result_of(fcntl(to, F_DUPFD_CLOEXEC, 0));
+    int rc = to < 0 ? to : enter_parent(w, moved);
+    if (rc >= 0)
+        rc = result_of(renameat2(rc, moved->name, to, e->name, flags));
+    if (rc < 0)
+        return closing(to, rc);
+    if (flags == RENAME_EXCHANGE)
+        set_place(old, moved->parent, moved->name);
+    else if (old)
+        old->has_left = old->is_gone = true;
+    set_place(moved, e->parent->partner, e->name);
+    e->is_moved = false;
+    add_work(w, flags ? 1 : 2, 0);
+    return closing(to, 0);
 }
 
 /* ---- data and attributes ---- */
@@ -140,13 +146,6 @@ static int restrict_mode(struct mirror_worker *w, const struct mirror_entry *e)
     return closing(source, closing(target, rc));
 }
 
-int mirror_step_release_data(struct mirror_worker *w, const struct mirror_entry *e)
-{
-    int rc = restrict_mode(w, e);
-    int fd = rc < 0 ? rc : mirror_cursor_open(&w->target, e->partner, O_WRONLY);
-    return closing(fd, fd < 0 ? fd : mirror_contents_release(fd, e->file->size, &e->file->ranges));
-}
-
 /* The size comes last, so that a partial file does not look complete. */
 static int fill(struct mirror_worker *w, const struct mirror_file *f, int source, int target)
 {
@@ -159,9 +158,18 @@ static int fill(struct mirror_worker *w, const struct mirror_file *f, int source
 
 int mirror_step_copy_data(struct mirror_worker *w, const struct mirror_entry *e)
 {
-    int source = mirror_cursor_open(&w->source, e, O_RDONLY);
+    const struct mirror_file *f = e->file;
+    struct mirror_range span = mirror_ranges_span(&f->ranges);
+    int rc = restrict_mode(w, e);
+    int source = rc < 0 ? rc : mirror_cursor_open(&w->source, e, O_RDONLY);
     int target = source < 0 ? source : mirror_cursor_open(&w->target, e->partner, O_WRONLY);
-    return closing(source, closing(target, target < 0 ? target : fill(w, e->file, source, target)));
+    if (target < 0)
+        return closing(source, target);
+    if (f->ranges.count == 0 || f->partner->size > f->size)
+        rc = result_of(ftruncate(target, (off_t)f->size));
+    if (rc == 0)
+        rc = copy_ranges(w, source, target, &(struct mirror_ranges){&span, 1, 1});
+    return closing(source, closing(target, rc));
 }
 
 int mirror_step_copy_attributes(struct mirror_worker *w, const struct mirror_entry *e)
@@ -234,7 +242,6 @@ static int adopt(struct mirror_worker *w, struct mirror_entry *e, const char *na
     e->partner->is_touched = true;
     e->file->partner = e->partner->file;
     e->file->partner->mode = st.st_mode; /* the inode number of a removed file may be reused */
-    add_work(w, 1, 0);
     return 0;
 }
 
@@ -251,33 +258,47 @@ int mirror_step_create_copy(struct mirror_worker *w, struct mirror_entry *e, con
         rc = mirror_contents_compare(source, -1, f->size, &f->ranges);
         if (rc == 0)
             rc = fill(w, f, source, target);
-        if (rc < 0)
-            (void)unlinkat(dir, name, 0);
     }
     if (rc == 0 && !S_ISDIR(f->mode))
         rc = mirror_attributes_copy(source, target);
-    return closing(source, closing(target, rc < 0 ? rc : adopt(w, e, name, target)));
+    if (rc == 0)
+        rc = adopt(w, e, name, target);
+    if (rc < 0)
+        (void)unlinkat(dir, name, S_ISDIR(f->mode) ? AT_REMOVEDIR : 0);
+    return closing(source, closing(target, rc));
 }
 
-static int create_link(struct mirror_worker *w, struct mirror_entry *e)
+static int create_link(struct mirror_worker *w, struct mirror_entry *e, const char *name)
 {
     const struct mirror_entry *existing = e->file->partner->names;
-    while (!existing->partner)
+    while (existing && existing->is_gone)
         existing = existing->next_name;
+    if (!existing)
+        return mirror_step_create_copy(w, e, name);
     int fd = mirror_cursor_open(&w->target, existing, O_PATH);
     int rc = fd < 0 ? fd : enter_to_change(w, e->parent->partner);
     if (rc >= 0)
-        rc = result_of(linkat(AT_FDCWD, mirror_link_of(fd).path, rc, e->name, AT_SYMLINK_FOLLOW));
-    return closing(fd, rc < 0 ? rc : adopt(w, e, e->name, fd));
-}
-
-int mirror_step_create(struct mirror_worker *w, struct mirror_entry *e)
-{
-    if (!e->file->partner)
-        return mirror_step_create_copy(w, e, e->name);
-    int rc = create_link(w, e);
+        rc = result_of(linkat(AT_FDCWD, mirror_link_of(fd).path, rc, name, AT_SYMLINK_FOLLOW));
+    rc = closing(fd, rc < 0 ? rc : adopt(w, e, name, fd));
     if (rc != -EXDEV && rc != -EMLINK)
         return rc;
-    rc = mirror_step_create_copy(w, e, e->name);
-    return rc < 0 ? rc : -EMLINK;
+    rc = mirror_step_create_copy(w, e, name);
+    return rc < 0 || e->file->name_count == 1 ? rc : -EMLINK;
+}
+
+/* Programs may use the target of a listing, and must not find a partial file even at a new path. */
+int mirror_step_create(struct mirror_worker *w, struct mirror_entry *e)
+{
+    bool is_staged =
+        e->occupant || (w->plan->is_listing && e->file->size > 0 && S_ISREG(e->file->mode));
+    uint32_t number = 0;
+    if (is_staged && getrandom(&number, sizeof number, 0) < 0)
+        return -errno;
+    const struct mirror_temporary temporary = mirror_temporary_of(e->name, number);
+    const char *name = is_staged ? temporary.name : e->name;
+    int rc = e->file->partner ? create_link(w, e, name) : mirror_step_create_copy(w, e, name);
+    e->is_moved = e->partner && is_staged;
+    if (e->partner && !is_staged)
+        add_work(w, 1, 0);
+    return rc;
 }

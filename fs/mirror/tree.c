@@ -65,10 +65,8 @@ void mirror_tree_deinit(struct mirror_tree *t)
         free(f);
         f = next;
     }
-    for (size_t i = 0; i < t->count; i++) {
-        free(t->entries[i]->temporary_name);
+    for (size_t i = 0; i < t->count; i++)
         free(t->entries[i]);
-    }
     free(t->entries);
 }
 

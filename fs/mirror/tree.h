@@ -23,6 +23,9 @@ struct mirror_file {
     uint32_t mode, uid, nlink;
     uint32_t name_count; /* in this tree */
     struct mirror_entry *names;
+    /* The directory of the innermost quota that counts the file, or 0. The caller may set it in the
+     * target, and the plan derives it for the source. */
+    uint64_t quota;
 
     /* Only in a listing; see fs/mirror/plan.h. */
     bool is_common, has_data_digest;
@@ -32,6 +35,7 @@ struct mirror_file {
     struct mirror_entry *spare;  /* target: where the search for a name to move continues */
     struct mirror_ranges ranges; /* source: where the partner's data differs */
     bool has_other_data, has_other_attributes; /* source: than the partner */
+    bool must_stay; /* target: it could not be restored under the name that it has in the source */
     UT_hash_handle hh;
 };
 
@@ -44,13 +48,16 @@ struct mirror_entry {
 
     struct mirror_entry *partner;  /* the name in the other tree; NULL: create or remove this one */
     struct mirror_entry *occupant; /* source: the target's entry that had this place at the start */
-    bool is_moved;                 /* source: the partner has yet to be renamed */
-    bool contains_move;            /* this entry or one below it is renamed */
-    bool is_replaced;              /* target: is removed just before its successor is created */
-    bool has_left;                 /* target: no longer has its original place */
-    _Atomic bool is_touched;       /* target: a directory whose attributes must be set at the end */
+    struct mirror_entry *successor; /* target: the entry whose occupant this is */
+    bool is_moved;                  /* source: the partner has yet to be renamed */
+    bool is_linked;     /* source: the partner cannot be renamed, so its file gets a new name */
+    bool is_incomplete; /* source: an entry below this one has failed */
+    bool is_covered;    /* target: another directory replaces this entry or one above it */
+    bool is_kept;       /* target: must not be removed before the source's entries are in place */
+    bool has_left;      /* target: no longer has its original place */
+    bool is_gone;       /* target: the name was removed or overwritten */
+    _Atomic bool is_touched; /* target: a directory whose attributes must be set at the end */
     _Atomic bool has_failed;
-    char *temporary_name;
     char text[];
 };
 

@@ -37,14 +37,19 @@ static uint64_t prepaid_of(const struct store *s, enum db db, const struct recor
     return prepaid < reserve ? prepaid : reserve;
 }
 
-uint64_t versions_reserve_needed(const struct store *s)
+uint64_t versions_reserve_in(const struct store *s, MDB_txn *txn, uint64_t inodes,
+                             uint64_t saved_chunks)
 {
     static const enum db others[] = {DB_DIRENTS, DB_COOKIES, DB_CHUNKS, DB_XATTRS, DB_STALE};
-    uint64_t records = s->meta.inodes;
+    uint64_t records = inodes;
     for (size_t i = 0; i < ARRAY_COUNT(others); i++)
-        records += record_count(s, s->txn, others[i]);
-    records -= s->snapshots->totals.saved_chunks;
-    return records * VERSION_OVERHEAD + s->meta.inodes * SPACE_INODE;
+        records += record_count(s, txn, others[i]);
+    return (records - saved_chunks) * VERSION_OVERHEAD + inodes * SPACE_INODE;
+}
+
+uint64_t versions_reserve_needed(const struct store *s)
+{
+    return versions_reserve_in(s, s->txn, s->meta.inodes, s->snapshots->totals.saved_chunks);
 }
 
 void versions_set_reserve(struct store *s, uint64_t reserve)

@@ -34,6 +34,9 @@ int versions_add_growth(struct store *s, enum db db, MDB_val key, uint64_t *grow
 uint64_t versions_price(enum db db, MDB_val key, const struct record *old);
 /* The reserve that a snapshot of the present state needs. */
 uint64_t versions_reserve_needed(const struct store *s);
+/* The same for the state that @txn reads, given its counters. */
+uint64_t versions_reserve_in(const struct store *s, MDB_txn *txn, uint64_t inodes,
+                             uint64_t saved_chunks);
 void versions_set_reserve(struct store *s, uint64_t reserve);
 
 /* Allocates the serial number of a new saved or shared chunk. Also works without a snapshot. */

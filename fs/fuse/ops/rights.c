@@ -12,6 +12,7 @@
 #include "base/privileges.h"
 #include "fs/fuse/system/caller.h"
 
+enum { GID_NOGROUP = 65534 };
 enum { RECHECK_S = 10 }; /* how long the kernel is assumed to miss a change of permissions */
 
 /* Inodes whose permissions another host has changed: the number, then 16 bits of the time in s. */
@@ -181,6 +182,20 @@ static void attach_groups(fuse_req_t fuse, struct fs_command *c, bool is_chown)
     free(caller.user.groups);
 }
 
+/* Root in a container can choose any group, but must not exceed the size of its volume. The group
+ * comes from /proc, because the kernel may send it only with requests that create an inode. */
+static void attach_restore_group(fuse_req_t fuse, struct fs_command *c)
+{
+    pid_t thread = fuse_req_ctx(fuse)->pid;
+    struct caller caller = caller_credentials(thread);
+    if (caller.user.group_count > 0 && caller.user.groups[0] == FS_GID_RESTORE &&
+        (caller.capabilities & PRIVILEGE(CAP_SYS_ADMIN)) && caller_shares_uid_map(thread))
+        c->gid = FS_GID_RESTORE;
+    else if (c->gid == FS_GID_RESTORE)
+        c->gid = GID_NOGROUP;
+    free(caller.user.groups);
+}
+
 void rights_attach(fuse_req_t fuse, struct fs_command *c)
 {
     const uint32_t owner_only = FS_SET_MODE | FS_SET_UID | FS_SET_GID | FS_SET_ATIME | FS_SET_MTIME;
@@ -201,6 +216,8 @@ void rights_attach(fuse_req_t fuse, struct fs_command *c)
     }
     if (clears_suid)
         attach_groups(fuse, c, is_chown);
+    if (c->gid == FS_GID_RESTORE || c->op == FS_SNAPSHOT_COPY)
+        attach_restore_group(fuse, c);
 }
 
 /* ---- OPEN ---- */

@@ -10,12 +10,17 @@
 #include "base/units.h"
 #include "fs/fuse/system/mountinfo.h"
 #include "fs/mirror/execute.h"
+#include "fs/mirror/mirror.h"
 #include "mount-helper/cli/common/print.h"
 #include "mount-helper/cli/common/progress.h"
 #include "mount-helper/cli/snapshot/client.h"
 #include "mount-helper/cli/snapshot/differences.h"
+#include "mount-helper/cli/snapshot/forecast.h"
+#include "mount-helper/cli/snapshot/jobs.h"
 #include "mount-helper/cli/snapshot/listing.h"
+#include "mount-helper/cli/snapshot/locks_in_use.h"
 #include "mount-helper/cli/snapshot/quotas.h"
+#include "mount-helper/cli/snapshot/space_forecast.h"
 #include "mount-helper/complain.h"
 
 #define DIRECTORY (O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
@@ -33,7 +38,9 @@ struct in_place {
     char top[PATH_MAX];
     const char *only;
     bool existed;
-    char undo[TREE_SNAPSHOT_NAME_MAX + 1]; /* the first one; "": none */
+    char undo[TREE_SNAPSHOT_NAME_MAX + 1]; /* "": none */
+    bool is_complete;                      /* as in struct listing_request */
+    bool is_repeat;                        /* of an interrupted restore */
     struct mirror_plan plan;
     struct planned_changes changes;
     uint64_t error_count;
@@ -127,89 +134,131 @@ static void on_progress(void *restore)
     progress_update(what, p->done.bytes, p->total.bytes);
 }
 
-static struct quota_amount usage_of(const struct mirror_tree *t)
+/* Compares with the undo snapshot, or with the present if there is none. */
+static int try_plan(struct in_place *r)
 {
-    struct quota_amount sum = {0, 0};
-    for (const struct mirror_file *f = t->files; f; f = f->hh.next) {
-        sum.bytes += (int64_t)f->bytes;
-        sum.inodes++;
-    }
-    return sum;
-}
-
-/* The growth is a lower bound, because a removed file can stay open or keep another name. */
-static int check_quotas(const struct in_place *r)
-{
-    struct quota_amount old = usage_of(&r->plan.source), new = usage_of(&r->plan.target), excess;
-    const struct quota_amount growth = {old.bytes - new.bytes, old.inodes - new.inodes};
-    char amount[UNITS_TEXT_SIZE];
-    int rc = quotas_prevent_growth(r->state_dir, r->target, growth, &excess);
-    if (rc <= 0)
-        return rc;
-    snprintf(amount, sizeof amount, "%" PRId64 " inodes", excess.inodes);
-    complain("cannot restore %s: disk quota exceeded by %s; raise the limit with paxfs quota set",
-             r->place->path, excess.bytes ? units_bytes((uint64_t)excess.bytes, amount) : amount);
-    return -1;
-}
-
-static int make_plan(struct in_place *r, const char *undo, bool is_complete)
-{
-    const struct listing_request request = {r->state_dir, r->snapshot, undo, r->only, is_complete};
+    const struct listing_request request = {r->state_dir, r->snapshot, r->undo, r->only,
+                                            r->is_complete};
     mirror_plan_deinit(&r->plan);
     r->plan = (struct mirror_plan){.source.root = r->source,
                                    .target.root = r->target,
+                                   .fits_quotas = true,
                                    .context = r,
                                    .on_error = on_error,
                                    .on_progress = progress_is_shown() ? on_progress : NULL};
-    if (listing_fetch(&request, &r->plan) < 0 || mirror_plan_make(&r->plan) < 0 ||
-        (!is_complete && listing_changes(&r->plan, &r->changes) < 0))
+    if (listing_fetch(&request, &r->plan) < 0 || forecast_find_quotas(r->state_dir, &r->plan) < 0)
         return -1;
-    return check_quotas(r);
+    return mirror_plan_make(&r->plan);
 }
 
-/* Returns 0, -EXDEV as mirror_execute() does, or another negative number. */
-static int run_round(struct in_place *r, bool is_complete)
+static int make_plan(struct in_place *r)
 {
-    char undo[sizeof r->undo] = "";
+    int rc = try_plan(r);
+    if (rc == -EXDEV) {
+        r->is_complete = true;
+        rc = try_plan(r);
+    }
+    return rc < 0 ? -1 : listing_changes(&r->plan, &r->changes);
+}
+
+/* Everything for which a restore is refused as a whole. An interrupted restore has passed the check
+ * of the quotas, which may still count the open files that it has removed. */
+static int plan_and_check(struct in_place *r)
+{
+    int is_incomplete =
+        jobs_is_incomplete(r->state_dir, r->place->path + r->place->mount_size, r->snapshot);
+    r->is_repeat = is_incomplete > 0;
+    if (is_incomplete < 0 || quotas_check_owner(r->state_dir, r->place) < 0 || make_plan(r) < 0)
+        return -1;
+    if (r->plan.total.changes == 0)
+        return 0;
+    if (!r->is_repeat && forecast_check_quotas(r->state_dir, &r->plan, r->top) < 0)
+        return -1;
+    if (space_forecast_check(r->state_dir, &r->plan, r->place->path, !r->options->skips_undo) < 0)
+        return -1;
+    return r->options->ignores_locks ? 0 : locks_in_use_check(r->place);
+}
+
+/* Creates the undo snapshot and plans again, so that only files that it contains are removed. */
+static int prepare(struct in_place *r, struct running_job *job)
+{
     uint64_t slot = 0;
-    if (!r->options->skips_undo &&
-        snapshot_client_create_dated(r->state_dir, "before-restore", undo, &slot) < 0) {
+    if (r->plan.total.changes == 0)
+        return 0;
+    if (r->options->skips_undo)
+        return jobs_change_files(job, r->snapshot, "");
+    if (snapshot_client_create_dated(r->state_dir, "before-restore", r->undo, &slot) < 0) {
         complain("cannot create the undo snapshot; --in-place --no-undo restores without one");
         return -1;
     }
-    int rc = make_plan(r, undo, is_complete);
-    if (undo[0] && (rc < 0 || r->plan.total.changes == 0)) {
-        (void)snapshot_client_delete(r->state_dir, undo, slot);
-    } else if (undo[0]) {
-        if (!r->undo[0])
-            memcpy(r->undo, undo, sizeof undo);
-        if (!r->options->as_json)
-            printf("saved the current state as snapshot %s\n", undo);
-        fflush(stdout);
+    if (make_plan(r) < 0 || jobs_change_files(job, r->snapshot, r->undo) < 0) {
+        (void)snapshot_client_delete(r->state_dir, r->undo, slot);
+        return -1;
     }
-    if (rc == 0)
-        rc = mirror_execute(&r->plan); /* also syncs the changes of an interrupted run */
+    if (!r->options->as_json)
+        printf("saved the current state as snapshot %s\n", r->undo);
+    fflush(stdout);
+    return 0;
+}
+
+static void print_hidden_errors(const struct in_place *r)
+{
+    if (r->error_count > ERRORS_SHOWN_MAX)
+        complain("%" PRIu64 " more errors are not shown", r->error_count - ERRORS_SHOWN_MAX);
+}
+
+/* The listing does not show the temporary names beside the path. */
+static int clean_parent(const struct in_place *r)
+{
+    const char *name = place_name(r->place);
+    if (!r->only[0] && !(r->is_repeat && name[0]))
+        return 0;
+    int dir = place_open_parent(r->place, NULL);
+    if (dir < 0)
+        return -1;
+    int rc = mirror_remove_temporaries(dir, name);
+    if (rc < 0)
+        complain("cannot remove the files .paxfs-moving-* beside %s: %s; delete them",
+                 r->place->path, mirror_strerror(-rc));
+    close(dir);
+    return rc;
+}
+
+/* Also syncs the changes of an interrupted run. */
+static int execute(struct in_place *r)
+{
+    int rc = clean_parent(r) < 0 ? -1 : mirror_execute(&r->plan);
     progress_erase();
+    print_hidden_errors(r);
     return rc;
 }
 
 static int restore(struct in_place *r)
 {
-    if (quotas_check_owner(r->state_dir, r->place) < 0)
-        return -1;
-    int rc = run_round(r, false);
-    bool has_begun = rc == -EXDEV || r->error_count > 0;
-    if (rc == -EXDEV) {
-        complain("a quota prevents a rename; comparing all files, and copying instead");
-        rc = run_round(r, true);
-    }
-    if (r->error_count > ERRORS_SHOWN_MAX)
-        complain("%" PRIu64 " more errors are not shown", r->error_count - ERRORS_SHOWN_MAX);
-    if (rc < 0 && !has_begun)
+    struct running_job job;
+    if (jobs_begin_restore(&job, r->state_dir, r->place->path + r->place->mount_size) < 0 ||
+        plan_and_check(r) < 0 || prepare(r, &job) < 0) {
+        (void)jobs_end(&job, JOB_FAILED, "");
         complain("nothing was restored");
+        return -1;
+    }
+    int rc = execute(r);
+    if (jobs_end(&job, rc == 0 || rc == -EMLINK ? JOB_GOOD : JOB_FAILED, "") < 0)
+        rc = -1;
+    if (rc == -EMLINK)
+        complain("%s is restored except for these hard links; to restore them, remove the quota "
+                 "and run the command again",
+                 r->place->path);
     else if (rc < 0)
         complain("%s is not completely restored; run the command again to complete it%s%s",
                  r->place->path, r->undo[0] ? "; the previous state is in snapshot " : "", r->undo);
+    return rc;
+}
+
+static int predict(struct in_place *r)
+{
+    int rc = plan_and_check(r) < 0 ? -1 : forecast_check_changes(r->state_dir, &r->plan);
+    print_hidden_errors(r);
     return rc;
 }
 
@@ -268,7 +317,7 @@ int in_place_restore(const char *snapshot, const struct place *place,
     r.changes.top = options->is_dry_run ? r.top + place->mount_size : NULL;
     int rc = -1;
     if (open_ends(&r) == 0 && check_same_mount(&r) == 0 && place_state_dir(place, r.state_dir) == 0)
-        rc = options->is_dry_run ? make_plan(&r, "", false) : restore(&r);
+        rc = options->is_dry_run ? predict(&r) : restore(&r);
     if (rc == 0 && options->as_json)
         rc = print_as_json(&r);
     else if (rc == 0)

@@ -1,8 +1,8 @@
 /* mount-helper/cli/snapshot/in_place.h: `paxfs snapshot restore --in-place`.
  *
- * The command creates an undo snapshot, has the daemon compare the two snapshots, and makes the
- * changes through the mount (fs/mirror/). It therefore removes only files that the undo snapshot
- * contains. It keeps no state: a second run finds what still differs. */
+ * The command checks that the restore can succeed, creates an undo snapshot, has the daemon compare
+ * the two snapshots, and makes the changes through the mount (fs/mirror/). A second run finds what
+ * still differs. */
 #ifndef MOUNT_HELPER_SNAPSHOT_IN_PLACE_H
 #define MOUNT_HELPER_SNAPSHOT_IN_PLACE_H
 
@@ -11,7 +11,7 @@
 #include "mount-helper/cli/snapshot/place.h"
 
 struct in_place_options {
-    bool is_dry_run, skips_undo, as_json;
+    bool is_dry_run, skips_undo, ignores_locks, as_json;
 };
 
 /* Returns 0 after printing the result, or -1 after printing the errors. */

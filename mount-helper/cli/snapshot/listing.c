@@ -106,6 +106,7 @@ static int add_change(void *changes, enum mirror_change change, const struct mir
 
 int listing_changes(const struct mirror_plan *p, struct planned_changes *c)
 {
+    memset(c->counts, 0, sizeof c->counts);
     if (c->top && !(c->list = calloc(p->total.changes + 1, sizeof *c->list)))
         return fail(-ENOMEM);
     int rc = mirror_plan_list(p, add_change, c);

@@ -17,7 +17,7 @@
 
 #define DIRECTORY (O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
 
-enum { SYMLINKS_MAX = 40 };
+enum { SYMLINKS_MAX = 40, ROOT_SIZE = PATH_MAX + TREE_SNAPSHOT_NAME_MAX + 32 };
 
 static bool is_mount_point(const char *path)
 {
@@ -149,12 +149,24 @@ static int descend(int dir, const struct place *p, size_t at, const char *snapsh
     return dir;
 }
 
+static void find_snapshot(const struct place *p, const char *snapshot, char root[ROOT_SIZE])
+{
+    snprintf(root, ROOT_SIZE, "%.*s/.paxfs/" TREE_SNAPSHOT_DIR "/%s", (int)p->mount_size, p->path,
+             snapshot);
+}
+
+int place_pin_snapshot(const struct place *p, const char *snapshot)
+{
+    char root[ROOT_SIZE];
+    find_snapshot(p, snapshot, root);
+    return open(root, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
+}
+
 int place_open_parent(const struct place *p, const char *snapshot)
 {
-    char root[PATH_MAX + TREE_SNAPSHOT_NAME_MAX + 32] = "/";
+    char root[ROOT_SIZE] = "/";
     if (snapshot)
-        snprintf(root, sizeof root, "%.*s/.paxfs/" TREE_SNAPSHOT_DIR "/%s", (int)p->mount_size,
-                 p->path, snapshot);
+        find_snapshot(p, snapshot, root);
     int dir = open(root, DIRECTORY);
     if (dir >= 0)
         return descend(dir, p, snapshot ? p->mount_size : 0, snapshot);

@@ -25,5 +25,8 @@ int place_state_dir(const struct place *p, char *state_dir);
 /* Opens the directory that contains the file, in the live tree or in @snapshot, with O_PATH. For
  * the root directory of the mount, it opens the root of @snapshot. */
 int place_open_parent(const struct place *p, const char *snapshot);
+/* Opens the root of @snapshot, which keeps the schedule from deleting it until the descriptor is
+ * closed. Prints no error. */
+int place_pin_snapshot(const struct place *p, const char *snapshot);
 
 #endif

@@ -39,6 +39,25 @@ static int list(const char *state_dir, const char *key, uint64_t value,
     return rc < 0 ? -1 : 0;
 }
 
+int quotas_each(const char *state_dir, int (*each)(void *context, const msgpack_object *quota),
+                void *context)
+{
+    struct admin_response page;
+    int count = 0, rc = 0;
+    for (uint64_t after = 0; rc >= 0 && list(state_dir, "after", after, &page) == 0;) {
+        const msgpack_object_array *quotas = admin_get_array(&page.result, "quotas");
+        for (uint32_t i = 0; rc >= 0 && i < quotas->size; i++) {
+            rc = each(context, &quotas->ptr[i]);
+            count += rc;
+        }
+        after = admin_get_u64(&page.result, "next", 0);
+        admin_response_deinit(&page);
+        if (rc >= 0 && after == 0)
+            return count;
+    }
+    return -1;
+}
+
 /* This only improves the message, so it ignores errors: the changes themselves are refused. */
 int quotas_check_owner(const char *state_dir, const struct place *target)
 {
@@ -68,26 +87,32 @@ static void lower(int64_t *room, const msgpack_object *quota, const char *limit,
         *room = MIN(*room, (int64_t)most - (int64_t)admin_get_u64(quota, used, 0));
 }
 
+static int lower_to_quota(const char *state_dir, uint64_t ino, struct quota_amount *room)
+{
+    struct admin_response response;
+    if (list(state_dir, "inode", ino, &response) < 0)
+        return -1;
+    const msgpack_object_array *found = admin_get_array(&response.result, "quotas");
+    if (found->size > 0) {
+        lower(&room->bytes, found->ptr, "limit_bytes", "used_bytes");
+        lower(&room->inodes, found->ptr, "limit_inodes", "used_inodes");
+    }
+    admin_response_deinit(&response);
+    return 0;
+}
+
 /* statfs() is no substitute: it is also limited by the free space, which shared data does not need.
  */
 static int find_room(const char *state_dir, int dir, struct quota_amount *room)
 {
-    struct admin_response response;
     struct stat st;
     int fd = openat(dir, ".", DIRECTORY), rc = 0;
     *room = (struct quota_amount){INT64_MAX, INT64_MAX};
     for (ino_t below = 0; fd >= 0; below = st.st_ino) {
         if (fstat(fd, &st) < 0)
             st.st_ino = below;
-        if (getxattr(mirror_link_of(fd).path, "paxfs.usage", NULL, 0) >= 0 &&
-            (rc = list(state_dir, "inode", st.st_ino, &response)) == 0) {
-            const msgpack_object_array *found = admin_get_array(&response.result, "quotas");
-            if (found->size > 0) {
-                lower(&room->bytes, found->ptr, "limit_bytes", "used_bytes");
-                lower(&room->inodes, found->ptr, "limit_inodes", "used_inodes");
-            }
-            admin_response_deinit(&response);
-        }
+        if (getxattr(mirror_link_of(fd).path, "paxfs.usage", NULL, 0) >= 0)
+            rc = lower_to_quota(state_dir, st.st_ino, room);
         bool is_last = rc < 0 || st.st_ino == FS_ROOT_INO || st.st_ino == below;
         int parent = is_last ? -1 : openat(fd, "..", DIRECTORY);
         close(fd);
@@ -102,13 +127,14 @@ static int64_t excess_of(int64_t growth, int64_t room)
 }
 
 /* Deleted data is freed in the background, so this waits as long as the excess shrinks. */
-int quotas_prevent_growth(const char *state_dir, int dir, struct quota_amount growth,
-                          struct quota_amount *excess)
+int quotas_prevent_growth(const char *state_dir, struct quota_scope scope,
+                          struct quota_amount growth, struct quota_amount *excess)
 {
     int64_t least = INT64_MAX;
     for (int polls = 0; polls < SETTLE_POLLS; polls++) {
-        struct quota_amount room;
-        if (find_room(state_dir, dir, &room) < 0)
+        struct quota_amount room = {INT64_MAX, INT64_MAX};
+        if ((scope.ino ? lower_to_quota(state_dir, scope.ino, &room)
+                       : find_room(state_dir, scope.dir, &room)) < 0)
             return -1;
         excess->bytes = excess_of(growth.bytes, room.bytes);
         excess->inodes = excess_of(growth.inodes, room.inodes);
@@ -151,7 +177,7 @@ int quotas_prevent_copy(const char *state_dir, int dir, int from, const char *na
         return rc;
     struct quota_amount size = measure(from, name);
     size.inodes++; /* the staging directory */
-    return quotas_prevent_growth(state_dir, dir, size, &excess);
+    return quotas_prevent_growth(state_dir, (struct quota_scope){.dir = dir}, size, &excess);
 }
 
 /* ---- copying limits ---- */
@@ -200,42 +226,39 @@ static int set_like(const char *state_dir, uint64_t ino, const msgpack_object *q
     return -1;
 }
 
+struct copying {
+    const char *state_dir;
+    const struct place *target;
+    int dir;
+    const char *name;
+};
+
 /* Returns 1 if it has set a quota, 0 if not, or -1. */
-static int copy_one(const char *state_dir, const struct place *target, const msgpack_object *quota,
-                    int dir, const char *name)
+static int copy_one(void *copying, const msgpack_object *quota)
 {
-    const char *top = target->path + target->mount_size;
+    const struct copying *c = copying;
+    const char *top = c->target->path + c->target->mount_size;
     char path[ESCAPE_GROWTH * PATH_MAX], below[sizeof path];
     admin_get_text(quota, "path", path, sizeof path, "");
     escape_undo(path);
     if (!mountinfo_is_below(path, top))
         return 0;
     memcpy(below, path, strlen(path) + 1);
-    uint64_t ino = find_directory(dir, name, below + strlen(top));
+    uint64_t ino = find_directory(c->dir, c->name, below + strlen(top));
     if (ino == 0)
         complain("warning: the quota of %s stays on the previous version, because the snapshot "
                  "does not have that directory",
                  path);
     else if (admin_get_bool(quota, "exclusive", false))
         complain("warning: the restored %s is not exclusive; use paxfs quota take", path);
-    return ino == 0 ? 0 : set_like(state_dir, ino, quota) < 0 ? -1 : 1;
+    return ino == 0 ? 0 : set_like(c->state_dir, ino, quota) < 0 ? -1 : 1;
 }
 
 int quotas_copy(const char *state_dir, const struct place *target, int dir, const char *name)
 {
-    struct admin_response page;
-    int count = 0, rc = 0;
-    for (uint64_t after = 0; rc >= 0 && list(state_dir, "after", after, &page) == 0;) {
-        const msgpack_object_array *quotas = admin_get_array(&page.result, "quotas");
-        for (uint32_t i = 0; rc >= 0 && i < quotas->size; i++) {
-            rc = copy_one(state_dir, target, &quotas->ptr[i], dir, name);
-            count += rc;
-        }
-        after = admin_get_u64(&page.result, "next", 0);
-        admin_response_deinit(&page);
-        if (rc >= 0 && after == 0)
-            return count;
-    }
+    int count = quotas_each(state_dir, copy_one, &(struct copying){state_dir, target, dir, name});
+    if (count >= 0)
+        return count;
     complain("cannot set the quotas of %s on the copy; nothing was restored; use --in-place",
              target->path);
     return -1;

@@ -7,18 +7,28 @@
 #include <stdint.h>
 
 #include "mount-helper/cli/snapshot/place.h"
+#include "rpc/admin.h"
 
 struct quota_amount {
     int64_t bytes, inodes;
+};
+
+/* The quota of the directory `ino`; or, if that is 0, all quotas at and above the open `dir`. */
+struct quota_scope {
+    int dir;
+    uint64_t ino;
 };
 
 /* The functions below need the admin socket, which ordinary users cannot open. */
 bool quotas_are_accessible(const char *state_dir);
 /* Fails if @target is in an exclusive quota that this host does not own. */
 int quotas_check_owner(const char *state_dir, const struct place *target);
-/* Returns 0 if the directory @dir can grow by @growth, and otherwise 1 with the @excess. */
-int quotas_prevent_growth(const char *state_dir, int dir, struct quota_amount growth,
-                          struct quota_amount *excess);
+/* Calls @each for every quota of the cluster until it fails. Returns the sum of its results. */
+int quotas_each(const char *state_dir, int (*each)(void *context, const msgpack_object *quota),
+                void *context);
+/* Returns 0 if @scope can grow by @growth, and otherwise 1 with the @excess. */
+int quotas_prevent_growth(const char *state_dir, struct quota_scope scope,
+                          struct quota_amount growth, struct quota_amount *excess);
 /* Returns 0 if @dir has room for a staged copy of the entry @name of @from, and otherwise 1. */
 int quotas_prevent_copy(const char *state_dir, int dir, int from, const char *name);
 /* Sets the limits of the quotas at and below @target on the same directories of its copy, the entry

@@ -19,6 +19,7 @@
 #include "mount-helper/cli/common/usage.h"
 #include "mount-helper/cli/snapshot/in_place.h"
 #include "mount-helper/cli/snapshot/left_behind.h"
+#include "mount-helper/cli/snapshot/locks_in_use.h"
 #include "mount-helper/cli/snapshot/place.h"
 #include "mount-helper/cli/snapshot/quotas.h"
 #include "mount-helper/cli/snapshot/snapshot.h"
@@ -32,7 +33,7 @@ enum { SUFFIX_SIZE = 48, ATTEMPTS_MAX = 100 };
 struct restore {
     const char *snapshot;
     struct place source, target;
-    bool may_replace;
+    bool may_replace, ignores_locks;
     char state_dir[PATH_MAX];
     bool has_copied_quota;
     char kept[NAME_MAX + 1]; /* the new name of the previous target; "": there was none */
@@ -154,6 +155,8 @@ static int copy_and_install(struct restore *r, int from, const char *name, int t
     if (staging_create(&staging, to) < 0)
         return -1;
     int rc = staging_copy(&staging, from, name);
+    if (rc == 0 && r->may_replace && !r->ignores_locks)
+        rc = locks_in_use_check(&r->target);
     if (rc == 0 && sees_quotas)
         rc = quotas_copy(r->state_dir, &r->target, staging.fd, staging.name);
     r->has_copied_quota = rc > 0;
@@ -243,6 +246,7 @@ int snapshot_restore(int argc, char **argv)
                                        {"in-place", .flag = &is_in_place},
                                        {"dry-run", .flag = &o.is_dry_run},
                                        {"no-undo", .flag = &o.skips_undo},
+                                       {"ignore-locks", .flag = &o.ignores_locks},
                                        {"json", .flag = &o.as_json},
                                        {"help", 'h', .print = snapshot_usage}};
     arguments_read(argc, argv, options, EXIT_FAILED);
@@ -254,16 +258,20 @@ int snapshot_restore(int argc, char **argv)
                                              : "--dry-run and --no-undo need --in-place");
         return EXIT_FAILED;
     }
-    struct restore r = {.snapshot = argv[optind], .may_replace = !to};
+    struct restore r = {
+        .snapshot = argv[optind], .may_replace = !to, .ignores_locks = o.ignores_locks};
     if (find_places(&r, argv[optind + 1], to, is_in_place) < 0)
         return EXIT_FAILED;
-    if (!to && !o.is_dry_run && volume_guard_check(&r.target, is_in_place) < 0)
+    if (!to && volume_guard_check(&r.target, is_in_place) < 0 && !o.is_dry_run)
         return EXIT_FAILED;
+    int pin = place_pin_snapshot(&r.source, r.snapshot);
     int rc = is_in_place ? 1 : restore(&r);
     if (rc == 1 && !is_in_place)
         complain("a quota has no room for a separate copy of %s; restoring it in place",
                  r.target.path);
     if (rc >= 0)
         rc = rc == 1 ? in_place_restore(r.snapshot, &r.target, &o) : print_result(&r, o.as_json);
+    if (pin >= 0)
+        close(pin);
     return rc < 0 ? EXIT_FAILED : EXIT_FINE;
 }

@@ -1,0 +1,84 @@
+#include "fs/store/read/room_query.h"
+
+#include <errno.h>
+
+#include "fs/store/inode.h"
+#include "fs/store/read/tree_snapshot_query.h"
+#include "fs/store/records/quota.h"
+#include "fs/store/sharing/restore_reserve.h"
+#include "fs/store/space.h"
+#include "fs/store/versions.h"
+
+enum { EXAMINED_CHUNKS_MAX = 1024 };
+
+int store_room(struct store_reader *r, struct store_room *room)
+{
+    struct tree_snapshot_totals totals;
+    struct store_usage usage;
+    uint64_t reserve = 0;
+    int rc = store_usage(r, &usage);
+    if (rc == 0)
+        rc = tree_snapshots_read(r->s, r->txn, &totals);
+    if (rc == 0)
+        rc = restore_reserve_read(r->s, r->txn, &reserve);
+    if (rc)
+        return rc;
+    uint64_t needed = versions_reserve_in(r->s, r->txn, usage.inodes, totals.saved_chunks);
+    *room =
+        (struct store_room){.limit = usage.capacity ? usage.capacity + reserve : 0,
+                            .used = usage.space,
+                            .snapshot_price = needed > totals.reserve ? needed - totals.reserve : 0,
+                            .snapshot_count = totals.count,
+                            .deleting_count = totals.deleted};
+    return 0;
+}
+
+/* No snapshot holds a chunk that was written after the slot @newest. */
+static int examine_chunks(struct store_reader *r, uint64_t data, uint64_t newest, uint64_t end,
+                          struct store_file_room *room)
+{
+    for (int count = 0; room->next < end; count++) {
+        uint8_t bytes[CHUNK_KEY_SIZE];
+        MDB_val key = record_val(bytes, sizeof bytes);
+        struct record chunk;
+        if (count == EXAMINED_CHUNKS_MAX)
+            return 0;
+        record_key_u64(bytes, data);
+        record_key_u64(bytes + 8, (room->next + CHUNK_SIZE - 1) / CHUNK_SIZE);
+        int rc = record_seek(r->s, r->txn, DB_CHUNKS, &key, &chunk);
+        if (rc && rc != -ENOENT)
+            return rc;
+        if (rc || key.mv_size != CHUNK_KEY_SIZE || record_key_read_u64(key.mv_data) != data)
+            break;
+        if (chunk.size < CHUNK_HEAD_SIZE)
+            return -EBADMSG;
+        uint64_t start = record_key_read_u64((const uint8_t *)key.mv_data + 8) * CHUNK_SIZE;
+        if (start < end && record_key_read_u64(chunk.bytes + CHUNK_HASH_SIZE) > newest)
+            room->freed += space_of_chunk_record(chunk.size);
+        room->next = start + CHUNK_SIZE;
+    }
+    room->next = 0;
+    return 0;
+}
+
+int store_file_room(struct store_reader *r, uint64_t ino, uint64_t start, uint64_t end,
+                    struct store_file_room *room)
+{
+    struct tree_snapshot_totals totals;
+    struct tree_snapshot newest = {.watermark.slot = 0};
+    struct inode inode;
+    struct quota q;
+    int rc = inode_read(r->s, r->txn, ino, &inode);
+    if (rc == 0)
+        rc = quota_resolve(r->s, r->txn, inode.quota, &q);
+    if (rc == 0)
+        rc = tree_snapshots_read(r->s, r->txn, &totals);
+    if (rc == 0 && totals.newest)
+        rc = store_snapshot_by_slot(r, totals.newest, &newest);
+    if (rc)
+        return rc;
+    *room = (struct store_file_room){.quota = q.id ? q.root : 0,
+                                     .is_new = watermark_is_new_id(&newest.watermark, ino),
+                                     .next = start};
+    return examine_chunks(r, inode.data, totals.newest, end, room);
+}

@@ -1,0 +1,16 @@
+/* node/quota/restore_room.h: serves the figures of fs/store/read/room_query.h to a restore.
+ *
+ *   restore_room {}                   replies {limit_bytes, used_bytes, snapshot_bytes, snapshots,
+ *                                     deleting, shares_data}
+ *   restore_room {inode, start, end}  replies {quota, excluded, new, freed_bytes, next}, or {} if
+ *                                     the inode does not exist
+ *
+ * Loop thread. @host is a struct host. */
+#ifndef NODE_QUOTA_RESTORE_ROOM_H
+#define NODE_QUOTA_RESTORE_ROOM_H
+
+#include "rpc/admin.h"
+
+void restore_room_on_request(void *host, struct admin_request *r, const msgpack_object *params);
+
+#endif
