@@ -1,4 +1,5 @@
-paxfs_module(report LINKS base consensus rpc fs store fuse engine host writebehind members transfer upkeep quota
+paxfs_module(report FOLDERS locks
+  LINKS base consensus rpc fs store fuse engine host writebehind members transfer upkeep quota
   tree_snapshots PkgConfig::MICROHTTPD)
 target_sources(report PRIVATE page.S)
 set_source_files_properties(page.S PROPERTIES

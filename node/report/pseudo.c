@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "base/assert.h"
-#include "node/report/locks.h"
+#include "node/report/locks/locks.h"
 #include "node/report/render.h"
 #include "node/report/routes.h"
 #include "node/report/status.h"

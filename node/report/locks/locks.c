@@ -1,4 +1,4 @@
-#include "node/report/locks.h"
+#include "node/report/locks/locks.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -1,10 +1,10 @@
-#include "node/report/locks_below.h"
+#include "node/report/locks/locks_below.h"
 
 #include <stdlib.h>
 
 #include "base/assert.h"
 #include "fs/store/read/name_query.h"
-#include "node/report/locks.h"
+#include "node/report/locks/locks.h"
 
 enum { LOOKUPS_MAX = 1 << 17 }; /* bounds the delay of the loop; the remaining files are listed */
 

@@ -1,4 +1,4 @@
-/* node/report/locks.h: answers `paxfs locks` (rpc/admin.h): locks {} -> {locks: [...]}, and
+/* node/report/locks/locks.h: answers `paxfs locks` (rpc/admin.h): locks {} -> {locks: [...]}, and
  * lock_break {inode} -> {broken}: how many. Loop thread. */
 #ifndef NODE_REPORT_LOCKS_H
 #define NODE_REPORT_LOCKS_H

@@ -1,4 +1,4 @@
-/* node/report/locks_below.h: the admin request with which a restore looks for files in use:
+/* node/report/locks/locks_below.h: the admin request with which a restore looks for files in use:
  * locks_below {inode} -> {locks: [...]}, with the entries of locks.h. Loop thread.
  *
  * A lock that was granted with write-behind may be in no store yet. The reply therefore waits for a
