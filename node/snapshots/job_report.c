@@ -16,20 +16,23 @@ enum problem { BACKUP_FAILED, BACKUP_LOST, BACKUP_OVERDUE, RESTORE_INCOMPLETE };
 static const struct {
     const char *code, *remedy;
 } kinds[JOB_PROBLEMS] = {
-    [BACKUP_FAILED] = {"backup_failed", "on that host, correct the cause and run paxfs backup run "
-                                        "DIR. " FORGET},
-    [BACKUP_LOST] = {"backup_lost",
-                     "on that host, check the backup disk, and see paxfs backup list DIR. "
-                     "Put back good copies, or accept the loss with paxfs backup prune DIR --lost; "
-                     "then run paxfs backup run DIR"},
+    [BACKUP_FAILED] = {.code = "backup_failed",
+                       .remedy = "on that host, correct the cause and run paxfs backup run "
+                                 "DIR. " FORGET},
+    [BACKUP_LOST] =
+        {.code = "backup_lost",
+         .remedy = "on that host, check the backup disk, and see paxfs backup list DIR. "
+                   "Put back good copies, or accept the loss with paxfs backup prune DIR --lost; "
+                   "then run paxfs backup run DIR"},
     [BACKUP_OVERDUE] =
         {"backup_overdue",
          "on that host, run paxfs backup run DIR and check its timer, or permit more "
          "time with paxfs backup init DIR --overdue-after HOURS. " FORGET},
-    [RESTORE_INCOMPLETE] = {"restore_incomplete",
-                            "paxfs status shows root the path and the snapshots. Complete or undo "
-                            "it with paxfs snapshot restore NAME PATH --in-place, or accept the "
-                            "files as they are with paxfs snapshot abandon PATH"},
+    [RESTORE_INCOMPLETE] =
+        {.code = "restore_incomplete",
+         .remedy = "paxfs status shows root the path and the snapshots. Complete or undo "
+                   "it with paxfs snapshot restore NAME PATH --in-place, or accept the "
+                   "files as they are with paxfs snapshot abandon PATH"},
 };
 
 static bool is_running(const struct host *h, const struct job *job)

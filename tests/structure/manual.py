@@ -87,7 +87,8 @@ def check_metrics() -> Iterator[str]:
 
 def check_status_codes(code: str) -> Iterator[str]:
     documented = find(r"^- `(\w+)`:", section(TROUBLESHOOTING, "Status codes"))
-    yield from differences(TROUBLESHOOTING, "Status codes", find(r'add_reason\(\s*\w+,\s*"(\w+)"', code), documented)
+    codes = find(r'(?:add_reason\(\s*\w+,|\.code =)\s*"(\w+)"', code)
+    yield from differences(TROUBLESHOOTING, "Status codes", codes, documented)
 
 
 def check_events(code: str) -> Iterator[str]:
