@@ -25,9 +25,9 @@ static const struct {
                    "Put back good copies, or accept the loss with paxfs backup prune DIR --lost; "
                    "then run paxfs backup run DIR"},
     [BACKUP_OVERDUE] =
-        {"backup_overdue",
-         "on that host, run paxfs backup run DIR and check its timer, or permit more "
-         "time with paxfs backup init DIR --overdue-after HOURS. " FORGET},
+        {.code = "backup_overdue",
+         .remedy = "on that host, run paxfs backup run DIR and check its timer, or permit more "
+                   "time with paxfs backup init DIR --overdue-after HOURS. " FORGET},
     [RESTORE_INCOMPLETE] =
         {.code = "restore_incomplete",
          .remedy = "paxfs status shows root the path and the snapshots. Complete or undo "
