@@ -23,6 +23,7 @@
 #include "mount-helper/offline/verify.h"
 
 enum { FILE_SIZE = BACKUP_WORK_DIR_SIZE + TREE_SNAPSHOT_NAME_MAX + 1 };
+enum { EXPIRE_ATTEMPTS = 40, EXPIRE_RETRY_US = 50000 };
 
 struct run {
     const struct backup_dir *dir;
@@ -48,6 +49,18 @@ static struct backup_entry *newest_of(const struct catalog *c)
 static bool is_snapshot_of(const struct backup_entry *e, const char *name, uint64_t slot)
 {
     return e && e->header.snapshot.slot == slot && strcmp(e->header.snapshot.name, name) == 0;
+}
+
+/* Returns 1 if the snapshot stays in use. The pin of this run's own backup ends only at the
+ * daemon's next tick. */
+static int expire(const struct run *r, const char *name, uint64_t slot)
+{
+    for (int attempt = 1;; attempt++) {
+        int rc = snapshot_client_expire(r->dir->state_dir, name, slot);
+        if (rc <= 0 || attempt == EXPIRE_ATTEMPTS)
+            return rc;
+        usleep(EXPIRE_RETRY_US);
+    }
 }
 
 /* Detects the loss of the newest backup even if the inventory lacks it too. */
@@ -81,7 +94,7 @@ static int delete_snapshots(struct run *r)
             r->previous = newest_of(r->catalog)->header.snapshot;
         } else if (backup_dir_owns_snapshot(r->dir, name)) {
             check_recorded(r->catalog, name, slot);
-            rc = snapshot_client_expire(r->dir->state_dir, name, slot);
+            rc = expire(r, name, slot);
         }
     }
     admin_response_deinit(&list);
@@ -135,7 +148,7 @@ static int create_snapshot(struct run *r)
     int rc = snapshot_client_create(r->dir->state_dir, r->snapshot, &slot);
     if (rc != -ENOSPC || !r->previous.slot)
         return rc;
-    rc = snapshot_client_expire(r->dir->state_dir, r->previous.name, r->previous.slot);
+    rc = expire(r, r->previous.name, r->previous.slot);
     if (rc > 0)
         complain("backup: the snapshot %s is in use, so it was not deleted to make room; repeat "
                  "the run later",

@@ -2,7 +2,7 @@
 import errno, itertools, os, shutil
 
 from harness import PAXFS, check, run, test, wait_until
-from snapshots import snapshot_names
+from snapshots import snapshot_json, snapshot_names
 from test_backup import MIB, tree_of
 from test_backup_directory import Directory, flip, follow_advice
 from test_snapshot_backup import check_says
@@ -66,6 +66,24 @@ def a_run_frees_the_cluster_that_its_last_snapshot_keeps_full(c):
     d.check_current()
     d.check_clean()
     wait_until(lambda: shutil.disk_usage(c.mnt(1)).free > 10 * MIB, 10, "the deleted file's space is free")
+
+
+@test(nodes=1)
+def a_run_leaves_a_snapshot_in_use_to_the_next_run(c):
+    def is_in_use():
+        return snapshot_json(c, 1, "list")["snapshots"][0]["in_use"]
+
+    d = Directory(c)
+    d.back_up()
+    wait_until(lambda: not is_in_use(), 20, "the backup has released its snapshot")
+    base, = snapshot_names(c, 1)
+    with open(c.mnt(1, ".paxfs/snapshots", base, "changing"), "rb") as f:
+        wait_until(is_in_use, 20, "the snapshot is in use")
+        d.back_up()
+        check(base in snapshot_names(c, 1) and len(f.read()) == 5000, "the snapshot was deleted")
+    wait_until(lambda: not is_in_use(), 20, "the snapshot is no longer in use")
+    d.back_up()
+    d.check_clean()
 
 
 def leave_full_disk(c, kind):

@@ -1,11 +1,12 @@
 """Backups and backup directories that the programs of released versions have written."""
-import os
+import os, time
 
 import test_compat
 from harness import PAXFS, check, run, test, wait_until
 from test_backup import Restored, fill_tree, tree_of
 from test_backup_directory import Directory
-from test_backup_faults import fill_bytes, mount_disk
+from test_backup_faults import await_report, fill_bytes, mount_disk
+from test_clocks import HOUR, set_clock, start_with_clock
 from test_compat import NINTH, level, released_programs
 from test_snapshot_backup import check_says
 
@@ -96,10 +97,7 @@ def a_directory_of_version_0_9_continues_its_chain_and_stays_usable_by_it(c):
     for hours in 10000, 48:
         d.command("init", "--keep", "last=2", "--overdue-after", hours)
     os.unlink(disk + "/filler")
-    d.back_up() # the daemon is still the old one
-    c.stop(1)
-    c.start(1)
-    for d.program in PAXFS, old.paxfs, PAXFS:
+    for d.program in PAXFS, old.paxfs, PAXFS, PAXFS:
         check("warning" not in d.back_up().output, "%s warns" % d.program)
     d.check_has("1.0 1.1 1.2 1.3 1.4 1.5")
     check_restores(c, tree_of(c.mnt(1)), "chain", *d.files())
@@ -109,6 +107,8 @@ def a_directory_of_version_0_9_continues_its_chain_and_stays_usable_by_it(c):
     d.back_up()
     d.program = PAXFS
     d.check_states("good good")
+    c.stop(1)
+    c.start(1)
     wait_until(lambda: run(PAXFS, "upgrade", "finish", "--state", c.state(1), expect=None).code == 0, 20, "the upgrade")
     d.back_up()
     d.check_has("2.0 2.1 2.2")
@@ -116,3 +116,23 @@ def a_directory_of_version_0_9_continues_its_chain_and_stays_usable_by_it(c):
     lost = d.files()[1]
     os.unlink(lost)
     check_says(d.back_up(expect=2), lost + " is missing")
+
+
+@test(nodes=1)
+def a_directory_of_version_0_9_with_weekly_runs_is_overdue_only_after_a_missed_one(c):
+    c.stop(1)
+    start_with_clock(c, 1)
+    d = Directory(c, program=released_programs(c, NINTH).paxfs)
+    d.program = PAXFS
+    d.back_up()
+    set_clock(c, 1, 7 * 24 * HOUR)
+    wait_until(lambda: os.utime(c.mnt(1)) or os.stat(c.mnt(1)).st_mtime > time.time() + 167 * HOUR, 20, "the next week")
+    d.back_up()
+    d.command("init", "--keep", "last=5")
+    d.back_up()
+    for days, is_overdue in (15, False), (18, True):
+        set_clock(c, 1, days * 24 * HOUR)
+        await_report(c, 1, d, is_overdue)
+    for hours, is_overdue in (0, False), (200, True), (300, False):
+        d.command("init", "--overdue-after", hours)
+        await_report(c, 1, d, is_overdue)
