@@ -195,8 +195,8 @@ def set_random_quotas(rng, top):
             below, min(len(below), rng.randrange(3))):
         set_quota(path)
         quota = json.loads(run(PAXFS, "quota", "list", path, "--json").output)["quotas"][0]
-        set_quota(path, "--bytes=%d" % max(4096, quota["used_bytes"] + rng.choice([-1, 0, 4, 30]) * CHUNK),
-                  "--inodes=%d" % (quota["used_inodes"] + rng.choice([0, 3, 30])))
+        set_quota(path, "--bytes=%d" % max(4096, quota["used_bytes"] + rng.choice([-1, 0, 4, 12, 40]) * CHUNK),
+                  "--inodes=%d" % (quota["used_inodes"] + rng.choice([0, 3, 30, 60])))
 
 
 def remove_quotas(top):
@@ -217,7 +217,7 @@ def restore_with_kills(rng, arguments, rule, outcomes):
         predicted = run(*arguments, "--dry-run", expect=None)
         check(kills == 0 or "quota exceeded" not in predicted.output, "a quota prevents the repeat: %s" % predicted)
         before = describe_exactly(rule.top)
-        status, output = kill_at(arguments, rng.choice(CALLS), rng.randint(1, 2) + kills)
+        status, output = kill_at(arguments, ",".join(rng.sample(CALLS, 2)), rng.randint(1, 2) + kills)
         rule.check()
         if status >= 0:
             break
@@ -268,7 +268,7 @@ def random_restores_with_little_room_keep_every_file(c):
         wait_until(lambda: os.statvfs(c.mnt(1)).f_bavail * 2 > os.statvfs(c.mnt(1)).f_blocks, 60, "the space is freed")
         if status:
             remove_quotas(c.mnt(1, name))
-            restore(name, top, "--no-undo")
+            check(restore_with_kills(rng, command(name, top, "--no-undo"), rule, outcomes) == 0, "it fails with room")
         check_restored(expected, name, top)
         snapshot(c, 1, "delete", name)
         shutil.rmtree(c.mnt(1, name))

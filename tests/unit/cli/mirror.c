@@ -4,8 +4,10 @@
 #include <criterion/criterion.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <signal.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
@@ -89,4 +91,30 @@ Test(mirror, removes_nothing_if_the_source_is_no_directory)
     shell("touch t/kept");
     cr_assert_eq(mirror("s/large"), -ENOTDIR);
     cr_assert(strstr(message, "cannot read") && access("t/kept", F_OK) == 0);
+}
+
+/* Runs @change on an equal target, and then lets the mirror fail in the middle of `large`. */
+static void check_failure_keeps_file(const char *change)
+{
+    struct rlimit limit;
+    mirror_and_compare();
+    shell(change);
+    shell("cp t/large before && ls -A t >names");
+    cr_assert(signal(SIGXFSZ, SIG_IGN) != SIG_ERR && getrlimit(RLIMIT_FSIZE, &limit) == 0);
+    cr_assert_eq(setrlimit(RLIMIT_FSIZE, &(struct rlimit){500000, limit.rlim_max}), 0);
+    int rc = mirror("s");
+    cr_assert_eq(setrlimit(RLIMIT_FSIZE, &limit), 0);
+    cr_assert_eq(rc, -EFBIG);
+    shell("cmp t/large before && ls -A t | cmp - names");
+    mirror_and_compare();
+}
+
+Test(mirror, a_failure_keeps_a_rewritten_file)
+{
+    check_failure_keeps_file("seq 5 300000 >t/large");
+}
+
+Test(mirror, a_failure_keeps_a_file_with_several_names)
+{
+    check_failure_keeps_file("echo new >t/large && ln t/large outside");
 }
