@@ -38,7 +38,7 @@
 #include "node/report/reports.h"
 #include "node/report/sources.h"
 #include "node/restart.h"
-#include "node/report/trace.h"
+#include "node/report/trace/trace.h"
 #include "node/snapshots/job_service.h"
 #include "node/snapshots/tree_snapshot_requests.h"
 #include "node/snapshots/tree_snapshot_schedule.h"

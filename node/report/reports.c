@@ -7,7 +7,7 @@
 
 #include "base/log.h"
 #include "node/host/roster.h"
-#include "node/report/inquiry.h"
+#include "node/report/trace/inquiry.h"
 #include "node/report/stats.h"
 #include "node/report/status.h"
 #include "node/report/waits.h"

@@ -6,7 +6,7 @@
 #include <msgpack.h>
 #include <stdio.h>
 
-/* @answer: the daemon's (node/report/trace.h). */
+/* @answer: the daemon's (node/report/trace/trace.h). */
 void render_trace(FILE *out, const msgpack_object *answer);
 
 #endif

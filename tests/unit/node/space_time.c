@@ -1,5 +1,5 @@
 /* Clocks that are hours apart, made one by the messages between their hosts. */
-#include "node/report/space_time.h"
+#include "node/report/trace/space_time.h"
 
 #include <criterion/criterion.h>
 

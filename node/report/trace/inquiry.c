@@ -1,4 +1,4 @@
-#include "node/report/inquiry.h"
+#include "node/report/trace/inquiry.h"
 
 #include "node/host/roster.h"
 #include "base/clock.h"

@@ -1,11 +1,11 @@
-/* node/report/trace.h: answers `paxfs trace` (rpc/admin.h): when a slot was proposed, voted for,
+/* node/report/trace/trace.h: answers `paxfs trace` (rpc/admin.h): when a slot was proposed, voted for,
  * decided and applied on each host. Each member remembers that of its last slots
  * (node/engine/history.h), and the asked one collects it. If none remembers the command, the log
  * may have it. Loop thread.
  *
  * trace {slot} or {inode}: its last change, or {}: the last slot applied here
  *   -> {slot, known, ballot, proposer, began_unix_ns, command, hosts: [...], messages: [...]}; all
- *      times after `began`, by one clock (node/report/space_time.h). */
+ *      times after `began`, by one clock (node/report/trace/space_time.h). */
 #ifndef NODE_REPORT_TRACE_H
 #define NODE_REPORT_TRACE_H
 

@@ -1,4 +1,4 @@
-#include "node/report/space_time.h"
+#include "node/report/trace/space_time.h"
 
 #include "base/assert.h"
 #include "consensus/ballot.h"

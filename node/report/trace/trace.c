@@ -1,4 +1,4 @@
-#include "node/report/trace.h"
+#include "node/report/trace/trace.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -9,8 +9,8 @@
 
 #include "base/clock.h"
 #include "node/host/roster.h"
-#include "node/report/inquiry.h"
-#include "node/report/space_time.h"
+#include "node/report/trace/inquiry.h"
+#include "node/report/trace/space_time.h"
 
 /* A request of `paxfs trace`. There are no more of them than clients of the admin socket. */
 struct trace {

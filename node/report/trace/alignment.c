@@ -1,4 +1,4 @@
-#include "node/report/alignment.h"
+#include "node/report/trace/alignment.h"
 
 #include <string.h>
 

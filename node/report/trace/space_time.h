@@ -1,9 +1,9 @@
-/* node/report/space_time.h: joins the hosts' records of one slot: who sent what to whom, and when,
+/* node/report/trace/space_time.h: joins the hosts' records of one slot: who sent what to whom, and when,
  * by the clock of the host that asked. Pure. */
 #ifndef NODE_SPACE_TIME_H
 #define NODE_SPACE_TIME_H
 
-#include "node/report/alignment.h"
+#include "node/report/trace/alignment.h"
 #include "rpc/codec.h"
 
 /* A member's answer, by seat. */

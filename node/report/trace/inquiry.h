@@ -1,4 +1,4 @@
-/* node/report/inquiry.h: sends one question to all other members that can be asked, for a person
+/* node/report/trace/inquiry.h: sends one question to all other members that can be asked, for a person
  * who waits. They have a second to answer. Loop thread. */
 #ifndef NODE_REPORT_INQUIRY_H
 #define NODE_REPORT_INQUIRY_H

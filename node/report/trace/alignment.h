@@ -1,4 +1,4 @@
-/* node/report/alignment.h: finds how far the clocks of several hosts are apart, by the messages
+/* node/report/trace/alignment.h: finds how far the clocks of several hosts are apart, by the messages
  * between them.
  *
  * No message arrives before it was sent. If a message leaves host a when a's clock says s, and
