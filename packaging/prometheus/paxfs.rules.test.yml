@@ -83,3 +83,36 @@ tests:
               summary: a restore in place has left its files partly restored
               description: "`paxfs status` shows the host, the path and the remedy."
       - {eval_time: 25m, alertname: PaxfsRestoreIncomplete}
+
+  - name: all data hosts stop, with or without an arbiter, or have never responded
+    interval: 5m
+    input_series:
+      - {series: 'up{job="a",instance="n1"}', values: 1 1 0+0x30}
+      - {series: 'paxfs_info{job="a",instance="n1"}', values: 1 1 stale}
+      - {series: 'paxfs_working{job="a",instance="n1"}', values: 1 1 stale}
+      - {series: 'up{job="a",instance="n2"}', values: 0+0x32}
+      - {series: 'up{job="b",instance="n3"}', values: 1+0x32}
+      - {series: 'paxfs_info{job="b",instance="n3"}', values: _ _ 1+0x30}
+      - {series: 'paxfs_working{job="b",instance="n3"}', values: _ _ 0+0x30}
+      - {series: 'paxfs_arbiter{job="b",instance="n3"}', values: _ _ 1+0x30}
+      - {series: 'up{job="paxfs",instance="n1"}', values: _ _ 0+0x30}
+      - {series: 'up{job="another program",instance="n1"}', values: 0+0x32}
+    alert_rule_test:
+      - {eval_time: 5m, alertname: PaxfsDown}
+      - eval_time: 2h
+        alertname: PaxfsDown
+        exp_alerts:
+          - exp_labels: {job: a, severity: critical}
+            exp_annotations: &down
+              summary: no host that stores the files responds
+              description: Run `paxfs status` on each host. If the daemons run, check their setting `http` and the network.
+          - {exp_labels: {job: b, severity: critical}, exp_annotations: *down}
+          - {exp_labels: {job: paxfs, severity: critical}, exp_annotations: *down}
+      - {eval_time: 2h, alertname: PaxfsNotWorking}
+      - eval_time: 2h
+        alertname: PaxfsArbiterNotWorking
+        exp_alerts:
+          - exp_labels: {job: b, instance: n3, severity: warning}
+            exp_annotations:
+              summary: the arbiter n3 cannot vote
+              description: "`paxfs status` on that host shows the cause and the remedy."

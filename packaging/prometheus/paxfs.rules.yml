@@ -10,13 +10,32 @@
 groups:
   - name: paxfs
     rules:
+      # All other rules need a running daemon. A job is recognized by its name, or by its metrics of the last week.
+      - alert: PaxfsDown
+        expr: >
+          group by (job) (up{job="paxfs"} or (up and on (job) last_over_time(paxfs_info[7d])))
+          unless on (job) (paxfs_working unless paxfs_arbiter == 1)
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "no host that stores the files responds"
+          description: "Run `paxfs status` on each host. If the daemons run, check their setting `http` and the network."
+
       - alert: PaxfsNotWorking
-        expr: paxfs_working == 0
+        expr: paxfs_working == 0 unless paxfs_arbiter == 1
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: "calls on the mount of {{ $labels.instance }} are blocked"
-          description: "There is no leader, or this host cannot reach it. Run `paxfs status` on that host."
+          summary: "calls on the mount of {{ $labels.instance }} fail or wait"
+          description: "`paxfs status` on that host shows the cause and the remedy."
+
+      - alert: PaxfsArbiterNotWorking
+        expr: paxfs_working == 0 and paxfs_arbiter == 1
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "the arbiter {{ $labels.instance }} cannot vote"
+          description: "`paxfs status` on that host shows the cause and the remedy."
 
       - alert: PaxfsMountLost
         expr: paxfs_mount_lost == 1
