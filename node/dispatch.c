@@ -21,6 +21,7 @@
 #include "node/members/members.h"
 #include "node/node.h"
 #include "node/quota/restore_room.h"
+#include "node/report/health_monitor.h"
 #include "node/report/locks/locks.h"
 #include "node/report/locks/locks_below.h"
 #include "node/report/stats.h"
@@ -159,6 +160,7 @@ static const struct tick arbiter_status_ticks[] = {
     {members_tick, PART(host), WITH_CORE},
     {guest_tick, PART(host), WITH_CORE},
     {recent_tick, PART(recent), TILL_CLOSING},
+    {health_monitor_tick, PART(sources), TILL_CLOSING},
     {events_tick, PART(events), TILL_CLOSING},
 };
 
@@ -249,6 +251,7 @@ static void on_status_tick(uv_timer_t *handle)
         {tree_snapshot_schedule_tick, PART(tree_snapshot_schedule), WITH_CORE},
         {mounts_tick, PART(host), WITH_CORE},
         {recent_tick, PART(recent), TILL_CLOSING},
+        {health_monitor_tick, PART(sources), TILL_CLOSING},
         {events_tick, PART(events), TILL_CLOSING},
         {watchers_tick, PART(watchers), TILL_CLOSING},
     };

@@ -9,6 +9,7 @@
 #include "mount-helper/cli/common/asking.h"
 #include "mount-helper/cli/common/commands.h"
 #include "mount-helper/cli/common/locate.h"
+#include "mount-helper/cli/common/report.h"
 #include "mount-helper/cli/common/usage.h"
 #include "mount-helper/cli/setting.h"
 #include "mount-helper/complain.h"
@@ -91,7 +92,7 @@ static bool read_replicated(const char *state_dir, struct row *rows, size_t coun
         complain("config: the daemon of %s has not joined its cluster yet, or is too old to report "
                  "the cluster's settings; see paxfs status, or run paxfs restart",
                  state_dir);
-    else if (render_status_exit(&status.result) == STATUS_NOT_WORKING)
+    else if (!report_is_participating(&status.result))
         complain("warning: this host is not working, so the cluster's settings may be out of date; "
                  "see paxfs status");
     admin_response_deinit(&status);

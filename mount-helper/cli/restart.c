@@ -12,6 +12,7 @@
 #include "mount-helper/cli/common/asking.h"
 #include "mount-helper/cli/common/commands.h"
 #include "mount-helper/cli/common/locate.h"
+#include "mount-helper/cli/common/report.h"
 #include "mount-helper/complain.h"
 #include "mount-helper/daemon.h"
 #include "mount-helper/service.h"
@@ -101,6 +102,7 @@ static bool restart_with_holder(const char *state_dir)
 
 /* ---- waiting for the host ---- */
 
+/* The mount does not count: a host with a fenced or missing mount is still needed as a voter. */
 static bool is_working(const msgpack_object *status)
 {
     /* With these status codes a host may know a leader, but its calls block. */
@@ -114,7 +116,7 @@ static bool is_working(const msgpack_object *status)
             if (strcmp(code, blocking[k]) == 0)
                 return false;
     }
-    return render_status_exit(status) != STATUS_NOT_WORKING;
+    return report_is_participating(status);
 }
 
 /* Polls at least once, and for at most @seconds. */

@@ -15,19 +15,13 @@
 #include "node/report/fence_report.h"
 #include "node/report/http.h"
 #include "node/report/mounted.h"
+#include "node/report/working.h"
 #include "node/report/writebehind_report.h"
 #include "node/snapshots/job_report.h"
 #include "node/snapshots/tree_snapshot_list.h"
 
-#define STALL_REPORT_NS (20 * NS_PER_S)
-
-static struct reason *add_reason(struct health *health, const char *code, const char *what_to_do)
-{
-    struct reason *r =
-        &health->reasons[health->reason_count < REASONS_MAX ? health->reason_count++ : 0];
-    *r = (struct reason){.code = code, .what_to_do = what_to_do};
-    return r;
-}
+#define STALL_REPORT_NS   (20 * NS_PER_S)
+#define LEARNER_ABSENT_NS (30 * NS_PER_S)
 
 /* The member that lost its log in @seat, and comes back as another node; NULL: there is none. */
 static const struct member *find_successor(const struct host *h, uint32_t seat)
@@ -44,8 +38,8 @@ static void judge_clock(const struct sources *s, struct health *health, uint32_t
     int64_t ahead_ns;
     if (!clocks_ahead(s->clocks, seat, &ahead_ns) || llabs(ahead_ns) <= (int64_t)WALL_NEAR_NS)
         return;
-    struct reason *r = add_reason(
-        health, "clock_off",
+    struct reason *r = health_add_reason(
+        health, IMPACT_DEGRADED, "clock_off",
         "synchronize the clocks of all hosts, for example with chrony or systemd-timesyncd");
     snprintf(r->text, sizeof r->text, "the clock of %s is %.1f s %s the other hosts' clocks",
              s->host->membership.members[seat].name, (double)llabs(ahead_ns) / NS_PER_S,
@@ -60,8 +54,8 @@ static void judge_reads(const struct host *h, struct health *health, uint32_t se
     if (!h->config.asks_majority || asked_ns == 0 || clock_now_ns() - asked_ns > UP_NS)
         return;
     struct reason *r =
-        add_reason(health, "reads_differ",
-                   "on that host, run paxfs config set reads majority, then paxfs restart");
+        health_add_reason(health, IMPACT_DEGRADED, "reads_differ",
+                          "on that host, run paxfs config set reads majority, then paxfs restart");
     snprintf(r->text, sizeof r->text,
              "this host confirms each read with a majority, but %s uses leases",
              h->membership.members[seat].name);
@@ -72,16 +66,17 @@ static void judge_learner_size(const struct host *h, struct health *health, uint
     char why[SIZING_TEXT_SIZE];
     const struct member *m = &h->membership.members[seat];
     if (m->wants_vote && !membership_admits_voter(&h->membership, m->is_arbiter, m->replaces)) {
-        struct reason *r = add_reason(health, "member_not_admitted",
-                                      "let it replace a voter with paxfs member replace OLD NEW, or "
-                                      "remove it with paxfs member remove NAME");
+        struct reason *r =
+            health_add_reason(health, IMPACT_DEGRADED, "member_not_admitted",
+                              "let it replace a voter with paxfs member replace OLD NEW, or "
+                              "remove it with paxfs member remove NAME");
         snprintf(r->text, sizeof r->text, "%s does not vote: %s", m->name,
                  membership_reason(MEMBERSHIP_ARBITER));
     }
     if (!m->wants_vote || !sizing_would_shrink(h, seat, why))
         return;
-    struct reason *r = add_reason(
-        health, "member_too_small",
+    struct reason *r = health_add_reason(
+        health, IMPACT_DEGRADED, "member_too_small",
         m->replaces ? "give that host a larger disk, or accept the smaller capacity with paxfs "
                       "member replace OLD NEW --shrink"
                     : "give that host a larger disk, or accept the smaller capacity with paxfs "
@@ -99,43 +94,49 @@ static void judge_stall(const struct host *h, struct health *health, uint32_t se
     if (p->stalled_ns < STALL_REPORT_NS || is_suspended ||
         (m->role == MEMBER_LEARNER && !is_mounted))
         return;
-    struct reason *r = add_reason(health, "store_stalled",
-                                  "check the disk of that host, and paxfs status there, which also "
-                                  "shows a state transfer. From 60 s on, other hosts can take its "
-                                  "locks");
+    struct reason *r =
+        health_add_reason(health, seat == h->self ? IMPACT_HOST : IMPACT_DEGRADED, "store_stalled",
+                          "check the disk of that host, and paxfs status there, which also "
+                          "shows a state transfer. From 60 s on, other hosts can take its "
+                          "locks");
     snprintf(r->text, sizeof r->text,
              "%s has applied no change for %llu s, so calls on its mount hang", m->name,
              (unsigned long long)(p->stalled_ns / NS_PER_S));
 }
 
-/* A learner may be away: the others do without it. */
+/* A learner may be away briefly: the others do without it, but its copy ages. */
 static void judge_member(const struct sources *s, struct health *health, uint32_t seat)
 {
     const struct host *h = s->host;
     struct transport_peer_view peer;
     const struct member *m = &h->membership.members[seat], *successor = find_successor(h, seat);
     if (successor) {
-        struct reason *r = add_reason(health, "member_comes_back",
-                                      "keep that host running: it copies the store, then votes "
-                                      "again. To replace it permanently, run paxfs member replace");
+        struct reason *r =
+            health_add_reason(health, IMPACT_DEGRADED, "member_comes_back",
+                              "keep that host running: it copies the store, then votes "
+                              "again. To replace it permanently, run paxfs member replace");
         snprintf(r->text, sizeof r->text, "%s lost its log and no longer votes as %s",
                  successor->name, m->name);
-    } else if (!roster_connected(h, seat, &peer) && (m->role != MEMBER_LEARNER || m->was_voter)) {
+    } else if (!roster_connected(h, seat, &peer) &&
+               (m->role != MEMBER_LEARNER || m->was_voter ||
+                s->durations.absent_ns[seat] >= LEARNER_ABSENT_NS)) {
         struct reason *r =
-            add_reason(health, "member_unreachable",
-                       "start paxfsd on that host, or check the network connection to it");
+            health_add_reason(health, IMPACT_DEGRADED, "member_unreachable",
+                              "start paxfsd on that host, or check the network connection to it");
         snprintf(r->text, sizeof r->text, "%s is not connected: %s", m->name, peer.last_error);
     }
     if (h->peers[seat].diverged) {
-        struct reason *r = add_reason(health, "digest_differs",
-                                      "wait: the host that differs from the majority gets a state "
-                                      "transfer automatically. If it "
-                                      "does not, keep both state directories for a bug report");
+        struct reason *r =
+            health_add_reason(health, IMPACT_DEGRADED, "digest_differs",
+                              "wait: the host that differs from the majority gets a state "
+                              "transfer automatically. If it "
+                              "does not, keep both state directories for a bug report");
         snprintf(r->text, sizeof r->text, "the state of %s differs from this host's state",
                  m->name);
     }
     if (seat != h->self && h->peers[seat].status.disk_short) {
-        struct reason *r = add_reason(health, "disk_short", "free disk space on that host");
+        struct reason *r = health_add_reason(health, IMPACT_DEGRADED, "disk_short",
+                                             "free disk space on that host");
         snprintf(r->text, sizeof r->text, "the disk of %s is full, so that host is suspended",
                  m->name);
     }
@@ -144,8 +145,8 @@ static void judge_member(const struct sources *s, struct health *health, uint32_
     judge_clock(s, health, seat);
     judge_reads(h, health, seat);
     if (h->peers[seat].is_stranger) {
-        struct reason *r = add_reason(
-            health, "identity_changed",
+        struct reason *r = health_add_reason(
+            health, IMPACT_DEGRADED, "identity_changed",
             "restore its old state directory, or replace the member with paxfs member replace");
         snprintf(r->text, sizeof r->text, "%s connected with a recreated state directory", m->name);
     }
@@ -155,15 +156,16 @@ static void judge_own_address(const struct host *h, struct health *health)
 {
     const char *moves_to = h->peers[h->self].moves_to;
     if (h->listen_error) {
-        struct reason *r = add_reason(health, "listen_failed",
-                                      "assign the address to this host, or free the port");
+        struct reason *r = health_add_reason(health, IMPACT_DEGRADED, "listen_failed",
+                                             "assign the address to this host, or free the port");
         snprintf(r->text, sizeof r->text, "this host cannot listen on its new address %s: %s",
                  moves_to[0] ? moves_to : h->membership.members[h->self].address,
                  strerror(-h->listen_error));
     } else if (!address_is_here(h->config.listen)) {
-        struct reason *r = add_reason(health, "address_lost",
-                                      "assign the address to this host again, or register its new "
-                                      "address with paxfs member set-addr NAME ADDR:PORT");
+        struct reason *r =
+            health_add_reason(health, IMPACT_DEGRADED, "address_lost",
+                              "assign the address to this host again, or register its new "
+                              "address with paxfs member set-addr NAME ADDR:PORT");
         snprintf(r->text, sizeof r->text,
                  "this host no longer has its address %s, so other hosts cannot connect to it",
                  h->config.listen);
@@ -174,12 +176,12 @@ static void judge_copies(const struct host *h, struct health *health)
 {
     char names[ROSTER_NAMES_SIZE];
     uint32_t outdated = roster_outdated(h), data = roster_voters(h) & roster_data(h);
-    health->has_one_copy = (roster_voters(h) & roster_arbiters(h)) &&
-                           __builtin_popcount(data & ~outdated) < 2;
+    health->has_one_copy =
+        (roster_voters(h) & roster_arbiters(h)) && __builtin_popcount(data & ~outdated) < 2;
     if (!health->has_one_copy)
         return;
-    struct reason *r = add_reason(
-        health, "one_copy",
+    struct reason *r = health_add_reason(
+        health, IMPACT_DEGRADED, "one_copy",
         outdated ? "start both data hosts, and stop neither until this reason has gone. If one is "
                    "lost, see docs/SITES.md"
                  : "add a second host that stores the files with paxfs member add NAME");
@@ -200,8 +202,9 @@ static void judge_members(const struct sources *s, struct health *health)
     EACH_SEAT (h, i)
         judge_member(s, health, i);
     if (roster_can_lose(h, voters) < 0) {
-        struct reason *r = add_reason(health, "no_majority",
-                                      "start more hosts; calls block until a majority is up");
+        struct reason *r =
+            health_add_reason(health, IMPACT_HOST, "no_majority",
+                              "start more hosts; calls block until a majority is up");
         snprintf(r->text, sizeof r->text, "%d of %d voters are connected: no quorum",
                  __builtin_popcount(roster_connected_of(h, voters)), __builtin_popcount(voters));
     }
@@ -212,8 +215,8 @@ static void judge_state(const struct sources *s, struct health *health)
     const struct host *h = s->host;
     struct store_damage damage;
     if (h->is_quarantined) {
-        struct reason *r = add_reason(
-            health, "quarantined",
+        struct reason *r = health_add_reason(
+            health, IMPACT_HOST, "quarantined",
             h->keeps_damaged ? "start the other hosts; if none of them has the files, run paxfs "
                                "fsck, or restore a backup with paxfs restore"
                              : "check this host's disk and memory; it copies the store from "
@@ -223,10 +226,10 @@ static void judge_state(const struct sources *s, struct health *health)
                                   : "this host's store is quarantined",
                  s->quarantine->reason);
     } else if (store_damage(h->store, &damage)) {
-        struct reason *r =
-            add_reason(health, "damaged",
-                       "start the other hosts so that this host can repair its store from them; if "
-                       "there is no other host, restore a backup");
+        struct reason *r = health_add_reason(
+            health, IMPACT_DEGRADED, "damaged",
+            "start the other hosts so that this host can repair its store from them; if "
+            "there is no other host, restore a backup");
         snprintf(r->text, sizeof r->text, "damaged on this host and not served: %s", damage.first);
     }
 }
@@ -241,13 +244,13 @@ static void judge_space(const struct host *h, struct health *health)
     if (snapshots.count > 0)
         snprintf(held, sizeof held, ", of which snapshots take %llu MiB",
                  (unsigned long long)((snapshots.held + snapshots.reserve) / MIB));
-    struct reason *r = add_reason(
-        health, "space_low",
+    struct reason *r = health_add_reason(
+        health, IMPACT_DEGRADED, "space_low",
         snapshots.count > 0
             ? "delete snapshots (see paxfs snapshot list) and files, or free space on the voter "
               "with the least free disk space; a deleted file keeps its space while a snapshot has "
-              "it. At 100 %, writes fail with ENOSPC on all hosts"
-            : "delete files, or free space on the voter with the least free disk space; at 100 %, "
+              "it. At 100 %%, writes fail with ENOSPC on all hosts"
+            : "delete files, or free space on the voter with the least free disk space; at 100 %%, "
               "writes fail with ENOSPC on all hosts");
     snprintf(r->text, sizeof r->text, "the filesystem is %s (%.0f %%): %llu of %llu MiB are used%s",
              usage.space > usage.capacity ? "over capacity" : "running out of space",
@@ -262,9 +265,10 @@ static void judge_schedule(const struct tree_snapshot_schedule *s, struct health
         int error = tree_snapshot_schedule_error(s, rule);
         if (error == 0)
             continue;
-        struct reason *r = add_reason(health, "schedule_failing",
-                                      "delete snapshots (see paxfs snapshot list), or free space; "
-                                      "the schedule tries again within a minute");
+        struct reason *r =
+            health_add_reason(health, IMPACT_DEGRADED, "schedule_failing",
+                              "delete snapshots (see paxfs snapshot list), or free space; "
+                              "the schedule tries again within a minute");
         snprintf(r->text, sizeof r->text, "the %s snapshot cannot be created: %s",
                  tree_snapshot_rule_name(rule),
                  error == ENOSPC ? "the filesystem has no room for the snapshot reserve"
@@ -278,32 +282,22 @@ static void add_job_problems(const struct host *h, struct health *health)
     struct job_problem problems[JOB_PROBLEMS];
     size_t count = job_report_problems(h, problems);
     for (size_t i = 0; i < count; i++)
-        memcpy(add_reason(health, problems[i].code, problems[i].remedy)->text, problems[i].text,
-               sizeof problems[i].text);
+        memcpy(
+            health_add_reason(health, IMPACT_DEGRADED, problems[i].code, "%s", problems[i].remedy)
+                ->text,
+            problems[i].text, sizeof problems[i].text);
 }
 
 static void judge_comeback(const struct comeback *c, struct health *health)
 {
-    struct reason *r = add_reason(health, "comes_back",
-                                  "make sure that a majority of the other hosts is up; this host "
-                                  "then rejoins automatically. If half or more of all hosts lost "
-                                  "their logs, use paxfs recover (see docs/TROUBLESHOOTING.md)");
+    struct reason *r =
+        health_add_reason(health, IMPACT_HOST, "comes_back",
+                          "make sure that a majority of the other hosts is up; this host "
+                          "then rejoins automatically. If half or more of all hosts lost "
+                          "their logs, use paxfs recover (see docs/TROUBLESHOOTING.md)");
     snprintf(r->text, sizeof r->text,
              "this host lost its log (%.90s) and is waiting to rejoin: %.100s", c->reason,
              c->answer[0] ? c->answer : "no member has replied yet");
-}
-
-/* Most of the time no member seems ahead: its last status is half a second old. */
-static void judge_lag(const struct host *h, struct health *health)
-{
-    uint64_t missing = roster_missing_slots(h);
-    if (missing <= SLOTS_HELD_MAX)
-        return;
-    struct reason *r = add_reason(health, "catching_up",
-                                  "wait while this host fetches them; if the number keeps growing, "
-                                  "this host or its network cannot keep up with the write rate");
-    snprintf(r->text, sizeof r->text, "this host is %llu log slots behind the other hosts",
-             (unsigned long long)missing);
 }
 
 static void judge_snapshot(const struct snapshots *s, struct health *health)
@@ -311,17 +305,17 @@ static void judge_snapshot(const struct snapshots *s, struct health *health)
     struct snapshot_receive_view in;
     snapshot_receive_view(s->receive, &in);
     if (s->host->is_patching && s->host->is_backed_up) {
-        struct reason *r =
-            add_reason(health, "needs_snapshot", "wait for paxfs backup on this host, or stop it");
+        struct reason *r = health_add_reason(health, IMPACT_HOST, "needs_snapshot",
+                                             "wait for paxfs backup on this host, or stop it");
         snprintf(r->text, sizeof r->text,
                  "this host cannot complete its state transfer until a backup has finished");
         return;
     }
-    struct reason *r =
-        add_reason(health, "needs_snapshot",
-                   in.has_no_room ? "free disk space, or give this host a larger disk; it then "
-                                    "copies the store automatically"
-                                  : "wait while this host copies the store");
+    struct reason *r = health_add_reason(
+        health, IMPACT_HOST, "needs_snapshot",
+        in.has_no_room ? "free disk space, or give this host a larger disk; it then "
+                         "copies the store automatically"
+                       : "wait while this host copies the store");
     snprintf(r->text, sizeof r->text, "this host needs a state transfer from another host%s",
              in.has_no_room ? ", but its disk has too little free space" : "");
 }
@@ -337,20 +331,22 @@ static void judge_mount(const struct host *h, struct health *health)
     enum mounted mounted = mounted_check(h, dir);
     health->has_lost_mount = mounted != MOUNTED_FINE && mounted != MOUNTED_BIND_DEAD;
     if (mounted == MOUNTED_DEAD)
-        describe_mount(add_reason(health, "mount_dead", "mount it again with paxfs mount DIR"), dir,
-                       "belongs to a previous daemon; all calls fail");
+        describe_mount(health_add_reason(health, IMPACT_MOUNT, "mount_dead",
+                                         "mount it again with paxfs mount DIR"),
+                       dir, "belongs to a previous daemon; all calls fail");
     if (mounted == MOUNTED_MISSING)
-        describe_mount(add_reason(health, "mount_missing",
-                                  "run mount DIR, or remove its line from /etc/fstab"),
+        describe_mount(health_add_reason(health, IMPACT_MOUNT, "mount_missing",
+                                         "run mount DIR, or remove its line from /etc/fstab"),
                        dir, "is in /etc/fstab but is not mounted");
     if (mounted == MOUNTED_DETACHED)
-        describe_mount(add_reason(health, "mount_detached",
-                                  "unmount the bind mounts (see findmnt -t fuse.paxfs) or stop "
-                                  "their pods, then run paxfs mount DIR"),
-                       dir, "is a bind mount whose source was unmounted");
+        describe_mount(
+            health_add_reason(health, IMPACT_MOUNT, "mount_detached",
+                              "unmount the bind mounts (see findmnt -t fuse.paxfs) or stop "
+                              "their pods, then run paxfs mount DIR"),
+            dir, "is a bind mount whose source was unmounted");
     if (mounted == MOUNTED_BIND_DEAD)
-        describe_mount(add_reason(health, "bind_mount_dead",
-                                  "unmount it and bind it again, or recreate its pod"),
+        describe_mount(health_add_reason(health, IMPACT_DEGRADED, "bind_mount_dead",
+                                         "unmount it and bind it again, or recreate its pod"),
                        dir, "is bound to a previous mount; all calls fail");
 }
 
@@ -358,9 +354,10 @@ static void judge_stopped_mount(const struct host *h, struct health *health)
 {
     if (!writebehind_report_is_stopped(h))
         return;
-    struct reason *r = add_reason(health, "mount_stopped",
-                                  "stop the programs that use it, run paxfs umount DIR, and mount "
-                                  "it again; restarting the daemon does not help");
+    struct reason *r =
+        health_add_reason(health, IMPACT_MOUNT, "mount_stopped",
+                          "stop the programs that use it, run paxfs umount DIR, and mount "
+                          "it again; restarting the daemon does not help");
     snprintf(r->text, sizeof r->text,
              "the mount on %.180s has lost changes, and fails every call with EIO", h->mount.dir);
 }
@@ -372,9 +369,10 @@ static void judge_fallback(const struct host *h, struct health *health)
         frontend_view(h->mount.frontend, &view);
     if (!view.has_fallen_back)
         return;
-    struct reason *r = add_reason(health, "mount_fallback",
-                                  "restore the quorum; the mount becomes current and writable "
-                                  "automatically when this host has caught up");
+    struct reason *r =
+        health_add_reason(health, IMPACT_MOUNT, "mount_fallback",
+                          "restore the quorum; the mount becomes current and writable "
+                          "automatically when this host has caught up");
     snprintf(r->text, sizeof r->text,
              "the mount on %.160s has fallen back: it is read-only and may be outdated",
              h->mount.dir);
@@ -385,21 +383,27 @@ static void judge_fences(const struct host *h, struct health *health)
     char text[sizeof health->reasons[0].text];
     EACH_SEAT (h, seat) {
         const struct member *m = &h->membership.members[seat];
-        if (!m->fences.is_host_fenced && (seat != h->self || !fence_report_is_stopped(h)))
+        bool has_old_mount = seat == h->self
+                                 ? fence_report_is_stopped(h)
+                                 : m->fences.needs_mount && h->peers[seat].status.mounted;
+        if (!m->fences.is_host_fenced && !has_old_mount)
             continue;
-        struct reason *r = add_reason(
-            health, "host_fenced",
+        struct reason *r = health_add_reason(
+            health, seat == h->self ? IMPACT_MOUNT : IMPACT_DEGRADED, "host_fenced",
             m->fences.is_host_fenced
                 ? "stop the services on that host, run paxfs unfence NAME, and mount there again"
-                : "stop the programs that use it, run paxfs umount DIR, and mount it again");
+                : "on that host, stop the programs that use the mount, run paxfs umount DIR, and "
+                  "mount it again");
         snprintf(r->text, sizeof r->text, "%s %s, so its mount fails every call with EIO", m->name,
                  m->fences.is_host_fenced ? "is fenced" : "was fenced");
     }
     if (!fence_report_services(h, text, sizeof text))
         return;
-    struct reason *r = add_reason(health, "service_fenced",
-                                  "stop or restart that service; the fence ends when it has unlocked "
-                                  "or closed its revoked locks. See paxfs locks");
+    bool fences_all = h->membership.members[h->self].fences.services[0] == SERVICE_ANY;
+    struct reason *r =
+        health_add_reason(health, fences_all ? IMPACT_MOUNT : IMPACT_DEGRADED, "service_fenced",
+                          "stop or restart that service; the fence ends when it has unlocked "
+                          "or closed its revoked locks. See paxfs locks");
     memcpy(r->text, text, sizeof text);
 }
 
@@ -419,9 +423,10 @@ static void judge_losses(const struct sources *s, struct health *health)
         snprintf(count, sizeof count, "%llu", (unsigned long long)newest->changes);
     if (view.count > 1)
         snprintf(earlier, sizeof earlier, " (the latest of %u losses)", view.count);
-    struct reason *r = add_reason(health, "changes_lost",
-                                  "check and repeat what programs on that host wrote shortly "
-                                  "before it failed, then run: paxfs ahead acknowledge");
+    struct reason *r =
+        health_add_reason(health, IMPACT_DEGRADED, "changes_lost",
+                          "check and repeat what programs on that host wrote shortly "
+                          "before it failed, then run: paxfs ahead acknowledge");
     snprintf(r->text, sizeof r->text, "%s lost %s %s whose calls had returned, detected at %s%s",
              newest->host, count, newest->changes == 1 ? "change" : "changes", when, earlier);
 }
@@ -432,9 +437,10 @@ static void judge_quotas(const struct host *h, struct health *health)
     char text[sizeof health->reasons[0].text];
     if (!quota_summary_warn(h, text, sizeof text))
         return;
-    struct reason *r = add_reason(health, "quota_low",
-                                  "delete files there, or raise the limit with paxfs quota set; at "
-                                  "100 %, changes there fail with EDQUOT. See paxfs quota list");
+    struct reason *r =
+        health_add_reason(health, IMPACT_NONE, "quota_low",
+                          "delete files there, or raise the limit with paxfs quota set; at "
+                          "100 %%, changes there fail with EDQUOT. See paxfs quota list");
     memcpy(r->text, text, sizeof text);
 }
 
@@ -445,8 +451,8 @@ void health_judge(const struct sources *s, struct health *health)
     if (h->is_asking_back) {
         judge_comeback(s->comeback, health);
     } else if (!h->driver) {
-        struct reason *r = add_reason(
-            health, "not_formed",
+        struct reason *r = health_add_reason(
+            health, IMPACT_HOST, "not_formed",
             "start paxfsd on every host; all members must connect once to form the cluster");
         snprintf(r->text, sizeof r->text, "the cluster has not formed yet");
     }
@@ -454,9 +460,10 @@ void health_judge(const struct sources *s, struct health *health)
     judge_members(s, health);
     judge_copies(h, health);
     if (h->room.is_short) {
-        struct reason *r = add_reason(health, "disk_short",
-                                      "free space on that disk; the host then resumes "
-                                      "automatically. Calls on its mount block until then");
+        struct reason *r =
+            health_add_reason(health, IMPACT_HOST, "disk_short",
+                              "free space on that disk; the host then resumes automatically%s",
+                              h->mount.frontend ? ". Calls on its mount block until then" : "");
         snprintf(r->text, sizeof r->text,
                  "the disk of %.100s has %llu MiB free, below the minimum of %llu MiB, so this "
                  "host is suspended",
@@ -475,32 +482,31 @@ void health_judge(const struct sources *s, struct health *health)
     add_job_problems(h, health);
     if (view && view->needs_snapshot)
         judge_snapshot(s->snapshots, health);
-    else if (view)
-        judge_lag(h, health);
-    if (view && view->leader == 0) {
-        struct reason *r = add_reason(
-            health, "no_leader",
+    if (view && (view->leader == 0 || (view->role == ROLE_LEADER && !host_is_serving(h)))) {
+        struct reason *r = health_add_reason(
+            health, IMPACT_HOST, "no_leader",
             "wait a few seconds for an election; if no leader is elected, start more hosts");
-        snprintf(r->text, sizeof r->text, "this host knows of no leader");
+        snprintf(r->text, sizeof r->text,
+                 view->leader == 0
+                     ? "this host knows of no leader"
+                     : "this host was elected, but no majority confirms it as the leader");
     }
-    health->works = view && view->leader != 0 && !h->room.is_short &&
-                    (view->role != ROLE_LEADER || host_is_serving(h));
-    health->is_degraded = health->reason_count > 0;
+    working_add_reasons(s, health);
     judge_quotas(h, health);
-    if (http_error(s->http)) { /* neither this nor the next degrades the host */
-        struct reason *r =
-            add_reason(health, "http_failed",
-                       "free the port and restart paxfsd, choose another address with paxfsd "
-                       "--http ADDR:PORT, or disable HTTP with --http off");
+    if (http_error(s->http)) {
+        struct reason *r = health_add_reason(
+            health, IMPACT_NONE, "http_failed",
+            "free the port and restart paxfsd, choose another address with paxfsd "
+            "--http ADDR:PORT, or disable HTTP with --http off");
         snprintf(r->text, sizeof r->text,
                  "metrics and the status page are unavailable: cannot listen on %s: %s",
                  http_address(s->http), strerror(-http_error(s->http)));
     }
     if (h->config.keys.count == 0) { /* somebody wanted it so: to be said, but nothing is amiss */
-        struct reason *r =
-            add_reason(health, "plain_text",
-                       "anyone on the network between the hosts can read and change all files; "
-                       "create a cluster without --insecure-plain-text and copy the files to it");
+        struct reason *r = health_add_reason(
+            health, IMPACT_NONE, "plain_text",
+            "anyone on the network between the hosts can read and change all files; "
+            "create a cluster without --insecure-plain-text and copy the files to it");
         snprintf(r->text, sizeof r->text, "traffic between the hosts is not encrypted");
     }
 }

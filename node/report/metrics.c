@@ -374,7 +374,8 @@ static void print_health(FILE *out, const msgpack_object *status)
     fputs("\",cluster=\"", out);
     print_label(out, status, "cluster_id");
     fputs("\"} 1\n", out);
-    print_head(out, "paxfs_working", GAUGE, "1 if this host can serve calls.");
+    print_head(out, "paxfs_working", GAUGE,
+               "0 while calls on this host's mount fail or wait, or this arbiter cannot vote.");
     fprintf(out, "paxfs_working %d\n", strcmp(health, "not working") != 0);
     print_head(out, "paxfs_leader", GAUGE, "1 if this host is the leader.");
     fprintf(out, "paxfs_leader %d\n", strcmp(role, "leader") == 0);

@@ -202,7 +202,7 @@ static void render_head(FILE *out, const msgpack_object *status)
 /* Prints each problem, then what to do about it. */
 void render_reasons(FILE *out, const msgpack_object *status)
 {
-    char code[TEXT_ROOM], text[2 * TEXT_ROOM], todo[TEXT_ROOM], line[4 * TEXT_ROOM];
+    char code[TEXT_ROOM], text[2 * TEXT_ROOM], todo[4 * TEXT_ROOM], line[4 * TEXT_ROOM];
     const msgpack_object_array *reasons = array_of(status, "reasons");
     for (uint32_t i = 0; reasons && i < reasons->size; i++) {
         const msgpack_object *reason = &reasons->ptr[i];
@@ -211,7 +211,7 @@ void render_reasons(FILE *out, const msgpack_object *status)
         fputs("  ! ", out);
         wrap(out, 4, line);
         fputs("    -> ", out);
-        wrap(out, 7, text_of(reason, "what_to_do", todo));
+        wrap(out, 7, admin_get_text(reason, "what_to_do", todo, sizeof todo, "-"));
     }
     if (reasons && reasons->size)
         fputc('\n', out);

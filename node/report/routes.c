@@ -79,16 +79,15 @@ static unsigned answer_health(void *sources, FILE *out)
 static unsigned answer_ready(void *sources, FILE *out)
 {
     const struct sources *s = sources;
-    const struct host *host = s->host;
     struct health h;
     health_judge(s, &h);
-    bool waits_for_files =
-        host->is_quarantined || (host->driver && driver_view(host->driver)->needs_snapshot);
-    if (h.works && !waits_for_files && !h.has_lost_mount) {
+    if (health_works(&h)) {
         fputs("ready\n", out);
         return OK;
     }
-    fprintf(out, "not ready: calls on this host's mount %s\n", h.has_lost_mount ? "fail" : "wait");
+    fprintf(out, "not ready: %s\n",
+            s->host->config.is_arbiter ? "this arbiter cannot vote"
+                                       : "calls on this host's mount fail or wait");
     for (uint32_t i = 0; i < h.reason_count; i++)
         fprintf(out, "%s: %s: %s\n", h.reasons[i].code, ESCAPED(h.reasons[i].text),
                 ESCAPED(h.reasons[i].what_to_do));

@@ -14,6 +14,14 @@
 struct events; /* node/report/events.h */
 struct recent; /* node/report/recent.h */
 
+/* Maintained by node/report/health_monitor.h. */
+struct durations {
+    uint64_t awaited_slot, behind_ns; /* another host has had that slot applied for so long */
+    uint64_t absent_ns[MEMBERS_MAX];  /* without a connection to the member */
+    uint64_t failing_ns;              /* calls on this host's mount have failed or waited */
+    uint64_t unchecked_ns;            /* since the last check of the mount */
+};
+
 struct sources {
     struct host *host;
     const struct comeback *comeback;
@@ -26,6 +34,7 @@ struct sources {
     const struct recalls *recalls;
     const struct recent *recent;
     const struct events *events;
+    struct durations durations;
     struct http *http; /* NULL while the daemon starts or stops */
 };
 

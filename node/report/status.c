@@ -28,7 +28,8 @@
 
 static void pack_health(struct buffer *b, const struct health *h)
 {
-    pack_key_text(b, "health", !h->works ? "not working" : h->is_degraded ? "degraded" : "fine");
+    pack_key_text(b, "health", health_verdict(h));
+    pack_key_bool(b, "participating", h->impact < IMPACT_HOST);
     pack_text(b, "reasons");
     pack_array(b, h->reason_count);
     for (uint32_t i = 0; i < h->reason_count; i++) {

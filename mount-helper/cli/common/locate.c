@@ -14,6 +14,7 @@
 #include "mount-helper/complain.h"
 #include "mount-helper/cli/common/host.h"
 #include "mount-helper/cli/common/own_state.h"
+#include "mount-helper/cli/common/unmounted.h"
 #include "fs/fuse/system/mountinfo.h"
 
 bool locate_current(struct mountinfo *mount)
@@ -128,8 +129,15 @@ int locate_state_dir(const char *given, char *out)
         return rc;
     }
     /* Before any look inside: in a mount without a quorum that look would wait. */
-    if (mountinfo_at(out, &mount) == 0 && strcmp(mount.type, PAXFS_MOUNT_TYPE) == 0)
+    if ((mountinfo_at(out, &mount) == 0 && strcmp(mount.type, PAXFS_MOUNT_TYPE) == 0) ||
+        unmounted_find_source(out, mount.source)) {
         memcpy(out, mount.source, sizeof(mount.source));
+    } else if (unmounted_is_marked(out)) {
+        complain("%s is not mounted, and /etc/fstab does not list it; name its state directory "
+                 "with --state DIR",
+                 out);
+        return -ENODEV;
+    }
     return 0;
 }
 

@@ -13,6 +13,7 @@
 #include "base/limits.h"
 #include "mount-helper/cli/common/commands.h"
 #include "mount-helper/cli/common/asking.h"
+#include "mount-helper/cli/common/bounded.h"
 #include "mount-helper/cli/common/progress.h"
 #include "mount-helper/cli/common/public_status.h"
 #include "mount-helper/cli/common/screen.h"
@@ -20,10 +21,12 @@
 #include "mount-helper/complain.h"
 #include "mount-helper/cli/common/locate.h"
 #include "mount-helper/cli/common/usage.h"
+#include "mount-helper/fstab.h"
 #include "node/report/render.h"
 #include "rpc/admin.h"
 
 #define STATUS_MS 5000
+#define HUNG_S    8 /* for a step of `paxfs status`, if the disk or the mount hangs */
 #define VERIFY_MS 30000
 #define POLL_US   50000
 #define CONNECT_S 2 /* time for a new daemon to connect to its peers */
@@ -56,6 +59,12 @@ static void print_no_daemon(const char *state_dir)
     puts("}");
 }
 
+/* Before version 0.12.0, the key is missing, and the verdict ignores the mount. */
+bool report_is_participating(const msgpack_object *status)
+{
+    return admin_get_bool(status, "participating", render_status_exit(status) != STATUS_NOT_WORKING);
+}
+
 int report_status(const char *state_dir, bool json)
 {
     struct admin_response response;
@@ -64,6 +73,7 @@ int report_status(const char *state_dir, bool json)
     if (rc == 0) {
         int code = print_answer("status", &response, json ? print_json : render_status,
                                 render_status_exit, STATUS_NOT_WORKING);
+        fflush(stdout); /* the next step reads the disk, which may hang */
         if (!json)
             shared_disk_warn(state_dir);
         return code;
@@ -187,37 +197,52 @@ static void read_arguments(int argc, char **argv, const char *usage, int wrong, 
 
 /* The source of the status. */
 struct target {
+    struct arguments arguments;
     char dir[PATH_MAX];
     bool is_public; /* `dir` is a mount point (public_status.h), not a state directory */
 };
 
-static int print_status(const struct target *t, bool json)
+static int find_target(void *target)
 {
-    return t->is_public ? public_status_print(stdout, t->dir, json) : report_status(t->dir, json);
+    struct target *t = target;
+    int rc = public_status_find(t->arguments.state, t->dir);
+    t->is_public = rc == 0;
+    if (rc == -ENOENT)
+        rc = locate_state_dir(t->arguments.state, t->dir);
+    return rc < 0 ? STATUS_NO_DAEMON : STATUS_FINE;
 }
 
-static void write_frame(FILE *out, const struct target *t)
+static int print_status(void *target)
 {
-    struct admin_response response;
-    char problem[ASKING_PROBLEM_SIZE];
-    if (t->is_public) {
-        public_status_print(out, t->dir, false);
-        return;
+    const struct target *t = target;
+    struct mountinfo mount;
+    char dir[PATH_MAX];
+    if (t->is_public)
+        return public_status_print(stdout, t->dir, t->arguments.json);
+    if (access(t->dir, X_OK) < 0 && errno == EACCES && fstab_find("/etc/fstab", t->dir, dir) == 0 &&
+        mountinfo_at(dir, &mount) < 0) {
+        complain("status: %s is in /etc/fstab but is not mounted; for the remedy, run the command "
+                 "as root",
+                 dir);
+        return STATUS_NOT_WORKING;
     }
-    int rc = admin_call(t->dir, "status", NULL, -1, STATUS_MS, &response);
-    if (rc < 0) {
-        fprintf(out, "%s\n", ESCAPED(asking_problem(t->dir, rc, problem)));
-        return;
-    }
-    if (response.error[0])
-        fprintf(out, "%s\n", ESCAPED(response.error));
-    else
-        render_status(out, &response.result);
-    admin_response_deinit(&response);
+    return report_status(t->dir, t->arguments.json);
+}
+
+/* Returns the exit code. @out is as in struct bounded. */
+static int run_step(int (*step)(void *target), struct target *t, FILE *out)
+{
+    int rc = bounded_run(&(struct bounded){step, t, sizeof *t, HUNG_S, out});
+    if (rc >= 0)
+        return rc;
+    fprintf(out ? out : stderr, "paxfs: status: no response from %s: %s; %s\n",
+            ESCAPED(t->dir[0] ? t->dir : "the state directory"), strerror(-rc),
+            t->is_public ? "run the command as root" : "check its disk, and see dmesg");
+    return STATUS_NOT_WORKING;
 }
 
 /* Shows as many lines as fit, so that the verdict stays visible. */
-static int watch_on_screen(const struct target *t)
+static int watch_on_screen(struct target *t)
 {
     do {
         char *text = NULL;
@@ -225,7 +250,7 @@ static int watch_on_screen(const struct target *t)
         FILE *out = open_memstream(&text, &size);
         if (!out)
             continue;
-        write_frame(out, t);
+        run_step(print_status, t, out);
         if (fclose(out) == 0)
             screen_show(text);
         free(text);
@@ -234,14 +259,14 @@ static int watch_on_screen(const struct target *t)
     return EXIT_FINE;
 }
 
-static int watch_status(const struct target *t, bool json)
+static int watch_status(struct target *t, bool json)
 {
     if (!json && screen_open())
         return watch_on_screen(t);
     for (;;) { /* until Ctrl-C */
         if (!json)
             fputs("\033[H\033[2J", stdout);
-        print_status(t, json);
+        run_step(print_status, t, NULL);
         fflush(stdout);
         sleep(1);
     }
@@ -255,16 +280,12 @@ static const char status_usage[] =
 
 int command_status(int argc, char **argv)
 {
-    struct arguments a = {0};
-    struct target t;
-    read_arguments(argc, argv, status_usage, STATUS_NO_DAEMON, &a);
-    int rc = public_status_find(a.state, t.dir);
-    t.is_public = rc == 0;
-    if (rc == -ENOENT)
-        rc = locate_state_dir(a.state, t.dir);
-    if (rc < 0)
-        return STATUS_NO_DAEMON;
-    return a.watch ? watch_status(&t, a.json) : print_status(&t, a.json);
+    struct target t = {0};
+    read_arguments(argc, argv, status_usage, STATUS_NO_DAEMON, &t.arguments);
+    int code = run_step(find_target, &t, NULL);
+    if (code != STATUS_FINE)
+        return code;
+    return t.arguments.watch ? watch_status(&t, t.arguments.json) : run_step(print_status, &t, NULL);
 }
 
 static const char verify_usage[] =

@@ -3,7 +3,11 @@
 #ifndef MOUNT_HELPER_REPORT_H
 #define MOUNT_HELPER_REPORT_H
 
+#include <msgpack.h>
 #include <stdbool.h>
+
+/* Returns true if the daemon has a quorum and can serve calls, in any state of its mount. */
+bool report_is_participating(const msgpack_object *status);
 
 int report_status(const char *state_dir, bool json);
 int report_verify(const char *state_dir, bool json);

@@ -4,10 +4,10 @@
 
 #include <errno.h>
 #include <limits.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/arguments.h"
+#include "mount-helper/cli/common/bounded.h"
 #include "mount-helper/cli/common/commands.h"
 #include "mount-helper/complain.h"
 #include "mount-helper/cli/common/host.h"
@@ -16,6 +16,7 @@
 #include "mount-helper/cli/common/usage.h"
 
 #define STATUS_MS 2000
+#define CHECKS_S  60 /* for all checks, in case reads from a disk hang too */
 
 static const char usage[] =
     "usage: paxfs doctor [--state DIR|MNT] [--json]\n"
@@ -60,42 +61,55 @@ static void look_at_paxfs(struct doctor *d)
     doctor_look_at_members(d);
 }
 
-int command_doctor(int argc, char **argv)
-{
-    const char *state = NULL;
-    bool json = false;
+struct checks {
+    const char *given; /* a directory, a token or NULL */
     char state_dir[PATH_MAX];
+    struct doctor doctor;
+};
+
+/* Returns 0, or DOCTOR_WRONG after printing an error. */
+static int run_checks(void *data)
+{
+    struct checks *c = data;
+    struct doctor *d = &c->doctor;
     struct token token;
-    const struct argument options[] = {
-        {"state", .text = &state}, {"json", .flag = &json}, {"help", .print = usage}};
-    arguments_read(argc, argv, options, DOCTOR_WRONG);
-    usage_take_state(argc, argv, &state, DOCTOR_WRONG);
-    int rc = state ? token_parse(state, &token) : -EINVAL;
+    int rc = c->given ? token_parse(c->given, &token) : -EINVAL;
     bool has_token = rc == 0;
     if (rc == -EBADMSG)
         complain("doctor: the token is truncated or mistyped; copy the complete token again");
     else
-        rc = has_token ? -ENOENT : find_state(state, state_dir);
+        rc = has_token ? -ENOENT : find_state(c->given, c->state_dir);
     if (rc < 0 && rc != -ENOENT)
         return DOCTOR_WRONG;
-    struct doctor *d = calloc(1, sizeof *d);
-    if (!d) {
-        complain("doctor: out of memory");
-        return DOCTOR_WRONG;
-    }
-    d->state_dir = state_dir;
+    d->state_dir = c->state_dir;
     if (rc == 0)
         ask_daemon(d);
-    if (rc < 0 || !config_is_arbiter(state_dir))
+    if (rc < 0 || !config_is_arbiter(c->state_dir))
         doctor_look_at_host(&d->findings, d->daemon);
     if (rc == 0)
         look_at_paxfs(d);
     else
         doctor_look_before(&d->findings, has_token ? &token : NULL);
-    (json ? findings_print_json : findings_print)(stdout, &d->findings);
-    int code = (int)d->findings.worst;
     if (d->daemon)
         admin_response_deinit(&d->status);
-    free(d);
-    return code;
+    return 0;
+}
+
+int command_doctor(int argc, char **argv)
+{
+    struct checks c = {0};
+    struct findings *f = &c.doctor.findings;
+    bool json = false;
+    const struct argument options[] = {
+        {"state", .text = &c.given}, {"json", .flag = &json}, {"help", .print = usage}};
+    arguments_read(argc, argv, options, DOCTOR_WRONG);
+    usage_take_state(argc, argv, &c.given, DOCTOR_WRONG);
+    int rc = bounded_run(&(struct bounded){run_checks, &c, sizeof c, CHECKS_S, NULL});
+    if (rc > 0)
+        return rc;
+    if (rc < 0)
+        findings_add(f, FINDING_FAIL, "state", "check this host's disks; see dmesg",
+                     "the remaining checks did not finish: %s", strerror(-rc));
+    (json ? findings_print_json : findings_print)(stdout, f);
+    return (int)f->worst;
 }

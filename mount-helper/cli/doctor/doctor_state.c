@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "mount-helper/cli/common/bounded.h"
 #include "mount-helper/cli/common/host.h"
 #include "fs/fuse/system/mountinfo.h"
 #include "node/state/fitness.h"
@@ -22,6 +23,7 @@
 #define SYNCS_MAX 200
 #define SYNCS_NS  (NS_PER_S / 2) /* for all of them */
 #define SYNC_SLOW (20 * NS_PER_MS)
+#define DISK_S    10 /* for all checks of the disk */
 #define REACH_NS  NS_PER_S
 
 /* ---- the directory ---- */
@@ -192,8 +194,16 @@ static void look_at_loopback(struct findings *f, const struct config *c)
     }
 }
 
-void doctor_look_at_disk(struct findings *f, const char *dir)
+struct disk_check {
+    const char *dir;
+    struct findings findings;
+};
+
+static int check_disk(void *data)
 {
+    struct disk_check *check = data;
+    struct findings *f = &check->findings;
+    const char *dir = check->dir;
     char why[512];
     look_at_filesystem(f, dir);
     if (fitness_check(dir, why, sizeof why) == -ENOSPC)
@@ -202,6 +212,18 @@ void doctor_look_at_disk(struct findings *f, const char *dir)
     else
         look_at_space(f, dir);
     look_at_syncs(f, dir);
+    return 0;
+}
+
+void doctor_look_at_disk(struct findings *f, const char *dir)
+{
+    struct disk_check check = {dir, *f};
+    int rc = bounded_run(&(struct bounded){check_disk, &check, sizeof check, DISK_S, NULL});
+    *f = check.findings;
+    if (rc < 0)
+        findings_add(f, FINDING_FAIL, "disk", "check whether it is frozen or broken; see dmesg",
+                     "the disk of %s did not complete a write within %d s: %s", dir, DISK_S,
+                     strerror(-rc));
 }
 
 void doctor_look_at_state(struct doctor *d)

@@ -1,0 +1,52 @@
+#include "node/report/working.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "base/clock.h"
+#include "node/host/roster.h"
+#include "node/report/waits.h"
+
+/* A longer wait is an outage. A failover or a burst of writes causes a much shorter one. */
+#define WAIT_MAX_NS (10 * NS_PER_S)
+
+/* A read waits until this host has applied all slots that another host had applied before it. */
+static void add_lag(const struct sources *s, struct health *health)
+{
+    const struct host *h = s->host;
+    if (!h->driver || driver_view(h->driver)->needs_snapshot)
+        return;
+    uint64_t missing = roster_missing_slots(h);
+    bool blocks_reads = missing > 0 && s->durations.behind_ns >= WAIT_MAX_NS &&
+                        store_applied(h->store) < s->durations.awaited_slot;
+    if (missing <= SLOTS_HELD_MAX && (!blocks_reads || health->impact == IMPACT_HOST))
+        return;
+    struct reason *r =
+        health_add_reason(health, blocks_reads ? IMPACT_HOST : IMPACT_DEGRADED, "catching_up",
+                          "wait while this host fetches them; if the number does not fall, check "
+                          "its disk and its network, which cannot keep up with the write rate");
+    snprintf(r->text, sizeof r->text, "this host is %" PRIu64 " log slots behind the other hosts",
+             missing);
+}
+
+static void add_waiting_calls(struct host *h, struct health *health)
+{
+    char cause[WAITS_CAUSE_SIZE];
+    uint64_t age_ns = waits_oldest(h, WAIT_MAX_NS, cause);
+    if (age_ns == 0)
+        return;
+    struct reason *r = health_add_reason(health, IMPACT_MOUNT, "calls_wait",
+                                         "list the calls with paxfs ps, and check the disks and "
+                                         "the network of the hosts that they wait for");
+    snprintf(r->text, sizeof r->text,
+             "a call on this host's mount has waited %" PRIu64 " s for %.400s", age_ns / NS_PER_S,
+             cause);
+}
+
+void working_add_reasons(const struct sources *s, struct health *health)
+{
+    add_lag(s, health);
+    if (health->impact == IMPACT_HOST) /* the cause is already listed */
+        return;
+    add_waiting_calls(s->host, health);
+}
