@@ -87,7 +87,7 @@ def check_metrics() -> Iterator[str]:
 
 def check_status_codes(code: str) -> Iterator[str]:
     documented = find(r"^- `(\w+)`:", section(TROUBLESHOOTING, "Status codes"))
-    codes = find(r'(?:add_reason\(\s*\w+,|\.code =)\s*"(\w+)"', code)
+    codes = find(r'(?:add_reason\(\s*\w+,[^";]+,|\.code =)\s*"(\w+)"', code)
     yield from differences(TROUBLESHOOTING, "Status codes", codes, documented)
 
 
