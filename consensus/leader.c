@@ -452,9 +452,9 @@ static bool is_far_behind(const struct leader *l, uint32_t member, uint64_t life
 }
 
 static enum lease_refusal find_refusal(const struct leader *l, uint32_t from, uint64_t life,
-                                       const struct leader_view *v)
+                                       uint32_t demand, const struct leader_view *v)
 {
-    if (leader_is_distant(l, from, v))
+    if (leader_is_distant(l, from, v) && !lease_costs_allow(&l->lease_costs, from, demand))
         return LEASE_DISTANT;
     if (is_far_behind(l, from, life, v))
         return LEASE_BEHIND;
@@ -472,7 +472,10 @@ void leader_on_lease_ask(struct leader *l, uint32_t from, const struct message *
     if (l->measures_distance && l->distances.at[from].count < DISTANCE_SAMPLES &&
         !(v->configuration->voters >> from & 1))
         return; /* a learner may be at another site */
-    enum lease_refusal refusal = find_refusal(l, from, life, v);
+    uint64_t trip_ns = distance_trip_ns(&l->distances.at[from], DISTANCE_BEST, v->now_ns);
+    lease_costs_update(&l->lease_costs, from, trip_ns, v->now_ns);
+    enum lease_refusal refusal = find_refusal(l, from, life, m->lease_ask.demand, v);
+    l->holders.at[from].is_withdrawn = refusal == LEASE_DISTANT;
     set_lease_refusal(l, from, refusal);
     if (refusal != LEASE_NOT_REFUSED)
         return;
@@ -633,6 +636,8 @@ static bool propose_new(struct leader *l, const struct leader_view *v, struct re
 
     propose(l, c, wall_give(&l->wall, voters, v->wall_ns, v->now_ns, l->time_ns));
     uint32_t origin = configuration_seat(v->configuration, c->node);
+    bool is_write_behind = l->is_reported && l->is_reported(l->context, c);
+    lease_costs_on_proposal(&l->lease_costs, origin, c->size, !is_write_behind);
     if (origin < MEMBERS_MAX && l->is_delegated && l->is_delegated(l->context, c))
         delegator_on_proposal(&l->delegator, origin, l->slot_in - 1);
     if (is_forwarded && origin < MEMBERS_MAX)

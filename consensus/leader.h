@@ -63,9 +63,11 @@ struct leader {
     struct distances distances;
     uint32_t nearer; /* mask of the voters that are much closer to a majority than this leader */
     uint32_t lease_refusals;
+    struct lease_costs lease_costs;
     struct standby standby;
     struct delegator delegator;
     bool (*is_delegated)(void *context, const struct command *command); /* of paxos_config */
+    bool (*is_reported)(void *context, const struct command *command);  /* of paxos_config */
     void *context;
 };
 

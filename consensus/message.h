@@ -161,6 +161,7 @@ struct message {
             struct ballot ballot; /* of the leader asked */
             uint64_t life;        /* of the asking process */
             uint64_t sent_ns;     /* the asker's clock; echoed */
+            uint32_t demand;      /* an enum lease_demand (links/lease_demand.h) */
         } lease_ask;
         struct {
             struct ballot ballot;

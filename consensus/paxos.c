@@ -56,6 +56,7 @@ struct paxos *paxos_init(void *memory, const struct paxos_config *config,
     leader_init(&p->leader, &p->proposals);
     p->leader.measures_distance = config->measures_distance;
     p->leader.is_delegated = config->is_delegated;
+    p->leader.is_reported = config->is_reported;
     p->leader.context = config->context;
     replica_init(&p->replica, &p->held, p->self);
     if (p->held.bytes_max / 4 < FETCHED_BYTES_MAX)
@@ -589,6 +590,7 @@ void paxos_step(struct paxos *p, const struct event *event, struct effects *out)
     case EVENT_TICK:
         p->base.log_percent = p->config.is_arbiter ? event->log_percent : 0;
         on_tick(p);
+        read_lease_on_reads(&p->lease, event->user_reads, event->distant_reads, p->now_ns);
         break;
     case EVENT_MESSAGE:
         on_message(p, event->message.from, event->message.message);

@@ -9,6 +9,7 @@
 
 #include "consensus/configuration.h"
 #include "consensus/effects.h"
+#include "consensus/links/lease_demand.h"
 
 /* Timing; all in nanoseconds of the event's clock. */
 #define LEASE_NS                                                                                   \
@@ -87,7 +88,11 @@ struct event {
         struct command *submit; /* borrowed; node == own id; never refused if fewer than SUBMITS_MAX
                                    are undecided (the caller counts) */
         uint64_t read;
-        uint32_t log_percent; /* EVENT_TICK on an arbiter: the used part of its log */
+        struct {                  /* EVENT_TICK */
+            uint32_t log_percent; /* on an arbiter: the used part of its log */
+            uint32_t user_reads;  /* since the previous tick, with or without a lease */
+            enum distant_reads distant_reads;
+        };
         struct {
             uint64_t applied, checkpointed;
         } applied;

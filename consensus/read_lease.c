@@ -42,6 +42,16 @@ void read_lease_on_tick(struct read_lease *l, uint64_t now_ns, struct outbox *o)
         read_lease_drop(l, o);
 }
 
+void read_lease_on_reads(struct read_lease *l, uint32_t count, enum distant_reads setting,
+                         uint64_t now_ns)
+{
+    recent_reads_add(&l->reads, count, now_ns);
+    enum lease_demand demand = lease_demand_of(&l->reads, setting, now_ns);
+    if (demand > l->demand && !read_lease_is_valid(l, now_ns))
+        l->ask_ns = now_ns;
+    l->demand = demand;
+}
+
 void read_lease_ask(struct read_lease *l, uint32_t leader, struct ballot ballot, uint64_t now_ns,
                     struct outbox *o)
 {
@@ -53,6 +63,7 @@ void read_lease_ask(struct read_lease *l, uint32_t leader, struct ballot ballot,
     l->has_asked = true;
     struct message m = {.kind = MESSAGE_LEASE_ASK,
                         .lease_ask = {.ballot = ballot, .life = l->life, .sent_ns = now_ns}};
+    m.lease_ask.demand = l->demand;
     outbox_send(o, UINT32_C(1) << leader, &m);
 }
 
@@ -217,7 +228,7 @@ void read_holders_on_ack(struct read_holders *h, uint32_t seat, uint64_t life, u
 static void end(struct read_holders *h, uint32_t seat, uint64_t now_ns, struct outbox *o)
 {
     struct read_holder *r = &h->at[seat];
-    bool made_wait = r->waiting_ns != 0;
+    bool made_wait = r->waiting_ns != 0 && !r->is_withdrawn;
     r->until_ns = r->waiting_ns = 0;
     h->out &= ~(UINT32_C(1) << seat);
     if (!made_wait)

@@ -41,6 +41,9 @@ struct read_lease {
     struct ballot ack_ballot; /* of the p2as: the slots that it proposed through ... */
     uint64_t acked;           /* ... this one are held, or decided */
     bool ack_due;
+
+    struct recent_reads reads;
+    enum lease_demand demand;
 };
 
 void read_lease_init(struct read_lease *l, uint64_t life);
@@ -50,6 +53,9 @@ void read_lease_drop(struct read_lease *l, struct outbox *o);
  * for the end of a lease whose holder is gone. */
 void read_lease_end(struct read_lease *l, struct outbox *o);
 void read_lease_on_tick(struct read_lease *l, uint64_t now_ns, struct outbox *o);
+/* Updates the demand that the next request states. @count: the reads since the previous call. */
+void read_lease_on_reads(struct read_lease *l, uint32_t count, enum distant_reads setting,
+                         uint64_t now_ns);
 /* Ask member @leader, which leads with @ballot, when it is time. */
 void read_lease_ask(struct read_lease *l, uint32_t leader, struct ballot ballot, uint64_t now_ns,
                     struct outbox *o);
@@ -69,6 +75,7 @@ struct read_holder {
     uint64_t acked;      /* slots <= acked at the leader's ballot are pending there, or applied */
     uint64_t waiting_ns; /* since when a decision waits for it; 0: none does */
     uint64_t pause_ns, paused_until_ns, delayed_ns; /* delayed_ns: when it last made one wait */
+    bool is_withdrawn; /* refused for its distance: the end of its lease causes no pause */
 };
 
 struct read_holders {

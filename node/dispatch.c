@@ -79,8 +79,11 @@ static void run(struct node *n, const struct tick *ticks, size_t count)
 
 static void tick_core(void *host)
 {
-    struct event tick = {.kind = EVENT_TICK};
-    driver_step(((struct host *)host)->driver, &tick);
+    struct host *h = host;
+    struct event tick = {.kind = EVENT_TICK,
+                         .user_reads = atomic_exchange(&h->reads.user_reads, 0),
+                         .distant_reads = h->reads.distant_reads};
+    driver_step(h->driver, &tick);
 }
 
 static void drain(void *node)

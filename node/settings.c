@@ -5,6 +5,7 @@
 #include "node/node.h"
 #include "node/report/http.h"
 #include "node/report/routes.h"
+#include "node/state/distant_reads.h"
 #include "node/state/lock_fence.h"
 #include "node/state/log_level.h"
 
@@ -17,6 +18,9 @@ void settings_on_request(void *node, struct admin_request *r, const msgpack_obje
     admin_get_text(params, "name", name, sizeof name, "");
     if (strcmp(name, "log-level") == 0) {
         log_set_level(log_level_load(n->host.state_dir));
+        is_applied = true;
+    } else if (strcmp(name, "distant-reads") == 0) {
+        n->host.reads.distant_reads = distant_reads_load(n->host.state_dir);
         is_applied = true;
     } else if (strcmp(name, "lock-fence") == 0 || strcmp(name, "lock-servers") == 0) {
         lock_fence_apply(n->host.state_dir, &n->host.mount.lock_policy);

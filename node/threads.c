@@ -132,6 +132,12 @@ static bool backend_read_may_begin(void *context)
     return !is_being_founded(n) && reads_may_begin(&n->host.reads);
 }
 
+static void backend_count_read(void *context)
+{
+    struct node *n = context;
+    atomic_fetch_add_explicit(&n->host.reads.user_reads, 1, memory_order_relaxed);
+}
+
 static enum pending_verdict backend_read_verdict(void *context, struct store_reader *reader,
                                                  const struct read_set *set)
 {
@@ -207,6 +213,7 @@ struct frontend_backend threads_backend(struct node *n)
                                      .wait = backend_wait,
                                      .cancel = backend_cancel,
                                      .read_may_begin = backend_read_may_begin,
+                                     .count_read = backend_count_read,
                                      .read_verdict = backend_read_verdict,
                                      .changes_ahead = backend_changes_ahead,
                                      .is_stopped = backend_is_stopped,

@@ -175,6 +175,7 @@ static const struct field lease_ask[] = {
     {BALLOT, AT(paxos.lease_ask.ballot)},
     {U64, AT(paxos.lease_ask.life)},
     {U64, AT(paxos.lease_ask.sent_ns)},
+    {U32, AT(paxos.lease_ask.demand), .level = LEVEL_BEGUN},
 };
 
 static const struct field lease_grant[] = {

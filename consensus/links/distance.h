@@ -1,8 +1,9 @@
 /* consensus/links/distance.h: recent round-trip times to the other members.
  *
  * Every decision waits for a majority and for each holder of a read lease. A member that is much
- * further away than the majority therefore gets no lease, and a leader hands over to a voter that
- * is much closer to a majority. Neither choice affects safety. Pure. */
+ * further away than the majority therefore gets a lease only on demand (lease_demand.h), and a
+ * leader hands over to a voter that is much closer to a majority. Neither choice affects safety.
+ * Pure. */
 #ifndef CONSENSUS_LINKS_DISTANCE_H
 #define CONSENSUS_LINKS_DISTANCE_H
 

@@ -61,6 +61,8 @@ struct frontend_backend {
     /* True: a read may be tried now, from a snapshot taken after this call: this host leads and
      * serves, or holds a read lease. */
     bool (*read_may_begin)(void *context);
+    /* Counts a program's read that needs a lease or a read index. May be NULL. */
+    void (*count_read)(void *context);
     /* After reading from the snapshot of @r, before answering: CLEAR, what was read is as new as
      * this moment; TOUCHED, hand it to wait(); RENEW, take another snapshot and read again. */
     enum pending_verdict (*read_verdict)(void *context, struct store_reader *r,

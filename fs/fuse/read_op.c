@@ -388,9 +388,19 @@ static void serve_own(const struct read_op *op)
     look_end(own);
 }
 
+static void count_read(const struct read_op *op)
+{
+    const struct frontend_backend *backend = backend_of(op);
+    /* Monitoring reads the attributes of the root directory on every walk to .paxfs. */
+    bool is_monitoring = op->ino == FS_ROOT_INO && !read_op_is_lookup(op) && op->through == 0;
+    if (backend->count_read && !op->accepts_local && !is_monitoring)
+        backend->count_read(backend->context);
+}
+
 void read_op_serve(const struct read_op *op)
 {
     const struct frontend_backend *backend = backend_of(op);
+    count_read(op);
     /* Checked before the snapshot is taken. The snapshot then has every completed change, except
      * for the pending ones, which the verdict covers. */
     bool has_lease = backend->read_may_begin(backend->context);

@@ -28,6 +28,8 @@ static const char usage[] =
     "  http               default, ADDR:PORT or off: the metrics and the status page\n"
     "  log-level          info, error, warn or debug\n"
     "  reads              leases or majority; takes effect after paxfs restart\n"
+    "  distant-reads      auto, local or remote: if this host is distant, local slows\n"
+    "                     the others' changes, and remote slows this host's reads\n"
     "  lock-fence         service, host or file: which changes fail after another\n"
     "                     host has taken a lock; applies to later locks\n"
     "  lock-servers       the units of Samba and NFS-Ganesha, other units, or none:\n"

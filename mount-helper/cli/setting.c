@@ -17,6 +17,7 @@
 #include "mount-helper/daemon.h"
 #include "node/report/http.h"
 #include "node/state/config.h"
+#include "node/state/distant_reads.h"
 #include "node/state/lock_fence.h"
 #include "node/state/log_level.h"
 
@@ -103,6 +104,17 @@ static int set_reads(const char *state_dir, const char *value)
 {
     struct config unused;
     return apply(state_dir, "reads", value, config_choose_reads(state_dir, &unused, value));
+}
+
+static int get_distant_reads(const char *state_dir, char value[SETTING_VALUE_SIZE])
+{
+    snprintf(value, SETTING_VALUE_SIZE, "%s", distant_reads_name(distant_reads_load(state_dir)));
+    return 0;
+}
+
+static int set_distant_reads(const char *state_dir, const char *value)
+{
+    return apply(state_dir, "distant-reads", value, distant_reads_save(state_dir, value));
 }
 
 static int get_lock_fence(const char *state_dir, char value[SETTING_VALUE_SIZE])
@@ -235,6 +247,7 @@ const struct setting setting_table[SETTINGS_COUNT] = {
     {"http", "default", "ADDR:PORT (with an IP address), off", get_http, NULL, set_http},
     {"log-level", "info", "error, warn, info, debug", get_log_level, NULL, set_log_level},
     {"reads", "leases", "leases, majority", get_reads, NULL, set_reads},
+    {"distant-reads", "auto", "auto, local, remote", get_distant_reads, NULL, set_distant_reads},
     {"lock-fence", "service", "service, host, file", get_lock_fence, NULL, set_lock_fence},
     {"lock-servers", LOCK_SERVERS_DEFAULT,
      "a list such as smbd.service,libpod-1f3e*, in which each name has a suffix or a * and at most "

@@ -59,6 +59,9 @@ struct reads {
     struct read_leave leading, holding;
     _Atomic uint64_t lent_until_ns; /* the kernel may believe what it was told, but no longer */
 
+    _Atomic uint32_t user_reads;      /* on the mount, since the core's previous tick */
+    enum distant_reads distant_reads; /* loop thread */
+
     uint64_t node; /* this host's id; 0: it claims nothing */
     bool (*may_read_own)(void *context);
     void *own_context;

@@ -8,6 +8,7 @@ SETTINGS = {
     "http": ("host", "default", "off"),
     "log-level": ("host", "info", "debug"),
     "reads": ("host", "leases", "majority"),
+    "distant-reads": ("host", "auto", "local"),
     "lock-fence": ("host", "service", "host"),
     "lock-servers": ("host", "smbd.service,smb.service,nfs-ganesha.service", "none"),
     "notify": ("host", "off", "on"),
