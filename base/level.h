@@ -66,7 +66,8 @@ enum {
     /* The store records restores in place, backup directories and the snapshots that are in use
      * (fs/store/read/job_record.h). The schedule does not delete such a snapshot. A change with
      * FS_GID_RESTORE may exceed the limits of quotas.
-     * A `lease_ask` states whether its sender is reading (consensus/links/lease_demand.h). */
+     * A `lease_ask` states whether its sender is reading (consensus/links/lease_demand.h).
+     * Members exchange and store their positions in the log (node/members/gossip.h). */
     LEVEL_BEGUN = LEVEL_FINISHED + 1,
 };
 

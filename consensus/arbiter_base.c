@@ -1,5 +1,13 @@
 #include "consensus/arbiter_base.h"
 
+/* If the log has passed the mark only since it was saved, the voter may have advanced as well. */
+void base_recover(struct base *b, uint64_t collected, const struct standby_state *saved)
+{
+    b->slot = collected;
+    if (saved->lowest_mark >= collected || saved->lowest_mark < saved->base)
+        b->heard.lowest_mark = saved->lowest_mark;
+}
+
 /* A restarted leader does not know the mark of a voter that is down, and learns it from here. */
 void base_on_heartbeat(struct base *b, const struct standby_state *state)
 {

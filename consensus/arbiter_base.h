@@ -17,6 +17,9 @@ struct base {
     uint64_t next_mark, next_persist; /* the mark that is being written, and its PERSIST */
 };
 
+/* The log begins after @collected. @saved has the base and the lowest mark from some time before
+ * this start, or zeros. */
+void base_recover(struct base *b, uint64_t collected, const struct standby_state *saved);
 void base_on_heartbeat(struct base *b, const struct standby_state *state);
 /* An arbiter drops the slots up to @slot. Its promise and its later votes remain. */
 void base_raise(struct base *b, struct replica *r, uint64_t slot, struct outbox *o);

@@ -42,7 +42,7 @@ struct paxos *paxos_init(void *memory, const struct paxos_config *config,
     p->box.everyone = configuration_everyone(&p->configuration);
     p->box.others = p->box.everyone & ~(UINT32_C(1) << p->self);
     p->box.arbiters = p->configuration.arbiters;
-    p->base.slot = recovered->collected;
+    base_recover(&p->base, recovered->collected, &recovered->standby);
     p->base.next_mark = recovered->applied;
     p->held.base = p->proposals.base = recovered->applied;
     p->held.bytes_max = config->held_max ? config->held_max : HELD_BYTES_MAX;

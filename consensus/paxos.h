@@ -54,6 +54,7 @@ struct paxos_recovered {
     uint64_t time_ns;      /* time of the last applied slot */
     uint32_t count;        /* accepted pvalues above applied, one per slot, any order */
     const struct pvalue *accepted;
+    struct standby_state standby; /* see base_recover() */
 };
 
 enum event_kind {

@@ -13,6 +13,7 @@
 #include "node/takeover.h"
 #include "node/host/roster.h"
 #include "node/members/forming.h"
+#include "node/members/gossip.h"
 #include "node/members/hello.h"
 #include "node/members/members.h"
 #include "node/node.h"
@@ -102,7 +103,8 @@ static int make_driver(struct node *n)
                                         .collected = n->recovered.collected,
                                         .time_ns = store_time_ns(h->store),
                                         .count = n->accepted->count,
-                                        .accepted = n->accepted->pvalues};
+                                        .accepted = n->accepted->pvalues,
+                                        .standby = gossip_load(h)};
     struct driver_edges edges = {.wal_thread = h->wal_thread,
                                  .transport = h->transport,
                                  .history = h->history,

@@ -54,9 +54,19 @@ struct peer_seen {
     uint64_t session_life; /* the incarnation of its session in the sender's store */
 };
 
+/* A member's position in the log (node/members/gossip.h). */
+struct peer_position {
+    uint64_t node_id, life;
+    uint64_t slot;    /* its last decided slot; 0: it has no files */
+    uint64_t time_ns; /* of its last applied slot; 0: unknown */
+    uint64_t base;    /* the arbiter's base, as far as the member knew it then */
+};
+
 struct peer_progress {
     uint64_t life, batch;
     struct peer_seen seen;
+    uint32_t position_count;
+    struct peer_position positions[MEMBERS_MAX];
 };
 
 struct peer_hello {

@@ -50,6 +50,13 @@ static const struct field member[] = {
     {NAME, offsetof(struct joined_member, address), ADDRESS_MAX + 1},
     {BOOL, offsetof(struct joined_member, votes)},
 };
+static const struct field position[] = {
+    {NONZERO, offsetof(struct peer_position, node_id)},
+    {U64, offsetof(struct peer_position, life)},
+    {U64, offsetof(struct peer_position, slot)},
+    {U64, offsetof(struct peer_position, time_ns)},
+    {U64, offsetof(struct peer_position, base)},
+};
 static const struct field trace_vote[] = {
     {NONZERO, offsetof(struct trace_vote, node)},
     {U64, offsetof(struct trace_vote, at_ns)},
@@ -379,9 +386,14 @@ static const struct field level[] = {
 };
 
 static const struct field progress[] = {
-    {NONZERO, AT(progress.life)},     {U64, AT(progress.batch)},
-    {U64, AT(progress.seen.node_id)}, {U64, AT(progress.seen.life)},
-    {U64, AT(progress.seen.batch)},   {U64, AT(progress.seen.session_life)},
+    {NONZERO, AT(progress.life)},
+    {U64, AT(progress.batch)},
+    {U64, AT(progress.seen.node_id)},
+    {U64, AT(progress.seen.life)},
+    {U64, AT(progress.seen.batch)},
+    {U64, AT(progress.seen.session_life)},
+    {ARRAY, AT(progress.positions), MEMBERS_MAX, AT(progress.position_count),
+     ENTRIES(struct peer_position, position), .level = LEVEL_BEGUN},
 };
 
 /* ---- rules between fields ---- */

@@ -37,13 +37,18 @@ void standby_on_arbiter(struct standby *s, const struct standby_report *report, 
     s->assumed_mark = higher(s->assumed_mark, report->mark);
     s->state.base = higher(s->state.base, report->base);
     s->state.log_percent = report->log_percent;
+    if (!s->has_inherited)
+        s->inherited = *report;
+    s->has_inherited = true;
     if (report->log_percent >= STANDBY_NEARLY_FULL_PERCENT && decided > report->base)
         s->wanted_base = report->base + 1 + (decided - report->base) / DROP_DIVISOR;
 }
 
+/* Assumes nothing before the arbiter has reported, because the next heartbeat would replace the
+ * arbiter's mark with this leader's, which can be older. */
 static uint64_t mark_of(const struct standby *s, uint32_t member)
 {
-    return s->at[member].mark ? s->at[member].mark : s->assumed_mark;
+    return s->at[member].mark || !s->has_inherited ? s->at[member].mark : s->assumed_mark;
 }
 
 /* 0 if the mask @members is empty. */
@@ -63,12 +68,19 @@ static uint32_t below_base(const struct standby *s)
     return mask;
 }
 
-/* A member whose mark is only assumed gets the full time, because it may not be outdated. */
+/* An assumed mark can be too low. It counts only if the base had passed it before this leader. */
+static bool is_known_outdated(const struct standby *s, uint32_t member)
+{
+    if (s->at[member].mark != 0)
+        return s->at[member].mark < s->state.base;
+    return s->inherited.mark != 0 && s->assumed_mark < s->inherited.base;
+}
+
 static uint32_t failed(const struct standby *s, uint64_t now_ns)
 {
     uint32_t mask = 0;
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
-        bool is_outdated = s->at[i].mark != 0 && s->at[i].mark < s->state.base;
+        bool is_outdated = is_known_outdated(s, i);
         mask |= (uint32_t)(is_outdated || now_ns >= s->at[i].moved_ns + STANDBY_FAILED_NS) << i;
     }
     return mask;
@@ -76,6 +88,10 @@ static uint32_t failed(const struct standby *s, uint64_t now_ns)
 
 void standby_update_base(struct standby *s, uint32_t data_voters, uint32_t self, uint64_t now_ns)
 {
+    /* The base never passes both voters. If it has passed this one, the other one has reached it.
+     */
+    if ((data_voters >> self & 1) && s->at[self].mark != 0 && s->at[self].mark < s->inherited.base)
+        s->assumed_mark = higher(s->assumed_mark, s->inherited.base);
     uint32_t working = data_voters & (~failed(s, now_ns) | UINT32_C(1) << self);
     uint64_t drop_through = lower(s->wanted_base, lowest_mark(s, working));
     s->wanted_base = 0;

@@ -52,6 +52,8 @@ struct standby {
     uint64_t assumed_mark; /* for voters that have not reported: a previous leader's lowest mark */
     uint64_t wanted_base;  /* would make room in the arbiter's log; 0: it has enough */
     uint64_t used_until_ns;
+    bool has_inherited;
+    struct standby_report inherited; /* the arbiter's first report: the state before this leader */
     struct standby_member at[MEMBERS_MAX]; /* by member index */
 };
 

@@ -17,6 +17,7 @@
 #include "node/state/config.h"
 #include "node/state/former.h"
 #include "mount-helper/offline/rebirth.h"
+#include "mount-helper/offline/recover_loss.h"
 #include "node/wal/wal.h"
 
 enum { BATCH_SLOTS = 256, BATCH_BYTES = 16 << 20, JOURNAL_SIZE_MAX = 2048, AGAIN_MAX = 99 };
@@ -88,11 +89,24 @@ static int open_log(struct work *w)
     return rc;
 }
 
+static int refuse_arbiter(const struct work *w)
+{
+    struct positions p;
+    positions_read(w->dir, w->config.cluster_id, &p);
+    positions_credit_current_voter(&p, positions_outdated(&p));
+    uint32_t newest = positions_newest(&p, UINT32_MAX);
+    if (newest == MEMBERS_MAX)
+        return fail(w, -EINVAL, "%s: " CONFIG_ARBITER_REFUSAL, w->dir);
+    return fail(w, -EINVAL,
+                "%s: " CONFIG_ARBITER_REFUSAL ". The newest known data is on %s (slot %" PRIu64 ")",
+                w->dir, p.at[newest].name, p.at[newest].last.slot);
+}
+
 /* On failure all is closed. */
 static int open_state(struct work *w)
 {
     if (w->config.is_arbiter)
-        return fail(w, -EINVAL, "%s: " CONFIG_ARBITER_REFUSAL, w->dir);
+        return refuse_arbiter(w);
     if (!is_there(w, "checkpoint"))
         return fail(w, -EBADMSG,
                     "%s contains no data: no daemon has written a checkpoint there; use another "
@@ -178,6 +192,10 @@ static int look(const struct work *w)
                            .kept = store_applied(w->store),
                            .time_ns = store_time_ns(w->store),
                            .has_log = w->wal != NULL};
+    uint32_t seat = membership_seat(&m, w->config.node_id);
+    r->is_sole_voter = r->voters == 1 && (seat < MEMBERS_MAX ? m.members[seat].role == MEMBER_VOTER
+                                                             : !w->config.has_joined);
+    positions_read(w->dir, r->from_cluster, &r->positions);
     memcpy(r->name, w->config.name, sizeof r->name);
     memcpy(r->listen, w->config.listen, sizeof r->listen);
     int rc = w->wal ? wal_read(w->wal, 1, UINT64_MAX, UINT64_MAX, look_at, r) : 0;
@@ -235,6 +253,7 @@ static int journal_read(const struct work *w)
                         &r->voters, &r->stored, &r->decided, &r->kept, &r->beyond, &r->ballot.round,
                         &r->ballot.leader, &r->time_ns, &r->inodes, &r->bytes, &has_log);
     r->has_log = has_log;
+    positions_read(w->dir, r->from_cluster, &r->positions);
     return found == JOURNAL_FIELDS ? 0
                                    : fail(w, -EBADMSG,
                                           "%s is corrupt; the previous config is beside it as "
@@ -578,11 +597,9 @@ static void add_kept(struct text *t, const struct recovery *r)
             ", because earlier slots\n"
             "        are missing\n",
             r->beyond, r->kept + 1);
-    if (r->voters > 1)
-        add(t,
-            "lost:   possibly more: any changes that the other hosts decided without this host "
-            "after slot %" PRIu64 "\n",
-            r->kept);
+    char losses[RECOVER_LOSS_SIZE];
+    struct survivor survivor = {r->name, r->kept, r->time_ns, r->is_sole_voter, r->date[0] != '\0'};
+    add(t, "%s", recover_loss_text(&r->positions, &survivor, losses));
 }
 
 void recover_text(const struct recovery *r, char *out)

@@ -21,6 +21,7 @@
 
 #include "base/limits.h"
 #include "consensus/ballot.h"
+#include "node/state/positions.h"
 
 enum { RECOVER_DATE_SIZE = 32 };
 
@@ -38,6 +39,8 @@ struct recovery {
     uint64_t time_ns;             /* of slot `kept`, by the leader's clock */
     uint64_t inodes, bytes;       /* in the store */
     bool has_log;
+    bool is_sole_voter;
+    struct positions positions; /* of the members of the former cluster */
     char date[RECOVER_DATE_SIZE]; /* in the names of what is set aside; "": nothing was done */
 };
 
@@ -47,7 +50,7 @@ int recover_look(const char *state_dir, struct recovery *r, char *error, size_t 
 /* Recover the directory, or go on with a recovery that was begun. As above. */
 int recover_force(const char *state_dir, struct recovery *r, char *error, size_t error_size);
 /* The recovery in sentences; @out has RECOVER_TEXT_SIZE bytes. */
-enum { RECOVER_TEXT_SIZE = 4096 };
+enum { RECOVER_TEXT_SIZE = 8192 };
 void recover_text(const struct recovery *r, char *out);
 
 #endif

@@ -22,6 +22,7 @@
 #include "node/host/takeover_state.h"
 #include "node/host/waker.h"
 #include "node/state/config.h"
+#include "node/state/positions.h"
 #include "node/state/seen.h"
 #include "node/state/shares.h"
 #include "rpc/admin.h"
@@ -90,6 +91,7 @@ struct host {
     uint64_t start_batch; /* the last log batch when this incarnation began */
     struct incarnations incarnations;
     struct seen seen;
+    struct positions positions;
     uint64_t unchecked_until_ns; /* see copies_is_checked(); 0: checked */
     bool is_copy; /* the state directory is outdated: the host stops, and ignores all messages */
     struct takeover_state *takeover; /* in shared memory; NULL: there is no holder */
@@ -109,9 +111,9 @@ struct host {
     struct clients clients;
     struct reads reads;
     struct writebehind *writebehind;
-    struct deferred *deferred; /* the open admin requests that can time out */
+    struct deferred *deferred;                  /* the open admin requests that can time out */
     struct operator_command *operator_commands; /* submitted, and without a result */
-    struct queue submitted;    /* completed commands of host_submit() */
+    struct queue submitted;                     /* completed commands of host_submit() */
     struct synced_votes votes;
     struct wal_mirror mirror;
     struct scrubber *scrubber; /* NULL: it could not be started */

@@ -27,15 +27,24 @@ uint32_t roster_arbiters(const struct host *h)
     return roster_everyone(h) & ~roster_data(h);
 }
 
-/* Without a leader, a data voter can still compare itself with the arbiter's base. */
+/* Without a leader, each data voter can still compare itself with the arbiter's base. The base
+ * never passes both voters, so that result replaces the last heartbeat's. */
 uint32_t roster_outdated(const struct host *h)
 {
     uint32_t arbiter = roster_arbiters(h) & roster_voters(h);
     if (!h->driver || !arbiter)
         return 0;
     const struct paxos_view *v = driver_view(h->driver);
-    bool is_behind = h->peers[__builtin_ctz(arbiter)].status.checkpointed > v->decided;
-    return (v->standby.outdated | (uint32_t)is_behind << h->self) & roster_voters(h);
+    const struct peer *peer = &h->peers[__builtin_ctz(arbiter)];
+    uint64_t base = peer->told_ns ? peer->status.checkpointed : positions_base(&h->positions);
+    uint32_t voters = roster_voters(h) & ~arbiter, behind = 0;
+    EACH_SEAT (h, i) {
+        const struct peer_position *p = &h->positions.at[i].last;
+        bool is_recent = h->peers[i].told_ns && clock_now_ns() - h->peers[i].told_ns < UP_NS;
+        behind |= (uint32_t)(i == h->self ? v->decided < base : is_recent && p->slot < p->base)
+                  << i;
+    }
+    return (behind & voters ? behind : v->standby.outdated) & voters;
 }
 
 uint32_t roster_voters(const struct host *h)
@@ -238,8 +247,8 @@ void roster_count_stalls(struct host *h, uint64_t elapsed_ns)
     EACH_SEAT (h, seat) {
         struct peer *p = &h->peers[seat];
         uint64_t applied = seat == h->self ? own : p->status.applied;
-        bool is_known = !h->membership.members[seat].is_arbiter &&
-                        (seat == h->self || is_recent(p->told_ns));
+        bool is_known =
+            !h->membership.members[seat].is_arbiter && (seat == h->self || is_recent(p->told_ns));
         bool is_stalled = is_known && applied < most && applied == p->stalled_at;
         p->stalled_ns = is_stalled ? p->stalled_ns + elapsed_ns : 0;
         p->stalled_at = applied;

@@ -4,6 +4,7 @@
 #include "base/level.h"
 #include "base/log.h"
 #include "node/host/roster.h"
+#include "node/members/gossip.h"
 
 #define WRITE_NS (5 * NS_PER_S) /* delay for a new batch number; a new incarnation has none */
 /* A running member dials this host at least once a second (rpc/dialling.c). */
@@ -99,11 +100,13 @@ void copies_send(struct host *h)
         h->stop_phase == STOP_CLOSING || !copies_is_checked(h))
         return;
     struct progress own = own_progress(h);
+    struct peer_message m = {.kind = PEER_PROGRESS,
+                             .progress = {.life = own.life, .batch = own.batch}};
+    gossip_fill(h, &m.progress);
     EACH_SEAT (h, i) {
         if (!roster_may_ask(h, i))
             continue;
-        struct peer_message m = {.kind = PEER_PROGRESS,
-                                 .progress = {own.life, own.batch, copies_seen(h, i)}};
+        m.progress.seen = copies_seen(h, i);
         transport_send(h->transport, UINT32_C(1) << i, &m);
     }
 }
@@ -112,6 +115,24 @@ static void write_file(uv_work_t *work)
 {
     struct copies *c = container_of(work, struct copies, work);
     c->error = seen_write(c->host->state_dir, &c->written);
+    if (c->error == 0 && c->has_positions)
+        c->error = positions_write(c->host->state_dir, &c->positions);
+}
+
+static void copy_tables(struct copies *c)
+{
+    c->written = c->host->seen;
+    c->has_positions = gossip_is_stored(c->host);
+    if (c->has_positions)
+        gossip_view(c->host, &c->positions);
+}
+
+static void schedule(struct copies *c, enum gossip_write when)
+{
+    if (when == GOSSIP_NOW)
+        c->due_ns = clock_now_ns();
+    else if (when == GOSSIP_SOON && c->due_ns == 0)
+        c->due_ns = clock_now_ns() + WRITE_NS;
 }
 
 static void on_written(uv_work_t *work, int status)
@@ -126,7 +147,7 @@ static void write_if_due(struct copies *c)
 {
     if (c->due_ns == 0 || c->is_writing || clock_now_ns() < c->due_ns)
         return;
-    c->written = c->host->seen;
+    copy_tables(c);
     c->is_writing = uv_queue_work(&c->host->loop, &c->work, write_file, on_written) == 0;
     if (c->is_writing)
         c->due_ns = 0;
@@ -138,18 +159,19 @@ void copies_on_message(void *copies, uint32_t seat, const struct peer_message *m
     struct host *h = c->host;
     uint64_t node_id = roster_node_at(h, seat);
     bool has_restarted = seen_find(&h->seen, node_id).life != m->progress.life;
-    if (h->stop_phase == STOP_CLOSING || !copies_check(h, seat, &m->progress.seen) ||
-        !seen_update(&h->seen, &h->membership, node_id,
-                     (struct progress){m->progress.life, m->progress.batch}))
+    if (h->stop_phase == STOP_CLOSING || !copies_check(h, seat, &m->progress.seen))
         return;
-    if (has_restarted || c->due_ns == 0)
-        c->due_ns = clock_now_ns() + (has_restarted ? 0 : WRITE_NS);
+    if (seen_update(&h->seen, &h->membership, node_id,
+                    (struct progress){m->progress.life, m->progress.batch}))
+        schedule(c, has_restarted ? GOSSIP_NOW : GOSSIP_SOON);
+    schedule(c, gossip_on_progress(h, seat, &m->progress));
     write_if_due(c);
 }
 
 void copies_tick(void *copies)
 {
     struct copies *c = copies;
+    schedule(c, gossip_refresh(c->host));
     copies_send(c->host);
     write_if_due(c);
 }
@@ -157,6 +179,10 @@ void copies_tick(void *copies)
 void copies_save(struct copies *c)
 {
     /* After a failure, the file only lacks the last seconds, as after a crash. */
-    if (c->due_ns && !c->is_writing && !atomic_load(&c->host->failure))
-        (void)seen_write(c->host->state_dir, &c->host->seen);
+    if (c->is_writing || atomic_load(&c->host->failure))
+        return;
+    schedule(c, gossip_refresh(c->host));
+    copy_tables(c);
+    if (c->due_ns)
+        write_file(&c->work);
 }

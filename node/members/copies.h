@@ -15,13 +15,16 @@
 
 #include "node/host/host.h"
 
-/* Writes host->seen in libuv's thread pool, because a frozen disk must not block the loop. */
+/* Writes host->seen and host->positions in libuv's thread pool, because a frozen disk must not
+ * block the loop. */
 struct copies {
     struct host *host;
     uint64_t due_ns; /* when to write the file; 0: it is current */
     bool is_writing;
     uv_work_t work;
     struct seen written;
+    bool has_positions;
+    struct positions positions;
     int error;
 };
 

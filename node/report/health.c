@@ -13,6 +13,7 @@
 #include "node/members/sizing.h"
 #include "node/quota/quota_summary.h"
 #include "node/report/fence_report.h"
+#include "node/report/health/outage.h"
 #include "node/report/http.h"
 #include "node/report/mounted.h"
 #include "node/report/working.h"
@@ -185,7 +186,12 @@ static void judge_copies(const struct host *h, struct health *health)
         outdated ? "start both data hosts, and stop neither until this reason has gone. If one is "
                    "lost, see docs/SITES.md"
                  : "add a second host that stores the files with paxfs member add NAME");
-    if (outdated)
+    if (outdated && !(outdated >> h->self & 1) && !h->peers[__builtin_ctz(outdated)].told_ns)
+        snprintf(r->text, sizeof r->text,
+                 "new data has only one copy, as far as is known: the arbiter's log does not reach "
+                 "back to the last recorded state of %.70s, whose present state is unknown",
+                 roster_names(h, outdated, names));
+    else if (outdated)
         snprintf(r->text, sizeof r->text,
                  "new data has only one copy: the arbiter's log does not reach back to the last "
                  "known state of %.70s, which cannot take over until it has caught up",
@@ -492,6 +498,7 @@ void health_judge(const struct sources *s, struct health *health)
                      : "this host was elected, but no majority confirms it as the leader");
     }
     working_add_reasons(s, health);
+    outage_add_reason(h, health);
     judge_quotas(h, health);
     if (http_error(s->http)) {
         struct reason *r = health_add_reason(

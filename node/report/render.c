@@ -296,15 +296,21 @@ static void render_arbiter(FILE *out, const msgpack_object *arbiter)
     render_line(out, "arbiter", line);
 }
 
+static const char *lag_text(const msgpack_object *m, char *out)
+{
+    const msgpack_object *slot = admin_get(m, "last_slot");
+    return slot && slot->type == MSGPACK_OBJECT_NIL ? "unknown" : number_text(m, "lag_slots", out);
+}
+
 static void render_member(FILE *out, const msgpack_object *m, const char *leader, int width)
 {
     char name[TEXT_ROOM], role[TEXT_ROOM], heard[TEXT_ROOM], lag[TEXT_ROOM], lease[TEXT_ROOM];
     char round_trip[TEXT_ROOM], disk[TEXT_ROOM], version[TEXT_ROOM];
     text_of(m, "name", name);
-    fprintf(out, "  %-*s  %-7s  %-4s %6s %6s %5s %7s %9s  %-5s  %s\n", width, name,
+    fprintf(out, "  %-*s  %-7s  %-4s %6s %7s %5s %7s %9s  %-5s  %s\n", width, name,
             strcmp(name, leader) == 0 ? "leader" : kind_text(m, role),
             admin_get_bool(m, "connected", false) ? "up" : "DOWN",
-            since_text(m, "last_heard_ms", heard), number_text(m, "lag_slots", lag),
+            since_text(m, "last_heard_ms", heard), lag_text(m, lag),
             number_text(m, "lease_ms", lease), round_trip_text(m, round_trip), free_text(m, disk),
             admin_get_bool(m, "mounted", false) ? "yes" : "no", text_of(m, "version", version));
     render_member_notes(out, m);
@@ -319,7 +325,7 @@ static void render_members(FILE *out, const msgpack_object *status)
         int size = (int)strlen(text_of(&members->ptr[i], "name", name));
         width = size > width ? size : width;
     }
-    fprintf(out, "\n  %-*s  %-7s  %-4s %6s %6s %5s %7s %9s  %-5s  %s\n", width, "NAME", "ROLE",
+    fprintf(out, "\n  %-*s  %-7s  %-4s %6s %7s %5s %7s %9s  %-5s  %s\n", width, "NAME", "ROLE",
             "LINK", "SEEN", "LAG", "LEASE", "TRIP", "DISK FREE", "MOUNT", "VERSION");
     for (uint32_t i = 0; members && i < members->size; i++)
         render_member(out, &members->ptr[i], text_of(status, "leader", leader), width);
@@ -350,6 +356,25 @@ bool render_has_member(const msgpack_object *status, const char *name)
     return false;
 }
 
+/* The event after which a voter may fail, if more than a majority is already up. */
+static const char *obstacle_text(const msgpack_object *status, char *out)
+{
+    char name[TEXT_ROOM];
+    const msgpack_object *membership = admin_get(status, "membership");
+    const msgpack_object_array *members = array_of(status, "members");
+    for (uint32_t i = 0; members && i < members->size; i++) {
+        if (!admin_get_bool(&members->ptr[i], "outdated", false))
+            continue;
+        snprintf(out, TEXT_ROOM, "%.32s has caught up", text_of(&members->ptr[i], "name", name));
+        return out;
+    }
+    if (admin_get_bool(membership, "change_pending", false))
+        return "the change of voters takes effect";
+    if (admin_get_bool(membership, "is_proving", false))
+        return "the links between the voters are tested";
+    return "the problems in the status are solved";
+}
+
 /* The event after which a voter may fail, such as "n2 and n3 join". */
 static const char *awaited_text(const msgpack_object *membership, char *out)
 {
@@ -359,8 +384,6 @@ static const char *awaited_text(const msgpack_object *membership, char *out)
     uint64_t voters = admin_get_u64(membership, "voters", 0);
     uint64_t up = admin_get_u64(membership, "voters_up", 0);
     const msgpack_object_array *invited = array_of(membership, "invited");
-    if (up > voters / 2 + 1) /* only the previous set of voters has no spare */
-        return "the change of voters takes effect";
     for (uint32_t i = 0; invited && i < invited->size; i++)
         count += admin_get_bool(&invited->ptr[i], "is_awaited", false);
     if (count == 0)
@@ -428,7 +451,8 @@ void render_quorum(FILE *out, const msgpack_object *status)
                 can_lose);
     else
         fprintf(out, "%" PRIu64 " of %" PRIu64 " voters are up; 0 may fail until %s\n", up, voters,
-                awaited_text(membership, awaited));
+                up > voters / 2 + 1 ? obstacle_text(status, awaited)
+                                    : awaited_text(membership, awaited));
     if (admin_get_bool(membership, "change_pending", false))
         fprintf(out, "a change of voters is pending and takes effect at slot %" PRIu64 "\n",
                 admin_get_u64(membership, "from", 0));

@@ -19,6 +19,7 @@
 #include "node/quota/quota_summary.h"
 #include "node/report/fence_report.h"
 #include "node/report/health.h"
+#include "node/report/health/outage.h"
 #include "node/report/http.h"
 #include "node/report/writebehind_report.h"
 #include "node/snapshots/job_report.h"
@@ -174,7 +175,29 @@ static void pack_clock(struct buffer *b, const struct clocks *c, uint32_t seat)
         pack_nil(b);
 }
 
-static void pack_member(struct buffer *b, const struct sources *s, uint32_t seat)
+static uint64_t lag_of(const struct host *h, const struct outage *o, uint32_t seat)
+{
+    uint64_t newest = positions_decided(&o->positions), slot = o->positions.at[seat].last.slot;
+    if (h->membership.members[seat].is_arbiter)
+        return 0;
+    if (!o->awaited && roster_may_ask(h, seat) && h->peers[seat].told_ns)
+        return h->peers[seat].lag_slots; /* its status is old: much may have come since */
+    if (seat == h->self)
+        slot = store_applied(h->store);
+    return newest > slot ? newest - slot : 0;
+}
+
+static void pack_position(struct buffer *b, const struct peer_position *position)
+{
+    pack_text(b, "last_slot");
+    if (position_is_known(position))
+        pack_u64(b, position->slot);
+    else
+        pack_nil(b);
+}
+
+static void pack_member(struct buffer *b, const struct sources *s, const struct outage *outage,
+                        uint32_t seat)
 {
     const struct host *h = s->host;
     struct transport_peer_view peer;
@@ -182,15 +205,8 @@ static void pack_member(struct buffer *b, const struct sources *s, uint32_t seat
     bool is_self = seat == h->self;
     const struct peer *m = &h->peers[seat];
     uint64_t mine = store_applied(h->store);
-    uint64_t decided = h->driver ? driver_view(h->driver)->decided : mine;
     uint64_t applied = is_self ? mine : m->status.applied;
-    uint64_t newest = decided > mine ? decided : mine;
     uint64_t heard = is_self ? clock_now_ns() : m->told_ns;
-    uint64_t lag = newest > applied ? newest - applied : 0;
-    if (is_self && lag < roster_missing_slots(h)) /* this host may not know all decided slots */
-        lag = roster_missing_slots(h);
-    if (!is_self && connected && heard) /* its status is old: much may have come since */
-        lag = m->lag_slots;
     size_t map = pack_begin(b, NULL);
     pack_key_text(b, "name", h->membership.members[seat].name);
     pack_key_text(b, "address", h->membership.members[seat].address);
@@ -204,7 +220,8 @@ static void pack_member(struct buffer *b, const struct sources *s, uint32_t seat
     pack_key_u64(b, "applied", applied);
     pack_key_u64(b, "checkpointed",
                  is_self ? store_checkpointed(h->store) : m->status.checkpointed);
-    pack_key_u64(b, "lag_slots", h->membership.members[seat].is_arbiter ? 0 : lag);
+    pack_key_u64(b, "lag_slots", lag_of(h, outage, seat));
+    pack_position(b, &outage->positions.at[seat].last);
     pack_text(b, "last_heard_ms");
     if (heard)
         pack_u64(b, (clock_now_ns() - heard) / NS_PER_MS);
@@ -236,10 +253,12 @@ static void pack_member(struct buffer *b, const struct sources *s, uint32_t seat
 static void pack_members(struct buffer *b, const struct sources *s)
 {
     const struct host *h = s->host;
+    struct outage outage;
+    outage_assess(h, &outage);
     pack_text(b, "members");
     pack_array(b, (uint32_t)__builtin_popcount(roster_everyone(h)));
     EACH_SEAT (h, i)
-        pack_member(b, s, i);
+        pack_member(b, s, &outage, i);
 }
 
 /* Packs open invitations. The cluster awaits another voter, but no replacement and no learner. */
@@ -429,10 +448,15 @@ static void pack_snapshot(struct buffer *b, const struct sources *s)
         snapshot_receive_view(s->snapshots->receive, &in);
         snapshot_send_view(s->snapshots->send, &out);
     }
+    uint32_t from = membership_seat(&h->membership, in.from);
+    if (in.phase == SNAPSHOT_RECEIVING && from < MEMBERS_MAX && !roster_may_ask(h, from)) {
+        in.phase = SNAPSHOT_NONE; /* nothing arrives from a host that is not connected */
+        in.from = in.bytes = in.since_ns = 0;
+        from = MEMBERS_MAX;
+    }
     size_t map = pack_begin(b, "snapshot");
     pack_key_text(b, "phase", phases[in.phase]);
     pack_key_text(b, "from", roster_name(h, in.from));
-    uint32_t from = membership_seat(&h->membership, in.from);
     bool has_total = from < MEMBERS_MAX && !in.is_diff;
     pack_progress(b, in.bytes, has_total ? h->peers[from].host.snapshot_size : 0, in.since_ns);
     pack_key_bool(b, "incremental", in.is_diff);

@@ -161,6 +161,38 @@ Test(arbiter, a_restarted_leader_does_not_take_the_absent_host_for_outdated)
     end(s.c);
 }
 
+static void restart(struct cluster *c, uint32_t node)
+{
+    cluster_crash(c, node);
+    cluster_restart(c, node);
+}
+
+Test(arbiter, the_absent_host_is_not_outdated_after_a_restart_of_both_others)
+{
+    struct site s = begin();
+    cluster_crash(s.c, s.follower);
+    count_up(s.c, s.leader, 10, 2000);
+    restart(s.c, s.leader);
+    restart(s.c, W);
+    count_up(s.c, s.leader, 10, 5000);
+    cr_expect_eq(state_of(s).outdated, 0);
+    end(s.c);
+}
+
+Test(arbiter, a_restart_beside_an_outdated_host_does_not_stall_writers)
+{
+    struct site s = begin();
+    cluster_set_links(s.c, 0, 0);
+    cluster_crash(s.c, s.follower);
+    count_up(s.c, s.leader, 2 * LOG_SLOTS, 11000);
+    restart(s.c, s.leader);
+    count_up(s.c, s.leader, 2 * LOG_SLOTS, 4000);
+    restart(s.c, s.leader);
+    restart(s.c, W);
+    count_up(s.c, s.leader, 2 * LOG_SLOTS, 4000);
+    end(s.c);
+}
+
 Test(arbiter, it_is_never_the_only_voter_and_has_at_most_two_data_voters)
 {
     struct site s = begin();

@@ -303,7 +303,7 @@ static void fill_report(struct wire_samples *s, uint32_t size, struct prng *r)
     m[WIRE_MEMBERS].kind = PEER_MEMBERS;
     m[WIRE_MEMBERS].members = (struct peer_members){6, (const uint8_t *)"record"};
     m[WIRE_PROGRESS].kind = PEER_PROGRESS;
-    m[WIRE_PROGRESS].progress = (struct peer_progress){UINT64_MAX, 2, {3, 4, 5, 6}};
+    m[WIRE_PROGRESS].progress = (struct peer_progress){.life = UINT64_MAX, .batch = 2, .seen = {3, 4, 5, 6}};
     m[WIRE_LEVEL].kind = PEER_LEVEL;
     m[WIRE_LEVEL].level = (struct peer_level){2, UINT32_MAX, UINT64_MAX};
     m[WIRE_HOST].kind = PEER_HOST;
@@ -662,7 +662,10 @@ bool wire_equal(const struct peer_message *a, const struct peer_message *b)
                a->refuse.outdated == b->refuse.outdated &&
                memcmp(&a->refuse.seen, &b->refuse.seen, sizeof a->refuse.seen) == 0;
     case PEER_PROGRESS:
-        return memcmp(&a->progress, &b->progress, sizeof a->progress) == 0;
+        return memcmp(&a->progress, &b->progress, offsetof(struct peer_progress, position_count)) == 0 &&
+               a->progress.position_count == b->progress.position_count &&
+               memcmp(a->progress.positions, b->progress.positions,
+                      a->progress.position_count * sizeof(struct peer_position)) == 0;
     case PEER_PAXOS:
         return same_paxos(&a->paxos, &b->paxos);
     case PEER_STATUS:

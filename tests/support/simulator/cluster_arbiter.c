@@ -52,6 +52,13 @@ void arbiter_collect(struct cluster *c, struct sim_node *n, uint64_t base)
     n->untold.count = 0;
 }
 
+/* Every second crash leaves an old file, beginning with a data member's first. */
+void arbiter_save(struct sim_node *n)
+{
+    if ((n->life + n->is_arbiter) % 2 == 1)
+        n->saved_standby = n->paxos->base.heard;
+}
+
 /* The records travel at random times, so the arbiter's list of members is often old. */
 bool arbiter_receive_members(struct cluster *c, struct sim_node *n)
 {

@@ -159,6 +159,7 @@ struct sim_node {
     struct configuration joined; /* what a joiner was told: until it has a snapshot */
     uint64_t paused_until_ns;
     bool is_suspended; /* its clock too, for that pause */
+    struct standby_state saved_standby; /* in the file `positions` */
     struct paxos *paxos;
     bool flush_pending, apply_pending;
 
@@ -358,6 +359,7 @@ uint64_t node_clock_ns(const struct cluster *c, const struct sim_node *n);
 
 /* cluster_arbiter.c */
 uint32_t arbiter_log_percent(const struct cluster *c, const struct sim_node *n);
+void arbiter_save(struct sim_node *n); /* at a crash of any member */
 void arbiter_collect(struct cluster *c, struct sim_node *n, uint64_t base);
 /* Returns true if the arbiter has received a newer membership. */
 bool arbiter_receive_members(struct cluster *c, struct sim_node *n);

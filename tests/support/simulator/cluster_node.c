@@ -503,6 +503,7 @@ void node_crash(struct cluster *c, struct sim_node *n)
     forget_pending(n);
     forget_held(n);
     client_on_crash(c, n);
+    arbiter_save(n);
     paxos_deinit(n->paxos);
     free(n->paxos);
     n->paxos = NULL;
@@ -542,7 +543,7 @@ static void replay(struct cluster *c, struct sim_node *n, uint64_t decided)
 
 void node_boot(struct cluster *c, struct sim_node *n)
 {
-    struct paxos_recovered r = {0};
+    struct paxos_recovered r = {.standby = n->saved_standby};
     uint64_t decided = recover_log(n, &r);
     if (n->is_arbiter)
         r.collected = n->collected = n->collected_durable;

@@ -219,14 +219,18 @@ Test(render, status_shows_the_write_behind_buffer_and_the_losses)
 Test(render, the_quorum_line_names_the_event_after_which_a_voter_may_fail)
 {
     static const struct {
-        uint64_t voters, up, can_lose;
+        uint64_t voters, up, can_lose, is_pending;
         const char *line;
     } cases[] = {
-        {3, 3, 1, "3 of 3 voters are up; 1 may fail\n"},
-        {3, 3, 0, "3 of 3 voters are up; 0 may fail until the change of voters takes effect\n"},
-        {3, 2, 0, "2 of 3 voters are up; 0 may fail until another voter is up or joins\n"},
-        {2, 2, 0, "2 of 2 voters are up; 0 may fail until another voter joins\n"},
-        {3, 1, 0, "1 of 3 voters are up: no quorum\n"},
+        {3, 3, 1, 0, "3 of 3 voters are up; 1 may fail\n"},
+        {3, 3, 0, 1,
+         "3 of 3 voters are up; 0 may fail until the change of voters takes effect\n"
+         "a change of voters is pending and takes effect at slot 0\n"},
+        {3, 3, 0, 0,
+         "3 of 3 voters are up; 0 may fail until the problems in the status are solved\n"},
+        {3, 2, 0, 0, "2 of 3 voters are up; 0 may fail until another voter is up or joins\n"},
+        {2, 2, 0, 0, "2 of 2 voters are up; 0 may fail until another voter joins\n"},
+        {3, 1, 0, 0, "1 of 3 voters are up: no quorum\n"},
     };
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
         struct answer a = {0};
@@ -234,7 +238,8 @@ Test(render, the_quorum_line_names_the_event_after_which_a_voter_may_fail)
         size_t size = 0;
         pack_map(&a.packed, 1);
         pack_text(&a.packed, "membership");
-        pack_map(&a.packed, 3);
+        pack_map(&a.packed, 4);
+        pack_key_bool(&a.packed, "change_pending", cases[i].is_pending);
         pack_key_u64(&a.packed, "voters", cases[i].voters);
         pack_key_u64(&a.packed, "voters_up", cases[i].up);
         pack_key_u64(&a.packed, "can_lose", cases[i].can_lose);

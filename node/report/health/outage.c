@@ -1,0 +1,144 @@
+#include "node/report/health/outage.h"
+
+#include <inttypes.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "node/host/roster.h"
+#include "node/members/gossip.h"
+
+enum { OUTAGE_TEXT_SIZE = sizeof((struct reason){0}.text) };
+
+/* An outdated voter can also catch up from a learner that has reached the arbiter's base. */
+static bool lacks_current_store(const struct host *h, const struct outage *o, uint32_t outdated)
+{
+    uint32_t voters = roster_voters(h) & roster_data(h);
+    uint32_t learner = positions_newest(&o->positions, o->reachable & ~voters);
+    if (!outdated || (voters & o->reachable & ~outdated))
+        return false;
+    return learner == MEMBERS_MAX ||
+           o->positions.at[learner].last.slot < positions_base(&o->positions);
+}
+
+void outage_assess(const struct host *h, struct outage *o)
+{
+    *o = (struct outage){.reachable = roster_connected_of(h, roster_everyone(h))};
+    gossip_view(h, &o->positions);
+    if (!h->driver)
+        return;
+    EACH_SEAT (h, i)
+        o->reachable |= (uint32_t)roster_is_up(h, i) << i;
+    uint32_t voters = roster_voters(h), outdated = roster_outdated(h);
+    uint32_t leader = roster_seat_of(h, driver_view(h->driver)->leader);
+    bool follows = driver_view(h->driver)->leader != 0 && leader != h->self &&
+                   ((o->reachable & ~outdated) >> leader & 1);
+    if (follows || host_is_serving(h))
+        return;
+    int missing = __builtin_popcount(voters) / 2 + 1 - __builtin_popcount(voters & o->reachable);
+    if (lacks_current_store(h, o, outdated)) {
+        o->awaited = voters & ~outdated & ~o->reachable & (missing > 1 ? voters : roster_data(h));
+        o->needed = __builtin_popcount(o->awaited);
+    } else if (missing > 0) {
+        o->awaited = voters & ~o->reachable;
+        o->needed = missing;
+    }
+    if (o->awaited)
+        positions_credit_current_voter(&o->positions, outdated);
+}
+
+/* Appends a clause if all of it fits. */
+__attribute__((format(printf, 2, 3))) static void append(char *out, const char *format, ...)
+{
+    size_t size = strlen(out);
+    va_list arguments;
+    va_start(arguments, format);
+    if ((size_t)vsnprintf(out + size, OUTAGE_TEXT_SIZE - size, format, arguments) >=
+        OUTAGE_TEXT_SIZE - size)
+        out[size] = '\0';
+    va_end(arguments);
+}
+
+static void describe_newest(const struct host *h, const struct outage *o, char *out)
+{
+    char names[ROSTER_NAMES_SIZE];
+    uint64_t decided = positions_decided(&o->positions);
+    uint32_t newest = positions_newest(&o->positions, UINT32_MAX), holders = 0;
+    if (newest == MEMBERS_MAX) {
+        append(out, "it is unknown which host has the newest data");
+        return;
+    }
+    uint64_t slot = o->positions.at[newest].last.slot;
+    EACH_DATA_SEAT (h, i)
+        holders |= (uint32_t)(o->positions.at[i].last.slot == slot) << i;
+    append(out, "the newest known data is on %.120s (slot %" PRIu64 ")",
+           roster_names(h, holders, names), slot);
+    if (decided > slot)
+        append(out, ", but the arbiter knows of slot %" PRIu64, decided);
+    if (roster_data(h) & ~o->reachable)
+        append(out, "; any later changes on %.120s are unknown",
+               roster_names(h, roster_data(h) & ~o->reachable, names));
+}
+
+static void describe(const struct host *h, const struct outage *o, char out[OUTAGE_TEXT_SIZE])
+{
+    char when[POSITION_TIME_SIZE];
+    uint64_t decided = positions_decided(&o->positions);
+    out[0] = '\0';
+    describe_newest(h, o, out);
+    for (uint32_t left = o->reachable, i = 0;
+         (i = positions_newest(&o->positions, left)) < MEMBERS_MAX; left &= ~(UINT32_C(1) << i)) {
+        const struct member_position *m = &o->positions.at[i];
+        if (m->last.slot < decided)
+            append(out,
+                   ". %s is %" PRIu64 " %s behind: a recovery there loses every change after %s",
+                   m->name, decided - m->last.slot, decided - m->last.slot == 1 ? "slot" : "slots",
+                   position_time(m->last.time_ns, when));
+        else
+            append(out, ". A recovery on %s keeps the changes until %s, and loses any later ones",
+                   m->name, position_time(m->last.time_ns, when));
+    }
+}
+
+static const char *advise(const struct host *h, const struct outage *o, char out[OUTAGE_TEXT_SIZE])
+{
+    char names[ROSTER_NAMES_SIZE];
+    uint32_t best = positions_newest(&o->positions, o->reachable);
+    out[0] = '\0';
+    append(out, "start or reconnect ");
+    if (o->needed < __builtin_popcount(o->awaited))
+        append(out, "%d of ", o->needed);
+    append(out, "%.120s, which loses no synced change. Only if that will never be possible, ",
+           roster_names(h, o->awaited, names));
+    if (best == MEMBERS_MAX)
+        append(out, "recover a surviving host that stores the files, or restore a backup; see "
+                    "docs/TROUBLESHOOTING.md");
+    else
+        append(out,
+               "stop all hosts, and run paxfs recover --state %.150s on %s, which first only "
+               "reports the loss",
+               best == h->self ? h->state_dir : "DIR", o->positions.at[best].name);
+    return out;
+}
+
+static bool advises_waiting(const struct reason *r)
+{
+    return strcmp(r->code, "no_leader") == 0 || strcmp(r->code, "needs_snapshot") == 0 ||
+           strcmp(r->code, "catching_up") == 0;
+}
+
+void outage_add_reason(const struct host *h, struct health *health)
+{
+    char advice[OUTAGE_TEXT_SIZE];
+    struct outage o;
+    outage_assess(h, &o);
+    if (!o.awaited)
+        return;
+    for (struct reason *r = health->reasons; r < health->reasons + health->reason_count; r++)
+        if (advises_waiting(r))
+            (void)snprintf(r->what_to_do, sizeof r->what_to_do,
+                           "the connected hosts cannot continue by themselves; see newest_data");
+    describe(
+        h, &o,
+        health_add_reason(health, IMPACT_HOST, "newest_data", "%s", advise(h, &o, advice))->text);
+}

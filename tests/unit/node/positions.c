@@ -1,0 +1,79 @@
+/* The table of the members' positions, and the losses that `paxfs recover` derives from it. */
+#include <criterion/criterion.h>
+#include <string.h>
+
+#include "mount-helper/offline/recover_loss.h"
+#include "tests/support/store_ops.h"
+
+/* n2 is outdated, and the last report of n1 is older than the arbiter's. */
+static struct positions table = {.cluster_id = 7,
+                                 .lowest_mark = 10,
+                                 .at = {{"n1", false, true, {1, 5, 80, 60 * NS_PER_S, 40}},
+                                        {"n2", false, true, {2, 5, 10, NS_PER_S, 50}},
+                                        [3] = {"pi", true, true, {3, 5, 90, 0, 50}},
+                                        {"far", false, false, {.node_id = 4}}}};
+
+static bool reports(struct survivor s, const char *wanted)
+{
+    char text[RECOVER_LOSS_SIZE];
+    return strstr(recover_loss_text(&table, &s, text), wanted) != NULL;
+}
+
+Test(positions, the_file_is_valid_only_for_its_cluster)
+{
+    static struct store_fixture f;
+    struct positions read;
+    store_fixture_init_cluster(&f, 1);
+    for (uint32_t i = 5; i < MEMBERS_MAX; i++) {
+        memset(table.at[i].name, 'a', MEMBER_NAME_MAX);
+        memset(&table.at[i].last, 0xff, sizeof table.at[i].last);
+    }
+    cr_assert_eq(positions_write(f.dir, &table), 0);
+    positions_read(f.dir, 7, &read);
+    cr_expect_eq(read.lowest_mark, 10);
+    cr_expect_eq(positions_arbiter(&read), 3);
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
+        cr_expect_str_eq(read.at[i].name, table.at[i].name);
+        cr_expect_arr_eq(&read.at[i].last, &table.at[i].last, sizeof read.at[i].last);
+    }
+    positions_read(f.dir, 8, &read);
+    cr_expect_eq(read.lowest_mark + positions_decided(&read), 0);
+    store_fixture_deinit(&f);
+}
+
+Test(positions, an_old_report_does_not_bring_back_a_lost_store)
+{
+    struct peer_position old = table.at[0].last, blank = {.node_id = 1, .life = 6};
+    cr_expect(positions_merge(&table, 3, &blank));
+    cr_expect_not(positions_merge(&table, 3, &old));
+    cr_expect_not(positions_merge(&table, 1, &blank));
+    positions_credit_current_voter(&table, 1 << 1);
+    cr_expect_eq(positions_newest(&table, UINT32_MAX), 1);
+}
+
+Test(positions, an_outdated_host_certainly_loses_what_the_arbiter_knows)
+{
+    struct survivor s = {.name = "n2", .kept = 12, .time_ns = NS_PER_S};
+    cr_expect(reports(s, "certainly slots 13 to 90"));
+    cr_expect(reports(s, "every change after 1970-01-01 00:00:01 UTC"));
+    cr_expect(reports(s, "n1: slot 90, 78 ahead of this host"));
+    cr_expect(reports(s, "n1 has the newest known data"));
+    cr_expect(reports(s, "far: unknown"));
+}
+
+Test(positions, the_current_host_is_never_sent_to_the_outdated_one)
+{
+    cr_expect_not(reports((struct survivor){.name = "n1", .kept = 90}, "certainly"));
+    struct survivor without_log = {.name = "n1", .kept = 30};
+    cr_expect(reports(without_log, "certainly slots 31 to 90"));
+    cr_expect(reports(without_log, "n2: slot 10, 20 behind this host"));
+    cr_expect_not(reports(without_log, "has the newest"));
+}
+
+Test(positions, without_a_table_the_loss_is_unknown_except_on_a_sole_voter)
+{
+    table = (struct positions){0};
+    cr_expect(reports((struct survivor){.name = "n1", .kept = 5}, "others: unknown"));
+    cr_expect_not(
+        reports((struct survivor){.name = "n1", .kept = 5, .is_sole_voter = true}, "lost"));
+}
