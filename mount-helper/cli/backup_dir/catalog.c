@@ -146,6 +146,7 @@ static void load_files(struct catalog *c, struct dirent **files, size_t count,
 static void load_inventory(struct catalog *c, struct inventory *list)
 {
     int rc = inventory_read(c->dir, list);
+    c->has_inventory = rc == 0;
     if (rc == 0 || rc == -ENOENT)
         return;
     complain("backup: warning: cannot read %s/" INVENTORY_FILE ": %s; missing backups may go "

@@ -18,7 +18,7 @@ struct catalog {
     unsigned last_chain;        /* the highest number in any file name */
     bool is_last_chain_foreign; /* some file with that number is not in `entries` */
     bool has_found_damage;
-    bool is_inventory_outdated;
+    bool has_inventory, is_inventory_outdated;
 };
 
 /* Call catalog_free() even after a failure. */

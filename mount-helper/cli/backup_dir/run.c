@@ -63,11 +63,11 @@ static int expire(const struct run *r, const char *name, uint64_t slot)
     }
 }
 
-/* Detects the loss of the newest backup even if the inventory lacks it too. */
+/* Without an inventory, only the cluster's record shows the loss of the newest backup. */
 static void check_recorded(struct catalog *c, const char *name, uint64_t slot)
 {
     const struct backup_entry *newest = newest_of(c);
-    if (slot != c->dir->recorded_slot ||
+    if (c->has_inventory || slot != c->dir->recorded_slot ||
         (newest && (!newest->is_restorable || newest->header.snapshot.slot > slot)))
         return;
     complain("backup: warning: the last good backup, of snapshot %s, is missing from %s; check the "

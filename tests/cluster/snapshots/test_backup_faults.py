@@ -166,11 +166,11 @@ def every_run_exits_with_2_while_any_kept_backup_is_lost(c):
 
     before = d.files()
     flip(before[0], 30)
-    os.unlink(before[2])
+    os.unlink(before[-1])
     listing = d.command("list", expect=2)
     check_says(listing, "\ndamaged ", "\nno-base ", "\nmissing ", "\ngood ", "3 of the kept backups")
     follow_advice(listing, "--lost")
-    check(d.files() == before[3:], d.files())
+    check(d.files() == before[2:-1], d.files())
     d.back_up()
     d.check_clean()
 
