@@ -93,6 +93,7 @@ const char help_all[] =
     "  snapshot list                           list the snapshots\n"
     "  snapshot delete NAME...                 delete snapshots\n"
     "  snapshot restore NAME PATH              copy a file or tree back\n"
+    "  snapshot abandon PATH                   accept an incomplete restore\n"
     "  snapshot diff NAME [LATER]              list the changes since a snapshot\n"
     "  snapshot schedule [RULE=COUNT...]       create and delete them automatically\n"
     "  snapshot keep NAME                      exempt a snapshot from the schedule\n"
