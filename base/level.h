@@ -67,7 +67,8 @@ enum {
      * (fs/store/read/job_record.h). The schedule does not delete such a snapshot. A change with
      * FS_GID_RESTORE may exceed the limits of quotas.
      * A `lease_ask` states whether its sender is reading (consensus/links/lease_demand.h).
-     * Members exchange and store their positions in the log (node/members/gossip.h). */
+     * Members exchange and store their positions in the log (node/members/gossip.h).
+     * The membership record contains the setting `stale-access` (FS_SET_STALE_ACCESS). */
     LEVEL_BEGUN = LEVEL_FINISHED + 1,
 };
 

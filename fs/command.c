@@ -130,6 +130,7 @@ static const struct layout {
     [FS_FENCE_END] = {"fence-end", HAS_TERM | HAS_DATA, LEVEL_SEVENTH},
     [FS_MOUNTED] = {"mounted", 0, LEVEL_SEVENTH},
     [FS_SET_LOCK_TIMEOUT] = {"set-lock-timeout", HAS_SIZE, LEVEL_SEVENTH},
+    [FS_SET_STALE_ACCESS] = {"set-stale-access", HAS_SIZE, LEVEL_BEGUN},
 };
 
 enum { VERSION_WITH_SERVICE = FS_COMMAND_VERSION + 1 }; /* `service` follows the op's byte */

@@ -139,6 +139,7 @@ enum fs_op {
     FS_FENCE_END = 62,
     FS_MOUNTED = 63,          /* the author has a new mount. EAGAIN: as for FS_FENCE_END */
     FS_SET_LOCK_TIMEOUT = 64, /* number(seconds). ERANGE */
+    FS_SET_STALE_ACCESS = 75, /* number(enum stale_access). ERANGE. From LEVEL_BEGUN on */
 };
 
 /* The outcome of a change without `has_service` while its host has a fence. The change has no

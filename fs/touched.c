@@ -105,6 +105,7 @@ struct touched touched_by(const struct fs_command *c)
     case FS_FENCE_END:
     case FS_MOUNTED:
     case FS_SET_LOCK_TIMEOUT:
+    case FS_SET_STALE_ACCESS:
         return t;
     case FS_SNAPSHOT:
     case FS_SNAPSHOT_DELETE:

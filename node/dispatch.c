@@ -8,6 +8,7 @@
 #include "node/adoption.h"
 #include "node/holder/holder.h"
 #include "node/holder/holding.h"
+#include "node/members/stale_access.h"
 #include "node/settings.h"
 #include "node/takeover.h"
 #include "node/engine/clock_pause.h"
@@ -456,6 +457,7 @@ void dispatch_request(void *node, struct admin_request *r, const char *method,
         {"setting", settings_on_request, PART(host), false},
         {"snapshot_change", tree_snapshot_on_change, PART(tree_snapshot_requests), true},
         {"snapshot_list", tree_snapshot_on_list, PART(tree_snapshot_requests), true},
+        {"stale_access", stale_access_on_request, PART(host), true},
         {"stats", stats_on_request, PART(sources), false},
         {"status", status_on_request, PART(sources), false},
         {"stop", on_stop, PART(host), false},

@@ -57,11 +57,19 @@ enum membership_ahead {
     AHEAD_OFF, /* each change is durable when its call returns */
 };
 
+/* Who may enter MNT/.paxfs/stale. The numbers are stored. */
+enum stale_access {
+    STALE_ACCESS_UNDECIDED, /* all users, because the cluster is older than the setting */
+    STALE_ACCESS_ROOT,
+    STALE_ACCESS_ALL,
+};
+
 struct membership {
     uint64_t version;                    /* grows with each change */
     uint32_t level;                      /* base/level.h; 0: never begun */
     enum membership_ahead ahead;         /* from LEVEL_THIRD on */
     uint32_t lock_timeout_s;             /* from LEVEL_SEVENTH on; 0: the default */
+    enum stale_access stale_access;      /* from LEVEL_BEGUN on */
     uint64_t from, clock_from, clock_ns; /* see struct configuration */
     struct member members[MEMBERS_MAX];  /* by seat */
     struct invitation invitations[INVITATIONS_MAX];

@@ -9,8 +9,9 @@
 enum {
     FORMAT_FIRST = 1, /* LEVEL_FIRST: does not contain the feature level */
     FORMAT_SECOND = 2,
-    FORMAT_THIRD = 3, /* from LEVEL_THIRD: adds `ahead` */
-    FORMAT = 4,       /* from LEVEL_SEVENTH: appends the lock timeout and the fences */
+    FORMAT_THIRD = 3,  /* from LEVEL_THIRD: adds `ahead` */
+    FORMAT_FOURTH = 4, /* from LEVEL_SEVENTH: appends the lock timeout and the fences */
+    FORMAT = 5,        /* from LEVEL_BEGUN: appends `stale_access` */
     FENCES_SIZE_MAX = 8 + 1 + 1 + 2 * FENCED_SERVICES_MAX,
     LEVEL_SIZE = 4 + 8 + 8 + 1, /* level, clock_from, clock_ns, ahead */
     MEMBER_SIZE_MAX = 8 + 1 + 1 + 8 + 1 + MEMBER_NAME_MAX + 1 + ADDRESS_MAX,
@@ -25,7 +26,7 @@ enum {
 
 static_assert(1 + 8 + 8 + LEVEL_SIZE + MEMBERS_MAX * MEMBER_SIZE_MAX +
                       INVITATIONS_MAX * INVITATION_SIZE_MAX + 1 + RETIRED_MAX * 8 + 4 +
-                      MEMBERS_MAX * FENCES_SIZE_MAX <=
+                      MEMBERS_MAX * FENCES_SIZE_MAX + 1 <=
                   MEMBERSHIP_ENCODED_MAX,
               "the longest membership fits");
 static_assert(RETIRED_MAX <= UINT8_MAX, "their count is one byte");
@@ -71,7 +72,9 @@ static uint8_t format_of(uint32_t level)
         return FORMAT_FIRST;
     if (level < LEVEL_THIRD)
         return FORMAT_SECOND;
-    return level < LEVEL_SEVENTH ? FORMAT_THIRD : FORMAT;
+    if (level < LEVEL_SEVENTH)
+        return FORMAT_THIRD;
+    return level < LEVEL_BEGUN ? FORMAT_FOURTH : FORMAT;
 }
 
 static void encode_fencing(struct writer *w, const struct membership *m)
@@ -115,6 +118,8 @@ size_t membership_encode(const struct membership *m, void *bytes)
         write_u64(&w, m->retired[i]);
     if (m->level >= LEVEL_SEVENTH)
         encode_fencing(&w, m);
+    if (m->level >= LEVEL_BEGUN)
+        write_u8(&w, (uint8_t)m->stale_access);
     ASSERT(!w.failed);
     return w.size;
 }
@@ -260,8 +265,11 @@ static bool decode_all(struct cursor *c, struct membership *m)
             return false;
     }
     bool has_voter = membership_voter_count(m) > 0;
-    return decode_retired(c, m) && (format < FORMAT || decode_fencing(c, m)) && cursor_done(c) &&
-           has_voter == (m->version > 0);
+    if (!decode_retired(c, m) || (format >= FORMAT_FOURTH && !decode_fencing(c, m)))
+        return false;
+    uint8_t access = format < FORMAT ? STALE_ACCESS_UNDECIDED : cursor_u8(c);
+    m->stale_access = (enum stale_access)access;
+    return access <= STALE_ACCESS_ALL && cursor_done(c) && has_voter == (m->version > 0);
 }
 
 int membership_decode(const void *bytes, size_t size, struct membership *m)

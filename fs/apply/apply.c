@@ -121,6 +121,7 @@ static int (*const operations[])(struct apply *a) = {
     [FS_FENCE_END] = apply_fence_end,
     [FS_MOUNTED] = apply_mounted,
     [FS_SET_LOCK_TIMEOUT] = apply_set_lock_timeout,
+    [FS_SET_STALE_ACCESS] = apply_set_stale_access,
 };
 
 static int apply_command(struct apply *a)

@@ -139,6 +139,7 @@ int apply_acknowledge_losses(struct apply *a);
 int apply_membership(struct apply *a);
 /* apply_level.c */
 int apply_raise_level(struct apply *a);
+int apply_set_stale_access(struct apply *a);
 int apply_follow_clocks(struct apply *a);
 /* The time of the slot that begins, by that of its proposal. */
 int apply_time(struct store *s, uint64_t slot, uint64_t proposed_ns);

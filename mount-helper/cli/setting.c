@@ -239,6 +239,24 @@ static bool get_access(const msgpack_object *status, char value[SETTING_VALUE_SI
     return value[0] && is_member(status);
 }
 
+/* A daemon that does not report the setting admits all users. */
+static bool get_stale_access(const msgpack_object *status, char value[SETTING_VALUE_SIZE])
+{
+    admin_get_text(admin_get(status, "membership"), "stale_access", value, SETTING_VALUE_SIZE,
+                   "all");
+    return is_member(status);
+}
+
+static int set_stale_access(const char *state_dir, const char *value)
+{
+    struct buffer params = {0};
+    if (strcmp(value, "root") != 0 && strcmp(value, "all") != 0)
+        return -EINVAL;
+    pack_map(&params, 1);
+    pack_key_bool(&params, "all", strcmp(value, "all") == 0);
+    return submit(state_dir, "stale_access", &params);
+}
+
 static_assert(LOCK_TIMEOUT_S_DEFAULT == 10 && LOCK_TIMEOUT_S_MIN == 3 && LOCK_TIMEOUT_S_MAX == 3600,
               "the table quotes these limits");
 static_assert(SETTING_NOW == 0, "the functions of snapshot.h return 0");
@@ -260,4 +278,5 @@ const struct setting setting_table[SETTINGS_COUNT] = {
     {"snapshot-schedule", "off", "rules such as hourly=24,daily=7,weekly=4,monthly=12, off", NULL,
      get_schedule, snapshot_set_schedule},
     {"snapshot-access", "root", "root, group:GROUP, all", NULL, get_access, snapshot_set_access},
+    {"stale-access", "root", "root, all", NULL, get_stale_access, set_stale_access},
 };

@@ -10,7 +10,7 @@
 
 #include "rpc/admin.h"
 
-enum { SETTING_VALUE_SIZE = 512, SETTINGS_COUNT = 11 };
+enum { SETTING_VALUE_SIZE = 512, SETTINGS_COUNT = 12 };
 
 /* When a new value takes effect. */
 enum setting_effect { SETTING_NOW, SETTING_AT_START, SETTING_AFTER_RESTART };

@@ -287,6 +287,7 @@ struct fs_command fs_history_next(struct fs_history *h)
     case FS_FENCE_END:
     case FS_MOUNTED:
     case FS_SET_LOCK_TIMEOUT:
+    case FS_SET_STALE_ACCESS:
     case FS_CLAIM: /* tests/model/fs_apply.c makes these */
     case FS_AHEAD:
     case FS_YIELD:

@@ -40,6 +40,14 @@ bool browse_access_permits(fuse_req_t fuse, const struct tree_snapshot_totals *t
            is_root_or_member(fuse, totals->access == TREE_SNAPSHOT_GROUP ? &totals->group : NULL);
 }
 
+bool browse_access_permits_stale(fuse_req_t fuse)
+{
+    const struct frontend *f = fuse_req_userdata(fuse);
+    struct membership m;
+    store_membership(f->config.store, &m);
+    return m.stale_access != STALE_ACCESS_ROOT || is_root_or_member(fuse, NULL);
+}
+
 /* Device 0:0 is a whiteout of overlayfs. */
 bool browse_access_is_device(const struct fs_attr *attr)
 {

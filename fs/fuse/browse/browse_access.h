@@ -13,6 +13,9 @@
 void browse_access_describe(const struct tree_snapshot_totals *totals, struct fs_attr *attr);
 /* True also if the caller is unknown (fs/fuse/ops/rights.h). */
 bool browse_access_permits(fuse_req_t fuse, const struct tree_snapshot_totals *totals);
+/* Checks the setting `stale-access`. No directory mode enforces it, so `root` also refuses an
+ * unknown caller. */
+bool browse_access_permits_stale(fuse_req_t fuse);
 
 /* The kernel opens a device without a request, so only root may look one up, and its dentry must
  * not be cached. */

@@ -295,6 +295,8 @@ static int enter_stale(struct source *s)
         return -EIO;
     if (store_level(f->config.store) < LEVEL_SIXTH) /* an older daemon may still take over */
         return -ENOENT;
+    if (needs_permission(s->op) && !browse_access_permits_stale(s->op->fuse))
+        return -EACCES;
     s->view = s->live;
     s->by_time = NODE_BY_TIME;
     if (s->op->node == PSEUDO_DIR_INO)

@@ -50,6 +50,7 @@ static int rebase(struct store *s, const struct member *alone)
     s->membership.level = former.level; /* what is stored is of it */
     s->membership.ahead = former.ahead;
     s->membership.lock_timeout_s = former.lock_timeout_s;
+    s->membership.stale_access = former.stale_access;
     return members_put(s);
 }
 

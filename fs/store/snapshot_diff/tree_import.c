@@ -6,6 +6,7 @@
 
 #include "base/disk.h"
 #include "base/hash.h"
+#include "base/level.h"
 #include "fs/store/acl.h"
 #include "fs/store/chunk.h"
 #include "fs/store/dirent.h"
@@ -312,6 +313,7 @@ static int begin_membership(struct store *s, const struct tree_header *h)
     membership_begin(&m, &nobody, 1);
     m.level = h->level;
     m.ahead = h->ahead;
+    m.stale_access = h->level >= LEVEL_BEGUN ? STALE_ACCESS_ROOT : STALE_ACCESS_UNDECIDED;
     return store_begin_membership(s, &m);
 }
 

@@ -66,6 +66,7 @@ def create_files(c, k):
 
 @test()
 def the_stale_view_follows_the_store_and_needs_no_quorum_even_after_a_boot(c):
+    run(PAXFS, "config", "set", "stale-access", "all", "--state", c.state(3))
     create_files(c, 3)
     write(c.mnt(3, "changing"), b"one")
     await_copy(c, 3)

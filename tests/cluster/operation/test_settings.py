@@ -16,6 +16,7 @@ SETTINGS = {
     "ahead": ("cluster", "on", "off"),
     "snapshot-schedule": ("cluster", "off", "hourly=2,weekly=3"),
     "snapshot-access": ("cluster", "root", "group:" + grp.getgrgid(0).gr_name),
+    "stale-access": ("cluster", "root", "all"),
 }
 
 

@@ -897,6 +897,7 @@ static int dispatch(struct model *m)
     case FS_FENCE_END:
     case FS_MOUNTED:
     case FS_SET_LOCK_TIMEOUT:
+    case FS_SET_STALE_ACCESS:
     case FS_CLAIM: /* tests/model/fs_apply.c makes these */
     case FS_AHEAD:
     case FS_YIELD:

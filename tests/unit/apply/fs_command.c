@@ -121,7 +121,13 @@ static const struct fs_command samples[] = {
     {.op = FS_FENCE_END, .epoch = 2, .data = "\x34\x12", .data_size = 2},
     {.op = FS_MOUNTED},
     {.op = FS_SET_LOCK_TIMEOUT, .number = 3},
-    {.op = FS_RMDIR, .parent = 7, .name = "r", .name_size = 1, .has_service = true, .service = 0x1234},
+    {.op = FS_SET_STALE_ACCESS, .number = 2},
+    {.op = FS_RMDIR,
+     .parent = 7,
+     .name = "r",
+     .name_size = 1,
+     .has_service = true,
+     .service = 0x1234},
 };
 
 /* The same commands as hexadecimal bytes, which stored logs and members of other versions have. */
@@ -204,6 +210,7 @@ static const char *const encoded[ARRAY_COUNT(samples)] = {
     "013ee8030000640000000200000000000000020000003412",
     "013fe803000064000000",
     "0140e8030000640000000300000000000000",
+    "014be8030000640000000200000000000000",
     "02073412e8030000640000000700000000000000010072",
 };
 

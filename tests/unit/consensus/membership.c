@@ -388,6 +388,13 @@ Test(membership, has_a_format_for_each_level)
         for (size_t cut = 0; cut < size; cut++)
             cr_expect_eq(membership_decode(bytes, cut, &copy), -EBADMSG, "%zu bytes", cut);
     }
+    m.stale_access = STALE_ACCESS_ALL;
+    m.level = LEVEL_ELEVENTH;
+    cr_assert_eq(membership_decode(bytes, membership_encode(&m, bytes), &copy), 0);
+    cr_expect(bytes[0] == 4 && copy.stale_access == STALE_ACCESS_UNDECIDED);
+    m.level = LEVEL_BEGUN;
+    cr_assert_eq(membership_decode(bytes, membership_encode(&m, bytes), &copy), 0);
+    cr_expect(bytes[0] == 5 && copy.stale_access == STALE_ACCESS_ALL);
     bytes[0]++;
     cr_expect_eq(membership_decode(bytes, sizeof bytes, &copy), -EPROTONOSUPPORT);
 }
