@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "base/escape.h"
 
 /* Builds the tables for getopt_long(), which then returns the index in @table for a long option and
  * the letter for a short one. Returns the index of --help. */
@@ -40,17 +41,29 @@ static int take(const struct argument *a)
     return a->read ? a->read(optarg, a->into) : 0;
 }
 
+/* Replaces the message of getopt_long(), which prints control characters as they are. */
+static void print_error(char **argv, bool lacks_value)
+{
+    const char letter[] = {'-', (char)optopt, '\0'};
+    bool is_letter = !lacks_value && (unsigned)optopt >= ARGUMENTS_MAX;
+    fprintf(stderr, "%s: option '%s' %s\n", ESCAPED(argv[0]),
+            ESCAPED(is_letter ? letter : argv[optind - 1]),
+            lacks_value ? "needs a value" : "is not valid");
+}
+
 void arguments_read(int argc, char **argv, const struct argument *table, int wrong)
 {
     struct option names[ARGUMENTS_MAX + 1] = {0};
-    char letters[2 * ARGUMENTS_MAX + 1] = "";
-    int help = fill(table, names, letters), option;
+    char letters[2 * ARGUMENTS_MAX + 2] = ":";
+    int help = fill(table, names, letters + 1), option;
     while ((option = getopt_long(argc, argv, letters, names, NULL)) != -1) {
         int i = 0;
         while (i <= help && option != i && option != table[i].letter)
             i++;
-        if (i > help)
+        if (i > help) {
+            print_error(argv, option == ':');
             fputs(table[help].print, stderr);
+        }
         if (i > help || take(&table[i]) < 0)
             exit(wrong);
     }

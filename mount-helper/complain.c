@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stdio.h>
 
-#include "base/escape.h"
+#include "node/state/advice.h"
 
 static const char *program_name = "paxfs";
 static atomic_bool has_open_line;
@@ -35,5 +35,5 @@ void complain(const char *format, ...)
     va_end(arguments);
     complain_erase_open_line();
     fflush(stdout); /* what was said before comes first */
-    fprintf(stderr, "%s: %s\n", program_name, ESCAPED(line));
+    advice_print(stderr, "%s: %s", program_name, line);
 }

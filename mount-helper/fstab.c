@@ -319,6 +319,26 @@ int fstab_find(const char *path, const char *state_dir, char *dir)
     return rc;
 }
 
+bool fstab_options(const char *path, const char *state_dir, const char *dir, char *options,
+                   size_t size)
+{
+    char room[2 * PATH_MAX + OPTIONS_SIZE];
+    struct mntent entry;
+    bool is_found = false;
+    FILE *file = fopen(path, "re");
+    while (file && !is_found && mount_table_next(file, &entry, room, sizeof room)) {
+        cut_at_return(entry.mnt_type);
+        cut_at_return(entry.mnt_opts);
+        normalize(entry.mnt_dir);
+        is_found = is_paxfs(&entry) &&
+                   (strcmp(entry.mnt_dir, dir) == 0 || is_state_dir(entry.mnt_fsname, state_dir));
+    }
+    snprintf(options, size, "%s", is_found ? entry.mnt_opts : "");
+    if (file)
+        fclose(file);
+    return is_found;
+}
+
 int fstab_source(const char *path, unsigned index, char *state_dir)
 {
     char room[2 * PATH_MAX + OPTIONS_SIZE];

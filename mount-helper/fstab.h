@@ -3,6 +3,7 @@
 #define MOUNT_HELPER_FSTAB_H
 
 #include <stdbool.h>
+#include <stddef.h>
 
 #define FSTAB_OPTIONS "_netdev,nofail,x-systemd.before=remote-fs.target"
 
@@ -19,6 +20,11 @@ int fstab_update(const char *path, const char *state_dir, const char *dir, const
 
 /* Where @path has @state_dir mounted at each boot: @dir, of PATH_MAX bytes. 0; -ENOENT: nowhere. */
 int fstab_find(const char *path, const char *state_dir, char *dir);
+
+/* Copies the options of the entry that fstab_update() would correct. Without one, returns false and
+ * sets @options to "". */
+bool fstab_options(const char *path, const char *state_dir, const char *dir, char *options,
+                   size_t size);
 
 /* Sets @state_dir (PATH_MAX bytes) to the source of paxfs entry number @index in @path, from 0. Returns
  * 0, or -ENOENT if there are fewer entries. */

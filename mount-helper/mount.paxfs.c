@@ -11,6 +11,7 @@
 #include "base/limits.h"
 #include "mount-helper/complain.h"
 #include "mount-helper/containers.h"
+#include "mount-helper/mount_fault.h"
 #include "mount-helper/mounting.h"
 #include "fs/fuse/system/mountinfo.h"
 
@@ -98,5 +99,8 @@ int main(int argc, char **argv)
     m.guards_dir = true;
     m.fake = arguments.fake;
     m.verbose = arguments.verbose;
-    return mounting_mount(&m);
+    status = mounting_mount(&m);
+    if (!m.fake) /* the exit code tells mount(8) and systemd only whether there is a mount */
+        (void)mount_fault_report("warning", state_dir);
+    return status;
 }

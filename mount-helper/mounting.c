@@ -22,8 +22,10 @@
 #include "fs/fuse/system/fusermount.h"
 #include "mount-helper/complain.h"
 #include "fs/fuse/system/mountinfo.h"
+#include "mount-helper/kept_options.h"
 #include "mount-helper/mountpoint.h"
 #include "mount-helper/user_mount.h"
+#include "node/state/advice.h"
 #include "node/state/config.h"
 #include "rpc/admin.h"
 
@@ -291,6 +293,7 @@ static int mount_on(const struct mounting *m)
         return MOUNT_FAILED;
     }
     raise_read_ahead(path);
+    kept_options_save(m->launch.state_dir, m->dir, &m->options);
     if (m->verbose)
         printf("%s mounted on %s\n", ESCAPED(m->launch.state_dir), ESCAPED(m->dir));
     return MOUNT_OK;
@@ -309,11 +312,11 @@ static int check_dir(const struct mounting *m)
     }
     switch (mounting_state(m->dir, m->launch.state_dir)) {
     case MOUNT_OURS:
-        complain("%s is already mounted on %s; nothing to do", m->launch.state_dir, m->dir);
+        complain("%s is already mounted on %s", m->launch.state_dir, m->dir);
         return MOUNT_FAILED;
     case MOUNT_OTHER:
         complain("another paxfs filesystem is mounted on %s; unmount it first: umount %s", m->dir,
-                 m->dir);
+                 SHELL_WORD(m->dir));
         return MOUNT_FAILED;
     case MOUNT_DEAD:
         return MOUNT_OK;
@@ -322,7 +325,7 @@ static int check_dir(const struct mounting *m)
     }
     if (stat(m->dir, &st) < 0 || !S_ISDIR(st.st_mode)) {
         complain("cannot mount on %s: not a directory; create it first: mkdir -p %s", m->dir,
-                 m->dir);
+                 SHELL_WORD(m->dir));
         return MOUNT_FAILED;
     }
     return MOUNT_OK;
@@ -335,7 +338,7 @@ static int clear_dir(const struct mounting *m)
     if (rc == 0)
         return check_dir(m);
     complain("cannot detach the dead mount at %s: %s; run as root: umount -l %s", m->dir,
-             strerror(-rc), m->dir);
+             strerror(-rc), SHELL_WORD(m->dir));
     return rc == -EPERM ? MOUNT_USAGE : MOUNT_FAILED;
 }
 
@@ -355,7 +358,7 @@ static void guard_dir(const struct mounting *m)
     /* fusermount3 mounts only where its user may write. */
     if (!m->guards_dir || geteuid() != 0)
         return;
-    int rc = mountpoint_guard(m->dir);
+    int rc = mountpoint_guard(m->launch.state_dir, m->dir);
     if (rc == 0)
         mountpoint_remember(m->launch.state_dir, m->dir, false);
     if (m->has_made_dir)
@@ -396,6 +399,8 @@ static int remount(const struct mounting *m)
     }
     if (!m->fake && mount(NULL, m->dir, NULL, m->options.flags, NULL) < 0)
         return mount_failed(m, errno);
+    if (!m->fake)
+        kept_options_save(m->launch.state_dir, m->dir, &m->options);
     return MOUNT_OK;
 }
 
@@ -423,11 +428,12 @@ int mounting_check_state(const char *state_dir)
 {
     struct config config;
     char error[1024];
+    advice_set_state(state_dir);
     int rc = config_load(state_dir, &config, error, sizeof(error));
     if (rc == 0 && is_of_a_user(state_dir)) {
         complain("%s belongs to an unprivileged user; run paxfs mount as that user, or stop the "
                  "daemon and change the owner: chown -R root %s",
-                 state_dir, state_dir);
+                 state_dir, SHELL_WORD(state_dir));
         return MOUNT_USAGE;
     }
     if (rc == -EACCES && geteuid() != 0) {

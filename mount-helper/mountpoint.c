@@ -14,6 +14,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "node/state/advice.h"
+
 /* Opens no mount: somebody else may just have made one, and all hosts would have the change. */
 static int open_directory(const char *dir)
 {
@@ -56,20 +58,22 @@ static bool has_note(int fd)
 }
 
 /* @command gives the directory its former self back. */
-static int write_note(int fd, const char *dir, const char *command)
+static int write_note(int fd, const char *state_dir, const char *dir, const char *command)
 {
     int note =
         openat(fd, MOUNTPOINT_NOTE, O_WRONLY | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0444);
     if (note < 0)
         return -errno;
+    const char *word = ESCAPED(SHELL_WORD(dir));
     int rc =
         dprintf(note,
                 "The files of %s are unavailable because paxfs is not mounted.\n"
-                "To mount it:  paxfs mount %s\n\n"
+                "To mount it:  paxfs mount %s %s\n\n"
                 "This directory is write-protected, so that programs cannot write to the local\n"
                 "disk by mistake. To remove the protection, run as root:\n\n"
                 "  %s %s && rm %s/%s\n",
-                dir, dir, command, dir, dir, MOUNTPOINT_NOTE) < 0
+                ESCAPED(dir), ESCAPED(SHELL_WORD(state_dir)), word, command, word, word,
+                MOUNTPOINT_NOTE) < 0
             ? -errno
             : 0;
     close(note);
@@ -93,15 +97,15 @@ static bool is_immutable(int fd)
 }
 
 /* For a filesystem without the immutable attribute. This stops all but root. */
-static int clear_write_bits(int fd, const char *dir, mode_t mode)
+static int clear_write_bits(int fd, const char *state_dir, const char *dir, mode_t mode)
 {
     char undo[32];
     snprintf(undo, sizeof undo, "chmod %04o", mode & 07777);
-    int rc = write_note(fd, dir, undo);
+    int rc = write_note(fd, state_dir, dir, undo);
     return rc < 0 || fchmod(fd, mode & 07555) == 0 ? rc : -errno;
 }
 
-static int guard(int fd, const char *dir)
+static int guard(int fd, const char *state_dir, const char *dir)
 {
     struct stat st;
     if (fstat(fd, &st) < 0)
@@ -112,20 +116,21 @@ static int guard(int fd, const char *dir)
     int rc = check_empty(fd);
     if (rc < 0 || is_immutable(fd) || (has_note(fd) && !(st.st_mode & 0222)))
         return rc;
-    rc = write_note(fd, dir, "chattr -i"); /* before: an immutable directory takes no file */
+    rc = write_note(fd, state_dir, dir,
+                    "chattr -i"); /* before: an immutable directory takes no file */
     if (rc == 0 && set_immutable(fd, true) < 0)
-        rc = clear_write_bits(fd, dir, st.st_mode);
+        rc = clear_write_bits(fd, state_dir, dir, st.st_mode);
     if (rc < 0)
         unlinkat(fd, MOUNTPOINT_NOTE, 0);
     return rc;
 }
 
-int mountpoint_guard(const char *dir)
+int mountpoint_guard(const char *state_dir, const char *dir)
 {
     int fd = open_directory(dir);
     if (fd < 0)
         return fd;
-    int rc = guard(fd, dir);
+    int rc = guard(fd, state_dir, dir);
     close(fd);
     return rc;
 }

@@ -13,7 +13,7 @@
 /* 0: @dir is guarded, perhaps since long; -EBUSY: something is mounted there; -ENOTEMPTY: it holds
  * something else; -EPERM: it is not for us to lock: another user's, one that everybody writes to,
  * or /mnt; other -errno. But for 0 it was left as it was. */
-int mountpoint_guard(const char *dir);
+int mountpoint_guard(const char *state_dir, const char *dir);
 /* Undo mountpoint_guard(), where it was done. */
 void mountpoint_release(const char *dir);
 

@@ -169,7 +169,7 @@ static int add_context(const char *text, size_t size, struct mount_options *o, c
 }
 
 /* An SELinux context may contain commas if it is quoted. */
-static size_t option_size(const char *text)
+size_t options_first_size(const char *text)
 {
     size_t size = strcspn(text, ",\"");
     const char *closing = text[size] == '"' ? strchr(text + size + 1, '"') : NULL;
@@ -214,7 +214,7 @@ int options_parse(const char *text, bool sloppy, struct mount_options *o, char *
                   size_t error_size)
 {
     while (*text) {
-        size_t size = option_size(text);
+        size_t size = options_first_size(text);
         int rc = parse_one(text, size, sloppy, o, error, error_size);
         if (rc < 0)
             return rc;
@@ -242,7 +242,7 @@ unsigned long options_flags_of(const char *shown)
     struct mount_options o = {.flags = MS_STRICTATIME}; /* the kernel shows only the other modes */
     bool is_read_only = false;
     for (size_t size; *shown; shown += size + (shown[size] == ',')) {
-        size = option_size(shown);
+        size = options_first_size(shown);
         is_read_only |= text_is(shown, size, "ro"); /* either the mount or the filesystem */
         apply_flag_option(shown, size, &o);
     }

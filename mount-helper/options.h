@@ -6,6 +6,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
+enum { OPTIONS_TEXT_SIZE = 4096 };
+
 struct mount_options {
     unsigned long flags; /* for mount(2): MS_RDONLY, MS_NOSUID, MS_REMOUNT, ... */
     uint64_t timeo_ns;   /* a call that waits longer fails with EIO; 0: waits for ever */
@@ -28,6 +30,9 @@ struct mount_options {
  */
 int options_parse(const char *text, bool sloppy, struct mount_options *o, char *error,
                   size_t error_size);
+
+/* Returns the length of the first option in a list. */
+size_t options_first_size(const char *text);
 
 /* Checks that the kernel with the uname(2) @release supports @o. 0, or -EOPNOTSUPP with @error. */
 int options_check_kernel(const struct mount_options *o, const char *release, char *error,

@@ -24,6 +24,7 @@
 #include "node/holder/holding.h"
 #include "node/holder/log_rotation.h"
 #include "node/holder/manager.h"
+#include "node/state/advice.h"
 #include "node/takeover.h"
 #include "node/journal.h"
 #include "node/log_file.h"
@@ -61,7 +62,7 @@ static int set_log_level(char *text, void *into)
         log_set_level((enum log_level)level);
         return 0;
     }
-    fprintf(stderr, "paxfsd: --log-level %s: expected error, warn, info or debug\n", text);
+    advice_print(stderr, "paxfsd: --log-level %s: expected error, warn, info or debug", text);
     return -EINVAL;
 }
 
@@ -70,9 +71,9 @@ static int check_http(char *text, void *into)
     *(const char **)into = text;
     int rc = http_check_choice(text);
     if (rc < 0)
-        fprintf(stderr,
-                "paxfsd: --http %s: expected ADDR:PORT (with an IP address), off or default\n",
-                text);
+        advice_print(stderr,
+                     "paxfsd: --http %s: expected ADDR:PORT (with an IP address), off or default",
+                     text);
     return rc;
 }
 
@@ -98,7 +99,7 @@ static void parse(int argc, char **argv, struct options *o)
 
 static int complain(const char *state_dir, const char *what, const char *why)
 {
-    fprintf(stderr, "paxfsd: %s: %s%s%s\n", state_dir, what, why[0] ? ": " : "", why);
+    advice_print(stderr, "paxfsd: %s: %s%s%s", state_dir, what, why[0] ? ": " : "", why);
     return EXIT_FAILED;
 }
 
@@ -310,6 +311,7 @@ int main(int argc, char **argv)
     if (!state_dir)
         return complain(o.state_dir, strerror(errno), "create it with `paxfs init --state DIR`");
     node.host.state_dir = state_dir;
+    advice_set_state(state_dir);
     /* Checks that this is a state directory, before a lock file is made in it. */
     int rc = config_load(state_dir, &node.host.config, error, sizeof error);
     node.host.is_copy = rc == -EPERM;
@@ -335,6 +337,7 @@ int main(int argc, char **argv)
     if (!o.log_level)
         log_set_level(log_level_load(state_dir));
     log_set_node(node.host.config.name);
+    advice_set_arbiter(node.host.config.is_arbiter);
     journal_open();
     takeover_open(&node, &held);
     signal(SIGPIPE, SIG_IGN);

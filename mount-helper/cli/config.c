@@ -15,6 +15,7 @@
 #include "mount-helper/complain.h"
 #include "mount-helper/mounting.h"
 #include "node/report/render.h"
+#include "node/state/advice.h"
 
 #define STATUS_MS 10000
 
@@ -41,7 +42,8 @@ static const char usage[] =
     "  ahead              on or off: write-behind; see paxfs help ahead\n"
     "  snapshot-schedule  off, or how many hourly, daily, weekly and monthly snapshots\n"
     "                     to keep, as in hourly=24,daily=7; other rules are turned off\n"
-    "  snapshot-access    root, group:GROUP or all: who may browse snapshots\n";
+    "  snapshot-access    root, group:GROUP or all: who may browse snapshots\n"
+    "  stale-access       root or all: who may enter MNT/.paxfs/stale\n";
 
 struct row {
     const struct setting *setting;
@@ -230,7 +232,7 @@ static int set(const char *state_dir, const struct setting *s, const char *value
         printf("%s will be %s when the daemon starts\n", s->name, row.value);
     else if (effect == SETTING_AFTER_RESTART)
         printf("%s will be %s after: paxfs restart --state %s\n", s->name, row.value,
-               ESCAPED(state_dir));
+               ESCAPED(SHELL_WORD(state_dir)));
     else
         printf("%s is now %s%s%s\n", s->name, row.value,
                strcmp(s->name, "lock-timeout") == 0 ? " s" : "",

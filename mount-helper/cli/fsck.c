@@ -14,6 +14,7 @@
 #include "mount-helper/cli/common/progress.h"
 #include "mount-helper/cli/common/usage.h"
 #include "mount-helper/complain.h"
+#include "node/state/advice.h"
 #include "node/state/config.h"
 #include "node/wal/fsck.h"
 
@@ -96,6 +97,7 @@ int command_fsck(int argc, char **argv)
     argv += is_first;
     if (argc != 2 + checks_snapshots || argv[1][0] == '-')
         usage_refuse(usage, FSCK_UNCHECKED);
+    advice_set_state(argv[1]);
     int rc = config_load_any_copy(argv[1], &config, error, sizeof error);
     if (rc < 0) {
         complain("fsck: %s: %s", argv[1], error);

@@ -12,27 +12,28 @@
 
 #include "base/arguments.h"
 #include "base/escape.h"
+#include "mount-helper/cli/common/starting.h"
 #include "mount-helper/complain.h"
 #include "base/programs.h"
 #include "mount-helper/containers.h"
 #include "mount-helper/fstab.h"
+#include "mount-helper/kept_options.h"
 #include "mount-helper/service.h"
 #include "mount-helper/cli/common/host.h"
 #include "mount-helper/cli/common/own_state.h"
 #include "mount-helper/mounting.h"
 #include "fs/fuse/system/mountinfo.h"
-#include "mount-helper/cli/common/report.h"
 #include "rpc/admin.h"
 
-#define CONNECTS_MS 2000 /* a daemon that has just started */
-#define SYNC_MS     5000 /* longer than an election */
+#define SYNC_MS 5000 /* longer than an election */
 
 static const char mount_usage[] =
     "usage: paxfs mount [STATE_DIR] DIR [-o OPTIONS] [--update-fstab]\n"
     "Mount the filesystem on DIR. Creates DIR and starts the daemon if necessary.\n"
     "STATE_DIR defaults to " HOST_STATE_DIR ".\n"
     "  -o OPTIONS                ro, timeo=SECONDS, fallback=SECONDS, cache=none, and generic\n"
-    "                            mount(8) options\n"
+    "                            mount(8) options. They are added to those of the previous\n"
+    "                            mount or of /etc/fstab, unless one of them is defaults\n"
     "  --update-fstab            also mount at boot: add or update the entry in /etc/fstab\n";
 
 struct mount_arguments {
@@ -97,7 +98,8 @@ static int resolve_mount(const struct mount_arguments *a, char *state_dir, char 
     rc = mountinfo_resolve(a->dir, dir);
     if (rc == 0)
         return MOUNT_OK;
-    complain("mount point %s: %s; create it first: mkdir -p %s", a->dir, strerror(-rc), a->dir);
+    complain("mount point %s: %s; create it first: mkdir -p %s", a->dir, strerror(-rc),
+             SHELL_WORD(a->dir));
     return MOUNT_FAILED;
 }
 
@@ -125,7 +127,13 @@ static int update_fstab(const struct mount_arguments *a, const char *state_dir, 
         [FSTAB_ADDED] = "now has an entry",
         [FSTAB_CORRECTED] = "had a different entry, which was updated",
     };
-    int rc = fstab_update("/etc/fstab", state_dir, dir, a->option_list);
+    char kept[OPTIONS_TEXT_SIZE], options[OPTIONS_TEXT_SIZE];
+    bool is_listed = fstab_options("/etc/fstab", state_dir, dir, kept, sizeof kept);
+    if (!is_listed)
+        kept_options_find(state_dir, dir, kept);
+    kept_options_merge(kept, a->option_list ? a->option_list : "", options);
+    int rc =
+        fstab_update("/etc/fstab", state_dir, dir, is_listed && !a->option_list ? NULL : options);
     if (rc >= 0)
         printf("/etc/fstab %s: the filesystem is mounted at each boot\n", did[rc]);
     else if (rc == -EEXIST)
@@ -136,8 +144,9 @@ static int update_fstab(const struct mount_arguments *a, const char *state_dir, 
             "/etc/fstab was not changed: it has several paxfs entries for %s or %s; keep only one",
             state_dir, dir);
     else
-        complain("cannot update /etc/fstab: %s; add this line: %s %s paxfs " FSTAB_OPTIONS " 0 0",
-                 strerror(-rc), state_dir, dir);
+        complain("cannot update /etc/fstab: %s; add this line: %s %s paxfs %s%s" FSTAB_OPTIONS
+                 " 0 0",
+                 strerror(-rc), state_dir, dir, options, options[0] ? "," : "");
     if (rc >= 0)
         prepare_boot(state_dir);
     return rc < 0 ? MOUNT_FSTAB : MOUNT_OK;
@@ -152,6 +161,24 @@ static void keep_current_flags(const char *state_dir, const char *dir,
     if (mountinfo_at(dir, &dead) == 0 && strcmp(dead.type, PAXFS_MOUNT_TYPE) == 0 &&
         strcmp(dead.source, state_dir) == 0)
         options->flags = options_flags_of(dead.options);
+}
+
+/* Adds the options that the administrator chose earlier to those of -o. */
+static void inherit_options(const char *given, bool is_mounted, struct mounting *m)
+{
+    char kept[OPTIONS_TEXT_SIZE], all[OPTIONS_TEXT_SIZE];
+    if (m->options.flags & MS_REMOUNT)
+        kept_options_of_kernel(m->launch.state_dir, m->dir, kept);
+    else
+        kept_options_find(m->launch.state_dir, m->dir, kept);
+    kept_options_merge(kept, given, all);
+    m->options = kept_options_parse(all);
+    if (is_mounted && !kept_options_have_same_effect(all, kept))
+        complain("warning: -o does not change an existing mount; run paxfs umount %s, then repeat "
+                 "this command",
+                 SHELL_WORD(m->dir));
+    else if (!is_mounted && !kept_options_have_same_effect(all, given))
+        printf("keeping earlier options: %s; -o defaults drops them\n", ESCAPED(all));
 }
 
 /* The write-behind state of a daemon. All zeros if it does not reply. */
@@ -199,9 +226,11 @@ int command_mount(int argc, char **argv)
     if (is_mounted && ask_buffered(state_dir).is_stopped) {
         complain("the mount on %s was stopped because it lost changes; unmount it first: "
                  "paxfs umount %s",
-                 dir, dir);
+                 dir, SHELL_WORD(dir));
         return MOUNT_FAILED;
     }
+    if (!daemon_holder(getpid()))
+        inherit_options(a.option_list ? a.option_list : "", is_mounted, &m);
     if (is_mounted)
         printf("%s is already mounted on %s\n", ESCAPED(state_dir), ESCAPED(dir));
     status = is_mounted ? MOUNT_OK : mounting_mount(&m);
@@ -209,9 +238,7 @@ int command_mount(int argc, char **argv)
         return status;
     if (a.updates_fstab)
         status = update_fstab(&a, state_dir, dir);
-    fflush(stdout);
-    report_quorum(state_dir, CONNECTS_MS);
-    return status;
+    return starting_report("mount", state_dir) < 0 ? MOUNT_FAILED : status;
 }
 
 static const char umount_usage[] =
@@ -227,6 +254,7 @@ static void sync_before_unmount(const char *dir)
     struct mountinfo mount;
     if (mountinfo_at(dir, &mount) < 0 || strcmp(mount.type, PAXFS_MOUNT_TYPE) != 0)
         return;
+    advice_set_state(mount.source);
     struct buffered buffered = ask_buffered(mount.source);
     if (buffered.is_stopped) {
         complain("warning: the mount on %s was stopped because it lost changes; see 'paxfs "
@@ -270,9 +298,10 @@ int command_umount(int argc, char **argv)
                  dir);
     else if (rc == -EBUSY)
         complain("%s is in use; stop the programs that use it, or detach it: paxfs umount -l %s",
-                 dir, dir);
+                 dir, SHELL_WORD(dir));
     else if (rc == -EPERM && geteuid() != 0)
-        complain("fusermount3 did not unmount %s; if it is in use: paxfs umount -l %s", dir, dir);
+        complain("fusermount3 did not unmount %s; if it is in use: paxfs umount -l %s", dir,
+                 SHELL_WORD(dir));
     else
         complain("cannot unmount %s: %s; check the path, and run as root", argv[optind],
                  strerror(-rc));

@@ -4,11 +4,14 @@
 #include <unistd.h>
 
 #include "base/arguments.h"
+#include "base/escape.h"
 #include "base/limits.h"
 #include "mount-helper/cli/common/asking.h"
 #include "mount-helper/cli/common/commands.h"
 #include "mount-helper/cli/common/locate.h"
 #include "mount-helper/cli/common/usage.h"
+#include "mount-helper/mount_fault.h"
+#include "node/state/advice.h"
 
 enum { REPLY_MS = 15000, SETTLE_MS = 30000, POLL_MS = 20, WORD_SIZE = 32 };
 
@@ -55,7 +58,8 @@ static void render(FILE *out, const msgpack_object *state)
         (void)fputs("on: this host raises inotify events for the changes of other hosts", out);
     for (size_t i = 0; i < ARRAY_COUNT(reasons); i++)
         if (has_reason(state, reasons[i].word))
-            (void)fprintf(out, "on, but no events are raised: %s", reasons[i].text);
+            (void)fprintf(out, "on, but no events are raised: %s",
+                          ESCAPED(ADVISED(reasons[i].text)));
     if (admin_get_text(state, "error", error, sizeof error, "")[0])
         (void)fprintf(out, " (%s)", error);
     (void)fputc('\n', out);
@@ -106,7 +110,7 @@ int notify_change(const char *state_dir, const char *value)
     if (change(state_dir, value, &response) < 0)
         return -1;
     int rc = is_fine(&response.result) ? 0 : -1;
-    if (rc < 0) {
+    if (rc < 0 && !mount_fault_report("notify", state_dir)) {
         (void)fputs("paxfs: notify is ", stderr);
         render(stderr, &response.result);
     }
@@ -130,8 +134,11 @@ int command_notify(int argc, char **argv)
         (set ? change(state_dir, set, &response) : ask(state_dir, "", &response)) < 0)
         return EXIT_FAILED;
     const msgpack_object *state = &response.result;
-    (as_json ? print_json : render)(stdout, state);
-    bool succeeds = is_fine(state) || (!set && has_reason(state, "starting"));
+    bool has_fault = admin_get_bool(state, "on", false) &&
+                     mount_fault_report("notify is on, but no events are raised", state_dir);
+    if (as_json || !has_fault)
+        (as_json ? print_json : render)(stdout, state);
+    bool succeeds = !has_fault && (is_fine(state) || (!set && has_reason(state, "starting")));
     admin_response_deinit(&response);
     return succeeds ? EXIT_FINE : EXIT_FAILED;
 }

@@ -17,6 +17,7 @@
 #include "mount-helper/daemon.h"
 #include "mount-helper/service.h"
 #include "node/report/render.h"
+#include "node/state/advice.h"
 
 #define STOP_MS       15000 /* the daemon exits within 10 s */
 #define START_MS      80000 /* a large store takes long to open */
@@ -94,8 +95,10 @@ static bool restart_with_holder(const char *state_dir)
         return false;
     printf("restarted: paxfsd now has pid %d\n", (int)pid);
     if (is_service && !service_is_up(&service)) /* started manually or by an older version */
-        puts("systemd does not manage this daemon yet; it will after the next boot, or after paxfs "
-             "stop, then paxfs start");
+        advice_print(
+            stdout,
+            "systemd does not manage this daemon yet; it will after the next boot, or after paxfs "
+            "stop, then paxfs start");
     fflush(stdout);
     return true;
 }

@@ -51,7 +51,8 @@ static void tell(const struct restored *r, const char *dir)
            r->from_cluster, r->slot, when, r->config.name, r->config.cluster_id, r->config.listen,
            ESCAPED(state));
     host_suggest_mount(state);
-    printf("then add other hosts: paxfs member add NAME\n");
+    advice_set_state(state);
+    advice_print(stdout, "then add other hosts: paxfs member add NAME");
 }
 
 static int choose_address(const char *listen, char address[ADDRESS_MAX + 1])

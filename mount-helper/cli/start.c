@@ -12,7 +12,8 @@
 
 static const char usage[] =
     "usage: paxfs start [--state DIR|MNT]\n"
-    "Start the daemon if it is not running, and mount its entry in /etc/fstab, if any.\n";
+    "Start the daemon if it is not running, and mount its entry in /etc/fstab, if any.\n"
+    "A dead mount is replaced. The options of the previous mount are kept.\n";
 
 int command_start(int argc, char **argv)
 {

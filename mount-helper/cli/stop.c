@@ -16,6 +16,7 @@
 #include "mount-helper/daemon.h"
 #include "mount-helper/mounting.h"
 #include "mount-helper/service.h"
+#include "node/state/advice.h"
 
 #define STOP_MS     15000 /* the daemon exits within 10 s */
 #define TRANSFER_MS 10000
@@ -89,6 +90,6 @@ int command_leader(int argc, char **argv)
     }
     if (locate_state_dir(given, state_dir) < 0 || request(state_dir, "transfer", TRANSFER_MS) < 0)
         return EXIT_FAILED;
-    puts("leadership was transferred; see: paxfs status");
+    advice_print(stdout, "leadership was transferred; see: paxfs status");
     return EXIT_FINE;
 }

@@ -120,7 +120,7 @@ const char *operator_explain(int error)
 {
     if (error == -EPERM)
         return "this host is fenced, so the command had no effect; run it on another host, or end "
-               "the fence with paxfs unfence";
+               "the fence with paxfs unfence NAME";
     if (error == -ETIMEDOUT)
         return "no quorum responded within 10 s, so the command had no effect; see paxfs status, "
                "then run it again";

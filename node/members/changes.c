@@ -440,8 +440,11 @@ static bool look_at_replace(struct change *c)
         return refuse(c,
                       "the replacement needs a new name, because both hosts are members until it "
                       "has caught up. To keep the name, run paxfs member remove %s, then paxfs "
-                      "member add %s",
-                      c->name, c->name);
+                      "member add %s%s",
+                      c->name, c->name,
+                      m->is_arbiter                                 ? " --arbiter"
+                      : m->role == MEMBER_LEARNER && !m->wants_vote ? " --learner"
+                                                                    : "");
     if (m->role == MEMBER_VOTER)
         return refuse(c,
                       "%s is already a voter; name a learner or a new host, or run paxfs member "

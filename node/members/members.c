@@ -66,8 +66,8 @@ int members_open(struct host *h, char *error, size_t error_size)
         return 0;
     snprintf(error, error_size,
              "this host was removed from the cluster. To add the host again, move its "
-             "state directory aside and run paxfs member add %s",
-             h->config.name);
+             "state directory aside and run on a member: paxfs member add %s%s",
+             h->config.name, config_advise_role(&h->config));
     return -EPERM;
 }
 
@@ -153,8 +153,9 @@ void members_leave(struct host *h)
     h->exit_code = 1;
     log_event(LOG_ERROR,
               "event=removed name=%s what_to_do=\"this host is no longer a member and is stopping. "
-              "To add the host again, move its state directory %s aside and run paxfs member add %s\"",
-              h->config.name, h->state_dir, h->config.name);
+              "To add the host again, move its state directory %s aside and run on a member: "
+              "paxfs member add %s%s\"",
+              h->config.name, h->state_dir, h->config.name, config_advise_role(&h->config));
     host_stop(h, "removed");
 }
 

@@ -14,12 +14,14 @@
 #include "node/quota/quota_summary.h"
 #include "node/report/fence_report.h"
 #include "node/report/health/outage.h"
+#include "node/report/health/remedies.h"
 #include "node/report/http.h"
 #include "node/report/mounted.h"
 #include "node/report/working.h"
 #include "node/report/writebehind_report.h"
 #include "node/snapshots/job_report.h"
 #include "node/snapshots/tree_snapshot_list.h"
+#include "node/state/advice.h"
 
 #define STALL_REPORT_NS   (20 * NS_PER_S)
 #define LEARNER_ABSENT_NS (30 * NS_PER_S)
@@ -67,10 +69,10 @@ static void judge_learner_size(const struct host *h, struct health *health, uint
     char why[SIZING_TEXT_SIZE];
     const struct member *m = &h->membership.members[seat];
     if (m->wants_vote && !membership_admits_voter(&h->membership, m->is_arbiter, m->replaces)) {
-        struct reason *r =
-            health_add_reason(health, IMPACT_DEGRADED, "member_not_admitted",
-                              "let it replace a voter with paxfs member replace OLD NEW, or "
-                              "remove it with paxfs member remove NAME");
+        struct reason *r = health_add_reason(health, IMPACT_DEGRADED, "member_not_admitted",
+                                             "let it replace a voter with paxfs member replace OLD "
+                                             "%s, or remove it with paxfs member remove %s",
+                                             m->name, m->name);
         snprintf(r->text, sizeof r->text, "%s does not vote: %s", m->name,
                  membership_reason(MEMBERSHIP_ARBITER));
     }
@@ -79,9 +81,10 @@ static void judge_learner_size(const struct host *h, struct health *health, uint
     struct reason *r = health_add_reason(
         health, IMPACT_DEGRADED, "member_too_small",
         m->replaces ? "give that host a larger disk, or accept the smaller capacity with paxfs "
-                      "member replace OLD NEW --shrink"
+                      "member replace OLD %s --shrink"
                     : "give that host a larger disk, or accept the smaller capacity with paxfs "
-                      "member promote NAME --shrink");
+                      "member promote %s --shrink",
+        m->name);
     snprintf(r->text, sizeof r->text, "%s does not vote: %s", m->name, why);
 }
 
@@ -115,15 +118,16 @@ static void judge_member(const struct sources *s, struct health *health, uint32_
         struct reason *r =
             health_add_reason(health, IMPACT_DEGRADED, "member_comes_back",
                               "keep that host running: it copies the store, then votes "
-                              "again. To replace it permanently, run paxfs member replace");
+                              "again. To replace it permanently, run paxfs member replace %s NEW%s",
+                              m->name, m->is_arbiter ? " --arbiter" : "");
         snprintf(r->text, sizeof r->text, "%s lost its log and no longer votes as %s",
                  successor->name, m->name);
     } else if (!roster_connected(h, seat, &peer) &&
                (m->role != MEMBER_LEARNER || m->was_voter ||
                 s->durations.absent_ns[seat] >= LEARNER_ABSENT_NS)) {
-        struct reason *r =
-            health_add_reason(health, IMPACT_DEGRADED, "member_unreachable",
-                              "start paxfsd on that host, or check the network connection to it");
+        struct reason *r = health_add_reason(
+            health, IMPACT_DEGRADED, "member_unreachable",
+            "run paxfs start on that host, or check the network connection to it");
         snprintf(r->text, sizeof r->text, "%s is not connected: %s", m->name, peer.last_error);
     }
     if (h->peers[seat].diverged) {
@@ -146,9 +150,9 @@ static void judge_member(const struct sources *s, struct health *health, uint32_
     judge_clock(s, health, seat);
     judge_reads(h, health, seat);
     if (h->peers[seat].is_stranger) {
-        struct reason *r = health_add_reason(
-            health, IMPACT_DEGRADED, "identity_changed",
-            "restore its old state directory, or replace the member with paxfs member replace");
+        struct reason *r = health_add_reason(health, IMPACT_DEGRADED, "identity_changed",
+                                             "restore its old state directory, or run %s",
+                                             remedy_replace(m, (char[ADVICE_SIZE]){0}));
         snprintf(r->text, sizeof r->text, "%s connected with a recreated state directory", m->name);
     }
 }
@@ -166,7 +170,8 @@ static void judge_own_address(const struct host *h, struct health *health)
         struct reason *r =
             health_add_reason(health, IMPACT_DEGRADED, "address_lost",
                               "assign the address to this host again, or register its new "
-                              "address with paxfs member set-addr NAME ADDR:PORT");
+                              "address with paxfs member set-addr %s ADDR:PORT",
+                              h->config.name);
         snprintf(r->text, sizeof r->text,
                  "this host no longer has its address %s, so other hosts cannot connect to it",
                  h->config.listen);
@@ -223,10 +228,11 @@ static void judge_state(const struct sources *s, struct health *health)
     if (h->is_quarantined) {
         struct reason *r = health_add_reason(
             health, IMPACT_HOST, "quarantined",
-            h->keeps_damaged ? "start the other hosts; if none of them has the files, run paxfs "
-                               "fsck, or restore a backup with paxfs restore"
-                             : "check this host's disk and memory; it copies the store from "
-                               "another host and then resumes automatically");
+            h->keeps_damaged
+                ? "start the other hosts; if none of them has the files, run paxfs stop, then "
+                  "paxfs fsck STATE_DIR, or restore a backup (see docs/BACKUPS.md)"
+                : "check this host's disk and memory; it copies the store from "
+                  "another host and then resumes automatically");
         snprintf(r->text, sizeof r->text, "%s: %s",
                  h->keeps_damaged ? "this host's store is unusable; no other copy known"
                                   : "this host's store is quarantined",
@@ -296,11 +302,11 @@ static void add_job_problems(const struct host *h, struct health *health)
 
 static void judge_comeback(const struct comeback *c, struct health *health)
 {
-    struct reason *r =
-        health_add_reason(health, IMPACT_HOST, "comes_back",
-                          "make sure that a majority of the other hosts is up; this host "
-                          "then rejoins automatically. If half or more of all hosts lost "
-                          "their logs, use paxfs recover (see docs/TROUBLESHOOTING.md)");
+    struct reason *r = health_add_reason(
+        health, IMPACT_HOST, "comes_back",
+        "make sure that a majority of the other hosts is up; this host "
+        "then rejoins automatically. If half or more of all hosts lost "
+        "their logs, run paxfs stop, then paxfs recover (see docs/TROUBLESHOOTING.md)");
     snprintf(r->text, sizeof r->text,
              "this host lost its log (%.90s) and is waiting to rejoin: %.100s", c->reason,
              c->answer[0] ? c->answer : "no member has replied yet");
@@ -333,22 +339,28 @@ static void describe_mount(struct reason *r, const char *dir, const char *proble
 
 static void judge_mount(const struct host *h, struct health *health)
 {
-    char dir[MOUNT_DIR_SIZE];
+    char dir[MOUNT_DIR_SIZE], command[ADVICE_SIZE];
     enum mounted mounted = mounted_check(h, dir);
     health->has_lost_mount = mounted != MOUNTED_FINE && mounted != MOUNTED_BIND_DEAD;
     if (mounted == MOUNTED_DEAD)
-        describe_mount(health_add_reason(health, IMPACT_MOUNT, "mount_dead",
-                                         "mount it again with paxfs mount DIR"),
+        describe_mount(health_add_reason(health, IMPACT_MOUNT, "mount_dead", "run %s",
+                                         remedy_mount(h, dir, command)),
                        dir, "belongs to a previous daemon; all calls fail");
-    if (mounted == MOUNTED_MISSING)
+    if (mounted == MOUNTED_MISSING && h->config.is_arbiter)
+        describe_mount(health_add_reason(health, IMPACT_DEGRADED, "mount_missing",
+                                         "remove its line from /etc/fstab"),
+                       dir, "is in /etc/fstab, but an arbiter has no files");
+    else if (mounted == MOUNTED_MISSING)
         describe_mount(health_add_reason(health, IMPACT_MOUNT, "mount_missing",
-                                         "run mount DIR, or remove its line from /etc/fstab"),
+                                         "run %s, or remove its line from /etc/fstab",
+                                         remedy_mount(h, dir, command)),
                        dir, "is in /etc/fstab but is not mounted");
     if (mounted == MOUNTED_DETACHED)
         describe_mount(
             health_add_reason(health, IMPACT_MOUNT, "mount_detached",
                               "unmount the bind mounts (see findmnt -t fuse.paxfs) or stop "
-                              "their pods, then run paxfs mount DIR"),
+                              "their pods, then run %s",
+                              remedy_mount(h, h->mount.dir, command)),
             dir, "is a bind mount whose source was unmounted");
     if (mounted == MOUNTED_BIND_DEAD)
         describe_mount(health_add_reason(health, IMPACT_DEGRADED, "bind_mount_dead",
@@ -360,10 +372,9 @@ static void judge_stopped_mount(const struct host *h, struct health *health)
 {
     if (!writebehind_report_is_stopped(h))
         return;
-    struct reason *r =
-        health_add_reason(health, IMPACT_MOUNT, "mount_stopped",
-                          "stop the programs that use it, run paxfs umount DIR, and mount "
-                          "it again; restarting the daemon does not help");
+    struct reason *r = health_add_reason(health, IMPACT_MOUNT, "mount_stopped",
+                                         "%s; restarting the daemon does not help",
+                                         remedy_new_mount(h, (char[ADVICE_SIZE]){0}));
     snprintf(r->text, sizeof r->text,
              "the mount on %.180s has lost changes, and fails every call with EIO", h->mount.dir);
 }
@@ -394,12 +405,9 @@ static void judge_fences(const struct host *h, struct health *health)
                                  : m->fences.needs_mount && h->peers[seat].status.mounted;
         if (!m->fences.is_host_fenced && !has_old_mount)
             continue;
-        struct reason *r = health_add_reason(
-            health, seat == h->self ? IMPACT_MOUNT : IMPACT_DEGRADED, "host_fenced",
-            m->fences.is_host_fenced
-                ? "stop the services on that host, run paxfs unfence NAME, and mount there again"
-                : "on that host, stop the programs that use the mount, run paxfs umount DIR, and "
-                  "mount it again");
+        struct reason *r =
+            health_add_reason(health, seat == h->self ? IMPACT_MOUNT : IMPACT_DEGRADED,
+                              "host_fenced", "%s", remedy_fence(h, seat, (char[ADVICE_SIZE]){0}));
         snprintf(r->text, sizeof r->text, "%s %s, so its mount fails every call with EIO", m->name,
                  m->fences.is_host_fenced ? "is fenced" : "was fenced");
     }
@@ -445,7 +453,8 @@ static void judge_quotas(const struct host *h, struct health *health)
         return;
     struct reason *r =
         health_add_reason(health, IMPACT_NONE, "quota_low",
-                          "delete files there, or raise the limit with paxfs quota set; at "
+                          "delete files there, or raise the limit with paxfs quota set DIR --bytes "
+                          "SIZE, or --inodes COUNT; at "
                           "100 %%, changes there fail with EDQUOT. See paxfs quota list");
     memcpy(r->text, text, sizeof text);
 }
@@ -459,7 +468,7 @@ void health_judge(const struct sources *s, struct health *health)
     } else if (!h->driver) {
         struct reason *r = health_add_reason(
             health, IMPACT_HOST, "not_formed",
-            "start paxfsd on every host; all members must connect once to form the cluster");
+            "run paxfs start on every host; all members must connect once to form the cluster");
         snprintf(r->text, sizeof r->text, "the cluster has not formed yet");
     }
     judge_own_address(h, health);
@@ -500,11 +509,12 @@ void health_judge(const struct sources *s, struct health *health)
     working_add_reasons(s, health);
     outage_add_reason(h, health);
     judge_quotas(h, health);
+    remedy_suggest_stale_access(h, health);
     if (http_error(s->http)) {
-        struct reason *r = health_add_reason(
-            health, IMPACT_NONE, "http_failed",
-            "free the port and restart paxfsd, choose another address with paxfsd "
-            "--http ADDR:PORT, or disable HTTP with --http off");
+        struct reason *r =
+            health_add_reason(health, IMPACT_NONE, "http_failed",
+                              "choose another address, or off, with paxfs config set http "
+                              "ADDR:PORT, or free the port and run paxfs restart");
         snprintf(r->text, sizeof r->text,
                  "metrics and the status page are unavailable: cannot listen on %s: %s",
                  http_address(s->http), strerror(-http_error(s->http)));

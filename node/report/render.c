@@ -11,6 +11,7 @@
 #include "base/units.h"
 #include "node/snapshots/job_report.h"
 #include "node/snapshots/tree_snapshot_summary.h"
+#include "node/state/advice.h"
 #include "rpc/admin.h"
 
 #define TEXT_ROOM 256
@@ -121,7 +122,7 @@ static void wrap(FILE *out, int indent, const char *raw)
 static void render_line(FILE *out, const char *what, const char *text)
 {
     fprintf(out, "  %-8s", what);
-    wrap(out, 10, text);
+    wrap(out, 10, ADVISED(text));
 }
 
 /* Whether the hosts encrypt, and which of them lack the newest key. */
@@ -202,7 +203,7 @@ static void render_head(FILE *out, const msgpack_object *status)
 /* Prints each problem, then what to do about it. */
 void render_reasons(FILE *out, const msgpack_object *status)
 {
-    char code[TEXT_ROOM], text[2 * TEXT_ROOM], todo[4 * TEXT_ROOM], line[4 * TEXT_ROOM];
+    char code[TEXT_ROOM], text[2 * TEXT_ROOM], todo[ADVICE_SIZE], line[4 * TEXT_ROOM];
     const msgpack_object_array *reasons = array_of(status, "reasons");
     for (uint32_t i = 0; reasons && i < reasons->size; i++) {
         const msgpack_object *reason = &reasons->ptr[i];
@@ -463,10 +464,10 @@ static void render_invited(FILE *out, const msgpack_object *status)
     char name[TEXT_ROOM];
     const msgpack_object_array *invited = array_of(admin_get(status, "membership"), "invited");
     for (uint32_t i = 0; invited && i < invited->size; i++)
-        fprintf(out,
-                "%-10s is invited, expires in %" PRIu64 " min; to cancel: paxfs member remove %s\n",
-                text_of(&invited->ptr[i], "name", name),
-                admin_get_u64(&invited->ptr[i], "open_for_s", 0) / 60, name);
+        advice_print(
+            out, "%-10s is invited, expires in %" PRIu64 " min; to cancel: paxfs member remove %s",
+            text_of(&invited->ptr[i], "name", name),
+            admin_get_u64(&invited->ptr[i], "open_for_s", 0) / 60, name);
 }
 
 void render_membership(FILE *out, const msgpack_object *status)
@@ -498,8 +499,8 @@ static void render_mount(FILE *out, const msgpack_object *status)
     char dir[PATH_ROOM], line[PATH_ROOM + TEXT_ROOM], for_ms[TEXT_ROOM];
     const msgpack_object *mount = admin_get(status, "mount");
     if (!is_map(mount)) {
-        snprintf(line, sizeof line, "not mounted; run mount -t paxfs %s DIR",
-                 admin_get_text(admin_get(status, "node"), "state_dir", dir, sizeof dir, "STATE"));
+        admin_get_text(admin_get(status, "node"), "state_dir", dir, sizeof dir, "STATE");
+        snprintf(line, sizeof line, "not mounted; run paxfs mount %s DIR", SHELL_WORD(dir));
         render_line(out, "mount", line);
         return;
     }
@@ -637,10 +638,10 @@ void render_ahead(FILE *out, const msgpack_object *ahead)
                 : "off: every change is on the disks of a majority before its call returns\n",
           out);
     if (why)
-        fprintf(out, "not in effect on this host, where every change is synchronous: %s\n", why);
+        advice_print(out, "not in effect on this host, where every change is synchronous: %s", why);
     if (!is_on && !admin_get_bool(ahead, "decided", true))
-        fputs("this is the default after an upgrade; to enable write-behind: paxfs ahead on\n",
-              out);
+        advice_print(
+            out, "this is the default after an upgrade; to enable write-behind: paxfs ahead on");
 }
 
 static const char *loss_text(const msgpack_object *loss, char out[2 * TEXT_ROOM])

@@ -11,6 +11,7 @@
 #include "fs/fuse/cache/kcache.h"
 #include "fs/store/locks.h"
 #include "fs/store/records/damage.h"
+#include "node/state/advice.h"
 #include "node/transfer/compactor.h"
 #include "node/host/room.h"
 #include "node/host/roster.h"
@@ -37,7 +38,7 @@ static void pack_health(struct buffer *b, const struct health *h)
         size_t map = pack_begin(b, NULL);
         pack_key_text(b, "code", h->reasons[i].code);
         pack_key_text(b, "text", h->reasons[i].text);
-        pack_key_text(b, "what_to_do", h->reasons[i].what_to_do);
+        pack_key_text(b, "what_to_do", ADVISED(h->reasons[i].what_to_do));
         pack_end_map(b, map);
     }
 }
@@ -291,6 +292,8 @@ static void pack_membership(struct buffer *b, const struct host *h)
     size_t map = pack_begin(b, "membership");
     pack_key_u64(b, "version", h->membership.version);
     pack_key_u64(b, "level", levels_now(h));
+    pack_key_text(b, "stale_access",
+                  h->membership.stale_access == STALE_ACCESS_ROOT ? "root" : "all");
     pack_key_u64(b, "from", h->membership.from);
     pack_key_u64(b, "voters", (uint64_t)__builtin_popcount(voters));
     pack_key_u64(b, "voters_up", (uint64_t)__builtin_popcount(roster_connected_of(h, voters)));

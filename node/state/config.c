@@ -151,7 +151,8 @@ static int read_failed(const struct config_complaint *to, const char *dir, int r
         return config_complain(
             to, rc,
             "%s/config: damaged or edited by hand, so this host's identity is unknown; restore the "
-            "file from a backup, or replace this member with paxfs member replace",
+            "file from a backup, or run on another host: paxfs member "
+            "replace OLD NEW",
             dir);
     return config_complain(to, rc, "%s/config: cannot be read: %s", dir, strerror(-rc));
 }
@@ -228,7 +229,8 @@ int config_load_any_copy(const char *dir, struct config *c, char *error, size_t 
     if (c->member_count == 0)
         return config_complain(&to, -EINPROGRESS,
                                "this host has not joined yet; run paxfs join --state %s --listen "
-                               "%s TOKEN, with a token from paxfs member add %s",
+                               "%s TOKEN, with a token from paxfs "
+                               "member add %s on a member",
                                dir, c->listen, c->name);
     c->asks_majority = read_asks_majority(dir);
     return 0;

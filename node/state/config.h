@@ -84,6 +84,9 @@ struct config {
 #define CONFIG_ARBITER_REFUSAL                                                                     \
     "this host is an arbiter and has no files; run the command on a host that stores them"
 
+/* Returns the text after "paxfs member add NAME" with which a removed host keeps its role. */
+const char *config_advise_role(const struct config *c);
+
 /* Is @name one for a member? */
 bool config_name_is_valid(const char *name);
 /* @text, "IPV4:PORT" or "[IPV6]:PORT", in the one way that it is written. False: it is neither, or

@@ -11,14 +11,18 @@ int config_mark_copy(const char *dir)
 
 const char *config_advise_copy(const char *dir, const char *name, char out[CONFIG_ADVICE_SIZE])
 {
-    (void)snprintf(
-        out, CONFIG_ADVICE_SIZE,
-        "%.200s is an outdated copy or a clone: the cluster has seen a later state of "
-        "%s. If the current one is on an unmounted disk, mount it and run paxfs start. "
-        "Otherwise move this one aside, and join with a token from: paxfs member replace "
-        "%s NEW (for a clone: paxfs member add NEW)",
-        dir, name, name);
+    (void)snprintf(out, CONFIG_ADVICE_SIZE,
+                   "%.200s is an outdated copy or a clone: the cluster has seen a later state of "
+                   "%s. If the current one is on an unmounted disk, mount it and run paxfs start. "
+                   "Otherwise move this one aside, and get a join token on a member: paxfs member "
+                   "replace %s NEW (for a clone: paxfs member add NEW)",
+                   dir, name, name);
     return out;
+}
+
+const char *config_advise_role(const struct config *c)
+{
+    return c->is_arbiter ? " --arbiter" : " (with --learner if it is not to vote)";
 }
 
 const char *config_advise_clone(const char *dir, const char *name, char out[CONFIG_ADVICE_SIZE])

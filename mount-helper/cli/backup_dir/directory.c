@@ -20,6 +20,7 @@
 #include "mount-helper/cli/common/own_state.h"
 #include "mount-helper/complain.h"
 #include "mount-helper/daemon.h"
+#include "node/state/advice.h"
 
 #define SETTINGS_FILE "paxfs-backups"
 #define LOCK_FILE     "paxfs-backups.lock"
@@ -207,6 +208,7 @@ int backup_dir_check_cluster(struct backup_dir *d)
 {
     struct admin_response status;
     char id[BACKUP_ID_SIZE + 1] = "";
+    advice_set_state(d->state_dir);
     if (asking_call(d->state_dir, "status", NULL, STATUS_MS, &status) < 0)
         return -1;
     admin_get_text(&status.result, "cluster_id", id, sizeof id, "");

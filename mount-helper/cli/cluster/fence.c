@@ -9,6 +9,7 @@
 #include "mount-helper/cli/common/asking.h"
 #include "mount-helper/cli/common/locate.h"
 #include "mount-helper/cli/common/usage.h"
+#include "node/state/advice.h"
 
 static const char fence_usage[] =
     "usage: paxfs fence HOST [--state DIR|MNT] [--json]     stop all changes by a host\n"
@@ -22,7 +23,7 @@ static const char fence_usage[] =
 static const char unfence_usage[] =
     "usage: paxfs unfence HOST [--state DIR|MNT] [--json]\n"
     "End the fence of paxfs fence. A mount from before the fence continues to fail, so that the\n"
-    "programs that were using it cannot resume. Stop them, and then mount again on HOST.\n";
+    "programs that were using it cannot resume. Stop them, then unmount and mount on HOST.\n";
 
 static void print_change(FILE *out, const msgpack_object *result)
 {
@@ -30,11 +31,13 @@ static void print_change(FILE *out, const msgpack_object *result)
     bool is_changed = admin_get_bool(result, "changed", false);
     admin_get_text(result, "name", name, sizeof name, "");
     if (admin_get_bool(result, "fenced", false))
-        fprintf(out, "%s is %s: none of its changes take effect until paxfs unfence %s\n", name,
-                is_changed ? "fenced" : "already fenced", name);
+        advice_print(out, "%s is %s: none of its changes take effect until paxfs unfence %s", name,
+                     is_changed ? "fenced" : "already fenced", name);
     else if (is_changed)
-        fprintf(out, "%s is no longer fenced; stop its old services, then mount there again\n",
-                name);
+        fprintf(
+            out,
+            "%s is no longer fenced; stop its old services, then unmount and mount there again\n",
+            name);
     else
         fprintf(out, "%s is not fenced\n", name);
 }
@@ -51,8 +54,8 @@ static void print_list(FILE *out, const msgpack_object *result)
             fprintf(out, "%s\n", name);
         for (uint32_t k = 0; k < units->size; k++)
             if (units->ptr[k].type == MSGPACK_OBJECT_STR)
-                fprintf(stderr, "fenced service on %s: %.*s\n", name,
-                        (int)units->ptr[k].via.str.size, units->ptr[k].via.str.ptr);
+                advice_print(stderr, "fenced service on %s: %.*s", name,
+                             (int)units->ptr[k].via.str.size, units->ptr[k].via.str.ptr);
     }
 }
 

@@ -243,7 +243,7 @@ static void print_others(const struct arguments *a, const struct config *c)
     for (uint32_t i = 0; i < c->member_count; i++)
         if (i != c->self)
             printf("  paxfs init %s%s%s--name %s --cluster %s %s%s%s%s%s\n",
-                   a->starts ? "" : "--state ", a->starts ? "" : ESCAPED(a->state),
+                   a->starts ? "" : "--state ", a->starts ? "" : ESCAPED(SHELL_WORD(a->state)),
                    a->starts ? "" : " ", c->members[i].name, a->cluster,
                    a->durable ? "--durable " : "", a->durable ? a->durable : "",
                    a->durable ? " " : "", a->plain_text ? "--insecure-plain-text" : "--key ",
@@ -328,13 +328,14 @@ static int start(const struct arguments *a, const struct config *c, bool is_new)
 static void print_durable(const struct arguments *a, const struct config *c, bool is_begun)
 {
     if (is_begun && a->durable)
-        printf("--durable is ignored because the cluster already exists; use: paxfs ahead "
-               "on|off\n");
+        advice_print(stdout,
+                     "--durable is ignored because the cluster already exists; use: paxfs ahead %s",
+                     choice_parse(a->durable) == CHOICE_RETURN ? "off" : "on");
     if (is_begun)
         return;
     if (c->durable == CHOICE_RETURN)
-        printf("every change is on the disks of a majority before its call returns; to enable "
-               "write-behind, which is faster: paxfs ahead on\n");
+        advice_print(stdout, "every change is on the disks of a majority before its call returns; "
+                             "to enable write-behind, which is faster: paxfs ahead on");
     else
         printf("write-behind is on: a returned change survives the failure of a minority of the "
                "voters, and after fsync a power cut of all hosts; see: paxfs ahead --help\n");
@@ -355,7 +356,9 @@ static void print_made(const struct arguments *a, const struct config *c, bool i
                "read and modify all files\n");
     if (c->member_count == 1 && address_is_loopback(self->address))
         printf("WARNING: this is a loopback address, so other machines cannot connect or join; to "
-               "change it, run: paxfs init --listen ADDR\n");
+               "change it, run: paxfs init --listen ADDR%s%s%s\n",
+               a->plain_text ? " --insecure-plain-text" : "", a->starts ? "" : " --state ",
+               a->starts ? "" : ESCAPED(SHELL_WORD(state)));
     shared_disk_warn(a->state);
     print_durable(a, c, is_begun);
     if (c->member_count > 1 && !a->has_key)
@@ -402,6 +405,7 @@ int command_init(int argc, char **argv)
     struct addresses addresses;
     bool goes_on;
     read_arguments(argc, argv, &a);
+    advice_set_state(a.state ? a.state : HOST_STATE_DIR);
     if (check_arguments(&a) < 0 || (a.starts && !host_is_for_user("init")) ||
         fill_in(&a, &former, &addresses) < 0 || make(&a, &former, &c, &goes_on) < 0)
         return EXIT_FAILED;

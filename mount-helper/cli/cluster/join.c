@@ -74,7 +74,7 @@ static void print_done(const struct arguments *a, const struct token *token, con
         printf("%s is an arbiter, listening on %s; it stores no files and has no mount\n",
                token->name, address);
         if (a->state)
-            printf("next: paxfs start --state %s\n", ESCAPED(a->state));
+            printf("next: paxfs start --state %s\n", ESCAPED(SHELL_WORD(a->state)));
         else
             report_joined(HOST_STATE_DIR, VOTES_MS);
         return;
@@ -93,7 +93,9 @@ static void print_done(const struct arguments *a, const struct token *token, con
         snprintf(state, sizeof state, "%s", a->state);
     printf("%s is a member; its state is in %s\n", token->name, ESCAPED(state));
     host_suggest_mount(state);
-    printf("the daemon first copies the files from the cluster; for progress, run: paxfs status\n");
+    advice_print(
+        stdout,
+        "the daemon first copies the files from the cluster; for progress, run: paxfs status");
 }
 
 /* The address at which others reach this host: the one that it has towards the first of them that
@@ -130,6 +132,7 @@ int command_join(int argc, char **argv)
         return EXIT_FAILED;
     }
     const char *state_dir = a.state ? a.state : HOST_STATE_DIR;
+    advice_set_state(state_dir);
     if (choose_address(&a, &token, address) < 0)
         return EXIT_FAILED;
     bool has_port = a.listen && naming_has_port(a.listen);

@@ -68,8 +68,8 @@ static void complain_of_refusal(const struct token *token, int rc, const char *r
                  "this host, or create a new token on a host of the cluster: paxfs member add NAME",
                  token->name);
     else
-        complain("join: the cluster rejected the request: %s; try again, or create a new token: "
-                 "paxfs member add %s",
+        complain("join: the cluster rejected the request: %s; try again, or create a new token on "
+                 "a member: paxfs member add %s, with --learner or --arbiter as before",
                  reason, token->name);
 }
 

@@ -14,6 +14,7 @@
 #include "mount-helper/complain.h"
 #include "mount-helper/cli/common/locate.h"
 #include "mount-helper/cli/common/usage.h"
+#include "node/state/advice.h"
 
 #define ROTATE_MS 20000 /* the daemon answers within 10 s */
 
@@ -30,11 +31,12 @@ static void print_done(FILE *out, const msgpack_object *result)
     uint64_t number = admin_get_u64(result, "number", 0);
     admin_get_text(result, "missing", missing, sizeof missing, "");
     if (missing[0])
-        fprintf(out,
-                "key %" PRIu64
-                " is in use; %s will receive it after reconnecting, and the previous key stays "
-                "valid until then. If a host will not return, run: paxfs member remove NAME\n",
-                number, missing);
+        advice_print(
+            out,
+            "key %" PRIu64
+            " is in use; %s will receive it after reconnecting, and the previous key stays "
+            "valid until then. If a host will not return, run: paxfs member remove NAME",
+            number, missing);
     else
         fprintf(out,
                 "key %" PRIu64

@@ -18,6 +18,7 @@
 #include "mount-helper/cli/common/locate.h"
 #include "mount-helper/cli/common/naming.h"
 #include "node/report/render.h"
+#include "node/state/advice.h"
 #include "node/state/config.h"
 #include "rpc/admin.h"
 
@@ -37,8 +38,8 @@ static const char usage[] =
     "--arbiter, with add or replace, invites a third voter that stores no files.\n"
     "--force lets set-addr exchange addresses with a member that is running.\n"
     "--shrink confirms a new voter whose small disk sharply reduces the capacity.\n"
-    "All subcommands accept --state DIR|MNT, work on any host of the cluster, and can be "
-    "repeated.\n";
+    "All subcommands accept --state DIR|MNT, and can be repeated. An arbiter can run\n"
+    "only ls.\n";
 
 struct arguments {
     const char *state, *verb;
@@ -69,11 +70,16 @@ static void print_token(const struct arguments *a, const msgpack_object *result,
            (admin_get_u64(result, "expires_s", 0) + 1800) / 3600, token);
     struct token parsed;
     if (token_parse(token, &parsed) == 0 && joining_is_local(&parsed))
-        printf("WARNING: the token works only on this machine, because the members use loopback "
-               "addresses (%s); to change them, run: paxfs member set-addr\n",
-               parsed.addresses[0]);
+        advice_print(stdout,
+                     "WARNING: the token works only on this machine, because the members use "
+                     "loopback addresses (%s); to change them, run: paxfs member set-addr NAME "
+                     "ADDR:PORT",
+                     parsed.addresses[0]);
     if (a->learner)
-        puts("it joins as a learner, and does not vote until you run: paxfs member promote");
+        advice_print(
+            stdout,
+            "it joins as a learner, and does not vote until you run: paxfs member promote %s",
+            a->operands[0]);
     else if (a->arbiter)
         puts("it becomes the arbiter automatically, once both hosts that store the files are up");
     else if (strcmp(a->verb, "replace") == 0)
@@ -85,10 +91,10 @@ static void print_token(const struct arguments *a, const msgpack_object *result,
 static void print_done(const msgpack_object *result)
 {
     char did[512], missing[512];
-    puts(admin_get_text(result, "did", did, sizeof did, "done"));
+    advice_print(stdout, "%s", admin_get_text(result, "did", did, sizeof did, "done"));
     admin_get_text(result, "missing", missing, sizeof missing, "");
     if (missing[0])
-        puts(missing);
+        advice_print(stdout, "%s", missing);
 }
 
 static int pack_request(const struct arguments *a, const struct change *c, struct buffer *params)
@@ -179,6 +185,7 @@ static void print_members_json(FILE *out, const msgpack_object *status)
 static int list(const struct arguments *a, const char *state_dir)
 {
     asking_catch_up(state_dir);
+    advice_set_arbiter(config_is_arbiter(state_dir));
     return asking_print(state_dir, "status", NULL, CHANGE_MS,
                         a->json ? print_members_json : render_membership);
 }

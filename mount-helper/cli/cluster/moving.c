@@ -106,7 +106,7 @@ static int resume(const char *state_dir, const char *name, const char *address)
         return EXIT_FAILED;
     printf("%s listens on %s\n", name, address);
     fflush(stdout);
-    int rc = register_address(state_dir, name, address);
+    int rc = config_is_arbiter(state_dir) ? -EPERM : register_address(state_dir, name, address);
     if (rc < 0 && config_load(state_dir, &config, error, sizeof error) == -EPERM) {
         complain("member set-addr: %s", error);
         return EXIT_FAILED;

@@ -17,6 +17,7 @@
 #include "mount-helper/cli/common/locate.h"
 #include "mount-helper/cli/common/usage.h"
 #include "mount-helper/complain.h"
+#include "mount-helper/mount_fault.h"
 #include "rpc/quota/ownership.h"
 
 enum { REPLY_MS = 30000, POLL_US = 100000, CELL_SIZE = UNITS_TEXT_SIZE };
@@ -210,7 +211,8 @@ static int locate(struct target *t, const char *given)
 {
     char path[PATH_MAX];
     if (!realpath(t->dir, path)) {
-        complain("quota: %s: %s; check the path", t->dir, strerror(errno));
+        if (!mount_fault_report_at("quota", t->dir))
+            complain("quota: %s: %s; check the path", t->dir, strerror(errno));
         return -ENOENT;
     }
     char own[PATH_MAX];

@@ -13,6 +13,7 @@
 #include "mount-helper/cli/common/usage.h"
 #include "mount-helper/complain.h"
 #include "node/report/render.h"
+#include "node/state/advice.h"
 #include "rpc/admin.h"
 
 #define REPLY_MS 15000 /* the daemon replies within 10 s */
@@ -36,18 +37,21 @@ static void print_versions(FILE *out, const msgpack_object *status)
     admin_get_text(admin_get(status, "node"), "version", running, sizeof running, PAXFS_VERSION);
     render_versions(out, status);
     if (strcmp(running, PAXFS_VERSION) != 0)
-        fprintf(out,
-                "this host has " PAXFS_VERSION
-                " installed, but its daemon still runs version %s; run paxfs restart or, if that "
-                "fails, paxfs stop, then paxfs start\n",
-                running);
-    if (level < level_known())
-        fprintf(out,
-                "when all hosts are up and run " PAXFS_VERSION
-                ", the feature level rises to %u within a minute; to raise it immediately, run: "
-                "paxfs upgrade finish\n"
-                "until then, a host can be downgraded to the previous version\n",
-                level_known());
+        advice_print(
+            out,
+            "this host has " PAXFS_VERSION
+            " installed, but its daemon still runs version %s; run paxfs restart or, if that "
+            "fails, paxfs stop, then paxfs start",
+            running);
+    if (level >= level_known())
+        return;
+    advice_set_arbiter(admin_get_bool(admin_get(status, "node"), "arbiter", false));
+    advice_print(out,
+                 "when all hosts are up and run " PAXFS_VERSION
+                 ", the feature level rises to %u within a minute; to raise it immediately, run: "
+                 "paxfs upgrade finish",
+                 level_known());
+    fputs("until then, a host can be downgraded to the previous version\n", out);
 }
 
 int command_upgrade(int argc, char **argv)

@@ -6,6 +6,7 @@
 #include "base/exit_codes.h"
 #include "mount-helper/complain.h"
 #include "mount-helper/daemon.h"
+#include "node/state/advice.h"
 #include "node/state/config.h"
 #include "node/state/known.h"
 #include "node/state/names.h"
@@ -57,18 +58,19 @@ const char *asking_problem(const char *state_dir, int rc, char out[ASKING_PROBLE
     else if (asking_found_none(rc) && was_removed(state_dir, &c))
         snprintf(out, ASKING_PROBLEM_SIZE,
                  "no daemon is running on %s: this host was removed from the cluster. To join "
-                 "again, move that directory away, and run on another host: paxfs member add %s",
-                 state_dir, c.name);
+                 "again, move that directory away, and run on another host: paxfs member add %s%s",
+                 state_dir, c.name, config_advise_role(&c));
     else if (asking_found_none(rc) && asking_has_lost_address(state_dir, &c))
         snprintf(out, ASKING_PROBLEM_SIZE,
                  "no daemon is running on %s, and none can start, because this host does not have "
                  "its address %s. Assign that address and run paxfs start, or register the new "
                  "one: paxfs member set-addr %s ADDR:PORT --state %s. %s",
-                 state_dir, c.listen, c.name, state_dir,
+                 state_dir, c.listen, c.name, SHELL_WORD(state_dir),
                  config_advise_clone(state_dir, c.name, advice));
     else if (asking_found_none(rc))
         snprintf(out, ASKING_PROBLEM_SIZE,
-                 "no daemon is running on %s; start it: paxfs mount %s MNT", state_dir, state_dir);
+                 "no daemon is running on %s; start it: paxfs start --state %s", state_dir,
+                 SHELL_WORD(state_dir));
     else if (rc == -EACCES)
         snprintf(out, ASKING_PROBLEM_SIZE,
                  "cannot connect to the daemon of %s: %s; run the command as root", state_dir,

@@ -153,8 +153,8 @@ void host_suggest_mount(const char *state_dir)
     snprintf(dir, sizeof dir, "/srv/%s", is_instance ? state_dir + strlen(instance) : "shared");
     if (mountinfo_at(dir, &taken) == 0)
         snprintf(dir, sizeof dir, "MOUNTPOINT");
-    printf("next: paxfs mount %s %s      (or: mount -t paxfs %s %s)\n", ESCAPED(state_dir),
-           ESCAPED(dir), ESCAPED(state_dir), ESCAPED(dir));
+    advice_print(stdout, "next: paxfs mount %s %s      (or: mount -t paxfs %s %s)",
+                 SHELL_WORD(state_dir), SHELL_WORD(dir), SHELL_WORD(state_dir), SHELL_WORD(dir));
 }
 
 bool host_is_for_user(const char *verb)

@@ -6,8 +6,8 @@
 #include <stdbool.h>
 
 #include "base/limits.h"
+#include "node/state/advice.h"
 
-#define HOST_STATE_DIR "/var/lib/paxfs" /* also in packaging/CMakeLists.txt */
 #define HOST_PORT      "7600"
 
 /* Is there something that began as a state directory at HOST_STATE_DIR? */

@@ -16,6 +16,7 @@
 #include "mount-helper/cli/common/own_state.h"
 #include "mount-helper/cli/common/unmounted.h"
 #include "fs/fuse/system/mountinfo.h"
+#include "mount-helper/mount_fault.h"
 
 bool locate_current(struct mountinfo *mount)
 {
@@ -110,6 +111,8 @@ static void name_choice(const char *state_dir)
 int locate_default(bool uses_current, char *out)
 {
     int rc = locate_only_mount(uses_current, out);
+    if (rc >= 0)
+        advice_set_state(out);
     if (rc == 0)
         name_choice(out);
     if (rc == 1)
@@ -138,6 +141,7 @@ int locate_state_dir(const char *given, char *out)
                  out);
         return -ENODEV;
     }
+    advice_set_state(out);
     return 0;
 }
 
@@ -156,13 +160,15 @@ static int locate_file(const char *verb, const char *file, bool follow, char *st
     struct mountinfo mount;
     if (fstatat(AT_FDCWD, file, &status, follow ? 0 : AT_SYMLINK_NOFOLLOW) < 0) {
         int rc = -errno;
-        complain("%s: %s: %s; check the path", verb, file, strerror(-rc));
+        if (!mount_fault_report_at(verb, file))
+            complain("%s: %s: %s; check the path", verb, file, strerror(-rc));
         return rc;
     }
     *ino = status.st_ino;
     for (unsigned i = 0; mountinfo_paxfs(i, &mount) == 0; i++) {
         if (makedev(mount.major, mount.minor) == status.st_dev) {
             memcpy(state_dir, mount.source, sizeof mount.source);
+            advice_set_state(state_dir);
             return 0;
         }
     }

@@ -23,6 +23,7 @@
 #include "mount-helper/cli/common/usage.h"
 #include "mount-helper/fstab.h"
 #include "node/report/render.h"
+#include "node/state/advice.h"
 #include "rpc/admin.h"
 
 #define STATUS_MS 5000
@@ -49,14 +50,26 @@ static int print_answer(const char *method, struct admin_response *response, pri
 static void print_no_daemon(const char *state_dir)
 {
     struct config c;
-    fputs("{\"health\":\"no daemon\"", stdout);
-    if (asking_has_lost_address(state_dir, &c))
-        printf(",\"reasons\":[{\"code\":\"address_lost\",\"text\":\"this host does not have its "
-               "address %s, so no daemon can start\",\"what_to_do\":\"assign that address and run "
-               "paxfs start, or run on this host: paxfs member set-addr %s ADDR:PORT. A clone "
-               "must instead join as a new member\"}]",
-               c.listen, c.name);
-    puts("}");
+    struct buffer b = {0};
+    char text[512];
+    size_t map = pack_begin(&b, NULL);
+    pack_key_text(&b, "health", "no daemon");
+    if (asking_has_lost_address(state_dir, &c)) {
+        pack_text(&b, "reasons");
+        pack_array(&b, 1);
+        pack_map(&b, 3);
+        pack_key_text(&b, "code", "address_lost");
+        snprintf(text, sizeof text,
+                 "this host does not have its address %s, so no daemon can start", c.listen);
+        pack_key_text(&b, "text", text);
+        snprintf(text, sizeof text,
+                 "assign that address and run paxfs start, or run on this host: paxfs member "
+                 "set-addr %s ADDR:PORT. A clone must instead join as a new member",
+                 c.name);
+        pack_key_text(&b, "what_to_do", ADVISED(text));
+    }
+    pack_end_map(&b, map);
+    print_packed(stdout, &b, print_json);
 }
 
 /* Before version 0.12.0, the key is missing, and the verdict ignores the mount. */
@@ -137,7 +150,8 @@ static bool is_fetching(const msgpack_object *status)
 static void print_joined(FILE *out, const msgpack_object *status)
 {
     if (is_fetching(status))
-        fputs("the daemon is still copying the files; for its progress, run: paxfs status\n", out);
+        advice_print(out,
+                     "the daemon is still copying the files; for its progress, run: paxfs status");
     else if (!is_settled(status))
         render_reasons(out, status);
     render_quorum(out, status);
@@ -145,18 +159,19 @@ static void print_joined(FILE *out, const msgpack_object *status)
 
 /* Polls until the cluster has settled or @wait_ms has passed, and prints that status. With
  * @follows_fetch, the time during which a snapshot arrives does not count. */
-static void await_settled(const char *state_dir, int wait_ms, bool follows_fetch,
+static bool await_settled(const char *state_dir, int wait_ms, bool follows_fetch,
                           print_value *print)
 {
     uint64_t wait_ns = (uint64_t)wait_ms * NS_PER_MS, deadline = clock_now_ns() + wait_ns;
     struct admin_response response;
-    bool ends = false;
+    bool ends = false, has_settled = false;
     while (!ends && admin_call(state_dir, "status", NULL, -1, STATUS_MS, &response) == 0) {
         if (follows_fetch && is_fetching(&response.result)) {
             progress_update_from("copying", admin_get(&response.result, "snapshot"));
             deadline = clock_now_ns() + wait_ns;
         }
-        ends = is_settled(&response.result) || clock_now_ns() >= deadline;
+        has_settled = is_settled(&response.result);
+        ends = has_settled || clock_now_ns() >= deadline;
         if (ends) {
             progress_erase();
             print(stdout, &response.result);
@@ -166,11 +181,12 @@ static void await_settled(const char *state_dir, int wait_ms, bool follows_fetch
         admin_response_deinit(&response);
     }
     progress_erase();
+    return has_settled;
 }
 
-void report_quorum(const char *state_dir, int wait_ms)
+bool report_quorum(const char *state_dir, int wait_ms)
 {
-    await_settled(state_dir, wait_ms, false, render_quorum);
+    return await_settled(state_dir, wait_ms, false, render_quorum);
 }
 
 void report_joined(const char *state_dir, int wait_ms)

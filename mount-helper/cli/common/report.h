@@ -12,8 +12,9 @@ bool report_is_participating(const msgpack_object *status);
 int report_status(const char *state_dir, bool json);
 int report_verify(const char *state_dir, bool json);
 /* One line: how many voters are up, and may be lost. Gives a cluster that is on its way
- * (connecting, a host that has just joined fetches its files) until @wait_ms. */
-void report_quorum(const char *state_dir, int wait_ms);
+ * (connecting, a host that has just joined fetches its files) until @wait_ms.
+ * Returns true if the cluster has settled with a quorum. */
+bool report_quorum(const char *state_dir, int wait_ms);
 /* The same after `paxfs join`. On a terminal, it also waits for the files and shows progress. */
 void report_joined(const char *state_dir, int wait_ms);
 

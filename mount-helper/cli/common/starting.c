@@ -9,11 +9,17 @@
 #include <unistd.h>
 
 #include "base/escape.h"
+#include "mount-helper/cli/common/asking.h"
 #include "mount-helper/cli/common/report.h"
 #include "mount-helper/complain.h"
+#include "mount-helper/containers.h"
 #include "mount-helper/daemon.h"
 #include "mount-helper/fstab.h"
+#include "mount-helper/kept_options.h"
+#include "mount-helper/mount_fault.h"
 #include "mount-helper/mounting.h"
+#include "node/report/render.h"
+#include "node/state/advice.h"
 
 #define CONNECTS_MS 2000 /* time for a new daemon to connect to its peers */
 
@@ -30,7 +36,7 @@ int starting_daemon(const char *verb, const char *state_dir)
 
 /* Runs mount(8), which takes the options from /etc/fstab. Returns 0, or -EIO after an error was
  * printed. */
-static int mount_by_fstab(const char *dir)
+static int mount_by_fstab(const char *state_dir, const char *dir)
 {
     char *arguments[] = {(char *)"mount", (char *)dir, NULL};
     pid_t child;
@@ -38,26 +44,81 @@ static int mount_by_fstab(const char *dir)
     fflush(NULL);
     int rc = posix_spawnp(&child, arguments[0], NULL, NULL, arguments, environ);
     if (rc != 0)
-        complain("cannot run mount(8): %s; run instead: paxfs mount %s", strerror(rc), dir);
+        complain("cannot run mount(8): %s; run instead: paxfs mount %s %s", strerror(rc),
+                 SHELL_WORD(state_dir), SHELL_WORD(dir));
     else if (waitpid(child, &status, 0) == child && status == 0)
         return 0;
     else if (!fstab_has_helper())
-        complain("mount(8) cannot find /sbin/mount.paxfs; link it there, or run: paxfs mount %s",
-                 dir);
+        complain("mount(8) cannot find /sbin/mount.paxfs; link it there, or run: paxfs mount %s %s",
+                 SHELL_WORD(state_dir), SHELL_WORD(dir));
     return -EIO;
+}
+
+static int mount_as_before(const char *state_dir, const char *dir, bool is_listed)
+{
+    char kept[OPTIONS_TEXT_SIZE], listed[OPTIONS_TEXT_SIZE], log_path[PATH_MAX + 16];
+    kept_options_find(state_dir, dir, kept);
+    (void)fstab_options("/etc/fstab", state_dir, dir, listed, sizeof listed);
+    if (is_listed && kept_options_have_same_effect(kept, listed))
+        return mount_by_fstab(state_dir, dir);
+    if (containers_prevent_mount(state_dir))
+        return -EBUSY;
+    printf("keeping earlier options: %s\n", kept[0] ? ESCAPED(kept) : "defaults");
+    snprintf(log_path, sizeof log_path, "%s/paxfsd.log", state_dir);
+    const struct mounting m = {.launch = {.state_dir = state_dir, .log_path = log_path},
+                               .dir = dir,
+                               .options = kept_options_parse(kept)};
+    return mounting_mount(&m) == MOUNT_OK ? 0 : -EIO;
 }
 
 int starting_mount(const char *state_dir)
 {
     char dir[PATH_MAX];
-    bool has_mount = geteuid() == 0 && fstab_find("/etc/fstab", state_dir, dir) == 0;
-    if (has_mount && mounting_state(dir, state_dir) != MOUNT_OURS && mount_by_fstab(dir) < 0)
+    bool is_listed = geteuid() == 0 && !config_is_arbiter(state_dir) &&
+                     fstab_find("/etc/fstab", state_dir, dir) == 0;
+    bool has_dir = is_listed || kept_options_last_dir(state_dir, dir);
+    enum mount_state state = has_dir ? mounting_state(dir, state_dir) : MOUNT_NONE;
+    bool mounts = is_listed ? state != MOUNT_OURS : state == MOUNT_DEAD;
+    if (mounts && mount_as_before(state_dir, dir, is_listed) < 0)
         return -EIO;
-    if (has_mount)
+    if (mounts || state == MOUNT_OURS)
         printf("paxfsd is running; %s is mounted\n", ESCAPED(dir));
+    else if (has_dir && state == MOUNT_NONE)
+        advice_print(stdout, "paxfsd is running; to mount as before, run: paxfs mount %s %s",
+                     SHELL_WORD(state_dir), SHELL_WORD(dir));
     else
         printf("paxfsd is running\n");
+    return starting_report("start", state_dir);
+}
+
+/* With these reasons, a host is connected but cannot do its part. */
+static bool has_disk_problem(const msgpack_object *status)
+{
+    char code[32];
+    const msgpack_object_array *reasons = admin_get_array(status, "reasons");
+    for (uint32_t i = 0; i < reasons->size; i++) {
+        admin_get_text(&reasons->ptr[i], "code", code, sizeof code, "");
+        if (strcmp(code, "disk_short") == 0 || strcmp(code, "quarantined") == 0)
+            return true;
+    }
+    return false;
+}
+
+int starting_report(const char *verb, const char *state_dir)
+{
+    struct admin_response status;
     fflush(stdout);
-    report_quorum(state_dir, CONNECTS_MS);
+    if (daemon_status(state_dir, &status) < 0)
+        return 0;
+    bool is_impaired = has_disk_problem(&status.result);
+    if (is_impaired)
+        render_reasons(stdout, &status.result);
+    admin_response_deinit(&status);
+    if (!is_impaired && report_quorum(state_dir, CONNECTS_MS))
+        (void)asking_catch_up(state_dir); /* it may have been fenced while it was down */
+    char dir[PATH_MAX];
+    if (mounting_of_daemon(state_dir, dir) == DAEMON_MOUNTED)
+        return mount_fault_report(verb, state_dir) ? -EIO : 0;
+    (void)mount_fault_report("warning", state_dir);
     return 0;
 }

@@ -196,7 +196,7 @@ int dev_node_kill(const struct dev_node *n)
     if (daemon_wait_gone(pid, KILL_MS) == 0)
         return 0;
     complain("%s (pid %d) is blocked in the kernel and did not exit on SIGKILL; to release it, "
-             "run: paxfs dev start %s",
+             "run: paxfs dev start %s, with the same --dir",
              n->name, (int)pid, n->name);
     return -ETIMEDOUT;
 }

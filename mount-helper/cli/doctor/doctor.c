@@ -14,6 +14,7 @@
 #include "mount-helper/cli/common/locate.h"
 #include "mount-helper/cli/common/own_state.h"
 #include "mount-helper/cli/common/usage.h"
+#include "node/state/advice.h"
 
 #define STATUS_MS 2000
 #define CHECKS_S  60 /* for all checks, in case reads from a disk hang too */
@@ -51,10 +52,11 @@ static void look_at_paxfs(struct doctor *d)
     if (rc < 0) {
         findings_add(&d->findings, FINDING_FAIL, "state",
                      rc == -EACCES ? "run this as the owner of the state directory, or as root"
-                                   : "run paxfs fsck, and see docs/TROUBLESHOOTING.md",
+                                   : "run paxfs fsck STATE_DIR, and see docs/TROUBLESHOOTING.md",
                      "%s", error);
         return;
     }
+    advice_set_arbiter(d->config.is_arbiter);
     doctor_look_at_state(d);
     if (!d->config.is_arbiter)
         doctor_look_at_mount(d);

@@ -4,6 +4,7 @@
 #include <math.h>
 #include <string.h>
 
+#include "base/escape.h"
 #include "rpc/blocking.h"
 
 #define EXAMINE_MS   5000
@@ -60,7 +61,7 @@ void doctor_look_at_way(struct findings *f, const char *name, const char *addres
                      (double)ns / NS_PER_MS);
     else
         findings_add(f, FINDING_WARN, name,
-                     rc == -ECONNREFUSED ? "start paxfsd on that host"
+                     rc == -ECONNREFUSED ? "run paxfs start on that host"
                                          : "start that host, and open the port in its firewall",
                      "cannot connect to %s: %s", address, strerror(-rc));
 }
@@ -181,5 +182,6 @@ void doctor_tell_newcomer(const char *state_dir)
     admin_response_deinit(&examined);
     for (uint32_t i = 0; i < f.count; i++)
         if (f.list[i].level != FINDING_OK)
-            printf("WARNING: %s: %s; %s\n", f.list[i].about, f.list[i].text, f.list[i].what_to_do);
+            printf("WARNING: %s: %s; %s\n", f.list[i].about, ESCAPED(f.list[i].text),
+                   ESCAPED(f.list[i].what_to_do));
 }

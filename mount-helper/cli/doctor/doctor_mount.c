@@ -15,6 +15,7 @@
 #include "mount-helper/mounting.h"
 #include "fs/fuse/system/mountinfo.h"
 #include "mount-helper/mountpoint.h"
+#include "node/state/advice.h"
 
 #define ANSWER_MS 1000
 
@@ -92,17 +93,25 @@ static void look_under(struct findings *f, const char *dir, DIR *under, bool is_
                      is_mounted ? "under the mount " : "", dir, names, count > 3 ? ", ..." : "");
 }
 
+static const char *advise_mount(const char *state_dir, const char *dir, char out[ADVICE_SIZE])
+{
+    snprintf(out, ADVICE_SIZE, "mount again: paxfs mount %s %s", SHELL_WORD(state_dir),
+             SHELL_WORD(dir));
+    return out;
+}
+
 static void look_at_mounted(struct findings *f, const struct mountinfo *mount)
 {
     int rc = mounting_await_usable(mount->dir, ANSWER_MS);
     if (rc == -ENOTCONN || rc == -ECONNABORTED)
-        findings_add(f, FINDING_FAIL, "mount", "mount again, which detaches the dead mount",
+        findings_add(f, FINDING_FAIL, "mount",
+                     advise_mount(mount->source, mount->dir, (char[ADVICE_SIZE]){0}),
                      "the daemon that served %s has exited", mount->dir);
     else if (rc == -ETIMEDOUT)
         findings_add(f, FINDING_FAIL, "mount", "to find the cause, run: paxfs status",
                      "calls on %s are blocked", mount->dir);
     else if (rc < 0)
-        findings_add(f, FINDING_FAIL, "mount", "see the daemon's log", "cannot access %s: %s",
+        findings_add(f, FINDING_FAIL, "mount", "see paxfs status", "cannot access %s: %s",
                      mount->dir, strerror(-rc));
     else
         findings_add(f, FINDING_OK, "mount", NULL, "%s is responding", mount->dir);
@@ -123,7 +132,8 @@ void doctor_look_at_mount(struct doctor *d)
         findings_add(f, FINDING_FAIL, "mount", "create it with mkdir -p",
                      "%s, the mount point in /etc/fstab, is not a directory", dir);
     } else {
-        findings_add(f, FINDING_WARN, "mount", "mount it: mount -t paxfs -a",
+        findings_add(f, FINDING_WARN, "mount",
+                     advise_mount(d->state_dir, dir, (char[ADVICE_SIZE]){0}),
                      "%s is listed in /etc/fstab but is not mounted", dir);
         look_under(f, dir, opendir(dir), false);
     }

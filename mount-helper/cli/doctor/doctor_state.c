@@ -152,12 +152,14 @@ static void look_at_running_address(struct findings *f, const char *address)
     int rc = blocking_reach(address, "", REACH_NS, &ns);
     if (!address_is_here(address))
         findings_add(f, FINDING_FAIL, "address",
-                     "restore the address, or set the new address: paxfs member set-addr",
+                     "restore the address, or set the new address: paxfs member set-addr "
+                     "NAME ADDR:PORT",
                      "this host no longer has its address %s", address);
     else if (rc < 0)
         findings_add(
             f, FINDING_FAIL, "address",
-            "see paxfs status; if this host's address has changed, run: paxfs member set-addr",
+            "see paxfs status; if this host's address has changed, run: paxfs member set-addr "
+            "NAME ADDR:PORT",
             "the daemon cannot be reached at %s: %s", address, strerror(-rc));
     else
         findings_add(f, FINDING_OK, "address", NULL, "the daemon listens on %s", address);
@@ -176,7 +178,7 @@ void doctor_look_at_free_address(struct findings *f, const char *address)
                      fd == -EADDRINUSE
                          ? "stop the program that uses the port (see ss -ltnp)"
                          : "assign that address to this host, or set the new address with paxfs "
-                           "member set-addr on this host",
+                           "member set-addr NAME ADDR:PORT on this host",
                      "the daemon cannot listen on %s: %s", address, strerror(-fd));
     }
 }
@@ -188,7 +190,8 @@ static void look_at_loopback(struct findings *f, const struct config *c)
         if (address_is_loopback(c->members[i].address))
             continue;
         findings_add(
-            f, FINDING_FAIL, "address", "run paxfs member set-addr, both here and on another host",
+            f, FINDING_FAIL, "address",
+            "run paxfs stop, and paxfs member set-addr NAME ADDR:PORT on this host and on another",
             "%s is a loopback address, which %s cannot reach", c->listen, c->members[i].name);
         return;
     }

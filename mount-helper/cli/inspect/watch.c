@@ -16,6 +16,8 @@
 #include "mount-helper/cli/common/usage.h"
 #include "mount-helper/complain.h"
 #include "fs/fuse/system/mountinfo.h"
+#include "mount-helper/mount_fault.h"
+#include "node/state/advice.h"
 
 enum { ASK_MS = 30000, RETRY_MS = 200, READ_SIZE = 64 * 1024, POSITION_SIZE = 64 };
 
@@ -88,6 +90,7 @@ static bool choose(struct watch *w, const char *path)
         return false;
     }
     memcpy(w->state_dir, mount.source, sizeof mount.source);
+    advice_set_state(w->state_dir);
     snprintf(w->directory, sizeof w->directory, "%s%s", mount.is_whole ? "" : mount.root,
              path + strlen(mount.dir));
     if (mountinfo_is_below(w->directory, "/.paxfs")) {
@@ -132,7 +135,8 @@ static int subscribe(struct watch *w, bool verify)
 
 static bool refuse_path(const struct watch *w, int rc)
 {
-    complain("watch: %s: %s; check the path", w->given, strerror(-rc));
+    if (!mount_fault_report_at("watch", w->given))
+        complain("watch: %s: %s; check the path", w->given, strerror(-rc));
     return false;
 }
 

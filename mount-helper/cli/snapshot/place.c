@@ -14,6 +14,7 @@
 #include "fs/tree_snapshot.h"
 #include "mount-helper/cli/common/locate.h"
 #include "mount-helper/complain.h"
+#include "mount-helper/mount_fault.h"
 
 #define DIRECTORY (O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
 
@@ -99,6 +100,8 @@ int place_find(const char *path, struct place *p)
         complain("%s is a symbolic link of another user; use the path that it points to", p->path);
     else if (rc < 0)
         complain("cannot resolve the path '%s': %s", path, strerror(-rc));
+    else if (!p->mount_size && mount_fault_report_at("snapshot", p->path))
+        return -1;
     return rc < 0 ? -1 : 0;
 }
 

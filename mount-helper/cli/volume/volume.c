@@ -15,6 +15,7 @@
 #include "mount-helper/cli/snapshot/locks_in_use.h"
 #include "mount-helper/cli/volume/output.h"
 #include "mount-helper/complain.h"
+#include "node/state/advice.h"
 
 static const char usage[] =
     "usage: paxfs volume create NAME [--size SIZE] [--owner UID[:GID]] [--mode MODE]\n"
@@ -212,9 +213,9 @@ static bool run_remove(struct invocation *c)
         volume_remove(c->volumes, c->first, &c->error))
         return false;
     report(c, "removed volume %s\n", c->first);
-    if (retention_s)
-        report(c, "to recover it within %s, run paxfs volume undelete %s\n",
-               format_duration(retention_s, duration), c->first);
+    if (retention_s && !c->as_json)
+        advice_print(stdout, "to recover it within %s, run paxfs volume undelete %s",
+                     format_duration(retention_s, duration), c->first);
     return true;
 }
 
@@ -352,7 +353,8 @@ int command_volume(int argc, char **argv)
     bool is_done = s->run(&c);
     pack_end_map(&c.json, map);
     if (!is_done) /* complain() would escape the message again */
-        fprintf(stderr, "paxfs: %s\n", c.error.message);
+        fprintf(stderr, "paxfs: %s\n",
+                escape_line(ADVISED(c.error.message), (char[ESCAPED_SIZE]){0}, ESCAPED_SIZE));
     if (is_done && c.as_json)
         is_done = print_packed(stdout, &c.json, print_json) == 0;
     else

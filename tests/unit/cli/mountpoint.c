@@ -50,14 +50,14 @@ static bool has_note(void)
 Test(mountpoint, an_empty_one_takes_no_file_of_root_either_and_says_why)
 {
     for (int again = 0; again < 2; again++) {
-        cr_expect_eq(mountpoint_guard(dir), 0);
+        cr_expect_eq(mountpoint_guard("/state", dir), 0);
         cr_expect_eq(make_file("x"), -EPERM);
         cr_expect(has_note());
     }
     mountpoint_release(dir);
     cr_expect_not(has_note());
     cr_expect_eq(make_file("x"), 0);
-    cr_expect_eq(mountpoint_guard(dir), -ENOTEMPTY);
+    cr_expect_eq(mountpoint_guard("/state", dir), -ENOTEMPTY);
     cr_expect_eq(make_file("y"), 0, "one with files was locked");
     cr_expect_not(has_note());
     char path[128];
@@ -70,7 +70,7 @@ Test(mountpoint, an_empty_one_takes_no_file_of_root_either_and_says_why)
 Test(mountpoint, what_the_note_says_undoes_it)
 {
     char path[128], line[256], command[256] = "";
-    cr_assert_eq(mountpoint_guard(dir), 0);
+    cr_assert_eq(mountpoint_guard("/state", dir), 0);
     snprintf(path, sizeof path, "%s/%s", dir, MOUNTPOINT_NOTE);
     FILE *note = fopen(path, "r");
     cr_assert(note);
@@ -88,7 +88,7 @@ Test(mountpoint, what_is_mounted_there_is_left_alone)
     cr_assert_eq(unshare(CLONE_NEWNS), 0);
     cr_assert_eq(mount(NULL, "/", NULL, MS_REC | MS_PRIVATE, NULL), 0);
     cr_assert_eq(mount("none", dir, "tmpfs", 0, "mode=0755"), 0);
-    cr_expect_eq(mountpoint_guard(dir), -EBUSY);
+    cr_expect_eq(mountpoint_guard("/state", dir), -EBUSY);
     cr_expect_not(has_note());
     cr_expect_eq(make_file("x"), 0);
     cr_expect_eq(umount(dir), 0);
@@ -97,10 +97,10 @@ Test(mountpoint, what_is_mounted_there_is_left_alone)
 Test(mountpoint, anothers_and_everybodys_are_left_alone)
 {
     cr_assert_eq(chmod(dir, 01777), 0);
-    cr_expect_eq(mountpoint_guard(dir), -EPERM);
+    cr_expect_eq(mountpoint_guard("/state", dir), -EPERM);
     cr_assert_eq(chmod(dir, 0755), 0);
     cr_assert_eq(chown(dir, 1000, 1000), 0);
-    cr_expect_eq(mountpoint_guard(dir), -EPERM);
+    cr_expect_eq(mountpoint_guard("/state", dir), -EPERM);
     cr_expect_not(has_note());
-    cr_expect_eq(mountpoint_guard("/tmp/paxfs-there-is-no-such"), -ENOENT);
+    cr_expect_eq(mountpoint_guard("/state", "/tmp/paxfs-there-is-no-such"), -ENOENT);
 }

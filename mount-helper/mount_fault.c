@@ -1,0 +1,94 @@
+#include "mount-helper/mount_fault.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/limits.h"
+#include "fs/fuse/system/mountinfo.h"
+#include "mount-helper/complain.h"
+#include "mount-helper/mounting.h"
+#include "node/state/advice.h"
+
+/* The mount learns of the end of a fence one tick later than the store. */
+enum { CHECKS = 10, CHECK_US = 50000 };
+
+/* The status also has a reason `host_fenced` for each other fenced host, which its text names. */
+static bool is_own_fault(const msgpack_object *reason, const char *own_name)
+{
+    char code[32], text[ADVICE_SIZE];
+    admin_get_text(reason, "code", code, sizeof code, "");
+    admin_get_text(reason, "text", text, sizeof text, "");
+    text[strcspn(text, " ")] = '\0';
+    return strcmp(code, "mount_stopped") == 0 ||
+           (strcmp(code, "host_fenced") == 0 && strcmp(text, own_name) == 0);
+}
+
+static bool find_fault(const char *state_dir, char text[ADVICE_SIZE], char remedy[ADVICE_SIZE])
+{
+    struct admin_response status;
+    char name[MEMBER_NAME_MAX + 1];
+    if (daemon_status(state_dir, &status) < 0)
+        return false;
+    admin_get_text(admin_get(&status.result, "node"), "name", name, sizeof name, "");
+    const msgpack_object_array *reasons = admin_get_array(&status.result, "reasons");
+    bool is_found = false;
+    for (uint32_t i = 0; i < reasons->size && !is_found; i++) {
+        is_found = is_own_fault(&reasons->ptr[i], name);
+        admin_get_text(&reasons->ptr[i], "text", text, ADVICE_SIZE, "");
+        admin_get_text(&reasons->ptr[i], "what_to_do", remedy, ADVICE_SIZE, "");
+    }
+    admin_response_deinit(&status);
+    return is_found;
+}
+
+bool mount_fault_report(const char *prefix, const char *state_dir)
+{
+    char text[ADVICE_SIZE], remedy[ADVICE_SIZE];
+    for (int i = 0; i < CHECKS; i++) {
+        if (!find_fault(state_dir, text, remedy))
+            return false;
+        usleep(CHECK_US);
+    }
+    complain("%s: %s; %s", prefix, text, remedy);
+    return true;
+}
+
+/* Only the part of @path up to the mount point can be resolved. */
+static bool find_mount(const char *path, struct mountinfo *mount)
+{
+    char directory[PATH_MAX] = "", whole[2 * PATH_MAX], resolved[PATH_MAX];
+    if (path[0] != '/' && !getcwd(directory, sizeof directory))
+        return false;
+    snprintf(whole, sizeof whole, "%s%s%s", directory, directory[0] ? "/" : "", path);
+    while (mountinfo_resolve(whole, resolved) < 0) {
+        char *slash = strrchr(whole, '/');
+        if (!slash || slash == whole)
+            return false;
+        *slash = '\0';
+    }
+    return mountinfo_of(resolved, mount) == 0 && strcmp(mount->type, PAXFS_MOUNT_TYPE) == 0 &&
+           (mount->user == 0 || mount->user == geteuid());
+}
+
+static bool report_at(const char *prefix, const char *path)
+{
+    struct mountinfo mount;
+    if (!find_mount(path, &mount))
+        return false;
+    advice_set_state(mount.source);
+    if (mounting_state(mount.dir, mount.source) != MOUNT_DEAD)
+        return mount_fault_report(prefix, mount.source);
+    complain("%s: no daemon serves the mount on %s; see paxfs status", prefix, mount.dir);
+    return true;
+}
+
+bool mount_fault_report_at(const char *prefix, const char *path)
+{
+    int error = errno;
+    bool is_reported = report_at(prefix, path);
+    errno = error;
+    return is_reported;
+}

@@ -1,0 +1,21 @@
+/* node/report/health/remedies.h: the remedies that depend on a member's role or on this host's
+ * paths. Those with a parameter @out return it. Loop thread. */
+#ifndef NODE_REPORT_HEALTH_REMEDIES_H
+#define NODE_REPORT_HEALTH_REMEDIES_H
+
+#include "node/host/host.h"
+#include "node/report/health/reasons.h"
+#include "node/state/advice.h"
+
+/* The command that mounts this filesystem on @dir, with its earlier options. */
+const char *remedy_mount(const struct host *h, const char *dir, char out[ADVICE_SIZE]);
+/* The steps that replace this host's mount. */
+const char *remedy_new_mount(const struct host *h, char out[ADVICE_SIZE]);
+/* The remaining steps for the member at @index, which is or was fenced. */
+const char *remedy_fence(const struct host *h, uint32_t index, char out[ADVICE_SIZE]);
+/* The commands that replace @m with a member of the same role. */
+const char *remedy_replace(const struct member *m, char out[ADVICE_SIZE]);
+/* Adds the reason `stale_open` until the administrator has chosen a value for `stale-access`. */
+void remedy_suggest_stale_access(const struct host *h, struct health *health);
+
+#endif
