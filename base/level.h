@@ -68,7 +68,8 @@ enum {
      * FS_GID_RESTORE may exceed the limits of quotas.
      * A `lease_ask` states whether its sender is reading (consensus/links/lease_demand.h).
      * Members exchange and store their positions in the log (node/members/gossip.h).
-     * The membership record contains the setting `stale-access` (FS_SET_STALE_ACCESS). */
+     * The membership record contains the setting `stale-access` (FS_SET_STALE_ACCESS).
+     * Members whose programs both support this level exchange `probe` and `proofs` (rpc/proof/). */
     LEVEL_BEGUN = LEVEL_FINISHED + 1,
 };
 

@@ -49,6 +49,7 @@
 #include "node/upkeep/capacity.h"
 #include "node/upkeep/clocks.h"
 #include "node/upkeep/digests.h"
+#include "node/upkeep/disk_test.h"
 #include "node/writebehind/losses.h"
 #include "node/writebehind/permit.h"
 #include "node/upkeep/quarantine.h"
@@ -111,6 +112,7 @@ struct node {
     struct capacity capacity;
     struct clocks clocks;
     struct digests digests;
+    struct disk_test disk_test;
     struct losses losses;
     struct permit permit;
     int mounts; /* /proc/self/mounts, which tells when it has changed; 0: not open */

@@ -270,6 +270,7 @@ static int open_transport(struct node *n)
     struct transport_config t = {.self = h->self,
                                  .cluster_id = h->config.cluster_id,
                                  .keys = h->config.keys,
+                                 .runs_proofs = true,
                                  .callbacks = {.context = n,
                                                .on_hello = hello_check,
                                                .on_unknown = hello_check_unknown,
@@ -313,6 +314,11 @@ static int open_edges(struct node *n, char *error, size_t error_size)
         return rc;
     }
     transport_set_level(h->transport, h->membership.level);
+    rc = disk_test_open(&n->disk_test, h);
+    if (rc < 0) {
+        snprintf(error, error_size, "cannot start the disk test: %s", strerror(-rc));
+        return rc;
+    }
     char path[4096];
     snprintf(path, sizeof path, "%s/admin.sock", h->state_dir);
     struct admin_callbacks admin = {.context = n, .on_request = dispatch_request};

@@ -57,6 +57,7 @@ static void finish(struct node *n)
     backups_stop(&n->backups);
     tree_streams_stop(&n->tree_streams);
     compactions_stop(&n->compactions);
+    disk_test_close(&n->disk_test);
     page_check_stop(&n->page_check);
     scrubber_stop(h->scrubber);
     h->scrubber = NULL;

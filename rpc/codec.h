@@ -14,6 +14,7 @@
 #include "base/limits.h"
 #include "rpc/frame.h"
 #include "rpc/keyring.h"
+#include "rpc/proof/proofs.h"
 
 enum peer_kind {
     PEER_HELLO,        /* first on every connection, both ways */
@@ -41,6 +42,8 @@ enum peer_kind {
     PEER_DIFF_GET, /* a question about the sender's state; the reply is PEER_SNAPSHOT_DATA */
     PEER_MEMBERS,  /* the membership record, for an arbiter, twice a second */
     PEER_PROGRESS, /* the sender's incarnation and last synced log batch, twice a second */
+    PEER_PROBE,    /* a test of large packets, on a separate connection */
+    PEER_PROOFS,   /* the sender's test results, whenever they change */
 };
 
 #define VERSION_TEXT_MAX   31
@@ -105,6 +108,7 @@ struct peer_status {
     uint64_t capacity; /* bytes of files that its disk can hold; 0: not known */
     bool disk_short;   /* so short of them that it takes no part */
     bool is_damaged;   /* its store has a corrupt record; from LEVEL_EIGHTH on */
+    bool mount_fails;  /* calls on its mount fail or wait; from LEVEL_BEGUN on */
 };
 
 /* node/members/levels.h */
@@ -277,6 +281,27 @@ struct peer_handover {
     uint64_t leader; /* node id of who is to hand over */
 };
 
+enum { PROBE_PADDING_MAX = 16384 }; /* more than a jumbo frame */
+
+struct peer_probe {
+    uint64_t origin, target; /* node IDs */
+    uint32_t step, size;
+    const uint8_t *padding; /* points into the frame */
+};
+
+struct member_proof {
+    uint64_t node;
+    uint32_t disk;  /* enum disk_proof, as that member reports it */
+    bool has_store; /* as that member reports it */
+    bool has_large; /* the sender has recently received a large message from that member */
+};
+
+/* The sender and the members that are connected to it. */
+struct peer_proofs {
+    uint32_t count;
+    struct member_proof members[MEMBERS_MAX];
+};
+
 struct peer_message {
     enum peer_kind kind;
     union {
@@ -293,6 +318,8 @@ struct peer_message {
         struct peer_joined joined;
         struct peer_members members;
         struct peer_progress progress;
+        struct peer_probe probe;
+        struct peer_proofs proofs;
         struct peer_snapshot_get snapshot_get;
         struct peer_snapshot_data snapshot_data;
         struct peer_diff_get diff_get;

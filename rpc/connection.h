@@ -26,6 +26,7 @@ enum connection_state {
     CONNECTION_GREETING, /* TLS handshake under way, or hello not yet received */
     CONNECTION_UP,       /* hello judged and accepted */
     CONNECTION_JOINING,  /* asked to join; the answer is yet to come */
+    CONNECTION_PROBING,  /* carries only a test of large packets */
     CONNECTION_REFUSED, /* refusal, or answer to a join, on its way: nothing that comes counts; ends
                            with EOF or in time */
     CONNECTION_CLOSED,  /* libuv has it until the close callback */
@@ -74,6 +75,7 @@ struct connection {
     bool established;  /* counted as a member's connection */
     uint32_t from;     /* who was dialled: the seat of a member with that IP, else MEMBERS_MAX */
     uint32_t index;    /* member: when dialled or UP; else MEMBERS_MAX */
+    uint64_t probed;   /* the node ID at the other end of a probe; otherwise 0 */
     uint64_t since_ns; /* of this state */
     uint64_t last_received_ns;
     char remote[80]; /* "1.2.3.4:5678" */

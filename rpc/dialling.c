@@ -62,8 +62,11 @@ static int start_connection(struct transport *t, struct connection *c)
 {
     struct secret secret;
     if (t->security) {
+        uint32_t index = c->probed ? seats_by_id(t, c->probed) : c->index;
+        if (c->dialled && index == NOBODY) /* the probed member has just left */
+            return -ENOENT;
         if (c->dialled)
-            choose_secret(t, c->index, &secret);
+            choose_secret(t, index, &secret);
         c->channel = channel_new(t->security, c->dialled ? &secret : NULL);
         if (!c->channel)
             return -ENOMEM;
@@ -85,7 +88,10 @@ static void on_connect(uv_connect_t *request, int status)
         return;
     }
     note_remote(c, &remote);
-    greeting_send(t, c);
+    if (c->probed)
+        probing_begin(t, c);
+    else
+        greeting_send(t, c);
 }
 
 /* Binds to this node's listening IP, so that a packet filter between two addresses cuts exactly one
@@ -100,6 +106,20 @@ static int bind_own_ip(const struct transport *t, struct connection *c, uint32_t
     return rc == UV_EADDRNOTAVAIL ? 0 : rc;
 }
 
+static void connect_to(struct transport *t, struct connection *c, uint32_t index)
+{
+    list_add(t, c);
+    c->dialled = true;
+    c->reader.size_max = GREETING_SIZE_MAX;
+    c->connect.data = c;
+    int rc = bind_own_ip(t, c, index);
+    if (rc == 0)
+        rc = uv_tcp_connect(&c->connect, &c->tcp, (const struct sockaddr *)&t->peers[index].address,
+                            on_connect);
+    if (rc < 0)
+        transport_end(t, c, uv_strerror(rc));
+}
+
 static void dial(struct transport *t, uint32_t index)
 {
     struct connection *c = connection_new(t->loop, &t->owner);
@@ -108,18 +128,19 @@ static void dial(struct transport *t, uint32_t index)
         dialling_put_off(t, &t->peers[index], clock_now_ns());
         return;
     }
-    list_add(t, c);
-    c->dialled = true;
     c->index = c->lane = index;
-    c->reader.size_max = GREETING_SIZE_MAX;
-    c->connect.data = c;
     t->peers[index].dialing = c;
-    int rc = bind_own_ip(t, c, index);
-    if (rc == 0)
-        rc = uv_tcp_connect(&c->connect, &c->tcp, (const struct sockaddr *)&t->peers[index].address,
-                            on_connect);
-    if (rc < 0)
-        transport_end(t, c, uv_strerror(rc));
+    connect_to(t, c, index);
+}
+
+void dialling_probe(struct transport *t, uint32_t index)
+{
+    struct connection *c = connection_new(t->loop, &t->owner);
+    if (!c)
+        return;
+    c->index = NOBODY;
+    c->probed = t->peers[index].node_id;
+    connect_to(t, c, index);
 }
 
 void dialling_tend(struct transport *t, uint64_t now)

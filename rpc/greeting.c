@@ -135,6 +135,7 @@ static void establish(struct transport *t, struct connection *c, const struct pe
     p->node_id = h->node_id;
     p->keys_refused = 0;
     p->alive = (struct peer_alive){1, {t->node_id}}; /* of others it has yet to tell */
+    sharing_on_connected(t, p, h->level);
     c->established = true;
     c->index = c->lane = index;
     c->state = CONNECTION_UP;

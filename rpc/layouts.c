@@ -40,6 +40,12 @@ static const struct field vote_run[] = {
     {U64, offsetof(struct vote_run, first)},
     {U64, offsetof(struct vote_run, last)},
 };
+static const struct field member_proof[] = {
+    {NONZERO, offsetof(struct member_proof, node)},
+    {U32, offsetof(struct member_proof, disk)},
+    {BOOL, offsetof(struct member_proof, has_store)},
+    {BOOL, offsetof(struct member_proof, has_large)},
+};
 static const struct field key[] = {
     {U64, offsetof(struct cluster_key, number)},
     {OWN_BYTES, offsetof(struct cluster_key, bytes), KEY_SIZE},
@@ -246,6 +252,7 @@ static const struct field status[] = {
     {U64, AT(status.capacity)},
     {BOOL, AT(status.disk_short)},
     {BOOL, AT(status.is_damaged), .level = LEVEL_EIGHTH},
+    {BOOL, AT(status.mount_fails), .level = LEVEL_BEGUN},
 };
 
 static const struct field alive[] = {
@@ -396,6 +403,18 @@ static const struct field progress[] = {
      ENTRIES(struct peer_position, position), .level = LEVEL_BEGUN},
 };
 
+static const struct field probe[] = {
+    {NONZERO, AT(probe.origin)},
+    {NONZERO, AT(probe.target)},
+    {U32, AT(probe.step)},
+    {BYTES, AT(probe.padding), PROBE_PADDING_MAX, AT(probe.size)},
+};
+
+static const struct field proofs[] = {
+    {ARRAY, AT(proofs.members), MEMBERS_MAX, AT(proofs.count),
+     ENTRIES(struct member_proof, member_proof)},
+};
+
 /* ---- rules between fields ---- */
 
 static bool is_ascending(const struct pvalue *pvalues, uint32_t count)
@@ -482,6 +501,14 @@ static bool complete_keys(struct peer_message *m)
     return keyring_is_valid(&m->keys);
 }
 
+static bool complete_proofs(struct peer_message *m)
+{
+    for (uint32_t i = 0; i < m->proofs.count; i++)
+        if (m->proofs.members[i].disk >= DISK_PROOF_COUNT)
+            return false;
+    return true;
+}
+
 /* ---- the table of all messages ---- */
 
 enum { OWN = MESSAGE_KIND_COUNT }; /* enum peer_kind, except PEER_PAXOS, starts at this index */
@@ -530,6 +557,9 @@ static const struct layout layouts[] = {
     [OWN + PEER_DIFF_GET] = {"diff_get", FIELDS(diff_get)}, /* from LEVEL_FIFTH on */
     [OWN + PEER_MEMBERS] = {"members", FIELDS(members)},    /* from LEVEL_EIGHTH on */
     [OWN + PEER_PROGRESS] = {"progress", FIELDS(progress)}, /* from LEVEL_TENTH on */
+    /* Only to members whose hello names LEVEL_BEGUN or higher: */
+    [OWN + PEER_PROBE] = {"probe", FIELDS(probe)},
+    [OWN + PEER_PROOFS] = {"proofs", FIELDS(proofs), complete_proofs},
 };
 
 const struct layout *layout_of(const struct peer_message *m)

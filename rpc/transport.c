@@ -16,6 +16,7 @@
 
 #define GREETING_NS (2 * NS_PER_S) /* to connect and say hello */
 #define REFUSAL_NS  (1 * NS_PER_S) /* to read why, and hang up */
+#define PROBE_NS    (6 * NS_PER_S) /* to complete a probe */
 #define STALL_NS    (1 * NS_PER_S) /* a tick this late: the silence may have been our own */
 
 enum {
@@ -176,6 +177,8 @@ static void on_frame_greeting(struct transport *t, struct connection *c,
         greeting_on_hello(t, c, &m->hello);
     else if (m->kind == PEER_REFUSE)
         greeting_on_refuse(t, c, &m->refuse);
+    else if (m->kind == PEER_PROBE)
+        probing_on_message(t, c, m);
     else if (m->kind != PEER_JOIN)
         transport_end_bad(t, c, "did not send hello first");
     else if (c->dialled)
@@ -222,6 +225,12 @@ static void on_frame_up(struct transport *t, struct connection *c, struct peer_m
         announce(t, c);
         p->alive = m->alive;
         break;
+    case PEER_PROOFS:
+        p->proof.report = m->proofs;
+        break;
+    case PEER_PROBE:
+        transport_end_bad(t, c, "sent a probe on its main connection");
+        break;
     case PEER_RELAY:
         announce(t, c);
         relaying_on_relay(t, c, m);
@@ -236,8 +245,11 @@ static void on_frame_up(struct transport *t, struct connection *c, struct peer_m
 static void on_frame(struct connection *c, struct frame *f)
 {
     struct transport *t = c->owner->context;
-    if (c->state != CONNECTION_GREETING && c->state != CONNECTION_UP)
+    if (c->state != CONNECTION_GREETING && c->state != CONNECTION_UP &&
+        c->state != CONNECTION_PROBING)
         return;
+    if (c->state == CONNECTION_UP && f->size >= PROBE_PADDING_MAX)
+        probing_on_large(&t->peers[c->index]);
     int rc = codec_decode(t->decoder, f, &t->received);
     if (rc == -ENOENT && c->state == CONNECTION_UP) /* see rpc/submitted.h */
         return;
@@ -246,6 +258,8 @@ static void on_frame(struct connection *c, struct frame *f)
             t, c, rc == -ENOMEM ? "out of memory for a message" : "sent a malformed message");
     else if (c->state == CONNECTION_UP)
         on_frame_up(t, c, &t->received);
+    else if (c->state == CONNECTION_PROBING)
+        probing_on_message(t, c, &t->received);
     else
         on_frame_greeting(t, c, &t->received);
     decoder_clear(t->decoder); /* or the frame would stay until the next one */
@@ -324,6 +338,10 @@ static void check_connection(struct transport *t, struct connection *c, uint64_t
         if (now - c->since_ns > JOIN_NS)
             transport_end(t, c, "its join request timed out");
         break;
+    case CONNECTION_PROBING:
+        if (now - c->since_ns > PROBE_NS)
+            transport_end(t, c, "the probe timed out");
+        break;
     case CONNECTION_REFUSED:
         if (now - c->since_ns > REFUSAL_NS)
             transport_end(t, c, "refused");
@@ -348,6 +366,10 @@ static void on_tick(uv_timer_t *timer)
     dialling_tend(t, now);
     if (!t->closing && pause < ALIVE_NS) /* else what came in the pause is yet to be read */
         relaying_tend(t, now);
+    if (!t->closing && !stalled) {
+        probing_tend(t, now, pause);
+        sharing_tend(t, pause);
+    }
 }
 
 /* Before the loop waits: what the turn queued leaves in as few system calls as it can. */

@@ -87,6 +87,7 @@ struct transport_config {
     char listen[ADDRESS_MAX + 1]; /* where to listen, and what to dial from; "": the own address */
     uint64_t cluster_id;
     struct keyring keys; /* none: plain text; that does not change later */
+    bool runs_proofs;    /* tests the links, and exchanges the results (rpc/proof/) */
     struct transport_callbacks callbacks;
     /* Called for each hello sent, to fill version and pins. */
     void (*fill_hello)(void *context, struct peer_hello *hello);
@@ -144,6 +145,10 @@ struct transport_peer_view {
     char last_error[160];   /* why it is not connected, as a person reads it */
 };
 void transport_view(const struct transport *t, uint32_t index, struct transport_peer_view *view);
+
+/* Sets the result of this host's own tests, which the members then receive. */
+void transport_set_proof(struct transport *t, enum disk_proof disk, bool has_store);
+void transport_proofs(const struct transport *t, struct proofs *all);
 
 /* Returns true if member @index is connected from the IP address of @address. */
 bool transport_is_at(const struct transport *t, uint32_t index, const char *address);

@@ -13,6 +13,16 @@
 
 enum { NOBODY = MEMBERS_MAX }; /* no seat */
 
+/* The proofs of a member's live connection. */
+struct link_proof {
+    bool is_supported; /* by the programs at both ends */
+    bool has_large;    /* a large message has arrived recently */
+    uint64_t age_ns;   /* of that message, or of the connection */
+    uint64_t retry_ns; /* no probe begins before this time */
+    struct peer_proofs report, sent;
+    uint64_t hears_for_ns[MEMBERS_MAX]; /* how much longer each entry of its `alive` counts */
+};
+
 /* The member in a seat. */
 struct peer {
     uint64_t node_id; /* as the members say, or while they do not as its hello did; 0: not known */
@@ -30,6 +40,8 @@ struct peer {
     int relay;               /* who passes on what goes to it; -1: none */
     uint32_t keys_refused;   /* of ours, the newest first, since the last connection */
     struct submitted submitted; /* by it, on the live connection, and not named since */
+    struct link_proof proof;
+    uint64_t unproved_ns[MEMBERS_MAX]; /* how long its link to each member has lacked a proof */
     bool announced;          /* that it is connected was logged */
     char last_error[sizeof((struct transport_peer_view){0}.last_error)];
 };
@@ -58,6 +70,7 @@ struct transport {
     struct join_request *joins;          /* not answered yet */
     uint32_t join_count;
     struct peer peers[MEMBERS_MAX];
+    struct member_proof own_proof;
     struct {
         char last[256];
         uint64_t since_ns;
@@ -96,6 +109,23 @@ void dialling_unlisten(struct transport *t);
 void dialling_tend(struct transport *t, uint64_t now);
 /* Put off the next try to dial @p, longer each time. */
 void dialling_put_off(struct transport *t, struct peer *p, uint64_t now);
+/* Opens a connection for a probe to member @index. */
+void dialling_probe(struct transport *t, uint32_t index);
+
+/* ---- proof/probing.c: tests of large packets ---- */
+
+/* The connection of dialling_probe() is open. */
+void probing_begin(const struct transport *t, struct connection *c);
+void probing_on_message(struct transport *t, struct connection *c, const struct peer_message *m);
+/* A large message has arrived from @p. */
+void probing_on_large(struct peer *p);
+void probing_tend(struct transport *t, uint64_t now, uint64_t elapsed_ns);
+
+/* ---- proof/sharing.c: the test results of all members ---- */
+
+/* @level: the feature level in the hello of @p. */
+void sharing_on_connected(const struct transport *t, struct peer *p, uint32_t level);
+void sharing_tend(struct transport *t, uint64_t elapsed_ns);
 
 /* ---- relaying.c: messages that go through a third member ---- */
 

@@ -48,6 +48,7 @@ bool urgent_is(const struct peer_message *m)
     case PEER_TRACE:
     case PEER_REPORT:
     case PEER_JOINED:
+    case PEER_PROBE:
         return false;
     case PEER_HELLO: /* always the first message */
     case PEER_REFUSE:
@@ -65,6 +66,7 @@ bool urgent_is(const struct peer_message *m)
     case PEER_LEVEL:
     case PEER_MEMBERS:
     case PEER_PROGRESS:
+    case PEER_PROOFS:
         break;
     }
     return true;

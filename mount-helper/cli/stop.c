@@ -36,6 +36,17 @@ static const char stop_usage[] =
     "Unmount and stop the daemon within 10 s. A leader first transfers leadership, so that the\n"
     "other hosts do not have to wait for a failover.\n";
 
+static void warn_if_needed(const char *state_dir)
+{
+    struct admin_response status;
+    if (daemon_status(state_dir, &status) < 0)
+        return;
+    if (admin_get_bool(admin_get(&status.result, "membership"), "is_needed", false))
+        complain("warning: the other hosts have no proved quorum without this host, so their calls "
+                 "may wait until you start it again");
+    admin_response_deinit(&status);
+}
+
 int command_stop(int argc, char **argv)
 {
     const char *given = NULL;
@@ -48,6 +59,7 @@ int command_stop(int argc, char **argv)
     if ((given ? locate_state_dir(given, state_dir) : locate_default(false, state_dir)) < 0)
         return EXIT_FAILED;
     asking_warn_of_one_copy(state_dir);
+    warn_if_needed(state_dir);
     bool was_mounted = mounting_of_daemon(state_dir, dir) == DAEMON_MOUNTED;
     pid_t pid = daemon_asked_pid(state_dir); /* to wait for its exit */
     /* The service also counts as up while it is in a restart loop, with no daemon running. */

@@ -226,6 +226,7 @@ void host_send_status(struct host *h)
                                         .digest = {h->digest[0], h->digest[1]},
                                         .verify_nonce = h->digest_nonce,
                                         .mounted = h->mount.frontend != NULL,
+                                        .mount_fails = h->mount.is_failing,
                                         .met = host_met(h),
                                         .capacity = room_for_files(h),
                                         .disk_short = h->room.is_paused}};

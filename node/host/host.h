@@ -75,6 +75,7 @@ struct mount {
     char dir[MOUNT_DIR_SIZE];
     bool read_only;
     bool is_sync; /* each change must be durable before its call returns */
+    bool is_failing; /* calls fail or wait; reported to the members */
     struct lock_policy lock_policy;
     struct inode_refs *inodes; /* inodes that the kernel holds */
     struct operations operations;

@@ -164,13 +164,6 @@ uint64_t roster_queued_bytes(const struct host *h)
     return sum;
 }
 
-int roster_can_lose(const struct host *h, uint32_t voters)
-{
-    int needed = __builtin_popcount(voters) / 2 + 1;
-    int spare = __builtin_popcount(roster_connected_of(h, voters)) - needed;
-    return spare < 0 ? -1 : spare;
-}
-
 bool roster_may_ask(const struct host *h, uint32_t seat)
 {
     struct transport_peer_view peer;

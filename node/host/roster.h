@@ -10,6 +10,8 @@ enum { CAUGHT_UP_SLOTS = 64 /* a learner may vote if it lags by no more than thi
 #define ROSTER_NAMES_SIZE (MEMBERS_MAX * (MEMBER_NAME_MAX + 2) + 1)
 /* A member is up if it reported its status within this time. */
 #define UP_NS (2 * NS_PER_S)
+/* A store that lags and applies nothing for this long has stalled. */
+#define STALL_REPORT_NS (20 * NS_PER_S)
 
 /* Loops over the member indexes that are in use.
  * NOLINTBEGIN(bugprone-macro-parentheses) */
@@ -39,8 +41,6 @@ const char *roster_names(const struct host *h, uint32_t seats, char out[ROSTER_N
 /* Returns true if the member is connected, as this host always is. Fills @peer with details. */
 bool roster_connected(const struct host *h, uint32_t seat, struct transport_peer_view *peer);
 uint32_t roster_connected_of(const struct host *h, uint32_t voters);
-/* Returns how many more of @voters may fail without loss of the majority; -1: already lost. */
-int roster_can_lose(const struct host *h, uint32_t voters);
 /* Returns the total bytes queued for sending to all members. */
 uint64_t roster_queued_bytes(const struct host *h);
 /* Returns true if the member is another host and is connected. */

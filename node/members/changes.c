@@ -11,6 +11,7 @@
 #include "base/clock.h"
 #include "base/level.h"
 #include "node/host/operator.h"
+#include "node/host/quorum.h"
 #include "node/host/roster.h"
 #include "node/members/members.h"
 #include "node/members/sizing.h"
@@ -268,8 +269,12 @@ static bool keeps_quorum(struct change *c, uint32_t voters)
         return refuse(c, "%s is down or behind, so the files would have only one current copy; "
                          "wait until it has caught up",
                       h->membership.members[__builtin_ctz(voters & ~ready)].name);
-    if (c->force || voters == 0 || configuration_is_majority(ready, voters))
+    if (c->force || voters == 0 || quorum_would_form(h, voters))
         return true;
+    if (configuration_is_majority(ready, voters))
+        return refuse(c, "the cluster would lose its quorum: too few of the remaining voters have "
+                         "a proved disk, proved links and current files; first solve the problems "
+                         "that paxfs status reports");
     const char *down = h->membership.members[__builtin_ctz(voters & ~ready)].name;
     return refuse(c,
                   "the cluster would lose its quorum: only %d of %d voters would be up and caught "

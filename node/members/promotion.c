@@ -2,6 +2,7 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "node/host/quorum.h"
 #include "node/host/roster.h"
 #include "node/members/sizing.h"
 
@@ -26,7 +27,7 @@ static void on_promoted(void *context, int error, const struct fs_outcome *outco
     }
 }
 
-/* Returns true if learner @seat has caught up and a majority of the new voters would be up. */
+/* Returns true if learner @seat has caught up and the new voters would have a quorum. */
 static bool may_vote(const struct host *h, uint32_t seat, uint32_t replaced)
 {
     uint32_t bit = UINT32_C(1) << seat;
@@ -38,7 +39,7 @@ static bool may_vote(const struct host *h, uint32_t seat, uint32_t replaced)
     uint32_t ready = roster_ready(h, voters);
     if (h->membership.members[seat].is_arbiter) /* or the files could be left with one copy */
         return ready == voters;
-    return has_state && ready & bit && configuration_is_majority(ready, voters);
+    return has_state && ready & bit && quorum_would_form(h, voters);
 }
 
 static bool promote(struct promotion *p, uint32_t seat)

@@ -123,16 +123,24 @@ void examining_on_message(void *examinations, uint32_t seat, const struct peer_m
         on_examined(examinations, seat, &m->examined);
 }
 
+static bool is_link_proved(const struct host *h, uint32_t seat)
+{
+    struct proofs proofs;
+    transport_proofs(h->transport, &proofs);
+    return proofs.proved[h->self] >> seat & 1;
+}
+
 static void pack_examined(struct buffer *b, const struct examinations *all, uint32_t seat)
 {
     const struct host *h = all->host;
     const struct examined *m = &all->current->members[seat];
-    pack_map(b, 11);
+    pack_map(b, 12);
     pack_key_text(b, "name", h->membership.members[seat].name);
     pack_key_text(b, "address", h->membership.members[seat].address);
     pack_key_bool(b, "connected", m->is_asked);
     pack_key_bool(b, "has_clock", m->has_clock);
     pack_key_bool(b, "is_whole", m->is_whole);
+    pack_key_bool(b, "link_proved", is_link_proved(h, seat));
     pack_key_u64(b, "round_trip_us", m->round_trip_ns / 1000);
     pack_text(b, "clock_ahead_ms");
     pack_double(b, (double)m->ahead_ns / NS_PER_MS);
@@ -209,7 +217,8 @@ void examining_tick(void *examinations)
     bool waits = clock_now_ns() - x->asked_ns < ANSWER_NS && all->host->stop_phase == STOP_NOT;
     bool is_missing = false;
     for (uint32_t i = 0; i < MEMBERS_MAX; i++)
-        is_missing |= x->members[i].is_asked && !x->members[i].is_whole;
+        is_missing |=
+            x->members[i].is_asked && (!x->members[i].is_whole || !is_link_proved(all->host, i));
     if (!waits || !is_missing)
         finish(all);
 }

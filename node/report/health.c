@@ -15,6 +15,7 @@
 #include "node/report/fence_report.h"
 #include "node/report/health/outage.h"
 #include "node/report/health/remedies.h"
+#include "node/report/health/redundancy.h"
 #include "node/report/http.h"
 #include "node/report/mounted.h"
 #include "node/report/working.h"
@@ -23,7 +24,6 @@
 #include "node/snapshots/tree_snapshot_list.h"
 #include "node/state/advice.h"
 
-#define STALL_REPORT_NS   (20 * NS_PER_S)
 #define LEARNER_ABSENT_NS (30 * NS_PER_S)
 
 /* The member that lost its log in @seat, and comes back as another node; NULL: there is none. */
@@ -209,16 +209,9 @@ static void judge_copies(const struct host *h, struct health *health)
 static void judge_members(const struct sources *s, struct health *health)
 {
     const struct host *h = s->host;
-    uint32_t voters = roster_voters(h);
     EACH_SEAT (h, i)
         judge_member(s, health, i);
-    if (roster_can_lose(h, voters) < 0) {
-        struct reason *r =
-            health_add_reason(health, IMPACT_HOST, "no_majority",
-                              "start more hosts; calls block until a majority is up");
-        snprintf(r->text, sizeof r->text, "%d of %d voters are connected: no quorum",
-                 __builtin_popcount(roster_connected_of(h, voters)), __builtin_popcount(voters));
-    }
+    redundancy_add_reasons(h, health);
 }
 
 static void judge_state(const struct sources *s, struct health *health)

@@ -145,7 +145,7 @@ static void render_cluster(FILE *out, const msgpack_object *status)
     uint64_t voters = admin_get_u64(m, "voters", 0), up = admin_get_u64(m, "voters_up", 0);
     int size = snprintf(line, sizeof line, "%s, %s; %" PRIu64 " of %" PRIu64 " voters are up",
                         text_of(status, "cluster_id", id), link_text(status, link), up, voters);
-    if (2 * up > voters)
+    if (admin_get_bool(m, "has_quorum", 2 * up > voters))
         snprintf(line + size, sizeof line - (size_t)size, ", %" PRIu64 " may fail",
                  admin_get_u64(m, "can_lose", 0));
     else
@@ -445,7 +445,7 @@ void render_quorum(FILE *out, const msgpack_object *status)
     uint64_t voters = admin_get_u64(membership, "voters", 0);
     uint64_t up = admin_get_u64(membership, "voters_up", 0);
     uint64_t can_lose = admin_get_u64(membership, "can_lose", 0);
-    if (2 * up <= voters)
+    if (!admin_get_bool(membership, "has_quorum", 2 * up > voters))
         fprintf(out, "%" PRIu64 " of %" PRIu64 " voters are up: no quorum\n", up, voters);
     else if (can_lose > 0)
         fprintf(out, "%" PRIu64 " of %" PRIu64 " voters are up; %" PRIu64 " may fail\n", up, voters,

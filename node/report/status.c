@@ -13,6 +13,7 @@
 #include "fs/store/records/damage.h"
 #include "node/state/advice.h"
 #include "node/transfer/compactor.h"
+#include "node/host/quorum.h"
 #include "node/host/room.h"
 #include "node/host/roster.h"
 #include "node/members/keys.h"
@@ -284,11 +285,9 @@ static void pack_invited(struct buffer *b, const struct host *h)
 static void pack_membership(struct buffer *b, const struct host *h)
 {
     uint32_t voters = roster_voters(h);
-    int spare = roster_can_lose(h, voters),
-        spare_before = roster_can_lose(h, roster_voters_before(h));
     bool is_pending = voters != roster_voters_before(h);
-    if (is_pending && spare_before < spare) /* until the change is in force both sets must agree */
-        spare = spare_before;
+    bool has_quorum = quorum_is_reachable(h);
+    bool has_others = roster_everyone(h) != UINT32_C(1) << h->self;
     size_t map = pack_begin(b, "membership");
     pack_key_u64(b, "version", h->membership.version);
     pack_key_u64(b, "level", levels_now(h));
@@ -297,7 +296,10 @@ static void pack_membership(struct buffer *b, const struct host *h)
     pack_key_u64(b, "from", h->membership.from);
     pack_key_u64(b, "voters", (uint64_t)__builtin_popcount(voters));
     pack_key_u64(b, "voters_up", (uint64_t)__builtin_popcount(roster_connected_of(h, voters)));
-    pack_key_u64(b, "can_lose", spare < 0 || roster_outdated(h) ? 0 : (uint64_t)spare);
+    pack_key_u64(b, "can_lose", quorum_may_fail(h));
+    pack_key_bool(b, "has_quorum", has_quorum);
+    pack_key_bool(b, "is_needed", has_quorum && has_others && !quorum_can_spare_self(h));
+    pack_key_bool(b, "is_proving", quorum_is_proving(h));
     pack_key_bool(b, "change_pending", is_pending);
     pack_invited(b, h);
     pack_end_map(b, map);

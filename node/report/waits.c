@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "fs/store/read/claim_query.h"
 #include "fs/store/read/lock_query.h"
+#include "node/host/quorum.h"
 #include "node/host/roster.h"
 
 struct waits {
@@ -37,7 +38,7 @@ __attribute__((format(printf, 3, 4))) static void say(struct cause *c, const cha
 
 static uint32_t voters_away(const struct host *h, uint32_t voters)
 {
-    uint32_t away = 0;
+    uint32_t away = quorum_stuck(h);
     EACH_SEAT (h, i)
         away |= (uint32_t)!roster_is_up(h, i) << i;
     return away & voters;
@@ -52,8 +53,9 @@ static bool explain_standstill(const struct host *h, struct cause *c)
         say(c, "not_formed", "the cluster to form; not connected: %s", roster_names(h, away, text));
     else if (h->room.is_short)
         say(c, "disk_short", "free space on this host's disk");
-    else if (!configuration_is_majority(voters & ~away, voters))
-        say(c, "no_majority", "a majority of the voters; not connected: %s",
+    else if (!quorum_is_reachable(h))
+        say(c, "no_majority", "a majority of the voters; not connected%s: %s",
+            quorum_stuck(h) & voters ? ", or unable to write the log" : "",
             roster_names(h, away, text));
     else if (h->is_quarantined || driver_view(h->driver)->needs_snapshot)
         say(c, "needs_snapshot", "a state transfer from another host");

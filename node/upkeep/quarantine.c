@@ -14,6 +14,7 @@
 #include "fs/store/lmdb/fault.h"
 #include "fs/store/maintenance/placeholder.h"
 #include "base/note.h"
+#include "node/host/quorum.h"
 #include "node/host/roster.h"
 #include "node/state/known.h"
 
@@ -201,8 +202,9 @@ bool quarantine_begin(struct quarantine *q, const char *reason)
 static bool can_be_spared(const struct host *h)
 {
     uint32_t voters = roster_voters(h), others = voters & ~(UINT32_C(1) << h->self);
-    uint32_t ready = roster_ready(h, others);
-    return ready == others || configuration_is_majority(ready, voters);
+    uint32_t ready = roster_ready(h, others) & ~quorum_stuck(h);
+    return ready == others ||
+           (configuration_is_majority(ready, voters) && quorum_can_spare_self(h));
 }
 
 /* This host was away for so long that it needs a snapshot, and its disk has no room for one beside

@@ -595,6 +595,7 @@ void wal_view(const struct wal *w, struct wal_view *view)
     *view = (struct wal_view){
         .segments = w->live_count,
         .segments_free = w->spare_count,
+        .segment_last = w->live_count > 0 ? w->live[w->live_count - 1]->id : 0,
         .segment_size = w->segment_size,
         .bytes = (w->live_count + w->spare_count + (w->making != NULL)) * w->segment_size,
         .batches = w->batches,

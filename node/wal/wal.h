@@ -104,6 +104,7 @@ int wal_recycle(struct wal *w, uint64_t slot);
 
 struct wal_view {
     uint32_t segments, segments_free;
+    uint32_t segment_last; /* the ID of the segment that is being written; 0: none */
     uint64_t segment_size;
     uint64_t bytes;                     /* on disk */
     uint64_t batches, records, written; /* since it was opened; bytes */

@@ -140,6 +140,7 @@ static void show(struct wal_thread *l)
 {
     if (!l->failure)
         wal_view(l->wal, &l->counts.wal);
+    l->counts.busy_ns = clock_now_ns();
     pthread_mutex_lock(&l->lock);
     l->shown = l->counts;
     pthread_mutex_unlock(&l->lock);
@@ -324,8 +325,10 @@ static void do_tasks(struct wal_thread *l, struct task *task)
 static bool take(struct wal_thread *l, struct task **all)
 {
     pthread_mutex_lock(&l->lock);
+    l->shown.busy_ns = 0;
     while (!l->queue.head && !l->stopping && !l->has_excess)
         pthread_cond_wait(&l->arrived, &l->lock);
+    l->shown.busy_ns = clock_now_ns();
     *all = l->queue.head;
     tasks_init(&l->queue);
     bool goes_on = *all || !l->stopping;

@@ -51,6 +51,7 @@ struct wal_thread_view {
     struct wal_view wal;
     struct histogram_view syncs; /* one write and one fdatasync each */
     uint64_t sync_ns_max;
+    uint64_t busy_ns; /* when the thread last made progress with its tasks; 0: it has none */
     uint64_t queued_records, queued_bytes;
 };
 void wal_thread_view(struct wal_thread *l, struct wal_thread_view *view);

@@ -304,6 +304,11 @@ static void fill_report(struct wire_samples *s, uint32_t size, struct prng *r)
     m[WIRE_MEMBERS].members = (struct peer_members){6, (const uint8_t *)"record"};
     m[WIRE_PROGRESS].kind = PEER_PROGRESS;
     m[WIRE_PROGRESS].progress = (struct peer_progress){.life = UINT64_MAX, .batch = 2, .seen = {3, 4, 5, 6}};
+    m[WIRE_PROBE].kind = PEER_PROBE;
+    m[WIRE_PROBE].probe = (struct peer_probe){UINT64_MAX, 2, 3, 7, (const uint8_t *)"padding"};
+    m[WIRE_PROOFS].kind = PEER_PROOFS;
+    m[WIRE_PROOFS].proofs = (struct peer_proofs){
+        2, {{UINT64_MAX, DISK_PROVED, true, false}, {2, DISK_DISPLACED, false, true}}};
     m[WIRE_LEVEL].kind = PEER_LEVEL;
     m[WIRE_LEVEL].level = (struct peer_level){2, UINT32_MAX, UINT64_MAX};
     m[WIRE_HOST].kind = PEER_HOST;
@@ -367,7 +372,7 @@ struct wire_samples *wire_samples_new(uint32_t count, uint32_t command_size, uin
     m[WIRE_STATUS].kind = PEER_STATUS;
     m[WIRE_STATUS].status = (struct peer_status){
         any_u64(&r), any_u64(&r), any_u64(&r), {any_u64(&r), any_u64(&r)}, any_u64(&r), true,
-        any_u64(&r), any_u64(&r), true, false};
+        any_u64(&r), any_u64(&r), true, false, false};
     m[WIRE_ALIVE].kind = PEER_ALIVE;
     m[WIRE_ALIVE].alive.count = s->holder_count;
     for (uint32_t i = 0; i < s->holder_count; i++)
@@ -661,6 +666,18 @@ bool wire_equal(const struct peer_message *a, const struct peer_message *b)
                a->refuse.retired == b->refuse.retired && a->refuse.copied == b->refuse.copied &&
                a->refuse.outdated == b->refuse.outdated &&
                memcmp(&a->refuse.seen, &b->refuse.seen, sizeof a->refuse.seen) == 0;
+    case PEER_PROBE:
+        return a->probe.origin == b->probe.origin && a->probe.target == b->probe.target &&
+               a->probe.step == b->probe.step &&
+               same_bytes(a->probe.padding, a->probe.size, b->probe.padding, b->probe.size);
+    case PEER_PROOFS:
+        for (uint32_t i = 0; i < a->proofs.count; i++) {
+            const struct member_proof *x = &a->proofs.members[i], *y = &b->proofs.members[i];
+            if (x->node != y->node || x->disk != y->disk || x->has_store != y->has_store ||
+                x->has_large != y->has_large)
+                return false;
+        }
+        return a->proofs.count == b->proofs.count;
     case PEER_PROGRESS:
         return memcmp(&a->progress, &b->progress, offsetof(struct peer_progress, position_count)) == 0 &&
                a->progress.position_count == b->progress.position_count &&
@@ -981,6 +998,13 @@ const char *wire_out_of_range(const struct peer_message *m, const struct frame *
     case PEER_PAXOS:
         return bad_paxos(&m->paxos, f);
     case PEER_STATUS:
+        return NULL;
+    case PEER_PROBE:
+        return bad_view(m->probe.padding, m->probe.size, PROBE_PADDING_MAX, f);
+    case PEER_PROOFS:
+        for (uint32_t i = 0; i < m->proofs.count; i++)
+            if (i == MEMBERS_MAX || m->proofs.members[i].disk >= DISK_PROOF_COUNT)
+                return "proofs";
         return NULL;
     case PEER_PROGRESS:
         return m->progress.life ? NULL : "life";

@@ -34,6 +34,8 @@ enum wire_sample { /* above those of the core, which are by enum message_kind */
                    WIRE_DIFF_GET,
                    WIRE_MEMBERS,
                    WIRE_PROGRESS,
+                   WIRE_PROBE,
+                   WIRE_PROOFS,
                    WIRE_SAMPLES
 };
 

@@ -125,6 +125,7 @@ static bool is_settled(const msgpack_object *status)
     admin_get_text(admin_get(status, "node"), "name", name, sizeof(name), "");
     if (admin_get_u64(membership, "version", 0) == 0 || !render_has_member(status, name) ||
         2 * admin_get_u64(membership, "voters_up", 0) <= voters ||
+        admin_get_bool(membership, "is_proving", false) ||
         admin_get_bool(membership, "change_pending", false))
         return false;
     /* A daemon that has just started may not have connected to all running voters yet. */

@@ -119,6 +119,11 @@ void doctor_judge_members(struct findings *f, const msgpack_object *examined)
         admin_get_text(member, "name", name, sizeof name, "?");
         if (admin_get_bool(member, "has_clock", false))
             judge_clock(f, name, member);
+        if (admin_get_bool(member, "connected", false) &&
+            !admin_get_bool(member, "link_proved", true))
+            findings_add(f, FINDING_WARN, name,
+                         "check the MTU of both hosts and of every switch and tunnel between them",
+                         "it is connected, but large test messages do not arrive");
         if (admin_get_bool(member, "is_whole", false))
             judge_rest(f, name, member);
         else if (admin_get_bool(member, "connected", false))

@@ -391,6 +391,10 @@ class Cluster:
         """Prevent new connections from and to node @k, until heal(). Existing connections continue."""
         self._drop([(a, b, "tcp flags & syn == syn") for a, b in self._links(k, True, True)])
 
+    def drop_large_packets(self, k, size):
+        """Drop the packets of more than @size bytes from and to node @k, as a wrong MTU does, until heal()."""
+        self._drop([(a, b, "meta length > %d" % size) for a, b in self._links(k, True, True)])
+
     def slow_down(self, k, kib_per_s):
         """Limit each link of node @k to this rate in each direction, until heal(). Packets above the
         rate are dropped, not queued. The burst admits the largest packet of the loopback device."""

@@ -1,0 +1,93 @@
+#include "node/report/health/redundancy.h"
+
+#include <stdio.h>
+
+#include "node/host/quorum.h"
+#include "node/host/roster.h"
+
+static const struct {
+    const char *problem, *remedy;
+} disk_faults[DISK_PROOF_COUNT] = {
+    [DISK_HUNG] = {"is on a disk that has not responded for 10 s",
+                   "check the disk and the kernel log, and thaw the filesystem if it is frozen"},
+    [DISK_FAILED] = {"is on a disk that returns errors",
+                     "check the kernel log, and repair or replace the disk"},
+    [DISK_READ_ONLY] = {"is on a read-only filesystem",
+                        "check the kernel log, repair the filesystem, and mount it writable"},
+    [DISK_FULL] = {"has no space or no inode for the log",
+                   "delete other files from that disk (see df and df -i)"},
+    [DISK_NO_FILES] = {"accepts no new file, so the log will stop",
+                       "free inodes and space on that disk (see df -i and df), and check the "
+                       "directory's permissions"},
+    [DISK_DISPLACED] = {"was deleted, replaced or covered, so a restart would not find the log",
+                        "move the original directory back, or unmount the filesystem that covers "
+                        "it. If it is lost, keep the daemon running until another host has "
+                        "replaced this member or the files are copied from its mount"},
+};
+
+static void add_disk(const struct host *h, struct health *health, uint32_t member,
+                     enum disk_proof disk)
+{
+    bool is_self = member == h->self;
+    const char *name = h->membership.members[member].name;
+    if (!disk_faults[disk].problem ||
+        (is_self ? h->room.is_short : h->peers[member].status.disk_short))
+        return; /* a suspended host has the reason disk_short */
+    bool blocks = is_self && quorum_stuck(h) >> member & 1;
+    struct reason *r =
+        health_add_reason(health, blocks ? IMPACT_HOST : IMPACT_DEGRADED, "disk_failing",
+                          "on %s, %s", name, disk_faults[disk].remedy);
+    snprintf(r->text, sizeof r->text, "the state directory of %s %s", name,
+             disk_faults[disk].problem);
+}
+
+/* Reports each link at its end with the higher index. Two learners do not need each other. */
+static void add_links(const struct host *h, struct health *health, uint32_t member,
+                      const struct proofs *p)
+{
+    char names[ROSTER_NAMES_SIZE];
+    const char *name = h->membership.members[member].name;
+    uint32_t voters = roster_voters(h) | roster_voters_before(h);
+    uint32_t needed = voters >> member & 1 ? roster_everyone(h) : voters;
+    uint32_t failing = p->failing[member] & needed & ((UINT32_C(1) << member) - 1);
+    if (failing & ~p->connected[member]) {
+        struct reason *r = health_add_reason(health, IMPACT_DEGRADED, "link_failing",
+                                             "check the firewalls and routes between those hosts");
+        snprintf(r->text, sizeof r->text, "%s is up, but is not connected to %.300s", name,
+                 roster_names(h, failing & ~p->connected[member], names));
+    }
+    if (failing & p->connected[member]) {
+        struct reason *r = health_add_reason(
+            health, IMPACT_DEGRADED, "link_failing",
+            "give those hosts an MTU that every switch and tunnel between them supports, and check "
+            "that their firewalls allow new connections");
+        snprintf(r->text, sizeof r->text,
+                 "%s is connected to %.300s, but large test messages do not arrive", name,
+                 roster_names(h, failing & p->connected[member], names));
+    }
+}
+
+static void add_no_majority(const struct host *h, struct health *health)
+{
+    char names[ROSTER_NAMES_SIZE];
+    uint32_t voters = roster_voters(h), up = roster_connected_of(h, voters);
+    uint32_t stuck = quorum_stuck(h) & up;
+    struct reason *r = health_add_reason(health, IMPACT_HOST, "no_majority",
+                                         "%sstart more hosts; calls block until a majority is up",
+                                         stuck ? "solve the disk problems, or " : "");
+    snprintf(r->text, sizeof r->text, "%d of %d voters are connected%s%.300s: no quorum",
+             __builtin_popcount(up), __builtin_popcount(voters),
+             stuck ? ", but the log cannot be written on " : "", roster_names(h, stuck, names));
+}
+
+void redundancy_add_reasons(const struct host *h, struct health *health)
+{
+    struct proofs p;
+    transport_proofs(h->transport, &p);
+    EACH_SEAT (h, i) {
+        add_disk(h, health, i, p.disks[i]);
+        add_links(h, health, i, &p);
+    }
+    if (!quorum_is_reachable(h))
+        add_no_majority(h, health);
+}
