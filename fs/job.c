@@ -125,9 +125,25 @@ static int add_or_update(struct job_list *list, const struct job *given, uint64_
     return 0;
 }
 
+static bool is_unused(const struct job *given, const struct job *entry)
+{
+    return job_overlaps(given, entry) && entry->result == JOB_NO_RESULT;
+}
+
+/* The restores of silent hosts must stop if those hosts return. */
+static void displace_overlapping(struct job_list *list, const struct job *given)
+{
+    (void)remove_all(list, given, is_unused);
+    for (uint32_t i = 0; i < list->count; i++)
+        if (job_overlaps(given, &list->jobs[i]))
+            list->jobs[i].token = 0;
+}
+
 int job_list_step(struct job_list *list, enum job_step step, const struct job *given,
                   uint64_t now_ns)
 {
+    if (step == JOB_BEGIN)
+        displace_overlapping(list, given);
     if (step == JOB_EXPECT || step == JOB_BEGIN)
         return add_or_update(list, given, now_ns);
     if (step == JOB_FORGET)
@@ -135,6 +151,8 @@ int job_list_step(struct job_list *list, enum job_step step, const struct job *g
     struct job *job = find(list, given);
     if (!job || job->token != given->token)
         return ENOENT;
+    if (step == JOB_CONFIRM)
+        return 0;
     if (step == JOB_CHANGE) {
         if (job->result == JOB_NO_RESULT)
             memcpy(job->detail, given->detail, sizeof job->detail);

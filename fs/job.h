@@ -34,6 +34,7 @@ enum job_step {
     JOB_CHANGE = 2, /* a restore is about to change files */
     JOB_END = 3,    /* without a token: a run has failed before it could begin */
     JOB_FORGET = 4,
+    JOB_CONFIRM = 5, /* only checks that the command still has its entry */
 };
 
 /* An entry of the list, or the arguments of a step. */

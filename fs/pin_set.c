@@ -1,19 +1,21 @@
 #include "fs/pin_set.h"
 
+#include <sys/param.h>
+
 void pin_set_add(struct pin_set *set, uint64_t slot)
 {
     if (slot == 0 || pin_set_has(set, slot))
         return;
     if (set->count == PINS_MAX)
-        *set = (struct pin_set){.count = 1, .slots = {PIN_ALL}};
-    else
-        set->slots[set->count++] = slot;
+        for (slot |= PIN_OLDER; set->count > 0; set->count--)
+            slot = MAX(slot, set->slots[set->count - 1] | PIN_OLDER);
+    set->slots[set->count++] = slot;
 }
 
 bool pin_set_has(const struct pin_set *set, uint64_t slot)
 {
     for (uint32_t i = 0; i < set->count; i++)
-        if (set->slots[i] == slot || set->slots[i] == PIN_ALL)
+        if (set->slots[i] == slot || set->slots[i] >= (slot | PIN_OLDER))
             return true;
     return false;
 }

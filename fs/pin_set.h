@@ -6,7 +6,9 @@
 
 enum { PINS_MAX = 32, PIN_SET_SIZE_MAX = 1 + 8 * PINS_MAX };
 
-#define PIN_ALL UINT64_MAX /* stands for all snapshots, in a set that would be too large */
+/* In a set that would be too large, a slot with this bit also stands for all older snapshots. */
+#define PIN_OLDER (UINT64_C(1) << 63)
+#define PIN_ALL   UINT64_MAX
 
 struct pin_set {
     uint32_t count;

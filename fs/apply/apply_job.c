@@ -34,7 +34,7 @@ int apply_job(struct apply *a)
     struct job given;
     struct job_record record;
     struct tree_snapshot source;
-    if (a->c->flags > JOB_FORGET || !job_decode(&data, &given) || !cursor_done(&data))
+    if (a->c->flags > JOB_CONFIRM || !job_decode(&data, &given) || !cursor_done(&data))
         return EINVAL;
     enum job_step step = (enum job_step)a->c->flags;
     int rc = job_record_read(a->s, a->s->txn, &record);
@@ -45,7 +45,7 @@ int apply_job(struct apply *a)
     if (step == JOB_BEGIN && is_busy(a->s, &record.list, &given))
         return EBUSY;
     rc = job_list_step(&record.list, step, &given, a->time_ns);
-    return rc ? rc : job_record_write(a->s, &record);
+    return rc || step == JOB_CONFIRM ? rc : job_record_write(a->s, &record);
 }
 
 int apply_snapshot_pin(struct apply *a)

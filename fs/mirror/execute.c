@@ -195,8 +195,6 @@ static int create_successor(struct executor *x, struct mirror_entry *e)
     gid_t gid = exceed_quotas();
     int rc = mirror_step_create(&x->worker, e);
     (void)setfsgid(gid);
-    if (rc == -EDQUOT && !x->all->is_parallel && mirror_step_remove(&x->worker, e->occupant) == 0)
-        rc = mirror_step_create(&x->worker, e);
     return rc;
 }
 

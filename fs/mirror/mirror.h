@@ -6,8 +6,8 @@
  * changed also gets the source's atime.
  *
  * - Each file is replaced atomically (fs/mirror/execute.h). If a quota has no room for both
- * versions of a file, the new one exceeds it (FS_GID_RESTORE). Only if paxfs does not permit that
- * either is the previous one removed first. The caller must therefore check that the result fits.
+ *   versions of a file, the new one exceeds it where paxfs permits that (FS_GID_RESTORE). The
+ *   caller must therefore check that the result fits.
  * - No state is kept. After an interruption, a second call completes the work.
  * - Other users may change both trees meanwhile. No symbolic link is followed, no mount point is
  *   crossed, and a file that also has a name outside the target is replaced instead of modified.

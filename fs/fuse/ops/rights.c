@@ -189,7 +189,7 @@ static void attach_restore_group(fuse_req_t fuse, struct fs_command *c)
     pid_t thread = fuse_req_ctx(fuse)->pid;
     struct caller caller = caller_credentials(thread);
     if (caller.user.group_count > 0 && caller.user.groups[0] == FS_GID_RESTORE &&
-        (caller.capabilities & PRIVILEGE(CAP_SYS_ADMIN)) && caller_shares_uid_map(thread))
+        (caller.capabilities & PRIVILEGE(CAP_SYS_ADMIN)) && caller_shares_user_namespace(thread))
         c->gid = FS_GID_RESTORE;
     else if (c->gid == FS_GID_RESTORE)
         c->gid = GID_NOGROUP;

@@ -1,6 +1,7 @@
 #include "fs/fuse/system/caller.h"
 
 #include <dirent.h>
+#include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
 #include <pthread.h>
@@ -10,6 +11,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -152,10 +154,23 @@ bool caller_shares_uid_map(pid_t thread)
     return strcmp(theirs, own) == 0;
 }
 
+bool caller_shares_user_namespace(pid_t thread)
+{
+    char path[48];
+    struct stat theirs, own;
+    if (stat("/proc/self/ns/user", &own) < 0)
+        return errno == ENOENT; /* the kernel has no user namespaces */
+    snprintf(path, sizeof(path), "/proc/%d/ns/user", (int)thread);
+    uint64_t before = privileges_raise(LOOKING);
+    bool is_same = stat(path, &theirs) == 0 && theirs.st_ino == own.st_ino;
+    privileges_restore(before);
+    return is_same;
+}
+
 struct syscall {
     long number; /* -1: none, or nobody can tell */
     uint64_t arguments[6];
-    uint64_t id; /* of caller_syscall_id() */
+    uint64_t id;    /* of caller_syscall_id() */
     bool is_copied; /* an io_uring worker shows the call of its creator, with the address 0 */
 };
 
@@ -466,9 +481,11 @@ bool caller_looks_for(pid_t thread, const char *name)
 bool caller_examines(pid_t thread, const char *dir)
 {
     static const long stats[] = {
-        SYS_newfstatat, SYS_statx,
+        SYS_newfstatat,
+        SYS_statx,
 #ifdef SYS_stat
-        SYS_stat,       SYS_lstat,
+        SYS_stat,
+        SYS_lstat,
 #endif
     };
     char text[STATUS_SIZE_MAX];

@@ -1,5 +1,5 @@
-/* fs/fuse/system/caller.h: what a process that waits in a call is doing, what it may do, and what its
- * signals are about to do to it. */
+/* fs/fuse/system/caller.h: what a process that waits in a call is doing, what it may do, and what
+ * its signals are about to do to it. */
 #ifndef FS_CALLER_H
 #define FS_CALLER_H
 
@@ -65,6 +65,8 @@ struct caller {
 struct caller caller_credentials(pid_t thread);
 /* @thread has the uid map of this process, as it does in the same user namespace. */
 bool caller_shares_uid_map(pid_t thread);
+/* Stricter: root without CAP_SYS_ADMIN can gain it in a new namespace that has the same map. */
+bool caller_shares_user_namespace(pid_t thread);
 /* @thread may reach the filesystem whose st_dev has the minor @device through a mount with mapped
  * ids, where its uid is a different one. */
 bool caller_ids_may_be_mapped(pid_t thread, uint32_t device);

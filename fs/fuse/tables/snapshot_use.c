@@ -26,6 +26,8 @@ void snapshot_use_note(struct snapshot_use *use, uint64_t slot, int opens, uint6
 void snapshot_use_collect(struct snapshot_use *use, uint64_t now_ns, struct pin_set *set)
 {
     pthread_mutex_lock(&use->lock);
+    if (use->count == ARRAY_COUNT(use->snapshots))
+        pin_set_add(set, PIN_ALL);
     for (uint32_t i = use->count; i-- > 0;) {
         const struct used_snapshot *used = &use->snapshots[i];
         if (used->opens > 0 || now_ns < used->time_ns + LINGER_NS)

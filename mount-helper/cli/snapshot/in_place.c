@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/escape.h"
+#include "base/exit_codes.h"
 #include "base/libc.h"
 #include "base/units.h"
 #include "fs/fuse/system/mountinfo.h"
@@ -41,6 +42,7 @@ struct in_place {
     char undo[TREE_SNAPSHOT_NAME_MAX + 1]; /* "": none */
     bool is_complete;                      /* as in struct listing_request */
     bool is_repeat;                        /* of an interrupted restore */
+    struct running_job job;
     struct mirror_plan plan;
     struct planned_changes changes;
     uint64_t error_count;
@@ -125,13 +127,23 @@ static void on_error(void *restore, const char *verb, const struct mirror_entry 
     free(path);
 }
 
-static void on_progress(void *restore)
+static void show_progress(const struct mirror_plan *p)
 {
-    const struct mirror_plan *p = &((struct in_place *)restore)->plan;
     static char what[80]; /* one buffer, so that a new count does not start a new step */
     snprintf(what, sizeof what, "restoring, %" PRIu64 " of %" PRIu64 " changes", p->done.changes,
              p->total.changes);
     progress_update(what, p->done.bytes, p->total.bytes);
+}
+
+/* After a pause or partition, the files may be in use again. Exiting stops all threads, and is safe
+ * after any step. */
+static void on_progress(void *restore)
+{
+    struct in_place *r = restore;
+    if (jobs_confirm(&r->job) < 0)
+        _Exit(EXIT_FAILED);
+    if (progress_is_shown())
+        show_progress(&r->plan);
 }
 
 /* Compares with the undo snapshot, or with the present if there is none. */
@@ -145,7 +157,7 @@ static int try_plan(struct in_place *r)
                                    .fits_quotas = true,
                                    .context = r,
                                    .on_error = on_error,
-                                   .on_progress = progress_is_shown() ? on_progress : NULL};
+                                   .on_progress = on_progress};
     if (listing_fetch(&request, &r->plan) < 0 || forecast_find_quotas(r->state_dir, &r->plan) < 0)
         return -1;
     return mirror_plan_make(&r->plan);
@@ -180,18 +192,18 @@ static int plan_and_check(struct in_place *r)
 }
 
 /* Creates the undo snapshot and plans again, so that only files that it contains are removed. */
-static int prepare(struct in_place *r, struct running_job *job)
+static int prepare(struct in_place *r)
 {
     uint64_t slot = 0;
     if (r->plan.total.changes == 0)
         return 0;
     if (r->options->skips_undo)
-        return jobs_change_files(job, r->snapshot, "");
+        return jobs_change_files(&r->job, r->snapshot, "");
     if (snapshot_client_create_dated(r->state_dir, "before-restore", r->undo, &slot) < 0) {
         complain("cannot create the undo snapshot; --in-place --no-undo restores without one");
         return -1;
     }
-    if (make_plan(r) < 0 || jobs_change_files(job, r->snapshot, r->undo) < 0) {
+    if (make_plan(r) < 0 || jobs_change_files(&r->job, r->snapshot, r->undo) < 0) {
         (void)snapshot_client_delete(r->state_dir, r->undo, slot);
         return -1;
     }
@@ -235,15 +247,14 @@ static int execute(struct in_place *r)
 
 static int restore(struct in_place *r)
 {
-    struct running_job job;
-    if (jobs_begin_restore(&job, r->state_dir, r->place->path + r->place->mount_size) < 0 ||
-        plan_and_check(r) < 0 || prepare(r, &job) < 0) {
-        (void)jobs_end(&job, JOB_FAILED, "");
+    if (jobs_begin_restore(&r->job, r->state_dir, r->place->path + r->place->mount_size) < 0 ||
+        plan_and_check(r) < 0 || prepare(r) < 0) {
+        (void)jobs_end(&r->job, JOB_FAILED, "");
         complain("nothing was restored");
         return -1;
     }
     int rc = execute(r);
-    if (jobs_end(&job, rc == 0 || rc == -EMLINK ? JOB_GOOD : JOB_FAILED, "") < 0)
+    if (jobs_end(&r->job, rc == 0 || rc == -EMLINK ? JOB_GOOD : JOB_FAILED, "") < 0)
         rc = -1;
     if (rc == -EMLINK)
         complain("%s is restored except for these hard links; to restore them, remove the quota "

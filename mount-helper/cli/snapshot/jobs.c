@@ -13,9 +13,10 @@
 #include "mount-helper/cli/snapshot/client.h"
 #include "mount-helper/complain.h"
 
-#define BUSY_NS  (15 * NS_PER_S) /* by default, the session of a dead host has expired by then */
-#define RETRY_US 100000
-#define REPLY_MS 30000
+#define BUSY_NS   (15 * NS_PER_S) /* by default, the session of a dead host has expired by then */
+#define RETRY_US  100000
+#define REPLY_MS  30000
+#define DISPLACED "this restore was abandoned or replaced by another one; see paxfs status"
 
 static void copy_truncated(char *to, size_t room, const char *text)
 {
@@ -110,12 +111,26 @@ int jobs_change_files(struct running_job *j, const char *snapshot, const char *u
     if (snapshot_client_find_slot(j->state_dir, snapshot, &j->job.snapshot) < 0)
         return -1;
     copy_truncated(j->job.detail, sizeof j->job.detail, undo);
+    j->confirmed_ns = clock_now_ns();
     int rc = snapshot_client_job(j->state_dir, JOB_CHANGE, &j->job);
     if (rc == ESTALE)
         complain("snapshot '%s' has been deleted; see paxfs snapshot list", snapshot);
     else if (rc > 0)
-        complain("this restore was abandoned or replaced by another one; see paxfs status");
+        complain(DISPLACED);
     return rc ? -1 : 0;
+}
+
+/* Without a reply, the restore's next change waits for a quorum, and the next call asks again. */
+int jobs_confirm(struct running_job *j)
+{
+    if (!j->state_dir || clock_now_ns() - j->confirmed_ns < NS_PER_S)
+        return 0;
+    int rc = snapshot_client_job(j->state_dir, JOB_CONFIRM, &j->job);
+    if (rc == 0)
+        j->confirmed_ns = clock_now_ns();
+    if (rc == ENOENT)
+        complain(DISPLACED);
+    return rc == ENOENT ? -1 : 0;
 }
 
 int jobs_expect_backups(const char *state_dir, const char *dir, uint64_t overdue_s)

@@ -13,6 +13,7 @@ struct running_job {
     const char *state_dir; /* NULL: the job is not recorded */
     struct job job;
     int lock;
+    uint64_t confirmed_ns;
 };
 
 /* @path starts at the root of the filesystem, which is "". Fails if another restore of any of these
@@ -23,6 +24,8 @@ int jobs_is_incomplete(const char *state_dir, const char *path, const char *snap
 /* Must precede the first change of a file. Protects @snapshot from the schedule. @undo may be "".
  */
 int jobs_change_files(struct running_job *j, const char *snapshot, const char *undo);
+/* Fails if the restore was abandoned, or another one has taken over. Asks once per second. */
+int jobs_confirm(struct running_job *j);
 
 /* @dir is an absolute path on this host. A backup is overdue after @overdue_s, unless that is 0. */
 int jobs_expect_backups(const char *state_dir, const char *dir, uint64_t overdue_s);

@@ -262,7 +262,8 @@ int snapshot_restore(int argc, char **argv)
         .snapshot = argv[optind], .may_replace = !to, .ignores_locks = o.ignores_locks};
     if (find_places(&r, argv[optind + 1], to, is_in_place) < 0)
         return EXIT_FAILED;
-    if (!to && volume_guard_check(&r.target, is_in_place) < 0 && !o.is_dry_run)
+    bool is_refused = !to && volume_guard_check(&r.target, is_in_place) < 0;
+    if (is_refused && !o.is_dry_run) /* a dry run still lists the changes */
         return EXIT_FAILED;
     int pin = place_pin_snapshot(&r.source, r.snapshot);
     int rc = is_in_place ? 1 : restore(&r);
@@ -273,5 +274,5 @@ int snapshot_restore(int argc, char **argv)
         rc = rc == 1 ? in_place_restore(r.snapshot, &r.target, &o) : print_result(&r, o.as_json);
     if (pin >= 0)
         close(pin);
-    return rc < 0 ? EXIT_FAILED : EXIT_FINE;
+    return rc < 0 || is_refused ? EXIT_FAILED : EXIT_FINE;
 }

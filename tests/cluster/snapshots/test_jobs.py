@@ -1,6 +1,7 @@
 """Snapshots that are in use, and what every host reports about restores in place and backup directories."""
 import os, signal, subprocess, time
 
+import outages
 from harness import PAXFS, check, run, test, wait_until
 from snapshots import paused, snapshot, snapshot_json, snapshot_names
 from test_backup import MIB, tree_of
@@ -106,6 +107,32 @@ def a_restore_outlives_its_daemon_excludes_another_and_can_be_abandoned_after_it
     run(PAXFS, "snapshot", "abandon", c.mnt(1, "secret"))
     c.start(2)
     await_problems(c)
+
+
+def check_displaced_restore_stops(c, displace):
+    fill(c.mnt(1, "secret"), 6)
+    snapshot(c, 1, "create", "good")
+    run("truncate", "--size=200", *os.listdir(c.mnt(1, "secret")), cwd=c.mnt(1, "secret"))
+    with paused(restore_command(c, 2, "good"), "copy_file_range,utimensat", 1) as process:
+        displace()
+        fill(c.mnt(1, "secret"), 6, 300)
+        time.sleep(1) # the interval at which a restore asks
+    sizes = [os.path.getsize(c.mnt(1, "secret", str(i))) for i in range(6)]
+    check(sizes == [300] * 6, "newer data was overwritten: %s" % sizes)
+    check(process.returncode == 1 and "abandoned or replaced" in process.output, process.output)
+
+
+@test()
+def a_restore_stops_when_it_was_abandoned(c):
+    check_displaced_restore_stops(c, lambda: run(PAXFS, "snapshot", "abandon", c.mnt(1, "secret")))
+
+
+@test()
+def a_restore_stops_when_another_host_has_completed_it_during_a_pause(c):
+    def complete():
+        with outages.pause(c, 2):
+            wait_until(lambda: run(*restore_command(c, 3, "good"), expect=None).code == 0, 90, "n3 restores")
+    check_displaced_restore_stops(c, complete)
 
 
 @test()

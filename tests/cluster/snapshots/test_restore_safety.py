@@ -107,7 +107,34 @@ def the_group_of_restores_exceeds_no_quota_without_cap_sys_admin(c):
     in_group = "setpriv", "--clear-groups", "--regid=%d" % GID_RESTORE
     for unprivileged in ["--bounding-set=-sys_admin", "--inh-caps=-all"], ["unshare", "--map-root-user"]:
         check_says(run(*in_group, *unprivileged, "touch", top + "/g", expect=1).output, "quota exceeded")
+    with paused(["unshare", "--user", *in_group, "touch", top + "/g"], "unshare", 1) as process:
+        for name in "uid_map", "gid_map": # the same maps as the daemon's
+            with open("/proc/%d/%s" % (process.pid, name), "wb") as f:
+                f.write(read("/proc/self/" + name))
+    check_says(process.output, "quota exceeded")
     run(*in_group, "touch", top + "/g")
+
+
+@test(nodes=1)
+def a_volume_restore_that_may_not_exceed_the_size_keeps_the_file(c):
+    def volume(*arguments):
+        return PAXFS, "volume", *arguments, "--state", c.state(1)
+
+    path, old, new = c.mnt(1, "volumes/v/data/f"), os.urandom(MIB), os.urandom(2 * MIB)
+    run(*volume("create", "v", "--size", "2M"))
+    write(path, old)
+    run(*volume("snapshot", "v@s"))
+    write(path, new)
+    arguments = volume("restore", "v@s", "--no-undo")
+    unprivileged = "setpriv", "--bounding-set=-sys_admin", "--inh-caps=-all", *arguments
+    for number in itertools.count(1):
+        status, output = kill_at(unprivileged, "unlinkat", number)
+        check(os.path.exists(path) and read(path) in (old, new), "the file is in neither version")
+        if status >= 0:
+            break
+    check_says(output, "a larger size")
+    run(*arguments)
+    check(read(path) == old, "the file was not restored")
 
 
 @test(shared=True)

@@ -484,7 +484,9 @@ def a_filesystem_snapshot_is_not_restored_over_a_volume_in_use(c):
         service.expect("ok", "attach db a")
         for arguments in ". --in-place", "volumes --in-place", "volumes", "volumes/db --in-place", "volumes/db/data":
             check("'db' is in use on host n1" in restore(*arguments.split(), expect=1), arguments)
-        for arguments in ". --in-place --dry-run", "volumes/d --in-place", "volumes/db/data --in-place":
+        predicted = restore(".", "--in-place", "--dry-run", expect=1)
+        check("'db' is in use on host n1" in predicted and "would restore" in predicted, predicted)
+        for arguments in "volumes/d --in-place", "volumes/db/data --in-place":
             restore(*arguments.split())
         service.expect("in_use", "remove db")
         service.expect("ok", "detach db a")

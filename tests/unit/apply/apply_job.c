@@ -128,6 +128,7 @@ Test(apply_job, a_set_that_overflows_loses_no_pin)
         pin_set_add(&set, slot);
     for (uint64_t slot = 1; slot < PINS_MAX + 5; slot++)
         cr_expect(pin_set_has(&set, slot));
+    cr_expect(!pin_set_has(&set, PINS_MAX + 5), "future snapshots would never expire");
 }
 
 Test(apply_job, an_interrupted_restore_keeps_its_source_for_two_weeks)
@@ -166,6 +167,18 @@ Test(apply_job, restores_of_the_same_files_exclude_each_other)
     cr_expect_eq(step(JOB_BEGIN, "/a", (struct job){.token = 3}), EBUSY);
     cr_expect_eq(step(JOB_BEGIN, "/a/b/c", (struct job){.token = 3}), EBUSY);
     cr_expect_eq(step(JOB_BEGIN, "/a/bc", (struct job){.token = 3}), 0);
+}
+
+Test(apply_job, a_restore_displaces_the_overlapping_ones_of_a_silent_host)
+{
+    const struct job silent = {.token = 1, .host = "removed", .snapshot = create_hourly_after(0)};
+    cr_assert_eq(step(JOB_BEGIN, "/a", silent), 0);
+    cr_assert_eq(step(JOB_CHANGE, "/a", silent), 0);
+    restore("/b", silent.snapshot, JOB_GOOD);
+    cr_expect_eq(step(JOB_CONFIRM, "/a", silent), 0);
+    restore("/a/b", silent.snapshot, JOB_GOOD);
+    cr_expect_eq(step(JOB_CONFIRM, "/a", silent), ENOENT);
+    cr_expect_eq(record.list.count, 1, "the rest of /a is still incomplete");
 }
 
 Test(apply_job, a_full_list_survives_and_a_new_cluster_keeps_only_restores)
