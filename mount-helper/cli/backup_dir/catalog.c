@@ -277,10 +277,33 @@ int catalog_scrub(struct catalog *c)
 
 /* ---- deleting ---- */
 
-void catalog_give_up_lost(struct catalog *c)
+/* A mark outlasts a temporary read error, and the replacement of its file with a good copy. */
+static int confirm_damage(const struct catalog *c, const struct backup_entry *e)
 {
-    for (size_t i = 0; i < c->count; i++)
-        c->entries[i].is_kept &= c->entries[i].is_restorable;
+    struct tree_header header;
+    int fd = open(e->name, READ_FLAGS);
+    if (fd < 0)
+        return backup_dir_fail(c->dir, "check", e->name, -errno);
+    int rc = chain_file_is_complete(fd, &header);
+    close(fd);
+    if (rc <= 0)
+        return rc < 0 ? backup_dir_fail(c->dir, "check", e->name, rc) : 0;
+    complain("backup: %s/%s is marked as damaged, but its checksums are correct, so no backup was "
+             "deleted; check its chain with paxfs backup verify, then delete either this file or "
+             "its mark %s" MARK_SUFFIX,
+             c->dir->path, e->name, e->name);
+    return -1;
+}
+
+int catalog_give_up_lost(struct catalog *c)
+{
+    int rc = 0;
+    for (struct backup_entry *e = c->entries; e < c->entries + c->count; e++) {
+        if (e->is_kept && e->is_damaged && confirm_damage(c, e) < 0)
+            rc = -1;
+        e->is_kept &= e->is_restorable;
+    }
+    return rc;
 }
 
 static int delete_file(const struct catalog *c, const struct backup_entry *e)

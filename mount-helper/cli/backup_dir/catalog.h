@@ -38,8 +38,8 @@ int catalog_scrub(struct catalog *c);
 /* Makes the next read of the file @name come from its disk instead of the page cache. */
 void catalog_drop_cache(const char *name);
 
-/* Stops keeping the backups that cannot be restored. */
-void catalog_give_up_lost(struct catalog *c);
+/* Stops keeping the backups that cannot be restored. Fails if a damaged one looks good again. */
+int catalog_give_up_lost(struct catalog *c);
 /* Deletes the files that no kept backup needs, and their entries. Needs no free space. Call
  * catalog_scrub() first, or a damaged backup may displace a good one. */
 int catalog_prune(struct catalog *c);

@@ -127,8 +127,8 @@ static int check_and_prune(struct catalog *c, const struct prune_options *given)
     bool has_problem = !given->is_dry_run && backup_dir_remove_work(c->dir) < 0;
     if (catalog_scrub(c) < 0)
         return BACKUP_RUN_FAILED;
-    if (given->deletes_lost)
-        catalog_give_up_lost(c);
+    if (given->deletes_lost && catalog_give_up_lost(c) < 0)
+        return BACKUP_RUN_FAILED;
     if (given->is_dry_run)
         return print_plan(c);
     if (c->count > 0 && !catalog_has_restorable(c) && !given->deletes_lost) {

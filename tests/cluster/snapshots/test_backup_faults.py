@@ -222,3 +222,19 @@ def init_does_not_silently_change_the_directory_of_another_cluster(c):
     c.start(1)
     check_says(d.command("init", "--keep", "last=1", expect=1), "has the backups of cluster")
     check(tree_of(d.path) == before, "the settings have changed")
+
+
+@test(nodes=1)
+def giving_up_lost_backups_spares_those_that_are_readable_again(c):
+    d = Directory(c, "--keep", "last=5")
+    d.back_up()
+    d.back_up()
+    full = d.files()[0]
+    flip(full, 3000)
+    result = d.back_up(expect=2)
+    flip(full, 3000)
+    refusal = follow_advice(result, "--lost", expect=None)
+    d.check_has("1.0 1.1 2.0")
+    check(refusal.code == 1 and "checksums are correct" in refusal.output, refusal)
+    os.unlink(full + ".damaged")
+    d.check_states("good good good")
