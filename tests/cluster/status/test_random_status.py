@@ -89,13 +89,14 @@ class Round:
         if spare == 0:
             return
         broken = [k for fault, k, _ in self.faults if fault in status_faults.OF_HOSTS]
-        victims = self.choices.sample([k for k in self.c.members() if k not in broken], spare)
+        linked = [n for fault, *ends in self.faults if fault in status_faults.OF_LINKS for n in ends]
+        # The loss of a host without any fault does the most harm.
+        victims = sorted(self.c.members(), key=lambda k: (k in broken, k in linked, self.choices.random()))[:spare]
         claim = "%d may fail, and %s were killed" % (spare, victims)
         check(working or len(broken) >= len(self.c.data_hosts()), "%d may fail, but no mount works" % spare)
         for k in victims:
             self.c.kill(k)
         # "May fail" promises a quorum. A host with a broken link may lose its own way to that quorum.
-        linked = [n for fault, *ends in self.faults if fault in status_faults.OF_LINKS for n in ends]
         survivors = [k for k in working if k not in victims]
         self.check_writes([k for k in survivors if k not in linked] or survivors, claim)
 
