@@ -5,6 +5,9 @@
 #include "node/report/health.h"
 
 #define PERIOD_NS (NS_PER_S / 2)
+#define CHECK_NS  (5 * NS_PER_S) /* a check reads the mount table and /etc/fstab */
+#define FAILING_NS                                                                                 \
+    (10 * NS_PER_S) /* longer than an election, or the time from a start to the mount */
 
 static void measure_lag(const struct host *h, struct durations *d)
 {
@@ -24,9 +27,25 @@ static void measure_absences(const struct host *h, struct durations *d)
         d->absent_ns[i] = absent >> i & 1 ? d->absent_ns[i] + PERIOD_NS : 0;
 }
 
+/* A failing mount is checked at every tick, so that the other hosts' warnings end promptly. */
+static void check_mount(struct sources *s)
+{
+    struct durations *d = &s->durations;
+    struct health health;
+    d->unchecked_ns += PERIOD_NS;
+    if (d->failing_ns == 0 && d->unchecked_ns < CHECK_NS)
+        return;
+    d->unchecked_ns = 0;
+    health_judge(s, &health);
+    bool has_mount = s->host->mount.frontend || health.has_lost_mount;
+    d->failing_ns = has_mount && !health_works(&health) ? d->failing_ns + PERIOD_NS : 0;
+    s->host->mount.is_failing = d->failing_ns >= FAILING_NS;
+}
+
 void health_monitor_tick(void *sources)
 {
     struct sources *s = sources;
     measure_lag(s->host, &s->durations);
     measure_absences(s->host, &s->durations);
+    check_mount(s);
 }

@@ -3,7 +3,8 @@
 #ifndef NODE_REPORT_HEALTH_MONITOR_H
 #define NODE_REPORT_HEALTH_MONITOR_H
 
-/* Updates the `durations` of @sources, a struct sources. Call it twice a second. */
+/* Updates the `durations` of @sources, a struct sources, and the host's `mount.is_failing`.
+ * Call it twice a second. */
 void health_monitor_tick(void *sources);
 
 #endif

@@ -43,10 +43,25 @@ static void add_waiting_calls(struct host *h, struct health *health)
              cause);
 }
 
+static void add_failing_members(const struct host *h, struct health *health)
+{
+    EACH_SEAT (h, seat) {
+        const struct member *m = &h->membership.members[seat];
+        bool has_other_reason =
+            !roster_may_ask(h, seat) || m->fences.needs_mount || h->peers[seat].status.disk_short;
+        if (!h->peers[seat].status.mount_fails || has_other_reason)
+            continue;
+        struct reason *r = health_add_reason(health, IMPACT_DEGRADED, "member_not_working",
+                                             "on %s, run paxfs status", m->name);
+        snprintf(r->text, sizeof r->text, "calls on the mount of %s fail or wait", m->name);
+    }
+}
+
 void working_add_reasons(const struct sources *s, struct health *health)
 {
     add_lag(s, health);
     if (health->impact == IMPACT_HOST) /* the cause is already listed */
         return;
     add_waiting_calls(s->host, health);
+    add_failing_members(s->host, health);
 }
