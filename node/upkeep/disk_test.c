@@ -9,6 +9,7 @@
 enum {
     WRITE_TICKS = 60, /* 30 s: an idle host writes 2,880 blocks a day */
     HUNG_TICKS = 20,
+    RETRY_TICKS = 10, /* after an I/O error, which the kernel logs each time */
 };
 
 static void publish(const struct disk_test *d)
@@ -44,10 +45,12 @@ static void run_probe(struct disk_test *d, uint32_t segment)
         return;
     if (result != -ENOENT || segment == d->segment) /* the log may delete an earlier segment */
         d->error = result;
+    d->probe_ticks = 0;
+    if (d->error == -EIO && ++d->error_ticks % RETRY_TICKS != 0)
+        return;
     bool writes = d->error != 0 || d->idle_ticks >= WRITE_TICKS;
     if (writes)
         d->idle_ticks = 0;
-    d->probe_ticks = 0;
     d->segment = segment;
     wal_probe_begin(d->probe, segment, writes);
 }

@@ -15,6 +15,7 @@ struct disk_test {
     uint32_t segment;          /* that the last probe looked for */
     uint64_t batches, busy_ns; /* of the log, at the previous tick */
     uint32_t idle_ticks;       /* since the log or the probe last wrote */
+    uint32_t error_ticks;      /* for which the result has been an I/O error */
     uint32_t log_ticks;        /* for which the log thread has been in one operation */
     uint32_t probe_ticks;      /* for which the probe has run while the log synced nothing */
 };
