@@ -155,6 +155,7 @@ def a_learner_that_relays_keeps_a_voter_spare(c):
     token = json.loads(c.member(1, "add", "n4", "--learner", "--json").output)["token"]
     os.mkdir(c.node(4))
     run(PAXFS, "join", "--state", c.state(4), "--listen", "127.0.0.4:%d" % c.port, token)
+    run(PAXFS, "start", "--state", c.state(4))
     await_spare(c)
     c.cut(2, 3)
     await_reason(c, [1], "link_failing", "n3 is up, but is not connected to n2", can_lose=1)
