@@ -7,7 +7,7 @@
  *   sim --profile swarm|dense|crash|network|lease|delay|burst|members|snapshots|
  *                 reads|unheard|reborn|suspended|learners|
  *                 held-crash|held-leaders|held-members|held-minority|
- *                 arbiter|arbiter-held|arbiter-members|distant
+ *                 arbiter|arbiter-held|arbiter-members|distant|distant-reads
  *   sim --profile delegated-NAME         the profile NAME, in which followers decide slots too
  *   sim --held ...                       only the held-* profiles, in which votes are reported
  *   sim --seed X --trace                 one history, with its last events
@@ -23,7 +23,7 @@
 
 #include "tests/support/simulator/cluster_sim.h"
 
-enum { DEFAULT_COUNT = 3000, DEFAULT_HELD_COUNT = 2000, DEFAULT_SITE_COUNT = 240 };
+enum { DEFAULT_COUNT = 3000, DEFAULT_HELD_COUNT = 2000, DEFAULT_SITE_COUNT = 300 };
 #define DELEGATED    "delegated-"
 #define DEFAULT_SEED UINT64_C(0x9e3779b97f4a7c15)
 #define SETTLE_NS    (12 * NS_PER_S) /* after the faults everything outstanding is done within */
@@ -129,9 +129,10 @@ static const struct profile profiles[] = {
      1 << ARBITER | (MEMBER_FAULTS & ~(1 << LOSE)) | 1 << CRASH | 1 << ISOLATE | 1 << HAND_ON, true,
      150 * NS_PER_MS},
     {"distant", COMMON_FAULTS, false, 500 * NS_PER_MS},
+    {"distant-reads", COMMON_FAULTS, false, 500 * NS_PER_MS},
 };
 
-enum { SITE_PROFILES = 4, SITE_FIRST = ARRAY_COUNT(profiles) - SITE_PROFILES };
+enum { SITE_PROFILES = 5, SITE_FIRST = ARRAY_COUNT(profiles) - SITE_PROFILES };
 enum { HELD_PROFILES = 4, HELD_FIRST = SITE_FIRST - HELD_PROFILES };
 
 static bool delegates; /* in the current history */
@@ -804,6 +805,9 @@ static bool are_members_settled(const struct cluster *c, const void *context)
 static void choose_site(struct history *h, struct cluster_options *o)
 {
     o->measures_distance = true;
+    o->counts_reads = strcmp(current_profile->name, "distant-reads") == 0;
+    if (o->counts_reads)
+        o->delay_ns_max = o->delay_ns_min + o->delay_ns_max / 16; /* the other members are near */
     if (!(h->faults >> ARBITER & 1))
         return;
     o->nodes = h->nodes = 2;
@@ -979,6 +983,16 @@ static void make_trouble(struct history *h)
     }
 }
 
+/* Distant members gain and lose their leases, by their reads and by their settings. */
+static void vary_distant_reads(struct history *h)
+{
+    for (uint32_t round = 0; round < 2; round++) {
+        make_trouble(h);
+        for (uint32_t i = 0; i < cluster_count(h->c); i++)
+            cluster_set_distant_reads(h->c, i, prng_below(&h->prng, DISTANT_READS_REMOTE + 1));
+    }
+}
+
 static bool is_settled(const struct cluster *c, const void *context)
 {
     (void)context;
@@ -1092,6 +1106,7 @@ static void add_counts(struct cluster_counts *to, const struct cluster_counts *f
 {
     to->reads += from->reads;
     to->reads_local += from->reads_local;
+    to->reads_distant += from->reads_distant;
     to->snapshots += from->snapshots;
     to->snapshots_torn += from->snapshots_torn;
     to->changes += from->changes;
@@ -1135,6 +1150,8 @@ static bool run_history(uint64_t seed, const struct profile *profile, bool trace
         add_learners(&h);
     if ((h.faults >> LEARNERS & 1) && (h.faults >> REPORTS & 1))
         cluster_hold_promotions(h.c, coin(&h, 4));
+    if (options.counts_reads)
+        vary_distant_reads(&h);
     if (h.faults >> MINORITY & 1)
         fail_minority(&h);
     else
@@ -1320,6 +1337,11 @@ int main(int argc, char **argv)
     printf("sim: %" PRIu64 " slots were first decided by a follower\n", k->delegated);
     if (is_default && k->delegated < totals.histories) {
         fprintf(stderr, "sim: too few decisions were delegated\n");
+        return 1;
+    }
+    printf("sim: %" PRIu64 " reads were local on a distant member\n", k->reads_distant);
+    if (is_default && k->reads_distant < DEFAULT_SITE_COUNT) {
+        fprintf(stderr, "sim: too few reads were local on a distant member\n");
         return 1;
     }
     return report_held(&totals) ? 0 : 1;

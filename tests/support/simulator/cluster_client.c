@@ -2,6 +2,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "consensus/paxos_node.h"
 #include "tests/support/simulator/cluster_internal.h"
 
 static uint64_t new_call(struct cluster *c, struct sim_node *n, bool is_read, uint32_t counter,
@@ -104,11 +105,24 @@ static bool may_read_here(struct cluster *c, const struct sim_node *n, uint32_t 
     return true;
 }
 
+static bool is_distant(const struct cluster *c, const struct sim_node *n)
+{
+    uint32_t leader = cluster_leader(c);
+    if (leader >= cluster_count(c))
+        return false;
+    const struct paxos *p = c->nodes[leader].paxos;
+    struct leader_view v = paxos_leader_view(p);
+    uint32_t member = configuration_seat(&p->configuration, n->id);
+    return member < MEMBERS_MAX && leader_is_distant(&p->leader, member, &v);
+}
+
 uint64_t client_read(struct cluster *c, struct sim_node *n, uint32_t counter)
 {
+    n->user_reads += c->options.counts_reads;
     if (may_read_here(c, n, counter)) {
         uint64_t id = new_call(c, n, true, counter, 0);
         c->counts.reads_local++;
+        c->counts.reads_distant += c->options.counts_reads && is_distant(c, n);
         finish(c, n, n->open.count - 1, n->machine.counters[counter]);
         return id;
     }
@@ -116,6 +130,12 @@ uint64_t client_read(struct cluster *c, struct sim_node *n, uint32_t counter)
     struct event e = {.kind = EVENT_READ, .read = n->reads};
     node_step(c, n, &e);
     return id;
+}
+
+static bool is_next_call_a_read(struct cluster *c)
+{
+    bool is_quiet = c->options.counts_reads && c->now_ns / NS_PER_S % 5 != 0;
+    return is_quiet ? prng_below(&c->prng, 32) != 0 : prng_below(&c->prng, 3) == 0;
 }
 
 void client_on_timer(struct cluster *c, struct sim_node *n)
@@ -130,7 +150,7 @@ void client_on_timer(struct cluster *c, struct sim_node *n)
     if (n->open.count >= c->options.outstanding_max || is_open_wide(c, n))
         return;
     uint32_t counter = (uint32_t)prng_below(&c->prng, MACHINE_COUNTERS);
-    if (prng_below(&c->prng, 3) == 0)
+    if (is_next_call_a_read(c))
         client_read(c, n, counter);
     else
         client_increment(c, n, counter);

@@ -198,6 +198,8 @@ struct sim_node {
 
     /* client */
     uint64_t epoch, sequence, reads;
+    uint32_t user_reads; /* since the previous tick */
+    enum distant_reads distant_reads;
     uint64_t ended; /* epoch that has expired, as this client knows */
     bool is_opening;
     uint64_t keeper_call; /* the leader's care for the members: one at a time */

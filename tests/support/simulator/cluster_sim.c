@@ -257,6 +257,9 @@ static void deliver(struct cluster *c, struct sim_node *n, const struct sim_even
 static void tick(struct cluster *c, struct sim_node *n)
 {
     struct event event = {.kind = EVENT_TICK, .log_percent = arbiter_log_percent(c, n)};
+    event.user_reads = n->user_reads;
+    event.distant_reads = n->distant_reads;
+    n->user_reads = 0;
     node_step(c, n, &event);
     if (n->is_arbiter)
         node_on_arbiter_tick(c, n);
@@ -705,6 +708,12 @@ void cluster_heal(struct cluster *c)
 {
     for (uint32_t i = 0; i < c->count; i++)
         cluster_isolate(c, i, false);
+}
+
+void cluster_set_distant_reads(struct cluster *c, uint32_t node, enum distant_reads setting)
+{
+    cluster_trace(c, "node %u has distant-reads %u", node, setting);
+    c->nodes[node].distant_reads = setting;
 }
 
 void cluster_slow_disk(struct cluster *c, uint32_t node, uint64_t sync_ns)

@@ -34,6 +34,7 @@ struct cluster_options {
     bool delegates;          /* commands that are not reported (consensus/delegation.h) */
     uint64_t sync_delay_ns;  /* before a sync of nothing but such votes begins */
     bool measures_distance;  /* of struct paxos_config */
+    bool counts_reads; /* for leases on demand; clients mostly read, between bursts of changes */
     uint32_t arbiter_slots_max; /* the limit of an arbiter's log; 0: none */
     bool clocks_drift;       /* rates within CLOCK_RATE_ERROR_PERCENT of each other */
     bool walls_jump;         /* wall clocks may say anything */
@@ -64,6 +65,7 @@ struct cluster_counts {
     uint64_t delegated;     /* slots that a follower decided first */
     uint64_t votes_dropped; /* reported votes for undecided slots that were lost in a crash */
     uint64_t passed_lost;   /* passed slots that were lost in the residual case */
+    uint64_t reads_distant; /* local reads of a member that the leader has measured as distant */
     uint64_t arbiter_votes;
     uint64_t outdated; /* times that an arbiter's base was raised above a data voter's mark */
 };
@@ -145,6 +147,7 @@ void cluster_heal(struct cluster *c);
 void cluster_slow_disk(struct cluster *c, uint32_t node, uint64_t sync_ns); /* 0: as configured */
 void cluster_hang_store(struct cluster *c, uint32_t node,
                         uint64_t ns); /* applies nothing; 0: ends */
+void cluster_set_distant_reads(struct cluster *c, uint32_t node, enum distant_reads setting);
 void cluster_hand_over(struct cluster *c, uint32_t node);
 void cluster_jump_wall(struct cluster *c, uint32_t node, int64_t ns);
 /* No more loss, duplication, spikes. */

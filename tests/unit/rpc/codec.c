@@ -183,6 +183,20 @@ Test(codec, a_p1a_of_the_first_level_has_no_runs)
     wire_samples_free(s);
 }
 
+Test(codec, a_lease_request_states_no_demand_up_to_the_eleventh_level)
+{
+    struct wire_samples *s = wire_samples_new(3, 1, 15);
+    struct peer_message m = s->messages[MESSAGE_LEASE_ASK];
+    m.paxos.lease_ask.demand = 2;
+    for (uint32_t level = LEVEL_ELEVENTH + 1; level >= LEVEL_ELEVENTH; level--) {
+        struct frame *f = wire_frame_at(&m, level);
+        cr_assert_eq(codec_decode(decoder, f, &decoded), 0);
+        cr_expect_eq(decoded.paxos.lease_ask.demand, level > LEVEL_ELEVENTH ? 2 : 0);
+        frame_unref(f);
+    }
+    wire_samples_free(s);
+}
+
 Test(codec, decisions_are_delegated_from_the_ninth_level_on)
 {
     struct wire_samples *s = wire_samples_new(3, 1, 15);
