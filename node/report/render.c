@@ -266,7 +266,7 @@ static void render_member_notes(FILE *out, const msgpack_object *m)
     admin_get_text(m, "no_lease", text, sizeof text, "");
     if (admin_get_bool(m, "connected", false) && text[0] && strcmp(text, "arbiter") != 0)
         fprintf(out, "      no read lease: %s\n",
-                strcmp(text, "distant") == 0  ? "it is much further away than the majority"
+                strcmp(text, "distant") == 0  ? "it is much further away; see the setting distant-reads"
                 : strcmp(text, "behind") == 0 ? "it is behind"
                                               : "it has recently delayed a change");
     admin_get_text(m, "relayed_by", text, sizeof text, "");
