@@ -469,6 +469,8 @@ void dispatch_request(void *node, struct admin_request *r, const char *method,
         {"verify", digests_on_verify, PART(digests), false},
     };
     struct node *n = node;
+    if (n->ticks < FRONTEND_EVERY_TICKS) /* the first status must already show a full disk */
+        capacity_check_disk(&n->capacity);
     if (n->host.config.is_arbiter && !is_for_arbiter(method)) {
         if (fd >= 0)
             close(fd);

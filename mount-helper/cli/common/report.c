@@ -82,6 +82,7 @@ int report_status(const char *state_dir, bool json)
 {
     struct admin_response response;
     char problem[ASKING_PROBLEM_SIZE];
+    advice_set_state(state_dir);
     int rc = admin_call(state_dir, "status", NULL, -1, STATUS_MS, &response);
     if (rc == 0) {
         int code = print_answer("status", &response, json ? print_json : render_status,
