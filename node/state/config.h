@@ -21,6 +21,7 @@
  *               refuse a key in `config` that they do not know
  *   notify, notify.position  the setting and progress of `paxfs notify` (node/notify/notifier.h)
  *   mountpoints directories that paxfs made or guards (mount-helper/mountpoint.h)
+ *   mount-options  the options of the last mount (mount-helper/kept_options.h)
  *   admin.sock  admin requests (rpc/admin.h)
  *   wal/        the log (node/wal/wal.h)
  *   comeback    it lost its log, and comes back as another node (node/members/comeback.h)
