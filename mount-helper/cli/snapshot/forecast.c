@@ -91,6 +91,22 @@ static int check_quota(const char *state_dir, const struct mirror_tree *t,
     return -1;
 }
 
+/* A directory that cannot be renamed back is restored by its path, without its quota. */
+static void warn_of_lost_quotas(const struct mirror_plan *p, const char *top)
+{
+    for (const struct mirror_file *f = p->target.files; f; f = f->hh.next) {
+        const struct mirror_file *old = mirror_tree_find(&p->source, f->ino);
+        if (f->quota != f->ino || !old || old == f->partner)
+            continue;
+        char *from = mirror_entry_path(f->names, top), *to = mirror_entry_path(old->names, top);
+        complain("warning: the quota of %.700s does not move back to %.700s with its files; set it "
+                 "there with paxfs quota set after the restore",
+                 from ? from : f->names->name, to ? to : old->names->name);
+        free(from);
+        free(to);
+    }
+}
+
 int forecast_check_quotas(const char *state_dir, struct mirror_plan *p, const char *top)
 {
     struct quota_amount *growths = calloc(p->target.count, sizeof *growths);
@@ -104,6 +120,8 @@ int forecast_check_quotas(const char *state_dir, struct mirror_plan *p, const ch
         if (growths[i].bytes > 0 || growths[i].inodes > 0)
             rc = check_quota(state_dir, &p->target, p->target.entries[i], growths[i], top);
     free(growths);
+    if (rc == 0)
+        warn_of_lost_quotas(p, top);
     return rc;
 }
 

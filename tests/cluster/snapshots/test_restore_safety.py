@@ -150,6 +150,17 @@ def a_restore_that_exceeds_any_quota_changes_nothing(c):
 
 
 @test(shared=True)
+def a_restore_warns_of_a_quota_that_does_not_move_back(c):
+    top, _ = start(c, "swap", {"a/f": 5, "b/g": 5})
+    set_quota(top + "/a", "--bytes=1M")
+    os.rename(top + "/a", top + "/x")
+    check("warning" not in run(*command("swap", top, "--dry-run")).output, "a plain rename keeps the quota")
+    os.rename(top + "/b", top + "/a")
+    for options in ["--dry-run"], []:
+        check_says(run(*command("swap", top, *options)).output, "%s/x does not move back to %s/a" % (top, top))
+
+
+@test(shared=True)
 def a_dry_run_reports_the_changes_that_a_restore_has_to_omit(c):
     top, _ = start(c, "omit", {"a/f": 5, "b/g": 5, "owned/f": 5})
     os.link(top + "/a/f", top + "/b/f")
