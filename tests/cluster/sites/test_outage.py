@@ -1,18 +1,36 @@
 """What `status` and `recover` report when the newest data is out of reach, and restarts beside an absent server."""
-import os, re, subprocess
+import os, re, signal, subprocess
 
-import harness
-from harness import PAXFS, check, note, run, test, wait_until
+from harness import PAXFS, PAXFSD, check, note, run, test, wait_until
 from test_arbiter import W, begin, check_blocks, destroy, make_outdated, recover, write_blocks
 from test_integrity import codes
 
 
 def start_daemon(c, k):
-    """Does not wait for a leader."""
-    starting = subprocess.Popen([PAXFS, "start", "--state", c.state(k)], stdout=subprocess.DEVNULL,
-                                stderr=subprocess.DEVNULL, env=c.environment())
+    """Neither mounts nor waits for a leader."""
+    with open(c.log_path(k), "a") as log:
+        subprocess.Popen([PAXFSD, "--state", c.state(k), "--foreground"], stdout=log, stderr=log, env=c.environment())
     wait_until(lambda: c.status(k), 10, "the daemon of n%d runs" % k)
-    return starting
+
+
+def stop_daemon(c, k):
+    if c.pid(k):
+        c.signal(k, signal.SIGTERM)
+    wait_until(lambda: not c.pid(k), 20, "the daemon of n%d has stopped" % k)
+
+
+def await_copy(c, k, source):
+    slot = c.status(source)["slot_decided"]
+    wait_until(lambda: c.status(k)["slot_applied"] >= slot, 30, "n%d has caught up" % k)
+
+
+def add_learner(c):
+    token = max(c.member(1, "add", "n4", "--learner").output.split(), key=len)
+    os.makedirs(c.mnt(4))
+    run(PAXFS, "join", token, "--state", c.state(4), "--listen", "127.0.0.4:%d" % c.port)
+    start_daemon(c, 4)
+    await_copy(c, 4, 1)
+    return 4
 
 
 def member(status, k):
@@ -38,16 +56,15 @@ def await_position(c, witness, k):
 
 
 def inspect(c, k, expect=0):
-    if c.pid(k):
-        run(PAXFS, "stop", "--state", c.state(k))
+    stop_daemon(c, k)
     return run(PAXFS, "recover", "--state", c.state(k), expect=expect).output
 
 
 @test(up=False, verify=False)
 def the_loss_of_the_only_current_server_is_described_on_every_host(c):
     a, b = begin(c, small_disk=True)
-    learner = c.add("--learner")
-    c.stop(learner)
+    learner = add_learner(c)
+    stop_daemon(c, learner)
     make_outdated(c, a, b)
     destroy(c, b)
     summary = inspect(c, a)
@@ -75,22 +92,23 @@ def the_loss_of_the_only_current_server_is_described_on_every_host(c):
 @test(up=False)
 def an_outdated_server_catches_up_from_a_learner_without_a_recovery(c):
     a, b = begin(c, small_disk=True)
-    learner = c.add("--learner")
+    learner = add_learner(c)
     make_outdated(c, a, b)
-    check_blocks(c, learner, "new", 80)
+    await_copy(c, learner, b)
     destroy(c, b)
     c.start(a)
     check_blocks(c, a, "new", 80)
     check("newest_data" not in codes(c, a), "a working host advises a recovery")
+    stop_daemon(c, learner)
 
 
 @test(verify=False)
 def a_lost_majority_is_described_with_what_is_known_and_unknown(c):
     write_blocks(c, 3, "old", 1)
     c.stop(3)
-    learner = c.add("--learner")
+    learner = add_learner(c)
     write_blocks(c, 1, "new", 4)
-    check_blocks(c, learner, "new", 4)
+    await_copy(c, learner, 1)
     await_position(c, learner, 1)
     for k in 1, 2:
         destroy(c, k)
@@ -114,9 +132,8 @@ def a_server_that_was_current_at_a_shutdown_is_not_reported_as_outdated(c):
     wait_until(lambda: c.status(W)["arbiter"]["base"] >= slot, 10, "both servers have synced their marks")
     for k in b, a, W:
         c.stop(k)
-    starting = start_daemon(c, W)
+    start_daemon(c, W)
     c.start(a)
-    harness.wait_end(starting, 40)
     write_blocks(c, a, "new", 1)
     wait_until(lambda: c.status(a)["arbiter"]["base"] > 0, 10, "the leader knows the base")
     check("one_copy" not in codes(c, a) and "member_unreachable" in codes(c, a), str(codes(c, a)))
