@@ -13,6 +13,7 @@
 #include "mount-helper/complain.h"
 #include "fs/fuse/system/mountinfo.h"
 #include "mount-helper/offline/recover.h"
+#include "node/state/advice.h"
 
 static const char usage[] =
     "usage: paxfs recover --state DIR                        inspect DIR without recovering it\n"
@@ -20,10 +21,10 @@ static const char usage[] =
     "cluster\n"
     "Use this only if a majority of the voters is permanently lost: changes that were decided "
     "without\n"
-    "this host are lost. Stop all surviving daemons, inspect each state directory, and choose the\n"
-    "directory with the highest ballot and, among equal ballots, the highest slot. Then add the "
-    "other\n"
-    "hosts again with paxfs member add and paxfs join.\n";
+    "this host are lost. paxfs status on the surviving hosts names the best one. Stop all daemons,\n"
+    "and inspect each state directory. Choose the one whose decided slots reach the last change of\n"
+    "all others; if there is none, the highest ballot and, among equal ballots, the highest slot.\n"
+    "Then add the other hosts again with paxfs member add and paxfs join.\n";
 
 int command_recover(int argc, char **argv)
 {
@@ -41,6 +42,7 @@ int command_recover(int argc, char **argv)
         usage_refuse(usage, EXIT_FAILED);
     if (mountinfo_resolve(given, state) < 0)
         snprintf(state, sizeof state, "%s", given);
+    advice_set_state(state);
     int rc = is_forced ? recover_force(state, &r, error, sizeof error)
                        : recover_look(state, &r, error, sizeof error);
     if (rc < 0) {
@@ -50,12 +52,15 @@ int command_recover(int argc, char **argv)
     recover_text(&r, text);
     fputs(text, stdout);
     if (is_forced)
-        printf("        this report is saved in %s/RECOVERED-%s\n", ESCAPED(state), r.date);
+        printf("        this report is saved in %s/RECOVERED-%s\n"
+               "        to continue, run %s\n",
+               ESCAPED(state), r.date,
+               ESCAPED(ADVISED("paxfs start, and for each new host paxfs member add NAME")));
     else
         printf("nothing was changed. If a majority of the voters is permanently lost, and no other "
-               "directory has a higher\n"
-               "ballot, or the same ballot and a higher slot, run: paxfs recover "
+               "directory has newer data\n"
+               "(see --help), run: paxfs recover "
                "--force-new-cluster --state %s\n",
-               ESCAPED(state));
+               ESCAPED(SHELL_WORD(state)));
     return EXIT_FINE;
 }

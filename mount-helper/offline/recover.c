@@ -14,6 +14,7 @@
 #include "base/disk.h"
 #include "base/note.h"
 #include "fs/store/store.h"
+#include "node/state/advice.h"
 #include "node/state/config.h"
 #include "node/state/former.h"
 #include "mount-helper/offline/rebirth.h"
@@ -491,7 +492,7 @@ static int run(struct work *w, bool is_forced)
         return fail(w, -EINPROGRESS,
                     "%s: a previous recovery was interrupted; to complete it, run: paxfs recover "
                     "--force-new-cluster --state %s",
-                    w->dir, w->dir);
+                    w->dir, SHELL_WORD(w->dir));
     if (rc == 0)
         return go_on(w);
     if (rc != -ENOENT)
@@ -616,7 +617,7 @@ void recover_text(const struct recovery *r, char *out)
         "done:   this directory is now the single-host cluster %016" PRIx64 ", as node %016" PRIx64
         "\n        the previous config and the end of the log are saved as *.before-recover-%s;\n"
         "        they reduce the capacity, so delete them when you no longer need them\n"
-        "next:   check the files, then add other hosts: paxfs member add\n"
+        "next:   check the files, then add other hosts\n"
         "        the other state directories of the previous cluster cannot be used in the new\n"
         "        cluster: move them away, and join those hosts with new state directories\n",
         r->cluster_id, r->node_id, r->date);

@@ -284,8 +284,9 @@ static const char *kind_text(const msgpack_object *m, char *out)
     return text_of(m, "role", out);
 }
 
-static void render_arbiter(FILE *out, const msgpack_object *arbiter)
+static void render_arbiter(FILE *out, const msgpack_object *status)
 {
+    const msgpack_object *arbiter = admin_get(status, "arbiter");
     char name[TEXT_ROOM], line[2 * TEXT_ROOM];
     if (!is_map(arbiter))
         return;
@@ -294,6 +295,9 @@ static void render_arbiter(FILE *out, const msgpack_object *arbiter)
              : admin_get_bool(arbiter, "up", true)    ? "standby"
                                                       : "down",
              admin_get_u64(arbiter, "log_percent", 0));
+    if (strcmp(text_of(status, "leader", name), "-") == 0) /* the figures come from heartbeats */
+        snprintf(line, sizeof line, "%s: %s, log usage unknown", text_of(arbiter, "name", name),
+                 admin_get_bool(arbiter, "up", true) ? "up" : "down");
     render_line(out, "arbiter", line);
 }
 
@@ -721,7 +725,7 @@ void render_status(FILE *out, const msgpack_object *status)
     render_reasons(out, status);
     render_cluster(out, status);
     render_leader(out, status);
-    render_arbiter(out, admin_get(status, "arbiter"));
+    render_arbiter(out, status);
     if (!admin_get_bool(admin_get(status, "node"), "arbiter", false)) {
         render_reads(out, status);
         render_slots(out, status);

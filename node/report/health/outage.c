@@ -7,6 +7,7 @@
 
 #include "node/host/roster.h"
 #include "node/members/gossip.h"
+#include "node/state/advice.h"
 
 enum { OUTAGE_TEXT_SIZE = sizeof((struct reason){0}.text) };
 
@@ -115,16 +116,16 @@ static const char *advise(const struct host *h, const struct outage *o, char out
                     "docs/TROUBLESHOOTING.md");
     else
         append(out,
-               "stop all hosts, and run paxfs recover --state %.150s on %s, which first only "
+               "stop all daemons, and run paxfs recover --state %.150s on %s, which first only "
                "reports the loss",
-               best == h->self ? h->state_dir : "DIR", o->positions.at[best].name);
+               best == h->self ? SHELL_WORD(h->state_dir) : "DIR", o->positions.at[best].name);
     return out;
 }
 
 static bool advises_waiting(const struct reason *r)
 {
     return strcmp(r->code, "no_leader") == 0 || strcmp(r->code, "needs_snapshot") == 0 ||
-           strcmp(r->code, "catching_up") == 0;
+           strcmp(r->code, "catching_up") == 0 || strcmp(r->code, "one_copy") == 0;
 }
 
 void outage_add_reason(const struct host *h, struct health *health)

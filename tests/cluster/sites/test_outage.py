@@ -1,7 +1,7 @@
 """What `status` and `recover` report when the newest data is out of reach, and restarts beside an absent server."""
 import os, re, signal, subprocess
 
-from harness import PAXFS, PAXFSD, check, note, run, test, wait_until
+from harness import PAXFS, PAXFSD, check, run, test, wait_until
 from test_arbiter import W, begin, check_blocks, destroy, make_outdated, recover, write_blocks
 from test_integrity import codes
 
@@ -78,11 +78,11 @@ def the_loss_of_the_only_current_server_is_described_on_every_host(c):
         check(member(status, a)["outdated"] and member(status, a)["lag_slots"] >= 40, str(member(status, a)))
         check(not member(status, b)["outdated"] and member(status, b)["lag_slots"] == 0, str(member(status, b)))
         check(status["snapshot"]["from"] != "n%d" % b, "n%d shows a transfer from the lost host" % k)
-    note(run(PAXFS, "status", "--state", c.state(a), expect=2).output)
+    wait_until(lambda: "n3: up, log usage unknown" in run(PAXFS, "status", "--state", c.state(a), expect=2).output, 15,
+               "the status shows no figures that only a leader knows")
     for k in a, learner:
         summary = inspect(c, k)
         check("lost:   certainly" in summary and "n%d has the newest known data" % b in summary, summary)
-    note(summary)
     check("newest known data is on n%d" % b in inspect(c, W, expect=1), "the arbiter names no host")
     recover(c, a)
     check(os.listdir(c.mnt(a)) == ["old"], "the recovered host has %s" % os.listdir(c.mnt(a)))
