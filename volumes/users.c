@@ -167,7 +167,9 @@ int users_fail_in_use(struct volume_job *j, const struct volume_user *user)
                     "it is in use on host %s; %s, or if that host has failed, run paxfs volume "
                     "release %s %s",
                     user->host,
-                    user->flags & USER_RESTORES ? "wait for the restore" : "stop its containers",
+                    user->flags & USER_RESTORES
+                        ? "wait for the restore, repeat it there if it was interrupted"
+                        : "stop its containers",
                     j->name, user->host);
 }
 

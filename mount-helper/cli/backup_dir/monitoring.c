@@ -4,7 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "mount-helper/cli/common/locate.h"
+#include "fs/fuse/system/mountinfo.h"
 #include "mount-helper/cli/common/own_state.h"
 #include "mount-helper/cli/snapshot/jobs.h"
 #include "mount-helper/daemon.h"
@@ -51,11 +51,36 @@ void monitoring_resolve(const char *path, char out[PATH_MAX])
         append(out, "");
 }
 
+static void report_to(const char *state_dir, const char *path, const char *cause)
+{
+    if (daemon_probe(state_dir) == 0)
+        (void)jobs_fail_backup(state_dir, path, cause);
+}
+
+/* Volumes can add hundreds of bind mounts of one filesystem. */
+static bool is_repeated(const struct mountinfo *mount, unsigned index)
+{
+    struct mountinfo earlier;
+    for (unsigned i = 0; i < index && mountinfo_paxfs(i, &earlier) == 0; i++)
+        if (earlier.user == mount->user && strcmp(earlier.source, mount->source) == 0)
+            return true;
+    return false;
+}
+
 void monitoring_report_failure(const char *state_dir, const char *path, const char *cause)
 {
-    char found[PATH_MAX];
-    if (!state_dir[0] && (locate_mounted(found) == 0 || own_state_default(found)))
-        state_dir = found;
-    if (state_dir[0] && daemon_probe(state_dir) == 0)
-        (void)jobs_fail_backup(state_dir, path, cause);
+    char standard[PATH_MAX];
+    struct mountinfo mount;
+    if (state_dir[0]) {
+        report_to(state_dir, path, cause);
+        return;
+    }
+    if (own_state_default(standard))
+        report_to(standard, path, cause);
+    else
+        standard[0] = '\0';
+    for (unsigned i = 0; mountinfo_paxfs(i, &mount) == 0; i++)
+        if (mount.user == geteuid() && strcmp(mount.source, standard) != 0 &&
+            !is_repeated(&mount, i))
+            report_to(mount.source, path, cause);
 }

@@ -7,8 +7,8 @@
 
 /* Like realpath(), but @path and the targets of its symbolic links need not exist. */
 void monitoring_resolve(const char *path, char out[PATH_MAX]);
-/* Records a run in the resolved @path that could not begin. If @state_dir is empty, it uses
- * this host's default cluster, which ignores a path that it does not know. */
+/* Records a run in the resolved @path that could not begin. If @state_dir is empty, it tells the
+ * default cluster and those of the caller's mounts. Each ignores a path that it does not know. */
 void monitoring_report_failure(const char *state_dir, const char *path, const char *cause);
 
 #endif

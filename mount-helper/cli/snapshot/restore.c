@@ -18,6 +18,7 @@
 #include "mount-helper/cli/common/print.h"
 #include "mount-helper/cli/common/usage.h"
 #include "mount-helper/cli/snapshot/in_place.h"
+#include "mount-helper/cli/snapshot/jobs.h"
 #include "mount-helper/cli/snapshot/left_behind.h"
 #include "mount-helper/cli/snapshot/locks_in_use.h"
 #include "mount-helper/cli/snapshot/place.h"
@@ -149,12 +150,17 @@ static int check_ends(const struct restore *r, int from, const char *name, int t
     return -1;
 }
 
+/* The job excludes a restore in place during the exchange, and ends the report of an incomplete
+ * one. Like the quotas, it needs access to the daemon. */
 static int copy_and_install(struct restore *r, int from, const char *name, int to, bool sees_quotas)
 {
     struct staging staging;
+    struct running_job job = {.state_dir = NULL};
     if (staging_create(&staging, to) < 0)
         return -1;
     int rc = staging_copy(&staging, from, name);
+    if (rc == 0 && sees_quotas)
+        rc = jobs_begin_restore(&job, r->state_dir, r->target.path + r->target.mount_size);
     if (rc == 0 && r->may_replace && !r->ignores_locks)
         rc = locks_in_use_check(&r->target);
     if (rc == 0 && sees_quotas)
@@ -162,6 +168,7 @@ static int copy_and_install(struct restore *r, int from, const char *name, int t
     r->has_copied_quota = rc > 0;
     if (rc >= 0)
         rc = install(r, &staging);
+    (void)jobs_end(&job, rc == 0 ? JOB_GOOD : JOB_FAILED, "");
     staging_remove(&staging);
     return rc;
 }
