@@ -11,11 +11,13 @@
 #include "node/host/quorum.h"
 #include "node/host/roster.h"
 
+#define CAUSE_SIZE 512
+
 struct waits {
     const struct host *host;
     struct store_reader *reader; /* NULL: the store cannot be read */
     uint32_t entries;            /* names that may still be looked at */
-    struct frontend_wait list[];
+    struct frontend_wait list[WAITS_MAX];
 };
 
 /* ---- causes ---- */
@@ -23,7 +25,7 @@ struct waits {
 struct cause {
     const char *code;
     uint64_t slot; /* 0: none */
-    char text[WAITS_CAUSE_SIZE];
+    char text[CAUSE_SIZE];
 };
 
 __attribute__((format(printf, 3, 4))) static void say(struct cause *c, const char *code,
@@ -217,24 +219,6 @@ static void explain(struct host *h, const struct waits *w, const struct frontend
     }
 }
 
-uint64_t waits_oldest(struct host *h, uint64_t min_ns, char cause[WAITS_CAUSE_SIZE])
-{
-    struct frontend_wait oldest;
-    struct waits w = {.host = h};
-    struct cause c;
-    uint64_t now_ns = clock_now_ns();
-    if (!h->mount.frontend || frontend_waits(h->mount.frontend, &oldest, 1) == 0 ||
-        oldest.reason == WAIT_LOCK || now_ns < oldest.since_ns + min_ns)
-        return 0;
-    if (store_look(h->store, &w.reader) < 0)
-        w.reader = NULL;
-    explain(h, &w, &oldest, &c);
-    if (w.reader)
-        store_look_end(w.reader);
-    memcpy(cause, c.text, sizeof c.text);
-    return now_ns - oldest.since_ns;
-}
-
 /* ---- the answer ---- */
 
 /* The path of the file that a call is for; NULL: there is none, or it would take long. */
@@ -291,7 +275,7 @@ static void pack_waits(struct buffer *b, struct host *h, struct waits *w)
 
 void waits_pack(struct host *h, struct buffer *b)
 {
-    struct waits *w = calloc(1, sizeof *w + WAITS_MAX * sizeof w->list[0]);
+    struct waits *w = calloc(1, sizeof *w);
     if (!w) {
         pack_nil(b);
         return;

@@ -12,12 +12,7 @@
 enum {
     WAITS_MAX = 256,          /* told in one answer */
     WAITS_ENTRIES_MAX = 4096, /* names looked at for their paths */
-    WAITS_CAUSE_SIZE = 512,
 };
-
-/* Returns the age of the oldest call and sets @cause, which names no file; or returns 0 if that age
- * is below @min_ns. A call that waits for another owner's lock does not count. */
-uint64_t waits_oldest(struct host *h, uint64_t min_ns, char cause[WAITS_CAUSE_SIZE]);
 
 /* Packed msgpack, appended to @b. */
 void waits_pack(struct host *h, struct buffer *b);

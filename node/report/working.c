@@ -5,7 +5,6 @@
 
 #include "base/clock.h"
 #include "node/host/roster.h"
-#include "node/report/waits.h"
 
 /* A longer wait is an outage. A failover or a burst of writes causes a much shorter one. */
 #define WAIT_MAX_NS (10 * NS_PER_S)
@@ -29,18 +28,19 @@ static void add_lag(const struct sources *s, struct health *health)
              missing);
 }
 
-static void add_waiting_calls(struct host *h, struct health *health)
+/* The view omits the calls that wait for another owner's lock. */
+static void add_waiting_calls(const struct host *h, struct health *health)
 {
-    char cause[WAITS_CAUSE_SIZE];
-    uint64_t age_ns = waits_oldest(h, WAIT_MAX_NS, cause);
-    if (age_ns == 0)
+    struct frontend_view view = {0};
+    if (h->mount.frontend)
+        frontend_view(h->mount.frontend, &view);
+    if (view.oldest_ns < WAIT_MAX_NS)
         return;
     struct reason *r = health_add_reason(health, IMPACT_MOUNT, "calls_wait",
-                                         "list the calls with paxfs ps, and check the disks and "
-                                         "the network of the hosts that they wait for");
-    snprintf(r->text, sizeof r->text,
-             "a call on this host's mount has waited %" PRIu64 " s for %.400s", age_ns / NS_PER_S,
-             cause);
+                                         "find the cause with paxfs ps, and check the disks and "
+                                         "the network of the hosts that it names");
+    snprintf(r->text, sizeof r->text, "a call on this host's mount has waited for %" PRIu64 " s",
+             view.oldest_ns / NS_PER_S);
 }
 
 static void add_failing_members(const struct host *h, struct health *health)
