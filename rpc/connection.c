@@ -8,7 +8,7 @@
 #include "base/assert.h"
 #include "base/clock.h"
 #include "rpc/transport.h"
-#include "rpc/unsent.h"
+#include "rpc/tcp/unsent.h"
 
 enum {
     BULK_BYTES = 64 * 1024,      /* a queue of this size is flushed after the shorter ones */

@@ -10,7 +10,7 @@
 #include "base/level.h"
 #include "base/clock.h"
 #include "base/log.h"
-#include "rpc/round_trip.h"
+#include "rpc/tcp/round_trip.h"
 #include "rpc/transport_internal.h"
 #include "rpc/urgent.h"
 

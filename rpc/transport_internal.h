@@ -112,7 +112,7 @@ void dialling_put_off(struct transport *t, struct peer *p, uint64_t now);
 /* Opens a connection for a probe to member @index. */
 void dialling_probe(struct transport *t, uint32_t index);
 
-/* ---- links/probing.c: tests of large packets ---- */
+/* ---- probing.c: tests of large packets ---- */
 
 /* The connection of dialling_probe() is open. */
 void probing_begin(const struct transport *t, struct connection *c);
@@ -121,7 +121,7 @@ void probing_on_message(struct transport *t, struct connection *c, const struct 
 void probing_on_large(struct peer *p);
 void probing_tend(struct transport *t, uint64_t now, uint64_t elapsed_ns);
 
-/* ---- links/sharing.c: the test results of all members ---- */
+/* ---- sharing.c: the test results of all members ---- */
 
 /* @level: the feature level in the hello of @p. */
 void sharing_on_connected(const struct transport *t, struct peer *p, uint32_t level);

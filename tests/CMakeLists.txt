@@ -11,7 +11,7 @@ if(PAXFS_LIBFUZZER)
     ${CMAKE_SOURCE_DIR}/node/wal/wal*.c ${CMAKE_SOURCE_DIR}/mount-helper/offline/chain.c
     ${CMAKE_SOURCE_DIR}/mount-helper/offline/whole_backup.c)
   set(unused note pending repair request scrub address admin_client blocking connection
-    dialling greeting join_client joining relay relaying resolve round_trip seats strangers transport)
+    dialling greeting join_client joining probing relay relaying resolve seats sharing strangers transport)
   list(JOIN unused "|" unused)
   list(FILTER code EXCLUDE REGEX "/(${unused})\\.c$")
   foreach(noun command reader state/fences state/membership state/membership_codec state/session)

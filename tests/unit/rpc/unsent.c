@@ -1,4 +1,4 @@
-#include "rpc/unsent.h"
+#include "rpc/tcp/unsent.h"
 
 #include <arpa/inet.h>
 #include <criterion/criterion.h>

@@ -1,4 +1,4 @@
-#include "rpc/round_trip.h"
+#include "rpc/tcp/round_trip.h"
 
 #include <linux/tcp.h> /* not netinet/tcp.h, which lacks tcpi_min_rtt */
 #include <netinet/in.h>

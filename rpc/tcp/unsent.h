@@ -1,11 +1,11 @@
-/* rpc/unsent.h: limits the unsent data that the kernel queues on a TCP socket.
+/* rpc/tcp/unsent.h: limits the unsent data that the kernel queues on a TCP socket.
  *
  * Without a limit (TCP_NOTSENT_LOWAT), urgent messages wait behind megabytes of data. With a low
  * limit, a fast link idles between writes, and every small write costs a wakeup. So the limit
  * starts low, and doubles whenever the queue has drained before the next write. Data in flight does
  * not count. */
-#ifndef RPC_UNSENT_H
-#define RPC_UNSENT_H
+#ifndef RPC_TCP_UNSENT_H
+#define RPC_TCP_UNSENT_H
 
 #include <stdint.h>
 

@@ -1,4 +1,4 @@
-/* rpc/links/sharing.c: sends this host's test results to the members whenever they change, and
+/* rpc/sharing.c: sends this host's test results to the members whenever they change, and
  * combines the results of all members. */
 #include "base/level.h"
 #include "rpc/transport_internal.h"

@@ -1,4 +1,4 @@
-/* rpc/links/probing.c: tests whether large messages arrive from each connected member.
+/* rpc/probing.c: tests whether large messages arrive from each connected member.
  *
  * A probe has its own connection. On a path that drops large packets, it would otherwise block the
  * small messages behind it, with which the cluster still works. */

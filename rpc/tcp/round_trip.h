@@ -1,6 +1,6 @@
-/* rpc/round_trip.h: the round-trip time of a TCP connection. */
-#ifndef RPC_ROUND_TRIP_H
-#define RPC_ROUND_TRIP_H
+/* rpc/tcp/round_trip.h: the round-trip time of a TCP connection. */
+#ifndef RPC_TCP_ROUND_TRIP_H
+#define RPC_TCP_ROUND_TRIP_H
 
 #include <stdint.h>
 

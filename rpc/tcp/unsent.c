@@ -1,4 +1,4 @@
-#include "rpc/unsent.h"
+#include "rpc/tcp/unsent.h"
 
 #include <linux/sockios.h>
 #include <netinet/in.h>
