@@ -129,6 +129,7 @@ Test(codec, every_message_has_the_bytes_it_always_had)
         UINT64_C(0xea9cefda98dea75e),
         UINT64_C(0x6a01b9c08fbd12ec), UINT64_C(0xe97726e2e4e0887e), UINT64_C(0x4381e53187de5163),
         UINT64_C(0x1595977f73199834), /* progress, which is sent only from LEVEL_TENTH on */
+        UINT64_C(0x12e6685cfaf781f2), UINT64_C(0x2b5eacfb9dc36ff3), /* probe and proofs */
     };
     static const struct {
         int sample;
