@@ -65,7 +65,7 @@ enum {
     LEVEL_FINISHED = LEVEL_ELEVENTH,
     /* The store records restores in place, backup directories and the snapshots that are in use
      * (fs/store/read/job_record.h). The schedule does not delete such a snapshot. A change with
-     * FS_GID_RESTORE may exceed the limits of quotas.
+     * FS_GID_RESTORE may exceed the limits of quotas. A `status` reports a failing mount.
      * A `lease_ask` states whether its sender is reading (consensus/links/lease_demand.h).
      * Members exchange and store their positions in the log (node/members/gossip.h).
      * The membership record contains the setting `stale-access` (FS_SET_STALE_ACCESS).
