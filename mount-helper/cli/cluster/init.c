@@ -15,6 +15,7 @@
 #include "mount-helper/cli/cluster/moving.h"
 #include "mount-helper/cli/common/naming.h"
 #include "fs/fuse/system/mountinfo.h"
+#include "mount-helper/daemon.h"
 #include "node/report/render.h"
 #include "mount-helper/cli/common/report.h"
 #include "mount-helper/cli/common/secret_input.h"
@@ -341,6 +342,17 @@ static void print_durable(const struct arguments *a, const struct config *c, boo
                "voters, and after fsync a power cut of all hosts; see: paxfs ahead --help\n");
 }
 
+/* Only a running daemon can register another address, and with --state this command starts none. */
+static void warn_of_loopback(const struct arguments *a, const char *name)
+{
+    printf("WARNING: this is a loopback address, so other machines cannot connect or join; to "
+           "change it, run: ");
+    if (a->starts)
+        printf("paxfs init --listen ADDR%s\n", a->plain_text ? " --insecure-plain-text" : "");
+    else
+        advice_print(stdout, "paxfs start, then paxfs member set-addr %s ADDR:PORT", name);
+}
+
 static void print_made(const struct arguments *a, const struct config *c, bool is_begun)
 {
     char state[PATH_MAX];
@@ -355,10 +367,7 @@ static void print_made(const struct arguments *a, const struct config *c, bool i
         printf("WARNING: traffic between the hosts is in plain text: anyone on their network can "
                "read and modify all files\n");
     if (c->member_count == 1 && address_is_loopback(self->address))
-        printf("WARNING: this is a loopback address, so other machines cannot connect or join; to "
-               "change it, run: paxfs init --listen ADDR%s%s%s\n",
-               a->plain_text ? " --insecure-plain-text" : "", a->starts ? "" : " --state ",
-               a->starts ? "" : ESCAPED(SHELL_WORD(state)));
+        warn_of_loopback(a, self->name);
     shared_disk_warn(a->state);
     print_durable(a, c, is_begun);
     if (c->member_count > 1 && !a->has_key)
@@ -378,6 +387,10 @@ static int make(const struct arguments *a, const struct config *former, struct c
     if (rc == 0 && !former->has_joined &&
         !host_can_listen("init", a->starts ? NULL : a->state, c->members[c->self].address))
         return -EADDRNOTAVAIL;
+    if (moves && !a->starts && daemon_probe(a->state) == -ENOENT)
+        complain("warning: to register the new address, run paxfs start, then paxfs member "
+                 "set-addr %s %s",
+                 c->name, c->members[c->self].address);
     if (moves)
         return moving_first_host(a->state, c->name, c->members[c->self].address);
     if (rc == 0 && former->has_joined) {

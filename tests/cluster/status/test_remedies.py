@@ -203,3 +203,64 @@ def start_on_a_full_disk_says_that_the_host_is_suspended(c):
     check("disk_short" in printed and "3 of 3" not in printed, printed)
     free(c)
     c.start(3)
+
+
+@test(up=False, verify=False)
+def remedies_for_quotas_backups_and_bind_mounts_work(c):
+    with machine(c) as m:
+        for k in VOTER, LEARNER:
+            directory = "%s/q%d" % (mnt(k), k)
+            m.sh("mkdir {0} && head -c 99K /dev/zero >{0}/f && paxfs quota set {0} --bytes 64K --inodes 777".format(directory))
+            advice = m.remedy(k, "quota_low").replace("DIR", directory).replace("SIZE", "1G")
+            check("777" in m.follow(advice, "quota set", "quota list"), "the other limit was dropped")
+            m.await_end(k, "quota_low")
+
+            m.mount_again(k, "-o nodev")
+            m.sh("mkdir -p /run/bound && mount --bind %s /run/bound && umount %s" % (directory, mnt(k)))
+            advice = m.remedy(k, "mount_detached")
+            m.sh("umount /run/bound")
+            m.follow(advice, "mount")
+            m.check_options(k, "rw,nodev")
+
+        m.paxfs(LEARNER, "backup init /run/backups --keep daily=13")
+        check("daily=13" in m.sh("paxfs backup init /run/backups --overdue-after 99"), "the rules were dropped")
+
+
+@test(up=False, verify=False)
+def an_arbiter_follows_the_advice_from_its_join_to_a_new_address(c):
+    def set_address(m, advice, address):
+        command = re.search(r"paxfs member set-addr n. \S+( --state '[^']*')?", advice)[0]
+        return m.sh(command.replace("ADDR:PORT", address))
+
+    with Network(c, 3) as network:
+        first, second, arbiter = (Machine(host) for host in network.hosts)
+        for m in first, second, arbiter:
+            m.sh("mkdir -p %s %s %s" % (mnt(1), mnt(2), mnt(3)))
+        advice = first.paxfs(1, "init --listen 127.0.0.1 --durable return")
+        first.follow(advice, "start")
+        set_address(first, advice, "10.0.0.1:7600")
+        first.follow(advice, "mount")
+        first.sh("ls /srv/shared")
+        first.follow(advice, "ahead on")
+        invitation = first.paxfs(1, "member add n2 --learner")
+        second.follow(second.paxfs(2, re.search(r"paxfs (join \S+)", invitation)[1]), "mount")
+        second.sh("ls /srv/shared")
+        wait_until(lambda: "caught up" not in first.follow(invitation, "member promote", expect=None), 10, "n2 votes")
+        invitation = first.paxfs(1, "member add n3 --arbiter")
+        arbiter.follow(arbiter.paxfs(3, re.search(r"paxfs (join \S+)", invitation)[1]), "start")
+
+        def await_arbiter(address):
+            wait_until(lambda: re.search("(?s)%s +up.*3 of 3" % address, first.paxfs(1, "member ls")), 10,
+                       "the arbiter votes at " + address)
+
+        await_arbiter("10.0.0.3:7600")
+        arbiter.sh("ip address flush dev eth0 && ip address add 10.0.0.13/24 dev eth0")
+        advice = arbiter.remedy(3, "address_lost")
+        check(ELSEWHERE in advice, advice)
+        set_address(first, advice, "10.0.0.13:7600")
+        await_arbiter("10.0.0.13:7600")
+        arbiter.await_end(3, "address_lost")
+        arbiter.paxfs(3, "stop")
+        arbiter.sh("ip address flush dev eth0 && ip address add 10.0.0.23/24 dev eth0")
+        set_address(first, set_address(arbiter, arbiter.paxfs(3, "status", 3), "10.0.0.23:7600"), "")
+        await_arbiter("10.0.0.23:7600")
