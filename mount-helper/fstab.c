@@ -324,19 +324,24 @@ bool fstab_options(const char *path, const char *state_dir, const char *dir, cha
 {
     char room[2 * PATH_MAX + OPTIONS_SIZE];
     struct mntent entry;
-    bool is_found = false;
+    int best = 0;
     FILE *file = fopen(path, "re");
-    while (file && !is_found && mount_table_next(file, &entry, room, sizeof room)) {
+    options[0] = '\0';
+    while (file && mount_table_next(file, &entry, room, sizeof room)) {
         cut_at_return(entry.mnt_type);
         cut_at_return(entry.mnt_opts);
+        if (!is_paxfs(&entry))
+            continue;
         normalize(entry.mnt_dir);
-        is_found = is_paxfs(&entry) &&
-                   (strcmp(entry.mnt_dir, dir) == 0 || is_state_dir(entry.mnt_fsname, state_dir));
+        int rank = 2 * is_state_dir(entry.mnt_fsname, state_dir) + !strcmp(entry.mnt_dir, dir);
+        if (rank <= best)
+            continue;
+        best = rank;
+        snprintf(options, size, "%s", entry.mnt_opts);
     }
-    snprintf(options, size, "%s", is_found ? entry.mnt_opts : "");
     if (file)
         fclose(file);
-    return is_found;
+    return best > 0;
 }
 
 int fstab_source(const char *path, unsigned index, char *state_dir)

@@ -21,8 +21,8 @@ int fstab_update(const char *path, const char *state_dir, const char *dir, const
 /* Where @path has @state_dir mounted at each boot: @dir, of PATH_MAX bytes. 0; -ENOENT: nowhere. */
 int fstab_find(const char *path, const char *state_dir, char *dir);
 
-/* Copies the options of the entry that fstab_update() would correct. Without one, returns false and
- * sets @options to "". */
+/* Copies the options of the entry for both @state_dir and @dir, or else for one of them. Without
+ * one, returns false and sets @options to "". */
 bool fstab_options(const char *path, const char *state_dir, const char *dir, char *options,
                    size_t size);
 

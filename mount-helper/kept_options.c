@@ -12,6 +12,8 @@
 #include "mount-helper/fstab.h"
 
 #define NOTE "mount-options"
+/* If /etc/fstab has one of these, an exception lasts for only one mount. */
+#define RESTRICTIONS (MS_RDONLY | MS_NOSUID | MS_NODEV | MS_NOEXEC | MS_NOSYMFOLLOW)
 
 enum { NOTE_SIZE = 3 * ESCAPED_SIZE + 64 };
 
@@ -180,5 +182,7 @@ void kept_options_find(const char *state_dir, const char *dir, char out[OPTIONS_
                          (!is_listed || kept_options_have_same_effect(last.listed, listed));
     kept_options_of_kernel(state_dir, dir, current);
     kept_options_merge(is_last_newer ? last.options : listed, current, all);
-    print_short(kept_options_parse(all), out);
+    struct mount_options kept = kept_options_parse(all);
+    kept.flags |= kept_options_parse(listed).flags & RESTRICTIONS;
+    print_short(kept, out);
 }

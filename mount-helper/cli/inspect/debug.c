@@ -260,8 +260,9 @@ static const struct {
 
 static void fill(const struct bundle *b)
 {
-    static const char *const notes[] = {"config", "life",   "seen",      "quarantine",
-                                        "fault",  "losses", "paxfsd.log"};
+    static const char *const notes[] = {"positions", "mount-options", "config",
+                                        "life",      "seen",          "quarantine",
+                                        "fault",     "losses",        "paxfsd.log"};
     char log[PATH_MAX + 64], self[PATH_MAX] = "";
     add_line(b, "about.txt", "paxfs %s, state directory %s\n", PAXFS_VERSION, b->state_dir);
     add_daemons(b);

@@ -105,6 +105,7 @@ def remedies_and_repeated_mounts_keep_the_mount_options(c):
         for option in "nosuid", "nodev":
             m.mount_again(1, "--update-fstab -o " + option)
         check(re.search("timeo=90,ro,nosuid,.*nodev", m.sh("cat /etc/fstab")), m.sh("cat /etc/fstab"))
+        m.sh("paxfs mount %s %s -o remount,rw" % (state(1), mnt(1))) # must not outlast this mount
         check_remedies("ro,nosuid,nodev")
 
         m.sh("sed -i s/,ro,/,/ /etc/fstab && umount " + mnt(1))

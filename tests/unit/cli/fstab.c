@@ -171,3 +171,14 @@ Test(fstab, several_at_once_lose_nothing)
         cr_expect(strstr(text, state), "%s has no%s", text, state);
     }
 }
+
+Test(fstab, the_options_come_from_the_entry_that_fits_best)
+{
+    char options[64];
+    put("/b /mnt paxfs rw,noauto\n/a /other paxfs nodev\n/a /mnt paxfs ro\n");
+    cr_expect(fstab_options(path, "/a", "/mnt", options, sizeof options));
+    cr_expect_str_eq(options, "ro");
+    cr_expect(fstab_options(path, "/moved", "/other", options, sizeof options));
+    cr_expect_str_eq(options, "nodev");
+    cr_expect(!fstab_options(path, "/c", "/none", options, sizeof options) && !options[0]);
+}
