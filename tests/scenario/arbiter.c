@@ -35,6 +35,12 @@ static uint64_t count_up(struct cluster *c, uint32_t node, uint32_t count, uint6
     return cluster_value(c, id);
 }
 
+static void restart(struct cluster *c, uint32_t node)
+{
+    cluster_crash(c, node);
+    cluster_restart(c, node);
+}
+
 static struct standby_state state_of(struct site s)
 {
     return cluster_view(s.c, W).standby;
@@ -139,6 +145,8 @@ Test(arbiter, short_pauses_of_a_host_cause_no_longer_stalls)
 Test(arbiter, one_host_resumes_with_it_after_a_power_cut_although_its_base_on_disk_is_old)
 {
     struct site s = begin();
+    restart(s.c, W); /* its next crash leaves this mark in its file: see arbiter_save() */
+    cluster_run(s.c, 2 * NS_PER_S);
     uint64_t value = count_up(s.c, s.leader, 4 * LOG_SLOTS, 5);
     cluster_run(s.c, NS_PER_S);
     for (uint32_t i = 0; i <= W; i++)
@@ -159,12 +167,6 @@ Test(arbiter, a_restarted_leader_does_not_take_the_absent_host_for_outdated)
     count_up(s.c, s.leader, 10, 2000);
     cr_expect_eq(state_of(s).outdated, 0);
     end(s.c);
-}
-
-static void restart(struct cluster *c, uint32_t node)
-{
-    cluster_crash(c, node);
-    cluster_restart(c, node);
 }
 
 Test(arbiter, the_absent_host_is_not_outdated_after_a_restart_of_both_others)
