@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "node/host/quorum.h"
 #include "node/host/roster.h"
 #include "node/members/gossip.h"
 #include "node/state/advice.h"
@@ -22,6 +23,15 @@ static bool lacks_current_store(const struct host *h, const struct outage *o, ui
            o->positions.at[learner].last.slot < positions_base(&o->positions);
 }
 
+/* Both data voters are below the base only if the current one has no usable store. */
+static uint32_t lost_current_store(const struct host *h, const struct outage *o, uint32_t outdated)
+{
+    uint32_t mask = 0;
+    EACH_SEAT (h, i)
+        mask |= (uint32_t)(o->positions.at[i].last.slot == 0) << i;
+    return __builtin_popcount(outdated) > 1 ? mask & outdated : 0;
+}
+
 void outage_assess(const struct host *h, struct outage *o)
 {
     *o = (struct outage){.reachable = roster_connected_of(h, roster_everyone(h))};
@@ -31,6 +41,9 @@ void outage_assess(const struct host *h, struct outage *o)
     EACH_SEAT (h, i)
         o->reachable |= (uint32_t)roster_is_up(h, i) << i;
     uint32_t voters = roster_voters(h), outdated = roster_outdated(h);
+    uint32_t lost = lost_current_store(h, o, outdated);
+    outdated &= ~lost;
+    o->reachable &= ~(lost | (quorum_stuck(h) & ~(UINT32_C(1) << h->self)));
     uint32_t leader = roster_seat_of(h, driver_view(h->driver)->leader);
     bool follows = driver_view(h->driver)->leader != 0 && leader != h->self &&
                    ((o->reachable & ~outdated) >> leader & 1);
@@ -106,7 +119,9 @@ static const char *advise(const struct host *h, const struct outage *o, char out
     char names[ROSTER_NAMES_SIZE];
     uint32_t best = positions_newest(&o->positions, o->reachable);
     out[0] = '\0';
-    append(out, "start or reconnect ");
+    if (roster_connected_of(h, o->awaited & roster_data(h))) /* its store may still be readable */
+        append(out, "if a state transfer is advancing, let it finish. Otherwise ");
+    append(out, "start, reconnect or repair ");
     if (o->needed < __builtin_popcount(o->awaited))
         append(out, "%d of ", o->needed);
     append(out, "%.120s, which loses no synced change. Only if that will never be possible, ",
@@ -138,7 +153,7 @@ void outage_add_reason(const struct host *h, struct health *health)
     for (struct reason *r = health->reasons; r < health->reasons + health->reason_count; r++)
         if (advises_waiting(r))
             (void)snprintf(r->what_to_do, sizeof r->what_to_do,
-                           "the connected hosts cannot continue by themselves; see newest_data");
+                           "follow the advice under newest_data");
     describe(
         h, &o,
         health_add_reason(health, IMPACT_HOST, "newest_data", "%s", advise(h, &o, advice))->text);

@@ -8,7 +8,7 @@
 
 struct outage {
     struct positions positions;
-    uint32_t reachable; /* mask of members, including this host */
+    uint32_t reachable; /* mask of the connected members whose disks work */
     uint32_t awaited;   /* mask of the voters that can end the outage; 0: there is no outage */
     int needed;         /* the number of them that must return */
 };

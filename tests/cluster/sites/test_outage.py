@@ -74,7 +74,7 @@ def the_loss_of_the_only_current_server_is_described_on_every_host(c):
         start_daemon(c, k)
     for k in a, W, learner:
         status = await_outage(c, k, r"newest known data is on n%d \(" % b, r"n%d is \d+ slots behind" % a,
-                              r"n%d is \d+ slots behind" % learner, "start or reconnect n%d, which" % b)
+                              r"n%d is \d+ slots behind" % learner, "or repair n%d, which" % b)
         check(member(status, a)["outdated"] and member(status, a)["lag_slots"] >= 40, str(member(status, a)))
         check(not member(status, b)["outdated"] and member(status, b)["lag_slots"] == 0, str(member(status, b)))
         check(status["snapshot"]["from"] != "n%d" % b, "n%d shows a transfer from the lost host" % k)
@@ -87,6 +87,16 @@ def the_loss_of_the_only_current_server_is_described_on_every_host(c):
     recover(c, a)
     check(os.listdir(c.mnt(a)) == ["old"], "the recovered host has %s" % os.listdir(c.mnt(a)))
     check("lost:" not in inspect(c, a), "the new cluster is compared with the previous one")
+
+
+@test(up=False, verify=False)
+def a_connected_server_with_a_hung_disk_is_described_like_a_lost_one(c):
+    a, b = begin(c.allow_disk_stalls(), small_disk=True)
+    make_outdated(c, a, b)
+    c.slow_down(a, 256) # a hung log does not stop a state transfer
+    c.stall_disk(b)
+    start_daemon(c, a)
+    await_outage(c, a, r"newest known data is on n%d \(" % b, "let it finish", "or repair n%d, which" % b)
 
 
 @test(up=False)
@@ -112,11 +122,11 @@ def a_lost_majority_is_described_with_what_is_known_and_unknown(c):
     await_position(c, learner, 1)
     for k in 1, 2:
         destroy(c, k)
-    await_outage(c, learner, "start or reconnect 2 of n1, n2, n3", "recover --state .* on n%d" % learner)
+    await_outage(c, learner, "or repair 2 of n1, n2, n3", "recover --state .* on n%d" % learner)
     check(re.search(r"n3: (unknown|slot \d+, \d+ behind)", inspect(c, learner)), "n3 is not compared")
     os.remove(c.state(3, "positions"))
     start_daemon(c, 3)
-    status = await_outage(c, 3, "any later changes on n1, n2 are unknown", "start or reconnect 1 of n1, n2")
+    status = await_outage(c, 3, "any later changes on n1, n2 are unknown", "or repair 1 of n1, n2")
     check(member(status, 1)["last_slot"] is None, str(member(status, 1)))
     table = run(PAXFS, "status", "--state", c.state(3), expect=2).output
     check(re.search(r"n1 +voter +DOWN +- +unknown", table), table)
