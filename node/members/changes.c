@@ -271,10 +271,12 @@ static bool keeps_quorum(struct change *c, uint32_t voters)
                       h->membership.members[__builtin_ctz(voters & ~ready)].name);
     if (c->force || voters == 0 || quorum_would_form(h, voters))
         return true;
+    if (configuration_is_majority(ready, voters) && quorum_is_proving(h))
+        return refuse(c, "the links between the voters are being tested; try again in 10 s");
     if (configuration_is_majority(ready, voters))
         return refuse(c, "the cluster would lose its quorum: too few of the remaining voters have "
                          "a proved disk, proved links and current files; first solve the problems "
-                         "that paxfs status reports");
+                         "that paxfs status reports, or accept the risk with --force");
     const char *down = h->membership.members[__builtin_ctz(voters & ~ready)].name;
     return refuse(c,
                   "the cluster would lose its quorum: only %d of %d voters would be up and caught "

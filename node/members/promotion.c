@@ -39,7 +39,9 @@ static bool may_vote(const struct host *h, uint32_t seat, uint32_t replaced)
     uint32_t ready = roster_ready(h, voters);
     if (h->membership.members[seat].is_arbiter) /* or the files could be left with one copy */
         return ready == voters;
-    return has_state && ready & bit && quorum_would_form(h, voters);
+    /* If the present voters already lack their proofs, a new voter may be the rescue. */
+    return has_state && ready & bit && configuration_is_majority(ready, voters) &&
+           (quorum_would_form(h, voters) || !quorum_would_form(h, roster_voters(h)));
 }
 
 static bool promote(struct promotion *p, uint32_t seat)

@@ -34,6 +34,7 @@ static void follow_log(struct disk_test *d, const struct wal_thread_view *log)
     d->log_ticks = log->busy_ns != 0 && log->busy_ns == d->busy_ns ? d->log_ticks + 1 : 0;
     if (log->wal.batches != d->batches)
         d->idle_ticks = d->probe_ticks = 0;
+    d->log_works |= log->wal.batches != d->batches;
     d->batches = log->wal.batches;
     d->busy_ns = log->busy_ns;
 }
@@ -43,8 +44,11 @@ static void run_probe(struct disk_test *d, uint32_t segment)
     int result = wal_probe_result(d->probe);
     if (result == -EINPROGRESS)
         return;
-    if (result != -ENOENT || segment == d->segment) /* the log may delete an earlier segment */
+    bool is_current = result != -ENOENT || segment == d->segment; /* the log deletes old segments */
+    if (is_current && result != d->error) {
         d->error = result;
+        d->log_works = false;
+    }
     d->probe_ticks = 0;
     if (d->error == -EIO && ++d->error_ticks % RETRY_TICKS != 0)
         return;
@@ -71,9 +75,9 @@ static enum disk_proof conclude(const struct disk_test *d)
     case EPERM:
         return DISK_NO_FILES;
     case EROFS:
-        return DISK_READ_ONLY;
+        return d->log_works ? DISK_NO_FILES : DISK_READ_ONLY;
     default:
-        return DISK_FAILED;
+        return d->log_works ? DISK_NO_FILES : DISK_FAILED;
     }
 }
 

@@ -12,6 +12,7 @@ struct disk_test {
     struct wal_probe *probe;
     enum disk_proof proof;     /* as last reported */
     int error;                 /* of the last completed probe */
+    bool log_works;            /* the log has synced a batch since that error began */
     uint32_t segment;          /* that the last probe looked for */
     uint64_t batches, busy_ns; /* of the log, at the previous tick */
     uint32_t idle_ticks;       /* since the log or the probe last wrote */

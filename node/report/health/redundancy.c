@@ -18,7 +18,7 @@ static const struct {
                    "delete other files from that disk (see df and df -i)"},
     [DISK_NO_FILES] = {"accepts no new file, so the log will stop",
                        "free inodes and space on that disk (see df -i and df), and check the "
-                       "directory's permissions"},
+                       "directory's permissions and the event disk_test_failed in the log"},
     [DISK_DISPLACED] = {"was deleted, replaced or covered, so a restart would not find the log",
                         "move the original directory back, or unmount the filesystem that covers "
                         "it. If it is lost, keep the daemon running until another host has "
@@ -41,15 +41,25 @@ static void add_disk(const struct host *h, struct health *health, uint32_t membe
              disk_faults[disk].problem);
 }
 
-/* Reports each link at its end with the higher index. Two learners do not need each other. */
+/* A permanent learner needs only the members that can lead. */
+static uint32_t needed_by(const struct host *h, uint32_t member)
+{
+    uint32_t voters = roster_voters(h) | roster_voters_before(h);
+    EACH_SEAT (h, i)
+        voters |= (uint32_t)h->membership.members[i].wants_vote << i;
+    uint32_t leaders = voters & roster_data(h);
+    if (leaders >> member & 1)
+        return roster_everyone(h);
+    return voters >> member & 1 ? voters : leaders;
+}
+
+/* Reports each link at its end with the higher index. */
 static void add_links(const struct host *h, struct health *health, uint32_t member,
                       const struct proofs *p)
 {
     char names[ROSTER_NAMES_SIZE];
     const char *name = h->membership.members[member].name;
-    uint32_t voters = roster_voters(h) | roster_voters_before(h);
-    uint32_t needed = voters >> member & 1 ? roster_everyone(h) : voters;
-    uint32_t failing = p->failing[member] & needed & ((UINT32_C(1) << member) - 1);
+    uint32_t failing = p->failing[member] & needed_by(h, member) & ((UINT32_C(1) << member) - 1);
     if (failing & ~p->connected[member]) {
         struct reason *r = health_add_reason(health, IMPACT_DEGRADED, "link_failing",
                                              "check the firewalls and routes between those hosts");

@@ -129,6 +129,8 @@ def a_log_that_a_restart_would_not_find_is_no_spare(c):
 
     run("mount", "--bind", "-o", "ro", log, log)
     await_reason(c, [1], "disk_failing", "n3 is on a read-only filesystem")
+    write(c, 3) # the open segment is still writable
+    wait_until(lambda: c.status(3)["health"] == "degraded", 10, "n3 counts as working")
     run("umount", "--lazy", log)
     await_spare(c)
 
@@ -150,12 +152,35 @@ def a_cut_between_two_hosts_makes_the_third_essential(c):
     check("no proved quorum without this host" in stop(c, 1), "stop does not warn")
 
 
+def join(c, k, *options):
+    token = json.loads(c.member(1, "add", "n%d" % k, *options, "--json").output)["token"]
+    os.mkdir(c.node(k))
+    run(PAXFS, "join", "--state", c.state(k), "--listen", "127.0.0.%d:%d" % (k, c.port), token)
+    run(PAXFS, "start", "--state", c.state(k))
+
+
+@test(nodes=1, verify=False)
+def a_sole_voter_that_fails_its_disk_test_still_promotes_a_new_host(c):
+    run("mount", "-t", "tmpfs", "tmpfs", c.state(1, "wal"))
+    await_reason(c, [1], "disk_failing", "n1 was deleted, replaced or covered")
+    join(c, 2)
+    wait_until(lambda: c.role("n2", 1) == "voter", 10, "n2 votes")
+
+
+@test(up=False, verify=False)
+def the_servers_need_no_link_between_a_learner_and_the_arbiter(c):
+    join(c.with_arbiter().up(), 4, "--learner")
+    await_spare(c)
+    c.cut(3, 4)
+    wait_until(lambda: not all(m["connected"] for m in c.status(4)["members"]), 10, "n4 notices the cut")
+    c.cut(2, 4) # becomes overdue later than the first cut
+    await_reason(c, [1], "link_failing", "n4 is up, but is not connected to n2", can_lose=1)
+    check("n3" not in texts(c.status(1), "link_failing"), "the link to the arbiter is reported")
+
+
 @test(verify=False)
 def a_learner_that_relays_keeps_a_voter_spare(c):
-    token = json.loads(c.member(1, "add", "n4", "--learner", "--json").output)["token"]
-    os.mkdir(c.node(4))
-    run(PAXFS, "join", "--state", c.state(4), "--listen", "127.0.0.4:%d" % c.port, token)
-    run(PAXFS, "start", "--state", c.state(4))
+    join(c, 4, "--learner")
     await_spare(c)
     c.cut(2, 3)
     await_reason(c, [1], "link_failing", "n3 is up, but is not connected to n2", can_lose=1)
