@@ -74,6 +74,17 @@ static const char *check_member(struct host *h, uint32_t seat, const struct peer
            "directory";
 }
 
+/* The connection outlasts the forming of the cluster, so is_rival() has to know its daemon. */
+static const char *check_founder(struct host *h, uint32_t seat, const struct peer_hello *hello)
+{
+    const char *refusal = forming_check_hello(h, seat, hello);
+    if (!refusal) {
+        h->peers[seat].node_id = hello->node_id;
+        h->peers[seat].process = hello->process;
+    }
+    return refusal;
+}
+
 static void note_program(struct peer *m, const struct peer_hello *hello)
 {
     m->level = hello->level;
@@ -94,7 +105,7 @@ const char *hello_check(void *host, uint32_t seat, const struct peer_hello *hell
     if (is_member || !h->driver)
         note_program(&h->peers[seat], hello);
     if (!h->driver)
-        return forming_check_hello(h, seat, hello);
+        return check_founder(h, seat, hello);
     const struct member *m = &h->membership.members[seat];
     if (is_member) {
         h->peers[seat].is_stranger = false;
