@@ -161,6 +161,7 @@ struct frontend_view {
     uint32_t waiting;      /* requests not yet answered */
     uint32_t interrupted;  /* those of them that a signal interrupted without ending the caller */
     uint64_t oldest_ns;    /* how long the oldest of them has waited */
+    uint64_t timed_out_ns; /* when the option timeo last failed a call; 0: never */
     uint64_t inodes_known; /* held by the kernel */
     uint64_t requests;     /* since the start */
     uint64_t notify_queued;

@@ -262,7 +262,12 @@ static bool has_waited(const struct call *c, uint64_t now_ns, uint64_t limit_ns)
 
 static bool has_timed_out(struct call *c, uint64_t now_ns, uint64_t timeo_ns)
 {
-    return timeo_ns == 0 || has_waited(c, now_ns, timeo_ns);
+    if (timeo_ns == 0)
+        return true;
+    if (!has_waited(c, now_ns, timeo_ns))
+        return false;
+    c->frontend->calls.timed_out_ns = now_ns;
+    return true;
 }
 
 void calls_fail(struct call_lists *l, uint64_t now_ns, uint64_t timeo_ns)
@@ -306,6 +311,7 @@ void calls_view(struct call_lists *l, struct frontend_view *view)
 {
     uint64_t now_ns = clock_now_ns();
     LOCK_UNTIL_RETURN(l);
+    view->timed_out_ns = l->timed_out_ns;
     for (const struct call *c = l->waiting; c; c = c->next) {
         view->interrupted += atomic_load(&c->interrupted);
         if (!c->is_text && view->waiting++ == 0 && now_ns > c->since_ns)

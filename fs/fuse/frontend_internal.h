@@ -102,6 +102,7 @@ struct call_lists {
     struct call *unlocks;                 /* that wait for them, linked by `later` */
     uint32_t signal_round;                /* see calls_interrupt() */
     uint32_t signal_checks_left;
+    uint64_t timed_out_ns;                /* as in struct frontend_view */
     _Atomic bool has_heirs;               /* unlocks also wait for inherited commands */
 };
 

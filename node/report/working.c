@@ -34,13 +34,19 @@ static void add_waiting_calls(const struct host *h, struct health *health)
     struct frontend_view view = {0};
     if (h->mount.frontend)
         frontend_view(h->mount.frontend, &view);
-    if (view.oldest_ns < WAIT_MAX_NS)
+    bool has_timed_out = view.timed_out_ns && clock_now_ns() - view.timed_out_ns < WAIT_MAX_NS;
+    if (view.oldest_ns < WAIT_MAX_NS && !has_timed_out)
         return;
     struct reason *r = health_add_reason(health, IMPACT_MOUNT, "calls_wait",
                                          "find the cause with paxfs ps, and check the disks and "
                                          "the network of the hosts that it names");
-    snprintf(r->text, sizeof r->text, "a call on this host's mount has waited for %" PRIu64 " s",
-             view.oldest_ns / NS_PER_S);
+    if (has_timed_out)
+        snprintf(r->text, sizeof r->text,
+                 "a call on this host's mount has just waited for longer than timeo, and failed");
+    else
+        snprintf(r->text, sizeof r->text,
+                 "a call on this host's mount has waited for %" PRIu64 " s",
+                 view.oldest_ns / NS_PER_S);
 }
 
 static void add_failing_members(const struct host *h, struct health *health)

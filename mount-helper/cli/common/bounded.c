@@ -15,6 +15,8 @@
 
 #define POLL_US 1000
 
+static pid_t abandoned; /* killed, but not yet reaped; 0: none */
+
 static _Noreturn void run_child(const struct bounded *b, void *shared, int out, int errors)
 {
     prctl(PR_SET_PDEATHSIG, SIGKILL);
@@ -27,14 +29,14 @@ static _Noreturn void run_child(const struct bounded *b, void *shared, int out, 
     _exit(result);
 }
 
-/* Also reaps the children that earlier calls have abandoned. */
 static int await_child(pid_t child, int timeout_s)
 {
     uint64_t deadline = clock_now_ns() + (uint64_t)timeout_s * NS_PER_S;
     int status = 0;
-    while (waitpid(-1, &status, WNOHANG) != child) {
+    while (waitpid(child, &status, WNOHANG) != child) {
         if (clock_now_ns() >= deadline) {
             kill(child, SIGKILL);
+            abandoned = child;
             return -ETIMEDOUT;
         }
         usleep(POLL_US);
@@ -84,6 +86,10 @@ static int create_output(void)
 
 int bounded_run(const struct bounded *b)
 {
+    /* Otherwise a repeating caller would accumulate processes that cannot end. */
+    if (abandoned && waitpid(abandoned, NULL, WNOHANG) == 0)
+        return -ETIMEDOUT;
+    abandoned = 0;
     int out = create_output();
     if (out < 0)
         return out;

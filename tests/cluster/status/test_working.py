@@ -101,6 +101,19 @@ def a_call_that_waits_for_an_unknown_cause_is_reported(c):
     await_fine(c)
 
 
+@test()
+def calls_that_exceed_timeo_are_reported(c):
+    def is_reported():
+        run("dd", "if=/dev/urandom", "of=" + c.mnt(k, "f"), "bs=1M", "count=1", "conv=fsync", expect=None)
+        return "timeo" in reasons(c, k).get("calls_wait", "") and ask(c, k, "/readyz")[0] == 503
+    k = c.follower()
+    c.mount_with(k, "timeo=2")
+    c.slow_down(k, 16)
+    wait_until(is_reported, 10, "the failed call is reported")
+    c.heal()
+    await_fine(c)
+
+
 @test(nodes=1)
 def a_wait_for_a_lock_is_no_fault(c):
     with open(c.mnt(1, "lock"), "w") as f:
