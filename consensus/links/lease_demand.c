@@ -1,3 +1,5 @@
+/* With a lease on demand, `ls -l` of 50 files at 30 ms takes 0.2 s instead of 17 s
+ * (bench/distant-reads). */
 #include "consensus/links/lease_demand.h"
 
 /* A lease may delay the others for a quarter of the time, plus BURST_NS. A full bucket allows a
