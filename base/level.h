@@ -62,7 +62,6 @@ enum {
     /* An unlock releases a revoked lock, which also fences its own file (fs/apply/apply_fence.h).
      * A lock records the name of its owner's unit. */
     LEVEL_ELEVENTH = 11, /* version 0.11.0 */
-    LEVEL_FINISHED = LEVEL_ELEVENTH,
     /* The store records restores in place, backup directories and the snapshots that are in use
      * (fs/store/read/job_record.h). The schedule does not delete such a snapshot. A change with
      * FS_GID_RESTORE may exceed the limits of quotas. A `status` reports a failing mount.
@@ -70,7 +69,9 @@ enum {
      * Members exchange and store their positions in the log (node/members/gossip.h).
      * The membership record contains the setting `stale-access` (FS_SET_STALE_ACCESS).
      * Members whose programs both support this level exchange `probe` and `proofs` (rpc/proof/). */
-    LEVEL_BEGUN = LEVEL_FINISHED + 1,
+    LEVEL_TWELFTH = 12, /* version 0.12.0 */
+    LEVEL_FINISHED = LEVEL_TWELFTH,
+    LEVEL_BEGUN = LEVEL_FINISHED + 1, /* has no features yet */
 };
 
 /* The highest feature level that this program supports. LEVEL_BEGUN counts only if PAXFS_UNFINISHED

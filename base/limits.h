@@ -78,7 +78,7 @@ enum {
     CLAIM_ENTRIES_MAX = 256,    /* among which one FS_CLAIM looks for strays */
 };
 
-/* From LEVEL_BEGUN on, quotas do not limit a change with this group ID. A restore uses it as its
+/* From LEVEL_TWELFTH on, quotas do not limit a change with this group ID. A restore uses it as its
  * fsgid, so that it can build a file beside the version that it replaces. It needs CAP_SYS_ADMIN. */
 #define FS_GID_RESTORE UINT32_C(4294967200)
 

@@ -116,9 +116,9 @@ static const struct layout {
     [FS_SNAPSHOT_DELETE] = {"snapshot-delete", HAS_NAME, LEVEL_SIXTH},
     [FS_SNAPSHOT_KEEP] = {"snapshot-keep", HAS_NAME, LEVEL_SIXTH},
     [FS_SNAPSHOT_BACKED_UP] = {"snapshot-backed-up", HAS_NAME, LEVEL_EIGHTH},
-    [FS_SNAPSHOT_PIN] = {"snapshot-pin", HAS_DATA, LEVEL_BEGUN},
-    [FS_SNAPSHOT_EXPIRE] = {"snapshot-expire", HAS_NAME, LEVEL_BEGUN},
-    [FS_JOB] = {"job", HAS_FLAGS | HAS_DATA, LEVEL_BEGUN},
+    [FS_SNAPSHOT_PIN] = {"snapshot-pin", HAS_DATA, LEVEL_TWELFTH},
+    [FS_SNAPSHOT_EXPIRE] = {"snapshot-expire", HAS_NAME, LEVEL_TWELFTH},
+    [FS_JOB] = {"job", HAS_FLAGS | HAS_DATA, LEVEL_TWELFTH},
     [FS_SNAPSHOT_SCHEDULE] = {"snapshot-schedule", HAS_DATA, LEVEL_SIXTH},
     [FS_SNAPSHOT_ACCESS] = {"snapshot-access", HAS_FLAGS | HAS_SIZE, LEVEL_SIXTH},
     [FS_SNAPSHOT_COPY] = {"snapshot-copy",
@@ -130,7 +130,7 @@ static const struct layout {
     [FS_FENCE_END] = {"fence-end", HAS_TERM | HAS_DATA, LEVEL_SEVENTH},
     [FS_MOUNTED] = {"mounted", 0, LEVEL_SEVENTH},
     [FS_SET_LOCK_TIMEOUT] = {"set-lock-timeout", HAS_SIZE, LEVEL_SEVENTH},
-    [FS_SET_STALE_ACCESS] = {"set-stale-access", HAS_SIZE, LEVEL_BEGUN},
+    [FS_SET_STALE_ACCESS] = {"set-stale-access", HAS_SIZE, LEVEL_TWELFTH},
 };
 
 enum { VERSION_WITH_SERVICE = FS_COMMAND_VERSION + 1 }; /* `service` follows the op's byte */

@@ -115,7 +115,7 @@ enum fs_op {
     FS_SNAPSHOT_COPY = 56, /* as FS_COPY, with from_ino in the snapshot of `slot`. ESTALE: that is
                               deleted */
     FS_SNAPSHOT_BACKED_UP = 71, /* name: it has a good backup. From LEVEL_EIGHTH on */
-    /* Jobs and snapshots in use (fs/store/read/job_record.h). From LEVEL_BEGUN on. */
+    /* Jobs and snapshots in use (fs/store/read/job_record.h). From LEVEL_TWELFTH on. */
     FS_SNAPSHOT_PIN = 72,    /* data(struct pin_set): replaces the pins of the author */
     FS_SNAPSHOT_EXPIRE = 73, /* name: as FS_SNAPSHOT_DELETE. EBUSY: it is in use */
     /* flags(enum job_step) data(struct job). The errors of job_list_step(); EBUSY: another restore
@@ -139,7 +139,7 @@ enum fs_op {
     FS_FENCE_END = 62,
     FS_MOUNTED = 63,          /* the author has a new mount. EAGAIN: as for FS_FENCE_END */
     FS_SET_LOCK_TIMEOUT = 64, /* number(seconds). ERANGE */
-    FS_SET_STALE_ACCESS = 75, /* number(enum stale_access). ERANGE. From LEVEL_BEGUN on */
+    FS_SET_STALE_ACCESS = 75, /* number(enum stale_access). ERANGE. From LEVEL_TWELFTH on */
 };
 
 /* The outcome of a change without `has_service` while its host has a fence. The change has no

@@ -108,7 +108,7 @@ struct peer_status {
     uint64_t capacity; /* bytes of files that its disk can hold; 0: not known */
     bool disk_short;   /* so short of them that it takes no part */
     bool is_damaged;   /* its store has a corrupt record; from LEVEL_EIGHTH on */
-    bool mount_fails;  /* calls on its mount fail or wait; from LEVEL_BEGUN on */
+    bool mount_fails;  /* calls on its mount fail or wait; from LEVEL_TWELFTH on */
 };
 
 /* node/members/levels.h */

@@ -188,7 +188,7 @@ static const struct field lease_ask[] = {
     {BALLOT, AT(paxos.lease_ask.ballot)},
     {U64, AT(paxos.lease_ask.life)},
     {U64, AT(paxos.lease_ask.sent_ns)},
-    {U32, AT(paxos.lease_ask.demand), .level = LEVEL_BEGUN},
+    {U32, AT(paxos.lease_ask.demand), .level = LEVEL_TWELFTH},
 };
 
 static const struct field lease_grant[] = {
@@ -252,7 +252,7 @@ static const struct field status[] = {
     {U64, AT(status.capacity)},
     {BOOL, AT(status.disk_short)},
     {BOOL, AT(status.is_damaged), .level = LEVEL_EIGHTH},
-    {BOOL, AT(status.mount_fails), .level = LEVEL_BEGUN},
+    {BOOL, AT(status.mount_fails), .level = LEVEL_TWELFTH},
 };
 
 static const struct field alive[] = {
@@ -400,7 +400,7 @@ static const struct field progress[] = {
     {U64, AT(progress.seen.batch)},
     {U64, AT(progress.seen.session_life)},
     {ARRAY, AT(progress.positions), MEMBERS_MAX, AT(progress.position_count),
-     ENTRIES(struct peer_position, position), .level = LEVEL_BEGUN},
+     ENTRIES(struct peer_position, position), .level = LEVEL_TWELFTH},
 };
 
 static const struct field probe[] = {
@@ -557,7 +557,7 @@ static const struct layout layouts[] = {
     [OWN + PEER_DIFF_GET] = {"diff_get", FIELDS(diff_get)}, /* from LEVEL_FIFTH on */
     [OWN + PEER_MEMBERS] = {"members", FIELDS(members)},    /* from LEVEL_EIGHTH on */
     [OWN + PEER_PROGRESS] = {"progress", FIELDS(progress)}, /* from LEVEL_TENTH on */
-    /* Only to members whose hello names LEVEL_BEGUN or higher: */
+    /* Only to members whose hello names LEVEL_TWELFTH or higher: */
     [OWN + PEER_PROBE] = {"probe", FIELDS(probe)},
     [OWN + PEER_PROOFS] = {"proofs", FIELDS(proofs), complete_proofs},
 };

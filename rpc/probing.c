@@ -39,7 +39,7 @@ static void send_step(const struct transport *t, struct connection *c, uint32_t 
                                        .padding = padding}};
     c->state = CONNECTION_PROBING;
     c->reader.size_max = PROBE_PADDING_MAX + PROBE_FIELDS_SIZE;
-    transport_send_on(c, &m, LEVEL_BEGUN);
+    transport_send_on(c, &m, LEVEL_TWELFTH);
 }
 
 void probing_begin(const struct transport *t, struct connection *c)

@@ -172,8 +172,7 @@ static void count_unproved(struct transport *t, uint64_t elapsed_ns)
 
 void sharing_on_connected(const struct transport *t, struct peer *p, uint32_t level)
 {
-    p->proof = (struct link_proof){.is_supported = t->config.runs_proofs && level >= LEVEL_BEGUN &&
-                                                   level_known() >= LEVEL_BEGUN};
+    p->proof = (struct link_proof){.is_supported = t->config.runs_proofs && level >= LEVEL_TWELFTH};
     follow_alive(t, p, 0);
 }
 

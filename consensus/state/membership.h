@@ -69,7 +69,7 @@ struct membership {
     uint32_t level;                      /* base/level.h; 0: never begun */
     enum membership_ahead ahead;         /* from LEVEL_THIRD on */
     uint32_t lock_timeout_s;             /* from LEVEL_SEVENTH on; 0: the default */
-    enum stale_access stale_access;      /* from LEVEL_BEGUN on */
+    enum stale_access stale_access;      /* from LEVEL_TWELFTH on */
     uint64_t from, clock_from, clock_ns; /* see struct configuration */
     struct member members[MEMBERS_MAX];  /* by seat */
     struct invitation invitations[INVITATIONS_MAX];

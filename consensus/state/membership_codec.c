@@ -11,7 +11,7 @@ enum {
     FORMAT_SECOND = 2,
     FORMAT_THIRD = 3,  /* from LEVEL_THIRD: adds `ahead` */
     FORMAT_FOURTH = 4, /* from LEVEL_SEVENTH: appends the lock timeout and the fences */
-    FORMAT = 5,        /* from LEVEL_BEGUN: appends `stale_access` */
+    FORMAT = 5,        /* from LEVEL_TWELFTH: appends `stale_access` */
     FENCES_SIZE_MAX = 8 + 1 + 1 + 2 * FENCED_SERVICES_MAX,
     LEVEL_SIZE = 4 + 8 + 8 + 1, /* level, clock_from, clock_ns, ahead */
     MEMBER_SIZE_MAX = 8 + 1 + 1 + 8 + 1 + MEMBER_NAME_MAX + 1 + ADDRESS_MAX,
@@ -74,7 +74,7 @@ static uint8_t format_of(uint32_t level)
         return FORMAT_SECOND;
     if (level < LEVEL_SEVENTH)
         return FORMAT_THIRD;
-    return level < LEVEL_BEGUN ? FORMAT_FOURTH : FORMAT;
+    return level < LEVEL_TWELFTH ? FORMAT_FOURTH : FORMAT;
 }
 
 static void encode_fencing(struct writer *w, const struct membership *m)
@@ -118,7 +118,7 @@ size_t membership_encode(const struct membership *m, void *bytes)
         write_u64(&w, m->retired[i]);
     if (m->level >= LEVEL_SEVENTH)
         encode_fencing(&w, m);
-    if (m->level >= LEVEL_BEGUN)
+    if (m->level >= LEVEL_TWELFTH)
         write_u8(&w, (uint8_t)m->stale_access);
     ASSERT(!w.failed);
     return w.size;

@@ -51,7 +51,7 @@ int apply_raise_level(struct apply *a)
     if (m->level < LEVEL_SEVENTH && a->c->level >= LEVEL_SEVENTH)
         record_freed_epochs(a->s);
     /* A new cluster starts at LEVEL_FIRST, where no program can have used the stale view. */
-    if (m->level == LEVEL_FIRST && a->c->level >= LEVEL_BEGUN)
+    if (m->level == LEVEL_FIRST && a->c->level >= LEVEL_TWELFTH)
         m->stale_access = STALE_ACCESS_ROOT;
     membership_raise_level(m, a->c->level);
     return members_put(a->s);

@@ -199,7 +199,7 @@ static bool fits(const struct quota *q, const struct need *n,
 static int refuse(struct apply *a, const struct quota *q)
 {
     struct quota_setup setup;
-    if (a->c->gid == FS_GID_RESTORE && a->s->membership.level >= LEVEL_BEGUN)
+    if (a->c->gid == FS_GID_RESTORE && a->s->membership.level >= LEVEL_TWELFTH)
         return 0;
     int rc = quota_setup_read(a->s, a->s->txn, &setup);
     if (rc || setup.scanning == q->id)

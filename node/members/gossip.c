@@ -14,7 +14,7 @@ struct standby_state gossip_load(struct host *h)
 
 static bool is_enabled(const struct host *h)
 {
-    return h->membership.level >= LEVEL_BEGUN && h->config.level >= LEVEL_BEGUN;
+    return h->membership.level >= LEVEL_TWELFTH && h->config.level >= LEVEL_TWELFTH;
 }
 
 bool gossip_is_stored(const struct host *h)

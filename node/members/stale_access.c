@@ -24,11 +24,11 @@ void stale_access_on_request(void *host, struct admin_request *r, const msgpack_
         .number = admin_get_bool(params, "all", false) ? STALE_ACCESS_ALL : STALE_ACCESS_ROOT};
     if (!h->driver || h->membership.version == 0 || h->stop_phase != STOP_NOT) {
         admin_reply_error(r, COMMAND ": this host is starting or stopping; use another host");
-    } else if (h->membership.level < LEVEL_BEGUN) {
+    } else if (h->membership.level < LEVEL_TWELFTH) {
         snprintf(text, sizeof text,
                  COMMAND
                  " needs feature level %d; upgrade all hosts, then run paxfs upgrade finish",
-                 LEVEL_BEGUN);
+                 LEVEL_TWELFTH);
         admin_reply_error(r, text);
     } else {
         operator_submit(h, r, &command, on_applied, r);

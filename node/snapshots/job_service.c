@@ -12,8 +12,8 @@
 
 static bool may_submit(const struct host *h)
 {
-    return h->membership.level >= LEVEL_BEGUN && h->stop_phase == STOP_NOT && !h->is_quarantined &&
-           !h->has_left;
+    return h->membership.level >= LEVEL_TWELFTH && h->stop_phase == STOP_NOT &&
+           !h->is_quarantined && !h->has_left;
 }
 
 /* The next check observes the result. */

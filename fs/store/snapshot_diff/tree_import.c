@@ -313,7 +313,7 @@ static int begin_membership(struct store *s, const struct tree_header *h)
     membership_begin(&m, &nobody, 1);
     m.level = h->level;
     m.ahead = h->ahead;
-    m.stale_access = h->level >= LEVEL_BEGUN ? STALE_ACCESS_ROOT : STALE_ACCESS_UNDECIDED;
+    m.stale_access = h->level >= LEVEL_TWELFTH ? STALE_ACCESS_ROOT : STALE_ACCESS_UNDECIDED;
     return store_begin_membership(s, &m);
 }
 

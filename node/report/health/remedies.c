@@ -47,7 +47,7 @@ const char *remedy_replace(const struct member *m, char out[ADVICE_SIZE])
 
 void remedy_suggest_stale_access(const struct host *h, struct health *health)
 {
-    if (h->config.is_arbiter || h->membership.level < LEVEL_BEGUN ||
+    if (h->config.is_arbiter || h->membership.level < LEVEL_TWELFTH ||
         h->membership.stale_access != STALE_ACCESS_UNDECIDED)
         return;
     struct reason *r = health_add_reason(

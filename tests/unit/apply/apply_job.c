@@ -20,9 +20,8 @@ static struct job_record record;
 
 static void setup(void)
 {
-    setenv("PAXFS_UNFINISHED", "1", 1);
     store_fixture_init_cluster(&f, 1);
-    store_fixture_raise(&f, LEVEL_BEGUN);
+    store_fixture_raise(&f, LEVEL_TWELFTH);
     struct fs_command one_hourly = {
         .op = FS_SNAPSHOT_SCHEDULE, .data = "\1\0\0\0\0\0\0", .data_size = 8};
     cr_assert_eq(store_fixture_apply(&f, &one_hourly).error, 0);

@@ -392,7 +392,7 @@ Test(membership, has_a_format_for_each_level)
     m.level = LEVEL_ELEVENTH;
     cr_assert_eq(membership_decode(bytes, membership_encode(&m, bytes), &copy), 0);
     cr_expect(bytes[0] == 4 && copy.stale_access == STALE_ACCESS_UNDECIDED);
-    m.level = LEVEL_BEGUN;
+    m.level = LEVEL_TWELFTH;
     cr_assert_eq(membership_decode(bytes, membership_encode(&m, bytes), &copy), 0);
     cr_expect(bytes[0] == 5 && copy.stale_access == STALE_ACCESS_ALL);
     bytes[0]++;
