@@ -8,7 +8,7 @@
 
 enum {
     WRITE_TICKS = 60, /* 30 s: an idle host writes 2,880 blocks a day */
-    HUNG_TICKS = 20,
+    HUNG_TICKS = 40,  /* 20 s, so that freezing a disk for a snapshot raises no alarm */
     RETRY_TICKS = 10, /* after an I/O error, which the kernel logs each time */
 };
 
