@@ -6,7 +6,7 @@
 
 #define PERIOD_NS (NS_PER_S / 2)
 #define CHECK_NS  (5 * NS_PER_S) /* a check reads the mount table and /etc/fstab */
-#define FAILING_NS (10 * NS_PER_S) /* with the wait of a call, longer than a routine disk freeze */
+#define FAILING_NS                                                                                 \
     (10 * NS_PER_S) /* longer than an election, or the time from a start to the mount */
 
 static void measure_lag(const struct host *h, struct durations *d)
