@@ -228,12 +228,14 @@ static int hand_over(const struct mounting *m, int fuse_fd, char *error, size_t 
         snprintf(error, error_size, "%s", response.error);
         rc = -EIO;
     } else if (m->options.cache_none && !admin_get_bool(&response.result, "cache_none", false)) {
-        snprintf(error, error_size,
-                 "the running daemon is too old for cache=none; run 'paxfs restart' and mount again");
+        snprintf(
+            error, error_size,
+            "the running daemon is too old for cache=none; run 'paxfs restart' and mount again");
         rc = -EOPNOTSUPP;
     } else if (m->options.fallback_ns != admin_get_u64(&response.result, "fallback_ns", 0)) {
-        snprintf(error, error_size,
-                 "the running daemon is too old for fallback=; run 'paxfs restart' and mount again");
+        snprintf(
+            error, error_size,
+            "the running daemon is too old for fallback=; run 'paxfs restart' and mount again");
         rc = -EOPNOTSUPP;
     }
     admin_response_deinit(&response);
@@ -437,7 +439,7 @@ int mounting_check_state(const char *state_dir)
         return MOUNT_USAGE;
     }
     if (rc == -EACCES && geteuid() != 0) {
-        complain("%s belongs to root or another user; mount it as its owner", state_dir);
+        complain("%s belongs to root or another user; run the command as its owner", state_dir);
         return MOUNT_USAGE;
     }
     if (rc < 0)

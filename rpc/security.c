@@ -244,8 +244,7 @@ static int fail_by_openssl(struct channel *c)
     bool is_dialler = !SSL_is_server(c->ssl);
     if (reason == SSL_R_SSLV3_ALERT_HANDSHAKE_FAILURE && is_dialler) {
         c->was_refused = true;
-        return fail(c, "the peer rejected this host's key: different cluster, expired invitation, "
-                       "or replaced key");
+        return fail(c, CHANNEL_KEY_REJECTED);
     }
     if (reason == SSL_R_BINDER_DOES_NOT_VERIFY)
         return fail(c, not_proved);

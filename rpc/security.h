@@ -24,6 +24,9 @@ enum {
     RECORD_SIZE = 16384, /* bytes that a TLS record holds at most */
 };
 
+#define CHANNEL_KEY_REJECTED                                                                       \
+    "the peer rejected this host's key: different cluster, expired invitation, or replaced key"
+
 /* A secret to prove, and its name on the wire: a hash that does not tell the secret. */
 struct secret {
     uint8_t id[SECRET_ID_SIZE];

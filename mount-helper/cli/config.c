@@ -92,7 +92,10 @@ static bool read_replicated(const char *state_dir, struct row *rows, size_t coun
         row->is_known = row->setting->get_replicated(&status.result, row->value);
         knows_all &= row->is_known;
     }
-    if (!knows_all)
+    if (!knows_all && admin_get_bool(admin_get(&status.result, "node"), "arbiter", false))
+        complain("config: this host is an arbiter, and does not have all of the cluster's "
+                 "settings; run the command on a host that stores the files");
+    else if (!knows_all)
         complain("config: the daemon of %s has not joined its cluster yet, or is too old to report "
                  "the cluster's settings; see paxfs status, or run paxfs restart",
                  state_dir);

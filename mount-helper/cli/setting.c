@@ -192,6 +192,12 @@ static bool is_member(const msgpack_object *status)
     return admin_get_u64(admin_get(status, "membership"), "version", 0) != 0;
 }
 
+/* The settings of snapshots are in the store, which an arbiter does not have. */
+static bool has_store(const msgpack_object *status)
+{
+    return is_member(status) && !admin_get_bool(admin_get(status, "node"), "arbiter", false);
+}
+
 static bool get_ahead(const msgpack_object *status, char value[SETTING_VALUE_SIZE])
 {
     bool is_on = admin_get_bool(admin_get(status, "ahead"), "on", false);
@@ -221,7 +227,7 @@ static bool get_schedule(const msgpack_object *status, char value[SETTING_VALUE_
             size += (size_t)snprintf(value + size, SETTING_VALUE_SIZE - size, "%s%s=%" PRIu64,
                                      size ? "," : "", name, count);
     }
-    return schedule && is_member(status);
+    return schedule && has_store(status);
 }
 
 static bool get_access(const msgpack_object *status, char value[SETTING_VALUE_SIZE])
@@ -236,7 +242,7 @@ static bool get_access(const msgpack_object *status, char value[SETTING_VALUE_SI
         else
             snprintf(value, SETTING_VALUE_SIZE, "group:%" PRIu64, gid);
     }
-    return value[0] && is_member(status);
+    return value[0] && has_store(status);
 }
 
 /* A daemon that does not report the setting admits all users. */

@@ -125,9 +125,8 @@ static void judge_member(const struct sources *s, struct health *health, uint32_
     } else if (!roster_connected(h, seat, &peer) &&
                (m->role != MEMBER_LEARNER || m->was_voter ||
                 s->durations.absent_ns[seat] >= LEARNER_ABSENT_NS)) {
-        struct reason *r = health_add_reason(
-            health, IMPACT_DEGRADED, "member_unreachable",
-            "run paxfs start on that host, or check the network connection to it");
+        struct reason *r = health_add_reason(health, IMPACT_DEGRADED, "member_unreachable", "%s",
+                                             remedy_unreachable(h, seat));
         snprintf(r->text, sizeof r->text, "%s is not connected: %s", m->name, peer.last_error);
     }
     if (h->peers[seat].diverged) {
@@ -338,7 +337,7 @@ static void judge_mount(const struct host *h, struct health *health)
     if (mounted == MOUNTED_DEAD)
         describe_mount(health_add_reason(health, IMPACT_MOUNT, "mount_dead", "run %s",
                                          remedy_mount(h, dir, command)),
-                       dir, "belongs to a previous daemon; all calls fail");
+                       dir, "is disconnected from the daemon; all calls fail");
     if (mounted == MOUNTED_MISSING && h->config.is_arbiter)
         describe_mount(health_add_reason(health, IMPACT_DEGRADED, "mount_missing",
                                          "remove its line from /etc/fstab"),
@@ -398,11 +397,13 @@ static void judge_fences(const struct host *h, struct health *health)
                                  : m->fences.needs_mount && h->peers[seat].status.mounted;
         if (!m->fences.is_host_fenced && !has_old_mount)
             continue;
-        struct reason *r =
-            health_add_reason(health, seat == h->self ? IMPACT_MOUNT : IMPACT_DEGRADED,
-                              "host_fenced", "%s", remedy_fence(h, seat, (char[ADVICE_SIZE]){0}));
-        snprintf(r->text, sizeof r->text, "%s %s, so its mount fails every call with EIO", m->name,
-                 m->fences.is_host_fenced ? "is fenced" : "was fenced");
+        struct reason *r = health_add_reason(
+            health, seat == h->self && !m->is_arbiter ? IMPACT_MOUNT : IMPACT_DEGRADED,
+            "host_fenced", "%s", remedy_fence(h, seat, (char[ADVICE_SIZE]){0}));
+        snprintf(r->text, sizeof r->text, "%s %s, %s", m->name,
+                 m->fences.is_host_fenced ? "is fenced" : "was fenced",
+                 m->is_arbiter ? "but it is an arbiter, which has no mount and still votes"
+                               : "so its mount fails every call with EIO");
     }
     if (!fence_report_services(h, text, sizeof text))
         return;

@@ -63,6 +63,12 @@ static int check_filesystem(const struct wal_probe *p)
         return -errno;
     if (disk.f_flag & ST_RDONLY)
         return -EROFS;
+    /* After an error, ext4 refuses writers without setting ST_RDONLY. */
+    int fd = openat(p->directory, "format", O_WRONLY | O_NOFOLLOW | O_CLOEXEC);
+    if (fd >= 0)
+        close(fd);
+    else if (errno == EROFS || errno == EIO)
+        return -errno;
     return disk.f_files > 0 && disk.f_favail < INODES_MIN ? -ENOSPC : 0;
 }
 

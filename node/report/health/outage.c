@@ -8,6 +8,7 @@
 #include "node/host/quorum.h"
 #include "node/host/roster.h"
 #include "node/members/gossip.h"
+#include "node/report/health/remedies.h"
 #include "node/state/advice.h"
 
 enum { OUTAGE_TEXT_SIZE = sizeof((struct reason){0}.text) };
@@ -119,6 +120,8 @@ static const char *advise(const struct host *h, const struct outage *o, char out
     char names[ROSTER_NAMES_SIZE];
     uint32_t best = positions_newest(&o->positions, o->reachable);
     out[0] = '\0';
+    if (remedy_suspects_recovery(h, ~o->reachable))
+        append(out, "if a member now runs a recovered cluster, start no other host. Otherwise ");
     if (roster_connected_of(h, o->awaited & roster_data(h))) /* its store may still be readable */
         append(out, "if a state transfer is advancing, let it finish. Otherwise ");
     append(out, "start, reconnect or repair ");

@@ -1,6 +1,29 @@
 #include "node/report/health/remedies.h"
 
+#include <string.h>
+
 #include "base/level.h"
+#include "node/host/roster.h"
+#include "rpc/security.h"
+
+bool remedy_suspects_recovery(const struct host *h, uint32_t members)
+{
+    struct transport_peer_view peer;
+    EACH_SEAT (h, i)
+        if ((members >> i & 1) && !roster_connected(h, i, &peer) &&
+            strstr(peer.last_error, CHANNEL_KEY_REJECTED))
+            return true;
+    return false;
+}
+
+const char *remedy_unreachable(const struct host *h, uint32_t index)
+{
+    if (remedy_suspects_recovery(h, UINT32_C(1) << index))
+        return "a daemon runs at that address; compare the cluster IDs in the status of both "
+               "hosts. If that host was recovered or restored as a new cluster, stop all hosts of "
+               "the old one, or the files will diverge; see docs/TROUBLESHOOTING.md";
+    return "run paxfs start on that host, or check the network connection to it";
+}
 
 const char *remedy_mount(const struct host *h, const char *dir, char out[ADVICE_SIZE])
 {
@@ -23,10 +46,12 @@ const char *remedy_fence(const struct host *h, uint32_t index, char out[ADVICE_S
     char steps[ADVICE_SIZE] = "";
     if (index == h->self && h->mount.frontend)
         (void)remedy_new_mount(h, steps);
-    else if (index != h->self && !m->is_arbiter)
+    else if (index != h->self)
         snprintf(steps, sizeof steps,
                  "on %s, unmount and mount again; paxfs status there shows the commands", m->name);
-    if (m->fences.is_host_fenced)
+    if (m->is_arbiter)
+        snprintf(out, ADVICE_SIZE, "run paxfs unfence %s", m->name);
+    else if (m->fences.is_host_fenced)
         snprintf(out, ADVICE_SIZE, "stop the old services of %s, and run paxfs unfence %s%s%.3000s",
                  m->name, m->name, steps[0] ? "; then " : "", steps);
     else

@@ -7,6 +7,10 @@
 #include "node/report/health/reasons.h"
 #include "node/state/advice.h"
 
+/* Whether a member in the bit set @members rejects this host's key, as after `paxfs recover`. */
+bool remedy_suspects_recovery(const struct host *h, uint32_t members);
+/* The steps for the member at @index, which is not connected. */
+const char *remedy_unreachable(const struct host *h, uint32_t index);
 /* The command that mounts this filesystem on @dir, with its earlier options. */
 const char *remedy_mount(const struct host *h, const char *dir, char out[ADVICE_SIZE]);
 /* The steps that replace this host's mount. */
