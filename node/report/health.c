@@ -108,7 +108,18 @@ static void judge_stall(const struct host *h, struct health *health, uint32_t se
              (unsigned long long)(p->stalled_ns / NS_PER_S));
 }
 
-/* A learner may be away briefly: the others do without it, but its copy ages. */
+/* A learner may be away briefly: the others do without it, but its copy ages. It needs no link to
+ * the arbiter or to another learner, so only the data voters report it. */
+static bool is_absence_reported(const struct sources *s, uint32_t seat)
+{
+    const struct host *h = s->host;
+    const struct member *m = &h->membership.members[seat];
+    if (m->role != MEMBER_LEARNER || m->was_voter)
+        return true;
+    bool can_lead = (roster_voters(h) & roster_data(h)) >> h->self & 1;
+    return can_lead && s->durations.absent_ns[seat] >= LEARNER_ABSENT_NS;
+}
+
 static void judge_member(const struct sources *s, struct health *health, uint32_t seat)
 {
     const struct host *h = s->host;
@@ -122,9 +133,7 @@ static void judge_member(const struct sources *s, struct health *health, uint32_
                               m->name, m->is_arbiter ? " --arbiter" : "");
         snprintf(r->text, sizeof r->text, "%s lost its log and no longer votes as %s",
                  successor->name, m->name);
-    } else if (!roster_connected(h, seat, &peer) &&
-               (m->role != MEMBER_LEARNER || m->was_voter ||
-                s->durations.absent_ns[seat] >= LEARNER_ABSENT_NS)) {
+    } else if (!roster_connected(h, seat, &peer) && is_absence_reported(s, seat)) {
         struct reason *r = health_add_reason(health, IMPACT_DEGRADED, "member_unreachable", "%s",
                                              remedy_unreachable(h, seat));
         snprintf(r->text, sizeof r->text, "%s is not connected: %s", m->name, peer.last_error);
