@@ -8,7 +8,7 @@
 static const struct {
     const char *problem, *remedy;
 } disk_faults[DISK_PROOF_COUNT] = {
-    [DISK_HUNG] = {"is on a disk that has not responded for 10 s",
+    [DISK_HUNG] = {"is on a disk that has not responded for 20 s",
                    "check the disk and the kernel log, and thaw the filesystem if it is frozen"},
     [DISK_FAILED] = {"is on a disk that returns errors",
                      "check the kernel log, and repair or replace the disk"},
