@@ -68,7 +68,7 @@ static int write_note(int fd, const char *state_dir, const char *dir, const char
     int rc =
         dprintf(note,
                 "The files of %s are unavailable because paxfs is not mounted.\n"
-                "To mount it:  paxfs mount %s %s\n\n"
+                "To mount it:  paxfs mount %s %s --keep-options\n\n"
                 "This directory is write-protected, so that programs cannot write to the local\n"
                 "disk by mistake. To remove the protection, run as root:\n\n"
                 "  %s %s && rm %s/%s\n",

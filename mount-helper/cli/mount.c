@@ -28,19 +28,20 @@
 #define SYNC_MS 5000 /* longer than an election */
 
 static const char mount_usage[] =
-    "usage: paxfs mount [STATE_DIR] DIR [-o OPTIONS] [--update-fstab]\n"
+    "usage: paxfs mount [STATE_DIR] DIR [-o OPTIONS] [--keep-options] [--update-fstab]\n"
     "Mount the filesystem on DIR. Creates DIR and starts the daemon if necessary.\n"
     "STATE_DIR defaults to " HOST_STATE_DIR ".\n"
     "  -o OPTIONS                ro, timeo=SECONDS, fallback=SECONDS, cache=none, and generic\n"
-    "                            mount(8) options. They are added to those of the previous\n"
+    "                            mount(8) options. They are added to those of a dead\n"
     "                            mount or of /etc/fstab, unless one of them is defaults\n"
+    "  --keep-options            also keep the options of a mount that was unmounted\n"
     "  --update-fstab            also mount at boot: add or update the entry in /etc/fstab\n";
 
 struct mount_arguments {
     const char *state, *dir;
     const char *option_list; /* as given */
     struct mount_options options;
-    bool updates_fstab;
+    bool updates_fstab, keeps_options;
 };
 
 static int read_options(char *text, void *into)
@@ -60,6 +61,7 @@ static void read_mount_arguments(int argc, char **argv, struct mount_arguments *
 {
     const struct argument options[] = {
         {"update-fstab", .flag = &a->updates_fstab},
+        {"keep-options", .flag = &a->keeps_options},
         {.letter = 'o', .read = read_options, .into = a},
         {"help", 'h', .print = mount_usage},
     };
@@ -163,19 +165,35 @@ static void keep_current_flags(const char *state_dir, const char *dir,
         options->flags = options_flags_of(dead.options);
 }
 
-/* Adds the options that the administrator chose earlier to those of -o. */
-static void inherit_options(const char *given, bool is_mounted, struct mounting *m)
+/* Scripts unmount and mount again in order to end an option, so only those of /etc/fstab stay. */
+static void drop_unlisted_options(const struct mounting *m, const char *given, char *kept)
 {
+    char with[OPTIONS_TEXT_SIZE], without[OPTIONS_TEXT_SIZE];
+    kept_options_merge(kept, given, with);
+    (void)fstab_options("/etc/fstab", m->launch.state_dir, m->dir, kept, OPTIONS_TEXT_SIZE);
+    kept_options_merge(kept, given, without);
+    if (!kept_options_have_same_effect(with, without))
+        complain("warning: the previous mount on %s had other options; to keep them, unmount and "
+                 "repeat this command with -o %s",
+                 m->dir, with[0] ? with : "defaults");
+}
+
+/* Adds the options that the administrator chose earlier to those of -o. */
+static void inherit_options(const struct mount_arguments *a, bool is_mounted, struct mounting *m)
+{
+    const char *given = a->option_list ? a->option_list : "";
     char kept[OPTIONS_TEXT_SIZE], all[OPTIONS_TEXT_SIZE];
     if (m->options.flags & MS_REMOUNT)
         kept_options_of_kernel(m->launch.state_dir, m->dir, kept);
     else
         kept_options_find(m->launch.state_dir, m->dir, kept);
+    if (!a->keeps_options && mounting_state(m->dir, m->launch.state_dir) == MOUNT_NONE)
+        drop_unlisted_options(m, given, kept);
     kept_options_merge(kept, given, all);
     m->options = kept_options_parse(all);
     if (is_mounted && !kept_options_have_same_effect(all, kept))
         complain("warning: -o does not change an existing mount; run paxfs umount %s, then repeat "
-                 "this command",
+                 "this command with --keep-options",
                  SHELL_WORD(m->dir));
     else if (!is_mounted && !kept_options_have_same_effect(all, given))
         printf("keeping earlier options: %s; -o defaults drops them\n", ESCAPED(all));
@@ -230,7 +248,7 @@ int command_mount(int argc, char **argv)
         return MOUNT_FAILED;
     }
     if (!daemon_holder(getpid()))
-        inherit_options(a.option_list ? a.option_list : "", is_mounted, &m);
+        inherit_options(&a, is_mounted, &m);
     if (is_mounted)
         printf("%s is already mounted on %s\n", ESCAPED(state_dir), ESCAPED(dir));
     status = is_mounted ? MOUNT_OK : mounting_mount(&m);

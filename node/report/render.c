@@ -504,7 +504,7 @@ static void render_mount(FILE *out, const msgpack_object *status)
     const msgpack_object *mount = admin_get(status, "mount");
     if (!is_map(mount)) {
         admin_get_text(admin_get(status, "node"), "state_dir", dir, sizeof dir, "STATE");
-        snprintf(line, sizeof line, "not mounted; run paxfs mount %s DIR", SHELL_WORD(dir));
+        snprintf(line, sizeof line, "not mounted; run paxfs mount %s DIR --keep-options", SHELL_WORD(dir));
         render_line(out, "mount", line);
         return;
     }

@@ -84,7 +84,8 @@ int starting_mount(const char *state_dir)
     if (mounts || state == MOUNT_OURS)
         printf("paxfsd is running; %s is mounted\n", ESCAPED(dir));
     else if (has_dir && state == MOUNT_NONE)
-        advice_print(stdout, "paxfsd is running; to mount as before, run: paxfs mount %s %s",
+        advice_print(stdout,
+                     "paxfsd is running; to mount as before, run: paxfs mount %s %s --keep-options",
                      SHELL_WORD(state_dir), SHELL_WORD(dir));
     else
         printf("paxfsd is running\n");

@@ -95,7 +95,7 @@ static void look_under(struct findings *f, const char *dir, DIR *under, bool is_
 
 static const char *advise_mount(const char *state_dir, const char *dir, char out[ADVICE_SIZE])
 {
-    snprintf(out, ADVICE_SIZE, "mount again: paxfs mount %s %s", SHELL_WORD(state_dir),
+    snprintf(out, ADVICE_SIZE, "mount again: paxfs mount %s %s --keep-options", SHELL_WORD(state_dir),
              SHELL_WORD(dir));
     return out;
 }

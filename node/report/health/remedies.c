@@ -27,7 +27,8 @@ const char *remedy_unreachable(const struct host *h, uint32_t index)
 
 const char *remedy_mount(const struct host *h, const char *dir, char out[ADVICE_SIZE])
 {
-    snprintf(out, ADVICE_SIZE, "paxfs mount %s %s", SHELL_WORD(h->state_dir), SHELL_WORD(dir));
+    snprintf(out, ADVICE_SIZE, "paxfs mount %s %s --keep-options", SHELL_WORD(h->state_dir),
+             SHELL_WORD(dir));
     return out;
 }
 

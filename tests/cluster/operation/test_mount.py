@@ -92,7 +92,7 @@ def mount_8_finds_the_helper_and_umount_leaves_the_daemon(c):
     check(c.pid(1) == pid, "the daemon is another one")
     unmounted(c, 1)
     check(c.pid(1) == pid, "umount ended the daemon")
-    run(PAXFS, "mount", c.state(1), c.mnt(1), "-o", "defaults")
+    run(PAXFS, "mount", c.state(1), c.mnt(1))
 
 
 @test(shared=True)

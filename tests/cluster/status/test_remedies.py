@@ -98,12 +98,15 @@ def remedies_and_repeated_mounts_keep_the_mount_options(c):
             m.follow(m.paxfs(1, "status", 3), "start")
             m.check_options(1, wanted)
 
+        m.mount_again(1, "-o ro")
+        check("-o ro" in m.mount_again(1), "an option ends without a warning")
+        m.check_options(1, "rw") # as scripts for version 0.9.0 expect
         m.mount_again(1, "-o ro,timeo=90")
         check_remedies("ro")
         m.paxfs(1, "stop")
         check("timeo=90,ro" in m.follow(m.paxfs(1, "start"), "mount"), "the kept options are not printed")
         for option in "nosuid", "nodev":
-            m.mount_again(1, "--update-fstab -o " + option)
+            m.mount_again(1, "--keep-options --update-fstab -o " + option)
         check(re.search("timeo=90,ro,nosuid,.*nodev", m.sh("cat /etc/fstab")), m.sh("cat /etc/fstab"))
         m.sh("paxfs mount %s %s -o remount,rw" % (state(1), mnt(1))) # must not outlast this mount
         check_remedies("ro,nosuid,nodev")
