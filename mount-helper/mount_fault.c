@@ -44,6 +44,12 @@ static bool find_fault(const char *state_dir, char text[ADVICE_SIZE], char remed
     return is_found;
 }
 
+bool mount_fault_exists(const char *state_dir)
+{
+    char text[ADVICE_SIZE], remedy[ADVICE_SIZE];
+    return find_fault(state_dir, text, remedy);
+}
+
 bool mount_fault_report(const char *prefix, const char *state_dir)
 {
     char text[ADVICE_SIZE], remedy[ADVICE_SIZE];

@@ -1,7 +1,7 @@
 /* mount-helper/mount_fault.h: explains why every call on a mount fails. A command sees only EIO or
  * ENOTCONN there, and would otherwise blame the path or report success.
  *
- * Both functions return true after printing the cause and the remedy. */
+ * The reports return true after printing the cause and the remedy. */
 #ifndef MOUNT_HELPER_MOUNT_FAULT_H
 #define MOUNT_HELPER_MOUNT_FAULT_H
 
@@ -12,5 +12,7 @@
 bool mount_fault_report(const char *prefix, const char *state_dir);
 /* The same for the mount that contains @path, which may also have no daemon. Preserves errno. */
 bool mount_fault_report_at(const char *prefix, const char *path);
+/* Like mount_fault_report(), but prints nothing. */
+bool mount_fault_exists(const char *state_dir);
 
 #endif

@@ -92,6 +92,8 @@ static int change(const char *state_dir, const char *set, struct admin_response 
         rc = restart_daemon(state_dir) > 0 ? ask(state_dir, "", response) : -1;
     }
     for (int ms = 0; rc == 0 && !is_settled(&response->result) && ms < SETTLE_MS; ms += POLL_MS) {
+        if (mount_fault_exists(state_dir))
+            break;
         admin_response_deinit(response);
         usleep(POLL_MS * 1000);
         rc = ask(state_dir, "", response);
