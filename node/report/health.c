@@ -114,6 +114,9 @@ static bool is_absence_reported(const struct sources *s, uint32_t seat)
 {
     const struct host *h = s->host;
     const struct member *m = &h->membership.members[seat];
+    const struct member *self = &h->membership.members[h->self];
+    if (m->is_arbiter && self->role == MEMBER_LEARNER && !self->wants_vote)
+        return false;
     if (m->role != MEMBER_LEARNER || m->was_voter)
         return true;
     bool can_lead = (roster_voters(h) & roster_data(h)) >> h->self & 1;

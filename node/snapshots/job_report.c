@@ -9,30 +9,17 @@
 #include "fs/store/read/tree_snapshot_query.h"
 #include "node/host/roster.h"
 
-#define FORGET "If you have given up the directory, run paxfs backup forget DIR --host NAME"
+#define FORGET "If you have given up the directory, run paxfs backup forget %.900s --host %s"
 
 enum problem { BACKUP_FAILED, BACKUP_LOST, BACKUP_OVERDUE, RESTORE_INCOMPLETE };
 
 static const struct {
-    const char *code, *remedy;
+    const char *code;
 } kinds[JOB_PROBLEMS] = {
-    [BACKUP_FAILED] = {.code = "backup_failed",
-                       .remedy = "on that host, correct the cause and run paxfs backup run "
-                                 "DIR. " FORGET},
-    [BACKUP_LOST] =
-        {.code = "backup_lost",
-         .remedy = "on that host, check the backup disk, and see paxfs backup list DIR. "
-                   "Put back good copies, or accept the loss with paxfs backup prune DIR --lost; "
-                   "then run paxfs backup run DIR"},
-    [BACKUP_OVERDUE] =
-        {.code = "backup_overdue",
-         .remedy = "on that host, run paxfs backup run DIR and check its timer, or permit more "
-                   "time with paxfs backup init DIR --overdue-after HOURS. " FORGET},
-    [RESTORE_INCOMPLETE] =
-        {.code = "restore_incomplete",
-         .remedy = "paxfs status shows root the path and the snapshots. Complete or undo "
-                   "it with paxfs snapshot restore NAME PATH --in-place, or accept the "
-                   "files as they are with paxfs snapshot abandon PATH"},
+    [BACKUP_FAILED] = {.code = "backup_failed"},
+    [BACKUP_LOST] = {.code = "backup_lost"},
+    [BACKUP_OVERDUE] = {.code = "backup_overdue"},
+    [RESTORE_INCOMPLETE] = {.code = "restore_incomplete"},
 };
 
 static bool is_running(const struct host *h, const struct job *job)
@@ -88,6 +75,31 @@ static void describe(const struct job *job, enum problem problem, uint32_t count
     escape(text, "", out, JOB_PROBLEM_SIZE);
 }
 
+static void advise(const struct job *job, enum problem problem, char out[ADVICE_SIZE])
+{
+    const char *dir = SHELL_WORD(job->path), *host = job->host;
+    if (problem == BACKUP_FAILED)
+        snprintf(out, ADVICE_SIZE,
+                 "on %s, correct the cause and run paxfs backup run %.900s. " FORGET, host, dir,
+                 dir, host);
+    else if (problem == BACKUP_LOST)
+        snprintf(out, ADVICE_SIZE,
+                 "on %s, check the backup disk, and see paxfs backup list %.900s. Put back good "
+                 "copies, or accept the loss with paxfs backup prune %.900s --lost. The report "
+                 "ends with the next run",
+                 host, dir, dir);
+    else if (problem == BACKUP_OVERDUE)
+        snprintf(out, ADVICE_SIZE,
+                 "on %s, run paxfs backup run %.900s and check its timer, or permit more time with "
+                 "paxfs backup init %.900s --overdue-after HOURS. " FORGET,
+                 host, dir, dir, dir, host);
+    else
+        snprintf(out, ADVICE_SIZE,
+                 "paxfs status shows root the path and the snapshots. Complete or undo it with "
+                 "paxfs snapshot restore NAME PATH --in-place, or accept the files as they are "
+                 "with paxfs snapshot abandon PATH");
+}
+
 size_t job_report_problems(const struct host *h, struct job_problem problems[JOB_PROBLEMS])
 {
     struct job_record record;
@@ -99,7 +111,7 @@ size_t job_report_problems(const struct host *h, struct job_problem problems[JOB
         if (!first)
             continue;
         problems[found].code = kinds[problem].code;
-        problems[found].remedy = kinds[problem].remedy;
+        advise(first, problem, problems[found].remedy);
         describe(first, problem, count, problems[found++].text);
     }
     return found;

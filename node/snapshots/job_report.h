@@ -4,12 +4,13 @@
 #define NODE_SNAPSHOTS_JOB_REPORT_H
 
 #include "node/host/host.h"
+#include "node/state/advice.h"
 
 enum { JOB_PROBLEMS = 4, JOB_PROBLEM_SIZE = 512 };
 
 struct job_problem {
-    const char *code, *remedy;
-    char text[JOB_PROBLEM_SIZE];
+    const char *code;
+    char text[JOB_PROBLEM_SIZE], remedy[ADVICE_SIZE];
 };
 
 /* Describes the first job with each kind of problem, and returns their number. Loop thread. */

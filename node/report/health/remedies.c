@@ -22,6 +22,10 @@ const char *remedy_unreachable(const struct host *h, uint32_t index)
         return "a daemon runs at that address; compare the cluster IDs in the status of both "
                "hosts. If that host was recovered or restored as a new cluster, stop all hosts of "
                "the old one, or the files will diverge; see docs/TROUBLESHOOTING.md";
+    struct transport_peer_view peer;
+    if (!roster_connected(h, index, &peer) && peer.relayed_by)
+        return "that host is running, and this one reaches it through a third; check the network "
+               "and the firewalls between the two";
     return "run paxfs start on that host, or check the network connection to it";
 }
 

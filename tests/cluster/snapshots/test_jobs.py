@@ -195,6 +195,7 @@ def every_host_reports_failed_killed_lost_and_overdue_backups(c):
     run("umount", disk)
     run(*command, expect=1)
     await_problems(c, "backup_overdue", "backup_failed")
-    run(PAXFS, "backup", "forget", path, "--host", "n1", "--state", c.state(3))
+    remedy = next(r["what_to_do"] for r in c.status(3)["reasons"] if r["code"] == "backup_failed")
+    run(PAXFS, *remedy[remedy.index("backup forget"):].split())
     run(*command, expect=1)
     await_problems(c)

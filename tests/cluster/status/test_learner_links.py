@@ -16,3 +16,4 @@ def only_the_data_voters_report_an_absent_learner(c):
     c.cut(2, 4) # becomes overdue later than the first cut
     await_reason(c, [2], "member_unreachable", "n4", seconds=45, can_lose=1)
     check(c.status(3)["health"] == "fine", c.status(3)["reasons"])
+    check(not any("n3" in r["text"] for r in c.status(4)["reasons"]), c.status(4)["reasons"])

@@ -147,6 +147,8 @@ def a_cut_between_two_hosts_makes_the_third_essential(c):
     await_spare(c)
     c.cut(2, 3)
     await_reason(c, [1], "link_failing", "n3 is up, but is not connected to n2")
+    wait_until(lambda: any("that host is running" in r["what_to_do"] for r in c.status(2)["reasons"]), 5,
+               "n2 does not advise starting n3")
     check([c.status(k)["membership"]["is_needed"] for k in (1, 2, 3)] == [True, False, False], "only n1 is needed")
     check_removal_is_refused(c, 1, 1)
     check("no proved quorum without this host" in stop(c, 1), "stop does not warn")
