@@ -105,7 +105,7 @@ def without_the_mount_or_a_quorum_the_engines_report_the_cause_and_use_no_local_
                  "docker run -d --name holder -v held:/data busybox")
         host.run("echo 'OPTIONS=--timeout 1' >/etc/default/paxfs-docker && systemctl restart paxfs-docker")
         network.plug(host, False)
-        wait_until(lambda: host.status()["health"] == "not working", 20, "the host has no quorum")
+        wait_until(lambda: any(r["code"] == "no_leader" for r in host.status()["reasons"]), 20, "the host has no quorum")
         check_unavailable(host, "quorum")
         host.run("systemctl restart paxfs-docker && docker kill holder")
         check("timed out" not in host.run("journalctl -u paxfs-docker").output, "the plugin did not stop")

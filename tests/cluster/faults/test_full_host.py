@@ -18,10 +18,12 @@ def is_suspended(c):
 
 
 def fill(c):
-    filler = c.state(3, "filler")
-    run("sh", "-c", 'fallocate -l 2G "$0"; sync -f "$0"; head -c 32M /dev/zero | split -b 4k -a 4 - "$0-"; sync -f "$0"',
-        filler, expect=None)
-    check(os.statvfs(c.state(3)).f_bavail == 0, "the disk is not full")
+    """The daemon can free blocks meanwhile, so one pass may not suffice."""
+    def fill_once():
+        run("sh", "-c", 'f=$0$$; fallocate -l 2G "$f"; sync -f "$f"; '
+            'head -c 32M /dev/zero | split -b 4k -a 4 - "$f-"; sync -f "$f"', c.state(3, "filler"), expect=None)
+        return os.statvfs(c.state(3)).f_bavail == 0
+    wait_until(fill_once, 10, "the disk is full")
     wait_until(lambda: is_suspended(c), 10, "n3 is suspended")
 
 

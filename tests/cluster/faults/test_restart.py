@@ -184,7 +184,7 @@ def a_forget_for_a_snapshot_does_not_end_the_resent_requests(c):
     check(not os.path.exists(c.mnt(1, ".paxfs/snapshots/s")), "the snapshot still exists")
     c.kill(2)
     c.kill(3)
-    wait_until(lambda: c.status(1)["health"] == "not working", 20, "n1 has no quorum")
+    wait_until(lambda: any(r["code"] == "no_leader" for r in c.status(1)["reasons"]), 20, "n1 has no quorum")
     # With the root's attributes still cached, the calls would wait in the kernel for the lock of the first one.
     time.sleep(LEASE_S)
     callers = [subprocess.Popen(["mkdir", c.mnt(1, "d%d" % i)]) for i in range(calls)]

@@ -230,7 +230,7 @@ def commands_succeed_while_their_daemon_crashes_and_fail_without_a_quorum(cluste
 
     for k in 2, 3:
         cluster.kill(k)
-    wait_until(lambda: cluster.status(1)["health"] == "not working", 10, "n1 has no quorum")
+    wait_until(lambda: any(r["code"] == "no_leader" for r in cluster.status(1)["reasons"]), 10, "n1 has no quorum")
     refused(cluster, "no quorum", "create", "late")
     cluster.start(2)
     check(snapshot_names(cluster, 1) == [], "the failed command took effect later")
