@@ -17,7 +17,7 @@
 
 static void look_at_health(struct findings *f, const msgpack_object *status)
 {
-    char health[32], text[400], todo[256];
+    char health[32], text[512], todo[1024];
     admin_get_text(status, "health", health, sizeof health, "?");
     const msgpack_object_array *reasons = admin_get_array(status, "reasons");
     bool is_fine = strcmp(health, "fine") == 0;
@@ -30,6 +30,8 @@ static void look_at_health(struct findings *f, const msgpack_object *status)
         const msgpack_object *reason = &reasons->ptr[i];
         if (strcmp(admin_get_text(reason, "code", text, sizeof text, ""), "clock_off") == 0)
             continue; /* the clocks are looked at below, as they are now */
+        if (strcmp(text, "stale_open") == 0)
+            continue; /* a suggestion for every upgraded cluster, not a finding */
         findings_add(f, level, "daemon",
                      admin_get_text(reason, "what_to_do", todo, sizeof todo, ""), "%s",
                      admin_get_text(reason, "text", text, sizeof text, "?"));

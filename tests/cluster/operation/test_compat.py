@@ -492,7 +492,8 @@ def the_json_keys_and_metrics_of_version_0_9_still_exist(c: harness.Cluster) -> 
 def upgrade_finish_needs_all_hosts_and_an_unused_promise_expires(c: harness.Cluster) -> None:
     released = released_programs(c)
     released.up()
-    check("paxfs stop, then paxfs start" in finish(c, 1, expect=1), "the remedy for an older daemon is not named")
+    check("paxfs stop --state {0}, then paxfs start --state {0}".format(c.state(1)) in finish(c, 1, expect=1),
+          "the remedy for an older daemon is not named")
     for k in (1, 2):
         c.stop(k)
         c.start(k)

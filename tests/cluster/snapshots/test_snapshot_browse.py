@@ -284,7 +284,7 @@ def open_files_of_a_snapshot_survive_takeovers_and_a_lost_quorum(c):
         check_read("after a crash")
     c.kill(2)
     c.kill(3)
-    wait_until(lambda: run(PAXFS, "status", "--state", c.state(1), expect=None).code == 2, 20, "the quorum is lost")
+    wait_until(lambda: any(r["code"] == "no_leader" for r in c.status(1)["reasons"]), 20, "the quorum is lost")
     os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
     check(os.pread(fd, len(data), 0) == data, "without a quorum")
     os.close(fd)
