@@ -499,6 +499,7 @@ def upgrade_finish_needs_all_hosts_and_an_unused_promise_expires(c: harness.Clus
         c.start(k)
     with open(c.mnt(1, "f"), "w") as f: # a cluster with files does not raise its level automatically
         f.write("kept")
+    wait_until(lambda: all(m["connected"] for m in c.status(1)["members"]), 20, "all are connected")
     check("n3 runs paxfs 0.1.0; upgrade it" in finish(c, 1, expect=1), "the outdated host is not named")
     released.add()
     check(released.runs(4), "the older version did not join")
