@@ -20,6 +20,7 @@ def begin(c, small_disk=False):
         c.give_disk(W, SMALL_DISK)
     a = c.with_arbiter().up().leader()
     await_standby(c, a)
+    wait_until(lambda: c.status(W)["arbiter"], 10, "the arbiter knows of its promotion")
     return a, 3 - a
 
 
