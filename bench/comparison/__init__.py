@@ -1,1 +1,1 @@
-"""The modules of bench/network."""
+"""The modules of bench/network, bench/beside and bench/stability."""

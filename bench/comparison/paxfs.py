@@ -1,5 +1,6 @@
 """paxfs with three voters. The clients are the two followers."""
 import json, re
+from collections.abc import Sequence
 from pathlib import Path
 
 from .hosts import HOSTS, address, on
@@ -13,27 +14,38 @@ COUNTED = {"copy_file_range", "create", "fallocate", "flock", "fsync", "fsyncdir
 class Paxfs(Replicated):
     roles = ("data server", "leader")
 
-    def __init__(self, name: str, directory: Path, programs: Path, port: int) -> None:
+    def __init__(self, name: str, directory: Path, programs: Path, port: int, init_options: Sequence[str] = (),
+                 is_local: bool = False) -> None:
+        """With @is_local, the nodes use the loopback device instead of the delayed network."""
         super().__init__(name, directory)
         self.program, self.port = str(programs / "paxfs"), port
+        self.init_options, self.is_local = init_options, is_local
+
+    def run_on(self, host: int, *arguments: str) -> str:
+        return run(*([] if self.is_local else on(host)), self.program, *arguments)
+
+    def address(self, host: int) -> str:
+        return f"127.0.0.{host}" if self.is_local else address(host)
 
     def state(self, host: int) -> str:
         return f"{self.directory}/n{host}"
 
     def command(self, host: int, *arguments: str) -> str:
-        return run(*on(host), self.program, *arguments, "--state", self.state(host))
+        return self.run_on(host, *arguments, "--state", self.state(host))
 
     def start(self) -> None:
-        members = ",".join(f"n{host}={address(host)}:{self.port}" for host in HOSTS)
+        members = ",".join(f"n{host}={self.address(host)}:{self.port}" for host in HOSTS)
         key: list[str] = []
         for host in HOSTS:
-            output = self.command(host, "init", "--cluster", members, "--name", f"n{host}", *key)
-            key = key or ["--key", re.findall(r"--key (\S+)", output)[0]]
+            output = self.command(host, "init", "--cluster", members, "--name", f"n{host}", *key, *self.init_options)
+            if not key and (printed := re.search(r"--key \S+", output)):
+                key = printed[0].split()
         for host in HOSTS:
             self.start_server(host)
+        retry(lambda: self.command(HOSTS[0], "upgrade", "finish")) # 0.6.0 can stay at feature level 1 for a minute
 
     def start_server(self, host: int) -> None:
-        run(*on(host), self.program, "mount", self.state(host), str(self.mount(host)))
+        self.run_on(host, "mount", self.state(host), str(self.mount(host)))
 
     def server_pids(self, host: int) -> list[int]:
         """The supervisor fails too. Otherwise it would restart a killed daemon immediately."""

@@ -25,7 +25,7 @@ def supervise(function: Callable[[], int]) -> int:
         except KeyboardInterrupt:
             status = INTERRUPTED
         except Failure as failure:
-            print(f"bench/network: {failure}", file=sys.stderr)
+            print(f"{sys.argv[0]}: {failure}", file=sys.stderr)
         except Exception:
             traceback.print_exc()
         finally:

@@ -56,7 +56,8 @@ class Schedule:
         def measure() -> Sample:
             trial = Trial(system, directory, self.inputs)
             amount = WORKLOADS[row].function(trial)
-            has_ratio = trial.calls and WORKLOADS[row].changes and row != "write" # the bandwidth limits large writes
+            is_large = WORKLOADS[row].label.endswith("MiB/s") # limited by the bandwidth
+            has_ratio = trial.calls and WORKLOADS[row].changes and not is_large
             return Sample(amount / trial.seconds,
                           trial.seconds * 1000 / trial.calls / self.measured_ms if has_ratio else 0,
                           remark="" if system.clients() == trial.clients else "the leader changed during a round")

@@ -1,5 +1,5 @@
 """The workloads. Each prepares its files, times one step, checks the result, and returns the amount of work done."""
-import contextlib, fcntl, functools, multiprocessing, os, random, sqlite3
+import contextlib, fcntl, functools, mmap, multiprocessing, os, random, sqlite3
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import NamedTuple
@@ -31,6 +31,10 @@ class Inputs:
     def __init__(self, directory: Path, scale: float, mib: int) -> None:
         self.directory, self.scale, self.mib = directory, scale, mib
         self.block = random.Random(0).randbytes(MIB)
+        directory.mkdir()
+        with open(directory / "large", "xb") as f:
+            f.writelines(large_blocks(self))
+            os.fsync(f)
         self.trees = {"files": self.make_tree("files", self.scaled(200), 50),
                       "dirs": self.make_tree("dirs", self.scaled(100), 1),
                       "git": self.make_tree("git", self.scaled(100), 10)}
@@ -202,6 +206,25 @@ def write_large(t: Trial) -> int:
     return read_large(t.here, t.inputs)
 
 
+def write_aligned(t: Trial) -> int:
+    """The kernel needs one FUSE request for 1 MiB that starts at a page boundary, and two otherwise."""
+    block = mmap.mmap(-1, MIB)
+    block[:] = t.inputs.block
+    with t.timed(), open(t.here / "large", "xb", 0) as f:
+        for i in range(t.inputs.mib):
+            block[:PAGE] = page(i)
+            f.write(block)
+        os.fsync(f)
+    return read_large(t.here, t.inputs)
+
+
+def copy_large(t: Trial) -> int:
+    with t.timed():
+        run("cp", f"{t.inputs.directory}/large", str(t.here))
+        run("sync", f"{t.here}/large")
+    return read_large(t.here, t.inputs)
+
+
 def write_on_leader(t: Trial) -> int:
     [leader] = set(HOSTS) - set(t.clients)
     t.here = t.system.mount(leader) / t.directory / "own"
@@ -265,6 +288,8 @@ WORKLOADS = {
     "shared": Workload("Two hosts create files in one directory, files/s", create_shared, stage=3),
     "lock": Workload("`flock` handed between two hosts, per s", hand_over, stage=3),
     "write": Workload("Write a large file and `fsync`, MiB/s", write_large),
+    "write-aligned": Workload("Write a large file from an aligned buffer, MiB/s", write_aligned),
+    "cp": Workload("`cp` of a large file and `sync`, MiB/s", copy_large),
     "write-leader": Workload("Write a large file on the paxfs leader, MiB/s", write_on_leader, role="leader"),
     "read-cold": Workload("Read a large file, cold, MiB/s", large_cold, "write", False, 4),
     "read-warm": Workload("Read a large file, warm, MiB/s", large_warm, "write", False, 4),
