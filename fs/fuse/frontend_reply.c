@@ -43,6 +43,14 @@ uint64_t time_to_ns(struct timespec t)
     return (uint64_t)ns;
 }
 
+/* cp takes the size of its writes from the empty destination, and each write waits for a round
+ * trip. Files with data keep the smaller size, because it also sets the size of buffered reads.
+ * Measured gain: cp of a large file is 1.5 times as fast at a round trip of 1 ms. */
+static blksize_t block_size_of(const struct fs_attr *attr)
+{
+    return S_ISREG(attr->mode) && attr->size == 0 ? WRITE_SIZE_MAX : BLOCK_SIZE_PREFERRED;
+}
+
 static struct stat attr_to_stat(const struct fs_attr *attr)
 {
     return (struct stat){
@@ -53,7 +61,7 @@ static struct stat attr_to_stat(const struct fs_attr *attr)
         .st_gid = attr->gid,
         .st_rdev = attr->rdev,
         .st_size = (off_t)attr->size,
-        .st_blksize = BLOCK_SIZE_PREFERRED,
+        .st_blksize = block_size_of(attr),
         .st_blocks = (blkcnt_t)attr->blocks,
         .st_atim = time_of_ns(attr->atime_ns),
         .st_mtim = time_of_ns(attr->mtime_ns),
