@@ -71,7 +71,8 @@ enum {
      * Members whose programs both support this level exchange `probe` and `proofs` (rpc/proof/). */
     LEVEL_TWELFTH = 12, /* version 0.12.0 */
     LEVEL_FINISHED = LEVEL_TWELFTH,
-    LEVEL_BEGUN = LEVEL_FINISHED + 1, /* has no features yet */
+    /* A heartbeat states the length of the leader lease (consensus/links/lease_length.h). */
+    LEVEL_BEGUN = LEVEL_FINISHED + 1,
 };
 
 /* The highest feature level that this program supports. LEVEL_BEGUN counts only if PAXFS_UNFINISHED

@@ -178,14 +178,14 @@ void acceptor_on_p2a(struct acceptor *a, uint32_t from, const struct message *m,
     }
 }
 
-bool acceptor_on_heartbeat(struct acceptor *a, struct ballot ballot, uint64_t now_ns,
-                           struct outbox *o)
+bool acceptor_on_heartbeat(struct acceptor *a, struct ballot ballot, uint64_t lease_ns,
+                           uint64_t now_ns, struct outbox *o)
 {
     if (ballot_cmp(ballot, a->promised) < 0)
         return false;
     if (ballot_is_bottom(a->promised) && !acceptor_promise(a, ballot, now_ns, o))
         return false;
-    return lease_give(&a->lease, ballot, now_ns);
+    return lease_give(&a->lease, ballot, lease_ns, now_ns);
 }
 
 void acceptor_flush(struct acceptor *a, uint32_t leader, struct outbox *o)

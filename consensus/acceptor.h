@@ -49,8 +49,8 @@ void acceptor_on_p2a(struct acceptor *a, uint32_t from, const struct message *m,
                      struct outbox *o);
 /* Whether a lease was given to the heartbeat's ballot. The answer leaves after `first_persist`: a
  * node that gave a lease must not come back as one that never voted, and so not keep silent. */
-bool acceptor_on_heartbeat(struct acceptor *a, struct ballot ballot, uint64_t now_ns,
-                           struct outbox *o);
+bool acceptor_on_heartbeat(struct acceptor *a, struct ballot ballot, uint64_t lease_ns,
+                           uint64_t now_ns, struct outbox *o);
 
 /* Send the gathered p2bs to member @leader: at most SLOTS_HELD_MAX / ENTRIES_MAX messages. */
 void acceptor_flush(struct acceptor *a, uint32_t leader, struct outbox *o);

@@ -6,6 +6,7 @@
 #define STAGGER_NS  (40 * NS_PER_MS) /* ... and per member index */
 #define DECREASE_NS (10 * NS_PER_MS) /* per heartbeat */
 #define BRIEF_NS    (40 * NS_PER_MS)
+#define TURN_NS     (15 * NS_PER_MS) /* between candidates at the end of a lease */
 
 void detector_init(struct detector *d, uint64_t seed, uint32_t self, uint64_t now_ns)
 {
@@ -34,6 +35,11 @@ void detector_lost(struct detector *d, uint64_t now_ns)
     if (d->timeout_ns > SUSPECT_NS_MAX)
         d->timeout_ns = SUSPECT_NS_MAX;
     detector_wait(d, now_ns);
+}
+
+void detector_wait_for_lease(struct detector *d, uint64_t until_ns, uint32_t rank)
+{
+    d->deadline_ns = until_ns + rank * TURN_NS;
 }
 
 void detector_wait_briefly(struct detector *d, uint64_t now_ns)

@@ -23,6 +23,8 @@ void detector_lost(struct detector *d, uint64_t now_ns);  /* an election: back o
 void detector_wait(struct detector *d, uint64_t now_ns);  /* a whole timeout from now */
 /* A candidate asks again soon: the leases of a dead leader may just have ended. */
 void detector_wait_briefly(struct detector *d, uint64_t now_ns);
+/* A candidate asks again when the lease that it gave ends, after the @rank candidates before it. */
+void detector_wait_for_lease(struct detector *d, uint64_t until_ns, uint32_t rank);
 static inline bool detector_suspects(const struct detector *d, uint64_t now_ns)
 {
     return now_ns >= d->deadline_ns;

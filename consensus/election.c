@@ -128,6 +128,16 @@ static struct ballot next_ballot(const struct paxos *p, uint32_t member)
     return (struct ballot){round + 1, p->configuration.members[member]};
 }
 
+/* The number of voters with a lower member index that could succeed @leader. */
+static uint32_t rank_among_successors(const struct paxos *p, uint64_t leader)
+{
+    const struct configuration *c = &p->configuration;
+    uint32_t rank = 0;
+    for (uint32_t i = 0; i < p->self; i++)
+        rank += ((c->voters & ~c->arbiters) >> i & 1) && c->members[i] != leader;
+    return rank;
+}
+
 static void ask_for_votes(struct paxos *p)
 {
     if (p->role == ROLE_FOLLOWER) {
@@ -136,7 +146,12 @@ static void ask_for_votes(struct paxos *p)
         p->leader_index = MEMBERS_MAX;
     }
     scout_prevote(&p->scout, next_ballot(p, p->self), p->replica.decided, &p->box);
-    detector_wait_briefly(&p->detector, p->now_ns);
+    const struct lease_given *lease = &p->acceptor.lease;
+    if (lease_permits(lease, p->scout.ballot, p->now_ns))
+        detector_wait_briefly(&p->detector, p->now_ns);
+    else
+        detector_wait_for_lease(&p->detector, lease->until_ns,
+                                rank_among_successors(p, lease->ballot.leader));
 }
 
 /* Who may not run asks the same question: the answers tell what was decided, and from whom it can

@@ -9,6 +9,8 @@
 #define BEHIND_NS      NS_PER_S
 #define STRANDED_NS    (2 * NS_PER_S)
 
+static_assert(LEASE_COUNTED(LEASE_SHORT_NS) > LEASE_GIVEN(READ_LEASE_NS),
+              "a new leader's lease outlasts the read leases that it inherits");
 static_assert(WINDOW <= SLOTS_HELD_MAX, "the proposals of a window fit the table");
 static_assert(WINDOW + MEMBERS_MAX * ENTRIES_MAX <= EFFECTS_PVALUES_MAX,
               "a step sends each proposal once, or one message again to each member");
@@ -140,6 +142,7 @@ static void send_heartbeat(struct leader *l, const struct leader_view *v, struct
                                       .lease_refusals = l->lease_refusals,
                                       .standby = next_standby_state(l, v),
                                       .collect_through = leader_collect_through(l, data)}};
+    m.heartbeat.lease_ns = lease_length_choose(&l->lease_length, l->beat_ns);
     outbox_send(o, o->everyone, &m);
 }
 
@@ -310,26 +313,36 @@ void leader_on_heartbeat_ack(struct leader *l, uint32_t from, const struct messa
     l->faster |= (uint32_t)m->heartbeat_ack.has_faster_links << from;
     if (!m->heartbeat_ack.granted)
         return;
-    lease_granted(&l->lease, from, m->heartbeat_ack.sent_ns);
-    uint64_t before_ns = leader_lease_until_ns(l, v);
+    uint64_t sent_ns = m->heartbeat_ack.sent_ns, before_ns = leader_confirmed_ns(l, v);
+    lease_granted(&l->lease, from, sent_ns, lease_length_asked(&l->lease_length, sent_ns));
     count_leases(l, v->configuration);
-    if (leader_lease_until_ns(l, v) > before_ns)
+    if (leader_confirmed_ns(l, v) > before_ns)
         l->unanswered = 0;
+    if (v->now_ns < l->holders.at[from].until_ns) /* a slow holder needs whole read leases */
+        lease_length_on_wait(&l->lease_length, sent_ns, v->now_ns);
+}
+
+/* Of a time for the voters before the change and one for those after it, the earliest in play. */
+static uint64_t earliest_in_play(const struct leader *l, uint64_t before_ns, uint64_t after_ns,
+                                 const struct leader_view *v)
+{
+    uint64_t from = v->configuration->from;
+    if (v->decided + 1 >= from)
+        return after_ns;
+    bool is_across = l->slot_in >= from && after_ns < before_ns;
+    return is_across ? after_ns : before_ns;
 }
 
 uint64_t leader_lease_until_ns(const struct leader *l, const struct leader_view *v)
 {
-    uint64_t from = v->configuration->from;
-    if (v->decided + 1 >= from)
-        return l->lease_after_ns;
-    bool is_across = l->slot_in >= from && l->lease_after_ns < l->lease_before_ns;
-    return is_across ? l->lease_after_ns : l->lease_before_ns;
+    return earliest_in_play(l, l->lease_before_ns, l->lease_after_ns, v);
 }
 
 uint64_t leader_confirmed_ns(const struct leader *l, const struct leader_view *v)
 {
-    uint64_t until_ns = leader_lease_until_ns(l, v);
-    return until_ns == 0 ? 0 : until_ns - LEASE_COUNTED_NS;
+    const struct configuration *c = v->configuration;
+    return earliest_in_play(l, lease_majority_sent_ns(&l->lease, c->voters_before),
+                            lease_majority_sent_ns(&l->lease, c->voters), v);
 }
 
 void leader_ask_round(struct leader *l, const struct leader_view *v, struct outbox *o)
@@ -407,12 +420,19 @@ bool leader_has_slow_links(const struct leader *l, const struct leader_view *v)
            configuration_is_majority(l->faster, v->configuration->voters);
 }
 
+/* When the first heartbeat that no majority has granted was due. */
+static uint64_t unconfirmed_since_ns(const struct leader *l, const struct leader_view *v)
+{
+    uint64_t since_ns = l->started_ns;
+    raise(&since_ns, leader_confirmed_ns(l, v) + HEARTBEAT_NS);
+    return since_ns;
+}
+
 /* The age of the oldest heartbeat or proposal that no majority has acknowledged. The leader's own
  * vote is not awaited, because it depends on no link. */
 static uint64_t waited_ns(const struct leader *l, const struct leader_view *v)
 {
-    uint64_t since_ns = l->started_ns;
-    raise(&since_ns, leader_confirmed_ns(l, v) + HEARTBEAT_NS);
+    uint64_t since_ns = unconfirmed_since_ns(l, v);
     for (uint64_t slot = v->decided + 1; slot < l->slot_sent; slot++) {
         uint32_t votes = commanders_votes(&l->commanders, slot) | UINT32_C(1) << v->self;
         if (configuration_is_majority(votes, configuration_voters(v->configuration, slot)))
@@ -584,6 +604,7 @@ bool leader_on_tick(struct leader *l, const struct leader_view *v, struct outbox
         l->heartbeat_ns = v->now_ns;
     if (v->now_ns >= l->delay.next_ns)
         reply_delay_sample(&l->delay, waited_ns(l, v), l->commanders.bytes, v->now_ns);
+    lease_length_on_wait(&l->lease_length, unconfirmed_since_ns(l, v), v->now_ns);
     if (v->now_ns >= l->heartbeat_ns) {
         if (are_voting(l, v))
             l->unanswered = l->voting = 0; /* the answers only queue behind what is voted for */

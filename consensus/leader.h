@@ -11,6 +11,7 @@
 #include "consensus/links/laggards.h"
 #include "consensus/lease.h"
 #include "consensus/links/distance.h"
+#include "consensus/links/lease_length.h"
 #include "consensus/links/reply_delay.h"
 #include "consensus/outbox.h"
 #include "consensus/paxos.h"
@@ -44,6 +45,7 @@ struct leader {
     bool takes_forwarded; /* whose turn it is */
     bool is_serving;      /* as last noted */
 
+    struct lease_length lease_length; /* outlives the ballot */
     struct lease_held lease;
     uint64_t lease_before_ns; /* of a majority of the voters before the change ... */
     uint64_t lease_after_ns;  /* ... and of those from it on */

@@ -117,12 +117,13 @@ struct message {
             bool asks_trips;   /* the leader is far from its majority (links/distance.h) */
             uint32_t lease_refusals;
             struct standby_state standby;
+            uint64_t lease_ns; /* the length that the leader asks for; 0: LEASE_NS */
         } heartbeat;
         struct {
             struct ballot ballot; /* the heartbeat's */
             struct ballot promised;
             uint64_t sent_ns;         /* echoed */
-            bool granted;             /* a lease of LEASE_NS from the receipt was given */
+            bool granted;             /* the lease was given, counted from the receipt */
             bool has_faster_links;    /* to a majority without the leader (links/comparison.h) */
             uint64_t decided_through; /* in order, known here; below applied + WINDOW */
             uint64_t checkpointed;    /* covered by the own durable checkpoint */

@@ -240,7 +240,8 @@ static void on_heartbeat(struct paxos *p, uint32_t from, const struct message *m
     if (!p->config.is_arbiter)
         collect(p, m->heartbeat.collect_through);
     struct standby_report standby = follow_standby(p, from, m);
-    bool is_granted = acceptor_on_heartbeat(&p->acceptor, ballot, p->now_ns, &p->box);
+    bool is_granted =
+        acceptor_on_heartbeat(&p->acceptor, ballot, m->heartbeat.lease_ns, p->now_ns, &p->box);
     struct message answer = {.kind = MESSAGE_HEARTBEAT_ACK,
                              .heartbeat_ack = {.ballot = ballot,
                                                .promised = p->acceptor.promised,
@@ -589,6 +590,7 @@ void paxos_step(struct paxos *p, const struct event *event, struct effects *out)
     switch (event->kind) {
     case EVENT_TICK:
         p->base.log_percent = p->config.is_arbiter ? event->log_percent : 0;
+        lease_length_on_tick(&p->leader.lease_length, event->may_shorten_lease, p->now_ns);
         on_tick(p);
         read_lease_on_reads(&p->lease, event->user_reads, event->distant_reads, p->now_ns);
         break;

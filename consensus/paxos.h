@@ -12,8 +12,8 @@
 #include "consensus/links/lease_demand.h"
 
 /* Timing; all in nanoseconds of the event's clock. */
-#define LEASE_NS                                                                                   \
-    (1000 * NS_PER_MS)             /* leader lease, from the heartbeat's send (leader) or receipt */
+#define LEASE_NS                 (1000 * NS_PER_MS) /* the longest leader lease of any version */
+#define LEASE_SHORT_NS           (550 * NS_PER_MS)  /* see links/lease_length.h */
 #define CLOCK_RATE_ERROR_PERCENT 1 /* bound on how much faster one clock runs than another */
 #define HEARTBEAT_NS             (100 * NS_PER_MS)
 #define SUSPECT_NS_MIN           (300 * NS_PER_MS) /* failure detector's timeout: AIMD between these */
@@ -93,6 +93,7 @@ struct event {
             uint32_t log_percent; /* on an arbiter: the used part of its log */
             uint32_t user_reads;  /* since the previous tick, with or without a lease */
             enum distant_reads distant_reads;
+            bool may_shorten_lease; /* at this feature level, heartbeats carry `lease_ns` */
         };
         struct {
             uint64_t applied, checkpointed;

@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "base/clock.h"
+#include "base/level.h"
 #include "node/adoption.h"
 #include "node/holder/holder.h"
 #include "node/holder/holding.h"
@@ -83,7 +84,8 @@ static void tick_core(void *host)
     struct host *h = host;
     struct event tick = {.kind = EVENT_TICK,
                          .user_reads = atomic_exchange(&h->reads.user_reads, 0),
-                         .distant_reads = h->reads.distant_reads};
+                         .distant_reads = h->reads.distant_reads,
+                         .may_shorten_lease = h->membership.level >= LEVEL_BEGUN};
     driver_step(h->driver, &tick);
 }
 

@@ -546,6 +546,7 @@ static bool same_paxos(const struct message *a, const struct message *b)
                a->heartbeat.sent_ns == b->heartbeat.sent_ns &&
                a->heartbeat.decided_through == b->heartbeat.decided_through &&
                a->heartbeat.delay_ns == b->heartbeat.delay_ns &&
+               a->heartbeat.lease_ns == b->heartbeat.lease_ns &&
                a->heartbeat.collect_through == b->heartbeat.collect_through;
     case MESSAGE_HEARTBEAT_ACK:
         return same_heartbeat_ack(a, b);

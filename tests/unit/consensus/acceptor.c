@@ -165,33 +165,33 @@ Test(acceptor, reports_nothing_that_the_candidate_has_voted_for_itself)
 
 Test(acceptor, under_a_lease_promises_nobody_else_until_it_ends)
 {
-    cr_assert(acceptor_on_heartbeat(&acceptor, (struct ballot){1, 1}, 1000, out));
+    cr_assert(acceptor_on_heartbeat(&acceptor, (struct ballot){1, 1}, 0, 1000, out));
     cr_expect_not(acceptor_would_promise(&acceptor, (struct ballot){2, 2}, 1000 + LEASE_NS));
     cr_expect_not(acceptor_would_promise(&acceptor, (struct ballot){2, 1}, 1000 + LEASE_NS),
                   "same leader");
-    cr_expect_not(acceptor_on_heartbeat(&acceptor, (struct ballot){2, 2}, 2000, out));
+    cr_expect_not(acceptor_on_heartbeat(&acceptor, (struct ballot){2, 2}, 0, 2000, out));
     cr_expect(acceptor_would_promise(&acceptor, (struct ballot){2, 2}, 1000 + LEASE_GIVEN_NS));
 }
 
 Test(acceptor, gives_no_lease_below_its_promise)
 {
     promise((struct ballot){3, 2});
-    cr_expect_not(acceptor_on_heartbeat(&acceptor, (struct ballot){3, 1}, 1, out));
+    cr_expect_not(acceptor_on_heartbeat(&acceptor, (struct ballot){3, 1}, 0, 1, out));
 }
 
 Test(acceptor, a_released_lease_lets_the_successor_in_and_what_is_higher)
 {
     struct ballot old = {1, 1}, successor = {2, 2};
-    cr_assert(acceptor_on_heartbeat(&acceptor, old, 1000, out));
+    cr_assert(acceptor_on_heartbeat(&acceptor, old, 0, 1000, out));
     struct message m = {.kind = MESSAGE_RELEASE,
                         .release = {.ballot = old, .successor = successor}};
     lease_release(&acceptor.lease, &m, 1500);
     cr_expect(acceptor_would_promise(&acceptor, successor, 2000));
     cr_expect(acceptor_would_promise(&acceptor, (struct ballot){3, 3}, 2000));
     cr_expect_not(acceptor_would_promise(&acceptor, (struct ballot){2, 1}, 2000));
-    cr_expect_not(acceptor_on_heartbeat(&acceptor, old, 2000, out), "a late heartbeat");
+    cr_expect_not(acceptor_on_heartbeat(&acceptor, old, 0, 2000, out), "a late heartbeat");
     cr_expect(acceptor_promise(&acceptor, successor, 2000, out));
-    cr_expect(acceptor_on_heartbeat(&acceptor, successor, 2001, out));
+    cr_expect(acceptor_on_heartbeat(&acceptor, successor, 0, 2001, out));
 }
 
 Test(acceptor, keeps_silent_after_a_restart)
@@ -206,7 +206,7 @@ Test(acceptor, an_early_promise_tells_of_the_read_leases_that_are_out)
     struct holder holders[] = {{7, 3, 100 * NS_PER_MS}, {8, 4, 1 * NS_PER_MS}};
     struct message m = {.kind = MESSAGE_RELEASE,
                         .release = {{1, 1}, {2, 2}, ARRAY_COUNT(holders), holders}};
-    cr_assert(acceptor_on_heartbeat(&acceptor, (struct ballot){1, 1}, 1000, out));
+    cr_assert(acceptor_on_heartbeat(&acceptor, (struct ballot){1, 1}, 0, 1000, out));
     lease_release(&acceptor.lease, &m, 2000);
     m = p1a((struct ballot){2, 2}, 1);
     acceptor_on_p1a(&acceptor, 1, &m, 0, 50 * NS_PER_MS, out);

@@ -129,11 +129,11 @@ Test(lease, a_majority_of_members_holds_it)
 {
     struct lease_held l;
     lease_reset(&l);
-    lease_granted(&l, 0, 500);
+    lease_granted(&l, 0, 500, LEASE_NS);
     cr_expect_eq(lease_majority_until_ns(&l, 0x7), 0);
-    lease_granted(&l, 2, 300);
+    lease_granted(&l, 2, 300, LEASE_NS);
     cr_expect_eq(lease_majority_until_ns(&l, 0x7), 300 + LEASE_COUNTED_NS);
-    lease_granted(&l, 2, 100); /* late */
+    lease_granted(&l, 2, 100, LEASE_NS); /* late */
     cr_expect_eq(lease_majority_until_ns(&l, 0x7), 300 + LEASE_COUNTED_NS);
     cr_expect_eq(lease_majority_until_ns(&l, 0xf), 0);
     cr_expect_eq(lease_majority_until_ns(&l, 0x1), 500 + LEASE_COUNTED_NS);

@@ -237,6 +237,22 @@ Test(codec, heartbeats_report_slow_links_from_the_fifth_level_on)
     wire_samples_free(s);
 }
 
+Test(codec, heartbeats_state_the_lease_length_above_the_twelfth_level)
+{
+    struct wire_samples *s = wire_samples_new(3, 1, 15);
+    struct peer_message m = s->messages[MESSAGE_HEARTBEAT];
+    m.paxos.heartbeat.lease_ns = 7;
+    struct frame *with = wire_frame_at(&m, LEVEL_BEGUN);
+    struct frame *without = wire_frame_at(&m, LEVEL_TWELFTH);
+    cr_assert_eq(codec_decode(decoder, with, &decoded), 0);
+    cr_expect(wire_equal(&m, &decoded));
+    cr_assert_eq(codec_decode(decoder, without, &decoded), 0);
+    cr_expect_eq(decoded.paxos.heartbeat.lease_ns, 0);
+    frame_unref(with);
+    frame_unref(without);
+    wire_samples_free(s);
+}
+
 Test(codec, encoding_appends_to_what_is_there)
 {
     struct wire_samples *s = wire_samples_new(3, 10, 6);
