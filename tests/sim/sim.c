@@ -1135,6 +1135,9 @@ static bool run_history(uint64_t seed, const struct profile *profile, bool trace
     h.late_ns_max = options.spike_permille ? options.spike_ns : 0;
     options.asks_syncs = options.reports_votes && (seed >> 8 & 1); /* in half of a sweep */
     options.delegates = delegates;
+    options.version = options.seed & 1 ? VERSION_OLD : VERSION_CURRENT;
+    options.upgrades = true;
+    options.varies_leases = (options.seed >> 1 & 3) != 0;
     bool is_site = profile >= &profiles[SITE_FIRST];
     if (is_site)
         choose_site(&h, &options);

@@ -222,10 +222,11 @@ struct sim_node {
     uint32_t reported;      /* mask of indexes: whose last page for `scouted` has come */
     struct ballot led_by;   /* of the p2as that have come: the highest */
     struct ballot released; /* the highest whose RELEASE came */
+    enum sim_version version;
     struct ballot bound_to; /* the leader lease it gave last, by its own clock */
     uint64_t bound_until_ns;
     struct {
-        uint64_t sent_ns, ns;
+        uint64_t sent_ns, ns, lease_ns;
     } beats[BEATS_KEPT]; /* heartbeats that came: the leader's clock, the own one; newest last */
     struct announcement announced;                 /* by this node, last */
     struct announcement heard[ANNOUNCEMENTS_KEPT]; /* in this life, one for each ballot */
@@ -433,5 +434,10 @@ void witnessed_decision(struct cluster *c, uint64_t slot); /* the first one, any
 /* Before the records that are not durable are dropped. */
 void witnessed_crash(struct cluster *c, struct sim_node *n);
 void witnessed_boot(struct cluster *c, struct sim_node *n, const struct paxos_recovered *r);
+
+/* cluster_versions.c */
+bool version_on_tick(const struct cluster *c, struct sim_node *n); /* returns may_shorten_lease */
+struct message version_decode(const struct sim_node *from, const struct sim_node *to,
+                              const struct message *m);
 
 #endif

@@ -275,7 +275,7 @@ static void on_heartbeat_ack(struct sim_node *n, const struct message *m)
         i--;
     if (!m->heartbeat_ack.granted || i == 0 || is_released)
         return;
-    uint64_t until_ns = n->beats[i - 1].ns + LEASE_GIVEN_NS;
+    uint64_t until_ns = n->beats[i - 1].ns + LEASE_GIVEN(n->beats[i - 1].lease_ns);
     bool is_renewed = ballot_cmp(n->bound_to, m->heartbeat_ack.ballot) == 0;
     if (!is_renewed || until_ns > n->bound_until_ns)
         n->bound_until_ns = until_ns;
@@ -425,6 +425,7 @@ void observe_delivered(struct cluster *c, struct sim_node *n, uint32_t from,
     if (m->kind == MESSAGE_HEARTBEAT) {
         memmove(n->beats, n->beats + 1, sizeof n->beats - sizeof n->beats[0]);
         n->beats[BEATS_KEPT - 1].sent_ns = m->heartbeat.sent_ns;
+        n->beats[BEATS_KEPT - 1].lease_ns = m->heartbeat.lease_ns ? m->heartbeat.lease_ns : LEASE_NS;
         n->beats[BEATS_KEPT - 1].ns = node_clock_ns(c, n);
     }
     if (m->kind == MESSAGE_P2A && ballot_cmp(m->p2a.ballot, n->led_by) > 0)

@@ -245,10 +245,11 @@ static void deliver(struct cluster *c, struct sim_node *n, const struct sim_even
     if (!is_void && seat == MEMBERS_MAX)
         refuse(c, n, from);
     if (!is_void && seat < MEMBERS_MAX) {
-        check_delivered(c, n, e->from, &e->packet->message);
+        struct message decoded = version_decode(from, n, &e->packet->message);
+        check_delivered(c, n, e->from, &decoded);
         struct event event = {.kind = EVENT_MESSAGE};
         event.message.from = seat;
-        event.message.message = &e->packet->message;
+        event.message.message = &decoded;
         node_step(c, n, &event);
     }
     packet_unref(e->packet);
@@ -259,6 +260,7 @@ static void tick(struct cluster *c, struct sim_node *n)
     struct event event = {.kind = EVENT_TICK, .log_percent = arbiter_log_percent(c, n)};
     event.user_reads = n->user_reads;
     event.distant_reads = n->distant_reads;
+    event.may_shorten_lease = version_on_tick(c, n);
     n->user_reads = 0;
     node_step(c, n, &event);
     if (n->is_arbiter)
@@ -382,6 +384,7 @@ static void init_node(struct cluster *c, uint32_t i)
     if (c->options.walls_jump)
         n->wall_offset_ns += (int64_t)prng_below(&c->prng, 10 * NS_PER_S);
     machine_init(&n->machine);
+    n->version = c->options.version;
 }
 
 /* The first nodes: members from the start. */

@@ -339,8 +339,8 @@ Test(leader, a_seat_that_changes_hands_begins_with_nothing)
     struct leader_view v = view(5);
     accept_by(0x03, 6);
     leader.members_decided[1] = 5;
-    lease_granted(&leader.lease, 0, 1000);
-    lease_granted(&leader.lease, 1, 1000);
+    lease_granted(&leader.lease, 0, 1000, LEASE_NS);
+    lease_granted(&leader.lease, 1, 1000, LEASE_NS);
     read_holders_inherit(&leader.holders, 1, 7, 5000);
     leader_configure(&leader, 0, &v);
     cr_expect_gt(leader.lease_after_ns, 0);
