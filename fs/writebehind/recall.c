@@ -29,6 +29,15 @@ static enum recall_step submit(struct recall_entry *entry, enum recall_step step
     return step;
 }
 
+/* Whether the log has worked recently, and since the host counts as silent. Otherwise the leader
+ * may have failed too, and FS_END would reach its successor before the resent changes. */
+static bool has_fresh_result(const struct recall_entry *entry, const struct recalled *t,
+                             uint64_t now_ns)
+{
+    uint64_t age_ns = now_ns - entry->answered_ns;
+    return age_ns < RECALL_AGAIN_NS && age_ns <= t->silent_ns - RECALL_SILENCE_NS;
+}
+
 enum recall_step recall_next(struct recall *r, const struct recalled *t, uint64_t now_ns)
 {
     struct recall_entry *entry = find(r, t->term);
@@ -50,6 +59,8 @@ enum recall_step recall_next(struct recall *r, const struct recalled *t, uint64_
         t->silent_ns >= RECALL_PATIENCE_NS ? RECALL_LITTLE_NS : RECALL_PATIENCE_NS;
     if (!t->is_wanted)
         return submit(entry, RECALL_WANT, now_ns);
+    if (t->is_after_election && t->silent_ns >= RECALL_SILENCE_NS)
+        return submit(entry, has_fresh_result(entry, t, now_ns) ? RECALL_END : RECALL_WANT, now_ns);
     bool may_restart = t->away_ns > 0 && t->away_ns < RECALL_RESTART_NS && !entry->has_reconnected;
     if (now_ns - entry->progress_ns >= patience_ns && !may_restart)
         return submit(entry, RECALL_END, now_ns);
@@ -67,5 +78,6 @@ void recall_on_answer(struct recall *r, uint64_t term, uint64_t now_ns)
     if (took_ns >= RECALL_STALL_NS && took_ns > 2 * entry->took_ns)
         entry->progress_ns = now_ns;
     entry->took_ns = took_ns;
+    entry->answered_ns = now_ns;
     entry->is_in_flight = false;
 }

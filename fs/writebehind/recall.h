@@ -4,7 +4,10 @@
  * claimer makes no progress, the waiting host ends the generation with FS_END. That is always safe
  * for confirmed changes, but patience lets the claimer resend its queue after several simultaneous
  * faults. Time in which the log itself stalls, as during an election, does not count: the waiting
- * host repeats FS_WANT, and detects a stall by how long the result takes. Pure. */
+ * host repeats FS_WANT, and detects a stall by how long the result takes.
+ *
+ * Only a new leader can drop a confirmed change. A generation that began after the latest election
+ * therefore has none to resend, and is ended as soon as its host is silent. Pure. */
 #ifndef FS_RECALL_H
 #define FS_RECALL_H
 
@@ -17,6 +20,8 @@
 #define RECALL_PATIENCE_NS NS_PER_S
 /* The same, if its host has already been silent for RECALL_PATIENCE_NS. */
 #define RECALL_LITTLE_NS (300 * NS_PER_MS)
+/* The silence after which a generation that began after the latest election is ended. */
+#define RECALL_SILENCE_NS (500 * NS_PER_MS)
 /* The interval between two FS_WANT commands. */
 #define RECALL_AGAIN_NS (200 * NS_PER_MS)
 /* A result that takes longer shows that the log has stalled. */
@@ -28,8 +33,9 @@
 struct recalled {
     uint64_t term, ahead; /* its number, and how many of its changes are applied */
     bool is_wanted;
-    uint64_t silent_ns; /* since the last message from its host */
-    uint64_t away_ns;   /* since the connection to its host closed; 0: it is open */
+    bool is_after_election; /* it is known to have begun under the current leader */
+    uint64_t silent_ns;     /* since the last message from its host */
+    uint64_t away_ns;       /* since the connection to its host closed; 0: it is open */
 };
 
 enum recall_step {
@@ -43,6 +49,7 @@ struct recall {
         uint64_t term, ahead;
         uint64_t progress_ns;  /* when it was last seen to make progress */
         uint64_t submitted_ns; /* when the last command was submitted, or the entry was made */
+        uint64_t answered_ns;  /* when the last result arrived */
         uint64_t took_ns;      /* how long the last command took */
         bool is_in_flight;     /* a command is in flight */
         bool was_disconnected; /* the connection to its host has been closed */

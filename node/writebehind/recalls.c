@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "fs/store/read/claim_query.h"
 #include "node/host/roster.h"
+#include "node/writebehind/returned.h"
 
 /* ---- one claim generation ---- */
 
@@ -64,6 +65,7 @@ static void recall(struct recalls *r, const struct host_term *t, uint64_t dir)
     const struct host *h = r->host;
     bool is_own = t->node == h->config.node_id;
     struct recalled recalled = {.term = t->number, .ahead = t->ahead, .is_wanted = t->wanted != 0};
+    recalled.is_after_election = returned_is_after_election(r->returned, t->number);
     if (!is_own)
         note_silence(h, t->node, &recalled);
     const struct fs_command want = {

@@ -22,6 +22,7 @@ struct recalls_term {
 
 struct recalls {
     struct host *host;
+    const struct returned *returned;
     _Atomic bool waits; /* a call waits, so each commit must wake the loop */
     struct recall recall;
     uint32_t wanted_level; /* see recalls_want_level() */

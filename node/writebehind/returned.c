@@ -56,3 +56,11 @@ bool returned_are_in_doubt(struct returned *r)
             return true;
     return rc != 0;
 }
+
+bool returned_is_after_election(const struct returned *r, uint64_t generation)
+{
+    const struct host *h = r->host;
+    bool has_leader = h->driver && driver_view(h->driver)->leader != 0;
+    return h->membership.level >= LEVEL_FOURTH && has_leader && r->elections == h->elections &&
+           generation > r->last;
+}

@@ -13,6 +13,7 @@
 #include "base/prng.h"
 #include "fs/store/claims.h"
 #include "fs/writebehind/claimer.h"
+#include "fs/writebehind/recall.h"
 #include "tests/support/writebehind_sim.h"
 
 /* ---- one history for each rule ---- */
@@ -394,6 +395,52 @@ Test(rule, a_host_that_rejoins_detects_a_loss)
     struct sim_call *fsync = call(SIM_FSYNC);
     sim_finish();
     cr_expect(fsync->error == EIO && sim.seen.losses == 1);
+}
+
+/* The other host recalls the generation for 0.6 s after a crash of its claimer. Its first command
+ * waits 0.5 s for the claimer's read lease. */
+static void recall_after_crash(bool is_after_election)
+{
+    struct recall recall = {0};
+    for (uint64_t ms = 1; ms < 600 && sim_generation(); ms += 10) {
+        const struct host_term *t = sim_generation();
+        uint64_t ns = ms * NS_PER_MS;
+        struct recalled seen = {.term = t->number,
+                                .ahead = t->ahead,
+                                .is_wanted = t->wanted != 0,
+                                .is_after_election = is_after_election,
+                                .silent_ns = ns,
+                                .away_ns = ns};
+        enum recall_step step = recall_next(&recall, &seen, sim.now_ns + ns);
+        if (step == RECALL_WANT)
+            sim_propose_other(
+                &(struct fs_command){.op = FS_WANT, .term = seen.term, .parent = sim.dirs[0]});
+        else if (step == RECALL_END)
+            sim_propose_end();
+        if (ms < 500)
+            continue;
+        sim_decide(sim.proposed);
+        recall_on_answer(&recall, seen.term, sim.now_ns + ns);
+    }
+}
+
+Test(rule, the_early_end_of_a_silent_hosts_generation_loses_nothing)
+{
+    returned_change();
+    struct sim_call *unconfirmed = call(SIM_APPEND);
+    recall_after_crash(true);
+    cr_expect_null(sim_generation());
+    sim_restart(SIM_KILL);
+    finish_with(unconfirmed);
+}
+
+Test(rule, after_an_election_a_silent_host_has_time_to_resend)
+{
+    struct sim_call *c = returned_change();
+    sim_forget();
+    recall_after_crash(false);
+    sim_restart(SIM_KILL);
+    finish_with(c);
 }
 
 /* ---- random histories ---- */

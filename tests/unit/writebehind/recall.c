@@ -127,3 +127,22 @@ Test(recall, tracks_each_generation_separately)
     for (t.term = 1; t.term <= SESSIONS_MAX; t.term++)
         cr_expect_eq(recall_next(&r, &t, now_ns), RECALL_END);
 }
+
+Test(recall, a_generation_of_the_current_leader_ends_once_its_host_is_silent)
+{
+    struct recalled t = {.is_wanted = true, .is_after_election = true};
+    t.away_ns = t.silent_ns = RECALL_SILENCE_NS - 1;
+    cr_expect_eq(next(t), RECALL_WAIT);
+    t.away_ns = t.silent_ns = RECALL_SILENCE_NS;
+    cr_expect_eq(next(t), RECALL_WANT, "it shows that the leader still works");
+    cr_expect_eq(next(t), RECALL_END);
+    t.is_after_election = false;
+    cr_expect_eq(next(t), RECALL_WAIT);
+}
+
+Test(recall, a_slow_host_that_is_not_silent_keeps_its_time)
+{
+    struct recalled t = {.is_wanted = true, .is_after_election = true};
+    t.silent_ns = RECALL_SILENCE_NS - 1;
+    cr_expect_geq(ended_after_ms(t, 3000), 1000);
+}
