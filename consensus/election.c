@@ -24,6 +24,7 @@ struct leader_view paxos_leader_view(const struct paxos *p)
                                 .promised = p->scout.done,
                                 .heard_ns = p->heard_ns,
                                 .lowest_mark = p->base.heard.lowest_mark,
+                                .stopping = p->departures.stopping,
                                 .self = p->self};
 }
 
@@ -191,6 +192,8 @@ static void inherit(struct paxos *p)
         const struct lease_reader *r = &s->readers[i];
         if (r->node == p->config.node && r->life == p->config.life)
             continue; /* its own, dropped */
+        if (departures_include(&p->departures, r->node, r->life))
+            continue;
         bool is_own = r->node == p->config.node;
         uint32_t seat = is_own ? MEMBERS_MAX : configuration_seat(&p->configuration, r->node);
         if (r->until_ns > p->now_ns)
@@ -353,7 +356,10 @@ static uint32_t choose_successor(const struct paxos *p)
     uint32_t near = 0;
     for (uint32_t i = 0; i < MEMBERS_MAX; i++)
         near |= (uint32_t)!leader_is_distant(&p->leader, i, &v) << i;
-    uint32_t best = choose_among(p, fit & near);
+    fit &= ~p->departures.stopping;
+    uint32_t best = choose_among(p, fit & near & ~p->departures.recent);
+    if (best == MEMBERS_MAX)
+        best = choose_among(p, fit & near);
     return best < MEMBERS_MAX ? best : choose_among(p, fit);
 }
 
@@ -510,7 +516,8 @@ static void hand_over_if_slow(struct paxos *p)
 
 static void hand_over_if_distant(struct paxos *p)
 {
-    uint32_t nearer = paxos_leads(p) ? choose_among(p, p->leader.nearer) : MEMBERS_MAX;
+    uint32_t fit = p->leader.nearer & ~p->departures.recent;
+    uint32_t nearer = paxos_leads(p) ? choose_among(p, fit) : MEMBERS_MAX;
     if (nearer == MEMBERS_MAX)
         return;
     outbox_note(&p->box, NOTE_SLOW_LINKS, p->leader.ballot, 0);
@@ -613,6 +620,8 @@ static void lead_on(struct paxos *p)
         election_hand_over(p);
     if (leader_is_behind(&p->leader, &v) && has_successor_with_all(p))
         election_hand_over(p);
+    if (p->departures.is_stopping && p->leader.is_serving)
+        election_hand_over(p);
     hand_over_if_slow(p);
     hand_over_if_distant(p);
     if (replica_needs_snapshot(&p->replica))
@@ -629,6 +638,13 @@ static void lead_on(struct paxos *p)
     outbox_note(&p->box, NOTE_LEASE_LOST, p->leader.ballot, 0);
     stand_back(p); /* whoever hears it still would wait for it for ever */
     detector_lost(&p->detector, p->now_ns);
+}
+
+/* A stopping node leaves elections to the voters that stay. It still accepts a handover and passes
+ * it on, because the others wait for the named successor. */
+static bool leaves_election_to_others(const struct paxos *p)
+{
+    return p->departures.is_stopping && (other_data_voters(p) & ~p->departures.recent) != 0;
 }
 
 void election_on_tick(struct paxos *p)
@@ -655,7 +671,7 @@ void election_on_tick(struct paxos *p)
             become_leader(p);
         else
             scout_on_tick(&p->scout, &play, p->now_ns, &p->box);
-    } else if (is_suspicious) {
+    } else if (is_suspicious && !leaves_election_to_others(p)) {
         ask_for_votes(p);
     }
 }

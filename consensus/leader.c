@@ -62,6 +62,7 @@ static bool update_use_of_arbiter(struct leader *l, const struct leader_view *v)
         uint32_t i = (uint32_t)__builtin_ctz(data);
         voting |= (uint32_t)!is_late(l, i, v) << i;
     }
+    voting &= ~v->stopping;
     bool is_needed = v->decided < c->from || !configuration_is_majority(voting, c->voters);
     return standby_update_use(&l->standby, is_needed, v->now_ns);
 }

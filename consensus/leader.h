@@ -82,6 +82,7 @@ struct leader_view {
     uint32_t self;     /* own seat */
     const uint64_t *heard_ns; /* by member index: the time of its last message */
     uint64_t lowest_mark;     /* from the last heartbeat of any leader */
+    uint32_t stopping;        /* mask of the members that are about to exit (departures.h) */
 };
 
 void leader_init(struct leader *l, struct pvalue_table *proposals);

@@ -341,6 +341,14 @@ static void on_lease_ack(struct paxos *p, uint32_t from, const struct message *m
                         p->now_ns);
 }
 
+static void on_departure(struct paxos *p, uint32_t from, uint64_t life)
+{
+    departures_on_notice(&p->departures, from,
+                         (struct departure){p->configuration.members[from], life, p->now_ns});
+    if (paxos_leads(p))
+        read_holders_on_ack(&p->leader.holders, from, life, READ_ACKED_ALL, p->now_ns);
+}
+
 /* The replica would take these slots for a useless fetch of its own, and delay the next one. */
 static bool is_for_comparison(const struct paxos *p, uint32_t from, const struct message *m)
 {
@@ -416,6 +424,8 @@ static void on_message(struct paxos *p, uint32_t from, const struct message *m)
         break;
     case MESSAGE_LEASE_ACK:
         on_lease_ack(p, from, m);
+        if (m->lease_ack.through == READ_ACKED_ALL)
+            on_departure(p, from, m->lease_ack.life);
         break;
     case MESSAGE_HELD:
         witness_on_report(&p->witness, from, m);
@@ -438,6 +448,7 @@ static void on_applied(struct paxos *p, uint64_t applied, uint64_t checkpointed)
 
 static void on_tick(struct paxos *p)
 {
+    departures_on_tick(&p->departures, p->now_ns);
     replica_on_tick(&p->replica, p->durable, p->now_ns);
     election_on_tick(p);
     if (!paxos_leads(p))
@@ -516,6 +527,7 @@ static void acknowledge(struct paxos *p)
 
 static void on_flush(struct paxos *p)
 {
+    departures_announce(&p->departures, p->following, p->config.life, p->now_ns, &p->box);
     if (paxos_leads(p)) {
         flush_leader(p);
     } else if (p->config.is_arbiter) {
@@ -612,6 +624,10 @@ void paxos_step(struct paxos *p, const struct event *event, struct effects *out)
     case EVENT_HANDOVER:
         election_hand_over(p);
         break;
+    case EVENT_STOP:
+        p->departures.is_stopping = true;
+        read_lease_end(&p->lease, &p->box);
+        break;
     case EVENT_CONFIGURE:
         paxos_configure(p, event->configure);
         break;
@@ -654,6 +670,7 @@ void paxos_view(const struct paxos *p, struct paxos_view *view)
         .needs_snapshot = replica_needs_snapshot(&p->replica),
         .standby = p->base.heard,
         .lease_refusals = p->lease_refusals,
+        .is_stopping = p->departures.is_stopping,
     };
     if (read_lease_is_valid(&p->lease, p->now_ns)) {
         view->lease.until_ns = p->lease.until_ns;

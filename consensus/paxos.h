@@ -74,6 +74,8 @@ enum event_kind {
     EVENT_INSTALLED, /* the store holds a snapshot: every slot <= `slot`, durably */
     EVENT_RECOVERED, /* a command that this node first submitted after its restart is decided, so
                         the acceptor may promise again (witness.h) */
+    EVENT_STOP,      /* the process will exit: give up the read lease and the leadership for the
+                        rest of this incarnation (departures.h). The node still votes */
 };
 
 struct event {
@@ -148,6 +150,7 @@ struct paxos_view {
     uint64_t bytes_held;
     struct configuration configuration;
     bool needs_snapshot;
+    bool is_stopping;             /* since EVENT_STOP */
     struct standby_state standby; /* from the last heartbeat */
     uint32_t lease_refusals;      /* from the last heartbeat */
     struct {               /* read lease held here */

@@ -4,6 +4,7 @@
 
 #include "consensus/acceptor.h"
 #include "consensus/arbiter_base.h"
+#include "consensus/departures.h"
 #include "consensus/detector.h"
 #include "consensus/leader.h"
 #include "consensus/links/comparison.h"
@@ -47,6 +48,7 @@ struct paxos {
     struct read_lease lease;
     struct witness witness;
     struct delegation delegation;
+    struct departures departures;
     struct comparison comparison;
     struct distances distances; /* measured for a distant leader */
     uint32_t lease_refusals;    /* from the last heartbeat */

@@ -290,5 +290,7 @@ void mounts_on_unmounted(struct node *n)
 
 void mounts_release(struct node *n, void (*done)(struct node *n))
 {
+    if (n->host.mount.frontend) /* later changes will not invalidate the cached dentries */
+        frontend_on_ending(n->host.mount.frontend);
     release(n, NULL, done);
 }

@@ -10,20 +10,18 @@
 #include "node/holder/holding.h"
 #include "node/host/roster.h"
 
-#define LEAVING_NS_MAX  (NS_PER_S / 2)
-#define PAUSING_NS_MAX  (2 * NS_PER_S) /* without a majority, calls never finish */
-#define AWAITING_NS_MAX (5 * NS_PER_S) /* for the signal, after the last reply */
-#define POSTPONED_NS    (NS_PER_S / 4)
-#define SYNCING_S_MAX   2
+#define DEPARTING_NS_MIN (15 * NS_PER_MS) /* for a handover to this host that is on its way */
+#define DEPARTING_NS_MAX (NS_PER_S / 2)
+#define YIELDING_NS_MAX  (NS_PER_S / 2)
+#define PAUSING_NS_MAX   (2500 * NS_PER_MS) /* without a majority, calls never finish */
+#define AWAITING_NS_MAX  (5 * NS_PER_S)     /* for the signal, after the last reply */
+#define POSTPONED_NS     (NS_PER_S / 4)
+#define SYNCING_S_MAX    2
 
 static void begin(struct restart *s)
 {
     log_event(LOG_INFO, "event=restarting");
     s->since_ns = clock_now_ns();
-    if (s->host->driver) {
-        struct event handover = {.kind = EVENT_HANDOVER};
-        driver_step(s->host->driver, &handover);
-    }
 }
 
 void restart_on_signal(struct restart *s)
@@ -107,6 +105,8 @@ static void reply(struct restart *s, const char *error)
 static void exit_for_restart(struct host *h)
 {
     log_event(LOG_INFO, "event=ends_for_the_next");
+    transport_send_delayed(h->transport);
+    (void)transport_flush(h->transport);
     alarm(SYNCING_S_MAX);
     wal_thread_stop(h->wal_thread);
     if (!atomic_load(&h->failure)) {
@@ -117,41 +117,76 @@ static void exit_for_restart(struct host *h)
     _exit(HOLDER_EXIT_RESTART);
 }
 
-void restart_tick(void *restart)
+/* Returns true once this daemon can exit. It may instead cancel or postpone the restart. */
+static bool tick_pausing(struct restart *s, uint64_t passed_ns)
 {
-    struct restart *s = restart;
     struct frontend *f = s->host->mount.frontend;
-    if (!s->since_ns || clock_now_ns() < s->since_ns)
-        return;
-    uint64_t passed_ns = clock_now_ns() - s->since_ns;
-    if (!is_led(s->host) && has_other_voter(s->host) && passed_ns < LEAVING_NS_MAX)
-        return;
+    struct writebehind *w = s->host->writebehind;
     enum frontend_pause pause = f ? frontend_pause(f, true) : FRONTEND_QUIET;
+    writebehind_allow(w, false); /* permit_tick() allows it again if the restart is cancelled */
+    if (!writebehind_has_left(w) && passed_ns < YIELDING_NS_MAX)
+        return false;
     /* Drain the write-behind buffer: the next daemon may be a version that cannot read it. */
-    bool has_to_wait = pause == FRONTEND_ANSWERS || !writebehind_is_sent(s->host->writebehind);
-    if (has_to_wait && passed_ns < LEAVING_NS_MAX + PAUSING_NS_MAX)
-        return;
+    bool has_to_wait = pause == FRONTEND_ANSWERS || !writebehind_is_sent(w);
+    if (has_to_wait && passed_ns < PAUSING_NS_MAX)
+        return false;
     bool would_end_mount = pause != FRONTEND_QUIET && !frontend_can_repeat(f);
     if (would_end_mount && s->can_wait && !s->request) {
         postpone(s);
-        return;
+        return false;
     }
     if (would_end_mount && s->request) {
         cancel(s);
         reply(s, "restart: calls are waiting for a lock or a majority, and this kernel (before "
                  "Linux 6.9) cannot resend them; see paxfs ps");
-        return;
+        return false;
     }
     if (holding_had_holder() && !holding_is_there()) { /* the mount would end with this process */
         cancel(s);
         reply(s, "restart: paxfs-holder has exited; try again");
-        return;
+        return false;
     }
+    return true;
+}
+
+static void tick_awaiting(struct restart *s, uint64_t passed_ns)
+{
     reply(s, NULL);
-    if (!s->awaits_signal)
-        exit_for_restart(s->host);
-    if (passed_ns > LEAVING_NS_MAX + PAUSING_NS_MAX + AWAITING_NS_MAX) {
+    if (passed_ns > PAUSING_NS_MAX + AWAITING_NS_MAX) {
         log_event(LOG_WARN, "event=not_restarted why=\"the restart signal did not arrive\"");
         cancel(s);
     }
+}
+
+static void depart(struct restart *s)
+{
+    s->departed_ns = clock_now_ns();
+    if (s->host->stop_phase == STOP_NOT) /* a stop has done it already */
+        host_depart(s->host);
+}
+
+static void tick_departing(struct restart *s)
+{
+    uint64_t passed_ns = clock_now_ns() - s->departed_ns;
+    bool needs_leader = !is_led(s->host) && has_other_voter(s->host);
+    if (passed_ns < (needs_leader ? DEPARTING_NS_MAX : DEPARTING_NS_MIN))
+        return;
+    reply(s, NULL);
+    exit_for_restart(s->host);
+}
+
+void restart_tick(void *restart)
+{
+    struct restart *s = restart;
+    if (s->departed_ns) {
+        tick_departing(s);
+        return;
+    }
+    uint64_t now_ns = clock_now_ns();
+    if (!s->since_ns || now_ns < s->since_ns || !tick_pausing(s, now_ns - s->since_ns))
+        return;
+    if (s->awaits_signal)
+        tick_awaiting(s, now_ns - s->since_ns);
+    else
+        depart(s);
 }

@@ -1,5 +1,5 @@
 /* The orderly end, within 9 s whether or not there is a quorum:
- *   draining    the leadership is handed over; calls that wait get a little time to be answered
+ *   draining    the read lease, leadership and claims are given up; waiting calls may still finish
  *   unmounting  what still waits fails with EIO, the mount is detached
  *   sending     the log gets what was answered ahead of it
  *   closing     the store writes a last checkpoint, the log is synced, sockets close; the loop ends

@@ -92,7 +92,8 @@ static void leave_publish(struct read_leave *l, uint64_t slot, uint64_t until_ns
 void reads_publish(struct reads *r, const struct paxos_view *view)
 {
     uint64_t last = view->delegated > view->decided ? view->delegated : view->decided;
-    leave_publish(&r->leading, last, view->serving_until_ns, true);
+    /* A stopping leader may hand over when it can no longer invalidate the kernel's caches. */
+    leave_publish(&r->leading, last, view->is_stopping ? 0 : view->serving_until_ns, true);
     /* A lease that ended and began between two views may have a higher bound: which must not be
      * missed beside the new end. */
     const struct read_leave *held = &r->holding;

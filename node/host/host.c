@@ -20,7 +20,6 @@
 
 #define STOP_LIMIT_NS (9 * NS_PER_S) /* after this the process ends anyway */
 
-
 void host_wake(void *host)
 {
     struct host *h = host;
@@ -56,6 +55,15 @@ static void *force_stop(void *context)
     _exit(h->exit_code);
 }
 
+void host_depart(struct host *h)
+{
+    if (!h->driver || atomic_load(&h->failure) || room_is_paused(h))
+        return;
+    driver_step(h->driver, &(struct event){.kind = EVENT_STOP});
+    driver_flush(h->driver);
+    transport_send_delayed(h->transport);
+}
+
 void host_stop(struct host *h, const char *why)
 {
     if (h->stop_phase != STOP_NOT) {
@@ -72,11 +80,7 @@ void host_stop(struct host *h, const char *why)
         holding_drop();
     h->stop_phase = STOP_DRAINING;
     h->stop_ns = clock_now_ns();
-    if (h->driver && !atomic_load(&h->failure)) {
-        struct event handover = {.kind = EVENT_HANDOVER};
-        driver_step(h->driver, &handover);
-        driver_flush(h->driver);
-    }
+    host_depart(h);
 }
 
 /* ---- internal commands ---- */

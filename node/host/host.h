@@ -74,7 +74,7 @@ struct mount {
     struct frontend *frontend; /* NULL: not mounted */
     char dir[MOUNT_DIR_SIZE];
     bool read_only;
-    bool is_sync; /* each change must be durable before its call returns */
+    bool is_sync;    /* each change must be durable before its call returns */
     bool is_failing; /* calls fail or wait; reported to the members */
     struct lock_policy lock_policy;
     struct inode_refs *inodes; /* inodes that the kernel holds */
@@ -158,6 +158,9 @@ struct host {
 void host_wake(void *host);
 /* Stops the daemon because the disk operation @doing failed. Any thread. @host: a struct host. */
 void host_fail(void *host, const char *doing, int error);
+/* Gives up the read lease and the leadership before the process exits. It cannot be undone. The
+ * mount must not have been released yet, because its kernel caches are invalidated first. */
+void host_depart(struct host *h);
 /* Begins a clean shutdown of the daemon. */
 void host_stop(struct host *h, const char *why);
 /* Returns true if this host is the leader and may serve reads. */

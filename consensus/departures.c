@@ -1,0 +1,47 @@
+#include "consensus/departures.h"
+
+#define REPEAT_NS   (100 * NS_PER_MS)
+#define STOPPING_NS (3 * REPEAT_NS)
+#define RECENT_NS   (2 * NS_PER_S) /* the start of a daemon, and the silence of its acceptor */
+
+/* A leader of release 0.12.0 or older accepts a notice only at its own ballot. */
+void departures_announce(struct departures *d, struct ballot ballot, uint64_t life, uint64_t now_ns,
+                         struct outbox *o)
+{
+    if (!d->is_stopping || ballot_is_bottom(ballot) || o->others == 0)
+        return;
+    if (now_ns < d->repeat_ns && ballot_cmp(ballot, d->announced) == 0)
+        return;
+    d->announced = ballot;
+    d->repeat_ns = now_ns + REPEAT_NS;
+    struct message m = {.kind = MESSAGE_LEASE_ACK,
+                        .lease_ack = {.ballot = ballot, .life = life, .through = READ_ACKED_ALL}};
+    outbox_send(o, o->others, &m);
+}
+
+void departures_on_notice(struct departures *d, uint32_t from, struct departure notice)
+{
+    d->notices[from] = notice;
+    d->stopping |= UINT32_C(1) << from;
+    d->recent |= UINT32_C(1) << from;
+}
+
+void departures_on_tick(struct departures *d, uint64_t now_ns)
+{
+    for (uint32_t left = d->recent; left != 0; left &= left - 1) {
+        uint32_t i = (uint32_t)__builtin_ctz(left);
+        uint64_t age_ns = now_ns - d->notices[i].received_ns;
+        if (age_ns >= STOPPING_NS)
+            d->stopping &= ~(UINT32_C(1) << i);
+        if (age_ns >= RECENT_NS)
+            d->recent &= ~(UINT32_C(1) << i);
+    }
+}
+
+bool departures_include(const struct departures *d, uint64_t node, uint64_t life)
+{
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++)
+        if (d->notices[i].node == node && d->notices[i].life == life)
+            return true;
+    return false;
+}
