@@ -361,11 +361,11 @@ Test(scenario, a_cut_off_leader_serves_no_longer_than_its_lease_and_the_others_w
     uint64_t cut_ns = cluster_now_ns(c);
     while (cluster_leader(c) == leader && cluster_now_ns(c) - cut_ns < SOON)
         cluster_run(c, NS_PER_MS);
-    cr_expect_leq(cluster_now_ns(c) - cut_ns, LEASE_COUNTED_NS + NS_PER_MS);
+    cr_expect_leq(cluster_now_ns(c) - cut_ns, LEASE_COUNTED(LEASE_SHORT_NS) + NS_PER_MS);
     while (cluster_leader(c) == 3 && cluster_now_ns(c) - cut_ns < SOON)
         cluster_run(c, NS_PER_MS);
     cr_expect_neq(cluster_leader(c), leader);
-    cr_expect_geq(cluster_now_ns(c) - cut_ns, LEASE_GIVEN_NS - HEARTBEAT_NS);
+    cr_expect_geq(cluster_now_ns(c) - cut_ns, LEASE_GIVEN(LEASE_SHORT_NS) - HEARTBEAT_NS);
     cr_expect_leq(cluster_now_ns(c) - cut_ns, STALL_NS_MAX);
     end(c);
 }

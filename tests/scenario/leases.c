@@ -24,9 +24,10 @@ struct three {
     uint32_t leader, one, two;
 };
 
-static struct three begin(uint64_t seed)
+static struct three begin_with_lease(uint64_t seed, uint64_t lease_ns)
 {
     struct cluster_options options = cluster_calm(3, seed);
+    options.version = lease_ns == LEASE_NS ? VERSION_BELOW_LEVEL : VERSION_CURRENT;
     struct three t = {.c = cluster_new(&options)};
     t.leader = cluster_elect(t.c, SOON);
     t.one = other_than(t.leader, t.leader);
@@ -36,6 +37,11 @@ static struct three begin(uint64_t seed)
     cluster_run(t.c, NS_PER_S);
     cr_assert_eq(cluster_leader(t.c), t.leader);
     return t;
+}
+
+static struct three begin(uint64_t seed)
+{
+    return begin_with_lease(seed, LEASE_SHORT_NS);
 }
 
 static bool holds_read_lease(const struct cluster *c, uint32_t node)
@@ -71,7 +77,7 @@ static void await_sent(struct cluster *c, enum message_kind kind)
 /* Red: lease_granted() counts from the receipt (leader_on_heartbeat_ack() gives it v->now_ns). */
 Test(leases, hbsend_answers_that_came_late_do_not_prolong_the_leaders_lease)
 {
-    struct three t = begin(1);
+    struct three t = begin_with_lease(1, LEASE_NS);
     await_sent(t.c, MESSAGE_HEARTBEAT);
     uint64_t paused_ns = 950 * NS_PER_MS, sent_ns = cluster_now_ns(t.c);
     cluster_pause(t.c, t.leader, paused_ns); /* the answers wait */
@@ -85,12 +91,11 @@ Test(leases, hbsend_answers_that_came_late_do_not_prolong_the_leaders_lease)
     end(t.c);
 }
 
-/* Red: CLOCK_RATE_ERROR_PERCENT is 0. */
-Test(leases, margin_a_slow_clock_of_the_leader_is_allowed_for)
+static void check_margin_of_leader(uint64_t lease_ns)
 {
     uint64_t shortest_ns = UINT64_MAX;
     for (uint64_t seed = 1; seed <= 12; seed++) {
-        struct three t = begin(seed);
+        struct three t = begin_with_lease(seed, lease_ns);
         cluster_set_clock_rate(t.c, t.leader, -4900);
         cluster_set_clock_rate(t.c, t.one, 4900);
         cluster_set_clock_rate(t.c, t.two, 4900);
@@ -98,9 +103,9 @@ Test(leases, margin_a_slow_clock_of_the_leader_is_allowed_for)
         await_sent(t.c, MESSAGE_HEARTBEAT);
         cluster_run(t.c, NS_PER_MS);
         cluster_isolate(t.c, t.leader, true);
-        cluster_pause(t.c, t.leader, 960 * NS_PER_MS); /* or it would give up before */
+        cluster_pause(t.c, t.leader, lease_ns - 40 * NS_PER_MS); /* or it would give up before */
         uint64_t write = cluster_increment(t.c, t.one, 0), served_ns = 0;
-        cluster_run(t.c, 970 * NS_PER_MS);
+        cluster_run(t.c, lease_ns - 30 * NS_PER_MS);
         while (!cluster_is_done(t.c, write) && !cluster_failure(t.c)) {
             if (reads_as_leader(t.c, t.leader))
                 served_ns = cluster_now_ns(t.c);
@@ -112,6 +117,13 @@ Test(leases, margin_a_slow_clock_of_the_leader_is_allowed_for)
         end(t.c);
     }
     cr_expect_lt(shortest_ns, 25 * NS_PER_MS, "the other leases ended soon after");
+}
+
+/* Red: CLOCK_RATE_ERROR_PERCENT is 0. */
+Test(leases, margin_a_slow_clock_of_the_leader_is_allowed_for)
+{
+    check_margin_of_leader(LEASE_NS);
+    check_margin_of_leader(LEASE_SHORT_NS);
 }
 
 /* Red: lease_permits() returns true. */
@@ -315,7 +327,7 @@ static uint64_t be_late(void *context, uint32_t from, uint32_t to, const struct 
 /* Red: read_lease_on_grant() counts from now_ns. */
 Test(leases, send_a_grant_that_came_late_is_counted_from_the_question)
 {
-    struct three t = begin(1);
+    struct three t = begin_with_lease(1, LEASE_NS);
     struct lateness late = {t.two, MESSAGE_LEASE_GRANT, 450 * NS_PER_MS};
     struct losing more = {t.two, ANY, KIND(LEASE_ASK), 0, 1};
     cluster_delay(t.c, be_late, &late);
