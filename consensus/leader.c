@@ -297,6 +297,21 @@ bool leader_is_contradicted(const struct leader *l, const struct pvalue *decided
     return p->time_ns != decided->time_ns || !command_is_same(p->command, decided->command);
 }
 
+/* The short lease cuts read leases short, so a slow holder would lose its own more often. Measured
+ * at its reply to the heartbeat of @sent_ns, so that a crashed holder does not count. */
+static void note_holder_delay(struct leader *l, uint32_t member, uint64_t sent_ns,
+                              const struct leader_view *v)
+{
+    const struct read_holder *holder = &l->holders.at[member];
+    if (v->now_ns >= holder->until_ns)
+        return;
+    lease_length_on_wait(&l->lease_length, sent_ns, v->now_ns);
+    uint64_t slot = v->decided + 1;
+    if (slot < l->slot_sent && holder->acked < slot)
+        lease_length_on_wait(&l->lease_length, l->commanders.at[slot % WINDOW].first.at_ns,
+                             v->now_ns);
+}
+
 void leader_on_heartbeat_ack(struct leader *l, uint32_t from, const struct message *m,
                              const struct leader_view *v)
 {
@@ -319,8 +334,7 @@ void leader_on_heartbeat_ack(struct leader *l, uint32_t from, const struct messa
     count_leases(l, v->configuration);
     if (leader_confirmed_ns(l, v) > before_ns)
         l->unanswered = 0;
-    if (v->now_ns < l->holders.at[from].until_ns) /* a slow holder needs whole read leases */
-        lease_length_on_wait(&l->lease_length, sent_ns, v->now_ns);
+    note_holder_delay(l, from, sent_ns, v);
 }
 
 /* Of a time for the voters before the change and one for those after it, the earliest in play. */

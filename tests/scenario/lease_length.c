@@ -156,6 +156,19 @@ Test(lease_length, a_slow_holder_lengthens_the_lease_also_after_it_is_elected)
     end(c);
 }
 
+Test(lease_length, a_holder_that_delays_a_decision_lengthens_the_lease_unless_it_has_crashed)
+{
+    struct cluster *c = begin(5, 1, VERSION_CURRENT);
+    cluster_crash(c, 4);
+    cr_assert(finishes(c, cluster_increment(c, 0, 0), SOON));
+    cr_expect_eq(next_length_ns(c), LEASE_SHORT_NS);
+    struct losing acks = {1, ANY, KIND(LEASE_ACK), 0, 0};
+    cluster_filter(c, lose, &acks);
+    cr_assert(finishes(c, cluster_increment(c, 0, 0), SOON));
+    cr_expect_eq(next_length_ns(c), LEASE_NS);
+    end(c);
+}
+
 Test(lease_length, a_lost_heartbeat_lengthens_the_lease_only_if_the_majority_needs_it)
 {
     struct cluster *c = begin(3, 1, VERSION_CURRENT);

@@ -323,7 +323,8 @@ static uint32_t bound_to(const struct cluster *c, struct ballot ballot, uint64_t
 void observe_serving(struct cluster *c, const struct sim_node *n, const struct paxos_view *v)
 {
     uint32_t voters = check_governing(c, v->decided + 1);
-    if (!configuration_is_majority(bound_to(c, v->ballot, 1), voters))
+    uint64_t counted_ns = left_ns(v->serving_until_ns, node_clock_ns(c, n));
+    if (!configuration_is_majority(bound_to(c, v->ballot, counted_ns + 1), voters))
         cluster_fail(c, "lease: node %u serves, its voters are not bound to it", n->index);
 }
 
