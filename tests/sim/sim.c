@@ -5,7 +5,7 @@
  *   sim --seed X [--count N]             N histories from seed X on
  *   sim --seconds S [--seed X]           as many as fit
  *   sim --profile swarm|dense|crash|network|lease|delay|burst|members|snapshots|
- *                 reads|unheard|reborn|suspended|learners|
+ *                 reads|unheard|reborn|suspended|learners|stops|
  *                 held-crash|held-leaders|held-members|held-minority|
  *                 arbiter|arbiter-held|arbiter-members|distant|distant-reads
  *   sim --profile delegated-NAME         the profile NAME, in which followers decide slots too
@@ -63,6 +63,7 @@ enum fault {
     DELAY_REPORTS,   /* reports arrive late, perhaps under the next leader */
     MINORITY,        /* instead of all others: only a minority is faulty, and calls must go on */
     ARBITER,         /* from the start on: two data voters and an arbiter; long absences */
+    STOP,            /* one or two nodes stop or restart cleanly */
     FAULTS
 };
 
@@ -110,6 +111,9 @@ static const struct profile profiles[] = {
          1 << CUT_ONE_WAY,
      true, 300 * NS_PER_MS},
     {"suspended", 1 << SUSPEND | 1 << ISOLATE | 1 << HAND_OVER | 1 << CRASH, true, 300 * NS_PER_MS},
+    {"stops",
+     1U << STOP | 1 << HAND_OVER | 1 << ISOLATE | 1 << CUT_ONE_WAY | 1 << MUFFLE | 1 << PAUSE_HOLDER,
+     true, 200 * NS_PER_MS},
     {"held-crash", HELD_FAULTS | 1 << CRASH | 1 << CRASH_ALL | 1 << SLOW_DISK, true,
      60 * NS_PER_MS},
     {"held-leaders",
@@ -851,6 +855,25 @@ static void destroy_one(struct history *h)
         cluster_lose(h->c, node);
 }
 
+/* A node that is cut off after its notice misses changes, but its clients continue to read. */
+static void stop(struct history *h, uint32_t first, uint32_t second)
+{
+    const uint32_t nodes[] = {first, second};
+    uint32_t count = first != second && coin(h, 3) ? 2 : 1;
+    for (uint32_t i = 0; i < count; i++) {
+        cluster_begin_stop(h->c, nodes[i]);
+        cluster_run(h->c, prng_below(&h->prng, 20 * NS_PER_MS));
+    }
+    if (coin(h, 3))
+        cluster_isolate(h->c, first, true);
+    for (uint32_t i = 0; i < count; i++) {
+        cluster_run(h->c, prng_below(&h->prng, 300 * NS_PER_MS));
+        cluster_crash(h->c, nodes[i]);
+        if (!coin(h, 4))
+            cluster_restart(h->c, nodes[i]);
+    }
+}
+
 static void inject(struct history *h, enum fault fault)
 {
     struct prng *r = &h->prng;
@@ -880,6 +903,9 @@ static void inject(struct history *h, enum fault fault)
         break;
     case HAND_OVER:
         cluster_hand_over(h->c, node);
+        break;
+    case STOP:
+        stop(h, node, other);
         break;
     case WALL:
         cluster_jump_wall(h->c, node,

@@ -1,7 +1,7 @@
 """A host that stops or restarts gives up its read lease, its leadership and its claims first."""
 import errno, os, re, signal, time
 
-from harness import check, test, wait_until
+from harness import check, holder_of, test, wait_until
 from test_draining import check_files, check_no_loss_is_reported, others, write_files
 
 FILES = 5
@@ -71,9 +71,13 @@ def a_stop_gives_the_lease_back_and_serves_nothing_stale(c):
 def a_restart_yields_the_claims(c):
     k, leader = c.follower(), c.leader()
     write_files(c.claim(k, "d"), FILES)
-    signal_and_await(c, k, signal.SIGUSR2, "ends_for_the_next")
-    c.kill(k)
-    check_files(c.mnt(leader, "d"), FILES)
+    holder = holder_of(c.pid(k))
+    os.kill(holder, signal.SIGSTOP) # no next daemon can yield them
+    try:
+        signal_and_await(c, k, signal.SIGUSR2, "ends_for_the_next")
+        check_files(c.mnt(leader, "d"), FILES)
+    finally:
+        os.kill(holder, signal.SIGCONT)
+    check_files(c.mnt(k, "d"), FILES)
     check(metric(c, leader, "terms_ended_total") == 0, "the claims had to be ended by another host")
-    c.start(k)
     check_no_loss_is_reported(c)

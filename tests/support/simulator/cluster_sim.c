@@ -739,6 +739,14 @@ void cluster_hand_over(struct cluster *c, uint32_t node)
     node_step(c, &c->nodes[node], &e);
 }
 
+void cluster_begin_stop(struct cluster *c, uint32_t node)
+{
+    if (!c->nodes[node].up || c->nodes[node].paused_until_ns > c->now_ns)
+        return;
+    cluster_trace(c, "node %u begins to stop", node);
+    node_step(c, &c->nodes[node], &(struct event){.kind = EVENT_STOP});
+}
+
 void cluster_jump_wall(struct cluster *c, uint32_t node, int64_t ns)
 {
     c->nodes[node].wall_offset_ns += ns;

@@ -159,6 +159,7 @@ void cluster_hang_store(struct cluster *c, uint32_t node,
 void cluster_set_distant_reads(struct cluster *c, uint32_t node, enum distant_reads setting);
 void cluster_hand_over(struct cluster *c, uint32_t node);
 void cluster_set_version(struct cluster *c, uint32_t node, enum sim_version version);
+void cluster_begin_stop(struct cluster *c, uint32_t node); /* it runs until cluster_crash() */
 void cluster_jump_wall(struct cluster *c, uint32_t node, int64_t ns);
 /* No more loss, duplication, spikes. */
 void cluster_calm_network(struct cluster *c);
