@@ -59,11 +59,11 @@ enum recall_step recall_next(struct recall *r, const struct recalled *t, uint64_
         t->silent_ns >= RECALL_PATIENCE_NS ? RECALL_LITTLE_NS : RECALL_PATIENCE_NS;
     if (!t->is_wanted)
         return submit(entry, RECALL_WANT, now_ns);
-    if (t->is_after_election && t->silent_ns >= RECALL_SILENCE_NS)
-        return submit(entry, has_fresh_result(entry, t, now_ns) ? RECALL_END : RECALL_WANT, now_ns);
     bool may_restart = t->away_ns > 0 && t->away_ns < RECALL_RESTART_NS && !entry->has_reconnected;
     if (now_ns - entry->progress_ns >= patience_ns && !may_restart)
         return submit(entry, RECALL_END, now_ns);
+    if (t->is_after_election && t->silent_ns >= RECALL_SILENCE_NS)
+        return submit(entry, has_fresh_result(entry, t, now_ns) ? RECALL_END : RECALL_WANT, now_ns);
     bool is_due = now_ns - entry->submitted_ns >= RECALL_AGAIN_NS;
     return is_due ? submit(entry, RECALL_WANT, now_ns) : RECALL_WAIT;
 }

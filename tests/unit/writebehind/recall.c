@@ -146,3 +146,12 @@ Test(recall, a_slow_host_that_is_not_silent_keeps_its_time)
     t.silent_ns = RECALL_SILENCE_NS - 1;
     cr_expect_geq(ended_after_ms(t, 3000), 1000);
 }
+
+Test(recall, a_caller_that_polls_twice_a_second_also_ends_the_generation)
+{
+    struct recalled t = {.is_wanted = true, .is_after_election = true};
+    t.away_ns = t.silent_ns = RECALL_RESTART_NS;
+    cr_expect_eq(next(t), RECALL_WANT);
+    now_ns += NS_PER_S / 2;
+    cr_expect_eq(next(t), RECALL_END);
+}
