@@ -75,7 +75,7 @@ enum event_kind {
     EVENT_RECOVERED, /* a command that this node first submitted after its restart is decided, so
                         the acceptor may promise again (witness.h) */
     EVENT_STOP,      /* the process will exit: give up the read lease and the leadership for the
-                        rest of this incarnation (departures.h). The node still votes */
+                        rest of this incarnation (links/departures.h). The node still votes */
 };
 
 struct event {

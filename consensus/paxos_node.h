@@ -4,7 +4,7 @@
 
 #include "consensus/acceptor.h"
 #include "consensus/arbiter_base.h"
-#include "consensus/departures.h"
+#include "consensus/links/departures.h"
 #include "consensus/detector.h"
 #include "consensus/leader.h"
 #include "consensus/links/comparison.h"

@@ -1,4 +1,4 @@
-/* A clean stop or restart on the simulated cluster (consensus/departures.h). */
+/* A clean stop or restart on the simulated cluster (consensus/links/departures.h). */
 #include "consensus/read_lease.h"
 #include "tests/scenario/scenario.h"
 

@@ -1,4 +1,4 @@
-#include "consensus/departures.h"
+#include "consensus/links/departures.h"
 
 #define REPEAT_NS   (100 * NS_PER_MS)
 #define STOPPING_NS (3 * REPEAT_NS)

@@ -1,12 +1,12 @@
-/* consensus/departures.h: the members that are about to stop or restart.
+/* consensus/links/departures.h: the members that are about to stop or restart.
  *
  * A member that exited with a read lease would delay all decisions until the lease expired. After
  * EVENT_STOP it therefore serves no local read, and then sends a notice: a lease_ack for all future
  * slots. The notice holds for the rest of its incarnation, at any ballot. All members receive it,
  * because the next leader may inherit the lease after its holder has exited. A lost notice costs
  * only the wait for the lease. Pure. */
-#ifndef CONSENSUS_DEPARTURES_H
-#define CONSENSUS_DEPARTURES_H
+#ifndef CONSENSUS_LINKS_DEPARTURES_H
+#define CONSENSUS_LINKS_DEPARTURES_H
 
 #include "consensus/read_lease.h"
 
