@@ -182,7 +182,6 @@ void node_init(struct node *n)
     n->pending_space.host = n->recalls.host = n->permit.host = h;
     n->permit.recalls = n->changes.recalls = n->promotion.recalls = &n->recalls;
     n->returned = (struct returned){.host = h, .recalls = &n->recalls};
-    n->recalls.returned = &n->returned;
     n->backups.end_terms = returned_are_applied;
     n->backups.context = &n->returned;
     n->tree_streams.backups = &n->backups;

@@ -9,7 +9,6 @@
 #include "base/log.h"
 #include "fs/store/read/claim_query.h"
 #include "node/host/roster.h"
-#include "node/writebehind/returned.h"
 
 /* ---- one claim generation ---- */
 
@@ -27,6 +26,16 @@ static void note_silence(const struct host *h, uint64_t node, struct recalled *t
         peer.last_received_ns > h->started_ns ? peer.last_received_ns : h->started_ns;
     t->silent_ns = peer.relayed_by || heard_ns > now_ns ? 0 : now_ns - heard_ns;
     t->away_ns = peer.connected ? 0 : now_ns - peer.missed_ns;
+}
+
+/* Whether @generation is known to have begun under the current leader, so that none of its
+ * confirmed changes can have been forgotten. */
+static bool is_after_election(const struct recalls *r, uint64_t generation)
+{
+    const struct host *h = r->host;
+    bool has_leader = h->driver && driver_view(h->driver)->leader != 0;
+    return h->membership.level >= LEVEL_FOURTH && has_leader && r->election.count == h->elections &&
+           generation > r->election.last;
 }
 
 /* A command in flight. */
@@ -65,7 +74,7 @@ static void recall(struct recalls *r, const struct host_term *t, uint64_t dir)
     const struct host *h = r->host;
     bool is_own = t->node == h->config.node_id;
     struct recalled recalled = {.term = t->number, .ahead = t->ahead, .is_wanted = t->wanted != 0};
-    recalled.is_after_election = returned_is_after_election(r->returned, t->number);
+    recalled.is_after_election = is_after_election(r, t->number);
     if (!is_own)
         note_silence(h, t->node, &recalled);
     const struct fs_command want = {

@@ -22,10 +22,13 @@ struct recalls_term {
 
 struct recalls {
     struct host *host;
-    const struct returned *returned;
     _Atomic bool waits; /* a call waits, so each commit must wake the loop */
     struct recall recall;
     uint32_t wanted_level; /* see recalls_want_level() */
+    struct {               /* set by returned_tick() after each election */
+        uint64_t count;    /* as in struct host */
+        uint64_t last;     /* the newest generation that may have begun before it; 0: none */
+    } election;
 
     /* For reports. */
     uint32_t count;

@@ -21,10 +21,10 @@ void returned_tick(void *returned)
     if (r->is_reading && !atomic_exchange(&r->is_read, false))
         return;
     if (r->is_reading && r->read_error == 0) {
-        r->elections = r->read_elections;
-        r->last = r->read_last;
+        r->recalls->election.count = r->read_elections;
+        r->recalls->election.last = r->read_last;
     }
-    r->is_reading = r->elections != h->elections && h->stop_phase == STOP_NOT;
+    r->is_reading = r->recalls->election.count != h->elections && h->stop_phase == STOP_NOT;
     if (!r->is_reading)
         return;
     r->read_elections = h->elections;
@@ -37,9 +37,9 @@ bool returned_are_applied(void *returned, uint64_t *last)
     struct returned *r = returned;
     if (r->host->membership.level < LEVEL_FOURTH)
         return recalls_end(r->recalls, last);
-    if (r->elections != r->host->elections)
+    if (r->recalls->election.count != r->host->elections)
         return false;
-    *last = r->last;
+    *last = r->recalls->election.last;
     return *last == 0 || recalls_end(r->recalls, last);
 }
 
@@ -47,20 +47,12 @@ bool returned_are_in_doubt(struct returned *r)
 {
     struct store_reader *reader;
     struct claims terms;
-    if (r->elections != r->host->elections || store_look(r->host->store, &reader) < 0)
+    if (r->recalls->election.count != r->host->elections || store_look(r->host->store, &reader) < 0)
         return true;
     int rc = store_claims(reader, &terms);
     store_look_end(reader);
     for (uint32_t i = 0; rc == 0 && i < terms.count; i++)
-        if (!terms.terms[i].is_over && terms.terms[i].number <= r->last)
+        if (!terms.terms[i].is_over && terms.terms[i].number <= r->recalls->election.last)
             return true;
     return rc != 0;
-}
-
-bool returned_is_after_election(const struct returned *r, uint64_t generation)
-{
-    const struct host *h = r->host;
-    bool has_leader = h->driver && driver_view(h->driver)->leader != 0;
-    return h->membership.level >= LEVEL_FOURTH && has_leader && r->elections == h->elections &&
-           generation > r->last;
 }

@@ -16,8 +16,6 @@
 struct returned {
     struct host *host;
     struct recalls *recalls;
-    uint64_t elections; /* the election that `last` belongs to, as counted in struct host */
-    uint64_t last;      /* the newest generation that may have begun before it; 0: none */
 
     /* The read that follows each election. */
     struct request read;
@@ -36,8 +34,5 @@ bool returned_are_applied(void *returned, uint64_t *last);
 /* Returns true if a generation that began before the latest election may still be open. Recalls
  * nothing. */
 bool returned_are_in_doubt(struct returned *r);
-/* Returns true if @generation is known to have begun under the current leader, so that none of its
- * confirmed changes can have been forgotten. */
-bool returned_is_after_election(const struct returned *r, uint64_t generation);
 
 #endif
