@@ -60,11 +60,15 @@ static int begin(struct store_reader *r)
                          : r->txn     ? mdb_txn_renew(r->txn)
                                       : mdb_txn_begin(r->s->env, NULL, MDB_RDONLY, &r->txn));
     r->is_open = rc == 0;
-    if (rc)
+    if (rc) {
         pthread_rwlock_unlock(&r->s->swap);
-    else
-        guard_begin(r->txn);
-    return rc;
+        return rc;
+    }
+    guard_begin(r->txn);
+    if (r->commit != mdb_txn_id(r->txn))
+        r->slot = 0;
+    r->commit = mdb_txn_id(r->txn);
+    return 0;
 }
 
 int store_reader_new(struct store *s, struct store_reader **out)
@@ -144,6 +148,7 @@ void reader_detach_all(struct store *s)
         if (r->txn)
             mdb_txn_abort(r->txn);
         r->txn = NULL;
+        r->slot = 0; /* the next environment reuses the IDs */
     }
 }
 

@@ -229,7 +229,7 @@ int store_reader_new(struct store *s, struct store_reader **out);
 void store_reader_free(struct store_reader *r);
 int store_read_begin(struct store_reader *r);
 /* The slot of the snapshot (0: it cannot be read); between begin and end. */
-uint64_t store_read_slot(const struct store_reader *r);
+uint64_t store_read_slot(struct store_reader *r);
 void store_read_end(struct store_reader *r);
 /* A reader for one look alone, begun already. 0 or -errno. */
 int store_look(struct store *s, struct store_reader **out);

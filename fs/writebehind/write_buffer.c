@@ -557,7 +557,7 @@ void write_buffer_reader_free(struct write_buffer_reader *r)
 }
 
 /* The buffer's snapshot is open. */
-static int combine(struct write_buffer_reader *r, const struct store_reader *store, bool *is_valid)
+static int combine(struct write_buffer_reader *r, struct store_reader *store, bool *is_valid)
 {
     struct claims claims;
     struct write_buffer_extent extent;

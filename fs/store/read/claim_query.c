@@ -5,7 +5,7 @@
 #include "base/assert.h"
 #include "fs/store/reader.h"
 
-bool store_may_be_claimed(const struct store_reader *r)
+bool store_may_be_claimed(struct store_reader *r)
 {
     /* An overlay exists only while this host has an open claim generation. */
     if (r->s->over)

@@ -8,7 +8,7 @@
 #include "fs/store/read/pending.h"
 
 /* A fast check. False: no claim generation is open in this snapshot. */
-bool store_may_be_claimed(const struct store_reader *r);
+bool store_may_be_claimed(struct store_reader *r);
 /* Reads the claim generations of this snapshot. Returns 0, -EBADMSG or -errno. */
 int store_claims(const struct store_reader *r, struct claims *claims);
 /* Returns 1 and sets @by if an inode of @set (not counting its children) belongs to a generation

@@ -174,11 +174,10 @@ static uint64_t advance(struct prefetch *p, struct position first, struct positi
     return window;
 }
 
-void prefetch_read(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t first,
-                   uint64_t last)
+void prefetch_following(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t first,
+                        uint64_t last)
 {
     s = overlay_base(s, &txn);
-    prefetch_chunks(s, txn, data, first, last);
     struct selection ahead = {.first = {data, last + 1}, .last = {UINT64_MAX, UINT64_MAX}};
     pthread_mutex_lock(&s->prefetch->lock);
     ahead.count = advance(s->prefetch, (struct position){data, first},
@@ -186,4 +185,11 @@ void prefetch_read(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t 
     pthread_mutex_unlock(&s->prefetch->lock);
     if (ahead.count > 0)
         request_all(s, txn, ahead);
+}
+
+void prefetch_read(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t first,
+                   uint64_t last)
+{
+    prefetch_chunks(s, txn, data, first, last);
+    prefetch_following(s, txn, data, first, last);
 }

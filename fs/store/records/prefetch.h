@@ -17,6 +17,9 @@ void prefetch_chunks(const struct store *s, MDB_txn *txn, uint64_t data, uint64_
  * order of their creation, also gets the chunks that follow. */
 void prefetch_read(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t first,
                    uint64_t last);
+/* As prefetch_read(), but requests only the chunks that follow. */
+void prefetch_following(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t first,
+                        uint64_t last);
 /* Up to @count of these chunks are about to be deleted. Requests only the pages whose headers LMDB
  * must read to free them. */
 void prefetch_removal(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t first,

@@ -139,6 +139,8 @@ struct store_reader {
     struct frozen *frozen;            /* NULL, or where `txn` is borrowed from */
     MDB_txn *own;                     /* the reader's own transaction meanwhile */
     struct store_reader *prev, *next; /* of s->readers */
+    /* LMDB's ID of the snapshot, or 0 in a view; the slot of that snapshot, or 0 if not read yet. */
+    uint64_t commit, slot;
 };
 
 /* The one border where LMDB's codes become -errno. MDB_NOTFOUND is -ENOENT. */

@@ -146,6 +146,25 @@ Test(store_import, can_be_done_again)
     cr_expect_neq(store_fixture_find(&f, "/more"), 0);
 }
 
+static void expect_current_slot(struct store_reader *reader)
+{
+    cr_assert_eq(store_read_begin(reader), 0);
+    cr_expect_eq(store_read_slot(reader), store_applied(f.store));
+    store_read_end(reader);
+}
+
+/* Two imported environments have the same transaction IDs. */
+Test(store_import, a_reader_has_the_slot_of_each_new_environment_and_commit)
+{
+    store_fixture_install(&f, &donor);
+    expect_current_slot(f.reader);
+    made(op_create(&donor, ROOT, "more", 0644, 0));
+    store_fixture_install(&f, &donor);
+    expect_current_slot(f.reader);
+    made(op_create(&f, ROOT, "last", 0644, 0));
+    expect_current_slot(f.reader);
+}
+
 Test(store_import, of_an_older_state_is_refused)
 {
     struct store_import *i;
