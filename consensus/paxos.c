@@ -525,9 +525,19 @@ static void acknowledge(struct paxos *p)
         read_lease_acknowledge(&p->lease, &p->held, p->replica.decided, to, &p->box);
 }
 
+static void announce_departure(struct paxos *p)
+{
+    if (p->box.others == 0 || !departures_take_notice(&p->departures, p->following, p->now_ns))
+        return;
+    struct message m = {
+        .kind = MESSAGE_LEASE_ACK,
+        .lease_ack = {.ballot = p->following, .life = p->config.life, .through = READ_ACKED_ALL}};
+    outbox_send(&p->box, p->box.others, &m);
+}
+
 static void on_flush(struct paxos *p)
 {
-    departures_announce(&p->departures, p->following, p->config.life, p->now_ns, &p->box);
+    announce_departure(p);
     if (paxos_leads(p)) {
         flush_leader(p);
     } else if (p->config.is_arbiter) {

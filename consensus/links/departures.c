@@ -5,18 +5,15 @@
 #define RECENT_NS   (2 * NS_PER_S) /* the start of a daemon, and the silence of its acceptor */
 
 /* A leader of release 0.12.0 or older accepts a notice only at its own ballot. */
-void departures_announce(struct departures *d, struct ballot ballot, uint64_t life, uint64_t now_ns,
-                         struct outbox *o)
+bool departures_take_notice(struct departures *d, struct ballot ballot, uint64_t now_ns)
 {
-    if (!d->is_stopping || ballot_is_bottom(ballot) || o->others == 0)
-        return;
+    if (!d->is_stopping || ballot_is_bottom(ballot))
+        return false;
     if (now_ns < d->repeat_ns && ballot_cmp(ballot, d->announced) == 0)
-        return;
+        return false;
     d->announced = ballot;
     d->repeat_ns = now_ns + REPEAT_NS;
-    struct message m = {.kind = MESSAGE_LEASE_ACK,
-                        .lease_ack = {.ballot = ballot, .life = life, .through = READ_ACKED_ALL}};
-    outbox_send(o, o->others, &m);
+    return true;
 }
 
 void departures_on_notice(struct departures *d, uint32_t from, struct departure notice)

@@ -8,7 +8,7 @@
 #ifndef CONSENSUS_LINKS_DEPARTURES_H
 #define CONSENSUS_LINKS_DEPARTURES_H
 
-#include "consensus/read_lease.h"
+#include "consensus/paxos.h"
 
 struct departures {
     bool is_stopping;        /* this node has had EVENT_STOP */
@@ -22,9 +22,8 @@ struct departures {
     uint32_t recent;        /* includes the members that may be in the silence after a restart */
 };
 
-/* Sends this node's notice if it is due. @ballot is the ballot that the node follows. */
-void departures_announce(struct departures *d, struct ballot ballot, uint64_t life, uint64_t now_ns,
-                         struct outbox *o);
+/* Returns true if this node must send its notice now. @ballot is the ballot that it follows. */
+bool departures_take_notice(struct departures *d, struct ballot ballot, uint64_t now_ns);
 void departures_on_notice(struct departures *d, uint32_t from, struct departure notice);
 void departures_on_tick(struct departures *d, uint64_t now_ns);
 /* Whether the incarnation @life of @node has given its read lease back. */
