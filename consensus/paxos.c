@@ -527,7 +527,7 @@ static void acknowledge(struct paxos *p)
 
 static void announce_departure(struct paxos *p)
 {
-    if (p->box.others == 0 || !departures_take_notice(&p->departures, p->following, p->now_ns))
+    if (!p->box.others || !departures_take_notice(&p->departures, p->following.round, p->now_ns))
         return;
     struct message m = {
         .kind = MESSAGE_LEASE_ACK,

@@ -5,13 +5,13 @@
 #define RECENT_NS   (2 * NS_PER_S) /* the start of a daemon, and the silence of its acceptor */
 
 /* A leader of release 0.12.0 or older accepts a notice only at its own ballot. */
-bool departures_take_notice(struct departures *d, struct ballot ballot, uint64_t now_ns)
+bool departures_take_notice(struct departures *d, uint64_t round, uint64_t now_ns)
 {
-    if (!d->is_stopping || ballot_is_bottom(ballot))
+    if (!d->is_stopping || round == 0)
         return false;
-    if (now_ns < d->repeat_ns && ballot_cmp(ballot, d->announced) == 0)
+    if (now_ns < d->repeat_ns && round == d->announced)
         return false;
-    d->announced = ballot;
+    d->announced = round;
     d->repeat_ns = now_ns + REPEAT_NS;
     return true;
 }
