@@ -285,7 +285,8 @@ static void on_wake(void *node)
 static void on_burst_end(uv_check_t *handle)
 {
     struct node *n = handle->data;
-    if (is_time(&n->host, WITH_CORE))
+    if (is_time(&n->host, WITH_CORE) &&
+        !waker_await_event(&n->host.waker, driver_flush_wait_ns(n->host.driver)))
         driver_flush(n->host.driver);
 }
 

@@ -9,7 +9,9 @@
 #include "base/log.h"
 #include "fs/writebehind/send_delay.h"
 #include "fs/writebehind/sync_delay.h"
+#include "node/engine/gathering.h"
 #include "node/engine/held.h"
+#include "node/engine/lock_pairs.h"
 
 struct driver {
     struct paxos *paxos;
@@ -28,6 +30,11 @@ struct driver {
     struct sync_delay delay;          /* records since the last commit */
     struct sync_delay unsent;         /* votes since the delayed messages last left */
     struct send_delay fan_out;
+    struct gathering gathering;
+    struct lock_pairs pairs;
+    uint64_t batch_first; /* slot of the first vote in `unsent` */
+    uint64_t synchronous; /* highest slot with a vote that is not for a write-behind change */
+    uint64_t announced;   /* the slot of the last `decided` message */
     struct paxos_view view;
     struct peer_message outgoing;
     struct effects effects; /* large: last */
@@ -80,8 +87,13 @@ static bool is_reported(const struct driver *d, const struct command *command)
 /* The members for which @m may wait until the current batch of votes ends. */
 static uint32_t may_wait(const struct driver *d, const struct message *m)
 {
+    bool is_batch_open = d->unsent.votes > 0 && !d->unsent.is_urgent;
     if (m->kind == MESSAGE_LEASE_ACK) /* only the decision needs it */
-        return d->unsent.votes > 0 && !d->unsent.is_urgent ? UINT32_MAX : 0;
+        return is_batch_open ? UINT32_MAX : 0;
+    if (m->kind == MESSAGE_P2B) /* after an early sync; travels with that lease_ack */
+        return is_batch_open && m->p2b.count && m->p2b.slots[0] >= d->batch_first ? UINT32_MAX : 0;
+    if (m->kind == MESSAGE_DECIDED) /* it would take the delayed proposals with it */
+        return is_batch_open && d->synchronous <= d->announced ? UINT32_MAX : 0;
     if (m->kind != MESSAGE_P2A || !is_reported(d, m->p2a.pvalues[0].command))
         return 0;
     return ~send_delay_needed(&d->fan_out, &d->view.configuration, d->self, m);
@@ -92,6 +104,8 @@ static void send_now(struct driver *d, uint32_t to, const struct message *m)
     d->outgoing.kind = PEER_PAXOS;
     d->outgoing.paxos = *m;
     transport_send_some_later(d->edges.transport, to, may_wait(d, m), &d->outgoing);
+    if (m->kind == MESSAGE_DECIDED)
+        d->announced = m->decided.through;
 }
 
 static void perform_send(struct driver *d, const struct send *send)
@@ -173,6 +187,7 @@ static void perform_decide(struct driver *d, const struct pvalue *decided)
     advance_logged(d);
     if (d->edges.store_thread)
         store_thread_apply(d->edges.store_thread, decided, d->persisted);
+    gathering_add(&d->gathering, decided->command, d->node);
 }
 
 static void perform_persist(struct driver *d, const struct persist *persist)
@@ -185,10 +200,14 @@ static void perform_persist(struct driver *d, const struct persist *persist)
     wal_thread_append(d->edges.wal_thread, persist);
     if (persist->kind == PERSIST_ACCEPT && is_reported(d, persist->pvalue.command)) {
         sync_delay_add(&d->delay, persist->pvalue.command, d->now_ns);
+        if (d->unsent.votes == 0)
+            d->batch_first = persist->pvalue.slot;
         sync_delay_add(&d->unsent, persist->pvalue.command, d->now_ns);
         d->delay.is_urgent |= sync_delay_is_ended_by(persist->pvalue.command);
     } else if (persist->kind != PERSIST_DECIDED || persist->must_last) {
         d->delay.is_urgent = d->unsent.is_urgent = true;
+        if (persist->kind == PERSIST_ACCEPT && persist->pvalue.slot > d->synchronous)
+            d->synchronous = persist->pvalue.slot;
     }
     d->persisted = persist->number;
 }
@@ -234,6 +253,7 @@ static void perform(struct driver *d, const struct effect *e)
         perform_decide(d, &e->decide);
         break;
     case EFFECT_READ_READY:
+        gathering_on_read(&d->gathering);
         d->edges.on_read_ready(d->edges.context, e->read_ready.read, e->read_ready.slot);
         break;
     case EFFECT_FETCH: /* the log thread reads behind all appended so far: `after` is kept */
@@ -261,6 +281,20 @@ static void begin_after(struct driver *d, uint64_t slot)
     wal_thread_collect(d->edges.wal_thread, slot);
 }
 
+static void update_delays(struct driver *d, const struct event *event)
+{
+    lock_pairs_on_event(&d->pairs, event);
+    if (event->kind == EVENT_TICK) {
+        gathering_on_tick(&d->gathering);
+    } else if (event->kind == EVENT_READ) {
+        gathering_on_read(&d->gathering);
+    } else if (event->kind == EVENT_MESSAGE && event->message.message->kind == MESSAGE_HELD) {
+        const struct message *m = event->message.message;
+        send_delay_on_report(&d->fan_out, &d->view.configuration, d->self, event->message.from,
+                             m->held.through, m->held.is_synced);
+    }
+}
+
 static void step(struct driver *d, struct event *event)
 {
     event->now_ns = d->now_ns = clock_now_ns();
@@ -269,10 +303,7 @@ static void step(struct driver *d, struct event *event)
     if (event->kind == EVENT_MESSAGE)
         history_on_message(d->edges.history, event->message.from, event->message.message,
                            d->now_ns);
-    if (event->kind == EVENT_MESSAGE && event->message.message->kind == MESSAGE_HELD)
-        send_delay_on_report(&d->fan_out, &d->view.configuration, d->self, event->message.from,
-                             event->message.message->held.through,
-                             event->message.message->held.is_synced);
+    update_delays(d, event);
     paxos_step(d->paxos, event, &d->effects);
     if (d->edges.mirror)
         wal_mirror_on_step(d->edges.mirror, &d->effects);
@@ -287,7 +318,7 @@ static void step(struct driver *d, struct event *event)
         d->edges.on_view(d->edges.context, &d->view); /* first: see reads_is_current() */
     for (uint32_t i = 0; i < d->effects.count; i++)
         perform(d, &d->effects.list[i]);
-    if (d->edges.store_thread)
+    if (gathering_take(&d->gathering) && d->edges.store_thread)
         store_thread_commit(d->edges.store_thread);
     effects_clear(&d->effects);
 }
@@ -327,6 +358,11 @@ void driver_flush(struct driver *d)
         transport_send_delayed(d->edges.transport);
     if (sync_delay_take(&d->delay, d->now_ns))
         wal_thread_commit(d->edges.wal_thread);
+}
+
+uint64_t driver_flush_wait_ns(const struct driver *d)
+{
+    return lock_pairs_wait_ns(&d->pairs, clock_now_ns());
 }
 
 void driver_on_durable(struct driver *d, uint64_t number)

@@ -59,6 +59,8 @@ void driver_step(struct driver *d, struct event *event);
 /* End of a burst. The sync of votes for write-behind changes may be left to a later one
  * (fs/writebehind/sync_delay.h). */
 void driver_flush(struct driver *d);
+/* The time for which driver_flush() is better postponed (lock_pairs.h); usually 0. */
+uint64_t driver_flush_wait_ns(const struct driver *d);
 /* The log is durable through PERSIST @number: held messages leave. */
 void driver_on_durable(struct driver *d, uint64_t number);
 /* The log thread read decided slots for member @to; takes the command references. @slot_first: the

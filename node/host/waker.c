@@ -52,6 +52,13 @@ void waker_sleep(struct waker *w)
     uv_update_time(loop);
 }
 
+bool waker_await_event(struct waker *w, uint64_t wait_ns)
+{
+    struct pollfd events = {.fd = uv_backend_fd(w->handle.loop), .events = POLLIN};
+    struct timespec timeout = {.tv_nsec = (long)wait_ns};
+    return wait_ns > 0 && ppoll(&events, 1, &timeout, NULL) > 0;
+}
+
 void waker_stand_in(struct waker *w, bool (*work)(void *context))
 {
     bool is_done = false;

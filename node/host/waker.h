@@ -38,6 +38,9 @@ void waker_wake(struct waker *w);
 /* Loop thread, from a uv_prepare_t: waits for the next event or timer, which libuv then handles.
  * Other threads can stand in only during this call. */
 void waker_sleep(struct waker *w);
+/* Loop thread: waits up to @wait_ns, which is too short for libuv's timers, until the loop has an
+ * event for its next turn. Returns false if there is none, or if @wait_ns is 0. */
+bool waker_await_event(struct waker *w, uint64_t wait_ns);
 /* Calls @work on this thread in place of the sleeping loop. Wakes the loop if it is not asleep, or
  * if @work returns false or leaves libuv something to do. The caller must hold no lock. */
 void waker_stand_in(struct waker *w, bool (*work)(void *context));

@@ -9,6 +9,7 @@
 #include "fs/command.h"
 #include "fs/writebehind/sync_delay.h"
 #include "node/engine/driver.h"
+#include "node/engine/gathering.h"
 
 enum { SELF = 1, OTHER = 2, EVENTS_MAX = 64 };
 
@@ -365,6 +366,27 @@ static void flush(void)
     driver_flush(d);
 }
 
+Test(driver, another_hosts_stream_goes_to_the_store_with_the_next_tick_or_read)
+{
+    static uint8_t bytes[KIB];
+    uint64_t slot = 10;
+    command.node = OTHER;
+    command.bytes = bytes;
+    command.size = (uint32_t)fs_command_encode(&(struct fs_command){.op = FS_WRITE, .ino = 5},
+                                               bytes, sizeof bytes);
+    for (int i = 0; i < GATHERING_STREAM + 2; i++) {
+        want_decide(++slot);
+        flush();
+    }
+    cr_expect_str_eq(done, "apply 20");
+    step();
+    cr_expect_str_eq(done, "commit 2");
+    want_decide(++slot);
+    flush();
+    driver_step(d, &(struct event){.kind = EVENT_READ, .read = 1});
+    cr_expect_str_eq(done, "apply 21, commit 1");
+}
+
 Test(driver, decided_slots_alone_are_given_and_what_the_log_lacks_is_said)
 {
     view.decided = 12;
@@ -488,6 +510,36 @@ Test(driver, a_sync_request_is_synced_immediately_and_leaves_messages_delayed)
     now_ns += SYNC_DELAY_NS;
     flush();
     cr_expect_eq(delayed_sends, 1);
+}
+
+static bool is_delayed(struct message m)
+{
+    want((struct effect){.kind = EFFECT_SEND, .send = {.to = 2, .message = m}});
+    flush();
+    return sent_later != 0;
+}
+
+Test(driver, a_p2b_waits_only_for_the_batch_of_its_own_slot)
+{
+    uint64_t slot = 11;
+    const struct message p2b = {.kind = MESSAGE_P2B, .p2b = {.count = 1, .slots = &slot}};
+    vote_for_change();
+    cr_expect(is_delayed(p2b));
+    now_ns += SYNC_DELAY_NS;
+    flush();
+    cr_expect_not(is_delayed(p2b));
+    vote_for_change();
+    cr_expect_not(is_delayed(p2b));
+}
+
+Test(driver, the_decision_of_a_synchronous_command_does_not_wait_for_a_batch)
+{
+    reports_votes = false;
+    vote_for_change();
+    reports_votes = true;
+    vote_for_change();
+    cr_expect_not(is_delayed((struct message){.kind = MESSAGE_DECIDED, .decided.through = 11}));
+    cr_expect(is_delayed((struct message){.kind = MESSAGE_DECIDED, .decided.through = 12}));
 }
 
 /* ---- votes that a crash of the daemon must not lose ---- */
