@@ -10,10 +10,9 @@
 #include "consensus/configuration.h"
 #include "consensus/effects.h"
 #include "consensus/links/lease_demand.h"
+#include "consensus/links/lease_length.h"
 
 /* Timing; all in nanoseconds of the event's clock. */
-#define LEASE_NS                 (1000 * NS_PER_MS) /* the longest leader lease of any version */
-#define LEASE_SHORT_NS           (550 * NS_PER_MS)  /* see links/lease_length.h */
 #define CLOCK_RATE_ERROR_PERCENT 1 /* bound on how much faster one clock runs than another */
 #define HEARTBEAT_NS             (100 * NS_PER_MS)
 #define SUSPECT_NS_MIN           (300 * NS_PER_MS) /* failure detector's timeout: AIMD between these */

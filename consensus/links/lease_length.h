@@ -10,7 +10,13 @@
 #ifndef CONSENSUS_LINKS_LEASE_LENGTH_H
 #define CONSENSUS_LINKS_LEASE_LENGTH_H
 
-#include "consensus/paxos.h"
+#include <stdbool.h>
+#include <stdint.h>
+
+#include "base/limits.h"
+
+#define LEASE_NS       (1000 * NS_PER_MS) /* the longest leader lease of any version */
+#define LEASE_SHORT_NS (550 * NS_PER_MS)
 
 /* After a delay of at least LEASE_DELAY_NS, leases are long for LEASE_CAUTION_FACTOR times that
  * delay, up to LEASE_CAUTION_NS_MAX. */
