@@ -12,6 +12,7 @@
 #include "node/engine/gathering.h"
 #include "node/engine/held.h"
 #include "node/engine/lock_pairs.h"
+#include "node/engine/piggyback.h"
 
 struct driver {
     struct paxos *paxos;
@@ -31,10 +32,12 @@ struct driver {
     struct sync_delay unsent;         /* votes since the delayed messages last left */
     struct send_delay fan_out;
     struct gathering gathering;
+    struct piggyback piggyback;
     struct lock_pairs pairs;
     uint64_t batch_first; /* slot of the first vote in `unsent` */
     uint64_t synchronous; /* highest slot with a vote that is not for a write-behind change */
     uint64_t announced;   /* the slot of the last `decided` message */
+    bool has_ticked;      /* since the last flush */
     struct paxos_view view;
     struct peer_message outgoing;
     struct effects effects; /* large: last */
@@ -103,7 +106,9 @@ static void send_now(struct driver *d, uint32_t to, const struct message *m)
 {
     d->outgoing.kind = PEER_PAXOS;
     d->outgoing.paxos = *m;
-    transport_send_some_later(d->edges.transport, to, may_wait(d, m), &d->outgoing);
+    uint32_t later =
+        piggyback_on_send(&d->piggyback, &d->view.configuration, d->self, m, d->now_ns);
+    transport_send_some_later(d->edges.transport, to, later | may_wait(d, m), &d->outgoing);
     if (m->kind == MESSAGE_DECIDED)
         d->announced = m->decided.through;
 }
@@ -285,13 +290,16 @@ static void update_delays(struct driver *d, const struct event *event)
 {
     lock_pairs_on_event(&d->pairs, event);
     if (event->kind == EVENT_TICK) {
+        d->has_ticked = true;
         gathering_on_tick(&d->gathering);
     } else if (event->kind == EVENT_READ) {
         gathering_on_read(&d->gathering);
-    } else if (event->kind == EVENT_MESSAGE && event->message.message->kind == MESSAGE_HELD) {
+    } else if (event->kind == EVENT_MESSAGE) {
         const struct message *m = event->message.message;
-        send_delay_on_report(&d->fan_out, &d->view.configuration, d->self, event->message.from,
-                             m->held.through, m->held.is_synced);
+        piggyback_on_receive(&d->piggyback, event->message.from, m, d->now_ns);
+        if (m->kind == MESSAGE_HELD)
+            send_delay_on_report(&d->fan_out, &d->view.configuration, d->self, event->message.from,
+                                 m->held.through, m->held.is_synced);
     }
 }
 
@@ -354,8 +362,10 @@ void driver_flush(struct driver *d)
     do { /* what a node says to itself may be all that the next flush waits for */
         step(d, &flush);
     } while (deliver_to_self(d));
-    if (sync_delay_take(&d->unsent, d->now_ns))
+    bool may_be_due = d->unsent.votes > 0 || d->has_ticked;
+    if (sync_delay_take(&d->unsent, d->now_ns) && may_be_due)
         transport_send_delayed(d->edges.transport);
+    d->has_ticked = false;
     if (sync_delay_take(&d->delay, d->now_ns))
         wal_thread_commit(d->edges.wal_thread);
 }

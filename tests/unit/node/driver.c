@@ -542,6 +542,15 @@ Test(driver, the_decision_of_a_synchronous_command_does_not_wait_for_a_batch)
     cr_expect(is_delayed((struct message){.kind = MESSAGE_DECIDED, .decided.through = 12}));
 }
 
+Test(driver, without_a_batch_delayed_messages_leave_after_a_tick)
+{
+    flush();
+    cr_expect_eq(delayed_sends, 0);
+    step();
+    flush();
+    cr_expect_eq(delayed_sends, 1);
+}
+
 /* ---- votes that a crash of the daemon must not lose ---- */
 
 static void report_vote(void)
