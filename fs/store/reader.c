@@ -51,6 +51,15 @@ static void yield_to_writer(struct store *s)
         usleep(100);
 }
 
+/* Equal IDs are not enough: LMDB takes the ID before it copies the meta page, which the second
+ * commit after that ID overwrites. */
+static bool has_previous_snapshot(const struct store_reader *r)
+{
+    MDB_envinfo info;
+    return r->commit == mdb_txn_id(r->txn) && mdb_env_info(r->s->env, &info) == 0 &&
+           info.me_last_txnid == r->commit;
+}
+
 static int begin(struct store_reader *r)
 {
     ASSERT(!r->is_open);
@@ -65,7 +74,7 @@ static int begin(struct store_reader *r)
         return rc;
     }
     guard_begin(r->txn);
-    if (r->commit != mdb_txn_id(r->txn))
+    if (!has_previous_snapshot(r))
         r->slot = 0;
     r->commit = mdb_txn_id(r->txn);
     return 0;
