@@ -12,7 +12,6 @@
 
 enum {
     BULK_BYTES = 64 * 1024,      /* a queue of this size is flushed after the shorter ones */
-    LONG_BYTES = 512 * 1024,     /* the sender alone ends the delay of a frame of this size */
     FLUSH_BYTES = 2048 * 1024,   /* more than that is not left for the end of the turn */
     DIRECT_SIZE_MIN = 32 * 1024, /* missing bytes of a frame that are received without a copy */
     /* Staged at a time; the next is for when that has left. More costs less, and cannot be passed.
@@ -322,8 +321,7 @@ bool connection_send(struct connection *c, struct outgoing *o)
     c->queued_bytes += cost(o);
     c->queued_frames++;
     c->unflushed_bytes += o->buffer.size;
-    c->is_flush_due |=
-        !o->may_wait || (c->unflushed_bytes >= BULK_BYTES && o->buffer.size < LONG_BYTES);
+    c->is_flush_due |= !o->may_wait || c->unflushed_bytes >= BULK_BYTES;
     if (c->unflushed_bytes >= FLUSH_BYTES)
         connection_flush(c);
     return true;

@@ -18,19 +18,11 @@
 #define SYNC_DELAY_BYTES (256 * KIB)
 enum { SYNC_DELAY_VOTES = 64 };
 
-/* A FUSE request has at most 256 pages, so the kernel splits a write of 1 MiB from an unaligned
- * buffer, and the short rest follows one round trip later. A full batch waits this long for it.
- * That saves a sync, and the leader's reply to the rest does not queue behind the 1 MiB that it
- * sends to the other members (send_delay.h). Such writes are 10 % faster at a round trip of 1 ms
- * (bench/beside). */
-#define SYNC_DELAY_REST_NS (4 * NS_PER_MS)
-
 /* The records that were appended to the log since its last sync began. */
 struct sync_delay {
     uint32_t votes; /* whose sync may be delayed */
     uint64_t bytes;
     uint64_t since_ns; /* of the first of these votes */
-    uint64_t rest_ns;  /* the rest of a split write is expected until this time; 0: none */
     bool is_urgent;    /* another record is among them */
 };
 

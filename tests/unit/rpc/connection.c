@@ -75,11 +75,3 @@ Test(connection, delayed_frames_are_sent_once_64_kib_are_queued)
     queue(connections[0], 24 * KIB, true);
     cr_expect_eq(first_flushed(), 40 * KIB);
 }
-
-Test(connection, a_long_delayed_frame_waits_for_the_next_frame)
-{
-    queue(connections[0], MIB, true);
-    cr_expect_eq(first_flushed(), 0);
-    queue(connections[0], 100, true);
-    cr_expect_eq(first_flushed(), MIB);
-}

@@ -57,39 +57,3 @@ Test(sync_delay, ends_with_an_urgent_record_and_needs_a_vote)
     sync_delay_add(&d, &small, 0);
     cr_expect_not(sync_delay_take(&d, 0));
 }
-
-/* Adds a write-behind write of @size bytes at time 0. True: that ends the batch. */
-static bool ends_with_write(uint32_t size)
-{
-    static uint8_t data[COMMAND_SIZE_MAX], bytes[COMMAND_SIZE_MAX];
-    struct fs_command c = {.op = FS_WRITE, .ino = 5, .data = data, .data_size = size};
-    size_t change_size = fs_command_encode(&c, bytes, sizeof bytes);
-    c = (struct fs_command){.op = FS_AHEAD, .term = 1, .number = 1, .data = data};
-    c.data_size = (uint32_t)fs_ahead_put(data, 0, sizeof data, 1, bytes, change_size);
-    struct command command = {.node = 1, .bytes = bytes};
-    command.size = (uint32_t)fs_command_encode(&c, bytes, sizeof bytes);
-    sync_delay_add(&d, &command, 0);
-    return sync_delay_take(&d, 0);
-}
-
-Test(sync_delay, only_a_split_write_waits_for_its_rest)
-{
-    cr_expect(ends_with_write(WRITE_SIZE_MAX));
-    cr_expect(ends_with_write(WRITE_SIZE_MAX - 4 * KIB));
-    cr_expect_not(ends_with_write(WRITE_SIZE_MAX - 16));
-    cr_expect(ends_with_write(16));
-}
-
-Test(sync_delay, the_wait_for_a_rest_is_bounded)
-{
-    cr_expect_not(ends_with_write(WRITE_SIZE_MAX - 16));
-    cr_expect_not(sync_delay_take(&d, SYNC_DELAY_REST_NS - 1));
-    cr_expect(sync_delay_take(&d, SYNC_DELAY_REST_NS));
-
-    cr_expect_not(ends_with_write(WRITE_SIZE_MAX - 16));
-    cr_expect(ends_with_write(WRITE_SIZE_MAX - 16));
-
-    cr_expect_not(ends_with_write(WRITE_SIZE_MAX - 16));
-    d.is_urgent = true;
-    cr_expect(sync_delay_take(&d, 0));
-}
