@@ -6,8 +6,10 @@
 
 static size_t forced_id; /* 0: none */
 
+/* NOLINTBEGIN(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp): the linker's names */
 size_t __real_mdb_txn_id(MDB_txn *txn);
 size_t __wrap_mdb_txn_id(MDB_txn *txn);
+/* NOLINTEND(bugprone-reserved-identifier,cert-dcl37-c,cert-dcl51-cpp) */
 
 size_t __wrap_mdb_txn_id(MDB_txn *txn)
 {
