@@ -680,6 +680,7 @@ void paxos_view(const struct paxos *p, struct paxos_view *view)
         .needs_snapshot = replica_needs_snapshot(&p->replica),
         .standby = p->base.heard,
         .lease_refusals = p->lease_refusals,
+        .departed = p->departures.recent,
         .is_stopping = p->departures.is_stopping,
     };
     if (read_lease_is_valid(&p->lease, p->now_ns)) {

@@ -150,6 +150,7 @@ struct paxos_view {
     struct configuration configuration;
     bool needs_snapshot;
     bool is_stopping;             /* since EVENT_STOP */
+    uint32_t departed;            /* mask of the members that have recently announced an exit */
     struct standby_state standby; /* from the last heartbeat */
     uint32_t lease_refusals;      /* from the last heartbeat */
     struct {               /* read lease held here */

@@ -9,6 +9,7 @@
 #include "node/holder/holder.h"
 #include "node/holder/holding.h"
 #include "node/host/roster.h"
+#include "node/host/succession.h"
 
 #define DEPARTING_NS_MIN (15 * NS_PER_MS) /* for a handover to this host that is on its way */
 #define DEPARTING_NS_MAX (NS_PER_S / 2)
@@ -22,6 +23,7 @@ static void begin(struct restart *s)
 {
     log_event(LOG_INFO, "event=restarting");
     s->since_ns = clock_now_ns();
+    s->is_deferred = true;
 }
 
 void restart_on_signal(struct restart *s)
@@ -161,7 +163,7 @@ static void tick_awaiting(struct restart *s, uint64_t passed_ns)
 static void depart(struct restart *s)
 {
     s->departed_ns = clock_now_ns();
-    if (s->host->stop_phase == STOP_NOT) /* a stop has done it already */
+    if (s->host->stop_phase == STOP_NOT) /* a stop does it itself */
         host_depart(s->host);
 }
 
@@ -183,6 +185,12 @@ void restart_tick(void *restart)
         return;
     }
     uint64_t now_ns = clock_now_ns();
+    if (s->is_deferred) {
+        if (succession_must_wait(s->host, s->since_ns))
+            return;
+        s->is_deferred = false;
+        s->since_ns = now_ns;
+    }
     if (!s->since_ns || now_ns < s->since_ns || !tick_pausing(s, now_ns - s->since_ns))
         return;
     if (s->awaits_signal)

@@ -2,6 +2,7 @@
  * daemon takes over its mount and session (node/takeover.h). Programs see only slower calls. The
  * phases are:
  *
+ *   deferred   a leader keeps serving until a successor can be elected (host/succession.h)
  *   pausing    finish the requests in progress, leave new ones to the next daemon, yield the claims
  *   awaiting   only for the paxfs command of 0.3.0 and older: wait for the manager's signal
  *   departing  give up the read lease and the leadership; the restart can no longer be cancelled
@@ -17,6 +18,7 @@ struct restart {
     struct admin_request *request; /* NULL: no request is pending */
     uint64_t since_ns;             /* 0: no restart is in progress */
     uint64_t departed_ns;          /* when the last phase began; 0: not yet */
+    bool is_deferred;              /* it is in the first phase */
     bool awaits_signal;            /* false: the holder starts the next daemon without a signal */
     bool can_wait;                 /* it is retried until it would keep the mount */
 };

@@ -7,6 +7,7 @@
 #include <errno.h>
 
 #include "base/clock.h"
+#include "node/host/succession.h"
 #include "node/node.h"
 #include "node/report/http.h"
 #include "node/writebehind/writebehind.h"
@@ -89,6 +90,13 @@ void stop_tick(void *node)
     struct host *h = &n->host;
     if (h->stop_phase == STOP_NOT)
         return;
+    if (h->defers_departure) {
+        if (succession_must_wait(h, h->stop_ns))
+            return;
+        h->defers_departure = false;
+        h->stop_ns = clock_now_ns();
+        host_depart(h);
+    }
     uint64_t since = clock_now_ns() - h->stop_ns;
     if (h->stop_phase == STOP_SENDING &&
         (writebehind_has_left(h->writebehind) || h->has_left || h->is_copy ||

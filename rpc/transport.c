@@ -494,6 +494,7 @@ void transport_view(const struct transport *t, uint32_t index, struct transport_
         .dropped_frames = p->dropped_frames,
         .round_trip_us = has_fd ? round_trip_us(fd) : 0,
         .last_received_ns = c ? c->last_received_ns : p->last_received_ns,
+        .connected_ns = p->live ? p->live->since_ns : 0,
         .missed_ns = p->missed_ns,
         .relayed_by = p->relay >= 0 ? transport_name_of(t, (uint32_t)p->relay) : NULL,
     };

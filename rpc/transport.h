@@ -139,6 +139,7 @@ struct transport_peer_view {
     bool connected;
     uint64_t queued_bytes, sent_frames, received_frames, dropped_frames;
     uint64_t last_received_ns;
+    uint64_t connected_ns;  /* when the direct connection was established; 0: there is none */
     uint64_t missed_ns;     /* since when there is no connection */
     uint64_t round_trip_us; /* the least of the last 5 minutes; 0: not known */
     const char *relayed_by; /* the member that passes on what goes to it; NULL: none */

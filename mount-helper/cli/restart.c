@@ -15,6 +15,7 @@
 #include "mount-helper/cli/common/report.h"
 #include "mount-helper/complain.h"
 #include "mount-helper/daemon.h"
+#include "mount-helper/next_daemon.h"
 #include "mount-helper/service.h"
 #include "node/report/render.h"
 #include "node/state/advice.h"
@@ -68,6 +69,8 @@ int restart_daemon(const char *state_dir)
 {
     struct admin_response response;
     pid_t pid = daemon_asked_pid(state_dir);
+    if (next_daemon_is_broken(daemon_holder(pid)))
+        return 0;
     if (asking_call(state_dir, "restart", NULL, STOP_MS, &response) < 0)
         return 0;
     admin_response_deinit(&response);
@@ -122,17 +125,23 @@ static bool is_working(const msgpack_object *status)
     return report_is_participating(status);
 }
 
-/* Polls at least once, and for at most @seconds. */
+static bool reports_working(const char *state_dir)
+{
+    struct admin_response response;
+    if (daemon_status(state_dir, &response) < 0)
+        return false;
+    bool works = is_working(&response.result);
+    admin_response_deinit(&response);
+    return works;
+}
+
+/* Polls at least once, and for about @seconds. The status shows neither a small lag nor connections
+ * that keep breaking, so a read must succeed too. */
 static bool await_working(const char *state_dir, unsigned seconds)
 {
     uint64_t deadline = clock_now_ns() + seconds * NS_PER_S;
     for (;;) {
-        struct admin_response response;
-        bool works = false;
-        if (daemon_status(state_dir, &response) == 0) {
-            works = is_working(&response.result);
-            admin_response_deinit(&response);
-        }
+        bool works = reports_working(state_dir) && asking_catch_up(state_dir);
         if (works || clock_now_ns() >= deadline)
             return works;
         usleep(POLL_US);
@@ -162,15 +171,13 @@ int command_restart(int argc, char **argv)
     if (locate_state_dir(given, state_dir) < 0)
         return RESTART_FAILED;
     asking_warn_of_one_copy(state_dir);
-    bool has_worked = await_working(state_dir, 0);
+    bool has_worked = reports_working(state_dir);
     if (!restart_with_holder(state_dir))
         return RESTART_FAILED;
     if (!has_worked && timeout_s > CONNECT_S)
         timeout_s = CONNECT_S;
-    if (await_working(state_dir, timeout_s)) {
-        asking_catch_up(state_dir); /* the status does not report a small lag */
+    if (await_working(state_dir, timeout_s))
         return RESTART_DONE;
-    }
     if (has_worked)
         complain(
             "restart: the new daemon of %s runs, but this host does not work again after %u s; "

@@ -17,6 +17,7 @@
 #include "node/holder/holding.h"
 #include "node/host/room.h"
 #include "node/host/roster.h"
+#include "node/host/succession.h"
 
 #define STOP_LIMIT_NS (9 * NS_PER_S) /* after this the process ends anyway */
 
@@ -80,7 +81,9 @@ void host_stop(struct host *h, const char *why)
         holding_drop();
     h->stop_phase = STOP_DRAINING;
     h->stop_ns = clock_now_ns();
-    host_depart(h);
+    h->defers_departure = succession_must_wait(h, h->stop_ns);
+    if (!h->defers_departure)
+        host_depart(h);
 }
 
 /* ---- internal commands ---- */

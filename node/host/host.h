@@ -145,6 +145,7 @@ struct host {
 
     enum stop_phase stop_phase;
     uint64_t stop_ns;
+    bool defers_departure; /* it is stopping, but must still lead (succession.h) */
     int exit_code;
     bool restarts;       /* the process restarts after it has stopped */
     _Atomic int failure; /* negative errno of a broken disk */
