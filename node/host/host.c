@@ -17,7 +17,6 @@
 #include "node/holder/holding.h"
 #include "node/host/room.h"
 #include "node/host/roster.h"
-#include "node/host/succession.h"
 
 #define STOP_LIMIT_NS (9 * NS_PER_S) /* after this the process ends anyway */
 
@@ -81,7 +80,7 @@ void host_stop(struct host *h, const char *why)
         holding_drop();
     h->stop_phase = STOP_DRAINING;
     h->stop_ns = clock_now_ns();
-    h->defers_departure = succession_must_wait(h, h->stop_ns);
+    h->defers_departure = host_is_serving(h); /* stop_tick() chooses the moment */
     if (!h->defers_departure)
         host_depart(h);
 }
