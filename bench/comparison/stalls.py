@@ -1,4 +1,4 @@
-"""The longest step of a writer while a server on another host is killed or hangs."""
+"""The longest step of a writer while a server on another host is killed, hangs or stops."""
 import os, signal, time
 from typing import NamedTuple
 
@@ -21,6 +21,7 @@ FAULTS = {
     "kill-leader": Fault("Stall when the paxfs leader is killed, s", "leader", signal.SIGKILL),
     "hang": Fault("Stall when a data server or paxfs follower hangs, s", "data server", signal.SIGSTOP),
     "hang-leader": Fault("Stall when the paxfs leader hangs, s", "leader", signal.SIGSTOP),
+    "stop-leader": Fault("Stall when the paxfs leader stops cleanly, s", "leader", signal.SIGTERM),
 }
 
 
@@ -55,7 +56,7 @@ def measure(system: Replicated, fault: Fault, file: str, writes: int) -> Stall:
         f.write(b"".join(pages))
         for i in range(writes // 2):
             write(i)
-        for pid in pids:
+        for pid in pids[-1:] if fault.signal_number == signal.SIGTERM else pids: # a stopping daemon ends its supervisor
             os.kill(pid, fault.signal_number)
         longest = max(write(writes + i) for i in range(writes))
     return Stall(longest, victim, pids, b"".join(pages))
