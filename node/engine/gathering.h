@@ -8,8 +8,8 @@
  * this host's commands or short bursts of changes. Lock commands are delayed only on a host that
  * has not requested a lock recently, so a delay adds at most 1 % to the wait for a lock.
  *
- * Measured gain (bench/beside), together with the delay of `p2b` and `decided` in driver.c: a
- * synced append takes 19 % less processor time. See also lock_pairs.h.
+ * Measured gain (bench/beside, round trip of 0.2 ms): a synced append takes 16 % less processor
+ * time, with a confidence interval of 6 to 26 %.
  *
  * Pure; owned by the loop thread. */
 #ifndef NODE_GATHERING_H
