@@ -641,10 +641,13 @@ static void lead_on(struct paxos *p)
 }
 
 /* A stopping node leaves elections to the voters that stay. It still accepts a handover and passes
- * it on, because the others wait for the named successor. */
+ * it on, because the others wait for the named successor. Followers do not know which voters are
+ * alive, so it waits only for as long as an election takes. */
 static bool leaves_election_to_others(const struct paxos *p)
 {
-    return p->departures.is_stopping && (other_data_voters(p) & ~p->departures.recent) != 0;
+    const struct departures *d = &p->departures;
+    return d->is_stopping && p->now_ns < d->since_ns + LEASE_NS + HEARTBEAT_NS &&
+           (other_data_voters(p) & ~d->recent) != 0;
 }
 
 void election_on_tick(struct paxos *p)

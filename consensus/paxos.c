@@ -635,6 +635,7 @@ void paxos_step(struct paxos *p, const struct event *event, struct effects *out)
         election_hand_over(p);
         break;
     case EVENT_STOP:
+        p->departures.since_ns = p->now_ns;
         p->departures.is_stopping = true;
         read_lease_end(&p->lease, &p->box);
         break;

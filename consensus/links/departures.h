@@ -15,6 +15,7 @@
 
 struct departures {
     bool is_stopping;   /* this node has had EVENT_STOP */
+    uint64_t since_ns;  /* the time of that event */
     uint64_t announced; /* the round of its last notice */
     uint64_t repeat_ns; /* when it sends the next one */
 

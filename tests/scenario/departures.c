@@ -127,6 +127,19 @@ Test(departures, a_stopping_host_does_not_run_for_leader)
     end(c);
 }
 
+/* A stopping daemon fails the calls that still wait after 2 s. */
+Test(departures, a_stopping_host_runs_for_leader_if_no_other_voter_can)
+{
+    struct cluster *c = begin(2);
+    cluster_add_arbiter(c, MEMBERS_MAX);
+    RUN_UNTIL(c, 20 * NS_PER_S, cluster_is_settled(c));
+    write_without_pause(c, 1, 2000);
+    cluster_crash(c, 0);
+    cluster_begin_stop(c, 1);
+    cr_expect(finishes(c, cluster_increment(c, 1, 0), 1500 * NS_PER_MS));
+    end(c);
+}
+
 Test(departures, hosts_that_all_stop_keep_a_leader)
 {
     struct cluster *c = begin(3);
