@@ -1,5 +1,6 @@
 #include "base/descriptor.h"
 
+#include <sys/resource.h>
 #include <errno.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -18,4 +19,13 @@ ssize_t descriptor_receive(int socket, void *bytes, size_t room, int *fd)
     if (c && c->cmsg_level == SOL_SOCKET && c->cmsg_type == SCM_RIGHTS)
         memcpy(fd, CMSG_DATA(c), sizeof *fd);
     return size < 0 ? -errno : size;
+}
+
+void descriptor_raise_limit(void)
+{
+    struct rlimit limit;
+    if (getrlimit(RLIMIT_NOFILE, &limit) == 0) {
+        limit.rlim_cur = limit.rlim_max;
+        (void)setrlimit(RLIMIT_NOFILE, &limit);
+    }
 }

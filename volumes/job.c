@@ -10,14 +10,18 @@
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <time.h>
 #include <unistd.h>
 
 #include <utlist.h>
 
+#include "base/clock.h"
+
 enum {
-    THREADS_MAX = 256, /* twice as many for jobs that must finish */
+    THREADS_MAX = 1024, /* twice as many for jobs that must finish */
     RETRY_MS = 1000,
+    CALLER_CHECK_MS = 250,
     MAINTAIN_MS = 30000,
 };
 
@@ -26,7 +30,8 @@ struct volume_thread {
     struct volumes *volumes;
     struct volume_job job;
     /* Guarded by the handle's mutex. */
-    struct volume_job *caller; /* NULL once the caller has its result or has given up */
+    struct volume_job *caller;           /* NULL once the caller has its result or has given up */
+    const struct volumes_caller *client; /* may be NULL; valid only while `caller` is set */
     bool *is_answered;
     bool is_long;
 };
@@ -42,6 +47,25 @@ struct volumes {
     /* The last long job that failed after its timeout. A repeated call receives its error. */
     struct volume_job failed;
 };
+
+/* ---- the client of the calling thread ---- */
+
+static _Thread_local const struct volumes_caller *current_client;
+
+static bool is_gone(const struct volumes_caller *client)
+{
+    return client && client->is_gone(client->context);
+}
+
+void volumes_set_caller(const struct volumes_caller *caller)
+{
+    current_client = caller;
+}
+
+bool volumes_caller_is_gone(void)
+{
+    return is_gone(current_client);
+}
 
 /* ---- errors ---- */
 
@@ -138,11 +162,24 @@ static bool start_thread(struct volumes *v, void *(*run)(void *), void *argument
 
 /* ---- the job's side ---- */
 
+/* Whether a caller waits for the result. Ends the wait if its client is gone. Needs the mutex. */
+static bool check_caller(struct volume_thread *t)
+{
+    if (t->caller && is_gone(t->client)) {
+        job_fail(t->caller, VOLUME_UNAVAILABLE,
+                 "the caller stopped waiting before paxfs responded; see paxfs status");
+        *t->is_answered = true;
+        t->caller = NULL;
+        pthread_cond_broadcast(&t->volumes->changed);
+    }
+    return t->caller != NULL;
+}
+
 static int check_wanted(struct volume_job *j, bool becomes_long)
 {
     struct volume_thread *t = j->thread;
     pthread_mutex_lock(&t->volumes->mutex);
-    bool is_wanted = t->caller || t->is_long || j->must_finish;
+    bool is_wanted = check_caller(t) || t->is_long || j->must_finish;
     t->is_long |= is_wanted && becomes_long;
     pthread_mutex_unlock(&t->volumes->mutex);
     return is_wanted ? 0 : fail_timeout(j);
@@ -216,7 +253,7 @@ static bool answer(struct volume_thread *t)
 {
     struct volumes *v = t->volumes;
     pthread_mutex_lock(&v->mutex);
-    bool has_caller = t->caller != NULL;
+    bool has_caller = check_caller(t);
     if (has_caller) {
         *t->caller = t->job;
         *t->is_answered = true;
@@ -270,10 +307,19 @@ static bool has_quorum(struct volumes *v)
     return has_reply;
 }
 
-/* @t may have been freed as soon as *@is_answered is true. */
+/* Returns false at the timeout. @t may have been freed as soon as *@is_answered is true. */
+static bool await_until_timeout(struct volumes *v, struct volume_thread *t, const bool *is_answered)
+{
+    uint64_t deadline_ns = clock_now_ns() + (uint64_t)v->config.timeout_ms * NS_PER_MS;
+    while (!await(v, is_answered, MIN(v->config.timeout_ms, CALLER_CHECK_MS)) && check_caller(t))
+        if (clock_now_ns() >= deadline_ns)
+            return false;
+    return true;
+}
+
 static void await_answer(struct volumes *v, struct volume_thread *t, const bool *is_answered)
 {
-    while (!await(v, is_answered, v->config.timeout_ms)) {
+    while (!await_until_timeout(v, t, is_answered)) {
         bool is_long = first_in_line(t)->is_long;
         if ((is_long && v->config.waits_for_copies && has_quorum(v)) || *is_answered)
             continue;
@@ -307,6 +353,7 @@ static void start_and_await(struct volumes *v, struct volume_job *j)
         j->thread = t;
         *t = (struct volume_thread){
             .volumes = v, .job = *j, .caller = j, .is_answered = &is_answered};
+        t->client = j->must_finish ? NULL : current_client;
     }
     if (!t || !start_thread(v, run_thread, t)) {
         free(t);

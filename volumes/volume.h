@@ -88,6 +88,17 @@ struct volumes *volumes_open(const struct volumes_config *config);
 /* Does not wait for calls that have timed out. No other call may be running. */
 void volumes_close(struct volumes *v);
 
+/* The client for which a thread of a service works. @is_gone must not block, and any thread may
+ * call it. */
+struct volumes_caller {
+    bool (*is_gone)(void *context);
+    void *context;
+};
+
+/* Once @caller is gone, the calls of this thread end as after their timeout. NULL: no caller. */
+void volumes_set_caller(const struct volumes_caller *caller);
+bool volumes_caller_is_gone(void);
+
 struct volume_space {
     uint64_t total_bytes, used_bytes, available_bytes;
     uint64_t total_inodes, used_inodes, available_inodes;

@@ -9,10 +9,10 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/resource.h>
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#include "base/descriptor.h"
 #include "base/libc.h"
 #include "base/limits.h"
 #include "fs/store/acl.h"
@@ -246,16 +246,6 @@ static void leave(void *extractor, struct walk_entry *e)
 
 /* ---- the whole tree ---- */
 
-/* Each level of the tree keeps a descriptor open. */
-static void raise_descriptor_limit(void)
-{
-    struct rlimit limit;
-    if (getrlimit(RLIMIT_NOFILE, &limit) == 0) {
-        limit.rlim_cur = limit.rlim_max;
-        (void)setrlimit(RLIMIT_NOFILE, &limit);
-    }
-}
-
 static int extract_into(struct extractor *x, const struct fs_attr *attr, const char *found)
 {
     char path[FD_PATH_SIZE];
@@ -283,7 +273,7 @@ int extract_tree(struct store_reader *r, const struct fs_attr *attr, const char 
         return -ENOMEM;
     x->reader = r;
     x->out = out;
-    raise_descriptor_limit();
+    descriptor_raise_limit(); /* each level of the tree keeps a descriptor open */
     /* A new directory is private, because the permissions of the original parents are missing. */
     x->is_new = mkdir(to, 0700) == 0;
     x->to = x->is_new || errno == EEXIST ? open(to, O_RDONLY | O_DIRECTORY | O_CLOEXEC) : -1;

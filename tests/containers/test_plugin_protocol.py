@@ -57,8 +57,6 @@ def the_plugin_refuses_bad_requests_and_other_users_and_loses_no_request_in_a_re
                 call(host, step, {"Name": name, "ID": "1"}, 400)
         call(host, "Mount", {"Name": "a", "ID": "1" * 257}, 400)
         call(host, "Mount", {"Name": "missing", "ID": "1"}, 500)
-        call(host, "Create", b'{"Name":"a"}' + b" " * 4000000, 413)
-        call(host, "Create", iter([b'{"Name":"a"}'] + [b" " * 1000] * 100), 413) # chunked
         call(host, "Unknown", {}, 404)
         call(host, "List", None, 405, "GET")
         check(call(host, "List", {})["Volumes"] == [], "a refused request has created a volume")

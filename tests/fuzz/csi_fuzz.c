@@ -69,6 +69,7 @@ static void on_request(void *context, const struct grpc_request *request)
     }
     ASSERT(reply.status == GRPC_OK ? message != NULL : *reply.error != '\0');
     if (context) {
+        ASSERT(grpc_timeout_ns(*(struct grpc **)context, request->stream, INT64_MAX) <= INT64_MAX);
         accepted_count += reply.status == GRPC_OK;
         grpc_respond(*(struct grpc **)context, request->stream, &reply);
     }

@@ -16,7 +16,7 @@ enum { CALLS_MAX = 256 };
 struct csi_call {
     struct csi_call *next;
     const struct csi_calls *calls;
-    struct grpc *connection; /* NULL: no caller waits */
+    struct grpc *_Atomic connection; /* NULL: no caller waits */
     int32_t stream;
     uint64_t deadline_ns;
     const char *method, *subject;
@@ -26,10 +26,21 @@ struct csi_call {
     struct grpc_reply reply; /* belongs to the thread until it has finished */
 };
 
+static bool is_abandoned(void *argument)
+{
+    struct csi_call *call = argument;
+    return !call->connection || clock_now_ns() > call->deadline_ns;
+}
+
 static void *run(void *argument)
 {
     struct csi_call *call = argument;
+    struct volumes_caller caller = {is_abandoned, call};
+    volumes_set_caller(&caller);
     csi_perform(call->calls->driver, call->method, call->request, &call->reply);
+    volumes_set_caller(NULL);
+    if (call->reply.status == GRPC_UNAVAILABLE && clock_now_ns() > call->deadline_ns)
+        call->reply.status = GRPC_DEADLINE_EXCEEDED;
     atomic_store(&call->is_finished, true);
     eventfd_write(call->calls->finished_fd, 1);
     return NULL;
@@ -87,7 +98,8 @@ void csi_calls_start(struct csi_calls *calls, struct grpc *connection,
         .calls = calls,
         .connection = connection,
         .stream = request->stream,
-        .deadline_ns = clock_now_ns() + calls->timeout_ns,
+        .deadline_ns =
+            clock_now_ns() + grpc_timeout_ns(connection, request->stream, calls->timeout_ns),
         .method = "unknown",
     };
     call->request = csi_decode(request, &call->method, &call->reply);
@@ -110,6 +122,8 @@ void csi_calls_collect(struct csi_calls *calls)
             finish(call);
             continue;
         }
+        if (call->connection && !grpc_is_open(call->connection, call->stream))
+            call->connection = NULL;
         if (call->connection && clock_now_ns() > call->deadline_ns)
             respond(call, &timeout);
         link = &call->next;

@@ -1,8 +1,9 @@
 /* volumes/csi/calls.h: runs each call on its own thread, and bounds the time until its reply.
  *
- * A thread that waits inside the mount cannot be cancelled. Its caller gets DEADLINE_EXCEEDED, and
- * other calls on the same subject get ABORTED until the thread ends. Only the server's thread calls
- * these functions. */
+ * A call is abandoned when its client cancels it or disconnects, or its deadline passes. The volume
+ * layer then ends or undoes it. A thread that waits inside the mount cannot be cancelled, so other
+ * calls on the same subject get ABORTED until the thread ends. Only the server's thread calls these
+ * functions. */
 #ifndef VOLUMES_CSI_CALLS_H
 #define VOLUMES_CSI_CALLS_H
 
@@ -19,9 +20,9 @@ struct csi_calls {
 /* Starts the call, or replies with an error. */
 void csi_calls_start(struct csi_calls *calls, struct grpc *connection,
                      const struct grpc_request *request);
-/* Replies to the calls that have finished or timed out. */
+/* Replies to the calls that have finished or timed out, and abandons the cancelled ones. */
 void csi_calls_collect(struct csi_calls *calls);
-/* Must precede the closing of @connection. Its calls continue, and their replies are discarded. */
+/* Must precede the closing of @connection. Abandons its calls. */
 void csi_calls_disconnect(struct csi_calls *calls, const struct grpc *connection);
 
 #endif

@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/limits.h"
+
 #define CONTENT_TYPE "application/grpc"
 
 enum {
@@ -16,7 +18,8 @@ enum {
 struct stream {
     int32_t id; /* 0: unused */
     char path[128];
-    bool is_post, is_grpc, is_too_large, has_reply;
+    char timeout[10]; /* up to eight digits and a unit, or "" */
+    bool is_post, is_grpc, has_reply;
     struct buffer body; /* of the request, and then of the reply */
     size_t sent_size;
 };
@@ -94,6 +97,25 @@ void grpc_respond(struct grpc *grpc, int32_t id, const struct grpc_reply *reply)
         nghttp2_submit_rst_stream(grpc->session, 0, id, NGHTTP2_INTERNAL_ERROR);
 }
 
+bool grpc_is_open(struct grpc *grpc, int32_t id)
+{
+    return nghttp2_session_get_stream_user_data(grpc->session, id) != NULL;
+}
+
+uint64_t grpc_timeout_ns(struct grpc *grpc, int32_t id, uint64_t max_ns)
+{
+    static const char units[] = "numSMH";
+    static const uint64_t units_ns[] = {1,        1000,          NS_PER_MS,
+                                        NS_PER_S, 60 * NS_PER_S, 3600 * NS_PER_S};
+    const struct stream *stream = nghttp2_session_get_stream_user_data(grpc->session, id);
+    char *end;
+    uint64_t count = strtoull(stream->timeout, &end, 10);
+    const char *unit = end != stream->timeout && strlen(end) == 1 ? strchr(units, *end) : NULL;
+    if (!unit || count > max_ns / units_ns[unit - units])
+        return max_ns;
+    return count * units_ns[unit - units];
+}
+
 static int on_begin_headers(nghttp2_session *session, const nghttp2_frame *frame, void *context)
 {
     struct grpc *grpc = context;
@@ -119,6 +141,8 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame,
         return 0;
     if (strcmp(name, ":path") == 0 && value_size < sizeof(stream->path))
         memcpy(stream->path, value, value_size + 1);
+    else if (strcmp(name, "grpc-timeout") == 0 && value_size < sizeof(stream->timeout))
+        memcpy(stream->timeout, value, value_size + 1);
     else if (strcmp(name, ":method") == 0)
         stream->is_post = strcmp(value, "POST") == 0;
     else if (strcmp(name, "content-type") == 0)
@@ -129,11 +153,27 @@ static int on_header(nghttp2_session *session, const nghttp2_frame *frame,
 static int on_data(nghttp2_session *session, uint8_t flags, int32_t id, const uint8_t *bytes,
                    size_t size, void *context)
 {
-    (void)flags, (void)context;
+    (void)flags;
     struct stream *stream = nghttp2_session_get_stream_user_data(session, id);
-    if (stream && (stream->body.size + size > PREFIX_SIZE + GRPC_REQUEST_MAX ||
-                   buffer_append(&stream->body, bytes, size) < 0))
-        stream->is_too_large = true;
+    if (!stream || stream->has_reply)
+        return 0;
+    if (stream->body.size + size > PREFIX_SIZE + GRPC_REQUEST_MAX ||
+        buffer_append(&stream->body, bytes, size) < 0) {
+        struct grpc_reply refusal = {0};
+        grpc_fail(&refusal, GRPC_RESOURCE_EXHAUSTED, "the request exceeds %d bytes",
+                  GRPC_REQUEST_MAX);
+        grpc_respond(context, id, &refusal);
+    }
+    return 0;
+}
+
+/* After an early refusal, stops the client from sending the rest of its request. */
+static int on_frame_sent(nghttp2_session *session, const nghttp2_frame *frame, void *context)
+{
+    (void)context;
+    if (frame->hd.type == NGHTTP2_HEADERS && frame->hd.flags & NGHTTP2_FLAG_END_STREAM &&
+        nghttp2_session_get_stream_remote_close(session, frame->hd.stream_id) == 0)
+        nghttp2_submit_rst_stream(session, 0, frame->hd.stream_id, NGHTTP2_NO_ERROR);
     return 0;
 }
 
@@ -141,9 +181,6 @@ static bool check_request(const struct stream *stream, struct grpc_reply *reply)
 {
     if (!stream->is_post || !stream->is_grpc)
         return grpc_fail(reply, GRPC_INTERNAL, "the request is not a POST of " CONTENT_TYPE);
-    if (stream->is_too_large)
-        return grpc_fail(reply, GRPC_RESOURCE_EXHAUSTED, "the request exceeds %d bytes",
-                         GRPC_REQUEST_MAX);
     uint32_t size = 0;
     if (stream->body.size >= PREFIX_SIZE)
         memcpy(&size, stream->body.bytes + 1, sizeof(size));
@@ -161,7 +198,7 @@ static int on_frame(nghttp2_session *session, const nghttp2_frame *frame, void *
         !(frame->hd.flags & NGHTTP2_FLAG_END_STREAM))
         return 0;
     struct stream *stream = nghttp2_session_get_stream_user_data(session, frame->hd.stream_id);
-    if (!stream)
+    if (!stream || stream->has_reply)
         return 0;
     struct grpc_reply refusal = {0};
     if (!check_request(stream, &refusal)) {
@@ -181,6 +218,7 @@ static int on_stream_close(nghttp2_session *session, int32_t id, uint32_t error,
     if (stream) {
         buffer_deinit(&stream->body);
         *stream = (struct stream){0};
+        nghttp2_session_set_stream_user_data(session, id, NULL);
     }
     return 0;
 }
@@ -192,6 +230,7 @@ static bool start_session(struct grpc *grpc, nghttp2_session_callbacks *callback
     nghttp2_session_callbacks_set_on_header_callback(callbacks, on_header);
     nghttp2_session_callbacks_set_on_data_chunk_recv_callback(callbacks, on_data);
     nghttp2_session_callbacks_set_on_frame_recv_callback(callbacks, on_frame);
+    nghttp2_session_callbacks_set_on_frame_send_callback(callbacks, on_frame_sent);
     nghttp2_session_callbacks_set_on_stream_close_callback(callbacks, on_stream_close);
     /* Some gRPC clients send the path of the socket as :authority, which HTTP does not allow. */
     nghttp2_option_set_no_http_messaging(option, 1);

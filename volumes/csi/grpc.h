@@ -30,6 +30,10 @@ void grpc_close(struct grpc *grpc);
 /* Processes bytes from the client, and invokes the callback for each complete request. Returns
  * false if the connection must be closed. */
 bool grpc_receive(struct grpc *grpc, const uint8_t *bytes, size_t size);
+/* Whether the client has neither cancelled the call nor received its reply. */
+bool grpc_is_open(struct grpc *grpc, int32_t stream);
+/* How long the client waits for the reply to an open call, but at most @max_ns. */
+uint64_t grpc_timeout_ns(struct grpc *grpc, int32_t stream, uint64_t max_ns);
 /* Queues a copy of @reply. Does nothing if the call was cancelled or already has a reply. */
 void grpc_respond(struct grpc *grpc, int32_t stream, const struct grpc_reply *reply);
 /* Returns the number of bytes to send next, or -1 if the connection must be closed. The bytes are

@@ -10,6 +10,7 @@
 #include "base/arguments.h"
 #include "base/escape.h"
 #include "base/exit_codes.h"
+#include "base/descriptor.h"
 #include "base/log.h"
 #include "mount-helper/complain.h"
 #include "volumes/csi/decode.h"
@@ -136,6 +137,7 @@ int main(int argc, char **argv)
 {
     complain_as("paxfs-csi");
     signal(SIGPIPE, SIG_IGN);
+    descriptor_raise_limit(); /* each running call needs about 12 descriptors */
     struct settings settings = {
         .volumes = {.timeout_ms = VOLUME_TIMEOUT_MS, .maintains = true},
         .listener_count = 1,

@@ -117,6 +117,9 @@ bool csi_publish(const struct csi_driver *driver, const void *message, struct gr
     if (volume_attach(driver->volumes, name, user, access.attach_flags, &info, &error) != VOLUME_OK)
         return csi_fail(reply, &error);
     int rc = mount_volume(&target, info.path, &access);
+    if (rc == 0 && target.state == CSI_TARGET_FREE && volumes_caller_is_gone() &&
+        csi_target_unmount(&target) == 0)
+        rc = -ECANCELED;
     if (rc == 0)
         return true;
     if (target.state == CSI_TARGET_FREE &&

@@ -144,6 +144,20 @@ static void await_events(const struct server *server, int stop_fd, struct pollfd
     poll(slots, SLOT_COUNT, TICK_MS);
 }
 
+static void serve_clients(struct server *server, const struct pollfd *slots)
+{
+    for (size_t i = 0; i < CLIENTS_MAX; i++) {
+        struct client *client = &server->clients[i];
+        if (client->grpc && slots[i].revents & ~POLLOUT && !receive(client))
+            disconnect(client);
+    }
+    csi_calls_collect(server->calls);
+    for (size_t i = 0; i < CLIENTS_MAX; i++) {
+        if (server->clients[i].grpc && !flush(&server->clients[i]))
+            disconnect(&server->clients[i]);
+    }
+}
+
 void csi_serve(struct csi_calls *calls, struct csi_listener *listeners, size_t count, int stop_fd)
 {
     struct server server = {.calls = calls, .listeners = listeners, .listener_count = count};
@@ -151,17 +165,11 @@ void csi_serve(struct csi_calls *calls, struct csi_listener *listeners, size_t c
     do {
         open_listeners(&server);
         await_events(&server, stop_fd, slots);
-        csi_calls_collect(calls);
         for (size_t i = 0; i < count; i++) {
             if (slots[SLOT_LISTENERS + i].revents)
                 admit(&server, &listeners[i]);
         }
-        for (size_t i = 0; i < CLIENTS_MAX; i++) {
-            struct client *client = &server.clients[i];
-            bool is_readable = slots[SLOT_CLIENTS + i].revents & ~POLLOUT;
-            if (client->grpc && ((is_readable && !receive(client)) || !flush(client)))
-                disconnect(client);
-        }
+        serve_clients(&server, slots + SLOT_CLIENTS);
     } while (!slots[SLOT_STOP].revents);
     for (size_t i = 0; i < CLIENTS_MAX; i++)
         disconnect(&server.clients[i]);

@@ -15,6 +15,7 @@
 #include "base/arguments.h"
 #include "base/escape.h"
 #include "base/exit_codes.h"
+#include "base/descriptor.h"
 #include "volumes/docker/server.h"
 
 #define DEFAULT_SOCKET "/run/docker/plugins/paxfs.sock"
@@ -131,6 +132,7 @@ static bool serve(struct volumes_config config, int listener, int name_cache)
     sigaddset(&stop, SIGINT);
     pthread_sigmask(SIG_BLOCK, &stop, NULL);
     signal(SIGPIPE, SIG_IGN);
+    descriptor_raise_limit(); /* each running call needs about 12 descriptors */
 
     static struct docker_plugin plugin; /* the refresher uses it until the process exits */
     plugin.name_cache = name_cache;

@@ -1,20 +1,20 @@
 #include "volumes/docker/server.h"
 
 #include <microhttpd.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
 enum {
-    CONNECTIONS_MAX = 512,
+    CONNECTIONS_MAX = 4096, /* at its start, dockerd looks up all of its volumes concurrently */
     IDLE_TIMEOUT_S = 10,
     POLL_MS = 20,
     STATUS_TOO_LARGE = 413, /* its name differs between versions of libmicrohttpd */
 };
 
 struct body {
-    bool is_too_large;
     size_t size;
     char bytes[DOCKER_BODY_MAX];
 };
@@ -49,14 +49,32 @@ static enum MHD_Result send_error(struct MHD_Connection *connection, unsigned st
     return result;
 }
 
-static bool is_permitted(struct MHD_Connection *connection)
+static int socket_of(struct MHD_Connection *connection)
 {
     const union MHD_ConnectionInfo *info =
         MHD_get_connection_info(connection, MHD_CONNECTION_INFO_CONNECTION_FD);
+    return info ? info->connect_fd : -1;
+}
+
+static const char *header_of(struct MHD_Connection *connection, const char *name)
+{
+    const char *value = MHD_lookup_connection_value(connection, MHD_HEADER_KIND, name);
+    return value ? value : "";
+}
+
+static bool is_permitted(int fd)
+{
     struct ucred peer;
     socklen_t size = sizeof peer;
-    return info && getsockopt(info->connect_fd, SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 &&
+    return getsockopt(fd, SOL_SOCKET, SO_PEERCRED, &peer, &size) == 0 &&
            (peer.uid == 0 || peer.uid == geteuid());
+}
+
+/* A client that has only stopped sending still waits for the reply, and causes no POLLHUP. */
+static bool is_closed(void *fd)
+{
+    struct pollfd slot = {.fd = *(int *)fd};
+    return poll(&slot, 1, 0) > 0;
 }
 
 static enum MHD_Result serve(const struct docker_plugin *plugin, struct MHD_Connection *connection,
@@ -65,14 +83,13 @@ static enum MHD_Result serve(const struct docker_plugin *plugin, struct MHD_Conn
     enum docker_call call = DOCKER_ACTIVATE;
     struct docker_request request;
     struct volume_error error;
-    if (!is_permitted(connection))
+    int fd = socket_of(connection);
+    if (!is_permitted(fd))
         return send_error(connection, MHD_HTTP_FORBIDDEN, "only root can use paxfs volumes");
     if (!docker_call_find(path, &call))
         return send_error(connection, MHD_HTTP_NOT_FOUND, "the volume plugin has no such call");
     if (strcmp(method, MHD_HTTP_METHOD_POST) != 0)
         return send_error(connection, MHD_HTTP_METHOD_NOT_ALLOWED, "the method must be POST");
-    if (body->is_too_large)
-        return send_error(connection, STATUS_TOO_LARGE, "the request is too large");
     if (docker_request_parse(call, body->bytes, body->size, &request, &error) != VOLUME_OK)
         return send_error(connection, MHD_HTTP_BAD_REQUEST, error.message);
 
@@ -82,7 +99,10 @@ static enum MHD_Result serve(const struct docker_plugin *plugin, struct MHD_Conn
     json_object_object_add(reply, "Err", json_object_new_string(""));
     /* The duration of the call must not count as idle time. */
     MHD_set_connection_option(connection, MHD_CONNECTION_OPTION_TIMEOUT, 0U);
+    struct volumes_caller caller = {is_closed, &fd};
+    volumes_set_caller(&caller);
     enum volume_code code = docker_plugin_call(plugin, &request, reply, &error);
+    volumes_set_caller(NULL);
     MHD_set_connection_option(connection, MHD_CONNECTION_OPTION_TIMEOUT, (unsigned)IDLE_TIMEOUT_S);
     enum MHD_Result result =
         code == VOLUME_OK ? send_json(connection, MHD_HTTP_OK, reply)
@@ -91,8 +111,8 @@ static enum MHD_Result serve(const struct docker_plugin *plugin, struct MHD_Conn
     return result;
 }
 
-/* Called after the headers, for each part of the body, and at its end. An oversized body is read
- * and discarded, because a client that is still sending would not see the error. */
+/* Called after the headers, for each part of the body, and at its end. libmicrohttpd cannot reply in
+ * the middle of a body, so an oversized one without Content-Length closes the connection. */
 static enum MHD_Result on_request(void *plugin, struct MHD_Connection *connection, const char *path,
                                   const char *method, const char *version, const char *part,
                                   size_t *part_size, void **state)
@@ -100,17 +120,17 @@ static enum MHD_Result on_request(void *plugin, struct MHD_Connection *connectio
     (void)version;
     struct body *body = *state;
     if (!body) {
+        if (strtoull(header_of(connection, "Content-Length"), NULL, 10) > DOCKER_BODY_MAX)
+            return send_error(connection, STATUS_TOO_LARGE, "the request is too large");
         *state = calloc(1, sizeof *body);
         return *state ? MHD_YES : MHD_NO;
     }
     if (*part_size == 0)
         return serve(plugin, connection, method, path, body);
-    if (*part_size > sizeof body->bytes - body->size) {
-        body->is_too_large = true;
-    } else {
-        memcpy(body->bytes + body->size, part, *part_size);
-        body->size += *part_size;
-    }
+    if (*part_size > sizeof body->bytes - body->size)
+        return MHD_NO;
+    memcpy(body->bytes + body->size, part, *part_size);
+    body->size += *part_size;
     *part_size = 0;
     return MHD_YES;
 }
