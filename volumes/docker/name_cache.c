@@ -4,23 +4,26 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/log.h"
 
-/* The prefix protects unrelated files in the directory. */
-#define PREFIX "volume="
+/* The prefixes also protect unrelated files in the directory. */
+#define EXISTS  "volume="
+#define ASSUMED "assumed="
 
 struct file_name {
-    char text[sizeof PREFIX + VOLUME_NAME_MAX];
+    char text[sizeof ASSUMED + VOLUME_NAME_MAX];
 };
 
-static struct file_name file_of(const char *name)
+static struct file_name file_of(const char *name, enum name_state state)
 {
     struct file_name file;
-    snprintf(file.text, sizeof file.text, PREFIX "%.*s", VOLUME_NAME_MAX, name);
+    snprintf(file.text, sizeof file.text, "%s%.*s", state == NAME_EXISTS ? EXISTS : ASSUMED,
+             VOLUME_NAME_MAX, name);
     return file;
 }
 
@@ -29,39 +32,44 @@ static void log_failure(void)
     log_event(LOG_WARN, "event=plugin_cache_failed error=\"%s\"", strerror(errno));
 }
 
-bool name_cache_has(int dir, const char *name)
+static bool has_file(int dir, const char *name, enum name_state state)
 {
-    return faccessat(dir, file_of(name).text, F_OK, 0) == 0;
+    return faccessat(dir, file_of(name, state).text, F_OK, 0) == 0;
 }
 
-void name_cache_add(int dir, const char *name)
+static void add_file(int dir, const char *name, enum name_state state)
 {
-    if (name_cache_has(dir, name))
-        return;
-    int fd = openat(dir, file_of(name).text, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+    int fd =
+        openat(dir, file_of(name, state).text, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
     if (fd < 0 || close(fd) != 0 || fsync(dir) != 0)
         log_failure();
 }
 
-void name_cache_remove(int dir, const char *name)
+static void remove_file(int dir, const char *name, enum name_state state)
 {
-    if (unlinkat(dir, file_of(name).text, 0) != 0 && errno != ENOENT)
+    if (unlinkat(dir, file_of(name, state).text, 0) != 0 && errno != ENOENT)
         log_failure();
 }
 
-static bool is_listed(const struct volume_list *list, const char *name)
+enum name_state name_cache_get(int dir, const char *name)
 {
-    for (size_t k = 0; k < list->count; k++)
-        if (strcmp(list->items[k].name, name) == 0)
-            return true;
-    return false;
+    if (has_file(dir, name, NAME_EXISTS))
+        return NAME_EXISTS;
+    return has_file(dir, name, NAME_ASSUMED) ? NAME_ASSUMED : NAME_UNKNOWN;
 }
 
-void name_cache_update(int dir, const struct volume_list *list, int64_t listed_s)
+void name_cache_set(int dir, const char *name, enum name_state state)
 {
-    for (size_t k = 0; k < list->count; k++)
-        name_cache_add(dir, list->items[k].name);
+    if (state == NAME_UNKNOWN)
+        remove_file(dir, name, NAME_EXISTS);
+    else if (!has_file(dir, name, state))
+        add_file(dir, name, state);
+    if (state != NAME_ASSUMED)
+        remove_file(dir, name, NAME_ASSUMED);
+}
 
+void name_cache_for_each(int dir, enum name_state state, name_visitor *visit, void *context)
+{
     int fd = openat(dir, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
     DIR *entries = fd < 0 ? NULL : fdopendir(fd);
     if (!entries) {
@@ -70,14 +78,40 @@ void name_cache_update(int dir, const struct volume_list *list, int64_t listed_s
             close(fd);
         return;
     }
-    for (struct dirent *entry = readdir(entries); entry; entry = readdir(entries)) {
-        if (strncmp(entry->d_name, PREFIX, strlen(PREFIX)) != 0)
-            continue;
-        const char *name = entry->d_name + strlen(PREFIX);
-        struct stat st;
-        if (!is_listed(list, name) && fstatat(dir, entry->d_name, &st, 0) == 0 &&
-            st.st_mtime < listed_s)
-            name_cache_remove(dir, name);
-    }
+    struct file_name prefix = file_of("", state);
+    for (struct dirent *entry = readdir(entries); entry; entry = readdir(entries))
+        if (strncmp(entry->d_name, prefix.text, strlen(prefix.text)) == 0)
+            visit(entry->d_name + strlen(prefix.text), context);
     closedir(entries);
+}
+
+struct update {
+    int dir;
+    const struct volume_list *list;
+    int64_t listed_s;
+};
+
+static int compare_name(const void *name, const void *info)
+{
+    return strcmp(name, ((const struct volume_info *)info)->name);
+}
+
+static void remove_unless_listed(const char *name, void *context)
+{
+    const struct update *update = context;
+    const struct volume_list *list = update->list;
+    if (list->count && bsearch(name, list->items, list->count, sizeof *list->items, compare_name))
+        return;
+    struct stat st;
+    if (fstatat(update->dir, file_of(name, NAME_EXISTS).text, &st, 0) == 0 &&
+        st.st_mtime < update->listed_s)
+        name_cache_set(update->dir, name, NAME_UNKNOWN);
+}
+
+void name_cache_update(int dir, const struct volume_list *list, int64_t listed_s)
+{
+    for (size_t k = 0; k < list->count; k++)
+        name_cache_set(dir, list->items[k].name, NAME_EXISTS);
+    name_cache_for_each(dir, NAME_EXISTS, remove_unless_listed,
+                        &(struct update){dir, list, listed_s});
 }

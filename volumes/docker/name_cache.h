@@ -1,10 +1,6 @@
 /* volumes/docker/name_cache.h: the names of the volumes, as empty files in the local directory
- * @dir.
- *
- * Docker treats every error of the call Get as "no such volume". It then forgets the volume, and
- * `docker run -v NAME:DIR` creates one of that name on the host's own disk. While paxfs is not
- * available, Get must therefore still succeed for existing volumes, so that the following Mount can
- * report the error. The cache survives a reboot, because the mount may fail at boot.
+ * @dir. The plugin replies from them while paxfs is not available; see "Outages" in
+ * docs/internals/volumes.md. They survive a reboot, because the mount may fail at boot.
  *
  * Any thread. Names must be valid. Errors are logged. */
 #ifndef VOLUMES_DOCKER_NAME_CACHE_H
@@ -12,11 +8,20 @@
 
 #include "volumes/volume.h"
 
-bool name_cache_has(int dir, const char *name);
-void name_cache_add(int dir, const char *name);
-void name_cache_remove(int dir, const char *name);
-/* Makes the cache equal to @list, but keeps the names that were added since @listed_s, the time at
- * which the listing began. */
+enum name_state {
+    NAME_UNKNOWN,
+    NAME_ASSUMED, /* reported to an engine as a volume, although that could not be checked */
+    NAME_EXISTS,
+};
+
+enum name_state name_cache_get(int dir, const char *name);
+/* NAME_ASSUMED does not replace NAME_EXISTS. */
+void name_cache_set(int dir, const char *name, enum name_state state);
+
+typedef void name_visitor(const char *name, void *context);
+void name_cache_for_each(int dir, enum name_state state, name_visitor *visit, void *context);
+/* Makes the existing names equal to @list, but keeps the ones that were added since @listed_s, the
+ * time at which the listing began. */
 void name_cache_update(int dir, const struct volume_list *list, int64_t listed_s);
 
 #endif

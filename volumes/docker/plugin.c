@@ -15,6 +15,7 @@
 #define USER_PREFIX "docker:"
 
 enum { USER_SIZE = sizeof USER_PREFIX + DOCKER_ID_MAX };
+enum { ANONYMOUS_NAME_SIZE = 64 };
 
 /* Without memory, these two abort instead of sending an incomplete reply. They return @value. */
 static struct json_object *add(struct json_object *object, const char *key,
@@ -67,13 +68,42 @@ static enum volume_code list_and_cache(const struct docker_plugin *plugin, struc
     return VOLUME_OK;
 }
 
-static enum volume_code call_list(const struct docker_plugin *plugin, struct json_object *reply,
+static void log_failure(const struct docker_request *request, const struct volume_error *error)
+{
+    log_event(LOG_WARN, "event=plugin_call_failed call=%s volume=%s error=\"%s\"",
+              docker_call_path(request->call), request->name, ESCAPED_IN_QUOTES(error->message));
+}
+
+static void append_name(const char *name, void *volumes)
+{
+    add_text(append(volumes, json_object_new_object()), "Name", name);
+}
+
+/* After an error, `podman volume reload` would forget all volumes. An invalid name in the list
+ * makes that command fail without forgetting any. */
+static enum volume_code list_cached(const struct docker_plugin *plugin,
+                                    const struct docker_request *request,
+                                    struct json_object *volumes, const struct volume_error *error)
+{
+    name_cache_for_each(plugin->name_cache, NAME_EXISTS, append_name, volumes);
+    if (request->is_from_podman)
+        name_cache_for_each(plugin->name_cache, NAME_ASSUMED, append_name, volumes);
+    if (json_object_array_length(volumes) == 0)
+        return error->code;
+    if (request->is_from_podman)
+        append_name("(paxfs is not available)", volumes);
+    log_failure(request, error);
+    return VOLUME_OK;
+}
+
+static enum volume_code call_list(const struct docker_plugin *plugin,
+                                  const struct docker_request *request, struct json_object *reply,
                                   struct volume_error *error)
 {
     struct volume_list list;
-    if (list_and_cache(plugin, &list, error) != VOLUME_OK)
-        return error->code;
     struct json_object *volumes = add(reply, "Volumes", json_object_new_array());
+    if (list_and_cache(plugin, &list, error) != VOLUME_OK)
+        return list_cached(plugin, request, volumes, error);
     for (size_t k = 0; k < list.count; k++)
         describe(&list.items[k], append(volumes, json_object_new_object()));
     free(list.items);
@@ -86,27 +116,51 @@ static enum volume_code call_create(const struct docker_plugin *plugin,
 {
     if (volume_create(plugin->volumes, request->name, &request->options, NULL, error) != VOLUME_OK)
         return error->code;
-    name_cache_add(plugin->name_cache, request->name);
+    name_cache_set(plugin->name_cache, request->name, NAME_EXISTS);
     return VOLUME_OK;
 }
 
+/* Docker also looks up the random name that it has just chosen for an anonymous volume. */
+static bool is_anonymous(const char *name)
+{
+    return strlen(name) == ANONYMOUS_NAME_SIZE &&
+           strspn(name, "0123456789abcdef") == ANONYMOUS_NAME_SIZE;
+}
+
+static void explain_assumed(const char *name, struct volume_error *error)
+{
+    volume_error_set(error, VOLUME_NOT_FOUND,
+                     "volume '%s' was not created, because paxfs was not available at its first "
+                     "use; remove its containers, run docker volume rm -f or podman volume rm, and "
+                     "create it again",
+                     name);
+}
+
+/* The engines take every error for "no such volume", so Get succeeds when in doubt. */
 static enum volume_code call_get(const struct docker_plugin *plugin, const char *name,
                                  struct json_object *reply, struct volume_error *error)
 {
     struct volume_info info;
-    bool is_cached = name_cache_has(plugin->name_cache, name);
+    enum name_state state = name_cache_get(plugin->name_cache, name);
+    bool would_assume = state == NAME_UNKNOWN && !is_anonymous(name);
     enum volume_code code =
-        volume_get(is_cached ? plugin->lookups : plugin->volumes, name, &info, error);
-    if (code == VOLUME_NOT_FOUND) {
-        name_cache_remove(plugin->name_cache, name);
+        volume_get(would_assume ? plugin->volumes : plugin->lookups, name, &info, error);
+    if (code == VOLUME_OK)
+        state = NAME_EXISTS;
+    else if (code == VOLUME_NOT_FOUND && state == NAME_ASSUMED)
+        explain_assumed(name, error);
+    else if (code == VOLUME_NOT_FOUND)
+        state = NAME_UNKNOWN;
+    else if (would_assume && !volumes_caller_is_gone())
+        state = NAME_ASSUMED;
+    else if (state == NAME_UNKNOWN)
         return code;
-    }
-    if (code != VOLUME_OK && !is_cached)
+    name_cache_set(plugin->name_cache, name, state);
+    if (state == NAME_UNKNOWN)
         return code;
 
     struct json_object *volume = add(reply, "Volume", json_object_new_object());
     if (code == VOLUME_OK) {
-        name_cache_add(plugin->name_cache, name);
         describe(&info, volume);
     } else {
         add_text(volume, "Name", name);
@@ -131,7 +185,7 @@ static enum volume_code call_remove(const struct docker_plugin *plugin, const ch
     enum volume_code code = volume_remove(plugin->volumes, name, error);
     if (code != VOLUME_OK && code != VOLUME_NOT_FOUND)
         return code;
-    name_cache_remove(plugin->name_cache, name);
+    name_cache_set(plugin->name_cache, name, NAME_UNKNOWN);
     return VOLUME_OK;
 }
 
@@ -150,17 +204,17 @@ static enum volume_code call_mount(const struct docker_plugin *plugin,
     unsigned flags = strcmp(request->id, PODMAN_ID) == 0 ? 0 : VOLUME_EXPIRES;
     char user[USER_SIZE];
     struct volume_info info;
-    if (volume_attach(plugin->volumes, request->name, user_of(request, user), flags, &info,
-                      error) != VOLUME_OK)
-        return error->code;
+    enum volume_code code =
+        volume_attach(plugin->volumes, request->name, user_of(request, user), flags, &info, error);
+    if (code == VOLUME_NOT_FOUND &&
+        name_cache_get(plugin->name_cache, request->name) == NAME_ASSUMED) {
+        explain_assumed(request->name, error);
+        name_cache_set(plugin->name_cache, request->name, NAME_UNKNOWN);
+    }
+    if (code != VOLUME_OK)
+        return code;
     add_text(reply, "Mountpoint", info.path);
     return VOLUME_OK;
-}
-
-static void log_failure(const struct docker_request *request, const struct volume_error *error)
-{
-    log_event(LOG_WARN, "event=plugin_call_failed call=%s volume=%s error=\"%s\"",
-              docker_call_path(request->call), request->name, ESCAPED_IN_QUOTES(error->message));
 }
 
 /* Always succeeds. No engine repeats the call, and after an error podman would regard the volume as
@@ -186,7 +240,7 @@ static enum volume_code dispatch(const struct docker_plugin *plugin,
         add_text(add(reply, "Capabilities", json_object_new_object()), "Scope", "global");
         break;
     case DOCKER_LIST:
-        return call_list(plugin, reply, error);
+        return call_list(plugin, request, reply, error);
     case DOCKER_CREATE:
         return call_create(plugin, request, error);
     case DOCKER_GET:

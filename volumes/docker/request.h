@@ -28,6 +28,7 @@ struct docker_request {
     char name[VOLUME_NAME_MAX + 1]; /* a valid name; "" for Activate, Capabilities and List */
     char id[DOCKER_ID_MAX + 1];     /* pairs a Mount with its Unmount */
     struct volume_options options;  /* for Create */
+    bool is_from_podman;            /* set by the server */
 };
 
 const char *docker_call_path(enum docker_call call);

@@ -7,6 +7,9 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+/* Docker sends no Content-Type. */
+#define PODMAN_TYPE "application/vnd.docker.plugins.v1.1+json"
+
 enum {
     CONNECTIONS_MAX = 4096, /* at its start, dockerd looks up all of its volumes concurrently */
     IDLE_TIMEOUT_S = 10,
@@ -92,6 +95,7 @@ static enum MHD_Result serve(const struct docker_plugin *plugin, struct MHD_Conn
         return send_error(connection, MHD_HTTP_METHOD_NOT_ALLOWED, "the method must be POST");
     if (docker_request_parse(call, body->bytes, body->size, &request, &error) != VOLUME_OK)
         return send_error(connection, MHD_HTTP_BAD_REQUEST, error.message);
+    request.is_from_podman = strcmp(header_of(connection, "Content-Type"), PODMAN_TYPE) == 0;
 
     struct json_object *reply = json_object_new_object();
     if (!reply)
@@ -111,8 +115,8 @@ static enum MHD_Result serve(const struct docker_plugin *plugin, struct MHD_Conn
     return result;
 }
 
-/* Called after the headers, for each part of the body, and at its end. libmicrohttpd cannot reply in
- * the middle of a body, so an oversized one without Content-Length closes the connection. */
+/* Called after the headers, for each part of the body, and at its end. libmicrohttpd cannot reply
+ * in the middle of a body, so an oversized one without Content-Length closes the connection. */
 static enum MHD_Result on_request(void *plugin, struct MHD_Connection *connection, const char *path,
                                   const char *method, const char *version, const char *part,
                                   size_t *part_size, void **state)
