@@ -173,6 +173,10 @@ def prepare() -> None:
     """Check that clusters can be filled, and move this process into a private network namespace."""
     if not os.path.exists(FILL):
         raise Failure("%s is missing; run: ninja -C build/release fill" % FILL)
+    enter_private_network()
+
+
+def enter_private_network() -> None:
     if LIBC.unshare(CLONE_NEWNET) < 0:
         raise Failure("cannot create a network namespace; run as root")
     run("ip", "link", "set", "lo", "up")

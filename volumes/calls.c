@@ -77,6 +77,12 @@ enum volume_code volumes_maintain(struct volumes *v, struct volume_error *error)
     return job_run(v, &j, error);
 }
 
+enum volume_code volumes_tidy(struct volumes *v, struct volume_error *error)
+{
+    struct volume_job j = {.run = trash_run_tidy, .is_change = true, .frees_space = true};
+    return job_run(v, &j, error);
+}
+
 enum volume_code volumes_retention(struct volumes *v, const uint64_t *set_s, uint64_t *retention_s,
                                    struct volume_error *error)
 {

@@ -88,7 +88,7 @@ static int fill(struct volume_job *j, const struct volume_entry *source, struct 
     struct volume_options *o = &e->info.options;
     struct ownership owner;
     /* The quota comes first, because counting existing files pauses write-behind on all hosts. */
-    if (choose_options(j, source, o) < 0 || requests_set_quota(j, e->data_ino, o->size_bytes) < 0)
+    if (choose_options(j, source, o) < 0 || room_add_quota(j, e->data_ino, o->size_bytes) < 0)
         return -1;
     /* The query fails if the cluster's feature level is too low. */
     int rc = o->is_exclusive ? ownership_query(j->host.state_dir, e->data_ino, &owner) : 0;
@@ -126,7 +126,7 @@ int create_run(struct volume_job *j)
         return 0;
     if (j->error.code != VOLUME_NOT_FOUND || work_begin(j, &w) < 0)
         return -1;
-    layout_fill_reserve(j);
+    reserve_fill(j);
     int rc = build(j, &w);
     work_end(j, &w);
     if (rc < 0 || entry_with_volume(j, compare) == 0)

@@ -31,6 +31,11 @@ bool directory_is_gone(void)
     return errno == ENOENT || errno == ESTALE;
 }
 
+bool directory_is_absent(void)
+{
+    return directory_is_gone() || errno == ENOTDIR || errno == ELOOP || errno == EISDIR;
+}
+
 /* With O_RSYNC, a mount that has fallen back fails with EIO instead of returning old data. */
 static int open_entry(int dir, const char *name, int flags)
 {
@@ -43,6 +48,11 @@ static int open_entry(int dir, const char *name, int flags)
 int directory_open(int dir, const char *name)
 {
     return open_entry(dir, name, O_RDONLY | O_DIRECTORY);
+}
+
+int directory_open_to_write(int dir, const char *name)
+{
+    return open_entry(dir, name, O_WRONLY | O_NONBLOCK);
 }
 
 void directory_close(int dir)

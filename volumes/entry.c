@@ -8,10 +8,11 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
+#include <unistd.h>
 
+#include "base/escape.h"
 #include "base/units.h"
 
-#define SETTINGS "settings"
 enum { SETTINGS_SIZE = 2048 };
 
 /* ---- the settings file: key=value lines ---- */
@@ -76,32 +77,90 @@ int entry_fail_missing(struct volume_job *j, const char *name)
     return -1;
 }
 
-static int open_parts(struct volume_job *j, int parent, const char *name, struct volume_entry *e)
+/* Reports @cause, unless @e is incomplete only because another job is deleting it. */
+static int set_problem(struct volume_job *j, int parent, const char *name, struct volume_entry *e,
+                       const char *cause)
 {
-    char text[SETTINGS_SIZE];
-    struct stat st;
-    if ((e->dir = directory_open(parent, name)) < 0 ||
-        directory_read(e->dir, SETTINGS, text, sizeof text) < 0 ||
-        (e->data = directory_open(e->dir, DATA_DIR)) < 0 || fstat(e->data, &st) < 0) {
-        if (directory_is_gone() || errno == ENOTDIR || errno == ELOOP || errno == EISDIR)
-            return entry_fail_missing(j, name);
-        return job_fail_errno(j, "open its directory");
-    }
-    e->data_ino = st.st_ino;
-    parse_settings(text, &e->info);
-    if (!volume_is_name(e->info.id))
+    char link[32], path[PATH_MAX] = "";
+    struct stat opened, named;
+    struct volume_error error;
+    if (fstat(e->dir, &opened) < 0 || fstatat(parent, name, &named, AT_SYMLINK_NOFOLLOW) < 0)
+        return directory_is_gone() ? entry_fail_missing(j, name)
+                                   : job_fail_errno(j, "examine its directory");
+    if (opened.st_ino != named.st_ino)
         return entry_fail_missing(j, name);
-    entry_set_name(j, &e->info, name);
-    return layout_check_trusted(j, e->dir, name);
+    snprintf(link, sizeof link, "/proc/self/fd/%d", e->dir);
+    if (readlink(link, path, sizeof path - 1) < 0)
+        TEXT_COPY(path, name);
+    volume_error_set(&error, VOLUME_FAILED, "%s '%s' is damaged: %s %s",
+                     e->info.snapshot[0] ? "snapshot" : "volume", name, ESCAPED(path), cause);
+    TEXT_COPY(e->info.problem, error.message);
+    return 0;
 }
 
-int entry_open(struct volume_job *j, int parent, const char *name, struct volume_entry *e)
+/* EIO comes from a corrupt record if the directory itself is readable, and otherwise from an
+ * outage. */
+static bool is_damage(const struct volume_entry *e)
+{
+    if (errno != EIO)
+        return directory_is_absent();
+    int dir = directory_open(e->dir, ".");
+    directory_close(dir);
+    return dir >= 0;
+}
+
+static int open_parts(struct volume_job *j, int parent, const char *name, struct volume_entry *e)
+{
+    char text[SETTINGS_SIZE] = "";
+    struct stat st;
+    if ((e->dir = directory_open(parent, name)) < 0)
+        return directory_is_absent() ? entry_fail_missing(j, name)
+                                     : job_fail_errno(j, "open its directory");
+    if (directory_read(e->dir, SETTINGS, text, sizeof text) < 0 && !is_damage(e))
+        return job_fail_errno(j, "read its settings");
+    parse_settings(text, &e->info);
+    if ((e->data = directory_open(e->dir, DATA_DIR)) >= 0 && fstat(e->data, &st) == 0)
+        e->data_ino = st.st_ino;
+    else if (!is_damage(e))
+        return job_fail_errno(j, "open its directory");
+    if (!volume_is_name(e->info.id)) {
+        e->info.id[0] = '\0';
+        if (!e->data_ino ||
+            (!e->info.snapshot[0] && fstatat(e->dir, USERS_DIR, &st, AT_SYMLINK_NOFOLLOW) < 0))
+            return entry_fail_missing(j, name); /* an unrelated directory */
+        return set_problem(j, parent, name, e,
+                           "has no valid file '" SETTINGS "'; restore that file, or move the "
+                           "directory away");
+    }
+    if (!e->data_ino)
+        return set_problem(j, parent, name, e,
+                           "has no directory '" DATA_DIR "'; restore it, or create it with mkdir");
+    if (fstat(e->dir, &st) == 0 && layout_is_trusted(j, &st))
+        return 0;
+    return set_problem(j, parent, name, e,
+                       st.st_dev != j->device ? "is a mount point; unmount it"
+                                              : "can be changed by a user other than root; apply "
+                                                "chown root and chmod go-w to it, without -R");
+}
+
+int entry_open_any(struct volume_job *j, int parent, const char *name, struct volume_entry *e)
 {
     *e = (struct volume_entry){.dir = -1, .data = -1};
+    entry_set_name(j, &e->info, name);
     int rc = open_parts(j, parent, name, e);
     if (rc < 0)
         entry_close(e);
     return rc;
+}
+
+int entry_open(struct volume_job *j, int parent, const char *name, struct volume_entry *e)
+{
+    int rc = entry_open_any(j, parent, name, e);
+    if (rc < 0 || !e->info.problem[0])
+        return rc;
+    entry_close(e);
+    volume_error_set(&j->error, VOLUME_FAILED, "%s", e->info.problem);
+    return -1;
 }
 
 void entry_close(struct volume_entry *e)
@@ -130,23 +189,44 @@ static bool is_selected(const struct volume_job *j, const char *file)
                          (!j->snapshot[0] || strcmp(j->snapshot, snapshot) == 0));
 }
 
-int entry_for_each(struct volume_job *j, int parent, entry_action *action)
+typedef int entry_opener(struct volume_job *j, int parent, const char *name,
+                         struct volume_entry *e);
+
+static int visit(struct volume_job *j, int parent, const char *name, entry_opener *opener,
+                 entry_action *action)
+{
+    struct volume_entry e;
+    int rc = opener(j, parent, name, &e) < 0 ? -1 : action(j, &e);
+    entry_close(&e);
+    return rc < 0 && j->error.code != VOLUME_NOT_FOUND ? -1 : 0;
+}
+
+static int visit_all(struct volume_job *j, int parent, entry_opener *opener, entry_action *action)
 {
     struct directory_names list;
+    struct volume_error error = {.code = VOLUME_OK};
     if (directory_list(parent, &list) < 0)
         return job_fail_errno(j, "list a directory");
-    int rc = 0;
-    for (size_t i = 0; rc == 0 && i < list.count; i++) {
-        struct volume_entry e;
-        if (!is_selected(j, list.names[i]))
-            continue;
-        if ((entry_open(j, parent, list.names[i], &e) < 0 || action(j, &e) < 0) &&
-            j->error.code != VOLUME_NOT_FOUND)
-            rc = -1;
-        entry_close(&e);
-    }
+    for (size_t i = 0; i < list.count && error.code != VOLUME_UNAVAILABLE; i++)
+        if (is_selected(j, list.names[i]) && visit(j, parent, list.names[i], opener, action) < 0)
+            error = j->error;
     free(list.names);
-    return rc;
+    j->error = error;
+    return error.code == VOLUME_OK ? 0 : -1;
+}
+
+int entry_for_each(struct volume_job *j, int parent, entry_action *action)
+{
+    return visit_all(j, parent, entry_open, action);
+}
+
+int entry_list(struct volume_job *j, int parent, entry_action *action)
+{
+    char name[VOLUME_SOURCE_MAX + 1];
+    if (!j->name[0] || !j->snapshot[0])
+        return visit_all(j, parent, entry_open_any, action);
+    snprintf(name, sizeof name, "%s@%s", j->name, j->snapshot);
+    return visit(j, parent, name, entry_open_any, action);
 }
 
 /* ---- state ---- */
@@ -178,12 +258,12 @@ int entry_require_quota(struct volume_job *j, const struct volume_entry *e,
         return -1;
     if (quota->exists)
         return 0;
-    if (requests_set_quota(j, e->data_ino, e->info.options.size_bytes) < 0)
+    if (room_add_quota(j, e->data_ino, e->info.options.size_bytes) < 0)
         return -1;
     return requests_get_quota(j, e->data_ino, quota);
 }
 
-static int measure(struct volume_job *j, int dir, struct volume_space *space)
+int entry_measure(struct volume_job *j, int dir, struct volume_space *space)
 {
     struct statvfs st;
     if (fstatvfs(dir, &st) < 0)
@@ -204,7 +284,7 @@ int entry_describe(struct volume_job *j, struct volume_entry *e)
     struct volume_users users;
     *info = e->info;
     int restoring = entry_is_restoring(j, e);
-    if (restoring < 0 || measure(j, e->data, &info->space) < 0 ||
+    if (restoring < 0 || entry_measure(j, e->data, &info->space) < 0 ||
         requests_get_quota(j, e->data_ino, &quota) < 0)
         return -1;
     info->is_restoring = restoring;
@@ -250,15 +330,28 @@ int entry_run_get(struct volume_job *j)
     return entry_with_volume(j, entry_describe);
 }
 
-static int append_volume(struct volume_job *j, struct volume_entry *e)
+int entry_append_volume(struct volume_job *j, struct volume_entry *e)
 {
-    return entry_describe(j, e) < 0 ? -1 : entry_append(j, &j->info);
+    struct volume_users users;
+    if (!e->info.problem[0]) {
+        if (entry_describe(j, e) == 0)
+            return entry_append(j, &j->info);
+        if (j->error.code != VOLUME_FAILED)
+            return -1;
+        volume_error_set(&j->error, VOLUME_FAILED, "volume '%s'%s", e->info.name,
+                         j->error.message + strcspn(j->error.message, ":"));
+        TEXT_COPY(e->info.problem, j->error.message);
+    }
+    e->info.has_unknown_users = users_open(j, e, 0, &users) < 0;
+    users_summarize(&users, &e->info);
+    users_close(&users);
+    return entry_append(j, &e->info);
 }
 
 int entry_run_list(struct volume_job *j)
 {
     requests_catch_up(j);
-    return entry_for_each(j, j->root, append_volume);
+    return entry_list(j, j->root, entry_append_volume);
 }
 
 /* The quota decides the size. The settings only have a copy, for when the quota is lost. */
@@ -285,5 +378,5 @@ int entry_run_resize(struct volume_job *j)
 
 int entry_run_capacity(struct volume_job *j)
 {
-    return measure(j, j->root >= 0 ? j->root : j->mount, &j->info.space);
+    return entry_measure(j, j->root >= 0 ? j->root : j->mount, &j->info.space);
 }

@@ -33,7 +33,7 @@ struct volume_thread {
     struct volume_job *caller;           /* NULL once the caller has its result or has given up */
     const struct volumes_caller *client; /* may be NULL; valid only while `caller` is set */
     bool *is_answered;
-    bool is_long;
+    bool is_long, is_busy;
 };
 
 struct volumes {
@@ -195,6 +195,13 @@ int job_begin_long(struct volume_job *j)
     return check_wanted(j, true);
 }
 
+void job_set_busy(struct volume_job *j, bool is_busy)
+{
+    pthread_mutex_lock(&j->thread->volumes->mutex);
+    j->thread->is_busy = is_busy;
+    pthread_mutex_unlock(&j->thread->volumes->mutex);
+}
+
 /* Returns the thread whose turn it is: @t, or an earlier change of the same volume or snapshot. */
 static const struct volume_thread *first_in_line(const struct volume_thread *t)
 {
@@ -230,11 +237,8 @@ static void attempt(struct volume_thread *t, int (*run)(struct volume_job *j))
     if (layout_find_mount(j, t->volumes->mount) < 0 || await_turn(t) < 0)
         return;
     int rc = layout_open(j) < 0 ? -1 : job_check_wanted(j);
-    if (rc == 0) {
-        rc = run(j);
-        if (rc < 0 && j->frees_space && j->error.code == VOLUME_NO_SPACE && layout_spend_reserve(j))
-            rc = run(j);
-    }
+    if (rc == 0)
+        rc = room_run(j, run);
     if (rc == 0 && j->is_change && fsync(j->mount) < 0)
         rc = job_fail_errno(j, "make the change durable");
     if (check_current(j) < 0)
@@ -320,7 +324,7 @@ static bool await_until_timeout(struct volumes *v, struct volume_thread *t, cons
 static void await_answer(struct volumes *v, struct volume_thread *t, const bool *is_answered)
 {
     while (!await_until_timeout(v, t, is_answered)) {
-        bool is_long = first_in_line(t)->is_long;
+        bool is_long = first_in_line(t)->is_long || first_in_line(t)->is_busy;
         if ((is_long && v->config.waits_for_copies && has_quorum(v)) || *is_answered)
             continue;
         if (is_long && !v->config.waits_for_copies)

@@ -14,8 +14,6 @@
 #include "fs/fuse/system/mountinfo.h"
 #include "node/state/config.h"
 
-#define RESERVE ".reserve"
-enum { RESERVE_SIZE = 32 * 1024 };
 enum { NAMESPACES_MAX = 1024 }; /* further mount namespaces are searched once per process */
 
 static bool is_trusted(uid_t user)
@@ -60,16 +58,22 @@ int layout_find_mount(struct volume_job *j, const char *given)
     return 0;
 }
 
-int layout_check_trusted(struct volume_job *j, int dir, const char *path)
+bool layout_is_trusted(const struct volume_job *j, const struct stat *st)
+{
+    return is_trusted(st->st_uid) && !(st->st_mode & (S_IWGRP | S_IWOTH)) &&
+           st->st_dev == j->device;
+}
+
+static int check_trusted(struct volume_job *j, int dir, const char *path)
 {
     struct stat st;
     if (fstat(dir, &st) < 0)
         return job_fail_errno(j, "examine a directory");
-    if (is_trusted(st.st_uid) && !(st.st_mode & (S_IWGRP | S_IWOTH)) && st.st_dev == j->device)
+    if (layout_is_trusted(j, &st))
         return 0;
     return job_fail(j, VOLUME_FAILED,
                     "%s/" VOLUMES_DIR "/%s is a mount point, or a user other than root can change "
-                    "it; move it away",
+                    "it; unmount it, or apply chown root and chmod go-w to it",
                     ESCAPED(j->host.mount), path);
 }
 
@@ -96,7 +100,7 @@ static int open_shared(struct volume_job *j, int parent, const char *name, bool 
     const char *path = parent == j->mount ? "" : name;
     *dir = creates ? directory_make(parent, name, 0700) : directory_open(parent, name);
     if (*dir >= 0)
-        return layout_check_trusted(j, *dir, path);
+        return check_trusted(j, *dir, path);
     if (errno == ENOTDIR || errno == ELOOP)
         return job_fail(j, VOLUME_FAILED, "%s/" VOLUMES_DIR "/%s is not a directory; move it away",
                         ESCAPED(j->host.mount), path);
@@ -120,21 +124,6 @@ void layout_close(struct volume_job *j)
     const int dirs[] = {j->mount, j->root, j->snapshots, j->trash, j->work};
     for (size_t i = 0; i < ARRAY_COUNT(dirs); i++)
         directory_close(dirs[i]);
-}
-
-void layout_fill_reserve(const struct volume_job *j)
-{
-    char text[RESERVE_SIZE + 1] = "";
-    struct stat st;
-    if (fstatat(j->root, RESERVE, &st, AT_SYMLINK_NOFOLLOW) == 0)
-        return;
-    memset(text, ' ', RESERVE_SIZE);
-    (void)directory_write(j->root, RESERVE, text);
-}
-
-bool layout_spend_reserve(const struct volume_job *j)
-{
-    return unlinkat(j->root, RESERVE, 0) == 0;
 }
 
 /* Returns 1 if process @pid sees a mount below @root, 0 if not, and -1 if that is unknown. */

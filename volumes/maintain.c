@@ -33,14 +33,13 @@ static int repair_quotas(struct volume_job *j)
 int maintain_run(struct volume_job *j)
 {
     int (*const steps[])(struct volume_job *) = {prune_all, trash_expire, work_collect,
-                                                 repair_quotas};
+                                                 room_maintain, repair_quotas};
     struct volume_error error = {.code = VOLUME_OK};
     if (j->work < 0) /* no volume was ever created */
         return 0;
     for (size_t i = 0; i < ARRAY_COUNT(steps); i++)
         if (steps[i](j) < 0)
             error = j->error;
-    layout_fill_reserve(j);
     j->error = error;
     return error.code == VOLUME_OK ? 0 : -1;
 }

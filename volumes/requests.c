@@ -13,8 +13,8 @@ enum { REPLY_MS = 30000, POLL_US = 20000 };
 
 /* Every request is idempotent, and is repeated while the daemon restarts or has too many clients.
  * Frees @params. */
-static int call(struct volume_job *j, const char *method, struct buffer *params,
-                struct admin_response *response)
+int requests_call(struct volume_job *j, const char *method, struct buffer *params,
+                  struct admin_response *response)
 {
     uint64_t deadline_ns = clock_now_ns() + RESTART_NS;
     int rc;
@@ -32,7 +32,7 @@ static int call(struct volume_job *j, const char *method, struct buffer *params,
     if (strstr(response->error, "maximum"))
         job_fail(j, VOLUME_NO_SPACE,
                  "the cluster has the maximum of %d quotas, and each volume needs one; remove "
-                 "volumes, and run paxfs volume purge --all",
+                 "a volume or a quota",
                  QUOTAS_MAX);
     else
         job_fail(j,
@@ -54,9 +54,10 @@ int requests_get_quota(struct volume_job *j, uint64_t ino, struct volume_quota *
     struct admin_response response;
     struct buffer params = {0};
     *quota = (struct volume_quota){0};
-    pack_map(&params, 1);
+    pack_map(&params, 2);
+    pack_key_bool(&params, "path", false);
     pack_key_u64(&params, "inode", ino);
-    if (call(j, "quota_list", &params, &response) < 0)
+    if (requests_call(j, "quota_list", &params, &response) < 0)
         return -1;
     const msgpack_object_array *list = admin_get_array(&response.result, "quotas");
     if (list->size > 0) {
@@ -82,7 +83,7 @@ int requests_set_quota(struct volume_job *j, uint64_t ino, uint64_t limit_bytes)
         pack_map(&params, 2);
         pack_key_u64(&params, "inode", ino);
         pack_key_u64(&params, "bytes", limit_bytes);
-        if (call(j, "quota_set", &params, &response) < 0)
+        if (requests_call(j, "quota_set", &params, &response) < 0)
             return -1;
         bool is_busy = admin_get_bool(&response.result, "busy", false);
         admin_response_deinit(&response);
@@ -107,10 +108,10 @@ int requests_check_ownership(struct volume_job *j, int rc, const struct ownershi
 static void fetch_members(struct volume_job *j, struct volume_members *members)
 {
     struct admin_response response;
-    if (call(j, "catch_up", NULL, &response) < 0)
+    if (requests_call(j, "catch_up", NULL, &response) < 0)
         return;
     admin_response_deinit(&response);
-    if (call(j, "status", NULL, &response) < 0)
+    if (requests_call(j, "status", NULL, &response) < 0)
         return;
     const msgpack_object_array *list = admin_get_array(&response.result, "members");
     for (; members->count < list->size && members->count < MEMBERS_MAX; members->count++)
@@ -139,7 +140,7 @@ bool requests_has_left(struct volume_job *j, const char *host)
 
 int requests_list_snapshots(struct volume_job *j, struct admin_response *response)
 {
-    if (call(j, "snapshot_list", NULL, response) < 0)
+    if (requests_call(j, "snapshot_list", NULL, response) < 0)
         return -1;
     int error = (int)admin_get_u64(&response->result, "error", 0);
     if (error == 0)
@@ -157,7 +158,7 @@ static int change_snapshot(struct volume_job *j, enum fs_op op, const char *name
     pack_map(&params, 2);
     pack_key_u64(&params, "op", op);
     pack_key_text(&params, "name", name);
-    if (call(j, "snapshot_change", &params, &response) < 0)
+    if (requests_call(j, "snapshot_change", &params, &response) < 0)
         return -1;
     int error = (int)admin_get_u64(&response.result, "error", 0);
     admin_response_deinit(&response);

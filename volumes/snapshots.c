@@ -165,13 +165,13 @@ static int append(struct volume_job *j, struct volume_entry *e)
 
 int snapshots_run_list(struct volume_job *j)
 {
-    return entry_for_each(j, j->snapshots, append);
+    return entry_list(j, j->snapshots, append);
 }
 
 int snapshots_run_delete(struct volume_job *j)
 {
     full_name name;
-    return work_discard(j, j->snapshots, join(j, j->snapshot, name));
+    return job_begin_long(j) < 0 ? -1 : work_discard(j, j->snapshots, join(j, j->snapshot, name));
 }
 
 /* ---- restore ---- */

@@ -2,8 +2,7 @@
  *
  * A removal creates a bin, the directory .trash/NAME@RANDOM, checks that the volume has no users,
  * and renames it into the bin. A new user deletes the empty bins of its volume. Only one of the
- * rename and the rmdir can succeed, however long either is delayed. The bin's mtime is the time of
- * the removal. */
+ * rename and the rmdir can succeed, however long either is delayed. */
 #include "volumes/volume_internal.h"
 
 #include <errno.h>
@@ -19,28 +18,18 @@
 #define RETENTION ".retention"
 enum { RETENTION_DEFAULT_S = 7 * 24 * 3600, EMPTY_BIN_S = 3600 };
 
-struct bin {
-    const char *file;
-    int dir;
-    uint64_t removed_ns;
-    struct volume_entry entry;
-};
-
-typedef int bin_action(struct volume_job *j, struct bin *bin, void *context);
-
 /* ---- removing ---- */
 
 int trash_cancel(struct volume_job *j, const char *name)
 {
     struct directory_names list;
-    size_t size = strlen(name);
     if (directory_list(j->trash, &list) < 0)
         return job_fail_errno(j, "list the removed volumes");
     int rc = 0;
     for (size_t i = 0; rc == 0 && i < list.count; i++)
-        if (strncmp(list.names[i], name, size) == 0 && list.names[i][size] == '@' &&
+        if (bins_may_receive(list.names[i], name) &&
             unlinkat(j->trash, list.names[i], AT_REMOVEDIR) < 0 && errno != ENOTEMPTY &&
-            !directory_is_gone())
+            !directory_is_absent())
             rc = job_fail_errno(j, "cancel a removal");
     free(list.names);
     return rc;
@@ -73,6 +62,8 @@ static int try_remove(struct volume_job *j)
         rc = directory_is_gone() ? 1 : job_fail_errno(j, "remove it");
     if (rc != 0)
         unlinkat(j->trash, bin, AT_REMOVEDIR);
+    else
+        bins_label(j, bin);
     return rc;
 }
 
@@ -86,70 +77,21 @@ int trash_run_remove(struct volume_job *j)
 
 /* ---- removed volumes ---- */
 
-static int visit(struct volume_job *j, struct bin *bin, bin_action *action, void *context)
-{
-    char name[NAME_MAX + 1];
-    struct stat st;
-    TEXT_COPY(name, bin->file);
-    name[strcspn(name, "@")] = '\0';
-    if (!volume_is_name(name))
-        return 0;
-    int rc = entry_open(j, bin->dir, name, &bin->entry);
-    const struct volume_info *info = &bin->entry.info;
-    if (fstat(bin->dir, &st) < 0) {
-        rc = directory_is_gone() ? 0 : job_fail_errno(j, "examine a removed volume");
-    } else if (rc < 0) {
-        if (j->is_change && (time_t)(clock_wall_ns() / NS_PER_S) > st.st_mtime + EMPTY_BIN_S)
-            unlinkat(j->trash, bin->file, AT_REMOVEDIR);
-    } else if (!j->name[0] || strcmp(j->name, name) == 0 || strcmp(j->name, info->id) == 0) {
-        bin->removed_ns = (uint64_t)st.st_mtime * NS_PER_S + (uint64_t)st.st_mtim.tv_nsec;
-        rc = action(j, bin, context);
-    }
-    entry_close(&bin->entry);
-    return rc < 0 && j->error.code != VOLUME_NOT_FOUND ? -1 : 0;
-}
-
-/* Calls @action for each removed volume whose name or ID is the job's name, or for all. */
-static int for_each_bin(struct volume_job *j, bin_action *action, void *context)
-{
-    struct directory_names list;
-    if (directory_list(j->trash, &list) < 0)
-        return job_fail_errno(j, "list the removed volumes");
-    int rc = 0;
-    for (size_t i = 0; rc == 0 && i < list.count; i++) {
-        struct bin bin = {.file = list.names[i], .dir = directory_open(j->trash, list.names[i])};
-        if (bin.dir >= 0)
-            rc = visit(j, &bin, action, context);
-        else if (!directory_is_gone() && errno != ENOTDIR)
-            rc = job_fail_errno(j, "open a removed volume");
-        directory_close(bin.dir);
-    }
-    free(list.names);
-    return rc;
-}
-
 static int fail_not_removed(struct volume_job *j)
 {
     return job_fail(j, VOLUME_NOT_FOUND,
                     "no removed volume has this name or ID; see paxfs volume list --removed");
 }
 
-static int append(struct volume_job *j, struct bin *bin, void *context)
+static int append(struct volume_job *j, struct volume_bin *bin, void *context)
 {
     (void)context;
-    char path[2 * PATH_MAX];
-    if (entry_describe(j, &bin->entry) < 0)
-        return -1;
-    snprintf(path, sizeof path, "%s/" VOLUMES_DIR "/" TRASH_DIR "/%s/%s/" DATA_DIR, j->host.mount,
-             bin->file, j->info.name);
-    TEXT_COPY(j->info.path, path);
-    j->info.removed_s = bin->removed_ns / NS_PER_S;
-    return entry_append(j, &j->info);
+    return bin->is_empty ? 0 : entry_append_volume(j, &bin->entry);
 }
 
 int trash_run_list(struct volume_job *j)
 {
-    return for_each_bin(j, append, NULL);
+    return bins_for_each(j, j->name, append, NULL);
 }
 
 struct latest {
@@ -157,11 +99,11 @@ struct latest {
     char file[NAME_MAX + 1], name[VOLUME_NAME_MAX + 1];
 };
 
-static int keep_latest(struct volume_job *j, struct bin *bin, void *context)
+static int keep_latest(struct volume_job *j, struct volume_bin *bin, void *context)
 {
     (void)j;
     struct latest *latest = context;
-    if (bin->removed_ns >= latest->removed_ns) {
+    if (!bin->is_empty && bin->removed_ns >= latest->removed_ns) {
         latest->removed_ns = bin->removed_ns;
         TEXT_COPY(latest->file, bin->file);
         TEXT_COPY(latest->name, bin->entry.info.name);
@@ -174,7 +116,7 @@ int trash_run_undelete(struct volume_job *j)
     struct latest latest = {0};
     struct volume_entry e;
     char source[PATH_MAX];
-    if (for_each_bin(j, keep_latest, &latest) < 0)
+    if (bins_for_each(j, j->name, keep_latest, &latest) < 0)
         return -1;
     if (!latest.file[0])
         return fail_not_removed(j);
@@ -194,12 +136,19 @@ int trash_run_undelete(struct volume_job *j)
     return rc;
 }
 
-static int purge(struct volume_job *j, struct bin *bin, void *is_found)
+static int delete_if_abandoned(const struct volume_job *j, const struct volume_bin *empty)
 {
-    entry_close(&bin->entry);
-    if (work_discard(j, bin->dir, bin->entry.info.name) < 0)
+    if (clock_wall_ns() > empty->removed_ns + EMPTY_BIN_S * NS_PER_S)
+        unlinkat(j->trash, empty->file, AT_REMOVEDIR);
+    return 0;
+}
+
+static int purge(struct volume_job *j, struct volume_bin *bin, void *is_found)
+{
+    if (bin->is_empty)
+        return delete_if_abandoned(j, bin);
+    if (job_begin_long(j) < 0 || bins_purge(j, bin) < 0)
         return -1;
-    unlinkat(j->trash, bin->file, AT_REMOVEDIR);
     *(bool *)is_found = true;
     return 0;
 }
@@ -207,7 +156,7 @@ static int purge(struct volume_job *j, struct bin *bin, void *is_found)
 int trash_run_purge(struct volume_job *j)
 {
     bool is_found = false;
-    if (for_each_bin(j, purge, &is_found) < 0)
+    if (bins_for_each(j, j->name, purge, &is_found) < 0)
         return -1;
     return is_found || !j->name[0] ? 0 : fail_not_removed(j);
 }
@@ -238,27 +187,42 @@ int trash_run_retention(struct volume_job *j)
     return 0;
 }
 
-static bool is_expired(const struct volume_job *j, const struct bin *bin, uint64_t now_ns)
+static bool is_expired(const struct volume_job *j, const struct volume_bin *bin, uint64_t now_ns)
 {
     return j->retention_s == 0 ||
            (now_ns > bin->removed_ns && (now_ns - bin->removed_ns) / NS_PER_S >= j->retention_s);
 }
 
 /* The cluster's clock must agree, so that one wrong host clock purges nothing early. */
-static int expire(struct volume_job *j, struct bin *bin, void *is_found)
+static int expire(struct volume_job *j, struct volume_bin *bin, void *is_found)
 {
     struct stat st;
+    if (bin->is_empty)
+        return delete_if_abandoned(j, bin);
     if (!is_expired(j, bin, clock_wall_ns()))
-        return 0;
+        return 1;
     if (futimens(j->trash, NULL) < 0 || fstat(j->trash, &st) < 0)
         return job_fail_errno(j, "read the cluster's clock");
     if (read_retention(j) < 0) /* it may have been raised during an earlier purge */
         return -1;
-    return is_expired(j, bin, (uint64_t)st.st_ctime * NS_PER_S) ? purge(j, bin, is_found) : 0;
+    return is_expired(j, bin, (uint64_t)st.st_ctime * NS_PER_S) ? purge(j, bin, is_found) : 1;
 }
 
 int trash_expire(struct volume_job *j)
 {
     bool is_found;
-    return read_retention(j) < 0 ? -1 : for_each_bin(j, expire, &is_found);
+    return read_retention(j) < 0 || bins_for_each(j, "", expire, &is_found) < 0 ? -1 : 0;
+}
+
+int trash_run_tidy(struct volume_job *j)
+{
+    if (j->work < 0) /* no volume was ever created */
+        return 0;
+    int rc = trash_expire(j);
+    struct volume_error error = j->error;
+    if (work_collect(j) < 0)
+        return -1;
+    reserve_fill(j);
+    j->error = error;
+    return rc;
 }

@@ -24,6 +24,7 @@ enum {
     VOLUME_SOURCE_MAX = VOLUME_NAME_MAX + 1 + VOLUME_SNAPSHOT_NAME_MAX,
     VOLUME_USER_MAX = 1024,
     VOLUME_ID_MAX = 16,
+    VOLUME_MESSAGE_SIZE = 1024,
     VOLUME_TIMEOUT_MS = 20000,
 };
 
@@ -44,7 +45,7 @@ enum volume_code {
 
 struct volume_error {
     enum volume_code code;
-    char message[1024]; /* one line of valid UTF-8: the object, the cause and the remedy */
+    char message[VOLUME_MESSAGE_SIZE]; /* one line of valid UTF-8: object, cause and remedy */
 };
 
 /* ---- errors, names and options: pure, in options.c ---- */
@@ -115,8 +116,11 @@ enum volume_code volumes_host(struct volumes *v, struct volumes_host *host,
 /* The space for all volumes together. */
 enum volume_code volumes_capacity(struct volumes *v, struct volume_space *space,
                                   struct volume_error *error);
-/* Deletes expired removed volumes, the remains of killed calls, and stale users. */
+/* Deletes expired removed volumes, the remains of killed calls, and stale users. On a full
+ * filesystem, also purges the oldest removed volumes. */
 enum volume_code volumes_maintain(struct volumes *v, struct volume_error *error);
+/* Deletes only expired removed volumes and the remains of killed calls, and visits no volume. */
+enum volume_code volumes_tidy(struct volumes *v, struct volume_error *error);
 /* Gets the time for which removed volumes are kept, after setting it if @set_s is not NULL. */
 enum volume_code volumes_retention(struct volumes *v, const uint64_t *set_s, uint64_t *retention_s,
                                    struct volume_error *error);
@@ -136,6 +140,10 @@ struct volume_info {
     char writer[MEMBER_NAME_MAX + 1]; /* the only host that can change it, or "" */
     uint32_t user_count, host_count;
     char hosts[MEMBERS_MAX][MEMBER_NAME_MAX + 1]; /* of the users, sorted */
+    /* Only in lists: the damage and its remedy, or "". If it is set, the settings and the usage
+     * may be missing, and the calls about this volume fail with VOLUME_FAILED. */
+    char problem[VOLUME_MESSAGE_SIZE];
+    bool has_unknown_users; /* the damage includes the records of the users */
 };
 
 struct volume_list {

@@ -7,6 +7,7 @@
 #define VOLUMES_VOLUME_INTERNAL_H
 
 #include <sys/file.h>
+#include <sys/stat.h>
 #include <sys/types.h>
 
 #include "rpc/admin.h"
@@ -19,6 +20,7 @@
 #define WORK_DIR      ".work"
 #define DATA_DIR      "data"
 #define USERS_DIR     "users"
+#define SETTINGS      "settings"
 #define RESTORING     "restoring"
 
 /* ---- job.c: runs each call in a thread ---- */
@@ -33,7 +35,7 @@ struct volume_job {
     int (*run)(struct volume_job *j);
     bool is_change;   /* waits for the earlier changes of `name`, and syncs afterwards */
     bool is_creation; /* creates the volumes directory if necessary */
-    bool frees_space; /* may spend the reserve */
+    bool frees_space; /* may spend all of the reserve */
     bool must_finish; /* runs even after its caller has given up */
     int (*undo)(struct volume_job *j); /* runs unless the caller receives a success */
 
@@ -61,6 +63,8 @@ enum volume_code job_run(struct volumes *v, struct volume_job *j, struct volume_
 int job_check_wanted(struct volume_job *j);
 /* Declares that the job takes time in proportion to the data, and continues after the timeout. */
 int job_begin_long(struct volume_job *j);
+/* Marks a step that takes as long, in a job that must still end when its caller gives up. */
+void job_set_busy(struct volume_job *j, bool is_busy);
 /* Sets the error. The message is prefixed with the name of the volume. */
 int job_fail(struct volume_job *j, enum volume_code code, const char *format, ...)
     __attribute__((format(printf, 3, 4)));
@@ -81,8 +85,11 @@ void text_random_id(char id[VOLUME_ID_MAX + 1]);
 
 /* Whether errno says that a file or its directory does not exist. */
 bool directory_is_gone(void);
+/* Also true if the name has a different file type. */
+bool directory_is_absent(void);
 /* In these functions, a @dir of -1 is an empty directory. */
 int directory_open(int dir, const char *name);
+int directory_open_to_write(int dir, const char *name);
 int directory_list(int dir, struct directory_names *list);
 int directory_read(int dir, const char *name, char *text, size_t room);
 /* Ignores -1, and preserves errno. */
@@ -102,13 +109,10 @@ int directory_delete(int dir, const char *name);
 int layout_find_mount(struct volume_job *j, const char *given);
 int layout_open(struct volume_job *j);
 void layout_close(struct volume_job *j);
-/* The reserve is a file whose deletion makes room for a removal on a full filesystem. */
-void layout_fill_reserve(const struct volume_job *j);
-bool layout_spend_reserve(const struct volume_job *j);
 /* Whether any process of this host has a bind mount of the volume, or of a part of it. */
 bool layout_is_bound(const struct volume_job *j, const char *name);
-/* Fails if a user other than root or the caller can replace the entries of @dir. */
-int layout_check_trusted(struct volume_job *j, int dir, const char *path);
+/* Whether a directory is in the mount, and only root or the caller can replace its entries. */
+bool layout_is_trusted(const struct volume_job *j, const struct stat *st);
 
 /* ---- requests.c: admin requests to the local daemon ---- */
 
@@ -118,6 +122,9 @@ struct volume_quota {
     char owner[MEMBER_NAME_MAX + 1];
 };
 
+/* Frees @params, which may be NULL. After a success, the caller deinitializes @response. */
+int requests_call(struct volume_job *j, const char *method, struct buffer *params,
+                  struct admin_response *response);
 void requests_catch_up(struct volume_job *j);
 int requests_get_quota(struct volume_job *j, uint64_t ino, struct volume_quota *quota);
 /* Returns once the files are counted. A limit of 0 only counts. */
@@ -139,8 +146,11 @@ struct volume_entry {
     struct volume_info info; /* the names, the path and the stored settings */
 };
 
-/* Opens the entry @name of @parent. Fails with VOLUME_NOT_FOUND if it has no settings. */
+/* Opens the entry @name of @parent. Fails with VOLUME_NOT_FOUND if it is missing or an unrelated
+ * file, and with VOLUME_FAILED if it is damaged. */
 int entry_open(struct volume_job *j, int parent, const char *name, struct volume_entry *e);
+/* Also opens a damaged entry, and sets its `problem`. Its `data` may then be -1. */
+int entry_open_any(struct volume_job *j, int parent, const char *name, struct volume_entry *e);
 void entry_close(struct volume_entry *e);
 /* Sets the names and the path from @name, which is "VOLUME" or "VOLUME@SNAPSHOT". */
 void entry_set_name(const struct volume_job *j, struct volume_info *info, const char *name);
@@ -150,8 +160,11 @@ int entry_check_fits(struct volume_job *j, uint64_t used_bytes, uint64_t size_by
 typedef int entry_action(struct volume_job *j, struct volume_entry *e);
 /* Calls @action for the job's volume. */
 int entry_with_volume(struct volume_job *j, entry_action *action);
-/* Calls @action for each entry of @parent that has the job's names, as far as they are set. */
+/* Calls @action for each entry of @parent that has the job's names, as far as they are set.
+ * Continues after a damaged entry or a failed action, and fails at the end. */
 int entry_for_each(struct volume_job *j, int parent, entry_action *action);
+/* Like entry_for_each(), but also passes damaged entries to @action. */
+int entry_list(struct volume_job *j, int parent, entry_action *action);
 
 int entry_save(struct volume_job *j, const struct volume_entry *e);
 /* Returns 1 if a restore has begun and not finished. */
@@ -164,6 +177,9 @@ int entry_require_quota(struct volume_job *j, const struct volume_entry *e,
 int entry_describe(struct volume_job *j, struct volume_entry *e);
 /* Appends @info to the job's list. */
 int entry_append(struct volume_job *j, const struct volume_info *info);
+/* Describes and appends a volume, which may be damaged. */
+int entry_append_volume(struct volume_job *j, struct volume_entry *e);
+int entry_measure(struct volume_job *j, int dir, struct volume_space *space);
 int entry_run_get(struct volume_job *j);
 int entry_run_list(struct volume_job *j);
 int entry_run_resize(struct volume_job *j);
@@ -255,6 +271,26 @@ int snapshots_run_list(struct volume_job *j);
 int snapshots_run_delete(struct volume_job *j);
 int snapshots_run_restore(struct volume_job *j);
 
+/* ---- bins.c: the directories in .trash ---- */
+
+struct volume_bin {
+    const char *file;
+    int dir;
+    bool is_empty;             /* a removal, undeletion or purge is running, or was killed */
+    uint64_t removed_ns;       /* of an empty bin: its last change */
+    struct volume_entry entry; /* may be damaged */
+};
+
+typedef int bin_action(struct volume_job *j, struct volume_bin *bin, void *context);
+/* Calls @action for the bins with the name or ID @filter ("": all), oldest first, and returns its
+ * first result other than 0. Ignores VOLUME_NOT_FOUND. */
+int bins_for_each(struct volume_job *j, const char *filter, bin_action *action, void *context);
+/* Renames the bin @file, which has received the job's volume. A failure is harmless. */
+void bins_label(struct volume_job *j, const char *file);
+/* Whether the bin @file may belong to an unfinished removal of the volume @name. */
+bool bins_may_receive(const char *file, const char *name);
+int bins_purge(struct volume_job *j, struct volume_bin *bin);
+
 /* ---- trash.c ---- */
 
 /* Makes every unfinished removal of @name fail. */
@@ -265,6 +301,35 @@ int trash_run_undelete(struct volume_job *j);
 int trash_run_purge(struct volume_job *j);
 int trash_run_retention(struct volume_job *j);
 int trash_expire(struct volume_job *j);
+int trash_run_tidy(struct volume_job *j);
+
+/* ---- gain.c: lower bounds of the bytes that a deletion frees ---- */
+
+struct volume_gain {
+    uint64_t enough;          /* the search may end once `freed` has reached this */
+    uint64_t freed, examined; /* `examined` also counts shared data */
+};
+
+/* Gets the amount by which the cluster's usage exceeds its capacity. */
+int gain_needed(struct volume_job *j, uint64_t *excess);
+int gain_of_inode(struct volume_job *j, const struct stat *st, uint64_t enough, uint64_t *freed);
+int gain_of_bin(struct volume_job *j, const struct volume_bin *bin, struct volume_gain *gain);
+
+/* ---- reserve.c ---- */
+
+void reserve_fill(struct volume_job *j);
+/* Both return false if nothing is left to free. */
+bool reserve_shorten(const struct volume_job *j);
+bool reserve_delete(const struct volume_job *j);
+
+/* ---- room.c: spends the reserve, and purges removed volumes early ---- */
+
+/* Calls @run, and repeats it after VOLUME_NO_SPACE while room can be made. */
+int room_run(struct volume_job *j, int (*run)(struct volume_job *j));
+/* Like requests_set_quota(), but makes room if the cluster has the maximum number of quotas. */
+int room_add_quota(struct volume_job *j, uint64_t ino, uint64_t limit_bytes);
+/* Makes room for the files of containers, and fills the reserve. */
+int room_maintain(struct volume_job *j);
 
 /* ---- maintain.c ---- */
 

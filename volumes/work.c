@@ -96,7 +96,12 @@ static int discard(struct volume_job *j, int parent, const char *name)
 
 int work_discard(struct volume_job *j, int parent, const char *name)
 {
-    return job_begin_long(j) < 0 ? -1 : discard(j, parent, name);
+    if (job_check_wanted(j) < 0)
+        return -1;
+    job_set_busy(j, true);
+    int rc = discard(j, parent, name);
+    job_set_busy(j, false);
+    return rc;
 }
 
 /* After a failure here, work_collect() does the rest. */

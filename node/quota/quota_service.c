@@ -129,12 +129,12 @@ static void pack_limit(struct buffer *b, const char *key, uint64_t limit)
 
 /* Returns the number of directory entries that were searched for the path. */
 static uint32_t pack_quota(struct buffer *b, const struct host *h, struct store_reader *reader,
-                           const struct quota *q, bool is_counting)
+                           const struct quota *q, bool is_counting, bool finds_path)
 {
     char path[PATH_MAX];
     uint32_t entries = PATH_ENTRIES_MAX;
     size_t map = pack_begin(b, NULL);
-    if (store_path(reader, q->root, &entries, path, sizeof path) == 0)
+    if (finds_path && store_path(reader, q->root, &entries, path, sizeof path) == 0)
         pack_key_name(b, "path", path[0] ? path : "/");
     else
         pack_key_text(b, "path", NULL);
@@ -159,20 +159,20 @@ static int pack_page(struct buffer *b, const struct host *h, struct store_reader
     for (uint32_t entries = 0; rc == 0 && entries < REPLY_ENTRIES_MAX;) {
         rc = store_quota_next(reader, q.id, &q);
         if (rc == 0)
-            entries += pack_quota(b, h, reader, &q, q.id == scanning);
+            entries += pack_quota(b, h, reader, &q, q.id == scanning, true);
     }
     *after = rc ? 0 : q.id;
     return rc == -ENOENT ? 0 : rc;
 }
 
 static int pack_one(struct buffer *b, const struct host *h, struct store_reader *reader,
-                    uint64_t ino)
+                    uint64_t ino, bool finds_path)
 {
     struct quota q;
     int rc = store_quota(reader, ino, &q);
     if (rc && rc != -EAGAIN)
         return rc == -ENODATA || rc == -ESTALE ? 0 : rc;
-    (void)pack_quota(b, h, reader, &q, rc == -EAGAIN);
+    (void)pack_quota(b, h, reader, &q, rc == -EAGAIN, finds_path);
     return 0;
 }
 
@@ -187,7 +187,8 @@ void quota_service_on_list(void *service, struct admin_request *r, const msgpack
     int rc = store_look(s->host->store, &reader);
     if (rc == 0) {
         size_t map = pack_begin(&b, NULL), list = pack_begin(&b, "quotas");
-        rc = ino ? pack_one(&b, s->host, reader, ino) : pack_page(&b, s->host, reader, &after);
+        rc = ino ? pack_one(&b, s->host, reader, ino, admin_get_bool(params, "path", true))
+                 : pack_page(&b, s->host, reader, &after);
         pack_end_array(&b, list);
         pack_key_u64(&b, "next", after);
         pack_end_map(&b, map);

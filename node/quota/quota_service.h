@@ -4,7 +4,8 @@
  *   quota_remove {inode}               both reply {busy}: true if another scan must finish first
  *   quota_list {inode} or {after}      replies {quotas, next}: the quota of one directory, or the
  *                                      quotas with IDs above `after`. `next` continues the list,
- *                                      and is 0 at its end
+ *                                      and is 0 at its end. {inode, path: false} skips the search
+ *                                      for the path
  *
  * Loop thread. @service is a struct quota_service. */
 #ifndef NODE_QUOTA_SERVICE_H

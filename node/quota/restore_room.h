@@ -2,8 +2,8 @@
  *
  *   restore_room {}                   replies {limit_bytes, used_bytes, snapshot_bytes, snapshots,
  *                                     deleting, shares_data}
- *   restore_room {inode, start, end}  replies {quota, excluded, new, freed_bytes, next}, or {} if
- *                                     the inode does not exist
+ *   restore_room {inode, start, end}  replies {quota, excluded, new, freed_bytes,
+ *                                     freed_shared_bytes, next}, or {} if the inode does not exist
  *
  * Loop thread. @host is a struct host. */
 #ifndef NODE_QUOTA_RESTORE_ROOM_H

@@ -36,7 +36,7 @@ static void describe(struct volume_info *info, void *storage)
     out->snapshot.source_volume_id = info->name;
     out->snapshot.size_bytes =
         (int64_t)(info->options.size_bytes ? info->options.size_bytes : info->space.used_bytes);
-    out->snapshot.ready_to_use = true;
+    out->snapshot.ready_to_use = !info->problem[0];
 }
 
 /* Lists the snapshots of @volume that have this @id. An empty filter matches every snapshot. */
@@ -45,6 +45,11 @@ static bool list_matches(const struct csi_driver *driver, const char *volume, co
 {
     const char *at = strchr(id, '@'), *snapshot = at ? at + 1 : NULL;
     *list = (struct volume_list){0};
+    char source[CSI_ID_SIZE];
+    if (at && !*volume) {
+        snprintf(source, sizeof(source), "%.*s", (int)(at - id), id);
+        volume = source;
+    }
     if ((*volume && !volume_is_name(volume)) || (snapshot && !volume_is_snapshot_name(snapshot)))
         return true;
     struct volume_error error;

@@ -49,6 +49,8 @@ static void describe(const struct volume_info *info, struct json_object *volume)
         add_text(volume, "CreatedAt", text);
 
     struct json_object *status = add(volume, "Status", json_object_new_object());
+    if (info->problem[0])
+        add_text(status, "error", info->problem);
     if (info->options.size_bytes > 0)
         add(status, "size_bytes", json_object_new_uint64(info->options.size_bytes));
     add(status, "used_bytes", json_object_new_uint64(info->space.used_bytes));

@@ -4,6 +4,7 @@
 
 #include "fs/store/inode.h"
 #include "fs/store/read/tree_snapshot_query.h"
+#include "fs/store/records/chunk_reference.h"
 #include "fs/store/records/quota.h"
 #include "fs/store/sharing/restore_reserve.h"
 #include "fs/store/space.h"
@@ -33,6 +34,19 @@ int store_room(struct store_reader *r, struct store_room *room)
     return 0;
 }
 
+static int add_freed(struct store_reader *r, const struct record *chunk,
+                     struct store_file_room *room)
+{
+    struct chunk_reference ref;
+    uint64_t count = 0;
+    int rc = 0;
+    if (chunk_reference_decode(chunk->bytes, chunk->size, &ref))
+        rc = chunk_reference_count(r->s, r->txn, ref.number, 1, &count);
+    room->freed += space_of_chunk_record(chunk->size);
+    room->freed_shared += count == 1 ? space_of_chunk(ref.size) : 0;
+    return rc;
+}
+
 /* No snapshot holds a chunk that was written after the slot @newest. */
 static int examine_chunks(struct store_reader *r, uint64_t data, uint64_t newest, uint64_t end,
                           struct store_file_room *room)
@@ -54,7 +68,9 @@ static int examine_chunks(struct store_reader *r, uint64_t data, uint64_t newest
             return -EBADMSG;
         uint64_t start = record_key_read_u64((const uint8_t *)key.mv_data + 8) * CHUNK_SIZE;
         if (start < end && record_key_read_u64(chunk.bytes + CHUNK_HASH_SIZE) > newest)
-            room->freed += space_of_chunk_record(chunk.size);
+            rc = add_freed(r, &chunk, room);
+        if (rc)
+            return rc;
         room->next = start + CHUNK_SIZE;
     }
     room->next = 0;

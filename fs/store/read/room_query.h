@@ -18,6 +18,8 @@ struct store_file_room {
     bool is_new;    /* no snapshot has the inode */
     uint64_t freed; /* by deleting the examined chunks, at least */
     uint64_t next;  /* the offset at which to continue; 0: all chunks were examined */
+    /* Also freed: the shared chunks whose only reference was examined. */
+    uint64_t freed_shared;
 };
 /* Examines @ino, and a bounded number of its chunks that start from @start to before @end. */
 int store_file_room(struct store_reader *r, uint64_t ino, uint64_t start, uint64_t end,

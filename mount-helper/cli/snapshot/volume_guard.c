@@ -41,6 +41,10 @@ int volume_guard_check(const struct place *target, bool is_in_place)
     int rc = list_volumes(mount, &list);
     for (size_t i = 0; i < list.count; i++) {
         const struct volume_info *v = &list.items[i];
+        if (v->has_unknown_users && affects(path, v->name, is_in_place)) {
+            complain("cannot check for volumes in use: %s", v->problem);
+            rc = -1;
+        }
         if (v->user_count == 0 || !affects(path, v->name, is_in_place))
             continue;
         complain("cannot restore %s: volume '%s' is in use on host %s; stop its containers, or if "

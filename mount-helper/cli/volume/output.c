@@ -11,6 +11,7 @@ void volume_output_pack(struct buffer *b, const struct volume_info *info, enum v
     pack_key_text(b, "name", info->name);
     pack_key_text(b, "id", info->id);
     pack_key_name(b, "path", info->path);
+    pack_key_text(b, "problem", info->problem[0] ? info->problem : NULL);
     pack_key_u64(b, "created_s", info->created_s);
     if (o->size_bytes)
         pack_key_u64(b, "size_bytes", o->size_bytes);
@@ -75,7 +76,7 @@ void volume_output_table(const struct volume_list *list, enum volume_listing kin
         uint64_t size = info->options.size_bytes;
         format_name(info, name);
         printf("%-*s %10s %10s  ", width, name, size ? units_bytes(size, text) : "-",
-               units_bytes(info->space.used_bytes, used));
+               info->problem[0] ? "damaged" : units_bytes(info->space.used_bytes, used));
         if (kind == LISTING_VOLUMES)
             print_use(info);
         else if (kind == LISTING_REMOVED)
@@ -83,4 +84,8 @@ void volume_output_table(const struct volume_list *list, enum volume_listing kin
         else
             puts(units_time(info->created_s, text));
     }
+    fflush(stdout);
+    for (size_t i = 0; i < list->count; i++)
+        if (list->items[i].problem[0])
+            fprintf(stderr, "paxfs: warning: %s\n", list->items[i].problem);
 }

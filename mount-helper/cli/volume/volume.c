@@ -360,7 +360,7 @@ int command_volume(int argc, char **argv)
     else
         buffer_deinit(&c.json);
     is_done &= print_finish("volume") == 0;
-    if (is_done && s->maintains && volumes_maintain(c.volumes, &c.error) != VOLUME_OK)
+    if (is_done && s->maintains && volumes_tidy(c.volumes, &c.error) != VOLUME_OK)
         fprintf(stderr, "paxfs: warning: the cleanup failed: %s\n", c.error.message);
     volumes_close(c.volumes);
     return is_done ? EXIT_FINE : EXIT_FAILED;
