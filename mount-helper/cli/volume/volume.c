@@ -35,8 +35,9 @@ static const char usage[] =
     "restore: first saves the current files in a new snapshot, except with --no-undo.\n"
     "It refuses while a program has a lock in the volume, except with --ignore-locks.\n"
     "remove: fails if any host uses the volume. It can be undeleted for the retention\n"
-    "TIME (such as 0, 30m or 12h; by default 7d), or until it is purged. Its snapshots\n"
-    "remain. A removed snapshot cannot be undeleted.\n"
+    "TIME (such as 0, 30m or 12h; by default 7d), or until it is purged, which also\n"
+    "happens to the oldest ones when space or quotas run out. Its snapshots remain.\n"
+    "A removed snapshot cannot be undeleted.\n"
     "release: forgets the containers that used the volume on a failed HOST.\n";
 
 struct invocation {
