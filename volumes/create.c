@@ -70,6 +70,8 @@ static int choose_options(struct volume_job *j, const struct volume_entry *sourc
                           struct volume_options *o)
 {
     struct stat st = {.st_uid = geteuid(), .st_gid = getegid(), .st_mode = 0755};
+    if (j->options.is_open && !j->options.has_uid && !j->options.has_gid)
+        st.st_mode = 0777;
     if (source && fstat(source->data, &st) < 0)
         return job_fail_errno(j, "examine its source");
     *o = j->options;

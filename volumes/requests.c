@@ -114,9 +114,12 @@ static void fetch_members(struct volume_job *j, struct volume_members *members)
     if (requests_call(j, "status", NULL, &response) < 0)
         return;
     const msgpack_object_array *list = admin_get_array(&response.result, "members");
-    for (; members->count < list->size && members->count < MEMBERS_MAX; members->count++)
+    for (; members->count < list->size && members->count < MEMBERS_MAX; members->count++) {
+        members->is_fenced[members->count] =
+            admin_get_bool(&list->ptr[members->count], "fenced", false);
         admin_get_text(&list->ptr[members->count], "name", members->names[members->count],
                        sizeof members->names[0], "");
+    }
     admin_response_deinit(&response);
 }
 
@@ -136,6 +139,24 @@ bool requests_has_left(struct volume_job *j, const char *host)
     j->members.count = 0;
     fetch_members(j, &j->members);
     return j->members.count > 0 && !contains(&j->members, host);
+}
+
+static bool shows_fence(const struct volume_members *members, const char *host)
+{
+    for (uint32_t i = 0; i < members->count; i++)
+        if (strcmp(members->names[i], host) == 0)
+            return members->is_fenced[i];
+    return false;
+}
+
+/* The change of a volume needs a fresh list, because the host may have returned meanwhile. */
+bool requests_is_fenced(struct volume_job *j, const char *host)
+{
+    if (j->is_change && j->name[0] && shows_fence(&j->members, host))
+        j->members.count = 0;
+    if (j->members.count == 0)
+        fetch_members(j, &j->members);
+    return shows_fence(&j->members, host);
 }
 
 int requests_list_snapshots(struct volume_job *j, struct admin_response *response)

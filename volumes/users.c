@@ -17,9 +17,11 @@
 #include "base/clock.h"
 #include "base/disk.h"
 #include "base/hash.h"
+#include "volumes/mount_query.h"
 
 #define PENDING  ".pending"
 #define RELEASED ".released"
+#define HASHED   "sha256-"
 enum { EXPIRY_S = 120, FILE_NAME_SIZE = 80, HEAD_SIZE = 128 };
 
 static int read_boot_id(struct volume_job *j, char id[USER_BOOT_ID_SIZE + 1])
@@ -92,6 +94,11 @@ int users_reload(struct volume_job *j, struct volume_users *users)
             return job_fail_errno(j, "read its users");
         if (job_check_wanted(j) < 0)
             return -1;
+    }
+    /* A fenced host's records are not deleted, because a delayed unlink could hit a new one. */
+    for (size_t i = 0; i < users->count; i++) {
+        struct volume_user *u = &users->items[i];
+        u->is_released = u->is_released || (!u->is_local && requests_is_fenced(j, u->host));
     }
     return 0;
 }
@@ -219,14 +226,31 @@ int users_delete(struct volume_job *j, const struct volume_users *users,
     return job_fail_errno(j, "delete the record of a user");
 }
 
+/* Whether the user's ID names a bind mount, which is not known to exist. */
+static bool may_have_lost_target(const struct volume_job *j, int dir, const struct volume_user *u)
+{
+    char text[HEAD_SIZE + VOLUME_USER_MAX], *id = text;
+    struct mount_identity target;
+    if (directory_read(dir, u->file, text, sizeof text) < 0)
+        return false;
+    strsep(&id, "\n");
+    if (!id || *id != '/')
+        return id && strncmp(id, HASHED, strlen(HASHED)) == 0;
+    id[strlen(id) - 1] = '\0';
+    return mount_query_identity(id, &target) < 0 || target.device != j->device;
+}
+
+/* The age is checked before the mounts, so a user that has mounted in time is never stale. */
 static bool is_stale_here(const struct volume_job *j, const char *name, const char *boot_id,
-                          const struct volume_user *u)
+                          int dir, const struct volume_user *u)
 {
     if (u->is_pending || strcmp(u->boot_id, boot_id) != 0)
         return true;
-    bool is_expired =
-        u->flags & VOLUME_EXPIRES && clock_now_ns() / NS_PER_S > u->since_s + EXPIRY_S;
-    return (is_expired || u->is_released || u->flags & USER_LINGERS) && !layout_is_bound(j, name);
+    uint64_t now_s = clock_now_ns() / NS_PER_S;
+    bool needs_mount = u->is_released || u->flags & USER_LINGERS ||
+                       (u->flags & VOLUME_EXPIRES && now_s > u->since_s + EXPIRY_S) ||
+                       (now_s > u->since_s + VOLUME_BIND_S && may_have_lost_target(j, dir, u));
+    return needs_mount && !layout_is_bound(j, name) && layout_sees_host(j);
 }
 
 int users_prune(struct volume_job *j, const char *name, struct volume_users *users)
@@ -236,7 +260,8 @@ int users_prune(struct volume_job *j, const char *name, struct volume_users *use
         return -1;
     for (size_t i = users->count; i-- > 0;) {
         struct volume_user *u = &users->items[i];
-        if (u->is_local ? !is_stale_here(j, name, boot_id, u) : !requests_has_left(j, u->host))
+        if (u->is_local ? !is_stale_here(j, name, boot_id, users->dir, u)
+                        : !requests_has_left(j, u->host))
             continue;
         if (users_delete(j, users, u) < 0)
             return -1;
@@ -259,7 +284,7 @@ static int release(struct volume_job *j, struct volume_entry *e)
             continue;
         is_found = true;
         snprintf(file, sizeof file, "%s" RELEASED, u->file);
-        if (!u->is_released && renameat(users.dir, u->file, users.dir, file) < 0 &&
+        if (!strstr(u->file, RELEASED) && renameat(users.dir, u->file, users.dir, file) < 0 &&
             !directory_is_gone())
             rc = job_fail_errno(j, "release a user");
     }

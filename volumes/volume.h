@@ -26,6 +26,7 @@ enum {
     VOLUME_ID_MAX = 16,
     VOLUME_MESSAGE_SIZE = 1024,
     VOLUME_TIMEOUT_MS = 20000,
+    VOLUME_BIND_S = 10, /* see volume_attach() */
 };
 
 enum volume_code {
@@ -64,6 +65,7 @@ struct volume_options {
     bool has_uid, has_gid, has_mode, has_exclusive;
     uint32_t uid, gid, mode;          /* of the volume's root directory */
     bool is_exclusive;                /* only one host at a time can change the volume */
+    bool is_open;                     /* without an owner or a source, the default mode is 0777 */
     char from[VOLUME_SOURCE_MAX + 1]; /* "", "VOLUME" or "VOLUME@SNAPSHOT" */
 };
 
@@ -188,6 +190,9 @@ enum volume_attach_flag {
 /* Records that @user, any text that is unique on this host, uses the volume until it is detached or
  * the host reboots. Mounts nothing. A repeated call succeeds, but fails with VOLUME_EXISTS if the
  * flags differ.
+ *
+ * A @user that is an absolute path, or "sha256-" and its hash, names the caller's bind mount. It is
+ * stale if, after VOLUME_BIND_S, this host has no mount of the volume in any mount namespace.
  *
  * An exclusive volume moves to this host, unless a reachable host is writing to it, or a user on
  * this host remains from before it moved away. Both give VOLUME_IN_USE. */

@@ -28,6 +28,7 @@
 struct volume_members {
     uint32_t count; /* 0: not fetched yet */
     char names[MEMBERS_MAX][MEMBER_NAME_MAX + 1];
+    bool is_fenced[MEMBERS_MAX];
 };
 
 /* A job has copies of its arguments and results, because it can outlive its caller. */
@@ -103,16 +104,19 @@ int directory_move(int from_dir, const char *from, int to_dir, const char *to);
 /* Deletes a tree of any depth. */
 int directory_delete(int dir, const char *name);
 
-/* ---- layout.c: the mount and the volumes directory ---- */
+/* ---- layout.c, mounts.c: the mount and the volumes directory ---- */
 
 /* Sets `host` and `device`, without a call into the mount. @given may be "". */
 int layout_find_mount(struct volume_job *j, const char *given);
+int layout_fail_not_mounted(struct volume_job *j, const char *place);
 int layout_open(struct volume_job *j);
 void layout_close(struct volume_job *j);
 /* Whether any process of this host has a bind mount of the volume, or of a part of it. */
 bool layout_is_bound(const struct volume_job *j, const char *name);
 /* Whether a directory is in the mount, and only root or the caller can replace its entries. */
 bool layout_is_trusted(const struct volume_job *j, const struct stat *st);
+/* False in a container, where layout_is_bound() misses the host's other processes. */
+bool layout_sees_host(const struct volume_job *j);
 
 /* ---- requests.c: admin requests to the local daemon ---- */
 
@@ -133,6 +137,8 @@ int requests_set_quota(struct volume_job *j, uint64_t ino, uint64_t limit_bytes)
 int requests_check_ownership(struct volume_job *j, int rc, const struct ownership *o);
 /* Whether @host is known not to be a member. */
 bool requests_has_left(struct volume_job *j, const char *host);
+/* Whether `paxfs fence` is known to have stopped the mount of @host. */
+bool requests_is_fenced(struct volume_job *j, const char *host);
 /* Lists, creates and deletes snapshots of the whole filesystem. All need a quorum. */
 int requests_list_snapshots(struct volume_job *j, struct admin_response *response);
 int requests_create_snapshot(struct volume_job *j, const char *name);
@@ -199,7 +205,8 @@ struct volume_user {
     char file[NAME_MAX + 1], host[MEMBER_NAME_MAX + 1], boot_id[USER_BOOT_ID_SIZE + 1];
     unsigned flags;
     uint64_t generation, since_s; /* of the ownership; on the host's boot clock */
-    bool is_local, is_pending, is_released;
+    bool is_local, is_pending;
+    bool is_released; /* by an administrator, or for as long as its host is fenced */
 };
 
 struct volume_users {

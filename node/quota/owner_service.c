@@ -30,6 +30,7 @@ static void reply(struct owner_request *r, const char *result, const struct quot
     size_t map = pack_begin(&b, NULL);
     pack_key_text(&b, "result", result);
     pack_key_bool(&b, "local", owner->node == r->host->config.node_id);
+    pack_key_bool(&b, "restarted", owner->has_restarted);
     owner_service_pack(&b, r->host, owner);
     pack_end_map(&b, map);
     deferred_reply(&r->reply, &b);

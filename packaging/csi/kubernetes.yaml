@@ -4,7 +4,7 @@ kind: CSIDriver
 metadata: {name: paxfs}
 spec:
   attachRequired: false
-  fsGroupPolicy: File # the driver applies the group, so the kubelet does not change every file
+  fsGroupPolicy: File # the kubelet applies fsGroup with every access mode
 ---
 apiVersion: storage.k8s.io/v1
 kind: StorageClass

@@ -43,6 +43,7 @@ static int read_reply(const msgpack_object *reply, struct ownership *o)
     char result[16];
     o->is_exclusive = admin_get_bool(reply, "exclusive", false);
     o->is_local = admin_get_bool(reply, "local", false);
+    o->has_restarted = admin_get_bool(reply, "restarted", false);
     o->generation = admin_get_u64(reply, "generation", 0);
     admin_get_text(reply, "owner", o->owner, sizeof o->owner, "");
     admin_get_text(reply, "result", result, sizeof result, "");
@@ -122,6 +123,10 @@ int ownership_clear(const char *state_dir, uint64_t ino, uint64_t evicts, struct
 int ownership_confirm(const char *state_dir, uint64_t ino, uint64_t generation, struct ownership *o)
 {
     int rc = ownership_query(state_dir, ino, o);
+    if (rc == 0 && o->is_local && o->has_restarted)
+        return fail(o, -ESTALE,
+                    "paxfs was stopped while a container on this host was using it; stop that "
+                    "container first");
     if (rc || (o->is_local && o->generation == generation))
         return rc;
     return fail(o, -ESTALE,

@@ -19,6 +19,7 @@
 struct ownership {
     bool is_exclusive;   /* false: every host can make changes */
     bool is_local;       /* this host is the owner */
+    bool has_restarted;  /* the owner's mount has ended, so any host can take the quota */
     uint64_t generation; /* grows with each take, release and clear */
     char owner[128];     /* a member's name; empty if no member owns the quota */
     char error[640];     /* does not name the directory */
@@ -29,7 +30,8 @@ int ownership_query(const char *state_dir, uint64_t ino, struct ownership *o);
  * used an earlier generation may still run on this host. An owner that is alive loses the quota
  * only if @evicts is its generation, or OWNERSHIP_FORCE. */
 int ownership_take(const char *state_dir, uint64_t ino, uint64_t evicts, struct ownership *o);
-/* Checks that this host still owns the quota in @generation. -ESTALE: it does not. */
+/* Checks that this host still owns the quota in @generation, and has not restarted. Otherwise
+ * returns -ESTALE. */
 int ownership_confirm(const char *state_dir, uint64_t ino, uint64_t generation,
                       struct ownership *o);
 /* Ends @generation, after which no host can make changes. Returns 0 if it has already ended. */

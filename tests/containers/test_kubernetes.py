@@ -25,6 +25,7 @@ def provision(host, driver):
     check(provisioner == driver.call("GetPluginInfo")["name"], "the StorageClass names another driver")
     volume = driver.call("CreateVolume", name=name, capacity_range=capacity_range(claim),
                          volume_capabilities=[capability()])["volume"]
+    host.run("install -D -m 600 /dev/null /srv/shared/volumes/%s/data/copied/old" % name) # as in a clone
     host.run(SIDECAR + "create -f - <<<" + quote({
         "apiVersion": "v1", "kind": "PersistentVolume", "metadata": {"name": name},
         "spec": {"accessModes": spec["accessModes"], "storageClassName": spec["storageClassName"],
@@ -64,6 +65,7 @@ def use_claim(host):
     with contextlib.closing(Client(socket)) as driver:
         volume = provision(host, driver)
     check("50.0M" in host.run("set -e\n" + use, timeout=300).output, "the pod does not see the size of its claim")
+    host.run("kubectl exec demo -- sh -ec 'cd /data/copied; echo >>old; touch new'") # needs fsGroup
     fill = "kubectl exec demo -- dd if=/dev/urandom of=/data/large bs=1M count=51 conv=fsync"
     check("quota exceeded" in host.run(fill, expect=1).output, "the size is not enforced")
     host.run("kubectl exec demo -- rm /data/large")

@@ -141,6 +141,7 @@ static bool find_or_create(const struct csi_driver *driver, const Csi__CreateVol
                (request->volume_content_source && !add_source(driver, request, options, reply))) {
         return false;
     }
+    options->is_open = true; /* the user of the pods is unknown */
     struct volume_error error;
     return volume_create(driver->volumes, name, options, info, &error) == VOLUME_OK ||
            csi_fail(reply, &error);

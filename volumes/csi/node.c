@@ -6,10 +6,12 @@
 #include <linux/mount.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <sys/sysmacros.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/escape.h"
+#include "base/log.h"
+#include "fs/fuse/system/mountinfo.h"
 #include "volumes/csi/target.h"
 
 static bool fail_on_path(struct grpc_reply *reply, const char *action, const char *path, int rc)
@@ -45,7 +47,6 @@ static bool read_access(const Csi__PublishRequest *request, struct csi_access *a
         access->attributes & MOUNT_ATTR_RDONLY) {
         access->attach_flags |= VOLUME_READ_ONLY;
         access->attributes |= MOUNT_ATTR_RDONLY;
-        access->has_group = false;
     }
     for (size_t i = 0; i < request->n_volume_context; i++) {
         const Csi__Pair *pair = request->volume_context[i];
@@ -62,11 +63,14 @@ static bool check_mounted(const struct csi_target *target, const struct volume_i
     if (target->state != CSI_TARGET_VOLUME)
         return grpc_fail(reply, GRPC_ALREADY_EXISTS,
                          "another volume or filesystem is mounted at %s", ESCAPED(target->path));
-    struct mountinfo source;
+    struct mountinfo source, mounted;
     int rc = mountinfo_of(info->path, &source);
     if (rc < 0)
         return fail_on_path(reply, "look up", info->path, rc);
-    uint64_t differences = csi_mount_attributes(target->mount.options) ^ access->attributes;
+    rc = mountinfo_at(target->path, &mounted);
+    if (rc < 0)
+        return fail_on_path(reply, "look up", target->path, rc);
+    uint64_t differences = csi_mount_attributes(mounted.options) ^ access->attributes;
     if (differences & ~csi_mount_attributes(source.options))
         return grpc_fail(reply, GRPC_ALREADY_EXISTS,
                          "volume %s is published at %s with different options", info->name,
@@ -74,25 +78,53 @@ static bool check_mounted(const struct csi_target *target, const struct volume_i
     return true;
 }
 
-static int mount_volume(const struct csi_target *target, const char *source,
-                        const struct csi_access *access)
+/* Frees a target that belongs to a paxfs mount that has ended. */
+static bool free_if_dead(const struct csi_driver *driver, const struct volume_info *info,
+                         const char *user, struct csi_target *target, struct grpc_reply *reply)
 {
     struct stat root;
-    if (lstat(source, &root) < 0)
-        return -errno;
-    if (target->state == CSI_TARGET_VOLUME) {
-        if (root.st_dev == makedev(target->mount.major, target->mount.minor))
-            return 0;
-        int rc = csi_target_unmount(target); /* it belongs to a paxfs mount that has ended */
-        if (rc < 0)
-            return rc;
+    struct volume_error error;
+    if (target->state == CSI_TARGET_FREE)
+        return true;
+    if (lstat(info->path, &root) < 0)
+        return fail_on_path(reply, "look up", info->path, -errno);
+    if (root.st_dev == target->mount.device)
+        return true;
+    int rc = csi_target_unmount(target);
+    if (rc < 0)
+        return fail_on_path(reply, "unmount", target->path, rc);
+    target->state = CSI_TARGET_FREE;
+    return volume_detach(driver->volumes, info->name, user, &error) == VOLUME_OK ||
+           csi_fail(reply, &error);
+}
+
+static bool attach_and_mount(const struct csi_driver *driver, const char *name, const char *user,
+                             const struct csi_access *access, const struct csi_target *target,
+                             struct grpc_reply *reply)
+{
+    struct volumes *v = driver->volumes;
+    struct volume_info info;
+    struct volume_error error;
+    uint64_t stale_ns = clock_now_ns() + VOLUME_BIND_S * NS_PER_S;
+    if (volume_attach(v, name, user, access->attach_flags, &info, &error) != VOLUME_OK)
+        return csi_fail(reply, &error);
+    if (target->state != CSI_TARGET_FREE)
+        return true;
+    int rc = csi_target_mount(target, info.path, access->attributes);
+    if (rc < 0) {
+        fail_on_path(reply, "mount the volume at", target->path, rc);
+    } else if (volumes_caller_is_gone()) {
+        grpc_fail(reply, GRPC_DEADLINE_EXCEEDED, "the caller has stopped waiting");
+    } else {
+        /* Before a late mount, the user may have been deleted as stale. */
+        if (clock_now_ns() < stale_ns ||
+            volume_attach(v, name, user, access->attach_flags, NULL, &error) == VOLUME_OK)
+            return true;
+        csi_fail(reply, &error);
     }
-    /* The group is applied to the root directory only. New files inherit it from there. */
-    mode_t mode = root.st_mode | S_IRWXG | S_ISGID;
-    if (access->has_group && (root.st_gid != access->group || root.st_mode != mode) &&
-        (lchown(source, (uid_t)-1, access->group) < 0 || chmod(source, mode & 07777) < 0))
-        return -errno;
-    return csi_target_mount(target, source, access->attributes);
+    if (rc < 0 || csi_target_unmount(target) == 0)
+        (void)volume_detach(v, name, user, &error);
+    return false;
 }
 
 bool csi_publish(const struct csi_driver *driver, const void *message, struct grpc_reply *reply)
@@ -113,19 +145,8 @@ bool csi_publish(const struct csi_driver *driver, const void *message, struct gr
 
     char hash[CSI_ID_SIZE];
     const char *user = user_of(request->target_path, hash);
-    struct volume_error error;
-    if (volume_attach(driver->volumes, name, user, access.attach_flags, &info, &error) != VOLUME_OK)
-        return csi_fail(reply, &error);
-    int rc = mount_volume(&target, info.path, &access);
-    if (rc == 0 && target.state == CSI_TARGET_FREE && volumes_caller_is_gone() &&
-        csi_target_unmount(&target) == 0)
-        rc = -ECANCELED;
-    if (rc == 0)
-        return true;
-    if (target.state == CSI_TARGET_FREE &&
-        volume_detach(driver->volumes, name, user, &error) != VOLUME_OK)
-        return csi_fail(reply, &error);
-    return fail_on_path(reply, "mount the volume at", target.path, rc);
+    return free_if_dead(driver, &info, user, &target, reply) &&
+           attach_and_mount(driver, name, user, &access, &target, reply);
 }
 
 bool csi_unpublish(const struct csi_driver *driver, const void *message, struct grpc_reply *reply)
@@ -149,12 +170,15 @@ bool csi_unpublish(const struct csi_driver *driver, const void *message, struct 
     struct volume_error error;
     enum volume_code code =
         volume_detach(driver->volumes, name, user_of(request->target_path, hash), &error);
+    /* The pod must be able to end on a fenced host too. Without its mount, the user is stale. */
     if (code != VOLUME_OK && code != VOLUME_NOT_FOUND)
-        return csi_fail(reply, &error);
-    /* For a removed volume, CSI requires both the cleanup and NOT_FOUND. */
-    if (rmdir(target.path) < 0 && errno != ENOENT)
+        log_event(LOG_WARN, "event=csi_detach_deferred error=\"%s\"",
+                  ESCAPED_IN_QUOTES(error.message));
+    if (rmdir(target.path) == 0)
+        return true;
+    if (errno != ENOENT)
         return fail_on_path(reply, "remove", target.path, -errno);
-    return code == VOLUME_OK || csi_fail(reply, &error);
+    return code != VOLUME_NOT_FOUND || csi_fail(reply, &error);
 }
 
 static Csi__Usage usage_of(Csi__Unit unit, uint64_t total, uint64_t used, uint64_t available)

@@ -37,10 +37,9 @@ static int resolve(const char *path, char out[PATH_MAX])
     return size < PATH_MAX ? 0 : -ENAMETOOLONG;
 }
 
-static enum csi_target_state classify(const struct mountinfo *mount, const char *volume)
+static enum csi_target_state classify(const struct mount_content *mount, const char *volume)
 {
-    if (strcmp(mount->type, PAXFS_MOUNT_TYPE) != 0 ||
-        strncmp(mount->root, VOLUMES_ROOT, strlen(VOLUMES_ROOT)) != 0)
+    if (!mount->is_fuse || strncmp(mount->root, VOLUMES_ROOT, strlen(VOLUMES_ROOT)) != 0)
         return CSI_TARGET_OTHER;
     const char *name = mount->root + strlen(VOLUMES_ROOT);
     if (*name == '.')
@@ -54,7 +53,7 @@ int csi_target_inspect(const char *path, const char *volume, struct csi_target *
     int rc = resolve(path, target->path);
     if (rc < 0)
         return rc;
-    rc = mountinfo_at(target->path, &target->mount);
+    rc = mount_query_content(target->path, &target->mount);
     target->state = rc == 0 ? classify(&target->mount, volume) : CSI_TARGET_FREE;
     return rc == -ENOENT ? 0 : rc;
 }

@@ -5,7 +5,7 @@
 
 #include <stdint.h>
 
-#include "fs/fuse/system/mountinfo.h"
+#include "volumes/mount_query.h"
 
 enum csi_target_state {
     CSI_TARGET_FREE,    /* nothing is mounted */
@@ -17,10 +17,10 @@ enum csi_target_state {
 struct csi_target {
     char path[PATH_MAX]; /* without symbolic links */
     enum csi_target_state state;
-    struct mountinfo mount; /* unless the target is free */
+    struct mount_content mount; /* unless the target is free */
 };
 
-/* Reads the mount table, and needs no quorum. Returns -EINVAL unless @path is absolute and ends
+/* Needs no quorum. Returns -EINVAL unless @path is absolute and ends
  * with a name. The target need not exist. */
 int csi_target_inspect(const char *path, const char *volume, struct csi_target *target);
 /* Creates the directory, and mounts @source there with the MOUNT_ATTR_* flags in @attributes.

@@ -9,10 +9,12 @@
 #include "base/escape.h"
 #include "base/log.h"
 #include "volumes/docker/name_cache.h"
+#include "volumes/docker/unmounts.h"
 
 /* podman counts the users of a volume itself, and always sends this ID. */
 #define PODMAN_ID   "2f73349cfc4630255319c6c8dfc1b46a8996ace9d14d8e07563b165915918ec2"
 #define USER_PREFIX "docker:"
+#define PODMAN_USER USER_PREFIX PODMAN_ID
 
 enum { USER_SIZE = sizeof USER_PREFIX + DOCKER_ID_MAX };
 enum { ANONYMOUS_NAME_SIZE = 64 };
@@ -116,7 +118,10 @@ static enum volume_code call_create(const struct docker_plugin *plugin,
                                     const struct docker_request *request,
                                     struct volume_error *error)
 {
-    if (volume_create(plugin->volumes, request->name, &request->options, NULL, error) != VOLUME_OK)
+    /* podman gives a local volume to the user of its first container, but not that of a plugin. */
+    struct volume_options options = request->options;
+    options.is_open = request->is_from_podman;
+    if (volume_create(plugin->volumes, request->name, &options, NULL, error) != VOLUME_OK)
         return error->code;
     name_cache_set(plugin->name_cache, request->name, NAME_EXISTS);
     return VOLUME_OK;
@@ -197,10 +202,18 @@ static const char *user_of(const struct docker_request *request, char user[USER_
     return user;
 }
 
+static enum volume_code finish_unmount(const struct docker_plugin *plugin, const char *name,
+                                       struct volume_error *error)
+{
+    return unmounts_finish(plugin->name_cache, plugin->volumes, name, PODMAN_USER, error);
+}
+
 static enum volume_code call_mount(const struct docker_plugin *plugin,
                                    const struct docker_request *request, struct json_object *reply,
                                    struct volume_error *error)
 {
+    if (finish_unmount(plugin, request->name, error) != VOLUME_OK)
+        return error->code;
     /* After a crash, Docker may never send Unmount. podman's user must not expire, because
      * `podman volume mount` uses the directory without a bind mount. */
     unsigned flags = strcmp(request->id, PODMAN_ID) == 0 ? 0 : VOLUME_EXPIRES;
@@ -225,7 +238,12 @@ static void call_unmount(const struct docker_plugin *plugin, const struct docker
 {
     char user[USER_SIZE];
     struct volume_error error;
-    if (volume_detach(plugin->volumes, request->name, user_of(request, user), &error) != VOLUME_OK)
+    enum volume_code code;
+    if (strcmp(request->id, PODMAN_ID) == 0 && unmounts_add(plugin->name_cache, request->name))
+        code = finish_unmount(plugin, request->name, &error);
+    else
+        code = volume_detach(plugin->volumes, request->name, user_of(request, user), &error);
+    if (code != VOLUME_OK)
         log_failure(request, &error);
 }
 
@@ -276,6 +294,9 @@ void docker_plugin_refresh(const struct docker_plugin *plugin)
 {
     struct volume_list list;
     struct volume_error error;
-    if (list_and_cache(plugin, &list, &error) == VOLUME_OK)
-        free(list.items);
+    if (list_and_cache(plugin, &list, &error) != VOLUME_OK)
+        return;
+    for (size_t k = 0; k < list.count; k++)
+        (void)finish_unmount(plugin, list.items[k].name, &error);
+    free(list.items);
 }

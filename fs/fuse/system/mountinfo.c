@@ -98,6 +98,8 @@ static int search_mounts(struct search search, struct mountinfo *out)
         if (!search.dir)
             break; /* at a directory the last line is the topmost mount: go on */
     }
+    if (rc == -ENOENT && !feof(file))
+        rc = -EIO;
     free(line);
     free(line_info);
     fclose(file);
@@ -122,6 +124,12 @@ int mountinfo_paxfs(unsigned index, struct mountinfo *out)
 int mountinfo_find(mountinfo_matches *matches, const void *context, struct mountinfo *out)
 {
     return search_mounts((struct search){.matches = matches, .context = context}, out);
+}
+
+int mountinfo_find_of(pid_t pid, mountinfo_matches *matches, const void *context,
+                      struct mountinfo *out)
+{
+    return search_mounts((struct search){.pid = pid, .matches = matches, .context = context}, out);
 }
 
 int mountinfo_paxfs_of(pid_t pid, unsigned index, struct mountinfo *out)

@@ -31,6 +31,9 @@ int mountinfo_paxfs(unsigned index, struct mountinfo *out);
 /* The first paxfs mount for which @matches returns true. 0; -ENOENT: none; other -errno. */
 typedef bool mountinfo_matches(const struct mountinfo *mount, const void *context);
 int mountinfo_find(mountinfo_matches *matches, const void *context, struct mountinfo *out);
+/* As mountinfo_find(), among the mounts that process @pid sees. */
+int mountinfo_find_of(pid_t pid, mountinfo_matches *matches, const void *context,
+                      struct mountinfo *out);
 /* As mountinfo_paxfs(), among the mounts that process @pid sees. */
 int mountinfo_paxfs_of(pid_t pid, unsigned index, struct mountinfo *out);
 /* @path is @dir, or below it. Both as of mountinfo_resolve(). */

@@ -30,21 +30,26 @@ static bool is_candidate(bool own, const struct mountinfo *mount)
     return own ? mount->user == geteuid() : access(mount->source, X_OK) == 0 || errno != EACCES;
 }
 
+struct candidates {
+    bool own;
+    const char *except; /* a state directory */
+};
+
+static bool is_among(const struct mountinfo *mount, const void *candidates)
+{
+    const struct candidates *c = candidates;
+    return strcmp(mount->source, c->except) != 0 && is_candidate(c->own, mount);
+}
+
 /* As locate_mounted(), among the caller's own mounts or, without @own, those of others whose state
  * the caller may look into. */
 static int locate_among(bool own, char *out)
 {
     struct mountinfo mount;
-    bool is_found = false;
-    for (unsigned i = 0; mountinfo_paxfs(i, &mount) == 0; i++) {
-        if (!is_candidate(own, &mount))
-            continue;
-        if (is_found && strcmp(out, mount.source) != 0)
-            return -EEXIST;
-        memcpy(out, mount.source, sizeof(mount.source));
-        is_found = true;
-    }
-    return is_found ? 0 : -ENOENT;
+    if (mountinfo_find(is_among, &(struct candidates){own, ""}, &mount) < 0)
+        return -ENOENT;
+    memcpy(out, mount.source, sizeof(mount.source));
+    return mountinfo_find(is_among, &(struct candidates){own, out}, &mount) == 0 ? -EEXIST : 0;
 }
 
 int locate_mounted(char *out)

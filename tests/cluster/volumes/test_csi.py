@@ -135,11 +135,9 @@ def invalid_requests_are_refused(c):
 def published_volume_has_a_size_and_survives_the_driver(c):
     with Driver(c, 1) as a, Driver(c, 2) as b:
         a.create("web", MIB)
-        grouped = capability(volume_mount_group="1234")
-        here, there = a.publish("web", "a pod", volume_capability=grouped), b.publish("web", "pod", readonly=True)
+        here, there = a.publish("web", "a pod"), b.publish("web", "pod", readonly=True)
         check(write_error(here / "f", 2 * MIB) == errno.EDQUOT, "the size is not enforced")
         check(write_error(there / "g") == errno.EROFS, "a read-only volume is writable")
-        check((there / "f").stat().st_gid == 1234, "the file does not have the mount group")
         for size in 4 * MIB, 2 * MIB:
             reply = b.call("ControllerExpandVolume", volume_id="web", capacity_range={"required_bytes": size})
             check(reply == {"capacity_bytes": str(4 * MIB)}, reply)
@@ -150,7 +148,7 @@ def published_volume_has_a_size_and_survives_the_driver(c):
         b.call("NodeGetVolumeStats", "NOT_FOUND", volume_id="web", volume_path=str(b.dir))
         check(int(b.call("GetCapacity")["available_capacity"]) > 4 * MIB, "no capacity")
 
-        a.publish("web", "a pod", volume_capability=grouped)
+        a.publish("web", "a pod")
         a.publish("web", "a pod", expect="ALREADY_EXISTS", readonly=True)
         a.publish("web", "a pod", expect="ALREADY_EXISTS", volume_capability=capability(mount_flags=["noexec"]))
         a.publish(a.create("we")["volume_id"], "a pod", expect="ALREADY_EXISTS")
@@ -356,8 +354,8 @@ def targets_recover_from_a_dead_mount_and_a_removed_volume(c):
 
         run(PAXFS, "volume", "release", "v", "n1", "--state", c.state(1))
         d.call("DeleteVolume", volume_id="v")
-        for _ in range(2):
-            d.unpublish("v", "pod", "NOT_FOUND")
+        for status in "OK", "NOT_FOUND":
+            d.unpublish("v", "pod", status)
             check(not (d.dir / "pod").exists(), "the target remains")
         run(PAXFS, "volume", "create", "v", "--state", c.state(1))
         d.unpublish("v", "pod")
