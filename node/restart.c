@@ -81,8 +81,8 @@ static void cancel(struct restart *s)
 {
     if (s->host->mount.frontend)
         frontend_pause(s->host->mount.frontend, false);
-    s->since_ns = 0;
-    s->awaits_signal = false;
+    s->since_ns = s->departed_ns = 0;
+    s->awaits_signal = s->is_deferred = false;
 }
 
 /* The service is running again in the meantime. */
@@ -119,6 +119,17 @@ static void exit_for_restart(struct host *h)
     _exit(HOLDER_EXIT_RESTART);
 }
 
+/* Without its holder, the mount would end with this process. */
+static bool cancel_if_holder_is_gone(struct restart *s)
+{
+    if (!holding_had_holder() || holding_is_there())
+        return false;
+    log_event(LOG_WARN, "event=not_restarted why=\"paxfs-holder has exited\"");
+    cancel(s);
+    reply(s, "restart: paxfs-holder has exited; try again");
+    return true;
+}
+
 /* Returns true once this daemon can exit. It may instead cancel or postpone the restart. */
 static bool tick_pausing(struct restart *s, uint64_t passed_ns)
 {
@@ -143,12 +154,7 @@ static bool tick_pausing(struct restart *s, uint64_t passed_ns)
                  "Linux 6.9) cannot resend them; see paxfs ps");
         return false;
     }
-    if (holding_had_holder() && !holding_is_there()) { /* the mount would end with this process */
-        cancel(s);
-        reply(s, "restart: paxfs-holder has exited; try again");
-        return false;
-    }
-    return true;
+    return !cancel_if_holder_is_gone(s);
 }
 
 static void tick_awaiting(struct restart *s, uint64_t passed_ns)
@@ -163,8 +169,7 @@ static void tick_awaiting(struct restart *s, uint64_t passed_ns)
 static void depart(struct restart *s)
 {
     s->departed_ns = clock_now_ns();
-    if (s->host->stop_phase == STOP_NOT) /* a stop does it itself */
-        host_depart(s->host);
+    host_depart(s->host);
 }
 
 static void tick_departing(struct restart *s)
@@ -173,6 +178,8 @@ static void tick_departing(struct restart *s)
     bool needs_leader = !is_led(s->host) && has_other_voter(s->host);
     if (passed_ns < (needs_leader ? DEPARTING_NS_MAX : DEPARTING_NS_MIN))
         return;
+    if (cancel_if_holder_is_gone(s))
+        return;
     reply(s, NULL);
     exit_for_restart(s->host);
 }
@@ -180,6 +187,11 @@ static void tick_departing(struct restart *s)
 void restart_tick(void *restart)
 {
     struct restart *s = restart;
+    if (s->since_ns && s->host->stop_phase != STOP_NOT) {
+        cancel(s);
+        reply(s, "restart: the daemon is stopping instead; run paxfs start afterwards");
+        return;
+    }
     if (s->departed_ns) {
         tick_departing(s);
         return;

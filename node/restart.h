@@ -5,9 +5,10 @@
  *   deferred   a leader keeps serving until a successor can be elected (host/succession.h)
  *   pausing    finish the requests in progress, leave new ones to the next daemon, yield the claims
  *   awaiting   only for the paxfs command of 0.3.0 and older: wait for the manager's signal
- *   departing  give up the read lease and the leadership; the restart can no longer be cancelled
+ *   departing  give up the read lease and the leadership, for the rest of this process
  *
- * The process then exits without unmounting. Loop thread. */
+ * The process then exits without unmounting. A stop or the death of the holder cancels the restart
+ * in any phase. Loop thread. */
 #ifndef NODE_RESTART_H
 #define NODE_RESTART_H
 

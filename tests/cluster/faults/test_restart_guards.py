@@ -1,7 +1,8 @@
 """What a restart or a stop checks, and waits for, before the daemon gives up its work."""
-import datetime, os, re, shutil, time
+import datetime, os, re, shutil, signal, time
 
-from harness import BIN, PAXFS, check, run, test
+from harness import BIN, PAXFS, check, holder_of, run, skip, test, wait_until
+from test_departures import signal_and_await
 from test_draining import check_files, others, write_files
 
 SILENCE_S = 1 # of a restarted voter
@@ -49,3 +50,38 @@ def a_leader_exits_only_when_restarted_voters_can_elect(c):
         exited = min(last_time(c, k, "ends_for_the_next") for k in others(c, leader))
         passed = last_time(c, leader, "handover") - exited
         check(passed >= SILENCE_S, "%s: the leader handed over %.2f s after the first voter exited" % (command, passed))
+
+
+def interrupt_restart(c, k, pid, number):
+    """Sends a signal to @pid while the restarting daemon of @k waits for a leader."""
+    daemon, size = c.pid(k), len(c.log(k))
+    for other in others(c, k):
+        c.kill(other)
+    began = time.monotonic()
+    signal_and_await(c, k, signal.SIGUSR2, "restarting")
+    time.sleep(0.2) # no event marks the last phase, which takes 0.5 s
+    if c.pid(k) == daemon:
+        os.kill(pid, number)
+    if time.monotonic() - began > 0.45:
+        skip("this machine is too busy to interrupt a restart")
+    wait_until(lambda: re.search("event=(not_restarted|stopped|ends_for_the_next)", c.log(k)[size:]), 20, "an outcome")
+    check("event=ends_for_the_next" not in c.log(k)[size:], "the daemon has exited for a restart")
+
+
+@test()
+def a_restart_keeps_the_mount_if_the_holder_dies_in_its_last_phase(c):
+    k = c.leader()
+    rest = others(c, k)
+    with open(c.mnt(k, "file"), "wb+", buffering=0) as f:
+        interrupt_restart(c, k, holder_of(c.pid(k)), signal.SIGKILL)
+        for other in rest:
+            c.start(other)
+        f.write(b"data")
+        check(os.pread(f.fileno(), 10, 0) == b"data", "the open file has other contents")
+
+
+@test(verify=False)
+def a_stop_cancels_a_pending_restart(c):
+    k = c.leader()
+    interrupt_restart(c, k, c.pid(k), signal.SIGTERM)
+    wait_until(lambda: not c.pid(k), 20, "the daemon has exited")
