@@ -87,6 +87,7 @@ struct caches {
     struct renamed_dirs renamed_dirs;
     _Atomic bool may_grant;    /* it is known which inodes the kernel holds */
     _Atomic uint32_t installs; /* how often a snapshot replaced the store */
+    _Atomic uint32_t ended_sweeps; /* fs/fuse/cache/pages.h */
     uint64_t last_tick_ns;     /* loop thread */
     /* Store thread: the caller of this host's last applied change had already received an error;
      * and whether that was true of any change since frontend_on_applied(). */

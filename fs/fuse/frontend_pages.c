@@ -12,6 +12,7 @@
 /* A drop for another host's write waits at most this long for a pause between requests. */
 #define QUIET_WAIT_NS (4 * NS_PER_MS)
 #define QUIET_POLL_NS 50000
+#define SWEEP_WAIT_NS (100 * NS_PER_MS)
 
 struct job {
     struct queue_item item;
@@ -135,6 +136,28 @@ static void drop_dirty_files(struct frontend *f)
     }
     nanosleep(&(struct timespec){.tv_nsec = QUIET_WAIT_NS}, NULL);
     (void)queue_push(&d->drops, &d->all_dirty, 0);
+}
+
+/* ---- sweeps ---- */
+
+void sweep_await_quiet(const struct frontend *f)
+{
+    uint64_t until_ns = clock_now_ns() + SWEEP_WAIT_NS;
+    while (!is_quiet(f) && clock_now_ns() < until_ns)
+        nanosleep(&(struct timespec){.tv_nsec = NS_PER_MS}, NULL);
+}
+
+bool sweep_must_drop(void *frontend, uint64_t ino)
+{
+    const struct frontend *f = frontend;
+    return pages_on_sweep(f->caches.pages, ino, PAGES_DROP);
+}
+
+void sweep_tick(struct frontend *f)
+{
+    uint32_t ended = atomic_load(&f->caches.ended_sweeps); /* before the checks */
+    if (!notify_is_busy(f->inodes.notify) && is_quiet(f))
+        pages_on_settled(f->caches.pages, ended);
 }
 
 /* ---- threads ---- */

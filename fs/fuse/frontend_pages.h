@@ -37,4 +37,11 @@ void submit_after_drop(struct call *c);
 /* A file or directory has changed without the kernel's knowledge. */
 void drop_soon(struct frontend *f, const struct fs_change *change);
 
+/* Gives the requests that have waited for a takeover up to 100 ms to get their replies. */
+void sweep_await_quiet(const struct frontend *f);
+/* For notify_run(): the pages of @ino have not been dropped since the installation. */
+bool sweep_must_drop(void *frontend, uint64_t ino);
+/* Detects that the sweeps (fs/fuse/cache/pages.h) can void no more replies. */
+void sweep_tick(struct frontend *f);
+
 #endif

@@ -4,6 +4,7 @@
 #ifndef NODE_HOST_TAKEOVER_STATE_H
 #define NODE_HOST_TAKEOVER_STATE_H
 
+#include "fs/fuse/cache/pages.h"
 #include "fs/fuse/tables/inode_refs.h"
 #include "fs/fuse/tables/takeover_mount.h"
 #include "node/engine/takeover_commands.h"
@@ -55,6 +56,8 @@ struct takeover_state {
     struct takeover_fallback fallback;
     /* The mount uses SERVICE_RULES_CURRENT. Versions up to 0.10.0 erase this. */
     bool has_current_services;
+    /* Versions up to 0.12.0 erase this. */
+    struct pages_truncations truncations;
 };
 
 #endif

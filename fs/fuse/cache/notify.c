@@ -174,7 +174,7 @@ void notify_leave_files(int device)
 }
 
 void notify_run(struct notify *n, struct fuse_session *session, bool (*tell_next)(void *context),
-                void *context)
+                bool (*must_drop)(void *context, uint64_t ino), void *context)
 {
     pthread_mutex_lock(&n->lock);
     while (!n->stop) {
@@ -184,7 +184,8 @@ void notify_run(struct notify *n, struct fuse_session *session, bool (*tell_next
         } else if (n->queue) {
             struct notice *notice = take_first(n);
             pthread_mutex_unlock(&n->lock);
-            send_notice(session, notice);
+            if (notice->name_size > 0 || must_drop(context, notice->ino))
+                send_notice(session, notice);
             n->sent++;
             free(notice);
             pthread_mutex_lock(&n->lock);

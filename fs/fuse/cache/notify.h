@@ -15,9 +15,10 @@ struct notify;
 struct notify *notify_new(void); /* NULL: no memory */
 void notify_free(struct notify *n);
 /* The body of the thread: sends notices until notify_stop(). After notify_wake(), once all that
- * waited has been sent, it calls @tell_next to send more, until that returns false. */
+ * waited has been sent, it calls @tell_next to send more, until that returns false.
+ * A notify_inode() is omitted if @must_drop returns false when its turn comes. */
 void notify_run(struct notify *n, struct fuse_session *session, bool (*tell_next)(void *context),
-                void *context);
+                bool (*must_drop)(void *context, uint64_t ino), void *context);
 
 /* Drop the cached name, so that the kernel forgets an inode that another host unlinked. @deleted:
  * the node that went with it, whose watchers (inotify) are to hear of it: at most one for each

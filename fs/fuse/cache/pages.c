@@ -34,6 +34,7 @@ struct file {
     bool has_pages;    /* filled since the last drop began */
     bool is_stale;     /* the data has changed, possibly without a new size or mtime */
     bool is_dropping;
+    bool was_dropped; /* since the last installation */
 };
 
 struct page_table {
@@ -41,6 +42,8 @@ struct page_table {
     struct file *files, *queue;
     struct inode_refs *refs; /* NULL unless a takeover is complete */
     bool is_takeover, is_queue_active;
+    uint32_t sweeps, settled_sweeps;
+    struct pages_truncations *shared; /* NULL: there will be no next daemon */
 };
 
 struct page_table *pages_new(bool is_takeover)
@@ -50,6 +53,7 @@ struct page_table *pages_new(bool is_takeover)
         return NULL;
     pthread_mutex_init(&t->lock, NULL);
     t->is_takeover = is_takeover;
+    t->sweeps = is_takeover;
     return t;
 }
 
@@ -182,6 +186,30 @@ void pages_on_swept(struct page_table *t, struct inode_refs *refs)
     t->refs = refs;
 }
 
+void pages_share_truncations(struct page_table *t, struct pages_truncations *shared)
+{
+    t->shared = shared;
+    for (struct pages_truncation *e = shared->at; e < shared->at + PAGES_TRUNCATIONS; e++) {
+        if (!t->is_takeover)
+            e->ino = 0;
+        else if (e->ino != 0)
+            find_file(t, e->ino, ADD)->excess = e->old_size;
+    }
+}
+
+static void share_excess(struct page_table *t, uint64_t ino, uint64_t excess)
+{
+    if (!t->shared)
+        return;
+    struct pages_truncation *e = &t->shared->at[ino % PAGES_TRUNCATIONS];
+    if (excess > 0 || e->ino == ino)
+        e->ino = 0;
+    if (excess > 0) {
+        e->old_size = excess;
+        e->ino = ino;
+    }
+}
+
 /* ---- descriptors ---- */
 
 bool pages_on_open(struct page_table *t, const struct fs_attr *attr, int flags, bool is_cached)
@@ -219,6 +247,7 @@ void pages_on_forget(struct page_table *t, uint64_t ino)
     struct file *f = find_file(t, ino, SKIP);
     if (f && f->readers == 0) { /* otherwise it was looked up and opened again */
         f->is_inherited = f->has_pages = false;
+        share_excess(t, ino, 0);
         remove_if_unused(t, f);
     }
 }
@@ -255,6 +284,12 @@ static bool needs_permissions(const struct file *f, const struct fs_attr *attr, 
     return !is_being_read && has_new_permissions(f, attr);
 }
 
+/* A notification may arrive, or have arrived, between the current request and its reply. */
+static bool may_be_discarded(const struct page_table *t, const struct file *f)
+{
+    return t->settled_sweeps != t->sweeps || f->is_dropping || f->prev;
+}
+
 static enum pages_verdict decide(struct page_table *t, struct file *f, const struct fs_attr *attr,
                                  bool needs_reply)
 {
@@ -272,8 +307,11 @@ static enum pages_verdict decide(struct page_table *t, struct file *f, const str
         dequeue(t, f);
         record_drop(f, attr);
     }
+    bool was_unknown = f->is_unknown;
     if (shrinks)
         record_truncation(f, attr);
+    if (was_unknown) /* if the kernel discards this reply, the next drop must raise the size */
+        f->size = 0;
     f->is_stale = true;
     return PAGES_REPLY_UNCACHED;
 }
@@ -285,12 +323,16 @@ enum pages_verdict pages_on_reply(struct page_table *t, const struct fs_attr *at
     LOCK_UNTIL_RETURN(t);
     struct file *f = find_file(t, attr->ino, SKIP);
     if (f) {
+        /* Follow the rule, unless a truncation is known. A short READ lowers a larger size. */
+        if (request == PAGES_FOR_READ && may_be_discarded(t, f))
+            f->is_unknown &= f->excess > 0;
         verdict = decide(t, f, attr,
                          request == PAGES_FOR_OTHER && needs_permissions(f, attr, thread, now_ns));
         if (verdict != PAGES_DROP_FIRST || request == PAGES_FOR_SETATTR)
             record_permissions(f, attr);
         if (request == PAGES_FOR_READ)
             record_reader(f, thread, now_ns);
+        share_excess(t, f->ino, f->excess);
     }
     return verdict;
 }
@@ -321,6 +363,7 @@ void pages_on_truncate(struct page_table *t, const struct fs_attr *attr)
     if (f) {
         record_truncation(f, attr);
         f->is_stale |= f->has_pages;
+        share_excess(t, f->ino, 0);
     }
 }
 
@@ -349,6 +392,7 @@ bool pages_on_change(struct page_table *t, const struct fs_change *change, uint6
     struct file *f = find_file(t, change->ino, is_dir ? ADD : SKIP);
     if (f && change->slot > f->dropped_slot) {
         record_change(f, change);
+        share_excess(t, f->ino, f->excess);
         /* A writable mapping would write the old page back over the change. */
         bool is_writable = (f->mappers > 0 || f->is_inherited) && !change->is_shrink;
         bool can_void = f->excess > 0 || has_new_permissions(f, &change->attr);
@@ -369,8 +413,33 @@ bool pages_on_change(struct page_table *t, const struct fs_change *change, uint6
 void pages_on_installed(struct page_table *t)
 {
     LOCK_UNTIL_RETURN(t);
-    for (struct file *f = t->files; f; f = f->hh.next)
+    t->sweeps++;
+    for (struct file *f = t->files; f; f = f->hh.next) {
         f->is_unknown = f->is_stale = true;
+        f->size = f->excess = 0;
+        f->was_dropped = false;
+        share_excess(t, f->ino, 0);
+    }
+}
+
+bool pages_on_sweep(struct page_table *t, uint64_t ino, enum pages_sweep sweep)
+{
+    LOCK_UNTIL_RETURN(t);
+    struct file *f;
+    HASH_FIND(hh, t->files, &ino, sizeof ino, f);
+    if (!f)
+        return true;
+    if (sweep == PAGES_PROBE ? !f->is_unknown : f->was_dropped && !f->is_dropping)
+        return false;
+    if (f->is_unknown) /* a waiting reply can no longer convey the truncation */
+        f->excess = 0;
+    return true;
+}
+
+void pages_on_settled(struct page_table *t, uint32_t sweeps)
+{
+    LOCK_UNTIL_RETURN(t);
+    t->settled_sweeps = sweeps;
 }
 
 uint64_t pages_next(struct page_table *t, uint64_t *due_ns)
@@ -401,7 +470,7 @@ bool pages_begin_drop(struct page_table *t, uint64_t ino, const struct fs_attr *
     if (drops) {
         ASSERT(!f->is_dropping);
         dequeue(t, f);
-        f->is_dropping = true;
+        f->is_dropping = f->was_dropped = true;
         f->has_pages = f->is_stale = false;
     }
     return drops;

@@ -13,10 +13,14 @@
  * no notification until that reply, unless it may be mapped for writing. New permissions yield to
  * the rule while another thread is reading the file.
  *
+ * After a takeover or an installation, any file may have shrunk, so its first reply is also sent
+ * without them. But both events begin a sweep, which notifies the kernel of every inode and so
+ * voids the replies to all waiting requests. Until the sweep has settled, reads follow the rule.
+ *
  * This module keeps the state; fs/fuse/frontend_pages.h sends the notifications. All functions are
  * thread-safe, but only one thread at a time may drop pages. */
-#ifndef FS_PAGES_H
-#define FS_PAGES_H
+#ifndef FS_FUSE_CACHE_PAGES_H
+#define FS_FUSE_CACHE_PAGES_H
 
 #include <stdbool.h>
 #include <stddef.h>
@@ -34,9 +38,21 @@ struct fs_change;
 struct inode_refs;
 struct page_table;
 
+/* The truncations that no reply has conveyed yet, for the next daemon. They are indexed by inode
+ * number, and a collision replaces the older one. */
+enum { PAGES_TRUNCATIONS = 4096 };
+struct pages_truncations {
+    struct pages_truncation {
+        _Atomic uint64_t ino; /* 0: unused */
+        uint64_t old_size;
+    } at[PAGES_TRUNCATIONS];
+};
+
 /* @is_takeover: any file may be open and cached, until pages_on_swept(). NULL: no memory. */
 struct page_table *pages_new(bool is_takeover);
 void pages_free(struct page_table *t);
+/* Reads @shared in a takeover, and keeps it up to date. Call it directly after pages_new(). */
+void pages_share_truncations(struct page_table *t, struct pages_truncations *shared);
 /* From now on, only the inodes that are supposed in @refs may be open or cached from before. */
 void pages_on_swept(struct page_table *t, struct inode_refs *refs);
 
@@ -77,6 +93,15 @@ void pages_on_truncate(struct page_table *t, const struct fs_attr *attr);
 bool pages_on_change(struct page_table *t, const struct fs_change *change, uint64_t now_ns);
 /* Any file may have changed. */
 void pages_on_installed(struct page_table *t);
+enum pages_sweep {
+    PAGES_PROBE, /* after a takeover: invalidates the attributes, and finds out if @ino is held */
+    PAGES_DROP,  /* after an installation */
+};
+/* A sweep has reached @ino. False: omit the notification. A reply or a drop has done its work, and
+ * it could void the reply or the short READ that lowers the kernel's size. */
+bool pages_on_sweep(struct page_table *t, uint64_t ino, enum pages_sweep sweep);
+/* This many sweeps have ended, and all attribute requests from before their end have a reply. */
+void pages_on_settled(struct page_table *t, uint32_t sweeps);
 /* The next queued file, in rotation, and the earliest time for its drop. 0: the queue is empty, and
  * idle. */
 uint64_t pages_next(struct page_table *t, uint64_t *due_ns);

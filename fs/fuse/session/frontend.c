@@ -184,7 +184,7 @@ static void *notify_main(void *context)
 {
     struct frontend *f = context;
     frontend_thread_leave_files(f);
-    notify_run(f->inodes.notify, f->session, frontend_cache_notify_next, f);
+    notify_run(f->inodes.notify, f->session, frontend_cache_notify_next, sweep_must_drop, f);
     frontend_thread_ends(f);
     return NULL;
 }
@@ -275,6 +275,8 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
         (struct renamed_dirs){.kernel = &f->inodes, .lock = PTHREAD_MUTEX_INITIALIZER};
     f->caches.names = kcache_new();
     f->caches.pages = pages_new(config->resumes);
+    if (f->caches.pages && config->truncations)
+        pages_share_truncations(f->caches.pages, config->truncations);
     f->inodes.has_aliases = config->resumes;
     f->caches.may_grant = !config->resumes;
     f->core_dumps = core_dumps_new(config->kept, config->resumes);
@@ -491,6 +493,7 @@ void frontend_on_installed(struct frontend *f)
         if (notify_inode(f->inodes.notify, inos[i]) < 0)
             log_event(LOG_WARN, "event=notice_dropped ino=%lu", inos[i]);
     free(inos);
+    atomic_fetch_add(&f->caches.ended_sweeps, 1);
 }
 
 void frontend_tick(struct frontend *f, uint64_t now_ns)
@@ -500,6 +503,7 @@ void frontend_tick(struct frontend *f, uint64_t now_ns)
         frontend_recall(f);
     f->caches.last_tick_ns = now_ns;
     frontend_cache_wake(f);
+    sweep_tick(f);
     fallback_tick(f, now_ns);
     mount_point_tick(f, now_ns);
     if (f->config.timeo_ns > 0)

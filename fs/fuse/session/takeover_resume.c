@@ -9,6 +9,7 @@
 
 #include "base/log.h"
 #include "fs/fuse/frontend_device.h"
+#include "fs/fuse/frontend_pages.h"
 #include "fs/fuse/ops/frontend_lock.h"
 #include "fs/fuse/session/dispatch.h"
 
@@ -57,6 +58,8 @@ static int64_t probe_batch(struct frontend *f, uint64_t *from, bool drops_pages,
         rc = inode_refs_suppose(f->config.inodes, inos[i]);
         if (rc < 0)
             return rc;
+        /* No probe can be omitted, because a FORGET may have preceded the supposition. */
+        (void)pages_on_sweep(f->caches.pages, inos[i], PAGES_PROBE);
         if (!(drops_pages ? kernel_drop_pages(&f->inodes, inos[i], 0, 0)
                           : kernel_holds(&f->inodes, inos[i])))
             inode_refs_deny(f->config.inodes, inos[i]);
@@ -86,6 +89,7 @@ static int probe_all(struct frontend *f, uint64_t *probed)
  * and the timeout of one of its replies may have started late. */
 static int probe_inherited(struct frontend *f, uint64_t *probed)
 {
+    sweep_await_quiet(f);
     for (size_t shard = 0; shard < INODE_REFS_SHARDS; shard++) {
         uint64_t *inos;
         size_t count;
@@ -93,7 +97,8 @@ static int probe_inherited(struct frontend *f, uint64_t *probed)
         if (rc < 0)
             return rc;
         for (size_t i = 0; i < count && !atomic_load(&f->stopping); i++, ++*probed)
-            if (!kernel_holds(&f->inodes, inos[i]))
+            if (pages_on_sweep(f->caches.pages, inos[i], PAGES_PROBE) &&
+                !kernel_holds(&f->inodes, inos[i]))
                 inode_refs_deny(f->config.inodes, inos[i]);
         free(inos);
     }
@@ -117,6 +122,8 @@ static void *sweep_main(void *context)
     }
     if (rc == 0 && has_list)
         rc = probe_inherited(f, &probed);
+    atomic_fetch_add(&f->caches.ended_sweeps, 1);
+    sweep_tick(f);
     if (rc < 0) /* some inodes then count as held, and orphans stay until unmount */
         log_event(LOG_WARN, "event=sweep_failed error=%d", rc);
     log_event(LOG_INFO, "event=swept inodes=%lu probed=%lu", inode_refs_count(refs), probed);

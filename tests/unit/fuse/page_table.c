@@ -103,6 +103,7 @@ Test(page_table, the_first_reply_after_a_snapshot_precedes_the_drop)
 {
     open_and_read(O_RDONLY);
     pages_on_installed(table);
+    pages_on_settled(table, 1);
     cr_expect_not(pages_on_open(table, &file, O_RDONLY, true));
     cr_expect_eq(reply(), PAGES_REPLY_UNCACHED);
     cr_expect_eq(reply(), PAGES_DROP_FIRST);
@@ -239,6 +240,7 @@ Test(page_table, after_a_takeover_any_file_may_be_open_and_cached)
 {
     pages_free(table);
     table = pages_new(true);
+    pages_on_settled(table, 1);
     cr_expect_eq(reply(), PAGES_REPLY_UNCACHED, "the kernel may have a larger size");
     cr_expect_eq(reply(), PAGES_DROP_FIRST);
     struct inode_refs *refs = inode_refs_new();
@@ -303,4 +305,72 @@ Test(page_table, a_write_to_a_truncated_file_is_queued_if_a_mapping_could_undo_i
     resize(99);
     cr_expect_not(change(INO, 100));
     cr_expect(change(INO, 0));
+}
+
+static void take_over(void)
+{
+    pages_free(table);
+    table = pages_new(true);
+}
+
+static void expect_drop_and_extension(void)
+{
+    cr_expect_eq(reply(), PAGES_DROP_FIRST);
+    cr_expect(pages_must_extend(table, &file));
+    drop_for_reply();
+    cr_expect_eq(reply(), PAGES_REPLY);
+}
+
+Test(page_table, a_read_does_not_depend_on_a_reply_that_a_sweep_can_void)
+{
+    take_over();
+    expect_drop_and_extension();
+    pages_on_installed(table);
+    pages_on_settled(table, 1); /* only the takeover */
+    expect_drop_and_extension();
+}
+
+Test(page_table, a_read_does_not_depend_on_a_reply_that_a_queued_drop_can_void)
+{
+    take_over();
+    pages_on_settled(table, 1);
+    cr_assert(change(INO, 0));
+    expect_drop_and_extension();
+}
+
+Test(page_table, a_first_reply_is_not_assumed_to_have_raised_the_size)
+{
+    take_over();
+    cr_expect_eq(reply_to(OTHER, PAGES_FOR_OTHER), PAGES_REPLY_UNCACHED);
+    expect_drop_and_extension();
+}
+
+Test(page_table, a_sweep_omits_the_files_that_a_read_has_updated)
+{
+    take_over();
+    cr_expect(pages_on_sweep(table, INO, PAGES_PROBE));
+    expect_drop_and_extension();
+    cr_expect_not(pages_on_sweep(table, INO, PAGES_PROBE));
+    pages_on_fill(table, INO, READER, now_ns);
+    pages_on_installed(table);
+    cr_expect(pages_on_sweep(table, INO, PAGES_DROP));
+    expect_drop_and_extension();
+    cr_expect_not(pages_on_sweep(table, INO, PAGES_DROP));
+}
+
+Test(page_table, the_next_daemon_reports_a_truncation_first_unless_it_has_probed_the_file)
+{
+    static struct pages_truncations shared;
+    pages_share_truncations(table, &shared);
+    open_and_read(O_RDONLY);
+    for (int probes = 0; probes < 2; probes++) {
+        resize(file.size / 2);
+        (void)change(INO, file.size * 2);
+        take_over();
+        pages_share_truncations(table, &shared);
+        if (probes)
+            cr_expect(pages_on_sweep(table, INO, PAGES_PROBE));
+        cr_expect_eq(reply(), probes ? PAGES_DROP_FIRST : PAGES_REPLY_UNCACHED);
+        cr_expect_eq(shared.at[INO].ino, 0);
+    }
 }

@@ -1,0 +1,83 @@
+"""Reads of open files that wait for a takeover or a state transfer return the current data."""
+import contextlib, os, signal, subprocess, sys
+
+from harness import check, holder_of, skip, test
+from test_departures import signal_and_await
+from test_incremental import HOT_MIB, await_patch, outrun_logs, prepare, write
+from test_posix import kernel
+
+OLD = b"o" * 6000
+NEW = {"overwritten": b"n" * 6000, "grown": OLD + b"n" * 6000, "shrunk": OLD[:100]}
+NAMES = ["%s.%d" % (kind, i) for i in range(20) for kind in NEW]
+# A separate process has the files open, or each child of this one would wait for the stopped node.
+READER = """import os, sys
+from concurrent.futures import ThreadPoolExecutor
+fds = [os.open(name, os.O_RDONLY) for name in sys.argv[1:]]
+for fd in fds * 3:
+    os.pread(fd, 20000, 0)
+print(flush=True)
+sys.stdin.readline()
+results = ThreadPoolExecutor(len(fds)).map(lambda fd: os.pread(fd, 20000, 0), fds)
+print(flush=True)
+sys.stdout.buffer.write(b",".join(results))"""
+
+
+def change_files(c, other):
+    for name in NAMES:
+        new = NEW[name.split(".")[0]]
+        with open(c.mnt(other, name), "r+b", buffering=0) as f:
+            if len(new) < len(OLD):
+                f.truncate(len(new))
+            else:
+                f.write(new)
+
+
+@contextlib.contextmanager
+def reads_wait(c, k, other, pid):
+    """Caches files on @k and stops the process @pid. After the block, changes the files, begins to read them on @k,
+    and continues @pid."""
+    for name in NAMES:
+        with open(c.mnt(other, name), "wb") as f:
+            f.write(OLD)
+    with subprocess.Popen([sys.executable, "-c", READER, *(c.mnt(k, name) for name in NAMES)],
+                          stdin=subprocess.PIPE, stdout=subprocess.PIPE, bufsize=0) as reader:
+        reader.stdout.readline()
+        os.kill(pid, signal.SIGSTOP)
+        try:
+            yield
+            change_files(c, other)
+            reader.stdin.write(b"\n")
+            reader.stdout.readline()
+        finally:
+            os.kill(pid, signal.SIGCONT)
+        results = reader.stdout.read().split(b",")
+    check(len(results) == len(NAMES), "the reader has failed")
+    wrong = [name for name, data in zip(NAMES, results) if data != NEW[name.split(".")[0]]]
+    check(not wrong, "wrong data in %s" % " ".join(wrong))
+
+
+@test()
+def reads_that_wait_for_a_restart_are_current(c):
+    k = c.follower()
+    with reads_wait(c, k, c.leader(), holder_of(c.pid(k))):
+        signal_and_await(c, k, signal.SIGUSR2, "ends_for_the_next")
+
+
+@test()
+def reads_that_wait_for_the_successor_of_a_crashed_daemon_are_current(c):
+    if kernel() < (6, 9):
+        skip("needs FUSE_NOTIFY_RESEND (Linux 6.9)")
+    k = c.follower()
+    with reads_wait(c, k, c.leader(), holder_of(c.pid(k))):
+        os.kill(c.pid(k), signal.SIGKILL)
+
+
+@test(up=False)
+def reads_that_wait_for_a_state_transfer_are_current(c):
+    k, other = prepare(c)
+    before = len(c.log(k))
+    with reads_wait(c, k, other, c.pid(k)):
+        for _ in range(7):  # more than can be on its way to the stopped node
+            write(c.mnt(other, "hot"), HOT_MIB)
+        outrun_logs(c, k, other)
+    await_patch(c, k, before)
