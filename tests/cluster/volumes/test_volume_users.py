@@ -143,7 +143,7 @@ def any_user_can_write_to_a_new_claim_and_its_clone(c):
                    cwd=d.publish(name, name), expect=None).code == 0
 
     with Driver(c, 1) as d:
-        volume(c, 1, "create", "existing", "--shared")
+        volume(c, 1, "create", "existing")
         for name, options, expected in (("new", {}, True), ("owned", {"uid": "7"}, False),
                                         ("closed", {"mode": "0750"}, False), ("existing", {}, False)):
             equal((name, is_writable(name, parameters=pairs(**options))), (name, expected))
