@@ -39,11 +39,11 @@ def check_scripts_cover_the_manual():
     check(not missing, "scripts() lacks these commands of the manual: %s" % missing)
 
 
-def label(host, name):
-    host.run("echo %s >%s/%s/data/name && sync %s" % (name, VOLUMES, name, VOLUMES))
+def mounts(names):
+    return " ".join("-v %s:/v/%s" % (name, name) for name in names)
 
 
-def prepare(healthy, host):
+def prepare(host):
     engines.start_docker([host], images.busybox())
     engines.prepare_podman(host, images.busybox())
     host.write("/root/compose.yaml", code_blocks("Compose")[0])
@@ -55,8 +55,7 @@ def prepare(healthy, host):
              "paxfs volume create unused && paxfs volume create old && paxfs volume remove old && "
              "podman volume reload && docker create --name stopped -v web:/data busybox rm /data/name && "
              "docker run -v own:/data busybox touch /data/local")
-    for name in NAMES:
-        label(healthy, name)
+    host.run("docker run --rm -w /v %s busybox sh -ec 'for n in *; do echo $n >$n/name; done'" % mounts(NAMES))
 
 
 def inventory(host):
@@ -88,10 +87,9 @@ def run_in_outage(host, cause, unseen, missing):
 
 
 def check_names(host, names):
-    mounts = " ".join("-v %s:/v/%s" % (name, name) for name in names)
     files = " ".join("/v/%s/name" % name for name in names)
     for engine in "docker", "podman":
-        printed = host.run("%s run --rm %s busybox cat %s" % (engine, mounts, files)).output.split()
+        printed = host.run("%s run --rm %s busybox cat %s" % (engine, mounts(names), files)).output.split()
         check(printed[-len(names):] == names, "%s reads %s" % (engine, printed))
 
 
@@ -113,7 +111,7 @@ def each_name_means_the_same_data_after_all_commands_of_the_manual_ran_in_an_out
     check_scripts_cover_the_manual()
     with cluster(3) as network:
         healthy, _, host = network.hosts
-        prepare(healthy, host)
+        prepare(host)
 
         def set_connected(is_on):
             network.plug(host, is_on)
@@ -127,8 +125,7 @@ def each_name_means_the_same_data_after_all_commands_of_the_manual_ran_in_an_out
         for k, (switch, cause) in enumerate([(set_connected, "quorum"), (set_mounted, "not mounted")]):
             unseen, missing = "unseen%d" % k, "missing%d" % k
             switch(False)
-            healthy.run("paxfs volume create " + unseen)
-            label(healthy, unseen)
+            healthy.run("paxfs volume create {0} && echo {0} >{1}/{0}/data/name".format(unseen, VOLUMES))
             before = inventory(healthy)
             set_timeout(host, 1)
             host.run("systemctl restart docker") # like the plugin, as after a boot
