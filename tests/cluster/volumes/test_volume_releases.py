@@ -52,6 +52,7 @@ def the_volumes_of_version_0_9_keep_their_options_and_meaning(c):
 
     folder = run(os.path.join(COMPAT, "build"), NINTH, "paxfs-docker", "paxfs-csi", timeout=300).output.splitlines()[-1]
     programs = Programs(c, folder)
+    programs.environment.pop("PAXFS_UNFINISHED", None)    # the release would use its own unfinished feature level
     programs.up()
     old("create full" + OPTIONS)
     write(data(c, 1, "full", "f"))
@@ -67,6 +68,8 @@ def the_volumes_of_version_0_9_keep_their_options_and_meaning(c):
     for k in c.numbers():
         c.stop(k)
         c.start(k)
+    volume(c, 2, "remove", "copy")
+    old("undelete copy")
     check_lists()
     wait_until(lambda: all(m["connected"] for m in c.status(1)["members"]), 20, "all are connected")
     finish(c, 1)
@@ -79,10 +82,8 @@ def the_volumes_of_version_0_9_keep_their_options_and_meaning(c):
     with docker_client.Plugin(c, 1) as plugin:
         plugin.call("Unmount", Name="docker-full", ID=docker_client.PODMAN_ID)
     first, = (v["id"] for v in lists["--removed"] if not v["from"])
-    for line in ("undelete gone", "undelete %s --as gone-plain" % first, "create new-copy --from full@s", "restore full@s",
-                 "remove copy"):
+    for line in ("undelete gone", "undelete %s --as gone-plain" % first, "create new-copy --from full@s", "restore full@s"):
         volume(c, 2, *line.split())
-    old("undelete copy")
     for name in "full", "copy", "from-snapshot", "new-copy", "gone":
         equal(files(data(c, 3, name)), {"f": b"x"})
     with Service(c, 1) as one, Service(c, 2) as two:
