@@ -71,7 +71,8 @@ enum {
      * Members whose programs both support this level exchange `probe` and `proofs` (rpc/proof/). */
     LEVEL_TWELFTH = 12, /* version 0.12.0 */
     LEVEL_FINISHED = LEVEL_TWELFTH,
-    /* A heartbeat states the length of the leader lease (consensus/links/lease_length.h). */
+    /* A heartbeat states the length of the leader lease (consensus/links/lease_length.h).
+     * A quota can bar hosts (FS_QUOTA_BAR, FS_QUOTA_UNBAR). */
     LEVEL_BEGUN = LEVEL_FINISHED + 1,
 };
 

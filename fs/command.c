@@ -108,6 +108,8 @@ static const struct layout {
     [FS_QUOTA_REMOVE] = {"quota-remove", HAS_INO | NEEDS_INO, LEVEL_SIXTH},
     [FS_QUOTA_SCAN] = {"quota-scan", 0, LEVEL_SIXTH},
     [FS_QUOTA_OWNER] = {"quota-owner", HAS_INO | NEEDS_INO | HAS_FLAGS | HAS_SIZE, LEVEL_EIGHTH},
+    [FS_QUOTA_BAR] = {"quota-bar", HAS_INO | NEEDS_INO | HAS_NODE, LEVEL_BEGUN},
+    [FS_QUOTA_UNBAR] = {"quota-unbar", HAS_INO | NEEDS_INO, LEVEL_BEGUN},
     [FS_WORK_AHEAD] = {"work-ahead", HAS_FLAGS, LEVEL_THIRD},
     [FS_RECORD_LOSS] = {"record-loss", HAS_INO | INO_IS_TERM | HAS_MEMBER | HAS_OFFSET | HAS_SIZE,
                         LEVEL_FOURTH},

@@ -131,6 +131,11 @@ enum fs_op {
      * alive; EPERM: the author is fenced or removed; EAGAIN: the quota's scan, or an earlier
      * command of the session, must come first */
     FS_QUOTA_OWNER = 65,
+    /* From LEVEL_BEGUN on: ino node. The quota refuses the changes of that member. ENOENT; EBUSY:
+     * its session has not expired; EPERM: the author is barred, fenced or removed; EAGAIN: the
+     * quota's scan must finish first, or the node is not a member */
+    FS_QUOTA_BAR = 76,
+    FS_QUOTA_UNBAR = 77, /* ino. Ends the author's bar. ENOENT; EAGAIN: as for FS_FENCE_END */
     /* Fences (fs/apply/apply_fence.h). From LEVEL_SEVENTH on. */
     FS_FENCE = 60,   /* node name. ENOENT: no member has both; EALREADY */
     FS_UNFENCE = 61, /* node name. Likewise */

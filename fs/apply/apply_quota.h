@@ -35,13 +35,15 @@ int apply_quota_of(struct apply *a, const struct inode *dir, uint64_t *id);
  * it. */
 int apply_quota_adopt(struct apply *a, uint64_t ino, uint64_t dir);
 
-/* ---- apply_quota_owner.c: exclusive quotas ---- */
+/* ---- apply_quota_owner.c: exclusive quotas and bars ---- */
 
 int apply_quota_owner(struct apply *a);
+int apply_quota_bar(struct apply *a);
+int apply_quota_unbar(struct apply *a);
 /* Precedes every command. EROFS: it would change or claim an inode in an exclusive quota that its
- * author does not own. */
+ * author does not own, or in a quota that bars its author. */
 int apply_quota_check_owner(struct apply *a);
-/* Gives the quotas of @former, whose claims have ended, to the same host's new ID @node. */
+/* Gives the quotas and bars of @former, whose claims have ended, to the host's new ID @node. */
 int apply_quota_member_rejoined(struct apply *a, uint64_t former, uint64_t node);
 /* The author has started without a takeover, so other hosts can take its quotas. */
 int apply_quota_author_restarted(struct apply *a);

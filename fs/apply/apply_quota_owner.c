@@ -1,6 +1,6 @@
-/* Exclusive quotas: changing the owner, and refusing the changes of all other hosts.
+/* Exclusive quotas and bars: which hosts may change a quota, and the refusal of all others.
  *
- * Invariant: only the owner has claims in an exclusive quota. A write-behind change therefore needs
+ * Invariant: a host has no claim in a quota that refuses it. A write-behind change therefore needs
  * no check, and is never refused. tests/model/ownership.py is the model. */
 #include "fs/apply/apply_quota.h"
 
@@ -124,17 +124,67 @@ int apply_quota_owner(struct apply *a)
     return quota_put(a->s, &q);
 }
 
-/* ---- events on the owner's host ---- */
+/* ---- bars ---- */
+
+/* Also drops the bars of former members, so the list cannot overflow. */
+static int put_bar(struct apply *a, struct quota *q, uint64_t node, bool is_barred)
+{
+    struct quota_bars next = {.count = 0};
+    for (uint32_t seat = 0; seat < MEMBERS_MAX; seat++) {
+        uint64_t member = a->s->membership.members[seat].node;
+        if (member == node ? is_barred : quota_is_barred(q, member))
+            next.nodes[next.count++] = member;
+    }
+    q->bars = next;
+    return quota_put(a->s, q);
+}
+
+/* No recall is needed, because the expiry of a session ends its claims. */
+int apply_quota_bar(struct apply *a)
+{
+    struct inode dir;
+    struct quota q;
+    struct quota_setup setup;
+    int rc = apply_quota_find_target(a, &dir, &q, &setup);
+    if (rc || q.root != a->c->ino)
+        return rc ? rc : ENOENT;
+    if (!can_write(a, a->author) || quota_is_barred(&q, a->author))
+        return EPERM;
+    if (setup.scanning == q.id || membership_seat(&a->s->membership, a->c->node) == MEMBERS_MAX)
+        return EAGAIN;
+    const struct session *session = session_find(a->s->sessions, a->c->node);
+    return session && !session->is_expired ? EBUSY : put_bar(a, &q, a->c->node, true);
+}
+
+int apply_quota_unbar(struct apply *a)
+{
+    struct inode dir;
+    struct quota q;
+    struct quota_setup setup;
+    int rc = apply_quota_find_target(a, &dir, &q, &setup);
+    if (rc || q.root != a->c->ino)
+        return rc ? rc : ENOENT;
+    if (!session_has_all_before(session_find(a->s->sessions, a->author), a->sequence))
+        return EAGAIN;
+    return put_bar(a, &q, a->author, false);
+}
+
+/* ---- events on a host that is an owner, or barred ---- */
 
 static int update_owned(struct apply *a, uint64_t former, uint64_t node, bool has_restarted)
 {
     struct quota q = {.id = 0};
     int rc = a->s->membership.level < LEVEL_EIGHTH ? -ENOENT : 0;
     while (rc == 0 && (rc = quota_next(a->s, a->s->txn, q.id, &q)) == 0) {
-        if (q.owner.node != former)
+        if (q.owner.node == former) {
+            q.owner.node = node;
+            q.owner.has_restarted |= has_restarted;
+        } else if (!quota_is_barred(&q, former)) {
             continue;
-        q.owner.node = node;
-        q.owner.has_restarted |= has_restarted;
+        }
+        for (uint32_t i = 0; i < q.bars.count; i++)
+            if (q.bars.nodes[i] == former)
+                q.bars.nodes[i] = node;
         rc = quota_put(a->s, &q);
     }
     return rc == -ENOENT ? 0 : rc;
@@ -145,7 +195,7 @@ int apply_quota_member_rejoined(struct apply *a, uint64_t former, uint64_t node)
     return update_owned(a, former, node, false);
 }
 
-/* The author stays the owner, because it may have saved a write buffer for this start. */
+/* The author stays the owner, or barred, because it may have saved a write buffer. */
 int apply_quota_author_restarted(struct apply *a)
 {
     return update_owned(a, a->author, a->author, true);

@@ -68,7 +68,7 @@ static void reply_from_store(struct owner_request *r, int error)
         reply(r, result_of(ENOENT), &(struct quota_owner){.node = 0});
     else if (rc && rc != -EAGAIN)
         deferred_fail(&r->reply, "cannot read this host's store; see paxfs status");
-    else if (error == EBUSY && q.owner.generation != r->generation)
+    else if (error == EBUSY && r->op == FS_QUOTA_OWNER && q.owner.generation != r->generation)
         reply(r, result_of(ECANCELED), &q.owner);
     else
         reply(r, result_of(error), &q.owner);
@@ -78,10 +78,10 @@ static void reply_from_store(struct owner_request *r, int error)
 
 static struct fs_command command_of(const struct owner_request *r)
 {
-    if (r->flags == 0) /* after this no-op, the store has every earlier change of the owner */
+    if (r->op == FS_FORGET) /* after this no-op, the store has every earlier change of the owner */
         return (struct fs_command){.op = FS_FORGET};
     return (struct fs_command){
-        .op = FS_QUOTA_OWNER, .ino = r->ino, .flags = r->flags, .number = r->generation};
+        .op = r->op, .ino = r->ino, .node = r->node, .flags = r->flags, .number = r->generation};
 }
 
 /* The store may already have a later generation, which the caller must not mistake for its own. */
@@ -103,6 +103,9 @@ static void on_applied(void *request, int error, const struct fs_outcome *outcom
 {
     struct owner_request *r = request;
     r->is_submitted = false;
+    if (error == 0 && outcome->error == 0 && r->op == FS_QUOTA_BAR)
+        log_event(LOG_WARN, "event=quota_barred inode=%" PRIu64 " node=%016" PRIx64, r->ino,
+                  r->node);
     if (error == -EPERM)
         reply(r, result_of(EPERM), &(struct quota_owner){.node = 0});
     else if (error)
@@ -116,8 +119,8 @@ static void on_applied(void *request, int error, const struct fs_outcome *outcom
 static void submit_if_drained(struct owner_request *r)
 {
     struct frontend *mount = r->host->mount.frontend;
-    bool needs_drain = mount && (r->flags & (FS_OWNER_TAKE | FS_OWNER_RELEASE));
-    if (needs_drain && !frontend_drain(mount, r->ino, r->since_ns))
+    bool needs_drain = r->op == FS_QUOTA_UNBAR || (r->flags & (FS_OWNER_TAKE | FS_OWNER_RELEASE));
+    if (mount && needs_drain && !frontend_drain(mount, r->ino, r->since_ns))
         return;
     const struct fs_command c = command_of(r);
     r->is_submitted = true;
@@ -135,16 +138,63 @@ void owner_service_tick(void *service)
             submit_if_drained(&s->requests[i]);
 }
 
-static bool parse_action(const msgpack_object *params, uint32_t *flags)
+static bool parse_action(const msgpack_object *params, struct owner_request *r)
 {
-    char action[16];
-    admin_get_text(params, "action", action, sizeof action, "");
-    *flags = (strcmp(action, "take") == 0 ? FS_OWNER_TAKE : 0U) |
-             (strcmp(action, "release") == 0 ? FS_OWNER_RELEASE : 0U) |
-             (strcmp(action, "clear") == 0 ? FS_OWNER_CLEAR : 0U);
-    if (*flags && admin_get_bool(params, "force", false))
-        *flags |= FS_OWNER_FORCE;
-    return *flags || strcmp(action, "query") == 0;
+    static const struct {
+        const char *name;
+        enum fs_op op;
+        uint32_t flags;
+    } actions[] = {
+        {"query", FS_FORGET, 0},
+        {"take", FS_QUOTA_OWNER, FS_OWNER_TAKE},
+        {"release", FS_QUOTA_OWNER, FS_OWNER_RELEASE},
+        {"clear", FS_QUOTA_OWNER, FS_OWNER_CLEAR},
+        {"bar", FS_QUOTA_BAR, 0},
+        {"unbar", FS_QUOTA_UNBAR, 0},
+    };
+    char name[16];
+    admin_get_text(params, "action", name, sizeof name, "");
+    for (size_t i = 0; i < ARRAY_COUNT(actions); i++) {
+        if (strcmp(name, actions[i].name) != 0)
+            continue;
+        r->op = actions[i].op;
+        r->flags = actions[i].flags;
+        if (r->flags && admin_get_bool(params, "force", false))
+            r->flags |= FS_OWNER_FORCE;
+        return true;
+    }
+    return false;
+}
+
+/* Returns MEMBERS_MAX unless @name is another member whose mount can still make changes. */
+static uint32_t find_writer(const struct host *h, const char *name)
+{
+    EACH_DATA_SEAT (h, seat) {
+        const struct member *m = &h->membership.members[seat];
+        if (seat != h->self && m->role != MEMBER_LEAVING && !m->fences.is_host_fenced &&
+            strcmp(m->name, name) == 0)
+            return seat;
+    }
+    return MEMBERS_MAX;
+}
+
+static void bar_if_silent(struct owner_service *s, struct owner_request *r,
+                          const msgpack_object *params)
+{
+    static const int errors[] = {
+        [PRESENCE_UNKNOWN] = EAGAIN, [PRESENCE_HEALTHY] = 0, [PRESENCE_RETURNED] = EBUSY};
+    char name[MEMBER_NAME_MAX + 1];
+    uint32_t seat = find_writer(s->host, admin_get_text(params, "host", name, sizeof name, ""));
+    enum presence_state state = PRESENCE_HEALTHY;
+    if (seat < MEMBERS_MAX) {
+        r->node = s->host->membership.members[seat].node;
+        state = presence_check(s->members, s->host, seat, admin_get_u64(params, "epoch", 0),
+                               r->since_ns - admin_get_u64(params, "age_ns", 0));
+    }
+    if (state == PRESENCE_SILENT)
+        submit_if_drained(r);
+    else
+        reply_from_store(r, errors[state]);
 }
 
 static struct owner_request *find_unused(struct owner_service *s)
@@ -169,25 +219,28 @@ void owner_service_on_request(void *service, struct admin_request *r, const msgp
                                       .generation = admin_get_u64(params, "generation", 0),
                                       .since_ns = clock_now_ns()};
     deferred_open(&request->reply, &h->deferred, r, "exclusive use", NO_QUORUM);
-    if (request->ino == 0 || !parse_action(params, &request->flags))
+    if (request->ino == 0 || !parse_action(params, request))
         deferred_fail(&request->reply, "the request needs an inode and a valid action");
     else if (!h->driver || h->stop_phase != STOP_NOT)
         deferred_fail(&request->reply, "this host is starting or stopping; see paxfs status");
-    else if (h->membership.level < LEVEL_EIGHTH)
+    else if (h->membership.level < LEVEL_EIGHTH || h->membership.level < fs_op_level(request->op))
         reply(request, "unsupported", &(struct quota_owner){.node = 0});
+    else if (request->op == FS_QUOTA_BAR)
+        bar_if_silent(s, request, params);
     else
         submit_if_drained(request);
 }
 
-/* ---- the owner's session ---- */
+/* ---- sessions ---- */
 
-static bool is_expired_owner(struct store_reader *reader, uint64_t node)
+/* The daemon does not know which quotas its host uses, and any of them could bar it. */
+static bool must_reopen(const struct host *h, struct store_reader *reader)
 {
-    uint64_t epoch;
+    uint64_t epoch, node = h->config.node_id;
     if (store_session_epoch(reader, node, &epoch) < 0 || epoch != 0)
         return false;
     for (struct quota q = {.id = 0}; store_quota_next(reader, q.id, &q) == 0;)
-        if (q.owner.node == node)
+        if (q.owner.node == node || (h->membership.level >= LEVEL_BEGUN && h->mount.frontend))
             return true;
     return false;
 }
@@ -204,10 +257,12 @@ void owner_service_renew(void *service)
     struct owner_service *s = service;
     struct host *h = s->host;
     struct store_reader *reader;
+    if (h->stop_phase == STOP_NOT && h->membership.level >= LEVEL_BEGUN)
+        (void)presence_observe(s->members, h);
     if (s->is_reopening || h->stop_phase != STOP_NOT || h->has_left ||
         h->membership.level < LEVEL_EIGHTH || store_look(h->store, &reader) < 0)
         return;
-    s->is_reopening = is_expired_owner(reader, h->config.node_id);
+    s->is_reopening = must_reopen(h, reader);
     store_look_end(reader);
     if (s->is_reopening)
         host_submit(h, &(struct fs_command){.op = FS_FORGET}, on_reopened, s);

@@ -6,12 +6,20 @@
  * `result` is done, busy, changed, again, missing, fenced or unsupported. The other fields describe
  * the quota at a time between the request and the reply.
  *
+ *   quota_owner {inode, action: "bar", host, epoch, age_ns} -> {result}
+ *   quota_owner {inode, action: "unbar"} -> {result}
+ *
+ * `bar` bars `host` if it is silent (node/quota/presence.h). The result is also done if that host
+ * was healthy within the last `age_ns`, or can make no changes at all. It is busy if the host has
+ * just returned, and again if its state is not known yet. `unbar` ends this host's bar.
+ *
  * Loop thread. @service is a struct owner_service. */
 #ifndef NODE_QUOTA_OWNER_SERVICE_H
 #define NODE_QUOTA_OWNER_SERVICE_H
 
 #include "fs/store/records/quota.h"
 #include "node/host/host.h"
+#include "node/quota/presence.h"
 
 enum { OWNER_REQUESTS_MAX = 2 * ADMIN_CLIENTS_MAX };
 
@@ -20,7 +28,9 @@ struct owner_request {
     struct host *host;
     struct deferred reply;
     bool is_submitted;
-    uint32_t flags; /* of FS_QUOTA_OWNER; 0: a query */
+    enum fs_op op;  /* FS_FORGET: a query */
+    uint32_t flags; /* of FS_QUOTA_OWNER */
+    uint64_t node;  /* of FS_QUOTA_BAR */
     uint64_t ino, generation, since_ns;
 };
 
@@ -28,12 +38,14 @@ struct owner_service {
     struct host *host;
     bool is_reopening; /* a command that reopens the session is in flight */
     struct owner_request requests[OWNER_REQUESTS_MAX];
+    struct presence members[MEMBERS_MAX];
 };
 
 void owner_service_on_request(void *service, struct admin_request *r, const msgpack_object *params);
 /* Submits the requests for which the mount has been drained. Call it after frontend_tick(). */
 void owner_service_tick(void *service);
-/* Reopens the expired session of an idle owner, so that other hosts see that it is alive. */
+/* Reopens the expired session of an idle host, so that other hosts neither take its quotas nor bar
+ * it, and observes their sessions. */
 void owner_service_renew(void *service);
 /* Adds `exclusive`, `owner` and `generation` to a map. */
 void owner_service_pack(struct buffer *b, const struct host *h, const struct quota_owner *owner);

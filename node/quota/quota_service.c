@@ -8,6 +8,7 @@
 #include "base/level.h"
 #include "fs/store/read/quota_query.h"
 #include "node/host/operator.h"
+#include "node/host/roster.h"
 #include "node/quota/owner_service.h"
 
 /* Finding a path searches each directory above it, and delays the loop. */
@@ -145,6 +146,11 @@ static uint32_t pack_quota(struct buffer *b, const struct host *h, struct store_
     pack_limit(b, "limit_inodes", q->limit[QUOTA_INODES]);
     pack_key_bool(b, "counting", is_counting);
     owner_service_pack(b, h, &q->owner);
+    size_t barred = pack_begin(b, "barred");
+    EACH_SEAT (h, seat)
+        if (quota_is_barred(q, h->membership.members[seat].node))
+            pack_name(b, h->membership.members[seat].name);
+    pack_end_array(b, barred);
     pack_end_map(b, map);
     return PATH_ENTRIES_MAX - entries;
 }
@@ -191,6 +197,11 @@ void quota_service_on_list(void *service, struct admin_request *r, const msgpack
                  : pack_page(&b, s->host, reader, &after);
         pack_end_array(&b, list);
         pack_key_u64(&b, "next", after);
+        if (rc == 0 && s->host->membership.level >= LEVEL_BEGUN) {
+            uint64_t epoch = 0; /* of this host's session; its presence shows that bars work */
+            rc = store_session_epoch(reader, s->host->config.node_id, &epoch);
+            pack_key_u64(&b, "epoch", epoch);
+        }
         pack_end_map(&b, map);
         store_look_end(reader);
     }

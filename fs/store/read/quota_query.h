@@ -15,7 +15,7 @@ int store_quota_next(struct store_reader *r, uint64_t after, struct quota *q);
 int store_quota_scanning(struct store_reader *r, uint64_t *id);
 /* Finds out whether @ino is within the quota of directory @dir. -ESTALE. */
 int store_quota_contains(struct store_reader *r, uint64_t dir, uint64_t ino, bool *contains);
-/* Finds out whether an exclusive quota keeps @node from changing @ino. -ESTALE. */
+/* Finds out whether an exclusive quota or a bar keeps @node from changing @ino. -ESTALE. */
 int store_quota_excludes(struct store_reader *r, uint64_t ino, uint64_t node, bool *is_excluded);
 
 /* The limit that has the least room left. */

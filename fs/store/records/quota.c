@@ -18,10 +18,12 @@ enum kind {
 enum {
     VERSION = 1,
     VERSION_WITH_OWNER = 2, /* of a quota: struct quota_owner precedes the grants */
+    VERSION_WITH_BARS = 3,  /* of a quota: struct quota_bars follows the owner */
+    BARS_SIZE_MAX = 1 + 8 * MEMBERS_MAX,
     OWNER_SIZE = 2 + 8 * 2,
     GRANT_SIZE = 8 * (1 + 2 * QUOTA_LIMITS),
-    VALUE_SIZE_MAX =
-        1 + 8 * (3 + QUOTA_LIMITS + QUOTA_COUNTERS) + OWNER_SIZE + MEMBERS_MAX * GRANT_SIZE,
+    VALUE_SIZE_MAX = 1 + 8 * (3 + QUOTA_LIMITS + QUOTA_COUNTERS) + OWNER_SIZE + BARS_SIZE_MAX +
+                     MEMBERS_MAX * GRANT_SIZE,
 };
 
 /* ---- records ---- */
@@ -83,6 +85,8 @@ static int remove_record(struct store *s, enum kind kind, uint64_t number)
 
 static uint8_t version_of(const struct quota *q)
 {
+    if (q->bars.count)
+        return VERSION_WITH_BARS;
     return q->owner.generation ? VERSION_WITH_OWNER : VERSION;
 }
 
@@ -97,12 +101,16 @@ static int decode(MDB_val value, uint64_t id, struct quota *q)
     read_numbers(&c, q->used, QUOTA_COUNTERS);
     q->recalled_ns = cursor_u64(&c);
     q->owner = (struct quota_owner){.generation = 0};
-    if (version == VERSION_WITH_OWNER) {
+    if (version >= VERSION_WITH_OWNER) {
         q->owner.is_exclusive = cursor_u8(&c);
         q->owner.has_restarted = cursor_u8(&c);
         q->owner.node = cursor_u64(&c);
         q->owner.generation = cursor_u64(&c);
     }
+    q->bars.count = version == VERSION_WITH_BARS ? cursor_u8(&c) : 0;
+    if (q->bars.count > MEMBERS_MAX)
+        return -EBADMSG;
+    read_numbers(&c, q->bars.nodes, q->bars.count);
     for (q->grant_count = 0; c.left >= GRANT_SIZE && q->grant_count < MEMBERS_MAX;) {
         struct quota_grant *g = &q->grants[q->grant_count++];
         g->generation = cursor_u64(&c);
@@ -154,7 +162,7 @@ int quota_excludes(const struct store *s, MDB_txn *txn, uint64_t id, uint64_t no
         int rc = follow(s, txn, id, &q);
         if (rc)
             return rc;
-        *is_excluded = q.owner.is_exclusive && q.owner.node != node;
+        *is_excluded = quota_is_barred(&q, node) || (q.owner.is_exclusive && q.owner.node != node);
     }
     return 0;
 }
@@ -171,11 +179,15 @@ int quota_put(struct store *s, const struct quota *q)
     write_numbers(&w, q->limit, QUOTA_LIMITS);
     write_numbers(&w, q->used, QUOTA_COUNTERS);
     write_u64(&w, q->recalled_ns);
-    if (version_of(q) == VERSION_WITH_OWNER) {
+    if (version_of(q) >= VERSION_WITH_OWNER) {
         write_u8(&w, q->owner.is_exclusive);
         write_u8(&w, q->owner.has_restarted);
         write_u64(&w, q->owner.node);
         write_u64(&w, q->owner.generation);
+    }
+    if (version_of(q) == VERSION_WITH_BARS) {
+        write_u8(&w, q->bars.count);
+        write_numbers(&w, q->bars.nodes, q->bars.count);
     }
     for (uint32_t i = 0; i < q->grant_count; i++) {
         write_u64(&w, q->grants[i].generation);
@@ -190,6 +202,7 @@ int quota_retire(struct store *s, struct quota *q)
 {
     q->root = 0;
     q->grant_count = 0;
+    q->bars.count = 0;
     q->owner = (struct quota_owner){.generation = 0};
     memset(q->limit, 0, sizeof q->limit);
     return quota_put(s, q);

@@ -35,6 +35,12 @@ struct quota_owner {
     uint64_t generation; /* the slot of the last FS_QUOTA_OWNER */
 };
 
+/* The hosts whose changes are refused. From LEVEL_BEGUN on. */
+struct quota_bars {
+    uint8_t count;
+    uint64_t nodes[MEMBERS_MAX]; /* some may be former members */
+};
+
 struct quota {
     uint64_t id;                   /* the slot that created it */
     uint64_t root;                 /* its directory; 0: the quota was removed */
@@ -43,6 +49,7 @@ struct quota {
     uint64_t used[QUOTA_COUNTERS]; /* including nested quotas */
     uint64_t recalled_ns;          /* when its grants were last recalled */
     struct quota_owner owner;
+    struct quota_bars bars;
     uint32_t grant_count;
     struct quota_grant grants[MEMBERS_MAX]; /* some may belong to ended generations */
 };
@@ -62,6 +69,14 @@ struct quota_charge {
 static inline bool quota_has_limit(const struct quota *q)
 {
     return q->limit[QUOTA_BYTES] || q->limit[QUOTA_INODES];
+}
+
+static inline bool quota_is_barred(const struct quota *q, uint64_t node)
+{
+    for (uint32_t i = 0; i < q->bars.count; i++)
+        if (q->bars.nodes[i] == node)
+            return true;
+    return false;
 }
 
 /* The unused part of limit @which; UINT64_MAX if there is no such limit. */

@@ -66,6 +66,11 @@ static void print_usage(FILE *out, const msgpack_object *quota, bool is_size)
 static void print_owner(FILE *out, const msgpack_object *quota)
 {
     char owner[MEMBER_NAME_MAX + 1];
+    const msgpack_object_array *barred = admin_get_array(quota, "barred");
+    for (uint32_t i = 0; i < barred->size; i++)
+        if (barred->ptr[i].type == MSGPACK_OBJECT_STR)
+            fprintf(out, " (%.*s is barred)", (int)barred->ptr[i].via.str.size,
+                    barred->ptr[i].via.str.ptr);
     if (!admin_get_bool(quota, "exclusive", false))
         return;
     admin_get_text(quota, "owner", owner, sizeof owner, "");

@@ -1,4 +1,5 @@
-/* The rules of exclusive quotas. In each test, host OLD initially owns `dir`. */
+/* The rules of exclusive quotas and bars. In the tests of the former, host OLD initially owns
+ * `dir`. */
 #include <criterion/criterion.h>
 
 #include <errno.h>
@@ -263,18 +264,23 @@ Test(quota_owner, a_recovered_cluster_can_take_its_quotas)
     cr_expect_eq(write_as(NEW, file), 0);
 }
 
+static int rejoin(void)
+{
+    const struct fs_command c = {.op = FS_RETURN,
+                                 .level = f.store->membership.level,
+                                 .node = REJOINED,
+                                 .former = OLD,
+                                 .name = "n01",
+                                 .name_size = 3,
+                                 .address = "10.0.0.1:1",
+                                 .address_size = 10};
+    return apply(THIRD, c);
+}
+
 Test(quota_owner, a_host_that_rejoins_stays_the_owner)
 {
-    const struct fs_command rejoin = {.op = FS_RETURN,
-                                      .level = LEVEL_EIGHTH,
-                                      .node = REJOINED,
-                                      .former = OLD,
-                                      .name = "n01",
-                                      .name_size = 3,
-                                      .address = "10.0.0.1:1",
-                                      .address_size = 10};
     uint64_t generation = owner_of(dir).generation;
-    cr_assert(!set_quota(other) && !move(NEW, other, FS_OWNER_TAKE) && !apply(THIRD, rejoin));
+    cr_assert(!set_quota(other) && !move(NEW, other, FS_OWNER_TAKE) && !rejoin());
     store_fixture_session(&f, REJOINED, 5);
     cr_expect_eq(op_chmod(&f, dir, 0700).error, 0);
     cr_expect_eq(op_chmod(&f, other, 0700).error, EROFS);
@@ -361,4 +367,86 @@ Test(quota_owner, the_first_take_waits_for_the_claims_of_all_other_hosts)
     cr_assert(!set_quota(other) && !op_claim(as(THIRD), other).error);
     cr_expect_eq(move(NEW, other, FS_OWNER_TAKE), ERESTART);
     cr_expect_eq(move(THIRD, other, FS_OWNER_TAKE), 0);
+}
+
+/* ---- bars ---- */
+
+static int bar(uint64_t author, uint64_t ino, uint64_t node)
+{
+    return apply(author, (struct fs_command){.op = FS_QUOTA_BAR, .ino = ino, .node = node});
+}
+
+static struct fs_command unbar_command(void)
+{
+    return (struct fs_command){.op = FS_QUOTA_UNBAR, .ino = dir};
+}
+
+/* Host OLD is barred from `dir`, in which it had a claim, and has returned. */
+static void set_up_barred(void)
+{
+    begin_cluster(LEVEL_BEGUN);
+    cr_assert(!set_quota(other) && !op_claim(as(OLD), dir).error);
+    (void)op_expire(as(THIRD), OLD, 1, UINT64_MAX);
+    cr_assert_eq(bar(NEW, dir, OLD), 0);
+    store_fixture_session_after(&f, OLD, 1, 1);
+}
+
+TestSuite(quota_bar, .init = set_up_barred, .fini = tear_down);
+
+Test(quota_bar, is_no_command_below_its_feature_level)
+{
+    store_fixture_deinit(&f);
+    begin_cluster(LEVEL_TWELFTH);
+    cr_expect_eq(bar(NEW, dir, OLD), EINVAL);
+    cr_expect_eq(apply(OLD, unbar_command()), EINVAL);
+}
+
+Test(quota_bar, affects_one_host_in_one_quota)
+{
+    cr_expect(!claims_of_host(OLD) || claims_of_host(OLD)->is_over);
+    cr_expect_eq(write_as(OLD, file), EROFS);
+    cr_expect_eq(op_claim(as(OLD), dir).error, EROFS);
+    cr_expect(!write_as(NEW, file) && !write_as(THIRD, file));
+    cr_expect_eq(write_as(OLD, make_file(other, "file")), 0);
+}
+
+Test(quota_bar, needs_a_silent_member_and_an_author_that_can_write)
+{
+    cr_expect_eq(bar(NEW, other, OLD), EBUSY);
+    cr_expect_eq(bar(NEW, dir, REJOINED), EAGAIN);
+    (void)op_expire(as(THIRD), NEW, 1, UINT64_MAX);
+    cr_expect_eq(bar(OLD, dir, NEW), EPERM);
+    cr_expect_eq(bar(THIRD, FS_ROOT_INO, NEW), ENOENT);
+    cr_expect_eq(bar(THIRD, dir, NEW), 0);
+    cr_expect_eq(write_as(OLD, file), EROFS);
+}
+
+Test(quota_bar, ends_only_after_the_earlier_changes_of_its_host)
+{
+    const struct fs_command late = {.op = FS_WRITE, .ino = file, .data = "x", .data_size = 1};
+    cr_assert(!apply(NEW, unbar_command()) && !move(NEW, dir, FS_OWNER_CLEAR));
+    uint64_t low = as(OLD)->sequence + 1;
+    cr_expect_eq(apply_numbered(low, low + 1, unbar_command()), EAGAIN);
+    cr_expect_eq(apply_numbered(low, low, late), EROFS);
+    cr_expect_eq(apply_numbered(low, low + 2, unbar_command()), 0);
+    cr_expect_eq(apply_numbered(low, low + 3, late), 0);
+}
+
+Test(quota_bar, outlasts_a_restart_and_a_rejoin)
+{
+    store_fixture_checkpoint(&f);
+    store_fixture_reopen(&f);
+    store_fixture_session(&f, OLD, 2);
+    cr_expect_eq(write_as(OLD, file), EROFS);
+    cr_assert_eq(rejoin(), 0);
+    store_fixture_session(&f, REJOINED, 5);
+    cr_expect_eq(op_chmod(&f, dir, 0700).error, EROFS);
+}
+
+Test(quota_bar, can_end_in_a_recovered_cluster)
+{
+    cr_assert_eq(store_rebase(f.store, &(struct member){.node = OLD, .name = "alone"}), 0);
+    f.slot++;
+    store_fixture_session(&f, OLD, 2);
+    cr_expect(!apply(OLD, unbar_command()) && !write_as(OLD, file));
 }

@@ -122,6 +122,8 @@ static const struct fs_command samples[] = {
     {.op = FS_MOUNTED},
     {.op = FS_SET_LOCK_TIMEOUT, .number = 3},
     {.op = FS_SET_STALE_ACCESS, .number = 2},
+    {.op = FS_QUOTA_BAR, .ino = 9, .node = 4},
+    {.op = FS_QUOTA_UNBAR, .ino = 9},
     {.op = FS_RMDIR,
      .parent = 7,
      .name = "r",
@@ -211,6 +213,8 @@ static const char *const encoded[ARRAY_COUNT(samples)] = {
     "013fe803000064000000",
     "0140e8030000640000000300000000000000",
     "014be8030000640000000200000000000000",
+    "014ce80300006400000009000000000000000400000000000000",
+    "014de8030000640000000900000000000000",
     "02073412e8030000640000000700000000000000010072",
 };
 
