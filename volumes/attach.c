@@ -106,6 +106,9 @@ int attach_admit(struct volume_job *j, const struct volume_entry *e, struct volu
         return -1;
     if (entry_require_quota(j, e, &quota) < 0 || job_check_wanted(j) < 0)
         return -1;
+    if (guard_admit(j, e, users, &quota, flags) < 0)
+        return -1;
+    *generation = quota.epoch;
     if (flags & USER_OWNS)
         return acquire(j, e->data_ino, users, generation);
     return quota.is_exclusive && is_shared_writer(flags) ? share(j, e->data_ino) : 0;
@@ -191,6 +194,8 @@ static int detach(struct volume_job *j, struct volume_entry *e)
 {
     struct volume_users users;
     int rc = users_open(j, e, LOCK_EX, &users) < 0 ? -1 : detach_locked(j, e, &users);
+    if (rc == 0) /* after a failure, the cleanup or the next writer ends the bar */
+        (void)guard_unbar_if_unused(j, e, &users);
     users_close(&users);
     return rc;
 }

@@ -130,6 +130,15 @@ enum volume_code volume_resize(struct volumes *v, const char *name, uint64_t siz
     return run_for_info(v, &j, info, error);
 }
 
+enum volume_code volume_set_shared(struct volumes *v, const char *name, bool is_shared,
+                                   struct volume_info *info, struct volume_error *error)
+{
+    struct volume_job j = {.run = guard_run_set_shared, .is_change = true};
+    j.options.is_shared = is_shared;
+    set_names(&j, name, NULL);
+    return run_for_info(v, &j, info, error);
+}
+
 enum volume_code volume_remove(struct volumes *v, const char *name, struct volume_error *error)
 {
     struct volume_job j = {.run = trash_run_remove, .is_change = true, .frees_space = true};

@@ -48,6 +48,9 @@ static const char *find_difference(const struct volume_options *wanted,
     if ((wanted->has_exclusive || wanted->is_exclusive) &&
         wanted->is_exclusive != actual->is_exclusive)
         return "exclusive";
+    if (wanted->has_shared &&
+        wanted->is_shared != (volume_access_of(actual) == VOLUME_ACCESS_SHARED))
+        return "shared";
     return wanted->from[0] && strcmp(wanted->from, actual->from) != 0 ? "from" : NULL;
 }
 
@@ -80,8 +83,11 @@ static int choose_options(struct volume_job *j, const struct volume_entry *sourc
     o->mode = o->has_mode ? o->mode : st.st_mode & 07777;
     if (source && o->size_bytes == 0)
         o->size_bytes = source->info.options.size_bytes;
-    if (source && !o->has_exclusive)
+    if (source && !o->has_exclusive && !o->is_shared)
         o->is_exclusive |= source->info.options.is_exclusive;
+    if (source && !o->has_shared && !o->is_exclusive)
+        o->is_shared = volume_access_of(&source->info.options) == VOLUME_ACCESS_SHARED;
+    o->has_shared = true;
     return 0;
 }
 

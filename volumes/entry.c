@@ -48,9 +48,10 @@ int entry_save(struct volume_job *j, const struct volume_entry *e)
                  i->space.used_bytes, i->space.used_inodes);
     snprintf(text, sizeof text,
              "id=%s\ncreated=%" PRIu64 "\nsize=%" PRIu64 "\nowner=%u:%u\nmode=%04o\nexclusive=%s\n"
-             "from=%s\n%s",
+             "shared=%s\nfrom=%s\n%s",
              i->id, i->created_s, o->size_bytes, o->uid, o->gid, o->mode,
-             o->is_exclusive ? "true" : "false", o->from, usage);
+             o->is_exclusive ? "true" : "false",
+             volume_access_of(o) == VOLUME_ACCESS_SHARED ? "true" : "false", o->from, usage);
     return directory_write(e->dir, SETTINGS, text) < 0 ? job_fail_errno(j, "write its settings")
                                                        : 0;
 }
@@ -293,6 +294,9 @@ int entry_describe(struct volume_job *j, struct volume_entry *e)
     info->space.used_bytes = quota.used_bytes;
     info->space.used_inodes = quota.used_inodes;
     TEXT_COPY(info->writer, quota.owner);
+    info->barred = quota.barred;
+    info->is_unprotected =
+        volume_access_of(&info->options) == VOLUME_ACCESS_GUARDED && !quota.can_bar;
     int rc = users_open(j, e, 0, &users);
     users_summarize(&users, info);
     users_close(&users);

@@ -371,6 +371,7 @@ static void start_and_await(struct volumes *v, struct volume_job *j)
 
 enum volume_code job_run(struct volumes *v, struct volume_job *j, struct volume_error *error)
 {
+    j->began_ns = clock_now_ns();
     pthread_mutex_lock(&v->mutex);
     if (j->error.code == VOLUME_OK && !take_late_error(v, j))
         start_and_await(v, j);

@@ -7,6 +7,8 @@ static int prune(struct volume_job *j, struct volume_entry *e)
     int rc = users_open(j, e, LOCK_EX | LOCK_NB, &users);
     if (rc == 0)
         rc = users_prune(j, e->info.name, &users);
+    if (rc == 0)
+        rc = guard_unbar_if_unused(j, e, &users);
     users_close(&users);
     return rc < 0 && j->error.code != VOLUME_IN_USE ? -1 : 0;
 }

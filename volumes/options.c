@@ -86,17 +86,28 @@ static bool set_mode(struct volume_options *o, const char *value)
     return parse_number(value, strlen(value), 8, 07777, &o->mode);
 }
 
-static bool set_exclusive(struct volume_options *o, const char *value)
+static bool parse_switch(const char *value, bool *is_on)
 {
     static const char *const words[][2] = {
         {"false", "true"}, {"no", "yes"}, {"off", "on"}, {"0", "1"}};
-    o->has_exclusive = true;
     for (size_t i = 0; i < ARRAY_COUNT(words); i++) {
-        o->is_exclusive = !value[0] || strcasecmp(value, words[i][1]) == 0;
-        if (o->is_exclusive || strcasecmp(value, words[i][0]) == 0)
+        *is_on = !value[0] || strcasecmp(value, words[i][1]) == 0;
+        if (*is_on || strcasecmp(value, words[i][0]) == 0)
             return true;
     }
     return false;
+}
+
+static bool set_exclusive(struct volume_options *o, const char *value)
+{
+    o->has_exclusive = true;
+    return parse_switch(value, &o->is_exclusive);
+}
+
+static bool set_shared(struct volume_options *o, const char *value)
+{
+    o->has_shared = true;
+    return parse_switch(value, &o->is_shared);
 }
 
 static bool set_from(struct volume_options *o, const char *value)
@@ -123,6 +134,7 @@ enum volume_code volume_options_set(struct volume_options *options, const char *
         {"gid", set_gid, "a numeric group ID"},
         {"mode", set_mode, "an octal mode such as 0750"},
         {"exclusive", set_exclusive, "true or false"},
+        {"shared", set_shared, "true or false"},
         {"from", set_from, "VOLUME or VOLUME@SNAPSHOT"},
     };
     for (size_t i = 0; i < ARRAY_COUNT(table); i++) {
@@ -133,11 +145,39 @@ enum volume_code volume_options_set(struct volume_options *options, const char *
             return volume_error_set(error, VOLUME_INVALID,
                                     "volume option %s: '%.200s' is invalid; use %s", key,
                                     ESCAPED(value), table[i].expected);
+        if (changed.is_exclusive && changed.is_shared)
+            return volume_error_set(error, VOLUME_INVALID,
+                                    "the volume options exclusive and shared conflict; omit one");
         *options = changed;
         return VOLUME_OK;
     }
     return volume_error_set(error, VOLUME_INVALID,
                             "volume option '%.200s' is unknown; use size, owner, uid, gid, mode, "
-                            "exclusive or from",
+                            "exclusive, shared or from",
                             ESCAPED(key));
+}
+
+/* The settings of versions before 0.13.0 have no key `shared`. */
+enum volume_access volume_access_of(const struct volume_options *options)
+{
+    if (options->is_exclusive)
+        return VOLUME_ACCESS_EXCLUSIVE;
+    return options->is_shared || !options->has_shared ? VOLUME_ACCESS_SHARED
+                                                      : VOLUME_ACCESS_GUARDED;
+}
+
+const char *volume_access_name(const struct volume_options *options)
+{
+    static const char *const names[] = {[VOLUME_ACCESS_GUARDED] = "guarded",
+                                        [VOLUME_ACCESS_SHARED] = "shared",
+                                        [VOLUME_ACCESS_EXCLUSIVE] = "exclusive"};
+    return names[volume_access_of(options)];
+}
+
+bool volume_hosts_contain(const struct volume_hosts *hosts, const char *name)
+{
+    for (uint32_t i = 0; i < hosts->count; i++)
+        if (strcmp(hosts->names[i], name) == 0)
+            return true;
+    return false;
 }

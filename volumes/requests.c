@@ -49,6 +49,14 @@ void requests_catch_up(struct volume_job *j)
         admin_response_deinit(&response);
 }
 
+static void read_hosts(const msgpack_object_array *list, struct volume_hosts *hosts)
+{
+    for (uint32_t i = 0; i < list->size && i < MEMBERS_MAX; i++)
+        if (list->ptr[i].type == MSGPACK_OBJECT_STR)
+            snprintf(hosts->names[hosts->count++], sizeof hosts->names[0], "%.*s",
+                     (int)list->ptr[i].via.str.size, list->ptr[i].via.str.ptr);
+}
+
 int requests_get_quota(struct volume_job *j, uint64_t ino, struct volume_quota *quota)
 {
     struct admin_response response;
@@ -68,7 +76,10 @@ int requests_get_quota(struct volume_job *j, uint64_t ino, struct volume_quota *
         quota->used_bytes = admin_get_u64(list->ptr, "used_bytes", 0);
         quota->used_inodes = admin_get_u64(list->ptr, "used_inodes", 0);
         admin_get_text(list->ptr, "owner", quota->owner, sizeof quota->owner, "");
+        read_hosts(admin_get_array(list->ptr, "barred"), &quota->barred);
     }
+    quota->can_bar = admin_get(&response.result, "epoch") != NULL;
+    quota->epoch = admin_get_u64(&response.result, "epoch", 0);
     admin_response_deinit(&response);
     return 0;
 }
@@ -105,9 +116,11 @@ int requests_check_ownership(struct volume_job *j, int rc, const struct ownershi
     return job_fail(j, rc == -EOPNOTSUPP ? VOLUME_UNSUPPORTED : VOLUME_UNAVAILABLE, "%s", o->error);
 }
 
-static void fetch_members(struct volume_job *j, struct volume_members *members)
+static void fetch_members(struct volume_job *j)
 {
     struct admin_response response;
+    struct volume_hosts *members = &j->members;
+    j->fenced.count = 0;
     if (requests_call(j, "catch_up", NULL, &response) < 0)
         return;
     admin_response_deinit(&response);
@@ -115,48 +128,32 @@ static void fetch_members(struct volume_job *j, struct volume_members *members)
         return;
     const msgpack_object_array *list = admin_get_array(&response.result, "members");
     for (; members->count < list->size && members->count < MEMBERS_MAX; members->count++) {
-        members->is_fenced[members->count] =
-            admin_get_bool(&list->ptr[members->count], "fenced", false);
         admin_get_text(&list->ptr[members->count], "name", members->names[members->count],
                        sizeof members->names[0], "");
+        if (admin_get_bool(&list->ptr[members->count], "fenced", false))
+            TEXT_COPY(j->fenced.names[j->fenced.count++], members->names[members->count]);
     }
     admin_response_deinit(&response);
-}
-
-static bool contains(const struct volume_members *members, const char *host)
-{
-    for (uint32_t i = 0; i < members->count; i++)
-        if (strcmp(members->names[i], host) == 0)
-            return true;
-    return false;
 }
 
 /* Only a fresh list proves that a host has left, because it may have just joined. */
 bool requests_has_left(struct volume_job *j, const char *host)
 {
-    if (contains(&j->members, host))
+    if (volume_hosts_contain(&j->members, host))
         return false;
     j->members.count = 0;
-    fetch_members(j, &j->members);
-    return j->members.count > 0 && !contains(&j->members, host);
-}
-
-static bool shows_fence(const struct volume_members *members, const char *host)
-{
-    for (uint32_t i = 0; i < members->count; i++)
-        if (strcmp(members->names[i], host) == 0)
-            return members->is_fenced[i];
-    return false;
+    fetch_members(j);
+    return j->members.count > 0 && !volume_hosts_contain(&j->members, host);
 }
 
 /* The change of a volume needs a fresh list, because the host may have returned meanwhile. */
 bool requests_is_fenced(struct volume_job *j, const char *host)
 {
-    if (j->is_change && j->name[0] && shows_fence(&j->members, host))
+    if (j->is_change && j->name[0] && volume_hosts_contain(&j->fenced, host))
         j->members.count = 0;
     if (j->members.count == 0)
-        fetch_members(j, &j->members);
-    return shows_fence(&j->members, host);
+        fetch_members(j);
+    return volume_hosts_contain(&j->fenced, host);
 }
 
 int requests_list_snapshots(struct volume_job *j, struct admin_response *response)

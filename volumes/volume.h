@@ -62,17 +62,31 @@ bool volume_is_snapshot_name(const char *name);
 /* All zero: the defaults, which are no limit, root:root and mode 0755, or those of the source. */
 struct volume_options {
     uint64_t size_bytes; /* 0: not specified */
-    bool has_uid, has_gid, has_mode, has_exclusive;
+    bool has_uid, has_gid, has_mode, has_exclusive, has_shared;
     uint32_t uid, gid, mode;          /* of the volume's root directory */
     bool is_exclusive;                /* only one host at a time can change the volume */
     bool is_open;                     /* without an owner or a source, the default mode is 0777 */
+    bool is_shared;                   /* a new writer bars no host */
     char from[VOLUME_SOURCE_MAX + 1]; /* "", "VOLUME" or "VOLUME@SNAPSHOT" */
 };
 
-/* Keys: size, owner (UID[:GID]), uid, gid, mode (octal), exclusive (true, false; "" is true) and
- * from. */
+/* Keys: size, owner (UID[:GID]), uid, gid, mode (octal), exclusive and shared (true, false; "" is
+ * true), and from. */
 enum volume_code volume_options_set(struct volume_options *options, const char *key,
                                     const char *value, struct volume_error *error);
+
+enum volume_access { VOLUME_ACCESS_GUARDED, VOLUME_ACCESS_SHARED, VOLUME_ACCESS_EXCLUSIVE };
+
+/* Both take the options of a volume that exists. */
+enum volume_access volume_access_of(const struct volume_options *options);
+const char *volume_access_name(const struct volume_options *options);
+
+struct volume_hosts {
+    uint32_t count;
+    char names[MEMBERS_MAX][MEMBER_NAME_MAX + 1];
+};
+
+bool volume_hosts_contain(const struct volume_hosts *hosts, const char *name);
 
 /* ---- the handle ---- */
 
@@ -140,6 +154,8 @@ struct volume_info {
     uint64_t created_s, removed_s;
     bool is_restoring;                /* a restore is running, or was interrupted */
     char writer[MEMBER_NAME_MAX + 1]; /* the only host that can change it, or "" */
+    struct volume_hosts barred;       /* the hosts whose changes are refused */
+    bool is_unprotected;              /* guarded, but the feature level has no bars */
     uint32_t user_count, host_count;
     char hosts[MEMBERS_MAX][MEMBER_NAME_MAX + 1]; /* of the users, sorted */
     /* Only in lists: the damage and its remedy, or "". If it is set, the settings and the usage
@@ -165,6 +181,9 @@ enum volume_code volume_list(struct volumes *v, struct volume_list *list,
 enum volume_code volume_resize(struct volumes *v, const char *name, uint64_t size_bytes,
                                bool only_grows, struct volume_info *info,
                                struct volume_error *error);
+/* Makes a volume shared or guarded, also while it is in use. Existing bars remain. */
+enum volume_code volume_set_shared(struct volumes *v, const char *name, bool is_shared,
+                                   struct volume_info *info, struct volume_error *error);
 /* Fails with VOLUME_IN_USE if any host uses the volume. Its snapshots remain. */
 enum volume_code volume_remove(struct volumes *v, const char *name, struct volume_error *error);
 
@@ -195,7 +214,10 @@ enum volume_attach_flag {
  * stale if, after VOLUME_BIND_S, this host has no mount of the volume in any mount namespace.
  *
  * An exclusive volume moves to this host, unless a reachable host is writing to it, or a user on
- * this host remains from before it moved away. Both give VOLUME_IN_USE. */
+ * this host remains from before it moved away. Both give VOLUME_IN_USE.
+ *
+ * A writer of a guarded volume waits until each other writing host is healthy or barred. It gets
+ * VOLUME_IN_USE if that takes too long, or if this host is barred and still has a writer. */
 enum volume_code volume_attach(struct volumes *v, const char *name, const char *user,
                                unsigned flags, struct volume_info *info,
                                struct volume_error *error);

@@ -25,12 +25,6 @@
 
 /* ---- job.c: runs each call in a thread ---- */
 
-struct volume_members {
-    uint32_t count; /* 0: not fetched yet */
-    char names[MEMBERS_MAX][MEMBER_NAME_MAX + 1];
-    bool is_fenced[MEMBERS_MAX];
-};
-
 /* A job has copies of its arguments and results, because it can outlive its caller. */
 struct volume_job {
     int (*run)(struct volume_job *j);
@@ -52,7 +46,9 @@ struct volume_job {
     struct volume_list list;
 
     struct volumes_host host;
-    struct volume_members members;
+    struct volume_hosts members; /* empty: not fetched yet */
+    struct volume_hosts fenced;  /* among `members` */
+    uint64_t began_ns;           /* when the call was made */
     dev_t device;
     int mount, root, snapshots, trash, work; /* directories; -1 if they do not exist */
     struct volume_thread *thread;
@@ -124,6 +120,9 @@ struct volume_quota {
     bool exists, is_counting, is_exclusive;
     uint64_t limit_bytes, used_bytes, used_inodes;
     char owner[MEMBER_NAME_MAX + 1];
+    struct volume_hosts barred;
+    bool can_bar;   /* the feature level has bars */
+    uint64_t epoch; /* with `can_bar`, that of this host's session */
 };
 
 /* Frees @params, which may be NULL. After a success, the caller deinitializes @response. */
@@ -204,7 +203,8 @@ enum { USER_BOOT_ID_SIZE = 36 };
 struct volume_user {
     char file[NAME_MAX + 1], host[MEMBER_NAME_MAX + 1], boot_id[USER_BOOT_ID_SIZE + 1];
     unsigned flags;
-    uint64_t generation, since_s; /* of the ownership; on the host's boot clock */
+    uint64_t generation; /* of the ownership; without USER_OWNS, the epoch of its host's session */
+    uint64_t since_s;    /* on the host's boot clock */
     bool is_local, is_pending;
     bool is_released; /* by an administrator, or for as long as its host is fenced */
 };
@@ -237,10 +237,23 @@ void users_summarize(const struct volume_users *users, struct volume_info *info)
 int users_fail_in_use(struct volume_job *j, const struct volume_user *user);
 int users_run_release(struct volume_job *j);
 
+/* ---- guard.c: bars ---- */
+
+/* For a writer, ends this host's bar, and bars the silent writers of a guarded volume. Needs the
+ * lock and a pending record. May reload @users. */
+int guard_admit(struct volume_job *j, const struct volume_entry *e, struct volume_users *users,
+                const struct volume_quota *quota, unsigned flags);
+/* Ends this host's bar, if @quota has one. */
+int guard_unbar(struct volume_job *j, uint64_t ino, const struct volume_quota *quota);
+/* Ends this host's bar unless it has a writer. Needs the lock. */
+int guard_unbar_if_unused(struct volume_job *j, const struct volume_entry *e,
+                          const struct volume_users *users);
+int guard_run_set_shared(struct volume_job *j);
+
 /* ---- attach.c ---- */
 
 /* Leaves a pending record, which prevents conflicting users and removal until the caller withdraws
- * it. With USER_OWNS, sets @generation. Needs the lock. */
+ * it. Sets @generation for the record. Needs the lock. */
 int attach_admit(struct volume_job *j, const struct volume_entry *e, struct volume_users *users,
                  unsigned flags, uint64_t *generation);
 int attach_run(struct volume_job *j);

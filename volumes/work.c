@@ -72,6 +72,8 @@ static int delete_entry(struct volume_job *j, const char *name)
     if (fstatat(j->work, data, &st, AT_SYMLINK_NOFOLLOW) == 0 &&
         requests_get_quota(j, st.st_ino, &quota) < 0)
         return -1;
+    if (quota.exists && guard_unbar(j, st.st_ino, &quota) < 0)
+        return -1;
     int rc = 0;
     if (quota.is_exclusive)
         rc = ownership_clear(j->host.state_dir, st.st_ino, OWNERSHIP_FORCE, &o);

@@ -19,7 +19,8 @@ def scripts():
     """Lists of commands. The lists run concurrently, and the commands of each in their order."""
     compose = commands("Compose", 1)
     down = compose[1].replace("up -d", "down -v")
-    others = ["list --snapshots", "remove db@monday", "undelete old", "purge old", "retention 0", "release db host1"]
+    others = ["list --snapshots", "remove db@monday", "undelete old", "purge old", "retention 0", "release db host1",
+              "access web shared"]
     return [commands("Docker"), compose[:2] + [down], commands("Swarm", 1), commands("podman"),
             ["docker start stopped", "docker volume ls", "docker volume prune -f"],
             ["docker volume rm unused", "docker volume rm -f unused"],

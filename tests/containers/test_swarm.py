@@ -1,4 +1,4 @@
-"""PostgreSQL, which takes no lock, as a Swarm service on an exclusive volume."""
+"""PostgreSQL, which takes no lock, as a Swarm service on an exclusive or a guarded volume."""
 import shlex
 
 from testbed import cluster, code_blocks, require, test # first: it finds the next ones
@@ -36,8 +36,7 @@ def await_commits(host):
     wait_until(lambda: len(acknowledged(host)) >= before + 50, 20, "transactions commit on " + host.name)
 
 
-@test
-def swarm_moves_postgresql_from_a_cut_off_host_and_no_acknowledged_commit_is_lost():
+def check_failover(stack):
     require("dockerd")
     with cluster(3) as network:
         manager, *workers = network.hosts
@@ -46,7 +45,7 @@ def swarm_moves_postgresql_from_a_cut_off_host_and_no_acknowledged_commit_is_los
         token = manager.run("docker swarm join-token -q worker").output.strip()
         for host in workers:
             host.run("docker swarm join --token %s 10.0.0.1:2377" % token)
-        manager.write("/root/stack.yaml", code_blocks("Swarm")[0])
+        manager.write("/root/stack.yaml", stack)
         engines.follow(network.hosts, "Swarm", 1)
 
         old = await_database(workers)
@@ -87,3 +86,14 @@ def swarm_moves_postgresql_from_a_cut_off_host_and_no_acknowledged_commit_is_los
             check(len(rows) <= len(promised) + 2, "more rows than the two clients have sent")
         sql(old, "insert into commits values (0); checkpoint")
         manager.run("paxfs verify")
+
+
+@test
+def swarm_moves_postgresql_from_a_cut_off_host_and_no_acknowledged_commit_is_lost():
+    check_failover(code_blocks("Swarm")[0])
+
+
+@test
+def swarm_loses_no_commit_on_a_volume_without_options():
+    stack, _ = code_blocks("Swarm")[0].split("    driver_opts:")
+    check_failover(stack)

@@ -168,6 +168,7 @@ bool csi_create_volume(const struct csi_driver *driver, const void *message,
         return grpc_fail(reply, GRPC_INVALID_ARGUMENT,
                          "volume_content_source must name one snapshot or one volume");
     options.is_exclusive = shared_count == 0;
+    options.has_shared = options.is_shared = shared_count > 0;
     struct volume_info info;
     if (!find_or_create(driver, request, name, &options, &info, reply))
         return false;

@@ -57,6 +57,10 @@ static void describe(const struct volume_info *info, struct json_object *volume)
         add(status, "size_bytes", json_object_new_uint64(info->options.size_bytes));
     add(status, "used_bytes", json_object_new_uint64(info->space.used_bytes));
     add(status, "exclusive", json_object_new_boolean(info->options.is_exclusive));
+    add_text(status, "access", volume_access_name(&info->options));
+    struct json_object *barred = add(status, "barred", json_object_new_array());
+    for (uint32_t k = 0; k < info->barred.count; k++)
+        append(barred, json_object_new_string(info->barred.names[k]));
     struct json_object *hosts = add(status, "hosts", json_object_new_array());
     for (uint32_t k = 0; k < info->host_count; k++)
         append(hosts, json_object_new_string(info->hosts[k]));

@@ -19,6 +19,7 @@ void volume_output_pack(struct buffer *b, const struct volume_info *info, enum v
         pack_key_text(b, "size_bytes", NULL);
     pack_key_u64(b, "used_bytes", info->space.used_bytes);
     pack_key_u64(b, "used_inodes", info->space.used_inodes);
+    pack_key_text(b, "access", volume_access_name(o));
     pack_key_bool(b, "exclusive", o->is_exclusive);
     if (kind == LISTING_SNAPSHOTS) {
         pack_key_text(b, "snapshot", info->snapshot);
@@ -34,15 +35,24 @@ void volume_output_pack(struct buffer *b, const struct volume_info *info, enum v
     for (uint32_t i = 0; i < info->host_count; i++)
         pack_name(b, info->hosts[i]);
     pack_end_array(b, hosts);
+    size_t barred = pack_begin(b, "barred");
+    for (uint32_t i = 0; i < info->barred.count; i++)
+        pack_name(b, info->barred.names[i]);
+    pack_end_array(b, barred);
 }
 
 static void print_use(const struct volume_info *info)
 {
     bool is_exclusive = info->options.is_exclusive || info->writer[0];
-    printf("%-9s  %s", is_exclusive ? "exclusive" : "shared", info->host_count ? "" : "-");
+    printf("%-9s  %s", is_exclusive ? "exclusive" : volume_access_name(&info->options),
+           info->host_count ? "" : "-");
     for (uint32_t i = 0; i < info->host_count; i++)
         printf("%s%s%s", i ? ", " : "", ESCAPED(info->hosts[i]),
                is_exclusive && strcmp(info->hosts[i], info->writer) != 0 ? " (read-only)" : "");
+    for (uint32_t i = 0; i < info->barred.count; i++)
+        printf(" (%s is barred)", ESCAPED(info->barred.names[i]));
+    if (info->is_unprotected)
+        fputs(" (not protected until paxfs upgrade finish)", stdout);
     puts(info->is_restoring ? " (unfinished restore)" : "");
 }
 

@@ -19,9 +19,10 @@
 
 static const char usage[] =
     "usage: paxfs volume create NAME [--size SIZE] [--owner UID[:GID]] [--mode MODE]\n"
-    "                                [--exclusive] [--from VOLUME[@SNAPSHOT]]\n"
+    "                                [--exclusive | --shared] [--from VOLUME[@SNAPSHOT]]\n"
     "       paxfs volume list [NAME] [--snapshots | --removed]\n"
     "       paxfs volume resize NAME SIZE|none\n"
+    "       paxfs volume access NAME guarded|shared\n"
     "       paxfs volume snapshot NAME@SNAPSHOT\n"
     "       paxfs volume restore NAME@SNAPSHOT [--no-undo] [--ignore-locks]\n"
     "       paxfs volume remove NAME[@SNAPSHOT]\n"
@@ -31,7 +32,9 @@ static const char usage[] =
     "       paxfs volume release NAME HOST\n"
     "Each also takes --state DIR|MNT and --json.\n"
     "A volume is the directory MNT/volumes/NAME/data, for Docker, podman or Kubernetes.\n"
-    "create: with --exclusive, only one host at a time can change the volume.\n"
+    "create: by default, a volume is guarded: a container that starts to write bars the\n"
+    "containers on unreachable hosts from it. With --shared, no host is ever barred.\n"
+    "With --exclusive, only one host at a time can change the volume.\n"
     "restore: first saves the current files in a new snapshot, except with --no-undo.\n"
     "It refuses while a program has a lock in the volume, except with --ignore-locks.\n"
     "remove: fails if any host uses the volume. It can be undeleted for the retention\n"
@@ -43,7 +46,7 @@ static const char usage[] =
 struct invocation {
     const char *state, *size, *owner, *mode, *from, *new_name;
     bool as_json, is_exclusive, lists_snapshots, lists_removed, has_no_undo, purges_all;
-    bool ignores_locks;
+    bool ignores_locks, is_shared;
     char *first, *second; /* the operands; NULL if absent */
     struct volumes *volumes;
     struct volume_info info;
@@ -99,6 +102,7 @@ static bool run_create(struct invocation *c)
                                     {"owner", c->owner},
                                     {"mode", c->mode},
                                     {"from", c->from},
+                                    {"shared", c->is_shared ? "true" : NULL},
                                     {"exclusive", c->is_exclusive ? "true" : NULL}};
     struct volume_options options = {0};
     for (size_t i = 0; i < ARRAY_COUNT(pairs); i++)
@@ -158,6 +162,23 @@ static bool run_resize(struct invocation *c)
     volume_output_pack(&c->json, &c->info, LISTING_VOLUMES);
     report(c, "the size of volume %s is now %s\n", c->first,
            o.size_bytes ? units_bytes(o.size_bytes, size) : "unlimited");
+    return true;
+}
+
+static bool run_access(struct invocation *c)
+{
+    bool is_shared = strcmp(c->second, "shared") == 0;
+    if (!is_shared && strcmp(c->second, "guarded") != 0) {
+        volume_error_set(&c->error, VOLUME_INVALID,
+                         "volume access: '%s' is invalid; use guarded or shared",
+                         ESCAPED(c->second));
+        return false;
+    }
+    if (volume_set_shared(c->volumes, c->first, is_shared, &c->info, &c->error))
+        return false;
+    volume_output_pack(&c->json, &c->info, LISTING_VOLUMES);
+    report(c, "volume %s is now %s%s\n", c->first, c->second,
+           c->info.is_unprotected ? ", but not protected until paxfs upgrade finish" : "");
     return true;
 }
 
@@ -275,23 +296,19 @@ static const struct subcommand {
     bool takes_snapshot; /* NAME@SNAPSHOT counts as two operands */
     bool maintains;      /* cleans up afterwards, for clusters that run no volume service */
 } subcommands[] = {
-    {"create", run_create, 1, 1, false, true},
-    {"list", run_list, 0, 1, false, false},
-    {"ls", run_list, 0, 1, false, false},
-    {"resize", run_resize, 2, 2, false, false},
-    {"snapshot", run_snapshot, 2, 2, true, true},
-    {"restore", run_restore, 2, 2, true, true},
-    {"remove", run_remove, 1, 1, true, true},
-    {"rm", run_remove, 1, 1, true, true},
-    {"undelete", run_undelete, 1, 1, false, false},
-    {"purge", run_purge, 0, 1, false, true},
-    {"retention", run_retention, 0, 1, false, false},
+    {"create", run_create, 1, 1, false, true},    {"list", run_list, 0, 1, false, false},
+    {"ls", run_list, 0, 1, false, false},         {"resize", run_resize, 2, 2, false, false},
+    {"access", run_access, 2, 2, false, false},   {"snapshot", run_snapshot, 2, 2, true, true},
+    {"restore", run_restore, 2, 2, true, true},   {"remove", run_remove, 1, 1, true, true},
+    {"rm", run_remove, 1, 1, true, true},         {"undelete", run_undelete, 1, 1, false, false},
+    {"purge", run_purge, 0, 1, false, true},      {"retention", run_retention, 0, 1, false, false},
     {"release", run_release, 2, 2, false, false},
 };
 
 static bool has_valid_options(const struct subcommand *s, const struct invocation *c)
 {
-    if (s->run != run_create && (c->size || c->owner || c->mode || c->from || c->is_exclusive))
+    if (s->run != run_create &&
+        (c->size || c->owner || c->mode || c->from || c->is_exclusive || c->is_shared))
         return false;
     return c->lists_snapshots + c->lists_removed <= (s->run == run_list) &&
            (!(c->has_no_undo || c->ignores_locks) || s->run == run_restore) &&
@@ -307,6 +324,7 @@ static const struct subcommand *read_arguments(int argc, char **argv, struct inv
         {"mode", .text = &c->mode},
         {"from", .text = &c->from},
         {"exclusive", .flag = &c->is_exclusive},
+        {"shared", .flag = &c->is_shared},
         {"snapshots", .flag = &c->lists_snapshots},
         {"removed", .flag = &c->lists_removed},
         {"no-undo", .flag = &c->has_no_undo},

@@ -82,6 +82,7 @@ def creation_is_idempotent_for_any_name(c):
         check(not set(ids) & set(os.listdir(c.mnt(3, "volumes"))), "a deleted volume remains")
 
         first = a.create("sized", 2 * MIB, parameters=pairs(owner="7:8", mode="0750"))
+        check(" shared " in run(PAXFS, "volume", "list", "sized", "--state", c.state(3)).output, "it is not shared")
         root = os.stat(c.mnt(3, "volumes/sized/data"))
         check((root.st_uid, root.st_gid, root.st_mode & 0o7777) == (7, 8, 0o750), root)
         check(b.create("sized", MIB) == first and first["capacity_bytes"] == str(2 * MIB), first)

@@ -126,7 +126,7 @@ def a_volume_has_its_size_owner_and_mode_on_every_host(c):
     equal(write(data(c, 2, "sized", "f"), b"x" * 2 * MIB), 0)
     wait_until(lambda: described(c, 1, "sized")["used_bytes"] == 2 * MIB, 10, "the usage")
     refused(c, 1, "does not fit", "resize", "sized", "1M")
-    equal(run(PAXFS, "volume", "list", "sized", "--state", c.mnt(1)).output.split()[5:], "sized 3.0 MiB 2.0 MiB shared -".split())
+    equal(run(PAXFS, "volume", "list", "sized", "--state", c.mnt(1)).output.split()[5:], "sized 3.0 MiB 2.0 MiB guarded -".split())
     run(PAXFS, "quota", "remove", data(c, 1, "sized"))    # as after `paxfs backup extract`
     with Service(c, 2) as service:
         service.expect("ok", "attach sized a")

@@ -36,6 +36,7 @@ def check_meaning(c, one, two, name):
     equal([write(data(c, k, name, "small")) for k in (1, 2)], [0, errno.EROFS if is_exclusive else 0])
     equal(write(data(c, 1, name, "large"), b"x" * 3 * MIB), errno.EDQUOT if size else 0)
     equal(volume(c, 2, "list", name)["volumes"][0]["size_bytes"], size)
+    equal(volume(c, 2, "list", name)["volumes"][0]["access"], "exclusive" if is_exclusive else "shared")
 
 
 @test(up=False, limit=400)
