@@ -78,9 +78,9 @@ _paxfs() {
         2:notify) words='on off --state --json' ;;
         2:quota) words='set list remove take release share' ;;
         2:dev) words='up kill start stop add remove replace status verify down' ;;
-        2:volume) words='create list resize snapshot restore remove undelete purge retention release' ;;
+        2:volume) words='create list resize access snapshot restore remove undelete purge retention release' ;;
         *:volume)
-            words='--size --owner --mode --exclusive --from --snapshots --removed --no-undo --ignore-locks --as --all --state --json'
+            words='--size --owner --mode --exclusive --shared --from --snapshots --removed --no-undo --ignore-locks --as --all --state --json'
             ;;
         *:init) words='--state --listen --cluster --name --key --key-file --durable --insecure-plain-text' ;;
         *:join) words='--state --listen --token-file' ;;
