@@ -131,7 +131,8 @@ static void fetch_members(struct volume_job *j)
         admin_get_text(&list->ptr[members->count], "name", members->names[members->count],
                        sizeof members->names[0], "");
         if (admin_get_bool(&list->ptr[members->count], "fenced", false))
-            TEXT_COPY(j->fenced.names[j->fenced.count++], members->names[members->count]);
+            text_copy(j->fenced.names[j->fenced.count++], sizeof j->fenced.names[0],
+                      members->names[members->count]);
     }
     admin_response_deinit(&response);
 }
