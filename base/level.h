@@ -70,10 +70,11 @@ enum {
      * The membership record contains the setting `stale-access` (FS_SET_STALE_ACCESS).
      * Members whose programs both support this level exchange `probe` and `proofs` (rpc/proof/). */
     LEVEL_TWELFTH = 12, /* version 0.12.0 */
-    LEVEL_FINISHED = LEVEL_TWELFTH,
     /* A heartbeat states the length of the leader lease (consensus/links/lease_length.h).
      * A quota can bar hosts (FS_QUOTA_BAR, FS_QUOTA_UNBAR). */
-    LEVEL_BEGUN = LEVEL_FINISHED + 1,
+    LEVEL_THIRTEENTH = 13, /* version 0.13.0 */
+    LEVEL_FINISHED = LEVEL_THIRTEENTH,
+    LEVEL_BEGUN = LEVEL_FINISHED + 1, /* has no features yet */
 };
 
 /* The highest feature level that this program supports. LEVEL_BEGUN counts only if PAXFS_UNFINISHED

@@ -131,7 +131,7 @@ enum fs_op {
      * alive; EPERM: the author is fenced or removed; EAGAIN: the quota's scan, or an earlier
      * command of the session, must come first */
     FS_QUOTA_OWNER = 65,
-    /* From LEVEL_BEGUN on: ino node. The quota refuses the changes of that member. ENOENT; EBUSY:
+    /* From LEVEL_THIRTEENTH on: ino node. The quota refuses the changes of that member. ENOENT; EBUSY:
      * its session has not expired; EPERM: the author is barred, fenced or removed; EAGAIN: the
      * quota's scan must finish first, or the node is not a member */
     FS_QUOTA_BAR = 76,

@@ -85,7 +85,7 @@ static void tick_core(void *host)
     struct event tick = {.kind = EVENT_TICK,
                          .user_reads = atomic_exchange(&h->reads.user_reads, 0),
                          .distant_reads = h->reads.distant_reads,
-                         .may_shorten_lease = h->membership.level >= LEVEL_BEGUN};
+                         .may_shorten_lease = h->membership.level >= LEVEL_THIRTEENTH};
     driver_step(h->driver, &tick);
 }
 

@@ -133,7 +133,7 @@ static const struct field heartbeat[] = {
     {U32, AT(paxos.heartbeat.standby.outdated), .level = LEVEL_EIGHTH},
     {U32, AT(paxos.heartbeat.standby.log_percent), .level = LEVEL_EIGHTH},
     {BOOL, AT(paxos.heartbeat.standby.is_used), .level = LEVEL_EIGHTH},
-    {U64, AT(paxos.heartbeat.lease_ns), .level = LEVEL_BEGUN},
+    {U64, AT(paxos.heartbeat.lease_ns), .level = LEVEL_THIRTEENTH},
 };
 
 static const struct field heartbeat_ack[] = {

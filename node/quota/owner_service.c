@@ -240,7 +240,7 @@ static bool must_reopen(const struct host *h, struct store_reader *reader)
     if (store_session_epoch(reader, node, &epoch) < 0 || epoch != 0)
         return false;
     for (struct quota q = {.id = 0}; store_quota_next(reader, q.id, &q) == 0;)
-        if (q.owner.node == node || (h->membership.level >= LEVEL_BEGUN && h->mount.frontend))
+        if (q.owner.node == node || (h->membership.level >= LEVEL_THIRTEENTH && h->mount.frontend))
             return true;
     return false;
 }
@@ -257,7 +257,7 @@ void owner_service_renew(void *service)
     struct owner_service *s = service;
     struct host *h = s->host;
     struct store_reader *reader;
-    if (h->stop_phase == STOP_NOT && h->membership.level >= LEVEL_BEGUN)
+    if (h->stop_phase == STOP_NOT && h->membership.level >= LEVEL_THIRTEENTH)
         (void)presence_observe(s->members, h);
     if (s->is_reopening || h->stop_phase != STOP_NOT || h->has_left ||
         h->membership.level < LEVEL_EIGHTH || store_look(h->store, &reader) < 0)

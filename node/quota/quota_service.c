@@ -197,7 +197,7 @@ void quota_service_on_list(void *service, struct admin_request *r, const msgpack
                  : pack_page(&b, s->host, reader, &after);
         pack_end_array(&b, list);
         pack_key_u64(&b, "next", after);
-        if (rc == 0 && s->host->membership.level >= LEVEL_BEGUN) {
+        if (rc == 0 && s->host->membership.level >= LEVEL_THIRTEENTH) {
             uint64_t epoch = 0; /* of this host's session; its presence shows that bars work */
             rc = store_session_epoch(reader, s->host->config.node_id, &epoch);
             pack_key_u64(&b, "epoch", epoch);

@@ -35,7 +35,7 @@ struct quota_owner {
     uint64_t generation; /* the slot of the last FS_QUOTA_OWNER */
 };
 
-/* The hosts whose changes are refused. From LEVEL_BEGUN on. */
+/* The hosts whose changes are refused. From LEVEL_THIRTEENTH on. */
 struct quota_bars {
     uint8_t count;
     uint64_t nodes[MEMBERS_MAX]; /* some may be former members */

@@ -384,7 +384,7 @@ static struct fs_command unbar_command(void)
 /* Host OLD is barred from `dir`, in which it had a claim, and has returned. */
 static void set_up_barred(void)
 {
-    begin_cluster(LEVEL_BEGUN);
+    begin_cluster(LEVEL_THIRTEENTH);
     cr_assert(!set_quota(other) && !op_claim(as(OLD), dir).error);
     (void)op_expire(as(THIRD), OLD, 1, UINT64_MAX);
     cr_assert_eq(bar(NEW, dir, OLD), 0);

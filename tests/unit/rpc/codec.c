@@ -242,7 +242,7 @@ Test(codec, heartbeats_state_the_lease_length_above_the_twelfth_level)
     struct wire_samples *s = wire_samples_new(3, 1, 15);
     struct peer_message m = s->messages[MESSAGE_HEARTBEAT];
     m.paxos.heartbeat.lease_ns = 7;
-    struct frame *with = wire_frame_at(&m, LEVEL_BEGUN);
+    struct frame *with = wire_frame_at(&m, LEVEL_THIRTEENTH);
     struct frame *without = wire_frame_at(&m, LEVEL_TWELFTH);
     cr_assert_eq(codec_decode(decoder, with, &decoded), 0);
     cr_expect(wire_equal(&m, &decoded));
