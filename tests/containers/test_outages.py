@@ -22,7 +22,7 @@ def scripts():
     others = ["list --snapshots", "remove db@monday", "undelete old", "purge old", "retention 0", "release db host1",
               "access web shared"]
     return [commands("Docker"), compose[:2] + [down], commands("Swarm", 1), commands("podman"),
-            ["docker start stopped", "docker volume ls", "docker volume prune -f"],
+            ["docker start stopped", "docker volume ls", "docker volume inspect web", "docker volume prune -f"],
             ["docker volume rm unused", "docker volume rm -f unused"],
             ["docker run --rm --mount src=db,dst=/data,volume-driver=paxfs busybox rm /data/name"],
             ["podman volume rm unused", "podman volume prune -f", "podman volume reload"],
@@ -49,7 +49,7 @@ def prepare(host):
     engines.prepare_podman(host, images.busybox())
     host.write("/root/compose.yaml", code_blocks("Compose")[0])
     host.write("/root/stack.yaml", code_blocks("Swarm")[0])
-    host.run("docker tag busybox postgres:15 && docker swarm init --advertise-addr 127.0.0.1 --task-history-limit 1")
+    host.run("docker tag busybox postgres:15 && docker swarm init --advertise-addr 127.0.0.1")
     for line in commands("Docker") + commands("podman") + commands("Managing volumes"):
         host.run(line)
     host.run("docker volume create -d paxfs -o size=10G site_pages && paxfs volume create shop_data --exclusive && "
@@ -60,7 +60,8 @@ def prepare(host):
 
 
 def inventory(host):
-    return host.run("cd %s && grep -r '' */settings */data .snapshots .trash | sort; paxfs volume retention" % VOLUMES).output
+    return host.run("cd %s && grep -r '' */settings */data .snapshots .trash | grep -v '^missing._data/' | sort; "
+                    "paxfs volume retention" % VOLUMES).output
 
 
 def set_timeout(host, seconds):
@@ -76,8 +77,8 @@ def run_in_outage(host, cause, unseen, missing):
                 host.run(line, expect=None)
     concurrently(run_script, scripts() + [
         ["docker run --rm -v %s:/data busybox true" % unseen, "podman volume create --driver paxfs " + unseen],
-        ["docker volume create -d paxfs -o size=1M " + missing]])
-    wait_until(lambda: re.search(cause, host.run("docker service ps --no-trunc shop_db").output), 60,
+        ["docker volume create -d paxfs -o size=1M " + missing], [commands("Swarm", 1)[1].replace("shop", missing)]])
+    wait_until(lambda: re.search(cause, host.run("sleep 1; docker service ps --no-trunc shop_db").output), 60,
                "Swarm shows the cause")
     check(host.run("podman volume reload", expect=None).code != 0, "podman takes an outdated list for a current one")
     for engine in "docker", "podman":
@@ -94,15 +95,21 @@ def check_names(host, names):
         check(printed[-len(names):] == names, "%s reads %s" % (engine, printed))
 
 
+def status(host, name):
+    return json.loads(host.run("docker volume inspect " + name).output)[0]["Status"]
+
+
 def check_recovery(host, missing):
     """Swarm recovers by itself. A creation that had no effect is reported, and the remedy works."""
-    read = "docker exec $(docker ps -q --filter name=shop_db) cat /var/lib/postgresql/data/name"
+    read = "sleep 1; docker exec $(docker ps -q --filter name=shop_db) cat /var/lib/postgresql/data/name"
     wait_until(lambda: host.run(read, expect=None).output == "shop_data\n", 60, "the service starts")
-    host.run("docker service rm shop_db; docker rm -f $(docker ps -q)", expect=None)
+    wait_until(lambda: host.run("sleep 1; docker ps -q --filter name=%s_db" % missing).output, 90,
+               "the service with a new volume starts")
+    check(status(host, missing + "_data")["exclusive"], "the new volume lacks its options")
+    host.run("docker service rm $(docker service ls -q); docker rm -f $(docker ps -q)", expect=None)
     refused(host, "docker run --rm -v %s:/data busybox true" % missing, "create it again")
     host.run("docker volume rm -f {0} && docker volume create -d paxfs -o size=1M {0}".format(missing))
-    volume, = json.loads(host.run("docker volume inspect " + missing).output)
-    check(volume["Status"]["size_bytes"] == 1 << 20, volume)
+    check(status(host, missing)["size_bytes"] == 1 << 20, "the repeated creation had no effect")
     wait_until(lambda: engines.users(host, "shop_data") == [], 60, "the service stops")
 
 
