@@ -138,6 +138,14 @@ static ino_t namespace_of(pid_t pid)
     return stat(path, &st) == 0 ? st.st_ino : 0;
 }
 
+/* The table of a process in a chroot lacks the other mounts of its namespace. */
+static bool sees_whole_namespace(pid_t pid)
+{
+    char path[64], root[2];
+    snprintf(path, sizeof path, "/proc/%d/root", (int)pid);
+    return readlink(path, root, sizeof root) == 1;
+}
+
 /* Returns a process that may have the mount, or 0. */
 static pid_t search_processes(DIR *processes, const struct bind_search *s)
 {
@@ -153,7 +161,8 @@ static pid_t search_processes(DIR *processes, const struct bind_search *s)
             continue;
         if (may_have_mount(pid, s))
             return pid;
-        if (space && count < NAMESPACES_MAX && namespace_of(pid) == space)
+        if (space && count < NAMESPACES_MAX && sees_whole_namespace(pid) &&
+            namespace_of(pid) == space)
             seen[count++] = space;
     }
     return 0;

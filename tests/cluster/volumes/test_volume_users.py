@@ -55,6 +55,19 @@ def a_pod_is_forgotten_only_after_its_last_mount(c):
 
 
 @test(shared=True)
+def a_process_in_a_chroot_hides_no_mount_of_its_container(c):
+    jailed = "import os\nif os.fork(): os.chroot('/usr'); os.write(1, b'ready')\nos.read(0, 1)"
+    volume(c, 1, "create", "jail")
+    with Plugin(c, 1) as plugin:
+        plugin.call("Mount", Name="jail", ID="a")
+    with subprocess.Popen(["unshare", "--mount", "sh", "-c", 'mount --bind "$0" /mnt && exec python3 -c "$1"',
+                           data(c, 1, "jail"), jailed], stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
+        equal(process.stdout.read(5), b"ready")
+        age_records(c, "jail")
+        equal(users_after_cleanup(c, "jail"), 1)
+
+
+@test(shared=True)
 def a_delayed_mount_is_not_left_without_its_user(c):
     with Driver(c, 1, timeout=300) as d:
         d.create("delayed")
