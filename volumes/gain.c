@@ -10,13 +10,14 @@
 
 enum { DEPTH_MAX = 32 }; /* deeper files do not count, because each level needs a descriptor */
 
-int gain_needed(struct volume_job *j, uint64_t *excess)
+int gain_needed(struct volume_job *j, uint64_t *excess, bool *is_held)
 {
     struct admin_response response;
     if (requests_call(j, "restore_room", NULL, &response) < 0)
         return -1;
     uint64_t limit = admin_get_u64(&response.result, "limit_bytes", 0);
     uint64_t used = admin_get_u64(&response.result, "used_bytes", 0);
+    *is_held = admin_get_bool(&response.result, "held", false);
     admin_response_deinit(&response);
     *excess = limit && used > limit ? used - limit : 0;
     return 0;

@@ -67,6 +67,7 @@ struct shortage {
     uint64_t wanted; /* the free space at which it ends */
     uint64_t excess; /* the usage above the capacity, which can have shrunk */
     uint64_t gain;   /* of the bins that add_gain() has visited */
+    bool is_held;    /* deleted files are kept for a silent host, and may suffice */
 };
 
 static bool is_full(struct volume_job *j, struct shortage *s)
@@ -133,20 +134,23 @@ static int purge_for_space(struct volume_job *j, struct volume_bin *bin, void *s
 {
     const struct shortage *s = shortage;
     uint64_t freed, excess;
+    bool is_held;
     if (predict(j, bin, s, &freed) < 0)
         return -1;
     if (is_being_purged(bin))
         return pause_briefly(j);
     if (freed == 0)
         return 0;
+    if (s->is_held)
+        return pause_briefly(j);
     errno = await_space(bin, s->wanted + CHUNK_SIZE); /* the file has up to one chunk */
     if (errno == 0 || directory_is_gone())
         return pause_briefly(j);
     if (errno != ENOSPC && errno != EDQUOT)
         return job_fail_errno(j, "check the free space");
-    if (gain_needed(j, &excess) < 0)
+    if (gain_needed(j, &excess, &is_held) < 0)
         return -1;
-    if (excess != s->excess || is_being_purged(bin))
+    if (is_held || excess != s->excess || is_being_purged(bin))
         return pause_briefly(j);
     return purge(j, bin, "space") < 0 && j->error.code != VOLUME_NOT_FOUND ? -1 : 1;
 }
@@ -159,7 +163,7 @@ static int make_space(struct volume_job *j)
         return 0;
     (void)work_collect(j);
     requests_catch_up(j);
-    if (gain_needed(j, &s.excess) < 0)
+    if (gain_needed(j, &s.excess, &s.is_held) < 0)
         return -1;
     int can_help = s.excess ? bins_for_each(j, "", add_gain, &s) : 1;
     return can_help <= 0 ? can_help : bins_for_each(j, "", purge_for_space, &s);

@@ -330,8 +330,9 @@ struct volume_gain {
     uint64_t freed, examined; /* `examined` also counts shared data */
 };
 
-/* Gets the amount by which the cluster's usage exceeds its capacity. */
-int gain_needed(struct volume_job *j, uint64_t *excess);
+/* Gets the amount by which the cluster's usage exceeds its capacity, and whether deleted files are
+ * kept for a silent host. */
+int gain_needed(struct volume_job *j, uint64_t *excess, bool *is_held);
 int gain_of_inode(struct volume_job *j, const struct stat *st, uint64_t enough, uint64_t *freed);
 int gain_of_bin(struct volume_job *j, const struct volume_bin *bin, struct volume_gain *gain);
 

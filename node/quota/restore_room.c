@@ -6,6 +6,7 @@
 #include "fs/store/read/quota_query.h"
 #include "fs/store/read/room_query.h"
 #include "node/host/host.h"
+#include "node/upkeep/pending_space.h"
 
 static int pack_cluster(struct buffer *b, const struct host *h, struct store_reader *reader)
 {
@@ -18,6 +19,7 @@ static int pack_cluster(struct buffer *b, const struct host *h, struct store_rea
     pack_key_u64(b, "snapshot_bytes", room.snapshot_price);
     pack_key_u64(b, "snapshots", room.snapshot_count);
     pack_key_u64(b, "deleting", room.deleting_count);
+    pack_key_bool(b, "held", pending_space_is_held(h, reader));
     pack_key_bool(b, "shares_data", h->membership.level >= LEVEL_EIGHTH);
     return 0;
 }

@@ -1,7 +1,7 @@
 /* node/quota/restore_room.h: serves the figures of fs/store/read/room_query.h to a restore.
  *
  *   restore_room {}                   replies {limit_bytes, used_bytes, snapshot_bytes, snapshots,
- *                                     deleting, shares_data}
+ *                                     deleting, held, shares_data}
  *   restore_room {inode, start, end}  replies {quota, excluded, new, freed_bytes,
  *                                     freed_shared_bytes, next}, or {} if the inode does not exist
  *

@@ -3,16 +3,18 @@
 #include "base/clock.h"
 #include "node/host/roster.h"
 
-#define LET_GO_NS NS_PER_S           /* time for all hosts to release a deleted file */
-#define SILENT_NS (1500 * NS_PER_MS) /* hosts send a message five times a second */
+#define LET_GO_NS NS_PER_S /* time for all hosts to release a deleted file */
+/* Hosts send a message five times a second. One that fails at the time of a deletion must count as
+ * silent before LET_GO_NS ends. */
+#define SILENT_NS (LET_GO_NS / 2)
 
 void pending_space_on_deleted(struct pending_space *v)
 {
     atomic_store(&v->deleted_ns, clock_now_ns());
 }
 
-/* The session of a silent host expires after 10 s, which releases its open files. */
-static bool is_held_by_silent(const struct host *h, struct store_reader *reader)
+/* The session of a silent host expires after lock-timeout, which releases its open files. */
+bool pending_space_is_held(const struct host *h, struct store_reader *reader)
 {
     struct transport_peer_view peer;
     uint64_t ino;
@@ -37,7 +39,7 @@ void pending_space_tick(void *pending_space)
         return;
     uint64_t deleted_ns = atomic_load(&v->deleted_ns);
     bool is_to_come = (deleted_ns && clock_now_ns() - deleted_ns < LET_GO_NS) || is_freeing ||
-                      is_held_by_silent(h, reader);
+                      pending_space_is_held(h, reader);
     int rc = store_usage(reader, &usage);
     store_look_end(reader);
     uint64_t space = rc == 0 && usage.capacity > usage.space ? usage.capacity - usage.space : 0;

@@ -17,6 +17,8 @@ struct pending_space {
 
 /* Records that a file has lost its last name, or that a snapshot was deleted. Store thread. */
 void pending_space_on_deleted(struct pending_space *v);
+/* Whether deleted files are kept for a silent host, which can last longer than a change waits. */
+bool pending_space_is_held(const struct host *h, struct store_reader *reader);
 /* Updates the changes that wait for space. Every tick, on the loop; @pending_space: a struct
  * pending_space. */
 void pending_space_tick(void *pending_space);

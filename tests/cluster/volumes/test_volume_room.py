@@ -1,6 +1,7 @@
 """Other volumes, whether damaged, removed or numerous, do not get in the way of a volume."""
 import errno, glob, itertools, os, re
 
+import outages
 from docker_client import Plugin
 from harness import PAXFS, check, run, test, wait_until
 from test_csi import Driver, write_error
@@ -146,6 +147,22 @@ def hosts_that_make_room_together_purge_no_more_than_one_would(c):
         equal(one.reply(), "ok")
     equal(removed(c), list("cd"))
     check_no_remains(c)
+
+
+@test(limit=180)
+def files_that_are_kept_for_a_silent_host_cause_no_further_purge(c):
+    run(PAXFS, "config", "set", "lock-timeout", "3600", "--state", c.state(1))
+    for name in "abc":
+        create_with_file(c, name, 2 * MIB)
+        volume(c, 1, "remove", name)
+    volume(c, 3, "create", "big")
+    run(PAXFS, "quota", "set", c.mnt(1, "volumes"), "--bytes", "16M")
+    with Service(c, 1, timeout_s=150) as service:
+        fill(data(c, 1, "big"), errno.EDQUOT)
+        with outages.pause(c, 3):
+            service.expect("ok", "maintain")
+        wait_until(lambda: write(data(c, 1, "big", "more")) == 0, 20, "the space of the purged volume")
+    equal(removed(c), list("bc"))
 
 
 @test(nodes=1, up=False)
