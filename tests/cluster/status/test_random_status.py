@@ -98,7 +98,12 @@ class Round:
             self.c.kill(k)
         # "May fail" promises a quorum. A host with a broken link may lose its own way to that quorum.
         survivors = [k for k in working if k not in victims]
-        self.check_writes([k for k in survivors if k not in linked] or survivors, claim)
+        reachable = [k for k in survivors if self.has_intact_link(k, set(self.c.members()) - {k, *victims})]
+        self.check_writes([k for k in survivors if k not in linked] or reachable or survivors, claim)
+
+    def has_intact_link(self, k, others):
+        faulty = [set(ends) for fault, *ends in self.faults if fault in status_faults.OF_LINKS]
+        return any({k, other} not in faulty for other in others)
 
     def recover(self):
         starts = [subprocess.Popen([PAXFS, "dev", "start", "n%d" % k, "--dir", self.c.dir], stdout=subprocess.DEVNULL)
