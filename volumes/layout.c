@@ -63,7 +63,7 @@ static int open_shared(struct volume_job *j, int parent, const char *name, bool 
     return errno == ENOENT && !creates ? 0 : job_fail_errno(j, "open the volumes directory");
 }
 
-int layout_open(struct volume_job *j)
+static int open_all(struct volume_job *j)
 {
     j->mount = j->root = j->snapshots = j->trash = j->work = -1;
     if (open_mount(j) < 0 || open_shared(j, j->mount, VOLUMES_DIR, j->is_creation, &j->root) < 0)
@@ -73,6 +73,30 @@ int layout_open(struct volume_job *j)
         open_shared(j, j->root, TRASH_DIR, creates, &j->trash) < 0)
         return -1;
     return open_shared(j, j->root, WORK_DIR, creates, &j->work);
+}
+
+static bool is_certainly_absent(const struct volume_job *j)
+{
+    int root = directory_open(j->mount, VOLUMES_DIR);
+    if (root < 0)
+        return errno == ENOENT;
+    struct stat st;
+    int dir = directory_open(root, j->name);
+    bool is_absent = dir < 0 && errno == ENOENT && fstat(root, &st) == 0 && st.st_dev == j->device;
+    directory_close(dir);
+    directory_close(root);
+    return is_absent;
+}
+
+int layout_open(struct volume_job *j)
+{
+    if (open_all(j) == 0)
+        return 0;
+    /* An engine attempts a creation, and shows its error, only if it knows that the name is free.
+     */
+    if (j->run == entry_run_get && j->error.code == VOLUME_FAILED && is_certainly_absent(j))
+        j->error.code = VOLUME_NOT_FOUND;
+    return -1;
 }
 
 void layout_close(struct volume_job *j)

@@ -76,6 +76,10 @@ def the_commands_of_the_manual_work_and_no_engine_removes_a_volume_that_another_
 
         first.run("docker rm -f $(docker ps -q) && podman rm -f -t 0 user")
         second.run("docker volume rm site_pages notes")
+        refused(first, "podman volume ls", "podman volume reload")
+        first.run("podman volume reload && podman volume ls && chown 1000 " + VOLUMES)
+        for engine in "docker", "podman":
+            refused(first, engine + " volume create --driver paxfs top", "chown root")
 
 
 def check_unavailable(host, cause):

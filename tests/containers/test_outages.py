@@ -23,6 +23,7 @@ def scripts():
               "access web shared"]
     return [commands("Docker"), compose[:2] + [down], commands("Swarm", 1), commands("podman"),
             ["docker start stopped", "docker volume ls", "docker volume inspect web", "docker volume prune -f"],
+            ["docker cp stopped:/data/name copy"], ["podman volume ls"],
             ["docker volume rm unused", "docker volume rm -f unused"],
             ["docker run --rm --mount src=db,dst=/data,volume-driver=paxfs busybox rm /data/name"],
             ["podman volume rm unused", "podman volume prune -f", "podman volume reload"],
@@ -60,7 +61,7 @@ def prepare(host):
 
 
 def inventory(host):
-    return host.run("cd %s && grep -r '' */settings */data .snapshots .trash | grep -v '^missing._data/' | sort; "
+    return host.run("cd %s && grep -r '' */settings */data .snapshots .trash | sort; "
                     "paxfs volume retention" % VOLUMES).output
 
 
@@ -73,8 +74,8 @@ def run_in_outage(host, cause, unseen, missing):
         for line in lines:
             if re.match(r"paxfs volume|(docker|podman) (run|start)", line):
                 refused(host, line, cause)
-            else:
-                host.run(line, expect=None)
+            else: # without a quorum, each reload of systemd waits for its fstab generator to time out
+                host.run(line.replace("systemctl enable", "systemctl enable --no-reload"), expect=None)
     concurrently(run_script, scripts() + [
         ["docker run --rm -v %s:/data busybox true" % unseen, "podman volume create --driver paxfs " + unseen],
         ["docker volume create -d paxfs -o size=1M " + missing], [commands("Swarm", 1)[1].replace("shop", missing)]])
@@ -100,15 +101,19 @@ def status(host, name):
 
 
 def check_recovery(host, missing):
-    """Swarm recovers by itself. A creation that had no effect is reported, and the remedy works."""
+    """Swarm recovers by itself. A creation that had no effect is reported at each use, and both remedies work."""
     read = "sleep 1; docker exec $(docker ps -q --filter name=shop_db) cat /var/lib/postgresql/data/name"
     wait_until(lambda: host.run(read, expect=None).output == "shop_data\n", 60, "the service starts")
+    wait_until(lambda: "paxfs volume create" in host.run("sleep 1; docker service ps --no-trunc %s_db" % missing).output,
+               90, "Swarm shows the remedy")
+    host.run("paxfs volume create %s_data --exclusive" % missing)
     wait_until(lambda: host.run("sleep 1; docker ps -q --filter name=%s_db" % missing).output, 90,
                "the service with a new volume starts")
     check(status(host, missing + "_data")["exclusive"], "the new volume lacks its options")
     host.run("docker service rm $(docker service ls -q); docker rm -f $(docker ps -q)", expect=None)
-    refused(host, "docker run --rm -v %s:/data busybox true" % missing, "create it again")
-    host.run("docker volume rm -f {0} && docker volume create -d paxfs -o size=1M {0}".format(missing))
+    for _ in range(2):
+        refused(host, "docker run --rm -v %s:/data busybox true" % missing, "create it again")
+    host.run("docker volume rm {0} && docker volume create -d paxfs -o size=1M {0}".format(missing))
     check(status(host, missing)["size_bytes"] == 1 << 20, "the repeated creation had no effect")
     wait_until(lambda: engines.users(host, "shop_data") == [], 60, "the service stops")
 

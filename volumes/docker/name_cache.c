@@ -12,17 +12,20 @@
 #include "base/log.h"
 
 /* The prefixes also protect unrelated files in the directory. */
-#define EXISTS  "volume="
-#define ASSUMED "assumed="
+static const char prefixes[][sizeof "assumed-docker="] = {
+    [NAME_EXISTS] = "volume=",
+    [NAME_ASSUMED_BY_DOCKER] = "assumed-docker=",
+    [NAME_ASSUMED_BY_PODMAN] = "assumed-podman=",
+};
 
 struct file_name {
-    char text[sizeof ASSUMED + VOLUME_NAME_MAX];
+    char text[sizeof *prefixes + VOLUME_NAME_MAX];
 };
 
 static struct file_name file_of(const char *name, enum name_state state)
 {
     struct file_name file;
-    snprintf(file.text, sizeof file.text, "%s%.*s", state == NAME_EXISTS ? EXISTS : ASSUMED,
+    snprintf(file.text, sizeof file.text, "%.*s%.*s", (int)sizeof *prefixes - 1, prefixes[state],
              VOLUME_NAME_MAX, name);
     return file;
 }
@@ -32,7 +35,7 @@ static void log_failure(void)
     log_event(LOG_WARN, "event=plugin_cache_failed error=\"%s\"", strerror(errno));
 }
 
-static bool has_file(int dir, const char *name, enum name_state state)
+bool name_cache_has(int dir, const char *name, enum name_state state)
 {
     return faccessat(dir, file_of(name, state).text, F_OK, 0) == 0;
 }
@@ -45,27 +48,20 @@ static void add_file(int dir, const char *name, enum name_state state)
         log_failure();
 }
 
-static void remove_file(int dir, const char *name, enum name_state state)
+void name_cache_remove(int dir, const char *name, enum name_state state)
 {
     if (unlinkat(dir, file_of(name, state).text, 0) != 0 && errno != ENOENT)
         log_failure();
 }
 
-enum name_state name_cache_get(int dir, const char *name)
+void name_cache_add(int dir, const char *name, enum name_state state)
 {
-    if (has_file(dir, name, NAME_EXISTS))
-        return NAME_EXISTS;
-    return has_file(dir, name, NAME_ASSUMED) ? NAME_ASSUMED : NAME_UNKNOWN;
-}
-
-void name_cache_set(int dir, const char *name, enum name_state state)
-{
-    if (state == NAME_UNKNOWN)
-        remove_file(dir, name, NAME_EXISTS);
-    else if (!has_file(dir, name, state))
+    if (!name_cache_has(dir, name, state))
         add_file(dir, name, state);
-    if (state != NAME_ASSUMED)
-        remove_file(dir, name, NAME_ASSUMED);
+    if (state == NAME_EXISTS) {
+        name_cache_remove(dir, name, NAME_ASSUMED_BY_DOCKER);
+        name_cache_remove(dir, name, NAME_ASSUMED_BY_PODMAN);
+    }
 }
 
 void name_cache_for_each(int dir, enum name_state state, name_visitor *visit, void *context)
@@ -105,13 +101,13 @@ static void remove_unless_listed(const char *name, void *context)
     struct stat st;
     if (fstatat(update->dir, file_of(name, NAME_EXISTS).text, &st, 0) == 0 &&
         st.st_mtime < update->listed_s)
-        name_cache_set(update->dir, name, NAME_UNKNOWN);
+        name_cache_remove(update->dir, name, NAME_EXISTS);
 }
 
 void name_cache_update(int dir, const struct volume_list *list, int64_t listed_s)
 {
     for (size_t k = 0; k < list->count; k++)
-        name_cache_set(dir, list->items[k].name, NAME_EXISTS);
+        name_cache_add(dir, list->items[k].name, NAME_EXISTS);
     name_cache_for_each(dir, NAME_EXISTS, remove_unless_listed,
                         &(struct update){dir, list, listed_s});
 }

@@ -9,14 +9,16 @@
 #include "volumes/volume.h"
 
 enum name_state {
-    NAME_UNKNOWN,
-    NAME_ASSUMED, /* reported to an engine as a volume, although that could not be checked */
     NAME_EXISTS,
+    /* Reported to this engine as a volume, although that could not be checked. */
+    NAME_ASSUMED_BY_DOCKER,
+    NAME_ASSUMED_BY_PODMAN,
 };
 
-enum name_state name_cache_get(int dir, const char *name);
-/* NAME_ASSUMED does not replace NAME_EXISTS. */
-void name_cache_set(int dir, const char *name, enum name_state state);
+bool name_cache_has(int dir, const char *name, enum name_state state);
+/* NAME_EXISTS replaces the other states. */
+void name_cache_add(int dir, const char *name, enum name_state state);
+void name_cache_remove(int dir, const char *name, enum name_state state);
 
 typedef void name_visitor(const char *name, void *context);
 void name_cache_for_each(int dir, enum name_state state, name_visitor *visit, void *context);

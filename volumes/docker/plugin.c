@@ -94,8 +94,6 @@ static enum volume_code list_cached(const struct docker_plugin *plugin,
                                     struct json_object *volumes, const struct volume_error *error)
 {
     name_cache_for_each(plugin->name_cache, NAME_EXISTS, append_name, volumes);
-    if (request->is_from_podman)
-        name_cache_for_each(plugin->name_cache, NAME_ASSUMED, append_name, volumes);
     if (json_object_array_length(volumes) == 0)
         return error->code;
     if (request->is_from_podman)
@@ -110,7 +108,11 @@ static enum volume_code call_list(const struct docker_plugin *plugin,
 {
     struct volume_list list;
     struct json_object *volumes = add(reply, "Volumes", json_object_new_array());
-    if (list_and_cache(plugin, &list, error) != VOLUME_OK)
+    enum volume_code code = list_and_cache(plugin, &list, error);
+    /* podman creates a local volume for a name that `reload` has dropped from its list. */
+    if (request->is_from_podman)
+        name_cache_for_each(plugin->name_cache, NAME_ASSUMED_BY_PODMAN, append_name, volumes);
+    if (code != VOLUME_OK)
         return list_cached(plugin, request, volumes, error);
     for (size_t k = 0; k < list.count; k++)
         describe(&list.items[k], append(volumes, json_object_new_object()));
@@ -127,7 +129,7 @@ static enum volume_code call_create(const struct docker_plugin *plugin,
     options.is_open = request->is_from_podman;
     if (volume_create(plugin->volumes, request->name, &options, NULL, error) != VOLUME_OK)
         return error->code;
-    name_cache_set(plugin->name_cache, request->name, NAME_EXISTS);
+    name_cache_add(plugin->name_cache, request->name, NAME_EXISTS);
     return VOLUME_OK;
 }
 
@@ -138,45 +140,60 @@ static bool is_anonymous(const char *name)
            strspn(name, "0123456789abcdef") == ANONYMOUS_NAME_SIZE;
 }
 
-static void explain_assumed(const char *name, struct volume_error *error)
+static enum name_state assumed_by(const struct docker_request *request)
 {
-    volume_error_set(error, VOLUME_NOT_FOUND,
-                     "volume '%s' was not created, because paxfs was not available at its first "
-                     "use; remove its containers, run docker volume rm -f or podman volume rm, and "
-                     "create it again",
-                     name);
+    return request->is_from_podman ? NAME_ASSUMED_BY_PODMAN : NAME_ASSUMED_BY_DOCKER;
 }
 
-/* The engines take every error for "no such volume", so Get succeeds when in doubt. */
-static enum volume_code call_get(const struct docker_plugin *plugin, const char *name,
-                                 struct json_object *reply, struct volume_error *error)
+static void explain_missing(const struct docker_plugin *plugin,
+                            const struct docker_request *request, struct volume_error *error)
 {
+    if (name_cache_has(plugin->name_cache, request->name, assumed_by(request)))
+        volume_error_set(error, VOLUME_NOT_FOUND,
+                         "volume '%s' was not created, because paxfs was not available at its "
+                         "first use; run paxfs volume create with all of its options, or remove "
+                         "its containers, run %s volume rm, and create it again",
+                         request->name, request->is_from_podman ? "podman" : "docker");
+    else if (request->is_from_podman)
+        volume_error_set(error, VOLUME_NOT_FOUND,
+                         "volume '%s' does not exist; if it was removed, run podman volume reload",
+                         request->name);
+}
+
+/* The engines take every error for "no such volume", so Get succeeds when in doubt. It continues to
+ * succeed for such a name, because Docker would otherwise replace it with a local volume. */
+static enum volume_code call_get(const struct docker_plugin *plugin,
+                                 const struct docker_request *request, struct json_object *reply,
+                                 struct volume_error *error)
+{
+    const char *name = request->name;
+    bool is_cached = name_cache_has(plugin->name_cache, name, NAME_EXISTS);
+    bool is_assumed = name_cache_has(plugin->name_cache, name, assumed_by(request));
+    bool would_assume = !is_cached && !is_assumed && !is_anonymous(name);
     struct volume_info info;
-    enum name_state state = name_cache_get(plugin->name_cache, name);
-    bool would_assume = state == NAME_UNKNOWN && !is_anonymous(name);
     enum volume_code code =
         volume_get(would_assume ? plugin->volumes : plugin->lookups, name, &info, error);
-    if (code == VOLUME_OK)
-        state = NAME_EXISTS;
-    else if (code == VOLUME_NOT_FOUND && state == NAME_ASSUMED)
-        explain_assumed(name, error);
-    else if (code == VOLUME_NOT_FOUND)
-        state = NAME_UNKNOWN;
-    else if (would_assume && !volumes_caller_is_gone())
-        state = NAME_ASSUMED;
-    else if (state == NAME_UNKNOWN)
-        return code;
-    name_cache_set(plugin->name_cache, name, state);
-    if (state == NAME_UNKNOWN)
+    if (code == VOLUME_OK) {
+        name_cache_add(plugin->name_cache, name, NAME_EXISTS);
+        describe(&info, add(reply, "Volume", json_object_new_object()));
+        return VOLUME_OK;
+    }
+    if (code == VOLUME_NOT_FOUND) {
+        name_cache_remove(plugin->name_cache, name, NAME_EXISTS);
+        is_cached = false;
+        explain_missing(plugin, request, error);
+    } else if (would_assume && !volumes_caller_is_gone()) {
+        name_cache_add(plugin->name_cache, name, assumed_by(request));
+        is_assumed = true;
+    }
+    if (is_assumed)
+        log_failure(request, error);
+    else if (!is_cached)
         return code;
 
     struct json_object *volume = add(reply, "Volume", json_object_new_object());
-    if (code == VOLUME_OK) {
-        describe(&info, volume);
-    } else {
-        add_text(volume, "Name", name);
-        add_text(add(volume, "Status", json_object_new_object()), "error", error->message);
-    }
+    add_text(volume, "Name", name);
+    add_text(add(volume, "Status", json_object_new_object()), "error", error->message);
     return VOLUME_OK;
 }
 
@@ -190,13 +207,15 @@ static enum volume_code call_path(const struct docker_plugin *plugin, const char
     return VOLUME_OK;
 }
 
-static enum volume_code call_remove(const struct docker_plugin *plugin, const char *name,
+static enum volume_code call_remove(const struct docker_plugin *plugin,
+                                    const struct docker_request *request,
                                     struct volume_error *error)
 {
-    enum volume_code code = volume_remove(plugin->volumes, name, error);
+    enum volume_code code = volume_remove(plugin->volumes, request->name, error);
     if (code != VOLUME_OK && code != VOLUME_NOT_FOUND)
         return code;
-    name_cache_set(plugin->name_cache, name, NAME_UNKNOWN);
+    name_cache_remove(plugin->name_cache, request->name, NAME_EXISTS);
+    name_cache_remove(plugin->name_cache, request->name, assumed_by(request));
     return VOLUME_OK;
 }
 
@@ -225,11 +244,8 @@ static enum volume_code call_mount(const struct docker_plugin *plugin,
     struct volume_info info;
     enum volume_code code =
         volume_attach(plugin->volumes, request->name, user_of(request, user), flags, &info, error);
-    if (code == VOLUME_NOT_FOUND &&
-        name_cache_get(plugin->name_cache, request->name) == NAME_ASSUMED) {
-        explain_assumed(request->name, error);
-        name_cache_set(plugin->name_cache, request->name, NAME_UNKNOWN);
-    }
+    if (code == VOLUME_NOT_FOUND)
+        explain_missing(plugin, request, error);
     if (code != VOLUME_OK)
         return code;
     add_text(reply, "Mountpoint", info.path);
@@ -268,11 +284,11 @@ static enum volume_code dispatch(const struct docker_plugin *plugin,
     case DOCKER_CREATE:
         return call_create(plugin, request, error);
     case DOCKER_GET:
-        return call_get(plugin, request->name, reply, error);
+        return call_get(plugin, request, reply, error);
     case DOCKER_PATH:
         return call_path(plugin, request->name, reply, error);
     case DOCKER_REMOVE:
-        return call_remove(plugin, request->name, error);
+        return call_remove(plugin, request, error);
     case DOCKER_MOUNT:
         return call_mount(plugin, request, reply, error);
     case DOCKER_UNMOUNT:

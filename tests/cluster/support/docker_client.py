@@ -4,6 +4,7 @@ import http.client, json, os, socket, subprocess, tempfile
 from harness import BIN, PATIENCE, check, wait_end, wait_until
 
 PODMAN_ID = "2f73349cfc4630255319c6c8dfc1b46a8996ace9d14d8e07563b165915918ec2"
+PODMAN = {"Content-Type": "application/vnd.docker.plugins.v1.1+json"}
 
 
 class Plugin:
@@ -31,22 +32,22 @@ class Plugin:
         s.settimeout(60 * PATIENCE)
         return s
 
-    def send(self, method, **fields):
+    def send(self, method, headers=(), **fields):
         """Returns the connection, for receive()."""
         connection = http.client.HTTPConnection("localhost")
         connection.sock = self.connect()
-        connection.request("POST", "/VolumeDriver." + method, json.dumps(fields))
+        connection.request("POST", "/VolumeDriver." + method, json.dumps(fields), dict(headers))
         return connection
 
     def receive(self, connection):
         with connection.getresponse() as response:
             return json.load(response)
 
-    def attempt(self, method, **fields):
+    def attempt(self, method, headers=(), **fields):
         """The reply, whose field Err is empty after a success."""
-        return self.receive(self.send(method, **fields))
+        return self.receive(self.send(method, headers, **fields))
 
-    def call(self, method, **fields):
-        reply = self.attempt(method, **fields)
+    def call(self, method, headers=(), **fields):
+        reply = self.attempt(method, headers, **fields)
         check(not reply["Err"], "%s %s: %s" % (method, fields, reply["Err"]))
         return reply

@@ -1,13 +1,14 @@
 """Calls to the volume plugin and the CSI driver that meet an outage, are abandoned, or are too many or too large."""
 import contextlib, os, resource, signal, socket, struct
 
-from docker_client import PODMAN_ID, Plugin
+from docker_client import PODMAN, PODMAN_ID, Plugin
 from harness import PATIENCE, PAXFS, check, mounts_below, run, test, wait_until
 from test_csi import ONCE, Driver
 
 DATA, HEADERS, RST_STREAM, SETTINGS, PING = 0, 1, 3, 4, 6
 END_STREAM, END_HEADERS = 1, 4
 CANCEL = 8
+DEFAULT_TIMEOUT = 20 # of both packaged services
 
 
 class RawCall:
@@ -126,18 +127,49 @@ def the_plugin_denies_no_volume_in_an_outage(c):
     with plugin:
         plugin.call("Mount", Name="unseen", ID="1")
         check([v["Name"] for v in plugin.call("List")["Volumes"]] == ["known", "unseen"], "the list is wrong")
-        plugin.call("Get", Name="missing")
-        check("create it again" in plugin.attempt("Mount", Name="missing", ID="1")["Err"], "no remedy is given")
+        for _ in range(2): # after a failed Get, Docker would create a local volume
+            plugin.call("Get", Name="missing")
+            check("create it again" in plugin.attempt("Mount", Name="missing", ID="1")["Err"], "no remedy is given")
+        run(PAXFS, "volume", "create", "missing", "--state", c.state(1))
+        plugin.call("Mount", Name="missing", ID="1")
         plugin.call("Remove", Name="unwanted")
-        for name in "missing", "unwanted":
-            check(plugin.attempt("Get", Name=name)["Err"], "the name %s is not free" % name)
+        check(plugin.attempt("Get", Name="unwanted")["Err"], "the name is not free")
+
+
+@test(nodes=1)
+def each_engine_keeps_only_the_names_that_it_tried_in_an_outage(c):
+    def listed_for_podman():
+        return [v["Name"] for v in plugin.call("List", PODMAN)["Volumes"]]
+    c.stop(1)
+    with Plugin(c, 1) as plugin:
+        plugin.call("Get", Name="of-docker")
+        plugin.call("Get", PODMAN, Name="of-podman")
+        check("of-docker" not in listed_for_podman(), "podman imports a name that Docker tried")
+        c.start(1)
+        check(listed_for_podman() == ["of-podman"], "a reload lets podman create a local volume")
+        check("podman volume reload" in plugin.attempt("Get", PODMAN, Name="of-docker")["Err"], "no remedy is given")
+        plugin.call("Get", Name="of-docker")
+        plugin.call("Remove", PODMAN, Name="of-podman")
+        check(listed_for_podman() == [], "the name is not free")
+
+
+@test(nodes=1)
+def a_creation_below_an_untrusted_directory_reports_the_cause(c):
+    with Plugin(c, 1) as plugin:
+        run(PAXFS, "volume", "create", "old", "--state", c.state(1))
+        for path in (os.path.join(c.mnt(1), below) for below in ("volumes", "volumes/.trash", ".")):
+            os.chown(path, 1000, -1)
+            check(plugin.attempt("Get", Name="new")["Err"], "an engine skips the creation")
+            check("chown root" in plugin.attempt("Create", Name="new")["Err"], "no remedy is given")
+            check("chown root" in plugin.call("Get", Name="old")["Volume"]["Status"]["error"], "no remedy is given")
+            os.chown(path, 0, -1)
 
 
 @test(limit=240)
 def all_of_110_simultaneous_starts_succeed(c):
     resource.setrlimit(resource.RLIMIT_NOFILE, (1024, resource.getrlimit(resource.RLIMIT_NOFILE)[1])) # as in systemd
     names = ["v%d" % k for k in range(110)]
-    with Plugin(c, 1) as plugin, Driver(c, 1, timeout=55) as driver:
+    with Plugin(c, 1, timeout=DEFAULT_TIMEOUT) as plugin, Driver(c, 1, timeout=DEFAULT_TIMEOUT) as driver:
         for k, name in enumerate(names):
             plugin.call("Create", Name=name, Opts={"exclusive": "true"} if k % 2 else {})
         with paused(c, 2, 3):
