@@ -451,6 +451,18 @@ static void judge_losses(const struct sources *s, struct health *health)
              newest->host, count, newest->changes == 1 ? "change" : "changes", when, earlier);
 }
 
+static void judge_bars(const struct host *h, struct health *health)
+{
+    char text[sizeof health->reasons[0].text];
+    if (!quota_summary_bars(h, text, sizeof text))
+        return;
+    struct reason *r =
+        health_add_reason(health, IMPACT_DEGRADED, "volume_barred",
+                          "stop all containers that write to that volume on this host, which ends "
+                          "the bar. For its name, see paxfs volume list");
+    memcpy(r->text, text, sizeof text);
+}
+
 /* A full quota affects only its own directory, so it does not degrade the host. */
 static void judge_quotas(const struct host *h, struct health *health)
 {
@@ -514,6 +526,7 @@ void health_judge(const struct sources *s, struct health *health)
     }
     working_add_reasons(s, health);
     outage_add_reason(h, health);
+    judge_bars(h, health);
     judge_quotas(h, health);
     remedy_suggest_stale_access(h, health);
     if (http_error(s->http)) {

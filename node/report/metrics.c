@@ -130,6 +130,8 @@ static const struct number of_status[] = {
      "1 if `paxfs fence` has fenced this host, or has stopped its current mount.", 0},
     {"paxfs_fenced_services", GAUGE, "fencing.fenced_services",
      "Number of services on this host whose changes fail because a lock was revoked.", 0},
+    {"paxfs_barred_volumes", GAUGE, "quotas.barred",
+     "Number of volumes in which this host's changes fail because it is barred.", 0},
     {"paxfs_fence_refusals_total", COUNTER, "fencing.refused_calls",
      "Changes and lock requests on this mount that a fence has refused.", 0},
     {"paxfs_lock_timeout_seconds", GAUGE, "fencing.lock_timeout_s",

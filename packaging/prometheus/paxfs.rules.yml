@@ -215,11 +215,11 @@ groups:
           description: "`paxfs status` shows the host, the path and the remedy."
 
       - alert: PaxfsFenced
-        expr: paxfs_host_fenced == 1 or paxfs_fenced_services > 0
+        expr: paxfs_host_fenced == 1 or paxfs_fenced_services > 0 or paxfs_barred_volumes > 0
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} or one of its services is fenced, and its changes fail"
+          summary: "{{ $labels.instance }} or one of its services is fenced or barred, and its changes fail"
           description: "`paxfs status` on that host shows the cause and the remedy."
 
       - alert: PaxfsDiskShort

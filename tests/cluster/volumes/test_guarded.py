@@ -6,6 +6,7 @@ from failovers import Changes, Mapping, scene
 from file_changes import ORIGINAL
 from harness import PAXFS, check, run, test, wait_until
 from test_backup import Restored, backup
+from test_fencing_hosts import await_metrics
 from test_volume import READ_ONLY, Service, container, data, described, equal, read, refused, volume, write
 
 
@@ -72,6 +73,23 @@ def a_new_writer_bars_a_silent_host_until_its_containers_have_stopped(c):
         changes.check_no_effect()
         old.expect("ok", "attach", "db", "further", 0)
         new.expect("ok", "attach", "db", "further", 0)
+
+
+@test()
+def the_status_reports_a_bar_until_the_container_stops(c):
+    with scene(c) as s, services(c, s.victim, s.other) as (old, new):
+        inode = os.stat(volume(c, s.other, "create", "private-name")["path"]).st_ino
+        old.expect("ok", "attach private-name old")
+        with outages.cut(c, s.victim):
+            start(new, "private-name", "new")
+        wait_until(lambda: set(outages.reasons(c, s.victim)) == {"volume_barred"}, 20, "the bar is the only problem")
+        output = " ".join(run(PAXFS, "status", "--state", c.state(s.victim), expect=1).output.split())
+        check("inode %d " % inode in output and "stop all containers" in output and "private-name" not in output, output)
+        await_metrics(c, s.victim, barred_volumes=1)
+        await_metrics(c, s.other, barred_volumes=0)
+        old.expect("ok", "detach private-name old")
+        await_metrics(c, s.victim, barred_volumes=0)
+        wait_until(lambda: not outages.reasons(c, s.victim), 10, "the end of the problem")
 
 
 @test()
