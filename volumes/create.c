@@ -23,15 +23,28 @@ int create_entry(struct volume_job *j, const struct volume_work *w, struct volum
     return 0;
 }
 
+/* Whether a quota around all volumes has less room than the quota of @e. */
+static bool is_limited_from_outside(struct volume_job *j, const struct volume_entry *e)
+{
+    struct volume_space all, mount;
+    struct volume_quota own;
+    if (entry_measure(j, j->root, &all) < 0 || entry_measure(j, j->mount, &mount) < 0 ||
+        requests_get_quota(j, e->data_ino, &own) < 0)
+        return false;
+    return all.available_bytes < mount.available_bytes &&
+           own.used_bytes + all.available_bytes < own.limit_bytes;
+}
+
 int create_copy(struct volume_job *j, const struct volume_entry *from,
                 const struct volume_entry *to)
 {
     char message[MIRROR_MESSAGE_SIZE];
     int rc = mirror_directory(from->data, to->data, message);
-    if (rc == -EDQUOT && !to->info.snapshot[0] && to->info.options.size_bytes)
+    if (rc == -EDQUOT && !to->info.snapshot[0] && to->info.options.size_bytes &&
+        !is_limited_from_outside(j, to))
         return job_fail(j, VOLUME_TOO_SMALL, "%s; give the volume a larger size", message);
     if (rc == -EDQUOT || rc == -ENOSPC)
-        return job_fail(j, VOLUME_NO_SPACE, "%s; delete files or snapshots", message);
+        return job_fail(j, VOLUME_NO_SPACE, "%s; " NO_SPACE_REMEDY, message);
     return rc < 0 ? job_fail(j, VOLUME_FAILED, "%s; see paxfs status, and try again", message) : 0;
 }
 

@@ -126,16 +126,20 @@ static int open_parts(struct volume_job *j, int parent, const char *name, struct
         return job_fail_errno(j, "open its directory");
     if (!volume_is_name(e->info.id)) {
         e->info.id[0] = '\0';
+        e->info.options.is_unknown = true;
         if (!e->data_ino ||
             (!e->info.snapshot[0] && fstatat(e->dir, USERS_DIR, &st, AT_SYMLINK_NOFOLLOW) < 0))
             return entry_fail_missing(j, name); /* an unrelated directory */
         return set_problem(j, parent, name, e,
-                           "has no valid file '" SETTINGS "'; restore that file, or move the "
-                           "directory away");
+                           "has no valid file '" SETTINGS "'; copy that file from a filesystem "
+                           "snapshot or a backup, or move the directory away");
     }
     if (!e->data_ino)
         return set_problem(j, parent, name, e,
-                           "has no directory '" DATA_DIR "'; restore it, or create it with mkdir");
+                           e->info.snapshot[0]
+                               ? "has no directory '" DATA_DIR "'; remove the snapshot"
+                               : "has no directory '" DATA_DIR "'; create it with mkdir, and then "
+                                 "run paxfs volume restore if the volume has a snapshot");
     if (fstat(e->dir, &st) == 0 && layout_is_trusted(j, &st))
         return 0;
     return set_problem(j, parent, name, e,

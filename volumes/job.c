@@ -34,6 +34,7 @@ struct volume_thread {
     const struct volumes_caller *client; /* may be NULL; valid only while `caller` is set */
     bool *is_answered;
     bool is_long, is_busy;
+    bool is_retrying; /* the job must finish, and has failed */
 };
 
 struct volumes {
@@ -87,9 +88,8 @@ int job_fail_errno(struct volume_job *j, const char *action)
 {
     int error = errno;
     if (error == ENOSPC || error == EDQUOT)
-        return job_fail(j, VOLUME_NO_SPACE,
-                        "cannot %s: %s; delete files or snapshots, or run paxfs volume purge",
-                        action, strerror(error));
+        return job_fail(j, VOLUME_NO_SPACE, "cannot %s: %s; " NO_SPACE_REMEDY, action,
+                        strerror(error));
     bool is_temporary = error == EIO || error == ENOTCONN || error == ECONNABORTED;
     return job_fail(j, is_temporary ? VOLUME_UNAVAILABLE : VOLUME_FAILED, "cannot %s: %s; %s",
                     action, strerror(error),
@@ -213,13 +213,27 @@ static const struct volume_thread *first_in_line(const struct volume_thread *t)
     return other;
 }
 
-static int await_turn(struct volume_thread *t)
+/* Returns false if @stops_at_retry has ended the wait, behind a job that is being repeated. */
+static bool wait_in_line(struct volume_thread *t, bool stops_at_retry)
 {
     struct volumes *v = t->volumes;
+    bool is_stopped = false;
     pthread_mutex_lock(&v->mutex);
-    while (first_in_line(t) != t && (t->caller || t->job.must_finish))
-        pthread_cond_wait(&v->changed, &v->mutex);
+    while (!is_stopped && first_in_line(t) != t && (t->caller || t->job.must_finish)) {
+        is_stopped = stops_at_retry && first_in_line(t)->is_retrying;
+        if (!is_stopped)
+            pthread_cond_wait(&v->changed, &v->mutex);
+    }
     pthread_mutex_unlock(&v->mutex);
+    return !is_stopped;
+}
+
+/* After a fence, a detach is repeated until the next mount, so no caller waits behind it. */
+static int await_turn(struct volume_thread *t)
+{
+    if (!wait_in_line(t, !t->is_retrying) && requests_check_own_fence(&t->job) < 0)
+        return -1;
+    (void)wait_in_line(t, false);
     return job_check_wanted(&t->job);
 }
 
@@ -236,7 +250,8 @@ static void attempt(struct volume_thread *t, int (*run)(struct volume_job *j))
     struct volume_job *j = &t->job;
     if (layout_find_mount(j, t->volumes->mount) < 0 || await_turn(t) < 0)
         return;
-    int rc = layout_open(j) < 0 ? -1 : job_check_wanted(j);
+    bool is_open = layout_open(j) == 0;
+    int rc = is_open ? job_check_wanted(j) : -1;
     if (rc == 0)
         rc = room_run(j, run);
     if (rc == 0 && j->is_change && fsync(j->mount) < 0)
@@ -248,6 +263,8 @@ static void attempt(struct volume_thread *t, int (*run)(struct volume_job *j))
         j->error = (struct volume_error){.code = VOLUME_OK};
         return;
     }
+    if (!is_open && j->error.code == VOLUME_UNAVAILABLE && !t->is_retrying)
+        (void)requests_check_own_fence(j);
     free(j->list.items);
     j->list = (struct volume_list){0};
 }
@@ -273,6 +290,18 @@ static bool answer(struct volume_thread *t)
     return has_caller;
 }
 
+/* Returns false if the handle was closed. */
+static bool pause_before_retry(struct volume_thread *t)
+{
+    struct volumes *v = t->volumes;
+    pthread_mutex_lock(&v->mutex);
+    if (!t->is_retrying)
+        pthread_cond_broadcast(&v->changed);
+    t->is_retrying = true;
+    pthread_mutex_unlock(&v->mutex);
+    return pause_while_open(v, RETRY_MS);
+}
+
 static void *run_thread(void *thread)
 {
     struct volume_thread *t = thread;
@@ -287,7 +316,7 @@ static void *run_thread(void *thread)
     }
     while (j->must_finish &&
            (j->error.code == VOLUME_NOT_MOUNTED || j->error.code == VOLUME_UNAVAILABLE) &&
-           pause_while_open(v, RETRY_MS))
+           pause_before_retry(t))
         attempt(t, run);
     pthread_mutex_lock(&v->mutex);
     DL_DELETE(v->threads, t);

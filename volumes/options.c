@@ -62,22 +62,28 @@ static bool set_size(struct volume_options *o, const char *value)
 
 static bool set_uid(struct volume_options *o, const char *value)
 {
-    o->has_uid = true;
+    o->has_uid = o->keeps_uid = true;
     return parse_number(value, strlen(value), 10, ID_MAX, &o->uid);
 }
 
 static bool set_gid(struct volume_options *o, const char *value)
 {
-    o->has_gid = true;
+    o->has_gid = o->keeps_gid = true;
     return parse_number(value, strlen(value), 10, ID_MAX, &o->gid);
 }
 
 static bool set_owner(struct volume_options *o, const char *value)
 {
     size_t size = strcspn(value, ":");
+    struct volume_options owner = *o;
+    if (!parse_number(value, size, 10, ID_MAX, &owner.uid) ||
+        (value[size] && !set_gid(&owner, value + size + 1)))
+        return false;
     o->has_uid = true;
-    return parse_number(value, size, 10, ID_MAX, &o->uid) &&
-           (!value[size] || set_gid(o, value + size + 1));
+    o->has_gid = owner.has_gid;
+    o->uid = o->keeps_uid ? o->uid : owner.uid;
+    o->gid = o->keeps_gid ? o->gid : owner.gid;
+    return true;
 }
 
 static bool set_mode(struct volume_options *o, const char *value)
@@ -171,7 +177,7 @@ const char *volume_access_name(const struct volume_options *options)
     static const char *const names[] = {[VOLUME_ACCESS_GUARDED] = "guarded",
                                         [VOLUME_ACCESS_SHARED] = "shared",
                                         [VOLUME_ACCESS_EXCLUSIVE] = "exclusive"};
-    return names[volume_access_of(options)];
+    return options->is_unknown ? "unknown" : names[volume_access_of(options)];
 }
 
 bool volume_hosts_contain(const struct volume_hosts *hosts, const char *name)

@@ -8,7 +8,7 @@
 #include "base/clock.h"
 #include "fs/command.h"
 
-enum { REPLY_MS = 30000, POLL_US = 20000 };
+enum { REPLY_MS = 30000, DIAGNOSIS_MS = 2000, POLL_US = 20000 };
 #define RESTART_NS (10 * NS_PER_S)
 
 /* Every request is idempotent, and is repeated while the daemon restarts or has too many clients.
@@ -157,6 +157,21 @@ bool requests_is_fenced(struct volume_job *j, const char *host)
     return volume_hosts_contain(&j->fenced, host);
 }
 
+int requests_check_own_fence(struct volume_job *j)
+{
+    struct admin_response response;
+    if (admin_call(j->host.state_dir, "status", NULL, -1, DIAGNOSIS_MS, &response) < 0)
+        return 0;
+    const msgpack_object *fencing = admin_get(&response.result, "fencing");
+    bool is_fenced = fencing && admin_get_bool(fencing, "host_fenced", false);
+    admin_response_deinit(&response);
+    if (!is_fenced)
+        return 0;
+    return job_fail(j, VOLUME_UNAVAILABLE,
+                    "paxfs fence has stopped this host's mount; once the host is unfenced, unmount "
+                    "and mount again, as paxfs status shows");
+}
+
 int requests_list_snapshots(struct volume_job *j, struct admin_response *response)
 {
     if (requests_call(j, "snapshot_list", NULL, response) < 0)
@@ -185,8 +200,7 @@ static int change_snapshot(struct volume_job *j, enum fs_op op, const char *name
         return 0;
     if (error == ENOSPC || error == EOVERFLOW)
         return job_fail(j, VOLUME_NO_SPACE,
-                        "there is no room for a temporary filesystem snapshot; delete files or "
-                        "snapshots");
+                        "there is no room for a temporary filesystem snapshot; " NO_SPACE_REMEDY);
     return job_fail(j, VOLUME_UNAVAILABLE, "filesystem snapshot %s: %s; see paxfs status", name,
                     strerror(error));
 }

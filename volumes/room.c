@@ -29,6 +29,7 @@ static int purge(struct volume_job *j, struct volume_bin *bin, const char *reaso
         return -1;
     log_event(LOG_WARN, "event=volume_purged_early volume=%s id=%s removed_s=%" PRIu64 " reason=%s",
               info->name, info->id, info->removed_s, reason);
+    j->early_purges++;
     return bins_purge(j, bin) < 0 ? -1 : 1;
 }
 
@@ -182,7 +183,18 @@ int room_maintain(struct volume_job *j)
     return rc < 0 ? -1 : 0;
 }
 
-static bool make_room(struct volume_job *j)
+/* A failed copy fills the filesystem until its own files are freed, which gains it nothing. */
+static bool purge_if_still_full(struct volume_job *j)
+{
+    unsigned before = j->early_purges;
+    for (int i = 0; i < REPEATS_MAX && make_space(j) == 1; i++)
+        if (j->early_purges != before)
+            return true;
+    return false;
+}
+
+/* @had_room: the failed attempt is known to have begun while the filesystem was not full. */
+static bool make_room(struct volume_job *j, bool had_room)
 {
     struct volume_error error = j->error;
     struct shortage s;
@@ -190,7 +202,9 @@ static bool make_room(struct volume_job *j)
         j->run == create_run || j->run == snapshots_run_create || j->run == snapshots_run_restore;
     if (!adds_data && is_full(j, &s) && reserve_shorten(j))
         return true;
-    bool has_room = (adds_data || j->run == attach_run) && make_space(j) == 1;
+    bool has_room = adds_data && had_room
+                        ? purge_if_still_full(j)
+                        : (adds_data || j->run == attach_run) && make_space(j) == 1;
     j->error = error;
     return has_room;
 }
@@ -202,8 +216,12 @@ static bool lacks_space(const struct volume_job *j, int rc)
 
 int room_run(struct volume_job *j, int (*run)(struct volume_job *j))
 {
+    struct shortage s;
+    bool had_room = false;
     int rc = run(j);
-    for (int i = 0; i < REPEATS_MAX && lacks_space(j, rc) && make_room(j); i++)
+    for (int i = 0; i < REPEATS_MAX && lacks_space(j, rc) && make_room(j, had_room); i++) {
+        had_room = !is_full(j, &s);
         rc = run(j);
+    }
     return lacks_space(j, rc) && j->frees_space && reserve_delete(j) ? run(j) : rc;
 }

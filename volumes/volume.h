@@ -63,6 +63,8 @@ bool volume_is_snapshot_name(const char *name);
 struct volume_options {
     uint64_t size_bytes; /* 0: not specified */
     bool has_uid, has_gid, has_mode, has_exclusive, has_shared;
+    bool keeps_uid, keeps_gid;        /* set by the keys uid and gid, which override owner */
+    bool is_unknown;                  /* the settings of the volume are lost */
     uint32_t uid, gid, mode;          /* of the volume's root directory */
     bool is_exclusive;                /* only one host at a time can change the volume */
     bool is_open;                     /* without an owner or a source, the default mode is 0777 */

@@ -23,6 +23,8 @@
 #define SETTINGS      "settings"
 #define RESTORING     "restoring"
 
+#define NO_SPACE_REMEDY "delete files or snapshots, or run paxfs volume purge"
+
 /* ---- job.c: runs each call in a thread ---- */
 
 /* A job has copies of its arguments and results, because it can outlive its caller. */
@@ -49,6 +51,7 @@ struct volume_job {
     struct volume_hosts members; /* empty: not fetched yet */
     struct volume_hosts fenced;  /* among `members` */
     uint64_t began_ns;           /* when the call was made */
+    unsigned early_purges;
     dev_t device;
     int mount, root, snapshots, trash, work; /* directories; -1 if they do not exist */
     struct volume_thread *thread;
@@ -138,6 +141,8 @@ int requests_check_ownership(struct volume_job *j, int rc, const struct ownershi
 bool requests_has_left(struct volume_job *j, const char *host);
 /* Whether `paxfs fence` is known to have stopped the mount of @host. */
 bool requests_is_fenced(struct volume_job *j, const char *host);
+/* Fails if the daemon reports that a fence stops this host's mount. */
+int requests_check_own_fence(struct volume_job *j);
 /* Lists, creates and deletes snapshots of the whole filesystem. All need a quorum. */
 int requests_list_snapshots(struct volume_job *j, struct admin_response *response);
 int requests_create_snapshot(struct volume_job *j, const char *name);

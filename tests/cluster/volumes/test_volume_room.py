@@ -1,5 +1,5 @@
 """Other volumes, whether damaged, removed or numerous, do not get in the way of a volume."""
-import errno, glob, itertools, os, re
+import errno, glob, itertools, os, re, shutil
 
 import outages
 from docker_client import Plugin
@@ -208,3 +208,38 @@ def a_command_about_one_volume_touches_no_other(c):
         check(few["remove job"], "the trace shows no names")
         add_others(range(1, 6))
         equal(count_calls(), few)
+
+
+@test(nodes=1)
+def a_small_quota_is_full_below_a_sixteenth_of_its_size(c):
+    for name in "abc":
+        create_with_file(c, name, 3 * MIB)
+        volume(c, 1, "remove", name)
+    create_with_file(c, "big", 15 * MIB)
+    run(PAXFS, "quota", "set", c.mnt(1, "volumes"), "--bytes", "30M")
+    for size, remedy in ("none", "paxfs volume purge"), ("20M", "paxfs volume purge"), ("1M", "larger size"):
+        wait_until(lambda: shutil.disk_usage(c.mnt(1, "volumes")).free > 5 * MIB, 20, "the space of the failed copy")
+        output = run("strace", "-f", "--seccomp-bpf", "-e", "trace=mkdirat", PAXFS, "volume", "create", "copy", "--from", "big",
+                     "--size", size, "--state", c.state(1), env=dict(os.environ, ASAN_OPTIONS="detect_leaks=0"), expect=1).output
+        check(remedy in output, output)
+        check(1 <= output.count('"data"') <= 3, "the failed copy was repeated needlessly: " + output)
+    with Service(c, 1) as service:
+        service.expect("ok", "maintain")
+        equal(removed(c), list("abc"))
+        fill(data(c, 1, "big"), errno.EDQUOT)
+        service.expect("ok", "maintain")
+    equal(removed(c), list("bc"))
+
+
+@test(nodes=1)
+def lost_settings_are_unknown_and_lost_data_can_be_restored(c):
+    path = volume(c, 1, "create", "db", "--exclusive", "--owner", "7", "--size", "1M")["path"]
+    write(path + "/f", b"rows")
+    volume(c, 1, "snapshot", "db@s")
+    shutil.rmtree(path)
+    refused(c, 1, "mkdir, and then run paxfs volume restore", "restore", "db@s")
+    os.mkdir(path)
+    equal(volume(c, 1, "restore", "db@s")["size_bytes"], MIB)
+    equal((read(path + "/f"), os.stat(path).st_uid), (b"rows", 7))
+    os.unlink(c.mnt(1, "volumes", "db", "settings"))
+    equal([v["access"] for v in volume(c, 1, "list")["volumes"]], ["unknown"])

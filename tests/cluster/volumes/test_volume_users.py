@@ -213,3 +213,33 @@ def calls_do_not_read_the_table_of_other_mounts(c):
             plugin.call("Unmount", Name="docker", ID="a")
         tables = re.findall(rb"/proc/\w+/mountinfo", read(trace))
         equal(max(map(tables.count, tables)), 1)
+
+
+@test()
+def a_start_on_a_mount_that_was_fenced_names_the_fence(c):
+    for name in "db", "unused":
+        volume(c, 1, "create", name)
+    with Service(c, 3) as service:
+        service.expect("ok", "attach db old")
+        run(PAXFS, "fence", "n3", "--state", c.state(1))
+        wait_until(lambda: c.status(3)["fencing"]["host_fenced"], 10, "the fence")
+        service.expect("unavailable", "detach db old")
+        run(PAXFS, "unfence", "n3", "--state", c.state(1))
+        for name in "db", "unused":
+            service.expect("unavailable", "attach", name, "new")
+            check("paxfs fence has stopped" in service.message, service.message)
+        c.stop(3)
+        c.start(3)
+        wait_until(lambda: service.ask("attach db new") == "ok", 20, "a start on the new mount")
+        equal(described(c, 1, "db")["users"], 1)
+
+
+@test(nodes=1)
+def uid_and_gid_override_owner_in_any_order(c):
+    with Plugin(c, 1) as plugin:
+        for key, expected in ("uid", (2, 1)), ("gid", (1, 2)):
+            for options in {"owner": "1:1", key: "2"}, {key: "2", "owner": "1:1"}:
+                name = "-".join(options)
+                plugin.call("Create", Name=name, Opts=options)
+                st = os.stat(data(c, 1, name))
+                equal((st.st_uid, st.st_gid), expected)
