@@ -67,6 +67,7 @@ const char help_all[] =
     "  volume create NAME [--size SIZE]        create a volume\n"
     "  volume list [NAME]                      show sizes, usage and hosts\n"
     "  volume resize NAME SIZE                 change the size limit\n"
+    "  volume access NAME guarded|shared       whether silent hosts are barred\n"
     "  volume snapshot NAME@SNAPSHOT           save the files of a volume\n"
     "  volume restore NAME@SNAPSHOT            return a volume to a snapshot\n"
     "  volume remove NAME[@SNAPSHOT]           remove a volume or a snapshot\n"
