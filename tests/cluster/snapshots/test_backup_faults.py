@@ -34,18 +34,18 @@ def fill(directory, size):
 
 def fill_bytes(disk, free=0):
     with open(disk + "/filler", "ab", buffering=0) as f:
-        def fill_with(size):
+        # On ext4, a fifth extent needs a further block, so a file with four could not take the last free one.
+        if f.seek(0, os.SEEK_END) == 0:
+            for block in range(0, 10, 2):
+                os.posix_fallocate(f.fileno(), block * 4096, 4096)
+        for size in MIB, 4096, 4096:
             try:
                 while True:
                     os.posix_fallocate(f.fileno(), f.seek(0, os.SEEK_END), size)
             except OSError as e:
                 check(e.errno == errno.ENOSPC, e)
             os.fsync(f.fileno())
-            return os.statvfs(disk).f_bavail == 0
-        fill_with(MIB)
-        fill_with(4096)
-        # The blocks of a deleted file are freed only after its last close and the next commit of the journal.
-        wait_until(lambda: fill_with(4096), 30, "the disk is full")
+        check(os.statvfs(disk).f_bavail == 0, "the disk is not full")
         f.truncate(max(0, f.seek(0, os.SEEK_END) - free))
         os.fsync(f.fileno())
 
