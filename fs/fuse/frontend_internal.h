@@ -111,6 +111,7 @@ struct call_lists {
 struct lock_queue {
     pthread_mutex_t lock;
     struct queued_file *files;
+    struct yielding *yielding; /* requests that are not queued yet (fs/fuse/ops/lock_yield.h) */
 };
 
 /* The waits for closes (fs/fuse/ops/frontend_closes.h). */

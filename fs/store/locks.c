@@ -131,12 +131,27 @@ static int table_decode(MDB_val value, struct lock_table *t)
 
 /* ---- records ---- */
 
-int locks_read(const struct store *s, MDB_txn *txn, uint64_t ino, struct lock_table *table)
+static int get_record(const struct store *s, MDB_txn *txn, uint64_t ino, MDB_val *value)
 {
     uint8_t key[KEY_SIZE];
     record_key_u64(key, ino);
+    return record_get(s, txn, DB_LOCKS, record_val(key, sizeof key), value);
+}
+
+bool locks_have_waiter(const struct store *s, MDB_txn *txn, uint64_t ino)
+{
     MDB_val value;
-    int rc = record_get(s, txn, DB_LOCKS, record_val(key, sizeof key), &value);
+    if (get_record(s, txn, ino, &value) != 0)
+        return false;
+    struct cursor c = cursor_of(value.mv_data, value.mv_size);
+    (void)cursor_bytes(&c, HEAD_SIZE - sizeof(uint32_t));
+    return cursor_u32(&c) > 0;
+}
+
+int locks_read(const struct store *s, MDB_txn *txn, uint64_t ino, struct lock_table *table)
+{
+    MDB_val value;
+    int rc = get_record(s, txn, ino, &value);
     table->held_count = table->wait_count = 0;
     if (rc)
         return rc == -ENOENT ? 0 : rc;

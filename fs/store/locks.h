@@ -40,6 +40,8 @@ int locks_remove_all(struct store *s);
 /* From a reader's snapshot. 0 or -errno. */
 int locks_read(const struct store *s, MDB_txn *txn, uint64_t ino, struct lock_table *table);
 int locks_read_totals(const struct store *s, MDB_txn *txn, struct locks_totals *totals);
+/* Decodes only the head of the record. Returns false if the record cannot be read. */
+bool locks_have_waiter(const struct store *s, MDB_txn *txn, uint64_t ino);
 /* Each file's table, until @each returns non-zero, which is the result. -EBADMSG: one does not read
  * as a table. @table is room for one. */
 int locks_walk(const struct store *s, MDB_txn *txn, struct lock_table *table,

@@ -208,6 +208,9 @@ static void explain(struct host *h, const struct waits *w, const struct frontend
         if (!explain_standstill(h, c))
             say(c, "lock", "the end of the fence of a service that has lost a lock");
         break;
+    case WAIT_LOCK_WRITER:
+        say(c, "lock", "an earlier request for an exclusive lock");
+        break;
     case WAIT_LOCK_TURN:
         if (!explain_standstill(h, c))
             say(c, "lock", "earlier lock requests of this host for the same file");

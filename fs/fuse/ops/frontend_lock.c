@@ -18,6 +18,7 @@
 #include "fs/fuse/ops/frontend_closes.h"
 #include "fs/fuse/ops/frontend_ops.h"
 #include "fs/fuse/ops/host_memory.h"
+#include "fs/fuse/ops/lock_yield.h"
 #include "fs/fuse/ops/refused_handles.h"
 #include "fs/store/read/lock_query.h"
 
@@ -155,7 +156,7 @@ static int record_verdict(const struct call *c, int error, uint64_t epoch)
     return is_elsewhere ? EAGAIN : error;
 }
 
-static void submit_lock(struct call *c)
+static struct call *encode_lock(struct call *c)
 {
     struct fs_command command = {.op = FS_LOCK,
                                  .ino = c->u.lock.ino,
@@ -165,7 +166,7 @@ static void submit_lock(struct call *c)
     int rc = request_encode(&c->request, &command);
     ASSERT(rc == 0);
     c->fence.is_named = false;
-    fencing_submit(c);
+    return c;
 }
 
 static void lock_complete(struct request *request, int error, const struct fs_outcome *outcome);
@@ -195,7 +196,7 @@ static void ask_again(struct frontend *f, bool repeats)
         c->later = NULL;
         c->request.epoch =
             fencing_bind(f, locked_look(f->locked, c->u.lock.ino, c->u.lock.as.handle).epoch);
-        submit_lock(c);
+        fencing_submit(encode_lock(c));
     }
 }
 
@@ -284,7 +285,7 @@ static void ask(fuse_req_t fuse, fuse_ino_t ino, const struct fs_lock *lock)
     if (locked_ask(f->locked, key) < 0)
         call_discard(c, ENOLCK);
     else if (call_wait(c))
-        submit_lock(c);
+        lock_yield_submit(encode_lock(c), &worker_self()->look);
     else
         locked_answer(f->locked, key, 0);
 }
@@ -436,7 +437,7 @@ static void probe(const struct read_op *op)
     lock.flags |= FS_LOCK_TRY | FS_LOCK_PROBE;
     struct call *c = new_lock_call(op->fuse, op->ino, &lock);
     if (c && call_wait(c))
-        submit_lock(c);
+        fencing_submit(encode_lock(c));
 }
 
 /* The pid only where it is one of this host. */
@@ -520,6 +521,8 @@ static void tell_stands(struct frontend *f, uint64_t ino, uint64_t slot)
 
 void locks_on_change(struct frontend *f, const struct fs_change *change)
 {
+    if (change->kind == FS_LOCK_GIVEN)
+        lock_yield_end(f, change->node, change->nonce);
     if (change->node != f->config.node_id)
         return;
     if (change->kind == FS_LOCK_GIVEN) {

@@ -23,6 +23,7 @@
 #include "fs/fuse/frontend_cache.h"
 #include "fs/fuse/ops/frontend_lock.h"
 #include "fs/fuse/ops/frontend_ops.h"
+#include "fs/fuse/ops/lock_yield.h"
 #include "fs/fuse/ops/rights.h"
 #include "fs/fuse/frontend_pages.h"
 #include "fs/fuse/frontend_pseudo.h"
@@ -406,6 +407,7 @@ bool frontend_stop(struct frontend *f)
 {
     atomic_store(&f->stopping, true);
     calls_fail(&f->calls, 0, 0);
+    lock_yield_tick(f);
     fencing_stop(f);
     fallback_stop(f);
     notify_stop(f->inodes.notify);
@@ -515,6 +517,7 @@ void frontend_tick(struct frontend *f, uint64_t now_ns)
     }
     calls_interrupt(&f->calls, now_ns);
     locks_interrupt(f);
+    lock_yield_tick(f);
     closes_tick(f);
     if (fencing_tick(f))
         frontend_on_stopped(f);

@@ -54,6 +54,16 @@ int store_lock_first(struct store_reader *r, uint64_t ino, uint64_t offset, stru
     return rc;
 }
 
+struct lock_yield store_lock_yield(struct store_reader *r, uint64_t ino, const struct lock *asked)
+{
+    struct lock_table *table = NULL;
+    struct lock_yield yield = {0};
+    if (locks_have_waiter(r->s, r->txn, ino) && read_locks(r, ino, &table) == 0)
+        yield = lock_table_yield(table, asked);
+    free(table);
+    return yield;
+}
+
 int store_lock_slot(struct store_reader *r, uint64_t ino, uint64_t *slot)
 {
     struct lock_table *table;

@@ -2,6 +2,7 @@
 #ifndef FS_LOCK_QUERY_H
 #define FS_LOCK_QUERY_H
 
+#include "fs/lock_fairness.h"
 #include "fs/lock_table.h"
 
 struct store_reader;
@@ -12,6 +13,8 @@ int store_lock_conflict(struct store_reader *r, uint64_t ino, const struct lock 
 /* The fcntl lock of the byte @offset that was granted first; node 0: nobody has one. 0 or
  * -errno. */
 int store_lock_first(struct store_reader *r, uint64_t ino, uint64_t offset, struct lock *found);
+/* The result of lock_table_yield(). After an error, there is no writer. */
+struct lock_yield store_lock_yield(struct store_reader *r, uint64_t ino, const struct lock *asked);
 /* The slot in which the latest of the held locks was granted. 0, -ENODATA, -errno. */
 int store_lock_slot(struct store_reader *r, uint64_t ino, uint64_t *slot);
 /* Returns 1 if lock_table_has_successor() is true for any file, 0, or -errno. */
