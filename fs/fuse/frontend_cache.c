@@ -156,6 +156,46 @@ void frontend_on_ahead(struct frontend *f, pid_t thread, const struct touched *t
     invalidate_change(f, (struct kcache_change){.is_own = true, .thread = thread}, touched);
 }
 
+struct gate_work {
+    struct work work;
+    struct frontend *frontend;
+    struct kcache_notification notification;
+};
+
+static void send_notification(struct frontend *f, const struct kcache_notification *n)
+{
+    /* With an unused name, the kernel takes the directory's lock and invalidates nothing. */
+    const char *name = n->size ? n->name : "\001";
+    size_t size = n->size ? n->size : 1;
+    uint64_t node = inode_refs_node(f->config.inodes, n->dir);
+    (void)fuse_lowlevel_notify_inval_entry(f->session, node, name, size);
+    if (node != n->dir)
+        (void)fuse_lowlevel_notify_inval_entry(f->session, n->dir, name, size);
+    kcache_on_notified(f->caches.names, n);
+    frontend_cache_wake(f);
+}
+
+static void run_gate_work(struct work *work)
+{
+    struct gate_work *g = container_of(work, struct gate_work, work);
+    if (!atomic_load(&g->frontend->stopping))
+        send_notification(g->frontend, &g->notification);
+    free(g);
+}
+
+/* Queues the due notifications of the gate. Without memory, their blocks end by expiry. */
+static void queue_notifications(struct frontend *f)
+{
+    struct gate_work *g;
+    while ((g = malloc(sizeof *g)) && kcache_next_notification(f->caches.names, &g->notification)) {
+        g->work = (struct work){.key = g->notification.dir, .run = run_gate_work};
+        g->frontend = f;
+        if (!notify_submit(f->inodes.notify, &g->work))
+            break;
+    }
+    free(g);
+}
+
 void frontend_cache_on_unawaited(struct frontend *f, const struct request *request)
 {
     struct fs_command c;
@@ -163,7 +203,7 @@ void frontend_cache_on_unawaited(struct frontend *f, const struct request *reque
         return;
     const struct touched touched = touched_by(&c);
     invalidate_change(f, (struct kcache_change){.is_own = false}, &touched);
-    notify_wake(f->inodes.notify);
+    queue_notifications(f);
 }
 
 void frontend_recall(struct frontend *f)
@@ -186,7 +226,7 @@ bool frontend_cache_is_blocked(struct frontend *f, uint64_t dir, pid_t thread)
         frontend_cache_wake(f);
     bool is_blocked = kcache_is_blocked(f->caches.names, dir, clock_now_ns());
     if (is_blocked)
-        notify_wake(f->inodes.notify);
+        queue_notifications(f);
     return is_blocked;
 }
 
@@ -214,7 +254,7 @@ void frontend_cache_revalidate(struct frontend *f, uint64_t dir, struct store_re
         check->has_acl = check->is_changed && has_acl(reader, attr.ino);
     }
     if (kcache_end_revalidation(f->caches.names, &r, clock_now_ns()))
-        notify_wake(f->inodes.notify);
+        queue_notifications(f);
 }
 
 void frontend_on_applied(struct frontend *f, uint64_t slot)
@@ -222,28 +262,10 @@ void frontend_on_applied(struct frontend *f, uint64_t slot)
     bool is_unawaited = f->caches.was_unawaited;
     f->caches.was_unawaited = false;
     if (kcache_on_applied(f->caches.names, slot, is_unawaited))
-        notify_wake(f->inodes.notify);
+        queue_notifications(f);
 }
 
 void frontend_cache_wake(struct frontend *f)
 {
     f->config.backend.let_go(f->config.backend.context);
-}
-
-bool frontend_cache_notify_next(void *frontend)
-{
-    struct frontend *f = frontend;
-    struct kcache_notification n;
-    if (!kcache_next_notification(f->caches.names, &n))
-        return false;
-    /* With an unused name, the kernel takes the directory's lock and invalidates nothing. */
-    const char *name = n.size ? n.name : "\001";
-    size_t size = n.size ? n.size : 1;
-    uint64_t node = inode_refs_node(f->config.inodes, n.dir);
-    (void)fuse_lowlevel_notify_inval_entry(f->session, node, name, size);
-    if (node != n.dir)
-        (void)fuse_lowlevel_notify_inval_entry(f->session, n.dir, name, size);
-    kcache_on_notified(f->caches.names, &n);
-    frontend_cache_wake(f);
-    return true;
 }

@@ -20,8 +20,6 @@ void frontend_cache_on_unawaited(struct frontend *f, const struct request *reque
 bool frontend_cache_is_blocked(struct frontend *f, uint64_t dir, pid_t thread);
 /* Compare the cached dentries of @dir with a snapshot in which no other host claims it. */
 void frontend_cache_revalidate(struct frontend *f, uint64_t dir, struct store_reader *reader);
-/* Notify thread: send the next notification that unblocks a directory. False if none is due. */
-bool frontend_cache_notify_next(void *frontend);
 /* Retry the requests that wait for a blocked directory. */
 void frontend_cache_wake(struct frontend *f);
 

@@ -11,6 +11,7 @@
 #include "fs/fuse/cache/lookups.h"
 #include "fs/fuse/cache/pages.h"
 #include "fs/fuse/cache/renamed_dirs.h"
+#include "fs/fuse/cache/work_pool.h"
 #include "fs/fuse/frontend.h"
 #include "fs/fuse/tables/inode_refs.h"
 #include "fs/fuse/cache/kcache.h"
@@ -69,10 +70,10 @@ struct worker {
 
 /* The threads that drop pages (fs/fuse/frontend_pages.h). */
 struct dropper {
-    struct queue drops, resumes;
-    _Atomic uint32_t count;       /* of drops that are running or queued, and may need a worker */
-    struct queue_item background; /* stands for the queue of fs/fuse/cache/pages.h */
-    struct queue_item all_dirty;  /* stands for write_back_all() */
+    struct work_pool *pool;
+    struct queue resumes;
+    _Atomic uint32_t count;   /* of drops that are running or queued, and may need a worker */
+    _Atomic size_t unwritten; /* the unfinished tasks of write_back_all() */
     bool (*is_wanted)(struct frontend *f, uint64_t ino);
     void (*on_written_back)(struct frontend *f, uint64_t ino);
     _Atomic bool is_held_used[KEPT_HELD_MAX];

@@ -14,7 +14,9 @@
 #define QUIET_POLL_NS 50000
 #define SWEEP_WAIT_NS (100 * NS_PER_MS)
 
+/* A drop that a call waits for. */
 struct job {
+    struct work work; /* its key is the inode number */
     struct queue_item item;
     void (*drop)(struct frontend *f, const struct job *job);
     resume_fn *resume;
@@ -22,6 +24,16 @@ struct job {
     struct fs_outcome outcome;
     uint64_t from, to;     /* the bytes to drop */
     _Atomic bool *is_used; /* of its place among the held outcomes; NULL: it has none */
+};
+
+/* Work that no call waits for. */
+struct task {
+    struct work work; /* its key is the inode number, or 0 */
+    struct frontend *frontend;
+    bool (*attempt)(struct frontend *f, const struct task *task); /* false: repeat it */
+    uint64_t next_ns;
+    written_back_fn *done;
+    uint64_t token;
 };
 
 /* ---- drops ---- */
@@ -42,7 +54,7 @@ static void drop_for_reply(struct frontend *f, const struct job *job)
 
 static void drop_to_write_back(struct frontend *f, const struct job *job)
 {
-    drop_all(f, job->call->u.read.ino, NULL);
+    drop_all(f, job->work.key, NULL);
 }
 
 static void drop_range(struct frontend *f, const struct job *job)
@@ -83,27 +95,93 @@ static bool may_drop(const struct frontend *f)
     return !atomic_load(&f->threads.is_paused);
 }
 
-static void drop_in_background(struct frontend *f)
+/* ---- tasks ---- */
+
+/* A repeat goes to the end of the queue, because the task may be waiting for a job of its file. */
+static void run_task(struct work *work)
 {
-    struct dropper *d = &f->caches.dropper;
-    uint64_t due_ns, ino = pages_next(f->caches.pages, &due_ns), now_ns = clock_now_ns();
-    if (ino == 0)
-        return;
-    atomic_fetch_add(&d->count, 1);
-    bool drops = may_drop(f) && now_ns >= due_ns && !is_awaited(f, ino) &&
-                 (now_ns > due_ns + QUIET_WAIT_NS || is_quiet(f));
-    if (drops)
-        drop_all(f, ino, NULL);
-    atomic_fetch_sub(&d->count, 1);
-    if (!drops && queue_count(&d->drops) == 0)
+    struct task *task = container_of(work, struct task, work);
+    struct dropper *d = &task->frontend->caches.dropper;
+    if (clock_now_ns() < task->next_ns)
         nanosleep(&(struct timespec){.tv_nsec = QUIET_POLL_NS}, NULL);
-    (void)queue_push(&d->drops, &d->background, 0);
+    atomic_fetch_add(&d->count, 1);
+    bool is_done = may_drop(task->frontend) && task->attempt(task->frontend, task);
+    atomic_fetch_sub(&d->count, 1);
+    task->next_ns = clock_now_ns() + QUIET_POLL_NS;
+    if (is_done || !work_pool_submit(d->pool, work))
+        free(task);
+}
+
+static void start_task(struct frontend *f, uint64_t ino, struct task what)
+{
+    struct task *task = malloc(sizeof *task);
+    ASSERT(task); /* without the drop, a mapping would keep old data */
+    *task = what;
+    task->work = (struct work){.key = ino, .run = run_task};
+    task->frontend = f;
+    if (!work_pool_submit(f->caches.dropper.pool, &task->work))
+        free(task);
+}
+
+static bool drop_in_background(struct frontend *f, const struct task *task)
+{
+    uint64_t ino = task->work.key, due_ns, now_ns = clock_now_ns();
+    if (!pages_poll(f->caches.pages, ino, &due_ns))
+        return true;
+    if (now_ns >= due_ns && !is_awaited(f, ino) && (now_ns > due_ns + QUIET_WAIT_NS || is_quiet(f)))
+        drop_all(f, ino, NULL);
+    return !pages_poll(f->caches.pages, ino, &due_ns);
 }
 
 void drop_soon(struct frontend *f, const struct fs_change *change)
 {
     if (pages_on_change(f->caches.pages, change, clock_now_ns()))
-        (void)queue_push(&f->caches.dropper.drops, &f->caches.dropper.background, 0);
+        start_task(f, change->ino, (struct task){.attempt = drop_in_background});
+}
+
+static bool write_back(struct frontend *f, const struct task *task)
+{
+    drop_all(f, task->work.key, NULL);
+    task->done(f, task->work.key, task->token);
+    return true;
+}
+
+void write_back_file(struct frontend *f, uint64_t ino, written_back_fn *done, uint64_t token)
+{
+    start_task(f, ino, (struct task){.attempt = write_back, .done = done, .token = token});
+}
+
+static void end_write_back_task(struct frontend *f)
+{
+    if (atomic_fetch_sub(&f->caches.dropper.unwritten, 1) == 1)
+        f->caches.dropper.on_written_back(f, 0);
+}
+
+static void on_file_written(struct frontend *f, uint64_t ino, uint64_t token)
+{
+    (void)token;
+    f->caches.dropper.on_written_back(f, ino);
+    end_write_back_task(f);
+}
+
+static bool find_dirty_files(struct frontend *f, const struct task *task)
+{
+    (void)task;
+    struct dropper *d = &f->caches.dropper;
+    uint64_t *inos;
+    size_t count;
+    if (inode_refs_list(f->config.inodes, &inos, &count) < 0)
+        return false;
+    for (size_t i = 0; i < count; i++) {
+        if (!pages_may_be_dirty(f->caches.pages, inos[i]) ||
+            (d->is_wanted && !d->is_wanted(f, inos[i])))
+            continue;
+        atomic_fetch_add(&d->unwritten, 1);
+        write_back_file(f, inos[i], on_file_written, 0);
+    }
+    free(inos);
+    end_write_back_task(f);
+    return true;
 }
 
 void write_back_all(struct frontend *f, bool (*is_wanted)(struct frontend *f, uint64_t ino),
@@ -111,31 +189,8 @@ void write_back_all(struct frontend *f, bool (*is_wanted)(struct frontend *f, ui
 {
     f->caches.dropper.is_wanted = is_wanted;
     f->caches.dropper.on_written_back = done;
-    (void)queue_push(&f->caches.dropper.drops, &f->caches.dropper.all_dirty, 0);
-}
-
-static void drop_dirty_files(struct frontend *f)
-{
-    struct dropper *d = &f->caches.dropper;
-    uint64_t *inos = NULL;
-    size_t count = 0;
-    atomic_fetch_add(&d->count, 1);
-    bool drops = may_drop(f) && inode_refs_list(f->config.inodes, &inos, &count) == 0;
-    for (size_t i = 0; drops && i < count; i++) {
-        if (!pages_may_be_dirty(f->caches.pages, inos[i]) ||
-            (d->is_wanted && !d->is_wanted(f, inos[i])))
-            continue;
-        drop_all(f, inos[i], NULL);
-        d->on_written_back(f, inos[i]);
-    }
-    atomic_fetch_sub(&d->count, 1);
-    free(inos);
-    if (drops) {
-        d->on_written_back(f, 0);
-        return;
-    }
-    nanosleep(&(struct timespec){.tv_nsec = QUIET_WAIT_NS}, NULL);
-    (void)queue_push(&d->drops, &d->all_dirty, 0);
+    atomic_store(&f->caches.dropper.unwritten, 1);
+    start_task(f, 0, (struct task){.attempt = find_dirty_files});
 }
 
 /* ---- sweeps ---- */
@@ -156,7 +211,7 @@ bool sweep_must_drop(void *frontend, uint64_t ino)
 void sweep_tick(struct frontend *f)
 {
     uint32_t ended = atomic_load(&f->caches.ended_sweeps); /* before the checks */
-    if (!notify_is_busy(f->inodes.notify) && is_quiet(f))
+    if (!notify_is_sweeping(f->inodes.notify) && is_quiet(f))
         pages_on_settled(f->caches.pages, ended);
 }
 
@@ -170,16 +225,27 @@ static void finish(struct job *job)
         atomic_store(job->is_used, false);
 }
 
-/* If the mount is ending or memory is exhausted, the call is resumed without the drop. */
-static void submit(struct job what)
+static void run_job(struct work *work)
 {
+    struct job *job = container_of(work, struct job, work);
+    struct frontend *f = job->call->frontend;
+    job->drop(f, job);
+    atomic_fetch_sub(&f->caches.dropper.count, 1);
+    int rc = queue_push(&f->caches.dropper.resumes, &job->item, 0);
+    ASSERT(rc == 0); /* the queue is closed after the pool has ended */
+}
+
+/* If the mount is ending or memory is exhausted, the call is resumed without the drop. */
+static void submit(uint64_t ino, struct job what)
+{
+    what.work = (struct work){.key = ino, .run = run_job};
     struct dropper *d = &what.call->frontend->caches.dropper;
     struct job *job = malloc(sizeof *job);
     if (job)
         *job = what;
     request_set_wait(&what.call->request, WAIT_PAGES);
     atomic_fetch_add(&d->count, 1);
-    if (job && queue_push(&d->drops, &job->item, 0) == 0)
+    if (job && work_pool_submit(d->pool, &job->work))
         return;
     atomic_fetch_sub(&d->count, 1);
     free(job);
@@ -190,23 +256,8 @@ static void *drop_main(void *context)
 {
     struct frontend *f = context;
     struct dropper *d = &f->caches.dropper;
-    struct queue_item *item;
     frontend_thread_leave_files(f);
-    while ((item = queue_take_one_wait(&d->drops))) {
-        if (item == &d->background) {
-            drop_in_background(f);
-            continue;
-        }
-        if (item == &d->all_dirty) {
-            drop_dirty_files(f);
-            continue;
-        }
-        const struct job *job = container_of(item, struct job, item);
-        job->drop(f, job);
-        atomic_fetch_sub(&d->count, 1);
-        int rc = queue_push(&d->resumes, item, 0);
-        ASSERT(rc == 0); /* this thread closes the queue */
-    }
+    work_pool_run(d->pool);
     queue_close(&d->resumes);
     frontend_thread_ends(f);
     return NULL;
@@ -233,11 +284,11 @@ int dropper_start(struct frontend *f)
 
 /* ---- reads ---- */
 
-static void hold_read(const struct read_op *op, struct job job)
+static void hold_read(const struct read_op *op, uint64_t ino, struct job job)
 {
     job.call = call_new_read(op);
     if (job.call && call_wait(job.call))
-        submit(job);
+        submit(ino, job);
 }
 
 static void resume_reply(struct call *c, const struct fs_outcome *outcome)
@@ -261,8 +312,9 @@ void reply_after_drop(const struct read_op *op, const struct found *found)
     else if (verdict == PAGES_REPLY_UNCACHED || !may_drop(f))
         op->reply(op, &(struct found){.u.attr = *attr});
     else
-        hold_read(op, (struct job){
-                          .drop = drop_for_reply, .resume = resume_reply, .outcome.attr = *attr});
+        hold_read(
+            op, attr->ino,
+            (struct job){.drop = drop_for_reply, .resume = resume_reply, .outcome.attr = *attr});
 }
 
 bool has_dirty_pages(const struct read_op *op)
@@ -273,7 +325,7 @@ bool has_dirty_pages(const struct read_op *op)
 
 void write_back_first(const struct read_op *op, resume_fn *resume)
 {
-    hold_read(op, (struct job){.drop = drop_to_write_back, .resume = resume});
+    hold_read(op, op->ino, (struct job){.drop = drop_to_write_back, .resume = resume});
 }
 
 /* ---- changes ---- */
@@ -341,7 +393,7 @@ bool hold_change(struct call *c, const struct fs_outcome *outcome, resume_fn *re
     if (!S_ISREG(outcome->attr.mode) || !plan_drop(f, c, &job) || c->u.change.is_resent ||
         (f->kernel.maps_direct && !may_drop(f)) || !keep_outcome(f, &job))
         return false;
-    submit(job);
+    submit(outcome->attr.ino, job);
     return true;
 }
 
@@ -357,9 +409,9 @@ void submit_after_drop(struct call *c)
         call_submit(c);
         return;
     }
-    submit((struct job){.drop = drop_range,
-                        .resume = resume_submit,
-                        .call = c,
-                        .from = c->u.change.offset,
-                        .to = c->u.change.offset + c->u.change.size});
+    submit(c->u.change.ino, (struct job){.drop = drop_range,
+                                         .resume = resume_submit,
+                                         .call = c,
+                                         .from = c->u.change.offset,
+                                         .to = c->u.change.offset + c->u.change.size});
 }

@@ -2,9 +2,10 @@
  * and withholds the replies that must follow a drop.
  *
  * A drop waits for pages that are being read or written back, so it needs the workers and the store
- * thread, and none of them may send it. It runs on a thread of its own. SIGKILL cannot end that
- * thread while it waits, so it keeps none of the daemon's files open, and a second thread resumes
- * the calls. */
+ * thread, and none of them may send it. It runs in a pool (fs/fuse/cache/work_pool.h), where it
+ * delays only the drops of the same file. SIGKILL cannot end a thread while it waits, so the pool
+ * keeps none of the daemon's files open. Another thread, which waits for no page, resumes the
+ * calls. */
 #ifndef FS_FRONTEND_PAGES_H
 #define FS_FRONTEND_PAGES_H
 
@@ -12,7 +13,7 @@
 
 typedef void resume_fn(struct call *c, const struct fs_outcome *outcome);
 
-/* The threads end once the queue of drops is closed and empty. 0 or -errno. */
+/* The threads end once the pool is closed and empty. 0 or -errno. */
 int dropper_start(struct frontend *f);
 
 /* Sends @op's reply, now or after a drop. */
@@ -22,10 +23,14 @@ bool has_dirty_pages(const struct read_op *op);
 /* Has the kernel write those pages back, and then calls @resume with a copy of @op. */
 void write_back_first(const struct read_op *op, resume_fn *resume);
 /* Has the kernel write back and drop the pages of every file that may have modified ones. Calls
- * @done after each file, and finally with 0. Only one may run at a time. @is_wanted selects the
- * files, unless it is NULL. */
+ * @done after each file, possibly in parallel, and finally with 0. Only one may run at a time.
+ * @is_wanted selects the files, unless it is NULL. */
 void write_back_all(struct frontend *f, bool (*is_wanted)(struct frontend *f, uint64_t ino),
                     void (*done)(struct frontend *f, uint64_t ino));
+typedef void written_back_fn(struct frontend *f, uint64_t ino, uint64_t token);
+/* Has the kernel write back and drop the pages of @ino, and then calls @done in a thread of the
+ * pool, unless the mount ends first. Does not wait. */
+void write_back_file(struct frontend *f, uint64_t ino, written_back_fn *done, uint64_t token);
 /* The change @c was applied. True: @resume replies after a drop. */
 bool hold_change(struct call *c, const struct fs_outcome *outcome, resume_fn *resume);
 /* The outcome of the resent request @call, if the previous daemon held its reply; otherwise NULL.

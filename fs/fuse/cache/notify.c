@@ -11,7 +11,10 @@
 
 #include "base/libc.h"
 #include "base/log.h"
+#include "base/queue.h"
+#include "fs/fuse/cache/work_pool.h"
 #include "fs/fuse/system/scoped_lock.h"
+#include "fs/fuse/tables/inode_refs.h"
 
 #define HASH_NONFATAL_OOM          1
 #define uthash_nonfatal_oom(entry) ((entry)->unlisted = true)
@@ -22,7 +25,11 @@
  * own memory pressure or at umount. */
 #define ENTRIES_QUEUED_MAX 65536
 
+#define KEY_OF_PAGES (UINT64_C(1) << 63) /* no dentry waits for the pages of an inode */
+
 struct notice {
+    struct work work;
+    struct notify *notify;
     UT_hash_handle hh;
     bool unlisted;
     uint64_t deleted; /* with the name; 0: nothing */
@@ -36,14 +43,18 @@ struct notice {
 
 struct notify {
     pthread_mutex_t lock;
-    pthread_cond_t arrived;
-    struct notice *queue; /* uthash keeps the order of arrival */
+    struct work_pool *pool;
+    struct notice *queue; /* the notices that have not begun */
     size_t entry_count;
-    _Atomic uint64_t added, sent;
-    bool is_woken;              /* for tell_next() */
+    _Atomic uint64_t unsent_entries, unsent_pages;
     bool stop;
-    bool is_held, is_sending;
+    /* The arguments of notify_run(). */
+    struct fuse_session *session;
+    bool (*must_drop)(void *context, uint64_t ino);
+    void *context;
 };
+
+static void run_notice(struct work *work);
 
 int notify_entry(struct notify *n, uint64_t parent, const char *name, size_t name_size,
                  uint64_t deleted)
@@ -51,7 +62,12 @@ int notify_entry(struct notify *n, uint64_t parent, const char *name, size_t nam
     struct notice *notice = malloc(sizeof(*notice) + name_size + 1), *same;
     if (!notice)
         return -ENOMEM;
-    *notice = (struct notice){.deleted = deleted, .name_size = name_size, .ino = parent};
+    *notice = (struct notice){
+        .work = {.key = NODE_INO(parent) | (name_size > 0 ? 0 : KEY_OF_PAGES), .run = run_notice},
+        .notify = n,
+        .deleted = deleted,
+        .name_size = name_size,
+        .ino = parent};
     memcpy(notice->name, name, name_size);
     notice->name[name_size] = '\0';
     LOCK_UNTIL_RETURN(n);
@@ -68,9 +84,10 @@ int notify_entry(struct notify *n, uint64_t parent, const char *name, size_t nam
         free(notice);
         return -ENOMEM;
     }
-    n->added++;
+    n->unsent_entries += name_size > 0;
+    n->unsent_pages += name_size == 0;
     n->entry_count += name_size > 0;
-    pthread_cond_signal(&n->arrived);
+    (void)work_pool_submit(n->pool, &notice->work); /* it is open until `stop` is set */
     return 0;
 }
 
@@ -79,12 +96,9 @@ int notify_inode(struct notify *n, uint64_t ino)
     return notify_entry(n, ino, "", 0, 0);
 }
 
-void notify_wake(struct notify *n)
+bool notify_submit(struct notify *n, struct work *work)
 {
-    LOCK_UNTIL_RETURN(n);
-    if (!n->is_woken)
-        pthread_cond_signal(&n->arrived);
-    n->is_woken = true;
+    return work_pool_submit(n->pool, work);
 }
 
 uint64_t notify_count(struct notify *n)
@@ -95,27 +109,32 @@ uint64_t notify_count(struct notify *n)
 
 uint64_t notify_position(struct notify *n)
 {
-    return n->added;
+    return work_pool_position(n->pool);
 }
 
-bool notify_has_sent(struct notify *n, uint64_t position)
+bool notify_has_sent(struct notify *n, uint64_t dir, uint64_t position)
 {
-    return n->sent >= position;
+    return work_pool_is_done(n->pool, dir, position);
+}
+
+bool notify_is_pending(struct notify *n, uint64_t dir)
+{
+    return n->unsent_entries > 0 && !notify_has_sent(n, dir, UINT64_MAX);
 }
 
 bool notify_is_busy(const struct notify *n)
 {
-    uint64_t sent = n->sent; /* first, so that it is never the larger one */
-    return n->added > sent;
+    return n->unsent_entries > 0 || notify_is_sweeping(n);
+}
+
+bool notify_is_sweeping(const struct notify *n)
+{
+    return n->unsent_pages > 0;
 }
 
 bool notify_hold(struct notify *n, bool on)
 {
-    LOCK_UNTIL_RETURN(n);
-    n->is_held = on;
-    if (!on)
-        pthread_cond_signal(&n->arrived);
-    return !n->is_sending;
+    return work_pool_hold(n->pool, on);
 }
 
 /* ENOENT and the like: the kernel does not hold it (any more), which is what was asked for. A
@@ -133,22 +152,40 @@ static void send_notice(struct fuse_session *session, const struct notice *notic
         (void)fuse_lowlevel_notify_inval_inode(session, notice->ino, 0, 0);
 }
 
-/* The lock is held. The caller frees the notice. */
-static struct notice *take_first(struct notify *n)
+/* Later notices no longer coalesce with @notice. False: the mount is ending. */
+static bool begin_notice(struct notify *n, struct notice *notice)
 {
-    struct notice *notice = n->queue;
+    LOCK_UNTIL_RETURN(n);
     HASH_DEL(n->queue, notice);
     n->entry_count -= notice->name_size > 0;
-    return notice;
+    return !n->stop;
+}
+
+static void run_notice(struct work *work)
+{
+    struct notice *notice = container_of(work, struct notice, work);
+    struct notify *n = notice->notify;
+    if (begin_notice(n, notice)) {
+        /* The deletion of a directory evicts the dentries in it, and their own deletions would then
+         * raise no event. It needs that directory's lock anyway. */
+        if (notice->deleted)
+            work_pool_await_earlier(n->pool, work, NODE_INO(notice->deleted));
+        if (notice->name_size > 0 || n->must_drop(n->context, notice->ino))
+            send_notice(n->session, notice);
+    }
+    n->unsent_entries -= notice->name_size > 0;
+    n->unsent_pages -= notice->name_size == 0;
+    free(notice);
 }
 
 struct notify *notify_new(void)
 {
     struct notify *n = calloc(1, sizeof(*n));
-    if (!n)
+    if (!n || !(n->pool = work_pool_new())) {
+        free(n);
         return NULL;
+    }
     pthread_mutex_init(&n->lock, NULL);
-    pthread_cond_init(&n->arrived, NULL);
     return n;
 }
 
@@ -156,9 +193,7 @@ void notify_free(struct notify *n)
 {
     if (!n)
         return;
-    while (n->queue)
-        free(take_first(n));
-    pthread_cond_destroy(&n->arrived);
+    work_pool_free(n->pool);
     pthread_mutex_destroy(&n->lock);
     free(n);
 }
@@ -173,36 +208,18 @@ void notify_leave_files(int device)
     close_range((unsigned)device + 1, ~0U, 0);
 }
 
-void notify_run(struct notify *n, struct fuse_session *session, bool (*tell_next)(void *context),
+void notify_run(struct notify *n, struct fuse_session *session,
                 bool (*must_drop)(void *context, uint64_t ino), void *context)
 {
-    pthread_mutex_lock(&n->lock);
-    while (!n->stop) {
-        n->is_sending = !n->is_held && (n->queue || n->is_woken);
-        if (!n->is_sending) {
-            pthread_cond_wait(&n->arrived, &n->lock);
-        } else if (n->queue) {
-            struct notice *notice = take_first(n);
-            pthread_mutex_unlock(&n->lock);
-            if (notice->name_size > 0 || must_drop(context, notice->ino))
-                send_notice(session, notice);
-            n->sent++;
-            free(notice);
-            pthread_mutex_lock(&n->lock);
-        } else {
-            n->is_woken = false;
-            pthread_mutex_unlock(&n->lock);
-            bool has_more = tell_next(context);
-            pthread_mutex_lock(&n->lock);
-            n->is_woken |= has_more;
-        }
-    }
-    pthread_mutex_unlock(&n->lock);
+    n->session = session;
+    n->must_drop = must_drop;
+    n->context = context;
+    work_pool_run(n->pool);
 }
 
 void notify_stop(struct notify *n)
 {
     LOCK_UNTIL_RETURN(n);
     n->stop = true;
-    pthread_cond_signal(&n->arrived); /* under the lock: the thread may free @n once it has it */
+    work_pool_close(n->pool);
 }

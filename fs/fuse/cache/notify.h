@@ -1,6 +1,6 @@
-/* fs/fuse/cache/notify.h: the thread that tells the kernel to drop what it caches. Nobody else does,
- * since the kernel may block it: an entry notice waits for every change in flight in that
- * directory. Nobody waits for this thread; handing a notice over never blocks and repeats coalesce.
+/* fs/fuse/cache/notify.h: sends the notifications for dentries, which wait for the directory's lock,
+ * and those of a sweep, which wait for the file's pages. Each waits only behind those of the same
+ * directory or file (fs/fuse/cache/work_pool.h). Queueing never blocks, and repeats coalesce.
  * Any thread. */
 #ifndef FS_NOTIFY_H
 #define FS_NOTIFY_H
@@ -11,13 +11,13 @@
 
 struct fuse_session;
 struct notify;
+struct work;
 
 struct notify *notify_new(void); /* NULL: no memory */
 void notify_free(struct notify *n);
-/* The body of the thread: sends notices until notify_stop(). After notify_wake(), once all that
- * waited has been sent, it calls @tell_next to send more, until that returns false.
+/* Sends notices until notify_stop(), on threads that share the caller's descriptor table.
  * A notify_inode() is omitted if @must_drop returns false when its turn comes. */
-void notify_run(struct notify *n, struct fuse_session *session, bool (*tell_next)(void *context),
+void notify_run(struct notify *n, struct fuse_session *session,
                 bool (*must_drop)(void *context, uint64_t ino), void *context);
 
 /* Drop the cached name, so that the kernel forgets an inode that another host unlinked. @deleted:
@@ -29,14 +29,20 @@ int notify_entry(struct notify *n, uint64_t parent, const char *name, size_t nam
 /* Drop the cached pages of @ino. Never dropped for want of room: at most one for each inode the
  * kernel holds. 0 or -ENOMEM. */
 int notify_inode(struct notify *n, uint64_t ino);
-/* tell_next() has something. */
-void notify_wake(struct notify *n);
+/* Runs @work after the queued notices of the directory whose inode number is its key. False: the
+ * mount is ending. */
+bool notify_submit(struct notify *n, struct work *work);
 uint64_t notify_count(struct notify *n);
-/* The position of the latest notice, and whether all notices up to @position have been sent. */
+/* The position of the latest notice, and whether those for the entries of @dir have been sent up to
+ * @position. */
 uint64_t notify_position(struct notify *n);
-bool notify_has_sent(struct notify *n, uint64_t position);
-/* A notice waits, or is being sent. Without a lock. */
+bool notify_has_sent(struct notify *n, uint64_t dir, uint64_t position);
+/* A notice for an entry of @dir may be unsent. Blocked notices of other directories do not count. */
+bool notify_is_pending(struct notify *n, uint64_t dir);
+/* Any notice is unsent. A single process can keep this true, so no call may wait for it. */
 bool notify_is_busy(const struct notify *n);
+/* Likewise, but only for notify_inode(). */
+bool notify_is_sweeping(const struct notify *n);
 
 /* Send nothing more until it is let go. True: nothing is being sent either. */
 bool notify_hold(struct notify *n, bool on);
@@ -46,7 +52,7 @@ bool notify_hold(struct notify *n, bool on);
  * calling thread gets a table of files for itself, with the device alone. */
 void notify_leave_files(int device);
 
-/* End the thread after the notice it is at, if any; what still waits is dropped, as is what comes
+/* End the threads after their current notices; what still waits is dropped, as is what comes
  * later. Does not wait. */
 void notify_stop(struct notify *n);
 

@@ -3,7 +3,6 @@
 #include <fcntl.h>
 #include <stdlib.h>
 #include <uthash.h>
-#include <utlist.h>
 
 #include "base/assert.h"
 #include "fs/fuse/system/scoped_lock.h"
@@ -16,7 +15,6 @@
 /* A file that is open for reading or has cached pages. */
 struct file {
     UT_hash_handle hh;
-    struct file *prev, *next; /* in the queue; prev is NULL otherwise */
     uint64_t ino, due_ns;
     /* Invariant: every cached page is at least as new as this state of the file, and the kernel's
      * size is at least this size. */
@@ -33,15 +31,18 @@ struct file {
     bool is_cached;    /* reads depend on the kernel's size */
     bool has_pages;    /* filled since the last drop began */
     bool is_stale;     /* the data has changed, possibly without a new size or mtime */
+    bool is_queued;    /* for a drop from `due_ns` on */
+    bool is_polled;    /* a call of pages_poll() will follow */
     bool is_dropping;
     bool was_dropped; /* since the last installation */
 };
 
 struct page_table {
     pthread_mutex_t lock;
-    struct file *files, *queue;
+    struct file *files;
+    size_t polled_count;
     struct inode_refs *refs; /* NULL unless a takeover is complete */
-    bool is_takeover, is_queue_active;
+    bool is_takeover;
     uint32_t sweeps, settled_sweeps;
     struct pages_truncations *shared; /* NULL: there will be no next daemon */
 };
@@ -100,17 +101,16 @@ static bool is_open(const struct file *f)
     return f->readers > 0 || f->is_inherited;
 }
 
-static void dequeue(struct page_table *t, struct file *f)
+static void set_polled(struct page_table *t, struct file *f, bool is_polled)
 {
-    if (f->prev)
-        DL_DELETE(t->queue, f);
-    f->prev = NULL;
+    t->polled_count = t->polled_count - f->is_polled + is_polled;
+    f->is_polled = is_polled;
 }
 
 static void remove_if_unused(struct page_table *t, struct file *f)
 {
     if (!is_open(f) && !f->has_pages && !f->is_dropping) {
-        dequeue(t, f);
+        set_polled(t, f, false);
         HASH_DEL(t->files, f);
         free(f);
     }
@@ -246,7 +246,7 @@ void pages_on_forget(struct page_table *t, uint64_t ino)
     LOCK_UNTIL_RETURN(t);
     struct file *f = find_file(t, ino, SKIP);
     if (f && f->readers == 0) { /* otherwise it was looked up and opened again */
-        f->is_inherited = f->has_pages = false;
+        f->is_inherited = f->has_pages = f->is_queued = false;
         share_excess(t, ino, 0);
         remove_if_unused(t, f);
     }
@@ -287,11 +287,10 @@ static bool needs_permissions(const struct file *f, const struct fs_attr *attr, 
 /* A notification may arrive, or have arrived, between the current request and its reply. */
 static bool may_be_discarded(const struct page_table *t, const struct file *f)
 {
-    return t->settled_sweeps != t->sweeps || f->is_dropping || f->prev;
+    return t->settled_sweeps != t->sweeps || f->is_dropping || f->is_queued;
 }
 
-static enum pages_verdict decide(struct page_table *t, struct file *f, const struct fs_attr *attr,
-                                 bool needs_reply)
+static enum pages_verdict decide(struct file *f, const struct fs_attr *attr, bool needs_reply)
 {
     bool shrinks = has_shrunk(f, attr);
     if (!is_outdated(f, attr)) {
@@ -304,7 +303,7 @@ static enum pages_verdict decide(struct page_table *t, struct file *f, const str
         return PAGES_DROP_FIRST;
     /* The kernel drops the pages itself, and a queued drop could make it discard this reply. */
     if (!f->is_unknown && (shrinks || attr->size != f->size || attr->mtime_ns != f->mtime_ns)) {
-        dequeue(t, f);
+        f->is_queued = false;
         record_drop(f, attr);
     }
     bool was_unknown = f->is_unknown;
@@ -326,7 +325,7 @@ enum pages_verdict pages_on_reply(struct page_table *t, const struct fs_attr *at
         /* Follow the rule, unless a truncation is known. A short READ lowers a larger size. */
         if (request == PAGES_FOR_READ && may_be_discarded(t, f))
             f->is_unknown &= f->excess > 0;
-        verdict = decide(t, f, attr,
+        verdict = decide(f, attr,
                          request == PAGES_FOR_OTHER && needs_permissions(f, attr, thread, now_ns));
         if (verdict != PAGES_DROP_FIRST || request == PAGES_FOR_SETATTR)
             record_permissions(f, attr);
@@ -397,12 +396,12 @@ bool pages_on_change(struct page_table *t, const struct fs_change *change, uint6
         bool is_writable = (f->mappers > 0 || f->is_inherited) && !change->is_shrink;
         bool can_void = f->excess > 0 || has_new_permissions(f, &change->attr);
         if (f->excess > 0 && !is_writable) {
-            dequeue(t, f);
-        } else if (f->has_pages && (is_open(f) || is_dir) && !f->prev) {
+            f->is_queued = false;
+        } else if (f->has_pages && (is_open(f) || is_dir) && !f->is_queued) {
             f->due_ns = now_ns + (can_void ? PAGES_DELAY_NS : 0);
-            DL_APPEND(t->queue, f);
-            activates = !t->is_queue_active;
-            t->is_queue_active = true;
+            f->is_queued = true;
+            activates = !f->is_polled;
+            set_polled(t, f, true);
         }
     }
     if (f)
@@ -442,24 +441,22 @@ void pages_on_settled(struct page_table *t, uint32_t sweeps)
     t->settled_sweeps = sweeps;
 }
 
-uint64_t pages_next(struct page_table *t, uint64_t *due_ns)
+bool pages_poll(struct page_table *t, uint64_t ino, uint64_t *due_ns)
 {
     LOCK_UNTIL_RETURN(t);
-    struct file *f = t->queue;
-    uint64_t ino = f ? f->ino : 0;
-    *due_ns = f ? f->due_ns : 0;
-    t->is_queue_active = f != NULL;
-    if (f) {
-        DL_DELETE(t->queue, f);
-        DL_APPEND(t->queue, f);
-    }
-    return ino;
+    struct file *f;
+    HASH_FIND(hh, t->files, &ino, sizeof ino, f);
+    if (!f)
+        return false;
+    set_polled(t, f, f->is_queued);
+    *due_ns = f->due_ns;
+    return f->is_queued;
 }
 
 bool pages_are_queued(struct page_table *t)
 {
     LOCK_UNTIL_RETURN(t);
-    return t->is_queue_active;
+    return t->polled_count > 0;
 }
 
 bool pages_begin_drop(struct page_table *t, uint64_t ino, const struct fs_attr *attr)
@@ -469,7 +466,7 @@ bool pages_begin_drop(struct page_table *t, uint64_t ino, const struct fs_attr *
     bool drops = f && (attr ? has_old_pages(f, attr) : f->has_pages);
     if (drops) {
         ASSERT(!f->is_dropping);
-        dequeue(t, f);
+        f->is_queued = false;
         f->is_dropping = f->was_dropped = true;
         f->has_pages = f->is_stale = false;
     }

@@ -18,7 +18,7 @@
  * voids the replies to all waiting requests. Until the sweep has settled, reads follow the rule.
  *
  * This module keeps the state; fs/fuse/frontend_pages.h sends the notifications. All functions are
- * thread-safe, but only one thread at a time may drop pages. */
+ * thread-safe, but only one thread at a time may drop the pages of a given file. */
 #ifndef FS_FUSE_CACHE_PAGES_H
 #define FS_FUSE_CACHE_PAGES_H
 
@@ -89,7 +89,7 @@ bool pages_on_write(struct page_table *t, uint64_t ino, uint64_t *from);
 void pages_on_truncate(struct page_table *t, const struct fs_attr *attr);
 
 /* The data has changed without the kernel's knowledge. An open file is queued for a drop; a
- * directory always is. True: the queue was idle, so call pages_next() until it is empty. */
+ * directory always is. True: call pages_poll() for this file until it returns false. */
 bool pages_on_change(struct page_table *t, const struct fs_change *change, uint64_t now_ns);
 /* Any file may have changed. */
 void pages_on_installed(struct page_table *t);
@@ -102,10 +102,9 @@ enum pages_sweep {
 bool pages_on_sweep(struct page_table *t, uint64_t ino, enum pages_sweep sweep);
 /* This many sweeps have ended, and all attribute requests from before their end have a reply. */
 void pages_on_settled(struct page_table *t, uint32_t sweeps);
-/* The next queued file, in rotation, and the earliest time for its drop. 0: the queue is empty, and
- * idle. */
-uint64_t pages_next(struct page_table *t, uint64_t *due_ns);
-/* The queue is not idle. */
+/* Whether @ino is still queued, and the earliest time for its drop. */
+bool pages_poll(struct page_table *t, uint64_t ino, uint64_t *due_ns);
+/* The polling of some file has not ended. */
 bool pages_are_queued(struct page_table *t);
 
 /* Begins to drop all pages of a file, for a reply with @attr or, with NULL, for a change. False:

@@ -1,7 +1,5 @@
 #include "fs/fuse/cache/renamed_dirs.h"
 
-#include <string.h>
-
 #include <xxhash.h>
 
 #include "fs/fuse/system/scoped_lock.h"
@@ -14,11 +12,11 @@ uint64_t renamed_dirs_key(uint64_t parent, const char *name, size_t size)
 
 static void remove_notified(struct renamed_dirs *r)
 {
-    size_t sent = 0;
-    while (sent < r->count && notify_has_sent(r->kernel->notify, r->renames[sent].position))
-        sent++;
-    r->count -= sent;
-    memmove(r->renames, r->renames + sent, r->count * sizeof r->renames[0]);
+    size_t kept = 0;
+    for (const struct rename *rename = r->renames; rename < r->renames + r->count; rename++)
+        if (!notify_has_sent(r->kernel->notify, rename->parent, rename->position))
+            r->renames[kept++] = *rename;
+    r->count = kept;
 }
 
 void renamed_dirs_add(struct renamed_dirs *r, const struct fs_change *change)
@@ -31,8 +29,8 @@ void renamed_dirs_add(struct renamed_dirs *r, const struct fs_change *change)
     LOCK_UNTIL_RETURN(r);
     remove_notified(r);
     if (r->count < RENAMES_MAX)
-        r->renames[r->count++] =
-            (struct rename){change->ino, key, change->slot, notify_position(r->kernel->notify)};
+        r->renames[r->count++] = (struct rename){change->ino, change->parent, key, change->slot,
+                                                 notify_position(r->kernel->notify)};
 }
 
 void renamed_dirs_on_removal(struct renamed_dirs *r, uint64_t key, uint64_t lookup_slot)

@@ -26,7 +26,7 @@ struct renamed_dirs {
     pthread_mutex_t lock;
     size_t count;
     struct rename {
-        uint64_t ino, key, slot;
+        uint64_t ino, parent, key, slot;
         uint64_t position;  /* of its notification */
     } renames[RENAMES_MAX]; /* oldest first */
 };

@@ -48,7 +48,7 @@ static void frontend_free(struct frontend *f)
     locked_free(f->locked);
     pseudo_free_texts(&f->pseudo);
     notify_free(f->inodes.notify);
-    queue_deinit(&f->caches.dropper.drops);
+    work_pool_free(f->caches.dropper.pool);
     queue_deinit(&f->caches.dropper.resumes);
     if (f->session)
         fuse_session_destroy(f->session);
@@ -185,7 +185,7 @@ static void *notify_main(void *context)
 {
     struct frontend *f = context;
     frontend_thread_leave_files(f);
-    notify_run(f->inodes.notify, f->session, frontend_cache_notify_next, sweep_must_drop, f);
+    notify_run(f->inodes.notify, f->session, sweep_must_drop, f);
     frontend_thread_ends(f);
     return NULL;
 }
@@ -263,8 +263,8 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
     pthread_mutex_init(&f->threads.lock, NULL);
     wait_init(&f->threads.ended);
     wait_init(&f->threads.resumed);
-    queue_init(&f->caches.dropper.drops, SIZE_MAX, SIZE_MAX); /* bounded by the calls that wait */
-    queue_init(&f->caches.dropper.resumes, SIZE_MAX, SIZE_MAX);
+    f->caches.dropper.pool = work_pool_new();
+    queue_init(&f->caches.dropper.resumes, SIZE_MAX, SIZE_MAX); /* bounded by the calls that wait */
     f->threads.has_repeats = config->resumes;
     if (config->kept && !config->resumes) /* a failed takeover may have left it set */
         atomic_store(&config->kept->is_quiet, false);
@@ -283,7 +283,8 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
     f->core_dumps = core_dumps_new(config->kept, config->resumes);
 
     bool has_all = f->config.mountpoint && f->caches.lookups && f->caches.names &&
-                   f->caches.pages && f->locked && f->inodes.notify && f->core_dumps;
+                   f->caches.pages && f->locked && f->inodes.notify && f->core_dumps &&
+                   f->caches.dropper.pool;
     int rc = has_all ? 0 : -ENOMEM;
     if (rc == 0 && config->resumes)
         f->device_minor = config->kept->device_minor;
@@ -411,7 +412,7 @@ bool frontend_stop(struct frontend *f)
     fencing_stop(f);
     fallback_stop(f);
     notify_stop(f->inodes.notify);
-    queue_close(&f->caches.dropper.drops);
+    work_pool_close(f->caches.dropper.pool);
     end_session(f);
     bool all_ended = end_threads(f);
     if (!all_ended)

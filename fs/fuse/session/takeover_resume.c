@@ -60,9 +60,10 @@ static int64_t probe_batch(struct frontend *f, uint64_t *from, bool drops_pages,
             return rc;
         /* No probe can be omitted, because a FORGET may have preceded the supposition. */
         (void)pages_on_sweep(f->caches.pages, inos[i], PAGES_PROBE);
-        if (!(drops_pages ? kernel_drop_pages(&f->inodes, inos[i], 0, 0)
-                          : kernel_holds(&f->inodes, inos[i])))
+        if (!kernel_holds(&f->inodes, inos[i]))
             inode_refs_deny(f->config.inodes, inos[i]);
+        else if (drops_pages && notify_inode(f->inodes.notify, inos[i]) < 0)
+            return -ENOMEM;
         *from = inos[i] + 1;
         ++*probed;
     }

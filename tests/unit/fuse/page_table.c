@@ -68,7 +68,7 @@ static void drop_for_reply(void)
 static uint64_t queued(void)
 {
     uint64_t since_ns;
-    return pages_next(table, &since_ns);
+    return pages_poll(table, INO, &since_ns) ? INO : 0;
 }
 
 Test(page_table, a_file_that_was_never_read_needs_no_drop)
@@ -295,7 +295,7 @@ Test(page_table, a_drop_leaves_time_for_a_reply_with_new_permissions)
     open_and_read(O_RDONLY);
     file.mode = S_IFREG | 0600;
     (void)change(INO, 0);
-    cr_expect_eq(pages_next(table, &due_ns), INO);
+    cr_expect(pages_poll(table, INO, &due_ns));
     cr_expect_eq(due_ns, now_ns + PAGES_DELAY_NS);
 }
 
