@@ -197,6 +197,7 @@ void node_init(struct node *n)
                                       .compactions = &n->compactions,
                                       .context = n,
                                       .on_change = threads_on_change,
+                                      .on_replaced = notify_thread_on_install,
                                       .on_whole = on_whole,
                                       .on_installed = on_installed};
     founding_init(&n->founding, &n->levels);

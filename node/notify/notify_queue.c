@@ -1,111 +1,337 @@
 #include "node/notify/notify_queue.h"
 
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
 #include <uthash.h>
+#include <utlist.h>
 
 #include "base/assert.h"
 #include "base/tally.h"
-#include "node/watch/watch_reader.h"
 
-enum { BATCH_MAX = 256 };
+#define SHORT_WAIT_NS (50 * NS_PER_MS)  /* for invalidations, and for a call that uses a name */
+#define NEXT_POLL_NS  (200 * NS_PER_MS) /* by then, later change events have normally been added */
+#define LONG_WAIT_NS  NS_PER_S          /* for any other obstacle */
+#define RETRY_NS_MAX  (30 * NS_PER_S)
+/* A name can stay in use forever, and a restart must not repeat all events since its arrival. */
+#define IN_USE_REPEAT_NS (60 * NS_PER_S)
+#define ALL_NAMES        UINT64_MAX /* the parent in the key of a job of removals and arrivals */
 
-/* A write also changes the mtime. Some programs, such as systemd for PathChanged=, ignore
- * IN_MODIFY and wait for IN_CLOSE_WRITE or IN_ATTRIB. */
-#define WRITTEN (REPLAY_MODIFY | REPLAY_ATTRIB)
+enum { BATCH_MAX = 256, DEFERRED_MAX = 65536 };
 
-struct notify_entry {
-    UT_hash_handle hh;
-    struct replay_item item; /* the key is `ino`, `parent` and `name` */
+struct job_item {
+    struct job_item *prev, *next;
+    struct replay_item item;
 };
 
-static void add(struct notify_queue *q, uint64_t ino, uint32_t type, struct fs_event_name name,
-                uint32_t actions)
+struct job_key {
+    uint64_t ino, parent;
+    char name[FILE_NAME_MAX + 1];
+};
+
+struct notify_job {
+    UT_hash_handle hh;
+    struct notify_jobs *list;
+    struct notify_job *prev, *next;
+    struct job_item *items;
+    size_t count;
+    struct fs_position position; /* before its first change event */
+    uint64_t since_ns, due_ns;   /* of the first and the next attempt */
+    bool is_in_use;              /* it counts in `in_use` */
+    struct job_key key;
+};
+
+/* ---- jobs ---- */
+
+static size_t key_size(const struct job_key *key)
 {
-    struct replay_item item = {.type = type, .ino = ino};
-    if (replay_may_be_watched(q->replay, name.parent)) {
+    return offsetof(struct job_key, name) + strlen(key->name);
+}
+
+static struct notify_job *find_job(const struct notify_queue *q, const struct job_key *key)
+{
+    struct notify_job *job;
+    HASH_FIND(hh, q->table, key, key_size(key), job);
+    return job;
+}
+
+static void unlist(struct notify_job *job)
+{
+    DL_DELETE(job->list->first, job);
+    job->list->items -= job->count;
+}
+
+static void move_to_end(struct notify_job *job, struct notify_jobs *list)
+{
+    if (job->list)
+        unlist(job);
+    job->list = list;
+    DL_APPEND(list->first, job);
+    list->items += job->count;
+}
+
+static struct notify_job *find_or_add_job(struct notify_queue *q, const struct job_key *key)
+{
+    struct notify_job *job = find_job(q, key);
+    if (job)
+        return job;
+    job = tally_calloc(TALLY_WATCHERS, 1, sizeof *job);
+    ASSERT(job);
+    job->key = *key;
+    job->position = q->position;
+    HASH_ADD(hh, q->table, key, key_size(key), job);
+    move_to_end(job, &q->active);
+    return job;
+}
+
+static bool is_removal(const struct replay_item *item)
+{
+    return item->actions == REPLAY_MOVE_OUT;
+}
+
+/* A removal and an arrival of one name both stay. The store shows later which one is obsolete. */
+static bool can_merge(const struct replay_item *a, const struct replay_item *b)
+{
+    return is_removal(a) == is_removal(b) && a->parent == b->parent &&
+           strcmp(a->name, b->name) == 0;
+}
+
+static void add_item(struct notify_job *job, const struct replay_item *item)
+{
+    struct job_item *i = job->items;
+    while (i && !can_merge(&i->item, item))
+        i = i->next;
+    if (!i) {
+        i = tally_calloc(TALLY_WATCHERS, 1, sizeof *i);
+        ASSERT(i);
+        i->item = *item;
+        DL_APPEND(job->items, i);
+        job->count++;
+        job->list->items++;
+    } else if (job->key.parent != ALL_NAMES) {
+        i->item.actions |= item->actions;
+    }
+}
+
+static void remove_item(struct notify_job *job, struct job_item *i)
+{
+    DL_DELETE(job->items, i);
+    tally_free(TALLY_WATCHERS, i);
+    job->count--;
+    job->list->items--;
+}
+
+static void set_in_use(struct notify_queue *q, struct notify_job *job, bool is_in_use)
+{
+    q->in_use = q->in_use - job->is_in_use + is_in_use;
+    job->is_in_use = is_in_use;
+}
+
+static void remove_job(struct notify_queue *q, struct notify_job *job)
+{
+    unlist(job);
+    for (struct job_item *i = job->items, *next; i; i = next) {
+        next = i->next;
+        tally_free(TALLY_WATCHERS, i);
+    }
+    set_in_use(q, job, false);
+    ASSERT(q->table);
+    HASH_DEL(q->table, job);
+    tally_free(TALLY_WATCHERS, job);
+}
+
+void notify_queue_add(struct notify_queue *q, uint64_t ino, uint32_t type,
+                      struct fs_event_name name, uint32_t actions)
+{
+    struct replay_item item = {.actions = actions, .type = type, .ino = ino};
+    struct job_key key = {.ino = ino, .parent = ALL_NAMES};
+    bool changes_name = actions & REPLAY_NAME_CHANGES;
+    if (name.text && replay_may_be_watched(q->replay, name.parent)) {
         item.parent = name.parent;
         memcpy(item.name, name.text, name.size);
-    } else {
-        actions &= ~(uint32_t)REPLAY_CREATE;
-        if (actions == 0 || !replay_may_be_watched(q->replay, ino))
-            return;
-    }
-    size_t key_size = sizeof item.ino + sizeof item.parent + strlen(item.name);
-    const char *key = (const char *)&item + offsetof(struct replay_item, ino);
-    struct notify_entry *entry;
-    HASH_FIND(hh, q->entries, key, key_size, entry);
-    if (!entry) {
-        entry = tally_calloc(TALLY_WATCHERS, 1, sizeof *entry);
-        ASSERT(entry);
-        entry->item = item;
-        key = (const char *)&entry->item + offsetof(struct replay_item, ino);
-        HASH_ADD_KEYPTR(hh, q->entries, key, key_size, entry);
-    }
-    entry->item.actions |= actions;
-}
-
-static void add_unnamed(struct notify_queue *q, uint64_t ino, uint32_t type, uint32_t actions)
-{
-    add(q, ino, type, (struct fs_event_name){0}, actions);
-}
-
-/* An existing inode has received the name @name. */
-static void add_arrival(struct notify_queue *q, uint64_t ino, uint32_t type,
-                        struct fs_event_name name)
-{
-    if (replay_may_be_watched(q->replay, name.parent))
-        add(q, ino, type, name, REPLAY_CREATE | (S_ISREG(type) ? WRITTEN : 0));
-}
-
-/* The kernel raises IN_DELETE_SELF when it releases a dentry of an inode without links. */
-static void add_deletion(struct notify_queue *q, uint64_t ino, uint32_t type)
-{
-    if (!S_ISDIR(type))
-        add_unnamed(q, ino, type, REPLAY_REFRESH);
-}
-
-static void add_change(struct notify_queue *q, const struct fs_event *e,
-                       const struct watch_name *names, uint32_t actions)
-{
-    if (!names)
-        add_unnamed(q, e->ino, e->type, actions);
-    for (; names; names = names->next)
-        add(q, e->ino, e->type, names->name, actions);
-}
-
-void notify_queue_add(struct notify_queue *q, const struct fs_event *e,
-                      const struct watch_reader *reader)
-{
-    switch (e->kind) {
-    case FS_EVENT_CREATE:
-        add(q, e->ino, e->type, e->name, REPLAY_CREATE);
-        return;
-    case FS_EVENT_LINK:
-        add_arrival(q, e->ino, e->type, e->name);
-        return;
-    case FS_EVENT_DELETE:
-        add_deletion(q, e->ino, e->type);
-        add_unnamed(q, e->name.parent, S_IFDIR, REPLAY_ATTRIB);
-        return;
-    case FS_EVENT_RENAME:
-        add_deletion(q, e->other_ino, e->other_type);
-        add_arrival(q, e->ino, e->type, e->new_name);
-        add_unnamed(q, e->name.parent, S_IFDIR, REPLAY_ATTRIB);
-        return;
-    case FS_EVENT_EXCHANGE:
-        add_arrival(q, e->ino, e->type, e->new_name);
-        add_arrival(q, e->other_ino, e->other_type, e->name);
-        return;
-    case FS_EVENT_MODIFY:
-        add_change(q, e, watch_reader_names(reader, e->ino), WRITTEN);
-        return;
-    case FS_EVENT_ATTRIB:
-        add_change(q, e, watch_reader_names(reader, e->ino), REPLAY_ATTRIB);
+    } else if (changes_name || !replay_may_be_watched(q->replay, ino)) {
         return;
     }
+    if (!changes_name) {
+        key.parent = item.parent;
+        memcpy(key.name, item.name, sizeof key.name);
+    }
+    struct notify_job *job = find_or_add_job(q, &key);
+    add_item(job, &item);
+    if (fs_position_is_before(q->position, job->position))
+        job->position = q->position;
+    job->due_ns = 0;
+    if (changes_name && job->is_in_use) { /* the obstacle may have been the previous name */
+        set_in_use(q, job, false);
+        job->since_ns = 0;
+    }
+    if (changes_name && job->since_ns == 0) /* after the removal of the name's previous inode */
+        move_to_end(job, &q->active);
+}
+
+static bool has_active_names(void *queue, uint64_t ino)
+{
+    const struct notify_queue *q = queue;
+    const struct notify_job *job = find_job(q, &(struct job_key){.ino = ino, .parent = ALL_NAMES});
+    return job && job->list == &q->active;
+}
+
+/* ---- attempts; the results are those of fs/fuse/inotify/replay.h ---- */
+
+static struct fs_event_name name_of(const struct replay_item *item)
+{
+    return (struct fs_event_name){item->parent, item->name, (uint32_t)strlen(item->name)};
+}
+
+/* A removal without its arrival would make a mirror delete its only copy. If the latest arrival is
+ * obsolete, the inode has moved again, and its current name is still to be added. */
+static int prepare_arrivals(struct notify_queue *q, struct notify_job *job, uint64_t age_ns)
+{
+    for (struct job_item *i = job->items; i; i = i->next) {
+        int rc = is_removal(&i->item) ? 0 : replay_prepare_arrival(q->replay, &i->item);
+        if (rc == -ENOENT)
+            rc = !i->next && age_ns < NEXT_POLL_NS ? -EAGAIN : 0;
+        if (rc < 0)
+            return rc;
+    }
+    return 0;
+}
+
+static int raise_removal(struct notify_queue *q, struct replay_item *item)
+{
+    struct fs_attr successor;
+    int rc = replay_removal(q->replay, item, &successor);
+    if (rc == 0 && successor.ino)
+        notify_queue_add(q, successor.ino, successor.mode & S_IFMT, name_of(item), REPLAY_CREATE);
+    return rc;
+}
+
+/* Attempts either the removals or the arrivals of @job. */
+static int raise_half(struct notify_queue *q, struct notify_job *job, bool removals)
+{
+    int result = 0;
+    for (struct job_item *i = job->items, *next; i; i = next) {
+        next = i->next;
+        if (is_removal(&i->item) != removals)
+            continue;
+        int rc = removals ? raise_removal(q, &i->item) : replay_arrival(q->replay, &i->item);
+        if (rc == 0 || rc == -ENOENT)
+            remove_item(job, i);
+        else if (result != -EAGAIN)
+            result = rc;
+    }
+    return result;
+}
+
+static bool has_removal(const struct notify_job *job)
+{
+    for (const struct job_item *i = job->items; i; i = i->next)
+        if (is_removal(&i->item))
+            return true;
+    return false;
+}
+
+/* Removals go first. A directory has the same watch descriptor under both names, so a recursive
+ * watcher would otherwise cancel the watch that it has just added. */
+static int raise_names(struct notify_queue *q, struct notify_job *job, uint64_t age_ns)
+{
+    int removed = has_removal(job) ? prepare_arrivals(q, job, age_ns) : 0;
+    if (removed == 0)
+        removed = raise_half(q, job, true);
+    if (removed < 0 && age_ns < LONG_WAIT_NS)
+        return removed;
+    int arrived = raise_half(q, job, false);
+    return arrived < 0 ? arrived : removed;
+}
+
+static int attempt(struct notify_queue *q, struct notify_job *job, uint64_t age_ns)
+{
+    bool may_delete_self = has_removal(job) && replay_may_be_watched(q->replay, job->key.ino);
+    if (age_ns < (may_delete_self ? LONG_WAIT_NS : SHORT_WAIT_NS) &&
+        replay_is_invalidating(q->replay))
+        return -EAGAIN;
+    if (job->key.parent == ALL_NAMES)
+        return raise_names(q, job, age_ns);
+    ASSERT(job->items);
+    return has_active_names(q, job->key.ino) ? -EAGAIN
+                                             : replay_change(q->replay, &job->items->item);
+}
+
+/* IN_ATTRIB informs the watchers that compare the directory with their own listing. */
+static void defer(struct notify_queue *q, struct notify_job *job)
+{
+    for (const struct job_item *i = job->items; i; i = i->next)
+        notify_queue_add(q, i->item.parent, S_IFDIR, NOTIFY_NO_NAME, REPLAY_ATTRIB);
+    move_to_end(job, &q->deferred);
+}
+
+static void finish_attempt(struct notify_queue *q, struct notify_job *job, int rc, uint64_t age_ns)
+{
+    if (rc == 0) {
+        remove_job(q, job);
+        q->raised++;
+        return;
+    }
+    job->due_ns = clock_now_ns() + (age_ns / 8 < RETRY_NS_MAX ? age_ns / 8 : RETRY_NS_MAX);
+    if (job->list == &q->active && age_ns > (rc == -EEXIST ? SHORT_WAIT_NS : LONG_WAIT_NS))
+        defer(q, job);
+    if (job->list == &q->deferred && rc == -EEXIST)
+        set_in_use(q, job, true);
+}
+
+/* Returns false if it has stopped before the end of @list. */
+static bool attempt_list(struct notify_queue *q, struct notify_jobs *list)
+{
+    uint64_t limit = q->raised + BATCH_MAX, now_ns = clock_now_ns();
+    struct notify_job *job = list->first;
+    while (job && q->raised < limit) {
+        if (job->due_ns > now_ns) {
+            job = job->next;
+            continue;
+        }
+        if (replay_start(q->replay) <= 0)
+            break;
+        if (job->since_ns == 0)
+            job->since_ns = clock_now_ns();
+        uint64_t age_ns = clock_now_ns() - job->since_ns;
+        q->position = job->position;
+        int rc = attempt(q, job, age_ns);
+        struct notify_job *next = job->next; /* the attempt can move other jobs */
+        finish_attempt(q, job, rc, age_ns);
+        job = next;
+    }
+    return job == NULL;
+}
+
+bool notify_queue_raise(struct notify_queue *q)
+{
+    uint64_t before = q->raised;
+    while (q->rescan_count > 0 && q->active.items < BATCH_MAX)
+        notify_queue_add(q, q->rescan[--q->rescan_count], 0, NOTIFY_NO_NAME, REPLAY_ATTRIB);
+    (void)attempt_list(q, &q->active);
+    if (clock_now_ns() >= q->retry_ns && attempt_list(q, &q->deferred))
+        q->retry_ns = clock_now_ns() + SHORT_WAIT_NS;
+    /* The newest jobs go, so the IN_ATTRIB of their directory normally stays. */
+    while (q->deferred.items > DEFERRED_MAX)
+        remove_job(q, q->deferred.first->prev);
+    return q->raised > before;
+}
+
+/* ---- the queue ---- */
+
+void notify_queue_init(struct notify_queue *q, struct replay *replay, uint64_t raised)
+{
+    *q = (struct notify_queue){.replay = replay, .raised = raised};
+    replay_set_arrivals(replay, (struct replay_arrivals){q, has_active_names});
+}
+
+void notify_queue_deinit(struct notify_queue *q)
+{
+    while (q->table)
+        remove_job(q, q->table);
+    free(q->rescan);
 }
 
 void notify_queue_reset(struct notify_queue *q)
@@ -115,39 +341,22 @@ void notify_queue_reset(struct notify_queue *q)
         q->rescan = NULL;
         q->rescan_count = 0;
     }
-    add_unnamed(q, FS_ROOT_INO, S_IFDIR, REPLAY_ATTRIB);
+    notify_queue_add(q, FS_ROOT_INO, S_IFDIR, NOTIFY_NO_NAME, REPLAY_ATTRIB);
 }
 
 size_t notify_queue_count(const struct notify_queue *q)
 {
-    return HASH_COUNT(q->entries) + q->rescan_count;
+    return HASH_COUNT(q->table) - q->in_use + q->rescan_count;
 }
 
-bool notify_queue_raise(struct notify_queue *q)
+struct fs_position notify_queue_position(const struct notify_queue *q, struct fs_position added)
 {
-    while (q->rescan_count > 0 && HASH_COUNT(q->entries) < BATCH_MAX)
-        add_unnamed(q, q->rescan[--q->rescan_count], 0, REPLAY_ATTRIB);
-    uint64_t before = q->raised;
-    struct notify_entry *entry = q->entries;
-    for (int i = 0; entry && i < BATCH_MAX && replay_start(q->replay) > 0; i++) {
-        struct notify_entry *next = entry->hh.next;
-        if (replay_raise(q->replay, &entry->item)) {
-            HASH_DEL(q->entries, entry);
-            tally_free(TALLY_WATCHERS, entry);
-            q->raised++;
-        }
-        entry = next;
+    struct fs_position position = q->rescan_count > 0 ? (struct fs_position){0} : added;
+    uint64_t now_ns = clock_now_ns();
+    for (const struct notify_job *job = q->table; job; job = job->hh.next) {
+        bool is_repeated = !job->is_in_use || now_ns - job->since_ns < IN_USE_REPEAT_NS;
+        if (is_repeated && fs_position_is_before(job->position, position))
+            position = job->position;
     }
-    return q->raised > before;
-}
-
-void notify_queue_deinit(struct notify_queue *q)
-{
-    struct notify_entry *entry = q->entries;
-    HASH_CLEAR(hh, q->entries);
-    for (struct notify_entry *next; entry; entry = next) {
-        next = entry->hh.next;
-        tally_free(TALLY_WATCHERS, entry);
-    }
-    free(q->rescan);
+    return position;
 }

@@ -1,32 +1,47 @@
 /* node/notify/notify_queue.h: the inotify events that remain to be raised.
  *
- * Translates change events, omits those that no program can be watching, and merges the events of
- * one name. Replay thread. */
+ * Events are merged into jobs. A job has either all removals and arrivals of one inode, which keeps
+ * the halves of a rename together, or the other changes of one name. A job that keeps failing is
+ * deferred: it is retried at growing intervals, and no other job waits for it. Replay thread. */
 #ifndef NODE_NOTIFY_QUEUE_H
 #define NODE_NOTIFY_QUEUE_H
 
 #include "fs/event.h"
 #include "fs/fuse/inotify/replay.h"
 
-struct notify_entry;
-struct watch_reader;
+#define NOTIFY_NO_NAME ((struct fs_event_name){0})
+
+struct notify_job;
+
+struct notify_jobs {
+    struct notify_job *first;
+    size_t items; /* of all its jobs */
+};
 
 struct notify_queue {
     struct replay *replay;
-    struct notify_entry *entries; /* in the order of arrival */
-    uint64_t *rescan;             /* inodes that get IN_ATTRIB because events were lost */
+    struct notify_job *table;
+    struct notify_jobs active, deferred;
+    size_t in_use;               /* number of deferred jobs whose name is in use on this host */
+    uint64_t retry_ns;           /* when the deferred jobs are examined next */
+    struct fs_position position; /* before the change event that is being added */
+    uint64_t *rescan;            /* inodes that get IN_ATTRIB because events were lost */
     size_t rescan_count;
-    uint64_t raised; /* number of finished entries */
+    uint64_t raised; /* number of finished jobs */
 };
 
+void notify_queue_init(struct notify_queue *q, struct replay *replay, uint64_t raised);
 void notify_queue_deinit(struct notify_queue *q);
-/* Call it from the on_event() callback of @reader. */
-void notify_queue_add(struct notify_queue *q, const struct fs_event *e,
-                      const struct watch_reader *reader);
+/* Queues the @actions of one step, unless no program can be watching. */
+void notify_queue_add(struct notify_queue *q, uint64_t ino, uint32_t type,
+                      struct fs_event_name name, uint32_t actions);
 /* Events were lost. */
 void notify_queue_reset(struct notify_queue *q);
+/* The number of jobs, without those whose name is in use. */
 size_t notify_queue_count(const struct notify_queue *q);
-/* Makes one attempt at each of the oldest entries. Returns false if none has finished. */
+/* Returns where the next daemon must continue, if the events up to @added have been added. */
+struct fs_position notify_queue_position(const struct notify_queue *q, struct fs_position added);
+/* Makes one attempt at each of the oldest jobs. Returns false if none has finished. */
 bool notify_queue_raise(struct notify_queue *q);
 
 #endif

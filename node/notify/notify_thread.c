@@ -8,13 +8,14 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "node/notify/notify_queue.h"
+#include "node/notify/notify_events.h"
+#include "node/notify/notify_missed.h"
 #include "node/watch/watch_reader.h"
 
 #define RESTART_DELAY_NS (2 * NS_PER_S) /* after the replayer has failed to start */
 
 enum {
-    QUEUED_MAX = 4096, /* further events stay in the history */
+    QUEUED_MAX = 4096, /* active items; further events stay in the history */
     ATTEMPT_MS = 5,    /* between two attempts at an event */
     IDLE_MS = 50,
 };
@@ -24,6 +25,7 @@ struct run {
     uint64_t node_id;
     struct notify_queue queue;
     struct watch_reader *reader;
+    struct notify_missed missed;
     uint64_t poll_ns, start_ns; /* the earliest times to poll, and to start the replayer */
     int position_fd;
     struct fs_position saved;
@@ -41,6 +43,28 @@ void notify_thread_forget(const char *state_dir)
 {
     char path[PATH_MAX];
     (void)unlink(position_path(state_dir, path));
+    notify_missed_forget(state_dir);
+}
+
+static bool read_position(int fd, struct fs_position *position)
+{
+    uint64_t words[2];
+    if (pread(fd, words, sizeof words, 0) != sizeof words)
+        return false;
+    *position = (struct fs_position){words[0], (uint32_t)words[1]};
+    return true;
+}
+
+void notify_thread_on_install(const struct host *h, struct store *previous)
+{
+    char path[PATH_MAX];
+    struct fs_position position;
+    int fd = open(position_path(h->state_dir, path), O_RDONLY | O_CLOEXEC);
+    if (fd < 0) /* the setting is off */
+        return;
+    if (read_position(fd, &position))
+        notify_missed_record(h, previous, position);
+    close(fd);
 }
 
 /* The file is not synced, because no watch survives a reboot. */
@@ -56,13 +80,10 @@ static struct fs_position first_position(struct run *r)
 {
     const struct host *h = r->thread->host;
     char path[PATH_MAX];
-    uint64_t words[2];
     struct fs_position position = fs_position_after_slot(store_applied(h->store));
     r->position_fd = open(position_path(h->state_dir, path), O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-    if (pread(r->position_fd, words, sizeof words, 0) == sizeof words) {
-        const struct fs_position saved = {words[0], (uint32_t)words[1]};
-        position = fs_position_is_before(saved, position) ? saved : position;
-    }
+    if (read_position(r->position_fd, &r->saved) && fs_position_is_before(r->saved, position))
+        position = r->saved;
     save_position(r, position);
     return position;
 }
@@ -72,9 +93,10 @@ static struct fs_position first_position(struct run *r)
 static bool on_event(void *context, const struct fs_event *e)
 {
     struct run *r = context;
-    if (e->author != r->node_id)
-        notify_queue_add(&r->queue, e, r->reader);
-    return notify_queue_count(&r->queue) < QUEUED_MAX;
+    /* After a crash, the store applies slots again whose events have been raised. */
+    if (e->author != r->node_id && fs_position_is_before(r->saved, e->position))
+        notify_events_add(&r->queue, e, r->reader);
+    return r->queue.active.items < QUEUED_MAX;
 }
 
 static void on_reset(void *context, struct fs_position position)
@@ -99,7 +121,9 @@ static int work(struct run *r)
 {
     if (!start_replayer(r))
         return IDLE_MS;
-    if (clock_now_ns() >= r->poll_ns && notify_queue_count(&r->queue) < QUEUED_MAX) {
+    if (clock_now_ns() >= r->poll_ns && r->queue.active.items < QUEUED_MAX) {
+        save_position(r, notify_queue_position(&r->queue, watch_reader_position(r->reader)));
+        notify_missed_poll(&r->missed, &r->queue);
         int ms = watch_reader_poll(r->reader);
         r->poll_ns = clock_now_ns() + (uint64_t)ms * NS_PER_MS;
     }
@@ -108,9 +132,10 @@ static int work(struct run *r)
     size_t count = notify_queue_count(&r->queue);
     atomic_store(&r->thread->raised, r->queue.raised);
     atomic_store(&r->thread->queued, count);
-    if (count > 0)
+    if (has_progress || r->queue.active.items > 0)
         return has_progress ? 1 : ATTEMPT_MS;
-    save_position(r, watch_reader_position(r->reader));
+    if (count == 0)
+        save_position(r, notify_queue_position(&r->queue, watch_reader_position(r->reader)));
     uint64_t now_ns = clock_now_ns();
     return now_ns < r->poll_ns ? (int)((r->poll_ns - now_ns) / NS_PER_MS) + 1 : 0;
 }
@@ -121,7 +146,8 @@ static void *thread_main(void *context)
     const atomic_bool *stopping = replay_stopping(t->replay);
     struct run r = {.thread = t,
                     .node_id = t->host->config.node_id,
-                    .queue = {.replay = t->replay, .raised = atomic_load(&t->raised)}};
+                    .missed = {.state_dir = t->host->state_dir}};
+    notify_queue_init(&r.queue, t->replay, atomic_load(&t->raised));
     const struct watch_reader_callbacks callbacks = {
         .context = &r, .on_event = on_event, .on_reset = on_reset, .is_cancelled = stopping};
     r.reader = watch_reader_new(t->host->watch_log, t->host->store, first_position(&r), &callbacks);

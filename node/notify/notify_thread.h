@@ -22,5 +22,8 @@ struct notify_thread {
 void notify_thread_start(struct notify_thread *t);
 /* Makes the next thread skip the changes before its start. */
 void notify_thread_forget(const char *state_dir);
+/* A state transfer has replaced the store @previous. Any thread, while the store thread is paused.
+ */
+void notify_thread_on_install(const struct host *h, struct store *previous);
 
 #endif

@@ -69,6 +69,7 @@ static void after_install(void *context, struct store *former)
     if (h->mount.frontend)
         frontend_on_installed(h->mount.frontend);
     pthread_mutex_unlock(&h->mount.lock);
+    s->on_replaced(h, former);
 }
 
 /* ---- edges ---- */

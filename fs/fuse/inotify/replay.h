@@ -14,8 +14,7 @@ struct replay;
 struct replay_item {
     uint32_t actions; /* enum replay_action; REPLAY_REFRESH alone raises IN_DELETE_SELF */
     uint32_t type;    /* the S_IFMT bits of `ino`; 0 if only REPLAY_ATTRIB is wanted */
-    uint32_t attempts;
-    uint64_t since_ns; /* of the first attempt */
+    bool had_dentry;  /* an attempt has found the name in use */
     uint64_t ino;
     uint64_t parent; /* 0: no name is known */
     char name[FILE_NAME_MAX + 1];
@@ -41,8 +40,34 @@ void replay_sleep(struct replay *r, int ms);
 bool replay_may_be_watched(struct replay *r, uint64_t ino);
 /* Lists all such inodes, as inode_refs_list() does. */
 int replay_list_watchable(struct replay *r, uint64_t **inos, size_t *count);
-/* Raises the events of @item. False: call it again a few milliseconds later, after replay_start().
- */
-bool replay_raise(struct replay *r, struct replay_item *item);
+/* Returns true while invalidations are queued. FUSE_NOTIFY_DELETE raises IN_DELETE_SELF only if no
+ * lookup has removed the dentry before it. */
+bool replay_is_invalidating(struct replay *r);
+
+/* The directories whose arrival is about to be raised. Other events do not look up their new names,
+ * because the dentry could prevent the arrival. */
+struct replay_arrivals {
+    void *context;
+    bool (*is_pending)(void *context, uint64_t ino);
+};
+
+/* Call it before the first event. */
+void replay_set_arrivals(struct replay *r, struct replay_arrivals arrivals);
+
+/* The following functions return 0, or:
+ * -ENOENT  the event is obsolete, or no program can receive it
+ * -EEXIST  the name is in use on this host; try again later
+ * -EAGAIN  try again, after replay_start() */
+
+/* Raises REPLAY_CREATE or REPLAY_MOVE_IN. */
+int replay_arrival(struct replay *r, struct replay_item *item);
+/* Checks that replay_arrival() is possible, and raises nothing. */
+int replay_prepare_arrival(struct replay *r, struct replay_item *item);
+/* Raises REPLAY_MOVE_OUT. If the name exists again, the event is obsolete unless one of the two
+ * inodes is a directory. After a success, the caller must raise the arrival of @successor, unless
+ * its `ino` is 0. */
+int replay_removal(struct replay *r, struct replay_item *item, struct fs_attr *successor);
+/* Raises any of REPLAY_REFRESH, REPLAY_MODIFY and REPLAY_ATTRIB. */
+int replay_change(struct replay *r, const struct replay_item *item);
 
 #endif

@@ -10,15 +10,15 @@
 #include "fs/fuse/frontend_cache.h"
 #include "fs/fuse/frontend_call.h"
 #include "fs/fuse/frontend_pages.h"
+#include "fs/fuse/frontend_pseudo.h"
 #include "fs/fuse/frontend_reply.h"
+#include "fs/fuse/inotify/eviction.h"
 #include "fs/fuse/inotify/replayer.h"
 
 /* Other replies are postponed for at most this long, even if the replayer is stopped. */
 #define SETTING_NS_MAX NS_PER_S
 
-/* Node IDs that no inode has, below those of the files in .paxfs. */
-#define PLACEHOLDER_COUNT (UINT64_C(1) << 24)
-#define PLACEHOLDER_FIRST (NODE_INO(UINT64_MAX) + 1 - 2 * PLACEHOLDER_COUNT)
+static_assert(REPLAY_SINK_INO > PSEUDO_DIR_INO + PSEUDO_FILES, "pseudo_refuses() covers the sink");
 
 /* A diverted request. Its handlers return 0 if they have replied, and otherwise -errno. */
 struct diverted {
@@ -41,7 +41,13 @@ static bool has_reserved_argument(const struct fuse_in_header *in)
     const struct fuse_setattr_in *setattr = (const void *)(in + 1);
     const struct fuse_mknod_in *mknod = (const void *)(in + 1);
     const struct fuse_mkdir_in *mkdir = (const void *)(in + 1);
+    const struct fuse_rename_in *move = (const void *)(in + 1);
+    if (in->nodeid == REPLAY_SINK_INO)
+        return in->opcode != FUSE_FORGET;
     switch (in->opcode) {
+    case FUSE_RENAME:
+    case FUSE_RENAME2:
+        return move->newdir == REPLAY_SINK_INO;
     case FUSE_SETATTR:
         return setattr->mtime == REPLAY_MTIME_S && setattr->mtimensec == REPLAY_MTIME_NS;
     case FUSE_MKNOD:
@@ -71,7 +77,7 @@ static bool is_part_of_step(struct frontend *f, const struct fuse_in_header *in)
     LOCK_UNTIL_RETURN(&f->replay);
     if (f->replay.step.actions == REPLAY_HELLO)
         return in->opcode == FUSE_GETXATTR && strcmp(xattr_name(in + 1), REPLAY_XATTR) == 0;
-    if (f->replay.step.node == 0)
+    if (f->replay.step.node == 0 && f->replay.step.parent == 0)
         return false;
     return in->opcode == FUSE_LOOKUP || in->opcode == FUSE_GETATTR ||
            in->opcode == FUSE_REMOVEXATTR ||
@@ -80,8 +86,13 @@ static bool is_part_of_step(struct frontend *f, const struct fuse_in_header *in)
 
 bool replay_intercept(struct frontend *f, const struct fuse_in_header *in)
 {
-    return has_reserved_argument(in) ||
-           (is_from_replayer(f, (pid_t)in->pid) && is_part_of_step(f, in));
+    if (has_reserved_argument(in))
+        return true;
+    if (is_from_replayer(f, (pid_t)in->pid))
+        return is_part_of_step(f, in);
+    if (atomic_load(&f->replay.pid) != 0)
+        eviction_on_request(f, in);
+    return false;
 }
 
 /* ---- attributes ---- */
@@ -166,28 +177,76 @@ static int serve_setattr(const struct diverted *d)
 
 /* ---- names ---- */
 
-/* The only false reply. If the kernel had a dentry for the inode, ENOENT would invalidate it and
- * detach the mounts below it. No dentry can appear meanwhile: the replayer has locked the
- * directory. */
-static int deny_name(const struct diverted *d)
+int replay_look_up(struct look *l, uint64_t parent, const char *name, struct fs_attr *attr)
 {
-    struct fs_attr attr;
-    int rc = read_attr(d, d->step.name, &attr);
+    if (look_begin(l) < 0)
+        return -EAGAIN;
+    int rc = store_getattr(l->both, parent, attr);
+    if (rc == 0)
+        rc = attr->nlink ? store_lookup(l->both, parent, name, strlen(name), attr) : -ESTALE;
+    if (write_buffer_read_is_unconfirmed(l->both))
+        rc = -EAGAIN;
+    look_end(l);
     if (rc < 0)
-        return rc;
-    if (inode_refs_holds(d->f->config.inodes, attr.ino) && kernel_holds(&d->f->inodes, attr.ino))
-        return -EEXIST;
+        *attr = (struct fs_attr){0};
+    return rc == -ENOENT ? 0 : rc;
+}
+
+/* The attributes of the sink or of the step's placeholder. */
+static struct fs_attr invented_attr(const struct diverted *d, uint64_t node)
+{
+    bool is_dir = node == REPLAY_SINK_INO || S_ISDIR(d->step.type);
+    return (struct fs_attr){
+        .ino = node, .mode = (is_dir ? S_IFDIR : S_IFREG) | S_IRWXU, .nlink = 1};
+}
+
+/* The dentry has no timeout, so the next use of the name replaces it. */
+static int reply_invented(const struct diverted *d, uint64_t node)
+{
+    const struct fs_attr attr = invented_attr(d, node);
+    const struct fuse_entry_param entry = attr_to_entry(&attr, (struct lifetime){0});
+    fuse_reply_entry(d->fuse, &entry);
+    return 0;
+}
+
+/* The source of a rename is a placeholder, and the target of a call does not exist. */
+static int reply_operand(const struct diverted *d, bool is_source)
+{
+    if (is_source)
+        return reply_invented(d, atomic_load(&d->f->replay.placeholder));
     fuse_reply_err(d->fuse, ENOENT);
     return 0;
+}
+
+/* A false reply would invalidate a true dentry, and detach the mounts below it. The replay thread
+ * has marked the inode and then found no such dentry. None can appear after this check, because the
+ * replayer has locked the directory. */
+static int falsify_name(const struct diverted *d)
+{
+    struct fs_attr attr;
+    if (stopped_is(d->f) || replay_look_up(&worker_self()->look, d->ino, d->step.name, &attr) < 0 ||
+        attr.ino != NODE_INO(d->step.node))
+        return -EAGAIN;
+    if (attr.ino && !inode_refs_is_marked(d->f->config.inodes, attr.ino))
+        return -EEXIST;
+    atomic_store(&d->f->replay.has_reached_name, true);
+    return reply_operand(d, d->step.actions == REPLAY_MOVE_OUT);
 }
 
 static int serve_lookup(const struct diverted *d)
 {
     struct frontend *f = d->f;
+    if (d->step.actions == REPLAY_OPEN_SINK)
+        return reply_invented(d, REPLAY_SINK_INO);
+    if (d->ino == REPLAY_SINK_INO)
+        return reply_operand(d, d->step.actions == REPLAY_MOVE_IN);
     if (d->ino != NODE_INO(d->step.parent) || strcmp(d->body, d->step.name) != 0)
         return -ESTALE; /* "." or "..": the inode of a file handle, or its dentry, is not cached */
-    if (d->step.actions & REPLAY_CREATE)
-        return deny_name(d);
+    if (d->step.actions == REPLAY_PROBE)
+        return -EAGAIN;
+    if (d->step.actions & REPLAY_NAME_CHANGES)
+        return falsify_name(d);
+    atomic_store(&f->replay.has_reached_name, true);
     if (S_ISDIR(d->step.type))
         return report(d, d->step.name);
     /* While the file counts as held, a removal after the read also invalidates the new dentry. */
@@ -199,19 +258,29 @@ static int serve_lookup(const struct diverted *d)
     return rc;
 }
 
-/* The dentry has no timeout, so the next use of the name replaces the placeholder. */
-static int serve_create(const struct diverted *d, mode_t type)
+/* Without a LOOKUP, the kernel has used a cached dentry, which it must not move or replace. */
+static int serve_rename(const struct diverted *d)
 {
-    struct replay_state *s = &d->f->replay;
-    uint64_t node = PLACEHOLDER_FIRST + (atomic_load(&s->placeholder) + 1) % PLACEHOLDER_COUNT;
-    atomic_store(&s->placeholder, node);
-    const struct fuse_entry_param entry = {
-        .ino = node, .attr = {.st_ino = node, .st_mode = type, .st_nlink = 1}};
-    fuse_reply_entry(d->fuse, &entry);
+    if (!(d->step.actions & REPLAY_RENAMES) || !atomic_load(&d->f->replay.has_reached_name))
+        return -EAGAIN;
+    fuse_reply_err(d->fuse, 0);
     return 0;
 }
 
 /* ---- dispatch ---- */
+
+static int serve_getattr(const struct diverted *d)
+{
+    struct replay_state *s = &d->f->replay;
+    if (d->ino == REPLAY_SINK_INO || d->ino == atomic_load(&s->placeholder)) {
+        const struct fs_attr attr = invented_attr(d, d->ino);
+        reply_attr(d->fuse, &attr, 0, worker_self()->asked.statx);
+        return 0;
+    }
+    if (d->step.actions & REPLAY_REFRESH && d->ino == NODE_INO(d->step.node))
+        atomic_store(&s->has_reached_name, true);
+    return frontend_cache_is_blocked(d->f, d->ino, 0) ? -EAGAIN : report(d, NULL);
+}
 
 static int serve(const struct diverted *d, uint32_t opcode)
 {
@@ -219,13 +288,16 @@ static int serve(const struct diverted *d, uint32_t opcode)
     case FUSE_LOOKUP:
         return serve_lookup(d);
     case FUSE_GETATTR:
-        return frontend_cache_is_blocked(d->f, d->ino, 0) ? -EAGAIN : report(d, NULL);
+        return serve_getattr(d);
     case FUSE_SETATTR:
         return serve_setattr(d);
     case FUSE_MKNOD:
-        return serve_create(d, S_IFREG);
     case FUSE_MKDIR:
-        return serve_create(d, S_IFDIR);
+        if (d->step.actions != REPLAY_CREATE)
+            return -EAGAIN;
+        return reply_invented(d, atomic_load(&d->f->replay.placeholder));
+    case FUSE_RENAME:
+        return serve_rename(d);
     case FUSE_REMOVEXATTR:
         if (d->ino != NODE_INO(d->step.node))
             return -EAGAIN;
@@ -255,7 +327,7 @@ void replay_serve(fuse_req_t fuse, const struct fuse_in_header *in)
     }
     if (rc == 0)
         return;
-    if (d.step.node)
+    if (d.step.node || d.step.parent)
         atomic_store(&s->refusal, rc);
     /* After any other error of a LOOKUP, the kernel may invalidate the dentry. */
     fuse_reply_err(fuse, in->opcode == FUSE_LOOKUP ? ENOMEM : EINVAL);

@@ -13,4 +13,8 @@
 bool replay_intercept(struct frontend *f, const struct fuse_in_header *in);
 diverted_fn replay_serve;
 
+/* Opens @l to read an entry; @attr is all zeros if there is none. Returns 0, -ESTALE if @parent is
+ * removed, or another -errno if the result is not known yet. Any thread. */
+int replay_look_up(struct look *l, uint64_t parent, const char *name, struct fs_attr *attr);
+
 #endif

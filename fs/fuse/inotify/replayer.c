@@ -2,6 +2,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -16,6 +17,9 @@
 #include "base/libc.h"
 #include "base/privileges.h"
 #include "fs/fuse/tables/replay_state.h"
+
+#define SINK_ENTRY     "x"
+#define REMOVED_SUFFIX " (deleted)"
 
 enum { FILEID_INO64_GEN = 0x81, ROOT_NODE = 1 };
 
@@ -78,10 +82,56 @@ static int enter(int root)
     return checked(close(root));
 }
 
+/* The sink's name in the root is too long for a real entry. Returns a descriptor or -errno. */
+static int open_sink(void)
+{
+    char name[FILE_NAME_MAX + 2] = "";
+    struct statx st;
+    memset(name, '-', FILE_NAME_MAX + 1);
+    int fd = open(name, O_PATH | O_DIRECTORY | O_NOFOLLOW);
+    if (fd < 0)
+        return -errno;
+    if (statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, STATX_INO, &st) == 0 &&
+        st.stx_ino == REPLAY_SINK_INO)
+        return fd;
+    close(fd);
+    return -EXDEV;
+}
+
 static int create(int dir, const struct replay_step *step)
 {
     return checked(S_ISDIR(step->type) ? mkdirat(dir, step->name, REPLAY_MODE)
                                        : mknodat(dir, step->name, S_IFREG | REPLAY_MODE, 0));
+}
+
+static enum replay_dentry classify_dentry(int fd, const char *name)
+{
+    char path[PATH_MAX + 1] = "";
+    const char *slash = readlink(path_of(fd).text, path, PATH_MAX) > 0 ? strrchr(path, '/') : NULL;
+    if (!slash || strcmp(slash + 1, name) == 0)
+        return REPLAY_DENTRY_SAME_NAME;
+    if (strcmp(path, "/") == 0) /* the anonymous dentry that the file handle has created */
+        return REPLAY_DENTRY_NONE;
+    const char *suffix = strrchr(slash, ' ');
+    return suffix && strcmp(suffix, REMOVED_SUFFIX) == 0 ? REPLAY_DENTRY_REMOVED
+                                                         : REPLAY_DENTRY_OTHER_NAME;
+}
+
+/* The daemon refuses the LOOKUP of the creation. Until then, the call has waited for the
+ * directory's lock without the rename mutex, and has dropped a negative dentry of the name. */
+static int probe(int dir, const struct replay_step *step)
+{
+    int rc = create(dir, step);
+    if (rc != -ENOMEM && rc != -EEXIST)
+        return -EAGAIN;
+    if (step->node == 0)
+        return REPLAY_DENTRY_NONE;
+    int fd = open_node(step->node);
+    if (fd < 0) /* the kernel needed a LOOKUP for the inode, or for the parent of a directory */
+        return fd == -ESTALE || fd == -ENOMEM ? REPLAY_DENTRY_NONE : fd;
+    rc = (int)classify_dentry(fd, step->name);
+    close(fd);
+    return rc;
 }
 
 static int touch(int fd, uint32_t actions)
@@ -110,12 +160,18 @@ static int touch_name(int dir, const struct replay_step *step)
     return rc;
 }
 
-static int perform(const struct replay_step *step)
+static int perform(const struct replay_step *step, int sink)
 {
     int rc, fd = open_node(step->parent ? step->parent : step->node);
     if (fd < 0)
         return -ESTALE;
-    if (step->actions & REPLAY_CREATE)
+    if (step->actions == REPLAY_PROBE)
+        rc = probe(fd, step);
+    else if (step->actions == REPLAY_MOVE_OUT)
+        rc = checked(renameat(fd, step->name, sink, SINK_ENTRY));
+    else if (step->actions == REPLAY_MOVE_IN)
+        rc = checked(renameat(sink, SINK_ENTRY, fd, step->name));
+    else if (step->actions == REPLAY_CREATE)
         rc = create(fd, step);
     else if (step->parent)
         rc = touch_name(fd, step);
@@ -140,11 +196,15 @@ int replayer_main(const char *mountpoint, const char *minor)
         prctl(PR_SET_PDEATHSIG, SIGKILL) < 0)
         return EXIT_FAILURE;
     bool is_recognized = false, has_entered = false;
+    int sink = -1;
     struct replay_step step;
     while (recv(REPLAYER_SOCKET, &step, sizeof step, 0) == sizeof step) {
         int rc = -EPROTO;
-        if (has_entered) {
-            rc = perform(&step);
+        if (has_entered && step.actions == REPLAY_OPEN_SINK) {
+            rc = open_sink();
+            sink = rc < 0 ? -1 : rc;
+        } else if (has_entered) {
+            rc = perform(&step, sink);
         } else if (step.actions == REPLAY_HELLO) {
             rc = hello(root);
             is_recognized = rc == 0;

@@ -9,6 +9,8 @@
 
 #include <stdint.h>
 
+#include "fs/fuse/tables/inode_refs.h"
+
 #define REPLAYER_NAME "paxfs-notify"
 
 /* removexattr: every version rejects unknown names in the `system` namespace. */
@@ -19,6 +21,13 @@
 /* mknodat and mkdirat: this mode together with this umask. */
 #define REPLAY_MODE  01052
 #define REPLAY_UMASK 0777
+/* renameat: the sink as one of the directories. Its inode number is in the range of .paxfs, where
+ * every version rejects changes. */
+#define REPLAY_SINK_INO (NODE_INO(UINT64_MAX) - 127)
+
+/* Placeholders have node IDs that no inode has, below those of the files in .paxfs. */
+#define PLACEHOLDER_COUNT (UINT64_C(1) << 24)
+#define PLACEHOLDER_FIRST (NODE_INO(UINT64_MAX) + 1 - 2 * PLACEHOLDER_COUNT)
 
 enum {
     REPLAYER_SOCKET = 3,      /* the descriptor on which the replayer receives its steps */

@@ -68,6 +68,10 @@ int inode_refs_get(struct inode_refs *refs, uint64_t mount, uint64_t ino);
  * was supposed, which may have been wrong: ask the kernel. */
 bool inode_refs_put(struct inode_refs *refs, uint64_t mount, uint64_t node, uint64_t count);
 bool inode_refs_holds(struct inode_refs *refs, uint64_t ino);
+/* Marks @ino until the next reply gives it to the kernel. Marking another inode can also remove the
+ * mark. */
+void inode_refs_mark(struct inode_refs *refs, uint64_t ino);
+bool inode_refs_is_marked(struct inode_refs *refs, uint64_t ino);
 /* Another host has moved the directory @ino out of @parent. */
 void inode_refs_moved(struct inode_refs *refs, uint64_t ino, uint64_t parent);
 struct inode_moves inode_refs_moves(struct inode_refs *refs, uint64_t ino);

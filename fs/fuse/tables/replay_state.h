@@ -12,31 +12,50 @@
 #include "base/limits.h"
 #include "fs/attr.h"
 
-/* The replayer performs the actions of a step in this order. */
+/* A step has one action, or any of the last three, which are performed in this order. */
 enum replay_action {
-    REPLAY_HELLO = 1 << 0,   /* verify that the daemon recognizes the replayer */
-    REPLAY_ENTER = 1 << 1,   /* make the mount the working directory */
-    REPLAY_CREATE = 1 << 2,  /* raise IN_CREATE */
-    REPLAY_REFRESH = 1 << 3, /* update the kernel's attributes and pages */
-    REPLAY_MODIFY = 1 << 4,  /* raise IN_MODIFY */
-    REPLAY_ATTRIB = 1 << 5,  /* raise IN_ATTRIB */
+    REPLAY_HELLO = 1 << 0,     /* verify that the daemon recognizes the replayer */
+    REPLAY_ENTER = 1 << 1,     /* make the mount the working directory */
+    REPLAY_OPEN_SINK = 1 << 2, /* open the other directory of all renames */
+    REPLAY_PROBE = 1 << 3,     /* wait for the lock of `parent`, and find a dentry of `node` */
+    REPLAY_MOVE_OUT = 1 << 4,  /* raise IN_MOVED_FROM */
+    REPLAY_MOVE_IN = 1 << 5,   /* raise IN_MOVED_TO */
+    REPLAY_CREATE = 1 << 6,    /* raise IN_CREATE */
+    REPLAY_REFRESH = 1 << 7,   /* update the kernel's attributes and pages */
+    REPLAY_MODIFY = 1 << 8,    /* raise IN_MODIFY */
+    REPLAY_ATTRIB = 1 << 9,    /* raise IN_ATTRIB */
 };
 
-/* One message to the replayer, whose reply is an int: 0 or -errno. */
+#define REPLAY_RENAMES      (REPLAY_MOVE_OUT | REPLAY_MOVE_IN)
+#define REPLAY_NAME_CHANGES (REPLAY_RENAMES | REPLAY_CREATE)
+
+/* The result of REPLAY_PROBE, which describes the newest dentry of the inode. */
+enum replay_dentry {
+    REPLAY_DENTRY_NONE,
+    REPLAY_DENTRY_REMOVED,
+    REPLAY_DENTRY_OTHER_NAME,
+    REPLAY_DENTRY_SAME_NAME,
+};
+
+/* One message to the replayer, whose reply is an int: -errno if the step has failed. */
 struct replay_step {
     uint32_t actions;
-    uint32_t type;   /* the S_IFMT bits of `node` */
-    uint64_t node;   /* a FUSE node ID */
+    uint32_t type;   /* the S_IFMT bits of the inode that the event describes */
+    uint64_t node;   /* a FUSE node ID; 0: `name` does not exist */
     uint64_t parent; /* the node ID of the directory of `name`; 0: reach `node` by file handle */
     char name[FILE_NAME_MAX + 1];
 };
 
+struct missing_names;
+
 struct replay_state {
     _Atomic pid_t pid;            /* of the replayer; 0: there is none */
-    pthread_mutex_t lock;         /* of `step` */
+    pthread_mutex_t lock;         /* of `step` and `missing` */
     struct replay_step step;      /* all zeros between steps */
     _Atomic int refusal;          /* why a request of the step was refused: 0 or -errno */
-    _Atomic uint64_t placeholder; /* the node ID in the last reply to MKNOD or MKDIR */
+    atomic_bool has_reached_name; /* the daemon has served a request for the step's name or inode */
+    _Atomic uint64_t placeholder; /* the node ID of the inode that the step creates or moves */
+    struct missing_names *missing; /* fs/fuse/inotify/eviction.h; NULL without a replay thread */
     /* The SETATTR reply that the kernel may not have applied yet; `ino` 0: none. */
     struct {
         _Atomic uint64_t ino, slot, until_ns;

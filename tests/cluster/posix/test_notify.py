@@ -9,6 +9,7 @@ from test_incremental import HOT_MIB, outrun_logs, prepare, sizes, write as writ
 from test_posix import errno_of, fresh, kernel, libc, read, write
 
 MODIFY, ATTRIB, CREATE, DELETE_SELF, ISDIR = 0x2, 0x4, 0x100, 0x400, 0x40000000
+MOVED_FROM, MOVED_TO, DELETE = 0x40, 0x80, 0x200
 CHANGES = 0xfce # all events except IN_ACCESS, IN_CLOSE_NOWRITE and IN_OPEN
 KILLS = int(os.environ.get("PAXFS_NOTIFY_KILLS", 12))
 RESERVED_MTIME_NS, RESERVED_MODE = 0x7061786673 * 10**9 + 706178667, 0o1052
@@ -125,11 +126,11 @@ def a_directory_watch_receives_the_documented_events_for_files_of_any_owner(c):
         check(seen == {(MODIFY, "a\nb"), (ATTRIB, "a\nb")}, str(seen))
         write(there + "/d/new", b"2")
         os.rename(there + "/d/new", there + "/a\nb")
-        watch.expect((CREATE, "a\nb"), (MODIFY, "a\nb"))
+        watch.expect((MOVED_TO, "a\nb"), (MODIFY, "a\nb"))
         drain(c, watch)
         os.unlink(there + "/a\nb")
         seen = set(drain(c, watch))
-        check(seen == {(ATTRIB | ISDIR, "")}, str(seen))
+        check(seen == {(MOVED_FROM, "a\nb"), (ATTRIB | ISDIR, "")}, str(seen))
         os.mkdir(here + "/own")
         seen = drain(c, watch)
         check(seen == [(CREATE | ISDIR, "own")], "a local change was replayed: %s" % seen)

@@ -1,0 +1,24 @@
+/* node/notify/notify_missed.h: the changes that a state transfer has skipped.
+ *
+ * The history has no events for them, so they are derived from the difference between the two
+ * stores, in the directories that the kernel holds. They wait in STATE/notify.missed, where they
+ * survive a restart of the daemon. */
+#ifndef NODE_NOTIFY_MISSED_H
+#define NODE_NOTIFY_MISSED_H
+
+#include "node/host/host.h"
+#include "node/notify/notify_queue.h"
+
+struct notify_missed {
+    const char *state_dir;
+    off_t offset; /* the events before it have been queued */
+};
+
+/* Records the changes since @raised, the position of the replay thread. The store of @h has just
+ * replaced @previous, and the store thread is paused. */
+void notify_missed_record(const struct host *h, struct store *previous, struct fs_position raised);
+/* Queues the next recorded events, and empties the file when all are raised. Replay thread. */
+void notify_missed_poll(struct notify_missed *m, struct notify_queue *q);
+void notify_missed_forget(const char *state_dir);
+
+#endif
