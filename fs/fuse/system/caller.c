@@ -4,10 +4,8 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
-#include <pthread.h>
 #include <sched.h>
 #include <signal.h>
-#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -18,7 +16,7 @@
 #include "base/hash.h"
 #include "base/limits.h"
 #include "base/privileges.h"
-#include "base/wait.h"
+#include "fs/fuse/system/caller_memory.h"
 
 #define STATUS_SIZE_MAX   4096
 #define SYSCALL_LOOKS_MAX 100
@@ -39,27 +37,20 @@ static uint64_t number_after(const char *text, const char *name, int base)
 }
 
 /* /proc/THREAD/FILE as text; empty where there is none. */
-static void read_text_at(pid_t thread, const char *file, uint64_t offset, size_t room,
-                         char text[STATUS_SIZE_MAX])
+static void read_text(pid_t thread, const char *file, char text[STATUS_SIZE_MAX])
 {
     char path[48];
-    size_t size = 0;
+    size_t size = 0, room = STATUS_SIZE_MAX - 1;
     ssize_t rc;
     snprintf(path, sizeof(path), "/proc/%d/%s", (int)thread, file);
     uint64_t before = privileges_raise(LOOKING);
     int fd = open(path, O_RDONLY | O_CLOEXEC);
-    while (fd >= 0 && size < room &&
-           (rc = pread(fd, text + size, room - size, (off_t)(offset + size))) > 0)
+    while (fd >= 0 && size < room && (rc = read(fd, text + size, room - size)) > 0)
         size += (size_t)rc;
     if (fd >= 0)
         close(fd);
     privileges_restore(before);
     text[size] = '\0';
-}
-
-static void read_text(pid_t thread, const char *file, char text[STATUS_SIZE_MAX])
-{
-    read_text_at(thread, file, 0, STATUS_SIZE_MAX - 1, text);
 }
 
 /* /proc/THREAD/FILE of any length, to be freed; NULL if it cannot be read. */
@@ -390,91 +381,16 @@ static bool leads_to(const char *path, const char *name)
     return depth > 0;
 }
 
-/* How much can be read of @thread's memory at @address, as far as a path needs it, without a wait
- * for a filesystem that may not answer: this one, or one that an ordinary user serves. Such a wait
- * cannot even be killed. What is no file's will do, and what is on a disk. */
-static size_t readable_at(pid_t thread, uint64_t address)
-{
-    char path[48], line[STATUS_SIZE_MAX + 128];
-    size_t room = 0;
-    snprintf(path, sizeof(path), "/proc/%d/maps", (int)thread);
-    uint64_t before = privileges_raise(LOOKING);
-    FILE *maps = fopen(path, "re");
-    while (maps && room == 0 && fgets(line, sizeof(line), maps)) {
-        uint64_t start, end, inode;
-        unsigned major;
-        if (sscanf(line, "%" SCNx64 "-%" SCNx64 " %*s %*s %x:%*x %" SCNu64, &start, &end, &major,
-                   &inode) != 4 ||
-            end <= address)
-            continue;
-        if (start > address || (inode != 0 && major == 0))
-            break;
-        room = end - address;
-    }
-    if (maps)
-        fclose(maps);
-    privileges_restore(before);
-    return room < STATUS_SIZE_MAX - 1 ? room : STATUS_SIZE_MAX - 1;
-}
-
-/* A mutex with a timeout on CLOCK_MONOTONIC, which musl does not have. */
-static struct {
-    pthread_once_t once;
-    pthread_mutex_t lock;
-    pthread_cond_t ended;
-    bool is_busy, hangs;
-} reading = {.once = PTHREAD_ONCE_INIT, .lock = PTHREAD_MUTEX_INITIALIZER};
-
-static void init_reading(void)
-{
-    wait_init(&reading.ended);
-}
-
-/* Returns false after a timeout, and then immediately until the other thread has finished. */
-static bool begin_reading(void)
-{
-    struct timespec until = wait_deadline(NS_PER_S);
-    pthread_once(&reading.once, init_reading);
-    pthread_mutex_lock(&reading.lock);
-    int rc = 0;
-    while (reading.is_busy && !reading.hangs && rc == 0)
-        rc = wait_until(&reading.ended, &reading.lock, &until);
-    bool begins = !reading.is_busy;
-    reading.is_busy = true;
-    reading.hangs = !begins;
-    pthread_mutex_unlock(&reading.lock);
-    return begins;
-}
-
-static void end_reading(void)
-{
-    pthread_mutex_lock(&reading.lock);
-    reading.is_busy = false;
-    pthread_cond_signal(&reading.ended);
-    pthread_mutex_unlock(&reading.lock);
-}
-
-/* The text at @address of @thread's memory. It can still make us wait, with a fault of its own that
- * holds the list of its mappings: then this thread waits, and no other one follows it there. */
-static void read_memory(pid_t thread, uint64_t address, char text[STATUS_SIZE_MAX])
-{
-    text[0] = '\0';
-    if (!begin_reading())
-        return;
-    read_text_at(thread, "mem", address, readable_at(thread, address), text);
-    end_reading();
-}
-
 /* The kernel has its own copy of the path: a caller that changes it meanwhile deceives us, and
  * gains what it could have had by asking a moment earlier. */
 bool caller_looks_for(pid_t thread, const char *name)
 {
-    char text[STATUS_SIZE_MAX];
+    char text[PATH_MAX];
     struct syscall call = read_syscall(thread, 1);
     int index = path_argument(call.number);
     if (index < 0)
         return false;
-    read_memory(thread, call.arguments[index], text);
+    caller_memory_read(thread, call.arguments[index], text);
     return leads_to(text, name);
 }
 
@@ -488,11 +404,11 @@ bool caller_examines(pid_t thread, const char *dir)
         SYS_lstat,
 #endif
     };
-    char text[STATUS_SIZE_MAX];
+    char text[PATH_MAX];
     struct syscall call = read_syscall(thread, 1);
     if (!is_among(call.number, stats, ARRAY_COUNT(stats)))
         return false;
-    read_memory(thread, call.arguments[path_argument(call.number)], text);
+    caller_memory_read(thread, call.arguments[path_argument(call.number)], text);
     return strcmp(text, dir) == 0 || strcmp(text, strrchr(dir, '/') + 1) == 0;
 }
 
@@ -545,12 +461,12 @@ bool caller_creates(pid_t thread, const char *name)
         {SYS_mkdir, 0},   {SYS_mknod, 0},   {SYS_symlink, 1},   {SYS_link, 1},
 #endif
     };
-    char text[STATUS_SIZE_MAX];
+    char text[PATH_MAX];
     struct syscall call = syscall_of(thread);
     for (size_t i = 0; i < ARRAY_COUNT(calls); i++) {
         if (call.number != calls[i].number)
             continue;
-        read_memory(thread, call.arguments[calls[i].path], text);
+        caller_memory_read(thread, call.arguments[calls[i].path], text);
         for (size_t size = strlen(text); size > 0 && text[size - 1] == '/'; size--)
             text[size - 1] = '\0';
         const char *slash = strrchr(text, '/');

@@ -35,8 +35,8 @@ bool caller_looks_for(pid_t thread, const char *name);
  * component. Also false if that cannot be determined. */
 bool caller_examines(pid_t thread, const char *dir);
 
-/* @thread is in mkdir(), mknod(), symlink() or link(), and the new path ends in @name. May wait for
- * the thread's memory. */
+/* @thread is in mkdir(), mknod(), symlink() or link(), and the new path ends in @name. Can wait
+ * 100 ms for the thread's memory. */
 bool caller_creates(pid_t thread, const char *name);
 /* False only if @thread is known to be in a system call that renames nothing. */
 bool caller_may_rename(pid_t thread);

@@ -1,0 +1,189 @@
+#include "fs/fuse/system/caller_memory.h"
+
+#include <fcntl.h>
+#include <stdatomic.h>
+#include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include <utlist.h>
+
+#include "base/limits.h"
+#include "base/privileges.h"
+#include "base/wait.h"
+
+#define CHECK_NS (25 * NS_PER_MS)
+
+enum { SLEEPING_CHECKS_MAX = 4, ABANDONED_MAX = 256, STATUS_HEAD_SIZE = 256 };
+
+/* Freed by its requester, or by its reader if it is abandoned. */
+struct memory_read {
+    pid_t thread;
+    uint64_t address;
+    _Atomic pid_t reader;
+    char text[PATH_MAX];
+
+    /* Under `lock`. */
+    pthread_cond_t ended;
+    bool has_ended, is_abandoned;
+    pid_t process; /* of `thread`, once the read is abandoned */
+    struct memory_read *next;
+};
+
+static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
+static struct memory_read *abandoned;
+
+/* ---- /proc ---- */
+
+/* @text needs room for @size bytes and a NUL. */
+static void read_proc(pid_t thread, const char *file, uint64_t offset, char *text, size_t size)
+{
+    char path[48];
+    snprintf(path, sizeof path, "/proc/%d/%s", (int)thread, file);
+    int fd = open(path, O_RDONLY | O_CLOEXEC);
+    ssize_t count = fd < 0 ? 0 : pread(fd, text, size, (off_t)offset);
+    if (fd >= 0)
+        close(fd);
+    text[MAX(count, 0)] = '\0';
+}
+
+/* The file `status` does not wait for mmap_lock. */
+static const char *read_status(pid_t thread, const char *field, char head[STATUS_HEAD_SIZE])
+{
+    read_proc(thread, "status", 0, head, STATUS_HEAD_SIZE - 1);
+    const char *line = strstr(head, field);
+    return line ? line + strlen(field) : "";
+}
+
+static pid_t process_of(pid_t thread)
+{
+    char head[STATUS_HEAD_SIZE];
+    return (pid_t)strtol(read_status(thread, "\nTgid:\t", head), NULL, 10);
+}
+
+static bool is_runnable(pid_t thread)
+{
+    char head[STATUS_HEAD_SIZE];
+    return *read_status(thread, "\nState:\t", head) == 'R';
+}
+
+/* @fields: " PERMISSIONS OFFSET MAJOR:MINOR INODE" of a mapping. A page fault on FUSE or a network
+ * filesystem can wait indefinitely, and SIGKILL does not end that wait. */
+static bool is_anonymous_or_on_disk(char *fields)
+{
+    char *rest = strchr(fields + 1, ' ');
+    if (!rest)
+        return false;
+    (void)strtoull(rest, &rest, 16);
+    uint64_t major = strtoull(rest, &rest, 16);
+    rest = strchr(rest, ' ');
+    return major != 0 || (rest && strtoull(rest, NULL, 10) == 0);
+}
+
+/* Returns the number of bytes that are safe to read at the address of @r. */
+static uint64_t readable_size(const struct memory_read *r)
+{
+    char path[48], *line = NULL, *rest;
+    size_t room = 0;
+    uint64_t size = 0, end = 0;
+    snprintf(path, sizeof path, "/proc/%d/maps", (int)r->thread);
+    FILE *maps = fopen(path, "re");
+    if (!maps)
+        return 0;
+    while (end <= r->address && getline(&line, &room, maps) > 0) {
+        uint64_t start = strtoull(line, &rest, 16);
+        end = strtoull(rest + 1, &rest, 16);
+        if (start <= r->address && r->address < end && is_anonymous_or_on_disk(rest))
+            size = end - r->address;
+    }
+    free(line);
+    fclose(maps);
+    return size;
+}
+
+/* ---- the reader ---- */
+
+static void free_read(struct memory_read *r)
+{
+    pthread_cond_destroy(&r->ended);
+    free(r);
+}
+
+static void *reader_main(void *context)
+{
+    struct memory_read *r = context;
+    atomic_store(&r->reader, gettid());
+    uint64_t size = readable_size(r);
+    read_proc(r->thread, "mem", r->address, r->text, MIN(size, sizeof r->text - 1));
+    pthread_mutex_lock(&lock);
+    r->has_ended = true;
+    pthread_cond_signal(&r->ended);
+    if (r->is_abandoned) {
+        LL_DELETE(abandoned, r);
+        free_read(r);
+    }
+    pthread_mutex_unlock(&lock);
+    return NULL;
+}
+
+/* ---- the requester ---- */
+
+static bool may_read(pid_t thread)
+{
+    size_t count = 0;
+    pthread_mutex_lock(&lock);
+    const struct memory_read *r = abandoned;
+    for (pid_t process = r ? process_of(thread) : 0; r && r->process != process; r = r->next)
+        count++;
+    pthread_mutex_unlock(&lock);
+    return !r && count < ABANDONED_MAX;
+}
+
+/* Returns false if it has abandoned @r. Time in which the reader waits for a CPU does not count. */
+static bool await_end(struct memory_read *r)
+{
+    pthread_mutex_lock(&lock);
+    for (int sleeping = 0; !r->has_ended && sleeping < SLEEPING_CHECKS_MAX;) {
+        struct timespec deadline = wait_deadline(CHECK_NS);
+        if (wait_until(&r->ended, &lock, &deadline) != 0 && atomic_load(&r->reader) != 0)
+            sleeping += !is_runnable(atomic_load(&r->reader));
+    }
+    bool has_ended = r->has_ended;
+    if (!has_ended) {
+        r->is_abandoned = true;
+        r->process = process_of(r->thread);
+        LL_PREPEND(abandoned, r);
+    }
+    pthread_mutex_unlock(&lock);
+    return has_ended;
+}
+
+static void read_in_thread(pid_t thread, uint64_t address, char text[PATH_MAX])
+{
+    pthread_t reader;
+    struct memory_read *r = malloc(sizeof *r);
+    if (!r)
+        return;
+    *r = (struct memory_read){.thread = thread, .address = address};
+    wait_init(&r->ended);
+    if (pthread_create(&reader, NULL, reader_main, r) == 0) {
+        pthread_detach(reader);
+        if (!await_end(r))
+            return;
+    }
+    memcpy(text, r->text, sizeof r->text);
+    free_read(r);
+}
+
+void caller_memory_read(pid_t thread, uint64_t address, char text[PATH_MAX])
+{
+    /* The reader inherits the capabilities. */
+    uint64_t before = privileges_raise(PRIVILEGE(CAP_SYS_PTRACE) | PRIVILEGE(CAP_DAC_READ_SEARCH));
+    text[0] = '\0';
+    if (may_read(thread))
+        read_in_thread(thread, address, text);
+    privileges_restore(before);
+}
