@@ -90,15 +90,44 @@ void unlocks_let_go(struct call_lists *l)
     }
 }
 
+static void release_unlocks(struct call *c)
+{
+    if (atomic_exchange(&c->holds_unlocks, false))
+        unlocks_let_go(&c->frontend->calls);
+}
+
+void call_on_applied(struct call *c)
+{
+    atomic_store(&c->is_applied, true);
+    release_unlocks(c);
+}
+
+/* The file of a lock request or a change; 0 if it has none. */
+static uint64_t file_of(const struct call *c)
+{
+    return c->is_lock ? c->u.lock.ino : c->op ? c->u.change.ino : 0;
+}
+
+static void hold_unlocks_for(struct call *c)
+{
+    if (file_of(c))
+        lock_queue_hold(c->frontend, file_of(c));
+    if (c->is_lock)
+        return;
+    unlocks_hold(&c->frontend->calls);
+    atomic_store(&c->holds_unlocks, true);
+    if (atomic_load(&c->is_applied))
+        release_unlocks(c);
+}
+
 void call_unref(struct call *c)
 {
     if (atomic_fetch_sub(&c->refs, 1) != 1)
         return;
     struct frontend *f = c->frontend;
-    if (c->is_abandoned && c->is_lock)
-        lock_queue_release(f, c->u.lock.ino);
-    else if (c->is_abandoned)
-        unlocks_let_go(&f->calls);
+    if (c->is_abandoned && file_of(c))
+        lock_queue_release(f, file_of(c));
+    release_unlocks(c);
     free(c->request.bytes);
     free(c);
     frontend_unref(f);
@@ -166,10 +195,8 @@ static void answer_early(struct call *c, int error)
         c->u.lock.abandoned(c, c->u.lock.epoch);
     } else if (!c->is_certain) {
         c->is_abandoned = c->request.complete != NULL;
-        if (c->is_abandoned && c->is_lock)
-            lock_queue_hold(c->frontend, c->u.lock.ino);
-        else if (c->is_abandoned)
-            unlocks_hold(&c->frontend->calls);
+        if (c->is_abandoned)
+            hold_unlocks_for(c);
         backend->cancel(backend->context, &c->request);
     }
     fuse_reply_err(c->fuse, c->is_certain ? 0 : error);

@@ -66,6 +66,8 @@ struct call {
     bool is_text;       /* of a pseudo file: it waits for no other host, and is not counted */
     bool awaits_cluster; /* a read whose wait only other hosts can end */
     bool is_abandoned;  /* answered before the node has ended it */
+    _Atomic bool holds_unlocks; /* it is counted in calls.abandoned */
+    _Atomic bool is_applied;    /* see call_on_applied() */
     struct call *later; /* the next one that waits as call_submit_unlock() says, or is held */
     struct call_fence fence;
     _Atomic uint32_t refs;
@@ -142,6 +144,9 @@ int request_encode(struct request *r, const struct fs_command *command);
 /* Hand an unlock to the node, once it has ended every change that was answered early: what a
  * process that was killed still had under way must not come after the lock that guarded it. */
 void call_submit_unlock(struct call *c);
+/* The change @c is applied, but its reply waits for a drop of its file's pages. If it is answered
+ * early, only the unlocks of that file wait for it from now on. */
+void call_on_applied(struct call *c);
 /* A change begins, or has ended, that unlocks wait for as for changes that were answered early. */
 void unlocks_hold(struct call_lists *l);
 void unlocks_let_go(struct call_lists *l);

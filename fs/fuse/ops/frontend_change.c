@@ -47,6 +47,16 @@ static void answer_held(struct call *c, const struct fs_outcome *outcome)
     answer_change(c, call_claim(c), 0, outcome);
 }
 
+static bool holds_reply(struct call *c, const struct fs_outcome *outcome)
+{
+    atomic_fetch_add(&c->refs, 1); /* another thread can end a held call immediately */
+    bool is_held = hold_change(c, outcome, answer_held);
+    if (is_held)
+        call_on_applied(c);
+    call_unref(c);
+    return is_held;
+}
+
 /* The cached pages have the data of a write that failed, or that was applied elsewhere. */
 static void drop_written_pages(struct frontend *f, enum change_pages pages, uint64_t ino)
 {
@@ -60,7 +70,7 @@ static void change_complete(struct request *request, int error, const struct fs_
     if (fencing_on_result(c, error, &outcome))
         return;
     bool is_applied = error == 0 && outcome->error == 0;
-    if (is_applied && hold_change(c, outcome, answer_held))
+    if (is_applied && holds_reply(c, outcome))
         return;
     if (!is_applied || outcome->offset != c->u.change.offset)
         drop_written_pages(c->frontend, c->u.change.pages, c->u.change.ino);
