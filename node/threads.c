@@ -253,7 +253,7 @@ static void on_result(void *context, const struct command *command, uint64_t dec
     struct host *h = &n->host;
     uint64_t asked_ns, submitted_ns;
     bool is_asked = clients_since(&h->clients, command, &asked_ns, &submitted_ns);
-    if (clients_on_result(&h->clients, command, decided_ns, result))
+    if (clients_on_result(&h->clients, command, n->slot_announced, decided_ns, result))
         host_wake(h);
     if (is_asked)
         history_on_answered(h->history, n->slot_announced, asked_ns, submitted_ns);

@@ -222,7 +222,7 @@ void frontend_on_ending(struct frontend *f)
 
 bool frontend_cache_is_blocked(struct frontend *f, uint64_t dir, pid_t thread)
 {
-    if (kcache_on_getattr(f->caches.names, dir, thread))
+    if (kcache_on_getattr(f->caches.names, thread))
         frontend_cache_wake(f);
     bool is_blocked = kcache_is_blocked(f->caches.names, dir, clock_now_ns());
     if (is_blocked)

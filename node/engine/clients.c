@@ -679,8 +679,8 @@ static void return_request(struct clients *c, struct numbered *n, const struct f
     end(c, r, 0, outcome);
 }
 
-bool clients_on_result(struct clients *c, const struct command *command, uint64_t decided_ns,
-                       const struct store_applied *result)
+bool clients_on_result(struct clients *c, const struct command *command, uint64_t slot,
+                       uint64_t decided_ns, const struct store_applied *result)
 {
     if (command->sequence == 0)
         return on_session_opened(c, command, result);
@@ -700,6 +700,7 @@ bool clients_on_result(struct clients *c, const struct command *command, uint64_
     bool is_returned = n->request && !again && result->outcome.error == FS_NEEDS_SERVICE;
     if (n->request && !again && !is_returned) {
         ASSERT(result->verdict != SESSION_SETTLED); /* the mark never passed it */
+        n->request->result_slot = slot;
         answer(c, n, decided_ns, &result->outcome);
     }
     pthread_mutex_lock(&c->lock);

@@ -119,8 +119,8 @@ struct command *clients_next(struct clients *c);
 /* Store thread: a command of this node, handed to the store at @decided_ns, was applied. Returns
  * true when clients_next() is worth a call: the session has just opened or ended, or room was made.
  */
-bool clients_on_result(struct clients *c, const struct command *command, uint64_t decided_ns,
-                       const struct store_applied *result);
+bool clients_on_result(struct clients *c, const struct command *command, uint64_t slot,
+                       uint64_t decided_ns, const struct store_applied *result);
 /* A snapshot was installed into @store: the results of the slots that it skipped never come. End
  * what it says was applied, number anew what it says never will be. The store thread, or another
  * while that one is quiet. Calls the wake function. */

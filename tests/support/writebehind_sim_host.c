@@ -224,7 +224,7 @@ void sim_announce(bool is_snapshot)
         if (is_snapshot && s->daemon == sim.daemon) /* the core does not know that it is decided */
             sim_send(s);
         else if (!is_snapshot && s->node == sim.node)
-            (void)clients_on_result(&clients, &command, sim.now_ns, &results[i]);
+            (void)clients_on_result(&clients, &command, 1, sim.now_ns, &results[i]);
     }
     wait_for_readers();
 }

@@ -126,16 +126,29 @@ void kcache_block_all(struct kcache *c, uint64_t now_ns)
     gate_block_all(c, now_ns + DENTRY_NS);
 }
 
-bool kcache_on_getattr(struct kcache *c, uint64_t dir, pid_t thread)
+void kcache_on_own_reply(struct kcache *c, uint64_t slot, pid_t thread)
 {
     if (!atomic_load(&c->has_blocks))
+        return;
+    LOCK_UNTIL_RETURN(c);
+    for (struct block *b = c->blocks; b; b = b->next)
+        if (b->kind == BLOCK_COMMAND && b->is_own && b->slot == slot)
+            b->thread = thread;
+}
+
+bool kcache_on_getattr(struct kcache *c, pid_t thread)
+{
+    if (thread == 0 || !atomic_load(&c->has_blocks))
         return false;
     LOCK_UNTIL_RETURN(c);
-    struct block *b = gate_find(c, BLOCK_WRITE_BEHIND, dir);
-    if (!b || b->thread != thread)
-        return false;
-    bool has_waiters = b->is_due;
-    gate_remove(c, b);
+    bool has_waiters = false;
+    for (struct block *b = c->blocks, *next; b; b = next) {
+        next = b->next;
+        if (b->thread != thread)
+            continue;
+        has_waiters |= b->is_due || b->kind == BLOCK_COMMAND;
+        gate_remove(c, b);
+    }
     return has_waiters;
 }
 
@@ -184,7 +197,7 @@ void kcache_on_notified(struct kcache *c, const struct kcache_notification *n)
         d->granted_ns = 0;
     struct block *b;
     DL_SEARCH_SCALAR(c->blocks, b, id, n->block_id);
-    if (b) /* a write-behind block may have ended in the meantime */
+    if (b) /* its thread may have ended it in the meantime */
         gate_remove(c, b);
 }
 

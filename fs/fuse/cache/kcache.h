@@ -161,9 +161,11 @@ struct kcache_notification {
 bool kcache_is_blocked(struct kcache *c, uint64_t dir, uint64_t now_ns);
 /* Block all directories until every dentry has expired, recorded or not. */
 void kcache_block_all(struct kcache *c, uint64_t now_ns);
-/* @thread requests the attributes of @dir, so the kernel has finished that thread's write-behind
- * change there. Returns true if other requests were waiting for this. */
-bool kcache_on_getattr(struct kcache *c, uint64_t dir, pid_t thread);
+/* The change of @thread has succeeded in @slot, and the kernel is about to get its reply. */
+void kcache_on_own_reply(struct kcache *c, uint64_t slot, pid_t thread);
+/* @thread requests the attributes of a directory, so the kernel has finished that thread's earlier
+ * changes. Returns true if other requests may be waiting for this. */
+bool kcache_on_getattr(struct kcache *c, pid_t thread);
 /* The command in @slot has removed a name. */
 void kcache_on_removed(struct kcache *c, uint64_t slot);
 /* All slots up to @slot are applied. @is_unawaited: the caller of one of this host's commands

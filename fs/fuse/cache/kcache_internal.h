@@ -55,8 +55,8 @@ struct block {
         BLOCK_TIMED,        /* ends only at `until_ns` */
     } kind;
     uint64_t id, dir, slot, until_ns;
-    uint64_t ino; /* the cached target of `name`; 0 if negative or unknown */
-    pid_t thread;
+    uint64_t ino;          /* the cached target of `name`; 0 if negative or unknown */
+    pid_t thread;          /* whose next GETATTR ends the block; 0: none */
     bool is_own, is_alias; /* see struct kcache_change and kcache_invalidate_alias() */
     bool is_stale;         /* the notification must invalidate `name` */
     bool is_listed;        /* BLOCK_CLAIM: the kernel has cached the listing */

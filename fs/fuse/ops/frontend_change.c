@@ -83,6 +83,8 @@ static void change_complete(struct request *request, int error, const struct fs_
         c->frontend->caches.is_unawaited = !is_awaited;
         c->frontend->caches.was_unawaited |= !is_awaited;
     }
+    if (is_applied && is_awaited && request->result_slot)
+        kcache_on_own_reply(c->frontend->caches.names, request->result_slot, c->caller);
     answer_change(c, is_awaited, error, outcome);
 }
 

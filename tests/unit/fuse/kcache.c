@@ -30,7 +30,7 @@ TestSuite(kcache, .init = start, .fini = stop);
 
 static bool is_blocked(uint64_t dir, pid_t asking)
 {
-    (void)kcache_on_getattr(cache, dir, asking);
+    (void)kcache_on_getattr(cache, asking);
     return kcache_is_blocked(cache, dir, now_ns);
 }
 
@@ -338,7 +338,28 @@ Test(kcache, the_writers_next_request_wakes_the_waiters)
     cr_expect(grant_name(DIR, "a", A_FILE));
     remove_write_behind(THREAD, "a");
     cr_expect(is_blocked(DIR, OTHER_THREAD));
-    cr_expect(kcache_on_getattr(cache, DIR, THREAD), "the other thread must be woken");
+    cr_expect(kcache_on_getattr(cache, THREAD), "the other thread must be woken");
+}
+
+/* The next holder of the directory's lock keeps the notification out. */
+Test(kcache, a_request_for_any_directory_ends_the_blocks_of_its_thread)
+{
+    cr_expect(grant_name(DIR, "a", A_FILE));
+    remove_write_behind(THREAD, "a");
+    cr_expect_not(is_blocked(OTHER_DIR, THREAD));
+    cr_expect_not(is_blocked(DIR, OTHER_THREAD));
+    for (uint64_t slot = 2; slot <= 3; slot++) {
+        bool is_own = slot == 2;
+        pass(5000);
+        cr_expect(grant_name(DIR, "a", A_FILE));
+        remove_name(slot, is_own, DIR, "a");
+        kcache_on_own_reply(cache, slot + 1, THREAD);
+        cr_expect(is_blocked(DIR, THREAD) && is_blocked(DIR, 0));
+        kcache_on_own_reply(cache, slot, THREAD);
+        cr_expect(is_blocked(DIR, OTHER_THREAD));
+        cr_expect_eq(kcache_on_getattr(cache, THREAD), is_own);
+        cr_expect_eq(is_blocked(DIR, OTHER_THREAD), !is_own);
+    }
 }
 
 Test(kcache, write_behind_by_two_threads_stops_grants)

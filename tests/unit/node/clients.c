@@ -49,7 +49,7 @@ static void begin(uint64_t node, uint64_t life, uint64_t epoch)
     clients_init(&clients, node, life, no_wake, NULL);
     struct command *open = clients_session_open(&clients);
     struct store_applied result = {.verdict = SESSION_NEW, .outcome = {.epoch = epoch}};
-    cr_assert(clients_on_result(&clients, open, 0, &result));
+    cr_assert(clients_on_result(&clients, open, 1, 0, &result));
     command_unref(open);
 }
 
@@ -68,7 +68,7 @@ TestSuite(clients, .init = setup, .fini = teardown);
 static void apply(const struct command *command, enum session_verdict verdict, uint64_t ino)
 {
     struct store_applied result = {.verdict = verdict, .outcome = {.attr = {.ino = ino}}};
-    clients_on_result(&clients, command, 0, &result);
+    clients_on_result(&clients, command, 1, 0, &result);
 }
 
 Test(clients, submits_nothing_before_its_session_is_open)
@@ -81,7 +81,7 @@ Test(clients, submits_nothing_before_its_session_is_open)
     struct command *other = clients_session_open(&clients);
     clients.life++; /* the open of a former life says nothing about this one */
     struct store_applied result = {.verdict = SESSION_NEW, .outcome = {.epoch = 3}};
-    cr_expect_not(clients_on_result(&clients, other, 0, &result));
+    cr_expect_not(clients_on_result(&clients, other, 1, 0, &result));
     cr_expect_null(clients_next(&clients));
     command_unref(other);
     clients_fail(&clients, -EIO);
@@ -116,7 +116,7 @@ static void find_full(struct ended *e)
     submit(e);
     e->request.patient = true;
     struct command *command = clients_next(&clients);
-    clients_on_result(&clients, command, 0, &full);
+    clients_on_result(&clients, command, 1, 0, &full);
     command_unref(command);
     cr_expect_eq(e->times, 0);
     cr_expect(clients_want_space(&clients));
@@ -179,7 +179,7 @@ static void find_claimed(struct ended *e)
     submit(e);
     e->request.awaits_terms = true;
     struct command *command = clients_next(&clients);
-    cr_expect(clients_on_result(&clients, command, 0, &refused), "the term is to be recalled");
+    cr_expect(clients_on_result(&clients, command, 1, 0, &refused), "the term is to be recalled");
     command_unref(command);
     cr_expect_eq(e->times, 0);
     cr_expect(clients_wait_for_terms(&clients) && clients_wait_for(&clients, TERM) > 0);
@@ -236,7 +236,7 @@ Test(clients, the_nodes_own_changes_hear_of_a_claim)
     struct ended e;
     submit(&e);
     struct command *command = clients_next(&clients);
-    clients_on_result(&clients, command, 0, &refused);
+    clients_on_result(&clients, command, 1, 0, &refused);
     command_unref(command);
     cr_expect(e.times == 1 && e.error == 0);
 }
@@ -254,7 +254,7 @@ static void reopen_life(uint64_t epoch, uint64_t life)
     cr_assert_eq(fs_command_decode(open->bytes, open->size, &decoded), 0);
     cr_expect(decoded.op == FS_SESSION_OPEN && decoded.nonce == life);
     struct store_applied result = {.verdict = SESSION_NEW, .outcome = {.epoch = epoch}};
-    cr_expect(clients_on_result(&clients, open, 0, &result));
+    cr_expect(clients_on_result(&clients, open, 1, 0, &result));
     command_unref(open);
 }
 
@@ -285,10 +285,10 @@ Test(clients, what_is_fenced_is_numbered_anew_in_its_old_order_before_all_that_w
     }
     submit_nth(&e[3], 3);
     struct store_applied fenced = {.verdict = SESSION_FENCED};
-    cr_expect(clients_on_result(&clients, old[2], 0, &fenced), "a new session is needed");
-    clients_on_result(&clients, old[0], 0, &fenced);
-    clients_on_result(&clients, old[1], 0, &fenced);
-    clients_on_result(&clients, old[1], 0, &fenced); /* a repeat */
+    cr_expect(clients_on_result(&clients, old[2], 1, 0, &fenced), "a new session is needed");
+    clients_on_result(&clients, old[0], 1, 0, &fenced);
+    clients_on_result(&clients, old[1], 1, 0, &fenced);
+    clients_on_result(&clients, old[1], 1, 0, &fenced); /* a repeat */
     reopen(4);
     for (uint8_t i = 0; i < 4; i++) {
         expect_next(4, i + 1u, i, &anew[i]);

@@ -50,7 +50,7 @@ static struct command *next(uint64_t sequence)
 static void apply(struct command *command, enum session_verdict verdict, uint64_t ino)
 {
     struct store_applied result = {.verdict = verdict, .outcome = {.attr = {.ino = ino}}};
-    clients_on_result(&clients, command, 0, &result);
+    clients_on_result(&clients, command, 1, 0, &result);
     command_unref(command);
 }
 
@@ -76,7 +76,7 @@ static void setup(void)
     cr_assert(!clients_keep(&clients, &kept, false), "there is no session yet");
     struct store_applied result = {.verdict = SESSION_NEW, .outcome = {.epoch = EPOCH}};
     struct command *open = clients_session_open(&clients);
-    cr_assert(clients_on_result(&clients, open, 0, &result));
+    cr_assert(clients_on_result(&clients, open, 1, 0, &result));
     command_unref(open);
     for (uint64_t i = 0; i < 4; i++) {
         submit(&changes[i], i < 3 ? CALL + i : 0);
@@ -160,7 +160,7 @@ Test(takeover_commands, an_inherited_number_is_not_used_in_a_later_epoch)
     struct command *fenced = next(1);
     struct command *open = clients_session_open(&clients);
     struct store_applied result = {.verdict = SESSION_NEW, .outcome = {.epoch = EPOCH + 1}};
-    cr_assert(clients_on_result(&clients, open, 0, &result));
+    cr_assert(clients_on_result(&clients, open, 1, 0, &result));
     command_unref(open);
     cr_expect(!clients_has_heirs(&clients));
 
