@@ -44,6 +44,7 @@ struct call_fence {
      * pages, and of a resent call, because the previous daemon's closes are not known. */
     uint64_t number;
     bool is_named; /* its command has the service */
+    _Atomic uint16_t named_service; /* that service, for other threads; until then SERVICE_ANY */
     uint64_t held_ns;
     bool are_closes_known;
     _Atomic bool awaits_end; /* it is held until its fence has ended */
@@ -76,6 +77,7 @@ struct call {
             answer_fn *answer;
             uint64_t ino;    /* 0: it changes names */
             uint64_t parent; /* the directory of `name`; 0: there is none */
+            uint64_t new_parent;
             uint64_t offset; /* of a WRITE, as the kernel has it */
             uint64_t removed; /* of an RMDIR or RENAME: renamed_dirs_key() of the name that it
                                  replaces */

@@ -72,10 +72,7 @@ struct worker {
 struct dropper {
     struct work_pool *pool;
     struct queue resumes;
-    _Atomic uint32_t count;   /* of drops that are running or queued, and may need a worker */
-    _Atomic size_t unwritten; /* the unfinished tasks of write_back_all() */
-    bool (*is_wanted)(struct frontend *f, uint64_t ino);
-    void (*on_written_back)(struct frontend *f, uint64_t ino);
+    _Atomic uint32_t count; /* of drops that are running or queued, and may need a worker */
     _Atomic bool is_held_used[KEPT_HELD_MAX];
 };
 

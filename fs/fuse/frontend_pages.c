@@ -151,48 +151,6 @@ void write_back_file(struct frontend *f, uint64_t ino, written_back_fn *done, ui
     start_task(f, ino, (struct task){.attempt = write_back, .done = done, .token = token});
 }
 
-static void end_write_back_task(struct frontend *f)
-{
-    if (atomic_fetch_sub(&f->caches.dropper.unwritten, 1) == 1)
-        f->caches.dropper.on_written_back(f, 0);
-}
-
-static void on_file_written(struct frontend *f, uint64_t ino, uint64_t token)
-{
-    (void)token;
-    f->caches.dropper.on_written_back(f, ino);
-    end_write_back_task(f);
-}
-
-static bool find_dirty_files(struct frontend *f, const struct task *task)
-{
-    (void)task;
-    struct dropper *d = &f->caches.dropper;
-    uint64_t *inos;
-    size_t count;
-    if (inode_refs_list(f->config.inodes, &inos, &count) < 0)
-        return false;
-    for (size_t i = 0; i < count; i++) {
-        if (!pages_may_be_dirty(f->caches.pages, inos[i]) ||
-            (d->is_wanted && !d->is_wanted(f, inos[i])))
-            continue;
-        atomic_fetch_add(&d->unwritten, 1);
-        write_back_file(f, inos[i], on_file_written, 0);
-    }
-    free(inos);
-    end_write_back_task(f);
-    return true;
-}
-
-void write_back_all(struct frontend *f, bool (*is_wanted)(struct frontend *f, uint64_t ino),
-                    void (*done)(struct frontend *f, uint64_t ino))
-{
-    f->caches.dropper.is_wanted = is_wanted;
-    f->caches.dropper.on_written_back = done;
-    atomic_store(&f->caches.dropper.unwritten, 1);
-    start_task(f, 0, (struct task){.attempt = find_dirty_files});
-}
-
 /* ---- sweeps ---- */
 
 void sweep_await_quiet(const struct frontend *f)

@@ -22,11 +22,6 @@ void reply_after_drop(const struct read_op *op, const struct found *found);
 bool has_dirty_pages(const struct read_op *op);
 /* Has the kernel write those pages back, and then calls @resume with a copy of @op. */
 void write_back_first(const struct read_op *op, resume_fn *resume);
-/* Has the kernel write back and drop the pages of every file that may have modified ones. Calls
- * @done after each file, possibly in parallel, and finally with 0. Only one may run at a time.
- * @is_wanted selects the files, unless it is NULL. */
-void write_back_all(struct frontend *f, bool (*is_wanted)(struct frontend *f, uint64_t ino),
-                    void (*done)(struct frontend *f, uint64_t ino));
 typedef void written_back_fn(struct frontend *f, uint64_t ino, uint64_t token);
 /* Has the kernel write back and drop the pages of @ino, and then calls @done in a thread of the
  * pool, unless the mount ends first. Does not wait. */

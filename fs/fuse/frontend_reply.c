@@ -196,6 +196,8 @@ struct fuse_file_info open_file(fuse_req_t fuse, const struct fs_attr *attr, int
                                                                     << HANDLE_NUMBER_BITS};
     file.direct_io = is_direct(f, fuse_req_ctx(fuse)->pid, flags);
     file.keep_cache = pages_on_open(f->caches.pages, attr, flags, !file.direct_io);
+    if ((flags & O_ACCMODE) == O_RDWR)
+        pages_on_mapper(f->caches.pages, attr, opener);
     return file;
 }
 

@@ -24,6 +24,7 @@ struct file {
     uint64_t dropped_slot;        /* the changes up to it need no further drop */
     uint32_t mode, uid, gid;      /* in the last reply that no notification preceded */
     uint32_t readers, mappers;    /* open descriptors: readable, and of these O_RDWR */
+    uint16_t mapper;              /* the service that opened all O_RDWR ones, or 0 */
     pid_t reader;                 /* the last thread that read */
     uint64_t reader_ns, other_reader_ns;
     bool is_inherited; /* descriptors from before a takeover may be open */
@@ -228,6 +229,21 @@ bool pages_on_open(struct page_table *t, const struct fs_attr *attr, int flags, 
         f->is_cached |= is_cached && reads;
     }
     return keeps;
+}
+
+void pages_on_mapper(struct page_table *t, const struct fs_attr *attr, uint16_t service)
+{
+    LOCK_UNTIL_RETURN(t);
+    struct file *f = find_file(t, attr->ino, SKIP);
+    if (f)
+        f->mapper = f->mappers == 1 || f->mapper == service ? service : 0;
+}
+
+uint16_t pages_mapper(struct page_table *t, uint64_t ino)
+{
+    LOCK_UNTIL_RETURN(t);
+    const struct file *f = find_file(t, ino, SKIP);
+    return f && !f->is_inherited ? f->mapper : 0;
 }
 
 void pages_on_release(struct page_table *t, uint64_t ino, int flags)

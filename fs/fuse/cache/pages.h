@@ -65,6 +65,10 @@ void pages_on_forget(struct page_table *t, uint64_t ino);
 void pages_on_fill(struct page_table *t, uint64_t ino, pid_t thread, uint64_t now_ns);
 /* A mapping may hold modified pages that the store lacks. */
 bool pages_may_be_dirty(struct page_table *t, uint64_t ino);
+/* After pages_on_open() with O_RDWR: the descriptor belongs to @service. */
+void pages_on_mapper(struct page_table *t, const struct fs_attr *attr, uint16_t service);
+/* The service of all O_RDWR descriptors of @ino; 0 (SERVICE_ANY) if they may have several. */
+uint16_t pages_mapper(struct page_table *t, uint64_t ino);
 
 enum pages_request {
     PAGES_FOR_READ,    /* a GETATTR before a read, which needs no permissions */

@@ -10,8 +10,7 @@
 #include "base/level.h"
 #include "base/lock_order.h"
 #include "base/log.h"
-#include "fs/fuse/frontend_pages.h"
-#include "fs/fuse/ops/exclusive.h"
+#include "fs/fuse/ops/drain.h"
 #include "fs/fuse/ops/frontend_closes.h"
 #include "fs/fuse/ops/refused_handles.h"
 #include "fs/fuse/system/service.h"
@@ -198,6 +197,7 @@ static void name_service(struct call *c)
         c->fence.service = service;
     command.has_service = c->fence.is_named = true;
     command.service = c->fence.service;
+    atomic_store(&c->fence.named_service, command.service);
     rc = request_encode(&c->request, &command);
     ASSERT(rc == 0); /* the command cannot be submitted otherwise */
     free(bytes);
@@ -369,28 +369,12 @@ static void submit_command(struct frontend *f, const struct fs_command *command)
     f->config.backend.submit(f->config.backend.context, &s->command);
 }
 
-/* ---- the end of a fence, and the drain of an exclusive quota ---- */
-
-static void on_barrier(struct frontend *f, uint64_t ino, uint64_t unused)
-{
-    (void)ino, (void)unused;
-    atomic_fetch_sub(&f->fencing.ending.barriers, 1);
-}
-
-/* The kernel may have queued the WRITE requests of @ino without waiting for them. This runs in the
- * thread that drops pages, which has no descriptor to wake the loop, so it must not submit. */
-static void on_written_back(struct frontend *f, uint64_t ino)
-{
-    if (ino != 0)
-        atomic_fetch_add(&f->fencing.ending.barriers, 1);
-    (void)closes_enqueue(f, ino, 0, on_barrier);
-}
+/* ---- the end of a fence ---- */
 
 static void begin_ending(struct frontend *f)
 {
     struct fence_state *s = &f->fencing;
     struct fence_ending *e = &s->ending;
-    e->services = (struct fences){0};
     pthread_mutex_lock(&s->lock);
     follow_store_locked(f);
     e->epoch = s->epoch;
@@ -399,22 +383,8 @@ static void begin_ending(struct frontend *f)
             (void)fences_add(&e->services, s->own.services[i]);
     }
     pthread_mutex_unlock(&s->lock);
-    if (!exclusive_begin_round(f) && e->services.count == 0)
-        return;
-    e->phase = ENDING_WRITEBACK;
-    atomic_store(&e->barriers, 1);
-    write_back_all(f, e->services.count ? NULL : exclusive_round_covers, on_written_back);
-}
-
-/* Returns true if a call that a fence may have to refuse has been waiting since @since_ns. */
-static bool has_earlier_call(struct call_lists *calls, uint64_t since_ns)
-{
-    LOCK_UNTIL_RETURN(calls);
-    for (const struct call *c = calls->waiting; c && c->since_ns <= since_ns; c = c->next) {
-        if (c->fence.applies && !atomic_load(&c->fence.awaits_end))
-            return true;
-    }
-    return calls->abandoned > 0;
+    if (e->services.count > 0)
+        drain_begin_services(f);
 }
 
 static void submit_end(struct frontend *f, const struct fence_ending *e)
@@ -432,16 +402,10 @@ static void submit_end(struct frontend *f, const struct fence_ending *e)
 static void continue_ending(struct frontend *f)
 {
     struct fence_ending *e = &f->fencing.ending;
-    if (e->phase == ENDING_WRITEBACK && atomic_load(&e->barriers) == 0) {
-        e->phase = ENDING_CALLS;
-        e->since_ns = clock_now_ns();
-    }
-    if (e->phase == ENDING_CALLS && !has_earlier_call(&f->calls, e->since_ns)) {
-        e->phase = ENDING_NONE;
-        exclusive_end_round(f);
-        if (e->services.count > 0)
-            submit_end(f, e);
-    }
+    if (!drain_has_ended_services(f))
+        return;
+    submit_end(f, e);
+    e->services = (struct fences){0};
 }
 
 /* ---- the mount ---- */
@@ -506,15 +470,16 @@ bool fencing_tick(struct frontend *f)
     bool is_expired = has_locks && s->revoked_version && s->epoch == 0;
     pthread_mutex_unlock(&s->lock);
     bool has_stopped = follow_host_fence(f, &own);
+    drain_tick(f);
     if (atomic_load(&s->is_command_pending))
         return has_stopped;
     if (atomic_load(&s->is_new_mount))
         submit_command(f, &(struct fs_command){.op = FS_MOUNTED});
     else if (is_expired) /* any command reopens the session, which protects its locks again */
         submit_command(f, &(struct fs_command){.op = FS_FORGET});
-    else if (s->ending.phase != ENDING_NONE)
+    else if (s->ending.services.count > 0)
         continue_ending(f);
-    else if (own.count > 0 || s->drains.next.count > 0)
+    else if (own.count > 0)
         begin_ending(f);
     return has_stopped;
 }

@@ -184,6 +184,7 @@ static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *
     c->u.change.answer = answer;
     c->u.change.ino = command->ino;
     c->u.change.parent = command->parent;
+    c->u.change.new_parent = command->new_parent;
     c->u.change.offset = command->offset;
     c->u.change.removed = removed_by(command);
     c->u.change.size = (uint32_t)command->size;

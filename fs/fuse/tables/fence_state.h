@@ -24,28 +24,24 @@ struct refused_handles {
     struct refused_handle {
         uint64_t handle;
         uint16_t service;
-    } *list;
+    } * list;
 };
 
-/* The end of the fences whose locks are released. Loop thread, except for `barriers`. */
+/* The end of the fences whose locks are released. Only the loop thread changes it. */
 struct fence_ending {
-    enum { ENDING_NONE, ENDING_WRITEBACK, ENDING_CALLS } phase;
-    struct fences services;
+    struct fences services; /* none: no end is in progress */
     uint64_t epoch;
-    uint64_t since_ns;         /* the calls that began before this time must end first */
-    _Atomic uint32_t barriers; /* unfinished steps of ENDING_WRITEBACK */
 };
 
-/* The directories of the quotas that are drained together (fs/fuse/ops/exclusive.h). */
-struct drain_round {
+enum { DRAINS_MAX = 256 };
+
+/* fs/fuse/ops/drain.h. Only the loop thread changes it, except for `steps`. */
+struct drain {
+    enum { DRAIN_ENDED, DRAIN_REQUESTED, DRAIN_WRITEBACK, DRAIN_CALLS } phase;
+    _Atomic uint32_t steps; /* unfinished steps of DRAIN_WRITEBACK */
+    uint64_t dir;           /* of the quota; 0 for the end of fences */
     uint64_t began_ns;
-    uint32_t count;
-    uint64_t dirs[32];
-};
-
-/* Loop thread. The thread that drops pages reads `current` during ENDING_WRITEBACK. */
-struct drains {
-    struct drain_round next, current, finished;
+    uint64_t written_ns; /* the calls that began before this time must end first */
 };
 
 struct fence_state {
@@ -65,7 +61,7 @@ struct fence_state {
     _Atomic uint64_t closes[FENCE_CLOSE_BUCKETS];
     struct request first_read, command;
     struct fence_ending ending;
-    struct drains drains;
+    struct drain drains[DRAINS_MAX];
     struct refused_handles refused_handles;
 
     pthread_mutex_t lock; /* of the following fields */
