@@ -1,0 +1,209 @@
+"""A call that waits delays no call on another user's files.
+
+The tests measure no time. They require the bystander's call to return while the other call still waits. Most of them
+use a change in a full quota, which waits up to 15 s for the space of a deleted file that a paused host may have open."""
+import contextlib, errno, fcntl, json, mmap, os, signal, threading, time
+
+import outages
+from failovers import scene
+from file_changes import PAGE, libc, map_page, munmap, open_locked, read, store, write
+from harness import check, test, wait_until
+from services import Services
+from test_quotas import error_of, listed, quota
+
+QUOTA_BYTES = 64 << 10
+write_errors = []
+
+
+def waits(c, k, cause):
+    return [w for w in json.loads(outages.paxfs(c, k, "ps", "--json").output)["waits"] if w["cause"] == cause]
+
+
+def threads_in(pid, function):
+    """The number of threads that have @function on their kernel stack."""
+    count = 0
+    for thread in os.listdir("/proc/%d/task" % pid):
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            count += function in read("/proc/%d/task/%s/stack" % (pid, thread))
+    return count
+
+
+def fill_quota(directory):
+    """Returns the descriptor of a deleted file that uses all the room."""
+    fd = os.open(directory + "/temporary", os.O_CREAT | os.O_WRONLY)
+    os.write(fd, b"x" * QUOTA_BYTES)
+    os.unlink(directory + "/temporary")
+    return fd
+
+
+def map_hole(path):
+    fd = os.open(path, os.O_CREAT | os.O_RDWR)
+    os.ftruncate(fd, PAGE)
+    return map_page(fd)
+
+
+class FullQuota:
+    def __init__(self, c, services, k):
+        self.c, self.services, self.k = c, services, k
+        self.paused = min(set(c.running()) - {k, c.leader()})
+        self.full, self.other = c.mnt(self.k, "full"), c.mnt(self.k, "other")
+        self.user, self.bystander = self.process(), self.process()
+        outages.paxfs(c, self.k, "config", "set", "lock-timeout", 120)
+        for directory in self.full, self.other:
+            self.bystander.call(os.mkdir, directory)
+            quota("set", directory, "--bytes", QUOTA_BYTES)
+
+    def process(self):
+        return self.services.new().process()
+
+    def fill(self):
+        self.filler = self.process()
+        self.filler.call(fill_quota, self.c.mnt(self.paused, "full"))
+        outages.paxfs(self.c, self.k, "ahead", "off")
+        outages.stop_daemon(self.c, self.paused)
+        self.bystander.call(write, self.other + "/file", b"x") # outlasts the paused host's lease
+
+    def await_waiting(self, cause="full"):
+        wait_until(lambda: waits(self.c, self.k, cause), 10, "a call waits with the cause " + cause)
+
+    def stall_writeback(self):
+        address = self.user.call(map_hole, self.full + "/mapped")
+        self.fill()
+        self.user.call(store, address)
+        self.user.begin(os.stat, self.full + "/mapped") # st_blocks needs the modified page
+        self.await_waiting()
+
+    def check_still_waiting(self, what):
+        wait_until(lambda: self.user.has_returned() or waits(self.c, self.k, "full"), 10, "the change waits or ends")
+        check(not self.user.has_returned(), what + " has waited for a change in another quota")
+
+
+@contextlib.contextmanager
+def full_quota(c, services, k=1):
+    q = FullQuota(c, services, k)
+    try:
+        yield q
+    finally:
+        c.signal(q.paused, signal.SIGCONT)
+
+
+def begin_writes(descriptors):
+    """Returns when each write has ended or waits for the daemon."""
+    threads = [threading.Thread(target=lambda fd=fd: write_errors.append(error_of(os.write, fd, b"x")))
+               for fd in descriptors]
+    for thread in threads:
+        thread.start()
+    wait_until(lambda: len(write_errors) + threads_in(os.getpid(), b"fuse_") >= len(threads), 10, "all writes begin")
+
+
+def finish_writes():
+    wait_until(lambda: threading.active_count() == 1, 20, "all writes end")
+    return set(write_errors)
+
+
+def open_many(directory, count):
+    return [os.open("%s/%d" % (directory, i), os.O_CREAT | os.O_WRONLY) for i in range(count)]
+
+
+@test()
+def hundreds_of_writers_in_a_full_quota_leave_room_for_other_changes(c):
+    with Services() as services, full_quota(c, services) as q:
+        crowd = q.process()
+        descriptors = crowd.call(open_many, q.full, 600)
+        q.stall_writeback()
+        crowd.call(begin_writes, descriptors)
+        q.bystander.call(os.mkdir, q.other + "/new")
+        q.check_still_waiting("mkdir")
+        c.signal(q.paused, signal.SIGCONT)
+        check(crowd.call(finish_writes) == {errno.EDQUOT}, "a write has not failed with EDQUOT")
+
+
+@test(nodes=1)
+def deletions_elsewhere_do_not_extend_the_wait_for_a_quota(c):
+    """The wait ends after 1 s. A slow machine makes fewer deletions in that time, and 15 s would allow 75."""
+    os.mkdir(c.mnt(1, "full"))
+    quota("set", c.mnt(1, "full"), "--bytes", QUOTA_BYTES)
+    with Services() as services:
+        user, deletions = services.new().process(), 0
+        user.call(fill_quota, c.mnt(1, "full"))
+        user.begin(write, c.mnt(1, "full", "new"), b"x")
+        while not user.has_returned():
+            check(deletions < 40, "the write still waits")
+            write(c.mnt(1, "elsewhere"), b"")
+            os.unlink(c.mnt(1, "elsewhere"))
+            deletions += bool(waits(c, 1, "full"))
+            time.sleep(0.2)
+        check(user.errno() == errno.EDQUOT, "the write has not failed with EDQUOT")
+
+
+@test()
+def a_killed_change_that_waits_for_its_pages_delays_no_unlock_of_another_file(c):
+    with Services() as services, full_quota(c, services) as q:
+        killed = q.process()
+        mapped = killed.call(os.open, q.full + "/mapped", os.O_CREAT | os.O_WRONLY)
+        q.stall_writeback()
+        fd = q.bystander.call(open_locked, q.other + "/file", "flock")
+        killed.begin(os.utime, mapped, (1, 1))
+        wait_until(lambda: any(w["pid"] == killed.pid for w in waits(c, q.k, "kernel")), 10, "utime waits for a drop")
+        killed.kill()
+        wait_until(lambda: all(w["pid"] != killed.pid for w in waits(c, q.k, "kernel")), 10, "utime is interrupted")
+        q.bystander.call(fcntl.flock, fd, fcntl.LOCK_UN)
+        q.check_still_waiting("an unlock")
+
+
+@test()
+def a_quota_is_taken_and_released_while_another_one_drains(c):
+    with Services() as services, full_quota(c, services) as q:
+        q.stall_writeback()
+        q.process().begin(quota, "take", q.full)
+        for verb in "take", "release", "take":
+            quota(verb, q.other)
+        q.check_still_waiting("paxfs quota")
+        check(not listed(c, q.k)["/full"]["exclusive"], "a take has skipped its drain")
+
+
+@test()
+def a_fence_ends_while_the_writeback_of_another_service_waits(c):
+    with scene(c) as s:
+        old = s.owner()
+        with outages.cut(c, s.victim):
+            s.take_over(old)
+        s.await_return()
+        with full_quota(c, s.services, s.victim) as q:
+            q.stall_writeback()
+            s.check_fenced(old.process, "the old owner")
+            old.close()
+            s.check_unfenced(old.process, "the old owner")
+            q.check_still_waiting("the end of a fence")
+
+
+def stat_during_munmap(address, path, pipe):
+    """munmap() holds mmap_lock for reading, and the waiting mmap() keeps further readers out."""
+    def after(step, function, *arguments):
+        os.read(pipe[step], 1)
+        function(*arguments)
+    calls = [(libc.mmap, None, PAGE, mmap.PROT_READ, mmap.MAP_PRIVATE | mmap.MAP_ANONYMOUS, -1, 0),
+             (libc.access, path.encode(), os.R_OK)]
+    for step, call in enumerate(calls):
+        threading.Thread(target=after, args=(step, *call)).start()
+    munmap(address)
+
+
+@test()
+def a_process_with_locked_memory_keeps_no_other_from_the_status_in_an_outage(c):
+    pipes = [os.pipe() for _ in range(2)]
+    with Services() as services:
+        user, bystander = services.new().process(), services.new().process()
+        address = user.call(map_hole, c.mnt(1, "mapped"))
+        user.call(store, address)
+        with outages.cut(c, 1):
+            wait_until(lambda: "no_majority" in outages.reasons(c, 1), 20, "n1 has no quorum")
+            user.begin(stat_during_munmap, address, c.mnt(1, "mapped"), [pipe[0] for pipe in pipes])
+            for pipe, function in zip(pipes, (b"fuse_vma_close", b"vm_mmap_pgoff")):
+                wait_until(lambda: threads_in(user.pid, function), 10, "a thread waits in %s" % function)
+                os.write(pipe[1], b"x")
+            wait_until(lambda: threads_in(user.pid, b"faccessat"), 10, "the path walk waits")
+            bystander.begin(read, c.mnt(1, ".paxfs", "status"))
+            wait_until(bystander.has_returned, 10, "another process reads the status")
+            check(bystander.result() and not user.has_returned(), "the status is empty, or munmap has not waited")
+        user.result()
