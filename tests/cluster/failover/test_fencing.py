@@ -197,7 +197,7 @@ def dirty_pages_do_not_outlast_the_fence(c):
         for old in early:
             old.process.errno()
         s.await_states(None, *early)
-        for old in late: # one at a time, because the end of one fence drops the pages of all files
+        for old in late:
             s.check_fenced(old.process, "the owner of " + old.name)
             mappings[old].store()
             unaffected.store()
