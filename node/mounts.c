@@ -99,6 +99,7 @@ static int start_frontend(struct node *n, const struct mounting *m)
                                      .workers = FUSE_WORKERS,
                                      .kept = h->takeover ? &h->takeover->kept : NULL,
                                      .held = h->takeover ? h->takeover->held : NULL,
+                                     .more_held = h->takeover ? h->takeover->more_held : NULL,
                                      .truncations = h->takeover ? &h->takeover->truncations : NULL,
                                      .is_direct = m->is_direct,
                                      .resumes = !m->request,

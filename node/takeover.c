@@ -52,6 +52,7 @@ void takeover_open(struct node *n, const struct held *held)
     }
     if (device < 0) {
         memset(e, 0, offsetof(struct takeover_state, hints));
+        memset(e->more_held, 0, sizeof e->more_held);
         e->node_id = n->host.config.node_id;
         atomic_store(&e->layout, TAKEOVER_LAYOUT);
     }

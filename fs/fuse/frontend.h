@@ -111,6 +111,7 @@ struct frontend_config {
     struct takeover_mount
         *kept; /* what the next daemon is to know of the mount; NULL: there will be none */
     struct takeover_held *held; /* KEPT_HELD_MAX of them; NULL without `kept` */
+    struct takeover_held *more_held; /* KEPT_MORE_HELD_MAX of them, if `held` is set */
     struct pages_truncations *truncations; /* NULL without `kept` */
     bool is_direct;         /* cache=none: read() bypasses the page cache */
     bool resumes;           /* a former daemon has served this mount, and filled `kept` */

@@ -73,7 +73,7 @@ struct dropper {
     struct work_pool *pool;
     struct queue resumes;
     _Atomic uint32_t count; /* of drops that are running or queued, and may need a worker */
-    _Atomic bool is_held_used[KEPT_HELD_MAX];
+    _Atomic bool is_held_used[KEPT_HELD_MAX + KEPT_MORE_HELD_MAX];
 };
 
 /* The kernel's caches (docs/internals/kernel-cache.md). */

@@ -288,20 +288,28 @@ void write_back_first(const struct read_op *op, resume_fn *resume)
 
 /* ---- changes ---- */
 
+enum { HELD_MAX = KEPT_HELD_MAX + KEPT_MORE_HELD_MAX };
+static_assert(HELD_MAX > (int)WORK_THREADS_MAX, "blocked files must leave room for the others");
+
+static struct takeover_held *held_at(const struct frontend *f, size_t i)
+{
+    return i < KEPT_HELD_MAX ? &f->config.held[i] : &f->config.more_held[i - KEPT_HELD_MAX];
+}
+
 /* The node forgets an outcome when its request completes. If the daemon were killed before the
  * reply, the next one would apply the resent request again. False: there is no room. */
 static bool keep_outcome(struct frontend *f, struct job *job)
 {
-    struct takeover_held *kept = f->config.held;
-    if (!kept || !f->kernel.can_repeat)
+    if (!f->config.held || !f->kernel.can_repeat)
         return true;
-    for (size_t i = 0; i < KEPT_HELD_MAX; i++) {
+    for (size_t i = 0; i < HELD_MAX; i++) {
         if (atomic_exchange(&f->caches.dropper.is_held_used[i], true))
             continue;
         job->is_used = &f->caches.dropper.is_held_used[i];
-        atomic_store(&kept[i].call, 0);
-        kept[i].outcome = job->outcome;
-        atomic_store(&kept[i].call, job->call->request.call);
+        struct takeover_held *kept = held_at(f, i);
+        atomic_store(&kept->call, 0);
+        kept->outcome = job->outcome;
+        atomic_store(&kept->call, job->call->request.call);
         return true;
     }
     return false;
@@ -309,9 +317,9 @@ static bool keep_outcome(struct frontend *f, struct job *job)
 
 const struct fs_outcome *held_outcome(const struct frontend *f, uint64_t call)
 {
-    for (size_t i = 0; f->config.held && i < KEPT_HELD_MAX; i++) {
-        if (atomic_load(&f->config.held[i].call) == call)
-            return &f->config.held[i].outcome;
+    for (size_t i = 0; f->config.held && i < HELD_MAX; i++) {
+        if (atomic_load(&held_at(f, i)->call) == call)
+            return &held_at(f, i)->outcome;
     }
     return NULL;
 }

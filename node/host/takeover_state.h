@@ -58,6 +58,8 @@ struct takeover_state {
     bool has_current_services;
     /* Versions up to 0.12.0 erase this. */
     struct pages_truncations truncations;
+    /* Used while `held` is full. Versions up to 0.13.0 erase this. */
+    struct takeover_held more_held[KEPT_MORE_HELD_MAX];
 };
 
 #endif

@@ -369,8 +369,8 @@ static void pack_bounds(struct buffer *b, const struct host *h)
         {"history", history_size()},
         {"ahead", WRITEBEHIND_MEMORY_MAX}, /* the write-behind buffer */
         {"lent", kcache_size()},           /* notes of what the kernel may use without asking */
-        {"followed",
-         KEPT_HELD_MAX * sizeof(struct takeover_held)}, /* replies that wait for a drop */
+        {"followed", /* replies that wait for a drop */
+         (KEPT_HELD_MAX + KEPT_MORE_HELD_MAX) * sizeof(struct takeover_held)},
         {"watchers", tally_bytes(TALLY_WATCHERS)},
         {"diffs", tally_bytes(TALLY_DIFFS)},
     };

@@ -186,12 +186,56 @@ Test(dropper, no_drop_voids_the_reply_to_a_waiting_getattr)
     close(file);
 }
 
+static void overwrite(uint64_t ino)
+{
+    struct fs_command write = {.op = FS_WRITE, .ino = ino, .data = "new", .data_size = 3};
+    cr_assert_eq(local_backend_apply(backend, &write).error, 0);
+}
+
+static bool is_resident(void *page)
+{
+    unsigned char state;
+    cr_assert_eq(mincore(page, PAGE, &state), 0);
+    return state & 1;
+}
+
+/* The kernel keeps a page locked until its READ has a reply. */
+Test(dropper, a_slow_read_delays_no_drop_of_another_file)
+{
+    char path[256];
+    struct stat other;
+    struct frontend *f = local_backend_frontend(backend);
+    uint64_t due_ns, slow = fill(3);
+    snprintf(path, sizeof path, "%s/other", local_backend_mountpoint(backend));
+    int fd = open(path, O_CREAT | O_RDWR, 0600);
+    cr_assert(write(fd, "old", 3) == 3 && fstat(fd, &other) == 0);
+    char *map = mmap(NULL, PAGE, PROT_READ, MAP_SHARED, fd, 0);
+    cr_assert(map != MAP_FAILED && map[0] == 'o');
+    kernel_drop_pages(&f->inodes, slow, 0, 0);
+    local_backend_stop_reads(backend, true);
+    cr_assert_eq(posix_fadvise(file, 0, PAGE, POSIX_FADV_WILLNEED), 0);
+    local_backend_wait_held(backend, 1);
+    overwrite(slow);
+    while (pages_poll(f->caches.pages, slow, &due_ns))
+        usleep(100);
+    overwrite(other.st_ino);
+    for (int i = 0; i < 30000 && is_resident(map); i++)
+        usleep(1000);
+    cr_expect_not(is_resident(map));
+    cr_expect_gt(atomic_load(&f->caches.dropper.count), 0, "the first drop did not wait");
+    local_backend_hold(backend, false);
+    munmap(map, PAGE);
+    close(fd);
+    close(file);
+}
+
 Test(dropper, the_outcome_of_a_held_write_is_kept_for_the_next_daemon)
 {
-    static struct takeover_held held[KEPT_HELD_MAX];
+    static struct takeover_held held[KEPT_HELD_MAX], more_held[KEPT_MORE_HELD_MAX];
     char byte;
     struct frontend *f = local_backend_frontend(backend);
     f->config.held = held;
+    f->config.more_held = more_held;
     f->kernel.can_repeat = true;
     (void)fill(3);
     cr_assert_eq(pread(file, &byte, 1, 0), 1);
