@@ -14,16 +14,18 @@
 #define SHORT_WAIT_NS (50 * NS_PER_MS)  /* for invalidations, and for a call that uses a name */
 #define NEXT_POLL_NS  (200 * NS_PER_MS) /* by then, later change events have normally been added */
 #define LONG_WAIT_NS  NS_PER_S          /* for any other obstacle */
+#define RETRIES_NS    (10 * NS_PER_MS)  /* for one pass over the deferred jobs */
 #define RETRY_NS_MAX  (30 * NS_PER_S)
 /* A name can stay in use forever, and a restart must not repeat all events since its arrival. */
 #define IN_USE_REPEAT_NS (60 * NS_PER_S)
 #define ALL_NAMES        UINT64_MAX /* the parent in the key of a job of removals and arrivals */
 
-enum { BATCH_MAX = 256, DEFERRED_MAX = 65536 };
+enum { BATCH_MAX = 256, DEFERRED_MAX = 65536, IN_USE_MAX = 4096 };
 
 struct job_item {
     struct job_item *prev, *next;
     struct replay_item item;
+    bool is_announced; /* an arrival that was raised before the removals of its job */
 };
 
 struct job_key {
@@ -113,6 +115,7 @@ static void add_item(struct notify_job *job, const struct replay_item *item)
     } else if (job->key.parent != ALL_NAMES) {
         i->item.actions |= item->actions;
     }
+    i->is_announced = false;
 }
 
 static void remove_item(struct notify_job *job, struct job_item *i)
@@ -233,6 +236,14 @@ static bool has_removal(const struct notify_job *job)
     return false;
 }
 
+/* Raises each arrival once, and keeps it for the time after the removals. */
+static void announce_arrivals(struct notify_queue *q, struct notify_job *job)
+{
+    for (struct job_item *i = job->items; i; i = i->next)
+        if (!is_removal(&i->item) && !i->is_announced)
+            i->is_announced = replay_arrival(q->replay, &i->item) == 0;
+}
+
 /* Removals go first. A directory has the same watch descriptor under both names, so a recursive
  * watcher would otherwise cancel the watch that it has just added. */
 static int raise_names(struct notify_queue *q, struct notify_job *job, uint64_t age_ns)
@@ -240,17 +251,27 @@ static int raise_names(struct notify_queue *q, struct notify_job *job, uint64_t 
     int removed = has_removal(job) ? prepare_arrivals(q, job, age_ns) : 0;
     if (removed == 0)
         removed = raise_half(q, job, true);
-    if (removed < 0 && age_ns < LONG_WAIT_NS)
-        return removed;
-    int arrived = raise_half(q, job, false);
-    return arrived < 0 ? arrived : removed;
+    if (removed == 0)
+        return raise_half(q, job, false);
+    if (age_ns >= LONG_WAIT_NS)
+        announce_arrivals(q, job);
+    return removed;
+}
+
+static bool awaits_invalidation(struct notify_queue *q, const struct notify_job *job,
+                                uint64_t age_ns)
+{
+    for (const struct job_item *i = job->items; i; i = i->next) {
+        if (age_ns < (is_removal(&i->item) ? LONG_WAIT_NS : SHORT_WAIT_NS) &&
+            replay_is_invalidating(q->replay, i->item.parent))
+            return true;
+    }
+    return false;
 }
 
 static int attempt(struct notify_queue *q, struct notify_job *job, uint64_t age_ns)
 {
-    bool may_delete_self = has_removal(job) && replay_may_be_watched(q->replay, job->key.ino);
-    if (age_ns < (may_delete_self ? LONG_WAIT_NS : SHORT_WAIT_NS) &&
-        replay_is_invalidating(q->replay))
+    if (awaits_invalidation(q, job, age_ns))
         return -EAGAIN;
     if (job->key.parent == ALL_NAMES)
         return raise_names(q, job, age_ns);
@@ -281,17 +302,17 @@ static void finish_attempt(struct notify_queue *q, struct notify_job *job, int r
         set_in_use(q, job, true);
 }
 
-/* Returns false if it has stopped before the end of @list. */
-static bool attempt_list(struct notify_queue *q, struct notify_jobs *list)
+/* Returns true if a job has finished. */
+static bool attempt_list(struct notify_queue *q, struct notify_jobs *list, uint64_t limit_ns)
 {
-    uint64_t limit = q->raised + BATCH_MAX, now_ns = clock_now_ns();
+    uint64_t before = q->raised, now_ns = clock_now_ns();
     struct notify_job *job = list->first;
-    while (job && q->raised < limit) {
+    while (job && q->raised < before + BATCH_MAX) {
         if (job->due_ns > now_ns) {
             job = job->next;
             continue;
         }
-        if (replay_start(q->replay) <= 0)
+        if (clock_now_ns() - now_ns > limit_ns || replay_start(q->replay) <= 0)
             break;
         if (job->since_ns == 0)
             job->since_ns = clock_now_ns();
@@ -302,7 +323,20 @@ static bool attempt_list(struct notify_queue *q, struct notify_jobs *list)
         finish_attempt(q, job, rc, age_ns);
         job = next;
     }
-    return job == NULL;
+    return q->raised > before;
+}
+
+static void limit_deferred(struct notify_queue *q)
+{
+    for (struct notify_job *job = q->deferred.first, *next; job && q->in_use > IN_USE_MAX;
+         job = next) {
+        next = job->next;
+        if (job->is_in_use)
+            remove_job(q, job);
+    }
+    /* The newest jobs go, so the IN_ATTRIB of their directory normally stays. */
+    while (q->deferred.first && q->deferred.items > DEFERRED_MAX)
+        remove_job(q, q->deferred.first->prev);
 }
 
 bool notify_queue_raise(struct notify_queue *q)
@@ -310,12 +344,10 @@ bool notify_queue_raise(struct notify_queue *q)
     uint64_t before = q->raised;
     while (q->rescan_count > 0 && q->active.items < BATCH_MAX)
         notify_queue_add(q, q->rescan[--q->rescan_count], 0, NOTIFY_NO_NAME, REPLAY_ATTRIB);
-    (void)attempt_list(q, &q->active);
-    if (clock_now_ns() >= q->retry_ns && attempt_list(q, &q->deferred))
+    (void)attempt_list(q, &q->active, UINT64_MAX);
+    if (clock_now_ns() >= q->retry_ns && !attempt_list(q, &q->deferred, RETRIES_NS))
         q->retry_ns = clock_now_ns() + SHORT_WAIT_NS;
-    /* The newest jobs go, so the IN_ATTRIB of their directory normally stays. */
-    while (q->deferred.items > DEFERRED_MAX)
-        remove_job(q, q->deferred.first->prev);
+    limit_deferred(q);
     return q->raised > before;
 }
 

@@ -14,9 +14,10 @@ void replay_set_arrivals(struct replay *r, struct replay_arrivals arrivals)
     r->arrivals = arrivals;
 }
 
-bool replay_is_invalidating(struct replay *r)
+bool replay_is_invalidating(struct replay *r, uint64_t dir)
 {
-    return notify_is_busy(r->frontend->inodes.notify);
+    struct notify *n = r->frontend->inodes.notify;
+    return dir ? notify_is_pending(n, dir) : notify_is_busy(n);
 }
 
 bool replay_may_be_watched(struct replay *r, uint64_t ino)
@@ -175,8 +176,7 @@ int replay_removal(struct replay *r, struct replay_item *item, struct fs_attr *s
     int rc = read_name(r, item, successor);
     if (rc < 0)
         return rc;
-    bool has_directory = S_ISDIR(item->type) || S_ISDIR(successor->mode);
-    if (successor->ino == item->ino || (successor->ino && !has_directory))
+    if (successor->ino && !S_ISDIR(item->type) && !S_ISDIR(successor->mode))
         return -ENOENT;
     rc = vacate(r, item, successor);
     return rc < 0 ? rc : change_name(r, item, successor->ino);

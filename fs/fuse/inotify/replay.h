@@ -40,9 +40,9 @@ void replay_sleep(struct replay *r, int ms);
 bool replay_may_be_watched(struct replay *r, uint64_t ino);
 /* Lists all such inodes, as inode_refs_list() does. */
 int replay_list_watchable(struct replay *r, uint64_t **inos, size_t *count);
-/* Returns true while invalidations are queued. FUSE_NOTIFY_DELETE raises IN_DELETE_SELF only if no
- * lookup has removed the dentry before it. */
-bool replay_is_invalidating(struct replay *r);
+/* Returns true while invalidations are queued for @dir, or for any inode if it is 0.
+ * FUSE_NOTIFY_DELETE raises IN_DELETE_SELF only if no lookup has removed the dentry before it. */
+bool replay_is_invalidating(struct replay *r, uint64_t dir);
 
 /* The directories whose arrival is about to be raised. Other events do not look up their new names,
  * because the dentry could prevent the arrival. */
