@@ -19,10 +19,10 @@ static const char usage[] =
     "usage: paxfs notify [--state DIR|MNT] [--json]          show the setting and its state\n"
     "       paxfs notify on|off [--state DIR|MNT] [--json]   change it for this host\n"
     "on: programs on this host receive inotify events for the changes of other hosts: CREATE,\n"
-    "MODIFY, ATTRIB and DELETE_SELF. A removal raises ATTRIB on its directory, and a file that is\n"
-    "renamed into place appears as created and modified. DELETE, MOVED_FROM, MOVED_TO and\n"
-    "CLOSE_WRITE are not raised. The daemon must run as root. It may be restarted, without\n"
-    "unmounting, to obtain the necessary capabilities.\n"
+    "MODIFY, ATTRIB, MOVED_FROM, MOVED_TO and DELETE_SELF. A removal raises MOVED_FROM. A rename\n"
+    "raises MOVED_FROM and then MOVED_TO, or CREATE for a directory. DELETE and CLOSE_WRITE are\n"
+    "not raised. The daemon must run as root. It may be restarted, without unmounting, to obtain\n"
+    "the necessary capabilities.\n"
     "off (default): inotify reports only this host's changes, and the deletion of a watched file.\n"
     "Exit code: 0, or 1 if the setting is on but cannot take effect.\n";
 

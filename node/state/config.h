@@ -19,7 +19,7 @@
  *   http        where `paxfsd --http` put metrics and the status page (node/report/http.h)
  *   reads       "majority", where `paxfsd --reads` chose that. A file of its own: earlier versions
  *               refuse a key in `config` that they do not know
- *   notify, notify.position  the setting and progress of `paxfs notify` (node/notify/notifier.h)
+ *   notify, notify.*  the setting and progress of `paxfs notify` (node/notify/notifier.h)
  *   mountpoints directories that paxfs made or guards (mount-helper/mountpoint.h)
  *   mount-options  the options of the last mount (mount-helper/kept_options.h)
  *   admin.sock  admin requests (rpc/admin.h)
