@@ -21,6 +21,7 @@ enum { BATCH_MAX = 16384 };
 
 /* One event in the file. */
 struct record {
+    uint64_t end; /* the last slot of the state transfer */
     uint64_t ino, parent;
     uint32_t kind, type;
     char name[FILE_NAME_MAX + 1];
@@ -46,12 +47,30 @@ void notify_missed_forget(const char *state_dir)
     (void)unlink(missed_path(state_dir, path));
 }
 
+struct fs_position notify_missed_end(const char *state_dir)
+{
+    char path[PATH_MAX];
+    struct record r;
+    int fd = open(missed_path(state_dir, path), O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return (struct fs_position){0};
+    off_t count = lseek(fd, 0, SEEK_END) / (off_t)sizeof r;
+    bool has_record =
+        count > 0 && pread(fd, &r, sizeof r, (count - 1) * (off_t)sizeof r) == sizeof r;
+    close(fd);
+    return has_record ? fs_position_after_slot(r.end) : (struct fs_position){0};
+}
+
 /* ---- recording ---- */
 
 static void append(const struct comparison *c, enum fs_event_kind kind, uint64_t ino, uint32_t type,
                    struct fs_event_name name)
 {
-    struct record record = {.ino = ino, .parent = name.parent, .kind = kind, .type = type};
+    struct record record = {.end = store_applied(c->host->store),
+                            .ino = ino,
+                            .parent = name.parent,
+                            .kind = kind,
+                            .type = type};
     memcpy(record.name, name.text, name.size);
     (void)fwrite(&record, sizeof record, 1, c->file); /* the caller checks ferror() */
 }
@@ -167,10 +186,15 @@ static FILE *open_to_append(const char *state_dir)
 
 void notify_missed_record(const struct host *h, struct store *previous, struct fs_position raised)
 {
+    const struct fs_position recorded = notify_missed_end(h->state_dir);
+    if (fs_position_is_before(raised, recorded))
+        raised = recorded;
     struct comparison c = {.host = h, .file = open_to_append(h->state_dir), .slot = raised.slot};
     int rc = -errno;
     if (c.file) {
         rc = append_all(&c, previous, raised);
+        /* The end must be recorded even without a difference. */
+        append(&c, FS_EVENT_ATTRIB, FS_ROOT_INO, S_IFDIR, (struct fs_event_name){.text = ""});
         if (fflush(c.file) != 0 || ferror(c.file))
             rc = -EIO;
         (void)flock(fileno(c.file), LOCK_UN);
@@ -182,7 +206,8 @@ void notify_missed_record(const struct host *h, struct store *previous, struct f
 
 /* ---- reading ---- */
 
-static void queue_batch(struct notify_missed *m, struct notify_queue *q, int fd)
+/* Returns false if no event was left. */
+static bool queue_batch(struct notify_missed *m, struct notify_queue *q, int fd)
 {
     struct record r;
     int count = 0;
@@ -196,20 +221,25 @@ static void queue_batch(struct notify_missed *m, struct notify_queue *q, int fd)
         notify_events_add(q, &e, NULL);
         m->offset += (off_t)sizeof r;
     }
-    if (count == 0 && m->offset > 0 &&
-        !fs_position_is_before(notify_queue_position(q, MISSED_POSITION), MISSED_POSITION) &&
-        ftruncate(fd, 0) == 0)
-        m->offset = 0;
+    return count > 0;
 }
 
-void notify_missed_poll(struct notify_missed *m, struct notify_queue *q)
+static bool is_finished(const struct notify_missed *m, const struct notify_queue *q,
+                        struct fs_position saved)
+{
+    return m->offset > 0 &&
+           !fs_position_is_before(notify_queue_position(q, saved), notify_missed_end(m->state_dir));
+}
+
+void notify_missed_poll(struct notify_missed *m, struct notify_queue *q, struct fs_position saved)
 {
     char path[PATH_MAX];
     int fd = open(missed_path(m->state_dir, path), O_RDWR | O_CLOEXEC);
     if (fd < 0)
         return;
-    if (flock(fd, LOCK_EX | LOCK_NB) == 0)
-        queue_batch(m, q, fd);
+    if (flock(fd, LOCK_EX | LOCK_NB) == 0 && !queue_batch(m, q, fd) && is_finished(m, q, saved) &&
+        ftruncate(fd, 0) == 0)
+        m->offset = 0;
     (void)flock(fd, LOCK_UN);
     close(fd);
 }

@@ -27,6 +27,10 @@ struct run {
     struct watch_reader *reader;
     struct notify_missed missed;
     uint64_t poll_ns, start_ns; /* the earliest times to poll, and to start the replayer */
+    bool has_gap;               /* the last poll has skipped events */
+    /* An installation reads the saved position, which therefore stays before a gap until the
+     * skipped changes are recorded or a later slot is applied. */
+    struct fs_position gap_end;
     int position_fd;
     struct fs_position saved;
 };
@@ -71,7 +75,7 @@ void notify_thread_on_install(const struct host *h, struct store *previous)
 static void save_position(struct run *r, struct fs_position position)
 {
     const uint64_t words[2] = {position.slot, position.index};
-    if (fs_position_is_before(r->saved, position) &&
+    if (fs_position_is_before(r->saved, position) && fs_position_is_before(r->gap_end, position) &&
         pwrite(r->position_fd, words, sizeof words, 0) == sizeof words)
         r->saved = position;
 }
@@ -101,8 +105,43 @@ static bool on_event(void *context, const struct fs_event *e)
 
 static void on_reset(void *context, struct fs_position position)
 {
-    (void)position;
-    notify_queue_reset(&((struct run *)context)->queue);
+    struct run *r = context;
+    r->gap_end = position;
+    r->has_gap = true;
+    notify_queue_reset(&r->queue);
+}
+
+/* Without memory, the previous reader stays. */
+static void read_from(struct run *r, struct fs_position position)
+{
+    const struct host *h = r->thread->host;
+    const struct watch_reader_callbacks callbacks = {.context = r,
+                                                     .on_event = on_event,
+                                                     .on_reset = on_reset,
+                                                     .is_cancelled =
+                                                         replay_stopping(r->thread->replay)};
+    struct watch_reader *reader = watch_reader_new(h->watch_log, h->store, position, &callbacks);
+    if (!reader)
+        return;
+    watch_reader_free(r->reader);
+    r->reader = reader;
+}
+
+/* After a gap, the reader skips to the present. The history has the events since a state transfer,
+ * however, so the thread goes back to them. */
+static void poll_events(struct run *r)
+{
+    const struct fs_position before = watch_reader_position(r->reader);
+    if (r->missed.offset > 0)
+        r->gap_end = (struct fs_position){0};
+    save_position(r, notify_queue_position(&r->queue, before));
+    notify_missed_poll(&r->missed, &r->queue, r->saved);
+    r->has_gap = false;
+    int ms = watch_reader_poll(r->reader);
+    r->poll_ns = clock_now_ns() + (uint64_t)ms * NS_PER_MS;
+    const struct fs_position end = r->has_gap ? notify_missed_end(r->missed.state_dir) : before;
+    if (fs_position_is_before(before, end))
+        read_from(r, end);
 }
 
 static bool start_replayer(struct run *r)
@@ -121,12 +160,8 @@ static int work(struct run *r)
 {
     if (!start_replayer(r))
         return IDLE_MS;
-    if (clock_now_ns() >= r->poll_ns && r->queue.active.items < QUEUED_MAX) {
-        save_position(r, notify_queue_position(&r->queue, watch_reader_position(r->reader)));
-        notify_missed_poll(&r->missed, &r->queue);
-        int ms = watch_reader_poll(r->reader);
-        r->poll_ns = clock_now_ns() + (uint64_t)ms * NS_PER_MS;
-    }
+    if (clock_now_ns() >= r->poll_ns && r->queue.active.items < QUEUED_MAX)
+        poll_events(r);
     atomic_store(&r->thread->queued, notify_queue_count(&r->queue));
     bool has_progress = notify_queue_raise(&r->queue);
     size_t count = notify_queue_count(&r->queue);
@@ -148,9 +183,7 @@ static void *thread_main(void *context)
                     .node_id = t->host->config.node_id,
                     .missed = {.state_dir = t->host->state_dir}};
     notify_queue_init(&r.queue, t->replay, atomic_load(&t->raised));
-    const struct watch_reader_callbacks callbacks = {
-        .context = &r, .on_event = on_event, .on_reset = on_reset, .is_cancelled = stopping};
-    r.reader = watch_reader_new(t->host->watch_log, t->host->store, first_position(&r), &callbacks);
+    read_from(&r, first_position(&r));
     while (r.reader && !atomic_load(stopping) && !atomic_load(&t->is_cancelled))
         replay_sleep(t->replay, work(&r));
     if (r.reader)

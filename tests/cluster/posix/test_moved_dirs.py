@@ -170,8 +170,8 @@ def the_former_parent_of_a_directory_is_found_inside_it(c):
 
 
 @contextlib.contextmanager
-def inode_locked(pool, fd):
-    """Holds the kernel's lock of the directory @fd, with a listing that waits for a page of its buffer."""
+def inode_locked(pool, fd, call=libc.getdents64):
+    """Holds the kernel's lock of @fd, with a listing or another @call that waits for a page of its buffer."""
     if not os.path.exists("/dev/userfaultfd"):
         skip("needs /dev/userfaultfd (Linux 6.1)")
     page = mmap.mmap(-1, mmap.PAGESIZE, mmap.MAP_PRIVATE)
@@ -181,7 +181,7 @@ def inode_locked(pool, fd):
     try:
         fcntl.ioctl(faults, UFFDIO_API, struct.pack("3Q", UFFD_API, 0, 0))
         fcntl.ioctl(faults, UFFDIO_REGISTER, struct.pack("4Q", address, len(page), MODE_MISSING, 0))
-        listing = pool.submit(libc.getdents64, fd, ctypes.c_void_p(address), ctypes.c_size_t(len(page)))
+        listing = pool.submit(call, fd, ctypes.c_void_p(address), ctypes.c_size_t(len(page)))
         wait_until(lambda: select.select([faults], [], [], 0)[0], 10, "the listing waits for its buffer")
         yield
     finally:

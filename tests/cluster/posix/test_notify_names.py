@@ -1,0 +1,426 @@
+"""`paxfs notify`: the events that node 1 raises for the removals and renames of node 2.
+
+PAXFS_SEED=N reproduces the random changes, and PAXFS_NOTIFY_ROUNDS sets their amount."""
+import concurrent.futures, contextlib, ctypes, errno, itertools, os, random, select, shutil, signal, struct
+import subprocess, time
+
+from harness import BIN, PAXFS, Failed, check, detach, note, run, skip, test, wait_until
+from test_compat import NINTH, Installation, released_programs
+from test_incremental import HOT_MIB, outrun_logs, prepare, sizes, write as write_mib
+from test_moved_dirs import inode_locked, opened
+from test_notify import (ATTRIB, CREATE, DELETE, DELETE_SELF, ISDIR, MODIFY, MOVED_FROM, MOVED_TO, Watch, await_active,
+                         drain, notify, paused_replayer, repeating, state_of, watched_dir)
+from test_posix import errno_of, kernel, libc, read, write
+
+ARRIVAL, REMOVAL, OVERFLOW, ONLYDIR = CREATE | MOVED_TO, DELETE | MOVED_FROM, 0x4000, 0x1000000
+ROUNDS = int(os.environ.get("PAXFS_NOTIFY_ROUNDS", 8))
+SINK_NAME = "-" * 256
+
+
+def need_eviction():
+    if kernel() < (6, 18):
+        skip("needs FUSE_NOTIFY_PRUNE (Linux 6.18)")
+
+
+def make(top, *names):
+    """Creates files, and directories for the names that end with a slash."""
+    for name in names:
+        os.makedirs(os.path.dirname(top + "/" + name), exist_ok=True)
+        if not name.endswith("/"):
+            write(top + "/" + name, name.encode())
+
+
+def move(top, *names):
+    """Renames the first name to the second, that one to the third, and so on."""
+    for old, new in zip(names, names[1:]):
+        os.rename(top + "/" + old, top + "/" + new)
+
+
+def exchange(a, b):
+    if libc.renameat2(-100, os.fsencode(a), -100, os.fsencode(b), 2) < 0:
+        raise OSError(ctypes.get_errno(), "cannot exchange", a)
+
+
+def tree(top):
+    """The paths below @top; those of directories end with a slash."""
+    return {os.path.relpath(os.path.join(parent, name), top) + end for parent, directories, files in os.walk(top)
+            for names, end in ((directories, "/"), (files, "")) for name in names}
+
+
+class Index(contextlib.AbstractContextManager):
+    """Follows a tree by the names in its events. Lists a directory only when it arrives, and only a removal of
+    the right type takes a name out."""
+
+    def __init__(self, top):
+        self.top, self.fd = top, libc.inotify_init1(os.O_NONBLOCK)
+        self.paths, self.watches, self.history = set(), {}, []
+        self.enter("")
+
+    def __exit__(self, *_):
+        os.close(self.fd)
+
+    def enter(self, path):
+        with contextlib.suppress(FileNotFoundError, NotADirectoryError), opened(self.top + "/" + path) as fd:
+            watch = libc.inotify_add_watch(self.fd, b"/proc/self/fd/%d" % fd, ARRIVAL | REMOVAL | ONLYDIR)
+            self.watches[watch] = path
+            for entry in list(os.scandir(fd)):
+                self.add(path + entry.name + "/" * entry.is_dir(follow_symlinks=False))
+
+    def add(self, path):
+        self.paths.add(path)
+        if path.endswith("/"):
+            self.enter(path)
+
+    def remove(self, path):
+        self.paths.discard(path)
+        if path.endswith("/"):
+            self.paths = {other for other in self.paths if not other.startswith(path)}
+            for watch in [watch for watch, other in self.watches.items() if other.startswith(path)]:
+                libc.inotify_rm_watch(self.fd, watch)
+                del self.watches[watch]
+
+    def poll(self):
+        while select.select([self.fd], [], [], 0)[0]:
+            data = os.read(self.fd, 65536)
+            while data:
+                watch, mask, _, size = struct.unpack_from("iIII", data)
+                name, data = os.fsdecode(data[16:16 + size].rstrip(b"\0")), data[16 + size:]
+                check(not mask & OVERFLOW, "the inotify queue has overflowed")
+                if name and watch in self.watches:
+                    path = self.watches[watch] + name + "/" * bool(mask & ISDIR)
+                    self.history.append(("+" if mask & ARRIVAL else "-") + path)
+                    (self.add if mask & ARRIVAL else self.remove)(path)
+        return self.paths
+
+    def expect(self, c, expected):
+        """The index must have the paths @expected when no event is left."""
+        with Watch(self.top) as watch:
+            drain(c, watch)
+        with contextlib.suppress(Failed):
+            wait_until(lambda: self.poll() == expected and notify(c)["queued"] == 0 and self.poll() == expected, 30, "")
+        check(self.paths == expected, "the index keeps %s and lacks %s after %s" %
+              (sorted(self.paths - expected)[:9], sorted(expected - self.paths)[:9], " ".join(self.history[-200:])))
+        self.history.clear()
+
+
+@contextlib.contextmanager
+def delayed(c):
+    """The changes in the block are replayed after it."""
+    with Watch(c.mnt(1)) as root:
+        drain(c, root)
+    with paused_replayer(c):
+        os.utime(c.mnt(2))
+        wait_until(lambda: notify(c)["queued"], 30, "the replay thread is occupied")
+        yield
+
+
+@test(shared=True)
+def an_index_follows_each_kind_of_removal_and_rename(c):
+    need_eviction()
+    for name, timing in ("prompt", contextlib.nullcontext()), ("merged", delayed(c)):
+        here, there = watched_dir(c, name)
+        make(here, "gone", "open", "moving", "over", "new", "linked", "again", "chain", "to-dir", "to-file/f", "x/1",
+             "y/2", "tree/deep/f", "project/sub/f", "live/old", "back/f", "done/", "leaves")
+        os.link(here + "/linked", here + "/done/linked")
+        os.symlink("gone", here + "/symlink")
+        with Index(here) as index, contextlib.ExitStack() as stack:
+            files = {name: stack.enter_context(open(here + "/" + name)) for name in ("open", "moving", "over")}
+            with timing:
+                for gone in "gone", "open", "linked", "symlink", "again", "to-dir", "project/sub/f", "back/f":
+                    os.unlink(there + "/" + gone)
+                for gone in "tree", "to-file":
+                    shutil.rmtree(there + "/" + gone)
+                make(there, "again", "to-dir/f", "to-file", "project/sub/g", "next/new", "brief")
+                os.unlink(there + "/brief")
+                for names in (("moving", "done/moved"), ("new", "over"), ("chain", "a", "done/b", "c"),
+                              ("project", "done/project"), ("live", "previous"), ("next", "live"),
+                              ("back", "away", "back"), ("leaves", "../left-" + name)):
+                    move(there, *names)
+                exchange(there + "/x", there + "/y")
+                expected = tree(there)
+                before = state_of(there, expected)
+            index.expect(c, expected)
+            check(state_of(there, expected) == before and tree(here) == expected, "an event has changed a file")
+            check(all(file.read() == name for name, file in files.items()), "an open file has changed")
+            make(there, *[path + "later" for path in expected if path.endswith("/")])
+            index.expect(c, tree(there))
+
+
+@test(shared=True)
+def a_removed_directory_receives_delete_self(c):
+    here, there = watched_dir(c, "self")
+    make(here, "d/")
+    with Watch(here) as parent, Watch(here + "/d") as directory:
+        os.rmdir(there + "/d")
+        parent.expect((MOVED_FROM | ISDIR, "d"), (ATTRIB | ISDIR, ""))
+        directory.expect((DELETE_SELF, ""))
+
+
+@test(shared=True)
+def both_halves_of_a_rename_wait_while_the_new_name_is_in_use(c):
+    need_eviction()
+    here, there = watched_dir(c, "used")
+    make(here, "mounted/point/", "entered/", "file", "cached/sub/f", "home/")
+    with Index(here) as index, opened(here + "/home") as home:
+        with contextlib.ExitStack() as uses:
+            with delayed(c):
+                for name in "mounted", "entered", "file", "cached", "home":
+                    move(there, name, name + "2")
+                run("mount", "--bind", c.node(2), here + "/mounted2/point")
+                uses.callback(detach, here + "/mounted2/point")
+                fds = {name: uses.enter_context(opened(here + name)) for name in ("/entered2", "/file2")}
+                check(read(here + "/cached2/sub/f") and not os.path.exists(here + "/cached2/sub/no"), "wrong entries")
+            index.expect(c, {"mounted/", "mounted/point/", "entered/", "file", "home2/", "cached2/", "cached2/sub/",
+                             "cached2/sub/f"})
+            for name, fd in [*fds.items(), ("/home2", home)]:
+                check(os.readlink("/proc/self/fd/%d" % fd) == here + name, name + " has lost its path")
+            check(os.path.exists(here + "/mounted2/point/state"), "a mount was detached")
+        index.expect(c, tree(there))
+
+
+@test(shared=True)
+def a_removal_is_raised_while_a_program_polls_the_name(c):
+    here, there = watched_dir(c, "polled")
+    names = [str(i) for i in range(50)]
+    make(here, *names)
+
+    def poll(_):
+        check(not any(os.path.lexists(here + "/" + name) for name in names), "a placeholder is visible")
+        time.sleep(0.001)
+    with Watch(here) as watch, contextlib.ExitStack() as stack:
+        with delayed(c):
+            for name in names:
+                os.unlink(there + "/" + name)
+            stack.enter_context(repeating(poll))
+        watch.expect(*[(MOVED_FROM, name) for name in names])
+
+
+@test(shared=True)
+def no_other_process_can_use_the_sink(c):
+    here, there = watched_dir(c, "sink")
+    make(here, "first", "second", "kept")
+    with Watch(here) as watch:
+        os.unlink(there + "/first")
+        watch.expect((MOVED_FROM, "first"))
+        drain(c, watch)
+        descriptors = "/proc/%d/fd/" % await_active(c)
+        sink, = [descriptors + fd for fd in os.listdir(descriptors) if SINK_NAME in os.readlink(descriptors + fd)]
+        for path in sink, c.mnt(1, SINK_NAME):
+            errors = [errno_of(os.stat, path), errno_of(os.listdir, path), errno_of(os.mkdir, path + "/d"),
+                      errno_of(os.rename, here + "/kept", path + "/x")]
+            check(all(errors), "%s: %s" % (path, errors))
+        os.unlink(there + "/second")
+        watch.expect((MOVED_FROM, "second"))
+    check(os.listdir(there) == ["kept"], "a file was moved")
+
+
+@test(shared=True)
+def a_locked_directory_delays_only_its_own_events(c):
+    here, there = watched_dir(c, "locked")
+    make(there, "locked/gone", "locked/moved", "free/gone", "free/own")
+    with Watch(here) as watch:
+        drain(c, watch)
+    with Watch(here + "/locked") as locked, Watch(here + "/free") as free, opened(here + "/locked") as fd, \
+            concurrent.futures.ThreadPoolExecutor(2) as pool:
+        with inode_locked(pool, fd):
+            os.unlink(there + "/locked/gone")
+            move(there, "locked/moved", "free/moved")
+            make(there, *["locked/%d/" % i for i in range(300)], "free/new")
+            os.unlink(there + "/free/gone")
+            free.expect((CREATE, "new"), (MOVED_FROM, "gone"), (MOVED_TO, "moved"))
+            pool.submit(move, here, "free/own", "own").result(30)
+        locked.expect((MOVED_FROM, "gone"), (MOVED_FROM, "moved"), (CREATE | ISDIR, "299"))
+
+
+@test(shared=True)
+def a_locked_file_delays_only_its_own_events(c):
+    here, there = watched_dir(c, "busy")
+    make(here, "locked", "free")
+    with Watch(here) as watch, open(here + "/locked", "ab") as file, concurrent.futures.ThreadPoolExecutor(1) as pool:
+        with inode_locked(pool, file.fileno(), libc.write):
+            os.chmod(there + "/locked", 0o700)
+            move(there, "free", "moved")
+            seen = watch.expect((MOVED_FROM, "free"), (MODIFY, "moved"))
+            check((ATTRIB, "locked") not in seen, "the file was not locked")
+        watch.expect((ATTRIB, "locked"))
+
+
+@test()
+def the_status_file_is_readable_without_a_quorum_while_removals_are_queued(c):
+    here, _ = watched_dir(c, "waiting")
+    make(c.mnt(1), "waiting/gone", "free/gone", "gone")
+    with Watch(here) as waiting, Watch(c.mnt(1, "free")) as free, opened(here) as fd, opened(c.mnt(1)) as root, \
+            concurrent.futures.ThreadPoolExecutor(2) as pool:
+        try:
+            with delayed(c):
+                for name in "gone", "waiting/gone", "free/gone":
+                    os.unlink(c.mnt(2, name))
+                os.utime(c.mnt(1))
+                c.isolate(1)
+                change = pool.submit(os.fchmod, fd, 0o700) # holds the lock of the directory
+                pool.submit(os.listdir, root)
+                wait_until(lambda: "/waiting" in run(PAXFS, "ps", "--state", c.state(1), expect=None).output, 20, "a call waits in the directory")
+            free.expect((MOVED_FROM, "gone"))
+            check(run("cat", c.mnt(1, ".paxfs/status"), timeout=20).output, "the status is empty")
+            check(not change.done(), "the host has a quorum")
+        finally:
+            c.heal()
+        waiting.expect((MOVED_FROM, "gone"))
+
+
+@test(shared=True)
+def an_index_follows_more_changes_than_the_queue_holds(c):
+    need_eviction()
+    here, there = watched_dir(c, "many")
+    for i in range(4500):
+        os.mknod(here + "/%d" % i)
+    with Index(here) as index:
+        with delayed(c):
+            move(there, "0", "first")
+            for i in range(1, 4500):
+                os.unlink(there + "/%d" % i) if i % 8 else move(there, str(i), str(i - 1))
+            move(there, "first", "last")
+        index.expect(c, tree(there))
+
+
+@test(shared=True)
+def an_index_follows_a_restore_in_place(c):
+    need_eviction()
+    here, there = watched_dir(c, "restored")
+    make(here, "a/f", "b/g", "file")
+    expected = tree(there)
+    run(PAXFS, "snapshot", "create", "indexed", "--state", c.state(2))
+    shutil.rmtree(here + "/a")
+    move(here, "file", "a")
+    move(here, "b", "c")
+    make(here, "c/extra", "new/f")
+    with Index(here) as index:
+        run(PAXFS, "snapshot", "restore", "indexed", there, "--in-place")
+        index.expect(c, expected)
+
+
+@test(up=False)
+def an_index_follows_the_changes_that_a_state_transfer_skips(c):
+    need_eviction()
+    prepare(c)
+    here, there = watched_dir(c, "skipped")
+    make(here, "unread", "gone", "written", "dir/gone", "dir/kept", "type/f")
+    with Index(here) as index, Watch(here) as watch:
+        with delayed(c):
+            move(there, "unread", "unread2")
+            os.utime(here)
+            c.signal(1, signal.SIGSTOP)
+            try:
+                for _ in range(7): # more than can be on its way to the stopped node
+                    write_mib(c.mnt(2, "hot"), HOT_MIB)
+                os.unlink(there + "/gone")
+                os.unlink(there + "/dir/gone")
+                move(there, "dir", "dir2")
+                shutil.rmtree(there + "/type")
+                make(there, "type", "written", "new/f")
+                outrun_logs(c, 1, 2)
+            finally:
+                c.signal(1, signal.SIGCONT)
+            wait_until(lambda: sizes(c.log(1), "snapshot_installed"), 60, "the state transfer")
+            move(there, "new", "after")
+            os.kill(c.pid(1), signal.SIGKILL)
+        index.expect(c, tree(there))
+        watch.expect((MODIFY, "written"))
+        wait_until(lambda: os.path.getsize(c.state(1, "notify.missed")) == 0, 30, "the record is emptied")
+
+
+def change_at_random(rng, top):
+    paths = sorted(tree(top))
+    directories = ["", *[path for path in paths if path.endswith("/") and path.count("/") < 4]]
+    new = top + "/" + rng.choice(directories) + rng.choice("abcdef")
+    old, other = [top + "/" + rng.choice(paths or ["a"]).rstrip("/") for _ in range(2)]
+    remove = shutil.rmtree if os.path.isdir(old) else os.unlink
+    call, = rng.choices([(write, new, b"x"), (os.mkdir, new), (os.link, old, new), (os.rename, old, new),
+                         (exchange, old, other), (remove, old)], [4, 3, 1, 5, 1, 2])
+    error = errno_of(*call)
+    check(error in (0, errno.ENOENT, errno.EEXIST, errno.EISDIR, errno.ENOTDIR, errno.ENOTEMPTY, errno.EINVAL,
+                    errno.EPERM), "%s: %s" % (call, os.strerror(error)))
+
+
+@test(limit=120 + 10 * ROUNDS)
+def an_index_follows_random_changes_through_delays_and_kills(c):
+    need_eviction()
+    seed = int(os.environ.get("PAXFS_SEED", random.getrandbits(32)))
+    print("PAXFS_SEED=%d" % seed)
+    rng = random.Random(seed)
+    here, there = watched_dir(c, "random")
+    with Index(here) as index:
+        for number in range(ROUNDS):
+            replayer = await_active(c)
+            with delayed(c) if number % 2 else contextlib.nullcontext():
+                for _ in range(60):
+                    change_at_random(rng, there)
+                    index.poll()
+                expected = tree(there)
+            if number % 3 == 2:
+                select.select([index.fd], [], [], 1)
+                os.kill(rng.choice([c.pid(1), replayer]), signal.SIGKILL)
+                await_active(c, other_than=replayer)
+            index.expect(c, expected)
+            check(tree(there) == expected, "an event has changed a name")
+
+
+@contextlib.contextmanager
+def slow_replies(c):
+    """Delays each message from the daemon to the kernel. Yields a function that counts the begun ones."""
+    trace = os.path.join(c.node(1), "trace")
+    with subprocess.Popen(["strace", "-fo", trace, "-p", str(c.pid(1)), "-P", "/dev/fuse", "-etrace=writev",
+                           "-einject=writev:delay_enter=25000"], stderr=subprocess.PIPE, text=True) as tracer:
+        try:
+            check("attached" in tracer.stderr.readline(), "strace cannot attach to the daemon")
+            yield lambda: read(trace).count(b"writev(")
+        finally:
+            tracer.kill()
+
+
+def kill_during_each_request(c, before_kill, after_kill):
+    """Replays the replacement of a directory by a file, which renames an existing name in both directions."""
+    need_eviction()
+    for request in itertools.count(1):
+        here, there = watched_dir(c, "kill%d" % request)
+        make(here, "watched/name/", "watched/x")
+        make(there, "unwatched/file")
+        if c.leader() == 1:
+            run(PAXFS, "leader", "transfer", "--state", c.state(1))
+        with Watch(here + "/watched") as watch, contextlib.ExitStack() as stack:
+            replayer = await_active(c)
+            with delayed(c):
+                os.rmdir(there + "/watched/name")
+                move(there, "unwatched/file", "watched/name")
+                before = state_of(there + "/watched", ["name", "x"])
+                before_kill()
+                os.utime(c.mnt(1))
+                replies = stack.enter_context(slow_replies(c))
+            pid = c.pid(1)
+            while not (is_done := (MOVED_TO, "name") in watch.poll()) and replies() < request:
+                time.sleep(0.002)
+            os.kill(pid, signal.SIGKILL)
+            stack.close()
+            await_active(c, other_than=replayer)
+            wait_until(lambda: errno_of(os.readlink, "/proc/%d/exe" % replayer), 30, "the previous replayer has ended")
+            os.utime(c.mnt(1))
+            check(state_of(there + "/watched", ["name", "x"]) == before, "kill %d has changed a file" % request)
+            after_kill(watch)
+            check(read(here + "/watched/name") == b"unwatched/file", "kill %d has left a placeholder" % request)
+        if is_done:
+            check(request > 8, "the requests of the replay were not counted")
+            note("%d requests" % request)
+            return
+
+
+@test(limit=600)
+def a_kill_during_each_request_of_a_replayed_rename_changes_nothing(c):
+    kill_during_each_request(c, lambda: None, lambda watch: watch.expect((MOVED_FROM | ISDIR, "name"), (MOVED_TO, "name")))
+
+
+@test(up=False, limit=900)
+def version_0_9_executes_no_request_of_a_replayed_rename(c):
+    previous = released_programs(c, NINTH)
+    previous.up()
+    host = Installation(c, 1, BIN)
+    kill_during_each_request(c, lambda: host.install(os.path.dirname(previous.paxfs)), lambda _: host.restart(BIN))
