@@ -53,10 +53,20 @@ static int read_path(struct replay *r, uint64_t dir, char path[PATH_MAX])
     return rc;
 }
 
+/* Looks up a directory, which moves its dentry to that name. */
+static int place(struct replay *r, const struct replay_item *dir)
+{
+    struct inode_refs *refs = r->frontend->config.inodes;
+    struct inode_moves moves = inode_refs_moves(refs, dir->ino);
+    int rc = perform_once(r, dir, 0);
+    if (rc == 0 && moves.first_parent)
+        inode_refs_placed(refs, dir->ino, moves.count);
+    return rc;
+}
+
 /* A watch keeps a directory's inode cached, but not its dentry. Looks up its path again. */
 static int reconnect(struct replay *r, uint64_t dir)
 {
-    struct inode_refs *refs = r->frontend->config.inodes;
     struct replay_item entry = {.type = S_IFDIR, .ino = FS_ROOT_INO};
     char path[PATH_MAX], *rest = path;
     int rc = read_path(r, dir, path);
@@ -66,10 +76,7 @@ static int reconnect(struct replay *r, uint64_t dir)
         memcpy(entry.name, name, strlen(name) + 1);
         if (r->arrivals.is_pending(r->arrivals.context, entry.ino))
             return -EAGAIN;
-        struct inode_moves moves = inode_refs_moves(refs, entry.ino);
-        rc = entry.ino ? perform_once(r, &entry, 0) : -ENOENT;
-        if (rc == 0 && moves.first_parent)
-            inode_refs_placed(refs, entry.ino, moves.count);
+        rc = entry.ino ? place(r, &entry) : -ENOENT;
         if (rc == -ENOENT || rc == -ESTALE) /* a directory on the path is being moved */
             rc = -EAGAIN;
     }
@@ -150,7 +157,13 @@ static int change_name(struct replay *r, const struct replay_item *item, uint64_
             return -EAGAIN;
     }
     int rc = perform(r, &current, item->actions);
-    evict_node(r->frontend, atomic_load(&r->frontend->replay.placeholder));
+    uint64_t placeholder = atomic_load(&r->frontend->replay.placeholder);
+    /* A watcher's lookup could meet the mutex of the next rename, and would then get an alias,
+     * which receives no events (fs/fuse/ops/node_ids.h). */
+    if (rc == 0 && item->actions == REPLAY_CREATE &&
+        inode_refs_moves(r->frontend->config.inodes, ino).first_parent)
+        (void)place(r, item);
+    evict_node(r->frontend, placeholder);
     if (rc < 0)
         eviction_on_missing(r->frontend, item->parent, item->name);
     return rc == 0 || rc == -EEXIST ? rc : -EAGAIN;

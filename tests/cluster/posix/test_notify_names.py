@@ -179,6 +179,18 @@ def both_halves_of_a_rename_wait_while_the_new_name_is_in_use(c):
 
 
 @test(shared=True)
+def a_moved_directory_that_is_open_has_its_new_path_before_the_next_replayed_rename(c):
+    """While a rename holds the rename mutex, the kernel cannot move the dentry for a watcher's lookup."""
+    here, there = watched_dir(c, "placed")
+    make(here, "from/d/")
+    with Watch(here) as watch, opened(here + "/from/d") as fd:
+        move(there, "from/d", "moved")
+        check((CREATE | ISDIR, "moved") in drain(c, watch), "no arrival")
+        path = os.readlink("/proc/self/fd/%d" % fd)
+        check(path == here + "/moved", path)
+
+
+@test(shared=True)
 def a_removal_is_raised_while_a_program_polls_the_name(c):
     here, there = watched_dir(c, "polled")
     names = [str(i) for i in range(50)]
