@@ -19,6 +19,8 @@ CHANGES_PER_ROUND = 60
 
 def new_tree(c):
     """Its paths for the watcher and for the writer."""
+    if kernel() < (6, 18):
+        skip("needs FUSE_NOTIFY_PRUNE (Linux 6.18)")
     notify(c, "on")
     await_active(c)
     here, there = [os.path.join(c.dir if IS_LOCAL else c.mnt(k), "tree") for k in (1, 2)]
@@ -118,8 +120,6 @@ class MirroredChanger(Changer):
 @test(limit=SECONDS + 120)
 def the_copy_follows_random_changes_while_daemons_are_killed(c):
     """The copy is compared after each round, because later changes could hide a lost event."""
-    if kernel() < (6, 9):
-        skip("needs FUSE_NOTIFY_RESEND (Linux 6.9)")
     seed = int(os.environ.get("PAXFS_SEED") or random.getrandbits(32))
     note("PAXFS_SEED=%d" % seed)
     here, there = new_tree(c)

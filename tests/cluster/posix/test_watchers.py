@@ -4,8 +4,9 @@ With PAXFS_LOCAL=1, the tree is on the local filesystem instead, which shows the
 import contextlib, itertools, os, time
 
 import watchers
-from harness import Failed, check, run, test, wait_until
+from harness import Failed, check, run, skip, test, wait_until
 from test_notify import await_active, notify
+from test_posix import kernel
 from trees import write
 from watchers import CHANGED, CREATED, REMOVED
 
@@ -53,6 +54,8 @@ def missed(watcher, changes):
 
 def check_row(c, program, follows=NEW_DIRECTORIES, watches_files=False):
     """@follows: the cells in whose new directory the program must also notice later changes."""
+    if kernel() < (6, 18):
+        skip("needs FUSE_NOTIFY_PRUNE (Linux 6.18)")
     here, there = [os.path.join(c.dir if IS_LOCAL else c.mnt(k), "tree") for k in (1, 2)]
     os.makedirs(here + "/local/barrier")
     for directory in (os.path.join(here, group, cell) for group in ("off", "on") for cell in CELLS):
@@ -91,7 +94,8 @@ def watchdog_notices_each_kind_of_change(c):
 
 @test()
 def fswatch_notices_each_kind_of_change(c):
-    check_row(c, watchers.Fswatch, follows=["create-dir"]) # it loses a renamed directory on ext4 too
+    """After a local rename of a directory, fswatch loses its watch."""
+    check_row(c, watchers.Fswatch, follows=["create-dir"] if IS_LOCAL else NEW_DIRECTORIES)
 
 
 @test()
