@@ -66,7 +66,6 @@ struct request {
     struct command *fenced;
     uint64_t full_ns; /* since when a change waits for space; 0: it does not; set by the node */
     bool is_over_quota, is_last_try; /* of a change that waits for space; set by the node */
-    bool is_quota_waiter; /* it is counted in the clients' `quota_waiters`; set by the node */
     struct claimed claimed; /* what it waits for; the caller's, but of a change the node's */
     uint64_t read;                      /* number of the read; set by the node */
     uint64_t result_slot; /* of a synchronous change, or 0 if unknown; set by the node */

@@ -176,11 +176,6 @@ static void end(struct clients *c, struct request *r, int error, const struct fs
     pthread_mutex_lock(&c->lock);
     ASSERT(c->bytes >= r->size);
     c->bytes -= r->size;
-    if (r->is_quota_waiter) {
-        r->is_quota_waiter = false;
-        c->quota_waiters--;
-        c->quota_waiter_bytes -= r->size;
-    }
     pthread_mutex_unlock(&c->lock);
     pthread_cond_broadcast(&c->room);
     if (fenced)
@@ -447,23 +442,7 @@ static void number_anew(struct clients *c, struct numbered *n, struct request **
         end(c, r, error, NULL);
 }
 
-/* A waiting change keeps its bytes, and its place among the host's synchronous changes. Full quotas
- * get only half of each, so that the changes outside them continue. */
-static bool admit_quota_waiter(struct clients *c, struct request *r)
-{
-    pthread_mutex_lock(&c->lock);
-    if (!r->is_quota_waiter && c->quota_waiters < SUBMITS_MAX / 2 &&
-        c->quota_waiter_bytes < CLIENT_BYTES_MAX / 2) {
-        r->is_quota_waiter = true;
-        c->quota_waiters++;
-        c->quota_waiter_bytes += r->size;
-    }
-    pthread_mutex_unlock(&c->lock);
-    return r->is_quota_waiter;
-}
-
-static bool is_to_wait_for_space(struct clients *c, const struct numbered *n,
-                                 const struct fs_outcome *outcome)
+static bool is_to_wait_for_space(const struct numbered *n, const struct fs_outcome *outcome)
 {
     struct request *r = n->request;
     uint64_t now_ns = clock_now_ns();
@@ -474,7 +453,7 @@ static bool is_to_wait_for_space(struct clients *c, const struct numbered *n,
     r->is_over_quota = outcome->error == EDQUOT;
     if (r->full_ns == 0)
         r->full_ns = now_ns;
-    return !r->is_over_quota || admit_quota_waiter(c, r);
+    return true;
 }
 
 /* Where @n is to wait, which was answered with @outcome, to be numbered anew; NULL: that is the
@@ -482,7 +461,7 @@ static bool is_to_wait_for_space(struct clients *c, const struct numbered *n,
 static struct request **list_for(struct clients *c, const struct numbered *n,
                                  const struct fs_outcome *outcome)
 {
-    if (is_to_wait_for_space(c, n, outcome))
+    if (is_to_wait_for_space(n, outcome))
         return &c->full;
     if (outcome->error != ERESTART || !(n->request->patient || n->request->awaits_terms))
         return NULL;
@@ -588,15 +567,6 @@ void clients_on_space(struct clients *c, uint64_t space, bool is_more_to_come)
         else
             end(c, r, 0, &full);
     }
-}
-
-void clients_end_quota_waits(struct clients *c, uint64_t patience_ns)
-{
-    pthread_mutex_lock(&c->lock);
-    uint64_t now_ns = clock_now_ns();
-    for (struct request *r = c->full; r; r = r->next)
-        r->is_last_try |= r->is_over_quota && now_ns - r->full_ns >= patience_ns;
-    pthread_mutex_unlock(&c->lock);
 }
 
 /* Requests of the epoch before go on to wait for their own results.

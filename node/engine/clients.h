@@ -56,7 +56,6 @@ struct clients {
     struct request *full;    /* changes that found no space */
     struct request *claimed; /* changes that another host's term is in the way of */
     uint64_t bytes;          /* of all changes that have not ended */
-    uint64_t quota_waiters, quota_waiter_bytes; /* those of them that have waited for a quota */
     bool closed;
     uint64_t epoch;  /* the newest; 0: the session was not open yet */
     uint64_t fenced; /* the highest that is known to have ended; == epoch: a new one is needed */
@@ -84,8 +83,6 @@ bool clients_want_space(struct clients *c);
  * @is_more_to_come: the others go on waiting, else they end with ENOSPC, or try once more if they
  * fit now or exceeded a quota. */
 void clients_on_space(struct clients *c, uint64_t space, bool is_more_to_come);
-/* Loop thread. Changes that have waited @patience_ns for room in a quota try only once more. */
-void clients_end_quota_waits(struct clients *c, uint64_t patience_ns);
 struct claims;
 /* Any thread. Changes wait for the end of a term; how many for that of @term. */
 bool clients_wait_for_terms(struct clients *c);

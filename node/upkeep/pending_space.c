@@ -38,14 +38,10 @@ void pending_space_tick(void *pending_space)
     if (!clients_want_space(&h->clients) || store_look(h->store, &reader) < 0)
         return;
     uint64_t deleted_ns = atomic_load(&v->deleted_ns);
-    bool is_pending = is_freeing || pending_space_is_held(h, reader);
-    bool is_to_come = is_pending || (deleted_ns && clock_now_ns() - deleted_ns < LET_GO_NS);
+    bool is_to_come = (deleted_ns && clock_now_ns() - deleted_ns < LET_GO_NS) || is_freeing ||
+                      pending_space_is_held(h, reader);
     int rc = store_usage(reader, &usage);
     store_look_end(reader);
     uint64_t space = rc == 0 && usage.capacity > usage.space ? usage.capacity - usage.space : 0;
-    /* Later deletions, which are mostly those of other users, do not extend the wait for a quota.
-     * The caller may hold the kernel's lock of a directory, or that of all renames. */
-    if (!is_pending)
-        clients_end_quota_waits(&h->clients, LET_GO_NS);
     clients_on_space(&h->clients, space, is_to_come);
 }

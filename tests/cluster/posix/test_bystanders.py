@@ -2,7 +2,7 @@
 
 The tests measure no time. They require the bystander's call to return while the other call still waits. Most of them
 use a change in a full quota, which waits up to 15 s for the space of a deleted file that a paused host may have open."""
-import contextlib, errno, fcntl, json, mmap, os, signal, threading, time
+import contextlib, fcntl, json, mmap, os, signal, threading, time
 
 import outages
 from failovers import scene
@@ -28,10 +28,10 @@ def threads_in(pid, function):
     return count
 
 
-def fill_quota(directory):
+def fill_quota(directory, size=QUOTA_BYTES):
     """Returns the descriptor of a deleted file that uses all the room."""
     fd = os.open(directory + "/temporary", os.O_CREAT | os.O_WRONLY)
-    os.write(fd, b"x" * QUOTA_BYTES)
+    os.write(fd, b"x" * size)
     os.unlink(directory + "/temporary")
     return fd
 
@@ -56,9 +56,9 @@ class FullQuota:
     def process(self):
         return self.services.new().process()
 
-    def fill(self):
+    def fill(self, size=QUOTA_BYTES):
         self.filler = self.process()
-        self.filler.call(fill_quota, self.c.mnt(self.paused, "full"))
+        self.filler.call(fill_quota, self.c.mnt(self.paused, "full"), size)
         outages.paxfs(self.c, self.k, "ahead", "off")
         outages.stop_daemon(self.c, self.paused)
         self.bystander.call(write, self.other + "/file", b"x") # outlasts the paused host's lease
@@ -106,34 +106,38 @@ def open_many(directory, count):
 
 
 @test()
-def hundreds_of_writers_in_a_full_quota_leave_room_for_other_changes(c):
+def hundreds_of_waiting_writes_succeed_when_a_deleted_file_leaves_their_quota(c):
+    size = 2 << 20
     with Services() as services, full_quota(c, services) as q:
-        crowd = q.process()
-        descriptors = crowd.call(open_many, q.full, 600)
-        q.stall_writeback()
-        crowd.call(begin_writes, descriptors)
-        q.bystander.call(os.mkdir, q.other + "/new")
-        q.check_still_waiting("mkdir")
-        c.signal(q.paused, signal.SIGCONT)
-        check(crowd.call(finish_writes) == {errno.EDQUOT}, "a write has not failed with EDQUOT")
+        quota("set", q.full, "--bytes", size)
+        descriptors = q.user.call(open_many, q.full, 300)
+        q.fill(size)
+        q.user.call(begin_writes, descriptors)
+        q.bystander.call(os.mkdir, q.other + "/new") # follows the first attempt of each write
+        outages.paxfs(c, q.k, "config", "set", "lock-timeout", 3) # the paused host's session ends
+        errors = q.user.call(finish_writes)
+        check(not any(errors), "the writes have ended with %s" % errors)
 
 
 @test(nodes=1)
-def deletions_elsewhere_do_not_extend_the_wait_for_a_quota(c):
-    """The wait ends after 1 s. A slow machine makes fewer deletions in that time, and 15 s would allow 75."""
+def a_write_waits_while_deletions_make_room_in_its_quota(c):
     os.mkdir(c.mnt(1, "full"))
-    quota("set", c.mnt(1, "full"), "--bytes", QUOTA_BYTES)
+    quota("set", c.mnt(1, "full"), "--bytes", 2 * QUOTA_BYTES)
+    paths = [c.mnt(1, "full", str(i)) for i in range(QUOTA_BYTES // PAGE)]
+    for path in paths:
+        write(path, b"x" * PAGE)
     with Services() as services:
-        user, deletions = services.new().process(), 0
+        user = services.new().process()
         user.call(fill_quota, c.mnt(1, "full"))
-        user.begin(write, c.mnt(1, "full", "new"), b"x")
-        while not user.has_returned():
-            check(deletions < 40, "the write still waits")
-            write(c.mnt(1, "elsewhere"), b"")
-            os.unlink(c.mnt(1, "elsewhere"))
-            deletions += bool(waits(c, 1, "full"))
-            time.sleep(0.2)
-        check(user.errno() == errno.EDQUOT, "the write has not failed with EDQUOT")
+        times = [time.monotonic()]
+        user.begin(write, c.mnt(1, "full", "new"), b"x" * (QUOTA_BYTES * 3 // 4))
+        for path in paths:
+            os.unlink(path)
+            time.sleep(2.5 / len(paths))
+            times.append(time.monotonic())
+        # The wait ends 1 s after the latest deletion, so an overloaded machine can end it legitimately.
+        has_paused = any(later - earlier > 0.9 for earlier, later in zip(times, times[2:]))
+        check(not user.errno() or has_paused, "the write has not waited for the deletions")
 
 
 @test()
