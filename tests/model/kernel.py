@@ -50,6 +50,7 @@ RULES = {
     # Gate
     'blocks':       'a change to a cached name blocks its directory',
     'through':      'a block lasts until the kernel has invalidated the dentry or finished its own change',
+    'returned':     'a GETATTR ends the block of a local change only if it comes from the same thread, after the call',
     'bounded':      'a block ends when the changed dentries have expired',
     'moved':        'a local rename records the new name',
     'mistaken':     'a local rename invalidates the new name if the kernel had a stale source',
@@ -457,10 +458,14 @@ class Model:
 
     def open(s, st: State) -> Iterator[Step]:
         """End a block: with FUSE_NOTIFY_INVAL_ENTRY for a remote change, or with only a barrier for a local
-        change. Both need the directory's lock."""
+        change. Both need the directory's lock. The next GETATTR of a local change's thread needs none."""
         here = s.logs[st.log][1][st.applied]
         for d, slot in st.blocks:
             kind, own = s.cause(st, slot)
+            has_returned = not (st.call and st.call.slot == slot) or not s.on['returned'] and st.applied >= slot
+            has_stale_source = Z in NAMES[kind] and st.names[Z] and st.names[Z][0] != here.names[Z]
+            if own and has_returned and not has_stale_source:
+                yield f'the author of slot {slot} unblocks {"DE"[d]}', st._replace(blocks=st.blocks - {(d, slot)}), False
             again = own and st.call and st.call.stage in (MAY_D, MAY_E)    # a later call has the lock, so the change has finished
             if any(st.recorded) if kind == 'chown a' else s.locked(st, d) and not again:
                 continue
@@ -733,7 +738,7 @@ MUTANTS = {     # disabled rule -> a scope that detects it
     'early': 'attributes', 'natural': 'attributes', 'skipped': 'snapshot', 'swept': 'killed', 'takeover': 'killed',
     'foreign': 'claimed', 'files': 'claimed', 'entries': 'claimed', 'write_behind': 'write_behind', 'between': 'write_behind', 'shut': 'write_behind',
     'prompt': 'lease', 'evicted': 'memory', 'owner': 'owner', 'overlap': 'owner',
-    'received': 'owner',
+    'received': 'owner', 'returned': 'lease',
 }
 
 
