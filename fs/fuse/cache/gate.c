@@ -7,7 +7,8 @@
 
 #include <utlist.h>
 
-enum { BLOCKS_MAX = 1024 };
+/* A locked directory keeps its blocks, and must leave room for those of the others. */
+enum { BLOCKS_PER_DIR_MAX = 1024, BLOCKS_MAX = 4 * BLOCKS_PER_DIR_MAX };
 
 void gate_remove(struct kcache *c, struct block *block)
 {
@@ -33,12 +34,29 @@ void gate_block_all(struct kcache *c, uint64_t until_ns)
     atomic_store(&c->has_blocks, true);
 }
 
+static bool has_room_in(const struct kcache *c, uint64_t dir)
+{
+    if (c->block_count < BLOCKS_PER_DIR_MAX)
+        return true;
+    size_t count = 0;
+    for (const struct block *b = c->blocks; b; b = b->next)
+        count += b->dir == dir;
+    return count < BLOCKS_PER_DIR_MAX;
+}
+
 void gate_add(struct kcache *c, struct block block, const char *name, uint64_t now_ns)
 {
     ASSERT(block.size <= FILE_NAME_MAX && (name || block.size == 0));
     ASSERT((block.kind == BLOCK_WRITE_BEHIND) == (block.thread != 0));
     if (block.kind != BLOCK_COMMAND)
         remove_expired(c, now_ns);
+    if (!has_room_in(c, block.dir))
+        block = (struct block){.kind = BLOCK_TIMED, .dir = block.dir, .until_ns = block.until_ns};
+    struct block *timed = block.kind == BLOCK_TIMED ? gate_find(c, BLOCK_TIMED, block.dir) : NULL;
+    if (timed) {
+        extend(&timed->until_ns, block.until_ns);
+        return;
+    }
     struct block *b = c->block_count < BLOCKS_MAX ? malloc(sizeof *b + block.size) : NULL;
     if (!b) {
         gate_block_all(c, block.until_ns);
@@ -65,11 +83,7 @@ void gate_until_expiry(struct kcache *c, struct dentry *d, uint64_t now_ns)
 {
     struct block timed = {
         .kind = BLOCK_TIMED, .dir = d->parent, .until_ns = d->granted_ns + DENTRY_NS};
-    struct block *b = gate_find(c, BLOCK_TIMED, d->parent);
-    if (b)
-        extend(&b->until_ns, timed.until_ns);
-    else
-        gate_add(c, timed, NULL, now_ns);
+    gate_add(c, timed, NULL, now_ns);
     extend(&activity_of(c, d->parent)->busy_until_ns, now_ns + BUSY_NS);
     d->gated_ns = d->granted_ns;
 }

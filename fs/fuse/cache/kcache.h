@@ -163,7 +163,7 @@ bool kcache_is_blocked(struct kcache *c, uint64_t dir, uint64_t now_ns);
 void kcache_block_all(struct kcache *c, uint64_t now_ns);
 /* The change of @thread has succeeded in @slot, and the kernel is about to get its reply. */
 void kcache_on_own_reply(struct kcache *c, uint64_t slot, pid_t thread);
-/* @thread requests the attributes of a directory, so the kernel has finished that thread's earlier
+/* @thread requests the attributes of any inode, so the kernel has finished that thread's earlier
  * changes. Returns true if other requests may be waiting for this. */
 bool kcache_on_getattr(struct kcache *c, pid_t thread);
 /* The command in @slot has removed a name. */

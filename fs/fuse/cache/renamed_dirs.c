@@ -19,6 +19,14 @@ static void remove_notified(struct renamed_dirs *r)
     r->count = kept;
 }
 
+static bool has_room_in(const struct renamed_dirs *r, uint64_t parent)
+{
+    size_t count = 0;
+    for (size_t i = 0; i < r->count; i++)
+        count += r->renames[i].parent == parent;
+    return count < RENAMES_PER_DIR_MAX && r->count < RENAMES_MAX;
+}
+
 void renamed_dirs_add(struct renamed_dirs *r, const struct fs_change *change)
 {
     /* The directory may be in a LOOKUP reply that is not counted yet. kernel_remove_name() has then
@@ -28,7 +36,7 @@ void renamed_dirs_add(struct renamed_dirs *r, const struct fs_change *change)
     uint64_t key = renamed_dirs_key(change->parent, change->name, change->name_size);
     LOCK_UNTIL_RETURN(r);
     remove_notified(r);
-    if (r->count < RENAMES_MAX)
+    if (has_room_in(r, change->parent))
         r->renames[r->count++] = (struct rename){change->ino, change->parent, key, change->slot,
                                                  notify_position(r->kernel->notify)};
 }

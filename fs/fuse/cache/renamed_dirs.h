@@ -17,9 +17,9 @@
 
 #include "fs/fuse/cache/kernel_inodes.h"
 
-/* The list fills only while the notifications are stuck behind a system call. The renames that
+/* A directory's renames accumulate only while its notifications wait for a system call. Those that
  * raced with that call are the first ones, so later ones are dropped. */
-enum { RENAMES_MAX = 1024 };
+enum { RENAMES_PER_DIR_MAX = 1024, RENAMES_MAX = 4 * RENAMES_PER_DIR_MAX };
 
 struct renamed_dirs {
     struct kernel_inodes *kernel;

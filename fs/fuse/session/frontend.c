@@ -272,8 +272,8 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
 
     f->inodes.notify = notify_new();
     f->caches.lookups = lookups_new();
-    f->caches.renamed_dirs =
-        (struct renamed_dirs){.kernel = &f->inodes, .lock = PTHREAD_MUTEX_INITIALIZER};
+    f->caches.renamed_dirs.kernel = &f->inodes;
+    pthread_mutex_init(&f->caches.renamed_dirs.lock, NULL);
     f->caches.names = kcache_new();
     f->caches.pages = pages_new(config->resumes);
     if (f->caches.pages && config->truncations)

@@ -541,10 +541,29 @@ Test(kcache, a_blocked_directory_grants_nothing)
 
 Test(kcache, too_many_blocks_block_all_directories)
 {
-    cr_expect(grant_name(DIR, "f", A_FILE));
-    for (uint64_t slot = 1; slot <= 2000; slot++)
-        remove_name(slot, false, DIR, "f");
+    for (uint64_t dir = 100; dir < 110; dir++)
+        cr_expect(grant_name(dir, "f", 0));
+    for (uint64_t slot = 1; slot <= 5000; slot++)
+        remove_name(slot, false, 100 + slot % 10, "f");
     cr_expect(is_blocked(OTHER_DIR, 0));
+}
+
+Test(kcache, too_many_blocks_of_one_directory_block_only_that_one_until_expiry)
+{
+    cr_expect(grant_name(DIR, "f", A_FILE));
+    cr_expect(grant_name(OTHER_DIR, "g", OTHER_FILE));
+    for (uint64_t slot = 1; slot < 5000; slot++)
+        remove_name(slot, false, DIR, "f");
+    cr_expect_not(is_blocked(OTHER_DIR, 0));
+    remove_name(5000, false, OTHER_DIR, "g");
+    cr_expect(is_blocked(OTHER_DIR, 0));
+    cr_expect(kcache_on_applied(cache, 5000, false));
+    while (notify()) {
+    }
+    cr_expect_not(is_blocked(OTHER_DIR, 0));
+    cr_expect(is_blocked(DIR, 0));
+    pass(500);
+    cr_expect_not(is_blocked(DIR, 0));
 }
 
 Test(kcache, an_expired_record_grants_no_attributes)
