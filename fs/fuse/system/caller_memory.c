@@ -15,11 +15,13 @@
 #include "base/privileges.h"
 #include "base/wait.h"
 
-#define CHECK_NS (25 * NS_PER_MS)
+#define CHECK_NS   (25 * NS_PER_MS)
+#define PRIVILEGES (PRIVILEGE(CAP_SYS_PTRACE) | PRIVILEGE(CAP_DAC_READ_SEARCH))
 
 enum { SLEEPING_CHECKS_MAX = 4, ABANDONED_MAX = 256, STATUS_HEAD_SIZE = 256 };
 
-/* Freed by its requester, or by its reader if it is abandoned. */
+/* A reader thread and its current read. It is reused, because every path walk without a read lease
+ * needs one. Only an abandoned reader ends, and frees this. */
 struct memory_read {
     pid_t thread;
     uint64_t address;
@@ -27,14 +29,14 @@ struct memory_read {
     char text[PATH_MAX];
 
     /* Under `lock`. */
-    pthread_cond_t ended;
+    pthread_cond_t changed; /* signals a change of `has_ended` */
     bool has_ended, is_abandoned;
     pid_t process; /* of `thread`, once the read is abandoned */
     struct memory_read *next;
 };
 
 static pthread_mutex_t lock = PTHREAD_MUTEX_INITIALIZER;
-static struct memory_read *abandoned;
+static struct memory_read *idle, *abandoned;
 
 /* ---- /proc ---- */
 
@@ -108,24 +110,35 @@ static uint64_t readable_size(const struct memory_read *r)
 
 static void free_read(struct memory_read *r)
 {
-    pthread_cond_destroy(&r->ended);
+    pthread_cond_destroy(&r->changed);
     free(r);
+}
+
+static void read_text(struct memory_read *r)
+{
+    uint64_t before = privileges_raise(PRIVILEGES);
+    uint64_t size = readable_size(r);
+    read_proc(r->thread, "mem", r->address, r->text, MIN(size, sizeof r->text - 1));
+    privileges_restore(before);
 }
 
 static void *reader_main(void *context)
 {
     struct memory_read *r = context;
     atomic_store(&r->reader, gettid());
-    uint64_t size = readable_size(r);
-    read_proc(r->thread, "mem", r->address, r->text, MIN(size, sizeof r->text - 1));
     pthread_mutex_lock(&lock);
-    r->has_ended = true;
-    pthread_cond_signal(&r->ended);
-    if (r->is_abandoned) {
-        LL_DELETE(abandoned, r);
-        free_read(r);
+    while (!r->is_abandoned) {
+        while (r->has_ended)
+            pthread_cond_wait(&r->changed, &lock);
+        pthread_mutex_unlock(&lock);
+        read_text(r);
+        pthread_mutex_lock(&lock);
+        r->has_ended = true;
+        pthread_cond_signal(&r->changed);
     }
+    LL_DELETE(abandoned, r);
     pthread_mutex_unlock(&lock);
+    free_read(r);
     return NULL;
 }
 
@@ -143,12 +156,14 @@ static bool may_read(pid_t thread)
 }
 
 /* Returns false if it has abandoned @r. Time in which the reader waits for a CPU does not count. */
-static bool await_end(struct memory_read *r)
+static bool run_read(struct memory_read *r)
 {
     pthread_mutex_lock(&lock);
+    r->has_ended = false;
+    pthread_cond_signal(&r->changed);
     for (int sleeping = 0; !r->has_ended && sleeping < SLEEPING_CHECKS_MAX;) {
         struct timespec deadline = wait_deadline(CHECK_NS);
-        if (wait_until(&r->ended, &lock, &deadline) != 0 && atomic_load(&r->reader) != 0)
+        if (wait_until(&r->changed, &lock, &deadline) != 0 && atomic_load(&r->reader) != 0)
             sleeping += !is_runnable(atomic_load(&r->reader));
     }
     bool has_ended = r->has_ended;
@@ -161,29 +176,48 @@ static bool await_end(struct memory_read *r)
     return has_ended;
 }
 
-static void read_in_thread(pid_t thread, uint64_t address, char text[PATH_MAX])
+static struct memory_read *start_reader(void)
 {
     pthread_t reader;
-    struct memory_read *r = malloc(sizeof *r);
+    struct memory_read *r = calloc(1, sizeof *r);
     if (!r)
-        return;
-    *r = (struct memory_read){.thread = thread, .address = address};
-    wait_init(&r->ended);
-    if (pthread_create(&reader, NULL, reader_main, r) == 0) {
-        pthread_detach(reader);
-        if (!await_end(r))
-            return;
+        return NULL;
+    r->has_ended = true;
+    wait_init(&r->changed);
+    if (pthread_create(&reader, NULL, reader_main, r) != 0) {
+        free_read(r);
+        return NULL;
     }
-    memcpy(text, r->text, sizeof r->text);
-    free_read(r);
+    pthread_detach(reader);
+    return r;
+}
+
+static struct memory_read *take_reader(void)
+{
+    pthread_mutex_lock(&lock);
+    struct memory_read *r = idle;
+    if (r)
+        idle = r->next;
+    pthread_mutex_unlock(&lock);
+    return r ? r : start_reader();
 }
 
 void caller_memory_read(pid_t thread, uint64_t address, char text[PATH_MAX])
 {
-    /* The reader inherits the capabilities. */
-    uint64_t before = privileges_raise(PRIVILEGE(CAP_SYS_PTRACE) | PRIVILEGE(CAP_DAC_READ_SEARCH));
     text[0] = '\0';
-    if (may_read(thread))
-        read_in_thread(thread, address, text);
+    struct memory_read *r = take_reader(); /* first, because a new thread inherits capabilities */
+    if (!r)
+        return;
+    r->thread = thread;
+    r->address = address;
+    r->text[0] = '\0';
+    uint64_t before = privileges_raise(PRIVILEGES);
+    bool is_abandoned = may_read(thread) && !run_read(r);
     privileges_restore(before);
+    if (is_abandoned)
+        return;
+    memcpy(text, r->text, sizeof r->text);
+    pthread_mutex_lock(&lock);
+    LL_PREPEND(idle, r);
+    pthread_mutex_unlock(&lock);
 }

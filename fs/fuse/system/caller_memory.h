@@ -2,7 +2,7 @@
  *
  * /proc/PID/maps and /proc/PID/mem wait for the process's mmap_lock. Another of its threads can
  * hold that lock while it waits for this mount, as munmap() does until the modified pages are
- * written back. Each read therefore runs in its own thread, which is abandoned if it sleeps for
+ * written back. Each read therefore runs in another thread, which is abandoned if it sleeps for
  * 100 ms. Until that thread ends, further reads of the same process fail immediately. */
 #ifndef FS_FUSE_SYSTEM_CALLER_MEMORY_H
 #define FS_FUSE_SYSTEM_CALLER_MEMORY_H
