@@ -11,6 +11,7 @@
 #include "consensus/command.h"
 #include "fs/barrier.h"
 #include "fs/command.h"
+#include "fs/synchronous_change.h"
 #include "fs/wait_reason.h"
 
 struct store_reader;
@@ -25,7 +26,7 @@ struct claimed {
 /* The state of a request in node/writebehind, which alone changes it. */
 struct passing {
     struct writebehind *writebehind;
-    uint64_t id;  /* among the synchronous changes; 0: it is not one */
+    struct synchronous_change synchronous;
     uint64_t dir; /* in which it changes something */
     struct barrier_position barrier;     /* the changes that it waits for */
     struct request **list, *prev, *next; /* the list in which it waits; NULL: none */

@@ -3,6 +3,8 @@
 #include <errno.h>
 #include <string.h>
 
+#include <utlist.h>
+
 #include "base/assert.h"
 #include "base/debug_assert.h"
 #include "fs/attr.h"
@@ -332,13 +334,9 @@ static bool contains(const struct claimer_inodes *inodes, uint64_t ino)
  * after a change that is buffered now. */
 static bool is_busy(const struct claimer *c, const struct claimer_inodes *inodes)
 {
-    uint32_t left = c->synchronous_count;
-    for (uint32_t i = 0; left > 0; i++) {
-        if (c->synchronous[i].id == 0)
-            continue;
-        left--;
+    for (const struct synchronous_change *s = c->synchronous; s; s = s->next) {
         for (int k = 0; k < CLAIMER_INODES_MAX; k++)
-            if (inodes->inos[k] && contains(&c->synchronous[i].inodes, inodes->inos[k]))
+            if (inodes->inos[k] && contains(&s->inodes, inodes->inos[k]))
                 return true;
     }
     return false;
@@ -373,31 +371,20 @@ void claimer_on_buffered(struct claimer *c, uint32_t size, uint64_t now_ns,
     ASSERT(q->sent == q->last);
 }
 
-bool claimer_begin(struct claimer *c, uint64_t id, const struct claimer_inodes *inodes,
-                   struct barrier_position *barrier)
+struct barrier_position claimer_begin(struct claimer *c, struct synchronous_change *change,
+                                      const struct claimer_inodes *inodes)
 {
-    ASSERT(id != 0);
-    if (c->synchronous_count == SUBMITS_MAX)
-        return false;
-    uint32_t i = 0;
-    while (c->synchronous[i].id)
-        i++;
-    c->synchronous[i].id = id;
-    c->synchronous[i].inodes = *inodes;
-    c->synchronous_count++;
-    *barrier = claimer_barrier(c);
-    return true;
+    *change = (struct synchronous_change){.inodes = *inodes, .is_registered = true};
+    DL_APPEND(c->synchronous, change);
+    return claimer_barrier(c);
 }
 
-void claimer_end(struct claimer *c, uint64_t id, uint64_t dir, uint64_t now_ns,
-                 struct claimer_effects *out)
+void claimer_end(struct claimer *c, struct synchronous_change *change, uint64_t dir,
+                 uint64_t now_ns, struct claimer_effects *out)
 {
-    uint32_t i = 0;
-    while (i < SUBMITS_MAX && c->synchronous[i].id != id)
-        i++;
-    ASSERT(i < SUBMITS_MAX);
-    c->synchronous[i].id = 0;
-    c->synchronous_count--;
+    ASSERT(change->is_registered);
+    DL_DELETE(c->synchronous, change);
+    change->is_registered = false;
     if (dir)
         consider_claim(c, dir, now_ns, out);
 }

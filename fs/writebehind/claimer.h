@@ -24,13 +24,13 @@
 
 #include "base/limits.h"
 #include "fs/barrier.h"
+#include "fs/synchronous_change.h"
 
 enum {
     /* Changes in the log at a time. Each takes a sequence number of the session. */
     CLAIMER_WINDOW = SESSION_OPEN_MAX / 2,
     /* The longest queue. Only one that is inherited from version 0.3.0 exceeds the window. */
     CLAIMER_QUEUE_MAX = TERM_UNAPPLIED_MAX,
-    CLAIMER_INODES_MAX = 8, /* inodes per change, including their directories */
     CLAIMER_EFFECTS_MAX = 6,
     CLAIMER_DIRECTORIES = 64,     /* directories whose recent use is tracked */
     CLAIMER_SPECULATIVE_MAX = 32, /* speculative claims in flight */
@@ -67,12 +67,6 @@ struct claimer_effects {
     } all[CLAIMER_EFFECTS_MAX];
 };
 
-/* The inodes that a change depends on: the inodes from touched_by(), their directories, and the
- * inodes behind the names that it removes. 0: none. */
-struct claimer_inodes {
-    uint64_t inos[CLAIMER_INODES_MAX];
-};
-
 /* Changes that are not applied yet. first - 1 <= confirmed <= last and first - 1 <= sent <= last.
  */
 struct claimer_queue {
@@ -101,11 +95,7 @@ struct claimer {
     uint64_t claiming;                 /* the directory of the FS_CLAIM in flight; 0: none */
 
     /* [busy] This host's synchronous changes in flight. */
-    struct {
-        uint64_t id; /* 0: free */
-        struct claimer_inodes inodes;
-    } synchronous[SUBMITS_MAX];
-    uint32_t synchronous_count;
+    struct synchronous_change *synchronous;
 
     struct claimer_directory {
         uint64_t dir;
@@ -161,13 +151,13 @@ enum claimer_path claimer_choose(const struct claimer *c, bool may_read,
 /* A change of @size bytes was added to the buffer. */
 void claimer_on_buffered(struct claimer *c, uint32_t size, uint64_t now_ns,
                          struct claimer_effects *out);
-/* Registers a synchronous change, which may be submitted once *@barrier is clear. It stays
- * registered until claimer_end(), even if its caller has gone. False: there are too many. */
-bool claimer_begin(struct claimer *c, uint64_t id, const struct claimer_inodes *inodes,
-                   struct barrier_position *barrier);
-/* The change @id was applied, or never will be. @dir: a candidate for a claim; 0: none. */
-void claimer_end(struct claimer *c, uint64_t id, uint64_t dir, uint64_t now_ns,
-                 struct claimer_effects *out);
+/* Registers @change, which may be submitted once the returned barrier is clear. It stays registered
+ * until claimer_end(), even if its caller has gone. */
+struct barrier_position claimer_begin(struct claimer *c, struct synchronous_change *change,
+                                      const struct claimer_inodes *inodes);
+/* @change was applied, or never will be. @dir: a candidate for a claim; 0: none. */
+void claimer_end(struct claimer *c, struct synchronous_change *change, uint64_t dir,
+                 uint64_t now_ns, struct claimer_effects *out);
 
 /* ---- speculative claims, of directories that a program is expected to change ---- */
 

@@ -536,8 +536,12 @@ static struct request *take_full(struct clients *c, uint64_t *space, bool ends)
         take_out(r);
         *space -= ends ? 0 : space_for(r);
     }
-    if (r && !ends)
+    if (r && !ends && r->is_over_quota) { /* most such attempts fail, and must not starve others */
+        DL_APPEND(c->waiting, r);
+        note_list(c, r, &c->waiting);
+    } else if (r && !ends) {
         wait_again_locked(c, r);
+    }
     pthread_mutex_unlock(&c->lock);
     return r;
 }

@@ -53,7 +53,6 @@ struct writebehind {
     bool is_removal_due;
     struct writebehind_time time;
     uint64_t asked_ns; /* when this host last asked for the end of its own generation */
-    uint64_t ids;      /* of synchronous changes */
 
     struct request *waiting;     /* may use write-behind after the next event */
     struct request *unconfirmed; /* have an outcome that rests on unconfirmed changes; in order */

@@ -218,13 +218,7 @@ static struct step await_barrier(struct writebehind *w, struct request *r)
 static struct step begin_synchronous(struct writebehind *w, struct request *r,
                                      const struct dependencies *d)
 {
-    uint64_t id = ++w->ids;
-    /* Room is left for one inherited command per sequence number. */
-    bool is_reserved = w->claimer.synchronous_count >= SUBMITS_MAX - SESSION_OPEN_MAX &&
-                       clients_has_heirs(w->edges.clients);
-    if (is_reserved || !claimer_begin(&w->claimer, id, &d->inodes, &r->passing.barrier))
-        return wait_for(w, r, WAIT_BUFFER);
-    r->passing.id = id;
+    r->passing.barrier = claimer_begin(&w->claimer, &r->passing.synchronous, &d->inodes);
     bool skips_claim = d->is_claim_useless && store_level(w->edges.store) >= LEVEL_NINTH;
     r->passing.dir = skips_claim ? 0 : d->dir;
     return await_barrier(w, r);
@@ -241,7 +235,8 @@ static void on_synchronous_end(struct request *r, int error, const struct fs_out
     if (error == 0) /* an inherited result may come from an old slot that is replayed */
         writebehind_note_time(w, !r->passing.is_inherited);
     may_claim &= !w->is_removal_due;
-    claimer_end(&w->claimer, r->passing.id, may_claim ? r->passing.dir : 0, clock_now_ns(), &out);
+    claimer_end(&w->claimer, &r->passing.synchronous, may_claim ? r->passing.dir : 0,
+                clock_now_ns(), &out);
     writebehind_perform(w, &out);
     pthread_mutex_unlock(&w->lock);
     r->passing.intercept = NULL;
@@ -325,7 +320,7 @@ static void perform_step(struct writebehind *w, struct request *r, struct step s
     if (step.kind == STEP_SUBMIT) {
         r->passing.intercept = on_submitted_end;
         clients_submit(w->edges.clients, r);
-    } else if (step.kind == STEP_END && r->passing.id) {
+    } else if (step.kind == STEP_END && r->passing.synchronous.is_registered) {
         ASSERT(step.error < 0);
         on_synchronous_end(r, step.error, NULL);
     } else if (step.kind == STEP_END) {
@@ -390,9 +385,7 @@ static struct step resume_synchronous(struct writebehind *w, struct request *r)
         return end_with(-EBADMSG);
     const struct dependencies d = dependencies_find_in_store(w->edges.store, &c);
     r->passing.is_inherited = true;
-    r->passing.id = ++w->ids;
-    bool has_room = claimer_begin(&w->claimer, r->passing.id, &d.inodes, &r->passing.barrier);
-    ASSERT(has_room); /* see begin_synchronous() */
+    r->passing.barrier = claimer_begin(&w->claimer, &r->passing.synchronous, &d.inodes);
     return (struct step){STEP_SUBMIT, 0};
 }
 

@@ -2,7 +2,7 @@
 
 The tests measure no time. They require the bystander's call to return while the other call still waits. Most of them
 use a change in a full quota, which waits up to 15 s for the space of a deleted file that a paused host may have open."""
-import contextlib, fcntl, json, mmap, os, signal, threading, time
+import contextlib, errno, fcntl, json, mmap, os, signal, threading, time
 
 import outages
 from failovers import scene
@@ -103,6 +103,19 @@ def finish_writes():
 
 def open_many(directory, count):
     return [os.open("%s/%d" % (directory, i), os.O_CREAT | os.O_WRONLY) for i in range(count)]
+
+
+@test()
+def hundreds_of_writers_in_a_full_quota_leave_room_for_other_changes(c):
+    with Services() as services, full_quota(c, services) as q:
+        crowd = q.process()
+        descriptors = crowd.call(open_many, q.full, 600)
+        q.stall_writeback()
+        crowd.call(begin_writes, descriptors)
+        q.bystander.call(os.mkdir, q.other + "/new")
+        q.check_still_waiting("mkdir")
+        c.signal(q.paused, signal.SIGCONT)
+        check(crowd.call(finish_writes) == {errno.EDQUOT}, "a write has not failed with EDQUOT")
 
 
 @test()

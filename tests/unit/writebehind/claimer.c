@@ -12,7 +12,7 @@ enum { DIR = 50, OTHER = 51 };
 
 static struct claimer c;
 static struct claimer_effects out;
-static uint64_t now_ns, last_id;
+static uint64_t now_ns;
 static const struct claimer_inodes inodes = {{7, DIR}};
 
 /* The store applies a slot, and then has @generation. */
@@ -35,10 +35,10 @@ TestSuite(claimer, .init = setup);
  * directory, which must be for @generation. */
 static bool claims_after_change_in(uint64_t dir, uint64_t generation)
 {
-    struct barrier_position barrier;
+    struct synchronous_change change;
     out.count = 0;
-    cr_assert(claimer_begin(&c, ++last_id, &inodes, &barrier));
-    claimer_end(&c, last_id, dir, now_ns, &out);
+    (void)claimer_begin(&c, &change, &inodes);
+    claimer_end(&c, &change, dir, now_ns, &out);
     if (out.count == 0)
         return false;
     cr_expect_eq(out.all[0].kind, CLAIMER_CLAIM);
@@ -190,14 +190,13 @@ Test(claimer, yields_to_a_proposed_recall_while_its_store_is_stalled)
 
 Test(claimer, buffers_no_change_of_an_inode_with_a_synchronous_change_in_flight)
 {
-    struct barrier_position barrier;
+    struct synchronous_change change;
     begin_with(2);
-    cr_assert(claimer_begin(&c, 1, &inodes, &barrier));
-    cr_expect_eq(barrier.number, 2);
+    cr_expect_eq(claimer_begin(&c, &change, &inodes).number, 2);
     cr_expect_eq(claimer_choose(&c, true, &(struct claimer_inodes){{8, DIR}}), CLAIMER_WAIT);
     cr_expect_eq(claimer_choose(&c, true, &(struct claimer_inodes){{8, OTHER}}),
                  CLAIMER_WRITE_BEHIND);
-    claimer_end(&c, 1, 0, now_ns, &out);
+    claimer_end(&c, &change, 0, now_ns, &out);
     buffer(1, 100);
 }
 

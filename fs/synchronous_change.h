@@ -1,0 +1,25 @@
+/* fs/synchronous_change.h: a change in flight, as fs/writebehind/claimer.h knows it.
+ *
+ * Each request has its own entry. Changes can wait for seconds, for a claim or in a full quota, and
+ * would fill a table that the changes of all users need. */
+#ifndef FS_SYNCHRONOUS_CHANGE_H
+#define FS_SYNCHRONOUS_CHANGE_H
+
+#include <stdbool.h>
+#include <stdint.h>
+
+enum { CLAIMER_INODES_MAX = 8 }; /* inodes per change, including their directories */
+
+/* The inodes that a change depends on: the inodes from touched_by(), their directories, and the
+ * inodes behind the names that it removes. 0: none. */
+struct claimer_inodes {
+    uint64_t inos[CLAIMER_INODES_MAX];
+};
+
+struct synchronous_change {
+    struct synchronous_change *prev, *next;
+    struct claimer_inodes inodes;
+    bool is_registered;
+};
+
+#endif
