@@ -9,22 +9,18 @@ static bool is_own(const struct lock *held, const struct lock *asked)
            (!lock_may_be_closed(held) || held->as.handle == asked->as.handle);
 }
 
-/* Returns 0 if a delay of @asked would not help @writer. */
-static uint64_t delay_limit_ns(const struct lock_table *t, const struct lock *asked,
-                               const struct lock *writer)
+/* Returns true if all locks that block @writer are likely to end while @asked is delayed. */
+static bool is_due_soon(const struct lock_table *t, const struct lock *asked,
+                        const struct lock *writer)
 {
-    uint64_t oldest_ns = asked->time_ns;
     for (uint32_t i = 0; i < t->held_count; i++) {
         const struct lock *held = &t->held[i];
         if (!lock_conflicts(held, writer) || (held->as.flags & FS_LOCK_SILENT))
             continue;
-        if (is_own(held, asked))
-            return 0;
-        if (held->time_ns < oldest_ns)
-            oldest_ns = held->time_ns;
+        if (is_own(held, asked) || held->time_ns + LOCK_YIELD_NS <= asked->time_ns)
+            return false;
     }
-    uint64_t age_ns = asked->time_ns - oldest_ns;
-    return age_ns < LOCK_YIELD_NS ? LOCK_YIELD_NS - age_ns : 0;
+    return true;
 }
 
 struct lock_yield lock_table_yield(const struct lock_table *t, const struct lock *asked)
@@ -36,9 +32,8 @@ struct lock_yield lock_table_yield(const struct lock_table *t, const struct lock
         if (!(writer->as.flags & FS_LOCK_WAIT) || !lock_conflicts(writer, asked))
             continue;
         examined++;
-        uint64_t limit_ns = delay_limit_ns(t, asked, writer);
-        if (limit_ns > 0)
-            return (struct lock_yield){writer->node, writer->as.id, limit_ns};
+        if (is_due_soon(t, asked, writer))
+            return (struct lock_yield){writer->node, writer->as.id};
     }
     return (struct lock_yield){0};
 }

@@ -6,13 +6,12 @@
 #include "base/clock.h"
 #include "fs/lock_table.h"
 
-/* A lock of this age would block a writer on a local filesystem too, and its owner may be waiting
- * for the new request. No request yields to a writer that such a lock blocks. */
+/* The longest delay. No request yields to a writer that a lock of this age blocks: the writer would
+ * wait on a local filesystem too, and the lock's owner may be waiting for the new request. */
 #define LOCK_YIELD_NS (500 * NS_PER_MS)
 
 struct lock_yield {
     uint64_t node, id; /* of the writer's request; node 0: there is none */
-    uint64_t limit_ns; /* the longest delay */
 };
 
 /* Finds the waiting writer that a grant of the shared request @asked would delay. The `time_ns` of

@@ -72,7 +72,7 @@ void lock_yield_submit(struct call *c, struct look *look)
         fencing_submit(c);
         return;
     }
-    *y = (struct yielding){.call = c, .to = to, .until_ns = clock_now_ns() + to.limit_ns};
+    *y = (struct yielding){.call = c, .to = to, .until_ns = clock_now_ns() + LOCK_YIELD_NS};
     request_set_wait(&c->request, WAIT_LOCK_WRITER);
     pthread_mutex_lock(&f->lock_queue.lock);
     DL_APPEND(f->lock_queue.yielding, y);

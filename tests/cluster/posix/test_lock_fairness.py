@@ -28,10 +28,11 @@ def lock_once(path, lock, kind, hold_s=0):
         time.sleep(hold_s)
 
 
-def read_forever(path, lock, kind, count):
+def read_forever(path, lock, kind, hold_s, count):
+    time.sleep(random.uniform(0, hold_s))
     while True:
         with contextlib.suppress(BlockingIOError):
-            lock_once(path, lock, kind, random.uniform(0.03, 0.09))
+            lock_once(path, lock, kind, hold_s + random.uniform(-0.03, 0.03))
             count.value += 1
 
 
@@ -46,13 +47,13 @@ def await_progress(counts):
 
 
 @contextlib.contextmanager
-def readers(c, name, lock, kind=fcntl.LOCK_SH):
+def readers(c, name, lock, kind=fcntl.LOCK_SH, hold_s=0.06):
     """The locks of these readers always overlap. Each must still work at the end."""
     open(c.mnt(1, name), "w").close()
-    counts = [multiprocessing.RawValue("i") for _ in range(12)]
+    counts = [multiprocessing.RawValue("i") for _ in range(24)]
     with contextlib.ExitStack() as stack:
         for i, count in enumerate(counts):
-            stack.enter_context(process(read_forever, c.mnt(1 + i % 3, name), lock, kind, count))
+            stack.enter_context(process(read_forever, c.mnt(1 + i % 3, name), lock, kind, hold_s, count))
         await_progress(counts)
         yield
         await_progress(counts)
@@ -69,6 +70,12 @@ def readers_on_all_hosts_do_not_starve_a_writer(c):
         for kind in fcntl.LOCK_SH, fcntl.LOCK_SH | fcntl.LOCK_NB:
             with readers(c, "stream", lock, kind):
                 write_once(c.mnt(host, "stream"), lock)
+
+
+@test(shared=True)
+def readers_with_longer_locks_do_not_starve_a_writer(c):
+    with readers(c, "long", fcntl.flock, hold_s=0.4):
+        write_once(c.mnt(1, "long"), fcntl.flock)
 
 
 def lock_count(c, name):

@@ -39,8 +39,7 @@ Test(lock_fairness, a_reader_yields_until_the_oldest_lock_reaches_the_limit)
     const struct lock_yield y = yield(lock_of(4, 0, 0, 1200));
     cr_expect_eq(y.node, 2);
     cr_expect_eq(y.id, 7);
-    cr_expect_eq(y.limit_ns, 300 * NS_PER_MS);
-    cr_expect_eq(yield(lock_of(4, 0, 0, 900)).limit_ns, LOCK_YIELD_NS);
+    cr_expect_eq(yield(lock_of(4, 0, 0, 900)).node, 2);
     cr_expect_eq(yield(lock_of(4, 0, 0, 1500)).node, 0);
     lock_table_set_silent(&t, 1, true);
     cr_expect_eq(yield(lock_of(4, 0, 0, 1500)).node, 2);
