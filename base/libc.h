@@ -14,6 +14,8 @@
 /* Macros do not conflict with the declarations of a later musl. */
 #if !defined(__GLIBC__) || (__GLIBC__ == 2 && __GLIBC_MINOR__ < 36)
 #define close_range(...) ((void)syscall(SYS_close_range, __VA_ARGS__))
+#define fsconfig(...)    ((int)syscall(SYS_fsconfig, __VA_ARGS__))
+#define fspick(...)      ((int)syscall(SYS_fspick, __VA_ARGS__))
 #define open_tree(...)   ((int)syscall(SYS_open_tree, __VA_ARGS__))
 #define renameat2(...)   ((int)syscall(SYS_renameat2, __VA_ARGS__))
 #endif
@@ -41,6 +43,11 @@
 #ifndef OPEN_TREE_CLONE
 #define OPEN_TREE_CLONE   1
 #define OPEN_TREE_CLOEXEC O_CLOEXEC
+#endif
+
+#ifndef FSPICK_EMPTY_PATH
+#define FSPICK_EMPTY_PATH        8
+#define FSCONFIG_CMD_RECONFIGURE 7
 #endif
 
 #ifndef RENAME_NOREPLACE

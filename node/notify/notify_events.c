@@ -8,12 +8,13 @@
  * IN_MODIFY and wait for IN_CLOSE_WRITE or IN_ATTRIB. */
 #define WRITTEN (REPLAY_MODIFY | REPLAY_ATTRIB)
 
-/* An existing inode has received the name @name. A directory always gets IN_CREATE, because
- * Python's watchdog adds no watch after an IN_MOVED_TO without a matching cookie. */
+/* An existing inode has received the name @name. Even a rename raises IN_CREATE: scripts for
+ * earlier versions wait for it, and Python's watchdog adds no watch after an IN_MOVED_TO without a
+ * matching cookie. */
 static void add_arrival(struct notify_queue *q, uint64_t ino, uint32_t type,
                         struct fs_event_name name, uint32_t action)
 {
-    notify_queue_add(q, ino, type, name, S_ISDIR(type) ? REPLAY_CREATE : action);
+    notify_queue_add(q, ino, type, name, REPLAY_CREATE | action);
     if (S_ISREG(type) && replay_may_be_watched(q->replay, name.parent))
         notify_queue_add(q, ino, type, name, WRITTEN);
 }

@@ -127,7 +127,17 @@ static int append_if_removed(void *context, const struct store_dirent *d)
     return 0;
 }
 
-/* Arrivals come first, so that no removal is queued before the other half of its rename. */
+static int append_if_new_directory(void *context, const struct store_dirent *d)
+{
+    const struct comparison *c = context;
+    const struct fs_event_name name = {c->dir, d->name, d->name_size};
+    if (S_ISDIR(d->mode) && !is_dot_entry(d) && !has_entry(c->previous, c->dir, d))
+        append(c, FS_EVENT_LINK, d->ino, d->mode, name);
+    return 0;
+}
+
+/* Arrivals come first, so that no removal is queued before the other half of its rename. Those of
+ * directories are repeated, because a removal in a later batch cancels the new watch. */
 static int compare_directories(struct comparison *c)
 {
     uint64_t *inos;
@@ -142,6 +152,10 @@ static int compare_directories(struct comparison *c)
     for (size_t i = 0; i <= count; i++) {
         c->dir = i < count ? inos[i] : FS_ROOT_INO;
         (void)store_readdir(c->previous, c->dir, 0, append_if_removed, c);
+    }
+    for (size_t i = 0; i <= count; i++) {
+        c->dir = i < count ? inos[i] : FS_ROOT_INO;
+        (void)store_readdir(c->current, c->dir, 0, append_if_new_directory, c);
     }
     free(inos);
     return 0;

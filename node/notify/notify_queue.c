@@ -17,8 +17,8 @@
 #define RETRIES_NS    (10 * NS_PER_MS)  /* for one pass over the deferred jobs */
 #define RETRY_NS_MAX  (30 * NS_PER_S)
 /* A name can stay in use forever, and a restart must not repeat all events since its arrival. */
-#define IN_USE_REPEAT_NS (60 * NS_PER_S)
-#define ALL_NAMES        UINT64_MAX /* the parent in the key of a job of removals and arrivals */
+#define LONG_USE_NS (60 * NS_PER_S)
+#define ALL_NAMES   UINT64_MAX /* the parent in the key of a job of removals and arrivals */
 
 enum { BATCH_MAX = 256, DEFERRED_MAX = 65536, IN_USE_MAX = 4096 };
 
@@ -112,9 +112,8 @@ static void add_item(struct notify_job *job, const struct replay_item *item)
         DL_APPEND(job->items, i);
         job->count++;
         job->list->items++;
-    } else if (job->key.parent != ALL_NAMES) {
-        i->item.actions |= item->actions;
     }
+    i->item.actions |= item->actions;
     i->is_announced = false;
 }
 
@@ -211,12 +210,13 @@ static int raise_removal(struct notify_queue *q, struct replay_item *item)
     return rc;
 }
 
-/* Attempts either the removals or the arrivals of @job. */
+/* Attempts either the removals or the arrivals of @job. The oldest name goes last, because
+ * inotifywait takes the removal directly before an arrival as the other half. */
 static int raise_half(struct notify_queue *q, struct notify_job *job, bool removals)
 {
     int result = 0;
-    for (struct job_item *i = job->items, *next; i; i = next) {
-        next = i->next;
+    for (struct job_item *i = job->items ? job->items->prev : NULL, *next; i; i = next) {
+        next = i == job->items ? NULL : i->prev;
         if (is_removal(&i->item) != removals)
             continue;
         int rc = removals ? raise_removal(q, &i->item) : replay_arrival(q->replay, &i->item);
@@ -326,12 +326,18 @@ static bool attempt_list(struct notify_queue *q, struct notify_jobs *list, uint6
     return q->raised > before;
 }
 
+static bool is_long_in_use(const struct notify_job *job, uint64_t now_ns)
+{
+    return job->is_in_use && now_ns - job->since_ns >= LONG_USE_NS;
+}
+
 static void limit_deferred(struct notify_queue *q)
 {
+    uint64_t now_ns = clock_now_ns();
     for (struct notify_job *job = q->deferred.first, *next; job && q->in_use > IN_USE_MAX;
          job = next) {
         next = job->next;
-        if (job->is_in_use)
+        if (is_long_in_use(job, now_ns))
             remove_job(q, job);
     }
     /* The newest jobs go, so the IN_ATTRIB of their directory normally stays. */
@@ -339,14 +345,24 @@ static void limit_deferred(struct notify_queue *q)
         remove_job(q, q->deferred.first->prev);
 }
 
+/* The names that an eviction has freed may soon be looked up again. */
+static void retry_deferred(struct notify_queue *q)
+{
+    for (struct notify_job *job = q->deferred.first; job; job = job->next)
+        job->due_ns = 0;
+    q->retry_ns = 0;
+}
+
 bool notify_queue_raise(struct notify_queue *q)
 {
-    uint64_t before = q->raised;
+    uint64_t before = q->raised, evicted_ns = replay_evicted_ns(q->replay);
     while (q->rescan_count > 0 && q->active.items < BATCH_MAX)
         notify_queue_add(q, q->rescan[--q->rescan_count], 0, NOTIFY_NO_NAME, REPLAY_ATTRIB);
     (void)attempt_list(q, &q->active, UINT64_MAX);
     if (clock_now_ns() >= q->retry_ns && !attempt_list(q, &q->deferred, RETRIES_NS))
         q->retry_ns = clock_now_ns() + SHORT_WAIT_NS;
+    if (replay_evicted_ns(q->replay) != evicted_ns)
+        retry_deferred(q);
     limit_deferred(q);
     return q->raised > before;
 }
@@ -386,8 +402,7 @@ struct fs_position notify_queue_position(const struct notify_queue *q, struct fs
     struct fs_position position = q->rescan_count > 0 ? (struct fs_position){0} : added;
     uint64_t now_ns = clock_now_ns();
     for (const struct notify_job *job = q->table; job; job = job->hh.next) {
-        bool is_repeated = !job->is_in_use || now_ns - job->since_ns < IN_USE_REPEAT_NS;
-        if (is_repeated && fs_position_is_before(job->position, position))
+        if (!is_long_in_use(job, now_ns) && fs_position_is_before(job->position, position))
             position = job->position;
     }
     return position;

@@ -6,8 +6,18 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/log.h"
 #include "fs/fuse/inotify/eviction.h"
 #include "fs/fuse/inotify/replay_requests.h"
+#include "fs/fuse/inotify/replayer.h"
+
+/* The limits of REPLAY_EVICT_ALL, which also drops the cached pages of all closed files. */
+#define EVICTION_DELAY_NS        (200 * NS_PER_MS)
+#define EVICTION_DELAY_PRUNED_NS (10 * NS_PER_S) /* if evict_tree() has not helped */
+#define EVICTION_PAUSE_NS_MIN    NS_PER_S
+#define EVICTION_PAUSE_NS_MAX    (300 * NS_PER_S)
+
+enum { EVICTION_PAUSE_PER_COST = 20 };
 
 void replay_set_arrivals(struct replay *r, struct replay_arrivals arrivals)
 {
@@ -30,7 +40,17 @@ int replay_list_watchable(struct replay *r, uint64_t **inos, size_t *count)
     return inode_refs_list(r->frontend->config.inodes, inos, count);
 }
 
+uint64_t replay_evicted_ns(const struct replay *r)
+{
+    return r->evicted_ns;
+}
+
 /* ---- steps ---- */
+
+static bool is_transient(int rc)
+{
+    return rc == -EAGAIN || rc == -ECHILD;
+}
 
 static int perform_once(struct replay *r, const struct replay_item *item, uint32_t actions)
 {
@@ -124,10 +144,34 @@ static int probe(struct replay *r, struct replay_item *item, const struct fs_att
     int rc = perform(r, &current, REPLAY_PROBE);
     if (rc < 0)
         return -EAGAIN;
-    item->had_dentry |= rc == REPLAY_DENTRY_SAME_NAME;
-    if (rc == REPLAY_DENTRY_NONE || S_ISDIR(attr->mode))
-        return rc == REPLAY_DENTRY_SAME_NAME ? -EEXIST : 0;
-    return item->had_dentry || (rc == REPLAY_DENTRY_OTHER_NAME && attr->nlink > 1) ? -EEXIST : 0;
+    item->has_dentry = rc != REPLAY_DENTRY_NONE;
+    bool has_links = !S_ISDIR(attr->mode) && attr->nlink > 1;
+    return rc == REPLAY_DENTRY_SAME_NAME || (rc == REPLAY_DENTRY_OTHER_NAME && has_links) ? -EEXIST
+                                                                                          : 0;
+}
+
+/* The longer a name has had its dentry, the more likely it is really in use. */
+static bool is_eviction_due(struct replay *r, const struct fs_attr *attr, uint64_t age_ns)
+{
+    uint64_t pause_ns = clock_now_ns() - r->evicted_ns;
+    if (age_ns < EVICTION_DELAY_NS || pause_ns < EVICTION_PAUSE_NS_MIN ||
+        pause_ns < EVICTION_PAUSE_PER_COST * r->eviction_cost_ns ||
+        (pause_ns < age_ns / 2 && pause_ns < EVICTION_PAUSE_NS_MAX))
+        return false;
+    bool can_prune = evict_node(r->frontend, attr->ino);
+    return !can_prune || (S_ISDIR(attr->mode) && age_ns >= EVICTION_DELAY_PRUNED_NS);
+}
+
+/* The step has a node ID that no inode has, so a stall delays only further evictions. */
+static void evict_all(struct replay *r)
+{
+    const struct replay_step step = {.actions = REPLAY_EVICT_ALL, .node = PLACEHOLDER_FIRST};
+    uint64_t began_ns = clock_now_ns();
+    int rc = replay_run(r, &step);
+    if (rc < 0 && !is_transient(rc) && r->evicted_ns == 0)
+        log_event(LOG_WARN, "event=notify_cannot_evict error=\"%s\"", strerror(-rc));
+    r->evicted_ns = clock_now_ns();
+    r->eviction_cost_ns = r->evicted_ns - began_ns;
 }
 
 /* Ensures that the kernel has no dentry that gives the name of @item to the inode @attr. */
@@ -140,9 +184,17 @@ static int vacate(struct replay *r, struct replay_item *item, const struct fs_at
     if (replay_may_be_watched(r, attr->ino))
         evict_inode(f, attr->ino);
     int rc = probe(r, item, attr);
-    if (rc != -EEXIST || !S_ISDIR(attr->mode))
+    if (rc == -EEXIST && S_ISDIR(attr->mode)) {
+        evict_tree(f, &r->look, attr->ino);
+        rc = probe(r, item, attr);
+    }
+    if (rc != -EEXIST)
         return rc;
-    evict_tree(f, &r->look, attr->ino);
+    if (item->in_use_ns == 0)
+        item->in_use_ns = clock_now_ns();
+    if (!is_eviction_due(r, attr, clock_now_ns() - item->in_use_ns))
+        return rc;
+    evict_all(r);
     return probe(r, item, attr);
 }
 
@@ -178,10 +230,23 @@ int replay_prepare_arrival(struct replay *r, struct replay_item *item)
     return attr.ino == item->ino ? vacate(r, item, &attr) : -ENOENT;
 }
 
+/* docs/internals/inotify.md explains the order of the two events. */
 int replay_arrival(struct replay *r, struct replay_item *item)
 {
     int rc = replay_prepare_arrival(r, item);
-    return rc < 0 ? rc : change_name(r, item, item->ino);
+    if (rc < 0)
+        return rc;
+    if (S_ISDIR(item->type) && item->has_dentry)
+        item->actions = REPLAY_CREATE;
+    if (item->actions == (REPLAY_CREATE | REPLAY_MOVE_IN)) {
+        struct replay_item first = *item;
+        first.actions = S_ISDIR(item->type) ? REPLAY_MOVE_IN : REPLAY_CREATE;
+        rc = change_name(r, &first, item->ino);
+        if (rc < 0)
+            return rc;
+        item->actions &= ~first.actions;
+    }
+    return change_name(r, item, item->ino);
 }
 
 int replay_removal(struct replay *r, struct replay_item *item, struct fs_attr *successor)
@@ -196,11 +261,6 @@ int replay_removal(struct replay *r, struct replay_item *item, struct fs_attr *s
 }
 
 /* ---- data and attributes ---- */
-
-static bool is_transient(int rc)
-{
-    return rc == -EAGAIN || rc == -ECHILD;
-}
 
 /* A directory has one dentry, which its file handle finds. A lookup could move that dentry. */
 static int raise_change(struct replay *r, const struct replay_item *item)

@@ -12,9 +12,10 @@ struct replay;
 
 /* The events that remain to be raised for one name of an inode. */
 struct replay_item {
-    uint32_t actions; /* enum replay_action; REPLAY_REFRESH alone raises IN_DELETE_SELF */
-    uint32_t type;    /* the S_IFMT bits of `ino`; 0 if only REPLAY_ATTRIB is wanted */
-    bool had_dentry;  /* an attempt has found the name in use */
+    uint32_t actions;   /* enum replay_action; REPLAY_REFRESH alone raises IN_DELETE_SELF */
+    uint32_t type;      /* the S_IFMT bits of `ino`; 0 if only REPLAY_ATTRIB is wanted */
+    bool has_dentry;    /* the last attempt found one, under any name */
+    uint64_t in_use_ns; /* when an attempt first found the name in use; 0: never */
     uint64_t ino;
     uint64_t parent; /* 0: no name is known */
     char name[FILE_NAME_MAX + 1];
@@ -44,6 +45,9 @@ int replay_list_watchable(struct replay *r, uint64_t **inos, size_t *count);
  * FUSE_NOTIFY_DELETE raises IN_DELETE_SELF only if no lookup has removed the dentry before it. */
 bool replay_is_invalidating(struct replay *r, uint64_t dir);
 
+/* When all unused dentries were last evicted, which may have freed any name. */
+uint64_t replay_evicted_ns(const struct replay *r);
+
 /* The directories whose arrival is about to be raised. Other events do not look up their new names,
  * because the dentry could prevent the arrival. */
 struct replay_arrivals {
@@ -59,7 +63,8 @@ void replay_set_arrivals(struct replay *r, struct replay_arrivals arrivals);
  * -EEXIST  the name is in use on this host; try again later
  * -EAGAIN  try again, after replay_start() */
 
-/* Raises REPLAY_CREATE or REPLAY_MOVE_IN. */
+/* Raises REPLAY_CREATE, REPLAY_MOVE_IN or both. Of both, the first is removed from @item once it is
+ * raised. */
 int replay_arrival(struct replay *r, struct replay_item *item);
 /* Checks that replay_arrival() is possible, and raises nothing. */
 int replay_prepare_arrival(struct replay *r, struct replay_item *item);

@@ -19,11 +19,12 @@ struct replay {
     const atomic_bool *is_cancelled;
     struct replay_arrivals arrivals;
     struct look look;
-    pid_t pid;       /* of the replayer; 0: it is not running */
-    int socket;      /* while it is running */
-    bool has_sink;   /* the replayer has opened the sink */
-    int mount_table; /* a descriptor of /proc/self/mountinfo */
-    int mount_error; /* 0, -ENODEV (not mounted) or -EROFS */
+    pid_t pid;                             /* of the replayer; 0: it is not running */
+    int socket;                            /* while it is running */
+    bool has_sink;                         /* the replayer has opened the sink */
+    int mount_table;                       /* a descriptor of /proc/self/mountinfo */
+    int mount_error;                       /* 0, -ENODEV (not mounted) or -EROFS */
+    uint64_t evicted_ns, eviction_cost_ns; /* the end and duration of the last REPLAY_EVICT_ALL */
     size_t stall_count;
     struct replay_stall stalls[REPLAY_STALLS_MAX];
 };

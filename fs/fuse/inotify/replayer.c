@@ -98,6 +98,19 @@ static int open_sink(void)
     return -EXDEV;
 }
 
+/* A reconfiguration without parameters changes no option. The kernel evicts the unused dentries,
+ * and then writes the modified pages back. */
+static int evict_all(void)
+{
+    uint64_t before = privileges_raise(PRIVILEGE(CAP_SYS_ADMIN));
+    int fd = checked(fspick(AT_FDCWD, "", FSPICK_EMPTY_PATH));
+    int rc = fd < 0 ? fd : checked(fsconfig(fd, FSCONFIG_CMD_RECONFIGURE, NULL, NULL, 0));
+    privileges_restore(before);
+    if (fd >= 0)
+        close(fd);
+    return rc;
+}
+
 static int create(int dir, const struct replay_step *step)
 {
     return checked(S_ISDIR(step->type) ? mkdirat(dir, step->name, REPLAY_MODE)
@@ -192,8 +205,8 @@ int replayer_main(const char *mountpoint, const char *minor)
     sigemptyset(&none);
     sigprocmask(SIG_SETMASK, &none, NULL); /* the replay thread blocks all signals */
     umask(REPLAY_UMASK);
-    if (privileges_restrict(needed, needed) < 0 || prctl(PR_SET_NAME, REPLAYER_NAME) < 0 ||
-        prctl(PR_SET_PDEATHSIG, SIGKILL) < 0)
+    if (privileges_restrict(needed | PRIVILEGE(CAP_SYS_ADMIN), needed) < 0 ||
+        prctl(PR_SET_NAME, REPLAYER_NAME) < 0 || prctl(PR_SET_PDEATHSIG, SIGKILL) < 0)
         return EXIT_FAILURE;
     bool is_recognized = false, has_entered = false;
     int sink = -1;
@@ -204,7 +217,7 @@ int replayer_main(const char *mountpoint, const char *minor)
             rc = open_sink();
             sink = rc < 0 ? -1 : rc;
         } else if (has_entered) {
-            rc = perform(&step, sink);
+            rc = step.actions == REPLAY_EVICT_ALL ? evict_all() : perform(&step, sink);
         } else if (step.actions == REPLAY_HELLO) {
             rc = hello(root);
             is_recognized = rc == 0;

@@ -21,9 +21,10 @@ enum replay_action {
     REPLAY_MOVE_OUT = 1 << 4,  /* raise IN_MOVED_FROM */
     REPLAY_MOVE_IN = 1 << 5,   /* raise IN_MOVED_TO */
     REPLAY_CREATE = 1 << 6,    /* raise IN_CREATE */
-    REPLAY_REFRESH = 1 << 7,   /* update the kernel's attributes and pages */
-    REPLAY_MODIFY = 1 << 8,    /* raise IN_MODIFY */
-    REPLAY_ATTRIB = 1 << 9,    /* raise IN_ATTRIB */
+    REPLAY_EVICT_ALL = 1 << 7, /* evict all unused dentries of the filesystem */
+    REPLAY_REFRESH = 1 << 8,   /* update the kernel's attributes and pages */
+    REPLAY_MODIFY = 1 << 9,    /* raise IN_MODIFY */
+    REPLAY_ATTRIB = 1 << 10,   /* raise IN_ATTRIB */
 };
 
 #define REPLAY_RENAMES      (REPLAY_MOVE_OUT | REPLAY_MOVE_IN)

@@ -5,10 +5,9 @@ PAXFS_LOCAL=1, the tree is on the local filesystem instead, which shows the faul
 import contextlib, os, random, signal, stat, time
 
 import harness
-from harness import Failed, check, note, now, run, skip, test, wait_until
+from harness import Failed, check, note, now, run, test, wait_until
 from random_trees import AT_FDCWD, LIBC, RENAME_EXCHANGE, Changer, check_call
 from test_notify import await_active, notify
-from test_posix import kernel
 from trees import describe, differences
 from watchers import Lsyncd
 
@@ -19,8 +18,6 @@ CHANGES_PER_ROUND = 60
 
 def new_tree(c):
     """Its paths for the watcher and for the writer."""
-    if kernel() < (6, 18):
-        skip("needs FUSE_NOTIFY_PRUNE (Linux 6.18)")
     notify(c, "on")
     await_active(c)
     here, there = [os.path.join(c.dir if IS_LOCAL else c.mnt(k), "tree") for k in (1, 2)]

@@ -126,7 +126,7 @@ def a_directory_watch_receives_the_documented_events_for_files_of_any_owner(c):
         check(seen == {(MODIFY, "a\nb"), (ATTRIB, "a\nb")}, str(seen))
         write(there + "/d/new", b"2")
         os.rename(there + "/d/new", there + "/a\nb")
-        watch.expect((MOVED_TO, "a\nb"), (MODIFY, "a\nb"))
+        watch.expect((CREATE, "a\nb"), (MOVED_TO, "a\nb"), (MODIFY, "a\nb"))
         drain(c, watch)
         os.unlink(there + "/a\nb")
         seen = set(drain(c, watch))
@@ -212,11 +212,10 @@ def a_late_replay_keeps_mounts_and_working_directories_and_delays_no_call(c):
             cleanup.callback(os.close, fd)
             os.stat(here + "/listed")
             write(here + "/own", b"1")
-        seen = drain(c, watch)
+        seen = watch.expect((CREATE | ISDIR, "listed")) + drain(c, watch)
         check(os.path.exists(here + "/mounted/state") and read(here + "/file") != b"1", "a mount was detached")
         check(os.readlink("/proc/self/fd/%d" % fd) == here + "/open", "an open directory appears deleted")
         check((MODIFY, "file") in seen and (ATTRIB | ISDIR, "") in seen, str(seen))
-        check((CREATE | ISDIR, "listed") in seen or kernel() < (6, 18), "an unused dentry prevented IN_CREATE")
 
 
 @test(shared=True)

@@ -1,25 +1,20 @@
 """`paxfs notify`: the events that node 1 raises for the removals and renames of node 2.
 
 PAXFS_SEED=N reproduces the random changes, and PAXFS_NOTIFY_ROUNDS sets their amount."""
-import concurrent.futures, contextlib, ctypes, errno, itertools, os, random, select, shutil, signal, struct
-import subprocess, time
+import concurrent.futures, contextlib, ctypes, errno, itertools, os, random, resource, select, shutil, signal
+import struct, subprocess, time
 
-from harness import BIN, PAXFS, Failed, check, detach, note, run, skip, test, wait_until
+from harness import BIN, PAXFS, Failed, check, detach, note, run, test, wait_until
 from test_compat import NINTH, Installation, released_programs
 from test_incremental import HOT_MIB, outrun_logs, prepare, sizes, write as write_mib
 from test_moved_dirs import inode_locked, opened
 from test_notify import (ATTRIB, CREATE, DELETE, DELETE_SELF, ISDIR, MODIFY, MOVED_FROM, MOVED_TO, Watch, await_active,
                          drain, notify, paused_replayer, repeating, state_of, watched_dir)
-from test_posix import errno_of, kernel, libc, read, write
+from test_posix import errno_of, libc, read, write
 
 ARRIVAL, REMOVAL, OVERFLOW, ONLYDIR = CREATE | MOVED_TO, DELETE | MOVED_FROM, 0x4000, 0x1000000
 ROUNDS = int(os.environ.get("PAXFS_NOTIFY_ROUNDS", 8))
 SINK_NAME = "-" * 256
-
-
-def need_eviction():
-    if kernel() < (6, 18):
-        skip("needs FUSE_NOTIFY_PRUNE (Linux 6.18)")
 
 
 def make(top, *names):
@@ -116,7 +111,6 @@ def delayed(c):
 
 @test(shared=True)
 def an_index_follows_each_kind_of_removal_and_rename(c):
-    need_eviction()
     for name, timing in ("prompt", contextlib.nullcontext()), ("merged", delayed(c)):
         here, there = watched_dir(c, name)
         make(here, "gone", "open", "moving", "over", "new", "linked", "again", "chain", "to-dir", "to-file/f", "x/1",
@@ -158,7 +152,6 @@ def a_removed_directory_receives_delete_self(c):
 
 @test(shared=True)
 def both_halves_of_a_rename_wait_while_the_new_name_is_in_use(c):
-    need_eviction()
     here, there = watched_dir(c, "used")
     make(here, "mounted/point/", "entered/", "file", "cached/sub/f", "home/")
     with Index(here) as index, opened(here + "/home") as home:
@@ -176,6 +169,89 @@ def both_halves_of_a_rename_wait_while_the_new_name_is_in_use(c):
                 check(os.readlink("/proc/self/fd/%d" % fd) == here + name, name + " has lost its path")
             check(os.path.exists(here + "/mounted2/point/state"), "a mount was detached")
         index.expect(c, tree(there))
+
+
+@test(shared=True)
+def a_file_that_arrives_by_a_rename_raises_create_and_moved_to(c):
+    here, there = watched_dir(c, "spool")
+    make(here, "tmp/plain", "tmp/merged")
+    with Watch(here) as watch:
+        with delayed(c):
+            os.link(there + "/tmp/merged", there + "/merged")
+            os.unlink(there + "/merged")
+            for name in "plain", "merged":
+                move(there, "tmp/" + name, name)
+        watch.expect(*itertools.product((CREATE, MOVED_TO), ("plain", "merged")))
+
+
+@test(shared=True)
+def inotifywait_reports_the_new_paths_below_renamed_directories(c):
+    here, there = watched_dir(c, "deployed")
+    make(here, "live/sub/", "next/sub/")
+    output = os.path.join(c.dir, "inotifywait")
+    with Watch(here) as watch, subprocess.Popen(["inotifywait", "-mr", "-e", "create", "--format", "%w%f", "-o", output,
+                                                 here], stderr=subprocess.PIPE, text=True) as child:
+        try:
+            check(any("established" in line for line in child.stderr), "inotifywait has failed")
+            with delayed(c):
+                move(there, "live", "away", "old")
+                move(there, "next", "live")
+            watch.expect((CREATE | ISDIR, "old"), (CREATE | ISDIR, "live"))
+            make(there, "old/sub/file1", "live/sub/file2")
+            wait_until(lambda: read(output).count(b"/sub/file") >= 2, 30, "both files are reported")
+            paths = read(output).decode().split()
+            check({here + "/old/sub/file1", here + "/live/sub/file2"} <= set(paths), str(paths))
+        finally:
+            child.kill()
+
+
+@test(shared=True)
+def a_descriptor_of_the_old_name_does_not_prolong_the_use_of_the_new_name(c):
+    here, there = watched_dir(c, "rotated")
+    make(here, "log")
+    with Index(here) as index, opened(here + "/log"):
+        with contextlib.ExitStack() as uses:
+            with delayed(c):
+                move(there, "log", "log.1")
+                uses.enter_context(opened(here + "/log.1"))
+            index.expect(c, {"log"})
+        index.expect(c, {"log.1"})
+
+
+@test(shared=True)
+def cached_names_that_are_not_in_use_only_delay_their_events(c):
+    here, there = watched_dir(c, "cached")
+    make(here, "dir/", "file", "linked")
+    mounts = run("findmnt", c.mnt(1)).output
+    with Index(here) as index:
+        with delayed(c):
+            move(there, "dir", "dir2")
+            move(there, "file", "file2")
+            os.link(there + "/linked", there + "/link")
+            for name in "file2", "link", "linked":
+                os.stat(here + "/" + name)
+            for i in range(4200): # more missing names than the daemon records
+                os.path.exists(here + "/dir2/%d" % i)
+        index.expect(c, tree(there))
+    check(run("findmnt", c.mnt(1)).output == mounts, "the eviction has changed a mount option")
+
+
+@test(shared=True)
+def thousands_of_names_that_are_briefly_in_use_keep_their_events(c):
+    here, there = watched_dir(c, "crowd")
+    names = {str(i) for i in range(4200)}
+    with Index(here) as index:
+        with contextlib.ExitStack() as uses:
+            limits = resource.getrlimit(resource.RLIMIT_NOFILE)
+            resource.setrlimit(resource.RLIMIT_NOFILE, [max(limit, 2 * len(names)) for limit in limits])
+            uses.callback(resource.setrlimit, resource.RLIMIT_NOFILE, limits)
+            with delayed(c):
+                for name in names:
+                    os.mknod(there + "/" + name)
+                for name in names:
+                    uses.callback(os.close, os.open(here + "/" + name, os.O_PATH))
+            index.expect(c, set())
+        index.expect(c, names)
 
 
 @test(shared=True)
@@ -282,7 +358,6 @@ def the_status_file_is_readable_without_a_quorum_while_removals_are_queued(c):
 
 @test(shared=True)
 def an_index_follows_more_changes_than_the_queue_holds(c):
-    need_eviction()
     here, there = watched_dir(c, "many")
     for i in range(4500):
         os.mknod(here + "/%d" % i)
@@ -297,7 +372,6 @@ def an_index_follows_more_changes_than_the_queue_holds(c):
 
 @test(shared=True)
 def an_index_follows_a_restore_in_place(c):
-    need_eviction()
     here, there = watched_dir(c, "restored")
     make(here, "a/f", "b/g", "file")
     expected = tree(there)
@@ -311,9 +385,38 @@ def an_index_follows_a_restore_in_place(c):
         index.expect(c, expected)
 
 
+@contextlib.contextmanager
+def skipped_by_transfer(c):
+    c.signal(1, signal.SIGSTOP)
+    try:
+        for _ in range(7): # more than can be on its way to the stopped node
+            write_mib(c.mnt(2, "hot"), HOT_MIB)
+        yield
+        outrun_logs(c, 1, 2)
+    finally:
+        c.signal(1, signal.SIGCONT)
+    wait_until(lambda: sizes(c.log(1), "snapshot_installed"), 60, "the state transfer")
+
+
+@test(up=False, limit=300)
+def a_directory_arrives_after_its_removal_however_much_a_state_transfer_skips(c):
+    """The root is compared last, so more than one batch of removals lies between the two halves."""
+    prepare(c)
+    here, there = watched_dir(c, "bulk")
+    make(c.mnt(1), "old/")
+    for i in range(17000):
+        os.mknod(here + "/%d" % i)
+    with Watch(c.mnt(1)) as watch, Watch(here):
+        drain(c, watch)
+        with skipped_by_transfer(c):
+            move(c.mnt(2), "old", "new")
+            shutil.rmtree(there)
+        seen = watch.expect((MOVED_FROM | ISDIR, "old")) + drain(c, watch)
+        check((CREATE | ISDIR, "new") in seen[seen.index((MOVED_FROM | ISDIR, "old")):], str(seen))
+
+
 @test(up=False)
 def an_index_follows_the_changes_that_a_state_transfer_skips(c):
-    need_eviction()
     prepare(c)
     here, there = watched_dir(c, "skipped")
     make(here, "unread", "gone", "written", "dir/gone", "dir/kept", "type/f")
@@ -321,19 +424,12 @@ def an_index_follows_the_changes_that_a_state_transfer_skips(c):
         with delayed(c):
             move(there, "unread", "unread2")
             os.utime(here)
-            c.signal(1, signal.SIGSTOP)
-            try:
-                for _ in range(7): # more than can be on its way to the stopped node
-                    write_mib(c.mnt(2, "hot"), HOT_MIB)
+            with skipped_by_transfer(c):
                 os.unlink(there + "/gone")
                 os.unlink(there + "/dir/gone")
                 move(there, "dir", "dir2")
                 shutil.rmtree(there + "/type")
                 make(there, "type", "written", "new/f")
-                outrun_logs(c, 1, 2)
-            finally:
-                c.signal(1, signal.SIGCONT)
-            wait_until(lambda: sizes(c.log(1), "snapshot_installed"), 60, "the state transfer")
             move(there, "new", "after")
             os.kill(c.pid(1), signal.SIGKILL)
         index.expect(c, tree(there))
@@ -356,7 +452,6 @@ def change_at_random(rng, top):
 
 @test(limit=120 + 10 * ROUNDS)
 def an_index_follows_random_changes_through_delays_and_kills(c):
-    need_eviction()
     seed = int(os.environ.get("PAXFS_SEED", random.getrandbits(32)))
     print("PAXFS_SEED=%d" % seed)
     rng = random.Random(seed)
@@ -392,7 +487,6 @@ def slow_replies(c):
 
 def kill_during_each_request(c, before_kill, after_kill):
     """Replays the replacement of a directory by a file, which renames an existing name in both directions."""
-    need_eviction()
     for request in itertools.count(1):
         here, there = watched_dir(c, "kill%d" % request)
         make(here, "watched/name/", "watched/x")

@@ -4,9 +4,8 @@ With PAXFS_LOCAL=1, the tree is on the local filesystem instead, which shows the
 import contextlib, itertools, os, time
 
 import watchers
-from harness import Failed, check, run, skip, test, wait_until
+from harness import Failed, check, run, test, wait_until
 from test_notify import await_active, notify
-from test_posix import kernel
 from trees import write
 from watchers import CHANGED, CREATED, REMOVED
 
@@ -54,8 +53,6 @@ def missed(watcher, changes):
 
 def check_row(c, program, follows=NEW_DIRECTORIES, watches_files=False):
     """@follows: the cells in whose new directory the program must also notice later changes."""
-    if kernel() < (6, 18):
-        skip("needs FUSE_NOTIFY_PRUNE (Linux 6.18)")
     here, there = [os.path.join(c.dir if IS_LOCAL else c.mnt(k), "tree") for k in (1, 2)]
     os.makedirs(here + "/local/barrier")
     for directory in (os.path.join(here, group, cell) for group in ("off", "on") for cell in CELLS):
