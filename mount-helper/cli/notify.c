@@ -1,4 +1,5 @@
 /* mount-helper/cli/notify.c: `paxfs notify`: inotify events for the changes of other hosts. */
+#include <inttypes.h>
 #include <limits.h>
 #include <string.h>
 #include <unistd.h>
@@ -20,7 +21,7 @@ static const char usage[] =
     "       paxfs notify on|off [--state DIR|MNT] [--json]   change it for this host\n"
     "on: programs on this host receive inotify events for the changes of other hosts: CREATE,\n"
     "MODIFY, ATTRIB, MOVED_FROM, MOVED_TO and DELETE_SELF. A removal raises MOVED_FROM. A rename\n"
-    "raises MOVED_FROM and then MOVED_TO, or CREATE for a directory. DELETE and CLOSE_WRITE are\n"
+    "raises MOVED_FROM for the old name, then CREATE and MOVED_TO. DELETE and CLOSE_WRITE are\n"
     "not raised. The daemon must run as root. It may be restarted, without unmounting, to obtain\n"
     "the necessary capabilities.\n"
     "off (default): inotify reports only this host's changes, and the deletion of a watched file.\n"
@@ -63,6 +64,11 @@ static void render(FILE *out, const msgpack_object *state)
     if (admin_get_text(state, "error", error, sizeof error, "")[0])
         (void)fprintf(out, " (%s)", error);
     (void)fputc('\n', out);
+    uint64_t in_use = admin_get_u64(state, "in_use", 0);
+    if (in_use > 0)
+        (void)fprintf(out,
+                      "changes that wait until this host stops using their new name: %" PRIu64 "\n",
+                      in_use);
 }
 
 static int ask(const char *state_dir, const char *set, struct admin_response *response)

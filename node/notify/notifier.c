@@ -105,6 +105,7 @@ static void reply(const struct notifier *n, struct admin_request *r)
     pack_key_u64(&b, "pid", atomic_load(&n->thread.is_running) && pid > 0 ? (uint64_t)pid : 0);
     pack_key_u64(&b, "replayed", atomic_load(&n->thread.raised));
     pack_key_u64(&b, "queued", atomic_load(&n->thread.queued));
+    pack_key_u64(&b, "in_use", atomic_load(&n->thread.in_use));
     pack_end_map(&b, map);
     admin_reply(r, &b);
     buffer_deinit(&b);

@@ -16,9 +16,8 @@
 #define LONG_WAIT_NS  NS_PER_S          /* for any other obstacle */
 #define RETRIES_NS    (10 * NS_PER_MS)  /* for one pass over the deferred jobs */
 #define RETRY_NS_MAX  (30 * NS_PER_S)
-/* A name can stay in use forever, and a restart must not repeat all events since its arrival. */
-#define LONG_USE_NS (60 * NS_PER_S)
-#define ALL_NAMES   UINT64_MAX /* the parent in the key of a job of removals and arrivals */
+#define LONG_USE_NS   (60 * NS_PER_S) /* younger jobs can exceed IN_USE_MAX */
+#define ALL_NAMES     UINT64_MAX      /* the parent in the key of a job of removals and arrivals */
 
 enum { BATCH_MAX = 256, DEFERRED_MAX = 65536, IN_USE_MAX = 4096 };
 
@@ -42,6 +41,7 @@ struct notify_job {
     struct fs_position position; /* before its first change event */
     uint64_t since_ns, due_ns;   /* of the first and the next attempt */
     bool is_in_use;              /* it counts in `in_use` */
+    bool is_waiting;             /* it has been in use, and is saved until it ends */
     struct job_key key;
 };
 
@@ -129,6 +129,8 @@ static void set_in_use(struct notify_queue *q, struct notify_job *job, bool is_i
 {
     q->in_use = q->in_use - job->is_in_use + is_in_use;
     job->is_in_use = is_in_use;
+    q->has_unsaved |= is_in_use && !job->is_waiting;
+    job->is_waiting |= is_in_use;
 }
 
 static void remove_job(struct notify_queue *q, struct notify_job *job)
@@ -139,6 +141,7 @@ static void remove_job(struct notify_queue *q, struct notify_job *job)
         tally_free(TALLY_WATCHERS, i);
     }
     set_in_use(q, job, false);
+    q->has_unsaved |= job->is_waiting;
     ASSERT(q->table);
     HASH_DEL(q->table, job);
     tally_free(TALLY_WATCHERS, job);
@@ -162,6 +165,8 @@ void notify_queue_add(struct notify_queue *q, uint64_t ino, uint32_t type,
     }
     struct notify_job *job = find_or_add_job(q, &key);
     add_item(job, &item);
+    job->is_waiting |= changes_name && !fs_position_is_before(q->position, NOTIFY_SAVED);
+    q->has_unsaved |= job->is_waiting;
     if (fs_position_is_before(q->position, job->position))
         job->position = q->position;
     job->due_ns = 0;
@@ -283,8 +288,11 @@ static int attempt(struct notify_queue *q, struct notify_job *job, uint64_t age_
 /* IN_ATTRIB informs the watchers that compare the directory with their own listing. */
 static void defer(struct notify_queue *q, struct notify_job *job)
 {
-    for (const struct job_item *i = job->items; i; i = i->next)
+    for (const struct job_item *i = job->items; i; i = i->next) {
         notify_queue_add(q, i->item.parent, S_IFDIR, NOTIFY_NO_NAME, REPLAY_ATTRIB);
+        if (S_ISDIR(i->item.type) && !is_removal(&i->item) && i->item.in_use_ns)
+            notify_queue_add(q, i->item.ino, S_IFDIR, NOTIFY_NO_NAME, REPLAY_ATTRIB);
+    }
     move_to_end(job, &q->deferred);
 }
 
@@ -326,23 +334,20 @@ static bool attempt_list(struct notify_queue *q, struct notify_jobs *list, uint6
     return q->raised > before;
 }
 
-static bool is_long_in_use(const struct notify_job *job, uint64_t now_ns)
-{
-    return job->is_in_use && now_ns - job->since_ns >= LONG_USE_NS;
-}
-
 static void limit_deferred(struct notify_queue *q)
 {
+    size_t before = HASH_COUNT(q->table);
     uint64_t now_ns = clock_now_ns();
     for (struct notify_job *job = q->deferred.first, *next; job && q->in_use > IN_USE_MAX;
          job = next) {
         next = job->next;
-        if (is_long_in_use(job, now_ns))
+        if (job->is_in_use && now_ns - job->since_ns >= LONG_USE_NS)
             remove_job(q, job);
     }
     /* The newest jobs go, so the IN_ATTRIB of their directory normally stays. */
     while (q->deferred.first && q->deferred.items > DEFERRED_MAX)
         remove_job(q, q->deferred.first->prev);
+    q->lost += before - HASH_COUNT(q->table);
 }
 
 /* The names that an eviction has freed may soon be looked up again. */
@@ -400,10 +405,26 @@ size_t notify_queue_count(const struct notify_queue *q)
 struct fs_position notify_queue_position(const struct notify_queue *q, struct fs_position added)
 {
     struct fs_position position = q->rescan_count > 0 ? (struct fs_position){0} : added;
-    uint64_t now_ns = clock_now_ns();
     for (const struct notify_job *job = q->table; job; job = job->hh.next) {
-        if (!is_long_in_use(job, now_ns) && fs_position_is_before(job->position, position))
+        if (fs_position_is_before(job->position, position))
             position = job->position;
     }
     return position;
+}
+
+void notify_queue_list_waiting(const struct notify_queue *q,
+                               void (*visit)(void *context, const struct replay_item *item),
+                               void *context)
+{
+    for (const struct notify_job *job = q->table; job; job = job->hh.next)
+        for (const struct job_item *i = job->items; i && job->is_waiting; i = i->next)
+            visit(context, &i->item);
+}
+
+void notify_queue_on_saved(struct notify_queue *q)
+{
+    for (struct notify_job *job = q->table; job; job = job->hh.next)
+        if (job->is_waiting)
+            job->position = NOTIFY_SAVED;
+    q->has_unsaved = false;
 }

@@ -10,6 +10,8 @@
 #include "fs/fuse/inotify/replay.h"
 
 #define NOTIFY_NO_NAME ((struct fs_event_name){0})
+/* The position of events that the next daemon finds in a file (node/notify/notify_waiting.h). */
+#define NOTIFY_SAVED ((struct fs_position){UINT64_MAX, 0})
 
 struct notify_job;
 
@@ -23,11 +25,13 @@ struct notify_queue {
     struct notify_job *table;
     struct notify_jobs active, deferred;
     size_t in_use;               /* number of deferred jobs whose name is in use on this host */
+    bool has_unsaved;            /* the waiting events have changed since they were saved */
     uint64_t retry_ns;           /* when the deferred jobs are examined next */
     struct fs_position position; /* before the change event that is being added */
     uint64_t *rescan;            /* inodes that get IN_ATTRIB because events were lost */
     size_t rescan_count;
     uint64_t raised; /* number of finished jobs */
+    uint64_t lost;   /* number of jobs that were dropped at a limit */
 };
 
 void notify_queue_init(struct notify_queue *q, struct replay *replay, uint64_t raised);
@@ -41,6 +45,12 @@ void notify_queue_reset(struct notify_queue *q);
 size_t notify_queue_count(const struct notify_queue *q);
 /* Returns where the next daemon must continue, if the events up to @added have been added. */
 struct fs_position notify_queue_position(const struct notify_queue *q, struct fs_position added);
+/* Lists the events of the jobs that have had to wait for a name in use. */
+void notify_queue_list_waiting(const struct notify_queue *q,
+                               void (*visit)(void *context, const struct replay_item *item),
+                               void *context);
+/* These events are saved, and no longer hold the position back. */
+void notify_queue_on_saved(struct notify_queue *q);
 /* Makes one attempt at each of the oldest jobs. Returns false if none has finished. */
 bool notify_queue_raise(struct notify_queue *q);
 

@@ -2,14 +2,17 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <inttypes.h>
 #include <limits.h>
 #include <signal.h>
 #include <stdio.h>
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/log.h"
 #include "node/notify/notify_events.h"
 #include "node/notify/notify_missed.h"
+#include "node/notify/notify_waiting.h"
 #include "node/watch/watch_reader.h"
 
 #define RESTART_DELAY_NS (2 * NS_PER_S) /* after the replayer has failed to start */
@@ -27,6 +30,7 @@ struct run {
     struct watch_reader *reader;
     struct notify_missed missed;
     uint64_t poll_ns, start_ns; /* the earliest times to poll, and to start the replayer */
+    uint64_t tick_ns;           /* the earliest time for tick() */
     bool has_gap;               /* the last poll has skipped events */
     /* An installation reads the saved position, which therefore stays before a gap until the
      * skipped changes are recorded or a later slot is applied. */
@@ -48,6 +52,7 @@ void notify_thread_forget(const char *state_dir)
     char path[PATH_MAX];
     (void)unlink(position_path(state_dir, path));
     notify_missed_forget(state_dir);
+    notify_waiting_forget(state_dir);
 }
 
 static bool read_position(int fd, struct fs_position *position)
@@ -155,17 +160,30 @@ static bool start_replayer(struct run *r)
     return status > 0;
 }
 
+/* The work that is done once a second. */
+static void tick(struct run *r)
+{
+    r->tick_ns = clock_now_ns() + NS_PER_S;
+    notify_waiting_save(&r->queue, r->thread->host->state_dir);
+    if (r->queue.lost > 0)
+        log_event(LOG_WARN, "event=notify_lost count=%" PRIu64, r->queue.lost);
+    r->queue.lost = 0;
+}
+
 /* Returns the number of milliseconds to sleep. */
 static int work(struct run *r)
 {
     if (!start_replayer(r))
         return IDLE_MS;
+    if (clock_now_ns() >= r->tick_ns)
+        tick(r);
     if (clock_now_ns() >= r->poll_ns && r->queue.active.items < QUEUED_MAX)
         poll_events(r);
     atomic_store(&r->thread->queued, notify_queue_count(&r->queue));
     bool has_progress = notify_queue_raise(&r->queue);
     size_t count = notify_queue_count(&r->queue);
     atomic_store(&r->thread->raised, r->queue.raised);
+    atomic_store(&r->thread->in_use, r->queue.in_use);
     atomic_store(&r->thread->queued, count);
     if (has_progress || r->queue.active.items > 0)
         return has_progress ? 1 : ATTEMPT_MS;
@@ -183,6 +201,7 @@ static void *thread_main(void *context)
                     .node_id = t->host->config.node_id,
                     .missed = {.state_dir = t->host->state_dir}};
     notify_queue_init(&r.queue, t->replay, atomic_load(&t->raised));
+    notify_waiting_load(&r.queue, t->host->state_dir);
     read_from(&r, first_position(&r));
     while (r.reader && !atomic_load(stopping) && !atomic_load(&t->is_cancelled))
         replay_sleep(t->replay, work(&r));
@@ -193,6 +212,7 @@ static void *thread_main(void *context)
     notify_queue_deinit(&r.queue);
     replay_close(t->replay);
     atomic_store(&t->queued, 0);
+    atomic_store(&t->in_use, 0);
     atomic_store(&t->is_running, false);
     return NULL;
 }

@@ -13,8 +13,8 @@ struct notify_thread {
     const struct host *host;
     struct replay *replay;
     atomic_bool is_running, is_cancelled;
-    _Atomic int status;              /* the last result of replay_start() */
-    _Atomic uint64_t raised, queued; /* see node/notify/notify_queue.h */
+    _Atomic int status;                      /* the last result of replay_start() */
+    _Atomic uint64_t raised, queued, in_use; /* see node/notify/notify_queue.h */
 };
 
 /* Starts the thread for the current mount; `host` is set. It continues where the

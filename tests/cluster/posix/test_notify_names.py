@@ -437,6 +437,31 @@ def an_index_follows_the_changes_that_a_state_transfer_skips(c):
         wait_until(lambda: os.path.getsize(c.state(1, "notify.missed")) == 0, 30, "the record is emptied")
 
 
+@test()
+def the_events_of_a_name_in_use_are_counted_and_survive_restarts(c):
+    here, there = watched_dir(c, "served")
+    make(here, "app/v1", "next/v2")
+    with Index(here) as index, Watch(here) as watch:
+        with contextlib.ExitStack() as uses:
+            with delayed(c):
+                move(there, "app", "old")
+                move(there, "next", "app")
+                position = read(c.state(1, "notify.position"))
+                uses.enter_context(opened(here + "/app/v2"))
+            watch.expect((ATTRIB | ISDIR, "app"))
+            for _ in range(2):
+                wait_until(lambda: notify(c)["in_use"] == 2, 30, "both renames wait")
+                for _ in range(2): # the first advance can stop before the renames
+                    drain(c, watch)
+                    wait_until(lambda: read(c.state(1, "notify.position")) != position, 30, "the position advances")
+                    position = read(c.state(1, "notify.position"))
+                replayer = await_active(c)
+                os.kill(c.pid(1), signal.SIGKILL)
+                await_active(c, other_than=replayer)
+        index.expect(c, tree(there))
+        wait_until(lambda: os.path.getsize(c.state(1, "notify.waiting")) == 0, 30, "the record is emptied")
+
+
 def change_at_random(rng, top):
     paths = sorted(tree(top))
     directories = ["", *[path for path in paths if path.endswith("/") and path.count("/") < 4]]
