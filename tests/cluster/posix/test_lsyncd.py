@@ -7,7 +7,7 @@ import contextlib, os, random, signal, stat, time
 import harness
 from harness import Failed, check, note, now, run, test, wait_until
 from random_trees import AT_FDCWD, LIBC, RENAME_EXCHANGE, Changer, check_call
-from test_notify import await_active, notify
+from test_notify import await_active, need_resend, notify
 from trees import describe, differences
 from watchers import Lsyncd
 
@@ -117,6 +117,7 @@ class MirroredChanger(Changer):
 @test(limit=SECONDS + 120)
 def the_copy_follows_random_changes_while_daemons_are_killed(c):
     """The copy is compared after each round, because later changes could hide a lost event."""
+    need_resend()
     seed = int(os.environ.get("PAXFS_SEED") or random.getrandbits(32))
     note("PAXFS_SEED=%d" % seed)
     here, there = new_tree(c)

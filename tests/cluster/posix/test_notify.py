@@ -28,6 +28,12 @@ def await_active(c, other_than=0):
     return wait_until(pid, 20, "a replayer is running")
 
 
+def need_resend():
+    """Without it, no watch survives a kill of the daemon."""
+    if kernel() < (6, 9):
+        skip("needs FUSE_NOTIFY_RESEND (Linux 6.9)")
+
+
 def watched_dir(c, name):
     notify(c, "on")
     return fresh(c, name)
@@ -334,8 +340,7 @@ def state_of(directory, names):
 
 @test(limit=120 + 3 * KILLS)
 def killing_the_daemon_or_the_replayer_during_replays_changes_nothing_and_loses_no_event(c):
-    if kernel() < (6, 9):
-        skip("needs FUSE_NOTIFY_RESEND (Linux 6.9)")
+    need_resend()
     here, there = watched_dir(c, "killed")
     if c.leader() == 1:
         run(PAXFS, "leader", "transfer", "--state", c.state(1))

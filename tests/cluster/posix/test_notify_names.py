@@ -9,8 +9,8 @@ from test_compat import NINTH, Installation, released_programs
 from test_incremental import HOT_MIB, outrun_logs, prepare, sizes, write as write_mib
 from test_moved_dirs import inode_locked, opened
 from test_notify import (ATTRIB, CREATE, DELETE, DELETE_SELF, ISDIR, MODIFY, MOVED_FROM, MOVED_TO, Watch, await_active,
-                         drain, notify, paused_replayer, repeating, state_of, watched_dir)
-from test_posix import errno_of, libc, read, write
+                         drain, need_resend, notify, paused_replayer, repeating, state_of, watched_dir)
+from test_posix import errno_of, kernel, libc, read, write
 
 ARRIVAL, REMOVAL, OVERFLOW, ONLYDIR = CREATE | MOVED_TO, DELETE | MOVED_FROM, 0x4000, 0x1000000
 ROUNDS = int(os.environ.get("PAXFS_NOTIFY_ROUNDS", 8))
@@ -417,6 +417,7 @@ def a_directory_arrives_after_its_removal_however_much_a_state_transfer_skips(c)
 
 @test(up=False)
 def an_index_follows_the_changes_that_a_state_transfer_skips(c):
+    need_resend()
     prepare(c)
     here, there = watched_dir(c, "skipped")
     make(here, "unread", "gone", "written", "dir/gone", "dir/kept", "type/f")
@@ -439,6 +440,7 @@ def an_index_follows_the_changes_that_a_state_transfer_skips(c):
 
 @test()
 def the_events_of_a_name_in_use_are_counted_and_survive_restarts(c):
+    need_resend()
     here, there = watched_dir(c, "served")
     make(here, "app/v1", "next/v2")
     with Index(here) as index, Watch(here) as watch:
@@ -491,7 +493,7 @@ def an_index_follows_random_changes_through_delays_and_kills(c):
                 expected = tree(there)
             if number % 3 == 2:
                 select.select([index.fd], [], [], 1)
-                os.kill(rng.choice([c.pid(1), replayer]), signal.SIGKILL)
+                os.kill(rng.choice([c.pid(1), replayer]) if kernel() >= (6, 9) else replayer, signal.SIGKILL)
                 await_active(c, other_than=replayer)
             index.expect(c, expected)
             check(tree(there) == expected, "an event has changed a name")
@@ -512,6 +514,7 @@ def slow_replies(c):
 
 def kill_during_each_request(c, before_kill, after_kill):
     """Replays the replacement of a directory by a file, which renames an existing name in both directions."""
+    need_resend()
     for request in itertools.count(1):
         here, there = watched_dir(c, "kill%d" % request)
         make(here, "watched/name/", "watched/x")
