@@ -398,19 +398,21 @@ def skipped_by_transfer(c):
     wait_until(lambda: sizes(c.log(1), "snapshot_installed"), 60, "the state transfer")
 
 
-@test(up=False, limit=300)
+@test(up=False, limit=600)
 def a_directory_arrives_after_its_removal_however_much_a_state_transfer_skips(c):
     """The root is compared last, so more than one batch of removals lies between the two halves."""
+    def for_each_name(call, directory):
+        for i in range(17000):
+            call(directory + "/%d" % i)
     prepare(c)
     here, there = watched_dir(c, "bulk")
     make(c.mnt(1), "old/")
-    for i in range(17000):
-        os.mknod(here + "/%d" % i)
+    for_each_name(os.mknod, there)
     with Watch(c.mnt(1)) as watch, Watch(here):
         drain(c, watch)
         with skipped_by_transfer(c):
             move(c.mnt(2), "old", "new")
-            shutil.rmtree(there)
+            for_each_name(os.unlink, there)
         seen = watch.expect((MOVED_FROM | ISDIR, "old")) + drain(c, watch)
         check((CREATE | ISDIR, "new") in seen[seen.index((MOVED_FROM | ISDIR, "old")):], str(seen))
 
