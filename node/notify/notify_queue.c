@@ -192,12 +192,27 @@ static struct fs_event_name name_of(const struct replay_item *item)
     return (struct fs_event_name){item->parent, item->name, (uint32_t)strlen(item->name)};
 }
 
+/* Raises IN_CREATE for a file, and leaves IN_MOVED_TO for the time after the removals. The arrival
+ * of a directory is only checked; see raise_names(). */
+static int begin_arrival(struct notify_queue *q, struct replay_item *item)
+{
+    uint32_t actions = item->actions;
+    if (S_ISDIR(item->type))
+        return replay_prepare_arrival(q->replay, item);
+    if (!(actions & REPLAY_CREATE))
+        return 0;
+    item->actions = REPLAY_CREATE;
+    int rc = replay_arrival(q->replay, item);
+    item->actions = rc == 0 ? REPLAY_MOVE_IN : actions;
+    return rc;
+}
+
 /* A removal without its arrival would make a mirror delete its only copy. If the latest arrival is
  * obsolete, the inode has moved again, and its current name is still to be added. */
 static int prepare_arrivals(struct notify_queue *q, struct notify_job *job, uint64_t age_ns)
 {
     for (struct job_item *i = job->items; i; i = i->next) {
-        int rc = is_removal(&i->item) ? 0 : replay_prepare_arrival(q->replay, &i->item);
+        int rc = is_removal(&i->item) ? 0 : begin_arrival(q, &i->item);
         if (rc == -ENOENT)
             rc = !i->next && age_ns < NEXT_POLL_NS ? -EAGAIN : 0;
         if (rc < 0)
@@ -249,8 +264,8 @@ static void announce_arrivals(struct notify_queue *q, struct notify_job *job)
             i->is_announced = replay_arrival(q->replay, &i->item) == 0;
 }
 
-/* Removals go first. A directory has the same watch descriptor under both names, so a recursive
- * watcher would otherwise cancel the watch that it has just added. */
+/* The removals of a directory go first. It has the same watch descriptor under both names, so a
+ * recursive watcher would otherwise cancel the watch that it has just added. */
 static int raise_names(struct notify_queue *q, struct notify_job *job, uint64_t age_ns)
 {
     int removed = has_removal(job) ? prepare_arrivals(q, job, age_ns) : 0;

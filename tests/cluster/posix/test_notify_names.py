@@ -185,6 +185,17 @@ def a_file_that_arrives_by_a_rename_raises_create_and_moved_to(c):
 
 
 @test(shared=True)
+def the_new_name_of_a_file_is_reported_before_the_removal_of_the_old_one(c):
+    """A program could open the new name after the removal, which would delay a later arrival indefinitely."""
+    here, there = watched_dir(c, "ordered")
+    make(here, "old")
+    with Index(here) as index:
+        move(there, "old", "new")
+        wait_until(lambda: index.poll() == {"new"}, 30, "the rename is reported")
+        check(index.history[:2] == ["+new", "-old"], str(index.history))
+
+
+@test(shared=True)
 def inotifywait_reports_the_new_paths_below_renamed_directories(c):
     here, there = watched_dir(c, "deployed")
     make(here, "live/sub/", "next/sub/")
