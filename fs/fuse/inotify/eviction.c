@@ -1,12 +1,12 @@
 #include "fs/fuse/inotify/eviction.h"
 
-#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include <linux/fuse.h>
 
+#include "fs/fuse/inotify/replay_internal.h"
 #include "fs/fuse/ops/frontend_ops.h"
 
 enum {
@@ -79,14 +79,19 @@ static bool take_missing(struct replay_state *s, uint64_t dir, size_t *at, char 
     return false;
 }
 
-static void evict_missing(struct frontend *f, struct store_reader *reader, uint64_t dir)
+/* A probe drops only a negative dentry. FUSE_NOTIFY_INVAL_ENTRY would also invalidate the dentry of
+ * a name that has just been created. */
+static void evict_missing(struct replay *r, uint64_t dir)
 {
-    struct inode_refs *refs = f->config.inodes;
-    char name[FILE_NAME_MAX + 1];
-    struct fs_attr attr;
-    for (size_t at = 0; take_missing(&f->replay, dir, &at, name);) {
-        if (store_lookup(reader, dir, name, strlen(name), &attr) == -ENOENT)
-            (void)notify_entry(f->inodes.notify, inode_refs_node(refs, dir), name, strlen(name), 0);
+    struct frontend *f = r->frontend;
+    struct replay_step step = {.actions = REPLAY_PROBE,
+                               .parent = inode_refs_node(f->config.inodes, dir)};
+    for (size_t at = 0; take_missing(&f->replay, dir, &at, step.name);) {
+        if (!look_attr(&r->look, dir, step.name, strlen(step.name)).ino &&
+            replay_run(r, &step) < 0) {
+            eviction_on_missing(f, dir, step.name);
+            return;
+        }
     }
 }
 
@@ -119,8 +124,10 @@ static int visit(void *context, const struct store_dirent *entry)
     return ++t->entries >= TREE_ENTRIES_MAX;
 }
 
-void evict_tree(struct frontend *f, struct look *l, uint64_t dir)
+void evict_tree(struct replay *r, uint64_t dir)
 {
+    struct frontend *f = r->frontend;
+    struct look *l = &r->look;
     struct tree *t = evict_node(f, dir) ? calloc(1, sizeof *t) : NULL;
     if (!t)
         return;
@@ -128,8 +135,8 @@ void evict_tree(struct frontend *f, struct look *l, uint64_t dir)
     t->dirs[t->count++] = dir;
     for (size_t i = 0; i < t->count && look_begin(l) == 0; i++) {
         (void)store_readdir(l->both, t->dirs[i], 0, visit, t);
-        evict_missing(f, l->both, t->dirs[i]);
         look_end(l);
+        evict_missing(r, t->dirs[i]);
     }
     while (t->count > 0)
         evict_inode(f, t->dirs[--t->count]);

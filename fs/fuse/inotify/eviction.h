@@ -2,11 +2,13 @@
  *
  * The arrival of a name can be raised only while the kernel has no dentry for it. A directory's
  * dentry stays as long as any dentry below it, even a negative one. FUSE_NOTIFY_PRUNE needs an
- * inode, so the latest missing names are recorded, and invalidated by name. Replay thread. */
+ * inode, so the latest missing names are recorded, and the replayer probes them. Replay thread. */
 #ifndef FS_EVICTION_H
 #define FS_EVICTION_H
 
 #include "fs/fuse/frontend_internal.h"
+
+struct replay;
 
 /* Begin and end the recording of missing names. */
 void eviction_begin(struct frontend *f);
@@ -19,8 +21,7 @@ void eviction_on_missing(struct frontend *f, uint64_t parent, const char *name);
 /* Returns false if the kernel lacks the notification, as before Linux 6.18. */
 bool evict_node(struct frontend *f, uint64_t node);
 void evict_inode(struct frontend *f, uint64_t ino);
-/* Evicts @dir and everything below it. Negative dentries go later, so a second call may be needed.
- */
-void evict_tree(struct frontend *f, struct look *l, uint64_t dir);
+/* Evicts @dir and everything below it. */
+void evict_tree(struct replay *r, uint64_t dir);
 
 #endif

@@ -185,7 +185,7 @@ static int vacate(struct replay *r, struct replay_item *item, const struct fs_at
         evict_inode(f, attr->ino);
     int rc = probe(r, item, attr);
     if (rc == -EEXIST && S_ISDIR(attr->mode)) {
-        evict_tree(f, &r->look, attr->ino);
+        evict_tree(r, attr->ino);
         rc = probe(r, item, attr);
     }
     if (rc != -EEXIST)

@@ -11,6 +11,7 @@ from test_moved_dirs import inode_locked, opened
 from test_notify import (ATTRIB, CREATE, DELETE, DELETE_SELF, ISDIR, MODIFY, MOVED_FROM, MOVED_TO, Watch, await_active,
                          drain, need_resend, notify, paused_replayer, repeating, state_of, watched_dir)
 from test_posix import errno_of, kernel, libc, read, write
+from test_stalled_files import Stalls, allow_stalls, is_unlinked
 
 ARRIVAL, REMOVAL, OVERFLOW, ONLYDIR = CREATE | MOVED_TO, DELETE | MOVED_FROM, 0x4000, 0x1000000
 ROUNDS = int(os.environ.get("PAXFS_NOTIFY_ROUNDS", 8))
@@ -247,6 +248,25 @@ def cached_names_that_are_not_in_use_only_delay_their_events(c):
     check(run("findmnt", c.mnt(1)).output == mounts, "the eviction has changed a mount option")
 
 
+@test(up=False)
+def the_eviction_of_a_missing_name_spares_a_directory_that_is_created_meanwhile(c):
+    allow_stalls(c).up()
+    here, there = watched_dir(c, "raced")
+    make(here, "old/marker")
+    with Watch(here) as watch, contextlib.ExitStack() as uses:
+        with Stalls(c, [here + "/old"]):
+            with delayed(c):
+                move(there, "old", "new")
+                marker = uses.enter_context(opened(here + "/new/marker"))
+                check(not os.path.exists(here + "/new/made"), "the name exists")
+            drain(c, watch)
+            os.mkdir(here + "/new/made")
+            made = uses.enter_context(opened(here + "/new/made"))
+        os.unlink(there + "/new/marker")
+        wait_until(lambda: is_unlinked(marker), 10, "the directory's notifications are sent")
+        check(not is_unlinked(made), "the new directory has lost its path")
+
+
 @test(shared=True)
 def thousands_of_names_that_are_briefly_in_use_keep_their_events(c):
     here, there = watched_dir(c, "crowd")
@@ -358,7 +378,8 @@ def the_status_file_is_readable_without_a_quorum_while_removals_are_queued(c):
                 c.isolate(1)
                 change = pool.submit(os.fchmod, fd, 0o700) # holds the lock of the directory
                 pool.submit(os.listdir, root)
-                wait_until(lambda: "/waiting" in run(PAXFS, "ps", "--state", c.state(1), expect=None).output, 20, "a call waits in the directory")
+                wait_until(lambda: "/waiting" in run(PAXFS, "ps", "--state", c.state(1), expect=None).output, 20,
+                           "a call waits in the directory")
             free.expect((MOVED_FROM, "gone"))
             check(run("cat", c.mnt(1, ".paxfs/status"), timeout=20).output, "the status is empty")
             check(not change.done(), "the host has a quorum")
@@ -562,7 +583,8 @@ def kill_during_each_request(c, before_kill, after_kill):
 
 @test(limit=600)
 def a_kill_during_each_request_of_a_replayed_rename_changes_nothing(c):
-    kill_during_each_request(c, lambda: None, lambda watch: watch.expect((MOVED_FROM | ISDIR, "name"), (MOVED_TO, "name")))
+    kill_during_each_request(c, lambda: None,
+                             lambda watch: watch.expect((MOVED_FROM | ISDIR, "name"), (MOVED_TO, "name")))
 
 
 @test(up=False, limit=900)
