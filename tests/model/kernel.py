@@ -465,7 +465,8 @@ class Model:
             has_returned = not (st.call and st.call.slot == slot) or not s.on['returned'] and st.applied >= slot
             has_stale_source = Z in NAMES[kind] and st.names[Z] and st.names[Z][0] != here.names[Z]
             if own and has_returned and not has_stale_source:
-                yield f'the author of slot {slot} unblocks {"DE"[d]}', st._replace(blocks=st.blocks - {(d, slot)}), False
+                yield (f'the author of slot {slot} unblocks {"DE"[d]}',
+                       st._replace(blocks=st.blocks - {(d, slot)}), False)
             again = own and st.call and st.call.stage in (MAY_D, MAY_E)    # a later call has the lock, so the change has finished
             if any(st.recorded) if kind == 'chown a' else s.locked(st, d) and not again:
                 continue

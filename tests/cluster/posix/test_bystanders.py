@@ -1,7 +1,8 @@
 """A call that waits delays no call on another user's files.
 
 The tests measure no time. They require the bystander's call to return while the other call still waits. Most of them
-use a change in a full quota, which waits up to 15 s for the space of a deleted file that a paused host may have open."""
+use a change in a full quota, which waits up to 15 s for the space of a deleted file that a paused host may have open.
+"""
 import contextlib, errno, fcntl, json, mmap, os, signal, threading, time
 
 import outages

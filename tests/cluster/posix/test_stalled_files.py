@@ -10,7 +10,8 @@ from test_posix import kernel
 def allow_stalls(c):
     os.makedirs(c.dir, exist_ok=True)
     library = os.path.join(c.dir, "stalled_notifications.so")
-    run("cc", "-shared", "-fPIC", "-o", library, os.path.join(REPOSITORY, "tests/cluster/support/stalled_notifications.c"))
+    run("cc", "-shared", "-fPIC", "-o", library,
+        os.path.join(REPOSITORY, "tests/cluster/support/stalled_notifications.c"))
     c.environment = lambda: dict(os.environ, LD_PRELOAD=library, STALLS=os.path.join(c.dir, "stalls"))
     return c
 
