@@ -41,8 +41,8 @@ def await_copy(lsyncd, there, changes):
     try:
         wait_until(is_equal, 6, "the copy equals the tree")
     except Failed as failure:
-        raise Failed("%s; (name, tree, copy): %a\nlsyncd's events are in %s (use --keep); the last changes:\n%s" % (
-            failure, differences(expected, contents(lsyncd.copy))[:5], lsyncd.file("output"), changes)) from failure
+        raise Failed("%s; (name, tree, copy): %a\nlsyncd's last output: %a\nthe last changes:\n%s" % (
+            failure, differences(expected, contents(lsyncd.copy))[:5], lsyncd.output()[-4000:], changes)) from failure
     check(lsyncd.full_copies() == 1, "lsyncd has copied the whole tree again")
 
 
@@ -98,6 +98,13 @@ class MirroredChanger(Changer):
         original = self.pick(stat.S_IFREG)
         os.link(original, self.place())
         os.unlink(original)
+
+    def special(self):
+        """rsync hangs if a FIFO replaces a file that it is about to open, and ends lsyncd if a device does."""
+        if self.rng.randrange(2):
+            os.symlink("target", self.place())
+        else:
+            os.mknod(self.place(), stat.S_IFSOCK | 0o640)
 
     def truncate(self):
         """Opens the file, because lsyncd by default ignores IN_MODIFY."""
