@@ -47,6 +47,7 @@ def doctor_names_what_is_wrong_around_a_host_and_works_without_its_daemon(c):
     run("nft", "add", "rule", "ip", c.table, "cut", "ip", "saddr", "127.0.0.2", "ip", "daddr",
         "127.0.0.1", "tcp", "flags", "syn", "/", "syn,ack", "drop")
     wait_until(lambda: all(m["connected"] for m in c.status(1)["members"]), 20, "all are connected")
+    os.utime(c.mnt(1)) # waits for the election, because n3 may have been the leader
     found = doctor(c, 1, code=1)
     for about, words in (("n3", "nobody (65534 here, 4321 there)"), ("n2", "cannot connect to this host"),
                          ("mount", "forgotten")):
