@@ -57,7 +57,9 @@ static int revoke_claim(struct volume_job *j, const char *claim)
     char name[NAME_MAX + 1];
     TEXT_COPY(name, claim);
     name[strcspn(name, "@")] = '\0';
-    if (directory_move(j->work, claim, j->work, name) < 0 && !directory_is_gone())
+    /* EEXIST: another host has made the same move between the kernel's two lookups. */
+    if (directory_move(j->work, claim, j->work, name) < 0 && errno != EEXIST &&
+        !directory_is_gone())
         return job_fail_errno(j, "move a directory");
     return 0;
 }

@@ -219,6 +219,19 @@ def concurrent_snapshots_cannot_share_a_name(c):
         check(not stalled.exists(), "the stalled host could still store its snapshot")
 
 
+@test()
+def two_hosts_can_revoke_the_same_claims_on_a_snapshot_name(c):
+    with Driver(c, 1) as a, Driver(c, 2) as b:
+        a.create("source")
+        for k in range(5):
+            for i in range(100):
+                Path(c.mnt(3, "volumes/.work/n3.%08x%08x@race%d" % (k, i, k))).mkdir()
+            for d in a, b:
+                d.send("CreateSnapshot", {"name": "race%d" % k, "source_volume_id": "source"})
+            statuses = [d.receive()[0] for d in (a, b)]
+            check(statuses == ["OK", "OK"], statuses)
+
+
 @test(shared=True)
 def pages_omit_no_volume_while_others_are_deleted(c):
     with Driver(c, 1) as d:
