@@ -32,7 +32,7 @@ bool room_is_paused(const struct host *h)
 
 static uint32_t count_members(const struct host *h)
 {
-    return (uint32_t)__builtin_popcount(roster_data(h));
+    return (uint32_t)__builtin_popcount(roster_applying(h));
 }
 
 bool room_allows_ahead(const struct host *h, uint64_t free)

@@ -22,9 +22,20 @@ uint32_t roster_data(const struct host *h)
     return mask;
 }
 
+uint32_t roster_applying(const struct host *h)
+{
+    uint32_t mask = 0;
+    EACH_APPLYING_SEAT (h, i)
+        mask |= UINT32_C(1) << i;
+    return mask;
+}
+
 uint32_t roster_arbiters(const struct host *h)
 {
-    return roster_everyone(h) & ~roster_data(h);
+    uint32_t mask = 0;
+    EACH_SEAT (h, i)
+        mask |= (uint32_t)h->membership.members[i].is_arbiter << i;
+    return mask;
 }
 
 /* Without a leader, each data voter can still compare itself with the arbiter's base. The base
@@ -119,7 +130,7 @@ void roster_on_status(struct host *h, uint32_t seat, const struct peer_status *s
     h->peers[seat].status = *status;
     h->peers[seat].told_ns = clock_now_ns();
     /* Compare applied slots on both sides: under load, decided slots run far ahead of applied. */
-    bool applies = !h->membership.members[seat].is_arbiter;
+    bool applies = member_applies_slots(&h->membership.members[seat]);
     h->peers[seat].lag_slots = applies && mine > status->applied ? mine - status->applied : 0;
 }
 
@@ -195,12 +206,18 @@ bool roster_is_up(const struct host *h, uint32_t seat)
     return is_heard && is_reached(h, seat);
 }
 
+/* A new member and a member in quarantine report no applied slots. */
+bool roster_has_copy(const struct host *h, uint32_t seat)
+{
+    return (roster_data(h) >> seat & 1) && h->peers[seat].status.applied > 0;
+}
+
 /* Returns a member's lag in slots, or UINT64_MAX if unknown. A relayed member sends no status, but
  * the leader knows its progress from heartbeat replies. */
 static uint64_t lag_of(const struct host *h, uint32_t seat)
 {
     const struct paxos_view *view = h->driver ? driver_view(h->driver) : NULL;
-    if (seat == h->self || h->membership.members[seat].is_arbiter)
+    if (seat == h->self || !member_applies_slots(&h->membership.members[seat]))
         return 0;
     if (is_recent(h->peers[seat].told_ns))
         return h->peers[seat].lag_slots;
@@ -240,8 +257,8 @@ void roster_count_stalls(struct host *h, uint64_t elapsed_ns)
     EACH_SEAT (h, seat) {
         struct peer *p = &h->peers[seat];
         uint64_t applied = seat == h->self ? own : p->status.applied;
-        bool is_known =
-            !h->membership.members[seat].is_arbiter && (seat == h->self || is_recent(p->told_ns));
+        bool is_known = member_applies_slots(&h->membership.members[seat]) &&
+                        (seat == h->self || is_recent(p->told_ns));
         bool is_stalled = is_known && applied < most && applied == p->stalled_at;
         p->stalled_ns = is_stalled ? p->stalled_ns + elapsed_ns : 0;
         p->stalled_at = applied;

@@ -13,6 +13,19 @@ enum { CAUGHT_UP_SLOTS = 64 /* a learner may vote if it lags by no more than thi
 /* A store that lags and applies nothing for this long has stalled. */
 #define STALL_REPORT_NS (20 * NS_PER_S)
 
+/* The member stores the data of all files. Only such a member counts as a copy, is a source for
+ * transfers and repairs, and has a digest to compare. */
+static inline bool member_has_files(const struct member *m)
+{
+    return !m->is_arbiter;
+}
+
+/* The member applies every slot. It can mount, has a session and a write buffer, and can lag. */
+static inline bool member_applies_slots(const struct member *m)
+{
+    return !m->is_arbiter;
+}
+
 /* Loops over the member indexes that are in use.
  * NOLINTBEGIN(bugprone-macro-parentheses) */
 #define EACH_SEAT(h, seat)                                                                         \
@@ -20,12 +33,16 @@ enum { CAUGHT_UP_SLOTS = 64 /* a learner may vote if it lags by no more than thi
         if ((h)->membership.members[seat].name[0])
 #define EACH_DATA_SEAT(h, seat)                                                                    \
     EACH_SEAT (h, seat)                                                                            \
-        if (!(h)->membership.members[seat].is_arbiter)
+        if (member_has_files(&(h)->membership.members[seat]))
+#define EACH_APPLYING_SEAT(h, seat)                                                                \
+    EACH_SEAT (h, seat)                                                                            \
+        if (member_applies_slots(&(h)->membership.members[seat]))
 /* NOLINTEND(bugprone-macro-parentheses) */
 
 uint32_t roster_everyone(const struct host *h);
-/* The members with and without a store. */
+/* The members that have the files, those that apply slots, and the arbiters, which do neither. */
 uint32_t roster_data(const struct host *h);
+uint32_t roster_applying(const struct host *h);
 uint32_t roster_arbiters(const struct host *h);
 /* The data voters that cannot continue with the arbiter alone (consensus/arbiter/standby.h). */
 uint32_t roster_outdated(const struct host *h);
@@ -49,6 +66,8 @@ bool roster_may_ask(const struct host *h, uint32_t seat);
 uint32_t roster_listening_at(const struct host *h, uint32_t seats, const char *address);
 /* Returns true if the member is responsive and its disk has enough space. */
 bool roster_is_up(const struct host *h, uint32_t seat);
+/* Returns true if the member has the files, and its last status showed a store with contents. */
+bool roster_has_copy(const struct host *h, uint32_t seat);
 /* The members among @voters that are up and have caught up, as far as this host knows. */
 uint32_t roster_ready(const struct host *h, uint32_t voters);
 /* Returns how many slots this host is behind the most advanced member's last status. */

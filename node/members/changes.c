@@ -288,7 +288,7 @@ static bool has_caught_up(struct change *c, uint32_t seat)
 {
     const struct host *h = c->host;
     uint32_t bit = UINT32_C(1) << seat;
-    bool has_state = h->peers[seat].status.applied > 0 || h->membership.members[seat].is_arbiter;
+    bool has_state = roster_has_copy(h, seat) || h->membership.members[seat].is_arbiter;
     if (c->force || (roster_ready(h, bit) && has_state) || seat == h->self)
         return true;
     return refuse(c, "%s has not caught up yet; wait until paxfs member ls shows that it has",

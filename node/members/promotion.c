@@ -35,7 +35,7 @@ static bool may_vote(const struct host *h, uint32_t seat, uint32_t replaced)
     if (replaced < MEMBERS_MAX)
         voters &= ~(UINT32_C(1) << replaced);
     /* A learner that has applied nothing has yet to install a snapshot, however short the log. */
-    bool has_state = h->peers[seat].status.applied > 0;
+    bool has_state = roster_has_copy(h, seat);
     uint32_t ready = roster_ready(h, voters);
     if (h->membership.members[seat].is_arbiter) /* or the files could be left with one copy */
         return ready == voters;

@@ -169,7 +169,7 @@ static bool parse_action(const msgpack_object *params, struct owner_request *r)
 /* Returns MEMBERS_MAX unless @name is another member whose mount can still make changes. */
 static uint32_t find_writer(const struct host *h, const char *name)
 {
-    EACH_DATA_SEAT (h, seat) {
+    EACH_APPLYING_SEAT (h, seat) {
         const struct member *m = &h->membership.members[seat];
         if (seat != h->self && m->role != MEMBER_LEAVING && !m->fences.is_host_fenced &&
             strcmp(m->name, name) == 0)

@@ -27,7 +27,7 @@ bool presence_observe(struct presence members[MEMBERS_MAX], struct host *h)
     bool is_read = true;
     if (store_look(h->store, &reader) < 0)
         return false;
-    EACH_DATA_SEAT (h, seat)
+    EACH_APPLYING_SEAT (h, seat)
         is_read &= observe(&members[seat], reader, &h->membership.members[seat]);
     store_look_end(reader);
     return is_read;

@@ -180,7 +180,7 @@ static void pack_clock(struct buffer *b, const struct clocks *c, uint32_t seat)
 static uint64_t lag_of(const struct host *h, const struct outage *o, uint32_t seat)
 {
     uint64_t newest = positions_decided(&o->positions), slot = o->positions.at[seat].last.slot;
-    if (h->membership.members[seat].is_arbiter)
+    if (!member_applies_slots(&h->membership.members[seat]))
         return 0;
     if (!o->awaited && roster_may_ask(h, seat) && h->peers[seat].told_ns)
         return h->peers[seat].lag_slots; /* its status is old: much may have come since */

@@ -341,7 +341,7 @@ static void look_at_log(struct snapshots *s)
     const struct host *h = s->host;
     struct wal_thread_view log;
     wal_thread_view(h->wal_thread, &log);
-    EACH_DATA_SEAT (h, seat) {
+    EACH_APPLYING_SEAT (h, seat) {
         const struct peer *m = &h->peers[seat];
         struct pin_progress progress = {.applied = m->status.applied,
                                         .checkpointed = m->status.checkpointed,

@@ -124,7 +124,7 @@ static bool is_alone(const struct quarantine *q)
     uint32_t others = 0;
     for (uint32_t i = 0; i < MEMBERS_MAX; i++)
         others += q->membership.members[i].node && q->membership.members[i].node != c->node_id &&
-                  !q->membership.members[i].is_arbiter;
+                  member_has_files(&q->membership.members[i]);
     if (!membership_is_empty(&q->membership))
         return others == 0;
     return !c->has_joined && c->member_count <= 1;
@@ -170,7 +170,7 @@ static bool can_replace_this_copy(const struct host *h, uint32_t seat)
 static bool another_has_a_state(const struct host *h)
 {
     EACH_SEAT (h, seat)
-        if (seat != h->self && roster_is_up(h, seat) && h->peers[seat].status.applied > 0 &&
+        if (seat != h->self && roster_is_up(h, seat) && roster_has_copy(h, seat) &&
             can_replace_this_copy(h, seat))
             return true;
     return false;

@@ -88,8 +88,7 @@ static bool next_seat(const struct repair *r, uint32_t *seat)
     const struct host *h = r->host;
     for (uint32_t i = 1; i <= MEMBERS_MAX; i++) {
         uint32_t s = (r->seat + i) % MEMBERS_MAX;
-        if (s != h->self && h->membership.members[s].name[0] && roster_is_up(h, s) &&
-            h->peers[s].status.applied > 0) {
+        if (s != h->self && roster_has_copy(h, s) && roster_is_up(h, s)) {
             *seat = s;
             return true;
         }

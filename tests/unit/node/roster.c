@@ -46,6 +46,24 @@ Test(roster, missing_slots_are_counted_against_the_most_advanced_member)
     cr_expect_eq(roster_missing_slots(&h), 5000);
 }
 
+Test(roster, an_arbiter_has_no_files_and_applies_no_slots)
+{
+    h.membership.members[2].is_arbiter = true;
+    cr_expect_eq(roster_data(&h), 0x3);
+    cr_expect_eq(roster_applying(&h), 0x3);
+    cr_expect_eq(roster_arbiters(&h), 0x4);
+}
+
+Test(roster, a_reported_slot_makes_only_a_member_with_files_a_copy)
+{
+    h.membership.members[2].is_arbiter = true;
+    cr_expect_not(roster_has_copy(&h, 0), "it has applied nothing");
+    h.peers[0].status.applied = h.peers[2].status.applied = h.peers[7].status.applied = 9;
+    cr_expect(roster_has_copy(&h, 0));
+    cr_expect_not(roster_has_copy(&h, 2));
+    cr_expect_not(roster_has_copy(&h, 7), "an unused index");
+}
+
 static struct driver *any_core(void)
 {
     return (struct driver *)(void *)&h; /* only compared with NULL */
