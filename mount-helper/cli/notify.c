@@ -21,7 +21,7 @@ static const char usage[] =
     "       paxfs notify on|off [--state DIR|MNT] [--json]   change it for this host\n"
     "on: programs on this host receive inotify events for the changes of other hosts: CREATE,\n"
     "MODIFY, ATTRIB, MOVED_FROM, MOVED_TO and DELETE_SELF. A removal raises MOVED_FROM. A rename\n"
-    "raises MOVED_FROM for the old name, then CREATE and MOVED_TO. DELETE and CLOSE_WRITE are\n"
+    "raises MOVED_FROM and, for the new name, CREATE and MOVED_TO. DELETE and CLOSE_WRITE are\n"
     "not raised. The daemon must run as root. It may be restarted, without unmounting, to obtain\n"
     "the necessary capabilities.\n"
     "off (default): inotify reports only this host's changes, and the deletion of a watched file.\n"

@@ -24,7 +24,7 @@ struct refused_handles {
     struct refused_handle {
         uint64_t handle;
         uint16_t service;
-    } * list;
+    } *list;
 };
 
 /* The end of the fences whose locks are released. Only the loop thread changes it. */
