@@ -45,10 +45,9 @@
 #define OPEN_TREE_CLOEXEC O_CLOEXEC
 #endif
 
-#ifndef FSPICK_EMPTY_PATH
-#define FSPICK_EMPTY_PATH        8
-#define FSCONFIG_CMD_RECONFIGURE 7
-#endif
+/* FSPICK_EMPTY_PATH and FSCONFIG_CMD_RECONFIGURE. The latter is an enumerator in <linux/mount.h>,
+ * with which a macro would conflict. */
+enum { PICK_EMPTY_PATH = 8, CONFIG_RECONFIGURE = 7 };
 
 #ifndef RENAME_NOREPLACE
 #define RENAME_NOREPLACE (1 << 0)

@@ -103,8 +103,8 @@ static int open_sink(void)
 static int evict_all(void)
 {
     uint64_t before = privileges_raise(PRIVILEGE(CAP_SYS_ADMIN));
-    int fd = checked(fspick(AT_FDCWD, "", FSPICK_EMPTY_PATH));
-    int rc = fd < 0 ? fd : checked(fsconfig(fd, FSCONFIG_CMD_RECONFIGURE, NULL, NULL, 0));
+    int fd = checked(fspick(AT_FDCWD, "", PICK_EMPTY_PATH));
+    int rc = fd < 0 ? fd : checked(fsconfig(fd, CONFIG_RECONFIGURE, NULL, NULL, 0));
     privileges_restore(before);
     if (fd >= 0)
         close(fd);
