@@ -22,8 +22,8 @@
 #include "fs/fuse/tables/snapshot_use.h"
 #include "fs/fuse/look.h"
 #include "fs/fuse/system/io_uring.h"
-#include "fs/fuse/system/scoped_lock.h"
 #include "fs/fuse/frontend_init.h"
+#include "fs/scoped_lock.h"
 
 #define OPEN_TO_EXECUTE 040 /* FMODE_EXEC, in the flags of an OPEN for execve() */
 

@@ -3,7 +3,7 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 
-#include "fs/fuse/system/scoped_lock.h"
+#include "fs/scoped_lock.h"
 
 enum { PLACES = 1024 };
 

@@ -4,7 +4,7 @@
 #include <stddef.h>
 
 #include "fs/fuse/system/caller.h"
-#include "fs/fuse/system/scoped_lock.h"
+#include "fs/scoped_lock.h"
 
 enum { SETS = 1021, WAYS = 8 };
 

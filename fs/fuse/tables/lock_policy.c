@@ -4,7 +4,7 @@
 #include <stdbool.h>
 #include <string.h>
 
-#include "fs/fuse/system/scoped_lock.h"
+#include "fs/scoped_lock.h"
 
 void lock_policy_set(struct lock_policy *policy, const struct lock_settings *settings)
 {

@@ -7,7 +7,7 @@
 
 #include <utlist.h>
 
-#include "fs/fuse/system/scoped_lock.h"
+#include "fs/scoped_lock.h"
 
 enum { BUCKETS = 4093 }; /* a prime, so that inode numbers with any stride spread */
 

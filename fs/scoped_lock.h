@@ -1,4 +1,4 @@
-/* fs/fuse/system/scoped_lock.h: a mutex that is released on every return from a function. */
+/* fs/scoped_lock.h: a mutex that is released on every return from a function. */
 #ifndef FS_SCOPED_LOCK_H
 #define FS_SCOPED_LOCK_H
 
