@@ -74,7 +74,8 @@ enum {
      * A quota can bar hosts (FS_QUOTA_BAR, FS_QUOTA_UNBAR). */
     LEVEL_THIRTEENTH = 13, /* version 0.13.0 */
     LEVEL_FINISHED = LEVEL_THIRTEENTH,
-    LEVEL_BEGUN = LEVEL_FINISHED + 1, /* has no features yet */
+    /* Members answer `chunk_get` (docs/internals/light-members.md). */
+    LEVEL_BEGUN = LEVEL_FINISHED + 1,
 };
 
 /* The highest feature level that this program supports. LEVEL_BEGUN counts only if PAXFS_UNFINISHED

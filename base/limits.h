@@ -87,6 +87,12 @@ enum {
 #define CHUNK_SIZE (32 * KIB)
 #endif
 
+enum {
+    CHUNK_HASH_SIZE = 16,
+    FETCH_CHUNKS_MAX = WRITE_SIZE_MAX / CHUNK_SIZE + 1, /* of one `chunk_get`: any one read */
+    FETCH_WINDOW_CHUNKS = 9 * FETCH_CHUNKS_MAX,         /* that a light member awaits at a time */
+};
+
 #define FRAME_SIZE_MAX     (8 * MIB)             /* bytes of one frame */
 #define RELAY_SIZE_MAX     (FRAME_SIZE_MAX - 64) /* bytes of a frame within a relay's frame */
 #define SNAPSHOT_PIECE_MAX (128 * KIB) /* small, so that consensus never queues behind much */

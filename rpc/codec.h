@@ -44,6 +44,8 @@ enum peer_kind {
     PEER_PROGRESS, /* the sender's incarnation and last synced log batch, twice a second */
     PEER_PROBE,    /* a test of large packets, on a separate connection */
     PEER_PROOFS,   /* the sender's test results, whenever they change */
+    PEER_CHUNK_GET, /* a light member's request for file data */
+    PEER_CHUNK,     /* one chunk of the reply, or a refusal */
 };
 
 #define VERSION_TEXT_MAX   31
@@ -302,6 +304,32 @@ struct peer_proofs {
     struct member_proof members[MEMBERS_MAX];
 };
 
+/* The fields after `number` are those of struct chunk_span in fs/fetch.h. */
+struct peer_chunk_get {
+    uint64_t number; /* identifies the request in its reply */
+    uint64_t slot, snapshot, ino, first;
+    uint32_t count; /* 1..FETCH_CHUNKS_MAX */
+};
+
+/* Any status other than CHUNK_FOUND ends the request, and the fields after it are 0. */
+enum chunk_status {
+    CHUNK_FOUND = 0,
+    CHUNK_GONE = 1,        /* the file or the snapshot no longer exists */
+    CHUNK_DAMAGED = 2,     /* the sender's copy is corrupt */
+    CHUNK_UNAVAILABLE = 3, /* the sender lags, is busy or has no files at present */
+    CHUNK_STATUS_COUNT
+};
+
+struct peer_chunk {
+    uint64_t number;
+    uint32_t status;                   /* enum chunk_status */
+    uint64_t applied, data, file_size; /* as in struct chunk_reply */
+    uint64_t index, slot;
+    uint8_t hash[CHUNK_HASH_SIZE];
+    uint32_t size;        /* 0: a hole */
+    const uint8_t *bytes; /* points into the frame */
+};
+
 struct peer_message {
     enum peer_kind kind;
     union {
@@ -320,6 +348,8 @@ struct peer_message {
         struct peer_progress progress;
         struct peer_probe probe;
         struct peer_proofs proofs;
+        struct peer_chunk_get chunk_get;
+        struct peer_chunk chunk;
         struct peer_snapshot_get snapshot_get;
         struct peer_snapshot_data snapshot_data;
         struct peer_diff_get diff_get;

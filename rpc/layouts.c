@@ -416,6 +416,23 @@ static const struct field proofs[] = {
      ENTRIES(struct member_proof, member_proof)},
 };
 
+static const struct field chunk_get[] = {
+    {U64, AT(chunk_get.number)},  {NONZERO, AT(chunk_get.slot)}, {U64, AT(chunk_get.snapshot)},
+    {NONZERO, AT(chunk_get.ino)}, {U64, AT(chunk_get.first)},    {U32, AT(chunk_get.count)},
+};
+
+static const struct field chunk[] = {
+    {U64, AT(chunk.number)},
+    {U32, AT(chunk.status)},
+    {U64, AT(chunk.applied)},
+    {U64, AT(chunk.data)},
+    {U64, AT(chunk.file_size)},
+    {U64, AT(chunk.index)},
+    {U64, AT(chunk.slot)},
+    {OWN_BYTES, AT(chunk.hash), CHUNK_HASH_SIZE},
+    {BYTES, AT(chunk.bytes), CHUNK_SIZE, AT(chunk.size)},
+};
+
 /* ---- rules between fields ---- */
 
 static bool is_ascending(const struct pvalue *pvalues, uint32_t count)
@@ -510,6 +527,18 @@ static bool complete_proofs(struct peer_message *m)
     return true;
 }
 
+static bool complete_chunk_get(struct peer_message *m)
+{
+    const struct peer_chunk_get *get = &m->chunk_get;
+    return get->count >= 1 && get->count <= FETCH_CHUNKS_MAX &&
+           get->first <= INT64_MAX / CHUNK_SIZE;
+}
+
+static bool complete_chunk(struct peer_message *m)
+{
+    return m->chunk.status < CHUNK_STATUS_COUNT;
+}
+
 /* ---- the table of all messages ---- */
 
 enum { OWN = MESSAGE_KIND_COUNT }; /* enum peer_kind, except PEER_PAXOS, starts at this index */
@@ -561,6 +590,9 @@ static const struct layout layouts[] = {
     /* Only to members whose hello names LEVEL_TWELFTH or higher: */
     [OWN + PEER_PROBE] = {"probe", FIELDS(probe)},
     [OWN + PEER_PROOFS] = {"proofs", FIELDS(proofs), complete_proofs},
+    /* From LEVEL_BEGUN on: */
+    [OWN + PEER_CHUNK_GET] = {"chunk_get", FIELDS(chunk_get), complete_chunk_get},
+    [OWN + PEER_CHUNK] = {"chunk", FIELDS(chunk), complete_chunk},
 };
 
 const struct layout *layout_of(const struct peer_message *m)

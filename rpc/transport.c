@@ -207,6 +207,8 @@ static void on_frame_up(struct transport *t, struct connection *c, struct peer_m
     case PEER_KEYS:
     case PEER_RECORD_GET:
     case PEER_RECORD:
+    case PEER_CHUNK_GET:
+    case PEER_CHUNK:
     case PEER_EXAMINE:
     case PEER_EXAMINED:
     case PEER_TRACE_GET:

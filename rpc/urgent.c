@@ -44,6 +44,7 @@ bool urgent_is(const struct peer_message *m)
     case PEER_SNAPSHOT_DATA:
     case PEER_DIFF_GET:
     case PEER_RECORD:
+    case PEER_CHUNK:
     case PEER_EXAMINED:
     case PEER_TRACE:
     case PEER_REPORT:
@@ -58,6 +59,7 @@ bool urgent_is(const struct peer_message *m)
     case PEER_SNAPSHOT_GET:
     case PEER_KEYS:
     case PEER_RECORD_GET:
+    case PEER_CHUNK_GET:
     case PEER_EXAMINE:
     case PEER_TRACE_GET:
     case PEER_REPORT_GET:

@@ -309,6 +309,13 @@ static void fill_report(struct wire_samples *s, uint32_t size, struct prng *r)
     m[WIRE_PROOFS].kind = PEER_PROOFS;
     m[WIRE_PROOFS].proofs = (struct peer_proofs){
         2, {{UINT64_MAX, DISK_PROVED, true, false}, {2, DISK_DISPLACED, false, true}}};
+    m[WIRE_CHUNK_GET].kind = PEER_CHUNK_GET;
+    m[WIRE_CHUNK_GET].chunk_get =
+        (struct peer_chunk_get){UINT64_MAX, 2, 3, 4, INT64_MAX / CHUNK_SIZE, FETCH_CHUNKS_MAX};
+    m[WIRE_CHUNK].kind = PEER_CHUNK;
+    m[WIRE_CHUNK].chunk = (struct peer_chunk){
+        UINT64_MAX, CHUNK_DAMAGED, 3, 4, 5, 6, 7, {8, [CHUNK_HASH_SIZE - 1] = 9},
+        size < CHUNK_SIZE ? size : CHUNK_SIZE, s->bytes};
     m[WIRE_LEVEL].kind = PEER_LEVEL;
     m[WIRE_LEVEL].level = (struct peer_level){2, UINT32_MAX, UINT64_MAX};
     m[WIRE_HOST].kind = PEER_HOST;
@@ -671,6 +678,19 @@ bool wire_equal(const struct peer_message *a, const struct peer_message *b)
         return a->probe.origin == b->probe.origin && a->probe.target == b->probe.target &&
                a->probe.step == b->probe.step &&
                same_bytes(a->probe.padding, a->probe.size, b->probe.padding, b->probe.size);
+    case PEER_CHUNK_GET:
+        return a->chunk_get.number == b->chunk_get.number &&
+               a->chunk_get.slot == b->chunk_get.slot &&
+               a->chunk_get.snapshot == b->chunk_get.snapshot &&
+               a->chunk_get.ino == b->chunk_get.ino && a->chunk_get.first == b->chunk_get.first &&
+               a->chunk_get.count == b->chunk_get.count;
+    case PEER_CHUNK:
+        return a->chunk.number == b->chunk.number && a->chunk.status == b->chunk.status &&
+               a->chunk.applied == b->chunk.applied && a->chunk.data == b->chunk.data &&
+               a->chunk.file_size == b->chunk.file_size && a->chunk.index == b->chunk.index &&
+               a->chunk.slot == b->chunk.slot &&
+               memcmp(a->chunk.hash, b->chunk.hash, CHUNK_HASH_SIZE) == 0 &&
+               same_bytes(a->chunk.bytes, a->chunk.size, b->chunk.bytes, b->chunk.size);
     case PEER_PROOFS:
         for (uint32_t i = 0; i < a->proofs.count; i++) {
             const struct member_proof *x = &a->proofs.members[i], *y = &b->proofs.members[i];
@@ -1002,6 +1022,14 @@ const char *wire_out_of_range(const struct peer_message *m, const struct frame *
         return NULL;
     case PEER_PROBE:
         return bad_view(m->probe.padding, m->probe.size, PROBE_PADDING_MAX, f);
+    case PEER_CHUNK_GET:
+        if (m->chunk_get.count == 0 || m->chunk_get.count > FETCH_CHUNKS_MAX)
+            return "count";
+        return m->chunk_get.first <= INT64_MAX / CHUNK_SIZE ? NULL : "first";
+    case PEER_CHUNK:
+        if (m->chunk.status >= CHUNK_STATUS_COUNT)
+            return "status";
+        return bad_view(m->chunk.bytes, m->chunk.size, CHUNK_SIZE, f);
     case PEER_PROOFS:
         for (uint32_t i = 0; i < m->proofs.count; i++)
             if (i == MEMBERS_MAX || m->proofs.members[i].disk >= DISK_PROOF_COUNT)

@@ -36,6 +36,8 @@ enum wire_sample { /* above those of the core, which are by enum message_kind */
                    WIRE_PROGRESS,
                    WIRE_PROBE,
                    WIRE_PROOFS,
+                   WIRE_CHUNK_GET,
+                   WIRE_CHUNK,
                    WIRE_SAMPLES
 };
 

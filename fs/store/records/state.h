@@ -34,7 +34,7 @@ enum db {
 
 enum { SESSION_KEY_SIZE = 8 }; /* no key of DB_META has this size */
 /* The head is what the digest takes of a chunk. */
-enum { CHUNK_HASH_SIZE = 16, CHUNK_HEAD_SIZE = CHUNK_HASH_SIZE + 8, CHUNK_KEY_SIZE = 16 };
+enum { CHUNK_HEAD_SIZE = CHUNK_HASH_SIZE + 8, CHUNK_KEY_SIZE = 16 };
 
 /* See fs/store/records/local.h. */
 enum local_table { LOCAL_BODIES, LOCAL_SUMS, LOCAL_COUNT };
@@ -49,7 +49,9 @@ enum { SLOT_DELETIONS_MAX = 1024 };
 
 struct inode_cache;
 struct locks_scratch;
+struct cache_writes;
 struct checksums;
+struct chunk_cache;
 struct chunk_scratch;
 struct damage;
 struct claims;
@@ -106,6 +108,8 @@ struct store {
     struct locks_scratch *locks;
     struct damage *damage;     /* any thread */
     struct prefetch *prefetch; /* any thread */
+    struct chunk_cache *cache; /* of a light member, otherwise NULL; any thread */
+    struct cache_writes *cache_writes; /* NULL without `cache` */
 
     _Atomic uint64_t applied, time_ns, checkpointed; /* committed; any thread */
 
