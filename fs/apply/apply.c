@@ -8,6 +8,7 @@
 #include "fs/apply/apply_fence.h"
 #include "fs/apply/apply_quota.h"
 #include "fs/apply/apply_reserve.h"
+#include "fs/store/cache/cache_writes.h"
 #include "fs/store/digest.h"
 #include "fs/writebehind/write_buffer.h"
 #include "fs/store/members.h"
@@ -264,6 +265,8 @@ static int apply_slot(struct store *s, uint64_t slot, uint64_t time_ns,
     struct fs_command c;
     bool decoded = fs_command_decode(command->bytes, command->size, &c) == 0 &&
                    fs_op_level(c.op) <= s->membership.level;
+    bool is_copy = decoded && (c.op == FS_COPY || c.op == FS_SNAPSHOT_COPY);
+    cache_writes_begin_slot(s->cache_writes, slot, is_copy ? 0 : command->node);
     struct apply a = {
         .s = s,
         .c = &c,

@@ -3,6 +3,7 @@
 #include <sys/statvfs.h>
 
 #include "base/assert.h"
+#include "fs/store/cache/cache_writes.h"
 #include "fs/store/claims.h"
 #include "fs/store/lmdb/guard.h"
 #include "fs/store/records/damage.h"
@@ -130,6 +131,7 @@ int store_commit(struct store *s)
 {
     const struct journal *j = s->journal;
     bool is_due = j->size >= JOURNAL_BYTES || atomic_load(&j->waiters) > 0;
+    cache_writes_flush(s->cache_writes);
     int rc = commit(s, is_due ? SUMS_WRITE : SUMS_WAIT);
     if (rc)
         return rc;
@@ -177,6 +179,7 @@ int store_update_sums(struct store *s)
 
 void store_abort(struct store *s)
 {
+    cache_writes_discard(s->cache_writes);
     s->journal->size = s->journal->batch_start;
     if (s->txn)
         mdb_txn_abort(s->txn);

@@ -6,8 +6,10 @@
 
 #include "base/assert.h"
 #include "base/hash.h"
+#include "fs/store/cache/cache_writes.h"
 #include "fs/store/chunk_internal.h"
 #include "fs/store/records/damage.h"
+#include "fs/store/records/overlay.h"
 #include "fs/store/records/prefetch.h"
 #include "fs/store/records/record.h"
 #include "fs/store/shared_chunks.h"
@@ -16,13 +18,6 @@
 #include "fs/store/versions.h"
 
 #define BLOCK_BYTES 4096u /* what st_blocks is rounded to */
-
-/* How one chunk changes: it gets @size bytes, the old ones first, then zeroes; of those, @count
- * from @from on are taken from @bytes, or are zeroes if that is NULL. */
-struct edit {
-    size_t size, from, count;
-    const uint8_t *bytes;
-};
 
 struct chunk_scratch *chunk_scratch_new(void)
 {
@@ -151,7 +146,7 @@ static int count_blocks(struct store *s, const struct stored *old, size_t size, 
 int chunk_find(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t index,
                struct stored *stored)
 {
-    *stored = (struct stored){.size = 0};
+    *stored = (struct stored){.name = {data, index, 0}};
     chunk_key(stored->key, data, index);
     int rc = s->past ? past_locate_chunk(s->past, txn, stored->key) : 0;
     if (rc == 0)
@@ -160,6 +155,7 @@ int chunk_find(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t inde
         return rc == -ENOENT ? 0 : rc;
     if (decode(stored))
         return -EBADMSG;
+    stored->name.slot = slot_of(&stored->record);
     bool is_stale;
     rc = stale_covers(s, txn, data, index, slot_of(&stored->record), &is_stale);
     stored->live = rc || is_stale ? 0 : stored->size;
@@ -222,6 +218,24 @@ void chunk_view_copy(const struct chunk_view *view, size_t size, uint8_t *to)
         to += count;
         size -= count;
     }
+}
+
+static int load_stored(const struct store *s, MDB_txn *txn, const struct stored *stored, uint8_t *to)
+{
+    struct chunk_view view;
+    int rc = view_of(s, txn, stored, &view);
+    if (rc == 0)
+        chunk_view_copy(&view, view.size, to);
+    return rc;
+}
+
+int chunk_load(const struct store *s, MDB_txn *txn, const struct stored *stored, uint8_t *to)
+{
+    MDB_txn *base_txn = txn;
+    struct chunk_cache *cache = overlay_base(s, &base_txn)->cache;
+    if (!cache || stored->live == 0 || stored->name.slot >= NO_SLOT)
+        return load_stored(s, txn, stored, to);
+    return chunk_cache_get(cache, stored->name, stored->live, to) ? 0 : -EREMOTE;
 }
 
 int chunk_read_first(const struct store *s, MDB_txn *txn, uint64_t data, const uint8_t **bytes,
@@ -321,21 +335,17 @@ static int compose(struct store *s, const struct edit *e, const struct stored *s
     if (e->bytes && e->count == e->size)
         return 0;
     uint8_t *to = s->scratch->bytes;
-    size_t kept = stored->live < e->size ? stored->live : e->size;
-    if (e->from == 0 && e->count >= kept)
-        kept = 0;
-    if (kept > 0) {
-        struct chunk_view old; /* verified, or what is damaged would get a hash that fits it */
-        int rc = view_of(s, s->txn, stored, &old);
+    size_t kept = edit_kept_size(e, stored->live);
+    if (kept > 0) { /* verified, or what is damaged would get a hash that fits it */
+        int rc = (s->over ? chunk_load : load_stored)(s, s->txn, stored, to);
+        if (s->over && rc == -EREMOTE) {
+            s->over->missing_index = stored->name.index;
+            s->over->missing_slot = stored->name.slot;
+        }
         if (rc)
             return rc;
-        chunk_view_copy(&old, kept, to);
     }
-    memset(to + kept, 0, e->size - kept);
-    if (e->bytes)
-        memcpy(to + e->from, e->bytes, e->count);
-    else
-        memset(to + e->from, 0, e->count);
+    edit_apply(e, kept, to);
     *bytes = to;
     return 0;
 }
@@ -378,6 +388,7 @@ static int edit_chunk(struct store *s, const struct edit *e, const struct stored
                       uint64_t *blocks)
 {
     ASSERT(e->size <= CHUNK_SIZE && e->from + e->count <= e->size);
+    cache_writes_on_edit(s->cache_writes, stored->name, stored->live, e);
     int rc = e->size == 0 ? edit_remove(s, stored) : edit_store(s, e, stored);
     return rc ? rc : count_blocks(s, stored, e->size, space_of_chunk(e->size), blocks);
 }
@@ -588,6 +599,9 @@ static int remove_at(struct store *s, struct record_cursor *cursor, const uint8_
         return -EBADMSG;
     if (slot_of(value) >= removal.written_before)
         return 0;
+    old.name =
+        (struct chunk_name){record_key_read_u64(key), record_key_read_u64(key + 8), slot_of(value)};
+    cache_writes_on_removal(s->cache_writes, old.name);
     int rc = versions_before_free(s, record_val(key, CHUNK_KEY_SIZE), removal.unused_since);
     if (rc == 0) /* may delete a shared chunk, so the cursor must still be at a record */
         rc = count_blocks(s, &old, 0, 0, blocks);

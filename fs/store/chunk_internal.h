@@ -1,8 +1,9 @@
-/* fs/store/chunk_internal.h: the parts of chunk.c that fs/store/sharing/ builds on. Functions
- * return 0 or -errno. */
+/* fs/store/chunk_internal.h: the parts of chunk.c that sharing and light members build on.
+ * Functions return 0 or -errno. */
 #ifndef FS_STORE_CHUNK_INTERNAL_H
 #define FS_STORE_CHUNK_INTERNAL_H
 
+#include "fs/store/cache/chunk_cache.h"
 #include "fs/store/chunk.h"
 #include "fs/store/records/chunk_reference.h"
 
@@ -14,6 +15,7 @@ struct chunk_scratch {
 
 /* A chunk that was looked up. */
 struct stored {
+    struct chunk_name name; /* in its file; the slot is 0 if it is not stored */
     uint8_t key[CHUNK_KEY_SIZE];
     struct record record;
     struct chunk_reference reference; /* cleared unless the record is a reference */
@@ -23,6 +25,9 @@ struct stored {
 
 int chunk_find(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t index,
                struct stored *stored);
+/* Copies the verified live bytes of @stored. On a light member, they come from the write buffer or
+ * the cache, and -EREMOTE means that neither has them. */
+int chunk_load(const struct store *s, MDB_txn *txn, const struct stored *stored, uint8_t *to);
 /* Adds to *@freed the space that replacing or removing the live chunk @old frees, and to *@taken
  * the space of the version that this saves. */
 int chunk_add_replacement(struct store *s, const struct stored *old, uint64_t *freed,

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "fs/store/cache/cache_writes.h"
 #include "fs/store/checkpoint.h"
 #include "fs/store/chunk.h"
 #include "fs/store/claims.h"
@@ -278,6 +279,8 @@ void store_close(struct store *s)
     free(s->exports);
     damage_free(s->damage);
     prefetch_free(s->prefetch);
+    cache_writes_free(s->cache_writes);
+    chunk_cache_close(s->cache);
     free(s->sessions);
     free(s->claims);
     free(s->snapshots);

@@ -18,10 +18,6 @@
 #include "fs/writebehind/saved.h"
 #include "fs/store/sessions.h"
 
-/* A buffered change has no slot yet. Its records carry this value plus its position, which is above
- * every real slot and is never used twice. */
-#define NO_SLOT UINT64_C(0x4000000000000000)
-
 enum { READERS_MAX = 32 };
 
 /* To be raised when a record of the buffer changes incompatibly. A queue that another layout left
@@ -399,6 +395,12 @@ int write_buffer_begin(struct write_buffer *b, struct store **on)
 int write_buffer_epoch(const struct write_buffer *b, uint64_t *epoch)
 {
     return sessions_read_epoch(b->base, b->lower->txn, b->node, epoch);
+}
+
+struct chunk_span write_buffer_missing(const struct write_buffer *b, uint64_t ino)
+{
+    return (struct chunk_span){
+        .ino = ino, .first = b->over.missing_index, .count = 1, .slot = b->over.missing_slot};
 }
 
 void write_buffer_abort(struct write_buffer *b)

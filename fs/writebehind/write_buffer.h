@@ -12,6 +12,7 @@
 #define FS_WRITE_BUFFER_H
 
 #include "fs/barrier.h"
+#include "fs/fetch.h"
 #include "fs/store/store.h"
 
 struct write_buffer;
@@ -61,6 +62,9 @@ int write_buffer_epoch(const struct write_buffer *b, uint64_t *epoch);
  * and was not a refused lock. */
 int write_buffer_apply(struct store *on, uint64_t time_ns, const void *command, size_t size,
                        struct fs_outcome *outcome);
+/* On a light member, write_buffer_apply() returns -EREMOTE if it changes a part of a chunk that is
+ * not cached. This is that chunk of the file @ino, until the next change begins. */
+struct chunk_span write_buffer_missing(const struct write_buffer *b, uint64_t ino);
 /* -ENOSPC: the buffer is full, and the change was aborted. */
 int write_buffer_commit(struct write_buffer *b, const void *command, size_t size);
 void write_buffer_abort(struct write_buffer *b);

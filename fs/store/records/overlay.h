@@ -14,12 +14,17 @@
 #include "fs/store/records/past.h"
 #include "fs/store/records/record.h"
 
+/* A buffered change has no slot yet. Its records carry this value plus its position, which is above
+ * every real slot and is never used twice. */
+#define NO_SLOT UINT64_C(0x4000000000000000)
+
 struct overlay {
-    const struct store_reader *lower; /* an open snapshot */
-    uint64_t lower_has;               /* the last change that the lower store has */
-    uint64_t number;                  /* of the change being made */
-    uint64_t confirmed;               /* the last change that a majority is known to have */
-    bool has_read_unconfirmed;        /* a result has depended on a later change */
+    const struct store_reader *lower;     /* an open snapshot */
+    uint64_t lower_has;                   /* the last change that the lower store has */
+    uint64_t number;                      /* of the change being made */
+    uint64_t confirmed;                   /* the last change that a majority is known to have */
+    bool has_read_unconfirmed;            /* a result has depended on a later change */
+    uint64_t missing_index, missing_slot; /* the chunk for which the change got -EREMOTE */
     MDB_dbi changed; /* upper database that lists each write: change number, database, key */
 };
 

@@ -2,6 +2,7 @@
 
 #include <stdlib.h>
 
+#include "fs/scoped_lock.h"
 #include "fs/store/records/chunk_reference.h"
 #include "fs/store/records/map.h"
 #include "fs/store/records/head.h"
@@ -139,22 +140,30 @@ void prefetch_removal(const struct store *s, MDB_txn *txn, uint64_t data, uint64
 
 /* ---- sequential reads ---- */
 
+struct reach {
+    uint64_t window;   /* chunks */
+    uint64_t file_gap; /* 0: a stream ends with its file */
+};
+
 /* The kernel's own read-ahead sends several requests at once, which may arrive in any order. */
-static bool continues(const struct stream *t, struct position first, uint64_t count)
+static bool continues(const struct stream *t, struct position first, uint64_t count,
+                      uint64_t file_gap)
 {
     if (first.data != t->last.data)
-        return first.index == 0 && first.data - t->last.data <= FILE_GAP_MAX;
+        return first.index == 0 && first.data - t->last.data <= file_gap;
     return first.index + 4 * count > t->last.index && first.index <= t->last.index + 4 * count;
 }
 
 /* Records a read. Returns how many chunks after it should have been requested, or 0 if enough are.
  * *@requested is the number of those that were. */
 static uint64_t advance(struct prefetch *p, struct position first, struct position last,
-                        uint64_t *requested)
+                        struct reach max, uint64_t *requested)
 {
+    LOCK_UNTIL_RETURN(p);
     uint64_t count = last.index - first.index + 1;
     struct stream *t = p->streams;
-    while (t < p->streams + STREAMS_MAX && !(t->run > 0 && continues(t, first, count)))
+    while (t < p->streams + STREAMS_MAX &&
+           !(t->run > 0 && continues(t, first, count, max.file_gap)))
         t++;
     if (t == p->streams + STREAMS_MAX) {
         p->streams[p->next++ % STREAMS_MAX] = (struct stream){.last = last, .run = 1};
@@ -166,7 +175,7 @@ static uint64_t advance(struct prefetch *p, struct position first, struct positi
     t->last = last;
     t->run += passed;
     t->lead -= passed < t->lead ? passed : t->lead;
-    uint64_t window = 2 * t->run < WINDOW_MAX ? 2 * t->run : WINDOW_MAX;
+    uint64_t window = 2 * t->run < max.window ? 2 * t->run : max.window;
     if (t->run < RUN_MIN || t->lead > window / 2)
         return 0;
     *requested = t->lead;
@@ -179,12 +188,20 @@ void prefetch_following(const struct store *s, MDB_txn *txn, uint64_t data, uint
 {
     s = overlay_base(s, &txn);
     struct selection ahead = {.first = {data, last + 1}, .last = {UINT64_MAX, UINT64_MAX}};
-    pthread_mutex_lock(&s->prefetch->lock);
-    ahead.count = advance(s->prefetch, (struct position){data, first},
-                          (struct position){data, last}, &ahead.skipped);
-    pthread_mutex_unlock(&s->prefetch->lock);
+    ahead.count =
+        advance(s->prefetch, (struct position){data, first}, (struct position){data, last},
+                (struct reach){WINDOW_MAX, FILE_GAP_MAX}, &ahead.skipped);
     if (ahead.count > 0)
         request_all(s, txn, ahead);
+}
+
+uint64_t prefetch_window(struct prefetch *p, uint64_t data, uint64_t first, uint64_t last,
+                         uint64_t limit)
+{
+    uint64_t requested;
+    const struct reach max = {.window = limit < WINDOW_MAX ? limit : WINDOW_MAX};
+    return advance(p, (struct position){data, first}, (struct position){data, last}, max,
+                   &requested);
 }
 
 void prefetch_read(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t first,

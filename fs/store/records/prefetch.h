@@ -20,6 +20,10 @@ void prefetch_read(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t 
 /* As prefetch_read(), but requests only the chunks that follow. */
 void prefetch_following(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t first,
                         uint64_t last);
+/* Records a read like prefetch_following(), but leaves the request to the caller. Returns how many
+ * of the following chunks of the same file are due, at most @limit. */
+uint64_t prefetch_window(struct prefetch *p, uint64_t data, uint64_t first, uint64_t last,
+                         uint64_t limit);
 /* Up to @count of these chunks are about to be deleted. Requests only the pages whose headers LMDB
  * must read to free them. */
 void prefetch_removal(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t first,

@@ -1,0 +1,198 @@
+#include "fs/store/cache/chunk_cache.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include <utlist.h>
+
+#include "base/assert.h"
+#include "fs/scoped_lock.h"
+#include "fs/store/records/chunk_checksum.h"
+
+struct cell {
+    struct chunk_name name;
+    uint8_t hash[CHUNK_HASH_SIZE];
+    size_t size;              /* 0: the cell has no entry, and is not in a bucket */
+    uint64_t uses;            /* the number of times that the cell was taken for an entry */
+    struct cell *prev, *next; /* in `order` */
+    struct cell *chain;       /* in its bucket */
+};
+
+struct chunk_cache {
+    int fd;
+    uint64_t capacity;
+    pthread_mutex_t lock; /* a leaf; guards the following fields */
+    struct cell *cells;
+    struct cell **buckets; /* as many as cells */
+    struct cell *order;    /* the cells that are not being written, in the order of their reuse */
+    struct chunk_cache_totals totals;
+};
+
+/* Not every filesystem supports O_TMPFILE. The next start removes a name that a crash has left. */
+static int open_unlinked(const char *dir)
+{
+    char path[PATH_MAX];
+    snprintf(path, sizeof path, "%s/chunk-cache", dir);
+    int fd = open(path, O_RDWR | O_CREAT | O_TRUNC | O_NOFOLLOW | O_CLOEXEC, 0600);
+    if (fd < 0)
+        return -errno;
+    (void)unlink(path);
+    return fd;
+}
+
+int chunk_cache_open(const char *dir, uint64_t size, struct chunk_cache **out)
+{
+    if (size < CHUNK_SIZE || size > CHUNK_CACHE_SIZE_MAX)
+        return -EINVAL;
+    struct chunk_cache *c = calloc(1, sizeof *c);
+    if (!c)
+        return -ENOMEM;
+    pthread_mutex_init(&c->lock, NULL);
+    c->capacity = size / CHUNK_SIZE;
+    c->cells = calloc(c->capacity, sizeof *c->cells);
+    c->buckets = calloc(c->capacity, sizeof(struct cell *));
+    c->fd = c->cells && c->buckets ? open_unlinked(dir) : -ENOMEM;
+    if (c->fd < 0) {
+        int rc = c->fd;
+        chunk_cache_close(c);
+        return rc;
+    }
+    for (uint64_t i = 0; i < c->capacity; i++)
+        DL_APPEND(c->order, &c->cells[i]);
+    *out = c;
+    return 0;
+}
+
+void chunk_cache_close(struct chunk_cache *c)
+{
+    if (!c)
+        return;
+    if (c->fd >= 0)
+        close(c->fd);
+    pthread_mutex_destroy(&c->lock);
+    free(c->cells);
+    free(c->buckets);
+    free(c);
+}
+
+uint64_t chunk_cache_capacity(const struct chunk_cache *c)
+{
+    return c->capacity;
+}
+
+struct chunk_cache_totals chunk_cache_totals(struct chunk_cache *c)
+{
+    LOCK_UNTIL_RETURN(c);
+    return c->totals;
+}
+
+static off_t offset_of(const struct chunk_cache *c, const struct cell *cell)
+{
+    return (off_t)(cell - c->cells) * (off_t)CHUNK_SIZE;
+}
+
+/* ---- the index; under the lock ---- */
+
+/* Returns the link that points to the entry, or the null link at the end of its bucket. */
+static struct cell **find(struct chunk_cache *c, struct chunk_name name)
+{
+    struct cell **link = &c->buckets[XXH3_64bits(&name, sizeof name) % c->capacity];
+    while (*link && memcmp(&(*link)->name, &name, sizeof name) != 0)
+        link = &(*link)->chain;
+    return link;
+}
+
+static void remove_entry(struct chunk_cache *c, struct cell *cell)
+{
+    *find(c, cell->name) = cell->chain;
+    cell->chain = NULL;
+    cell->size = 0;
+    c->totals.entries--;
+}
+
+/* ---- reading ---- */
+
+/* Returns the cell of an entry, and its present state in @copy. */
+static struct cell *begin_get(struct chunk_cache *c, struct chunk_name name, struct cell *copy)
+{
+    LOCK_UNTIL_RETURN(c);
+    struct cell *cell = *find(c, name);
+    if (!cell)
+        return NULL;
+    DL_DELETE(c->order, cell);
+    DL_APPEND(c->order, cell);
+    *copy = *cell;
+    return cell;
+}
+
+bool chunk_cache_get(struct chunk_cache *c, struct chunk_name name, size_t size, uint8_t *to)
+{
+    struct cell copy = {.size = 0};
+    struct cell *cell = begin_get(c, name, &copy);
+    bool is_hit = cell && pread(c->fd, to, size, offset_of(c, cell)) == (ssize_t)size &&
+                  chunk_has_checksum(to, size, copy.hash);
+    LOCK_UNTIL_RETURN(c);
+    c->totals.hits += is_hit;
+    c->totals.misses += !is_hit;
+    if (!is_hit && cell && cell->uses == copy.uses && cell->size > 0) {
+        remove_entry(c, cell); /* the cell stays last, because its blocks may be bad */
+        c->totals.errors++;
+    }
+    return is_hit;
+}
+
+bool chunk_cache_has(struct chunk_cache *c, struct chunk_name name)
+{
+    LOCK_UNTIL_RETURN(c);
+    return *find(c, name) != NULL;
+}
+
+/* ---- writing ---- */
+
+static struct cell *take_cell(struct chunk_cache *c, struct chunk_name name)
+{
+    LOCK_UNTIL_RETURN(c);
+    struct cell *cell = c->order;
+    if (!cell || *find(c, name))
+        return NULL;
+    DL_DELETE(c->order, cell);
+    if (cell->size > 0)
+        remove_entry(c, cell);
+    cell->uses++;
+    return cell;
+}
+
+void chunk_cache_put(struct chunk_cache *c, struct chunk_name name, const uint8_t *bytes,
+                     size_t size, const uint8_t hash[CHUNK_HASH_SIZE])
+{
+    ASSERT(size > 0 && size <= CHUNK_SIZE);
+    struct cell *cell = take_cell(c, name);
+    if (!cell)
+        return;
+    bool is_written = pwrite(c->fd, bytes, size, offset_of(c, cell)) == (ssize_t)size;
+    LOCK_UNTIL_RETURN(c);
+    DL_APPEND(c->order, cell);
+    c->totals.errors += !is_written;
+    struct cell **link = find(c, name);
+    if (!is_written || *link) /* another thread may have added the same entry */
+        return;
+    cell->name = name;
+    cell->size = size;
+    memcpy(cell->hash, hash, sizeof cell->hash);
+    *link = cell;
+    c->totals.entries++;
+}
+
+void chunk_cache_retire(struct chunk_cache *c, struct chunk_name name)
+{
+    LOCK_UNTIL_RETURN(c);
+    struct cell *cell = *find(c, name);
+    if (!cell)
+        return;
+    DL_DELETE(c->order, cell);
+    DL_PREPEND(c->order, cell);
+}

@@ -1,0 +1,26 @@
+/* fs/store/records/chunk_checksum.h: the checksum of a chunk's bytes, in its stored form. */
+#ifndef FS_STORE_CHUNK_CHECKSUM_H
+#define FS_STORE_CHUNK_CHECKSUM_H
+
+#include <stdbool.h>
+#include <string.h>
+
+#include "base/hash.h"
+#include "base/limits.h"
+
+static inline void chunk_checksum(const uint8_t *bytes, size_t size, uint8_t to[CHUNK_HASH_SIZE])
+{
+    XXH128_canonical_t canonical;
+    XXH128_canonicalFromHash(&canonical, XXH3_128bits(bytes, size));
+    memcpy(to, canonical.digest, CHUNK_HASH_SIZE);
+}
+
+static inline bool chunk_has_checksum(const uint8_t *bytes, size_t size,
+                                      const uint8_t expected[CHUNK_HASH_SIZE])
+{
+    uint8_t found[CHUNK_HASH_SIZE];
+    chunk_checksum(bytes, size, found);
+    return memcmp(found, expected, sizeof found) == 0;
+}
+
+#endif
