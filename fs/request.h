@@ -11,6 +11,7 @@
 #include "consensus/command.h"
 #include "fs/barrier.h"
 #include "fs/command.h"
+#include "fs/fetch.h"
 #include "fs/synchronous_change.h"
 #include "fs/wait_reason.h"
 
@@ -31,6 +32,7 @@ struct passing {
     struct barrier_position barrier;     /* the changes that it waits for */
     struct request **list, *prev, *next; /* the list in which it waits; NULL: none */
     bool has_waited;
+    uint32_t fetches;          /* the chunks for which it has waited, on a light member */
     bool expects_fsync;        /* a write that an fsync will probably follow */
     bool is_inherited;         /* the previous daemon had submitted it as a synchronous change */
     bool is_buffered;          /* its own change is the last one that `barrier` covers */
@@ -57,6 +59,7 @@ struct request {
     bool was_ahead;  /* it was made ahead of the log, and ends before its slot; the node's */
     bool holds_changes; /* a read that keeps write-behind waiting until it has run; the node's */
     struct passing passing;
+    struct fetch_wait fetch;
     uint64_t call; /* the kernel's number of the call, which a repeat has too; 0: none */
     /* A change: encoded fs_command (bytes owned by the request until the node takes them into a
      * struct command; see request_bytes_take). NULL: a read. */

@@ -23,6 +23,9 @@ enum wait_reason {
     WAIT_LEADER,       /* for the read index that the loop has requested */
     WAIT_APPLY,        /* until the slot of that read index is applied */
 
+    /* Reads and changes on a light member (node/light/fetches.h). */
+    WAIT_FETCH, /* for file data from a full member */
+
     /* Write-behind (node/writebehind/writebehind.h). */
     WAIT_BUFFER,  /* until the write buffer can take the change */
     WAIT_BARRIER, /* until earlier write-behind changes are applied, or chosen */

@@ -5,6 +5,7 @@ add_subdirectory(engine)
 add_subdirectory(watch)
 add_subdirectory(host)
 add_subdirectory(writebehind)
+add_subdirectory(light)
 add_subdirectory(members)
 add_subdirectory(transfer)
 add_subdirectory(snapshots)
@@ -14,7 +15,7 @@ add_subdirectory(report)
 add_subdirectory(notify)
 paxfs_module(node MAINS main.c
   LINKS base holding consensus rpc fs store fs_writebehind fuse wal state engine host writebehind members
-        watch transfer tree_snapshots upkeep quota report notify)
+        watch transfer tree_snapshots upkeep quota report notify light)
 add_executable(paxfsd main.c)
 target_link_libraries(paxfsd PRIVATE node)
 foreach(hooks lock_hooks tsan_hooks) # see base/debug

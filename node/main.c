@@ -277,6 +277,7 @@ static int serve(struct node *n, const struct options *o)
 
     if (h->driver)
         driver_free(h->driver);
+    light_free(&n->light);
     writebehind_free(h->writebehind);
     clients_deinit(&h->clients);
     if (!atomic_load(&h->failure)) /* on a broken disk a checkpoint may never end */

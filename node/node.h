@@ -15,6 +15,8 @@
 
 #include "fs/fuse/tables/inode_reports.h"
 #include "node/host/host.h"
+#include "node/light/chunk_server.h"
+#include "node/light/light.h"
 #include "node/members/admission.h"
 #include "node/members/catch_up.h"
 #include "node/members/changes.h"
@@ -126,6 +128,9 @@ struct node {
     struct returned returned;
     struct pending_space pending_space;
 
+    struct light light;
+    struct chunk_server chunk_server;
+
     struct backups backups;
     struct tree_streams tree_streams;
     struct compactions compactions;
@@ -194,6 +199,7 @@ void threads_on_change(void *node, const struct fs_change *change);
 /* For struct writebehind_edges. */
 void threads_record_loss(void *node, uint64_t generation, uint64_t changes);
 void threads_on_stopped(void *node);
+void threads_fetch(void *node, struct request *r);
 const struct command *threads_passed_command(void *node, uint64_t slot);
 struct frontend_backend threads_backend(struct node *n);
 struct store_thread_callbacks threads_store_callbacks(struct node *n);

@@ -202,6 +202,7 @@ void node_init(struct node *n)
                                       .on_installed = on_installed};
     founding_init(&n->founding, &n->levels);
     repair_init(&n->repair, h);
+    chunk_server_init(&n->chunk_server, h);
     n->quarantine =
         (struct quarantine){.host = h, .repair = &n->repair, .snapshots = &n->snapshots};
     n->capacity =
@@ -210,6 +211,7 @@ void node_init(struct node *n)
     digests_init(&n->digests, h, &n->quarantine);
     n->sources = (struct sources){.host = h,
                                   .comeback = &n->comeback,
+                                  .light = &n->light,
                                   .quarantine = &n->quarantine,
                                   .clocks = &n->clocks,
                                   .snapshots = &n->snapshots,
@@ -345,6 +347,7 @@ static int open_ahead(struct node *n)
                                             .context = n,
                                             .passed_command = threads_passed_command,
                                             .record_loss = threads_record_loss,
+                                            .fetch = threads_fetch,
                                             .on_stopped = threads_on_stopped};
     int rc = writebehind_new(&edges, h->config.node_id, n->heritage.ahead, &h->writebehind);
     if (rc == 0)
@@ -389,7 +392,9 @@ int node_open(struct node *n, char *error, size_t error_size)
     losses_open(&n->losses, h);
     n->watchers = (struct watchers){
         .log = h->watch_log, .store = h->store, .cluster_id = h->config.cluster_id};
-    rc = open_threads(n, error, error_size);
+    rc = light_open(&n->light, h, error, error_size);
+    if (rc == 0)
+        rc = open_threads(n, error, error_size);
     if (rc == 0)
         rc = open_edges(n, error, error_size);
     if (rc < 0)

@@ -111,13 +111,26 @@ static void backend_wait(void *context, struct request *r, enum wait_reason reas
     reads_enqueue(&((struct node *)context)->host.reads, r, reason);
 }
 
+void threads_fetch(void *context, struct request *r)
+{
+    fetches_wait(((struct node *)context)->light.fetches, r);
+}
+
+static void backend_read_ahead(void *context, const struct chunk_span *span)
+{
+    fetches_read_ahead(((struct node *)context)->light.fetches, span);
+}
+
 static void backend_cancel(void *context, struct request *r)
 {
-    struct host *h = &((struct node *)context)->host;
+    struct node *n = context;
+    struct host *h = &n->host;
     if (r->complete)
         writebehind_cancel(h->writebehind, r);
     else
         reads_cancel(&h->reads, r);
+    if (n->light.fetches) /* last, so that a resumed change finds itself cancelled */
+        fetches_cancel(n->light.fetches, r);
 }
 
 /* The first commands of a new cluster are not applied yet. */
@@ -211,6 +224,8 @@ struct frontend_backend threads_backend(struct node *n)
                                      .sync = backend_submit,
                                      .serving = backend_serving,
                                      .wait = backend_wait,
+                                     .fetch = threads_fetch,
+                                     .read_ahead = backend_read_ahead,
                                      .cancel = backend_cancel,
                                      .read_may_begin = backend_read_may_begin,
                                      .count_read = backend_count_read,
@@ -303,7 +318,8 @@ static void on_progress(void *context)
     struct node *n = context;
     takeover_progress_on_announced(&n->host, store_applied(n->host.store));
     atomic_store(&n->host.has_progressed, true);
-    if (atomic_load(&n->wants_progress) || atomic_load(&n->recalls.waits))
+    if (atomic_load(&n->wants_progress) || atomic_load(&n->recalls.waits) ||
+        atomic_load(&n->chunk_server.awaits_store))
         host_wake(&n->host);
 }
 
@@ -595,6 +611,8 @@ void threads_drain(struct node *n)
     tree_snapshot_requests_drain(&n->tree_snapshot_requests);
     compactions_drain(&n->compactions); /* also on a short disk: the store must not stay paused */
     writebehind_drain(h->writebehind);
+    light_drain(&n->light);
+    chunk_server_drain(&n->chunk_server);
     if (!h->driver)
         return;
     tell_log(n);

@@ -55,6 +55,10 @@ struct frontend_backend {
     /* Takes the read @r, and runs it when @reason is over; see reads_enqueue(). Only after
      * WAIT_READ_INDEX and WAIT_REPAIR does the store hold all changes completed before the call. */
     void (*wait)(void *context, struct request *r, enum wait_reason reason);
+    /* Only on a light member, and otherwise unused: as wait(), until r->fetch has its result. */
+    void (*fetch)(void *context, struct request *r);
+    /* Likewise: @span will probably be read soon. */
+    void (*read_ahead)(void *context, const struct chunk_span *span);
     /* Nobody waits for @r any more, which was, or is about to be, given to submit() or wait(): end
      * it with -ECANCELED at once, if it is not ordered yet; else it ends as it would have. */
     void (*cancel)(void *context, struct request *r);

@@ -1,11 +1,13 @@
 #include "fs/fuse/read_op.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
 #include "base/log.h"
+#include "fs/fuse/file_data.h"
 #include "fs/fuse/frontend_call.h"
 #include "fs/fuse/frontend_pages.h"
 #include "fs/fuse/frontend_cache.h"
@@ -86,6 +88,9 @@ static void reply_error(fuse_req_t fuse, int error)
     case EROFS:
     case EACCES:
         fuse_reply_err(fuse, -error);
+        return;
+    case EREMOTE: /* a stale read does not wait for other hosts */
+        fuse_reply_err(fuse, EIO);
         return;
     default:
         log_event(LOG_WARN, "event=read_failed error=%d", error);
@@ -196,6 +201,54 @@ static void serve_with_slots(const struct read_op *op)
         c->frontend->config.backend.sync(c->frontend->config.backend.context, &c->request);
 }
 
+static void reply_direct(const struct read_op *op, struct store_reader *reader,
+                         struct chunk_reply *reply)
+{
+    struct found found = {.error = 0};
+    struct read_op answered = *op;
+    if (op->node || store_getattr(reader, op->ino, &found.u.data.attr) < 0)
+        answered.open_flags |= O_NOATIME;
+    file_data_from_reply(reply, op->offset, op->size, &found);
+    op->reply(&answered, &found);
+}
+
+static void direct_run(struct request *request, int error, struct store_reader *reader)
+{
+    struct call *c = container_of(request, struct call, request);
+    if (call_claim(c)) {
+        if (error < 0 || stopped_is(c->frontend))
+            fuse_reply_err(c->fuse, EIO);
+        else if (request->fetch.error < 0)
+            reply_error(c->fuse, request->fetch.error);
+        else
+            reply_direct(&c->u.read, reader, request->fetch.reply);
+    }
+    free(request->fetch.reply);
+    call_unref(c);
+}
+
+/* The read has passed all checks, but chunks are not cached. After a second miss, a full member
+ * answers it, because a busy writer could replace the chunks again and again. That member knows
+ * only decided changes, so this host's buffered changes of the file must be applied first. */
+static void serve_remotely(const struct read_op *op, const struct found *found)
+{
+    if (op->has_fetched && write_buffer_is_slot(found->u.data.attr.slot)) {
+        serve_with_slots(op);
+        return;
+    }
+    const struct frontend_backend *backend = backend_of(op);
+    struct call *c = call_new_read(op);
+    if (!c)
+        return;
+    c->u.read.has_index = c->u.read.has_fetched = true; /* any later snapshot is current too */
+    c->awaits_cluster = true;
+    c->request.run = op->has_fetched ? direct_run : read_run;
+    c->request.fetch.purpose = op->has_fetched ? FETCH_DIRECT : FETCH_FOR_READ;
+    c->request.fetch.span = op->has_fetched ? found->spans.whole : found->spans.missing;
+    if (call_wait(c))
+        backend->fetch(backend->context, &c->request);
+}
+
 static void reply_attributes(const struct read_op *op, const struct found *found)
 {
     struct frontend *f = fuse_req_userdata(op->fuse);
@@ -207,6 +260,7 @@ static void reply_attributes(const struct read_op *op, const struct found *found
 
 static void answer(const struct read_op *op, const struct found *found)
 {
+    const struct frontend_backend *backend = backend_of(op);
     if (stopped_is(fuse_req_userdata(op->fuse)))
         fuse_reply_err(op->fuse, EIO);
     else if (found->claimed.term)
@@ -219,6 +273,8 @@ static void answer(const struct read_op *op, const struct found *found)
         read_op_serve_later(op);
     else if (found->error == -EBADMSG && may_repair(op))
         wait_for(op, WAIT_REPAIR, NULL);
+    else if (found->error == -EREMOTE)
+        serve_remotely(op, found);
     else if (is_blocked(op, found))
         serve_unblocked(op);
     else if (found->has_hole && has_dirty_pages(op))
@@ -231,6 +287,8 @@ static void answer(const struct read_op *op, const struct found *found)
         reply_attributes(op, found);
     else
         op->reply(op, found);
+    if (found->spans.ahead.count > 0)
+        backend->read_ahead(backend->context, &found->spans.ahead);
 }
 
 /* Whether the snapshot is current is known only after the read. @may_cache: the reply may have a

@@ -7,6 +7,7 @@
 #define FS_READ_OP_H
 
 #include "fs/fuse/frontend_internal.h"
+#include "fs/store/read/light_query.h"
 #include "fs/store/read/quota_query.h"
 
 /* The timeouts of a reply, in nanoseconds; 0: the kernel may not cache it. */
@@ -24,12 +25,13 @@ struct found {
     struct lifetime life;              /* of the reply */
     const struct kcache_grant *offers; /* grants to settle after the reply */
     size_t offer_count;
-    bool needs_alias;       /* reply with an alias node ID (fs/fuse/ops/node_ids.h) */
-    struct claimed claimed; /* the claim to wait for; term 0: none */
-    bool is_unconfirmed;    /* it depends on a change that a majority may not have */
-    bool needs_index;       /* the result is valid only after a read index */
-    bool has_hole;          /* the reply would report a hole */
-    bool has_no_slot;       /* the result needs a slot number, so it waits for the log */
+    bool needs_alias;        /* reply with an alias node ID (fs/fuse/ops/node_ids.h) */
+    struct claimed claimed;  /* the claim to wait for; term 0: none */
+    bool is_unconfirmed;     /* it depends on a change that a majority may not have */
+    bool needs_index;        /* the result is valid only after a read index */
+    bool has_hole;           /* the reply would report a hole */
+    bool has_no_slot;        /* the result needs a slot number, so it waits for the log */
+    struct read_spans spans; /* of file data on a light member */
     union {
         struct fs_attr attr;
         struct { /* in the snapshot, or in `memory` */
@@ -72,6 +74,7 @@ struct read_op {
     bool is_written_back; /* it has waited for the modified pages of mappings */
     bool has_index;       /* it has waited for a read index, so any later snapshot is current */
     bool has_slots;       /* it has waited for this host's write-behind changes */
+    bool has_fetched;     /* it has waited for chunks that were not cached */
     bool needs_quorum;    /* it fails on a mount that has fallen back */
     bool is_passed_on;    /* it has skipped a read index because the mount had fallen back */
     bool is_stale;        /* it is being served as fs/fuse/stale_read.h describes */

@@ -267,6 +267,15 @@ void reads_submit(struct reads *r, struct request *request)
     reads_enqueue(r, request, WAIT_READ_INDEX);
 }
 
+void reads_run_soon(struct reads *r, struct request *request)
+{
+    pthread_mutex_lock(&r->lock);
+    int error = r->closed ? -EIO : queue_push(&r->ready, &request->item, 0);
+    pthread_mutex_unlock(&r->lock);
+    if (error)
+        run(r, request, error, NULL);
+}
+
 bool reads_hold_changes(struct reads *r)
 {
     return atomic_load(&r->holding_changes) > 0;

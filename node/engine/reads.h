@@ -105,6 +105,8 @@ bool reads_is_claimed(struct reads *r, struct store_reader *reader, const struct
 void reads_enqueue(struct reads *r, struct request *request, enum wait_reason reason);
 /* reads_enqueue() with WAIT_READ_INDEX. */
 void reads_submit(struct reads *r, struct request *request);
+/* Any thread. Runs @request on a reader thread, with the store as it is. */
+void reads_run_soon(struct reads *r, struct request *request);
 void reads_let_go(struct reads *r);
 bool reads_hold_changes(struct reads *r);
 /* No change is unconfirmed. Any thread; runs no request in the caller. */

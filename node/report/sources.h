@@ -3,6 +3,7 @@
 #define NODE_REPORT_SOURCES_H
 
 #include "node/host/host.h"
+#include "node/light/light.h"
 #include "node/members/comeback.h"
 #include "node/snapshots/tree_snapshot_schedule.h"
 #include "node/transfer/snapshots.h"
@@ -25,6 +26,7 @@ struct durations {
 struct sources {
     struct host *host;
     const struct comeback *comeback;
+    const struct light *light;
     const struct quarantine *quarantine;
     const struct clocks *clocks;
     const struct snapshots *snapshots;

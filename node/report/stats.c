@@ -177,7 +177,9 @@ void stats_pack(const struct sources *s, struct buffer *b)
     const struct host *h = s->host;
     struct wal_thread_view log;
     wal_thread_view(h->wal_thread, &log);
-    pack_map(b, 18);
+    pack_map(b, s->light->fetches ? 19 : 18);
+    if (s->light->fetches)
+        light_pack(s->light, b);
     pack_key_u64(b, "now_ms", clock_wall_ns() / NS_PER_MS);
     pack_key_u64(b, "uptime_ms", (clock_now_ns() - h->started_ns) / NS_PER_MS);
     pack_bounds(b);

@@ -168,6 +168,9 @@ static void explain(struct host *h, const struct waits *w, const struct frontend
     case WAIT_REPAIR:
         say(c, "damaged", "the repair of a damaged record from another host");
         break;
+    case WAIT_FETCH:
+        say(c, "fetch", "file data from a host that stores the files");
+        break;
     case WAIT_DIRECTORY:
         if (strcmp(wait->what, "read") == 0)
             say(c, "kernel", "an overlapping write on this host");

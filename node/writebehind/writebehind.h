@@ -32,6 +32,9 @@ struct writebehind_edges {
     void (*record_loss)(void *context, uint64_t generation, uint64_t changes);
     /* writebehind_is_stopped() has become true. Loop thread, without the lock. */
     void (*on_stopped)(void *context);
+    /* On a light member: fetches the span in r->fetch, and then calls writebehind_on_fetched().
+     * Any thread, without the lock. */
+    void (*fetch)(void *context, struct request *r);
 };
 
 /* To be called before the store changes. @memory: a memfd that the next daemon will inherit, and
@@ -46,6 +49,7 @@ void writebehind_free(struct writebehind *w);
  * earlier changes are applied, or, if it is an fsync, once they are chosen. */
 void writebehind_submit(struct writebehind *w, struct request *r);
 void writebehind_cancel(struct writebehind *w, struct request *r);
+void writebehind_on_fetched(struct writebehind *w, struct request *r);
 /* The kernel will resend no more requests of the previous daemon. */
 void writebehind_on_resent(struct writebehind *w, bool is_mount_gone);
 /* The previous daemon had submitted or buffered a change for the resent request @call. */

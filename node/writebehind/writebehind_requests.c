@@ -17,11 +17,16 @@
 #include "base/level.h"
 #include "fs/writebehind/dependencies.h"
 
+/* A change can need the old bytes of its first and its last chunk. After more misses, or after a
+ * failed fetch, it is synchronous, which needs no bytes. */
+enum { FETCHES_MAX = 2 };
+
 struct step {
     enum {
         STEP_WAIT,   /* the request is in one of the lists */
         STEP_END,    /* with `error`, or with the outcome in the request */
         STEP_SUBMIT, /* as a synchronous change */
+        STEP_FETCH,  /* the chunk in r->fetch, and then start again */
     } kind;
     int error;
 };
@@ -107,20 +112,23 @@ static int commit(struct writebehind *w, const struct request *r, uint64_t time_
 }
 
 /* Executes @r in the transaction that the buffer has begun, and ends that. False: @r has no outcome
- * and must be synchronous. */
+ * and must be synchronous, unless r->fetch names a chunk that it lacks. */
 static bool execute(struct writebehind *w, struct store *on, struct request *r,
-                    const struct touched *touched)
+                    const struct fs_command *c)
 {
+    const struct touched touched = touched_by(c);
     struct fs_outcome *outcome = &r->passing.outcome;
     uint64_t time_ns = writebehind_next_time(w);
     int rc = write_buffer_apply(on, time_ns, r->bytes, r->size, outcome);
+    if (rc == -EREMOTE && r->passing.fetches < FETCHES_MAX && r->fetch.error == 0)
+        r->fetch.span = write_buffer_missing(w->buffer, c->ino);
     if (rc || is_without_effect(outcome)) {
         write_buffer_abort(w->buffer);
         return rc == 0 && outcome->error != ERESTART;
     }
     atomic_fetch_add(&w->changes, 1);
     if (r->precede)
-        r->precede(r, touched);
+        r->precede(r, &touched);
     rc = commit(w, r, time_ns);
     atomic_fetch_add(&w->changes, 1);
     r->passing.is_buffered = rc == 0;
@@ -186,8 +194,7 @@ static enum claimer_path try_write_behind(struct writebehind *w, struct request 
         write_buffer_abort(w->buffer);
         return path;
     }
-    const struct touched touched = touched_by(c);
-    return execute(w, on, r, &touched) ? CLAIMER_WRITE_BEHIND : CLAIMER_SYNCHRONOUS;
+    return execute(w, on, r, c) ? CLAIMER_WRITE_BEHIND : CLAIMER_SYNCHRONOUS;
 }
 
 /* ---- synchronous changes and fsync ---- */
@@ -297,6 +304,8 @@ static struct step start(struct writebehind *w, struct request *r)
     case CLAIMER_SYNCHRONOUS:
         break;
     }
+    if (r->fetch.span.count > 0)
+        return (struct step){STEP_FETCH, 0};
     if (!d.dir)
         d = dependencies_find_in_store(w->edges.store, &c);
     if (!r->is_durable)
@@ -320,6 +329,9 @@ static void perform_step(struct writebehind *w, struct request *r, struct step s
     if (step.kind == STEP_SUBMIT) {
         r->passing.intercept = on_submitted_end;
         clients_submit(w->edges.clients, r);
+    } else if (step.kind == STEP_FETCH) {
+        r->fetch.purpose = FETCH_FOR_WRITE;
+        w->edges.fetch(w->edges.context, r);
     } else if (step.kind == STEP_END && r->passing.synchronous.is_registered) {
         ASSERT(step.error < 0);
         on_synchronous_end(r, step.error, NULL);
@@ -401,6 +413,17 @@ void writebehind_submit(struct writebehind *w, struct request *r)
         p->is_buffered = write_buffer_find_outcome(w->buffer, r->call, &p->outcome, &p->barrier);
         step = p->is_buffered ? await_confirmation(w, r) : start(w, r);
     }
+    pthread_mutex_unlock(&w->lock);
+    perform_step(w, r, step);
+}
+
+void writebehind_on_fetched(struct writebehind *w, struct request *r)
+{
+    pthread_mutex_lock(&w->lock);
+    r->fetch.span.count = 0;
+    r->passing.fetches++;
+    r->passing.has_waited = true;
+    struct step step = start(w, r);
     pthread_mutex_unlock(&w->lock);
     perform_step(w, r, step);
 }

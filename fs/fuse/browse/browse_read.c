@@ -12,6 +12,7 @@
 #include "base/level.h"
 #include "fs/fuse/browse/browse_access.h"
 #include "fs/fuse/browse/browse_times.h"
+#include "fs/fuse/file_data.h"
 #include "fs/fuse/frontend_pseudo.h"
 #include "fs/fuse/frontend_reply.h"
 #include "fs/fuse/ops/frontend_ops.h"
@@ -243,13 +244,10 @@ static int64_t read_source(struct source *s)
     if (!s->view)
         return -EINVAL;
     if (op->opcode == FUSE_READLINK)
-        return store_readlink(s->view, s->ino, (const char **)&found->u.view.bytes,
-                              &found->u.view.size);
+        return file_data_read_link(s->view, s->ino, found);
     if (op->opcode == FUSE_LSEEK)
         return found->u.offset = store_seek(s->view, s->ino, op->offset, op->whence);
-    found->u.data.count = STORE_IOV_MAX;
-    return store_read(s->view, s->ino, op->offset, op->size, found->u.data.pieces,
-                      &found->u.data.count, NULL);
+    return file_data_read(s->view, s->ino, op->offset, op->size, found);
 }
 
 /* ---- requests ---- */
@@ -372,6 +370,7 @@ static void reply(const struct read_op *op, const struct found *found)
         fuse_reply_lseek(op->fuse, found->u.offset);
         break;
     case FUSE_READ:
+    case FUSE_READLINK:
         fuse_reply_iov(op->fuse, found->u.data.pieces, found->u.data.count);
         break;
     default:
@@ -416,6 +415,7 @@ bool browse_read(fuse_req_t fuse, uint32_t opcode, uint64_t node, const void *bo
         op.size = xattr->size;
         break;
     case FUSE_READLINK:
+        op.size = SYMLINK_MAX;
         break;
     default:
         return false;

@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "fs/fuse/ops/node_ids.h"
 #include "fs/fuse/tables/inode_reports.h"
+#include "fs/fuse/file_data.h"
 #include "fs/fuse/frontend_cache.h"
 #include "fs/fuse/frontend_reply.h"
 #include "fs/fuse/ops/rights.h"
@@ -154,31 +155,25 @@ static void on_open(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *file
 
 static void look_at_link(const struct read_op *op, struct store_reader *reader, struct found *found)
 {
-    const char *target = NULL;
-    found->error = store_readlink(reader, op->ino, &target, &found->u.view.size);
-    found->u.view.bytes = target;
+    found->error = file_data_read_link(reader, op->ino, found);
 }
 
 static void reply_link(const struct read_op *op, const struct found *found)
 {
-    fuse_reply_buf(op->fuse, found->u.view.bytes, found->u.view.size);
+    fuse_reply_buf(op->fuse, found->u.data.pieces[0].iov_base, found->u.data.pieces[0].iov_len);
 }
 
 static void on_readlink(fuse_req_t fuse, fuse_ino_t ino)
 {
-    read_op_serve(
-        &(struct read_op){look_at_link, reply_link, fuse, .what = "readlink", .ino = ino});
+    read_op_serve(&(struct read_op){look_at_link, reply_link, fuse, .what = "readlink", .ino = ino,
+                                    .size = SYMLINK_MAX});
 }
 
 /* ---- data ---- */
 
 static void look_at_data(const struct read_op *op, struct store_reader *reader, struct found *found)
 {
-    found->u.data.count = STORE_IOV_MAX;
-    int64_t size = store_read(reader, op->ino, op->offset, op->size, found->u.data.pieces,
-                              &found->u.data.count, &found->u.data.attr);
-    if (size < 0)
-        found->error = (int)size;
+    found->error = file_data_read(reader, op->ino, op->offset, op->size, found);
 }
 
 static void reply_data(const struct read_op *op, const struct found *found)

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "fs/fuse/file_data.h"
 #include "fs/store/read/claim_query.h"
 
 /* Above this size, sending the data to each host costs about as much as a synchronous copy. */
@@ -27,19 +28,21 @@ static bool is_small_and_dense(struct store_reader *reader, uint64_t ino)
            store_seek(reader, ino, 0, SEEK_HOLE) == (int64_t)attr.size;
 }
 
-/* Returns NULL if the range is empty or memory runs out. */
+/* Returns NULL if the range is empty or not cached, or if memory runs out. */
 static uint8_t *read_source(struct store_reader *reader, const struct fs_command *c, uint32_t *size)
 {
-    struct iovec pieces[STORE_IOV_MAX];
-    int count = STORE_IOV_MAX;
+    struct found found = {.error = 0};
+    const struct iovec *pieces = found.u.data.pieces;
     uint64_t wanted = c->size < SMALL_SIZE_MAX ? c->size : SMALL_SIZE_MAX;
-    int64_t found = store_read(reader, c->from_ino, c->from_offset, wanted, pieces, &count, NULL);
-    uint8_t *bytes = found > 0 ? malloc((size_t)found) : NULL;
+    int rc = file_data_read(reader, c->from_ino, c->from_offset, wanted, &found);
+    int count = rc ? 0 : found.u.data.count;
+    uint8_t *bytes = count > 0 ? malloc(found.u.data.attr.size - c->from_offset) : NULL;
     *size = 0;
     for (int i = 0; bytes && i < count; i++) {
         memcpy(bytes + *size, pieces[i].iov_base, pieces[i].iov_len);
         *size += (uint32_t)pieces[i].iov_len;
     }
+    free(found.memory);
     return bytes;
 }
 

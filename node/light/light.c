@@ -1,0 +1,144 @@
+#include "node/light/light.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/level.h"
+#include "base/quantity.h"
+#include "fs/store/read/light_query.h"
+#include "node/host/roster.h"
+#include "node/writebehind/writebehind.h"
+
+static void send_request(void *host, uint32_t member, const struct peer_chunk_get *get)
+{
+    const struct host *h = host;
+    transport_send(h->transport, UINT32_C(1) << member,
+                   &(struct peer_message){.kind = PEER_CHUNK_GET, .chunk_get = *get});
+}
+
+static void resume(void *host, struct request *r)
+{
+    struct host *h = host;
+    if (r->fetch.purpose == FETCH_FOR_WRITE)
+        writebehind_on_fetched(h->writebehind, r);
+    else
+        reads_run_soon(&h->reads, r);
+}
+
+static void *writer_main(void *fetches)
+{
+    while (fetches_store_next(fetches)) {
+    }
+    return NULL;
+}
+
+static int open_cache(struct light *l, uint64_t size)
+{
+    struct host *h = l->host;
+    int rc = store_open_cache(h->store, h->config.node_id, size, &l->cache);
+    if (rc)
+        return rc;
+    l->fetches = fetches_new(&(struct fetches_edges){.cache = l->cache,
+                                                     .first_number = h->process,
+                                                     .context = h,
+                                                     .send = send_request,
+                                                     .wake = host_wake,
+                                                     .resume = resume});
+    rc = l->fetches ? -pthread_create(&l->writer, NULL, writer_main, l->fetches) : -ENOMEM;
+    if (rc == 0)
+        pthread_setname_np(l->writer, "cache");
+    return rc;
+}
+
+int light_open(struct light *l, struct host *h, char *error, size_t error_size)
+{
+    *l = (struct light){.host = h};
+    const char *text = getenv("PAXFS_TEST_LIGHT");
+    uint64_t size;
+    if (!text || level_known() < LEVEL_BEGUN || h->config.is_arbiter)
+        return 0;
+    if (quantity_parse_size(text, &size) < 0 || size < CHUNK_SIZE || size > CHUNK_CACHE_SIZE_MAX) {
+        snprintf(error, error_size,
+                 "PAXFS_TEST_LIGHT is not a valid cache size; give a size from 32K to 1T");
+        return -EINVAL;
+    }
+    int rc = open_cache(l, size);
+    if (rc)
+        snprintf(error, error_size,
+                 "cannot create the cache in %s: %s; check that directory's disk", h->state_dir,
+                 strerror(-rc));
+    return rc;
+}
+
+void light_stop(struct light *l)
+{
+    if (!l->fetches)
+        return;
+    fetches_close(l->fetches);
+    pthread_join(l->writer, NULL);
+}
+
+void light_free(struct light *l)
+{
+    fetches_free(l->fetches);
+    l->fetches = NULL;
+}
+
+static struct fetch_sources find_sources(const struct host *h)
+{
+    struct fetch_sources sources = {.members = 0};
+    if (!h->driver || h->membership.level < LEVEL_BEGUN)
+        return sources;
+    EACH_DATA_SEAT (h, seat) {
+        struct transport_peer_view peer;
+        if (seat == h->self || !roster_has_copy(h, seat) || !roster_connected(h, seat, &peer) ||
+            peer.connected_ns == 0) /* only the messages of the core are relayed */
+            continue;
+        bool is_leader = roster_node_at(h, seat) == driver_view(h->driver)->leader;
+        sources.members |= UINT32_C(1) << seat;
+        sources.leader |= (uint32_t)is_leader << seat;
+        sources.round_trip_ns[seat] = peer.round_trip_us * 1000;
+    }
+    return sources;
+}
+
+void light_tick(void *light)
+{
+    struct light *l = light;
+    if (l->fetches)
+        l->sources = find_sources(l->host);
+}
+
+void light_drain(struct light *l)
+{
+    if (l->fetches)
+        fetches_advance(l->fetches, &l->sources, clock_now_ns());
+}
+
+void light_on_message(void *light, uint32_t seat, const struct peer_message *m)
+{
+    const struct light *l = light;
+    (void)seat; /* the number identifies the request */
+    if (l->fetches)
+        fetches_on_chunk(l->fetches, &m->chunk, clock_now_ns());
+}
+
+void light_pack(const struct light *l, struct buffer *b)
+{
+    const struct chunk_cache_totals cache = chunk_cache_totals(l->cache);
+    const struct fetch_totals fetches = fetches_totals(l->fetches);
+    pack_text(b, "cache");
+    pack_map(b, 9);
+    pack_key_u64(b, "size", chunk_cache_capacity(l->cache) * CHUNK_SIZE);
+    pack_key_u64(b, "used", cache.entries * CHUNK_SIZE);
+    pack_key_u64(b, "hits", cache.hits);
+    pack_key_u64(b, "misses", cache.misses);
+    pack_key_u64(b, "errors", cache.errors);
+    pack_key_u64(b, "waiting", fetches.waiting);
+    pack_key_u64(b, "fetched_bytes", fetches.bytes);
+    pack_key_u64(b, "direct_reads", fetches.direct_reads);
+    pack_key_u64(b, "fetch_failures", fetches.failures);
+}

@@ -1,0 +1,32 @@
+/* node/light/light.h: connects the cache and the fetches of a light member to its daemon.
+ * See docs/internals/light-members.md. Loop thread, unless stated. */
+#ifndef NODE_LIGHT_LIGHT_H
+#define NODE_LIGHT_LIGHT_H
+
+#include "node/host/host.h"
+#include "node/light/fetches.h"
+
+struct light {
+    struct host *host;
+    struct fetches *fetches;   /* NULL on a full member; any thread */
+    struct chunk_cache *cache; /* owned by the store */
+    struct fetch_sources sources;
+    pthread_t writer; /* writes replies to the cache */
+};
+
+/* Gives the store a cache if PAXFS_TEST_LIGHT names its size and LEVEL_BEGUN is supported. Call it
+ * before other threads use the store. Returns 0, or -errno with a message in @error. */
+int light_open(struct light *l, struct host *h, char *error, size_t error_size);
+/* Ends the waits and the thread. Calls that come later fail. */
+void light_stop(struct light *l);
+void light_free(struct light *l);
+
+/* Every tick; @light: a struct light. */
+void light_tick(void *light);
+/* After every wake-up of the loop. */
+void light_drain(struct light *l);
+void light_on_message(void *light, uint32_t seat, const struct peer_message *m);
+/* Packs the key `cache` of `stats`. Only for a light member. */
+void light_pack(const struct light *l, struct buffer *b);
+
+#endif
