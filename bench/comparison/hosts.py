@@ -1,4 +1,4 @@
-"""Three hosts, each with a network namespace and a host name, and the delayed network between them."""
+"""Three or four hosts, each with a network namespace and a host name, and the delayed network between them."""
 import functools, socket, statistics, subprocess
 from collections.abc import Sequence
 from pathlib import Path
@@ -75,12 +75,12 @@ class Network:
     """The relay limits the rate at which a host receives. A queueing discipline limits the rate at which it sends, so
     that TCP sees the queue and keeps it short, as with a network card."""
 
-    def __init__(self, top: Path, mbit_per_s: int) -> None:
+    def __init__(self, top: Path, mbit_per_s: int, hosts: Sequence[int] = HOSTS) -> None:
         run("cc", "-O2", "-D_GNU_SOURCE", "-o", f"{top}/relay", str(RELAY_SOURCE))
         self.relay = subprocess.Popen([top / "relay", str(mbit_per_s)], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
                                       bufsize=0)
         self.set_delay(0)
-        for host in HOSTS:
+        for host in hosts:
             device = f"port{host}"
             for kind in "net", "uts":
                 Path(f"/run/{kind}{host}").touch()
@@ -94,7 +94,7 @@ class Network:
             if mbit_per_s:
                 run(*on(host), "tc", "qdisc", "add", "dev", device, "root", "tbf",
                     "rate", f"{mbit_per_s * IP_SHARE:f}mbit", "burst", "96kb", "limit", "64mb")
-        (top / "hosts").write_text("127.0.0.1 localhost\n" + "".join(f"{address(k)} host{k}\n" for k in HOSTS))
+        (top / "hosts").write_text("127.0.0.1 localhost\n" + "".join(f"{address(k)} host{k}\n" for k in hosts))
         run("mount", "-n", "--bind", f"{top}/hosts", "/etc/hosts")
 
     def set_delay(self, one_way_ms: float) -> None:

@@ -1,6 +1,6 @@
 /* relay MBIT_PER_S: a switch with a delay, for kernels with or without netem.
  *
- * It creates the tun devices port1 to port3, and forwards an IPv4 packet for x.x.x.K to portK. Each
+ * It creates the tun devices port1 to port4, and forwards an IPv4 packet for x.x.x.K to portK. Each
  * port delivers its packets in order, at the given Ethernet rate; 0 means no limit. Each line of
  * standard input sets the one-way delay in nanoseconds, and is confirmed with an empty line. The
  * program exits at the end of its input. */
@@ -21,7 +21,7 @@
 #include <unistd.h>
 
 enum {
-    PORTS = 3,
+    PORTS = 4,
     NS_PER_S = 1000000000,
     IP_HEADER = 20,
     TCP_HEADER = 32,       /* with timestamps */
