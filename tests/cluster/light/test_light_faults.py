@@ -106,9 +106,9 @@ def a_source_with_a_corrupt_chunk_refuses_it_and_repairs_it(c):
 def a_chunk_that_is_corrupt_on_all_hosts_fails_only_its_own_reads(c):
     light.up(c)
     other = create(c, "other", CHUNK)
-    data = create_corrupt(c, "file", c.members())
+    data = create_corrupt(c, "file", c.members()) # the light member still stores a copy
     with counting(c, fetch_failures=len(VOTERS)):
-        check(light.result(light.start(errno_of, light.read, c, "file")) == errno.EIO, "the read does not fail with EIO")
+        check(light.result(light.start(errno_of, light.read, c, "file")) == errno.EIO, "no EIO")
     check(os.read(os.open(c.mnt(LIGHT, "file"), os.O_DIRECT), CHUNK) == data[:CHUNK], "the intact chunk is wrong")
     check_read(c, "other", other)
 
