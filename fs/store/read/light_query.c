@@ -134,6 +134,7 @@ int store_read_cached(struct store_reader *r, uint64_t ino, uint64_t offset, siz
     if (rc)
         return rc;
     out->attr = inode.attr;
+    out->attr.slot = inode.slot;
     if (size == 0 || offset >= inode.attr.size)
         return 0;
     uint64_t end = size < inode.attr.size - offset ? offset + size : inode.attr.size;
