@@ -241,6 +241,8 @@ static void serve_remotely(const struct read_op *op, const struct found *found)
     if (!c)
         return;
     c->u.read.has_index = c->u.read.has_fetched = true; /* any later snapshot is current too */
+    if (op->size_before_fetch < found->u.data.attr.size)
+        c->u.read.size_before_fetch = found->u.data.attr.size;
     c->awaits_cluster = true;
     c->request.run = op->has_fetched ? direct_run : read_run;
     c->request.fetch.purpose = op->has_fetched ? FETCH_DIRECT : FETCH_FOR_READ;

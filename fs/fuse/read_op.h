@@ -65,23 +65,24 @@ struct read_op {
     uint64_t through; /* the file handle of a read or a listing; otherwise 0 */
     size_t size;
     int whence, open_flags;
-    uint32_t repairs;     /* how often it waited for the repair of a record */
-    bool is_gate;         /* the reply lets path walks use a directory's cached names */
-    bool has_attributes;  /* the reply reports the attributes that were found */
-    bool is_for_read;     /* a GETATTR that the kernel sends before a read */
-    bool is_statx;        /* a GETATTR whose reply has the time of birth */
-    bool accepts_local;   /* the local store suffices, even if it is behind */
-    bool is_written_back; /* it has waited for the modified pages of mappings */
-    bool has_index;       /* it has waited for a read index, so any later snapshot is current */
-    bool has_slots;       /* it has waited for this host's write-behind changes */
-    bool has_fetched;     /* it has waited for chunks that were not cached */
-    bool needs_quorum;    /* it fails on a mount that has fallen back */
-    bool is_passed_on;    /* it has skipped a read index because the mount had fallen back */
-    bool is_stale;        /* it is being served as fs/fuse/stale_read.h describes */
-    bool examines_mount;  /* a statfs, or a stat of the mount point (session/mount_point.h) */
-    bool is_overdue;      /* such a request has waited too long, and accepts a stale result */
-    bool plus;            /* READDIRPLUS */
-    const char *name;     /* NUL-terminated, or NULL */
+    uint64_t size_before_fetch; /* the largest size of the file at a cache miss */
+    uint32_t repairs;           /* how often it waited for the repair of a record */
+    bool is_gate;               /* the reply lets path walks use a directory's cached names */
+    bool has_attributes;        /* the reply reports the attributes that were found */
+    bool is_for_read;           /* a GETATTR that the kernel sends before a read */
+    bool is_statx;              /* a GETATTR whose reply has the time of birth */
+    bool accepts_local;         /* the local store suffices, even if it is behind */
+    bool is_written_back;       /* it has waited for the modified pages of mappings */
+    bool has_index;      /* it has waited for a read index, so any later snapshot is current */
+    bool has_slots;      /* it has waited for this host's write-behind changes */
+    bool has_fetched;    /* it has waited for chunks that were not cached */
+    bool needs_quorum;   /* it fails on a mount that has fallen back */
+    bool is_passed_on;   /* it has skipped a read index because the mount had fallen back */
+    bool is_stale;       /* it is being served as fs/fuse/stale_read.h describes */
+    bool examines_mount; /* a statfs, or a stat of the mount point (session/mount_point.h) */
+    bool is_overdue;     /* such a request has waited too long, and accepts a stale result */
+    bool plus;           /* READDIRPLUS */
+    const char *name;    /* NUL-terminated, or NULL */
     size_t name_size;
     struct fs_lock lock;
     uint64_t node; /* of a request for a snapshot, which ignores the write buffer; otherwise 0 */
