@@ -8,6 +8,7 @@
 #include "base/hash.h"
 #include "fs/store/cache/cache_writes.h"
 #include "fs/store/chunk_internal.h"
+#include "fs/store/records/chunk_checksum.h"
 #include "fs/store/records/damage.h"
 #include "fs/store/records/overlay.h"
 #include "fs/store/records/prefetch.h"
@@ -47,21 +48,6 @@ static void chunk_key(uint8_t key[CHUNK_KEY_SIZE], uint64_t data, uint64_t index
 {
     record_key_u64(key, data);
     record_key_u64(key + 8, index);
-}
-
-static void put_hash(uint8_t to[CHUNK_HASH_SIZE], XXH128_hash_t hash)
-{
-    XXH128_canonical_t canonical;
-    XXH128_canonicalFromHash(&canonical, hash);
-    static_assert(sizeof canonical == CHUNK_HASH_SIZE, "128 bits");
-    memcpy(to, &canonical, sizeof canonical);
-}
-
-static bool has_hash(const uint8_t head[CHUNK_HEAD_SIZE], XXH128_hash_t hash)
-{
-    uint8_t bytes[CHUNK_HASH_SIZE];
-    put_hash(bytes, hash);
-    return memcmp(bytes, head, sizeof bytes) == 0;
 }
 
 static XXH128_hash_t hash_of(const struct chunk_view *view)
@@ -122,7 +108,7 @@ bool chunk_is_sound(MDB_val value)
     if (chunk_reference_decode(bytes, value.mv_size, &ref))
         return true;
     return has_chunk_size(value.mv_size) &&
-           has_hash(bytes, XXH3_128bits(bytes + CHUNK_HEAD_SIZE, value.mv_size - CHUNK_HEAD_SIZE));
+           chunk_has_checksum(bytes + CHUNK_HEAD_SIZE, value.mv_size - CHUNK_HEAD_SIZE, bytes);
 }
 
 static uint64_t blocks_of(size_t size)
@@ -190,7 +176,7 @@ static int view_of(const struct store *s, MDB_txn *txn, const struct stored *sto
         return count;
     view->count = count;
     view->size = stored->live;
-    return has_hash(stored->record.bytes, hash_of(view))
+    return chunk_checksum_is(stored->record.bytes, hash_of(view))
                ? 0
                : damage_note(s, DB_CHUNKS, key_of(stored));
 }
@@ -368,7 +354,7 @@ static int edit_store(struct store *s, const struct edit *e, const struct stored
     if (rc)
         return rc;
     uint8_t head[CHUNK_HEAD_SIZE];
-    put_hash(head, XXH3_128bits(bytes, e->size));
+    chunk_checksum(bytes, e->size, head);
     record_key_u64(head + CHUNK_HASH_SIZE, s->meta.applied);
     struct record_value value = {
         .prefix = head, .rest = record_val(bytes, e->size), .is_last = note_key(s, stored)};

@@ -2,11 +2,14 @@
 #ifndef FS_STORE_CHUNK_CHECKSUM_H
 #define FS_STORE_CHUNK_CHECKSUM_H
 
+#include <assert.h>
 #include <stdbool.h>
 #include <string.h>
 
 #include "base/hash.h"
 #include "base/limits.h"
+
+static_assert(sizeof(XXH128_canonical_t) == CHUNK_HASH_SIZE, "128 bits");
 
 static inline void chunk_checksum(const uint8_t *bytes, size_t size, uint8_t to[CHUNK_HASH_SIZE])
 {
@@ -15,12 +18,17 @@ static inline void chunk_checksum(const uint8_t *bytes, size_t size, uint8_t to[
     memcpy(to, canonical.digest, CHUNK_HASH_SIZE);
 }
 
+static inline bool chunk_checksum_is(const uint8_t stored[CHUNK_HASH_SIZE], XXH128_hash_t hash)
+{
+    XXH128_canonical_t canonical;
+    XXH128_canonicalFromHash(&canonical, hash);
+    return memcmp(stored, canonical.digest, CHUNK_HASH_SIZE) == 0;
+}
+
 static inline bool chunk_has_checksum(const uint8_t *bytes, size_t size,
                                       const uint8_t expected[CHUNK_HASH_SIZE])
 {
-    uint8_t found[CHUNK_HASH_SIZE];
-    chunk_checksum(bytes, size, found);
-    return memcmp(found, expected, sizeof found) == 0;
+    return chunk_checksum_is(expected, XXH3_128bits(bytes, size));
 }
 
 #endif
