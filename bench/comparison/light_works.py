@@ -126,7 +126,7 @@ class Pgbench(Work):
     def prepare(self) -> int:
         with self.server():
             self.tool("pgbench", "--initialize", "--quiet", "--scale=10")
-        return bytes_in(self.top) - bytes_in(self.top / "pg_wal")
+            return int(self.tool("psql", "-XAtc", "select pg_database_size(current_database())"))
 
     def ask(self, expression: str, table: str) -> int:
         return int(self.tool("psql", "-XAtc", f"select coalesce({expression}, 0) from pgbench_{table}"))
