@@ -19,6 +19,7 @@ struct fetch {
     uint64_t serial; /* counts the fetches */
     bool is_direct;
     enum { QUEUED, SENT, STORING } state;
+    bool is_stalled; /* it has been STORING for too long, and has left the window */
     struct request *waiters;
     struct fetch *prev, *next;
     struct queue_item item; /* while it is STORING */
@@ -41,7 +42,7 @@ struct fetches {
     struct queue complete;
     pthread_mutex_t lock; /* a leaf; guards the following fields, and the fetches */
     struct fetch *list;   /* by serial */
-    uint32_t count, queued;
+    uint32_t count, queued, stalled;
     uint64_t window_used; /* chunks */
     uint64_t serial, number;
     uint64_t avoided_until_ns[MEMBERS_MAX];
@@ -83,6 +84,12 @@ static void end_wait(struct fetches *all, struct request *r, int error)
     request_set_wait(r, WAIT_NONE);
     DL_APPEND2(all->ready, r, fetch.prev, fetch.next);
     all->totals.waiting--;
+}
+
+static void end_waits(struct fetches *all, struct fetch *f)
+{
+    while (f->waiters)
+        end_wait(all, f->waiters, -EIO);
 }
 
 static void attach(struct request *r, struct fetch *f)
@@ -154,7 +161,7 @@ static void cover(struct fetches *all, const struct chunk_span *span)
 static struct chunk_reply *take_reply(struct fetches *all, struct fetch *f)
 {
     struct chunk_reply *reply = f->reply;
-    all->window_used -= reply ? f->span.count : 0;
+    all->window_used -= reply && !f->is_stalled ? f->span.count : 0;
     all->may_send = true;
     f->reply = NULL;
     return reply;
@@ -165,6 +172,7 @@ static void finish(struct fetches *all, struct fetch *f, int error)
     DL_DELETE(all->list, f);
     all->count--;
     all->queued -= f->state == QUEUED;
+    all->stalled -= f->is_stalled;
     if (f->is_direct && f->waiters && error == 0)
         f->waiters->fetch.reply = take_reply(all, f);
     while (f->waiters) {
@@ -200,6 +208,18 @@ static void requeue(struct fetches *all, struct fetch *f, uint64_t now_ns)
     all->avoided_until_ns[f->member] = now_ns + FETCH_AVOID_NS;
     all->totals.failures++;
     shed_waiters(all, f);
+}
+
+/* The cache's disk is slow or frozen. Until @f is written, no call waits for the cache: reads
+ * become direct, and changes synchronous. */
+static void stall(struct fetches *all, struct fetch *f)
+{
+    if (!f->is_stalled) {
+        f->is_stalled = true;
+        all->stalled++;
+        all->window_used -= f->span.count;
+    }
+    end_waits(all, f);
 }
 
 /* ---- sending ---- */
@@ -242,9 +262,10 @@ static void send_to(struct fetches *all, struct fetch *f, uint32_t member, uint6
 }
 
 /* Every member that can be asked has failed. May free @f. */
-static void end_round(struct fetches *all, struct fetch *f, uint32_t members, uint64_t now_ns)
+static void end_round(struct fetches *all, struct fetch *f, const struct fetch_sources *sources,
+                      uint64_t now_ns)
 {
-    if (members && (members & ~f->damaged) == 0) {
+    if (f->damaged && ((sources->members | sources->absent) & ~f->damaged) == 0) {
         finish(all, f, -EIO);
         return;
     }
@@ -287,7 +308,9 @@ void fetches_advance(struct fetches *all, const struct fetch_sources *sources, u
         if (f->state == SENT && has_failed(f, sources, now_ns))
             requeue(all, f, now_ns);
         else if (f->state == QUEUED && (sources->members & ~f->tried) == 0)
-            end_round(all, f, sources->members, now_ns);
+            end_round(all, f, sources, now_ns);
+        else if (f->state == STORING && now_ns - f->progress_ns >= FETCH_PATIENCE_NS)
+            stall(all, f);
     }
     if (send_queued(all, sources, true, now_ns))
         (void)send_queued(all, sources, false, now_ns);
@@ -409,9 +432,10 @@ void fetches_wait(struct fetches *all, struct request *r)
     all->totals.waiting++;
     all->may_send = true;
     request_set_wait(r, WAIT_FETCH);
-    if (all->is_closed || r->fetch.is_cancelled) {
+    bool is_direct = r->fetch.purpose == FETCH_DIRECT;
+    if (all->is_closed || r->fetch.is_cancelled || (all->stalled > 0 && !is_direct)) {
         end_wait(all, r, -EIO);
-    } else if (r->fetch.purpose == FETCH_DIRECT) {
+    } else if (is_direct) {
         wait_for_direct(all, r);
     } else {
         cover(all, &r->fetch.span);
@@ -437,7 +461,7 @@ void fetches_read_ahead(struct fetches *all, const struct chunk_span *span)
 {
     pthread_mutex_lock(&all->lock);
     all->may_send = true;
-    if (!all->is_closed && all->count < AHEAD_FETCHES_MAX)
+    if (!all->is_closed && all->stalled == 0 && all->count < AHEAD_FETCHES_MAX)
         cover(all, span);
     unlock_and_resume(all);
 }
@@ -469,8 +493,7 @@ void fetches_close(struct fetches *all)
     all->is_closed = true;
     DL_FOREACH_SAFE(all->list, f, next)
     {
-        while (f->waiters)
-            end_wait(all, f->waiters, -EIO);
+        end_waits(all, f);
         if (f->state != STORING)
             finish(all, f, -EIO);
     }

@@ -23,6 +23,7 @@
 struct fetch_sources {
     uint32_t members; /* a mask of member indexes */
     uint32_t leader;  /* likewise */
+    uint32_t absent;  /* the other full members */
     uint64_t round_trip_ns[MEMBERS_MAX];
 };
 

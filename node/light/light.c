@@ -87,7 +87,7 @@ void light_free(struct light *l)
     l->fetches = NULL;
 }
 
-static struct fetch_sources find_sources(const struct host *h)
+struct fetch_sources light_sources(const struct host *h)
 {
     struct fetch_sources sources = {.members = 0};
     if (!h->driver || h->membership.level < LEVEL_BEGUN)
@@ -102,6 +102,7 @@ static struct fetch_sources find_sources(const struct host *h)
         sources.leader |= (uint32_t)is_leader << seat;
         sources.round_trip_ns[seat] = peer.round_trip_us * 1000;
     }
+    sources.absent = roster_data(h) & ~sources.members & ~(UINT32_C(1) << h->self);
     return sources;
 }
 
@@ -109,7 +110,7 @@ void light_tick(void *light)
 {
     struct light *l = light;
     if (l->fetches)
-        l->sources = find_sources(l->host);
+        l->sources = light_sources(l->host);
 }
 
 void light_drain(struct light *l)

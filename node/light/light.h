@@ -21,6 +21,8 @@ int light_open(struct light *l, struct host *h, char *error, size_t error_size);
 void light_stop(struct light *l);
 void light_free(struct light *l);
 
+/* The members that this host can ask for file data now. */
+struct fetch_sources light_sources(const struct host *h);
 /* Every tick; @light: a struct light. */
 void light_tick(void *light);
 /* After every wake-up of the loop. */

@@ -6,10 +6,12 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/level.h"
 #include "fs/store/read/claim_query.h"
 #include "fs/store/read/lock_query.h"
 #include "node/host/quorum.h"
 #include "node/host/roster.h"
+#include "node/light/light.h"
 
 #define CAUSE_SIZE 512
 
@@ -139,6 +141,19 @@ static void explain_lock(const struct waits *w, const struct frontend_wait *wait
         say(c, "lock", "a lock held by another process");
 }
 
+static void explain_fetch(const struct host *h, struct cause *c)
+{
+    char text[ROSTER_NAMES_SIZE];
+    const struct fetch_sources sources = light_sources(h);
+    if (sources.members)
+        say(c, "fetch", "file data from one of: %s", roster_names(h, sources.members, text));
+    else if (sources.absent)
+        say(c, "fetch", "file data; not connected directly, or without files: %s",
+            roster_names(h, sources.absent, text));
+    else
+        say(c, "fetch", "file data, which needs another data host and feature level %d", LEVEL_BEGUN);
+}
+
 /* The call is in none of the node's lists. */
 static void explain_unqueued(struct host *h, const struct frontend_wait *wait, struct cause *c)
 {
@@ -169,7 +184,7 @@ static void explain(struct host *h, const struct waits *w, const struct frontend
         say(c, "damaged", "the repair of a damaged record from another host");
         break;
     case WAIT_FETCH:
-        say(c, "fetch", "file data from a host that stores the files");
+        explain_fetch(h, c);
         break;
     case WAIT_DIRECTORY:
         if (strcmp(wait->what, "read") == 0)
