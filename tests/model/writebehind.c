@@ -443,6 +443,51 @@ Test(rule, after_an_election_a_silent_host_has_time_to_resend)
     finish_with(c);
 }
 
+/* ---- a light member ---- */
+
+static struct sim_call *fetching_change(void)
+{
+    sim_make_light();
+    struct sim_call *c = call(SIM_APPEND);
+    cr_assert(c->is_fetching && sim.sent_count == 0);
+    return c;
+}
+
+Test(rule, a_change_of_an_uncached_chunk_is_buffered_after_its_fetch)
+{
+    struct sim_call *c = fetching_change();
+    sim_end_fetch(c, SIM_FETCH_CACHED);
+    sim_settle();
+    finish_with(returned_change());
+    cr_expect(c->generation != 0 && sim.seen.fetches == 1);
+}
+
+Test(rule, a_change_is_synchronous_after_a_failed_fetch)
+{
+    struct sim_call *c = fetching_change();
+    sim_end_fetch(c, SIM_FETCH_FAILED);
+    finish_with(c);
+    cr_expect(c->generation == 0 && sim.seen.fetches == 1);
+}
+
+Test(rule, a_change_is_synchronous_after_a_third_miss)
+{
+    struct sim_call *c = fetching_change();
+    sim_end_fetch(c, SIM_FETCH_EVICTED);
+    sim_end_fetch(c, SIM_FETCH_EVICTED);
+    finish_with(c);
+    cr_expect(c->generation == 0 && sim.seen.fetches == 2);
+}
+
+Test(rule, a_change_that_is_cancelled_during_its_fetch_has_no_effect)
+{
+    struct sim_call *c = fetching_change();
+    sim_cancel(c);
+    cr_expect_not(c->ended); /* the fetch still owns the request */
+    sim_finish();
+    cr_expect(c->error == ECANCELED && c->slot == 0);
+}
+
 /* ---- random histories ---- */
 
 enum { STEPS = 4000, HISTORIES = 4, CALLERS = 6 };
@@ -473,6 +518,10 @@ static void step_callers(void)
         sim_cancel(&sim.calls[sim.call_count - below(CALLERS)]);
     if (chance(10))
         sim_remount();
+    if (sim.cache && sim.call_count > CALLERS) {
+        struct sim_call *c = &sim.calls[sim.call_count - below(CALLERS)];
+        sim_end_fetch(c, chance(2) ? SIM_FETCH_EVICTED : SIM_FETCH_FAILED);
+    }
 }
 
 static void step_other_host(void)
@@ -545,11 +594,13 @@ static void step_faults(void)
         sim.kill_in = 1 + below(8);
 }
 
-static void run(uint64_t seed, bool forgets)
+static void run(uint64_t seed, bool forgets, bool is_light)
 {
     void (*const steps[])(void) = {step_callers, step_other_host, step_daemon};
     prng = (struct prng){seed};
     sim_init(seed);
+    if (is_light)
+        sim_make_light();
     for (int i = 0; i < STEPS; i++) {
         for (size_t k = 0; k < ARRAY_COUNT(steps) && !sim.is_dead; k++)
             steps[k]();
@@ -567,7 +618,7 @@ static void run_all(bool forgets)
     uint64_t early = 0, errors = 0, held_reads = 0, resent = 0, losses = 0, early_syncs = 0;
     for (uint64_t i = 0; i < count; i++) {
         fprintf(stderr, "writebehind seed=0x%" PRIx64 "\n", seed + i);
-        run(seed + i, forgets);
+        run(seed + i, forgets, false);
         early += sim.seen.early;
         errors += sim.seen.errors;
         held_reads += sim.seen.held_reads;
@@ -586,6 +637,13 @@ static void run_all(bool forgets)
 Test(random, histories_lose_nothing)
 {
     run_all(false);
+}
+
+Test(random, a_light_member_loses_nothing)
+{
+    const char *given = getenv("PAXFS_SEED");
+    run(given ? strtoull(given, NULL, 0) : 1, false, true);
+    cr_expect(given || sim.seen.fetches > 10, "too little happened");
 }
 
 Test(random, histories_with_forgotten_slots_record_every_loss)

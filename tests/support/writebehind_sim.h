@@ -45,6 +45,7 @@ struct sim_call {
     uint64_t began, ended; /* in the order of all such events; 0: not yet */
     int error;             /* as a positive errno */
     bool is_submitted, is_cancelled, began_stopped;
+    bool is_fetching;
     _Atomic bool is_held; /* a read in WAIT_CONFIRMATION */
     uint64_t size_before; /* of the file in the reference, when a read began */
 
@@ -80,6 +81,7 @@ struct sim {
     struct store_fixture own;
     struct writebehind *writebehind;
     uint64_t daemon, mount, node;
+    struct chunk_cache *cache; /* NULL: it is a full member */
     bool has_lease;
     uint64_t bound;
     bool is_buffer_full; /* every commit of the buffer fails */
@@ -90,7 +92,7 @@ struct sim {
     uint64_t call_count, first_open;
 
     struct {
-        uint64_t buffered, early, errors, held_reads, resent, losses, early_syncs;
+        uint64_t buffered, early, errors, held_reads, resent, losses, early_syncs, fetches;
     } seen;
 };
 
@@ -137,6 +139,8 @@ enum sim_restart {
 void sim_host_init(void);
 void sim_host_deinit(void);
 void sim_restart(enum sim_restart how);
+/* The host becomes a light member with an empty cache of one chunk. */
+void sim_make_light(void);
 /* One turn of the loop: submitted commands go to `sent`. */
 void sim_loop(void);
 void sim_tick(uint64_t ns);
@@ -162,7 +166,10 @@ void sim_on_resent(void);
 struct sim_call *sim_call(enum sim_kind kind, int dir);
 void sim_call_other(enum sim_kind kind, int dir);
 void sim_cancel(struct sim_call *call);
-/* Submits the calls that a restart has left, and tries waiting reads again. */
+enum sim_fetch { SIM_FETCH_CACHED, SIM_FETCH_EVICTED, SIM_FETCH_FAILED };
+/* Ends the fetch of @call, if it has one. */
+void sim_end_fetch(struct sim_call *call, enum sim_fetch result);
+/* Submits the calls that a restart has left, tries waiting reads again, and completes fetches. */
 void sim_resend(void);
 uint32_t sim_open_calls(void);
 /* Mounts again, if the mount is stopped and no call is in flight. */
@@ -171,6 +178,7 @@ void sim_calls_on_restart(enum sim_restart how);
 /* The reference has applied @c in its last slot. */
 void sim_calls_on_applied(const struct fs_command *c, uint64_t generation);
 void sim_calls_on_loss(void *context, uint64_t generation, uint64_t changes);
+void sim_calls_on_fetch(void *context, struct request *r);
 void sim_calls_check_end(void);
 
 #endif

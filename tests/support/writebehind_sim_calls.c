@@ -10,6 +10,7 @@
 #include "base/assert.h"
 #include "fs/fuse/look.h"
 #include "fs/store/claims.h"
+#include "tests/support/fetched_span.h"
 
 enum { CALLS_PER_NAME = 8, COMMAND_ROOM = 128 };
 
@@ -222,6 +223,28 @@ static void try_read(struct sim_call *c)
     look_deinit(&look);
 }
 
+/* ---- fetches ---- */
+
+void sim_calls_on_fetch(void *context, struct request *r)
+{
+    struct sim_call *c = container_of(r, struct sim_call, request);
+    (void)context;
+    sim_check(!c->is_fetching && r->fetch.purpose == FETCH_FOR_WRITE, "a fetch is wrong");
+    c->is_fetching = true;
+    sim.seen.fetches++;
+}
+
+void sim_end_fetch(struct sim_call *c, enum sim_fetch result)
+{
+    if (!c->is_fetching)
+        return;
+    if (result == SIM_FETCH_CACHED)
+        fetched_span_enter(fetched_span_read(&sim.own, c->request.fetch.span), sim.cache);
+    c->is_fetching = false;
+    c->request.fetch.error = result == SIM_FETCH_FAILED ? -EIO : 0;
+    writebehind_on_fetched(sim.writebehind, &c->request);
+}
+
 /* ---- requests ---- */
 
 static struct fs_command command_of(const struct sim_call *c)
@@ -248,6 +271,7 @@ static void submit(struct sim_call *c)
         try_read(c);
         return;
     }
+    sim_end_fetch(c, SIM_FETCH_CACHED);
     if (c->is_submitted)
         return;
     c->is_submitted = true;
@@ -337,7 +361,7 @@ void sim_calls_on_restart(enum sim_restart how)
             continue;
         free(request_bytes_take(&c->request));
         sim.seen.resent += c->is_submitted && how == SIM_KILL;
-        c->is_submitted = false;
+        c->is_submitted = c->is_fetching = false;
         if (how != SIM_KILL)
             end(c, ENOTCONN);
     }

@@ -13,6 +13,7 @@
 
 #include "base/assert.h"
 #include "base/log.h"
+#include "fs/store/read/light_query.h"
 
 enum { BATCH_MAX = 64, SETTLE_ROUNDS = 4 };
 
@@ -255,6 +256,12 @@ static const struct command *passed_command(void *context, uint64_t slot)
     return &command;
 }
 
+void sim_make_light(void)
+{
+    int rc = store_open_cache(sim.own.store, sim.node, CHUNK_SIZE, &sim.cache);
+    ASSERT(rc == 0);
+}
+
 static void start(bool keeps_mount, bool keeps_session)
 {
     const struct writebehind_edges edges = {.store = sim.own.store,
@@ -262,7 +269,10 @@ static void start(bool keeps_mount, bool keeps_session)
                                             .reads = &reads,
                                             .passed_command = passed_command,
                                             .record_loss = sim_calls_on_loss,
-                                            .on_stopped = ignore};
+                                            .on_stopped = ignore,
+                                            .fetch = sim_calls_on_fetch};
+    if (sim.cache)
+        sim_make_light();
     pthread_mutex_lock(&turn);
     announced = sim.own.slot;
     pending = pending_new();

@@ -92,6 +92,56 @@ Test(codec, empty_pages_of_p1b_p2b_and_decisions_are_legal)
     wire_samples_free(s);
 }
 
+static int decode_again(struct peer_message m)
+{
+    struct frame *f = wire_frame(&m);
+    int rc = codec_decode(decoder, f, &decoded);
+    frame_unref(f);
+    return rc;
+}
+
+Test(codec, a_chunk_request_has_a_slot_an_inode_and_a_bounded_range)
+{
+    static const struct {
+        struct peer_chunk_get get;
+        int rc;
+    } cases[] = {
+        {{.slot = 1, .ino = 1, .count = 1}, 0},
+        {{.slot = 1, .ino = 1, .first = INT64_MAX / CHUNK_SIZE, .count = FETCH_CHUNKS_MAX}, 0},
+        {{.slot = 0, .ino = 1, .count = 1}, -EBADMSG},
+        {{.slot = 1, .ino = 0, .count = 1}, -EBADMSG},
+        {{.slot = 1, .ino = 1, .count = 0}, -EBADMSG},
+        {{.slot = 1, .ino = 1, .count = FETCH_CHUNKS_MAX + 1}, -EBADMSG},
+        {{.slot = 1, .ino = 1, .first = INT64_MAX / CHUNK_SIZE + 1, .count = 1}, -EBADMSG},
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        const struct peer_message m = {.kind = PEER_CHUNK_GET, .chunk_get = cases[i].get};
+        cr_expect_eq(decode_again(m), cases[i].rc, "case %zu", i);
+    }
+}
+
+Test(codec, a_chunk_has_a_known_status_and_a_bounded_size)
+{
+    static uint8_t bytes[2 * CHUNK_SIZE];
+    struct peer_message m = {.kind = PEER_CHUNK, .chunk = {.status = CHUNK_FOUND}};
+    for (; m.chunk.status <= CHUNK_STATUS_COUNT; m.chunk.status++)
+        cr_expect_eq(decode_again(m), m.chunk.status < CHUNK_STATUS_COUNT ? 0 : -EBADMSG);
+
+    /* The encoder rejects a longer chunk, so change the length of the last field in its frame. */
+    m.chunk = (struct peer_chunk){.size = CHUNK_SIZE, .bytes = bytes};
+    struct frame *f = wire_frame(&m);
+    memcpy(bytes, f->bytes, f->size);
+    for (int excess = -1; excess <= 1; excess++) {
+        const size_t start = f->size - CHUNK_SIZE, size = CHUNK_SIZE + (size_t)excess;
+        bytes[start - 2] = (uint8_t)(size >> 8);
+        bytes[start - 1] = (uint8_t)size;
+        struct frame *changed = wire_frame_of(bytes, start + size);
+        cr_expect_eq(codec_decode(decoder, changed, &decoded), excess > 0 ? -EBADMSG : 0);
+        frame_unref(changed);
+    }
+    frame_unref(f);
+}
+
 /* ---- the bytes ---- */
 
 static void leave_lists_empty(struct wire_samples *s)
@@ -130,6 +180,7 @@ Test(codec, every_message_has_the_bytes_it_always_had)
         UINT64_C(0x6a01b9c08fbd12ec), UINT64_C(0xe97726e2e4e0887e), UINT64_C(0x4381e53187de5163),
         UINT64_C(0x1595977f73199834), /* progress, which is sent only from LEVEL_TENTH on */
         UINT64_C(0x12e6685cfaf781f2), UINT64_C(0x2b5eacfb9dc36ff3), /* probe and proofs */
+        UINT64_C(0x93d64e564c12d62f), UINT64_C(0x69fe08c5bee288fa), /* chunk_get and chunk */
     };
     static const struct {
         int sample;
