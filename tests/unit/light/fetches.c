@@ -260,6 +260,29 @@ Test(fetches, a_reply_occupies_the_window_until_it_is_stored)
     cr_expect(wakes == 1 && advance(0) == 1);
 }
 
+Test(fetches, no_call_waits_for_a_cache_whose_disk_hangs)
+{
+    fill_window();
+    fetches_cancel(all, &calls[WINDOW_FETCHES].request);
+    struct call *direct = begin(FETCH_DIRECT, 0, 1);
+    for (uint64_t i = 0; i < FETCH_WINDOW_CHUNKS; i++)
+        receive(chunk_of(&sent[i / FETCH_CHUNKS_MAX], i, SLOT));
+    cr_assert(advance(FETCH_PATIENCE_NS - 1) == 0 && calls[0].result == WAITING);
+    cr_assert(advance(1) == 1 && calls[0].result == -EIO);
+    receive(chunk_of(last, 0, SLOT));
+    cr_expect(direct->result == 0 && fetches_totals(all).waiting == 0);
+    for (int i = 0; i < WINDOW_FETCHES; i++) {
+        cr_expect_eq(begin(FETCH_FOR_READ, 5000, 1)->result, -EIO);
+        cr_expect_eq(begin(FETCH_FOR_WRITE, 5000, 1)->result, -EIO);
+        read_ahead(5000, 1);
+        direct = begin_sent(FETCH_DIRECT, 0, 1);
+        receive(chunk_of(last, 0, SLOT));
+        cr_assert(direct->result == 0 && fetches_store_next(all));
+    }
+    cr_expect(is_cached(INO, FETCH_WINDOW_CHUNKS - 1, SLOT));
+    fill_window();
+}
+
 Test(fetches, read_ahead_leaves_room_for_a_call_and_yields_to_calls)
 {
     const uint64_t awaited = (uint64_t)2 * FETCH_WINDOW_CHUNKS;
@@ -290,7 +313,8 @@ static uint32_t preferred_member(void)
 
 Test(fetches, the_nearest_member_is_asked_and_the_leader_counts_as_further_away)
 {
-    sources = (struct fetch_sources){14, 0, {0, 3 * NS_PER_MS, NS_PER_MS, 2 * NS_PER_MS - 1}};
+    sources = (struct fetch_sources){
+        .members = 14, .round_trip_ns = {0, 3 * NS_PER_MS, NS_PER_MS, 2 * NS_PER_MS - 1}};
     cr_expect_eq(preferred_member(), 2);
     sources.leader = 1 << 2;
     cr_expect_eq(preferred_member(), 3);
@@ -317,7 +341,7 @@ Test(fetches, a_member_that_refuses_or_disconnects_is_avoided_for_a_time)
 Test(fetches, the_time_limit_doubles_with_each_round_up_to_its_maximum)
 {
     static const uint64_t limits_ms[] = {300, 600, 1200, 2400, 4800, 9600, 10000, 10000};
-    sources = (struct fetch_sources){3, 0, {5, 9}};
+    sources = (struct fetch_sources){.members = 3, .round_trip_ns = {5, 9}};
     struct call *c = begin_sent(FETCH_FOR_READ, 0, 1);
     for (size_t i = 0; i < 2 * ARRAY_COUNT(limits_ms); i++) {
         cr_assert_eq(last->member, i % 2);
@@ -353,6 +377,18 @@ Test(fetches, refused_reads_pause_and_fail_only_if_all_copies_are_corrupt)
         advance(0);
     }
     cr_expect_eq(c->result, -EIO);
+}
+
+Test(fetches, a_read_of_a_corrupt_chunk_waits_for_an_absent_member)
+{
+    sources = (struct fetch_sources){.members = 1, .absent = 2};
+    struct call *c = begin_sent(FETCH_DIRECT, 0, 1);
+    refuse(last, CHUNK_DAMAGED);
+    cr_assert(advance(0) == 0 && c->result == WAITING);
+    sources = (struct fetch_sources){.members = 3};
+    cr_assert(advance(0) == 1 && last->member == 1);
+    reply(last, SLOT);
+    cr_expect_eq(c->result, 0);
 }
 
 Test(fetches, a_missing_file_ends_all_its_calls)
@@ -520,7 +556,7 @@ Test(fetches, every_call_ends_once_despite_lost_repeated_and_reordered_messages)
     for (int i = 0; i < STEPS; i++) {
         step_calls();
         step_network();
-        if (below(2))
+        if (i % 500 >= 60 && below(2)) /* at times, the disk hangs */
             (void)fetches_store_next(all);
         if (below(2))
             advance(below(60) * NS_PER_MS);

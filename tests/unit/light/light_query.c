@@ -34,6 +34,7 @@ static int memory;
 static uint64_t dir, file;
 static uint8_t noise[WRITE_SIZE_MAX];
 static struct read_spans spans; /* of the last read */
+static uint64_t inode_slot;     /* likewise */
 
 /* ---- the stores ---- */
 
@@ -137,6 +138,7 @@ static int checked_read(struct range range)
         (rc = store_read_cached(r, range.ino, range.offset, range.size, &got)) != -EREMOTE)
         compare(reference, range, rc, &got);
     spans = got.spans;
+    inode_slot = got.attr.slot;
     free(got.bytes);
     look_from_end(&look);
     store_read_end(light.reader);
@@ -376,6 +378,17 @@ Test(rule, a_buffered_write_needs_only_the_chunks_that_it_changes_in_part)
     cr_expect_eq(chunk_cache_totals(cache).entries, 2);
     yield();
     cr_expect_eq(read_chunks(1, 3), 0);
+}
+
+/* A direct read must wait for these changes. */
+Test(rule, a_miss_reports_whether_the_file_has_buffered_changes)
+{
+    claim();
+    cr_assert_eq(buffer_change(write_of(0, CHUNK_SIZE)), 0);
+    send_buffer();
+    cr_expect(read_chunks(0, 2) == -EREMOTE && write_buffer_is_slot(inode_slot));
+    catch_up();
+    cr_expect(read_chunks(0, 2) == -EREMOTE && inode_slot == light.slot);
 }
 
 Test(rule, read_ahead_is_bounded_and_keeps_a_sequential_reader_from_missing)
