@@ -13,6 +13,8 @@
 enum { AHEAD_WINDOW_CHUNKS = FETCH_WINDOW_CHUNKS - FETCH_CHUNKS_MAX, AHEAD_FETCHES_MAX = 128 };
 /* The leader counts as this much further away, because its link carries every write. */
 #define LEADER_DISTANCE_NS NS_PER_MS
+/* A member reads in several threads, so requests that are this close can change their order. */
+#define OVERTAKE_NS (50 * NS_PER_MS)
 
 struct fetch {
     struct chunk_span span;
@@ -30,7 +32,7 @@ struct fetch {
     uint64_t progress_ns; /* of the last request */
 
     /* Of the last request; it occupies the window while it has a `reply`. */
-    uint64_t number;
+    uint64_t number, sent_ns;
     uint32_t member;
     struct chunk_reply *reply;
     bool has_chunk[FETCH_CHUNKS_MAX];
@@ -253,7 +255,7 @@ static void send_to(struct fetches *all, struct fetch *f, uint32_t member, uint6
     f->state = SENT;
     f->member = member;
     f->number = ++all->number;
-    f->progress_ns = now_ns;
+    f->sent_ns = f->progress_ns = now_ns;
     all->queued--;
     all->window_used += span->count;
     const struct peer_chunk_get get = {f->number, span->slot,  span->snapshot,
@@ -320,18 +322,19 @@ void fetches_advance(struct fetches *all, const struct fetch_sources *sources, u
 
 /* ---- receiving ---- */
 
-/* Returns the fetch that awaits @chunk, if any. The replies to later requests may be queued behind
- * this one, even if it comes too late itself, so it counts as progress for all of them. */
-static struct fetch *note_progress(struct fetches *all, const struct peer_chunk *chunk,
-                                   uint64_t now_ns)
+/* Returns the fetch that awaits @chunk, if any. The chunk is also progress for the requests whose
+ * replies may be queued behind it: later ones, and those that it has just overtaken at @member. */
+static struct fetch *note_progress(struct fetches *all, uint32_t member,
+                                   const struct peer_chunk *chunk, uint64_t now_ns)
 {
-    struct fetch *found = NULL;
+    struct fetch *found = all->list;
+    while (found && (found->state != SENT || found->number != chunk->number))
+        found = found->next;
     for (struct fetch *f = all->list; f; f = f->next) {
-        if (f->state != SENT || f->number < chunk->number)
-            continue;
-        f->progress_ns = now_ns;
-        if (f->number == chunk->number)
-            found = f;
+        bool may_follow =
+            f->number >= chunk->number || (found && found->sent_ns - f->sent_ns < OVERTAKE_NS);
+        if (f->state == SENT && f->member == member && may_follow)
+            f->progress_ns = now_ns;
     }
     return found;
 }
@@ -383,12 +386,13 @@ static void receive(struct fetches *all, struct fetch *f, const struct peer_chun
     }
 }
 
-void fetches_on_chunk(struct fetches *all, const struct peer_chunk *chunk, uint64_t now_ns)
+void fetches_on_chunk(struct fetches *all, uint32_t member, const struct peer_chunk *chunk,
+                      uint64_t now_ns)
 {
     bool is_intact = chunk->size == 0 || chunk_has_checksum(chunk->bytes, chunk->size, chunk->hash);
     pthread_mutex_lock(&all->lock);
     all->totals.bytes += chunk->size;
-    struct fetch *f = note_progress(all, chunk, now_ns);
+    struct fetch *f = note_progress(all, member, chunk, now_ns);
     if (f)
         receive(all, f, chunk, is_intact, now_ns);
     unlock_and_resume(all);

@@ -71,6 +71,7 @@ struct fetch_totals fetches_totals(struct fetches *all);
 
 /* Sends the queued fetches, and handles timeouts. Also call it every few milliseconds. */
 void fetches_advance(struct fetches *all, const struct fetch_sources *sources, uint64_t now_ns);
-void fetches_on_chunk(struct fetches *all, const struct peer_chunk *chunk, uint64_t now_ns);
+void fetches_on_chunk(struct fetches *all, uint32_t member, const struct peer_chunk *chunk,
+                      uint64_t now_ns);
 
 #endif

@@ -122,9 +122,8 @@ void light_drain(struct light *l)
 void light_on_message(void *light, uint32_t seat, const struct peer_message *m)
 {
     const struct light *l = light;
-    (void)seat; /* the number identifies the request */
     if (l->fetches)
-        fetches_on_chunk(l->fetches, &m->chunk, clock_now_ns());
+        fetches_on_chunk(l->fetches, seat, &m->chunk, clock_now_ns());
 }
 
 void light_pack(const struct light *l, struct buffer *b)

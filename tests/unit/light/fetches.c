@@ -65,7 +65,8 @@ static struct peer_chunk chunk_of(const struct sent *s, uint64_t index, uint64_t
 
 static void receive(struct peer_chunk chunk)
 {
-    fetches_on_chunk(all, &chunk, now_ns);
+    const uint64_t position = chunk.number - sent[0].get.number;
+    fetches_on_chunk(all, position < sent_count ? sent[position].member : 0, &chunk, now_ns);
 }
 
 static void refuse(const struct sent *s, enum chunk_status status)
@@ -353,14 +354,36 @@ Test(fetches, the_time_limit_doubles_with_each_round_up_to_its_maximum)
     cr_expect_eq(c->result, 0);
 }
 
-Test(fetches, a_chunk_is_progress_for_later_requests_but_not_for_earlier_ones)
+Test(fetches, a_chunk_is_progress_for_later_requests_but_not_for_much_earlier_ones)
 {
-    for (uint64_t i = 0; i < 3; i++)
+    for (uint64_t i = 0; i < 3; i++) {
         begin_sent(FETCH_FOR_READ, 2 * i, 2);
-    advance(FETCH_PATIENCE_NS - 1);
+        advance(FETCH_PATIENCE_NS / 4);
+    }
     receive(chunk_of(&sent[1], 2, SLOT));
     cr_expect(advance(FETCH_PATIENCE_NS - 1) == 1 && last->get.first == 0);
     cr_expect_eq(advance(1), 2);
+}
+
+Test(fetches, a_chunk_is_progress_for_a_request_that_it_has_overtaken)
+{
+    begin_sent(FETCH_FOR_READ, 0, 2);
+    begin_sent(FETCH_FOR_READ, 2, 2);
+    advance(FETCH_PATIENCE_NS - 1);
+    receive(chunk_of(&sent[1], 2, SLOT));
+    cr_expect_eq(advance(FETCH_PATIENCE_NS - 1), 0);
+    cr_expect_eq(advance(1), 2);
+}
+
+Test(fetches, a_chunk_is_no_progress_for_another_member)
+{
+    begin_sent(FETCH_FOR_READ, 0, 2);
+    sources.leader = 1;
+    begin_sent(FETCH_FOR_READ, 2, 2);
+    cr_assert_neq(sent[0].member, sent[1].member);
+    advance(FETCH_PATIENCE_NS - 1);
+    receive(chunk_of(&sent[0], 0, SLOT));
+    cr_expect(advance(1) == 1 && last->get.first == 2);
 }
 
 Test(fetches, refused_reads_pause_and_fail_only_if_all_copies_are_corrupt)
