@@ -3,7 +3,7 @@ import contextlib, errno, functools, glob, os, re, signal, subprocess, types
 
 import light_member as light
 import outages, status_faults, trees
-from harness import check, test, wait_end, wait_until
+from harness import check, run, test, wait_end, wait_until
 from light_member import CHUNK, LIGHT, MIB, VOTERS, cache, check_read, counting, create
 from test_integrity import environment, flip_all
 from test_posix import errno_of
@@ -75,6 +75,23 @@ def reads_continue_when_the_source_is_paused(c):
 @test(up=False)
 def reads_continue_when_the_disk_of_the_source_is_frozen(c):
     check_source_is_replaced(c.give_disks(outages.SMALL_DISK), status_faults.hung_disk)
+
+
+@test(up=False)
+def reads_continue_when_the_disk_of_the_cache_is_frozen(c):
+    c.give_disk(LIGHT, outages.SMALL_DISK)
+    light.up(c.give_disks(outages.SMALL_DISK))
+    c.mount_with(LIGHT, "noatime") # the frozen host could not apply a new access time
+    data = create(c, "file", 16 * CHUNK)
+    c.check_equal()
+    with counting(c, direct_reads=4), status_faults.hung_disk(c, LIGHT):
+        light.result(light.start(check_read, c, "file", data))
+
+    def is_cached():
+        misses = cache(c)["misses"]
+        check_read(c, "file", data)
+        return cache(c)["misses"] == misses
+    wait_until(is_cached, 10, "the cache works again")
 
 
 def create_corrupt(c, name, hosts):
@@ -158,7 +175,8 @@ def waiting_reader(c, *options):
 
 def check_output(reader, data):
     check(wait_end(reader, 20) == 0, "the read fails: %s" % reader.stderr.read())
-    check(reader.stdout.read() == data, "the read returns wrong data")
+    found = reader.stdout.read()
+    check(found == data, "the read returns wrong data: %d bytes for a file of %d" % (len(found), len(data)))
 
 
 @test(up=False)
@@ -169,6 +187,19 @@ def without_a_source_a_read_waits_until_one_returns(c):
         wait_until(lambda: cache(c)["fetch_failures"] > len(VOTERS), 15, "the sources are asked again")
         check(reader.poll() is None, "the read has ended")
     check_output(reader, data)
+
+
+@test(up=False)
+def a_truncation_during_a_fetch_adds_no_zeros_to_a_read(c):
+    light.up(c)
+    kept = create(c, "file", CHUNK)[:CHUNK // 2 + 100] # still too large to arrive
+    with waiting_reader(c) as reader:
+        run("stat", "--cached=never", c.mnt(LIGHT, "file")) # the kernel then ignores the size of a short reply
+        os.truncate(c.mnt(1, "file"), len(kept))
+        slot = c.status(1)["slot_decided"]
+        wait_until(lambda: c.status(LIGHT)["slot_applied"] >= slot, 30, "the light member applies the truncation")
+        light.await_fetch(c)
+    check_output(reader, kept)
 
 
 @test(up=False)
