@@ -5,12 +5,17 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/assert.h"
 #include "base/clock.h"
 #include "base/level.h"
 #include "base/quantity.h"
 #include "fs/store/read/light_query.h"
 #include "node/host/roster.h"
 #include "node/writebehind/writebehind.h"
+
+#define FIT_INTERVAL_NS (100 * NS_PER_MS)
+/* A host is suspended below the floor of its disk, and resumes at twice the floor. */
+enum { RESERVE_FLOORS = 3 };
 
 static void send_request(void *host, uint32_t member, const struct peer_chunk_get *get)
 {
@@ -106,11 +111,30 @@ struct fetch_sources light_sources(const struct host *h)
     return sources;
 }
 
+static void fit_cache(uv_work_t *work)
+{
+    struct light *l = container_of(work, struct light, fit);
+    chunk_cache_fit(l->cache, l->reserve);
+}
+
+static void on_fitted(uv_work_t *work, int status)
+{
+    (void)status;
+    container_of(work, struct light, fit)->fit_ns = clock_now_ns() + FIT_INTERVAL_NS;
+}
+
 void light_tick(void *light)
 {
     struct light *l = light;
-    if (l->fetches)
-        l->sources = light_sources(l->host);
+    if (!l->fetches)
+        return;
+    l->sources = light_sources(l->host);
+    if (clock_now_ns() < l->fit_ns)
+        return;
+    l->fit_ns = UINT64_MAX;
+    l->reserve = RESERVE_FLOORS * l->host->room.shares.floor;
+    int rc = uv_queue_work(&l->host->loop, &l->fit, fit_cache, on_fitted);
+    ASSERT(rc == 0);
 }
 
 void light_drain(struct light *l)

@@ -12,6 +12,9 @@ struct light {
     struct chunk_cache *cache; /* owned by the store */
     struct fetch_sources sources;
     pthread_t writer; /* writes replies to the cache */
+    uv_work_t fit;    /* adapts the cache to the free space of its disk */
+    uint64_t fit_ns;  /* when that is next due; UINT64_MAX while it runs */
+    uint64_t reserve; /* bytes that the cache leaves free */
 };
 
 /* Gives the store a cache if PAXFS_TEST_LIGHT names its size and LEVEL_BEGUN is supported. Call it

@@ -52,6 +52,11 @@ int main(void)
     }
     for (int i = 0; i < THREADS; i++)
         ASSERT(pthread_create(&threads[i], NULL, use_cache, &prngs[i]) == 0);
+    for (int i = 0; i < 100; i++) {
+        chunk_cache_fit(cache, UINT64_MAX);
+        chunk_cache_fit(cache, 0);
+        usleep(100);
+    }
     for (int i = 0; i < THREADS; i++)
         ASSERT(pthread_join(threads[i], NULL) == 0);
     for (int i = 0; i < CELLS; i++)

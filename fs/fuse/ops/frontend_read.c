@@ -181,8 +181,8 @@ static void reply_data(const struct read_op *op, const struct found *found)
     struct frontend *f = fuse_req_userdata(op->fuse);
     const struct iovec *pieces = found->u.data.pieces;
     uint64_t end = op->offset + op->size, size = found->u.data.attr.size;
-    /* The file was truncated during a fetch. After the invalidation, the kernel would ignore the size
-     * that a short reply implies, and return zeros. It repeats a failed read-ahead instead. */
+    /* The file was truncated during a fetch. The kernel may ignore the size that a short reply
+     * implies, and return zeros. It repeats a failed read-ahead instead. */
     if (!op->handle && size < end && size < op->size_before_fetch) {
         fuse_reply_err(op->fuse, EINTR);
         return;

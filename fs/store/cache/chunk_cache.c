@@ -3,8 +3,11 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include <utlist.h>
@@ -18,17 +21,20 @@ struct cell {
     uint8_t hash[CHUNK_HASH_SIZE];
     size_t size;              /* 0: the cell has no entry, and is not in a bucket */
     uint64_t uses;            /* the number of times that the cell was taken for an entry */
+    bool is_taken;            /* it is being written */
+    bool is_cut;              /* the file may have been truncated below it since it was taken */
     struct cell *prev, *next; /* in `order` */
     struct cell *chain;       /* in its bucket */
 };
 
 struct chunk_cache {
     int fd;
-    uint64_t capacity;
-    pthread_mutex_t lock; /* a leaf; guards the following fields */
+    uint64_t cell_count;
+    pthread_mutex_t lock;      /* a leaf; guards the following fields */
+    _Atomic uint64_t capacity; /* the cells from this index on are unused */
     struct cell *cells;
     struct cell **buckets; /* as many as cells */
-    struct cell *order;    /* the cells that are not being written, in the order of their reuse */
+    struct cell *order;    /* the usable cells that are not taken, in the order of their reuse */
     struct chunk_cache_totals totals;
 };
 
@@ -52,17 +58,18 @@ int chunk_cache_open(const char *dir, uint64_t size, struct chunk_cache **out)
     if (!c)
         return -ENOMEM;
     pthread_mutex_init(&c->lock, NULL);
-    c->capacity = size / CHUNK_SIZE;
-    c->cells = calloc(c->capacity, sizeof *c->cells);
-    c->buckets = calloc(c->capacity, sizeof(struct cell *));
+    c->cell_count = size / CHUNK_SIZE;
+    c->cells = calloc(c->cell_count, sizeof *c->cells);
+    c->buckets = calloc(c->cell_count, sizeof(struct cell *));
     c->fd = c->cells && c->buckets ? open_unlinked(dir) : -ENOMEM;
     if (c->fd < 0) {
         int rc = c->fd;
         chunk_cache_close(c);
         return rc;
     }
-    for (uint64_t i = 0; i < c->capacity; i++)
+    for (uint64_t i = 0; i < c->cell_count; i++)
         DL_APPEND(c->order, &c->cells[i]);
+    c->capacity = c->cell_count;
     *out = c;
     return 0;
 }
@@ -81,7 +88,7 @@ void chunk_cache_close(struct chunk_cache *c)
 
 uint64_t chunk_cache_capacity(const struct chunk_cache *c)
 {
-    return c->capacity;
+    return atomic_load(&c->capacity);
 }
 
 struct chunk_cache_totals chunk_cache_totals(struct chunk_cache *c)
@@ -100,7 +107,7 @@ static off_t offset_of(const struct chunk_cache *c, const struct cell *cell)
 /* Returns the link that points to the entry, or the null link at the end of its bucket. */
 static struct cell **find(struct chunk_cache *c, struct chunk_name name)
 {
-    struct cell **link = &c->buckets[XXH3_64bits(&name, sizeof name) % c->capacity];
+    struct cell **link = &c->buckets[XXH3_64bits(&name, sizeof name) % c->cell_count];
     while (*link && memcmp(&(*link)->name, &name, sizeof name) != 0)
         link = &(*link)->chain;
     return link;
@@ -163,6 +170,8 @@ static struct cell *take_cell(struct chunk_cache *c, struct chunk_name name)
     if (cell->size > 0)
         remove_entry(c, cell);
     cell->uses++;
+    cell->is_taken = true;
+    cell->is_cut = false;
     return cell;
 }
 
@@ -175,10 +184,13 @@ void chunk_cache_put(struct chunk_cache *c, struct chunk_name name, const uint8_
         return;
     bool is_written = pwrite(c->fd, bytes, size, offset_of(c, cell)) == (ssize_t)size;
     LOCK_UNTIL_RETURN(c);
-    DL_APPEND(c->order, cell);
+    cell->is_taken = false;
     c->totals.errors += !is_written;
+    if (cell >= c->cells + c->capacity)
+        return;
+    DL_APPEND(c->order, cell);
     struct cell **link = find(c, name);
-    if (!is_written || *link) /* another thread may have added the same entry */
+    if (!is_written || cell->is_cut || *link) /* another thread may have added the same entry */
         return;
     cell->name = name;
     cell->size = size;
@@ -195,4 +207,38 @@ void chunk_cache_retire(struct chunk_cache *c, struct chunk_name name)
         return;
     DL_DELETE(c->order, cell);
     DL_PREPEND(c->order, cell);
+}
+
+/* ---- size ---- */
+
+static void set_capacity(struct chunk_cache *c, uint64_t capacity)
+{
+    LOCK_UNTIL_RETURN(c);
+    for (struct cell *cell = c->cells + capacity; cell < c->cells + c->capacity; cell++) {
+        if (cell->size > 0)
+            remove_entry(c, cell);
+        cell->is_cut = true;
+        if (!cell->is_taken)
+            DL_DELETE(c->order, cell);
+    }
+    for (uint64_t i = capacity; i > c->capacity; i--)
+        if (!c->cells[i - 1].is_taken)
+            DL_PREPEND(c->order, &c->cells[i - 1]);
+    c->capacity = capacity;
+}
+
+void chunk_cache_fit(struct chunk_cache *c, uint64_t reserve)
+{
+    struct stat file;
+    struct statvfs disk;
+    if (fstat(c->fd, &file) < 0 || fstatvfs(c->fd, &disk) < 0)
+        return;
+    uint64_t room = (uint64_t)file.st_blocks * 512 + (uint64_t)disk.f_bavail * disk.f_frsize;
+    uint64_t fitting = room > reserve ? (room - reserve) / CHUNK_SIZE : 0;
+    set_capacity(c, fitting < c->cell_count ? fitting : c->cell_count);
+    off_t end = offset_of(c, c->cells + c->capacity);
+    if (file.st_size <= end || ftruncate(c->fd, end) == 0)
+        return;
+    LOCK_UNTIL_RETURN(c);
+    c->totals.errors++;
 }

@@ -1,5 +1,5 @@
 """Faults of a light member's sources, of its cache and of its daemon."""
-import contextlib, errno, functools, glob, os, re, signal, subprocess, types
+import contextlib, errno, functools, glob, os, re, shutil, signal, subprocess, types
 
 import light_member as light
 import outages, status_faults, trees
@@ -92,6 +92,27 @@ def reads_continue_when_the_disk_of_the_cache_is_frozen(c):
         check_read(c, "file", data)
         return cache(c)["misses"] == misses
     wait_until(is_cached, 10, "the cache works again")
+
+
+@test(up=False)
+def the_cache_leaves_space_on_its_disk_and_gives_way_to_other_files(c):
+    c.give_disk(LIGHT, outages.SMALL_DISK)
+    light.up(c.give_disks(outages.SMALL_DISK), 8 * MIB)
+    data, fd = create(c, "file", 8 * MIB), open_cache_file(c)
+    check_read(c, "file", data)
+    check(os.fstat(fd).st_size == len(data), "the cache is not full")
+    disk = shutil.disk_usage(c.state(LIGHT))
+    reserve = 3 * (disk.total // 25)
+    run("fallocate", "-l", disk.free - reserve + 4 * MIB, c.state(LIGHT, "filler"))
+    wait_until(lambda: os.fstat(fd).st_size < 6 * MIB, 10, "the cache shrinks")
+    with counting(c, fetched_bytes=2 * MIB, errors=0):
+        check_read(c, "file", data)
+    check(shutil.disk_usage(c.state(LIGHT)).free > reserve - 2 * MIB, "the cache has taken the reserve")
+    os.unlink(c.state(LIGHT, "filler"))
+    wait_until(lambda: cache(c)["size_bytes"] == len(data), 10, "the cache may grow again")
+    check_read(c, "file", data)
+    with counting(c, misses=0):
+        check_read(c, "file", data)
 
 
 def create_corrupt(c, name, hosts):

@@ -68,6 +68,20 @@ static void expect_entries(const char *letters, uint64_t errors)
     cr_expect_eq(chunk_cache_totals(cache).errors, errors);
 }
 
+Test(chunk_cache, a_disk_without_room_empties_the_cache_until_it_has_room_again)
+{
+    put("abc");
+    chunk_cache_fit(cache, 0);
+    expect_entries("abc", 0);
+    chunk_cache_fit(cache, UINT64_MAX);
+    put("d");
+    expect_entries("", 0);
+    cr_expect_eq(lseek(file, 0, SEEK_END), 0);
+    chunk_cache_fit(cache, 0);
+    put("abcde");
+    expect_entries("bcde", 0);
+}
+
 Test(chunk_cache, opening_needs_a_valid_size_and_a_directory)
 {
     cr_expect_eq(chunk_cache_open(dir, CHUNK_SIZE - 1, &cache), -EINVAL);
