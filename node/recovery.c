@@ -229,8 +229,8 @@ static int open_store(struct node *n, char *error, size_t error_size)
     if (rc < 0)
         return rc;
     if (!h->is_quarantined)
-        rc = (is_trusted ? store_open_unchecked : store_open)(h->state_dir, &h->store, error,
-                                                              error_size);
+        rc = store_open_with(h->state_dir, is_trusted ? STORE_UNCHECKED : 0, &h->store, error,
+                             error_size);
     if (rc == -EBADMSG && quarantine_begin_at_start(&n->quarantine, error))
         rc = 0;
     if (rc == -EBADMSG && !h->is_quarantined) {

@@ -10,6 +10,7 @@
 #include "fs/apply/apply_reserve.h"
 #include "fs/store/cache/cache_writes.h"
 #include "fs/store/digest.h"
+#include "fs/store/light_digest.h"
 #include "fs/writebehind/write_buffer.h"
 #include "fs/store/members.h"
 #include "fs/store/orphan.h"
@@ -202,6 +203,7 @@ static int report_digest(struct apply *a)
         return rc;
     struct fs_change change = {.kind = FS_DIGEST, .nonce = a->c->nonce};
     digest_fold(&a->s->meta, change.digest);
+    light_digest_fold(&a->s->meta, change.light_digest);
     apply_emit(a, change);
     return 0;
 }
@@ -265,8 +267,7 @@ static int apply_slot(struct store *s, uint64_t slot, uint64_t time_ns,
     struct fs_command c;
     bool decoded = fs_command_decode(command->bytes, command->size, &c) == 0 &&
                    fs_op_level(c.op) <= s->membership.level;
-    bool is_copy = decoded && (c.op == FS_COPY || c.op == FS_SNAPSHOT_COPY);
-    cache_writes_begin_slot(s->cache_writes, slot, is_copy ? 0 : command->node);
+    cache_writes_begin_slot(s->cache_writes, slot, command->node);
     struct apply a = {
         .s = s,
         .c = &c,

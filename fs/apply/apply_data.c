@@ -237,17 +237,16 @@ static int copy_piece(struct apply *a, const struct source *from, uint64_t offse
     int rc = is_aligned ? share_piece(a, from, chunk, to, to_offset / CHUNK_SIZE, size) : 0;
     if (rc)
         return rc < 0 ? rc : 0;
-    struct chunk_view view;
+    size_t stored;
     prefetch_read(chunk.store, a->s->txn, chunk.data, chunk.index, chunk.index);
-    rc = chunk_read(chunk.store, a->s->txn, chunk.data, chunk.index, &view);
+    rc = chunk_read_for_copy(a->s, chunk, piece, &stored);
     if (rc)
         return rc;
-    if (view.size <= start) {
+    if (stored <= start) {
         struct chunk_range left; /* nothing: it lies in two chunks at most */
         return chunk_punch(a->s, to->data, to_offset, to_offset + size, &left, &to->attr.blocks);
     }
-    chunk_view_copy(&view, view.size, piece);
-    memset(piece + view.size, 0, CHUNK_SIZE - view.size);
+    memset(piece + stored, 0, CHUNK_SIZE - stored);
     return chunk_write(a->s, to->data, to_offset, piece + start, size, &to->attr.blocks);
 }
 

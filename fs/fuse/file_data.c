@@ -21,7 +21,7 @@ static int read_cached(struct store_reader *reader, uint64_t ino, uint64_t offse
 int file_data_read(struct store_reader *reader, uint64_t ino, uint64_t offset, size_t size,
                    struct found *found)
 {
-    if (store_is_light(reader))
+    if (store_has_cache(reader))
         return read_cached(reader, ino, offset, size, found);
     found->u.data.count = STORE_IOV_MAX;
     int64_t rc = store_read(reader, ino, offset, size, found->u.data.pieces, &found->u.data.count,
@@ -31,7 +31,7 @@ int file_data_read(struct store_reader *reader, uint64_t ino, uint64_t offset, s
 
 int file_data_read_link(struct store_reader *reader, uint64_t ino, struct found *found)
 {
-    if (store_is_light(reader))
+    if (store_has_cache(reader))
         return read_cached(reader, ino, 0, SYMLINK_MAX, found);
     const char *target = NULL;
     size_t size = 0;

@@ -10,6 +10,7 @@
 #include "fs/store/records/journal.h"
 #include "fs/store/records/sums.h"
 #include "fs/store/inode.h"
+#include "fs/store/light_digest.h"
 #include "fs/store/records/local.h"
 #include "fs/store/members.h"
 #include "fs/store/records/record.h"
@@ -33,10 +34,9 @@ int store_meta_read(const struct store *s, MDB_txn *txn, struct meta *meta)
 
 static int meta_store(struct store *s)
 {
-    uint8_t bytes[META_SIZE];
-    meta_encode(&s->meta, bytes);
+    uint8_t bytes[META_SIZE_MAX];
     MDB_val key = record_val(META_KEY, sizeof META_KEY - 1),
-            value = record_val(bytes, sizeof bytes);
+            value = record_val(bytes, meta_encode(&s->meta, bytes));
     return record_put_unsummed(s, DB_META, key, value);
 }
 
@@ -107,7 +107,10 @@ static int commit(struct store *s, enum sums_work work)
 {
     ASSERT(s->txn != NULL);
     bool writes_sums = work != SUMS_WAIT && local_exists(s) && sums_are_kept(s);
-    int rc = flush(s);
+    bool scans = work == SUMS_BUILD && light_digest_can_scan(s);
+    int rc = scans ? light_digest_scan(s, LIGHT_SCAN_STEP) : 0;
+    if (rc == 0)
+        rc = flush(s);
     if (rc == 0 && writes_sums)
         rc = sums_write(s, work == SUMS_BUILD);
     if (rc) {
@@ -171,7 +174,8 @@ int store_write_sums(struct store *s)
 
 int store_update_sums(struct store *s)
 {
-    if (s->journal->is_complete || !sums_are_kept(s) || !store_has_room(s))
+    bool has_work = !s->journal->is_complete || light_digest_can_scan(s);
+    if (!has_work || !sums_are_kept(s) || !store_has_room(s))
         return atomic_load(&s->journal->waiters) > 0 ? store_write_sums(s) : 0;
     int rc = commit_sums(s, SUMS_BUILD);
     return rc ? rc : 1;

@@ -9,6 +9,7 @@
 #include "fs/store/cache/cache_writes.h"
 #include "fs/store/chunk_internal.h"
 #include "fs/store/records/chunk_checksum.h"
+#include "fs/store/records/chunk_stub.h"
 #include "fs/store/records/damage.h"
 #include "fs/store/records/overlay.h"
 #include "fs/store/records/prefetch.h"
@@ -73,8 +74,8 @@ static int decode(struct stored *stored)
     const struct record *r = &stored->record;
     if (chunk_reference_decode(r->bytes, r->size, &stored->reference))
         stored->size = stored->reference.size;
-    else if (has_chunk_size(r->size))
-        stored->size = r->size - CHUNK_HEAD_SIZE;
+    else if (has_chunk_size(r->size) || chunk_is_stub(r->bytes, r->size))
+        stored->size = chunk_data_size(r->bytes, r->size);
     else
         return -EBADMSG;
     return 0;
@@ -82,12 +83,20 @@ static int decode(struct stored *stored)
 
 static uint64_t price_of(const struct stored *stored)
 {
-    return stored->size ? space_of_chunk_record(stored->record.size) : 0;
+    return stored->reference.number ? SPACE_REFERENCE : space_of_chunk(stored->size);
 }
 
-static uint64_t slot_of(const struct record *r)
+/* @s may be a view of a snapshot, or the write buffer. */
+static bool has_stubs(const struct store *s)
 {
-    return record_key_read_u64(r->bytes + CHUNK_HASH_SIZE);
+    MDB_txn *unused;
+    return overlay_base(s, &unused)->is_light;
+}
+
+/* The result of reading the data of the stub @key. A full store must not have any. */
+static int refuse_stub(const struct store *s, MDB_val key)
+{
+    return has_stubs(s) ? -EREMOTE : damage_note(s, DB_CHUNKS, key);
 }
 
 static MDB_val key_of(const struct stored *stored)
@@ -101,14 +110,20 @@ static const struct record *record_of(const struct stored *stored)
     return stored->size ? &stored->record : NULL;
 }
 
-bool chunk_is_sound(MDB_val value)
+bool chunk_has_sound_data(MDB_val value)
+{
+    const uint8_t *bytes = value.mv_data;
+    return has_chunk_size(value.mv_size) &&
+           chunk_has_checksum(bytes + CHUNK_HEAD_SIZE, value.mv_size - CHUNK_HEAD_SIZE, bytes);
+}
+
+bool chunk_is_sound(const struct store *s, MDB_val value)
 {
     const uint8_t *bytes = value.mv_data;
     struct chunk_reference ref;
     if (chunk_reference_decode(bytes, value.mv_size, &ref))
         return true;
-    return has_chunk_size(value.mv_size) &&
-           chunk_has_checksum(bytes + CHUNK_HEAD_SIZE, value.mv_size - CHUNK_HEAD_SIZE, bytes);
+    return s->is_light ? chunk_is_stub(bytes, value.mv_size) : chunk_has_sound_data(value);
 }
 
 static uint64_t blocks_of(size_t size)
@@ -141,9 +156,9 @@ int chunk_find(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t inde
         return rc == -ENOENT ? 0 : rc;
     if (decode(stored))
         return -EBADMSG;
-    stored->name.slot = slot_of(&stored->record);
+    stored->name.slot = stored->record.slot;
     bool is_stale;
-    rc = stale_covers(s, txn, data, index, slot_of(&stored->record), &is_stale);
+    rc = stale_covers(s, txn, data, index, stored->record.slot, &is_stale);
     stored->live = rc || is_stale ? 0 : stored->size;
     return rc;
 }
@@ -153,9 +168,10 @@ static int find_data(const struct store *s, MDB_txn *txn, const struct stored *s
                      struct stored *data)
 {
     *data = *stored;
-    return stored->reference.number
-               ? chunk_reference_follow(s, txn, stored->reference, data->key, &data->record)
-               : 0;
+    int rc = stored->reference.number
+                 ? chunk_reference_follow(s, txn, stored->reference, data->key, &data->record)
+                 : 0;
+    return rc == 0 && data->record.size == CHUNK_STUB_SIZE ? refuse_stub(s, key_of(data)) : rc;
 }
 
 /* The live bytes, if they are those that were written. */
@@ -206,6 +222,21 @@ void chunk_view_copy(const struct chunk_view *view, size_t size, uint8_t *to)
     }
 }
 
+int chunk_read_for_copy(const struct store *s, struct chunk_source source, uint8_t to[CHUNK_SIZE],
+                        size_t *size)
+{
+    cache_writes_on_copy(s->cache_writes);
+    if (s->is_light)
+        return chunk_size(source.store, s->txn, source.data, source.index, size);
+    struct chunk_view view;
+    int rc = chunk_read(source.store, s->txn, source.data, source.index, &view);
+    if (rc)
+        return rc;
+    *size = view.size;
+    chunk_view_copy(&view, view.size, to);
+    return 0;
+}
+
 static int load_stored(const struct store *s, MDB_txn *txn, const struct stored *stored, uint8_t *to)
 {
     struct chunk_view view;
@@ -245,7 +276,9 @@ int chunk_read_first(const struct store *s, MDB_txn *txn, uint64_t data, const u
         if (rc)
             return rc;
     }
-    if (!chunk_is_sound(value))
+    if (chunk_is_stub(value.mv_data, value.mv_size))
+        return refuse_stub(s, record_val(key, sizeof key));
+    if (!chunk_has_sound_data(value))
         return damage_note(s, DB_CHUNKS, record_val(key, sizeof key));
     *bytes = (const uint8_t *)value.mv_data + CHUNK_HEAD_SIZE;
     *size = value.mv_size - CHUNK_HEAD_SIZE;
@@ -284,7 +317,7 @@ static int next_step(const struct store *s, MDB_txn *txn, uint64_t data, MDB_val
         return -ENOENT;
     *index = record_key_read_u64((const uint8_t *)key.mv_data + 8);
     bool is_stale;
-    int rc = stale_covers(s, txn, data, *index, slot_of(value), &is_stale);
+    int rc = stale_covers(s, txn, data, *index, value->slot, &is_stale);
     return rc ? rc : !is_stale;
 }
 
@@ -363,6 +396,16 @@ static int edit_store(struct store *s, const struct edit *e, const struct stored
     return record_store(s, DB_CHUNKS, key_of(stored), record_of(stored), &value);
 }
 
+static int edit_stub(struct store *s, const struct edit *e, const struct stored *stored)
+{
+    uint8_t stub[CHUNK_STUB_SIZE];
+    chunk_stub_encode(e->size, s->meta.applied, stub);
+    struct record_value value = {
+        .prefix = stub, .rest = record_val(stub, 0), .is_last = note_key(s, stored)};
+    int rc = versions_before_put(s, DB_CHUNKS, key_of(stored));
+    return rc ? rc : record_store(s, DB_CHUNKS, key_of(stored), record_of(stored), &value);
+}
+
 static int edit_remove(struct store *s, const struct stored *stored)
 {
     int rc = versions_before_remove(s, DB_CHUNKS, key_of(stored));
@@ -375,7 +418,9 @@ static int edit_chunk(struct store *s, const struct edit *e, const struct stored
 {
     ASSERT(e->size <= CHUNK_SIZE && e->from + e->count <= e->size);
     cache_writes_on_edit(s->cache_writes, stored->name, stored->live, e);
-    int rc = e->size == 0 ? edit_remove(s, stored) : edit_store(s, e, stored);
+    int rc = e->size == 0  ? edit_remove(s, stored)
+             : s->is_light ? edit_stub(s, e, stored)
+                           : edit_store(s, e, stored);
     return rc ? rc : count_blocks(s, stored, e->size, space_of_chunk(e->size), blocks);
 }
 
@@ -411,7 +456,7 @@ static int give_body(struct store *s, const struct stored *stored)
 int chunk_share(struct store *s, struct chunk_source source, uint64_t data, uint64_t index,
                 size_t size, uint64_t *blocks)
 {
-    if (!record_needs_body(s, DB_CHUNKS, CHUNK_HEAD_SIZE + size))
+    if (s->is_light || !record_needs_body(s, DB_CHUNKS, CHUNK_HEAD_SIZE + size))
         return 0;
     struct stored from, old;
     int rc = chunk_find(source.store, s->txn, source.data, source.index, &from);
@@ -583,10 +628,10 @@ static int remove_at(struct store *s, struct record_cursor *cursor, const uint8_
     struct stored old = {.record = *value};
     if (decode(&old))
         return -EBADMSG;
-    if (slot_of(value) >= removal.written_before)
+    if (value->slot >= removal.written_before)
         return 0;
     old.name =
-        (struct chunk_name){record_key_read_u64(key), record_key_read_u64(key + 8), slot_of(value)};
+        (struct chunk_name){record_key_read_u64(key), record_key_read_u64(key + 8), value->slot};
     cache_writes_on_removal(s->cache_writes, old.name);
     int rc = versions_before_free(s, record_val(key, CHUNK_KEY_SIZE), removal.unused_since);
     if (rc == 0) /* may delete a shared chunk, so the cursor must still be at a record */

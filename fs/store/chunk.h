@@ -2,7 +2,8 @@
  * bytes, the slot that wrote them, then the bytes up to the last one written: what a chunk lacks at
  * its end, a missing chunk, and a stale one (fs/store/stale.h) are zeroes. No byte at or beyond the
  * end of the file is ever stored but in stale chunks. A value can also be a reference to a shared
- * chunk (fs/store/records/chunk_reference.h), which these functions follow. */
+ * chunk (fs/store/records/chunk_reference.h), which these functions follow. A light store has stubs
+ * instead of data (fs/store/records/chunk_stub.h): reading their bytes or hashes gives -EREMOTE. */
 #ifndef FS_CHUNK_H
 #define FS_CHUNK_H
 
@@ -51,6 +52,10 @@ struct chunk_source {
     const struct store *store; /* the store itself, or a view of one of its snapshots */
     uint64_t data, index;
 };
+/* Reads @source so that chunk_write() can store it elsewhere. A light store sets only *@size,
+ * because its chunk_write() ignores the bytes for the rest of the slot. */
+int chunk_read_for_copy(const struct store *s, struct chunk_source source, uint8_t to[CHUNK_SIZE],
+                        size_t *size);
 /* As chunk_write() of the first @size bytes of @source to the start of chunk @index, but without a
  * copy of the bytes. 1: done; 0: these chunks cannot share them; -errno. Only this host shares the
  * bytes, so both chunks are charged. From LEVEL_EIGHTH on, chunk_clone() is used instead. */
@@ -77,8 +82,10 @@ struct chunk_removal {
 int chunk_remove(struct store *s, uint64_t data, struct chunk_range *range,
                  struct chunk_removal removal, uint64_t *blocks);
 
-/* The value's bytes have the hash it begins with, or it is a reference. */
-bool chunk_is_sound(MDB_val value);
+/* The value's bytes have the hash it begins with. */
+bool chunk_has_sound_data(MDB_val value);
+/* It is a reference, or else has sound data in a full store, and is a stub in a light one. */
+bool chunk_is_sound(const struct store *s, MDB_val value);
 
 struct chunk_scratch *chunk_scratch_new(void);
 void chunk_scratch_free(struct chunk_scratch *scratch);

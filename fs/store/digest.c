@@ -10,7 +10,7 @@
 
 void digest_fold(const struct meta *m, uint64_t digest[2])
 {
-    uint8_t bytes[META_SIZE];
+    uint8_t bytes[META_SIZE_MAX];
     meta_encode(m, bytes);
     XXH128_hash_t numbers = XXH3_128bits(bytes, META_NUMBERS_SIZE);
     digest[0] = m->sum[0];
@@ -34,7 +34,7 @@ static int sum_db(const struct store *s, MDB_txn *txn, enum db db, uint64_t sum[
         return rc;
     MDB_val key, value;
     while ((rc = record_cursor_get(s, &cursor, db, &key, &value, MDB_NEXT)) == 0) {
-        if (db == DB_CHUNKS && !chunk_is_sound(value)) {
+        if (db == DB_CHUNKS && !chunk_is_sound(s, value)) {
             record_cursor_close(&cursor);
             return damage_note(s, db, key);
         }

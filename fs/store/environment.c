@@ -300,6 +300,8 @@ static int load(struct store *s)
         rc = members_load(s); /* first: the level says whether the rest can be read */
     if (rc == 0)
         rc = store_meta_read(s, s->txn, &s->meta);
+    if (rc == 0 && s->meta.is_light != s->is_light)
+        rc = -EREMOTE;
     if (rc == 0)
         rc = sessions_load(s);
     if (rc == 0)

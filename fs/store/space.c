@@ -4,17 +4,17 @@
 #include <stdbool.h>
 
 #include "base/assert.h"
-#include "fs/store/records/chunk_reference.h"
+#include "fs/store/records/chunk_stub.h"
 
 uint64_t space_of_chunk(uint64_t size)
 {
     return size ? space_of_record(CHUNK_KEY_SIZE, CHUNK_HEAD_SIZE + size) : 0;
 }
 
-uint64_t space_of_chunk_record(uint64_t value_size)
+uint64_t space_of_chunk_record(const uint8_t *value, size_t size)
 {
-    return value_size == CHUNK_REFERENCE_SIZE ? SPACE_REFERENCE
-                                              : space_of_chunk(value_size - CHUNK_HEAD_SIZE);
+    size_t data_size = chunk_data_size(value, size);
+    return data_size ? space_of_chunk(data_size) : SPACE_REFERENCE;
 }
 
 void space_subtract(struct meta *m, uint64_t price)

@@ -42,8 +42,8 @@ static inline uint64_t space_of_name(uint64_t size)
 
 /* A chunk of @size bytes; 0: there is none. */
 uint64_t space_of_chunk(uint64_t size);
-/* A record of DB_CHUNKS, which may be a reference. */
-uint64_t space_of_chunk_record(uint64_t value_size);
+/* A record of DB_CHUNKS, which may be a reference. A stub costs as much as its data. */
+uint64_t space_of_chunk_record(const uint8_t *value, size_t size);
 
 static inline uint64_t space_of_xattr(uint64_t name_size, uint64_t value_size)
 {

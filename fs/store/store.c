@@ -41,7 +41,8 @@ __attribute__((format(printf, 4, 5))) static int fail(int rc, char *error, size_
 /* An empty filesystem, at slot 0. */
 static int create_root(struct store *s)
 {
-    s->meta = (struct meta){.next_ino = FS_ROOT_INO, .next_cookie = DIRENT_COOKIE_FIRST};
+    s->meta = (struct meta){
+        .next_ino = FS_ROOT_INO, .next_cookie = DIRENT_COOKIE_FIRST, .is_light = s->is_light};
     struct inode root = {
         .attr = {.mode = S_IFDIR | 0755, .nlink = 2, .size = 4096},
         .parent = FS_ROOT_INO,
@@ -226,18 +227,26 @@ static int open_or_make(struct store *s, bool checks, char *error, size_t error_
     if (rc == -EBADMSG && found.problem[0])
         return fail(rc, error, error_size, "the store in %s is corrupt: %s", s->state_dir,
                     found.problem);
+    if (rc == -EREMOTE)
+        return fail(rc, error, error_size,
+                    s->is_light ? "the store in %s belongs to a full member; use a new state "
+                                  "directory for a light member"
+                                : "the store in %s belongs to a light member and has no file data; "
+                                  "use the state directory of a full member",
+                    s->state_dir);
     return rc;
 }
 
-static int open_store(const char *state_dir, bool checks, struct store **out, char *error,
-                      size_t error_size)
+int store_open_with(const char *state_dir, unsigned flags, struct store **out, char *error,
+                    size_t error_size)
 {
     if (error_size)
         error[0] = '\0';
     struct store *s = store_new(state_dir);
     if (!s)
         return fail(-ENOMEM, error, error_size, "out of memory");
-    int rc = open_or_make(s, checks, error, error_size);
+    s->is_light = flags & STORE_LIGHT;
+    int rc = open_or_make(s, !(flags & STORE_UNCHECKED), error, error_size);
     if (rc) {
         if (error_size && error[0] == '\0')
             fail(rc, error, error_size, "cannot open the store in %s: %s", state_dir,
@@ -256,12 +265,7 @@ static int open_store(const char *state_dir, bool checks, struct store **out, ch
 
 int store_open(const char *state_dir, struct store **out, char *error, size_t error_size)
 {
-    return open_store(state_dir, true, out, error, error_size);
-}
-
-int store_open_unchecked(const char *state_dir, struct store **out, char *error, size_t error_size)
-{
-    return open_store(state_dir, false, out, error, error_size);
+    return store_open_with(state_dir, 0, out, error, error_size);
 }
 
 void store_close(struct store *s)

@@ -23,9 +23,17 @@ struct store_reader;
  * 0). 0; -EBADMSG: damaged; -EPROTONOSUPPORT: of a level that this program does not know; -errno;
  * @error is what a person reads. */
 int store_open(const char *state_dir, struct store **out, char *error, size_t error_size);
-/* As store_open(), without the check of all tree pages. Only for a store that has been in use since
- * that check (fs/store/maintenance/recheck.h). */
-int store_open_unchecked(const char *state_dir, struct store **out, char *error, size_t error_size);
+enum store_flags {
+    /* Omits the check of all tree pages. Only for a store that has been in use since that check
+     * (fs/store/maintenance/recheck.h). */
+    STORE_UNCHECKED = 1,
+    /* The store has stubs instead of file data. It never changes its kind: opening or importing a
+     * store of the other kind fails with -EREMOTE. */
+    STORE_LIGHT = 2,
+};
+/* As store_open(), with enum store_flags. */
+int store_open_with(const char *state_dir, unsigned flags, struct store **out, char *error,
+                    size_t error_size);
 void store_close(struct store *s);
 
 /* Committed, any thread: the last applied slot, its time, and the last one durable here. */
@@ -70,7 +78,7 @@ enum fs_change_kind {
 struct fs_change {
     enum fs_change_kind kind;
     uint64_t slot, ino, parent, offset, size, nonce;
-    uint64_t digest[2];
+    uint64_t digest[2], light_digest[2]; /* see fs/store/light_digest.h */
     const char *name;
     uint32_t name_size;
     bool is_deleted;   /* FS_ENTRY_GONE: by unlink or rmdir, and it was the last name */
@@ -116,8 +124,9 @@ void store_set_event_sink(struct store *s, struct fs_event_sink *sink);
 bool store_batch_is_full(const struct store *s);
 int store_commit(struct store *s);
 void store_abort(struct store *s);
-/* Between batches, now and then: takes one step of building the range sums (fs/store/records/sums.h),
- * or brings them up to date for a transfer. Returns 1 if it built some, 0, or -errno. */
+/* Between batches, now and then: takes one step of building the range sums (fs/store/records/sums.h)
+ * and the light digest, or brings the sums up to date for a transfer.
+ * Returns 1 if it built some, 0, or -errno. */
 int store_update_sums(struct store *s);
 /* True when something waits to be reaped by FS_REAP. Store thread. */
 bool store_has_garbage(const struct store *s);

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "fs/store/records/chunk_stub.h"
 #include "fs/store/shared_chunks.h"
 #include "fs/store/space.h"
 
@@ -25,7 +26,7 @@ uint64_t versions_price(enum db db, MDB_val key, const struct record *old)
     else if (db == DB_XATTRS)
         price += space_of_xattr(key.mv_size - 8, size);
     else if (db == DB_CHUNKS && old)
-        price += space_of_chunk_record(size);
+        price += space_of_chunk_record(old->bytes, size);
     return price;
 }
 
@@ -344,8 +345,9 @@ int versions_share_chunk(struct store *s, MDB_val key, uint64_t slot, struct chu
     if (rc)
         return rc;
     uint8_t bytes[CHUNK_REFERENCE_SIZE];
-    *ref = (struct chunk_reference){saved.number, saved.record.size - CHUNK_HEAD_SIZE};
-    chunk_reference_encode(*ref, record_key_read_u64(saved.record.bytes + CHUNK_HASH_SIZE), bytes);
+    *ref = (struct chunk_reference){saved.number,
+                                    chunk_data_size(saved.record.bytes, saved.record.size)};
+    chunk_reference_encode(*ref, saved.record.slot, bytes);
     struct tree_snapshot other, *t = &s->snapshots->newest;
     if (saved.owner != s->snapshots->totals.newest) { /* it may be a deleted snapshot */
         t = &other;

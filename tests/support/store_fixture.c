@@ -26,7 +26,7 @@ uint64_t store_fixture_time(uint64_t slot)
 static void open_store(struct store_fixture *f)
 {
     char error[256];
-    int rc = store_open(f->dir, &f->store, error, sizeof error);
+    int rc = store_open_with(f->dir, f->flags, &f->store, error, sizeof error);
     if (rc)
         fprintf(stderr, "store_open: %d %s\n", rc, error);
     ASSERT(rc == 0);
@@ -59,7 +59,13 @@ bool store_fixture_exists(struct store_fixture *f, uint64_t ino)
 
 void store_fixture_init_blank(struct store_fixture *f)
 {
+    store_fixture_init_with(f, 0);
+}
+
+void store_fixture_init_with(struct store_fixture *f, unsigned flags)
+{
     memset(f, 0, sizeof *f);
+    f->flags = flags;
     const char *parent = getenv("TMPDIR");
     snprintf(f->dir, sizeof f->dir, "%s/paxfs-store.XXXXXX", parent ? parent : "/tmp");
     ASSERT(mkdtemp(f->dir) != NULL);

@@ -9,6 +9,7 @@ enum { FIXTURE_CHANGES_MAX = 64, FIXTURE_HOSTS = 3 };
 
 struct store_fixture {
     char dir[64];
+    unsigned flags; /* enum store_flags */
     struct store *store;
     struct store_reader *reader; /* between batches it shows the last commit */
     uint64_t slot;               /* the last one applied */
@@ -35,6 +36,8 @@ void store_fixture_init(struct store_fixture *f);
 void store_fixture_init_cluster(struct store_fixture *f, uint32_t count);
 /* One at slot 0: without a session, and members. */
 void store_fixture_init_blank(struct store_fixture *f);
+/* The same, with enum store_flags. */
+void store_fixture_init_with(struct store_fixture *f, unsigned flags);
 /* At slot 0: let it begin with these members. */
 void store_fixture_begin_members(struct store_fixture *f, uint32_t count);
 void store_fixture_deinit(struct store_fixture *f);

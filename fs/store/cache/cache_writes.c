@@ -79,6 +79,12 @@ void cache_writes_begin_slot(struct cache_writes *w, uint64_t slot, uint64_t wri
     w->has_bytes = writer == w->node;
 }
 
+void cache_writes_on_copy(struct cache_writes *w)
+{
+    if (w)
+        w->has_bytes = false;
+}
+
 /* A fetched entry of the current slot is no base, because it already has the slot's later edits. */
 static bool load_base(const struct cache_writes *w, struct staged *s, struct chunk_name old,
                       size_t old_size)

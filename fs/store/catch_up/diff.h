@@ -31,7 +31,8 @@ struct diff_edges {
 
 struct diff_donor;
 
-/* Takes the snapshot. LMDB reuses no page that is freed before diff_donor_close(). */
+/* Takes the snapshot. LMDB reuses no page that is freed before diff_donor_close().
+ * -EREMOTE: @s is a light store. */
 int diff_donor_open(struct store *s, const struct diff_edges *edges, struct diff_donor **out);
 /* @answer has room for DIFF_ANSWER_MAX bytes. -EPROTO: the question is invalid. -EBADMSG: a record
  * of this store is corrupt. */
@@ -43,8 +44,8 @@ void diff_donor_close(struct diff_donor *d);
 
 struct diff;
 
-/* Returns false if @s can only be replaced as a whole: it is empty, known to be corrupt, or below
- * feature level 5. Any thread; does not block. */
+/* Returns false if @s can only be replaced as a whole: it is empty, light, known to be corrupt, or
+ * below feature level 5. Any thread; does not block. */
 bool diff_is_possible(struct store *s);
 /* @node must be a member in the donor's state. -EBUSY: an import is in progress. */
 int diff_begin(struct store *s, uint64_t node, const struct diff_edges *edges, struct diff **out);

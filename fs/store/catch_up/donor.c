@@ -29,6 +29,8 @@ struct diff_donor {
 
 int diff_donor_open(struct store *s, const struct diff_edges *edges, struct diff_donor **out)
 {
+    if (s->is_light)
+        return -EREMOTE;
     struct diff_donor *d = malloc(sizeof *d);
     int rc = d ? view_open(&d->view, s, edges) : -ENOMEM;
     if (rc)
@@ -107,7 +109,7 @@ static int write_value(const struct diff_donor *d, enum db db, MDB_val key, stru
     int rc = record_get(from->s, from->txn, range_db_of(db, key), key, &value);
     if (rc)
         return rc == -ENOENT ? -EPROTO : rc;
-    if (db == DB_CHUNKS && !chunk_is_sound(value))
+    if (db == DB_CHUNKS && !chunk_is_sound(from->s, value))
         return damage_note(from->s, db, key);
     write_u32(w, (uint32_t)value.mv_size);
     write_bytes(w, value.mv_data, value.mv_size);

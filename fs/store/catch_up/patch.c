@@ -75,6 +75,14 @@ static bool has_reached(const struct meta *m, const struct meta *target)
     return memcmp(m->sum, target->sum, sizeof m->sum) == 0 && m->keys == target->keys;
 }
 
+/* The light sum has followed the changes, so it does not depend on the donor's. */
+static void adopt_numbers(struct meta *m, const struct meta *target)
+{
+    const struct light_sum own = m->light;
+    *m = *target;
+    m->light = own;
+}
+
 static int apply_all(struct patch *p, const struct meta *target)
 {
     struct store *s = p->s;
@@ -92,7 +100,7 @@ static int apply_all(struct patch *p, const struct meta *target)
         if (!more && !has_reached(&s->meta, target))
             return -EBADMSG;
         if (!more)
-            s->meta = *target;
+            adopt_numbers(&s->meta, target);
         rc = store_commit_hidden(s);
         if (rc)
             return rc;

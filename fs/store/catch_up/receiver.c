@@ -53,7 +53,7 @@ bool diff_is_possible(struct store *s)
 {
     struct store_damage damage;
     return store_level(s) >= LEVEL_FIFTH && store_applied(s) > 0 && !atomic_load(&s->is_refused) &&
-           !store_damage(s, &damage);
+           !store_damage(s, &damage) && !s->is_light;
 }
 
 /* ---- questions ---- */
@@ -113,7 +113,7 @@ static int take_state(struct diff *d, struct cursor *c)
 {
     MDB_val meta = read_value(c), members = read_value(c);
     struct membership m;
-    if (c->failed || meta_decode(meta.mv_data, meta.mv_size, &d->target))
+    if (c->failed || meta_decode(meta.mv_data, meta.mv_size, &d->target) || d->target.is_light)
         return -EPROTO;
     if (d->target.applied <= d->base.meta.applied)
         return -ESTALE;
@@ -136,7 +136,7 @@ static int take_value(struct diff *d, const struct item *i, struct cursor *c)
     MDB_val key = i->range.after, value = read_value(c);
     enum db db = i->range.db;
     /* The record hash does not cover the data of a chunk. */
-    if (c->failed || (db == DB_CHUNKS && !chunk_is_sound(value)) ||
+    if (c->failed || (db == DB_CHUNKS && !chunk_is_sound(d->s, value)) ||
         range_hash(record_term(range_db_of(db, key), key, value)) != i->hash)
         return -EPROTO;
     return spool_put(d->spool, db, key, value, i->hash);
@@ -283,6 +283,7 @@ int diff_take_answer(struct diff *d, const void *answer, size_t size)
 
 int diff_begin(struct store *s, uint64_t node, const struct diff_edges *edges, struct diff **out)
 {
+    ASSERT(!s->is_light);
     struct diff *d = calloc(1, sizeof *d);
     if (!d)
         return -ENOMEM;

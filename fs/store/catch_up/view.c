@@ -18,6 +18,7 @@ enum { WAIT_STEP_US = 10000, WAIT_STEPS = 200 };
 static void share(struct store *b, const struct store *s)
 {
     b->env = s->env;
+    b->is_light = s->is_light;
     memcpy(b->dbis, s->dbis, sizeof b->dbis);
     bool has_tables = local_exists(s);
     for (int table = 0; has_tables && table < LOCAL_COUNT; table++)

@@ -39,7 +39,7 @@ static int add_next_value(struct audit *a, struct record_cursor *cursor, enum db
 {
     MDB_val key, value;
     int rc = record_cursor_get(a->s, cursor, db, &key, &value, MDB_NEXT);
-    if (rc == 0 && db == DB_CHUNKS && !chunk_is_sound(value))
+    if (rc == 0 && db == DB_CHUNKS && !chunk_is_sound(a->s, value))
         return damage_note(a->s, db, key);
     if (rc == 0)
         digest_add(a->sum, db, key, value);
@@ -90,6 +90,8 @@ int store_audit(struct store *s, const _Atomic bool *is_cancelled)
 
 int audit_before_export(struct store *s, const _Atomic bool *is_cancelled, struct view *v)
 {
+    if (s->is_light)
+        return -EREMOTE;
     struct pages_found found = {0};
     int rc = store_recheck(s, is_cancelled, &found);
     if (rc == -EBADMSG)

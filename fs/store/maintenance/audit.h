@@ -18,7 +18,8 @@ int store_audit(struct store *s, const _Atomic bool *is_cancelled);
 /* A restore refuses a backup with any corrupt page or record. These two functions surround an
  * export, and together make the same checks. The first walks the pages, so that LMDB can copy them,
  * and opens @v. The second reads all records and file data of @v; any other page of the export was
- * written after @v was opened. The caller closes @v if the first has succeeded. */
+ * written after @v was opened. The caller closes @v if the first has succeeded. A light store
+ * cannot be backed up, and gives -EREMOTE. */
 int audit_before_export(struct store *s, const _Atomic bool *is_cancelled, struct view *v);
 int audit_after_export(const struct view *v, const _Atomic bool *is_cancelled);
 

@@ -19,6 +19,7 @@
 #include "fs/store/chunk.h"
 #include "fs/store/claims.h"
 #include "fs/store/records/chunk_reference.h"
+#include "fs/store/records/chunk_stub.h"
 #include "fs/store/records/damage.h"
 #include "fs/store/records/sums.h"
 #include "fs/store/digest.h"
@@ -26,6 +27,7 @@
 #include "fs/store/environment.h"
 #include "fs/store/lmdb/calls.h"
 #include "fs/store/inode.h"
+#include "fs/store/light_digest.h"
 #include "fs/store/locks.h"
 #include "fs/store/maintenance/quota_recount.h"
 #include "fs/store/maintenance/fsck_shared.h"
@@ -264,21 +266,21 @@ static void on_chunk(struct check *k, MDB_val key, MDB_val value)
         return;
     }
     if (record_key_read_u64(key.mv_data) == SAVED_CHUNKS_ID) {
-        if (!chunk_is_sound(value))
+        if (!chunk_is_sound(k->s, value))
             say_snapshot_corrupt(k, DB_CHUNKS, key);
         return;
     }
-    if (!chunk_is_sound(value))
+    if (!chunk_is_sound(k->s, value))
         say(k, "file data %" PRIu64 " is corrupt in chunk %" PRIu64,
             record_key_read_u64(key.mv_data),
             record_key_read_u64((const uint8_t *)key.mv_data + 8));
     struct chunk_reference ref;
     bool is_reference = chunk_reference_decode(value.mv_data, value.mv_size, &ref);
-    size_t size = is_reference ? ref.size : value.mv_size - CHUNK_HEAD_SIZE;
+    size_t size = is_reference ? ref.size : chunk_data_size(value.mv_data, value.mv_size);
     uint64_t blocks = (size + BLOCK_BYTES - 1) / BLOCK_BYTES * (BLOCK_BYTES / 512);
     data_of(k, record_key_read_u64(key.mv_data))->blocks += blocks;
     k->blocks += blocks;
-    k->space += space_of_chunk_record(value.mv_size);
+    k->space += space_of_chunk_record(value.mv_data, value.mv_size);
 }
 
 static void on_xattr(struct check *k, MDB_val key, MDB_val value)
@@ -510,6 +512,9 @@ static void judge_sums(struct check *k)
     if (k->f->problems == 0 && (sums_check(&from, &wrong) || wrong > 0))
         say(k, "the range sums for incremental state transfers are wrong; no file is affected, and "
                "'paxfs compact' rebuilds them");
+    if (k->f->problems == 0 && light_digest_check(k->s, k->txn, &k->meta.light))
+        say(k, "the digest for light members is wrong; no file is affected, and 'paxfs compact' "
+               "rebuilds it");
 }
 
 static void judge_snapshots(struct check *k)
@@ -584,6 +589,7 @@ static int check_all(struct check *k, const struct checkpoint *c)
     }
     if (rc)
         return rc;
+    k->s->is_light = k->meta.is_light;
     k->f->slot = k->meta.applied;
     if (k->meta.applied != c->applied)
         say(k, "the store is at slot %" PRIu64 ", but its checkpoint is at slot %" PRIu64,

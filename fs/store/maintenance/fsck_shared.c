@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <xxhash.h>
 
+#include "fs/store/records/chunk_stub.h"
 #include "fs/store/records/counter.h"
 #include "fs/store/records/kind_key.h"
 #include "fs/store/space.h"
@@ -32,7 +33,7 @@ static uint64_t size_of(const struct store *s, MDB_txn *txn, uint64_t number)
     uint8_t key[CHUNK_KEY_SIZE];
     struct record r;
     int rc = record_peek(s, txn, DB_CHUNKS, past_saved_chunk_key(key, number), &r);
-    return rc ? 0 : r.size - CHUNK_HEAD_SIZE;
+    return rc ? 0 : chunk_data_size(r.bytes, r.size);
 }
 
 static int add_live_references(struct balance *b)

@@ -90,6 +90,7 @@ static int make_file(struct store_import *i)
     int rc = environment_remove_others(s);
     if (rc)
         return rc;
+    next->is_light = s->is_light;
     snprintf(next->name, sizeof next->name, "store.%" PRIu64, environment_number(s->name) + 1);
     rc = environment_path(i->dir, s, next->name, NULL);
     if (rc == 0)
@@ -361,6 +362,7 @@ static void exchange(struct store *s, struct store *next)
     journal_invalidate(s->journal); /* copied sums are not trusted */
     s->meta = next->meta;
     s->committed = next->committed;
+    s->meta.light = s->committed.light = (struct light_sum){.next = {0, 0}};
     s->membership = next->membership;
     s->published = next->published;
 }

@@ -6,22 +6,25 @@
 #include "base/assert.h"
 #include "fs/store/chunk.h"
 #include "fs/store/reader.h"
+#include "fs/store/records/chunk_stub.h"
 #include "fs/store/records/record.h"
 
 /* The value is sound, also the file data, which the record's check does not cover. */
-static bool is_whole(enum db db, MDB_val value)
+static bool is_whole(const struct store *s, enum db db, MDB_val value)
 {
-    return db != DB_CHUNKS || chunk_is_sound(value);
+    return db != DB_CHUNKS || chunk_is_sound(s, value);
 }
 
 int64_t store_record(struct store_reader *r, const struct damaged *record, void *value, size_t room)
 {
     ASSERT(r->is_open);
+    if (r->s->is_light)
+        return -EREMOTE;
     if (record->db >= DB_COUNT)
         return -ENOENT;
     MDB_val key = record_val(record->key, record->key_size), found;
     int rc = record_get(r->s, r->txn, record->db, key, &found);
-    if (rc == 0 && !is_whole(record->db, found))
+    if (rc == 0 && !is_whole(r->s, record->db, found))
         rc = damage_note(r->s, record->db, key);
     if (rc)
         return rc;
@@ -36,11 +39,15 @@ static int mend(struct store *s, const struct damaged *record, MDB_val value)
 {
     MDB_val key = record_val(record->key, record->key_size), found;
     int rc = record_get(s, s->txn, record->db, key, &found);
-    if (rc == -ENOENT || (rc == 0 && is_whole(record->db, found)))
+    if (rc == -ENOENT || (rc == 0 && is_whole(s, record->db, found)))
         return 1; /* a later slot removed it, or wrote all of it anew */
     if (rc && rc != -EBADMSG)
         return rc;
-    if (!is_whole(record->db, value))
+    uint8_t stub[CHUNK_STUB_SIZE];
+    if (s->is_light && record->db == DB_CHUNKS && chunk_has_sound_data(value))
+        value = chunk_stub_encode(value.mv_size - CHUNK_HEAD_SIZE,
+                                  record_slot(DB_CHUNKS, value.mv_data), stub);
+    if (!is_whole(s, record->db, value))
         return -ESTALE;
     return record_mend(s, record->db, key, value);
 }

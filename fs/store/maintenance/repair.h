@@ -13,13 +13,14 @@
 
 /* The record as it is stored here, without its check, copied to @value (@room bytes), for the host
  * whose own is damaged. Between store_read_begin() and _end(). Its size; -ENOENT; -EBADMSG (damaged
- * here too); -EFBIG; -errno. */
+ * here too); -EFBIG; -EREMOTE (a light store is no source); -errno. */
 int64_t store_record(struct store_reader *r, const struct damaged *record, void *value,
                      size_t room);
 
 /* Store thread, between batches: write @value in the place of the damaged one, in a commit of its
  * own; digest and numbers stay, which were right. 0: the record is whole, by this or since;
- * -ESTALE: that is not what was here; any other -errno: the disk failed. */
+ * -ESTALE: that is not what was here; any other -errno: the disk failed. A light store keeps only
+ * the stub of a chunk. */
 int store_repair(struct store *s, const struct damaged *record, const void *value, size_t size);
 
 #endif

@@ -34,7 +34,7 @@ static int check_next(struct store_reader *r, struct record_cursor *cursor, stru
     bool has_moved = key.mv_data != start.mv_data && key.mv_size < sizeof s->key;
     if (rc == -ENOENT || !has_moved)
         return rc == 0 || rc == -EBADMSG ? -EIO : rc; /* what leads to the rest is damaged */
-    if (rc == 0 && db == DB_CHUNKS && !chunk_is_sound(value))
+    if (rc == 0 && db == DB_CHUNKS && !chunk_is_sound(r->s, value))
         rc = damage_note(r->s, db, key);
     go_behind(s, key);
     *cost += RECORD_COST + key.mv_size + value.mv_size;

@@ -32,7 +32,7 @@ static const struct store *base_of(const struct store_reader *r)
     return overlay_base(r->s, &txn);
 }
 
-bool store_is_light(const struct store_reader *r)
+bool store_has_cache(const struct store_reader *r)
 {
     return base_of(r)->cache != NULL;
 }

@@ -11,7 +11,7 @@ struct chunk_cache;
  * host. The store owns *@cache. Returns as chunk_cache_open(). */
 int store_open_cache(struct store *s, uint64_t node, uint64_t size, struct chunk_cache **cache);
 /* True if file data must be read with store_read_cached(). */
-bool store_is_light(const struct store_reader *r);
+bool store_has_cache(const struct store_reader *r);
 
 /* The chunks that a read concerns. A span with a count of 0 is empty. */
 struct read_spans {

@@ -42,7 +42,7 @@ static int add_freed(struct store_reader *r, const struct record *chunk,
     int rc = 0;
     if (chunk_reference_decode(chunk->bytes, chunk->size, &ref))
         rc = chunk_reference_count(r->s, r->txn, ref.number, 1, &count);
-    room->freed += space_of_chunk_record(chunk->size);
+    room->freed += space_of_chunk_record(chunk->bytes, chunk->size);
     room->freed_shared += count == 1 ? space_of_chunk(ref.size) : 0;
     return rc;
 }
@@ -67,7 +67,7 @@ static int examine_chunks(struct store_reader *r, uint64_t data, uint64_t newest
         if (chunk.size < CHUNK_HEAD_SIZE)
             return -EBADMSG;
         uint64_t start = record_key_read_u64((const uint8_t *)key.mv_data + 8) * CHUNK_SIZE;
-        if (start < end && record_key_read_u64(chunk.bytes + CHUNK_HASH_SIZE) > newest)
+        if (start < end && chunk.slot > newest)
             rc = add_freed(r, &chunk, room);
         if (rc)
             return rc;

@@ -2,6 +2,7 @@
 
 #include <errno.h>
 
+#include "fs/store/records/chunk_stub.h"
 #include "fs/store/records/counter.h"
 #include "fs/store/records/damage.h"
 
@@ -30,7 +31,7 @@ int chunk_reference_follow(const struct store *s, MDB_txn *txn, struct chunk_ref
 {
     MDB_val at = past_saved_chunk_key(key, ref.number);
     int rc = record_peek(s->past ? s->past->live : s, txn, DB_CHUNKS, at, shared);
-    if (rc == -ENOENT || (rc == 0 && shared->size != CHUNK_HEAD_SIZE + ref.size)) {
+    if (rc == -ENOENT || (rc == 0 && chunk_data_size(shared->bytes, shared->size) != ref.size)) {
         damage_note_text(s, "a reference to shared file data");
         return -EBADMSG;
     }

@@ -8,22 +8,24 @@
 
 enum { META_VERSION = 3, NUMBERS = sizeof(struct meta) / sizeof(uint64_t) };
 
-static_assert(META_SIZE == 1 + sizeof(struct meta), "the fields are numbers of 8 bytes");
+static_assert(META_SIZE_MAX == 1 + sizeof(struct meta), "the fields are numbers of 8 bytes");
 
 bool meta_is_key(const void *key, size_t size)
 {
     return size == sizeof META_KEY - 1 && memcmp(key, META_KEY, size) == 0;
 }
 
-void meta_encode(const struct meta *m, uint8_t bytes[META_SIZE])
+size_t meta_encode(const struct meta *m, uint8_t bytes[META_SIZE_MAX])
 {
     uint64_t numbers[NUMBERS];
     memcpy(numbers, m, sizeof numbers);
-    struct writer w = writer_of(bytes, META_SIZE);
+    struct writer w = writer_of(bytes, META_SIZE_MAX);
     write_u8(&w, META_VERSION);
     for (size_t i = 0; i < NUMBERS; i++)
         write_u64(&w, numbers[i]);
     ASSERT(!w.failed);
+    static const uint8_t zeros[META_SIZE_MAX - META_SIZE];
+    return memcmp(bytes + META_SIZE, zeros, sizeof zeros) == 0 ? META_SIZE : META_SIZE_MAX;
 }
 
 int meta_decode(const void *bytes, size_t size, struct meta *m)
@@ -32,9 +34,10 @@ int meta_decode(const void *bytes, size_t size, struct meta *m)
     uint8_t version = cursor_u8(&c);
     if (version != META_VERSION)
         return version && version < META_VERSION ? -EPROTO : -EBADMSG;
-    uint64_t numbers[NUMBERS];
-    for (size_t i = 0; i < NUMBERS; i++)
+    uint64_t numbers[NUMBERS] = {0};
+    size_t count = size == META_SIZE ? (META_SIZE - 1) / sizeof numbers[0] : NUMBERS;
+    for (size_t i = 0; i < count; i++)
         numbers[i] = cursor_u64(&c);
     memcpy(m, numbers, sizeof numbers);
-    return cursor_done(&c) ? 0 : -EBADMSG;
+    return cursor_done(&c) && m->is_light <= 1 ? 0 : -EBADMSG;
 }

@@ -6,6 +6,22 @@
 #include <stddef.h>
 #include <stdint.h>
 
+/* The key of a chunk. */
+struct chunk_position {
+    uint64_t data, index;
+};
+
+static inline bool chunk_position_is_before(struct chunk_position a, struct chunk_position b)
+{
+    return a.data < b.data || (a.data == b.data && a.index < b.index);
+}
+
+/* See fs/store/light_digest.h. */
+struct light_sum {
+    struct chunk_position next; /* the scan has passed all chunks before it */
+    uint64_t difference[2];     /* the sum of their chunk_stub_difference() */
+};
+
 /* Encoded in this order, which never changes. */
 struct meta {
     uint64_t applied, time_ns; /* last slot, and the greatest time of a slot so far */
@@ -17,6 +33,9 @@ struct meta {
     uint64_t space, capacity;  /* what all of it takes, and may; see fs/store/space.h */
     uint64_t sum[2];           /* of all records but this one; see fs/store/digest.h */
     uint64_t keys;             /* of the keys of these records alone; see fs/store/lmdb/pages.h */
+    /* The rest can differ between hosts, and is omitted if it is all zero. */
+    uint64_t is_light; /* 1: all chunks are stubs or references */
+    struct light_sum light;
 };
 
 /* The key of the record. */
@@ -26,8 +45,10 @@ bool meta_is_key(const void *key, size_t size);
 /* Format version, then the fields above. META_NUMBERS_SIZE bytes of it are the numbers without
  * sums. */
 enum { META_NUMBERS_SIZE = 1 + 10 * 8, META_SIZE = META_NUMBERS_SIZE + 3 * 8 };
+enum { META_SIZE_MAX = META_SIZE + 5 * 8 }; /* with the local fields */
 
-void meta_encode(const struct meta *m, uint8_t bytes[META_SIZE]);
+/* Returns the size. */
+size_t meta_encode(const struct meta *m, uint8_t bytes[META_SIZE_MAX]);
 /* 0, -EPROTO (of an earlier format), -EBADMSG. */
 int meta_decode(const void *bytes, size_t size, struct meta *m);
 

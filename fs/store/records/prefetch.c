@@ -18,14 +18,10 @@ enum {
     FILE_GAP_MAX = 64, /* between the data IDs of two files that count as successive */
 };
 
-struct position {
-    uint64_t data, index;
-};
-
 struct stream {
-    struct position last; /* the furthest chunk that was read */
-    uint64_t run;         /* chunks read in order */
-    uint64_t lead;        /* chunks requested beyond `last` */
+    struct chunk_position last; /* the furthest chunk that was read */
+    uint64_t run;               /* chunks read in order */
+    uint64_t lead;              /* chunks requested beyond `last` */
 };
 
 struct prefetch {
@@ -85,14 +81,9 @@ static void request(const struct store *s, MDB_txn *txn, MDB_val key, MDB_val st
     }
 }
 
-static bool is_before(struct position a, struct position b)
-{
-    return a.data < b.data || (a.data == b.data && a.index < b.index);
-}
-
 /* Of the stored chunks from `first` to `last`, those from the `skipped`-th to the `count`-th. */
 struct selection {
-    struct position first, last;
+    struct chunk_position first, last;
     uint64_t skipped, count;
     bool is_removal;
 };
@@ -113,9 +104,8 @@ static void request_all(const struct store *s, MDB_txn *txn, struct selection of
         if (tree_cursor_get(s, cursor, &key, &stored, i ? MDB_NEXT : MDB_SET_RANGE) ||
             key.mv_size != CHUNK_KEY_SIZE)
             break;
-        struct position at = {record_key_read_u64(key.mv_data),
-                              record_key_read_u64((const uint8_t *)key.mv_data + 8)};
-        if (is_before(of.last, at))
+        struct chunk_position at = record_key_read_position(key);
+        if (chunk_position_is_before(of.last, at))
             break;
         if (i >= of.skipped)
             request(s, txn, key, stored, of.is_removal, &wanted);
@@ -146,7 +136,7 @@ struct reach {
 };
 
 /* The kernel's own read-ahead sends several requests at once, which may arrive in any order. */
-static bool continues(const struct stream *t, struct position first, uint64_t count,
+static bool continues(const struct stream *t, struct chunk_position first, uint64_t count,
                       uint64_t file_gap)
 {
     if (first.data != t->last.data)
@@ -156,7 +146,7 @@ static bool continues(const struct stream *t, struct position first, uint64_t co
 
 /* Records a read. Returns how many chunks after it should have been requested, or 0 if enough are.
  * *@requested is the number of those that were. */
-static uint64_t advance(struct prefetch *p, struct position first, struct position last,
+static uint64_t advance(struct prefetch *p, struct chunk_position first, struct chunk_position last,
                         struct reach max, uint64_t *requested)
 {
     LOCK_UNTIL_RETURN(p);
@@ -169,7 +159,7 @@ static uint64_t advance(struct prefetch *p, struct position first, struct positi
         p->streams[p->next++ % STREAMS_MAX] = (struct stream){.last = last, .run = 1};
         return 0;
     }
-    if (!is_before(t->last, last))
+    if (!chunk_position_is_before(t->last, last))
         return 0;
     uint64_t passed = last.data == t->last.data ? last.index - t->last.index : count;
     t->last = last;
@@ -188,9 +178,9 @@ void prefetch_following(const struct store *s, MDB_txn *txn, uint64_t data, uint
 {
     s = overlay_base(s, &txn);
     struct selection ahead = {.first = {data, last + 1}, .last = {UINT64_MAX, UINT64_MAX}};
-    ahead.count =
-        advance(s->prefetch, (struct position){data, first}, (struct position){data, last},
-                (struct reach){WINDOW_MAX, FILE_GAP_MAX}, &ahead.skipped);
+    ahead.count = advance(s->prefetch, (struct chunk_position){data, first},
+                          (struct chunk_position){data, last},
+                          (struct reach){WINDOW_MAX, FILE_GAP_MAX}, &ahead.skipped);
     if (ahead.count > 0)
         request_all(s, txn, ahead);
 }
@@ -200,8 +190,8 @@ uint64_t prefetch_window(struct prefetch *p, uint64_t data, uint64_t first, uint
 {
     uint64_t requested;
     const struct reach max = {.window = limit < WINDOW_MAX ? limit : WINDOW_MAX};
-    return advance(p, (struct position){data, first}, (struct position){data, last}, max,
-                   &requested);
+    return advance(p, (struct chunk_position){data, first}, (struct chunk_position){data, last},
+                   max, &requested);
 }
 
 void prefetch_read(const struct store *s, MDB_txn *txn, uint64_t data, uint64_t first,

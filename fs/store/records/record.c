@@ -79,6 +79,7 @@ static int decode(const struct store *s, enum db db, MDB_val key, MDB_val stored
     if (!tree_is_latest(overlay_base(s, &unused), db, stored, stored.mv_data))
         return damage_note(s, db, key);
     *r = (struct record){.size = stored.mv_size - CHECK_SIZE, .bytes = stored.mv_data};
+    r->slot = record_slot(db, r->bytes);
     r->term = record_term(db, key, record_val(r->bytes, r->size));
     if (record_key_read_u64(r->bytes + r->size) == check_of(r->term))
         return 0;

@@ -40,6 +40,7 @@ struct record {
     struct term term;
     const uint8_t *bytes; /* a view of the value; with a body, of the prefix and the tail */
     struct body body;
+    uint64_t slot; /* that wrote a chunk; 0 for other records */
 };
 
 /* A place among the records of a database. */
@@ -87,6 +88,19 @@ static inline uint64_t record_key_read_u64(const void *bytes)
     for (int i = 0; i < 8; i++)
         value = value << 8 | b[i];
     return value;
+}
+
+/* @key has CHUNK_KEY_SIZE bytes. */
+static inline struct chunk_position record_key_read_position(MDB_val key)
+{
+    const uint8_t *bytes = key.mv_data;
+    return (struct chunk_position){record_key_read_u64(bytes), record_key_read_u64(bytes + 8)};
+}
+
+/* The field `slot` of a record whose value begins with @prefix. */
+static inline uint64_t record_slot(enum db db, const uint8_t *prefix)
+{
+    return db == DB_CHUNKS ? record_key_read_u64(prefix + CHUNK_HASH_SIZE) : 0;
 }
 
 /* 0, -ENOENT, -errno. @txn: the batch's, or a reader's. */

@@ -7,6 +7,7 @@
 #include "fs/store/lmdb/page.h"
 #include "fs/store/lmdb/pages.h"
 #include "fs/store/records/chunk_reference.h"
+#include "fs/store/records/chunk_stub.h"
 #include "fs/store/records/damage.h"
 #include "fs/store/records/head.h"
 #include "fs/store/records/journal.h"
@@ -86,6 +87,23 @@ static void account(struct store *s, enum db db, MDB_val key, const struct term 
         s->meta.keys -= key_term(db, key);
     journal_add(s->journal, db, key, old ? old->half[JOURNAL_HALF] : 0,
                 new ? new->half[JOURNAL_HALF] : 0);
+}
+
+/* As account(), for a record that can contain file data. */
+static void account_record(struct store *s, enum db db, MDB_val key, const struct record *old,
+                           const struct record *new)
+{
+    account(s, db, key, old ? &old->term : NULL, new ? &new->term : NULL);
+    struct light_sum *light = &s->meta.light;
+    if (db != DB_CHUNKS || key.mv_size != CHUNK_KEY_SIZE ||
+        !chunk_position_is_before(record_key_read_position(key), light->next))
+        return;
+    if (old && new &&is_same_term(old->term, new->term))
+        return; /* in a repair, @old has only its hash */
+    if (old)
+        term_subtract(light->difference, chunk_stub_difference(key, old));
+    if (new)
+        term_add(light->difference, chunk_stub_difference(key, new));
 }
 
 /* ---- changes ---- */
@@ -173,13 +191,15 @@ int record_store(struct store *s, enum db db, MDB_val key, const struct record *
 {
     uint8_t key_bytes[KEY_SIZE_MAX];
     key = copy_key(key, key_bytes);
-    struct record new = {.size = record_prefix_size(db) + value->rest.mv_size};
+    struct record new = {.size = record_prefix_size(db) + value->rest.mv_size,
+                         .slot = record_slot(db, value->prefix)};
+    ASSERT(db != DB_CHUNKS || !s->is_light || new.size == CHUNK_STUB_SIZE);
     const void *hashed = db == DB_CHUNKS ? value->prefix : value->rest.mv_data;
     new.term = record_term(db, key, record_val(hashed, new.size));
     int rc = record_needs_body(s, db, new.size) ? store_with_body(s, db, key, old, value, &new)
                                                 : store_whole(s, db, key, old, value, &new);
     if (rc == 0)
-        account(s, db, key, old ? &old->term : NULL, &new.term);
+        account_record(s, db, key, old, &new);
     return rc;
 }
 
@@ -188,6 +208,7 @@ int record_share(struct store *s, MDB_val key, const struct record *old, const u
 {
     ASSERT(source->body.number && !s->over);
     struct record new = *source;
+    new.slot = record_slot(DB_CHUNKS, prefix);
     new.term = record_term(DB_CHUNKS, key, record_val(prefix, new.size));
     uint8_t head[HEAD_SIZE_MAX];
     size_t size = head_encode(DB_CHUNKS, key, &new, prefix, source->bytes + CHUNK_HEAD_SIZE, head);
@@ -197,7 +218,7 @@ int record_share(struct store *s, MDB_val key, const struct record *old, const u
     if (rc == 0)
         rc = put_head(s, DB_CHUNKS, key, old, record_val(head, size), false);
     if (rc == 0)
-        account(s, DB_CHUNKS, key, old ? &old->term : NULL, &new.term);
+        account_record(s, DB_CHUNKS, key, old, &new);
     return rc;
 }
 
@@ -217,6 +238,7 @@ static int store_value(struct store *s, enum db db, MDB_val key, const struct re
 int record_insert(struct store *s, enum db db, MDB_val key, MDB_val value)
 {
     ASSERT(!record_needs_body(s, db, value.mv_size));
+    ASSERT(db != DB_CHUNKS || value.mv_size == CHUNK_REFERENCE_SIZE);
     struct term term = record_term(db, key, value);
     int rc = put(s, db, key, value, term, MDB_NOOVERWRITE);
     if (rc)
@@ -237,7 +259,7 @@ int record_put(struct store *s, enum db db, MDB_val key, MDB_val value)
 int record_replace(struct store *s, enum db db, MDB_val key, MDB_val value, bool is_last,
                    struct term *stored, bool was_stored)
 {
-    ASSERT(!record_needs_body(s, db, value.mv_size));
+    ASSERT(db != DB_CHUNKS && !record_needs_body(s, db, value.mv_size));
     struct term term = record_term(db, key, value);
     int rc = put(s, db, key, value, term, is_last ? MDB_APPEND : 0);
     if (rc)
@@ -249,6 +271,7 @@ int record_replace(struct store *s, enum db db, MDB_val key, MDB_val value, bool
 
 int record_remove(struct store *s, enum db db, MDB_val key, MDB_val value)
 {
+    ASSERT(db != DB_CHUNKS);
     struct record old = {.size = value.mv_size, .term = record_term(db, key, value)};
     int rc = record_needs_body(s, db, old.size) ? record_peek(s, s->txn, db, key, &old) : 0;
     if (rc)
@@ -265,7 +288,7 @@ int record_remove_at(struct store *s, enum db db, struct record_cursor *c, MDB_v
     int rc = c && !s->over ? tree_cursor_del(s, c->own, key) : raw_remove(s, db, &key);
     if (rc)
         return rc == MDB_NOTFOUND ? -EIO : store_errno(rc);
-    account(s, db, key, &old->term, NULL);
+    account_record(s, db, key, old, NULL);
     return release(s, old);
 }
 

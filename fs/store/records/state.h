@@ -73,6 +73,7 @@ struct exports {
 struct store {
     char *state_dir;
     char name[32]; /* of the environment's directory in state_dir */
+    bool is_light; /* it stores stubs (chunk_stub.h); false with `over` or `past` */
     /* The store thread, and any thread that holds `swap`: another environment takes the place of
      * this one only where that lock is held alone (fs/store/maintenance/import.c). */
     MDB_env *env;

@@ -367,8 +367,8 @@ void sums_load(struct store *s)
 bool sums_are_kept(const struct store *s)
 {
     struct store_damage damage;
-    return !s->over && s->membership.level >= LEVEL_FIFTH && !atomic_load(&s->is_refused) &&
-           (s->journal->is_valid || !store_damage(s, &damage));
+    return !s->over && !s->is_light && s->membership.level >= LEVEL_FIFTH &&
+           !atomic_load(&s->is_refused) && (s->journal->is_valid || !store_damage(s, &damage));
 }
 
 bool sums_are_behind(const struct store *s)

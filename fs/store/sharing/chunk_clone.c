@@ -66,7 +66,7 @@ static int share_live(struct store *s, const struct stored *chunk, struct chunk_
     MDB_val key = record_val(chunk->key, CHUNK_KEY_SIZE);
     uint8_t value[CHUNK_REFERENCE_SIZE];
     *ref = (struct chunk_reference){SHARED_FROM_LIVE | versions_take_chunk_number(s), chunk->size};
-    chunk_reference_encode(*ref, record_key_read_u64(chunk->record.bytes + CHUNK_HASH_SIZE), value);
+    chunk_reference_encode(*ref, chunk->record.slot, value);
     int rc = versions_copy_chunk(s, key, &chunk->record, ref->number);
     if (rc == 0)
         rc = record_put(s, DB_CHUNKS, key, record_val(value, sizeof value));
@@ -113,15 +113,13 @@ static int cut_target(struct store *s, const struct chunk_clone *c, size_t start
 
 static int clone_bytes(struct store *s, const struct chunk_clone *c, uint64_t *blocks)
 {
-    uint8_t bytes[SPACE_FIRST_CLONE];
-    struct chunk_view view;
-    int rc = chunk_read(c->source.store, s->txn, c->source.data, c->source.index, &view);
+    uint8_t bytes[CHUNK_SIZE];
+    size_t size;
+    int rc = chunk_read_for_copy(s, c->source, bytes, &size);
     if (rc)
         return rc;
-    ASSERT(view.size <= sizeof bytes);
-    chunk_view_copy(&view, view.size, bytes);
-    rc = cut_target(s, c, view.size, blocks);
-    return rc ? rc : chunk_write(s, c->data, c->index * CHUNK_SIZE, bytes, view.size, blocks);
+    rc = cut_target(s, c, size, blocks);
+    return rc ? rc : chunk_write(s, c->data, c->index * CHUNK_SIZE, bytes, size, blocks);
 }
 
 int chunk_clone(struct store *s, const struct chunk_clone *c, uint64_t *blocks)

@@ -133,7 +133,7 @@ static int checked_read(struct range range)
     int rc = range.snapshot ? store_snapshot_by_slot(light.reader, range.snapshot, &snapshot) : 0;
     if (rc == 0 && range.snapshot)
         r = reference = store_snapshot_view(light.reader, &snapshot, &view);
-    cr_assert(store_is_light(r) && !store_is_light(newest.reader));
+    cr_assert(store_has_cache(r) && !store_has_cache(newest.reader));
     if (rc == 0 &&
         (rc = store_read_cached(r, range.ino, range.offset, range.size, &got)) != -EREMOTE)
         compare(reference, range, rc, &got);

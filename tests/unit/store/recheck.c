@@ -47,7 +47,8 @@ Test(recheck, an_unchecked_open_leaves_a_corrupt_page_to_the_recheck)
     f.reader = NULL;
     store_close(f.store);
     cr_assert_eq(store_open(f.dir, &f.store, error, sizeof error), -EBADMSG);
-    cr_assert_eq(store_open_unchecked(f.dir, &f.store, error, sizeof error), 0, "%s", error);
+    cr_assert_eq(store_open_with(f.dir, STORE_UNCHECKED, &f.store, error, sizeof error), 0, "%s",
+                 error);
     cr_expect_eq(store_recheck(f.store, &is_cancelled, &found), -EBADMSG);
 }
 
