@@ -111,6 +111,7 @@ struct peer_status {
     bool disk_short;   /* so short of them that it takes no part */
     bool is_damaged;   /* its store has a corrupt record; from LEVEL_EIGHTH on */
     bool mount_fails;  /* calls on its mount fail or wait; from LEVEL_TWELFTH on */
+    uint64_t light_digest[2]; /* at digest_slot; zero: not known; from LEVEL_BEGUN on */
 };
 
 /* node/members/levels.h */

@@ -254,6 +254,8 @@ static const struct field status[] = {
     {BOOL, AT(status.disk_short)},
     {BOOL, AT(status.is_damaged), .level = LEVEL_EIGHTH},
     {BOOL, AT(status.mount_fails), .level = LEVEL_TWELFTH},
+    {U64, AT(status.light_digest[0]), .level = LEVEL_BEGUN},
+    {U64, AT(status.light_digest[1]), .level = LEVEL_BEGUN},
 };
 
 static const struct field alive[] = {

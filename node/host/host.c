@@ -230,6 +230,7 @@ void host_send_status(struct host *h)
                                         .is_damaged = is_damaged,
                                         .digest_slot = h->digest_slot,
                                         .digest = {h->digest[0], h->digest[1]},
+                                        .light_digest = {h->light_digest[0], h->light_digest[1]},
                                         .verify_nonce = h->digest_nonce,
                                         .mounted = h->mount.frontend != NULL,
                                         .mount_fails = h->mount.is_failing,

@@ -131,6 +131,7 @@ struct host {
     struct room room;
     struct mount mount;
     uint64_t digest_slot, digest[2], digest_nonce; /* the latest local digest, sent to the peers */
+    uint64_t light_digest[2];                      /* of the same slot; zero: not known */
 
     bool is_asking_back; /* the log is lost, and no member has accepted the rejoin yet */
     bool is_quarantined; /* an empty placeholder has replaced a damaged store */

@@ -6,6 +6,7 @@
 #include <sys/random.h>
 
 #include "base/clock.h"
+#include "base/level.h"
 #include "base/log.h"
 #include "node/host/room.h"
 #include "node/host/roster.h"
@@ -43,6 +44,15 @@ static bool has_answered(const struct digests *d, uint32_t seat)
     return node != 0 && d->verification.answered[seat] == node;
 }
 
+static void pack_light_digest(struct buffer *b, const struct digests *d, uint32_t seat)
+{
+    const uint64_t *digest = d->verification.light_digests[seat];
+    if (has_answered(d, seat) && (digest[0] || digest[1]))
+        pack_key_digest(b, "light_digest", digest);
+    else
+        pack_key_text(b, "light_digest", NULL);
+}
+
 static void end_verification(struct digests *d)
 {
     const struct host *h = d->host;
@@ -62,12 +72,15 @@ static void end_verification(struct digests *d)
     pack_text(&b, "members");
     pack_array(&b, (uint32_t)__builtin_popcount(roster_data(h)));
     EACH_DATA_SEAT (h, i) {
-        pack_map(&b, 2);
+        bool has_light_digest = h->membership.level >= LEVEL_BEGUN;
+        pack_map(&b, 2 + (uint32_t)has_light_digest);
         pack_key_text(&b, "name", h->membership.members[i].name);
         if (has_answered(d, i))
             pack_key_digest(&b, "digest", v->digests[i]);
         else
             pack_key_text(&b, "digest", NULL);
+        if (has_light_digest)
+            pack_light_digest(&b, d, i);
     }
     admin_reply(v->request, &b);
     buffer_deinit(&b);
@@ -75,7 +88,7 @@ static void end_verification(struct digests *d)
 }
 
 static void verification_note(struct digests *d, uint32_t seat, uint64_t nonce, uint64_t slot,
-                              const uint64_t digest[2])
+                              const uint64_t digest[2], const uint64_t light_digest[2])
 {
     const struct host *h = d->host;
     struct verification *v = &d->verification;
@@ -84,6 +97,7 @@ static void verification_note(struct digests *d, uint32_t seat, uint64_t nonce, 
     v->slot = slot;
     v->answered[seat] = h->membership.members[seat].node;
     memcpy(v->digests[seat], digest, sizeof v->digests[seat]);
+    memcpy(v->light_digests[seat], light_digest, sizeof v->light_digests[seat]);
     EACH_DATA_SEAT (h, i)
         if (!has_answered(d, i))
             return;
@@ -184,6 +198,7 @@ void digests_on_change(struct digests *d, const struct fs_change *change)
     t->point = (struct digest_point){.slot = change->slot,
                                      .nonce = change->nonce,
                                      .digest = {change->digest[0], change->digest[1]}};
+    memcpy(t->point.light_digest, change->light_digest, sizeof t->point.light_digest);
     if (queue_push(&d->taken, &t->item, 0) < 0)
         free(t);
 }
@@ -196,8 +211,9 @@ static void take(struct digests *d, const struct digest_point *point)
     h->digest_slot = point->slot;
     h->digest_nonce = point->nonce;
     memcpy(h->digest, point->digest, sizeof h->digest);
+    memcpy(h->light_digest, point->light_digest, sizeof h->light_digest);
     host_send_status(h);
-    verification_note(d, h->self, point->nonce, point->slot, point->digest);
+    verification_note(d, h->self, point->nonce, point->slot, point->digest, point->light_digest);
     EACH_DATA_SEAT (h, i)
         if (h->peers[i].told_ns)
             compare(d, i, &h->peers[i].status);
@@ -217,7 +233,8 @@ void digests_drain(struct digests *d)
 void digests_on_status(struct digests *d, uint32_t seat, const struct peer_status *status)
 {
     compare(d, seat, status);
-    verification_note(d, seat, status->verify_nonce, status->digest_slot, status->digest);
+    verification_note(d, seat, status->verify_nonce, status->digest_slot, status->digest,
+                      status->light_digest);
 }
 
 void digests_tick(void *digests)

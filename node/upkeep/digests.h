@@ -11,7 +11,7 @@ enum { DIGESTS_KEPT = 64 };
 
 struct digest_point {
     uint64_t slot, nonce;
-    uint64_t digest[2];
+    uint64_t digest[2], light_digest[2];
 };
 
 /* A `paxfs verify` in progress. */
@@ -19,7 +19,7 @@ struct verification {
     struct admin_request *request; /* NULL: none */
     uint64_t nonce, deadline_ns, slot;
     uint64_t answered[MEMBERS_MAX]; /* by member index: the node that replied; 0: none */
-    uint64_t digests[MEMBERS_MAX][2];
+    uint64_t digests[MEMBERS_MAX][2], light_digests[MEMBERS_MAX][2];
 };
 
 struct digests {
