@@ -18,6 +18,7 @@
 #include "fs/writebehind/write_buffer.h"
 #include "tests/support/fs_history.h"
 #include "tests/support/model/fs_model.h"
+#include "tests/support/model/light_twin.h"
 #include "tests/support/store_ops.h"
 
 enum { STEPS = 4000, HOST = 1, DIRS = 4 };
@@ -210,6 +211,7 @@ Test(fs_ahead, matches_synchronous_execution)
     seed = given ? strtoull(given, NULL, 0) : clock_wall_ns();
     fprintf(stderr, "fs_ahead seed=0x%" PRIx64 "\n", seed);
     store_fixture_init_cluster(&f, 1);
+    light_twin_attach(&f, seed);
     store_fixture_raise(&f, LEVEL_FOURTH + (uint32_t)(seed % 3));
     m = model_new();
     model_raise_level(m);
@@ -237,6 +239,7 @@ Test(fs_ahead, matches_synchronous_execution)
     cr_expect_gt(buffered_count, STEPS / 40, REPLAY, seed);
     close_buffer();
     close(memory);
+    light_twin_detach();
     model_free(m);
     store_fixture_deinit(&f);
 }

@@ -17,6 +17,7 @@
 #include "fs/store/records/state.h"
 #include "tests/support/fs_history.h"
 #include "tests/support/model/fs_model.h"
+#include "tests/support/model/light_twin.h"
 #include "tests/support/store_copy.h"
 #include "tests/support/store_ops.h"
 
@@ -504,7 +505,9 @@ static struct store_digest run_first(uint64_t from_seed, uint32_t at_level)
         prng_below(&history.prng, 3) ? 1 + prng_below(&history.prng, 6) : SLOT_DELETIONS_MAX;
     init_bare(&f);
     struct model *m = model_new();
+    light_twin_attach(&f, from_seed);
     run_history(&f, m, &history);
+    light_twin_detach();
     struct store_digest digest = store_fixture_digest(&f);
     model_free(m);
     store_fixture_deinit(&f);

@@ -30,6 +30,7 @@
 #include "fs/store/maintenance/quota_recount.h"
 #include "fs/store/read/quota_query.h"
 #include "fs/writebehind/write_buffer.h"
+#include "tests/support/model/light_twin.h"
 #include "tests/support/store_ops.h"
 
 enum { HISTORIES = 10, STEPS = 1000, NAMES = 5, NODES_MAX = 2 * STEPS, SIZE_LIMIT = 150000 };
@@ -449,6 +450,8 @@ static void record(void *context, uint64_t slot, const struct command *command)
 static void set_up(struct store_fixture *fixture, uint64_t deletions_max)
 {
     store_fixture_init_cluster(fixture, FIXTURE_HOSTS);
+    if (fixture == &f)
+        light_twin_attach(&f, seed);
     for (uint64_t node = FIXTURE_HOSTS; node > 0; node--)
         store_fixture_as(fixture, node);
     store_fixture_raise(fixture, seed / 2 % 2 ? LEVEL_EIGHTH : LEVEL_SIXTH);
@@ -510,6 +513,7 @@ static void run_history(void)
         write_buffer_close(hosts[node].buffer);
         close(hosts[node].memory);
     }
+    light_twin_detach();
     replay(deletions_max);
     store_fixture_deinit(&f);
 }
@@ -528,5 +532,6 @@ Test(quotas, are_exact_in_random_histories)
             ", EXDEV %" PRIu64 ", scan steps %" PRIu64 "\n",
             totals.buffered, totals.refused, totals.recalled, totals.crossed, totals.scanned);
     if (count >= HISTORIES)
-        cr_expect(totals.buffered && totals.refused && totals.crossed && totals.scanned);
+        cr_expect(totals.buffered && totals.refused && totals.crossed && totals.scanned &&
+                  light_twin_count(TWIN_EDQUOT));
 }

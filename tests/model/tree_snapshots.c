@@ -19,6 +19,7 @@
 #include "fs/store/sharing/restore_reserve.h"
 #include "fs/store/versions.h"
 #include "tests/support/model/follower.h"
+#include "tests/support/model/light_twin.h"
 #include "tests/support/model/tree_image.h"
 #include "tests/support/tree_snapshot_history.h"
 
@@ -636,10 +637,12 @@ static void check_nothing_remains(void)
 }
 
 /* The seed also selects the feature level at which the cluster starts. Except with the first
- * seeds, the cluster is upgraded to shared chunks while it has snapshots. */
+ * seeds, the cluster is upgraded to shared chunks while it has snapshots, and later to the newest
+ * feature level. */
 static void run_history(uint64_t from)
 {
     seed = from;
+    setenv("PAXFS_UNFINISHED", "1", 1);
     fprintf(stderr, "tree_snapshots seed=0x%" PRIx64 "\n", seed);
     memset(&model, 0, sizeof model);
     tree_snapshot_history_init(&h, seed);
@@ -647,6 +650,7 @@ static void run_history(uint64_t from)
     store_fixture_begin_members(&f, FIXTURE_HOSTS);
     store_fixture_limit(&f, below(4) ? 2 + below(5) : SLOT_DELETIONS_MAX);
     follower_init(&follower, &f, ~seed, reached.follower);
+    light_twin_attach(&f, seed);
     for (uint64_t node = 1; node <= FIXTURE_HOSTS; node++)
         (void)submit(node, (struct fs_command){.op = FS_SESSION_OPEN, .nonce = 1});
     raise_level(LEVEL_FIRST + (uint32_t)(seed % LEVEL_SIXTH));
@@ -656,14 +660,17 @@ static void run_history(uint64_t from)
     for (int i = 0; i < STEPS; i++) {
         if (i == STEPS / 4 && seed >= LEVEL_SIXTH)
             raise_level(LEVEL_EIGHTH);
+        if (i == 3 * STEPS / 4 && seed >= LEVEL_BEGUN)
+            raise_level(LEVEL_BEGUN);
         step(i);
     }
     reached.saved_chunks += f.store->snapshots->totals.last_saved_chunk;
     check_replicas();
-    run_fsck(&f);
+    light_twin_check();
     delete_as_predicted(UINT64_MAX);
     check_nothing_remains();
     check_replicas();
+    light_twin_detach();
     follower_deinit(&follower);
     store_fixture_deinit(&f);
 }
@@ -708,6 +715,8 @@ Test(tree_snapshots, fixed_histories_with_shared_chunks)
     EXPECT_REACHED(refused, 30);
     for (int event = 0; event < FOLLOWER_EVENTS; event++)
         EXPECT_REACHED(follower[event], 1);
+    for (enum twin_case c = 0; c < TWIN_CASES; c++) /* tests/model/quotas.c reaches EDQUOT */
+        cr_expect(c == TWIN_EDQUOT || light_twin_count(c) > 0, "the light twin lacks case %d", c);
 }
 
 Test(tree_snapshots, random_histories)

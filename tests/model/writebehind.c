@@ -447,13 +447,16 @@ Test(rule, after_an_election_a_silent_host_has_time_to_resend)
 
 static struct sim_call *fetching_change(void)
 {
-    sim_make_light();
+    sim_init_with(0, STORE_LIGHT);
+    claim();
+    sim_call(SIM_APPEND, 1); /* evicts the chunk of the first file */
+    sim_settle();
     struct sim_call *c = call(SIM_APPEND);
     cr_assert(c->is_fetching && sim.sent_count == 0);
     return c;
 }
 
-Test(rule, a_change_of_an_uncached_chunk_is_buffered_after_its_fetch)
+Test(light, a_change_of_an_uncached_chunk_is_buffered_after_its_fetch)
 {
     struct sim_call *c = fetching_change();
     sim_end_fetch(c, SIM_FETCH_CACHED);
@@ -462,7 +465,7 @@ Test(rule, a_change_of_an_uncached_chunk_is_buffered_after_its_fetch)
     cr_expect(c->generation != 0 && sim.seen.fetches == 1);
 }
 
-Test(rule, a_change_is_synchronous_after_a_failed_fetch)
+Test(light, a_change_is_synchronous_after_a_failed_fetch)
 {
     struct sim_call *c = fetching_change();
     sim_end_fetch(c, SIM_FETCH_FAILED);
@@ -470,7 +473,7 @@ Test(rule, a_change_is_synchronous_after_a_failed_fetch)
     cr_expect(c->generation == 0 && sim.seen.fetches == 1);
 }
 
-Test(rule, a_change_is_synchronous_after_a_third_miss)
+Test(light, a_change_is_synchronous_after_a_third_miss)
 {
     struct sim_call *c = fetching_change();
     sim_end_fetch(c, SIM_FETCH_EVICTED);
@@ -479,7 +482,7 @@ Test(rule, a_change_is_synchronous_after_a_third_miss)
     cr_expect(c->generation == 0 && sim.seen.fetches == 2);
 }
 
-Test(rule, a_change_that_is_cancelled_during_its_fetch_has_no_effect)
+Test(light, a_change_that_is_cancelled_during_its_fetch_has_no_effect)
 {
     struct sim_call *c = fetching_change();
     sim_cancel(c);
@@ -598,9 +601,7 @@ static void run(uint64_t seed, bool forgets, bool is_light)
 {
     void (*const steps[])(void) = {step_callers, step_other_host, step_daemon};
     prng = (struct prng){seed};
-    sim_init(seed);
-    if (is_light)
-        sim_make_light();
+    sim_init_with(seed, is_light ? STORE_LIGHT : 0);
     for (int i = 0; i < STEPS; i++) {
         for (size_t k = 0; k < ARRAY_COUNT(steps) && !sim.is_dead; k++)
             steps[k]();

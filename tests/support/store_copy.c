@@ -79,6 +79,19 @@ int store_copy_install(const struct store_copy *c, struct store *to)
     return rc ? rc : store_import_install(to, i, NULL, NULL);
 }
 
+void store_copy_compact(struct store *s)
+{
+    struct store_copy copy = store_copy_of(s);
+    struct store_import *import;
+    bool is_final;
+    ASSERT(store_import_begin(s, &import) == 0);
+    ASSERT(store_import_write(import, copy.bytes, copy.size) == 0);
+    ASSERT(store_import_finish_copy(import) == 0 && store_import_hold(import) == 0);
+    ASSERT(store_import_exchange(import, &is_final) == 0);
+    store_import_end(import);
+    store_copy_free(&copy);
+}
+
 void store_fixture_install(struct store_fixture *to, struct store_fixture *from)
 {
     struct store_copy c = store_copy_of(from->store);

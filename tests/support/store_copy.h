@@ -19,6 +19,8 @@ void store_copy_free(struct store_copy *c);
 int store_copy_install(const struct store_copy *c, struct store *to);
 /* Receive and finish; *@out is then to be installed. */
 int store_copy_receive(const struct store_copy *c, struct store *to, struct store_import **out);
+/* Replaces @s by its own export. */
+void store_copy_compact(struct store *s);
 /* @to, a fixture, becomes as @from is. */
 void store_fixture_install(struct store_fixture *to, struct store_fixture *from);
 

@@ -95,7 +95,12 @@ void store_fixture_begin_members(struct store_fixture *f, uint32_t count)
 
 void store_fixture_init_cluster(struct store_fixture *f, uint32_t count)
 {
-    store_fixture_init_blank(f);
+    store_fixture_init_cluster_with(f, count, 0);
+}
+
+void store_fixture_init_cluster_with(struct store_fixture *f, uint32_t count, unsigned flags)
+{
+    store_fixture_init_with(f, flags);
     store_fixture_begin_members(f, count);
     store_fixture_session(f, 1, 1);
 }
@@ -137,6 +142,15 @@ void store_fixture_commit(struct store_fixture *f)
     int rc = store_commit(f->store);
     ASSERT(rc == 0);
     f->in_batch = false;
+    if (f->on_commit)
+        f->on_commit();
+}
+
+void store_fixture_abort(struct store_fixture *f)
+{
+    store_abort(f->store);
+    f->in_batch = false;
+    f->slot = store_applied(f->store);
 }
 
 static void on_change(void *context, const struct fs_change *change)
@@ -162,6 +176,8 @@ struct store_applied store_fixture_apply_bytes(struct store_fixture *f,
     uint64_t time_ns = store_fixture_time(f->slot) + f->slot * f->pause_ns;
     int rc = store_apply(f->store, f->slot, time_ns, command, &applied, on_change, f);
     ASSERT(rc == 0);
+    if (f->on_slot)
+        f->on_slot(command, &applied);
     if (alone)
         store_fixture_commit(f);
     if (alone && f->on_applied)

@@ -28,12 +28,16 @@ struct store_fixture {
     /* Told each slot once it is committed, if not in a batch; NULL: nobody is. */
     void (*on_applied)(void *context, uint64_t slot, const struct command *command);
     void *on_applied_context;
+    /* Called after each slot, in its batch, and after each commit. Both may be NULL. */
+    void (*on_slot)(const struct command *command, const struct store_applied *applied);
+    void (*on_commit)(void);
 };
 
 /* A new store in a new directory; node 1 has opened a session in slot 1. */
 void store_fixture_init(struct store_fixture *f);
 /* ... that began with these members, nodes 1..@count. */
 void store_fixture_init_cluster(struct store_fixture *f, uint32_t count);
+void store_fixture_init_cluster_with(struct store_fixture *f, uint32_t count, unsigned flags);
 /* One at slot 0: without a session, and members. */
 void store_fixture_init_blank(struct store_fixture *f);
 /* The same, with enum store_flags. */
@@ -47,6 +51,7 @@ void store_fixture_checkpoint(struct store_fixture *f);
 
 void store_fixture_begin(struct store_fixture *f);
 void store_fixture_commit(struct store_fixture *f);
+void store_fixture_abort(struct store_fixture *f);
 
 /* From now on one slot deletes so few records. */
 void store_fixture_limit(struct store_fixture *f, uint64_t deletions_max);

@@ -100,6 +100,8 @@ extern struct sim sim;
 
 void sim_check(bool condition, const char *what);
 
+/* With STORE_LIGHT in @store_flags, the host is a light member with a cache of one chunk. */
+void sim_init_with(uint64_t seed, unsigned store_flags);
 void sim_init(uint64_t seed);
 /* Runs without faults until nothing is left to do, checks that every call has ended, and frees the
  * simulation. */
@@ -109,7 +111,7 @@ void sim_settle(void);
 
 /* ---- the log (writebehind_sim_log.c) ---- */
 
-void sim_log_init(void);
+void sim_log_init(unsigned store_flags);
 /* Proposes sent[@index] in the next slot. @keeps: it may be proposed again. */
 void sim_propose(uint32_t index, bool keeps);
 /* The other host proposes a command in the next slot. */
@@ -139,8 +141,6 @@ enum sim_restart {
 void sim_host_init(void);
 void sim_host_deinit(void);
 void sim_restart(enum sim_restart how);
-/* The host becomes a light member with an empty cache of one chunk. */
-void sim_make_light(void);
 /* One turn of the loop: submitted commands go to `sent`. */
 void sim_loop(void);
 void sim_tick(uint64_t ns);

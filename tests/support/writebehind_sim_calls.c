@@ -172,6 +172,23 @@ static uint64_t id_before(struct store_reader *reader, const struct sim_call *c,
     return id_in(&(struct fs_command){.data = iov[0].iov_base});
 }
 
+/* The same on a light member. Returns false if the reference has overwritten the missing chunk. */
+static bool cached_id_before(struct store_reader *reader, uint64_t ino, uint64_t size, uint64_t *id)
+{
+    struct cached_read got;
+    int rc = store_read_cached(reader, ino, size - 8, 8, &got);
+    if (rc == -EREMOTE) {
+        fetched_span_enter(fetched_span_read(&sim.reference, got.spans.missing), sim.cache);
+        rc = store_read_cached(reader, ino, size - 8, 8, &got);
+    }
+    if (rc == -EREMOTE)
+        return false;
+    sim_check(rc == 0 && got.size == 8, "a read through the cache fails");
+    *id = id_in(&(struct fs_command){.data = got.bytes});
+    free(got.bytes);
+    return true;
+}
+
 static void check_read(const struct sim_call *c, uint64_t size, uint64_t id)
 {
     const struct sim_call *writer = &sim.calls[id];
@@ -188,7 +205,9 @@ static void read_from(struct sim_call *c, struct look *look)
     struct claimed by;
     int rc = store_getattr(look->both, set.inos[0], &attr);
     ASSERT(rc == 0);
-    uint64_t id = id_before(look->both, c, attr.size);
+    uint64_t id = sim.cache ? 0 : id_before(look->both, c, attr.size);
+    if (sim.cache && attr.size > 0 && !cached_id_before(look->both, attr.ino, attr.size, &id))
+        return;
     if (reads_is_claimed(sim_reads(), look->both, &set, &by) ||
         reads_verdict(sim_reads(), look->store, &set) != PENDING_CLEAR)
         return;
@@ -239,7 +258,7 @@ void sim_end_fetch(struct sim_call *c, enum sim_fetch result)
     if (!c->is_fetching)
         return;
     if (result == SIM_FETCH_CACHED)
-        fetched_span_enter(fetched_span_read(&sim.own, c->request.fetch.span), sim.cache);
+        fetched_span_enter(fetched_span_read(&sim.reference, c->request.fetch.span), sim.cache);
     c->is_fetching = false;
     c->request.fetch.error = result == SIM_FETCH_FAILED ? -EIO : 0;
     writebehind_on_fetched(sim.writebehind, &c->request);

@@ -256,7 +256,7 @@ static const struct command *passed_command(void *context, uint64_t slot)
     return &command;
 }
 
-void sim_make_light(void)
+static void open_cache(void)
 {
     int rc = store_open_cache(sim.own.store, sim.node, CHUNK_SIZE, &sim.cache);
     ASSERT(rc == 0);
@@ -271,8 +271,8 @@ static void start(bool keeps_mount, bool keeps_session)
                                             .record_loss = sim_calls_on_loss,
                                             .on_stopped = ignore,
                                             .fetch = sim_calls_on_fetch};
-    if (sim.cache)
-        sim_make_light();
+    if (sim.own.flags & STORE_LIGHT)
+        open_cache();
     pthread_mutex_lock(&turn);
     announced = sim.own.slot;
     pending = pending_new();
@@ -352,11 +352,16 @@ void sim_host_deinit(void)
 
 void sim_init(uint64_t seed)
 {
+    sim_init_with(seed, 0);
+}
+
+void sim_init_with(uint64_t seed, unsigned store_flags)
+{
     memset(&sim, 0, sizeof sim);
     sim.seed = seed;
     sim.now_ns = 1000 * NS_PER_S;
     sim.first_open = 1;
-    sim_log_init();
+    sim_log_init(store_flags);
     sim_host_init();
     sim_settle();
 }

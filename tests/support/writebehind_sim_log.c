@@ -25,9 +25,9 @@ void sim_check(bool condition, const char *what)
     abort();
 }
 
-static void begin_store(struct store_fixture *f)
+static void begin_store(struct store_fixture *f, unsigned flags)
 {
-    store_fixture_init_cluster(f, 2);
+    store_fixture_init_cluster_with(f, 2, flags);
     store_fixture_as(f, SIM_OTHER);
     store_fixture_raise(f, sim.seed % 4 == 3 ? LEVEL_FOURTH : LEVEL_FIFTH);
     for (int i = 0; i < SIM_DIRS; i++) {
@@ -37,10 +37,10 @@ static void begin_store(struct store_fixture *f)
     store_fixture_checkpoint(f);
 }
 
-void sim_log_init(void)
+void sim_log_init(unsigned store_flags)
 {
-    begin_store(&sim.own);
-    begin_store(&sim.reference);
+    begin_store(&sim.own, store_flags);
+    begin_store(&sim.reference, 0);
     sim.decided = sim.proposed = sim.reference.slot;
     sim.other_sequence = sim.reference.sequence;
     sim.ballot = (struct ballot){1, SIM_OTHER};

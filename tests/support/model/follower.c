@@ -57,19 +57,6 @@ static bool happens(struct follower *f, enum follower_event event, uint64_t one_
     return is_now;
 }
 
-static void compact(struct store *s)
-{
-    struct store_copy copy = store_copy_of(s);
-    struct store_import *import;
-    bool is_final;
-    ASSERT(store_import_begin(s, &import) == 0);
-    ASSERT(store_import_write(import, copy.bytes, copy.size) == 0);
-    ASSERT(store_import_finish_copy(import) == 0 && store_import_hold(import) == 0);
-    ASSERT(store_import_exchange(import, &is_final) == 0);
-    store_import_end(import);
-    store_copy_free(&copy);
-}
-
 static void transfer(struct follower *f)
 {
     static struct store_diff diff;
@@ -98,9 +85,7 @@ static bool apply_batch(struct follower *f)
                   same_attr(o.attr, s->outcome.attr);
     }
     if (is_same && happens(f, FOLLOWER_ABORT, 8)) {
-        store_abort(r->store);
-        r->in_batch = false;
-        r->slot = store_applied(r->store);
+        store_fixture_abort(r);
     } else {
         store_fixture_commit(r);
     }
@@ -124,7 +109,7 @@ uint64_t follower_catch_up(struct follower *f)
         if (!apply_batch(f))
             break;
         if (happens(f, FOLLOWER_COMPACTION, 40))
-            compact(r->store);
+            store_copy_compact(r->store);
         if (happens(f, FOLLOWER_RESTART, 30))
             store_fixture_reopen(r);
     }

@@ -1,8 +1,8 @@
 /* The store of a light member: first one history for each rule, then random ones.
  *
- * Three stores apply one log. `newest` applies each command first. `light` has the cache and a
- * write buffer. `lagging` can be behind it or ahead of it. PAXFS_SEED=... runs a different random
- * history. */
+ * Four stores apply one log. `newest` applies each command first. `light` has stubs, the cache and
+ * a write buffer. `abreast` follows its commits. `lagging` can be behind it or ahead of it.
+ * PAXFS_SEED=... runs a different random history. */
 #include "fs/store/read/light_query.h"
 
 #include <criterion/criterion.h>
@@ -21,12 +21,13 @@
 #include "fs/store/claims.h"
 #include "fs/store/read/tree_snapshot_query.h"
 #include "tests/support/fetched_span.h"
+#include "tests/support/store_checks.h"
 #include "tests/support/store_ops.h"
 #include "tests/support/tree_snapshot_history.h"
 
 enum { OWN = 1, FOREIGN = 2, SLOTS_MAX = 8192, FILE_CHUNKS = 24 };
 
-static struct store_fixture newest, light, lagging;
+static struct store_fixture newest, light, abreast, lagging;
 static struct command *slots[SLOTS_MAX];
 static struct chunk_cache *cache;
 static struct write_buffer *buffer;
@@ -58,18 +59,17 @@ static void catch_up(void)
     apply_until(&light, newest.slot);
 }
 
-static void abort_batch(void)
+static struct store_fixture *full_at_same_slot(void)
 {
-    store_abort(light.store);
-    light.in_batch = false;
-    light.slot = store_applied(light.store);
+    apply_until(&abreast, store_applied(light.store));
+    return &abreast;
 }
 
 static void open_stores(uint64_t cells, uint64_t deletions_max)
 {
-    struct store_fixture *const all[] = {&newest, &light, &lagging};
+    struct store_fixture *const all[] = {&newest, &light, &abreast, &lagging};
     for (size_t i = 0; i < ARRAY_COUNT(all); i++) {
-        store_fixture_init_cluster(all[i], 2);
+        store_fixture_init_cluster_with(all[i], 2, all[i] == &light ? STORE_LIGHT : 0);
         store_fixture_limit(all[i], deletions_max);
     }
     memory = memfd_create("buffer", MFD_CLOEXEC);
@@ -89,6 +89,7 @@ static void close_stores(void)
         free(slots[slot]);
     store_fixture_deinit(&newest);
     store_fixture_deinit(&light);
+    store_fixture_deinit(&abreast);
     store_fixture_deinit(&lagging);
 }
 
@@ -124,16 +125,19 @@ static int checked_read(struct range range)
 {
     struct look look;
     struct tree_snapshot snapshot;
-    struct tree_snapshot_view view;
+    struct tree_snapshot_view view, full_view;
     struct cached_read got = {.bytes = NULL};
-    cr_assert(store_read_begin(light.reader) == 0 && store_read_begin(newest.reader) == 0);
+    const bool is_buffered = !range.snapshot && !write_buffer_is_empty(buffer);
+    struct store_reader *full = is_buffered ? newest.reader : full_at_same_slot()->reader;
+    cr_assert(store_read_begin(light.reader) == 0 && store_read_begin(full) == 0);
     cr_assert_eq(look_from(&look, light.reader, buffer), 0);
-    struct store_reader *r = look.both;
-    struct store_reader *reference = write_buffer_is_empty(buffer) ? light.reader : newest.reader;
+    struct store_reader *r = look.both, *reference = full;
     int rc = range.snapshot ? store_snapshot_by_slot(light.reader, range.snapshot, &snapshot) : 0;
-    if (rc == 0 && range.snapshot)
-        r = reference = store_snapshot_view(light.reader, &snapshot, &view);
-    cr_assert(store_has_cache(r) && !store_has_cache(newest.reader));
+    if (rc == 0 && range.snapshot) {
+        r = store_snapshot_view(light.reader, &snapshot, &view);
+        reference = store_snapshot_view(full, &snapshot, &full_view);
+    }
+    cr_assert(store_has_cache(r) && !store_has_cache(full));
     if (rc == 0 &&
         (rc = store_read_cached(r, range.ino, range.offset, range.size, &got)) != -EREMOTE)
         compare(reference, range, rc, &got);
@@ -142,7 +146,7 @@ static int checked_read(struct range range)
     free(got.bytes);
     look_from_end(&look);
     store_read_end(light.reader);
-    store_read_end(newest.reader);
+    store_read_end(full);
     return rc;
 }
 
@@ -309,6 +313,28 @@ Test(rule, an_own_partial_write_is_merged_only_into_the_previous_version)
     cr_expect_eq(read_chunks(1, 1), -EREMOTE);
 }
 
+/* A light store does not know the bytes, even if the source and the target are cached. */
+Test(rule, an_own_copy_enters_nothing)
+{
+    const uint64_t small = made(op_create(&newest, dir, "small", 0666, O_RDWR));
+    cr_assert_eq(op_write(&newest, small, 0, noise, 10, 0).error, 0);
+    fetch(&newest, chunks(0, FILE_CHUNKS));
+    const struct fs_command copies[] = {
+        {.from_ino = file, .from_offset = 1, .offset = 4 * CHUNK_SIZE, .size = 100},
+        {.from_ino = file, .offset = 6 * CHUNK_SIZE, .size = CHUNK_SIZE},
+        {.from_ino = small, .offset = FILE_CHUNKS * CHUNK_SIZE, .size = 10},
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(copies); i++) {
+        struct fs_command c = copies[i];
+        c.op = FS_COPY;
+        c.ino = file;
+        apply(OWN, c);
+        cr_assert_eq(read_chunks(c.offset / CHUNK_SIZE, 1), -EREMOTE);
+        fetch(&newest, spans.missing);
+        cr_expect_eq(read_chunks(c.offset / CHUNK_SIZE, 1), 0);
+    }
+}
+
 Test(rule, own_overwrites_evict_no_other_chunk)
 {
     fetch(&newest, chunks(0, 2));
@@ -332,7 +358,7 @@ Test(rule, an_aborted_batch_enters_nothing)
 {
     store_fixture_begin(&light);
     apply(OWN, write_of(0, CHUNK_SIZE));
-    abort_batch();
+    store_fixture_abort(&light);
     store_fixture_begin(&light);
     store_fixture_commit(&light);
     cr_expect_eq(chunk_cache_totals(cache).entries, 0);
@@ -466,7 +492,7 @@ static void fetch_until_hit(struct range range)
     do {
         cr_assert_leq(++rounds, SPAN_CHUNKS, "fetches do not help at slot %" PRIu64, light.slot);
         bool is_between = spans.missing.slot <= lagging.slot && lagging.slot <= light.slot;
-        fetch(is_between ? &lagging : &light, spans.missing);
+        fetch(is_between ? &lagging : full_at_same_slot(), spans.missing);
     } while (checked_read(range) == -EREMOTE);
 }
 
@@ -495,8 +521,8 @@ static void check_entered(void)
     if (fs_command_decode(command->bytes, command->size, &c) < 0 || newest_reply >= light.slot)
         return;
     const bool is_copy = c.op == FS_COPY || c.op == FS_SNAPSHOT_COPY;
-    struct fetched_span f =
-        fetched_span_read(&light, (struct chunk_span){.ino = c.ino, .count = SPAN_CHUNKS});
+    struct fetched_span f = fetched_span_read(
+        full_at_same_slot(), (struct chunk_span){.ino = c.ino, .count = SPAN_CHUNKS});
     for (uint64_t i = 0; f.reply && i < SPAN_CHUNKS; i++) {
         const struct chunk_label *label = &f.reply->labels[i];
         if (label->slot != light.slot || label->size == 0)
@@ -525,7 +551,7 @@ static void apply_batch(void)
             deliver((struct fetched_span){.reply = NULL});
     }
     if (below(8) == 0) {
-        abort_batch();
+        store_fixture_abort(&light);
         return;
     }
     store_fixture_commit(&light);
@@ -630,7 +656,8 @@ static void run(uint64_t seed, uint64_t deletions_max)
     for (size_t i = 0; i < ARRAY_COUNT(in_flight); i++)
         free(in_flight[i].reply);
     catch_up();
-    cr_expect(same_digest(store_fixture_digest(&light), store_fixture_digest(&newest)));
+    store_fixture_scan(&newest, UINT64_MAX);
+    cr_expect(same_light_digest(&newest, &light));
     cr_expect_eq(chunk_cache_totals(cache).errors, 0);
     for (int view = 0; view < VIEWS; view++)
         cr_expect(seen.hits[view] > 0 && seen.misses[view] > 0, "too few reads of view %d", view);
