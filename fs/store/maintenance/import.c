@@ -17,6 +17,7 @@
 #include "fs/store/maintenance/placeholder.h"
 #include "fs/store/maintenance/repage.h"
 #include "fs/store/inode.h"
+#include "fs/store/light_digest.h"
 #include "fs/store/lmdb/format.h"
 #include "fs/store/lmdb/page.h"
 #include "fs/store/reader.h"
@@ -257,6 +258,20 @@ static int check_digest(const struct store *next)
     return rc == 0 && memcmp(sum, next->meta.sum, sizeof sum) != 0 ? -EBADMSG : rc;
 }
 
+/* A wrong light sum harms no file, so the copy is accepted, and its scan starts again. */
+static int take_checkpoint(struct store_import *i)
+{
+    struct store *next = i->next;
+    int rc = light_digest_check(next, next->pinned, &next->meta.light);
+    if (rc != -EBADMSG) /* Nothing was written yet, so these are the metas of what was pinned. */
+        return rc ? rc : checkpoint_take(next, &i->checkpoint);
+    next->meta.light = (struct light_sum){.next = {0, 0}};
+    rc = store_begin(next);
+    if (rc == 0)
+        rc = store_commit(next);
+    return rc ? rc : store_import_settle(i);
+}
+
 /* A placeholder lacks what its own slot did, too. */
 static bool is_news(const struct store *s, uint64_t applied)
 {
@@ -292,8 +307,7 @@ static int open_received(struct store_import *i, uint64_t node)
         rc = -ESTALE;
     if (rc == 0)
         rc = check_digest(next);
-    /* Nothing was written yet, so these are the metas of what was pinned. */
-    return rc ? rc : checkpoint_take(next, &i->checkpoint);
+    return rc ? rc : take_checkpoint(i);
 }
 
 /* @rc: whether it could be opened. */
@@ -362,7 +376,6 @@ static void exchange(struct store *s, struct store *next)
     journal_invalidate(s->journal); /* copied sums are not trusted */
     s->meta = next->meta;
     s->committed = next->committed;
-    s->meta.light = s->committed.light = (struct light_sum){.next = {0, 0}};
     s->membership = next->membership;
     s->published = next->published;
 }
@@ -452,7 +465,7 @@ int store_import_finish_copy(struct store_import *i)
     if (rc == 0)
         rc = check_digest(i->next);
     if (rc == 0)
-        rc = checkpoint_take(i->next, &i->checkpoint);
+        rc = take_checkpoint(i);
     i->next->deletions_max = i->s->deletions_max;
     return finish(i, rc);
 }

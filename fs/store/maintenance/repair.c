@@ -43,6 +43,8 @@ static int mend(struct store *s, const struct damaged *record, MDB_val value)
         return 1; /* a later slot removed it, or wrote all of it anew */
     if (rc && rc != -EBADMSG)
         return rc;
+    if (record->db == DB_META && meta_is_key(key.mv_data, key.mv_size))
+        return 0; /* it can differ between hosts, and every commit writes it from memory */
     uint8_t stub[CHUNK_STUB_SIZE];
     if (s->is_light && record->db == DB_CHUNKS && chunk_has_sound_data(value))
         value = chunk_stub_encode(value.mv_size - CHUNK_HEAD_SIZE,

@@ -47,6 +47,7 @@ bool head_decode(enum db db, MDB_val key, MDB_val stored, struct record *r)
     const uint8_t *fields = (const uint8_t *)stored.mv_data + inline_size;
     struct cursor c = cursor_of(fields, HEAD_FIELDS_SIZE);
     r->bytes = stored.mv_data;
+    r->slot = record_slot(db, r->bytes);
     r->body.number = cursor_u64(&c);
     r->size = cursor_u32(&c);
     r->term.half[0] = cursor_u64(&c);
