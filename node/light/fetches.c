@@ -224,6 +224,11 @@ static void stall(struct fetches *all, struct fetch *f)
     end_waits(all, f);
 }
 
+static bool can_cache(const struct fetches *all)
+{
+    return all->stalled == 0 && chunk_cache_capacity(all->edges.cache) > 0;
+}
+
 /* ---- sending ---- */
 
 /* Returns the nearest of @members. One that has failed ranks last, the later it has failed. */
@@ -437,7 +442,7 @@ void fetches_wait(struct fetches *all, struct request *r)
     all->may_send = true;
     request_set_wait(r, WAIT_FETCH);
     bool is_direct = r->fetch.purpose == FETCH_DIRECT;
-    if (all->is_closed || r->fetch.is_cancelled || (all->stalled > 0 && !is_direct)) {
+    if (all->is_closed || r->fetch.is_cancelled || (!can_cache(all) && !is_direct)) {
         end_wait(all, r, -EIO);
     } else if (is_direct) {
         wait_for_direct(all, r);
@@ -465,7 +470,7 @@ void fetches_read_ahead(struct fetches *all, const struct chunk_span *span)
 {
     pthread_mutex_lock(&all->lock);
     all->may_send = true;
-    if (!all->is_closed && all->stalled == 0 && all->count < AHEAD_FETCHES_MAX)
+    if (!all->is_closed && can_cache(all) && all->count < AHEAD_FETCHES_MAX)
         cover(all, span);
     unlock_and_resume(all);
 }

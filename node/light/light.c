@@ -114,7 +114,7 @@ struct fetch_sources light_sources(const struct host *h)
 static void fit_cache(uv_work_t *work)
 {
     struct light *l = container_of(work, struct light, fit);
-    chunk_cache_fit(l->cache, l->reserve);
+    chunk_cache_fit(l->cache, l->reserve + store_import_reserve(l->host->state_dir));
 }
 
 static void on_fitted(uv_work_t *work, int status)

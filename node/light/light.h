@@ -14,7 +14,7 @@ struct light {
     pthread_t writer; /* writes replies to the cache */
     uv_work_t fit;    /* adapts the cache to the free space of its disk */
     uint64_t fit_ns;  /* when that is next due; UINT64_MAX while it runs */
-    uint64_t reserve; /* bytes that the cache leaves free */
+    uint64_t reserve; /* bytes that the cache leaves free, besides the reserve of imports */
 };
 
 /* Gives the store a cache if PAXFS_TEST_LIGHT names its size and LEVEL_BEGUN is supported. Call it

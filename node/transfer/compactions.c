@@ -8,6 +8,7 @@
 
 #include "base/clock.h"
 #include "base/log.h"
+#include "fs/store/read/light_query.h"
 #include "fs/store/records/damage.h"
 #include "node/transfer/compactor.h"
 
@@ -70,7 +71,7 @@ static const char *why_not(const struct compactions *all)
 static bool has_room(const struct host *h, char *why, size_t size)
 {
     uint64_t needed = store_file_size(h->store) - store_free_bytes(h->store) + STORE_IMPORT_ROOM;
-    if (h->room.available >= needed)
+    if (h->room.available + store_cache_used(h->store) >= needed)
         return true;
     snprintf(why, size,
              "compact: the disk of %s has %" PRIu64

@@ -26,6 +26,11 @@ int store_open_cache(struct store *s, uint64_t node, uint64_t size, struct chunk
     return s->cache_writes ? 0 : -ENOMEM;
 }
 
+uint64_t store_cache_used(const struct store *s)
+{
+    return s->cache ? chunk_cache_totals(s->cache).entries * CHUNK_SIZE : 0;
+}
+
 static const struct store *base_of(const struct store_reader *r)
 {
     MDB_txn *txn = r->txn;

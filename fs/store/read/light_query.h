@@ -10,6 +10,8 @@ struct chunk_cache;
 /* Gives @s the cache of a light member, of @size bytes, before other threads use it. @node: this
  * host. The store owns *@cache. Returns as chunk_cache_open(). */
 int store_open_cache(struct store *s, uint64_t node, uint64_t size, struct chunk_cache **cache);
+/* The size of the used cells of the cache, which shrinks when its disk fills; 0 without one. */
+uint64_t store_cache_used(const struct store *s);
 /* True if file data must be read with store_read_cached(). */
 bool store_has_cache(const struct store_reader *r);
 

@@ -102,7 +102,7 @@ def the_cache_leaves_space_on_its_disk_and_gives_way_to_other_files(c):
     check_read(c, "file", data)
     check(os.fstat(fd).st_size == len(data), "the cache is not full")
     disk = shutil.disk_usage(c.state(LIGHT))
-    reserve = 3 * (disk.total // 25)
+    reserve = 3 * (disk.total // 25) + disk.total // 16
     run("fallocate", "-l", disk.free - reserve + 4 * MIB, c.state(LIGHT, "filler"))
     wait_until(lambda: os.fstat(fd).st_size < 6 * MIB, 10, "the cache shrinks")
     with counting(c, fetched_bytes=2 * MIB, errors=0):
@@ -113,6 +113,31 @@ def the_cache_leaves_space_on_its_disk_and_gives_way_to_other_files(c):
     check_read(c, "file", data)
     with counting(c, misses=0):
         check_read(c, "file", data)
+
+
+@test(up=False)
+def the_cache_gives_way_to_a_compaction_and_is_bypassed_without_space(c):
+    c.give_disk(LIGHT, 800 * MIB)
+    light.up(c.give_disks(outages.SMALL_DISK), 64 * MIB)
+    data = create(c, "file", 4 * MIB)
+    for copy in range(16): # the copies share their chunks in the store, but not in the cache
+        run("cp", c.mnt(1, "file"), c.mnt(1, str(copy)))
+        check_read(c, str(copy), data)
+
+    def measured_free():
+        return next(m["disk_free"] for m in c.status(LIGHT)["members"] if m["role"] != "voter")
+
+    def leave_free(size):
+        run("fallocate", "-l", shutil.disk_usage(c.state(LIGHT)).free - size, c.state(LIGHT, "filler%d" % size))
+    leave_free(240 * MIB) # a compaction needs 256 MiB more than the store
+    wait_until(lambda: measured_free() < 256 * MIB, 10, "the daemon sees the free space")
+    outages.paxfs(c, LIGHT, "compact")
+    wait_until(lambda: len(glob.glob(c.state(LIGHT, "store.*"))) == 1, 10, "the old store is deleted")
+    leave_free(60 * MIB)
+    wait_until(lambda: cache(c)["size_bytes"] == 0, 10, "the cache is empty")
+    before = cache(c)["fetched_bytes"]
+    check_read(c, "file", data)
+    check(cache(c)["fetched_bytes"] - before < 2 * len(data), "the data was fetched twice")
 
 
 def create_corrupt(c, name, hosts):
