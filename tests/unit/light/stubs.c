@@ -25,6 +25,7 @@
 enum { LARGE_CHUNKS = 16, SMALL_SIZE = 0x123 };
 
 static const _Atomic bool never;
+static const struct damaged meta = {DB_META, sizeof META_KEY - 1, META_KEY};
 static struct store_fixture full, second, light;
 static struct store_diff transfer;
 static bool is_second_down;
@@ -187,7 +188,6 @@ Test(format, meta_has_a_short_and_a_long_form)
 
 Test(format, meta_stays_short_until_the_feature_level_rises)
 {
-    const struct damaged meta = {DB_META, sizeof META_KEY - 1, META_KEY};
     cr_expect_eq(load(&full, meta), 105);
     store_copy_compact(full.store);
     store_diff_build_sums(&full);
@@ -226,6 +226,14 @@ Test(digest, follows_changes_on_both_sides_of_the_scan)
     expect_agreement(&full);
 }
 
+/* Also after a return to the last checkpoint. */
+static void expect_sum(struct store_fixture *f, struct light_sum sum)
+{
+    cr_expect_arr_eq(&f->store->meta.light, &sum, sizeof sum);
+    store_fixture_reopen(f);
+    cr_expect_arr_eq(&f->store->meta.light, &sum, sizeof sum);
+}
+
 Test(digest, continues_from_the_checkpoint_after_a_restart)
 {
     store_fixture_scan(&full, 3);
@@ -240,7 +248,9 @@ Test(digest, continues_from_the_checkpoint_after_a_restart)
 Test(digest, survives_the_compaction_of_both_kinds_of_store)
 {
     store_fixture_scan(&full, 3);
+    const struct light_sum before = full.store->meta.light;
     store_copy_compact(full.store);
+    expect_sum(&full, before);
     store_copy_compact(light.store);
     write_at(large, 1, 4 * CHUNK_SIZE);
     expect_agreement(&full);
@@ -259,6 +269,7 @@ Test(digest, fsck_reports_a_wrong_sum_and_compaction_rebuilds_it)
     falsify_sum();
     cr_expect_eq(store_fixture_problems(&full), 1);
     store_copy_compact(full.store);
+    expect_sum(&full, (struct light_sum){.next = {0, 0}});
     expect_agreement(&full);
 }
 
@@ -272,12 +283,22 @@ static void change_without_second(void)
     cr_assert_eq(op_truncate(&full, large, (LARGE_CHUNKS - 2) * CHUNK_SIZE).error, 0);
 }
 
-Test(digest, is_rebuilt_after_a_full_transfer)
+Test(digest, comes_with_a_full_transfer)
+{
+    store_diff_build_sums(&full);
+    change_without_second();
+    store_fixture_install(&second, &full);
+    expect_sum(&second, full.store->meta.light);
+    expect_agreement(&second);
+}
+
+Test(digest, is_rebuilt_after_a_full_transfer_of_a_wrong_sum)
 {
     store_diff_build_sums(&second);
     change_without_second();
     falsify_sum();
     store_fixture_install(&second, &full);
+    expect_sum(&second, (struct light_sum){.next = {0, 0}});
     expect_agreement(&second);
 }
 
@@ -376,6 +397,24 @@ Test(repair, lets_a_scan_continue_that_has_stopped_at_the_corrupt_record)
     cr_assert_eq(store_update_sums(full.store), 0);
     cr_expect_not(store_fixture_is_scanned(&full));
     cr_assert_eq(repair_from_second(&full), 0);
+    expect_agreement(&full);
+}
+
+Test(repair, of_meta_keeps_the_local_fields)
+{
+    struct store_fixture *const both[] = {&full, &light};
+    store_fixture_scan(&full, 3);
+    store_fixture_scan(&second, 5);
+    for (size_t i = 0; i < ARRAY_COUNT(both); i++) {
+        uint8_t before[META_SIZE_MAX];
+        cr_assert_eq(load(both[i], meta), sizeof before);
+        memcpy(before, value, sizeof before);
+        store_fixture_flip(both[i], before, sizeof before, META_SIZE);
+        cr_assert_eq(store_fixture_scrub(both[i]), 1);
+        cr_assert_eq(repair_from_second(both[i]), 0);
+        cr_assert_eq(load(both[i], meta), sizeof before);
+        cr_expect_arr_eq(value, before, sizeof before);
+    }
     expect_agreement(&full);
 }
 
