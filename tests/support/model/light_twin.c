@@ -167,7 +167,7 @@ static void on_commit(void)
         return;
     check(same_light_digest(full, &light), "the light digests differ");
     counts[TWIN_DIGEST_COMPARISON]++;
-    if (one_in(100)) /* the scan starts again, as after a compaction */
+    if (one_in(100)) /* the scan starts again */
         full->store->meta.light = full->store->committed.light = (struct light_sum){.next = {0, 0}};
 }
 
