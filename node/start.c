@@ -392,6 +392,7 @@ int node_open(struct node *n, char *error, size_t error_size)
     losses_open(&n->losses, h);
     n->watchers = (struct watchers){
         .log = h->watch_log, .store = h->store, .cluster_id = h->config.cluster_id};
+    reaper_check_store(h->store);
     rc = light_open(&n->light, h, error, error_size);
     if (rc == 0)
         rc = open_threads(n, error, error_size);

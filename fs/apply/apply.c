@@ -295,6 +295,20 @@ int store_apply(struct store *s, uint64_t slot, uint64_t time_ns, const struct c
     return rc;
 }
 
+int store_try_reap(struct store *s)
+{
+    int rc = store_begin(s);
+    if (rc)
+        return rc;
+    s->meta.applied++;
+    s->deletions_left = s->deletions_max;
+    const struct fs_command reap = {.op = FS_REAP, .deletions_max = s->deletions_max};
+    rc = apply_reap(&(struct apply){.s = s, .c = &reap});
+    store_abort(s);
+    s->cannot_reap = rc == -EBADMSG;
+    return rc;
+}
+
 int write_buffer_apply(struct store *on, uint64_t time_ns, const void *command, size_t size,
                 struct fs_outcome *outcome)
 {

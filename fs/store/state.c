@@ -120,5 +120,5 @@ uint64_t store_free_bytes(const struct store *s)
 
 bool store_has_garbage(const struct store *s)
 {
-    return s->committed.garbage > 0;
+    return s->committed.garbage > 0 && !s->cannot_reap;
 }

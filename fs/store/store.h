@@ -130,6 +130,9 @@ void store_abort(struct store *s);
 int store_update_sums(struct store *s);
 /* True when something waits to be reaped by FS_REAP. Store thread. */
 bool store_has_garbage(const struct store *s);
+/* Between batches: applies the largest FS_REAP and aborts it. 0 or -errno. After -EBADMSG,
+ * store_has_garbage() is false, so that nothing reaps the garbage or waits for its space. */
+int store_try_reap(struct store *s);
 
 /* ---- checkpoint: begin on the store thread between batches, finish on any other thread ---- */
 

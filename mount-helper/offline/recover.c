@@ -13,6 +13,7 @@
 #include "base/clock.h"
 #include "base/disk.h"
 #include "base/note.h"
+#include "fs/store/records/damage.h"
 #include "fs/store/store.h"
 #include "node/state/advice.h"
 #include "node/state/config.h"
@@ -384,6 +385,30 @@ static int finish(const struct work *w)
     return rc;
 }
 
+/* The log needs a corrupt record, so a repeat would fail too. No checkpoint was written, so with its
+ * config back and without the journal, the directory is as before. */
+static int abandon(const struct work *w, const char *record)
+{
+    char aside[PATH_MAX], config[PATH_MAX], log[PATH_MAX], saved_log[PATH_MAX];
+    if (aside_path(w, "config", aside) || path_in(w, "config", "", config) ||
+        aside_path(w, "wal", saved_log) || path_in(w, "wal", "", log))
+        return -ENAMETOOLONG;
+    int rc = disk_rename(aside, config);
+    if (rc == 0)
+        rc = disk_sync_dir(w->dir);
+    if (rc == 0)
+        rc = note_remove(w->dir, journal_name);
+    if (rc < 0)
+        return rc;
+    return fail(w, -EBADMSG,
+                "%s: the log cannot be applied, because the store is corrupt (%s); nothing was "
+                "changed. Use another host's state directory if there is one. To lose the changes "
+                "in slots %" PRIu64 " to %" PRIu64 " instead, run: mv %s %s && paxfs recover "
+                "--force-new-cluster --state %s",
+                w->dir, record, w->r->stored + 1, w->r->kept, SHELL_WORD(log),
+                SHELL_WORD(saved_log), SHELL_WORD(w->dir));
+}
+
 static int replace_state(struct work *w, struct config *c)
 {
     int rc = open_state(w);
@@ -392,6 +417,9 @@ static int replace_state(struct work *w, struct config *c)
     rc = begin_anew(w, c);
     rebirth_note_level(w->store, c);
     uint64_t slot = store_applied(w->store);
+    struct store_damage damage;
+    if (rc == -EBADMSG && slot < w->r->kept && store_damage(w->store, &damage))
+        rc = abandon(w, damage.first);
     /* The saved log reduces the capacity, and the store's checkpoint now has these slots. */
     if (rc == 0 && w->wal)
         (void)wal_shrink(w->wal, w->r->kept);

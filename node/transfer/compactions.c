@@ -56,8 +56,7 @@ static const char *why_not(const struct compactions *all)
         return "compact: the cluster has not formed yet; start paxfsd on every host";
     struct store_damage damage;
     if (h->is_quarantined || store_damage(h->store, &damage))
-        return "compact: this host's store is damaged (see paxfs status) and will be replaced by a "
-               "state transfer";
+        return "compact: this host's store is damaged; follow the advice of paxfs status first";
     struct snapshot_receive_view snapshot;
     snapshot_receive_view(all->receive, &snapshot);
     if (snapshot.phase != SNAPSHOT_NONE || driver_view(h->driver)->needs_snapshot ||

@@ -10,6 +10,9 @@ struct reaper {
     bool is_under_way; /* an FS_REAP command is in flight */
 };
 
+/* Disables the reaper if its next steps need a corrupt record that no other member can replace.
+ * They would stop the daemon after every start. Call it before the store thread starts. */
+void reaper_check_store(struct store *s);
 /* Every tick; @reaper: a struct reaper. */
 void reaper_tick(void *reaper);
 

@@ -403,6 +403,7 @@ static void take_over(struct store *s, struct store_import *i)
     announce(s, next);
     if (!i->is_copy) { /* a copy has the same state, and changes none of this */
         damage_forget(s);
+        s->cannot_reap = false;
         s->is_placeholder = false;
         atomic_store(&s->is_refused, false);
     }

@@ -95,6 +95,7 @@ struct store {
     uint64_t deletions_left; /* in the slot being applied */
     uint64_t pages_replaced; /* an estimate of the pages that the open batch frees */
     bool has_released;       /* bodies may be waiting for their deletion */
+    bool cannot_reap;        /* see store_try_reap() */
     bool is_inconsistent;    /* a patch has failed and was not undone: no batch may begin */
     struct journal *journal;
     struct fs_event_sink *events; /* NULL: no change events are produced */
