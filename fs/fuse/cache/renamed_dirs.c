@@ -49,3 +49,12 @@ void renamed_dirs_on_removal(struct renamed_dirs *r, uint64_t key, uint64_t look
         if (rename->key == key && rename->slot > lookup_slot)
             inode_refs_renumber(r->kernel->refs, rename->ino);
 }
+
+void renamed_dirs_on_move(struct renamed_dirs *r, uint64_t from, uint64_t to)
+{
+    LOCK_UNTIL_RETURN(r);
+    remove_notified(r);
+    for (const struct rename *rename = r->renames; rename < r->renames + r->count; rename++)
+        if (rename->parent == from || rename->parent == to)
+            inode_refs_moved(r->kernel->refs, rename->ino, rename->parent);
+}

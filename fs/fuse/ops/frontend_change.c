@@ -226,6 +226,9 @@ static void submit(fuse_req_t fuse, struct fs_command *command, answer_fn *answe
 static void answer_done(struct call *c, const struct fs_outcome *outcome)
 {
     (void)outcome;
+    if (c->op == FS_RENAME && c->u.change.parent != c->u.change.new_parent)
+        renamed_dirs_on_move(&c->frontend->caches.renamed_dirs, c->u.change.parent,
+                             c->u.change.new_parent);
     if (c->u.change.removed)
         renamed_dirs_on_removal(
             &c->frontend->caches.renamed_dirs, c->u.change.removed,
