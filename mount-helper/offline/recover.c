@@ -34,6 +34,7 @@ struct work {
     struct store *store;
     struct wal *wal; /* NULL: there is none */
     struct wal_recovered log;
+    uint64_t failed_slot; /* that could not be applied; 0: none */
     char *error;
     size_t error_size;
 };
@@ -287,10 +288,10 @@ static int replay_one(void *context, const struct pvalue *pvalue)
     return rc;
 }
 
-/* Applies the log through slot `kept` to the store. */
-static int apply_log(const struct work *w)
+/* Applies the log through slot @last to the store. */
+static int apply_log(struct work *w, uint64_t last)
 {
-    struct replay p = {.store = w->store, .next = store_applied(w->store) + 1, .last = w->r->kept};
+    struct replay p = {.store = w->store, .next = store_applied(w->store) + 1, .last = last};
     while (w->wal && p.next <= p.last) {
         int rc = store_begin(w->store);
         if (rc < 0)
@@ -298,6 +299,7 @@ static int apply_log(const struct work *w)
         p.count = 0;
         rc = wal_read(w->wal, p.next, p.last, BATCH_BYTES, replay_one, &p);
         if (rc < 0) {
+            w->failed_slot = p.next;
             store_abort(w->store);
             return rc;
         }
@@ -307,20 +309,20 @@ static int apply_log(const struct work *w)
         if (p.count == 0)
             break;
     }
-    return store_applied(w->store) == w->r->kept
+    return store_applied(w->store) == last
                ? 0
                : fail(w, -EBADMSG,
                       "the log could be replayed only through slot %" PRIu64 " of %" PRIu64,
-                      store_applied(w->store), w->r->kept);
+                      store_applied(w->store), last);
 }
 
-static int begin_anew(const struct work *w, const struct config *c)
+static int begin_anew(struct work *w, const struct config *c)
 {
     struct membership m;
     store_membership(w->store, &m);
     if (membership_seat(&m, c->node_id) < MEMBERS_MAX)
         return 0; /* a former try came as far */
-    int rc = apply_log(w);
+    int rc = apply_log(w, w->r->kept);
     return rc < 0 ? rc : rebirth_store(w->store, c, w->error, w->error_size);
 }
 
@@ -385,15 +387,34 @@ static int finish(const struct work *w)
     return rc;
 }
 
-/* The log needs a corrupt record, so a repeat would fail too. No checkpoint was written, so with its
- * config back and without the journal, the directory is as before. */
-static int abandon(const struct work *w, const char *record)
+static int write_checkpoint(const struct work *w)
 {
-    char aside[PATH_MAX], config[PATH_MAX], log[PATH_MAX], saved_log[PATH_MAX];
-    if (aside_path(w, "config", aside) || path_in(w, "config", "", config) ||
-        aside_path(w, "wal", saved_log) || path_in(w, "wal", "", log))
+    struct store_checkpoint *checkpoint;
+    int rc = store_checkpoint_begin(w->store, &checkpoint);
+    return rc < 0 ? rc : store_checkpoint_finish(w->store, checkpoint);
+}
+
+/* Makes the slots before the failed one independent of the log. The host can still return to its
+ * cluster, so only decided slots may enter its checkpoint. */
+static int store_decided_slots(struct work *w)
+{
+    uint64_t last = w->r->decided < w->failed_slot ? w->r->decided : w->failed_slot - 1;
+    close_state(w);
+    int rc = open_state(w);
+    if (rc == 0)
+        rc = apply_log(w, last);
+    return rc < 0 ? rc : write_checkpoint(w);
+}
+
+/* The log needs a corrupt record, so a repeat would fail too. Returns the directory to its cluster. */
+static int abandon(struct work *w, const char *record)
+{
+    char aside[PATH_MAX], config[PATH_MAX];
+    if (aside_path(w, "config", aside) || path_in(w, "config", "", config))
         return -ENAMETOOLONG;
-    int rc = disk_rename(aside, config);
+    int rc = store_decided_slots(w);
+    if (rc == 0)
+        rc = disk_rename(aside, config);
     if (rc == 0)
         rc = disk_sync_dir(w->dir);
     if (rc == 0)
@@ -401,12 +422,11 @@ static int abandon(const struct work *w, const char *record)
     if (rc < 0)
         return rc;
     return fail(w, -EBADMSG,
-                "%s: the log cannot be applied, because the store is corrupt (%s); nothing was "
-                "changed. Use another host's state directory if there is one. To lose the changes "
-                "in slots %" PRIu64 " to %" PRIu64 " instead, run: mv %s %s && paxfs recover "
-                "--force-new-cluster --state %s",
-                w->dir, record, w->r->stored + 1, w->r->kept, SHELL_WORD(log),
-                SHELL_WORD(saved_log), SHELL_WORD(w->dir));
+                "the log cannot be applied, because the store is corrupt (%s). Use another host's "
+                "state directory if there is one. To lose the changes in slots %" PRIu64
+                " to %" PRIu64 " instead, run: cd %s && mv wal wal.before-recover-%s && "
+                "paxfs recover --state . --force-new-cluster",
+                record, store_applied(w->store) + 1, w->r->kept, SHELL_WORD(w->dir), w->r->date);
 }
 
 static int replace_state(struct work *w, struct config *c)
@@ -418,7 +438,7 @@ static int replace_state(struct work *w, struct config *c)
     rebirth_note_level(w->store, c);
     uint64_t slot = store_applied(w->store);
     struct store_damage damage;
-    if (rc == -EBADMSG && slot < w->r->kept && store_damage(w->store, &damage))
+    if (rc == -EBADMSG && w->failed_slot && store_damage(w->store, &damage))
         rc = abandon(w, damage.first);
     /* The saved log reduces the capacity, and the store's checkpoint now has these slots. */
     if (rc == 0 && w->wal)
@@ -472,7 +492,6 @@ static int choose_date(const struct work *w)
 static int found(const struct work *w)
 {
     struct membership m;
-    struct store_checkpoint *checkpoint;
     store_membership(w->store, &m);
     if (!membership_is_empty(&m))
         return 0;
@@ -483,9 +502,7 @@ static int found(const struct work *w)
                     w->dir);
     config_begin_membership(&w->config, &m);
     int rc = store_begin_membership(w->store, &m);
-    if (rc == 0)
-        rc = store_checkpoint_begin(w->store, &checkpoint);
-    return rc < 0 ? rc : store_checkpoint_finish(w->store, checkpoint);
+    return rc < 0 ? rc : write_checkpoint(w);
 }
 
 static int begin(struct work *w)

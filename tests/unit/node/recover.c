@@ -442,3 +442,35 @@ Test(recover, interrupted_once_anywhere_the_second_try_ends_it, .timeout = 300)
     snprintf(command, sizeof command, "rm -r %s.orig", f.dir);
     cr_assert_eq(system(command), 0);
 }
+
+/* The log creates two files, and then appends to corrupt data. */
+static void check_abandoned(uint64_t decided, uint64_t kept)
+{
+    static const char text[] = "the bytes that become corrupt";
+    uint64_t ino = made(op_write(&f, store_fixture_find(&f, "/stored"), 0, text, sizeof text, 0));
+    store_fixture_checkpoint(&f);
+    store_fixture_flip(&f, text, sizeof text, 3);
+    const struct fs_command append = {
+        .op = FS_WRITE, .ino = ino, .offset = sizeof text,
+        .data = (const uint8_t *)text, .data_size = 1};
+    accept(1, "a");
+    accept(2, "b");
+    accept_command(3, &append, f.sequence + 3);
+    decide(decided);
+    cr_assert_eq(wal_sync(wal), 0);
+    cr_assert_eq(force(), -EBADMSG);
+    cr_expect(strstr(error, "the store is corrupt"), "%s", error);
+    cr_assert_eq(recover_look(f.dir, &r, error, sizeof error), 0, "%s", error);
+    cr_expect_eq(r.from_cluster, 0xAA);
+    cr_expect_eq(r.stored, f.slot + kept);
+}
+
+Test(recover, the_changes_before_a_corrupt_record_are_stored)
+{
+    check_abandoned(3, 2);
+}
+
+Test(recover, an_abandoned_recovery_stores_no_undecided_change)
+{
+    check_abandoned(1, 1);
+}
