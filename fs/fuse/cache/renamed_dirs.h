@@ -42,8 +42,9 @@ void renamed_dirs_add(struct renamed_dirs *r, const struct fs_change *change);
 /* A thread has removed or replaced the name @key, which it had looked up as of @lookup_slot (0 if
  * unknown). Call before the reply is sent. */
 void renamed_dirs_on_removal(struct renamed_dirs *r, uint64_t key, uint64_t lookup_slot);
-/* A thread has moved or exchanged an entry between the different directories @from and @to. Call
- * before the reply is sent. */
-void renamed_dirs_on_move(struct renamed_dirs *r, uint64_t from, uint64_t to);
+/* A thread has moved or exchanged an entry between the different directories @from and @to. @keys:
+ * its two names. Call before the reply is sent. */
+void renamed_dirs_on_move(struct renamed_dirs *r, uint64_t from, uint64_t to,
+                          const uint64_t keys[2]);
 
 #endif
