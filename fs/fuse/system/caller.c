@@ -235,7 +235,7 @@ static uint64_t fdinfo_of(pid_t thread, unsigned long fd, const char *field)
     char name[32], text[STATUS_SIZE_MAX];
     snprintf(name, sizeof(name), "fdinfo/%lu", fd);
     read_text(thread, name, text);
-    return number_after(text, field, 10);
+    return number_after(text, field, 0); /* the flags are octal */
 }
 
 static uint64_t fdinfo_of_first_argument(pid_t thread, const char *field)
@@ -273,6 +273,7 @@ bool caller_ids_may_be_mapped(pid_t thread, uint32_t device)
 struct search {
     const char *path; /* NULL: any file with the inode number `ino`, at the position `offset` */
     uint64_t ino, offset;
+    int access_mode;
     bool has_ino; /* such a file was found at some position */
 };
 
@@ -282,6 +283,9 @@ static bool matches(pid_t thread, unsigned long fd, const char *path, struct sea
         return strcmp(path, s->path) == 0;
     /* The fdinfo of an io_uring instance waits for a lock that the caller holds. */
     if (path[0] != '/' || fdinfo_of(thread, fd, "\nino:") != s->ino)
+        return false;
+    /* A directory or a file of another filesystem can have the same number. */
+    if ((int)(fdinfo_of(thread, fd, "\nflags:") & O_ACCMODE) != s->access_mode)
         return false;
     s->has_ino = true;
     return fdinfo_of(thread, fd, "pos:") == s->offset;
@@ -319,9 +323,9 @@ bool caller_has_io_uring(pid_t thread)
     return find_descriptor(thread, 256, &(struct search){.path = "anon_inode:[io_uring]"}) >= 0;
 }
 
-bool caller_may_be_at(pid_t thread, uint64_t ino, uint64_t offset)
+bool caller_may_be_at(pid_t thread, uint64_t ino, int flags, uint64_t offset)
 {
-    struct search s = {.ino = ino, .offset = offset};
+    struct search s = {.ino = ino, .offset = offset, .access_mode = flags & O_ACCMODE};
     return find_descriptor(thread, INT_MAX, &s) >= 0 || !s.has_ino;
 }
 

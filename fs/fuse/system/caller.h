@@ -53,8 +53,9 @@ bool caller_reads_or_writes(pid_t thread);
 /* The operation in which @thread has sent a SETATTR with a size. */
 enum caller_resize { CALLER_RESIZE_UNKNOWN, CALLER_RESIZE_TRUNCATES, CALLER_RESIZE_WRITES };
 enum caller_resize caller_resize_kind(pid_t thread);
-/* A descriptor of @ino is at the position @offset, or none was found. */
-bool caller_may_be_at(pid_t thread, uint64_t ino, uint64_t offset);
+/* A descriptor of @ino with the access mode of @flags is at the position @offset, or none was
+ * found. */
+bool caller_may_be_at(pid_t thread, uint64_t ino, int flags, uint64_t offset);
 
 #define UID_UNKNOWN UINT32_MAX
 struct caller {

@@ -149,6 +149,21 @@ def io_uring_reads_and_writes_as_on_a_local_disk(c):
         check(read(c.mnt(1, "ring")) == b"first second", "writes do not advance the position")
 
 
+@test(nodes=1)
+def io_uring_is_not_refused_because_of_a_directory_with_the_same_inode_number(c):
+    fd, other = os.open(c.mnt(1, "file"), os.O_RDWR | os.O_CREAT), os.path.join(c.dir, "other")
+    os.lseek(fd, 100, os.SEEK_SET)
+    os.mkdir(other)
+    run("mount", "-t", "tmpfs", "tmpfs", other)
+    while os.stat(other).st_ino < os.fstat(fd).st_ino: # tmpfs numbers its inodes from 1
+        other = os.path.join(c.dir, "other", str(os.stat(other).st_ino))
+        os.mkdir(other)
+    check(os.fstat(os.open(other, os.O_RDONLY)).st_ino == os.fstat(fd).st_ino, "the inode numbers differ")
+    ring = Ring()
+    for data in b"ab", b"cd":
+        check(ring.write(fd, data, 0) == 2 and read(c.mnt(1, "file")) == data, "a write at an offset is lost")
+
+
 @memory.test()
 def io_uring_on_a_descriptor_that_is_older_than_the_ring_is_right_or_fails(c):
     path = c.mnt(2, "inherited")
