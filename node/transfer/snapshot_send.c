@@ -409,6 +409,11 @@ static struct transfer *find_room(struct snapshot_send *s)
 static struct transfer *transfer_begin(struct snapshot_send *s, uint64_t node, uint64_t number,
                                        bool is_diff, uint64_t now_ns)
 {
+    const char *refusal = s->edges.refusal ? s->edges.refusal(s->edges.context, node) : NULL;
+    if (refusal) {
+        refuse(s, node, number, refusal);
+        return NULL;
+    }
     struct transfer *t = find_room(s);
     if (s->is_forbidden || !t) {
         refuse(s, node, number,

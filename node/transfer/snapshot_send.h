@@ -36,6 +36,8 @@ struct snapshot_send_edges {
     void (*send)(void *context, uint64_t node, const struct peer_message *m);
     /* snapshot_send_drain() is worth a call. From any thread. */
     void (*wake)(void *context);
+    /* NULL, or returns why @node must not get this store; NULL if it may. */
+    const char *(*refusal)(void *context, uint64_t node);
     /* For incremental transfers; see struct diff_edges. */
     struct store *store;
     void (*wake_store)(void *context);

@@ -98,6 +98,20 @@ static void keep_log(void *context, uint64_t slot)
     wal_thread_keep(((struct snapshots *)context)->host->wal_thread, slot);
 }
 
+/* Of two stores that differ, the administrator gives up the one that is being replaced. */
+static const char *refusal_for(void *context, uint64_t node)
+{
+    const struct host *h = ((struct snapshots *)context)->host;
+    uint32_t receiver = membership_seat(&h->membership, node);
+    if (receiver == MEMBERS_MAX || h->membership.members[receiver].replaces != h->config.node_id)
+        return NULL;
+    EACH_DATA_SEAT (h, seat)
+        if (seat != receiver && h->peers[seat].diverged && roster_is_up(h, seat) &&
+            roster_has_copy(h, seat))
+            return "this host is being replaced, and its store differs from another host's";
+    return NULL;
+}
+
 /* The member other than @node that has applied most; 0: none is up. */
 static uint64_t other_member(void *context, uint64_t node)
 {
@@ -214,6 +228,7 @@ int snapshots_open(struct snapshots *s, bool is_blank)
                                        .export = export_store,
                                        .applied = applied_here,
                                        .keep_log = keep_log,
+                                       .refusal = refusal_for,
                                        .send = send_to,
                                        .wake = wake,
                                        .store = h->store,

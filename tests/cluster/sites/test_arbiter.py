@@ -276,8 +276,7 @@ def an_arbiter_gets_a_new_address(c):
     write_blocks(c, b, "file", 1)
 
 
-@test(up=False, verify=False)
-def two_stores_that_differ_are_both_kept_and_reported(c):
+def begin_with_different_stores(c):
     a, b = begin(c)
     write_file(c, LINES)
     c.stop(b)
@@ -285,6 +284,19 @@ def two_stores_that_differ_are_both_kept_and_reported(c):
     c.start(b)
     wait_until(lambda: c.dev("verify", expect=None) and all("digest_differs" in codes(c, k) for k in (a, b)), 20,
                "both hosts report the difference")
+    return a, b
+
+
+@test(up=False, verify=False)
+def a_replacement_does_not_copy_the_differing_store_that_it_replaces(c):
+    leader, _ = begin_with_different_stores(c) # a new host asks the leader first
+    c.replace(leader)
+    c.check_equal()
+
+
+@test(up=False, verify=False)
+def two_stores_that_differ_are_both_kept_and_reported(c):
+    a, b = begin_with_different_stores(c)
     write_blocks(c, b, "later", 1)
     check(not any("event=quarantine" in c.log(k) for k in (a, b)), "a host gave up its store")
     check_blocks(c, c.replace(b), "later", 1)
