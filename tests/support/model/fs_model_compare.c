@@ -1,6 +1,8 @@
+#include <errno.h>
 #include <stdarg.h>
 #include <stdio.h>
 #include <string.h>
+#include <unistd.h>
 #include <sys/stat.h>
 
 #include "tests/support/model/fs_model_state.h"
@@ -24,10 +26,21 @@ __attribute__((format(printf, 2, 3))) static bool differs(struct comparison *c, 
     return false;
 }
 
+/* A random size can make a sparse file of exabytes. Far beyond the data of the model, only stored
+ * chunks and the last byte are read. */
+static uint64_t skip_hole(struct comparison *c, const struct model_node *n, uint64_t offset)
+{
+    if (offset < MODEL_CHUNKS_MAX * CHUNK_SIZE + 16 * MIB)
+        return offset;
+    int64_t data = store_seek(c->r, n->attr.ino, offset, SEEK_DATA);
+    return data == -ENXIO ? n->attr.size - 1 : data < 0 ? offset : (uint64_t)data;
+}
+
 static bool compare_data(struct comparison *c, const struct model_node *n)
 {
     uint64_t done = 0;
     while (done < n->attr.size) {
+        done = skip_hole(c, n, done);
         struct iovec iov[STORE_IOV_MAX];
         int count = STORE_IOV_MAX;
         int64_t got = store_read(c->r, n->attr.ino, done, WRITE_SIZE_MAX, iov, &count, NULL);
