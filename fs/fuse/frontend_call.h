@@ -81,7 +81,6 @@ struct call {
             uint64_t offset; /* of a WRITE, as the kernel has it */
             uint64_t removed; /* of an RMDIR or RENAME: renamed_dirs_key() of the name that it
                                  replaces */
-            uint64_t renamed[2]; /* of a RENAME: renamed_dirs_key() of both names */
             uint32_t size;
             int open_flags;   /* of a CREATE */
             uint16_t opener;  /* of a CREATE: the service for its handle */

@@ -49,19 +49,3 @@ void renamed_dirs_on_removal(struct renamed_dirs *r, uint64_t key, uint64_t look
         if (rename->key == key && rename->slot > lookup_slot)
             inode_refs_renumber(r->kernel->refs, rename->ino);
 }
-
-void renamed_dirs_on_move(struct renamed_dirs *r, uint64_t from, uint64_t to,
-                          const uint64_t keys[2])
-{
-    LOCK_UNTIL_RETURN(r);
-    remove_notified(r);
-    bool has_raced = false;
-    for (const struct rename *rename = r->renames; rename < r->renames + r->count; rename++)
-        has_raced |= rename->key == keys[0] || rename->key == keys[1];
-    if (!has_raced)
-        return;
-    /* The new names are not recorded, so any of these directories can be the one that was moved. */
-    for (const struct rename *rename = r->renames; rename < r->renames + r->count; rename++)
-        if (rename->parent == from || rename->parent == to)
-            inode_refs_moved(r->kernel->refs, rename->ino, rename->parent);
-}

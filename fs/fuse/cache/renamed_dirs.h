@@ -1,13 +1,9 @@
-/* fs/fuse/cache/renamed_dirs.h: finds the directories that the kernel wrongly removes or moves.
+/* fs/fuse/cache/renamed_dirs.h: finds the directories that the kernel wrongly marks as removed.
  *
  * RMDIR and RENAME identify the directory that they remove only by its name. When they succeed, the
  * kernel sets S_DEAD on the inode that it had found under that name, and from then on treats it as
  * empty. If another host has renamed that directory in between, it still exists. The flag cannot be
  * cleared, so the directory needs a new node ID.
- *
- * Likewise, a RENAME between two parents moves the dentry that the kernel had found, while the
- * cluster moves the directory that has the name by then. Both dentries can end up under the wrong
- * parent, as after a move by another host (fs/fuse/ops/node_ids.h).
  *
  * The system call holds the parent's lock from its lookup to its end. The notification of the other
  * host's rename needs the same lock, so a rename is remembered until that notification was sent. It
@@ -42,9 +38,5 @@ void renamed_dirs_add(struct renamed_dirs *r, const struct fs_change *change);
 /* A thread has removed or replaced the name @key, which it had looked up as of @lookup_slot (0 if
  * unknown). Call before the reply is sent. */
 void renamed_dirs_on_removal(struct renamed_dirs *r, uint64_t key, uint64_t lookup_slot);
-/* A thread has moved or exchanged an entry between the different directories @from and @to. @keys:
- * its two names. Call before the reply is sent. */
-void renamed_dirs_on_move(struct renamed_dirs *r, uint64_t from, uint64_t to,
-                          const uint64_t keys[2]);
 
 #endif

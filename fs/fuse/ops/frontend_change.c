@@ -187,12 +187,6 @@ static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *
     c->u.change.new_parent = command->new_parent;
     c->u.change.offset = command->offset;
     c->u.change.removed = removed_by(command);
-    if (command->op == FS_RENAME) {
-        c->u.change.renamed[0] =
-            renamed_dirs_key(command->parent, command->name, command->name_size);
-        c->u.change.renamed[1] =
-            renamed_dirs_key(command->new_parent, command->new_name, command->new_name_size);
-    }
     c->u.change.size = (uint32_t)command->size;
     c->u.change.open_flags = open_flags;
     c->u.change.is_resent = worker_self()->asked.is_repeat;
@@ -232,9 +226,6 @@ static void submit(fuse_req_t fuse, struct fs_command *command, answer_fn *answe
 static void answer_done(struct call *c, const struct fs_outcome *outcome)
 {
     (void)outcome;
-    if (c->op == FS_RENAME && c->u.change.parent != c->u.change.new_parent)
-        renamed_dirs_on_move(&c->frontend->caches.renamed_dirs, c->u.change.parent,
-                             c->u.change.new_parent, c->u.change.renamed);
     if (c->u.change.removed)
         renamed_dirs_on_removal(
             &c->frontend->caches.renamed_dirs, c->u.change.removed,

@@ -15,7 +15,6 @@
 #define SYSCALL_NS_MAX (5 * NS_PER_S)
 
 enum { DEPTH_MAX = PATH_MAX / 2 }; /* outdated parents can form a cycle */
-enum { SCAN_ENTRIES_MAX = 16384 }; /* invalidations wait for the worker that scans */
 
 static pid_t thread_of(const struct read_op *op)
 {
@@ -65,35 +64,10 @@ static bool is_displaced(const struct read_op *op, const struct fs_attr *attr)
            inode_refs_moves(f->config.inodes, op->ino).has_alias;
 }
 
-struct scan {
-    struct inode_refs *refs;
-    uint64_t dir;
-    size_t count;
-};
-
-static int displace_entry(void *context, const struct store_dirent *entry)
-{
-    struct scan *scan = context;
-    if (S_ISDIR(entry->mode) && !is_dots(entry->name))
-        inode_refs_moved(scan->refs, entry->ino, scan->dir);
-    return ++scan->count == SCAN_ENTRIES_MAX;
-}
-
-/* If @dir has just got a new node ID, the dentries of its subdirectories are under the old one. */
-static void follow_renumbering(struct inode_refs *refs, struct store_reader *reader, uint64_t dir)
-{
-    if (inode_refs_take_renumbered(refs, dir))
-        (void)store_readdir(reader, dir, 0, displace_entry, &(struct scan){refs, dir, 0});
-}
-
 bool node_ids_needs_alias(const struct read_op *op, struct store_reader *reader,
                           const struct fs_attr *attr)
 {
     const struct frontend *f = fuse_req_userdata(op->fuse);
-    if (S_ISDIR(attr->mode)) {
-        follow_renumbering(f->config.inodes, reader, attr->ino);
-        follow_renumbering(f->config.inodes, reader, op->ino); /* if READDIRPLUS returned its ID */
-    }
     if (has_stale_name(op, reader, attr->ino) && caller_may_rename(thread_of(op)))
         return true;
     return is_displaced(op, attr) &&

@@ -23,7 +23,7 @@
  * sends FORGET for it and repeats the lookup.
  *
  * The real ID changes only if the kernel's inode has become unusable
- * (fs/fuse/cache/renamed_dirs.h). The next lookup then records its subdirectories as moved.
+ * (fs/fuse/cache/renamed_dirs.h).
  *
  * All functions are thread-safe. */
 #ifndef FS_NODE_IDS_H

@@ -439,9 +439,7 @@ void frontend_on_change(struct frontend *f, const struct fs_change *change)
     switch (change->kind) {
     case FS_ENTRY_GONE:
         kcache_on_removed(f->caches.names, change->slot);
-        /* A local rename of an alias leaves the dentry of the real node ID behind. */
-        if (change->is_moved_dir &&
-            (is_foreign || inode_refs_moves(f->config.inodes, change->ino).has_alias))
+        if (is_foreign && change->is_moved_dir)
             inode_refs_moved(f->config.inodes, change->ino, change->parent);
         /* A local change removes the dentry under only one node ID of the directory. */
         if (!is_foreign && !inode_refs_has_alias(f->config.inodes, change->parent))

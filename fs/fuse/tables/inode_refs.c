@@ -25,7 +25,6 @@ struct inode_ref {
     uint64_t released; /* gather number at which the orphan was last seen not held */
     struct inode_moves moves;
     uint16_t index; /* of the real node ID; nonzero if the directory was renumbered */
-    bool is_newly_renumbered;
     bool orphan;
 };
 
@@ -162,7 +161,6 @@ static void reset_ref(struct inode_refs *refs, struct shard *s, struct inode_ref
     if (ref->index && refs->kept)
         forget_moves(refs->kept, ref->ino);
     ref->index = 0;
-    ref->is_newly_renumbered = false;
     ref->aliases = 0;
     ref->moves = (struct inode_moves){0};
     if (ref->orphan)
@@ -351,7 +349,6 @@ void inode_refs_renumber(struct inode_refs *refs, uint64_t ino)
         return;
     ref->index = (uint16_t)(ref->index % (INDEX_COUNT - 1) + 1);
     ref->moves.first_parent = 0; /* the new kernel inode has no dentry to move */
-    ref->is_newly_renumbered = true;
     if (!refs->kept)
         return;
     forget_moves(refs->kept, ino);
@@ -359,17 +356,6 @@ void inode_refs_renumber(struct inode_refs *refs, uint64_t ino)
     node->ino = 0;
     node->moves = ref->index;
     node->ino = ino;
-}
-
-bool inode_refs_take_renumbered(struct inode_refs *refs, uint64_t ino)
-{
-    struct shard *s = shard_of(refs, ino);
-    LOCK_UNTIL_RETURN(s);
-    struct inode_ref *ref = find(s, ino);
-    if (!ref || !ref->is_newly_renumbered)
-        return false;
-    ref->is_newly_renumbered = false;
-    return true;
 }
 
 uint64_t inode_refs_node(struct inode_refs *refs, uint64_t ino)

@@ -72,15 +72,13 @@ bool inode_refs_holds(struct inode_refs *refs, uint64_t ino);
  * mark. */
 void inode_refs_mark(struct inode_refs *refs, uint64_t ino);
 bool inode_refs_is_marked(struct inode_refs *refs, uint64_t ino);
-/* The directory @ino was in @parent, and its dentry may now be under the wrong parent. */
+/* Another host has moved the directory @ino out of @parent. */
 void inode_refs_moved(struct inode_refs *refs, uint64_t ino, uint64_t parent);
 struct inode_moves inode_refs_moves(struct inode_refs *refs, uint64_t ino);
 /* The kernel has followed the first @count moves of @ino. */
 void inode_refs_placed(struct inode_refs *refs, uint64_t ino, uint32_t count);
 /* Changes the real node ID of the directory @ino, if the kernel holds it. */
 void inode_refs_renumber(struct inode_refs *refs, uint64_t ino);
-/* Returns true once after each inode_refs_renumber() of @ino. */
-bool inode_refs_take_renumbered(struct inode_refs *refs, uint64_t ino);
 /* The real node ID of @ino. */
 uint64_t inode_refs_node(struct inode_refs *refs, uint64_t ino);
 /* An alias for the directory @ino that the kernel does not hold, if one is left. Call

@@ -243,51 +243,6 @@ def a_directory_that_is_renamed_during_a_rename_to_its_old_name_keeps_its_entrie
                       is_replaced)
 
 
-def check_movable(fd, old, new):
-    """A rename between directories holds the mutex that the kernel needs to correct the dentry of @fd."""
-    fcntl.flock(fd, fcntl.LOCK_EX)
-    os.rename(old, new)
-    wait_until(lambda: is_locked(new), 10, "the new name leads to the locked directory")
-
-
-@test(shared=True)
-def directories_can_be_moved_after_two_hosts_renamed_one_name(c):
-    """The kernel moves the dentry of `d`, but the cluster moves `other`."""
-    here, there, _ = next(each_move(c, "mistaken"))
-    os.mkdir(there + "from/other")
-
-    def remote():
-        os.rename(there + "from/d", there + "from/e")
-        os.rename(there + "from/other", there + "from/d")
-    with opened(here + "from/d") as fd, opened(here + "from/other") as other:
-        race(fd, lambda: os.rename(here + "from/d", here + "to/d"), remote)
-        check_movable(fd, here + "from/e", here + "first")
-        check_movable(other, here + "to/d", here + "second")
-
-
-@test(shared=True)
-def a_directory_can_be_moved_after_a_rename_of_its_alias(c):
-    here, there, _ = next(each_move(c, "aliased"))
-    os.mkdir(there + "from/sub")
-    with opened(here + "from/d") as fd, opened(here + "from/sub") as sub:
-        os.rename(there + "from/d", there + "to/d")
-        os.rename(there + "from", there + "to/d/from")
-        with opened("/proc/self/fd/%d/from" % fd) as alias:
-            os.rename("sub", here + "sub", src_dir_fd=alias)
-        check_movable(sub, here + "sub", here + "to/sub")
-
-
-@test(shared=True)
-def a_directory_can_be_moved_after_its_parent_got_a_new_node_id(c):
-    here, there, _ = next(each_move(c, "renumbered"))
-    for name in "from/d/sub", "from/other":
-        os.mkdir(there + name)
-    with opened(here + "from/d") as fd, opened(here + "from/d/sub") as sub:
-        race(fd, lambda: os.rename(here + "from/other", here + "from/d"),
-             lambda: os.rename(there + "from/d", there + "from/e"))
-        check_movable(sub, here + "from/e/sub", here + "sub")
-
-
 @test(shared=True)
 def a_moved_directory_keeps_its_lock_when_its_old_name_is_reused(c):
     """The rename of `stuck` delays the notifications, so that they are outstanding during the local calls."""
