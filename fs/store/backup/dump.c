@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "base/cursor.h"
 #include "fs/store/backup/framing_writer.h"
+#include "fs/store/backup/record_header.h"
 #include "fs/store/lmdb/guard.h"
 #include "fs/store/lmdb/lookahead.h"
 #include "fs/store/maintenance/audit.h"
@@ -41,11 +42,8 @@ static int put(void *dump, const uint8_t *bytes, size_t size)
 
 static int write_record(struct dump *d, unsigned table, MDB_val key, MDB_val value)
 {
-    uint8_t head[1 + 2 + 4];
-    struct writer w = writer_of(head, sizeof head);
-    write_u8(&w, (uint8_t)table);
-    write_u16(&w, (uint16_t)key.mv_size);
-    write_u32(&w, (uint32_t)value.mv_size);
+    uint8_t head[RECORD_HEADER_SIZE];
+    record_header_encode((struct record_header){table, key.mv_size, value.mv_size}, head);
     const struct iovec parts[] = {
         {head, sizeof head}, {key.mv_data, key.mv_size}, {value.mv_data, value.mv_size}};
     bool is_file_data =

@@ -6,6 +6,7 @@
 
 #include "base/cursor.h"
 #include "base/disk.h"
+#include "fs/store/backup/record_header.h"
 #include "fs/store/environment.h"
 #include "fs/store/lmdb/guard.h"
 #include "fs/store/maintenance/import.h"
@@ -16,7 +17,10 @@
 
 static int begin(struct store *s, unsigned flags)
 {
-    return store_errno(mdb_txn_begin(s->env, NULL, flags, &s->txn));
+    int rc = store_errno(mdb_txn_begin(s->env, NULL, flags, &s->txn));
+    if (rc == 0)
+        guard_begin(s->txn);
+    return rc;
 }
 
 static int write_back(const struct store *s)
@@ -29,7 +33,7 @@ static int write_back(const struct store *s)
 static int commit_and_begin(struct loader *l, unsigned flags)
 {
     struct store *s = l->store;
-    int rc = disk_has_room(s->state_dir, store_import_reserve(s->state_dir) + l->batch_bytes);
+    int rc = store_import_find_room(l->import, l->batch_bytes);
     if (rc)
         return rc;
     rc = store_errno(mdb_txn_commit(s->txn));
@@ -54,7 +58,7 @@ static int format_file(const struct store *s)
 
 int loader_open(struct loader *l, struct store_import *import)
 {
-    *l = (struct loader){.store = store_new(store_import_directory(import))};
+    *l = (struct loader){.import = import, .store = store_new(store_import_directory(import))};
     if (!l->store)
         return -ENOMEM;
     for (unsigned table = 0; table < DUMP_TABLES; table++)
@@ -67,8 +71,9 @@ int loader_open(struct loader *l, struct store_import *import)
     return rc ? rc : environment_open_dbs(l->store, MDB_CREATE);
 }
 
-static int create_local_tables(struct store *s)
+int loader_create_local_tables(struct loader *l)
 {
+    struct store *s = l->store;
     MDB_dbi dbi;
     int code = 0;
     if (local_exists(s))
@@ -78,26 +83,32 @@ static int create_local_tables(struct store *s)
     return code ? store_errno(code) : local_open(s);
 }
 
+int loader_count_bytes(struct loader *l, size_t size)
+{
+    l->batch_bytes += size;
+    if (l->batch_bytes < BATCH_BYTES)
+        return 0;
+    int rc = commit_and_begin(l, 0);
+    return rc ? rc : write_back(l->store);
+}
+
 int loader_put(struct loader *l, unsigned table, MDB_val key, MDB_val value)
 {
     struct store *s = l->store;
     if (table == DUMP_COUNTS || table >= DUMP_TABLES || key.mv_size == 0 ||
         key.mv_size > PAGE_KEY_MAX)
         return -EBADMSG;
-    int rc = table >= DUMP_BODIES ? create_local_tables(s) : 0;
+    int rc = table >= DUMP_BODIES ? loader_create_local_tables(l) : 0;
     if (rc)
         return rc;
-    l->batch_bytes += key.mv_size + value.mv_size;
+    size_t size = key.mv_size + value.mv_size;
     int code = mdb_put(s->txn, dump_dbi(s, table), &key, &value, MDB_APPEND);
     if (code == MDB_KEYEXIST) /* the key is out of order */
         code = mdb_put(s->txn, dump_dbi(s, table), &key, &value, MDB_NOOVERWRITE);
     if (code)
         return code == MDB_KEYEXIST ? -EEXIST : store_errno(code);
     l->loaded[table]++;
-    if (l->batch_bytes < BATCH_BYTES)
-        return 0;
-    rc = commit_and_begin(l, 0);
-    return rc ? rc : write_back(s);
+    return loader_count_bytes(l, size);
 }
 
 static int take_counts(struct loader *l, MDB_val value)
@@ -108,7 +119,7 @@ static int take_counts(struct loader *l, MDB_val value)
         l->expected[table++] = cursor_u64(&c);
     if (!cursor_done(&c))
         return -EBADMSG;
-    return table > DUMP_BODIES ? create_local_tables(l->store) : 0;
+    return table > DUMP_BODIES ? loader_create_local_tables(l) : 0;
 }
 
 int loader_put_frame(struct loader *l, const uint8_t *records, size_t size)
@@ -116,23 +127,19 @@ int loader_put_frame(struct loader *l, const uint8_t *records, size_t size)
     struct cursor c = cursor_of(records, size);
     int rc = 0;
     while (rc == 0 && c.left > 0) {
-        unsigned table = cursor_u8(&c);
-        size_t key_size = cursor_u16(&c), value_size = cursor_u32(&c);
-        MDB_val key = record_val(cursor_bytes(&c, key_size), key_size);
-        MDB_val value = record_val(cursor_bytes(&c, value_size), value_size);
+        struct record_header h = record_header_read(&c);
+        MDB_val key = record_val(cursor_bytes(&c, h.key_size), h.key_size);
+        MDB_val value = record_val(cursor_bytes(&c, h.value_size), h.value_size);
         if (c.failed)
             return -EBADMSG;
-        rc = table == DUMP_COUNTS ? take_counts(l, value) : loader_put(l, table, key, value);
+        rc = h.table == DUMP_COUNTS ? take_counts(l, value) : loader_put(l, h.table, key, value);
     }
     return rc == -EEXIST ? -EBADMSG : rc;
 }
 
 int loader_finish(struct loader *l)
 {
-    int rc = commit_and_begin(l, MDB_RDONLY);
-    if (rc == 0)
-        guard_begin(l->store->txn);
-    return rc;
+    return commit_and_begin(l, MDB_RDONLY);
 }
 
 void loader_close(struct loader *l)

@@ -10,6 +10,7 @@
 #define LOADER_UNKNOWN UINT64_MAX
 
 struct loader {
+    const struct store_import *import;
     struct store *store; /* has only its environment and tables */
     uint64_t batch_bytes;
     uint64_t loaded[DUMP_TABLES];
@@ -22,6 +23,10 @@ int loader_open(struct loader *l, struct store_import *import);
 int loader_put(struct loader *l, unsigned table, MDB_val key, MDB_val value);
 /* Puts the records of one frame. */
 int loader_put_frame(struct loader *l, const uint8_t *records, size_t size);
+/* For a caller that puts records into l->store itself. The second commits when the batch is full.
+ */
+int loader_create_local_tables(struct loader *l);
+int loader_count_bytes(struct loader *l, size_t size);
 /* Afterwards, l->store->txn is a read transaction. */
 int loader_finish(struct loader *l);
 void loader_close(struct loader *l);

@@ -60,6 +60,14 @@ static int add_all(struct audit *a, enum db db)
     return rc == -ENOENT ? 0 : rc;
 }
 
+int audit_sum(const struct store *s, const uint64_t sum[2], const struct meta *meta)
+{
+    if (memcmp(sum, meta->sum, sizeof meta->sum) == 0)
+        return 0;
+    damage_note_text(s, "records that are outdated or missing");
+    return -EBADMSG;
+}
+
 static int compare(struct audit *a)
 {
     struct meta meta;
@@ -67,10 +75,7 @@ static int compare(struct audit *a)
     int rc = store_meta_read(a->s, a->txn, &meta);
     for (int db = DB_META + 1; rc == 0 && db < DB_COUNT; db++)
         rc = add_all(a, (enum db)db);
-    if (rc || memcmp(a->sum, meta.sum, sizeof a->sum) == 0)
-        return rc;
-    damage_note_text(a->s, "records that are outdated or missing");
-    return -EBADMSG;
+    return rc ? rc : audit_sum(a->s, a->sum, &meta);
 }
 
 int store_audit(struct store *s, const _Atomic bool *is_cancelled)

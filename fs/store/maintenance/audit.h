@@ -14,6 +14,8 @@
 /* Checks the latest commit, without the data of large records. It is also cancelled if the store
  * is being replaced, or if its transaction makes the file grow too much. */
 int store_audit(struct store *s, const _Atomic bool *is_cancelled);
+/* For a caller that has itself computed the @sum of all records of the commit with @meta. */
+int audit_sum(const struct store *s, const uint64_t sum[2], const struct meta *meta);
 
 /* A restore refuses a backup with any corrupt page or record. These two functions surround an
  * export, and together make the same checks. The first walks the pages, so that LMDB can copy them,

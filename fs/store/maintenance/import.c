@@ -135,8 +135,9 @@ void store_import_abort(struct store_import *i)
 }
 
 /* If need be, delete the damaged state that was set aside: the import is worth more. */
-static int find_room(const struct store_import *i, uint64_t bytes)
+int store_import_find_room(const struct store_import *i, uint64_t size)
 {
+    uint64_t bytes = i->room_left + size;
     int rc = disk_has_room(i->s->state_dir, bytes);
     if (rc != -ENOSPC || !i->s->is_placeholder)
         return rc;
@@ -147,7 +148,7 @@ static int find_room(const struct store_import *i, uint64_t bytes)
 int store_import_write(struct store_import *i, const void *bytes, size_t size)
 {
     ASSERT(i->fd >= 0);
-    int rc = find_room(i, i->room_left + size);
+    int rc = store_import_find_room(i, size);
     if (rc == 0)
         rc = disk_append(i->fd, i->path, bytes, size);
     i->unsynced += size;

@@ -3,10 +3,14 @@
 #ifndef FS_IMPORT_H
 #define FS_IMPORT_H
 
+#include <stdint.h>
+
 struct store_import;
 
 /* The directory with the import's data.mdb, for a caller that writes this file itself instead of
  * calling store_import_write(). */
 const char *store_import_directory(const struct store_import *i);
+/* Such a caller calls this before it writes @size bytes. Returns 0, -ENOSPC or another -errno. */
+int store_import_find_room(const struct store_import *i, uint64_t size);
 
 #endif

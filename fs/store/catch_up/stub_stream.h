@@ -1,0 +1,26 @@
+/* fs/store/catch_up/stub_stream.h: the state of a full store as a stream of records, with stubs in
+ * place of chunks, from which a light store is built. See docs/internals/light-members.md.
+ *
+ * Functions return 0; -EBADMSG if the store or the stream is corrupt; or another -errno. Any thread
+ * except the store thread. */
+#ifndef FS_CATCH_UP_STUB_STREAM_H
+#define FS_CATCH_UP_STUB_STREAM_H
+
+#include "fs/store/store.h"
+
+/* Writes the latest commit to @fd, and blocks like store_export(). SIGPIPE must be ignored. Notes
+ * any corruption that it finds. -EREMOTE: @s is a light store. */
+int stub_export(struct store *s, int fd);
+
+struct stub_import;
+
+/* Replaces store_import_write() for @import, which belongs to a light store. */
+int stub_import_begin(struct store_import *import, struct stub_import **out);
+/* Takes the next bytes of the stream, which may end within a record. */
+int stub_import_write(struct stub_import *i, const void *bytes, size_t size);
+/* Completes and closes the file, which store_import_finish() must then verify. */
+int stub_import_end(struct stub_import *i);
+/* Call before the import is aborted. Accepts NULL. */
+void stub_import_free(struct stub_import *i);
+
+#endif
