@@ -396,6 +396,7 @@ void dispatch_message(void *node, uint32_t seat, const struct peer_message *m)
         {PEER_EXAMINED, clocks_on_message, PART(clocks), ALSO_PAUSED},
         {PEER_SNAPSHOT_GET, snapshots_on_message, PART(snapshots), ALSO_OF_GUESTS},
         {PEER_SNAPSHOT_DATA, snapshots_on_message, PART(snapshots), ALSO_OF_GUESTS},
+        {PEER_STUBS_GET, snapshots_on_message, PART(snapshots), ALSO_OF_GUESTS},
         {PEER_DIFF_GET, snapshots_on_message, PART(snapshots), ALSO_OF_GUESTS},
         {PEER_RECORD_GET, repair_on_message, PART(repair), 0},
         {PEER_RECORD, repair_on_message, PART(repair), 0},

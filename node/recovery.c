@@ -228,9 +228,9 @@ static int open_store(struct node *n, char *error, size_t error_size)
     rc = handle_previous_fault(n, error, error_size);
     if (rc < 0)
         return rc;
+    unsigned flags = (is_trusted ? STORE_UNCHECKED : 0U) | (h->is_light ? STORE_LIGHT : 0U);
     if (!h->is_quarantined)
-        rc = store_open_with(h->state_dir, is_trusted ? STORE_UNCHECKED : 0, &h->store, error,
-                             error_size);
+        rc = store_open_with(h->state_dir, flags, &h->store, error, error_size);
     if (rc == -EBADMSG && quarantine_begin_at_start(&n->quarantine, error))
         rc = 0;
     if (rc == -EBADMSG && !h->is_quarantined) {

@@ -46,6 +46,7 @@ enum peer_kind {
     PEER_PROOFS,   /* the sender's test results, whenever they change */
     PEER_CHUNK_GET, /* a light member's request for file data */
     PEER_CHUNK,     /* one chunk of the reply, or a refusal */
+    PEER_STUBS_GET, /* as PEER_SNAPSHOT_GET, for a light member; uses `snapshot_get` */
 };
 
 #define VERSION_TEXT_MAX   31
@@ -112,6 +113,7 @@ struct peer_status {
     bool is_damaged;   /* its store has a corrupt record; from LEVEL_EIGHTH on */
     bool mount_fails;  /* calls on its mount fail or wait; from LEVEL_TWELFTH on */
     uint64_t light_digest[2]; /* at digest_slot; zero: not known; from LEVEL_BEGUN on */
+    bool is_light;            /* its store has stubs; from LEVEL_BEGUN on */
 };
 
 /* node/members/levels.h */

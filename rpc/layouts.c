@@ -256,6 +256,7 @@ static const struct field status[] = {
     {BOOL, AT(status.mount_fails), .level = LEVEL_TWELFTH},
     {U64, AT(status.light_digest[0]), .level = LEVEL_BEGUN},
     {U64, AT(status.light_digest[1]), .level = LEVEL_BEGUN},
+    {BOOL, AT(status.is_light), .level = LEVEL_BEGUN},
 };
 
 static const struct field alive[] = {
@@ -595,6 +596,7 @@ static const struct layout layouts[] = {
     /* From LEVEL_BEGUN on: */
     [OWN + PEER_CHUNK_GET] = {"chunk_get", FIELDS(chunk_get), complete_chunk_get},
     [OWN + PEER_CHUNK] = {"chunk", FIELDS(chunk), complete_chunk},
+    [OWN + PEER_STUBS_GET] = {"stubs_get", FIELDS(snapshot_get)},
 };
 
 const struct layout *layout_of(const struct peer_message *m)

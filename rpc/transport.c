@@ -202,6 +202,7 @@ static void on_frame_up(struct transport *t, struct connection *c, struct peer_m
     case PEER_PAXOS:
     case PEER_STATUS:
     case PEER_SNAPSHOT_GET:
+    case PEER_STUBS_GET:
     case PEER_SNAPSHOT_DATA:
     case PEER_DIFF_GET:
     case PEER_KEYS:

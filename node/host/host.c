@@ -11,6 +11,7 @@
 
 #include "base/assert.h"
 #include "base/clock.h"
+#include "base/level.h"
 #include "base/log.h"
 #include "base/log_sink.h"
 #include "fs/store/records/damage.h"
@@ -220,14 +221,17 @@ static uint64_t reported_checkpoint(const struct host *h)
 
 void host_send_status(struct host *h)
 {
-    uint64_t applied =
-        h->is_quarantined || h->config.is_arbiter ? 0 /* no files */ : store_applied(h->store);
+    /* Until a new light member follows the level of its store, the message omits `is_light`. */
+    bool has_no_files = h->is_quarantined || h->config.is_arbiter ||
+                        (h->is_light && h->membership.level < LEVEL_BEGUN);
+    uint64_t applied = has_no_files ? 0 : store_applied(h->store);
     struct store_damage damage;
     bool is_damaged = store_damage(h->store, &damage) || atomic_load(&h->failure);
     struct peer_message m = {.kind = PEER_STATUS,
                              .status = {.applied = applied,
                                         .checkpointed = reported_checkpoint(h),
                                         .is_damaged = is_damaged,
+                                        .is_light = h->is_light,
                                         .digest_slot = h->digest_slot,
                                         .digest = {h->digest[0], h->digest[1]},
                                         .light_digest = {h->light_digest[0], h->light_digest[1]},

@@ -26,6 +26,12 @@ static inline bool member_applies_slots(const struct member *m)
     return !m->is_arbiter;
 }
 
+/* The member's store has stubs. Of another member, this is known only from its last status. */
+static inline bool roster_is_light(const struct host *h, uint32_t seat)
+{
+    return seat == h->self ? h->is_light : h->peers[seat].status.is_light;
+}
+
 /* Loops over the member indexes that are in use.
  * NOLINTBEGIN(bugprone-macro-parentheses) */
 #define EACH_SEAT(h, seat)                                                                         \
@@ -33,7 +39,7 @@ static inline bool member_applies_slots(const struct member *m)
         if ((h)->membership.members[seat].name[0])
 #define EACH_DATA_SEAT(h, seat)                                                                    \
     EACH_SEAT (h, seat)                                                                            \
-        if (member_has_files(&(h)->membership.members[seat]))
+        if (member_has_files(&(h)->membership.members[seat]) && !roster_is_light(h, seat))
 #define EACH_APPLYING_SEAT(h, seat)                                                                \
     EACH_SEAT (h, seat)                                                                            \
         if (member_applies_slots(&(h)->membership.members[seat]))

@@ -58,12 +58,27 @@ static int open_cache(struct light *l, uint64_t size)
     return rc;
 }
 
+/* Returns NULL if this host has no cache. */
+static const char *cache_size_text(const struct host *h)
+{
+    return level_known() < LEVEL_BEGUN || h->config.is_arbiter ? NULL : getenv("PAXFS_TEST_LIGHT");
+}
+
+int light_choose_store(struct host *h, char *error, size_t error_size)
+{
+    h->is_light = cache_size_text(h) && getenv("PAXFS_TEST_STUBS");
+    if (!h->is_light || h->config.has_joined)
+        return 0;
+    snprintf(error, error_size, "a founding member must store all data; unset PAXFS_TEST_STUBS");
+    return -EINVAL;
+}
+
 int light_open(struct light *l, struct host *h, char *error, size_t error_size)
 {
     *l = (struct light){.host = h};
-    const char *text = getenv("PAXFS_TEST_LIGHT");
+    const char *text = cache_size_text(h);
     uint64_t size;
-    if (!text || level_known() < LEVEL_BEGUN || h->config.is_arbiter)
+    if (!text)
         return 0;
     if (quantity_parse_size(text, &size) < 0 || size < CHUNK_SIZE || size > CHUNK_CACHE_SIZE_MAX) {
         snprintf(error, error_size,

@@ -17,6 +17,9 @@ struct light {
     uint64_t reserve; /* bytes that the cache leaves free, besides the reserve of imports */
 };
 
+/* Sets h->is_light if the host will have a cache and PAXFS_TEST_STUBS is set. Call it before the
+ * store is opened. Returns 0, or -errno with a message in @error. */
+int light_choose_store(struct host *h, char *error, size_t error_size);
 /* Gives the store a cache if PAXFS_TEST_LIGHT names its size and LEVEL_BEGUN is supported. Call it
  * before other threads use the store. Returns 0, or -errno with a message in @error. */
 int light_open(struct light *l, struct host *h, char *error, size_t error_size);

@@ -9,7 +9,7 @@ int arbiter_open_placeholder(struct host *h, const struct wal_recovered *log,
                              const struct membership *known)
 {
     uint64_t slot = log->decided_through > log->collected ? log->decided_through : log->collected;
-    return store_open_placeholder(h->state_dir, "", slot, known, &h->store);
+    return store_open_placeholder(h->state_dir, false, "", slot, known, &h->store);
 }
 
 /* The segment that is being written does not count, because it can never be freed. */

@@ -287,6 +287,9 @@ static bool keeps_quorum(struct change *c, uint32_t voters)
 static bool has_caught_up(struct change *c, uint32_t seat)
 {
     const struct host *h = c->host;
+    if (roster_is_light(h, seat))
+        return refuse(c, "%s is a light member, which has no file data; add a full member instead",
+                      h->membership.members[seat].name);
     uint32_t bit = UINT32_C(1) << seat;
     bool has_state = roster_has_copy(h, seat) || h->membership.members[seat].is_arbiter;
     if (c->force || (roster_ready(h, bit) && has_state) || seat == h->self)

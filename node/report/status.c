@@ -462,7 +462,7 @@ static void pack_snapshot(struct buffer *b, const struct sources *s)
     size_t map = pack_begin(b, "snapshot");
     pack_key_text(b, "phase", phases[in.phase]);
     pack_key_text(b, "from", roster_name(h, in.from));
-    bool has_total = from < MEMBERS_MAX && !in.is_diff;
+    bool has_total = from < MEMBERS_MAX && !in.is_diff && !h->is_light;
     pack_progress(b, in.bytes, has_total ? h->peers[from].host.snapshot_size : 0, in.since_ns);
     pack_key_bool(b, "incremental", in.is_diff);
     pack_key_u64(b, "installed", in.installed);

@@ -12,6 +12,7 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "fs/store/catch_up/diff.h"
+#include "fs/store/catch_up/stub_stream.h"
 #include "fs/store/lmdb/format.h"
 #include "base/queue.h"
 
@@ -79,6 +80,7 @@ struct snapshot_receive {
 struct import {
     struct snapshot_receive *r;
     struct store_import *import; /* NULL: not begun, or gone */
+    struct stub_import *stubs;   /* writes the file of `import` for a light store */
     XXH3_state_t *hash;
     struct diff *diff; /* instead of `import` */
     uint8_t *answer;   /* DIFF_ANSWER_MAX bytes */
@@ -104,7 +106,10 @@ static int check_whole(struct import *i, uint64_t hash)
 {
     if (XXH3_64bits_digest(i->hash) != hash)
         return -EBADMSG;
-    int rc = store_import_finish(i->import, i->r->edges.node);
+    int rc = i->stubs ? stub_import_end(i->stubs) : 0;
+    if (rc < 0)
+        return rc;
+    rc = store_import_finish(i->import, i->r->edges.node);
     if (rc < 0)
         i->import = NULL;
     else {
@@ -116,7 +121,8 @@ static int check_whole(struct import *i, uint64_t hash)
 
 static int write_piece(struct import *i, const struct work *w)
 {
-    int rc = store_import_write(i->import, w->bytes, w->size);
+    int rc = i->stubs ? stub_import_write(i->stubs, w->bytes, w->size)
+                      : store_import_write(i->import, w->bytes, w->size);
     if (rc < 0)
         return rc;
     XXH3_64bits_update(i->hash, w->bytes, w->size);
@@ -210,7 +216,8 @@ static int begin_full(struct import *i)
     if (!i->hash)
         return -ENOMEM;
     XXH3_64bits_reset(i->hash);
-    return store_import_begin(i->r->edges.store, &i->import);
+    int rc = store_import_begin(i->r->edges.store, &i->import);
+    return rc == 0 && i->r->edges.is_light ? stub_import_begin(i->import, &i->stubs) : rc;
 }
 
 /* False: it is over. */
@@ -249,6 +256,7 @@ static void *import_main(void *argument)
 {
     struct import i = {.r = argument};
     import_all(&i);
+    stub_import_free(i.stubs);
     if (i.import)
         store_import_abort(i.import);
     if (i.diff)
@@ -266,7 +274,7 @@ static void *import_main(void *argument)
 
 static void ask(struct snapshot_receive *r, uint64_t offset)
 {
-    struct peer_message m = {.kind = PEER_SNAPSHOT_GET,
+    struct peer_message m = {.kind = r->edges.is_light ? PEER_STUBS_GET : PEER_SNAPSHOT_GET,
                              .snapshot_get = {.transfer = r->numbers, .offset = offset}};
     r->edges.send(r->edges.context, r->from, &m);
 }

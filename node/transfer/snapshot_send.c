@@ -14,6 +14,7 @@
 #include "base/log.h"
 #include "base/queue.h"
 #include "fs/store/catch_up/diff.h"
+#include "fs/store/catch_up/stub_stream.h"
 #include "node/transfer/snapshot_receive.h"
 
 enum {
@@ -53,6 +54,7 @@ enum transfer_state { TRANSFER_FREE, TRANSFER_RUNNING, TRANSFER_ENDING };
 struct transfer {
     struct snapshot_send *owner;
     enum transfer_state state;
+    enum peer_kind kind; /* of its requests */
     uint64_t node, number;
     uint64_t began_ns, asked_ns;
     uint64_t moved, moved_ns;     /* as `next` was, and since when */
@@ -63,7 +65,7 @@ struct transfer {
     struct queue_item *ready;     /* taken from the queue, in order */
     uint64_t bytes;               /* sent, without repetitions */
 
-    bool is_diff, is_answering; /* is_answering: the last piece of an answer is still to be sent */
+    bool is_answering; /* the last piece of an answer is still to be sent */
     struct queue questions;
     _Atomic bool is_stopped;
     _Atomic uint64_t steps; /* see struct diff_edges */
@@ -99,7 +101,8 @@ static void *exporter_main(void *argument)
 {
     struct exporter *e = argument;
     const struct snapshot_send_edges *edges = &e->transfer->owner->edges;
-    e->rc = edges->export(edges->context, e->fd);
+    e->rc = e->transfer->kind == PEER_STUBS_GET ? stub_export(edges->store, e->fd)
+                                                : edges->export(edges->context, e->fd);
     close(e->fd); /* the cutter sees the end */
     return NULL;
 }
@@ -350,7 +353,7 @@ static void pump(struct transfer *t)
         *kept = p;
         t->next += SNAPSHOT_PIECE_MAX;
         t->bytes += p->size;
-        t->has_sent_all = p->is_last && !t->is_diff;
+        t->has_sent_all = p->is_last && t->kind != PEER_DIFF_GET;
         t->is_answering = t->is_answering && !p->is_last;
     }
 }
@@ -407,9 +410,10 @@ static struct transfer *find_room(struct snapshot_send *s)
 
 /* NULL: refused. */
 static struct transfer *transfer_begin(struct snapshot_send *s, uint64_t node, uint64_t number,
-                                       bool is_diff, uint64_t now_ns)
+                                       enum peer_kind kind, uint64_t now_ns)
 {
-    const char *refusal = s->edges.refusal ? s->edges.refusal(s->edges.context, node) : NULL;
+    bool is_diff = kind == PEER_DIFF_GET;
+    const char *refusal = s->edges.refusal ? s->edges.refusal(s->edges.context, node, kind) : NULL;
     if (refusal) {
         refuse(s, node, number, refusal);
         return NULL;
@@ -425,7 +429,7 @@ static struct transfer *transfer_begin(struct snapshot_send *s, uint64_t node, u
     *t = (struct transfer){.owner = s,
                            .node = node,
                            .number = number,
-                           .is_diff = is_diff,
+                           .kind = kind,
                            .asked = is_diff ? UINT64_MAX : 0,
                            .began_ns = now_ns,
                            .asked_ns = now_ns,
@@ -463,7 +467,7 @@ static void repeat(struct transfer *t, uint64_t offset)
 
 /* The transfer that a request names, which may begin with it. NULL: the request was refused. */
 static struct transfer *transfer_of(struct snapshot_send *s, uint64_t node, uint64_t number,
-                                    uint64_t offset, bool is_diff, uint64_t now_ns)
+                                    uint64_t offset, enum peer_kind kind, uint64_t now_ns)
 {
     struct transfer *t = find_running(s, node);
     if (t && t->number != number && offset == 0) {
@@ -471,8 +475,8 @@ static struct transfer *transfer_of(struct snapshot_send *s, uint64_t node, uint
         t = NULL;
     }
     if (!t && offset == 0)
-        return transfer_begin(s, node, number, is_diff, now_ns);
-    if (!t || t->number != number || t->is_diff != is_diff) {
+        return transfer_begin(s, node, number, kind, now_ns);
+    if (!t || t->number != number || t->kind != kind) {
         refuse(s, node, number, "the transfer has ended; restart the transfer");
         return NULL;
     }
@@ -506,7 +510,7 @@ static void tell_progress(struct transfer *t, uint64_t now_ns)
 void snapshot_send_on_diff_get(struct snapshot_send *s, uint64_t node,
                                const struct peer_diff_get *get, uint64_t now_ns)
 {
-    struct transfer *t = transfer_of(s, node, get->transfer, get->offset, true, now_ns);
+    struct transfer *t = transfer_of(s, node, get->transfer, get->offset, PEER_DIFF_GET, now_ns);
     if (t && get->offset == DIFF_STILL_COMPARING)
         t->moved_ns = now_ns;
     if (!t || get->offset > t->next)
@@ -525,10 +529,10 @@ void snapshot_send_on_diff_get(struct snapshot_send *s, uint64_t node,
     }
 }
 
-void snapshot_send_on_get(struct snapshot_send *s, uint64_t node,
+void snapshot_send_on_get(struct snapshot_send *s, uint64_t node, enum peer_kind kind,
                           const struct peer_snapshot_get *get, uint64_t now_ns)
 {
-    struct transfer *t = transfer_of(s, node, get->transfer, get->offset, false, now_ns);
+    struct transfer *t = transfer_of(s, node, get->transfer, get->offset, kind, now_ns);
     if (!t)
         return;
     if (get->offset < t->next) {

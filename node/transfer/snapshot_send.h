@@ -37,8 +37,8 @@ struct snapshot_send_edges {
     /* snapshot_send_drain() is worth a call. From any thread. */
     void (*wake)(void *context);
     /* NULL, or returns why @node must not get this store; NULL if it may. */
-    const char *(*refusal)(void *context, uint64_t node);
-    /* For incremental transfers; see struct diff_edges. */
+    const char *(*refusal)(void *context, uint64_t node, enum peer_kind request);
+    /* For transfers of stubs, and for incremental ones; see struct diff_edges. */
     struct store *store;
     void (*wake_store)(void *context);
 };
@@ -47,8 +47,9 @@ struct snapshot_send_edges {
 struct snapshot_send *snapshot_send_new(const struct snapshot_send_edges *edges);
 
 /* @node asks for a piece. A transfer it has not named before begins, at offset 0 only, and ends its
- * former one. What cannot be served is refused, with the reason. */
-void snapshot_send_on_get(struct snapshot_send *s, uint64_t node,
+ * former one. What cannot be served is refused, with the reason. @kind is PEER_SNAPSHOT_GET or
+ * PEER_STUBS_GET. */
+void snapshot_send_on_get(struct snapshot_send *s, uint64_t node, enum peer_kind kind,
                           const struct peer_snapshot_get *get, uint64_t now_ns);
 /* The same for an incremental transfer. A question is new if its offset follows the last answer. */
 void snapshot_send_on_diff_get(struct snapshot_send *s, uint64_t node,

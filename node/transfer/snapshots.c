@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/level.h"
 #include "base/log.h"
 #include "fs/fuse/tables/gone_names.h"
 #include "node/host/room.h"
@@ -98,10 +99,15 @@ static void keep_log(void *context, uint64_t slot)
     wal_thread_keep(((struct snapshots *)context)->host->wal_thread, slot);
 }
 
-/* Of two stores that differ, the administrator gives up the one that is being replaced. */
-static const char *refusal_for(void *context, uint64_t node)
+static const char *refusal_for(void *context, uint64_t node, enum peer_kind request)
 {
-    const struct host *h = ((struct snapshots *)context)->host;
+    const struct snapshots *s = context;
+    const struct host *h = s->host;
+    if (h->is_light)
+        return "the source is a light member, which has no file data; a full member must be up";
+    if (request == PEER_STUBS_GET && !s->is_blank && store_level(h->store) < LEVEL_BEGUN)
+        return "the cluster's feature level has no light members; see paxfs upgrade";
+    /* Of two stores that differ, the administrator gives up the one that is being replaced. */
     uint32_t receiver = membership_seat(&h->membership, node);
     if (receiver == MEMBERS_MAX || h->membership.members[receiver].replaces != h->config.node_id)
         return NULL;
@@ -238,6 +244,7 @@ int snapshots_open(struct snapshots *s, bool is_blank)
                                              .store = h->store,
                                              .node = h->config.node_id,
                                              .may_diff = !getenv("PAXFS_FULL_SNAPSHOTS"),
+                                             .is_light = h->is_light,
                                              .wake_store = wake_store,
                                              .send = send_to,
                                              .wake = wake,
@@ -277,8 +284,8 @@ void snapshots_on_message(void *snapshots, uint32_t seat, const struct peer_mess
         return;
     if (m->kind == PEER_SNAPSHOT_GET && m->snapshot_get.offset == 0)
         host_send_status(s->host); /* it includes the size, for the progress report */
-    if (m->kind == PEER_SNAPSHOT_GET)
-        snapshot_send_on_get(s->send, node, &m->snapshot_get, clock_now_ns());
+    if (m->kind == PEER_SNAPSHOT_GET || m->kind == PEER_STUBS_GET)
+        snapshot_send_on_get(s->send, node, m->kind, &m->snapshot_get, clock_now_ns());
     if (m->kind == PEER_DIFF_GET)
         snapshot_send_on_diff_get(s->send, node, &m->diff_get, clock_now_ns());
     if (m->kind == PEER_SNAPSHOT_DATA)

@@ -37,6 +37,16 @@ int digests_now(const struct host *h, struct store_digest *digest)
     return rc;
 }
 
+static bool is_known(const uint64_t digest[2])
+{
+    return digest[0] || digest[1];
+}
+
+static bool is_same(const uint64_t a[2], const uint64_t b[2])
+{
+    return a[0] == b[0] && a[1] == b[1];
+}
+
 /* The present member in @seat has answered, not one that had the seat before. */
 static bool has_answered(const struct digests *d, uint32_t seat)
 {
@@ -47,25 +57,56 @@ static bool has_answered(const struct digests *d, uint32_t seat)
 static void pack_light_digest(struct buffer *b, const struct digests *d, uint32_t seat)
 {
     const uint64_t *digest = d->verification.light_digests[seat];
-    if (has_answered(d, seat) && (digest[0] || digest[1]))
+    if (has_answered(d, seat) && is_known(digest))
         pack_key_digest(b, "light_digest", digest);
     else
         pack_key_text(b, "light_digest", NULL);
+}
+
+enum comparison { NOT_COMPARED, EQUAL, DIFFERENT };
+
+/* Compares the answer of @seat with those of the full members. */
+static enum comparison compare_answer(const struct digests *d, uint32_t seat)
+{
+    const struct verification *v = &d->verification;
+    const uint64_t(*digests)[2] = roster_is_light(d->host, seat) ? v->light_digests : v->digests;
+    enum comparison result = NOT_COMPARED;
+    EACH_DATA_SEAT (d->host, i)
+        if (result != DIFFERENT && has_answered(d, seat) && has_answered(d, i) &&
+            is_known(digests[i]))
+            result = is_same(digests[i], digests[seat]) ? EQUAL : DIFFERENT;
+    return result;
+}
+
+/* They are not among `members`, whose digests must all be equal. */
+static void pack_light_members(struct buffer *b, const struct digests *d, uint32_t seats)
+{
+    static const char *const results[] = {
+        [NOT_COMPARED] = "not_compared", [EQUAL] = "equal", [DIFFERENT] = "different"};
+    pack_text(b, "light_members");
+    pack_array(b, (uint32_t)__builtin_popcount(seats));
+    EACH_SEAT (d->host, i) {
+        if (!(seats >> i & 1))
+            continue;
+        pack_map(b, 3);
+        pack_key_text(b, "name", d->host->membership.members[i].name);
+        pack_light_digest(b, d, i);
+        pack_key_text(b, "result", results[compare_answer(d, i)]);
+    }
 }
 
 static void end_verification(struct digests *d)
 {
     const struct host *h = d->host;
     struct verification *v = &d->verification;
-    uint32_t missing = 0;
+    uint32_t missing = 0, light_members = roster_applying(h) & ~roster_data(h);
     bool equal = true;
-    EACH_DATA_SEAT (h, i) {
-        missing += !has_answered(d, i);
-        if (has_answered(d, i) && has_answered(d, h->self))
-            equal = equal && memcmp(v->digests[i], v->digests[h->self], sizeof v->digests[i]) == 0;
+    EACH_APPLYING_SEAT (h, i) {
+        missing += compare_answer(d, i) == NOT_COMPARED;
+        equal = equal && compare_answer(d, i) != DIFFERENT;
     }
     struct buffer b = {0};
-    pack_map(&b, 4);
+    pack_map(&b, light_members ? 5 : 4);
     pack_key_u64(&b, "slot", v->slot);
     pack_key_bool(&b, "equal", equal);
     pack_key_u64(&b, "missing", missing);
@@ -82,6 +123,8 @@ static void end_verification(struct digests *d)
         if (has_light_digest)
             pack_light_digest(&b, d, i);
     }
+    if (light_members)
+        pack_light_members(&b, d, light_members);
     admin_reply(v->request, &b);
     buffer_deinit(&b);
     *v = (struct verification){0};
@@ -98,7 +141,7 @@ static void verification_note(struct digests *d, uint32_t seat, uint64_t nonce, 
     v->answered[seat] = h->membership.members[seat].node;
     memcpy(v->digests[seat], digest, sizeof v->digests[seat]);
     memcpy(v->light_digests[seat], light_digest, sizeof v->light_digests[seat]);
-    EACH_DATA_SEAT (h, i)
+    EACH_APPLYING_SEAT (h, i)
         if (!has_answered(d, i))
             return;
     end_verification(d);
@@ -132,6 +175,12 @@ void digests_on_verify(void *digests, struct admin_request *r, const msgpack_obj
     ask(d, v->nonce);
 }
 
+/* The digest in @s that corresponds to this host's. A light store's digest is its light digest. */
+static const uint64_t *comparable(const struct host *h, const struct peer_status *s)
+{
+    return h->is_light ? s->light_digest : s->digest;
+}
+
 /* How many other voters told @digest for @slot. */
 static uint32_t count_equal(const struct host *h, uint64_t slot, const uint64_t digest[2])
 {
@@ -139,8 +188,7 @@ static uint32_t count_equal(const struct host *h, uint64_t slot, const uint64_t 
     EACH_DATA_SEAT (h, i) {
         const struct peer_status *s = &h->peers[i].status;
         bool is_of_slot = i != h->self && h->peers[i].told_ns && s->digest_slot == slot;
-        count +=
-            is_of_slot && (voters >> i & 1) && memcmp(digest, s->digest, sizeof s->digest) == 0;
+        count += is_of_slot && (voters >> i & 1) && is_same(digest, comparable(h, s));
     }
     return count;
 }
@@ -154,8 +202,8 @@ static void judge_own(struct digests *d, const struct digest_point *own)
     EACH_DATA_SEAT (h, i) {
         const struct peer_status *s = &h->peers[i].status;
         bool differs = i != h->self && h->peers[i].told_ns && s->digest_slot == own->slot &&
-                       memcmp(own->digest, s->digest, sizeof own->digest) != 0;
-        if (!differs || count_equal(h, own->slot, s->digest) < majority)
+                       is_known(comparable(h, s)) && !is_same(own->digest, comparable(h, s));
+        if (!differs || count_equal(h, own->slot, comparable(h, s)) < majority)
             continue;
         char reason[QUARANTINE_REASON_SIZE];
         snprintf(reason, sizeof reason, "diverged: a majority had a different digest at slot %llu",
@@ -171,9 +219,10 @@ static void compare(struct digests *d, uint32_t seat, const struct peer_status *
     struct host *h = d->host;
     for (uint32_t i = 0; i < DIGESTS_KEPT; i++) {
         const struct digest_point *p = &d->points[i];
-        if (p->slot == 0 || p->slot != s->digest_slot)
+        const uint64_t *own = s->is_light ? p->light_digest : p->digest, *other = comparable(h, s);
+        if (p->slot == 0 || p->slot != s->digest_slot || !is_known(own) || !is_known(other))
             continue;
-        if (memcmp(p->digest, s->digest, sizeof p->digest) == 0) {
+        if (is_same(own, other)) {
             h->peers[seat].diverged = false; /* it has got a new state */
             continue;
         }
@@ -214,7 +263,7 @@ static void take(struct digests *d, const struct digest_point *point)
     memcpy(h->light_digest, point->light_digest, sizeof h->light_digest);
     host_send_status(h);
     verification_note(d, h->self, point->nonce, point->slot, point->digest, point->light_digest);
-    EACH_DATA_SEAT (h, i)
+    EACH_APPLYING_SEAT (h, i)
         if (h->peers[i].told_ns)
             compare(d, i, &h->peers[i].status);
 }

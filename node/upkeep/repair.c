@@ -130,7 +130,7 @@ static void ask_another(struct repair *r)
     const struct host *h = r->host;
     r->number++; /* a late answer to this question does not count */
     r->phase = REPAIR_ASKED;
-    if ((int)r->tries < __builtin_popcount(roster_data(h)) - 1)
+    if ((int)r->tries < __builtin_popcount(roster_data(h) & ~(UINT32_C(1) << h->self)))
         ask(r);
 }
 

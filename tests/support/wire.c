@@ -245,6 +245,8 @@ static void fill_snapshot(struct wire_samples *s, uint32_t size, struct prng *r)
     struct peer_message *m = s->messages;
     m[WIRE_SNAPSHOT_GET].kind = PEER_SNAPSHOT_GET;
     m[WIRE_SNAPSHOT_GET].snapshot_get = (struct peer_snapshot_get){any_u64(r), any_u64(r)};
+    m[WIRE_STUBS_GET] = m[WIRE_SNAPSHOT_GET];
+    m[WIRE_STUBS_GET].kind = PEER_STUBS_GET;
     m[WIRE_SNAPSHOT_DATA].kind = m[WIRE_SNAPSHOT_REFUSED].kind = PEER_SNAPSHOT_DATA;
     m[WIRE_SNAPSHOT_DATA].snapshot_data = (struct peer_snapshot_data){
         .transfer = any_u64(r),
@@ -379,7 +381,7 @@ struct wire_samples *wire_samples_new(uint32_t count, uint32_t command_size, uin
     m[WIRE_STATUS].kind = PEER_STATUS;
     m[WIRE_STATUS].status = (struct peer_status){
         any_u64(&r), any_u64(&r), any_u64(&r), {any_u64(&r), any_u64(&r)}, any_u64(&r), true,
-        any_u64(&r), any_u64(&r), true, false, false, {0, 0}};
+        any_u64(&r), any_u64(&r), true, false, false, {0, 0}, false};
     m[WIRE_ALIVE].kind = PEER_ALIVE;
     m[WIRE_ALIVE].alive.count = s->holder_count;
     for (uint32_t i = 0; i < s->holder_count; i++)
@@ -720,6 +722,7 @@ bool wire_equal(const struct peer_message *a, const struct peer_message *b)
     case PEER_JOINED:
         return same_joined(&a->joined, &b->joined);
     case PEER_SNAPSHOT_GET:
+    case PEER_STUBS_GET:
         return a->snapshot_get.transfer == b->snapshot_get.transfer &&
                a->snapshot_get.offset == b->snapshot_get.offset;
     case PEER_SNAPSHOT_DATA:
@@ -1046,6 +1049,7 @@ const char *wire_out_of_range(const struct peer_message *m, const struct frame *
     case PEER_JOINED:
         return bad_joined(&m->joined);
     case PEER_SNAPSHOT_GET:
+    case PEER_STUBS_GET:
         return NULL;
     case PEER_SNAPSHOT_DATA:
         return bad_snapshot_data(&m->snapshot_data, f);

@@ -38,6 +38,7 @@ enum wire_sample { /* above those of the core, which are by enum message_kind */
                    WIRE_PROOFS,
                    WIRE_CHUNK_GET,
                    WIRE_CHUNK,
+                   WIRE_STUBS_GET,
                    WIRE_SAMPLES
 };
 

@@ -69,7 +69,8 @@ static void deliver(const struct letter *l)
 {
     struct host *h = &hosts[l->to - 1];
     if (l->message.kind == PEER_SNAPSHOT_GET)
-        snapshot_send_on_get(h->send, l->from, &l->message.snapshot_get, now_ns);
+        snapshot_send_on_get(h->send, l->from, l->message.kind, &l->message.snapshot_get,
+                             now_ns);
     else
         snapshot_receive_on_data(h->receive, l->from, &l->message.snapshot_data, now_ns);
 }

@@ -117,7 +117,7 @@ static int fill(struct store *s, uint64_t slot, const struct membership *m)
     if (rc)
         return rc;
     rc = environment_open_dbs(s, MDB_CREATE);
-    s->meta = (struct meta){.applied = slot};
+    s->meta = (struct meta){.applied = slot, .is_light = s->is_light};
     s->membership = *m;
     if (rc == 0 && !membership_is_empty(m))
         rc = members_put(s);
@@ -171,12 +171,13 @@ int placeholder_replace(struct store *s)
     return rc ? rc : name_it(s);
 }
 
-int store_open_placeholder(const char *state_dir, const char *bad, uint64_t slot,
+int store_open_placeholder(const char *state_dir, bool is_light, const char *bad, uint64_t slot,
                            const struct membership *m, struct store **out)
 {
     struct store *s = store_new(state_dir);
     if (!s)
         return -ENOMEM;
+    s->is_light = is_light;
     snprintf(s->spared, sizeof s->spared, "%s", bad);
     int rc = make(s, bad, slot, m);
     if (rc == 0)

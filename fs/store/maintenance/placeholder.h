@@ -18,7 +18,7 @@ void store_refuse(struct store *s);
 /* Open a placeholder beside the damaged STATE/@bad: applied and durable through @slot. @m: the
  * members, or empty. Nothing else changes: the next start finds the damaged store as it is. 0 or
  * -errno. */
-int store_open_placeholder(const char *state_dir, const char *bad, uint64_t slot,
+int store_open_placeholder(const char *state_dir, bool is_light, const char *bad, uint64_t slot,
                            const struct membership *m, struct store **out);
 /* Set the damaged store aside as STATE/@bad.bad (of those there is one at most), if it is still
  * there: @s takes its place for good. Until a snapshot is installed, the caller must remember

@@ -13,7 +13,7 @@ def add_light_member(c, cache_size):
     os.makedirs(c.mnt(LIGHT))
     run(PAXFS, "join", token, "--state", c.state(LIGHT), "--listen", "127.0.0.%d:%d" % (LIGHT, c.port))
     trees.write(os.path.join(c.dir, "dev"), b"nodes=%d\nbase=%d\n" % (LIGHT, c.port)) # `paxfs dev add` adds only voters
-    c.start(LIGHT, env=dict(c.environment(), PAXFS_TEST_LIGHT=str(cache_size)))
+    c.start(LIGHT, env=dict(c.environment(), PAXFS_TEST_LIGHT=str(cache_size), PAXFS_TEST_STUBS="1"))
 
 
 def up(c, cache_size=MIB):

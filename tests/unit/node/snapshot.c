@@ -234,7 +234,8 @@ static void deliver(const struct letter *l)
         return;
     }
     if (l->to != RECEIVER) {
-        snapshot_send_on_get(sends[l->to - 1], l->from, &l->message.snapshot_get, now_ns);
+        snapshot_send_on_get(sends[l->to - 1], l->from, l->message.kind, &l->message.snapshot_get,
+                             now_ns);
         return;
     }
     pieces++;
@@ -572,7 +573,7 @@ Test(snapshot, a_host_without_a_state_refuses)
 static void get(uint64_t node, uint64_t transfer, uint64_t offset)
 {
     struct peer_snapshot_get g = {.transfer = transfer, .offset = offset};
-    snapshot_send_on_get(sends[0], node, &g, now_ns);
+    snapshot_send_on_get(sends[0], node, PEER_SNAPSHOT_GET, &g, now_ns);
 }
 
 /* The next answer to anybody; none: refused "-". */

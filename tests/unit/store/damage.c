@@ -214,11 +214,11 @@ Test(damage, set_aside_leaves_a_placeholder_that_gives_nothing_and_takes_the_sam
     char path[128];
     snprintf(path, sizeof path, "%s/store.1/data.mdb", to.dir);
     cr_assert_eq(stat(path, &aside), 0);
-    cr_assert_eq(store_open_placeholder(to.dir, name, store_applied(f.store), &m, &to.store), 0);
+    cr_assert_eq(store_open_placeholder(to.dir, false, name, store_applied(f.store), &m, &to.store), 0);
     store_close(to.store);
     cr_assert_eq(store_open(to.dir, &to.store, error, sizeof error), 0, "not replaced: %s", error);
     store_close(to.store);
-    cr_assert_eq(store_open_placeholder(to.dir, name, store_applied(f.store), &m, &to.store), 0);
+    cr_assert_eq(store_open_placeholder(to.dir, false, name, store_applied(f.store), &m, &to.store), 0);
     cr_assert_eq(placeholder_replace(to.store), 0);
 
     struct membership kept;
@@ -232,7 +232,7 @@ Test(damage, set_aside_leaves_a_placeholder_that_gives_nothing_and_takes_the_sam
     store_reader_free(to.reader);
     store_close(to.store);
     cr_expect_eq(store_open(to.dir, &to.store, error, sizeof error), -EBADMSG, "to nobody else");
-    cr_assert_eq(store_open_placeholder(to.dir, name, store_applied(f.store), &m, &to.store), 0,
+    cr_assert_eq(store_open_placeholder(to.dir, false, name, store_applied(f.store), &m, &to.store), 0,
                  "again");
     cr_assert_eq(placeholder_replace(to.store), 0);
     cr_assert_eq(store_reader_new(to.store, &to.reader), 0);

@@ -1,0 +1,67 @@
+/* node/report/render_verify.c: the output and the exit code of `paxfs verify` (render.h). */
+#include <inttypes.h>
+#include <string.h>
+
+#include "base/exit_codes.h"
+#include "node/report/render.h"
+#include "rpc/admin.h"
+
+enum { TEXT_ROOM = 256 };
+
+static const char *describe_light_result(const msgpack_object *member)
+{
+    char result[TEXT_ROOM], digest[TEXT_ROOM];
+    admin_get_text(member, "light_digest", digest, sizeof digest, "");
+    if (!digest[0])
+        return "no response";
+    admin_get_text(member, "result", result, sizeof result, "");
+    if (strcmp(result, "not_compared") == 0)
+        return "not compared, because no full member has a light digest yet; try again later";
+    return strcmp(result, "equal") == 0 ? "equal" : "different";
+}
+
+void render_verify(FILE *out, const msgpack_object *result)
+{
+    static const char *const verdicts[] = {
+        "all members have the same digest",
+        "some members did not respond; the others have the same digest. See paxfs status",
+        ("THE REPLICAS DIFFER: keep the state directories, and stop the host that differs from the "
+         "majority"),
+    };
+    char name[TEXT_ROOM], digest[TEXT_ROOM];
+    const msgpack_object_array *members = admin_get_array(result, "members");
+    for (uint32_t i = 0; i < members->size; i++) {
+        admin_get_text(&members->ptr[i], "digest", digest, sizeof(digest), "no response");
+        fprintf(out, "%-8s %s\n", admin_get_text(&members->ptr[i], "name", name, sizeof name, "-"),
+                digest);
+    }
+    members = admin_get_array(result, "light_members");
+    for (uint32_t i = 0; i < members->size; i++)
+        fprintf(out, "%-8s light member: %s\n",
+                admin_get_text(&members->ptr[i], "name", name, sizeof name, "-"),
+                describe_light_result(&members->ptr[i]));
+    fprintf(out, "slot %" PRIu64 ": %s\n", admin_get_u64(result, "slot", 0),
+            verdicts[render_verify_exit(result)]);
+}
+
+/* A difference takes precedence over a missing answer, and over the daemon's own result. */
+int render_verify_exit(const msgpack_object *result)
+{
+    char first[TEXT_ROOM] = "", digest[TEXT_ROOM];
+    bool missing = admin_get_u64(result, "missing", 0) > 0;
+    const msgpack_object_array *members = admin_get_array(result, "members");
+    for (uint32_t i = 0; i < members->size; i++) {
+        admin_get_text(&members->ptr[i], "digest", digest, sizeof(digest), "");
+        if (!digest[0])
+            missing = true;
+        else if (!first[0])
+            memcpy(first, digest, sizeof(first));
+        else if (strcmp(first, digest) != 0)
+            return VERIFY_DIFFERENT;
+    }
+    if (admin_get(result, "light_members") && !admin_get_bool(result, "equal", false))
+        return VERIFY_DIFFERENT;
+    if (missing)
+        return VERIFY_NO_ANSWER;
+    return admin_get_bool(result, "equal", false) ? VERIFY_EQUAL : VERIFY_DIFFERENT;
+}
