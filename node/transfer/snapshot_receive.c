@@ -12,7 +12,7 @@
 #include "base/assert.h"
 #include "base/log.h"
 #include "fs/store/catch_up/diff.h"
-#include "fs/store/catch_up/stub_stream.h"
+#include "fs/store/stub_transfer/stub_stream.h"
 #include "fs/store/lmdb/format.h"
 #include "base/queue.h"
 

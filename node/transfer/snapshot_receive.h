@@ -37,7 +37,7 @@ struct snapshot_receive_edges {
     struct store *store;
     uint64_t node; /* own id: a member in every state that may be installed */
     bool may_diff; /* false: every transfer is a full one */
-    bool is_light; /* the store is a light one (fs/store/catch_up/stub_stream.h) */
+    bool is_light; /* the store is a light one (fs/store/stub_transfer/stub_stream.h) */
     void (*wake_store)(void *context); /* see struct diff_edges */
     /* To the member with this node id; may be lost. */
     void (*send)(void *context, uint64_t node, const struct peer_message *m);

@@ -14,7 +14,7 @@
 #include "base/log.h"
 #include "base/queue.h"
 #include "fs/store/catch_up/diff.h"
-#include "fs/store/catch_up/stub_stream.h"
+#include "fs/store/stub_transfer/stub_stream.h"
 #include "node/transfer/snapshot_receive.h"
 
 enum {

@@ -1,5 +1,5 @@
 /* fs/store/backup/record_header.h: precedes the key and the value of each record in a backup
- * (dump.h) and in a transfer of stubs (fs/store/catch_up/stub_stream.h). */
+ * (dump.h) and in a transfer of stubs (fs/store/stub_transfer/stub_stream.h). */
 #ifndef FS_BACKUP_RECORD_HEADER_H
 #define FS_BACKUP_RECORD_HEADER_H
 

@@ -1,4 +1,4 @@
-/* fs/store/catch_up/stub_import.c: the receiver's side of stub_stream.h. */
+/* fs/store/stub_transfer/stub_import.c: the receiver's side of stub_stream.h. */
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
@@ -6,7 +6,7 @@
 
 #include "fs/store/backup/loader.h"
 #include "fs/store/backup/record_header.h"
-#include "fs/store/catch_up/stub_stream.h"
+#include "fs/store/stub_transfer/stub_stream.h"
 #include "fs/store/records/chunk_stub.h"
 
 enum { LEAF_OVERHEAD = 18 }; /* bytes of a record besides its key and value */

@@ -1,10 +1,10 @@
-/* fs/store/catch_up/stub_stream.h: the state of a full store as a stream of records, with stubs in
- * place of chunks, from which a light store is built. See docs/internals/light-members.md.
+/* fs/store/stub_transfer/stub_stream.h: the state of a full store as a stream of records, with
+ * stubs in place of chunks, from which a light store is built. See docs/internals/light-members.md.
  *
  * Functions return 0; -EBADMSG if the store or the stream is corrupt; or another -errno. Any thread
  * except the store thread. */
-#ifndef FS_CATCH_UP_STUB_STREAM_H
-#define FS_CATCH_UP_STUB_STREAM_H
+#ifndef FS_STORE_STUB_STREAM_H
+#define FS_STORE_STUB_STREAM_H
 
 #include "fs/store/store.h"
 

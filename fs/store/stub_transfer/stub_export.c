@@ -1,11 +1,11 @@
-/* fs/store/catch_up/stub_export.c: the donor's side of stub_stream.h. */
+/* fs/store/stub_transfer/stub_export.c: the donor's side of stub_stream.h. */
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <unistd.h>
 
 #include "fs/store/backup/record_header.h"
-#include "fs/store/catch_up/stub_stream.h"
+#include "fs/store/stub_transfer/stub_stream.h"
 #include "fs/store/digest.h"
 #include "fs/store/lmdb/lookahead.h"
 #include "fs/store/maintenance/audit.h"
