@@ -221,7 +221,8 @@ static uint64_t reported_checkpoint(const struct host *h)
 
 void host_send_status(struct host *h)
 {
-    /* Until a new light member follows the level of its store, the message omits `is_light`. */
+    /* Until a new light member follows the level of its store, the message omits `is_light`, and
+     * applied slots would make it count as a copy. */
     bool has_no_files = h->is_quarantined || h->config.is_arbiter ||
                         (h->is_light && h->membership.level < LEVEL_BEGUN);
     uint64_t applied = has_no_files ? 0 : store_applied(h->store);

@@ -80,6 +80,10 @@ int light_open(struct light *l, struct host *h, char *error, size_t error_size)
     uint64_t size;
     if (!text)
         return 0;
+    if (h->is_light && (roster_voters(h) >> h->self & 1)) {
+        snprintf(error, error_size, "a voter must store all data; unset PAXFS_TEST_STUBS");
+        return -EINVAL;
+    }
     if (quantity_parse_size(text, &size) < 0 || size < CHUNK_SIZE || size > CHUNK_CACHE_SIZE_MAX) {
         snprintf(error, error_size,
                  "PAXFS_TEST_LIGHT is not a valid cache size; give a size from 32K to 1T");

@@ -40,8 +40,11 @@ void render_verify(FILE *out, const msgpack_object *result)
         fprintf(out, "%-8s light member: %s\n",
                 admin_get_text(&members->ptr[i], "name", name, sizeof name, "-"),
                 describe_light_result(&members->ptr[i]));
-    fprintf(out, "slot %" PRIu64 ": %s\n", admin_get_u64(result, "slot", 0),
-            verdicts[render_verify_exit(result)]);
+    int code = render_verify_exit(result);
+    const char *verdict = verdicts[code];
+    if (members->size > 0 && code == VERIFY_NO_ANSWER)
+        verdict = "some members were not compared; the others have the same digest";
+    fprintf(out, "slot %" PRIu64 ": %s\n", admin_get_u64(result, "slot", 0), verdict);
 }
 
 /* A difference takes precedence over a missing answer, and over the daemon's own result. */
