@@ -19,7 +19,7 @@ if(PAXFS_LIBFUZZER)
   endforeach()
   add_library(fuzz_support STATIC ${code} support/mutate.c support/memdisk.c support/wire.c
     support/fs_history.c support/store_fixture.c support/store_copy.c support/store_diff.c
-    support/backup_files.c support/tree_backup.c
+    support/backup_files.c support/stub_copy.c support/tree_backup.c
     support/tree_snapshot_history.c)
   target_link_libraries(fuzz_support PUBLIC lmdb PkgConfig::XXHASH ${MSGPACK}
     PkgConfig::UV PkgConfig::OPENSSL Threads::Threads)

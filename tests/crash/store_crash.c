@@ -19,7 +19,7 @@
 #include "base/level.h"
 #include "fs/store/records/state.h"
 #include "tests/support/fs_history.h"
-#include "tests/support/store_copy.h"
+#include "tests/support/stub_copy.h"
 
 enum {
     PAGE = 4096, /* what arrives as one piece */
@@ -37,6 +37,7 @@ struct version {
 
 struct expected {
     char name[32]; /* of the environment's directory */
+    unsigned flags;
     struct store_digest digest;
     struct version checkpoint; /* the file */
 };
@@ -77,7 +78,8 @@ static struct version data_of(struct store_fixture *f)
 
 static struct expected expect(struct store_fixture *f)
 {
-    struct expected e = {.digest = store_fixture_digest(f),
+    struct expected e = {.flags = f->flags,
+                         .digest = store_fixture_digest(f),
                          .checkpoint = version_of(f->dir, "checkpoint")};
     memcpy(e.name, f->store->name, sizeof e.name);
     return e;
@@ -136,7 +138,7 @@ static void open_image(struct store_fixture *f, const struct version *image,
     write_file(f->dir, "checkpoint", expected->checkpoint);
 
     char error[256];
-    if (store_open(f->dir, &f->store, error, sizeof error))
+    if (store_open_with(f->dir, expected->flags, &f->store, error, sizeof error))
         fail(error, round);
     ASSERT(store_reader_new(f->store, &f->reader) == 0);
     f->slot = store_applied(f->store);
@@ -207,24 +209,27 @@ static bool second_checkpoint(struct store_fixture *f, const char *step)
 }
 
 /* @f becomes a store that got its state from another one, at the moment of the install. */
-static void init_installed(struct store_fixture *f, struct fs_history *h)
+static void init_installed(struct store_fixture *f, struct fs_history *h, bool is_light)
 {
     struct store_fixture donor;
     store_fixture_init_cluster(&donor, 3);
     commit_batches(&donor, h, 20);
-    store_fixture_init_cluster(f, 3);
-    store_fixture_install(f, &donor);
+    store_fixture_init_cluster_with(f, 3, is_light ? STORE_LIGHT : 0);
+    if (is_light)
+        stub_copy_transfer(f, &donor);
+    else
+        store_fixture_install(f, &donor);
     store_fixture_deinit(&donor);
 }
 
 /* As after a checkpoint, so after an install. */
-static void run_install_round(uint64_t round)
+static void run_install_round(uint64_t round, bool is_light)
 {
     static struct fs_history h;
     struct prng prng = {seed + round * 7919 + 1};
     struct store_fixture f;
     fs_history_init(&h, prng_next(&prng));
-    init_installed(&f, &h);
+    init_installed(&f, &h, is_light);
     struct expected expected = expect(&f);
     struct version versions[VERSIONS] = {data_of(&f)};
     for (size_t i = 1; i < VERSIONS; i++) {
@@ -302,9 +307,11 @@ int main(int argc, char **argv)
     fflush(stdout);
     for (uint64_t round = 0; round < rounds; round++) {
         if (round % 4 == 3)
-            run_install_round(round);
+            run_install_round(round, false);
         else
             run_round(round);
+        if (round % 8 == 3)
+            run_install_round(round, true);
     }
     printf("images=%" PRIu64 "\n", images);
     return 0;

@@ -7,6 +7,13 @@
 #include "fs/store/maintenance/audit.h"
 #include "fs/store/maintenance/fsck.h"
 #include "fs/store/maintenance/scrub.h"
+#include "fs/store/records/damage.h"
+
+bool store_fixture_has_damage(const struct store_fixture *f)
+{
+    struct store_damage damage;
+    return store_damage(f->store, &damage);
+}
 
 uint64_t store_fixture_scrub(struct store_fixture *f)
 {

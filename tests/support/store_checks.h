@@ -4,6 +4,8 @@
 
 #include "tests/support/store_fixture.h"
 
+/* True if the store has noted corruption. */
+bool store_fixture_has_damage(const struct store_fixture *f);
 /* Returns the number of corrupt records that one pass finds. */
 uint64_t store_fixture_scrub(struct store_fixture *f);
 /* Returns the number of problems that scrubbing, the audit and fsck find. Reopens the store. */

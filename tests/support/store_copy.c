@@ -11,23 +11,25 @@ enum { PIECE = 100000 }; /* no multiple of a page */
 struct export
 {
     struct store *s;
+    int (*run)(struct store *s, int fd);
     int fd, rc;
 };
 
 static void *run_export(void *context)
 {
     struct export *e = context;
-    e->rc = store_export(e->s, e->fd);
+    e->rc = e->run(e->s, e->fd);
     close(e->fd);
     return NULL;
 }
 
-struct store_copy store_copy_of(struct store *s)
+int store_copy_export(struct store *s, int (*export)(struct store *s, int fd),
+                      void (*meanwhile)(void), struct store_copy *out)
 {
     int ends[2];
     int rc = pipe(ends);
     ASSERT(rc == 0);
-    struct export e = {.s = s, .fd = ends[1]};
+    struct export e = {.s = s, .run = export, .fd = ends[1]};
     pthread_t thread;
     rc = pthread_create(&thread, NULL, run_export, &e);
     ASSERT(rc == 0);
@@ -42,11 +44,20 @@ struct store_copy store_copy_of(struct store *s)
         ASSERT(c.bytes != NULL);
         got = read(ends[0], c.bytes + c.size, PIECE);
         ASSERT(got >= 0);
+        if (meanwhile && c.size == 0)
+            meanwhile();
         c.size += (size_t)got;
     } while (got > 0);
     close(ends[0]);
     pthread_join(thread, NULL);
-    ASSERT(e.rc == 0);
+    *out = c;
+    return e.rc;
+}
+
+struct store_copy store_copy_of(struct store *s)
+{
+    struct store_copy c;
+    ASSERT(store_copy_export(s, store_export, NULL, &c) == 0);
     return c;
 }
 

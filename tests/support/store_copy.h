@@ -13,6 +13,10 @@ struct store_copy {
 };
 
 struct store_copy store_copy_of(struct store *s);
+/* Returns the result of @export. *@out has its bytes also after an error. @meanwhile is NULL, or is
+ * called after the first bytes, while a long export waits for the pipe. */
+int store_copy_export(struct store *s, int (*export)(struct store *s, int fd),
+                      void (*meanwhile)(void), struct store_copy *out);
 void store_copy_free(struct store_copy *c);
 
 /* Receive, finish and install @c. The first error, whoever made it. */

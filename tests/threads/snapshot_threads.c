@@ -1,7 +1,7 @@
 /* Three hosts in a row: the first goes on applying, the second takes its state again and again, and
  * the third takes that of the second, while that one is replaced. Both have a store thread, which
  * stands still for each install, and a thread that reads. The wire loses and repeats. For the
- * thread sanitizer above all. */
+ * thread sanitizer above all. A fourth host is light, and also takes the state of the second. */
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -12,6 +12,7 @@
 #include "base/assert.h"
 #include "base/prng.h"
 #include "base/wait.h"
+#include "fs/store/records/damage.h"
 #include "node/transfer/snapshot_receive.h"
 #include "node/transfer/snapshot_send.h"
 #include "node/engine/store_thread.h"
@@ -19,7 +20,8 @@
 #include "tests/support/store_ops.h"
 
 enum {
-    HOSTS = 3, /* host i is node i + 1 */
+    HOSTS = 4, /* host i is node i + 1 */
+    LIGHT_NODE = 4,
     INSTALLS = 5,
     TURNS_MAX = 200000,
     LAG = 300,       /* slots that a host stays behind the one before it */
@@ -68,7 +70,7 @@ static void post(void *context, uint64_t to, const struct peer_message *m)
 static void deliver(const struct letter *l)
 {
     struct host *h = &hosts[l->to - 1];
-    if (l->message.kind == PEER_SNAPSHOT_GET)
+    if (l->message.kind != PEER_SNAPSHOT_DATA)
         snapshot_send_on_get(h->send, l->from, l->message.kind, &l->message.snapshot_get,
                              now_ns);
     else
@@ -231,13 +233,14 @@ static void open_host(struct host *h, uint64_t node)
     if (node == 1)
         store_fixture_init_cluster(&h->fixture, HOSTS);
     else
-        store_fixture_init_blank(&h->fixture);
+        store_fixture_init_with(&h->fixture, node == LIGHT_NODE ? STORE_LIGHT : 0);
     struct snapshot_send_edges send = {.context = h,
                                        .export = export,
                                        .applied = applied,
                                        .keep_log = keep_log,
                                        .send = post,
-                                       .wake = wake};
+                                       .wake = wake,
+                                       .store = h->fixture.store};
     h->send = snapshot_send_new(&send);
     ASSERT(h->send);
     if (node == 1) {
@@ -261,6 +264,7 @@ static void open_host(struct host *h, uint64_t node)
     struct snapshot_receive_edges receive = {.context = h,
                                              .store = h->fixture.store,
                                              .node = node,
+                                             .is_light = node == LIGHT_NODE,
                                              .send = post,
                                              .wake = wake,
                                              .other = other,
@@ -276,7 +280,9 @@ static void open_host(struct host *h, uint64_t node)
 
 static void close_host(struct host *h)
 {
+    struct store_damage damage;
     pthread_join(h->thread, NULL);
+    ASSERT(!store_damage(h->fixture.store, &damage));
     snapshot_receive_free(h->receive); /* in the middle, mostly */
     snapshot_send_free(h->send);
     if (h->store_thread)
@@ -293,14 +299,15 @@ static void tend(struct host *h)
         return;
     if (atomic_exchange(&h->is_quiet, false))
         snapshot_receive_install(h->receive);
-    snapshot_receive_want(h->receive, h->node - 1, now_ns);
+    const struct host *donor = &hosts[h->node == 2 ? 0 : 1];
+    snapshot_receive_want(h->receive, donor->node, now_ns);
     snapshot_receive_tick(h->receive, now_ns);
-    uint64_t before = store_applied(hosts[h->node - 2].fixture.store);
+    uint64_t before = store_applied(donor->fixture.store);
     if (before > h->decided + LAG)
         decide(h, h->decided + 1);
     if (prng_below(&prng, 300) == 0) { /* the connection breaks */
-        snapshot_receive_on_gone(h->receive, h->node - 1, now_ns);
-        snapshot_send_on_gone(hosts[h->node - 2].send, h->node);
+        snapshot_receive_on_gone(h->receive, donor->node, now_ns);
+        snapshot_send_on_gone(donor->send, h->node);
     }
 }
 
@@ -323,14 +330,14 @@ int main(void)
     wait_init(&woken);
     for (uint32_t i = 0; i < HOSTS; i++)
         open_host(&hosts[i], i + 1);
-    for (uint32_t turns = 0; hosts[1].installs < INSTALLS || hosts[2].installs < INSTALLS;
-         turns++) {
+    for (uint32_t turns = 0, i = 1; i < HOSTS; turns++) {
         ASSERT(turns < TURNS_MAX);
         turn();
+        i += hosts[i].installs >= INSTALLS;
     }
     atomic_store(&done, true);
-    printf("installs=%u,%u stales=%u,%u\n", hosts[1].installs, hosts[2].installs, hosts[1].stales,
-           hosts[2].stales);
+    for (uint32_t i = 1; i < HOSTS; i++)
+        printf("node=%u installs=%u stales=%u\n", i + 1, hosts[i].installs, hosts[i].stales);
     for (uint32_t i = HOSTS; i > 0; i--)
         close_host(&hosts[i - 1]);
     letters_clear();

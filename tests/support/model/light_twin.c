@@ -16,6 +16,7 @@
 #include "fs/store/read/room_query.h"
 #include "fs/store/records/record.h"
 #include "tests/support/store_checks.h"
+#include "tests/support/stub_copy.h"
 
 enum { SLOTS_MAX = 32768, SCAN_STEP_MAX = 5 };
 
@@ -152,6 +153,10 @@ static void disturb(void)
         apply_missing_slots();
         store_fixture_abort(&light);
         counts[TWIN_ABORT]++;
+    }
+    if (one_in(300) && light.slot < full->slot && !membership_is_empty(&full->store->membership)) {
+        stub_copy_transfer(&light, full);
+        counts[TWIN_TRANSFER]++;
     }
 }
 

@@ -1,8 +1,8 @@
 /* tests/support/model/light_twin.h: a light store that applies the slots of a store fixture.
  *
  * After each commit of the fixture, both stores must have reported the same verdicts, outcomes and
- * changes, and have the same light digest. The twin aborts batches and returns to its checkpoint at
- * random. It also repeats the fixture's scan (fs/store/light_digest.h) in small steps between the
+ * changes, and have the same light digest. At random, the twin aborts batches, returns to its checkpoint, or is replaced by a transfer of stubs.
+ * It also repeats the fixture's scan (fs/store/light_digest.h) in small steps between the
  * slots, at every feature level. A failed check aborts the program. */
 #ifndef SUPPORT_LIGHT_TWIN_H
 #define SUPPORT_LIGHT_TWIN_H
@@ -28,6 +28,7 @@ enum twin_case {
     TWIN_DIGEST_COMPARISON,
     TWIN_ABORT,
     TWIN_RESTART,
+    TWIN_TRANSFER,
     TWIN_CASES,
 };
 

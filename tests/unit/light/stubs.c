@@ -107,16 +107,10 @@ static size_t load(struct store_fixture *f, struct damaged record)
     return found.mv_size;
 }
 
-static bool has_damage(const struct store_fixture *f)
-{
-    struct store_damage damage;
-    return store_damage(f->store, &damage);
-}
-
 /* Also completes the scan of the full store @f. */
 static void expect_agreement(struct store_fixture *f)
 {
-    cr_expect_not(has_damage(f) || has_damage(&light));
+    cr_expect_not(store_fixture_has_damage(f) || store_fixture_has_damage(&light));
     cr_expect_eq(store_fixture_problems(f), 0);
     cr_expect_eq(store_fixture_problems(&light), 0);
     store_diff_build_sums(f);
@@ -472,7 +466,7 @@ Test(repair, a_stub_in_a_full_store_is_corruption)
         cr_assert_eq(record_put(full.store, DB_CHUNKS, key, stub), 0);
         store_fixture_commit(&full);
         expect_read_error(&full, ino, -EBADMSG);
-        cr_expect(has_damage(&full));
+        cr_expect(store_fixture_has_damage(&full));
     }
     cr_expect_eq(store_fixture_scrub(&full), 2);
     cr_expect_geq(store_fixture_problems(&full), 4, "fsck must also find both");
@@ -508,7 +502,7 @@ static void expect_import_error(struct store_fixture *from, unsigned flags)
     struct store_copy copy = store_copy_of(from->store);
     store_fixture_init_with(&to, flags);
     cr_expect_eq(store_copy_install(&copy, to.store), -EREMOTE);
-    cr_expect(store_applied(to.store) == 0 && !has_damage(&to));
+    cr_expect(store_applied(to.store) == 0 && !store_fixture_has_damage(&to));
     store_fixture_deinit(&to);
     store_copy_free(&copy);
 }
@@ -545,7 +539,7 @@ Test(no_copy, it_serves_no_records_and_no_bytes)
                      -EREMOTE);
         store_read_end(light.reader);
     }
-    cr_expect_not(has_damage(&light));
+    cr_expect_not(store_fixture_has_damage(&light));
 }
 
 static int back_up(const struct tree_snapshot *base, const struct tree_snapshot *snapshot)
@@ -577,7 +571,7 @@ Test(no_copy, backups_and_snapshot_diffs_fail)
     cr_expect_eq(tree_diff_compute(&diff, light.reader, &old, &later, &never), -EREMOTE);
     store_read_end(light.reader);
     tree_diff_deinit(&diff);
-    cr_expect_not(has_damage(&light));
+    cr_expect_not(store_fixture_has_damage(&light));
 }
 
 /* No daemon writes such a backup. */

@@ -109,11 +109,63 @@ static void render_both(const msgpack_object *value, char **text)
     fclose(out);
 }
 
+struct light_verify {
+    const char *digest, *result, *line;
+    bool equal;
+    uint64_t missing;
+    int exit;
+};
+
+static void pack_light_verify(struct buffer *b, const struct light_verify *v)
+{
+    pack_map(b, 4);
+    pack_text(b, "equal");
+    pack_bool(b, v->equal);
+    pack_text(b, "missing");
+    pack_u64(b, v->missing);
+    pack_text(b, "members");
+    pack_array(b, 1);
+    pack_digest(b, "n1", "aa");
+    pack_text(b, "light_members");
+    pack_array(b, 1);
+    pack_map(b, 3);
+    pack_text(b, "name");
+    pack_text(b, "n2");
+    pack_text(b, "result");
+    pack_text(b, v->result);
+    pack_text(b, "light_digest");
+    if (v->digest)
+        pack_text(b, v->digest);
+    else
+        pack_nil(b);
+}
+
+Test(render, verify_shows_the_result_of_a_light_member)
+{
+    static const struct light_verify cases[] = {
+        {"bb", "equal", "n2       light member: equal\n", true, 0, 0},
+        {"bb", "different", "light member: different\n", false, 0, 2},
+        {"bb", "different", "light member: different\n", false, 1, 2},
+        {"bb", "not_compared", "light member: not compared", true, 1, 1},
+        {NULL, "not_compared", "light member: no response\n", true, 1, 1},
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        struct answer a = {0};
+        char *text = NULL;
+        pack_light_verify(&a.packed, &cases[i]);
+        render_both(answer_open(&a), &text);
+        cr_expect(strstr(text, cases[i].line), "%s", text);
+        cr_expect_eq(render_verify_exit(&a.unpacked.data), cases[i].exit, "case %zu", i);
+        free(text);
+        answer_close(&a);
+    }
+}
+
 Test(render, an_answer_without_keys_or_with_other_types_is_still_one_screen)
 {
     static const char *const keys[] = {"node",   "members", "mount", "log",    "memory",
                                        "space",  "reasons", "role",  "digest", "digest_slot",
-                                       "health", "missing", "equal"};
+                                       "health", "missing", "equal", "light_members"};
     struct answer empty = {0}, odd = {0};
     pack_map(&empty.packed, 0);
     pack_map(&odd.packed, ARRAY_COUNT(keys));

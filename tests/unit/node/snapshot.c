@@ -17,6 +17,7 @@
 #include "node/transfer/snapshot_receive.h"
 #include "node/transfer/snapshot_send.h"
 #include "tests/support/letters.h"
+#include "tests/support/store_checks.h"
 #include "tests/support/store_copy.h"
 #include "tests/support/store_diff.h"
 #include "tests/support/store_fixture.h"
@@ -168,6 +169,7 @@ static void begin_receiver(void)
     struct snapshot_receive_edges edges = {.store = receiver.store,
                                            .node = 1,
                                            .may_diff = true,
+                                           .is_light = receiver.store->is_light,
                                            .send = receiver_send,
                                            .wake = wake,
                                            .other = other,
@@ -319,7 +321,10 @@ static void expect_state_of(struct store_fixture *donor)
     struct store_digest theirs = store_fixture_digest(donor),
                         ours = store_fixture_digest(&receiver);
     cr_expect_eq(ours.slot, theirs.slot);
-    cr_expect_eq(memcmp(ours.digest, theirs.digest, sizeof ours.digest), 0);
+    if (receiver.store->is_light)
+        cr_expect(same_light_digest(donor, &receiver));
+    else
+        cr_expect_eq(memcmp(ours.digest, theirs.digest, sizeof ours.digest), 0);
     cr_expect_eq(store_checkpointed(receiver.store), theirs.slot);
     cr_expect_eq(noted, theirs.slot, "said before");
     cr_expect_eq(installs, 1);
@@ -705,6 +710,153 @@ Test(snapshot, a_stop_while_it_is_received_or_given_waits_for_no_peer)
     cr_expect_eq(phase(), SNAPSHOT_NONE, "it is not wanted any more");
     want(1);
     /* teardown frees both in the middle of it */
+}
+
+/* ---- transfers of stubs ---- */
+
+enum { STUB_PIECES = 24 };
+
+static void setup_stubs(void)
+{
+    static const char value[XATTR_VALUE_SIZE_MAX] = "an attribute";
+    wait_init(&woken);
+    set_up_hosts(true);
+    for (struct store_fixture *f = donors; f < donors + DONORS; f++) {
+        for (size_t i = 0; i < STUB_PIECES * SNAPSHOT_PIECE_MAX / sizeof value; i++) {
+            char name[32];
+            snprintf(name, sizeof name, "x%zu", i);
+            uint64_t ino = made(op_create(f, ROOT, name, 0644, 0));
+            cr_assert_eq(op_setxattr(f, ino, "user.x", value, sizeof value, 0).error, 0);
+        }
+        store_fixture_scan(f, UINT64_MAX);
+    }
+    snapshot_receive_free(receive);
+    store_fixture_deinit(&receiver);
+    store_fixture_init_cluster_with(&receiver, 3, STORE_LIGHT);
+    begin_receiver();
+}
+
+TestSuite(stubs, .init = setup_stubs, .fini = teardown);
+
+Test(stubs, no_file_data_is_sent_and_the_log_stays_pinned)
+{
+    for (int round = 0; round < 2; round++) { /* the second one is not incremental either */
+        installs = pieces = 0;
+        cr_assert_eq(op_chmod(&donors[0], ROOT, 0700).error, 0);
+        now_ns += SNAPSHOT_PAUSE_NS_OWN;
+        want(1);
+        expect_state_of(&donors[0]);
+        cr_expect_eq(pieces, STUB_PIECES + 1);
+        cr_expect(kept[0] > 0 && kept[0] <= donors[0].slot + 1);
+    }
+}
+
+static uint32_t lose_or_repeat(struct letter *l)
+{
+    return 2 * lose_some(l);
+}
+
+Test(stubs, lost_and_repeated_messages_do_no_harm)
+{
+    fate = lose_or_repeat;
+    want(1);
+    for (uint32_t i = 0; i < 200 && installs == 0; i++)
+        later(SNAPSHOT_REPEAT_NS);
+    expect_state_of(&donors[0]);
+    cr_expect_str_eq(last_error(), "");
+}
+
+static void stop_halfway(void)
+{
+    fate = twenty_pieces;
+    want(1);
+    cr_assert(phase() == SNAPSHOT_RECEIVING && has_file(receiver.dir, "store.2"));
+}
+
+static void expect_second_donor(void)
+{
+    cr_expect(installs == 0 && !has_file(receiver.dir, "store.2"));
+    later(SNAPSHOT_PAUSE_NS);
+    expect_state_of(&donors[1]);
+}
+
+Test(stubs, another_donor_starts_again)
+{
+    stop_halfway();
+    is_cut[1] = true;
+    snapshot_receive_on_gone(receive, 1, now_ns);
+    snapshot_send_on_gone(sends[0], RECEIVER);
+    settle();
+    expect_second_donor();
+}
+
+Test(stubs, an_abort_leaves_no_files)
+{
+    stop_halfway();
+    snapshot_receive_abort(receive, "test");
+    settle();
+    cr_expect(phase() == SNAPSHOT_NONE && !has_file(receiver.dir, "store.2"));
+    cr_expect_eq(store_applied(receiver.store), 1);
+}
+
+Test(stubs, a_stop_leaves_no_files)
+{
+    stop_halfway();
+    snapshot_receive_free(receive);
+    receive = NULL;
+    cr_expect_not(has_file(receiver.dir, "store.2"));
+}
+
+static uint32_t damage_counter_in_meta(struct letter *l)
+{
+    const struct peer_snapshot_data *data = &l->message.snapshot_data;
+    if (l->from == 1 && data->is_last)
+        ((uint8_t *)(l + 1))[data->size - META_SIZE_MAX + META_NUMBERS_SIZE - 1] ^= 1;
+    return 1;
+}
+
+Test(stubs, the_hash_covers_the_counters_in_meta)
+{
+    fate = damage_counter_in_meta;
+    want(1);
+    cr_expect_str_eq(last_error(), "check: damaged in transit");
+    expect_second_donor();
+}
+
+Test(stubs, a_corrupt_donor_is_given_up)
+{
+    store_fixture_flip(&donors[0], "an attribute", 12, 0);
+    want(1);
+    cr_expect(store_fixture_has_damage(&donors[0]));
+    expect_second_donor();
+}
+
+static uint32_t request_file_of_first_donor(struct letter *l)
+{
+    if (l->to == 1)
+        l->message.kind = PEER_SNAPSHOT_GET;
+    return 1;
+}
+
+Test(stubs, a_donor_with_a_malformed_stream_is_given_up)
+{
+    fate = request_file_of_first_donor;
+    want(1);
+    expect_second_donor();
+}
+
+Test(stubs, a_transfer_keeps_its_kind_of_request)
+{
+    const enum peer_kind kinds[] = {PEER_STUBS_GET, PEER_SNAPSHOT_GET};
+    for (uint64_t i = 0; i < ARRAY_COUNT(kinds); i++) {
+        struct peer_snapshot_get g = {.transfer = i + 1};
+        snapshot_send_on_get(sends[0], RECEIVER, kinds[i], &g, now_ns);
+        cr_expect_str_eq(answer().refused, "");
+        g.offset = SNAPSHOT_PIECE_MAX;
+        snapshot_send_on_get(sends[0], RECEIVER, kinds[1 - i], &g, now_ns);
+        cr_expect_str_eq(answer().refused, "the transfer has ended; restart the transfer");
+    }
+    cr_expect_not(store_fixture_has_damage(&donors[0]), "its export was only interrupted");
 }
 
 /* ---- incremental transfers ---- */

@@ -142,6 +142,21 @@ Test(codec, a_chunk_has_a_known_status_and_a_bounded_size)
     frame_unref(f);
 }
 
+Test(codec, a_status_has_its_light_fields_only_from_their_feature_level_on)
+{
+    struct peer_message m = {.kind = PEER_STATUS, .status = {.light_digest = {1, UINT64_MAX}}};
+    for (uint32_t i = 0; i < 4; i++) {
+        const bool has_fields = i < 2;
+        m.status.is_light = i % 2;
+        struct frame *f = wire_frame_at(&m, has_fields ? LEVEL_BEGUN : LEVEL_BEGUN - 1);
+        cr_assert_eq(codec_decode(decoder, f, &decoded), 0);
+        cr_expect_eq(decoded.status.is_light, has_fields && m.status.is_light, "case %u", i);
+        cr_expect_eq(decoded.status.light_digest[0], has_fields ? 1 : 0);
+        cr_expect_eq(decoded.status.light_digest[1], has_fields ? UINT64_MAX : 0);
+        frame_unref(f);
+    }
+}
+
 /* ---- the bytes ---- */
 
 static void leave_lists_empty(struct wire_samples *s)
@@ -181,6 +196,7 @@ Test(codec, every_message_has_the_bytes_it_always_had)
         UINT64_C(0x1595977f73199834), /* progress, which is sent only from LEVEL_TENTH on */
         UINT64_C(0x12e6685cfaf781f2), UINT64_C(0x2b5eacfb9dc36ff3), /* probe and proofs */
         UINT64_C(0x93d64e564c12d62f), UINT64_C(0x69fe08c5bee288fa), /* chunk_get and chunk */
+        UINT64_C(0x13971fb0e92ed870), /* stubs_get */
     };
     static const struct {
         int sample;
