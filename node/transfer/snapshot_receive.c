@@ -431,6 +431,10 @@ void snapshot_receive_on_data(struct snapshot_receive *r, uint64_t from,
     }
     if (data->offset != r->received)
         return; /* repeated, or after one that was lost */
+    if (r->edges.is_light && !data->is_last && data->size == 0) {
+        r->moved_ns = now_ns; /* the donor is still reading the records of this piece */
+        return;
+    }
     if (!data->is_last && data->size != SNAPSHOT_PIECE_MAX) {
         fail(r, "received a chunk of invalid size", now_ns + SNAPSHOT_PAUSE_NS);
         return;

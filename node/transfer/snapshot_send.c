@@ -101,7 +101,8 @@ static void *exporter_main(void *argument)
 {
     struct exporter *e = argument;
     const struct snapshot_send_edges *edges = &e->transfer->owner->edges;
-    e->rc = e->transfer->kind == PEER_STUBS_GET ? stub_export(edges->store, e->fd)
+    struct diff_edges progress = {.stop = &e->transfer->is_stopped, .steps = &e->transfer->steps};
+    e->rc = e->transfer->kind == PEER_STUBS_GET ? stub_export(edges->store, &progress, e->fd)
                                                 : edges->export(edges->context, e->fd);
     close(e->fd); /* the cutter sees the end */
     return NULL;
@@ -336,12 +337,18 @@ static struct piece *next_ready(struct transfer *t)
     return p;
 }
 
+static const char *describe_failure(int error)
+{
+    return error == -EBADMSG ? "the source's store is corrupt; see paxfs status on that host"
+                             : strerror(-error);
+}
+
 static void pump(struct transfer *t)
 {
     struct piece *p;
     while (t->state == TRANSFER_RUNNING && t->next < t->asked && (p = next_ready(t))) {
         if (p->error) {
-            refuse(t->owner, t->node, t->number, strerror(-p->error));
+            refuse(t->owner, t->node, t->number, describe_failure(p->error));
             free(p);
             transfer_end(t, "export_failed");
             return;
@@ -496,7 +503,7 @@ static void take_question(struct transfer *t, const struct peer_diff_get *get)
     t->is_answering = true;
 }
 
-/* An empty piece shows that the answer has made progress. */
+/* An empty piece shows that the answer or the export of stubs has made progress. */
 static void tell_progress(struct transfer *t, uint64_t now_ns)
 {
     uint64_t steps = atomic_load(&t->steps);
@@ -543,6 +550,8 @@ void snapshot_send_on_get(struct snapshot_send *s, uint64_t node, enum peer_kind
         return; /* too far ahead: it asks again when it is nearer */
     if (get->offset >= t->asked)
         t->asked = get->offset + SNAPSHOT_PIECE_MAX;
+    else if (kind == PEER_STUBS_GET && get->offset == t->next)
+        tell_progress(t, now_ns);
     pump(t);
 }
 

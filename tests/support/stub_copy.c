@@ -7,10 +7,15 @@
 
 enum { PIECE_SIZE = 1000 };
 
+int stub_copy_export(struct store *s, int fd)
+{
+    return stub_export(s, &(struct diff_edges){0}, fd);
+}
+
 struct store_copy stub_copy_of(struct store *s)
 {
     struct store_copy c;
-    ASSERT(store_copy_export(s, stub_export, NULL, &c) == 0);
+    ASSERT(store_copy_export(s, stub_copy_export, NULL, &c) == 0);
     return c;
 }
 

@@ -4,6 +4,8 @@
 
 #include "tests/support/store_copy.h"
 
+/* Calls stub_export(), with the parameters that store_copy_export() needs. */
+int stub_copy_export(struct store *s, int fd);
 /* The export must succeed. */
 struct store_copy stub_copy_of(struct store *s);
 /* Receives @c in pieces of @piece_size bytes, and verifies it. Returns 0 or the first error. After

@@ -3,6 +3,7 @@
  * stands still for each install, and a thread that reads. The wire loses and repeats. For the
  * thread sanitizer above all. A fourth host is light, and also takes the state of the second. */
 #include <pthread.h>
+#include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -327,6 +328,7 @@ static void turn(void)
 
 int main(void)
 {
+    signal(SIGPIPE, SIG_IGN); /* as in paxfsd */
     wait_init(&woken);
     for (uint32_t i = 0; i < HOSTS; i++)
         open_host(&hosts[i], i + 1);

@@ -23,9 +23,9 @@ int loader_open(struct loader *l, struct store_import *import);
 int loader_put(struct loader *l, unsigned table, MDB_val key, MDB_val value);
 /* Puts the records of one frame. */
 int loader_put_frame(struct loader *l, const uint8_t *records, size_t size);
-/* For a caller that puts records into l->store itself. The second commits when the batch is full.
- */
+/* Creates the tables of fs/store/records/local.h, unless they exist. */
 int loader_create_local_tables(struct loader *l);
+/* Counts bytes that the caller has put into l->store itself. Commits if the batch is full. */
 int loader_count_bytes(struct loader *l, size_t size);
 /* Afterwards, l->store->txn is a read transaction. */
 int loader_finish(struct loader *l);

@@ -16,6 +16,7 @@ enum { BUFFER_SIZE = 64 << 10 };
 
 struct stub_export {
     struct view view;
+    const struct diff_edges *edges;
     FILE *out;
     uint64_t sum[2];  /* of the records so far, as this store has them */
     struct meta meta; /* of the light store */
@@ -60,6 +61,14 @@ static int export_metadata(struct stub_export *e, struct record_cursor *cursor, 
     return write_record(e->out, db, key, value);
 }
 
+static int export_next(struct stub_export *e, struct record_cursor *cursor, enum db db)
+{
+    if (e->edges->stop && atomic_load(e->edges->stop))
+        return -ECANCELED;
+    range_count_step(e->edges->steps);
+    return db == DB_CHUNKS ? export_chunk(e, cursor) : export_metadata(e, cursor, db);
+}
+
 static int export_table(struct stub_export *e, enum db db)
 {
     const struct range_source *from = &e->view.source;
@@ -71,7 +80,7 @@ static int export_table(struct stub_export *e, enum db db)
     lookahead_begin(&ahead, from->txn, from->s->dbis[db], from->s->map, from->s->page_size);
     for (uint64_t records = 0; rc == 0; records++) {
         lookahead_after_records(&ahead, records);
-        rc = db == DB_CHUNKS ? export_chunk(e, &cursor) : export_metadata(e, &cursor, db);
+        rc = export_next(e, &cursor, db);
     }
     record_cursor_close(&cursor);
     return rc == -ENOENT ? 0 : rc;
@@ -111,9 +120,9 @@ static int export_buffered(struct stub_export *e, int fd)
     return fclose(e->out) != 0 && rc == 0 ? -errno : rc;
 }
 
-int stub_export(struct store *s, int fd)
+int stub_export(struct store *s, const struct diff_edges *edges, int fd)
 {
-    struct stub_export e = {.out = NULL};
+    struct stub_export e = {.edges = edges};
     int rc = s->is_light ? -EREMOTE : view_open_latest(&e.view, s);
     if (rc == 0)
         rc = export_buffered(&e, fd);

@@ -6,11 +6,13 @@
 #ifndef FS_STORE_STUB_STREAM_H
 #define FS_STORE_STUB_STREAM_H
 
+#include "fs/store/catch_up/diff.h"
 #include "fs/store/store.h"
 
 /* Writes the latest commit to @fd, and blocks like store_export(). SIGPIPE must be ignored. Notes
- * any corruption that it finds. -EREMOTE: @s is a light store. */
-int stub_export(struct store *s, int fd);
+ * any corruption that it finds. Each record is a step for @edges, and a point to stop at.
+ * -EREMOTE: @s is a light store. */
+int stub_export(struct store *s, const struct diff_edges *edges, int fd);
 
 struct stub_import;
 

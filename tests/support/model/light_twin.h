@@ -1,9 +1,10 @@
 /* tests/support/model/light_twin.h: a light store that applies the slots of a store fixture.
  *
  * After each commit of the fixture, both stores must have reported the same verdicts, outcomes and
- * changes, and have the same light digest. At random, the twin aborts batches, returns to its checkpoint, or is replaced by a transfer of stubs.
- * It also repeats the fixture's scan (fs/store/light_digest.h) in small steps between the
- * slots, at every feature level. A failed check aborts the program. */
+ * changes, and have the same light digest. At random, the twin aborts batches, returns to its
+ * checkpoint, or is replaced by a transfer of stubs. It also repeats the fixture's scan
+ * (fs/store/light_digest.h) in small steps between the slots, at every feature level. A failed
+ * check aborts the program. */
 #ifndef SUPPORT_LIGHT_TWIN_H
 #define SUPPORT_LIGHT_TWIN_H
 

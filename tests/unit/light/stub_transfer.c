@@ -83,7 +83,7 @@ static void add_garbage(void)
 static void add_each_kind_of_record(void)
 {
     old_file = add_file("old", noise.old, sizeof noise.old); /* its records have no bodies */
-    add_xattr(old_file, "user.old", noise.xattr, 3 * BODY_PIECE_SIZE);
+    add_xattr(old_file, "user.old", noise.xattr, 12 * KIB);
     store_fixture_raise(&donor, LEVEL_BEGUN);
     large_file = add_file("large", noise.large, sizeof noise.large);
     small_file = add_file("small", noise.small, sizeof noise.small);
@@ -99,7 +99,7 @@ static void add_each_kind_of_record(void)
                               .size = 2 * CHUNK_SIZE});
     (void)tree_backup_snapshot(&donor, "snapshot");
     cr_assert_eq(op_write(&donor, large_file, 3 * CHUNK_SIZE - 1, "new", 3, 0).error, 0);
-    add_xattr(old_file, "user.old", noise.xattr, 2 * BODY_PIECE_SIZE);
+    add_xattr(old_file, "user.old", noise.xattr, 8 * KIB);
     apply((struct fs_command){.op = FS_LOCK, .ino = small_file, .lock = {.handle = 1, .id = 1}});
     apply((struct fs_command){.op = FS_QUOTA_SET,
                               .ino = made(op_mkdir(&donor, FS_ROOT_INO, "limited", 0777)),
@@ -275,7 +275,7 @@ TestSuite(donor, .init = setup, .fini = teardown);
 static void expect_same_stream(void (*meanwhile)(void))
 {
     struct store_copy again;
-    cr_assert_eq(store_copy_export(donor.store, stub_export, meanwhile, &again), 0);
+    cr_assert_eq(store_copy_export(donor.store, stub_copy_export, meanwhile, &again), 0);
     cr_expect(again.size == stream.size && memcmp(again.bytes, stream.bytes, stream.size) == 0);
     cr_expect_not(store_fixture_has_damage(&donor));
     store_copy_free(&again);
@@ -337,7 +337,7 @@ static void expect_corrupt_donor(const char *description)
 {
     struct store_damage damage;
     store_copy_free(&stream);
-    cr_expect_eq(store_copy_export(donor.store, stub_export, NULL, &stream), -EBADMSG);
+    cr_expect_eq(store_copy_export(donor.store, stub_copy_export, NULL, &stream), -EBADMSG);
     cr_assert(store_damage(donor.store, &damage));
     cr_expect(strstr(damage.first, description), "%s", damage.first);
     cr_expect_eq(install(), -EBADMSG);
@@ -401,9 +401,9 @@ Test(donor, fails_without_damage_if_the_reader_is_gone)
     (void)signal(SIGPIPE, SIG_IGN);
     cr_assert_eq(pipe(ends), 0);
     close(ends[0]);
-    cr_expect_eq(stub_export(donor.store, ends[1]), -EPIPE);
+    cr_expect_eq(stub_copy_export(donor.store, ends[1]), -EPIPE);
     reset_receiver(0); /* its stream fits into the buffer */
-    cr_expect_eq(stub_export(receiver.store, ends[1]), -EPIPE);
+    cr_expect_eq(stub_copy_export(receiver.store, ends[1]), -EPIPE);
     cr_expect_eq(close(ends[1]), 0);
     expect_same_stream(NULL);
 }
@@ -411,11 +411,11 @@ Test(donor, fails_without_damage_if_the_reader_is_gone)
 Test(donor, sends_nothing_if_it_is_light_or_in_quarantine)
 {
     store_copy_free(&stream);
-    cr_expect_eq(store_copy_export(follower.store, stub_export, NULL, &stream), -EREMOTE);
+    cr_expect_eq(store_copy_export(follower.store, stub_copy_export, NULL, &stream), -EREMOTE);
     cr_expect(stream.size == 0 && !store_fixture_has_damage(&follower));
     store_copy_free(&stream);
     store_refuse(donor.store);
-    cr_expect_eq(store_copy_export(donor.store, stub_export, NULL, &stream), -EBADMSG);
+    cr_expect_eq(store_copy_export(donor.store, stub_copy_export, NULL, &stream), -EBADMSG);
     cr_expect_eq(stream.size, 0);
 }
 

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <pthread.h>
 #include <semaphore.h>
+#include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -719,6 +720,7 @@ enum { STUB_PIECES = 24 };
 static void setup_stubs(void)
 {
     static const char value[XATTR_VALUE_SIZE_MAX] = "an attribute";
+    signal(SIGPIPE, SIG_IGN); /* as in paxfsd */
     wait_init(&woken);
     set_up_hosts(true);
     for (struct store_fixture *f = donors; f < donors + DONORS; f++) {
@@ -828,6 +830,7 @@ Test(stubs, a_corrupt_donor_is_given_up)
     store_fixture_flip(&donors[0], "an attribute", 12, 0);
     want(1);
     cr_expect(store_fixture_has_damage(&donors[0]));
+    cr_expect_str_eq(last_error(), "the source's store is corrupt; see paxfs status on that host");
     expect_second_donor();
 }
 
@@ -1031,17 +1034,24 @@ static void expect_patience_with(struct store_fixture *f)
     cr_expect_eq(phase(), SNAPSHOT_RECEIVING);
     end_slowness();
     cr_expect_str_eq(last_error(), "");
-    expect_only_the_change(&donors[0]);
 }
 
 Test(incremental, a_receiver_may_compare_for_a_long_time)
 {
     expect_patience_with(&receiver);
+    expect_only_the_change(&donors[0]);
 }
 
 Test(incremental, a_donor_may_compare_for_a_long_time)
 {
     expect_patience_with(&donors[0]);
+    expect_only_the_change(&donors[0]);
+}
+
+Test(stubs, a_donor_may_take_a_long_time_for_one_piece)
+{
+    expect_patience_with(&donors[0]);
+    expect_state_of(&donors[0]);
 }
 
 static void wait_seconds(uint64_t ns)
@@ -1078,5 +1088,31 @@ Test(incremental, a_stuck_donor_is_given_up)
     begin_slowly(&donors[0]);
     wait_seconds(SNAPSHOT_STALL_NS);
     cr_expect_str_eq(last_error(), "no response");
+    end_slowness();
+}
+
+/* Lets the donor read a few records, which are far less than a piece. */
+static void allow_some_reads(void)
+{
+    for (int i = 0; i < 10; i++)
+        sem_post(&reads);
+    settle();
+}
+
+Test(stubs, a_stuck_donor_is_given_up)
+{
+    begin_slowly(&donors[0]);
+    allow_some_reads();
+    wait_seconds(SNAPSHOT_STALL_NS);
+    cr_expect_str_eq(last_error(), "no response");
+    end_slowness();
+}
+
+Test(stubs, an_ended_export_does_not_complete_its_piece)
+{
+    begin_slowly(&donors[0]);
+    snapshot_send_end(sends[0], "installing");
+    allow_some_reads();
+    cr_expect_not(snapshot_send_reads_store(sends[0]));
     end_slowness();
 }
