@@ -1,5 +1,6 @@
 /* store_edit STATE: change one record of a stopped host's store, with all its checks and sums, as a
  * fault in apply would: the replica is whole, and not what the others are. */
+#include <errno.h>
 #include <stdio.h>
 #include <string.h>
 
@@ -31,6 +32,8 @@ int main(int argc, char **argv)
     if (argc != 2)
         return 2;
     int rc = store_open(argv[1], &s, error, sizeof error);
+    if (rc == -EREMOTE)
+        rc = store_open_with(argv[1], STORE_LIGHT, &s, error, sizeof error);
     if (rc == 0)
         rc = edit(s);
     if (rc == 0)

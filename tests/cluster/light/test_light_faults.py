@@ -1,5 +1,5 @@
 """Faults of a light member's sources, of its cache and of its daemon."""
-import contextlib, errno, functools, glob, os, re, shutil, signal, subprocess, types
+import contextlib, errno, functools, glob, os, re, shutil, signal, subprocess
 
 import light_member as light
 import outages, status_faults, trees
@@ -169,7 +169,7 @@ def a_source_with_a_corrupt_chunk_refuses_it_and_repairs_it(c):
 def a_chunk_that_is_corrupt_on_all_hosts_fails_only_its_own_reads(c):
     light.up(c)
     other = create(c, "other", CHUNK)
-    data = create_corrupt(c, "file", c.members()) # the light member still stores a copy
+    data = create_corrupt(c, "file", VOTERS)
     with counting(c, fetch_failures=len(VOTERS)):
         check(light.result(light.start(errno_of, light.read, c, "file")) == errno.EIO, "no EIO")
     check(os.read(os.open(c.mnt(LIGHT, "file"), os.O_DIRECT), CHUNK) == data[:CHUNK], "the intact chunk is wrong")
@@ -321,7 +321,7 @@ def a_state_transfer_outdates_only_the_entries_of_changed_chunks(c):
     transfers = outages.transfers(c, LIGHT)
     with outages.cut(c, LIGHT):
         os.write(os.open(c.mnt(1, "changed"), os.O_WRONLY), b"new")
-        outages.outrun_logs(c, LIGHT, types.SimpleNamespace(call=lambda write, path: write(path)))
+        light.outrun_logs(c)
     wait_until(lambda: outages.transfers(c, LIGHT) > transfers, 30, "a state transfer")
     check_cache_works(c, files["kept"])
     with counting(c, misses=1, fetched_bytes=CHUNK):

@@ -1,26 +1,48 @@
 """A cluster of three voters and a light member, and the metrics of its cache."""
-import concurrent.futures, contextlib, json, os, re, threading
+import concurrent.futures, contextlib, glob, json, os, re, subprocess, threading, types
 
 import outages, trees
-from harness import PATIENCE, PAXFS, check, run, wait_until
+from harness import PATIENCE, PAXFS, PAXFSD, check, run, wait_until
 
 VOTERS, LIGHT = (1, 2, 3), 4
 CHUNK, MIB = 32 << 10, 1 << 20
 
 
-def add_light_member(c, cache_size):
-    token = json.loads(c.member(1, "add", "n%d" % LIGHT, "--learner", "--json").output)["token"]
-    os.makedirs(c.mnt(LIGHT))
-    run(PAXFS, "join", token, "--state", c.state(LIGHT), "--listen", "127.0.0.%d:%d" % (LIGHT, c.port))
-    trees.write(os.path.join(c.dir, "dev"), b"nodes=%d\nbase=%d\n" % (LIGHT, c.port)) # `paxfs dev add` adds only voters
-    c.start(LIGHT, env=dict(c.environment(), PAXFS_TEST_LIGHT=str(cache_size), PAXFS_TEST_STUBS="1"))
+def join(c, k=LIGHT):
+    """Adds a learner, but does not start it."""
+    token = json.loads(c.member(1, "add", "n%d" % k, "--learner", "--json").output)["token"]
+    os.makedirs(c.mnt(k))
+    run(PAXFS, "join", token, "--state", c.state(k), "--listen", "127.0.0.%d:%d" % (k, c.port))
+    trees.write(os.path.join(c.dir, "dev"), b"nodes=%d\nbase=%d\n" % (k, c.port)) # `paxfs dev add` adds only voters
+
+
+def environment(c, cache_size=MIB):
+    return dict(c.environment(), PAXFS_UNFINISHED="1", PAXFS_TEST_LIGHT=str(cache_size), PAXFS_TEST_STUBS="1")
+
+
+def mount(c, cache_size=MIB):
+    """Also starts the daemon, unless it is running."""
+    c.start(LIGHT, env=environment(c, cache_size))
+
+
+def start_daemon(c, k=LIGHT):
+    """Unlike mount(), this does not wait for a transfer."""
+    with open(c.log_path(k), "a") as log:
+        subprocess.run(["setsid", "--fork", PAXFSD, "--state", c.state(k), "--foreground", "--pid-file",
+                        os.path.join(c.node(k), "paxfsd.pid")], stdout=log, stderr=log, check=True,
+                       env=environment(c) if k == LIGHT else c.environment())
+
+
+def up_voters(c):
+    """Needs @test(up=False). Each test has its own process, so the environment does not reach other tests."""
+    os.environ["PAXFS_UNFINISHED"] = "1"
+    return c.up()
 
 
 def up(c, cache_size=MIB):
-    """Needs @test(up=False). Each test has its own process, so the environment does not reach other tests."""
-    os.environ["PAXFS_UNFINISHED"] = "1"
-    add_light_member(c.up(), cache_size)
-    wait_until(lambda: connected(c) == len(VOTERS), 10, "the light member is connected to all voters")
+    join(up_voters(c))
+    mount(c, cache_size)
+    wait_until(lambda: connected(c) == c.nodes, 10, "the light member is connected to all voters")
     check(cache(c)["size_bytes"] == cache_size, "the cache has the wrong size")
 
 
@@ -60,6 +82,39 @@ def read(c, name):
 
 def check_read(c, name, data):
     check(read(c, name) == data, "%s has wrong contents on the light member" % name)
+
+
+def await_log(c, k, text):
+    wait_until(lambda: text in c.log(k), 20, "n%d logs %s" % (k, text))
+
+
+def outrun_logs(c):
+    outages.outrun_logs(c, LIGHT, types.SimpleNamespace(call=lambda write, path: write(path)))
+
+
+def await_verdict(c, k, verdict, code):
+    """Waits until `paxfs verify` on node @k has the light member's digest, this verdict on it, and this exit code."""
+    def has_verdict():
+        done = outages.paxfs(c, k, "verify", "--json", expect=None)
+        check(done.code in (code, 1, 3), "verify has the wrong exit code: %s" % done)
+        report = json.loads(done.output.splitlines()[0]) if done.output.startswith("{") else {}
+        verdicts = [m["result"] for m in report.get("light_members", []) if m["light_digest"]]
+        return verdicts == [verdict] and done.code == code
+    wait_until(has_verdict, 20, "verify on n%d reports %s" % (k, verdict))
+
+
+def check_store(c, name, data):
+    """Checks that the light member can read the file, and has one equal, intact store without the data. Stops it."""
+    await_verdict(c, 1, "equal", 0)
+    check_read(c, name, data)
+
+    def stores():
+        return [path for path in glob.glob(c.state(LIGHT, "store.*", "data.mdb")) if ".bad/" not in path]
+    wait_until(lambda: len(stores()) == 1, 10, "only one store is left")
+    c.stop(LIGHT)
+    check(data[1000:1032] not in trees.read(stores()[0]), "the store contains file data")
+    run(PAXFS, "fsck", c.state(LIGHT))
+    check(not any("event=quarantine" in c.log(k) for k in VOTERS), "a full member was in quarantine")
 
 
 def start(function, *arguments):

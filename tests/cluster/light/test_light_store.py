@@ -1,0 +1,255 @@
+"""A light store is repaired or replaced like a full one, but never counts as a copy of the files."""
+import errno, glob, os, shutil, struct, time
+
+import light_member as light
+import outages, trees
+from harness import PAXFS, check, run, test, wait_until
+from light_member import CHUNK, LIGHT, MIB, await_log, await_verdict, check_read, check_store, create
+from outages import paxfs
+from snapshots import snapshot
+from test_comeback import member
+from test_integrity import STORE_EDIT, environment, flip_all
+from test_light_faults import restart_daemon
+from test_posix import errno_of
+
+DECISION_S = 3 # a host that sees another copy sets its corrupt store aside within this time
+
+
+def up_with_file(c):
+    """Returns the contents of `file`."""
+    light.up(c)
+    data = create(c, "file", MIB)
+    await_verdict(c, 1, "equal", 0)
+    return data
+
+
+def corrupt_checkpoint(c, k):
+    """Returns the intact contents."""
+    intact = trees.read(c.state(k, "checkpoint"))
+    trees.write(c.state(k, "checkpoint"), bytes(len(intact)))
+    return intact
+
+
+def check_replaced(c, data):
+    await_log(c, LIGHT, "event=quarantine_ended")
+    light.mount(c)
+    check_store(c, "file", data)
+
+
+@test(nodes=1, up=False, verify=False)
+def a_corrupt_stub_is_repaired_from_the_only_full_member(c):
+    data, index = up_with_file(c), 0x1234567
+    os.pwrite(os.open(c.mnt(1, "sparse"), os.O_CREAT | os.O_WRONLY | os.O_SYNC), data[:CHUNK], index * CHUNK)
+    await_verdict(c, 1, "equal", 0)
+    c.stop(LIGHT)
+    flip_all(environment(c, LIGHT), struct.pack(">Q", index), 16) # the key ends in the index, and the stub follows
+    run(PAXFS, "fsck", c.state(LIGHT), expect=1)
+    light.mount(c)
+    with open(c.mnt(LIGHT, "sparse"), "rb") as f:
+        check(os.pread(f.fileno(), CHUNK, index * CHUNK) == data[:CHUNK], "the chunk has wrong contents")
+    await_log(c, LIGHT, "event=repaired")
+    check_store(c, "file", data)
+    check("event=quarantine" not in c.log(LIGHT), "the whole store was replaced")
+
+
+@test(up=False)
+def a_light_store_that_cannot_be_opened_is_replaced(c):
+    data = up_with_file(c)
+    c.stop(LIGHT)
+    corrupt_checkpoint(c, LIGHT)
+    light.start_daemon(c)
+    check_replaced(c, data)
+
+
+@test(up=False)
+def a_light_store_that_is_truncated_while_in_use_is_replaced(c):
+    data = up_with_file(c)
+    os.truncate(environment(c, LIGHT), 8192)
+    create(c, "other", CHUNK)
+    check_replaced(c, data)
+
+
+@test(up=False)
+def a_light_member_that_lost_its_log_rejoins_with_a_light_store(c):
+    data, former = up_with_file(c), member(c, 1, "n4")["node_id"]
+    c.stop(LIGHT)
+    shutil.rmtree(c.state(LIGHT, "wal"))
+    light.mount(c)
+    wait_until(lambda: not os.path.exists(c.state(LIGHT, "comeback")), 20, "the rejoin is complete")
+    check_store(c, "file", data)
+    rejoined = member(c, 1, "n4")
+    check(rejoined["node_id"] != former and rejoined["role"] == "learner", "it is not a new learner: %s" % rejoined)
+
+
+def check_divergence(c):
+    data = up_with_file(c)
+    c.stop(LIGHT)
+    run(STORE_EDIT, c.state(LIGHT))
+    light.mount(c)
+    wait_until(lambda: light.connected(c) == c.nodes, 10, "the light member is connected")
+    output = paxfs(c, 1, "verify", expect=2).output
+    check("light member: different" in output, "verify does not name the light member: %s" % output)
+    check_replaced(c, data)
+
+
+@test(up=False)
+def a_light_member_that_differs_from_the_majority_gets_a_transfer(c):
+    check_divergence(c)
+
+
+@test(nodes=1, up=False, verify=False)
+def a_light_member_that_differs_from_the_only_voter_gets_a_transfer(c):
+    check_divergence(c)
+
+
+def corrupt_only_copy(c):
+    data = create(c, "corrupt", CHUNK)
+    wait_until(lambda: data[1000:1032] in trees.read(environment(c, 1)), 10, "the data is stored")
+    flip_all(environment(c, 1), data[1000:1032], 7)
+    check(errno_of(os.read, os.open(c.mnt(1, "corrupt"), os.O_DIRECT), CHUNK) == errno.EIO, "no EIO")
+
+
+@test(nodes=1, up=False, verify=False)
+def a_light_member_is_not_compared_with_an_incomplete_scan(c):
+    os.environ.pop("PAXFS_UNFINISHED", None)
+    data = create(c.up(), "file", MIB)
+    c.stop(1)
+    os.environ["PAXFS_UNFINISHED"] = "1"
+    c.start(1)
+    corrupt_only_copy(c) # this pauses the scan, but does not prevent a transfer
+    paxfs(c, 1, "upgrade", "finish")
+    light.join(c)
+    light.mount(c)
+    for k in 1, LIGHT:
+        await_verdict(c, k, "not_compared", 1)
+        check("light member: not compared" in paxfs(c, k, "verify", expect=1).output, "verify gives no reason")
+        check("event=digest_differs" not in c.log(k) and "event=quarantine" not in c.log(k), "n%d has compared" % k)
+    check_read(c, "file", data)
+
+
+def check_not_set_aside(c):
+    check(not os.path.exists(c.state(1, "quarantine")) and not glob.glob(c.state(1, "store.*.bad")),
+          "the last full copy was set aside")
+
+
+@test(nodes=1, up=False, verify=False)
+def the_last_full_copy_is_kept_despite_a_corrupt_chunk(c):
+    data = up_with_file(c)
+    corrupt_only_copy(c)
+    time.sleep(DECISION_S)
+    check_not_set_aside(c)
+    check("damaged" in outages.reasons(c, 1), "the status does not report the corruption")
+    check_read(c, "file", data)
+
+
+@test(nodes=1, up=False, verify=False)
+def the_last_full_copy_is_kept_although_it_cannot_be_opened(c):
+    data = up_with_file(c)
+    c.stop(1)
+    intact = corrupt_checkpoint(c, 1)
+    light.start_daemon(c, 1)
+    wait_until(lambda: "quarantined" in outages.reasons(c, 1) and light.connected(c), 10, "n1 waits for a copy")
+    time.sleep(DECISION_S)
+    check_not_set_aside(c)
+    paxfs(c, 1, "stop")
+    trees.write(c.state(1, "checkpoint"), intact)
+    c.start(1)
+    check_read(c, "file", data)
+
+
+@test(nodes=1, up=False, verify=False)
+def a_new_full_member_gets_no_store_from_a_light_member(c):
+    data, new = up_with_file(c), LIGHT + 1
+    light.join(c, new)
+    wait_until(lambda: member(c, LIGHT, "n5"), 10, "the light member knows the new member")
+    c.stop(1)
+    light.start_daemon(c, new)
+    wait_until(lambda: "light member, which has no file data" in c.log(new) or "event=snapshot_send" in c.log(LIGHT),
+               10, "the light member is asked")
+    check("event=snapshot_send" not in c.log(LIGHT), "the light member has sent its store")
+    c.start(1)
+    c.start(new)
+    check(trees.read(c.mnt(new, "file")) == data, "the new member has wrong data")
+
+
+@test(up=False)
+def a_light_member_is_not_promoted(c):
+    up_with_file(c)
+
+    def check_refusal(k):
+        done = c.member(k, "promote", "n4", expect=1)
+        check("is a light member" in done.output and c.role("n4", k) == "learner", "no clear refusal: %s" % done)
+    check_refusal(1)
+    check_refusal(LIGHT)
+    c.member(1, "promote", "n4", "--force", expect=1)
+    c.stop(LIGHT)
+    check_refusal(1)
+
+
+@test(up=False)
+def a_light_member_supplies_no_backup_diff_or_recovery(c):
+    up_with_file(c)
+    os.utime(c.mnt(1, "file"), (1, 1))
+    snapshot(c, LIGHT, "create", "old")
+    data = create(c, "file", MIB)
+    os.utime(c.mnt(1, "file"), (1, 1)) # only the data differs
+    snapshot(c, LIGHT, "create", "new")
+    directory = os.path.join(c.dir, "backups")
+    os.mkdir(directory)
+    for options in (), ("--snapshot", "new"), ("--snapshot", "new", "--since", "old"):
+        paxfs(c, LIGHT, "backup", directory + "/backup", *options, expect=1)
+        check(not os.listdir(directory), "the backup %s has left a file" % (options,))
+    stream = directory + "/stream"
+    for options in (), ("--snapshot", "new"):
+        run("sh", "-c", '"$@" >"$0"', stream, PAXFS, "backup", "-", *options, "--state", c.state(LIGHT), expect=1)
+        run(PAXFS, "backup", "verify", stream, expect=2)
+    snapshot(c, LIGHT, "diff", "old", "new", expect=1)
+    c.stop(LIGHT)
+    for options in (), ("--force-new-cluster",):
+        done = paxfs(c, LIGHT, "recover", *options, expect=1, env=light.environment(c))
+        check("light member" in done.output, "the error names no cause: %s" % done)
+    light.mount(c)
+    check_store(c, "file", data)
+    check("event=damaged" not in c.log(LIGHT), "a stub was taken for corruption")
+
+
+@test(up=False)
+def a_store_stays_light_through_compaction_restart_and_crashes(c):
+    outages.need_takeover()
+    light.up(c)
+
+    def crash_host(c, k):
+        c.kill(k)
+        light.mount(c)
+    before = outages.transfers(c, LIGHT)
+    for event in lambda c, k: paxfs(c, k, "compact"), restart_daemon, outages.crash_daemon, crash_host:
+        data = create(c, "file", MIB, LIGHT)
+        run("sync", c.mnt(LIGHT, "file"))
+        event(c, LIGHT)
+        check_read(c, "file", data)
+    check_store(c, "file", data)
+    check(outages.transfers(c, LIGHT) == before, "the store was replaced")
+
+
+def check_start_fails(c, k, variables, cause):
+    def state():
+        paths = environment(c, k), c.state(k, "checkpoint"), c.state(k, "config")
+        return sorted(os.listdir(c.state(k))), [trees.read(path) for path in paths]
+    c.stop(k)
+    before = state()
+    done = c.start(k, env=variables, expect=1)
+    check(cause in done.output, "the error names no cause: %s" % done)
+    check(state() == before, "the state of n%d has changed from %s to %s" % (k, before[0], state()[0]))
+
+
+@test(up=False)
+def a_daemon_refuses_a_store_of_the_other_kind(c):
+    data, full = up_with_file(c), LIGHT + 1
+    light.join(c, full)
+    c.start(full)
+    for k, cause in (1, "a founding member must store all data"), (full, "belongs to a full member"):
+        check_start_fails(c, k, light.environment(c), cause)
+        c.start(k)
+    check_start_fails(c, LIGHT, c.environment(), "belongs to a light member")
+    light.mount(c)
+    check_store(c, "file", data)
