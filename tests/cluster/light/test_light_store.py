@@ -1,10 +1,10 @@
 """A light store is repaired or replaced like a full one, but never counts as a copy of the files."""
-import errno, glob, os, shutil, struct, time
+import errno, glob, os, re, shutil, struct, time
 
 import light_member as light
 import outages, trees
 from harness import PAXFS, check, run, test, wait_until
-from light_member import CHUNK, LIGHT, MIB, await_log, await_verdict, check_read, check_store, create
+from light_member import CHUNK, LIGHT, MIB, VOTERS, await_log, await_verdict, check_read, check_store, create
 from outages import paxfs
 from snapshots import snapshot
 from test_comeback import member
@@ -253,3 +253,32 @@ def a_daemon_refuses_a_store_of_the_other_kind(c):
     check_start_fails(c, LIGHT, c.environment(), "belongs to a light member")
     light.mount(c)
     check_store(c, "file", data)
+
+
+@test(up=False)
+def a_voter_in_quarantine_does_not_start_with_a_light_store(c):
+    data, voter = create(light.up_voters(c), "file", MIB), c.add()
+    c.check_equal()
+    c.stop(voter)
+    corrupt_checkpoint(c, voter)
+    done = c.start(voter, env=light.environment(c), expect=1)
+    check("a voter must store all data" in done.output, "the error names no cause: %s" % done)
+    c.start(voter)
+    await_log(c, voter, "event=quarantine_ended")
+    check(data[1000:1032] in trees.read(environment(c, voter)), "the voter's new store has no file data")
+
+
+@test(up=False)
+def advice_after_an_outage_does_not_recommend_a_light_member(c):
+    up_with_file(c)
+    for k in VOTERS:
+        c.stop(k)
+
+    def advice():
+        output = " ".join(paxfs(c, LIGHT, "status", expect=None).output.split())
+        return "never be possible" in output and output
+    output = wait_until(advice, 20, "the status reports the outage")
+    check("recover a surviving host that stores the files" in output, "wrong advice: %s" % output)
+    output = paxfs(c, 3, "recover").output
+    lines = [line for line in output.splitlines() if re.search(r"\bn4\b", line)]
+    check(len(lines) == 1 and lines[0].endswith("no data"), "recover counts the light member as a copy: %s" % output)
