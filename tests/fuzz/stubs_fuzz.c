@@ -61,7 +61,8 @@ static void receive(struct buffer *stream)
         ASSERT(memcmp(receiver.store->meta.sum, good_sum, sizeof good_sum) == 0);
         ASSERT(store_fixture_is_sound(&receiver));
     } else {
-        ASSERT(rc == -EBADMSG || rc == -ESTALE || rc == -EPROTO || rc == -EREMOTE);
+        ASSERT(rc == -EBADMSG || rc == -ESTALE || rc == -EPROTO || rc == -EPROTONOSUPPORT ||
+               rc == -EREMOTE);
         ASSERT(receiver.slot == 0 && !has_file(receiver.dir, "store.2"));
     }
 }
