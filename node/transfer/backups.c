@@ -169,8 +169,9 @@ static void start(struct backups *all)
 {
     struct backup *b = all->current;
     b->header.level = all->host->config.level; /* no lower than the state's */
-    b->rc = -pthread_create(&b->thread, NULL, backup_main, b);
-    if (b->rc < 0) {
+    int rc = -pthread_create(&b->thread, NULL, backup_main, b);
+    if (rc < 0) {
+        b->rc = rc; /* otherwise it belongs to the thread, which may already have failed */
         end(all);
         return;
     }

@@ -1,5 +1,5 @@
 """A light store is repaired or replaced like a full one, but never counts as a copy of the files."""
-import errno, glob, os, re, shutil, struct, time
+import errno, glob, os, re, shutil, struct, subprocess, time
 
 import light_member as light
 import outages, trees
@@ -211,6 +211,22 @@ def a_light_member_supplies_no_backup_diff_or_recovery(c):
     light.mount(c)
     check_store(c, "file", data)
     check("event=damaged" not in c.log(LIGHT), "a stub was taken for corruption")
+
+
+@test(nodes=1, up=False, verify=False)
+def a_backup_whose_thread_fails_immediately_keeps_the_previous_file(c):
+    up_with_file(c)
+    path, pid = os.path.join(c.dir, "backup"), c.pid(LIGHT)
+    trees.write(path, b"previous")
+    # The thread ends before pthread_create() returns.
+    tracer = subprocess.Popen(["strace", "-p", str(pid), "-etrace=/^clone", "-einject=/^clone:delay_exit=200000"])
+    try:
+        wait_until(lambda: b"TracerPid:\t0" not in trees.read("/proc/%d/status" % pid), 10, "strace is attached")
+        paxfs(c, LIGHT, "backup", path, expect=1)
+    finally:
+        tracer.terminate()
+        tracer.wait()
+    check(trees.read(path) == b"previous", "the failed backup has replaced the file")
 
 
 @test(up=False)
