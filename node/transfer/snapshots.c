@@ -118,7 +118,14 @@ static const char *refusal_for(void *context, uint64_t node, enum peer_kind requ
     return NULL;
 }
 
-/* The member other than @node that has applied most; 0: none is up. */
+/* A relayed member sends neither a status nor a state. */
+static bool can_donate(const struct host *h, uint32_t seat)
+{
+    return seat != h->self && roster_is_up(h, seat) && roster_has_copy(h, seat) &&
+           clock_now_ns() - h->peers[seat].told_ns < UP_NS;
+}
+
+/* The member other than @node that has applied most; 0: none can be a donor. */
 static uint64_t other_member(void *context, uint64_t node)
 {
     const struct snapshots *s = context;
@@ -126,7 +133,7 @@ static uint64_t other_member(void *context, uint64_t node)
     uint64_t best = 0, applied = 0;
     EACH_DATA_SEAT (h, seat) {
         uint64_t id = h->membership.members[seat].node;
-        if (id == 0 || id == node || seat == h->self || !roster_is_up(h, seat))
+        if (id == 0 || id == node || !can_donate(h, seat))
             continue;
         if (best == 0 || h->peers[seat].status.applied > applied) {
             best = id;
@@ -270,9 +277,13 @@ void snapshots_on_wanted(struct snapshots *s, uint32_t from)
 {
     const struct host *h = s->host;
     uint64_t node = h->membership.members[from].node;
+    /* The core names the members in turn, and on a new host also the arbiter. Asking one that does
+     * not answer costs SNAPSHOT_STALL_NS. */
+    bool awaits_status = h->peers[from].told_ns == 0 && roster_may_ask(h, from);
+    uint64_t other = awaits_status || can_donate(h, from) ? 0 : other_member(s, node);
     compactions_cancel(s->compactions); /* of a state that is about to be replaced */
     if (node && h->stop_phase == STOP_NOT)
-        snapshot_receive_want(s->receive, node, clock_now_ns());
+        snapshot_receive_want(s->receive, other ? other : node, clock_now_ns());
 }
 
 void snapshots_on_message(void *snapshots, uint32_t seat, const struct peer_message *m)

@@ -41,7 +41,7 @@ struct snapshots {
 int snapshots_find_orphans(struct host *h);
 /* Call before the core starts. @is_blank: this host has no state to send. Returns 0 or -errno. */
 int snapshots_open(struct snapshots *s, bool is_blank);
-/* Fetches a snapshot for the core from the member with index @from. */
+/* Fetches a snapshot for the core from the member @from, or from another if it has none. */
 void snapshots_on_wanted(struct snapshots *s, uint32_t from);
 void snapshots_on_message(void *snapshots, uint32_t seat, const struct peer_message *m);
 /* Handles the loss of the connection to member @seat. */

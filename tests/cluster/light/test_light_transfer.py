@@ -1,5 +1,5 @@
 """A light member joins and catches up through a transfer of stubs."""
-import os, shutil
+import os, re, shutil
 
 import light_member as light
 import outages, trees
@@ -214,3 +214,19 @@ def stubs_are_refused_until_the_feature_level_has_them(c):
     wait_until(lambda: outages.paxfs(c, 1, "upgrade", "finish", expect=None).code == 0, 10, "the level is raised")
     light.mount(c)
     check_store(c, "file", data)
+
+
+@test(up=False, verify=False)
+def a_new_host_asks_neither_the_arbiter_nor_a_stopped_member(c):
+    os.environ.pop("PAXFS_UNFINISHED", None) # n1 then refuses each request, while the core names all members in turn
+    create(c.with_arbiter().up(), "file", MIB)
+    light.join(c)
+    c.stop(2)
+    create(c, "later", MIB)
+    light.start_daemon(c)
+
+    def donors():
+        found = re.findall(r"event=snapshot_receive from_node=(\w+)", c.log(LIGHT))
+        check(len(set(found)) <= 1, "a member that cannot answer was asked: %s" % found)
+        return found
+    wait_until(lambda: len(donors()) >= 10, 30, "ten requests")
