@@ -28,7 +28,7 @@ struct tree_stream {
     struct tree_stream *prev, *next;
     struct host *host;
     struct admin_request *request; /* NULL: it has its reply, but its no-op is still in the log */
-    bool is_diff, is_listing; /* a listing is a kind of diff */
+    bool is_diff, is_listing;      /* a listing is a kind of diff */
     struct tree_listing_scope scope;
     char names[TREE_SIDES][TREE_SNAPSHOT_NAME_MAX + 2]; /* "": none */
     int out;
@@ -239,6 +239,8 @@ static void explain(const struct tree_stream *t, char *text, size_t room)
         snprintf(text, room, "this host's disk is running out of space; use another host");
     else if (t->rc == -EBUSY)
         snprintf(text, room, "this host is completing a state transfer; wait, or use another host");
+    else if (t->rc == -EREMOTE)
+        snprintf(text, room, "this host is a light member and has no file data; use a full member");
     else if (t->rc == -EBADMSG)
         snprintf(text, room, "this host's store is damaged (see paxfs status); use another host");
     else

@@ -197,7 +197,8 @@ def a_light_member_supplies_no_backup_diff_or_recovery(c):
     directory = os.path.join(c.dir, "backups")
     os.mkdir(directory)
     for options in (), ("--snapshot", "new"), ("--snapshot", "new", "--since", "old"):
-        paxfs(c, LIGHT, "backup", directory + "/backup", *options, expect=1)
+        done = paxfs(c, LIGHT, "backup", directory + "/backup", *options, expect=1)
+        check("use a full member" in done.output, "the error names no remedy: %s" % done)
         check(not os.listdir(directory), "the backup %s has left a file" % (options,))
     stream = directory + "/stream"
     for options in (), ("--snapshot", "new"):
