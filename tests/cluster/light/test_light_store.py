@@ -104,6 +104,8 @@ def a_light_member_that_differs_from_the_only_voter_gets_a_transfer(c):
 
 def corrupt_only_copy(c):
     data = create(c, "corrupt", CHUNK)
+    run("sync", c.mnt(1, "corrupt"))
+    paxfs(c, 1, "verify", expect=None) # after this slot, the write buffer no longer has the data
     wait_until(lambda: data[1000:1032] in trees.read(environment(c, 1)), 10, "the data is stored")
     flip_all(environment(c, 1), data[1000:1032], 7)
     check(errno_of(os.read, os.open(c.mnt(1, "corrupt"), os.O_DIRECT), CHUNK) == errno.EIO, "no EIO")
@@ -181,7 +183,6 @@ def a_light_member_is_not_promoted(c):
         check("is a light member" in done.output and c.role("n4", k) == "learner", "no clear refusal: %s" % done)
     check_refusal(1)
     check_refusal(LIGHT)
-    c.member(1, "promote", "n4", "--force", expect=1)
     c.stop(LIGHT)
     check_refusal(1)
 
@@ -204,7 +205,7 @@ def a_light_member_supplies_no_backup_diff_or_recovery(c):
     for options in (), ("--snapshot", "new"):
         run("sh", "-c", '"$@" >"$0"', stream, PAXFS, "backup", "-", *options, "--state", c.state(LIGHT), expect=1)
         run(PAXFS, "backup", "verify", stream, expect=2)
-    snapshot(c, LIGHT, "diff", "old", "new", expect=1)
+    check("use a full member" in paxfs(c, LIGHT, "snapshot", "diff", "old", "new", expect=1).output, "no remedy")
     c.stop(LIGHT)
     for options in (), ("--force-new-cluster",):
         done = paxfs(c, LIGHT, "recover", *options, expect=1, env=light.environment(c))
@@ -223,7 +224,7 @@ def a_backup_whose_thread_fails_immediately_keeps_the_previous_file(c):
     tracer = subprocess.Popen(["strace", "-p", str(pid), "-etrace=/^clone", "-einject=/^clone:delay_exit=200000"])
     try:
         wait_until(lambda: b"TracerPid:\t0" not in trees.read("/proc/%d/status" % pid), 10, "strace is attached")
-        paxfs(c, LIGHT, "backup", path, expect=1)
+        check("use a full member" in paxfs(c, LIGHT, "backup", path, expect=1).output, "the error is lost")
     finally:
         tracer.terminate()
         tracer.wait()

@@ -54,6 +54,7 @@ def a_light_member_joins_a_busy_cluster_without_copying_its_data(c):
     await_transfers(c, 1)
     load.await_progress()
     load.end()
+    outages.paxfs(c, LIGHT, "compact") # the number of free pages depends on the duration of the load
     check_only_metadata(c, len(data))
     load.check_kept(LIGHT)
     check_same_tree(c, "tree")
