@@ -192,7 +192,7 @@ def a_slow_backup_takes_no_room_that_its_host_needs(c):
                             stdout=subprocess.PIPE, stderr=subprocess.PIPE)
     try:
         for _ in range(32): # what is overwritten would fill the disk
-            slow.stdout.read(1000)
+            slow.stdout.read(MIB // 2) # enough to unblock the daemon, which would otherwise time out
             fill(c.mnt(1, "big"), 32 * MIB)
             check(not c.status(2)["space"]["disk_short"], "n2 has no room left")
         slow.stdout.read()
