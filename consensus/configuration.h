@@ -18,6 +18,7 @@ struct configuration {
     uint32_t voters_before;        /* ... those below by these: masks of seats */
     uint32_t voters;
     uint32_t arbiters; /* members without a store (arbiter/standby.h) */
+    uint32_t light;    /* learners without file data, whose votes and slots are never used */
     /* Clocks that had been ahead were set back, and the slots follow: from slot `clock_from` on
      * their times go on from `clock_ns`. The times of slots before it say nothing any more. */
     uint64_t clock_from, clock_ns;

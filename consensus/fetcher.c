@@ -124,7 +124,7 @@ static void plan_pages(struct fetcher *f, const struct fetch_need *need)
 void fetcher_ask(struct fetcher *f, const struct fetch_need *need, struct outbox *o)
 {
     f->snapshot_ns = 0;
-    uint32_t members = o->everyone & ~f->short_logs;
+    uint32_t members = o->sources & ~f->short_logs;
     check_timeout(f, need, members);
     if (f->from == MEMBERS_MAX || !(members >> f->from & 1) || f->from == f->self)
         f->from = choose_member(f, need, members);
@@ -244,11 +244,12 @@ void fetcher_ask_for_snapshot(struct fetcher *f, const struct fetch_need *need, 
     bool is_first = f->snapshot_ns == 0;
     f->snapshot_ns = need->now_ns + SNAPSHOT_NS;
     if (!is_first)
-        f->snapshot_from = next_member(f, f->snapshot_from, o->everyone);
+        f->snapshot_from = next_member(f, f->snapshot_from, o->sources);
     else if (f->snapshot_first == 0)
         f->snapshot_from = need->leader < MEMBERS_MAX ? need->leader : need->known_by;
-    if (f->snapshot_from == f->self || (o->arbiters >> f->snapshot_from & 1))
-        f->snapshot_from = next_member(f, f->snapshot_from, o->everyone & ~o->arbiters);
+    uint32_t donors = o->sources & ~o->arbiters;
+    if (f->snapshot_from == f->self || !(donors >> f->snapshot_from & 1))
+        f->snapshot_from = next_member(f, f->snapshot_from, donors);
     if (f->snapshot_from != f->self)
         outbox_snapshot(o, f->snapshot_from);
     /* The other store may be gone, and the arbiter's log may have been unreachable before. */

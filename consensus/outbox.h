@@ -13,6 +13,7 @@ struct outbox {
     uint32_t everyone;   /* mask of all with a seat, oneself included */
     uint32_t others;     /* ... without oneself */
     uint32_t arbiters;   /* mask of the members without a store */
+    uint32_t sources;    /* mask of the members that supply votes and slots: all but light ones */
 };
 
 void outbox_persist_promise(struct outbox *o, struct ballot ballot);

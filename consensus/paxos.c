@@ -42,6 +42,7 @@ struct paxos *paxos_init(void *memory, const struct paxos_config *config,
     p->box.everyone = configuration_everyone(&p->configuration);
     p->box.others = p->box.everyone & ~(UINT32_C(1) << p->self);
     p->box.arbiters = p->configuration.arbiters;
+    p->box.sources = p->box.everyone & ~p->configuration.light;
     base_recover(&p->base, recovered->collected, &recovered->standby);
     p->base.next_mark = recovered->applied;
     p->held.base = p->proposals.base = recovered->applied;
@@ -269,7 +270,8 @@ static void on_heartbeat_ack(struct paxos *p, uint32_t from, const struct messag
     if (decided <= p->leader.delegator.through && decided > p->leader.members_decided[from])
         decided = p->leader.members_decided[from];
     leader_on_heartbeat_ack(&p->leader, from, m, &v);
-    replica_on_others_decided(&p->replica, from, decided);
+    if (p->box.sources >> from & 1)
+        replica_on_others_decided(&p->replica, from, decided);
     election_on_preemption(p, m->heartbeat_ack.promised);
 }
 
@@ -369,12 +371,25 @@ static void on_decisions(struct paxos *p, uint32_t from, const struct message *m
     }
 }
 
+/* A light member takes no part in elections and supplies no slots, because its log need not contain
+ * file data. It ignores such requests, and the others would ignore its replies. */
+static bool uses_light_member(const struct paxos *p, uint32_t from, enum message_kind kind)
+{
+    if (kind == MESSAGE_PREVOTE || kind == MESSAGE_P1A || kind == MESSAGE_FETCH)
+        return p->configuration.light >> p->self & 1;
+    if (kind == MESSAGE_PREVOTE_ACK || kind == MESSAGE_P1B || kind == MESSAGE_DECISIONS)
+        return p->configuration.light >> from & 1;
+    return false;
+}
+
 static void on_message(struct paxos *p, uint32_t from, const struct message *m)
 {
     if (from >= MEMBERS_MAX ||
         p->configuration.members[from] == 0) /* the sender has no seat here */
         return;
     p->heard_ns[from] = p->now_ns;
+    if (uses_light_member(p, from, m->kind))
+        return;
     switch (m->kind) {
     case MESSAGE_PREVOTE:
     case MESSAGE_PREVOTE_ACK:

@@ -33,6 +33,7 @@ static void leave(struct paxos *p)
 
 void paxos_configure(struct paxos *p, const struct configuration *c)
 {
+    ASSERT(!(c->light & (c->voters | c->voters_before)));
     bool had_seat = paxos_has_seat(p);
     uint32_t self = configuration_seat(c, p->config.node);
     if (had_seat && self != p->self && p->role != ROLE_FOLLOWER)
@@ -46,6 +47,7 @@ void paxos_configure(struct paxos *p, const struct configuration *c)
     p->box.everyone = configuration_everyone(c);
     p->box.others = p->box.everyone & ~(UINT32_C(1) << self);
     p->box.arbiters = c->arbiters;
+    p->box.sources = p->box.everyone & ~c->light;
     forget_seats(p, changed);
     replica_configure(&p->replica, changed, self);
     replica_follow_clocks(&p->replica, c);

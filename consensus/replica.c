@@ -272,7 +272,7 @@ void replica_fetch(struct replica *r, uint32_t leader, uint64_t now_ns, struct o
                               .leader = leader,
                               .known_by = r->known_by,
                               .now_ns = now_ns};
-    fetcher_check_logs(&r->fetcher, &need, o->everyone);
+    fetcher_check_logs(&r->fetcher, &need, o->sources);
     if (!replica_needs_snapshot(r)) {
         look_for_more(r, &need, o);
         return;

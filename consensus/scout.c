@@ -34,7 +34,7 @@ void scout_prevote(struct scout *s, struct ballot ballot, uint64_t decided, stru
     s->ballot = ballot;
     s->prevotes = 0;
     struct message m = {.kind = MESSAGE_PREVOTE, .prevote = {.ballot = ballot, .decided = decided}};
-    outbox_send(o, o->everyone, &m);
+    outbox_send(o, o->sources, &m);
 }
 
 enum scout_verdict scout_on_prevote_ack(struct scout *s, uint32_t from, const struct message *m,
@@ -99,7 +99,7 @@ void scout_begin(struct scout *s, struct ballot ballot, uint64_t decided, uint64
     s->readers_until_ns = 0;
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
         s->wanted[i] = decided + 1;
-        if (o->everyone & UINT32_C(1) << i)
+        if (o->sources & UINT32_C(1) << i)
             ask(s, i, o);
     }
 }
@@ -194,7 +194,7 @@ void scout_on_tick(struct scout *s, const struct in_play *play, uint64_t now_ns,
     s->retry_after_ns *= s->retry_after_ns < SCOUT_RETRY_NS_MAX ? 2 : 1;
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
         uint32_t bit = UINT32_C(1) << i;
-        if (!(o->everyone & bit) || (s->done & bit))
+        if (!(o->sources & bit) || (s->done & bit))
             continue;
         if (s->wanted[i] == 0)
             s->wanted[i] = play->first;

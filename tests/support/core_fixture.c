@@ -46,7 +46,7 @@ struct outbox *fixture_outbox(uint32_t members)
 {
     effects_clear(&effects);
     box = (struct outbox){.out = &effects};
-    box.everyone = (UINT32_C(1) << members) - 1;
+    box.everyone = box.sources = (UINT32_C(1) << members) - 1;
     box.others = box.everyone & ~UINT32_C(1);
     return &box;
 }
