@@ -154,25 +154,25 @@ static int print_row_json(const struct row *row, const char *takes_effect)
     return print_packed(stdout, &b, print_json) < 0 ? EXIT_FAILED : EXIT_FINE;
 }
 
-static int print_all_json(const struct row rows[SETTINGS_COUNT])
+static int print_all_json(const struct row *rows, size_t count)
 {
     struct buffer b = {0};
     pack_map(&b, 1);
     size_t array = pack_begin(&b, "settings");
-    for (size_t i = 0; i < SETTINGS_COUNT; i++)
+    for (size_t i = 0; i < count; i++)
         pack_row(&b, &rows[i], NULL);
     pack_end_array(&b, array);
     return print_packed(stdout, &b, print_json);
 }
 
-static void print_table(const struct row rows[SETTINGS_COUNT])
+static void print_table(const struct row *rows, size_t count)
 {
     int width = 0;
-    for (size_t i = 0; i < SETTINGS_COUNT; i++)
+    for (size_t i = 0; i < count; i++)
         if ((int)strlen(value_of(&rows[i])) > width)
             width = (int)strlen(value_of(&rows[i]));
     printf("%-17s  %-*s  %-7s  %s\n", "NAME", width, "VALUE", "SCOPE", "DEFAULT");
-    for (const struct row *row = rows; row < rows + SETTINGS_COUNT; row++) {
+    for (const struct row *row = rows; row < rows + count; row++) {
         printf("%-17s  %-*s  %-7s  ", row->setting->name, width, value_of(row), scope_of(row));
         if (!row->is_known)
             puts("-");
@@ -189,18 +189,19 @@ static void print_table(const struct row rows[SETTINGS_COUNT])
 static int list(const char *state_dir, bool as_table, bool as_json)
 {
     struct row rows[SETTINGS_COUNT] = {0};
+    size_t count = setting_count(state_dir);
     int status = EXIT_FINE;
-    for (size_t i = 0; i < SETTINGS_COUNT; i++) {
+    for (size_t i = 0; i < count; i++) {
         rows[i].setting = &setting_table[i];
         if (setting_table[i].get_saved && !read_saved(state_dir, &rows[i]))
             status = EXIT_FAILED;
     }
-    (void)read_replicated(state_dir, rows, SETTINGS_COUNT);
+    (void)read_replicated(state_dir, rows, count);
     if (as_json)
-        return print_all_json(rows) < 0 ? EXIT_FAILED : status;
+        return print_all_json(rows, count) < 0 ? EXIT_FAILED : status;
     if (as_table)
-        print_table(rows);
-    for (size_t i = 0; !as_table && i < SETTINGS_COUNT; i++)
+        print_table(rows, count);
+    for (size_t i = 0; !as_table && i < count; i++)
         printf("%-10s %s\n", rows[i].setting->name, value_of(&rows[i]));
     return status;
 }
@@ -266,5 +267,9 @@ int command_config(int argc, char **argv)
         return EXIT_FAILED;
     if (!s)
         return list(state_dir, is_list, as_json);
+    if (s >= setting_table + setting_count(state_dir)) {
+        complain("config: only a light member has the setting %s; run the command there", name);
+        return EXIT_FAILED;
+    }
     return value ? set(state_dir, s, value, as_json) : get(state_dir, s, as_json);
 }

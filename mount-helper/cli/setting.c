@@ -16,6 +16,7 @@
 #include "mount-helper/complain.h"
 #include "mount-helper/daemon.h"
 #include "node/report/http.h"
+#include "node/state/cache_size.h"
 #include "node/state/config.h"
 #include "node/state/distant_reads.h"
 #include "node/state/lock_fence.h"
@@ -152,6 +153,11 @@ static int set_notify(const char *state_dir, const char *value)
     return rc < 0 ? fail_save(state_dir, "notify", rc) : SETTING_AT_START;
 }
 
+static int set_cache_size(const char *state_dir, const char *value)
+{
+    return apply(state_dir, "cache-size", value, cache_size_save(state_dir, value));
+}
+
 /* ---- the cluster ---- */
 
 /* Sends a change to the cluster, and frees @params. Returns as set() does. */
@@ -285,4 +291,10 @@ const struct setting setting_table[SETTINGS_COUNT] = {
      get_schedule, snapshot_set_schedule},
     {"snapshot-access", "root", "root, group:GROUP, all", NULL, get_access, snapshot_set_access},
     {"stale-access", "root", "root, all", NULL, get_stale_access, set_stale_access},
+    {"cache-size", CACHE_SIZE_AUTO, CACHE_SIZE_VALUES, cache_size_load, NULL, set_cache_size},
 };
+
+size_t setting_count(const char *state_dir)
+{
+    return config_is_light(state_dir) ? SETTINGS_COUNT : SETTINGS_COUNT - 1;
+}

@@ -10,7 +10,7 @@
 
 #include "rpc/admin.h"
 
-enum { SETTING_VALUE_SIZE = 512, SETTINGS_COUNT = 12 };
+enum { SETTING_VALUE_SIZE = 512, SETTINGS_COUNT = 13 };
 
 /* When a new value takes effect. */
 enum setting_effect { SETTING_NOW, SETTING_AT_START, SETTING_AFTER_RESTART };
@@ -29,5 +29,7 @@ struct setting {
 };
 
 extern const struct setting setting_table[SETTINGS_COUNT];
+/* The number of entries that apply to a host. Only a light member has the last one. */
+size_t setting_count(const char *state_dir);
 
 #endif

@@ -107,6 +107,8 @@ static int parse_line(const struct config_lines *l, struct config *c)
         return parse_flag(l, &c->has_taken_part);
     if (strcmp(l->key, "arbiter") == 0)
         return parse_flag(l, &c->is_arbiter);
+    if (strcmp(l->key, "light") == 0)
+        return parse_flag(l, &c->is_light);
     if (strcmp(l->key, "pin") == 0)
         return parse_pin(l, c);
     if (strcmp(l->key, "member") != 0)
@@ -253,6 +255,13 @@ bool config_is_arbiter(const char *dir)
     return config_read(dir, &c, &to) == 0 && c.is_arbiter;
 }
 
+bool config_is_light(const char *dir)
+{
+    struct config c;
+    struct config_complaint to = {NULL, 0};
+    return config_read(dir, &c, &to) == 0 && c.is_light;
+}
+
 int config_write(const char *dir, const struct config *c,
                  int (*put)(const char *dir, const char *name, const char *text))
 {
@@ -262,7 +271,7 @@ int config_write(const char *dir, const struct config *c,
         "version=%u\ncluster_id=%016" PRIx64 "\nnode_id=%016" PRIx64 "\nname=%s\nlisten=%s\n%s%s%s",
         c->level ? c->level : LEVEL_FIRST, c->cluster_id, c->node_id, c->name, c->listen,
         c->has_joined ? "joined=1\n" : "", c->has_taken_part ? "took_part=1\n" : "",
-        c->is_arbiter ? "arbiter=1\n" : "");
+        c->is_arbiter ? "arbiter=1\n" : c->is_light ? "light=1\n" : "");
     for (uint32_t i = 0; i < c->member_count; i++)
         size += (size_t)snprintf(text + size, sizeof text - size, "member=%s=%s\n",
                                  c->members[i].name, c->members[i].address);

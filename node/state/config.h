@@ -19,6 +19,7 @@
  *   http        where `paxfsd --http` put metrics and the status page (node/report/http.h)
  *   reads       "majority", where `paxfsd --reads` chose that. A file of its own: earlier versions
  *               refuse a key in `config` that they do not know
+ *   cache-size  the setting of a light member (node/state/cache_size.h)
  *   notify, notify.*  the setting and progress of `paxfs notify` (node/notify/notifier.h)
  *   mountpoints directories that paxfs made or guards (mount-helper/mountpoint.h)
  *   mount-options  the options of the last mount (mount-helper/kept_options.h)
@@ -72,6 +73,7 @@ struct config {
     char listen[ADDRESS_MAX + 1]; /* the own address */
     bool has_joined;              /* a running cluster, rather than begun one */
     bool is_arbiter;              /* arbiter=1 in the file: this host stores no files */
+    bool is_light;                /* light=1 in the file: its store has stubs, not file data */
     bool has_taken_part;          /* a core has run here */
     /* As known at first; later the replicated membership tells. Sorted by name: where the cluster
      * was begun, the index is the same on every host. */
@@ -116,6 +118,8 @@ const char *config_advise_copy(const char *dir, const char *name, char out[CONFI
 const char *config_advise_clone(const char *dir, const char *name, char out[CONFIG_ADVICE_SIZE]);
 /* Whether @dir is the state directory of an arbiter. */
 bool config_is_arbiter(const char *dir);
+/* Whether @dir is the state directory of a light member. */
+bool config_is_light(const char *dir);
 /* `paxfs join`, in two steps: make @dir for a host that is to join cluster @cluster_id as @name,
  * or, where a former try left it unfinished or finished, find its identity again; fills @c (name,
  * listen, node_id, cluster_id). @listen may differ from the former try's: it is taken over.
