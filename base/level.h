@@ -74,8 +74,8 @@ enum {
      * A quota can bar hosts (FS_QUOTA_BAR, FS_QUOTA_UNBAR). */
     LEVEL_THIRTEENTH = 13, /* version 0.13.0 */
     LEVEL_FINISHED = LEVEL_THIRTEENTH,
-    /* Members answer `chunk_get`, and keep and report a light digest. A store can have stubs
-     * instead of file data (docs/internals/light-members.md). */
+    /* Members answer `chunk_get`, and keep and report a light digest. A member can be light: its
+     * store has stubs instead of file data (docs/internals/light-members.md). */
     LEVEL_BEGUN = LEVEL_FINISHED + 1,
 };
 

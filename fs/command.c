@@ -392,7 +392,7 @@ static bool is_sane(const struct fs_command *c, unsigned has)
            !((has & HAS_ADDRESS) && c->address_size > ADDRESS_MAX) &&
            !((has & DATA_IS_SECRET) && c->data_size != SECRET_SIZE) &&
            !(c->op == FS_WRITE && c->data_size > WRITE_SIZE_MAX) &&
-           !(c->op == FS_INVITE && (c->flags & ~(uint32_t)(FS_INVITE_VOTER | FS_INVITE_ARBITER))) &&
+           !(c->op == FS_INVITE && (c->flags & ~(uint32_t)FS_INVITE_FLAGS)) &&
            !(c->op == FS_RETURN && c->node == c->former) &&
            !(c->op == FS_FENCE_END && c->data_size % 2 != 0) &&
            (!c->has_service || fs_op_is_fenceable(c->op)) &&

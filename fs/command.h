@@ -171,7 +171,12 @@ enum {
     FS_ACL_AS_OWNER = 1 << 2,  /* as FS_SET_AS_OWNER */
 };
 
-enum { FS_INVITE_VOTER = 1 << 0, FS_INVITE_ARBITER = 1 << 1 /* from LEVEL_EIGHTH on */ };
+enum {
+    FS_INVITE_VOTER = 1 << 0,
+    FS_INVITE_ARBITER = 1 << 1, /* from LEVEL_EIGHTH on */
+    FS_INVITE_LIGHT = 1 << 2,   /* from LEVEL_BEGUN on */
+    FS_INVITE_FLAGS = FS_INVITE_VOTER | FS_INVITE_ARBITER | FS_INVITE_LIGHT,
+};
 
 enum { FS_QUOTA_BYTES = 1 << 0, FS_QUOTA_INODES = 1 << 1 }; /* the limits that are to change */
 

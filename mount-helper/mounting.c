@@ -27,6 +27,7 @@
 #include "mount-helper/user_mount.h"
 #include "node/state/advice.h"
 #include "node/state/config.h"
+#include "node/state/full_members.h"
 #include "rpc/admin.h"
 
 #define READ_AHEAD_KIB    4096 /* 1 MiB READs; the kernel's default makes them 128 KiB */
@@ -481,6 +482,12 @@ int mounting_mount(const struct mounting *m)
     if (config_is_arbiter(m->launch.state_dir)) {
         complain("cannot mount %s: " CONFIG_ARBITER_REFUSAL, m->launch.state_dir);
         return MOUNT_FAILED;
+    }
+    if (m->options.fallback_ns > 0 && config_is_light(m->launch.state_dir)) {
+        complain("cannot mount %s with fallback=: " LIGHT_REFUSAL "%s, or omit that option",
+                 m->launch.state_dir,
+                 full_members_read(m->launch.state_dir, (char[FULL_MEMBERS_SIZE]){0}));
+        return MOUNT_USAGE;
     }
     if (m->options.flags & MS_REMOUNT)
         return remount(m);

@@ -1,5 +1,6 @@
 /* Dispatches timer ticks, peer messages and admin requests to the parts of the node. */
 #include <stddef.h>
+#include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -29,6 +30,7 @@
 #include "node/report/stats.h"
 #include "node/report/status.h"
 #include "node/report/waits.h"
+#include "node/state/full_members.h"
 #include "node/writebehind/writebehind.h"
 
 #define FRONTEND_EVERY_TICKS 10
@@ -428,6 +430,31 @@ static void on_stop(void *host, struct admin_request *r, const msgpack_object *p
     host_stop(host, "asked");
 }
 
+/* Replies with an error if this kind of member cannot serve @method. */
+static bool refuses_method(const struct host *h, struct admin_request *r, const char *method)
+{
+    static const struct {
+        const char *method, *prefix;
+    } need_data[] = {{"backup", "backup"},
+                     {"snapshot_backup", "backup"},
+                     {"snapshot_diff", "snapshot diff"},
+                     {"snapshot_listing", "cannot restore in place"}};
+    if (h->config.is_arbiter && !is_for_arbiter(method)) {
+        admin_reply_error(r, CONFIG_ARBITER_REFUSAL);
+        return true;
+    }
+    for (size_t i = 0; h->config.is_light && i < ARRAY_COUNT(need_data); i++) {
+        char names[FULL_MEMBERS_SIZE], text[2 * FULL_MEMBERS_SIZE];
+        if (strcmp(method, need_data[i].method) != 0)
+            continue;
+        snprintf(text, sizeof text, "%s: " LIGHT_REFUSAL "%s", need_data[i].prefix,
+                 full_members_list(&h->membership, names));
+        admin_reply_error(r, text);
+        return true;
+    }
+    return false;
+}
+
 void dispatch_request(void *node, struct admin_request *r, const char *method,
                       const msgpack_object *params, int fd)
 {
@@ -450,6 +477,8 @@ void dispatch_request(void *node, struct admin_request *r, const char *method,
         {"locks", locks_on_request, PART(host), false},
         {"locks_below", locks_below_on_request, PART(host), false},
         {"member_add", changes_on_add, PART(changes), false},
+        /* An older daemon refuses this name, but would ignore the parameter "light". */
+        {"member_add_light", changes_on_add, PART(changes), true},
         {"member_promote", changes_on_promote, PART(changes), false},
         {"member_remove", changes_on_remove, PART(changes), false},
         {"member_replace", changes_on_replace, PART(changes), false},
@@ -478,10 +507,9 @@ void dispatch_request(void *node, struct admin_request *r, const char *method,
     struct node *n = node;
     if (n->ticks < FRONTEND_EVERY_TICKS) /* the first status must already show a full disk */
         capacity_check_disk(&n->capacity);
-    if (n->host.config.is_arbiter && !is_for_arbiter(method)) {
+    if (refuses_method(&n->host, r, method)) {
         if (fd >= 0)
             close(fd);
-        admin_reply_error(r, CONFIG_ARBITER_REFUSAL);
         return;
     }
     if (strcmp(method, "mount") == 0) {

@@ -228,7 +228,7 @@ static int open_store(struct node *n, char *error, size_t error_size)
     rc = handle_previous_fault(n, error, error_size);
     if (rc < 0)
         return rc;
-    unsigned flags = (is_trusted ? STORE_UNCHECKED : 0U) | (h->is_light ? STORE_LIGHT : 0U);
+    unsigned flags = (is_trusted ? STORE_UNCHECKED : 0U) | (h->config.is_light ? STORE_LIGHT : 0U);
     if (!h->is_quarantined)
         rc = store_open_with(h->state_dir, flags, &h->store, error, error_size);
     if (rc == -EBADMSG && quarantine_begin_at_start(&n->quarantine, error))

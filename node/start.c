@@ -383,9 +383,7 @@ static int open_threads(struct node *n, char *error, size_t error_size)
 int node_open(struct node *n, char *error, size_t error_size)
 {
     struct host *h = &n->host;
-    int rc = light_choose_store(h, error, error_size);
-    if (rc == 0)
-        rc = recovery_open(n, error, error_size);
+    int rc = recovery_open(n, error, error_size);
     if (rc < 0)
         return rc;
     h->applied_told = store_applied(h->store);

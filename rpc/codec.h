@@ -113,7 +113,6 @@ struct peer_status {
     bool is_damaged;   /* its store has a corrupt record; from LEVEL_EIGHTH on */
     bool mount_fails;  /* calls on its mount fail or wait; from LEVEL_TWELFTH on */
     uint64_t light_digest[2]; /* at digest_slot; zero: not known; from LEVEL_BEGUN on */
-    bool is_light;            /* its store has stubs; from LEVEL_BEGUN on */
 };
 
 /* node/members/levels.h */
@@ -175,6 +174,7 @@ struct peer_joined {
     struct joined_member members[MEMBERS_MAX]; /* by seat */
     struct keyring keys;                       /* of the cluster; none: it speaks plain text */
     bool is_arbiter;                           /* of the new member; from LEVEL_EIGHTH on */
+    bool is_light;                             /* of the new member; from LEVEL_BEGUN on */
 };
 
 struct peer_members {

@@ -256,7 +256,6 @@ static const struct field status[] = {
     {BOOL, AT(status.mount_fails), .level = LEVEL_TWELFTH},
     {U64, AT(status.light_digest[0]), .level = LEVEL_BEGUN},
     {U64, AT(status.light_digest[1]), .level = LEVEL_BEGUN},
-    {BOOL, AT(status.is_light), .level = LEVEL_BEGUN},
 };
 
 static const struct field alive[] = {
@@ -288,6 +287,7 @@ static const struct field joined[] = {
     {ARRAY, AT(joined.keys.keys), KEYS_MAX, AT(joined.keys.count),
      ENTRIES(struct cluster_key, key)},
     {BOOL, AT(joined.is_arbiter), .level = LEVEL_EIGHTH},
+    {BOOL, AT(joined.is_light), .level = LEVEL_BEGUN},
 };
 
 static const struct field members[] = {

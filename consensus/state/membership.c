@@ -46,6 +46,8 @@ const char *membership_reason(enum membership_verdict verdict)
                "there, then join again";
     case MEMBERSHIP_ARBITER:
         return "a cluster can have one arbiter, beside two voters that store the files";
+    case MEMBERSHIP_LIGHT:
+        return "a light member has no file data, so it cannot vote";
     case MEMBERSHIP_VERDICT_COUNT:
         break;
     }
@@ -122,6 +124,7 @@ struct configuration membership_configuration(const struct membership *m)
         c.voters |= (uint32_t)(m->members[i].role == MEMBER_VOTER) << i;
         c.voters_before |= (uint32_t)m->members[i].was_voter << i;
         c.arbiters |= (uint32_t)m->members[i].is_arbiter << i;
+        c.light |= (uint32_t)m->members[i].is_light << i;
     }
     return c;
 }
@@ -295,9 +298,16 @@ static bool is_name_promised(const struct membership *m, const char *name, uint6
     return false;
 }
 
+bool membership_has_valid_kind(const struct invitation *v)
+{
+    return !v->is_light || !(v->wants_vote || v->is_arbiter || v->replaces);
+}
+
 enum membership_verdict membership_invite(struct membership *m, const struct invitation *invitation,
                                           uint64_t time_ns)
 {
+    if (!membership_has_valid_kind(invitation))
+        return MEMBERSHIP_LIGHT;
     if (membership_find_invitation(m, invitation->secret))
         return MEMBERSHIP_ALREADY;
     if (invitation->expires_ns <= time_ns)
@@ -321,6 +331,7 @@ enum membership_verdict membership_invite(struct membership *m, const struct inv
     set_text(room->name, MEMBER_NAME_MAX, invitation->name);
     room->wants_vote = invitation->wants_vote;
     room->is_arbiter = invitation->is_arbiter;
+    room->is_light = invitation->is_light;
     room->replaces = invitation->replaces;
     m->version++;
     return MEMBERSHIP_DONE;
@@ -340,6 +351,7 @@ static void take_seat(struct membership *m, uint32_t seat, uint64_t node,
     member->role = MEMBER_LEARNER;
     member->wants_vote = invitation->wants_vote;
     member->is_arbiter = invitation->is_arbiter;
+    member->is_light = invitation->is_light;
     member->replaces = invitation->replaces;
     set_text(member->name, MEMBER_NAME_MAX, invitation->name);
     set_text(member->address, ADDRESS_MAX, address);
@@ -459,6 +471,7 @@ enum membership_verdict membership_return(struct membership *m, uint64_t former,
     struct member next = {.node = node,
                           .role = MEMBER_LEARNER,
                           .is_arbiter = m->members[old].is_arbiter,
+                          .is_light = m->members[old].is_light,
                           .wants_vote = m->members[old].wants_vote,
                           .replaces = m->members[old].replaces};
     /* The host's mount continues under the new node ID, so its fences do too. */
@@ -568,6 +581,8 @@ enum membership_verdict membership_promote(struct membership *m, uint64_t slot, 
         return MEMBERSHIP_ALREADY;
     if (member->role != MEMBER_LEARNER)
         return MEMBERSHIP_NOT_LEARNER;
+    if (member->is_light)
+        return MEMBERSHIP_LIGHT;
     if (slot < m->from)
         return MEMBERSHIP_BUSY;
     if (membership_voter_count(m) >= VOTERS_MAX)
@@ -596,6 +611,8 @@ enum membership_verdict membership_replace(struct membership *m, uint64_t slot, 
         return MEMBERSHIP_ALREADY;
     if (new_member->role != MEMBER_LEARNER)
         return MEMBERSHIP_NOT_LEARNER;
+    if (new_member->is_light)
+        return MEMBERSHIP_LIGHT;
     if (old_member->role != MEMBER_VOTER)
         return MEMBERSHIP_NOT_VOTER;
     if (slot < m->from)

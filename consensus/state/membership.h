@@ -32,6 +32,7 @@ struct member {
     uint64_t node;         /* 0: the seat is free */
     enum member_role role; /* from slot `from` on */
     bool is_arbiter;       /* it has no store; this never changes. From LEVEL_EIGHTH on */
+    bool is_light;         /* a learner without file data; never changes. From LEVEL_BEGUN on */
     bool was_voter;        /* on slots below `from` */
     bool wants_vote;       /* a learner to be promoted once it has caught up ... */
     uint64_t replaces;     /* ... in the place of this voter; 0: besides the others */
@@ -40,12 +41,26 @@ struct member {
     struct fences fences;
 };
 
+/* The member stores the data of all files. Only such a member counts as a copy, and is a source for
+ * transfers and repairs. */
+static inline bool member_has_files(const struct member *m)
+{
+    return !m->is_arbiter && !m->is_light;
+}
+
+/* The member applies every slot. It can mount, has a session and a write buffer, and can lag. */
+static inline bool member_applies_slots(const struct member *m)
+{
+    return !m->is_arbiter;
+}
+
 struct invitation {
     uint8_t secret[SECRET_SIZE];
     uint64_t expires_ns; /* by the time of slots; 0: free */
     char name[MEMBER_NAME_MAX + 1];
     bool wants_vote;
     bool is_arbiter;
+    bool is_light;
     uint64_t replaces;
     uint64_t used_by; /* node id; 0: not yet. The same node may come again */
 };
@@ -95,6 +110,7 @@ enum membership_verdict {
     MEMBERSHIP_TOO_MANY, /* invitations */
     MEMBERSHIP_OUTDATED, /* its program does not know the level */
     MEMBERSHIP_ARBITER,  /* see membership_admits_voter() */
+    MEMBERSHIP_LIGHT,    /* a light member cannot vote */
     MEMBERSHIP_VERDICT_COUNT
 };
 

@@ -19,6 +19,7 @@ enum {
     FLAG_WAS_VOTER = 1,
     FLAG_WANTS_VOTE = 2,
     FLAG_ARBITER = 4, /* of a member or an invitation, from LEVEL_EIGHTH on */
+    FLAG_LIGHT = 8,   /* likewise, from LEVEL_BEGUN on */
     FLAG_INVITED_VOTER = 1,
     FLAG_HOST_FENCED = 1,
     FLAG_NEEDS_MOUNT = 2,
@@ -47,7 +48,8 @@ static void encode_member(struct writer *w, const struct member *member)
     write_u8(w, (uint8_t)member->role);
     write_u8(w, (uint8_t)((member->was_voter ? FLAG_WAS_VOTER : 0) |
                           (member->wants_vote ? FLAG_WANTS_VOTE : 0) |
-                          (member->is_arbiter ? FLAG_ARBITER : 0)));
+                          (member->is_arbiter ? FLAG_ARBITER : 0) |
+                          (member->is_light ? FLAG_LIGHT : 0)));
     write_u64(w, member->replaces);
     write_text(w, member->name, MEMBER_NAME_MAX);
     write_text(w, member->address, ADDRESS_MAX);
@@ -61,7 +63,7 @@ static void encode_invitation(struct writer *w, const struct invitation *v)
     write_bytes(w, v->secret, SECRET_SIZE);
     write_text(w, v->name, MEMBER_NAME_MAX);
     write_u8(w, (uint8_t)((v->wants_vote ? FLAG_INVITED_VOTER : 0) |
-                          (v->is_arbiter ? FLAG_ARBITER : 0)));
+                          (v->is_arbiter ? FLAG_ARBITER : 0) | (v->is_light ? FLAG_LIGHT : 0)));
     write_u64(w, v->replaces);
     write_u64(w, v->used_by);
 }
@@ -141,6 +143,8 @@ static bool read_text(struct cursor *c, char *to, uint32_t min, uint32_t max)
 static bool is_consistent(const struct member *member)
 {
     bool is_plain = !member->wants_vote && member->replaces == 0;
+    if (member->is_light && (!is_plain || member->is_arbiter || member->role != MEMBER_LEARNER))
+        return false;
     switch (member->role) {
     case MEMBER_VOTER:
         return is_plain;
@@ -156,7 +160,9 @@ static bool is_consistent(const struct member *member)
 
 static bool are_known(const struct membership *m, unsigned flags, unsigned known)
 {
-    return (flags & ~(known | (m->level >= LEVEL_EIGHTH ? FLAG_ARBITER : 0))) == 0;
+    known |= m->level >= LEVEL_EIGHTH ? FLAG_ARBITER : 0;
+    known |= m->level >= LEVEL_BEGUN ? FLAG_LIGHT : 0;
+    return (flags & ~known) == 0;
 }
 
 static bool decode_member(struct cursor *c, struct membership *m, uint32_t index)
@@ -174,6 +180,7 @@ static bool decode_member(struct cursor *c, struct membership *m, uint32_t index
     member->was_voter = flags & FLAG_WAS_VOTER;
     member->wants_vote = flags & FLAG_WANTS_VOTE;
     member->is_arbiter = flags & FLAG_ARBITER;
+    member->is_light = flags & FLAG_LIGHT;
     member->replaces = cursor_u64(c);
     if (!read_text(c, member->name, 1, MEMBER_NAME_MAX) ||
         !read_text(c, member->address, 0, ADDRESS_MAX) ||
@@ -197,10 +204,11 @@ static bool decode_invitation(struct cursor *c, struct membership *m, uint32_t i
     uint8_t flags = cursor_u8(c);
     v->wants_vote = flags & FLAG_INVITED_VOTER;
     v->is_arbiter = flags & FLAG_ARBITER;
+    v->is_light = flags & FLAG_LIGHT;
     v->replaces = cursor_u64(c);
     v->used_by = cursor_u64(c);
     v->expires_ns = expires_ns;
-    return !c->failed && are_known(m, flags, FLAG_INVITED_VOTER);
+    return !c->failed && are_known(m, flags, FLAG_INVITED_VOTER) && membership_has_valid_kind(v);
 }
 
 static bool decode_retired(struct cursor *c, struct membership *m)

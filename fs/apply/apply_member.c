@@ -21,6 +21,7 @@ static enum membership_verdict invite(struct apply *a)
             c->good_for_ns < UINT64_MAX - a->time_ns ? a->time_ns + c->good_for_ns : UINT64_MAX,
         .wants_vote = c->flags & FS_INVITE_VOTER,
         .is_arbiter = c->flags & FS_INVITE_ARBITER,
+        .is_light = c->flags & FS_INVITE_LIGHT,
         .replaces = c->replaces,
     };
     memcpy(invitation.secret, c->data, sizeof invitation.secret);
@@ -118,6 +119,8 @@ int apply_membership(struct apply *a)
     ASSERT(a->c->op < ARRAY_COUNT(changes));
     ASSERT(changes[a->c->op] != NULL);
     if (a->c->op == FS_INVITE && (a->c->flags & FS_INVITE_ARBITER) && m->level < LEVEL_EIGHTH)
+        return EINVAL;
+    if (a->c->op == FS_INVITE && (a->c->flags & FS_INVITE_LIGHT) && m->level < LEVEL_BEGUN)
         return EINVAL;
     if (membership_is_empty(m)) { /* a state without members: nobody to change it */
         a->outcome->verdict = MEMBERSHIP_UNKNOWN;

@@ -20,6 +20,7 @@
 #include "node/state/former.h"
 #include "mount-helper/offline/rebirth.h"
 #include "mount-helper/offline/recover_loss.h"
+#include "node/state/full_members.h"
 #include "node/wal/wal.h"
 
 enum { BATCH_SLOTS = 256, BATCH_BYTES = 16 << 20, JOURNAL_SIZE_MAX = 2048, AGAIN_MAX = 99 };
@@ -92,24 +93,27 @@ static int open_log(struct work *w)
     return rc;
 }
 
-static int refuse_arbiter(const struct work *w)
+static int refuse_without_files(const struct work *w)
 {
     struct positions p;
     positions_read(w->dir, w->config.cluster_id, &p);
     positions_credit_current_voter(&p, positions_outdated(&p));
     uint32_t newest = positions_newest(&p, UINT32_MAX);
+    char names[FULL_MEMBERS_SIZE] = "";
+    const char *why = w->config.is_light ? LIGHT_REFUSAL : CONFIG_ARBITER_REFUSAL;
+    if (w->config.is_light)
+        (void)full_members_read(w->dir, names);
     if (newest == MEMBERS_MAX)
-        return fail(w, -EINVAL, "%s: " CONFIG_ARBITER_REFUSAL, w->dir);
-    return fail(w, -EINVAL,
-                "%s: " CONFIG_ARBITER_REFUSAL ". The newest known data is on %s (slot %" PRIu64 ")",
-                w->dir, p.at[newest].name, p.at[newest].last.slot);
+        return fail(w, -EINVAL, "%s: %s%s", w->dir, why, names);
+    return fail(w, -EINVAL, "%s: %s%s. The newest known data is on %s (slot %" PRIu64 ")", w->dir,
+                why, names, p.at[newest].name, p.at[newest].last.slot);
 }
 
 /* On failure all is closed. */
 static int open_state(struct work *w)
 {
-    if (w->config.is_arbiter)
-        return refuse_arbiter(w);
+    if (w->config.is_arbiter || w->config.is_light)
+        return refuse_without_files(w);
     if (!is_there(w, "checkpoint"))
         return fail(w, -EBADMSG,
                     "%s contains no data: no daemon has written a checkpoint there; use another "

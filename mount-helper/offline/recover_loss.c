@@ -8,7 +8,8 @@ static void print_member(FILE *out, const struct member_position *m, uint64_t ke
 {
     char when[POSITION_TIME_SIZE];
     uint64_t slot = m->last.slot;
-    fprintf(out, "        %s%s: ", m->name, m->is_arbiter ? " (arbiter, no files)" : "");
+    fprintf(out, "        %s%s%s: ", m->name, m->is_arbiter ? " (arbiter, no files)" : "",
+            m->is_light ? " (light, no file data)" : "");
     if (slot == 0) {
         fputs(position_is_known(&m->last) ? "no data\n" : "unknown\n", out);
         return;

@@ -221,10 +221,7 @@ static uint64_t reported_checkpoint(const struct host *h)
 
 void host_send_status(struct host *h)
 {
-    /* Until a new light member follows the level of its store, the message omits `is_light`, and
-     * applied slots would make it count as a copy. */
-    bool has_no_files = h->is_quarantined || h->config.is_arbiter ||
-                        (h->is_light && h->membership.level < LEVEL_BEGUN);
+    bool has_no_files = h->is_quarantined || h->config.is_arbiter;
     uint64_t applied = has_no_files ? 0 : store_applied(h->store);
     struct store_damage damage;
     bool is_damaged = store_damage(h->store, &damage) || atomic_load(&h->failure);
@@ -232,7 +229,6 @@ void host_send_status(struct host *h)
                              .status = {.applied = applied,
                                         .checkpointed = reported_checkpoint(h),
                                         .is_damaged = is_damaged,
-                                        .is_light = h->is_light,
                                         .digest_slot = h->digest_slot,
                                         .digest = {h->digest[0], h->digest[1]},
                                         .light_digest = {h->light_digest[0], h->light_digest[1]},

@@ -133,7 +133,6 @@ struct host {
     uint64_t digest_slot, digest[2], digest_nonce; /* the latest local digest, sent to the peers */
     uint64_t light_digest[2];                      /* of the same slot; zero: not known */
 
-    bool is_light;       /* the store has stubs instead of file data; never changes */
     bool is_asking_back; /* the log is lost, and no member has accepted the rejoin yet */
     bool is_quarantined; /* an empty placeholder has replaced a damaged store */
     /* The damaged store and its log are kept, because no other host is known to have the files. */

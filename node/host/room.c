@@ -52,7 +52,7 @@ static uint64_t capacity_of(const struct store *store, uint64_t bytes)
 
 uint64_t room_for_files(const struct host *h)
 {
-    if (h->config.is_arbiter || h->is_compacting ||
+    if (h->config.is_arbiter || h->config.is_light || h->is_compacting ||
         (h->driver && driver_view(h->driver)->needs_snapshot))
         return 0;
     struct wal_thread_view log;

@@ -13,25 +13,6 @@ enum { CAUGHT_UP_SLOTS = 64 /* a learner may vote if it lags by no more than thi
 /* A store that lags and applies nothing for this long has stalled. */
 #define STALL_REPORT_NS (20 * NS_PER_S)
 
-/* The member stores the data of all files. Only such a member counts as a copy, is a source for
- * transfers and repairs, and has a digest to compare. */
-static inline bool member_has_files(const struct member *m)
-{
-    return !m->is_arbiter;
-}
-
-/* The member applies every slot. It can mount, has a session and a write buffer, and can lag. */
-static inline bool member_applies_slots(const struct member *m)
-{
-    return !m->is_arbiter;
-}
-
-/* The member's store has stubs. Of another member, this is known only from its last status. */
-static inline bool roster_is_light(const struct host *h, uint32_t seat)
-{
-    return seat == h->self ? h->is_light : h->peers[seat].status.is_light;
-}
-
 /* Loops over the member indexes that are in use.
  * NOLINTBEGIN(bugprone-macro-parentheses) */
 #define EACH_SEAT(h, seat)                                                                         \
@@ -39,7 +20,7 @@ static inline bool roster_is_light(const struct host *h, uint32_t seat)
         if ((h)->membership.members[seat].name[0])
 #define EACH_DATA_SEAT(h, seat)                                                                    \
     EACH_SEAT (h, seat)                                                                            \
-        if (member_has_files(&(h)->membership.members[seat]) && !roster_is_light(h, seat))
+        if (member_has_files(&(h)->membership.members[seat]))
 #define EACH_APPLYING_SEAT(h, seat)                                                                \
     EACH_SEAT (h, seat)                                                                            \
         if (member_applies_slots(&(h)->membership.members[seat]))
@@ -90,6 +71,8 @@ void roster_forget_guest(struct host *h);
 
 /* Returns the seconds until an invitation expires, or 0 if it is used or has expired. */
 uint64_t roster_open_for_s(const struct host *h, const struct invitation *v);
+/* Returns the open invitation for @name, or NULL. */
+const struct invitation *roster_invitation(const struct host *h, const char *name);
 /* Records the status that a member has reported. */
 void roster_on_status(struct host *h, uint32_t seat, const struct peer_status *status);
 

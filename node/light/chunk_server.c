@@ -129,7 +129,7 @@ static void answer_all(struct chunk_server *s, struct queue *queue)
 /* The placeholder of a quarantined store has a slot, but no files. */
 static bool may_serve(const struct host *h)
 {
-    return h->driver && !h->is_light && !h->is_quarantined && h->stop_phase == STOP_NOT;
+    return h->driver && !h->config.is_light && !h->is_quarantined && h->stop_phase == STOP_NOT;
 }
 
 static void release_early(struct chunk_server *s)

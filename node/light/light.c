@@ -1,6 +1,7 @@
 #include "node/light/light.h"
 
 #include <errno.h>
+#include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -8,12 +9,14 @@
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/level.h"
-#include "base/quantity.h"
+#include "base/log.h"
 #include "fs/store/read/light_query.h"
 #include "node/host/roster.h"
+#include "node/state/cache_size.h"
 #include "node/writebehind/writebehind.h"
 
 #define FIT_INTERVAL_NS (100 * NS_PER_MS)
+#define LOG_INTERVAL_NS (60 * NS_PER_S)
 /* A host is suspended below the floor of its disk, and resumes at twice the floor. */
 enum { RESERVE_FLOORS = 3 };
 
@@ -58,42 +61,40 @@ static int open_cache(struct light *l, uint64_t size)
     return rc;
 }
 
-/* Returns NULL if this host has no cache. */
-static const char *cache_size_text(const struct host *h)
+/* Returns the setting `cache-size`, or NULL if this host has no cache. */
+static const char *read_setting(const struct host *h, char text[CACHE_SIZE_TEXT_SIZE])
 {
-    return level_known() < LEVEL_BEGUN || h->config.is_arbiter ? NULL : getenv("PAXFS_TEST_LIGHT");
-}
-
-int light_choose_store(struct host *h, char *error, size_t error_size)
-{
-    h->is_light = cache_size_text(h) && getenv("PAXFS_TEST_STUBS");
-    if (!h->is_light || h->config.has_joined)
-        return 0;
-    snprintf(error, error_size, "a founding member must store all data; unset PAXFS_TEST_STUBS");
-    return -EINVAL;
+    if (level_known() < LEVEL_BEGUN || h->config.is_arbiter)
+        return NULL;
+    if (!h->config.is_light)
+        return getenv("PAXFS_TEST_LIGHT");
+    int rc = cache_size_load(h->state_dir, text);
+    if (rc == 0)
+        return text;
+    log_event(LOG_WARN,
+              "event=cache_size_unreadable error=\"%s\" what_to_do=\"the default size applies; run "
+              "paxfs config set cache-size SIZE\"",
+              strerror(-rc));
+    return CACHE_SIZE_AUTO;
 }
 
 int light_open(struct light *l, struct host *h, char *error, size_t error_size)
 {
     *l = (struct light){.host = h};
-    const char *text = cache_size_text(h);
+    const char *text = read_setting(h, (char[CACHE_SIZE_TEXT_SIZE]){0});
     uint64_t size;
     if (!text)
         return 0;
-    if (h->is_light && (roster_voters(h) >> h->self & 1)) {
-        snprintf(error, error_size, "a voter must store all data; unset PAXFS_TEST_STUBS");
+    if (cache_size_parse(text, &size) < 0) {
+        snprintf(error, error_size, "PAXFS_TEST_LIGHT is invalid; expected " CACHE_SIZE_VALUES);
         return -EINVAL;
     }
-    if (quantity_parse_size(text, &size) < 0 || size < CHUNK_SIZE || size > CHUNK_CACHE_SIZE_MAX) {
-        snprintf(error, error_size,
-                 "PAXFS_TEST_LIGHT is not a valid cache size; give a size from 32K to 1T");
-        return -EINVAL;
-    }
-    int rc = open_cache(l, size);
+    int rc = open_cache(l, cache_size_on_disk(size, h->room.total));
     if (rc)
         snprintf(error, error_size,
-                 "cannot create the cache in %s: %s; check that directory's disk", h->state_dir,
-                 strerror(-rc));
+                 "cannot create the cache in %s: %s; check that directory's disk, or reduce the "
+                 "setting cache-size",
+                 h->state_dir, strerror(-rc));
     return rc;
 }
 
@@ -142,6 +143,19 @@ static void on_fitted(uv_work_t *work, int status)
     container_of(work, struct light, fit)->fit_ns = clock_now_ns() + FIT_INTERVAL_NS;
 }
 
+static void log_errors(struct light *l)
+{
+    uint64_t errors = chunk_cache_totals(l->cache).errors;
+    if (errors == l->logged_errors || clock_now_ns() < l->log_ns)
+        return;
+    log_event(LOG_WARN,
+              "event=cache_errors count=%" PRIu64
+              " what_to_do=\"check the disk of %s; the affected data is fetched again\"",
+              errors - l->logged_errors, l->host->state_dir);
+    l->logged_errors = errors;
+    l->log_ns = clock_now_ns() + LOG_INTERVAL_NS;
+}
+
 void light_tick(void *light)
 {
     struct light *l = light;
@@ -150,6 +164,7 @@ void light_tick(void *light)
     l->sources = light_sources(l->host);
     if (clock_now_ns() < l->fit_ns)
         return;
+    log_errors(l);
     l->fit_ns = UINT64_MAX;
     l->reserve = RESERVE_FLOORS * l->host->room.shares.floor;
     int rc = uv_queue_work(&l->host->loop, &l->fit, fit_cache, on_fitted);

@@ -15,13 +15,12 @@ struct light {
     uv_work_t fit;    /* adapts the cache to the free space of its disk */
     uint64_t fit_ns;  /* when that is next due; UINT64_MAX while it runs */
     uint64_t reserve; /* bytes that the cache leaves free, besides the reserve of imports */
+    uint64_t logged_errors, log_ns; /* further errors of the cache are logged from that time on */
 };
 
-/* Sets h->is_light if the host will have a cache and PAXFS_TEST_STUBS is set. Call it before the
- * store is opened. Returns 0, or -errno with a message in @error. */
-int light_choose_store(struct host *h, char *error, size_t error_size);
-/* Gives the store a cache if PAXFS_TEST_LIGHT names its size and LEVEL_BEGUN is supported. Call it
- * before other threads use the store. Returns 0, or -errno with a message in @error. */
+/* Gives the store of a light member its cache. For tests, a full member gets one if
+ * PAXFS_TEST_LIGHT names its size. Call it before other threads use the store. Returns 0, or -errno
+ * with a message in @error. */
 int light_open(struct light *l, struct host *h, char *error, size_t error_size);
 /* Ends the waits and the thread. Calls that come later fail. */
 void light_stop(struct light *l);
@@ -34,7 +33,7 @@ void light_tick(void *light);
 /* After every wake-up of the loop. */
 void light_drain(struct light *l);
 void light_on_message(void *light, uint32_t seat, const struct peer_message *m);
-/* Packs the key `cache` of `stats`. Only for a light member. */
+/* Packs the key `cache` of `stats` and `status`. Only for a host with a cache. */
 void light_pack(const struct light *l, struct buffer *b);
 
 #endif

@@ -60,7 +60,10 @@ static void welcome(struct admission *a)
     struct peer_joined answer = {.keys = h->config.keys};
     uint32_t seat = membership_seat(&h->membership, a->node_id);
     answer.is_arbiter = seat < MEMBERS_MAX && h->membership.members[seat].is_arbiter;
+    answer.is_light = seat < MEMBERS_MAX && h->membership.members[seat].is_light;
     EACH_SEAT (h, i) {
+        if (i != seat && h->membership.members[i].is_light)
+            continue; /* a config has no kinds, so this member could be taken for a copy */
         if (membership_is_at_home(&h->membership, i)) /* no config has two at one address */
             put_member(&answer, &h->membership, i);
     }
@@ -117,17 +120,6 @@ static const char *judge_return(const struct host *h, const struct peer_join *jo
                : "only the leader can check whether the member to replace is still up";
 }
 
-/* The capacity that must hold the files; 0: it does not matter. */
-static uint64_t capacity_of(const struct host *h, const struct peer_join *join)
-{
-    for (uint32_t i = 0; i < INVITATIONS_MAX; i++) {
-        const struct invitation *v = &h->membership.invitations[i];
-        if (v->is_arbiter && memcmp(v->secret, join->secret, SECRET_SIZE) == 0)
-            return 0;
-    }
-    return join->capacity;
-}
-
 /* The reason why this node cannot let the host in; NULL: it can. */
 static const char *judge(const struct host *h, const struct peer_join *join,
                          char address[ADDRESS_MAX + 1], char text[SIZING_TEXT_SIZE])
@@ -145,7 +137,7 @@ static const char *judge(const struct host *h, const struct peer_join *join,
     if (!config_address(join->address, address))
         return "invalid member address";
     bool is_new = membership_seat(&h->membership, join->node_id) == MEMBERS_MAX;
-    if (is_new && sizing_is_too_small(h, capacity_of(h, join), text))
+    if (is_new && sizing_is_too_small(h, join, text))
         return text;
     return judge_return(h, join);
 }
@@ -168,11 +160,11 @@ static bool joins_earlier(struct admissions *all, struct join_request *r,
 }
 
 /* Replies to `paxfs doctor TOKEN`. */
-static void compare_sizes(const struct host *h, struct join_request *r, uint64_t capacity)
+static void compare_sizes(const struct host *h, struct join_request *r, const struct peer_join *join)
 {
     struct peer_joined answer = {0};
     char text[SIZING_TEXT_SIZE];
-    (void)sizing_is_too_small(h, capacity, text);
+    (void)sizing_is_too_small(h, join, text);
     snprintf(answer.refused, sizeof answer.refused, "%s", text);
     transport_answer_join(h->transport, r, &answer);
 }
@@ -181,7 +173,7 @@ void admission_on_join(struct admissions *all, struct join_request *r, const str
 {
     struct host *h = all->host;
     if (strcmp(join->address, JOIN_QUERY_ADDRESS) == 0 && h->driver && !h->is_asking_back) {
-        compare_sizes(h, r, capacity_of(h, join));
+        compare_sizes(h, r, join);
         return;
     }
     char address[ADDRESS_MAX + 1], text[SIZING_TEXT_SIZE];

@@ -15,6 +15,7 @@
 #include "node/host/roster.h"
 #include "node/members/members.h"
 #include "node/members/sizing.h"
+#include "node/state/full_members.h"
 #include "node/state/token.h"
 
 #define ANSWER_NS     (10 * NS_PER_S)
@@ -43,6 +44,7 @@ struct change {
     bool shrinks;         /* PROMOTE, REPLACE: the capacity may fall sharply */
     bool votes;           /* ADD */
     bool is_arbiter;      /* ADD, REPLACE */
+    bool is_light;        /* ADD */
     bool ends_invitation; /* REMOVE: of an invitation that nobody used */
     char name[MEMBER_NAME_MAX + 2], other[MEMBER_NAME_MAX + 2]; /* other: the member to replace */
     char address[ADDRESS_MAX + 1];
@@ -287,9 +289,6 @@ static bool keeps_quorum(struct change *c, uint32_t voters)
 static bool has_caught_up(struct change *c, uint32_t seat)
 {
     const struct host *h = c->host;
-    if (roster_is_light(h, seat))
-        return refuse(c, "%s is a light member, which has no file data; add a full member instead",
-                      h->membership.members[seat].name);
     uint32_t bit = UINT32_C(1) << seat;
     bool has_state = roster_has_copy(h, seat) || h->membership.members[seat].is_arbiter;
     if (c->force || (roster_ready(h, bit) && has_state) || seat == h->self)
@@ -306,16 +305,28 @@ static bool keeps_capacity(struct change *c, uint32_t seat)
     return refuse(c, "%s; give that host a larger disk, or confirm with --shrink", why);
 }
 
-/* The open invitation for the same name, or NULL. */
-static const struct invitation *find_invitation(const struct change *c)
+static bool can_vote(struct change *c, const struct member *m)
 {
-    const struct host *h = c->host;
-    for (uint32_t i = 0; i < INVITATIONS_MAX; i++) {
-        const struct invitation *v = &h->membership.invitations[i];
-        if (roster_open_for_s(h, v) > 0 && strcmp(v->name, c->name) == 0)
-            return v;
-    }
-    return NULL;
+    char names[FULL_MEMBERS_SIZE];
+    if (!m->is_light)
+        return true;
+    return refuse(c,
+                  "%s is a light member, which has no file data; only a full member%s can vote. "
+                  "Add one with paxfs member add NAME",
+                  m->name, full_members_list(&c->host->membership, names));
+}
+
+/* Finds the member that is to be replaced. */
+static bool find_replaced(struct change *c, uint32_t *seat)
+{
+    if (!find(c, c->other, seat))
+        return false;
+    if (!c->host->membership.members[*seat].is_light)
+        return true;
+    return refuse(c,
+                  "%s is a light member, which has no vote or data to hand over; run paxfs member "
+                  "remove %s, then paxfs member add %s [--light]",
+                  c->other, c->other, c->name);
 }
 
 static bool look_at_add(struct change *c)
@@ -334,19 +345,23 @@ static bool look_at_add(struct change *c)
         if (!c->votes)
             return refuse(
                 c, "a learner cannot replace a member; request either a learner or a replacement");
-        if (!find(c, c->other, &seat))
+        if (!find_replaced(c, &seat))
             return false;
         replaces = h->membership.members[seat].node;
     }
     if (c->is_arbiter && h->membership.level < LEVEL_EIGHTH)
         return refuse(c, "an arbiter needs feature level %d; see paxfs upgrade", LEVEL_EIGHTH);
+    if (c->is_light && h->membership.level < LEVEL_BEGUN)
+        return refuse(c, "a light member needs feature level %d; %s", LEVEL_BEGUN,
+                      level_known() < LEVEL_BEGUN ? "this version does not support it, so use --learner"
+                                                  : "see paxfs upgrade");
     if (c->votes && !membership_admits_voter(&h->membership, c->is_arbiter, replaces)) {
         answer_verdict(c, MEMBERSHIP_ARBITER);
         return false;
     }
-    const struct invitation *open = find_invitation(c);
+    const struct invitation *open = roster_invitation(h, c->name);
     if (open && open->wants_vote == c->votes && open->replaces == replaces &&
-        open->is_arbiter == c->is_arbiter) {
+        open->is_arbiter == c->is_arbiter && open->is_light == c->is_light) {
         memcpy(c->secret, open->secret, SECRET_SIZE);
         answer_token(c, roster_open_for_s(h, open));
         return false;
@@ -365,7 +380,8 @@ static bool look_at_add(struct change *c)
                                      .data_size = SECRET_SIZE,
                                      .good_for_ns = INVITED_NS,
                                      .flags = (c->votes ? FS_INVITE_VOTER : 0u) |
-                                              (c->is_arbiter ? FS_INVITE_ARBITER : 0u),
+                                              (c->is_arbiter ? FS_INVITE_ARBITER : 0u) |
+                                              (c->is_light ? FS_INVITE_LIGHT : 0u),
                                      .replaces = replaces};
     return true;
 }
@@ -397,7 +413,7 @@ static bool look_at_remove(struct change *c)
 {
     const struct host *h = c->host;
     uint32_t seat = membership_seat_by_name(&h->membership, c->name);
-    const struct invitation *open = find_invitation(c);
+    const struct invitation *open = roster_invitation(h, c->name);
     if (seat == MEMBERS_MAX && open)
         return use_up(c, open);
     if (seat == MEMBERS_MAX) {
@@ -420,6 +436,8 @@ static bool look_at_promote(struct change *c)
     if (!find(c, c->name, &seat))
         return false;
     const struct member *m = &h->membership.members[seat];
+    if (!can_vote(c, m))
+        return false;
     c->command = (struct fs_command){.op = FS_PROMOTE, .node = m->node};
     return m->role != MEMBER_LEARNER || (has_caught_up(c, seat) && keeps_capacity(c, seat) &&
                                          keeps_quorum(c, roster_voters(h) | UINT32_C(1) << seat));
@@ -432,7 +450,7 @@ static bool look_at_replace(struct change *c)
     if (!find(c, c->name, &new))
         return false;
     const struct member *m = &h->membership.members[new];
-    if (c->is_arbiter && !m->is_arbiter)
+    if (c->is_arbiter && member_has_files(m))
         return refuse(c, "%s stores the files, and a member cannot become an arbiter; choose a new name",
                       c->name);
     old = membership_seat_by_name(&h->membership, c->other);
@@ -444,7 +462,7 @@ static bool look_at_replace(struct change *c)
         answer_did(c, did, NULL);
         return false;
     }
-    if (!find(c, c->other, &old))
+    if (!find_replaced(c, &old) || !can_vote(c, m))
         return false;
     if (old == new)
         return refuse(c,
@@ -551,7 +569,8 @@ static void read_params(struct change *c, const msgpack_object *params)
     c->force = admin_get_bool(params, "force", false);
     c->shrinks = admin_get_bool(params, "shrink", false);
     c->is_arbiter = admin_get_bool(params, "arbiter", false);
-    c->votes = !admin_get_bool(params, "learner", false);
+    c->is_light = admin_get_bool(params, "light", false);
+    c->votes = !c->is_light && !admin_get_bool(params, "learner", false);
 }
 
 static void begin(struct changes *all, enum change_kind kind, struct admin_request *r,

@@ -153,6 +153,7 @@ static void become(struct config *c, uint64_t node_id)
                           .node_id = node_id,
                           .has_joined = true,
                           .is_arbiter = c->is_arbiter,
+                          .is_light = c->is_light,
                           .keys = c->keys};
     memcpy(next.name, c->name, sizeof next.name);
     memcpy(next.listen, c->listen, sizeof next.listen);

@@ -29,7 +29,7 @@ static struct peer_position own_position(const struct host *h, uint64_t base)
     if (h->config.is_arbiter) {
         own.slot = v->decided;
         own.base = v->collect_through;
-    } else if (!h->is_quarantined && !h->is_light && store_applied(h->store) > 0) {
+    } else if (!h->is_quarantined && store_applied(h->store) > 0) {
         own.slot = v->decided;
         own.time_ns = store_time_ns(h->store);
     }
@@ -52,12 +52,12 @@ void gossip_view(const struct host *h, struct positions *out)
         struct member_position *m = &out->at[i];
         memcpy(m->name, member->name, sizeof m->name);
         m->is_arbiter = member->is_arbiter;
+        m->is_light = member->is_light;
         m->is_voter = member->role == MEMBER_VOTER;
         m->last.node_id = member->node;
         if (h->positions.at[i].last.node_id == member->node)
             m->last = h->positions.at[i].last;
-        if (h->peers[i].told_ns && !roster_is_light(h, i) &&
-            (!is_enabled(h) || !position_is_known(&m->last)))
+        if (h->peers[i].told_ns && (!is_enabled(h) || !position_is_known(&m->last)))
             take_status(m, &h->peers[i]);
     }
     if (!h->driver)

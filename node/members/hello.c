@@ -18,7 +18,8 @@ void hello_fill(void *host, struct peer_hello *hello)
     hello->node_id = h->config.node_id;
     hello->life = h->life;
     hello->process = h->process;
-    hello->version = h->driver ? h->membership.version : 0;
+    /* A light member must not become a guest, which is asked for a state transfer. */
+    hello->version = h->driver && !h->config.is_light ? h->membership.version : 0;
     if (h->config.is_arbiter && hello->version > 1)
         hello->version = 1; /* a host with an older list must not ask it for a state transfer */
     if (h->config.has_joined)

@@ -41,6 +41,7 @@ static void take_from_config(struct host *h)
         m->role = votes ? MEMBER_VOTER : MEMBER_LEARNER;
         m->was_voter = votes;
         m->is_arbiter = i == h->config.self && h->config.is_arbiter;
+        m->is_light = i == h->config.self && h->config.is_light; /* it lists no other light member */
         memcpy(m->name, from->name, sizeof m->name);
         memcpy(m->address, from->address, sizeof m->address);
     }

@@ -4,9 +4,11 @@
 #include <stdio.h>
 
 #include "node/host/room.h"
+#include "node/host/roster.h"
 #include "rpc/join_client.h"
 
-enum { NOISE_DIVISOR = 50 }; /* equal disks differ by less than 1/50 */
+enum { NOISE_DIVISOR = 50 };                             /* equal disks differ by less than 1/50 */
+enum { LIGHT_CHUNK_BYTES = 96, LIGHT_FILE_BYTES = 500 }; /* estimates for a light store */
 
 bool sizing_is_nearly_full(uint64_t used, uint64_t capacity)
 {
@@ -18,14 +20,25 @@ uint64_t sizing_capacity_of(const struct host *h, uint32_t seat)
     return seat == h->self ? room_for_files(h) : h->peers[seat].status.capacity;
 }
 
-bool sizing_is_too_small(const struct host *h, uint64_t capacity, char why[SIZING_TEXT_SIZE])
+bool sizing_is_too_small(const struct host *h, const struct peer_join *join,
+                         char why[SIZING_TEXT_SIZE])
 {
-    uint64_t used = room_usage(h).space;
-    bool is_small = capacity != 0 && capacity < used;
+    const struct invitation *v = roster_invitation(h, join->name);
+    if (v && v->is_arbiter) {
+        snprintf(why, SIZING_TEXT_SIZE, JOIN_LARGE_ENOUGH ": an arbiter stores no files");
+        return false;
+    }
+    const struct store_usage usage = room_usage(h);
+    bool is_light = v && v->is_light;
+    uint64_t used =
+        is_light ? usage.space / CHUNK_SIZE * LIGHT_CHUNK_BYTES + usage.inodes * LIGHT_FILE_BYTES
+                 : usage.space;
+    bool is_small = join->capacity != 0 && join->capacity < used;
     snprintf(why, SIZING_TEXT_SIZE,
-             "%s: it can hold %" PRIu64 " MiB of files, %s the cluster has %" PRIu64 " MiB",
-             is_small ? JOIN_TOO_SMALL : JOIN_LARGE_ENOUGH, capacity / MIB,
-             is_small ? "but" : "and", (used + MIB - 1) / MIB);
+             "%s: it can hold %" PRIu64 " MiB of %s, %s the cluster has %s%" PRIu64 " MiB",
+             is_small ? JOIN_TOO_SMALL : JOIN_LARGE_ENOUGH, join->capacity / MIB,
+             is_light ? "metadata" : "files", is_small ? "but" : "and", is_light ? "about " : "",
+             (used + MIB - 1) / MIB);
     return is_small;
 }
 

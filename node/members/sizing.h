@@ -13,9 +13,10 @@ bool sizing_is_nearly_full(uint64_t used, uint64_t capacity);
 /* Returns the capacity that member @seat has reported, or 0 if it is unknown. */
 uint64_t sizing_capacity_of(const struct host *h, uint32_t seat);
 
-/* Returns true if a host with @capacity (0: unknown) cannot store the cluster's data. @why gives
+/* Returns true if the host that sent @join cannot store what its kind of member needs. @why gives
  * the figures in either case. */
-bool sizing_is_too_small(const struct host *h, uint64_t capacity, char why[SIZING_TEXT_SIZE]);
+bool sizing_is_too_small(const struct host *h, const struct peer_join *join,
+                         char why[SIZING_TEXT_SIZE]);
 /* Returns true if promoting learner @seat would cut the capacity by more than half, or cut it so
  * that the filesystem is nearly full. @why then gives the figures. A rejoining voter is exempt. */
 bool sizing_would_shrink(const struct host *h, uint32_t seat, char why[SIZING_TEXT_SIZE]);

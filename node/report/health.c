@@ -399,6 +399,19 @@ static void judge_fallback(const struct host *h, struct health *health)
              h->mount.dir);
 }
 
+static void check_data_sources(const struct host *h, struct health *health)
+{
+    char names[ROSTER_NAMES_SIZE];
+    if (!h->config.is_light || membership_is_empty(&h->membership) || light_sources(h).members)
+        return;
+    struct reason *r = health_add_reason(
+        health, IMPACT_MOUNT, "no_full_member",
+        "start one of %.120s, and let this host connect to it directly; file data is not relayed",
+        roster_names(h, roster_data(h), names));
+    snprintf(r->text, sizeof r->text,
+             "no connected member can supply file data, so reads of uncached data wait");
+}
+
 static void judge_fences(const struct host *h, struct health *health)
 {
     char text[sizeof health->reasons[0].text];
@@ -526,6 +539,7 @@ void health_judge(const struct sources *s, struct health *health)
     }
     working_add_reasons(s, health);
     outage_add_reason(h, health);
+    check_data_sources(h, health);
     judge_bars(h, health);
     judge_quotas(h, health);
     remedy_suggest_stale_access(h, health);

@@ -27,6 +27,7 @@ static const struct number of_status[] = {
      "Number of voters connected to this host, including itself.", 0},
     {"paxfs_voters_spare", GAUGE, "membership.can_lose",
      "Number of additional voters that can fail without loss of the quorum.", 0},
+    {"paxfs_light", GAUGE, "node.light", "1 if this host is a light member.", 0},
     {"paxfs_arbiter", GAUGE, "node.arbiter", "1 if this host is an arbiter.", 0},
     {"paxfs_arbiter_voting", GAUGE, "arbiter.voting",
      "1 if the arbiter votes, because a host that stores the files does not.", 0},

@@ -181,8 +181,9 @@ static void render_slots(FILE *out, const msgpack_object *status)
     char digest[TEXT_ROOM], line[2 * TEXT_ROOM];
     uint64_t applied = admin_get_u64(status, "slot_applied", 0);
     uint64_t decided = admin_get_u64(status, "slot_decided", 0);
-    int size =
-        snprintf(line, sizeof line, "%" PRIu64 ", digest %s", applied, digest_text(status, digest));
+    bool is_light = admin_get_bool(admin_get(status, "node"), "light", false);
+    int size = snprintf(line, sizeof line, "%" PRIu64 ", %sdigest %s", applied,
+                        is_light ? "light " : "", digest_text(status, digest));
     if (decided > applied)
         snprintf(line + size, sizeof line - (size_t)size,
                  "; %" PRIu64 " more decided but not applied", decided - applied);
@@ -281,6 +282,8 @@ static const char *kind_text(const msgpack_object *m, char *out)
 {
     if (admin_get_bool(m, "arbiter", false))
         return strcpy(out, "arbiter");
+    if (admin_get_bool(m, "light", false))
+        return strcpy(out, "light");
     return text_of(m, "role", out);
 }
 
@@ -719,6 +722,21 @@ static void render_http(FILE *out, const msgpack_object *status)
         render_line(out, "http", line);
 }
 
+static void render_cache(FILE *out, const msgpack_object *cache)
+{
+    char used[TEXT_ROOM], size[TEXT_ROOM], line[3 * TEXT_ROOM];
+    if (!is_map(cache))
+        return;
+    snprintf(line, sizeof line,
+             "%s of %s used; hits: %" PRIu64 ", misses: %" PRIu64 ", errors: %" PRIu64
+             ", waiting calls: %" PRIu64,
+             units_bytes(admin_get_u64(cache, "used", 0), used),
+             units_bytes(admin_get_u64(cache, "size", 0), size), admin_get_u64(cache, "hits", 0),
+             admin_get_u64(cache, "misses", 0), admin_get_u64(cache, "errors", 0),
+             admin_get_u64(cache, "waiting", 0));
+    render_line(out, "cache", line);
+}
+
 void render_status(FILE *out, const msgpack_object *status)
 {
     render_head(out, status);
@@ -731,6 +749,7 @@ void render_status(FILE *out, const msgpack_object *status)
         render_slots(out, status);
         render_mount(out, status);
         render_space(out, status);
+        render_cache(out, admin_get(status, "cache"));
         render_backup(out, admin_get(status, "last_backup"));
         render_restores(out, status);
         render_work_ahead(out, status);

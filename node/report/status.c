@@ -51,6 +51,7 @@ static void pack_node(struct buffer *b, const struct host *h)
     pack_key_hex(b, "node_id", h->config.node_id);
     pack_key_u64(b, "seat", h->self);
     pack_key_bool(b, "arbiter", h->config.is_arbiter);
+    pack_key_bool(b, "light", h->config.is_light);
     pack_key_text(b, "version", PAXFS_VERSION);
     pack_key_u64(b, "pid", (uint64_t)getpid());
     pack_key_text(b, "state_dir", h->state_dir);
@@ -155,6 +156,7 @@ static void pack_member_role(struct buffer *b, const struct host *h, uint32_t se
     uint64_t until_ns = 0, now = clock_now_ns();
     pack_key_text(b, "role", role_name(m->role));
     pack_key_bool(b, "arbiter", m->is_arbiter);
+    pack_key_bool(b, "light", m->is_light);
     pack_key_bool(b, "outdated", roster_outdated(h) >> seat & 1);
     pack_key_text(b, "no_lease", no_lease_reason(h, seat));
     pack_key_bool(b, "wants_vote", m->wants_vote);
@@ -347,7 +349,7 @@ static void pack_log(struct buffer *b, const struct host *h)
 
 /* Packs the bound on memory, by parts. A command is counted once for each part that may hold the
  * last reference to it, so all of it together is less. */
-static void pack_bounds(struct buffer *b, const struct host *h)
+static void pack_bounds(struct buffer *b, const struct host *h, const struct chunk_cache *cache)
 {
     uint64_t peers = (uint64_t)__builtin_popcount(roster_everyone(h)) - 1;
     const struct {
@@ -373,6 +375,7 @@ static void pack_bounds(struct buffer *b, const struct host *h)
          (KEPT_HELD_MAX + KEPT_MORE_HELD_MAX) * sizeof(struct takeover_held)},
         {"watchers", tally_bytes(TALLY_WATCHERS)},
         {"diffs", tally_bytes(TALLY_DIFFS)},
+        {"cache", cache ? chunk_cache_memory(cache) + FETCH_WINDOW_CHUNKS * CHUNK_SIZE : 0},
     };
     uint64_t sum = 0;
     for (size_t i = 0; i < ARRAY_COUNT(parts); i++)
@@ -399,7 +402,7 @@ static void pack_resident(struct buffer *b)
     pack_key_u64(b, "private_bytes", (resident > shared ? resident - shared : 0) * page);
 }
 
-static void pack_memory(struct buffer *b, struct host *h)
+static void pack_memory(struct buffer *b, struct host *h, const struct chunk_cache *cache)
 {
     static const struct paxos_view none;
     const struct paxos_view *v = h->driver ? driver_view(h->driver) : &none;
@@ -412,7 +415,7 @@ static void pack_memory(struct buffer *b, struct host *h)
     pack_key_u64(b, "bytes_clients", clients_bytes(&h->clients));
     pack_key_u64(b, "bytes_queued", roster_queued_bytes(h));
     pack_resident(b);
-    pack_bounds(b, h);
+    pack_bounds(b, h, cache);
     pack_end_map(b, map);
 }
 
@@ -462,7 +465,7 @@ static void pack_snapshot(struct buffer *b, const struct sources *s)
     size_t map = pack_begin(b, "snapshot");
     pack_key_text(b, "phase", phases[in.phase]);
     pack_key_text(b, "from", roster_name(h, in.from));
-    bool has_total = from < MEMBERS_MAX && !in.is_diff && !h->is_light;
+    bool has_total = from < MEMBERS_MAX && !in.is_diff && !h->config.is_light;
     pack_progress(b, in.bytes, has_total ? h->peers[from].host.snapshot_size : 0, in.since_ns);
     pack_key_bool(b, "incremental", in.is_diff);
     pack_key_u64(b, "installed", in.installed);
@@ -596,12 +599,14 @@ static void pack_status(const struct sources *s, struct buffer *b, bool is_publi
     pack_mount(b, h);
     pack_key_bool(b, "mount_lost", health.has_lost_mount);
     pack_log(b, h);
-    pack_memory(b, h);
+    pack_memory(b, h, s->light->cache);
     pack_snapshot(b, s);
     pack_compaction(b, s);
     pack_integrity(b, s);
     pack_latency(b, h);
     pack_space(b, h);
+    if (s->light->fetches)
+        light_pack(s->light, b);
     quota_summary_pack(b, h);
     tree_snapshot_pack_status(b, s->schedule, is_public);
     job_report_pack(b, s->host, is_public);

@@ -22,6 +22,8 @@ const char *config_advise_copy(const char *dir, const char *name, char out[CONFI
 
 const char *config_advise_role(const struct config *c)
 {
+    if (c->is_light)
+        return " --light";
     return c->is_arbiter ? " --arbiter" : " (with --learner if it is not to vote)";
 }
 

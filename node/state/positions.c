@@ -11,6 +11,7 @@
 #define NOTE "positions"
 
 enum { LINE_SIZE = 5 * 17 + 4 + MEMBER_NAME_MAX + 1, TEXT_SIZE = (MEMBERS_MAX + 1) * LINE_SIZE };
+enum { KIND_ARBITER = 1, KIND_LIGHT = 2 };
 
 static char *parse_member(char *at, struct member_position *m)
 {
@@ -19,7 +20,9 @@ static char *parse_member(char *at, struct member_position *m)
     m->last.slot = strtoull(at, &at, 16);
     m->last.time_ns = strtoull(at, &at, 16);
     m->last.base = strtoull(at, &at, 16);
-    m->is_arbiter = strtoul(at, &at, 16) != 0;
+    unsigned long kind = strtoul(at, &at, 16);
+    m->is_arbiter = kind == KIND_ARBITER;
+    m->is_light = kind == KIND_LIGHT;
     m->is_voter = strtoul(at, &at, 16) != 0;
     at += strspn(at, " ");
     size_t size = strcspn(at, "\n");
@@ -44,11 +47,11 @@ int positions_write(const char *state_dir, const struct positions *p)
     size_t size = (size_t)snprintf(text, sizeof text, "%" PRIx64 " %" PRIx64 "\n", p->cluster_id,
                                    p->lowest_mark);
     for (const struct member_position *m = p->at; m < p->at + MEMBERS_MAX; m++)
-        size += (size_t)snprintf(text + size, sizeof text - size,
-                                 "%" PRIx64 " %" PRIx64 " %" PRIx64 " %" PRIx64 " %" PRIx64
-                                 " %d %d %s\n",
-                                 m->last.node_id, m->last.life, m->last.slot, m->last.time_ns,
-                                 m->last.base, m->is_arbiter, m->is_voter, m->name);
+        size += (size_t)snprintf(
+            text + size, sizeof text - size,
+            "%" PRIx64 " %" PRIx64 " %" PRIx64 " %" PRIx64 " %" PRIx64 " %d %d %s\n",
+            m->last.node_id, m->last.life, m->last.slot, m->last.time_ns, m->last.base,
+            m->is_arbiter * KIND_ARBITER + m->is_light * KIND_LIGHT, m->is_voter, m->name);
     return note_exchange(state_dir, NOTE, text);
 }
 
@@ -100,7 +103,8 @@ uint32_t positions_newest(const struct positions *p, uint32_t members)
     uint32_t newest = MEMBERS_MAX;
     uint64_t slot = 0;
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
-        if ((members >> i & 1) && !p->at[i].is_arbiter && p->at[i].last.slot > slot) {
+        bool has_files = !p->at[i].is_arbiter && !p->at[i].is_light;
+        if ((members >> i & 1) && has_files && p->at[i].last.slot > slot) {
             newest = i;
             slot = p->at[i].last.slot;
         }

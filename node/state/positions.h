@@ -12,7 +12,7 @@ struct positions {
     uint64_t lowest_mark; /* as last announced by a leader (consensus/arbiter/standby.h) */
     struct member_position {
         char name[MEMBER_NAME_MAX + 1]; /* "": the entry is free */
-        bool is_arbiter, is_voter;
+        bool is_arbiter, is_light, is_voter;
         struct peer_position last;
     } at[MEMBERS_MAX]; /* by member index */
 };

@@ -118,9 +118,6 @@ static void answer_error(struct backup *b)
         snprintf(text, sizeof text,
                  "backup: aborted because this host's disk is running out of space; write the "
                  "backup to a faster disk, or run it on another host");
-    else if (b->rc == -EREMOTE)
-        snprintf(text, sizeof text,
-                 "backup: this host is a light member and has no file data; use a full member");
     else if (b->rc == -EBADMSG)
         snprintf(text, sizeof text, "%s", damaged_text);
     else if (b->rc == -ECANCELED)

@@ -420,7 +420,7 @@ static struct transfer *transfer_begin(struct snapshot_send *s, uint64_t node, u
                                        enum peer_kind kind, uint64_t now_ns)
 {
     bool is_diff = kind == PEER_DIFF_GET;
-    const char *refusal = s->edges.refusal ? s->edges.refusal(s->edges.context, node, kind) : NULL;
+    const char *refusal = s->edges.refusal ? s->edges.refusal(s->edges.context, node) : NULL;
     if (refusal) {
         refuse(s, node, number, refusal);
         return NULL;

@@ -37,7 +37,7 @@ struct snapshot_send_edges {
     /* snapshot_send_drain() is worth a call. From any thread. */
     void (*wake)(void *context);
     /* NULL, or returns why @node must not get this store; NULL if it may. */
-    const char *(*refusal)(void *context, uint64_t node, enum peer_kind request);
+    const char *(*refusal)(void *context, uint64_t node);
     /* For transfers of stubs, and for incremental ones; see struct diff_edges. */
     struct store *store;
     void (*wake_store)(void *context);

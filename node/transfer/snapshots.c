@@ -5,7 +5,6 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "base/level.h"
 #include "base/log.h"
 #include "fs/fuse/tables/gone_names.h"
 #include "node/host/room.h"
@@ -99,14 +98,12 @@ static void keep_log(void *context, uint64_t slot)
     wal_thread_keep(((struct snapshots *)context)->host->wal_thread, slot);
 }
 
-static const char *refusal_for(void *context, uint64_t node, enum peer_kind request)
+static const char *refusal_for(void *context, uint64_t node)
 {
     const struct snapshots *s = context;
     const struct host *h = s->host;
-    if (h->is_light)
+    if (h->config.is_light)
         return "the source is a light member, which has no file data; a full member must be up";
-    if (request == PEER_STUBS_GET && !s->is_blank && store_level(h->store) < LEVEL_BEGUN)
-        return "the cluster's feature level has no light members; see paxfs upgrade";
     /* Of two stores that differ, the administrator gives up the one that is being replaced. */
     uint32_t receiver = membership_seat(&h->membership, node);
     if (receiver == MEMBERS_MAX || h->membership.members[receiver].replaces != h->config.node_id)
@@ -251,7 +248,7 @@ int snapshots_open(struct snapshots *s, bool is_blank)
                                              .store = h->store,
                                              .node = h->config.node_id,
                                              .may_diff = !getenv("PAXFS_FULL_SNAPSHOTS"),
-                                             .is_light = h->is_light,
+                                             .is_light = h->config.is_light,
                                              .wake_store = wake_store,
                                              .send = send_to,
                                              .wake = wake,

@@ -239,8 +239,6 @@ static void explain(const struct tree_stream *t, char *text, size_t room)
         snprintf(text, room, "this host's disk is running out of space; use another host");
     else if (t->rc == -EBUSY)
         snprintf(text, room, "this host is completing a state transfer; wait, or use another host");
-    else if (t->rc == -EREMOTE)
-        snprintf(text, room, "this host is a light member and has no file data; use a full member");
     else if (t->rc == -EBADMSG)
         snprintf(text, room, "this host's store is damaged (see paxfs status); use another host");
     else

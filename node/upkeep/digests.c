@@ -69,7 +69,8 @@ enum comparison { NOT_COMPARED, EQUAL, DIFFERENT };
 static enum comparison compare_answer(const struct digests *d, uint32_t seat)
 {
     const struct verification *v = &d->verification;
-    const uint64_t(*digests)[2] = roster_is_light(d->host, seat) ? v->light_digests : v->digests;
+    bool is_light = d->host->membership.members[seat].is_light;
+    const uint64_t(*digests)[2] = is_light ? v->light_digests : v->digests;
     enum comparison result = NOT_COMPARED;
     EACH_DATA_SEAT (d->host, i)
         if (result != DIFFERENT && has_answered(d, seat) && has_answered(d, i) &&
@@ -178,7 +179,7 @@ void digests_on_verify(void *digests, struct admin_request *r, const msgpack_obj
 /* The digest in @s that corresponds to this host's. A light store's digest is its light digest. */
 static const uint64_t *comparable(const struct host *h, const struct peer_status *s)
 {
-    return h->is_light ? s->light_digest : s->digest;
+    return h->config.is_light ? s->light_digest : s->digest;
 }
 
 /* How many other voters told @digest for @slot. */
@@ -217,9 +218,10 @@ static void judge_own(struct digests *d, const struct digest_point *own)
 static void compare(struct digests *d, uint32_t seat, const struct peer_status *s)
 {
     struct host *h = d->host;
+    bool is_light = h->membership.members[seat].is_light;
     for (uint32_t i = 0; i < DIGESTS_KEPT; i++) {
         const struct digest_point *p = &d->points[i];
-        const uint64_t *own = s->is_light ? p->light_digest : p->digest, *other = comparable(h, s);
+        const uint64_t *own = is_light ? p->light_digest : p->digest, *other = comparable(h, s);
         if (p->slot == 0 || p->slot != s->digest_slot || !is_known(own) || !is_known(other))
             continue;
         if (is_same(own, other)) {

@@ -149,7 +149,7 @@ int quarantine_open_store(struct quarantine *q, const struct wal_recovered *log)
     log_event(LOG_WARN, "event=quarantined slot=%llu reason=\"%s\"", (unsigned long long)slot,
               q->reason);
     int rc =
-        store_open_placeholder(h->state_dir, h->is_light, q->bad, slot, &q->membership, &h->store);
+        store_open_placeholder(h->state_dir, h->config.is_light, q->bad, slot, &q->membership, &h->store);
     return rc < 0 || h->keeps_damaged ? rc : placeholder_replace(h->store);
 }
 

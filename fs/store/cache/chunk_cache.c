@@ -91,6 +91,11 @@ uint64_t chunk_cache_capacity(const struct chunk_cache *c)
     return atomic_load(&c->capacity);
 }
 
+uint64_t chunk_cache_memory(const struct chunk_cache *c)
+{
+    return c->cell_count * (sizeof(struct cell) + sizeof(struct cell *));
+}
+
 struct chunk_cache_totals chunk_cache_totals(struct chunk_cache *c)
 {
     LOCK_UNTIL_RETURN(c);

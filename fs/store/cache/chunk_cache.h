@@ -29,6 +29,8 @@ int chunk_cache_open(const char *dir, uint64_t size, struct chunk_cache **out);
 void chunk_cache_close(struct chunk_cache *c);
 /* The number of cells that may be used at present. */
 uint64_t chunk_cache_capacity(const struct chunk_cache *c);
+/* The size of the index in bytes. */
+uint64_t chunk_cache_memory(const struct chunk_cache *c);
 /* Shrinks the cache, or lets it grow up to its original size, so that it leaves @reserve bytes of
  * its disk free even when it is full. May wait for that disk. One thread at a time. */
 void chunk_cache_fit(struct chunk_cache *c, uint64_t reserve);

@@ -21,6 +21,8 @@
 #include "mount-helper/complain.h"
 #include "mount-helper/daemon.h"
 #include "node/state/advice.h"
+#include "node/state/config.h"
+#include "node/state/full_members.h"
 
 #define SETTINGS_FILE "paxfs-backups"
 #define LOCK_FILE     "paxfs-backups.lock"
@@ -282,6 +284,15 @@ static bool is_initialized(const char *path)
            access(file, F_OK) == 0;
 }
 
+int backup_dir_check_source(const char *state_dir)
+{
+    char names[FULL_MEMBERS_SIZE];
+    if (!state_dir[0] || !config_is_light(state_dir))
+        return 0;
+    complain("backup: " LIGHT_REFUSAL "%s", full_members_read(state_dir, names));
+    return -1;
+}
+
 int backup_dir_init(struct backup_dir *d, const char *path, const struct backup_settings *given)
 {
     const struct backup_settings defaults = {NULL, BACKUP_KEEP_DEFAULT, BACKUP_FULL_EVERY_DEFAULT,
@@ -291,6 +302,8 @@ int backup_dir_init(struct backup_dir *d, const char *path, const struct backup_
     if (backup_dir_change(d, &defaults) < 0 || backup_dir_change(d, given) < 0)
         return -1;
     if ((given->state || !is_initialized(path)) && locate_state_dir(given->state, state_dir) < 0)
+        return -1;
+    if (backup_dir_check_source(state_dir) < 0)
         return -1;
     bool is_new = mkdir(path, 0700) == 0;
     if (!is_new && errno != EEXIST) {

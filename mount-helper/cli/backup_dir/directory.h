@@ -70,4 +70,7 @@ bool backup_dir_owns_snapshot(const struct backup_dir *d, const char *name);
 /* Prints that @action failed on the file @name with the negative errno @rc. Returns @rc. */
 int backup_dir_fail(const struct backup_dir *d, const char *action, const char *name, int rc);
 
+/* Fails if @state_dir, which may be "", belongs to a light member. */
+int backup_dir_check_source(const char *state_dir);
+
 #endif

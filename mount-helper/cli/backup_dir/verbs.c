@@ -87,9 +87,11 @@ static int run(int argc, char **argv)
         memcpy(d.state_dir, state_dir, sizeof state_dir);
     else if (rc == 0)
         backup_dir_follow_state(&d);
-    if (rc == 0)
+    /* A light member records no failure, because no later run there could clear it. */
+    bool has_data = backup_dir_check_source(d.state_dir) == 0;
+    if (has_data && rc == 0)
         code = backup_run(&d, is_full);
-    else
+    else if (has_data)
         monitoring_report_failure(d.state_dir, resolved,
                                   "the directory is not mounted, unreadable or in use");
     backup_dir_close(&d);

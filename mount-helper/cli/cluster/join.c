@@ -79,10 +79,12 @@ static void print_done(const struct arguments *a, const struct token *token, con
             report_joined(HOST_STATE_DIR, VOTES_MS);
         return;
     }
+    bool is_light = config_is_light(a->state ? a->state : HOST_STATE_DIR);
+    const char *kind = is_light ? "light member" : "member";
     if (!a->state) {
-        printf("%s is a member, listening on %s; its state is in " HOST_STATE_DIR
+        printf("%s is a %s, listening on %s; its state is in " HOST_STATE_DIR
                ", and its daemon is running\n",
-               token->name, address);
+               token->name, kind, address);
         fflush(stdout);
         report_joined(HOST_STATE_DIR, VOTES_MS);
         doctor_tell_newcomer(HOST_STATE_DIR);
@@ -91,11 +93,12 @@ static void print_done(const struct arguments *a, const struct token *token, con
     }
     if (mountinfo_resolve(a->state, state) < 0)
         snprintf(state, sizeof state, "%s", a->state);
-    printf("%s is a member; its state is in %s\n", token->name, ESCAPED(state));
+    printf("%s is a %s; its state is in %s\n", token->name, kind, ESCAPED(state));
     host_suggest_mount(state);
     advice_print(
         stdout,
-        "the daemon first copies the files from the cluster; for progress, run: paxfs status");
+        "the daemon first copies the %s from the cluster; for progress, run: paxfs status",
+        is_light ? "metadata" : "files");
 }
 
 /* The address at which others reach this host: the one that it has towards the first of them that

@@ -69,7 +69,7 @@ static void complain_of_refusal(const struct token *token, int rc, const char *r
                  token->name);
     else
         complain("join: the cluster rejected the request: %s; try again, or create a new token on "
-                 "a member: paxfs member add %s, with --learner or --arbiter as before",
+                 "a member: paxfs member add %s, with the same options as before",
                  reason, token->name);
 }
 

@@ -45,7 +45,7 @@ struct arguments {
     const char *state, *verb;
     const char *operands[2];
     int operand_count;
-    bool json, learner, force, shrink, arbiter;
+    bool json, learner, force, shrink, arbiter, light;
 };
 
 /* A change of the members: its verb, the daemon's method, and its operands. */
@@ -80,6 +80,8 @@ static void print_token(const struct arguments *a, const msgpack_object *result,
             stdout,
             "it joins as a learner, and does not vote until you run: paxfs member promote %s",
             a->operands[0]);
+    else if (a->light)
+        puts("it joins as a light member, which stores no file data and never votes");
     else if (a->arbiter)
         puts("it becomes the arbiter automatically, once both hosts that store the files are up");
     else if (strcmp(a->verb, "replace") == 0)
@@ -99,7 +101,8 @@ static void print_done(const msgpack_object *result)
 
 static int pack_request(const struct arguments *a, const struct change *c, struct buffer *params)
 {
-    uint32_t pairs = (uint32_t)a->operand_count + a->learner + a->force + a->shrink + a->arbiter;
+    uint32_t pairs =
+        (uint32_t)a->operand_count + a->learner + a->force + a->shrink + a->arbiter + a->light;
     pack_map(params, pairs);
     for (int i = 0; i < a->operand_count; i++)
         pack_key_text(params, c->keys[i], a->operands[i]);
@@ -111,6 +114,8 @@ static int pack_request(const struct arguments *a, const struct change *c, struc
         pack_key_bool(params, "shrink", true);
     if (a->arbiter)
         pack_key_bool(params, "arbiter", true);
+    if (a->light)
+        pack_key_bool(params, "light", true);
     return params->bytes ? 0 : -ENOMEM;
 }
 
@@ -139,6 +144,8 @@ static int change(const struct arguments *a, const char *state_dir, const struct
     struct buffer params = {0};
     struct admin_response response;
     char token[4096];
+    if (a->light)
+        c.method = "member_add_light";
     asking_catch_up(state_dir);
     int rc = resolve(a, state_dir, &c);
     if (rc == 0)
@@ -196,7 +203,7 @@ static void read_arguments(int argc, char **argv, struct arguments *a)
         {"state", .text = &a->state},     {"json", .flag = &a->json},
         {"learner", .flag = &a->learner}, {"force", .flag = &a->force},
         {"shrink", .flag = &a->shrink},   {"arbiter", .flag = &a->arbiter},
-        {"help", 'h', .print = usage},
+        {"light", .flag = &a->light},     {"help", 'h', .print = usage},
     };
     arguments_read(argc, argv, options, EXIT_FAILED);
     if (optind < argc)
@@ -213,6 +220,8 @@ static bool options_fit(const struct arguments *a)
         complain("member %s: --learner applies only to add; omit it", a->verb);
     else if (a->arbiter && (a->learner || (strcmp(a->verb, "add") && strcmp(a->verb, "replace"))))
         complain("member %s: --arbiter applies only to add and replace, without --learner", a->verb);
+    else if (a->light && (a->learner || a->arbiter || strcmp(a->verb, "add") != 0))
+        complain("member %s: --light applies only to add, without --learner or --arbiter", a->verb);
     else if (a->force && strcmp(a->verb, "remove") != 0 && strcmp(a->verb, "set-addr") != 0)
         complain("member %s: --force applies only to remove and set-addr; omit it", a->verb);
     else if (a->shrink && strcmp(a->verb, "promote") != 0 && strcmp(a->verb, "replace") != 0)

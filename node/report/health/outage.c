@@ -88,8 +88,12 @@ static void describe_newest(const struct host *h, const struct outage *o, char *
         holders |= (uint32_t)(o->positions.at[i].last.slot == slot) << i;
     append(out, "the newest known data is on %.120s (slot %" PRIu64 ")",
            roster_names(h, holders, names), slot);
+    bool is_known_to_light = false;
+    EACH_SEAT (h, i)
+        is_known_to_light |= o->positions.at[i].is_light && o->positions.at[i].last.slot == decided;
     if (decided > slot)
-        append(out, ", but the arbiter knows of slot %" PRIu64, decided);
+        append(out, ", but %s knows of slot %" PRIu64,
+               is_known_to_light ? "a light member" : "the arbiter", decided);
     if (roster_data(h) & ~o->reachable)
         append(out, "; any later changes on %.120s are unknown",
                roster_names(h, roster_data(h) & ~o->reachable, names));

@@ -67,8 +67,8 @@ const char *remedy_fence(const struct host *h, uint32_t index, char out[ADVICE_S
 const char *remedy_replace(const struct member *m, char out[ADVICE_SIZE])
 {
     if (m->role == MEMBER_LEARNER && !m->wants_vote)
-        snprintf(out, ADVICE_SIZE, "paxfs member remove %s, then paxfs member add %s --learner",
-                 m->name, m->name);
+        snprintf(out, ADVICE_SIZE, "paxfs member remove %s, then paxfs member add %s %s", m->name,
+                 m->name, m->is_light ? "--light" : "--learner");
     else
         snprintf(out, ADVICE_SIZE, "paxfs member replace %s NEW%s", m->name,
                  m->is_arbiter ? " --arbiter" : "");

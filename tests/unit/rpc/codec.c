@@ -145,12 +145,10 @@ Test(codec, a_chunk_has_a_known_status_and_a_bounded_size)
 Test(codec, a_status_has_its_light_fields_only_from_their_feature_level_on)
 {
     struct peer_message m = {.kind = PEER_STATUS, .status = {.light_digest = {1, UINT64_MAX}}};
-    for (uint32_t i = 0; i < 4; i++) {
-        const bool has_fields = i < 2;
-        m.status.is_light = i % 2;
+    for (uint32_t i = 0; i < 2; i++) {
+        const bool has_fields = i == 0;
         struct frame *f = wire_frame_at(&m, has_fields ? LEVEL_BEGUN : LEVEL_BEGUN - 1);
         cr_assert_eq(codec_decode(decoder, f, &decoded), 0);
-        cr_expect_eq(decoded.status.is_light, has_fields && m.status.is_light, "case %u", i);
         cr_expect_eq(decoded.status.light_digest[0], has_fields ? 1 : 0);
         cr_expect_eq(decoded.status.light_digest[1], has_fields ? UINT64_MAX : 0);
         frame_unref(f);
