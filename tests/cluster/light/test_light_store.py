@@ -1,5 +1,5 @@
 """A light store is repaired or replaced like a full one, but never counts as a copy of the files."""
-import errno, glob, os, re, shutil, struct, subprocess, time
+import contextlib, errno, glob, os, re, shutil, struct, subprocess, time
 
 import light_member as light
 import outages, trees
@@ -32,7 +32,7 @@ def corrupt_checkpoint(c, k):
 
 def check_replaced(c, data):
     await_log(c, LIGHT, "event=quarantine_ended")
-    light.mount(c)
+    c.start(LIGHT)
     check_store(c, "file", data)
 
 
@@ -44,7 +44,7 @@ def a_corrupt_stub_is_repaired_from_the_only_full_member(c):
     c.stop(LIGHT)
     flip_all(environment(c, LIGHT), struct.pack(">Q", index), 16) # the key ends in the index, and the stub follows
     run(PAXFS, "fsck", c.state(LIGHT), expect=1)
-    light.mount(c)
+    c.start(LIGHT)
     with open(c.mnt(LIGHT, "sparse"), "rb") as f:
         check(os.pread(f.fileno(), CHUNK, index * CHUNK) == data[:CHUNK], "the chunk has wrong contents")
     await_log(c, LIGHT, "event=repaired")
@@ -74,18 +74,22 @@ def a_light_member_that_lost_its_log_rejoins_with_a_light_store(c):
     data, former = up_with_file(c), member(c, 1, "n4")["node_id"]
     c.stop(LIGHT)
     shutil.rmtree(c.state(LIGHT, "wal"))
-    light.mount(c)
+    c.start(LIGHT)
     wait_until(lambda: not os.path.exists(c.state(LIGHT, "comeback")), 20, "the rejoin is complete")
     check_store(c, "file", data)
     rejoined = member(c, 1, "n4")
     check(rejoined["node_id"] != former and rejoined["role"] == "learner", "it is not a new learner: %s" % rejoined)
+    check(rejoined["light"], "the membership has lost the kind")
+    c.start(LIGHT)
+    check(c.status(LIGHT)["node"]["light"], "the config has lost the kind")
+    check(light.cache(c)["size_bytes"] == MIB, "the cache size is lost")
 
 
 def check_divergence(c):
     data = up_with_file(c)
     c.stop(LIGHT)
     run(STORE_EDIT, c.state(LIGHT))
-    light.mount(c)
+    c.start(LIGHT)
     wait_until(lambda: light.connected(c) == c.nodes, 10, "the light member is connected")
     output = paxfs(c, 1, "verify", expect=2).output
     check("light member: different" in output, "verify does not name the light member: %s" % output)
@@ -121,7 +125,7 @@ def a_light_member_is_not_compared_with_an_incomplete_scan(c):
     corrupt_only_copy(c) # this pauses the scan, but does not prevent a transfer
     paxfs(c, 1, "upgrade", "finish")
     light.join(c)
-    light.mount(c)
+    c.start(LIGHT)
     for k in 1, LIGHT:
         await_verdict(c, k, "not_compared", 1)
         check("light member: not compared" in paxfs(c, k, "verify", expect=1).output, "verify gives no reason")
@@ -149,20 +153,27 @@ def the_last_full_copy_is_kept_although_it_cannot_be_opened(c):
     data = up_with_file(c)
     c.stop(1)
     intact = corrupt_checkpoint(c, 1)
-    light.start_daemon(c, 1)
-    wait_until(lambda: "quarantined" in outages.reasons(c, 1) and light.connected(c), 10, "n1 waits for a copy")
-    time.sleep(DECISION_S)
+    done = c.start(1, expect=1)
+    check("checkpoint" in done.output and "event=quarantine" not in c.log(1), "n1 expects another copy: %s" % done)
     check_not_set_aside(c)
-    paxfs(c, 1, "stop")
     trees.write(c.state(1, "checkpoint"), intact)
     c.start(1)
     check_read(c, "file", data)
 
 
+def edit_config(c, k, old, new):
+    text = trees.read(c.state(k, "config")).decode()
+    check(old in text, "the config lacks %s" % old)
+    trees.write(c.state(k, "config"), text.replace(old, new, 1).encode(), 0o600)
+
+
 @test(nodes=1, up=False, verify=False)
 def a_new_full_member_gets_no_store_from_a_light_member(c):
     data, new = up_with_file(c), LIGHT + 1
-    light.join(c, new)
+    light.join_as(c, new, "--learner")
+    entry = member(c, 1, "n4") # `join` omits it, so the new member would never ask it
+    edit_config(c, new, "member=n5=", "member=n4=%(address)s\nmember=n5=" % entry)
+    edit_config(c, new, "pin=", "pin=n4=%(node_id)s\npin=" % entry)
     wait_until(lambda: member(c, LIGHT, "n5"), 10, "the light member knows the new member")
     c.stop(1)
     light.start_daemon(c, new)
@@ -180,7 +191,8 @@ def a_light_member_is_not_promoted(c):
 
     def check_refusal(k):
         done = c.member(k, "promote", "n4", expect=1)
-        check("is a light member" in done.output and c.role("n4", k) == "learner", "no clear refusal: %s" % done)
+        check("is a light member" in done.output and "(n1, n2, n3)" in done.output, "no clear refusal: %s" % done)
+        check(c.role("n4", k) == "learner", "it was promoted")
     check_refusal(1)
     check_refusal(LIGHT)
     c.stop(LIGHT)
@@ -208,23 +220,24 @@ def a_light_member_supplies_no_backup_diff_or_recovery(c):
     check("use a full member" in paxfs(c, LIGHT, "snapshot", "diff", "old", "new", expect=1).output, "no remedy")
     c.stop(LIGHT)
     for options in (), ("--force-new-cluster",):
-        done = paxfs(c, LIGHT, "recover", *options, expect=1, env=light.environment(c))
+        done = paxfs(c, LIGHT, "recover", *options, expect=1)
         check("light member" in done.output, "the error names no cause: %s" % done)
-    light.mount(c)
+    c.start(LIGHT)
     check_store(c, "file", data)
     check("event=damaged" not in c.log(LIGHT), "a stub was taken for corruption")
 
 
-@test(nodes=1, up=False, verify=False)
+@test(nodes=1, verify=False)
 def a_backup_whose_thread_fails_immediately_keeps_the_previous_file(c):
-    up_with_file(c)
-    path, pid = os.path.join(c.dir, "backup"), c.pid(LIGHT)
+    data, path, pid = create(c, "file", CHUNK), os.path.join(c.dir, "backup"), c.pid(1)
+    paxfs(c, 1, "backup", path)
     trees.write(path, b"previous")
     # The thread ends before pthread_create() returns.
     tracer = subprocess.Popen(["strace", "-p", str(pid), "-etrace=/^clone", "-einject=/^clone:delay_exit=200000"])
     try:
         wait_until(lambda: b"TracerPid:\t0" not in trees.read("/proc/%d/status" % pid), 10, "strace is attached")
-        check("use a full member" in paxfs(c, LIGHT, "backup", path, expect=1).output, "the error is lost")
+        flip_all(environment(c, 1), data[1000:1032], 7)
+        check("store is damaged" in paxfs(c, 1, "backup", path, expect=1).output, "the error is lost")
     finally:
         tracer.terminate()
         tracer.wait()
@@ -238,7 +251,7 @@ def a_store_stays_light_through_compaction_restart_and_crashes(c):
 
     def crash_host(c, k):
         c.kill(k)
-        light.mount(c)
+        c.start(LIGHT)
     before = outages.transfers(c, LIGHT)
     for event in lambda c, k: paxfs(c, k, "compact"), restart_daemon, outages.crash_daemon, crash_host:
         data = create(c, "file", MIB, LIGHT)
@@ -249,13 +262,24 @@ def a_store_stays_light_through_compaction_restart_and_crashes(c):
     check(outages.transfers(c, LIGHT) == before, "the store was replaced")
 
 
-def check_start_fails(c, k, variables, cause):
+@contextlib.contextmanager
+def other_kind(c, k):
+    """During the block, the config of the stopped node @k has the wrong kind."""
+    texts = ["\nmember=", "\nlight=1\nmember="]
+    own, other = reversed(texts) if k == LIGHT else texts
+    edit_config(c, k, own, other)
+    yield
+    edit_config(c, k, other, own)
+
+
+def check_start_fails(c, k, cause):
     def state():
         paths = environment(c, k), c.state(k, "checkpoint"), c.state(k, "config")
         return sorted(os.listdir(c.state(k))), [trees.read(path) for path in paths]
     c.stop(k)
     before = state()
-    done = c.start(k, env=variables, expect=1)
+    with other_kind(c, k):
+        done = c.start(k, expect=1)
     check(cause in done.output, "the error names no cause: %s" % done)
     check(state() == before, "the state of n%d has changed from %s to %s" % (k, before[0], state()[0]))
 
@@ -263,13 +287,11 @@ def check_start_fails(c, k, variables, cause):
 @test(up=False)
 def a_daemon_refuses_a_store_of_the_other_kind(c):
     data, full = up_with_file(c), LIGHT + 1
-    light.join(c, full)
+    light.join_as(c, full, "--learner")
     c.start(full)
-    for k, cause in (1, "a founding member must store all data"), (full, "belongs to a full member"):
-        check_start_fails(c, k, light.environment(c), cause)
+    for k, kind in (1, "full"), (full, "full"), (LIGHT, "light"):
+        check_start_fails(c, k, "belongs to a %s member" % kind)
         c.start(k)
-    check_start_fails(c, LIGHT, c.environment(), "belongs to a light member")
-    light.mount(c)
     check_store(c, "file", data)
 
 
@@ -279,8 +301,9 @@ def a_voter_in_quarantine_does_not_start_with_a_light_store(c):
     c.check_equal()
     c.stop(voter)
     corrupt_checkpoint(c, voter)
-    done = c.start(voter, env=light.environment(c), expect=1)
-    check("a voter must store all data" in done.output, "the error names no cause: %s" % done)
+    with other_kind(c, voter):
+        done = c.start(voter, expect=1)
+    check("light" in done.output, "the error names no cause: %s" % done)
     c.start(voter)
     await_log(c, voter, "event=quarantine_ended")
     check(data[1000:1032] in trees.read(environment(c, voter)), "the voter's new store has no file data")
@@ -299,4 +322,7 @@ def advice_after_an_outage_does_not_recommend_a_light_member(c):
     check("recover a surviving host that stores the files" in output, "wrong advice: %s" % output)
     output = paxfs(c, 3, "recover").output
     lines = [line for line in output.splitlines() if re.search(r"\bn4\b", line)]
-    check(len(lines) == 1 and lines[0].endswith("no data"), "recover counts the light member as a copy: %s" % output)
+    check(len(lines) == 1 and "(light, no file data): slot" in lines[0], "it counts as a copy: %s" % output)
+    c.stop(LIGHT)
+    output = paxfs(c, LIGHT, "recover", expect=1).output
+    check(re.search("newest known data is on n[123] ", output), "recover names no full member: %s" % output)

@@ -50,7 +50,7 @@ def a_light_member_joins_a_busy_cluster_without_copying_its_data(c):
     load = Load(c, (2,))
     load.await_progress()
     light.join(c)
-    light.mount(c)
+    c.start(LIGHT)
     await_transfers(c, 1)
     load.await_progress()
     load.end()
@@ -70,7 +70,7 @@ def a_stopped_light_member_catches_up_beyond_the_log(c):
     c.stop(LIGHT)
     data, before = create(c, "file", 8 * MIB), outages.transfers(c, LIGHT)
     light.outrun_logs(c)
-    light.mount(c)
+    c.start(LIGHT)
     await_transfers(c, before + 1)
     check_store(c, "file", data)
     check_only_metadata(c, len(data))
@@ -114,13 +114,18 @@ def open_files_names_and_watches_follow_a_transfer(c):
 def a_light_member_reads_and_writes_three_times_the_size_of_its_disk(c):
     disk_size, file_size = 96 * MIB, 8 * MIB
     c.give_disk(LIGHT, disk_size)
-    light.join(light.up_voters(c)) # `join` compares the disk with the data
+    light.up_voters(c)
     files = {str(n): create(c, str(n), file_size) for n in range(3 * disk_size // file_size)}
-    light.mount(c, file_size)
+    light.join(c, LIGHT, "auto")
+    c.start(LIGHT)
     for name, data in files.items():
         check_read(c, name, data)
         data = create(c, name, file_size, LIGHT)
         check(trees.read(c.mnt(2, name)) == data, "%s has wrong contents on a full member" % name)
+    status = c.status(1)
+    check(status["space"]["capacity"] > 3 * disk_size, "the light member limits the capacity: %s" % status["space"])
+    check(shutil.disk_usage(c.mnt(LIGHT)).total > 3 * disk_size, "df shows the light member's own disk")
+    check("member_too_small" not in outages.reasons(c, 1), "the status reports its disk")
     check_store(c, name, data)
     check_only_metadata(c, disk_size)
 
@@ -141,7 +146,7 @@ def begin_slow_transfer(c):
 
 def check_completion(c, data, count=1):
     await_transfers(c, count)
-    light.mount(c)
+    c.start(LIGHT)
     check_same_tree(c, "metadata")
     check_store(c, "file", data)
 
@@ -201,29 +206,33 @@ def a_transfer_that_does_not_fit_succeeds_once_there_is_space(c):
 
 
 @test(up=False)
-def stubs_are_refused_until_the_feature_level_has_them(c):
+def light_members_are_refused_until_the_feature_level_has_them(c):
+    def check_refusal(remedy):
+        done = c.member(1, "add", "n4", "--light", expect=1)
+        check("needs feature level 14" in done.output and remedy in done.output, "no clear refusal: %s" % done)
+        check("n4" not in c.member(1, "ls").output, "there is an invitation")
     os.environ.pop("PAXFS_UNFINISHED", None)
     data = create(c.up(), "file", MIB)
+    check_refusal("--learner")
     os.environ["PAXFS_UNFINISHED"] = "1"
     for k in light.VOTERS:
         c.stop(k)
         c.start(k)
-    light.join(c)
-    light.start_daemon(c)
-    await_log(c, LIGHT, "feature level has no light members")
-    check(outages.transfers(c, LIGHT) == 0, "a transfer was installed")
+    check_refusal("paxfs upgrade")
     wait_until(lambda: outages.paxfs(c, 1, "upgrade", "finish", expect=None).code == 0, 10, "the level is raised")
-    light.mount(c)
+    light.join(c)
+    c.start(LIGHT)
     check_store(c, "file", data)
 
 
 @test(up=False, verify=False)
 def a_new_host_asks_neither_the_arbiter_nor_a_stopped_member(c):
-    os.environ.pop("PAXFS_UNFINISHED", None) # n1 then refuses each request, while the core names all members in turn
-    create(c.with_arbiter().up(), "file", MIB)
+    value = create_metadata(light.up_voters(c.with_arbiter()), XATTR_SIZE)
     light.join(c)
+    c.check_equal()
     c.stop(2)
     create(c, "later", MIB)
+    flip_all(environment(c, 1), value[1000:1032], 7) # each transfer fails, while the core names all members in turn
     light.start_daemon(c)
 
     def donors():

@@ -8,29 +8,32 @@ VOTERS, LIGHT = (1, 2, 3), 4
 CHUNK, MIB = 32 << 10, 1 << 20
 
 
-def join(c, k=LIGHT):
-    """Adds a learner, but does not start it."""
-    token = json.loads(c.member(1, "add", "n%d" % k, "--learner", "--json").output)["token"]
+def invite(c, k, kind="--light"):
+    return json.loads(c.member(1, "add", "n%d" % k, kind, "--json").output)["token"]
+
+
+def use_token(c, k, token, **options):
+    return outages.paxfs(c, k, "join", token, "--listen", "127.0.0.%d:%d" % (k, c.port), **options)
+
+
+def join_as(c, k, kind):
+    """Adds a member, but does not start it. Returns the output of `paxfs join`."""
     os.makedirs(c.mnt(k))
-    run(PAXFS, "join", token, "--state", c.state(k), "--listen", "127.0.0.%d:%d" % (k, c.port))
     trees.write(os.path.join(c.dir, "dev"), b"nodes=%d\nbase=%d\n" % (k, c.port)) # `paxfs dev add` adds only voters
+    return use_token(c, k, invite(c, k, kind)).output
 
 
-def environment(c, cache_size=MIB):
-    return dict(c.environment(), PAXFS_UNFINISHED="1", PAXFS_TEST_LIGHT=str(cache_size), PAXFS_TEST_STUBS="1")
-
-
-def mount(c, cache_size=MIB):
-    """Also starts the daemon, unless it is running."""
-    c.start(LIGHT, env=environment(c, cache_size))
+def join(c, k=LIGHT, cache_size=MIB):
+    join_as(c, k, "--light")
+    outages.paxfs(c, k, "config", "set", "cache-size", cache_size)
 
 
 def start_daemon(c, k=LIGHT):
-    """Unlike mount(), this does not wait for a transfer."""
+    """Unlike c.start(), this does not wait for a transfer."""
     with open(c.log_path(k), "a") as log:
         subprocess.run(["setsid", "--fork", PAXFSD, "--state", c.state(k), "--foreground", "--pid-file",
                         os.path.join(c.node(k), "paxfsd.pid")], stdout=log, stderr=log, check=True,
-                       env=environment(c) if k == LIGHT else c.environment())
+                       env=c.environment())
 
 
 def up_voters(c):
@@ -40,15 +43,15 @@ def up_voters(c):
 
 
 def up(c, cache_size=MIB):
-    join(up_voters(c))
-    mount(c, cache_size)
+    join(up_voters(c), LIGHT, cache_size)
+    c.start(LIGHT)
     wait_until(lambda: connected(c) == c.nodes, 10, "the light member is connected to all voters")
     check(cache(c)["size_bytes"] == cache_size, "the cache has the wrong size")
 
 
-def connected(c):
+def connected(c, k=LIGHT):
     """The number of voters to which the light member is connected."""
-    return sum(m["connected"] for m in c.status(LIGHT)["members"] if m["role"] == "voter")
+    return sum(m["connected"] for m in c.status(k)["members"] if m["role"] == "voter")
 
 
 def cache(c, k=LIGHT):
