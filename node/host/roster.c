@@ -122,16 +122,6 @@ uint64_t roster_open_for_s(const struct host *h, const struct invitation *v)
     return v->used_by == 0 && v->expires_ns > now ? (v->expires_ns - now) / NS_PER_S : 0;
 }
 
-const struct invitation *roster_invitation(const struct host *h, const char *name)
-{
-    for (uint32_t i = 0; i < INVITATIONS_MAX; i++) {
-        const struct invitation *v = &h->membership.invitations[i];
-        if (roster_open_for_s(h, v) > 0 && strcmp(v->name, name) == 0)
-            return v;
-    }
-    return NULL;
-}
-
 /* ---- liveness and lag ---- */
 
 void roster_on_status(struct host *h, uint32_t seat, const struct peer_status *status)

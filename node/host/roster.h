@@ -71,8 +71,6 @@ void roster_forget_guest(struct host *h);
 
 /* Returns the seconds until an invitation expires, or 0 if it is used or has expired. */
 uint64_t roster_open_for_s(const struct host *h, const struct invitation *v);
-/* Returns the open invitation for @name, or NULL. */
-const struct invitation *roster_invitation(const struct host *h, const char *name);
 /* Records the status that a member has reported. */
 void roster_on_status(struct host *h, uint32_t seat, const struct peer_status *status);
 

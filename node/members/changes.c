@@ -305,6 +305,18 @@ static bool keeps_capacity(struct change *c, uint32_t seat)
     return refuse(c, "%s; give that host a larger disk, or confirm with --shrink", why);
 }
 
+/* The open invitation for the same name, or NULL. */
+static const struct invitation *find_invitation(const struct change *c)
+{
+    const struct host *h = c->host;
+    for (uint32_t i = 0; i < INVITATIONS_MAX; i++) {
+        const struct invitation *v = &h->membership.invitations[i];
+        if (roster_open_for_s(h, v) > 0 && strcmp(v->name, c->name) == 0)
+            return v;
+    }
+    return NULL;
+}
+
 static bool can_vote(struct change *c, const struct member *m)
 {
     char names[FULL_MEMBERS_SIZE];
@@ -359,7 +371,7 @@ static bool look_at_add(struct change *c)
         answer_verdict(c, MEMBERSHIP_ARBITER);
         return false;
     }
-    const struct invitation *open = roster_invitation(h, c->name);
+    const struct invitation *open = find_invitation(c);
     if (open && open->wants_vote == c->votes && open->replaces == replaces &&
         open->is_arbiter == c->is_arbiter && open->is_light == c->is_light) {
         memcpy(c->secret, open->secret, SECRET_SIZE);
@@ -413,7 +425,7 @@ static bool look_at_remove(struct change *c)
 {
     const struct host *h = c->host;
     uint32_t seat = membership_seat_by_name(&h->membership, c->name);
-    const struct invitation *open = roster_invitation(h, c->name);
+    const struct invitation *open = find_invitation(c);
     if (seat == MEMBERS_MAX && open)
         return use_up(c, open);
     if (seat == MEMBERS_MAX) {

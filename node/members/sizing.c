@@ -2,9 +2,9 @@
 
 #include <inttypes.h>
 #include <stdio.h>
+#include <string.h>
 
 #include "node/host/room.h"
-#include "node/host/roster.h"
 #include "rpc/join_client.h"
 
 enum { NOISE_DIVISOR = 50 };                             /* equal disks differ by less than 1/50 */
@@ -20,10 +20,19 @@ uint64_t sizing_capacity_of(const struct host *h, uint32_t seat)
     return seat == h->self ? room_for_files(h) : h->peers[seat].status.capacity;
 }
 
+/* Includes expired and used invitations, so that their hosts get the true reason for a refusal. */
+static const struct invitation *invitation_of(const struct host *h, const struct peer_join *join)
+{
+    for (uint32_t i = 0; i < INVITATIONS_MAX; i++)
+        if (memcmp(h->membership.invitations[i].secret, join->secret, SECRET_SIZE) == 0)
+            return &h->membership.invitations[i];
+    return NULL;
+}
+
 bool sizing_is_too_small(const struct host *h, const struct peer_join *join,
                          char why[SIZING_TEXT_SIZE])
 {
-    const struct invitation *v = roster_invitation(h, join->name);
+    const struct invitation *v = invitation_of(h, join);
     if (v && v->is_arbiter) {
         snprintf(why, SIZING_TEXT_SIZE, JOIN_LARGE_ENOUGH ": an arbiter stores no files");
         return false;

@@ -38,6 +38,7 @@ static bool check_capacity_at(struct findings *f, const struct token *token, con
     struct peer_joined reply;
     struct secret proof;
     memcpy(query.name, token->name, sizeof query.name);
+    memcpy(query.secret, token->secret, SECRET_SIZE); /* it identifies the kind of member */
     secret_of_invitation(token->secret, &proof);
     if (join_client_ask(address, token->plain_text ? NULL : &proof, &query, &reply) < 0)
         return false;
