@@ -341,6 +341,21 @@ static bool find_replaced(struct change *c, uint32_t *seat)
                   c->other, c->other, c->name);
 }
 
+/* A voter that rejoins or is replaced needs a second member index for a while. */
+static bool leaves_room_for_voter(struct change *c)
+{
+    const struct host *h = c->host;
+    int count = __builtin_popcount(roster_everyone(h));
+    for (uint32_t i = 0; i < INVITATIONS_MAX; i++)
+        count += roster_open_for_s(h, &h->membership.invitations[i]) > 0;
+    if (count + 1 < MEMBERS_MAX)
+        return true;
+    return refuse(c,
+                  "the cluster has %d members and invitations, and the last of its %d places is "
+                  "needed to replace a voter; first remove one with paxfs member remove NAME",
+                  count, MEMBERS_MAX);
+}
+
 static bool look_at_add(struct change *c)
 {
     const struct host *h = c->host;
@@ -383,6 +398,8 @@ static bool look_at_add(struct change *c)
                       "%s is already invited with a different role; use that invitation's token "
                       "(repeat the original command to print it), or choose another name",
                       c->name);
+    if (c->is_light && !leaves_room_for_voter(c))
+        return false;
     if (getrandom(c->secret, SECRET_SIZE, 0) != SECRET_SIZE)
         return refuse(c, "cannot get random bytes from the kernel; run the command again");
     c->command = (struct fs_command){.op = FS_INVITE,
