@@ -165,7 +165,7 @@ static void ask_what_was_decided(struct paxos *p)
     struct message m = {
         .kind = MESSAGE_PREVOTE,
         .prevote = {.ballot = next_ballot(p, p->self), .decided = p->replica.decided}};
-    outbox_send(&p->box, p->box.others, &m);
+    outbox_send(&p->box, p->box.others & p->box.sources, &m);
     detector_wait(&p->detector, p->now_ns);
 }
 

@@ -35,7 +35,8 @@ void arbiter_on_members(void *host, uint32_t seat, const struct peer_message *m)
 {
     struct host *h = host;
     struct membership next;
-    (void)seat;
+    if (!roster_is_guest(h, seat) && h->membership.members[seat].is_light)
+        return;
     if (!h->driver || h->has_left || h->stop_phase != STOP_NOT ||
         membership_decode(m->members.bytes, m->members.size, &next) < 0)
         return;
@@ -50,7 +51,7 @@ void arbiter_send_members(void *host)
     const struct host *h = host;
     uint8_t bytes[MEMBERSHIP_ENCODED_MAX];
     uint32_t arbiters = roster_arbiters(h);
-    if (!arbiters)
+    if (!arbiters || h->config.is_light)
         return;
     struct peer_message m = {
         .kind = PEER_MEMBERS,

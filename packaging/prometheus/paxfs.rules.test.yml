@@ -95,6 +95,8 @@ tests:
       - {series: 'paxfs_info{job="b",instance="n3"}', values: _ _ 1+0x30}
       - {series: 'paxfs_working{job="b",instance="n3"}', values: _ _ 0+0x30}
       - {series: 'paxfs_arbiter{job="b",instance="n3"}', values: _ _ 1+0x30}
+      - {series: 'paxfs_working{job="b",instance="n4"}', values: _ _ 1+0x30}
+      - {series: 'paxfs_light{job="b",instance="n4"}', values: _ _ 1+0x30}
       - {series: 'up{job="paxfs",instance="n1"}', values: _ _ 0+0x30}
       - {series: 'up{job="another program",instance="n1"}', values: 0+0x32}
     alert_rule_test:

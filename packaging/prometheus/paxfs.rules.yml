@@ -14,7 +14,7 @@ groups:
       - alert: PaxfsDown
         expr: >
           group by (job) (up{job="paxfs"} or (up and on (job) last_over_time(paxfs_info[7d])))
-          unless on (job) (paxfs_working unless paxfs_arbiter == 1)
+          unless on (job) (paxfs_working unless paxfs_arbiter == 1 unless paxfs_light == 1)
         for: 1m
         labels: {severity: critical}
         annotations:
