@@ -337,8 +337,8 @@ static bool find_replaced(struct change *c, uint32_t *seat)
         return true;
     return refuse(c,
                   "%s is a light member, which has no vote or data to hand over; run paxfs member "
-                  "remove %s, then paxfs member add %s [--light]",
-                  c->other, c->other, c->name);
+                  "remove %s, and invite any new host with paxfs member add NAME [--light]",
+                  c->other, c->other);
 }
 
 /* A voter that rejoins or is replaced needs a second member index for a while. */

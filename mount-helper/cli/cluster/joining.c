@@ -65,7 +65,8 @@ static void complain_of_refusal(const struct token *token, int rc, const char *r
                  strstr(reason, JOIN_TOO_SMALL));
     else if (strstr(reason, membership_reason(MEMBERSHIP_USED)))
         complain("join: another host has joined as %s with this token; use the token meant for "
-                 "this host, or create a new token on a host of the cluster: paxfs member add NAME",
+                 "this host, or create a new token on a host of the cluster: paxfs member add NAME, "
+                 "with the same options as before",
                  token->name);
     else
         complain("join: the cluster rejected the request: %s; try again, or create a new token on "
