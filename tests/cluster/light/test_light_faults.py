@@ -201,6 +201,7 @@ def a_corrupt_cache_entry_is_a_miss(c):
             check_read(c, "file", data)
         with counting(c, hits=4, misses=0):
             check_read(c, "file", data)
+    light.await_log(c, LIGHT, "event=cache_errors")
     flip_bits()
     with counting(c, errors=1): # a merged entry would get a valid checksum
         os.write(os.open(c.mnt(LIGHT, "file"), os.O_WRONLY), b"new")

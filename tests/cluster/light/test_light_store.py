@@ -1,5 +1,5 @@
 """A light store is repaired or replaced like a full one, but never counts as a copy of the files."""
-import contextlib, errno, glob, os, re, shutil, struct, subprocess, time
+import contextlib, ctypes, errno, glob, os, re, shutil, struct, subprocess, time
 
 import light_member as light
 import outages, trees
@@ -133,8 +133,8 @@ def a_light_member_is_not_compared_with_an_incomplete_scan(c):
     check_read(c, "file", data)
 
 
-def check_not_set_aside(c):
-    check(not os.path.exists(c.state(1, "quarantine")) and not glob.glob(c.state(1, "store.*.bad")),
+def check_not_set_aside(c, k=1):
+    check(not os.path.exists(c.state(k, "quarantine")) and not glob.glob(c.state(k, "store.*.bad")),
           "the last full copy was set aside")
 
 
@@ -162,9 +162,12 @@ def the_last_full_copy_is_kept_although_it_cannot_be_opened(c):
 
 
 def edit_config(c, k, old, new):
-    text = trees.read(c.state(k, "config")).decode()
+    """Also updates the checksum."""
+    text = trees.read(c.state(k, "config")).decode().rpartition("check=")[0]
     check(old in text, "the config lacks %s" % old)
-    trees.write(c.state(k, "config"), text.replace(old, new, 1).encode(), 0o600)
+    edited, xxh3 = text.replace(old, new, 1).encode(), ctypes.CDLL("libxxhash.so.0").XXH3_64bits
+    xxh3.argtypes, xxh3.restype = (ctypes.c_char_p, ctypes.c_size_t), ctypes.c_uint64
+    trees.write(c.state(k, "config"), edited + b"check=%016x\n" % xxh3(edited, len(edited)), 0o600)
 
 
 @test(nodes=1, up=False, verify=False)
@@ -175,12 +178,12 @@ def a_new_full_member_gets_no_store_from_a_light_member(c):
     edit_config(c, new, "member=n5=", "member=n4=%(address)s\nmember=n5=" % entry)
     edit_config(c, new, "pin=", "pin=n4=%(node_id)s\npin=" % entry)
     wait_until(lambda: member(c, LIGHT, "n5"), 10, "the light member knows the new member")
-    c.stop(1)
+    c.cut(1, new)
     light.start_daemon(c, new)
     wait_until(lambda: "light member, which has no file data" in c.log(new) or "event=snapshot_send" in c.log(LIGHT),
                10, "the light member is asked")
     check("event=snapshot_send" not in c.log(LIGHT), "the light member has sent its store")
-    c.start(1)
+    c.heal()
     c.start(new)
     check(trees.read(c.mnt(new, "file")) == data, "the new member has wrong data")
 
@@ -301,10 +304,12 @@ def a_voter_in_quarantine_does_not_start_with_a_light_store(c):
     c.check_equal()
     c.stop(voter)
     corrupt_checkpoint(c, voter)
-    with other_kind(c, voter):
-        done = c.start(voter, expect=1)
-    check("light" in done.output, "the error names no cause: %s" % done)
-    c.start(voter)
+    config = trees.read(c.state(voter, "config"))
+    trees.write(c.state(voter, "config"), config.replace(b"\nmember=", b"\nlight=1\nmember=", 1), 0o600)
+    done = c.start(voter, expect=1)
+    check("edited by hand" in done.output, "the error names no cause: %s" % done)
+    trees.write(c.state(voter, "config"), config, 0o600)
+    c.start(voter, env=dict(c.environment(), PAXFS_TEST_LIGHT="1M"))
     await_log(c, voter, "event=quarantine_ended")
     check(data[1000:1032] in trees.read(environment(c, voter)), "the voter's new store has no file data")
 

@@ -228,8 +228,8 @@ def light_members_are_refused_until_the_feature_level_has_them(c):
 @test(up=False, verify=False)
 def a_new_host_asks_neither_the_arbiter_nor_a_stopped_member(c):
     value = create_metadata(light.up_voters(c.with_arbiter()), XATTR_SIZE)
-    light.join(c)
     c.check_equal()
+    light.join(c)
     c.stop(2)
     create(c, "later", MIB)
     flip_all(environment(c, 1), value[1000:1032], 7) # each transfer fails, while the core names all members in turn

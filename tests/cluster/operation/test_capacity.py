@@ -50,14 +50,23 @@ def a_join_that_cannot_work_is_refused_before_the_token_is_spent(c):
     check(c.role("n2", 1) == "learner", "the token no longer works")
 
 
+def size_finding(mib, token):
+    printed = run("unshare", "--mount", "sh", "-ec", 'mount -t tmpfs -o size=%dm none /var/lib; exec "$@"' % mib,
+                  "sh", PAXFS, "doctor", token, "--json", expect=None).output
+    finding, = (f for f in json.loads(printed)["findings"] if f["about"] == "capacity")
+    return finding
+
+
+@test(nodes=2)
+def doctor_accepts_a_disk_smaller_than_the_data_for_an_arbiter(c):
+    fill(c.mnt(1, "big"), 60 * MIB)
+    run("sync", c.mnt(1, "big"))
+    finding = size_finding(128, invite(c, "add", "n3", "--arbiter"))
+    check(finding["level"] == "ok" and "an arbiter stores no files" in finding["text"], finding)
+
+
 @test(nodes=1, verify=False)
 def doctor_compares_the_disk_with_the_data_and_does_not_spend_the_token(c):
-    def size_finding(mib, token):
-        printed = run("unshare", "--mount", "sh", "-ec", 'mount -t tmpfs -o size=%dm none /var/lib; exec "$@"' % mib,
-                      "sh", PAXFS, "doctor", token, "--json", expect=None).output
-        finding, = (f for f in json.loads(printed)["findings"] if f["about"] == "capacity")
-        return finding
-
     fill(c.mnt(1, "big"), 60 * MIB)
     run("sync", c.mnt(1, "big"))
     token = invite(c, "add", "n2")

@@ -14,9 +14,9 @@ SOME_CHANGES = "write", "cached-write", "append", "msync", "ftruncate", "mkdir",
 class Scene:
     """Node `victim` will fail. The test's own process opens files only briefly, and only on the other two nodes."""
 
-    def __init__(self, c, services, victim):
+    def __init__(self, c, services, victim, others=None):
         self.c, self.services, self.victim = c, services, victim
-        self.other, self.third = (k for k in c.running() if k != victim)
+        self.other, self.third = others or (k for k in c.running() if k != victim)
         self.standby = services.new().process()
         self.witness = services.new().process() # an unrelated service on the victim, without locks
         self.names = 0

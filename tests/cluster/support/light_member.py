@@ -49,6 +49,13 @@ def up(c, cache_size=MIB):
     check(cache(c)["size_bytes"] == cache_size, "the cache has the wrong size")
 
 
+def up_shared(c):
+    """For @test(shared=True, up=False)."""
+    os.environ["PAXFS_UNFINISHED"] = "1"
+    if not c.running():
+        up(c)
+
+
 def connected(c, k=LIGHT):
     """The number of voters to which the light member is connected."""
     return sum(m["connected"] for m in c.status(k)["members"] if m["role"] == "voter")
