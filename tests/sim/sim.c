@@ -7,7 +7,8 @@
  *   sim --profile swarm|dense|crash|network|lease|delay|burst|members|snapshots|
  *                 reads|unheard|reborn|suspended|learners|stops|
  *                 held-crash|held-leaders|held-members|held-minority|
- *                 arbiter|arbiter-held|arbiter-members|distant|distant-reads
+ *                 arbiter|arbiter-held|arbiter-members|distant|distant-reads|
+ *                 light|light-members|light-held|light-arbiter
  *   sim --profile delegated-NAME         the profile NAME, in which followers decide slots too
  *   sim --held ...                       only the held-* profiles, in which votes are reported
  *   sim --seed X --trace                 one history, with its last events
@@ -24,6 +25,7 @@
 #include "tests/support/simulator/cluster_sim.h"
 
 enum { DEFAULT_COUNT = 3000, DEFAULT_HELD_COUNT = 2000, DEFAULT_SITE_COUNT = 300 };
+enum { DEFAULT_LIGHT_COUNT = 160 };
 #define DELEGATED    "delegated-"
 #define DEFAULT_SEED UINT64_C(0x9e3779b97f4a7c15)
 #define SETTLE_NS    (12 * NS_PER_S) /* after the faults everything outstanding is done within */
@@ -134,9 +136,16 @@ static const struct profile profiles[] = {
      150 * NS_PER_MS},
     {"distant", COMMON_FAULTS, false, 500 * NS_PER_MS},
     {"distant-reads", COMMON_FAULTS, false, 500 * NS_PER_MS},
+    {"light", (COMMON_FAULTS & ~MEMBER_FAULTS) | 1 << MUFFLE | 1U << STOP, false, 150 * NS_PER_MS},
+    {"light-members", MEMBER_FAULTS | 1 << CRASH | 1 << ISOLATE | 1 << TINY_LOGS | 1 << EXPIRE, true,
+     200 * NS_PER_MS},
+    {"light-held", HELD_FAULTS | 1 << CRASH | 1 << CRASH_ALL | 1 << HAND_OVER | 1 << TINY_LOGS, true,
+     100 * NS_PER_MS},
+    {"light-arbiter", 1 << ARBITER | (COMMON_FAULTS & ~MEMBER_FAULTS), false, 150 * NS_PER_MS},
 };
 
-enum { SITE_PROFILES = 5, SITE_FIRST = ARRAY_COUNT(profiles) - SITE_PROFILES };
+enum { LIGHT_PROFILES = 4, LIGHT_FIRST = ARRAY_COUNT(profiles) - LIGHT_PROFILES };
+enum { SITE_PROFILES = 5, SITE_FIRST = LIGHT_FIRST - SITE_PROFILES };
 enum { HELD_PROFILES = 4, HELD_FIRST = SITE_FIRST - HELD_PROFILES };
 
 static bool delegates; /* in the current history */
@@ -850,7 +859,7 @@ static void stay_away(struct history *h, uint32_t node)
 /* Any one of the three hosts may be destroyed, unless it has the only copy. */
 static void destroy_one(struct history *h)
 {
-    uint32_t node = any_node(h);
+    uint32_t node = (uint32_t)prng_below(&h->prng, 3);
     if (are_members_settled(h->c, NULL) && (node == 2 || !cluster_is_outdated(h->c, 1 - node)))
         cluster_lose(h->c, node);
 }
@@ -872,6 +881,40 @@ static void stop(struct history *h, uint32_t first, uint32_t second)
         if (!coin(h, 4))
             cluster_restart(h->c, nodes[i]);
     }
+}
+
+/* ---- light members ---- */
+
+static void add_light_members(struct history *h)
+{
+    for (uint64_t i = 1 + prng_below(&h->prng, 2); i > 0; i--) {
+        cluster_add_light(h->c);
+        cluster_run_until(h->c, 5 * NS_PER_S, has_joined, NULL);
+    }
+}
+
+/* @node misses slots and then loses its leader, while the light members have those slots. */
+static void leave_behind(struct history *h, uint32_t node)
+{
+    cluster_isolate(h->c, node, true);
+    cluster_run(h->c, prng_below(&h->prng, NS_PER_S));
+    cluster_heal(h->c);
+    crash(h, leader_or_any(h));
+}
+
+static void inject_light_fault(struct history *h)
+{
+    uint32_t light = (uint32_t)__builtin_ctz(some_of(h, cluster_light_nodes(h->c), 1));
+    uint32_t other = any_node(h);
+    uint64_t kind = prng_below(&h->prng, 4);
+    if (kind == 0)
+        cluster_rejoin_light(h->c, light);
+    else if (kind == 1)
+        cluster_promote(h->c, other, light, coin(h, 2) ? MEMBERS_MAX : leader_or_any(h));
+    else if (kind == 2)
+        restart_quickly(h, UINT32_C(1) << light);
+    else
+        leave_behind(h, other);
 }
 
 static void inject(struct history *h, enum fault fault)
@@ -1006,6 +1049,8 @@ static void make_trouble(struct history *h)
             repair(h);
         else if (coin(h, 2))
             inject(h, choose_fault(h));
+        else if (cluster_light_nodes(h->c) && coin(h, 2))
+            inject_light_fault(h);
     }
 }
 
@@ -1124,7 +1169,7 @@ static void settle(struct history *h)
 struct totals {
     uint64_t histories, steps, calls, slots;
     struct cluster_counts counts;
-    uint64_t held_histories;
+    uint64_t held_histories, light_histories;
     struct cluster_counts held_counts; /* of the histories in which votes are reported */
 };
 
@@ -1146,6 +1191,12 @@ static void add_counts(struct cluster_counts *to, const struct cluster_counts *f
     to->passed_lost += from->passed_lost;
     to->arbiter_votes += from->arbiter_votes;
     to->outdated += from->outdated;
+    to->light.commands += from->light.commands;
+    to->light.reads_local += from->light.reads_local;
+    to->light.delegated += from->light.delegated;
+    to->light.snapshots += from->light.snapshots;
+    to->light.crashes += from->light.crashes;
+    to->light.rejoins += from->light.rejoins;
 }
 
 static bool run_history(uint64_t seed, const struct profile *profile, bool trace,
@@ -1170,6 +1221,8 @@ static bool run_history(uint64_t seed, const struct profile *profile, bool trace
     h.c = cluster_new(&options);
     if (is_site)
         build_site(&h);
+    if (profile >= &profiles[LIGHT_FIRST])
+        add_light_members(&h);
     if (h.faults & (1 << MUFFLE | 1 << STRAND_PASSED)) {
         h.late_ns_max += LATE_NS_MAX;
         cluster_filter(h.c, is_muffled, &h);
@@ -1198,6 +1251,7 @@ static bool run_history(uint64_t seed, const struct profile *profile, bool trace
     if (trace)
         cluster_print_trace(h.c);
     totals->histories++;
+    totals->light_histories += cluster_light_nodes(h.c) != 0;
     totals->steps += cluster_steps(h.c);
     totals->calls += cluster_calls_done(h.c);
     totals->slots += cluster_decided(h.c);
@@ -1285,6 +1339,24 @@ static bool report_held(const struct totals *totals)
     return false;
 }
 
+/* Returns false if the light members of a default sweep did too little to test their rules. */
+static bool report_light(const struct totals *totals, bool is_default)
+{
+    enum { EVENTS_MIN = DEFAULT_LIGHT_COUNT / 8 };
+    const struct light_counts *k = &totals->counts.light;
+    printf("sim: light members in %" PRIu64 " histories: %" PRIu64 " commands, %" PRIu64
+           " local reads, %" PRIu64 " slots decided first, %" PRIu64 " snapshots, %" PRIu64
+           " crashes, %" PRIu64 " rejoins\n",
+           totals->light_histories, k->commands, k->reads_local, k->delegated, k->snapshots,
+           k->crashes, k->rejoins);
+    if (!is_default ||
+        (k->commands >= EVENTS_MIN && k->reads_local >= EVENTS_MIN && k->delegated >= EVENTS_MIN &&
+         k->snapshots >= EVENTS_MIN && k->crashes >= EVENTS_MIN && k->rejoins >= EVENTS_MIN))
+        return true;
+    fprintf(stderr, "sim: light members need at least %d events of each kind\n", EVENTS_MIN);
+    return false;
+}
+
 int main(int argc, char **argv)
 {
     static const struct option options[] = {
@@ -1348,7 +1420,8 @@ int main(int argc, char **argv)
     if (!run_sweep(&sweep, &totals) || (is_default && !run_sweep(&held, &totals)))
         return 1;
     struct sweep sites = {&profiles[SITE_FIRST], SITE_PROFILES, seed, DEFAULT_SITE_COUNT, 0, trace, half, delegating};
-    if (is_default && !run_sweep(&sites, &totals))
+    struct sweep light = {&profiles[LIGHT_FIRST], LIGHT_PROFILES, seed, DEFAULT_LIGHT_COUNT, 0, trace, half, delegating};
+    if (is_default && (!run_sweep(&sites, &totals) || !run_sweep(&light, &totals)))
         return 1;
     double took = seconds_now() - start;
     printf("sim: %" PRIu64 " histories, %" PRIu64 " steps (%.0f/s), %" PRIu64 " slots, %" PRIu64
@@ -1373,5 +1446,5 @@ int main(int argc, char **argv)
         fprintf(stderr, "sim: too few reads were local on a distant member\n");
         return 1;
     }
-    return report_held(&totals) ? 0 : 1;
+    return report_held(&totals) && report_light(&totals, is_default) ? 0 : 1;
 }

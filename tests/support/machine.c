@@ -118,9 +118,10 @@ static uint64_t apply_open(struct machine *m, const struct command *c,
 static enum membership_verdict apply_invite(struct machine *m, const uint64_t *arguments)
 {
     struct member guest = member_of(arguments[0]);
-    struct invitation v = {
-        .expires_ns = m->time_ns + INVITATION_NS, .wants_vote = true, .replaces = arguments[1]};
-    v.is_arbiter = arguments[2];
+    struct invitation v = {.expires_ns = m->time_ns + INVITATION_NS, .replaces = arguments[1]};
+    v.is_arbiter = arguments[2] == MACHINE_ARBITER;
+    v.is_light = arguments[2] == MACHINE_LIGHT;
+    v.wants_vote = !v.is_light;
     memcpy(v.secret, &guest.node, sizeof guest.node);
     memcpy(v.name, guest.name, sizeof v.name);
     return membership_invite(&m->membership, &v, m->time_ns);
@@ -134,6 +135,15 @@ static enum membership_verdict apply_join(struct machine *m, uint64_t node)
     return membership_join(&m->membership, m->time_ns, secret, node, guest.name, guest.address);
 }
 
+static enum membership_verdict apply_return(struct machine *m, uint64_t node, uint64_t former)
+{
+    uint32_t index = membership_seat(&m->membership, former);
+    struct member guest = member_of(node);
+    if (index < MEMBERS_MAX)
+        memcpy(guest.name, m->membership.members[index].name, sizeof guest.name);
+    return membership_return(&m->membership, former, node, guest.name, guest.address);
+}
+
 static uint64_t apply_change(struct machine *m, uint64_t slot, const struct machine_change *change)
 {
     const uint64_t *a = change->arguments;
@@ -144,6 +154,8 @@ static uint64_t apply_change(struct machine *m, uint64_t slot, const struct mach
         return apply_invite(m, a);
     case MACHINE_JOIN:
         return apply_join(m, a[0]);
+    case MACHINE_RETURN:
+        return apply_return(m, a[0], a[1]);
     case MACHINE_PROMOTE:
         return membership_promote(&m->membership, slot, a[0]);
     case MACHINE_REPLACE:

@@ -20,14 +20,17 @@ struct machine {
 enum machine_kind {
     MACHINE_OPEN = 1,
     MACHINE_INCREMENT,
-    MACHINE_INVITE,        /* node to come, voter it is to replace or 0, is an arbiter */
+    MACHINE_INVITE,        /* node to come, voter it is to replace or 0, enum machine_member */
     MACHINE_JOIN,          /* node */
     MACHINE_PROMOTE,       /* node */
     MACHINE_REPLACE,       /* voter, learner */
     MACHINE_REMOVE,        /* node */
     MACHINE_EXPIRE,        /* node, epoch, sequence */
     MACHINE_FOLLOW_CLOCKS, /* what they say */
+    MACHINE_RETURN,        /* node, former node */
 };
+
+enum machine_member { MACHINE_VOTER, MACHINE_ARBITER, MACHINE_LIGHT };
 
 /* What a command asks for. */
 struct machine_change {

@@ -122,6 +122,7 @@ uint64_t client_read(struct cluster *c, struct sim_node *n, uint32_t counter)
     if (may_read_here(c, n, counter)) {
         uint64_t id = new_call(c, n, true, counter, 0);
         c->counts.reads_local++;
+        c->counts.light.reads_local += n->is_light;
         c->counts.reads_distant += c->options.counts_reads && is_distant(c, n);
         finish(c, n, n->open.count - 1, n->machine.counters[counter]);
         return id;
@@ -174,6 +175,7 @@ static void finish(struct cluster *c, struct sim_node *n, size_t at, uint64_t va
     call->value = value;
     c->calls_done++;
     c->counts.reads += call->is_read;
+    c->counts.light.commands += n->is_light && !call->is_read;
     bool is_value = call->is_read || call->change.kind == MACHINE_INCREMENT;
     if (is_value && value < call->floor)
         cluster_fail(c, "stale: %s %" PRIu64 " of node %u gives %" PRIu64 ", began at %" PRIu64,

@@ -153,6 +153,7 @@ struct sim_node {
     bool up;
     bool is_joiner;              /* not of those the cluster began with */
     bool is_arbiter;             /* its machine has only the membership */
+    bool is_light;               /* see cluster_light.c */
     bool is_leaving;             /* the core said so, or a peer: it stops */
     bool is_gone;                /* stopped for ever, or its host is lost */
     struct configuration seats;  /* as the core knows it: masks are of these */
@@ -279,6 +280,7 @@ struct joining {
     uint32_t via;  /* index of that member */
     uint64_t call; /* 0: none */
     uint64_t replaces;
+    uint64_t former; /* the previous ID of a host that rejoins; otherwise 0 */
 };
 
 struct cluster {
@@ -368,6 +370,14 @@ void arbiter_collect(struct cluster *c, struct sim_node *n, uint64_t base);
 bool arbiter_receive_members(struct cluster *c, struct sim_node *n);
 void arbiter_check_sent(struct cluster *c, const struct sim_node *n, uint32_t to,
                         const struct message *m);
+
+/* cluster_light.c */
+/* Returns the light nodes that also receive @m, as if its sender did not know their kind. */
+uint32_t light_stray_receivers(struct cluster *c, const struct message *m);
+void light_check_sent(struct cluster *c, const struct sim_node *n, uint32_t to,
+                      const struct message *m);
+void light_check_step(struct cluster *c, const struct sim_node *n);
+void light_check_members(struct cluster *c, const struct configuration *members);
 
 /* cluster_snapshot.c */
 void snapshot_fetch(struct cluster *c, struct sim_node *n, uint32_t donor);

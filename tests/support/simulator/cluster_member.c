@@ -68,7 +68,12 @@ static void submit_stage(struct cluster *c, struct sim_node *n, uint32_t index)
     struct joining *j = &c->joining[index];
     struct machine_change change = {.kind = j->stage == JOIN_INVITE ? MACHINE_INVITE : MACHINE_JOIN,
                                     .arguments = {c->nodes[index].id, j->replaces}};
-    change.arguments[2] = c->nodes[index].is_arbiter;
+    change.arguments[2] = c->nodes[index].is_arbiter ? MACHINE_ARBITER
+                          : c->nodes[index].is_light ? MACHINE_LIGHT
+                                                     : MACHINE_VOTER;
+    if (j->former)
+        change = (struct machine_change){.kind = MACHINE_RETURN,
+                                         .arguments = {c->nodes[index].id, j->former}};
     j->via = n->index;
     j->call = client_change(c, n, change);
 }
@@ -85,6 +90,7 @@ static void come(struct cluster *c, const struct sim_node *via, uint32_t index)
     if (configuration_seat(&seats, n->id) == MEMBERS_MAX)
         return; /* that member crashed, and has not applied again what it had: ask once more */
     n->joined = seats;
+    c->counts.light.rejoins += c->joining[index].former != 0;
     c->joining[index].stage = JOIN_DONE;
     cluster_trace(c, "node %u joins by node %u", index, via->index);
     node_boot(c, n);

@@ -78,6 +78,8 @@ static void send(struct cluster *c, struct sim_node *n, uint32_t to, struct pack
 {
     check_message(c, n, &packet->message);
     arbiter_check_sent(c, n, to, &packet->message);
+    light_check_sent(c, n, to, &packet->message);
+    to |= light_stray_receivers(c, &packet->message);
     for (uint32_t i = 0; i < c->count; i++) {
         if (to & UINT32_C(1) << i)
             cluster_transmit(c, n, i, packet);
@@ -200,6 +202,8 @@ static void perform(struct cluster *c, struct sim_node *n, const struct effect *
     case EFFECT_SNAPSHOT:
         if (n->is_arbiter || (n->seats.arbiters >> e->snapshot.from & 1))
             cluster_fail(c, "arbiter: node %u wants a snapshot for or from one", n->index);
+        if (n->seats.light >> e->snapshot.from & 1)
+            cluster_fail(c, "light: node %u wants the snapshot of a light member", n->index);
         if (n->seats.members[e->snapshot.from] != 0)
             snapshot_fetch(c, n, cluster_node_of(c, n->seats.members[e->snapshot.from]));
         break;
@@ -221,6 +225,7 @@ void node_step(struct cluster *c, struct sim_node *n, struct event *event)
         perform(c, n, &out->list[i]);
     effects_clear(out);
     check_step(c, n);
+    light_check_step(c, n);
     if (n->is_leaving)
         cluster_schedule(c, cluster_between(c, 0, 50 * NS_PER_MS), SIM_STOP, n);
     if (event->kind != EVENT_FLUSH && !n->flush_pending) {
@@ -388,6 +393,7 @@ static void configure(struct cluster *c, struct sim_node *n)
     struct configuration seats = membership_configuration(&n->machine.membership);
     if (memcmp(&seats, &n->seats, sizeof seats) == 0)
         return;
+    light_check_members(c, &seats);
     n->seats = seats;
     struct event e = {.kind = EVENT_CONFIGURE, .configure = &seats};
     node_step(c, n, &e);
@@ -626,6 +632,7 @@ void node_install(struct cluster *c, struct sim_node *n, struct machine_image *i
     cluster_trace(c, "node %u installs slot %" PRIu64 "%s", n->index, n->checkpoint.state.applied,
                   is_torn ? ", and crashes" : "");
     c->counts.snapshots++;
+    c->counts.light.snapshots += n->is_light;
     c->counts.snapshots_torn += is_torn;
     if (!is_torn) {
         start_anew(c, n);

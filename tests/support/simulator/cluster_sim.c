@@ -219,7 +219,7 @@ static bool takes_news_of(const struct cluster *c, const struct sim_node *n,
 /* No member of @n's: one that has left is told so, and stops. */
 static void refuse(struct cluster *c, struct sim_node *n, struct sim_node *from)
 {
-    if (!n->is_arbiter && takes_news_of(c, n, from))
+    if (!n->is_arbiter && !from->is_light && takes_news_of(c, n, from))
         snapshot_fetch(c, n, from->index);
     bool is_heard = from->up && !c->cut[n->index][from->index];
     if (!is_heard || !membership_has_retired(&n->machine.membership, from->id))
@@ -663,6 +663,7 @@ void cluster_crash(struct cluster *c, uint32_t node)
     if (!c->nodes[node].up)
         return;
     cluster_trace(c, "node %u crashes", node);
+    c->counts.light.crashes += c->nodes[node].is_light;
     node_crash(c, &c->nodes[node]);
 }
 

@@ -77,6 +77,9 @@ struct cluster_counts {
     uint64_t reads_distant; /* local reads of a member that the leader has measured as distant */
     uint64_t arbiter_votes;
     uint64_t outdated; /* times that an arbiter's base was raised above a data voter's mark */
+    struct light_counts {
+        uint64_t commands, reads_local, delegated, snapshots, crashes, rejoins;
+    } light; /* on light members */
 };
 struct cluster_counts cluster_counts(const struct cluster *c);
 
@@ -118,6 +121,12 @@ bool cluster_is_gone(const struct cluster *c, uint32_t node); /* for ever */
 uint32_t cluster_add(struct cluster *c, uint32_t replaces);
 uint32_t cluster_add_arbiter(struct cluster *c, uint32_t replaces);
 bool cluster_is_arbiter(const struct cluster *c, uint32_t node);
+uint32_t cluster_add_light(struct cluster *c);
+uint32_t cluster_light_nodes(const struct cluster *c); /* a mask, including former members */
+/* A running light member loses its disk, and rejoins as a new node. */
+void cluster_rejoin_light(struct cluster *c, uint32_t former);
+/* @via requests a vote for @node, in place of node @replaces unless that is MEMBERS_MAX. */
+void cluster_promote(struct cluster *c, uint32_t via, uint32_t node, uint32_t replaces);
 /* The disk of @node lacks slots that an arbiter has dropped, or may be about to drop. */
 bool cluster_is_outdated(const struct cluster *c, uint32_t node);
 uint64_t cluster_log_records(const struct cluster *c, uint32_t node); /* ever written */

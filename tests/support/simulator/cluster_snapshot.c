@@ -28,14 +28,14 @@ static bool is_reachable(const struct cluster *c, const struct sim_node *a,
     return a->up && b->up && !c->cut[a->index][b->index] && !c->cut[b->index][a->index];
 }
 
-/* A member whose store @n can use: preferably @asked. A state from before @n became a member is
+/* A full member whose store @n can use: preferably @asked. A state from before @n became a member is
  * unusable. */
 static struct sim_node *find_donor(struct cluster *c, const struct sim_node *n, uint32_t asked)
 {
     for (uint32_t i = 0; i < c->count; i++) {
         struct sim_node *donor = &c->nodes[(asked + i) % c->count];
         if (donor != n && is_reachable(c, donor, n) && donor->paused_until_ns <= c->now_ns &&
-            is_usable(n, &donor->machine))
+            !donor->is_light && is_usable(n, &donor->machine))
             return donor;
     }
     return NULL;

@@ -307,6 +307,7 @@ void witnessed_delegated_decision(struct cluster *c, const struct sim_node *n,
     if (is_decided(c, p->slot))
         return;
     c->counts.delegated++;
+    c->counts.light.delegated += n->is_light;
     uint32_t disks = disks_with(c, p->slot, p->ballot, p->command);
     if (!configuration_is_majority(disks, check_governing(c, p->slot)))
         cluster_fail(c, "delegation: node %u decides slot %" PRIu64 ", which is on disks %#x",

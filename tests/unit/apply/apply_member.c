@@ -1,6 +1,7 @@
 #include <criterion/criterion.h>
 
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/level.h"
@@ -396,5 +397,32 @@ Test(apply_member, whoever_is_silent_may_be_oneself)
     cr_expect_eq(op_expire(&f, 1, 1, 0).error, 0);
     struct store_session sessions[SESSIONS_MAX];
     cr_expect_eq(list(sessions), 0);
+    cr_expect(store_fixture_is_sound(&f));
+}
+
+Test(apply_member, a_light_member_is_invited_only_from_its_feature_level_on)
+{
+    uint8_t secret[SECRET_SIZE];
+    memset(secret, 1, sizeof secret);
+    struct fs_command invite = {.op = FS_INVITE,
+                                .name = "web",
+                                .name_size = 3,
+                                .data = secret,
+                                .data_size = sizeof secret,
+                                .good_for_ns = DAY,
+                                .flags = FS_INVITE_LIGHT};
+    setenv("PAXFS_UNFINISHED", "1", 1);
+    if (members().level < LEVEL_THIRTEENTH)
+        store_fixture_raise(&f, LEVEL_THIRTEENTH);
+    cr_expect_eq(store_fixture_apply(&f, &invite).error, EINVAL);
+    expect_verdict(op_join(&f, 9, 1, "web", "10.0.0.9:1"), MEMBERSHIP_NOT_INVITED);
+
+    store_fixture_raise(&f, LEVEL_BEGUN);
+    invite.flags = FS_INVITE_LIGHT | FS_INVITE_VOTER;
+    expect_verdict(store_fixture_apply(&f, &invite), MEMBERSHIP_LIGHT);
+    invite.flags = FS_INVITE_LIGHT;
+    expect_verdict(store_fixture_apply(&f, &invite), MEMBERSHIP_DONE);
+    expect_verdict(op_join(&f, 9, 1, "web", "10.0.0.9:1"), MEMBERSHIP_DONE);
+    cr_expect(member(9).is_light);
     cr_expect(store_fixture_is_sound(&f));
 }

@@ -388,7 +388,8 @@ Test(fs_command, of_members_names_whom_and_what_it_can_hold)
         {"no name", -EBADMSG, {INVITE, .name_size = 0, .data_size = SECRET_SIZE}},
         {"a short secret", -EBADMSG, {INVITE, .name_size = 1, .data_size = SECRET_SIZE - 1}},
         {"no secret", -EBADMSG, {INVITE, .name_size = 1, .data_size = 0}},
-        {"another flag", -EBADMSG, {INVITE, .name_size = 1, .data_size = 16, .flags = 4}},
+        {"a light member", 0, {INVITE, .name_size = 1, .data_size = 16, .flags = 4}},
+        {"another flag", -EBADMSG, {INVITE, .name_size = 1, .data_size = 16, .flags = 8}},
 #define BACK .op = FS_RETURN, .name = long_text, .address = long_text
 #define JOIN .op = FS_JOIN, .name = long_text, .address = long_text, .data = secret
         {"the longest address",

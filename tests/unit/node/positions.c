@@ -8,10 +8,10 @@
 /* n2 is outdated, and the last report of n1 is older than the arbiter's. */
 static struct positions table = {.cluster_id = 7,
                                  .lowest_mark = 10,
-                                 .at = {{"n1", false, true, {1, 5, 80, 60 * NS_PER_S, 40}},
-                                        {"n2", false, true, {2, 5, 10, NS_PER_S, 50}},
-                                        [3] = {"pi", true, true, {3, 5, 90, 0, 50}},
-                                        {"far", false, false, {.node_id = 4}}}};
+                                 .at = {{"n1", .is_voter = true, .last = {1, 5, 80, 60 * NS_PER_S, 40}},
+                                        {"n2", .is_voter = true, .last = {2, 5, 10, NS_PER_S, 50}},
+                                        [3] = {"pi", .is_arbiter = true, .is_voter = true, .last = {3, 5, 90, 0, 50}},
+                                        {"far", .last = {.node_id = 4}}}};
 
 static bool reports(struct survivor s, const char *wanted)
 {
@@ -25,6 +25,7 @@ Test(positions, the_file_is_valid_only_for_its_cluster)
     struct positions read;
     store_fixture_init_cluster(&f, 1);
     for (uint32_t i = 5; i < MEMBERS_MAX; i++) {
+        table.at[i].is_light = i % 2;
         memset(table.at[i].name, 'a', MEMBER_NAME_MAX);
         memset(&table.at[i].last, 0xff, sizeof table.at[i].last);
     }
@@ -34,6 +35,9 @@ Test(positions, the_file_is_valid_only_for_its_cluster)
     cr_expect_eq(positions_arbiter(&read), 3);
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
         cr_expect_str_eq(read.at[i].name, table.at[i].name);
+        cr_expect_eq(read.at[i].is_arbiter, table.at[i].is_arbiter);
+        cr_expect_eq(read.at[i].is_light, table.at[i].is_light);
+        cr_expect_eq(read.at[i].is_voter, table.at[i].is_voter);
         cr_expect_arr_eq(&read.at[i].last, &table.at[i].last, sizeof read.at[i].last);
     }
     positions_read(f.dir, 8, &read);
@@ -76,4 +80,15 @@ Test(positions, without_a_table_the_loss_is_unknown_except_on_a_sole_voter)
     cr_expect(reports((struct survivor){.name = "n1", .kept = 5}, "others: unknown"));
     cr_expect_not(
         reports((struct survivor){.name = "n1", .kept = 5, .is_sole_voter = true}, "lost"));
+}
+
+Test(positions, a_light_member_shows_a_loss_but_is_never_recommended)
+{
+    struct survivor s = {.name = "n2", .kept = 12};
+    table.at[4] = (struct member_position){"web", .is_light = true, .last = {4, 5, 95, 0, 0}};
+    table.at[3] = (struct member_position){0};
+    cr_expect_eq(positions_newest(&table, 1 << 4), MEMBERS_MAX);
+    cr_expect(reports(s, "certainly slots 13 to 95"));
+    cr_expect(reports(s, "web (light, no file data): slot 95, 83 ahead of this host"));
+    cr_expect(reports(s, "n1 has the newest known data"));
 }

@@ -372,3 +372,46 @@ Test(render, no_line_is_wider_than_a_terminal_and_no_word_is_cut)
     free(text);
     answer_close(&a);
 }
+
+static void pack_learner_status(struct buffer *b, bool is_light)
+{
+    pack_map(b, is_light ? 3 : 2);
+    size_t map = pack_begin(b, "node");
+    pack_key_bool(b, "light", is_light);
+    pack_end_map(b, map);
+    pack_text(b, "members");
+    pack_array(b, 1);
+    pack_map(b, 3);
+    pack_key_text(b, "name", "web7");
+    pack_key_text(b, "role", "learner");
+    pack_key_bool(b, "light", is_light);
+    if (!is_light)
+        return;
+    map = pack_begin(b, "cache");
+    pack_key_u64(b, "used", 512 * MIB);
+    pack_key_u64(b, "size", 100 * GIB);
+    pack_key_u64(b, "hits", 4);
+    pack_key_u64(b, "misses", 3);
+    pack_key_u64(b, "errors", 2);
+    pack_key_u64(b, "waiting", 1);
+    pack_end_map(b, map);
+}
+
+Test(render, status_shows_the_role_and_cache_of_a_light_member)
+{
+    static const char *const only_light[] = {
+        "web7  light ", "light digest", "cache", "512 MiB of 100 GiB used",
+        "hits: 4, misses: 3, errors: 2, waiting calls: 1"};
+    for (int is_light = 0; is_light < 2; is_light++) {
+        struct answer a = {0};
+        char *text;
+        pack_learner_status(&a.packed, is_light);
+        render_both(answer_open(&a), &text);
+        for (size_t i = 0; i < ARRAY_COUNT(only_light); i++)
+            cr_expect_eq(strstr(text, only_light[i]) != NULL, is_light, "%s:\n%s", only_light[i],
+                         text);
+        cr_expect_eq(strstr(text, "web7  learner") == NULL, is_light, "%s", text);
+        free(text);
+        answer_close(&a);
+    }
+}

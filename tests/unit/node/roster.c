@@ -54,6 +54,16 @@ Test(roster, an_arbiter_has_no_files_and_applies_no_slots)
     cr_expect_eq(roster_arbiters(&h), 0x4);
 }
 
+Test(roster, a_light_member_applies_slots_but_is_no_copy)
+{
+    h.membership.members[2].is_light = true;
+    h.peers[2].status.applied = 1;
+    cr_expect_eq(roster_data(&h), 0x3);
+    cr_expect_eq(roster_applying(&h), 0x7);
+    cr_expect_eq(roster_arbiters(&h), 0);
+    cr_expect_not(roster_has_copy(&h, 2));
+}
+
 Test(roster, a_reported_slot_makes_only_a_member_with_files_a_copy)
 {
     h.membership.members[2].is_arbiter = true;

@@ -155,6 +155,19 @@ Test(codec, a_status_has_its_light_fields_only_from_their_feature_level_on)
     }
 }
 
+Test(codec, joined_names_a_light_member_only_from_its_feature_level_on)
+{
+    for (uint32_t i = 0; i < 4; i++) {
+        const bool has_field = i < 2;
+        struct peer_message m = {.kind = PEER_JOINED, .joined = {.is_light = i % 2}};
+        struct frame *f = wire_frame_at(&m, has_field ? LEVEL_BEGUN : LEVEL_BEGUN - 1);
+        cr_assert_eq(codec_decode(decoder, f, &decoded), 0);
+        cr_expect_eq(decoded.joined.is_light, has_field && m.joined.is_light, "case %u", i);
+        cr_expect_not(decoded.joined.is_arbiter);
+        frame_unref(f);
+    }
+}
+
 /* ---- the bytes ---- */
 
 static void leave_lists_empty(struct wire_samples *s)
