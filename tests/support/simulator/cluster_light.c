@@ -54,8 +54,9 @@ static bool may_light_member_send(const struct sim_node *n, const struct message
 {
     if (m->kind != MESSAGE_SUBMIT)
         return m->kind == MESSAGE_P2B || m->kind == MESSAGE_HEARTBEAT_ACK ||
-               m->kind == MESSAGE_HELD || m->kind == MESSAGE_PREVOTE || m->kind == MESSAGE_READ || m->kind == MESSAGE_FETCH ||
-               m->kind == MESSAGE_LEASE_ASK || m->kind == MESSAGE_LEASE_ACK;
+               m->kind == MESSAGE_HELD || m->kind == MESSAGE_PREVOTE || m->kind == MESSAGE_READ ||
+               m->kind == MESSAGE_FETCH || m->kind == MESSAGE_LEASE_ASK ||
+               m->kind == MESSAGE_LEASE_ACK;
     for (uint32_t i = 0; i < m->submit.count; i++)
         if (m->submit.commands[i]->node != n->id)
             return false;

@@ -28,8 +28,8 @@ static bool is_reachable(const struct cluster *c, const struct sim_node *a,
     return a->up && b->up && !c->cut[a->index][b->index] && !c->cut[b->index][a->index];
 }
 
-/* A full member whose store @n can use: preferably @asked. A state from before @n became a member is
- * unusable. */
+/* A full member whose store @n can use: preferably @asked. A state from before @n became a member
+ * is unusable. */
 static struct sim_node *find_donor(struct cluster *c, const struct sim_node *n, uint32_t asked)
 {
     for (uint32_t i = 0; i < c->count; i++) {

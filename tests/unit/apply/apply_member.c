@@ -411,18 +411,28 @@ Test(apply_member, a_light_member_is_invited_only_from_its_feature_level_on)
                                 .data_size = sizeof secret,
                                 .good_for_ns = DAY,
                                 .flags = FS_INVITE_LIGHT};
+    const struct fs_command join = {.op = FS_JOIN,
+                                    .node = 9,
+                                    .level = LEVEL_BEGUN,
+                                    .name = "web",
+                                    .name_size = 3,
+                                    .address = "10.0.0.9:1",
+                                    .address_size = 10,
+                                    .data = secret,
+                                    .data_size = sizeof secret};
     setenv("PAXFS_UNFINISHED", "1", 1);
-    if (members().level < LEVEL_THIRTEENTH)
-        store_fixture_raise(&f, LEVEL_THIRTEENTH);
+    store_fixture_deinit(&f);
+    store_fixture_init_cluster(&f, 1); /* a rise needs a session of every member */
+    store_fixture_raise(&f, LEVEL_THIRTEENTH);
     cr_expect_eq(store_fixture_apply(&f, &invite).error, EINVAL);
-    expect_verdict(op_join(&f, 9, 1, "web", "10.0.0.9:1"), MEMBERSHIP_NOT_INVITED);
+    expect_verdict(store_fixture_apply(&f, &join), MEMBERSHIP_NOT_INVITED);
 
     store_fixture_raise(&f, LEVEL_BEGUN);
     invite.flags = FS_INVITE_LIGHT | FS_INVITE_VOTER;
     expect_verdict(store_fixture_apply(&f, &invite), MEMBERSHIP_LIGHT);
     invite.flags = FS_INVITE_LIGHT;
     expect_verdict(store_fixture_apply(&f, &invite), MEMBERSHIP_DONE);
-    expect_verdict(op_join(&f, 9, 1, "web", "10.0.0.9:1"), MEMBERSHIP_DONE);
+    expect_verdict(store_fixture_apply(&f, &join), MEMBERSHIP_DONE);
     cr_expect(member(9).is_light);
     cr_expect(store_fixture_is_sound(&f));
 }

@@ -6,12 +6,13 @@
 #include "tests/support/store_ops.h"
 
 /* n2 is outdated, and the last report of n1 is older than the arbiter's. */
-static struct positions table = {.cluster_id = 7,
-                                 .lowest_mark = 10,
-                                 .at = {{"n1", .is_voter = true, .last = {1, 5, 80, 60 * NS_PER_S, 40}},
-                                        {"n2", .is_voter = true, .last = {2, 5, 10, NS_PER_S, 50}},
-                                        [3] = {"pi", .is_arbiter = true, .is_voter = true, .last = {3, 5, 90, 0, 50}},
-                                        {"far", .last = {.node_id = 4}}}};
+static struct positions table = {
+    .cluster_id = 7,
+    .lowest_mark = 10,
+    .at = {{"n1", .is_voter = true, .last = {1, 5, 80, 60 * NS_PER_S, 40}},
+           {"n2", .is_voter = true, .last = {2, 5, 10, NS_PER_S, 50}},
+           [3] = {"pi", .is_arbiter = true, .is_voter = true, .last = {3, 5, 90, 0, 50}},
+           {"far", .last = {.node_id = 4}}}};
 
 static bool reports(struct survivor s, const char *wanted)
 {

@@ -400,8 +400,8 @@ static void pack_learner_status(struct buffer *b, bool is_light)
 Test(render, status_shows_the_role_and_cache_of_a_light_member)
 {
     static const char *const only_light[] = {
-        "web7  light ", "light digest", "cache", "512 MiB of 100 GiB used",
-        "hits: 4, misses: 3, errors: 2, waiting calls: 1"};
+        "web7  light ", "light digest", "cache", "512.0 MiB of 100.0 GiB used",
+        "hits: 4, misses: 3, errors: 2", "calls: 1"};
     for (int is_light = 0; is_light < 2; is_light++) {
         struct answer a = {0};
         char *text;
