@@ -81,12 +81,17 @@ def changes_raise_notifications_in_both_directions(c):
             watch.expect((MOVED_FROM, name))
 
 
-def check_takeover(c, victim, other):
+@test(up=False)
+def a_lock_passes_between_light_members_and_its_old_owner_is_fenced(c):
+    light.up(c)
+    light.join(c, LIGHT + 1)
+    c.start(LIGHT + 1)
+    outages.prepare(c)
     with Services() as services:
-        s = Scene(c, services, victim, (other, 1))
+        s = Scene(c, services, LIGHT, (LIGHT + 1, 1))
         old = s.owner()
         waiting, later = Changes(s, old.process, "a waiting call"), Changes(s, old.process, "a later call")
-        with outages.cut(c, victim):
+        with outages.cut(c, LIGHT):
             waiting.begin()
             s.take_over(old)
         waiting.finish().check_refused()
@@ -95,12 +100,3 @@ def check_takeover(c, victim, other):
         old.service.end()
         s.await_states(None, old)
         s.check_unfenced(old.service.process(), "the restarted service")
-
-
-@test(up=False)
-def a_lock_passes_between_light_members_and_its_old_owner_is_fenced(c):
-    light.up(c)
-    light.join(c, LIGHT + 1)
-    c.start(LIGHT + 1)
-    outages.prepare(c)
-    check_takeover(c, LIGHT, LIGHT + 1)
