@@ -7,6 +7,7 @@
 enum { LACKING_MAX = WINDOW };
 
 #define SYNC_NS_MAX (3 * NS_PER_S) /* nobody waits for longer on account of slow disks */
+#define DONOR_SILENT_NS (3 * NS_PER_S)
 
 void paxos_saw_round(struct paxos *p, struct ballot ballot)
 {
@@ -35,6 +36,24 @@ struct in_play paxos_in_play(const struct paxos *p)
     return (struct in_play){&p->configuration, first, last > first ? last : first};
 }
 
+static uint32_t other_data_voters(const struct paxos *p)
+{
+    return p->configuration.voters & ~p->configuration.arbiters & p->box.others;
+}
+
+/* Beside an arbiter, the only donor can be lost. A node that has voted for the slots that it lacks
+ * can then decide them again, and no other node could lead. */
+static bool must_await_snapshot(const struct paxos *p)
+{
+    const struct replica *r = &p->replica;
+    if (!replica_needs_snapshot(r))
+        return false;
+    for (uint32_t donors = other_data_voters(p); donors != 0; donors &= donors - 1)
+        if (p->now_ns < p->heard_ns[__builtin_ctz(donors)] + DONOR_SILENT_NS)
+            return true;
+    return r->is_blank || !p->configuration.arbiters || !pvalue_table_get(&p->held, r->decided + 1);
+}
+
 /* A voter that can do the work. */
 static bool may_run(const struct paxos *p)
 {
@@ -42,7 +61,7 @@ static bool may_run(const struct paxos *p)
         return false;
     const struct configuration *c = &p->configuration;
     uint32_t voters = configuration_voters(c, p->replica.decided + 1) | c->voters;
-    return (voters & UINT32_C(1) << p->self) && !replica_needs_snapshot(&p->replica) &&
+    return (voters & UINT32_C(1) << p->self) && !must_await_snapshot(p) &&
            !replica_is_stuck(&p->replica);
 }
 
@@ -228,7 +247,10 @@ static void become_leader(struct paxos *p)
 {
     struct scout *s = &p->scout;
     replica_on_others_decided(&p->replica, s->collected_by, s->collected);
-    if (lacks_much(p->replica.decided, s->collected)) { /* its prevotes came from others */
+    if (s->collected <= p->replica.decided && replica_needs_snapshot(&p->replica))
+        fetcher_reset(&p->replica.fetcher); /* the adopted votes cover every decided slot */
+    if (lacks_much(p->replica.decided, s->collected) || /* its prevotes came from others */
+        replica_needs_snapshot(&p->replica)) {
         stand_back(p);
         detector_lost(&p->detector, p->now_ns);
         return;
@@ -430,11 +452,6 @@ static void ping(struct paxos *p, uint32_t to)
         .kind = MESSAGE_PREVOTE,
         .prevote = {.ballot = next_ballot(p, p->self), .decided = p->replica.decided}};
     outbox_send(&p->box, to, &m);
-}
-
-static uint32_t other_data_voters(const struct paxos *p)
-{
-    return p->configuration.voters & ~p->configuration.arbiters & p->box.others;
 }
 
 uint64_t election_trip_ns(const struct paxos *p)

@@ -215,3 +215,44 @@ Test(arbiter, it_is_never_the_only_voter_and_has_at_most_two_data_voters)
     cr_expect(membership_admits_voter(&m, false, 0));
     end(s.c);
 }
+
+/* Returns false if the restart has not left the follower behind the leader's log. */
+static bool lose_donor(uint64_t seed)
+{
+    struct cluster_options options = cluster_calm(2, seed);
+    options.client_ns = 20 * NS_PER_MS;
+    options.log_slots_max = 1;
+    options.sync_ns_max = 30 * NS_PER_MS;
+    options.snapshot_ns = 10 * NS_PER_S;
+    struct cluster *c = cluster_new(&options);
+    cluster_add_arbiter(c, MEMBERS_MAX);
+    cluster_run(c, 3 * NS_PER_S);
+    cluster_crash(c, W);
+    cluster_run(c, NS_PER_S);
+    uint32_t donor = cluster_leader(c) & 1, receiver = 1 - donor;
+    cluster_crash(c, receiver);
+    cluster_run(c, 100 * NS_PER_MS);
+    restart(c, donor);
+    cluster_restart(c, receiver);
+    cluster_run(c, 6 * NS_PER_S);
+    bool is_behind = cluster_view(c, receiver).needs_snapshot && !cluster_is_outdated(c, receiver);
+    cluster_stop_clients(c);
+    cluster_restart(c, W);
+    if (is_behind) {
+        uint64_t decided = cluster_decided(c);
+        cluster_lose(c, donor);
+        RUN_UNTIL(c, 30 * NS_PER_S, cluster_view(c, receiver).is_serving);
+        cr_expect_geq(cluster_view(c, receiver).decided, decided);
+    }
+    cr_expect_null(cluster_failure(c));
+    cluster_free(c);
+    return is_behind;
+}
+
+Test(arbiter, a_voter_that_loses_its_donor_continues_from_its_own_votes)
+{
+    uint32_t count = 0;
+    for (uint64_t seed = 1; seed <= 60; seed++)
+        count += lose_donor(seed);
+    cr_expect_geq(count, 3);
+}
