@@ -41,8 +41,8 @@ static uint32_t other_data_voters(const struct paxos *p)
     return p->configuration.voters & ~p->configuration.arbiters & p->box.others;
 }
 
-/* Beside an arbiter, the only donor can be lost. A node that has voted for the slots that it lacks
- * can then decide them again, and no other node could lead. */
+/* Beside an arbiter, the only donor can be lost. No other node could then lead, and phase 1 may
+ * still find the votes for the missing slots. */
 static bool must_await_snapshot(const struct paxos *p)
 {
     const struct replica *r = &p->replica;
@@ -51,7 +51,7 @@ static bool must_await_snapshot(const struct paxos *p)
     for (uint32_t donors = other_data_voters(p); donors != 0; donors &= donors - 1)
         if (p->now_ns < p->heard_ns[__builtin_ctz(donors)] + DONOR_SILENT_NS)
             return true;
-    return r->is_blank || !p->configuration.arbiters || !pvalue_table_get(&p->held, r->decided + 1);
+    return r->is_blank || !p->configuration.arbiters;
 }
 
 /* A voter that can do the work. */
@@ -563,6 +563,8 @@ static void on_prevote_ack(struct paxos *p, uint32_t from, const struct message 
     distance_on_pong(&p->distances.at[from], p->now_ns);
     paxos_saw_round(p, m->prevote_ack.promised);
     replica_on_others_decided(&p->replica, from, m->prevote_ack.decided);
+    if (replica_needs_snapshot(&p->replica) && m->prevote_ack.decided > p->replica.decided)
+        return; /* phase 1 would not report those slots */
     struct in_play play = paxos_in_play(p);
     if (scout_on_prevote_ack(&p->scout, from, m, &play) == SCOUT_WON)
         run_for(p, p->scout.ballot);

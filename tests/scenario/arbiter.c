@@ -256,3 +256,52 @@ Test(arbiter, a_voter_that_loses_its_donor_continues_from_its_own_votes)
         count += lose_donor(seed);
     cr_expect_geq(count, 3);
 }
+
+/* The follower misses slots, and returns while the arbiter is down. Then the leader is lost, and
+ * the arbiter returns. Returns true if the follower was waiting for a snapshot. *@value is the
+ * counter. */
+static bool lose_donor_of_missed_slots(struct site *s, uint64_t seed, uint32_t missed,
+                                       uint64_t *value)
+{
+    struct cluster_options options = cluster_calm(2, seed);
+    options.log_slots_max = 1;
+    options.arbiter_slots_max = 40;
+    options.snapshot_ns = 100 * NS_PER_S;
+    struct cluster *c = cluster_with_sessions(&options, 1);
+    cluster_add_arbiter(c, MEMBERS_MAX);
+    RUN_UNTIL(c, 60 * NS_PER_S, cluster_is_settled(c));
+    cluster_run(c, 2 * NS_PER_S);
+    *s = (struct site){c, cluster_leader(c), 1 - cluster_leader(c)};
+    cluster_crash(c, s->follower);
+    *value = count_up(c, s->leader, missed, 11000);
+    cluster_crash(c, W);
+    cluster_restart(c, s->follower);
+    cluster_run(c, 10 * NS_PER_S);
+    cluster_lose(c, s->leader);
+    cluster_restart(c, W);
+    return cluster_view(c, s->follower).needs_snapshot;
+}
+
+Test(arbiter, a_voter_that_loses_its_donor_takes_a_ballot_only_if_it_can_lead)
+{
+    uint32_t current = 0, outdated = 0;
+    for (uint32_t seed = 1; seed <= 40; seed++) {
+        struct site s;
+        uint64_t value;
+        if (lose_donor_of_missed_slots(&s, seed, seed % 4 ? 8 : 150, &value)) {
+            struct paxos_view before = cluster_view(s.c, s.follower);
+            struct paxos_view arbiter = cluster_view(s.c, W);
+            cluster_run(s.c, 20 * NS_PER_S);
+            if (arbiter.collect_through > before.decided) {
+                cr_expect_eq(cluster_view(s.c, s.follower).promised.round, before.promised.round);
+                outdated++;
+            } else {
+                cr_expect_eq(count_up(s.c, s.follower, 1, 5000), value + 1);
+                current += arbiter.decided <= before.decided; /* the slots exist only as votes */
+            }
+        }
+        cr_expect_null(cluster_failure(s.c));
+        cluster_free(s.c);
+    }
+    cr_expect(current > 0 && outdated > 0, "%u current and %u outdated voters", current, outdated);
+}
