@@ -63,6 +63,13 @@ int members_open(struct host *h, char *error, size_t error_size)
     else
         keep(h, &h->membership);
     h->self = membership_seat(&h->membership, h->config.node_id);
+    if (h->self < MEMBERS_MAX && h->membership.members[h->self].is_light != h->config.is_light) {
+        snprintf(error, error_size,
+                 "the cluster has this host as a %s member, but its file 'config' differs; restore "
+                 "that file, because a member cannot change its kind",
+                 h->config.is_light ? "full" : "light");
+        return -EINVAL;
+    }
     if (h->self < MEMBERS_MAX)
         return 0;
     snprintf(error, error_size,

@@ -269,7 +269,7 @@ def a_store_stays_light_through_compaction_restart_and_crashes(c):
 def other_kind(c, k):
     """During the block, the config of the stopped node @k has the wrong kind."""
     texts = ["\nmember=", "\nlight=1\nmember="]
-    own, other = reversed(texts) if k == LIGHT else texts
+    own, other = reversed(texts) if b"light=1" in trees.read(c.state(k, "config")) else texts
     edit_config(c, k, own, other)
     yield
     edit_config(c, k, other, own)
@@ -304,11 +304,9 @@ def a_voter_in_quarantine_does_not_start_with_a_light_store(c):
     c.check_equal()
     c.stop(voter)
     corrupt_checkpoint(c, voter)
-    config = trees.read(c.state(voter, "config"))
-    trees.write(c.state(voter, "config"), config.replace(b"\nmember=", b"\nlight=1\nmember=", 1), 0o600)
-    done = c.start(voter, expect=1)
-    check("edited by hand" in done.output, "the error names no cause: %s" % done)
-    trees.write(c.state(voter, "config"), config, 0o600)
+    with other_kind(c, voter):
+        done = c.start(voter, expect=1)
+    check("the cluster has this host as a full member" in done.output, "the error names no cause: %s" % done)
     c.start(voter, env=dict(c.environment(), PAXFS_TEST_LIGHT="1M"))
     await_log(c, voter, "event=quarantine_ended")
     check(data[1000:1032] in trees.read(environment(c, voter)), "the voter's new store has no file data")
