@@ -237,6 +237,12 @@ static int open_store(struct node *n, char *error, size_t error_size)
         append_remedy(n, error, error_size);
         return -EIO; /* rejoining under a new node ID would not recover the files */
     }
+    if (rc == -ENOENT)
+        snprintf(error + strlen(error), error_size - strlen(error),
+                 "; put its missing files back. If they are lost and other hosts have the data, "
+                 "move the state directory aside, and "
+                 "run on a member: paxfs member remove %s, then paxfs member add %s%s",
+                 h->config.name, h->config.name, config_advise_role(&h->config));
     if (rc < 0)
         return rc;
     if (h->store && store_has_large_pages(h->store))

@@ -508,8 +508,12 @@ void health_judge(const struct sources *s, struct health *health)
     if (h->room.is_short) {
         struct reason *r =
             health_add_reason(health, IMPACT_HOST, "disk_short",
-                              "free space on that disk; the host then resumes automatically%s",
-                              h->mount.frontend ? ". Calls on its mount block until then" : "");
+                              "free space on that disk; the host then resumes automatically%s%s",
+                              h->mount.frontend ? ". Calls on its mount block until then" : "",
+                              h->config.is_light
+                                  ? ". If its metadata fills the disk, enlarge the disk, or delete "
+                                    "files on another host, then remove this member and add it again"
+                                  : "");
         snprintf(r->text, sizeof r->text,
                  "the disk of %.100s has %llu MiB free, below the minimum of %llu MiB, so this "
                  "host is suspended",
@@ -538,8 +542,8 @@ void health_judge(const struct sources *s, struct health *health)
                      : "this host was elected, but no majority confirms it as the leader");
     }
     working_add_reasons(s, health);
-    outage_add_reason(h, health);
     check_data_sources(h, health);
+    outage_add_reason(h, health);
     judge_bars(h, health);
     judge_quotas(h, health);
     remedy_suggest_stale_access(h, health);

@@ -11,12 +11,21 @@ int config_mark_copy(const char *dir)
 
 const char *config_advise_copy(const char *dir, const char *name, char out[CONFIG_ADVICE_SIZE])
 {
+    char steps[CONFIG_ADVICE_SIZE / 4];
+    if (config_is_light(dir))
+        (void)snprintf(steps, sizeof steps,
+                       "remove %s, then paxfs member add %s --light (for a clone: paxfs member add "
+                       "NEW --light)",
+                       name, name);
+    else
+        (void)snprintf(steps, sizeof steps, "replace %s NEW (for a clone: paxfs member add NEW)",
+                       name);
     (void)snprintf(out, CONFIG_ADVICE_SIZE,
                    "%.200s is an outdated copy or a clone: the cluster has seen a later state of "
                    "%s. If the current one is on an unmounted disk, mount it and run paxfs start. "
                    "Otherwise move this one aside, and get a join token on a member: paxfs member "
-                   "replace %s NEW (for a clone: paxfs member add NEW)",
-                   dir, name, name);
+                   "%s",
+                   dir, name, steps);
     return out;
 }
 
@@ -31,7 +40,7 @@ const char *config_advise_clone(const char *dir, const char *name, char out[CONF
 {
     (void)snprintf(out, CONFIG_ADVICE_SIZE,
                    "If this host is a clone of %s, do not change the address: move %.200s aside, "
-                   "run paxfs member add NEW on a member, and join with its token",
-                   name, dir);
+                   "run paxfs member add NEW%s on a member, and join with its token",
+                   name, dir, config_is_light(dir) ? " --light" : "");
     return out;
 }

@@ -147,7 +147,8 @@ static const char *advise(const struct host *h, const struct outage *o, char out
 static bool advises_waiting(const struct reason *r)
 {
     return strcmp(r->code, "no_leader") == 0 || strcmp(r->code, "needs_snapshot") == 0 ||
-           strcmp(r->code, "catching_up") == 0 || strcmp(r->code, "one_copy") == 0;
+           strcmp(r->code, "catching_up") == 0 || strcmp(r->code, "one_copy") == 0 ||
+           strcmp(r->code, "no_full_member") == 0;
 }
 
 void outage_add_reason(const struct host *h, struct health *health)
@@ -157,8 +158,9 @@ void outage_add_reason(const struct host *h, struct health *health)
     outage_assess(h, &o);
     if (!o.awaited)
         return;
+    bool may_be_recovered = remedy_suspects_recovery(h, ~o.reachable);
     for (struct reason *r = health->reasons; r < health->reasons + health->reason_count; r++)
-        if (advises_waiting(r))
+        if (advises_waiting(r) || (may_be_recovered && strcmp(r->code, "no_majority") == 0))
             (void)snprintf(r->what_to_do, sizeof r->what_to_do,
                            "follow the advice under newest_data");
     describe(

@@ -26,6 +26,9 @@ const char *remedy_unreachable(const struct host *h, uint32_t index)
     if (!roster_connected(h, index, &peer) && peer.relayed_by)
         return "that host is running, and this one reaches it through a third; check the network "
                "and the firewalls between the two";
+    if (remedy_suspects_recovery(h, roster_everyone(h)))
+        return "if another member now runs a recovered cluster, leave that host stopped. Otherwise "
+               "run paxfs start on that host, or check the network connection to it";
     return "run paxfs start on that host, or check the network connection to it";
 }
 

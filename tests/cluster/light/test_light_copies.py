@@ -63,6 +63,11 @@ def the_last_full_member_keeps_its_damaged_store_and_is_recovered(c):
     check(errno_of(trees.read, c.mnt(1, "corrupt")) == errno.EIO, "the corrupt file is readable")
     check([m["name"] for m in c.status(1)["members"]] == ["n1"], "the new cluster has other members")
 
+    def advice():
+        return {r["what_to_do"] for r in c.status(LIGHTS[1])["reasons"] if r["code"] != "newest_data"}
+    wait_until(lambda: any("recovered" in text for text in advice()), 20, "the old light member notices the recovery")
+    check(not any(text.startswith(("start ", "run paxfs start")) for text in advice()), "wrong advice: %s" % advice())
+
 
 @test(up=False, verify=False)
 def a_lagging_voter_gets_no_slots_from_a_light_member(c):
@@ -73,6 +78,8 @@ def a_lagging_voter_gets_no_slots_from_a_light_member(c):
     destroy(c, 1, 2)
     light.start_daemon(c, 3)
     wait_until(lambda: light.connected(c) == 1 and c.status(3), 10, "n3 is connected to the light member")
+    wait_until(lambda: c.status(3)["members"][LIGHT - 1]["last_slot"] == c.status(LIGHT)["slot_decided"], 20,
+               "n3 knows the position of the light member")
     time.sleep(DECISION_S)
     paxfs(c, 3, "stop")
     output = paxfs(c, 3, "recover").output
@@ -105,3 +112,14 @@ def a_full_member_that_lost_its_member_list_keeps_its_store(c):
     await_log(c, full, "event=quarantine_ended")
     c.start(full)
     check(trees.read(c.mnt(full, "file")) == data, "n5 has wrong data after the transfer")
+
+
+@test(nodes=1, up=False, verify=False)
+def the_advice_for_an_unusable_state_directory_keeps_the_kind(c):
+    up_with_file(c)
+    c.stop(LIGHT)
+    shutil.rmtree(os.path.dirname(environment(c, LIGHT)))
+    for cause in "No such file", "outdated copy":
+        output = " ".join(c.start(LIGHT, expect=1).output.split())
+        check(cause in output and "member remove n4" in output and "member add n4 --light" in output, output)
+        trees.write(c.state(LIGHT, "copied"), b"")
