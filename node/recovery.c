@@ -240,8 +240,8 @@ static int open_store(struct node *n, char *error, size_t error_size)
     if (rc == -ENOENT)
         snprintf(error + strlen(error), error_size - strlen(error),
                  "; put its missing files back. If they are lost and other hosts have the data, "
-                 "move the state directory aside, and "
-                 "run on a member: paxfs member remove %s, then paxfs member add %s%s",
+                 "move the state directory aside, and run on a member: paxfs member remove %s, "
+                 "then paxfs member add %s%s",
                  h->config.name, h->config.name, config_advise_role(&h->config));
     if (rc < 0)
         return rc;

@@ -313,7 +313,7 @@ static int open_edges(struct node *n, char *error, size_t error_size)
             "cannot listen on %s: %s; free the port. If this host's address has changed, run on "
             "this host: paxfs member set-addr %s ADDR:PORT%s%s",
             h->config.listen, strerror(-rc), h->config.name, rc == -EADDRNOTAVAIL ? ". " : "",
-            rc == -EADDRNOTAVAIL ? config_advise_clone(h->state_dir, h->config.name, clone) : "");
+            rc == -EADDRNOTAVAIL ? config_advise_clone(h->state_dir, &h->config, clone) : "");
         return rc;
     }
     transport_set_level(h->transport, h->membership.level);

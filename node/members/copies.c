@@ -87,7 +87,7 @@ void copies_stop(struct host *h, const char *witness)
     h->is_copy = true;
     int rc = config_mark_copy(h->state_dir);
     log_event(LOG_ERROR, "event=copied told_by=%s noted=%d what_to_do=\"%s\"", witness, rc == 0,
-              config_advise_copy(h->state_dir, h->config.name, advice));
+              config_advise_copy(h->state_dir, &h->config, advice));
     h->exit_code = 1;
     host_stop(h, "copied");
 }

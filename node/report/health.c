@@ -310,7 +310,8 @@ static void judge_comeback(const struct comeback *c, struct health *health)
         health, IMPACT_HOST, "comes_back",
         "make sure that a majority of the other hosts is up; this host "
         "then rejoins automatically. If half or more of the voters lost their logs, "
-        "run paxfs stop, then paxfs recover on a host that stores the files (see docs/TROUBLESHOOTING.md)");
+        "run paxfs stop, then paxfs recover on a host that stores the files (see "
+        "docs/TROUBLESHOOTING.md)");
     snprintf(r->text, sizeof r->text,
              "this host lost its log (%.90s) and is waiting to rejoin: %.100s", c->reason,
              c->answer[0] ? c->answer : "no member has replied yet");

@@ -244,7 +244,7 @@ int config_load(const char *dir, struct config *c, char *error, size_t error_siz
     struct config_complaint to = {error, error_size};
     int rc = config_load_any_copy(dir, c, error, error_size);
     if (rc == 0 && is_there(dir, "copied"))
-        return config_complain(&to, -EPERM, "%s", config_advise_copy(dir, c->name, advice));
+        return config_complain(&to, -EPERM, "%s", config_advise_copy(dir, c, advice));
     return rc;
 }
 

@@ -112,10 +112,10 @@ int config_load_any_copy(const char *dir, struct config *c, char *error, size_t 
 /* Durably makes config_load() refuse @dir as a copy. 0 or -errno. */
 int config_mark_copy(const char *dir);
 enum { CONFIG_ADVICE_SIZE = 768 };
-/* Returns what an administrator can do about the copy @dir of member @name. */
-const char *config_advise_copy(const char *dir, const char *name, char out[CONFIG_ADVICE_SIZE]);
-/* Returns how a clone of member @name, with the state directory @dir, becomes a member. */
-const char *config_advise_clone(const char *dir, const char *name, char out[CONFIG_ADVICE_SIZE]);
+/* Returns what an administrator can do about the copy @dir of member @c. */
+const char *config_advise_copy(const char *dir, const struct config *c, char out[CONFIG_ADVICE_SIZE]);
+/* Returns how a clone of member @c, with the state directory @dir, becomes a member. */
+const char *config_advise_clone(const char *dir, const struct config *c, char out[CONFIG_ADVICE_SIZE]);
 /* Whether @dir is the state directory of an arbiter. */
 bool config_is_arbiter(const char *dir);
 /* Whether @dir is the state directory of a light member. */

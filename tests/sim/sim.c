@@ -1420,7 +1420,8 @@ int main(int argc, char **argv)
     if (!run_sweep(&sweep, &totals) || (is_default && !run_sweep(&held, &totals)))
         return 1;
     struct sweep sites = {&profiles[SITE_FIRST], SITE_PROFILES, seed, DEFAULT_SITE_COUNT, 0, trace, half, delegating};
-    struct sweep light = {&profiles[LIGHT_FIRST], LIGHT_PROFILES, seed, DEFAULT_LIGHT_COUNT, 0, trace, half, delegating};
+    struct sweep light = {&profiles[LIGHT_FIRST], LIGHT_PROFILES, seed, DEFAULT_LIGHT_COUNT,
+                          0, trace, half, delegating};
     if (is_default && (!run_sweep(&sites, &totals) || !run_sweep(&light, &totals)))
         return 1;
     double took = seconds_now() - start;

@@ -66,7 +66,7 @@ const char *asking_problem(const char *state_dir, int rc, char out[ASKING_PROBLE
                  "its address %s. Assign that address and run paxfs start, or register the new "
                  "one: paxfs member set-addr %s ADDR:PORT --state %s. %s",
                  state_dir, c.listen, c.name, SHELL_WORD(state_dir),
-                 config_advise_clone(state_dir, c.name, advice));
+                 config_advise_clone(state_dir, &c, advice));
     else if (asking_found_none(rc))
         snprintf(out, ASKING_PROBLEM_SIZE,
                  "no daemon is running on %s; start it: paxfs start --state %s", state_dir,
