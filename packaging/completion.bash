@@ -31,7 +31,7 @@ _paxfs_config() {
     case $word:$COMP_CWORD:${COMP_WORDS[2]}:${COMP_WORDS[3]-} in
     -*) words='--state --json' ;;
     *:2:*) words='list get set' ;;
-    *:3:[gs]et:*) words='http log-level reads distant-reads lock-fence lock-servers notify lock-timeout ahead snapshot-schedule snapshot-access stale-access' ;;
+    *:3:[gs]et:*) words='http log-level reads distant-reads lock-fence lock-servers notify cache-size lock-timeout ahead snapshot-schedule snapshot-access stale-access' ;;
     *:4:set:http | *:4:set:snapshot-schedule) words='default off' ;;
     *:4:set:log-level) words='default error warn info debug' ;;
     *:4:set:reads) words='default leases majority' ;;
@@ -39,6 +39,7 @@ _paxfs_config() {
     *:4:set:lock-fence) words='default service host file' ;;
     *:4:set:lock-servers) words='default none' ;;
     *:4:set:notify | *:4:set:ahead) words='default on off' ;;
+    *:4:set:cache-size) words='default auto' ;;
     *:4:set:lock-timeout) words='default' ;;
     *:4:set:snapshot-access | *:4:set:stale-access) words='default root all' ;;
     esac
