@@ -471,7 +471,7 @@ static void compare_on_heartbeat(struct paxos *p, const struct message *m)
     struct comparison_view v = {.delay_ns = may_replace ? m->heartbeat.delay_ns : 0,
                                 .sync_ns = sync_pace_ns(&p->syncs),
                                 .peers = others & p->box.others,
-                                .receivers = (uint32_t)__builtin_popcount(p->box.others),
+                                .receivers = configuration_count(p->box.others & p->box.sources),
                                 .now_ns = p->now_ns};
     uint32_t to = comparison_on_heartbeat(&p->comparison, &v) & p->box.others;
     uint32_t measured = may_replace && m->heartbeat.asks_trips ? other_data_voters(p) : 0;

@@ -133,6 +133,7 @@ static const struct layout {
     [FS_MOUNTED] = {"mounted", 0, LEVEL_SEVENTH},
     [FS_SET_LOCK_TIMEOUT] = {"set-lock-timeout", HAS_SIZE, LEVEL_SEVENTH},
     [FS_SET_STALE_ACCESS] = {"set-stale-access", HAS_SIZE, LEVEL_TWELFTH},
+    [FS_STRIPPED_WRITE_CODE] = {NULL}, /* reserved: it decodes as FS_WRITE */
 };
 
 enum { VERSION_WITH_SERVICE = FS_COMMAND_VERSION + 1 }; /* `service` follows the op's byte */
@@ -263,7 +264,8 @@ static void put_fields(struct writer *w, const struct fs_command *c, unsigned ha
         write_u64(w, c->nonce);
     if (has & HAS_DATA) {
         write_u32(w, c->data_size);
-        write_bytes(w, c->data, c->data_size);
+        if (!c->is_stripped)
+            write_bytes(w, c->data, c->data_size);
     }
     if (has & HAS_INOS) {
         write_u32(w, c->ino_count);
@@ -287,7 +289,8 @@ size_t fs_command_encode(const struct fs_command *c, void *bytes, size_t room)
     ASSERT(l != NULL);
     struct writer w = writer_of(bytes, room);
     write_u8(&w, c->has_service ? VERSION_WITH_SERVICE : FS_COMMAND_VERSION);
-    write_u8(&w, (uint8_t)(c->op | (c->through ? THROUGH_BIT : 0u)));
+    unsigned code = c->is_stripped ? (unsigned)FS_STRIPPED_WRITE_CODE : c->op;
+    write_u8(&w, (uint8_t)(code | (c->through ? THROUGH_BIT : 0u)));
     if (c->has_service)
         write_u16(&w, c->service);
     write_u32(&w, c->uid);
@@ -360,7 +363,7 @@ static void get_fields(struct cursor *r, struct fs_command *c, unsigned has)
         c->nonce = cursor_u64(r);
     if (has & HAS_DATA) {
         c->data_size = cursor_u32(r);
-        c->data = cursor_bytes(r, c->data_size);
+        c->data = c->is_stripped ? NULL : cursor_bytes(r, c->data_size);
     }
     if (has & HAS_INOS) {
         c->ino_count = cursor_u32(r);
@@ -392,6 +395,7 @@ static bool is_sane(const struct fs_command *c, unsigned has)
            !((has & HAS_ADDRESS) && c->address_size > ADDRESS_MAX) &&
            !((has & DATA_IS_SECRET) && c->data_size != SECRET_SIZE) &&
            !(c->op == FS_WRITE && c->data_size > WRITE_SIZE_MAX) &&
+           !(c->is_stripped && c->data_size == 0) &&
            !(c->op == FS_INVITE && (c->flags & ~(uint32_t)FS_INVITE_FLAGS)) &&
            !(c->op == FS_RETURN && c->node == c->former) &&
            !(c->op == FS_FENCE_END && c->data_size % 2 != 0) &&
@@ -406,6 +410,9 @@ int fs_command_decode(const void *bytes, size_t size, struct fs_command *c)
         return -EBADMSG;
     struct cursor r = cursor_of(bytes, size);
     uint8_t version = cursor_u8(&r), op = cursor_u8(&r);
+    c->is_stripped = (op & ~THROUGH_BIT) == FS_STRIPPED_WRITE_CODE;
+    if (c->is_stripped)
+        op = (op & THROUGH_BIT) | FS_WRITE;
     const struct layout *l = layout_of(op & ~THROUGH_BIT);
     c->has_service = version == VERSION_WITH_SERVICE;
     if ((version != FS_COMMAND_VERSION && !c->has_service) || !l)

@@ -147,6 +147,9 @@ enum fs_op {
     FS_SET_STALE_ACCESS = 75, /* number(enum stale_access). ERANGE. From LEVEL_TWELFTH on */
 };
 
+/* The operation code of an FS_WRITE with `is_stripped`. From LEVEL_BEGUN on. */
+enum { FS_STRIPPED_WRITE_CODE = 78 };
+
 /* The outcome of a change without `has_service` while its host has a fence. The change has no
  * effect, and is to be submitted again with its caller's service. */
 #define FS_NEEDS_SERVICE ENOKEY
@@ -270,6 +273,7 @@ struct fs_command {
     };
     const void *data;
     uint32_t data_size;
+    bool is_stripped; /* FS_WRITE: it has a `data_size`, but no `data` (fs/stripped.h) */
     struct fs_lock lock;
     const uint8_t *inos; /* FS_FORGET: count little-endian u64s */
     uint32_t ino_count;

@@ -33,7 +33,7 @@ struct comparison {
     uint32_t faster;    /* result of the last comparison: mask of the faster peers */
 
     uint32_t peers;               /* mask of the compared members */
-    uint32_t receivers;           /* members to which the leader sends each proposal */
+    uint32_t receivers;           /* members to which the leader sends all file data */
     uint64_t heartbeats;          /* received during this comparison */
     uint64_t delays_ns, syncs_ns; /* sums over those heartbeats */
     uint64_t leader_bytes;

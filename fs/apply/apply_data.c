@@ -5,6 +5,7 @@
 #include "base/level.h"
 #include "fs/apply/apply.h"
 #include "fs/apply/apply_quota.h"
+#include "fs/store/cache/cache_writes.h"
 #include "fs/store/chunk.h"
 #include "fs/store/records/prefetch.h"
 #include "fs/store/orphan.h"
@@ -55,6 +56,10 @@ static uint64_t size_to_write(const struct apply *a, const struct inode *inode, 
 
 int apply_write(struct apply *a)
 {
+    if (a->c->is_stripped && !a->s->is_light)
+        return -ENODATA;
+    if (a->c->is_stripped)
+        cache_writes_without_bytes(a->s->cache_writes);
     struct inode inode;
     int rc = apply_inode(a, a->c->ino, &inode);
     if (rc == 0)

@@ -225,7 +225,7 @@ void chunk_view_copy(const struct chunk_view *view, size_t size, uint8_t *to)
 int chunk_read_for_copy(const struct store *s, struct chunk_source source, uint8_t to[CHUNK_SIZE],
                         size_t *size)
 {
-    cache_writes_on_copy(s->cache_writes);
+    cache_writes_without_bytes(s->cache_writes);
     if (s->is_light)
         return chunk_size(source.store, s->txn, source.data, source.index, size);
     struct chunk_view view;

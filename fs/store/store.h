@@ -114,7 +114,7 @@ uint64_t store_membership_version(const struct store *s);
 int store_begin(struct store *s);
 /* Apply the command decided in @slot (the next one after the last) inside the open batch.
  * @on_change may be NULL. A command whose bytes do not decode is an agreed EINVAL. 0 or -errno
- * (abort). */
+ * (abort); -ENODATA: the command is stripped (fs/stripped.h), but the store is not light. */
 int store_apply(struct store *s, uint64_t slot, uint64_t time_ns, const struct command *command,
                 struct store_applied *result,
                 void (*on_change)(void *context, const struct fs_change *change), void *context);

@@ -1,6 +1,7 @@
 #include "fs/writebehind/sync_delay.h"
 
 #include "fs/command.h"
+#include "fs/stripped.h"
 
 bool sync_delay_applies(const struct command *command)
 {
@@ -19,7 +20,8 @@ void sync_delay_add(struct sync_delay *d, const struct command *command, uint64_
 {
     if (d->votes++ == 0)
         d->since_ns = now_ns;
-    d->bytes += command->size;
+    /* Decisions wait for a light member's lease, so its batches must end with those of the others. */
+    d->bytes += command->size + stripped_bytes(command);
 }
 
 bool sync_delay_take(struct sync_delay *d, uint64_t now_ns)

@@ -11,6 +11,7 @@
 #include "fs/writebehind/sync_delay.h"
 #include "node/engine/gathering.h"
 #include "node/engine/held.h"
+#include "node/engine/light_slots.h"
 #include "node/engine/lock_pairs.h"
 #include "node/engine/piggyback.h"
 
@@ -40,6 +41,7 @@ struct driver {
     bool has_ticked;      /* since the last flush */
     struct paxos_view view;
     struct peer_message outgoing;
+    uint32_t later; /* the members for which `outgoing` may wait */
     struct effects effects; /* large: last */
 };
 
@@ -102,13 +104,19 @@ static uint32_t may_wait(const struct driver *d, const struct message *m)
     return ~send_delay_needed(&d->fan_out, &d->view.configuration, d->self, m);
 }
 
-static void send_now(struct driver *d, uint32_t to, const struct message *m)
+static void transmit(void *driver, uint32_t to, const struct message *m)
 {
+    struct driver *d = driver;
     d->outgoing.kind = PEER_PAXOS;
     d->outgoing.paxos = *m;
-    uint32_t later =
-        piggyback_on_send(&d->piggyback, &d->view.configuration, d->self, m, d->now_ns);
-    transport_send_some_later(d->edges.transport, to, later | may_wait(d, m), &d->outgoing);
+    transport_send_some_later(d->edges.transport, to, d->later, &d->outgoing);
+}
+
+static void send_now(struct driver *d, uint32_t to, const struct message *m)
+{
+    d->later = piggyback_on_send(&d->piggyback, &d->view.configuration, d->self, m, d->now_ns);
+    d->later |= may_wait(d, m);
+    light_slots_send(&d->view.configuration, to, m, transmit, d);
     if (m->kind == MESSAGE_DECIDED)
         d->announced = m->decided.through;
 }

@@ -6,6 +6,7 @@
 
 #include "base/clock.h"
 #include "fs/command.h"
+#include "fs/stripped.h"
 
 #define VOTED_LATE UINT32_MAX /* after 4 s: nobody knows when */
 
@@ -169,7 +170,7 @@ void history_describe(const struct command *command, struct peer_trace *out)
 {
     struct fs_command c = {0};
     out->author = command->node;
-    out->size = command->size;
+    out->size = command->size + (uint32_t)stripped_bytes(command);
     if (!command_is_noop(command) && fs_command_decode(command->bytes, command->size, &c) == 0) {
         out->op = (uint32_t)c.op;
         out->ino = fs_command_inode(&c);

@@ -79,7 +79,7 @@ void cache_writes_begin_slot(struct cache_writes *w, uint64_t slot, uint64_t wri
     w->has_bytes = writer == w->node;
 }
 
-void cache_writes_on_copy(struct cache_writes *w)
+void cache_writes_without_bytes(struct cache_writes *w)
 {
     if (w)
         w->has_bytes = false;

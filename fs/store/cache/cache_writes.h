@@ -19,8 +19,8 @@ void cache_writes_free(struct cache_writes *w);
 
 /* The command of @slot is about to be applied. @writer: the node that has submitted it. */
 void cache_writes_begin_slot(struct cache_writes *w, uint64_t slot, uint64_t writer);
-/* The remaining edits of this slot can be copies, whose bytes a light store does not know. */
-void cache_writes_on_copy(struct cache_writes *w);
+/* The remaining edits of this slot can be copies or stripped writes, whose bytes are unknown. */
+void cache_writes_without_bytes(struct cache_writes *w);
 /* @e changes the chunk @old, which has @old_size bytes. A size of 0 stands for a hole. */
 void cache_writes_on_edit(struct cache_writes *w, struct chunk_name old, size_t old_size,
                           const struct edit *e);
