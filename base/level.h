@@ -73,9 +73,11 @@ enum {
     /* A heartbeat states the length of the leader lease (consensus/links/lease_length.h).
      * A quota can bar hosts (FS_QUOTA_BAR, FS_QUOTA_UNBAR). */
     LEVEL_THIRTEENTH = 13, /* version 0.13.0 */
-    LEVEL_FINISHED = LEVEL_THIRTEENTH,
     /* Members answer `chunk_get`, and keep and report a light digest. A member can be light: its
-     * store has stubs instead of file data (docs/internals/light-members.md). */
+     * store has stubs instead of file data, and it receives the writes of other hosts without their
+     * data (docs/internals/light-members.md). */
+    LEVEL_FOURTEENTH = 14, /* version 0.14.0 */
+    LEVEL_FINISHED = LEVEL_FOURTEENTH,
     LEVEL_BEGUN = LEVEL_FINISHED + 1,
 };
 

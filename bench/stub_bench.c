@@ -17,7 +17,7 @@ static double store_size(uint64_t files, uint64_t writes_each, size_t write_size
     store_fixture_init_with(&f, STORE_LIGHT);
     store_fixture_begin_members(&f, 1);
     store_fixture_session(&f, 1, 1);
-    store_fixture_raise(&f, LEVEL_BEGUN);
+    store_fixture_raise(&f, LEVEL_FOURTEENTH);
     for (uint64_t i = 0; i < files * writes_each; i++) {
         char name[32];
         snprintf(name, sizeof name, "file-%07llu.txt", (unsigned long long)(i % files));
@@ -38,7 +38,6 @@ static double store_size(uint64_t files, uint64_t writes_each, size_t write_size
 
 int main(void)
 {
-    setenv("PAXFS_UNFINISHED", "1", 1);
     printf("20 GiB in one file:  %.1f MiB\n", store_size(1, 20480, MIB) / MIB);
     printf("20 GiB in 20 files:  %.1f MiB\n", store_size(20, 1024, MIB) / MIB);
     printf("each file of 8 KiB:  %.0f bytes\n", store_size(100000, 1, 8192) / 100000);

@@ -147,7 +147,7 @@ enum fs_op {
     FS_SET_STALE_ACCESS = 75, /* number(enum stale_access). ERANGE. From LEVEL_TWELFTH on */
 };
 
-/* The operation code of an FS_WRITE with `is_stripped`. From LEVEL_BEGUN on. */
+/* The operation code of an FS_WRITE with `is_stripped`. From LEVEL_FOURTEENTH on. */
 enum { FS_STRIPPED_WRITE_CODE = 78 };
 
 /* The outcome of a change without `has_service` while its host has a fence. The change has no
@@ -177,7 +177,7 @@ enum {
 enum {
     FS_INVITE_VOTER = 1 << 0,
     FS_INVITE_ARBITER = 1 << 1, /* from LEVEL_EIGHTH on */
-    FS_INVITE_LIGHT = 1 << 2,   /* from LEVEL_BEGUN on */
+    FS_INVITE_LIGHT = 1 << 2,   /* from LEVEL_FOURTEENTH on */
     FS_INVITE_FLAGS = FS_INVITE_VOTER | FS_INVITE_ARBITER | FS_INVITE_LIGHT,
 };
 

@@ -23,8 +23,8 @@ static bool next_change(struct changes *c)
 
 static bool first_change(struct changes *c, const struct command *command)
 {
-    c->is_malformed = command_is_noop(command) ||
-                      fs_command_decode(command->bytes, command->size, &c->outer) < 0;
+    c->is_malformed =
+        command_is_noop(command) || fs_command_decode(command->bytes, command->size, &c->outer) < 0;
     if (c->is_malformed)
         return false;
     bool is_list = c->outer.op == FS_AHEAD;

@@ -112,7 +112,7 @@ struct peer_status {
     bool disk_short;   /* so short of them that it takes no part */
     bool is_damaged;   /* its store has a corrupt record; from LEVEL_EIGHTH on */
     bool mount_fails;  /* calls on its mount fail or wait; from LEVEL_TWELFTH on */
-    uint64_t light_digest[2]; /* at digest_slot; zero: not known; from LEVEL_BEGUN on */
+    uint64_t light_digest[2]; /* at digest_slot; zero: not known; from LEVEL_FOURTEENTH on */
 };
 
 /* node/members/levels.h */
@@ -174,7 +174,7 @@ struct peer_joined {
     struct joined_member members[MEMBERS_MAX]; /* by seat */
     struct keyring keys;                       /* of the cluster; none: it speaks plain text */
     bool is_arbiter;                           /* of the new member; from LEVEL_EIGHTH on */
-    bool is_light;                             /* of the new member; from LEVEL_BEGUN on */
+    bool is_light;                             /* of the new member; from LEVEL_FOURTEENTH on */
 };
 
 struct peer_members {

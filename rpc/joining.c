@@ -18,7 +18,10 @@ static void answer_on(struct connection *c, const struct peer_joined *answer)
 {
     struct peer_message m = {.kind = PEER_JOINED, .joined = *answer};
     /* A host of any version must be able to read a refusal. */
-    transport_send_on(c, &m, answer->is_light ? LEVEL_BEGUN : answer->is_arbiter ? LEVEL_EIGHTH : 0);
+    transport_send_on(c, &m,
+                      answer->is_light     ? LEVEL_FOURTEENTH
+                      : answer->is_arbiter ? LEVEL_EIGHTH
+                                           : 0);
     transport_part(c);
 }
 

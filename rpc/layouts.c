@@ -254,8 +254,8 @@ static const struct field status[] = {
     {BOOL, AT(status.disk_short)},
     {BOOL, AT(status.is_damaged), .level = LEVEL_EIGHTH},
     {BOOL, AT(status.mount_fails), .level = LEVEL_TWELFTH},
-    {U64, AT(status.light_digest[0]), .level = LEVEL_BEGUN},
-    {U64, AT(status.light_digest[1]), .level = LEVEL_BEGUN},
+    {U64, AT(status.light_digest[0]), .level = LEVEL_FOURTEENTH},
+    {U64, AT(status.light_digest[1]), .level = LEVEL_FOURTEENTH},
 };
 
 static const struct field alive[] = {
@@ -287,7 +287,7 @@ static const struct field joined[] = {
     {ARRAY, AT(joined.keys.keys), KEYS_MAX, AT(joined.keys.count),
      ENTRIES(struct cluster_key, key)},
     {BOOL, AT(joined.is_arbiter), .level = LEVEL_EIGHTH},
-    {BOOL, AT(joined.is_light), .level = LEVEL_BEGUN},
+    {BOOL, AT(joined.is_light), .level = LEVEL_FOURTEENTH},
 };
 
 static const struct field members[] = {
@@ -593,7 +593,7 @@ static const struct layout layouts[] = {
     /* Only to members whose hello names LEVEL_TWELFTH or higher: */
     [OWN + PEER_PROBE] = {"probe", FIELDS(probe)},
     [OWN + PEER_PROOFS] = {"proofs", FIELDS(proofs), complete_proofs},
-    /* From LEVEL_BEGUN on: */
+    /* From LEVEL_FOURTEENTH on: */
     [OWN + PEER_CHUNK_GET] = {"chunk_get", FIELDS(chunk_get), complete_chunk_get},
     [OWN + PEER_CHUNK] = {"chunk", FIELDS(chunk), complete_chunk},
     [OWN + PEER_STUBS_GET] = {"stubs_get", FIELDS(snapshot_get)},

@@ -32,7 +32,7 @@ struct member {
     uint64_t node;         /* 0: the seat is free */
     enum member_role role; /* from slot `from` on */
     bool is_arbiter;       /* it has no store; this never changes. From LEVEL_EIGHTH on */
-    bool is_light;         /* a learner without file data; never changes. From LEVEL_BEGUN on */
+    bool is_light; /* a learner without file data; never changes. From LEVEL_FOURTEENTH on */
     bool was_voter;        /* on slots below `from` */
     bool wants_vote;       /* a learner to be promoted once it has caught up ... */
     uint64_t replaces;     /* ... in the place of this voter; 0: besides the others */

@@ -19,7 +19,7 @@ enum {
     FLAG_WAS_VOTER = 1,
     FLAG_WANTS_VOTE = 2,
     FLAG_ARBITER = 4, /* of a member or an invitation, from LEVEL_EIGHTH on */
-    FLAG_LIGHT = 8,   /* likewise, from LEVEL_BEGUN on */
+    FLAG_LIGHT = 8,   /* likewise, from LEVEL_FOURTEENTH on */
     FLAG_INVITED_VOTER = 1,
     FLAG_HOST_FENCED = 1,
     FLAG_NEEDS_MOUNT = 2,
@@ -161,7 +161,7 @@ static bool is_consistent(const struct member *member)
 static bool are_known(const struct membership *m, unsigned flags, unsigned known)
 {
     known |= m->level >= LEVEL_EIGHTH ? FLAG_ARBITER : 0;
-    known |= m->level >= LEVEL_BEGUN ? FLAG_LIGHT : 0;
+    known |= m->level >= LEVEL_FOURTEENTH ? FLAG_LIGHT : 0;
     return (flags & ~known) == 0;
 }
 

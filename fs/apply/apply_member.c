@@ -120,7 +120,7 @@ int apply_membership(struct apply *a)
     ASSERT(changes[a->c->op] != NULL);
     if (a->c->op == FS_INVITE && (a->c->flags & FS_INVITE_ARBITER) && m->level < LEVEL_EIGHTH)
         return EINVAL;
-    if (a->c->op == FS_INVITE && (a->c->flags & FS_INVITE_LIGHT) && m->level < LEVEL_BEGUN)
+    if (a->c->op == FS_INVITE && (a->c->flags & FS_INVITE_LIGHT) && m->level < LEVEL_FOURTEENTH)
         return EINVAL;
     if (membership_is_empty(m)) { /* a state without members: nobody to change it */
         a->outcome->verdict = MEMBERSHIP_UNKNOWN;

@@ -27,7 +27,7 @@ void light_digest_fold(const struct meta *m, uint64_t digest[2])
 bool light_digest_can_scan(const struct store *s)
 {
     struct store_damage damage;
-    return s->membership.level >= LEVEL_BEGUN && !is_complete(&s->meta) &&
+    return s->membership.level >= LEVEL_FOURTEENTH && !is_complete(&s->meta) &&
            !store_damage(s, &damage);
 }
 

@@ -41,7 +41,7 @@ struct driver {
     bool has_ticked;      /* since the last flush */
     struct paxos_view view;
     struct peer_message outgoing;
-    uint32_t later; /* the members for which `outgoing` may wait */
+    uint32_t later;         /* the members for which `outgoing` may wait */
     struct effects effects; /* large: last */
 };
 

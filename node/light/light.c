@@ -3,7 +3,6 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/assert.h"
@@ -61,35 +60,25 @@ static int open_cache(struct light *l, uint64_t size)
     return rc;
 }
 
-/* Returns the setting `cache-size`, or NULL if this host has no cache. */
-static const char *read_setting(const struct host *h, char text[CACHE_SIZE_TEXT_SIZE])
+static uint64_t cache_size(const struct host *h)
 {
-    if (level_known() < LEVEL_BEGUN || h->config.is_arbiter)
-        return NULL;
-    if (!h->config.is_light)
-        return getenv("PAXFS_TEST_LIGHT");
+    char text[CACHE_SIZE_TEXT_SIZE];
+    uint64_t size;
     int rc = cache_size_load(h->state_dir, text);
-    if (rc == 0)
-        return text;
-    log_event(LOG_WARN,
-              "event=cache_size_unreadable error=\"%s\" what_to_do=\"the default size applies; run "
-              "paxfs config set cache-size SIZE\"",
-              strerror(-rc));
-    return CACHE_SIZE_AUTO;
+    if (rc)
+        log_event(LOG_WARN,
+                  "event=cache_size_unreadable error=\"%s\" what_to_do=\"the default size applies; "
+                  "run paxfs config set cache-size SIZE\"",
+                  strerror(-rc));
+    rc = cache_size_parse(rc ? CACHE_SIZE_AUTO : text, &size);
+    ASSERT(rc == 0);
+    return cache_size_on_disk(size, h->room.total);
 }
 
 int light_open(struct light *l, struct host *h, char *error, size_t error_size)
 {
     *l = (struct light){.host = h};
-    const char *text = read_setting(h, (char[CACHE_SIZE_TEXT_SIZE]){0});
-    uint64_t size;
-    if (!text)
-        return 0;
-    if (cache_size_parse(text, &size) < 0) {
-        snprintf(error, error_size, "PAXFS_TEST_LIGHT is invalid; expected " CACHE_SIZE_VALUES);
-        return -EINVAL;
-    }
-    int rc = open_cache(l, cache_size_on_disk(size, h->room.total));
+    int rc = h->config.is_light ? open_cache(l, cache_size(h)) : 0;
     if (rc)
         snprintf(error, error_size,
                  "cannot create the cache in %s: %s; check that directory's disk, or reduce the "
@@ -115,7 +104,7 @@ void light_free(struct light *l)
 struct fetch_sources light_sources(const struct host *h)
 {
     struct fetch_sources sources = {.members = 0};
-    if (!h->driver || h->membership.level < LEVEL_BEGUN)
+    if (!h->driver || h->membership.level < LEVEL_FOURTEENTH)
         return sources;
     EACH_DATA_SEAT (h, seat) {
         struct transport_peer_view peer;

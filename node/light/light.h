@@ -18,9 +18,8 @@ struct light {
     uint64_t logged_errors, log_ns; /* further errors of the cache are logged from that time on */
 };
 
-/* Gives the store of a light member its cache. For tests, a full member gets one if
- * PAXFS_TEST_LIGHT names its size. Call it before other threads use the store. Returns 0, or -errno
- * with a message in @error. */
+/* Gives the store of a light member its cache. Call it before other threads use the store. Returns
+ * 0, or -errno with a message in @error. */
 int light_open(struct light *l, struct host *h, char *error, size_t error_size);
 /* Ends the waits and the thread. Calls that come later fail. */
 void light_stop(struct light *l);

@@ -378,10 +378,9 @@ static bool look_at_add(struct change *c)
     }
     if (c->is_arbiter && h->membership.level < LEVEL_EIGHTH)
         return refuse(c, "an arbiter needs feature level %d; see paxfs upgrade", LEVEL_EIGHTH);
-    if (c->is_light && h->membership.level < LEVEL_BEGUN)
-        return refuse(c, "a light member needs feature level %d; %s", LEVEL_BEGUN,
-                      level_known() < LEVEL_BEGUN ? "this version does not support it, so use --learner"
-                                                  : "see paxfs upgrade");
+    if (c->is_light && h->membership.level < LEVEL_FOURTEENTH)
+        return refuse(c, "a light member needs feature level %d; see paxfs upgrade",
+                      LEVEL_FOURTEENTH);
     if (c->votes && !membership_admits_voter(&h->membership, c->is_arbiter, replaces)) {
         answer_verdict(c, MEMBERSHIP_ARBITER);
         return false;

@@ -6,7 +6,6 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "base/level.h"
 #include "fs/store/read/claim_query.h"
 #include "fs/store/read/lock_query.h"
 #include "node/host/quorum.h"
@@ -147,11 +146,9 @@ static void explain_fetch(const struct host *h, struct cause *c)
     const struct fetch_sources sources = light_sources(h);
     if (sources.members)
         say(c, "fetch", "file data from one of: %s", roster_names(h, sources.members, text));
-    else if (sources.absent)
+    else
         say(c, "fetch", "file data; not connected directly, or without files: %s",
             roster_names(h, sources.absent, text));
-    else
-        say(c, "fetch", "file data, which needs another data host and feature level %d", LEVEL_BEGUN);
 }
 
 /* The call is in none of the node's lists. */

@@ -217,8 +217,8 @@ void config_note_members(struct config *c, const struct peer_joined *joined)
     if (c->is_arbiter && c->level < LEVEL_EIGHTH)
         c->level = LEVEL_EIGHTH;
     c->is_light = joined->is_light;
-    if (c->is_light && c->level < LEVEL_BEGUN)
-        c->level = LEVEL_BEGUN;
+    if (c->is_light && c->level < LEVEL_FOURTEENTH)
+        c->level = LEVEL_FOURTEENTH;
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
         if (joined->members[i].node_id == 0)
             continue;

@@ -114,7 +114,7 @@ static void end_verification(struct digests *d)
     pack_text(&b, "members");
     pack_array(&b, (uint32_t)__builtin_popcount(roster_data(h)));
     EACH_DATA_SEAT (h, i) {
-        bool has_light_digest = h->membership.level >= LEVEL_BEGUN;
+        bool has_light_digest = h->membership.level >= LEVEL_FOURTEENTH;
         pack_map(&b, 2 + (uint32_t)has_light_digest);
         pack_key_text(&b, "name", h->membership.members[i].name);
         if (has_answered(d, i))

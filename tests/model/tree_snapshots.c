@@ -642,7 +642,6 @@ static void check_nothing_remains(void)
 static void run_history(uint64_t from)
 {
     seed = from;
-    setenv("PAXFS_UNFINISHED", "1", 1);
     fprintf(stderr, "tree_snapshots seed=0x%" PRIx64 "\n", seed);
     memset(&model, 0, sizeof model);
     tree_snapshot_history_init(&h, seed);
@@ -660,8 +659,8 @@ static void run_history(uint64_t from)
     for (int i = 0; i < STEPS; i++) {
         if (i == STEPS / 4 && seed >= LEVEL_SIXTH)
             raise_level(LEVEL_EIGHTH);
-        if (i == 3 * STEPS / 4 && seed >= LEVEL_BEGUN)
-            raise_level(LEVEL_BEGUN);
+        if (i == 3 * STEPS / 4 && seed >= LEVEL_FOURTEENTH)
+            raise_level(LEVEL_FOURTEENTH);
         step(i);
     }
     reached.saved_chunks += f.store->snapshots->totals.last_saved_chunk;

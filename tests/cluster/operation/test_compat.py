@@ -25,7 +25,7 @@ FIFTH = "709cacdd"   # version 0.5.0
 SIXTH = "c3310ed5"   # version 0.6.0
 SEVENTH = "4558a28c" # version 0.7.0
 NINTH = "c86b1343"   # version 0.9.0, which also contains feature level 8
-LEVEL = 13           # the current feature level
+LEVEL = 14           # the current feature level
 # These versions can leave a renamed directory empty in their kernel (fs/fuse/cache/renamed_dirs.h).
 KEEP_DEAD_DIRECTORIES = ("0.4.0", "0.5.0")
 COMPAT = os.path.join(harness.REPOSITORY, "tests", "compat")

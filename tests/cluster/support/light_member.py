@@ -38,7 +38,6 @@ def start_daemon(c, k=LIGHT):
 
 def up_voters(c):
     """Needs @test(up=False). Each test has its own process, so the environment does not reach other tests."""
-    os.environ["PAXFS_UNFINISHED"] = "1"
     return c.up()
 
 
@@ -51,7 +50,6 @@ def up(c, cache_size=MIB):
 
 def up_shared(c):
     """For @test(shared=True, up=False)."""
-    os.environ["PAXFS_UNFINISHED"] = "1"
     if not c.running():
         up(c)
 

@@ -413,21 +413,20 @@ Test(apply_member, a_light_member_is_invited_only_from_its_feature_level_on)
                                 .flags = FS_INVITE_LIGHT};
     const struct fs_command join = {.op = FS_JOIN,
                                     .node = 9,
-                                    .level = LEVEL_BEGUN,
+                                    .level = LEVEL_FOURTEENTH,
                                     .name = "web",
                                     .name_size = 3,
                                     .address = "10.0.0.9:1",
                                     .address_size = 10,
                                     .data = secret,
                                     .data_size = sizeof secret};
-    setenv("PAXFS_UNFINISHED", "1", 1);
     store_fixture_deinit(&f);
     store_fixture_init_cluster(&f, 1); /* a rise needs a session of every member */
     store_fixture_raise(&f, LEVEL_THIRTEENTH);
     cr_expect_eq(store_fixture_apply(&f, &invite).error, EINVAL);
     expect_verdict(store_fixture_apply(&f, &join), MEMBERSHIP_NOT_INVITED);
 
-    store_fixture_raise(&f, LEVEL_BEGUN);
+    store_fixture_raise(&f, LEVEL_FOURTEENTH);
     invite.flags = FS_INVITE_LIGHT | FS_INVITE_VOTER;
     expect_verdict(store_fixture_apply(&f, &invite), MEMBERSHIP_LIGHT);
     invite.flags = FS_INVITE_LIGHT;

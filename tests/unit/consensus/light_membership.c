@@ -16,9 +16,8 @@ static void setup(void)
 {
     const struct member voters[] = {{.node = VOTER, .name = "a", .address = "h1:1"},
                                     {.node = VOTER + 1, .name = "b", .address = "h2:1"}};
-    setenv("PAXFS_UNFINISHED", "1", 1);
     membership_begin(&m, voters, ARRAY_COUNT(voters));
-    membership_raise_level(&m, LEVEL_BEGUN);
+    membership_raise_level(&m, LEVEL_FOURTEENTH);
 }
 
 TestSuite(light_membership, .init = setup);
@@ -98,7 +97,7 @@ Test(light_membership, the_kind_is_decoded_only_from_its_feature_level_on)
     for (unsigned flags = 0; flags < 4; flags++) {
         m.members[LIGHT_INDEX].is_light = flags & 1;
         m.invitations[0].is_light = flags & 2;
-        m.level = LEVEL_BEGUN;
+        m.level = LEVEL_FOURTEENTH;
         cr_assert_eq(round_trip(), 0);
         cr_expect_eq(copy.members[LIGHT_INDEX].is_light, m.members[LIGHT_INDEX].is_light);
         cr_expect_eq(copy.invitations[0].is_light, m.invitations[0].is_light);

@@ -18,7 +18,6 @@ static char dir[] = "/tmp/paxfs-light-XXXXXX", error[512];
 
 static void setup(void)
 {
-    setenv("PAXFS_UNFINISHED", "1", 1);
     cr_assert_not_null(mkdtemp(dir));
 }
 
@@ -60,8 +59,7 @@ Test(light_config, the_kind_survives_a_rewrite_and_requires_its_feature_level)
     cr_expect(config_is_light(dir));
     cr_expect(config_contains("\nlight=1\n"));
     cr_expect_str_eq(config_advise_role(&c), " --light");
-    unsetenv("PAXFS_UNFINISHED");
-    cr_expect_eq(config_load(dir, &c, error, sizeof error), -EPROTONOSUPPORT);
+    cr_expect_geq(c.level, LEVEL_FOURTEENTH, "an older program would accept the config");
 }
 
 Test(light_config, a_full_member_has_no_new_line)
@@ -72,7 +70,7 @@ Test(light_config, a_full_member_has_no_new_line)
     cr_expect_not(config_is_light(dir));
     cr_expect_not(config_contains("light"));
     cr_assert_eq(config_load(dir, &c, error, sizeof error), 0, "%s", error);
-    cr_expect_lt(c.level, LEVEL_BEGUN);
+    cr_expect_lt(c.level, LEVEL_FOURTEENTH);
 }
 
 static void expect_cache_size(const char *expected)
@@ -131,7 +129,7 @@ static void begin_voters(struct membership *m, uint32_t count, int name_size)
         snprintf(voters[i].address, sizeof voters[i].address, "127.0.0.%u:1", i + 1);
     }
     membership_begin(m, voters, count);
-    membership_raise_level(m, LEVEL_BEGUN);
+    membership_raise_level(m, LEVEL_FOURTEENTH);
 }
 
 Test(full_members, are_the_recorded_voters_that_have_the_files)

@@ -84,7 +84,7 @@ static void add_each_kind_of_record(void)
 {
     old_file = add_file("old", noise.old, sizeof noise.old); /* its records have no bodies */
     add_xattr(old_file, "user.old", noise.xattr, 12 * KIB);
-    store_fixture_raise(&donor, LEVEL_BEGUN);
+    store_fixture_raise(&donor, LEVEL_FOURTEENTH);
     large_file = add_file("large", noise.large, sizeof noise.large);
     small_file = add_file("small", noise.small, sizeof noise.small);
     const uint64_t copy = add_file("copy", "x", 1);
@@ -121,7 +121,6 @@ static void setup(void)
     struct prng prng = {1};
     for (size_t i = 0; i < sizeof noise; i++)
         ((uint8_t *)&noise)[i] = (uint8_t)prng_next(&prng);
-    setenv("PAXFS_UNFINISHED", "1", 1);
     store_fixture_init_cluster(&donor, 1);
     store_fixture_init_cluster_with(&follower, 1, STORE_LIGHT);
     store_fixture_init_cluster_with(&receiver, 1, STORE_LIGHT);

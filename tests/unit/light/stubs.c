@@ -52,12 +52,11 @@ static void create_files(void)
     struct prng prng = {1};
     for (size_t i = 0; i < sizeof noise; i++)
         noise[i] = (uint8_t)prng_next(&prng);
-    setenv("PAXFS_UNFINISHED", "1", 1);
     store_fixture_init_cluster(&full, 1);
     store_fixture_init_cluster(&second, 1);
     store_fixture_init_cluster_with(&light, 1, STORE_LIGHT);
     full.on_applied = follow;
-    store_fixture_raise(&full, LEVEL_BEGUN - 1);
+    store_fixture_raise(&full, LEVEL_FOURTEENTH - 1);
     large = made(op_create(&full, FS_ROOT_INO, "large", 0666, 0));
     small = made(op_create(&full, FS_ROOT_INO, "small", 0666, 0));
     symbolic_link = made(op_symlink(&full, FS_ROOT_INO, "link", "target"));
@@ -78,7 +77,7 @@ static void create_files(void)
 static void setup(void)
 {
     create_files();
-    store_fixture_raise(&full, LEVEL_BEGUN);
+    store_fixture_raise(&full, LEVEL_FOURTEENTH);
 }
 
 static void teardown(void)
@@ -187,7 +186,7 @@ Test(format, meta_stays_short_until_the_feature_level_rises)
     store_diff_build_sums(&full);
     write_at(small, 0, 1);
     cr_expect_eq(load(&full, meta), 105);
-    store_fixture_raise(&full, LEVEL_BEGUN);
+    store_fixture_raise(&full, LEVEL_FOURTEENTH);
     store_diff_build_sums(&full);
     cr_expect_eq(load(&full, meta), 145);
     cr_expect(same_digest(store_fixture_digest(&full), store_fixture_digest(&second)));

@@ -147,7 +147,7 @@ Test(codec, a_status_has_its_light_fields_only_from_their_feature_level_on)
     struct peer_message m = {.kind = PEER_STATUS, .status = {.light_digest = {1, UINT64_MAX}}};
     for (uint32_t i = 0; i < 2; i++) {
         const bool has_fields = i == 0;
-        struct frame *f = wire_frame_at(&m, has_fields ? LEVEL_BEGUN : LEVEL_BEGUN - 1);
+        struct frame *f = wire_frame_at(&m, has_fields ? LEVEL_FOURTEENTH : LEVEL_FOURTEENTH - 1);
         cr_assert_eq(codec_decode(decoder, f, &decoded), 0);
         cr_expect_eq(decoded.status.light_digest[0], has_fields ? 1 : 0);
         cr_expect_eq(decoded.status.light_digest[1], has_fields ? UINT64_MAX : 0);
@@ -160,7 +160,7 @@ Test(codec, joined_names_a_light_member_only_from_its_feature_level_on)
     for (uint32_t i = 0; i < 4; i++) {
         const bool has_field = i < 2;
         struct peer_message m = {.kind = PEER_JOINED, .joined = {.is_light = i % 2}};
-        struct frame *f = wire_frame_at(&m, has_field ? LEVEL_BEGUN : LEVEL_BEGUN - 1);
+        struct frame *f = wire_frame_at(&m, has_field ? LEVEL_FOURTEENTH : LEVEL_FOURTEENTH - 1);
         cr_assert_eq(codec_decode(decoder, f, &decoded), 0);
         cr_expect_eq(decoded.joined.is_light, has_field && m.joined.is_light, "case %u", i);
         cr_expect_not(decoded.joined.is_arbiter);
