@@ -123,7 +123,7 @@ def the_cache_size_is_a_setting_of_light_members(c):
         check(cache(c)["size_bytes"] == size, "the cache should have %d bytes: %s" % (size, cache(c)))
     outages.need_takeover()
     c.give_disk(LIGHT, outages.SMALL_DISK)
-    data = create(light.up_voters(c), "file", MIB)
+    data = create(c.up(), "file", MIB)
     check("n4 is a light member" in light.join_as(c, LIGHT, "--light"), "join does not name the kind")
     c.start(LIGHT)
     default = shutil.disk_usage(c.state(LIGHT)).total // 4 // CHUNK * CHUNK
@@ -149,7 +149,7 @@ def the_cache_size_is_a_setting_of_light_members(c):
 
 @test(nodes=1, up=False, verify=False)
 def join_and_doctor_compare_the_disk_with_the_metadata(c):
-    create(light.up_voters(c), "file", 60 * MIB)
+    create(c.up(), "file", 60 * MIB)
     run("sync", c.mnt(1, "file"))
     token = light.invite(c, LIGHT)
     check(size_finding(96, light.invite(c, 5, "--learner"))["level"] == "fail", "the data would fit")
@@ -171,7 +171,7 @@ def join_and_doctor_compare_the_disk_with_the_metadata(c):
 
 @test(nodes=1, up=False, verify=False)
 def light_members_leave_one_place_for_the_replacement_of_a_voter(c):
-    light.join(light.up_voters(c))
+    light.join(c.up())
     tokens = [light.invite(c, k) for k in range(5, 18)] # with n1 and n4, 15 places
     check_refused(c, 1, "needed to replace a voter", "member", "add", "n18", "--light")
     check(light.invite(c, 5) == tokens[0], "an open invitation is not printed again")

@@ -6,6 +6,7 @@ import test_incremental as transfer
 from harness import PAXFS, check, run, test, wait_until
 from light_member import CHUNK, create, repeating
 from test_backup import Restored, backup
+from test_compat import NINTH, released_programs
 
 SCAN_STEP = 4096 # LIGHT_SCAN_STEP
 
@@ -33,21 +34,19 @@ def check_store(c, k):
 
 @test(up=False, limit=240)
 def light_digests_agree_after_scans_under_load(c):
-    os.environ.pop("PAXFS_UNFINISHED", None)
-    c.up()
+    released_programs(c, NINTH).up()
     with open(c.mnt(1, "sparse"), "wb", 0) as f:
         for index in range(2 * SCAN_STEP):
             os.pwrite(f.fileno(), b"x", index * CHUNK)
+    for k in 1, 2, 3:
+        check_store(c, k)
     members = wait_until(lambda: verify(c.state(1)), 30, "the members answer")
-    check(all(m.keys() == {"name", "digest"} for m in members), "a finished level reports %s" % members)
+    check(all(m.keys() == {"name", "digest"} for m in members), "an older level reports %s" % members)
 
     def change_both_ends():
         with open(c.mnt(1, "sparse"), "r+b", 0) as f:
             for index in 0, 2 * SCAN_STEP - 1:
                 os.pwrite(f.fileno(), os.urandom(9), index * CHUNK)
-    os.environ["PAXFS_UNFINISHED"] = "1"
-    for k in 1, 2, 3:
-        check_store(c, k)
     run(PAXFS, "snapshot", "create", "before", "--state", c.state(1))
     with repeating(change_both_ends, lambda: run(memory.FSX, c.mnt(1), "--seconds", 1)):
         wait_until(lambda: run(PAXFS, "upgrade", "finish", "--state", c.state(1), expect=None).code == 0, 30,
@@ -63,7 +62,6 @@ def light_digests_agree_after_scans_under_load(c):
 
 @test(up=False)
 def the_light_digest_follows_an_incremental_transfer(c):
-    os.environ["PAXFS_UNFINISHED"] = "1"
     victim, other = transfer.prepare(c)
     check_light_digests(c.state(other))
     c.stop(victim)
@@ -76,7 +74,6 @@ def the_light_digest_follows_an_incremental_transfer(c):
 
 @test(nodes=1, up=False)
 def a_restored_cluster_has_a_light_digest(c):
-    os.environ["PAXFS_UNFINISHED"] = "1"
     data, path = create(c.up(), "file", 9 * CHUNK), os.path.join(c.dir, "backup")
     check_light_digests(c.state(1))
     backup(c, 1, path)

@@ -139,12 +139,3 @@ def a_stale_read_returns_cached_data_and_fails_on_a_miss(c):
         wait_until(lambda: not c.status(LIGHT)["serving"], 15, "the light member has no quorum")
         check_stale_reads()
     check_read(c, "cold", cold)
-
-
-@test(nodes=1, up=False)
-def the_test_switch_does_nothing_in_a_finished_version(c):
-    os.environ.pop("PAXFS_UNFINISHED", None)
-    os.environ["PAXFS_TEST_LIGHT"] = "32K"
-    data = create(c.up(), "file", MIB)
-    check(not cache(c, 1), "the host has a cache")
-    check(trees.read(c.mnt(1, "file")) == data, "a sole host does not read its stored data")

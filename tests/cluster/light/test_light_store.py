@@ -8,6 +8,7 @@ from light_member import CHUNK, LIGHT, MIB, VOTERS, await_log, await_verdict, ch
 from outages import paxfs
 from snapshots import snapshot
 from test_comeback import member
+from test_compat import NINTH, released_programs
 from test_integrity import STORE_EDIT, environment, flip_all
 from test_light_faults import restart_daemon
 from test_posix import errno_of
@@ -117,10 +118,9 @@ def corrupt_only_copy(c):
 
 @test(nodes=1, up=False, verify=False)
 def a_light_member_is_not_compared_with_an_incomplete_scan(c):
-    os.environ.pop("PAXFS_UNFINISHED", None)
-    data = create(c.up(), "file", MIB)
+    released_programs(c, NINTH).up()
+    data = create(c, "file", MIB)
     c.stop(1)
-    os.environ["PAXFS_UNFINISHED"] = "1"
     c.start(1)
     corrupt_only_copy(c) # this pauses the scan, but does not prevent a transfer
     paxfs(c, 1, "upgrade", "finish")
@@ -300,14 +300,14 @@ def a_daemon_refuses_a_store_of_the_other_kind(c):
 
 @test(up=False)
 def a_voter_in_quarantine_does_not_start_with_a_light_store(c):
-    data, voter = create(light.up_voters(c), "file", MIB), c.add()
+    data, voter = create(c.up(), "file", MIB), c.add()
     c.check_equal()
     c.stop(voter)
     corrupt_checkpoint(c, voter)
     with other_kind(c, voter):
         done = c.start(voter, expect=1)
     check("the cluster has this host as a full member" in done.output, "the error names no cause: %s" % done)
-    c.start(voter, env=dict(c.environment(), PAXFS_TEST_LIGHT="1M"))
+    c.start(voter)
     await_log(c, voter, "event=quarantine_ended")
     check(data[1000:1032] in trees.read(environment(c, voter)), "the voter's new store has no file data")
 

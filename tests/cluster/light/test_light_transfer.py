@@ -6,6 +6,7 @@ import outages, trees
 from harness import check, run, test, wait_until
 from light_member import CHUNK, LIGHT, MIB, await_log, check_read, check_store, counting, create
 from snapshots import snapshot
+from test_compat import NINTH, released_programs
 from test_incremental import sizes
 from test_integrity import environment, flip_all
 from test_notify import ATTRIB, Watch
@@ -41,7 +42,7 @@ def create_metadata(c, size):
 
 @test(up=False)
 def a_light_member_joins_a_busy_cluster_without_copying_its_data(c):
-    data = create(light.up_voters(c), "file", 16 * MIB)
+    data = create(c.up(), "file", 16 * MIB)
     trees.build_tree(c.mnt(1, "tree"))
     run("cp", c.mnt(1, "tree/large"), c.mnt(1, "tree/clone"))
     snapshot(c, 1, "create", "before")
@@ -114,7 +115,7 @@ def open_files_names_and_watches_follow_a_transfer(c):
 def a_light_member_reads_and_writes_three_times_the_size_of_its_disk(c):
     disk_size, file_size = 96 * MIB, 8 * MIB
     c.give_disk(LIGHT, disk_size)
-    light.up_voters(c)
+    c.up()
     files = {str(n): create(c, str(n), file_size) for n in range(3 * disk_size // file_size)}
     light.join(c, LIGHT, "auto")
     c.start(LIGHT)
@@ -132,7 +133,7 @@ def a_light_member_reads_and_writes_three_times_the_size_of_its_disk(c):
 
 def begin_slow_transfer(c):
     """Returns the contents of `file` and the donor, once a part of the transfer has arrived."""
-    data = create(light.up_voters(c), "file", MIB)
+    data = create(c.up(), "file", MIB)
     create_metadata(c, 6 * MIB)
     light.join(c)
     c.slow_down(LIGHT, 300)
@@ -174,7 +175,7 @@ def a_donor_that_is_killed_is_replaced(c):
 
 @test(up=False)
 def a_donor_with_a_corrupt_record_ends_the_transfer_and_repairs_it(c):
-    data, value = create(light.up_voters(c), "file", MIB), create_metadata(c, MIB)
+    data, value = create(c.up(), "file", MIB), create_metadata(c, MIB)
     c.check_equal()
     light.join(c)
     donor = c.leader()
@@ -207,18 +208,14 @@ def a_transfer_that_does_not_fit_succeeds_once_there_is_space(c):
 
 @test(up=False)
 def light_members_are_refused_until_the_feature_level_has_them(c):
-    def check_refusal(remedy):
-        done = c.member(1, "add", "n4", "--light", expect=1)
-        check("needs feature level 14" in done.output and remedy in done.output, "no clear refusal: %s" % done)
-        check("n4" not in c.member(1, "ls").output, "there is an invitation")
-    os.environ.pop("PAXFS_UNFINISHED", None)
-    data = create(c.up(), "file", MIB)
-    check_refusal("--learner")
-    os.environ["PAXFS_UNFINISHED"] = "1"
+    released_programs(c, NINTH).up()
+    data = create(c, "file", MIB)
     for k in light.VOTERS:
         c.stop(k)
         c.start(k)
-    check_refusal("paxfs upgrade")
+    done = c.member(1, "add", "n4", "--light", expect=1)
+    check("needs feature level 14" in done.output and "paxfs upgrade" in done.output, "no clear refusal: %s" % done)
+    check("n4" not in c.member(1, "ls").output, "there is an invitation")
     wait_until(lambda: outages.paxfs(c, 1, "upgrade", "finish", expect=None).code == 0, 10, "the level is raised")
     light.join(c)
     c.start(LIGHT)
@@ -227,7 +224,7 @@ def light_members_are_refused_until_the_feature_level_has_them(c):
 
 @test(up=False, verify=False)
 def a_new_host_asks_neither_the_arbiter_nor_a_stopped_member(c):
-    value = create_metadata(light.up_voters(c.with_arbiter()), XATTR_SIZE)
+    value = create_metadata(c.with_arbiter().up(), XATTR_SIZE)
     c.check_equal()
     light.join(c)
     c.stop(2)

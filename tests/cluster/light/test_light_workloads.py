@@ -1,12 +1,12 @@
 """The random workloads of the other tests, with a cache that is much smaller than their data."""
-import os, random, subprocess, time
+import random, subprocess, time
 
-import harness, memory, outages
+import harness, memory, outages, trees
 import light_member as light
 import minority_faults as faults
 from harness import check, note, run, test
 from light_member import CHUNK, LIGHT, cache, counting
-from test_returned_calls import LIMIT_S, Campaign
+from test_returned_calls import LIMIT_S, Campaign, Round
 
 SECONDS = 300 if harness.LONG else 8
 
@@ -47,17 +47,47 @@ def calls_on_a_light_member_are_linearizable_under_faults(c):
         check(cache(c)["fetched_bytes"] > fetched, "nothing was fetched after the fault %s" % fault.__name__)
 
 
+def light_members(c):
+    return [k for k in c.members() if b"light=1" in trees.read(c.state(k, "config"))]
+
+
+def fill_membership(c):
+    """Adds members until there are three voters and two light members."""
+    if len(c.members()) - len(light_members(c)) < c.nodes:
+        c.add()
+    while len(light_members(c)) < 2:
+        light.add(c, c.numbers()[-1] + 1, 2 * CHUNK)
+
+
+class LightRound(Round):
+    """Light members do all the work, except that a voter also writes if it is the victim."""
+    def _workers(self):
+        return light_members(self.c)
+
+    def _choose_victims(self, kinds):
+        voters = [k for k in self.c.members() if k not in self._workers()]
+        is_voter = faults.replace in kinds or self.random.random() < 0.4 # `paxfs dev replace` adds a voter
+        return [self.random.choice(voters + [self.leader] if is_voter else self._workers())]
+
+    def _replace_removed(self):
+        fill_membership(self.c)
+
+
 class LightCampaign(Campaign):
+    round_class = LightRound
     fetched = 0
+
+    def _start_cluster(self):
+        super()._start_cluster()
+        fill_membership(self.c)
 
     def _check_cluster(self):
         super()._check_cluster()
-        self.fetched += sum(cache(self.c, k)["fetched_bytes"] for k in self.c.members())
+        self.fetched += sum(cache(self.c, k)["fetched_bytes"] for k in light_members(self.c))
 
 
 @test(up=False, limit=LIMIT_S)
-def no_returned_call_is_lost_if_all_hosts_read_through_a_cache(c):
-    os.environ.update(PAXFS_UNFINISHED="1", PAXFS_TEST_LIGHT=str(2 * CHUNK))
+def no_returned_call_of_a_light_member_is_lost_while_one_host_is_faulty(c):
     campaign = LightCampaign(c)
     campaign.run()
     check(campaign.fetched > 20 * CHUNK, "only %d bytes were fetched" % campaign.fetched)

@@ -9,7 +9,7 @@ CHUNK, MIB = 32 << 10, 1 << 20
 
 
 def invite(c, k, kind="--light"):
-    return json.loads(c.member(1, "add", "n%d" % k, kind, "--json").output)["token"]
+    return json.loads(c.member(c.members()[0], "add", "n%d" % k, kind, "--json").output)["token"]
 
 
 def use_token(c, k, token, **options):
@@ -36,16 +36,16 @@ def start_daemon(c, k=LIGHT):
                        env=c.environment())
 
 
-def up_voters(c):
-    """Needs @test(up=False). Each test has its own process, so the environment does not reach other tests."""
-    return c.up()
+def add(c, k=LIGHT, cache_size=MIB):
+    join(c, k, cache_size)
+    c.start(k)
+    wait_until(lambda: connected(c, k) == c.nodes, 10, "the light member is connected to all voters")
+    check(cache(c, k)["size_bytes"] == cache_size, "the cache has the wrong size")
 
 
 def up(c, cache_size=MIB):
-    join(up_voters(c), LIGHT, cache_size)
-    c.start(LIGHT)
-    wait_until(lambda: connected(c) == c.nodes, 10, "the light member is connected to all voters")
-    check(cache(c)["size_bytes"] == cache_size, "the cache has the wrong size")
+    """Needs @test(up=False)."""
+    add(c.up(), LIGHT, cache_size)
 
 
 def up_shared(c):

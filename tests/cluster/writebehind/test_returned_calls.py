@@ -43,11 +43,11 @@ class Round:
         self.leader = c.leader()
         self.faults = dict(zip(self._choose_victims(faults), faults))
         self.is_held_for_visitors = is_required or rng.random() < 0.5
-        healthy = [k for k in c.data_hosts() if k not in self.faults]
+        healthy = [k for k in self._workers() if k not in self.faults]
         pairs = [(k, rng.choice(healthy)) for k in self.faults
                  if not c.is_arbiter(k) and (is_required or rng.random() < 0.85)]
         bystander = rng.choice(healthy) # for its changes, the victims are witnesses
-        pairs.append((bystander, rng.choice([k for k in c.data_hosts() if k != bystander])))
+        pairs.append((bystander, rng.choice([k for k in self._workers() if k != bystander])))
         print("%s at %s: leader n%d; %s; %s" % (
             name, time.strftime("%T", time.gmtime()), self.leader,
             ", ".join("%s n%d" % (fault.__name__, k) for k, fault in self.faults.items()),
@@ -59,6 +59,10 @@ class Round:
         large_share = 0.3 if slow_link in faults else 0.02
         self.works = [Work(c, "%s-n%d" % (name, claimer), rng, claimer, visitor, large_share)
                       for claimer, visitor in pairs]
+
+    def _workers(self):
+        """The hosts that can be visitors and bystanders."""
+        return self.c.data_hosts()
 
     def _choose_victims(self, faults):
         members = self.c.data_hosts() if self.is_required else self.c.members()
@@ -113,12 +117,15 @@ class Round:
             work.await_progress(4)
         for work in self.works:
             work.stop()
-        if len(self.c.members()) < self.c.nodes:
-            self.c.add(*["--arbiter"] * any(map(self.c.is_arbiter, self.faults)))
+        self._replace_removed()
         for k in self.c.data_hosts():
             self._await_recovery(k)
         for work in self.works:
             work.audit(self.c.data_hosts())
+
+    def _replace_removed(self):
+        if len(self.c.members()) < self.c.nodes:
+            self.c.add(*["--arbiter"] * any(map(self.c.is_arbiter, self.faults)))
 
     def _await_recovery(self, k):
         """A restarted voter has recovered once a command from its new daemon is decided. A change in the
@@ -141,6 +148,8 @@ class Round:
 
 
 class Campaign:
+    round_class = Round
+
     def __init__(self, c):
         seed = int(os.environ.get("PAXFS_SEED", random.getrandbits(32)))
         note("PAXFS_SEED=%d" % seed)
@@ -151,7 +160,7 @@ class Campaign:
 
     def run(self):
         check(KINDS, "PAXFS_FAULT_KINDS names no function of minority_faults.py")
-        self.c.allow_disk_stalls().up()
+        self._start_cluster()
         try:
             while self._missing() or sum(self.faults.values()) < FAULT_COUNT:
                 self._run_round()
@@ -160,6 +169,9 @@ class Campaign:
             self._report()
         check(sum(self.hits.values()) >= HIT_SHARE_MIN * sum(self.faults.values()),
               "too few faults hit a host that was using write-behind")
+
+    def _start_cluster(self):
+        self.c.allow_disk_stalls().up()
 
     def _missing(self):
         """The kinds of fault that have not yet hit a host that was using write-behind."""
@@ -174,8 +186,8 @@ class Campaign:
 
     def _run_round(self):
         self.round_count += 1
-        round_ = Round(self.c, "round%d" % self.round_count, self.random, self._choose_faults(),
-                       bool(self._missing()))
+        round_ = self.round_class(self.c, "round%d" % self.round_count, self.random, self._choose_faults(),
+                                  bool(self._missing()))
         is_ready = round_.await_write_behind()
         if is_ready or not self.rounds: # in a new cluster, missing write-behind counts as a miss
             for k, is_hit in round_.inject().items():
@@ -207,7 +219,7 @@ class Campaign:
         doubles with each fault. A new cluster has no such history."""
         self._check_cluster()
         self.c.down()
-        self.c.allow_disk_stalls().up()
+        self._start_cluster()
         self.rounds = []
 
     def _report(self):
