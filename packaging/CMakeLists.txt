@@ -46,7 +46,7 @@ install(FILES ${CMAKE_SOURCE_DIR}/LICENSE DESTINATION ${CMAKE_INSTALL_DOCDIR} RE
 set(CPACK_GENERATOR DEB)
 set(CPACK_PACKAGE_CONTACT "the paxfs authors <authors@paxfs.invalid>") # the project has no mail address
 set(CPACK_PACKAGE_DESCRIPTION_SUMMARY "replicated POSIX filesystem for small clusters")
-set(CPACK_PACKAGE_DESCRIPTION "Every host mounts paxfs through FUSE and stores a full copy.
+set(CPACK_PACKAGE_DESCRIPTION "Every host mounts paxfs through FUSE and normally stores a full copy.
 Changes are ordered by Multi-Paxos, so the filesystem stays available when a
 minority of the hosts crashes, hangs or is partitioned.")
 set(CPACK_PACKAGING_INSTALL_PREFIX /usr)

@@ -89,7 +89,7 @@ _paxfs() {
             words='--state'
             case ${COMP_WORDS[2]} in
             ls) words+=' --json' ;;
-            add) words+=' --learner --arbiter' ;;
+            add) words+=' --learner --light --arbiter' ;;
             remove | set-addr) words+=' --force' ;;
             promote) words+=' --shrink' ;;
             replace) words+=' --shrink --arbiter' ;;

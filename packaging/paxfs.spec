@@ -42,9 +42,9 @@ Requires(postun): util-linux
 Recommends:     e2fsprogs
 
 %description
-Every host mounts paxfs through FUSE and stores a full copy. Changes are
-ordered by Multi-Paxos, so the filesystem stays available when a minority of
-the hosts crashes, hangs or is partitioned.
+Every host mounts paxfs through FUSE and normally stores a full copy. Changes
+are ordered by Multi-Paxos, so the filesystem stays available when a minority
+of the hosts crashes, hangs or is partitioned.
 
 %prep
 %autosetup

@@ -36,7 +36,7 @@ static const char usage[] =
     "  lock-servers       the units of Samba and NFS-Ganesha, other units, or none:\n"
     "                     servers whose byte-range locks have the scope file\n"
     "  notify             off or on: inotify events for the changes of other hosts\n"
-    "  cache-size         auto, or 32K to 1T: only on a light member (unfinished);\n"
+    "  cache-size         auto, or 32K to 1T: only on a light member;\n"
     "                     takes effect after paxfs restart\n"
     "Settings of the cluster, whose change needs a quorum:\n"
     "  lock-timeout       10, or 3 to 3600: the seconds for which a host must be\n"

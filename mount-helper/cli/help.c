@@ -33,7 +33,7 @@ const char help_all[] =
     "  init --cluster LIST --name NAME         create one from a list of hosts\n"
     "  join [--listen ADDR] TOKEN              add this host to a cluster\n"
     "  member ls                               list the members\n"
-    "  member add NAME [--learner]             invite a host; print its TOKEN\n"
+    "  member add NAME [--learner | --light]   invite a host; print its TOKEN\n"
     "  member remove NAME                      remove a member permanently\n"
     "  member replace OLD NEW                  replace a member with a new host\n"
     "  member promote NAME                     make a learner a voter\n"

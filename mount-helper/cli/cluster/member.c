@@ -35,6 +35,7 @@ static const char usage[] =
     "                                                      its invitation\n"
     "       paxfs member set-addr NAME ADDR:PORT [--force] change a member's address; if it is\n"
     "                                                      stopped, run this on that host\n"
+    "--light, with add, invites a host that mounts without storing the file data.\n"
     "--arbiter, with add or replace, invites a third voter that stores no files.\n"
     "--force lets set-addr exchange addresses with a member that is running.\n"
     "--shrink confirms a new voter whose small disk sharply reduces the capacity.\n"

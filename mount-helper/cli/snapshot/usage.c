@@ -22,8 +22,8 @@ const char snapshot_usage[] =
     "       paxfs snapshot keep NAME                   exempt a snapshot from the schedule\n"
     "       paxfs snapshot access [root|group GROUP|all]\n"
     "                                                  show or change who may browse snapshots\n"
-    "All forms work on any host. All but abandon accept --json, and all but restore and abandon\n"
-    "accept --state DIR|MNT.\n"
+    "All forms work on any host, except diff and restore --in-place on a light member.\n"
+    "All but abandon accept --json, and all but restore and abandon accept --state DIR|MNT.\n"
     "A snapshot is a read-only copy of all files, in MNT/.paxfs/snapshots/NAME on every host.\n"
     "RULE is hourly, daily, weekly or monthly. A rule creates one snapshot per period, and keeps\n"
     "its newest COUNT; 0 turns it off. Rules that are not named stay as they are.\n";
