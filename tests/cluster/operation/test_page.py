@@ -1,6 +1,7 @@
 """What a person sees live: the status page, in a real browser, and `paxfs top`."""
 import contextlib, json, os, pty, re, select, signal, subprocess, termios, threading, urllib.request
 
+import light_member
 from browser import Browser
 from harness import PATIENCE, PAXFS, check, note, now, run, test, wait_end, wait_until
 
@@ -164,3 +165,15 @@ def the_status_page_shows_the_members_the_load_and_within_3_s_a_node_killed(c):
         c.start(1)
         c.start(3)
         wait_until(lambda: text_of(page, "#word") == ["fine"], 15, "a cluster that is fine again")
+
+
+@test(up=False, alone=False)
+def the_page_of_a_light_member_shows_its_cache(c):
+    light_member.up(c)
+    light_member.check_read(c, "file", light_member.create(c, "file", 2 * light_member.CHUNK))
+    rows = ["Cache64 KiB of 1 MiB", "Cache lookups%(hits)d hits, %(misses)d misses, 0 errors" % light_member.cache(c)]
+    with Browser() as page:
+        page.call("Page.navigate", url="http://%s/" % c.status(light_member.LIGHT)["http"])
+        wait_until(lambda: text_of(page, "#space tr"), 15, "the table of the disk")
+        check(set(rows) <= set(text_of(page, "#space tr")), text_of(page, "#space tr"))
+        check(not page.errors, "the page's console: %s" % page.errors)
