@@ -3,6 +3,7 @@
 #include <sys/statvfs.h>
 
 #include "base/assert.h"
+#include "base/clock.h"
 #include "fs/store/cache/cache_writes.h"
 #include "fs/store/claims.h"
 #include "fs/store/lmdb/guard.h"
@@ -107,8 +108,7 @@ static int commit(struct store *s, enum sums_work work)
 {
     ASSERT(s->txn != NULL);
     bool writes_sums = work != SUMS_WAIT && local_exists(s) && sums_are_kept(s);
-    bool scans = work == SUMS_BUILD && light_digest_can_scan(s);
-    int rc = scans ? light_digest_scan(s, LIGHT_SCAN_STEP) : 0;
+    int rc = work == SUMS_BUILD ? light_digest_step(s, clock_now_ns() + LIGHT_SCAN_NS) : 0;
     if (rc == 0)
         rc = flush(s);
     if (rc == 0 && writes_sums)

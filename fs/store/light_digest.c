@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "base/clock.h"
 #include "base/level.h"
 #include "fs/store/digest.h"
 #include "fs/store/records/chunk_stub.h"
@@ -74,6 +75,16 @@ int light_digest_scan(struct store *s, uint64_t count)
 {
     int rc = extend(s, s->txn, scan_end, count, &s->meta.light);
     return rc == -EBADMSG ? 0 : rc;
+}
+
+int light_digest_step(struct store *s, uint64_t until_ns)
+{
+    for (int n = 0; n < LIGHT_SCAN_STEP && light_digest_can_scan(s); n += LIGHT_SCAN_PIECE) {
+        int rc = light_digest_scan(s, LIGHT_SCAN_PIECE);
+        if (rc || clock_now_ns() > until_ns)
+            return rc;
+    }
+    return 0;
 }
 
 int light_digest_check(const struct store *s, MDB_txn *txn, const struct light_sum *sum)

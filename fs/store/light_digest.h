@@ -10,7 +10,9 @@
 
 #include "fs/store/records/state.h"
 
-enum { LIGHT_SCAN_STEP = 4096 }; /* chunks */
+enum { LIGHT_SCAN_STEP = 4096, LIGHT_SCAN_PIECE = 32 }; /* chunks */
+/* Apply waits for a step, and in a cold store each small chunk can take a disk read. */
+#define LIGHT_SCAN_NS (20 * NS_PER_MS)
 
 /* Sets @digest to zero while the scan is incomplete. */
 void light_digest_fold(const struct meta *m, uint64_t digest[2]);
@@ -18,6 +20,8 @@ void light_digest_fold(const struct meta *m, uint64_t digest[2]);
 bool light_digest_can_scan(const struct store *s);
 /* Adds up to @count chunks, in the open batch. Stops before a corrupt record, which it notes. */
 int light_digest_scan(struct store *s, uint64_t count);
+/* Scans one step, but begins no further piece after the time @until_ns. */
+int light_digest_step(struct store *s, uint64_t until_ns);
 /* Compares @sum with the chunks that it covers in @txn. -EBADMSG: it is wrong. Any thread. */
 int light_digest_check(const struct store *s, MDB_txn *txn, const struct light_sum *sum);
 
