@@ -13,6 +13,7 @@
 #include "base/queue.h"
 #include "fs/command.h"
 #include "fs/store/maintenance/repair.h"
+#include "fs/stripped.h"
 
 enum {
     BATCH_MAX = 256,           /* slots in one transaction */
@@ -62,6 +63,7 @@ struct store_thread {
     /* checkpoints */
     uint64_t last_checkpoint_ns, bytes_since;
     uint64_t bulk_since; /* of bytes_since, those in commands of at least BULK_COMMAND_SIZE */
+    uint64_t stripped_since; /* bytes that only the other logs have, and keep until a checkpoint */
     uint64_t persisted;  /* of the last slot applied */
     pthread_mutex_t lock;
     pthread_cond_t due, moved; /* moved: busy or pausing */
@@ -143,7 +145,7 @@ static int begin_checkpoint(struct store_thread *s)
     if (s->bulk_since >= s->bounds.commands / 2)
         store_checkpoint_hurry(s->store);
     s->last_checkpoint_ns = clock_now_ns();
-    s->bytes_since = s->bulk_since = 0;
+    s->bytes_since = s->bulk_since = s->stripped_since = 0;
     pthread_mutex_lock(&s->lock);
     s->pending = checkpoint;
     s->pending_persisted = s->persisted;
@@ -232,7 +234,7 @@ static bool has_news(struct store_thread *s)
 static int checkpoint_if_due(struct store_thread *s)
 {
     const struct store_thread_bounds *b = &s->bounds;
-    bool is_due = s->bytes_since >= b->commands ||
+    bool is_due = s->bytes_since + s->stripped_since >= b->commands ||
                   clock_now_ns() - s->last_checkpoint_ns >= CHECKPOINT_INTERVAL_NS ||
                   store_held_back(s->store) >= b->held_back;
     if (!is_due || !has_news(s) || b->commands == CHECKPOINT_NEVER || !store_has_room(s->store))
@@ -343,6 +345,7 @@ static void count_batch(struct store_thread *s, size_t count)
         const struct decided *d = s->batch[i];
         s->bytes_since += d->command->size + 128; /* with what the log adds to it */
         s->bulk_since += d->command->size >= BULK_COMMAND_SIZE ? d->command->size : 0;
+        s->stripped_since += stripped_bytes(d->command);
         s->persisted = d->persisted;
     }
 }
