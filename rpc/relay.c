@@ -44,9 +44,8 @@ int relay_choose(const struct relay_link *links, uint32_t count, uint32_t self, 
         if (i == self || i == target || !is_heard(&links[i], now_ns) ||
             !(links[i].hears & bit(target)))
             continue;
-        if ((int)i == current)
-            return current;
-        if (chosen < 0)
+        bool is_equal = chosen >= 0 && links[i].is_light == links[chosen].is_light;
+        if (chosen < 0 || (is_equal ? (int)i == current : !links[i].is_light))
             chosen = (int)i;
     }
     return chosen;

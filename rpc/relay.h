@@ -20,13 +20,15 @@ struct relay_link {
     bool is_up;
     uint64_t heard_ns; /* when bytes came from it last, over any connection; 0: never */
     uint32_t hears;    /* mask: whom it hears, as it said last */
+    bool is_light;     /* it should receive no file data, so it relays only if no other can */
 };
 
 /* The mask of the members that are heard. */
 uint32_t relay_hears(const struct relay_link *links, uint32_t count, uint64_t now_ns);
 
 /* The index of the member that should pass on messages to @target; -1: the own connection does, or
- * nobody can. @current is kept while it can; -1: none yet. */
+ * nobody can. @current is kept while it can, unless it is light and another is not; -1: none yet.
+ */
 int relay_choose(const struct relay_link *links, uint32_t count, uint32_t self, uint32_t target,
                  int current, uint64_t now_ns);
 

@@ -91,6 +91,7 @@ void relaying_tend(struct transport *t, uint64_t now)
             .is_up = p->live != NULL,
             .heard_ns = p->live ? p->live->last_received_ns : p->last_received_ns,
             .hears = seats_mask(t, &p->alive),
+            .is_light = t->config.members[i].is_light,
         };
     }
     for (uint32_t i = 0; i < MEMBERS_MAX; i++)

@@ -79,6 +79,7 @@ struct transport_member {
     uint64_t node_id;               /* 0: not known yet (forming) */
     char name[MEMBER_NAME_MAX + 1]; /* "": the seat is free */
     char address[ADDRESS_MAX + 1];  /* "IP:PORT"; "": it is not dialled */
+    bool is_light;
 };
 
 struct transport_config {

@@ -16,6 +16,7 @@ void members_for_transport(const struct host *h, const struct membership *member
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
         const struct member *m = &membership->members[i];
         members[i].node_id = m->node;
+        members[i].is_light = m->is_light;
         memcpy(members[i].name, m->name, sizeof members[i].name);
         /* Nobody dials a member whose successor answers at its address: that would end the
          * successor's connection. */
