@@ -356,7 +356,7 @@ static int compose(struct store *s, const struct edit *e, const struct stored *s
     uint8_t *to = s->scratch->bytes;
     size_t kept = edit_kept_size(e, stored->live);
     if (kept > 0) { /* verified, or what is damaged would get a hash that fits it */
-        int rc = (s->over ? chunk_load : load_stored)(s, s->txn, stored, to);
+        int rc = chunk_load(s, s->txn, stored, to);
         if (s->over && rc == -EREMOTE) {
             s->over->missing_index = stored->name.index;
             s->over->missing_slot = stored->name.slot;

@@ -7,7 +7,6 @@
 
 #include "base/assert.h"
 #include "base/clock.h"
-#include "base/level.h"
 #include "base/log.h"
 #include "fs/store/read/light_query.h"
 #include "node/host/roster.h"
@@ -104,11 +103,11 @@ void light_free(struct light *l)
 struct fetch_sources light_sources(const struct host *h)
 {
     struct fetch_sources sources = {.members = 0};
-    if (!h->driver || h->membership.level < LEVEL_FOURTEENTH)
+    if (!h->driver || membership_is_empty(&h->membership))
         return sources;
     EACH_DATA_SEAT (h, seat) {
         struct transport_peer_view peer;
-        if (seat == h->self || !roster_has_copy(h, seat) || !roster_connected(h, seat, &peer) ||
+        if (!roster_has_copy(h, seat) || !roster_connected(h, seat, &peer) ||
             peer.connected_ns == 0) /* only the messages of the core are relayed */
             continue;
         bool is_leader = roster_node_at(h, seat) == driver_view(h->driver)->leader;
@@ -116,7 +115,7 @@ struct fetch_sources light_sources(const struct host *h)
         sources.leader |= (uint32_t)is_leader << seat;
         sources.round_trip_ns[seat] = peer.round_trip_us * 1000;
     }
-    sources.absent = roster_data(h) & ~sources.members & ~(UINT32_C(1) << h->self);
+    sources.absent = roster_data(h) & ~sources.members;
     return sources;
 }
 
