@@ -356,8 +356,10 @@ static void on_core_message(void *host, uint32_t seat, const struct peer_message
     struct host *h = host;
     if (!h->driver || h->stop_phase == STOP_CLOSING || !copies_is_checked(h))
         return;
-    if (!h->config.is_light && light_slots_are_stripped(&m->paxos))
+    if (!h->config.is_light && light_slots_are_stripped(&m->paxos)) {
+        log_event(LOG_WARN, "event=message_lost why=no_file_data");
         return; /* it was meant for a previous member with this index */
+    }
     if (m->paxos.kind == MESSAGE_LEASE_ASK)
         h->peers[seat].lease_asked_ns = clock_now_ns();
     if (relies_on_lease(&m->paxos) && clock_pause_is_doubted(clock_now_ns()))
