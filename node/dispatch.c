@@ -7,6 +7,7 @@
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/level.h"
+#include "base/log.h"
 #include "node/adoption.h"
 #include "node/holder/holder.h"
 #include "node/holder/holding.h"
