@@ -49,9 +49,12 @@ class GlusterFS(Replicated):
         retry(lambda: self.command("volume", "create", VOLUME, "replica", "3", *bricks, "force"))
         self.command("volume", "start", VOLUME)
         for host in CLIENTS:
-            self.spawn_client(host, "glusterfs", "--no-daemon", "--log-file=/dev/stderr", "--volfile-id=" + VOLUME,
-                              "--volfile-server=" + address(host))
-        retry(self.check_connections)
+            self.start_client(host)
+
+    def start_client(self, host: int) -> None:
+        self.spawn_client(host, "glusterfs", "--no-daemon", "--log-file=/dev/stderr", "--volfile-id=" + VOLUME,
+                          "--volfile-server=" + address(host if host in HOSTS else HOSTS[0]))
+        retry(lambda: self.check_connections(host))
 
     def start_server(self, host: int) -> None:
         self.command("volume", "start", VOLUME, "force")
@@ -63,14 +66,14 @@ class GlusterFS(Replicated):
     def version(self) -> str:
         return run("glusterfs", "--version").splitlines()[0]
 
-    def check_connections(self) -> None:
-        for host in CLIENTS:
+    def check_connections(self, *clients: int) -> None:
+        for host in clients:
             state = (self.mount(host) / f".meta/graphs/active/{VOLUME}-replicate-0/private").read_text()
             require(len(re.findall(r"^child_up\[\d\] = 1", state, re.MULTILINE)) == len(HOSTS),
                     f"the client on host {host} is not connected to all bricks")
 
     def check_copies(self, file: str) -> None:
-        self.check_connections()
+        self.check_connections(*CLIENTS)
         contents = (self.mount(CLIENTS[0]) / file).read_bytes()
         for host in HOSTS:
             require((self.data(host) / "brick" / file).read_bytes() == contents, f"{file} differs on host {host}")

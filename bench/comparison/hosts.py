@@ -1,4 +1,4 @@
-"""Three or four hosts, each with a network namespace and a host name, and the delayed network between them."""
+"""Three or more hosts, each with a network namespace and a host name, and the delayed network between them."""
 import functools, socket, statistics, subprocess
 from collections.abc import Sequence
 from pathlib import Path
@@ -75,10 +75,13 @@ class Network:
     """The relay limits the rate at which a host receives. A queueing discipline limits the rate at which it sends, so
     that TCP sees the queue and keeps it short, as with a network card."""
 
-    def __init__(self, top: Path, mbit_per_s: int, hosts: Sequence[int] = HOSTS) -> None:
+    def __init__(self, top: Path, mbit_per_s: int, hosts: Sequence[int] = HOSTS,
+                 exceptions: dict[int, int] | None = None) -> None:
+        """@exceptions has the Mbit/s of hosts with another rate."""
+        rates = dict.fromkeys(range(1, max(hosts) + 1), mbit_per_s) | (exceptions or {})
         run("cc", "-O2", "-D_GNU_SOURCE", "-o", f"{top}/relay", str(RELAY_SOURCE))
-        self.relay = subprocess.Popen([top / "relay", str(mbit_per_s)], stdin=subprocess.PIPE, stdout=subprocess.PIPE,
-                                      bufsize=0)
+        self.relay = subprocess.Popen([top / "relay", *map(str, rates.values())], stdin=subprocess.PIPE,
+                                      stdout=subprocess.PIPE, bufsize=0)
         self.set_delay(0)
         for host in hosts:
             device = f"port{host}"
@@ -91,9 +94,9 @@ class Network:
             run(*on(host), "ip", "link", "set", "lo", "up")
             # Debian's default. BBR would remember the previous round trip for 10 s after the delay has changed.
             run(*on(host), "ip", "route", "replace", SUBNET, "dev", device, "congctl", "cubic")
-            if mbit_per_s:
+            if rates[host]:
                 run(*on(host), "tc", "qdisc", "add", "dev", device, "root", "tbf",
-                    "rate", f"{mbit_per_s * IP_SHARE:f}mbit", "burst", "96kb", "limit", "64mb")
+                    "rate", f"{rates[host] * IP_SHARE:f}mbit", "burst", "96kb", "limit", "64mb")
         (top / "hosts").write_text("127.0.0.1 localhost\n" + "".join(f"{address(k)} host{k}\n" for k in hosts))
         run("mount", "-n", "--bind", f"{top}/hosts", "/etc/hosts")
 

@@ -29,9 +29,12 @@ class MooseFS(Replicated):
             (self.data(host) / "disks").write_text(f"{self.data(host)}/chunks\n")
             self.start_server(host)
         for host in CLIENTS:
-            self.spawn_client(host, "mfsmount", "-f", "-H", address(REMOTE))
+            self.start_client(host)
         self.tool("mfssetgoal", "3")
         self.tool("mfssettrashtime", "0")
+
+    def start_client(self, host: int) -> None:
+        self.spawn_client(host, "mfsmount", "-f", "-H", address(REMOTE))
 
     def start_server(self, host: int) -> None:
         self.spawn("server", host, "mfschunkserver", "-f", "-c", self.configure(

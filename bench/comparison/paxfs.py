@@ -47,6 +47,17 @@ class Paxfs(Replicated):
     def start_server(self, host: int) -> None:
         self.run_on(host, "mount", self.state(host), str(self.mount(host)))
 
+    def join(self, host: int, kind: str) -> None:
+        """Add @host as a member of @kind, "light" or "learner", without starting it."""
+        invitation = self.command(HOSTS[0], "member", "add", f"n{host}", f"--{kind}", "--json")
+        self.command(host, "join", json.loads(invitation)["token"], "--listen", f"{self.address(host)}:{self.port}")
+
+    def start_client(self, host: int) -> None:
+        self.start_server(host)
+
+    def stop_client(self, host: int) -> None:
+        self.command(host, "stop")
+
     def server_pids(self, host: int) -> list[int]:
         """The supervisor fails too. Otherwise it would restart a killed daemon immediately."""
         daemon = json.loads(run(self.program, "status", "--json", "--state", self.state(host), accept=1))["node"]["pid"]
@@ -59,6 +70,11 @@ class Paxfs(Replicated):
 
     def metrics(self, host: int) -> str:
         return (self.mount(host) / ".paxfs/metrics").read_text()
+
+    def cache_metric(self, host: int, name: str) -> float:
+        found = re.findall(rf"^paxfs_cache_{name} (\S+)$", self.metrics(host), re.MULTILINE)
+        require(found, f"paxfs_cache_{name} is missing; use a build that has light members")
+        return float(found[0])
 
     def leader(self) -> int:
         leaders = [host for host in HOSTS if "\npaxfs_leader 1\n" in self.metrics(host)]

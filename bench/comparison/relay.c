@@ -1,8 +1,8 @@
-/* relay MBIT_PER_S: a switch with a delay, for kernels with or without netem.
+/* relay MBIT_PER_S...: a switch with a delay, for kernels with or without netem.
  *
- * It creates the tun devices port1 to port4, and forwards an IPv4 packet for x.x.x.K to portK. Each
- * port delivers its packets in order, at the given Ethernet rate; 0 means no limit. Each line of
- * standard input sets the one-way delay in nanoseconds, and is confirmed with an empty line. The
+ * It creates the tun device portK for argument K, and forwards an IPv4 packet for x.x.x.K to it.
+ * Each port delivers its packets in order, at the given Ethernet rate; 0 means no limit. Each line
+ * of standard input sets the one-way delay in nanoseconds, and is confirmed with an empty line. The
  * program exits at the end of its input. */
 #include <err.h>
 #include <fcntl.h>
@@ -21,7 +21,7 @@
 #include <unistd.h>
 
 enum {
-    PORTS = 4,
+    PORTS_MAX = 16,
     NS_PER_S = 1000000000,
     IP_HEADER = 20,
     TCP_HEADER = 32,       /* with timestamps */
@@ -42,11 +42,13 @@ struct packet {
 
 struct port {
     int fd;
+    int64_t mbit_per_s;
     struct packet *head, *tail;
 };
 
-static struct port ports[PORTS];
-static int64_t delay_ns, mbit_per_s;
+static struct port ports[PORTS_MAX];
+static int port_count;
+static int64_t delay_ns;
 
 static int64_t now_ns(void)
 {
@@ -69,7 +71,7 @@ static int create_device(int number)
 }
 
 /* The time that the segments of a packet would occupy an Ethernet link. */
-static int64_t wire_ns(int64_t ip_size, int64_t segment_size)
+static int64_t wire_ns(int64_t ip_size, int64_t segment_size, int64_t mbit_per_s)
 {
     const int64_t headers = IP_HEADER + TCP_HEADER;
     int64_t segments = segment_size ? (ip_size - headers + segment_size - 1) / segment_size : 1;
@@ -83,7 +85,7 @@ static void receive(int fd)
     ssize_t size = read(fd, &frame, sizeof frame);
     ssize_t ip_size = size - (ssize_t)sizeof frame.offload;
     int host = frame.ip[IP_HEADER - 1];
-    if (ip_size < IP_HEADER || frame.ip[0] >> 4 != 4 || host < 1 || host > PORTS)
+    if (ip_size < IP_HEADER || frame.ip[0] >> 4 != 4 || host < 1 || host > port_count)
         return;
 
     struct port *port = &ports[host - 1];
@@ -93,8 +95,8 @@ static void receive(int fd)
     struct packet *packet = malloc(sizeof *packet + (size_t)size);
     if (!packet)
         err(1, "cannot queue a packet");
-    *packet = (struct packet){.due_ns = start_ns + wire_ns(ip_size, frame.offload.gso_size),
-                              .size = (size_t)size};
+    int64_t due_ns = start_ns + wire_ns(ip_size, frame.offload.gso_size, port->mbit_per_s);
+    *packet = (struct packet){.due_ns = due_ns, .size = (size_t)size};
     memcpy(packet->frame, &frame, packet->size);
     if (port->head)
         port->tail->next = packet;
@@ -107,7 +109,7 @@ static void receive(int fd)
 static struct timespec deliver(void)
 {
     int64_t next_ns = now_ns() + NS_PER_S;
-    for (struct port *port = ports; port < ports + PORTS; port++) {
+    for (struct port *port = ports; port < ports + port_count; port++) {
         while (port->head && port->head->due_ns <= now_ns()) {
             struct packet *packet = port->head;
             if (write(port->fd, packet->frame, packet->size) < 0)
@@ -135,12 +137,14 @@ static void read_delay(void)
 
 int main(int argc, char **argv)
 {
-    if (argc != 2)
-        errx(2, "usage: relay MBIT_PER_S");
-    mbit_per_s = strtoll(argv[1], NULL, 10);
-    struct pollfd inputs[PORTS + 1] = {[PORTS] = {.fd = STDIN_FILENO, .events = POLLIN}};
-    for (int i = 0; i < PORTS; i++) {
+    port_count = argc - 1;
+    if (port_count < 1 || port_count > PORTS_MAX)
+        errx(2, "usage: relay MBIT_PER_S...");
+    struct pollfd inputs[PORTS_MAX + 1];
+    inputs[port_count] = (struct pollfd){.fd = STDIN_FILENO, .events = POLLIN};
+    for (int i = 0; i < port_count; i++) {
         ports[i].fd = create_device(i + 1);
+        ports[i].mbit_per_s = strtoll(argv[i + 1], NULL, 10);
         inputs[i] = (struct pollfd){.fd = ports[i].fd, .events = POLLIN};
     }
     prctl(PR_SET_TIMERSLACK, 1UL);
@@ -149,11 +153,11 @@ int main(int argc, char **argv)
 
     for (;;) {
         struct timespec timeout = deliver();
-        if (ppoll(inputs, PORTS + 1, &timeout, NULL) <= 0)
+        if (ppoll(inputs, (nfds_t)port_count + 1, &timeout, NULL) <= 0)
             continue;
-        if (inputs[PORTS].revents)
+        if (inputs[port_count].revents)
             read_delay();
-        for (int i = 0; i < PORTS; i++) {
+        for (int i = 0; i < port_count; i++) {
             if (inputs[i].revents & POLLERR)
                 errx(1, "port%d has been removed", i + 1);
             if (inputs[i].revents & POLLIN)

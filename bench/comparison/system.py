@@ -94,6 +94,10 @@ class Replicated(System):
         self.spawn("client", host, *command, str(self.mount(host)))
         retry(lambda: require(os.path.ismount(self.mount(host)), f"the client on host {host} did not mount"))
 
+    def stop_client(self, host: int) -> None:
+        retry(lambda: run("umount", "-n", str(self.mount(host))))
+        self.mount(host).rmdir()
+
     def await_replication(self) -> None:
         def probe(host: int) -> None:
             file = f"probe-{uuid.uuid4()}"
