@@ -1,7 +1,6 @@
 #include <criterion/criterion.h>
 
 #include <errno.h>
-#include <stdlib.h>
 #include <string.h>
 
 #include "base/level.h"

@@ -1,7 +1,6 @@
 /* The membership records which members are light, and never gives them a vote. */
 #include <criterion/criterion.h>
 #include <errno.h>
-#include <stdlib.h>
 
 #include "base/level.h"
 #include "consensus/state/membership.h"
