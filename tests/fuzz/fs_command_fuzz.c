@@ -1,6 +1,6 @@
 /* Bytes into fs_command_decode and fs_outcome_decode: never read outside of them, and what decodes
- * encodes to the same bytes again. A few seconds from fixed seeds; PAXFS_LIBFUZZER builds the entry
- * for libFuzzer instead. */
+ * encodes to the same bytes again. A stripped copy lacks the file data and nothing else. A few
+ * seconds from fixed seeds; PAXFS_LIBFUZZER builds the entry for libFuzzer instead. */
 #include <stdint.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -10,6 +10,7 @@
 #include "base/prng.h"
 #include "consensus/state/membership.h"
 #include "fs/command.h"
+#include "fs/stripped.h"
 #include "tests/support/tree_snapshot_history.h"
 
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t size);
@@ -23,8 +24,9 @@ static void check_views(const struct fs_command *c, const uint8_t *bytes, size_t
         size_t size;
     } views[] = {{c->name, c->name_size},
                  {c->new_name, c->new_name_size},
-                 {c->data, c->data_size},
+                 {c->data, c->is_stripped ? 0 : c->data_size},
                  {c->inos, (size_t)c->ino_count * 8}};
+    ASSERT(!c->is_stripped || (c->op == FS_WRITE && !c->data && c->data_size > 0));
     for (size_t i = 0; i < ARRAY_COUNT(views); i++) {
         const uint8_t *at = views[i].at;
         if (!at)
@@ -52,9 +54,66 @@ static void check_ahead(const struct fs_command *ahead)
     ASSERT(size == ahead->data_size);
 }
 
+struct file_data {
+    uint64_t present, stripped; /* bytes, before the first malformed change */
+    bool is_malformed;
+};
+
+/* Counts the file data of @c, and encodes @c without it in @out. Returns the size. */
+static size_t strip_change(struct fs_command c, struct file_data *data, uint8_t *out)
+{
+    if (c.op == FS_WRITE && c.data_size > 0) {
+        *(c.is_stripped ? &data->stripped : &data->present) += c.data_size;
+        c.is_stripped = true;
+    }
+    return fs_command_encode(&c, out, COMMAND_SIZE_MAX);
+}
+
+/* Encodes the expected copy of @command in `again`. */
+static struct file_data strip_command(const struct command *command)
+{
+    static uint8_t list[COMMAND_SIZE_MAX];
+    struct fs_command c, inner;
+    struct file_data data = {.is_malformed = true};
+    if (fs_command_decode(command->bytes, command->size, &c) < 0)
+        return data;
+    if (c.op == FS_AHEAD) {
+        struct cursor changes = cursor_of(c.data, c.data_size);
+        c.data = list;
+        c.data_size = 0;
+        for (uint64_t time_ns; changes.left > 0;) {
+            if (fs_ahead_take(&changes, &time_ns, &inner) < 0)
+                return data;
+            size_t size = strip_change(inner, &data, change);
+            c.data_size =
+                (uint32_t)fs_ahead_put(list, c.data_size, sizeof list, time_ns, change, size);
+        }
+    }
+    strip_change(c, &data, again);
+    data.is_malformed = false;
+    return data;
+}
+
+static void check_stripping(const uint8_t *bytes, size_t size)
+{
+    const struct command full = {.node = 1, .sequence = 1, .bytes = bytes, .size = (uint32_t)size};
+    const struct file_data data = strip_command(&full);
+    struct command *copy = stripped_copy(&full);
+    ASSERT(stripped_bytes(&full) == data.stripped);
+    ASSERT((copy != NULL) == (data.present > 0 && !data.is_malformed));
+    if (!copy)
+        return;
+    ASSERT(copy->size == size - data.present && memcmp(copy->bytes, again, copy->size) == 0);
+    ASSERT(stripped_bytes(copy) == data.present + data.stripped);
+    ASSERT(fs_command_changes(copy->bytes, copy->size) == fs_command_changes(bytes, size));
+    ASSERT(command_is_same(copy, &full) && !stripped_copy(copy));
+    command_unref(copy);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *bytes, size_t size)
 {
     struct fs_command c;
+    check_stripping(bytes, size);
     if (fs_command_decode(bytes, size, &c) == 0) {
         check_views(&c, bytes, size);
         if (c.op == FS_AHEAD)
@@ -132,6 +191,7 @@ static struct fs_command ahead_command(struct fs_history *history, struct prng *
         struct fs_command c = fs_history_next(history);
         if (c.data_size > 2000)
             c.data_size = 2000;
+        c.is_stripped = c.op == FS_WRITE && prng_below(prng, 4) == 0;
         size_t size = fs_command_encode(&c, bytes, sizeof bytes);
         size = fs_ahead_put(data, ahead.data_size, sizeof data, prng_next(prng), bytes, size);
         ahead.data_size = size ? (uint32_t)size : ahead.data_size;
@@ -146,6 +206,7 @@ static struct fs_command any_command(struct tree_snapshot_history *history, stru
         number % 4 == 2 ? tree_snapshot_history_next(history) : fs_history_next(&history->base);
     if (c.data_size > 2000)
         c.data_size = 2000;
+    c.is_stripped = c.op == FS_WRITE && prng_below(prng, 4) == 0;
     if (number % 4 == 0)
         c = member_command(prng);
     if (number % 4 == 1)

@@ -15,6 +15,7 @@
 #include "fs/store/inode.h"
 #include "fs/store/reader.h"
 #include "fs/store/records/record.h"
+#include "fs/stripped.h"
 
 #define TIME_START_NS (UINT64_C(1700000000) * NS_PER_S)
 
@@ -174,8 +175,12 @@ struct store_applied store_fixture_apply_bytes(struct store_fixture *f,
     f->slot++;
     f->change_count = 0;
     uint64_t time_ns = store_fixture_time(f->slot) + f->slot * f->pause_ns;
-    int rc = store_apply(f->store, f->slot, time_ns, command, &applied, on_change, f);
+    bool strips = f->store->is_light && command->node != f->unstripped_node;
+    struct command *copy = strips ? stripped_copy(command) : NULL;
+    int rc = store_apply(f->store, f->slot, time_ns, copy ? copy : command, &applied, on_change, f);
     ASSERT(rc == 0);
+    if (copy)
+        command_unref(copy);
     if (f->on_slot)
         f->on_slot(command, &applied);
     if (alone)

@@ -21,6 +21,8 @@ struct store_fixture {
     uint64_t
         deletions_max; /* of one slot, where it is less than SLOT_DELETIONS_MAX; 0: it is not */
     uint64_t pause_ns; /* is added to the time between two slots */
+    /* A light store gets only the writes of this node with their data (fs/stripped.h). */
+    uint64_t unstripped_node;
     /* what the last command told */
     struct fs_change changes[FIXTURE_CHANGES_MAX];
     char names[FIXTURE_CHANGES_MAX][FILE_NAME_MAX + 1];

@@ -258,6 +258,7 @@ static const struct command *passed_command(void *context, uint64_t slot)
 
 static void open_cache(void)
 {
+    sim.own.unstripped_node = sim.node;
     int rc = store_open_cache(sim.own.store, sim.node, CHUNK_SIZE, &sim.cache);
     ASSERT(rc == 0);
 }

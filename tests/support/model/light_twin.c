@@ -133,6 +133,8 @@ static void apply_missing_slots(void)
     store_fixture_begin(&light);
     while (light.slot < full->slot) {
         const struct logged_slot *slot = slots[light.slot + 1];
+        /* Most writes arrive stripped, and some in full, like a light member's own. */
+        light.unstripped_node = light.slot % 4 == 0 ? slot->command.node : 0;
         light.pause_ns = slot->pause_ns;
         store_fixture_limit(&light, slot->deletions_max);
         const struct store_applied applied = store_fixture_apply_bytes(&light, &slot->command);

@@ -72,6 +72,7 @@ static void open_stores(uint64_t cells, uint64_t deletions_max)
         store_fixture_init_cluster_with(all[i], 2, all[i] == &light ? STORE_LIGHT : 0);
         store_fixture_limit(all[i], deletions_max);
     }
+    light.unstripped_node = OWN;
     memory = memfd_create("buffer", MFD_CLOEXEC);
     cr_assert_eq(store_open_cache(light.store, OWN, cells * CHUNK_SIZE, &cache), 0);
     cr_assert_eq(write_buffer_open(light.store, OWN, memory, 64 * MIB, &buffer), 0);
@@ -333,6 +334,42 @@ Test(rule, an_own_copy_enters_nothing)
         fetch(&newest, spans.missing);
         cr_expect_eq(read_chunks(c.offset / CHUNK_SIZE, 1), 0);
     }
+}
+
+/* Overwrites a cached chunk and a part of another, and fills a hole. */
+static void expect_no_entries_from(uint64_t node)
+{
+    static const uint64_t indexes[] = {0, 1, FILE_CHUNKS};
+    fetch(&newest, chunks(0, 2));
+    apply(node, write_of(0, CHUNK_SIZE + 10));
+    apply(node, write_of(FILE_CHUNKS * CHUNK_SIZE, 10));
+    for (size_t i = 0; i < ARRAY_COUNT(indexes); i++) {
+        cr_assert_eq(read_chunks(indexes[i], 1), -EREMOTE);
+        fetch(&newest, spans.missing);
+        cr_expect_eq(read_chunks(indexes[i], 1), 0);
+    }
+}
+
+Test(rule, an_own_stripped_write_enters_nothing)
+{
+    light.unstripped_node = 0;
+    expect_no_entries_from(OWN);
+}
+
+Test(rule, a_foreign_write_with_data_enters_nothing)
+{
+    light.unstripped_node = FOREIGN;
+    expect_no_entries_from(FOREIGN);
+}
+
+Test(rule, own_stripped_write_behind_enters_nothing)
+{
+    light.unstripped_node = 0;
+    claim();
+    cr_assert_eq(buffer_change(write_of(0, CHUNK_SIZE)), 0);
+    send_buffer();
+    yield();
+    cr_expect_eq(read_chunks(0, 1), -EREMOTE);
 }
 
 Test(rule, own_overwrites_evict_no_other_chunk)

@@ -48,6 +48,20 @@ Test(sync_delay, ends_with_enough_bytes)
     cr_expect(sync_delay_take(&d, 0));
 }
 
+Test(sync_delay, counts_a_stripped_command_at_its_original_size)
+{
+    uint8_t change[64], data[128], bytes[256];
+    const struct fs_command write = {
+        .op = FS_WRITE, .ino = 5, .data_size = SYNC_DELAY_BYTES, .is_stripped = true};
+    struct fs_command c = {.op = FS_AHEAD, .term = 1, .number = 1, .data = data};
+    size_t size = fs_command_encode(&write, change, sizeof change);
+    c.data_size = (uint32_t)fs_ahead_put(data, 0, sizeof data, 1, change, size);
+    size = fs_command_encode(&c, bytes, sizeof bytes);
+    sync_delay_add(&d, &(struct command){.node = 1, .bytes = bytes, .size = (uint32_t)size}, 0);
+    cr_expect_eq(d.bytes, size + write.data_size);
+    cr_expect(sync_delay_take(&d, 0));
+}
+
 Test(sync_delay, ends_with_an_urgent_record_and_needs_a_vote)
 {
     cr_expect(sync_delay_take(&d, 0));
