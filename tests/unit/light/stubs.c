@@ -209,6 +209,29 @@ Test(digest, is_reported_once_the_scan_is_complete)
     cr_expect_arr_eq(second.changes[0].light_digest, zero, sizeof zero);
 }
 
+/* Returns the number of chunks of `large` that are scanned after the step. */
+static uint64_t step_until(uint64_t deadline_ns)
+{
+    store_fixture_begin(&full);
+    cr_assert_eq(light_digest_step(full.store, deadline_ns), 0);
+    store_fixture_commit(&full);
+    return full.store->meta.light.next.index;
+}
+
+Test(digest, a_step_ends_at_its_deadline_or_its_chunk_limit)
+{
+    store_fixture_begin(&full); /* the other stores do not follow a batch */
+    for (uint64_t i = LARGE_CHUNKS; i < LIGHT_SCAN_STEP + 2 * LIGHT_SCAN_PIECE; i++)
+        write_at(large, i * CHUNK_SIZE, 1);
+    store_fixture_commit(&full);
+    store_fixture_scan(&full, 2); /* the shared chunk, and the first chunk of `large` */
+    cr_assert(full.store->meta.light.next.data == large && full.store->meta.light.next.index == 1);
+    cr_expect_eq(step_until(0), 1 + LIGHT_SCAN_PIECE);
+    cr_expect_eq(step_until(UINT64_MAX), 1 + LIGHT_SCAN_PIECE + LIGHT_SCAN_STEP);
+    step_until(UINT64_MAX);
+    cr_expect(store_fixture_is_scanned(&full));
+}
+
 Test(digest, follows_changes_on_both_sides_of_the_scan)
 {
     while (!store_fixture_is_scanned(&full)) {
@@ -385,6 +408,7 @@ Test(repair, of_a_small_chunk_keeps_the_light_digest)
 
 Test(repair, lets_a_scan_continue_that_has_stopped_at_the_corrupt_record)
 {
+    _Static_assert(LARGE_CHUNKS + 2 <= LIGHT_SCAN_PIECE, "even a slow step must reach `small`");
     corrupt(&full, small, 0);
     cr_assert_eq(store_update_sums(full.store), 1);
     cr_assert_eq(store_update_sums(full.store), 0);

@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "base/clock.h"
 #include "base/disk.h"
 #include "fs/store/lmdb/calls.h"
 #include "fs/store/lmdb/guard.h"
@@ -359,6 +360,27 @@ Test(store_thread, a_checkpoint_is_due_when_much_of_the_file_waits_for_it)
         before = held_back;
         held_back = store_held_back(f.store);
         cr_assert_lt(held_back, max + commit_max);
+    }
+    store_thread_stop(store_thread);
+}
+
+/* The command has no session, so it does not reach the files of this full store. */
+Test(store_thread, stripped_bytes_make_a_checkpoint_due)
+{
+    const struct fs_command c = {.op = FS_WRITE, .ino = 5, .data_size = MIB, .is_stripped = true};
+    const uint32_t size = (uint32_t)fs_command_encode(&c, given, sizeof given);
+    store_thread_stop(store_thread);
+    const uint64_t periodic_ns = clock_now_ns() + CHECKPOINT_INTERVAL_NS;
+    start(&(struct store_thread_bounds){2 * MIB, HELD_BACK_BYTES, UINT64_MAX});
+    for (uint32_t slot = 1; slot <= 4; slot++) {
+        decide_one(slot, size);
+        wait_applied(slot);
+        store_thread_pause(store_thread); /* it waits for a checkpoint that has begun */
+        wait_paused(slot);
+        cr_expect_geq(store_checkpointed(f.store), slot - 1);
+        if (clock_now_ns() < periodic_ns)
+            cr_expect_eq(store_checkpointed(f.store), slot - slot % 2);
+        store_thread_resume(store_thread);
     }
     store_thread_stop(store_thread);
 }
