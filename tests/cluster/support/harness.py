@@ -391,15 +391,28 @@ class Cluster:
         """Prevent new connections from and to node @k, until heal(). Existing connections continue."""
         self._drop([(a, b, "tcp flags & syn == syn") for a, b in self._links(k, True, True)])
 
-    def drop_large_packets(self, k, size):
-        """Drop the packets of more than @size bytes from and to node @k, as a wrong MTU does, until heal()."""
-        self._drop([(a, b, "meta length > %d" % size) for a, b in self._links(k, True, True)])
+    def drop_large_packets(self, k, size, peer=None):
+        """Drop the packets of more than @size bytes from and to node @k, as a wrong MTU does, until heal().
+        @peer: only on the link to that node."""
+        self._drop([(a, b, "meta length > %d" % size) for a, b in self._links(k, True, True) if peer in (None, a, b)])
 
     def slow_down(self, k, kib_per_s):
         """Limit each link of node @k to this rate in each direction, until heal(). Packets above the
         rate are dropped, not queued. The burst admits the largest packet of the loopback device."""
         limit = "limit rate over %d kbytes/second burst 66 kbytes" % kib_per_s
         self._drop([(a, b, limit) for a, b in self._links(k, True, True)])
+
+    def count_received(self, k):
+        """Count the bytes that reach node @k, until heal(). The result is received_bytes()."""
+        commands = ["add table ip %s" % self.table, "add counter ip %s received" % self.table,
+                    "add chain ip %s tally { type filter hook input priority 1 ; }" % self.table]
+        commands += ["add rule ip %s tally ip daddr 127.0.0.%d tcp %s %d counter name received"
+                     % (self.table, k, end, self.port) for end in ("sport", "dport")]
+        run("nft", "; ".join(commands))
+
+    def received_bytes(self):
+        words = run("nft", "list", "counter", "ip", self.table, "received").output.split()
+        return int(words[words.index("bytes") + 1])
 
     def heal(self):
         """End all network faults, whichever thread or process has caused them."""
