@@ -171,7 +171,9 @@ static int detach(const char *mountpoint, uint32_t minor)
     if (fd < 0)
         return 0;
     snprintf(itself, sizeof itself, "/proc/self/fd/%d", fd);
-    if (minor_of(fd, "", &found) == 0 && found == minor && umount2(itself, MNT_DETACH) < 0)
+    /* MNT_FORCE aborts the connection even without fusectl. A user namespace may forbid it. */
+    if (minor_of(fd, "", &found) == 0 && found == minor &&
+        umount2(itself, MNT_DETACH | MNT_FORCE) < 0 && umount2(itself, MNT_DETACH) < 0)
         rc = -errno;
     close(fd);
     return rc;

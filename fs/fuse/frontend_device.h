@@ -23,7 +23,7 @@ int device_ask_again(int fd);
 bool device_has_request(int fd);
 /* This thread has written an answer since it last read a request. */
 bool device_has_answered(void);
-/* Detach the mount if it still is at @mountpoint. */
+/* Detach the mount if it still is at @mountpoint. With privileges, this also aborts it. */
 void device_detach(const char *mountpoint, uint32_t minor);
 /* Let @fd refer to nothing, while others may still use the number. */
 void device_blind(int fd);

@@ -1,7 +1,9 @@
 """Changes on a running host: settings, remounts, and unmounts under containers."""
-import contextlib, fcntl, os, signal, subprocess, time, urllib.request
+import contextlib, ctypes, fcntl, os, select, signal, subprocess, time, urllib.request
 
 from harness import MOUNT, PAXFS, check, free_port, holder_of, run, test, wait_until
+
+SYS_PIDFD_GETFD = 438
 
 
 def options(c):
@@ -68,6 +70,25 @@ def a_mount_that_is_aborted_after_a_long_wait_is_mounted_again(c):
             f.close()
     wait_until(lambda: is_usable(c), 30, "the filesystem is mounted again")
     check("event=mount_aborted" in c.log(1), "the cause is not logged")
+
+
+@test(nodes=1)
+def a_stop_aborts_the_connection_without_fusectl(c):
+    """A thread that is blocked in a notification keeps /dev/fuse open, as this test does. Only an abort frees it."""
+    pid = c.pid(1)
+    found = run("find", "/proc/%d/fd/" % pid, "-lname", "/dev/fuse", "-printf", "fd=%f ", expect=None).output
+    number = int(found.split("fd=")[1].split()[0])
+    root = os.open(c.mnt(1), os.O_PATH) # so that the unmount does not end the connection
+    device = ctypes.CDLL(None).syscall(SYS_PIDFD_GETFD, os.pidfd_open(pid), number, 0)
+    check(device >= 0, "cannot copy the descriptor")
+    try:
+        c.stop(1)
+        poll = select.poll()
+        poll.register(device, select.POLLERR)
+        check(poll.poll(0), "the connection is still open")
+    finally:
+        os.close(device)
+        os.close(root)
 
 
 @test(nodes=1)
