@@ -3,7 +3,7 @@ import contextlib, json, os, pty, re, select, signal, subprocess, termios, threa
 
 import light_member
 from browser import Browser
-from harness import PATIENCE, PAXFS, check, note, now, run, test, wait_end, wait_until
+from harness import PATIENCE, PAXFS, check, free_port, note, now, run, test, wait_end, wait_until
 
 SEEN_MAX_S = 3.0  # from the end of a node until the page of another one says so
 
@@ -170,10 +170,12 @@ def the_status_page_shows_the_members_the_load_and_within_3_s_a_node_killed(c):
 @test(up=False, alone=False)
 def the_page_of_a_light_member_shows_its_cache(c):
     light_member.up(c)
+    address = "127.0.0.1:%d" % free_port(1) # the browser reaches no other host
+    run(PAXFS, "config", "set", "http", address, "--state", c.state(light_member.LIGHT))
     light_member.check_read(c, "file", light_member.create(c, "file", 2 * light_member.CHUNK))
     rows = ["Cache64 KiB of 1 MiB", "Cache lookups%(hits)d hits, %(misses)d misses, 0 errors" % light_member.cache(c)]
     with Browser() as page:
-        page.call("Page.navigate", url="http://%s/" % c.status(light_member.LIGHT)["http"])
+        page.call("Page.navigate", url="http://%s/" % address)
         wait_until(lambda: text_of(page, "#space tr"), 15, "the table of the disk")
         check(set(rows) <= set(text_of(page, "#space tr")), text_of(page, "#space tr"))
         check(not page.errors, "the page's console: %s" % page.errors)
