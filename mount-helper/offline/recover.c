@@ -112,8 +112,6 @@ static int refuse_without_files(const struct work *w)
 /* On failure all is closed. */
 static int open_state(struct work *w)
 {
-    if (w->config.is_arbiter || w->config.is_light)
-        return refuse_without_files(w);
     if (!is_there(w, "checkpoint"))
         return fail(w, -EBADMSG,
                     "%s contains no data: no daemon has written a checkpoint there; use another "
@@ -564,10 +562,14 @@ static int run_locked(const char *state_dir, bool is_forced, struct recovery *r,
 {
     struct work w = {.dir = state_dir, .r = r, .error = error, .error_size = error_size};
     *r = (struct recovery){.kept = 0};
-    error[0] = '\0';
     if (!is_there(&w, "config") && !is_there(&w, journal_name))
         return fail(&w, -ENOENT, "%s is not a state directory (it has no file `config`)",
                     state_dir);
+    /* Before the lock, so that the user does not stop the daemon in vain. */
+    if (config_load_any_copy(state_dir, &w.config, error, error_size) == 0 &&
+        (w.config.is_arbiter || w.config.is_light))
+        return refuse_without_files(&w);
+    error[0] = '\0';
     int lock = config_lock(state_dir);
     if (lock < 0)
         return fail(&w, lock, "%s: %s", state_dir,

@@ -71,7 +71,8 @@ static bool refuse(struct change *c, const char *format, ...)
     va_start(arguments, format);
     vsnprintf(why, sizeof why, format, arguments);
     va_end(arguments);
-    snprintf(sentence, sizeof sentence, "member %s: %s", verbs[c->kind], why);
+    snprintf(sentence, sizeof sentence, "member %s: %s",
+             verbs[c->other[0] ? CHANGE_REPLACE : c->kind], why);
     admin_reply_error(c->request, sentence);
     c->request = NULL;
     return false;

@@ -516,10 +516,10 @@ void health_judge(const struct sources *s, struct health *health)
                                     "files on another host, then remove this member and add it again"
                                   : "");
         snprintf(r->text, sizeof r->text,
-                 "the disk of %.100s has %llu MiB free, below the minimum of %llu MiB, so this "
-                 "host is suspended",
+                 "the disk of %.100s has only %llu MiB free, so this host is suspended until "
+                 "%llu MiB are free",
                  h->state_dir, (unsigned long long)(h->room.available / MIB),
-                 (unsigned long long)(h->room.shares.floor / MIB));
+                 (unsigned long long)((2 * h->room.shares.floor + MIB - 1) / MIB));
     }
     const struct paxos_view *view = h->driver ? driver_view(h->driver) : NULL;
     judge_space(h, health);

@@ -724,16 +724,17 @@ static void render_http(FILE *out, const msgpack_object *status)
 
 static void render_cache(FILE *out, const msgpack_object *cache)
 {
-    char used[TEXT_ROOM], size[TEXT_ROOM], line[3 * TEXT_ROOM];
+    char used[TEXT_ROOM], size[TEXT_ROOM], fetched[TEXT_ROOM], line[4 * TEXT_ROOM];
     if (!is_map(cache))
         return;
     snprintf(line, sizeof line,
              "%s of %s used; hits: %" PRIu64 ", misses: %" PRIu64 ", errors: %" PRIu64
-             ", waiting calls: %" PRIu64,
+             ", waiting calls: %" PRIu64 ", fetched: %s",
              units_bytes(admin_get_u64(cache, "used", 0), used),
              units_bytes(admin_get_u64(cache, "size", 0), size), admin_get_u64(cache, "hits", 0),
              admin_get_u64(cache, "misses", 0), admin_get_u64(cache, "errors", 0),
-             admin_get_u64(cache, "waiting", 0));
+             admin_get_u64(cache, "waiting", 0),
+             units_bytes(admin_get_u64(cache, "fetched_bytes", 0), fetched));
     render_line(out, "cache", line);
 }
 

@@ -147,7 +147,7 @@ static void explain_fetch(const struct host *h, struct cause *c)
     if (sources.members)
         say(c, "fetch", "file data from one of: %s", roster_names(h, sources.members, text));
     else
-        say(c, "fetch", "file data; not connected directly, or without files: %s",
+        say(c, "fetch", "file data; not connected directly, or not ready: %s",
             roster_names(h, sources.absent, text));
 }
 

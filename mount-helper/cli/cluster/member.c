@@ -222,7 +222,9 @@ static bool options_fit(const struct arguments *a)
     else if (a->arbiter && (a->learner || (strcmp(a->verb, "add") && strcmp(a->verb, "replace"))))
         complain("member %s: --arbiter applies only to add and replace, without --learner", a->verb);
     else if (a->light && (a->learner || a->arbiter || strcmp(a->verb, "add") != 0))
-        complain("member %s: --light applies only to add, without --learner or --arbiter", a->verb);
+        complain("member %s: --light applies only to add, and cannot be combined with --learner or "
+                 "--arbiter",
+                 a->verb);
     else if (a->force && strcmp(a->verb, "remove") != 0 && strcmp(a->verb, "set-addr") != 0)
         complain("member %s: --force applies only to remove and set-addr; omit it", a->verb);
     else if (a->shrink && strcmp(a->verb, "promote") != 0 && strcmp(a->verb, "replace") != 0)

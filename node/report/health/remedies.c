@@ -29,6 +29,9 @@ const char *remedy_unreachable(const struct host *h, uint32_t index)
     if (remedy_suspects_recovery(h, roster_everyone(h)))
         return "if another member now runs a recovered cluster, leave that host stopped. Otherwise "
                "run paxfs start on that host, or check the network connection to it";
+    if (h->membership.members[index].is_light)
+        return "run paxfs start on that host, or check the network connection to it. If it is "
+               "retired, remove it with paxfs member remove";
     return "run paxfs start on that host, or check the network connection to it";
 }
 

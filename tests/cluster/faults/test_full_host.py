@@ -25,6 +25,7 @@ def fill(c):
         return os.statvfs(c.state(3)).f_bavail == 0
     wait_until(fill_once, 10, "the disk is full")
     wait_until(lambda: is_suspended(c), 10, "n3 is suspended")
+    check("suspended until" in str(c.status(3)["reasons"]), "the status does not say when n3 resumes")
 
 
 def free(c):

@@ -58,6 +58,7 @@ def commands_that_need_file_data_name_the_full_members_and_change_nothing(c):
         check_refused(c, LIGHT, USE_FULL, "backup", *words)
         check(state() == before, "backup %s has changed something" % words)
     check_refused(c, LIGHT, USE_FULL, "snapshot", "diff", "old")
+    check_refused(c, LIGHT, USE_FULL, "recover") # although the daemon is running
     for options in (), ("--no-undo",), ("--dry-run",):
         done = run(PAXFS, "snapshot", "restore", "old", c.mnt(LIGHT, "tree"), "--in-place", *options, expect=1)
         check(USE_FULL in done.output, "the error names no full member: %s" % done)
@@ -90,6 +91,7 @@ def no_member_changes_its_kind(c):
             check_refused(c, k, "only a full member (n1, n2, n3) can vote", "member", *words.split())
         for words in "replace n4 n5", "replace n4 n5 --arbiter", "replace n4 n2":
             check_refused(c, k, "paxfs member remove n4", "member", *words.split())
+    check_refused(c, 1, "member replace: ", "member", "replace", "n4", "n5")
     for words in "add n5 --learner", "add n5 --arbiter", "replace n2 n5", "promote n4", "remove n4", "ls":
         check_refused(c, 1, "--light applies only to add", "member", *words.split(), "--light")
     for words in "n2 --light", "n4 --learner", "n4":

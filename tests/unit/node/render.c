@@ -390,6 +390,7 @@ static void pack_learner_status(struct buffer *b, bool is_light)
     map = pack_begin(b, "cache");
     pack_key_u64(b, "used", 512 * MIB);
     pack_key_u64(b, "size", 100 * GIB);
+    pack_key_u64(b, "fetched_bytes", 7 * MIB);
     pack_key_u64(b, "hits", 4);
     pack_key_u64(b, "misses", 3);
     pack_key_u64(b, "errors", 2);
@@ -399,9 +400,12 @@ static void pack_learner_status(struct buffer *b, bool is_light)
 
 Test(render, status_shows_the_role_and_cache_of_a_light_member)
 {
-    static const char *const only_light[] = {
-        "web7  light ", "light digest", "cache", "512.0 MiB of 100.0 GiB used",
-        "hits: 4, misses: 3, errors: 2", "calls: 1"};
+    static const char *const only_light[] = {"web7  light ",
+                                             "light digest",
+                                             "cache",
+                                             "512.0 MiB of 100.0 GiB used",
+                                             "hits: 4, misses: 3, errors: 2",
+                                             "calls: 1, fetched: 7.0 MiB"};
     for (int is_light = 0; is_light < 2; is_light++) {
         struct answer a = {0};
         char *text;
