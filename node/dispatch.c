@@ -7,7 +7,6 @@
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/level.h"
-#include "base/log.h"
 #include "node/adoption.h"
 #include "node/holder/holder.h"
 #include "node/holder/holding.h"
@@ -15,7 +14,6 @@
 #include "node/settings.h"
 #include "node/takeover.h"
 #include "node/engine/clock_pause.h"
-#include "node/engine/light_slots.h"
 #include "node/host/operator.h"
 #include "node/host/room.h"
 #include "node/host/roster.h"
@@ -357,10 +355,6 @@ static void on_core_message(void *host, uint32_t seat, const struct peer_message
     struct host *h = host;
     if (!h->driver || h->stop_phase == STOP_CLOSING || !copies_is_checked(h))
         return;
-    if (!h->config.is_light && light_slots_are_stripped(&m->paxos)) {
-        log_event(LOG_WARN, "event=message_lost why=no_file_data");
-        return; /* it was meant for a previous member with this index */
-    }
     if (m->paxos.kind == MESSAGE_LEASE_ASK)
         h->peers[seat].lease_asked_ns = clock_now_ns();
     if (relies_on_lease(&m->paxos) && clock_pause_is_doubted(clock_now_ns()))

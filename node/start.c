@@ -109,6 +109,7 @@ static int make_driver(struct node *n)
                                  .transport = h->transport,
                                  .history = h->history,
                                  .context = n,
+                                 .is_light = h->config.is_light,
                                  .node_name = name_of};
     if (!h->config.is_arbiter)
         add_store(n, &config, &edges);

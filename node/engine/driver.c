@@ -358,6 +358,11 @@ static bool deliver_to_self(struct driver *d)
 void driver_step(struct driver *d, struct event *event)
 {
     lock_order_assert_held(LOCK_TURN);
+    if (event->kind == EVENT_MESSAGE && !d->edges.is_light &&
+        light_slots_are_stripped(event->message.message)) {
+        log_event(LOG_WARN, "event=message_lost why=no_file_data");
+        return; /* it was meant for a previous member with this index */
+    }
     step(d, event);
     deliver_to_self(d);
 }

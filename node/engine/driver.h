@@ -33,6 +33,7 @@ struct driver_edges {
     struct history *history;
     struct synced_votes *votes; /* or NULL */
     struct wal_mirror *mirror;  /* or NULL: votes are reported without a copy */
+    bool is_light;              /* the log and the store accept stripped commands */
     void *context;
     /* Reads up to @read may run once @slot is applied. */
     void (*on_read_ready)(void *context, uint64_t read, uint64_t slot);

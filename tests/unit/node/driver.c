@@ -594,3 +594,20 @@ Test(driver, a_vote_that_a_crash_would_lose_counts_after_an_immediate_sync)
     flush();
     cr_expect_eq(passed, 11);
 }
+
+Test(driver, a_stripped_write_does_not_reach_the_core_of_a_full_member)
+{
+    for (int is_stripped = 0; is_stripped < 2; is_stripped++) {
+        uint8_t bytes[64];
+        const struct fs_command change = {
+            .op = FS_WRITE, .ino = 2, .data = "data", .data_size = 4, .is_stripped = is_stripped};
+        struct command c = {.refs = 1, .node = OTHER, .epoch = 1, .sequence = 1, .bytes = bytes};
+        c.size = (uint32_t)fs_command_encode(&change, bytes, sizeof bytes);
+        struct pvalue proposal = {.slot = 11, .command = &c};
+        const struct message m = {.kind = MESSAGE_P2A, .p2a = {.count = 1, .pvalues = &proposal}};
+        event_count = 0;
+        driver_step(d,
+                    &(struct event){.kind = EVENT_MESSAGE, .message = {.from = 1, .message = &m}});
+        cr_expect_eq(event_count, is_stripped ? 0 : 1);
+    }
+}
