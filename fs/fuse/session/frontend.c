@@ -416,7 +416,7 @@ bool frontend_stop(struct frontend *f)
     end_session(f);
     bool all_ended = end_threads(f);
     if (!all_ended)
-        log_event(LOG_WARN, "event=frontend_threads_left");
+        log_event(LOG_WARN, "event=frontend_threads_left connection=%u", f->device_minor);
     for (uint32_t i = 0; i < f->worker_count; i++) {
         if (all_ended)
             pthread_join(f->workers[i].thread, NULL);

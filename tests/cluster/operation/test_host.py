@@ -1,7 +1,7 @@
 """Changes on a running host: settings, remounts, and unmounts under containers."""
 import contextlib, ctypes, fcntl, os, select, signal, subprocess, time, urllib.request
 
-from harness import MOUNT, PAXFS, check, free_port, holder_of, run, test, wait_until
+from harness import MOUNT, PAXFS, check, free_port, holder_of, note, run, test, wait_until
 
 SYS_PIDFD_GETFD = 438
 
@@ -75,6 +75,8 @@ def a_mount_that_is_aborted_after_a_long_wait_is_mounted_again(c):
 @test(nodes=1)
 def a_stop_aborts_the_connection_without_fusectl(c):
     """A thread that is blocked in a notification keeps /dev/fuse open, as this test does. Only an abort frees it."""
+    if os.path.ismount("/sys/fs/fuse/connections"):
+        note("fusectl is mounted, so the daemon can also use that")
     pid = c.pid(1)
     found = run("find", "/proc/%d/fd/" % pid, "-lname", "/dev/fuse", "-printf", "fd=%f ", expect=None).output
     number = int(found.split("fd=")[1].split()[0])
