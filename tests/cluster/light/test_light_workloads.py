@@ -12,8 +12,14 @@ SECONDS = 300 if harness.LONG else 8
 
 
 def run_workload(c, *command):
-    with counting(c, hits=1, fetched_bytes=4 * cache(c)["size_bytes"], direct_reads=1, errors=0):
-        note(run(*command, "--seconds", SECONDS, timeout=SECONDS + 200).output.splitlines()[-1])
+    """Every run must pass. A busy machine needs several of them to reach all paths."""
+    before = cache(c)
+    rises = dict(hits=1, fetched_bytes=4 * before["size_bytes"], direct_reads=1)
+    with counting(c, errors=0, **rises):
+        for _ in range(10):
+            note(run(*command, "--seconds", SECONDS, timeout=SECONDS + 200).output.splitlines()[-1])
+            if all(cache(c)[name] - before[name] >= rise for name, rise in rises.items()):
+                break
 
 
 @test(up=False, limit=900)
