@@ -14,6 +14,7 @@ from test_quotas import error_of, listed, quota
 
 QUOTA_BYTES = 64 << 10
 write_errors = []
+may_write = threading.Event()
 
 
 def waits(c, k, cause):
@@ -88,13 +89,19 @@ def full_quota(c, services, k=1):
         c.signal(q.paused, signal.SIGCONT)
 
 
-def begin_writes(descriptors):
+def prepare_writes(descriptors):
+    """On a busy machine, starting the threads can take longer than a change waits in a full quota."""
+    def write_later(fd):
+        may_write.wait()
+        write_errors.append(error_of(os.write, fd, b"x"))
+    for fd in descriptors:
+        threading.Thread(target=write_later, args=(fd,), daemon=True).start()
+
+
+def begin_writes(count):
     """Returns when each write has ended or waits for the daemon."""
-    threads = [threading.Thread(target=lambda fd=fd: write_errors.append(error_of(os.write, fd, b"x")))
-               for fd in descriptors]
-    for thread in threads:
-        thread.start()
-    wait_until(lambda: len(write_errors) + threads_in(os.getpid(), b"fuse_") >= len(threads), 10, "all writes begin")
+    may_write.set()
+    wait_until(lambda: len(write_errors) + threads_in(os.getpid(), b"fuse_") >= count, 10, "all writes begin")
 
 
 def finish_writes():
@@ -111,8 +118,9 @@ def hundreds_of_writers_in_a_full_quota_leave_room_for_other_changes(c):
     with Services() as services, full_quota(c, services) as q:
         crowd = q.process()
         descriptors = crowd.call(open_many, q.full, 600)
+        crowd.call(prepare_writes, descriptors)
         q.stall_writeback()
-        crowd.call(begin_writes, descriptors)
+        crowd.call(begin_writes, len(descriptors))
         q.bystander.call(os.mkdir, q.other + "/new")
         q.check_still_waiting("mkdir")
         c.signal(q.paused, signal.SIGCONT)
@@ -125,8 +133,9 @@ def hundreds_of_waiting_writes_succeed_when_a_deleted_file_leaves_their_quota(c)
     with Services() as services, full_quota(c, services) as q:
         quota("set", q.full, "--bytes", size)
         descriptors = q.user.call(open_many, q.full, 300)
+        q.user.call(prepare_writes, descriptors)
         q.fill(size)
-        q.user.call(begin_writes, descriptors)
+        q.user.call(begin_writes, len(descriptors))
         q.bystander.call(os.mkdir, q.other + "/new") # follows the first attempt of each write
         outages.paxfs(c, q.k, "config", "set", "lock-timeout", 3) # the paused host's session ends
         errors = q.user.call(finish_writes)
