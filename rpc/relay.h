@@ -27,8 +27,7 @@ struct relay_link {
 uint32_t relay_hears(const struct relay_link *links, uint32_t count, uint64_t now_ns);
 
 /* The index of the member that should pass on messages to @target; -1: the own connection does, or
- * nobody can. @current is kept while it can, unless it is light and another is not; -1: none yet.
- */
+ * nobody can. @current is kept while it can, but light members rank last; -1: none yet. */
 int relay_choose(const struct relay_link *links, uint32_t count, uint32_t self, uint32_t target,
                  int current, uint64_t now_ns);
 

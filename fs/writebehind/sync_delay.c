@@ -20,8 +20,7 @@ void sync_delay_add(struct sync_delay *d, const struct command *command, uint64_
 {
     if (d->votes++ == 0)
         d->since_ns = now_ns;
-    /* Decisions wait for a light member's lease, so its batches must end with those of the others.
-     */
+    /* Decisions wait for a light member's lease, so its batches must end with the others'. */
     d->bytes += command->size + stripped_bytes(command);
 }
 
