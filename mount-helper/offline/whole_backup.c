@@ -8,7 +8,7 @@
 
 #include "base/level.h"
 #include "fs/store/backup/framing_reader.h"
-#include "fs/store/backup/loader.h"
+#include "fs/store/maintenance/loader.h"
 
 static void show_progress(struct whole_backup *b, uint64_t bytes)
 {

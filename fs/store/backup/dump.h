@@ -8,19 +8,6 @@
 #include "fs/store/catch_up/view.h"
 #include "fs/store/maintenance/backup.h"
 
-/* A table has its number in enum db, or one of these. */
-enum {
-    DUMP_COUNTS = 0, /* the first record: the number of records in each table from 1 on */
-    DUMP_BODIES = 10,
-    DUMP_SUMS = 11,
-    DUMP_TABLES,
-};
-
-static inline MDB_dbi dump_dbi(const struct store *s, unsigned table)
-{
-    return table < DUMP_BODIES ? s->dbis[table] : atomic_load(&s->local[table - DUMP_BODIES]);
-}
-
 /* Writes the state @v to @fd, which does not block, and sets *@size. The backup gets its end only
  * if the state passes audit_after_export(). Returns 0; -EBADMSG; or an error of backup_put(). */
 int dump_write(const struct view *v, int fd, const struct backup_header *h,

@@ -6,7 +6,7 @@
 #ifndef FS_SALVAGE_LIVE_FILES_H
 #define FS_SALVAGE_LIVE_FILES_H
 
-#include "fs/store/backup/loader.h"
+#include "fs/store/maintenance/loader.h"
 #include "fs/store/salvage/losses.h"
 #include "fs/store/salvage/rebuild.h"
 

@@ -6,7 +6,7 @@
 #ifndef FS_SALVAGE_PAGE_SCAN_H
 #define FS_SALVAGE_PAGE_SCAN_H
 
-#include "fs/store/backup/loader.h"
+#include "fs/store/maintenance/loader.h"
 
 /* Returns the page size, or 0 if @file has no LMDB page. */
 uint32_t page_scan_page_size(const uint8_t *file, size_t size);

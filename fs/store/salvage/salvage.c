@@ -5,6 +5,7 @@
 
 #include "base/hash.h"
 #include "base/level.h"
+#include "fs/store/maintenance/backup.h"
 #include "fs/store/salvage/block_scan.h"
 #include "fs/store/salvage/frame_scan.h"
 #include "fs/store/salvage/live_files.h"

@@ -4,13 +4,13 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "fs/store/backup/record_header.h"
-#include "fs/store/stub_transfer/stub_stream.h"
 #include "fs/store/digest.h"
 #include "fs/store/lmdb/lookahead.h"
 #include "fs/store/maintenance/audit.h"
+#include "fs/store/maintenance/record_header.h"
 #include "fs/store/records/chunk_stub.h"
 #include "fs/store/records/damage.h"
+#include "fs/store/stub_transfer/stub_stream.h"
 
 enum { BUFFER_SIZE = 64 << 10 };
 

@@ -4,10 +4,11 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "fs/store/backup/loader.h"
-#include "fs/store/backup/record_header.h"
-#include "fs/store/stub_transfer/stub_stream.h"
+#include "fs/store/maintenance/loader.h"
+#include "fs/store/maintenance/record_header.h"
 #include "fs/store/records/chunk_stub.h"
+#include "fs/store/records/range.h"
+#include "fs/store/stub_transfer/stub_stream.h"
 
 enum { LEAF_OVERHEAD = 18 }; /* bytes of a record besides its key and value */
 

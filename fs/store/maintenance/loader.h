@@ -1,13 +1,26 @@
-/* fs/store/backup/loader.h: builds the file of a store import from raw keys and values
+/* fs/store/maintenance/loader.h: builds the file of a store import from raw keys and values
  * (fs/store/backup/dump.h). It does not interpret them; store_import_finish() checks the result.
  * Functions return 0; -EBADMSG if a record is malformed; or another -errno. */
-#ifndef FS_BACKUP_LOADER_H
-#define FS_BACKUP_LOADER_H
+#ifndef FS_LOADER_H
+#define FS_LOADER_H
 
-#include "fs/store/backup/dump.h"
+#include "fs/store/records/state.h"
 #include "fs/store/store.h"
 
 #define LOADER_UNKNOWN UINT64_MAX
+
+/* A table has its number in enum db, or one of these. */
+enum {
+    DUMP_COUNTS = 0, /* the first record: the number of records in each table from 1 on */
+    DUMP_BODIES = 10,
+    DUMP_SUMS = 11,
+    DUMP_TABLES,
+};
+
+static inline MDB_dbi dump_dbi(const struct store *s, unsigned table)
+{
+    return table < DUMP_BODIES ? s->dbis[table] : atomic_load(&s->local[table - DUMP_BODIES]);
+}
 
 struct loader {
     const struct store_import *import;

@@ -1,4 +1,4 @@
-#include "fs/store/backup/loader.h"
+#include "fs/store/maintenance/loader.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -6,10 +6,10 @@
 
 #include "base/cursor.h"
 #include "base/disk.h"
-#include "fs/store/backup/record_header.h"
 #include "fs/store/environment.h"
 #include "fs/store/lmdb/guard.h"
 #include "fs/store/maintenance/import.h"
+#include "fs/store/maintenance/record_header.h"
 #include "fs/store/records/local.h"
 #include "fs/store/records/record.h"
 

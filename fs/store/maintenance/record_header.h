@@ -1,7 +1,7 @@
-/* fs/store/backup/record_header.h: precedes the key and the value of each record in a backup
- * (dump.h) and in a transfer of stubs (fs/store/stub_transfer/stub_stream.h). */
-#ifndef FS_BACKUP_RECORD_HEADER_H
-#define FS_BACKUP_RECORD_HEADER_H
+/* fs/store/maintenance/record_header.h: precedes the key and the value of each record in a backup
+ * (fs/store/backup/dump.h) and in a transfer of stubs (fs/store/stub_transfer/stub_stream.h). */
+#ifndef FS_RECORD_HEADER_H
+#define FS_RECORD_HEADER_H
 
 #include "base/cursor.h"
 
