@@ -47,7 +47,7 @@ enum {
      * the file (FS_WRITE_MAPPED). */
     LEVEL_SEVENTH = 7, /* version 0.7.0 */
     /* Data that several files or snapshots share is charged once. A quota can belong to one host.
-     * Backups of the store and of snapshots consist of frames (fs/store/backup/framing.h). The
+     * Backups of the store and of snapshots consist of frames (backup/format/framing.h). The
      * store records the last good backup (FS_SNAPSHOT_BACKED_UP). A member can be an arbiter
      * (consensus/arbiter/). Heartbeats and their replies report distant members
      * (consensus/links/distance.h). */

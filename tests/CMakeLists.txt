@@ -8,8 +8,9 @@ if(PAXFS_LIBFUZZER)
   file(GLOB code CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/base/*.c ${CMAKE_SOURCE_DIR}/fs/*.c
     ${CMAKE_SOURCE_DIR}/fs/store/*.c ${CMAKE_SOURCE_DIR}/fs/store/*/*.c
     ${CMAKE_SOURCE_DIR}/fs/apply/*.c ${CMAKE_SOURCE_DIR}/rpc/*.c
-    ${CMAKE_SOURCE_DIR}/node/wal/wal*.c ${CMAKE_SOURCE_DIR}/mount-helper/offline/chain.c
-    ${CMAKE_SOURCE_DIR}/mount-helper/offline/whole_backup.c)
+    ${CMAKE_SOURCE_DIR}/backup/format/*.c ${CMAKE_SOURCE_DIR}/backup/salvage/*.c
+    ${CMAKE_SOURCE_DIR}/node/wal/wal*.c ${CMAKE_SOURCE_DIR}/backup/read/chain.c
+    ${CMAKE_SOURCE_DIR}/backup/read/whole_backup.c)
   set(unused note pending repair request scrub address admin_client blocking connection
     dialling greeting join_client joining probing relay relaying resolve seats sharing strangers transport)
   list(JOIN unused "|" unused)

@@ -1,3 +1,3 @@
 paxfs_module(store FOLDERS catch_up snapshot_diff lmdb read records maintenance sharing
-  backup salvage cache stub_transfer
+  cache stub_transfer
   LINKS base consensus fs lmdb PkgConfig::XXHASH)

@@ -13,6 +13,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "backup/read/chain_guard.h"
 #include "base/arguments.h"
 #include "base/disk.h"
 #include "base/escape.h"
@@ -22,11 +23,10 @@
 #include "mount-helper/cli/backup_files.h"
 #include "mount-helper/cli/backup_verify.h"
 #include "mount-helper/cli/common/backup_stream.h"
-#include "mount-helper/cli/common/snapshot_pair.h"
-#include "mount-helper/complain.h"
 #include "mount-helper/cli/common/locate.h"
+#include "mount-helper/cli/common/snapshot_pair.h"
 #include "mount-helper/cli/common/usage.h"
-#include "mount-helper/offline/chain_guard.h"
+#include "mount-helper/complain.h"
 #include "rpc/admin.h"
 
 static const char usage[] =

@@ -8,16 +8,16 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "backup/read/extract.h"
+#include "backup/read/scratch.h"
+#include "backup/read/walk.h"
 #include "base/escape.h"
 #include "base/exit_codes.h"
 #include "base/limits.h"
 #include "mount-helper/cli/common/progress.h"
 #include "mount-helper/cli/salvage_report.h"
 #include "mount-helper/complain.h"
-#include "mount-helper/offline/extract.h"
 #include "mount-helper/offline/restore.h"
-#include "mount-helper/offline/scratch.h"
-#include "mount-helper/offline/walk.h"
 
 /* An unpacked backup, and a file in it. */
 struct selection {

@@ -7,11 +7,11 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "backup/salvage/frame_scan.h"
 #include "base/assert.h"
 #include "base/escape.h"
 #include "base/exit_codes.h"
 #include "fs/store/maintenance/backup.h"
-#include "fs/store/salvage/frame_scan.h"
 #include "mount-helper/cli/common/print.h"
 #include "mount-helper/cli/common/progress.h"
 #include "mount-helper/complain.h"

@@ -4,7 +4,7 @@
 
 #include <stdbool.h>
 
-#include "fs/store/salvage/losses.h"
+#include "backup/salvage/losses.h"
 
 /* These return SALVAGE_PARTIAL if they have printed a loss, and otherwise SALVAGE_COMPLETE. */
 

@@ -9,14 +9,14 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/level.h"
+#include "backup/read/chain_salvage.h"
+#include "backup/read/whole_backup.h"
 #include "base/assert.h"
 #include "base/disk.h"
+#include "base/level.h"
 #include "fs/store/lmdb/format.h"
 #include "fs/store/store.h"
-#include "mount-helper/offline/chain_salvage.h"
 #include "mount-helper/offline/rebirth.h"
-#include "mount-helper/offline/whole_backup.h"
 
 static const char marker[] = "restoring";
 

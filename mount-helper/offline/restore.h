@@ -9,7 +9,7 @@
 #ifndef NODE_RESTORE_H
 #define NODE_RESTORE_H
 
-#include "mount-helper/offline/chain.h"
+#include "backup/read/chain.h"
 #include "node/state/config.h"
 
 struct restored {

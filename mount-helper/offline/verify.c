@@ -4,8 +4,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "backup/read/scratch.h"
 #include "mount-helper/offline/restore.h"
-#include "mount-helper/offline/scratch.h"
 
 static int unpack(struct chain *chain, const char *parent, chain_progress *progress,
                   struct verification *out)

@@ -3,7 +3,7 @@
 #ifndef MOUNT_HELPER_OFFLINE_VERIFY_H
 #define MOUNT_HELPER_OFFLINE_VERIFY_H
 
-#include "mount-helper/offline/chain.h"
+#include "backup/read/chain.h"
 
 enum { VERIFY_ERROR_SIZE = 1024 };
 

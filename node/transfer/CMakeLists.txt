@@ -1,1 +1,1 @@
-paxfs_module(transfer LINKS base consensus rpc fs store apply fuse wal state engine host members writebehind)
+paxfs_module(transfer LINKS base consensus rpc fs store apply fuse backup wal state engine host members writebehind)

@@ -10,16 +10,16 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "backup/format/dump.h"
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/level.h"
 #include "base/log.h"
-#include "fs/store/backup/dump.h"
 #include "fs/store/maintenance/audit.h"
 #include "fs/store/maintenance/backup.h"
 #include "fs/store/records/damage.h"
-#include "node/transfer/export.h"
 #include "node/host/room.h"
+#include "node/transfer/export.h"
 
 #define BARRIER_NS     (5 * NS_PER_S)
 #define BACKUP_IDLE_NS (60 * NS_PER_S)

@@ -9,15 +9,15 @@
 #include <unistd.h>
 #include <utlist.h>
 
+#include "backup/format/tree_framing.h"
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/level.h"
 #include "base/log.h"
 #include "base/tally.h"
-#include "fs/store/backup/tree_framing.h"
+#include "fs/store/catch_up/view.h"
 #include "fs/store/snapshot_diff/tree_diff.h"
 #include "fs/store/snapshot_diff/tree_listing.h"
-#include "fs/store/catch_up/view.h"
 #include "node/host/room.h"
 
 #define BARRIER_NS (5 * NS_PER_S)

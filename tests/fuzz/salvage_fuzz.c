@@ -9,9 +9,9 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "backup/format/framing.h"
 #include "base/assert.h"
 #include "base/level.h"
-#include "fs/store/backup/framing.h"
 #include "fs/store/maintenance/backup.h"
 #include "tests/support/backup_files.h"
 #include "tests/support/fs_history.h"

@@ -15,14 +15,14 @@
 #include <sys/param.h>
 #include <unistd.h>
 
+#include "backup/format/framing.h"
+#include "backup/read/walk.h"
 #include "base/assert.h"
 #include "base/hash.h"
 #include "base/level.h"
 #include "base/libc.h"
-#include "fs/store/backup/framing.h"
 #include "fs/store/chunk.h"
 #include "fs/store/maintenance/backup.h"
-#include "mount-helper/offline/walk.h"
 #include "tests/support/backup_files.h"
 #include "tests/support/fs_history.h"
 #include "tests/support/store_ops.h"

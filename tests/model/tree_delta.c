@@ -13,11 +13,11 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "backup/read/walk.h"
 #include "base/hash.h"
 #include "base/level.h"
 #include "fs/store/claims.h"
 #include "fs/store/snapshot_diff/tree_diff.h"
-#include "mount-helper/offline/walk.h"
 #include "tests/support/fs_history.h"
 #include "tests/support/store_ops.h"
 #include "tests/support/tree_backup.h"

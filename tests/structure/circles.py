@@ -15,7 +15,7 @@ from collections import defaultdict
 from typing import Iterable, Iterator
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-PARTS = ("base", "consensus", "rpc", "volumes", "fs", "node", "mount-helper")
+PARTS = ("base", "consensus", "rpc", "volumes", "fs", "backup", "node", "mount-helper")
 Graph = dict[str, set[str]]
 
 

@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Iterator
 
 ROOT = Path(__file__).resolve().parents[2]
-SOURCE_FOLDERS = ("base", "consensus", "fs", "mount-helper", "node", "rpc", "volumes")
+SOURCE_FOLDERS = ("backup", "base", "consensus", "fs", "mount-helper", "node", "rpc", "volumes")
 REFERENCE = "docs/REFERENCE.md"
 TROUBLESHOOTING = "docs/TROUBLESHOOTING.md"
 # Events whose name is not in the format string of their log_event() call.

@@ -8,7 +8,8 @@ from pathlib import Path
 from typing import Iterator
 
 ROOT = Path(__file__).resolve().parents[2]
-FOLDERS = ("base", "bench", "consensus", "fs", "mount-helper", "node", "packaging", "rpc", "volumes", "scripts", "tests")
+FOLDERS = ("backup", "base", "bench", "consensus", "fs", "mount-helper", "node", "packaging", "rpc", "volumes",
+           "scripts", "tests")
 SOURCE_PATH = re.compile(rf"(?<![\w/.-])(?:{'|'.join(FOLDERS)})/[\w/.*-]*")
 PAGE = re.compile(r"\bdocs/[\w/-]+\.md\b")
 PLACEHOLDER = re.compile(r"/[A-Z]+\b")  # as in tests/KIND/NAME.c

@@ -4,11 +4,11 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "backup/format/dump.h"
+#include "backup/format/tree_framing.h"
+#include "backup/read/whole_backup.h"
 #include "base/assert.h"
 #include "base/level.h"
-#include "fs/store/backup/dump.h"
-#include "fs/store/backup/tree_framing.h"
-#include "mount-helper/offline/whole_backup.h"
 
 static int succeed(void *context)
 {

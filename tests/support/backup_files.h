@@ -3,7 +3,7 @@
 #ifndef SUPPORT_BACKUP_FILES_H
 #define SUPPORT_BACKUP_FILES_H
 
-#include "fs/store/salvage/salvage.h"
+#include "backup/salvage/salvage.h"
 #include "tests/support/tree_backup.h"
 
 enum { BACKUP_FILES_MAX = 3 };

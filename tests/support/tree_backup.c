@@ -4,11 +4,11 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "backup/read/chain.h"
 #include "base/assert.h"
 #include "base/level.h"
 #include "fs/store/maintenance/fsck.h"
 #include "fs/store/maintenance/rebase.h"
-#include "mount-helper/offline/chain.h"
 
 enum { CHAIN_MAX = 64 };
 

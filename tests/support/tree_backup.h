@@ -2,7 +2,7 @@
 #ifndef SUPPORT_TREE_BACKUP_H
 #define SUPPORT_TREE_BACKUP_H
 
-#include "fs/store/snapshot_diff/tree_export.h"
+#include "backup/format/tree_export.h"
 #include "rpc/frame.h"
 #include "tests/support/store_fixture.h"
 

@@ -1,5 +1,5 @@
 /* fs/store/maintenance/loader.h: builds the file of a store import from raw keys and values
- * (fs/store/backup/dump.h). It does not interpret them; store_import_finish() checks the result.
+ * (backup/format/dump.h). It does not interpret them; store_import_finish() checks the result.
  * Functions return 0; -EBADMSG if a record is malformed; or another -errno. */
 #ifndef FS_LOADER_H
 #define FS_LOADER_H

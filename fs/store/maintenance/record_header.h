@@ -1,5 +1,5 @@
 /* fs/store/maintenance/record_header.h: precedes the key and the value of each record in a backup
- * (fs/store/backup/dump.h) and in a transfer of stubs (fs/store/stub_transfer/stub_stream.h). */
+ * (backup/format/dump.h) and in a transfer of stubs (fs/store/stub_transfer/stub_stream.h). */
 #ifndef FS_RECORD_HEADER_H
 #define FS_RECORD_HEADER_H
 

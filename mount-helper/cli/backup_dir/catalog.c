@@ -10,11 +10,11 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "backup/read/chain.h"
 #include "base/disk.h"
 #include "base/escape.h"
 #include "mount-helper/cli/backup_dir/inventory.h"
 #include "mount-helper/complain.h"
-#include "mount-helper/offline/chain.h"
 
 #define DIGITS       "[0-9][0-9][0-9]"
 #define NAME_PATTERN DIGITS DIGITS "-" DIGITS "-*Z-????.pax"

@@ -6,7 +6,7 @@
 #ifndef MOUNT_HELPER_BACKUP_DIR_RETENTION_H
 #define MOUNT_HELPER_BACKUP_DIR_RETENTION_H
 
-#include "fs/store/snapshot_diff/tree_format.h"
+#include "backup/format/tree_format.h"
 
 enum retention_rule {
     RETENTION_LAST,

@@ -1,0 +1,23 @@
+/* backup/read/whole_backup.h: reads a backup of the whole store, in the format of
+ * fs/store/maintenance/backup.h or of backup/format/dump.h. */
+#ifndef BACKUP_WHOLE_BACKUP_H
+#define BACKUP_WHOLE_BACKUP_H
+
+#include "backup/read/chain.h"
+#include "fs/store/maintenance/backup.h"
+
+/* One pass over the only file of a chain. */
+struct whole_backup {
+    const struct chain *chain;
+    struct store_import *import; /* NULL: only the checksums are verified */
+    const char *step;
+    chain_progress *progress; /* may be NULL */
+
+    struct backup_header header;
+    uint64_t bytes;
+};
+
+/* Returns 0; -EBADMSG with a message in @error; or another -errno. */
+int whole_backup_read(struct whole_backup *b, char *error, size_t error_size);
+
+#endif
