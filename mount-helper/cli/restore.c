@@ -12,13 +12,13 @@
 
 #include "base/arguments.h"
 #include "base/escape.h"
+#include "fs/fuse/system/mountinfo.h"
+#include "mount-helper/cli/backup/salvage_report.h"
 #include "mount-helper/cli/common/host.h"
 #include "mount-helper/cli/common/naming.h"
 #include "mount-helper/cli/common/progress.h"
 #include "mount-helper/cli/common/usage.h"
-#include "mount-helper/cli/salvage_report.h"
 #include "mount-helper/complain.h"
-#include "fs/fuse/system/mountinfo.h"
 #include "mount-helper/offline/restore.h"
 
 static const char usage[] =

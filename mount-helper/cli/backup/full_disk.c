@@ -1,4 +1,4 @@
-#include "mount-helper/cli/backup_dir/full_disk.h"
+#include "mount-helper/cli/backup/full_disk.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,4 +1,4 @@
-#include "mount-helper/cli/backup_verify.h"
+#include "mount-helper/cli/backup/backup_verify.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -12,10 +12,10 @@
 #include "base/escape.h"
 #include "base/exit_codes.h"
 #include "fs/store/maintenance/backup.h"
+#include "mount-helper/cli/backup/verify.h"
 #include "mount-helper/cli/common/print.h"
 #include "mount-helper/cli/common/progress.h"
 #include "mount-helper/complain.h"
-#include "mount-helper/offline/verify.h"
 #include "rpc/admin.h"
 
 enum result { RESULT_PENDING, RESULT_OK, RESULT_FAILED, RESULT_SKIPPED };

@@ -1,4 +1,4 @@
-#include "mount-helper/cli/backup_files.h"
+#include "mount-helper/cli/backup/backup_files.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -14,8 +14,8 @@
 #include "base/escape.h"
 #include "base/exit_codes.h"
 #include "base/limits.h"
+#include "mount-helper/cli/backup/salvage_report.h"
 #include "mount-helper/cli/common/progress.h"
-#include "mount-helper/cli/salvage_report.h"
 #include "mount-helper/complain.h"
 #include "mount-helper/offline/restore.h"
 

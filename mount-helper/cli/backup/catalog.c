@@ -1,4 +1,4 @@
-#include "mount-helper/cli/backup_dir/catalog.h"
+#include "mount-helper/cli/backup/catalog.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -13,7 +13,7 @@
 #include "backup/read/chain.h"
 #include "base/disk.h"
 #include "base/escape.h"
-#include "mount-helper/cli/backup_dir/inventory.h"
+#include "mount-helper/cli/backup/inventory.h"
 #include "mount-helper/complain.h"
 
 #define DIGITS       "[0-9][0-9][0-9]"

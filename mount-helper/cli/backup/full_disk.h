@@ -1,7 +1,7 @@
-/* mount-helper/cli/backup_dir/full_disk.h: writes the small files of a backup directory on a disk
+/* mount-helper/cli/backup/full_disk.h: writes the small files of a backup directory on a disk
  * that may have no free block or inode. */
-#ifndef MOUNT_HELPER_BACKUP_DIR_FULL_DISK_H
-#define MOUNT_HELPER_BACKUP_DIR_FULL_DISK_H
+#ifndef MOUNT_HELPER_CLI_BACKUP_FULL_DISK_H
+#define MOUNT_HELPER_CLI_BACKUP_FULL_DISK_H
 
 #include <stdbool.h>
 

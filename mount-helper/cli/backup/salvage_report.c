@@ -1,4 +1,4 @@
-#include "mount-helper/cli/salvage_report.h"
+#include "mount-helper/cli/backup/salvage_report.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -1,4 +1,4 @@
-/* mount-helper/cli/backup_dir/run.h: `paxfs backup run` adds one backup to a directory.
+/* mount-helper/cli/backup/run.h: `paxfs backup run` adds one backup to a directory.
  *
  *   1. Remove the temporary files and snapshots of an interrupted run. Verify the checksums of
  *      all backups, and delete those that have already expired.
@@ -11,10 +11,10 @@
  *
  * Only the rename commits, so a run can be killed at any point. The snapshot of the newest backup
  * stays, as the base of the next one. */
-#ifndef MOUNT_HELPER_BACKUP_DIR_RUN_H
-#define MOUNT_HELPER_BACKUP_DIR_RUN_H
+#ifndef MOUNT_HELPER_CLI_BACKUP_RUN_H
+#define MOUNT_HELPER_CLI_BACKUP_RUN_H
 
-#include "mount-helper/cli/backup_dir/directory.h"
+#include "mount-helper/cli/backup/directory.h"
 
 /* Reports the outcome to the cluster, and returns the exit code. */
 int backup_run(struct backup_dir *d, bool is_full);

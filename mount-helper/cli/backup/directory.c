@@ -1,4 +1,4 @@
-#include "mount-helper/cli/backup_dir/directory.h"
+#include "mount-helper/cli/backup/directory.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -14,7 +14,7 @@
 #include "base/escape.h"
 #include "base/note.h"
 #include "base/quantity.h"
-#include "mount-helper/cli/backup_dir/full_disk.h"
+#include "mount-helper/cli/backup/full_disk.h"
 #include "mount-helper/cli/common/asking.h"
 #include "mount-helper/cli/common/locate.h"
 #include "mount-helper/cli/common/own_state.h"

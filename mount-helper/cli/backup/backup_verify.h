@@ -1,6 +1,6 @@
-/* mount-helper/cli/backup_verify.h: `paxfs backup verify`. */
-#ifndef MOUNT_HELPER_BACKUP_VERIFY_H
-#define MOUNT_HELPER_BACKUP_VERIFY_H
+/* mount-helper/cli/backup/backup_verify.h: `paxfs backup verify`. */
+#ifndef MOUNT_HELPER_CLI_BACKUP_VERIFY_H
+#define MOUNT_HELPER_CLI_BACKUP_VERIFY_H
 
 #include <stdbool.h>
 

@@ -1,7 +1,7 @@
-/* mount-helper/offline/verify.h: checks that backups would restore, by unpacking them into a
+/* mount-helper/cli/backup/verify.h: checks that backups would restore, by unpacking them into a
  * temporary store with the code of a restore. Prints nothing. */
-#ifndef MOUNT_HELPER_OFFLINE_VERIFY_H
-#define MOUNT_HELPER_OFFLINE_VERIFY_H
+#ifndef MOUNT_HELPER_CLI_VERIFY_H
+#define MOUNT_HELPER_CLI_VERIFY_H
 
 #include "backup/read/chain.h"
 

@@ -1,10 +1,10 @@
-#include "mount-helper/cli/backup_dir/list.h"
+#include "mount-helper/cli/backup/list.h"
 
 #include <sys/stat.h>
 
 #include "base/exit_codes.h"
 #include "base/units.h"
-#include "mount-helper/cli/backup_dir/advice.h"
+#include "mount-helper/cli/backup/advice.h"
 #include "mount-helper/cli/common/print.h"
 #include "rpc/admin.h"
 

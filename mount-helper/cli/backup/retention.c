@@ -1,4 +1,4 @@
-#include "mount-helper/cli/backup_dir/retention.h"
+#include "mount-helper/cli/backup/retention.h"
 
 #include <inttypes.h>
 #include <stdio.h>

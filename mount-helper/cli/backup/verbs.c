@@ -1,14 +1,14 @@
-#include "mount-helper/cli/backup_dir/verbs.h"
+#include "mount-helper/cli/backup/verbs.h"
 
 #include <string.h>
 
 #include "base/arguments.h"
 #include "base/escape.h"
 #include "base/exit_codes.h"
-#include "mount-helper/cli/backup_dir/advice.h"
-#include "mount-helper/cli/backup_dir/list.h"
-#include "mount-helper/cli/backup_dir/monitoring.h"
-#include "mount-helper/cli/backup_dir/run.h"
+#include "mount-helper/cli/backup/advice.h"
+#include "mount-helper/cli/backup/list.h"
+#include "mount-helper/cli/backup/monitoring.h"
+#include "mount-helper/cli/backup/run.h"
 #include "mount-helper/cli/common/locate.h"
 #include "mount-helper/cli/common/usage.h"
 #include "mount-helper/cli/snapshot/client.h"

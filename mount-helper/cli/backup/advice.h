@@ -1,8 +1,8 @@
-/* mount-helper/cli/backup_dir/advice.h: prints the remedies for lost backups and a full disk. */
-#ifndef MOUNT_HELPER_BACKUP_DIR_ADVICE_H
-#define MOUNT_HELPER_BACKUP_DIR_ADVICE_H
+/* mount-helper/cli/backup/advice.h: prints the remedies for lost backups and a full disk. */
+#ifndef MOUNT_HELPER_CLI_BACKUP_ADVICE_H
+#define MOUNT_HELPER_CLI_BACKUP_ADVICE_H
 
-#include "mount-helper/cli/backup_dir/catalog.h"
+#include "mount-helper/cli/backup/catalog.h"
 
 /* Names the kept backups that cannot be restored, if there are any. Returns their number. */
 size_t advice_on_losses(const struct catalog *c);

@@ -1,16 +1,16 @@
-/* mount-helper/cli/backup_dir/directory.h: the settings and the lock of a backup directory.
+/* mount-helper/cli/backup/directory.h: the settings and the lock of a backup directory.
  *
  * Only `paxfs backup init` creates the settings file, so a run refuses the empty mount point of a
  * disk that is not mounted. The process enters the directory and uses relative names, so it stays
  * on that disk even after a lazy unmount.
  *
  * Functions return 0, or a negative number after they have printed the error. */
-#ifndef MOUNT_HELPER_BACKUP_DIR_DIRECTORY_H
-#define MOUNT_HELPER_BACKUP_DIR_DIRECTORY_H
+#ifndef MOUNT_HELPER_CLI_BACKUP_DIRECTORY_H
+#define MOUNT_HELPER_CLI_BACKUP_DIRECTORY_H
 
 #include <limits.h>
 
-#include "mount-helper/cli/backup_dir/retention.h"
+#include "mount-helper/cli/backup/retention.h"
 
 #define BACKUP_KEEP_DEFAULT       "last=3,daily=7,weekly=4"
 #define BACKUP_FULL_EVERY_DEFAULT "7"

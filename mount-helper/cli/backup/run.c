@@ -1,4 +1,4 @@
-#include "mount-helper/cli/backup_dir/run.h"
+#include "mount-helper/cli/backup/run.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -12,15 +12,15 @@
 #include "base/escape.h"
 #include "base/exit_codes.h"
 #include "base/units.h"
-#include "mount-helper/cli/backup_dir/advice.h"
-#include "mount-helper/cli/backup_dir/full_disk.h"
-#include "mount-helper/cli/common/backup_stream.h"
+#include "mount-helper/cli/backup/advice.h"
+#include "mount-helper/cli/backup/backup_stream.h"
+#include "mount-helper/cli/backup/full_disk.h"
+#include "mount-helper/cli/backup/verify.h"
 #include "mount-helper/cli/common/progress.h"
 #include "mount-helper/cli/common/snapshot_pair.h"
 #include "mount-helper/cli/snapshot/client.h"
 #include "mount-helper/cli/snapshot/jobs.h"
 #include "mount-helper/complain.h"
-#include "mount-helper/offline/verify.h"
 
 enum { FILE_SIZE = BACKUP_WORK_DIR_SIZE + TREE_SNAPSHOT_NAME_MAX + 1 };
 enum { EXPIRE_ATTEMPTS = 40, EXPIRE_RETRY_US = 50000 };

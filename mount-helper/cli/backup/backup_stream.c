@@ -1,4 +1,4 @@
-#include "mount-helper/cli/common/backup_stream.h"
+#include "mount-helper/cli/backup/backup_stream.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,6 +1,6 @@
-/* mount-helper/cli/backup_dir/verbs.h: the verbs of `paxfs backup` for scheduled backups. */
-#ifndef MOUNT_HELPER_BACKUP_DIR_VERBS_H
-#define MOUNT_HELPER_BACKUP_DIR_VERBS_H
+/* mount-helper/cli/backup/verbs.h: the verbs of `paxfs backup` for scheduled backups. */
+#ifndef MOUNT_HELPER_CLI_BACKUP_VERBS_H
+#define MOUNT_HELPER_CLI_BACKUP_VERBS_H
 
 #include <stdbool.h>
 

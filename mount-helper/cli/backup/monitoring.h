@@ -1,7 +1,7 @@
-/* mount-helper/cli/backup_dir/monitoring.h: finds the cluster's record of a backup directory that
+/* mount-helper/cli/backup/monitoring.h: finds the cluster's record of a backup directory that
  * cannot be opened, usually because its disk is not mounted (mount-helper/cli/snapshot/jobs.h). */
-#ifndef MOUNT_HELPER_BACKUP_DIR_MONITORING_H
-#define MOUNT_HELPER_BACKUP_DIR_MONITORING_H
+#ifndef MOUNT_HELPER_CLI_BACKUP_MONITORING_H
+#define MOUNT_HELPER_CLI_BACKUP_MONITORING_H
 
 #include <limits.h>
 

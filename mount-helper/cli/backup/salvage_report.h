@@ -1,6 +1,6 @@
-/* mount-helper/cli/salvage_report.h: prints the losses of --salvage to stderr. */
-#ifndef MOUNT_HELPER_SALVAGE_REPORT_H
-#define MOUNT_HELPER_SALVAGE_REPORT_H
+/* mount-helper/cli/backup/salvage_report.h: prints the losses of --salvage to stderr. */
+#ifndef MOUNT_HELPER_CLI_BACKUP_SALVAGE_REPORT_H
+#define MOUNT_HELPER_CLI_BACKUP_SALVAGE_REPORT_H
 
 #include <stdbool.h>
 

@@ -1,4 +1,4 @@
-#include "mount-helper/offline/verify.h"
+#include "mount-helper/cli/backup/verify.h"
 
 #include <errno.h>
 #include <stdio.h>

@@ -1,4 +1,4 @@
-#include "mount-helper/cli/backup_dir/inventory.h"
+#include "mount-helper/cli/backup/inventory.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -7,7 +7,7 @@
 #include <sys/stat.h>
 
 #include "base/note.h"
-#include "mount-helper/cli/backup_dir/full_disk.h"
+#include "mount-helper/cli/backup/full_disk.h"
 
 #define ID_KEY   "id="
 #define FILE_KEY "file="

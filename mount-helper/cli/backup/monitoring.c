@@ -1,4 +1,4 @@
-#include "mount-helper/cli/backup_dir/monitoring.h"
+#include "mount-helper/cli/backup/monitoring.h"
 
 #include <stdio.h>
 #include <string.h>

@@ -1,4 +1,4 @@
-/* mount-helper/cli/backup_dir/catalog.h: the backup files of an open directory.
+/* mount-helper/cli/backup/catalog.h: the backup files of an open directory.
  *
  * A file is named CHAIN-INDEX-TIME-KIND.pax, so a shell pattern lists a chain in order. A file
  * belongs to the directory if its header has the directory's cluster and one of its snapshots, and
@@ -6,10 +6,10 @@
  * changed. An empty file NAME.damaged records that NAME has failed a check.
  *
  * Functions return 0, or a negative number after they have printed the error. */
-#ifndef MOUNT_HELPER_BACKUP_DIR_CATALOG_H
-#define MOUNT_HELPER_BACKUP_DIR_CATALOG_H
+#ifndef MOUNT_HELPER_CLI_BACKUP_CATALOG_H
+#define MOUNT_HELPER_CLI_BACKUP_CATALOG_H
 
-#include "mount-helper/cli/backup_dir/directory.h"
+#include "mount-helper/cli/backup/directory.h"
 
 struct catalog {
     const struct backup_dir *dir;

@@ -1,4 +1,4 @@
-/* mount-helper/cli/backup_dir/inventory.h: the names of the backups that a directory should have.
+/* mount-helper/cli/backup/inventory.h: the names of the backups that a directory should have.
  *
  * The remaining files do not show that the end of a chain, or a whole chain, has disappeared. The
  * inventory does. It may be outdated, because it is written after each change, and version 0.9.0
@@ -6,10 +6,10 @@
  * one that was pruned has expired.
  *
  * Functions return 0 or -errno, and print nothing. */
-#ifndef MOUNT_HELPER_BACKUP_DIR_INVENTORY_H
-#define MOUNT_HELPER_BACKUP_DIR_INVENTORY_H
+#ifndef MOUNT_HELPER_CLI_BACKUP_INVENTORY_H
+#define MOUNT_HELPER_CLI_BACKUP_INVENTORY_H
 
-#include "mount-helper/cli/backup_dir/directory.h"
+#include "mount-helper/cli/backup/directory.h"
 
 #define INVENTORY_FILE "paxfs-backups.list"
 

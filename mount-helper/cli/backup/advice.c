@@ -1,4 +1,4 @@
-#include "mount-helper/cli/backup_dir/advice.h"
+#include "mount-helper/cli/backup/advice.h"
 
 #include <string.h>
 

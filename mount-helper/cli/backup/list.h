@@ -1,7 +1,7 @@
-/* mount-helper/cli/backup_dir/list.h: `paxfs backup list`. It changes nothing and takes no lock, so
+/* mount-helper/cli/backup/list.h: `paxfs backup list`. It changes nothing and takes no lock, so
  * it works on a read-only disk, and never makes a scheduled run fail. */
-#ifndef MOUNT_HELPER_BACKUP_DIR_LIST_H
-#define MOUNT_HELPER_BACKUP_DIR_LIST_H
+#ifndef MOUNT_HELPER_CLI_BACKUP_LIST_H
+#define MOUNT_HELPER_CLI_BACKUP_LIST_H
 
 #include <stdbool.h>
 
