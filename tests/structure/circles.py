@@ -2,8 +2,8 @@
 """Find dependency cycles: tests/structure/circles.py BUILD_DIR [--calls FROM TO]
 
 Calls and includes between folders, which are libraries, must be acyclic, and so must calls between files. Files
-that share a header named *_internal.h form one module and may call each other freely. Exits with 1 if there is
-a cycle.
+that share a header named *_internal.h form one module and may call each other freely. A part that is listed in
+MAY_USE may use only the parts named there. Exits with 1 if a rule is broken.
 
 --calls FROM TO   list the functions of TO that FROM calls (folders or files), to show where to cut a cycle"""
 import argparse
@@ -16,6 +16,7 @@ from typing import Iterable, Iterator
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 PARTS = ("base", "consensus", "rpc", "volumes", "fs", "backup", "node", "mount-helper")
+MAY_USE = {"backup": {"base", "consensus", "fs"}}
 Graph = dict[str, set[str]]
 
 
@@ -118,6 +119,17 @@ def report(what: str, count: int, found: list[list[str]]) -> bool:
     return bool(found)
 
 
+def report_layers(uses: Iterable[tuple[str, str]]) -> bool:
+    """Print each use that MAY_USE forbids, including the use of a listed part by a part below it."""
+    is_broken = False
+    for source, target in sorted(uses):
+        user, used = source.split("/")[0], target.split("/")[0]
+        if user != used and (used not in MAY_USE.get(user, PARTS) or user in MAY_USE.get(used, ())):
+            print("%s uses %s, but %s/ may not depend on %s/" % (source, target, user, used))
+            is_broken = True
+    return is_broken
+
+
 def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawTextHelpFormatter)
     parser.add_argument("build")
@@ -137,7 +149,8 @@ def main() -> int:
     between = graph_of((os.path.dirname(a), os.path.dirname(b)) for a, b in list(calls) + included)
     of_files = [c for c in cycles(graph_of(calls)) if not is_one_module(c, includes)]
     bad = [report("folders", len({os.path.dirname(f) for f in files}), cycles(between)),
-           report("files", len(files), of_files)]
+           report("files", len(files), of_files),
+           report_layers(list(calls) + included)]
     return 1 if any(bad) else 0
 
 
