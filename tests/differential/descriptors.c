@@ -16,7 +16,7 @@
 #include "base/limits.h"
 
 enum { PAGE = 4096, STEPS = 200, SIZE_LIMIT = 4 * PAGE, FAILING_SIZE = 1 << 20 };
-/* No step uses this offset. paxfs may refuse io_uring at the file position (docs/POSIX.md). */
+/* No step uses this offset. paxfs may refuse io_uring at the file position (EXCEPTIONS.md). */
 enum { PARKED = 1 << 30 };
 
 /* The `flags` of a read or write. */
@@ -172,7 +172,7 @@ static int64_t do_read(const struct step *s, int fd, uint64_t *hash)
     struct transfer t = transfer_of(s, fd);
     struct stat st;
     /* io_uring can be refused after a short read, and both it and AIO can report the end of the
-     * file at the cached size (docs/POSIX.md). */
+     * file at the cached size (EXCEPTIONS.md). */
     int64_t size = perform(s, &t);
     if (size == -EINTR && s->flags == BY_URING)
         size = perform(s, &t);

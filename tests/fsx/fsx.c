@@ -150,7 +150,7 @@ static void do_write(struct step *s, enum way way)
     must(pwrite(file.fd[s->host][way], buffer, (size_t)s->size, s->from) == s->size,
          "a write fails", s->from);
     written(s->from, s->size);
-    /* Its kernel may have thought the end elsewhere, and do so for a moment more (GUARANTEES.md).
+    /* Its kernel may have thought the end elsewhere, and do so for a moment more (EXCEPTIONS.md).
      */
     for (int i = 0;
          way == APPEND && i < LOOKS_MAX && lseek(file.fd[s->host][BOTH], 0, SEEK_END) != file.size;
@@ -158,7 +158,7 @@ static void do_write(struct step *s, enum way way)
     }
 }
 
-/* This host's kernel hears what others did. docs/GUARANTEES.md says where that is needed. */
+/* This host's kernel hears what others did. docs/EXCEPTIONS.md says where that is needed. */
 static void look(const struct step *s)
 {
     struct stat st = {0};

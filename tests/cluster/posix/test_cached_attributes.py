@@ -1,6 +1,6 @@
 """The calls in which the kernel uses its cached size, mode or times, after another host has changed them.
 
-docs/POSIX.md lists those that can act on an old value. They must be exact after an fstat."""
+docs/EXCEPTIONS.md lists those that can act on an old value. They must be exact after an fstat."""
 import errno, fcntl, mmap, os, resource, signal, struct, termios
 
 from harness import check, test
