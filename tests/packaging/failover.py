@@ -137,7 +137,7 @@ def the_script_needs_only_flock_and_sleep_and_explains_its_usage(package):
 def a_standby_unit_takes_over_and_the_old_instance_becomes_the_standby(package):
     """n1 follows the manual, and n2 has the copies from version 0.9.0. Each of them goes through every event."""
     with three_hosts(package, "app", "app@srv-shared") as (first, second, third):
-        unit, enable, test_failover = code_blocks("Active and standby with systemd")
+        unit, enable, _, test_failover = code_blocks("Active and standby with systemd")
         # The program is idle and closes the lock's descriptor, so only the script can notice the loss of the lock.
         program = "#!/bin/sh\nexec 9>&-\necho started on $(cat /root/name) >>/var/lib/app/log\nexec sleep infinity\n"
         first.run("paxfs config set lock-timeout 3")
