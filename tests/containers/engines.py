@@ -47,9 +47,9 @@ def prepare_podman(host, image):
     host.run("podman load -i image.tar")
 
 
-def commands(heading, index=0):
-    """The lines of a code block of docs/CONTAINERS.md, adapted to the test hosts."""
-    text = testbed.code_blocks(heading)[index].replace("stack deploy", "stack deploy --resolve-image never")
+def commands(heading, index=0, page="docs/CONTAINERS.md"):
+    """The lines of a code block of @page, adapted to the test hosts."""
+    text = testbed.code_blocks(heading, page)[index].replace("stack deploy", "stack deploy --resolve-image never")
     if os.path.exists("/usr/bin/docker-compose"):
         text = text.replace("docker compose", "docker-compose")
     return text.splitlines()

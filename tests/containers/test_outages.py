@@ -1,4 +1,4 @@
-"""The commands of docs/CONTAINERS.md on a host without a quorum, and on one without the mount."""
+"""The commands of docs/CONTAINERS.md and VOLUMES.md on a host without a quorum, and on one without the mount."""
 import concurrent.futures, json, os, re
 
 from testbed import cluster, code_blocks, require, test # first: it finds the next ones
@@ -8,6 +8,7 @@ from harness import REPOSITORY, check, wait_until
 
 VOLUMES = "/srv/shared/volumes"
 NAMES = ["web", "notes", "site_pages", "shop_data", "db", "db-test", "unused"]
+MANAGEMENT = commands("Managing volumes", page="docs/VOLUMES.md")
 
 
 def concurrently(function, items):
@@ -27,7 +28,7 @@ def scripts():
             ["docker volume rm unused", "docker volume rm -f unused"],
             ["docker run --rm --mount src=db,dst=/data,volume-driver=paxfs busybox rm /data/name"],
             ["podman volume rm unused", "podman volume prune -f", "podman volume reload"],
-            *([line] for line in commands("Managing volumes")), *(["paxfs volume " + words] for words in others)]
+            *([line] for line in MANAGEMENT), *(["paxfs volume " + words] for words in others)]
 
 
 def check_scripts_cover_the_manual():
@@ -35,8 +36,9 @@ def check_scripts_cover_the_manual():
         text = text.replace("docker-compose", "docker compose").replace(" -p site", "")
         return set(re.findall(r"(?:^|`)((?:paxfs volume|(?:docker|podman)(?: volume| compose| stack| service)?) [a-z]+)",
                               text, re.M))
-    with open(os.path.join(REPOSITORY, "docs/CONTAINERS.md")) as f:
-        code = "\n".join(re.findall(r"```.*?```|`[^`]+`", f.read(), re.S))
+    with open(os.path.join(REPOSITORY, "docs/CONTAINERS.md")) as containers, \
+         open(os.path.join(REPOSITORY, "docs/VOLUMES.md")) as volumes:
+        code = "\n".join(re.findall(r"```.*?```|`[^`]+`", containers.read() + volumes.read(), re.S))
     missing = verbs(code) - verbs("\n".join(sum(scripts(), [])))
     check(not missing, "scripts() lacks these commands of the manual: %s" % missing)
 
@@ -51,7 +53,7 @@ def prepare(host):
     host.write("/root/compose.yaml", code_blocks("Compose")[0])
     host.write("/root/stack.yaml", code_blocks("Swarm")[0])
     host.run("docker tag busybox postgres:15 && docker swarm init --advertise-addr 127.0.0.1")
-    for line in commands("Docker") + commands("podman") + commands("Managing volumes"):
+    for line in commands("Docker") + commands("podman") + MANAGEMENT:
         host.run(line)
     host.run("docker volume create -d paxfs -o size=10G site_pages && paxfs volume create shop_data --exclusive && "
              "paxfs volume create unused && paxfs volume create old && paxfs volume remove old && "

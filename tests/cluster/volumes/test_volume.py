@@ -448,7 +448,7 @@ def no_volume_name_option_or_link_leaves_the_volumes_directory(c):
 
 @test(shared=True)
 def the_volume_commands_of_the_manual_work(c):
-    page = read(os.path.join(REPOSITORY, "docs", "CONTAINERS.md")).decode()
+    page = read(os.path.join(REPOSITORY, "docs", "VOLUMES.md")).decode()
     for line in page.split("## Managing volumes")[1].split("```")[1].splitlines()[1:]:
         output = run(PAXFS, *line.replace("db", "manual").split()[1:], "--state", c.mnt(1)).output
     check("manual-test 20.0 GiB 0 B exclusive -" in " ".join(output.split()), output)
