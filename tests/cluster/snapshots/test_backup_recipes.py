@@ -12,10 +12,11 @@ from test_snapshot_backup import check_says
 class Recipe:
     """The code blocks of a section, with their paths moved into the test's directory."""
 
-    def __init__(self, c, heading, page="BACKUPS.md"):
+    def __init__(self, c, heading):
         paths = {"/srv/shared": c.mnt(1), "/mnt/backup": c.dir, "/etc": c.dir, "/run": c.dir}
         self.c = c
-        self.blocks = [re.sub("|".join(paths), lambda m: paths[m[0]], block) for block in code_blocks(heading, page)]
+        self.blocks = [re.sub("|".join(paths), lambda m: paths[m[0]], block)
+                       for block in code_blocks(heading, "RECIPES.md")]
         self.prelude = 'paxfs() { "%s" "$@" --state "%s"; }\n' % (PAXFS, c.state(1))
         self.prelude += "".join(re.findall(r"^export .*\n", self.blocks[0], re.M))
         self.environment = {"PATH": os.environ["PATH"], "HOME": c.dir}
@@ -118,7 +119,7 @@ def time_names(c):
 
 @test(nodes=1)
 def the_samba_recipe_shows_the_snapshots_of_all_rules(c):
-    recipe = Recipe(c, "Samba with Previous Versions", "RECIPES.md")
+    recipe = Recipe(c, "Samba with Previous Versions")
     for directory in pathlib.Path(c.mnt(1)).parents[:4]: # up to that of the test run
         os.chmod(directory, 0o755)
     os.makedirs(c.mnt(1, "office/letters"))
