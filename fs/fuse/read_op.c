@@ -260,28 +260,9 @@ static void reply_attributes(const struct read_op *op, const struct found *found
         reply_after_drop(op, found);
 }
 
-static void answer(const struct read_op *op, const struct found *found)
+static void reply_found(const struct read_op *op, const struct found *found)
 {
-    const struct frontend_backend *backend = backend_of(op);
-    if (stopped_is(fuse_req_userdata(op->fuse)))
-        fuse_reply_err(op->fuse, EIO);
-    else if (found->claimed.term)
-        wait_for(op, WAIT_CLAIM, &found->claimed);
-    else if (found->is_unconfirmed)
-        wait_for(op, WAIT_CONFIRMATION, NULL);
-    else if (found->has_no_slot)
-        serve_with_slots(op);
-    else if (found->needs_index && !op->has_index)
-        read_op_serve_later(op);
-    else if (found->error == -EBADMSG && may_repair(op))
-        wait_for(op, WAIT_REPAIR, NULL);
-    else if (found->error == -EREMOTE)
-        serve_remotely(op, found);
-    else if (is_blocked(op, found))
-        serve_unblocked(op);
-    else if (found->has_hole && has_dirty_pages(op))
-        write_back_first(op, serve_written_back);
-    else if (found->error == -ENOENT && found->life.name_ns > 0)
+    if (found->error == -ENOENT && found->life.name_ns > 0)
         reply_nothing(op->fuse, found->life.name_ns);
     else if (found->error < 0)
         reply_error(op->fuse, found->error);
@@ -289,6 +270,87 @@ static void answer(const struct read_op *op, const struct found *found)
         reply_attributes(op, found);
     else
         op->reply(op, found);
+}
+
+enum read_outcome {
+    READ_STOPPED,
+    READ_NEEDS_RECALL,
+    READ_NEEDS_CONFIRMATION,
+    READ_NEEDS_SLOTS,
+    READ_NEEDS_INDEX,
+    READ_NEEDS_REPAIR,
+    READ_NEEDS_CHUNKS,
+    READ_NEEDS_UNBLOCKING,
+    READ_NEEDS_WRITEBACK,
+    READ_COMPLETE,
+};
+
+static enum read_outcome outcome_of(const struct read_op *op, const struct found *found)
+{
+    if (stopped_is(fuse_req_userdata(op->fuse)))
+        return READ_STOPPED;
+
+    /* The result is not final, even if it is an error. */
+    if (found->claimed.term)
+        return READ_NEEDS_RECALL;
+    if (found->is_unconfirmed)
+        return READ_NEEDS_CONFIRMATION;
+    if (found->has_no_slot)
+        return READ_NEEDS_SLOTS;
+    if (found->needs_index && !op->has_index)
+        return READ_NEEDS_INDEX;
+
+    /* The local store lacks data that another member has. */
+    if (found->error == -EBADMSG && may_repair(op))
+        return READ_NEEDS_REPAIR;
+    if (found->error == -EREMOTE)
+        return READ_NEEDS_CHUNKS;
+
+    /* The kernel's caches may contradict the reply. */
+    if (is_blocked(op, found))
+        return READ_NEEDS_UNBLOCKING;
+    if (found->has_hole && has_dirty_pages(op))
+        return READ_NEEDS_WRITEBACK;
+
+    return READ_COMPLETE;
+}
+
+/* Replies, or starts the wait after which @op is served again. */
+static void answer(const struct read_op *op, const struct found *found)
+{
+    const struct frontend_backend *backend = backend_of(op);
+    switch (outcome_of(op, found)) {
+    case READ_STOPPED:
+        fuse_reply_err(op->fuse, EIO);
+        break;
+    case READ_NEEDS_RECALL:
+        wait_for(op, WAIT_CLAIM, &found->claimed);
+        break;
+    case READ_NEEDS_CONFIRMATION:
+        wait_for(op, WAIT_CONFIRMATION, NULL);
+        break;
+    case READ_NEEDS_SLOTS:
+        serve_with_slots(op);
+        break;
+    case READ_NEEDS_INDEX:
+        read_op_serve_later(op);
+        break;
+    case READ_NEEDS_REPAIR:
+        wait_for(op, WAIT_REPAIR, NULL);
+        break;
+    case READ_NEEDS_CHUNKS:
+        serve_remotely(op, found);
+        break;
+    case READ_NEEDS_UNBLOCKING:
+        serve_unblocked(op);
+        break;
+    case READ_NEEDS_WRITEBACK:
+        write_back_first(op, serve_written_back);
+        break;
+    case READ_COMPLETE:
+        reply_found(op, found);
+        break;
+    }
     if (found->spans.ahead.count > 0)
         backend->read_ahead(backend->context, &found->spans.ahead);
 }
@@ -388,6 +450,27 @@ void read_op_serve_stale(const struct read_op *op)
     store_read_end(store);
 }
 
+/* Serves @op without checking that the snapshot is current. */
+static void serve_from(const struct read_op *op, const struct look *from)
+{
+    struct store_reader *reader = op->has_slots ? from->store : reader_for(op, from);
+    struct found found;
+    look(op, reader, 0, &found);
+    look_for_claims(op, reader, &found);
+    answer(op, &found);
+    free(found.memory);
+}
+
+static void serve_if_current(const struct read_op *op, const struct look *from)
+{
+    if (try_from(op, from, false, 0) == PENDING_CLEAR)
+        return;
+    if (pseudo_is_on_the_way(op->fuse, op->ino)) /* a walk to .paxfs accepts any snapshot */
+        serve_from(op, from);
+    else
+        read_op_serve_later(op);
+}
+
 /* Reader thread. Unless the request waited for a read index, the snapshot may be outdated. */
 static void serve_waited(const struct read_op *op, struct store_reader *reader)
 {
@@ -417,21 +500,10 @@ static void serve_waited(const struct read_op *op, struct store_reader *reader)
         reply_error(op->fuse, rc);
         return;
     }
-    /* After a read index, the snapshot is known to be current. A walk to .paxfs takes any. */
-    bool is_sufficient = op->has_index;
-    if (!is_sufficient && try_from(op, &from, false, 0) != PENDING_CLEAR) {
-        is_sufficient = pseudo_is_on_the_way(op->fuse, op->ino);
-        if (!is_sufficient)
-            read_op_serve_later(op);
-    }
-    if (is_sufficient) {
-        struct store_reader *view = op->has_slots ? from.store : reader_for(op, &from);
-        struct found found;
-        look(op, view, 0, &found);
-        look_for_claims(op, view, &found);
-        answer(op, &found);
-        free(found.memory);
-    }
+    if (op->has_index)
+        serve_from(op, &from);
+    else
+        serve_if_current(op, &from);
     look_from_end(&from);
 }
 
