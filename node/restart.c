@@ -11,19 +11,26 @@
 #include "node/host/roster.h"
 #include "node/host/succession.h"
 
-#define DEPARTING_NS_MIN (15 * NS_PER_MS) /* for a handover to this host that is on its way */
-#define DEPARTING_NS_MAX (NS_PER_S / 2)
-#define YIELDING_NS_MAX  (NS_PER_S / 2)
-#define PAUSING_NS_MAX   (2500 * NS_PER_MS) /* without a majority, calls never finish */
-#define AWAITING_NS_MAX  (5 * NS_PER_S)     /* for the signal, after the last reply */
-#define POSTPONED_NS     (NS_PER_S / 4)
-#define SYNCING_S_MAX    2
+/* Each time counts from the beginning of its phase. */
+#define PAUSING_YIELD_NS_MAX  (NS_PER_S / 2)
+#define PAUSING_DRAIN_NS_MAX  (2500 * NS_PER_MS) /* without a majority, calls never finish */
+#define PAUSING_SIGNAL_NS_MAX (7500 * NS_PER_MS)
+#define POSTPONED_NS          (NS_PER_S / 4)
+#define DEPARTING_NS_MIN      (15 * NS_PER_MS) /* for a handover to this host that is on its way */
+#define DEPARTING_NS_MAX      (NS_PER_S / 2)
+
+#define SYNCING_S_MAX 2
+
+static void enter(struct restart *s, enum restart_phase phase, uint64_t since_ns)
+{
+    s->phase = phase;
+    s->since_ns = since_ns;
+}
 
 static void begin(struct restart *s)
 {
     log_event(LOG_INFO, "event=restarting");
-    s->since_ns = clock_now_ns();
-    s->is_deferred = true;
+    enter(s, RESTART_DEFERRED, clock_now_ns());
 }
 
 void restart_on_signal(struct restart *s)
@@ -35,7 +42,7 @@ void restart_on_signal(struct restart *s)
     s->request = NULL;
     s->awaits_signal = false;
     s->can_wait = false;
-    if (!s->since_ns)
+    if (s->phase == RESTART_NONE)
         begin(s);
 }
 
@@ -48,7 +55,7 @@ void restart_on_adoption(struct restart *s)
 void restart_on_request(void *restart, struct admin_request *r, const msgpack_object *params)
 {
     struct restart *s = restart;
-    if (s->since_ns || s->host->stop_phase != STOP_NOT) {
+    if (s->phase != RESTART_NONE || s->host->stop_phase != STOP_NOT) {
         admin_reply_error(r, "restart: the daemon is already stopping");
         return;
     }
@@ -81,15 +88,15 @@ static void cancel(struct restart *s)
 {
     if (s->host->mount.frontend)
         frontend_pause(s->host->mount.frontend, false);
-    s->since_ns = s->departed_ns = 0;
-    s->awaits_signal = s->is_deferred = false;
+    s->phase = RESTART_NONE;
+    s->awaits_signal = false;
 }
 
 /* The service is running again in the meantime. */
 static void postpone(struct restart *s)
 {
     frontend_pause(s->host->mount.frontend, false);
-    s->since_ns = clock_now_ns() + POSTPONED_NS;
+    enter(s, RESTART_POSTPONED, clock_now_ns());
     holding_notify("READY=1");
 }
 
@@ -130,37 +137,21 @@ static bool cancel_if_holder_is_gone(struct restart *s)
     return true;
 }
 
-/* Returns true once this daemon can exit. It may instead cancel or postpone the restart. */
-static bool tick_pausing(struct restart *s, uint64_t passed_ns)
+static void postpone_or_refuse(struct restart *s)
 {
-    struct frontend *f = s->host->mount.frontend;
-    struct writebehind *w = s->host->writebehind;
-    enum frontend_pause pause = f ? frontend_pause(f, true) : FRONTEND_QUIET;
-    writebehind_allow(w, false); /* permit_tick() allows it again if the restart is cancelled */
-    if (!writebehind_has_left(w) && passed_ns < YIELDING_NS_MAX)
-        return false;
-    /* Drain the write-behind buffer: the next daemon may be a version that cannot read it. */
-    bool has_to_wait = pause == FRONTEND_ANSWERS || !writebehind_is_sent(w);
-    if (has_to_wait && passed_ns < PAUSING_NS_MAX)
-        return false;
-    bool would_end_mount = pause != FRONTEND_QUIET && !frontend_can_repeat(f);
-    if (would_end_mount && s->can_wait && !s->request) {
+    if (!s->request) {
         postpone(s);
-        return false;
+        return;
     }
-    if (would_end_mount && s->request) {
-        cancel(s);
-        reply(s, "restart: calls are waiting for a lock or a majority, and this kernel (before "
-                 "Linux 6.9) cannot resend them; see paxfs ps");
-        return false;
-    }
-    return !cancel_if_holder_is_gone(s);
+    cancel(s);
+    reply(s, "restart: calls are waiting for a lock or a majority, and this kernel (before "
+             "Linux 6.9) cannot resend them; see paxfs ps");
 }
 
-static void tick_awaiting(struct restart *s, uint64_t passed_ns)
+static void await_signal(struct restart *s, uint64_t passed_ns)
 {
     reply(s, NULL);
-    if (passed_ns > PAUSING_NS_MAX + AWAITING_NS_MAX) {
+    if (passed_ns > PAUSING_SIGNAL_NS_MAX) {
         log_event(LOG_WARN, "event=not_restarted why=\"the restart signal did not arrive\"");
         cancel(s);
     }
@@ -168,13 +159,37 @@ static void tick_awaiting(struct restart *s, uint64_t passed_ns)
 
 static void depart(struct restart *s)
 {
-    s->departed_ns = clock_now_ns();
+    enter(s, RESTART_DEPARTING, clock_now_ns());
     host_depart(s->host);
 }
 
-static void tick_departing(struct restart *s)
+static void tick_pausing(struct restart *s, uint64_t passed_ns)
 {
-    uint64_t passed_ns = clock_now_ns() - s->departed_ns;
+    struct frontend *f = s->host->mount.frontend;
+    struct writebehind *w = s->host->writebehind;
+    enum frontend_pause pause = f ? frontend_pause(f, true) : FRONTEND_QUIET;
+    writebehind_allow(w, false); /* permit_tick() allows it again if the restart is cancelled */
+    if (!writebehind_has_left(w) && passed_ns < PAUSING_YIELD_NS_MAX)
+        return;
+    /* Drain the write-behind buffer: the next daemon may be a version that cannot read it. */
+    bool has_to_wait = pause == FRONTEND_ANSWERS || !writebehind_is_sent(w);
+    if (has_to_wait && passed_ns < PAUSING_DRAIN_NS_MAX)
+        return;
+    bool would_end_mount = pause != FRONTEND_QUIET && !frontend_can_repeat(f);
+    if (would_end_mount && (s->request || s->can_wait)) {
+        postpone_or_refuse(s);
+        return;
+    }
+    if (cancel_if_holder_is_gone(s))
+        return;
+    if (s->awaits_signal)
+        await_signal(s, passed_ns);
+    else
+        depart(s);
+}
+
+static void tick_departing(struct restart *s, uint64_t passed_ns)
+{
     bool needs_leader = !is_led(s->host) && has_other_voter(s->host);
     if (passed_ns < (needs_leader ? DEPARTING_NS_MAX : DEPARTING_NS_MIN))
         return;
@@ -187,26 +202,19 @@ static void tick_departing(struct restart *s)
 void restart_tick(void *restart)
 {
     struct restart *s = restart;
-    if (s->since_ns && s->host->stop_phase != STOP_NOT) {
+    if (s->phase != RESTART_NONE && s->host->stop_phase != STOP_NOT) {
         cancel(s);
         reply(s, "restart: the daemon is stopping instead; run paxfs start afterwards");
         return;
     }
-    if (s->departed_ns) {
-        tick_departing(s);
-        return;
-    }
     uint64_t now_ns = clock_now_ns();
-    if (s->is_deferred) {
-        if (succession_must_wait(s->host, s->since_ns))
-            return;
-        s->is_deferred = false;
-        s->since_ns = now_ns;
-    }
-    if (!s->since_ns || now_ns < s->since_ns || !tick_pausing(s, now_ns - s->since_ns))
-        return;
-    if (s->awaits_signal)
-        tick_awaiting(s, now_ns - s->since_ns);
-    else
-        depart(s);
+    if (s->phase == RESTART_DEFERRED && !succession_must_wait(s->host, s->since_ns))
+        enter(s, RESTART_PAUSING, now_ns);
+    else if (s->phase == RESTART_POSTPONED && now_ns - s->since_ns >= POSTPONED_NS)
+        enter(s, RESTART_PAUSING, s->since_ns + POSTPONED_NS);
+
+    if (s->phase == RESTART_PAUSING)
+        tick_pausing(s, now_ns - s->since_ns);
+    else if (s->phase == RESTART_DEPARTING)
+        tick_departing(s, now_ns - s->since_ns);
 }

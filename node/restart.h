@@ -1,27 +1,33 @@
 /* node/restart.h: `paxfs restart`, and the restart of the service. This daemon exits, and the next
- * daemon takes over its mount and session (node/takeover.h). Programs see only slower calls. The
- * phases are:
+ * daemon takes over its mount and session (node/takeover.h). Programs see only slower calls.
  *
- *   deferred   a leader keeps serving until a successor can be elected (host/succession.h)
- *   pausing    finish the requests in progress, leave new ones to the next daemon, yield the claims
- *   awaiting   only for the paxfs command of 0.3.0 and older: wait for the manager's signal
- *   departing  give up the read lease and the leadership, for the rest of this process
- *
- * The process then exits without unmounting. A stop or the death of the holder cancels the restart
- * in any phase. Loop thread. */
+ * After the last phase, the process exits without unmounting. A stop or the death of the holder
+ * cancels the restart in any phase. Loop thread. */
 #ifndef NODE_RESTART_H
 #define NODE_RESTART_H
 
 #include "node/host/host.h"
 
+enum restart_phase {
+    RESTART_NONE,
+    /* A leader keeps serving until a successor can be elected (host/succession.h). */
+    RESTART_DEFERRED,
+    /* Finish the requests in progress, leave new ones to the next daemon, and yield the claims.
+     * For the paxfs command of 0.3.0 and older, also wait for the service manager's signal. */
+    RESTART_PAUSING,
+    /* An exit would have ended the mount: serve calls for a moment, then pause again. */
+    RESTART_POSTPONED,
+    /* Give up the read lease and the leadership, for the rest of this process. */
+    RESTART_DEPARTING,
+};
+
 struct restart {
     struct host *host;
     struct admin_request *request; /* NULL: no request is pending */
-    uint64_t since_ns;             /* 0: no restart is in progress */
-    uint64_t departed_ns;          /* when the last phase began; 0: not yet */
-    bool is_deferred;              /* it is in the first phase */
-    bool awaits_signal;            /* false: the holder starts the next daemon without a signal */
-    bool can_wait;                 /* it is retried until it would keep the mount */
+    enum restart_phase phase;
+    uint64_t since_ns;  /* when the phase began */
+    bool awaits_signal; /* false: the holder starts the next daemon without a signal */
+    bool can_wait;      /* it is retried until it would keep the mount */
 };
 
 /* Starts a restart as part of a restart of the service. It cannot be refused. */
