@@ -178,16 +178,6 @@ static const uint32_t arbiter_messages =
     1 << PEER_EXAMINE | 1 << PEER_EXAMINED | 1 << PEER_TRACE_GET | 1 << PEER_REPORT_GET |
     1 << PEER_REPORT | 1 << PEER_MEMBERS | 1 << PEER_PROGRESS;
 
-static bool is_for_arbiter(const char *method)
-{
-    static const char *const methods[] = {"adopt", "examine", "report", "restart", "setting",
-                                          "stats", "status",  "stop",   "transfer"};
-    for (size_t i = 0; i < ARRAY_COUNT(methods); i++)
-        if (strcmp(method, methods[i]) == 0)
-            return true;
-    return false;
-}
-
 /* ---- the ticks ---- */
 
 static void on_tick(uv_timer_t *handle)
@@ -430,118 +420,151 @@ static void on_stop(void *host, struct admin_request *r, const msgpack_object *p
     host_stop(host, "asked");
 }
 
-/* Replies with an error if this kind of member cannot serve @method. */
-static bool refuses_method(const struct host *h, struct admin_request *r, const char *method)
+static void on_adopt(struct node *n, struct admin_request *r, const msgpack_object *params, int fd)
 {
-    static const struct {
-        const char *method, *prefix;
-    } need_data[] = {{"backup", "backup"},
-                     {"snapshot_backup", "backup"},
-                     {"snapshot_diff", "snapshot diff"},
-                     {"snapshot_listing", "cannot restore in place"}};
-    if (h->config.is_arbiter && !is_for_arbiter(method)) {
-        admin_reply_error(r, CONFIG_ARBITER_REFUSAL);
-        return true;
-    }
-    for (size_t i = 0; h->config.is_light && i < ARRAY_COUNT(need_data); i++) {
-        char names[FULL_MEMBERS_SIZE], text[2 * FULL_MEMBERS_SIZE];
-        if (strcmp(method, need_data[i].method) != 0)
-            continue;
-        snprintf(text, sizeof text, "%s: " LIGHT_REFUSAL "%s", need_data[i].prefix,
+    (void)params;
+    adoption_on_request(&n->restart, r, fd);
+}
+
+static void on_backup(struct node *n, struct admin_request *r, const msgpack_object *params, int fd)
+{
+    (void)params;
+    backups_on_request(&n->backups, r, fd);
+}
+
+static void on_snapshot_backup(struct node *n, struct admin_request *r,
+                               const msgpack_object *params, int fd)
+{
+    tree_streams_on_request(&n->tree_streams, r, TREE_STREAM_BACKUP, params, fd);
+}
+
+static void on_snapshot_diff(struct node *n, struct admin_request *r, const msgpack_object *params,
+                             int fd)
+{
+    tree_streams_on_request(&n->tree_streams, r, TREE_STREAM_DIFF, params, fd);
+}
+
+static void on_snapshot_listing(struct node *n, struct admin_request *r,
+                                const msgpack_object *params, int fd)
+{
+    tree_streams_on_request(&n->tree_streams, r, TREE_STREAM_LISTING, params, fd);
+}
+
+static void on_watch(struct node *n, struct admin_request *r, const msgpack_object *params, int fd)
+{
+    watchers_on_request(&n->watchers, r, params, fd);
+}
+
+/* A method has either `handle` and `part`, or `handle_fd`. */
+struct method {
+    const char *name;
+    void (*handle)(void *part, struct admin_request *r, const msgpack_object *params);
+    size_t part;
+    /* Takes ownership of @fd, the descriptor that came with the request, or -1. */
+    void (*handle_fd)(struct node *n, struct admin_request *r, const msgpack_object *params,
+                      int fd);
+    const char *light_refusal; /* if it needs file data: the prefix of a light member's error */
+    bool needs_level;          /* the result of `handle` depends on the feature level */
+    bool runs_on_arbiter;
+};
+
+static const struct method methods[] = {
+    {"adopt", .handle_fd = on_adopt, .runs_on_arbiter = true},
+    {"ahead", .handle = permit_on_request, PART(permit), .needs_level = true},
+    {"ahead_acknowledge", .handle = losses_on_acknowledge, PART(losses)},
+    {"backup", .handle_fd = on_backup, .light_refusal = "backup"},
+    {"catch_up", .handle = catch_up_on_request, PART(catch_ups)},
+    {"compact", .handle = compactions_on_request, PART(compactions)},
+    {"examine", .handle = examining_on_request, PART(examinations), .runs_on_arbiter = true},
+    {"fence", .handle = fence_on_change, PART(host), .needs_level = true},
+    {"fence_list", .handle = fence_on_list, PART(host), .needs_level = true},
+    {"keys_rotate", .handle = keys_on_rotate, PART(keys)},
+    {"lock_break", .handle = locks_on_break, PART(host)},
+    {"lock_timeout", .handle = fence_on_lock_timeout, PART(host), .needs_level = true},
+    {"locks", .handle = locks_on_request, PART(host)},
+    {"locks_below", .handle = locks_below_on_request, PART(host)},
+    {"member_add", .handle = changes_on_add, PART(changes)},
+    /* An older daemon refuses this name, but would ignore the parameter "light". */
+    {"member_add_light", .handle = changes_on_add, PART(changes), .needs_level = true},
+    {"member_promote", .handle = changes_on_promote, PART(changes)},
+    {"member_remove", .handle = changes_on_remove, PART(changes)},
+    {"member_replace", .handle = changes_on_replace, PART(changes)},
+    {"member_set_addr", .handle = changes_on_set_address, PART(changes)},
+    {"mount", .handle_fd = mounts_on_request},
+    {"notify", .handle = notifier_on_request, PART(notifier), .needs_level = true},
+    {"ps", .handle = waits_on_request, PART(host)},
+    {"quota_list", .handle = quota_service_on_list, PART(quotas), .needs_level = true},
+    {"quota_owner", .handle = owner_service_on_request, PART(quota_owners), .needs_level = true},
+    {"quota_remove", .handle = quota_service_on_remove, PART(quotas), .needs_level = true},
+    {"quota_set", .handle = quota_service_on_set, PART(quotas), .needs_level = true},
+    {"report", .handle = reports_on_request, PART(reports), .runs_on_arbiter = true},
+    {"restart", .handle = restart_on_request, PART(restart), .runs_on_arbiter = true},
+    {"restore_room", .handle = restore_room_on_request, PART(host), .needs_level = true},
+    {"setting", .handle = settings_on_request, PART(host), .runs_on_arbiter = true},
+    {"snapshot_backup", .handle_fd = on_snapshot_backup, .light_refusal = "backup"},
+    {"snapshot_change", .handle = tree_snapshot_on_change, PART(tree_snapshot_requests),
+     .needs_level = true},
+    {"snapshot_diff", .handle_fd = on_snapshot_diff, .light_refusal = "snapshot diff"},
+    {"snapshot_list", .handle = tree_snapshot_on_list, PART(tree_snapshot_requests),
+     .needs_level = true},
+    {"snapshot_listing", .handle_fd = on_snapshot_listing,
+     .light_refusal = "cannot restore in place"},
+    {"stale_access", .handle = stale_access_on_request, PART(host), .needs_level = true},
+    {"stats", .handle = stats_on_request, PART(sources), .runs_on_arbiter = true},
+    {"status", .handle = status_on_request, PART(sources), .runs_on_arbiter = true},
+    {"stop", .handle = on_stop, PART(host), .runs_on_arbiter = true},
+    {"trace", .handle = trace_on_request, PART(traces)},
+    {"transfer", .handle = handover_on_request, PART(handover), .runs_on_arbiter = true},
+    {"upgrade_finish", .handle = levels_on_finish, PART(levels)},
+    {"verify", .handle = digests_on_verify, PART(digests)},
+    {"watch", .handle_fd = on_watch},
+};
+
+static const struct method *find_method(const char *name)
+{
+    for (size_t i = 0; i < ARRAY_COUNT(methods); i++)
+        if (strcmp(name, methods[i].name) == 0)
+            return &methods[i];
+    return NULL;
+}
+
+enum { REFUSAL_SIZE = 2 * FULL_MEMBERS_SIZE };
+
+/* Returns why this member cannot serve @m, or NULL if it can. @m is NULL for an unknown method. */
+static const char *refusal_of(const struct host *h, const struct method *m, char out[REFUSAL_SIZE])
+{
+    if (h->config.is_arbiter && !(m && m->runs_on_arbiter))
+        return CONFIG_ARBITER_REFUSAL;
+    if (!m)
+        return "unknown method: the daemon and the paxfs command are different versions; "
+               "install the same version of both, then run paxfs restart";
+    if (h->config.is_light && m->light_refusal) {
+        char names[FULL_MEMBERS_SIZE];
+        snprintf(out, REFUSAL_SIZE, "%s: " LIGHT_REFUSAL "%s", m->light_refusal,
                  full_members_list(&h->membership, names));
-        admin_reply_error(r, text);
-        return true;
+        return out;
     }
-    return false;
+    return NULL;
 }
 
 void dispatch_request(void *node, struct admin_request *r, const char *method,
                       const msgpack_object *params, int fd)
 {
-    static const struct {
-        const char *method;
-        void (*handle)(void *part, struct admin_request *r, const msgpack_object *params);
-        size_t part;
-        bool needs_level; /* its result depends on the feature level */
-    } methods[] = {
-        {"ahead", permit_on_request, PART(permit), true},
-        {"ahead_acknowledge", losses_on_acknowledge, PART(losses), false},
-        {"catch_up", catch_up_on_request, PART(catch_ups), false},
-        {"compact", compactions_on_request, PART(compactions), false},
-        {"examine", examining_on_request, PART(examinations), false},
-        {"fence", fence_on_change, PART(host), true},
-        {"fence_list", fence_on_list, PART(host), true},
-        {"keys_rotate", keys_on_rotate, PART(keys), false},
-        {"lock_break", locks_on_break, PART(host), false},
-        {"lock_timeout", fence_on_lock_timeout, PART(host), true},
-        {"locks", locks_on_request, PART(host), false},
-        {"locks_below", locks_below_on_request, PART(host), false},
-        {"member_add", changes_on_add, PART(changes), false},
-        /* An older daemon refuses this name, but would ignore the parameter "light". */
-        {"member_add_light", changes_on_add, PART(changes), true},
-        {"member_promote", changes_on_promote, PART(changes), false},
-        {"member_remove", changes_on_remove, PART(changes), false},
-        {"member_replace", changes_on_replace, PART(changes), false},
-        {"member_set_addr", changes_on_set_address, PART(changes), false},
-        {"notify", notifier_on_request, PART(notifier), true},
-        {"ps", waits_on_request, PART(host), false},
-        {"quota_list", quota_service_on_list, PART(quotas), true},
-        {"quota_owner", owner_service_on_request, PART(quota_owners), true},
-        {"quota_remove", quota_service_on_remove, PART(quotas), true},
-        {"quota_set", quota_service_on_set, PART(quotas), true},
-        {"report", reports_on_request, PART(reports), false},
-        {"restart", restart_on_request, PART(restart), false},
-        {"restore_room", restore_room_on_request, PART(host), true},
-        {"setting", settings_on_request, PART(host), false},
-        {"snapshot_change", tree_snapshot_on_change, PART(tree_snapshot_requests), true},
-        {"snapshot_list", tree_snapshot_on_list, PART(tree_snapshot_requests), true},
-        {"stale_access", stale_access_on_request, PART(host), true},
-        {"stats", stats_on_request, PART(sources), false},
-        {"status", status_on_request, PART(sources), false},
-        {"stop", on_stop, PART(host), false},
-        {"trace", trace_on_request, PART(traces), false},
-        {"transfer", handover_on_request, PART(handover), false},
-        {"upgrade_finish", levels_on_finish, PART(levels), false},
-        {"verify", digests_on_verify, PART(digests), false},
-    };
     struct node *n = node;
+    char text[REFUSAL_SIZE];
     if (n->ticks < FRONTEND_EVERY_TICKS) /* the first status must already show a full disk */
         capacity_check_disk(&n->capacity);
-    if (refuses_method(&n->host, r, method)) {
-        if (fd >= 0)
-            close(fd);
-        return;
-    }
-    if (strcmp(method, "mount") == 0) {
-        mounts_on_request(n, r, params, fd);
-        return;
-    }
-    if (strcmp(method, "adopt") == 0) {
-        adoption_on_request(&n->restart, r, fd);
-        return;
-    }
-    if (tree_streams_on_request(&n->tree_streams, r, method, params, fd))
-        return;
-    if (strcmp(method, "backup") == 0) {
-        backups_on_request(&n->backups, r, fd);
-        return;
-    }
-    if (strcmp(method, "watch") == 0) {
-        watchers_on_request(&n->watchers, r, params, fd);
-        return;
-    }
-    if (fd >= 0)
+    const struct method *m = find_method(method);
+    const char *refusal = refusal_of(&n->host, m, text);
+    if (fd >= 0 && (refusal || !m->handle_fd))
         close(fd);
-    for (size_t i = 0; i < ARRAY_COUNT(methods); i++) {
-        if (strcmp(method, methods[i].method) != 0)
-            continue;
-        void *part = part_of(n, methods[i].part);
-        if (methods[i].needs_level)
-            founding_dispatch(&n->founding, methods[i].handle, part, r, params);
-        else
-            methods[i].handle(part, r, params);
-        return;
-    }
-    admin_reply_error(r, "unknown method: the daemon and the paxfs command are different versions; "
-                         "install the same version of both, then run paxfs restart");
+
+    if (refusal)
+        admin_reply_error(r, refusal);
+    else if (m->handle_fd)
+        m->handle_fd(n, r, params, fd);
+    else if (m->needs_level)
+        founding_dispatch(&n->founding, m->handle, part_of(n, m->part), r, params);
+    else
+        m->handle(part_of(n, m->part), r, params);
 }

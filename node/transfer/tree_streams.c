@@ -327,13 +327,11 @@ static const char *why_not(const struct tree_streams *all, int fd)
     return NULL;
 }
 
-bool tree_streams_on_request(struct tree_streams *all, struct admin_request *r, const char *method,
-                             const msgpack_object *params, int fd)
+void tree_streams_on_request(struct tree_streams *all, struct admin_request *r,
+                             enum tree_stream_kind kind, const msgpack_object *params, int fd)
 {
-    bool is_listing = strcmp(method, "snapshot_listing") == 0;
-    bool is_diff = is_listing || strcmp(method, "snapshot_diff") == 0;
-    if (!is_diff && strcmp(method, "snapshot_backup") != 0)
-        return false;
+    bool is_listing = kind == TREE_STREAM_LISTING;
+    bool is_diff = is_listing || kind == TREE_STREAM_DIFF;
     struct tree_stream *t = tally_calloc(TALLY_DIFFS, 1, sizeof *t);
     ASSERT(t);
     admin_get_text(params, "old", t->names[TREE_OLD], sizeof t->names[0], "");
@@ -346,7 +344,7 @@ bool tree_streams_on_request(struct tree_streams *all, struct admin_request *r, 
             close(fd);
         tally_free(TALLY_DIFFS, t);
         refuse(r, is_diff, why);
-        return true;
+        return;
     }
     t->host = all->backups->host;
     t->request = r;
@@ -363,7 +361,6 @@ bool tree_streams_on_request(struct tree_streams *all, struct admin_request *r, 
     (void)fcntl(fd, F_SETPIPE_SZ, PIPE_SIZE); /* a larger pipe is only faster */
     DL_APPEND(all->list, t);
     host_submit(t->host, &(struct fs_command){.op = FS_VERIFY}, on_barrier, t);
-    return true;
 }
 
 static void cancel(struct tree_stream *t, int reason)

@@ -22,9 +22,11 @@ struct tree_streams {
     struct tree_stream *list;
 };
 
-/* Returns false if @method is not one of the above. Otherwise takes ownership of @fd. */
-bool tree_streams_on_request(struct tree_streams *all, struct admin_request *r, const char *method,
-                             const msgpack_object *params, int fd);
+enum tree_stream_kind { TREE_STREAM_BACKUP, TREE_STREAM_DIFF, TREE_STREAM_LISTING };
+
+/* Takes ownership of @fd. */
+void tree_streams_on_request(struct tree_streams *all, struct admin_request *r,
+                             enum tree_stream_kind kind, const msgpack_object *params, int fd);
 /* Every tick; @streams: a struct tree_streams. */
 void tree_streams_tick(void *streams);
 /* Adds the snapshots that running backups need to @set. */
