@@ -37,11 +37,32 @@ static const char usage[] =
     "COUNT is, for example, 5000, 100k or 1M (powers of 1000).\n";
 
 struct target {
-    const char *dir; /* as it was typed */
+    const char *dir, *state, *bytes, *inodes; /* as they were typed, or NULL */
+    bool is_forced;
+    print_value *print;
+    /* Set by locate(). */
     char state_dir[PATH_MAX];
     uint64_t ino;
-    print_value *print;
 };
+
+/* The path is made absolute, so that a directory with a numeric name is not taken for an inode. */
+static int locate(struct target *t)
+{
+    char path[PATH_MAX];
+    if (!realpath(t->dir, path)) {
+        if (!mount_fault_report_at("quota", t->dir))
+            complain("quota: %s: %s; check the path", t->dir, strerror(errno));
+        return -ENOENT;
+    }
+    char own[PATH_MAX];
+    if (locate_named("quota", path, NULL, true, t->state_dir, &t->ino) < 0 ||
+        (t->state && locate_state_dir(t->state, own) < 0))
+        return -ENOENT;
+    if (!t->state || strcmp(own, t->state_dir) == 0)
+        return 0;
+    complain("quota: %s is not on the mount of %s; omit --state", t->dir, t->state);
+    return -EINVAL;
+}
 
 /* ---- output ---- */
 
@@ -167,6 +188,15 @@ static int list_one(const struct target *t, bool waits)
     }
 }
 
+static int list_quotas(struct target *t)
+{
+    if ((t->dir ? locate(t) : locate_state_dir(t->state, t->state_dir)) < 0)
+        return EXIT_FAILED;
+    asking_catch_up(t->state_dir);
+    int code = t->dir ? list_one(t, false) : list_all(t);
+    return print_finish("quota list") < 0 ? EXIT_FAILED : code;
+}
+
 /* ---- set and remove ---- */
 
 /* Repeats the request while the cluster counts the files of another quota. Frees @params. */
@@ -211,31 +241,12 @@ static bool pack_limit(struct buffer *params, const char *key, const char *text)
     return true;
 }
 
-/* The path is made absolute, so that a directory with a numeric name is not taken for an inode. */
-static int locate(struct target *t, const char *given)
-{
-    char path[PATH_MAX];
-    if (!realpath(t->dir, path)) {
-        if (!mount_fault_report_at("quota", t->dir))
-            complain("quota: %s: %s; check the path", t->dir, strerror(errno));
-        return -ENOENT;
-    }
-    char own[PATH_MAX];
-    if (locate_named("quota", path, NULL, true, t->state_dir, &t->ino) < 0 ||
-        (given && locate_state_dir(given, own) < 0))
-        return -ENOENT;
-    if (!given || strcmp(own, t->state_dir) == 0)
-        return 0;
-    complain("quota: %s is not on the mount of %s; omit --state", t->dir, given);
-    return -EINVAL;
-}
-
-static int set(struct target *t, const char *given, const char *bytes, const char *inodes)
+static int set_quota(struct target *t)
 {
     struct buffer params = {0};
     size_t map = pack_begin(&params, NULL);
-    if (!pack_limit(&params, "bytes", bytes) || !pack_limit(&params, "inodes", inodes) ||
-        locate(t, given) < 0) {
+    if (!pack_limit(&params, "bytes", t->bytes) || !pack_limit(&params, "inodes", t->inodes) ||
+        locate(t) < 0) {
         buffer_deinit(&params);
         return EXIT_FAILED;
     }
@@ -244,8 +255,10 @@ static int set(struct target *t, const char *given, const char *bytes, const cha
     return change(t, "quota_set", &params) < 0 ? EXIT_FAILED : list_one(t, true);
 }
 
-static int remove_quota(const struct target *t)
+static int remove_quota(struct target *t)
 {
+    if (locate(t) < 0)
+        return EXIT_FAILED;
     struct buffer params = {0};
     pack_map(&params, 1);
     pack_key_u64(&params, "inode", t->ino);
@@ -269,50 +282,79 @@ static int release(const struct target *t, struct ownership *o)
     return -EINVAL;
 }
 
-static int change_owner(const struct target *t, const char *verb, bool is_forced)
+static int report_owner(const struct target *t, const char *verb, int rc, const struct ownership *o)
+{
+    if (rc)
+        complain("quota: cannot %s %s: %s", verb, t->dir, o->error);
+    return rc ? EXIT_FAILED : list_one(t, false);
+}
+
+static int take_quota(struct target *t)
 {
     struct ownership o;
-    uint64_t evicts = is_forced ? OWNERSHIP_FORCE : 0;
-    int rc;
-    if (strcmp(verb, "take") == 0)
-        rc = ownership_take(t->state_dir, t->ino, evicts, &o);
-    else if (strcmp(verb, "share") == 0)
-        rc = ownership_clear(t->state_dir, t->ino, evicts, &o);
-    else
-        rc = release(t, &o);
-    if (rc)
-        complain("quota: cannot %s %s: %s", verb, t->dir, o.error);
-    return rc ? EXIT_FAILED : list_one(t, false);
+    if (locate(t) < 0)
+        return EXIT_FAILED;
+    int rc = ownership_take(t->state_dir, t->ino, t->is_forced ? OWNERSHIP_FORCE : 0, &o);
+    return report_owner(t, "take", rc, &o);
+}
+
+static int release_quota(struct target *t)
+{
+    struct ownership o;
+    if (locate(t) < 0)
+        return EXIT_FAILED;
+    int rc = release(t, &o);
+    return report_owner(t, "release", rc, &o);
+}
+
+static int share_quota(struct target *t)
+{
+    struct ownership o;
+    if (locate(t) < 0)
+        return EXIT_FAILED;
+    int rc = ownership_clear(t->state_dir, t->ino, t->is_forced ? OWNERSHIP_FORCE : 0, &o);
+    return report_owner(t, "share", rc, &o);
+}
+
+/* ---- the command line ---- */
+
+static const struct verb {
+    const char *name;
+    int (*run)(struct target *t); /* returns the exit code */
+    bool needs_dir, allows_limits, allows_force;
+} verbs[] = {
+    {"list", list_quotas, .needs_dir = false},
+    {"set", set_quota, .needs_dir = true, .allows_limits = true},
+    {"remove", remove_quota, .needs_dir = true},
+    {"take", take_quota, .needs_dir = true, .allows_force = true},
+    {"release", release_quota, .needs_dir = true},
+    {"share", share_quota, .needs_dir = true, .allows_force = true},
+};
+
+static bool accepts(const struct verb *v, const struct target *t)
+{
+    if (v->needs_dir && !t->dir)
+        return false;
+    if ((t->bytes || t->inodes) && !v->allows_limits)
+        return false;
+    return !t->is_forced || v->allows_force;
 }
 
 int command_quota(int argc, char **argv)
 {
-    const char *given = NULL, *bytes = NULL, *inodes = NULL;
-    bool as_json = false, is_forced = false;
+    struct target t = {0};
+    bool as_json = false;
     const struct argument options[] = {
-        {"bytes", .text = &bytes},  {"inodes", .text = &inodes},   {"state", .text = &given},
-        {"json", .flag = &as_json}, {"force", .flag = &is_forced}, {"help", 'h', .print = usage},
+        {"bytes", .text = &t.bytes}, {"inodes", .text = &t.inodes},   {"state", .text = &t.state},
+        {"json", .flag = &as_json},  {"force", .flag = &t.is_forced}, {"help", 'h', .print = usage},
     };
     arguments_read(argc, argv, options, EXIT_FAILED);
     const char *verb = optind < argc ? argv[optind++] : "list";
-    struct target t = {.dir = optind < argc ? argv[optind++] : NULL,
-                       .print = as_json ? print_json : print_table};
+    t.dir = optind < argc ? argv[optind++] : NULL;
+    t.print = as_json ? print_json : print_table;
     usage_end(argc, argv, EXIT_FAILED);
-    bool can_force = strcmp(verb, "take") == 0 || strcmp(verb, "share") == 0;
-    if (is_forced && !can_force)
-        usage_refuse(usage, EXIT_FAILED);
-    if (t.dir && !bytes && !inodes && (can_force || strcmp(verb, "release") == 0))
-        return locate(&t, given) < 0 ? EXIT_FAILED : change_owner(&t, verb, is_forced);
-    if (t.dir && strcmp(verb, "set") == 0)
-        return set(&t, given, bytes, inodes);
-    bool removes = t.dir && strcmp(verb, "remove") == 0;
-    if (bytes || inodes || (!removes && strcmp(verb, "list") != 0))
-        usage_refuse(usage, EXIT_FAILED);
-    if ((t.dir ? locate(&t, given) : locate_state_dir(given, t.state_dir)) < 0)
-        return EXIT_FAILED;
-    if (removes)
-        return remove_quota(&t);
-    asking_catch_up(t.state_dir);
-    int code = t.dir ? list_one(&t, false) : list_all(&t);
-    return print_finish("quota list") < 0 ? EXIT_FAILED : code;
+    for (size_t i = 0; i < ARRAY_COUNT(verbs); i++)
+        if (strcmp(verb, verbs[i].name) == 0 && accepts(&verbs[i], &t))
+            return verbs[i].run(&t);
+    usage_refuse(usage, EXIT_FAILED);
 }
