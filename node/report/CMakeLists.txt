@@ -1,4 +1,4 @@
-paxfs_module(report FOLDERS health locks trace
+paxfs_module(report FOLDERS health locks render trace
   LINKS base consensus rpc fs store fuse engine host writebehind members transfer upkeep quota
   tree_snapshots light PkgConfig::MICROHTTPD)
 target_sources(report PRIVATE page.S)

@@ -1,12 +1,9 @@
-/* node/report/render_verify.c: the output and the exit code of `paxfs verify` (render.h). */
+/* node/report/render/verify.c: the output and the exit code of `paxfs verify` (render.h). */
 #include <inttypes.h>
 #include <string.h>
 
 #include "base/exit_codes.h"
-#include "node/report/render.h"
-#include "rpc/admin.h"
-
-enum { TEXT_ROOM = 256 };
+#include "node/report/render/internal.h"
 
 static const char *describe_light_result(const msgpack_object *member)
 {
