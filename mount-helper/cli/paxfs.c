@@ -5,6 +5,7 @@
 
 #include "base/escape.h"
 #include "base/limits.h"
+#include "mount-helper/cli/common/asking.h"
 #include "mount-helper/cli/common/commands.h"
 #include "mount-helper/cli/help.h"
 #include "mount-helper/complain.h"
@@ -55,8 +56,10 @@ int main(int argc, char **argv)
     for (int i = 2; i < argc; i++)
         escape_read_path(argv[i]); /* every command accepts a path as it was printed */
     for (size_t i = 0; i < ARRAY_COUNT(verbs); i++) {
-        if (strcmp(argv[1], verbs[i].name) == 0)
-            return verbs[i].run(argc - 1, argv + 1);
+        if (strcmp(argv[1], verbs[i].name) != 0)
+            continue;
+        asking_set_command(verbs[i].name);
+        return verbs[i].run(argc - 1, argv + 1);
     }
     complain("unknown command '%s'; see paxfs --help, or paxfs help all", argv[1]);
     return EXIT_FAILED;

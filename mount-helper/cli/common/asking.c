@@ -15,6 +15,13 @@
 #define CATCH_UP_MS 3000             /* the daemon answers within 2 s */
 #define UNKNOWN     "unknown method" /* daemons of all versions begin like this */
 
+static const char *command_name = "request";
+
+void asking_set_command(const char *name)
+{
+    command_name = name;
+}
+
 bool asking_found_none(int rc)
 {
     return rc == -ENOENT || rc == -ECONNREFUSED || rc == -ENOTDIR;
@@ -93,7 +100,7 @@ int asking_call_with(const char *state_dir, const char *method, const struct buf
     char problem[ASKING_PROBLEM_SIZE];
     int rc = admin_call(state_dir, method, params, fd, timeout_ms, response);
     if (rc < 0) {
-        complain("%s: %s", method, asking_problem(state_dir, rc, problem));
+        complain("%s: %s", command_name, asking_problem(state_dir, rc, problem));
         return rc;
     }
     if (response->error[0]) {

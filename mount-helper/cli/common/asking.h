@@ -9,6 +9,9 @@
 #include "mount-helper/cli/common/print.h"
 #include "node/state/config.h"
 
+/* Sets the name that begins the error if the daemon does not respond. @name is not copied. */
+void asking_set_command(const char *name);
+
 /* Complains by itself: no daemon, no answer, or the daemon's refusal. 0: free @response with
  * admin_response_deinit(); else -errno. @params: packed map or NULL. */
 int asking_call(const char *state_dir, const char *method, const struct buffer *params,

@@ -18,6 +18,15 @@ def check_progress(output, step):
     check(re.search(r"\r\x1b\[K[^\r]", output), "the progress line is not erased: %r" % output)
 
 
+@test(verify=False)
+def the_error_for_a_stopped_daemon_begins_with_the_command(c):
+    run(PAXFS, "stop", "--state", c.state(1))
+    for command in "member add n4 --light", "member ls", "quota list", "keys rotate", "upgrade finish":
+        words = command.split()
+        output = run(PAXFS, *words, "--state", c.state(1), expect=1).output
+        check(output.startswith("paxfs: %s: no daemon is running" % words[0]), "%s: %s" % (command, output))
+
+
 # ---- status
 
 @test(shared=True)
