@@ -27,8 +27,9 @@ static const struct point {
     {"submitted_ns", NULL, "submits it to the leader", NULL, NULL},
     {"proposed_ns", "PROPOSED", "proposes it (p2a)", "submit", "receives it and proposes it (p2a)"},
     {"received_ns", "RECEIVED", NULL, "p2a", "receives the proposal"},
-    {"accepted_ns", "ACCEPTED", "accepts it and votes (p2b)", NULL, NULL},
-    {NULL, NULL, NULL, "p2b", "receives the vote"},
+    /* A learner also sends a p2b, which is not a vote. */
+    {"accepted_ns", "ACCEPTED", "accepts and acknowledges it (p2b)", NULL, NULL},
+    {NULL, NULL, NULL, "p2b", "receives the acknowledgement"},
     {"decided_ns", "DECIDED", "determines that it is decided", "decided", "receives the decision"},
     {"applied_ns", "APPLIED", "applies it", NULL, NULL},
     {"answered_ns", "ANSWERED", "replies to the caller", NULL, NULL},

@@ -194,3 +194,15 @@ def a_trace_shows_a_write_with_its_full_size_on_all_members(c):
         c.kill(k)
     alone = json.loads(paxfs(c, LIGHT, "trace", full["slot"], "--json").output)
     check(alone["command"] == full["command"], "the light member itself describes the command as %s" % alone["command"])
+
+
+@test(up=False)
+def a_trace_does_not_say_that_a_learner_votes(c):
+    light.up(c)
+
+    def diagram():
+        write_marked(c, 1, "file", 1024)
+        output = run(PAXFS, "trace", c.mnt(LIGHT, "file")).output
+        return "n%d: accepts" % LIGHT in output and output
+    output = wait_until(diagram, 30, "the light member accepts a slot")
+    check(not re.search(r"n%d: .*vote|vote of n%d" % (LIGHT, LIGHT), output), output)

@@ -87,7 +87,7 @@ Test(render_trace, draws_a_column_for_each_host_and_an_arrow_for_each_message)
     expect("n4         not connected\n");
     expect("      0.001   o         |         |         |   n1: proposes it (p2a)\n"
            "      0.251   |---------+-------->o         |   n3: receives the proposal\n"
-           "      0.502   o<--------+---------|         |   n1: receives the vote of n3\n");
+           "      0.502   o<--------+---------|         |   n1: receives the acknowledgement of n3\n");
     cr_expect_null(strstr(text, "nobody"));
 }
 
