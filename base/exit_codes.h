@@ -1,9 +1,9 @@
-/* base/exit_codes.h: the exit codes of the programs. docs/REFERENCE.md and the man pages quote the
- * comments below, and a test in tests/packaging compares them. */
+/* base/exit_codes.h: the exit codes of the programs. scripts/reference turns the comments below
+ * into docs/reference/exit-codes.md. The man pages quote them, which tests/packaging checks. */
 #ifndef BASE_EXIT_CODES_H
 #define BASE_EXIT_CODES_H
 
-/* paxfsd, and the verbs of paxfs that are not named below */
+/* paxfsd, and the commands of paxfs that are not named below */
 enum {
     EXIT_FINE = 0,   /* on success */
     EXIT_FAILED = 1, /* on failure */

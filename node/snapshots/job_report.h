@@ -1,5 +1,5 @@
 /* node/snapshots/job_report.h: restores in place and backup directories in `paxfs status`, from the
- * local store. docs/REFERENCE.md describes the keys. */
+ * local store. docs/reference/json.md describes the keys. */
 #ifndef NODE_SNAPSHOTS_JOB_REPORT_H
 #define NODE_SNAPSHOTS_JOB_REPORT_H
 

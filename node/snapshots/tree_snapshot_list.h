@@ -1,5 +1,5 @@
 /* node/snapshots/tree_snapshot_list.h: packs the table of snapshots and its totals for the admin
- * socket. docs/REFERENCE.md describes the keys. Any thread. */
+ * socket. docs/reference/json.md describes the keys. Any thread. */
 #ifndef NODE_SNAPSHOTS_TREE_SNAPSHOT_LIST_H
 #define NODE_SNAPSHOTS_TREE_SNAPSHOT_LIST_H
 

@@ -1,5 +1,5 @@
 /* node/watch/watch_records.h: turns change events into the records that `paxfs watch` prints, as
- * MessagePack maps. docs/REFERENCE.md describes them.
+ * MessagePack maps. docs/reference/json.md describes them.
  *
  * The watched directory is identified by its path, not by its inode. The records therefore depend
  * only on the log and that path, and a client can resume after the directory has been replaced. */

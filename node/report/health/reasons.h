@@ -32,8 +32,9 @@ struct health {
     struct reason omitted; /* receives the text of a reason that is not listed */
 };
 
-/* Adds a reason, whose `text` the caller must then write. @code must be a constant. A full list
- * keeps the reasons with the worst impact, and its last entry counts the others. */
+/* Adds a reason, whose `text` the caller must then write. @code must be a constant, and needs a row
+ * in codes.table. A full list keeps the reasons with the worst impact, and its last entry counts
+ * the others. */
 struct reason *health_add_reason(struct health *health, enum impact impact, const char *code,
                                  const char *what_to_do, ...) __attribute__((format(printf, 4, 5)));
 

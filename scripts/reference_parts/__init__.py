@@ -1,0 +1,1 @@
+"""The modules of scripts/reference. Each render function returns the generated part of one page."""
