@@ -1,5 +1,6 @@
 #include "consensus/delegation.h"
 
+#include "base/limits.h"
 #include "consensus/leader.h"
 
 /* A recent author is likely to wait for the next slots too: for a lock that they release, or to
@@ -7,11 +8,6 @@
 enum { RECENT_SLOTS = 4 };
 /* With more data in flight, the saved hop hardly counts, and reads would wait for the data. */
 enum { IN_FLIGHT_BYTES_MAX = 256 << 10 };
-
-static uint64_t lower(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
 
 static uint64_t last_slot(const struct message *p2a)
 {
@@ -85,7 +81,7 @@ uint64_t delegator_cleared_ns(const struct delegator *d, uint64_t decided)
     uint64_t ns = d->unattributed > decided ? 0 : UINT64_MAX;
     for (uint32_t i = 0; i < MEMBERS_MAX; i++)
         if (d->deciders[i].through > decided)
-            ns = d->deciders[i].undecided > decided + 1 ? 0 : lower(ns, d->deciders[i].sent_ns);
+            ns = d->deciders[i].undecided > decided + 1 ? 0 : u64_min(ns, d->deciders[i].sent_ns);
     return ns;
 }
 
@@ -150,10 +146,10 @@ static uint64_t reported_by_leader(const struct delegation *d, const struct witn
 uint64_t delegation_decided(const struct delegation *d, const struct witness *w,
                             const struct witness_view *v)
 {
-    uint64_t through = lower(d->through, w->chosen);
+    uint64_t through = u64_min(d->through, w->chosen);
     if (through <= v->decided || ballot_cmp(d->ballot, w->own.ballot) != 0)
         return 0;
     for (uint32_t i = 0; i < d->holder_count; i++)
-        through = lower(through, acknowledged_by(d, &d->holders[i]));
-    return lower(through, reported_by_leader(d, w, v));
+        through = u64_min(through, acknowledged_by(d, &d->holders[i]));
+    return u64_min(through, reported_by_leader(d, w, v));
 }

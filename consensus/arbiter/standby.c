@@ -1,16 +1,8 @@
 #include "consensus/arbiter/standby.h"
 
+#include "base/limits.h"
+
 enum { DROP_DIVISOR = 4 }; /* a full log loses this fraction of its slots at a time */
-
-static uint64_t lower(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
-}
-
-static uint64_t higher(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
 
 void standby_forget(struct standby *s, uint32_t members, uint64_t now_ns)
 {
@@ -34,8 +26,8 @@ void standby_on_mark(struct standby *s, uint32_t member, uint64_t mark, uint64_t
 
 void standby_on_arbiter(struct standby *s, const struct standby_report *report, uint64_t decided)
 {
-    s->assumed_mark = higher(s->assumed_mark, report->mark);
-    s->state.base = higher(s->state.base, report->base);
+    s->assumed_mark = u64_max(s->assumed_mark, report->mark);
+    s->state.base = u64_max(s->state.base, report->base);
     s->state.log_percent = report->log_percent;
     if (!s->has_inherited)
         s->inherited = *report;
@@ -56,7 +48,7 @@ static uint64_t lowest_mark(const struct standby *s, uint32_t members)
 {
     uint64_t lowest = members ? UINT64_MAX : 0;
     for (; members != 0; members &= members - 1)
-        lowest = lower(lowest, mark_of(s, (uint32_t)__builtin_ctz(members)));
+        lowest = u64_min(lowest, mark_of(s, (uint32_t)__builtin_ctz(members)));
     return lowest;
 }
 
@@ -91,18 +83,18 @@ void standby_update_base(struct standby *s, uint32_t data_voters, uint32_t self,
     /* The base never passes both voters. If it has passed this one, the other one has reached it.
      */
     if ((data_voters >> self & 1) && s->at[self].mark != 0 && s->at[self].mark < s->inherited.base)
-        s->assumed_mark = higher(s->assumed_mark, s->inherited.base);
+        s->assumed_mark = u64_max(s->assumed_mark, s->inherited.base);
     uint32_t working = data_voters & (~failed(s, now_ns) | UINT32_C(1) << self);
-    uint64_t drop_through = lower(s->wanted_base, lowest_mark(s, working));
+    uint64_t drop_through = u64_min(s->wanted_base, lowest_mark(s, working));
     s->wanted_base = 0;
     s->state.lowest_mark = lowest_mark(s, data_voters);
-    s->state.base = higher(s->state.base, higher(s->state.lowest_mark, drop_through));
+    s->state.base = u64_max(s->state.base, u64_max(s->state.lowest_mark, drop_through));
     s->state.outdated = data_voters & below_base(s);
 }
 
 bool standby_is_late(struct standby *s, uint32_t member, uint64_t voting_ns, uint64_t now_ns)
 {
-    s->at[member].voting_ns = higher(s->at[member].voting_ns, voting_ns);
+    s->at[member].voting_ns = u64_max(s->at[member].voting_ns, voting_ns);
     return now_ns >= s->at[member].voting_ns + STANDBY_LATE_NS;
 }
 

@@ -7,6 +7,7 @@
 #include "base/assert.h"
 #include "base/debug_assert.h"
 #include "base/hash.h"
+#include "base/limits.h"
 #include "base/log.h"
 
 /* Increment the version when struct wal_mirror_memory or struct entry changes. */
@@ -27,11 +28,6 @@ struct entry {
 
 static_assert(sizeof(struct entry) + COMMAND_SIZE_MAX <= WAL_MIRROR_BYTES,
               "an empty ring has room for any record");
-
-static uint64_t max_u64(uint64_t a, uint64_t b)
-{
-    return a > b ? a : b;
-}
 
 /* ---- the ring ---- */
 
@@ -177,7 +173,7 @@ static bool read_entry(const struct wal_mirror_memory *memory, uint64_t position
  * vote, it also has the vote, which was cast earlier. Any other duplicate is harmless. */
 static bool is_superseded(const struct entry *e, const struct wal_recovered *log)
 {
-    return e->slot <= max_u64(log->decided_through, log->collected) ||
+    return e->slot <= u64_max(log->decided_through, log->collected) ||
            (e->kind == PERSIST_ACCEPT && ballot_cmp(e->ballot, log->promised) < 0);
 }
 
@@ -208,8 +204,8 @@ static void note_appended(struct wal_recovered *log, const struct entry *e)
         log->promised = e->ballot;
     else
         log->decided_through = e->slot;
-    log->decided_through = max_u64(log->decided_through, e->decided);
-    log->slot_max = max_u64(log->slot_max, e->slot);
+    log->decided_through = u64_max(log->decided_through, e->decided);
+    log->slot_max = u64_max(log->slot_max, e->slot);
 }
 
 /* Returns the number of appended records, or -errno. */

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "base/limits.h"
 #include "fs/store/chunk.h"
 #include "fs/store/dirent.h"
 
@@ -19,11 +20,6 @@ struct index_head {
 static uint64_t slot_of(const struct tree_changes *c, enum tree_side side)
 {
     return tree_snapshot_slot(&c->snapshots[side]);
-}
-
-static uint64_t lesser(uint64_t a, uint64_t b)
-{
-    return a < b ? a : b;
 }
 
 /* ---- read transactions ---- */
@@ -97,7 +93,7 @@ void tree_changes_end(struct tree_changes *c)
 
 static int key_order(const struct history_key *a, const struct history_key *b)
 {
-    int order = memcmp(a->bytes, b->bytes, lesser(a->size, b->size));
+    int order = memcmp(a->bytes, b->bytes, u64_min(a->size, b->size));
     return order ? order : (a->size > b->size) - (a->size < b->size);
 }
 
@@ -190,7 +186,7 @@ static uint64_t first_unused(const struct watermark *w, uint64_t ino)
     uint64_t first = ino > w->next_ino ? ino : w->next_ino;
     for (const struct unused_range *r = w->ranges; r < w->ranges + w->range_count; r++)
         if (r->count > 0 && ino < r->ino + r->count)
-            first = lesser(first, ino > r->ino ? ino : r->ino);
+            first = u64_min(first, ino > r->ino ? ino : r->ino);
     return first;
 }
 
@@ -215,7 +211,7 @@ static int seek_inode(struct tree_changes *c, uint64_t *ino)
     if (rc == 0 && live != *ino)
         rc = seek_number(c->live, c->txn, DB_HISTORY, past_version_key(&k, DB_INODES, key, 0), 2,
                          &saved);
-    *ino = lesser(live, saved);
+    *ino = u64_min(live, saved);
     c->visited++;
     return rc;
 }
@@ -262,9 +258,9 @@ int tree_changes_next_inode(struct tree_changes *c, struct inode_pair *p)
         if (rc)
             return rc;
     }
-    if (lesser(changed, c->next_created) == NONE)
+    if (u64_min(changed, c->next_created) == NONE)
         return -ENOENT;
-    p->ino = lesser(changed, c->next_created);
+    p->ino = u64_min(changed, c->next_created);
     c->visited++;
     rc = read_side(c, p, TREE_OLD);
     return rc ? rc : read_side(c, p, TREE_NEW);
@@ -393,7 +389,7 @@ static int next_stored_chunk(struct tree_changes *c, const struct inode_pair *p,
         rc = find_gap(c, p, TREE_NEW, *index);
     if (rc)
         return rc;
-    uint64_t first = lesser(c->gaps[TREE_OLD].found, c->gaps[TREE_NEW].found);
+    uint64_t first = u64_min(c->gaps[TREE_OLD].found, c->gaps[TREE_NEW].found);
     *index = first;
     return first == NONE ? -ENOENT : 0;
 }
