@@ -10,7 +10,7 @@
 
 /* A message that describes a volume, and the storage for its parts. */
 struct description {
-    Csi__VolumeEntry entry; /* first, for csi_page_describe() */
+    Csi__VolumeEntry entry; /* first, for struct csi_listing */
     Csi__Volume volume;
     Csi__Source source;
     Csi__Reference reference;
@@ -228,15 +228,13 @@ bool csi_validate(const struct csi_driver *driver, const void *message, struct g
     return grpc_succeed(reply, &validation.base);
 }
 
-static bool send_page(struct csi_page *page, struct grpc_reply *reply)
+static bool send_page(struct csi_page *page, void *entries, struct grpc_reply *reply)
 {
     Csi__VolumePage result = CSI__VOLUME_PAGE__INIT;
-    result.entries = csi_page_describe(page, describe, sizeof(struct description), reply);
+    result.entries = entries;
     result.n_entries = page->count;
     result.next_token = page->next_token;
-    bool is_sent = result.entries && grpc_succeed(reply, &result.base);
-    free(result.entries);
-    return is_sent;
+    return grpc_succeed(reply, &result.base);
 }
 
 bool csi_list_volumes(const struct csi_driver *driver, const void *message,
@@ -247,12 +245,8 @@ bool csi_list_volumes(const struct csi_driver *driver, const void *message,
     struct volume_error error;
     if (volume_list(driver->volumes, &list, &error) != VOLUME_OK)
         return csi_fail(reply, &error);
-    struct csi_page page;
-    bool is_sent =
-        csi_page_select(&list, request->starting_token, request->max_entries, &page, reply) &&
-        send_page(&page, reply);
-    free(list.items);
-    return is_sent;
+    const struct csi_listing listing = {sizeof(struct description), describe, send_page};
+    return csi_page_reply(&listing, &list, request->starting_token, request->max_entries, reply);
 }
 
 bool csi_capacity(const struct csi_driver *driver, const void *message, struct grpc_reply *reply)

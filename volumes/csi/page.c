@@ -45,18 +45,28 @@ bool csi_page_select(struct volume_list *list, const char *token, int32_t max_en
     return true;
 }
 
-void *csi_page_describe(const struct csi_page *page, csi_describe_fn *describe, size_t storage_size,
-                        struct grpc_reply *reply)
+static bool send_page(const struct csi_listing *listing, struct csi_page *page,
+                      struct grpc_reply *reply)
 {
-    void **entries = calloc(page->count + 1, sizeof(*entries) + storage_size);
-    if (!entries) {
-        grpc_fail(reply, GRPC_RESOURCE_EXHAUSTED, "out of memory");
-        return NULL;
-    }
+    void **entries = calloc(page->count + 1, sizeof(*entries) + listing->storage_size);
+    if (!entries)
+        return grpc_fail(reply, GRPC_RESOURCE_EXHAUSTED, "out of memory");
     char *storage = (char *)(entries + page->count);
     for (size_t i = 0; i < page->count; i++) {
-        entries[i] = storage + i * storage_size;
-        describe(&page->items[i], entries[i]);
+        entries[i] = storage + i * listing->storage_size;
+        listing->describe(&page->items[i], entries[i]);
     }
-    return entries;
+    bool is_sent = listing->send(page, entries, reply);
+    free(entries);
+    return is_sent;
+}
+
+bool csi_page_reply(const struct csi_listing *listing, struct volume_list *list, const char *token,
+                    int32_t max_entries, struct grpc_reply *reply)
+{
+    struct csi_page page;
+    bool is_sent =
+        csi_page_select(list, token, max_entries, &page, reply) && send_page(listing, &page, reply);
+    free(list->items);
+    return is_sent;
 }

@@ -18,12 +18,17 @@ struct csi_page {
 bool csi_page_select(struct volume_list *list, const char *token, int32_t max_entries,
                      struct csi_page *page, struct grpc_reply *reply);
 
-/* Builds the message for @info at the start of @storage. */
-typedef void csi_describe_fn(struct volume_info *info, void *storage);
+/* The messages of one kind of listing. */
+struct csi_listing {
+    size_t storage_size;
+    /* Builds the entry for @info at the start of @storage. */
+    void (*describe)(struct volume_info *info, void *storage);
+    /* Replies with @entries, an array of pointers to the entries for @page. */
+    bool (*send)(struct csi_page *page, void *entries, struct grpc_reply *reply);
+};
 
-/* Returns an array of pointers to the messages for @page, each with @storage_size bytes of storage.
- * One free() releases everything. Returns NULL with an error in @reply. */
-void *csi_page_describe(const struct csi_page *page, csi_describe_fn *describe, size_t storage_size,
-                        struct grpc_reply *reply);
+/* Replies with the page of csi_page_select(), or with an error. Frees the items of @list. */
+bool csi_page_reply(const struct csi_listing *listing, struct volume_list *list, const char *token,
+                    int32_t max_entries, struct grpc_reply *reply);
 
 #endif

@@ -9,7 +9,7 @@
 
 /* A message that describes a snapshot, and the storage for its parts. */
 struct description {
-    Csi__SnapshotEntry entry; /* first, for csi_page_describe() */
+    Csi__SnapshotEntry entry; /* first, for struct csi_listing */
     Csi__Snapshot snapshot;
     Csi__Time time;
     char id[CSI_ID_SIZE];
@@ -147,15 +147,13 @@ bool csi_delete_snapshot(const struct csi_driver *driver, const void *message,
     return code == VOLUME_OK || code == VOLUME_NOT_FOUND || csi_fail(reply, &error);
 }
 
-static bool send_page(struct csi_page *page, struct grpc_reply *reply)
+static bool send_page(struct csi_page *page, void *entries, struct grpc_reply *reply)
 {
     Csi__SnapshotPage result = CSI__SNAPSHOT_PAGE__INIT;
-    result.entries = csi_page_describe(page, describe, sizeof(struct description), reply);
+    result.entries = entries;
     result.n_entries = page->count;
     result.next_token = page->next_token;
-    bool is_sent = result.entries && grpc_succeed(reply, &result.base);
-    free(result.entries);
-    return is_sent;
+    return grpc_succeed(reply, &result.base);
 }
 
 bool csi_list_snapshots(const struct csi_driver *driver, const void *message,
@@ -165,10 +163,6 @@ bool csi_list_snapshots(const struct csi_driver *driver, const void *message,
     struct volume_list list;
     if (!list_matches(driver, request->source_volume_id, request->snapshot_id, &list, reply))
         return false;
-    struct csi_page page;
-    bool is_sent =
-        csi_page_select(&list, request->starting_token, request->max_entries, &page, reply) &&
-        send_page(&page, reply);
-    free(list.items);
-    return is_sent;
+    const struct csi_listing listing = {sizeof(struct description), describe, send_page};
+    return csi_page_reply(&listing, &list, request->starting_token, request->max_entries, reply);
 }
