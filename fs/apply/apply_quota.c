@@ -195,18 +195,25 @@ static int recall_all(struct apply *a, uint64_t dir)
 }
 
 /* Claims do not matter here: a write-behind change cannot move a directory to another quota. */
-int apply_quota_find_target(struct apply *a, struct inode *dir, struct quota *q,
-                            struct quota_setup *setup)
+/* Finds the innermost quota of the directory of the command. */
+static int find_innermost(struct apply *a, struct quota *q, struct quota_setup *setup)
 {
-    int rc = inode_get(a->s, a->c->ino, dir);
+    struct inode dir;
+    int rc = inode_get(a->s, a->c->ino, &dir);
     if (rc)
         return rc == -ENOENT ? ESTALE : rc;
-    if (!inode_is_dir(dir))
+    if (!inode_is_dir(&dir))
         return ENOTDIR;
-    if (dir->attr.nlink == 0)
+    if (dir.attr.nlink == 0)
         return ESTALE;
-    rc = resolve(a, dir->quota, q);
+    rc = resolve(a, dir.quota, q);
     return rc ? rc : quota_setup_read(a->s, a->s->txn, setup);
+}
+
+int apply_quota_find_target(struct apply *a, struct quota *q, struct quota_setup *setup)
+{
+    int rc = find_innermost(a, q, setup);
+    return rc == 0 && q->root != a->c->ino ? ENOENT : rc;
 }
 
 /* Applies the limits of the command to @q. Returns true if one of them is new or lower. */
@@ -255,31 +262,27 @@ static int create(struct apply *a, uint64_t dir, uint64_t outer)
 
 int apply_quota_set(struct apply *a)
 {
-    struct inode dir;
     struct quota q;
     struct quota_setup setup;
     if (a->c->flags & ~(uint32_t)(FS_QUOTA_BYTES | FS_QUOTA_INODES))
         return EINVAL;
-    int rc = apply_quota_find_target(a, &dir, &q, &setup);
+    int rc = find_innermost(a, &q, &setup);
     if (rc)
         return rc;
-    if (q.root != dir.attr.ino)
-        return setup.scanning ? EBUSY : create(a, dir.attr.ino, q.id);
+    if (q.root != a->c->ino)
+        return setup.scanning ? EBUSY : create(a, a->c->ino, q.id);
     if (take_limits(a->c, &q) && !setup.scanning)
-        rc = recall_all(a, dir.attr.ino);
+        rc = recall_all(a, q.root);
     return rc ? rc : quota_put(a->s, &q);
 }
 
 int apply_quota_remove(struct apply *a)
 {
-    struct inode dir;
     struct quota q;
     struct quota_setup setup;
-    int rc = apply_quota_find_target(a, &dir, &q, &setup);
+    int rc = apply_quota_find_target(a, &q, &setup);
     if (rc)
         return rc;
-    if (q.root != dir.attr.ino)
-        return ENOENT;
     if (q.owner.is_exclusive)
         return EPERM;
     if (setup.scanning && setup.scanning != q.id)

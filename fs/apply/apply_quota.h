@@ -24,9 +24,8 @@ static inline bool apply_quota_is_recalling(const struct apply *a, uint64_t reca
 int apply_quota_set(struct apply *a);
 int apply_quota_remove(struct apply *a);
 int apply_quota_scan(struct apply *a);
-/* Finds the directory of the command and its innermost quota. ESTALE, ENOTDIR. */
-int apply_quota_find_target(struct apply *a, struct inode *dir, struct quota *q,
-                            struct quota_setup *setup);
+/* Finds the quota whose root is the directory of the command. ESTALE, ENOTDIR, ENOENT. */
+int apply_quota_find_target(struct apply *a, struct quota *q, struct quota_setup *setup);
 /* EAGAIN: no directory may be claimed now, because a quota is being set. */
 int apply_quota_may_claim(struct apply *a);
 /* Sets *@id to the innermost quota that contains directory @dir, or 0. */

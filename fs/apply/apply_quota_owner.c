@@ -84,8 +84,6 @@ static int recall_others(struct apply *a, const struct quota *q, uint64_t node,
 
 static int check_move(const struct apply *a, const struct quota *q, const struct quota_setup *setup)
 {
-    if (q->root != a->c->ino)
-        return ENOENT;
     if (q->owner.generation != a->c->number)
         return ECANCELED;
     if ((a->c->flags & FS_OWNER_TAKE) && !can_write(a, a->author))
@@ -101,13 +99,12 @@ static int check_move(const struct apply *a, const struct quota *q, const struct
 
 int apply_quota_owner(struct apply *a)
 {
-    struct inode dir;
     struct quota q;
     struct quota_setup setup;
     uint32_t action = a->c->flags & ~(uint32_t)FS_OWNER_FORCE;
     if (action != FS_OWNER_TAKE && action != FS_OWNER_RELEASE && action != FS_OWNER_CLEAR)
         return EINVAL;
-    int rc = apply_quota_find_target(a, &dir, &q, &setup);
+    int rc = apply_quota_find_target(a, &q, &setup);
     if (rc == 0)
         rc = check_move(a, &q, &setup);
     if (rc)
@@ -142,12 +139,11 @@ static int put_bar(struct apply *a, struct quota *q, uint64_t node, bool is_barr
 /* No recall is needed, because the expiry of a session ends its claims. */
 int apply_quota_bar(struct apply *a)
 {
-    struct inode dir;
     struct quota q;
     struct quota_setup setup;
-    int rc = apply_quota_find_target(a, &dir, &q, &setup);
-    if (rc || q.root != a->c->ino)
-        return rc ? rc : ENOENT;
+    int rc = apply_quota_find_target(a, &q, &setup);
+    if (rc)
+        return rc;
     if (!can_write(a, a->author) || quota_is_barred(&q, a->author))
         return EPERM;
     if (setup.scanning == q.id || membership_seat(&a->s->membership, a->c->node) == MEMBERS_MAX)
@@ -158,12 +154,11 @@ int apply_quota_bar(struct apply *a)
 
 int apply_quota_unbar(struct apply *a)
 {
-    struct inode dir;
     struct quota q;
     struct quota_setup setup;
-    int rc = apply_quota_find_target(a, &dir, &q, &setup);
-    if (rc || q.root != a->c->ino)
-        return rc ? rc : ENOENT;
+    int rc = apply_quota_find_target(a, &q, &setup);
+    if (rc)
+        return rc;
     if (!session_has_all_before(session_find(a->s->sessions, a->author), a->sequence))
         return EAGAIN;
     return put_bar(a, &q, a->author, false);
