@@ -45,14 +45,6 @@ void histogram_view(const struct histogram *h, struct histogram_view *view)
     }
 }
 
-void histogram_view_add(struct histogram_view *v, const struct histogram_view *other)
-{
-    v->count += other->count;
-    v->sum_ns += other->sum_ns;
-    for (uint32_t i = 0; i < HISTOGRAM_BUCKETS; i++)
-        v->buckets[i] += other->buckets[i];
-}
-
 void histogram_view_subtract(struct histogram_view *v, const struct histogram_view *before)
 {
     v->count -= before->count;

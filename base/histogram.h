@@ -28,8 +28,6 @@ void histogram_view(const struct histogram *h, struct histogram_view *view);
 /* Times in bucket @index are less than this; UINT64_MAX: it is the last one. */
 uint64_t histogram_bound_us(uint32_t index);
 
-/* @v gains what @other has: of several hosts, or kinds. */
-void histogram_view_add(struct histogram_view *v, const struct histogram_view *other);
 /* @v loses what @before had, an earlier look at the same histogram: the time between is left. */
 void histogram_view_subtract(struct histogram_view *v, const struct histogram_view *before);
 /* @percent of all, 0..100, took no longer than this; 0: there are none. */

@@ -264,13 +264,6 @@ static int check_trailer(const struct input *i, uint64_t body)
                : damaged(i, "the backup has a wrong checksum" BACKUP_REMEDY);
 }
 
-int backup_read(int fd, struct backup_header *h,
-                int (*take)(void *context, const void *bytes, size_t size), void *context,
-                char *error, size_t error_size)
-{
-    return backup_read_rest(fd, NULL, 0, h, take, context, error, error_size);
-}
-
 int backup_read_rest(int fd, const uint8_t *start, size_t start_size, struct backup_header *h,
                      int (*take)(void *context, const void *bytes, size_t size), void *context,
                      char *error, size_t error_size)

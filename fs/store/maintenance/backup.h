@@ -54,11 +54,8 @@ int backup_write(int in, int out, const struct backup_header *h, const struct ba
 
 /* Read the backup in @fd, a file or a pipe; hand its body to @take (NULL: only check it) piece
  * by piece, before it is known whether the end is right. 0; -EBADMSG: no backup, or a damaged one:
- * @error is what a person reads; what @take returned; -errno. */
-int backup_read(int fd, struct backup_header *h,
-                int (*take)(void *context, const void *bytes, size_t size), void *context,
-                char *error, size_t error_size);
-/* The same, after the caller has read the first bytes of the header from @fd into @start. */
+ * @error is what a person reads; what @take returned; -errno.
+ * The caller has read the first @start_size bytes of the header from @fd into @start. */
 int backup_read_rest(int fd, const uint8_t *start, size_t start_size, struct backup_header *h,
                      int (*take)(void *context, const void *bytes, size_t size), void *context,
                      char *error, size_t error_size);

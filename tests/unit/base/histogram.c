@@ -66,11 +66,14 @@ Test(histogram, differs_between_two_looks_by_what_came_between)
     struct histogram_view before = look(&h);
     histogram_add(&h, 2000);
     histogram_add(&h, 2000);
-    struct histogram_view v = look(&h), all = look(&h);
+    struct histogram_view v = look(&h);
     histogram_view_subtract(&v, &before);
     cr_expect_eq(v.count, 2);
     cr_expect_eq(v.sum_ns, 4000);
     cr_expect_leq(histogram_percentile_us(&v, 100), 3);
-    histogram_view_add(&v, &before);
-    cr_expect_arr_eq(&v, &all, sizeof v);
+    struct histogram between = {0};
+    histogram_add(&between, 2000);
+    histogram_add(&between, 2000);
+    struct histogram_view expected = look(&between);
+    cr_expect_arr_eq(&v, &expected, sizeof v);
 }

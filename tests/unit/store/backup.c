@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "backup/read/whole_backup.h"
 #include "base/limits.h"
 #include "fs/store/maintenance/backup.h"
 
@@ -84,9 +85,9 @@ static int take(void *context, const void *bytes, size_t size)
 
 static int check(int fd)
 {
-    struct backup_header h;
+    const struct chain chain = {.files = &(struct chain_file){.fd = fd}, .count = 1};
     error[0] = '\0';
-    return backup_read(fd, &h, NULL, NULL, error, sizeof error);
+    return whole_backup_read(&(struct whole_backup){.chain = &chain}, error, sizeof error);
 }
 
 static void expect_refused(int fd, const char *why)
@@ -106,7 +107,9 @@ Test(backup, what_is_written_is_read_again)
         cr_assert_eq(rc, 0);
         struct taken t = {.bytes = malloc(sizes[i] + 1)};
         struct backup_header h;
-        cr_assert_eq(backup_read(fd, &h, take, &t, error, sizeof error), 0, "%s", error);
+        cr_assert_eq(check(fd), 0, "%s", error);
+        rc = backup_read_rest(fd, NULL, 0, &h, take, &t, error, sizeof error);
+        cr_assert_eq(rc, 0, "%s", error);
         cr_expect_eq(t.size, sizes[i]);
         cr_expect_eq(memcmp(t.bytes, body, sizes[i]), 0);
         cr_expect_eq(h.cluster_id, header.cluster_id);
