@@ -1,4 +1,4 @@
-# Microbenchmarks: each bench/*.c is one program. They are built only on request, as in `ninja apply_bench`.
+# Microbenchmarks: each bench/*.c is one program. They are built only on request, as in `ninja core_bench`.
 if(TARGET test_support)
   file(GLOB benches CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/*.c)
   foreach(source IN LISTS benches)
