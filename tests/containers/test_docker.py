@@ -54,7 +54,6 @@ def the_commands_of_the_manual_work_and_no_engine_removes_a_volume_that_another_
         check("hello" in follow(hosts, "Docker"), "Docker on the other host does not read the file")
         check("hello" in follow(hosts, "podman"), "podman on the other host does not read the file")
         compose = code_blocks("Compose")[0]
-        check(compose in code_blocks("Container volumes", "README.md"), "the README has another Compose file")
         first.write("/root/compose.yaml", compose)
         check("site_pages" in follow(hosts, "Compose", 1), "paxfs does not list the volume")
         second.run("echo served >%s/site_pages/data/index.html" % VOLUMES)

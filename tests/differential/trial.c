@@ -24,7 +24,7 @@ void sequence_make(uint64_t seed, uint32_t hosts, struct sequence *q)
 }
 
 /* Where a descriptor that appends stands afterwards is the kernel's guess, made before the cluster
- * chose the place, and so is the size that reads on this host go by, for a moment (POSIX.md): it
+ * chose the place, and so is the size that reads on this host go by, for a moment (EXCEPTIONS.md): it
  * goes on from the right place, once its kernel knows the size. */
 static void put_position_right(struct world *w, const struct step *s)
 {

@@ -1,6 +1,7 @@
 """The first five minutes: what the README says a person types, on hosts of their own."""
 import subprocess, time
 
+from failover_recipes import code_blocks
 from harness import check, note, now, test, wait_end, wait_until
 from hosts import Network, commands_of_readme, joining_lines
 
@@ -68,11 +69,11 @@ def three_hosts_share_a_directory_after_the_three_commands_of_the_readme(c):
 
 
 @test(nodes=1, up=False, verify=False)
-def the_quick_start_of_the_readme_works_as_it_is_written(c):
+def the_trial_on_one_machine_works_as_it_is_written(c):
     with Network(c, 1) as network:
         host, = network.hosts
         host.run("ln -s /usr/bin/env /usr/local/bin/sudo; mkdir -p build")
-        commands = [command for command, _ in commands_of_readme("Quick start on one machine")]
+        commands = code_blocks("Trying paxfs on one machine", "INSTALLING.md")[0].splitlines()
         check(commands[0] == "sudo scripts/install-deps build run && scripts/build", "it begins with the build")
         for command in commands[1:]:
             said = host.run("PATH+=:/usr/local/bin; " + command).output
