@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <poll.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -13,12 +14,15 @@
 #include <sys/stat.h>
 #include <sys/uio.h>
 
+#include "base/clock.h"
 #include "base/libc.h"
+#include "base/limits.h"
 #include "base/log.h"
 #include "base/privileges.h"
 #include "fs/fuse/system/fusermount.h"
 
 #define READAHEAD_KIB 4096
+#define READ_ROOM     (WRITE_SIZE_MAX + 4096) /* a read must have room for the largest request */
 
 enum { NOTIFY_RESEND = 7 }; /* linux/fuse.h of Debian 12 is older */
 
@@ -158,6 +162,34 @@ bool device_has_request(int fd)
 {
     struct pollfd device = {.fd = fd, .events = POLLIN};
     return poll(&device, 1, 0) == 1 && device.revents & POLLIN;
+}
+
+/* A request can disappear after poll(), for example if its caller is killed. The flag is restored
+ * because the holder shares the open file description. */
+static ssize_t read_nonblocking(int fd, void *bytes, size_t room)
+{
+    int flags = fcntl(fd, F_GETFL);
+    if (flags < 0 || fcntl(fd, F_SETFL, flags | O_NONBLOCK) < 0)
+        return -1;
+    ssize_t size = read(fd, bytes, room);
+    (void)fcntl(fd, F_SETFL, flags);
+    return size;
+}
+
+void device_fail_requests(int fd, int duration_ms)
+{
+    uint64_t until_ns = clock_now_ns() + (uint64_t)duration_ms * NS_PER_MS;
+    struct pollfd device = {.fd = fd, .events = POLLIN};
+    struct fuse_in_header *in = malloc(READ_ROOM);
+    while (in && clock_now_ns() < until_ns && poll(&device, 1, duration_ms) == 1 &&
+           device.revents == POLLIN) {
+        if (read_nonblocking(fd, in, READ_ROOM) < (ssize_t)sizeof *in || !needs_reply(in->opcode))
+            continue;
+        struct fuse_out_header out = {.len = sizeof out, .error = -ENOTCONN, .unique = in->unique};
+        if (write(fd, &out, sizeof out) < 0)
+            break;
+    }
+    free(in);
 }
 
 /* Through one descriptor: between a look at the path and a second use of it whoever owns a

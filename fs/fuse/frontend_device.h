@@ -21,6 +21,9 @@ bool device_is_connected(int fd);
 int device_ask_again(int fd);
 /* A request can be read without waiting. */
 bool device_has_request(int fd);
+/* Reads requests and fails them with ENOTCONN for about @duration_ms, or until the connection ends.
+ * Only for a mount that no other daemon will take over. */
+void device_fail_requests(int fd, int duration_ms);
 /* This thread has written an answer since it last read a request. */
 bool device_has_answered(void);
 /* Detach the mount if it still is at @mountpoint. With privileges, this also aborts it. */

@@ -323,13 +323,16 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
     return 0;
 }
 
-/* True when all have ended. */
+/* True when all have ended. If the connection could not be aborted, a notification may wait for a
+ * lock whose owner waits for a reply. Its thread cannot be killed and keeps the connection open, so
+ * requests must be answered until it has ended. */
 static bool end_threads(struct frontend *f)
 {
     for (int waited_ms = 0; waited_ms < STOP_WAIT_MS; waited_ms += STOP_WAKE_MS) {
         for (uint32_t i = 0; i < f->worker_count; i++)
             worker_wake(&f->workers[i]);
         struct timespec until = wait_deadline(STOP_WAKE_MS * NS_PER_MS);
+        device_fail_requests(f->config.fuse_fd, STOP_WAKE_MS);
         int rc = 0;
         pthread_mutex_lock(&f->threads.lock);
         while (f->threads.count > 0 && rc == 0)

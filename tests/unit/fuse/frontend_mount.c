@@ -17,6 +17,7 @@
 #include <sys/sysmacros.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <sys/xattr.h>
 
@@ -1018,6 +1019,55 @@ Test(frontend_mount, a_pause_that_ended_does_not_say_that_all_is_answered)
     frontend_pause(f, false);
     cr_expect(!kept.is_quiet);
     frontend_stop(f);
+}
+
+/* Returns once the new process waits for its request, with a shared lock on @dir. */
+static pid_t start_blocked_reader(DIR *dir)
+{
+    pid_t pid = fork();
+    cr_assert_geq(pid, 0);
+    if (pid == 0)
+        _exit(!readdir(dir));
+    char path[64], call[16] = "";
+    snprintf(path, sizeof path, "/proc/%d/syscall", (int)pid);
+    int fd = open(path, O_RDONLY);
+    while (strtol(call, NULL, 10) != SYS_getdents64) {
+        usleep(1000);
+        cr_assert_gt(pread(fd, call, sizeof call - 1, 0), 0);
+    }
+    close(fd);
+    return pid;
+}
+
+/* After a lazy unmount and without fusectl, the daemon cannot abort the connection. */
+Test(frontend_mount, a_stop_frees_a_notification_that_waits_for_an_unread_request)
+{
+    backend = local_backend_start(&at_once);
+    local_backend_unmount(backend);
+    struct frontend_config config =
+        local_backend_frontend_config(backend, local_backend_mount_fuse(backend));
+    struct frontend *f;
+    config.workers = 1; /* it may serve one of the two readers before it ends */
+    cr_assert_eq(frontend_start(&config, &f), 0);
+    DIR *dirs[] = {opendir(config.mountpoint), opendir(config.mountpoint)};
+    cr_assert(dirs[0] && dirs[1]);
+    cr_assert_eq(umount2(config.mountpoint, MNT_DETACH), 0);
+    (void)umount2("/sys/fs/fuse/connections", MNT_DETACH); /* in the backend's mount namespace */
+    while (frontend_pause(f, true) != FRONTEND_QUIET)
+        usleep(1000);
+
+    pid_t readers[] = {start_blocked_reader(dirs[0]), start_blocked_reader(dirs[1])};
+    notify_hold(f->inodes.notify, false);
+    cr_expect_eq(notify_entry(f->inodes.notify, FUSE_ROOT_ID, "a", 1, 0), 0);
+    while (notify_count(f->inodes.notify) > 0)
+        usleep(1000);
+
+    cr_expect(frontend_stop(f));
+    for (int i = 0; i < 2; i++) {
+        kill(readers[i], SIGKILL); /* withdraws its request if the test has failed */
+        waitpid(readers[i], NULL, 0);
+        closedir(dirs[i]);
+    }
 }
 
 /* The next mount has the number of the one before, unless a test beside this one was faster. */
