@@ -21,7 +21,7 @@ static const char usage[] =
     "cluster\n"
     "Use this only if a majority of the voters is permanently lost: changes that were decided "
     "without\n"
-    "this host are lost. paxfs status on the surviving hosts names the best one. Stop all daemons,\n"
+    "this host are lost. paxfs status on the surviving hosts compares them. Stop all daemons,\n"
     "and inspect each state directory. Choose the one whose decided slots reach the last change of\n"
     "all others; if there is none, the highest ballot and, among equal ballots, the highest slot.\n"
     "Then add the other hosts again with paxfs member add and paxfs join.\n";

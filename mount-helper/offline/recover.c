@@ -128,10 +128,12 @@ static int open_state(struct work *w)
     bool is_blank = store_membership_version(w->store) == 0;
     if (is_blank && former_exists(w->dir))
         rc = fail(w, -EBADMSG,
-                  "%1$s lost its log and is waiting to rejoin the cluster; its previous state is "
-                  "in %1$s/former. Move that state back, then try again: mv %1$s/former "
-                  "%1$s.former && mv %1$s %1$s.lost && mv %1$s.former %1$s",
-                  w->dir);
+                  "this host lost its log and is waiting to rejoin the cluster; its previous state "
+                  "is in the subdirectory former. Move that state back, then try again: "
+                  "(cd %s && d=$(mktemp -d .lost.XXXXXX) && find * -prune ! -name lost+found "
+                  "! -name keys ! -name reads "
+                  "-exec mv -t $d {} + && mv $d/former/* .)",
+                  SHELL_WORD(w->dir));
     else if (is_blank && w->config.has_joined)
         rc = fail(w, -EBADMSG,
                   "%s joined the cluster but never received the files; use another host's state "
@@ -408,7 +410,8 @@ static int store_decided_slots(struct work *w)
     return rc < 0 ? rc : write_checkpoint(w);
 }
 
-/* The log needs a corrupt record, so a repeat would fail too. Returns the directory to its cluster. */
+/* The log needs a corrupt record, so a repeat would fail too. Returns the directory to its cluster.
+ */
 static int abandon(struct work *w, const char *record)
 {
     char aside[PATH_MAX], config[PATH_MAX];

@@ -132,7 +132,7 @@ const char *hello_check_unknown(void *host, const struct peer_hello *hello)
 {
     struct host *h = host;
     if (h->is_asking_back)
-        return "this host lost its log and is waiting to rejoin under a new node ID";
+        return HELLO_LOST_LOG;
     if (membership_has_retired(&h->membership, hello->node_id))
         return transport_retired;
     const char *come_again = guest_meet(h, hello);

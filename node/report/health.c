@@ -143,10 +143,7 @@ static void judge_member(const struct sources *s, struct health *health, uint32_
     }
     if (h->peers[seat].diverged) {
         struct reason *r =
-            health_add_reason(health, IMPACT_DEGRADED, "digest_differs",
-                              "wait: the host that differs from the majority gets a state "
-                              "transfer automatically. If it "
-                              "does not, keep both state directories for a bug report");
+            health_add_reason(health, IMPACT_DEGRADED, "digest_differs", ADVICE_DIGEST_DIFFERS);
         snprintf(r->text, sizeof r->text, "the state of %s differs from this host's state",
                  m->name);
     }
@@ -309,8 +306,9 @@ static void judge_comeback(const struct comeback *c, struct health *health)
     struct reason *r = health_add_reason(
         health, IMPACT_HOST, "comes_back",
         "make sure that a majority of the other hosts is up; this host "
-        "then rejoins automatically. If half or more of the voters lost their logs, "
-        "run paxfs stop, then paxfs recover on a host that stores the files (see "
+        "then rejoins automatically. If half or more of the voters lost their logs, or the only "
+        "current data host did, run paxfs stop, then compare the reports of "
+        "paxfs recover on all hosts that store the files (see "
         "docs/TROUBLESHOOTING.md)");
     snprintf(r->text, sizeof r->text,
              "this host lost its log (%.90s) and is waiting to rejoin: %.100s", c->reason,
@@ -507,14 +505,13 @@ void health_judge(const struct sources *s, struct health *health)
     judge_members(s, health);
     judge_copies(h, health);
     if (h->room.is_short) {
-        struct reason *r =
-            health_add_reason(health, IMPACT_HOST, "disk_short",
-                              "free space on that disk; the host then resumes automatically%s%s",
-                              h->mount.frontend ? ". Calls on its mount block until then" : "",
-                              h->config.is_light
-                                  ? ". If its metadata fills the disk, enlarge the disk, or delete "
-                                    "files on another host, then remove this member and add it again"
-                                  : "");
+        struct reason *r = health_add_reason(
+            health, IMPACT_HOST, "disk_short",
+            "free space on that disk; the host then resumes automatically%s%s",
+            h->mount.frontend ? ". Calls on its mount block until then" : "",
+            h->config.is_light ? ". If its metadata fills the disk, enlarge the disk, or delete "
+                                 "files on another host, then remove this member and add it again"
+                               : "");
         snprintf(r->text, sizeof r->text,
                  "the disk of %.100s has only %llu MiB free, so this host is suspended until "
                  "%llu MiB are free",

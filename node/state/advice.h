@@ -33,4 +33,9 @@ void advice_print(FILE *out, const char *format, ...) __attribute__((format(prin
 #define ADVISED(text)    advice_complete(text, (char[ADVICE_SIZE]){0})
 #define SHELL_WORD(word) advice_quote(word, (char[ADVICE_SIZE]){0})
 
+#define ADVICE_DIGEST_DIFFERS                                                                      \
+    "a host that differs from a majority of the voters gets a state transfer automatically. "      \
+    "Without such a majority, find and replace the faulty host, and keep its state directory; "    \
+    "see docs/TROUBLESHOOTING.md"
+
 #endif

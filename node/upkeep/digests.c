@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "node/host/room.h"
 #include "node/host/roster.h"
+#include "node/state/advice.h"
 
 #define DIGEST_EVERY_SLOTS 4096 /* the leader asks for a comparison this often */
 #define VERIFY_TIMEOUT_NS  (5 * NS_PER_S)
@@ -229,13 +230,10 @@ static void compare(struct digests *d, uint32_t seat, const struct peer_status *
             continue;
         }
         if (!h->peers[seat].diverged)
-            log_event(
-                LOG_ERROR,
-                "event=digest_differs member=%s slot=%llu what_to_do=\"the host that differs from "
-                "the majority gets a state transfer automatically; if there is no majority, stop "
-                "both "
-                "hosts and keep their state directories for a bug report\"",
-                h->membership.members[seat].name, (unsigned long long)p->slot);
+            log_event(LOG_ERROR,
+                      "event=digest_differs member=%s slot=%llu what_to_do=\"" ADVICE_DIGEST_DIFFERS
+                      "\"",
+                      h->membership.members[seat].name, (unsigned long long)p->slot);
         h->peers[seat].diverged = true;
         judge_own(d, p);
     }

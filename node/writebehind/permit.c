@@ -160,10 +160,12 @@ static void settle(struct permit *p)
 
 void permit_pack(struct buffer *b, const struct permit *p)
 {
+    /* Write-behind also needs a read lease, which claimer_choose() checks for each change. */
+    bool lacks_lease = p->verdict == PERMIT_GIVEN && p->host->config.asks_majority;
     pack_key_bool(b, "on", p->host->membership.ahead == AHEAD_ON);
     pack_key_bool(b, "decided", p->host->membership.ahead != AHEAD_UNDECIDED);
-    pack_key_bool(b, "allowed_here", p->verdict == PERMIT_GIVEN);
-    pack_key_text(b, "why_not", why_not(p->verdict));
+    pack_key_bool(b, "allowed_here", p->verdict == PERMIT_GIVEN && !lacks_lease);
+    pack_key_text(b, "why_not", lacks_lease ? "reads" : why_not(p->verdict));
 }
 
 static struct buffer current_state(struct permit *p)

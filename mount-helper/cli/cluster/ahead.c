@@ -25,7 +25,8 @@ static const char usage[] =
     "off: every change is on the disks of a majority before its call returns, which is slower.\n"
     "The mount option sync has the same effect for one host.\n"
     "acknowledge: if simultaneous faults have lost changes, every host reports changes_lost until\n"
-    "this command is run on any host. It recovers no data, and does not resume a stopped mount.\n";
+    "this command is run on any host except an arbiter. It recovers no data, and does not resume\n"
+    "a stopped mount.\n";
 
 int command_ahead(int argc, char **argv)
 {

@@ -20,7 +20,7 @@ static const char usage[] =
     "       paxfs locks --break FILE       revoke all locks on a file (path or inode number); the\n"
     "                                      owners can no longer write through the locked "
     "descriptors\n"
-    "Both forms accept --state DIR|MNT and work on any host of the cluster.\n";
+    "Both forms accept --state DIR|MNT and work on any host except an arbiter.\n";
 
 static int break_locks(const char *state_dir, uint64_t ino)
 {

@@ -74,6 +74,13 @@ __attribute__((format(printf, 2, 3))) static void append(char *out, const char *
     va_end(arguments);
 }
 
+/* An absent host can be ahead of its last report, but a learner has only what a voter accepted. */
+static bool may_be_overtaken(const struct host *h, const struct outage *o, uint32_t holders)
+{
+    uint32_t absent = roster_data(h) & ~o->reachable;
+    return absent && (__builtin_popcount(holders) > 1 || (absent & roster_voters(h)) != holders);
+}
+
 static void describe_newest(const struct host *h, const struct outage *o, char *out)
 {
     char names[ROSTER_NAMES_SIZE];
@@ -86,8 +93,12 @@ static void describe_newest(const struct host *h, const struct outage *o, char *
     uint64_t slot = o->positions.at[newest].last.slot;
     EACH_DATA_SEAT (h, i)
         holders |= (uint32_t)(o->positions.at[i].last.slot == slot) << i;
-    append(out, "the newest known data is on %.120s (slot %" PRIu64 ")",
-           roster_names(h, holders, names), slot);
+    roster_names(h, holders, names);
+    if (decided > slot || may_be_overtaken(h, o, holders))
+        append(out, "it is unknown which host has the newest data: %.120s reached slot %" PRIu64,
+               names, slot);
+    else
+        append(out, "the newest known data is on %.120s (slot %" PRIu64 ")", names, slot);
     bool is_known_to_light = false;
     EACH_SEAT (h, i)
         is_known_to_light |= o->positions.at[i].is_light && o->positions.at[i].last.slot == decided;
@@ -119,28 +130,28 @@ static void describe(const struct host *h, const struct outage *o, char out[OUTA
     }
 }
 
+/* The steps that can end the outage without a recovery. */
 static const char *advise(const struct host *h, const struct outage *o, char out[OUTAGE_TEXT_SIZE])
 {
     char names[ROSTER_NAMES_SIZE];
-    uint32_t best = positions_newest(&o->positions, o->reachable);
+    uint32_t repairable = o->awaited & ~remedy_lost_logs(h);
     out[0] = '\0';
     if (remedy_suspects_recovery(h, ~o->reachable))
         append(out, "if a member now runs a recovered cluster, start no other host. Otherwise ");
     if (roster_connected_of(h, o->awaited & roster_data(h))) /* its store may still be readable */
         append(out, "if a state transfer is advancing, let it finish. Otherwise ");
-    append(out, "start, reconnect or repair ");
-    if (o->needed < __builtin_popcount(o->awaited))
-        append(out, "%d of ", o->needed);
-    append(out, "%.120s, which loses no synced change. Only if that will never be possible, ",
-           roster_names(h, o->awaited, names));
-    if (best == MEMBERS_MAX)
-        append(out, "recover a surviving host that stores the files, or restore a backup; see "
-                    "docs/TROUBLESHOOTING.md");
-    else
+    if (__builtin_popcount(repairable) < o->needed) {
         append(out,
-               "stop all daemons, and run paxfs recover --state %.150s on %s, which first only "
-               "reports the loss",
-               best == h->self ? SHELL_WORD(h->state_dir) : "DIR", o->positions.at[best].name);
+               "start any stopped members: without a log, %.120s cannot rejoin until the others "
+               "have a quorum. If calls still wait",
+               roster_names(h, o->awaited & ~repairable, names));
+        return out;
+    }
+    append(out, "start, reconnect or repair ");
+    if (o->needed < __builtin_popcount(repairable))
+        append(out, "%d of ", o->needed);
+    append(out, "%.120s, which loses no synced change. Only if that will never be possible",
+           roster_names(h, repairable, names));
     return out;
 }
 
@@ -153,17 +164,23 @@ static bool advises_waiting(const struct reason *r)
 
 void outage_add_reason(const struct host *h, struct health *health)
 {
-    char advice[OUTAGE_TEXT_SIZE];
+    char advice[OUTAGE_TEXT_SIZE], names[ROSTER_NAMES_SIZE];
     struct outage o;
     outage_assess(h, &o);
     if (!o.awaited)
         return;
-    bool may_be_recovered = remedy_suspects_recovery(h, ~o.reachable);
+    bool is_start_doubtful =
+        remedy_suspects_recovery(h, ~o.reachable) || (remedy_lost_logs(h) & o.awaited);
     for (struct reason *r = health->reasons; r < health->reasons + health->reason_count; r++)
-        if (advises_waiting(r) || (may_be_recovered && strcmp(r->code, "no_majority") == 0))
+        if (advises_waiting(r) || (is_start_doubtful && strcmp(r->code, "no_majority") == 0))
             (void)snprintf(r->what_to_do, sizeof r->what_to_do,
                            "follow the advice under newest_data");
-    describe(
-        h, &o,
-        health_add_reason(health, IMPACT_HOST, "newest_data", "%s", advise(h, &o, advice))->text);
+    /* Only the state directories show which host has the most, so none is recommended here. */
+    struct reason *r = health_add_reason(
+        health, IMPACT_HOST, "newest_data",
+        "%s, stop all daemons, and run paxfs recover --state DIR on each of %s whose state "
+        "directory survives, even without its log. This only reports the loss; compare the reports "
+        "as in docs/TROUBLESHOOTING.md. If none survives, restore a backup",
+        advise(h, &o, advice), roster_names(h, roster_data(h), names));
+    describe(h, &o, r->text);
 }

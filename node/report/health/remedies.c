@@ -4,16 +4,28 @@
 
 #include "base/level.h"
 #include "node/host/roster.h"
+#include "node/members/hello.h"
 #include "rpc/security.h"
+
+/* The mask of the disconnected members whose last error contains @text. */
+static uint32_t failed_with(const struct host *h, const char *text)
+{
+    struct transport_peer_view peer;
+    uint32_t mask = 0;
+    EACH_SEAT (h, i)
+        if (!roster_connected(h, i, &peer) && strstr(peer.last_error, text))
+            mask |= UINT32_C(1) << i;
+    return mask;
+}
 
 bool remedy_suspects_recovery(const struct host *h, uint32_t members)
 {
-    struct transport_peer_view peer;
-    EACH_SEAT (h, i)
-        if ((members >> i & 1) && !roster_connected(h, i, &peer) &&
-            strstr(peer.last_error, CHANNEL_KEY_REJECTED))
-            return true;
-    return false;
+    return (failed_with(h, CHANNEL_KEY_REJECTED) & members) != 0;
+}
+
+uint32_t remedy_lost_logs(const struct host *h)
+{
+    return failed_with(h, HELLO_LOST_LOG);
 }
 
 const char *remedy_unreachable(const struct host *h, uint32_t index)
@@ -22,6 +34,12 @@ const char *remedy_unreachable(const struct host *h, uint32_t index)
         return "a daemon runs at that address; compare the cluster IDs in the status of both "
                "hosts. If that host was recovered or restored as a new cluster, stop all hosts of "
                "the old one, or the files will diverge; see docs/TROUBLESHOOTING.md";
+    if (remedy_lost_logs(h) >> index & 1)
+        return "that host is running, and rejoins automatically if the others have a quorum; keep "
+               "its state directory";
+    if (failed_with(h, "refused by ") >> index & 1)
+        return "a daemon runs at that address; if the refusal persists, see the status and the log "
+               "of both hosts";
     struct transport_peer_view peer;
     if (!roster_connected(h, index, &peer) && peer.relayed_by)
         return "that host is running, and this one reaches it through a third; check the network "

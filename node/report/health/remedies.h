@@ -9,6 +9,8 @@
 
 /* Whether a member in the bit set @members rejects this host's key, as after `paxfs recover`. */
 bool remedy_suspects_recovery(const struct host *h, uint32_t members);
+/* The mask of the members that refuse this host because they have lost their logs. */
+uint32_t remedy_lost_logs(const struct host *h);
 /* The steps for the member at @index, which is not connected. */
 const char *remedy_unreachable(const struct host *h, uint32_t index);
 /* The command that mounts this filesystem on @dir, with its earlier options. */

@@ -4,6 +4,7 @@
 
 #include "base/exit_codes.h"
 #include "node/report/render/internal.h"
+#include "node/state/advice.h"
 
 static const char *describe_light_result(const msgpack_object *member)
 {
@@ -22,8 +23,7 @@ void render_verify(FILE *out, const msgpack_object *result)
     static const char *const verdicts[] = {
         "all members have the same digest",
         "some members did not respond; the others have the same digest. See paxfs status",
-        ("THE REPLICAS DIFFER: keep the state directories, and stop the host that differs from the "
-         "majority"),
+        ("THE REPLICAS DIFFER: " ADVICE_DIGEST_DIFFERS),
     };
     char name[TEXT_ROOM], digest[TEXT_ROOM];
     const msgpack_object_array *members = admin_get_array(result, "members");

@@ -21,6 +21,8 @@ static const char *inactive_reason(const msgpack_object *ahead)
                "upgrade finish";
     if (strcmp(why, "sync") == 0)
         return "the mount has the option sync";
+    if (strcmp(why, "reads") == 0)
+        return "write-behind needs read leases, but this host has the setting reads majority";
     if (strcmp(why, "arbiter") == 0)
         return "the arbiter votes in place of a host that stores the files";
     if (strcmp(why, "holder") == 0)

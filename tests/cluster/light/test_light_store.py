@@ -322,7 +322,7 @@ def advice_after_an_outage_does_not_recommend_a_light_member(c):
         output = " ".join(paxfs(c, LIGHT, "status", expect=None).output.split())
         return "never be possible" in output and output
     output = wait_until(advice, 20, "the status reports the outage")
-    check("recover a surviving host that stores the files" in output, "wrong advice: %s" % output)
+    check("on each of n1, n2, n3 whose" in output, "wrong advice: %s" % output)
     output = paxfs(c, 3, "recover").output
     lines = [line for line in output.splitlines() if re.search(r"\bn4\b", line)]
     check(len(lines) == 1 and "(light, no file data): slot" in lines[0], "it counts as a copy: %s" % output)

@@ -1,5 +1,5 @@
 """What `status` and `recover` report when the newest data is out of reach, and restarts beside an absent server."""
-import os, re, signal, subprocess
+import os, re, shutil, signal, subprocess
 
 from harness import PAXFS, PAXFSD, check, run, test, wait_until
 from test_arbiter import W, begin, check_blocks, destroy, make_outdated, recover, write_blocks
@@ -90,6 +90,23 @@ def the_loss_of_the_only_current_server_is_described_on_every_host(c):
 
 
 @test(up=False, verify=False)
+def a_server_that_lost_only_its_log_is_not_passed_over(c):
+    a, b = begin(c, small_disk=True)
+    make_outdated(c, a, b)
+    c.stop(b)
+    shutil.rmtree(c.state(b, "wal"))
+    for k in b, a:
+        start_daemon(c, k)
+    for k in a, W:
+        status = await_outage(c, k, "n%d cannot rejoin" % b, "on each of n1, n2 whose .* even without its log")
+        check("paxfs start" not in str(status["reasons"]), str(status["reasons"]))
+    stop_daemon(c, a)
+    run("sh", "-ec", inspect(c, b, expect=1).split("then try again: ")[1])
+    recover(c, b)
+    check_blocks(c, b, "new", 80)
+
+
+@test(up=False, verify=False)
 def a_connected_server_with_a_hung_disk_is_described_like_a_lost_one(c):
     a, b = begin(c.allow_disk_stalls(), small_disk=True)
     make_outdated(c, a, b)
@@ -122,11 +139,12 @@ def a_lost_majority_is_described_with_what_is_known_and_unknown(c):
     await_position(c, learner, 1)
     for k in 1, 2:
         destroy(c, k)
-    await_outage(c, learner, "or repair 2 of n1, n2, n3", "recover --state .* on n%d" % learner)
+    await_outage(c, learner, "or repair 2 of n1, n2, n3", "recover --state DIR on each of n1, n2, n3, n4 ")
     check(re.search(r"n3: (unknown|slot \d+, \d+ behind)", inspect(c, learner)), "n3 is not compared")
     os.remove(c.state(3, "positions"))
     start_daemon(c, 3)
-    status = await_outage(c, 3, "any later changes on n1, n2 are unknown", "or repair 1 of n1, n2")
+    status = await_outage(c, 3, "any later changes on n1, n2 are unknown", "or repair 1 of n1, n2",
+                          "unknown which host has the newest data")
     check(member(status, 1)["last_slot"] is None, str(member(status, 1)))
     table = run(PAXFS, "status", "--state", c.state(3), expect=2).output
     check(re.search(r"n1 +voter +DOWN +- +unknown", table), table)
