@@ -6,7 +6,7 @@
  *   body     an LMDB file
  *   trailer  magic, size of the body; XXH3 of all before it
  *
- * From LEVEL_EIGHTH on, fs/store/backup/dump.h replaces the body and the trailer.
+ * From LEVEL_EIGHTH on, backup/format/dump.h replaces the body and the trailer.
  *
  * Integers are little-endian. Streaming over descriptors; any thread; 0 or -errno. */
 #ifndef FS_BACKUP_H

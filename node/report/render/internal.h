@@ -2,7 +2,7 @@
 #ifndef NODE_REPORT_RENDER_INTERNAL_H
 #define NODE_REPORT_RENDER_INTERNAL_H
 
-#include "node/report/render.h"
+#include "node/report/render/parts.h"
 #include "rpc/admin.h"
 
 enum { TEXT_ROOM = 256 }; /* the size of each `char *out` */
