@@ -1,5 +1,7 @@
 #include "consensus/arbiter_base.h"
 
+#include "base/assert.h"
+
 /* If the log has passed the mark only since it was saved, the voter may have advanced as well. */
 void base_recover(struct base *b, uint64_t collected, const struct standby_state *saved)
 {
@@ -52,6 +54,7 @@ struct standby_report base_report_mark(struct base *b, const struct replica *r, 
             b->next_persist = o->persists;
         }
     }
+    ASSERT(b->mark <= r->decided); /* the arbiter drops its copy of the slots up to the mark */
     /* The leader trims its log up to the checkpoint, and the arbiter's base can then skip to it. A
      * lower mark would make this member outdated. */
     return (struct standby_report){.mark = b->mark > r->checkpointed ? b->mark : r->checkpointed};

@@ -1,5 +1,6 @@
 #include "consensus/delegation.h"
 
+#include "base/debug_assert.h"
 #include "base/limits.h"
 #include "consensus/leader.h"
 
@@ -63,6 +64,7 @@ void delegator_fill(struct leader *l, const struct leader_view *v, struct messag
     if (p2a->p2a.deciders == 0)
         return;
     list_holders(l, v, p2a, o);
+    ASSERT(last >= l->delegator.through); /* or a read could miss a decision of a decider */
     l->delegator.through = last;
     for (uint32_t left = p2a->p2a.deciders; left != 0; left &= left - 1)
         l->delegator.deciders[__builtin_ctz(left)].through = last;
@@ -143,12 +145,23 @@ static uint64_t reported_by_leader(const struct delegation *d, const struct witn
     return w->reports[leader].through;
 }
 
+static bool has_votes(const struct delegation *d, const struct witness_view *v, uint64_t through)
+{
+    for (uint64_t slot = v->decided + 1; slot <= through; slot++) {
+        const struct pvalue *vote = pvalue_table_get(v->held, slot);
+        if (!vote || ballot_cmp(vote->ballot, d->ballot) != 0)
+            return false;
+    }
+    return true;
+}
+
 uint64_t delegation_decided(const struct delegation *d, const struct witness *w,
                             const struct witness_view *v)
 {
     uint64_t through = u64_min(d->through, w->chosen);
     if (through <= v->decided || ballot_cmp(d->ballot, w->own.ballot) != 0)
         return 0;
+    DEBUG_ASSERT(has_votes(d, v, through)); /* another ballot can have a different command */
     for (uint32_t i = 0; i < d->holder_count; i++)
         through = u64_min(through, acknowledged_by(d, &d->holders[i]));
     return u64_min(through, reported_by_leader(d, w, v));

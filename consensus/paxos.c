@@ -3,6 +3,7 @@
 #include <stddef.h>
 
 #include "base/assert.h"
+#include "base/debug_assert.h"
 #include "consensus/paxos_node.h"
 
 static_assert(SLOTS_HELD_MAX / ENTRIES_MAX + 2 * (1 + WINDOW) + SUBMITS_MAX + 64 <
@@ -606,6 +607,16 @@ static void conclude(struct paxos *p)
         replica_on_decided(&p->replica, p->self, p->delegation.ballot, delegated, &p->box);
 }
 
+/* An arbiter has no files to serve, and could not recover a vote that it reported before the sync.
+ * Its log must keep every vote that it does not know to be decided. */
+static void assert_arbiter_invariants(const struct paxos *p)
+{
+    ASSERT(p->role == ROLE_FOLLOWER);
+    ASSERT(p->base.slot <= p->replica.decided);
+    DEBUG_ASSERT(!read_lease_is_valid(&p->lease, p->now_ns));
+    DEBUG_ASSERT(p->witness.own.through <= p->replica.decided);
+}
+
 /* Without a seat a node only hears what its own store did. */
 static bool is_for_members(enum event_kind kind)
 {
@@ -666,6 +677,8 @@ void paxos_step(struct paxos *p, const struct event *event, struct effects *out)
     }
     if (paxos_has_seat(p))
         conclude(p);
+    if (p->config.is_arbiter)
+        assert_arbiter_invariants(p);
     sync_pace_note(&p->syncs, p->box.persists, p->durable, p->now_ns);
 }
 

@@ -1,5 +1,6 @@
 #include "consensus/arbiter/standby.h"
 
+#include "base/assert.h"
 #include "base/limits.h"
 
 enum { DROP_DIVISOR = 4 }; /* a full log loses this fraction of its slots at a time */
@@ -87,9 +88,12 @@ void standby_update_base(struct standby *s, uint32_t data_voters, uint32_t self,
     uint32_t working = data_voters & (~failed(s, now_ns) | UINT32_C(1) << self);
     uint64_t drop_through = u64_min(s->wanted_base, lowest_mark(s, working));
     s->wanted_base = 0;
+    uint64_t previous = s->state.base;
     s->state.lowest_mark = lowest_mark(s, data_voters);
     s->state.base = u64_max(s->state.base, u64_max(s->state.lowest_mark, drop_through));
     s->state.outdated = data_voters & below_base(s);
+    /* The arbiter drops only slots that every working data voter has on disk. */
+    ASSERT(s->state.base == previous || !(s->state.outdated & working));
 }
 
 bool standby_is_late(struct standby *s, uint32_t member, uint64_t voting_ns, uint64_t now_ns)

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "base/debug_assert.h"
 #include "base/level.h"
 
 const char *membership_reason(enum membership_verdict verdict)
@@ -555,6 +556,8 @@ static void govern_from(struct membership *m, uint64_t slot)
 {
     m->from = slot + WINDOW;
     m->version++;
+    /* Every majority must contain a store. */
+    DEBUG_ASSERT(count_other_voters(m, false, 0) >= 1 && count_other_voters(m, true, 0) <= 1);
 }
 
 static void start_leaving(struct membership *m, struct member *member)

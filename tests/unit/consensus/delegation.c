@@ -46,7 +46,12 @@ Test(delegation, nothing_is_delegated_while_a_lease_without_a_holder_lasts)
 static uint64_t decided_after_ack(uint64_t node, struct ballot acked, struct ballot promised)
 {
     struct configuration c = configuration_of(nodes, 3);
-    struct witness_view v = {.configuration = &c, .decided = DECIDED, .self = AUTHOR};
+    static struct pvalue_table held = {.base = DECIDED};
+    for (uint64_t slot = DECIDED + 1; slot <= DECIDED + 3; slot++)
+        pvalue_table_put(
+            &held, &(struct pvalue){.ballot = promised, .slot = slot, .command = command_noop()});
+    struct witness_view v = {
+        .configuration = &c, .held = &held, .decided = DECIDED, .self = AUTHOR};
     struct witness w = {.own = {promised, DECIDED + 3}, .chosen = DECIDED + 3};
     w.reports[LEADER] = (struct witness_report){ballot, DECIDED + 3};
     struct delegation d = {.ballot = ballot,
