@@ -2,6 +2,20 @@
 
 #include <string.h>
 
+#include "base/debug_assert.h"
+
+/* Removing an entry must end exactly one fence, and the decoder accepts no other list. */
+static bool are_disjoint(const struct fences *f)
+{
+    for (uint16_t i = 0; i < f->count; i++) {
+        for (uint16_t k = 0; k < f->count; k++) {
+            if (i != k && fence_covers(f->services[i], f->services[k]))
+                return false;
+        }
+    }
+    return true;
+}
+
 bool fences_exist(const struct fences *f)
 {
     return f->is_host_fenced || f->needs_mount || f->count > 0;
@@ -38,6 +52,7 @@ bool fences_add(struct fences *f, uint16_t service)
         service = SERVICE_ANY;
     }
     f->services[f->count++] = service;
+    DEBUG_ASSERT(are_disjoint(f));
     return true;
 }
 
@@ -49,6 +64,7 @@ bool fences_remove(struct fences *f, uint16_t service)
         f->count--;
         memmove(&f->services[i], &f->services[i + 1], (size_t)(f->count - i) * sizeof service);
         f->services[f->count] = 0;
+        DEBUG_ASSERT(!fences_cover(f, service));
         return true;
     }
     return false;

@@ -4,10 +4,12 @@
 
 #include "base/assert.h"
 #include "base/cursor.h"
+#include "base/debug_assert.h"
 #include "base/level.h"
 #include "fs/apply/apply_fence.h"
 #include "fs/apply/apply_quota.h"
 #include "fs/apply/apply_reserve.h"
+#include "fs/apply/fence_invariants.h"
 #include "fs/store/cache/cache_writes.h"
 #include "fs/store/digest.h"
 #include "fs/store/light_digest.h"
@@ -279,8 +281,13 @@ static int apply_slot(struct store *s, uint64_t slot, uint64_t time_ns,
         .on_change = on_change,
         .context = context,
     };
+    uint64_t version = s->membership.version;
     rc = (command->sequence == 0 ? apply_unsequenced : apply_judged)(&a, command, decoded, result);
-    return rc ? rc : apply_extend_fences(&a);
+    bool may_affect_fences = a.has_fenced || s->membership.version != version;
+    if (rc == 0)
+        rc = apply_extend_fences(&a);
+    DEBUG_ASSERT(rc || !may_affect_fences || fence_invariants_hold(s));
+    return rc;
 }
 
 int store_apply(struct store *s, uint64_t slot, uint64_t time_ns, const struct command *command,
