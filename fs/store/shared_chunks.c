@@ -2,6 +2,7 @@
 
 #include <errno.h>
 
+#include "base/debug_assert.h"
 #include "fs/store/records/counter.h"
 #include "fs/store/records/kind_key.h"
 #include "fs/store/space.h"
@@ -15,6 +16,12 @@ static int find_newest_owner(const struct store *s, uint64_t number, uint64_t *o
     return rc == -ENOENT ? 0 : rc;
 }
 
+bool shared_chunk_is_referenced(const struct store *s, uint64_t number)
+{
+    uint64_t owner;
+    return find_newest_owner(s, number, &owner) == 0 && owner != OWNER_NONE;
+}
+
 /* A negative @price is a refund. */
 static int charge(struct store *s, uint64_t owner, int64_t price)
 {
@@ -24,6 +31,7 @@ static int charge(struct store *s, uint64_t owner, int64_t price)
     if (owner == OWNER_LIVE)
         return 0;
     uint8_t key[KIND_KEY_SIZE];
+    DEBUG_ASSERT(price >= 0 || (uint64_t)-price <= s->snapshots->totals.held);
     s->snapshots->totals.held += (uint64_t)price;
     s->snapshots->is_changed = true;
     return counter_add(s, kind_key(key, HISTORY_SHARED_HELD, owner), price);
@@ -43,6 +51,9 @@ static int delete_chunk(struct store *s, struct chunk_reference ref)
     int rc = chunk_reference_follow(s, s->txn, ref, key, &shared);
     if (rc)
         return rc;
+    DEBUG_ASSERT(!shared_chunk_is_referenced(s, ref.number));
+    DEBUG_ASSERT(s->snapshots->totals.saved_chunks > 0);
+    DEBUG_ASSERT(s->snapshots->totals.saved_chunks <= record_count(s, s->txn, DB_CHUNKS));
     s->snapshots->totals.saved_chunks--;
     s->snapshots->is_changed = true;
     return record_remove_at(s, DB_CHUNKS, NULL, record_val(key, sizeof key), &shared);

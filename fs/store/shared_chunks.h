@@ -14,6 +14,10 @@
 int shared_chunk_add_reference(struct store *s, struct chunk_reference ref, uint64_t owner);
 int shared_chunk_drop_reference(struct store *s, struct chunk_reference ref, uint64_t owner);
 
+/* For assertions: returns true if the batch has a readable count of references to the chunk
+ * @number. Such a chunk must be neither changed nor deleted. */
+bool shared_chunk_is_referenced(const struct store *s, uint64_t number);
+
 /* The space of the shared chunks that are charged to the snapshot of @slot. */
 int shared_chunks_held(const struct store *s, MDB_txn *txn, uint64_t slot, uint64_t *bytes);
 

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "base/debug_assert.h"
 #include "fs/store/records/chunk_stub.h"
 #include "fs/store/shared_chunks.h"
 #include "fs/store/space.h"
@@ -97,6 +98,7 @@ static int drop(struct store *s, struct tree_snapshot *t, enum db db, MDB_val ke
     struct history_key k;
     if (t->held < price)
         return -EIO;
+    DEBUG_ASSERT(price <= s->snapshots->totals.held);
     t->held -= price;
     s->snapshots->totals.held -= price;
     s->snapshots->is_changed = true;
@@ -134,6 +136,7 @@ uint64_t versions_take_chunk_number(struct store *s)
 /* Only the data of a chunk without a body is copied. */
 int versions_copy_chunk(struct store *s, MDB_val key, const struct record *old, uint64_t number)
 {
+    DEBUG_ASSERT(!shared_chunk_is_referenced(s, number));
     uint8_t bytes[CHUNK_KEY_SIZE];
     MDB_val saved = past_saved_chunk_key(bytes, number), value;
     if (old->body.number)
@@ -393,6 +396,8 @@ static int sweep_version(struct store *s, struct tree_snapshot *t, struct tree_s
     } else if (e->db == DB_CHUNKS && !v.is_absent) {
         uint8_t saved[CHUNK_KEY_SIZE];
         uint64_t number = record_key_read_u64(v.value.mv_data);
+        DEBUG_ASSERT(!shared_chunk_is_referenced(s, number));
+        DEBUG_ASSERT(s->snapshots->totals.saved_chunks > 0);
         s->snapshots->totals.saved_chunks--;
         rc = remove_record(s, DB_CHUNKS, past_saved_chunk_key(saved, number));
     }
