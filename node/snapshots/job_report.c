@@ -75,10 +75,17 @@ static void describe(const struct job *job, enum problem problem, uint32_t count
     escape(text, "", out, JOB_PROBLEM_SIZE);
 }
 
-static void advise(const struct job *job, enum problem problem, char out[ADVICE_SIZE])
+static void advise(const struct host *h, const struct job *job, enum problem problem,
+                   char out[ADVICE_SIZE])
 {
     const char *dir = SHELL_WORD(job->path), *host = job->host;
-    if (problem == BACKUP_FAILED)
+    if (job->kind == JOB_BACKUP && !membership_is_empty(&h->membership) &&
+        membership_seat_by_name(&h->membership, host) >= MEMBERS_MAX)
+        snprintf(out, ADVICE_SIZE,
+                 "%s is no longer a member: schedule backups on another host, and run paxfs backup "
+                 "forget %.900s --host %s",
+                 host, dir, host);
+    else if (problem == BACKUP_FAILED)
         snprintf(out, ADVICE_SIZE,
                  "on %s, correct the cause and run paxfs backup run %.900s. " FORGET, host, dir,
                  dir, host);
@@ -111,7 +118,7 @@ size_t job_report_problems(const struct host *h, struct job_problem problems[JOB
         if (!first)
             continue;
         problems[found].code = kinds[problem].code;
-        advise(first, problem, problems[found].remedy);
+        advise(h, first, problem, problems[found].remedy);
         describe(first, problem, count, problems[found++].text);
     }
     return found;

@@ -190,9 +190,10 @@ static int forget(int argc, char **argv)
                  resolved, host ? host : "this host");
     if (rc != 0)
         return EXIT_FAILED;
-    printf("paxfs status no longer shows %s; also disable its timer, and delete its snapshot "
-           "backup-ID-N\n",
-           ESCAPED(path));
+    printf("paxfs status no longer shows %s on %s; disable any timer that remains there\n"
+           "if another host now uses the directory, keep its snapshot; otherwise delete it. Its "
+           "name starts with backup- and the id in the directory's file paxfs-backups\n",
+           ESCAPED(path), host ? ESCAPED(host) : "this host");
     return EXIT_FINE;
 }
 

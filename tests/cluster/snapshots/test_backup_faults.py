@@ -210,7 +210,24 @@ def another_host_reports_an_unmounted_disk_until_the_directory_is_forgotten(c):
     run(PAXFS, "backup", "run", "./link", "--state", c.state(1), cwd=c.dir, expect=1)
     await_report(c, 2, d, True)
     check_says(d.command("forget", "--state", c.state(2), expect=1), "no record", "--host")
-    d.command("forget", "--host", "n1", "--state", c.state(2))
+    check_says(d.command("forget", "--host", "n1", "--state", c.state(2)), "on n1; disable", "keep its snapshot")
+    await_report(c, 3, d, False)
+
+
+@test()
+def the_remedy_for_the_directory_of_a_removed_host_is_to_forget_it(c):
+    def remedy():
+        return next(r["what_to_do"] for r in c.status(2)["reasons"] if r["code"] == "backup_failed")
+
+    d = Directory(c)
+    d.back_up()
+    shutil.rmtree(d.path)
+    d.command("run", "--state", c.state(1), expect=1)
+    await_report(c, 2, d, True)
+    check(remedy().startswith("on n1"), remedy())
+    c.dev("remove", "n1", timeout=150)
+    wait_until(lambda: "schedule backups on another host" in remedy(), 20, "the remedy needs no n1")
+    run(PAXFS, "backup", "forget", *remedy().partition("backup forget")[2].split())
     await_report(c, 3, d, False)
 
 
