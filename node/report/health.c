@@ -101,8 +101,8 @@ static void judge_stall(const struct host *h, struct health *health, uint32_t se
     struct reason *r =
         health_add_reason(health, seat == h->self ? IMPACT_HOST : IMPACT_DEGRADED, "store_stalled",
                           "check the disk of that host, and paxfs status there, which also "
-                          "shows a state transfer. From 60 s on, other hosts can take its "
-                          "locks");
+                          "shows a state transfer. After 60 s, or lock-timeout if that is "
+                          "longer, other hosts can take its locks");
     snprintf(r->text, sizeof r->text,
              "%s has applied no change for %llu s, so calls on its mount hang", m->name,
              (unsigned long long)(p->stalled_ns / NS_PER_S));
@@ -159,7 +159,7 @@ static void judge_member(const struct sources *s, struct health *health, uint32_
     judge_reads(h, health, seat);
     if (h->peers[seat].is_stranger) {
         struct reason *r = health_add_reason(health, IMPACT_DEGRADED, "identity_changed",
-                                             "restore its old state directory, or run %s",
+                                             "put its original state directory back, or run %s",
                                              remedy_replace(m, (char[ADVICE_SIZE]){0}));
         snprintf(r->text, sizeof r->text, "%s connected with a recreated state directory", m->name);
     }
@@ -247,11 +247,32 @@ static void judge_state(const struct sources *s, struct health *health)
     }
 }
 
+/* A voter without room for files reports a capacity of 1 byte, because 0 means unknown. */
+static void add_no_capacity(const struct host *h, struct health *health)
+{
+    char names[ROSTER_NAMES_SIZE];
+    uint32_t seats = 0;
+    EACH_DATA_SEAT (h, i)
+        if (h->membership.members[i].role == MEMBER_VOTER && sizing_capacity_of(h, i) == 1)
+            seats |= 1U << i;
+    struct reason *r = health_add_reason(
+        health, IMPACT_DEGRADED, "space_low",
+        "free space outside paxfs on that disk, or enlarge it (for the size of the reserve, see "
+        "docs/OPERATING.md); until then, writes fail with ENOSPC on all hosts");
+    snprintf(r->text, sizeof r->text,
+             "the filesystem has no capacity: the reserve exceeds the free disk space on %.200s",
+             seats ? roster_names(h, seats, names) : "a data voter");
+}
+
 static void judge_space(const struct host *h, struct health *health)
 {
     struct store_usage usage = room_usage(h);
     if (!sizing_is_nearly_full(usage.space, usage.capacity))
         return;
+    if (usage.capacity == 1) {
+        add_no_capacity(h, health);
+        return;
+    }
     struct tree_snapshot_totals snapshots = tree_snapshot_local_totals(h->store);
     char held[64] = "";
     if (snapshots.count > 0)

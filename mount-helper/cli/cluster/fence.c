@@ -17,8 +17,9 @@ static const char fence_usage[] =
     "When the command has succeeded, the locks of HOST are free, and no further change from HOST\n"
     "takes effect. Its mount fails every call with EIO. HOST need not be reachable, and it "
     "remains\n"
-    "a voter. The command needs a quorum. paxfs unfence ends the fence. A fenced host can run no\n"
-    "other command that changes the cluster. --list prints the services to standard error.\n";
+    "a voter. The command needs a quorum. paxfs unfence ends the fence. A fenced host refuses\n"
+    "most other commands that change the cluster; see docs/FAILOVER.md for the exceptions, such\n"
+    "as paxfs leader transfer. --list prints the services to standard error.\n";
 
 static const char unfence_usage[] =
     "usage: paxfs unfence HOST [--state DIR|MNT] [--json]\n"

@@ -5,6 +5,7 @@
 #include <stdbool.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "base/arguments.h"
@@ -23,6 +24,7 @@
 #include "mount-helper/cli/common/usage.h"
 #include "node/state/config.h"
 #include "node/state/keyfile.h"
+#include "node/state/shares.h"
 #include "rpc/address.h"
 
 #define INVITE_MS 15000 /* the daemon answers within 10 s */
@@ -353,6 +355,23 @@ static void warn_of_loopback(const struct arguments *a, const char *name)
         advice_print(stdout, "paxfs start, then paxfs member set-addr %s ADDR:PORT", name);
 }
 
+static void warn_of_no_capacity(const char *state)
+{
+    struct statvfs disk;
+    if (statvfs(state, &disk) < 0)
+        return;
+    uint64_t total = (uint64_t)disk.f_blocks * disk.f_frsize;
+    uint64_t available = (uint64_t)disk.f_bavail * disk.f_frsize;
+    struct shares shares = shares_of(total);
+    uint64_t reserve = total - shares_for_files(&shares, total);
+    if (available <= reserve)
+        printf("WARNING: the reserve exceeds the free disk space (paxfs reserves %llu MiB, and "
+               "%llu MiB are free), so writes will fail with ENOSPC; free space on this disk, or "
+               "enlarge it\n",
+               (unsigned long long)((reserve + MIB - 1) / MIB),
+               (unsigned long long)(available / MIB));
+}
+
 static void print_made(const struct arguments *a, const struct config *c, bool is_begun)
 {
     char state[PATH_MAX];
@@ -369,6 +388,8 @@ static void print_made(const struct arguments *a, const struct config *c, bool i
     if (c->member_count == 1 && address_is_loopback(self->address))
         warn_of_loopback(a, self->name);
     shared_disk_warn(a->state);
+    if (!is_begun) /* an existing store and log would count as free space */
+        warn_of_no_capacity(a->state);
     print_durable(a, c, is_begun);
     if (c->member_count > 1 && !a->has_key)
         print_others(a, c);

@@ -44,6 +44,12 @@ static void look_at_capacity(struct findings *f, const msgpack_object *status)
     uint64_t capacity = admin_get_u64(space, "capacity", 0), used = admin_get_u64(space, "used", 0);
     if (capacity == 0)
         return; /* nobody knows it yet */
+    if (capacity == 1) {
+        findings_add(f, FINDING_WARN, "space",
+                     "free space outside paxfs on that disk, or enlarge it",
+                     "the reserve exceeds the free disk space on a data voter");
+        return;
+    }
     double percent = (double)used * 100 / (double)capacity;
     bool is_full = percent > FULL_PERCENT;
     findings_add(f, is_full ? FINDING_WARN : FINDING_OK, "space",

@@ -34,6 +34,25 @@ def a_nearly_full_filesystem_is_degraded_until_files_are_deleted(c):
     wait_until(lambda: c.status(1)["health"] == "fine", 10, "n1 is fine again")
 
 
+@test(nodes=1, up=False)
+def a_reserve_that_exceeds_the_free_space_is_named_as_the_cause(c):
+    def init(name):
+        return run(PAXFS, "init", "--state", os.path.join(c.node(1), name), "--listen", "127.0.0.9:%d" % c.port).output
+
+    cause, ballast = "the reserve exceeds the free disk space", os.path.join(c.node(1), "ballast")
+    run("mount", "--mkdir", "-t", "tmpfs", "-o", "size=200m,mode=755", "none", c.node(1))
+    check(cause not in init("roomy"), "init warns on an empty disk")
+    run("fallocate", "-l", 130 * MIB, ballast)
+    c.up()
+    wait_until(lambda: "space_low" in codes(c, 1), 30, "n1 reports space_low")
+    for verb in ("status", "doctor"):
+        printed = " ".join(run(PAXFS, verb, "--state", c.state(1), expect=None).output.split())
+        check(cause + " on n1" in printed and "delete files" not in printed, printed)
+    check(cause in init("tight"), "init does not warn")
+    os.unlink(ballast)
+    wait_until(lambda: "space_low" not in codes(c, 1), 30, "the remedy works")
+
+
 @test(nodes=1, verify=False)
 def a_join_that_cannot_work_is_refused_before_the_token_is_spent(c):
     fill(c.mnt(1, "big"), 60 * MIB)
