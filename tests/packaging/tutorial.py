@@ -68,7 +68,7 @@ def the_tutorial_works_as_printed(package):
         first = cluster[0]
         timer = "paxfs-backup@mnt-backup-paxfs.timer"
         first.run("systemctl is-active {0} && systemctl start $(systemctl show -P Unit {0})".format(timer))
-        first.run("ls /mnt/backup/paxfs/000001-001-*-incr.pax && paxfs verify")
+        first.run("ls /mnt/backup/paxfs/000001-002-*-incr.pax && paxfs verify")
 
 
 TESTS = [the_tutorial_works_as_printed]
