@@ -130,8 +130,8 @@ static int open_state(struct work *w)
         rc = fail(w, -EBADMSG,
                   "this host lost its log and is waiting to rejoin the cluster; its previous state "
                   "is in the subdirectory former. Move that state back, then try again: "
-                  "(cd %s && d=$(mktemp -d .lost.XXXXXX) && find * -prune ! -name lost+found "
-                  "! -name keys ! -name reads "
+                  "(cd %s && ls -d former/store.* && d=$(mktemp -d .lost.XXXXXX) && "
+                  "find * -prune ! -name lost+found ! -name keys ! -name reads "
                   "-exec mv -t $d {} + && mv $d/former/* .)",
                   SHELL_WORD(w->dir));
     else if (is_blank && w->config.has_joined)
@@ -410,8 +410,7 @@ static int store_decided_slots(struct work *w)
     return rc < 0 ? rc : write_checkpoint(w);
 }
 
-/* The log needs a corrupt record, so a repeat would fail too. Returns the directory to its cluster.
- */
+/* The log needs a corrupt record, so a repeat would fail too. Returns the directory to its cluster. */
 static int abandon(struct work *w, const char *record)
 {
     char aside[PATH_MAX], config[PATH_MAX];

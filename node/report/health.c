@@ -526,13 +526,14 @@ void health_judge(const struct sources *s, struct health *health)
     judge_members(s, health);
     judge_copies(h, health);
     if (h->room.is_short) {
-        struct reason *r = health_add_reason(
-            health, IMPACT_HOST, "disk_short",
-            "free space on that disk; the host then resumes automatically%s%s",
-            h->mount.frontend ? ". Calls on its mount block until then" : "",
-            h->config.is_light ? ". If its metadata fills the disk, enlarge the disk, or delete "
-                                 "files on another host, then remove this member and add it again"
-                               : "");
+        struct reason *r =
+            health_add_reason(health, IMPACT_HOST, "disk_short",
+                              "free space on that disk; the host then resumes automatically%s%s",
+                              h->mount.frontend ? ". Calls on its mount block until then" : "",
+                              h->config.is_light
+                                  ? ". If its metadata fills the disk, enlarge the disk, or delete "
+                                    "files on another host, then remove this member and add it again"
+                                  : "");
         snprintf(r->text, sizeof r->text,
                  "the disk of %.100s has only %llu MiB free, so this host is suspended until "
                  "%llu MiB are free",

@@ -142,8 +142,8 @@ static const char *advise(const struct host *h, const struct outage *o, char out
         append(out, "if a state transfer is advancing, let it finish. Otherwise ");
     if (__builtin_popcount(repairable) < o->needed) {
         append(out,
-               "start any stopped members: without a log, %.120s cannot rejoin until the others "
-               "have a quorum. If calls still wait",
+               "start or reconnect all other members: without a log, %.120s cannot rejoin until "
+               "they have a quorum. If calls still wait",
                roster_names(h, o->awaited & ~repairable, names));
         return out;
     }

@@ -79,7 +79,11 @@ def the_former_state_is_moved_back_inside_a_linked_mount_point(c):
         stop_daemon(c, 1)
         run("mount", "--bind", c.state(1), mount_point)
         try:
-            run("sh", "-ec", run(PAXFS, "recover", "--state", link, expect=1).output.split("then try again: ")[1])
+            command = run(PAXFS, "recover", "--state", link, expect=1).output.split("then try again: ")[1]
+            run("sh", "-ec", command)
+            entries = sorted(os.listdir(link))
+            run("sh", "-ec", command, expect=None)
+            check(sorted(os.listdir(link)) == entries, "repeating the command has moved the state")
         finally:
             run("umount", mount_point)
     paxfs(c, 1, "recover", "--force-new-cluster")
