@@ -159,6 +159,8 @@ foreach(check IN LISTS checks)
   add_test(NAME structure_${stem} COMMAND ${check} ${CMAKE_BINARY_DIR})
   set_tests_properties(structure_${stem} PROPERTIES LABELS unit)
 endforeach()
+# The generator preprocesses files that include lmdb.h.
+set_tests_properties(structure_reference PROPERTIES ENVIRONMENT "CPATH=${PAXFS_LMDB_SOURCE_DIR}")
 # Fails if a name in cluster/selections matches no test.
 file(GLOB selections CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}/cluster/selections
   ${CMAKE_CURRENT_SOURCE_DIR}/cluster/selections/*)
