@@ -1,7 +1,7 @@
 """`paxfs config` lists, shows and changes the settings of the host and of the cluster."""
 import grp, json
 
-from harness import PAXFS, check, run, test
+from harness import PAXFS, check, run, test, wait_until
 
 # name: scope, default, another value
 SETTINGS = {
@@ -78,6 +78,6 @@ def config_has_the_settings_of_the_host_while_the_daemon_is_stopped(c):
     for words in ("list", "http"), ("get", "http", "off"), ("set", "http"), ("set",), ("show",):
         check("usage" in paxfs(c, 1, "config", *words, expect=1), words)
     c.start(1)
-    c.await_ahead(1)
+    wait_until(lambda: c.status(1)["ahead"]["why_not"] == "reads", 10, "only majority reads prevent write-behind")
     check(json.loads(paxfs(c, 1, "notify", "--json"))["on"], "the daemon has not read the saved setting")
     check_listed(c, 1, ("host",))
