@@ -243,12 +243,29 @@ static bool receive_message(struct holder *h)
 
 /* ---- restarting the daemon ---- */
 
-/* Forwards termination signals to the daemon. Children are reaped later. */
+/* Reaps the mount commands, and the previous daemons that outlasted reap(). The status of the
+ * current daemon is left for reap(). */
+static void reap_others(const struct holder *h)
+{
+    for (;;) {
+        siginfo_t child = {0};
+        if (waitid(P_ALL, 0, &child, WEXITED | WNOHANG | WNOWAIT) < 0 || child.si_pid == 0 ||
+            child.si_pid == h->daemon)
+            return;
+        (void)waitpid(child.si_pid, NULL, WNOHANG);
+    }
+}
+
+/* Forwards termination signals to the daemon. */
 static void forward_signal(struct holder *h)
 {
     struct signalfd_siginfo info;
-    if (read(h->signals, &info, sizeof info) != (ssize_t)sizeof info || info.ssi_signo == SIGCHLD)
+    if (read(h->signals, &info, sizeof info) != (ssize_t)sizeof info)
         return;
+    if (info.ssi_signo == SIGCHLD) {
+        reap_others(h);
+        return;
+    }
     if (info.ssi_signo == SIGALRM) {
         log_warning("daemon_hangs", h->daemon);
         kill(h->daemon, SIGKILL);

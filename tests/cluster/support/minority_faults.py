@@ -13,6 +13,7 @@ class Victim:
     def __init__(self, cluster, k, rng, hold, expect_down):
         """@expect_down: to be called before the host loses its mount."""
         self.c, self.k, self.random, self.hold, self.expect_down = cluster, k, rng, hold, expect_down
+        self.killed = None # the pid of the last killed daemon
 
     def wait_briefly(self):
         time.sleep(self.random.uniform(0.02, 0.3))
@@ -23,11 +24,18 @@ class Victim:
 
     def kill_daemon(self):
         """paxfs-holder keeps the mount, and starts the next daemon. An arbiter has no mount, so its holder exits."""
-        pid = self.c.pid(self.k)
-        os.kill(pid, signal.SIGKILL)
-        wait_until(lambda: not os.path.exists("/proc/%d" % pid), 10, "the daemon of n%d exits" % self.k)
+        def count_ends():
+            return self.c.log(self.k).count("event=daemon_ended")
+        self.killed, before = self.c.pid(self.k), count_ends()
+        os.kill(self.killed, signal.SIGKILL)
+        # A blocked notification remains until the next daemon runs, which a stalled disk prevents.
+        wait_until(lambda: self.has_exited() or count_ends() > before, 10, "the daemon of n%d ends" % self.k)
+
+    def has_exited(self):
+        return not os.path.exists("/proc/%d" % self.killed)
 
     def await_daemon(self):
+        wait_until(self.has_exited, 10, "the daemon of n%d exits" % self.k)
         if self.c.is_arbiter(self.k): # systemd does this on a real host
             self.c.start(self.k)
         wait_until(lambda: self.c.status(self.k), 10, "a new daemon runs on n%d" % self.k)
