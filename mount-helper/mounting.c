@@ -110,18 +110,37 @@ enum daemon_mount mounting_of_daemon(const char *state_dir, char *dir)
     return is_there ? DAEMON_MOUNTED : DAEMON_DETACHED;
 }
 
+/* MNT_FORCE aborts the connection first. The descriptor then makes the unmount fail with EBUSY. */
+static void abort_without_fusectl(const char *dir)
+{
+    int fd = open(dir, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+    if (fd < 0)
+        return;
+    (void)umount2(dir, MNT_FORCE | UMOUNT_NOFOLLOW);
+    close(fd);
+}
+
 /* End what still waits inside a mount whose daemon is gone but, held by the kernel, not its
- * descriptor. Best effort: the control files may not be mounted. */
+ * descriptor. Best effort: without fusectl, it needs privileges. */
 static void abort_connection(const struct mountinfo *mount)
 {
     char path[96];
     snprintf(path, sizeof(path), "/sys/fs/fuse/connections/%u/abort", mount->minor);
     int fd = open(path, O_WRONLY | O_CLOEXEC);
-    if (fd < 0)
+    if (fd < 0) {
+        abort_without_fusectl(mount->dir);
         return;
+    }
     if (write(fd, "1", 1) != 1)
         complain("warning: cannot abort the dead mount at %s: %s", mount->dir, strerror(errno));
     close(fd);
+}
+
+void mounting_abort(const char *dir)
+{
+    struct mountinfo mount;
+    if (mountinfo_at(dir, &mount) == 0 && strcmp(mount.type, PAXFS_MOUNT_TYPE) == 0)
+        abort_connection(&mount);
 }
 
 /* An ordinary user's mount is taken away by fusermount3, which says itself why it does not. */

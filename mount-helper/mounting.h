@@ -34,6 +34,8 @@ enum mount_state {
 };
 enum mount_state mounting_state(const char *dir, const char *state_dir);
 
+/* Fails all calls on the paxfs mount at @dir, whose daemon was killed. The mount stays attached. */
+void mounting_abort(const char *dir);
 /* Detach every dead paxfs mount at @dir, also one that processes still stand in. 0 or -errno. */
 int mounting_detach_dead(const char *dir);
 /* Unmount @dir; @lazily: also when it is in use. 0; -EINVAL: no paxfs mount there; -EBUSY; -errno.

@@ -193,11 +193,12 @@ int dev_node_kill(const struct dev_node *n)
         complain("%s is not running; nothing to kill", n->name);
         return -ESRCH;
     }
+    mounting_abort(n->mnt); /* a notification may wait for a lock that a waiting call holds */
     if (daemon_wait_gone(pid, KILL_MS) == 0)
         return 0;
     complain("%s (pid %d) is blocked in the kernel and did not exit on SIGKILL; to release it, "
-             "run: paxfs dev start %s, with the same --dir",
-             n->name, (int)pid, n->name);
+             "run as root: umount -f %s",
+             n->name, (int)pid, n->mnt);
     return -ETIMEDOUT;
 }
 
