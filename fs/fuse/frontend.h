@@ -204,7 +204,7 @@ bool frontend_is_mounted(const struct frontend *f);
 
 enum frontend_pause {
     FRONTEND_ANSWERS, /* calls are under way */
-    FRONTEND_WAITS,   /* only such as wait for another process's lock */
+    FRONTEND_WAITS,   /* the open calls wait for another process's lock or a blocked directory */
     FRONTEND_QUIET,   /* every call that was read is answered */
 };
 /* Leave the kernel's requests to the next daemon, from now on; or, with @on false, serve them

@@ -133,6 +133,7 @@ static void wait_for(const struct read_op *op, enum wait_reason reason, const st
     c->u.read.repairs += reason == WAIT_REPAIR;
     c->request.run = read_run;
     c->awaits_cluster = reason != WAIT_DIRECTORY;
+    c->awaits_gate = reason == WAIT_DIRECTORY && op->is_gate;
     if (c->awaits_cluster && op->is_gate && op->ino == FS_ROOT_INO && !op->examines_mount)
         c->u.read.examines_mount = caller_examines(c->caller, c->frontend->config.mountpoint);
     if (claim)

@@ -380,9 +380,13 @@ static enum frontend_pause judge_calls(struct frontend *f)
     uint32_t queued = 0;
     for (const struct call *c = f->calls.queued; c; c = c->next)
         queued++;
+    /* The pause holds the notification that would unblock a directory. Waiting for the block to
+     * expire gains nothing if the kernel can resend, because the next daemon blocks it again. */
+    for (const struct call *c = f->calls.waiting; c && frontend_can_repeat(f); c = c->next)
+        queued += c->awaits_gate;
     if (atomic_load(&f->open_requests) > queued)
         return FRONTEND_ANSWERS;
-    return f->calls.queued ? FRONTEND_WAITS : FRONTEND_QUIET;
+    return queued > 0 ? FRONTEND_WAITS : FRONTEND_QUIET;
 }
 
 enum frontend_pause frontend_pause(struct frontend *f, bool on)

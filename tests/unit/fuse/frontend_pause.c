@@ -8,6 +8,8 @@
 #include <linux/fuse.h>
 #include <sys/socket.h>
 
+#include "base/clock.h"
+#include "fs/fuse/cache/kcache.h"
 #include "fs/fuse/frontend_internal.h"
 #include "tests/support/local_backend.h"
 
@@ -135,6 +137,34 @@ Test(frontend_pause, does_not_wait_for_a_queued_lock)
         usleep(1000);
     cr_expect_eq(frontend_pause(frontend, true), FRONTEND_WAITS);
     cr_expect_not(kept.is_quiet);
+}
+
+/* Pauses the frontend while the GETATTR with the ID 6 waits for the blocked root directory. */
+static void pause_with_blocked_read(void)
+{
+    struct fs_command create = {
+        .op = FS_CREATE, .parent = FS_ROOT_INO, .name = "f", .name_size = 1, .mode = S_IFREG};
+    uint64_t file = local_backend_apply(backend, &create).attr.ino;
+    kcache_block_all(frontend->caches.names, clock_now_ns() + 1000 * NS_PER_S);
+    send_getattr(6);
+    node = file;
+    send_getattr(8);
+    expect_reply(8, 0);
+    for (; !workers_park(frontend); usleep(1000))
+        frontend_pause(frontend, true);
+}
+
+Test(frontend_pause, leaves_a_blocked_read_to_the_next_daemon_only_if_the_kernel_resends)
+{
+    pause_with_blocked_read();
+    frontend->kernel.can_repeat = true;
+    enum frontend_pause pause = FRONTEND_ANSWERS;
+    for (int i = 0; i < 10000 && pause == FRONTEND_ANSWERS; i++, usleep(1000))
+        pause = frontend_pause(frontend, true);
+    cr_expect_eq(pause, FRONTEND_WAITS);
+    cr_expect_not(kept.is_quiet);
+    frontend->kernel.can_repeat = false;
+    cr_expect_eq(frontend_pause(frontend, true), FRONTEND_ANSWERS);
 }
 
 Test(frontend_pause, a_new_mount_is_not_quiet)
