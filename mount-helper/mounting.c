@@ -7,6 +7,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
@@ -66,6 +67,27 @@ static bool is_disconnected(const struct mountinfo *mount)
     return rc == -ENOTCONN || rc == -ECONNABORTED;
 }
 
+/* Unlike config_lock(), this writes nothing, so it cannot wait for a frozen disk. */
+static bool is_locked(const char *state_dir)
+{
+    char path[PATH_MAX + sizeof "/lock"];
+    snprintf(path, sizeof path, "%s/lock", state_dir);
+    int fd = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+    if (fd < 0)
+        return false;
+    bool has_owner = flock(fd, LOCK_SH | LOCK_NB) < 0 && errno == EWOULDBLOCK;
+    close(fd);
+    return has_owner;
+}
+
+/* No daemon listens, but a holder may be keeping the mount for the next one, which locks the state
+ * directory before the probe gives up. A holder mounts again only after it has released the mount.
+ */
+static bool is_in_takeover(const struct mountinfo *mount)
+{
+    return !daemon_holder(getpid()) && !is_disconnected(mount) && is_locked(mount->source);
+}
+
 /* True unless it is known that no daemon serves this mount: one taken for dead is aborted, and its
  * users would lose what they have open. A daemon may have no mount to name yet (its helper is
  * between mount(2) and the hand-over), or its state directory may have been renamed: then the
@@ -75,7 +97,7 @@ static bool is_served(const struct mountinfo *mount)
     struct admin_response response;
     int rc = daemon_status(mount->source, &response);
     if (rc == -ECONNREFUSED)
-        return false; /* its socket is there, and nobody listens: it was killed */
+        return is_in_takeover(mount);
     if (rc == -ENOENT || rc == -ENOTDIR)
         return !is_disconnected(mount);
     if (rc < 0)
@@ -111,12 +133,15 @@ enum daemon_mount mounting_of_daemon(const char *state_dir, char *dir)
 }
 
 /* MNT_FORCE aborts the connection first. The descriptor then makes the unmount fail with EBUSY. */
-static void abort_without_fusectl(const char *dir)
+static void abort_without_fusectl(const struct mountinfo *mount)
 {
-    int fd = open(dir, O_PATH | O_NOFOLLOW | O_CLOEXEC);
+    struct statx st;
+    int fd = open(mount->dir, O_PATH | O_NOFOLLOW | O_CLOEXEC);
     if (fd < 0)
         return;
-    (void)umount2(dir, MNT_FORCE | UMOUNT_NOFOLLOW);
+    if (statx(fd, "", AT_EMPTY_PATH | AT_STATX_DONT_SYNC, 0, &st) == 0 &&
+        st.stx_dev_major == mount->major && st.stx_dev_minor == mount->minor)
+        (void)umount2(mount->dir, MNT_FORCE | UMOUNT_NOFOLLOW);
     close(fd);
 }
 
@@ -128,7 +153,7 @@ static void abort_connection(const struct mountinfo *mount)
     snprintf(path, sizeof(path), "/sys/fs/fuse/connections/%u/abort", mount->minor);
     int fd = open(path, O_WRONLY | O_CLOEXEC);
     if (fd < 0) {
-        abort_without_fusectl(mount->dir);
+        abort_without_fusectl(mount);
         return;
     }
     if (write(fd, "1", 1) != 1)

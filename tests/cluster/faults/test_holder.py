@@ -1,10 +1,10 @@
 """The mount survives its daemon. Under paxfs-holder, the next daemon continues to serve open files, and each
 call takes effect exactly once."""
-import contextlib, fcntl, os, re, signal, sys, threading, time
+import contextlib, fcntl, os, re, signal, subprocess, sys, threading, time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from harness import BIN, PATIENCE, PAXFS, Failed, check, note, now, run, skip, test, wait_until
+from harness import BIN, PATIENCE, PAXFS, Failed, check, holder_of, note, now, run, skip, test, wait_until
 from test_posix import kernel
 
 TIMED = True # these tests run alone
@@ -184,6 +184,40 @@ def no_stale_page_survives_a_crash_directly_after_the_mtime_is_restored(c):
             wait_until(lambda: os.pread(held.fileno(), 1, 0) == b"%d" % turn, 1, "the new byte")
             time.sleep(0.4) # until no invalidation is pending
             os.pread(held.fileno(), 1, 0)
+
+
+@test(alone=False)
+def mount_and_umount_do_not_abort_a_mount_between_two_daemons(c):
+    if kernel() < (6, 9):
+        skip("needs FUSE_NOTIFY_RESEND (Linux 6.9)")
+    k = c.follower()
+    commands = {"already mounted": ("mount", c.state(k), c.mnt(k)), "in use": ("umount", c.mnt(k))}
+    # If this process had the file open, each of its children would wait in close() for the next daemon.
+    with subprocess.Popen(["dd", "status=none", "bs=1", "of=" + c.mnt(k, "f")], stdin=subprocess.PIPE,
+                          bufsize=0) as writer:
+        def append():
+            size = len(copy.read_bytes())
+            writer.stdin.write(b"x")
+            wait_until(lambda: len(copy.read_bytes()) == size + 1, 10, "the open file accepts a write")
+        copy = Path(c.mnt(k % 3 + 1, "f"))
+        wait_until(copy.exists, 5, "the file is created")
+        append()
+        for expected, command in commands.items():
+            pid = c.pid(k)
+            holder = holder_of(pid)
+            os.kill(holder, signal.SIGSTOP)
+            try:
+                os.kill(pid, signal.SIGKILL)
+                wait_until(lambda: len(os.listdir("/proc/%d/task" % pid)) == 1, 5, "the daemon has exited")
+                process = subprocess.Popen([PAXFS, *command], stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
+                                           text=True)
+                wait_until(lambda: process.poll() is not None or run("pgrep", "-P", process.pid, expect=None).output,
+                           5, "the command has ended, or its child probes the mount")
+            finally:
+                os.kill(holder, signal.SIGCONT)
+            output = process.communicate(timeout=20 * PATIENCE)[0]
+            check(expected in output, "paxfs %s printed: %s" % (command[0], output))
+            append()
 
 
 @test(up=False, alone=False)
