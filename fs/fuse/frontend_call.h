@@ -66,7 +66,7 @@ struct call {
     bool is_sync;      /* neither change nor read, of `u.read`: it waits for what is ahead */
     bool is_text;       /* of a pseudo file: it waits for no other host, and is not counted */
     bool awaits_cluster; /* a read whose wait only other hosts can end */
-    bool awaits_gate;    /* a read that waits for a blocked directory (fs/fuse/cache/kcache.h) */
+    bool awaits_gate;    /* a GETATTR in WAIT_DIRECTORY, normally for a blocked directory */
     bool is_abandoned;  /* answered before the node has ended it */
     _Atomic bool holds_unlocks; /* it is counted in calls.abandoned */
     _Atomic bool is_applied;    /* see call_on_applied() */

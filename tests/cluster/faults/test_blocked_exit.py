@@ -32,7 +32,9 @@ def stop_if_blocked(pid):
 @contextlib.contextmanager
 def blocked_daemon(c):
     """Yields the pid of the daemon of n3, which is stopped with a blocked notification."""
-    if not os.path.exists("/proc/self/stack"):
+    try:
+        Path("/proc/self/stack").read_text()
+    except OSError:
         skip("this kernel does not show the stacks of threads")
     os.mkdir(c.mnt(1, "dir"))
     programs = [subprocess.Popen([sys.executable, "-c", CONTEND], cwd=c.mnt(k, "dir"), stderr=subprocess.DEVNULL)

@@ -150,6 +150,7 @@ static void pause_with_blocked_read(void)
     node = file;
     send_getattr(8);
     expect_reply(8, 0);
+    local_backend_hold(backend, true); /* it would otherwise repeat the read continuously */
     for (; !workers_park(frontend); usleep(1000))
         frontend_pause(frontend, true);
 }
@@ -165,6 +166,7 @@ Test(frontend_pause, leaves_a_blocked_read_to_the_next_daemon_only_if_the_kernel
     cr_expect_not(kept.is_quiet);
     frontend->kernel.can_repeat = false;
     cr_expect_eq(frontend_pause(frontend, true), FRONTEND_ANSWERS);
+    local_backend_hold(backend, false);
 }
 
 Test(frontend_pause, a_new_mount_is_not_quiet)
