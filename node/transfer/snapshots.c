@@ -278,6 +278,12 @@ void snapshots_on_wanted(struct snapshots *s, uint32_t from)
      * not answer costs SNAPSHOT_STALL_NS. */
     bool awaits_status = h->peers[from].told_ns == 0 && roster_may_ask(h, from);
     uint64_t other = awaits_status || can_donate(h, from) ? 0 : other_member(s, node);
+    bool is_leader = node == driver_view(h->driver)->leader;
+    bool has_store = h->peers[from].status.applied > 0 || (awaits_status && is_leader);
+    s->wanted_seat = from;
+    s->awaits_donor = s->is_blank && !other && !has_store;
+    if (s->awaits_donor)
+        return;
     compactions_cancel(s->compactions); /* of a state that is about to be replaced */
     if (node && h->stop_phase == STOP_NOT)
         snapshot_receive_want(s->receive, other ? other : node, clock_now_ns());
@@ -315,6 +321,8 @@ void snapshots_drain(struct snapshots *s)
     struct host *h = s->host;
     if (!h->driver || h->stop_phase == STOP_CLOSING)
         return;
+    if (s->awaits_donor && driver_view(h->driver)->needs_snapshot)
+        snapshots_on_wanted(s, s->wanted_seat);
     ask_for_quiet(s);
     if (!h->is_compacting && atomic_exchange(&h->store_is_quiet, false)) {
         h->is_installing = true;

@@ -23,6 +23,8 @@ struct snapshots {
     struct snapshot_send *send;       /* NULL: there is no core */
     struct snapshot_receive *receive; /* NULL: there is no core */
     bool is_blank;                    /* this host has no state to send */
+    bool awaits_donor;                /* it is blank, and knows no member that has a store */
+    uint32_t wanted_seat;             /* the member that the core has named last */
     bool is_whole; /* a snapshot is complete, and the store thread must be asked to pause */
     uint64_t room_before_sends; /* bytes free on the disk before snapshots were sent */
     uint64_t discard_ns;        /* when the data of an interrupted transfer is deleted */

@@ -237,3 +237,17 @@ def a_new_host_asks_neither_the_arbiter_nor_a_stopped_member(c):
         check(len(set(found)) <= 1, "a member that cannot answer was asked: %s" % found)
         return found
     wait_until(lambda: len(donors()) >= 10, 30, "ten requests")
+
+
+@test(up=False)
+def a_new_host_that_reaches_only_the_arbiter_waits_for_a_donor(c):
+    create_metadata(c.with_arbiter().up(), XATTR_SIZE)
+    light.join(c)
+    for k in 1, 2:
+        c.cut(k, LIGHT)
+    light.start_daemon(c)
+    wait_until(lambda: "event=following" in c.log(LIGHT), 10, "the arbiter relays the leader's messages")
+    check("event=snapshot_receive" not in c.log(LIGHT), "a member that cannot answer was asked")
+    c.heal()
+    c.start(LIGHT)
+    check_same_tree(c)
