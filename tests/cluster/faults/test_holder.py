@@ -186,7 +186,7 @@ def no_stale_page_survives_a_crash_directly_after_the_mtime_is_restored(c):
             os.pread(held.fileno(), 1, 0)
 
 
-@test(alone=False)
+@test()
 def mount_and_umount_do_not_abort_a_mount_between_two_daemons(c):
     if kernel() < (6, 9):
         skip("needs FUSE_NOTIFY_RESEND (Linux 6.9)")
