@@ -183,6 +183,7 @@ void copies_save(struct copies *c)
         return;
     schedule(c, gossip_refresh(c->host));
     copy_tables(c);
-    if (c->due_ns)
+    /* Neither this host's own progress nor a rise of the feature level makes a write due. */
+    if (c->due_ns || c->has_positions)
         write_file(&c->work);
 }

@@ -46,7 +46,7 @@ void copies_send(struct host *h);
 void copies_on_message(void *copies, uint32_t seat, const struct peer_message *m);
 /* Twice a second; @copies: a struct copies. */
 void copies_tick(void *copies);
-/* Writes the file if it is not current, before the process exits. May block. */
+/* Brings the files up to date before the process exits. May block. */
 void copies_save(struct copies *c);
 
 #endif

@@ -129,9 +129,26 @@ def an_outdated_server_catches_up_from_a_learner_without_a_recovery(c):
     stop_daemon(c, learner)
 
 
+def await_stored_positions(c, k):
+    wait_until(lambda: os.path.exists(c.state(k, "positions")), 15, "n%d has stored the positions" % k)
+
+
+@test(nodes=1, verify=False)
+def a_stop_stores_the_positions_even_without_a_new_report(c):
+    for name in "first", "second":
+        c.start(1)
+        write_blocks(c, 1, name, 1)
+        slot = c.status(1)["slot_decided"]
+        c.stop(1)
+        with open(c.state(1, "positions")) as f:
+            stored = next(int(line.split()[2], 16) for line in f if line.endswith(" n1\n"))
+        check(stored >= slot, "the %s stop stored slot %d instead of %d" % (name, stored, slot))
+
+
 @test(verify=False)
 def a_lost_majority_is_described_with_what_is_known_and_unknown(c):
     write_blocks(c, 3, "old", 1)
+    await_stored_positions(c, 3) # a new cluster first has to raise its feature level
     c.stop(3)
     learner = add_learner(c)
     write_blocks(c, 1, "new", 4)
