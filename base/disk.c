@@ -7,6 +7,7 @@
 #include <limits.h>
 #include <stdbool.h>
 #include <stdio.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
@@ -200,6 +201,16 @@ int disk_exchange(const char *dir, const char *name, const void *bytes, size_t s
 int disk_rename(const char *from, const char *to)
 {
     return rename_as(from, to, 0);
+}
+
+bool disk_is_locked(const char *path)
+{
+    int fd = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
+    if (fd < 0)
+        return false;
+    bool is_taken = flock(fd, LOCK_SH | LOCK_NB) < 0 && errno == EWOULDBLOCK;
+    close(fd);
+    return is_taken;
 }
 
 int disk_make_dir(const char *path)

@@ -3,6 +3,7 @@
 #ifndef FS_DISK_H
 #define FS_DISK_H
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -21,6 +22,8 @@ int disk_make(const char *dir, const char *name, const void *bytes, size_t size)
  * call after the first therefore needs no free space, unless the file grows by a block. */
 int disk_exchange(const char *dir, const char *name, const void *bytes, size_t size);
 int disk_sync_dir(const char *dir);
+/* Returns true if @path has an exclusive flock(). Writes nothing, so a frozen disk cannot block it. */
+bool disk_is_locked(const char *path);
 
 int disk_make_dir(const char *path);
 /* Not synced. */

@@ -7,7 +7,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/file.h>
 #include <sys/mount.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
@@ -25,6 +24,7 @@
 #include "fs/fuse/system/mountinfo.h"
 #include "mount-helper/kept_options.h"
 #include "mount-helper/mountpoint.h"
+#include "mount-helper/next_daemon.h"
 #include "mount-helper/user_mount.h"
 #include "node/state/advice.h"
 #include "node/state/config.h"
@@ -67,25 +67,15 @@ static bool is_disconnected(const struct mountinfo *mount)
     return rc == -ENOTCONN || rc == -ECONNABORTED;
 }
 
-/* Unlike config_lock(), this writes nothing, so it cannot wait for a frozen disk. */
-static bool is_locked(const char *state_dir)
-{
-    char path[PATH_MAX + sizeof "/lock"];
-    snprintf(path, sizeof path, "%s/lock", state_dir);
-    int fd = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
-    if (fd < 0)
-        return false;
-    bool has_owner = flock(fd, LOCK_SH | LOCK_NB) < 0 && errno == EWOULDBLOCK;
-    close(fd);
-    return has_owner;
-}
-
-/* No daemon listens, but a holder may be keeping the mount for the next one, which locks the state
- * directory before the probe gives up. A holder mounts again only after it has released the mount.
- */
+/* No daemon listens, but a holder may be keeping the mount for the next one. The lock reveals the
+ * daemon of a holder that cannot be recognized. The probe comes first, which gives systemd the time
+ * to replace a holder. A holder mounts again only after it has released the mount. */
 static bool is_in_takeover(const struct mountinfo *mount)
 {
-    return !daemon_holder(getpid()) && !is_disconnected(mount) && is_locked(mount->source);
+    char lock[PATH_MAX + sizeof "/lock"];
+    snprintf(lock, sizeof lock, "%s/lock", mount->source);
+    return !daemon_holder(getpid()) && !is_disconnected(mount) &&
+           (next_daemon_is_expected(mount->source) || disk_is_locked(lock));
 }
 
 /* True unless it is known that no daemon serves this mount: one taken for dead is aborted, and its

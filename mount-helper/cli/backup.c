@@ -109,20 +109,10 @@ static int finish_file(int fd, const char *file_new, const char *file)
     return disk_sync_dir(dirname(path));
 }
 
-static bool is_locked(const char *path)
-{
-    int fd = open(path, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
-    if (fd < 0)
-        return false;
-    bool is_taken = flock(fd, LOCK_SH | LOCK_NB) < 0 && errno == EWOULDBLOCK;
-    close(fd);
-    return is_taken;
-}
-
 /* The lock distinguishes the file of a running backup from that of an interrupted one. */
 static int create_file(const char *file_new)
 {
-    if (is_locked(file_new)) {
+    if (disk_is_locked(file_new)) {
         complain("backup: another backup is writing %s; wait for it to end, or use another name",
                  file_new);
         return -1;
@@ -166,7 +156,8 @@ static bool choose_new_name(const struct backup_source *from, const char *file,
                             char file_new[PATH_MAX])
 {
     int size = snprintf(file_new, PATH_MAX, "%s.new", file);
-    while (size < PATH_MAX && from->since && !is_locked(file_new) && chain_is_complete_at(file_new))
+    while (size < PATH_MAX && from->since && !disk_is_locked(file_new) &&
+           chain_is_complete_at(file_new))
         size += snprintf(file_new + size, (size_t)(PATH_MAX - size), ".new");
     return size < PATH_MAX;
 }

@@ -15,6 +15,7 @@
 #include "mount-helper/containers.h"
 #include "mount-helper/daemon.h"
 #include "mount-helper/mounting.h"
+#include "mount-helper/next_daemon.h"
 #include "mount-helper/service.h"
 #include "node/state/advice.h"
 
@@ -58,6 +59,7 @@ int command_stop(int argc, char **argv)
      */
     if ((given ? locate_state_dir(given, state_dir) : locate_default(false, state_dir)) < 0)
         return EXIT_FAILED;
+    next_daemon_await(state_dir);
     asking_warn_of_one_copy(state_dir);
     warn_if_needed(state_dir);
     bool was_mounted = mounting_of_daemon(state_dir, dir) == DAEMON_MOUNTED;

@@ -14,6 +14,7 @@
 #include "mount-helper/complain.h"
 #include "mount-helper/cli/cluster/joining.h"
 #include "mount-helper/mounting.h"
+#include "mount-helper/next_daemon.h"
 #include "node/state/config.h"
 #include "node/state/keyfile.h"
 
@@ -181,6 +182,10 @@ int dev_node_start(const struct dev_node *n, int timeout_ms)
 
 pid_t dev_node_pid(const struct dev_node *n)
 {
+    pid_t pid = daemon_pid(n->pid_path, n->state);
+    if (pid > 0)
+        return pid;
+    next_daemon_await(n->state);
     return daemon_pid(n->pid_path, n->state);
 }
 
@@ -202,15 +207,26 @@ int dev_node_kill(const struct dev_node *n)
     return -ETIMEDOUT;
 }
 
-int dev_node_finish_stop(const struct dev_node *n, pid_t pid)
+static int await_exit(const struct dev_node *n, pid_t pid)
 {
-    int rc = pid > 0 ? daemon_wait_gone(pid, STOP_MS) : 0;
+    int rc = daemon_wait_gone(pid, STOP_MS);
     if (rc < 0) {
         complain("%s (pid %d) did not stop within %d s; sending SIGKILL. See %s", n->name, (int)pid,
                  STOP_MS / 1000, n->log_path);
         kill(pid, SIGKILL);
         daemon_wait_gone(pid, KILL_MS);
     }
+    return rc;
+}
+
+int dev_node_finish_stop(const struct dev_node *n, pid_t pid)
+{
+    int rc = pid > 0 ? await_exit(n, pid) : 0;
+    /* A daemon that was already exiting has missed the signal, and its holder starts another. */
+    pid_t next = pid > 0 ? dev_node_pid(n) : 0;
+    if (next > 0 && next != pid && kill(next, SIGTERM) == 0 && await_exit(n, next) < 0)
+        rc = -ETIMEDOUT;
+    next_daemon_await(n->state);
     if (daemon_probe(n->state) != -ENOENT) {
         complain("%s: a daemon is still running on %s; stop it: paxfs stop --state %s", n->name,
                  n->state, n->state);

@@ -41,7 +41,7 @@ int dev_node_launch(const struct dev_node *n, struct daemon_child *child);
 int dev_node_mount(const struct dev_node *n, const struct daemon_child *child);
 /* Launch, mount, and wait until the mount answers; without a quorum in time it says so: 0. */
 int dev_node_start(const struct dev_node *n, int timeout_ms);
-/* The running daemon, or 0. */
+/* The running daemon, or 0. Between two daemons, it waits for the next one. */
 pid_t dev_node_pid(const struct dev_node *n);
 /* Kill the daemon, and wait until it is gone. -ESRCH: it did not run. */
 int dev_node_kill(const struct dev_node *n);

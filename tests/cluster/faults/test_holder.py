@@ -1,7 +1,7 @@
 """The mount survives its daemon. Under paxfs-holder, the next daemon continues to serve open files, and each
 call takes effect exactly once."""
 import contextlib, fcntl, os, re, signal, subprocess, sys, threading, time
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 
 from harness import BIN, PATIENCE, PAXFS, Failed, check, holder_of, note, now, run, skip, test, wait_until
@@ -186,7 +186,76 @@ def no_stale_page_survives_a_crash_directly_after_the_mtime_is_restored(c):
             os.pread(held.fileno(), 1, 0)
 
 
-@test()
+@contextlib.contextmanager
+def between_daemons(c, k):
+    """Kills the daemon, and delays the next one. Yields the pid of the holder."""
+    pid = c.pid(k)
+    holder = holder_of(pid)
+    os.kill(holder, signal.SIGSTOP)
+    try:
+        os.kill(pid, signal.SIGKILL)
+        wait_until(lambda: Path("/proc/%d/cmdline" % pid).read_bytes() == b"" and
+                   len(os.listdir("/proc/%d/task" % pid)) == 1, 5, "the daemon has exited")
+        yield holder
+    finally:
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(holder, signal.SIGCONT)
+
+
+def has_ended(pid):
+    try:
+        return Path("/proc/%d/cmdline" % pid).read_bytes() == b""
+    except (FileNotFoundError, ProcessLookupError):
+        return True
+
+
+@test(alone=False)
+def a_stop_between_two_daemons_stops_the_next_one_and_loses_nothing(c):
+    k = c.follower()
+    for name, stop in ("dev", lambda: c.stop(k)), ("stop", lambda: run(PAXFS, "stop", "--state", c.state(k))):
+        os.mkdir(c.mnt(k, name))
+        for i in range(50):
+            Path(c.mnt(k, name, str(i))).write_text(name)
+        with ThreadPoolExecutor() as pool, between_daemons(c, k) as holder:
+            stopping = pool.submit(stop)
+            wait([stopping], timeout=1)
+        stopping.result()
+        wait_until(lambda: has_ended(holder), 5, "the holder has exited")
+        check(not c.pid(k), "a daemon runs after the stop")
+        check(" %s " % c.mnt(k) not in Path("/proc/self/mounts").read_text(), "the mount remains")
+        contents = [path.read_text() for path in Path(c.mnt(k % 3 + 1, name)).iterdir()]
+        check(contents == [name] * 50, "the other host has %s" % contents)
+        c.start(k)
+
+
+@test(alone=False)
+def dev_stop_also_stops_the_successor_of_a_daemon_that_missed_its_signal(c):
+    k = c.follower()
+    pid = c.pid(k)
+    holder = holder_of(pid)
+    status = Path("/proc/%d/status" % pid)
+    os.kill(pid, signal.SIGSTOP)
+    with ThreadPoolExecutor() as pool:
+        wait_until(lambda: "(stopped)" in status.read_text(), 5, "the daemon is suspended")
+        stopping = pool.submit(c.stop, k)
+        wait_until(lambda: int(re.search(r"ShdPnd:\s(\w+)", status.read_text())[1], 16) >> signal.SIGTERM - 1 & 1, 5,
+                   "SIGTERM is pending")
+        os.kill(pid, signal.SIGKILL)
+    stopping.result()
+    check(has_ended(holder) and not c.pid(k), "the host runs after the stop")
+
+
+@test(alone=False)
+def dev_kill_between_two_daemons_kills_the_next_one(c):
+    k = c.follower()
+    with ThreadPoolExecutor() as pool, between_daemons(c, k) as holder:
+        killing = pool.submit(c.dev, "kill", "n%d" % k)
+        wait([killing], timeout=1)
+    killing.result()
+    wait_until(lambda: has_ended(holder) and not c.pid(k), 5, "the holder and the daemon have exited")
+
+
+@test(alone=False)
 def mount_and_umount_do_not_abort_a_mount_between_two_daemons(c):
     if kernel() < (6, 9):
         skip("needs FUSE_NOTIFY_RESEND (Linux 6.9)")
@@ -203,19 +272,10 @@ def mount_and_umount_do_not_abort_a_mount_between_two_daemons(c):
         wait_until(copy.exists, 5, "the file is created")
         append()
         for expected, command in commands.items():
-            pid = c.pid(k)
-            holder = holder_of(pid)
-            os.kill(holder, signal.SIGSTOP)
-            try:
-                os.kill(pid, signal.SIGKILL)
-                wait_until(lambda: len(os.listdir("/proc/%d/task" % pid)) == 1, 5, "the daemon has exited")
-                process = subprocess.Popen([PAXFS, *command], stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
-                                           text=True)
-                wait_until(lambda: process.poll() is not None or run("pgrep", "-P", process.pid, expect=None).output,
-                           5, "the command has ended, or its child probes the mount")
-            finally:
-                os.kill(holder, signal.SIGCONT)
-            output = process.communicate(timeout=20 * PATIENCE)[0]
+            with ThreadPoolExecutor() as pool, between_daemons(c, k):
+                running = pool.submit(run, PAXFS, *command, expect=None)
+                wait([running], timeout=8) # several times as long as the command probes the mount
+            output = running.result().output
             check(expected in output, "paxfs %s printed: %s" % (command[0], output))
             append()
 
