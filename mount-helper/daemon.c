@@ -18,15 +18,16 @@
 #include "base/limits.h"
 #include "base/programs.h"
 #include "node/holder/holding.h"
+#include "mount-helper/next_daemon.h"
 #include "mount-helper/service.h"
 #include "node/state/config.h"
 #include "rpc/admin.h"
 
 #define ANSWER_S    80 /* a large store is read first; systemd gives a mount 90 s */
+#define TAKEOVER_S  15
 #define PROBE_MS    2000
 #define POLL_US     20000
 #define DAEMON_NAME "paxfsd"
-#define HOLDER_NAME "paxfs-holder"
 
 /* Runs in the child. Nothing of the caller's may stay open: whoever reads our output would wait for
  * ever. */
@@ -197,13 +198,47 @@ static int start_service(const struct service *service, const char *state_dir,
     return rc;
 }
 
+/* Like daemon_probe(), but waits up to @seconds for the next daemon of a holder. Returns
+ * -EINPROGRESS, with @error, if that daemon is still expected. */
+static int probe_next(const char *state_dir, unsigned seconds, const volatile int *interrupted,
+                      char *error, size_t error_size)
+{
+    uint64_t deadline = clock_now_ns() + seconds * NS_PER_S;
+    for (;;) {
+        int rc = daemon_probe(state_dir);
+        pid_t holder = rc == -ENOENT ? next_daemon_holder(state_dir) : 0;
+        if (holder == 0)
+            return rc;
+        if (interrupted && *interrupted) {
+            snprintf(error, error_size, "interrupted; " DAEMON_NAME " is still starting");
+            return -EINPROGRESS;
+        }
+        if (clock_now_ns() >= deadline) {
+            snprintf(error, error_size,
+                     HOLDER_NAME " (pid %d) is still starting " DAEMON_NAME
+                                 " after %u s; see the daemon's log",
+                     (int)holder, seconds);
+            return -EINPROGRESS;
+        }
+        usleep(POLL_US);
+    }
+}
+
+bool daemon_await_takeover(const char *state_dir, char *error, size_t error_size)
+{
+    return probe_next(state_dir, TAKEOVER_S, NULL, error, error_size) != -EINPROGRESS;
+}
+
 int daemon_ensure(const struct daemon_launch *launch, const volatile int *interrupted, char *error,
                   size_t error_size)
 {
     struct daemon_child child;
-    int rc = daemon_probe(launch->state_dir);
+    /* A second holder's daemon would lock out the one that has the mount and the buffer. */
+    int rc = probe_next(launch->state_dir, ANSWER_S, interrupted, error, error_size);
     if (rc == 0)
         return 0;
+    if (rc == -EINPROGRESS)
+        return interrupted && *interrupted ? -EINTR : -ETIMEDOUT;
     if (rc != -ENOENT) {
         snprintf(error, error_size,
                  "its daemon is not responding: %s; see the daemon's log, or stop it",

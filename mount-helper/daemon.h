@@ -32,6 +32,10 @@ int daemon_await(const struct daemon_launch *launch, const struct daemon_child *
  * -errno, as above. */
 int daemon_ensure(const struct daemon_launch *launch, const volatile int *interrupted, char *error,
                   size_t error_size);
+/* Waits up to 15 s while a holder runs but no daemon listens. Returns false, with @error, if that
+ * is still so. To stop a host between two daemons, stop the next one: ending the holder would
+ * discard the write-behind buffer. */
+bool daemon_await_takeover(const char *state_dir, char *error, size_t error_size);
 /* Ask the daemon for its status, again if it hangs up: a killed daemon does so until the kernel has
  * closed all its files, and then is gone. As admin_call(). */
 int daemon_status(const char *state_dir, struct admin_response *response);

@@ -75,7 +75,7 @@ static bool is_in_takeover(const struct mountinfo *mount)
     char lock[PATH_MAX + sizeof "/lock"];
     snprintf(lock, sizeof lock, "%s/lock", mount->source);
     return !daemon_holder(getpid()) && !is_disconnected(mount) &&
-           (next_daemon_is_expected(mount->source) || disk_is_locked(lock));
+           (next_daemon_holder(mount->source) > 0 || disk_is_locked(lock));
 }
 
 /* True unless it is known that no daemon serves this mount: one taken for dead is aborted, and its

@@ -1,7 +1,6 @@
 #include "mount-helper/next_daemon.h"
 
 #include <dirent.h>
-#include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
 #include <signal.h>
@@ -16,10 +15,8 @@
 #include "base/clock.h"
 #include "base/limits.h"
 #include "mount-helper/complain.h"
-#include "mount-helper/daemon.h"
 
 enum { TRIAL_S = 10, POLL_US = 1000, PROC_PATH_SIZE = 64, CAUSE_SIZE = 128 };
-enum { START_S = 15, START_POLL_US = 20000 };
 
 /* Reads the start of /proc/@pid/@name into @out, which must be zeroed. Two NUL bytes remain. */
 static bool read_proc(pid_t pid, const char *name, char *out, size_t room)
@@ -99,7 +96,7 @@ bool next_daemon_is_broken(pid_t holder)
 static bool is_holder_of(pid_t pid, const char *state_dir)
 {
     char name[32] = "", command[3 * PATH_MAX] = "";
-    if (!read_proc(pid, "comm", name, sizeof name) || strcmp(name, "paxfs-holder\n") != 0 ||
+    if (!read_proc(pid, "comm", name, sizeof name) || strcmp(name, HOLDER_NAME "\n") != 0 ||
         !is_trusted(pid) || !read_proc(pid, "cmdline", command, sizeof command))
         return false;
     for (const char *word = command; *word; word += strlen(word) + 1)
@@ -108,24 +105,17 @@ static bool is_holder_of(pid_t pid, const char *state_dir)
     return false;
 }
 
-bool next_daemon_is_expected(const char *state_dir)
+pid_t next_daemon_holder(const char *state_dir)
 {
-    bool is_found = false;
+    pid_t holder = 0;
     DIR *processes = opendir("/proc");
     if (!processes)
-        return false;
-    for (const struct dirent *entry; !is_found && (entry = readdir(processes));) {
+        return 0;
+    for (const struct dirent *entry; holder == 0 && (entry = readdir(processes));) {
         pid_t pid = (pid_t)strtol(entry->d_name, NULL, 10);
-        is_found = pid > 0 && is_holder_of(pid, state_dir);
+        if (pid > 0 && is_holder_of(pid, state_dir))
+            holder = pid;
     }
     closedir(processes);
-    return is_found;
-}
-
-void next_daemon_await(const char *state_dir)
-{
-    uint64_t deadline = clock_now_ns() + START_S * NS_PER_S;
-    while (next_daemon_is_expected(state_dir) && daemon_probe(state_dir) == -ENOENT &&
-           clock_now_ns() < deadline)
-        usleep(START_POLL_US);
+    return holder;
 }

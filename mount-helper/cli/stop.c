@@ -15,7 +15,6 @@
 #include "mount-helper/containers.h"
 #include "mount-helper/daemon.h"
 #include "mount-helper/mounting.h"
-#include "mount-helper/next_daemon.h"
 #include "mount-helper/service.h"
 #include "node/state/advice.h"
 
@@ -35,7 +34,8 @@ static int request(const char *state_dir, const char *method, int timeout_ms)
 static const char stop_usage[] =
     "usage: paxfs stop [--state DIR|MNT]\n"
     "Unmount and stop the daemon within 10 s. A leader first transfers leadership, so that the\n"
-    "other hosts do not have to wait for a failover.\n";
+    "other hosts do not have to wait for a failover. If the daemon is starting, the command first\n"
+    "waits up to 15 s for it.\n";
 
 static void warn_if_needed(const char *state_dir)
 {
@@ -59,7 +59,8 @@ int command_stop(int argc, char **argv)
      */
     if ((given ? locate_state_dir(given, state_dir) : locate_default(false, state_dir)) < 0)
         return EXIT_FAILED;
-    next_daemon_await(state_dir);
+    char starting[256];
+    bool is_starting = !daemon_await_takeover(state_dir, starting, sizeof starting);
     asking_warn_of_one_copy(state_dir);
     warn_if_needed(state_dir);
     bool was_mounted = mounting_of_daemon(state_dir, dir) == DAEMON_MOUNTED;
@@ -67,6 +68,15 @@ int command_stop(int argc, char **argv)
     /* The service also counts as up while it is in a restart loop, with no daemon running. */
     struct service service;
     bool is_service = service_find(state_dir, &service) && service_is_up(&service);
+    if (is_starting && pid == 0) {
+        if (!is_service) {
+            complain("stop: %s. Try again later, or kill that process, which counts as a crash of "
+                     "this host",
+                     starting);
+            return EXIT_FAILED;
+        }
+        complain("warning: %s. Stopping the service now counts as a crash of this host", starting);
+    }
     if ((pid > 0 || !is_service) && request(state_dir, "stop", STOP_MS) < 0)
         return EXIT_FAILED;
     if (pid > 0 && daemon_wait_gone(pid, STOP_MS) < 0) {

@@ -136,7 +136,7 @@ int dev_node_launch(const struct dev_node *n, struct daemon_child *child)
     char error[1024];
     struct daemon_launch launch = launch_of(n);
     child->pid = 0;
-    if (dev_node_pid(n) > 0)
+    if (dev_node_pid(n) > 0 || next_daemon_holder(n->state) > 0)
         return 0;
     int rc = daemon_start(&launch, child, error, sizeof(error));
     if (rc < 0)
@@ -182,10 +182,12 @@ int dev_node_start(const struct dev_node *n, int timeout_ms)
 
 pid_t dev_node_pid(const struct dev_node *n)
 {
+    char error[256];
     pid_t pid = daemon_pid(n->pid_path, n->state);
     if (pid > 0)
         return pid;
-    next_daemon_await(n->state);
+    if (!daemon_await_takeover(n->state, error, sizeof error))
+        complain("%s: %s", n->name, error);
     return daemon_pid(n->pid_path, n->state);
 }
 
@@ -221,13 +223,15 @@ static int await_exit(const struct dev_node *n, pid_t pid)
 
 int dev_node_finish_stop(const struct dev_node *n, pid_t pid)
 {
-    int rc = pid > 0 ? await_exit(n, pid) : 0;
-    /* A daemon that was already exiting has missed the signal, and its holder starts another. */
-    pid_t next = pid > 0 ? dev_node_pid(n) : 0;
-    if (next > 0 && next != pid && kill(next, SIGTERM) == 0 && await_exit(n, next) < 0)
-        rc = -ETIMEDOUT;
-    next_daemon_await(n->state);
-    if (daemon_probe(n->state) != -ENOENT) {
+    int rc = 0;
+    /* A daemon that was already exiting misses the signal, and its holder starts another. */
+    while (pid > 0 && rc == 0) {
+        rc = await_exit(n, pid);
+        pid = dev_node_pid(n);
+        if (pid > 0)
+            kill(pid, SIGTERM);
+    }
+    if (daemon_probe(n->state) != -ENOENT || next_daemon_holder(n->state) > 0) {
         complain("%s: a daemon is still running on %s; stop it: paxfs stop --state %s", n->name,
                  n->state, n->state);
         return -EBUSY;

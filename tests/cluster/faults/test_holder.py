@@ -5,6 +5,7 @@ from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 
 from harness import BIN, PATIENCE, PAXFS, Failed, check, holder_of, note, now, run, skip, test, wait_until
+from test_losses import holder_stopped
 from test_posix import kernel
 
 TIMED = True # these tests run alone
@@ -141,8 +142,7 @@ class Programs:
 
 @test()
 def programs_are_unaffected_by_a_daemon_crash_or_restart(c):
-    if kernel() < (6, 9):
-        skip("needs FUSE_NOTIFY_RESEND (Linux 6.9)")
+    require_resend()
     k = c.leader()
     programs = Programs(c, k, k % 3 + 1)
     for what in "crash", "restart":
@@ -186,20 +186,22 @@ def no_stale_page_survives_a_crash_directly_after_the_mtime_is_restored(c):
             os.pread(held.fileno(), 1, 0)
 
 
+def require_resend():
+    if kernel() < (6, 9):
+        skip("needs FUSE_NOTIFY_RESEND (Linux 6.9)")
+
+
 @contextlib.contextmanager
 def between_daemons(c, k):
     """Kills the daemon, and delays the next one. Yields the pid of the holder."""
+    require_resend()
     pid = c.pid(k)
     holder = holder_of(pid)
-    os.kill(holder, signal.SIGSTOP)
-    try:
+    with holder_stopped(c, k):
+        wait_until(lambda: "(stopped)" in Path("/proc/%d/status" % holder).read_text(), 5, "the holder is suspended")
         os.kill(pid, signal.SIGKILL)
-        wait_until(lambda: Path("/proc/%d/cmdline" % pid).read_bytes() == b"" and
-                   len(os.listdir("/proc/%d/task" % pid)) == 1, 5, "the daemon has exited")
+        wait_until(lambda: has_ended(pid), 5, "the daemon has exited")
         yield holder
-    finally:
-        with contextlib.suppress(ProcessLookupError):
-            os.kill(holder, signal.SIGCONT)
 
 
 def has_ended(pid):
@@ -230,6 +232,7 @@ def a_stop_between_two_daemons_stops_the_next_one_and_loses_nothing(c):
 
 @test(alone=False)
 def dev_stop_also_stops_the_successor_of_a_daemon_that_missed_its_signal(c):
+    require_resend()
     k = c.follower()
     pid = c.pid(k)
     holder = holder_of(pid)
@@ -256,9 +259,29 @@ def dev_kill_between_two_daemons_kills_the_next_one(c):
 
 
 @test(alone=False)
+def a_stop_fails_and_names_a_holder_that_hangs_between_two_daemons(c):
+    k = c.follower()
+    with ThreadPoolExecutor() as pool, between_daemons(c, k) as holder:
+        for stopping in (pool.submit(run, PAXFS, "stop", "--state", c.state(k), expect=1),
+                         pool.submit(c.dev, "down", expect=1, timeout=60)):
+            output = stopping.result().output
+            check("(pid %d) is still starting" % holder in output and "paxfs start" not in output, output)
+    c.up()
+
+
+@test(alone=False)
+def a_start_between_two_daemons_waits_for_the_next_one(c):
+    k = c.follower()
+    with ThreadPoolExecutor() as pool, between_daemons(c, k) as holder:
+        starting = pool.submit(run, PAXFS, "start", "--state", c.state(k))
+        wait([starting], timeout=2)
+    starting.result()
+    check(holder_of(c.pid(k)) == holder, "a second holder has started the daemon")
+    Path(c.mnt(k, "f")).write_text("the mount works")
+
+
+@test(alone=False)
 def mount_and_umount_do_not_abort_a_mount_between_two_daemons(c):
-    if kernel() < (6, 9):
-        skip("needs FUSE_NOTIFY_RESEND (Linux 6.9)")
     k = c.follower()
     commands = {"already mounted": ("mount", c.state(k), c.mnt(k)), "in use": ("umount", c.mnt(k))}
     # If this process had the file open, each of its children would wait in close() for the next daemon.

@@ -129,10 +129,6 @@ def an_outdated_server_catches_up_from_a_learner_without_a_recovery(c):
     stop_daemon(c, learner)
 
 
-def await_stored_positions(c, k):
-    wait_until(lambda: os.path.exists(c.state(k, "positions")), 15, "n%d has stored the positions" % k)
-
-
 @test(nodes=1, verify=False)
 def a_stop_stores_the_positions_even_without_a_new_report(c):
     for name in "first", "second":
@@ -148,7 +144,6 @@ def a_stop_stores_the_positions_even_without_a_new_report(c):
 @test(verify=False)
 def a_lost_majority_is_described_with_what_is_known_and_unknown(c):
     write_blocks(c, 3, "old", 1)
-    await_stored_positions(c, 3) # a new cluster first has to raise its feature level
     c.stop(3)
     learner = add_learner(c)
     write_blocks(c, 1, "new", 4)
