@@ -216,7 +216,8 @@ static int probe_next(const char *state_dir, unsigned seconds, const volatile in
         if (clock_now_ns() >= deadline) {
             snprintf(error, error_size,
                      HOLDER_NAME " (pid %d) is still starting " DAEMON_NAME
-                                 " after %u s; see the daemon's log",
+                                 " after %u s; see the daemon's log, and \"A daemon that does not "
+                                 "finish starting\" in docs/TROUBLESHOOTING.md",
                      (int)holder, seconds);
             return -EINPROGRESS;
         }

@@ -12,6 +12,7 @@
 
 #include "base/arguments.h"
 #include "base/escape.h"
+#include "mount-helper/cli/common/asking.h"
 #include "mount-helper/cli/common/starting.h"
 #include "mount-helper/complain.h"
 #include "base/programs.h"
@@ -22,6 +23,7 @@
 #include "mount-helper/cli/common/host.h"
 #include "mount-helper/cli/common/own_state.h"
 #include "mount-helper/mounting.h"
+#include "mount-helper/next_daemon.h"
 #include "fs/fuse/system/mountinfo.h"
 #include "rpc/admin.h"
 
@@ -199,17 +201,20 @@ static void inherit_options(const struct mount_arguments *a, bool is_mounted, st
         printf("keeping earlier options: %s; -o defaults drops them\n", ESCAPED(all));
 }
 
-/* The write-behind state of a daemon. All zeros if it does not reply. */
+/* The write-behind state of a daemon. It has no changes if it does not reply. */
 struct buffered {
     uint64_t changes;
     bool is_stopped;
+    bool is_held; /* a holder keeps the buffer for the next daemon */
 };
 
 static struct buffered ask_buffered(const char *state_dir)
 {
     struct admin_response response;
-    if (daemon_status(state_dir, &response) < 0)
-        return (struct buffered){0};
+    int rc = daemon_status(state_dir, &response);
+    if (rc < 0)
+        return (struct buffered){.is_held =
+                                     asking_found_none(rc) && next_daemon_holder(state_dir) > 0};
     const msgpack_object *ahead = admin_get(&response.result, "ahead");
     struct buffered b = {.changes = admin_get_u64(ahead, "changes", 0),
                          .is_stopped = admin_get_bool(ahead, "mount_stopped", false)};
@@ -220,7 +225,7 @@ static struct buffered ask_buffered(const char *state_dir)
 int command_mount(int argc, char **argv)
 {
     struct mount_arguments a = {0};
-    char state_dir[PATH_MAX], dir[PATH_MAX], log_path[PATH_MAX + 16];
+    char state_dir[PATH_MAX], dir[PATH_MAX], log_path[PATH_MAX + 16], starting[256];
     read_mount_arguments(argc, argv, &a);
     bool is_made;
     int status = resolve_mount(&a, state_dir, dir, &is_made);
@@ -241,6 +246,10 @@ int command_mount(int argc, char **argv)
         return MOUNT_FAILED;
     bool is_mounted =
         !(a.options.flags & MS_REMOUNT) && mounting_state(dir, state_dir) == MOUNT_OURS;
+    if (is_mounted && !daemon_await_takeover(state_dir, starting, sizeof starting)) {
+        complain("%s is mounted, but %s", dir, starting);
+        return MOUNT_FAILED;
+    }
     if (is_mounted && ask_buffered(state_dir).is_stopped) {
         complain("the mount on %s was stopped because it lost changes; unmount it first: "
                  "paxfs umount %s",
@@ -280,7 +289,7 @@ static void sync_before_unmount(const char *dir)
                  dir);
         return;
     }
-    int rc = buffered.changes ? mounting_sync(dir, SYNC_MS) : 0;
+    int rc = buffered.changes || buffered.is_held ? mounting_sync(dir, SYNC_MS) : 0;
     if (rc < 0)
         complain("warning: cannot sync %s: %s. Its last changes may not be on the disks of a "
                  "majority yet; keep this host running until 'paxfs status' shows an empty "

@@ -70,9 +70,7 @@ int command_stop(int argc, char **argv)
     bool is_service = service_find(state_dir, &service) && service_is_up(&service);
     if (is_starting && pid == 0) {
         if (!is_service) {
-            complain("stop: %s. Try again later, or kill that process, which counts as a crash of "
-                     "this host",
-                     starting);
+            complain("stop: %s", starting);
             return EXIT_FAILED;
         }
         complain("warning: %s. Stopping the service now counts as a crash of this host", starting);

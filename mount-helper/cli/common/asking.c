@@ -6,6 +6,7 @@
 #include "base/exit_codes.h"
 #include "mount-helper/complain.h"
 #include "mount-helper/daemon.h"
+#include "mount-helper/next_daemon.h"
 #include "node/state/advice.h"
 #include "node/state/config.h"
 #include "node/state/known.h"
@@ -60,6 +61,7 @@ const char *asking_problem(const char *state_dir, int rc, char out[ASKING_PROBLE
 {
     struct config c;
     char advice[CONFIG_ADVICE_SIZE];
+    pid_t holder = asking_found_none(rc) ? next_daemon_holder(state_dir) : 0;
     if (asking_found_none(rc) && config_load(state_dir, &c, advice, sizeof advice) == -EPERM)
         snprintf(out, ASKING_PROBLEM_SIZE, "no daemon is running, and none can start: %s", advice);
     else if (asking_found_none(rc) && was_removed(state_dir, &c))
@@ -74,6 +76,11 @@ const char *asking_problem(const char *state_dir, int rc, char out[ASKING_PROBLE
                  "one: paxfs member set-addr %s ADDR:PORT --state %s. %s",
                  state_dir, c.listen, c.name, SHELL_WORD(state_dir),
                  config_advise_clone(state_dir, &c, advice));
+    else if (holder > 0)
+        snprintf(out, ASKING_PROBLEM_SIZE,
+                 "no daemon is running on %s, but " HOLDER_NAME
+                 " (pid %d) is starting one; to wait for it: paxfs start --state %s",
+                 state_dir, (int)holder, SHELL_WORD(state_dir));
     else if (asking_found_none(rc))
         snprintf(out, ASKING_PROBLEM_SIZE,
                  "no daemon is running on %s; start it: paxfs start --state %s", state_dir,

@@ -20,6 +20,7 @@
 #include "mount-helper/daemon.h"
 #include "mount-helper/cli/dev/dev_cluster.h"
 #include "mount-helper/mounting.h"
+#include "mount-helper/next_daemon.h"
 #include "fs/fuse/system/mountinfo.h"
 #include "mount-helper/mountpoint.h"
 #include "mount-helper/cli/common/report.h"
@@ -239,11 +240,12 @@ static int dev_stop(const struct dev_arguments *a)
     if (open_node(a, &c, &n) < 0)
         return EXIT_FAILED;
     pid_t pid = dev_node_pid(&n);
-    if (pid == 0) {
+    if (pid == 0 && next_daemon_holder(n.state) == 0) {
         complain("%s is not running; nothing to stop", n.name);
         return EXIT_FAILED;
     }
-    kill(pid, SIGTERM);
+    if (pid > 0)
+        kill(pid, SIGTERM);
     return dev_node_finish_stop(&n, pid) == 0 ? EXIT_FINE : EXIT_FAILED;
 }
 

@@ -196,7 +196,10 @@ int dev_node_kill(const struct dev_node *n)
     pid_t pid = dev_node_pid(n), holder = pid > 0 ? daemon_holder(pid) : 0;
     if (holder > 0) /* as a host that crashes: it would start the next daemon */
         kill(holder, SIGKILL);
-    if (pid == 0 || kill(pid, SIGKILL) < 0) {
+    bool is_starting = pid == 0;
+    if (is_starting) /* the holder's process group includes a daemon that does not listen yet */
+        pid = next_daemon_holder(n->state);
+    if (pid <= 1 || kill(is_starting ? -pid : pid, SIGKILL) < 0) {
         complain("%s is not running; nothing to kill", n->name);
         return -ESRCH;
     }
@@ -231,7 +234,11 @@ int dev_node_finish_stop(const struct dev_node *n, pid_t pid)
         if (pid > 0)
             kill(pid, SIGTERM);
     }
-    if (daemon_probe(n->state) != -ENOENT || next_daemon_holder(n->state) > 0) {
+    if (next_daemon_holder(n->state) > 0) {
+        complain("%s has not stopped; to kill it, run: paxfs dev kill %s", n->name, n->name);
+        return -EBUSY;
+    }
+    if (daemon_probe(n->state) != -ENOENT) {
         complain("%s: a daemon is still running on %s; stop it: paxfs stop --state %s", n->name,
                  n->state, n->state);
         return -EBUSY;

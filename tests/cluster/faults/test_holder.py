@@ -259,13 +259,20 @@ def dev_kill_between_two_daemons_kills_the_next_one(c):
 
 
 @test(alone=False)
-def a_stop_fails_and_names_a_holder_that_hangs_between_two_daemons(c):
+def commands_name_a_holder_that_hangs_between_two_daemons(c):
     k = c.follower()
     with ThreadPoolExecutor() as pool, between_daemons(c, k) as holder:
-        for stopping in (pool.submit(run, PAXFS, "stop", "--state", c.state(k), expect=1),
-                         pool.submit(c.dev, "down", expect=1, timeout=60)):
-            output = stopping.result().output
-            check("(pid %d) is still starting" % holder in output and "paxfs start" not in output, output)
+        for command in (pool.submit(run, PAXFS, "stop", "--state", c.state(k), expect=1),
+                        pool.submit(run, PAXFS, "status", "--state", c.state(k), expect=3),
+                        pool.submit(run, PAXFS, "mount", c.state(k), c.mnt(k), expect=32),
+                        pool.submit(c.stop, k, expect=1),
+                        pool.submit(c.dev, "down", expect=1, timeout=60)):
+            output = command.result().output
+            check("paxfs-holder (pid %d)" % holder in output and "is not running" not in output, output)
+        output = run(PAXFS, "umount", "-l", c.mnt(k)).output
+        check("cannot sync" in output, "paxfs umount printed: " + output)
+        c.dev("kill", "n%d" % k, timeout=60)
+        check(has_ended(holder), "the holder has survived")
     c.up()
 
 
@@ -297,7 +304,7 @@ def mount_and_umount_do_not_abort_a_mount_between_two_daemons(c):
         for expected, command in commands.items():
             with ThreadPoolExecutor() as pool, between_daemons(c, k):
                 running = pool.submit(run, PAXFS, *command, expect=None)
-                wait([running], timeout=8) # several times as long as the command probes the mount
+                wait([running], timeout=10) # longer than the command syncs and probes the mount
             output = running.result().output
             check(expected in output, "paxfs %s printed: %s" % (command[0], output))
             append()

@@ -96,7 +96,8 @@ def holder_stopped(c, k):
     try:
         yield
     finally:
-        os.kill(holder, signal.SIGCONT)
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(holder, signal.SIGCONT)
 
 
 def prepare(c):
