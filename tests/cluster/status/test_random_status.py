@@ -98,12 +98,23 @@ class Round:
             self.c.kill(k)
         # "May fail" promises a quorum. A host with a broken link may lose its own way to that quorum.
         survivors = [k for k in working if k not in victims]
-        reachable = [k for k in survivors if self.has_intact_link(k, set(self.c.members()) - {k, *victims})]
+        alive = set(self.c.members()) - set(victims)
+        leaders = {k for k, s in self.seen.items() if s["role"] == "leader"} & alive or alive
+        # A message passes through at most one relay.
+        distant = [k for k in survivors if leaders & (self.within(3, k, alive) - self.within(2, k, alive))]
+        reachable = [k for k in survivors if self.within(1, k, alive) != {k} and k not in distant]
         self.check_writes([k for k in survivors if k not in linked] or reachable or survivors, claim)
+        if distant:
+            self.statuses()
+            self.check_verdicts()
 
-    def has_intact_link(self, k, others):
+    def within(self, links, k, hosts):
+        """Those of @hosts that at most @links intact links connect to host @k."""
         faulty = [set(ends) for fault, *ends in self.faults if fault in status_faults.OF_LINKS]
-        return any({k, other} not in faulty for other in others)
+        reached = {k}
+        for _ in range(links):
+            reached |= {other for other in hosts for n in reached if {n, other} not in faulty}
+        return reached
 
     def recover(self):
         starts = [subprocess.Popen([PAXFS, "dev", "start", "n%d" % k, "--dir", self.c.dir], stdout=subprocess.DEVNULL)
