@@ -62,7 +62,12 @@ def begin_with_idle_arbiter(c):
     c.give_disk(3, 256 * MIB)
     c.with_arbiter().up()
     await_spare(c)
-    wait_until(lambda: not c.status(c.leader())["arbiter"]["voting"], 10, "the arbiter is on standby")
+
+    def is_idle():
+        syncs = c.status(3)["log"]["syncs"]
+        time.sleep(2) # the leader uses the arbiter for 1 s after a change of voters
+        return c.status(3)["log"]["syncs"] == syncs and not c.status(c.leader())["arbiter"]["voting"]
+    wait_until(is_idle, 10, "the arbiter is on standby, and has stopped writing its log")
 
 
 @test(up=False)
