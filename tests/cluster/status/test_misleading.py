@@ -4,7 +4,7 @@ import os, shutil
 from harness import PAXFS, check, run, test, wait_until
 from test_arbiter import begin_with_different_stores
 from test_outage import start_daemon, stop_daemon
-from test_proofs import MIB, await_reason, await_spare, write
+from test_proofs import MIB, await_reason, await_spare, begin_with_idle_arbiter, write
 
 
 def paxfs(c, k, *words, expect=0):
@@ -39,10 +39,7 @@ def an_arbiter_does_not_invent_the_settings_of_snapshots(c):
 
 @test(up=False, verify=False)
 def an_aborted_ext4_is_found_without_a_write(c):
-    c.give_disk(3, 256 * MIB)
-    c.with_arbiter().up()
-    await_spare(c)
-    wait_until(lambda: not c.status(c.leader())["arbiter"]["voting"], 10, "the arbiter is on standby")
+    begin_with_idle_arbiter(c)
     run("mount", "-o", "remount,abort", c.state(3))
     await_reason(c, (1, 2), "disk_failing", "read-only", 3)
 
