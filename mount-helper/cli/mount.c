@@ -201,7 +201,7 @@ static void inherit_options(const struct mount_arguments *a, bool is_mounted, st
         printf("keeping earlier options: %s; -o defaults drops them\n", ESCAPED(all));
 }
 
-/* The write-behind state of a daemon. It has no changes if it does not reply. */
+/* The write-behind state of a daemon. Only is_held can be set if it does not reply. */
 struct buffered {
     uint64_t changes;
     bool is_stopped;
@@ -250,6 +250,8 @@ int command_mount(int argc, char **argv)
         complain("%s is mounted, but %s", dir, starting);
         return MOUNT_FAILED;
     }
+    /* The holder may have exited instead of starting a daemon. */
+    is_mounted = is_mounted && mounting_state(dir, state_dir) == MOUNT_OURS;
     if (is_mounted && ask_buffered(state_dir).is_stopped) {
         complain("the mount on %s was stopped because it lost changes; unmount it first: "
                  "paxfs umount %s",

@@ -21,6 +21,8 @@
 #define KILL_MS 10000
 #define STOP_MS 12000 /* the daemon promises 10 s */
 
+enum { STOP_ROUNDS = 3 };
+
 static int set_path(char *out, const char *format, ...) __attribute__((format(printf, 2, 3)));
 static int set_path(char *out, const char *format, ...)
 {
@@ -228,8 +230,9 @@ int dev_node_finish_stop(const struct dev_node *n, pid_t pid)
 {
     int rc = 0;
     /* A daemon that was already exiting misses the signal, and its holder starts another. */
-    while (pid > 0 && rc == 0) {
-        rc = await_exit(n, pid);
+    for (unsigned round = 0; pid > 0 && round < STOP_ROUNDS; round++) {
+        int exited = await_exit(n, pid);
+        rc = rc < 0 ? rc : exited;
         pid = dev_node_pid(n);
         if (pid > 0)
             kill(pid, SIGTERM);

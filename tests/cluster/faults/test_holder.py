@@ -277,6 +277,17 @@ def commands_name_a_holder_that_hangs_between_two_daemons(c):
 
 
 @test(alone=False)
+def mount_replaces_a_mount_whose_holder_dies_between_two_daemons(c):
+    k = c.follower()
+    with ThreadPoolExecutor() as pool, between_daemons(c, k) as holder:
+        mounting = pool.submit(run, PAXFS, "mount", c.state(k), c.mnt(k))
+        wait([mounting], timeout=5) # its probe has ended, and it waits for the next daemon
+        os.kill(holder, signal.SIGKILL)
+    mounting.result()
+    Path(c.mnt(k, "f")).write_text("the mount works")
+
+
+@test(alone=False)
 def a_start_between_two_daemons_waits_for_the_next_one(c):
     k = c.follower()
     with ThreadPoolExecutor() as pool, between_daemons(c, k) as holder:
