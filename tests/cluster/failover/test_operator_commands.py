@@ -1,5 +1,5 @@
 """An administrator's command does not run after its caller has given up, or on a fenced host."""
-import contextlib, json, os, socket, struct, subprocess
+import contextlib, json, os, socket, struct, subprocess, time
 
 import outages
 from file_changes import open_locked, write
@@ -111,10 +111,18 @@ def a_command_whose_caller_was_killed_does_not_run(c):
     check(fenced_hosts(c, 3) == [], "the command has run")
 
 
-@test()
+@test(up=False)
 def of_two_hosts_that_fence_each_other_exactly_one_wins(c):
+    c.allow_disk_stalls().up()
     for turn in range(20):
+        # On a fast machine, the commands overlap only if the first one has to wait.
+        stalled = c.members() if turn >= 10 else []
+        for k in stalled:
+            c.stall_disk(k)
         processes = {k: start(c, k, ("fence", "n%d" % (3 - k))) for k in ((1, 2), (2, 1))[turn % 2]}
+        time.sleep(0.15)
+        for k in stalled:
+            c.release_disk(k)
         outputs = {k: process.communicate(timeout=60)[0] for k, process in processes.items()}
         losers = [k for k, process in processes.items() if process.returncode != 0]
         check(len(losers) == 1 and fenced_hosts(c, 3) == ["n%d" % losers[0]], "the commands said %s" % outputs)

@@ -24,6 +24,12 @@ def up_with_file(c):
     return data
 
 
+def write_with_checksum(path, text):
+    xxh3 = ctypes.CDLL("libxxhash.so.0").XXH3_64bits
+    xxh3.argtypes, xxh3.restype = (ctypes.c_char_p, ctypes.c_size_t), ctypes.c_uint64
+    trees.write(path, text + b"check=%016x\n" % xxh3(text, len(text)), 0o600)
+
+
 def corrupt_checkpoint(c, k):
     """Returns the intact contents."""
     intact = trees.read(c.state(k, "checkpoint"))
@@ -165,9 +171,7 @@ def edit_config(c, k, old, new):
     """Also updates the checksum."""
     text = trees.read(c.state(k, "config")).decode().rpartition("check=")[0]
     check(old in text, "the config lacks %s" % old)
-    edited, xxh3 = text.replace(old, new, 1).encode(), ctypes.CDLL("libxxhash.so.0").XXH3_64bits
-    xxh3.argtypes, xxh3.restype = (ctypes.c_char_p, ctypes.c_size_t), ctypes.c_uint64
-    trees.write(c.state(k, "config"), edited + b"check=%016x\n" % xxh3(edited, len(edited)), 0o600)
+    write_with_checksum(c.state(k, "config"), text.replace(old, new, 1).encode())
 
 
 @test(nodes=1, up=False, verify=False)
@@ -312,6 +316,15 @@ def a_voter_in_quarantine_does_not_start_with_a_light_store(c):
     check(data[1000:1032] in trees.read(environment(c, voter)), "the voter's new store has no file data")
 
 
+def advance_light_position(c, k):
+    """Makes the stopped host @k believe that the light member has seen the latest slot."""
+    path = c.state(k, "positions")
+    rows = [line.split() for line in trees.read(path).splitlines()[:-1]]
+    row, = (row for row in rows if row[-1] == b"n%d" % LIGHT)
+    row[2] = b"%x" % (int(row[2], 16) + 10000)
+    write_with_checksum(path, b"".join(b" ".join(row) + b"\n" for row in rows))
+
+
 @test(up=False)
 def advice_after_an_outage_does_not_recommend_a_light_member(c):
     up_with_file(c)
@@ -323,9 +336,11 @@ def advice_after_an_outage_does_not_recommend_a_light_member(c):
         return "never be possible" in output and output
     output = wait_until(advice, 20, "the status reports the outage")
     check("on each of n1, n2, n3 whose" in output, "wrong advice: %s" % output)
+    advance_light_position(c, 3)
     output = paxfs(c, 3, "recover").output
     lines = [line for line in output.splitlines() if re.search(r"\bn4\b", line)]
     check(len(lines) == 1 and "(light, no file data): slot" in lines[0], "it counts as a copy: %s" % output)
     c.stop(LIGHT)
+    advance_light_position(c, LIGHT)
     output = paxfs(c, LIGHT, "recover", expect=1).output
     check(re.search("newest known data is on n[123] ", output), "recover names no full member: %s" % output)
