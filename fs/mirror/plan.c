@@ -119,7 +119,8 @@ static int try_pair(struct mirror_worker *w, struct mirror_file *f, struct mirro
     bool has_other_names = other->name_count < other->nlink;
     if (f->partner || other->partner || ((f->mode ^ other->mode) & S_IFMT))
         return 0;
-    if (!is_same && !S_ISDIR(f->mode) && (has_other_names || f->uid != other->uid))
+    bool is_in_source = w->plan->is_listing && mirror_tree_find(&w->plan->source, other->ino);
+    if (!is_same && !S_ISDIR(f->mode) && (has_other_names || is_in_source || f->uid != other->uid))
         return 0;
     int rc = compare(w, f, other);
     if (rc < 0 || (has_other_names && (f->has_other_data || f->has_other_attributes)))

@@ -9,6 +9,7 @@
  * - needs more than one call to get the source's data, because an interruption would leave a
  * mixture;
  * - has a name outside the target, which must not change;
+ * - is a different file in the source, because the next listing would have no digest for it;
  * - is a program or library with other data, because it may be running; or
  * - is not common and has another owner, who could have planted it and kept it open. */
 #ifndef FS_MIRROR_PLAN_H

@@ -206,6 +206,15 @@ def only_the_owner_restores_an_exclusive_directory(c):
 
 
 @test(shared=True)
+def in_place_needs_one_run_if_a_file_took_the_name_and_data_of_another(c):
+    top, expected = start(c, "taken", {"first": 5, "second": 5, "a/f": 1, "b": 1})
+    # A directory in the place of a file makes the first run compare all files by their digests.
+    run("sh", "-ec", "cat second >first; mv first second; rm b; mv a b", cwd=top)
+    restore("taken", top)
+    check_restored(expected, "taken", top)
+
+
+@test(shared=True)
 def an_exchanging_restore_keeps_limits_and_names_the_mounts_that_stay_behind(c):
     top, _ = start(c, "behind", {"sub/f": 5})
     bound = c.node(1) + "/bound"
