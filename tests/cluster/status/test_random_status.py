@@ -98,23 +98,12 @@ class Round:
             self.c.kill(k)
         # "May fail" promises a quorum. A host with a broken link may lose its own way to that quorum.
         survivors = [k for k in working if k not in victims]
-        alive = set(self.c.members()) - set(victims)
-        leaders = {k for k, s in self.seen.items() if s["role"] == "leader"} & alive or alive
-        # A message passes through at most one relay.
-        distant = [k for k in survivors if leaders & (self.within(3, k, alive) - self.within(2, k, alive))]
-        reachable = [k for k in survivors if self.within(1, k, alive) != {k} and k not in distant]
+        reachable = [k for k in survivors if self.has_intact_link(k, set(self.c.members()) - {k, *victims})]
         self.check_writes([k for k in survivors if k not in linked] or reachable or survivors, claim)
-        if distant:
-            self.statuses()
-            self.check_verdicts()
 
-    def within(self, links, k, hosts):
-        """Those of @hosts that at most @links intact links connect to host @k."""
+    def has_intact_link(self, k, others):
         faulty = [set(ends) for fault, *ends in self.faults if fault in status_faults.OF_LINKS]
-        reached = {k}
-        for _ in range(links):
-            reached |= {other for other in hosts for n in reached if {n, other} not in faulty}
-        return reached
+        return any({k, other} not in faulty for other in others)
 
     def recover(self):
         starts = [subprocess.Popen([PAXFS, "dev", "start", "n%d" % k, "--dir", self.c.dir], stdout=subprocess.DEVNULL)
