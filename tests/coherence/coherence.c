@@ -58,6 +58,8 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "tests/support/seed.h"
+
 #define COUNT(a) ((int)(sizeof(a) / sizeof *(a)))
 
 enum writer { OTHER, SAME };
@@ -496,7 +498,7 @@ static void list_once(void)
 static void run_child(int index)
 {
     prctl(PR_SET_PDEATHSIG, SIGKILL);
-    srandom((unsigned)getpid());
+    srandom((unsigned)test_seed() + (unsigned)index);
     if (index < READERS)
         run_reader(index);
     while (!shared->stop) {

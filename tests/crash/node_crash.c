@@ -23,7 +23,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/random.h>
 #include <sys/stat.h>
 #include <unistd.h>
 #include <xxhash.h>
@@ -39,6 +38,7 @@
 #include "node/transfer/install_note.h"
 #include "node/wal/wal.h"
 #include "tests/crash/recorder/recorder.h"
+#include "tests/support/seed.h"
 #include "tests/support/store_copy.h"
 #include "tests/support/tree_snapshot_history.h"
 
@@ -993,9 +993,7 @@ static void run_history(uint64_t seed)
 
 int main(int argc, char **argv)
 {
-    uint64_t seed = 0, histories = HISTORIES;
-    if (getrandom(&seed, sizeof seed, 0) != (ssize_t)sizeof seed)
-        return 1;
+    uint64_t seed = test_seed(), histories = HISTORIES;
     for (int i = 1; i < argc; i++) {
         if (strcmp(argv[i], "--log") == 0)
             shows_log = true;

@@ -19,6 +19,7 @@
 #include "base/level.h"
 #include "fs/store/records/state.h"
 #include "tests/support/fs_history.h"
+#include "tests/support/seed.h"
 #include "tests/support/stub_copy.h"
 
 enum {
@@ -296,7 +297,7 @@ static void run_round(uint64_t round)
 int main(int argc, char **argv)
 {
     uint64_t rounds = ROUNDS;
-    seed = clock_wall_ns();
+    seed = test_seed();
     for (int i = 1; i + 1 < argc; i += 2) {
         if (strcmp(argv[i], "--seed") == 0)
             seed = strtoull(argv[i + 1], NULL, 0);

@@ -11,11 +11,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/random.h>
 
 #include "base/prng.h"
 #include "node/wal/wal_internal.h"
 #include "tests/support/memdisk.h"
+#include "tests/support/seed.h"
 
 enum { RECORDS_MAX = 600, SLOTS = 200, LIVES = 8, SEGMENT_SIZE = 32 * 1024, SIZE_MAX_BYTES = 3000 };
 
@@ -346,9 +346,7 @@ static const uint64_t found_seeds[] = {
 
 int main(int argc, char **argv)
 {
-    uint64_t seed = 0, histories = 800;
-    if (getrandom(&seed, sizeof seed, 0) != (ssize_t)sizeof seed)
-        return 1;
+    uint64_t seed = test_seed(), histories = 800;
     for (int i = 1; i + 1 < argc; i += 2) {
         if (strcmp(argv[i], "--seed") == 0)
             seed = strtoull(argv[i + 1], NULL, 0);

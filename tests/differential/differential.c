@@ -17,6 +17,7 @@
 #include "base/limits.h"
 #include "differential/descriptors.h"
 #include "differential/together.h"
+#include "tests/support/seed.h"
 
 enum { WORKERS_MAX = 16, SHRINK_S = 120, STUCK_S = 60 };
 
@@ -234,14 +235,6 @@ static int run(struct options *o)
 
 /* ---- start ---- */
 
-static uint64_t fresh_seed(void)
-{
-    uint64_t seed = 0;
-    if (getentropy(&seed, sizeof seed) < 0)
-        seed = clock_now_ns();
-    return seed;
-}
-
 static bool parse(int argc, char **argv, struct options *o)
 {
     static const struct option options[] = {
@@ -293,7 +286,7 @@ static bool parse(int argc, char **argv, struct options *o)
 
 int main(int argc, char **argv)
 {
-    struct options o = {.seed = fresh_seed(), .workers = 4};
+    struct options o = {.seed = test_seed(), .workers = 4};
     if (!parse(argc, argv, &o)) {
         fputs(usage, stderr);
         return 2;

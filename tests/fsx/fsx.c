@@ -22,6 +22,7 @@
 #include "base/clock.h"
 #include "base/limits.h"
 #include "base/prng.h"
+#include "tests/support/seed.h"
 
 enum {
     HOSTS_MAX = 8,
@@ -363,7 +364,7 @@ int main(int argc, char **argv)
                                             {"seed", required_argument, NULL, 's'},
                                             {"files", required_argument, NULL, 'f'},
                                             {0}};
-    struct options o = {.seed = clock_now_ns(), .seconds = 10, .files = 4};
+    struct options o = {.seed = test_seed(), .seconds = 10, .files = 4};
     for (int c; (c = getopt_long(argc, argv, "", options, NULL)) != -1;) {
         if (c == 't')
             o.seconds = strtod(optarg, NULL);

@@ -16,6 +16,7 @@
 #include "base/prng.h"
 #include "node/wal/wal_internal.h"
 #include "tests/support/memdisk.h"
+#include "tests/support/seed.h"
 
 enum { SEGMENT = 32 * 1024, RECORDS = 120, SLOTS = 90, SIZE_MAX_BYTES = 1500 };
 
@@ -265,7 +266,7 @@ static void feed_inputs(struct memdisk *base, struct prng *p, uint64_t count)
 
 int main(int argc, char **argv)
 {
-    uint64_t seed = 1, images = 6000;
+    uint64_t seed = test_seed(), images = 6000;
     for (int i = 1; i + 1 < argc; i += 2) {
         if (strcmp(argv[i], "--seed") == 0)
             seed = strtoull(argv[i + 1], NULL, 0);

@@ -21,6 +21,7 @@
 #include "base/limits.h"
 #include "looks/changes.h"
 #include "looks/looks.h"
+#include "tests/support/seed.h"
 
 enum {
     OBSERVERS = 3, /* observing processes per host */
@@ -266,7 +267,7 @@ int main(int argc, char **argv)
         return 2;
     }
     umask(0);
-    uint64_t seed = clock_now_ns();
+    uint64_t seed = test_seed();
     printf("seed %#lx\n", (unsigned long)seed);
     fflush(stdout);
     prepare(argv + 3);

@@ -19,6 +19,7 @@
 #include "tests/support/fs_history.h"
 #include "tests/support/model/fs_model.h"
 #include "tests/support/model/light_twin.h"
+#include "tests/support/seed.h"
 #include "tests/support/store_ops.h"
 
 enum { STEPS = 4000, HOST = 1, DIRS = 4 };
@@ -207,8 +208,7 @@ static void step(void)
 
 Test(fs_ahead, matches_synchronous_execution)
 {
-    const char *given = getenv("PAXFS_SEED");
-    seed = given ? strtoull(given, NULL, 0) : clock_wall_ns();
+    seed = test_seed();
     fprintf(stderr, "fs_ahead seed=0x%" PRIx64 "\n", seed);
     store_fixture_init_cluster(&f, 1);
     light_twin_attach(&f, seed);

@@ -18,6 +18,7 @@
 #include "tests/support/fs_history.h"
 #include "tests/support/model/fs_model.h"
 #include "tests/support/model/light_twin.h"
+#include "tests/support/seed.h"
 #include "tests/support/store_copy.h"
 #include "tests/support/store_ops.h"
 
@@ -48,8 +49,7 @@ static uint64_t refused_count, ahead_count, split_count;
 
 static uint64_t choose_seed(const char *test)
 {
-    const char *given = getenv("PAXFS_SEED");
-    seed = given ? strtoull(given, NULL, 0) : clock_wall_ns();
+    seed = test_seed();
     fprintf(stderr, "%s seed=0x%" PRIx64 "\n", test, seed);
     return seed;
 }

@@ -16,6 +16,7 @@
 #include "fs/store/claims.h"
 #include "fs/writebehind/write_buffer.h"
 #include "fs/store/read/lock_query.h"
+#include "tests/support/seed.h"
 #include "tests/support/store_ops.h"
 
 enum { STEPS = 6000, CLAIMER = 1, OTHER = 2, FILES = 3, PROCESSES = 4, UNSENT_MAX = 64 };
@@ -318,8 +319,7 @@ static void begin(struct store_fixture *of)
 
 Test(locks_ahead, match_synchronous_execution)
 {
-    const char *given = getenv("PAXFS_SEED");
-    seed = given ? strtoull(given, NULL, 0) : clock_wall_ns();
+    seed = test_seed();
     fprintf(stderr, "locks_ahead seed=0x%" PRIx64 "\n", seed);
     prng.state = seed;
     begin(&f);

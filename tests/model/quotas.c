@@ -6,7 +6,7 @@
  *
  * A buffered change may be applied arbitrarily late, and must then succeed. A second replica
  * applies the log in other batches and returns to its last checkpoint at random; its digest must be
- * equal. PAXFS_SEED=... replays a history, and PAXFS_HISTORIES=... sets their number. */
+ * equal. PAXFS_SEED selects the first history, and PAXFS_HISTORIES sets their number. */
 #include <criterion/criterion.h>
 
 #include <endian.h>
@@ -31,6 +31,7 @@
 #include "fs/store/read/quota_query.h"
 #include "fs/writebehind/write_buffer.h"
 #include "tests/support/model/light_twin.h"
+#include "tests/support/seed.h"
 #include "tests/support/store_ops.h"
 
 enum { HISTORIES = 10, STEPS = 1000, NAMES = 5, NODES_MAX = 2 * STEPS, SIZE_LIMIT = 150000 };
@@ -40,7 +41,7 @@ enum { HISTORIES = 10, STEPS = 1000, NAMES = 5, NODES_MAX = 2 * STEPS, SIZE_LIMI
     do {                                                                                           \
         if (!(condition))                                                                          \
             cr_assert_fail("slot %" PRIu64 ": " #condition ": " format                             \
-                           "\nreplay: PAXFS_SEED=0x%" PRIx64 " model_quotas",                      \
+                           "\nreplay: PAXFS_SEED=0x%" PRIx64 " PAXFS_HISTORIES=1 model_quotas",    \
                            f.slot, ##__VA_ARGS__, seed);                                           \
     } while (0)
 
@@ -520,10 +521,9 @@ static void run_history(void)
 
 Test(quotas, are_exact_in_random_histories)
 {
-    const char *given = getenv("PAXFS_SEED"), *wanted = getenv("PAXFS_HISTORIES");
-    uint64_t count = given ? 1 : HISTORIES;
-    count = wanted ? strtoull(wanted, NULL, 0) : count;
-    seed = given ? strtoull(given, NULL, 0) : clock_wall_ns();
+    const char *wanted = getenv("PAXFS_HISTORIES");
+    uint64_t count = wanted ? strtoull(wanted, NULL, 0) : HISTORIES;
+    seed = test_seed();
     fprintf(stderr, "quotas seed=0x%" PRIx64 "\n", seed);
     for (uint64_t i = 0; i < count; i++, seed++)
         run_history();

@@ -25,6 +25,7 @@
 #include "fs/store/maintenance/backup.h"
 #include "tests/support/backup_files.h"
 #include "tests/support/fs_history.h"
+#include "tests/support/seed.h"
 #include "tests/support/store_ops.h"
 
 #define CHECK(condition, path)                                                                     \
@@ -485,9 +486,9 @@ static void run_history(uint32_t level, size_t count)
 
 static void run_histories(uint32_t level, bool is_whole, size_t count)
 {
-    const char *first = getenv("PAXFS_SEED"), *histories = getenv("PAXFS_HISTORIES");
+    const char *histories = getenv("PAXFS_HISTORIES");
     is_whole_store = is_whole;
-    seed = first ? strtoul(first, NULL, 0) : 1;
+    seed = test_seed();
     for (unsigned long left = histories ? strtoul(histories, NULL, 0) : HISTORIES; left--; seed++)
         run_history(level, count);
 }

@@ -19,6 +19,7 @@
 #include "fs/store/claims.h"
 #include "fs/store/snapshot_diff/tree_diff.h"
 #include "tests/support/fs_history.h"
+#include "tests/support/seed.h"
 #include "tests/support/store_ops.h"
 #include "tests/support/tree_backup.h"
 
@@ -468,7 +469,7 @@ Test(tree_delta, diffs_and_backups_agree_with_full_listings)
 {
     if (access("/dev/shm", W_OK) == 0)
         setenv("TMPDIR", "/dev/shm", 0); /* each restore syncs its store */
-    unsigned long first = setting("PAXFS_SEED", 1), count = setting("PAXFS_HISTORIES", HISTORIES);
+    unsigned long first = test_seed(), count = setting("PAXFS_HISTORIES", HISTORIES);
     for (seed = first; seed < first + count; seed++)
         run_history();
     clear(&present);

@@ -21,6 +21,7 @@
 #include "tests/support/model/follower.h"
 #include "tests/support/model/light_twin.h"
 #include "tests/support/model/tree_image.h"
+#include "tests/support/seed.h"
 #include "tests/support/tree_snapshot_history.h"
 
 enum { STEPS_BEFORE_UPGRADE = 200, STEPS = 900, INODES_MAX = 1024, DATA_SIZE_MAX = 8 << 20 };
@@ -720,8 +721,8 @@ Test(tree_snapshots, fixed_histories_with_shared_chunks)
 
 Test(tree_snapshots, random_histories)
 {
-    const char *given = getenv("PAXFS_SEED"), *histories = getenv("PAXFS_HISTORIES");
-    uint64_t first = given ? strtoull(given, NULL, 0) : clock_wall_ns();
+    const char *histories = getenv("PAXFS_HISTORIES");
+    uint64_t first = test_seed();
     for (uint64_t i = 0; i < (histories ? strtoull(histories, NULL, 0) : 1); i++)
         run_history(first + i);
 }

@@ -1,6 +1,6 @@
 /* The write-behind module on a simulated log (tests/support/writebehind_sim.h), which checks every
- * reply: first one history for each rule, then random ones. PAXFS_SEED=... replays a random
- * history, and PAXFS_HISTORIES=... sets their number. */
+ * reply: first one history for each rule, then random ones. PAXFS_SEED selects the first
+ * random history, and PAXFS_HISTORIES sets their number. */
 #include <criterion/criterion.h>
 
 #include <errno.h>
@@ -14,6 +14,7 @@
 #include "fs/store/claims.h"
 #include "fs/writebehind/claimer.h"
 #include "fs/writebehind/recall.h"
+#include "tests/support/seed.h"
 #include "tests/support/writebehind_sim.h"
 
 /* ---- one history for each rule ---- */
@@ -613,9 +614,9 @@ static void run(uint64_t seed, bool forgets, bool is_light)
 
 static void run_all(bool forgets)
 {
-    const char *given = getenv("PAXFS_SEED"), *histories = getenv("PAXFS_HISTORIES");
-    uint64_t seed = given ? strtoull(given, NULL, 0) : clock_wall_ns();
-    uint64_t count = histories ? strtoull(histories, NULL, 0) : given ? 1 : HISTORIES;
+    const char *histories = getenv("PAXFS_HISTORIES");
+    uint64_t seed = test_seed();
+    uint64_t count = histories ? strtoull(histories, NULL, 0) : HISTORIES;
     uint64_t early = 0, errors = 0, held_reads = 0, resent = 0, losses = 0, early_syncs = 0;
     for (uint64_t i = 0; i < count; i++) {
         fprintf(stderr, "writebehind seed=0x%" PRIx64 "\n", seed + i);
@@ -642,9 +643,8 @@ Test(random, histories_lose_nothing)
 
 Test(random, a_light_member_loses_nothing)
 {
-    const char *given = getenv("PAXFS_SEED");
-    run(given ? strtoull(given, NULL, 0) : 1, false, true);
-    cr_expect(given || sim.seen.fetches > 10, "too little happened");
+    run(test_seed(), false, true);
+    cr_expect(test_seed() != TEST_SEED_DEFAULT || sim.seen.fetches > 10, "too little happened");
 }
 
 Test(random, histories_with_forgotten_slots_record_every_loss)

@@ -15,6 +15,7 @@
 #include "base/clock.h"
 #include "base/prng.h"
 #include "races/race.h"
+#include "tests/support/seed.h"
 
 enum { HEAD_START_MAX_NS = 300000 }; /* of one host before another: about what a change takes */
 
@@ -44,7 +45,7 @@ void must(int64_t result, const char *what)
 static void *racer_main(void *argument)
 {
     uint32_t me = (uint32_t)(uintptr_t)argument;
-    struct prng p = {.state = clock_now_ns() + me};
+    struct prng p = {.state = test_seed() + me};
     for (;;) {
         pthread_barrier_wait(&track.start);
         if (!track.race)

@@ -1,7 +1,8 @@
 /* tests/sim/sim.c: random histories of a simulated cluster, one per seed.
  *
  *   sim                                  the seeds that once found a bug, then a default sweep
- *   sim --half 1|2                       one half of that, so that two cores can share the work
+ *   sim --found                          only those seeds
+ *   sim --half 1|2                       one half of the default, so that two cores share the work
  *   sim --seed X [--count N]             N histories from seed X on
  *   sim --seconds S [--seed X]           as many as fit
  *   sim --profile swarm|dense|crash|network|lease|delay|burst|members|snapshots|
@@ -22,6 +23,7 @@
 #include <time.h>
 #include <unistd.h>
 
+#include "tests/support/seed.h"
 #include "tests/support/simulator/cluster_sim.h"
 
 enum { DEFAULT_COUNT = 3000, DEFAULT_HELD_COUNT = 2000, DEFAULT_SITE_COUNT = 300 };
@@ -1363,12 +1365,13 @@ int main(int argc, char **argv)
         {"seed", required_argument, NULL, 's'},    {"count", required_argument, NULL, 'c'},
         {"profile", required_argument, NULL, 'p'}, {"seconds", required_argument, NULL, 't'},
         {"trace", no_argument, NULL, 'v'},         {"held", no_argument, NULL, 'h'},
-        {"half", required_argument, NULL, 'f'},    {0},
+        {"half", required_argument, NULL, 'f'},    {"found", no_argument, NULL, 'k'},
+        {0},
     };
-    uint64_t seed = DEFAULT_SEED, count = 0, half = 0, delegating = 3;
+    uint64_t seed = test_seed_from(DEFAULT_SEED), count = 0, half = 0, delegating = 3;
     double seconds = 0;
     const struct profile *only = NULL;
-    bool trace = false, has_seed = false, is_held = false;
+    bool trace = false, has_seed = false, is_held = false, only_found = false;
     for (int o; (o = getopt_long(argc, argv, "", options, NULL)) != -1;) {
         if (o == 's') {
             seed = strtoull(optarg, NULL, 0);
@@ -1384,6 +1387,8 @@ int main(int argc, char **argv)
             trace = true;
         } else if (o == 'h') {
             is_held = true;
+        } else if (o == 'k') {
+            only_found = true;
         } else if (o == 'f' && (strcmp(optarg, "1") == 0 || strcmp(optarg, "2") == 0)) {
             half = strtoull(optarg, NULL, 0);
         } else {
@@ -1405,6 +1410,8 @@ int main(int argc, char **argv)
         if (!check_history(found[i].seed, find_profile(found[i].profile), trace, &totals))
             return 1;
     }
+    if (only_found)
+        return 0;
     double until = seconds > 0 ? start + seconds : 0;
     struct sweep sweep = {profiles, ARRAY_COUNT(profiles), seed, count, until, trace, half, delegating};
     struct sweep held = {&profiles[HELD_FIRST], HELD_PROFILES, seed, count, until, trace, half, delegating};

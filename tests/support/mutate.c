@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/assert.h"
+#include "tests/support/seed.h"
 
 enum { ROUNDS_MAX = 6, RUN_MAX = 16 };
 
@@ -95,7 +96,7 @@ static void on_abort(int signal_number)
 int fuzz_main(int argc, char **argv, uint32_t inputs, uint64_t count,
               void (*seed_input)(uint32_t index, struct buffer *out))
 {
-    uint64_t seed = 1;
+    uint64_t seed = test_seed();
     for (int i = 1; i + 1 < argc; i += 2) {
         if (strcmp(argv[i], "--seed") == 0)
             seed = strtoull(argv[i + 1], NULL, 0);

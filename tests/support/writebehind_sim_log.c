@@ -21,7 +21,8 @@ void sim_check(bool condition, const char *what)
         return;
     fprintf(stderr, "FAILED: %s (slot %" PRIu64 ", call %" PRIu64 ")\n", what, sim.reference.slot,
             sim.call_count);
-    fprintf(stderr, "replay: PAXFS_SEED=0x%" PRIx64 " model_writebehind\n", sim.seed);
+    fprintf(stderr, "replay: PAXFS_SEED=0x%" PRIx64 " PAXFS_HISTORIES=1 model_writebehind\n",
+            sim.seed);
     abort();
 }
 

@@ -10,6 +10,7 @@
 #include "base/assert.h"
 #include "base/prng.h"
 #include "fs/store/records/chunk_checksum.h"
+#include "tests/support/seed.h"
 
 enum { INO = 7, SLOT = 100, SIZE = 50, HOLE = 13, CALLS_MAX = 4096, SENT_MAX = 16384 };
 enum { WAITING = 1 }; /* the result of a call that has not been resumed */
@@ -517,7 +518,7 @@ Test(fetches, closing_ends_the_calls_in_every_state_and_later_ones)
 
 enum { STEPS = 10000, INDEXES = 60, VERSIONS = 4 };
 
-static struct prng prng = {1};
+static struct prng prng;
 static struct packet {
     const struct sent *request;
     uint64_t index, applied;
@@ -574,8 +575,7 @@ static void step_network(void)
 
 Test(fetches, every_call_ends_once_despite_lost_repeated_and_reordered_messages)
 {
-    const char *given = getenv("PAXFS_SEED");
-    prng.state = given ? strtoull(given, NULL, 0) : prng.state;
+    prng.state = test_seed();
     for (int i = 0; i < STEPS; i++) {
         step_calls();
         step_network();

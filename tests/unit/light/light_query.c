@@ -21,6 +21,7 @@
 #include "fs/store/claims.h"
 #include "fs/store/read/tree_snapshot_query.h"
 #include "tests/support/fetched_span.h"
+#include "tests/support/seed.h"
 #include "tests/support/store_checks.h"
 #include "tests/support/store_ops.h"
 #include "tests/support/tree_snapshot_history.h"
@@ -685,9 +686,8 @@ static void step(void)
 
 static void run(uint64_t seed, uint64_t deletions_max)
 {
-    const char *given = getenv("PAXFS_SEED");
     open_stores(RANDOM_CELLS, deletions_max);
-    tree_snapshot_history_init(&h, given ? strtoull(given, NULL, 0) : seed);
+    tree_snapshot_history_init(&h, test_seed_from(seed));
     for (int i = 0; i < STEPS; i++)
         step();
     for (size_t i = 0; i < ARRAY_COUNT(in_flight); i++)
