@@ -59,6 +59,10 @@ file(GLOB_RECURSE support CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/support/
 add_library(test_support STATIC ${support})
 target_link_libraries(test_support PUBLIC cli node)
 
+# The lines "PROGRAM SEED" of the file `seeds`. Its other lines name cluster tests, which contain a dot.
+set_property(DIRECTORY APPEND PROPERTY CMAKE_CONFIGURE_DEPENDS seeds)
+file(STRINGS seeds kept_seeds REGEX "^[a-z0-9_]+ ")
+
 # The variable <kind>_<name>_ARGUMENTS, if set, holds the arguments of that program. The timeouts are long
 # because scripts/test gives some kinds only idle processor time.
 function(paxfs_tests kind)
@@ -81,7 +85,19 @@ function(paxfs_tests kind)
       endif()
     endif()
     add_test(NAME ${name} COMMAND ${name} ${${name}_ARGUMENTS})
-    set_tests_properties(${name} PROPERTIES LABELS ${kind} TIMEOUT 1800
+    set(tests ${name})
+    foreach(line IN LISTS kept_seeds)
+      if(line MATCHES "^${name} +([0-9]+)")
+        set(seed ${CMAKE_MATCH_1})
+        set(kept ${name}@${seed})
+        set(arguments ${${name}_ARGUMENTS})
+        list(FILTER arguments EXCLUDE REGEX "^--half") # a kept seed needs both halves
+        add_test(NAME ${kept} COMMAND ${name} ${arguments})
+        set_tests_properties(${kept} PROPERTIES ENVIRONMENT PAXFS_SEED=${seed})
+        list(APPEND tests ${kept})
+      endif()
+    endforeach()
+    set_tests_properties(${tests} PROPERTIES LABELS ${kind} TIMEOUT 1800
       FAIL_REGULAR_EXPRESSION "Sanitizer:|runtime error:")
   endforeach()
 endfunction()
@@ -104,12 +120,14 @@ target_link_options(model_writebehind PRIVATE -Wl,--wrap=clock_now_ns,--wrap=mdb
 if("address" IN_LIST PAXFS_SANITIZE) # the default number of histories would take too long
   set(sim_sim_ARGUMENTS --seconds 60)
 else() # one half for each core
-  set(sim_sim_ARGUMENTS --half 1)
+  set(sim_sim_ARGUMENTS --half=1)
   add_test(NAME sim_sim_second_half COMMAND sim_sim --half 2)
   set_tests_properties(sim_sim_second_half PROPERTIES LABELS sim TIMEOUT 1800 COST 100)
 endif()
 paxfs_tests(sim)
 set_tests_properties(sim_sim PROPERTIES COST 100) # the longest tests start first
+add_test(NAME sim_found COMMAND sim_sim --found)
+set_tests_properties(sim_found PROPERTIES LABELS sim-found TIMEOUT 1800)
 paxfs_tests(crash)
 # The recorder replaces the libc functions that write to a disk, so no other program may link it.
 target_sources(crash_node_crash PRIVATE crash/recorder/recorder.c)

@@ -2,7 +2,7 @@
 import contextlib, fcntl, json, os, re, tempfile, types
 
 import machines # first: it finds the next ones
-import hosts
+import hosts, seeds
 from failover_recipes import code_blocks
 from harness import REPOSITORY, check, run, wait_until
 
@@ -16,7 +16,8 @@ for k in $(seq $n); do diff -r /usr/include/asm-generic /srv/shared/$0-$k || exi
 """
 # Makes, renames and deletes the same names as the other hosts.
 CONTEND = """python3 -c '
-import contextlib, os, random
+import contextlib, os, random, sys
+random.seed(sys.argv[1])
 while not os.path.exists("/tmp/quiet"):
     name = "/srv/shared/%d" % random.randrange(30)
     with contextlib.suppress(FileNotFoundError):
@@ -156,7 +157,7 @@ def three_hosts_are_installed_upgraded_rebooted_and_removed_while_files_are_copi
                 run_on_all(cluster, command)
 
         # The kernel may block the notify thread until the next daemon replies to a request.
-        changes = [machine.start(CONTEND) for machine in cluster for _ in range(2)]
+        changes = [machine.start("%s %d-%d" % (CONTEND, seeds.current(), i)) for i, machine in enumerate(2 * list(cluster))]
         for _ in range(5):
             second.run("sleep 0.5; systemctl restart paxfsd")
         run_on_all(cluster, "touch /tmp/quiet")

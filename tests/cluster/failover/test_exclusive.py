@@ -3,7 +3,7 @@
 PAXFS_SEED repeats the choices of the random test, and PAXFS_FAULTS sets its number of faults."""
 import contextlib, errno, itertools, json, mmap, os, random, shutil, struct, time
 
-import outages
+import outages, seeds
 from failovers import Changes, Mapping, scene
 from file_changes import CHANGED, ORIGINAL, map_page, msync, read, store, write
 from harness import PAXFS, check, note, run, test, wait_until
@@ -266,8 +266,7 @@ FAULT_COUNT = int(os.environ.get("PAXFS_FAULTS", len(FAULTS)))
 @test(limit=60 + 20 * FAULT_COUNT)
 def exclusive_quotas_move_safely_under_random_faults(c):
     outages.need_takeover()
-    seed = int(os.environ.get("PAXFS_SEED") or random.getrandbits(32))
-    note("PAXFS_SEED=%d" % seed)
+    seed = seeds.current()
     rng = random.Random(seed)
     outages.prepare(c)
     with Services() as services:

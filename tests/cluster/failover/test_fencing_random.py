@@ -5,7 +5,7 @@ PAXFS_SEED repeats the random choices of a run, but not the scheduling of its pr
 of faults, and PAXFS_FAULT_KINDS selects them by name, separated by commas. By default, each kind occurs once."""
 import contextlib, os, random, time
 
-import outages
+import outages, seeds
 from harness import Failed, check, note, test, wait_until
 from services import Services
 from standby_services import WAYS, Group
@@ -169,10 +169,9 @@ def plan(rng):
     return faults[:count]
 
 
-def check_failovers(c, name, write_behind):
+def check_failovers(c, write_behind):
     outages.need_takeover()
-    seed = int(os.environ.get("PAXFS_SEED") or random.getrandbits(32))
-    note("PAXFS_SEED=%d" % seed)
+    seed = seeds.current()
     outages.prepare(c, write_behind, transfers=True)
     with Services() as services:
         run, problems = Run(c, services, seed), []
@@ -188,7 +187,7 @@ def check_failovers(c, name, write_behind):
             for k in set(HOSTS) - run.up:
                 c.start(k, expect=None)
         problems = run.violations() + problems
-        check(not problems, "\n".join(problems + ["replay: PAXFS_SEED=%d tests/cluster/run %s" % (seed, name)]))
+        check(not problems, "\n".join(problems))
         note("%d failovers, %d changes" % (
             sum(sum(bool(i.done) for i in group.instances) - 1 for group in run.contested),
             sum(group.progress(HOSTS) for group in run.groups)))
@@ -197,9 +196,9 @@ def check_failovers(c, name, write_behind):
 
 @test(up=False, limit=LIMIT_S)
 def services_fail_over_safely_with_write_behind(c):
-    check_failovers(c, "fail_over_safely_with_write_behind", True)
+    check_failovers(c, True)
 
 
 @test(up=False, limit=LIMIT_S)
 def services_fail_over_safely_without_write_behind(c):
-    check_failovers(c, "fail_over_safely_without_write_behind", False)
+    check_failovers(c, False)

@@ -2,10 +2,10 @@
 its own mount. It may repair itself, or refuse to start with a clear line; it never gives out wrong
 data, and never dies again and again.
 
-Each run prints its seed; PAXFS_SEED=N repeats it, PAXFS_ROUNDS=N sets how many rounds."""
+PAXFS_SEED=N selects the faults, PAXFS_ROUNDS=N sets how many rounds."""
 import collections, glob, os, random, struct, time
 
-import harness
+import harness, seeds
 from harness import Failed, check, note, now, test, wait_until
 
 ROUNDS, ROUNDS_LONG = 12, 500
@@ -163,9 +163,8 @@ def one_round(c, files, rng):
 
 @test(limit=40000 if harness.LONG else 600)
 def bit_rot_never_gives_wrong_data_nor_a_crash_loop(c):
-    seed = int(os.environ.get("PAXFS_SEED", random.randrange(1 << 32)))
+    seed = seeds.current()
     rounds = int(os.environ.get("PAXFS_ROUNDS", ROUNDS_LONG if harness.LONG else ROUNDS))
-    note("PAXFS_SEED=%d" % seed)
     rng = random.Random(seed)
     files = Files(rng)
     files.write(c, 1, FILES)

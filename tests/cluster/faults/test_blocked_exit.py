@@ -7,7 +7,8 @@ from pathlib import Path
 from harness import PAXFS, holder_of, run, skip, test, wait_until
 
 CONTEND = """
-import contextlib, os, random
+import contextlib, os, random, sys
+random.seed(sys.argv[1])
 while True:
     name = str(random.randrange(10))
     with contextlib.suppress(FileExistsError, FileNotFoundError):
@@ -37,7 +38,8 @@ def blocked_daemon(c):
     except OSError:
         skip("this kernel does not show the stacks of threads")
     os.mkdir(c.mnt(1, "dir"))
-    programs = [subprocess.Popen([sys.executable, "-c", CONTEND], cwd=c.mnt(k, "dir"), stderr=subprocess.DEVNULL)
+    programs = [subprocess.Popen([sys.executable, "-c", CONTEND, str(random.random())], cwd=c.mnt(k, "dir"),
+                                 stderr=subprocess.DEVNULL)
                 for k in (1, 1, 3, 3, 3, 3)]
     pid = c.pid(3)
     abort = "mount -t fusectl none /mnt; echo 1 >/mnt/%d/abort" % os.minor(os.stat(c.mnt(3)).st_dev)

@@ -3,8 +3,8 @@
 PAXFS_SEED=N repeats the choices of the random test."""
 import contextlib, glob, hashlib, os, random, shutil, signal
 
-import harness
-from harness import PAXFS, PAXFSD, check, note, run, test, wait_until
+import harness, seeds
+from harness import PAXFS, PAXFSD, check, run, test, wait_until
 
 
 def write(c, k, name):
@@ -249,8 +249,7 @@ def disturb(c, chance):
 
 @test(limit=600)
 def random_rollbacks_are_refused_before_a_vote_and_a_current_directory_never_is(c):
-    seed = int(os.environ.get("PAXFS_SEED", random.randrange(1 << 32)))
-    note("PAXFS_SEED=%d" % seed)
+    seed = seeds.current()
     chance = random.Random(seed)
     for turn in range(30 if harness.LONG else 2):
         k = chance.choice((1, 2, 3))

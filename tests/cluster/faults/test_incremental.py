@@ -3,7 +3,7 @@
 The test of fault steps needs a debug build: cmake --build --preset debug --target paxfs paxfsd"""
 import os, random, re, signal, subprocess, sys
 
-import harness
+import harness, seeds
 from harness import PAXFS, REPOSITORY, check, note, run, test, wait_until
 from test_space import fill_from_outside
 
@@ -196,8 +196,7 @@ def a_host_that_fails_at_any_step_of_an_incremental_transfer_comes_back_equal(c)
     check(names.count("patch:data.mdb") > 1, "the patch had one commit: %s" % names)
     places = [(name, names[:i + 1].count(name)) for i, name in enumerate(names)
               if first <= i <= last and not name.startswith("room:") and "segment" not in name]
-    seed = int(os.environ.get("PAXFS_SEED", random.randrange(1 << 32)))
-    print("replay: PAXFS_SEED=%d tests/cluster/run any_step_of_an_incremental" % seed, flush=True)
+    seed = seeds.current()
     faults = ["%s,%d%s" % (name, count, error) for name, count in places
               for error in ("", ",5", ",28")]  # killed, EIO, ENOSPC
     for fault in faults if harness.LONG else random.Random(seed).sample(faults, STEPS):

@@ -2,12 +2,12 @@
 import glob, os, signal, time
 
 import harness
-from harness import PAXFS, PAXFSD, REPOSITORY, check, note, now, run, test, wait_until
+from harness import PAXFS, PAXFSD, TOOLS, check, note, now, run, test, wait_until
 
 MIB = 1 << 20
 HINT_S = 0.1 # HINT_NS in consensus/replica.c
 # One of the tests' own programs, made by: cmake --build --preset release --target store_edit
-STORE_EDIT = os.path.join(REPOSITORY, "build", "release", "bin", "store_edit")
+STORE_EDIT = os.path.join(TOOLS, "store_edit")
 
 
 LINES = b"".join(b"line %09d of the file that is damaged\n" % i for i in range(20000))

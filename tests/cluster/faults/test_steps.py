@@ -4,7 +4,7 @@
 Needs a debug build of the daemon for the one host: cmake --build --preset debug --target paxfs paxfsd"""
 import os, random
 
-import harness
+import harness, seeds
 from harness import REPOSITORY, check, note, run, test, wait_until
 
 MIB = 1 << 20
@@ -95,8 +95,7 @@ def a_host_killed_at_any_step_of_what_it_writes_comes_back_equal(c):
 
     # What was chosen for a new cluster is removed once, and never again.
     places = sorted(set(name for name in names if not name.startswith("room:") and name != "remove:durable"))
-    seed = int(os.environ.get("PAXFS_SEED", random.randrange(1 << 32)))
-    print("replay: PAXFS_SEED=%d tests/cluster/run any_step" % seed, flush=True)
+    seed = seeds.current()
     chance = random.Random(seed)
     faults = [(name, chance.randint(1, max(1, names.count(name) // 2)) if chance.random() < 0.5 else 1)
               for name in places]

@@ -3,9 +3,9 @@
 A loop device on an ordinary file keeps them, so it cannot reveal a missing sync."""
 import os, signal, subprocess
 
-from harness import PAXFS, REPOSITORY, check, detach, run, test, wait_until
+from harness import PAXFS, TOOLS, check, detach, run, test, wait_until
 
-VOLATILE_DISK = os.path.join(REPOSITORY, "build", "release", "bin", "volatile_disk")
+VOLATILE_DISK = os.path.join(TOOLS, "volatile_disk")
 RECORDS = 50
 
 

@@ -60,7 +60,7 @@ def a_missing_or_foreign_state_directory_is_refused_and_left_alone(c):
         f.write(text.replace("version=1", "version=99"))
     run(PAXFS, "init", "--state", mixed, "--listen", "127.0.0.1:%d" % c.port)
     with open(os.path.join(mixed, "config"), "wb") as f:
-        f.write(os.urandom(500))
+        f.write(random.randbytes(500))
     for directory in (missing, foreign, later, mixed):
         for command in ((MOUNT, directory, mnt), (PAXFS, "mount", directory, mnt)):
             check_says(run(*command, expect=32), directory)

@@ -5,7 +5,7 @@ stopped."""
 import ctypes, errno, fcntl, glob, json, os, random, shutil, signal, subprocess, sys, time
 from collections.abc import Callable, Iterator
 
-import harness, memory
+import harness, memory, seeds
 from changes import Changes
 from harness import check, note, run, skip, test, wait_until
 from test_faults import check_stall
@@ -165,8 +165,7 @@ def data_stored_by_version_0_9_opens_intact(c: harness.Cluster) -> None:
 
 
 def upgrade_one_by_one(c: harness.Cluster, commit: str, refusal: str) -> None:
-    seed = int(os.environ.get("PAXFS_SEED", random.randrange(1 << 32)))
-    note("PAXFS_SEED=%d" % seed)
+    seed = seeds.current()
     chance = random.Random(seed)
     order = chance.sample((1, 2, 3), 3)
     released = released_programs(c, commit)

@@ -1,5 +1,5 @@
 """Hosts prove to each other that they belong, and nobody else learns or changes anything."""
-import os, re, resource, shutil, socket, subprocess, threading, time
+import os, random, re, resource, shutil, socket, subprocess, threading, time
 
 from harness import PAXFS, PAXFSD, check, now, run, test, wait_until
 from writers import Load
@@ -136,7 +136,7 @@ def thousands_of_connections_keep_no_member_out(c):
                 sockets.pop(0).close()
             time.sleep(0.0005)
             try:
-                sockets[len(sockets) // 2].send((b"", hello, os.urandom(100))[count[0] % 3])
+                sockets[len(sockets) // 2].send((b"", hello, random.randbytes(100))[count[0] % 3])
             except OSError:
                 pass
         for s in sockets:

@@ -4,7 +4,7 @@ PAXFS_SECONDS sets the duration of the random test, and PAXFS_SEED repeats its c
 PAXFS_LOCAL=1, the tree is on the local filesystem instead, which shows the faults of lsyncd itself."""
 import contextlib, os, random, signal, stat, time
 
-import harness
+import harness, seeds
 from harness import Failed, check, note, now, run, test, wait_until
 from random_trees import AT_FDCWD, LIBC, RENAME_EXCHANGE, Changer, check_call
 from test_notify import await_active, need_resend, notify
@@ -125,8 +125,7 @@ class MirroredChanger(Changer):
 def the_copy_follows_random_changes_while_daemons_are_killed(c):
     """The copy is compared after each round, because later changes could hide a lost event."""
     need_resend()
-    seed = int(os.environ.get("PAXFS_SEED") or random.getrandbits(32))
-    note("PAXFS_SEED=%d" % seed)
+    seed = seeds.current()
     here, there = new_tree(c)
     changer, rounds, kills, end = MirroredChanger(random.Random(seed), there), 0, 0, now() + SECONDS
     with Lsyncd(c, here) as lsyncd:

@@ -4,6 +4,7 @@ PAXFS_SEED=N reproduces the random changes, and PAXFS_NOTIFY_ROUNDS sets their a
 import concurrent.futures, contextlib, ctypes, errno, itertools, os, random, resource, select, shutil, signal
 import struct, subprocess, time
 
+import seeds
 from harness import BIN, PAXFS, Failed, check, detach, note, run, test, wait_until
 from test_compat import NINTH, Installation, released_programs
 from test_incremental import HOT_MIB, outrun_logs, prepare, sizes, write as write_mib
@@ -513,8 +514,7 @@ def change_at_random(rng, top):
 
 @test(limit=120 + 10 * ROUNDS)
 def an_index_follows_random_changes_through_delays_and_kills(c):
-    seed = int(os.environ.get("PAXFS_SEED", random.getrandbits(32)))
-    print("PAXFS_SEED=%d" % seed)
+    seed = seeds.current()
     rng = random.Random(seed)
     here, there = watched_dir(c, "random")
     with Index(here) as index:

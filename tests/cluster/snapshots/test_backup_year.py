@@ -3,6 +3,7 @@
 PAXFS_SEED repeats the random choices."""
 import collections, os, random, tempfile, time
 
+import seeds
 from harness import PAXFS, check, note, run, test, wait_until
 from test_backup import MIB, tree_of
 from test_backup_directory import Directory, flip, follow_advice
@@ -179,10 +180,9 @@ class Simulation:
         self.react(result)
 
 
-def simulate(c, name, days, rounds):
+def simulate(c, days, rounds):
     """Each kind of fault happens on @rounds days."""
-    seed = int(os.environ.get("PAXFS_SEED") or random.getrandbits(32))
-    print("replay: PAXFS_SEED=%d tests/cluster/run %s" % (seed, name), flush=True)
+    seed = seeds.current()
     simulation = Simulation(c, seed)
     faults = list(FAULTS) * rounds
     faults += [None] * (days - len(faults) - 3)
@@ -192,14 +192,14 @@ def simulate(c, name, days, rounds):
     simulation.make_room()
     simulation.day(None)
     simulation.d.check_current()
-    note("PAXFS_SEED=%d, runs by exit code: %s" % (seed, dict(sorted(simulation.codes.items()))))
+    note("runs by exit code: %s" % dict(sorted(simulation.codes.items())))
 
 
 @test(nodes=1)
 def a_month_of_backups_loses_none_unnoticed(c):
-    simulate(c, "a_month_of_backups", 28, 1)
+    simulate(c, 28, 1)
 
 
 @test(nodes=1, limit=900)
 def a_year_of_backups_loses_none_unnoticed(c):
-    simulate(c, "a_year_of_backups", 365, 7)
+    simulate(c, 365, 7)

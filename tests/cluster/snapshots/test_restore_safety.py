@@ -10,7 +10,7 @@ import random
 import shutil
 import stat
 
-import harness
+import harness, seeds
 from harness import PAXFS, check, note, run, test, wait_until
 from random_trees import CHUNK, Changer, check_tree, describe_exactly
 from snapshots import paused, snapshot, snapshot_names
@@ -274,8 +274,7 @@ def restore_with_kills(rng, arguments, rule, outcomes):
 
 @test(up=False, limit=1200)
 def random_restores_with_little_room_keep_every_file(c):
-    seed = int(os.environ.get("PAXFS_SEED") or random.getrandbits(32))
-    print("replay: PAXFS_SEED=%d tests/cluster/run random_restores_with_little_room" % seed)
+    seed = seeds.current()
     outcomes = collections.Counter()
     small(c)
     for i in range(int(os.environ.get("PAXFS_FAULTS") or (60 if harness.LONG else 6))):
@@ -310,4 +309,4 @@ def random_restores_with_little_room_keep_every_file(c):
         check_restored(expected, name, top)
         snapshot(c, 1, "delete", name)
         shutil.rmtree(c.mnt(1, name))
-    note("PAXFS_SEED=%d %s" % (seed, dict(outcomes)))
+    note(str(dict(outcomes)))

@@ -6,8 +6,8 @@ import shutil
 import signal
 import subprocess
 
-import harness
-from harness import PAXFS, check, detach, note, run, test, wait_end
+import harness, seeds
+from harness import PAXFS, check, detach, run, test, wait_end
 from random_trees import CHUNK, Changer, check_tree, describe_exactly
 from snapshots import paused, snapshot, snapshot_names
 from terminal import on_terminal
@@ -238,9 +238,7 @@ def an_exchanging_restore_keeps_limits_and_names_the_mounts_that_stay_behind(c):
 
 @test(limit=600)
 def in_place_undoes_random_changes_while_hosts_are_killed(c):
-    seed = int(os.environ.get("PAXFS_SEED") or random.getrandbits(32))
-    note("PAXFS_SEED=%d" % seed)
-    print("replay: PAXFS_SEED=%d tests/cluster/run in_place_undoes" % seed)
+    seed = seeds.current()
     rng, states = random.Random(seed), {}
     changer = Changer(rng, [c.mnt(k) for k in (1, 2, 3)])
     changer.change(60)

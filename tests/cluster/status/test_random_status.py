@@ -3,7 +3,7 @@
 PAXFS_SEED repeats the choices of a run, and PAXFS_ROUNDS sets its number of rounds with faults."""
 import contextlib, os, random, subprocess, time
 
-import harness, outages, status_faults
+import harness, outages, seeds, status_faults
 from harness import PATIENCE, PAXFS, Failed, check, note, now, test, wait_end, wait_until
 
 DISK = 512 * outages.MIB
@@ -137,8 +137,7 @@ class Round:
 
 
 def compare(c, fault_counts):
-    seed = int(os.environ.get("PAXFS_SEED") or random.getrandbits(32))
-    note("PAXFS_SEED=%d" % seed)
+    seed = seeds.current()
     c.give_disks(DISK).up()
     wait_until(Round(c, None).is_healthy, 30, "all hosts are fine")
     for number in range(rounds() + 1):

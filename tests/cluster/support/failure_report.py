@@ -27,6 +27,11 @@ def cause(output):
     return "\n".join(lines[-CAUSE_LINES:])
 
 
+def causes(output):
+    """For each failed test in the @output of tests/cluster/run, the lines that explain its failure."""
+    return re.findall(r"(?ms)^FAILED +[0-9.]+ s  [^\n]*\n(?:output of the test:\n)?(.*?)\n---- decisive log lines", output)
+
+
 def decisive_lines(logs):
     """@logs: node -> text. Returns the latest lines of each kind, as far as they fit."""
     found = [set() for _ in KINDS] # a failed assertion repeats the recent lines

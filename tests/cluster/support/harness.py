@@ -9,6 +9,7 @@ from failure_report import decisive_lines
 REPOSITORY = os.path.abspath(os.path.join(os.path.dirname(__file__), "..", "..", ".."))
 BIN = os.environ.get("PAXFS_BIN", os.path.join(REPOSITORY, "build", "bin"))
 PAXFS, PAXFSD, MOUNT = (os.path.join(BIN, name) for name in ("paxfs", "paxfsd", "mount.paxfs"))
+TOOLS = os.environ.get("PAXFS_TOOLS", os.path.join(REPOSITORY, "build", "release", "bin")) # target cluster_tools
 LANES_MAX = 8
 STALL_MAX_S = 2.0     # docs/GUARANTEES.md, "Availability"
 PATIENCE = 5          # a machine may be so many times slower than the limits for what must come
@@ -20,6 +21,14 @@ now = time.monotonic
 
 class Failed(Exception):
     """What a test found; its text is for the person who reads the run."""
+
+
+class TimedOut(Failed):
+    """A wait reached its limit."""
+
+
+class NotStarted(Failed):
+    """The cluster did not start, so the test has checked nothing."""
 
 
 class Skipped(Exception):
@@ -61,7 +70,8 @@ def run(*arguments, timeout=60, cwd=None, env=None, expect=0, stdin=None):
             code = None
         out.seek(0)
         result = Result(arguments, code, out.read().decode(errors="replace"), now() - began)
-    check(code is not None, "did not end within %d s: %s" % (timeout, result))
+    if code is None:
+        raise TimedOut("did not end within %d s: %s" % (timeout, result))
     check(expect is None or code == expect, "expected exit %s: %s" % (expect, result))
     return result
 
@@ -74,7 +84,8 @@ def wait_until(condition, seconds, what):
         value = condition()
         if value:
             return value
-        check(now() < deadline, "not within %g s: %s" % (seconds * PATIENCE, what))
+        if now() >= deadline:
+            raise TimedOut("not within %g s: %s" % (seconds * PATIENCE, what))
         time.sleep(0.02)
 
 
@@ -83,14 +94,14 @@ def wait_end(process, seconds):
     try:
         return process.wait(seconds * PATIENCE)
     except subprocess.TimeoutExpired:
-        raise Failed("does not end: %s" % process.args)
+        raise TimedOut("does not end: %s" % process.args)
 
 
 def free_port(count):
     """A port that is free on 127.0.0.1 to 127.0.0.count, and the next one too; no other lane's, and
     below the range of outgoing connections."""
     for _ in range(100):
-        port = 20000 + 2 * (LANES_MAX * random.randrange(12000 // 2 // LANES_MAX) + lane)
+        port = 20000 + 2 * (LANES_MAX * random.SystemRandom().randrange(12000 // 2 // LANES_MAX) + lane)
         sockets = []
         try:
             for k in range(1, count + 1):
@@ -103,7 +114,7 @@ def free_port(count):
         finally:
             for s in sockets:
                 s.close()
-    raise Failed("no free port")
+    raise NotStarted("no free port")
 
 
 def mounts_below(directory):
@@ -185,7 +196,10 @@ class Cluster:
         return run(PAXFS, "dev", *arguments, "--dir", self.dir, **options)
 
     def up(self):
-        self.dev("up", *((2, "--arbiter") if self.has_arbiter else (self.nodes,)), "--base", self.port, timeout=60)
+        try:
+            self.dev("up", *((2, "--arbiter") if self.has_arbiter else (self.nodes,)), "--base", self.port, timeout=60)
+        except Failed as failure:
+            raise NotStarted("the cluster did not start: %s" % failure) from None
         return self
 
     def with_arbiter(self):

@@ -4,7 +4,7 @@ import functools, os
 import harness
 from harness import run
 
-COHERENCE, DIFFERENTIAL, FSX, LOOKS, RACES = (os.path.join(harness.REPOSITORY, "build", "release", "bin", name)
+COHERENCE, DIFFERENTIAL, FSX, LOOKS, RACES = (os.path.join(harness.TOOLS, name)
                                               for name in ("coherence", "differential", "fsx", "looks", "races"))
 
 

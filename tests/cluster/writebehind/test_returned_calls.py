@@ -8,7 +8,7 @@ PAXFS_FAULT_KINDS=A,B  only these kinds
 PAXFS_SEED=N           the same calls and random choices as an earlier run; the timing still differs"""
 import collections, concurrent.futures, functools, os, random, time
 
-import harness
+import harness, seeds
 from call_ledger import Work
 from harness import Failed, check, note, now, run, test, wait_until
 from minority_faults import FAULTS, MEMBERSHIP, Victim, cut_until_expiry, slow_link
@@ -151,8 +151,7 @@ class Campaign:
     round_class = Round
 
     def __init__(self, c):
-        seed = int(os.environ.get("PAXFS_SEED", random.getrandbits(32)))
-        note("PAXFS_SEED=%d" % seed)
+        seed = seeds.current()
         self.c, self.random = c, random.Random(seed)
         self.faults, self.hits = collections.Counter(), collections.Counter() # by kind
         self.on_leader = self.calls = self.round_count = 0
