@@ -287,7 +287,7 @@ def a_waiter_a_request_or_a_query_revokes_a_silent_lock(c):
                 check(s.standby.call(range_command, fd, command, fcntl.F_WRLCK) == fcntl.F_UNLCK,
                       "F_GETLK reports a silent %s lock" % old.kind)
             s.standby.call(sql_when_unlocked, s.there(name), "insert into t values (2)")
-            s.standby.call(lock_lmdb, s.there("lock.mdb"))
+            check(s.standby.errno(lock_lmdb, s.there("lock.mdb")) == 0, "LMDB's silent lock was not revoked")
         s.await_return()
         s.check_fenced(reader, "the first user of LMDB's shared memory")
         for old in [awaited] + requested + list(queried.values()):

@@ -4,7 +4,7 @@ import os, pty, re, select, socket, subprocess
 
 import outages
 from file_changes import CHANGED, ORIGINAL, open_locked, read, write
-from harness import PATIENCE, check, free_port, run, test, wait_until
+from harness import PATIENCE, check, check_in_time, free_port, run, test, wait_until
 from servers import ENVIRONMENT, Server, await_return, lock_states, need_programs, showing_output
 from services import Services
 
@@ -72,7 +72,7 @@ class Client:
     def _read_reply(self):
         text = ""
         while not re.search(r"smb: \S+> \Z", text):
-            check(select.select([self.terminal], [], [], 40 * PATIENCE)[0], "smbclient does not reply: " + text)
+            check_in_time(select.select([self.terminal], [], [], 40 * PATIENCE)[0], "smbclient does not reply: " + text)
             try:
                 text += os.read(self.terminal, 4096).decode()
             except OSError:

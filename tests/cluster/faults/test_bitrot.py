@@ -6,7 +6,7 @@ PAXFS_SEED=N selects the faults, PAXFS_ROUNDS=N sets how many rounds."""
 import collections, glob, os, random, struct, time
 
 import harness, seeds
-from harness import Failed, check, note, now, test, wait_until
+from harness import Failed, check, check_in_time, note, now, test, wait_until
 
 ROUNDS, ROUNDS_LONG = 12, 500
 FILES = 60
@@ -121,7 +121,7 @@ def serve_again(c, k, files, log_size):
     def said():
         return c.log(k)[log_size:]
     while not (os.path.ismount(c.mnt(k)) and files.compare(c, k)):
-        check(now() < deadline, "n%d does not serve again: %s" % (k, said()[-2000:]))
+        check_in_time(now() < deadline, "n%d does not serve again: %s" % (k, said()[-2000:]))
         check(said().count("event=started") <= STARTS_MAX, "n%d starts again and again" % k)
         quarantined = said().count("event=quarantined")
         if quarantined and said().count("event=quarantine_ended") == quarantined:

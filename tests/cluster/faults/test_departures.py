@@ -1,7 +1,7 @@
 """A host that stops or restarts gives up its read lease, its leadership and its claims first."""
 import errno, os, re, signal, time
 
-from harness import check, holder_of, test, wait_until
+from harness import check, check_in_time, holder_of, test, wait_until
 from test_draining import check_files, check_no_loss_is_reported, others, write_files
 
 FILES = 5
@@ -24,7 +24,7 @@ def signal_and_await(c, k, number, event):
     size, deadline = len(c.log(k)), time.monotonic() + 30
     os.kill(c.pid(k), number)
     while "event=" + event not in c.log(k)[size:]:
-        check(time.monotonic() < deadline, "n%d has not logged %s" % (k, event))
+        check_in_time(time.monotonic() < deadline, "n%d has not logged %s" % (k, event))
         time.sleep(0.005)
 
 

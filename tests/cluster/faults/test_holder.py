@@ -4,7 +4,7 @@ import contextlib, fcntl, os, re, signal, subprocess, sys, threading, time
 from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 
-from harness import BIN, PATIENCE, PAXFS, Failed, check, holder_of, note, now, run, skip, test, wait_until
+from harness import BIN, PATIENCE, PAXFS, Failed, check, check_in_time, holder_of, note, now, run, skip, test, wait_until
 from test_losses import holder_stopped
 from test_posix import kernel
 
@@ -134,7 +134,7 @@ class Programs:
         self.stops = True
         for thread in self.threads:
             thread.join(60)
-            check(not thread.is_alive(), "a program hangs")
+            check_in_time(not thread.is_alive(), "a program hangs")
         check(not self.found, "; ".join(self.found))
         with open(self.there("count")) as f:
             check(int(f.read()) == sum(self.counted.values()), "the lock had two holders, or a write is lost")
@@ -354,7 +354,7 @@ def a_write_being_read_by_a_killed_daemon_is_resent_to_the_next_daemon(c):
                 before, deadline = bytes_read(pid), now() + 10 * PATIENCE
                 writes = [pool.submit(os.pwrite, fd, data, 0) for fd in fds]
                 while bytes_read(pid) < before + size: # wait_until() would sleep past the other reads
-                    check(now() < deadline, "the daemon read no write")
+                    check_in_time(now() < deadline, "the daemon read no write")
                 os.kill(pid, signal.SIGKILL)
                 check(not any(w.done() and not w.exception() for w in writes), "a write returned before the kill")
             finally:

@@ -3,7 +3,7 @@ import contextlib, json, os, pty, re, select, signal, subprocess, termios, threa
 
 import light_member
 from browser import Browser
-from harness import PATIENCE, PAXFS, check, free_port, note, now, run, test, wait_end, wait_until
+from harness import PATIENCE, PAXFS, check, check_in_time, free_port, note, now, run, test, wait_end, wait_until
 
 SEEN_MAX_S = 3.0  # from the end of a node until the page of another one says so
 
@@ -38,14 +38,14 @@ def interrupted(*arguments, once):
     child = subprocess.Popen(arguments, stdin=terminal, stdout=terminal)
     try:
         while once not in shown:
-            check(select.select([ours], [], [], max(0, deadline - now()))[0], "it shows %r" % shown)
+            check_in_time(select.select([ours], [], [], max(0, deadline - now()))[0], "it shows %r" % shown)
             shown += os.read(ours, 65536)
         child.send_signal(signal.SIGINT)
         check(wait_end(child, 10) == 0, "exit code %s after Ctrl-C" % child.returncode)
         check(termios.tcgetattr(terminal) == before, "the terminal's settings are not what they were")
         os.write(terminal, b"END") # a terminal gives out what it got piece by piece
         while not shown.endswith(b"END"):
-            check(select.select([ours], [], [], max(0, deadline - now()))[0], "it shows %r" % shown)
+            check_in_time(select.select([ours], [], [], max(0, deadline - now()))[0], "it shows %r" % shown)
             shown += os.read(ours, 65536)
         return shown[:-len(b"END")]
     finally:

@@ -6,7 +6,7 @@ import signal
 import threading
 import time
 
-from harness import check, note, now, run, skip, test, wait_until
+from harness import check, check_in_time, note, now, run, skip, test, wait_until
 from test_coherence import require_cache_none
 from test_posix import kernel
 
@@ -83,7 +83,7 @@ class Observers:
     def await_observers(self):
         end = now() + 30
         while min(self.seen) < self.written[0]:
-            check(now() < end, "an observer has stopped")
+            check_in_time(now() < end, "an observer has stopped")
             time.sleep(0.0001)
 
     def stop(self):

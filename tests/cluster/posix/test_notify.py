@@ -4,7 +4,7 @@ PAXFS_NOTIFY_KILLS sets the number of kills in the test that kills the daemon an
 import contextlib, ctypes, errno, itertools, json, os, random, select, shutil, signal, struct, subprocess
 import threading, time
 
-from harness import PAXFS, Failed, check, detach, note, now, run, skip, test, wait_until
+from harness import PAXFS, Failed, check, check_in_time, detach, note, now, run, skip, test, wait_until
 from test_incremental import HOT_MIB, outrun_logs, prepare, sizes, write as write_mib
 from test_posix import errno_of, fresh, kernel, libc, read, write
 
@@ -351,7 +351,7 @@ def killing_the_daemon_or_the_replayer_during_replays_changes_nothing_and_loses_
                 for i, name in enumerate(names):
                     os.mkdir(there + "/" + name) if i % 2 else write(there + "/" + name, b"1")
                 before = state_of(there, names)
-            check(select.select([watch.fd], [], [], 60)[0], "the replays do not begin")
+            check_in_time(select.select([watch.fd], [], [], 60)[0], "the replays do not begin")
             time.sleep(random.random() / 500)
             os.kill(c.pid(1) if kill % 2 else replayer, signal.SIGKILL)
             await_active(c, other_than=replayer)

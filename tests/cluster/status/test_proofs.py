@@ -1,7 +1,7 @@
 """The disk and link tests behind "may fail": docs/internals/proofs.md."""
 import contextlib, fcntl, itertools, json, os, shutil, signal, struct, time
 
-from harness import PAXFS, check, now, run, test, wait_until
+from harness import PAXFS, check, check_in_time, now, run, test, wait_until
 from test_compat import released_programs
 
 MIB = 1 << 20
@@ -228,7 +228,7 @@ def an_idle_cluster_renews_its_proofs_without_alarms_or_log_slots(c):
     while not os.path.exists(probe):
         statuses = [c.status(k) for k in c.members()]
         check(all(map(has_spare, statuses)), [s["reasons"] for s in statuses])
-        check(now() < deadline, "the log was never idle for long enough to need a test write")
+        check_in_time(now() < deadline, "the log was never idle for long enough to need a test write")
         time.sleep(0.5)
     for number, seconds in ((signal.SIGSTOP, 12), (signal.SIGCONT, 0)): # longer than a disk may hang
         c.signal(1, number)

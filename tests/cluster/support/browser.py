@@ -1,7 +1,7 @@
 """A headless Chromium with one page, driven by the DevTools protocol through a pipe."""
 import json, os, select, shutil, subprocess, tempfile
 
-from harness import PATIENCE, Failed, check, now
+from harness import PATIENCE, Failed, check, check_in_time, now
 
 FLAGS = ["--headless", "--disable-gpu", "--disable-quic", "--no-first-run", "--disable-background-networking",
          "--disable-component-update", "--disable-sync", "--disable-extensions", "--no-sandbox",
@@ -52,7 +52,7 @@ class Browser:
         """The next message: an answer or an event."""
         deadline = now() + seconds * PATIENCE
         while b"\0" not in self.rest:
-            check(select.select([self.out], [], [], max(0, deadline - now()))[0], "chromium says nothing")
+            check_in_time(select.select([self.out], [], [], max(0, deadline - now()))[0], "chromium says nothing")
             more = os.read(self.out, 1 << 20)
             check(more, "chromium ended")
             self.rest += more

@@ -45,6 +45,12 @@ def check(condition, text):
         raise Failed(text)
 
 
+def check_in_time(condition, text):
+    """Like check(), for the limit of a wait."""
+    if not condition:
+        raise TimedOut(text)
+
+
 class Result:
     def __init__(self, arguments, code, output, seconds):
         self.arguments, self.code, self.output, self.seconds = arguments, code, output, seconds
@@ -70,8 +76,7 @@ def run(*arguments, timeout=60, cwd=None, env=None, expect=0, stdin=None):
             code = None
         out.seek(0)
         result = Result(arguments, code, out.read().decode(errors="replace"), now() - began)
-    if code is None:
-        raise TimedOut("did not end within %d s: %s" % (timeout, result))
+    check_in_time(code is not None, "did not end within %d s: %s" % (timeout, result))
     check(expect is None or code == expect, "expected exit %s: %s" % (expect, result))
     return result
 
@@ -84,8 +89,7 @@ def wait_until(condition, seconds, what):
         value = condition()
         if value:
             return value
-        if now() >= deadline:
-            raise TimedOut("not within %g s: %s" % (seconds * PATIENCE, what))
+        check_in_time(now() < deadline, "not within %g s: %s" % (seconds * PATIENCE, what))
         time.sleep(0.02)
 
 

@@ -8,7 +8,7 @@ The process of the test must have no threads and no open files on a mount while 
 import contextlib, glob, multiprocessing.connection, os, resource, select, signal, time, traceback
 from multiprocessing.reduction import recv_handle, send_handle
 
-from harness import PATIENCE, Failed, check, now, skip, wait_until
+from harness import PATIENCE, Failed, check_in_time, now, skip, wait_until
 
 TOP = "paxfs-tests"
 REPLY_S = 60
@@ -107,7 +107,7 @@ class Process:
 
     def result(self):
         """Wait for the call. Returns its result, or raises its exception."""
-        check(self.channel.poll(REPLY_S * PATIENCE), "%s does not return" % self.pending)
+        check_in_time(self.channel.poll(REPLY_S * PATIENCE), "%s does not return" % self.pending)
         try:
             value, error = self.channel.recv()
         except EOFError:

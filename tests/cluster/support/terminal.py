@@ -1,7 +1,7 @@
 """Run a command on a pseudo-terminal."""
 import fcntl, os, pty, select, struct, subprocess, termios
 
-from harness import PATIENCE, check, now, wait_end
+from harness import PATIENCE, check, check_in_time, now, wait_end
 
 
 def on_terminal(*arguments, rows=24, quit_after=None, timeout=60):
@@ -17,7 +17,7 @@ def on_terminal(*arguments, rows=24, quit_after=None, timeout=60):
                 output += os.read(master, 65536)
             elif has_exited:
                 break
-            check(now() < deadline, "%s does not end: %r" % (arguments, output))
+            check_in_time(now() < deadline, "%s does not end: %r" % (arguments, output))
             if quit_after and quit_after.encode() in output:
                 os.write(master, b"q")
                 quit_after = None

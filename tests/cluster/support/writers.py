@@ -2,7 +2,7 @@
 import itertools, os, subprocess, sys
 
 import load
-from harness import PATIENCE, Failed, check, wait_until
+from harness import PATIENCE, Failed, TimedOut, check, wait_until
 
 numbers = itertools.count(1) # a test may run several loads: names are never used twice
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -56,7 +56,7 @@ class Writer:
             code = self.process.wait(seconds * PATIENCE)
         except subprocess.TimeoutExpired:
             self.process.kill()
-            raise Failed("%s on n%d does not end: %s" % (self.name, self.node, self.read()))
+            raise TimedOut("%s on n%d does not end: %s" % (self.name, self.node, self.read()))
         check(may_fail or code == 0,
               "%s on n%d, which ran all the time, got an error: %s" % (self.name, self.node,
                                                                        self.read()[3]))

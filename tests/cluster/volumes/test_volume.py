@@ -3,7 +3,7 @@ import contextlib, errno, glob, itertools, json, os, stat, subprocess
 from concurrent.futures import ThreadPoolExecutor
 
 import harness
-from harness import BIN, PATIENCE, PAXFS, REPOSITORY, check, run, test, wait_until
+from harness import BIN, PATIENCE, PAXFS, REPOSITORY, TOOLS, check, run, test, wait_until
 from test_compat import SIXTH, finish, level, released_programs
 
 MIB = 1 << 20
@@ -11,7 +11,7 @@ CODES = "ok invalid not_found exists in_use in_progress too_small no_space not_m
 READ_ONLY, EXCLUSIVE, SINGLE, EXPIRES = 1, 2, 4, 8
 VOLUME_USER = os.path.join(BIN, "volume_user")
 if not os.path.exists(VOLUME_USER):
-    VOLUME_USER = os.path.join(REPOSITORY, "build", "release", "bin", "volume_user")
+    VOLUME_USER = os.path.join(TOOLS, "volume_user")
 
 
 def volume(c, k, *arguments):

@@ -144,7 +144,7 @@ class Round:
         try:
             wait_until(is_fine, 15, "n%d is fine again" % k)
         except Failed as e:
-            raise Failed("%s; its status: %s" % (e, status)) from None
+            raise Failed("%s; its status: %s" % (e, status)) from e
 
 
 class Campaign:

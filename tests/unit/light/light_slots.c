@@ -156,6 +156,8 @@ Test(light_slots, the_fields_of_other_messages_are_not_read_as_slots)
 {
     struct message m;
     memset(&m, 1, sizeof m);
+    m.p1b.count = ENTRIES_MAX; /* as a p1b, it would need several forms */
+    m.p1b.pvalues = slots;
     for (m.kind = 0; m.kind < MESSAGE_KIND_COUNT; m.kind++)
         if (m.kind != MESSAGE_P2A && m.kind != MESSAGE_DECISIONS && m.kind != MESSAGE_P1B &&
             m.kind != MESSAGE_SUBMIT)
