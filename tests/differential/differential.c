@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
 #include <grp.h>
@@ -295,6 +296,9 @@ int main(int argc, char **argv)
         perror("differential: must be root");
         return 2;
     }
+    struct rlimit files; /* comparing trees takes two descriptors for each level */
+    if (getrlimit(RLIMIT_NOFILE, &files) == 0)
+        setrlimit(RLIMIT_NOFILE, &(struct rlimit){files.rlim_max, files.rlim_max});
     umask(0);
     setvbuf(stdout, NULL, _IOFBF, 1 << 16); /* workers print whole reports */
     printf("differential: seed 0x%016" PRIx64 "\n", o.seed);

@@ -13,7 +13,7 @@
 #include "differential/facts.h"
 #include "differential/world.h"
 
-enum { NODES_MAX = 4096, LISTED_MAX = 256, TREE_DEPTH_MAX = 64, CONTENT_MAX = 1 << 20 };
+enum { NODES_MAX = 4096, LISTED_MAX = 256, TREE_DEPTH_MAX = 1024, CONTENT_MAX = 1 << 20 };
 
 struct node {
     uint64_t ino[SIDES_COUNT];
@@ -30,7 +30,7 @@ struct walk {
 
 static bool differ(struct walk *w, const char *format, ...)
 {
-    int used = snprintf(w->why, w->room, "tree: \"%s\": ", w->path);
+    int used = snprintf(w->why, w->room, "tree: \"%.600s\": ", w->path);
     va_list arguments;
     va_start(arguments, format);
     vsnprintf(w->why + used, w->room - (size_t)used, format, arguments);
@@ -161,12 +161,13 @@ static bool directory_is_same(struct walk *w, const int directories[SIDES_COUNT]
 static bool below_is_same(struct walk *w, const int directories[SIDES_COUNT], const char *name,
                           int depth)
 {
+    if (depth == TREE_DEPTH_MAX)
+        return differ(w, "too deep to be compared");
     int below[SIDES_COUNT];
     for (int side = 0; side < SIDES_COUNT; side++)
         below[side] = openat(directories[side], name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW);
-    bool is_same = below[0] >= 0 && below[1] >= 0
-                       ? depth < TREE_DEPTH_MAX && directory_is_same(w, below, depth + 1)
-                       : differ(w, "a directory cannot be opened");
+    bool is_same = below[0] >= 0 && below[1] >= 0 ? directory_is_same(w, below, depth + 1)
+                                                  : differ(w, "a directory cannot be opened");
     for (int side = 0; side < SIDES_COUNT; side++)
         if (below[side] >= 0)
             close(below[side]);
