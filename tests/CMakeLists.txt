@@ -113,6 +113,7 @@ target_link_options(unit_snapshot PRIVATE -Wl,--wrap=mdb_cursor_get)
 target_link_options(unit_reader_slot PRIVATE -Wl,--wrap=mdb_txn_id)
 target_link_options(unit_permit PRIVATE -Wl,--wrap=clock_now_ns,--wrap=host_submit,--wrap=admin_reply_error)
 target_link_options(unit_transport PRIVATE -Wl,--wrap=clock_now_ns)
+target_sources(unit_stale_rule PRIVATE differential/stale_rule.c)
 paxfs_tests(scenario CRITERION)
 paxfs_tests(model CRITERION)
 # The simulated host has its own clock, and can fail or be killed at any commit.

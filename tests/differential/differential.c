@@ -26,7 +26,7 @@ enum { WORKERS_MAX = 16, SHRINK_S = 120, STUCK_S = 60 };
 struct board {
     atomic_ulong steps[WORKERS_MAX];
     atomic_uint_least64_t seed[WORKERS_MAX]; /* being done */
-    atomic_ulong stale;                      /* steps that failed with ESTALE */
+    struct moves *moves;                     /* NULL: ESTALE is not checked */
     atomic_bool stop;
 };
 
@@ -140,7 +140,7 @@ static int work_together(const struct options *o, uint32_t me, struct board *boa
     for (uint64_t i = me; !atomic_load(&board->stop); i += o->workers) {
         atomic_store(&board->seed[me], o->seed + i);
         sequence_make(o->seed + i, w.hosts, &q);
-        if (!together_run(&w, &q, &board->steps[me], &board->stale)) {
+        if (!together_run(&w, &q, &board->steps[me], board->moves)) {
             fflush(stdout);
             return 1;
         }
@@ -213,6 +213,8 @@ static int run(struct options *o)
         mmap(NULL, sizeof *board, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     if (board == MAP_FAILED)
         return 2;
+    if (o->together && !o->has_old_daemons && !(board->moves = moves_new()))
+        return 2;
     pid_t pids[WORKERS_MAX];
     fflush(stdout);
     for (uint32_t i = 0; i < o->workers; i++) {
@@ -227,8 +229,8 @@ static int run(struct options *o)
     int result = watch_workers(o, board, pids);
     for (uint32_t i = 0; result && i < o->workers; i++)
         kill(pids[i], SIGKILL);
-    if (result == 0 && o->together && !o->has_old_daemons)
-        result = !together_is_stale_rate_low(board->stale, steps_of_all(o, board));
+    if (result == 0 && board->moves)
+        moves_print_totals(board->moves);
     if (result == 0 && o->together)
         result = !together_is_one_tree(&o->world, o->old_hosts);
     return result;

@@ -2,18 +2,12 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <inttypes.h>
 #include <limits.h>
 #include <string.h>
 #include <sys/mount.h>
 #include <unistd.h>
 
 #include "base/limits.h"
-
-/* A local disk never returns ESTALE. Here the kernel does when it cannot lock the old parent of a
- * directory that another host has moved (fs/fuse/ops/node_ids.h), and it repeats a system call
- * only once. A call therefore fails if it meets such a conflict on both attempts. */
-enum { STEPS_PER_STALE = 10000, STALE_SPARE = 2 };
 
 /* A local disk returns none of these, whatever other processes do to the same files. */
 static bool is_broken(int error)
@@ -26,7 +20,7 @@ static bool is_broken(int error)
 }
 
 bool together_run(struct world *w, const struct sequence *q, atomic_ulong *progress,
-                  atomic_ulong *stale)
+                  struct moves *moves)
 {
     bool is_good = true;
     for (uint32_t i = 0; is_good && i < q->count; i++) {
@@ -36,11 +30,13 @@ bool together_run(struct world *w, const struct sequence *q, atomic_ulong *progr
         if (s->op == OP_TREE || s->op == OP_MMAP_READ || s->op == OP_MMAP_WRITE)
             continue;
         world_become(w, s->user);
-        world_do(w, s, SIDE_CLUSTER, &out);
+        if (moves)
+            is_good = moves_do_step(moves, w, s, &out);
+        else
+            world_do(w, s, SIDE_CLUSTER, &out);
         atomic_fetch_add_explicit(progress, 1, memory_order_relaxed);
-        atomic_fetch_add_explicit(stale, out.error == ESTALE, memory_order_relaxed);
-        is_good = !is_broken(out.error);
-        if (!is_good || out.error == ESTALE) {
+        is_good &= !is_broken(out.error);
+        if (is_broken(out.error) || (!moves && out.error == ESTALE)) {
             printf("differential: a concurrent step failed with %s: ", strerrorname_np(out.error));
             step_print(stdout, s);
             printf("\n");
@@ -49,15 +45,6 @@ bool together_run(struct world *w, const struct sequence *q, atomic_ulong *progr
     world_become(w, 0);
     world_close_handles(w);
     return is_good;
-}
-
-bool together_is_stale_rate_low(uint64_t stale, uint64_t steps)
-{
-    uint64_t limit = STALE_SPARE + steps / STEPS_PER_STALE;
-    printf("differential: %" PRIu64 " of %" PRIu64 " steps failed with ESTALE (limit %" PRIu64
-           ")\n",
-           stale, steps, limit);
-    return stale <= limit;
 }
 
 /* Reconfiguring a filesystem evicts its unused dentries, and with them their inodes and pages. */

@@ -4,13 +4,13 @@
 #ifndef DIFFERENTIAL_TOGETHER_H
 #define DIFFERENTIAL_TOGETHER_H
 
+#include "differential/moves.h"
 #include "differential/trial.h"
 
-/* Do the steps of @q; false, and a line printed, when one was told what it must never be. */
+/* Do the steps of @q; false, and a line printed, when one was told what it must never be.
+ * If @moves is NULL, every ESTALE is permitted. */
 bool together_run(struct world *w, const struct sequence *q, atomic_ulong *progress,
-                  atomic_ulong *stale);
-/* Prints how many of @steps were counted in @stale, and checks that against the limit. */
-bool together_is_stale_rate_low(uint64_t stale, uint64_t steps);
+                  struct moves *moves);
 /* When all have ended. The hosts in the bit mask @old_hosts run 0.4.0 or 0.5.0, which can
  * leave a wrong directory in the kernel (fs/fuse/cache/renamed_dirs.h), so their caches are dropped
  * first. */
