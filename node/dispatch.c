@@ -347,6 +347,10 @@ static void on_core_message(void *host, uint32_t seat, const struct peer_message
         return;
     if (m->paxos.kind == MESSAGE_LEASE_ASK)
         h->peers[seat].lease_asked_ns = clock_now_ns();
+    if (m->paxos.kind == MESSAGE_PREVOTE_ACK) {
+        h->peers[seat].refused_ns = m->paxos.prevote_ack.would_promise ? 0 : clock_now_ns();
+        h->peers[seat].refused_for = m->paxos.prevote_ack.promised;
+    }
     if (relies_on_lease(&m->paxos) && clock_pause_is_doubted(clock_now_ns()))
         return; /* the member retries, possibly with a new leader */
     struct event event = {.kind = EVENT_MESSAGE, .message = {.from = seat, .message = &m->paxos}};

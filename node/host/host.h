@@ -44,6 +44,8 @@ struct peer {
     uint64_t lag_slots;              /* its lag when it last reported its status */
     uint64_t stalled_at, stalled_ns; /* its applied slot, and for how long it has lagged there */
     uint64_t lease_asked_ns;         /* when it asked this host for a read lease; 0: never */
+    uint64_t refused_ns;             /* when it refused this host's last prevote; 0: it did not */
+    struct ballot refused_for;       /* its promise at that time */
     uint64_t node_id, life, process; /* of the last daemon that connected under its name */
     uint64_t rival_process;          /* the last daemon that was refused as a second one */
     char moves_to[ADDRESS_MAX + 1];  /* its new address, until the change is committed */

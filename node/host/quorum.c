@@ -77,6 +77,12 @@ bool quorum_would_form(const struct host *h, uint32_t voters)
     return tolerance_served(&t, leaving) != 0;
 }
 
+bool quorum_needs_other_leader(const struct host *h, uint32_t leader)
+{
+    struct topology t = proved_topology(h);
+    return !(quorum_stuck(h) >> h->self & 1) && tolerance_needs_other_leader(&t, h->self, leader);
+}
+
 bool quorum_is_proving(const struct host *h)
 {
     struct proofs p;

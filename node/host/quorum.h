@@ -18,6 +18,9 @@ uint32_t quorum_may_fail(const struct host *h);
 bool quorum_can_spare_self(const struct host *h);
 /* Returns true if those of @voters that have caught up would be a proved quorum of @voters. */
 bool quorum_would_form(const struct host *h, uint32_t voters);
+/* Returns true if this host has no proved path to the member @leader, but has one to a voter that
+ * could lead a proved quorum. */
+bool quorum_needs_other_leader(const struct host *h, uint32_t leader);
 /* Returns true while a link between connected voters is neither proved nor reported as failing. */
 bool quorum_is_proving(const struct host *h);
 

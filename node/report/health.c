@@ -13,6 +13,7 @@
 #include "node/members/sizing.h"
 #include "node/quota/quota_summary.h"
 #include "node/report/fence_report.h"
+#include "node/report/health/distant_leader.h"
 #include "node/report/health/outage.h"
 #include "node/report/health/remedies.h"
 #include "node/report/health/redundancy.h"
@@ -563,6 +564,7 @@ void health_judge(const struct sources *s, struct health *health)
     }
     working_add_reasons(s, health);
     check_data_sources(h, health);
+    distant_leader_advise(&s->durations.distant_leader, h, health);
     outage_add_reason(h, health);
     judge_bars(h, health);
     judge_quotas(h, health);

@@ -47,5 +47,6 @@ void health_monitor_tick(void *sources)
     struct sources *s = sources;
     measure_lag(s->host, &s->durations);
     measure_absences(s->host, &s->durations);
+    distant_leader_count(&s->durations.distant_leader, distant_leader_find(s->host), PERIOD_NS);
     check_mount(s);
 }

@@ -5,6 +5,7 @@
 #include "node/host/host.h"
 #include "node/light/light.h"
 #include "node/members/comeback.h"
+#include "node/report/health/distant_leader.h"
 #include "node/snapshots/tree_snapshot_schedule.h"
 #include "node/transfer/snapshots.h"
 #include "node/upkeep/clocks.h"
@@ -21,6 +22,7 @@ struct durations {
     uint64_t absent_ns[MEMBERS_MAX];  /* without a connection to the member */
     uint64_t failing_ns;              /* calls on this host's mount have failed or waited */
     uint64_t unchecked_ns;            /* since the last check of the mount */
+    struct distant_leader distant_leader;
 };
 
 struct sources {

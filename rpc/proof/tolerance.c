@@ -36,3 +36,10 @@ uint32_t tolerance_may_fail(const struct topology *t)
             fatal = __builtin_popcount(lost);
     return fatal > 0 ? (uint32_t)fatal - 1 : 0;
 }
+
+bool tolerance_needs_other_leader(const struct topology *t, uint32_t member, uint32_t leader)
+{
+    bool is_near = member == leader || t->links[member] >> leader & 1 ||
+                   (t->links[member] & t->links[leader]) != 0;
+    return !is_near && tolerance_served(t, 0) >> member & 1;
+}

@@ -2,6 +2,7 @@
 #ifndef RPC_PROOF_TOLERANCE_H
 #define RPC_PROOF_TOLERANCE_H
 
+#include <stdbool.h>
 #include <stdint.h>
 
 #include "base/limits.h"
@@ -20,5 +21,8 @@ struct topology {
 uint32_t tolerance_served(const struct topology *t, uint32_t lost);
 /* Returns how many arbitrary voters may fail with a quorum remaining; 0 also without a quorum. */
 uint32_t tolerance_may_fail(const struct topology *t);
+/* Returns true if no single relay connects @member to @leader, but a different leader with a quorum
+ * could serve it. */
+bool tolerance_needs_other_leader(const struct topology *t, uint32_t member, uint32_t leader);
 
 #endif

@@ -58,6 +58,37 @@ Test(tolerance, a_minority_is_served_through_a_single_link)
     cr_expect_eq(tolerance_may_fail(&t), 1);
 }
 
+static struct topology chain(void) /* A - B - C - D, and E is down */
+{
+    struct topology t = mesh(A | B | C | D | E, 0);
+    cut(&t, E, t.voters);
+    cut(&t, A, C | D);
+    cut(&t, B, D);
+    return t;
+}
+
+Test(tolerance, only_a_member_two_relays_from_the_leader_needs_another_one)
+{
+    struct topology t = chain();
+    for (uint32_t member = 0; member < 4; member++)
+        for (uint32_t leader = 0; leader < 4; leader++)
+            cr_expect_eq(tolerance_needs_other_leader(&t, member, leader),
+                         member + 3 == leader || leader + 3 == member);
+    t.relays ^= B; /* a member with a failed disk forwards messages while it runs */
+    cr_expect_not(tolerance_needs_other_leader(&t, 2, 0));
+}
+
+Test(tolerance, another_leader_does_not_help_without_a_quorum_or_a_candidate_within_reach)
+{
+    struct topology t = chain();
+    cr_expect_not(tolerance_needs_other_leader(&t, 4, 0), "E has no link");
+    t.candidates = A;
+    cr_expect_not(tolerance_needs_other_leader(&t, 3, 0));
+    t = chain();
+    t.able ^= B | C;
+    cr_expect_not(tolerance_needs_other_leader(&t, 3, 0));
+}
+
 Test(tolerance, an_arbiter_and_an_outdated_host_have_no_leader)
 {
     struct topology t = mesh(A | B | C, 0);
