@@ -3,7 +3,7 @@
 PAXFS_SEED repeats the choices of a run, and PAXFS_ROUNDS sets its number of rounds with faults."""
 import contextlib, os, random, subprocess, time
 
-import harness, outages, seeds, status_faults
+import distant_leader, harness, outages, seeds, status_faults
 from harness import PATIENCE, PAXFS, Failed, check, note, now, test, wait_end, wait_until
 
 DISK = 512 * outages.MIB
@@ -61,9 +61,12 @@ class Round:
 
     def check_writes(self, hosts, claim):
         for k, writer in [(k, self.begin_write(k)) for k in hosts]:
-            with contextlib.suppress(subprocess.TimeoutExpired):
-                writer.wait(WRITE_S * PATIENCE)
-            check(writer.poll() == 0, "%s, but a write on n%d %s" % (claim, k, "fails" if writer.poll() else "waits"))
+            self.check_writer(k, writer, claim)
+
+    def check_writer(self, k, writer, claim):
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            writer.wait(WRITE_S * PATIENCE)
+        check(writer.poll() == 0, "%s, but a write on n%d %s" % (claim, k, "fails" if writer.poll() else "waits"))
 
     def check_verdicts(self):
         """Each host is `not working` exactly if its write fails or waits. Returns the hosts that work."""
@@ -99,11 +102,41 @@ class Round:
         # "May fail" promises a quorum. A host with a broken link may lose its own way to that quorum.
         survivors = [k for k in working if k not in victims]
         reachable = [k for k in survivors if self.has_intact_link(k, set(self.c.members()) - {k, *victims})]
-        self.check_writes([k for k in survivors if k not in linked] or reachable or survivors, claim)
+        writing = [k for k in survivors if k not in linked] or reachable or survivors
+        distant = {k: self.two_relays_from(k, set(self.c.members()) - set(victims)) for k in writing}
+        self.check_writes([k for k in writing if not distant[k]], claim)
+        for k in writing:
+            if distant[k]:
+                self.check_write_with_remedy(k, distant[k], claim)
+
+    def check_write_with_remedy(self, k, distant, claim):
+        """While one of the hosts @distant leads, host @k must be `not working` and print a remedy."""
+        writer, remedy = self.begin_write(k), None
+        deadline = now() + WRITE_S * PATIENCE
+        while writer.poll() is None and not remedy:
+            check(now() < deadline, "%s, but a write on n%d waits without a remedy" % (claim, k))
+            time.sleep(0.5)
+            remedy = self.c.leader() in distant and distant_leader.printed_remedy(self.c, k)
+        if remedy:
+            host, command = remedy
+            check(host in distant, "n%d advises a leader transfer on n%d, which is not a distant leader" % (k, host))
+            distant_leader.type_on(self.c, host, command)
+            claim += ", and the leader n%d was transferred" % host
+            note("n%d was two relays from the leader" % k)
+        self.check_writer(k, writer, claim)
 
     def has_intact_link(self, k, others):
         faulty = [set(ends) for fault, *ends in self.faults if fault in status_faults.OF_LINKS]
         return any({k, other} not in faulty for other in others)
+
+    def two_relays_from(self, k, hosts):
+        """Those of @hosts to which the shortest intact path from @k has three links. Such a path takes four faults
+        among five voters, so it exists only after the victims are killed."""
+        reached = {k}
+        for _ in range(3):
+            farthest = {n for n in hosts - reached if self.has_intact_link(n, reached)}
+            reached |= farthest
+        return farthest
 
     def recover(self):
         starts = [subprocess.Popen([PAXFS, "dev", "start", "n%d" % k, "--dir", self.c.dir], stdout=subprocess.DEVNULL)
