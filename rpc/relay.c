@@ -34,19 +34,26 @@ static bool is_reached(const struct relay_link *link, uint32_t self, uint64_t no
     return !link->is_up || (link->hears & bit(self)); /* just lost: it is dialled anew first */
 }
 
+/* A link with a wrong MTU delivers `alive`, but loses each large message. It then becomes silent
+ * and is replaced, so the message's retransmission would be lost in the same way. */
 int relay_choose(const struct relay_link *links, uint32_t count, uint32_t self, uint32_t target,
                  int current, uint64_t now_ns)
 {
-    int chosen = -1;
-    if (target == self || is_reached(&links[target], self, now_ns))
+    int chosen = -1, best = -1;
+    bool is_direct = is_reached(&links[target], self, now_ns);
+    if (target == self || (is_direct && !links[target].is_failing))
         return -1;
+    uint32_t ends = bit(self) | bit(target);
     for (uint32_t i = 0; i < count; i++) {
+        bool is_proved = (links[i].proved & ends) == ends;
         if (i == self || i == target || !is_heard(&links[i], now_ns) ||
-            !(links[i].hears & bit(target)))
+            !(links[i].hears & bit(target)) || (is_direct && !is_proved))
             continue;
-        bool is_equal = chosen >= 0 && links[i].is_light == links[chosen].is_light;
-        if (chosen < 0 || (is_equal ? (int)i == current : !links[i].is_light))
+        int rank = (links[i].is_light ? 0 : 2) + is_proved;
+        if (rank > best || (rank == best && (int)i == current)) {
             chosen = (int)i;
+            best = rank;
+        }
     }
     return chosen;
 }

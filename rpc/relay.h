@@ -21,13 +21,17 @@ struct relay_link {
     uint64_t heard_ns; /* when bytes came from it last, over any connection; 0: never */
     uint32_t hears;    /* mask: whom it hears, as it said last */
     bool is_light;     /* it should receive no file data, so it relays only if no other can */
+    uint32_t proved;   /* mask: its links that are known to carry large messages */
+    bool is_failing;   /* the own connection's proof is overdue */
 };
 
 /* The mask of the members that are heard. */
 uint32_t relay_hears(const struct relay_link *links, uint32_t count, uint64_t now_ns);
 
 /* The index of the member that should pass on messages to @target; -1: the own connection does, or
- * nobody can. @current is kept while it can, but light members rank last; -1: none yet. */
+ * nobody can. @current is kept while it can, but light members rank last, and otherwise a
+ * member with proved links to both ends ranks first; -1: none yet. Such a member also relays
+ * beside an own connection that is failing. */
 int relay_choose(const struct relay_link *links, uint32_t count, uint32_t self, uint32_t target,
                  int current, uint64_t now_ns);
 

@@ -85,6 +85,8 @@ static void send_alive(struct transport *t, uint32_t hears)
 void relaying_tend(struct transport *t, uint64_t now)
 {
     struct relay_link links[MEMBERS_MAX];
+    struct proofs proofs;
+    transport_proofs(t, &proofs);
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
         const struct peer *p = &t->peers[i];
         links[i] = (struct relay_link){
@@ -92,6 +94,8 @@ void relaying_tend(struct transport *t, uint64_t now)
             .heard_ns = p->live ? p->live->last_received_ns : p->last_received_ns,
             .hears = seats_mask(t, &p->alive),
             .is_light = t->config.members[i].is_light,
+            .proved = proofs.proved[i],
+            .is_failing = proofs.failing[t->self] >> i & 1,
         };
     }
     for (uint32_t i = 0; i < MEMBERS_MAX; i++)

@@ -20,13 +20,13 @@ def await_fine(c):
 
 @contextlib.contextmanager
 def chain(c, fault):
-    """Kills one of five voters, and leaves only the links between neighbors in the returned list. Its first node
-    leads. @fault affects the link between the two ends."""
+    """Kills one of five voters, and leaves intact only the links between neighbors in the returned list. Its first
+    node leads. The other links have @fault."""
     await_fine(c)
     leader = c.leader()
     dead, second, third, last = (k for k in c.members() if k != leader)
     c.kill(dead)
-    with status_faults.cut_link(c, leader, third), status_faults.cut_link(c, second, last), fault(c, leader, last):
+    with fault(c, leader, third), fault(c, second, last), fault(c, leader, last):
         yield leader, second, third, last
 
 
@@ -50,7 +50,8 @@ def the_printed_remedy_cures_a_host_two_relays_from_the_leader(c):
 
 
 @test(nodes=5)
-def the_printed_remedy_cures_a_host_that_gets_only_small_packets_from_the_leader(c):
+def the_printed_remedy_also_works_if_the_broken_links_carry_small_packets(c):
+    """The host still follows the leader. Afterwards, it must choose the relay whose links are intact."""
     check_remedy(c, status_faults.wrong_mtu)
 
 
