@@ -64,8 +64,9 @@ def no_transfer_is_advised_after_the_quorum_is_lost(c):
 
         def advice(k):
             return " ".join(reason["what_to_do"] for reason in c.status(k)["reasons"])
-        wait_until(lambda: "start more hosts" in advice(last) and "transfer" not in advice(last), 10, "the advice changes")
+        wait_until(lambda: "start more hosts" in advice(last) and "transfer" not in advice(last), 10,
+                   "the advice changes")
         end = now() + ADVISED_AFTER_S + 2
         while now() < end:
-            check(not printed_remedy(c, third) and not printed_remedy(c, last), "a transfer is advised without a quorum")
+            check(not printed_remedy(c, third) and not printed_remedy(c, last), "a transfer is advised")
             time.sleep(0.5)
