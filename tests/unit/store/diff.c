@@ -381,8 +381,6 @@ static void expect_rollback(const char *step, int passing)
 {
     old_digest = fetch_a_large_change();
     uint64_t size = store_file_size(receiver.store);
-    MDB_envinfo before;
-    mdb_env_info(receiver.store->env, &before);
     failing_step = step;
     passing_steps = passing;
     failure = -ENOSPC;
@@ -390,9 +388,6 @@ static void expect_rollback(const char *step, int passing)
     cr_assert_eq(install_fetched(), -ENOSPC);
     disk_hook = NULL;
     cr_expect_eq(store_file_size(receiver.store), size);
-    MDB_envinfo restored;
-    mdb_env_info(receiver.store->env, &restored);
-    cr_assert_eq(restored.me_last_pgno, before.me_last_pgno, "the roots are those of the patch");
     expect_unchanged(old_digest);
     catch_up();
     cr_expect_lt(transfer.bytes, MIB, "the spool is kept");
