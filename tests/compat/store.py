@@ -1,11 +1,13 @@
 #!/usr/bin/env python3
-"""Record the data that a released version stores: sudo unshare --net tests/compat/store.py COMMIT
+"""Record the data that a released version stores: sudo tests/compat/store.py COMMIT
 
 Writes COMMIT.tar.zst and COMMIT.manifest beside this file, for tests/cluster/operation/test_compat.py. All
 three hosts have claims. Some changes are in a checkpoint, some are only in the log, and n3 has saved some
 unsent changes. Versions that have them also store snapshots, quotas and backups. The manifest lists the files
-that the same version shows after opening this data."""
-import fcntl, glob, os, random, signal, subprocess, sys, tempfile, time
+that the same version shows after opening this data.
+
+From version 0.11.0 on, records.py also writes records/COMMIT.tar.zst and arbiter/COMMIT.tar.zst."""
+import fcntl, glob, os, random, signal, socket, subprocess, sys, tempfile, time
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 CHECKPOINT_S = 7
@@ -81,7 +83,7 @@ def use_later_features(paxfs: str, place: str, level: int) -> None:
             manifest.write(run(sys.executable, os.path.join(HERE, "manifest.py"), "--copy", temp + "/tree"))
 
 
-def store(paxfs: str, place: str, out: str) -> None:
+def store(paxfs: str, place: str, level: int, out: str) -> None:
     def dev(*verb: str) -> None:
         run(paxfs, "dev", *verb, "--dir", place)
 
@@ -89,7 +91,6 @@ def store(paxfs: str, place: str, out: str) -> None:
         with open(os.path.join(place, node, "paxfsd.pid")) as f:
             return int(f.read())
 
-    level = int(run(paxfs, "--version").split()[1].split(".")[1]) # version 0.N has feature level N
     dev("up", "3")
     os.mkdir(os.path.join(place, "backups"))
     if level >= 7:
@@ -111,25 +112,49 @@ def store(paxfs: str, place: str, out: str) -> None:
     with open(os.path.join(place, "n3/paxfsd.log")) as f:
         if level >= 3 and "event=changes_saved" not in f.read():
             sys.exit("store: n3 has saved nothing")
-    run("tar", "-I", "zstd -19 --long", "-cSf", out + ".tar.zst", "-C", place, "--exclude", "*.sock",
-        "dev", "backups", "n1/state", "n2/state", "n3/state")
+    run("tar", "-I", "zstd -19 --long", "--hole-detection=raw", "-cSf", out + ".tar.zst", "-C", place,
+        "--exclude", "*.sock", "dev", "backups", "n1/state", "n2/state", "n3/state")
     dev("up", "3")
     with open(out + ".manifest", "w") as f:
         f.write(run(sys.executable, os.path.join(HERE, "manifest.py"), os.path.join(place, "n3/mnt")))
 
 
+def restart_in_namespaces(programs: str) -> None:
+    """The shell is the first process there, and reaps the daemons."""
+    os.execvpe("unshare", ["unshare", "--net", "--uts", "--pid", "--mount-proc", "--kill-child", "sh", "-c",
+                           '"$@"; exit', "sh", sys.executable, *sys.argv],
+               dict(os.environ, PAXFS_ISOLATED="1", PAXFS_BIN=programs))
+
+
+def hide_machine() -> None:
+    """Keep the paths, name and boot ID of this machine out of the archives. With its real boot ID, the users of a
+    volume would count as running until this machine reboots."""
+    run("ip", "link", "set", "lo", "up")
+    socket.sethostname("archive")
+    run("mount", "-t", "tmpfs", "tmpfs", "/run")
+    with open("/run/boot_id", "w") as f:
+        f.write("00000000-0000-4000-8000-000000000000\n")
+    run("mount", "--bind", "/run/boot_id", "/proc/sys/kernel/random/boot_id")
+
+
 def main() -> None:
     if len(sys.argv) != 2:
         sys.exit(__doc__)
-    paxfs = os.path.join(run(os.path.join(HERE, "build"), sys.argv[1]).splitlines()[-1], "paxfs")
-    run("ip", "link", "set", "lo", "up")
-    with tempfile.TemporaryDirectory(dir="/var/tmp") as top:
-        place = os.path.join(top, "cluster")
-        try:
-            store(paxfs, place, os.path.join(HERE, sys.argv[1]))
-        finally:
-            os.chdir("/")
-            run(paxfs, "dev", "down", "--delete", "--dir", place)
+    commit = sys.argv[1]
+    if "PAXFS_ISOLATED" not in os.environ:
+        restart_in_namespaces(run(os.path.join(HERE, "build"), commit, "paxfs-docker").splitlines()[-1])
+    hide_machine()
+    os.environ.pop("PAXFS_UNFINISHED", None)
+    sys.path += glob.glob(os.path.join(HERE, "../cluster/*/"))
+    sys.dont_write_bytecode = True
+    import records
+
+    level = int(run(records.PAXFS, "--version").split()[1].split(".")[1]) # version 0.N has feature level N
+    with records.cluster() as c:
+        store(records.PAXFS, c.dir, level, os.path.join(HERE, commit))
+    if level >= 11:
+        records.store_records(level, os.path.join(HERE, "records", commit + ".tar.zst"))
+        records.store_arbiter(os.path.join(HERE, "arbiter", commit + ".tar.zst"))
 
 
 if __name__ == "__main__":
