@@ -2,12 +2,13 @@
 
 PAXFS_SEED=N reproduces the order in which hosts are upgraded, and which of them are killed instead of
 stopped."""
-import ctypes, errno, fcntl, glob, json, os, random, shutil, signal, subprocess, sys, time
+import contextlib, ctypes, errno, fcntl, glob, json, os, random, shutil, signal, subprocess, sys, time
 from collections.abc import Callable, Iterator
 
-import harness, memory, seeds
+import harness, light_member, memory, outages, seeds
 from changes import Changes
 from harness import check, note, run, skip, test, wait_until
+from light_member import CHUNK, LIGHT, VOTERS
 from test_faults import check_stall
 from test_metrics import ask
 from test_posix import kernel
@@ -25,11 +26,16 @@ FIFTH = "709cacdd"   # version 0.5.0
 SIXTH = "c3310ed5"   # version 0.6.0
 SEVENTH = "4558a28c" # version 0.7.0
 NINTH = "c86b1343"   # version 0.9.0, which also contains feature level 8
+ELEVENTH = "95d182cc"   # version 0.11.0, which also contains feature level 10
+TWELFTH = "e2be76a3"    # version 0.12.0
+THIRTEENTH = "114db5c5" # version 0.13.0
+FOURTEENTH = "b361ef29" # version 0.14.1
 LEVEL = 14           # the current feature level
 # These versions can leave a renamed directory empty in their kernel (fs/fuse/cache/renamed_dirs.h).
 KEEP_DEAD_DIRECTORIES = ("0.4.0", "0.5.0")
 COMPAT = os.path.join(harness.REPOSITORY, "tests", "compat")
 CLONE_NEWNET = 0x40000000
+CACHE_SIZE = 4 * CHUNK # of a light member
 
 
 class Programs:
@@ -43,8 +49,21 @@ class Programs:
         return run(self.paxfs, "dev", *arguments, "--dir", self.c.dir, timeout=150, env=self.environment,
                    expect=expect).output
 
-    def up(self) -> None:
+    def command(self, k: int, *arguments: object) -> str:
+        return run(self.paxfs, *arguments, "--state", self.c.state(k), env=self.environment).output
+
+    def up(self, has_light: bool = False) -> None:
         self.dev("up", self.c.nodes, "--base", self.c.port)
+        if has_light:
+            self.add_light()
+
+    def add_light(self) -> None:
+        c = self.c
+        token = json.loads(self.command(1, "member", "add", "n%d" % LIGHT, "--light", "--json"))["token"]
+        light_member.prepare_node(c, LIGHT)
+        self.command(LIGHT, "join", token, "--listen", "127.0.0.%d:%d" % (LIGHT, c.port))
+        self.command(LIGHT, "config", "set", "cache-size", CACHE_SIZE)
+        self.start(LIGHT)
 
     def start(self, k: int, expect: int = 0) -> str:
         return self.dev("start", "n%d" % k, expect=expect)
@@ -106,12 +125,16 @@ def check_stored_backups(c: harness.Cluster) -> None:
             check(found == f.read(), "the files of the backup %s differ:\n%s" % (folder, found))
 
 
-def open_stored(c: harness.Cluster, commit: str) -> None:
+def extract(c: harness.Cluster, archive: str) -> None:
     # The stored addresses use port 7600, which another cluster on this machine may be using.
     check(ctypes.CDLL(None).unshare(CLONE_NEWNET) == 0, "cannot create a network namespace")
     run("ip", "link", "set", "lo", "up")
     os.mkdir(c.dir)
-    run("tar", "--zstd", "-xf", os.path.join(COMPAT, commit + ".tar.zst"), "-C", c.dir)
+    run("tar", "--zstd", "-xf", os.path.join(COMPAT, archive + ".tar.zst"), "-C", c.dir)
+
+
+def open_stored(c: harness.Cluster, commit: str) -> None:
+    extract(c, commit)
     c.dev("up", 3)
     with open(os.path.join(COMPAT, commit + ".manifest")) as f:
         stored = f.read().splitlines()
@@ -164,21 +187,65 @@ def data_stored_by_version_0_9_opens_intact(c: harness.Cluster) -> None:
     check(len(os.listdir(os.path.join(c.dir, "backups"))) == 2, "the archive lacks its backups")
 
 
-def upgrade_one_by_one(c: harness.Cluster, commit: str, refusal: str) -> None:
+@test(up=False, alone=False)
+def data_stored_by_version_0_11_opens_intact(c: harness.Cluster) -> None:
+    open_stored(c, ELEVENTH)
+
+
+@test(up=False, alone=False)
+def data_stored_by_version_0_12_opens_intact(c: harness.Cluster) -> None:
+    open_stored(c, TWELFTH)
+
+
+@test(up=False, alone=False)
+def data_stored_by_version_0_13_opens_intact(c: harness.Cluster) -> None:
+    open_stored(c, THIRTEENTH)
+
+
+@test(up=False, alone=False)
+def data_stored_by_version_0_14_opens_intact(c: harness.Cluster) -> None:
+    open_stored(c, FOURTEENTH)
+
+
+@contextlib.contextmanager
+def fetching(c: harness.Cluster, is_wanted: bool) -> Iterator[None]:
+    """The light member keeps reading a file that exceeds its cache."""
+    if not is_wanted:
+        yield
+        return
+    data = light_member.create(c, "uncached", 2 * CACHE_SIZE)
+
+    def read() -> None:
+        light_member.check_read(c, "uncached", data)
+        time.sleep(0.02) # limits the load
+    with light_member.repeating(read):
+        yield
+    with light_member.counting(c, fetched_bytes=CHUNK):
+        read()
+
+
+def check_light_member(c: harness.Cluster) -> None:
+    light_member.await_verdict(c, 1, "equal", 0)
+    check(c.log(LIGHT).count("event=snapshot_installed") == 1, "the light member needed a second state transfer")
+
+
+def upgrade_one_by_one(c: harness.Cluster, commit: str, refusal: str, has_light: bool = False) -> None:
     seed = seeds.current()
     chance = random.Random(seed)
-    order = chance.sample((1, 2, 3), 3)
     released = released_programs(c, commit)
-    released.up()
+    released.up(has_light)
+    order = chance.sample(c.numbers(), len(c.numbers()))
+    old_level = c.status(1)["membership"].get("level", 1) # version 0.1.0 reports none
     load = Load(c, ())
     for k, start in [(k, c.start) for k in order] + [(order[0], released.start), (order[0], c.start)]:
         for node in order:
             load.begin(node)
         load.await_progress(10)
-        chance.choice((c.stop, c.kill))(k)
-        load.lost(k)
-        load.await_progress(10, [other for other in order if other != k])
-        start(k)
+        with fetching(c, has_light and k != LIGHT):
+            chance.choice((c.stop, c.kill))(k)
+            load.lost(k)
+            load.await_progress(10, [other for other in order if other != k])
+            start(k)
         check(released.runs(k) == (start == released.start), "n%d runs the other version" % k)
         load.begin(k)
         load.await_progress(10)
@@ -186,6 +253,8 @@ def upgrade_one_by_one(c: harness.Cluster, commit: str, refusal: str) -> None:
         if len({released.runs(node) for node in order}) == 2:
             do_everything(c)
     load.check_kept(order[0])
+    if has_light:
+        load.check_kept(LIGHT)
     check_stall(load)
 
     load = Load(c, order)
@@ -195,10 +264,18 @@ def upgrade_one_by_one(c: harness.Cluster, commit: str, refusal: str) -> None:
     load.end()
     do_everything(c)
     c.stop(order[1])
-    check(refusal in released.start(order[1], expect=1), "the remedy is not named")
+    if old_level < LEVEL:
+        check(refusal in released.start(order[1], expect=1), "the remedy is not named")
     c.start(order[1])
     load.check_kept(order[1])
+    if has_light:
+        check_light_member(c)
     check_no_quarantine(c)
+
+
+@test(up=False)
+def version_0_14_is_upgraded_under_load_with_a_light_member(c: harness.Cluster) -> None:
+    upgrade_one_by_one(c, FOURTEENTH, "upgrade paxfs on this host", has_light=True)
 
 
 @test(up=False)
@@ -276,18 +353,18 @@ class Upgrade:
     """A cluster of a released version whose hosts keep their mounts while they are upgraded. One follower is
     upgraded by a restart, the other by a crash, and the leader last."""
 
-    def __init__(self, c: harness.Cluster, commit: str, version: str) -> None:
+    def __init__(self, c: harness.Cluster, commit: str, version: str, has_light: bool = False) -> None:
         if kernel() < (6, 9):
             skip("needs FUSE_NOTIFY_RESEND (Linux 6.9)")
         self.c, self.version = c, version
         self.raises_level = int(version.split(".")[1]) < LEVEL
         self.previous = released_programs(c, commit)
         self.old = os.path.dirname(self.previous.paxfs)
-        self.previous.up()
-        self.hosts = {k: Installation(c, k, self.old) for k in (1, 2, 3)}
+        self.previous.up(has_light)
+        self.hosts = {k: Installation(c, k, self.old) for k in c.numbers()}
         self.devices = [os.stat(c.mnt(k)).st_dev for k in self.hosts]
         self.leader = c.leader()
-        self.restarted, self.crashed = random.sample([k for k in self.hosts if k != self.leader], 2)
+        self.restarted, self.crashed = random.sample([k for k in VOTERS if k != self.leader], 2)
 
     def check_only_leader_is_old(self) -> None:
         check(self.hosts[self.crashed].runs(self.crashed), "n%d does not run the installed daemon" % self.crashed)
@@ -309,7 +386,7 @@ class Upgrade:
         for work in works.values():
             work.end()
         for k, work in works.items():
-            work.kept(k % 3 + 1)
+            work.kept(k % len(works) + 1)
         note("%d changes" % sum(work.done for work in works.values()))
         check([os.stat(c.mnt(k)).st_dev for k in works] == self.devices, "a filesystem was mounted again")
         c.stop(leader)
@@ -405,6 +482,54 @@ def version_0_9_is_upgraded_with_write_behind_in_effect_and_its_mounts_kept(c: h
 
 
 @test(up=False, alone=False)
+def version_0_11_is_upgraded_with_write_behind_in_effect_and_its_mounts_kept(c: harness.Cluster) -> None:
+    upgrade_with_write_behind(c, ELEVENTH, 11)
+
+
+@test(up=False, alone=False)
+def version_0_12_is_upgraded_with_write_behind_in_effect_and_its_mounts_kept(c: harness.Cluster) -> None:
+    upgrade_with_write_behind(c, TWELFTH, 12)
+
+
+@test(up=False, alone=False)
+def version_0_13_is_upgraded_with_write_behind_in_effect_and_its_mounts_kept(c: harness.Cluster) -> None:
+    upgrade_with_write_behind(c, THIRTEENTH, 13)
+
+
+@test(up=False, alone=False)
+def version_0_14_is_upgraded_with_a_light_member_and_its_mounts_kept(c: harness.Cluster) -> None:
+    upgrade = Upgrade(c, FOURTEENTH, "0.14.1", has_light=True)
+    hosts, crashed = upgrade.hosts, upgrade.crashed
+    works = {k: Changes(c, k, "work%d" % k, syncs_each=50, pause_s=0.005) for k in hosts}
+
+    def restart(k: int, folder: str) -> None:
+        await_write_behind(c, k)
+        hosts[k].restart(folder)
+        works[k].await_more(20)
+
+    def crash(k: int) -> None:
+        hosts[k].install(harness.BIN)
+        await_write_behind(c, k)
+        outages.crash_daemon(c, k)
+        check(hosts[k].runs(k), "n%d does not run the installed daemon" % k)
+        works[k].await_more(20)
+
+    # The first block ends with a new light member among old voters, and the second with the reverse.
+    with fetching(c, True):
+        restart(LIGHT, harness.BIN)
+    with fetching(c, True):
+        restart(LIGHT, upgrade.old)
+        restart(upgrade.restarted, harness.BIN)
+        crash(crashed)
+        do_everything(c)
+        restart(upgrade.leader, harness.BIN)
+    with fetching(c, True):
+        crash(LIGHT)
+    upgrade.finish_under_load(works)
+    check_light_member(c)
+
+
+@test(up=False, alone=False)
 def a_lock_of_version_0_6_survives_the_upgrade_and_then_fences_its_host(c: harness.Cluster) -> None:
     upgrade = Upgrade(c, SIXTH, "0.6.0")
     old, new = upgrade.restarted, upgrade.crashed
@@ -445,18 +570,18 @@ def key_paths(value: object, path: str) -> Iterator[str]:
             yield from key_paths(inner, path + "[]")
 
 
-def public_names(c: harness.Cluster, paxfs: str, directory: str) -> set[str]:
-    """The JSON keys, the metrics with their types and the files of .paxfs, after some work on node 1."""
-    check(Changes(c, 1, directory, count=100, syncs_each=100).wait() == 0, "the changes failed")
-    names = {".paxfs/" + name for name in os.listdir(c.mnt(1, ".paxfs"))}
-    with open(c.mnt(1, directory, "log/log"), "a") as locked:
+def public_names(c: harness.Cluster, paxfs: str, directory: str, k: int = 1) -> set[str]:
+    """The JSON keys, the metrics with their types and the files of .paxfs, after some work on node @k."""
+    check(Changes(c, k, directory, count=100, syncs_each=100).wait() == 0, "the changes failed")
+    names = {".paxfs/" + name for name in os.listdir(c.mnt(k, ".paxfs"))}
+    with open(c.mnt(k, directory, "log/log"), "a") as locked:
         fcntl.flock(locked, fcntl.LOCK_EX)
         for command in "status", "ahead", "verify", "top --once", "locks", "ps", "trace --last", "doctor", "member ls":
-            output = run(paxfs, *command.split(), "--json", "--state", c.state(1), expect=None).output
+            output = run(paxfs, *command.split(), "--json", "--state", c.state(k), expect=None).output
             names.update(key_paths(json.loads(output), command))
     for page in "/status.json", "/stats.json":
-        names.update(key_paths(json.loads(ask(c, 1, page)[1]), page))
-    return names | {line for line in ask(c, 1, "/metrics")[1].splitlines() if line.startswith("# TYPE ")}
+        names.update(key_paths(json.loads(ask(c, k, page)[1]), page))
+    return names | {line for line in ask(c, k, "/metrics")[1].splitlines() if line.startswith("# TYPE ")}
 
 
 def check_public_names(c: harness.Cluster, commit: str) -> None:
@@ -485,6 +610,31 @@ def the_json_keys_and_metrics_of_version_0_6_still_exist(c: harness.Cluster) -> 
 @test(up=False, alone=False)
 def the_json_keys_and_metrics_of_version_0_9_still_exist(c: harness.Cluster) -> None:
     check_public_names(c, NINTH)
+
+
+def names_with_light_member(c: harness.Cluster, programs: Programs) -> set[str]:
+    """The public names of a voter and of a light member, in a new cluster with a volume and a backup directory."""
+    programs.up(has_light=True)
+    programs.command(1, "backup", "init", os.path.join(c.dir, "backups"))
+    programs.command(1, "backup", "run", os.path.join(c.dir, "backups"))
+    names = set()
+    for command in ("volume create v", "volume snapshot v@s", "volume list", "quota list", "snapshot create s",
+                    "snapshot list", "config list", "fence --list", "notify"):
+        names.update(key_paths(json.loads(programs.command(1, *command.split(), "--json")), command))
+    light_member.await_verdict(c, 1, "equal", 0)
+    names |= public_names(c, programs.paxfs, "voter")
+    return names | {"light: " + name for name in public_names(c, programs.paxfs, "light", LIGHT)}
+
+
+@test(up=False, alone=False)
+def the_json_keys_and_metrics_of_version_0_14_still_exist(c: harness.Cluster) -> None:
+    old = names_with_light_member(c, released_programs(c, FOURTEENTH))
+    check({"status.jobs.backups[].result", "quota list.quotas[].barred", "light: status.cache.hits"} <= old and
+          any("paxfs_cache" in name for name in old), "the names were not collected: %s" % sorted(old))
+    c.down()
+    missing = old - names_with_light_member(c, Programs(c, harness.BIN))
+    check(not missing, "missing: %s" % sorted(missing))
+    note("%d names" % len(old))
 
 
 @test(up=False)

@@ -16,10 +16,14 @@ def use_token(c, k, token, **options):
     return outages.paxfs(c, k, "join", token, "--listen", "127.0.0.%d:%d" % (k, c.port), **options)
 
 
-def join_as(c, k, kind):
-    """Adds a member, but does not start it. Returns the output of `paxfs join`."""
+def prepare_node(c, k):
     os.makedirs(c.mnt(k))
     trees.write(os.path.join(c.dir, "dev"), b"nodes=%d\nbase=%d\n" % (k, c.port)) # `paxfs dev add` adds only voters
+
+
+def join_as(c, k, kind):
+    """Adds a member, but does not start it. Returns the output of `paxfs join`."""
+    prepare_node(c, k)
     return use_token(c, k, invite(c, k, kind)).output
 
 
