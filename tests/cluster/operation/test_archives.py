@@ -1,0 +1,399 @@
+"""The records that released versions have stored keep their meaning. tests/compat/records.py writes the archives.
+
+The clocks of the daemons are set back to the time of the archive, so that its age has no effect."""
+import errno, json, os, re, struct, sys, time
+
+import harness, light_member, outages, test_compat, trees
+from archives import BARS_LEVEL, JOBS_LEVEL, LIGHT_LEVEL, OVERDUE_HOURS, PLACE, PORT, report
+from harness import PAXFS, REPOSITORY, check, run, test, wait_until
+from light_member import CHUNK, LIGHT
+from outages import paxfs
+from test_backup import Restored
+from test_clocks import HOUR
+from test_compat import COMPAT, check_no_quarantine, extract, finish, level
+from test_copies import life
+from test_volume import Service, data, files, write
+
+# The release of each feature level. Version 0.11.0 also contains feature level 10.
+RELEASES = {11: test_compat.ELEVENTH, 12: test_compat.TWELFTH, 13: test_compat.THIRTEENTH, 14: test_compat.FOURTEENTH}
+
+
+def archive_name(kind: str, old_level: int) -> str:
+    return os.path.join(kind, RELEASES[old_level])
+
+
+def differences(old: object, new: object, path: str, ignored: tuple[str, ...]) -> list[str]:
+    """Compares two JSON values. @new may have further keys."""
+    if isinstance(old, dict) and isinstance(new, dict):
+        return [found for key in old if key not in ignored
+                for found in differences(old[key], new.get(key, "no key"), path + "." + key, ignored)]
+    if isinstance(old, list) and isinstance(new, list) and len(old) == len(new):
+        return [found for i in range(len(old)) for found in differences(old[i], new[i], "%s[%d]" % (path, i), ignored)]
+    return [] if old == new else ["%s was %r, but is %r" % (path, old, new)]
+
+
+def check_same(old: object, new: object, what: str, *ignored: str) -> None:
+    found = differences(old, new, what, ignored)
+    check(not found, "\n".join(found))
+
+
+def pick(entries: list[dict], *keys: str) -> list[dict]:
+    return [{key: entry[key] for key in keys if key in entry} for entry in entries]
+
+
+class Archive:
+    """An extracted cluster, and the reports of its release."""
+
+    def __init__(self, c: harness.Cluster, kind: str, old_level: int) -> None:
+        self.c, self.level = c, old_level
+        extract(c, archive_name(kind, old_level))
+        c.port = PORT
+        for k in c.numbers():
+            os.mkdir(c.mnt(k))
+        self.reports = json.loads(trees.read(os.path.join(c.dir, "reports.json")))
+        self.status = self.reports["status"]
+        check(self.status["membership"]["level"] == old_level, "the archive has a different feature level")
+
+        library, self.clock = os.path.join(c.dir, "settable_clock.so"), os.path.join(c.dir, "clock")
+        run("cc", "-shared", "-fPIC", "-o", library, os.path.join(REPOSITORY, "tests/cluster/support/settable_clock.c"))
+        self.offset_s = os.stat(os.path.join(c.dir, "reports.json")).st_mtime + 10 - time.time()
+        trees.write(self.clock, struct.pack("dd", self.offset_s, 0))
+        c.environment = lambda: dict(os.environ, LD_PRELOAD=library, PAXFS_TEST_CLOCK=self.clock)
+
+    def set_age(self, hours: int) -> None:
+        with open(self.clock, "r+b") as f:
+            f.write(struct.pack("dd", self.offset_s + hours * HOUR, -hours * HOUR))
+
+    def start_daemon(self, k: int) -> dict:
+        """Waits for neither a quorum nor a mount. Returns the status."""
+        light_member.start_daemon(self.c, k)
+        return wait_until(lambda: self.status_if_accepted(k), 20, "n%d runs" % k)
+
+    def status_if_accepted(self, k: int) -> dict | None:
+        check("event=copied" not in self.c.log(k), "the current state directory of n%d was refused" % k)
+        return self.c.status(k)
+
+    def join(self, k: int) -> None:
+        """Starts a host and mounts it, once it has a quorum."""
+        self.start_daemon(k)
+
+        def participates() -> bool:
+            statuses = {n: self.status_if_accepted(n) for n in self.c.numbers()}
+            return bool(statuses[k] and statuses[k]["participating"])
+        wait_until(participates, 30, "n%d has a quorum" % k)
+        self.c.start(k)
+
+    def check_report(self, k: int, command: str, *ignored: str) -> None:
+        check_same(self.reports[command], report(self.c, k, command), "n%d: %s" % (k, command), *ignored)
+
+    def check_files(self, k: int) -> None:
+        found = run(sys.executable, os.path.join(COMPAT, "manifest.py"), self.c.mnt(k)).output
+        differing = set(found.splitlines()) ^ set(self.reports["manifest"].splitlines())
+        check(not differing, "n%d has missing or extra entries:\n%s" % (k, "\n".join(sorted(differing)[:20])))
+
+    def run_in_place(self, *command: object) -> None:
+        """Runs a command that sees the cluster at its original path."""
+        script = 'mount -t tmpfs tmpfs /run; mkdir "$0"; mount -c --bind . "$0"; "$@"'
+        run("unshare", "--mount", "sh", "-ec", script, PLACE, *command, cwd=self.c.dir)
+
+
+# ---- the files of each host
+
+def positions(inspection: str) -> list[list[str]]:
+    """The name, kind, slot and time of each other member in the output of `paxfs recover`."""
+    return [re.findall(r"^ +\w+|arbiter|light|slot \d+|[\d-]+ [\d:]+", line)
+            for line in inspection.splitlines() if re.match(r" +n\d\b", line)]
+
+
+def check_stopped_hosts(a: Archive) -> None:
+    for k in a.c.numbers():
+        run(PAXFS, "fsck", a.c.state(k))
+        if old := a.reports.get("recover n%d" % k):
+            check(a.level < JOBS_LEVEL or len(positions(old)) == len(a.c.numbers()) - 1, "no positions in:\n" + old)
+            check_same(positions(old), positions(paxfs(a.c, k, "recover").output), "n%d: positions" % k)
+
+
+def check_members(a: Archive, status: dict) -> None:
+    keys = "name", "node_id", "address", "role", "arbiter", "light", "fenced"
+    check_same(pick(a.status["members"], *keys), status["members"], "members")
+    check_same(pick([a.status["membership"]], "from", "stale_access"), [status["membership"]], "membership")
+
+
+def incarnations(state: str) -> list[str]:
+    """The used lines of that file."""
+    head, *lines = trees.read(os.path.join(state, "incarnations")).decode().splitlines()
+    return lines[:int(head.split()[1], 16)]
+
+
+def check_copy_is_refused(a: Archive) -> None:
+    """Needs n1 without a quorum. It knows a later batch of the incarnation in which n2 was copied, so the refusal
+    depends on both its file `seen` and an old line in the copy's `incarnations`."""
+    c, copy = a.c, os.path.join(a.c.dir, "outdated")
+    os.rename(c.state(2), c.state(2) + ".current")
+    os.rename(copy, c.state(2))
+    light_member.start_daemon(c, 2)
+
+    def is_refused() -> bool:
+        is_connected = any(m["connected"] for m in c.status(1)["members"] if m["name"] == "n2")
+        check(not is_connected, "n1 has accepted an outdated copy of n2")
+        return "event=copied" in c.log(2) and not c.pid(2)
+    wait_until(is_refused, 20, "the outdated copy stops")
+    os.rename(c.log_path(2), copy + ".log")
+    os.rename(c.state(2), copy)
+    os.rename(c.state(2) + ".current", c.state(2))
+
+
+def check_host_settings(a: Archive) -> None:
+    wanted, status = a.reports["host settings"], a.c.status(2)
+    check_same(wanted, {s["name"]: s["value"] for s in report(a.c, 2, "config list")["settings"]}, "settings of n2")
+    check_same([wanted["http"], wanted["reads"], wanted["lock-fence"]],
+               [status["http"], status["reads"], status["fencing"]["lock_fence"]], "settings in effect on n2")
+
+
+# ---- the replicated records
+
+def check_jobs(a: Archive, status: dict) -> None:
+    """The restore that was running has ended with its host."""
+    check_same(a.status.get("jobs", {}), status["jobs"], "jobs", "running", "restore_incomplete")
+
+
+def check_checkpoint(a: Archive) -> None:
+    """n1 runs alone, so no new command can change the records in its store."""
+    earlier, last = incarnations(a.c.state(1)), life(a.c.state(1))
+    status = a.start_daemon(1)
+    *kept, added = incarnations(a.c.state(1))
+    check(kept == earlier and int(added.split()[0], 16) == last, "n1 has not continued its list of incarnations")
+    check_members(a, status)
+    check_same(pick([a.status["membership"]], "version", "level"), [status["membership"]], "membership")
+    check_jobs(a, status)
+    a.check_report(1, "locks", "since_s")
+
+
+def check_reports(a: Archive, k: int) -> None:
+    status = a.c.status(k)
+    check_members(a, status)
+    check_same(pick(a.status["membership"]["invited"], "name"), status["membership"]["invited"], "invited")
+    check_jobs(a, status)
+    values = {s["name"]: s["value"] for s in report(a.c, k, "config list")["settings"]}
+    check_same({s["name"]: s["value"] for s in a.reports["config list"]["settings"] if s["scope"] == "cluster"}, values,
+               "settings of the cluster")
+    a.check_report(k, "quota list")
+    for command in "volume list", "volume list --snapshots", "volume list --removed", "volume retention":
+        a.check_report(k, command, "path")
+    a.check_files(k)
+
+
+def snapshots_in_use(c: harness.Cluster) -> set[str]:
+    return {s["name"] for s in report(c, 1, "snapshot list")["snapshots"] if s["in_use"]}
+
+
+def check_snapshots(a: Archive) -> None:
+    """Needs n3 to be absent, because it ends its pin when it returns."""
+    old = a.reports["snapshot list"]["snapshots"]
+    check_same(pick(old, "name", "slot", "time_s", "rule"), report(a.c, 1, "snapshot list")["snapshots"], "snapshots")
+    if a.level >= JOBS_LEVEL:
+        wait_until(lambda: snapshots_in_use(a.c) == {"browsed", "interrupted", "running"}, 10,
+                   "a reader and two restores keep their snapshots in use")
+
+
+def check_stale_view_is_open(mount: str) -> None:
+    """Below feature level 12, it is open without the setting."""
+    trees.as_user("ls", ".paxfs/stale/first", cwd=mount)
+
+
+def check_bar(a: Archive) -> None:
+    def outcomes() -> list[int]:
+        return [write(data(a.c, k, "guarded", "probe")) for k in (1, 2, 3)]
+    check_same([0, 0, errno.EROFS], outcomes(), "writes to the guarded volume")
+    with Service(a.c, 3) as service:
+        service.expect("ok", "maintain") # deletes the user of an earlier boot
+    check_same([0, 0, 0], outcomes(), "writes after the end of the bar")
+
+
+def check_volumes(a: Archive) -> None:
+    c = a.c
+    check_same(errno.EROFS, write(data(c, 2, "exclusive", "probe")), "a write to the exclusive volume")
+    paxfs(c, 1, "volume", "undelete", "removed")
+    paxfs(c, 1, "volume", "restore", "shared@full", "--no-undo")
+    wanted = files(c.mnt(1, "volumes/.snapshots/shared@full/data"))
+    check(len(wanted) == 4 and files(data(c, 3, "shared")) == files(data(c, 3, "removed")) == wanted,
+          "a restored volume has wrong files")
+
+
+def check_restores_are_completed(a: Archive) -> None:
+    def restores() -> list[dict]:
+        return a.c.status(3)["jobs"]["restores"]
+    if a.level >= JOBS_LEVEL:
+        wait_until(lambda: [r["running"] for r in restores()] == [False, False], 20, "both restores are interrupted")
+        check("restore_incomplete" in outages.reasons(a.c, 3), "the incomplete restores are not reported")
+    for name in "interrupted", "running":
+        run(PAXFS, "snapshot", "restore", name, a.c.mnt(3, name), "--in-place", "--no-undo")
+        check(files(a.c.mnt(1, name)) == files(a.c.mnt(1, ".paxfs/snapshots", name, name)), name + " is incomplete")
+    check(not restores(), "a completed restore is still listed: %s" % restores())
+
+
+def check_invitation(a: Archive) -> None:
+    state = os.path.join(a.c.dir, "invited")
+    run(PAXFS, "join", a.reports["token"], "--listen", "127.0.0.9:%d" % PORT, "--state", state)
+    member = wait_until(lambda: [m for m in a.c.status(1)["members"] if m["name"] == "n9"], 10, "n9 is a member")
+    check_same([{"role": "learner", "wants_vote": False, "light": a.level >= LIGHT_LEVEL}], member, "n9")
+    a.c.member(1, "remove", "n9")
+
+
+# ---- backups
+
+def check_backup_directory(a: Archive) -> None:
+    c, good = a.c, os.path.join(a.c.dir, "backups/good")
+
+    def listed() -> dict:
+        return json.loads(run(PAXFS, "backup", "list", good, "--json").output)
+
+    def overdue() -> list[str]:
+        return [os.path.basename(b["path"]) for b in c.status(1)["jobs"]["backups"] if b["overdue"]]
+    if a.level >= JOBS_LEVEL:
+        check_same(a.reports["backup list"], listed(), "backup list")
+        for hours, wanted in (OVERDUE_HOURS - 1, []), (OVERDUE_HOURS + 1, ["good"]):
+            a.set_age(hours)
+            check_same(wanted, overdue(), "the overdue directories after %d hours" % hours)
+    for _ in range(2):
+        a.run_in_place(PAXFS, "backup", "run", PLACE + "/backups/good")
+    check_same([(1, 0), (1, 1), (1, 2), (2, 0)], [(b["chain"], b["index"]) for b in listed()["backups"]], "the chains")
+    check(not overdue(), "the new backups were not recorded in the job of their directory")
+    run(PAXFS, "backup", "verify", good)
+
+
+def check_whole_backup(a: Archive) -> None:
+    restored = Restored(a.c, os.path.join(a.c.dir, "backups/whole.pax")).mount()
+    try:
+        check(files(restored.mnt + "/second") == files(a.c.mnt(1, "second")), "the backup has wrong files")
+        check_stale_view_is_open(restored.mnt)
+        status = json.loads(run(PAXFS, "status", "--json", "--state", restored.state, expect=None).output)
+        check_same(a.status.get("jobs", {}).get("restores", []), status["jobs"]["restores"], "restores", "running")
+    finally:
+        restored.stop()
+
+
+# ---- the light member
+
+def check_light_member(a: Archive) -> None:
+    a.join(LIGHT)
+    check_same(3 * CHUNK, light_member.cache(a.c)["size_bytes"], "the size of the cache")
+    with light_member.counting(a.c, fetched_bytes=CHUNK):
+        a.check_files(LIGHT)
+    light_member.await_verdict(a.c, 1, "equal", 0)
+
+
+def check_no_store_was_replaced(c: harness.Cluster) -> None:
+    """A state transfer or a repair would hide a record that a host has misread."""
+    c.check_equal()
+    check_no_quarantine(c)
+    for k in c.running():
+        check(not outages.transfers(c, k), "n%d got a state transfer" % k)
+        check(not c.status(k)["integrity"]["damaged"], "n%d has found corruption" % k)
+
+
+# ---- the tests
+
+def open_records(c: harness.Cluster, old_level: int) -> None:
+    a = Archive(c, "records", old_level)
+    check_stopped_hosts(a)
+    check_checkpoint(a)
+    check_copy_is_refused(a)
+    a.join(2)
+    c.start(1)
+    check_host_settings(a)
+    check_snapshots(a)
+    a.check_report(1, "fence --list")
+    check_reports(a, 1)
+
+    a.join(3) # applies the commands of the release from the logs of the other hosts
+    check_reports(a, 3)
+    if old_level >= LIGHT_LEVEL:
+        check_light_member(a)
+    check_no_store_was_replaced(c)
+
+    finish(c, 1)
+    wait_until(lambda: not outages.locks(c, 1) and "browsed" not in snapshots_in_use(c), 20,
+               "the locks and the pin of the crashed programs end")
+    check_stale_view_is_open(c.mnt(3))
+    check_volumes(a)
+    if old_level >= BARS_LEVEL:
+        check_bar(a)
+    check_whole_backup(a)
+    check_restores_are_completed(a)
+    check_invitation(a)
+    check_backup_directory(a)
+    check_no_store_was_replaced(c)
+
+
+def open_arbiter(c: harness.Cluster, old_level: int) -> None:
+    """n2 gets the changes that it has missed, including its own fence, from the log of the arbiter."""
+    a = Archive(c, "arbiter", old_level)
+    check_stopped_hosts(a)
+    check_members(a, a.start_daemon(1))
+    c.stop(1)
+    a.start_daemon(3)
+    a.start_daemon(2)
+    wait_until(lambda: (a.status_if_accepted(2) or {}).get("slot_applied", 0) >= a.status["slot_applied"], 30,
+               "n2 catches up")
+    check_members(a, c.status(2))
+    paxfs(c, 2, "unfence", "n2")
+    c.start(2)
+    a.check_files(2)
+    a.join(1)
+    check_no_store_was_replaced(c)
+
+
+@test(up=False)
+def data_stored_by_version_0_11_keeps_the_meaning_of_its_records(c: harness.Cluster) -> None:
+    open_records(c, 11)
+
+
+@test(up=False)
+def data_stored_by_version_0_11_with_an_arbiter_opens_intact(c: harness.Cluster) -> None:
+    open_arbiter(c, 11)
+
+
+@test(up=False)
+def data_stored_by_version_0_12_keeps_the_meaning_of_its_records(c: harness.Cluster) -> None:
+    open_records(c, 12)
+
+
+@test(up=False)
+def data_stored_by_version_0_12_with_an_arbiter_opens_intact(c: harness.Cluster) -> None:
+    open_arbiter(c, 12)
+
+
+@test(up=False)
+def data_stored_by_version_0_13_keeps_the_meaning_of_its_records(c: harness.Cluster) -> None:
+    open_records(c, 13)
+
+
+@test(up=False)
+def data_stored_by_version_0_13_with_an_arbiter_opens_intact(c: harness.Cluster) -> None:
+    open_arbiter(c, 13)
+
+
+@test(up=False)
+def data_stored_by_version_0_14_keeps_the_meaning_of_its_records(c: harness.Cluster) -> None:
+    open_records(c, 14)
+
+
+@test(up=False)
+def data_stored_by_version_0_14_with_an_arbiter_opens_intact(c: harness.Cluster) -> None:
+    open_arbiter(c, 14)
+
+
+@test(nodes=1, up=False)
+def the_finished_feature_level_has_archives_and_tests_that_open_them(c: harness.Cluster) -> None:
+    os.environ.pop("PAXFS_UNFINISHED", None)
+    finished = level(c.up(), 1)
+    remedy = "; run tests/compat/store.py on the commit that finishes it, as CONTRIBUTING.md describes"
+    check(finished in RELEASES, "RELEASES lacks feature level %d%s" % (finished, remedy))
+    for kind, tests, ending in (("", vars(test_compat), "opens_intact"),
+                                ("records", globals(), "keeps_the_meaning_of_its_records"),
+                                ("arbiter", globals(), "with_an_arbiter_opens_intact")):
+        path = os.path.join(COMPAT, archive_name(kind, finished) + ".tar.zst")
+        check(os.path.exists(path), "feature level %d lacks the archive %s%s" % (finished, path, remedy))
+        name = "data_stored_by_version_0_%d_%s" % (finished, ending)
+        check(name in tests, "no test opens %s; add %s" % (path, name))
