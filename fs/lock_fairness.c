@@ -11,16 +11,25 @@ static bool is_own(const struct lock *held, const struct lock *asked)
 
 /* Returns true if all locks that block @writer are likely to end while @asked is delayed. */
 static bool is_due_soon(const struct lock_table *t, const struct lock *asked,
-                        const struct lock *writer)
+                        const struct lock *writer, uint64_t round_ns)
 {
     for (uint32_t i = 0; i < t->held_count; i++) {
         const struct lock *held = &t->held[i];
         if (!lock_conflicts(held, writer) || (held->as.flags & FS_LOCK_SILENT))
             continue;
-        if (is_own(held, asked) || held->time_ns + LOCK_YIELD_NS <= asked->time_ns)
+        if (is_own(held, asked) || held->time_ns + round_ns <= asked->time_ns)
             return false;
     }
     return true;
+}
+
+static uint64_t round_length(const struct lock *asked, uint64_t waited_ns)
+{
+    uint64_t round_ns = LOCK_ROUND_NS_MIN;
+    while ((asked->as.flags & FS_LOCK_WAIT) && round_ns < LOCK_ROUND_NS_MAX &&
+           2 * round_ns <= waited_ns)
+        round_ns *= 2;
+    return round_ns;
 }
 
 struct lock_yield lock_table_yield(const struct lock_table *t, const struct lock *asked)
@@ -32,8 +41,13 @@ struct lock_yield lock_table_yield(const struct lock_table *t, const struct lock
         if (!(writer->as.flags & FS_LOCK_WAIT) || !lock_conflicts(writer, asked))
             continue;
         examined++;
-        if (is_due_soon(t, asked, writer))
-            return (struct lock_yield){writer->node, writer->as.id};
+        const uint64_t waited_ns =
+            asked->time_ns > writer->time_ns ? asked->time_ns - writer->time_ns : 0;
+        const uint64_t round_ns = round_length(asked, waited_ns);
+        const uint64_t delay_ns = round_ns - waited_ns % round_ns;
+        if (is_due_soon(t, asked, writer, round_ns))
+            return (struct lock_yield){writer->node, writer->as.id, delay_ns,
+                                       writer->time_ns + waited_ns + delay_ns};
     }
     return (struct lock_yield){0};
 }

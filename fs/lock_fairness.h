@@ -6,12 +6,22 @@
 #include "base/clock.h"
 #include "fs/lock_table.h"
 
-/* The longest delay. No request yields to a writer that a lock of this age blocks: the writer would
- * wait on a local filesystem too, and the lock's owner may be waiting for the new request. */
-#define LOCK_YIELD_NS (500 * NS_PER_MS)
+/* A writer's wait is divided into rounds, and all hosts delay a request until the end of the
+ * current one. With a separate period for each request, the readers would drift apart and always
+ * overlap.
+ *
+ * A round lasts as long as all earlier ones together, within these limits, so that it eventually
+ * outlasts the readers' locks. For a non-blocking request, every round has the shortest length.
+ *
+ * No request yields to a writer that a lock of the round's length blocks: the writer would wait on
+ * a local filesystem too, and the lock's owner may be waiting for the new request. */
+#define LOCK_ROUND_NS_MIN (500 * NS_PER_MS)
+#define LOCK_ROUND_NS_MAX (8 * LOCK_ROUND_NS_MIN)
 
 struct lock_yield {
     uint64_t node, id; /* of the writer's request; node 0: there is none */
+    uint64_t delay_ns; /* the rest of the round */
+    uint64_t end_ns;   /* the time of the log at which the round ends */
 };
 
 /* Finds the waiting writer that a grant of the shared request @asked would delay. The `time_ns` of

@@ -19,10 +19,27 @@ static bool is_for(const struct lock_yield *yield, uint64_t node, uint64_t id)
     return yield->node == node && yield->id == id;
 }
 
+/* The time of the log advances only with its slots, so the round can end before `until_ns`. */
+static bool has_expired(const struct frontend *f, const struct yielding *y)
+{
+    const uint64_t now_ns = clock_now_ns();
+    /* A signal may be the caller's timeout, as in `flock -w`. */
+    if (atomic_load(&y->call->interrupted) && now_ns >= y->call->since_ns + LOCK_ROUND_NS_MIN)
+        return true;
+    return now_ns >= y->until_ns || store_time_ns(f->config.store) >= y->to.end_ns;
+}
+
 static bool is_over(const struct frontend *f, const struct yielding *y)
 {
     return atomic_load(&f->stopping) || atomic_load(&f->threads.is_paused) ||
-           !atomic_load(&y->call->is_claimable) || clock_now_ns() >= y->until_ns;
+           !atomic_load(&y->call->is_claimable) || has_expired(f, y);
+}
+
+/* The delay counts toward the mount's `timeo`, and must leave time for the request itself. */
+static uint64_t limit_delay(const struct frontend *f, uint64_t delay_ns)
+{
+    const uint64_t limit_ns = f->config.timeo_ns / 2;
+    return limit_ns && limit_ns < delay_ns ? limit_ns : delay_ns;
 }
 
 void lock_yield_end(struct frontend *f, uint64_t node, uint64_t id)
@@ -72,7 +89,8 @@ void lock_yield_submit(struct call *c, struct look *look)
         fencing_submit(c);
         return;
     }
-    *y = (struct yielding){.call = c, .to = to, .until_ns = clock_now_ns() + LOCK_YIELD_NS};
+    *y = (struct yielding){
+        .call = c, .to = to, .until_ns = clock_now_ns() + limit_delay(f, to.delay_ns)};
     request_set_wait(&c->request, WAIT_LOCK_WRITER);
     pthread_mutex_lock(&f->lock_queue.lock);
     DL_APPEND(f->lock_queue.yielding, y);

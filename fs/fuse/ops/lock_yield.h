@@ -2,8 +2,9 @@
  *
  * Apply grants every request that conflicts with no held lock. A shared lock lasts at least a round
  * trip, so busy readers never leave the gap that a writer needs. The mount therefore delays a
- * shared request until the writer has its lock, for at most LOCK_YIELD_NS and a tick. A delay
- * needs no agreement among the hosts, and an outdated view of the locks affects only its length.
+ * shared request until the writer has its lock, or until the first tick after the current round
+ * (fs/lock_fairness.h). A delay needs no agreement among the hosts, and an outdated view of the
+ * locks affects only its length.
  *
  * All functions are thread-safe. The caller must hold a reference to the frontend. */
 #ifndef FS_FUSE_OPS_LOCK_YIELD_H

@@ -78,6 +78,12 @@ def readers_with_longer_locks_do_not_starve_a_writer(c):
         write_once(c.mnt(1, "long"), fcntl.flock)
 
 
+@test(shared=True)
+def readers_that_outlast_the_first_delay_do_not_starve_a_writer(c):
+    with readers(c, "longer", fcntl.flock, hold_s=1.2):
+        write_once(c.mnt(1, "longer"), fcntl.flock)
+
+
 def lock_count(c, name):
     listed = json.loads(run(PAXFS, "locks", "--json", "--state", c.state(1)).output)["locks"]
     return sum(entry["inode"] == os.stat(c.mnt(1, name)).st_ino for entry in listed)
@@ -93,6 +99,29 @@ def an_owner_can_wait_for_another_reader_while_a_writer_waits(c):
                 await_success(reader, "the second reader's lock")
             fcntl.flock(owner, fcntl.LOCK_UN)
             await_success(writer, "the writer's lock")
+
+
+@contextlib.contextmanager
+def longest_round(c):
+    """A writer has waited for so long that a new reader of "file" is delayed for almost 4 s."""
+    with open(c.mnt(1, "file"), "w") as first, open(c.mnt(1, "file")) as second:
+        fcntl.flock(first, fcntl.LOCK_SH)
+        with process(lock_once, c.mnt(2, "file"), fcntl.flock, fcntl.LOCK_EX) as writer:
+            wait_until(lambda: lock_count(c, "file") == 2, 30, "the writer's request")
+            time.sleep(4)    # until the first of the longest rounds begins
+            fcntl.flock(second, fcntl.LOCK_SH)
+            fcntl.flock(first, fcntl.LOCK_UN)
+            yield
+            fcntl.flock(second, fcntl.LOCK_UN)
+            await_success(writer, "the writer's lock")
+
+
+@test(alone=True)
+def the_delay_of_a_reader_fails_neither_timeo_nor_its_own_timeout(c):
+    c.mount_with(3, "timeo=3")
+    with longest_round(c), process(lock_once, c.mnt(3, "file"), fcntl.flock, fcntl.LOCK_SH) as reader:
+        run("flock", "--shared", "--timeout", "0.3", c.mnt(2, "file"), "true")
+        await_success(reader, "the lock on the mount with timeo")
 
 
 def write_forever(path, count):

@@ -45,6 +45,36 @@ Test(lock_fairness, a_reader_yields_until_the_oldest_lock_reaches_the_limit)
     cr_expect_eq(yield(lock_of(4, 0, 0, 1500)).node, 2);
 }
 
+/* Expects the end of the round for a reader at @time_ms, beside a lock that was just granted. */
+static void expect_round_end(uint32_t flags, uint64_t time_ms, uint64_t end_ms)
+{
+    t.held[0].time_ns = time_ms * NS_PER_MS;
+    const struct lock_yield y = yield(lock_of(3, 0, flags, time_ms));
+    cr_expect_eq(y.end_ns, end_ms * NS_PER_MS);
+    cr_expect_eq(y.delay_ns, (end_ms - time_ms) * NS_PER_MS);
+}
+
+Test(lock_fairness, rounds_count_from_the_writers_request_and_double_up_to_a_limit)
+{
+    const uint64_t ends_ms[] = {1000, 1500, 2000, 3000, 5000, 9000, 13000, 17000};
+    for (size_t i = 1; i < sizeof ends_ms / sizeof *ends_ms; i++) {
+        expect_round_end(FS_LOCK_WAIT, ends_ms[i - 1], ends_ms[i]);
+        expect_round_end(FS_LOCK_WAIT, ends_ms[i] - 1, ends_ms[i]);
+    }
+}
+
+Test(lock_fairness, the_rounds_of_a_non_blocking_request_do_not_grow)
+{
+    expect_round_end(FS_LOCK_TRY, 9000, 9500);
+    expect_round_end(FS_LOCK_TRY, 9700, 10000);
+}
+
+Test(lock_fairness, a_lock_that_precedes_the_writer_causes_no_delay_after_the_first_round)
+{
+    for (uint64_t time_ms = 1500; time_ms < 20000; time_ms += 100)
+        cr_expect_eq(yield(lock_of(3, 0, FS_LOCK_WAIT, time_ms)).node, 0);
+}
+
 Test(lock_fairness, only_a_conflicting_writer_that_waits_counts)
 {
     cr_expect_eq(yield(lock_of(3, 1, 0, 1000)).node, 0);
