@@ -181,6 +181,7 @@ void node_init(struct node *n)
     n->promotion.host = n->copies.host = h;
     n->restart.host = h;
     n->pending_space.host = n->recalls.host = n->permit.host = h;
+    n->pending_space.reports = &n->inode_reports;
     n->permit.recalls = n->changes.recalls = n->promotion.recalls = &n->recalls;
     n->returned = (struct returned){.host = h, .recalls = &n->recalls};
     n->backups.end_terms = returned_are_applied;

@@ -1,5 +1,6 @@
 """Other volumes, whether damaged, removed or numerous, do not get in the way of a volume."""
-import errno, glob, itertools, os, re, shutil
+import errno, glob, itertools, os, re, shutil, signal, time
+from concurrent.futures import ThreadPoolExecutor
 
 import outages
 from docker_client import Plugin
@@ -8,6 +9,7 @@ from test_csi import Driver, write_error
 from test_volume import EXCLUSIVE, MIB, Service, check_no_remains, data, equal, read, refused, volume, write
 
 QUOTAS_MAX = 1024
+PAUSE_S = 2    # longer than the time in which hosts must release a deleted file
 
 
 def removed(c):
@@ -163,6 +165,43 @@ def files_that_are_kept_for_a_silent_host_cause_no_further_purge(c):
             service.expect("ok", "maintain")
         wait_until(lambda: write(data(c, 1, "big", "more")) == 0, 20, "the space of the purged volume")
     equal(removed(c), list("bc"))
+
+
+def fill_beside_removed_volume(c):
+    """Returns a file in a full quota whose deletion ends the shortage."""
+    create_with_file(c, "removed", 2 * MIB)
+    volume(c, 1, "remove", "removed")
+    create_with_file(c, "big", 4 * MIB)
+    run(PAXFS, "quota", "set", c.mnt(1, "volumes"), "--bytes", "8M")
+    fill(data(c, 1, "big"), errno.EDQUOT)
+    return data(c, 1, "big", "f")
+
+
+@test(nodes=1)
+def a_pause_of_the_daemon_after_a_deletion_causes_no_purge(c):
+    path, daemon = fill_beside_removed_volume(c), c.pid(1)
+    with Service(c, 1) as service:
+        with service.paused_before("fallocate", "maintain"):
+            os.unlink(path)
+        time.sleep(0.03)    # the call arrives, but the release of the file takes at least 0.1 s
+        os.kill(daemon, signal.SIGSTOP)
+        time.sleep(PAUSE_S)
+        os.kill(daemon, signal.SIGCONT)
+        equal(service.reply(), "ok")
+    equal(removed(c), ["removed"])
+
+
+@test()
+def a_write_waits_for_a_paused_host_to_release_a_deleted_file(c):
+    run(PAXFS, "config", "set", "lock-timeout", "3600", "--state", c.state(1))
+    path = fill_beside_removed_volume(c)
+    follower = next(k for k in (2, 3) if k != c.leader())
+    write(c.mnt(follower, "opens-a-session"))
+    with ThreadPoolExecutor() as pool, outages.pause(c, follower):
+        os.unlink(path)
+        result = pool.submit(write, path, b"x" * MIB)
+        time.sleep(PAUSE_S)
+    equal(result.result(), 0)
 
 
 @test(nodes=1, up=False)
