@@ -16,11 +16,9 @@
 #include "mount-helper/cli/backup/inventory.h"
 #include "mount-helper/complain.h"
 
-#define DIGITS       "[0-9][0-9][0-9]"
-#define NAME_PATTERN DIGITS DIGITS "-" DIGITS "-*Z-????.pax"
-#define TIME_FORMAT  "%Y%m%dT%H%M%SZ"
-#define MARK_SUFFIX  ".damaged"
-#define READ_FLAGS   (O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC)
+#define TIME_FORMAT "%Y%m%dT%H%M%SZ"
+#define MARK_SUFFIX ".damaged"
+#define READ_FLAGS  (O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC)
 
 enum { CHAIN_NUMBER_MAX = 999999, MARK_SIZE = BACKUP_NAME_SIZE + sizeof MARK_SUFFIX };
 
@@ -78,7 +76,7 @@ static void select_kept(struct catalog *c)
 
 static bool is_backup_name(const char *name)
 {
-    return fnmatch(NAME_PATTERN, name, FNM_PATHNAME) == 0;
+    return fnmatch(BACKUP_NAME_PATTERN, name, FNM_PATHNAME) == 0;
 }
 
 static int has_backup_name(const struct dirent *file)
@@ -121,7 +119,8 @@ static void load_file(struct catalog *c, const char *name, bool is_listed)
     if (kind == FILE_ABSENT || named.is_damaged)
         return;
     c->is_last_chain_foreign = true;
-    c->has_found_damage |= kind == FILE_UNREADABLE; /* it may be older than the inventory */
+    if (kind == FILE_UNREADABLE)
+        c->unreadable[c->unreadable_count++] = named;
     complain("backup: warning: ignoring %s/%s, which is unreadable or was not written for this "
              "directory; move or delete it",
              c->dir->path, name);
@@ -165,13 +164,14 @@ int catalog_load(struct catalog *c, const struct backup_dir *d)
         return backup_dir_fail(d, "list", "", -errno);
     load_inventory(c, &list);
     c->entries = calloc((size_t)count + list.count + 1, sizeof *c->entries); /* a run adds one */
-    if (c->entries)
+    c->unreadable = calloc((size_t)count + 1, sizeof *c->unreadable);
+    if (c->entries && c->unreadable)
         load_files(c, files, (size_t)count, &list);
     inventory_free(&list);
     for (int i = 0; i < count; i++)
         free(files[i]);
     free(files);
-    if (!c->entries)
+    if (!c->entries || !c->unreadable)
         return backup_dir_fail(d, "list", "", -ENOMEM);
     select_kept(c);
     return 0;
@@ -180,6 +180,7 @@ int catalog_load(struct catalog *c, const struct backup_dir *d)
 void catalog_free(struct catalog *c)
 {
     free(c->entries);
+    free(c->unreadable);
 }
 
 size_t catalog_count_lost(const struct catalog *c)
@@ -221,10 +222,20 @@ int catalog_add(struct catalog *c, const char *from, unsigned chain, unsigned in
 
 /* ---- damage ---- */
 
+void catalog_create_mark(const struct catalog *c, const char *mark)
+{
+    int fd, rc = disk_create(mark, &fd);
+    if (rc == 0) {
+        close(fd);
+        rc = disk_sync_dir(".");
+    }
+    if (rc < 0)
+        backup_dir_fail(c->dir, "create", mark, rc);
+}
+
 void catalog_mark_damaged(struct catalog *c, struct backup_entry *e, const char *cause)
 {
     char mark[MARK_SIZE];
-    int fd;
     e->is_damaged = c->has_found_damage = true;
     select_kept(c);
     if (c->dir->lock < 0)
@@ -232,13 +243,7 @@ void catalog_mark_damaged(struct catalog *c, struct backup_entry *e, const char 
     complain("backup: warning: %s/%s is damaged, so it and the later backups of its chain can only "
              "be salvaged: %s",
              c->dir->path, e->name, cause);
-    int rc = disk_create(mark_of(e, mark), &fd);
-    if (rc == 0) {
-        close(fd);
-        rc = disk_sync_dir(".");
-    }
-    if (rc < 0)
-        backup_dir_fail(c->dir, "create", mark, rc);
+    catalog_create_mark(c, mark_of(e, mark));
 }
 
 void catalog_drop_cache(const char *name)

@@ -11,13 +11,17 @@
 
 #include "mount-helper/cli/backup/directory.h"
 
+#define BACKUP_NAME_PATTERN "[0-9][0-9][0-9][0-9][0-9][0-9]-[0-9][0-9][0-9]-*Z-????.pax"
+
 struct catalog {
     const struct backup_dir *dir;
     struct backup_entry *entries; /* oldest first */
     size_t count;
+    struct backup_entry *unreadable; /* not in the inventory, but possibly older than it */
+    size_t unreadable_count;
     unsigned last_chain;        /* the highest number in any file name */
     bool is_last_chain_foreign; /* some file with that number is not in `entries` */
-    bool has_found_damage;
+    bool has_found_damage;      /* that no earlier command has recorded */
     bool has_inventory, is_inventory_outdated;
 };
 
@@ -31,6 +35,8 @@ bool catalog_has_restorable(const struct catalog *c);
 /* Gives the verified and synced file @from its final name, durably. */
 int catalog_add(struct catalog *c, const char *from, unsigned chain, unsigned index);
 
+/* Creates the empty file @mark durably, or prints why it cannot. */
+void catalog_create_mark(const struct catalog *c, const char *mark);
 /* In an unlocked directory, this neither prints nor stores anything. */
 void catalog_mark_damaged(struct catalog *c, struct backup_entry *e, const char *cause);
 /* Verifies the checksums of all files, and marks the damaged ones. */

@@ -15,6 +15,7 @@
 #include "mount-helper/cli/backup/advice.h"
 #include "mount-helper/cli/backup/backup_stream.h"
 #include "mount-helper/cli/backup/full_disk.h"
+#include "mount-helper/cli/backup/known_losses.h"
 #include "mount-helper/cli/backup/verify.h"
 #include "mount-helper/cli/common/progress.h"
 #include "mount-helper/cli/common/snapshot_pair.h"
@@ -32,6 +33,7 @@ struct run {
     char snapshot[TREE_SNAPSHOT_NAME_MAX + 1];
     char file[FILE_SIZE];
     uint64_t bytes;
+    bool has_losses;   /* including those that an earlier run has reported */
     const char *cause; /* for paxfs status, if the current step fails */
     /* Set by clean_up(). */
     uint64_t cluster_slot;
@@ -273,13 +275,14 @@ static int perform(struct run *r, bool is_full)
         report_held_space(r);
     has_problem |= !can_prune || (rc == 0 && catalog_prune(c) < 0);
     has_problem |= catalog_save(c) < 0;
-    c->has_found_damage |= advice_on_losses(c) > 0;
+    r->has_losses = advice_on_losses(c) > 0 || c->unreadable_count > 0;
     if (full_disk_is_cause(rc)) {
         r->cause = "the backup disk is full";
         advice_on_full_disk(c);
     }
     if (rc < 0)
         return BACKUP_RUN_FAILED;
+    c->has_found_damage |= known_losses_update(c);
     r->cause = "a backup was added, but a later step failed";
     return has_problem || c->has_found_damage ? BACKUP_RUN_WARNING : BACKUP_RUN_DONE;
 }
@@ -310,7 +313,7 @@ int backup_run(struct backup_dir *d, bool is_full)
         backup_dir_check_cluster(d) == 0)
         code = perform(&r, is_full);
     enum job_result result = code == BACKUP_RUN_DONE ? JOB_GOOD : JOB_FAILED;
-    if (code == BACKUP_RUN_WARNING && c.has_found_damage)
+    if (code != BACKUP_RUN_FAILED && (c.has_found_damage || r.has_losses))
         result = JOB_BACKUPS_LOST;
     catalog_free(&c);
     int rc = jobs_end(&job, result, result == JOB_FAILED ? r.cause : "");

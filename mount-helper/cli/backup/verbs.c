@@ -142,7 +142,7 @@ static int check_and_prune(struct catalog *c, const struct prune_options *given)
     has_problem |= catalog_prune(c) < 0;
     has_problem |= given->settings.keep && backup_dir_save(c->dir) < 0;
     has_problem |= catalog_save(c) < 0;
-    has_problem |= advice_on_losses(c) > 0;
+    has_problem |= advice_on_losses(c) > 0 || c->unreadable_count > 0;
     return has_problem || c->has_found_damage ? BACKUP_RUN_WARNING : BACKUP_RUN_DONE;
 }
 

@@ -150,7 +150,7 @@ def a_run_reports_a_full_disk_at_whichever_step_it_fills(c):
 
 
 @test(nodes=1)
-def every_run_exits_with_2_while_any_kept_backup_is_lost(c):
+def only_the_run_that_finds_a_lost_backup_fails_and_the_status_keeps_reporting_it(c):
     d = Directory(c, "--keep", "last=99")
     for arguments in (), (), ("--full",), ("--full",):
         d.back_up(*arguments)
@@ -162,21 +162,32 @@ def every_run_exits_with_2_while_any_kept_backup_is_lost(c):
         spoil(file)
         before = tree_of(d.path)
         check(d.listed()[index]["state"] == state and tree_of(d.path) == before, d.listed())
-        for _ in range(2):
-            check_says(d.back_up(expect=2), "%s is %s" % (file, state))
+        for code in 2, 0, 0:
+            check_says(d.back_up(expect=code), "%s is %s" % (file, state))
+            await_report(c, 1, d, True)
         shutil.copy(saved, file)
         run("rm", "-f", file + ".damaged")
         d.back_up()
+        await_report(c, 1, d, False)
+        d.check_clean()
 
     before = d.files()
     flip(before[0], 30)
+    d.back_up(expect=2)
+    before = d.files()
     os.unlink(before[-1])
+    d.command("prune", expect=2)
     listing = d.command("list", expect=2)
     check_says(listing, "\ndamaged ", "\nno-base ", "\nmissing ", "\ngood ", "3 of the kept backups")
     follow_advice(listing, "--lost")
     check(d.files() == before[2:-1], d.files())
     d.back_up()
     d.check_clean()
+
+    for file in d.files()[0], d.files()[-1]: # a second loss is new too
+        os.unlink(file)
+        d.back_up(expect=2)
+        d.back_up()
 
 
 @test(nodes=1)
@@ -191,7 +202,9 @@ def a_loss_is_reported_without_an_intact_inventory(c):
     check_says(d.back_up(expect=2), "the last good backup", "is missing")
     os.unlink(inventory)
     flip(d.files()[0], 30)
-    check_says(d.back_up(expect=2), "ignoring " + d.files()[0])
+    for code in 2, 0:
+        check_says(d.back_up(expect=code), "ignoring " + d.files()[0])
+        await_report(c, 1, d, True)
 
 
 def await_report(c, k, d, is_wanted):

@@ -49,6 +49,24 @@ def the_rclone_recipe_mirrors_backups_but_not_their_loss(c):
     d.check_current()
 
 
+@test(nodes=1)
+def the_rclone_recipe_copies_new_backups_and_keeps_the_copies_of_lost_ones(c):
+    recipe, d = Recipe(c, "Remote copies with rclone"), Directory(c, "--keep", "last=9", name="paxfs")
+    recipe.environment.update(RCLONE_CONFIG_OFFSITE_TYPE="alias", RCLONE_CONFIG_OFFSITE_REMOTE=c.dir + "/remote")
+    for arguments in (), (), ("--full",):
+        d.back_up(*arguments)
+    recipe.run(0)
+    os.truncate(d.files()[2], 100)
+    os.unlink(d.files()[0])
+    d.back_up(expect=2)
+    d.back_up()
+    recipe.run(0)
+    recipe.run(1)
+    d.path, = glob.glob(c.dir + "/fetched/*")
+    d.check_has("1.0 1.1 2.0 3.0 3.1")
+    run(PAXFS, "backup", "verify", d.path)
+
+
 def back_up_twice_and_restore(c, program, init):
     """Returns the output of the second backup, before which only a/b/f1 has changed."""
     recipe = Recipe(c, program)

@@ -45,7 +45,7 @@ class Simulation:
         self.restored = {}   # the files from which each backup was last extracted
         self.is_full = False
         self.empty_fillers()
-        self.codes = collections.Counter()
+        self.codes, self.last_code = collections.Counter(), 0
 
     def empty_fillers(self):
         run("sh", "-c", "rm -rf empty filler && mkdir empty && touch filler", cwd=self.disk)
@@ -165,18 +165,25 @@ class Simulation:
         if fault:
             self.check_list()
         before, had_loss = self.present(), self.good() != set(self.trees)
+        reported = {name.removesuffix(".lost") for name in os.listdir(self.d.path) if name.endswith(".lost")}
         result = self.run_with(fault)
         self.codes[result.code] += 1
         self.check_list()
+        lost = self.kept() - self.good()
         if not self.present() - before:
             check(result.code == 1 and (fault in ("unmounted", "stopped") or self.is_full), result)
-        elif self.kept() - self.good():
-            check(result.code == 2 and all(name in result.output for name in self.kept() - self.good()), result)
+        elif lost:
+            check(all(name in result.output for name in lost), result)
+            if lost - reported:
+                check(result.code == 2, result)
+            elif not fault and not self.is_full and self.last_code != 1: # no damage since the last complete run
+                check(result.code == 0, result)
         else:
             check(result.code == 0 or (result.code == 2 and had_loss), result)
         check(result.code == 1 or self.present() <= self.kept(), "expired backups remain: %s" % result)
         if fault != "stopped":
-            await_report(self.c, 1, self.d, result.code != 0)
+            await_report(self.c, 1, self.d, result.code != 0 or bool(lost))
+        self.last_code = result.code
         self.react(result)
 
 
