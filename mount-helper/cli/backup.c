@@ -38,7 +38,7 @@ static const char usage[] =
     "       paxfs backup run DIR [--full] | list DIR | forget DIR [--host NAME] | record SNAPSHOT\n"
     "       paxfs backup prune DIR [--keep RULES] [--lost] [--dry-run]\n"
     "Write a consistent online backup to FILE, or to stdout (-). FILE is created or replaced\n"
-    "atomically when the backup is complete.\n"
+    "atomically when the backup is complete. If it is named like a subcommand, write ./FILE.\n"
     "  --snapshot NAME  write only the files of this snapshot, instead of the whole store\n"
     "  --since OLDER    write only its difference from the snapshot OLDER\n"
     "  --strict         exit with 2 if no majority confirmed that the backup is current\n"
@@ -203,9 +203,19 @@ static int to_file(const struct backup_source *from, const char *file)
     return code;
 }
 
+/* A subcommand whose operand was forgotten, or a guessed one, must not overwrite a file. */
+static bool is_reserved(const char *word)
+{
+    static const char *const others[] = {"ls", "extract", "verify", "status", "help"};
+    for (size_t i = 0; i < ARRAY_COUNT(others); i++)
+        if (strcmp(word, others[i]) == 0)
+            return true;
+    return backup_verbs_has(word);
+}
+
 int command_backup(int argc, char **argv)
 {
-    if (backup_verbs_match(argc, argv))
+    if (argc > 1 && backup_verbs_has(argv[1]))
         return backup_verbs_run(argc - 1, argv + 1);
     const char *given = NULL, *to = NULL;
     struct backup_source from = {.snapshot = NULL};
@@ -222,8 +232,14 @@ int command_backup(int argc, char **argv)
         {"help", 'h', .print = usage},
     };
     arguments_read(argc, argv, options, EXIT_FAILED);
-    int count = argc - optind; /* a single operand is always a file name, even "ls" */
+    int count = argc - optind;
     char **words = argv + optind;
+    if (count == 1 && is_reserved(words[0])) {
+        complain("backup: '%s' needs more arguments, or is not a subcommand; see paxfs backup --help. "
+                 "To write a backup to a file of that name, use ./%s",
+                 words[0], words[0]);
+        return EXIT_FAILED;
+    }
     bool may_read = count > 1 && !given && !is_strict && !from.snapshot && !from.since;
     if (may_read && strcmp(words[0], "verify") == 0 && !to && !is_recursive && !salvages)
         return backup_verify(words + 1, count - 1, as_json);

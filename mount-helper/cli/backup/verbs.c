@@ -226,14 +226,9 @@ static const struct verb *find_verb(const char *name)
     return NULL;
 }
 
-/* All options of `paxfs backup FILE` begin with --s, and only --strict has no value. */
-bool backup_verbs_match(int argc, char **argv)
+bool backup_verbs_has(const char *name)
 {
-    int next = 2;
-    while (next < argc && strncmp(argv[next], "--s", strlen("--s")) == 0)
-        next +=
-            strchr(argv[next], '=') || strncmp(argv[next], "--str", strlen("--str")) == 0 ? 1 : 2;
-    return next < argc && find_verb(argv[1]);
+    return find_verb(name) != NULL;
 }
 
 int backup_verbs_run(int argc, char **argv)

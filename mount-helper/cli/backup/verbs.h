@@ -4,9 +4,7 @@
 
 #include <stdbool.h>
 
-/* Returns true if the arguments of `paxfs backup` begin with one of these verbs. A single operand
- * is not a verb: `paxfs backup run` writes a file named "run". */
-bool backup_verbs_match(int argc, char **argv);
+bool backup_verbs_has(const char *name);
 /* argv[0] is the verb. Returns the exit code. */
 int backup_verbs_run(int argc, char **argv);
 

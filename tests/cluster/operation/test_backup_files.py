@@ -108,11 +108,23 @@ def ls_shows_a_directory_a_file_or_a_tree(c):
     check(list(rows) == sorted(rows, key=lambda name: name.split("/")), "the names are not sorted")
 
 
+@test(nodes=1)
+def a_subcommand_without_its_operand_overwrites_no_file(c):
+    directory, state = os.path.join(c.dir, "cwd"), ("--state", c.state(1))
+    os.mkdir(directory)
+    for name in "verify ls extract init run list prune forget record status help".split():
+        with open(os.path.join(directory, name), "w") as f:
+            f.write("a script")
+        for words in (name, *state), (*state, name), (name, "--strict", *state), (*state, "--", name):
+            check("paxfs backup" in run(PAXFS, "backup", *words, cwd=directory, expect=1).output, "no help is offered")
+            check(os.path.getsize(f.name) == len("a script"), "paxfs backup %s wrote a file" % " ".join(words))
+    for name in "./verify", "nightly":
+        run(PAXFS, "backup", name, *state, cwd=directory)
+        run(PAXFS, "backup", "verify", name, cwd=directory)
+
+
 @test(nodes=1, verify=False)
 def extract_replaces_nothing_and_reports_each_problem(c):
-    for name in "ls", "extract": # alone, these are file names
-        run(PAXFS, "backup", name, "--state", c.state(1), cwd=os.path.dirname(c.dir))
-        check(os.path.getsize(os.path.join(os.path.dirname(c.dir), name)) > 0, "no backup named " + name)
     b = Backup(c, fill_every_kind)
     to = b.path("to")
 

@@ -158,8 +158,6 @@ def a_backup_directory_leaves_foreign_files_and_snapshots_alone(c):
     check(tree_of(d.path) == after, "a refused command changed the directory")
     check_says(run(PAXFS, "backup", "init", c.mnt(1, "inside"), "--state", c.state(1), expect=1), "another disk")
     check_says(run(PAXFS, "backup", "record", "never", "--state", c.state(1), expect=1), "does not exist")
-    run(PAXFS, "backup", "run", "--strict", "--state", c.state(1), cwd=c.dir)
-    check(os.path.isfile(os.path.join(c.dir, "run")), "a single operand is not a file name")
 
 
 @test(nodes=1)
