@@ -30,6 +30,18 @@ static bool is_running(const struct host *h, const struct job *job)
     return false;
 }
 
+static bool has_left(const struct host *h, const struct job *job)
+{
+    return !membership_is_empty(&h->membership) &&
+           membership_seat_by_name(&h->membership, job->host) >= MEMBERS_MAX;
+}
+
+/* A former member takes no further backup, so there is no reason to wait for its time limit. */
+static bool is_overdue(const struct host *h, const struct job *job)
+{
+    return job_is_overdue(job, clock_wall_ns()) || (job->overdue_s != 0 && has_left(h, job));
+}
+
 static bool has_problem(const struct host *h, const struct job *job, enum problem problem)
 {
     if (job->kind == JOB_RESTORE)
@@ -39,7 +51,7 @@ static bool has_problem(const struct host *h, const struct job *job, enum proble
         return job->result == JOB_FAILED || job->result == JOB_INTERRUPTED;
     if (problem == BACKUP_LOST)
         return job->result == JOB_BACKUPS_LOST;
-    return problem == BACKUP_OVERDUE && job_is_overdue(job, clock_wall_ns());
+    return problem == BACKUP_OVERDUE && is_overdue(h, job);
 }
 
 /* Returns the number of jobs that have @problem, and sets *@first if there is one. */
@@ -53,7 +65,8 @@ static uint32_t count_jobs(const struct host *h, const struct job_list *list, en
     return count;
 }
 
-static void describe(const struct job *job, enum problem problem, uint32_t count, char *out)
+static void describe(const struct host *h, const struct job *job, enum problem problem,
+                     uint32_t count, char *out)
 {
     char time[UNITS_TEXT_SIZE], others[32] = "", text[2 * JOB_PROBLEM_SIZE];
     units_time((problem == BACKUP_OVERDUE ? job->good_ns : job->time_ns) / NS_PER_S, time);
@@ -66,6 +79,9 @@ static void describe(const struct job *job, enum problem problem, uint32_t count
     else if (problem == BACKUP_LOST)
         snprintf(text, sizeof text, "%s on %s%s has kept backups that cannot be restored",
                  job->path, job->host, others);
+    else if (problem == BACKUP_OVERDUE && has_left(h, job))
+        snprintf(text, sizeof text, "the backups to %s%s have stopped, because %s has left",
+                 job->path, others, job->host);
     else if (problem == BACKUP_OVERDUE)
         snprintf(text, sizeof text, "%s on %s%s has received no backup since %s", job->path,
                  job->host, others, time);
@@ -79,8 +95,7 @@ static void advise(const struct host *h, const struct job *job, enum problem pro
                    char out[ADVICE_SIZE])
 {
     const char *dir = SHELL_WORD(job->path), *host = job->host;
-    if (job->kind == JOB_BACKUP && !membership_is_empty(&h->membership) &&
-        membership_seat_by_name(&h->membership, host) >= MEMBERS_MAX)
+    if (job->kind == JOB_BACKUP && has_left(h, job))
         snprintf(out, ADVICE_SIZE,
                  "%s is no longer a member: schedule backups on another host, and run paxfs backup "
                  "forget %.900s --host %s",
@@ -119,7 +134,7 @@ size_t job_report_problems(const struct host *h, struct job_problem problems[JOB
             continue;
         problems[found].code = kinds[problem].code;
         advise(h, first, problem, problems[found].remedy);
-        describe(first, problem, count, problems[found++].text);
+        describe(h, first, problem, count, problems[found++].text);
     }
     return found;
 }
@@ -141,7 +156,7 @@ static void pack_restore(struct buffer *b, const struct host *h, const struct jo
     pack_key_text(b, "undo_snapshot", has_undo ? undo.name : NULL);
 }
 
-static void pack_backup(struct buffer *b, const struct job *job)
+static void pack_backup(struct buffer *b, const struct host *h, const struct job *job)
 {
     static const char *const results[] = {[JOB_NO_RESULT] = NULL,
                                           [JOB_GOOD] = "good",
@@ -151,7 +166,7 @@ static void pack_backup(struct buffer *b, const struct job *job)
     pack_key_name(b, "path", job->path);
     pack_key_text(b, "result", results[job->result]);
     pack_key_name(b, "cause", job->detail);
-    pack_key_bool(b, "overdue", job_is_overdue(job, clock_wall_ns()));
+    pack_key_bool(b, "overdue", is_overdue(h, job));
 }
 
 static void pack_list(struct buffer *b, const struct host *h, const struct job_list *list,
@@ -167,7 +182,7 @@ static void pack_list(struct buffer *b, const struct host *h, const struct job_l
         pack_key_bool(b, "running", is_running(h, job));
         pack_key_u64(b, "time_s", job->time_ns / NS_PER_S);
         if (kind == JOB_BACKUP)
-            pack_backup(b, job);
+            pack_backup(b, h, job);
         else if (!is_public)
             pack_restore(b, h, job);
         pack_end_map(b, map);

@@ -244,6 +244,23 @@ def the_remedy_for_the_directory_of_a_removed_host_is_to_forget_it(c):
     await_report(c, 3, d, False)
 
 
+@test()
+def the_backups_of_a_replaced_host_are_overdue_immediately(c):
+    d = Directory(c)
+    d.back_up()
+    Directory(c, "--overdue-after", 0, name="unmonitored").back_up()
+    c.kill(1)
+    c.replace(1)
+    await_report(c, 2, d, True)
+    status = c.status(2)
+    reason, = [r for r in status["reasons"] if r["code"] == "backup_overdue"]
+    check(status["jobs"]["backup_overdue"] == sum(b["overdue"] for b in status["jobs"]["backups"]) == 1, status["jobs"])
+    d.command("init", "--state", c.state(2))
+    d.command("run")
+    run(PAXFS, "backup", "forget", *reason["what_to_do"].partition("backup forget")[2].split())
+    await_report(c, 3, d, False)
+
+
 @test(nodes=1, verify=False)
 def init_does_not_silently_change_the_directory_of_another_cluster(c):
     d = Directory(c)
