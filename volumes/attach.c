@@ -141,6 +141,8 @@ static int attach_locked(struct volume_job *j, const struct volume_entry *e,
 static int attach(struct volume_job *j, struct volume_entry *e)
 {
     struct volume_users users;
+    if (entry_protect(j, e) < 0)
+        return -1;
     int rc = users_open(j, e, LOCK_EX, &users) < 0 ? -1 : attach_locked(j, e, &users);
     users_close(&users);
     return rc < 0 ? -1 : entry_describe(j, e);

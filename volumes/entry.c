@@ -56,6 +56,18 @@ int entry_save(struct volume_job *j, const struct volume_entry *e)
                                                        : 0;
 }
 
+/* A volume of podman or Kubernetes has mode 0777, and relies on the directories above it. paxfs
+ * creates `volumes` with mode 0700, but an existing one may be open to all users. */
+int entry_protect(struct volume_job *j, struct volume_entry *e)
+{
+    struct stat root, dir, data;
+    if (fstat(j->root, &root) < 0 || fstat(e->dir, &dir) < 0 || fstat(e->data, &data) < 0)
+        return job_fail_errno(j, "examine its directory");
+    if (root.st_mode & dir.st_mode & S_IXOTH && data.st_mode & S_IWOTH && fchmod(e->dir, 0700) < 0)
+        return job_fail_errno(j, "close its directory to other users");
+    return 0;
+}
+
 /* ---- opening ---- */
 
 void entry_set_name(const struct volume_job *j, struct volume_info *info, const char *name)

@@ -32,10 +32,15 @@ static int repair_quotas(struct volume_job *j)
     return entry_for_each(j, j->root, repair_quota);
 }
 
+static int protect_all(struct volume_job *j)
+{
+    return entry_for_each(j, j->root, entry_protect);
+}
+
 int maintain_run(struct volume_job *j)
 {
-    int (*const steps[])(struct volume_job *) = {prune_all, trash_expire, work_collect,
-                                                 room_maintain, repair_quotas};
+    int (*const steps[])(struct volume_job *) = {protect_all,  prune_all,     trash_expire,
+                                                 work_collect, room_maintain, repair_quotas};
     struct volume_error error = {.code = VOLUME_OK};
     if (j->work < 0) /* no volume was ever created */
         return 0;

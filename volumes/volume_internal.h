@@ -176,6 +176,8 @@ int entry_for_each(struct volume_job *j, int parent, entry_action *action);
 /* Like entry_for_each(), but also passes damaged entries to @action. */
 int entry_list(struct volume_job *j, int parent, entry_action *action);
 
+/* Closes the directory of a volume to other users, if they could otherwise change its data. */
+int entry_protect(struct volume_job *j, struct volume_entry *e);
 int entry_save(struct volume_job *j, const struct volume_entry *e);
 /* Returns 1 if a restore has begun and not finished. */
 int entry_is_restoring(struct volume_job *j, const struct volume_entry *e);

@@ -165,6 +165,28 @@ def a_creation_below_an_untrusted_directory_reports_the_cause(c):
             os.chown(path, 0, -1)
 
 
+@test(nodes=1)
+def users_of_the_host_cannot_reach_an_open_volume_below_an_open_directory(c):
+    def can_write(name):
+        return run("setpriv", "--reuid=1000", "--regid=1000", "--clear-groups", "touch", name + "/data/file",
+                   cwd=c.mnt(1, "volumes"), expect=None).code == 0
+
+    with Plugin(c, 1) as plugin:
+        for name in "idle", "started":
+            plugin.call("Create", PODMAN, Name=name)
+    os.chmod(c.mnt(1, "volumes"), 0o755)
+    check(can_write("idle"), "the volume is closed already, so the test proves nothing")
+    for name, *options in ("new", "--mode", "0777"), ("copy", "--from", "idle"), ("own", "--owner", "1000"):
+        run(PAXFS, "volume", "create", name, *options, "--state", c.state(1))
+        check(can_write(name) == (name == "own"), "wrong access to the volume " + name)
+    with plugin:
+        wait_until(lambda: not can_write("idle") and not can_write("started"), 40, "the existing volumes are closed")
+        os.chmod(c.mnt(1, "volumes", "started"), 0o755)
+        plugin.call("Mount", PODMAN, Name="started", ID=PODMAN_ID)
+        plugin.call("Create", PODMAN, Name="podman")
+        check(not can_write("started") and not can_write("podman") and can_write("own"), "wrong access")
+
+
 @test(limit=240)
 def all_of_110_simultaneous_starts_succeed(c):
     resource.setrlimit(resource.RLIMIT_NOFILE, (1024, resource.getrlimit(resource.RLIMIT_NOFILE)[1])) # as in systemd
