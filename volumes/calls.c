@@ -181,6 +181,14 @@ enum volume_code volume_attach(struct volumes *v, const char *name, const char *
     return run_for_info(v, &j, info, error);
 }
 
+enum volume_code volume_set_group(struct volumes *v, const char *name, uint32_t group,
+                                  struct volume_error *error)
+{
+    struct volume_job j = {.run = group_run, .is_change = true, .options.gid = group};
+    set_names(&j, name, NULL);
+    return job_run(v, &j, error);
+}
+
 enum volume_code volume_detach(struct volumes *v, const char *name, const char *user,
                                struct volume_error *error)
 {

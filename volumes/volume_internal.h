@@ -266,6 +266,10 @@ int attach_admit(struct volume_job *j, const struct volume_entry *e, struct volu
 int attach_run(struct volume_job *j);
 int attach_run_detach(struct volume_job *j);
 
+/* ---- group.c ---- */
+
+int group_run(struct volume_job *j);
+
 /* ---- work.c: the directories in .work, in which entries are built and deleted ---- */
 
 struct volume_work {

@@ -4,7 +4,7 @@ kind: CSIDriver
 metadata: {name: paxfs}
 spec:
   attachRequired: false
-  fsGroupPolicy: File # the kubelet applies fsGroup with every access mode
+  fsGroupPolicy: File # fsGroup applies with every access mode
 ---
 apiVersion: storage.k8s.io/v1
 kind: StorageClass

@@ -111,6 +111,13 @@ static bool read_mount(const Csi__Mount *mount, struct csi_access *access, struc
                              "noexec, noatime or nodiratime",
                              i + 1);
     }
+    struct volume_options options = {0};
+    struct volume_error error;
+    if (*mount->volume_mount_group &&
+        volume_options_set(&options, "gid", mount->volume_mount_group, &error) != VOLUME_OK)
+        return grpc_fail(reply, GRPC_INVALID_ARGUMENT, "volume_mount_group: %s", error.message);
+    access->has_group = options.has_gid;
+    access->group = options.gid;
     return true;
 }
 

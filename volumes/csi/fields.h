@@ -26,6 +26,8 @@ struct csi_access {
     bool has_many_writers; /* on several hosts */
     unsigned attach_flags; /* enum volume_attach_flag */
     uint64_t attributes;   /* MOUNT_ATTR_* */
+    bool has_group;
+    uint32_t group; /* the fsGroup of a pod */
 };
 
 /* Checks only that the required fields of the capability are present. */

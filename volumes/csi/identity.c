@@ -19,7 +19,7 @@ enum {
     CONTROLLER_EXPAND_VOLUME = 9,
     CONTROLLER_SINGLE_NODE_MULTI_WRITER = 13,
 };
-enum { NODE_GET_VOLUME_STATS = 2, NODE_SINGLE_NODE_MULTI_WRITER = 5 };
+enum { NODE_GET_VOLUME_STATS = 2, NODE_SINGLE_NODE_MULTI_WRITER = 5, NODE_VOLUME_MOUNT_GROUP = 6 };
 
 enum { FEATURES_MAX = 8 };
 
@@ -79,12 +79,13 @@ bool csi_controller_features(const struct csi_driver *driver, const void *messag
     return list_features(numbers, sizeof(numbers) / sizeof(*numbers), reply);
 }
 
-/* Without VOLUME_MOUNT_GROUP, the kubelet applies a pod's fsGroup to all files, as on a disk. */
+/* Without VOLUME_MOUNT_GROUP, the kubelet would apply fsGroup to all files at every start. */
 bool csi_node_features(const struct csi_driver *driver, const void *message,
                        struct grpc_reply *reply)
 {
     (void)driver, (void)message;
-    static const int32_t numbers[] = {NODE_GET_VOLUME_STATS, NODE_SINGLE_NODE_MULTI_WRITER};
+    static const int32_t numbers[] = {NODE_GET_VOLUME_STATS, NODE_SINGLE_NODE_MULTI_WRITER,
+                                      NODE_VOLUME_MOUNT_GROUP};
     return list_features(numbers, sizeof(numbers) / sizeof(*numbers), reply);
 }
 

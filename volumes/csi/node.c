@@ -110,6 +110,12 @@ static bool attach_and_mount(const struct csi_driver *driver, const char *name, 
         return csi_fail(reply, &error);
     if (target->state != CSI_TARGET_FREE)
         return true;
+    if (access->has_group && !(access->attach_flags & VOLUME_READ_ONLY) &&
+        volume_set_group(v, name, access->group, &error) != VOLUME_OK) {
+        csi_fail(reply, &error);
+        (void)volume_detach(v, name, user, &error); /* follows a change that continues */
+        return false;
+    }
     int rc = csi_target_mount(target, info.path, access->attributes);
     if (rc < 0) {
         fail_on_path(reply, "mount the volume at", target->path, rc);

@@ -161,8 +161,44 @@ def any_user_can_write_to_a_new_claim_and_its_clone(c):
                                         ("closed", {"mode": "0750"}, False), ("existing", {}, False)):
             equal((name, is_writable(name, parameters=pairs(**options))), (name, expected))
             equal((name, is_writable(name + "2", volume_content_source={"volume": {"id": name}})), (name, expected))
-        # VOLUME_MOUNT_GROUP (6) would keep the kubelet from applying fsGroup to existing files.
-        equal([f["provided"]["type"] for f in d.call("NodeGetCapabilities")["capabilities"]], [2, 5])
+
+
+@test(nodes=1)
+def fsgroup_changes_the_files_only_if_the_root_has_another_group(c):
+    def start_pod(group, **fields):
+        wanted = capability(ONCE)
+        wanted["mount"]["volume_mount_group"] = str(group)
+        d.publish("claim", "pod", volume_capability=wanted, **fields)
+        d.unpublish("claim", "pod")
+
+    def permissions():
+        return run("find", ".", "-printf", "%p %G %m\n", cwd=top).output.splitlines()
+
+    with Driver(c, 1) as d:
+        # With VOLUME_MOUNT_GROUP (6), the kubelet leaves fsGroup to the driver.
+        equal([f["provided"]["type"] for f in d.call("NodeGetCapabilities")["capabilities"]], [2, 5, 6])
+        top = volume(c, 1, "create", "claim", "--exclusive")["path"]
+        run("sh", "-ec", "umask 077; mkdir -p a/b; touch a/b/file tool ../../../outside; chmod 4755 tool; mkfifo pipe; "
+            "ln -s ../../../outside link; ln -s ../../.. up", cwd=top)
+        before, outside = permissions(), os.stat(c.mnt(1, "outside"))
+        start_pod(1000, readonly=True)
+        equal(permissions(), before)
+        start_pod(1000)
+        equal(sorted(permissions()), [". 1000 2775", "./a 1000 2770", "./a/b 1000 2770", "./a/b/file 1000 660",
+                                      "./link 1000 777", "./pipe 1000 660", "./tool 1000 4775", "./up 1000 777"])
+        equal(os.stat(c.mnt(1, "outside")), outside)
+
+        run("chmod", "0600", "a/b/file", cwd=d.publish("claim", "pod", ONCE))
+        d.unpublish("claim", "pod")
+        before = permissions()
+        start_pod(1000)
+        equal(permissions(), before)
+
+        with traced(c, d.process, "-e", "trace=fchownat", "-e", "inject=fchownat:error=EIO:when=3"):
+            start_pod(2000, expect="UNAVAILABLE")
+        equal((os.stat(top).st_gid, described(c, 1, "claim")["hosts"]), (1000, []))
+        start_pod(2000)
+        equal({line.split()[1] for line in permissions()}, {"2000"})
 
 
 @test(shared=True)
