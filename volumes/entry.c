@@ -368,6 +368,14 @@ int entry_append_volume(struct volume_job *j, struct volume_entry *e)
     return entry_append(j, &e->info);
 }
 
+int entry_run_find_stored(struct volume_job *j)
+{
+    char path[2 * PATH_MAX];
+    struct stat st;
+    snprintf(path, sizeof path, "%s/.paxfs/stale/" VOLUMES_DIR "/%s", j->host.mount, j->name);
+    return lstat(path, &st) == 0 && S_ISDIR(st.st_mode) ? 0 : entry_fail_missing(j, j->name);
+}
+
 int entry_run_list(struct volume_job *j)
 {
     requests_catch_up(j);

@@ -250,6 +250,10 @@ static void attempt(struct volume_thread *t, int (*run)(struct volume_job *j))
     struct volume_job *j = &t->job;
     if (layout_find_mount(j, t->volumes->mount) < 0 || await_turn(t) < 0)
         return;
+    if (j->needs_no_quorum) {
+        (void)run(j);
+        return;
+    }
     bool is_open = layout_open(j) == 0;
     int rc = is_open ? job_check_wanted(j) : -1;
     if (rc == 0)

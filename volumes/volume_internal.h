@@ -30,10 +30,11 @@
 /* A job has copies of its arguments and results, because it can outlive its caller. */
 struct volume_job {
     int (*run)(struct volume_job *j);
-    bool is_change;   /* waits for the earlier changes of `name`, and syncs afterwards */
-    bool is_creation; /* creates the volumes directory if necessary */
-    bool frees_space; /* may spend all of the reserve */
-    bool must_finish; /* runs even after its caller has given up */
+    bool is_change;       /* waits for the earlier changes of `name`, and syncs afterwards */
+    bool is_creation;     /* creates the volumes directory if necessary */
+    bool frees_space;     /* may spend all of the reserve */
+    bool must_finish;     /* runs even after its caller has given up */
+    bool needs_no_quorum; /* runs without the open directories */
     int (*undo)(struct volume_job *j); /* runs unless the caller receives a success */
 
     char name[VOLUME_NAME_MAX + 1], snapshot[VOLUME_SNAPSHOT_NAME_MAX + 1];
@@ -193,6 +194,7 @@ int entry_append(struct volume_job *j, const struct volume_info *info);
 int entry_append_volume(struct volume_job *j, struct volume_entry *e);
 int entry_measure(struct volume_job *j, int dir, struct volume_space *space);
 int entry_run_get(struct volume_job *j);
+int entry_run_find_stored(struct volume_job *j);
 int entry_run_list(struct volume_job *j);
 int entry_run_resize(struct volume_job *j);
 int entry_run_capacity(struct volume_job *j);

@@ -85,7 +85,7 @@ def check_unavailable(host, cause):
     """Neither engine starts a container, or replaces a volume with a local one."""
     for line in ("docker run --rm -v unseen:/data busybox touch /data/file",
                  "podman run --rm -v unseen:/data busybox touch /data/file",
-                 "docker volume create -d paxfs new && docker run --rm -v new:/data busybox true"):
+                 "docker volume create -d paxfs new"):
         refused(host, line, cause)
     left = host.run("find /var/lib/test/docker/volumes -mindepth 1 -type d").output
     check(not left, "Docker has created a local volume: " + left)
@@ -102,8 +102,7 @@ def without_the_mount_or_a_quorum_the_engines_report_the_cause_and_use_no_local_
         host.run("systemctl enable --now paxfs-docker && podman volume reload && systemctl stop 'paxfs-docker*' && "
                  "paxfs umount /srv/shared && systemctl start paxfs-docker")
         check_unavailable(host, "not mounted")
-        host.run("docker volume create unrelated && docker run --rm -v unrelated:/data busybox true && "
-                 "docker volume rm unrelated")
+        host.run("docker run --rm -v unrelated:/data busybox true && docker volume rm unrelated")
 
         host.run("paxfs mount /srv/shared && docker volume create -d paxfs -o exclusive=true held && "
                  "docker run -d --name holder -v held:/data busybox")

@@ -7,6 +7,7 @@ from engines import commands, refused
 from harness import REPOSITORY, check, wait_until
 
 VOLUMES = "/srv/shared/volumes"
+CACHE = "/var/cache/paxfs-docker"
 NAMES = ["web", "notes", "site_pages", "shop_data", "db", "db-test", "unused"]
 MANAGEMENT = commands("Managing volumes", page="docs/VOLUMES.md")
 
@@ -63,7 +64,7 @@ def prepare(host):
 
 
 def inventory(host):
-    return host.run("cd %s && grep -r '' */settings */data .snapshots .trash | sort; "
+    return host.run("cd %s && grep -r '' */settings */data .snapshots .trash | grep -v '^missing._data/' | sort; "
                     "paxfs volume retention" % VOLUMES).output
 
 
@@ -74,7 +75,7 @@ def set_timeout(host, seconds):
 def run_in_outage(host, cause, unseen, missing):
     def run_script(lines):
         for line in lines:
-            if re.match(r"paxfs volume|(docker|podman) (run|start)", line):
+            if re.match(r"paxfs volume|(docker|podman) (run|start)|docker volume create .* missing", line):
                 refused(host, line, cause)
             else: # without a quorum, each reload of systemd waits for its fstab generator to time out
                 host.run(line.replace("systemctl enable", "systemctl enable --no-reload"), expect=None)
@@ -103,19 +104,14 @@ def status(host, name):
 
 
 def check_recovery(host, missing):
-    """Swarm recovers by itself. A creation that had no effect is reported at each use, and both remedies work."""
+    """Swarm recovers by itself. A creation that has failed can be repeated."""
     read = "sleep 1; docker exec $(docker ps -q --filter name=shop_db) cat /var/lib/postgresql/data/name"
     wait_until(lambda: host.run(read, expect=None).output == "shop_data\n", 60, "the service starts")
-    wait_until(lambda: "paxfs volume create" in host.run("sleep 1; docker service ps --no-trunc %s_db" % missing).output,
-               90, "Swarm shows the remedy")
-    host.run("paxfs volume create %s_data --exclusive" % missing)
     wait_until(lambda: host.run("sleep 1; docker ps -q --filter name=%s_db" % missing).output, 90,
                "the service with a new volume starts")
     check(status(host, missing + "_data")["exclusive"], "the new volume lacks its options")
     host.run("docker service rm $(docker service ls -q); docker rm -f $(docker ps -q)", expect=None)
-    for _ in range(2):
-        refused(host, "docker run --rm -v %s:/data busybox true" % missing, "create it again")
-    host.run("docker volume rm {0} && docker volume create -d paxfs -o size=1M {0}".format(missing))
+    host.run("docker volume create -d paxfs -o size=1M " + missing)
     check(status(host, missing)["size_bytes"] == 1 << 20, "the repeated creation had no effect")
     wait_until(lambda: engines.users(host, "shop_data") == [], 60, "the service stops")
 
@@ -139,8 +135,13 @@ def each_name_means_the_same_data_after_all_commands_of_the_manual_ran_in_an_out
 
         for k, (switch, cause) in enumerate([(set_connected, "quorum"), (set_mounted, "not mounted")]):
             unseen, missing = "unseen%d" % k, "missing%d" % k
-            switch(False)
+            # No engine has seen this volume. With the mount, only the host's store has it; otherwise only the plugin.
+            host.run("systemctl stop 'paxfs-docker*'")
             healthy.run("paxfs volume create {0} && echo {0} >{1}/{0}/data/name".format(unseen, VOLUMES))
+            host.run("cat %s/%s/data/name" % (VOLUMES, unseen))
+            if switch is set_mounted:
+                host.run("systemctl start paxfs-docker && until test -e %s/volume=%s; do sleep 0.1; done" % (CACHE, unseen))
+            switch(False)
             before = inventory(healthy)
             set_timeout(host, 1)
             host.run("systemctl restart docker") # like the plugin, as after a boot

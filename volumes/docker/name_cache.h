@@ -8,21 +8,13 @@
 
 #include "volumes/volume.h"
 
-enum name_state {
-    NAME_EXISTS,
-    /* Reported to this engine as a volume, although that could not be checked. */
-    NAME_ASSUMED_BY_DOCKER,
-    NAME_ASSUMED_BY_PODMAN,
-};
-
-bool name_cache_has(int dir, const char *name, enum name_state state);
-/* NAME_EXISTS replaces the other states. */
-void name_cache_add(int dir, const char *name, enum name_state state);
-void name_cache_remove(int dir, const char *name, enum name_state state);
+bool name_cache_has(int dir, const char *name);
+void name_cache_add(int dir, const char *name);
+void name_cache_remove(int dir, const char *name);
 
 typedef void name_visitor(const char *name, void *context);
-void name_cache_for_each(int dir, enum name_state state, name_visitor *visit, void *context);
-/* Makes the existing names equal to @list, but keeps the ones that were added since @listed_s, the
+void name_cache_for_each(int dir, name_visitor *visit, void *context);
+/* Makes the names equal to @list, but keeps the ones that were added since @listed_s, the
  * time at which the listing began. */
 void name_cache_update(int dir, const struct volume_list *list, int64_t listed_s);
 

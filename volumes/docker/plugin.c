@@ -93,7 +93,7 @@ static enum volume_code list_cached(const struct docker_plugin *plugin,
                                     const struct docker_request *request,
                                     struct json_object *volumes, const struct volume_error *error)
 {
-    name_cache_for_each(plugin->name_cache, NAME_EXISTS, append_name, volumes);
+    name_cache_for_each(plugin->name_cache, append_name, volumes);
     if (json_object_array_length(volumes) == 0)
         return error->code;
     if (request->is_from_podman)
@@ -108,11 +108,7 @@ static enum volume_code call_list(const struct docker_plugin *plugin,
 {
     struct volume_list list;
     struct json_object *volumes = add(reply, "Volumes", json_object_new_array());
-    enum volume_code code = list_and_cache(plugin, &list, error);
-    /* podman creates a local volume for a name that `reload` has dropped from its list. */
-    if (request->is_from_podman)
-        name_cache_for_each(plugin->name_cache, NAME_ASSUMED_BY_PODMAN, append_name, volumes);
-    if (code != VOLUME_OK)
+    if (list_and_cache(plugin, &list, error) != VOLUME_OK)
         return list_cached(plugin, request, volumes, error);
     for (size_t k = 0; k < list.count; k++)
         describe(&list.items[k], append(volumes, json_object_new_object()));
@@ -129,7 +125,7 @@ static enum volume_code call_create(const struct docker_plugin *plugin,
     options.is_open = request->is_from_podman;
     if (volume_create(plugin->volumes, request->name, &options, NULL, error) != VOLUME_OK)
         return error->code;
-    name_cache_add(plugin->name_cache, request->name, NAME_EXISTS);
+    name_cache_add(plugin->name_cache, request->name);
     return VOLUME_OK;
 }
 
@@ -140,60 +136,42 @@ static bool is_anonymous(const char *name)
            strspn(name, "0123456789abcdef") == ANONYMOUS_NAME_SIZE;
 }
 
-static enum name_state assumed_by(const struct docker_request *request)
+static void explain_missing(const struct docker_request *request, struct volume_error *error)
 {
-    return request->is_from_podman ? NAME_ASSUMED_BY_PODMAN : NAME_ASSUMED_BY_DOCKER;
-}
-
-static void explain_missing(const struct docker_plugin *plugin,
-                            const struct docker_request *request, struct volume_error *error)
-{
-    if (name_cache_has(plugin->name_cache, request->name, assumed_by(request)))
-        volume_error_set(error, VOLUME_NOT_FOUND,
-                         "volume '%s' was not created, because paxfs was not available at its "
-                         "first use; run paxfs volume create with all of its options, or remove "
-                         "its containers, run %s volume rm, and create it again",
-                         request->name, request->is_from_podman ? "podman" : "docker");
-    else if (request->is_from_podman)
+    if (request->is_from_podman)
         volume_error_set(error, VOLUME_NOT_FOUND,
                          "volume '%s' does not exist; if it was removed, run podman volume reload",
                          request->name);
 }
 
-/* The engines take every error for "no such volume", so Get succeeds when in doubt. It continues to
- * succeed for such a name, because Docker would otherwise replace it with a local volume. */
+/* The engines take every error for "no such volume", and would replace the volume with a local one.
+ * So Get succeeds for each name that this host knows. For any other name it must fail, because the
+ * engines skip Create after a success. */
 static enum volume_code call_get(const struct docker_plugin *plugin,
                                  const struct docker_request *request, struct json_object *reply,
                                  struct volume_error *error)
 {
     const char *name = request->name;
-    bool is_cached = name_cache_has(plugin->name_cache, name, NAME_EXISTS);
-    bool is_assumed = name_cache_has(plugin->name_cache, name, assumed_by(request));
-    bool would_assume = !is_cached && !is_assumed && !is_anonymous(name);
+    bool is_cached = name_cache_has(plugin->name_cache, name);
+    struct volumes *volumes = is_cached || is_anonymous(name) ? plugin->lookups : plugin->volumes;
     struct volume_info info;
-    enum volume_code code =
-        volume_get(would_assume ? plugin->volumes : plugin->lookups, name, &info, error);
-    if (code == VOLUME_OK) {
-        name_cache_add(plugin->name_cache, name, NAME_EXISTS);
-        describe(&info, add(reply, "Volume", json_object_new_object()));
-        return VOLUME_OK;
-    }
+    enum volume_code code = volume_get(volumes, name, &info, error);
     if (code == VOLUME_NOT_FOUND) {
-        name_cache_remove(plugin->name_cache, name, NAME_EXISTS);
-        is_cached = false;
-        explain_missing(plugin, request, error);
-    } else if (would_assume && !volumes_caller_is_gone()) {
-        name_cache_add(plugin->name_cache, name, assumed_by(request));
-        is_assumed = true;
+        name_cache_remove(plugin->name_cache, name);
+        explain_missing(request, error);
+        return code;
     }
-    if (is_assumed)
-        log_failure(request, error);
-    else if (!is_cached)
+    if (code != VOLUME_OK && !is_cached && !volume_is_stored_here(plugin->lookups, name))
         return code;
 
+    name_cache_add(plugin->name_cache, name);
     struct json_object *volume = add(reply, "Volume", json_object_new_object());
-    add_text(volume, "Name", name);
-    add_text(add(volume, "Status", json_object_new_object()), "error", error->message);
+    if (code == VOLUME_OK) {
+        describe(&info, volume);
+    } else {
+        add_text(volume, "Name", name);
+        add_text(add(volume, "Status", json_object_new_object()), "error", error->message);
+    }
     return VOLUME_OK;
 }
 
@@ -214,8 +192,7 @@ static enum volume_code call_remove(const struct docker_plugin *plugin,
     enum volume_code code = volume_remove(plugin->volumes, request->name, error);
     if (code != VOLUME_OK && code != VOLUME_NOT_FOUND)
         return code;
-    name_cache_remove(plugin->name_cache, request->name, NAME_EXISTS);
-    name_cache_remove(plugin->name_cache, request->name, assumed_by(request));
+    name_cache_remove(plugin->name_cache, request->name);
     return VOLUME_OK;
 }
 
@@ -245,7 +222,7 @@ static enum volume_code call_mount(const struct docker_plugin *plugin,
     enum volume_code code =
         volume_attach(plugin->volumes, request->name, user_of(request, user), flags, &info, error);
     if (code == VOLUME_NOT_FOUND)
-        explain_missing(plugin, request, error);
+        explain_missing(request, error);
     if (code != VOLUME_OK)
         return code;
     add_text(reply, "Mountpoint", info.path);

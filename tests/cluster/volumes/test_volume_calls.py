@@ -110,47 +110,46 @@ def an_oversized_request_is_refused_before_its_end(c):
         call.await_frame(RST_STREAM)
 
 
+def check_outage(plugin, known, cause):
+    for name in known:
+        check(cause in plugin.call("Get", Name=name)["Volume"]["Status"]["error"], "no cause is given")
+        check(cause in plugin.attempt("Mount", Name=name, ID="1")["Err"], "a container can start")
+    check(sorted(v["Name"] for v in plugin.call("List")["Volumes"]) == known, "the list is not that of the known volumes")
+    for engine in (), PODMAN:
+        for method in "Get", "Create": # after a successful Get, an engine skips the creation
+            check(cause in plugin.attempt(method, engine, Name="new")["Err"], "%s succeeds" % method)
+    check(plugin.attempt("Get", Name="0a" * 32)["Err"], "an anonymous volume cannot be local")
+
+
+def check_creation(plugin):
+    check("podman volume reload" in plugin.attempt("Get", PODMAN, Name="new")["Err"], "no remedy is given")
+    check(plugin.attempt("Get", Name="new")["Err"], "an engine skips the creation")
+    plugin.call("Create", Name="new", Opts={"size": "1M"})
+    check(plugin.call("Get", Name="new")["Volume"]["Status"]["size_bytes"] == 1 << 20, "the volume lacks its size")
+
+
 @test(nodes=1)
-def the_plugin_denies_no_volume_in_an_outage(c):
+def the_plugin_denies_no_known_volume_without_the_mount(c):
     plugin = Plugin(c, 1)
     with plugin:
         plugin.call("Create", Name="known")
-    run(PAXFS, "volume", "create", "unseen", "--state", c.state(1))
     c.stop(1)
     with plugin:
-        for name in "known", "unseen", "missing", "unwanted":
-            check("not mounted" in plugin.call("Get", Name=name)["Volume"]["Status"]["error"], "no cause is given")
-            check("not mounted" in plugin.attempt("Mount", Name=name, ID="1")["Err"], "a container can start")
-        check(plugin.call("List")["Volumes"] == [{"Name": "known"}], "the list is not that of the known volumes")
-        check(plugin.attempt("Get", Name="0a" * 32)["Err"], "an anonymous volume cannot be local")
+        check_outage(plugin, ["known"], "not mounted")
     c.start(1)
     with plugin:
-        plugin.call("Mount", Name="unseen", ID="1")
-        check([v["Name"] for v in plugin.call("List")["Volumes"]] == ["known", "unseen"], "the list is wrong")
-        for _ in range(2): # after a failed Get, Docker would create a local volume
-            plugin.call("Get", Name="missing")
-            check("create it again" in plugin.attempt("Mount", Name="missing", ID="1")["Err"], "no remedy is given")
-        run(PAXFS, "volume", "create", "missing", "--state", c.state(1))
-        plugin.call("Mount", Name="missing", ID="1")
-        plugin.call("Remove", Name="unwanted")
-        check(plugin.attempt("Get", Name="unwanted")["Err"], "the name is not free")
+        check_creation(plugin)
 
 
-@test(nodes=1)
-def each_engine_keeps_only_the_names_that_it_tried_in_an_outage(c):
-    def listed_for_podman():
-        return [v["Name"] for v in plugin.call("List", PODMAN)["Volumes"]]
-    c.stop(1)
+@test()
+def the_plugin_denies_no_stored_volume_without_a_quorum(c):
+    run(PAXFS, "volume", "create", "unseen", "--state", c.state(1))
+    c.check_equal()
+    with contextlib.ExitStack() as running, paused(c, 2, 3): # the plugin stops when its calls can end
+        wait_until(lambda: c.status(1)["health"] == "not working", 20, "n1 has no quorum")
+        check_outage(running.enter_context(Plugin(c, 1, timeout=1)), ["unseen"], "quorum")
     with Plugin(c, 1) as plugin:
-        plugin.call("Get", Name="of-docker")
-        plugin.call("Get", PODMAN, Name="of-podman")
-        check("of-docker" not in listed_for_podman(), "podman imports a name that Docker tried")
-        c.start(1)
-        check(listed_for_podman() == ["of-podman"], "a reload lets podman create a local volume")
-        check("podman volume reload" in plugin.attempt("Get", PODMAN, Name="of-docker")["Err"], "no remedy is given")
-        plugin.call("Get", Name="of-docker")
-        plugin.call("Remove", PODMAN, Name="of-podman")
-        check(listed_for_podman() == [], "the name is not free")
+        check_creation(plugin)
 
 
 @test(nodes=1)
