@@ -101,6 +101,7 @@ static int start_frontend(struct node *n, const struct mounting *m)
                                      .held = h->takeover ? h->takeover->held : NULL,
                                      .more_held = h->takeover ? h->takeover->more_held : NULL,
                                      .truncations = h->takeover ? &h->takeover->truncations : NULL,
+                                     .shrunk_files = h->takeover ? &h->takeover->shrunk_files : NULL,
                                      .is_direct = m->is_direct,
                                      .resumes = !m->request,
                                      .vacated_ns = h->started_ns,

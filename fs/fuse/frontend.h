@@ -117,6 +117,7 @@ struct frontend_config {
     struct takeover_held *held; /* KEPT_HELD_MAX of them; NULL without `kept` */
     struct takeover_held *more_held; /* KEPT_MORE_HELD_MAX of them, if `held` is set */
     struct pages_truncations *truncations; /* NULL without `kept` */
+    struct shrunk_files *shrunk_files;     /* NULL without `kept` */
     bool is_direct;         /* cache=none: read() bypasses the page cache */
     bool resumes;           /* a former daemon has served this mount, and filled `kept` */
     uint64_t vacated_ns;    /* that daemon had ended by this time; 0: not known */

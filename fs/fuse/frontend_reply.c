@@ -169,14 +169,17 @@ uint64_t next_handle(const struct frontend *f, int flags)
     return handle_is_synced(first) == ((flags & O_DSYNC) != 0) ? first : first + 1;
 }
 
-static bool is_direct(struct frontend *f, pid_t thread, int flags)
+static bool is_direct(struct frontend *f, uint64_t ino, pid_t thread, int flags)
 {
     int mode = flags & O_ACCMODE;
     if (f->config.is_direct && f->kernel.maps_direct)
         return !(flags & OPEN_TO_EXECUTE);
     if (flags & O_APPEND)
         return true;
-    if (mode == O_RDONLY || (mode == O_RDWR && !f->kernel.maps_direct))
+    if (mode != O_WRONLY && !f->kernel.maps_direct)
+        return false;
+    if (mode == O_RDONLY &&
+        (flags & OPEN_TO_EXECUTE || !shrunk_files_has(f->caches.shrunk, ino, clock_now_ns())))
         return false;
     return !f->kernel.guards_uring || !uring_is_used_by(&f->uring_guard, thread, clock_now_ns());
 }
@@ -194,7 +197,7 @@ struct fuse_file_info open_file(fuse_req_t fuse, const struct fs_attr *attr, int
     struct frontend *f = fuse_req_userdata(fuse);
     struct fuse_file_info file = {.fh = next_handle(f, flags) | (uint64_t)opener
                                                                     << HANDLE_NUMBER_BITS};
-    file.direct_io = is_direct(f, fuse_req_ctx(fuse)->pid, flags);
+    file.direct_io = is_direct(f, attr->ino, fuse_req_ctx(fuse)->pid, flags);
     file.keep_cache = pages_on_open(f->caches.pages, attr, flags, !file.direct_io);
     if ((flags & O_ACCMODE) == O_RDWR)
         pages_on_mapper(f->caches.pages, attr, opener);

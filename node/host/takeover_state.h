@@ -5,6 +5,7 @@
 #define NODE_HOST_TAKEOVER_STATE_H
 
 #include "fs/fuse/cache/pages.h"
+#include "fs/fuse/cache/shrunk_files.h"
 #include "fs/fuse/tables/inode_refs.h"
 #include "fs/fuse/tables/takeover_mount.h"
 #include "node/engine/takeover_commands.h"
@@ -60,6 +61,8 @@ struct takeover_state {
     struct pages_truncations truncations;
     /* Used while `held` is full. Versions up to 0.13.0 erase this. */
     struct takeover_held more_held[KEPT_MORE_HELD_MAX];
+    /* Versions up to 0.14.1 erase this. */
+    struct shrunk_files shrunk_files;
 };
 
 #endif

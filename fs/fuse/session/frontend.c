@@ -55,6 +55,8 @@ static void frontend_free(struct frontend *f)
     lookups_free(f->caches.lookups);
     kcache_free(f->caches.names);
     pages_free(f->caches.pages);
+    if (!f->config.shrunk_files)
+        free(f->caches.shrunk);
     closes_deinit(&f->closes);
     fencing_deinit(&f->fencing);
     core_dumps_free(f->core_dumps);
@@ -278,13 +280,15 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
     f->caches.pages = pages_new(config->resumes);
     if (f->caches.pages && config->truncations)
         pages_share_truncations(f->caches.pages, config->truncations);
+    f->caches.shrunk =
+        config->shrunk_files ? config->shrunk_files : calloc(1, sizeof *f->caches.shrunk);
     f->inodes.has_aliases = config->resumes;
     f->caches.may_grant = !config->resumes;
     f->core_dumps = core_dumps_new(config->kept, config->resumes);
 
     bool has_all = f->config.mountpoint && f->caches.lookups && f->caches.names &&
                    f->caches.pages && f->locked && f->inodes.notify && f->core_dumps &&
-                   f->caches.dropper.pool;
+                   f->caches.dropper.pool && f->caches.shrunk;
     int rc = has_all ? 0 : -ENOMEM;
     if (rc == 0 && config->resumes)
         f->device_minor = config->kept->device_minor;
@@ -461,6 +465,8 @@ void frontend_on_change(struct frontend *f, const struct fs_change *change)
         return;
     case FS_MTIME_SET:
     case FS_DATA:
+        if (change->is_shrink)
+            shrunk_files_add(f->caches.shrunk, change->ino, clock_now_ns());
         if (is_foreign && inode_refs_holds(f->config.inodes, change->ino))
             drop_soon(f, change);
         return;

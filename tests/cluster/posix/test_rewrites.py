@@ -1,0 +1,89 @@
+"""Reads of a file that a program rewrites in place, as `echo LINE >file` does."""
+import collections, concurrent.futures, mmap, os, subprocess
+
+import light_member, outages
+from harness import PAXFS, check, note, now, run, skip, test
+from test_coherence import cached_pages, read, write
+from test_posix import kernel
+
+LINES = [b"short\n", b"a much longer line than that\n", b"a middle one\n"]
+WRITER = 'while :; do for line; do printf %s "$line" >"$0"; done; done'
+
+
+def need_direct_mappings():
+    if kernel() < (6, 6):
+        skip("before Linux 6.6, read-only descriptors always use the page cache")
+
+
+def is_cached(path):
+    """Whether a read through a new descriptor fills the page cache."""
+    with open(path, "rb", 0) as f:
+        os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+        check(f.read(), "%s is empty" % path)
+        return cached_pages(f.fileno()) > 0
+
+
+@test()
+def only_a_file_that_has_shrunk_bypasses_the_page_cache_also_after_a_restart(c):
+    need_direct_mappings()
+    outages.need_takeover()
+    ways = {"once": ":", "empty": "printf more >>empty", "grown": "truncate -s 9000 grown", "renamed": "cp once t; mv t renamed",
+            "redirected": "echo new >redirected", "copied": "cp once copied", "trimmed": "truncate -s 2 trimmed"}
+    for top in c.mnt(1), c.claim(1, "claimed"):
+        run("sh", "-ec", ": >empty; for f in %s; do echo first >$f; done; %s" % (" ".join(ways), "; ".join(ways.values())),
+            cwd=top)
+
+    def check_all():
+        for k in 1, 2:
+            for top in c.mnt(k), c.mnt(k, "claimed"):
+                direct = {name for name in ways if not is_cached(os.path.join(top, name))}
+                check(direct == {"redirected", "copied", "trimmed"}, "these files of %s are not cached: %s" % (top, direct))
+    check_all()
+    run(PAXFS, "restart", "--state", c.state(1))
+    outages.crash_daemon(c, 2)
+    check_all()
+
+
+@test(nodes=1)
+def a_rewritten_file_can_be_mapped_sent_and_executed(c):
+    need_direct_mappings()
+    for source in "/bin/sh", "/bin/echo":
+        run("cp", source, c.mnt(1, "program"))
+    check(run(c.mnt(1, "program"), "works").output == "works\n", "the program does not work")
+    with open(c.mnt(1, "program"), "rb") as f:
+        for flags in mmap.MAP_SHARED, mmap.MAP_PRIVATE:
+            with mmap.mmap(f.fileno(), 0, flags, mmap.PROT_READ) as pages:
+                check(pages[:] == read("/bin/echo"), "the mapping has other bytes")
+        sink = os.memfd_create("sink")
+        check(os.pread(sink, os.sendfile(sink, f.fileno(), 0, 1000), 0) == read("/bin/echo")[:1000], "sendfile differs")
+
+
+def count_reads(path, seconds):
+    """Each descriptor reads once, and one that stays open reads in between."""
+    found, end, kept = collections.Counter(), now() + seconds, os.open(path, os.O_RDONLY)
+    while now() < end:
+        with open(path, "rb", 0) as f:
+            found.update([f.read(4096), os.pread(kept, 4096, 0)])
+    return found
+
+
+@test()
+def a_read_beside_rewrites_returns_nothing_or_a_whole_line_on_every_kind_of_member(c):
+    need_direct_mappings()
+    light_member.add(c)
+    hosts = 1, 2, light_member.LIGHT
+    for line in LINES:
+        write(c.mnt(1, "status"), line)
+    for k in hosts:
+        read(c.mnt(k, "status"))
+    writer = subprocess.Popen(["sh", "-c", WRITER, c.mnt(1, "status"), *LINES])
+    try:
+        for k in hosts:
+            with concurrent.futures.ProcessPoolExecutor(4) as pool:
+                found = sum(pool.map(count_reads, [c.mnt(k, "status")] * 4, [3] * 4), collections.Counter())
+            check(set(found) <= {b"", *LINES}, "n%d read %s" % (k, dict(found)))
+            note("n%d: %d reads" % (k, found.total()))
+        check(writer.poll() is None, "the writer has ended")
+    finally:
+        writer.kill()
+        writer.wait()
