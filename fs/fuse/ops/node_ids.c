@@ -64,11 +64,19 @@ static bool is_displaced(const struct read_op *op, const struct fs_attr *attr)
            inode_refs_moves(f->config.inodes, op->ino).has_alias;
 }
 
+/* The listener of a socket and the buffer of a FIFO belong to the kernel's inode, so any call other
+ * than a rename would fail with an alias. */
+static bool may_be_rename(const struct read_op *op, const struct fs_attr *attr)
+{
+    bool needs_real_id = S_ISSOCK(attr->mode) || S_ISFIFO(attr->mode);
+    return needs_real_id ? caller_renames(thread_of(op)) : caller_may_rename(thread_of(op));
+}
+
 bool node_ids_needs_alias(const struct read_op *op, struct store_reader *reader,
                           const struct fs_attr *attr)
 {
     const struct frontend *f = fuse_req_userdata(op->fuse);
-    if (has_stale_name(op, reader, attr->ino) && caller_may_rename(thread_of(op)))
+    if (has_stale_name(op, reader, attr->ino) && may_be_rename(op, attr))
         return true;
     return is_displaced(op, attr) &&
            is_cached_ancestor(f->config.inodes, reader, attr->ino, op->ino);

@@ -364,6 +364,20 @@ bool caller_may_rename(pid_t thread)
     return !is_among(number, others, ARRAY_COUNT(others)) && path_argument(number) < 0;
 }
 
+bool caller_renames(pid_t thread)
+{
+    static const long renames[] = {
+        SYS_renameat2,
+#ifdef SYS_renameat
+        SYS_renameat,
+#endif
+#ifdef SYS_rename
+        SYS_rename,
+#endif
+    };
+    return is_among(syscall_of(thread).number, renames, ARRAY_COUNT(renames));
+}
+
 uint64_t caller_syscall_id(pid_t thread)
 {
     return syscall_of(thread).id;

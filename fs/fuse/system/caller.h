@@ -40,6 +40,8 @@ bool caller_examines(pid_t thread, const char *dir);
 bool caller_creates(pid_t thread, const char *name);
 /* False only if @thread is known to be in a system call that renames nothing. */
 bool caller_may_rename(pid_t thread);
+/* True only if @thread is known to be in a rename. */
+bool caller_renames(pid_t thread);
 /* A hash of the number, the arguments and the call site of @thread's system call; 0 if unknown. */
 uint64_t caller_syscall_id(pid_t thread);
 
