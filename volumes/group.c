@@ -85,8 +85,10 @@ static int apply(struct volume_job *j, struct volume_entry *e)
     struct stat root;
     if (fstat(e->data, &root) < 0)
         return job_fail_errno(j, "examine its directory");
-    if (root.st_gid == j->options.gid)
-        return 0;
+    if (root.st_gid == j->options.gid) /* a new volume can have the group without its permissions */
+        return (root.st_mode & S_IRWXG) == S_IRWXG || change(e->data, &root, root.st_gid) == 0
+                   ? 0
+                   : job_fail_errno(j, "make its directory writable for the group");
     if (job_begin_long(j) < 0)
         return -1;
     /* The fsync keeps a crash from losing changes that precede that of the root. */

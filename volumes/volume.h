@@ -226,9 +226,10 @@ enum volume_attach_flag {
 enum volume_code volume_attach(struct volumes *v, const char *name, const char *user,
                                unsigned flags, struct volume_info *info,
                                struct volume_error *error);
-/* Gives all files to @group, and lets it read and write them, unless the volume's root already has
- * that group. The root changes last, so the next call completes an interrupted one. The caller must
- * be attached as a writer. After VOLUME_IN_PROGRESS, the work continues. */
+/* Gives all files to @group, and lets it read and write them. If the volume's root already has that
+ * group, only the root is made writable. The root changes last, so the next call completes an
+ * interrupted one. The caller must be attached as a writer. After VOLUME_IN_PROGRESS, the work
+ * continues. */
 enum volume_code volume_set_group(struct volumes *v, const char *name, uint32_t group,
                                   struct volume_error *error);
 /* Succeeds if @user is not attached. */

@@ -183,6 +183,8 @@ def fsgroup_changes_the_files_only_if_the_root_has_another_group(c):
         before, outside = permissions(), os.stat(c.mnt(1, "outside"))
         start_pod(1000, readonly=True)
         equal(permissions(), before)
+        start_pod(0) # the root has this group, but not its permissions
+        equal(permissions(), [". 0 2775"] + before[1:])
         start_pod(1000)
         equal(sorted(permissions()), [". 1000 2775", "./a 1000 2770", "./a/b 1000 2770", "./a/b/file 1000 660",
                                       "./link 1000 777", "./pipe 1000 660", "./tool 1000 4775", "./up 1000 777"])
