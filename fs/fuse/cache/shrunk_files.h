@@ -17,8 +17,8 @@
 
 enum {
     SHRUNK_FILES_SETS = 8192,
-    SHRUNK_FILES_WAYS = 8,        /* a full set forgets the file that shrank longest ago */
-    SHRUNK_FILES_HOURS = 35 * 24, /* outlasts the interval of a monthly job */
+    SHRUNK_FILES_WAYS = 8,       /* a full set forgets the file that shrank longest ago */
+    SHRUNK_FILES_HOURS = 8 * 24, /* outlasts the interval of a weekly job */
 };
 
 struct shrunk_files {

@@ -253,7 +253,7 @@ def a_truncation_during_a_fetch_adds_no_zeros_to_a_read(c):
 def timeo_ends_the_wait_for_a_source(c):
     light.up(c)
     c.mount_with(LIGHT, "timeo=3")
-    for options in ["iflag=direct"], []:
+    for options in [], ["iflag=direct"]: # in this order, because a rewritten file bypasses the page cache
         data = create(c, "file", CHUNK)
         with waiting_reader(c, *options) as reader:
             check(wait_end(reader, 10) == 1 and b"Input/output error" in reader.stderr.read(), "no EIO")
@@ -264,7 +264,7 @@ def timeo_ends_the_wait_for_a_source(c):
 @test(up=False)
 def a_signal_ends_the_wait_for_a_source(c):
     light.up(c)
-    for options in ["iflag=direct"], []:
+    for options in [], ["iflag=direct"]: # in this order, because a rewritten file bypasses the page cache
         data = create(c, "file", CHUNK)
         with waiting_reader(c, *options) as reader:
             reader.terminate()
