@@ -58,7 +58,7 @@ def the_rclone_recipe_copies_new_backups_and_keeps_the_copies_of_lost_ones(c):
     recipe.run(0)
     os.truncate(d.files()[2], 100)
     os.unlink(d.files()[0])
-    d.back_up(expect=2)
+    check_says(d.back_up(expect=2), "fetch that backup from the mirror")
     d.back_up()
     recipe.run(0)
     recipe.run(1)
