@@ -9,10 +9,19 @@
 #define SILENT_NS (LET_GO_NS / 2)
 /* A longer interval between two ticks was a pause of this process. */
 #define TICK_NS_MAX (20 * NS_PER_MS)
+/* Stalls extend the wait at most until this time after the deletion. */
+#define STALLS_NS_MAX (15 * NS_PER_S)
 
 void pending_space_on_deleted(struct pending_space *v)
 {
     atomic_store(&v->until_ns, atomic_load(&v->running_ns) + LET_GO_NS);
+    atomic_store(&v->deleted_ns, clock_now_ns());
+}
+
+static bool is_deletion_recent(const struct pending_space *v)
+{
+    uint64_t deleted_ns = atomic_load(&v->deleted_ns);
+    return deleted_ns && clock_now_ns() - deleted_ns < STALLS_NS_MAX;
 }
 
 static bool is_silent(const struct host *h, uint32_t seat)
@@ -45,7 +54,7 @@ static void advance(struct pending_space *v)
     if (!atomic_load(&v->reports->forget.in_flight))
         atomic_fetch_add(&v->running_ns, elapsed_ns < TICK_NS_MAX ? elapsed_ns : TICK_NS_MAX);
     EACH_SEAT (v->host, seat) {
-        if (is_silent(v->host, seat))
+        if (is_deletion_recent(v) && is_silent(v->host, seat))
             v->peer_until_ns[seat] = atomic_load(&v->running_ns) + LET_GO_NS;
     }
 }
@@ -54,6 +63,8 @@ static void advance(struct pending_space *v)
 static bool awaits_release(const struct pending_space *v, struct store_reader *reader)
 {
     const uint64_t running_ns = atomic_load(&v->running_ns);
+    if (!is_deletion_recent(v))
+        return false;
     if (running_ns < atomic_load(&v->until_ns))
         return true;
     EACH_SEAT (v->host, seat) {
@@ -74,7 +85,7 @@ void pending_space_tick(void *pending_space)
     bool is_freeing = store_thread_has_garbage(h->store_thread);
     if (!clients_want_space(&h->clients) || store_look(h->store, &reader) < 0)
         return;
-    bool is_to_come = is_freeing || awaits_release(v, reader);
+    bool is_to_come = is_freeing || awaits_release(v, reader) || pending_space_is_held(h, reader);
     int rc = store_usage(reader, &usage);
     store_look_end(reader);
     uint64_t space = rc == 0 && usage.capacity > usage.space ? usage.capacity - usage.space : 0;

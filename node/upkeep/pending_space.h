@@ -9,7 +9,7 @@
  * A host that keeps a file open reports nothing, so the wait ends 1 s after the deletion. A stall
  * must not use up that second, because a false ENOSPC makes volumes/room.c purge a volume. The time
  * therefore counts only while this daemon runs and has no FS_FORGET in flight, and a silent host
- * gets another second when it returns. */
+ * gets another second when it returns. These extensions end 15 s after the deletion. */
 #ifndef NODE_UPKEEP_PENDING_SPACE_H
 #define NODE_UPKEEP_PENDING_SPACE_H
 
@@ -19,6 +19,7 @@
 struct pending_space {
     struct host *host;
     const struct inode_reports *reports;
+    _Atomic uint64_t deleted_ns; /* when a file last lost its last name; 0: never */
     uint64_t tick_ns;            /* when the previous tick ran */
     _Atomic uint64_t running_ns; /* the time without stalls, and the clock of the deadlines */
     _Atomic uint64_t until_ns;   /* the deadline for releasing the file that was deleted last */
