@@ -9,7 +9,8 @@
 #   SUITE.steps    "PASSED FAILED SKIPPED COMMAND" for each finished command of the suite
 #   SUITE.totals   the suite's last line, once all its commands have finished
 #
-# A result is final, so a test that fails only sometimes cannot pass through repetition.
+# The failure of a cluster test, a named mutant or a C program is final, so it cannot pass through repetition. Other
+# tests have a result only when their command has finished.
 
 # Print the folder for the present contents of the tree. Commits do not matter. Neither do tests/seeds, which a run
 # extends, and untracked files at the top, such as the log of a run.
@@ -78,7 +79,7 @@ keep_failed_seeds() {
         [[ $suite != mutants-* ]] || continue
         for test in $(failed_tests "$journal" "$suite"); do
             test=${test%_second_half}
-            [[ ! $test =~ @|^(structure|exhaust)_[a-z_]*$ ]] || continue
+            [[ ! $test =~ @|^(structure|exhaust)_[a-z_]*$|^sim_found$ ]] || continue
             ! grep -qsxF "$test" "$journal/kept" || continue
             echo "$test" >>"$journal/kept"
             echo "$test $(<"$journal/seed") # failed in the suite $suite" >>tests/seeds

@@ -12,11 +12,11 @@ TOOLS = ["scripts/build", "scripts/install-deps", "scripts/package", "tests/comp
 RUNNER = """#!/bin/bash
 call="$PAXFS_SEED ${0#$PWD/} $*"
 echo "$call" >>calls
+failures=0 result="   Passed"
+[[ ! -e fail || $call != *"$(<fail)"* ]] || failures=1 result="***Failed"
+[[ $0 != *ctest ]] || echo "1/1 Test #7: model_a .....$result    0.01 sec"
 [[ ! -e hang || $call != *"$(<hang)"* ]] || { touch hanging && exec sleep 1000; }
-[[ $0 == *ctest ]] || { echo "1 passed, 0 failed" && exit; }
-[[ ! -e fail || $call != *"$(<fail)"* ]] || {
-    printf '0%% tests passed, 1 tests failed out of 1\\nThe following tests FAILED:\\n\\t  7 - model_a (Failed)\\n' && exit 8; }
-echo "100% tests passed, 0 tests failed out of 1"
+[[ $0 == *ctest ]] && echo "50% tests passed, $failures tests failed out of 1" || echo "1 passed, 0 failed"
 """
 
 
@@ -55,6 +55,7 @@ def test(*arguments, interrupt_at=None):
     output = process.communicate()[0]
     if interrupt_at:
         os.unlink("hang")
+        os.unlink("hanging")
     calls = [line.split(" ", 1) for line in Path("calls").read_text().splitlines()]
     return process.returncode, output, {seed for seed, _ in calls}, sorted(call for _, call in calls)
 
@@ -67,16 +68,18 @@ def check_gate():
 
 
 def check_all():
+    """A program fails, and its step is interrupted. It passes in the continuation, which is interrupted too."""
     Path("fail").write_text("debug -j 2 -L ^(unit)")
-    code, output, seeds, first = test("--all", interrupt_at="run-storage")
-    seed, = seeds
+    (seed,), first = test("--all", interrupt_at=Path("fail").read_text())[2:]
+    os.unlink("fail")
+    code, output, _, more = test("--all", interrupt_at="run-storage")
+    first = sorted(set(first + more))
     assert code == 1 and seed != "1" and "seed %s;" % seed in output, output
     remaining = ["mutants-core: all except 1 of its commands", "mutants-modules", "mutants-cluster"]
     for text in output, test("--remaining")[1]:
         lines = text.partition("== not yet run")[2].splitlines()
         assert lines[1:4] == remaining and lines[4].startswith("unit has failures"), text
 
-    os.unlink("fail")
     commit("the same tree")
     code, output, seeds, second = test("--all")
     assert seeds == {seed} and set(first) & set(second) == {"tests/mutants/run-storage "}, (seeds, second)

@@ -46,8 +46,8 @@ class Programs:
         self.environment = dict(os.environ, **environment)
 
     def dev(self, *arguments: object, expect: int = 0) -> str:
-        return run(self.paxfs, "dev", *arguments, "--dir", self.c.dir, timeout=150, env=self.environment,
-                   expect=expect).output
+        return harness.run_dev(self.paxfs, *arguments, "--dir", self.c.dir, timeout=150, env=self.environment,
+                               expect=expect).output
 
     def command(self, k: int, *arguments: object) -> str:
         return run(self.paxfs, *arguments, "--state", self.c.state(k), env=self.environment).output

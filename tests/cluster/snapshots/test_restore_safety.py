@@ -81,7 +81,7 @@ def fill(directory, sizes=(4 * MIB, 100000, 4000, 0)):
     for size in sizes:
         try:
             while True:
-                with open(os.path.join(directory, os.urandom(100).hex()), "wb", 0) as f:
+                with open(os.path.join(directory, random.randbytes(100).hex()), "wb", 0) as f:
                     f.write(b"x" * size)
         except OSError as error:
             check(error.errno == errno.ENOSPC, str(error))

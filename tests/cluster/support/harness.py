@@ -81,6 +81,15 @@ def run(*arguments, timeout=60, cwd=None, env=None, expect=0, stdin=None):
     return result
 
 
+def run_dev(paxfs, verb, *arguments, **options):
+    try:
+        return run(paxfs, "dev", verb, *arguments, **options)
+    except Failed as failure:
+        if verb != "up" or options.get("expect", 0) != 0:
+            raise
+        raise NotStarted("the cluster did not start: %s" % failure) from None
+
+
 def wait_until(condition, seconds, what):
     """What @condition returns once that is true. It comes within @seconds, unless this machine is slow:
     who proves how long something takes measures it."""
@@ -197,13 +206,10 @@ class Cluster:
 
     def dev(self, *arguments, **options):
         options.setdefault("env", self.environment())
-        return run(PAXFS, "dev", *arguments, "--dir", self.dir, **options)
+        return run_dev(PAXFS, *arguments, "--dir", self.dir, **options)
 
     def up(self):
-        try:
-            self.dev("up", *((2, "--arbiter") if self.has_arbiter else (self.nodes,)), "--base", self.port, timeout=60)
-        except Failed as failure:
-            raise NotStarted("the cluster did not start: %s" % failure) from None
+        self.dev("up", *((2, "--arbiter") if self.has_arbiter else (self.nodes,)), "--base", self.port, timeout=60)
         return self
 
     def with_arbiter(self):

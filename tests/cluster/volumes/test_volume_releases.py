@@ -1,4 +1,4 @@
-"""The volumes of the last release keep their options and their meaning."""
+"""The volumes of version 0.9.0 keep their options and their meaning."""
 import errno, json, os, stat
 from unittest import mock
 
