@@ -24,6 +24,11 @@ journal_of_tree() {
     echo "build/journal/${digest:0:16}"
 }
 
+# Print the processes that have the lock open.
+journal_users() {
+    { find /proc/[0-9]*/fd -lname "$PWD/build/journal/lock" 2>/dev/null || true; } | cut -d / -f 3 | sort -nu | paste -sd ' '
+}
+
 # unfinished_suites JOURNAL SUITE...
 unfinished_suites() {
     local suite

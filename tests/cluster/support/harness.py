@@ -477,11 +477,22 @@ class Cluster:
 
     # ---- the end
 
+    def _holders(self):
+        for pid in filter(str.isdigit, os.listdir("/proc")):
+            with contextlib.suppress(OSError), open("/proc/%s/comm" % pid) as name:
+                if name.read() == "paxfs-holder\n":
+                    with open("/proc/%s/cmdline" % pid, "rb") as f:
+                        if any(word.startswith(os.fsencode(self.dir + "/")) for word in f.read().split(b"\0")):
+                            yield int(pid)
+
     def down(self):
         """Bounded and without exceptions, whatever state the cluster is in."""
         self.heal()
         for k in self.numbers():
             self.thaw_disk(k)
+        for pid in self._holders(): # also those that have no daemon yet
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGKILL)
         for k in self.running():
             for number in (signal.SIGKILL, signal.SIGCONT):
                 try:

@@ -25,10 +25,10 @@ def begin(name, seed):
 
 
 def kept():
-    """[(FILE.FUNCTION, seed)] from tests/seeds. Names without a dot belong to the C test programs."""
+    """[(FILE.FUNCTION, the text of its seed)] from tests/seeds. Names without a dot belong to the C test programs."""
     with open(KEPT) as f:
         lines = [line.partition("#")[0].split() for line in f]
-    return [(name, int(seed)) for name, seed in filter(None, lines) if "." in name]
+    return [(name, " ".join(seed)) for name, *seed in filter(None, lines) if "." in name]
 
 
 def copy_of(function, seed):
