@@ -1,7 +1,7 @@
 """A daemon is killed while one of its notifications waits in the kernel for the lock of a directory.
 
 That thread cannot exit, and keeps the FUSE connection open, until the call that holds the lock has ended."""
-import contextlib, os, signal, subprocess, sys, time
+import contextlib, os, random, signal, subprocess, sys, time
 from pathlib import Path
 
 from harness import PAXFS, holder_of, run, skip, test, wait_until
