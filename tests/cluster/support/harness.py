@@ -477,10 +477,11 @@ class Cluster:
 
     # ---- the end
 
-    def _holders(self):
+    def _starters(self):
+        """The processes that can still start a daemon: holders, and the `paxfs mount` of a holder that has given up."""
         for pid in filter(str.isdigit, os.listdir("/proc")):
             with contextlib.suppress(OSError), open("/proc/%s/comm" % pid) as name:
-                if name.read() == "paxfs-holder\n":
+                if name.read() in ("paxfs-holder\n", "paxfs\n"):
                     with open("/proc/%s/cmdline" % pid, "rb") as f:
                         if any(word.startswith(os.fsencode(self.dir + "/")) for word in f.read().split(b"\0")):
                             yield int(pid)
@@ -490,7 +491,7 @@ class Cluster:
         self.heal()
         for k in self.numbers():
             self.thaw_disk(k)
-        for pid in self._holders(): # also those that have no daemon yet
+        for pid in self._starters():
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGKILL)
         for k in self.running():
