@@ -291,8 +291,9 @@ class Cluster:
         check(pid, "n%d does not run" % k)
         if number == signal.SIGKILL and k not in self.killed:
             self.killed[k] = pid, os.pidfd_open(pid)
-        if number == signal.SIGKILL and holder_of(pid):
-            os.kill(holder_of(pid), number)
+        if number == signal.SIGKILL and (holder := holder_of(pid)):
+            with contextlib.suppress(ProcessLookupError): # down() has killed it already
+                os.kill(holder, number)
         os.kill(pid, number)
 
     def numbers(self):
