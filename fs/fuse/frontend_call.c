@@ -128,6 +128,10 @@ void call_unref(struct call *c)
     if (c->is_abandoned && file_of(c))
         lock_queue_release(f, file_of(c));
     release_unlocks(c);
+    if (c->is_lock && c->u.lock.change) { /* it never began */
+        atomic_store(&c->u.lock.change->refs, 1);
+        call_unref(c->u.lock.change);
+    }
     free(c->request.bytes);
     free(c);
     frontend_unref(f);

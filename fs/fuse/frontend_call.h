@@ -82,6 +82,7 @@ struct call {
             uint64_t offset; /* of a WRITE, as the kernel has it */
             uint64_t removed; /* of an RMDIR or RENAME: renamed_dirs_key() of the name that it
                                  replaces */
+            uint64_t pid_lock; /* of an UNLINK: the handle of the PID lock that ends with it */
             uint32_t size;
             int open_flags;   /* of a CREATE */
             uint16_t opener;  /* of a CREATE: the service for its handle */
@@ -93,6 +94,8 @@ struct call {
             struct fs_lock as;
             uint64_t ino, epoch; /* epoch: of the session in which it is queued; 0: it is not */
             uint64_t revocations; /* for locked_renew() */
+            uint64_t patience_ns; /* of a request without FS_LOCK_WAIT */
+            struct call *change;  /* that follows this PID lock or probe; this call owns it */
             char unit[LOCK_UNIT_SIZE];
             bool cancelling;
             bool is_memorys; /* refused while another host has it (fs/fuse/ops/host_memory.h) */

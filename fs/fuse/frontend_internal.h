@@ -121,6 +121,12 @@ struct closes {
     _Atomic uint32_t count;
 };
 
+/* The thread that examines the owners of PID locks (fs/fuse/ops/pid_locks.h). */
+struct pid_locks {
+    struct queue tasks;
+    _Atomic bool is_polling; /* a task for all locks is queued or running */
+};
+
 /* The files of .paxfs (fs/fuse/frontend_pseudo.h). */
 struct pseudo_files {
     uint64_t started_ns; /* wall clock */
@@ -177,6 +183,7 @@ struct frontend {
     struct locked *locked;
     struct lock_queue lock_queue;
     struct closes closes;
+    struct pid_locks pid_locks;
     struct fence_state fencing;
     struct fallback fallback;
     struct replay_state replay;

@@ -5,7 +5,9 @@
 
 #include "fs/fuse/frontend_internal.h"
 
-/* Returns true if the local store shows that this host may not change @ino. Worker threads. */
+/* Returns true if @reader shows that this host may not change @ino. */
+bool exclusive_excludes(const struct frontend *f, struct store_reader *reader, uint64_t ino);
+/* The same, for the current state of the local store. Worker threads. */
 bool exclusive_refuses(struct frontend *f, uint64_t ino);
 
 #endif

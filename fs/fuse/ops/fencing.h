@@ -41,6 +41,8 @@ void fencing_submit(struct call *c);
 bool fencing_on_result(struct call *c, int error, const struct fs_outcome **outcome);
 /* A worker is about to serve a FLUSH by @owner or, if that is 0, the RELEASE of @handle. */
 void fencing_on_close(struct frontend *f, uint64_t ino, uint64_t owner, uint64_t handle);
+/* A lock on @ino is about to end. The calls up to @number began while it was held. */
+void fencing_on_lock_closed(struct frontend *f, uint64_t ino, uint64_t number);
 /* An unlock or a close has been applied, and may have released a revoked lock. Any thread. */
 void fencing_on_unlocked(struct frontend *f);
 

@@ -44,7 +44,7 @@ void fencing_name_owner(struct call *c)
     /* SQLite and LMDB write other files under the lock of their shared memory. */
     if (c->u.lock.is_memorys)
         l->flags |= FS_LOCK_ONE_HOST;
-    else if (is_file)
+    else if (is_file && !HANDLE_IS_PID_LOCK(l->handle)) /* it stands for a whole database */
         l->flags |= FS_LOCK_NO_FENCE;
     if (scope != LOCK_FENCE_HOST && (fences_files || !(l->flags & FS_LOCK_NO_FENCE)))
         l->flags |= (uint32_t)owner->number << FS_LOCK_SERVICE_SHIFT;

@@ -120,10 +120,14 @@ void fencing_on_close(struct frontend *f, uint64_t ino, uint64_t owner, uint64_t
 {
     if (handle)
         refused_handles_remove(&f->fencing.refused_handles, handle, 0);
-    if (!locked_is_closed_by(f->locked, ino, owner, handle))
-        return;
+    if (locked_is_closed_by(f->locked, ino, owner, handle))
+        fencing_on_lock_closed(f, ino, call_number(f));
+}
+
+void fencing_on_lock_closed(struct frontend *f, uint64_t ino, uint64_t number)
+{
     _Atomic uint64_t *latest = &f->fencing.closes[ino % FENCE_CLOSE_BUCKETS];
-    uint64_t number = call_number(f), seen = atomic_load(latest);
+    uint64_t seen = atomic_load(latest);
     while (seen < number && !atomic_compare_exchange_weak(latest, &seen, number)) {
     }
 }

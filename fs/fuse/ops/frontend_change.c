@@ -20,6 +20,8 @@
 #include "fs/fuse/frontend_pseudo.h"
 #include "fs/fuse/frontend_reply.h"
 #include "fs/fuse/ops/fencing.h"
+#include "fs/fuse/ops/pid_files.h"
+#include "fs/fuse/ops/pid_locks.h"
 #include "fs/fuse/ops/refused_handles.h"
 #include "fs/fuse/ops/rights.h"
 #include "fs/fuse/ops/rollback.h"
@@ -69,6 +71,7 @@ static void change_complete(struct request *request, int error, const struct fs_
     struct call *c = container_of(request, struct call, request);
     if (fencing_on_result(c, error, &outcome))
         return;
+    pid_locks_on_result(c);
     bool is_applied = error == 0 && outcome->error == 0;
     if (is_applied && holds_reply(c, outcome))
         return;
@@ -148,6 +151,20 @@ static uint64_t removed_by(const struct fs_command *command)
     return 0;
 }
 
+void change_begin(struct call *c)
+{
+    const struct frontend *f = c->frontend;
+    if (!call_wait(c))
+        return;
+    const struct fs_outcome *held = c->u.change.is_resent ? held_outcome(f, c->request.call) : NULL;
+    if (held)
+        answer_held(c, held);
+    else if (c->u.change.pages == CHANGE_WRITES_DIRECT && !f->kernel.maps_direct)
+        submit_after_drop(c);
+    else
+        fencing_submit(c);
+}
+
 static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *answer,
                         int open_flags)
 {
@@ -214,15 +231,8 @@ static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *
         call_discard(c, ENOMEM);
         return;
     }
-    if (!call_wait(c))
-        return;
-    const struct fs_outcome *held = c->u.change.is_resent ? held_outcome(f, c->request.call) : NULL;
-    if (held)
-        answer_held(c, held);
-    else if (c->u.change.pages == CHANGE_WRITES_DIRECT && !f->kernel.maps_direct)
-        submit_after_drop(c);
-    else
-        fencing_submit(c);
+    if (!pid_files_guard(c, command))
+        change_begin(c);
 }
 
 static void submit(fuse_req_t fuse, struct fs_command *command, answer_fn *answer)

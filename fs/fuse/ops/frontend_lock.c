@@ -19,10 +19,12 @@
 #include "fs/fuse/ops/frontend_ops.h"
 #include "fs/fuse/ops/host_memory.h"
 #include "fs/fuse/ops/lock_yield.h"
+#include "fs/fuse/ops/pid_locks.h"
 #include "fs/fuse/ops/refused_handles.h"
 #include "fs/store/read/lock_query.h"
 
 #define TRY_NS_MAX (1500 * NS_PER_MS) /* until a lock that may be closed is taken for held */
+#define EXPIRY_S_MAX 5 /* after lock-timeout, until the session of a silent host has expired */
 
 /* ---- commands that no caller waits for, such as an unlock after a process has exited ---- */
 
@@ -203,8 +205,14 @@ static void ask_again(struct frontend *f, bool repeats)
 static void find_conflict(fuse_req_t fuse, uint64_t ino, const struct fs_lock *lock);
 
 /* After a probe, any closed lock in its way has been released, and F_GETLK reads again. */
-static void reply_lock(const struct call *c, int error)
+static void reply_lock(struct call *c, int error)
 {
+    struct call *change = c->u.lock.change;
+    c->u.lock.change = NULL;
+    if (change) {
+        pid_locks_on_verdict(change, error);
+        return;
+    }
     if (error == 0)
         locked_tell(c->frontend->locked, key_of(c));
     if (c->u.lock.as.flags & FS_LOCK_PROBE)
@@ -254,6 +262,7 @@ static struct call *new_lock_call(fuse_req_t fuse, uint64_t ino, const struct fs
     c->u.lock.as = *lock;
     c->u.lock.ino = ino;
     c->u.lock.abandoned = abandon;
+    c->u.lock.patience_ns = TRY_NS_MAX;
     c->u.lock.revocations = locked_revocations(c->frontend->locked);
     c->request = (struct request){.complete = lock_complete, .awaits_terms = true};
     return c;
@@ -290,6 +299,32 @@ static void ask(fuse_req_t fuse, fuse_ino_t ino, const struct fs_lock *lock)
         locked_answer(f->locked, key, 0);
 }
 
+/* The request has no call number, which identifies @change after a takeover. */
+void locks_ask_before(struct call *change, uint64_t ino, const struct fs_lock *lock)
+{
+    struct frontend *f = change->frontend;
+    struct membership m;
+    struct call *c = new_lock_call(change->fuse, ino, lock);
+    if (!c) {
+        call_unref(change);
+        call_unref(change);
+        return;
+    }
+    store_membership(f->config.store, &m);
+    c->u.lock.change = change;
+    c->u.lock.patience_ns = (membership_lock_timeout_s(&m) + EXPIRY_S_MAX) * NS_PER_S;
+    c->u.lock.is_repeat = change->u.change.is_resent;
+    c->fence.number = change->fence.number;
+    fencing_name_owner(c);
+    struct locked_key key = key_of(c);
+    if (key.ino && locked_ask(f->locked, key) < 0)
+        call_discard(c, ENOLCK);
+    else if (call_wait(c))
+        fencing_submit(encode_lock(c));
+    else
+        locked_answer(f->locked, key, 0);
+}
+
 /* ---- unlocks ---- */
 
 static void unlock_complete(struct request *request, int error, const struct fs_outcome *outcome)
@@ -301,6 +336,18 @@ static void unlock_complete(struct request *request, int error, const struct fs_
         locked_nothing_left(c->frontend->locked, c->u.lock.ino, c->u.lock.as.handle);
     /* ENOLCK: one range would become two. At a stop all that is held ends. */
     call_complete(c, error < 0 ? 0 : outcome->error);
+}
+
+static void encode_unlock(struct call *c, enum fs_op op, uint64_t ino, const struct fs_lock *lock)
+{
+    c->op = op;
+    c->is_certain = true;
+    c->u.lock.as = *lock;
+    c->u.lock.ino = ino;
+    c->request.complete = unlock_complete;
+    struct fs_command command = {.op = op, .ino = ino, .lock = *lock};
+    int rc = request_encode(&c->request, &command);
+    ASSERT(rc == 0);
 }
 
 /* An unlock is answered once others can have the lock: whoever hears that a file was closed finds
@@ -315,21 +362,39 @@ static void unlock(fuse_req_t fuse, enum fs_op op, fuse_ino_t ino, const struct 
     }
     struct call *c = call_new(f, fuse, 0);
     ASSERT(c); /* it would hold the lock for ever */
-    c->op = op;
-    c->is_certain = true;
-    c->u.lock.as = *lock;
-    c->u.lock.ino = ino;
-    c->request.complete = unlock_complete;
+    encode_unlock(c, op, ino, lock);
     c->request.call = call_number(f);
-    struct fs_command command = {.op = op, .ino = ino, .lock = *lock};
-    int rc = request_encode(&c->request, &command);
-    ASSERT(rc == 0);
     bool waits = call_wait(c);
     ASSERT(waits);
     /* No program waits for a RELEASE, but the kernel has room for only BACKGROUND_MAX of them, its
      * readahead and its writeback together. The next daemon releases a lock without a descriptor. */
     if (op == FS_LOCK_DROP && lock_queue_is_long(f, ino) && call_claim(c))
         fuse_reply_err(fuse, 0);
+    call_submit_unlock(c);
+}
+
+static uint64_t latest_waiting_call(struct frontend *f)
+{
+    uint64_t number = 0;
+    LOCK_UNTIL_RETURN(&f->calls);
+    for (const struct call *c = f->calls.waiting; c; c = c->next)
+        number = c->fence.number > number ? c->fence.number : number;
+    return number;
+}
+
+/* The call has no request of the kernel, so it never waits in a list, and cannot be claimed. */
+void locks_drop(struct frontend *f, uint64_t ino, uint64_t handle)
+{
+    const struct fs_lock lock = {.handle = handle, .id = latest_waiting_call(f)};
+    fencing_on_lock_closed(f, ino, lock.id);
+    if (!locked_drop(f->locked, ino, handle))
+        return;
+    struct call *c = calloc(1, sizeof *c);
+    ASSERT(c);
+    c->frontend = f;
+    atomic_init(&c->refs, 1);
+    frontend_ref(f);
+    encode_unlock(c, FS_LOCK_DROP, ino, &lock);
     call_submit_unlock(c);
 }
 
@@ -519,6 +584,11 @@ static void tell_stands(struct frontend *f, uint64_t ino, uint64_t slot)
     orders_submit(f, order_new(f, &stands, NULL, NULL));
 }
 
+void locks_confirm(struct frontend *f, uint64_t ino, uint64_t slot)
+{
+    closes_await(f, ino, slot, tell_stands);
+}
+
 void locks_on_change(struct frontend *f, const struct fs_change *change)
 {
     if (change->kind == FS_LOCK_GIVEN)
@@ -530,7 +600,8 @@ void locks_on_change(struct frontend *f, const struct fs_change *change)
     } else if (change->kind == FS_LOCK_DENIED) {
         answer_queued(f, change->nonce, EAGAIN);
     } else if (change->kind == FS_LOCK_DOUBTED) {
-        closes_await(f, change->ino, change->slot, tell_stands);
+        if (!pid_locks_on_doubt(f, change->ino, change->slot))
+            locks_confirm(f, change->ino, change->slot);
     } else if (change->kind == FS_LOCK_TAKEN_AWAY) {
         log_event(LOG_WARN, "event=lock_broken ino=%lu", change->ino);
         locked_break(f->locked, change->ino, change->nonce,
@@ -591,7 +662,7 @@ static void on_cancelled(const struct order *o, const struct fs_outcome *outcome
  * not answer, and may be down. */
 static bool is_overdue(const struct call *c, uint64_t now_ns)
 {
-    return !(c->u.lock.as.flags & FS_LOCK_WAIT) && now_ns > c->since_ns + TRY_NS_MAX;
+    return !(c->u.lock.as.flags & FS_LOCK_WAIT) && now_ns > c->since_ns + c->u.lock.patience_ns;
 }
 
 void locks_interrupt(struct frontend *f)
@@ -600,7 +671,9 @@ void locks_interrupt(struct frontend *f)
     uint64_t now_ns = clock_now_ns();
     pthread_mutex_lock(&f->calls.lock);
     for (struct call *c = f->calls.queued; c; c = c->next) {
-        if (c->u.lock.cancelling || !(atomic_load(&c->interrupted) || is_overdue(c, now_ns)))
+        /* A signal must not make the change after a PID lock fail. */
+        bool is_interrupted = atomic_load(&c->interrupted) && !c->u.lock.change;
+        if (c->u.lock.cancelling || !(is_interrupted || is_overdue(c, now_ns)))
             continue;
         c->u.lock.cancelling = true;
         struct fs_command cancel = {

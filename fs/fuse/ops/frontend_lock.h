@@ -5,6 +5,14 @@
 
 #include "fs/fuse/frontend_internal.h"
 
+/* Asks for @lock on @ino for the caller of @change, which has not begun to wait, and passes the
+ * verdict to pid_locks_on_verdict(). Waits for a silent owner to lose its lock. Worker threads. */
+void locks_ask_before(struct call *change, uint64_t ino, const struct fs_lock *lock);
+/* Ends the locks of @handle, which no descriptor has. */
+void locks_drop(struct frontend *f, uint64_t ino, uint64_t handle);
+/* Reports that this host's locks on @ino are still held, once all closes before @slot are known. */
+void locks_confirm(struct frontend *f, uint64_t ino, uint64_t slot);
+
 /* Take FS_LOCK_* and FS_LOCKS_LOST of this host, in slot order. Store thread. */
 void locks_on_change(struct frontend *f, const struct fs_change *change);
 /* Slots were skipped: ask again for all that is queued, under the old ids. */

@@ -13,6 +13,9 @@ void frontend_change_ops(struct fuse_lowlevel_ops *ops);
 void frontend_sync_ops(struct fuse_lowlevel_ops *ops);
 void frontend_lock_ops(struct fuse_lowlevel_ops *ops);
 
+/* Lets the encoded change @c wait, and submits it. */
+void change_begin(struct call *c);
+
 /* Answer a FLUSH, where what was written through @file was held back (fs/fuse/tables/core_dump.h). False:
  * it was not. */
 bool flush_core(fuse_req_t fuse, const struct fuse_file_info *file);

@@ -24,6 +24,7 @@
 #include "fs/fuse/ops/frontend_lock.h"
 #include "fs/fuse/ops/frontend_ops.h"
 #include "fs/fuse/ops/lock_yield.h"
+#include "fs/fuse/ops/pid_locks.h"
 #include "fs/fuse/ops/rights.h"
 #include "fs/fuse/frontend_pages.h"
 #include "fs/fuse/frontend_pseudo.h"
@@ -50,6 +51,7 @@ static void frontend_free(struct frontend *f)
     notify_free(f->inodes.notify);
     work_pool_free(f->caches.dropper.pool);
     queue_deinit(&f->caches.dropper.resumes);
+    queue_deinit(&f->pid_locks.tasks);
     if (f->session)
         fuse_session_destroy(f->session);
     lookups_free(f->caches.lookups);
@@ -198,6 +200,8 @@ static int start_threads(struct frontend *f)
     if (rc == 0)
         rc = dropper_start(f);
     if (rc == 0)
+        rc = pid_locks_start(f);
+    if (rc == 0)
         frontend_threads_await_files(f, 2);
     for (; rc == 0 && f->worker_count < f->config.workers; f->worker_count += rc == 0)
         rc = worker_start(f, &f->workers[f->worker_count]);
@@ -267,6 +271,7 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
     wait_init(&f->threads.resumed);
     f->caches.dropper.pool = work_pool_new();
     queue_init(&f->caches.dropper.resumes, SIZE_MAX, SIZE_MAX); /* bounded by the calls that wait */
+    queue_init(&f->pid_locks.tasks, SIZE_MAX, SIZE_MAX);
     f->threads.has_repeats = config->resumes;
     if (config->kept && !config->resumes) /* a failed takeover may have left it set */
         atomic_store(&config->kept->is_quiet, false);
@@ -424,6 +429,7 @@ bool frontend_stop(struct frontend *f)
     fallback_stop(f);
     notify_stop(f->inodes.notify);
     work_pool_close(f->caches.dropper.pool);
+    queue_close(&f->pid_locks.tasks);
     end_session(f);
     bool all_ended = end_threads(f);
     if (!all_ended)
@@ -532,6 +538,7 @@ void frontend_tick(struct frontend *f, uint64_t now_ns)
     calls_interrupt(&f->calls, now_ns);
     locks_interrupt(f);
     lock_yield_tick(f);
+    pid_locks_tick(f);
     closes_tick(f);
     if (fencing_tick(f))
         frontend_on_stopped(f);

@@ -21,8 +21,7 @@
 #define STATUS_SIZE_MAX   4096
 #define SYSCALL_LOOKS_MAX 100
 #define WRITE_IN_PLACE    0x20 /* RWF_NOAPPEND, of Linux 6.9: linux/fs.h of Debian 12 is older */
-/* To look at any process, also where /proc hides those of others. */
-#define LOOKING (PRIVILEGE(CAP_SYS_PTRACE) | PRIVILEGE(CAP_DAC_READ_SEARCH))
+#define LOOKING           CALLER_PRIVILEGES
 
 static uint64_t bit_of(int signal_number)
 {
@@ -69,6 +68,11 @@ static char *read_whole(pid_t thread, const char *file)
         fclose(stream);
     privileges_restore(before);
     return text;
+}
+
+char *caller_read_file(pid_t thread, const char *file)
+{
+    return read_whole(thread, file);
 }
 
 struct signals {
@@ -275,13 +279,28 @@ struct search {
     uint64_t ino, offset;
     int access_mode;
     bool has_ino; /* such a file was found at some position */
+    bool has_flock; /* instead of a position, it must have an exclusive flock */
 };
+
+/* The line is like "lock: 1: FLOCK  ADVISORY  WRITE PID MAJOR:MINOR:INODE 0 EOF". */
+static bool has_flock(pid_t thread, unsigned long fd, uint64_t ino)
+{
+    char name[32], text[STATUS_SIZE_MAX];
+    uint64_t locked;
+    snprintf(name, sizeof(name), "fdinfo/%lu", fd);
+    read_text(thread, name, text);
+    const char *line = strstr(text, " FLOCK ");
+    return line && sscanf(line, " FLOCK %*s WRITE %*d %*x:%*x:%" SCNu64, &locked) == 1 &&
+           locked == ino;
+}
 
 static bool matches(pid_t thread, unsigned long fd, const char *path, struct search *s)
 {
     if (s->path)
         return strcmp(path, s->path) == 0;
     /* The fdinfo of an io_uring instance waits for a lock that the caller holds. */
+    if (s->has_flock)
+        return path[0] == '/' && has_flock(thread, fd, s->ino);
     if (path[0] != '/' || fdinfo_of(thread, fd, "\nino:") != s->ino)
         return false;
     /* A directory or a file of another filesystem can have the same number. */
@@ -316,6 +335,11 @@ uint64_t caller_open_ino(pid_t thread, const char *path)
 {
     long fd = find_descriptor(thread, INT_MAX, &(struct search){.path = path});
     return fd < 0 ? 0 : fdinfo_of(thread, (unsigned long)fd, "\nino:");
+}
+
+bool caller_has_flock(pid_t thread, uint64_t ino)
+{
+    return find_descriptor(thread, INT_MAX, &(struct search){.ino = ino, .has_flock = true}) >= 0;
 }
 
 bool caller_has_io_uring(pid_t thread)

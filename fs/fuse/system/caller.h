@@ -8,7 +8,14 @@
 #include <stdint.h>
 #include <sys/types.h>
 
+#include "base/privileges.h"
 #include "fs/store/acl.h"
+
+/* To look at any process, also where /proc hides those of others. */
+#define CALLER_PRIVILEGES (PRIVILEGE(CAP_SYS_PTRACE) | PRIVILEGE(CAP_DAC_READ_SEARCH))
+
+/* Returns /proc/THREAD/FILE up to its first NUL byte, or NULL. The caller frees it. */
+char *caller_read_file(pid_t thread, const char *file);
 
 /* True: @thread is being killed, or has a signal pending that will end its process. False also
  * where nobody can tell: it is gone, or of another pid namespace (0). Any thread; does not wait. */
@@ -25,6 +32,8 @@ bool caller_writes_in_place(pid_t thread);
 /* The inode number of what @thread has open by @path; 0: nothing, or nobody can tell (before Linux
  * 5.14). */
 uint64_t caller_open_ino(pid_t thread, const char *path);
+/* @thread has a descriptor of @ino with an exclusive flock. */
+bool caller_has_flock(pid_t thread, uint64_t ino);
 /* The path of the file that @thread locks by fcntl(). False where nobody can tell. */
 bool caller_locked_path(pid_t thread, char path[PATH_MAX]);
 

@@ -7,6 +7,7 @@
 
 #include <utlist.h>
 
+#include "base/assert.h"
 #include "fs/scoped_lock.h"
 
 enum { BUCKETS = 4093 }; /* a prime, so that inode numbers with any stride spread */
@@ -17,6 +18,7 @@ enum { BUCKETS = 4093 }; /* a prime, so that inode numbers with any stride sprea
 
 struct entry {
     struct entry *prev, *next;
+    struct entry *next_pid_lock;
     uint32_t asking;          /* requests under way */
     uint64_t lost_at;         /* `revocations` at the last one; UINT64_MAX: broken by an operator */
     struct takeover_lock *is; /* in memory that is kept, or `own` */
@@ -26,6 +28,7 @@ struct entry {
 struct locked {
     pthread_mutex_t lock;
     struct entry *buckets[BUCKETS]; /* by inode number */
+    struct entry *pid_locks;        /* linked by next_pid_lock */
     size_t next_taken;              /* the bucket at which locked_take() continues */
     _Atomic uint32_t count;         /* of entries: mostly 0, and then nobody takes the lock */
     uint64_t ended;                 /* the sessions up to this one have */
@@ -74,12 +77,16 @@ static struct entry *find_entry(struct locked *l, struct locked_key key)
 static void link_entry(struct locked *l, struct entry *e)
 {
     DL_APPEND(l->buckets[e->is->ino % BUCKETS], e);
+    if (HANDLE_IS_PID_LOCK(e->is->handle))
+        LL_PREPEND2(l->pid_locks, e, next_pid_lock);
     atomic_fetch_add(&l->count, 1);
 }
 
 static void remove_entry(struct locked *l, struct entry *e)
 {
     DL_DELETE(l->buckets[e->is->ino % BUCKETS], e);
+    if (HANDLE_IS_PID_LOCK(e->is->handle))
+        LL_DELETE2(l->pid_locks, e, next_pid_lock);
     atomic_store(&e->is->ino, 0);
     atomic_store(&e->is->is_taken, false);
     free(e);
@@ -268,6 +275,32 @@ void locked_free(struct locked *l)
     free(l);
 }
 
+/* ---- PID locks ---- */
+
+bool locked_has_pid_lock(struct locked *l, uint64_t dir)
+{
+    LOCK_UNTIL_RETURN(l);
+    const struct entry *e = l->pid_locks;
+    while (e && dir && e->is->ino != dir)
+        e = e->next_pid_lock;
+    return e != NULL;
+}
+
+size_t locked_list_pid_locks(struct locked *l, uint64_t dir, struct locked_key **keys)
+{
+    size_t count = 0;
+    *keys = NULL;
+    LOCK_UNTIL_RETURN(l);
+    for (const struct entry *e = l->pid_locks; e; e = e->next_pid_lock) {
+        if (e->is->epoch == 0 || (dir && e->is->ino != dir))
+            continue;
+        *keys = reallocarray(*keys, count + 1, sizeof **keys);
+        ASSERT(*keys);
+        (*keys)[count++] = (struct locked_key){e->is->ino, e->is->owner, e->is->handle};
+    }
+    return count;
+}
+
 /* ---- fences ---- */
 
 /* @owner: 0: any. */
@@ -352,6 +385,8 @@ int locked_restore(struct locked *l)
     for (size_t i = 0; i < KEPT_LOCKS_MAX; i++) {
         struct takeover_lock *is = &l->kept->locks[i];
         bool is_told = is->is_told || is->handle == 0; /* without a handle: locked_bind() */
+        /* A PID lock never has the flag, so a daemon that could not end it gives it back. */
+        is_told |= HANDLE_IS_PID_LOCK(is->handle);
         if (is->ino == 0 || !is_told || is->epoch == 0) {
             /* Whoever still waits for its first lock asks again. */
             atomic_store(&is->ino, 0);

@@ -22,6 +22,9 @@ struct locked_key {
  * service that opened it. */
 enum { HANDLE_NUMBER_BITS = 48 };
 #define HANDLE_NUMBER(handle) ((handle) & ((UINT64_C(1) << HANDLE_NUMBER_BITS) - 1))
+/* No descriptor has these bits in its handle. They mark a PID lock (fs/fuse/ops/pid_locks.h). */
+#define HANDLE_PID_LOCK            (UINT64_C(3) << (HANDLE_NUMBER_BITS - 2))
+#define HANDLE_IS_PID_LOCK(handle) (((handle) & HANDLE_PID_LOCK) == HANDLE_PID_LOCK)
 
 /* The locks of a handle, which a change that goes through it has to respect. */
 struct locked_fence {
@@ -64,6 +67,11 @@ bool locked_leave(struct locked *l, uint64_t ino, uint64_t owner);
 bool locked_drop(struct locked *l, uint64_t ino, uint64_t handle);
 /* Take any entry that is left out of the table, into @key. False: there is none. */
 bool locked_take(struct locked *l, struct locked_key *key);
+
+/* A PID lock on @dir is held or requested. With @dir 0, these two cover all directories. */
+bool locked_has_pid_lock(struct locked *l, uint64_t dir);
+/* Returns the number of granted PID locks, and sets *@keys to their list, which the caller frees. */
+size_t locked_list_pid_locks(struct locked *l, uint64_t dir, struct locked_key **keys);
 
 struct locked_fence locked_look(struct locked *l, uint64_t ino, uint64_t handle);
 /* What @owner (0: unknown) writes to @ino through any handle is to respect a lock of another file,

@@ -173,16 +173,22 @@ int store_path(struct store_reader *r, uint64_t ino, uint32_t *entries, char *ou
     return 0;
 }
 
+int store_parent(struct store_reader *r, uint64_t ino, uint64_t *dir)
+{
+    struct inode inode = {.parent = 0};
+    int rc = get_inode(r, ino, &inode);
+    *dir = inode.parent;
+    return rc == 0 && *dir == 0 ? -ENOTDIR : rc;
+}
+
 int store_name(struct store_reader *r, uint64_t ino, uint64_t *dir, char out[FILE_NAME_MAX + 2])
 {
     uint32_t entries = UINT32_MAX;
     struct path p = {ino, &entries, out, .at = FILE_NAME_MAX + 1, .rc = -ESTALE};
-    struct inode inode = {.parent = 0};
     out[p.at] = '\0';
-    int rc = get_inode(r, ino, &inode);
-    *dir = inode.parent;
+    int rc = store_parent(r, ino, dir);
     if (rc == 0)
-        rc = *dir ? dirent_walk(r->s, r->txn, *dir, 0, prepend_if_found, &p) : -ENOTDIR;
+        rc = dirent_walk(r->s, r->txn, *dir, 0, prepend_if_found, &p);
     memmove(out, out + p.at, FILE_NAME_MAX + 2 - p.at);
     return rc < 0 ? rc : p.rc;
 }

@@ -3,7 +3,7 @@ import errno, os, shutil
 
 import outages
 from failovers import Changes, Mapping, scene
-from file_changes import CHANGED, ORIGINAL, load, lock, read
+from file_changes import CHANGED, LOCK_KINDS, ORIGINAL, load, lock, read, write
 from harness import check, test, wait_until
 from test_comeback import await_back, member
 
@@ -209,3 +209,42 @@ def a_host_that_rejoins_with_its_mount_fences_the_owners_of_its_locks(c):
         for old in revoked, held:
             old.close()
             s.check_unfenced(old.process, "the owner of " + old.name)
+
+
+@test(limit=150)
+def a_host_that_rejoins_after_a_crash_has_no_dead_lock(c):
+    with scene(c) as s:
+        outages.paxfs(c, s.victim, "config", "set", "lock-fence", "file")
+        dead = [s.owner(kind) for kind in LOCK_KINDS]
+        node_id = member(c, s.other, "n%d" % s.victim)["node_id"]
+        s.await_states("held", *dead)
+        c.kill(s.victim)
+        for old in dead:
+            old.service.end()
+        shutil.rmtree(c.state(s.victim, "wal"))
+        c.start(s.victim)
+        await_back(c, s.victim, s.other, node_id)
+        s.await_states(None, *dead)
+        for old in dead:
+            s.witness.call(write, s.here(old.name), b"new")
+
+
+@test(limit=150)
+def a_lock_that_is_closed_while_its_host_rejoins_ends(c):
+    outages.need_takeover()
+    with scene(c) as s:
+        outages.paxfs(c, s.victim, "config", "set", "lock-fence", "file")
+        closed, kept = [s.owner(kind) for kind in LOCK_KINDS], s.owner("fcntl")
+        node_id = member(c, s.other, "n%d" % s.victim)["node_id"]
+        s.await_states("held", kept, *closed)
+        with outages.cut(c, s.victim):
+            for old in closed:
+                old.service.kill()
+            wait_until(lambda: c.status(s.victim)["mount"]["waiting"] >= len(closed), 10, "the closes wait")
+            outages.stop_daemon(c, s.victim)
+            shutil.rmtree(c.state(s.victim, "wal"))
+            s.crash_daemon()
+        await_back(c, s.victim, s.other, node_id)
+        s.await_states(None, *closed)
+        s.await_states("revoked", kept)
+        check(kept.process.errno(write, s.here(kept.name), b"late") == errno.EIO, "a revoked lock does not fence")

@@ -1,0 +1,19 @@
+/* fs/fuse/ops/pid_files.h: keeps PostgreSQL and BadgerDB from running on two hosts
+ * (docs/internals/locks.md, "PID files").
+ *
+ * Neither program takes a lock that reaches paxfs, but both write their process ID to a file in
+ * their directory. The mount takes a *PID lock* on that directory before it submits the write, and
+ * refuses the write if another process holds one. Other hosts' attempts to remove, replace or
+ * truncate the file wait for a probe of the lock, so a failed start leaves the file intact.
+ *
+ * fs/fuse/ops/pid_locks.h ends the lock. */
+#ifndef FS_FUSE_OPS_PID_FILES_H
+#define FS_FUSE_OPS_PID_FILES_H
+
+#include "fs/fuse/frontend_call.h"
+
+/* Called before the change @c with @command begins to wait. Returns true if it needs a lock first.
+ * It is then passed to change_begin() later, or fails with EBUSY. Worker threads. */
+bool pid_files_guard(struct call *c, const struct fs_command *command);
+
+#endif
