@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "fs/fuse/ops/drain.h"
 #include "fs/fuse/ops/fencing_internal.h"
+#include "fs/fuse/ops/frontend_lock.h"
 
 /* ---- commands; one is pending at a time ---- */
 
@@ -74,6 +75,13 @@ static void continue_ending(struct frontend *f)
 
 /* ---- the mount ---- */
 
+static void *end_dead_locks(void *frontend)
+{
+    locks_end_dead(frontend);
+    frontend_thread_ends(frontend);
+    return NULL;
+}
+
 static void on_current(struct request *request, int error, struct store_reader *reader)
 {
     (void)reader;
@@ -84,6 +92,7 @@ static void on_current(struct request *request, int error, struct store_reader *
         if (!fencing_own_fences(f, &m).needs_mount)
             atomic_store(&f->fencing.is_new_mount, false);
         atomic_store(&f->fencing.is_current, true);
+        (void)frontend_thread_start(f, end_dead_locks);
     }
     frontend_unref(f);
 }

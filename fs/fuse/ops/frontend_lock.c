@@ -383,19 +383,24 @@ static uint64_t latest_waiting_call(struct frontend *f)
 }
 
 /* The call has no request of the kernel, so it never waits in a list, and cannot be claimed. */
-void locks_drop(struct frontend *f, uint64_t ino, uint64_t handle)
+static struct call *new_unlock(struct frontend *f, enum fs_op op, uint64_t ino,
+                               const struct fs_lock *lock)
 {
-    const struct fs_lock lock = {.handle = handle, .id = latest_waiting_call(f)};
-    fencing_on_lock_closed(f, ino, lock.id);
-    if (!locked_drop(f->locked, ino, handle))
-        return;
     struct call *c = calloc(1, sizeof *c);
     ASSERT(c);
     c->frontend = f;
     atomic_init(&c->refs, 1);
     frontend_ref(f);
-    encode_unlock(c, FS_LOCK_DROP, ino, &lock);
-    call_submit_unlock(c);
+    encode_unlock(c, op, ino, lock);
+    return c;
+}
+
+void locks_drop(struct frontend *f, uint64_t ino, uint64_t handle)
+{
+    const struct fs_lock lock = {.handle = handle, .id = latest_waiting_call(f)};
+    fencing_on_lock_closed(f, ino, lock.id);
+    if (locked_drop(f->locked, ino, handle))
+        call_submit_unlock(new_unlock(f, FS_LOCK_DROP, ino, &lock));
 }
 
 static void on_flush(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *file)
@@ -699,7 +704,9 @@ void locks_end(struct frontend *f)
 
 struct leftovers {
     struct frontend *frontend;
+    bool is_only_broken;
     struct order *cancels;
+    struct call *closes; /* linked by `later` */
 };
 
 /* The lock's owner knows that it has it, or waits for it. Who asked for it just now has an entry in
@@ -713,6 +720,20 @@ static bool is_known(struct frontend *f, uint64_t ino, const struct fs_lock *l, 
     return has_call || (is_held && locked_has(f->locked, locked_key_of(ino, l)));
 }
 
+/* A rejoin moves the records to a session that has no earlier life, so nothing else removes those
+ * whose descriptors are gone. The end of a fence releases its own records. */
+static void close_if_dead(struct leftovers *all, uint64_t ino, const struct lock *l)
+{
+    struct frontend *f = all->frontend;
+    if (lock_is_fencing(l) || (l->as.flags & FS_LOCK_RELEASED) ||
+        locked_has(f->locked, locked_key_of(ino, &l->as)))
+        return;
+    struct fs_lock lock = l->as;
+    lock.flags &= FS_LOCK_REQUEST_BITS;
+    struct call *c = new_unlock(f, FS_LOCK_LEAVE, ino, &lock);
+    LL_PREPEND2(all->closes, c, later);
+}
+
 static void judge_lock(void *context, uint64_t ino, const struct lock *l, bool is_held)
 {
     struct leftovers *all = context;
@@ -721,7 +742,8 @@ static void judge_lock(void *context, uint64_t ino, const struct lock *l, bool i
         return;
     if (l->as.flags & FS_LOCK_BROKEN) {
         locked_break(f->locked, ino, l->as.handle, l->as.flags);
-    } else if (!is_known(f, ino, &l->as, is_held)) {
+        close_if_dead(all, ino, l);
+    } else if (!all->is_only_broken && !is_known(f, ino, &l->as, is_held)) {
         struct fs_command cancel = {.op = FS_LOCK_CANCEL, .ino = ino, .lock = l->as};
         cancel.lock.flags &= FS_LOCK_REQUEST_BITS;
         log_event(LOG_INFO, "event=lock_left ino=%lu", ino);
@@ -730,11 +752,10 @@ static void judge_lock(void *context, uint64_t ino, const struct lock *l, bool i
     }
 }
 
-void locks_settle(struct frontend *f)
+static void end_leftovers(struct frontend *f, bool is_only_broken)
 {
-    struct leftovers all = {.frontend = f};
+    struct leftovers all = {.frontend = f, .is_only_broken = is_only_broken};
     struct look look;
-    locked_lose(f->locked, last_ended(f));
     if (look_init(&look, f->config.store, f->config.layer) < 0)
         return;
     if (look_begin(&look) == 0) {
@@ -743,6 +764,22 @@ void locks_settle(struct frontend *f)
     }
     look_deinit(&look);
     orders_submit(f, all.cancels);
+    for (struct call *c; (c = all.closes);) {
+        all.closes = c->later;
+        c->later = NULL;
+        call_submit_unlock(c);
+    }
+}
+
+void locks_settle(struct frontend *f)
+{
+    locked_lose(f->locked, last_ended(f));
+    end_leftovers(f, false);
+}
+
+void locks_end_dead(struct frontend *f)
+{
+    end_leftovers(f, true);
 }
 
 static void on_all_sent(struct request *request, int error, const struct fs_outcome *outcome)

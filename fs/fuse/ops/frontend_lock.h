@@ -23,6 +23,8 @@ void locks_interrupt(struct frontend *f);
 /* Give back what a former daemon asked for, and whose callers have gone: nobody would ever unlock
  * it. Once the store knows of all that. May read long. */
 void locks_settle(struct frontend *f);
+/* Only the part of that for revoked and broken locks. For a new mount, once its store is current. */
+void locks_end_dead(struct frontend *f);
 /* The mount is new. What was locked through the last one may only now be on its way to the log: give
  * it back. */
 void locks_begin(struct frontend *f);
