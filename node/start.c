@@ -16,6 +16,7 @@
 #include "node/members/gossip.h"
 #include "node/members/hello.h"
 #include "node/members/members.h"
+#include "node/members/recovery.h"
 #include "node/node.h"
 #include "node/state/distant_reads.h"
 #include "node/state/lock_fence.h"
@@ -288,6 +289,7 @@ static int open_transport(struct node *n)
                                                .is_same_cluster = forming_is_same_cluster},
                                  .fill_hello = hello_fill};
     members_for_transport(h, &h->membership, t.members);
+    recovery_begin(h, &t);
     if (h->membership.version) {
         memcpy(t.listen, t.members[h->self].address, sizeof t.listen);
         if (transport_open(&h->loop, &t, &h->transport) == 0)

@@ -440,6 +440,11 @@ static void on_read(uv_stream_t *stream, ssize_t size, const uv_buf_t *buf)
         return;
     if (size > 0)
         bytes_received += (size_t)size;
+    if (c->may_be_plain && size > 1 && !channel_is_greeting(c->owner->scratch)) {
+        channel_free(c->channel);
+        c->channel = NULL;
+    }
+    c->may_be_plain = false;
     int rc = 0;
     if (size < 0) {
         rc = (int)size;

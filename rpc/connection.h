@@ -72,6 +72,7 @@ struct connection {
 
     enum connection_state state;
     bool dialled;
+    bool may_be_plain; /* if its first bytes are not TLS, it loses its channel */
     bool established;  /* counted as a member's connection */
     uint32_t from;     /* who was dialled: the seat of a member with that IP, else MEMBERS_MAX */
     uint32_t index;    /* member: when dialled or UP; else MEMBERS_MAX */

@@ -70,6 +70,8 @@ static int start_connection(struct transport *t, struct connection *c)
         c->channel = channel_new(t->security, c->dialled ? &secret : NULL);
         if (!c->channel)
             return -ENOMEM;
+        c->may_be_plain =
+            !c->dialled && t->config.callbacks.on_outsider && t->config.outsider_keys.count == 0;
     }
     return connection_start(c);
 }
@@ -149,7 +151,8 @@ void dialling_tend(struct transport *t, uint64_t now)
         struct peer *p = &t->peers[i];
         if (p->live || p->missed_ns == 0)
             p->missed_ns = now;
-        bool is_missed = now - p->missed_ns > LONELY_NS && t->self != NOBODY;
+        uint64_t patience_ns = p->last_received_ns ? LONELY_NS : FIRST_LONELY_NS;
+        bool is_missed = now - p->missed_ns > patience_ns && t->self != NOBODY;
         if (i == t->self || !p->has_address || !(seats_dials(t, i) || is_missed))
             continue;
         if (!p->live && !p->dialing && now >= p->dial_at_ns)

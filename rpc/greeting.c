@@ -167,6 +167,18 @@ void greeting_on_hello(struct transport *t, struct connection *c, const struct p
     refuse(t, c, index, reason, h->level);
 }
 
+void greeting_on_outsider(struct transport *t, struct connection *c, const struct peer_message *m)
+{
+    const struct transport_callbacks *cb = &t->config.callbacks;
+    const char *reason = m->kind == PEER_HELLO ? cb->on_outsider(cb->context, &m->hello) : NULL;
+    if (reason) {
+        strangers_note(t, c, m->hello.name, reason);
+        refuse(t, c, NOBODY, reason, m->hello.level);
+    } else {
+        transport_end_bad(t, c, c->channel ? "has the key of another cluster" : CHANNEL_PLAIN_TEXT);
+    }
+}
+
 void greeting_on_refuse(struct transport *t, struct connection *c, const struct peer_refuse *r)
 {
     char reason[sizeof t->peers[0].last_error];

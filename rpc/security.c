@@ -19,11 +19,15 @@ enum {
 static const uint8_t session_use[] = {'p', 'a', 'x', 'f', 's'}; /* of sessions */
 static const char not_proved[] = "the peer failed to authenticate with the key";
 
+struct secrets {
+    uint32_t count;
+    struct secret keys[KEYS_MAX];
+};
+
 struct security {
     SSL_CTX *context;
     BIO_METHOD *memory;
-    uint32_t count;
-    struct secret keys[KEYS_MAX];
+    struct secrets members, outsiders;
     security_find *find;
     void *find_context;
 };
@@ -105,19 +109,28 @@ static int on_dial(SSL *ssl, const EVP_MD *hash, const uint8_t **id, size_t *id_
     return *session != NULL;
 }
 
-static bool find_secret(struct channel *c, const uint8_t *id, struct secret *out)
+static bool find_among(const struct secrets *s, const uint8_t *id, struct secret *out)
 {
-    struct security *s = c->security;
     for (uint32_t i = 0; i < s->count; i++) {
         if (memcmp(s->keys[i].id, id, SECRET_ID_SIZE) == 0) {
-            c->proved = CHANNEL_MEMBER;
             *out = s->keys[i];
             return true;
         }
     }
-    if (!s->find || !s->find(s->find_context, id, out))
+    return false;
+}
+
+static bool find_secret(struct channel *c, const uint8_t *id, struct secret *out)
+{
+    struct security *s = c->security;
+    if (find_among(&s->members, id, out))
+        c->proved = CHANNEL_MEMBER;
+    else if (find_among(&s->outsiders, id, out))
+        c->proved = CHANNEL_OUTSIDER;
+    else if (s->find && s->find(s->find_context, id, out))
+        c->proved = CHANNEL_INVITED;
+    else
         return false;
-    c->proved = CHANNEL_INVITED;
     return true;
 }
 
@@ -219,11 +232,21 @@ void security_free(struct security *s)
     free(s);
 }
 
-void security_set_keys(struct security *s, const struct keyring *keys)
+static void set_secrets(struct secrets *s, const struct keyring *keys)
 {
     s->count = keys->count;
     for (uint32_t i = 0; i < keys->count; i++)
         secret_of_key(&keys->keys[i], &s->keys[i]);
+}
+
+void security_set_keys(struct security *s, const struct keyring *keys)
+{
+    set_secrets(&s->members, keys);
+}
+
+void security_set_outsider_keys(struct security *s, const struct keyring *keys)
+{
+    set_secrets(&s->outsiders, keys);
 }
 
 /* ---- a channel ---- */
@@ -324,7 +347,7 @@ void channel_feed(struct channel *c, const void *bytes, size_t size)
         return;
     c->has_begun = true;
     if (c->in[0] != RECORD_HANDSHAKE && c->in[0] != RECORD_ALERT)
-        fail(c, "the peer uses plain text, but this cluster uses TLS");
+        fail(c, CHANNEL_PLAIN_TEXT);
 }
 
 /* @rc: of a call of OpenSSL's; it may want more to read. */

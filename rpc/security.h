@@ -24,6 +24,7 @@ enum {
     RECORD_SIZE = 16384, /* bytes that a TLS record holds at most */
 };
 
+#define CHANNEL_PLAIN_TEXT "the peer uses plain text, but this cluster uses TLS"
 #define CHANNEL_KEY_REJECTED                                                                       \
     "the peer rejected this host's key: different cluster, expired invitation, or replaced key"
 
@@ -46,10 +47,13 @@ struct security *security_new(security_find *find, void *context);
 void security_free(struct security *s);
 /* Let in whoever dials with one of @keys from now on; connections that are up stay. */
 void security_set_keys(struct security *s, const struct keyring *keys);
+/* Also complete the handshake with whoever has one of @keys, as CHANNEL_OUTSIDER. */
+void security_set_outsider_keys(struct security *s, const struct keyring *keys);
 
 enum channel_trust {
     CHANNEL_STRANGER, /* nothing is proved yet */
     CHANNEL_INVITED,  /* it knows an invitation's secret */
+    CHANNEL_OUTSIDER, /* it knows another cluster's key, and is only told why it is refused */
     CHANNEL_MEMBER,   /* it knows the cluster's key */
 };
 

@@ -173,7 +173,9 @@ static void on_frame_greeting(struct transport *t, struct connection *c,
                           "authenticated with an invitation, but sent a message other than join");
         return;
     }
-    if (m->kind == PEER_HELLO)
+    if (t->security && (!c->channel || channel_trust(c->channel) == CHANNEL_OUTSIDER))
+        greeting_on_outsider(t, c, m);
+    else if (m->kind == PEER_HELLO)
         greeting_on_hello(t, c, &m->hello);
     else if (m->kind == PEER_REFUSE)
         greeting_on_refuse(t, c, &m->refuse);
@@ -290,6 +292,7 @@ static void release(struct transport *t)
     free(t->owner.unsealed);
     security_free(t->security);
     OPENSSL_cleanse(&t->config.keys, sizeof t->config.keys);
+    OPENSSL_cleanse(&t->config.outsider_keys, sizeof t->config.outsider_keys);
     free(t);
 }
 
@@ -517,6 +520,7 @@ static int allocate(struct transport *t)
         if (!t->security)
             return -ENOMEM;
         security_set_keys(t->security, &t->config.keys);
+        security_set_outsider_keys(t->security, &t->config.outsider_keys);
     }
     t->owner = (struct connection_owner){
         .context = t,

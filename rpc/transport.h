@@ -30,6 +30,7 @@
 
 #define SEND_QUEUE_BYTES_MAX (48 * MIB)
 #define LONELY_NS            (3 * NS_PER_S)
+#define FIRST_LONELY_NS      (300 * NS_PER_MS) /* never connected: a refusal must come in time */
 #define STRANGERS_MAX        32 /* connections without a hello; each ends after 2 s */
 #define STRANGERS_FROM_MAX   8  /* the same from the IP of each member, besides */
 #define JOINS_MAX            (STRANGERS_MAX / 2) /* not answered yet; there is room for hellos */
@@ -72,6 +73,9 @@ struct transport_callbacks {
     struct peer_seen (*get_seen)(void *context, uint32_t index);
     /* Returns true if a peer with a different cluster ID belongs to this cluster. May be NULL. */
     bool (*is_same_cluster)(void *context, const struct peer_hello *hello);
+    /* A peer with one of `outsider_keys` said hello. It is never let in. Returns the reason to send,
+     * or NULL to hang up. If this is NULL, there are no outsiders. */
+    const char *(*on_outsider)(void *context, const struct peer_hello *hello);
 };
 
 /* Of two members the one whose name comes first dials. */
@@ -88,6 +92,7 @@ struct transport_config {
     char listen[ADDRESS_MAX + 1]; /* where to listen, and what to dial from; "": the own address */
     uint64_t cluster_id;
     struct keyring keys; /* none: plain text; that does not change later */
+    struct keyring outsider_keys; /* for on_outsider; none: those peers speak plain text */
     bool runs_proofs;    /* tests the links, and exchanges the results (rpc/proof/) */
     struct transport_callbacks callbacks;
     /* Called for each hello sent, to fill version and pins. */

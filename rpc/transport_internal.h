@@ -154,6 +154,8 @@ uint32_t seats_mask(const struct transport *t, const struct peer_alive *alive);
 void greeting_send(struct transport *t, struct connection *c);
 /* Judge the hello: the connection is the member's from now on, or is refused. */
 void greeting_on_hello(struct transport *t, struct connection *c, const struct peer_hello *h);
+/* @m is the first message of a peer that has no key of this cluster. */
+void greeting_on_outsider(struct transport *t, struct connection *c, const struct peer_message *m);
 void greeting_on_refuse(struct transport *t, struct connection *c, const struct peer_refuse *r);
 
 /* ---- strangers.c: who has not shown to be a member yet ---- */

@@ -21,6 +21,7 @@
 #include "mount-helper/offline/rebirth.h"
 #include "mount-helper/offline/recover_loss.h"
 #include "node/state/full_members.h"
+#include "node/state/predecessor.h"
 #include "node/wal/wal.h"
 
 enum { BATCH_SLOTS = 256, BATCH_BYTES = 16 << 20, JOURNAL_SIZE_MAX = 2048, AGAIN_MAX = 99 };
@@ -509,6 +510,19 @@ static int found(const struct work *w)
     return rc < 0 ? rc : write_checkpoint(w);
 }
 
+/* A cluster of one host leaves none behind, so a repeated recovery keeps the earlier record. */
+static int note_predecessor(const struct work *w)
+{
+    struct membership m;
+    uint32_t count = 0;
+    store_membership(w->store, &m);
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++)
+        count += m.members[i].node != 0;
+    if (count <= 1 && is_there(w, "predecessor"))
+        return 0;
+    return predecessor_write(w->dir, w->config.cluster_id, clock_wall_ns() / NS_PER_S);
+}
+
 static int begin(struct work *w)
 {
     struct config renewed;
@@ -518,6 +532,8 @@ static int begin(struct work *w)
     rc = look(w);
     if (rc == 0)
         rc = found(w);
+    if (rc == 0)
+        rc = note_predecessor(w);
     close_state(w);
     if (rc == 0)
         rc = config_renew(&renewed, w->config.name, w->config.listen, w->error, w->error_size);

@@ -62,6 +62,22 @@ struct guest {
     uint64_t leaderless_ns; /* since when no leader is known; 0: a leader is known */
 };
 
+/* What this host knows of the other cluster after `paxfs recover` (node/members/recovery.h). */
+struct recovery_view {
+    /* On the recovered host: */
+    uint64_t old_cluster_id; /* 0: none */
+    char refusal[128];
+    struct old_host {
+        char name[MEMBER_NAME_MAX + 1];
+        uint64_t process, first_ns, last_ns; /* its daemon, and when that has said hello */
+    } old_hosts[MEMBERS_MAX];
+    /* On the others: */
+    uint64_t began_ns;                     /* when it began to dial */
+    uint64_t start_change_s;               /* the time of the store's last slot at that moment */
+    uint64_t refused_since_ns, refused_ns; /* the present series of refusals */
+    bool is_rival;                         /* its cluster has worked since the recovery */
+};
+
 /* The local disk at the last measurement. */
 struct room {
     struct shares shares;
@@ -126,6 +142,7 @@ struct host {
     uint32_t self;                /* this host's member index */
     struct peer peers[MEMBERS_MAX];
     struct guest guest;
+    struct recovery_view recovery;
     bool has_left;    /* this host was removed from the cluster */
     int listen_error; /* error from listening on this host's new address, or 0 */
 

@@ -79,17 +79,28 @@ bool copies_is_checked(struct host *h)
     return h->unchecked_until_ns == 0;
 }
 
-void copies_stop(struct host *h, const char *witness)
+static void stop(struct host *h, const char *witness, bool is_superseded)
 {
     char advice[CONFIG_ADVICE_SIZE];
     if (h->is_copy)
         return;
     h->is_copy = true;
-    int rc = config_mark_copy(h->state_dir);
+    int rc = is_superseded ? config_mark_superseded(h->state_dir, witness)
+                           : config_mark_copy(h->state_dir);
     log_event(LOG_ERROR, "event=copied told_by=%s noted=%d what_to_do=\"%s\"", witness, rc == 0,
               config_advise_copy(h->state_dir, &h->config, advice));
     h->exit_code = 1;
     host_stop(h, "copied");
+}
+
+void copies_stop(struct host *h, const char *witness)
+{
+    stop(h, witness, false);
+}
+
+void copies_stop_as_superseded(struct host *h, const char *recovered)
+{
+    stop(h, recovered, true);
 }
 
 /* ---- reporting and recording ---- */

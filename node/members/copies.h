@@ -40,6 +40,8 @@ void copies_begin(struct host *h);
 bool copies_is_checked(struct host *h);
 /* Marks the directory as a copy, and stops the daemon. @witness: the member that knows better. */
 void copies_stop(struct host *h, const char *witness);
+/* The same, because the member @recovered now runs a new cluster (node/members/recovery.h). */
+void copies_stop_as_superseded(struct host *h, const char *recovered);
 
 /* Reports this host's progress to the connected members. */
 void copies_send(struct host *h);

@@ -11,6 +11,7 @@
 #include "node/members/forming.h"
 #include "node/members/guest.h"
 #include "node/members/members.h"
+#include "node/members/recovery.h"
 
 void hello_fill(void *host, struct peer_hello *hello)
 {
@@ -152,6 +153,6 @@ void hello_on_refused(void *host, uint32_t seat, const char *reason, const struc
         copies_stop(h, h->membership.members[seat].name);
     else if (reason == transport_outdated)
         host_fail(host, "connect to the other members", -EPROTONOSUPPORT);
-    else
-        (void)copies_check(h, seat, seen);
+    else if (copies_check(h, seat, seen))
+        recovery_on_refused(h, seat, reason);
 }

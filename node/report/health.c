@@ -526,6 +526,7 @@ void health_judge(const struct sources *s, struct health *health)
     judge_own_address(h, health);
     judge_members(s, health);
     judge_copies(h, health);
+    remedy_report_second_cluster(h, health);
     if (h->room.is_short) {
         struct reason *r =
             health_add_reason(health, IMPACT_HOST, "disk_short",

@@ -12,6 +12,7 @@
  *   durable     what was chosen for a new cluster (node/state/choice.h)
  *   members     who belonged to the cluster when this host last heard (node/state/known.h)
  *   copied      the directory is an outdated copy or a clone: no daemon starts
+ *   predecessor, rival  the other cluster after `paxfs recover` (node/members/recovery.h)
  *   life, incarnations  the current and the earlier incarnations (node/state/incarnations.h)
  *   seen        the latest state of each other member (node/state/seen.h)
  *   NAME.spare  reserves the space for the next version of NAME (disk_exchange())
@@ -111,6 +112,8 @@ int config_load(const char *dir, struct config *c, char *error, size_t error_siz
 int config_load_any_copy(const char *dir, struct config *c, char *error, size_t error_size);
 /* Durably makes config_load() refuse @dir as a copy. 0 or -errno. */
 int config_mark_copy(const char *dir);
+/* The same, because the member @name was recovered as a new cluster. */
+int config_mark_superseded(const char *dir, const char *name);
 enum { CONFIG_ADVICE_SIZE = 768 };
 /* Returns what an administrator can do about the copy @dir of member @c. */
 const char *config_advise_copy(const char *dir, const struct config *c, char out[CONFIG_ADVICE_SIZE]);

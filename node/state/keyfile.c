@@ -10,7 +10,7 @@
 #include "base/assert.h"
 #include "base/note.h"
 
-enum { LINE_SIZE_MAX = 8 + 20 + KEY_TEXT_SIZE, FILE_SIZE_MAX = (KEYS_MAX + 2) * LINE_SIZE_MAX };
+enum { FILE_SIZE_MAX = KEYFILE_SIZE_MAX };
 
 static const char head[] = "version=1\n";
 static const char plain[] = "version=1\nplain_text=1\n";
@@ -63,6 +63,11 @@ static int parse_file(const char *text, struct keyring *r)
             return -EINVAL;
     }
     return r->count > 0 && keyring_is_valid(r) ? 0 : -EINVAL;
+}
+
+int keyfile_parse_file(const char *text, struct keyring *r)
+{
+    return parse_file(text, r);
 }
 
 int keyfile_parse(const char *text, struct keyring *r)

@@ -11,10 +11,14 @@
 
 #include "rpc/keyring.h"
 
+enum { KEYFILE_SIZE_MAX = (KEYS_MAX + 2) * (8 + 20 + KEY_TEXT_SIZE) };
+
 /* Replace the key file durably. */
 int keyfile_write(const char *state_dir, const struct keyring *r);
 /* -ENOENT; -EBADMSG. */
 int keyfile_read(const char *state_dir, struct keyring *r, char *error, size_t error_size);
+/* The @text of such a file. -EINVAL. */
+int keyfile_parse_file(const char *text, struct keyring *r);
 /* A key that a person gave: 64 hexadecimal digits, or all of another host's file. -EINVAL. */
 int keyfile_parse(const char *text, struct keyring *r);
 

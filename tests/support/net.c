@@ -166,7 +166,7 @@ void net_open(struct net *net, uint32_t index)
     while (c.members[c.self].node_id != index + 1)
         c.self++;
     c.callbacks = (struct transport_callbacks){
-        n, on_hello, on_unknown, on_join, on_state, on_message, on_refused, find_invitation, NULL, NULL};
+        n, on_hello, on_unknown, on_join, on_state, on_message, on_refused, find_invitation, NULL, NULL, NULL};
     c.fill_hello = fill_hello;
     int rc = transport_open(&net->loop, &c, &n->transport);
     ASSERT(rc == 0);

@@ -1,10 +1,12 @@
 #include "node/report/health/remedies.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "base/level.h"
 #include "node/host/roster.h"
 #include "node/members/hello.h"
+#include "node/members/recovery.h"
 #include "rpc/security.h"
 
 /* The mask of the disconnected members whose last error contains @text. */
@@ -20,7 +22,30 @@ static uint32_t failed_with(const struct host *h, const char *text)
 
 bool remedy_suspects_recovery(const struct host *h, uint32_t members)
 {
-    return (failed_with(h, CHANNEL_KEY_REJECTED) & members) != 0;
+    return ((failed_with(h, CHANNEL_KEY_REJECTED) | failed_with(h, RECOVERY_REFUSAL)) & members) != 0;
+}
+
+void remedy_report_second_cluster(const struct host *h, struct health *health)
+{
+    static const char advice[] =
+        "choose the cluster to keep, and copy to it the files that only the other one has. Then run "
+        "paxfs stop on each host of the other one, move its state directory aside, and add it as a "
+        "new member; see docs/TROUBLESHOOTING.md";
+    char names[ROSTER_NAMES_SIZE];
+    uint32_t recovered = failed_with(h, RECOVERY_REFUSAL);
+    if (recovered) {
+        struct reason *r = health_add_reason(health, IMPACT_DEGRADED, "second_cluster", advice);
+        (void)snprintf(r->text, sizeof r->text,
+                       "%.300s was recovered as a separate cluster, whose files diverge from these",
+                       roster_names(h, recovered, names));
+    }
+    if (recovery_list_old_hosts(h, names)) {
+        struct reason *r = health_add_reason(health, IMPACT_DEGRADED, "second_cluster", advice);
+        (void)snprintf(r->text, sizeof r->text,
+                       "the cluster from before paxfs recover still runs on %.300s; with a quorum, "
+                       "its files diverge from these",
+                       names);
+    }
 }
 
 uint32_t remedy_lost_logs(const struct host *h)
@@ -30,6 +55,8 @@ uint32_t remedy_lost_logs(const struct host *h)
 
 const char *remedy_unreachable(const struct host *h, uint32_t index)
 {
+    if (failed_with(h, RECOVERY_REFUSAL) >> index & 1)
+        return "follow the advice under second_cluster";
     if (remedy_suspects_recovery(h, UINT32_C(1) << index))
         return "a daemon runs at that address; compare the cluster IDs in the status of both "
                "hosts. If that host was recovered or restored as a new cluster, stop all hosts of "

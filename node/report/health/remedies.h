@@ -11,6 +11,8 @@
 bool remedy_suspects_recovery(const struct host *h, uint32_t members);
 /* The mask of the members that refuse this host because they have lost their logs. */
 uint32_t remedy_lost_logs(const struct host *h);
+/* Adds `second_cluster` on either side of a recovery (node/members/recovery.h). */
+void remedy_report_second_cluster(const struct host *h, struct health *health);
 /* The steps for the member at @index, which is not connected. */
 const char *remedy_unreachable(const struct host *h, uint32_t index);
 /* The command that mounts this filesystem on @dir, with its earlier options. */

@@ -49,6 +49,7 @@ def a_host_that_returns_after_a_recovery_warns_of_two_clusters(c):
     for k in 1, 2, 3:
         c.stop(k)
     paxfs(c, 2, "recover", "--force-new-cluster")
+    os.unlink(c.state(2, "predecessor")) # as after a restore, n2 can only reject the key
     try:
         paxfs(c, 2, "start")
         paxfs(c, 3, "start")

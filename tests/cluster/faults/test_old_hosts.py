@@ -1,0 +1,124 @@
+"""The hosts that `paxfs recover` left behind stop, unless their cluster has worked since. Then both sides report it."""
+import os, subprocess
+
+from harness import PAXFS, check, run, test, wait_until
+from outages import paxfs, reasons
+from test_copies import read, votes, write
+from test_outage import add_learner, await_copy
+
+
+def recover(c, k):
+    paxfs(c, k, "recover", "--force-new-cluster")
+    start(c, k)
+
+
+def start(c, *nodes):
+    """Boots the hosts together. `paxfs dev start` would wait for the other members."""
+    commands = [["start", "--state", c.state(k)] if c.is_arbiter(k) else ["mount", c.state(k), c.mnt(k)] for k in nodes]
+    for boot in [subprocess.Popen([PAXFS, *words], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+                 for words in commands]:
+        boot.wait(120)
+
+
+def await_stop(c, k, recovered):
+    wait_until(lambda: os.path.exists(c.state(k, "copied")) and not c.pid(k), 30, "n%d stops as outdated" % k)
+    said = paxfs(c, k, "start", expect=1).output
+    check("n%d was recovered as a new cluster" % recovered in said and "paxfs member add n%d" % k in said, said)
+
+
+def await_reports(c, recovered, old):
+    def is_reported(k, names):
+        return all("n%d" % name in reasons(c, k).get("second_cluster", "") for name in names)
+    wait_until(lambda: is_reported(recovered, old) and all(is_reported(k, [recovered]) for k in old), 30,
+               "both sides report the other")
+
+
+def check_old_hosts_stop(c, recovered, old):
+    """Returns the votes that the old hosts had before they booted."""
+    write(c, old[0], "before")
+    await_copy(c, recovered, old[0])
+    for k in old:
+        c.kill(k)
+    before = {k: votes(c.state(k)) for k in old}
+    paxfs(c, recovered, "stop")
+    recover(c, recovered)
+    start(c, *old)
+    for k in old:
+        await_stop(c, k, recovered)
+    write(c, recovered, "after")
+    check(read(c, recovered, "before") == "before", "a file is lost")
+    wait_until(lambda: c.status(recovered)["health"] == "fine", 20, "the recovered host is fine")
+    return before
+
+
+@test(verify=False)
+def old_hosts_stop_when_they_boot_after_a_recovery(c):
+    before = check_old_hosts_stop(c, 1, (2, 3)) # n1 is the host that normally dials
+    check(all(votes(c.state(k)) == before[k] for k in (2, 3)), "an old host has voted")
+
+
+@test(up=False, verify=False)
+def old_hosts_stop_after_a_recovery_of_a_cluster_in_plain_text(c):
+    c.dev("up", 3, "--base", c.port, "--insecure-plain-text", timeout=60)
+    check_old_hosts_stop(c, 3, (1, 2))
+
+
+@test(up=False, verify=False)
+def an_old_host_and_its_arbiter_stop_after_a_recovery(c):
+    c.with_arbiter().up()
+    check_old_hosts_stop(c, 1, (2, 3))
+
+
+@test(nodes=1, verify=False)
+def a_sole_voter_stops_after_the_recovery_of_its_learner(c):
+    check_old_hosts_stop(c, add_learner(c), (1,))
+
+
+@test(verify=False)
+def an_old_host_without_a_quorum_stops_and_a_mistake_can_be_undone(c):
+    write(c, 1, "before")
+    c.kill(2), c.kill(3)
+    for _ in range(2): # a repeated recovery does not forget the first cluster
+        paxfs(c, 2, "recover", "--force-new-cluster")
+    start(c, 2)
+    await_stop(c, 1, 2)
+
+    paxfs(c, 2, "stop")
+    os.unlink(c.state(1, "copied"))
+    start(c, 1, 3)
+    write(c, 3, "continued")
+    check(read(c, 1, "before") + read(c, 1, "continued") == "beforecontinued", "the old cluster lacks files")
+
+
+@test(verify=False)
+def a_working_cluster_reports_a_host_that_was_recovered_by_mistake(c):
+    c.stop(1)
+    write(c, 2, "before")
+    recover(c, 1)
+    await_reports(c, 1, (2, 3))
+    for k in 2, 3:
+        c.kill(k)
+    start(c, 2, 3)
+    await_reports(c, 1, (2, 3))
+    write(c, 3, "after")
+    check(read(c, 2, "after") == "after", "the old cluster does not work")
+    for k in 2, 3:
+        paxfs(c, k, "stop")
+    wait_until(lambda: c.status(1)["health"] == "fine", 20, "the report ends with the old cluster")
+
+
+@test(verify=False)
+def old_hosts_with_changes_from_after_the_recovery_keep_running(c):
+    c.stop(1)
+    paxfs(c, 1, "recover", "--force-new-cluster")
+    recovered = os.stat(c.state(1, "predecessor")).st_mtime
+
+    def has_later_change():
+        write(c, 2, "later")
+        return os.stat(c.mnt(3, "later")).st_mtime > recovered + 1
+    wait_until(has_later_change, 10, "a change after the second of the recovery")
+    c.stop(2), c.stop(3)
+    start(c, 1)
+    start(c, 2, 3)
+    await_reports(c, 1, (2, 3))
+    run("cmp", c.mnt(2, "later"), c.mnt(3, "later"))
