@@ -169,7 +169,13 @@ uint64_t next_handle(const struct frontend *f, int flags)
     return handle_is_synced(first) == ((flags & O_DSYNC) != 0) ? first : first + 1;
 }
 
-static bool is_direct(struct frontend *f, uint64_t ino, pid_t thread, int flags)
+/* An empty file has nothing to cache, and may be a new log. */
+static bool may_shrink(const struct frontend *f, const struct fs_attr *attr)
+{
+    return attr->size == 0 || shrunk_files_has(f->caches.shrunk, attr->ino, clock_now_ns());
+}
+
+static bool is_direct(struct frontend *f, const struct fs_attr *attr, pid_t thread, int flags)
 {
     int mode = flags & O_ACCMODE;
     if (f->config.is_direct && f->kernel.maps_direct)
@@ -178,8 +184,7 @@ static bool is_direct(struct frontend *f, uint64_t ino, pid_t thread, int flags)
         return true;
     if (mode != O_WRONLY && !f->kernel.maps_direct)
         return false;
-    if (mode == O_RDONLY &&
-        (flags & OPEN_TO_EXECUTE || !shrunk_files_has(f->caches.shrunk, ino, clock_now_ns())))
+    if (mode == O_RDONLY && (flags & OPEN_TO_EXECUTE || !may_shrink(f, attr)))
         return false;
     return !f->kernel.guards_uring || !uring_is_used_by(&f->uring_guard, thread, clock_now_ns());
 }
@@ -197,7 +202,7 @@ struct fuse_file_info open_file(fuse_req_t fuse, const struct fs_attr *attr, int
     struct frontend *f = fuse_req_userdata(fuse);
     struct fuse_file_info file = {.fh = next_handle(f, flags) | (uint64_t)opener
                                                                     << HANDLE_NUMBER_BITS};
-    file.direct_io = is_direct(f, attr->ino, fuse_req_ctx(fuse)->pid, flags);
+    file.direct_io = is_direct(f, attr, fuse_req_ctx(fuse)->pid, flags);
     file.keep_cache = pages_on_open(f->caches.pages, attr, flags, !file.direct_io);
     if ((flags & O_ACCMODE) == O_RDWR)
         pages_on_mapper(f->caches.pages, attr, opener);

@@ -23,8 +23,10 @@ static int age_of(uint64_t entry, uint64_t now_ns)
     return entry == 0 || age < -1 ? INT16_MAX : age;
 }
 
-void shrunk_files_add(struct shrunk_files *t, uint64_t ino, uint64_t now_ns)
+/* Enters @ino as if it had shrunk @age hours ago, unless that would replace a younger entry. */
+static void add(struct shrunk_files *t, uint64_t ino, uint64_t now_ns, int age)
 {
+    uint64_t added = ino << HOUR_BITS | (uint16_t)(hour_of(now_ns) - age);
     _Atomic uint64_t *set = t->entries[set_of(ino)], *place;
     uint64_t replaced;
     do {
@@ -37,7 +39,18 @@ void shrunk_files_add(struct shrunk_files *t, uint64_t ino, uint64_t now_ns)
                 replaced = entry;
             }
         }
-    } while (!atomic_compare_exchange_weak(place, &replaced, ino << HOUR_BITS | hour_of(now_ns)));
+    } while (replaced != added && (age == 0 || age_of(replaced, now_ns) >= age) &&
+             !atomic_compare_exchange_weak(place, &replaced, added));
+}
+
+void shrunk_files_add(struct shrunk_files *t, uint64_t ino, uint64_t now_ns)
+{
+    add(t, ino, now_ns, 0);
+}
+
+void shrunk_files_add_log(struct shrunk_files *t, uint64_t ino, uint64_t now_ns)
+{
+    add(t, ino, now_ns, SHRUNK_FILES_HOURS - SHRUNK_FILES_LOG_HOURS);
 }
 
 bool shrunk_files_has(const struct shrunk_files *t, uint64_t ino, uint64_t now_ns)

@@ -4,7 +4,8 @@
  * discard the smaller size that the reply implies. No order of notifications prevents that, so a
  * cached read beside a truncation can return bytes that the file never had. Only FOPEN_DIRECT_IO is
  * exact, and it must be chosen at open. A file that has shrunk once, as by `echo >file`, is likely
- * to shrink again, so its later descriptors bypass the page cache.
+ * to shrink again, so its later descriptors bypass the page cache. So is a log, whose readers keep
+ * their descriptors through logrotate's `copytruncate`.
  *
  * The table has no pointers and no lock, and zeroed memory is an empty table, so it can be part of
  * the takeover state. Any thread. */
@@ -19,6 +20,7 @@ enum {
     SHRUNK_FILES_SETS = 8192,
     SHRUNK_FILES_WAYS = 8,       /* a full set forgets the file that shrank longest ago */
     SHRUNK_FILES_HOURS = 8 * 24, /* outlasts the interval of a weekly job */
+    SHRUNK_FILES_LOG_HOURS = 1,  /* after the hour of the last append */
 };
 
 struct shrunk_files {
@@ -26,6 +28,9 @@ struct shrunk_files {
 };
 
 void shrunk_files_add(struct shrunk_files *t, uint64_t ino, uint64_t now_ns);
+/* A program has appended to @ino. This mark ends sooner, and never displaces that of a truncation
+ * which would outlast it. */
+void shrunk_files_add_log(struct shrunk_files *t, uint64_t ino, uint64_t now_ns);
 bool shrunk_files_has(const struct shrunk_files *t, uint64_t ino, uint64_t now_ns);
 
 #endif

@@ -134,12 +134,14 @@ static enum change_pages pages_changed_by(const struct fs_command *command)
     return command->lock.owner ? CHANGE_WRITES_DIRECT : CHANGE_WRITES_CACHED;
 }
 
-/* With write-behind, readers on this host see a truncation before its slot is applied. */
-static void mark_if_shrinking(struct frontend *f, const struct fs_command *command)
+/* With write-behind, readers on this host see a change before its slot is applied. */
+static void mark_if_unstable(struct frontend *f, const struct fs_command *command)
 {
     if (pages_changed_by(command) == CHANGE_TRUNCATES &&
         look_attr(&worker_self()->look, command->ino, NULL, 0).size > command->size)
         shrunk_files_add(f->caches.shrunk, command->ino, clock_now_ns());
+    else if (command->op == FS_WRITE && (command->flags & FS_WRITE_APPEND))
+        shrunk_files_add_log(f->caches.shrunk, command->ino, clock_now_ns());
 }
 
 static uint64_t removed_by(const struct fs_command *command)
@@ -198,7 +200,7 @@ static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *
         return;
     if (name_size > 0)
         memcpy(c->name, command->name, name_size);
-    mark_if_shrinking(f, command);
+    mark_if_unstable(f, command);
     c->op = command->op;
     rights_attach(fuse, command);
     c->request.complete = change_complete;

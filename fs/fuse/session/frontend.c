@@ -473,6 +473,8 @@ void frontend_on_change(struct frontend *f, const struct fs_change *change)
     case FS_DATA:
         if (change->is_shrink)
             shrunk_files_add(f->caches.shrunk, change->ino, clock_now_ns());
+        else if (change->is_append)
+            shrunk_files_add_log(f->caches.shrunk, change->ino, clock_now_ns());
         if (is_foreign && inode_refs_holds(f->config.inodes, change->ino))
             drop_soon(f, change);
         return;
