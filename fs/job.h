@@ -50,7 +50,9 @@ struct job {
     char host[MEMBER_NAME_MAX + 1];
     /* Truncated. For a restore it starts at the root of the filesystem, which is "". */
     char path[JOB_PATH_MAX + 1];
-    char detail[JOB_DETAIL_MAX + 1]; /* a restore's first undo snapshot; why a backup failed */
+    /* A restore's first undo snapshot, or why a backup failed. For the restore of a volume, it is
+     * "@SOURCE@UNDO" with the volume's snapshots of the first attempt; UNDO may be empty. */
+    char detail[JOB_DETAIL_MAX + 1];
 };
 
 struct job_list {

@@ -252,11 +252,13 @@ enum volume_code volume_snapshot_delete(struct volumes *v, const char *name, con
 }
 
 enum volume_code volume_restore(struct volumes *v, const char *name, const char *snapshot,
-                                bool keeps_previous, struct volume_info *info,
-                                struct volume_error *error)
+                                bool keeps_previous, volume_restorer *restorer,
+                                struct volume_info *info, struct volume_error *error)
 {
-    struct volume_job j = {
-        .run = snapshots_run_restore, .is_change = true, .keeps_previous = keeps_previous};
+    struct volume_job j = {.run = snapshots_run_restore,
+                           .is_change = true,
+                           .keeps_previous = keeps_previous,
+                           .restorer = restorer};
     set_names(&j, name, snapshot);
     return run_for_info(v, &j, info, error);
 }

@@ -6,6 +6,7 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -79,6 +80,8 @@ static bool is_full(struct volume_job *j, struct shortage *s)
     j->error = error;
     uint64_t part = space.total_bytes / FULL_FRACTION;
     *s = (struct shortage){.wanted = part < FULL_BYTES ? part : FULL_BYTES};
+    if (j->missing_bytes)
+        s->wanted = MAX(s->wanted, j->available_bytes + j->missing_bytes);
     return space.available_bytes < s->wanted;
 }
 
@@ -102,7 +105,7 @@ static int add_gain(struct volume_job *j, struct volume_bin *bin, void *shortage
     if (predict(j, bin, s, &freed) < 0)
         return -1;
     s->gain += freed;
-    return s->gain > s->excess;
+    return s->gain > s->excess + j->missing_bytes;
 }
 
 static bool is_being_purged(const struct volume_bin *bin)
@@ -166,7 +169,7 @@ static int make_space(struct volume_job *j)
     requests_catch_up(j);
     if (gain_needed(j, &s.excess, &s.is_held) < 0)
         return -1;
-    int can_help = s.excess ? bins_for_each(j, "", add_gain, &s) : 1;
+    int can_help = s.excess || j->missing_bytes ? bins_for_each(j, "", add_gain, &s) : 1;
     return can_help <= 0 ? can_help : bins_for_each(j, "", purge_for_space, &s);
 }
 

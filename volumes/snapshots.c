@@ -178,36 +178,76 @@ int snapshots_run_delete(struct volume_job *j)
 
 /* ---- restore ---- */
 
-/* Sets the job's `new_name` to the name of the new snapshot. */
-static int keep_previous(struct volume_job *j, const struct volume_entry *volume)
+int volume_restore_save(struct volume_restore *r)
 {
+    struct volume_job *j = r->job;
     struct tm tm;
     for (time_t now = time(NULL);; now++) {
         strftime(j->new_name, sizeof j->new_name, "before-restore-%Y%m%dT%H%M%SZ",
                  gmtime_r(&now, &tm));
-        if (take(j, volume, j->new_name) == 0)
+        if (take(j, r->volume, j->new_name) == 0) {
+            j->error = (struct volume_error){.code = VOLUME_OK};
             return 0;
-        if (j->error.code != VOLUME_EXISTS)
+        }
+        if (j->error.code != VOLUME_EXISTS) {
+            j->new_name[0] = '\0';
             return -1;
+        }
     }
 }
 
-/* The file RESTORING keeps users away from a mixture of both versions, also after a crash. */
+void volume_restore_discard(struct volume_restore *r)
+{
+    struct volume_job *j = r->job;
+    const struct volume_error error = j->error;
+    full_name name;
+    (void)work_discard(j, j->snapshots, join(j, j->new_name, name));
+    j->new_name[0] = '\0';
+    j->error = error;
+}
+
+int volume_restore_begin(struct volume_restore *r)
+{
+    if (directory_write(r->volume->dir, RESTORING, r->snapshot) < 0)
+        return job_fail_errno(r->job, "begin the restore");
+    return 0;
+}
+
+int volume_restore_finish(struct volume_restore *r)
+{
+    if (unlinkat(r->volume->dir, RESTORING, 0) < 0)
+        return job_fail_errno(r->job, "finish the restore");
+    return 0;
+}
+
+int volume_restore_fail(struct volume_restore *r, enum volume_code code, const char *message)
+{
+    return r->job->error.code == VOLUME_OK ? job_fail(r->job, code, "%s", message) : -1;
+}
+
 static int overwrite(struct volume_job *j, const struct volume_entry *frozen,
-                     const struct volume_entry *volume)
+                     const char *frozen_name, const struct volume_entry *volume)
 {
     struct volume_quota quota;
     int was_interrupted = entry_is_restoring(j, volume);
     if (was_interrupted < 0 || requests_get_quota(j, volume->data_ino, &quota) < 0 ||
         entry_check_fits(j, frozen->info.space.used_bytes, quota.limit_bytes) < 0)
         return -1;
-    if (j->keeps_previous && !was_interrupted && keep_previous(j, volume) < 0)
-        return -1;
-    if (directory_write(volume->dir, RESTORING, j->snapshot) < 0)
-        return job_fail_errno(j, "begin the restore");
-    if (create_copy(j, frozen, volume) < 0)
-        return -1;
-    return unlinkat(volume->dir, RESTORING, 0) < 0 ? job_fail_errno(j, "finish the restore") : 0;
+    struct volume_restore r = {.host = &j->host,
+                               .path = volume->info.path,
+                               .snapshot = j->snapshot,
+                               .frozen_name = frozen_name,
+                               .undo = j->new_name,
+                               .source = frozen->data,
+                               .target = volume->data,
+                               .keeps_previous = j->keeps_previous && !was_interrupted,
+                               .was_interrupted = was_interrupted,
+                               .job = j,
+                               .volume = volume};
+    j->error = (struct volume_error){.code = VOLUME_OK};
+    int rc = j->restorer(&r);
+    j->missing_bytes = r.missing_bytes;
+    return rc;
 }
 
 /* The snapshot is read through a frozen view, because another host may delete it meanwhile. */
@@ -215,12 +255,14 @@ static int restore_admitted(struct volume_job *j, const struct volume_entry *vol
 {
     struct volume_work w;
     struct volume_entry frozen;
+    struct volume_space space;
     full_name name;
-    if (work_begin(j, &w) < 0)
+    if (entry_measure(j, j->root, &space) < 0 || work_begin(j, &w) < 0)
         return -1;
+    j->available_bytes = space.available_bytes;
     int rc = work_freeze(j, &w, join(j, j->snapshot, name), &frozen);
     if (rc == 0) {
-        rc = overwrite(j, &frozen, volume);
+        rc = overwrite(j, &frozen, w.snapshot, volume);
         entry_close(&frozen);
     }
     work_end(j, &w);
@@ -258,5 +300,6 @@ static int restore(struct volume_job *j, struct volume_entry *volume)
 
 int snapshots_run_restore(struct volume_job *j)
 {
+    j->missing_bytes = 0;
     return entry_with_volume(j, restore);
 }

@@ -44,6 +44,8 @@ enum volume_code {
     VOLUME_FAILED,      /* any other error */
 };
 
+#define NO_SPACE_REMEDY "delete files or snapshots, or run paxfs volume purge"
+
 struct volume_error {
     enum volume_code code;
     char message[VOLUME_MESSAGE_SIZE]; /* one line of valid UTF-8: object, cause and remedy */
@@ -254,10 +256,37 @@ enum volume_code volume_snapshot_list(struct volumes *v, const char *name, const
                                       struct volume_list *list, struct volume_error *error);
 enum volume_code volume_snapshot_delete(struct volumes *v, const char *name, const char *snapshot,
                                         struct volume_error *error);
-/* Makes an unused volume equal to its snapshot. With @keeps_previous, first saves its files in a
- * new snapshot, whose name is returned in @info->snapshot. */
+
+/* An admitted restore. No other user can attach the volume until it ends. */
+struct volume_restore {
+    const struct volumes_host *host;
+    const char *path, *snapshot;
+    const char *frozen_name; /* the temporary filesystem snapshot that contains `source` */
+    const char *undo;        /* the snapshot of volume_restore_save(); "": none */
+    int source, target;      /* the data directories of the snapshot and of the volume */
+    bool keeps_previous;
+    bool was_interrupted;   /* an earlier volume_restore_begin() is still in effect */
+    uint64_t missing_bytes; /* set with VOLUME_NO_SPACE, so that removed volumes are purged */
+    struct volume_job *job;
+    const struct volume_entry *volume;
+};
+
+/* Makes `target` equal to `source`, using the functions below. It runs in the thread of the call,
+ * and again after room was made. All return 0, or -1 after setting the error. */
+typedef int volume_restorer(struct volume_restore *r);
+/* Creates and deletes the snapshot of the previous files. */
+int volume_restore_save(struct volume_restore *r);
+void volume_restore_discard(struct volume_restore *r);
+/* Between these two, and after a crash there, users are kept away from the volume. */
+int volume_restore_begin(struct volume_restore *r);
+int volume_restore_finish(struct volume_restore *r);
+/* Keeps the error of an earlier step. */
+int volume_restore_fail(struct volume_restore *r, enum volume_code code, const char *message);
+
+/* Has @restorer make an unused volume equal to its snapshot. With @keeps_previous, the name of the
+ * snapshot of the previous files is returned in @info->snapshot. */
 enum volume_code volume_restore(struct volumes *v, const char *name, const char *snapshot,
-                                bool keeps_previous, struct volume_info *info,
-                                struct volume_error *error);
+                                bool keeps_previous, volume_restorer *restorer,
+                                struct volume_info *info, struct volume_error *error);
 
 #endif

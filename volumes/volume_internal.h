@@ -10,6 +10,7 @@
 #include <sys/stat.h>
 #include <sys/types.h>
 
+#include "fs/tree_snapshot.h"
 #include "rpc/admin.h"
 #include "rpc/quota/ownership.h"
 #include "volumes/volume.h"
@@ -22,8 +23,6 @@
 #define USERS_DIR     "users"
 #define SETTINGS      "settings"
 #define RESTORING     "restoring"
-
-#define NO_SPACE_REMEDY "delete files or snapshots, or run paxfs volume purge"
 
 /* ---- job.c: runs each call in a thread ---- */
 
@@ -43,6 +42,7 @@ struct volume_job {
     unsigned flags;
     bool only_grows, keeps_previous, is_unique;
     uint64_t retention_s;
+    volume_restorer *restorer;
 
     struct volume_error error;
     struct volume_info info;
@@ -53,6 +53,7 @@ struct volume_job {
     struct volume_hosts fenced;  /* among `members` */
     uint64_t began_ns;           /* when the call was made */
     unsigned early_purges;
+    uint64_t available_bytes, missing_bytes; /* before a restore that was refused as too large */
     dev_t device;
     int mount, root, snapshots, trash, work; /* directories; -1 if they do not exist */
     struct volume_thread *thread;
@@ -277,7 +278,7 @@ int group_run(struct volume_job *j);
 struct volume_work {
     int dir;
     char name[MEMBER_NAME_MAX + 1 + VOLUME_ID_MAX + 1];
-    bool has_snapshot;
+    char snapshot[TREE_SNAPSHOT_NAME_MAX + 1]; /* of work_freeze(); "": none */
 };
 
 int work_begin(struct volume_job *j, struct volume_work *w);
@@ -295,7 +296,7 @@ int work_collect(struct volume_job *j);
 
 /* Creates an entry with an empty data directory in @w. Close @e even after a failure. */
 int create_entry(struct volume_job *j, const struct volume_work *w, struct volume_entry *e);
-/* Makes the files of @to equal to those of @from. */
+/* Copies the files of @from into the new entry @to. */
 int create_copy(struct volume_job *j, const struct volume_entry *from,
                 const struct volume_entry *to);
 int create_run(struct volume_job *j);

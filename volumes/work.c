@@ -11,8 +11,6 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "fs/tree_snapshot.h"
-
 #define SNAPSHOT_PREFIX "volume-copy:"
 
 /* Adds a locked entry: the directory @name of @parent, or a new one if @name is NULL. Returns 0, or
@@ -45,12 +43,11 @@ int work_begin(struct volume_job *j, struct volume_work *w)
 int work_freeze(struct volume_job *j, struct volume_work *w, const char *source,
                 struct volume_entry *frozen)
 {
-    char name[TREE_SNAPSHOT_NAME_MAX + 1], path[PATH_MAX];
-    snprintf(name, sizeof name, SNAPSHOT_PREFIX "%s", w->name);
-    w->has_snapshot = true;
-    if (job_begin_long(j) < 0 || requests_create_snapshot(j, name) < 0)
+    char path[PATH_MAX];
+    snprintf(w->snapshot, sizeof w->snapshot, SNAPSHOT_PREFIX "%s", w->name);
+    if (job_begin_long(j) < 0 || requests_create_snapshot(j, w->snapshot) < 0)
         return -1;
-    snprintf(path, sizeof path, ".paxfs/" TREE_SNAPSHOT_DIR "/%s/" VOLUMES_DIR "%s", name,
+    snprintf(path, sizeof path, ".paxfs/" TREE_SNAPSHOT_DIR "/%s/" VOLUMES_DIR "%s", w->snapshot,
              strchr(source, '@') ? "/" SNAPSHOTS_DIR : "");
     int parent = directory_open(j->mount, path);
     if (parent < 0)
@@ -110,10 +107,8 @@ int work_discard(struct volume_job *j, int parent, const char *name)
 void work_end(struct volume_job *j, struct volume_work *w)
 {
     struct volume_error error = j->error;
-    char name[TREE_SNAPSHOT_NAME_MAX + 1];
-    snprintf(name, sizeof name, SNAPSHOT_PREFIX "%s", w->name);
-    if (w->has_snapshot)
-        (void)requests_delete_snapshot(j, name);
+    if (w->snapshot[0])
+        (void)requests_delete_snapshot(j, w->snapshot);
     (void)discard(j, j->work, w->name);
     directory_close(w->dir);
     j->error = error;

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "base/limits.h"
+#include "base/privileges.h"
 #include "fs/mirror/steps.h"
 
 /* Each copy waits for the disks of a majority, and concurrent ones share that wait. Restoring 300
@@ -183,29 +184,10 @@ static void remove_staged(struct executor *x)
 
 /* ---- restoring one entry ---- */
 
-/* Lets this thread, and those that it starts, exceed quotas. Returns the previous fsgid. */
-static gid_t exceed_quotas(void)
-{
-    return (gid_t)setfsgid(FS_GID_RESTORE);
-}
-
-/* For mirror_directory(): a quota may have no room for both versions of @e. */
-static int create_successor(struct executor *x, struct mirror_entry *e)
-{
-    gid_t gid = exceed_quotas();
-    int rc = mirror_step_create(&x->worker, e);
-    (void)setfsgid(gid);
-    return rc;
-}
-
 static bool create(struct executor *x, struct mirror_entry *e)
 {
     const char *verb = e->file->partner ? "link" : "create";
-    if (e->partner)
-        return true;
-    bool is_successor = e->occupant && !x->worker.plan->is_listing;
-    return check(x, verb, e,
-                 is_successor ? create_successor(x, e) : mirror_step_create(&x->worker, e));
+    return e->partner || check(x, verb, e, mirror_step_create(&x->worker, e));
 }
 
 static void move(struct executor *x, struct mirror_entry *e)
@@ -321,7 +303,8 @@ static void run_phases(struct executor *x)
     run_in_order(x, secure_moved);
     keep_unsecured(x->worker.plan);
     for (x->all->pass = 0; x->all->pass < MIRROR_PASSES; x->all->pass++) {
-        run_in_parallel(x, &x->worker.plan->source, restore_file);
+        if (!x->worker.plan->is_sequential)
+            run_in_parallel(x, &x->worker.plan->source, restore_file);
         run_in_order(x, restore_file);
     }
     move_directories(x);
@@ -329,6 +312,19 @@ static void run_phases(struct executor *x)
     remove_kept(x, true);
     remove_kept(x, false);
     finish_directories(x);
+}
+
+/* Lets this thread, and those that it starts, exceed quotas. Returns the previous fsgid. */
+static gid_t exceed_quotas(void)
+{
+    return (gid_t)setfsgid(FS_GID_RESTORE);
+}
+
+/* setfsgid() reports no error, and has no effect if the user namespace does not map the group. */
+bool mirror_may_exceed_quotas(void)
+{
+    bool has_group = (gid_t)setfsgid(exceed_quotas()) == FS_GID_RESTORE;
+    return has_group && privileges_raise(0) & PRIVILEGE(CAP_SYS_ADMIN);
 }
 
 int mirror_execute(struct mirror_plan *p)

@@ -14,5 +14,7 @@
 /* Reports each error, syncs the target, and returns 0 or the first -errno. -EMLINK means that
  * everything is restored except for hard links between quotas. */
 int mirror_execute(struct mirror_plan *p);
+/* Returns true if this thread can act as FS_GID_RESTORE, which `fits_quotas` relies on. */
+bool mirror_may_exceed_quotas(void);
 
 #endif

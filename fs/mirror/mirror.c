@@ -31,13 +31,8 @@ int mirror_directory(int source, int target, char message[MIRROR_MESSAGE_SIZE])
                             .target.root = target,
                             .context = message,
                             .on_error = describe_first};
-    const struct mirror_entry *failed;
     message[0] = '\0';
-    int rc = mirror_tree_scan(&p.source, &failed);
-    if (rc == 0)
-        rc = mirror_tree_scan(&p.target, &failed);
-    if (rc < 0)
-        describe_first(message, "read", failed, -rc);
+    int rc = mirror_plan_scan(&p);
     if (rc == 0)
         rc = mirror_plan_make(&p);
     if (rc == 0)

@@ -5,9 +5,7 @@
  * extended attributes (including ACLs) and mtimes, also for the directory itself. A file that is
  * changed also gets the source's atime.
  *
- * - Each file is replaced atomically (fs/mirror/execute.h). If a quota has no room for both
- *   versions of a file, the new one exceeds it where paxfs permits that (FS_GID_RESTORE). The
- *   caller must therefore check that the result fits.
+ * - Each file is replaced atomically (fs/mirror/execute.h), which needs room for both versions.
  * - No state is kept. After an interruption, a second call completes the work.
  * - Other users may change both trees meanwhile. No symbolic link is followed, no mount point is
  *   crossed, and a file that also has a name outside the target is replaced instead of modified.

@@ -32,6 +32,18 @@ void mirror_worker_close(struct mirror_worker *w)
     mirror_cursor_close(&w->target);
 }
 
+int mirror_plan_scan(struct mirror_plan *p)
+{
+    static const struct mirror_entry root = {.name = ""};
+    const struct mirror_entry *failed;
+    int rc = mirror_tree_scan(&p->source, &failed);
+    if (rc == 0)
+        rc = mirror_tree_scan(&p->target, &failed);
+    if (rc < 0)
+        p->on_error(p->context, "read", failed ? failed : &root, -rc);
+    return rc;
+}
+
 /* ---- comparing ---- */
 
 /* Returns 1 if the data, link target or device number differs, 0 if not, or -errno. */

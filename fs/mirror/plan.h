@@ -22,8 +22,9 @@
 struct mirror_plan {
     struct mirror_tree source, target;
     bool is_listing;
-    bool skips_root;  /* the attributes of the root directory are not copied */
-    bool fits_quotas; /* the caller has checked the result, so the steps may exceed quotas */
+    bool skips_root;    /* the attributes of the root directory are not copied */
+    bool fits_quotas;   /* the caller has checked the result, so the steps may exceed quotas */
+    bool is_sequential; /* in each pass, files are restored one at a time, in the source's order */
 
     /* During the execution, guards `done`, the callbacks and additions to `target`. */
     pthread_mutex_t lock;
@@ -48,6 +49,8 @@ void mirror_worker_close(struct mirror_worker *w);
 
 enum mirror_change { MIRROR_REMOVE, MIRROR_ADD, MIRROR_RENAME, MIRROR_MODIFY };
 
+/* Reads both trees below their roots. Returns 0, or -errno after reporting it. */
+int mirror_plan_scan(struct mirror_plan *p);
 /* Pairs the files and sets `total`. Changes no file. Returns 0, or -errno after reporting it.
  * -EXDEV is not reported: a directory cannot be renamed back safely, so a listing without common
  * files is needed. */

@@ -41,6 +41,7 @@ static int pack_file(struct buffer *b, const struct host *h, struct store_reader
     pack_key_bool(b, "new", room.is_new);
     pack_key_u64(b, "freed_bytes", room.freed);
     pack_key_u64(b, "freed_shared_bytes", room.freed_shared);
+    pack_key_u64(b, "references", room.references);
     pack_key_u64(b, "next", room.next);
     return 0;
 }

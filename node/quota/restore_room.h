@@ -3,7 +3,8 @@
  *   restore_room {}                   replies {limit_bytes, used_bytes, snapshot_bytes, snapshots,
  *                                     deleting, held, shares_data}
  *   restore_room {inode, start, end}  replies {quota, excluded, new, freed_bytes,
- *                                     freed_shared_bytes, next}, or {} if the inode does not exist
+ *                                     freed_shared_bytes, references, next}, or {} if the inode
+ *                                     does not exist
  *
  * Loop thread. @host is a struct host. */
 #ifndef NODE_QUOTA_RESTORE_ROOM_H

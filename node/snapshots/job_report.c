@@ -91,6 +91,11 @@ static void describe(const struct host *h, const struct job *job, enum problem p
     escape(text, "", out, JOB_PROBLEM_SIZE);
 }
 
+static bool restores_volume(const struct job *job)
+{
+    return job->kind == JOB_RESTORE && job->detail[0] == '@';
+}
+
 static void advise(const struct host *h, const struct job *job, enum problem problem,
                    char out[ADVICE_SIZE])
 {
@@ -115,6 +120,12 @@ static void advise(const struct host *h, const struct job *job, enum problem pro
                  "on %s, run paxfs backup run %.900s and check its timer, or permit more time with "
                  "paxfs backup init %.900s --overdue-after HOURS. " FORGET,
                  host, dir, dir, dir, host);
+    else if (restores_volume(job))
+        snprintf(out, ADVICE_SIZE,
+                 "paxfs status shows root the volume and its snapshots. To complete or undo it, on "
+                 "%s, run paxfs volume restore NAME@SNAPSHOT. If you have removed the volume, run "
+                 "paxfs snapshot abandon PATH",
+                 host);
     else
         snprintf(out, ADVICE_SIZE,
                  "paxfs status shows root the path and the snapshots. Complete or undo it with "
@@ -139,19 +150,46 @@ size_t job_report_problems(const struct host *h, struct job_problem problems[JOB
     return found;
 }
 
-/* Snapshots that have been deleted are null. */
+enum { SNAPSHOT_NAME_SIZE = JOB_PATH_MAX + JOB_DETAIL_MAX + 2 };
+
+/* Returns VOLUME@SNAPSHOT for the "@SNAPSHOT" at @part, or NULL. The path is /volumes/VOLUME/data.
+ */
+static const char *volume_snapshot_name(const struct job *job, const char *part,
+                                        char out[SNAPSHOT_NAME_SIZE])
+{
+    char volume[JOB_PATH_MAX + 1] = "";
+    int size = part ? (int)strcspn(part + 1, "@") : 0;
+    if (size == 0 || sscanf(job->path, "/%*[^/]/%200[^/]", volume) != 1)
+        return NULL;
+    snprintf(out, SNAPSHOT_NAME_SIZE, "%s@%.*s", volume, size, part + 1);
+    return out;
+}
+
+static void pack_volume_snapshots(struct buffer *b, const struct job *job)
+{
+    char name[SNAPSHOT_NAME_SIZE];
+    pack_key_text(b, "snapshot", volume_snapshot_name(job, job->detail, name));
+    pack_key_text(b, "undo_snapshot",
+                  volume_snapshot_name(job, strchr(job->detail + 1, '@'), name));
+}
+
+/* Filesystem snapshots that have been deleted are null. */
 static void pack_restore(struct buffer *b, const struct host *h, const struct job *job)
 {
     struct tree_snapshot source, undo;
     struct store_reader *reader;
     bool has_source = false, has_undo = false;
+    pack_key_name(b, "path", job->path[0] ? job->path : "/");
+    if (restores_volume(job)) {
+        pack_volume_snapshots(b, job);
+        return;
+    }
     if (store_look(h->store, &reader) == 0) {
         has_source = store_snapshot_by_slot(reader, job->snapshot, &source) == 0;
         has_undo = job->detail[0] &&
                    store_snapshot_by_name(reader, job->detail, strlen(job->detail), &undo) == 0;
         store_look_end(reader);
     }
-    pack_key_name(b, "path", job->path[0] ? job->path : "/");
     pack_key_text(b, "snapshot", has_source ? source.name : NULL);
     pack_key_text(b, "undo_snapshot", has_undo ? undo.name : NULL);
 }
@@ -207,7 +245,7 @@ const char *job_report_restore_line(const msgpack_object *restore, const char *m
                                     size_t room)
 {
     char host[MEMBER_NAME_MAX + 1], path[4 * JOB_PATH_MAX + 1];
-    char source[TREE_SNAPSHOT_NAME_MAX + 1], undo[TREE_SNAPSHOT_NAME_MAX + 1];
+    char source[SNAPSHOT_NAME_SIZE], undo[SNAPSHOT_NAME_SIZE];
     admin_get_text(restore, "path", path, sizeof path, "");
     admin_get_text(restore, "snapshot", source, sizeof source, "");
     admin_get_text(restore, "undo_snapshot", undo, sizeof undo, "");

@@ -67,6 +67,8 @@ static int examine_chunks(struct store_reader *r, uint64_t data, uint64_t newest
         if (chunk.size < CHUNK_HEAD_SIZE)
             return -EBADMSG;
         uint64_t start = record_key_read_u64((const uint8_t *)key.mv_data + 8) * CHUNK_SIZE;
+        struct chunk_reference ref;
+        room->references += start < end && chunk_reference_decode(chunk.bytes, chunk.size, &ref);
         if (start < end && chunk.slot > newest)
             rc = add_freed(r, &chunk, room);
         if (rc)

@@ -20,6 +20,7 @@ struct store_file_room {
     uint64_t next;  /* the offset at which to continue; 0: all chunks were examined */
     /* Also freed: the shared chunks whose only reference was examined. */
     uint64_t freed_shared;
+    uint64_t references; /* the examined chunks that are already shared, so a copy costs less */
 };
 /* Examines @ino, and a bounded number of its chunks that start from @start to before @end. */
 int store_file_room(struct store_reader *r, uint64_t ino, uint64_t start, uint64_t end,

@@ -5,13 +5,19 @@
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "base/level.h"
 #include "base/units.h"
-#include "mount-helper/cli/snapshot/quotas.h"
-#include "mount-helper/cli/snapshot/room.h"
+#include "fs/mirror/execute.h"
+#include "mount-helper/cli/common/asking.h"
+#include "mount-helper/cli/snapshot/quota_usage.h"
 #include "mount-helper/complain.h"
+
+enum { REPLY_MS = 30000 };
 
 /* ---- the quota of each file ---- */
 
@@ -43,52 +49,83 @@ int forecast_find_quotas(const char *state_dir, struct mirror_plan *p)
 
 /* ---- limits ---- */
 
-/* @growths is indexed by the target's entries. The root's also applies to the quotas above it. A
- * directory never moves to another quota, so the nesting stays as it is. */
-static void charge(const struct mirror_tree *t, struct quota_amount *growths, uint64_t quota,
-                   const struct mirror_file *f, int64_t sign)
+static int check_quota(const char *state_dir, struct quota_scope scope, struct quota_amount need,
+                       const struct mirror_entry *dir, const char *top, struct shortage *s)
 {
-    for (;;) {
-        const struct mirror_file *dir = mirror_tree_find(t, quota);
-        size_t index = dir ? dir->names->index : 0;
-        growths[index].bytes += S_ISDIR(f->mode) ? 0 : sign * (int64_t)f->bytes;
-        growths[index].inodes += sign;
-        if (index == 0)
-            return;
-        quota = dir->names->parent->file->quota;
-    }
-}
-
-static void find_growths(const struct mirror_plan *p, struct quota_amount *growths)
-{
-    for (const struct mirror_file *f = p->target.files; f; f = f->hh.next)
-        if (f->partner || f->name_count == f->nlink)
-            charge(&p->target, growths, f->quota, f, -1);
-    for (const struct mirror_file *f = p->source.files; f; f = f->hh.next) {
-        charge(&p->target, growths, f->quota, f, 1);
-        for (const struct mirror_entry *e = f->names; e; e = e->next_name)
-            if (mirror_plan_splits(e))
-                charge(&p->target, growths, e->parent->file->quota, f, 1);
-    }
-}
-
-static int check_quota(const char *state_dir, const struct mirror_tree *t,
-                       const struct mirror_entry *dir, struct quota_amount growth, const char *top)
-{
-    const struct quota_scope scope = {t->root, dir->parent ? dir->file->ino : 0};
     struct quota_amount excess;
     char amount[UNITS_TEXT_SIZE];
-    int rc = quotas_prevent_growth(state_dir, scope, growth, &excess);
+    int rc = quotas_prevent_growth(state_dir, scope, need, &excess);
     if (rc <= 0)
         return rc;
     char *path = mirror_entry_path(dir, top);
+    *s = (struct shortage){.quota = scope.ino, .bytes = (uint64_t)excess.bytes, .is_quota = true};
     snprintf(amount, sizeof amount, "%" PRId64 " inodes", excess.inodes);
-    complain("cannot restore the files in %.1500s: disk quota exceeded by %s; raise the limit with "
-             "paxfs quota set",
-             path ? path : top,
-             excess.bytes ? units_bytes((uint64_t)excess.bytes, amount) : amount);
+    snprintf(s->cause, sizeof s->cause,
+             "cannot restore the files in %.1500s: disk quota exceeded by %s", path ? path : top,
+             excess.bytes ? units_bytes(s->bytes, amount) : amount);
     free(path);
     return -1;
+}
+
+/* Quotas apply to the temporary files unless the daemon accepts FS_GID_RESTORE from this process.
+ * Returns 1 if they do, 0 or -1. */
+static int limits_temporaries(const char *state_dir)
+{
+    struct admin_response status;
+    if (!mirror_may_exceed_quotas())
+        return 1;
+    if (asking_call(state_dir, "status", NULL, REPLY_MS, &status) < 0)
+        return -1;
+    uint64_t level = admin_get_u64(admin_get(&status.result, "membership"), "level", LEVEL_FIRST);
+    admin_response_deinit(&status);
+    return level < LEVEL_TWELFTH;
+}
+
+/* The peak is valid for one order of the steps, so threads need room for the gross growth. */
+static int check_peak(const char *state_dir, struct mirror_plan *p, struct quota_scope scope,
+                      const struct quota_usage *usage, const struct mirror_entry *dir,
+                      const char *top, struct shortage *s)
+{
+    struct quota_amount room;
+    if (quotas_find_room(state_dir, scope, &room) < 0)
+        return -1;
+    p->is_sequential |= usage->gross.bytes > room.bytes || usage->gross.inodes > room.inodes;
+    if (check_quota(state_dir, scope, usage->peak, dir, top, s) == 0)
+        return 0;
+    const struct quota_amount need = quotas_need_of(usage->growth);
+    size_t size = strlen(s->cause);
+    if (size > 0 && need.bytes <= room.bytes && need.inodes <= room.inodes)
+        snprintf(s->cause + size, sizeof s->cause - size, " while both versions of a file exist");
+    return -1;
+}
+
+static struct quota_amount need_of(const struct quota_usage *usage, enum forecast_limit limit)
+{
+    const struct quota_amount need = quotas_need_of(usage->growth);
+    if (limit == FORECAST_RESULT)
+        return need;
+    return (struct quota_amount){MIN(need.bytes, usage->added.bytes),
+                                 MIN(need.inodes, usage->added.inodes)};
+}
+
+/* The usage of the root also applies to the quotas above it. */
+static int check_usages(const char *state_dir, struct mirror_plan *p,
+                        const struct quota_usage *usages, enum forecast_limit limit,
+                        const char *top, struct shortage *s)
+{
+    int rc = 0;
+    for (size_t i = 0; rc == 0 && i <= p->target.count; i++) {
+        bool is_above = i == p->target.count;
+        const struct mirror_entry *dir = p->target.entries[is_above ? 0 : i];
+        const struct quota_scope scope = {p->target.root, is_above ? 0 : dir->file->ino};
+        const struct quota_usage *usage = &usages[dir->index];
+        if (!is_above && dir->file->quota != dir->file->ino)
+            continue;
+        rc = limit == FORECAST_PEAK
+                 ? check_peak(state_dir, p, scope, usage, dir, top, s)
+                 : check_quota(state_dir, scope, need_of(usage, limit), dir, top, s);
+    }
+    return rc;
 }
 
 /* A directory that cannot be renamed back is restored by its path, without its quota. */
@@ -107,19 +144,19 @@ static void warn_of_lost_quotas(const struct mirror_plan *p, const char *top)
     }
 }
 
-int forecast_check_quotas(const char *state_dir, struct mirror_plan *p, const char *top)
+int forecast_check_quotas(const char *state_dir, struct mirror_plan *p, const char *top,
+                          enum forecast_limit limit, struct shortage *shortage)
 {
-    struct quota_amount *growths = calloc(p->target.count, sizeof *growths);
-    int rc = 0;
-    if (!growths) {
+    int is_strict = limits_temporaries(state_dir);
+    if (is_strict < 0 || (!is_strict && limit == FORECAST_NOTHING))
+        return is_strict;
+    struct quota_usage *usages = quota_usage_predict(p);
+    if (!usages) {
         p->on_error(p->context, "check the quotas of", p->target.entries[0], ENOMEM);
         return -1;
     }
-    find_growths(p, growths);
-    for (size_t i = 0; rc == 0 && i < p->target.count; i++)
-        if (growths[i].bytes > 0 || growths[i].inodes > 0)
-            rc = check_quota(state_dir, &p->target, p->target.entries[i], growths[i], top);
-    free(growths);
+    int rc = check_usages(state_dir, p, usages, is_strict ? FORECAST_PEAK : limit, top, shortage);
+    free(usages);
     if (rc == 0)
         warn_of_lost_quotas(p, top);
     return rc;

@@ -4,11 +4,23 @@
 #define MOUNT_HELPER_SNAPSHOT_FORECAST_H
 
 #include "fs/mirror/plan.h"
+#include "mount-helper/cli/snapshot/room.h"
 
 /* Sets `quota` in the files of the target. Call before mirror_plan_make(). */
 int forecast_find_quotas(const char *state_dir, struct mirror_plan *p);
-/* Fails if the result would grow beyond a quota above, at or below @top, the path of the root. */
-int forecast_check_quotas(const char *state_dir, struct mirror_plan *p, const char *top);
+
+/* The usage that must fit the quotas. */
+enum forecast_limit {
+    FORECAST_NOTHING,
+    FORECAST_ADDED, /* the result, but files that replace others are not limited */
+    FORECAST_RESULT,
+    FORECAST_PEAK, /* with the temporary files; always applies without FS_GID_RESTORE */
+};
+
+/* Checks the quotas above, at and below @top, the path of the root. If one is too small, fills
+ * @shortage instead of printing. May set `is_sequential`. */
+int forecast_check_quotas(const char *state_dir, struct mirror_plan *p, const char *top,
+                          enum forecast_limit limit, struct shortage *shortage);
 /* Reports the changes that mirror_execute() would have to omit, because of mounts, exclusive quotas
  * or hard links between quotas. */
 int forecast_check_changes(const char *state_dir, struct mirror_plan *p);

@@ -1,8 +1,7 @@
 /* mount-helper/cli/snapshot/in_place.h: `paxfs snapshot restore --in-place`.
  *
- * The command checks that the restore can succeed, creates an undo snapshot, has the daemon compare
- * the two snapshots, and makes the changes through the mount (fs/mirror/). A second run finds what
- * still differs. */
+ * It follows overwrite.h. Its undo snapshot is a filesystem snapshot, and its plan comes from the
+ * daemon, which compares the two snapshots. A second run finds what still differs. */
 #ifndef MOUNT_HELPER_SNAPSHOT_IN_PLACE_H
 #define MOUNT_HELPER_SNAPSHOT_IN_PLACE_H
 

@@ -104,13 +104,13 @@ int jobs_is_incomplete(const char *state_dir, const char *path, const char *snap
     return is_found;
 }
 
-int jobs_change_files(struct running_job *j, const char *snapshot, const char *undo)
+int jobs_change_files(struct running_job *j, const char *snapshot, const char *detail)
 {
     if (!j->state_dir)
         return 0;
     if (snapshot_client_find_slot(j->state_dir, snapshot, &j->job.snapshot) < 0)
         return -1;
-    copy_truncated(j->job.detail, sizeof j->job.detail, undo);
+    copy_truncated(j->job.detail, sizeof j->job.detail, detail);
     j->confirmed_ns = clock_now_ns();
     int rc = snapshot_client_job(j->state_dir, JOB_CHANGE, &j->job);
     if (rc == ESTALE)

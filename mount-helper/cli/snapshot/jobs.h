@@ -21,9 +21,9 @@ struct running_job {
 int jobs_begin_restore(struct running_job *j, const char *state_dir, const char *path);
 /* Returns 1 if a restore of @path from @snapshot has changed files and is not complete. */
 int jobs_is_incomplete(const char *state_dir, const char *path, const char *snapshot);
-/* Must precede the first change of a file. Protects @snapshot from the schedule. @undo may be "".
- */
-int jobs_change_files(struct running_job *j, const char *snapshot, const char *undo);
+/* Must precede the first change of a file. Protects @snapshot from the schedule. @detail is as in
+ * struct job. */
+int jobs_change_files(struct running_job *j, const char *snapshot, const char *detail);
 /* Fails if the restore was abandoned, or another one has taken over. Asks once per second. */
 int jobs_confirm(struct running_job *j);
 

@@ -121,23 +121,35 @@ static int find_room(const char *state_dir, int dir, struct quota_amount *room)
     return rc;
 }
 
-static int64_t excess_of(int64_t growth, int64_t room)
+int quotas_find_room(const char *state_dir, struct quota_scope scope, struct quota_amount *room)
 {
-    return growth > 0 && growth > room ? growth - room : 0;
+    *room = (struct quota_amount){INT64_MAX, INT64_MAX};
+    return scope.ino ? lower_to_quota(state_dir, scope.ino, room)
+                     : find_room(state_dir, scope.dir, room);
+}
+
+struct quota_amount quotas_need_of(struct quota_amount growth)
+{
+    return (struct quota_amount){growth.bytes > 0 ? growth.bytes : QUOTA_NO_NEED,
+                                 growth.inodes > 0 ? growth.inodes : QUOTA_NO_NEED};
+}
+
+static int64_t excess_of(int64_t need, int64_t room)
+{
+    return need > room ? need - room : 0;
 }
 
 /* Deleted data is freed in the background, so this waits as long as the excess shrinks. */
-int quotas_prevent_growth(const char *state_dir, struct quota_scope scope,
-                          struct quota_amount growth, struct quota_amount *excess)
+int quotas_prevent_growth(const char *state_dir, struct quota_scope scope, struct quota_amount need,
+                          struct quota_amount *excess)
 {
     int64_t least = INT64_MAX;
     for (int polls = 0; polls < SETTLE_POLLS; polls++) {
-        struct quota_amount room = {INT64_MAX, INT64_MAX};
-        if ((scope.ino ? lower_to_quota(state_dir, scope.ino, &room)
-                       : find_room(state_dir, scope.dir, &room)) < 0)
+        struct quota_amount room;
+        if (quotas_find_room(state_dir, scope, &room) < 0)
             return -1;
-        excess->bytes = excess_of(growth.bytes, room.bytes);
-        excess->inodes = excess_of(growth.inodes, room.inodes);
+        excess->bytes = excess_of(need.bytes, room.bytes);
+        excess->inodes = excess_of(need.inodes, room.inodes);
         int64_t sum = excess->bytes + excess->inodes;
         if (sum == 0)
             return 0;
@@ -177,7 +189,8 @@ int quotas_prevent_copy(const char *state_dir, int dir, int from, const char *na
         return rc;
     struct quota_amount size = measure(from, name);
     size.inodes++; /* the staging directory */
-    return quotas_prevent_growth(state_dir, (struct quota_scope){.dir = dir}, size, &excess);
+    return quotas_prevent_growth(state_dir, (struct quota_scope){.dir = dir}, quotas_need_of(size),
+                                 &excess);
 }
 
 /* ---- copying limits ---- */

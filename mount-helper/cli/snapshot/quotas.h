@@ -9,6 +9,8 @@
 #include "mount-helper/cli/snapshot/place.h"
 #include "rpc/admin.h"
 
+#define QUOTA_NO_NEED INT64_MIN
+
 struct quota_amount {
     int64_t bytes, inodes;
 };
@@ -26,9 +28,13 @@ int quotas_check_owner(const char *state_dir, const struct place *target);
 /* Calls @each for every quota of the cluster until it fails. Returns the sum of its results. */
 int quotas_each(const char *state_dir, int (*each)(void *context, const msgpack_object *quota),
                 void *context);
-/* Returns 0 if @scope can grow by @growth, and otherwise 1 with the @excess. */
-int quotas_prevent_growth(const char *state_dir, struct quota_scope scope,
-                          struct quota_amount growth, struct quota_amount *excess);
+/* Sets @room, which is negative above a limit, and INT64_MAX without one. */
+int quotas_find_room(const char *state_dir, struct quota_scope scope, struct quota_amount *room);
+/* A restore that does not raise a usage needs no room, even above the limit. */
+struct quota_amount quotas_need_of(struct quota_amount growth);
+/* Returns 0 if the room of @scope is at least @need, and otherwise 1 with the @excess. */
+int quotas_prevent_growth(const char *state_dir, struct quota_scope scope, struct quota_amount need,
+                          struct quota_amount *excess);
 /* Returns 0 if @dir has room for a staged copy of the entry @name of @from, and otherwise 1. */
 int quotas_prevent_copy(const char *state_dir, int dir, int from, const char *name);
 /* Sets the limits of the quotas at and below @target on the same directories of its copy, the entry

@@ -49,6 +49,7 @@ int room_of_file(const char *state_dir, uint64_t ino, uint64_t start, uint64_t e
                  struct file_room *room)
 {
     room->freed = 0;
+    room->references = 0;
     do {
         struct admin_response response;
         if (ask(state_dir, ino, start, end, &response) < 0)
@@ -57,6 +58,7 @@ int room_of_file(const char *state_dir, uint64_t ino, uint64_t start, uint64_t e
         room->is_excluded = admin_get_bool(&response.result, "excluded", false);
         room->is_new = admin_get_bool(&response.result, "new", false);
         room->freed += (int64_t)admin_get_u64(&response.result, "freed_bytes", 0);
+        room->references += admin_get_u64(&response.result, "references", 0);
         start = admin_get_u64(&response.result, "next", 0);
         admin_response_deinit(&response);
     } while (start > 0);

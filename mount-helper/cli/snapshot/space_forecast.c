@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/limits.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
@@ -10,12 +11,13 @@
 #include <unistd.h>
 
 #include "base/units.h"
+#include "fs/fuse/tables/inode_refs.h"
 #include "fs/mirror/attributes.h"
 #include "fs/mirror/steps.h"
+#include "fs/store/sharing/chunk_clone.h"
 #include "fs/store/space.h"
 #include "fs/store/versions.h"
 #include "fs/tree_snapshot.h"
-#include "mount-helper/cli/snapshot/room.h"
 #include "mount-helper/complain.h"
 
 enum { POLL_US = 100000, SETTLE_POLLS = 15 };
@@ -76,17 +78,41 @@ static int spend_on_xattrs(struct forecast *f, int fd, bool needs_versions)
     return size < 0 ? -errno : 0;
 }
 
+static uint64_t chunks_of(struct mirror_range range)
+{
+    return (range.end - range.start + CHUNK_SIZE - 1) / CHUNK_SIZE;
+}
+
 static void spend_on_range(struct forecast *f, struct mirror_range range, uint64_t per_chunk)
 {
-    uint64_t size = range.end - range.start, chunks = (size + CHUNK_SIZE - 1) / CHUNK_SIZE;
+    uint64_t size = range.end - range.start;
     per_chunk += f->room.shares_data ? SPACE_FIRST_CLONE : space_of_chunk(MIN(size, CHUNK_SIZE));
-    spend(f, chunks * per_chunk, 0);
+    spend(f, chunks_of(range) * per_chunk, 0);
+}
+
+/* The part of SPACE_FIRST_CLONE that a copy of @file does not need. The source of a scan is a
+ * frozen view of files that never change, so the daemon can examine their live inodes. */
+static uint64_t find_discount(struct forecast *f, const struct mirror_file *file, uint64_t chunks)
+{
+    struct file_room room = {0};
+    uint64_t tail = file->size % CHUNK_SIZE;
+    if (!f->room.shares_data || f->worker.plan->is_listing || chunks == 0 || f->has_failed)
+        return 0;
+    f->has_failed = room_of_file(f->state_dir, NODE_INO(file->ino), 0, file->size, &room) < 0;
+    bool has_small_tail = tail > 0 && !chunk_is_worth_sharing(tail) && room.references < chunks &&
+                          chunks > file->size / CHUNK_SIZE;
+    return MIN(room.references, chunks) * (SPACE_FIRST_CLONE - SPACE_REFERENCE) +
+           (has_small_tail ? SPACE_FIRST_CLONE - space_of_chunk(tail) : 0);
 }
 
 static int spend_on_copy(struct forecast *f, const struct mirror_file *file, int fd)
 {
     struct mirror_ranges ranges = {0};
+    uint64_t chunks = 0;
     int rc = S_ISREG(file->mode) ? mirror_contents_compare(fd, -1, file->size, &ranges) : 0;
+    for (size_t i = 0; i < ranges.count; i++)
+        chunks += chunks_of(ranges.list[i]);
+    f->growth -= (int64_t)find_discount(f, file, chunks);
     for (size_t i = 0; i < ranges.count; i++)
         spend_on_range(f, ranges.list[i], 0);
     free(ranges.list);
@@ -135,7 +161,8 @@ static void spend_on_name(struct forecast *f, const struct mirror_entry *e)
     uint64_t price = space_of_name(strlen(e->name));
     if (e->parent->partner && (!e->occupant || e->is_moved))
         price += price + VERSION_OVERHEAD;
-    if (e->parent->partner && f->room.is_deleting_snapshots)
+    bool is_staged = e->occupant || f->worker.plan->is_listing;
+    if (e->parent->partner && is_staged && f->room.is_deleting_snapshots)
         price += space_of_name(sizeof(struct mirror_temporary)) + VERSION_OVERHEAD;
     spend(f, price, CREATION_MARGIN);
 }
@@ -206,7 +233,7 @@ static bool await_room(struct forecast *f, int64_t needed)
     return !f->has_failed && needed <= f->room.available;
 }
 
-static int check_closely(struct forecast *f, const char *path, bool has_undo)
+static int check_closely(struct forecast *f, const char *path, bool has_undo, struct shortage *s)
 {
     char missing[UNITS_TEXT_SIZE];
     int64_t needed = find_peak(f, false);
@@ -224,16 +251,16 @@ static int check_closely(struct forecast *f, const char *path, bool has_undo)
                  path);
         return 0;
     }
-    complain(
-        "cannot restore %s: no space left, it needs up to %s more; delete other files or "
-        "snapshots%s",
-        path, units_bytes((uint64_t)((has_undo ? needed : least) - f->room.available), missing),
-        fits_without_undo ? ", or restore without an undo snapshot: --in-place --no-undo" : "");
+    *s = (struct shortage){.bytes = (uint64_t)((has_undo ? needed : least) - f->room.available),
+                           .fits_without_undo = fits_without_undo};
+    snprintf(s->cause, sizeof s->cause,
+             "cannot restore %.1500s: no space left, it needs up to %s more", path,
+             units_bytes(s->bytes, missing));
     return -1;
 }
 
 int space_forecast_check(const char *state_dir, struct mirror_plan *p, const char *path,
-                         bool has_undo)
+                         bool has_undo, struct shortage *shortage)
 {
     struct forecast f = {.state_dir = state_dir, .worker = mirror_worker_of(p)};
     if (room_of_cluster(state_dir, &f.room) < 0)
@@ -248,5 +275,5 @@ int space_forecast_check(const char *state_dir, struct mirror_plan *p, const cha
     }
     int64_t bound = (int64_t)(p->total.changes * CHANGE_PRICE_MAX + 3 * p->total.bytes);
     bool is_ample = !f.room.is_limited || bound + f.room.snapshot_price <= f.room.available;
-    return is_ample ? 0 : check_closely(&f, path, has_undo);
+    return is_ample ? 0 : check_closely(&f, path, has_undo, shortage);
 }

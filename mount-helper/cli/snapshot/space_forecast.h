@@ -4,10 +4,11 @@
 #define MOUNT_HELPER_SNAPSHOT_SPACE_FORECAST_H
 
 #include "fs/mirror/plan.h"
+#include "mount-helper/cli/snapshot/room.h"
 
-/* Call before the undo snapshot is created. Returns 0, or -1 after printing why @path cannot be
- * restored. */
+/* With @has_undo, a filesystem snapshot is yet to be created. Returns 0, or -1 after it has either
+ * filled @shortage or printed why @path cannot be restored. */
 int space_forecast_check(const char *state_dir, struct mirror_plan *p, const char *path,
-                         bool has_undo);
+                         bool has_undo, struct shortage *shortage);
 
 #endif

@@ -14,6 +14,7 @@
 #include "mount-helper/cli/common/usage.h"
 #include "mount-helper/cli/snapshot/locks_in_use.h"
 #include "mount-helper/cli/volume/output.h"
+#include "mount-helper/cli/volume/restore.h"
 #include "mount-helper/complain.h"
 #include "node/state/advice.h"
 
@@ -191,7 +192,8 @@ static bool run_snapshot(struct invocation *c)
     return true;
 }
 
-/* A program that uses the volume's directory without a container has no user record. */
+/* A program that uses the volume's directory without a container has no user record. This check
+ * precedes the admission, which takes an exclusive volume away from such a program. */
 static bool check_locks(struct invocation *c)
 {
     struct place data;
@@ -208,7 +210,8 @@ static bool run_restore(struct invocation *c)
 {
     if (!c->ignores_locks && !check_locks(c))
         return false;
-    if (volume_restore(c->volumes, c->first, c->second, !c->has_no_undo, &c->info, &c->error))
+    if (volume_restore(c->volumes, c->first, c->second, !c->has_no_undo, volume_overwrite, &c->info,
+                       &c->error))
         return false;
     const char *undo = c->info.snapshot[0] ? c->info.snapshot : NULL;
     volume_output_pack(&c->json, &c->info, LISTING_VOLUMES);

@@ -4,9 +4,12 @@ from unittest import mock
 
 import docker_client, test_csi
 from harness import run, test, wait_until
+from random_trees import check_tree
 from test_compat import COMPAT, NINTH, Programs, finish
 from test_csi import MANY, ONCE, Driver, pairs
+from test_snapshot_in_place import check_says
 from test_volume import MIB, Service, data, equal, files, refused, volume, write
+from test_volume_restore import attempt, restore, start_volume, write_files
 
 # The size, owner, group and mode of each volume, and whether it is exclusive.
 PLAIN, FULL = (None, 0, 0, 0o755, False), (MIB, 7, 8, 0o2750, True)
@@ -90,3 +93,22 @@ def the_volumes_of_version_0_9_keep_their_options_and_meaning(c):
     with Service(c, 1) as one, Service(c, 2) as two:
         for name in EXPECTED:
             check_meaning(c, one, two, name)
+
+
+@test(nodes=1, up=False, limit=400)
+def a_volume_restore_at_feature_level_9_needs_room_for_both_versions(c):
+    """First the daemon of version 0.9.0 runs, and then the current one."""
+    programs = Programs(c, run(os.path.join(COMPAT, "build"), NINTH, timeout=300).output.splitlines()[-1])
+    programs.environment.pop("PAXFS_UNFINISHED", None)
+    programs.up()
+    for name in "old", "new":
+        top, expected = start_volume(c, name, 2, 5 * MIB, "--size=12M")
+        write_files(top, range(2), 5 * MIB)
+        write(top + "/current")
+        check_says(attempt(c, top, restore(c, name + "@good")) or "", "a larger size")
+        volume(c, 1, "resize", name, "15M")
+        run(*restore(c, name + "@good"))
+        check_tree(expected, top)
+        c.stop(1)
+        c.start(1)
+    equal(c.status(1)["membership"]["level"], 9)

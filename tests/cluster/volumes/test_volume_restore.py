@@ -1,0 +1,195 @@
+"""`paxfs volume restore` completes or changes nothing, and so does a restore that cannot exceed quotas.
+PAXFS_SEED repeats the random test, and PAXFS_FAULTS sets its rounds."""
+import collections, json, os, random, re, signal, stat
+
+import harness, seeds
+from harness import PAXFS, check, note, run, test
+from random_trees import Changer, check_tree, describe_exactly
+from snapshots import paused, snapshot, snapshot_names
+from test_jobs import await_problems, status_text
+from test_restore_safety import check_refused, fill, set_quota
+from test_snapshot_in_place import check_restored, check_says, command, start
+from test_space import small
+from test_volume import MIB, data, equal, volume
+from test_volume_room import create_with_file, purged_by, removed
+from trees import all_paths, write
+
+# As in an unprivileged LXC container, the group of restores is not mapped.
+IN_CONTAINER = "unshare", "--map-root-user"
+UNPRIVILEGED = "setpriv", "--bounding-set=-sys_admin", "--inh-caps=-all"
+WITHOUT_GROUP = "setpriv", "--bounding-set=-setgid", "--inh-caps=-all"
+KIB, BLOCK = 1024, 4096
+
+
+def restore(c, *arguments):
+    return PAXFS, "volume", "restore", *arguments, "--state", c.state(1)
+
+
+def write_files(directory, names, size):
+    for name in names:
+        write(os.path.join(directory, str(name)), os.urandom(size))
+
+
+def start_volume(c, name, count, size, *options):
+    """Creates a volume with @count files, and its snapshot `good`. Returns its path and description."""
+    top = volume(c, 1, "create", name, *options)["path"]
+    write_files(top, range(count), size)
+    volume(c, 1, "snapshot", name + "@good")
+    return top, describe_exactly(top)
+
+
+def empty(top):
+    run("find", top, "-mindepth", "1", "-delete")
+
+
+def attempt(c, top, arguments):
+    """Returns None if the restore succeeds. Otherwise checks that nothing has changed, and returns the output."""
+    def state():
+        return (snapshot_names(c, 1), os.listdir(c.mnt(1, "volumes/.snapshots")), c.status(1).get("jobs"),
+                sorted(os.listdir(os.path.dirname(top))))
+
+    files, before = describe_exactly(top), state()
+    result = run(*arguments, expect=None)
+    if result.code == 0:
+        return None
+    check(describe_exactly(top) == files, "a failed restore has changed files: %s" % result)
+    equal(state(), before)
+    return result.output
+
+
+def missing_in(output):
+    """The amount that a refusal names. Bytes are rounded down to blocks."""
+    found = re.search(r"(?:exceeded by|needs up to) ([\d.]+) (\w+)", output)
+    check(found, output)
+    if found[2] == "inodes":
+        return {"bytes": 0, "inodes": int(found[1])}
+    size = int((float(found[1]) - 0.05) * {"B": 1, "KiB": KIB, "MiB": MIB}[found[2]])
+    return {"bytes": max(size - size % BLOCK, BLOCK), "inodes": 0}
+
+
+@test(nodes=1, up=False)
+def a_volume_restore_on_a_nearly_full_cluster_completes_or_changes_nothing(c):
+    top, expected = start_volume(small(c), "web", 400, 4000)
+    empty(top)
+    write(top + "/current", b"new")
+    write(c.mnt(1, "spare"), os.urandom(2 * MIB))
+    fill(c.mnt(1, "logs"))
+    spare, forecasts = 2 * MIB, 0
+    while output := attempt(c, top, restore(c, "web@good")):
+        is_forecast = "nothing was restored" in output # otherwise not even the preparations have room
+        forecasts += is_forecast
+        spare -= missing_in(output)["bytes"] if is_forecast else 128 * KIB
+        check(spare > 0, "the restore never fits: " + output)
+        os.truncate(c.mnt(1, "spare"), spare)
+    check(forecasts, "no restore was too large")
+    check_tree(expected, top)
+
+
+@test(nodes=1)
+def a_volume_restore_purges_removed_volumes_only_if_it_then_fits(c):
+    top, expected = start_volume(c, "web", 24, 256 * KIB)
+    empty(top)
+    for name, size in ("first", MIB), ("second", 2 * MIB), ("third", MIB):
+        create_with_file(c, name, size)
+        volume(c, 1, "remove", name)
+    write(c.mnt(1, "volumes", "other"), os.urandom(5 * MIB))
+    set_quota(c.mnt(1, "volumes"), "--bytes=17000K")
+    check_says(attempt(c, top, restore(c, "web@good")) or "", "quota exceeded")
+    equal(removed(c), ["first", "second", "third"])
+    set_quota(c.mnt(1, "volumes"), "--bytes=19000K") # 3.5 MiB are free, so the volumes do not count as full
+    equal([name for name, _ in purged_by(c, "restore", "web@good")], ["first", "second"])
+    check_tree(expected, top)
+
+
+@test(nodes=1)
+def a_quota_above_the_volumes_does_not_limit_the_files_that_a_restore_replaces(c):
+    top, expected = start_volume(c, "web", 1, 5 * MIB)
+    write(top + "/0", b"short")
+    set_quota(c.mnt(1, "volumes"), "--bytes=6M")
+    run(*restore(c, "web@good"))
+    check_tree(expected, top)
+
+
+@test()
+def every_host_reports_a_killed_volume_restore(c):
+    top, expected = start_volume(c, "db", 20, 100, "--exclusive", "--size=1M")
+    empty(top)
+    with paused(restore(c, "db@good"), "copy_file_range", 1) as process:
+        check_says(status_text(c, 2), "restore running on n1")
+        os.killpg(process.pid, signal.SIGKILL)
+    await_problems(c, "restore_incomplete")
+    undo, = [s["snapshot"] for s in volume(c, 1, "list", "--snapshots")["snapshots"] if s["snapshot"] != "good"]
+    check_says(status_text(c, 2), "restore interrupted on n1: %s from snapshot db@good" % data(c, 2, "db").rstrip("/"),
+               "the previous state is in snapshot db@" + undo, "on n1, run paxfs volume restore NAME@SNAPSHOT")
+    run(*restore(c, "db@good"))
+    check_tree(expected, top)
+    await_problems(c)
+
+
+@test(nodes=1)
+def a_restore_in_a_container_needs_room_for_both_versions_of_one_file(c):
+    names = ["large", *map(str, range(40))]
+    top, expected = start(c, "q", {name: 5 * MIB if name == "large" else 64 * KIB for name in names})
+    for name in names: # other inodes, so that all are replaced
+        write(top + "/new", os.urandom(os.path.getsize(os.path.join(top, name))))
+        os.rename(top + "/new", os.path.join(top, name))
+    set_quota(top, "--bytes=%d" % (10 * MIB + 40 * 64 * KIB - BLOCK))
+    for wrapper in IN_CONTAINER, UNPRIVILEGED:
+        check_refused(c, top, [*wrapper, *command("q", top)], "quota exceeded by 4.0 KiB while both versions")
+    set_quota(top, "--bytes=%d" % (10 * MIB + 40 * 64 * KIB), "--inodes=43")
+    for options in ["--dry-run"], []:
+        run(*IN_CONTAINER, *command("q", top, *options))
+    check_restored(expected, "q", top)
+
+    top, expected = start_volume(c, "v", 2, 5 * MIB, "--size=12M")
+    write_files(top, range(2), 5 * MIB)
+    write(top + "/current", b"")
+    check_says(attempt(c, top, [*IN_CONTAINER, *restore(c, "v@good")]) or "", "a larger size")
+    volume(c, 1, "resize", "v", "15M")
+    run(*IN_CONTAINER, *restore(c, "v@good"))
+    check_tree(expected, top)
+
+
+@test(shared=True)
+def a_restore_in_a_container_refuses_files_that_it_may_not_create(c):
+    top, _ = start(c, "rights", {"first": 5, "marked": 5})
+    os.setxattr(top + "/marked", "trusted.mark", b"1")
+    os.mknod(top + "/null", stat.S_IFCHR | 0o600, os.makedev(1, 3))
+    snapshot(c, 1, "create", "special")
+    empty(top)
+    write(top + "/current", b"new")
+    check_refused(c, top, [*IN_CONTAINER, *command("special", top)], "/marked: Operation not", "/null: Operation not")
+    run(*IN_CONTAINER, *command("rights", top))
+
+
+@test(nodes=1, limit=1200)
+def random_restores_that_cannot_exceed_a_quota_fit_the_predicted_room(c):
+    seed, outcomes = seeds.current(), collections.Counter()
+    for i in range(int(os.environ.get("PAXFS_FAULTS") or (40 if harness.LONG else 4))):
+        rng, name = random.Random(seed + i), "r%d" % i
+        top = volume(c, 1, "create", name)["path"]
+        changer = Changer(rng, [top])
+        changer.change(80)
+        if i % 2:
+            old = volume(c, 1, "snapshot", name + "@good")
+            arguments = restore(c, name + "@good", "--no-undo")
+        else:
+            snapshot(c, 1, "create", name)
+            old = json.loads(run(PAXFS, "quota", "list", top, "--json").output)["quotas"][0]
+            arguments = command(name, top, "--no-undo")
+        expected = describe_exactly(top)
+        changer.change(rng.choice([8, 20, 50]))
+        for path in [path for path in all_paths(top) if stat.S_ISREG(os.lstat(path).st_mode) and rng.random() < 0.5]:
+            os.unlink(path)
+            write(path, os.urandom(rng.randrange(200 * KIB)))
+            os.chown(path, 4321, -1) # so that the restore replaces it
+        limits = {key: max(old["used_" + key], 1) for key in ("bytes", "inodes")}
+        while True: # the limits rise in small steps, so the first accepted restore has almost no room to spare
+            set_quota(top, "--bytes=%d" % limits["bytes"], "--inodes=%d" % limits["inodes"])
+            if not (output := attempt(c, top, [*WITHOUT_GROUP, *arguments])):
+                break
+            limits = {key: limits[key] + amount for key, amount in missing_in(output).items()}
+            outcomes["refused"] += 1
+        check_tree(expected, top)
+        outcomes["restored"] += 1
+    note(str(dict(outcomes)))
