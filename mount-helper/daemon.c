@@ -128,9 +128,12 @@ int daemon_probe(const char *state_dir)
     return rc == -ECONNREFUSED ? -ENOENT : rc;
 }
 
-/* Is there a daemon, answering or not? */
+/* Is there a holder or a daemon, answering or not? The holder is checked first, because its daemon
+ * could not start while this function has the lock. */
 static bool is_taken(const char *state_dir)
 {
+    if (next_daemon_holder(state_dir) != 0)
+        return true;
     int lock = config_lock(state_dir);
     if (lock >= 0)
         close(lock);
@@ -141,13 +144,15 @@ int daemon_await(const struct daemon_launch *launch, const struct daemon_child *
                  const volatile int *interrupted, char *error, size_t error_size)
 {
     char line[768];
+    int status = 0;
+    bool has_exited = false;
     uint64_t deadline = clock_now_ns() + ANSWER_S * NS_PER_S;
     do {
         if (daemon_probe(launch->state_dir) == 0)
             return 0;
-        int status;
+        has_exited = has_exited || waitpid(child->pid, &status, WNOHANG) == child->pid;
         /* Another one that is just starting is as good. */
-        if (waitpid(child->pid, &status, WNOHANG) == child->pid && !is_taken(launch->state_dir)) {
+        if (has_exited && !is_taken(launch->state_dir)) {
             last_log_line(launch->log_path, child->log_start, line, sizeof(line));
             if (WIFSIGNALED(status))
                 snprintf(error, error_size,
@@ -214,11 +219,12 @@ static int probe_next(const char *state_dir, unsigned seconds, const volatile in
             return -EINPROGRESS;
         }
         if (clock_now_ns() >= deadline) {
+            char label[HOLDER_LABEL_SIZE];
             snprintf(error, error_size,
-                     HOLDER_NAME " (pid %d) is still starting " DAEMON_NAME
-                                 " after %u s; see the daemon's log, and \"A daemon that does not "
-                                 "finish starting\" in docs/TROUBLESHOOTING.md",
-                     (int)holder, seconds);
+                     "%s is still starting " DAEMON_NAME
+                     " after %u s; see the daemon's log, and \"A daemon that does not "
+                     "finish starting\" in docs/TROUBLESHOOTING.md",
+                     holder_label(holder, label), seconds);
             return -EINPROGRESS;
         }
         usleep(POLL_US);
@@ -234,7 +240,7 @@ int daemon_ensure(const struct daemon_launch *launch, const volatile int *interr
                   size_t error_size)
 {
     struct daemon_child child;
-    /* A second holder's daemon would lock out the one that has the mount and the buffer. */
+    /* A holder may be about to start its next daemon, or to exit and release its lock. */
     int rc = probe_next(launch->state_dir, ANSWER_S, interrupted, error, error_size);
     if (rc == 0)
         return 0;

@@ -67,15 +67,15 @@ static bool is_disconnected(const struct mountinfo *mount)
     return rc == -ENOTCONN || rc == -ECONNABORTED;
 }
 
-/* No daemon listens, but a holder may be keeping the mount for the next one. The lock reveals the
- * daemon of a holder that cannot be recognized. The probe comes first, which gives systemd the time
- * to replace a holder. A holder mounts again only after it has released the mount. */
+/* No daemon listens, but a holder may be keeping the mount for the next one. The daemon's lock
+ * reveals an old holder that cannot be recognized. The probe comes first, which gives systemd the
+ * time to replace a holder. A holder mounts again only after it has released the mount. */
 static bool is_in_takeover(const struct mountinfo *mount)
 {
     char lock[PATH_MAX + sizeof "/lock"];
     snprintf(lock, sizeof lock, "%s/lock", mount->source);
     return !daemon_holder(getpid()) && !is_disconnected(mount) &&
-           (next_daemon_holder(mount->source) > 0 || disk_is_locked(lock));
+           (next_daemon_holder(mount->source) != 0 || disk_is_locked(lock));
 }
 
 /* True unless it is known that no daemon serves this mount: one taken for dead is aborted, and its

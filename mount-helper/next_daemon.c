@@ -105,7 +105,8 @@ static bool is_holder_of(pid_t pid, const char *state_dir)
     return false;
 }
 
-pid_t next_daemon_holder(const char *state_dir)
+/* Up to version 0.14.1, a holder takes no lock, and it outlives an upgrade of its daemon. */
+static pid_t search_holder(const char *state_dir)
 {
     pid_t holder = 0;
     DIR *processes = opendir("/proc");
@@ -118,4 +119,10 @@ pid_t next_daemon_holder(const char *state_dir)
     }
     closedir(processes);
     return holder;
+}
+
+pid_t next_daemon_holder(const char *state_dir)
+{
+    pid_t holder = holder_lock_owner(state_dir);
+    return holder != 0 ? holder : search_holder(state_dir);
 }

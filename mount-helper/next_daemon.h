@@ -6,14 +6,14 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
-#define HOLDER_NAME "paxfs-holder"
+#include "node/holder/holder_lock.h"
 
 /* Returns true, after printing an error, if the program of @holder fails to print its version. The
  * program of another user or of another mount namespace is not trusted, and is not tried. */
 bool next_daemon_is_broken(pid_t holder);
 
-/* Returns the holder that runs with "--state @state_dir", as this user and in this mount namespace,
- * or 0. While no daemon listens, that holder is starting one, or is about to exit. */
+/* Returns the holder of @state_dir, HOLDER_PID_UNKNOWN, or 0 if there is none. While no daemon
+ * listens, that holder is starting one, or is about to exit. */
 pid_t next_daemon_holder(const char *state_dir);
 
 #endif

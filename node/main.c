@@ -318,7 +318,7 @@ int main(int argc, char **argv)
     node.host.is_copy = rc == -EPERM;
     if (rc < 0)
         return final_code(&node.host, complain(state_dir, error, ""));
-    int lock = config_lock(state_dir);
+    int lock = holding_is_for_other_daemon(state_dir) ? -EWOULDBLOCK : config_lock(state_dir);
     if (lock < 0)
         return complain(state_dir,
                         lock == -EWOULDBLOCK ? "another paxfsd is running on this state directory"

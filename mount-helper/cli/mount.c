@@ -214,7 +214,7 @@ static struct buffered ask_buffered(const char *state_dir)
     int rc = daemon_status(state_dir, &response);
     if (rc < 0)
         return (struct buffered){.is_held =
-                                     asking_found_none(rc) && next_daemon_holder(state_dir) > 0};
+                                     asking_found_none(rc) && next_daemon_holder(state_dir) != 0};
     const msgpack_object *ahead = admin_get(&response.result, "ahead");
     struct buffered b = {.changes = admin_get_u64(ahead, "changes", 0),
                          .is_stopped = admin_get_bool(ahead, "mount_stopped", false)};

@@ -15,10 +15,12 @@
 #include "mount-helper/containers.h"
 #include "mount-helper/daemon.h"
 #include "mount-helper/mounting.h"
+#include "mount-helper/next_daemon.h"
 #include "mount-helper/service.h"
 #include "node/state/advice.h"
 
 #define STOP_MS     15000 /* the daemon exits within 10 s */
+#define HOLDER_MS   2000  /* a holder exits directly after its daemon */
 #define TRANSFER_MS 10000
 
 /* Sends a request and discards the result. Returns 0, or -errno after printing an error. */
@@ -65,6 +67,7 @@ int command_stop(int argc, char **argv)
     warn_if_needed(state_dir);
     bool was_mounted = mounting_of_daemon(state_dir, dir) == DAEMON_MOUNTED;
     pid_t pid = daemon_asked_pid(state_dir); /* to wait for its exit */
+    pid_t holder = next_daemon_holder(state_dir);
     /* The service also counts as up while it is in a restart loop, with no daemon running. */
     struct service service;
     bool is_service = service_find(state_dir, &service) && service_is_up(&service);
@@ -87,6 +90,8 @@ int command_stop(int argc, char **argv)
         complain("stop: the service is still running; see: systemctl status %s", service.unit);
         return EXIT_FAILED;
     }
+    if (holder > 0) /* its lock would make the next holder exit */
+        (void)daemon_wait_gone(holder, HOLDER_MS);
     printf(was_mounted ? "stopped; %s is unmounted\n" : "stopped\n", ESCAPED(dir));
     fflush(stdout);
     struct containers containers;

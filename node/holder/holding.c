@@ -13,7 +13,10 @@
 #include "base/log.h"
 #include "base/programs.h"
 #include "node/holder/holder.h"
+#include "node/holder/holder_lock.h"
 #include "node/holder/manager.h"
+
+enum { HOLDER_EXIT_MS = 1000, POLL_MS = 10 };
 
 static int holder_socket = -1;
 static bool had_holder;
@@ -113,6 +116,16 @@ bool holding_preserves_memory(void)
 bool holding_had_holder(void)
 {
     return had_holder;
+}
+
+bool holding_is_for_other_daemon(const char *state_dir)
+{
+    for (int ms = 0; !had_holder && holder_lock_owner(state_dir) != 0; ms += POLL_MS) {
+        if (ms >= HOLDER_EXIT_MS)
+            return true;
+        usleep(POLL_MS * 1000);
+    }
+    return false;
 }
 
 /* A dead holder is only logged: the daemon does not need it until the daemon exits. */

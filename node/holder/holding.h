@@ -27,6 +27,9 @@ bool holding_is_there(void);
 bool holding_preserves_memory(void);
 /* Returns true if a holder started this process, even if that holder has exited. */
 bool holding_had_holder(void);
+/* Returns true if this daemon has no holder, but @state_dir has one. That holder may keep a mount
+ * and unsynced changes for its own next daemon. Waits up to 1 s, in case it is exiting. */
+bool holding_is_for_other_daemon(const char *state_dir);
 /* Passes a copy of @device to the holder, which then holds this mount instead of the previous. */
 void holding_keep(int device, const char *state_dir, const char *dir, const char *options);
 /* Notifies the holder that the mount is gone. */

@@ -9,6 +9,7 @@
  * stores /dev/fuse between two holders, and deadlocks if it accesses the mount meanwhile. */
 #include <errno.h>
 #include <fcntl.h>
+#include <getopt.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdbool.h>
@@ -27,6 +28,7 @@
 #include "base/descriptor.h"
 #include "base/libc.h"
 #include "node/holder/holder.h"
+#include "node/holder/holder_lock.h"
 #include "node/holder/log_rotation.h"
 #include "node/holder/manager.h"
 
@@ -446,6 +448,37 @@ static int begin(struct holder *h)
     return 0;
 }
 
+/* Returns the state directory among the daemon's arguments, or NULL. */
+static const char *find_state_dir(int count, char **command)
+{
+    static const struct option options[] = {{"state", required_argument, NULL, 's'}, {0}};
+    const char *state_dir = NULL;
+    /* "-" keeps the order of the arguments, and ":" suppresses errors about the other options. */
+    for (int option; (option = getopt_long(count, command, "-:s:l:p:", options, NULL)) != -1;)
+        if (option == 's')
+            state_dir = optarg;
+    return state_dir;
+}
+
+/* Returns false if another holder has the state directory. After any other failure, the daemon
+ * may still be able to run, or else reports the cause. An adopted daemon is about to exit, so its
+ * holder must stay in any case. */
+static bool lock_state_dir(const char *state_dir)
+{
+    char other[HOLDER_LABEL_SIZE];
+    int rc = state_dir ? holder_lock_take(state_dir) : 0;
+    if (rc == -EWOULDBLOCK && !getenv(HOLDER_ADOPTED_VARIABLE)) {
+        dprintf(STDERR_FILENO,
+                HOLDER_NAME ": %s: another %s is running on this state directory; use its daemon, "
+                            "or stop it with paxfs stop\n",
+                state_dir, holder_label(holder_lock_owner(state_dir), other));
+        return false;
+    }
+    if (rc < 0 && rc != -ENOENT)
+        log_warning("cannot_lock", rc);
+    return true;
+}
+
 int main(int argc, char **argv)
 {
     if (argc < 2) {
@@ -456,6 +489,8 @@ int main(int argc, char **argv)
               stderr);
         return 1;
     }
+    if (!lock_state_dir(find_state_dir(argc - 1, argv + 1)))
+        return 1;
     sigset_t handled;
     sigemptyset(&handled);
     sigaddset(&handled, SIGTERM);

@@ -17,6 +17,7 @@
  *   seen        the latest state of each other member (node/state/seen.h)
  *   NAME.spare  reserves the space for the next version of NAME (disk_exchange())
  *   lock        flock()ed by the daemon, so that a second one refuses
+ *   holder.lock locked by the daemon's supervisor (node/holder/holder_lock.h)
  *   http        where `paxfsd --http` put metrics and the status page (node/report/http.h)
  *   reads       "majority", where `paxfsd --reads` chose that. A file of its own: earlier versions
  *               refuse a key in `config` that they do not know

@@ -60,7 +60,7 @@ bool asking_has_lost_address(const char *state_dir, struct config *c)
 const char *asking_problem(const char *state_dir, int rc, char out[ASKING_PROBLEM_SIZE])
 {
     struct config c;
-    char advice[CONFIG_ADVICE_SIZE];
+    char advice[CONFIG_ADVICE_SIZE], label[HOLDER_LABEL_SIZE];
     pid_t holder = asking_found_none(rc) ? next_daemon_holder(state_dir) : 0;
     if (asking_found_none(rc) && config_load(state_dir, &c, advice, sizeof advice) == -EPERM)
         snprintf(out, ASKING_PROBLEM_SIZE, "no daemon is running, and none can start: %s", advice);
@@ -76,11 +76,11 @@ const char *asking_problem(const char *state_dir, int rc, char out[ASKING_PROBLE
                  "one: paxfs member set-addr %s ADDR:PORT --state %s. %s",
                  state_dir, c.listen, c.name, SHELL_WORD(state_dir),
                  config_advise_clone(state_dir, &c, advice));
-    else if (holder > 0)
+    else if (holder != 0)
         snprintf(out, ASKING_PROBLEM_SIZE,
-                 "no daemon is running on %s, but " HOLDER_NAME
-                 " (pid %d) is starting one; to wait for it: paxfs start --state %s",
-                 state_dir, (int)holder, SHELL_WORD(state_dir));
+                 "no daemon is running on %s, but %s is starting one; to wait for it: paxfs start "
+                 "--state %s",
+                 state_dir, holder_label(holder, label), SHELL_WORD(state_dir));
     else if (asking_found_none(rc))
         snprintf(out, ASKING_PROBLEM_SIZE,
                  "no daemon is running on %s; start it: paxfs start --state %s", state_dir,

@@ -307,7 +307,7 @@ static int delete_cluster(const struct dev_cluster *c)
             complain("%s is still mounted; unmount it: paxfs umount -l %s", n.mnt, n.mnt);
             return -EBUSY;
         }
-        if (daemon_probe(n.state) != -ENOENT || next_daemon_holder(n.state) > 0) {
+        if (daemon_probe(n.state) != -ENOENT || next_daemon_holder(n.state) != 0) {
             complain("%s is still running, so its data was not deleted; stop it and try again",
                      n.name);
             return -EBUSY;

@@ -138,7 +138,7 @@ int dev_node_launch(const struct dev_node *n, struct daemon_child *child)
     char error[1024];
     struct daemon_launch launch = launch_of(n);
     child->pid = 0;
-    if (dev_node_pid(n) > 0 || next_daemon_holder(n->state) > 0)
+    if (dev_node_pid(n) > 0 || next_daemon_holder(n->state) != 0)
         return 0;
     int rc = daemon_start(&launch, child, error, sizeof(error));
     if (rc < 0)
@@ -237,7 +237,7 @@ int dev_node_finish_stop(const struct dev_node *n, pid_t pid)
         if (pid > 0)
             kill(pid, SIGTERM);
     }
-    if (next_daemon_holder(n->state) > 0) {
+    if (next_daemon_holder(n->state) != 0) {
         complain("%s has not stopped; to kill it, run: paxfs dev kill %s", n->name, n->name);
         return -EBUSY;
     }

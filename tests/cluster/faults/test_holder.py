@@ -321,6 +321,130 @@ def mount_and_umount_do_not_abort_a_mount_between_two_daemons(c):
             append()
 
 
+@contextlib.contextmanager
+def own_holder(c, *arguments, wrapper=()):
+    """Runs the sole host under a holder whose daemon has these arguments, as a custom service does. Yields its pid."""
+    c.stop(1)
+    with open(c.log_path(1), "a") as log:
+        process = subprocess.Popen([*wrapper, os.path.join(BIN, "paxfs-holder"), os.path.join(BIN, "paxfsd"),
+                                    "--foreground", *arguments],
+                                   stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
+    try:
+        wait_until(lambda: run(PAXFS, "status", "--state", c.state(1), expect=None).code < 2, 20, "the daemon works")
+        run(PAXFS, "mount", c.state(1), c.mnt(1))
+        yield process.pid
+    finally:
+        with contextlib.suppress(ProcessLookupError):
+            os.killpg(process.pid, signal.SIGKILL)
+        process.wait()
+
+
+@contextlib.contextmanager
+def without_daemon(holder):
+    """Like between_daemons(), for a daemon that has no PID file."""
+    require_resend()
+    pid = child_of(holder)
+    os.kill(holder, signal.SIGSTOP)
+    try:
+        wait_until(lambda: "(stopped)" in Path("/proc/%d/status" % holder).read_text(), 5, "the holder is suspended")
+        os.kill(pid, signal.SIGKILL)
+        wait_until(lambda: has_ended(pid), 5, "the daemon has exited")
+        yield
+    finally:
+        os.kill(holder, signal.SIGCONT)
+
+
+def child_of(pid):
+    return int(run("pgrep", "-P", pid).output)
+
+
+def link_to_state(c):
+    os.symlink(c.state(1), c.dir + "/link")
+    return c.dir + "/link"
+
+
+def await_holder_in_status(c, label, *wrapper):
+    status = *wrapper, PAXFS, "status", "--state", c.state(1)
+    wait_until(lambda: label + " is starting" in run(*status, expect=None).output, 5, "the status names " + label)
+
+
+@test(nodes=1, alone=False)
+def commands_find_a_holder_behind_a_link(c):
+    link, path = link_to_state(c), Path(c.mnt(1, "f"))
+    with own_holder(c, "--state", link) as holder:
+        # If this process had the file open, each of its children would wait in close() for the next daemon.
+        with subprocess.Popen(["dd", "status=none", "of=%s" % path], stdin=subprocess.PIPE) as writer:
+            wait_until(path.exists, 5, "the file is created")
+            with ThreadPoolExecutor() as pool, without_daemon(holder):
+                commands = [pool.submit(run, PAXFS, "mount", link, c.mnt(1)),
+                            pool.submit(run, PAXFS, "start", "--state", link)]
+                wait(commands, timeout=4) # longer than their probe of the mount
+            for command in commands:
+                command.result()
+            writer.communicate(b"data")
+        check(writer.returncode == 0 and path.read_text() == "data", "the mount was aborted")
+        with ThreadPoolExecutor() as pool, without_daemon(holder):
+            stopping = pool.submit(run, PAXFS, "stop", "--state", link)
+            wait([stopping], timeout=1)
+        stopping.result()
+        wait_until(lambda: has_ended(holder), 5, "the holder has exited")
+
+
+@test(nodes=1, alone=False)
+def a_holder_is_found_across_namespaces_and_bind_mounts_and_excludes_others(c):
+    os.mkdir(c.dir + "/bound")
+    script = 'mount --bind "$0" "$1" && shift && exec "$@"'
+    wrapper = "unshare", "--mount", "sh", "-c", script, c.state(1), c.dir + "/bound"
+    daemon = os.path.join(BIN, "paxfsd")
+    with own_holder(c, "-fs", c.dir + "/bound", wrapper=wrapper) as holder:
+        files = run("ls", "-l", "/proc/%d/fd" % child_of(holder)).output
+        check("holder.lock" not in files, "the daemon has inherited the lock file")
+        Path(c.mnt(1, "f")).write_text("data")
+        with without_daemon(holder):
+            await_holder_in_status(c, "paxfs-holder (pid %d)" % holder)
+            await_holder_in_status(c, "paxfs-holder (in another PID namespace)", "unshare", "-pf", "--mount-proc")
+            output = run(os.path.join(BIN, "paxfs-holder"), daemon, "-f", "--state=" + c.state(1), expect=1).output
+            check("another paxfs-holder (pid %d) is running" % holder in output, output)
+            output = run(daemon, "-f", "--state", c.state(1), expect=1).output
+            check("another paxfsd is running" in output, output)
+        check(Path(c.mnt(1, "f")).read_text() == "data", "the file has changed")
+
+
+@test(nodes=1, alone=False)
+def concurrent_starts_succeed_with_one_holder_which_ends_with_the_stop(c):
+    for _ in range(3):
+        run(PAXFS, "stop", "--state", c.state(1))
+        run(os.path.join(BIN, "paxfs-holder"), "true", "--state", c.state(1))
+        with ThreadPoolExecutor(4) as pool:
+            list(pool.map(lambda _: run(PAXFS, "start", "--state", c.state(1)), range(4)))
+
+
+@test(nodes=1, up=False, alone=False)
+def a_holder_runs_on_a_full_read_only_or_frozen_disk_and_changes_no_other_directory(c):
+    def hold(state):
+        return run(os.path.join(BIN, "paxfs-holder"), "sh", "-c", "echo started", "sh", "--state", state).output
+    c.give_disk(1, 16 << 20)
+    check(hold(c.state(1)) == "started\n" and "holder.lock" not in os.listdir(c.state(1)), "the directory has changed")
+    Path(c.state(1, "config")).touch()
+    check(hold(c.state(1)) == "started\n" and "holder.lock" in os.listdir(c.state(1)), "the lock file is missing")
+    c.freeze_disk(1)
+    check(hold(c.state(1)) == "started\n", "the holder has not locked a frozen disk")
+    c.thaw_disk(1)
+    for options in "nr_inodes=2", "ro":
+        script = 'mount -t tmpfs none "$0" && touch "$0/config" && mount -o remount,%s "$0" && exec "$@" --state "$0"'
+        output = run("unshare", "--mount", "sh", "-c", script % options, c.state(1), os.path.join(BIN, "paxfs-holder"),
+                     "sh", "-c", "echo started", "sh").output
+        check("cannot_lock" in output and "started" in output, output)
+
+
+@test(nodes=1, alone=False)
+def a_holder_without_the_lock_is_found_by_its_arguments(c):
+    """As a holder up to version 0.14.1 is."""
+    os.unlink(c.state(1, "holder.lock"))
+    with between_daemons(c, 1) as holder:
+        await_holder_in_status(c, "paxfs-holder (pid %d)" % holder)
+
+
 @test(up=False, alone=False)
 def the_holder_passes_its_state_to_the_next_daemon_and_exits_after_a_normal_stop(c):
     printed = run(os.path.join(BIN, "paxfs-holder"), sys.executable, "-c", CRASHES_THEN_STOPS).output
