@@ -11,8 +11,8 @@ add_subdirectory(transfer)
 add_subdirectory(snapshots)
 add_subdirectory(upkeep)
 add_subdirectory(quota)
-add_subdirectory(report)
 add_subdirectory(notify)
+add_subdirectory(report)
 paxfs_module(node MAINS main.c
   LINKS base holding consensus rpc fs store fs_writebehind fuse wal state engine host writebehind members
         watch transfer tree_snapshots upkeep quota report notify light)

@@ -222,6 +222,7 @@ void node_init(struct node *n)
                                   .losses = &n->losses,
                                   .permit = &n->permit,
                                   .recalls = &n->recalls,
+                                  .notifier = &n->notifier,
                                   .recent = &n->recent,
                                   .events = &n->events};
     n->reports.sources = &n->sources;

@@ -8,6 +8,7 @@
 #include "base/clock.h"
 #include "base/level.h"
 #include "base/log.h"
+#include "fs/fuse/inotify/replay.h"
 #include "node/engine/clock_pause.h"
 #include "node/host/room.h"
 #include "node/host/roster.h"
@@ -308,8 +309,10 @@ static void on_told(void *context, uint64_t slot)
 {
     struct mount *m = &((struct node *)context)->host.mount;
     pthread_mutex_lock(&m->lock);
-    if (m->frontend)
+    if (m->frontend) {
         frontend_on_applied(m->frontend, slot);
+        replay_on_news(m->frontend);
+    }
     pthread_mutex_unlock(&m->lock);
 }
 

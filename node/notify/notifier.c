@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/level.h"
 #include "base/log.h"
 #include "base/note.h"
@@ -70,13 +71,17 @@ void notifier_tick(void *notifier)
     struct notifier *n = notifier;
     int error;
     if (obstacle(n))
-        atomic_store(&n->thread.is_cancelled, true);
+        notify_thread_cancel(&n->thread);
     else if (!atomic_load(&n->thread.is_running))
         notify_thread_start(&n->thread);
     const char *why = why_not(n, &error);
     if (strcmp(why, n->why_not ? n->why_not : "off") != 0)
         log_event(LOG_INFO, "event=notify active=%d why=\"%s\" error=%d", !why[0], why, -error);
     n->why_not = why;
+    if (!why[0] || !n->is_on || strcmp(why, "unmounted") == 0)
+        n->inactive_ns = 0;
+    else if (n->inactive_ns == 0)
+        n->inactive_ns = clock_now_ns();
 }
 
 static int save(struct notifier *n, bool on)

@@ -11,6 +11,8 @@ struct notifier {
     bool is_on;
     bool is_privileged;  /* the daemon has kept the capabilities of the replayer */
     const char *why_not; /* as last logged */
+    uint64_t
+        inactive_ns; /* since when a mount has lacked the events of the setting; 0: it has not */
 };
 
 /* Returns the capabilities that the daemon must keep for the replayer: none unless the setting is

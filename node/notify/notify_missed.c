@@ -245,15 +245,17 @@ static bool is_finished(const struct notify_missed *m, const struct notify_queue
            !fs_position_is_before(notify_queue_position(q, saved), notify_missed_end(m->state_dir));
 }
 
-void notify_missed_poll(struct notify_missed *m, struct notify_queue *q, struct fs_position saved)
+bool notify_missed_poll(struct notify_missed *m, struct notify_queue *q, struct fs_position saved)
 {
     char path[PATH_MAX];
     int fd = open(missed_path(m->state_dir, path), O_RDWR | O_CLOEXEC);
     if (fd < 0)
-        return;
+        return errno != ENOENT;
     if (flock(fd, LOCK_EX | LOCK_NB) == 0 && !queue_batch(m, q, fd) && is_finished(m, q, saved) &&
         ftruncate(fd, 0) == 0)
         m->offset = 0;
+    bool has_events = lseek(fd, 0, SEEK_END) >= (off_t)sizeof(struct record);
     (void)flock(fd, LOCK_UN);
     close(fd);
+    return has_events;
 }

@@ -18,8 +18,8 @@ struct notify_missed {
  * replaced @previous, and the store thread is paused. */
 void notify_missed_record(const struct host *h, struct store *previous, struct fs_position raised);
 /* Queues the next recorded events, and empties the file when all are raised and the position
- * @saved has passed them. Replay thread. */
-void notify_missed_poll(struct notify_missed *m, struct notify_queue *q, struct fs_position saved);
+ * @saved has passed them. Returns true until then. Replay thread. */
+bool notify_missed_poll(struct notify_missed *m, struct notify_queue *q, struct fs_position saved);
 /* The position up to which the recorded events reach; all zeros if there are none. */
 struct fs_position notify_missed_end(const char *state_dir);
 void notify_missed_forget(const char *state_dir);

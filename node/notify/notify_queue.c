@@ -39,9 +39,10 @@ struct notify_job {
     struct job_item *items;
     size_t count;
     struct fs_position position; /* before its first change event */
-    uint64_t since_ns, due_ns;   /* of the first and the next attempt */
-    bool is_in_use;              /* it counts in `in_use` */
-    bool is_waiting;             /* it has been in use, and is saved until it ends */
+    uint64_t added_ns;
+    uint64_t since_ns, due_ns; /* of the first and the next attempt */
+    bool is_in_use;            /* it counts in `in_use` */
+    bool is_waiting;           /* it has been in use, and is saved until it ends */
     struct job_key key;
 };
 
@@ -82,6 +83,7 @@ static struct notify_job *find_or_add_job(struct notify_queue *q, const struct j
     job = tally_calloc(TALLY_WATCHERS, 1, sizeof *job);
     ASSERT(job);
     job->key = *key;
+    job->added_ns = clock_now_ns();
     job->position = q->position;
     HASH_ADD(hh, q->table, key, key_size(key), job);
     move_to_end(job, &q->active);
@@ -415,6 +417,13 @@ void notify_queue_reset(struct notify_queue *q)
 size_t notify_queue_count(const struct notify_queue *q)
 {
     return HASH_COUNT(q->table) - q->in_use + q->rescan_count;
+}
+
+struct notify_oldest notify_queue_oldest(const struct notify_queue *q)
+{
+    const struct notify_job *job = q->table; /* uthash keeps the order of insertion */
+    return job ? (struct notify_oldest){job->added_ns, job->key.ino, job->is_in_use}
+               : (struct notify_oldest){0};
 }
 
 struct fs_position notify_queue_position(const struct notify_queue *q, struct fs_position added)

@@ -34,6 +34,12 @@ struct notify_queue {
     uint64_t lost;   /* number of jobs that were dropped at a limit */
 };
 
+struct notify_oldest {
+    uint64_t added_ns; /* 0: the queue has no job */
+    uint64_t ino;
+    bool is_in_use;
+};
+
 void notify_queue_init(struct notify_queue *q, struct replay *replay, uint64_t raised);
 void notify_queue_deinit(struct notify_queue *q);
 /* Queues the @actions of one step, unless no program can be watching. */
@@ -43,6 +49,7 @@ void notify_queue_add(struct notify_queue *q, uint64_t ino, uint32_t type,
 void notify_queue_reset(struct notify_queue *q);
 /* The number of jobs, without those whose name is in use. */
 size_t notify_queue_count(const struct notify_queue *q);
+struct notify_oldest notify_queue_oldest(const struct notify_queue *q);
 /* Returns where the next daemon must continue, if the events up to @added have been added. */
 struct fs_position notify_queue_position(const struct notify_queue *q, struct fs_position added);
 /* Lists the events of the jobs that have had to wait for a name in use. */

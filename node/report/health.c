@@ -14,6 +14,7 @@
 #include "node/quota/quota_summary.h"
 #include "node/report/fence_report.h"
 #include "node/report/health/distant_leader.h"
+#include "node/report/health/late_events.h"
 #include "node/report/health/outage.h"
 #include "node/report/health/remedies.h"
 #include "node/report/health/redundancy.h"
@@ -569,6 +570,7 @@ void health_judge(const struct sources *s, struct health *health)
     outage_add_reason(h, health);
     judge_bars(h, health);
     judge_quotas(h, health);
+    late_events_add_reason(s->notifier, health);
     remedy_suggest_stale_access(h, health);
     if (http_error(s->http)) {
         struct reason *r =

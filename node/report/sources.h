@@ -5,6 +5,7 @@
 #include "node/host/host.h"
 #include "node/light/light.h"
 #include "node/members/comeback.h"
+#include "node/notify/notifier.h"
 #include "node/report/health/distant_leader.h"
 #include "node/snapshots/tree_snapshot_schedule.h"
 #include "node/transfer/snapshots.h"
@@ -36,6 +37,7 @@ struct sources {
     struct losses *losses;
     const struct permit *permit;
     const struct recalls *recalls;
+    const struct notifier *notifier;
     const struct recent *recent;
     const struct events *events;
     struct durations durations;

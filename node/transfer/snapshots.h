@@ -32,7 +32,7 @@ struct snapshots {
     /* In the receiver's thread: a name or inode that the kernel holds has changed. */
     void (*on_change)(void *context, const struct fs_change *change);
     /* In the receiver's thread, while the store thread is paused and @previous is still open. */
-    void (*on_replaced)(const struct host *h, struct store *previous);
+    void (*on_replaced)(struct host *h, struct store *previous);
     /* Called before an installation, when the snapshot is complete, and after the installation. */
     void (*on_whole)(void *context);
     void (*on_installed)(void *context);

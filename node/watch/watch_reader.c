@@ -9,7 +9,6 @@
 enum {
     BATCH_EVENTS = 16384,
     CACHE_MAX = 131072, /* inodes and names; a larger cache is emptied before the next batch */
-    PAUSE_MS = 40,
     PAUSE_MS_MAX = 1000,
 };
 
@@ -103,13 +102,13 @@ static struct fs_position committed(const struct watch_reader *r)
 int watch_reader_poll(struct watch_reader *r)
 {
     r->last = committed(r);
+    r->count = 0;
     if (!fs_position_is_before(r->position, r->last))
-        return PAUSE_MS;
+        return 0;
     if (watch_names_count(r->names) > CACHE_MAX)
         watch_names_clear(r->names);
 
     uint64_t start_ns = clock_now_ns();
-    r->count = 0;
     int rc = read_batch(r, request);
     if (rc == 0)
         rc = watch_names_resolve(r->names, r->position, &r->block);
@@ -125,6 +124,10 @@ int watch_reader_poll(struct watch_reader *r)
             r->callbacks.on_reset(r->callbacks.context, r->position);
         }
     }
-    uint64_t pause_ms = resolve_ms + (r->count < BATCH_EVENTS ? PAUSE_MS : 0);
-    return pause_ms < PAUSE_MS_MAX ? (int)pause_ms : PAUSE_MS_MAX;
+    return resolve_ms < PAUSE_MS_MAX ? (int)resolve_ms : PAUSE_MS_MAX;
+}
+
+bool watch_reader_has_backlog(const struct watch_reader *r)
+{
+    return r->count == BATCH_EVENTS;
 }

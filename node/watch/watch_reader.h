@@ -28,8 +28,11 @@ struct watch_reader *watch_reader_new(struct watch_log *log, struct store *store
 void watch_reader_free(struct watch_reader *r);
 
 /* Delivers the next batch of committed events, if there is one. Returns the number of milliseconds
- * to wait before the next call, at most 1000. The wait limits the reader's share of the CPU. */
+ * to wait at least before the next call, up to 1000. The wait limits the reader's share of the CPU.
+ */
 int watch_reader_poll(struct watch_reader *r);
+/* Returns true if the last batch was full, so that more events are probably waiting. */
+bool watch_reader_has_backlog(const struct watch_reader *r);
 /* All events up to this position have been delivered. */
 struct fs_position watch_reader_position(const struct watch_reader *r);
 

@@ -17,7 +17,7 @@
 
 #define PROGRESS_NS (5 * NS_PER_S)
 
-enum { SEND_BYTES = 32 * 1024 };
+enum { SEND_BYTES = 32 * 1024, POLL_MS = 40 };
 
 struct watcher {
     pthread_t thread;
@@ -92,7 +92,7 @@ static void *watcher_main(void *context)
             send_records(w);
             reported = position;
         }
-        wait_for(w, 0, pause_ms);
+        wait_for(w, 0, pause_ms + (watch_reader_has_backlog(w->reader) ? 0 : POLL_MS));
     }
     w->has_ended = true;
     return NULL;

@@ -21,7 +21,8 @@ struct replay_item {
     char name[FILE_NAME_MAX + 1];
 };
 
-/* Any thread. Calls return early once *@is_cancelled is set. NULL: no memory, or @f is stopping. */
+/* Any thread. Calls return early once *@is_cancelled is set and replay_wake() is called. NULL: no
+ * memory or descriptor, or @f is stopping. */
 struct replay *replay_open(struct frontend *f, const atomic_bool *is_cancelled);
 void replay_close(struct replay *r);
 /* Becomes true when the frontend stops. */
@@ -34,8 +35,16 @@ const atomic_bool *replay_stopping(const struct replay *r);
  * -ESRCH            the mount belongs to a different PID namespace
  * another -errno    a system call has failed */
 int replay_start(struct replay *r);
-/* Sleeps for up to @ms, while watching the mount and the replayer. */
+/* Sleeps for up to @ms, or without a limit if it is -1, while watching the mount and the replayer.
+ * The stop of the frontend and the next two functions also end the sleep. */
 void replay_sleep(struct replay *r, int ms);
+/* Any thread. */
+void replay_wake(struct frontend *f);
+/* Any thread: the store has applied slots. Only the first call after replay_clear_news() wakes. */
+void replay_on_news(struct frontend *f);
+bool replay_has_news(const struct replay *r);
+/* Call it before reading the store. */
+void replay_clear_news(struct replay *r);
 
 /* Returns false if no program can be watching @ino, because the kernel does not hold it. */
 bool replay_may_be_watched(struct replay *r, uint64_t ino);

@@ -22,6 +22,7 @@ struct replay {
     pid_t pid;                             /* of the replayer; 0: it is not running */
     int socket;                            /* while it is running */
     bool has_sink;                         /* the replayer has opened the sink */
+    int wake_fd;                           /* also in struct replay_state */
     int mount_table;                       /* a descriptor of /proc/self/mountinfo */
     int mount_error;                       /* 0, -ENODEV (not mounted) or -EROFS */
     uint64_t evicted_ns, eviction_cost_ns; /* the end and duration of the last REPLAY_EVICT_ALL */

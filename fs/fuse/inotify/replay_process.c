@@ -24,7 +24,7 @@
 #define STALL_NS_MIN (3 * NS_PER_S) /* a signal ends some waits while the lock is still held */
 #define SLOW_CALL_NS (50 * NS_PER_MS)
 
-enum { POLL_MS = 50 }; /* how long a cancellation may go unnoticed */
+enum { POLL_MS = 50 }; /* between two checks of a replayer that is stalled */
 
 /* ---- the replayer ---- */
 
@@ -96,12 +96,17 @@ static int spawn(struct replay *r)
 }
 
 /* Returns true if the socket has a message or is closed. The replayer's copy of the mount keeps the
- * filesystem alive, so the process is ended as soon as the mount leaves the mount table. */
-static bool await_socket(struct replay *r, int ms)
+ * filesystem alive, so the process is ended as soon as the mount leaves the mount table. @wake_fd
+ * may be -1. */
+static bool await_socket(struct replay *r, int wake_fd, int ms)
 {
+    eventfd_t count;
     struct pollfd fds[] = {{.fd = r->socket, .events = POLLIN},
-                           {.fd = r->mount_table, .events = POLLPRI}};
-    (void)poll(fds, ARRAY_COUNT(fds), ms < POLL_MS ? ms : POLL_MS);
+                           {.fd = r->mount_table, .events = POLLPRI},
+                           {.fd = wake_fd, .events = POLLIN}};
+    (void)poll(fds, ARRAY_COUNT(fds), ms);
+    if (fds[2].revents)
+        (void)eventfd_read(wake_fd, &count);
     if (fds[1].revents)
         r->mount_error = find_mount(r->frontend->device_minor);
     if (r->mount_error || atomic_load(r->is_cancelled) || atomic_load(&r->frontend->stopping))
@@ -187,7 +192,7 @@ static void await_result(struct replay *r, const struct replay_step *step)
 {
     bool may_stall = !(step->actions & (REPLAY_HELLO | REPLAY_ENTER));
     uint64_t since_ns = clock_now_ns();
-    while (!await_socket(r, POLL_MS) && r->pid) {
+    while (!await_socket(r, -1, POLL_MS) && r->pid) {
         reap_stalls(r);
         if (is_suspended(r->pid))
             since_ns = clock_now_ns();
@@ -234,16 +239,27 @@ int replay_run(struct replay *r, const struct replay_step *step)
     return rc < 0 && rc != -ECHILD && refusal < 0 ? refusal : rc;
 }
 
+static void publish_wake_fd(struct replay_state *s, int fd)
+{
+    LOCK_UNTIL_RETURN(s);
+    s->wake_fd = fd;
+}
+
 struct replay *replay_open(struct frontend *f, const atomic_bool *is_cancelled)
 {
     struct replay *r = calloc(1, sizeof *r);
     if (!r)
         return NULL;
-    if (look_init(&r->look, f->config.store, f->config.layer) < 0 || !frontend_thread_begins(f)) {
+    r->wake_fd = eventfd(0, EFD_CLOEXEC | EFD_NONBLOCK);
+    if (look_init(&r->look, f->config.store, f->config.layer) < 0 || r->wake_fd < 0 ||
+        !frontend_thread_begins(f)) {
+        if (r->wake_fd >= 0)
+            close(r->wake_fd);
         look_deinit(&r->look);
         free(r);
         return NULL;
     }
+    publish_wake_fd(&f->replay, r->wake_fd);
     eviction_begin(f);
     r->frontend = f;
     r->is_cancelled = is_cancelled;
@@ -260,6 +276,8 @@ void replay_close(struct replay *r)
     for (size_t i = 0; i < r->stall_count; i++)
         (void)waitpid(r->stalls[i].pid, NULL, 0);
     eviction_end(f);
+    publish_wake_fd(&f->replay, -1);
+    close(r->wake_fd);
     if (r->mount_table >= 0)
         close(r->mount_table);
     look_deinit(&r->look);
@@ -292,6 +310,29 @@ int replay_start(struct replay *r)
 void replay_sleep(struct replay *r, int ms)
 {
     reap_stalls(r);
-    if (await_socket(r, ms))
+    if (ms < 0 && (r->stall_count > 0 || r->pid == 0)) /* to reap or to restart a replayer */
+        ms = POLL_MS;
+    if (await_socket(r, r->wake_fd, ms))
         stop(r);
+}
+
+void replay_wake(struct frontend *f)
+{
+    replay_state_wake(&f->replay);
+}
+
+void replay_on_news(struct frontend *f)
+{
+    if (!atomic_exchange(&f->replay.has_news, true))
+        replay_wake(f);
+}
+
+bool replay_has_news(const struct replay *r)
+{
+    return atomic_load(&r->frontend->replay.has_news);
+}
+
+void replay_clear_news(struct replay *r)
+{
+    atomic_store(&r->frontend->replay.has_news, false);
 }

@@ -264,6 +264,7 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
     lock_order_set(&f->fencing.lock, LOCK_FENCES);
     pthread_mutex_init(&f->lock_queue.lock, NULL);
     pthread_mutex_init(&f->replay.lock, NULL);
+    f->replay.wake_fd = -1;
     pthread_mutex_init(&f->pseudo.lock, NULL);
     f->pseudo.started_ns = clock_wall_ns();
     pthread_mutex_init(&f->threads.lock, NULL);
@@ -423,6 +424,7 @@ bool frontend_can_repeat(const struct frontend *f)
 bool frontend_stop(struct frontend *f)
 {
     atomic_store(&f->stopping, true);
+    replay_state_wake(&f->replay);
     calls_fail(&f->calls, 0, 0);
     lock_yield_tick(f);
     fencing_stop(f);

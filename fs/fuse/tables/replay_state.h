@@ -6,6 +6,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 #include <stdbool.h>
+#include <sys/eventfd.h>
 #include <sys/types.h>
 
 #include "base/clock.h"
@@ -51,17 +52,28 @@ struct missing_names;
 
 struct replay_state {
     _Atomic pid_t pid;            /* of the replayer; 0: there is none */
-    pthread_mutex_t lock;         /* of `step` and `missing` */
+    pthread_mutex_t lock;         /* of `step`, `missing` and `wake_fd` */
     struct replay_step step;      /* all zeros between steps */
     _Atomic int refusal;          /* why a request of the step was refused: 0 or -errno */
     atomic_bool has_reached_name; /* the daemon has served a request for the step's name or inode */
     _Atomic uint64_t placeholder; /* the node ID of the inode that the step creates or moves */
     struct missing_names *missing; /* fs/fuse/inotify/eviction.h; NULL without a replay thread */
+    int wake_fd;                   /* an eventfd of the replay thread; -1 without that thread */
+    atomic_bool has_news;          /* slots were applied since replay_clear_news() */
     /* The SETATTR reply that the kernel may not have applied yet; `ino` 0: none. */
     struct {
         _Atomic uint64_t ino, slot, until_ns;
     } setting;
 };
+
+/* Ends the current or the next replay_sleep(). */
+static inline void replay_state_wake(struct replay_state *s)
+{
+    pthread_mutex_lock(&s->lock);
+    if (s->wake_fd >= 0)
+        (void)eventfd_write(s->wake_fd, 1);
+    pthread_mutex_unlock(&s->lock);
+}
 
 /* The kernel applies a SETATTR reply even after a newer reply, which would lower the file's size.
  * Returns true if a reply with @attr must therefore be postponed. */

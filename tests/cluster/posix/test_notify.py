@@ -1,10 +1,11 @@
 """`paxfs notify`: node 1 raises inotify events for the changes of node 2.
 
 PAXFS_NOTIFY_KILLS sets the number of kills in the test that kills the daemon and the replayer."""
-import contextlib, ctypes, errno, itertools, json, os, random, select, shutil, signal, struct, subprocess
+import contextlib, ctypes, errno, glob, itertools, json, os, random, re, select, shutil, signal, struct, subprocess
 import threading, time
 
 from harness import PAXFS, Failed, check, check_in_time, detach, note, now, run, skip, test, wait_until
+from test_clocks import set_clock, start_with_clock
 from test_incremental import HOT_MIB, outrun_logs, prepare, sizes, write as write_mib
 from test_posix import errno_of, fresh, kernel, libc, read, write
 
@@ -328,6 +329,81 @@ def a_state_transfer_raises_attrib_on_everything_that_is_watched(c):
         file.expect((ATTRIB, ""))
         write(there + "/g", b"1")
         directory.expect((CREATE, "g"))
+
+
+def wakeups(c):
+    """Of the replay thread."""
+    status, = [text for path in glob.glob("/proc/%d/task/*/status" % c.pid(1))
+               if (text := read_if_present(path)).startswith("Name:\treplay\n")]
+    return int(re.search(r"^voluntary_ctxt_switches:\s(\d+)", status, re.M)[1])
+
+
+def read_if_present(path):
+    with contextlib.suppress(OSError):
+        return read(path).decode()
+    return ""
+
+
+@test()
+def the_replay_thread_sleeps_until_a_slot_is_applied(c):
+    def has_slept_for_a_second():
+        before = wakeups(c)
+        time.sleep(1)
+        return wakeups(c) == before
+    here, there = watched_dir(c, "idle")
+    with Watch(here) as watch:
+        for name in "a", "b":
+            wait_until(has_slept_for_a_second, 20, "the replay thread is idle")
+            os.mkfifo(there + "/" + name)
+            watch.expect((CREATE, name))
+    wait_until(has_slept_for_a_second, 20, "the replay thread is idle")
+    check(notify(c, "off")["pid"] == 0, "the replayer is still running")
+    notify(c, "on")
+    wait_until(has_slept_for_a_second, 20, "the replay thread is idle")
+    c.stop(1)
+    check("frontend_threads_left" not in c.log(1), "the stop has not woken the replay thread")
+
+
+@test()
+def the_status_reports_events_that_have_waited_for_a_minute(c):
+    minutes = itertools.count(1)
+    def reasons():
+        return [r for r in c.status(1)["reasons"] if r["code"] == "notify_waits"]
+    def after_a_minute():
+        set_clock(c, 1, 0, -60 * next(minutes))
+        reason, = wait_until(reasons, 20, "the status reports the events")
+        wait_until(lambda: run(PAXFS, "status", "--state", c.state(1), expect=None).code == 0, 30, "the host is fine")
+        return reason["text"], reason["what_to_do"]
+    c.stop(1)
+    start_with_clock(c, 1)
+    here, there = watched_dir(c, "late")
+    with Watch(here) as watch:
+        drain(c, watch)
+        with paused_replayer(c):
+            os.utime(there)
+            wait_until(lambda: notify(c)["queued"], 30, "the replay thread is occupied")
+            check(not reasons(), "a new event is reported")
+            text, _ = after_a_minute()
+            check("inode %d " % os.stat(there).st_ino in text and "suspended" in text, text)
+            os.mkdir(there + "/secret")
+            used = os.open(here + "/secret", os.O_DIRECTORY)
+        try:
+            wait_until(lambda: notify(c)["in_use"] and not notify(c)["queued"], 30, "the name is in use")
+            text, remedy = after_a_minute()
+            check("uses its new name" in text and "secret" not in text + remedy, text)
+            found = run("sh", "-c", remedy.partition("run: ")[2]).output
+            check(found == here + "/secret\n", "the advised command has printed: " + found)
+        finally:
+            os.close(used)
+        set_clock(c, 1, 0, -60 * next(minutes)) # skips the pause before the next attempt
+        watch.expect((CREATE | ISDIR, "secret"))
+    wait_until(lambda: not reasons(), 20, "the report has ended")
+    run("mount", "-i", "-o", "remount,bind,ro", c.mnt(1))
+    wait_until(lambda: 'why="read_only"' in c.log(1), 20, "no events are raised")
+    text, remedy = after_a_minute()
+    check("all inotify events" in text and "paxfs notify" in remedy, text)
+    notify(c, "off")
+    check(not reasons(), "the report remains")
 
 
 def state_of(directory, names):
