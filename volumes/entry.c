@@ -1,6 +1,7 @@
 /* volumes/entry.c: the settings, size and usage of one volume or snapshot. */
 #include "volumes/volume_internal.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -10,6 +11,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/escape.h"
 #include "base/units.h"
 
@@ -368,12 +370,40 @@ int entry_append_volume(struct volume_job *j, struct volume_entry *e)
     return entry_append(j, &e->info);
 }
 
-int entry_run_find_stored(struct volume_job *j)
+/* A volume keeps at least one of these two entries unless it is damaged twice. */
+static bool is_stored_volume(int root, const char *name)
+{
+    char settings[NAME_MAX + sizeof "/" SETTINGS], users[NAME_MAX + sizeof "/" USERS_DIR];
+    struct stat st;
+    snprintf(settings, sizeof settings, "%s/" SETTINGS, name);
+    snprintf(users, sizeof users, "%s/" USERS_DIR, name);
+    return volume_is_name(name) && (fstatat(root, settings, &st, AT_SYMLINK_NOFOLLOW) == 0 ||
+                                    fstatat(root, users, &st, AT_SYMLINK_NOFOLLOW) == 0);
+}
+
+/* Without O_RSYNC, which asks for current data. */
+int entry_run_list_stored(struct volume_job *j)
 {
     char path[2 * PATH_MAX];
     struct stat st;
-    snprintf(path, sizeof path, "%s/.paxfs/stale/" VOLUMES_DIR "/%s", j->host.mount, j->name);
-    return lstat(path, &st) == 0 && S_ISDIR(st.st_mode) ? 0 : entry_fail_missing(j, j->name);
+    snprintf(path, sizeof path, "%s/.paxfs/stale/" VOLUMES_DIR, j->host.mount);
+    if (lstat(path, &st) < 0)
+        return errno == ENOENT ? 0 : job_fail_errno(j, "examine the volumes directory");
+    uint64_t changed_ns = (uint64_t)st.st_ctim.tv_sec * NS_PER_S + (uint64_t)st.st_ctim.tv_nsec;
+    if (changed_ns == j->listed_ns || !S_ISDIR(st.st_mode))
+        return 0;
+    j->listed_ns = changed_ns;
+    DIR *root = opendir(path);
+    if (!root)
+        return job_fail_errno(j, "open the volumes directory");
+    int rc = 0;
+    for (const struct dirent *d; rc == 0 && (d = readdir(root));) {
+        TEXT_COPY(j->info.name, d->d_name);
+        if (is_stored_volume(dirfd(root), d->d_name))
+            rc = entry_append(j, &j->info);
+    }
+    closedir(root);
+    return rc;
 }
 
 int entry_run_list(struct volume_job *j)

@@ -245,13 +245,20 @@ static int check_current(struct volume_job *j)
     return dir < 0 && errno == EIO ? job_fail_errno(j, "read current data") : 0;
 }
 
+static void drop_list(struct volume_job *j)
+{
+    free(j->list.items);
+    j->list = (struct volume_list){0};
+}
+
 static void attempt(struct volume_thread *t, int (*run)(struct volume_job *j))
 {
     struct volume_job *j = &t->job;
     if (layout_find_mount(j, t->volumes->mount) < 0 || await_turn(t) < 0)
         return;
     if (j->needs_no_quorum) {
-        (void)run(j);
+        if (run(j) < 0)
+            drop_list(j);
         return;
     }
     bool is_open = layout_open(j) == 0;
@@ -269,8 +276,7 @@ static void attempt(struct volume_thread *t, int (*run)(struct volume_job *j))
     }
     if (!is_open && j->error.code == VOLUME_UNAVAILABLE && !t->is_retrying)
         (void)requests_check_own_fence(j);
-    free(j->list.items);
-    j->list = (struct volume_list){0};
+    drop_list(j);
 }
 
 /* Passes the result to the caller. Returns false if the caller has given up. */

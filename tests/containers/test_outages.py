@@ -7,7 +7,6 @@ from engines import commands, refused
 from harness import REPOSITORY, check, wait_until
 
 VOLUMES = "/srv/shared/volumes"
-CACHE = "/var/cache/paxfs-docker"
 NAMES = ["web", "notes", "site_pages", "shop_data", "db", "db-test", "unused"]
 MANAGEMENT = commands("Managing volumes", page="docs/VOLUMES.md")
 
@@ -135,12 +134,11 @@ def each_name_means_the_same_data_after_all_commands_of_the_manual_ran_in_an_out
 
         for k, (switch, cause) in enumerate([(set_connected, "quorum"), (set_mounted, "not mounted")]):
             unseen, missing = "unseen%d" % k, "missing%d" % k
-            # No engine has seen this volume. With the mount, only the host's store has it; otherwise only the plugin.
-            host.run("systemctl stop 'paxfs-docker*'")
+            # No engine has seen this volume. A host that is cut off or unmounted cannot learn of a later one.
+            if switch is set_connected: # only the host's store has it
+                host.run("systemctl stop 'paxfs-docker*'")
             healthy.run("paxfs volume create {0} && echo {0} >{1}/{0}/data/name".format(unseen, VOLUMES))
             host.run("cat %s/%s/data/name" % (VOLUMES, unseen))
-            if switch is set_mounted:
-                host.run("systemctl start paxfs-docker && until test -e %s/volume=%s; do sleep 0.1; done" % (CACHE, unseen))
             switch(False)
             before = inventory(healthy)
             set_timeout(host, 1)

@@ -25,6 +25,7 @@ enum {
     TIMEOUT_S_MAX = 55, /* Docker abandons most calls after 60 s */
     LOOKUP_TIMEOUT_MS = 3000,
     REFRESH_S = 30,
+    WATCH_US = 500000,
     ACTIVATED_FD = 3, /* see sd_listen_fds(3) */
 };
 
@@ -123,6 +124,26 @@ static void *refresh_periodically(void *plugin)
     return NULL;
 }
 
+struct watcher {
+    const struct docker_plugin *plugin;
+    struct volumes *volumes; /* with the longest timeout, so that a hung mount holds one thread */
+};
+
+/* The name cache must be complete at the time when the mount disappears. */
+static void *watch_store(void *watcher)
+{
+    const struct watcher *w = watcher;
+    for (uint64_t version = 0;; usleep(WATCH_US))
+        docker_plugin_cache_stored(w->plugin, w->volumes, &version);
+    return NULL;
+}
+
+static bool start_detached(void *(*run)(void *), void *argument)
+{
+    pthread_t thread;
+    return pthread_create(&thread, NULL, run, argument) == 0 && pthread_detach(thread) == 0;
+}
+
 /* Serves until SIGTERM or SIGINT. Returns false if memory or threads are lacking. */
 static bool serve(struct volumes_config config, int listener, int name_cache)
 {
@@ -134,22 +155,25 @@ static bool serve(struct volumes_config config, int listener, int name_cache)
     signal(SIGPIPE, SIG_IGN);
     descriptor_raise_limit(); /* each running call needs about 12 descriptors */
 
-    static struct docker_plugin plugin; /* the refresher uses it until the process exits */
+    static struct docker_plugin plugin; /* the threads use both until the process exits */
+    static struct watcher watcher;
     plugin.name_cache = name_cache;
     plugin.volumes = volumes_open(&config);
     plugin.lookups = volumes_open(&(struct volumes_config){
         .mount = config.mount, .timeout_ms = MIN(config.timeout_ms, LOOKUP_TIMEOUT_MS)});
-    pthread_t refresher;
-    if (!plugin.volumes || !plugin.lookups ||
-        pthread_create(&refresher, NULL, refresh_periodically, &plugin) != 0)
+    watcher.plugin = &plugin;
+    watcher.volumes =
+        volumes_open(&(struct volumes_config){.mount = config.mount, .timeout_ms = UINT32_MAX});
+    if (!plugin.volumes || !plugin.lookups || !watcher.volumes ||
+        !start_detached(refresh_periodically, &plugin) || !start_detached(watch_store, &watcher))
         return false;
-    pthread_detach(refresher);
     struct MHD_Daemon *server = docker_server_start(&plugin, listener);
     if (!server)
         return false;
     int received = 0;
     sigwait(&stop, &received);
     docker_server_stop(server, config.timeout_ms);
+    docker_plugin_cache_stored(&plugin, plugin.lookups, &(uint64_t){0}); /* before the unmount */
     return true;
 }
 

@@ -76,6 +76,18 @@ static enum volume_code list_and_cache(const struct docker_plugin *plugin, struc
     return VOLUME_OK;
 }
 
+void docker_plugin_cache_stored(const struct docker_plugin *plugin, struct volumes *volumes,
+                                uint64_t *version)
+{
+    struct volume_list list;
+    struct volume_error error;
+    if (volume_list_stored(volumes, version, &list, &error) != VOLUME_OK)
+        return;
+    for (size_t k = 0; k < list.count; k++)
+        name_cache_add(plugin->name_cache, list.items[k].name);
+    free(list.items);
+}
+
 static void log_failure(const struct docker_request *request, const struct volume_error *error)
 {
     log_event(LOG_WARN, "event=plugin_call_failed call=%s volume=%s error=\"%s\"",
@@ -161,10 +173,14 @@ static enum volume_code call_get(const struct docker_plugin *plugin,
         explain_missing(request, error);
         return code;
     }
-    if (code != VOLUME_OK && !is_cached && !volume_is_stored_here(plugin->lookups, name))
-        return code;
+    if (code == VOLUME_OK) {
+        name_cache_add(plugin->name_cache, name);
+    } else if (!is_cached) {
+        docker_plugin_cache_stored(plugin, plugin->lookups, &(uint64_t){0});
+        if (!name_cache_has(plugin->name_cache, name))
+            return code;
+    }
 
-    name_cache_add(plugin->name_cache, name);
     struct json_object *volume = add(reply, "Volume", json_object_new_object());
     if (code == VOLUME_OK) {
         describe(&info, volume);

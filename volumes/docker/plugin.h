@@ -21,5 +21,9 @@ enum volume_code docker_plugin_call(const struct docker_plugin *plugin,
                                     struct volume_error *error);
 /* Updates the name cache with the changes of other hosts, if paxfs is available. */
 void docker_plugin_refresh(const struct docker_plugin *plugin);
+/* Adds the volumes in this host's store to the name cache, which needs the mount but no quorum.
+ * @version is as in volume_list_stored(). */
+void docker_plugin_cache_stored(const struct docker_plugin *plugin, struct volumes *volumes,
+                                uint64_t *version);
 
 #endif

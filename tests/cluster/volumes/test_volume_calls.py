@@ -142,6 +142,26 @@ def the_plugin_denies_no_known_volume_without_the_mount(c):
 
 
 @test()
+def the_plugin_knows_the_volumes_of_other_hosts_without_the_mount(c):
+    def create_elsewhere(name):
+        run(PAXFS, "volume", "create", name, "--state", c.state(2))
+        os.stat(c.mnt(1, "volumes", name))
+
+    plugin = Plugin(c, 1)
+    cached = os.path.join(plugin.dir, "cache", "volume=%s")
+    create_elsewhere("early")
+    os.mkdir(c.mnt(1, "volumes", "unrelated"))
+    with plugin:
+        wait_until(lambda: os.path.exists(cached % "early"), 10, "the plugin has started")
+        create_elsewhere("later")
+        wait_until(lambda: os.path.exists(cached % "later"), 10, "the plugin knows the new volume")
+        create_elsewhere("last") # immediately before a shutdown
+    c.stop(1)
+    with plugin:
+        check_outage(plugin, ["early", "last", "later"], "not mounted")
+
+
+@test()
 def the_plugin_denies_no_stored_volume_without_a_quorum(c):
     run(PAXFS, "volume", "create", "unseen", "--state", c.state(1))
     c.check_equal()
