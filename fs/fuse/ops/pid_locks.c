@@ -33,9 +33,8 @@ static enum pid_file_kind kind_of(const struct locked_key *lock)
 /* The children of a killed PostgreSQL server can continue to write. */
 static bool is_in_use(const struct frontend *f, const struct locked_key *lock)
 {
-    return process_is_running(lock->owner) ||
-           (kind_of(lock) == PID_FILE_POSTGRESQL &&
-            process_is_backend_in(f->device_minor, lock->ino));
+    return process_is_running(lock->owner) || (kind_of(lock) == PID_FILE_POSTGRESQL &&
+                                               process_is_backend_in(f->device_minor, lock->ino));
 }
 
 /* A process whose host has lost a volume cannot write, and must not block its successor. */

@@ -10,10 +10,20 @@
 
 #include "mount-helper/cli/snapshot/lock_list.h"
 #include "mount-helper/complain.h"
+#include "rpc/admin.h"
 
-enum { SHOWN_MAX = 10 };
+enum {
+    SHOWN_MAX = 10,
+    PID_LOCK_END_US = 500000, /* a PID lock outlives its process by up to a tick of its daemon */
+    BREAK_MS = 15000,
+};
+
+enum purpose { COUNT_LOCKS, REPORT_LOCKS, BREAK_PID_LOCKS };
 
 struct search {
+    enum purpose purpose;
+    const char *state_dir; /* for BREAK_PID_LOCKS */
+    bool has_pid_lock;
     struct lock_list locks; /* by inode, then by host */
     dev_t device;
     size_t found;        /* pairs of a name and a host */
@@ -41,8 +51,21 @@ static void report(const struct search *s, const struct listed_lock *l)
              is_silent ? l->host : "");
 }
 
-/* Reports one lock of each host, because a database can have thousands on one file. */
-static void check_file(struct search *s, uint64_t ino)
+/* After a failure, the restore reports the PID file that it cannot change. */
+static void break_lock(const struct search *s, uint64_t ino)
+{
+    struct admin_response response;
+    struct buffer params = {0};
+    pack_map(&params, 1);
+    pack_key_u64(&params, "inode", ino);
+    if (admin_call(s->state_dir, "lock_break", &params, -1, BREAK_MS, &response) == 0)
+        admin_response_deinit(&response);
+    buffer_deinit(&params);
+}
+
+/* Reports one lock of each host, because a database can have thousands on one file. The lock of a
+ * directory is a PID lock. If it is silent, a change of its PID file revokes it. */
+static void check_file(struct search *s, uint64_t ino, bool is_dir)
 {
     const struct listed_lock key = {.ino = ino}, *items = s->locks.items;
     const struct listed_lock *first = bsearch(&key, items, s->locks.count, sizeof key, by_inode);
@@ -50,9 +73,17 @@ static void check_file(struct search *s, uint64_t ino)
         return;
     while (first > items && first[-1].ino == ino)
         first--;
-    for (const struct listed_lock *l = first; l < items + s->locks.count && l->ino == ino; l++)
-        if ((l == first || by_inode_and_host(l - 1, l) != 0) && s->found++ < SHOWN_MAX)
+    for (const struct listed_lock *l = first; l < items + s->locks.count && l->ino == ino; l++) {
+        if ((l > first && by_inode_and_host(l - 1, l) == 0) ||
+            (is_dir && strcmp(l->state, "silent") == 0))
+            continue;
+        s->has_pid_lock |= is_dir;
+        if (s->purpose == BREAK_PID_LOCKS && is_dir)
+            break_lock(s, ino);
+        else if (s->purpose != BREAK_PID_LOCKS && s->found++ < SHOWN_MAX &&
+                 s->purpose == REPORT_LOCKS)
             report(s, l);
+    }
 }
 
 static int check_directory(struct search *s, int parent, const char *name);
@@ -69,7 +100,7 @@ static int check_entries(struct search *s, DIR *dir)
             return -errno;
         snprintf(s->path + size, sizeof s->path - size, "/%s", e->d_name);
         if (e->d_type != DT_DIR)
-            check_file(s, e->d_ino);
+            check_file(s, e->d_ino, false);
         else if (strcmp(e->d_name, ".") != 0 && strcmp(e->d_name, "..") != 0)
             rc = check_directory(s, dirfd(dir), e->d_name);
     }
@@ -89,6 +120,8 @@ static int check_directory(struct search *s, int parent, const char *name)
         close(fd);
         return -error;
     }
+    if (st.st_dev == s->device)
+        check_file(s, st.st_ino, true);
     int rc = st.st_dev == s->device ? check_entries(s, dir) : 0;
     closedir(dir);
     return rc;
@@ -107,21 +140,45 @@ static const char *search(struct search *s, const struct place *target, int pare
         return NULL;
     qsort(s->locks.items, s->locks.count, sizeof *s->locks.items, by_inode_and_host);
     s->device = top.st_dev;
-    check_file(s, top.st_ino);
+    if (!S_ISDIR(top.st_mode))
+        check_file(s, top.st_ino, false);
     int rc = S_ISDIR(top.st_mode) ? check_directory(s, parent, name) : 0;
     return rc < 0 ? strerror(-rc) : NULL;
 }
 
+static const char *search_anew(struct search *s, const struct place *target, int parent)
+{
+    s->found = 0;
+    s->locks.items = NULL;
+    memcpy(s->path, target->path, sizeof s->path);
+    const char *problem = search(s, target, parent);
+    free(s->locks.items);
+    return problem;
+}
+
+void locks_in_use_break_pid_locks(const struct place *target, const char *state_dir)
+{
+    struct search s = {.purpose = BREAK_PID_LOCKS, .state_dir = state_dir};
+    int parent = place_open_parent(target, NULL);
+    if (parent < 0)
+        return;
+    (void)search_anew(&s, target, parent);
+    close(parent);
+}
+
 int locks_in_use_check(const struct place *target)
 {
-    struct search s = {.found = 0};
+    struct search s = {.purpose = COUNT_LOCKS};
     int parent = place_open_parent(target, NULL);
     if (parent < 0)
         return -1;
-    memcpy(s.path, target->path, sizeof s.path);
-    const char *problem = search(&s, target, parent);
+    const char *problem = search_anew(&s, target, parent);
+    if (s.has_pid_lock)
+        usleep(PID_LOCK_END_US);
+    s.purpose = REPORT_LOCKS;
+    if (s.found > 0)
+        problem = search_anew(&s, target, parent);
     close(parent);
-    free(s.locks.items);
     if (s.found > SHOWN_MAX)
         complain("more locks are not shown; see paxfs locks");
     if (s.found > 0)

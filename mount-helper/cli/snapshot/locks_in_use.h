@@ -14,5 +14,8 @@
 /* Returns 0 if no program on any host, other than a wrapper of this command, has a lock at or below
  * @target. Otherwise, or if that cannot be determined, prints the reason and returns -1. */
 int locks_in_use_check(const struct place *target);
+/* Breaks the PID locks (docs/internals/locks.md) at or below @target, which would otherwise keep a
+ * restore from changing their files. */
+void locks_in_use_break_pid_locks(const struct place *target, const char *state_dir);
 
 #endif

@@ -32,7 +32,7 @@ static const char *remedy_for(int error)
         return "; run the restore as root, outside of any container";
     if (error == ESTALE)
         return "; the snapshot has been deleted";
-    return error == EBUSY ? "; unmount it" : "";
+    return error == EBUSY ? "; unmount it, or stop the database whose PID file it is" : "";
 }
 
 static void on_error(void *overwrite, const char *verb, const struct mirror_entry *e, int error)
@@ -94,6 +94,8 @@ int overwrite_make_plan(struct overwrite *o)
 /* Also syncs the changes of an interrupted run. */
 enum overwrite_result overwrite_execute(struct overwrite *o)
 {
+    if (o->ignores_locks && o->plan.total.changes > 0)
+        locks_in_use_break_pid_locks(o->place, o->state_dir);
     o->error = -mirror_execute(&o->plan);
     progress_erase();
     if (o->error == 0)

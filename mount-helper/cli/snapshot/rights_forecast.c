@@ -10,8 +10,9 @@
 #include "base/privileges.h"
 #include "fs/mirror/attributes.h"
 
-#define INITIAL_USER_NAMESPACE 0xEFFFFFFDU /* its inode number: PROC_USER_INIT_INO in the kernel   \
-                                            */
+#define INITIAL_USER_NAMESPACE                                                                     \
+    0xEFFFFFFDU /* its inode number: PROC_USER_INIT_INO in the kernel                              \
+                 */
 
 /* Both capabilities count only in the initial user namespace. */
 static uint64_t find_privileges(void)

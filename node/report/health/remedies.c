@@ -22,13 +22,15 @@ static uint32_t failed_with(const struct host *h, const char *text)
 
 bool remedy_suspects_recovery(const struct host *h, uint32_t members)
 {
-    return ((failed_with(h, CHANNEL_KEY_REJECTED) | failed_with(h, RECOVERY_REFUSAL)) & members) != 0;
+    return ((failed_with(h, CHANNEL_KEY_REJECTED) | failed_with(h, RECOVERY_REFUSAL)) & members) !=
+           0;
 }
 
 void remedy_report_second_cluster(const struct host *h, struct health *health)
 {
     static const char advice[] =
-        "choose the cluster to keep, and copy to it the files that only the other one has. Then run "
+        "choose the cluster to keep, and copy to it the files that only the other one has. Then "
+        "run "
         "paxfs stop on each host of the other one, move its state directory aside, and add it as a "
         "new member; see docs/TROUBLESHOOTING.md";
     char names[ROSTER_NAMES_SIZE];

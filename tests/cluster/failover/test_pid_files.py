@@ -199,6 +199,34 @@ def a_database_starts_on_the_host_that_has_taken_its_quota(c):
         check(old.errno(write, s.here(name + "/data"), b"late"), "the old server can still write")
 
 
+@test()
+def a_restore_is_refused_only_while_a_database_is_known_to_run(c):
+    with scene(c) as s:
+        name = new_directory(s)
+        s.witness.call(os.mkdir, s.here(name + "/data"))
+        outages.paxfs(c, s.other, "snapshot", "create", "empty")
+
+        def restore(*options, expect=0):
+            said = run(PAXFS, "snapshot", "restore", "empty", s.there(name), "--in-place", *options, expect=expect)
+            check(os.listdir(s.there(name + "/data")) == ([PID_FILE] if expect else []), str(said))
+            return said.output
+
+        def start():
+            server = s.services.new().process()
+            server.call(start_postgresql, s.here(name + "/data"))
+            return server
+        server = start()
+        check("data has an exclusive ofd lock of process %d" % server.pid in restore(expect=1), "the lock is not named")
+        server.end()
+        restore()
+        start()
+        restore("--ignore-locks")
+        start()
+        with outages.cut(c, s.victim):
+            wait_until(lambda: "silent" in (state for _, state, _ in holders(s, name + "/data")), 20, "the lock is silent")
+            restore()
+
+
 # ---- the real programs
 
 @test(limit=300)

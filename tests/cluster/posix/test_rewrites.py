@@ -2,7 +2,7 @@
 import collections, concurrent.futures, mmap, os, subprocess
 
 import light_member, outages
-from harness import PAXFS, check, note, now, run, skip, test
+from harness import PAXFS, check, note, now, run, skip, test, wait_until
 from test_coherence import cached_pages, read, write
 from test_posix import kernel
 
@@ -24,11 +24,12 @@ def is_cached(path):
 
 
 @test()
-def only_a_file_that_has_shrunk_bypasses_the_page_cache_also_after_a_restart(c):
+def only_a_log_or_a_file_that_has_shrunk_bypasses_the_page_cache_also_after_a_restart(c):
     need_direct_mappings()
     outages.need_takeover()
-    ways = {"once": ":", "empty": "printf more >>empty", "grown": "truncate -s 9000 grown", "renamed": "cp once t; mv t renamed",
-            "redirected": "echo new >redirected", "copied": "cp once copied", "trimmed": "truncate -s 2 trimmed"}
+    ways = {"once": ":", "empty": "printf more 1<>empty", "grown": "truncate -s 9000 grown", "renamed": "cp once t; mv t renamed",
+            "redirected": "echo new >redirected", "copied": "cp once copied", "trimmed": "truncate -s 2 trimmed",
+            "log": "echo more >>log"}
     for top in c.mnt(1), c.claim(1, "claimed"):
         run("sh", "-ec", ": >empty; for f in %s; do echo first >$f; done; %s" % (" ".join(ways), "; ".join(ways.values())),
             cwd=top)
@@ -37,7 +38,7 @@ def only_a_file_that_has_shrunk_bypasses_the_page_cache_also_after_a_restart(c):
         for k in 1, 2:
             for top in c.mnt(k), c.mnt(k, "claimed"):
                 direct = {name for name in ways if not is_cached(os.path.join(top, name))}
-                check(direct == {"redirected", "copied", "trimmed"}, "these files of %s are not cached: %s" % (top, direct))
+                check(direct == {"redirected", "copied", "trimmed", "log"}, "not cached in %s: %s" % (top, direct))
     check_all()
     run(PAXFS, "restart", "--state", c.state(1))
     outages.crash_daemon(c, 2)
@@ -87,3 +88,37 @@ def a_read_beside_rewrites_returns_nothing_or_a_whole_line_on_every_kind_of_memb
     finally:
         writer.kill()
         writer.wait()
+
+
+def ship(path, opened):
+    """Follows a log through one descriptor until the file is removed. Returns all bytes that it has seen."""
+    seen = set()
+    with open(path, "rb", 0) as f:
+        write(opened, b"")
+        while (status := os.fstat(f.fileno())).st_nlink:
+            if status.st_size < f.tell():
+                f.seek(0)
+            seen.update(f.read(4096))
+    return seen
+
+
+@test()
+def a_shipper_reads_no_zeros_beside_copytruncate(c):
+    need_direct_mappings()
+    line = b"x" * 99 + b"\n"
+    for name, first_lines in ("new", 0), ("used", 1):
+        with concurrent.futures.ProcessPoolExecutor(4) as pool:
+            run("sh", "-c", 'printf %s "$1" >>"$0"', c.mnt(1, name), (line * first_lines).decode())
+            marks = [os.path.join(c.dir, "%s%d" % (name, i)) for i in range(4)]
+            shippers = [pool.submit(ship, c.mnt(k, name), mark) for k, mark in zip((1, 2, 2, 2), marks)]
+            try:
+                wait_until(lambda: all(map(os.path.exists, marks)), 20, "the shippers have opened the log")
+                with open(c.mnt(1, name), "ab", 0) as log:
+                    for _ in range(60):
+                        for lines in 1, 3, 400:
+                            log.write(line * lines)
+                        os.truncate(c.mnt(1, name), 0)
+            finally:
+                os.unlink(c.mnt(1, name))
+            seen = set().union(*(shipper.result() for shipper in shippers))
+        check(seen == set(line), "the shippers of the %s log have read %s" % (name, bytes(seen)))

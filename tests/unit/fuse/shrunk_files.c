@@ -46,3 +46,14 @@ Test(shrunk_files, a_full_table_forgets_the_oldest_marks)
     for (uint64_t ino = RECENT; ino < RECENT + 20000; ino++)
         cr_assert(shrunk_files_has(&table, ino, HOUR_NS), "inode %lu", ino);
 }
+
+Test(shrunk_files, the_mark_of_a_log_ends_sooner_and_shortens_no_other)
+{
+    const uint64_t later_ns = (SHRUNK_FILES_LOG_HOURS + 1) * HOUR_NS;
+    shrunk_files_add(&table, 2, 0);
+    for (uint64_t ino = 2; ino < 200000; ino++)
+        shrunk_files_add_log(&table, ino, 0);
+    cr_expect(shrunk_files_has(&table, 199999, later_ns - 1));
+    cr_expect_not(shrunk_files_has(&table, 199999, later_ns));
+    cr_expect(shrunk_files_has(&table, 2, SHRUNK_FILES_HOURS * HOUR_NS));
+}
