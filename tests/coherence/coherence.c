@@ -162,9 +162,12 @@ static int open_to_write(uint32_t file)
     return fd;
 }
 
+/* Without O_APPEND, so that the descriptors from before the first change use the page cache. */
 static void make_file(uint32_t file)
 {
-    int fd = open_to_write(file);
+    int fd = open(path_of(write_dir, file), O_WRONLY | O_CREAT, 0644);
+    if (fd < 0)
+        die("open");
     put(fd, 0, 0, first_size());
     close(fd);
 }
