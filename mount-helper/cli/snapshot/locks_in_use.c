@@ -6,22 +6,25 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #include "mount-helper/cli/snapshot/lock_list.h"
 #include "mount-helper/complain.h"
 #include "rpc/admin.h"
 
-enum {
-    SHOWN_MAX = 10,
-    PID_LOCK_END_US = 500000, /* a PID lock outlives its process by up to a tick of its daemon */
-    BREAK_MS = 15000,
+enum { SHOWN_MAX = 10, BREAK_MS = 15000 };
+
+/* What a search does with a PID lock, which is the lock of a directory. */
+enum pid_lock_action {
+    NOTE_PID_LOCKS,
+    REPORT_PID_LOCKS, /* except for silent ones */
+    PROBE_PID_LOCKS,  /* reports those that their hosts confirm, and revokes the others */
+    BREAK_PID_LOCKS,
 };
 
-enum purpose { COUNT_LOCKS, REPORT_LOCKS, BREAK_PID_LOCKS };
-
 struct search {
-    enum purpose purpose;
+    enum pid_lock_action action;
     const char *state_dir; /* for BREAK_PID_LOCKS */
     bool has_pid_lock;
     struct lock_list locks; /* by inode, then by host */
@@ -51,6 +54,25 @@ static void report(const struct search *s, const struct listed_lock *l)
              is_silent ? l->host : "");
 }
 
+static const struct listed_lock *first_lock(const struct search *s, uint64_t ino)
+{
+    const struct listed_lock key = {.ino = ino}, *items = s->locks.items;
+    const struct listed_lock *first = bsearch(&key, items, s->locks.count, sizeof key, by_inode);
+    while (first && first > items && first[-1].ino == ino)
+        first--;
+    return first;
+}
+
+/* Reports one lock of each host, because a database can have thousands on one file. */
+static void check_file(struct search *s, uint64_t ino)
+{
+    const struct listed_lock *first = s->action == BREAK_PID_LOCKS ? NULL : first_lock(s, ino);
+    const struct listed_lock *end = s->locks.items + s->locks.count;
+    for (const struct listed_lock *l = first; l && l < end && l->ino == ino; l++)
+        if ((l == first || by_inode_and_host(l - 1, l) != 0) && s->found++ < SHOWN_MAX)
+            report(s, l);
+}
+
 /* After a failure, the restore reports the PID file that it cannot change. */
 static void break_lock(const struct search *s, uint64_t ino)
 {
@@ -63,27 +85,22 @@ static void break_lock(const struct search *s, uint64_t ino)
     buffer_deinit(&params);
 }
 
-/* Reports one lock of each host, because a database can have thousands on one file. The lock of a
- * directory is a PID lock. If it is silent, a change of its PID file revokes it. */
-static void check_file(struct search *s, uint64_t ino, bool is_dir)
+static void check_pid_lock(struct search *s, int dir, uint64_t ino)
 {
-    const struct listed_lock key = {.ino = ino}, *items = s->locks.items;
-    const struct listed_lock *first = bsearch(&key, items, s->locks.count, sizeof key, by_inode);
-    if (!first)
+    const struct listed_lock *l = first_lock(s, ino);
+    bool is_held = false;
+    if (!l)
         return;
-    while (first > items && first[-1].ino == ino)
-        first--;
-    for (const struct listed_lock *l = first; l < items + s->locks.count && l->ino == ino; l++) {
-        if ((l > first && by_inode_and_host(l - 1, l) == 0) ||
-            (is_dir && strcmp(l->state, "silent") == 0))
-            continue;
-        s->has_pid_lock |= is_dir;
-        if (s->purpose == BREAK_PID_LOCKS && is_dir)
-            break_lock(s, ino);
-        else if (s->purpose != BREAK_PID_LOCKS && s->found++ < SHOWN_MAX &&
-                 s->purpose == REPORT_LOCKS)
-            report(s, l);
-    }
+    s->has_pid_lock = true;
+    if (s->action == BREAK_PID_LOCKS)
+        break_lock(s, ino);
+    else if (s->action == PROBE_PID_LOCKS)
+        is_held = fgetxattr(dir, "paxfs.pid_lock", NULL, 0) < 0 && errno != ENODATA;
+    else if (s->action == REPORT_PID_LOCKS)
+        is_held = strcmp(l->state, "silent") != 0;
+    if (is_held && s->found++ < SHOWN_MAX)
+        complain("%.1500s is used by a database: process %d on host %s", s->path, (int)l->pid,
+                 l->host);
 }
 
 static int check_directory(struct search *s, int parent, const char *name);
@@ -100,7 +117,7 @@ static int check_entries(struct search *s, DIR *dir)
             return -errno;
         snprintf(s->path + size, sizeof s->path - size, "/%s", e->d_name);
         if (e->d_type != DT_DIR)
-            check_file(s, e->d_ino, false);
+            check_file(s, e->d_ino);
         else if (strcmp(e->d_name, ".") != 0 && strcmp(e->d_name, "..") != 0)
             rc = check_directory(s, dirfd(dir), e->d_name);
     }
@@ -121,7 +138,7 @@ static int check_directory(struct search *s, int parent, const char *name)
         return -error;
     }
     if (st.st_dev == s->device)
-        check_file(s, st.st_ino, true);
+        check_pid_lock(s, fd, st.st_ino);
     int rc = st.st_dev == s->device ? check_entries(s, dir) : 0;
     closedir(dir);
     return rc;
@@ -141,14 +158,13 @@ static const char *search(struct search *s, const struct place *target, int pare
     qsort(s->locks.items, s->locks.count, sizeof *s->locks.items, by_inode_and_host);
     s->device = top.st_dev;
     if (!S_ISDIR(top.st_mode))
-        check_file(s, top.st_ino, false);
+        check_file(s, top.st_ino);
     int rc = S_ISDIR(top.st_mode) ? check_directory(s, parent, name) : 0;
     return rc < 0 ? strerror(-rc) : NULL;
 }
 
 static const char *search_anew(struct search *s, const struct place *target, int parent)
 {
-    s->found = 0;
     s->locks.items = NULL;
     memcpy(s->path, target->path, sizeof s->path);
     const char *problem = search(s, target, parent);
@@ -158,7 +174,7 @@ static const char *search_anew(struct search *s, const struct place *target, int
 
 void locks_in_use_break_pid_locks(const struct place *target, const char *state_dir)
 {
-    struct search s = {.purpose = BREAK_PID_LOCKS, .state_dir = state_dir};
+    struct search s = {.action = BREAK_PID_LOCKS, .state_dir = state_dir};
     int parent = place_open_parent(target, NULL);
     if (parent < 0)
         return;
@@ -166,18 +182,18 @@ void locks_in_use_break_pid_locks(const struct place *target, const char *state_
     close(parent);
 }
 
-int locks_in_use_check(const struct place *target)
+/* A probe can fence a database, so it waits until no other lock refuses the restore. */
+int locks_in_use_check(const struct place *target, bool is_dry_run)
 {
-    struct search s = {.purpose = COUNT_LOCKS};
+    struct search s = {.action = is_dry_run ? REPORT_PID_LOCKS : NOTE_PID_LOCKS};
     int parent = place_open_parent(target, NULL);
     if (parent < 0)
         return -1;
     const char *problem = search_anew(&s, target, parent);
-    if (s.has_pid_lock)
-        usleep(PID_LOCK_END_US);
-    s.purpose = REPORT_LOCKS;
-    if (s.found > 0)
+    if (!is_dry_run && s.has_pid_lock && s.found == 0 && !problem) {
+        s.action = PROBE_PID_LOCKS;
         problem = search_anew(&s, target, parent);
+    }
     close(parent);
     if (s.found > SHOWN_MAX)
         complain("more locks are not shown; see paxfs locks");

@@ -12,8 +12,9 @@
 #include "mount-helper/cli/snapshot/place.h"
 
 /* Returns 0 if no program on any host, other than a wrapper of this command, has a lock at or below
- * @target. Otherwise, or if that cannot be determined, prints the reason and returns -1. */
-int locks_in_use_check(const struct place *target);
+ * @target. Otherwise, or if that cannot be determined, prints the reason and returns -1. Unless
+ * @is_dry_run, a database on an unresponsive host loses its PID lock instead, and is fenced. */
+int locks_in_use_check(const struct place *target, bool is_dry_run);
 /* Breaks the PID locks (docs/internals/locks.md) at or below @target, which would otherwise keep a
  * restore from changing their files. */
 void locks_in_use_break_pid_locks(const struct place *target, const char *state_dir);

@@ -120,7 +120,7 @@ static enum forecast_limit limit_of(const struct overwrite *o)
 }
 
 /* Everything for which a restore is refused as a whole. */
-static int plan_and_check(struct overwrite *o)
+static int plan_and_check(struct overwrite *o, bool is_dry_run)
 {
     int is_incomplete = jobs_is_incomplete(o->state_dir, path_in_filesystem(o), o->snapshot);
     o->is_repeat = is_incomplete > 0;
@@ -138,7 +138,7 @@ static int plan_and_check(struct overwrite *o)
         return -1;
     if (o->is_volume && forecast_check_changes(o->state_dir, &o->plan) < 0)
         return -1;
-    return o->ignores_locks ? 0 : locks_in_use_check(o->place);
+    return o->ignores_locks ? 0 : locks_in_use_check(o->place, is_dry_run);
 }
 
 static int save_undo(struct overwrite *o)
@@ -152,7 +152,7 @@ static int prepare(struct overwrite *o)
 {
     if (jobs_begin_restore(&o->job, o->state_dir, path_in_filesystem(o)) < 0)
         return -1;
-    if ((o->is_volume && !o->skips_undo && save_undo(o) < 0) || plan_and_check(o) < 0)
+    if ((o->is_volume && !o->skips_undo && save_undo(o) < 0) || plan_and_check(o, false) < 0)
         return -1;
     if (o->plan.total.changes == 0 && !o->is_volume)
         return 0;
@@ -177,7 +177,7 @@ enum overwrite_result overwrite_run(struct overwrite *o)
 
 int overwrite_predict(struct overwrite *o)
 {
-    int rc = plan_and_check(o) < 0 ? -1 : forecast_check_changes(o->state_dir, &o->plan);
+    int rc = plan_and_check(o, true) < 0 ? -1 : forecast_check_changes(o->state_dir, &o->plan);
     print_hidden_errors(o);
     return rc;
 }

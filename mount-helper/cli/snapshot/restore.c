@@ -162,7 +162,7 @@ static int copy_and_install(struct restore *r, int from, const char *name, int t
     if (rc == 0 && sees_quotas)
         rc = jobs_begin_restore(&job, r->state_dir, r->target.path + r->target.mount_size);
     if (rc == 0 && r->may_replace && !r->ignores_locks)
-        rc = locks_in_use_check(&r->target);
+        rc = locks_in_use_check(&r->target, false);
     if (rc == 0 && sees_quotas)
         rc = quotas_copy(r->state_dir, &r->target, staging.fd, staging.name);
     r->has_copied_quota = rc > 0;

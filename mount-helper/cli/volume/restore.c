@@ -81,7 +81,7 @@ static int fail(const struct restore *r, enum overwrite_result result)
     return volume_restore_fail(r->volume, lacks_space ? VOLUME_NO_SPACE : VOLUME_FAILED, message);
 }
 
-int volume_overwrite(struct volume_restore *volume)
+static int overwrite(struct volume_restore *volume, bool ignores_locks)
 {
     struct place place = {.mount_size = strlen(volume->host->mount)};
     struct restore r = {.volume = volume};
@@ -96,10 +96,20 @@ int volume_overwrite(struct volume_restore *volume)
                                .source = volume->source,
                                .target = volume->target,
                                .skips_undo = !volume->keeps_previous,
-                               .ignores_locks = true,
+                               .ignores_locks = ignores_locks,
                                .is_volume = true};
     enum overwrite_result result = overwrite_run(&r.run);
     int rc = result == OVERWRITE_COMPLETE ? 0 : fail(&r, result);
     mirror_plan_deinit(&r.run.plan);
     return rc;
+}
+
+int volume_overwrite(struct volume_restore *volume)
+{
+    return overwrite(volume, false);
+}
+
+int volume_overwrite_ignoring_locks(struct volume_restore *volume)
+{
+    return overwrite(volume, true);
 }

@@ -8,5 +8,6 @@
 
 /* A volume_restorer. The caller has checked the locks. */
 int volume_overwrite(struct volume_restore *volume);
+int volume_overwrite_ignoring_locks(struct volume_restore *volume);
 
 #endif

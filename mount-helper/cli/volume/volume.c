@@ -199,7 +199,7 @@ static bool check_locks(struct invocation *c)
     struct place data;
     if (volume_get(c->volumes, c->first, &c->info, &c->error))
         return false;
-    if (place_find(c->info.path, &data) == 0 && locks_in_use_check(&data) == 0)
+    if (place_find(c->info.path, &data) == 0 && locks_in_use_check(&data, false) == 0)
         return true;
     snprintf(c->error.message, sizeof c->error.message, "volume '%s' was not restored",
              c->info.name);
@@ -210,8 +210,9 @@ static bool run_restore(struct invocation *c)
 {
     if (!c->ignores_locks && !check_locks(c))
         return false;
-    if (volume_restore(c->volumes, c->first, c->second, !c->has_no_undo, volume_overwrite, &c->info,
-                       &c->error))
+    if (volume_restore(c->volumes, c->first, c->second, !c->has_no_undo,
+                       c->ignores_locks ? volume_overwrite_ignoring_locks : volume_overwrite,
+                       &c->info, &c->error))
         return false;
     const char *undo = c->info.snapshot[0] ? c->info.snapshot : NULL;
     volume_output_pack(&c->json, &c->info, LISTING_VOLUMES);
