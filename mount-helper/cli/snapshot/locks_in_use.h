@@ -9,6 +9,8 @@
 #ifndef MOUNT_HELPER_CLI_SNAPSHOT_LOCKS_IN_USE_H
 #define MOUNT_HELPER_CLI_SNAPSHOT_LOCKS_IN_USE_H
 
+#include <stdbool.h>
+
 #include "mount-helper/cli/snapshot/place.h"
 
 /* Returns 0 if no program on any host, other than a wrapper of this command, has a lock at or below
