@@ -99,7 +99,7 @@ static int check_files(const struct apply *a)
     int rc = locks_read_totals(a->s, a->s->txn, &totals);
     if (rc || totals.cost == 0)
         return rc;
-    if (a->c->ino) /* the other inodes are directories, which have no locks */
+    if (a->c->ino) /* the other inodes are directories, whose PID locks fence a whole service */
         rc = check_file(a, a->c->ino, false);
     for (int i = 0; rc == 0 && i < TOUCHED_NAMES_MAX; i++)
         rc = t.names[i].is_hidden ? check_entry(a, &t.names[i]) : 0;

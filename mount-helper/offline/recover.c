@@ -520,7 +520,7 @@ static int note_predecessor(const struct work *w)
         count += m.members[i].node != 0;
     if (count <= 1 && is_there(w, "predecessor"))
         return 0;
-    return predecessor_write(w->dir, w->config.cluster_id, clock_wall_ns() / NS_PER_S);
+    return predecessor_write(w->dir, w->config.cluster_id, clock_wall_ns() / NS_PER_MS);
 }
 
 static int begin(struct work *w)

@@ -73,8 +73,9 @@ struct recovery_view {
     } old_hosts[MEMBERS_MAX];
     /* On the others: */
     uint64_t began_ns;                     /* when it began to dial */
-    uint64_t start_change_s;               /* the time of the store's last slot at that moment */
+    uint64_t start_change_ms;              /* the time of the last known slot at that moment */
     uint64_t refused_since_ns, refused_ns; /* the present series of refusals */
+    bool is_listening;                     /* it was refused at its start, and does not vote yet */
     bool is_rival;                         /* its cluster has worked since the recovery */
 };
 

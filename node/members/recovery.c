@@ -11,16 +11,21 @@
 #include "node/members/copies.h"
 #include "node/state/predecessor.h"
 
-#define STARTING_NS   (3 * NS_PER_S)  /* a leader of this age may have been elected just now */
-#define LEADERLESS_NS (10 * NS_PER_S) /* longer than the election of a working cluster */
-#define STAYING_NS    (3 * NS_PER_S)  /* an old host that dials for this long has not stopped */
+#define STARTING_NS   (3 * NS_PER_S)     /* a leader of this age may have been elected just now */
+#define LEADERLESS_NS (10 * NS_PER_S)    /* longer than the election of a working cluster */
+#define LISTENING_NS  (1500 * NS_PER_MS) /* a running member connects and reports in this time */
+#define STAYING_NS    (5 * NS_PER_S)     /* an old host that dials for this long has not stopped */
 
 static const char time_label[] = " at time ";
 static const char rival_name[] = "rival"; /* has the refusal that this host got while it worked */
 
-static uint64_t last_change_s(const struct host *h)
+/* The time of the latest slot that this host has applied, or knows another member to have. */
+static uint64_t last_change_ms(const struct host *h, const struct positions *p)
 {
-    return h->config.is_arbiter ? 0 : store_time_ns(h->store) / NS_PER_S;
+    uint64_t time_ns = h->config.is_arbiter ? 0 : store_time_ns(h->store);
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++)
+        time_ns = p->at[i].last.time_ns > time_ns ? p->at[i].last.time_ns : time_ns;
+    return time_ns / NS_PER_MS;
 }
 
 /* ---- the recovered host ---- */
@@ -66,8 +71,10 @@ void recovery_begin(struct host *h, struct transport_config *config)
 {
     struct recovery_view *r = &h->recovery;
     struct predecessor_cluster old;
+    struct positions positions;
     r->began_ns = clock_now_ns();
-    r->start_change_s = last_change_s(h);
+    positions_read(h->state_dir, h->config.cluster_id, &positions);
+    r->start_change_ms = last_change_ms(h, &positions);
     predecessor_read(h->state_dir, &old);
     /* A recovery that failed has returned the directory to its cluster. */
     if (old.cluster_id == 0 || old.cluster_id == h->config.cluster_id)
@@ -75,7 +82,7 @@ void recovery_begin(struct host *h, struct transport_config *config)
     r->old_cluster_id = old.cluster_id;
     (void)snprintf(r->refusal, sizeof r->refusal,
                    RECOVERY_REFUSAL "%016" PRIx64 "%s%" PRIu64 "; stop the hosts of the old one",
-                   h->config.cluster_id, time_label, old.recovered_s);
+                   h->config.cluster_id, time_label, old.recovered_ms);
     config->outsider_keys = old.keys;
     config->callbacks.on_outsider = refuse_old_host;
 }
@@ -88,12 +95,12 @@ static bool has_leader(const struct host *h)
     return view && view->leader && (view->role != ROLE_LEADER || host_is_serving(h));
 }
 
-/* The file covers an idle cluster, an arbiter, and clocks that differ. */
-static bool has_worked_since(const struct host *h, const char *refusal, uint64_t changed_s)
+/* The file covers clocks that differ, and a crash before the next checkpoint. */
+static bool has_worked_since(const struct host *h, const char *refusal, uint64_t changed_ms)
 {
     char known[sizeof h->recovery.refusal + NOTE_CHECK_SIZE + 1];
     const char *time = strstr(refusal, time_label);
-    if (time && changed_s > strtoull(time + strlen(time_label), NULL, 10))
+    if (time && changed_ms > strtoull(time + strlen(time_label), NULL, 10))
         return true;
     return note_read(h->state_dir, rival_name, known, sizeof known) == 0 &&
            strncmp(known, refusal, strcspn(known, "\n")) == 0;
@@ -106,6 +113,18 @@ static void continue_as_rival(struct host *h, const char *name, const char *refu
     int rc = note_write(h->state_dir, rival_name, line);
     log_event(LOG_WARN, "event=second_cluster member=%s noted=%d", name, rc == 0);
     h->recovery.is_rival = true;
+    if (h->recovery.is_listening)
+        h->unchecked_until_ns = 0;
+    /* A slot with a later time shows the absent members that the cluster works. */
+    if (has_leader(h) && !h->config.is_arbiter && h->stop_phase == STOP_NOT)
+        host_submit(h, &(struct fs_command){.op = FS_FORGET}, NULL, NULL);
+}
+
+/* The members that are running report their positions meanwhile. */
+static void listen_to_members(struct host *h, uint64_t now_ns)
+{
+    h->recovery.is_listening = true;
+    h->unchecked_until_ns = now_ns + LISTENING_NS + PEER_IDLE_NS; /* or until the next refusal */
 }
 
 void recovery_on_refused(struct host *h, uint32_t seat, const char *reason)
@@ -118,10 +137,15 @@ void recovery_on_refused(struct host *h, uint32_t seat, const char *reason)
     if (r->refused_ns == 0 || now_ns - r->refused_ns > PEER_IDLE_NS)
         r->refused_since_ns = now_ns;
     r->refused_ns = now_ns;
-    bool is_starting = !h->has_session && now_ns - r->began_ns < STARTING_NS;
-    uint64_t changed_s = is_starting ? r->start_change_s : last_change_s(h);
-    if ((has_leader(h) && !is_starting) || has_worked_since(h, reason, changed_s))
+    uint64_t refused_for_ns = now_ns - r->refused_since_ns;
+    bool has_voted = copies_is_checked(h);
+    /* The leader and the slots of such a host may stem from this very start. */
+    bool is_fresh = has_voted && !h->has_session && now_ns - r->began_ns < STARTING_NS;
+    uint64_t changed_ms = is_fresh ? r->start_change_ms : last_change_ms(h, &h->positions);
+    if ((has_leader(h) && !is_fresh) || has_worked_since(h, reason, changed_ms))
         continue_as_rival(h, name, reason);
-    else if (is_starting || now_ns - r->refused_since_ns >= LEADERLESS_NS)
+    else if (is_fresh || refused_for_ns >= (r->is_listening ? LISTENING_NS : LEADERLESS_NS))
         copies_stop_as_superseded(h, name);
+    else if (!has_voted)
+        listen_to_members(h, now_ns);
 }

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "base/clock.h"
+#include "fs/fuse/ops/pid_files.h"
 #include "fs/fuse/ops/rights.h"
 #include "fs/fuse/ops/rollback.h"
 #include "fs/store/acl.h"
@@ -112,6 +113,8 @@ static void on_getxattr(fuse_req_t fuse, fuse_ino_t ino, const char *name, size_
         op.look = read_usage;
     if (strncmp(name, "system.", 7) == 0 && !acl_is_name(name))
         fuse_reply_err(fuse, EOPNOTSUPP);
+    else if (strcmp(name, "paxfs.pid_lock") == 0)
+        pid_files_probe(fuse, ino);
     else if (is_lock_slot || op.look == read_usage)
         read_op_serve_later(&op); /* the pending commands that change these are not tracked */
     else

@@ -1,6 +1,6 @@
 #include "fs/fuse/ops/pid_files.h"
 
-#include <stdlib.h>
+#include <errno.h>
 #include <string.h>
 
 #include "base/hash.h"
@@ -30,20 +30,39 @@ static enum pid_file_kind kind_of_name(const char *name)
     return kind;
 }
 
+/* Sets @dir to 0 if the store cannot name the file: it is deleted, or has links elsewhere. */
 static enum pid_file_kind kind_of_file(uint64_t ino, uint64_t *dir)
 {
     struct look *look = &worker_self()->look;
     struct fs_attr attr;
-    enum pid_file_kind kind = 0;
+    *dir = 0;
     if (look_begin(look) < 0)
         return PID_FILE_KINDS;
-    if (store_parent(look->both, ino, dir) < 0)
-        kind = PID_FILE_KINDS;
+    if (store_getattr(look->both, ino, &attr) == 0 && attr.nlink > 0)
+        (void)store_parent(look->both, ino, dir);
+    enum pid_file_kind kind = *dir ? 0 : PID_FILE_KINDS;
     while (kind < PID_FILE_KINDS &&
            (store_lookup(look->both, *dir, names[kind], strlen(names[kind]), &attr) < 0 ||
             attr.ino != ino))
         kind++;
     look_end(look);
+    return kind;
+}
+
+/* Uses the name by which @thread has opened the file that it writes. Sets @dir only if the thread
+ * has that directory open, as BadgerDB does. */
+static enum pid_file_kind kind_of_descriptor(pid_t thread, uint64_t *dir)
+{
+    char path[PATH_MAX];
+    char *slash = caller_written_path(thread, path) ? strrchr(path, '/') : NULL;
+    if (!slash)
+        return PID_FILE_KINDS;
+    char *suffix = strstr(slash, " (deleted)");
+    if (suffix)
+        *suffix = '\0';
+    *slash = '\0';
+    enum pid_file_kind kind = kind_of_name(slash + 1);
+    *dir = kind == PID_FILE_BADGER ? caller_open_ino(thread, path) : 0;
     return kind;
 }
 
@@ -72,17 +91,52 @@ static struct fs_lock request_of(const struct call *c)
                             .flags = FS_LOCK_EXCLUSIVE | FS_LOCK_OPEN_FILE | FS_LOCK_TRY};
 }
 
+/* Another server has taken the new file for a stale one, and is starting too. */
+static bool refuse_if_deleted(struct call *c)
+{
+    struct fs_attr attr = look_attr(&worker_self()->look, c->u.change.ino, NULL, 0);
+    bool is_deleted = attr.ino != 0 && attr.nlink == 0 && attr.size == 0;
+    if (is_deleted)
+        call_discard(c, EBUSY);
+    return is_deleted;
+}
+
+static void probe(struct call *c, uint64_t dir)
+{
+    struct fs_lock request = request_of(c);
+    request.flags |= FS_LOCK_PROBE;
+    locks_ask_before(c, dir, &request);
+}
+
+void pid_files_probe(fuse_req_t fuse, uint64_t dir)
+{
+    struct frontend *f = fuse_req_userdata(fuse);
+    if (!fencing_is_supported(f) || !S_ISDIR(look_attr(&worker_self()->look, dir, NULL, 0).mode)) {
+        fuse_reply_err(fuse, ENODATA);
+        return;
+    }
+    struct call *c = call_new(f, fuse, 0);
+    if (!c)
+        return;
+    c->request.call = c->fence.number = call_number(f);
+    probe(c, dir);
+}
+
 /* A program that copies the file writes another process's ID, and takes no lock. LevelDB and others
  * use the name LOCK too, but do not lock the directory. */
 static bool guard_write(struct call *c, const struct fs_command *write)
 {
-    uint64_t dir;
+    uint64_t dir = 0;
     pid_t pid = pid_written_by(write);
     enum pid_file_kind kind = pid ? kind_of_file(write->ino, &dir) : PID_FILE_KINDS;
+    if (pid && !dir)
+        kind = kind_of_descriptor(c->caller, &dir);
     uint64_t process = kind < PID_FILE_KINDS ? process_with_pid(c->caller, pid) : 0;
     if (!process || locked_has_owner(c->frontend->locked, dir, process) ||
         (kind == PID_FILE_BADGER && !caller_has_flock(c->caller, dir)))
         return false;
+    if (!dir)
+        return refuse_if_deleted(c);
     struct fs_lock lock = request_of(c);
     lock.owner = process;
     lock.pid = (uint32_t)process_id(process);
@@ -104,15 +158,16 @@ static bool guard_removal(struct call *c, uint64_t dir)
     store_read_end(reader);
     if (holder.node == 0 || holder.node == config->node_id)
         return false;
-    struct fs_lock probe = request_of(c);
-    probe.flags |= FS_LOCK_PROBE;
-    locks_ask_before(c, dir, &probe);
+    probe(c, dir);
     return true;
 }
 
+/* A server whose write was refused removes its empty file, which would prevent all later starts. */
 static bool guard_name(struct call *c, uint64_t dir, const char *name)
 {
-    return kind_of_name(name) < PID_FILE_KINDS && guard_removal(c, dir);
+    return kind_of_name(name) < PID_FILE_KINDS &&
+           look_attr(&worker_self()->look, dir, name, strlen(name)).size > 0 &&
+           guard_removal(c, dir);
 }
 
 static bool guard_truncation(struct call *c, uint64_t ino)

@@ -47,7 +47,7 @@ static bool must_yield(struct frontend *f, const struct locked_key *lock)
         store_look_end(reader);
     }
     return is_excluded || (kind_of(lock) == PID_FILE_BADGER &&
-                           !caller_has_flock(process_id(lock->owner), lock->ino));
+                           caller_lacks_flock(process_id(lock->owner), lock->ino));
 }
 
 static void examine(struct frontend *f, const struct pid_task *task)
@@ -114,6 +114,8 @@ bool pid_locks_on_doubt(struct frontend *f, uint64_t ino, uint64_t slot)
 void pid_locks_on_verdict(struct call *change, int error)
 {
     change->request.skips_room_wait = true;
+    if (error == 0 && !change->op) /* only a probe */
+        error = ENODATA;
     if (error == 0 && add_task(change->frontend, (struct pid_task){.change = change}))
         return;
     pid_locks_on_result(change);

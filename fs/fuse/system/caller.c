@@ -219,18 +219,27 @@ bool caller_writes_in_place(pid_t thread)
     return call.number == SYS_pwritev2 && (call.arguments[5] & WRITE_IN_PLACE);
 }
 
-bool caller_locked_path(pid_t thread, char path[PATH_MAX])
+static bool path_of_first_argument(pid_t thread, struct syscall call, char path[PATH_MAX])
 {
     char link[64];
-    struct syscall call = syscall_of(thread);
-    if (call.number != SYS_fcntl)
-        return false;
     snprintf(link, sizeof(link), "/proc/%d/fd/%lu", (int)thread, call.arguments[0]);
     uint64_t before = privileges_raise(LOOKING);
     ssize_t size = readlink(link, path, PATH_MAX - 1);
     privileges_restore(before);
     path[size < 0 ? 0 : size] = '\0';
     return size >= 0;
+}
+
+bool caller_locked_path(pid_t thread, char path[PATH_MAX])
+{
+    struct syscall call = syscall_of(thread);
+    return call.number == SYS_fcntl && path_of_first_argument(thread, call, path);
+}
+
+bool caller_written_path(pid_t thread, char path[PATH_MAX])
+{
+    struct syscall call = syscall_of(thread);
+    return call.number == SYS_write && path_of_first_argument(thread, call, path);
 }
 
 /* The number after @field in the fdinfo of @fd; 0 if there is none. */
@@ -280,18 +289,20 @@ struct search {
     int access_mode;
     bool has_ino; /* such a file was found at some position */
     bool has_flock; /* instead of a position, it must have an exclusive flock */
+    bool is_incomplete; /* a descriptor could not be examined */
 };
 
 /* The line is like "lock: 1: FLOCK  ADVISORY  WRITE PID MAJOR:MINOR:INODE 0 EOF". */
-static bool has_flock(pid_t thread, unsigned long fd, uint64_t ino)
+static bool has_flock(pid_t thread, unsigned long fd, struct search *s)
 {
     char name[32], text[STATUS_SIZE_MAX];
     uint64_t locked;
     snprintf(name, sizeof(name), "fdinfo/%lu", fd);
     read_text(thread, name, text);
+    s->is_incomplete |= text[0] == '\0';
     const char *line = strstr(text, " FLOCK ");
     return line && sscanf(line, " FLOCK %*s WRITE %*d %*x:%*x:%" SCNu64, &locked) == 1 &&
-           locked == ino;
+           locked == s->ino;
 }
 
 static bool matches(pid_t thread, unsigned long fd, const char *path, struct search *s)
@@ -300,7 +311,7 @@ static bool matches(pid_t thread, unsigned long fd, const char *path, struct sea
         return strcmp(path, s->path) == 0;
     /* The fdinfo of an io_uring instance waits for a lock that the caller holds. */
     if (s->has_flock)
-        return path[0] == '/' && has_flock(thread, fd, s->ino);
+        return path[0] == '/' && has_flock(thread, fd, s);
     if (path[0] != '/' || fdinfo_of(thread, fd, "\nino:") != s->ino)
         return false;
     /* A directory or a file of another filesystem can have the same number. */
@@ -327,6 +338,7 @@ static long find_descriptor(pid_t thread, int limit, struct search *s)
     }
     if (fds)
         closedir(fds);
+    s->is_incomplete |= !fds;
     privileges_restore(before);
     return found;
 }
@@ -340,6 +352,12 @@ uint64_t caller_open_ino(pid_t thread, const char *path)
 bool caller_has_flock(pid_t thread, uint64_t ino)
 {
     return find_descriptor(thread, INT_MAX, &(struct search){.ino = ino, .has_flock = true}) >= 0;
+}
+
+bool caller_lacks_flock(pid_t thread, uint64_t ino)
+{
+    struct search s = {.ino = ino, .has_flock = true};
+    return find_descriptor(thread, INT_MAX, &s) < 0 && !s.is_incomplete;
 }
 
 bool caller_has_io_uring(pid_t thread)

@@ -34,6 +34,10 @@ bool caller_writes_in_place(pid_t thread);
 uint64_t caller_open_ino(pid_t thread, const char *path);
 /* @thread has a descriptor of @ino with an exclusive flock. */
 bool caller_has_flock(pid_t thread, uint64_t ino);
+/* It is known to have none. Both are false where nobody can tell. */
+bool caller_lacks_flock(pid_t thread, uint64_t ino);
+/* The path of the file that @thread passes to write(). False if that is unknown. */
+bool caller_written_path(pid_t thread, char path[PATH_MAX]);
 /* The path of the file that @thread locks by fcntl(). False where nobody can tell. */
 bool caller_locked_path(pid_t thread, char path[PATH_MAX]);
 

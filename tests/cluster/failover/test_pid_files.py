@@ -15,10 +15,14 @@ PID_FILE = "postmaster.pid"
 def start_postgresql(directory, sign=1):
     path = os.path.join(directory, PID_FILE)
     if os.path.exists(path):
+        check(read(path), "PostgreSQL refuses to start with an empty PID file")
         os.unlink(path)
     fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_EXCL)
     try:
         os.write(fd, b"%d\n%s\n" % (sign * os.getpid(), os.fsencode(directory)))
+    except OSError:
+        os.unlink(path)
+        raise
     finally:
         os.close(fd)
 
@@ -131,6 +135,23 @@ def copies_of_pid_files_and_other_files_named_lock_take_no_lock(c):
 
 
 @test()
+def a_pid_file_that_has_lost_its_name_or_has_another_one_still_counts(c):
+    with scene(c) as s:
+        first, name = s.services.new().process(), new_directory(s)
+        first.call(fcntl.flock, first.call(os.open, s.here(name), os.O_RDONLY), fcntl.LOCK_EX)
+        for file, expected in (PID_FILE, errno.EBUSY), ("LOCK", 0):
+            fd = first.call(os.open, s.here(name + "/" + file), os.O_WRONLY | os.O_CREAT)
+            s.standby.call(os.unlink, s.there(name + "/" + file))
+            first.call(os.fstat, fd)
+            check_errno(first.errno(os.write, fd, b"%d\n" % first.pid), expected, "the write of a removed " + file)
+        check_errno(s.standby.errno(open_badger, s.there(name)), errno.EBUSY, "an open beside a removed LOCK")
+
+        _, linked = started(s, open_badger)
+        s.standby.call(os.link, s.there(linked + "/LOCK"), s.there("link"))
+        check_errno(s.standby.errno(open_badger, s.there(linked)), errno.EBUSY, "an open with a linked LOCK")
+
+
+@test()
 def a_start_waits_for_a_silent_host_and_fences_its_database(c):
     with scene(c) as s:
         outages.paxfs(c, s.victim, "config", "set", "lock-fence", "file")
@@ -216,15 +237,19 @@ def a_restore_is_refused_only_while_a_database_is_known_to_run(c):
             server.call(start_postgresql, s.here(name + "/data"))
             return server
         server = start()
-        check("data has an exclusive ofd lock of process %d" % server.pid in restore(expect=1), "the lock is not named")
+        check("data is used by a database: process %d" % server.pid in restore(expect=1), "the lock is not named")
+        restore("--dry-run", expect=1)
         server.end()
         restore()
         start()
         restore("--ignore-locks")
-        start()
+        server = start()
+        outages.paxfs(c, s.other, "snapshot", "create", "running") # its PID file needs no change
+        server.call(write, s.here(name + "/data/table"), b"new")
         with outages.cut(c, s.victim):
-            wait_until(lambda: "silent" in (state for _, state, _ in holders(s, name + "/data")), 20, "the lock is silent")
-            restore()
+            run(PAXFS, "snapshot", "restore", "running", s.there(name), "--in-place", timeout=120)
+        s.await_return()
+        s.check_fenced(server, "a server whose files were restored")
 
 
 # ---- the real programs

@@ -107,16 +107,34 @@ def a_working_cluster_reports_a_host_that_was_recovered_by_mistake(c):
     wait_until(lambda: c.status(1)["health"] == "fine", 20, "the report ends with the old cluster")
 
 
+@test(nodes=5, verify=False)
+def a_host_that_was_down_during_a_mistaken_recovery_returns_to_its_cluster(c):
+    c.stop(5), c.stop(1)
+    recover(c, 1)
+    await_reports(c, 1, (2, 3, 4))
+    start(c, 5)
+    await_reports(c, 1, (2, 3, 4, 5))
+    write(c, 5, "back")
+
+
+@test(up=False, verify=False)
+def an_arbiter_keeps_running_if_its_cluster_has_worked_since_the_recovery(c):
+    c.with_arbiter().up()
+    c.stop(1)
+    paxfs(c, 1, "recover", "--force-new-cluster")
+    write(c, 2, "later")
+    c.stop(2), c.stop(3)
+    start(c, 1)
+    start(c, 2, 3)
+    await_reports(c, 1, (2, 3))
+    write(c, 2, "again")
+
+
 @test(verify=False)
 def old_hosts_with_changes_from_after_the_recovery_keep_running(c):
     c.stop(1)
     paxfs(c, 1, "recover", "--force-new-cluster")
-    recovered = os.stat(c.state(1, "predecessor")).st_mtime
-
-    def has_later_change():
-        write(c, 2, "later")
-        return os.stat(c.mnt(3, "later")).st_mtime > recovered + 1
-    wait_until(has_later_change, 10, "a change after the second of the recovery")
+    write(c, 2, "later")
     c.stop(2), c.stop(3)
     start(c, 1)
     start(c, 2, 3)
