@@ -28,8 +28,9 @@ static bool advise_superseded(const char *dir, const struct config *c, char out[
                    "%.160s is outdated: %.31s was recovered as a new cluster. Move this directory "
                    "aside, and keep it, because it may have changes that the recovery lost. Then "
                    "get a join token on %.31s: paxfs member add %s%s. If the recovery was a "
-                   "mistake, run paxfs stop on %.31s, and remove the file copied in this directory",
-                   dir, name, name, c->name, config_advise_role(c), name);
+                   "mistake, run paxfs stop on %.31s, remove the file copied in this directory, "
+                   "start this host, and replace the member %.31s",
+                   dir, name, name, c->name, config_advise_role(c), name, name);
     return true;
 }
 

@@ -156,7 +156,9 @@ static bool guard_removal(struct call *c, uint64_t dir)
         return false;
     (void)store_lock_first(reader, dir, 0, &holder);
     store_read_end(reader);
-    if (holder.node == 0 || holder.node == config->node_id)
+    /* On the owner's host, only a second server is stopped, as one in another container. */
+    if (holder.node == 0 || (holder.node == config->node_id &&
+                             (c->u.change.pid_lock || !process_is_postgresql(c->caller))))
         return false;
     probe(c, dir);
     return true;

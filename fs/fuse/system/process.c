@@ -120,14 +120,20 @@ static bool file_begins_with(pid_t pid, const char *file, const char *prefix)
     return begins;
 }
 
-/* The program is named postgres or postmaster, and only a child has the title "postgres: ". */
+bool process_is_postgresql(pid_t thread)
+{
+    return file_begins_with(thread, "comm", "postgres") ||
+           file_begins_with(thread, "comm", "postmaster");
+}
+
+/* Only a child has the title "postgres: ". */
 static bool is_backend_in(pid_t pid, const void *context)
 {
     const struct statx *dir = context;
     struct statx cwd;
     char link[48];
     snprintf(link, sizeof link, "/proc/%d/cwd", (int)pid);
-    return file_begins_with(pid, "comm", "post") &&
+    return process_is_postgresql(pid) &&
            statx(AT_FDCWD, link, AT_STATX_DONT_SYNC, STATX_INO, &cwd) == 0 &&
            cwd.stx_dev_major == 0 && cwd.stx_dev_minor == dir->stx_dev_minor &&
            cwd.stx_ino == dir->stx_ino && file_begins_with(pid, "cmdline", "postgres: ");

@@ -256,19 +256,21 @@ def a_restore_is_refused_only_while_a_database_is_known_to_run(c):
 
 @test(limit=300)
 def postgresql_refuses_to_start_while_a_process_of_another_host_uses_its_files(c):
-    first, second = Server(c, 1), Server(c, 2)
+    first = Server(c, 1)
     # The process ID and the shared memory of the first server are unknown in these namespaces, as on another machine.
     elsewhere = ["unshare", "--pid", "--ipc", "--fork", "--kill-child", "sh", "-c", '"$@"; exit', "sh",
-                 *second.command("postgres", "--single", "postgres")]
+                 *first.command("postgres", "--single", "postgres")]
 
-    def start_second():
+    def start_second(k=2):
+        second = Server(c, k)
         return subprocess.run(elsewhere, input="select count(*) from t", text=True, stdout=subprocess.PIPE,
                               stderr=subprocess.STDOUT, timeout=120, **second.options())
     first.make("--no-sync", "--wal-segsize=1")
     first.start()
     first.ask("create table t as select 1 as n")
-    result = start_second()
-    check(result.returncode and "could not remove old lock file" in result.stdout, result.stdout)
+    for k in 1, 2:
+        result = start_second(k)
+        check(result.returncode and "could not remove old lock file" in result.stdout, result.stdout)
     first.ask("insert into t values (2)")
 
     postmaster = int(read(os.path.join(first.data, PID_FILE)).split()[0])
