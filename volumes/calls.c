@@ -113,6 +113,14 @@ enum volume_code volume_get(struct volumes *v, const char *name, struct volume_i
     return run_for_info(v, &j, info, error);
 }
 
+bool volume_is_stored_here(struct volumes *v, const char *name)
+{
+    struct volume_job j = {.run = entry_run_find_stored, .needs_no_quorum = true};
+    struct volume_error error;
+    set_names(&j, name, NULL);
+    return job_run(v, &j, &error) == VOLUME_OK;
+}
+
 enum volume_code volume_list_stored(struct volumes *v, uint64_t *version, struct volume_list *list,
                                     struct volume_error *error)
 {

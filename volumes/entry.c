@@ -370,15 +370,33 @@ int entry_append_volume(struct volume_job *j, struct volume_entry *e)
     return entry_append(j, &e->info);
 }
 
-/* A volume keeps at least one of these two entries unless it is damaged twice. */
-static bool is_stored_volume(int root, const char *name)
+int entry_run_find_stored(struct volume_job *j)
 {
-    char settings[NAME_MAX + sizeof "/" SETTINGS], users[NAME_MAX + sizeof "/" USERS_DIR];
+    char path[2 * PATH_MAX];
     struct stat st;
-    snprintf(settings, sizeof settings, "%s/" SETTINGS, name);
-    snprintf(users, sizeof users, "%s/" USERS_DIR, name);
-    return volume_is_name(name) && (fstatat(root, settings, &st, AT_SYMLINK_NOFOLLOW) == 0 ||
-                                    fstatat(root, users, &st, AT_SYMLINK_NOFOLLOW) == 0);
+    snprintf(path, sizeof path, "%s/.paxfs/stale/" VOLUMES_DIR "/%s", j->host.mount, j->name);
+    return lstat(path, &st) == 0 && S_ISDIR(st.st_mode) ? 0 : entry_fail_missing(j, j->name);
+}
+
+/* Returns 1 if the directory @name has @entry, 0 if not, or -1. */
+static int has_entry(int root, const char *name, const char *entry)
+{
+    char path[2 * NAME_MAX + 2];
+    struct stat st;
+    snprintf(path, sizeof path, "%s/%s", name, entry);
+    if (fstatat(root, path, &st, AT_SYMLINK_NOFOLLOW) == 0)
+        return 1;
+    return errno == ENOENT || errno == ENOTDIR ? 0 : -1;
+}
+
+/* A volume keeps at least one of these two entries unless it is damaged twice. Returns 1, 0 or -1.
+ */
+static int is_stored_volume(int root, const char *name)
+{
+    if (!volume_is_name(name))
+        return 0;
+    int rc = has_entry(root, name, SETTINGS);
+    return rc == 0 ? has_entry(root, name, USERS_DIR) : rc;
 }
 
 /* Without O_RSYNC, which asks for current data. */
@@ -392,16 +410,24 @@ int entry_run_list_stored(struct volume_job *j)
     uint64_t changed_ns = (uint64_t)st.st_ctim.tv_sec * NS_PER_S + (uint64_t)st.st_ctim.tv_nsec;
     if (changed_ns == j->listed_ns || !S_ISDIR(st.st_mode))
         return 0;
-    j->listed_ns = changed_ns;
     DIR *root = opendir(path);
     if (!root)
         return job_fail_errno(j, "open the volumes directory");
     int rc = 0;
-    for (const struct dirent *d; rc == 0 && (d = readdir(root));) {
+    bool is_complete = true; /* one unreadable volume must not hide the others */
+    while (rc == 0) {
+        errno = 0;
+        const struct dirent *d = readdir(root);
+        if (!d)
+            break;
+        int is_volume = is_stored_volume(dirfd(root), d->d_name);
+        is_complete &= is_volume >= 0;
         TEXT_COPY(j->info.name, d->d_name);
-        if (is_stored_volume(dirfd(root), d->d_name))
+        if (is_volume > 0)
             rc = entry_append(j, &j->info);
     }
+    if (rc == 0 && errno == 0 && is_complete)
+        j->listed_ns = changed_ns;
     closedir(root);
     return rc;
 }

@@ -179,9 +179,11 @@ enum volume_code volume_create(struct volumes *v, const char *name,
                                struct volume_error *error);
 enum volume_code volume_get(struct volumes *v, const char *name, struct volume_info *info,
                             struct volume_error *error);
-/* Lists only the names of the volumes in this host's own copy of the files, including damaged ones.
- * This needs no quorum, so the result may be outdated. The list is empty if nothing has changed
- * since the call that set *@version, which starts as 0. */
+/* Whether this host's own copy of the files has the volume, even a damaged one. This needs no
+ * quorum, so the result may be outdated. False without the mount. */
+bool volume_is_stored_here(struct volumes *v, const char *name);
+/* Lists only the names of those volumes. The list is empty if nothing has changed since the call
+ * that set *@version, which starts as 0. An incomplete list leaves it unchanged. */
 enum volume_code volume_list_stored(struct volumes *v, uint64_t *version, struct volume_list *list,
                                     struct volume_error *error);
 enum volume_code volume_list(struct volumes *v, struct volume_list *list,

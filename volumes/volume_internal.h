@@ -195,6 +195,7 @@ int entry_append(struct volume_job *j, const struct volume_info *info);
 int entry_append_volume(struct volume_job *j, struct volume_entry *e);
 int entry_measure(struct volume_job *j, int dir, struct volume_space *space);
 int entry_run_get(struct volume_job *j);
+int entry_run_find_stored(struct volume_job *j);
 int entry_run_list_stored(struct volume_job *j);
 int entry_run_list(struct volume_job *j);
 int entry_run_resize(struct volume_job *j);

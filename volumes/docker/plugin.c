@@ -173,14 +173,10 @@ static enum volume_code call_get(const struct docker_plugin *plugin,
         explain_missing(request, error);
         return code;
     }
-    if (code == VOLUME_OK) {
-        name_cache_add(plugin->name_cache, name);
-    } else if (!is_cached) {
-        docker_plugin_cache_stored(plugin, plugin->lookups, &(uint64_t){0});
-        if (!name_cache_has(plugin->name_cache, name))
-            return code;
-    }
+    if (code != VOLUME_OK && !is_cached && !volume_is_stored_here(plugin->lookups, name))
+        return code;
 
+    name_cache_add(plugin->name_cache, name);
     struct json_object *volume = add(reply, "Volume", json_object_new_object());
     if (code == VOLUME_OK) {
         describe(&info, volume);

@@ -1,5 +1,5 @@
 """Calls to the volume plugin and the CSI driver that meet an outage, are abandoned, or are too many or too large."""
-import contextlib, os, resource, signal, socket, struct
+import contextlib, os, resource, shutil, signal, socket, struct
 
 from docker_client import PODMAN, PODMAN_ID, Plugin
 from harness import PATIENCE, PAXFS, check, mounts_below, run, test, wait_until
@@ -167,7 +167,10 @@ def the_plugin_denies_no_stored_volume_without_a_quorum(c):
     c.check_equal()
     with contextlib.ExitStack() as running, paused(c, 2, 3): # the plugin stops when its calls can end
         wait_until(lambda: c.status(1)["health"] == "not working", 20, "n1 has no quorum")
-        check_outage(running.enter_context(Plugin(c, 1, timeout=1)), ["unseen"], "quorum")
+        plugin = running.enter_context(Plugin(c, 1, timeout=1))
+        check_outage(plugin, ["unseen"], "quorum")
+        shutil.rmtree(os.path.join(plugin.dir, "cache")) # no name can be added, as on a full disk
+        check("quorum" in plugin.call("Get", Name="unseen")["Volume"]["Status"]["error"], "no cause is given")
     with Plugin(c, 1) as plugin:
         check_creation(plugin)
 
