@@ -78,7 +78,7 @@ void notifier_tick(void *notifier)
     if (strcmp(why, n->why_not ? n->why_not : "off") != 0)
         log_event(LOG_INFO, "event=notify active=%d why=\"%s\" error=%d", !why[0], why, -error);
     n->why_not = why;
-    if (!why[0] || !n->is_on || strcmp(why, "unmounted") == 0)
+    if (!why[0] || !n->is_on || !n->thread.host->mount.frontend || strcmp(why, "unmounted") == 0)
         n->inactive_ns = 0;
     else if (n->inactive_ns == 0)
         n->inactive_ns = clock_now_ns();

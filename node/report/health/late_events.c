@@ -19,7 +19,7 @@ static void add_inactive(uint64_t seconds, struct health *health)
         health, IMPACT_NONE, "notify_waits",
         "for the cause and its remedy, run paxfs notify; or run paxfs notify off");
     (void)snprintf(r->text, sizeof r->text,
-                   "all inotify events for the changes of other hosts have waited for %" PRIu64
+                   "no inotify events have been raised for %" PRIu64
                    " s, because the process paxfs-notify is not running",
                    seconds);
 }

@@ -401,7 +401,7 @@ def the_status_reports_events_that_have_waited_for_a_minute(c):
     run("mount", "-i", "-o", "remount,bind,ro", c.mnt(1))
     wait_until(lambda: 'why="read_only"' in c.log(1), 20, "no events are raised")
     text, remedy = after_a_minute()
-    check("all inotify events" in text and "paxfs notify" in remedy, text)
+    check("no inotify events have been raised" in text and "paxfs notify" in remedy, text)
     notify(c, "off")
     check(not reasons(), "the report remains")
 
