@@ -14,6 +14,7 @@
 #include "mount-helper/cli/common/progress.h"
 #include "mount-helper/cli/common/usage.h"
 #include "mount-helper/complain.h"
+#include "node/holder/holder_lock.h"
 #include "node/state/advice.h"
 #include "node/state/config.h"
 #include "node/wal/fsck.h"
@@ -103,7 +104,7 @@ int command_fsck(int argc, char **argv)
         complain("fsck: %s: %s", argv[1], error);
         return rc == -EBADMSG ? FSCK_WRONG : FSCK_UNCHECKED;
     }
-    int lock = config_lock(argv[1]);
+    int lock = holder_lock_stays(argv[1]) ? -EWOULDBLOCK : config_lock(argv[1]);
     if (lock < 0) {
         complain("fsck: %s: %s", argv[1],
                  lock == -EWOULDBLOCK ? "a daemon is running on it; stop it first: paxfs stop"

@@ -1,1 +1,1 @@
-paxfs_module(offline LINKS base consensus store apply backup wal state)
+paxfs_module(offline LINKS base consensus store apply backup wal state holding)

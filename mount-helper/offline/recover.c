@@ -15,6 +15,7 @@
 #include "base/note.h"
 #include "fs/store/records/damage.h"
 #include "fs/store/store.h"
+#include "node/holder/holder_lock.h"
 #include "node/state/advice.h"
 #include "node/state/config.h"
 #include "node/state/former.h"
@@ -588,7 +589,7 @@ static int run_locked(const char *state_dir, bool is_forced, struct recovery *r,
         (w.config.is_arbiter || w.config.is_light))
         return refuse_without_files(&w);
     error[0] = '\0';
-    int lock = config_lock(state_dir);
+    int lock = holder_lock_stays(state_dir) ? -EWOULDBLOCK : config_lock(state_dir);
     if (lock < 0)
         return fail(&w, lock, "%s: %s", state_dir,
                     lock == -EWOULDBLOCK ? "a daemon is running on it; stop it first: paxfs stop"

@@ -8,6 +8,8 @@
 
 #define LOCK_FILE "holder.lock"
 
+enum { HOLDER_EXIT_MS = 1000, POLL_MS = 10 };
+
 static int open_in(const char *state_dir, const char *name, int flags)
 {
     char path[PATH_MAX];
@@ -53,6 +55,16 @@ pid_t holder_lock_owner(const char *state_dir)
     if (rc < 0 || lock.l_type == F_UNLCK)
         return 0;
     return lock.l_pid > 0 ? lock.l_pid : HOLDER_PID_UNKNOWN;
+}
+
+bool holder_lock_stays(const char *state_dir)
+{
+    for (int ms = 0; holder_lock_owner(state_dir) != 0; ms += POLL_MS) {
+        if (ms >= HOLDER_EXIT_MS)
+            return true;
+        usleep(POLL_MS * 1000);
+    }
+    return false;
 }
 
 const char *holder_label(pid_t holder, char out[HOLDER_LABEL_SIZE])

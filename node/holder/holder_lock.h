@@ -7,6 +7,7 @@
 #ifndef HOLDER_HOLDER_LOCK_H
 #define HOLDER_HOLDER_LOCK_H
 
+#include <stdbool.h>
 #include <sys/types.h>
 
 #define HOLDER_NAME "paxfs-holder"
@@ -24,6 +25,9 @@ int holder_lock_take(const char *state_dir);
 /* Returns the process ID of the lock's owner, HOLDER_PID_UNKNOWN, or 0 if there is none. The owner
  * must not call this function, which would release its lock. */
 pid_t holder_lock_owner(const char *state_dir);
+
+/* Returns true if the lock has an owner. Waits up to 1 s, in case that holder is exiting. */
+bool holder_lock_stays(const char *state_dir);
 
 /* Returns @out, which names @holder for a message. */
 const char *holder_label(pid_t holder, char out[HOLDER_LABEL_SIZE]);

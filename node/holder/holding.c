@@ -16,8 +16,6 @@
 #include "node/holder/holder_lock.h"
 #include "node/holder/manager.h"
 
-enum { HOLDER_EXIT_MS = 1000, POLL_MS = 10 };
-
 static int holder_socket = -1;
 static bool had_holder;
 
@@ -120,12 +118,7 @@ bool holding_had_holder(void)
 
 bool holding_is_for_other_daemon(const char *state_dir)
 {
-    for (int ms = 0; !had_holder && holder_lock_owner(state_dir) != 0; ms += POLL_MS) {
-        if (ms >= HOLDER_EXIT_MS)
-            return true;
-        usleep(POLL_MS * 1000);
-    }
-    return false;
+    return !had_holder && holder_lock_stays(state_dir);
 }
 
 /* A dead holder is only logged: the daemon does not need it until the daemon exits. */

@@ -48,6 +48,8 @@ struct texts {
 
 struct holder {
     char **command;
+    const char *state_dir; /* NULL: the command names none */
+    bool has_lock;
     int signals, memory, ahead;
     int device; /* -1: no mount is held */
     struct texts *texts;
@@ -130,6 +132,8 @@ static int start_daemon(struct holder *h)
 {
     int ends[2];
     log_rotation_follow();
+    if (h->state_dir && !h->has_lock)
+        h->has_lock = holder_lock_take(h->state_dir) == 0;
     if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) < 0)
         return -errno;
     h->socket = above_all(ends[0]);
@@ -463,10 +467,11 @@ static const char *find_state_dir(int count, char **command)
 /* Returns false if another holder has the state directory. After any other failure, the daemon
  * may still be able to run, or else reports the cause. An adopted daemon is about to exit, so its
  * holder must stay in any case. */
-static bool lock_state_dir(const char *state_dir)
+static bool lock_state_dir(const char *state_dir, bool *has_lock)
 {
     char other[HOLDER_LABEL_SIZE];
     int rc = state_dir ? holder_lock_take(state_dir) : 0;
+    *has_lock = rc == 0;
     if (rc == -EWOULDBLOCK && !getenv(HOLDER_ADOPTED_VARIABLE)) {
         dprintf(STDERR_FILENO,
                 HOLDER_NAME ": %s: another %s is running on this state directory; use its daemon, "
@@ -489,7 +494,9 @@ int main(int argc, char **argv)
               stderr);
         return 1;
     }
-    if (!lock_state_dir(find_state_dir(argc - 1, argv + 1)))
+    const char *state_dir = find_state_dir(argc - 1, argv + 1);
+    bool has_lock;
+    if (!lock_state_dir(state_dir, &has_lock))
         return 1;
     sigset_t handled;
     sigemptyset(&handled);
@@ -501,6 +508,8 @@ int main(int argc, char **argv)
     sigprocmask(SIG_BLOCK, &handled, NULL);
     int watchdog_ms = manager_watchdog_ms();
     struct holder h = {.command = argv + 1,
+                       .state_dir = state_dir,
+                       .has_lock = has_lock,
                        .device = -1,
                        .socket = -1,
                        .deposits_device = !manager_spares_daemon(),

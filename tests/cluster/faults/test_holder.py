@@ -1,6 +1,6 @@
 """The mount survives its daemon. Under paxfs-holder, the next daemon continues to serve open files, and each
 call takes effect exactly once."""
-import contextlib, fcntl, os, re, signal, subprocess, sys, threading, time
+import contextlib, fcntl, os, re, signal, subprocess, sys, tempfile, threading, time
 from concurrent.futures import ThreadPoolExecutor, wait
 from pathlib import Path
 
@@ -368,6 +368,16 @@ def await_holder_in_status(c, label, *wrapper):
     wait_until(lambda: label + " is starting" in run(*status, expect=None).output, 5, "the status names " + label)
 
 
+def start_waiting(pool, *arguments):
+    """Returns the future of a command that keeps polling the holder's lock."""
+    with tempfile.NamedTemporaryFile() as trace:
+        command = pool.submit(run, "strace", "-o", trace.name, "-etrace=fcntl", "-EASAN_OPTIONS=detect_leaks=0",
+                              PAXFS, *arguments)
+        wait_until(lambda: command.done() or Path(trace.name).read_text().count("F_GETLK") >= 5, 30, "it waits")
+    check(not command.done(), "paxfs %s has not waited" % arguments[0])
+    return command
+
+
 @test(nodes=1, alone=False)
 def commands_find_a_holder_behind_a_link(c):
     link, path = link_to_state(c), Path(c.mnt(1, "f"))
@@ -376,16 +386,13 @@ def commands_find_a_holder_behind_a_link(c):
         with subprocess.Popen(["dd", "status=none", "of=%s" % path], stdin=subprocess.PIPE) as writer:
             wait_until(path.exists, 5, "the file is created")
             with ThreadPoolExecutor() as pool, without_daemon(holder):
-                commands = [pool.submit(run, PAXFS, "mount", link, c.mnt(1)),
-                            pool.submit(run, PAXFS, "start", "--state", link)]
-                wait(commands, timeout=4) # longer than their probe of the mount
+                commands = [start_waiting(pool, "mount", link, c.mnt(1)), start_waiting(pool, "start", "--state", link)]
             for command in commands:
                 command.result()
             writer.communicate(b"data")
         check(writer.returncode == 0 and path.read_text() == "data", "the mount was aborted")
         with ThreadPoolExecutor() as pool, without_daemon(holder):
-            stopping = pool.submit(run, PAXFS, "stop", "--state", link)
-            wait([stopping], timeout=1)
+            stopping = start_waiting(pool, "stop", "--state", link)
         stopping.result()
         wait_until(lambda: has_ended(holder), 5, "the holder has exited")
 
@@ -407,6 +414,9 @@ def a_holder_is_found_across_namespaces_and_bind_mounts_and_excludes_others(c):
             check("another paxfs-holder (pid %d) is running" % holder in output, output)
             output = run(daemon, "-f", "--state", c.state(1), expect=1).output
             check("another paxfsd is running" in output, output)
+            for command in ("fsck", c.state(1)), ("recover", "--state", c.state(1)):
+                result = run(PAXFS, *command, expect=None)
+                check(result.code and "stop it first: paxfs stop" in result.output, result.output)
         check(Path(c.mnt(1, "f")).read_text() == "data", "the file has changed")
 
 
@@ -435,6 +445,16 @@ def a_holder_runs_on_a_full_read_only_or_frozen_disk_and_changes_no_other_direct
         output = run("unshare", "--mount", "sh", "-c", script % options, c.state(1), os.path.join(BIN, "paxfs-holder"),
                      "sh", "-c", "echo started", "sh").output
         check("cannot_lock" in output and "started" in output, output)
+
+
+@test(nodes=1, up=False, alone=False)
+def a_holder_that_could_not_lock_tries_again_for_its_next_daemon(c):
+    state = c.dir + "/blocked"
+    os.makedirs(state + "/holder.lock")
+    Path(state, "config").touch()
+    script = 'rmdir "$2/holder.lock" 2>/dev/null && exit 111; ls -l /proc/$PPID/fd'
+    output = run(os.path.join(BIN, "paxfs-holder"), "sh", "-c", script, "sh", "--state", state).output
+    check("cannot_lock" in output and "holder.lock" in output, output)
 
 
 @test(nodes=1, alone=False)
