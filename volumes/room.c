@@ -19,6 +19,7 @@ enum {
     GAIN_MIN = 64 * 1024,
     PURGE_S = 60, /* a bin that has been empty for longer was left by a killed job */
     POLL_US = 200000,
+    SETTLE_POLLS = 10,
     REPEATS_MAX = 128,
 };
 
@@ -159,17 +160,23 @@ static int purge_for_space(struct volume_job *j, struct volume_bin *bin, void *s
     return purge(j, bin, "space") < 0 && j->error.code != VOLUME_NOT_FOUND ? -1 : 1;
 }
 
+/* Returns 1 if there is a shortage that purging can end. */
+static int can_purging_help(struct volume_job *j, struct shortage *s)
+{
+    if (!is_full(j, s))
+        return 0;
+    (void)work_collect(j);
+    requests_catch_up(j);
+    if (gain_needed(j, &s->excess, &s->is_held) < 0)
+        return -1;
+    return s->excess || j->missing_bytes ? bins_for_each(j, "", add_gain, s) : 1;
+}
+
 /* Purges at most one volume. Returns 1 if there may be more space now. */
 static int make_space(struct volume_job *j)
 {
     struct shortage s;
-    if (!is_full(j, &s))
-        return 0;
-    (void)work_collect(j);
-    requests_catch_up(j);
-    if (gain_needed(j, &s.excess, &s.is_held) < 0)
-        return -1;
-    int can_help = s.excess || j->missing_bytes ? bins_for_each(j, "", add_gain, &s) : 1;
+    int can_help = can_purging_help(j, &s);
     return can_help <= 0 ? can_help : bins_for_each(j, "", purge_for_space, &s);
 }
 
@@ -196,6 +203,18 @@ static bool purge_if_still_full(struct volume_job *j)
     return false;
 }
 
+/* A restore begins with a filesystem snapshot, which does not wait for the space of a purge. */
+static void await_growth(struct volume_job *j)
+{
+    struct volume_space space = {0};
+    struct shortage s;
+    for (int polls = 0; polls < SETTLE_POLLS && is_full(j, &s) && pause_briefly(j) > 0; polls++) {
+        uint64_t before = space.available_bytes;
+        if (entry_measure(j, j->root, &space) == 0 && space.available_bytes > before)
+            polls = 0;
+    }
+}
+
 /* @had_room: the failed attempt is known to have begun while the filesystem was not full. */
 static bool make_room(struct volume_job *j, bool had_room)
 {
@@ -203,11 +222,18 @@ static bool make_room(struct volume_job *j, bool had_room)
     struct shortage s;
     bool adds_data =
         j->run == create_run || j->run == snapshots_run_create || j->run == snapshots_run_restore;
+    if (j->is_estimate) { /* the restore may fit, so it purges only when it runs out of space */
+        j->ignores_estimate = can_purging_help(j, &s) == 1;
+        j->error = error;
+        return j->ignores_estimate;
+    }
     if (!adds_data && is_full(j, &s) && reserve_shorten(j))
         return true;
     bool has_room = adds_data && had_room
                         ? purge_if_still_full(j)
                         : (adds_data || j->run == attach_run) && make_space(j) == 1;
+    if (has_room && j->ignores_estimate)
+        await_growth(j);
     j->error = error;
     return has_room;
 }

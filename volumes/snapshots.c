@@ -233,6 +233,9 @@ static int overwrite(struct volume_job *j, const struct volume_entry *frozen,
     if (was_interrupted < 0 || requests_get_quota(j, volume->data_ino, &quota) < 0 ||
         entry_check_fits(j, frozen->info.space.used_bytes, quota.limit_bytes) < 0)
         return -1;
+    char previous[sizeof j->snapshot] = "";
+    if (was_interrupted) /* after an error, the quotas are checked again */
+        (void)directory_read(volume->dir, RESTORING, previous, sizeof previous);
     struct volume_restore r = {.host = &j->host,
                                .path = volume->info.path,
                                .snapshot = j->snapshot,
@@ -242,11 +245,14 @@ static int overwrite(struct volume_job *j, const struct volume_entry *frozen,
                                .target = volume->data,
                                .keeps_previous = j->keeps_previous && !was_interrupted,
                                .was_interrupted = was_interrupted,
+                               .is_repeat = strcmp(previous, j->snapshot) == 0,
+                               .ignores_estimate = j->ignores_estimate,
                                .job = j,
                                .volume = volume};
     j->error = (struct volume_error){.code = VOLUME_OK};
     int rc = j->restorer(&r);
     j->missing_bytes = r.missing_bytes;
+    j->is_estimate = r.is_estimate;
     return rc;
 }
 
@@ -301,5 +307,6 @@ static int restore(struct volume_job *j, struct volume_entry *volume)
 int snapshots_run_restore(struct volume_job *j)
 {
     j->missing_bytes = 0;
+    j->is_estimate = false;
     return entry_with_volume(j, restore);
 }

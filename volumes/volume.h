@@ -270,7 +270,10 @@ struct volume_restore {
     int source, target;      /* the data directories of the snapshot and of the volume */
     bool keeps_previous;
     bool was_interrupted;   /* an earlier volume_restore_begin() is still in effect */
+    bool is_repeat;         /* the interrupted restore had the same snapshot */
+    bool ignores_estimate;  /* removed volumes can be purged if the space runs out */
     uint64_t missing_bytes; /* set with VOLUME_NO_SPACE, so that removed volumes are purged */
+    bool is_estimate;       /* set if only an upper bound of its space has refused the restore */
     struct volume_job *job;
     const struct volume_entry *volume;
 };

@@ -53,7 +53,8 @@ struct volume_job {
     struct volume_hosts fenced;  /* among `members` */
     uint64_t began_ns;           /* when the call was made */
     unsigned early_purges;
-    uint64_t available_bytes, missing_bytes; /* before a restore that was refused as too large */
+    uint64_t available_bytes, missing_bytes; /* before a restore that was too large */
+    bool is_estimate, ignores_estimate;      /* as in struct volume_restore */
     dev_t device;
     int mount, root, snapshots, trash, work; /* directories; -1 if they do not exist */
     struct volume_thread *thread;

@@ -59,6 +59,7 @@ static int check_quota(const char *state_dir, struct quota_scope scope, struct q
         return rc;
     char *path = mirror_entry_path(dir, top);
     *s = (struct shortage){.quota = scope.ino, .bytes = (uint64_t)excess.bytes, .is_quota = true};
+    s->lacks_inodes = excess.inodes > 0;
     snprintf(amount, sizeof amount, "%" PRId64 " inodes", excess.inodes);
     snprintf(s->cause, sizeof s->cause,
              "cannot restore the files in %.1500s: disk quota exceeded by %s", path ? path : top,

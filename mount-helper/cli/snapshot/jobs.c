@@ -82,7 +82,7 @@ int jobs_begin_restore(struct running_job *j, const char *state_dir, const char 
     return begin(j, state_dir, job_of(JOB_RESTORE, path, 0));
 }
 
-int jobs_is_incomplete(const char *state_dir, const char *path, const char *snapshot)
+static int find_restore(const char *state_dir, const char *path, const char *snapshot, bool is_any)
 {
     const struct job job = job_of(JOB_RESTORE, path[0] ? path : "/", 0);
     char listed[4 * JOB_PATH_MAX + 1], source[TREE_SNAPSHOT_NAME_MAX + 1];
@@ -93,15 +93,28 @@ int jobs_is_incomplete(const char *state_dir, const char *path, const char *snap
         return -1;
     const msgpack_object_array *all =
         admin_get_array(admin_get(&status.result, "jobs"), "restores");
+    const size_t size = strlen(job.path);
     bool is_found = false;
     for (uint32_t i = 0; i < all->size && !is_found; i++) {
         admin_get_text(&all->ptr[i], "snapshot", source, sizeof source, "");
         admin_get_text(&all->ptr[i], "path", listed, sizeof listed, "");
         escape_undo(listed);
-        is_found = strcmp(listed, job.path) == 0 && strcmp(source, snapshot) == 0;
+        if (strncmp(listed, job.path, size) == 0)
+            is_found = is_any ? !listed[size] || listed[size] == '/'
+                              : !listed[size] && strcmp(source, snapshot) == 0;
     }
     admin_response_deinit(&status);
     return is_found;
+}
+
+int jobs_is_incomplete(const char *state_dir, const char *path, const char *snapshot)
+{
+    return find_restore(state_dir, path, snapshot, false);
+}
+
+int jobs_has_restores(const char *state_dir, const char *path, const char *snapshot)
+{
+    return find_restore(state_dir, path, snapshot, true);
 }
 
 int jobs_change_files(struct running_job *j, const char *snapshot, const char *detail)

@@ -21,6 +21,9 @@ struct running_job {
 int jobs_begin_restore(struct running_job *j, const char *state_dir, const char *path);
 /* Returns 1 if a restore of @path from @snapshot has changed files and is not complete. */
 int jobs_is_incomplete(const char *state_dir, const char *path, const char *snapshot);
+/* Returns 1 if any restore is recorded at or below @path, which is not the root. @snapshot is any
+ * existing one. */
+int jobs_has_restores(const char *state_dir, const char *path, const char *snapshot);
 /* Must precede the first change of a file. Protects @snapshot from the schedule. @detail is as in
  * struct job. */
 int jobs_change_files(struct running_job *j, const char *snapshot, const char *detail);

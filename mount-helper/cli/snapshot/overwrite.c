@@ -41,8 +41,10 @@ static void on_error(void *overwrite, const char *verb, const struct mirror_entr
     if (o->error_count++ >= ERRORS_SHOWN_MAX)
         return;
     char *path = mirror_entry_path(e, o->top);
-    complain("cannot %s %.1500s: %s%s", verb, path ? path : e->name, mirror_strerror(error),
-             remedy_for(error));
+    const char *cause = o->is_volume && error == EMLINK
+                            ? "its other name is in another quota; see paxfs quota remove"
+                            : mirror_strerror(error);
+    complain("cannot %s %.1500s: %s%s", verb, path ? path : e->name, cause, remedy_for(error));
     free(path);
 }
 
@@ -119,26 +121,45 @@ static enum forecast_limit limit_of(const struct overwrite *o)
     return o->is_volume ? FORECAST_ADDED : FORECAST_RESULT;
 }
 
-/* Everything for which a restore is refused as a whole. */
+/* A full quota takes precedence, but the space is examined too. */
+static int check_room(struct overwrite *o)
+{
+    struct shortage quota = {0}, space = {0};
+    bool needs_snapshot = !o->skips_undo && !o->has_undo;
+    if (forecast_check_quotas(o->state_dir, &o->plan, o->top, limit_of(o), &quota) < 0 &&
+        !quota.cause[0])
+        return -1;
+    if (space_forecast_check(o->state_dir, &o->plan, o->place->path, needs_snapshot, &space) < 0 &&
+        !space.cause[0])
+        return -1;
+    o->missing_space = space.bytes;
+    if (quota.cause[0] || !o->ignores_missing_space)
+        o->shortage = quota.cause[0] ? quota : space;
+    return o->shortage.cause[0] ? -1 : 0;
+}
+
+/* Everything for which a restore is refused as a whole. A shortage can purge removed volumes, so it
+ * is reported only if nothing else refuses. The real check of the locks can fence a database. */
 static int plan_and_check(struct overwrite *o, bool is_dry_run)
 {
-    int is_incomplete = jobs_is_incomplete(o->state_dir, path_in_filesystem(o), o->snapshot);
-    o->is_repeat = is_incomplete > 0;
-    if (is_incomplete < 0 || quotas_check_owner(o->state_dir, o->place) < 0 ||
-        o->steps->plan(o) < 0)
+    if (!o->is_volume) {
+        int is_incomplete = jobs_is_incomplete(o->state_dir, path_in_filesystem(o), o->snapshot);
+        if (is_incomplete < 0)
+            return -1;
+        o->is_repeat = is_incomplete;
+    }
+    if (quotas_check_owner(o->state_dir, o->place) < 0 || o->steps->plan(o) < 0)
         return -1;
     if (o->plan.total.changes == 0)
         return 0;
-    if (rights_forecast_check(&o->plan) < 0)
+    if (rights_forecast_check(&o->plan) < 0 ||
+        (o->is_volume && forecast_check_changes(o->state_dir, &o->plan) < 0))
         return -1;
-    bool needs_snapshot = !o->skips_undo && !o->has_undo;
-    if (forecast_check_quotas(o->state_dir, &o->plan, o->top, limit_of(o), &o->shortage) < 0 ||
-        space_forecast_check(o->state_dir, &o->plan, o->place->path, needs_snapshot, &o->shortage) <
-            0)
-        return -1;
-    if (o->is_volume && forecast_check_changes(o->state_dir, &o->plan) < 0)
-        return -1;
-    return o->ignores_locks ? 0 : locks_in_use_check(o->place, is_dry_run);
+    if (check_room(o) == 0)
+        return o->ignores_locks ? 0 : locks_in_use_check(o->place, is_dry_run);
+    if (o->is_volume && !o->ignores_locks && locks_in_use_check(o->place, true) < 0)
+        o->shortage = (struct shortage){0};
+    return -1;
 }
 
 static int save_undo(struct overwrite *o)
@@ -163,13 +184,17 @@ static int prepare(struct overwrite *o)
 
 enum overwrite_result overwrite_run(struct overwrite *o)
 {
-    bool is_prepared = prepare(o) == 0;
+    /* Only the restore of a volume can be refused in its last step. */
+    int has_earlier =
+        o->is_volume ? jobs_has_restores(o->state_dir, path_in_filesystem(o), o->snapshot) : 0;
+    bool is_prepared = has_earlier >= 0 && prepare(o) == 0;
     enum overwrite_result result = is_prepared ? o->steps->execute(o) : OVERWRITE_REFUSED;
     print_hidden_errors(o);
     if (result == OVERWRITE_REFUSED && o->has_undo)
         o->steps->delete_undo(o);
-    /* A refusal in the last step withdraws the record that it is incomplete. */
-    bool is_over = is_prepared && result != OVERWRITE_INCOMPLETE;
+    /* A refusal in the last step withdraws its record, but JOB_GOOD removes earlier ones too. */
+    bool is_over =
+        result == OVERWRITE_REFUSED ? is_prepared && !has_earlier : result != OVERWRITE_INCOMPLETE;
     if (jobs_end(&o->job, is_over ? JOB_GOOD : JOB_FAILED, "") < 0 && result != OVERWRITE_REFUSED)
         return OVERWRITE_INCOMPLETE;
     return result;

@@ -45,11 +45,13 @@ struct overwrite {
     /* The undo snapshot is a copy, which uses space and quotas, so it precedes the checks. No part
      * of the plan may be omitted, because an incomplete volume is unusable. */
     bool is_volume;
+    bool ignores_missing_space;
+    bool is_repeat; /* of an interrupted restore from the same snapshot; given only for a volume */
 
     struct mirror_plan plan; /* the caller deinitializes it */
     struct shortage shortage;
-    int error;      /* the first errno of the execution */
-    bool is_repeat; /* of an interrupted restore from the same snapshot */
+    uint64_t missing_space; /* an upper bound, in bytes */
+    int error;              /* the first errno of the execution */
     bool has_undo;
     struct running_job job;
     uint64_t error_count;

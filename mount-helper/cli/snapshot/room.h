@@ -12,7 +12,7 @@
 struct shortage {
     uint64_t quota; /* the directory of a full quota at or below the path; otherwise 0 */
     uint64_t bytes; /* missing */
-    bool is_quota, fits_without_undo;
+    bool is_quota, lacks_inodes, fits_without_undo;
     char cause[1700]; /* a message without a remedy; "": the restore fits */
 };
 

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "mount-helper/cli/snapshot/overwrite.h"
 
@@ -39,7 +40,7 @@ static void delete_undo(struct overwrite *run)
 static enum overwrite_result execute(struct overwrite *run)
 {
     struct volume_restore *volume = ((struct restore *)run)->volume;
-    if (!volume->was_interrupted && volume_restore_begin(volume) < 0)
+    if (!volume->is_repeat && volume_restore_begin(volume) < 0)
         return OVERWRITE_REFUSED;
     bool is_complete =
         overwrite_execute(run) == OVERWRITE_COMPLETE && volume_restore_finish(volume) == 0;
@@ -47,6 +48,12 @@ static enum overwrite_result execute(struct overwrite *run)
 }
 
 static const struct overwrite_steps steps = {plan, save_undo, delete_undo, execute};
+
+static const char *describe_refusal(const struct restore *r)
+{
+    return r->volume->was_interrupted ? "the volume is still not completely restored"
+                                      : "nothing was restored";
+}
 
 static int fail_shortage(const struct restore *r)
 {
@@ -60,9 +67,11 @@ static int fail_shortage(const struct restore *r)
         remedy = NO_SPACE_REMEDY;
     else if (!s->quota)
         remedy = "raise the limit above the volumes with paxfs quota set, " NO_SPACE_REMEDY;
-    snprintf(message, sizeof message, "%.600s; nothing was restored; %s%s", s->cause, remedy,
+    snprintf(message, sizeof message, "%.600s; %s; %s%s", s->cause, describe_refusal(r), remedy,
              !s->quota && r->run.has_undo ? "; --no-undo needs less space" : "");
-    r->volume->missing_bytes = s->quota ? 0 : s->bytes;
+    if (!s->quota && !s->lacks_inodes)
+        r->volume->missing_bytes = MAX(s->bytes, r->run.missing_space);
+    r->volume->is_estimate = !s->is_quota;
     return volume_restore_fail(r->volume, code, message);
 }
 
@@ -73,10 +82,12 @@ static int fail(const struct restore *r, enum overwrite_result result)
     if (r->run.shortage.cause[0])
         return fail_shortage(r);
     if (result == OVERWRITE_REFUSED)
-        return volume_restore_fail(r->volume, VOLUME_FAILED, "nothing was restored");
+        return volume_restore_fail(r->volume, VOLUME_FAILED, describe_refusal(r));
     snprintf(message, sizeof message,
              "it is not completely restored; run the command again to complete it%s%s",
              undo[0] ? "; the previous files are in its snapshot " : "", undo);
+    if (r->run.error == ENOSPC)
+        r->volume->missing_bytes = r->run.missing_space;
     bool lacks_space = r->run.error == ENOSPC || r->run.error == EDQUOT;
     return volume_restore_fail(r->volume, lacks_space ? VOLUME_NO_SPACE : VOLUME_FAILED, message);
 }
@@ -97,7 +108,9 @@ static int overwrite(struct volume_restore *volume, bool ignores_locks)
                                .target = volume->target,
                                .skips_undo = !volume->keeps_previous,
                                .ignores_locks = ignores_locks,
-                               .is_volume = true};
+                               .is_volume = true,
+                               .ignores_missing_space = volume->ignores_estimate,
+                               .is_repeat = volume->is_repeat};
     enum overwrite_result result = overwrite_run(&r.run);
     int rc = result == OVERWRITE_COMPLETE ? 0 : fail(&r, result);
     mirror_plan_deinit(&r.run.plan);

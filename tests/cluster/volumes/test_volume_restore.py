@@ -7,6 +7,7 @@ from harness import PAXFS, check, note, run, test
 from random_trees import Changer, check_tree, describe_exactly
 from snapshots import paused, snapshot, snapshot_names
 from test_jobs import await_problems, status_text
+from test_restore_locks import locked
 from test_restore_safety import check_refused, fill, set_quota
 from test_snapshot_in_place import check_restored, check_says, command, start
 from test_space import small
@@ -102,6 +103,95 @@ def a_volume_restore_purges_removed_volumes_only_if_it_then_fits(c):
 
 
 @test(nodes=1)
+def a_volume_restore_that_has_another_obstacle_purges_nothing(c):
+    top = volume(c, 1, "create", "web")["path"]
+    os.mkdir(top + "/sub")
+    write(top + "/a", os.urandom(4 * MIB))
+    write(top + "/sub/b", b"linked")
+    os.link(top + "/sub/b", top + "/b")
+    volume(c, 1, "snapshot", "web@good")
+    expected = describe_exactly(top)
+    for name in "a", "sub/b":
+        os.unlink(os.path.join(top, name))
+    create_with_file(c, "old", 4 * MIB)
+    volume(c, 1, "remove", "old")
+    set_quota(c.mnt(1, "volumes"), "--bytes=11M")
+
+    def check_kept(cause):
+        output = attempt(c, top, restore(c, "web@good")) or ""
+        equal(removed(c), ["old"])
+        check(cause in output and "separate copy" not in output, output)
+    set_quota(top + "/sub", "--bytes=1M")
+    check_kept("in another quota")
+    run(PAXFS, "quota", "remove", top + "/sub")
+    with locked(top + "/b", "ofd"):
+        check_kept("--ignore-locks")
+    equal([name for name, _ in purged_by(c, "restore", "web@good")], ["old"])
+    check_tree(expected, top)
+
+
+@test(nodes=1, up=False)
+def a_volume_restore_purges_only_when_the_space_really_runs_out(c):
+    top, _ = start_volume(small(c), "web", 40, 4000)
+    for name in range(40):
+        os.setxattr("%s/%d" % (top, name), "user.note", bytes(50000))
+    volume(c, 1, "snapshot", "web@noted")
+    expected, arguments = describe_exactly(top), ("web@noted", "--no-undo")
+    write(c.mnt(1, "spare"), os.urandom(16 * MIB))
+    create_with_file(c, "old", 8 * MIB)
+
+    def purged_when_short():
+        fill(c.mnt(1, "logs"), (4 * MIB, 100000, 4000))
+        while "needs up to" not in (output := attempt(c, top, restore(c, *arguments)) or ""):
+            check(output, "the restore is not too large")
+            os.truncate(c.mnt(1, "spare"), os.path.getsize(c.mnt(1, "spare")) - 256 * KIB) # for the preparations
+        os.truncate(c.mnt(1, "spare"), os.path.getsize(c.mnt(1, "spare")) - 320 * KIB) # for the removal
+        volume(c, 1, "remove", "old")
+        purged = purged_by(c, "restore", *arguments)
+        check_tree(expected, top)
+        return purged
+    run("find", top, "-type", "f", "-exec", "chmod", "700", "{}", "+") # the estimate counts the unchanged attributes
+    equal(purged_when_short(), [])
+    volume(c, 1, "undelete", "old")
+    empty(top)
+    equal(purged_when_short(), [("old", "space")])
+
+
+@test(nodes=1)
+def the_repeat_of_a_volume_restore_ignores_outer_quotas_and_a_refusal_says_that_it_is_incomplete(c):
+    top, expected = start_volume(c, "db", 4, 2 * MIB)
+    volume(c, 1, "snapshot", "db@other")
+    empty(top)
+    with paused(restore(c, "db@good"), "copy_file_range", 1) as process:
+        os.killpg(process.pid, signal.SIGKILL)
+    await_problems(c, "restore_incomplete")
+    set_quota(c.mnt(1, "volumes"), "--bytes=21M")
+    check_says(run(*restore(c, "db@other"), expect=1).output, "quota exceeded", "still not completely restored")
+    run(*restore(c, "db@good"))
+    check_tree(expected, top)
+
+
+@test(nodes=1)
+def a_volume_restore_that_cannot_begin_withdraws_only_its_own_report(c):
+    def count_reports_after_refusal():
+        failing = ("strace", "-fo", os.devnull, "-Prestoring", "-einject=/^renameat:error=EIO",
+                   "-EASAN_OPTIONS=detect_leaks=0")
+        check_says(run(*failing, *restore(c, "db@good"), expect=1).output, "begin the restore")
+        return len(c.status(1)["jobs"]["restores"])
+
+    top, _ = start_volume(c, "db", 0, 0)
+    os.mkdir(top + "/sub")
+    write_files(top + "/sub", range(2), 100)
+    equal(count_reports_after_refusal(), 0)
+    snapshot(c, 1, "create", "all")
+    empty(top + "/sub")
+    with paused(command("all", top + "/sub"), "copy_file_range", 1) as process:
+        os.killpg(process.pid, signal.SIGKILL)
+    await_problems(c, "restore_incomplete")
+    check(count_reports_after_refusal() > 0, "the report of the other restore has ended")
+
+
+@test(nodes=1)
 def a_quota_above_the_volumes_does_not_limit_the_files_that_a_restore_replaces(c):
     top, expected = start_volume(c, "web", 1, 5 * MIB)
     write(top + "/0", b"short")
@@ -160,6 +250,41 @@ def a_restore_in_a_container_refuses_files_that_it_may_not_create(c):
     write(top + "/current", b"new")
     check_refused(c, top, [*IN_CONTAINER, *command("special", top)], "/marked: Operation not", "/null: Operation not")
     run(*IN_CONTAINER, *command("rights", top))
+
+
+def run_with_ids(count, arguments):
+    """Runs a command as root of a user namespace that maps the first @count IDs."""
+    with paused(["unshare", "--user", *arguments], "unshare", 1) as process:
+        for name in "uid_map", "gid_map":
+            with open("/proc/%d/%s" % (process.pid, name), "w") as f:
+                f.write("0 0 %d" % count)
+    return process
+
+
+@test(shared=True)
+def a_restore_in_a_container_refuses_owners_that_are_not_mapped(c):
+    top, _ = start(c, "ids", {name: 5 for name in ("user", "group", "acl", "nobody", "same", "team/inherits")})
+    for name, uid, gid in (("user", 70000, 0), ("group", 0, 70000), ("nobody", 65534, 65534), ("same", 70000, 70000),
+                           ("team", 0, 70000), ("team/inherits", 0, 70000)):
+        os.chown(os.path.join(top, name), uid, gid)
+    os.chmod(top + "/team", 0o2755)
+    run("setfacl", "-m", "u:70000:r", top + "/acl")
+    snapshot(c, 1, "create", "owners")
+    expected = describe_exactly(top)
+    for name in "user", "group", "acl":
+        os.unlink(os.path.join(top, name))
+    write(top + "/current", b"new")
+    before, causes = describe_exactly(top), ["/%s: Operation not" % name for name in ("user", "group", "acl")]
+    check_refused(c, top, [*IN_CONTAINER, *command("owners", top)], *causes)
+    check_says(run_with_ids(65536, command("owners", top)).output, *causes) # as in LXC
+    check_tree(before, top)
+
+    run(*command("owners", top))
+    for name in "nobody", "team/inherits":
+        os.unlink(os.path.join(top, name))
+    process = run_with_ids(65536, command("owners", top))
+    check(process.returncode == 0, process.output)
+    check_tree(expected, top)
 
 
 @test(nodes=1, limit=1200)
