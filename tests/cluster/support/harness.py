@@ -481,8 +481,8 @@ class Cluster:
     def _starters(self):
         """The processes that can still start a daemon: holders, and the `paxfs mount` of a holder that has given up."""
         for pid in filter(str.isdigit, os.listdir("/proc")):
-            with contextlib.suppress(OSError), open("/proc/%s/comm" % pid) as name:
-                if name.read() in ("paxfs-holder\n", "paxfs\n"):
+            with contextlib.suppress(OSError), open("/proc/%s/comm" % pid, "rb") as name:
+                if name.read() in (b"paxfs-holder\n", b"paxfs\n"):
                     with open("/proc/%s/cmdline" % pid, "rb") as f:
                         if any(word.startswith(os.fsencode(self.dir + "/")) for word in f.read().split(b"\0")):
                             yield int(pid)
