@@ -44,7 +44,7 @@ enum volume_code {
     VOLUME_FAILED,      /* any other error */
 };
 
-#define NO_SPACE_REMEDY "delete files or snapshots, or run paxfs volume purge"
+#define NO_SPACE_REMEDY "delete files or snapshots, or run paxfs volume purge NAME"
 
 struct volume_error {
     enum volume_code code;

@@ -23,6 +23,7 @@
 #define INTERRUPT_PATIENCE_NS (2 * NS_PER_S) /* the longest stall while a majority is there */
 
 typedef void answer_fn(struct call *c, const struct fs_outcome *outcome);
+typedef void verdict_fn(struct call *change, int error);
 
 /* How a change and its reply affect the kernel's cached pages. */
 enum change_pages {
@@ -76,6 +77,7 @@ struct call {
     union {
         struct {
             answer_fn *answer;
+            void (*begin)(struct call *c); /* lets the encoded change wait, and submits it */
             uint64_t ino;    /* 0: it changes names */
             uint64_t parent; /* the directory of `name`; 0: there is none */
             uint64_t new_parent;
@@ -96,6 +98,7 @@ struct call {
             uint64_t revocations; /* for locked_renew() */
             uint64_t patience_ns; /* of a request without FS_LOCK_WAIT */
             struct call *change;  /* that follows this PID lock or probe; this call owns it */
+            verdict_fn *on_verdict; /* receives `change` */
             char unit[LOCK_UNIT_SIZE];
             bool cancelling;
             bool is_memorys; /* refused while another host has it (fs/fuse/ops/host_memory.h) */

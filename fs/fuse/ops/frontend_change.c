@@ -20,6 +20,7 @@
 #include "fs/fuse/frontend_pseudo.h"
 #include "fs/fuse/frontend_reply.h"
 #include "fs/fuse/ops/fencing.h"
+#include "fs/fuse/ops/frontend_lock.h"
 #include "fs/fuse/ops/pid_files.h"
 #include "fs/fuse/ops/pid_locks.h"
 #include "fs/fuse/ops/refused_handles.h"
@@ -153,7 +154,7 @@ static uint64_t removed_by(const struct fs_command *command)
     return 0;
 }
 
-void change_begin(struct call *c)
+static void change_begin(struct call *c)
 {
     const struct frontend *f = c->frontend;
     if (!call_wait(c))
@@ -210,6 +211,7 @@ static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *
     c->request.patient = true;
     c->request.epoch = epoch;
     c->u.change.answer = answer;
+    c->u.change.begin = change_begin;
     c->u.change.ino = command->ino;
     c->u.change.parent = command->parent;
     c->u.change.new_parent = command->new_parent;
@@ -459,16 +461,18 @@ static void on_write(fuse_req_t fuse, fuse_ino_t ino, const char *bytes, size_t 
         submit_open(fuse, &command, answer_write, file->flags);
 }
 
-bool flush_core(fuse_req_t fuse, const struct fuse_file_info *file)
+/* What was written through @file may have been held back (fs/fuse/tables/core_dump.h). */
+static void on_flush(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *file)
 {
     const struct frontend *f = fuse_req_userdata(fuse);
     struct fs_command command;
-    if (!core_dumps_end(f->core_dumps, file->fh, &command))
-        return false;
+    if (!core_dumps_end(f->core_dumps, file->fh, &command)) {
+        locks_on_flush(fuse, ino, file);
+        return;
+    }
     void *bytes = (void *)command.data;
     submit(fuse, &command, answer_done);
     free(bytes);
-    return true;
 }
 
 static void on_fallocate(fuse_req_t fuse, fuse_ino_t ino, int mode, off_t offset, off_t size,
@@ -580,6 +584,7 @@ void frontend_change_ops(struct fuse_lowlevel_ops *ops)
     ops->rename = on_rename;
     ops->setattr = on_setattr;
     ops->write = on_write;
+    ops->flush = on_flush;
     ops->fallocate = on_fallocate;
     ops->copy_file_range = on_copy_file_range;
     ops->setxattr = on_setxattr;

@@ -19,7 +19,6 @@
 #include "fs/fuse/ops/frontend_ops.h"
 #include "fs/fuse/ops/host_memory.h"
 #include "fs/fuse/ops/lock_yield.h"
-#include "fs/fuse/ops/pid_locks.h"
 #include "fs/fuse/ops/refused_handles.h"
 #include "fs/store/read/lock_query.h"
 
@@ -210,7 +209,7 @@ static void reply_lock(struct call *c, int error)
     struct call *change = c->u.lock.change;
     c->u.lock.change = NULL;
     if (change) {
-        pid_locks_on_verdict(change, error);
+        c->u.lock.on_verdict(change, error);
         return;
     }
     if (error == 0)
@@ -300,7 +299,8 @@ static void ask(fuse_req_t fuse, fuse_ino_t ino, const struct fs_lock *lock)
 }
 
 /* The request has no call number, which identifies @change after a takeover. */
-void locks_ask_before(struct call *change, uint64_t ino, const struct fs_lock *lock)
+void locks_ask_before(struct call *change, uint64_t ino, const struct fs_lock *lock,
+                      verdict_fn *on_verdict)
 {
     struct frontend *f = change->frontend;
     struct membership m;
@@ -312,6 +312,7 @@ void locks_ask_before(struct call *change, uint64_t ino, const struct fs_lock *l
     }
     store_membership(f->config.store, &m);
     c->u.lock.change = change;
+    c->u.lock.on_verdict = on_verdict;
     c->u.lock.patience_ns = (membership_lock_timeout_s(&m) + EXPIRY_S_MAX) * NS_PER_S;
     c->u.lock.is_repeat = change->u.change.is_resent;
     c->fence.number = change->fence.number;
@@ -403,11 +404,9 @@ void locks_drop(struct frontend *f, uint64_t ino, uint64_t handle)
         call_submit_unlock(new_unlock(f, FS_LOCK_DROP, ino, &lock));
 }
 
-static void on_flush(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *file)
+void locks_on_flush(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *file)
 {
     struct frontend *f = fuse_req_userdata(fuse);
-    if (flush_core(fuse, file))
-        return;
     fencing_on_close(f, ino, file->lock_owner, 0);
     /* A repeat: the daemon that read it first may have forgotten the lock, but not unlocked. */
     bool may_be_held =
@@ -548,7 +547,6 @@ void frontend_lock_ops(struct fuse_lowlevel_ops *ops)
     ops->getlk = on_getlk;
     ops->setlk = on_setlk;
     ops->flock = on_flock;
-    ops->flush = on_flush;
     ops->release = on_release;
 }
 
@@ -605,8 +603,7 @@ void locks_on_change(struct frontend *f, const struct fs_change *change)
     } else if (change->kind == FS_LOCK_DENIED) {
         answer_queued(f, change->nonce, EAGAIN);
     } else if (change->kind == FS_LOCK_DOUBTED) {
-        if (!pid_locks_on_doubt(f, change->ino, change->slot))
-            locks_confirm(f, change->ino, change->slot);
+        locks_confirm(f, change->ino, change->slot);
     } else if (change->kind == FS_LOCK_TAKEN_AWAY) {
         log_event(LOG_WARN, "event=lock_broken ino=%lu", change->ino);
         locked_break(f->locked, change->ino, change->nonce,

@@ -3,11 +3,13 @@
 #ifndef FS_FRONTEND_LOCK_H
 #define FS_FRONTEND_LOCK_H
 
-#include "fs/fuse/frontend_internal.h"
+#include "fs/fuse/frontend_call.h"
 
 /* Asks for @lock on @ino for the caller of @change, which has not begun to wait, and passes the
- * verdict to pid_locks_on_verdict(). Waits for a silent owner to lose its lock. Worker threads. */
-void locks_ask_before(struct call *change, uint64_t ino, const struct fs_lock *lock);
+ * errno or 0 to @on_verdict. Waits for a silent owner to lose its lock. Worker threads. */
+void locks_ask_before(struct call *change, uint64_t ino, const struct fs_lock *lock,
+                      verdict_fn *on_verdict);
+void locks_on_flush(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *file);
 /* Ends the locks of @handle, which no descriptor has. */
 void locks_drop(struct frontend *f, uint64_t ino, uint64_t handle);
 /* Reports that this host's locks on @ino are still held, once all closes before @slot are known. */

@@ -13,13 +13,6 @@ void frontend_change_ops(struct fuse_lowlevel_ops *ops);
 void frontend_sync_ops(struct fuse_lowlevel_ops *ops);
 void frontend_lock_ops(struct fuse_lowlevel_ops *ops);
 
-/* Lets the encoded change @c wait, and submits it. */
-void change_begin(struct call *c);
-
-/* Answer a FLUSH, where what was written through @file was held back (fs/fuse/tables/core_dump.h). False:
- * it was not. */
-bool flush_core(fuse_req_t fuse, const struct fuse_file_info *file);
-
 /* Turns the FS_COPY @command into an FS_WRITE with the same outcome. Returns its data, which the
  * caller frees. Returns NULL and leaves @command unchanged if this host has not claimed the target,
  * or the source is large, sparse or not readable without waiting. Worker threads. */

@@ -105,7 +105,7 @@ static void probe(struct call *c, uint64_t dir)
 {
     struct fs_lock request = request_of(c);
     request.flags |= FS_LOCK_PROBE;
-    locks_ask_before(c, dir, &request);
+    locks_ask_before(c, dir, &request, pid_locks_on_verdict);
 }
 
 void pid_files_probe(fuse_req_t fuse, uint64_t dir)
@@ -142,7 +142,7 @@ static bool guard_write(struct call *c, const struct fs_command *write)
     lock.pid = (uint32_t)process_id(process);
     /* A call that is resent after a takeover must ask for the same lock. */
     lock.handle = pid_lock_handle(XXH3_64bits_withSeed(&lock.id, sizeof lock.id, process), kind);
-    locks_ask_before(c, dir, &lock);
+    locks_ask_before(c, dir, &lock, pid_locks_on_verdict);
     return true;
 }
 

@@ -13,7 +13,7 @@
 #include "fs/fuse/frontend_call.h"
 
 /* Called before the change @c with @command begins to wait. Returns true if it needs a lock first.
- * It is then passed to change_begin() later, or fails with EBUSY. Worker threads. */
+ * It then begins later, or fails with EBUSY. Worker threads. */
 bool pid_files_guard(struct call *c, const struct fs_command *command);
 /* Serves the attribute paxfs.pid_lock, which has no value: probes the lock of @dir, and replies
  * with EBUSY or ENODATA. */

@@ -6,7 +6,6 @@
 #include "base/assert.h"
 #include "fs/fuse/ops/exclusive.h"
 #include "fs/fuse/ops/frontend_lock.h"
-#include "fs/fuse/ops/frontend_ops.h"
 #include "fs/fuse/system/caller.h"
 #include "fs/fuse/system/process.h"
 
@@ -71,7 +70,7 @@ static void *run_tasks(void *context)
     for (struct queue_item *item; (item = queue_take_one_wait(&f->pid_locks.tasks));) {
         struct pid_task *task = container_of(item, struct pid_task, item);
         if (task->change)
-            change_begin(task->change);
+            task->change->u.change.begin(task->change);
         else if (!atomic_load(&f->stopping))
             examine(f, task);
         free(task);
@@ -105,10 +104,10 @@ void pid_locks_tick(struct frontend *f)
         (void)add_task(f, (struct pid_task){.dir = 0});
 }
 
-bool pid_locks_on_doubt(struct frontend *f, uint64_t ino, uint64_t slot)
+bool pid_locks_on_doubt(struct frontend *f, const struct fs_change *doubt)
 {
-    return locked_has_pid_lock(f->locked, ino) &&
-           add_task(f, (struct pid_task){.dir = ino, .slot = slot});
+    return doubt->node == f->config.node_id && locked_has_pid_lock(f->locked, doubt->ino) &&
+           add_task(f, (struct pid_task){.dir = doubt->ino, .slot = doubt->slot});
 }
 
 void pid_locks_on_verdict(struct call *change, int error)

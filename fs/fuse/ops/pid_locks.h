@@ -17,9 +17,9 @@ uint64_t pid_lock_handle(uint64_t unique, enum pid_file_kind kind);
 /* The thread ends once f->pid_locks.tasks is closed. 0 or -errno. */
 int pid_locks_start(struct frontend *f);
 void pid_locks_tick(struct frontend *f);
-/* A request in @slot has met this host's lock on @ino. Returns false if that is no PID lock.
+/* A request has met a lock (FS_LOCK_DOUBTED). Returns false unless it is a PID lock of this host.
  * Otherwise ends the lock or confirms it, without waiting for either. */
-bool pid_locks_on_doubt(struct frontend *f, uint64_t ino, uint64_t slot);
+bool pid_locks_on_doubt(struct frontend *f, const struct fs_change *doubt);
 /* The lock or probe for @change was granted, or has failed with the errno @error. */
 void pid_locks_on_verdict(struct call *change, int error);
 

@@ -484,9 +484,12 @@ void frontend_on_change(struct frontend *f, const struct fs_change *change)
     case FS_ADOPTED:
     case FS_DIGEST:
         return;
+    case FS_LOCK_DOUBTED:
+        if (!pid_locks_on_doubt(f, change))
+            locks_on_change(f, change);
+        return;
     case FS_LOCK_GIVEN:
     case FS_LOCK_DENIED:
-    case FS_LOCK_DOUBTED:
     case FS_LOCKS_LOST:
     case FS_LOCK_TAKEN_AWAY:
         locks_on_change(f, change);
