@@ -146,8 +146,9 @@ def with_cache_none_appends_of_the_reading_host_are_read_as_written_while_they_a
 def a_tailed_file_shows_each_new_size_and_mode(c):
     """The kernel discards a reply that follows a drop of the pages. It must miss nothing as a result."""
     writer = os.open(c.mnt(2, "steady"), os.O_CREAT | os.O_WRONLY, 0o755)
+    data = b"first\n"
+    os.write(writer, data) # a descriptor of an empty file would bypass the page cache
     held = os.open(c.mnt(1, "steady"), os.O_RDONLY)
-    data = b""
 
     def write(offset, more):
         nonlocal data
