@@ -79,6 +79,7 @@ def a_mapping_and_sendfile_show_another_hosts_overwrite_without_any_call(c):
 @memory.test()
 def the_first_call_after_another_hosts_truncation_has_the_new_size(c):
     writer = os.open(c.mnt(1, "cut"), os.O_WRONLY | os.O_CREAT)
+    os.write(writer, b"x") # a descriptor of an empty file would bypass the page cache
     reader, local = os.open(c.mnt(2, "cut"), os.O_RDONLY), os.open(c.mnt(2, "cut"), os.O_WRONLY)
     sink = os.memfd_create("sink")
     for _ in range(5): # the kernel raised the size itself
