@@ -256,6 +256,19 @@ static int overwrite(struct volume_job *j, const struct volume_entry *frozen,
     return rc;
 }
 
+/* An earlier attempt may have changed files before this one failed to begin. */
+static void mention_interruption(struct volume_job *j, const struct volume_entry *volume)
+{
+    const struct volume_error cause = j->error;
+    if (entry_is_restoring(j, volume) == 1)
+        (void)job_fail(
+            j, cause.code, "%s. The volume is not completely restored; run the command again%s%s",
+            cause.message, j->new_name[0] ? "; the previous files are in its snapshot " : "",
+            j->new_name);
+    else
+        j->error = cause;
+}
+
 /* The snapshot is read through a frozen view, because another host may delete it meanwhile. */
 static int restore_admitted(struct volume_job *j, const struct volume_entry *volume)
 {
@@ -270,6 +283,8 @@ static int restore_admitted(struct volume_job *j, const struct volume_entry *vol
     if (rc == 0) {
         rc = overwrite(j, &frozen, w.snapshot, volume);
         entry_close(&frozen);
+    } else {
+        mention_interruption(j, volume);
     }
     work_end(j, &w);
     return rc;

@@ -96,11 +96,12 @@ def three_hosts(package, *units):
             raise
 
 
-def await_roles(witness, active, standby):
+def await_roles(witness, active, standby, held=1):
+    """@held: the number of the active service's locks."""
     def roles():
         locks = json.loads(witness.run("paxfs locks --json").output)["locks"]
         return sorted((lock["state"], lock["host"]) for lock in locks)
-    wait_until(lambda: roles() == [("held", active), ("waiting", standby)], 20,
+    wait_until(lambda: roles() == [("held", active)] * held + [("waiting", standby)], 20,
                "%s is active, and %s is the standby" % (active, standby))
 
 
@@ -192,17 +193,17 @@ def postgresql_fails_over_under_systemd(package):
         first.run("set -e\n" + enable)
         query(first, "create table t (n int); insert into t values (1)")
         second.run("set -e\n" + enable)
-        await_roles(third, "n1", "n2")
+        await_roles(third, "n1", "n2", held=2) # with the PID lock
         with cut_off(first):
             query(second, "insert into t values (2)")
-        await_roles(third, "n2", "n1")
+        await_roles(third, "n2", "n1", held=2)
         second.run("systemctl restart pg@srv-shared")
         check(query(first, "select n from t order by n") == "1\n2\n", "a commit is lost")
-        await_roles(third, "n1", "n2")
+        await_roles(third, "n1", "n2", held=2)
         first.run("set -e; cd /\n" + test_failover)
         query(second, "select 1")
         check(second.run("cd /\n" + test_result).output == "committed\n", "the test of the manual fails")
-        await_roles(third, "n2", "n1")
+        await_roles(third, "n2", "n1", held=2)
         result = first.run("systemctl stop pg@srv-shared && systemctl show --value -p Result pg@srv-shared").output
         check(result == "success\n", "the standby does not stop")
 

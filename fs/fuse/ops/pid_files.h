@@ -16,7 +16,7 @@
  * It then begins later, or fails with EBUSY. Worker threads. */
 bool pid_files_guard(struct call *c, const struct fs_command *command);
 /* Serves the attribute paxfs.pid_lock, which has no value: probes the lock of @dir, and replies
- * with EBUSY or ENODATA. */
+ * with EBUSY, or ESRCH if it is free. */
 void pid_files_probe(fuse_req_t fuse, uint64_t dir);
 
 #endif

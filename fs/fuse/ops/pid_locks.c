@@ -114,7 +114,7 @@ void pid_locks_on_verdict(struct call *change, int error)
 {
     change->request.skips_room_wait = true;
     if (error == 0 && !change->op) /* only a probe */
-        error = ENODATA;
+        error = ESRCH;
     if (error == 0 && add_task(change->frontend, (struct pid_task){.change = change}))
         return;
     pid_locks_on_result(change);

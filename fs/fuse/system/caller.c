@@ -331,6 +331,7 @@ static long find_descriptor(pid_t thread, int limit, struct search *s)
     DIR *fds = opendir(path);
     for (const struct dirent *e; fds && found < 0 && limit-- > 0 && (e = readdir(fds));) {
         ssize_t size = readlinkat(dirfd(fds), e->d_name, path, sizeof path - 1);
+        s->is_incomplete |= size < 0 && errno != ENOENT && e->d_name[0] != '.';
         unsigned long fd = strtoul(e->d_name, NULL, 10);
         path[size < 0 ? 0 : size] = '\0';
         if (size > 0 && matches(thread, fd, path, s))

@@ -85,6 +85,12 @@ static void break_lock(const struct search *s, uint64_t ino)
     buffer_deinit(&params);
 }
 
+/* A daemon of version 0.14.1 does not know the attribute, so the lock then counts as held. */
+static bool is_confirmed(int dir)
+{
+    return fgetxattr(dir, "paxfs.pid_lock", NULL, 0) >= 0 || errno != ESRCH;
+}
+
 static void check_pid_lock(struct search *s, int dir, uint64_t ino)
 {
     const struct listed_lock *l = first_lock(s, ino);
@@ -95,7 +101,7 @@ static void check_pid_lock(struct search *s, int dir, uint64_t ino)
     if (s->action == BREAK_PID_LOCKS)
         break_lock(s, ino);
     else if (s->action == PROBE_PID_LOCKS)
-        is_held = fgetxattr(dir, "paxfs.pid_lock", NULL, 0) < 0 && errno != ENODATA;
+        is_held = is_confirmed(dir);
     else if (s->action == REPORT_PID_LOCKS)
         is_held = strcmp(l->state, "silent") != 0;
     if (is_held && s->found++ < SHOWN_MAX)

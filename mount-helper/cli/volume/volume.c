@@ -199,7 +199,7 @@ static bool check_locks(struct invocation *c)
     struct place data;
     if (volume_get(c->volumes, c->first, &c->info, &c->error))
         return false;
-    if (place_find(c->info.path, &data) == 0 && locks_in_use_check(&data, false) == 0)
+    if (place_find(c->info.path, &data) == 0 && locks_in_use_check(&data, true) == 0)
         return true;
     snprintf(c->error.message, sizeof c->error.message, "volume '%s' was not restored",
              c->info.name);
