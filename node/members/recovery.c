@@ -139,8 +139,9 @@ void recovery_on_refused(struct host *h, uint32_t seat, const char *reason)
     r->refused_ns = now_ns;
     uint64_t refused_for_ns = now_ns - r->refused_since_ns;
     bool has_voted = copies_is_checked(h);
+    bool ran_before = h->has_session || h->peers[seat].process != 0; /* it has met that member */
     /* The leader and the slots of such a host may stem from this very start. */
-    bool is_fresh = has_voted && !h->has_session && now_ns - r->began_ns < STARTING_NS;
+    bool is_fresh = has_voted && !ran_before && now_ns - r->began_ns < STARTING_NS;
     uint64_t changed_ms = is_fresh ? r->start_change_ms : last_change_ms(h, &h->positions);
     if ((has_leader(h) && !is_fresh) || has_worked_since(h, reason, changed_ms))
         continue_as_rival(h, name, reason);

@@ -51,7 +51,7 @@ def check_old_hosts_stop(c, recovered, old):
     return before
 
 
-@test(verify=False)
+@test(verify=False, alone=True) # the refusal must arrive within 1.5 s
 def old_hosts_stop_when_they_boot_after_a_recovery(c):
     before = check_old_hosts_stop(c, 1, (2, 3)) # n1 is the host that normally dials
     check(all(votes(c.state(k)) == before[k] for k in (2, 3)), "an old host has voted")
@@ -78,6 +78,7 @@ def a_sole_voter_stops_after_the_recovery_of_its_learner(c):
 def an_old_host_without_a_quorum_stops_and_a_mistake_can_be_undone(c):
     write(c, 1, "before")
     c.kill(2), c.kill(3)
+    wait_until(lambda: "no_leader" in reasons(c, 1), 20, "n1 misses the leader")
     for _ in range(2): # a repeated recovery does not forget the first cluster
         paxfs(c, 2, "recover", "--force-new-cluster")
     start(c, 2)
