@@ -42,7 +42,7 @@ enum {
 enum {
     RESTART_DONE = 0,        /* restarted */
     RESTART_FAILED = 1,      /* the restart failed */
-    RESTART_NOT_WORKING = 2, /* restarted, but the host does not work again yet */
+    RESTART_NOT_WORKING = 2, /* restarted, but the host does not work yet, or the mount was lost */
 };
 
 /* paxfs backup --strict */

@@ -15,6 +15,8 @@
 #if !defined(__GLIBC__) || (__GLIBC__ == 2 && __GLIBC_MINOR__ < 36)
 #define close_range(...) ((void)syscall(SYS_close_range, __VA_ARGS__))
 #define fsconfig(...)    ((int)syscall(SYS_fsconfig, __VA_ARGS__))
+#define fsmount(...)     ((int)syscall(SYS_fsmount, __VA_ARGS__))
+#define fsopen(...)      ((int)syscall(SYS_fsopen, __VA_ARGS__))
 #define fspick(...)      ((int)syscall(SYS_fspick, __VA_ARGS__))
 #define open_tree(...)   ((int)syscall(SYS_open_tree, __VA_ARGS__))
 #define renameat2(...)   ((int)syscall(SYS_renameat2, __VA_ARGS__))
@@ -45,9 +47,10 @@
 #define OPEN_TREE_CLOEXEC O_CLOEXEC
 #endif
 
-/* FSPICK_EMPTY_PATH and FSCONFIG_CMD_RECONFIGURE. The latter is an enumerator in <linux/mount.h>,
- * with which a macro would conflict. */
-enum { PICK_EMPTY_PATH = 8, CONFIG_RECONFIGURE = 7 };
+/* FSPICK_EMPTY_PATH, FSOPEN_CLOEXEC or FSMOUNT_CLOEXEC, and the commands of fsconfig(). The latter
+ * are enumerators in <linux/mount.h>, with which macros would conflict. */
+enum { PICK_EMPTY_PATH = 8, MOUNT_API_CLOEXEC = 1 };
+enum { CONFIG_SET_STRING = 1, CONFIG_CREATE = 6, CONFIG_RECONFIGURE = 7 };
 
 #ifndef RENAME_NOREPLACE
 #define RENAME_NOREPLACE (1 << 0)

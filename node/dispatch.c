@@ -1,4 +1,5 @@
 /* Dispatches timer ticks, peer messages and admin requests to the parts of the node. */
+#include <errno.h>
 #include <stddef.h>
 #include <stdio.h>
 #include <string.h>
@@ -22,9 +23,11 @@
 #include "node/members/forming.h"
 #include "node/members/guest.h"
 #include "node/members/members.h"
+#include "node/members/own_address.h"
 #include "node/node.h"
 #include "node/quota/restore_room.h"
 #include "node/report/health_monitor.h"
+#include "node/report/http.h"
 #include "node/report/locks/locks.h"
 #include "node/report/locks/locks_below.h"
 #include "node/report/stats.h"
@@ -50,7 +53,8 @@ enum when {
     ALWAYS,
     TILL_CLOSING, /* even while the core is paused for lack of disk space */
     UNLESS_PAUSED,
-    WITH_CORE, /* the core exists and is not paused */
+    WITH_CORE,    /* the core exists and is not paused */
+    WITH_ADDRESS, /* likewise, and the host listens */
 };
 
 struct tick {
@@ -70,6 +74,9 @@ static bool is_time(const struct host *h, enum when when)
         return h->stop_phase != STOP_CLOSING && !room_is_paused(h);
     case WITH_CORE:
         return h->driver && h->stop_phase != STOP_CLOSING && !room_is_paused(h);
+    case WITH_ADDRESS:
+        return h->driver && h->stop_phase != STOP_CLOSING && !room_is_paused(h) &&
+               !h->address_error;
     }
     return false;
 }
@@ -137,6 +144,15 @@ static void tick_frontend(void *node)
         inode_reports_tick(&n->inode_reports);
 }
 
+/* The address of the status page can arrive late too. */
+static void tick_http(void *node)
+{
+    struct node *n = node;
+    if (n->host.stop_phase == STOP_NOT && http_error(n->sources.http) == -EADDRNOTAVAIL &&
+        http_address(n->sources.http) && address_is_here(http_address(n->sources.http)))
+        settings_reopen_http(n);
+}
+
 static void send_status(void *host)
 {
     struct host *h = host;
@@ -151,7 +167,7 @@ static void send_status(void *host)
 /* ---- the services of an arbiter: all others need a store or a session ---- */
 
 static const struct tick arbiter_ticks[] = {
-    {arbiter_tick_core, PART(host), WITH_CORE},     {drain, PART(host), TILL_CLOSING},
+    {arbiter_tick_core, PART(host), WITH_ADDRESS},  {drain, PART(host), TILL_CLOSING},
     {levels_tick, PART(levels), WITH_CORE},         {flush_core, PART(host), WITH_CORE},
     {comeback_tick, PART(comeback), UNLESS_PAUSED}, {handover_tick, PART(handover), TILL_CLOSING},
     {reports_tick, PART(reports), TILL_CLOSING},    {examining_tick, PART(examinations), ALWAYS},
@@ -159,6 +175,9 @@ static const struct tick arbiter_ticks[] = {
 };
 
 static const struct tick arbiter_status_ticks[] = {
+    {own_address_tick, PART(host), TILL_CLOSING},
+    {lookups_tick, PART(lookups), WITH_CORE},
+    {tick_http, PART(host), TILL_CLOSING},
     {send_status, PART(host), TILL_CLOSING},
     {takeover_tick, PART(host), TILL_CLOSING},
     {capacity_check_disk, PART(capacity), TILL_CLOSING},
@@ -187,7 +206,7 @@ static void on_tick(uv_timer_t *handle)
         {operator_tick, PART(host), TILL_CLOSING},
         {founding_tick, PART(founding), ALWAYS},
         {takeover_check_holder, PART(host), WITH_CORE},
-        {tick_core, PART(host), WITH_CORE},
+        {tick_core, PART(host), WITH_ADDRESS},
         {light_tick, PART(light), TILL_CLOSING},
         {drain, PART(host), TILL_CLOSING},
         {reaper_tick, PART(reaper), WITH_CORE},
@@ -228,6 +247,8 @@ static void on_tick(uv_timer_t *handle)
 static void on_status_tick(uv_timer_t *handle)
 {
     static const struct tick ticks[] = {
+        {own_address_tick, PART(host), TILL_CLOSING},
+        {tick_http, PART(host), TILL_CLOSING},
         {send_status, PART(host), TILL_CLOSING},
         {takeover_tick, PART(host), TILL_CLOSING},
         {quarantine_tick, PART(quarantine), TILL_CLOSING},
@@ -483,6 +504,7 @@ static const struct method methods[] = {
     {"fence", .handle = fence_on_change, PART(host), .needs_level = true},
     {"fence_list", .handle = fence_on_list, PART(host), .needs_level = true},
     {"keys_rotate", .handle = keys_on_rotate, PART(keys)},
+    {"listen", .handle = own_address_on_request, PART(host), .runs_on_arbiter = true},
     {"lock_break", .handle = locks_on_break, PART(host)},
     {"lock_timeout", .handle = fence_on_lock_timeout, PART(host), .needs_level = true},
     {"locks", .handle = locks_on_request, PART(host)},

@@ -30,6 +30,7 @@ struct mounting {
     char dir[MOUNT_DIR_SIZE];
     bool read_only, keeps_atimes, is_direct;
     uint64_t timeo_ns, fallback_ns;
+    enum name_probe name_probe;
     char options[MOUNT_OPTIONS_SIZE]; /* as text, to mount as now */
 };
 
@@ -51,6 +52,7 @@ static void leave_mount(const struct host *h, const struct mounting *m)
     e->mount.keeps_atimes = m->keeps_atimes;
     e->mount.is_direct = m->is_direct;
     e->mount.timeo_ns = m->timeo_ns;
+    e->name_probe = m->name_probe;
     e->fallback = (struct takeover_fallback){.after_ns = m->fallback_ns};
     holding_keep(m->fd, h->state_dir, m->dir, m->options);
 }
@@ -96,6 +98,7 @@ static int start_frontend(struct node *n, const struct mounting *m)
                                      .lock_policy = &h->mount.lock_policy,
                                      .service_rules =
                                          is_current ? SERVICE_RULES_CURRENT : SERVICE_RULES_OLD,
+                                     .name_probe = m->name_probe,
                                      .workers = FUSE_WORKERS,
                                      .kept = h->takeover ? &h->takeover->kept : NULL,
                                      .held = h->takeover ? h->takeover->held : NULL,
@@ -158,6 +161,7 @@ int mounts_resume(struct node *n, int fd)
                          .keeps_atimes = e->mount.keeps_atimes,
                          .is_direct = e->mount.is_direct,
                          .fallback_ns = e->fallback.after_ns,
+                         .name_probe = e->name_probe,
                          .timeo_ns = e->mount.timeo_ns};
     memcpy(m.dir, e->mount.dir, sizeof m.dir);
     return start_frontend(n, &m);
@@ -279,6 +283,7 @@ void mounts_on_request(struct node *n, struct admin_request *r, const msgpack_ob
     m->is_direct = admin_get_bool(params, "cache_none", false);
     m->timeo_ns = admin_get_u64(params, "timeo_ns", 0);
     m->fallback_ns = admin_get_u64(params, "fallback_ns", 0);
+    m->name_probe = (enum name_probe)admin_get_u64(params, "name_probe", NAME_PROBE_UNKNOWN);
     admin_get_text(params, "options", m->options, sizeof m->options, "");
     try_mount(n, m);
 }

@@ -15,11 +15,14 @@
 #define PAUSING_YIELD_NS_MAX  (NS_PER_S / 2)
 #define PAUSING_DRAIN_NS_MAX  (2500 * NS_PER_MS) /* without a majority, calls never finish */
 #define PAUSING_SIGNAL_NS_MAX (7500 * NS_PER_MS)
-#define POSTPONED_NS          (NS_PER_S / 4)
 #define DEPARTING_NS_MIN      (15 * NS_PER_MS) /* for a handover to this host that is on its way */
 #define DEPARTING_NS_MAX      (NS_PER_S / 2)
 
 #define SYNCING_S_MAX 2
+
+#define WOULD_END_MOUNT                                                                            \
+    "calls are waiting for a lock or a majority, and this kernel (before Linux 6.9) cannot "       \
+    "resend them"
 
 static void enter(struct restart *s, enum restart_phase phase, uint64_t since_ns)
 {
@@ -41,7 +44,7 @@ void restart_on_signal(struct restart *s)
         admin_reply_error(s->request, "restart: the service is already being restarted");
     s->request = NULL;
     s->awaits_signal = false;
-    s->can_wait = false;
+    s->can_refuse = false;
     if (s->phase == RESTART_NONE)
         begin(s);
 }
@@ -49,7 +52,7 @@ void restart_on_signal(struct restart *s)
 void restart_on_adoption(struct restart *s)
 {
     restart_on_signal(s);
-    s->can_wait = true;
+    s->can_refuse = true;
 }
 
 void restart_on_request(void *restart, struct admin_request *r, const msgpack_object *params)
@@ -92,14 +95,6 @@ static void cancel(struct restart *s)
     s->awaits_signal = false;
 }
 
-/* The service is running again in the meantime. */
-static void postpone(struct restart *s)
-{
-    frontend_pause(s->host->mount.frontend, false);
-    enter(s, RESTART_POSTPONED, clock_now_ns());
-    holding_notify("READY=1");
-}
-
 static void reply(struct restart *s, const char *error)
 {
     if (s->request && error)
@@ -137,15 +132,16 @@ static bool cancel_if_holder_is_gone(struct restart *s)
     return true;
 }
 
-static void postpone_or_refuse(struct restart *s)
+static void refuse(struct restart *s)
 {
-    if (!s->request) {
-        postpone(s);
+    cancel(s);
+    if (s->request) {
+        reply(s, "restart: " WOULD_END_MOUNT "; see paxfs ps");
         return;
     }
-    cancel(s);
-    reply(s, "restart: calls are waiting for a lock or a majority, and this kernel (before "
-             "Linux 6.9) cannot resend them; see paxfs ps");
+    log_event(LOG_WARN, "event=not_restarted why=\"" WOULD_END_MOUNT "\" what_to_do=\"when paxfs "
+                        "ps lists no call, run paxfs restart\"");
+    holding_notify("READY=1\nSTATUS=paxfsd was not restarted: " WOULD_END_MOUNT);
 }
 
 static void await_signal(struct restart *s, uint64_t passed_ns)
@@ -176,8 +172,8 @@ static void tick_pausing(struct restart *s, uint64_t passed_ns)
     if (has_to_wait && passed_ns < PAUSING_DRAIN_NS_MAX)
         return;
     bool would_end_mount = pause != FRONTEND_QUIET && !frontend_can_repeat(f);
-    if (would_end_mount && (s->request || s->can_wait)) {
-        postpone_or_refuse(s);
+    if (would_end_mount && (s->request || s->can_refuse)) {
+        refuse(s);
         return;
     }
     if (cancel_if_holder_is_gone(s))
@@ -210,8 +206,6 @@ void restart_tick(void *restart)
     uint64_t now_ns = clock_now_ns();
     if (s->phase == RESTART_DEFERRED && !succession_must_wait(s->host, s->since_ns))
         enter(s, RESTART_PAUSING, now_ns);
-    else if (s->phase == RESTART_POSTPONED && now_ns - s->since_ns >= POSTPONED_NS)
-        enter(s, RESTART_PAUSING, s->since_ns + POSTPONED_NS);
 
     if (s->phase == RESTART_PAUSING)
         tick_pausing(s, now_ns - s->since_ns);

@@ -15,8 +15,6 @@ enum restart_phase {
     /* Finish the requests in progress, leave new ones to the next daemon, and yield the claims.
      * For the paxfs command of 0.3.0 and older, also wait for the service manager's signal. */
     RESTART_PAUSING,
-    /* An exit would have ended the mount: serve calls for a moment, then pause again. */
-    RESTART_POSTPONED,
     /* Give up the read lease and the leadership, for the rest of this process. */
     RESTART_DEPARTING,
 };
@@ -27,12 +25,12 @@ struct restart {
     enum restart_phase phase;
     uint64_t since_ns;  /* when the phase began */
     bool awaits_signal; /* false: the holder starts the next daemon without a signal */
-    bool can_wait;      /* it is retried until it would keep the mount */
+    bool can_refuse;    /* if it would end the mount; a request always can be refused */
 };
 
 /* Starts a restart as part of a restart of the service. It cannot be refused. */
 void restart_on_signal(struct restart *s);
-/* Starts a restart under a new holder. Before Linux 6.9, it waits until no call is in progress. */
+/* Starts a restart under a new holder. Before Linux 6.9, it is refused while calls wait. */
 void restart_on_adoption(struct restart *s);
 void restart_on_request(void *restart, struct admin_request *r, const msgpack_object *params);
 /* Every tick; @restart: a struct restart. */

@@ -9,6 +9,12 @@
 #include "node/state/lock_fence.h"
 #include "node/state/log_level.h"
 
+void settings_reopen_http(struct node *n)
+{
+    http_close(n->sources.http);
+    n->sources.http = http_open(&n->host, route_find, &n->sources);
+}
+
 void settings_on_request(void *node, struct admin_request *r, const msgpack_object *params)
 {
     struct node *n = node;
@@ -26,8 +32,7 @@ void settings_on_request(void *node, struct admin_request *r, const msgpack_obje
         lock_fence_apply(n->host.state_dir, &n->host.mount.lock_policy);
         is_applied = true;
     } else if (strcmp(name, "http") == 0 && n->host.stop_phase == STOP_NOT) {
-        http_close(n->sources.http);
-        n->sources.http = http_open(&n->host, route_find, &n->sources);
+        settings_reopen_http(n);
         http_errno = -http_error(n->sources.http);
         is_applied = true;
     }

@@ -7,4 +7,8 @@
 /* The parameter "name" is the setting. The result's "is_applied" is false if it needs a restart. */
 void settings_on_request(void *node, struct admin_request *r, const msgpack_object *params);
 
+struct node;
+/* Listens for HTTP as the setting `http` says. */
+void settings_reopen_http(struct node *n);
+
 #endif

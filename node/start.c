@@ -16,6 +16,7 @@
 #include "node/members/gossip.h"
 #include "node/members/hello.h"
 #include "node/members/members.h"
+#include "node/members/own_address.h"
 #include "node/members/recovery.h"
 #include "node/node.h"
 #include "node/state/distant_reads.h"
@@ -259,24 +260,13 @@ static void on_join(void *context, struct join_request *r, const struct peer_joi
     admission_on_join(&((struct node *)context)->admissions, r, join);
 }
 
-/* Looks up the host name by which a person called this host, if one did. */
-static bool find_own_name(const struct host *h, char address[ADDRESS_MAX + 1])
-{
-    struct names names;
-    names_read(h->state_dir, &names);
-    const char *name = names_find(&names, h->config.name);
-    return name && resolve_again(name, true, h->config.listen, address) == 0 &&
-           address_is_here(address);
-}
-
-/* Listens at the address that the members know. If this host does not have that one any more, or
- * not yet, it listens where it did last. */
 static int open_transport(struct node *n)
 {
     struct host *h = &n->host;
     struct transport_config t = {.self = h->self,
                                  .cluster_id = h->config.cluster_id,
                                  .keys = h->config.keys,
+                                 .is_silent = true,
                                  .runs_proofs = true,
                                  .callbacks = {.context = n,
                                                .on_hello = hello_check,
@@ -291,19 +281,7 @@ static int open_transport(struct node *n)
                                  .fill_hello = hello_fill};
     members_for_transport(h, &h->membership, t.members);
     recovery_begin(h, &t);
-    if (h->membership.version) {
-        memcpy(t.listen, t.members[h->self].address, sizeof t.listen);
-        if (transport_open(&h->loop, &t, &h->transport) == 0)
-            return 0;
-    }
-    memcpy(t.listen, h->config.listen, sizeof t.listen);
-    int rc = transport_open(&h->loop, &t, &h->transport);
-    if (rc == -EADDRNOTAVAIL && find_own_name(h, t.listen)) {
-        rc = transport_open(&h->loop, &t, &h->transport);
-        if (rc == 0)
-            memcpy(h->config.listen, t.listen, sizeof h->config.listen);
-    }
-    return rc;
+    return transport_open(&h->loop, &t, &h->transport);
 }
 
 static int open_edges(struct node *n, char *error, size_t error_size)
@@ -311,16 +289,12 @@ static int open_edges(struct node *n, char *error, size_t error_size)
     struct host *h = &n->host;
     copies_begin(h);
     int rc = open_transport(n);
-    if (rc < 0) {
-        char clone[CONFIG_ADVICE_SIZE];
-        snprintf(
-            error, error_size,
-            "cannot listen on %s: %s; free the port. If this host's address has changed, run on "
-            "this host: paxfs member set-addr %s ADDR:PORT%s%s",
-            h->config.listen, strerror(-rc), h->config.name, rc == -EADDRNOTAVAIL ? ". " : "",
-            rc == -EADDRNOTAVAIL ? config_advise_clone(h->state_dir, &h->config, clone) : "");
+    if (rc < 0)
+        snprintf(error, error_size, "cannot start: %s", strerror(-rc));
+    else
+        rc = own_address_open(h, error, error_size);
+    if (rc < 0)
         return rc;
-    }
     transport_set_level(h->transport, h->membership.level);
     rc = disk_test_open(&n->disk_test, h);
     if (rc < 0) {

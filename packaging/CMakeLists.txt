@@ -29,6 +29,7 @@ install(CODE "
   configure_file(\"\${TEMPLATE}\" [[${CMAKE_CURRENT_BINARY_DIR}/paxfsd@.service]] @ONLY)")
 install(FILES ${CMAKE_CURRENT_BINARY_DIR}/paxfsd.service ${CMAKE_CURRENT_BINARY_DIR}/paxfsd@.service
         DESTINATION lib/systemd/system)
+install(PROGRAMS paxfs-fstab-generator DESTINATION lib/systemd/system-generators)
 add_subdirectory(docker)
 install(CODE "configure_file([[${CMAKE_CURRENT_SOURCE_DIR}/paxfs-backup@.service.in]]
   [[${CMAKE_CURRENT_BINARY_DIR}/paxfs-backup@.service]] @ONLY)")

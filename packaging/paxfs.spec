@@ -90,6 +90,7 @@ rm %{buildroot}%{_datadir}/doc/paxfs/copyright
 %{_sbindir}/paxfs-holder
 %{_sbindir}/paxfs-csi
 %{_sbindir}/paxfsd
+%{_prefix}/lib/systemd/system-generators/paxfs-fstab-generator
 %{_unitdir}/paxfs-docker-announce.service
 %{_unitdir}/paxfs-docker.service
 %{_unitdir}/paxfs-docker.socket

@@ -147,7 +147,7 @@ void dialling_probe(struct transport *t, uint32_t index)
 
 void dialling_tend(struct transport *t, uint64_t now)
 {
-    for (uint32_t i = 0; i < MEMBERS_MAX && !t->closing; i++) {
+    for (uint32_t i = 0; i < MEMBERS_MAX && t->listener && !t->closing; i++) {
         struct peer *p = &t->peers[i];
         if (p->live || p->missed_ns == 0)
             p->missed_ns = now;
@@ -198,7 +198,8 @@ static void on_listener_closed(uv_handle_t *handle)
 
 void dialling_unlisten(struct transport *t)
 {
-    uv_close((uv_handle_t *)&t->listener->tcp, on_listener_closed);
+    if (t->listener)
+        uv_close((uv_handle_t *)&t->listener->tcp, on_listener_closed);
     t->listener = NULL;
 }
 
@@ -239,8 +240,7 @@ int dialling_listen(struct transport *t, const char *text)
     ASSERT(rc == 0);
     t->handles++;
     bool has_moved = t->listener && !address_is_here(t->config.listen);
-    if (t->listener)
-        dialling_unlisten(t);
+    dialling_unlisten(t);
     t->listener = l;
     t->listen_address = address;
     if (text != t->config.listen)

@@ -538,7 +538,7 @@ static int allocate(struct transport *t)
 int transport_listen(struct transport *t, const char *address)
 {
     ASSERT(!t->closing);
-    return strcmp(address, t->config.listen) == 0 ? 0 : dialling_listen(t, address);
+    return t->listener && strcmp(address, t->config.listen) == 0 ? 0 : dialling_listen(t, address);
 }
 
 void transport_set_keys(struct transport *t, const struct keyring *keys)
@@ -575,7 +575,7 @@ int transport_open(uv_loop_t *loop, const struct transport_config *config, struc
         memcpy(t->config.listen, t->config.members[t->self].address, sizeof t->config.listen);
     if (rc == 0)
         rc = allocate(t);
-    if (rc == 0)
+    if (rc == 0 && !config->is_silent)
         rc = dialling_listen(t, t->config.listen);
     if (rc < 0) {
         release(t);

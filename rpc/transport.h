@@ -93,6 +93,7 @@ struct transport_config {
     uint64_t cluster_id;
     struct keyring keys; /* none: plain text; that does not change later */
     struct keyring outsider_keys; /* for on_outsider; none: those peers speak plain text */
+    bool is_silent;      /* neither listens nor dials until transport_listen() succeeds */
     bool runs_proofs;    /* tests the links, and exchanges the results (rpc/proof/) */
     struct transport_callbacks callbacks;
     /* Called for each hello sent, to fill version and pins. */

@@ -8,6 +8,7 @@
 #ifndef FS_FRONTEND_H
 #define FS_FRONTEND_H
 
+#include "fs/fuse/system/name_probe.h"
 #include "fs/fuse/system/service.h"
 #include "fs/fuse/tables/lock_policy.h"
 #include "fs/fuse/tables/takeover_mount.h"
@@ -127,6 +128,7 @@ struct frontend_config {
     struct takeover_fallback *kept_fallback; /* NULL without `kept` */
     struct lock_policy *lock_policy; /* for new locks; NULL: each fences its service */
     enum service_rules service_rules;
+    enum name_probe name_probe;
     uint32_t workers;
     struct frontend_backend backend;
 };
@@ -175,6 +177,10 @@ struct frontend_view {
     uint64_t fence_refusals; /* calls that failed because of a fence */
     bool is_fenced;          /* `paxfs fence` has stopped the mount */
     bool has_fallen_back;    /* the mount is read-only and may be outdated */
+    bool is_taken_over;      /* from a previous daemon */
+    struct {                 /* see struct kernel_features */
+        bool is_known, caches_names, has_probed_names, can_repeat, maps_direct;
+    } kernel;
 };
 void frontend_view(struct frontend *f, struct frontend_view *view);
 /* Adds the snapshots that programs on this mount are reading to @set. */

@@ -148,7 +148,8 @@ static void list_remove_locked(struct call *c)
 
 static void list_add_locked(struct call *c, struct call **list)
 {
-    c->since_ns = clock_now_ns(); /* under the lock: the list is in order of time */
+    if (c->since_ns == 0) /* under the lock: except for restarted reads, in order of time */
+        c->since_ns = clock_now_ns();
     DL_APPEND(*list, c);
     c->list = list;
 }
@@ -156,6 +157,7 @@ static void list_add_locked(struct call *c, struct call **list)
 void call_move_locked(struct call *c, struct call **list)
 {
     list_remove_locked(c);
+    c->since_ns = 0;
     list_add_locked(c, list);
 }
 
@@ -345,7 +347,8 @@ void calls_view(struct call_lists *l, struct frontend_view *view)
     view->timed_out_ns = l->timed_out_ns;
     for (const struct call *c = l->waiting; c; c = c->next) {
         view->interrupted += atomic_load(&c->interrupted);
-        if (!c->is_text && view->waiting++ == 0 && now_ns > c->since_ns)
+        view->waiting += !c->is_text;
+        if (!c->is_text && now_ns > c->since_ns + view->oldest_ns)
             view->oldest_ns = now_ns - c->since_ns;
     }
 }
@@ -419,6 +422,7 @@ void calls_restart_reads(struct frontend *f, bool (*is_due)(const struct call *c
     {
         call_disarm(c);
         f->config.backend.cancel(f->config.backend.context, &c->request);
+        c->u.read.since_ns = c->since_ns; /* for timeo */
         serve(&c->u.read);
         call_unref(c);
     }

@@ -3,30 +3,28 @@
 #include <string.h>
 
 #include <linux/fuse.h>
-#include <sys/utsname.h>
 
 #include "base/assert.h"
 #include "fs/fuse/frontend_internal.h"
 
+#define INIT_CREATE_SUPP_GROUP (UINT64_C(1) << 34)
+#define INIT_OVER_IO_URING     (UINT64_C(1) << 41)
+
 #define MINOR_OF_6_12          41
 #define MINOR_COUNTS_EVICTIONS 42 /* Linux 6.14 */
 
-/* Linux 6.19 and 7.0 keep negative dentries, and do not wait for the directory's lock if the name
- * is not cached. */
-static bool kernel_forgets_names(void)
-{
-    struct utsname name;
-    return uname(&name) == 0 && strncmp(name.release, "6.19", 4) != 0 &&
-           strncmp(name.release, "7.0", 3) != 0;
-}
-
-/* The flags in the upper half of the reply that a previous daemon sent. */
-static uint64_t upper_flags_replied(const struct takeover_init *init)
+/* The reply that the kernel received from the first daemon. */
+static struct fuse_init_out reply_of(const struct takeover_init *init)
 {
     struct fuse_init_out reply;
     static_assert(sizeof reply <= sizeof init->told, "the reply fits");
     memcpy(&reply, init->told, sizeof reply);
-    return (uint64_t)reply.flags2 << 32;
+    return reply;
+}
+
+static uint64_t flags_of(const struct fuse_init_out *reply)
+{
+    return reply->flags | (uint64_t)reply->flags2 << 32;
 }
 
 /* All zeros where it is another request. */
@@ -50,13 +48,12 @@ static void record_features(struct kernel_features *k, const struct fuse_buf *re
     k->guards_uring = in.minor > MINOR_OF_6_12;
     k->can_repeat = offered & INIT_HAS_RESEND;
     /* Version 0.3.0 declined FUSE_SYNCFS, and a takeover must reproduce the first reply. */
-    uint64_t allowed = k->is_takeover ? upper_flags_replied(k->kept) : UINT64_MAX;
+    uint64_t allowed = k->is_takeover ? (uint64_t)reply_of(k->kept).flags2 << 32 : UINT64_MAX;
     /* libfuse 3.14.0 accepts FUSE_CAP_PARALLEL_DIROPS, but does not tell the kernel. A kernel
      * before 6.6 ignores the flag for direct descriptors, and refuses their shared mappings. */
     k->added_flags = FUSE_INIT_EXT | INIT_DIRECT_IO_ALLOW_MMAP | INIT_ALLOW_IDMAP |
                      (offered & (FUSE_PARALLEL_DIROPS | FUSE_SETXATTR_EXT)) |
                      (offered & allowed & INIT_HAS_SYNCFS);
-    k->forgets_names = kernel_forgets_names();
     k->counts_evictions = in.minor >= MINOR_COUNTS_EVICTIONS;
 }
 
@@ -70,6 +67,24 @@ void init_on_request(struct kernel_features *k, const struct fuse_buf *request)
     memcpy(k->kept->asked, request->mem, k->kept->asked_size);
 }
 
+/* Other fields and flags follow the version of libfuse, and change neither the requests that paxfs
+ * receives nor the effect of its replies. */
+bool init_can_continue(const struct takeover_init *kept, const struct fuse_init_out *own)
+{
+    const uint64_t relied_on =
+        FUSE_ASYNC_READ | FUSE_POSIX_LOCKS | FUSE_ATOMIC_O_TRUNC | FUSE_EXPORT_SUPPORT |
+        FUSE_BIG_WRITES | FUSE_DONT_MASK | FUSE_FLOCK_LOCKS | FUSE_AUTO_INVAL_DATA |
+        FUSE_DO_READDIRPLUS | FUSE_ASYNC_DIO | FUSE_WRITEBACK_CACHE | FUSE_NO_OPEN_SUPPORT |
+        FUSE_PARALLEL_DIROPS | FUSE_HANDLE_KILLPRIV | FUSE_POSIX_ACL | FUSE_MAX_PAGES |
+        FUSE_CACHE_SYMLINKS | FUSE_NO_OPENDIR_SUPPORT | FUSE_EXPLICIT_INVAL_DATA |
+        FUSE_HANDLE_KILLPRIV_V2 | FUSE_SETXATTR_EXT | FUSE_SECURITY_CTX | INIT_CREATE_SUPP_GROUP |
+        INIT_DIRECT_IO_ALLOW_MMAP | INIT_ALLOW_IDMAP | INIT_OVER_IO_URING | INIT_HAS_SYNCFS;
+    struct fuse_init_out first = reply_of(kept);
+    return first.major == own->major && ((flags_of(&first) ^ flags_of(own)) & relied_on) == 0 &&
+           first.max_write <= own->max_write && first.max_pages <= own->max_pages &&
+           first.time_gran == own->time_gran;
+}
+
 bool init_on_reply(struct kernel_features *k, const struct iovec *iov, int count)
 {
     struct takeover_init *kept = k->kept;
@@ -80,7 +95,7 @@ bool init_on_reply(struct kernel_features *k, const struct iovec *iov, int count
     reply->flags |= (uint32_t)k->added_flags;
     reply->flags2 |= (uint32_t)(k->added_flags >> 32);
     if (k->is_takeover) {
-        k->has_same_reply = size == kept->told_size && memcmp(reply, kept->told, size) == 0;
+        k->has_same_reply = init_can_continue(kept, reply);
     } else if (kept && kept->asked_size > 0 && size <= KEPT_INIT_MAX) {
         memcpy(kept->told, reply, size);
         kept->told_size = (uint32_t)size;

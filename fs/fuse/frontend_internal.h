@@ -148,9 +148,13 @@ struct frontend_threads {
 /* The mount option fallback= (fs/fuse/session/fallback.h). */
 struct fallback {
     _Atomic bool is_active;
+};
+
+/* fs/fuse/session/outage.h */
+struct outage_probe {
     struct request probe;
     _Atomic bool is_probing, has_reply;
-    uint64_t confirmed_ns; /* the start of the time without a quorum; loop thread */
+    _Atomic uint64_t since_ns; /* the start of the probe, or the last time with a lease */
 };
 
 struct frontend {
@@ -186,6 +190,7 @@ struct frontend {
     struct pid_locks pid_locks;
     struct fence_state fencing;
     struct fallback fallback;
+    struct outage_probe outage;
     struct replay_state replay;
     struct core_dumps *core_dumps;
     struct uring_guard uring_guard;
@@ -231,6 +236,13 @@ static inline bool stopped_is(const struct frontend *f)
 static inline bool has_fallen_back(const struct frontend *f)
 {
     return atomic_load(&f->fallback.is_active);
+}
+
+/* The outstanding probe of fs/fuse/session/outage.h has waited for at least @length_ns. */
+static inline bool has_outage_of(const struct frontend *f, uint64_t length_ns, uint64_t now_ns)
+{
+    return atomic_load(&f->outage.is_probing) &&
+           now_ns >= atomic_load(&f->outage.since_ns) + length_ns;
 }
 
 /* The worker that runs this callback. */

@@ -15,6 +15,7 @@
 #include "fs/fuse/frontend_reply.h"
 #include "fs/fuse/stale_read.h"
 #include "fs/fuse/system/caller.h"
+#include "fs/fuse/system/mount_target.h"
 
 enum {
     SNAPSHOTS_MAX = 3, /* snapshots that a read tries before it waits for a read index */
@@ -134,8 +135,7 @@ static void wait_for(const struct read_op *op, enum wait_reason reason, const st
     c->request.run = read_run;
     c->awaits_cluster = reason != WAIT_DIRECTORY;
     c->awaits_gate = reason == WAIT_DIRECTORY && op->is_gate;
-    if (c->awaits_cluster && op->is_gate && op->ino == FS_ROOT_INO && !op->examines_mount)
-        c->u.read.examines_mount = caller_examines(c->caller, c->frontend->config.mountpoint);
+    c->since_ns = op->since_ns;
     if (claim)
         c->request.claimed = *claim;
     if (call_wait(c))
@@ -146,7 +146,10 @@ void read_op_serve_later(const struct read_op *op)
 {
     struct frontend *f = fuse_req_userdata(op->fuse);
     if (!has_fallen_back(f)) {
-        wait_for(op, WAIT_READ_INDEX, NULL);
+        if (op->overdue != OVERDUE_WAITS && has_outage_of(f, OVERDUE_NS, clock_now_ns()))
+            read_op_serve_overdue(op);
+        else
+            wait_for(op, WAIT_READ_INDEX, NULL);
         return;
     }
     /* This only passes the request to a reader thread. Its wait for a read index may have been
@@ -163,6 +166,7 @@ void read_op_serve_overdue(const struct read_op *op)
     struct frontend *f = fuse_req_userdata(op->fuse);
     struct read_op again = *op;
     again.is_overdue = true;
+    again.has_index = false; /* that wait may have been cancelled */
     wait_for(&again, WAIT_DIRECTORY, NULL);
     frontend_cache_wake(f);
 }
@@ -472,12 +476,32 @@ static void serve_if_current(const struct read_op *op, const struct look *from)
         read_op_serve_later(op);
 }
 
+/* Examining the caller is slow, so it is left until the answer matters. */
+static void serve_overdue(const struct read_op *op, struct store_reader *reader)
+{
+    const struct frontend *f = fuse_req_userdata(op->fuse);
+    pid_t caller = fuse_req_ctx(op->fuse)->pid;
+    if (op->overdue == OVERDUE_STALE || (op->overdue == OVERDUE_STALE_FOR_MOUNT_POINT &&
+                                         mount_target_is_called(caller, f->device_minor))) {
+        serve_stale(op, reader);
+    } else if (!caller_is_init(caller)) {
+        struct read_op again = *op;
+        again.overdue = OVERDUE_WAITS;
+        again.is_overdue = false;
+        read_op_serve_later(&again);
+    } else if (!stale_read_is_possible(f) || stale_read_refuses(op, reader)) {
+        fuse_reply_err(op->fuse, EIO);
+    } else {
+        serve_stale(op, reader);
+    }
+}
+
 /* Reader thread. Unless the request waited for a read index, the snapshot may be outdated. */
 static void serve_waited(const struct read_op *op, struct store_reader *reader)
 {
     const struct frontend *f = fuse_req_userdata(op->fuse);
     if (op->is_overdue && !stopped_is(f)) {
-        serve_stale(op, reader);
+        serve_overdue(op, reader);
         return;
     }
     if (has_fallen_back(f)) {

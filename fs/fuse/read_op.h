@@ -52,6 +52,15 @@ struct found {
     } u;
 };
 
+/* What becomes of a read that has waited for OVERDUE_NS (fs/fuse/session/overdue.h). */
+enum overdue_rule {
+    OVERDUE_STALE_FOR_INIT,
+    OVERDUE_STALE_FOR_MOUNT_POINT, /* or for process 1 */
+    OVERDUE_STALE,
+    OVERDUE_WAITS, /* its caller has been examined */
+};
+#define OVERDUE_NS (3 * NS_PER_S)
+
 /* A read request. It is copied into a call if it has to wait. */
 struct read_op {
     /* Reads into @found, whose read set defaults to the inode `ino`. @reader includes this host's
@@ -79,14 +88,15 @@ struct read_op {
     bool needs_quorum;   /* it fails on a mount that has fallen back */
     bool is_passed_on;   /* it has skipped a read index because the mount had fallen back */
     bool is_stale;       /* it is being served as fs/fuse/stale_read.h describes */
-    bool examines_mount; /* a statfs, or a stat of the mount point (session/mount_point.h) */
-    bool is_overdue;     /* such a request has waited too long, and accepts a stale result */
+    bool is_overdue;     /* its `overdue` rule applies now */
     bool plus;           /* READDIRPLUS */
     const char *name;    /* NUL-terminated, or NULL */
     size_t name_size;
     struct fs_lock lock;
     uint64_t node; /* of a request for a snapshot, which ignores the write buffer; otherwise 0 */
     uint32_t opcode;
+    enum overdue_rule overdue;
+    uint64_t since_ns; /* the start of a wait that was restarted; otherwise 0 */
 };
 
 static inline bool read_op_is_lookup(const struct read_op *op)
@@ -99,7 +109,8 @@ void read_op_serve(const struct read_op *op);
 void read_op_serve_stale(const struct read_op *op);
 /* Serves @op after a read index: for reads that fs/store/read/pending.h cannot check. */
 void read_op_serve_later(const struct read_op *op);
-/* Passes @op, which has waited, to a reader thread that serves it from the store as it is. */
+/* Passes @op to a reader thread. As its `overdue` rule says, that thread serves it from the store
+ * as it is, or lets it wait for a read index. */
 void read_op_serve_overdue(const struct read_op *op);
 /* For use in look(): another host has claimed a part of @set. */
 bool read_op_is_claimed(const struct read_op *op, struct store_reader *reader,

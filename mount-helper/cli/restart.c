@@ -15,6 +15,7 @@
 #include "mount-helper/cli/common/report.h"
 #include "mount-helper/complain.h"
 #include "mount-helper/daemon.h"
+#include "mount-helper/mounting.h"
 #include "mount-helper/next_daemon.h"
 #include "mount-helper/service.h"
 #include "node/report/render.h"
@@ -33,7 +34,8 @@ static const char usage[] =
     "calls block until the new daemon is ready. The command then waits up to 60 s, or SECONDS,\n"
     "until the host has a quorum and has caught up. If the host did not work before the restart\n"
     "either, it only prints a warning.\n"
-    "exit 0 restarted, 1 the restart failed, 2 restarted, but the host does not work again yet\n";
+    "exit 0 restarted, 1 the restart failed, 2 restarted, but the host does not work again yet,\n"
+    "or the mount could not be kept\n";
 
 static int read_timeout(char *text, void *seconds)
 {
@@ -77,13 +79,27 @@ int restart_daemon(const char *state_dir)
     return await_next(state_dir, pid);
 }
 
+/* Whether the daemon serves a mount that a previous daemon has served too. Versions up to 0.14.1 do
+ * not report that. */
+static bool has_kept_mount(const char *state_dir)
+{
+    struct admin_response response;
+    if (daemon_status(state_dir, &response) < 0)
+        return true;
+    const msgpack_object *mount = admin_get(&response.result, "mount");
+    bool is_kept = admin_get(mount, "dir") && admin_get_bool(mount, "taken_over", true);
+    admin_response_deinit(&response);
+    return is_kept;
+}
+
 /* Also replaces an outdated holder. Returns false after printing an error. */
-static bool restart_with_holder(const char *state_dir)
+static bool restart_with_holder(const char *state_dir, bool *is_mount_kept)
 {
     struct service service;
     pid_t pid = restart_daemon(state_dir);
     if (pid == 0)
         return false;
+    *is_mount_kept = has_kept_mount(state_dir);
     bool is_service = service_find(state_dir, &service);
     pid_t holder = daemon_holder(pid);
     if (is_service && service_has_old_holder(&service, holder)) {
@@ -93,6 +109,7 @@ static bool restart_with_holder(const char *state_dir)
             return false;
         }
         pid = await_next(state_dir, pid);
+        *is_mount_kept &= has_kept_mount(state_dir);
     }
     if (pid == 0)
         return false;
@@ -160,7 +177,7 @@ static void print_reasons(const char *state_dir)
 int command_restart(int argc, char **argv)
 {
     const char *given = NULL;
-    char state_dir[PATH_MAX];
+    char state_dir[PATH_MAX], dir[PATH_MAX];
     unsigned timeout_s = TIMEOUT_S;
     const struct argument options[] = {{"state", .text = &given},
                                        {"timeout", .read = read_timeout, .into = &timeout_s},
@@ -172,12 +189,18 @@ int command_restart(int argc, char **argv)
         return RESTART_FAILED;
     asking_warn_of_one_copy(state_dir);
     bool has_worked = reports_working(state_dir);
-    if (!restart_with_holder(state_dir))
+    bool was_mounted = mounting_of_daemon(state_dir, dir) == DAEMON_MOUNTED, is_mount_kept;
+    if (!restart_with_holder(state_dir, &is_mount_kept))
         return RESTART_FAILED;
+    bool has_lost_mount = was_mounted && !is_mount_kept;
+    if (has_lost_mount)
+        complain("restart: the new daemon could not take over the mount %s, so its open files and "
+                 "locks are lost, and it is mounted again; restart the programs that were using it",
+                 dir);
     if (!has_worked && timeout_s > CONNECT_S)
         timeout_s = CONNECT_S;
     if (await_working(state_dir, timeout_s))
-        return RESTART_DONE;
+        return has_lost_mount ? RESTART_NOT_WORKING : RESTART_DONE;
     if (has_worked)
         complain(
             "restart: the new daemon of %s runs, but this host does not work again after %u s; "
@@ -187,5 +210,5 @@ int command_restart(int argc, char **argv)
         complain("warning: this host did not work before the restart, and still does not; see "
                  "paxfs status");
     print_reasons(state_dir);
-    return has_worked ? RESTART_NOT_WORKING : RESTART_DONE;
+    return has_worked || has_lost_mount ? RESTART_NOT_WORKING : RESTART_DONE;
 }

@@ -6,6 +6,7 @@
 
 #include "fs/fuse/cache/pages.h"
 #include "fs/fuse/cache/shrunk_files.h"
+#include "fs/fuse/system/name_probe.h"
 #include "fs/fuse/tables/inode_refs.h"
 #include "fs/fuse/tables/takeover_mount.h"
 #include "node/engine/takeover_commands.h"
@@ -31,6 +32,12 @@ struct takeover_hints {
     _Atomic bool are_votes_synced;              /* node/engine/synced_votes.h */
     struct wal_summaries log;
     struct inode_refs_shared inodes;
+};
+
+/* The last progress that this node reported, which it does only once it is known not to be an
+ * outdated copy (node/members/copies.h). */
+struct takeover_checked {
+    _Atomic uint64_t life, batch;
 };
 
 struct takeover_state {
@@ -61,8 +68,10 @@ struct takeover_state {
     struct pages_truncations truncations;
     /* Used while `held` is full. Versions up to 0.13.0 erase this. */
     struct takeover_held more_held[KEPT_MORE_HELD_MAX];
-    /* Versions up to 0.14.1 erase this. */
+    /* Versions up to 0.14.1 erase the fields from here on. */
     struct shrunk_files shrunk_files;
+    struct takeover_checked checked;
+    enum name_probe name_probe;
 };
 
 #endif

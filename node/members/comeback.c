@@ -348,7 +348,8 @@ void comeback_tick(void *comeback)
         return;
     }
     if (!c->asking) {
-        ask(c);
+        if (!h->address_error)
+            ask(c);
         return;
     }
     if (!atomic_load(&c->asking->is_done))

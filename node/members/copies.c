@@ -63,14 +63,28 @@ bool copies_check(struct host *h, uint32_t seat, const struct peer_seen *seen)
     return !h->is_copy;
 }
 
+/* The previous incarnation has passed the check, and the directory has all that it reported. */
+static bool continues_checked_state(const struct host *h)
+{
+    if (!h->takeover)
+        return false;
+    const struct takeover_checked *checked = &h->takeover->checked;
+    struct progress previous = h->incarnations.ended[h->incarnations.count - 1];
+    return checked->life == previous.life && checked->batch <= previous.batch;
+}
+
 void copies_begin(struct host *h)
 {
-    bool may_be_copy = h->incarnations.count > 0 && !h->has_session;
+    bool may_be_copy = h->incarnations.count > 0 && !continues_checked_state(h);
     h->unchecked_until_ns = may_be_copy ? clock_now_ns() + CHECK_NS : 0;
+    if (may_be_copy)
+        log_event(LOG_INFO, "event=checking_for_copy");
 }
 
 bool copies_is_checked(struct host *h)
 {
+    if (h->address_error)
+        return false;
     if (h->unchecked_until_ns == 0)
         return true;
     uint32_t voters = roster_voters(h);
@@ -85,6 +99,8 @@ static void stop(struct host *h, const char *witness, bool is_superseded)
     if (h->is_copy)
         return;
     h->is_copy = true;
+    if (h->takeover)
+        h->takeover->checked.life = 0;
     int rc = is_superseded ? config_mark_superseded(h->state_dir, witness)
                            : config_mark_copy(h->state_dir);
     log_event(LOG_ERROR, "event=copied told_by=%s noted=%d what_to_do=\"%s\"", witness, rc == 0,
@@ -111,6 +127,10 @@ void copies_send(struct host *h)
         h->stop_phase == STOP_CLOSING || !copies_is_checked(h))
         return;
     struct progress own = own_progress(h);
+    if (h->takeover) { /* before any member knows of this progress */
+        h->takeover->checked.batch = own.batch;
+        h->takeover->checked.life = own.life;
+    }
     struct peer_message m = {.kind = PEER_PROGRESS,
                              .progress = {.life = own.life, .batch = own.batch}};
     gossip_fill(h, &m.progress);

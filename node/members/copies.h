@@ -36,7 +36,8 @@ bool copies_check(struct host *h, uint32_t seat, const struct peer_seen *seen);
 void copies_begin(struct host *h);
 /* Returns false until each voter has connected or has had the time to do so. Until then, this host
  * must not vote or report progress: a member that knows less would record the state of a copy, and
- * then refuse the current directory. */
+ * then refuse the current directory. A daemon does not wait if the takeover state shows that its
+ * directory continues an incarnation that has passed this check. */
 bool copies_is_checked(struct host *h);
 /* Marks the directory as a copy, and stops the daemon. @witness: the member that knows better. */
 void copies_stop(struct host *h, const char *witness);

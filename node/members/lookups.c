@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "node/host/roster.h"
 #include "node/members/members.h"
+#include "node/members/own_address.h"
 
 #define AGAIN_NS (3 * NS_PER_S)
 
@@ -28,7 +29,9 @@ static bool is_lost(const struct host *h, uint32_t seat)
     const struct member *m = &h->membership.members[seat];
     if (!m->node)
         return false;
-    return seat == h->self ? !address_is_here(m->address) : !roster_connected(h, seat, &peer);
+    if (seat == h->self)
+        return !address_is_here(m->address);
+    return !h->address_error && !roster_connected(h, seat, &peer);
 }
 
 /* Starts to resolve the host name of the next unreachable member that has a host name. */
@@ -66,7 +69,10 @@ static void take_found(struct lookups *l)
                    strcmp(l->found, h->membership.members[seat].address) != 0 &&
                    strcmp(l->found, h->peers[seat].moves_to) != 0 &&
                    (seat != h->self || address_is_here(l->found));
-    if (is_news) {
+    if (is_news && seat == h->self && h->address_error) { /* as at the start */
+        if (own_address_listen(h, l->found) == 0)
+            memcpy(h->config.listen, l->found, sizeof h->config.listen);
+    } else if (is_news) {
         log_event(LOG_INFO, "event=looked_up member=%s name=%s address=%s",
                   h->membership.members[seat].name, l->name, l->found);
         members_try_address(h, seat, l->found);
@@ -119,6 +125,8 @@ void lookups_tick(void *lookups)
     struct lookups *l = lookups;
     uint64_t now = clock_now_ns();
     if (l->host->has_left || l->host->stop_phase != STOP_NOT || atomic_load(&l->is_asking))
+        return;
+    if (l->host->config.is_arbiter && !l->host->address_error) /* it cannot submit an address */
         return;
     take_found(l);
     submit_address(l);

@@ -7,6 +7,7 @@
 #include "base/log.h"
 #include "node/host/roster.h"
 #include "node/host/room.h"
+#include "node/members/own_address.h"
 #include "node/state/known.h"
 
 void members_for_transport(const struct host *h, const struct membership *membership,
@@ -115,9 +116,9 @@ static void follow_own_address(struct host *h)
         h->listen_error = 0;
         return;
     }
-    int rc = transport_listen(h->transport, address);
+    int rc = own_address_listen(h, address);
     if (rc < 0) {
-        if (rc != h->listen_error)
+        if (rc != h->listen_error && !h->address_error)
             log_event(LOG_ERROR,
                       "event=listen_failed address=%s error=\"%s\" what_to_do=\"assign the address "
                       "to this host, or free the port; until then the daemon listens on %s\"",

@@ -170,7 +170,23 @@ static void judge_member(const struct sources *s, struct health *health, uint32_
 static void judge_own_address(const struct host *h, struct health *health)
 {
     const char *moves_to = h->peers[h->self].moves_to;
-    if (h->listen_error) {
+    if (h->address_error == -EADDRNOTAVAIL) {
+        char clone[CONFIG_ADVICE_SIZE];
+        struct reason *r = health_add_reason(
+            health, IMPACT_HOST, "address_lost",
+            "the daemon continues automatically when the address is assigned. If it has changed, "
+            "run on this host: paxfs member set-addr %s ADDR:PORT. %s",
+            h->config.name, config_advise_clone(h->state_dir, &h->config, clone));
+        snprintf(r->text, sizeof r->text,
+                 "this host does not have its address %s, so it contacts no other host",
+                 h->config.listen);
+    } else if (h->address_error) {
+        struct reason *r =
+            health_add_reason(health, IMPACT_HOST, "listen_failed",
+                              "free the port; the daemon then continues automatically");
+        snprintf(r->text, sizeof r->text, "this host cannot listen on its address %s: %s",
+                 h->config.listen, strerror(-h->address_error));
+    } else if (h->listen_error) {
         struct reason *r = health_add_reason(health, IMPACT_DEGRADED, "listen_failed",
                                              "assign the address to this host, or free the port");
         snprintf(r->text, sizeof r->text, "this host cannot listen on its new address %s: %s",
@@ -525,8 +541,10 @@ void health_judge(const struct sources *s, struct health *health)
         snprintf(r->text, sizeof r->text, "the cluster has not formed yet");
     }
     judge_own_address(h, health);
-    judge_members(s, health);
-    judge_copies(h, health);
+    if (!h->address_error) { /* otherwise nothing is known of the other hosts */
+        judge_members(s, health);
+        judge_copies(h, health);
+    }
     remedy_report_second_cluster(h, health);
     if (h->room.is_short) {
         struct reason *r =
@@ -555,7 +573,8 @@ void health_judge(const struct sources *s, struct health *health)
     add_job_problems(h, health);
     if (view && view->needs_snapshot)
         judge_snapshot(s->snapshots, health);
-    if (view && (view->leader == 0 || (view->role == ROLE_LEADER && !host_is_serving(h)))) {
+    if (view && !h->address_error &&
+        (view->leader == 0 || (view->role == ROLE_LEADER && !host_is_serving(h)))) {
         struct reason *r = health_add_reason(
             health, IMPACT_HOST, "no_leader",
             "wait a few seconds for an election; if no leader is elected, start more hosts");
@@ -567,7 +586,8 @@ void health_judge(const struct sources *s, struct health *health)
     working_add_reasons(s, health);
     check_data_sources(h, health);
     distant_leader_advise(&s->durations.distant_leader, h, health);
-    outage_add_reason(h, health);
+    if (!h->address_error)
+        outage_add_reason(h, health);
     judge_bars(h, health);
     judge_quotas(h, health);
     late_events_add_reason(s->notifier, health);

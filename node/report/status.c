@@ -325,6 +325,15 @@ static void pack_mount(struct buffer *b, const struct host *h)
     pack_key_u64(b, "oldest_wait_ms", v.oldest_ns / NS_PER_MS);
     pack_key_u64(b, "requests", v.requests);
     pack_key_u64(b, "inodes_known", v.inodes_known);
+    pack_key_bool(b, "taken_over", v.is_taken_over);
+    if (v.kernel.is_known) {
+        size_t kernel = pack_begin(b, "kernel");
+        pack_key_bool(b, "caches_names", v.kernel.caches_names);
+        pack_key_bool(b, "names_probed", v.kernel.has_probed_names);
+        pack_key_bool(b, "resends_requests", v.kernel.can_repeat);
+        pack_key_bool(b, "maps_direct_files", v.kernel.maps_direct);
+        pack_end_map(b, kernel);
+    }
     pack_end_map(b, map);
 }
 

@@ -96,6 +96,7 @@ static void on_getattr(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *f
     op.is_for_read = file != NULL; /* the kernel names an open file only for its own purposes */
     op.through = file ? file->fh : 0;
     op.is_statx = worker_self()->asked.statx;
+    op.overdue = file ? OVERDUE_STALE_FOR_INIT : OVERDUE_STALE_FOR_MOUNT_POINT;
     read_op_serve(&op);
 }
 
@@ -306,7 +307,7 @@ static void reply_usage(const struct read_op *op, const struct found *found)
 static void on_statfs(fuse_req_t fuse, fuse_ino_t ino)
 {
     read_op_serve(&(struct read_op){look_at_usage, reply_usage, fuse, .what = "statfs", .ino = ino,
-                                    .examines_mount = true});
+                                    .overdue = OVERDUE_STALE});
 }
 
 /* Left out on purpose: access, which default_permissions does without. */

@@ -111,6 +111,8 @@ static void on_getxattr(fuse_req_t fuse, fuse_ino_t ino, const char *name, size_
         op.look = read_author;
     else if (strcmp(name, "paxfs.usage") == 0)
         op.look = read_usage;
+    else
+        op.overdue = OVERDUE_STALE_FOR_MOUNT_POINT;
     if (strncmp(name, "system.", 7) == 0 && !acl_is_name(name))
         fuse_reply_err(fuse, EOPNOTSUPP);
     else if (strcmp(name, "paxfs.pid_lock") == 0)
@@ -153,7 +155,8 @@ void xattr_read_names(const struct read_op *op, struct store_reader *reader, str
 static void on_listxattr(fuse_req_t fuse, fuse_ino_t ino, size_t size)
 {
     read_op_serve(&(struct read_op){xattr_read_names, xattr_reply, fuse, .what = "listxattr",
-                                    .ino = ino, .size = size});
+                                    .ino = ino, .size = size,
+                                    .overdue = OVERDUE_STALE_FOR_MOUNT_POINT});
 }
 
 void frontend_xattr_ops(struct fuse_lowlevel_ops *ops)

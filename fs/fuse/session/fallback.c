@@ -2,34 +2,11 @@
 
 #include "base/log.h"
 #include "fs/fuse/frontend_call.h"
+#include "fs/fuse/session/outage.h"
 #include "fs/fuse/stale_read.h"
 
 /* An fsync that needs no other host has this long to succeed. */
 #define GRACE_NS (100 * NS_PER_MS)
-
-static void on_probe(struct request *request, int error, struct store_reader *reader)
-{
-    (void)reader;
-    struct frontend *f = container_of(request, struct frontend, fallback.probe);
-    if (error == 0)
-        atomic_store(&f->fallback.has_reply, true);
-    atomic_store(&f->fallback.is_probing, false);
-    frontend_unref(f);
-}
-
-/* Returns true if the store has been current since the previous call. */
-static bool probe(struct frontend *f)
-{
-    const struct frontend_backend *backend = &f->config.backend;
-    struct fallback *s = &f->fallback;
-    bool has_lease = backend->read_may_begin(backend->context);
-    if (!has_lease && !atomic_exchange(&s->is_probing, true)) {
-        s->probe = (struct request){.run = on_probe};
-        frontend_ref(f);
-        backend->wait(backend->context, &s->probe, WAIT_READ_INDEX);
-    }
-    return atomic_exchange(&s->has_reply, false) || has_lease;
-}
 
 /* A quarantined store cannot be read. */
 static bool has_usable_store(const struct frontend *f)
@@ -68,28 +45,16 @@ static bool awaits_cluster(const struct call *c, uint64_t now_ns)
 void fallback_begin(struct frontend *f)
 {
     const struct takeover_fallback *kept = f->config.kept_fallback;
-    f->fallback.confirmed_ns = clock_now_ns();
     set_active(f, kept && kept->is_active && has_usable_store(f));
-}
-
-void fallback_stop(struct frontend *f)
-{
-    if (atomic_load(&f->fallback.is_probing))
-        f->config.backend.cancel(f->config.backend.context, &f->fallback.probe);
 }
 
 void fallback_tick(struct frontend *f, uint64_t now_ns)
 {
-    struct fallback *s = &f->fallback;
     if (f->config.fallback_ns == 0)
         return;
-    /* The time counts from the start of a probe, so a pause of this host alone is not an outage. */
-    if (!atomic_load(&s->is_probing))
-        s->confirmed_ns = now_ns;
-    bool is_confirmed = probe(f);
-    if (is_confirmed)
-        s->confirmed_ns = now_ns;
-    bool is_due = has_fallen_back(f) || now_ns >= s->confirmed_ns + f->config.fallback_ns;
+    bool has_lease = outage_probe(f, now_ns);
+    bool is_confirmed = outage_take_reply(f) || has_lease;
+    bool is_due = has_fallen_back(f) || has_outage_of(f, f->config.fallback_ns, now_ns);
     set_active(f, !is_confirmed && is_due && has_usable_store(f));
     if (!has_fallen_back(f))
         return;

@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/utsname.h>
 #include <unistd.h>
 
 #include "base/assert.h"
@@ -31,7 +32,8 @@
 #include "fs/fuse/session/takeover_resume.h"
 #include "fs/fuse/session/dispatch.h"
 #include "fs/fuse/session/fallback.h"
-#include "fs/fuse/session/mount_point.h"
+#include "fs/fuse/session/outage.h"
+#include "fs/fuse/session/overdue.h"
 
 /* Requests the kernel may have out without a caller waiting for each. */
 #define BACKGROUND_MAX 256
@@ -250,6 +252,9 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
     f->config = *config;
     f->kernel.kept = config->kept ? &config->kept->init : NULL;
     f->kernel.is_takeover = config->resumes;
+    struct utsname system;
+    f->kernel.forgets_names =
+        uname(&system) == 0 && name_probe_allows_caching(config->name_probe, system.release);
     f->inodes.refs = config->inodes;
     f->config.mountpoint = strdup(config->mountpoint);
     f->locked = locked_new(config->kept);
@@ -428,7 +433,7 @@ bool frontend_stop(struct frontend *f)
     calls_fail(&f->calls, 0, 0);
     lock_yield_tick(f);
     fencing_stop(f);
-    fallback_stop(f);
+    outage_stop(f);
     notify_stop(f->inodes.notify);
     work_pool_close(f->caches.dropper.pool);
     queue_close(&f->pid_locks.tasks);
@@ -534,7 +539,7 @@ void frontend_tick(struct frontend *f, uint64_t now_ns)
     frontend_cache_wake(f);
     sweep_tick(f);
     fallback_tick(f, now_ns);
-    mount_point_tick(f, now_ns);
+    overdue_tick(f, now_ns);
     if (f->config.timeo_ns > 0)
         calls_fail(&f->calls, now_ns, f->config.timeo_ns);
     if (atomic_load(&f->calls.has_heirs) &&
@@ -564,5 +569,13 @@ void frontend_view(struct frontend *f, struct frontend_view *view)
     view->fence_refusals = atomic_load(&f->fencing.refused_count);
     view->is_fenced = atomic_load(&f->fencing.is_stopped);
     view->has_fallen_back = has_fallen_back(f);
+    view->is_taken_over = f->config.resumes;
+    view->kernel.is_known = atomic_load(&f->kernel.has_reply);
+    if (view->kernel.is_known) {
+        view->kernel.caches_names = f->kernel.forgets_names;
+        view->kernel.has_probed_names = f->config.name_probe != NAME_PROBE_UNKNOWN;
+        view->kernel.can_repeat = f->kernel.can_repeat;
+        view->kernel.maps_direct = f->kernel.maps_direct;
+    }
     calls_view(&f->calls, view);
 }

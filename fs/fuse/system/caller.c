@@ -117,6 +117,17 @@ bool caller_dumps_core(pid_t thread)
     return signals_of(thread).dumps_core;
 }
 
+/* Other systems put user processes into a cgroup of that name too, so the program must match. */
+bool caller_is_init(pid_t thread)
+{
+    char text[STATUS_SIZE_MAX];
+    read_text(thread, "cgroup", text);
+    if (!strstr(text, "::/init.scope\n"))
+        return false;
+    read_text(thread, "comm", text);
+    return strncmp(text, "systemd", strlen("systemd")) == 0;
+}
+
 struct caller caller_credentials(pid_t thread)
 {
     char *status = read_whole(thread, "status"), *end;
@@ -219,15 +230,22 @@ bool caller_writes_in_place(pid_t thread)
     return call.number == SYS_pwritev2 && (call.arguments[5] & WRITE_IN_PLACE);
 }
 
-static bool path_of_first_argument(pid_t thread, struct syscall call, char path[PATH_MAX])
+static bool read_link(pid_t thread, const char *file, char path[PATH_MAX])
 {
     char link[64];
-    snprintf(link, sizeof(link), "/proc/%d/fd/%lu", (int)thread, call.arguments[0]);
+    snprintf(link, sizeof(link), "/proc/%d/%s", (int)thread, file);
     uint64_t before = privileges_raise(LOOKING);
     ssize_t size = readlink(link, path, PATH_MAX - 1);
     privileges_restore(before);
     path[size < 0 ? 0 : size] = '\0';
     return size >= 0;
+}
+
+static bool path_of_first_argument(pid_t thread, struct syscall call, char path[PATH_MAX])
+{
+    char file[32];
+    snprintf(file, sizeof(file), "fd/%d", (int)call.arguments[0]);
+    return read_link(thread, file, path);
 }
 
 bool caller_locked_path(pid_t thread, char path[PATH_MAX])
@@ -455,22 +473,32 @@ bool caller_looks_for(pid_t thread, const char *name)
     return leads_to(text, name);
 }
 
-bool caller_examines(pid_t thread, const char *dir)
+/* The call names its file by the descriptor in its first argument. */
+static bool examines_descriptor(struct syscall call, const char *path)
 {
-    static const long stats[] = {
-        SYS_newfstatat,
-        SYS_statx,
-#ifdef SYS_stat
-        SYS_stat,
-        SYS_lstat,
-#endif
-    };
-    char text[PATH_MAX];
-    struct syscall call = read_syscall(thread, 1);
-    if (!is_among(call.number, stats, ARRAY_COUNT(stats)))
+    static const long calls[] = {SYS_fstat, SYS_fgetxattr, SYS_flistxattr};
+    uint64_t flags = call.number == SYS_statx        ? call.arguments[2]
+                     : call.number == SYS_newfstatat ? call.arguments[3]
+                                                     : 0;
+    return is_among(call.number, calls, ARRAY_COUNT(calls)) ||
+           (!path[0] && (flags & AT_EMPTY_PATH) && (int)call.arguments[0] != AT_FDCWD);
+}
+
+bool caller_examined_path(pid_t thread, char path[CALLER_PATH_SIZE])
+{
+    char text[PATH_MAX] = "", base[PATH_MAX] = "";
+    struct syscall call = syscall_of(thread);
+    int index = path_argument(call.number);
+    if (index >= 0)
+        caller_memory_read(thread, call.arguments[index], text);
+    if (examines_descriptor(call, text))
+        return path_of_first_argument(thread, call, path);
+    bool has_directory = index == 1 && (int)call.arguments[0] != AT_FDCWD;
+    if (!text[0] || (text[0] != '/' && !(has_directory ? path_of_first_argument(thread, call, base)
+                                                       : read_link(thread, "cwd", base))))
         return false;
-    caller_memory_read(thread, call.arguments[path_argument(call.number)], text);
-    return strcmp(text, dir) == 0 || strcmp(text, strrchr(dir, '/') + 1) == 0;
+    snprintf(path, CALLER_PATH_SIZE, "%s%s%s", base, strlen(base) > 1 ? "/" : "", text);
+    return true;
 }
 
 bool caller_reads_or_writes(pid_t thread)

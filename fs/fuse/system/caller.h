@@ -44,9 +44,10 @@ bool caller_locked_path(pid_t thread, char path[PATH_MAX]);
 /* True: @thread waits in a call that looks up, and changes nothing, and its path ends in @name, or
  * passes it and does not turn back. False also where nobody can tell. */
 bool caller_looks_for(pid_t thread, const char *name);
-/* Returns true if @thread waits in a stat whose path is the absolute path @dir, or only its last
- * component. Also false if that cannot be determined. */
-bool caller_examines(pid_t thread, const char *dir);
+enum { CALLER_PATH_SIZE = 2 * PATH_MAX };
+/* The absolute path, not resolved, of the file that @thread opens or examines by name or by
+ * descriptor. False for any other call, or if that cannot be determined. */
+bool caller_examined_path(pid_t thread, char path[CALLER_PATH_SIZE]);
 
 /* @thread is in mkdir(), mknod(), symlink() or link(), and the new path ends in @name. Can wait
  * 100 ms for the thread's memory. */
@@ -57,6 +58,9 @@ bool caller_may_rename(pid_t thread);
 bool caller_renames(pid_t thread);
 /* A hash of the number, the arguments and the call site of @thread's system call; 0 if unknown. */
 uint64_t caller_syscall_id(pid_t thread);
+
+/* @thread is systemd's process 1 or one of its generators: they run in the cgroup /init.scope. */
+bool caller_is_init(pid_t thread);
 
 /* @thread has died, and the kernel writes its core. False also where nobody can tell. */
 bool caller_dumps_core(pid_t thread);

@@ -61,6 +61,28 @@ static int register_address(const char *state_dir, const char *name, const char 
     return rc;
 }
 
+/* Gives @address to a daemon that waits for its previous one. Returns false if there is no such
+ * daemon. Otherwise sets @rc to 0 or -errno, and @has_moved if the daemon now listens. */
+static bool move_waiting_daemon(const char *state_dir, const char *address, int *rc,
+                                bool *has_moved)
+{
+    struct buffer params = {0};
+    struct admin_response response;
+    pack_map(&params, 1);
+    pack_key_text(&params, "address", address);
+    int called = admin_call(state_dir, "listen", &params, -1, REPLY_MS, &response);
+    buffer_deinit(&params);
+    if (called < 0)
+        return false;
+    bool was_waiting = !response.error[0] && admin_get_bool(&response.result, "was_waiting", false);
+    if (was_waiting) {
+        *rc = -(int)admin_get_u64(&response.result, "errno", 0);
+        *has_moved = admin_get_bool(&response.result, "is_listening", false);
+    }
+    admin_response_deinit(&response);
+    return was_waiting;
+}
+
 int moving_first_host(const char *state_dir, const char *name, const char *address)
 {
     int rc = daemon_probe(state_dir);
@@ -73,6 +95,11 @@ int moving_first_host(const char *state_dir, const char *name, const char *addre
     rc = check_move(state_dir, name, address);
     if (rc != 0)
         return rc < 0 ? rc : 0;
+    bool has_moved = false;
+    if (move_waiting_daemon(state_dir, address, &rc, &has_moved) && !has_moved) {
+        complain("init: cannot listen on %s; see paxfs status", address);
+        return rc < 0 ? rc : -EADDRNOTAVAIL;
+    }
     return register_address(state_dir, name, address);
 }
 
@@ -122,12 +149,14 @@ bool moving_stopped_host(const char *state_dir, const char *name, const char *ad
     char error[512];
     if (config_load(state_dir, &config, error, sizeof error) < 0 || strcmp(config.name, name) != 0)
         return false;
-    int lock = lock_stopped(state_dir);
-    if (lock < 0)
-        return false;
+    int rc = 0, lock = lock_stopped(state_dir);
     bool has_moved = !address_is_here(config.listen) && address_is_here(address);
-    int rc = config_set_listen(state_dir, address);
-    close(lock);
+    if (lock >= 0) {
+        rc = config_set_listen(state_dir, address);
+        close(lock);
+    } else if (!move_waiting_daemon(state_dir, address, &rc, &has_moved)) {
+        return false;
+    }
     *code = rc < 0 ? EXIT_FAILED : EXIT_FINE;
     if (rc == -EINVAL) {
         complain("member set-addr: \"%s\" is not a valid address; use IPV4:PORT or [IPV6]:PORT",
@@ -137,7 +166,8 @@ bool moving_stopped_host(const char *state_dir, const char *name, const char *ad
     } else if (has_moved) {
         *code = resume(state_dir, name, address);
     } else {
-        printf("%s will listen on %s from its next start\n", name, address);
+        printf("%s will listen on %s %s\n", name, address,
+               lock >= 0 ? "from its next start" : "as soon as that is possible; see paxfs status");
         suggest_other_member(name, address);
     }
     return true;

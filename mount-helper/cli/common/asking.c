@@ -71,7 +71,7 @@ const char *asking_problem(const char *state_dir, int rc, char out[ASKING_PROBLE
                  state_dir, c.name, config_advise_role(&c));
     else if (asking_found_none(rc) && asking_has_lost_address(state_dir, &c))
         snprintf(out, ASKING_PROBLEM_SIZE,
-                 "no daemon is running on %s, and none can start, because this host does not have "
+                 "no daemon is running on %s, and none can work, because this host does not have "
                  "its address %s. Assign that address and run paxfs start, or register the new "
                  "one: paxfs member set-addr %s ADDR:PORT --state %s. %s",
                  state_dir, c.listen, c.name, SHELL_WORD(state_dir),

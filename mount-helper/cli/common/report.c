@@ -60,7 +60,7 @@ static void print_no_daemon(const char *state_dir)
         pack_map(&b, 3);
         pack_key_text(&b, "code", "address_lost");
         snprintf(text, sizeof text,
-                 "this host does not have its address %s, so no daemon can start", c.listen);
+                 "this host does not have its address %s, which a daemon needs to work", c.listen);
         pack_key_text(&b, "text", text);
         snprintf(text, sizeof text,
                  "assign that address and run paxfs start, or run on this host: paxfs member "

@@ -92,14 +92,15 @@ int starting_mount(const char *state_dir)
     return starting_report("start", state_dir);
 }
 
-/* With these reasons, a host is connected but cannot do its part. */
-static bool has_disk_problem(const msgpack_object *status)
+/* With these reasons, a host cannot do its part, whether or not the others have a quorum. */
+static bool has_own_problem(const msgpack_object *status)
 {
     char code[32];
     const msgpack_object_array *reasons = admin_get_array(status, "reasons");
     for (uint32_t i = 0; i < reasons->size; i++) {
         admin_get_text(&reasons->ptr[i], "code", code, sizeof code, "");
-        if (strcmp(code, "disk_short") == 0 || strcmp(code, "quarantined") == 0)
+        if (strcmp(code, "disk_short") == 0 || strcmp(code, "quarantined") == 0 ||
+            strcmp(code, "address_lost") == 0)
             return true;
     }
     return false;
@@ -111,7 +112,7 @@ int starting_report(const char *verb, const char *state_dir)
     fflush(stdout);
     if (daemon_status(state_dir, &status) < 0)
         return 0;
-    bool is_impaired = has_disk_problem(&status.result);
+    bool is_impaired = has_own_problem(&status.result);
     if (is_impaired)
         render_reasons(stdout, &status.result);
     admin_response_deinit(&status);

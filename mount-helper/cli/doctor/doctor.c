@@ -86,8 +86,10 @@ static int run_checks(void *data)
     d->state_dir = c->state_dir;
     if (rc == 0)
         ask_daemon(d);
-    if (rc < 0 || !config_is_arbiter(c->state_dir))
+    if (rc < 0 || !config_is_arbiter(c->state_dir)) {
         doctor_look_at_host(&d->findings, d->daemon);
+        doctor_look_at_kernel(d);
+    }
     if (rc == 0)
         look_at_paxfs(d);
     else

@@ -20,6 +20,10 @@ struct doctor {
 
 /* doctor_host.c: this host, paxfs or not. @daemon: whose limits count; 0: this process's. */
 void doctor_look_at_host(struct findings *f, pid_t daemon);
+/* doctor_kernel.c */
+void doctor_look_at_kernel(struct doctor *d);
+/* doctor_updatedb.c. @dir: the mount point. */
+void doctor_look_at_updatedb(struct findings *f, const char *dir);
 /* doctor_state.c: the state directory, its disk, and the address that it names */
 void doctor_look_at_state(struct doctor *d);
 /* The disk of @dir. */

@@ -4,7 +4,6 @@
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/utsname.h>
 #include <unistd.h>
 
 #define FILES_WANTED 512 /* connections, files of the log, snapshots, people who ask */
@@ -75,32 +74,6 @@ static void look_at_fuse(struct findings *f)
                      pages);
 }
 
-static void look_at_kernel(struct findings *f)
-{
-    static const struct {
-        unsigned major, minor;
-        const char *has;
-    } later[] = {
-        {6, 2, "O_TMPFILE"},
-        {6, 6, "birth times, and shared mappings of files opened with O_APPEND"},
-    };
-    struct utsname name;
-    unsigned major = 0, minor = 0;
-    char missing[160] = "";
-    uname(&name);
-    sscanf(name.release, "%u.%u", &major, &minor);
-    for (size_t i = 0; i < ARRAY_COUNT(later); i++)
-        if (major < later[i].major || (major == later[i].major && minor < later[i].minor)) {
-            size_t used = strlen(missing);
-            snprintf(missing + used, sizeof missing - used, "%s%s", used ? "; " : "", later[i].has);
-        }
-    if (missing[0])
-        findings_add(f, FINDING_OK, "kernel", NULL,
-                     "Linux %s; these features need a newer kernel: %s", name.release, missing);
-    else
-        findings_add(f, FINDING_OK, "kernel", NULL, "Linux %s", name.release);
-}
-
 /* The soft limit in the line of /proc/PID/limits that begins with @name. */
 static uint64_t limit_of(pid_t process, const char *name)
 {
@@ -140,6 +113,5 @@ static void look_at_limits(struct findings *f, pid_t process)
 void doctor_look_at_host(struct findings *f, pid_t daemon)
 {
     look_at_fuse(f);
-    look_at_kernel(f);
     look_at_limits(f, daemon ? daemon : getpid());
 }

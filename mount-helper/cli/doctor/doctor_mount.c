@@ -116,6 +116,7 @@ static void look_at_mounted(struct findings *f, const struct mountinfo *mount)
     else
         findings_add(f, FINDING_OK, "mount", NULL, "%s is responding", mount->dir);
     look_under(f, mount->dir, open_under(mount->dir), true);
+    doctor_look_at_updatedb(f, mount->dir);
 }
 
 void doctor_look_at_mount(struct doctor *d)

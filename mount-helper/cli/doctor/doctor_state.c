@@ -154,7 +154,7 @@ static void look_at_running_address(struct findings *f, const char *address)
         findings_add(f, FINDING_FAIL, "address",
                      "restore the address, or set the new address: paxfs member set-addr "
                      "NAME ADDR:PORT",
-                     "this host no longer has its address %s", address);
+                     "this host does not have its address %s", address);
     else if (rc < 0)
         findings_add(
             f, FINDING_FAIL, "address",

@@ -26,7 +26,7 @@ struct findings {
     } list[FINDINGS_MAX];
 };
 
-/* @about: one word; borrowed for the call, as the rest is. @what_to_do: NULL where all is well. */
+/* @about: one word; borrowed for the call, as the rest is. @what_to_do: may be NULL where all is well. */
 void findings_add(struct findings *f, enum finding_level level, const char *about,
                   const char *what_to_do, const char *format, ...)
     __attribute__((format(printf, 5, 6)));

@@ -5,6 +5,7 @@ import contextlib, glob, hashlib, os, random, shutil, signal
 
 import harness, seeds
 from harness import PAXFS, PAXFSD, check, run, test, wait_until
+from outages import crash_daemon, need_takeover
 
 
 def write(c, k, name):
@@ -136,6 +137,42 @@ def a_copy_from_the_same_incarnation_is_refused(c):
     c.kill(2)
     with rolled_back(c, 2, copy):
         check_refused(c.state(2))
+    c.start(2)
+
+
+@test()
+def a_takeover_skips_the_wait_for_absent_voters_unless_the_directory_was_rolled_back(c):
+    def checks():
+        return c.log(2).count("event=checking_for_copy")
+
+    need_takeover()
+    c.stop(2)
+    c.start(2)
+    copy = take_copy(c, 2)
+    await_witnesses(c, 2, copy, (1, 3))
+    before = checks()
+    check(before > 0, "a new start was not checked")
+    c.kill(3)
+    crash_daemon(c, 2)
+    write(c, 2, "after the crash")
+    check(checks() == before, "the next daemon has waited for n3")
+
+    c.start(3)
+    copy = take_copy(c, 2)
+    await_witnesses(c, 2, copy, (1, 3))
+    daemon, holder = c.pid(2), harness.holder_of(c.pid(2))
+    os.kill(holder, signal.SIGSTOP)
+    try:
+        os.kill(daemon, signal.SIGKILL)
+        wait_until(lambda: not c.status(2), 10, "the daemon ends")
+        with rolled_back(c, 2, copy):
+            os.kill(holder, signal.SIGCONT)
+            wait_until(lambda: "event=copied" in c.log(2) and not os.path.exists("/proc/%d/fd/0" % holder), 20,
+                       "the copy is refused")
+            check(checks() == before + 1, "the copy was not checked")
+    finally:
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(holder, signal.SIGCONT)
     c.start(2)
 
 

@@ -1,5 +1,5 @@
 """What a restart or a stop checks, and waits for, before the daemon gives up its work."""
-import datetime, os, re, shutil, signal, time
+import contextlib, datetime, os, re, shutil, signal, time
 
 from harness import BIN, PAXFS, check, holder_of, run, skip, test, wait_until
 from test_departures import signal_and_await
@@ -85,3 +85,20 @@ def a_stop_cancels_a_pending_restart(c):
     k = c.leader()
     interrupt_restart(c, k, c.pid(k), signal.SIGTERM)
     wait_until(lambda: not c.pid(k), 20, "the daemon has exited")
+
+
+@test(nodes=1)
+def a_restart_that_cannot_keep_the_mount_says_so(c):
+    fd = os.open(c.mnt(1, "file"), os.O_RDWR | os.O_CREAT)
+    try:
+        check("could not" not in run(PAXFS, "restart", "--state", c.state(1)).output, "the mount was not kept")
+        with open("/proc/%d/maps" % c.pid(1)) as f:
+            memory = next(line.split()[0] for line in f if "/memfd:" in line and "ahead" not in line)
+        with open("/proc/%d/map_files/%s" % (c.pid(1), memory), "r+b") as f:
+            f.write(bytes(8)) # the layout of another version
+        output = run(PAXFS, "restart", "--state", c.state(1), expect=2).output
+        check("could not take over the mount " + c.mnt(1) in output, output)
+        wait_until(lambda: os.path.exists(c.mnt(1, "file")), 10, "the new mount")
+    finally:
+        with contextlib.suppress(OSError):
+            os.close(fd)

@@ -53,9 +53,12 @@ def a_clone_is_told_how_to_join_and_cannot_take_the_place_of_its_original(c):
             run("cp", "-aT", root_of(original) + path, root_of(clone) + path)
         original.run("paxfs start")
         await_fine([first, second, original])
-        for command, code in ("paxfs start", 1), ("paxfs status", 3):
-            output = clone.run(command, expect=code).output
+        for command, code in ("paxfs status", 3), ("mkdir -p /srv/shared && paxfs start", 0), ("paxfs status", 2):
+            output = " ".join(clone.run(command, expect=code).output.split())
             check("If this host is a clone of n3" in output and "paxfs member add NEW" in output, output)
+        clone.run("timeout -s KILL 2 cat /srv/shared/file", expect=137)
+        opened = clone.run("awk '$1 == \"Tcp:\" { print $6 }' /proc/net/snmp").output.split()
+        check(opened == ["ActiveOpens", "0"], "the clone has opened connections: %s" % opened)
         output = clone.run("paxfs member set-addr n3 10.0.0.4:7600", expect=1).output
         check("outdated copy or a clone" in output and "run on one of them" not in output, output)
         check(original.run("cat /srv/shared/file").output == "hello\n", "the original has lost its mount")
@@ -64,6 +67,44 @@ def a_clone_is_told_how_to_join_and_cannot_take_the_place_of_its_original(c):
         clone.run(joining_lines(first.run("paxfs member add n4").output)[0] + " && paxfs start")
         await_fine([first, second, original, clone])
         check(clone.run("cat /srv/shared/file").output == "hello\n", "the clone lacks the file")
+
+
+@host_test
+def a_host_mounts_before_it_has_its_address_and_works_when_the_address_arrives(c):
+    with cluster(c, 3) as hosts:
+        late = hosts[1]
+        late.run("paxfs config set http 10.0.0.2:7700 && paxfs stop && ip address flush dev eth0")
+        late.run("mount /srv/shared")
+        check([reason["code"] for reason in late.status()["reasons"]] == ["address_lost", "http_failed"], late.status())
+        late.run("paxfs restart && (cat /srv/shared/file >/tmp/read 2>&1 </dev/null &)")
+        wait_until(lambda: late.status()["mount"]["waiting"], 10, "the read waits")
+        set_address(late, "10.0.0.2")
+        wait_until(lambda: late.run("cat /tmp/read").output == "hello\n", 20, "the read returns")
+        await_fine(hosts)
+        wait_until(lambda: not late.status()["reasons"], 10, "the status page is served")
+
+
+@host_test
+def a_sole_voter_without_its_address_accepts_no_change_and_waits_for_its_port(c):
+    with cluster(c, 1) as (host,):
+        host.run("paxfs stop && ip address flush dev eth0 && paxfs start")
+        host.run("timeout -s KILL 2 mkdir /srv/shared/new", expect=137)
+        with host.socket() as occupant:
+            occupant.bind(("0.0.0.0", 7600))
+            occupant.listen()
+            set_address(host, "10.0.0.1")
+            wait_until(lambda: "listen_failed" in str(host.status()["reasons"]), 10, "the port is reported")
+        check(host.run("cat /srv/shared/file").output == "hello\n", "the file is missing")
+
+        host.run("paxfs stop && ip address flush dev eth0 && ip address add 10.0.0.11/24 dev eth0 && paxfs start")
+        host.run("paxfs init --listen 10.0.0.11 && touch /srv/shared/moved")
+
+
+@host_test
+def a_first_start_with_an_address_that_the_host_lacks_fails(c):
+    with Network(c, 1) as network:
+        output = network.hosts[0].run("paxfs init --listen 10.0.0.99", expect=1).output
+        check("cannot listen on 10.0.0.99:7600" in output, output)
 
 
 @host_test

@@ -36,7 +36,9 @@ def restart_returns_when_the_host_works_again_or_names_the_cause(c):
 
 def boot_with_address(host, address):
     host.run("paxfs stop && ip address flush dev eth0 && ip address add %s/24 dev eth0" % address)
-    check("set-addr" in host.run("paxfs start", expect=1).output, "the daemon names no remedy")
+    status = json.loads(host.run("paxfs status --json 2>/dev/null", expect=3).output)
+    check(status["health"] == "no daemon" and status["reasons"][0]["code"] == "address_lost", status)
+    check("set-addr" in host.run("paxfs start").output, "the daemon names no remedy")
 
 
 @test(nodes=1, up=False, verify=False)
@@ -49,10 +51,9 @@ def one_set_addr_resumes_a_host_that_has_booted_with_another_address(c):
         first.run("echo hello >/srv/shared/file && sync /srv/shared/file")
 
         boot_with_address(second, "10.0.0.12")
-        output = second.run("paxfs status", expect=3).output
+        output = " ".join(second.run("paxfs status", expect=2).output.split())
         check("its address 10.0.0.2:7600" in output and "paxfs member set-addr n2 " in output, output)
-        status = json.loads(second.run("paxfs status --json 2>/dev/null", expect=3).output)
-        check(status["health"] == "no daemon" and status["reasons"][0]["code"] == "address_lost", status)
+        check(second.status()["reasons"][0]["code"] == "address_lost", second.status())
 
         second.run("paxfs member set-addr n2 10.0.0.12:7600")
         check(second.run("cat /srv/shared/file").output == "hello\n", "not mounted")

@@ -1,7 +1,8 @@
-"""Systems with large memory pages or a small address space (support/other_system.c)."""
-import errno, glob, os, shutil, struct
+"""Systems with large memory pages, a small address space or another kernel (support/other_system.c)."""
+import errno, glob, os, shutil, struct, time
 
 from harness import PAXFS, REPOSITORY, check, run, test, wait_until
+from test_posix import kernel
 
 KIB, MIB, GIB = 1 << 10, 1 << 20, 1 << 30
 
@@ -124,3 +125,48 @@ def the_map_is_found_beside_a_mapped_file_with_the_same_inode_number(c):
         c.stop(1)
     finally:
         run("umount", "-l", state, other)
+
+
+def kernel_findings(c, k):
+    output = run(PAXFS, "doctor", "--state", c.state(k), expect=None).output
+    lines = [line for line in output.splitlines() if line.split()[1:2] == ["kernel"]]
+    check(all(line.startswith("ok ") for line in lines), "a limit of the kernel changes the exit code: " + output)
+    return "\n".join(lines)
+
+
+@test(up=False)
+def a_kernel_that_keeps_negative_names_is_detected_and_another_hosts_new_file_exists(c):
+    up(c, system(c, names=1))
+    for attempt in range(10):
+        os.mkdir(c.mnt(1, str(attempt)))
+    time.sleep(2) # missing names are cached only in a directory that has not changed recently
+    for attempt in range(10):
+        name = "%d/ready" % attempt
+        for _ in range(3):
+            check(not os.path.exists(c.mnt(2, name)), "the file exists too early")
+        open(c.mnt(1, name), "w").close()
+        check(os.path.exists(c.mnt(2, name)), "n2 does not see " + name)
+    run(PAXFS, "restart", "--state", c.state(2))
+    found = c.status(2)["mount"]["kernel"]
+    check(found["names_probed"] and not found["caches_names"], "after a restart: %s" % found)
+    check("may cache no names" in kernel_findings(c, 2), kernel_findings(c, 2))
+
+
+@test(up=False, nodes=1)
+def a_kernel_whose_invalidation_passes_a_lookup_caches_no_names(c):
+    up(c, system(c, names=2))
+    found = wait_until(lambda: c.status(1)["mount"].get("kernel"), 10, "FUSE_INIT")
+    check(found["names_probed"] and not found["caches_names"], found)
+
+
+@test(up=False, nodes=1)
+def doctor_names_the_limits_of_the_kernel_that_the_daemon_has_found(c):
+    up(c, system(c, no_resend=1))
+    os.listdir(c.mnt(1))
+    check("a crash of the daemon breaks all open files" in kernel_findings(c, 1), kernel_findings(c, 1))
+    c.stop(1)
+    c.start(1)
+    os.listdir(c.mnt(1))
+    findings = kernel_findings(c, 1)
+    check("was tested" in findings and ("crash" in findings) == (kernel() < (6, 9)), findings)
+    check((6, 19) <= kernel() <= (7, 1) or "no names" not in findings, findings)

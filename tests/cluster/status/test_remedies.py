@@ -268,3 +268,8 @@ def an_arbiter_follows_the_advice_from_its_join_to_a_new_address(c):
         arbiter.sh("ip address flush dev eth0 && ip address add 10.0.0.23/24 dev eth0")
         set_address(first, set_address(arbiter, arbiter.paxfs(3, "status", 3), "10.0.0.23:7600"), "")
         await_arbiter("10.0.0.23:7600")
+        arbiter.paxfs(3, "stop")
+        arbiter.sh("ip address flush dev eth0 && ip address add 10.0.0.33/24 dev eth0")
+        arbiter.paxfs(3, "start")
+        set_address(first, set_address(arbiter, arbiter.remedy(3, "address_lost"), "10.0.0.33:7600"), "")
+        await_arbiter("10.0.0.33:7600")

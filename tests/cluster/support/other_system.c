@@ -1,17 +1,26 @@
 /* An LD_PRELOAD library that imitates other systems, selected by environment variables:
  *
  *   PAXFS_TEST_PAGE_SIZE   The size of a memory page. It applies to sysconf(), to the length of a
- *                          fixed mapping, and, as on OpenZFS, to the alignment of direct I/O. */
+ *                          fixed mapping, and, as on OpenZFS, to the alignment of direct I/O.
+ *   PAXFS_TEST_NO_RESEND   FUSE_INIT does not offer FUSE_HAS_RESEND, as before Linux 6.9.
+ *   PAXFS_TEST_NAMES       1: FUSE_NOTIFY_INVAL_ENTRY has no effect. 2: it has none while a request
+ *                          is unread, so it does not wait for that lookup. */
 #ifndef _GNU_SOURCE
 #define _GNU_SOURCE // NOLINT(bugprone-reserved-identifier,cert-dcl51-cpp)
 #endif
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <poll.h>
 #include <stdbool.h>
 #include <stdlib.h>
 #include <sys/mman.h>
+#include <sys/stat.h>
+#include <sys/sysmacros.h>
+#include <sys/uio.h>
 #include <unistd.h>
+
+#include <linux/fuse.h>
 
 #define REAL(function) ((__typeof__(function) *)dlsym(RTLD_NEXT, #function))
 
@@ -55,4 +64,41 @@ ssize_t pread(int fd, void *buf, size_t nbytes, off_t offset)
 ssize_t pwrite(int fd, const void *buf, size_t n, off_t offset)
 {
     return is_misaligned(fd, n, offset) ? -1 : REAL(pwrite)(fd, buf, n, offset);
+}
+
+static bool is_fuse_device(int fd)
+{
+    struct stat st;
+    return fstat(fd, &st) == 0 && S_ISCHR(st.st_mode) && st.st_rdev == makedev(10, 229);
+}
+
+ssize_t read(int fd, void *buf, size_t nbytes)
+{
+    const uint32_t has_resend = 1 << (39 - 32);
+    struct {
+        struct fuse_in_header header;
+        struct fuse_init_in init;
+    } *request = buf;
+    ssize_t size = REAL(read)(fd, buf, nbytes);
+    if (size >= (ssize_t)sizeof *request && number_in("PAXFS_TEST_NO_RESEND") &&
+        is_fuse_device(fd) && request->header.opcode == FUSE_INIT)
+        request->init.flags2 &= ~has_resend;
+    return size;
+}
+
+static bool ignores_invalidation(int fd)
+{
+    size_t fault = number_in("PAXFS_TEST_NAMES");
+    return fault == 1 || (fault == 2 && poll(&(struct pollfd){fd, POLLIN, 0}, 1, 0) == 1);
+}
+
+ssize_t writev(int fd, const struct iovec *iovec, int count)
+{
+    const struct fuse_out_header *header = count > 1 && is_fuse_device(fd) ? iovec->iov_base : NULL;
+    if (header && header->unique == 0 && header->error == FUSE_NOTIFY_INVAL_ENTRY &&
+        ignores_invalidation(fd)) {
+        errno = ENOENT;
+        return -1;
+    }
+    return REAL(writev)(fd, iovec, count);
 }

@@ -1,4 +1,5 @@
-/* FUSE_SYNCFS. Few kernels offer it, so the test plays the kernel over a socket pair. */
+/* FUSE_SYNCFS, which few kernels offer, and the FUSE_INIT reply in a takeover. The test plays the
+ * kernel over a socket pair. */
 #include <criterion/criterion.h>
 
 #include <errno.h>
@@ -148,4 +149,48 @@ Test(frontend_syncfs, a_mount_of_a_version_that_declined_it_is_taken_over)
     reply.flags2 &= ~(uint32_t)(INIT_HAS_SYNCFS >> 32);
     memcpy(kept.init.told, &reply, sizeof reply);
     cr_expect_eq(take_over(), 0);
+}
+
+/* Takes over a new mount whose first reply had the changes of @edit. */
+static int take_over_edited(void (*edit)(struct fuse_init_out *reply))
+{
+    struct fuse_init_out reply;
+    (void)negotiate(0);
+    memcpy(&reply, kept.init.told, sizeof reply);
+    edit(&reply);
+    memcpy(kept.init.told, &reply, sizeof reply);
+    return take_over();
+}
+
+static void as_other_libfuse(struct fuse_init_out *reply)
+{
+    const uint32_t request_timeout = 1 << (42 - 32);
+    reply->minor += 5;
+    reply->flags2 ^= request_timeout;
+    reply->unused[0] = 1;
+}
+
+static void with_writeback_cache(struct fuse_init_out *reply)
+{
+    reply->flags |= FUSE_WRITEBACK_CACHE;
+}
+
+static void with_larger_writes(struct fuse_init_out *reply)
+{
+    reply->max_write *= 2;
+}
+
+Test(frontend_syncfs, a_mount_of_another_version_of_libfuse_is_taken_over)
+{
+    cr_expect_eq(take_over_edited(as_other_libfuse), 0);
+}
+
+Test(frontend_syncfs, a_mount_with_other_caching_is_not_taken_over)
+{
+    cr_expect_eq(take_over_edited(with_writeback_cache), -EPROTO);
+}
+
+Test(frontend_syncfs, a_mount_with_larger_requests_is_not_taken_over)
+{
+    cr_expect_eq(take_over_edited(with_larger_writes), -EPROTO);
 }

@@ -1,0 +1,21 @@
+/* node/members/own_address.h: listens on this host's address, or waits until the host has it.
+ *
+ * With DHCP or a VPN, the address can arrive minutes after the daemon has started. A host that
+ * lacks it can also be a clone of a member. Until it listens, the host therefore opens no
+ * connection and starts no election, so its mount waits as without a quorum. Loop thread. */
+#ifndef NODE_MEMBERS_OWN_ADDRESS_H
+#define NODE_MEMBERS_OWN_ADDRESS_H
+
+#include "node/host/host.h"
+
+/* Listens, or sets h->address_error. Returns 0, or -errno if the daemon cannot start: a missing
+ * address is an error only in the first start, where it is probably mistyped. */
+int own_address_open(struct host *h, char *error, size_t error_size);
+/* Listens on @address instead of the current one. Returns 0, or -errno with nothing changed. */
+int own_address_listen(struct host *h, const char *address);
+/* Retries while the host does not listen. Twice a second; @host: a struct host. */
+void own_address_tick(void *host);
+/* The admin method "listen", which gives a waiting host another address. */
+void own_address_on_request(void *host, struct admin_request *r, const msgpack_object *params);
+
+#endif

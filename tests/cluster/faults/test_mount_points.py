@@ -1,0 +1,94 @@
+"""Without a quorum, only programs that use the files wait. tests/packaging/booting.py has the tests with systemd."""
+import contextlib, errno, os, subprocess, sys
+
+from harness import check, run, test, wait_end, wait_until
+from hosts import Network
+from outages import cut
+from test_posix import errno_of, write
+
+EXAMINE = """
+import os, sys
+fd = os.open(sys.argv[1], os.O_PATH)
+os.fstat(fd), os.listxattr(sys.argv[1]), os.getxattr(sys.argv[1], "user.note"), os.statvfs(fd)
+"""
+
+
+@contextlib.contextmanager
+def bind_mount(source, target):
+    os.mkdir(target)
+    run("mount", "--bind", source, target)
+    try:
+        yield
+    finally:
+        run("umount", "-l", target)
+
+
+def await_lease_end(c, k):
+    wait_until(lambda: run("timeout", "-s", "KILL", 1, "stat", c.mnt(k, "."), expect=None).code, 10, "calls wait")
+
+
+@test()
+def programs_that_only_examine_mount_points_return_without_a_quorum(c):
+    bound = os.path.join(c.node(2), "bound")
+    for name in "dir", "mnt", "bound":
+        os.mkdir(c.mnt(1, name))
+    for path in c.mnt(1), c.mnt(1, "dir"):
+        os.setxattr(path, "user.note", b"1")
+    with bind_mount(c.mnt(2, "dir"), bound), cut(c, 2):
+        await_lease_end(c, 2)
+        for path in c.mnt(2), bound:
+            run(sys.executable, "-c", EXAMINE, path, timeout=30)
+        # These hundreds of calls would take 3 s each, if the wait were not once per outage.
+        run("sh", "-ec", 'for k in $(seq 20); do ls -l "$0" n2 n2/../n2/; df "$0/mnt" n2/bound/; done', c.node(2),
+            cwd=c.dir, timeout=60)
+        run("tar", "--one-file-system", "--exclude=state", "--exclude=*.log", "-cf", "/dev/null", c.node(2), timeout=30)
+
+        users = [subprocess.Popen(["sh", "-c", line, c.mnt(2), bound], stdout=subprocess.DEVNULL)
+                 for line in ('exec stat "$0/."', 'exec stat "$1/."', 'exec ls "$0"', 'exec stat "$0/bound"',
+                              'cd "$0"; exec stat mnt')]
+        wait_until(lambda: c.status(2)["mount"]["waiting"] == len(users) and
+                   c.status(2)["mount"]["oldest_wait_ms"] > 4000, 20, "the users of files wait")
+        check(all(user.poll() is None for user in users), "a user of files has returned")
+        os.chmod(c.mnt(1), 0o711)
+    check(all(wait_end(user, 20) == 0 for user in users), "a user of files has failed")
+    check(os.stat(c.mnt(2)).st_mode & 0o777 == 0o711, "the mount point is outdated after the outage")
+
+
+@test()
+def timeo_counts_from_the_start_of_a_call_that_was_examined_meanwhile(c):
+    write(c.mnt(1, "file"), b"1")
+    c.mount_with(2, "timeo=600")
+    with cut(c, 2):
+        await_lease_end(c, 2)
+        ages = [0]
+
+        def is_old():
+            ages.append(c.status(2)["mount"]["oldest_wait_ms"])
+            return ages[-1] > 4000
+
+        c.heal()
+        check(errno_of(os.stat, c.mnt(2, "missing")) == errno.ENOENT, "the outage has not ended")
+        c.isolate(2)
+        with subprocess.Popen(["sh", "-c", 'while stat "$0"; do :; done', c.mnt(2, "file")],
+                              stdout=subprocess.DEVNULL) as user:
+            try:
+                wait_until(is_old, 20, "the call has waited for 4 s")
+            finally:
+                user.kill()
+                c.heal()
+    check(all(b > a for a, b in zip(ages, ages[1:]) if a > 2000), "the wait began again: %s" % ages)
+
+
+@test(nodes=1, up=False, verify=False)
+def updatedb_skips_the_mount_after_the_advice_of_doctor_even_without_a_quorum(c):
+    scan = "updatedb -U /srv -o /tmp/locate.db --prune-bind-mounts no"
+    with Network(c, 1) as network:
+        host, = network.hosts
+        host.run("paxfs init && paxfs mount /srv/shared --update-fstab && touch /srv/shared/needle /srv/local-needle")
+        output = host.run("paxfs doctor", expect=None).output
+        check("add fuse.paxfs to PRUNEFS in /etc/updatedb.conf" in output, output)
+        host.run("""sed -i 's/^PRUNEFS="/&fuse.paxfs /' /etc/updatedb.conf""")
+        check("updatedb skips /srv/shared" in host.run("paxfs doctor", expect=None).output, "the advice remains")
+        host.run("paxfs stop && ip address flush dev eth0 && paxfs start")
+        host.run(scan, timeout=30)
+        check(host.run("plocate -d /tmp/locate.db needle").output == "/srv/local-needle\n", "the index is wrong")

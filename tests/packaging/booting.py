@@ -1,0 +1,90 @@
+"""Hosts with systemd that lack a quorum or their address, or have an older kernel or a hand-written fstab."""
+import tempfile
+
+from services import network, run_on_all # first: it finds the next ones
+import hosts
+from harness import REPOSITORY, check, run, wait_until
+
+# Process 1 examines the source of a bind mount, and reads an EnvironmentFile.
+DEPENDENTS = """
+mkdir -p /srv/shared/www /srv/shared/scratch /var/www && echo A=1 >/srv/shared/app.env && echo page >/srv/shared/www/index
+echo '/srv/shared/www /var/www none bind,_netdev,nofail 0 0' >>/etc/fstab
+echo 'tmpfs /srv/shared/scratch tmpfs _netdev,nofail 0 0' >>/etc/fstab
+printf '[Service]\\nType=oneshot\\nEnvironmentFile=/srv/shared/app.env\\nExecStart=test ${A} = 1\\n' \\
+    >/etc/systemd/system/app.service
+"""
+
+
+def found(cluster):
+    run_on_all(cluster, "dpkg -i paxfs.deb")
+    for machine, line in zip(cluster[1:], hosts.joining_lines(cluster[0].run("paxfs init").output)):
+        machine.run(line)
+    run_on_all(cluster, "paxfs mount /srv/shared --update-fstab")
+    wait_until(lambda: cluster[0].status()["membership"]["voters"] == len(cluster), 20, "all hosts vote")
+
+
+def systemd_reloads_boots_and_shuts_down_without_a_quorum(package):
+    with network(2, package) as (first, second):
+        found([first, second])
+        first.run(DEPENDENTS + "systemctl daemon-reload && systemctl start var-www.mount srv-shared-scratch.mount")
+        second.run("paxfs stop")
+        wait_until(lambda: first.run("timeout -s KILL 1 stat /srv/shared/.", expect=None).code, 10, "calls wait")
+        for line in ("systemctl daemon-reload", "systemctl daemon-reexec", "systemctl start app", "ls -l /srv /var",
+                     "df", "sync", "test -e /run/systemd/generator/srv-shared-scratch.mount"):
+            first.run(line, timeout=40)
+        first.run("timeout -s KILL 4 cat /srv/shared/app.env", expect=137)
+
+        before = first.inside().pid
+        first.run("systemctl reboot", expect=None)
+        wait_until(lambda: first.inside().pid != before, 30, "the machine shuts down")
+        wait_until(lambda: first.run("timeout 5 systemctl is-active -q multi-user.target srv-shared.mount && "
+                                     "systemctl is-active -q multi-user.target", expect=None).code == 0,
+                   30, "the machine boots")
+        first.run("systemctl start app", timeout=40)
+        second.run("paxfs start")
+        wait_until(lambda: first.run("cat /var/www/index", expect=None).output == "page\n", 30, "the bind mount works")
+
+
+def a_hand_written_fstab_boots_before_the_address_and_without_the_state(package):
+    with network(1, package) as (machine,):
+        machine.run("dpkg -i paxfs.deb && paxfs init && mkdir -p /srv/shared /var/www && "
+                    "echo '/var/lib/paxfs /srv/shared paxfs defaults 0 2' >>/etc/fstab && mount /srv/shared && "
+                    "echo page >/srv/shared/index && echo '/srv/shared /var/www none bind 0 0' >>/etc/fstab")
+        machine.run("ip address flush dev eth0")
+        machine.reboot()
+        machine.run("systemctl is-active multi-user.target && findmnt /srv/shared && findmnt /var/www")
+        check("cycle" not in machine.run("journalctl -b").output, "systemd reports an ordering cycle")
+        check(machine.status()["reasons"][0]["code"] == "address_lost", machine.status())
+        machine.run("ip address add 10.0.0.1/24 dev eth0")
+        check(machine.run("cat /var/www/index").output == "page\n", "the files are missing")
+
+        machine.run("umount /var/www && paxfs stop && mv /var/lib/paxfs /var/lib/moved")
+        machine.reboot()
+        machine.run("systemctl is-active multi-user.target && systemctl is-failed srv-shared.mount")
+
+
+def before_linux_6_9_a_restart_of_a_standby_is_refused_and_changes_nothing(package):
+    with network(1, package) as (machine,), tempfile.TemporaryDirectory() as temp:
+        run("cc", "-shared", "-fPIC", "-o", temp + "/system.so", REPOSITORY + "/tests/cluster/support/other_system.c")
+        machine.put(temp + "/system.so", "system.so")
+        machine.run("mkdir /etc/systemd/system/paxfsd.service.d && printf '[Service]\\nEnvironment=PAXFS_TEST_NO_RESEND=1 "
+                    "LD_PRELOAD=/root/system.so\\n' >/etc/systemd/system/paxfsd.service.d/kernel.conf")
+        found([machine])
+        machine.run("for name in active standby; do systemd-run -u $name flock /srv/shared/lock sleep 1000; done")
+        wait_until(lambda: "flock" in machine.run("paxfs ps").output and "waiting" in machine.run("paxfs locks").output,
+                   10, "the standby waits")
+        pid = machine.daemon()
+        machine.run("systemctl restart paxfsd")
+        check("paxfsd was not restarted" in machine.run("systemctl status paxfsd").output, "systemd shows no refusal")
+        check("level=warn event=not_restarted" in machine.log(), machine.log())
+        check("cannot resend" in machine.run("paxfs restart", expect=1).output, "paxfs restart names no cause")
+
+        machine.run("systemctl stop active standby && echo 1 >/srv/shared/file")
+        check(machine.daemon() == pid, "the daemon has restarted at the failover")
+        machine.run("systemctl restart paxfsd")
+        check(machine.daemon() != pid and machine.status()["mount"]["taken_over"], "an idle daemon was not restarted")
+
+
+TESTS = [systemd_reloads_boots_and_shuts_down_without_a_quorum,
+         a_hand_written_fstab_boots_before_the_address_and_without_the_state,
+         before_linux_6_9_a_restart_of_a_standby_is_refused_and_changes_nothing]
