@@ -117,7 +117,7 @@ bool caller_dumps_core(pid_t thread)
     return signals_of(thread).dumps_core;
 }
 
-/* Other systems put user processes into a cgroup of that name too, so the program must match. */
+/* A process that enters a container from outside can be in that cgroup too, so the name counts. */
 bool caller_is_init(pid_t thread)
 {
     char text[STATUS_SIZE_MAX];

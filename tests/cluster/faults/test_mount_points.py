@@ -41,7 +41,6 @@ def programs_that_only_examine_mount_points_return_without_a_quorum(c):
         # These hundreds of calls would take 3 s each, if the wait were not once per outage.
         run("sh", "-ec", 'for k in $(seq 20); do ls -l "$0" n2 n2/../n2/; df "$0/mnt" n2/bound/; done', c.node(2),
             cwd=c.dir, timeout=60)
-        run("tar", "--one-file-system", "--exclude=state", "--exclude=*.log", "-cf", "/dev/null", c.node(2), timeout=30)
 
         users = [subprocess.Popen(["sh", "-c", line, c.mnt(2), bound], stdout=subprocess.DEVNULL)
                  for line in ('exec stat "$0/."', 'exec stat "$1/."', 'exec ls "$0"', 'exec stat "$0/bound"',

@@ -93,7 +93,7 @@ def a_restart_that_cannot_keep_the_mount_says_so(c):
     try:
         check("could not" not in run(PAXFS, "restart", "--state", c.state(1)).output, "the mount was not kept")
         with open("/proc/%d/maps" % c.pid(1)) as f:
-            memory = next(line.split()[0] for line in f if "/memfd:" in line and "ahead" not in line)
+            memory = next(line.split()[0] for line in f if "/memfd:paxfs " in line)
         with open("/proc/%d/map_files/%s" % (c.pid(1), memory), "r+b") as f:
             f.write(bytes(8)) # the layout of another version
         output = run(PAXFS, "restart", "--state", c.state(1), expect=2).output
