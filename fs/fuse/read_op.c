@@ -23,6 +23,7 @@ enum {
 };
 
 static void serve_waited(const struct read_op *op, struct store_reader *reader);
+static void serve_overdue(const struct read_op *op, struct store_reader *reader);
 
 static const struct frontend_backend *backend_of(const struct read_op *op)
 {
@@ -112,7 +113,9 @@ static void read_run(struct request *request, int error, struct store_reader *re
 {
     struct call *c = container_of(request, struct call, request);
     if (call_claim(c)) {
-        if (error < 0)
+        if (error == -EBADMSG && c->u.read.is_overdue && !stopped_is(c->frontend))
+            serve_overdue(&c->u.read, NULL);
+        else if (error < 0)
             fuse_reply_err(c->fuse, EIO);
         else if (reader)
             serve_waited(&c->u.read, reader);
@@ -476,23 +479,33 @@ static void serve_if_current(const struct read_op *op, const struct look *from)
         read_op_serve_later(op);
 }
 
-/* Examining the caller is slow, so it is left until the answer matters. */
+/* The outdated size of a file, which can be a mount point too, could misplace a later write. */
+static bool is_for_mount_point(const struct read_op *op, struct store_reader *reader)
+{
+    const struct frontend *f = fuse_req_userdata(op->fuse);
+    struct fs_attr attr;
+    if (op->overdue != OVERDUE_STALE_FOR_MOUNT_POINT)
+        return op->overdue == OVERDUE_STALE;
+    return (!reader || store_getattr(reader, op->ino, &attr) < 0 || S_ISDIR(attr.mode)) &&
+           mount_target_is_called(fuse_req_ctx(op->fuse)->pid, f->device_minor);
+}
+
+/* Examining the caller is slow, so it is left until the answer matters. @reader is NULL if the
+ * store cannot be read, as in quarantine. */
 static void serve_overdue(const struct read_op *op, struct store_reader *reader)
 {
     const struct frontend *f = fuse_req_userdata(op->fuse);
-    pid_t caller = fuse_req_ctx(op->fuse)->pid;
-    if (op->overdue == OVERDUE_STALE || (op->overdue == OVERDUE_STALE_FOR_MOUNT_POINT &&
-                                         mount_target_is_called(caller, f->device_minor))) {
-        serve_stale(op, reader);
-    } else if (!caller_is_init(caller)) {
+    bool is_mount_point = is_for_mount_point(op, reader);
+    if (!is_mount_point && !caller_is_init(fuse_req_ctx(op->fuse)->pid)) {
         struct read_op again = *op;
         again.overdue = OVERDUE_WAITS;
         again.is_overdue = false;
         read_op_serve_later(&again);
-    } else if (!stale_read_is_possible(f) || stale_read_refuses(op, reader)) {
-        fuse_reply_err(op->fuse, EIO);
-    } else {
+    } else if (reader && (is_mount_point ||
+                          (stale_read_is_monotonic(f) && !stale_read_refuses(op, reader)))) {
         serve_stale(op, reader);
+    } else {
+        fuse_reply_err(op->fuse, EIO);
     }
 }
 

@@ -18,6 +18,12 @@ bool stale_read_is_possible(const struct frontend *f)
     return !own->is_host_fenced && (!own->needs_mount || atomic_load(&f->fencing.is_new_mount));
 }
 
+bool stale_read_is_monotonic(const struct frontend *f)
+{
+    const struct takeover_fallback *kept = f->config.kept_fallback;
+    return stale_read_is_possible(f) && !(kept && store_applied(f->config.store) < kept->min_slot);
+}
+
 /* Another host may have taken the descriptor's lock. O_RSYNC includes O_DSYNC. */
 static bool needs_current_data(const struct frontend *f, const struct read_op *op)
 {

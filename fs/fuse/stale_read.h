@@ -10,6 +10,8 @@
 
 /* False if the store has not received the files yet, or records a fence of this mount. */
 bool stale_read_is_possible(const struct frontend *f);
+/* Also false if a crash of the daemon has taken changes from the store that the mount has shown. */
+bool stale_read_is_monotonic(const struct frontend *f);
 /* Returns true if @op, on an ordinary path, must fail instead of being served from @store. */
 bool stale_read_refuses(const struct read_op *op, struct store_reader *store);
 

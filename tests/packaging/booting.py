@@ -1,5 +1,5 @@
 """Hosts with systemd that lack a quorum or their address, or have an older kernel or a hand-written fstab."""
-import tempfile
+import shlex, tempfile
 
 from services import network, run_on_all # first: it finds the next ones
 import hosts
@@ -37,7 +37,7 @@ def systemd_reloads_boots_and_shuts_down_without_a_quorum(package):
         before = first.inside().pid
         first.run("systemctl reboot", expect=None)
         wait_until(lambda: first.inside().pid != before, 30, "the machine shuts down")
-        wait_until(lambda: first.run("timeout 5 systemctl is-active -q multi-user.target srv-shared.mount && "
+        wait_until(lambda: first.run("timeout 5 systemctl is-active -q srv-shared.mount && "
                                      "systemctl is-active -q multi-user.target", expect=None).code == 0,
                    30, "the machine boots")
         first.run("systemctl start app", timeout=40)
@@ -63,6 +63,30 @@ def a_hand_written_fstab_boots_before_the_address_and_without_the_state(package)
         machine.run("systemctl is-active multi-user.target && systemctl is-failed srv-shared.mount")
 
 
+ENTRIES = {
+    "/var/lib/paxfs /srv/shared paxfs defaults\n/srv/shared/www /var/www none bind\ntmpfs /var/www/cache tmpfs":
+        ["srv-shared", "var-www", "var-www-cache"],
+    "/var/lib/paxfs /srv/shared fuse.paxfs\r\nnone /mnt overlay lowerdir=/usr,x-systemd.requires-mounts-for=/srv/shared":
+        ["srv-shared", "mnt"],
+    "/var/lib/paxfs /srv/shared/ paxfs nofail\ntmpfs /srv/shared/tmp tmpfs x-systemd.automount\n/srv/sharedx /mnt none bind":
+        ["srv-shared", "srv-shared-tmp"],
+    "/var/lib/paxfs /srv/shared paxfs x-systemd.before=local-fs.target,x-systemd.wanted-by=local-fs.target":
+        ["srv-shared"],
+}
+
+
+def fstab_entries_that_depend_on_paxfs_are_mounted_with_it_and_form_no_cycle(package):
+    with network(1, package) as (machine,):
+        machine.run("dpkg -i paxfs.deb")
+        for entries, units in ENTRIES.items():
+            machine.run("echo %s >/etc/fstab && systemctl daemon-reload" % shlex.quote(entries))
+            output = machine.run("systemd-analyze verify --generators=yes multi-user.target", expect=None).output
+            check("cycle" not in output, "%s: %s" % (entries, output))
+            remote = machine.run("systemctl show --value -p Wants -p Requires remote-fs.target").output.split()
+            check(sorted(unit for unit in remote if unit.endswith("mount")) == sorted(unit + ".mount" for unit in units),
+                  "%s: remote-fs.target has %s" % (entries, remote))
+
+
 def before_linux_6_9_a_restart_of_a_standby_is_refused_and_changes_nothing(package):
     with network(1, package) as (machine,), tempfile.TemporaryDirectory() as temp:
         run("cc", "-shared", "-fPIC", "-o", temp + "/system.so", REPOSITORY + "/tests/cluster/support/other_system.c")
@@ -76,7 +100,7 @@ def before_linux_6_9_a_restart_of_a_standby_is_refused_and_changes_nothing(packa
         pid = machine.daemon()
         machine.run("systemctl restart paxfsd")
         check("paxfsd was not restarted" in machine.run("systemctl status paxfsd").output, "systemd shows no refusal")
-        check("level=warn event=not_restarted" in machine.log(), machine.log())
+        check("event=not_restarted" in machine.run("journalctl -p warning -u paxfsd").output, machine.log())
         check("cannot resend" in machine.run("paxfs restart", expect=1).output, "paxfs restart names no cause")
 
         machine.run("systemctl stop active standby && echo 1 >/srv/shared/file")
@@ -87,4 +111,5 @@ def before_linux_6_9_a_restart_of_a_standby_is_refused_and_changes_nothing(packa
 
 TESTS = [systemd_reloads_boots_and_shuts_down_without_a_quorum,
          a_hand_written_fstab_boots_before_the_address_and_without_the_state,
+         fstab_entries_that_depend_on_paxfs_are_mounted_with_it_and_form_no_cycle,
          before_linux_6_9_a_restart_of_a_standby_is_refused_and_changes_nothing]

@@ -11,11 +11,8 @@
 /* A quarantined store cannot be read. */
 static bool has_usable_store(const struct frontend *f)
 {
-    const struct takeover_fallback *kept = f->config.kept_fallback;
     struct store_reader *reader;
-    if (kept && store_applied(f->config.store) < kept->min_slot)
-        return false;
-    if (!stale_read_is_possible(f) || store_look(f->config.store, &reader) < 0)
+    if (!stale_read_is_monotonic(f) || store_look(f->config.store, &reader) < 0)
         return false;
     store_look_end(reader);
     return true;

@@ -125,7 +125,8 @@ bool caller_is_init(pid_t thread)
     if (!strstr(text, "::/init.scope\n"))
         return false;
     read_text(thread, "comm", text);
-    return strncmp(text, "systemd", strlen("systemd")) == 0;
+    return strncmp(text, "systemd", strlen("systemd")) == 0 ||
+           strncmp(text, "(sd-", strlen("(sd-")) == 0; /* such as the sandbox of the generators */
 }
 
 struct caller caller_credentials(pid_t thread)

@@ -15,7 +15,7 @@ os.fstat(fd), os.listxattr(sys.argv[1]), os.getxattr(sys.argv[1], "user.note"), 
 
 @contextlib.contextmanager
 def bind_mount(source, target):
-    os.mkdir(target)
+    run("mkdir" if os.path.isdir(source) else "touch", target)
     run("mount", "--bind", source, target)
     try:
         yield
@@ -34,7 +34,8 @@ def programs_that_only_examine_mount_points_return_without_a_quorum(c):
         os.mkdir(c.mnt(1, name))
     for path in c.mnt(1), c.mnt(1, "dir"):
         os.setxattr(path, "user.note", b"1")
-    with bind_mount(c.mnt(2, "dir"), bound), cut(c, 2):
+    write(c.mnt(1, "file"), b"1")
+    with bind_mount(c.mnt(2, "dir"), bound), bind_mount(c.mnt(2, "file"), c.dir + "/file"), cut(c, 2):
         await_lease_end(c, 2)
         for path in c.mnt(2), bound:
             run(sys.executable, "-c", EXAMINE, path, timeout=30)
@@ -42,9 +43,9 @@ def programs_that_only_examine_mount_points_return_without_a_quorum(c):
         run("sh", "-ec", 'for k in $(seq 20); do ls -l "$0" n2 n2/../n2/; df "$0/mnt" n2/bound/; done', c.node(2),
             cwd=c.dir, timeout=60)
 
-        users = [subprocess.Popen(["sh", "-c", line, c.mnt(2), bound], stdout=subprocess.DEVNULL)
+        users = [subprocess.Popen(["sh", "-c", line, c.mnt(2), bound, c.dir], stdout=subprocess.DEVNULL)
                  for line in ('exec stat "$0/."', 'exec stat "$1/."', 'exec ls "$0"', 'exec stat "$0/bound"',
-                              'cd "$0"; exec stat mnt')]
+                              'cd "$0"; exec stat mnt', 'exec stat "$2/file"')]
         wait_until(lambda: c.status(2)["mount"]["waiting"] == len(users) and
                    c.status(2)["mount"]["oldest_wait_ms"] > 4000, 20, "the users of files wait")
         check(all(user.poll() is None for user in users), "a user of files has returned")
@@ -54,9 +55,8 @@ def programs_that_only_examine_mount_points_return_without_a_quorum(c):
 
 
 @test()
-def timeo_counts_from_the_start_of_a_call_that_was_examined_meanwhile(c):
+def the_age_of_a_call_counts_from_its_start_although_it_was_examined_meanwhile(c):
     write(c.mnt(1, "file"), b"1")
-    c.mount_with(2, "timeo=600")
     with cut(c, 2):
         await_lease_end(c, 2)
         ages = [0]

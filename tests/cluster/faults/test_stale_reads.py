@@ -284,6 +284,23 @@ def a_fenced_host_and_a_quarantined_store_serve_no_stale_reads(c):
         c.kill(k)
 
 
+@test()
+def a_read_on_a_quarantined_host_waits_through_a_long_outage(c):
+    write(c.mnt(1, "f"), b"old")
+    for k in 3, 2, 1:
+        c.stop(k)
+    for path in glob.glob(c.state(2, "store.*", "data.mdb")):
+        Path(path).write_bytes(bytes(65536))
+    run(MOUNT, c.state(2), c.mnt(2))
+    with subprocess.Popen(["cat", c.mnt(2, "f")], stdout=subprocess.PIPE) as reader:
+        try:
+            wait_until(lambda: reader.poll() is not None or c.status(2)["mount"]["oldest_wait_ms"] > 4500, 20, "a long wait")
+        finally:
+            c.start(1)
+            c.start(3)
+        check(reader.communicate()[0] == b"old", "the read has failed")
+
+
 @test(up=False)
 def version_0_6_refuses_the_fallback_option_and_its_mounts_never_fall_back(c):
     released = released_programs(c, SIXTH)
