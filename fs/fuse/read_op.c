@@ -480,14 +480,11 @@ static void serve_if_current(const struct read_op *op, const struct look *from)
 }
 
 /* The outdated size of a file, which can be a mount point too, could misplace a later write. */
-static bool is_for_mount_point(const struct read_op *op, struct store_reader *reader)
+static bool may_be_mount_point(const struct read_op *op, struct store_reader *reader)
 {
-    const struct frontend *f = fuse_req_userdata(op->fuse);
     struct fs_attr attr;
-    if (op->overdue != OVERDUE_STALE_FOR_MOUNT_POINT)
-        return op->overdue == OVERDUE_STALE;
-    return (!reader || store_getattr(reader, op->ino, &attr) < 0 || S_ISDIR(attr.mode)) &&
-           mount_target_is_called(fuse_req_ctx(op->fuse)->pid, f->device_minor);
+    return op->overdue == OVERDUE_STALE_FOR_MOUNT_POINT &&
+           (!reader || store_getattr(reader, op->ino, &attr) < 0 || S_ISDIR(attr.mode));
 }
 
 /* Examining the caller is slow, so it is left until the answer matters. @reader is NULL if the
@@ -495,17 +492,23 @@ static bool is_for_mount_point(const struct read_op *op, struct store_reader *re
 static void serve_overdue(const struct read_op *op, struct store_reader *reader)
 {
     const struct frontend *f = fuse_req_userdata(op->fuse);
-    bool is_mount_point = is_for_mount_point(op, reader);
-    if (!is_mount_point && !caller_is_init(fuse_req_ctx(op->fuse)->pid)) {
+    pid_t caller = fuse_req_ctx(op->fuse)->pid;
+    enum mount_target target =
+        op->overdue == OVERDUE_STALE ? MOUNT_TARGET_NONE : mount_target_of(caller, f->device_minor);
+    bool is_mount_point = op->overdue == OVERDUE_STALE ||
+                          (target == MOUNT_TARGET_OWN && may_be_mount_point(op, reader));
+    bool never_waits = is_mount_point || caller_is_init(caller);
+    bool may_be_stale = reader && (is_mount_point ||
+                                   (stale_read_is_monotonic(f) && !stale_read_refuses(op, reader)));
+    if (may_be_stale && (never_waits || target == MOUNT_TARGET_OTHER)) {
+        serve_stale(op, reader);
+    } else if (never_waits) {
+        fuse_reply_err(op->fuse, EIO);
+    } else {
         struct read_op again = *op;
         again.overdue = OVERDUE_WAITS;
         again.is_overdue = false;
         read_op_serve_later(&again);
-    } else if (reader && (is_mount_point ||
-                          (stale_read_is_monotonic(f) && !stale_read_refuses(op, reader)))) {
-        serve_stale(op, reader);
-    } else {
-        fuse_reply_err(op->fuse, EIO);
     }
 }
 

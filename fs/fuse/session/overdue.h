@@ -4,7 +4,8 @@
  * for longer than any failover, and then without a wait until the outage ends:
  *
  * - A statfs, or a request for the attributes of a mount point (fs/fuse/system/mount_target.h).
- *   df, du -x, updatedb and `ls -l` of the parent directory make these for every mount.
+ *   df, du -x, updatedb and `ls -l` of the parent directory make these for every mount. So the
+ *   path to a filesystem that is mounted below this one is served too.
  * - Any read by systemd's process 1 or its generators, for which logins and all units would wait.
  *
  * The kernel does not cache these replies. */

@@ -29,22 +29,29 @@ static bool contains_parent(const struct mountinfo *mount, const void *target)
     return is_same_filesystem(mount, t) && mountinfo_is_below(t->parent, mount->dir);
 }
 
-bool mount_target_is_called(pid_t thread, uint32_t device)
+enum mount_target mount_target_of(pid_t thread, uint32_t device)
 {
     char path[CALLER_PATH_SIZE];
     struct mountinfo mount;
     if (!caller_examined_path(thread, path))
-        return false;
+        return MOUNT_TARGET_NONE;
     for (size_t size = strlen(path); size > 1 && path[size - 1] == '/'; size--)
         path[size - 1] = '\0';
     char *slash = strrchr(path, '/');
     if (!slash)
-        return false;
+        return MOUNT_TARGET_NONE;
     *slash = '\0';
     const struct target t = {device, path, slash + 1};
     uint64_t before = privileges_raise(CALLER_PRIVILEGES);
-    bool is_called = mountinfo_find_of(thread, has_name, &t, &mount) == 0 &&
-                     mountinfo_find_of(thread, contains_parent, &t, &mount) < 0;
+    enum mount_target target = MOUNT_TARGET_NONE;
+    if (mountinfo_find_of(thread, contains_parent, &t, &mount) < 0) {
+        if (mountinfo_find_of(thread, has_name, &t, &mount) == 0)
+            target = MOUNT_TARGET_OWN;
+    } else {
+        *slash = '/';
+        if (mountinfo_at_of(thread, path, &mount) == 0 && !is_same_filesystem(&mount, &t))
+            target = MOUNT_TARGET_OTHER;
+    }
     privileges_restore(before);
-    return is_called;
+    return target;
 }

@@ -7,9 +7,14 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-/* Returns true if @thread waits in a call that changes nothing, and whose path or descriptor is a
- * mount point of the filesystem whose st_dev has the minor @device. Bind mounts count, but "MNT/."
- * does not. Also false if that cannot be determined. Can wait 100 ms for the thread's memory. */
-bool mount_target_is_called(pid_t thread, uint32_t device);
+enum mount_target {
+    MOUNT_TARGET_NONE,  /* or it cannot be determined */
+    MOUNT_TARGET_OWN,   /* a mount point of this filesystem: bind mounts count, "MNT/." does not */
+    MOUNT_TARGET_OTHER, /* that of another filesystem, whose path leads through this one */
+};
+
+/* The path or descriptor of the call in which @thread waits, if that call changes nothing. @device
+ * is the minor of this filesystem's st_dev. Can wait 100 ms for the thread's memory. */
+enum mount_target mount_target_of(pid_t thread, uint32_t device);
 
 #endif

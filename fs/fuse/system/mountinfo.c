@@ -111,6 +111,11 @@ int mountinfo_at(const char *dir, struct mountinfo *out)
     return search_mounts((struct search){.dir = dir}, out);
 }
 
+int mountinfo_at_of(pid_t pid, const char *dir, struct mountinfo *out)
+{
+    return search_mounts((struct search){.pid = pid, .dir = dir}, out);
+}
+
 int mountinfo_of(const char *path, struct mountinfo *out)
 {
     return search_mounts((struct search){.dir = path, .is_inside = true}, out);

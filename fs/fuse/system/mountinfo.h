@@ -23,6 +23,8 @@ struct mountinfo {
 
 /* The topmost mount at exactly @dir (absolute, resolved). 0; -ENOENT: none; other -errno. */
 int mountinfo_at(const char *dir, struct mountinfo *out);
+/* As mountinfo_at(), among the mounts that process @pid sees. */
+int mountinfo_at_of(pid_t pid, const char *dir, struct mountinfo *out);
 /* The mount that @path (absolute, resolved) lies in. As above. */
 int mountinfo_of(const char *path, struct mountinfo *out);
 /* The @index-th paxfs mount, from 0, in the order of mounting. 0; -ENOENT: no such; other -errno.

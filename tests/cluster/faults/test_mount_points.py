@@ -55,6 +55,18 @@ def programs_that_only_examine_mount_points_return_without_a_quorum(c):
 
 
 @test()
+def df_passes_through_the_mount_to_a_filesystem_below_it_without_a_quorum(c):
+    inner = c.mnt(2, "dir/inner")
+    os.mkdir(c.mnt(1, "dir"))
+    with bind_mount("/usr/share", inner):
+        with cut(c, 2):
+            await_lease_end(c, 2)
+            run("sh", "-ec", 'stat "$0"; stat -f "$0"', inner, timeout=10) # as df without arguments
+            run("timeout", "-s", "KILL", 1, "stat", c.mnt(2, "dir"), expect=-9)
+        check(os.path.ismount(inner), "the filesystem below was detached")
+
+
+@test()
 def the_age_of_a_call_counts_from_its_start_although_it_was_examined_meanwhile(c):
     write(c.mnt(1, "file"), b"1")
     with cut(c, 2):
