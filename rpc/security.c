@@ -190,6 +190,16 @@ static BIO_METHOD *memory_new(void)
 
 /* ---- what channels have in common ---- */
 
+/* In FIPS mode OpenSSL lacks X25519, and rejects a list that names it. All other hosts offer it
+ * first, because versions up to 0.14.1 accept nothing else. */
+static bool set_groups(SSL_CTX *context)
+{
+    if (SSL_CTX_set1_groups_list(context, "X25519:P-256"))
+        return true;
+    ERR_clear_error();
+    return SSL_CTX_set1_groups_list(context, "P-256");
+}
+
 static bool set_up(SSL_CTX *context)
 {
     /* A server that answers without the secret would have to show a certificate, and none is
@@ -202,7 +212,7 @@ static bool set_up(SSL_CTX *context)
     return SSL_CTX_set_min_proto_version(context, TLS1_3_VERSION) &&
            SSL_CTX_set_max_proto_version(context, TLS1_3_VERSION) &&
            SSL_CTX_set_ciphersuites(context, "TLS_AES_128_GCM_SHA256") &&
-           SSL_CTX_set1_groups_list(context, "X25519") && SSL_CTX_set_num_tickets(context, 0) &&
+           set_groups(context) && SSL_CTX_set_num_tickets(context, 0) &&
            SSL_CTX_set_session_id_context(context, session_use, sizeof session_use);
 }
 

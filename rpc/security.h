@@ -1,7 +1,7 @@
 /* rpc/security.h: TLS 1.3 between two ends that know one secret. Bytes in, bytes out: no sockets,
  * no waiting. One thread.
  *
- * The secret is an external PSK (RFC 8446 §2.2), always with a fresh X25519 exchange (psk_dhe_ke):
+ * The secret is an external PSK (RFC 8446 §2.2), always with a fresh ECDHE exchange (psk_dhe_ke):
  * who learns a key later reads nothing that was recorded before. There are no certificates, session
  * tickets or early data: a recording that is played again authenticates nobody. A secret is the
  * cluster's key, or an invitation's, which is good for nothing but to ask to join.

@@ -2,6 +2,7 @@
 import os, random, re, resource, shutil, socket, subprocess, threading, time
 
 from harness import PAXFS, PAXFSD, check, now, run, test, wait_until
+from test_systems import system
 from writers import Load
 
 MARK = b"The quick brown fox speaks in clear. "
@@ -61,6 +62,30 @@ def plain_text_is_only_for_who_asked_for_it_and_status_says_so(c):
     check(not status["encrypted"] and any(r["code"] == "plain_text" for r in status["reasons"]),
           "no warning: %s" % status["reasons"])
     check("PLAIN TEXT" in run(PAXFS, "status", "--state", c.state(1), expect=None).output, "no warning")
+
+
+@test(nodes=3, up=False)
+def hosts_use_p_256_only_with_a_host_that_lacks_x25519(c):
+    def groups_after_restart(k, **options):
+        """The groups in the extension key_share of each ServerHello."""
+        def seen():
+            return {name for name, share in shares.items() if re.search(share, bytes(capture.bytes))}
+        shares = {"X25519": rb"\x00\x33\x00\x24\x00\x1d\x00\x20", "P-256": rb"\x00\x33\x00\x45\x00\x17\x00\x41"}
+        c.stop(k)
+        capture = Capture(c.port)
+        try:
+            c.start(k, **options)
+            wait_until(lambda: sum(m["connected"] for m in c.status(k)["members"]) == 3, 20, "n%d is connected" % k)
+            run("touch", c.mnt(k, "file"))
+            return wait_until(seen, 10, "a handshake")
+        finally:
+            capture.end()
+    fips = system(c, no_x25519=1)
+    c.dev("up", 3, "--base", c.port, env=fips)
+    for k in 1, 2, 3:
+        groups_after_restart(k)
+    check(groups_after_restart(2) == {"X25519"}, "hosts that have X25519 use P-256")
+    check(groups_after_restart(2, env=fips) == {"P-256"}, "n2 uses X25519") # it dials one host, and accepts the other
 
 
 def keys(c, k):
