@@ -85,7 +85,9 @@ int user_mount(const struct mounting *m, const char *contexts, int *fuse_fd)
         complain(
             "without fusermount3 only root may mount; install it (package fuse3), or use sudo");
     else
-        complain("cannot mount %s on %s: fusermount3 failed; check that you own the mount point",
+        complain("cannot mount %s on %s: fusermount3 failed; check that you own the mount point, "
+                 "and that AppArmor permits it: Ubuntu 25.04 and later allow only the directories "
+                 "in /etc/apparmor.d/fusermount3, such as your home directory",
                  m->launch.state_dir, m->dir);
     return MOUNT_USAGE;
 }

@@ -202,3 +202,15 @@ def root_means_the_state_of_the_host_though_only_a_user_has_a_mount(c):
                  "paxfs init --state state --listen 127.0.0.1:7700; paxfs mount state mnt'")
         state = host.status()["node"]["state_dir"]
         check(state == "/var/lib/paxfs", "root's commands are for %s" % state)
+
+
+@test(nodes=1, up=False, verify=False)
+def a_user_whom_fusermount3_refuses_learns_both_causes(c):
+    with Network(c, 1) as network:
+        host, = network.hosts
+        host.run("mknod -m 666 /tmp/fuse c 10 229 && mount --bind /tmp/fuse /dev/fuse")
+        host.run("mount --bind /bin/false $(command -v fusermount3)")
+        printed = host.run("mkdir /tmp/user && chown nobody /tmp/user && cd /tmp/user && "
+                           "setpriv --reuid nobody --clear-groups bash -ec 'mkdir mnt; "
+                           "paxfs init --state state --listen 127.0.0.1:7700; ! paxfs mount state mnt'").output
+        check("own the mount point" in printed and "AppArmor" in printed, printed)
