@@ -77,7 +77,9 @@ spec:
       serviceAccountName: paxfs-csi
       priorityClassName: system-cluster-critical
       nodeSelector: {kubernetes.io/os: linux}
-      securityContext: {runAsUser: 0} # only root can use the socket
+      securityContext:
+        runAsUser: 0 # only root can use the socket
+        seLinuxOptions: {type: spc_t} # SELinux denies a confined container the sockets of the host
       volumes: [{name: socket, hostPath: {path: /run/paxfs-csi, type: Directory}}]
       containers:
         - name: provisioner
