@@ -165,7 +165,7 @@ class Cluster:
             for old in glob.glob(host.state + "/store.*"):
                 shutil.rmtree(old)
             run("cp", "-a", source + "/checkpoint", *glob.glob(source + "/store.*"), host.state)
-            run("sync", *glob.glob(host.state + "/store.*/*"))
+            run("sync", "-d", *glob.glob(host.state + "/store.*/*"))
         self.up()
 
 

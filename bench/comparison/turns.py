@@ -164,7 +164,7 @@ def aligned(v: Variant) -> Turn:
 
 def copies(v: Variant) -> Turn:
     path = new_large_file(v)
-    return once(lambda: (run("cp", v.place + "/large", path), run("sync", path)), LARGE_MIB)
+    return once(lambda: (run("cp", v.place + "/large", path), run("sync", "-d", path)), LARGE_MIB)
 
 
 WORKS = {work.__name__: work for work in (stats, misses, reads, cold, writes, appends, inserts, renames, temporaries,

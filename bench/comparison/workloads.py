@@ -221,7 +221,7 @@ def write_aligned(t: Trial) -> int:
 def copy_large(t: Trial) -> int:
     with t.timed():
         run("cp", f"{t.inputs.directory}/large", str(t.here))
-        run("sync", f"{t.here}/large")
+        run("sync", "-d", f"{t.here}/large")
     return read_large(t.here, t.inputs)
 
 

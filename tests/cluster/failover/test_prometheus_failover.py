@@ -82,7 +82,7 @@ def an_old_prometheus_cannot_remove_the_lock_file_of_its_successor(c):
         with showing_output(old, new):
             old.serve()
             confirmed = old.store("before")
-            run("sync", c.mnt(1, "tsdb")) # Prometheus confirms samples without fsync
+            run("sync", "-d", c.mnt(1, "tsdb")) # Prometheus confirms samples without fsync
             with outages.cut(c, 1):
                 wait_until(lambda: lock_states(c, 1, by=3) == {"silent"}, outages.EXPIRY_S, "the lock is silent")
                 new.serve()

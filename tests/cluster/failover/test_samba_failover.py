@@ -121,7 +121,7 @@ def a_samba_client_that_loses_a_lock_is_fenced_only_in_that_file(c):
             handle = owner.lock("ledger")
             wait_until(lambda: lock_states(c, 1, by=3) == {"held"}, 10, "Samba holds the lock")
             colleague.check_saves("first", "a client")
-            run("sync", c.mnt(1, "share"))
+            run("sync", "-d", c.mnt(1, "share"))
             with outages.cut(c, 1):
                 fd = successor.call(open_locked, c.mnt(2, "share", "ledger"), "fcntl")
                 successor.call(os.write, fd, CHANGED)
@@ -152,7 +152,7 @@ def samba_under_the_standby_script_is_fenced_as_a_whole(c):
             wait_until(lambda: lock_states(c, 2, by=3) == {"waiting"}, 10, "n2 is the standby")
             early = Client(old)
             early.check_saves("before", "a client of the active server")
-            run("sync", c.mnt(1, "share"))
+            run("sync", "-d", c.mnt(1, "share"))
             with outages.cut(c, 1):
                 new.await_serving()
                 Client(new).check_saves("during", "a client of the new server")

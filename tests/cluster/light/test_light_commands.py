@@ -152,7 +152,7 @@ def the_cache_size_is_a_setting_of_light_members(c):
 @test(nodes=1, up=False, verify=False)
 def join_and_doctor_compare_the_disk_with_the_metadata(c):
     create(c.up(), "file", 60 * MIB)
-    run("sync", c.mnt(1, "file"))
+    run("sync", "-d", c.mnt(1, "file"))
     token = light.invite(c, LIGHT)
     check(size_finding(96, light.invite(c, 5, "--learner"))["level"] == "fail", "the data would fit")
     for mib, level in (96, "ok"), (16, "fail"):

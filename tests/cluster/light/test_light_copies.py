@@ -74,7 +74,7 @@ def a_lagging_voter_gets_no_slots_from_a_light_member(c):
     data = up_with_file(c)
     c.stop(3)
     create(c, "later", CHUNK, LIGHT)
-    run("sync", c.mnt(LIGHT, "later"))
+    run("sync", "-d", c.mnt(LIGHT, "later"))
     destroy(c, 1, 2)
     light.start_daemon(c, 3)
     wait_until(lambda: light.connected(c) == 1 and c.status(3), 10, "n3 is connected to the light member")

@@ -21,7 +21,7 @@ def write_marked(c, k, name, size=4 * MIB):
     """Returns the contents of the new file, which have MARK in each KiB."""
     data = b"".join(MARK + os.urandom(1024 - len(MARK)) for _ in range(size // 1024))
     trees.write(c.mnt(k, name), data)
-    run("sync", c.mnt(k, name))
+    run("sync", "-d", c.mnt(k, name))
     return data
 
 

@@ -115,7 +115,7 @@ def a_light_member_that_differs_from_the_only_voter_gets_a_transfer(c):
 
 def corrupt_only_copy(c):
     data = create(c, "corrupt", CHUNK)
-    run("sync", c.mnt(1, "corrupt"))
+    run("sync", "-d", c.mnt(1, "corrupt"))
     paxfs(c, 1, "verify", expect=None) # after this slot, the write buffer no longer has the data
     wait_until(lambda: data[1000:1032] in trees.read(environment(c, 1)), 10, "the data is stored")
     flip_all(environment(c, 1), data[1000:1032], 7)
@@ -262,7 +262,7 @@ def a_store_stays_light_through_compaction_restart_and_crashes(c):
     before = outages.transfers(c, LIGHT)
     for event in lambda c, k: paxfs(c, k, "compact"), restart_daemon, outages.crash_daemon, crash_host:
         data = create(c, "file", MIB, LIGHT)
-        run("sync", c.mnt(LIGHT, "file"))
+        run("sync", "-d", c.mnt(LIGHT, "file"))
         event(c, LIGHT)
         check_read(c, "file", data)
     check_store(c, "file", data)

@@ -56,7 +56,7 @@ def a_reserve_that_exceeds_the_free_space_is_named_as_the_cause(c):
 @test(nodes=1, verify=False)
 def a_join_that_cannot_work_is_refused_before_the_token_is_spent(c):
     fill(c.mnt(1, "big"), 60 * MIB)
-    run("sync", c.mnt(1, "big"))
+    run("sync", "-d", c.mnt(1, "big"))
     token = invite(c, "add", "n2")
     c.give_disk(2, 128 * MIB)
     printed = join(c, c.state(2), 2, token, expect=1).output
@@ -79,7 +79,7 @@ def size_finding(mib, token):
 @test(nodes=2)
 def doctor_accepts_a_disk_smaller_than_the_data_for_an_arbiter(c):
     fill(c.mnt(1, "big"), 60 * MIB)
-    run("sync", c.mnt(1, "big"))
+    run("sync", "-d", c.mnt(1, "big"))
     finding = size_finding(128, invite(c, "add", "n3", "--arbiter"))
     check(finding["level"] == "ok" and "an arbiter stores no files" in finding["text"], finding)
 
@@ -87,7 +87,7 @@ def doctor_accepts_a_disk_smaller_than_the_data_for_an_arbiter(c):
 @test(nodes=1, verify=False)
 def doctor_compares_the_disk_with_the_data_and_does_not_spend_the_token(c):
     fill(c.mnt(1, "big"), 60 * MIB)
-    run("sync", c.mnt(1, "big"))
+    run("sync", "-d", c.mnt(1, "big"))
     token = invite(c, "add", "n2")
     small, large = size_finding(128, token), size_finding(1024, token)
     check(small["level"] == "fail" and re.search(r"the cluster has 6\d MiB", small["text"]), small)

@@ -24,7 +24,7 @@ def await_fine(hosts):
 def cluster(c, count, spare=0):
     with Network(c, count + spare) as network:
         found(network.hosts[:count])
-        network.hosts[0].run("echo hello >/srv/shared/file && sync /srv/shared/file")
+        network.hosts[0].run("echo hello >/srv/shared/file && sync -d /srv/shared/file")
         yield network.hosts
 
 

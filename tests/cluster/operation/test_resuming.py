@@ -48,7 +48,7 @@ def one_set_addr_resumes_a_host_that_has_booted_with_another_address(c):
         second.run(joining_lines(first.run("paxfs init").output)[0])
         for host in network.hosts:
             host.run("paxfs mount /srv/shared --update-fstab")
-        first.run("echo hello >/srv/shared/file && sync /srv/shared/file")
+        first.run("echo hello >/srv/shared/file && sync -d /srv/shared/file")
 
         boot_with_address(second, "10.0.0.12")
         output = " ".join(second.run("paxfs status", expect=2).output.split())

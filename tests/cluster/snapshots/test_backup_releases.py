@@ -37,7 +37,7 @@ def restore_backups_of(c, commit, feature_level):
         command("backup", full, "--snapshot", "first")
         command("backup", incremental, "--snapshot", "second", "--since", "first")
         check_restores(c, tree_of(c.mnt(1)), "chain", full, incremental)
-    run("sync", c.mnt(1, "a/sparse"))
+    run("sync", "-d", c.mnt(1, "a/sparse"))
     command("backup", whole)
     check_restores(c, tree_of(c.mnt(1)), "whole", whole)
 

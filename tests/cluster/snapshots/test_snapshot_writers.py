@@ -103,7 +103,7 @@ def mkdir_on_stalled_disks(c, k, leader):
     """Returns True, with both disks stalled, if node @k has created d/returned with write-behind. That is
     impossible during an election, which needs the disks; then nothing is changed."""
     path = os.path.join(c.claim(k, "d"), "returned")
-    run("sync", os.path.dirname(path))
+    run("sync", "-d", os.path.dirname(path))
     c.stall_disk(k)
     c.stall_disk(leader)
     mkdir = subprocess.Popen(["mkdir", path])

@@ -350,14 +350,14 @@ def sync_with(way, path):
         m.flush()
     else:
         fd = os.open(path, os.O_RDONLY)
-        run("sync", path)
+        run("sync", "-d", path)
     os.close(fd)
 
 
 @test(limit=300)
 def changes_before_a_sync_survive_a_power_cut_of_all_hosts(c):
     """A killed daemon loses the votes whose write to the log it was delaying."""
-    for turn, way in enumerate(("fsync", "fdatasync", "O_SYNC", "O_DSYNC", "msync", "sync FILE")):
+    for turn, way in enumerate(("fsync", "fdatasync", "O_SYNC", "O_DSYNC", "msync", "sync -d FILE")):
         k = turn % 3 + 1
         with open(c.mnt(k, way), "wb") as f:
             f.write(b"-------")

@@ -11,7 +11,7 @@ FILES = 5
 
 def claim_and_stall(c, k, stalled):
     path = c.claim(k, "d")
-    run("sync", path)
+    run("sync", "-d", path)
     for n in stalled:
         c.stall_disk(n)
     return path

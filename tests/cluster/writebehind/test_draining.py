@@ -80,7 +80,7 @@ def start_in_order(c, nodes):
 def buffer_files(c, k, name):
     """Stall all logs, and create files that return but cannot be committed. Returns their number."""
     path = c.claim(k, name)
-    run("sync", path)
+    run("sync", "-d", path)
     for n in c.members():
         c.stall_disk(n)
     count = write_files(path, 3)

@@ -105,7 +105,7 @@ def prepare(c):
     c.allow_disk_stalls().up()
     k = c.follower()
     write_files(c.claim(k, "d"), 3)
-    run("sync", c.mnt(k, "d"))
+    run("sync", "-d", c.mnt(k, "d"))
     return k
 
 
@@ -117,7 +117,7 @@ def lose_changes(c, k, before_restart=lambda: None):
     third = next(n for n in others(c, k) if n != leader)
     c.kill(third)
     path, daemon = c.claim(k, "d"), c.pid(k)
-    run("sync", path)
+    run("sync", "-d", path)
     with holder_stopped(c, k):
         c.stall_disk(k)
         c.stall_disk(leader)
@@ -398,12 +398,12 @@ def a_lost_buffer_of_the_previous_version_is_reported_locally_until_the_level_ri
     k = c.follower()
     first, second = others(c, k)
     path = c.claim(k, "d")
-    run("sync", path)
+    run("sync", "-d", path)
 
     def lose():
         """The previous version replies while it is cut off, but only until its lease ends."""
         c.claim(k, "d")
-        run("sync", path)
+        run("sync", "-d", path)
         c.isolate(k)
         writer = subprocess.Popen(["mkdir", os.path.join(path, "lost")], stderr=subprocess.DEVNULL)
         with contextlib.suppress(subprocess.TimeoutExpired):

@@ -34,7 +34,7 @@ def a_sync_after_a_pause_succeeds_and_earlier_changes_survive(c):
     """Each way replaces the contents of a file f before the pause, and returns the sync that follows it."""
     def sync_file(at):
         write(at("f"), b"new")
-        return lambda: run("sync", at("f"))
+        return lambda: run("sync", "-d", at("f"))
 
     def sync_directory(at):
         os.rename(at("tmp"), at("f"))
@@ -83,7 +83,7 @@ def a_copy_that_is_paused_while_another_host_lists_its_target_is_complete(c):
     tools = {"tar": 'tar cf - -C "$0" . | tar xf - -C "$1"', "cp": 'cp -r "$0"/. "$1"', "rsync": 'rsync -r "$0"/ "$1"'}
     for k, (name, command) in zip(followers(c) + [c.leader()], tools.items()):
         target = c.claim(k, name)
-        copy = subprocess.Popen(["sh", "-c", command + ' && sync "$1"', source, target])
+        copy = subprocess.Popen(["sh", "-c", command + ' && sync -d "$1"', source, target])
         wait_until(lambda: len(os.listdir(target)) > 20, 10, "%s has begun" % name)
         visit_during_pause(c, k, name)
         check(wait_end(copy, 30) == 0, "%s failed" % name)
