@@ -14,6 +14,7 @@
 #include "base/clock.h"
 #include "base/disk.h"
 #include "base/escape.h"
+#include "base/in_place.h"
 #include "base/libc.h"
 #include "base/limits.h"
 #include "base/programs.h"
@@ -67,6 +68,7 @@ int daemon_start(const struct daemon_launch *launch, struct daemon_child *child,
                  launch->log_path, strerror(-rc));
         return rc;
     }
+    in_place_grow_exactly(log);
     child->log_start = lseek(log, 0, SEEK_END);
     fflush(NULL); /* or the child would print what we have not yet */
     child->pid = fork();

@@ -13,6 +13,7 @@
 #include "base/assert.h"
 #include "base/escape.h"
 #include "base/exit_codes.h"
+#include "base/in_place.h"
 #include "base/log.h"
 #include "base/log_sink.h"
 #include "base/privileges.h"
@@ -138,8 +139,10 @@ static void leave_terminal(const char *state_dir)
         dup2(null, STDIN_FILENO);
         dup2(null, STDOUT_FILENO);
     }
-    if (log >= 0)
+    if (log >= 0) {
+        in_place_grow_exactly(log);
         dup2(log, STDERR_FILENO);
+    }
     log_rotation_follow();
     char ok = 0;
     ssize_t written = write(ready_pipe, &ok, 1);

@@ -16,6 +16,7 @@
 #include "fs/store/chunk.h"
 #include "fs/store/claims.h"
 #include "base/disk.h"
+#include "base/in_place.h"
 #include "fs/store/lmdb/guard.h"
 #include "fs/store/records/sums.h"
 #include "fs/store/lmdb/calls.h"
@@ -191,7 +192,12 @@ static int env_try(struct store *s, const char *path, uint64_t map_size)
     MDB_envinfo info;
     if (rc == 0)
         rc = mdb_env_info(s->env, &info);
+    int fd;
+    if (rc == 0)
+        rc = mdb_env_get_fd(s->env, &fd);
     if (rc == 0) {
+        in_place_trim(fd);
+        in_place_grow_exactly(fd);
         s->page_size = stat.ms_psize;
         s->map_size = info.me_mapsize;
         return 0;

@@ -8,6 +8,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/in_place.h"
+
 #define LOG_NAME "/paxfsd.log"
 
 /* Sets @path to "" unless stderr is the log. A daemon can inherit an already rotated file from an
@@ -46,6 +48,7 @@ void log_rotation_follow(void)
     int fd = open(path, O_WRONLY | O_CREAT | O_APPEND | O_NOFOLLOW | O_CLOEXEC, 0600);
     if (fd < 0)
         return; /* the lines go to the previous file until a later call succeeds */
+    in_place_grow_exactly(fd);
     if (fstat(STDOUT_FILENO, &out) == 0 && is_same_file(&out, &used))
         dup2(fd, STDOUT_FILENO);
     dup2(fd, STDERR_FILENO);

@@ -9,6 +9,7 @@
 #include <sys/file.h>
 #include <unistd.h>
 
+#include "base/in_place.h"
 #include "base/log.h"
 #include "fs/fuse/tables/inode_refs.h"
 #include "node/notify/notify_events.h"
@@ -193,7 +194,9 @@ static FILE *open_to_append(const char *state_dir)
     if (flock(fd, LOCK_EX) == 0 && fstat(fd, &st) == 0 &&
         ftruncate(fd, st.st_size - st.st_size % (off_t)sizeof(struct record)) == 0)
         file = fdopen(fd, "a");
-    if (!file)
+    if (file)
+        in_place_grow_exactly(fd);
+    else
         close(fd);
     return file;
 }

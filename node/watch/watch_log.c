@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "base/hash.h"
+#include "base/in_place.h"
 #include "base/log.h"
 
 /* The header of a block is its checksum, its range and its size. A different encoding of blocks or
@@ -125,6 +126,7 @@ static void restart_after_gap(struct watch_log *log, uint64_t slot)
     memset(log->ranges, 0, log->block_count * sizeof *log->ranges);
     if (log->file_size > 0 && ftruncate(log->fd, 0) == 0)
         log->file_size = 0;
+    in_place_grow_exactly(log->fd);
     begin_block(log, 0, (struct fs_position){slot, 0});
 }
 
@@ -215,6 +217,7 @@ static void open_file(struct watch_log *log, const char *state_dir)
     off_t limit = offset_of(log->block_count);
     bool is_cut = status.st_size > limit && ftruncate(log->fd, limit) == 0;
     log->file_size = (uint64_t)(is_cut ? limit : status.st_size);
+    in_place_grow_exactly(log->fd);
 }
 
 struct watch_log *watch_log_open(const char *state_dir, uint64_t cluster_id, uint64_t bytes)

@@ -13,6 +13,7 @@
 #include <utlist.h>
 
 #include "base/assert.h"
+#include "base/in_place.h"
 #include "fs/scoped_lock.h"
 #include "fs/store/records/chunk_checksum.h"
 
@@ -47,6 +48,7 @@ static int open_unlinked(const char *dir)
     if (fd < 0)
         return -errno;
     (void)unlink(path);
+    in_place_grow_exactly(fd);
     return fd;
 }
 
@@ -242,8 +244,12 @@ void chunk_cache_fit(struct chunk_cache *c, uint64_t reserve)
     uint64_t fitting = room > reserve ? (room - reserve) / CHUNK_SIZE : 0;
     set_capacity(c, fitting < c->cell_count ? fitting : c->cell_count);
     off_t end = offset_of(c, c->cells + c->capacity);
-    if (file.st_size <= end || ftruncate(c->fd, end) == 0)
+    if (file.st_size <= end)
         return;
+    if (ftruncate(c->fd, end) == 0) {
+        in_place_grow_exactly(c->fd);
+        return;
+    }
     LOCK_UNTIL_RETURN(c);
     c->totals.errors++;
 }

@@ -8,6 +8,7 @@
 #include "base/assert.h"
 #include "base/disk.h"
 #include "base/fault.h"
+#include "base/in_place.h"
 #include "fs/store/checkpoint.h"
 #include "fs/store/records/journal.h"
 #include "fs/store/catch_up/view.h"
@@ -154,6 +155,7 @@ static void roll_back(struct patch *p)
         return;
     }
     (void)!ftruncate(p->fd, p->old_size); /* only returns space */
+    in_place_grow_exactly(p->fd);
     s->committed = p->old_meta;
     s->has_released = true;
     store_abort(s);

@@ -10,6 +10,7 @@
 
 #include "base/assert.h"
 #include "base/disk.h"
+#include "base/in_place.h"
 
 enum {
     HEADER_SIZE = 1 + 1 + 2 + 4 + 8, /* kind, tree, key size, value size, record hash */
@@ -139,7 +140,10 @@ static int recover(struct spool *p, const struct diff_edges *edges)
     if (p->index)
         qsort(p->index, p->index_count, sizeof *p->index, by_hash);
     p->next = p->size;
-    return ftruncate(p->fd, (off_t)p->size) ? -errno : 0;
+    if (ftruncate(p->fd, (off_t)p->size) < 0)
+        return -errno;
+    in_place_grow_exactly(p->fd);
+    return 0;
 }
 
 static int open_file(struct spool *p, const struct diff_edges *edges)

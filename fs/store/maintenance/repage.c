@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 
 #include "base/disk.h"
+#include "base/in_place.h"
 #include "base/limits.h"
 #include "fs/store/lmdb/page.h"
 #include "fs/store/records/state.h"
@@ -98,6 +99,9 @@ int repage(const char *from, const char *to, uint64_t room_left)
     int rc = open_file(from, MDB_RDONLY, size, &source);
     if (rc == 0)
         rc = open_file(to, 0, GROWTH_MAX * size + BATCH_BYTES, &c.target);
+    int fd;
+    if (rc == 0 && mdb_env_get_fd(c.target, &fd) == 0)
+        in_place_grow_exactly(fd);
     if (rc == 0)
         rc = mdb_txn_begin(source, NULL, MDB_RDONLY, &c.reading);
     if (rc == 0)
