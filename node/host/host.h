@@ -85,6 +85,18 @@ struct room {
     uint64_t total, available; /* for ordinary users */
     bool is_short;             /* fell below the floor, and has not recovered to twice the floor */
     bool is_paused;            /* the core receives no events because the disk is short */
+    bool is_delayed;           /* Btrfs counts new data only when it commits, up to 30 s later */
+    /* If is_delayed: the range of the own files' size in this period and the previous one, and
+     * the last estimate of that size plus the free space. See room_observe(). */
+    struct {
+        uint64_t least, most;
+    } own[2];
+    uint64_t period_ns, usable;
+};
+
+/* The disk when a long read transaction began; see room_is_needed(). */
+struct room_mark {
+    uint64_t available, own;
 };
 
 /* The FUSE frontend, and the state that persists from one mount to the next. */

@@ -1,11 +1,17 @@
 #include "node/host/room.h"
 
 #include <errno.h>
+#include <linux/magic.h>
+#include <sys/param.h>
 #include <sys/statvfs.h>
+#include <sys/vfs.h>
 
+#include "base/clock.h"
 #include "fs/store/overhead.h"
 #include "node/host/roster.h"
 #include "node/watch/watch_log.h"
+
+#define PERIOD_NS (35000 * NS_PER_MS) /* longer than the commit interval of Btrfs */
 
 bool room_measure(struct host *h)
 {
@@ -19,8 +25,10 @@ bool room_measure(struct host *h)
 
 int room_open(struct host *h)
 {
-    if (!room_measure(h))
+    struct statfs disk;
+    if (!room_measure(h) || statfs(h->state_dir, &disk) < 0)
         return -errno;
+    h->room.is_delayed = disk.f_type == BTRFS_SUPER_MAGIC;
     h->room.shares = (h->config.is_arbiter ? shares_of_arbiter : shares_of)(h->room.total);
     return 0;
 }
@@ -50,15 +58,46 @@ static uint64_t capacity_of(const struct store *store, uint64_t bytes)
     return measured < estimate ? measured : estimate;
 }
 
-uint64_t room_for_files(const struct host *h)
+static uint64_t own_bytes(const struct host *h)
 {
-    if (h->config.is_arbiter || h->config.is_light || h->is_compacting ||
-        (h->driver && driver_view(h->driver)->needs_snapshot))
-        return 0;
     struct wal_thread_view log;
     wal_thread_view(h->wal_thread, &log);
-    uint64_t own = store_file_size(h->store) + log.wal.bytes + watch_log_bytes(h->watch_log);
-    uint64_t bytes = shares_for_files(&h->room.shares, h->room.available + own);
+    return store_file_size(h->store) + log.wal.bytes + watch_log_bytes(h->watch_log);
+}
+
+static bool has_capacity(const struct host *h)
+{
+    return !h->config.is_arbiter && !h->config.is_light && !h->is_compacting &&
+           !(h->driver && driver_view(h->driver)->needs_snapshot);
+}
+
+void room_observe(struct host *h)
+{
+    struct room *r = &h->room;
+    if (!r->is_delayed || !h->store || !h->wal_thread || !has_capacity(h)) {
+        r->usable = 0;
+        return;
+    }
+    uint64_t own = own_bytes(h), now = clock_now_ns();
+    if (!r->usable || now - r->period_ns >= PERIOD_NS) {
+        r->own[1] = r->own[0];
+        r->own[0].least = r->own[0].most = own;
+        r->period_ns = now;
+    }
+    if (!r->usable)
+        r->own[1] = r->own[0];
+    r->own[0].least = MIN(r->own[0].least, own);
+    r->own[0].most = MAX(r->own[0].most, own);
+    r->usable = MAX(r->usable, r->available + MIN(r->own[0].least, r->own[1].least));
+    r->usable = MIN(r->usable, r->available + MAX(r->own[0].most, r->own[1].most));
+}
+
+uint64_t room_for_files(const struct host *h)
+{
+    if (!has_capacity(h))
+        return 0;
+    uint64_t usable = h->room.usable ? h->room.usable : h->room.available + own_bytes(h);
+    uint64_t bytes = shares_for_files(&h->room.shares, usable);
     bytes = capacity_of(h->store, bytes);
     if (h->membership.ahead == AHEAD_ON)
         bytes = shares_beside_ahead(bytes, count_members(h));
@@ -84,7 +123,7 @@ uint64_t room_snapshot_size(const struct host *h)
 }
 
 /* The log still grows to its share, and the store's file stays as large as it got. */
-uint64_t room_to_leave(const struct host *h, uint64_t before)
+static uint64_t room_to_leave(const struct host *h, uint64_t before)
 {
     const struct shares *s = &h->room.shares;
     struct wal_thread_view log;
@@ -92,4 +131,16 @@ uint64_t room_to_leave(const struct host *h, uint64_t before)
     uint64_t rest = s->log_whole > log.wal.bytes ? s->log_whole - log.wal.bytes : 0;
     uint64_t least = before > s->segment ? before - s->segment : 0;
     return least < s->reserve + rest ? least : s->reserve + rest;
+}
+
+struct room_mark room_mark(const struct host *h)
+{
+    return (struct room_mark){h->room.available, h->room.is_delayed ? own_bytes(h) : 0};
+}
+
+bool room_is_needed(const struct host *h, struct room_mark mark)
+{
+    uint64_t needed = room_to_leave(h, mark.available);
+    return h->room.available < needed ||
+           (h->room.is_delayed && mark.available + mark.own < needed + own_bytes(h));
 }

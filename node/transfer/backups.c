@@ -39,7 +39,7 @@ struct backup {
     struct admin_request *request;
     int out;
     uint64_t began_ns;
-    uint64_t room_before; /* free on the disk when the backup began */
+    struct room_mark room_before;
     bool wants_room;
     struct barrier *barrier; /* NULL: passed, or given up */
     uint64_t last_term;      /* which is to end after that */
@@ -253,7 +253,7 @@ void backups_on_request(struct backups *all, struct admin_request *r, int fd)
     b->request = r;
     b->out = fd;
     b->began_ns = clock_now_ns();
-    b->room_before = h->room.available;
+    b->room_before = room_mark(h);
     b->barrier = barrier;
     all->current = b;
     h->is_backed_up = true;
@@ -267,7 +267,7 @@ void backups_on_request(struct backups *all, struct admin_request *r, int fd)
 static void look_at_room(struct backup *b)
 {
     const struct host *h = b->all->host;
-    if (h->room.available >= room_to_leave(h, b->room_before))
+    if (!room_is_needed(h, b->room_before))
         return;
     b->wants_room = true;
     atomic_store(&b->is_cancelled, true);

@@ -360,8 +360,8 @@ static void look_at_sends(struct snapshots *s)
 {
     const struct host *h = s->host;
     if (!snapshots_is_sending(s))
-        s->room_before_sends = h->room.available;
-    else if (h->room.available < room_to_leave(h, s->room_before_sends))
+        s->room_before_sends = room_mark(h);
+    else if (room_is_needed(h, s->room_before_sends))
         snapshot_send_end(s->send, "no_room");
 }
 

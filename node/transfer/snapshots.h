@@ -26,7 +26,7 @@ struct snapshots {
     bool awaits_donor;                /* it is blank, and knows no member that has a store */
     uint32_t wanted_seat;             /* the member that the core has named last */
     bool is_whole; /* a snapshot is complete, and the store thread must be asked to pause */
-    uint64_t room_before_sends; /* bytes free on the disk before snapshots were sent */
+    struct room_mark room_before_sends;
     uint64_t discard_ns;        /* when the data of an interrupted transfer is deleted */
     void *context;
     /* In the receiver's thread: a name or inode that the kernel holds has changed. */

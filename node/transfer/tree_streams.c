@@ -32,7 +32,8 @@ struct tree_stream {
     struct tree_listing_scope scope;
     char names[TREE_SIDES][TREE_SNAPSHOT_NAME_MAX + 2]; /* "": none */
     int out;
-    uint64_t began_ns, room_before, last_term;
+    uint64_t began_ns, last_term;
+    struct room_mark room_before;
     bool is_submitted, is_confirmed, is_behind, is_running;
     int cancel_reason;
     pthread_t thread;
@@ -376,7 +377,7 @@ static void start_if_ready(struct tree_streams *all, struct tree_stream *t)
     t->is_behind = !t->is_confirmed || (reads_present && !b->end_terms(b->context, &t->last_term));
     if (t->is_behind && clock_now_ns() - t->began_ns < BARRIER_NS)
         return;
-    t->room_before = t->host->room.available;
+    t->room_before = room_mark(t->host);
     atomic_store(&t->is_comparing, t->is_diff);
     int rc = -pthread_create(&t->thread, NULL, stream_main, t);
     t->is_running = rc == 0;
@@ -394,8 +395,7 @@ static void supervise(struct tree_stream *t)
     if (poll(&out, 1, 0) > 0)
         cancel(t, -EPIPE);
     /* The store's file grows while a read transaction is open. */
-    if (atomic_load(&t->is_comparing) &&
-        t->host->room.available < room_to_leave(t->host, t->room_before))
+    if (atomic_load(&t->is_comparing) && room_is_needed(t->host, t->room_before))
         cancel(t, -ENOSPC);
 }
 

@@ -50,6 +50,7 @@ void capacity_check_disk(void *capacity)
     struct room *d = &h->room;
     if (h->stop_phase != STOP_NOT || !room_measure(h))
         return;
+    room_observe(h);
     if (!d->is_short && d->available < d->shares.floor)
         become_short(c);
     else if (d->is_short && d->available >= 2 * d->shares.floor)

@@ -73,7 +73,7 @@ static void *check_main(void *context)
 
 static void begin(struct page_check *p)
 {
-    p->room_before = p->host->room.available;
+    p->room_before = room_mark(p->host);
     p->retry_ns = clock_now_ns() + POSTPONED_NS;
     atomic_store(&p->is_cancelled, false);
     atomic_store(&p->has_ended, false);
@@ -105,7 +105,7 @@ void page_check_tick(struct page_check *p)
     if (p->is_running && atomic_load(&p->has_ended))
         join(p);
     /* The check keeps overwritten pages from being reused, so the store's file grows. */
-    if (p->is_running && h->room.available < room_to_leave(h, p->room_before))
+    if (p->is_running && room_is_needed(h, p->room_before))
         atomic_store(&p->is_cancelled, true);
     if (p->is_due && !p->is_running && !h->is_quarantined && clock_now_ns() >= p->retry_ns)
         begin(p);

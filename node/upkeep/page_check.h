@@ -18,8 +18,8 @@
 struct page_check {
     struct host *host;
     bool is_due, is_running;
-    uint64_t retry_ns;    /* the earliest time of the next attempt */
-    uint64_t room_before; /* free space when the attempt began */
+    uint64_t retry_ns; /* the earliest time of the next attempt */
+    struct room_mark room_before;
     pthread_t thread;
     _Atomic bool is_cancelled, has_ended;
     int result; /* valid after has_ended */
