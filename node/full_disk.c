@@ -1,8 +1,14 @@
 #include "node/full_disk.h"
 
+#include <fcntl.h>
+#include <limits.h>
+#include <linux/magic.h>
+#include <stdio.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 #include "base/escape.h"
+#include "base/limits.h"
 #include "base/log.h"
 #include "base/note.h"
 #include "node/holder/holding.h"
@@ -10,6 +16,45 @@
 
 #define PROBE   "space-probe"
 #define POLL_US 500000
+
+#define SPARE_SIZE (2 * MIB)
+
+static const char *spare_path(const struct host *h, char path[PATH_MAX])
+{
+    (void)snprintf(path, PATH_MAX, "%s/start.spare", h->state_dir);
+    return path;
+}
+
+void full_disk_prepare(struct host *h)
+{
+    char path[PATH_MAX];
+    struct statfs disk;
+    if (h->room.available < 2 * h->room.shares.floor + SPARE_SIZE ||
+        statfs(h->state_dir, &disk) < 0 ||
+        (disk.f_type != XFS_SUPER_MAGIC && disk.f_type != BTRFS_SUPER_MAGIC))
+        return;
+    int fd = open(spare_path(h, path), O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+    if (fd < 0)
+        return;
+    /* The first capacity must allow for it, and Btrfs counts it only after a commit. */
+    if (lseek(fd, 0, SEEK_END) == 0 && fallocate(fd, 0, 0, SPARE_SIZE) == 0 &&
+        (!h->room.is_delayed || syncfs(fd) == 0))
+        (void)room_measure(h);
+    close(fd);
+}
+
+static bool free_spare(const struct host *h)
+{
+    char path[PATH_MAX];
+    if (unlink(spare_path(h, path)) < 0)
+        return false;
+    int dir = open(h->state_dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (dir >= 0) {
+        (void)syncfs(dir); /* Btrfs reuses blocks only after a commit */
+        close(dir);
+    }
+    return true;
+}
 
 /* The probe also detects a lack of inodes. */
 static bool has_space(struct host *h)
@@ -21,6 +66,8 @@ static bool has_space(struct host *h)
 
 void full_disk_wait(struct host *h, const char *error)
 {
+    if (free_spare(h))
+        return;
     log_event(LOG_ERROR,
               "event=start_waits why=\"%s\" what_to_do=\"free space on the disk of %s; the daemon "
               "then starts, and calls on its mount continue\"",
