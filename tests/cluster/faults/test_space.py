@@ -151,18 +151,16 @@ def a_host_with_a_small_disk_catches_up_without_filling_it(c):
     check("disk_short" not in c.log(3) and "_waits why" not in c.log(3), "its disk was full")
 
 
-def free(path):
-    disk = os.statvfs(path)
-    return disk.f_bavail * disk.f_frsize # a small disk has smaller blocks
-
-
 def fill_from_outside(c, k, left):
     """A file beside the state that takes all but @left bytes."""
     path = c.state(k, "filler")
     with open(path, "wb", buffering=0) as f:
         try:
-            while free(c.state(k)) > left:
-                f.write(bytes(256 * KIB))
+            while (more := c.disk_usage(k).free - left) > 0:
+                if c.filesystem == "ext4":
+                    f.write(bytes(256 * KIB))
+                else: # XFS would allocate more than is written
+                    os.posix_fallocate(f.fileno(), f.seek(0, os.SEEK_END), max(more // 2, 256 * KIB))
         except OSError as e:
             check(e.errno == errno.ENOSPC, str(e))
     return path
@@ -338,7 +336,7 @@ def files_on_their_way_make_room_on_a_disk_that_gets_full(c):
         time.sleep(0.5) # what had left them has come
         size = coming(c, 4)
         with open(c.state(4, "filler"), "wb") as f:
-            os.posix_fallocate(f.fileno(), 0, free(c.state(4)) - 10 * MIB)
+            os.posix_fallocate(f.fileno(), 0, c.disk_usage(4).free - 10 * MIB)
         wait_until(lambda: "event=disk_short" in c.log(4), 3, "n4 is short of room")
         for k in (1, 2, 3):
             c.signal(k, signal.SIGCONT)

@@ -1,5 +1,5 @@
 """Faults of a light member's sources, of its cache and of its daemon."""
-import contextlib, errno, functools, glob, os, re, shutil, signal, subprocess
+import contextlib, errno, functools, glob, os, re, signal, subprocess
 
 import light_member as light
 import outages, status_faults, trees
@@ -101,13 +101,13 @@ def the_cache_leaves_space_on_its_disk_and_gives_way_to_other_files(c):
     data, fd = create(c, "file", 8 * MIB), open_cache_file(c)
     check_read(c, "file", data)
     check(os.fstat(fd).st_size == len(data), "the cache is not full")
-    disk = shutil.disk_usage(c.state(LIGHT))
+    disk = c.disk_usage(LIGHT)
     reserve = 3 * (disk.total // 25) + disk.total // 16
     run("fallocate", "-l", disk.free - reserve + 4 * MIB, c.state(LIGHT, "filler"))
     wait_until(lambda: os.fstat(fd).st_size < 6 * MIB, 10, "the cache shrinks")
     with counting(c, fetched_bytes=2 * MIB, errors=0):
         check_read(c, "file", data)
-    check(shutil.disk_usage(c.state(LIGHT)).free > reserve - 2 * MIB, "the cache has taken the reserve")
+    check(c.disk_usage(LIGHT).free > reserve - 2 * MIB, "the cache has taken the reserve")
     os.unlink(c.state(LIGHT, "filler"))
     wait_until(lambda: cache(c)["size_bytes"] == len(data), 10, "the cache may grow again")
     check_read(c, "file", data)
@@ -128,7 +128,7 @@ def the_cache_gives_way_to_a_compaction_and_is_bypassed_without_space(c):
         return next(m["disk_free"] for m in c.status(LIGHT)["members"] if m["role"] != "voter")
 
     def leave_free(size):
-        run("fallocate", "-l", shutil.disk_usage(c.state(LIGHT)).free - size, c.state(LIGHT, "filler%d" % size))
+        run("fallocate", "-l", c.disk_usage(LIGHT).free - size, c.state(LIGHT, "filler%d" % size))
     leave_free(240 * MIB) # a compaction needs 256 MiB more than the store
     wait_until(lambda: measured_free() < 256 * MIB, 10, "the daemon sees the free space")
     outages.paxfs(c, LIGHT, "compact")

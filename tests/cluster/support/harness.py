@@ -172,6 +172,7 @@ class Cluster:
         self.dir = os.path.join(root, "d")
         self.nodes = nodes # to begin with
         self.has_arbiter = False # whether up() makes the third node an arbiter
+        self.filesystem = "ext4" # of the disks of give_disk()
         self.port = free_port(nodes + 4)
         self.table = "paxfs_test_%d" % self.port # of nft
         self.killed = {} # node -> (pid, pidfd)
@@ -230,9 +231,20 @@ class Cluster:
         os.makedirs(self.state(k))
         with open(image, "wb") as f:
             f.truncate(size)
-        run("mkfs.ext4", "-q", "-m", "0", "-F", image)
+        if self.filesystem == "ext4":
+            run("mkfs.ext4", "-q", "-m", "0", "-F", image)
+        else: # their metadata takes about 80 MiB, and mkfs.xfs requires 300 MiB
+            os.truncate(image, max(size + (80 << 20), 300 << 20))
+            run("mkfs." + self.filesystem, "-q", image)
         run("mount", "-o", "loop", image, self.state(k))
-        os.rmdir(self.state(k, "lost+found"))
+        if self.filesystem == "ext4":
+            os.rmdir(self.state(k, "lost+found"))
+
+    def disk_usage(self, k):
+        """Of node @k's disk. Btrfs counts blocks only when it commits."""
+        if self.filesystem == "btrfs":
+            run("sync", "-f", self.state(k))
+        return shutil.disk_usage(self.state(k))
 
     def give_disks(self, size):
         for k in range(1, self.nodes + 1):
