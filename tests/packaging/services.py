@@ -45,7 +45,7 @@ ExecStop=sh -c 'sleep 0.05; cat /srv/shared/app.env >/root/stopped'
 [Install]
 WantedBy=multi-user.target
 END
-echo A=1 >/srv/shared/app.env && sync /srv/shared && systemctl daemon-reload && systemctl enable --now app
+echo A=1 >/srv/shared/app.env && sync -d /srv/shared && systemctl daemon-reload && systemctl enable --now app
 """
 RESTART_APP = "until [ -e /tmp/enough ]; do systemctl restart app || { journalctl -n 20 -u app; exit 1; }; done"
 # Appends through one descriptor, on a volume in another mount namespace.
@@ -271,10 +271,10 @@ def the_daemon_runs_under_the_system_call_filter_of_version_0_3_0(package):
                PREVIOUS + ":packaging/paxfsd.service").output
     with network(1, package) as (machine,):
         machine.run("dpkg -i paxfs.deb && cat >/etc/systemd/system/paxfsd.service <<'END'\n" + unit +
-                    "END\nsystemctl daemon-reload && paxfs init && paxfs mount /srv/shared && sync /srv/shared")
+                    "END\nsystemctl daemon-reload && paxfs init && paxfs mount /srv/shared && sync -d /srv/shared")
         pid = machine.daemon()
         machine.run("set -e; cd /srv/shared; head -c 5000000 /dev/urandom >/root/data; cp -a /usr/include/asm-generic /root/data .; "
-                    "sync .; echo more | tee -a data >>/root/data; cp data copy; sync .; paxfs compact; "
+                    "sync -d .; echo more | tee -a data >>/root/data; cp data copy; sync -d .; paxfs compact; "
                     "dd if=copy iflag=direct bs=1M | cmp - /root/data; paxfs backup /root/backup; paxfs verify")
         check(machine.daemon() == pid, "the daemon was killed")
 
@@ -448,6 +448,31 @@ def the_backup_timer_of_the_manual_runs_and_survives_a_reinstallation(package):
         check(not left, "left behind: %s" % left)
 
 
+BACKUP_DROP_IN = """[Service]
+User=root
+Environment=RCLONE_CONFIG_OFFSITE_TYPE=alias RCLONE_CONFIG_OFFSITE_REMOTE=/root/remote
+ExecStartPre=mount --bind /root/disk /home/user
+ExecStartPost=/root/copy
+ExecStartPost=bash -c 'echo >/dev/tcp/127.0.0.1/7601 && ! grep -qx Seccomp:.0 /proc/self/status'
+ExecStartPost=+grep -qx Seccomp:.0 /proc/self/status
+ExecStopPost=umount /home/user
+"""
+
+
+def the_confined_backup_service_writes_below_home_and_runs_the_commands_of_a_drop_in(package):
+    directory, unit = "/home/user/paxfs", "paxfs-backup@home-user-paxfs.service"
+    script = code_blocks("Remote copies with rclone", "RECIPES.md")[0].replace("/mnt/backup/paxfs", directory)
+    with network(1, package) as (machine,):
+        machine.run("dpkg -i paxfs.deb && paxfs init && paxfs mount /srv/shared && echo saved >/srv/shared/file && "
+                    "mkdir -p disk /home/user && mount --bind disk /home/user && paxfs backup init %s && "
+                    "chown -R nobody disk && chmod 700 disk && umount /home/user" % directory)
+        machine.run("cat >copy <<'END' && chmod +x copy\n%sEND" % script)
+        machine.run("install -D /dev/stdin /run/systemd/system/%s.d/test.conf <<'END'\n%sEND" % (unit, BACKUP_DROP_IN))
+        machine.run("systemctl daemon-reload && systemctl start {0} || ! journalctl -u {0}".format(unit))
+        machine.run("! mountpoint /home/user && paxfs backup extract remote/paxfs/*/*.pax /file --to out && "
+                    "grep saved out/file")
+
+
 def a_path_unit_reacts_to_an_edit_on_another_host(package):
     with network(2, package) as cluster:
         first, second = cluster
@@ -472,6 +497,7 @@ TESTS = [a_path_unit_reacts_to_an_edit_on_another_host,
          three_hosts_of_version_0_3_0_are_upgraded_one_by_one_without_an_error_or_a_hang,
          a_second_filesystem_has_its_own_unit_and_is_upgraded_and_removed_too,
          the_backup_timer_of_the_manual_runs_and_survives_a_reinstallation,
+         the_confined_backup_service_writes_below_home_and_runs_the_commands_of_a_drop_in,
          two_servers_and_an_arbiter_without_fuse_follow_the_manual,
          three_hosts_are_installed_upgraded_rebooted_and_removed_while_files_are_copied,
          the_service_tracks_the_daemon_however_it_is_started_and_stopped,
