@@ -83,14 +83,15 @@ _paxfs() {
         *:volume)
             words='--size --owner --mode --exclusive --shared --from --snapshots --removed --no-undo --ignore-locks --as --all --state --json'
             ;;
-        *:init) words='--state --listen --cluster --name --key --key-file --durable --insecure-plain-text' ;;
-        *:join) words='--state --listen --token-file' ;;
+        *:init) words='--state --listen --advertise --cluster --name --key --key-file --durable --insecure-plain-text' ;;
+        *:join) words='--state --listen --advertise --token-file' ;;
         *:member)
             words='--state'
             case ${COMP_WORDS[2]} in
             ls) words+=' --json' ;;
             add) words+=' --learner --light --arbiter' ;;
-            remove | set-addr) words+=' --force' ;;
+            remove) words+=' --force' ;;
+            set-addr) words+=' --force --advertise' ;;
             promote) words+=' --shrink' ;;
             replace) words+=' --shrink --arbiter' ;;
             esac
@@ -110,7 +111,7 @@ _paxfs() {
         *:quota) words='--bytes --inodes --force --state --json' ;;
         *:locks) words='--state --json --break' ;;
         *:bench) words='--seconds --json' ;;
-        *:restore) words='--new-cluster --salvage --state --listen --name' ;;
+        *:restore) words='--new-cluster --salvage --state --listen --advertise --name' ;;
         *:recover) words='--state --force-new-cluster' ;;
         *:config | *:snapshot)
             "_paxfs_${COMP_WORDS[1]}" "$word"

@@ -148,7 +148,8 @@ uint32_t roster_listening_at(const struct host *h, uint32_t seats, const char *a
     uint32_t mask = 0;
     EACH_SEAT (h, i) {
         bool is_there = i == h->self
-                            ? strcmp(h->config.listen, address) == 0 && address_is_here(address)
+                            ? strcmp(h->config.listen, address) == 0 &&
+                                  address_is_here(config_local(&h->config))
                             : roster_is_up(h, i) && transport_is_at(h->transport, i, address);
         mask |= (uint32_t)is_there << i;
     }

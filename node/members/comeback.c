@@ -157,6 +157,7 @@ static void become(struct config *c, uint64_t node_id)
                           .keys = c->keys};
     memcpy(next.name, c->name, sizeof next.name);
     memcpy(next.listen, c->listen, sizeof next.listen);
+    memcpy(next.local, c->local, sizeof next.local);
     next.member_count = 1;
     next.members[0].node_id = node_id;
     memcpy(next.members[0].name, c->name, sizeof next.members[0].name);

@@ -22,7 +22,8 @@ static void *look_up(void *lookups)
     return NULL;
 }
 
-/* Returns true if the member is unreachable at its registered address. */
+/* Returns true if the member is unreachable at its registered address. A host cannot see whether
+ * its own translated address has changed, so it keeps resolving its name. */
 static bool is_lost(const struct host *h, uint32_t seat)
 {
     struct transport_peer_view peer;
@@ -30,7 +31,7 @@ static bool is_lost(const struct host *h, uint32_t seat)
     if (!m->node)
         return false;
     if (seat == h->self)
-        return !address_is_here(m->address);
+        return h->config.local[0] || !address_is_here(m->address);
     return !h->address_error && !roster_connected(h, seat, &peer);
 }
 
@@ -60,6 +61,21 @@ static void start_lookup(struct lookups *l)
     }
 }
 
+/* Returns true if this host can move to the address that its own name has resolved to. */
+static bool is_own_address(const struct lookups *l)
+{
+    const struct host *h = l->host;
+    struct names names;
+    if (!h->config.local[0])
+        return address_is_here(l->found);
+    /* Behind a translation, a name often resolves to the private address. The result must also not
+     * undo a `paxfs member set-addr` that ran during the lookup. */
+    names_read(h->state_dir, &names);
+    const char *name = names_find(&names, h->config.name);
+    return !address_is_here(l->found) && name && strcmp(name, l->name) == 0 &&
+           strcmp(l->previous, h->membership.members[h->self].address) == 0;
+}
+
 /* Tries to reach the member at the resolved address. */
 static void take_found(struct lookups *l)
 {
@@ -68,7 +84,7 @@ static void take_found(struct lookups *l)
     bool is_news = l->found[0] && seat < MEMBERS_MAX && is_lost(h, seat) &&
                    strcmp(l->found, h->membership.members[seat].address) != 0 &&
                    strcmp(l->found, h->peers[seat].moves_to) != 0 &&
-                   (seat != h->self || address_is_here(l->found));
+                   (seat != h->self || is_own_address(l));
     if (is_news && seat == h->self && h->address_error) { /* as at the start */
         if (own_address_listen(h, l->found) == 0)
             memcpy(h->config.listen, l->found, sizeof h->config.listen);

@@ -121,8 +121,9 @@ static void follow_own_address(struct host *h)
         if (rc != h->listen_error && !h->address_error)
             log_event(LOG_ERROR,
                       "event=listen_failed address=%s error=\"%s\" what_to_do=\"assign the address "
-                      "to this host, or free the port; until then the daemon listens on %s\"",
-                      address, strerror(-rc), h->config.listen);
+                      "to this host, or free the port; if it is translated, see --advertise in "
+                      "paxfs member --help. Until then the daemon listens on %s\"",
+                      address, strerror(-rc), config_local(&h->config));
         h->listen_error = rc;
         return;
     }
@@ -192,6 +193,8 @@ static void adopt(struct host *h, const struct membership *next)
     if (next->from != h->membership.from)
         log_event(LOG_INFO, "event=voters_changed from=%llu version=%llu",
                   (unsigned long long)next->from, (unsigned long long)next->version);
+    if (strcmp(next->members[seat].address, h->membership.members[h->self].address) != 0)
+        own_address_on_registered(h, next->members[seat].address);
     roster_forget_guest(h);
     forget_changed(h, next);
     h->membership = *next;

@@ -12,10 +12,11 @@
 
 int own_address_listen(struct host *h, const char *address)
 {
-    int rc = transport_listen(h->transport, address);
+    const char *local = h->config.local[0] ? h->config.local : address;
+    int rc = transport_listen(h->transport, local);
     if (rc < 0 || h->address_error == 0)
         return rc;
-    log_event(LOG_INFO, "event=address_arrived address=%s", address);
+    log_event(LOG_INFO, "event=address_arrived address=%s", local);
     h->address_error = 0;
     /* The other members can only now tell this host that its state is outdated. */
     h->recovery.began_ns = clock_now_ns();
@@ -53,12 +54,13 @@ static void set_error(struct host *h, int error)
         log_event(LOG_WARN,
                   "event=address_awaited address=%s error=\"%s\" what_to_do=\"calls wait until "
                   "the daemon can listen on this address; see paxfs status\"",
-                  h->config.listen, strerror(-error));
+                  config_local(&h->config), strerror(-error));
     h->address_error = error;
 }
 
 int own_address_open(struct host *h, char *error, size_t error_size)
 {
+    char move[CONFIG_MOVE_SIZE];
     int rc = listen_as_registered(h);
     if (rc == -EADDRNOTAVAIL)
         rc = listen_by_name(h);
@@ -69,10 +71,13 @@ int own_address_open(struct host *h, char *error, size_t error_size)
     if (rc < 0)
         (void)snprintf(error, error_size,
                        "cannot listen on %s: %s; %s. If this host's address has changed, run on "
-                       "this host: paxfs member set-addr %s ADDR:PORT",
-                       h->config.listen, strerror(-rc),
+                       "this host: %s%s",
+                       config_local(&h->config), strerror(-rc),
                        rc == -EADDRNOTAVAIL ? "assign the address" : "free the port",
-                       h->config.name);
+                       config_advise_move(&h->config, move),
+                       rc == -EADDRNOTAVAIL && !h->config.local[0]
+                           ? ". If it is translated (NAT), put --advertise before it"
+                           : "");
     return rc;
 }
 
@@ -84,17 +89,45 @@ void own_address_tick(void *host)
         set_error(h, rc);
 }
 
+void own_address_on_registered(struct host *h, const char *address)
+{
+    if (!h->config.local[0] || strcmp(h->config.local, address) != 0)
+        return;
+    int rc = config_set_local(h->state_dir, &h->config, "");
+    if (rc < 0)
+        log_event(LOG_WARN, "event=config_not_written error=\"%s\"", strerror(-rc));
+}
+
+/* Prepares a listening host for the registration of @address. A translation ends only when that is
+ * committed, so that the host can restart if the registration fails. */
+static int move_listener(struct host *h, const char *address, const char *local)
+{
+    bool is_translated = strcmp(address, local) != 0;
+    if (!is_translated && !h->config.local[0])
+        return 0; /* node/members/members.c follows the registered address */
+    if (h->stop_phase != STOP_NOT)
+        return -ESHUTDOWN;
+    bool ends = !is_translated && strcmp(address, h->membership.members[h->self].address) == 0;
+    int rc = transport_listen(h->transport, local);
+    if (rc == 0)
+        rc = config_set_local(h->state_dir, &h->config, ends ? "" : local);
+    if (rc < 0)
+        (void)own_address_listen(h, h->config.listen);
+    return rc;
+}
+
 void own_address_on_request(void *host, struct admin_request *r, const msgpack_object *params)
 {
     struct host *h = host;
     char address[ADDRESS_MAX + 1];
+    char local[ADDRESS_MAX + 1];
     bool was_waiting = h->address_error != 0;
     admin_get_text(params, "address", address, sizeof address, "");
-    int rc = was_waiting ? config_set_listen(h->state_dir, address) : 0;
-    if (was_waiting && rc == 0) {
-        memcpy(h->config.listen, address, sizeof h->config.listen);
+    admin_get_text(params, "local", local, sizeof local, address);
+    int rc = was_waiting ? config_set_addresses(h->state_dir, &h->config, address, local)
+                         : move_listener(h, address, local);
+    if (rc == 0)
         own_address_tick(h);
-    }
     struct buffer result = {0};
     pack_map(&result, 3);
     pack_key_bool(&result, "was_waiting", was_waiting);

@@ -2,7 +2,11 @@
  *
  * With DHCP or a VPN, the address can arrive minutes after the daemon has started. A host that
  * lacks it can also be a clone of a member. Until it listens, the host therefore opens no
- * connection and starts no election, so its mount waits as without a quorum. Loop thread. */
+ * connection and starts no election, so its mount waits as without a quorum.
+ *
+ * Behind address translation, the host listens on config.local whatever address is registered, and
+ * waits for that one. Only a command on this host changes it. A clone that has the same local
+ * address does connect, and is stopped by node/members/copies.h. Loop thread. */
 #ifndef NODE_MEMBERS_OWN_ADDRESS_H
 #define NODE_MEMBERS_OWN_ADDRESS_H
 
@@ -11,11 +15,16 @@
 /* Listens, or sets h->address_error. Returns 0, or -errno if the daemon cannot start: a missing
  * address is an error only in the first start, where it is probably mistyped. */
 int own_address_open(struct host *h, char *error, size_t error_size);
-/* Listens on @address instead of the current one. Returns 0, or -errno with nothing changed. */
+/* Listens for the connections that other hosts make to @address. Returns 0, or -errno with nothing
+ * changed. */
 int own_address_listen(struct host *h, const char *address);
+/* To be called when the member list gets a new @address for this host. If that is the local
+ * address, the translation ends. */
+void own_address_on_registered(struct host *h, const char *address);
 /* Retries while the host does not listen. Twice a second; @host: a struct host. */
 void own_address_tick(void *host);
-/* The admin method "listen", which gives a waiting host another address. */
+/* The admin method "listen", which gives a waiting host another address, and any host another
+ * local address. The caller then registers the address. */
 void own_address_on_request(void *host, struct admin_request *r, const msgpack_object *params);
 
 #endif

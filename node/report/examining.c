@@ -90,7 +90,7 @@ static void on_examine(struct examinations *all, uint32_t seat, uint64_t number)
     l->node_id = h->membership.members[seat].node;
     l->number = number;
     memcpy(l->address, h->membership.members[seat].address, sizeof l->address);
-    memcpy(l->own, h->membership.members[h->self].address, sizeof l->own);
+    memcpy(l->own, config_local(&h->config), sizeof l->own);
     int rc = uv_queue_work(&h->loop, &l->work, look, on_looked);
     ASSERT(rc == 0);
     all->looks++;

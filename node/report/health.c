@@ -170,37 +170,42 @@ static void judge_member(const struct sources *s, struct health *health, uint32_
 static void judge_own_address(const struct host *h, struct health *health)
 {
     const char *moves_to = h->peers[h->self].moves_to;
+    const char *local = config_local(&h->config);
+    char move[CONFIG_MOVE_SIZE];
     if (h->address_error == -EADDRNOTAVAIL) {
         char clone[CONFIG_ADVICE_SIZE];
         struct reason *r = health_add_reason(
             health, IMPACT_HOST, "address_lost",
             "the daemon continues automatically when the address is assigned. If it has changed, "
-            "run on this host: paxfs member set-addr %s ADDR:PORT. %s",
-            h->config.name, config_advise_clone(h->state_dir, &h->config, clone));
+            "run on this host: %s. %s",
+            config_advise_move(&h->config, move),
+            config_advise_clone(h->state_dir, &h->config, clone));
         snprintf(r->text, sizeof r->text,
-                 "this host does not have its address %s, so it contacts no other host",
-                 h->config.listen);
+                 "this host does not have its address %s, so it contacts no other host", local);
     } else if (h->address_error) {
         struct reason *r =
             health_add_reason(health, IMPACT_HOST, "listen_failed",
                               "free the port; the daemon then continues automatically");
-        snprintf(r->text, sizeof r->text, "this host cannot listen on its address %s: %s",
-                 h->config.listen, strerror(-h->address_error));
+        snprintf(r->text, sizeof r->text, "this host cannot listen on its address %s: %s", local,
+                 strerror(-h->address_error));
     } else if (h->listen_error) {
-        struct reason *r = health_add_reason(health, IMPACT_DEGRADED, "listen_failed",
-                                             "assign the address to this host, or free the port");
+        const char *wanted = moves_to[0] ? moves_to : h->membership.members[h->self].address;
+        struct reason *r = health_add_reason(
+            health, IMPACT_DEGRADED, "listen_failed",
+            "assign the address to this host, or free the port. If it is "
+            "translated, run on this host: paxfs member set-addr %s --advertise %s",
+            h->config.name, wanted);
         snprintf(r->text, sizeof r->text, "this host cannot listen on its new address %s: %s",
-                 moves_to[0] ? moves_to : h->membership.members[h->self].address,
-                 strerror(-h->listen_error));
-    } else if (!address_is_here(h->config.listen)) {
+                 wanted, strerror(-h->listen_error));
+    } else if (!address_is_here(local)) {
         struct reason *r =
             health_add_reason(health, IMPACT_DEGRADED, "address_lost",
                               "assign the address to this host again, or register its new "
-                              "address with paxfs member set-addr %s ADDR:PORT",
-                              h->config.name);
+                              "address with %s",
+                              config_advise_move(&h->config, move));
         snprintf(r->text, sizeof r->text,
                  "this host no longer has its address %s, so other hosts cannot connect to it",
-                 h->config.listen);
+                 local);
     }
 }
 

@@ -83,12 +83,12 @@ static bool is_loopback(const struct sockaddr_storage *address)
 static int find_default(const struct host *host, struct sockaddr_storage *out)
 {
     struct sockaddr_storage other;
-    int rc = address_parse(host->config.listen, out);
+    int rc = address_parse(config_local(&host->config), out);
     if (rc < 0)
         return rc;
     uint32_t own = ntohs(*port_of(out)), last = own, before = 0;
     EACH_SEAT (host, i) {
-        if (address_parse(host->membership.members[i].address, &other) < 0 ||
+        if (i == host->self || address_parse(host->membership.members[i].address, &other) < 0 ||
             !address_is_same_ip(&other, out))
             continue;
         uint32_t port = ntohs(*port_of(&other));

@@ -599,6 +599,7 @@ static void pack_status(const struct sources *s, struct buffer *b, bool is_publi
     pack_node(b, h);
     pack_consensus(b, h);
     pack_key_text(b, "reads", h->config.asks_majority ? "majority" : "leases");
+    pack_key_text(b, "listen", config_local(&h->config));
     pack_key_text(b, "http", http_address(s->http));
     pack_key_bool(b, "needs_snapshot", h->driver && driver_view(h->driver)->needs_snapshot);
     pack_members(b, s);

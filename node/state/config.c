@@ -228,12 +228,14 @@ int config_load_any_copy(const char *dir, struct config *c, char *error, size_t 
         rc = config_read(dir, c, &to);
     if (rc < 0)
         return rc;
+    config_read_local(dir, c);
     if (c->member_count == 0)
         return config_complain(&to, -EINPROGRESS,
                                "this host has not joined yet; run paxfs join --state %s --listen "
-                               "%s TOKEN, with a token from paxfs "
+                               "%s%s%s TOKEN, with a token from paxfs "
                                "member add %s on a member",
-                               dir, c->listen, c->name);
+                               dir, config_local(c), c->local[0] ? " --advertise " : "",
+                               c->local[0] ? c->listen : "", c->name);
     c->asks_majority = read_asks_majority(dir);
     return 0;
 }

@@ -8,6 +8,8 @@
  *               member=NAME=ADDR (none: a join that is not finished), and of the others
  *               pin=NAME=ID, their node ids
  *   keys        the cluster's (node/state/keyfile.h)
+ *   local-address  where a host behind address translation listens; `listen` is then only the
+ *               address that the others dial. A file of its own, for the same reason as `reads`
  *   names       members that a person called by a host name (node/state/names.h)
  *   durable     what was chosen for a new cluster (node/state/choice.h)
  *   members     who belonged to the cluster when this host last heard (node/state/known.h)
@@ -72,7 +74,8 @@ struct config {
     uint64_t cluster_id;
     uint64_t node_id;
     char name[MEMBER_NAME_MAX + 1];
-    char listen[ADDRESS_MAX + 1]; /* the own address */
+    char listen[ADDRESS_MAX + 1]; /* the own address, as other hosts dial it */
+    char local[ADDRESS_MAX + 1];  /* where it listens instead, behind address translation; or "" */
     bool has_joined;              /* a running cluster, rather than begun one */
     bool is_arbiter;              /* arbiter=1 in the file: this host stores no files */
     bool is_light;                /* light=1 in the file: its store has stubs, not file data */
@@ -153,6 +156,16 @@ int config_set_level(const char *dir, struct config *c, uint32_t level);
 int config_raise_level(const char *dir, uint32_t level);
 /* The own address has changed: durably. 0 or -errno. */
 int config_set_listen(const char *dir, const char *listen);
+/* Durably sets c->local, which may be "". 0, -EINVAL or -errno. */
+int config_set_local(const char *dir, struct config *c, const char *local);
+/* Durably sets both addresses; equal ones mean that there is no translation. Returns as above. */
+int config_set_addresses(const char *dir, struct config *c, const char *advertised,
+                         const char *local);
+/* Returns the address on which the daemon listens, and which this host must have. */
+const char *config_local(const struct config *c);
+enum { CONFIG_MOVE_SIZE = MEMBER_NAME_MAX + ADDRESS_MAX + 64 };
+/* Returns the command that replaces that address. */
+const char *config_advise_move(const struct config *c, char out[CONFIG_MOVE_SIZE]);
 /* Set the kind of reads, as `paxfsd --reads` does: "leases" or "majority". Durably, and in @c. 0;
  * -EINVAL: neither is meant; -errno. */
 int config_choose_reads(const char *dir, struct config *c, const char *choice);

@@ -5,6 +5,7 @@
  *   config_list    names, addresses, and lists of members
  *   config_make    a directory becomes a state directory: init, join, renew
  *   config_copy    the mark of an outdated copy or a clone
+ *   config_local   the listening address behind address translation
  *   config_life    the lock, and how often a daemon has started */
 #ifndef NODE_CONFIG_INTERNAL_H
 #define NODE_CONFIG_INTERNAL_H
@@ -47,6 +48,8 @@ int config_settle_members(struct config *c, const char *name, const struct confi
 
 /* `config` alone, of whatever state. 0 or as config_load(). */
 int config_read(const char *dir, struct config *c, const struct config_complaint *to);
+/* Sets c->local. A damaged file counts as missing: the host then waits for its registered address. */
+void config_read_local(const char *dir, struct config *c);
 /* @put: note_write, or note_make. */
 int config_write(const char *dir, const struct config *c,
                  int (*put)(const char *dir, const char *name, const char *text));

@@ -12,6 +12,7 @@
 #include "base/escape.h"
 #include "mount-helper/cli/common/asking.h"
 #include "mount-helper/complain.h"
+#include "mount-helper/cli/common/endpoint.h"
 #include "mount-helper/cli/common/host.h"
 #include "mount-helper/cli/cluster/moving.h"
 #include "mount-helper/cli/common/naming.h"
@@ -32,15 +33,16 @@
 enum { SENSIBLE_VOTERS = 3 };
 
 static const char usage[] =
-    "usage: paxfs init [--listen ADDR[:PORT]] [--name n1]\n"
+    "usage: paxfs init [--listen ADDR[:PORT]] [--advertise ADDR[:PORT]] [--name n1]\n"
     "       paxfs init --cluster n1=ADDR:PORT,n2=ADDR:PORT,n3=ADDR:PORT --name n1\n"
     "Create a cluster on this host, start its daemon, and print the join commands for two other\n"
     "hosts. With --cluster, all listed hosts create the cluster together, and the first host "
     "prints\n"
     "the commands for the others. After a failure, it is safe to run the same command again.\n"
     "  --listen ADDR[:PORT]      address or host name at which other hosts reach this host;\n"
-    "                            default: its own address, port " HOST_PORT
-    "\n  --key KEY                 with --cluster: the key that the first host printed. It is "
+    "                            default: its own address, port " HOST_PORT "\n" ENDPOINT_USAGE
+    "                            With --cluster, it must be this host's address in the list.\n"
+    "  --key KEY                 with --cluster: the key that the first host printed. It is "
     "visible\n"
     "                            in ps, the shell history and the sudo log; to avoid that,\n"
     "                            --key-file FILE reads it from a file, or from stdin (-)\n"
@@ -53,7 +55,9 @@ static const char usage[] =
     "                            and do not start the daemon\n";
 
 struct arguments {
-    const char *state, *listen, *cluster, *name;
+    const char *state, *listen, *advertise, *cluster, *name;
+    const char
+        *local; /* where it listens, if an option says so; `listen` becomes what others dial */
     bool starts;                              /* its daemon: where no state directory was given */
     const char *given_listen, *given_cluster; /* as a person wrote them, with host names */
     const char *durable;
@@ -83,6 +87,7 @@ static void read_arguments(int argc, char **argv, struct arguments *a)
     const struct argument options[] = {
         {"state", .text = &a->state},
         {"listen", .text = &a->listen},
+        {"advertise", .text = &a->advertise},
         {"cluster", .text = &a->cluster},
         {"name", .text = &a->name},
         {"key", .read = take_key, .into = a},
@@ -112,7 +117,7 @@ static int check_arguments(struct arguments *a)
         return -EINVAL;
     }
     a->starts = !a->state;
-    a->given_listen = a->listen;
+    a->given_listen = a->advertise ? a->advertise : a->listen;
     a->given_cluster = a->cluster;
     if (a->starts)
         a->state = HOST_STATE_DIR;
@@ -121,8 +126,25 @@ static int check_arguments(struct arguments *a)
 
 /* What the options lead to. */
 struct addresses {
-    char listen[ADDRESS_MAX + 1], cluster[NAMING_LIST_SIZE];
+    struct endpoint own;
+    char cluster[NAMING_LIST_SIZE];
 };
+
+/* Chooses this host's addresses. A port that is not translated is the one in --cluster. */
+static int choose_endpoint(const struct arguments *a, const struct config *former,
+                           struct endpoint *e)
+{
+    struct config listed;
+    char listen[NAMING_TEXT_SIZE], advertise[NAMING_TEXT_SIZE];
+    const char *previous = former ? config_local(former) : NULL;
+    if (!a->cluster || !a->advertise || naming_has_port(a->advertise) ||
+        config_parse_cluster(&listed, a->cluster, a->name, NULL, 0) < 0)
+        return endpoint_choose("init", a->listen, a->advertise, previous, e);
+    return endpoint_choose("init",
+                           a->listen ? naming_with_port(a->listen, listed.listen, listen) : NULL,
+                           naming_with_port(a->advertise, listed.listen, advertise),
+                           previous ? previous : listed.listen, e);
+}
 
 /* Options that were not given are as a former run had them, else as this host is. */
 static int fill_in(struct arguments *a, struct config *former, struct addresses *addresses)
@@ -135,18 +157,15 @@ static int fill_in(struct arguments *a, struct config *former, struct addresses 
         a->name = has_former ? former->name : "n1";
     if (a->cluster && naming_resolve_list("init", a->cluster, a->name, addresses->cluster) == 0)
         a->cluster = addresses->cluster;
-    if (a->cluster && !a->listen)
+    if (a->cluster && !a->given_listen)
         return 0;
-    if (!a->listen && has_former) {
+    if (!a->given_listen && has_former) {
         a->listen = former->members[former->self].address; /* as it began: it may have moved */
         return 0;
     }
-    int rc = a->listen ? naming_resolve("init", a->listen, true, addresses->listen)
-                       : host_address(NULL, addresses->listen);
-    if (rc < 0 && !a->listen)
-        complain("init: this host has only loopback addresses; configure the network, or specify "
-                 "an address: --listen ADDR");
-    a->listen = addresses->listen;
+    int rc = choose_endpoint(a, has_former ? former : NULL, &addresses->own);
+    a->listen = addresses->own.advertised;
+    a->local = addresses->own.local;
     return rc;
 }
 
@@ -178,9 +197,10 @@ static int read_members(const struct arguments *a, struct config *c, char *error
     const char *address = c->members[c->self].address;
     if (a->listen && strcmp(alone.members[0].address, address) != 0) {
         snprintf(error, error_size,
-                 "--listen %s is not %s, the address of %s in --cluster; use the same address, or "
-                 "omit --listen",
-                 a->listen, address, a->name);
+                 "%s %s is not %s, the address of %s in --cluster; use the same address%s",
+                 a->advertise ? "--advertise" : "--listen", a->listen, address, a->name,
+                 a->advertise ? ""
+                              : ", or omit --listen. Behind address translation, add --advertise");
         return -EINVAL;
     }
     return 0;
@@ -236,6 +256,14 @@ static bool is_begun_elsewhere(const struct arguments *a, const struct config *f
 
 /* ---- what is next ---- */
 
+/* If this host is behind address translation, the others probably are too. The option has no effect
+ * on a host that has the address. */
+static void print_advertise(const struct config *c, const char *address)
+{
+    if (c->local[0])
+        printf("--advertise %.*s ", (int)(strrchr(address, ':') - address), address);
+}
+
 /* The lines for the other hosts, whole. */
 static void print_others(const struct arguments *a, const struct config *c)
 {
@@ -243,14 +271,17 @@ static void print_others(const struct arguments *a, const struct config *c)
     if (!a->plain_text)
         keyring_print_key(&c->keys.keys[c->keys.count - 1], key);
     printf("on the other hosts run:\n\n");
-    for (uint32_t i = 0; i < c->member_count; i++)
-        if (i != c->self)
-            printf("  paxfs init %s%s%s--name %s --cluster %s %s%s%s%s%s\n",
-                   a->starts ? "" : "--state ", a->starts ? "" : ESCAPED(SHELL_WORD(a->state)),
-                   a->starts ? "" : " ", c->members[i].name, a->cluster,
-                   a->durable ? "--durable " : "", a->durable ? a->durable : "",
-                   a->durable ? " " : "", a->plain_text ? "--insecure-plain-text" : "--key ",
-                   a->plain_text ? "" : key);
+    for (uint32_t i = 0; i < c->member_count; i++) {
+        if (i == c->self)
+            continue;
+        printf("  paxfs init %s%s%s--name %s ", a->starts ? "" : "--state ",
+               a->starts ? "" : ESCAPED(SHELL_WORD(a->state)), a->starts ? "" : " ",
+               c->members[i].name);
+        print_advertise(c, c->members[i].address);
+        printf("--cluster %s %s%s%s%s%s\n", a->cluster, a->durable ? "--durable " : "",
+               a->durable ? a->durable : "", a->durable ? " " : "",
+               a->plain_text ? "--insecure-plain-text" : "--key ", a->plain_text ? "" : key);
+    }
     if (!a->plain_text)
         printf("\nKeep the key secret: it gives read and write access to all files. It is stored "
                "in the file `keys` in each state directory.\n");
@@ -311,15 +342,18 @@ static void raise_level(void)
 
 static int start(const struct arguments *a, const struct config *c, bool is_new)
 {
+    struct endpoint e = endpoint_of(c);
     int rc = host_start_daemon();
     if (rc == 0 && a->given_listen && !a->cluster) /* if it was stopped it has to hear of it now */
-        rc = moving_first_host(a->state, c->name, c->members[c->self].address);
+        rc = moving_first_host(a->state, c->name, &e);
     if (rc == 0 && !a->cluster)
         rc = invite_others();
     if (rc < 0)
         return rc;
     if (is_new && !a->cluster)
         raise_level();
+    if (c->local[0] && !a->cluster)
+        printf("\non a host that is also behind address translation, add: --advertise ADDR\n");
     printf("\nnext, on every host, including this one:\n\n"
            "  paxfs mount /srv/shared --update-fstab\n\n");
     fflush(stdout);
@@ -374,13 +408,14 @@ static void warn_of_no_capacity(const char *state)
 
 static void print_made(const struct arguments *a, const struct config *c, bool is_begun)
 {
-    char state[PATH_MAX];
+    char state[PATH_MAX], text[ENDPOINT_TEXT_SIZE];
+    struct endpoint e = endpoint_of(c);
     const struct config_member *self = &c->members[c->self];
     if (mountinfo_resolve(a->state, state) < 0)
         snprintf(state, sizeof(state), "%s", a->state);
     printf("%s %s a cluster%s, listening on %s; its state is in %s\n", self->name,
            is_begun ? "has already created" : "created",
-           c->member_count > 1 ? " with the other listed hosts" : "", self->address,
+           c->member_count > 1 ? " with the other listed hosts" : "", endpoint_text(&e, text),
            ESCAPED(state));
     if (a->plain_text)
         printf("WARNING: traffic between the hosts is in plain text: anyone on their network can "
@@ -397,6 +432,20 @@ static void print_made(const struct arguments *a, const struct config *c, bool i
         host_suggest_mount(state);
 }
 
+/* Sets the addresses in @c, whose own member entry is final. Options that name an address which
+ * this host has left since have no effect. */
+static struct endpoint settle_endpoint(const struct arguments *a, const struct config *former,
+                                       struct config *c)
+{
+    const char *address = c->members[c->self].address;
+    bool is_given = a->local && strcmp(a->listen, address) == 0;
+    memcpy(c->listen, address, sizeof c->listen);
+    snprintf(c->local, sizeof c->local, "%s", is_given ? a->local : former->local);
+    if (strcmp(c->local, c->listen) == 0)
+        c->local[0] = '\0';
+    return endpoint_of(c);
+}
+
 /* Write it down, unless a former run did. */
 static int make(const struct arguments *a, const struct config *former, struct config *c,
                 bool *goes_on)
@@ -405,15 +454,16 @@ static int make(const struct arguments *a, const struct config *former, struct c
     int rc = read_members(a, c, error, sizeof(error));
     bool moves = rc == 0 && is_begun_elsewhere(a, former, c);
     *goes_on = moves || (rc == 0 && is_begun(a, former, c));
+    struct endpoint e = settle_endpoint(a, former, c);
     if (rc == 0 && !former->has_joined &&
-        !host_can_listen("init", a->starts ? NULL : a->state, c->members[c->self].address))
+        !host_can_listen("init", a->starts ? NULL : a->state, e.local))
         return -EADDRNOTAVAIL;
     if (moves && !a->starts && daemon_probe(a->state) == -ENOENT)
         complain("warning: to register the new address, run paxfs start, then paxfs member "
-                 "set-addr %s %s",
-                 c->name, c->members[c->self].address);
-    if (moves)
-        return moving_first_host(a->state, c->name, c->members[c->self].address);
+                 "set-addr %s %s%s",
+                 c->name, c->local[0] ? "--advertise " : "", e.advertised);
+    if (moves || (*goes_on && strcmp(e.local, config_local(former)) != 0))
+        return moving_first_host(a->state, c->name, &e);
     if (rc == 0 && former->has_joined) {
         snprintf(error, sizeof(error),
                  "this host is already member %s of a cluster, with its state in %s; nothing was "
@@ -429,7 +479,7 @@ static int make(const struct arguments *a, const struct config *former, struct c
         rc = config_init(a->state, c, error, sizeof(error));
     if (rc < 0)
         complain("init: %s", error);
-    return rc;
+    return rc == 0 && !*goes_on ? endpoint_save("init", a->state, c, &e) : rc;
 }
 
 int command_init(int argc, char **argv)
@@ -437,6 +487,7 @@ int command_init(int argc, char **argv)
     struct arguments a = {0};
     struct config c = {0}, former = {0};
     struct addresses addresses;
+    char given[NAMING_TEXT_SIZE];
     bool goes_on;
     read_arguments(argc, argv, &a);
     advice_set_state(a.state ? a.state : HOST_STATE_DIR);
@@ -444,7 +495,7 @@ int command_init(int argc, char **argv)
         fill_in(&a, &former, &addresses) < 0 || make(&a, &former, &c, &goes_on) < 0)
         return EXIT_FAILED;
     if (a.given_listen)
-        naming_note(a.state, c.name, a.given_listen);
+        naming_note(a.state, c.name, naming_with_port(a.given_listen, a.listen, given));
     if (a.given_cluster)
         naming_note_list(a.state, a.given_cluster);
     print_made(&a, &c, goes_on);

@@ -24,12 +24,13 @@
 #define VOTES_MS 5000 /* to fetch what a new cluster has */
 
 static const char usage[] =
-    "usage: paxfs join [--listen ADDR[:PORT]] [--state DIR] TOKEN\n"
+    "usage: paxfs join [--listen ADDR[:PORT]] [--advertise ADDR[:PORT]] [--state DIR] TOKEN\n"
     "Add this host to a running cluster and start its daemon. TOKEN is printed by `paxfs init` or\n"
     "`paxfs member add` on a host of that cluster.\n"
     "  --listen ADDR[:PORT]      address or host name at which other hosts reach this host;\n"
     "                            default: the local address that routes to them, and the port in\n"
-    "                            the token, or " HOST_PORT " if that port is in use\n"
+    "                            the token, or " HOST_PORT
+    " if that port is in use\n" ENDPOINT_USAGE
     "  --state DIR               create the state directory DIR instead of " HOST_STATE_DIR ",\n"
     "                            and do not start the daemon\n"
     "The token is a secret, and arguments are visible in ps, the shell history and the sudo log.\n"
@@ -37,7 +38,7 @@ static const char usage[] =
     "After a failure, it is safe to run the same command again.\n";
 
 struct arguments {
-    const char *state, *listen, *token_file;
+    const char *state, *listen, *advertise, *token_file;
     char token[SECRET_INPUT_MAX];
 };
 
@@ -56,9 +57,8 @@ static int take_token(struct arguments *a, int count, char **operands)
 static void read_arguments(int argc, char **argv, struct arguments *a)
 {
     const struct argument options[] = {
-        {"state", .text = &a->state},
-        {"listen", .text = &a->listen},
-        {"token-file", .text = &a->token_file},
+        {"state", .text = &a->state},         {"listen", .text = &a->listen},
+        {"advertise", .text = &a->advertise}, {"token-file", .text = &a->token_file},
         {"help", 'h', .print = usage},
     };
     arguments_read(argc, argv, options, EXIT_FAILED);
@@ -118,11 +118,31 @@ static int choose_address(const struct arguments *a, const struct token *token,
     return rc;
 }
 
+static int choose_endpoint(const struct arguments *a, const char *state_dir,
+                           const struct token *token, struct endpoint *e)
+{
+    struct config earlier;
+    if (!a->listen && !a->advertise && config_load(state_dir, &earlier, NULL, 0) == 0 &&
+        earlier.local[0]) {
+        *e = endpoint_of(&earlier);
+        return 0;
+    }
+    int rc = choose_address(a, token, e->local);
+    if (rc < 0)
+        return rc;
+    /* If ports are translated, the one in the token is not where that member listens. */
+    bool translates_port = a->advertise && naming_has_port(a->advertise);
+    if (!a->listen || !naming_has_port(a->listen))
+        host_choose_port(state_dir, translates_port ? e->local : token->addresses[0], e->local);
+    return endpoint_advertise("join", a->advertise, !a->listen, e);
+}
+
 int command_join(int argc, char **argv)
 {
     struct arguments a = {0};
     struct token token;
-    char address[ADDRESS_MAX + 1];
+    struct endpoint e;
+    char text[NAMING_TEXT_SIZE];
     read_arguments(argc, argv, &a);
     if (!a.state && !host_is_for_user("join"))
         return EXIT_FAILED;
@@ -136,20 +156,14 @@ int command_join(int argc, char **argv)
     }
     const char *state_dir = a.state ? a.state : HOST_STATE_DIR;
     advice_set_state(state_dir);
-    if (choose_address(&a, &token, address) < 0)
+    if (choose_endpoint(&a, state_dir, &token, &e) < 0 ||
+        !host_can_listen("join", a.state, e.local) || joining_join(state_dir, &e, &token) < 0)
         return EXIT_FAILED;
-    bool has_port = a.listen && naming_has_port(a.listen);
-    if (!has_port)
-        host_choose_port(state_dir, token.addresses[0], address);
-    if (!host_can_listen("join", a.state, address) || joining_join(state_dir, address, &token) < 0)
-        return EXIT_FAILED;
-    if (a.listen) {
-        char given[PATH_MAX];
-        snprintf(given, sizeof given, "%s%s", a.listen, has_port ? "" : strrchr(address, ':'));
-        naming_note(state_dir, token.name, given);
-    }
+    const char *given = a.advertise ? a.advertise : a.listen;
+    if (given)
+        naming_note(state_dir, token.name, naming_with_port(given, e.advertised, text));
     if (!a.state && host_start_daemon() < 0)
         return EXIT_FAILED;
-    print_done(&a, &token, address);
+    print_done(&a, &token, endpoint_text(&e, text));
     return EXIT_FINE;
 }

@@ -57,7 +57,8 @@ static void complain_of_refusal(const struct token *token, int rc, const char *r
                  token->addresses[0]);
     else if (rc != -EPERM)
         complain("join: cannot reach any host of the cluster: %s; check that paxfsd is running "
-                 "there and that no firewall blocks its port, then try again",
+                 "there and that no firewall blocks its port, then try again. A host behind "
+                 "address translation needs --advertise",
                  reason);
     else if (strstr(reason, JOIN_TOO_SMALL))
         complain("join: %s; free some space or use a larger disk, then run the command again. The "
@@ -137,7 +138,7 @@ static bool has_joined(const char *state_dir, const struct token *token, struct 
            daemon_probe(state_dir) == 0;
 }
 
-int joining_join(const char *state_dir, const char *listen, const struct token *token)
+int joining_join(const char *state_dir, const struct endpoint *e, const struct token *token)
 {
     struct config c = {.cluster_id = token->cluster_id}, there;
     struct peer_joined joined;
@@ -146,12 +147,15 @@ int joining_join(const char *state_dir, const char *listen, const struct token *
         return ask_in(token, &there, 0, &joined, reason) < 0
                    ? 0
                    : check_cluster(state_dir, &there, &joined);
-    int rc = config_begin_join(state_dir, token->name, listen, token->cluster_id, &c, error,
+    int rc = config_begin_join(state_dir, token->name, e->advertised, token->cluster_id, &c, error,
                                sizeof error);
     if (rc < 0) {
         complain("join: %s", error);
         return rc;
     }
+    rc = endpoint_save("join", state_dir, &c, e);
+    if (rc < 0)
+        return rc;
     rc = ask_in(token, &c, host_capacity(state_dir), &joined, reason);
     if (rc < 0)
         complain_of_refusal(token, rc, reason);

@@ -3,12 +3,13 @@
 #ifndef MOUNT_HELPER_JOINING_H
 #define MOUNT_HELPER_JOINING_H
 
+#include "mount-helper/cli/common/endpoint.h"
 #include "node/state/token.h"
 
 /* Make @state_dir, or go on with it where a former try ended, and ask the members that @token
- * names, one after the other, to let this host in at @listen. Safe to repeat at any point: the
+ * names, one after the other, to let this host in at @e. Safe to repeat at any point: the
  * directory keeps its identity, and the cluster knows that. Complains by itself; 0 or -errno. */
-int joining_join(const char *state_dir, const char *listen, const struct token *token);
+int joining_join(const char *state_dir, const struct endpoint *e, const struct token *token);
 
 /* All members of @token's cluster are at loopback addresses: only hosts on their machine can join.
  */

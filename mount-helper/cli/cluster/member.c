@@ -20,6 +20,7 @@
 #include "node/report/render.h"
 #include "node/state/advice.h"
 #include "node/state/config.h"
+#include "rpc/address.h"
 #include "rpc/admin.h"
 
 #define CHANGE_MS 15000 /* the daemon answers within 10 s */
@@ -35,6 +36,10 @@ static const char usage[] =
     "                                                      its invitation\n"
     "       paxfs member set-addr NAME ADDR:PORT [--force] change a member's address; if it is\n"
     "                                                      stopped, run this on that host\n"
+    "       paxfs member set-addr NAME [ADDR:PORT] --advertise ADDR[:PORT]\n"
+    "                                                      on a host behind address translation:\n"
+    "                                                      set the address that others dial, and\n"
+    "                                                      optionally the one on which it listens\n"
     "--light, with add, invites a host that mounts without storing the file data.\n"
     "--arbiter, with add or replace, invites a third voter that stores no files.\n"
     "--force lets set-addr exchange addresses with a member that is running.\n"
@@ -43,7 +48,7 @@ static const char usage[] =
     "only ls.\n";
 
 struct arguments {
-    const char *state, *verb;
+    const char *state, *verb, *advertise;
     const char *operands[2];
     int operand_count;
     bool json, learner, force, shrink, arbiter, light;
@@ -167,19 +172,52 @@ static int change(const struct arguments *a, const char *state_dir, const struct
     return EXIT_FINE;
 }
 
+/* Chooses the addresses of this host, of @own. 0, or -errno after printing an error. */
+static int choose_own(const struct arguments *a, const struct config *own, struct endpoint *e)
+{
+    char canonical[ADDRESS_MAX + 1];
+    if (a->advertise)
+        return endpoint_choose("member set-addr", a->operands[1], a->advertise, config_local(own),
+                               e);
+    int rc = naming_resolve("member set-addr", a->operands[1], false, e->advertised);
+    if (rc == 0 && !config_address(e->advertised, canonical)) {
+        complain("member set-addr: \"%s\" is not a valid address; use IPV4:PORT or [IPV6]:PORT",
+                 e->advertised);
+        rc = -EINVAL;
+    }
+    if (rc < 0)
+        return rc;
+    /* An address that this host lacks keeps the translation, as if it were set on another host. */
+    bool stays = own->local[0] &&
+                 (!address_is_here(e->advertised) || strcmp(e->advertised, own->listen) == 0);
+    memcpy(e->local, stays ? own->local : e->advertised, sizeof e->local);
+    return 0;
+}
+
 /* What the log gets is an address; a host name is kept on this host. */
 static int set_address(struct arguments *a, const char *state_dir, const struct change *named)
 {
-    char address[ADDRESS_MAX + 1];
-    const char *given = a->operands[1];
-    if (naming_resolve("member set-addr", given, false, address) < 0)
+    struct config own;
+    struct endpoint e;
+    char text[NAMING_TEXT_SIZE];
+    const char *name = a->operands[0], *given = a->advertise ? a->advertise : a->operands[1];
+    bool is_own = config_load(state_dir, &own, NULL, 0) == 0 && strcmp(own.name, name) == 0;
+    if (!is_own && a->advertise && a->operands[1]) {
+        complain("member set-addr: only %s can set the address on which it listens; run the "
+                 "command on that host",
+                 name);
         return EXIT_FAILED;
-    a->operands[1] = address;
+    }
+    if ((is_own ? choose_own(a, &own, &e)
+                : naming_resolve("member set-addr", given, false, e.advertised)) < 0)
+        return EXIT_FAILED;
+    a->operands[1] = e.advertised;
+    a->operand_count = 2;
     int code;
-    if (!moving_stopped_host(state_dir, a->operands[0], address, &code))
+    if (!is_own || !moving_this_host(state_dir, &own, &e, &code))
         code = change(a, state_dir, named);
     if (code == EXIT_FINE)
-        naming_note(state_dir, a->operands[0], given);
+        naming_note(state_dir, name, naming_with_port(given, e.advertised, text));
     return code;
 }
 
@@ -204,7 +242,8 @@ static void read_arguments(int argc, char **argv, struct arguments *a)
         {"state", .text = &a->state},     {"json", .flag = &a->json},
         {"learner", .flag = &a->learner}, {"force", .flag = &a->force},
         {"shrink", .flag = &a->shrink},   {"arbiter", .flag = &a->arbiter},
-        {"light", .flag = &a->light},     {"help", 'h', .print = usage},
+        {"light", .flag = &a->light},     {"advertise", .text = &a->advertise},
+        {"help", 'h', .print = usage},
     };
     arguments_read(argc, argv, options, EXIT_FAILED);
     if (optind < argc)
@@ -227,6 +266,10 @@ static bool options_fit(const struct arguments *a)
                  a->verb);
     else if (a->force && strcmp(a->verb, "remove") != 0 && strcmp(a->verb, "set-addr") != 0)
         complain("member %s: --force applies only to remove and set-addr; omit it", a->verb);
+    else if (a->advertise && strcmp(a->verb, "set-addr") != 0)
+        complain("member %s: --advertise applies only to set-addr; a new host gives it to paxfs "
+                 "join",
+                 a->verb);
     else if (a->shrink && strcmp(a->verb, "promote") != 0 && strcmp(a->verb, "replace") != 0)
         complain("member %s: --shrink applies only to promote and replace; omit it", a->verb);
     else
@@ -247,7 +290,7 @@ int command_member(int argc, char **argv)
         const struct change *c = &changes[i];
         if (strcmp(a.verb, c->verb) != 0)
             continue;
-        if (a.operand_count != c->operands) {
+        if (a.operand_count != c->operands && !(a.advertise && a.operand_count == 1)) {
             complain("member %s: expected %d argument%s; see paxfs member --help", a.verb,
                      c->operands, c->operands == 1 ? "" : "s");
             return EXIT_FAILED;

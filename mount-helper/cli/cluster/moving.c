@@ -23,10 +23,11 @@ static bool is_text(const msgpack_object *map, const char *key, const char *text
     return strcmp(admin_get_text(map, key, found, sizeof found, ""), text) == 0;
 }
 
-/* Returns 1 if member @name already has @address, 0 if its address may be changed, -EBUSY if other
- * hosts have joined, or -errno. */
-static int check_move(const char *state_dir, const char *name, const char *address)
+/* Returns 1 if member @name is registered as in @e, 0 if its address may be changed, -EBUSY if
+ * other hosts have joined, or -errno. */
+static int check_move(const char *state_dir, const char *name, const struct endpoint *e)
 {
+    const char *address = e->advertised;
     struct admin_response response;
     int rc = asking_call(state_dir, "status", NULL, REPLY_MS, &response);
     if (rc < 0)
@@ -38,8 +39,8 @@ static int check_move(const char *state_dir, const char *name, const char *addre
             rc = 1;
     if (rc == 0 && members->size > 1) {
         complain("init: cannot change the address of %s because other hosts have joined; run: "
-                 "paxfs member set-addr %s %s",
-                 name, name, address);
+                 "paxfs member set-addr %s %s%s",
+                 name, name, endpoint_is_translated(e) ? "--advertise " : "", address);
         rc = -EBUSY;
     }
     admin_response_deinit(&response);
@@ -61,46 +62,62 @@ static int register_address(const char *state_dir, const char *name, const char 
     return rc;
 }
 
-/* Gives @address to a daemon that waits for its previous one. Returns false if there is no such
- * daemon. Otherwise sets @rc to 0 or -errno, and @has_moved if the daemon now listens. */
-static bool move_waiting_daemon(const char *state_dir, const char *address, int *rc,
-                                bool *has_moved)
+struct listening {
+    bool was_waiting, is_listening;
+};
+
+/* Gives @e to the daemon. One that was waiting for its previous address saves both addresses; any
+ * other takes only the local one. Returns 0, or -errno after printing an error. */
+static int move_daemon(const char *verb, const char *state_dir, const struct endpoint *e,
+                       struct listening *out)
 {
     struct buffer params = {0};
     struct admin_response response;
-    pack_map(&params, 1);
-    pack_key_text(&params, "address", address);
-    int called = admin_call(state_dir, "listen", &params, -1, REPLY_MS, &response);
+    char problem[ASKING_PROBLEM_SIZE];
+    pack_map(&params, 2);
+    pack_key_text(&params, "address", e->advertised);
+    pack_key_text(&params, "local", e->local);
+    int rc = admin_call(state_dir, "listen", &params, -1, REPLY_MS, &response);
     buffer_deinit(&params);
-    if (called < 0)
-        return false;
-    bool was_waiting = !response.error[0] && admin_get_bool(&response.result, "was_waiting", false);
-    if (was_waiting) {
-        *rc = -(int)admin_get_u64(&response.result, "errno", 0);
-        *has_moved = admin_get_bool(&response.result, "is_listening", false);
-    }
-    admin_response_deinit(&response);
-    return was_waiting;
-}
-
-int moving_first_host(const char *state_dir, const char *name, const char *address)
-{
-    int rc = daemon_probe(state_dir);
-    if (rc == -ENOENT) {
-        rc = config_set_listen(state_dir, address);
-        if (rc < 0)
-            complain("init: cannot write %s/config: %s", state_dir, strerror(-rc));
+    if (rc < 0) {
+        complain("%s: %s", verb, asking_problem(state_dir, rc, problem));
         return rc;
     }
-    rc = check_move(state_dir, name, address);
-    if (rc != 0)
-        return rc < 0 ? rc : 0;
-    bool has_moved = false;
-    if (move_waiting_daemon(state_dir, address, &rc, &has_moved) && !has_moved) {
-        complain("init: cannot listen on %s; see paxfs status", address);
-        return rc < 0 ? rc : -EADDRNOTAVAIL;
+    bool is_older = response.error[0] != '\0';
+    *out = (struct listening){.is_listening = true};
+    if (!is_older) {
+        rc = -(int)admin_get_u64(&response.result, "errno", 0);
+        out->was_waiting = admin_get_bool(&response.result, "was_waiting", false);
+        out->is_listening = admin_get_bool(&response.result, "is_listening", false);
     }
-    return register_address(state_dir, name, address);
+    admin_response_deinit(&response);
+    if (is_older && endpoint_is_translated(e)) {
+        complain("%s: the running daemon does not support --advertise; run paxfs restart first",
+                 verb);
+        return -ENOTSUP;
+    }
+    if (rc < 0)
+        complain("%s: the daemon cannot move to %s: %s; check the address (ip address), the port "
+                 "(ss -ltnp) and the disk of %s",
+                 verb, e->local, strerror(-rc), state_dir);
+    return rc;
+}
+
+int moving_first_host(const char *state_dir, const char *name, const struct endpoint *e)
+{
+    struct config unread = {0};
+    struct listening daemon;
+    if (daemon_probe(state_dir) == -ENOENT)
+        return endpoint_save("init", state_dir, &unread, e);
+    int is_registered = check_move(state_dir, name, e);
+    int rc = is_registered < 0 ? is_registered : move_daemon("init", state_dir, e, &daemon);
+    if (rc < 0 || is_registered)
+        return rc;
+    if (!daemon.is_listening) {
+        complain("init: cannot listen on %s; see paxfs status", e->local);
+        return -EADDRNOTAVAIL;
+    }
+    return register_address(state_dir, name, e->advertised);
 }
 
 /* Locks the state directory, or returns -errno if a daemon runs. A service manager keeps starting a
@@ -125,13 +142,15 @@ static void suggest_other_member(const char *name, const char *address)
 
 /* Without a quorum, the address is saved but not registered. That is no failure: if all hosts have
  * moved, the first ones cannot have a quorum. */
-static int resume(const char *state_dir, const char *name, const char *address)
+static int resume(const char *state_dir, const char *name, const struct endpoint *e)
 {
+    const char *address = e->advertised;
+    char text[ENDPOINT_TEXT_SIZE];
     struct config config;
     char error[CONFIG_ADVICE_SIZE];
     if (starting_daemon("member set-addr", state_dir) < 0)
         return EXIT_FAILED;
-    printf("%s listens on %s\n", name, address);
+    printf("%s listens on %s\n", name, endpoint_text(e, text));
     fflush(stdout);
     int rc = config_is_arbiter(state_dir) ? -EPERM : register_address(state_dir, name, address);
     if (rc < 0 && config_load(state_dir, &config, error, sizeof error) == -EPERM) {
@@ -143,32 +162,39 @@ static int resume(const char *state_dir, const char *name, const char *address)
     return starting_mount(state_dir) < 0 ? EXIT_FAILED : EXIT_FINE;
 }
 
-bool moving_stopped_host(const char *state_dir, const char *name, const char *address, int *code)
+/* Reports the new local address of a listening daemon. Returns as moving_this_host(). */
+static bool finish_running(const struct config *previous, const struct endpoint *e)
 {
-    struct config config;
-    char error[512];
-    if (config_load(state_dir, &config, error, sizeof error) < 0 || strcmp(config.name, name) != 0)
+    if (!previous->local[0] && !endpoint_is_translated(e))
         return false;
-    int rc = 0, lock = lock_stopped(state_dir);
-    bool has_moved = !address_is_here(config.listen) && address_is_here(address);
-    if (lock >= 0) {
-        rc = config_set_listen(state_dir, address);
+    (void)fprintf(stderr, "%s listens on %s\n", previous->name, e->local); /* stdout may be JSON */
+    if (previous->is_arbiter)
+        suggest_other_member(previous->name, e->advertised);
+    return previous->is_arbiter;
+}
+
+bool moving_this_host(const char *state_dir, struct config *config, const struct endpoint *e,
+                      int *code)
+{
+    char text[ENDPOINT_TEXT_SIZE];
+    struct listening daemon = {0};
+    int lock = lock_stopped(state_dir);
+    bool has_moved = !address_is_here(config_local(config)) && address_is_here(e->local);
+    int rc = lock >= 0 ? endpoint_save("member set-addr", state_dir, config, e)
+                       : move_daemon("member set-addr", state_dir, e, &daemon);
+    if (lock >= 0)
         close(lock);
-    } else if (!move_waiting_daemon(state_dir, address, &rc, &has_moved)) {
-        return false;
-    }
     *code = rc < 0 ? EXIT_FAILED : EXIT_FINE;
-    if (rc == -EINVAL) {
-        complain("member set-addr: \"%s\" is not a valid address; use IPV4:PORT or [IPV6]:PORT",
-                 address);
-    } else if (rc < 0) {
-        complain("member set-addr: cannot write %s/config: %s", state_dir, strerror(-rc));
-    } else if (has_moved) {
-        *code = resume(state_dir, name, address);
+    if (rc < 0)
+        return true;
+    if (lock < 0 && !daemon.was_waiting)
+        return finish_running(config, e);
+    if (lock >= 0 ? has_moved : daemon.is_listening) {
+        *code = resume(state_dir, config->name, e);
     } else {
-        printf("%s will listen on %s %s\n", name, address,
+        printf("%s will listen on %s %s\n", config->name, endpoint_text(e, text),
                lock >= 0 ? "from its next start" : "as soon as that is possible; see paxfs status");
-        suggest_other_member(name, address);
+        suggest_other_member(config->name, e->advertised);
     }
     return true;
 }

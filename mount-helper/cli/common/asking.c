@@ -43,13 +43,16 @@ bool asking_has_lost_address(const char *state_dir, struct config *c)
     char error[512], resolved[ADDRESS_MAX + 1];
     struct membership known;
     struct names names;
-    if (config_load(state_dir, c, error, sizeof error) < 0 || address_is_here(c->listen))
+    if (config_load(state_dir, c, error, sizeof error) < 0 || address_is_here(config_local(c)))
         return false;
     /* A starting daemon also tries the address in the member list, and its host name. */
     known_read(state_dir, &known);
     uint32_t own = membership_seat(&known, c->node_id);
-    if (membership_has_retired(&known, c->node_id) ||
-        (own < MEMBERS_MAX && address_is_here(known.members[own].address)))
+    if (membership_has_retired(&known, c->node_id))
+        return false;
+    if (c->local[0]) /* except behind address translation */
+        return true;
+    if (own < MEMBERS_MAX && address_is_here(known.members[own].address))
         return false;
     names_read(state_dir, &names);
     const char *name = names_find(&names, c->name);
@@ -60,7 +63,7 @@ bool asking_has_lost_address(const char *state_dir, struct config *c)
 const char *asking_problem(const char *state_dir, int rc, char out[ASKING_PROBLEM_SIZE])
 {
     struct config c;
-    char advice[CONFIG_ADVICE_SIZE], label[HOLDER_LABEL_SIZE];
+    char advice[CONFIG_ADVICE_SIZE], label[HOLDER_LABEL_SIZE], move[CONFIG_MOVE_SIZE];
     pid_t holder = asking_found_none(rc) ? next_daemon_holder(state_dir) : 0;
     if (asking_found_none(rc) && config_load(state_dir, &c, advice, sizeof advice) == -EPERM)
         snprintf(out, ASKING_PROBLEM_SIZE, "no daemon is running, and none can start: %s", advice);
@@ -73,8 +76,8 @@ const char *asking_problem(const char *state_dir, int rc, char out[ASKING_PROBLE
         snprintf(out, ASKING_PROBLEM_SIZE,
                  "no daemon is running on %s, and none can work, because this host does not have "
                  "its address %s. Assign that address and run paxfs start, or register the new "
-                 "one: paxfs member set-addr %s ADDR:PORT --state %s. %s",
-                 state_dir, c.listen, c.name, SHELL_WORD(state_dir),
+                 "one: %s --state %s. %s",
+                 state_dir, config_local(&c), config_advise_move(&c, move), SHELL_WORD(state_dir),
                  config_advise_clone(state_dir, &c, advice));
     else if (holder != 0)
         snprintf(out, ASKING_PROBLEM_SIZE,

@@ -114,7 +114,7 @@ void host_choose_port(const char *state_dir, const char *member, char address[AD
     struct config earlier;
     char error[512], wanted[ADDRESS_MAX + 1];
     bool has_joined = config_load(state_dir, &earlier, error, sizeof error) == 0;
-    const char *port = strrchr(has_joined ? earlier.listen : member, ':');
+    const char *port = strrchr(has_joined ? config_local(&earlier) : member, ':');
     int ip_size = (int)(strrchr(address, ':') - address);
     if (port &&
         snprintf(wanted, sizeof wanted, "%.*s%s", ip_size, address, port) < (int)sizeof wanted &&
@@ -140,7 +140,9 @@ bool host_can_listen(const char *verb, const char *state_dir, const char *addres
     complain("%s: this host cannot listen on %s: %s; %s", verb, address, strerror(-rc),
              rc == -EADDRINUSE ? "stop the program that uses the port (see ss -ltnp), or choose "
                                  "another port: --listen ADDR:PORT"
-                               : "use an address of this host (see ip address): --listen ADDR");
+                               : "use an address of this host (see ip address): --listen ADDR. If "
+                                 "other hosts reach it through address translation (NAT), give "
+                                 "the address that they dial with --advertise ADDR");
     return false;
 }
 

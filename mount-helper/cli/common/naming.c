@@ -16,6 +16,13 @@ bool naming_has_port(const char *text)
     return text[0] == '[' ? text[strlen(text) - 1] != ']' : colon != NULL;
 }
 
+const char *naming_with_port(const char *given, const char *address, char out[NAMING_TEXT_SIZE])
+{
+    (void)snprintf(out, NAMING_TEXT_SIZE, "%s%s", given,
+                   naming_has_port(given) ? "" : strrchr(address, ':'));
+    return out;
+}
+
 static bool add_port(const char *given, char out[HOST_NAME_SIZE])
 {
     return snprintf(out, HOST_NAME_SIZE, "%s%s", given,

@@ -23,6 +23,10 @@ int naming_resolve_list(const char *verb, const char *given, const char *own,
                         char out[NAMING_LIST_SIZE]);
 void naming_note_list(const char *state_dir, const char *given);
 
+enum { NAMING_TEXT_SIZE = 512 }; /* more than any valid HOST:PORT */
+/* Returns @given, with the port of @address ("IP:PORT") if it has none. */
+const char *naming_with_port(const char *given, const char *address, char out[NAMING_TEXT_SIZE]);
+
 /* Whether the address or host name @text ends in a port. */
 bool naming_has_port(const char *text);
 

@@ -51,7 +51,7 @@ static void print_no_daemon(const char *state_dir)
 {
     struct config c;
     struct buffer b = {0};
-    char text[512];
+    char text[512], move[CONFIG_MOVE_SIZE];
     size_t map = pack_begin(&b, NULL);
     pack_key_text(&b, "health", "no daemon");
     if (asking_has_lost_address(state_dir, &c)) {
@@ -60,12 +60,13 @@ static void print_no_daemon(const char *state_dir)
         pack_map(&b, 3);
         pack_key_text(&b, "code", "address_lost");
         snprintf(text, sizeof text,
-                 "this host does not have its address %s, which a daemon needs to work", c.listen);
+                 "this host does not have its address %s, which a daemon needs to work",
+                 config_local(&c));
         pack_key_text(&b, "text", text);
         snprintf(text, sizeof text,
-                 "assign that address and run paxfs start, or run on this host: paxfs member "
-                 "set-addr %s ADDR:PORT. A clone must instead join as a new member",
-                 c.name);
+                 "assign that address and run paxfs start, or run on this host: %s. A clone must "
+                 "instead join as a new member",
+                 config_advise_move(&c, move));
         pack_key_text(&b, "what_to_do", ADVISED(text));
     }
     pack_end_map(&b, map);

@@ -80,7 +80,10 @@ int dev_node_join(const struct dev_node *n, const char *text)
         return -EBADMSG;
     }
     int rc = make_dirs(n);
-    return rc < 0 ? rc : joining_join(n->state, n->address, &token);
+    struct endpoint e;
+    (void)snprintf(e.local, sizeof e.local, "%s", n->address);
+    memcpy(e.advertised, e.local, sizeof e.advertised);
+    return rc < 0 ? rc : joining_join(n->state, &e, &token);
 }
 
 int dev_node_retire(const struct dev_node *n)

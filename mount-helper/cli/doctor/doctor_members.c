@@ -100,8 +100,8 @@ static void judge_rest(struct findings *f, const char *name, const msgpack_objec
     char text[256];
     if (admin_get_text(member, "unreached", text, sizeof text, "")[0])
         findings_add(f, FINDING_WARN, name,
-                     "open this host's port in the firewall, or a broken connection may not be "
-                     "reestablished",
+                     "open this host's port in the firewall, and forward it if its address is "
+                     "translated, or a broken connection may not be reestablished",
                      "it cannot connect to this host, although this host can connect to it: %s",
                      text);
     if (admin_get_text(member, "people", text, sizeof text, "")[0])
@@ -149,7 +149,7 @@ static void look_at_unconnected(struct doctor *d, const msgpack_object *examined
         if (!admin_get_bool(member, "connected", true))
             doctor_look_at_way(&d->findings, admin_get_text(member, "name", name, sizeof name, "?"),
                                admin_get_text(member, "address", address, sizeof address, ""),
-                               d->config.listen);
+                               config_local(&d->config));
     }
 }
 
@@ -163,7 +163,7 @@ void doctor_look_at_members(struct doctor *d)
         for (uint32_t i = 0; i < d->config.member_count; i++)
             if (i != d->config.self)
                 doctor_look_at_way(f, d->config.members[i].name, d->config.members[i].address,
-                                   d->config.listen);
+                                   config_local(&d->config));
         return;
     }
     look_at_health(f, &d->status.result);

@@ -12,6 +12,7 @@
 
 #include "base/clock.h"
 #include "mount-helper/cli/common/bounded.h"
+#include "mount-helper/cli/common/endpoint.h"
 #include "mount-helper/cli/common/host.h"
 #include "fs/fuse/system/mountinfo.h"
 #include "node/state/fitness.h"
@@ -146,23 +147,28 @@ static void look_at_syncs(struct findings *f, const char *dir)
 
 /* ---- the address ---- */
 
-static void look_at_running_address(struct findings *f, const char *address)
+/* Does not dial a translated address: many routers do not forward it from the inside. The other
+ * members test it (doctor_members.c). */
+static void look_at_running_address(struct findings *f, const struct config *c)
 {
     uint64_t ns;
-    int rc = blocking_reach(address, "", REACH_NS, &ns);
-    if (!address_is_here(address))
-        findings_add(f, FINDING_FAIL, "address",
-                     "restore the address, or set the new address: paxfs member set-addr "
-                     "NAME ADDR:PORT",
-                     "this host does not have its address %s", address);
+    char move[CONFIG_MOVE_SIZE], remedy[CONFIG_MOVE_SIZE + 80], text[ENDPOINT_TEXT_SIZE];
+    struct endpoint e = endpoint_of(c);
+    int rc = blocking_reach(e.local, "", REACH_NS, &ns);
+    bool is_here = address_is_here(e.local);
+    snprintf(remedy, sizeof remedy, "%s: %s",
+             is_here ? "see paxfs status; if this host's address has changed, run"
+                     : "restore the address, or set the new address",
+             config_advise_move(c, move));
+    if (!is_here)
+        findings_add(f, FINDING_FAIL, "address", remedy, "this host does not have its address %s",
+                     e.local);
     else if (rc < 0)
-        findings_add(
-            f, FINDING_FAIL, "address",
-            "see paxfs status; if this host's address has changed, run: paxfs member set-addr "
-            "NAME ADDR:PORT",
-            "the daemon cannot be reached at %s: %s", address, strerror(-rc));
+        findings_add(f, FINDING_FAIL, "address", remedy, "the daemon cannot be reached at %s: %s",
+                     e.local, strerror(-rc));
     else
-        findings_add(f, FINDING_OK, "address", NULL, "the daemon listens on %s", address);
+        findings_add(f, FINDING_OK, "address", NULL, "the daemon listens on %s",
+                     endpoint_text(&e, text));
 }
 
 void doctor_look_at_free_address(struct findings *f, const char *address)
@@ -178,7 +184,8 @@ void doctor_look_at_free_address(struct findings *f, const char *address)
                      fd == -EADDRINUSE
                          ? "stop the program that uses the port (see ss -ltnp)"
                          : "assign that address to this host, or set the new address with paxfs "
-                           "member set-addr NAME ADDR:PORT on this host",
+                           "member set-addr NAME ADDR:PORT on this host; behind address "
+                           "translation, add --advertise",
                      "the daemon cannot listen on %s: %s", address, strerror(-fd));
     }
 }
@@ -186,13 +193,14 @@ void doctor_look_at_free_address(struct findings *f, const char *address)
 /* Finds a loopback address of this host that other hosts are told to connect to. */
 static void look_at_loopback(struct findings *f, const struct config *c)
 {
-    for (uint32_t i = 0; address_is_loopback(c->listen) && i < c->member_count; i++) {
+    const char *own = address_is_loopback(c->listen) ? c->listen : config_local(c);
+    for (uint32_t i = 0; address_is_loopback(own) && i < c->member_count; i++) {
         if (address_is_loopback(c->members[i].address))
             continue;
         findings_add(
             f, FINDING_FAIL, "address",
             "run paxfs stop, and paxfs member set-addr NAME ADDR:PORT on this host and on another",
-            "%s is a loopback address, which %s cannot reach", c->listen, c->members[i].name);
+            "%s is a loopback address, which %s cannot reach", own, c->members[i].name);
         return;
     }
 }
@@ -237,8 +245,8 @@ void doctor_look_at_state(struct doctor *d)
         look_at_owner(f, d->state_dir, &st);
     doctor_look_at_disk(f, d->state_dir);
     if (d->daemon)
-        look_at_running_address(f, d->config.listen);
+        look_at_running_address(f, &d->config);
     else
-        doctor_look_at_free_address(f, d->config.listen);
+        doctor_look_at_free_address(f, config_local(&d->config));
     look_at_loopback(f, &d->config);
 }

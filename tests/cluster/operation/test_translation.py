@@ -1,0 +1,306 @@
+"""Hosts behind address translation: --advertise."""
+import contextlib, json, os, re
+
+from cloud import Cloud
+from harness import BIN, check, run, wait_until
+from hosts import joining_lines
+from test_compat import FOURTEENTH, released_programs
+from test_moving import await_fine, host_test, root_of
+
+PUBLIC = ["192.0.2.%d:7600" % k for k in (1, 2, 3)]
+
+
+def mount(hosts):
+    for host in hosts:
+        host.run("paxfs mount /srv/shared --update-fstab")
+
+
+def write(host):
+    host.run("echo hello >/srv/shared/file && sync /srv/shared/file")
+
+
+def check_file(host):
+    check(host.run("cat /srv/shared/file").output == "hello\n", "the file differs")
+
+
+@contextlib.contextmanager
+def cluster(c, count, spare=0):
+    with Cloud(c, count + spare) as cloud:
+        hosts = cloud.hosts[:count]
+        lines = joining_lines(hosts[0].run("paxfs init --advertise 192.0.2.1").output)
+        for k in range(2, count + 1):
+            hosts[k - 1].run("%s --advertise 192.0.2.%d" % (lines[k - 2], k))
+        mount(hosts)
+        await_fine(hosts)
+        write(hosts[0])
+        yield cloud
+
+
+def invite(host, arguments):
+    return joining_lines(host.run("paxfs member " + arguments).output)[0]
+
+
+def addresses(host):
+    return [member["address"] for member in host.status()["members"]]
+
+
+def await_addresses(hosts, expected):
+    wait_until(lambda: all(addresses(host) == expected for host in hosts), 30, "the addresses are %s" % expected)
+
+
+def check_doctor(host):
+    """Each other member dials @host for this."""
+    output = " ".join(host.run("paxfs doctor", expect=None).output.split())
+    check("the daemon listens on %s:7600" % host.address in output and "cannot connect" not in output, output)
+
+
+def advised_move(host):
+    status = json.loads(host.run("paxfs status --json 2>/dev/null", expect=None).output)
+    return re.search(r"paxfs member set-addr \S+( ADDR:PORT)? --advertise [\d.]+:\d+", str(status["reasons"]))[0]
+
+
+@host_test
+def three_hosts_form_a_cluster_by_their_public_addresses(c):
+    with Cloud(c, 3) as cloud:
+        first, second, third = hosts = cloud.hosts
+        cloud.place(second, second.address, "192.0.2.2", 17600)
+        cloud.place(third, "192.0.2.3", "192.0.2.3")
+        check("--advertise" in first.run("paxfs init --listen 192.0.2.1", expect=1).output, "no remedy is named")
+        for wrong in "--advertise 0.0.0.0", "--advertise 192.0.2.1:0", "--advertise 192.0.2.1 --listen 0.0.0.0":
+            first.run("! paxfs init %s && test ! -e /var/lib/paxfs" % wrong)
+        first.run("paxfs init")
+        output = first.run("paxfs init --advertise 192.0.2.1").output
+        check("listening on 10.1.0.2:7600 (advertised as 192.0.2.1:7600)" in output, output)
+        lines = joining_lines(output)
+        second.run(lines[0] + " --advertise 192.0.2.2:17600")
+        third.run(lines[1])
+        mount(hosts)
+        await_fine(hosts)
+        write(first)
+        for host, again in (first, "paxfs init"), (second, lines[0]):
+            host.run("paxfs stop && %s && mount -a" % again)
+            check_file(host)
+            status = host.status()
+            check((status["listen"], status["http"]) == (host.address + ":7600", "127.0.0.1:7601"), status)
+            await_fine(hosts)
+        await_addresses(hosts, [PUBLIC[0], "192.0.2.2:17600", PUBLIC[2]])
+        check_doctor(second)
+        for host in first, third:
+            check("--force" in host.run("paxfs member set-addr n2 " + PUBLIC[0], expect=1).output, "n1 was displaced")
+
+
+@host_test
+def founders_run_the_printed_commands(c):
+    with Cloud(c, 3) as cloud:
+        first, second, third = hosts = cloud.hosts
+        cloud.place(third, "192.0.2.3", "192.0.2.3")
+        init = "paxfs init --name n1 --cluster n1=%s,n2=%s,n3=%s" % tuple(PUBLIC)
+        check("--advertise" in first.run(init, expect=1).output, "no remedy is named")
+        check("in --cluster" in first.run(init + " --advertise 192.0.2.9", expect=1).output, "the list is ignored")
+        lines = joining_lines(first.run(init + " --advertise 192.0.2.1").output)
+        for host, line in list(zip((second, third), lines)) * 2:
+            host.run(line)
+        mount(hosts)
+        await_fine(hosts)
+        await_addresses(hosts, PUBLIC)
+        third.run("test ! -e /var/lib/paxfs/local-address")
+
+
+@host_test
+def a_clone_does_not_displace_its_original_even_with_the_same_private_address(c):
+    with cluster(c, 3, spare=1) as cloud:
+        *hosts, clone = cloud.hosts
+        original = hosts[2]
+        original.run("paxfs stop")
+        for path in "/var/lib/paxfs", "/etc/fstab":
+            run("cp", "-aT", root_of(original) + path, root_of(clone) + path)
+        original.run("paxfs start")
+        await_fine(hosts)
+        pid = original.status()["node"]["pid"]
+
+        output = " ".join(clone.run("mkdir -p /srv/shared && paxfs start").output.split())
+        check("its address 10.3.0.2:7600" in output and "If this host is a clone of n3" in output, output)
+        clone.run("timeout -s KILL 2 cat /srv/shared/file", expect=137)
+        opened = clone.run("awk '$1 == \"Tcp:\" { print $6 }' /proc/net/snmp").output.split()
+        check(opened == ["ActiveOpens", "0"], "the clone has opened connections: %s" % opened)
+
+        cloud.hide(clone, original.address)
+        wait_until(lambda: "outdated copy or a clone" in clone.run("paxfs status", expect=None).output, 30,
+                   "the clone stops")
+        write(original)
+        await_fine(hosts)
+        check(original.status()["node"]["pid"] == pid and addresses(hosts[0]) == PUBLIC, "the original was displaced")
+        original.run("paxfs restart")
+        await_fine(hosts)
+
+
+@host_test
+def the_public_and_the_private_address_change(c):
+    with cluster(c, 3) as cloud:
+        first, second, third = hosts = cloud.hosts
+
+        def settle(public):
+            await_addresses(hosts, [PUBLIC[0], public, PUBLIC[2]])
+            await_fine(hosts)
+            check_doctor(second)
+            second.run("paxfs restart")
+            check_file(second)
+        output = first.run("paxfs member set-addr n2 10.2.0.3:7600 --advertise 192.0.2.2", expect=1).output
+        check("on that host" in output, output)
+        second.run("paxfs member set-addr n2 10.2.0.99:7600 --advertise 192.0.2.2", expect=1)
+        settle(PUBLIC[1])
+
+        cloud.place(second, "10.2.0.2", "192.0.2.12")
+        second.run("paxfs member set-addr n2 --advertise 192.0.2.12")
+        settle("192.0.2.12:7600")
+        cloud.place(second, "10.2.0.2", "192.0.2.22", 17600)
+        first.run("paxfs member set-addr n2 --advertise 192.0.2.22:17600")
+        settle("192.0.2.22:17600")
+
+        for private, before, after in (("10.2.0.3", "true", "true"), ("10.2.0.4", "paxfs stop", "true"),
+                                       ("10.2.0.5", "paxfs stop", "paxfs start")):
+            second.run(before)
+            cloud.place(second, private, "192.0.2.22", 17600)
+            second.run(after)
+            second.run(advised_move(second).replace("ADDR:PORT", private + ":7600"))
+            settle("192.0.2.22:17600")
+
+        second.run("paxfs stop")
+        cloud.place(second, "10.2.0.6", "192.0.2.32")
+        second.run("paxfs member set-addr n2 --advertise 192.0.2.32")
+        settle("192.0.2.32:7600")
+
+
+@host_test
+def a_translation_ends_and_begins_again(c):
+    with cluster(c, 3) as cloud:
+        first, second, third = hosts = cloud.hosts
+        for ender in second, first:
+            cloud.place(second, "10.2.0.2", "10.2.0.2")
+            ender.run("paxfs member set-addr n2 10.2.0.2:7600")
+            await_addresses(hosts, [PUBLIC[0], "10.2.0.2:7600", PUBLIC[2]])
+            second.run("test ! -e /var/lib/paxfs/local-address")
+            await_fine(hosts)
+
+            cloud.place(second, "10.2.0.2", "192.0.2.2")
+            first.run("paxfs member set-addr n2 " + PUBLIC[1])
+            wait_until(lambda: "listen_failed" in str(second.status()["reasons"]), 30, "the address is reported")
+            second.run(advised_move(second))
+            await_fine(hosts)
+            second.run("paxfs restart")
+
+        third.run("paxfs stop && echo damaged >/var/lib/paxfs/local-address && paxfs start")
+        check(third.status()["reasons"][0]["code"] == "address_lost", third.status())
+        third.run("paxfs member set-addr n3 --advertise 192.0.2.3")
+        await_fine(hosts)
+
+
+@host_test
+def a_host_follows_its_advertised_name_but_not_to_its_private_address(c):
+    with cluster(c, 2, spare=1) as cloud:
+        first, second, third = hosts = cloud.hosts
+        third.run("echo 192.0.2.3 web3 >/etc/hosts && " + invite(first, "add n3") + " --advertise web3")
+        mount([third])
+        await_fine(hosts)
+        third.run("echo 10.3.0.2 web3 >/etc/hosts && sleep 7") # two lookups
+        check(addresses(first) == PUBLIC, addresses(first))
+        cloud.place(third, third.address, "192.0.2.13")
+        third.run("echo 192.0.2.13 web3 >/etc/hosts")
+        await_addresses(hosts, PUBLIC[:2] + ["192.0.2.13:7600"])
+        await_fine(hosts)
+        check_doctor(third)
+
+
+@host_test
+def a_host_rejoins_is_replaced_recovered_and_restored(c):
+    with cluster(c, 3, spare=1) as cloud:
+        first, second, third, fourth = cloud.hosts
+        former = first.status()["members"][1]["node_id"]
+        second.run("paxfs stop && rm -r /var/lib/paxfs/wal && paxfs start")
+        wait_until(lambda: former not in str(first.status()["members"]), 60, "n2 has a new node ID")
+        await_fine([first, second, third])
+        check(sorted(addresses(first)) == PUBLIC, addresses(first))
+        check_file(second)
+
+        third.run("paxfs stop && rm -r /var/lib/paxfs")
+        fourth.run(invite(first, "replace n3 n4") + " --advertise 192.0.2.4")
+        mount([fourth])
+        await_fine([first, second, fourth])
+
+        for host in first, second, fourth:
+            host.run("paxfs stop")
+        second.run("paxfs recover --force-new-cluster --state /var/lib/paxfs && paxfs start")
+        third.run(invite(second, "add n3") + " --advertise 192.0.2.3 && paxfs start")
+        await_fine([second, third])
+        check_file(third)
+        check(addresses(second) == PUBLIC[1:], addresses(second))
+
+        third.run("paxfs backup /root/backup && paxfs stop && rm -r /var/lib/paxfs")
+        second.run("paxfs stop && rm -r /var/lib/paxfs")
+        third.run("paxfs restore /root/backup --new-cluster --advertise 192.0.2.3 && paxfs start")
+        second.run(invite(third, "add n2") + " --advertise 192.0.2.2 && paxfs start")
+        await_fine([second, third])
+        check_file(second)
+
+
+@host_test
+def an_arbiter_and_a_light_member_join_and_move(c):
+    with cluster(c, 2, spare=2) as cloud:
+        first, second, arbiter, light = cloud.hosts
+        arbiter.run(invite(first, "remove n3 && paxfs member add n3 --arbiter") + " --advertise 192.0.2.3")
+        await_fine([first, second, arbiter])
+        light.run(invite(first, "add n4 --light") + " --advertise 192.0.2.4")
+        mount([light])
+        check_file(light)
+
+        cloud.place(arbiter, "10.3.0.3", "192.0.2.13")
+        output = arbiter.run("paxfs member set-addr n3 --advertise 192.0.2.13").output
+        first.run(re.search("run on one of them: (.*)", output)[1])
+        cloud.place(light, "10.4.0.3", "192.0.2.14")
+        light.run("paxfs member set-addr n4 --advertise 192.0.2.14")
+        await_addresses(cloud.hosts, PUBLIC[:2] + ["192.0.2.13:7600", "192.0.2.14:7600"])
+        for host in arbiter, light:
+            host.run("paxfs restart")
+            wait_until(lambda: host.status()["health"] == "fine", 60, "the host is fine")
+        check_file(light)
+
+
+@host_test
+def version_0_14_works_with_translated_hosts_but_cannot_be_one(c):
+    released = os.path.dirname(released_programs(c, FOURTEENTH).paxfs)
+    with Cloud(c, 3) as cloud:
+        first, second, third = hosts = cloud.hosts
+        for host in first, third:
+            run("cp", "-rLT", released, root_of(host) + "/opt/released")
+
+        def install(host, programs):
+            host.run("ln -sf %s/* /usr/sbin/" % programs)
+        cloud.place(first, "192.0.2.1", "192.0.2.1")
+        install(first, "/opt/released")
+        for k, line in enumerate(joining_lines(first.run("paxfs init").output), 2):
+            hosts[k - 1].run("%s --advertise 192.0.2.%d" % (line, k))
+        mount(hosts)
+        await_fine(hosts)
+        write(third)
+        check_file(first)
+        check_doctor(third)
+
+        install(first, BIN)
+        output = first.run("paxfs member set-addr n1 --advertise 192.0.2.11", expect=1).output
+        check("paxfs restart" in output and addresses(first) == PUBLIC, output)
+
+        third.run("paxfs stop")
+        install(third, "/opt/released")
+        third.run("paxfs fsck /var/lib/paxfs")
+        output = third.run("paxfs start", expect=1).output
+        check("cannot listen on " + PUBLIC[2] in output, output)
+        install(third, BIN)
+        third.run("paxfs start")
+        await_fine(hosts)
+
+        cloud.place(third, third.address, third.address)
+        third.run("paxfs member set-addr n3 10.3.0.2:7600 && paxfs stop")
+        install(third, "/opt/released")
+        third.run("paxfs start")
+        await_fine(hosts)
+        check_file(third)
