@@ -150,7 +150,7 @@ def a_host_whose_name_resolves_to_loopback_rejoins_when_its_address_returns(c):
         hosts[2].run("sed -i 's/10.0.0.3 web3/127.0.1.1 web3/' /etc/hosts && ip address flush dev eth0")
         hosts[2].run("sleep 7") # two lookups
         hosts[2].run("paxfs stop")
-        hosts[2].run("paxfs start", expect=1)
+        check("address_lost" in hosts[2].run("paxfs start").output, "the host has moved to the loopback address")
         set_address(hosts[2], "10.0.0.3")
         hosts[2].run("paxfs start")
         await_fine(hosts)
