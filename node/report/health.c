@@ -177,7 +177,7 @@ static void judge_own_address(const struct host *h, struct health *health)
         struct reason *r = health_add_reason(
             health, IMPACT_HOST, "address_lost",
             "the daemon continues automatically when the address is assigned. If it has changed, "
-            "run on this host: %s. %s",
+            "run %s on this host. %s",
             config_advise_move(&h->config, move),
             config_advise_clone(h->state_dir, &h->config, clone));
         snprintf(r->text, sizeof r->text,
@@ -192,17 +192,17 @@ static void judge_own_address(const struct host *h, struct health *health)
         const char *wanted = moves_to[0] ? moves_to : h->membership.members[h->self].address;
         struct reason *r = health_add_reason(
             health, IMPACT_DEGRADED, "listen_failed",
-            "assign the address to this host, or free the port. If it is "
-            "translated, run on this host: paxfs member set-addr %s --advertise %s",
+            "assign the address to this host, or free the port. If it is translated, run "
+            "paxfs member set-addr %s --advertise %s on this host",
             h->config.name, wanted);
         snprintf(r->text, sizeof r->text, "this host cannot listen on its new address %s: %s",
                  wanted, strerror(-h->listen_error));
     } else if (!address_is_here(local)) {
-        struct reason *r =
-            health_add_reason(health, IMPACT_DEGRADED, "address_lost",
-                              "assign the address to this host again, or register its new "
-                              "address with %s",
-                              config_advise_move(&h->config, move));
+        struct reason *r = health_add_reason(
+            health, IMPACT_DEGRADED, "address_lost",
+            "assign the address to this host again, or register its new "
+            "address with %s%s",
+            config_advise_move(&h->config, move), h->config.local[0] ? " on this host" : "");
         snprintf(r->text, sizeof r->text,
                  "this host no longer has its address %s, so other hosts cannot connect to it",
                  local);

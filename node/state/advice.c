@@ -97,7 +97,7 @@ static bool is_argument(const char *word, bool expects_operand)
     for (size_t i = 0; i < ARRAY_COUNT(prose); i++)
         if (starts_with(word, prose[i]))
             return false;
-    return expects_operand || starts_with(word, "--") || starts_with(word, "[--") ||
+    return expects_operand || starts_with(word, "--") || *word == '[' ||
            isupper((unsigned char)*word) || isdigit((unsigned char)*word);
 }
 
