@@ -493,11 +493,14 @@ static void serve_overdue(const struct read_op *op, struct store_reader *reader)
 {
     const struct frontend *f = fuse_req_userdata(op->fuse);
     pid_t caller = fuse_req_ctx(op->fuse)->pid;
-    enum mount_target target =
-        op->overdue == OVERDUE_STALE ? MOUNT_TARGET_NONE : mount_target_of(caller, f->device_minor);
+    bool is_init = caller_is_init(caller);
+    enum mount_target target = MOUNT_TARGET_NONE;
+    if (op->overdue == OVERDUE_STALE_FOR_MOUNT_POINT ||
+        (op->overdue == OVERDUE_STALE_FOR_INIT && !is_init))
+        target = mount_target_of(caller, f->device_minor);
     bool is_mount_point = op->overdue == OVERDUE_STALE ||
                           (target == MOUNT_TARGET_OWN && may_be_mount_point(op, reader));
-    bool never_waits = is_mount_point || caller_is_init(caller);
+    bool never_waits = is_mount_point || is_init;
     bool may_be_stale = reader && (is_mount_point ||
                                    (stale_read_is_monotonic(f) && !stale_read_refuses(op, reader)));
     if (may_be_stale && (never_waits || target == MOUNT_TARGET_OTHER)) {
