@@ -61,6 +61,14 @@ static void start_lookup(struct lookups *l)
     }
 }
 
+static bool has_same_ip(const char *a, const char *b)
+{
+    struct sockaddr_storage first;
+    struct sockaddr_storage second;
+    return address_parse(a, &first) == 0 && address_parse(b, &second) == 0 &&
+           address_is_same_ip(&first, &second);
+}
+
 /* Returns true if this host can move to the address that its own name has resolved to. */
 static bool is_own_address(const struct lookups *l)
 {
@@ -68,11 +76,15 @@ static bool is_own_address(const struct lookups *l)
     struct names names;
     if (!h->config.local[0])
         return address_is_here(l->found);
-    /* Behind a translation, a name often resolves to the private address. The result must also not
-     * undo a `paxfs member set-addr` that ran during the lookup. */
+    /* Behind a translation, a name often resolves to a private address, which address_is_here()
+     * does not recognize while the interface is down. */
+    if (has_same_ip(l->found, h->config.local) || !address_is_here(h->config.local) ||
+        address_is_here(l->found))
+        return false;
+    /* The result must not undo a `paxfs member set-addr` that ran during the lookup. */
     names_read(h->state_dir, &names);
     const char *name = names_find(&names, h->config.name);
-    return !address_is_here(l->found) && name && strcmp(name, l->name) == 0 &&
+    return name && strcmp(name, l->name) == 0 &&
            strcmp(l->previous, h->membership.members[h->self].address) == 0;
 }
 

@@ -1,5 +1,5 @@
 """Hosts behind address translation: --advertise."""
-import contextlib, json, os, re
+import contextlib, ctypes, json, os, re, select
 
 from cloud import Cloud
 from harness import BIN, check, run, wait_until
@@ -16,7 +16,7 @@ def mount(hosts):
 
 
 def write(host):
-    host.run("echo hello >/srv/shared/file && sync /srv/shared/file")
+    host.run("echo hello >/srv/shared/file && sync -d /srv/shared/file")
 
 
 def check_file(host):
@@ -52,6 +52,16 @@ def check_doctor(host):
     """Each other member dials @host for this."""
     output = " ".join(host.run("paxfs doctor", expect=None).output.split())
     check("the daemon listens on %s:7600" % host.address in output and "cannot connect" not in output, output)
+
+
+def await_lookups(host):
+    """Returns when the daemon has handled a new result for its name: it starts the next lookup only then."""
+    libc, in_close_nowrite = ctypes.CDLL(None), 0x10
+    for _ in range(3): # the first one may have begun earlier
+        with open(libc.inotify_init1(os.O_CLOEXEC), "rb") as events:
+            path = os.fsencode(root_of(host) + "/etc/hosts")
+            check(libc.inotify_add_watch(events.fileno(), path, in_close_nowrite) >= 0, "cannot watch /etc/hosts")
+            check(select.select([events], [], [], 30)[0], "the daemon does not resolve its name")
 
 
 def advised_move(host):
@@ -202,8 +212,19 @@ def a_host_follows_its_advertised_name_but_not_to_its_private_address(c):
         third.run("echo 192.0.2.3 web3 >/etc/hosts && " + invite(first, "add n3") + " --advertise web3")
         mount([third])
         await_fine(hosts)
-        third.run("echo 10.3.0.2 web3 >/etc/hosts && sleep 7") # two lookups
+        third.run("echo 10.3.0.2 web3 >/etc/hosts")
+        await_lookups(third)
         check(addresses(first) == PUBLIC, addresses(first))
+
+        third.run("ip address flush dev eth0")
+        third.address = None
+        await_lookups(third)
+        cloud.place(third, "10.3.0.2", "192.0.2.3")
+        write(third)
+        check("event=looked_up" not in third.run("cat /var/lib/paxfs/paxfsd.log").output, "n3 took its private address")
+        third.run("test -e /var/lib/paxfs/local-address")
+        check(addresses(third) == PUBLIC, addresses(third))
+
         cloud.place(third, third.address, "192.0.2.13")
         third.run("echo 192.0.2.13 web3 >/etc/hosts")
         await_addresses(hosts, PUBLIC[:2] + ["192.0.2.13:7600"])
