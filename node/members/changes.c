@@ -15,6 +15,7 @@
 #include "node/host/roster.h"
 #include "node/members/members.h"
 #include "node/members/sizing.h"
+#include "node/state/advice.h"
 #include "node/state/full_members.h"
 #include "node/state/token.h"
 
@@ -658,7 +659,7 @@ static void tend(struct change *c, uint64_t now)
     if (governs || (c->is_decided && now >= c->deadline_ns))
         answer_done(c, governs);
     else if (now >= c->deadline_ns)
-        refuse(c, "no majority responded in time; the change may still take effect. Check paxfs "
+        refuse(c, "no majority responded in time; " ADVICE_UNDECIDED ". Check paxfs "
                   "member ls before you run the command again");
     else if (c->again_ns && now >= c->again_ns)
         submit(c);

@@ -61,6 +61,10 @@ static void set_error(struct host *h, int error)
 int own_address_open(struct host *h, char *error, size_t error_size)
 {
     char move[CONFIG_MOVE_SIZE];
+    const char *registered = h->membership.members[h->self].address;
+    /* If config.listen differs, a translation was set up and still has to be registered. */
+    if (h->membership.version && strcmp(registered, h->config.listen) == 0)
+        own_address_on_registered(h, registered);
     int rc = listen_as_registered(h);
     if (rc == -EADDRNOTAVAIL)
         rc = listen_by_name(h);

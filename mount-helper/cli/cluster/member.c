@@ -144,11 +144,13 @@ static int resolve(const struct arguments *a, const char *state_dir, struct chan
     return -EINVAL;
 }
 
-static int change(const struct arguments *a, const char *state_dir, const struct change *named)
+/* Returns an exit code. Sets @is_undecided if a change that has failed may still take effect. */
+static int change(const struct arguments *a, const char *state_dir, const struct change *named,
+                  bool *is_undecided)
 {
     struct change c = *named;
     struct buffer params = {0};
-    struct admin_response response;
+    struct admin_response response = {0};
     char token[4096];
     if (a->light)
         c.method = "member_add_light";
@@ -159,6 +161,7 @@ static int change(const struct arguments *a, const char *state_dir, const struct
     if (rc == 0)
         rc = asking_call(state_dir, c.method, &params, CHANGE_MS, &response);
     buffer_deinit(&params);
+    *is_undecided = rc < 0 && (!response.error[0] || strstr(response.error, ADVICE_UNDECIDED));
     if (rc < 0)
         return EXIT_FAILED;
     admin_get_text(&response.result, "token", token, sizeof token, "");
@@ -214,8 +217,12 @@ static int set_address(struct arguments *a, const char *state_dir, const struct 
     a->operands[1] = e.advertised;
     a->operand_count = 2;
     int code;
-    if (!is_own || !moving_this_host(state_dir, &own, &e, &code))
-        code = change(a, state_dir, named);
+    bool is_undecided;
+    if (!is_own || !moving_this_host(state_dir, &own, &e, &code)) {
+        code = change(a, state_dir, named, &is_undecided);
+        if (is_own && code != EXIT_FINE)
+            moving_failed(state_dir, &own, &e, is_undecided);
+    }
     if (code == EXIT_FINE)
         naming_note(state_dir, name, naming_with_port(given, e.advertised, text));
     return code;
@@ -281,6 +288,7 @@ int command_member(int argc, char **argv)
 {
     struct arguments a = {0};
     char state_dir[PATH_MAX];
+    bool is_undecided;
     read_arguments(argc, argv, &a);
     if (!options_fit(&a))
         return EXIT_FAILED;
@@ -298,7 +306,7 @@ int command_member(int argc, char **argv)
         if (locate_state_dir(a.state, state_dir) < 0)
             return EXIT_FAILED;
         return strcmp(a.verb, "set-addr") == 0 ? set_address(&a, state_dir, c)
-                                               : change(&a, state_dir, c);
+                                               : change(&a, state_dir, c, &is_undecided);
     }
     complain("member: unknown subcommand or unexpected argument: '%s'; see paxfs member --help",
              a.verb);

@@ -198,3 +198,23 @@ bool moving_this_host(const char *state_dir, struct config *config, const struct
     }
     return true;
 }
+
+void moving_failed(const char *state_dir, const struct config *previous, const struct endpoint *e,
+                   bool is_undecided)
+{
+    struct listening daemon;
+    struct endpoint before = endpoint_of(previous);
+    bool has_moved = strcmp(before.local, e->local) != 0;
+    if (previous->local[0] ? !has_moved : !endpoint_is_translated(e))
+        return; /* move_daemon() has changed nothing */
+    if (!is_undecided && address_is_here(before.local) &&
+        move_daemon("member set-addr", state_dir, &before, &daemon) == 0) {
+        if (has_moved)
+            (void)fprintf(stderr, "%s listens on %s again\n", previous->name, before.local);
+    } else if (has_moved) {
+        complain("member set-addr: the listener has moved to %s, so the other members may not "
+                 "reach %s. If paxfs member ls does not show %s, correct the cause and run the "
+                 "command again, or run on another member: paxfs member set-addr %s %s",
+                 e->local, previous->name, e->advertised, previous->name, e->advertised);
+    }
+}

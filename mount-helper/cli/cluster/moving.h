@@ -21,5 +21,10 @@ int moving_first_host(const char *state_dir, const char *name, const struct endp
  * machine boots, and a clone must not vote in the original's name. */
 bool moving_this_host(const char *state_dir, struct config *config, const struct endpoint *e,
                       int *code);
+/* To be called if the caller could not register the address. After a refusal, returns the daemon to
+ * its addresses of @previous. If that fails or the registration @is_undecided, reports that the
+ * listener has moved. */
+void moving_failed(const char *state_dir, const struct config *previous, const struct endpoint *e,
+                   bool is_undecided);
 
 #endif

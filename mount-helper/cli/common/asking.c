@@ -119,7 +119,10 @@ int asking_call_with(const char *state_dir, const char *method, const struct buf
         complain("%s%s", response->error,
                  is_unknown ? "; to start the installed version, run paxfs stop, then paxfs start"
                             : "");
+        char error[sizeof response->error];
+        memcpy(error, response->error, sizeof error);
         admin_response_deinit(response);
+        memcpy(response->error, error, sizeof error);
         return -EIO;
     }
     return 0;

@@ -13,7 +13,8 @@
 void asking_set_command(const char *name);
 
 /* Complains by itself: no daemon, no answer, or the daemon's refusal. 0: free @response with
- * admin_response_deinit(); else -errno. @params: packed map or NULL. */
+ * admin_response_deinit(); else -errno, with a refusal in @response->error.
+ * @params: packed map or NULL. */
 int asking_call(const char *state_dir, const char *method, const struct buffer *params,
                 int timeout_ms, struct admin_response *response);
 /* The same, and prints the answer on stdout. Returns an exit code. */

@@ -206,6 +206,35 @@ def a_translation_ends_and_begins_again(c):
 
 
 @host_test
+def a_refused_address_leaves_the_listener_where_it_was(c):
+    with cluster(c, 3) as cloud:
+        first, second, third = hosts = cloud.hosts
+        note, move = "/var/lib/paxfs/local-address", "paxfs member set-addr n2 10.2.0.2:7700 --advertise "
+
+        def check_refused():
+            before = second.run("cat " + note, expect=None).output
+            check("another member has that address" in second.run(move + PUBLIC[0], expect=1).output, "no refusal")
+            check(second.status()["listen"] == "10.2.0.2:7600", "the listener has moved")
+            check(second.run("cat " + note, expect=None).output == before, "the local address has changed")
+            check_doctor(second)
+        check_refused()
+        second.run("cp %s /root/note" % note)
+        cloud.place(second, "10.2.0.2", "10.2.0.2")
+        second.run("paxfs member set-addr n2 10.2.0.2:7600")
+        await_fine(hosts)
+        check_refused()
+
+        # As after a crash between the end of a translation and the removal of the file.
+        second.run("paxfs stop && cp /root/note %s && paxfs start && test ! -e %s" % (note, note))
+
+        for host in first, third:
+            host.run("paxfs stop")
+        output = " ".join(second.run(move + "192.0.2.12:7600", expect=1).output.split())
+        check("listener has moved to 10.2.0.2:7700" in output and "set-addr n2 192.0.2.12:7600" in output, output)
+        check(second.status()["listen"] == "10.2.0.2:7700", "the listener has moved back")
+
+
+@host_test
 def a_host_follows_its_advertised_name_but_not_to_its_private_address(c):
     with cluster(c, 2, spare=1) as cloud:
         first, second, third = hosts = cloud.hosts
