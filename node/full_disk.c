@@ -25,22 +25,57 @@ static const char *spare_path(const struct host *h, char path[PATH_MAX])
     return path;
 }
 
-void full_disk_prepare(struct host *h)
+static bool has_room_for_spare(const struct host *h)
+{
+    return h->room.available >= 2 * h->room.shares.floor + SPARE_SIZE;
+}
+
+/* Returns true if the spare has its size. Can block. */
+static bool make_spare(const struct host *h)
 {
     char path[PATH_MAX];
-    struct statfs disk;
-    if (h->room.available < 2 * h->room.shares.floor + SPARE_SIZE ||
-        statfs(h->state_dir, &disk) < 0 ||
-        (disk.f_type != XFS_SUPER_MAGIC && disk.f_type != BTRFS_SUPER_MAGIC))
-        return;
     int fd = open(spare_path(h, path), O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
     if (fd < 0)
-        return;
-    /* The first capacity must allow for it, and Btrfs counts it only after a commit. */
-    if (lseek(fd, 0, SEEK_END) == 0 && fallocate(fd, 0, 0, SPARE_SIZE) == 0 &&
-        (!h->room.is_delayed || syncfs(fd) == 0))
-        (void)room_measure(h);
+        return false;
+    bool is_made = lseek(fd, 0, SEEK_END) >= (off_t)SPARE_SIZE;
+    if (!is_made && fallocate(fd, 0, 0, SPARE_SIZE) == 0) {
+        is_made = true;
+        if (h->room.is_delayed)
+            (void)syncfs(fd); /* Btrfs counts it only after a commit */
+    }
     close(fd);
+    return is_made;
+}
+
+void full_disk_prepare(struct full_disk *f, struct host *h)
+{
+    struct statfs disk;
+    *f = (struct full_disk){.host = h, .work.data = f};
+    if (statfs(h->state_dir, &disk) < 0 ||
+        (disk.f_type != XFS_SUPER_MAGIC && disk.f_type != BTRFS_SUPER_MAGIC))
+        return;
+    f->lacks_spare = !has_room_for_spare(h) || !make_spare(h);
+    (void)room_measure(h); /* the first capacity must allow for the spare */
+}
+
+static void replace_spare(uv_work_t *work)
+{
+    struct full_disk *f = work->data;
+    f->lacks_spare = !make_spare(f->host);
+}
+
+static void on_replaced(uv_work_t *work, int status)
+{
+    (void)status;
+    struct full_disk *f = work->data;
+    f->is_working = false;
+}
+
+void full_disk_tick(void *full_disk)
+{
+    struct full_disk *f = full_disk;
+    if (!f->is_working && f->lacks_spare && has_room_for_spare(f->host))
+        f->is_working = uv_queue_work(&f->host->loop, &f->work, replace_spare, on_replaced) == 0;
 }
 
 static bool free_spare(const struct host *h)

@@ -257,7 +257,7 @@ static int serve(struct node *n, const struct options *o)
         remove_pid_file(o->pid_file); /* there is one, if this process began anew */
         return final_code(h, complain(o->state_dir, error, ""));
     }
-    full_disk_prepare(h);
+    full_disk_prepare(&n->full_disk, h);
     write_pid_file(o->pid_file);
     log_event(LOG_INFO, "event=started version=%s pid=%ld applied=%llu formed=%d", PAXFS_VERSION,
               (long)getpid(), (unsigned long long)h->applied_told, h->driver != NULL);

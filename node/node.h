@@ -14,6 +14,7 @@
 #define NODE_NODE_H
 
 #include "fs/fuse/tables/inode_reports.h"
+#include "node/full_disk.h"
 #include "node/host/host.h"
 #include "node/light/chunk_server.h"
 #include "node/light/light.h"
@@ -115,6 +116,7 @@ struct node {
     struct clocks clocks;
     struct digests digests;
     struct disk_test disk_test;
+    struct full_disk full_disk;
     struct losses losses;
     struct permit permit;
     int mounts; /* /proc/self/mounts, which tells when it has changed; 0: not open */

@@ -19,6 +19,7 @@ FULL_DISK_TESTS = (
     test_full_host.a_daemon_that_restarts_on_a_full_disk_is_suspended_and_keeps_its_open_files,
     test_full_host.a_host_that_boots_with_a_full_disk_mounts_and_resumes_by_itself,
     test_full_host.a_start_that_needs_disk_space_waits_for_it_and_keeps_the_open_files,
+    test_full_host.a_host_that_started_on_a_full_disk_can_do_so_again,
     test_light_faults.the_cache_leaves_space_on_its_disk_and_gives_way_to_other_files,
     test_light_faults.the_cache_gives_way_to_a_compaction_and_is_bypassed_without_space,
     test_light_transfer.a_transfer_that_does_not_fit_succeeds_once_there_is_space,

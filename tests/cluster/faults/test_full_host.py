@@ -85,6 +85,21 @@ def a_host_that_boots_with_a_full_disk_mounts_and_resumes_by_itself(c):
 
 
 @test(up=False)
+def a_host_that_started_on_a_full_disk_can_do_so_again(c):
+    prepare(c)
+    spare = c.state(3, "start.spare")
+    for _ in range(2):
+        fill(c)
+        c.kill(3)
+        run(PAXFS, "mount", c.state(3), c.mnt(3))
+        wait_until(lambda: is_suspended(c), 10, "n3 is suspended")
+        free(c)
+        check(run("cat", c.mnt(3, "file")).output == "text", "the mount does not work")
+        wait_until(lambda: c.filesystem == "ext4" or os.path.exists(spare) and os.path.getsize(spare), 20,
+                   "start.spare is back")
+
+
+@test(up=False)
 def a_start_that_needs_disk_space_waits_for_it_and_keeps_the_open_files(c):
     if kernel() < (6, 9):
         skip("needs FUSE_NOTIFY_RESEND (Linux 6.9)")
