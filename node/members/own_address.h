@@ -6,7 +6,9 @@
  *
  * Behind address translation, the host listens on config.local whatever address is registered, and
  * waits for that one. Only a command on this host changes it. A clone that has the same local
- * address does connect, and is stopped by node/members/copies.h. Loop thread. */
+ * address does connect. node/members/copies.h stops it only if it was taken from a stopped host
+ * that has started again first. A clone of a running host is not detected (docs/GUARANTEES.md,
+ * "A rolled-back state directory"). Loop thread. */
 #ifndef NODE_MEMBERS_OWN_ADDRESS_H
 #define NODE_MEMBERS_OWN_ADDRESS_H
 
