@@ -288,10 +288,7 @@ int disk_create(const char *path, int *fd)
     if (rc)
         return rc;
     *fd = open(path, O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    if (*fd < 0)
-        return -errno;
-    in_place_grow_exactly(*fd);
-    return 0;
+    return *fd < 0 ? -errno : 0;
 }
 
 int disk_append(int fd, const char *path, const void *bytes, size_t size)

@@ -255,7 +255,7 @@ bool notify_missed_poll(struct notify_missed *m, struct notify_queue *q, struct 
     if (fd < 0)
         return errno != ENOENT;
     if (flock(fd, LOCK_EX | LOCK_NB) == 0 && !queue_batch(m, q, fd) && is_finished(m, q, saved) &&
-        ftruncate(fd, 0) == 0)
+        ftruncate(fd, 0) == 0) /* open_to_append() calls in_place_grow_exactly() again */
         m->offset = 0;
     bool has_events = lseek(fd, 0, SEEK_END) >= (off_t)sizeof(struct record);
     (void)flock(fd, LOCK_UN);

@@ -10,6 +10,7 @@
 #include <xxhash.h>
 
 #include "base/disk.h"
+#include "base/in_place.h"
 #include "base/limits.h"
 #include "fs/store/store.h"
 
@@ -78,6 +79,8 @@ static int create_file(struct backlog *b)
     int rc = disk_remove(path);
     if (rc == 0)
         rc = disk_create(path, &b->fd);
+    if (rc == 0)
+        in_place_grow_exactly(b->fd);
     return rc ? rc : disk_remove(path);
 }
 

@@ -151,7 +151,10 @@ static int open_file(struct spool *p, const struct diff_edges *edges)
     p->fd = open(p->path, O_RDWR | O_APPEND | O_CLOEXEC);
     if (p->fd >= 0)
         return recover(p, edges);
-    return errno == ENOENT ? disk_create(p->path, &p->fd) : -errno;
+    int rc = errno == ENOENT ? disk_create(p->path, &p->fd) : -errno;
+    if (rc == 0)
+        in_place_grow_exactly(p->fd);
+    return rc;
 }
 
 int spool_open(const char *state_dir, const struct diff_edges *edges, struct spool **out)

@@ -12,6 +12,7 @@
 #include "fs/store/records/journal.h"
 #include "fs/store/digest.h"
 #include "base/disk.h"
+#include "base/in_place.h"
 #include "fs/store/environment.h"
 #include "fs/store/maintenance/import.h"
 #include "fs/store/maintenance/placeholder.h"
@@ -98,7 +99,11 @@ static int make_file(struct store_import *i)
         rc = environment_path(i->path, s, next->name, "data.mdb");
     if (rc == 0)
         rc = disk_make_dir(i->dir);
-    return rc ? rc : disk_create(i->path, &i->fd);
+    if (rc == 0)
+        rc = disk_create(i->path, &i->fd);
+    if (rc == 0)
+        in_place_grow_exactly(i->fd);
+    return rc;
 }
 
 int store_import_begin(struct store *s, struct store_import **out)

@@ -1,6 +1,6 @@
 """State directories on XFS and Btrfs: the tests of full disks, and the blocks that XFS allocates beyond the end of a
 growing file (base/in_place.h)."""
-import contextlib, functools, glob, os, stat, time
+import contextlib, fcntl, functools, glob, os, stat, struct, time
 
 import light_member as light
 import test_backup, test_capacity, test_catch_up, test_faults, test_full_host, test_incremental, test_light_faults
@@ -128,3 +128,23 @@ def transfers_compactions_and_caches_on_xfs_take_no_more_than_their_size(c):
     c.start(victim, expect=None)
     with watching(victim):
         test_incremental.await_patch(c, victim, before)
+
+
+def has_extent_beyond_end(path):
+    fs_ioc_fiemap, header = 0xC020660B, struct.Struct("QQIIII")
+    with open(path, "rb") as f:
+        return header.unpack(fcntl.ioctl(f, fs_ioc_fiemap, header.pack(1 << 40, 1 << 60, 0, 0, 0, 0)))[3] > 0
+
+
+@test(nodes=1, up=False)
+def backup_files_on_xfs_have_no_block_beyond_their_end(c):
+    c.filesystem = "xfs"
+    c.give_disks(400 * MIB).up()
+    check(has_extent_beyond_end(c.state(1, "store.1", "data.mdb")), "the store has no such block")
+    directory = c.state(1, "backups")
+    for verb in "init", "run":
+        run(PAXFS, "backup", verb, directory, "--state", c.state(1))
+    files = [os.path.join(parent, name) for parent, _, names in os.walk(directory) for name in names]
+    check(files, "the backup has no files")
+    for path in files:
+        check(not has_extent_beyond_end(path), "%s has a block beyond its end" % path)
