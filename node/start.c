@@ -21,6 +21,7 @@
 #include "node/node.h"
 #include "node/state/distant_reads.h"
 #include "node/state/lock_fence.h"
+#include "node/state/tls_check.h"
 #include "node/report/http.h"
 #include "node/report/routes.h"
 #include "node/writebehind/writebehind.h"
@@ -289,7 +290,9 @@ static int open_edges(struct node *n, char *error, size_t error_size)
     struct host *h = &n->host;
     copies_begin(h);
     int rc = open_transport(n);
-    if (rc < 0)
+    if (rc == -ENOMEM && h->config.keys.count && !tls_check_works())
+        snprintf(error, error_size, "cannot start: %s", TLS_CHECK_ADVICE);
+    else if (rc < 0)
         snprintf(error, error_size, "cannot start: %s", strerror(-rc));
     else
         rc = own_address_open(h, error, error_size);

@@ -10,6 +10,7 @@
 #include "mount-helper/daemon.h"
 #include "node/state/config.h"
 #include "node/state/known.h"
+#include "node/state/tls_check.h"
 #include "rpc/join_client.h"
 #include "rpc/address.h"
 
@@ -157,7 +158,9 @@ int joining_join(const char *state_dir, const struct endpoint *e, const struct t
     if (rc < 0)
         return rc;
     rc = ask_in(token, &c, host_capacity(state_dir), &joined, reason);
-    if (rc < 0)
+    if (rc == -ENOMEM && !token->plain_text && !tls_check_works())
+        complain("join: %s", TLS_CHECK_ADVICE);
+    else if (rc < 0)
         complain_of_refusal(token, rc, reason);
     if (rc == 0)
         rc = check_cluster(state_dir, &c, &joined);

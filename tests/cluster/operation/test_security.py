@@ -1,5 +1,5 @@
 """Hosts prove to each other that they belong, and nobody else learns or changes anything."""
-import os, random, re, resource, shutil, socket, subprocess, threading, time
+import json, os, random, re, resource, shutil, socket, subprocess, threading, time
 
 from harness import PAXFS, PAXFSD, check, now, run, test, wait_until
 from test_systems import system
@@ -86,6 +86,19 @@ def hosts_use_p_256_only_with_a_host_that_lacks_x25519(c):
         groups_after_restart(k)
     check(groups_after_restart(2) == {"X25519"}, "hosts that have X25519 use P-256")
     check(groups_after_restart(2, env=fips) == {"P-256"}, "n2 uses X25519") # it dials one host, and accepts the other
+
+
+@test(nodes=1)
+def a_host_that_cannot_set_up_tls_names_openssl(c):
+    broken = system(c, no_x25519=1, no_p256=1)
+    token = json.loads(c.member(1, "add", "n2", "--json").output)["token"]
+    output = run(PAXFS, "join", "--state", c.dir + "/new", "--listen", "127.0.0.2:%d" % c.port, token, env=broken,
+                 expect=1).output
+    check("OpenSSL cannot set up TLS" in output, output)
+    c.stop(1)
+    output = run(PAXFSD, "--state", c.state(1), env=broken, expect=1).output
+    check("OpenSSL cannot set up TLS" in output, output)
+    c.start(1)
 
 
 def keys(c, k):

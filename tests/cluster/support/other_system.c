@@ -5,7 +5,8 @@
  *   PAXFS_TEST_NO_RESEND   FUSE_INIT does not offer FUSE_HAS_RESEND, as before Linux 6.9.
  *   PAXFS_TEST_NAMES       1: FUSE_NOTIFY_INVAL_ENTRY has no effect. 2: it has none while a request
  *                          is unread, so it does not wait for that lookup.
- *   PAXFS_TEST_NO_X25519   If 1, OpenSSL finds no provider of X25519, as in FIPS mode. */
+ *   PAXFS_TEST_NO_X25519   If 1, OpenSSL finds no provider of X25519, as in FIPS mode.
+ *   PAXFS_TEST_NO_P256     If 1, it finds none of P-256 and the other NIST curves. */
 #ifndef _GNU_SOURCE
 #define _GNU_SOURCE // NOLINT(bugprone-reserved-identifier,cert-dcl51-cpp)
 #endif
@@ -108,6 +109,8 @@ ssize_t writev(int fd, const struct iovec *iovec, int count)
 
 EVP_KEYMGMT *EVP_KEYMGMT_fetch(OSSL_LIB_CTX *ctx, const char *algorithm, const char *properties)
 {
+    if (number_in("PAXFS_TEST_NO_P256") && strcasecmp(algorithm, "EC") == 0)
+        return NULL;
     if (number_in("PAXFS_TEST_NO_X25519") && strcasecmp(algorithm, "X25519") == 0)
         return NULL;
     return REAL(EVP_KEYMGMT_fetch)(ctx, algorithm, properties);
