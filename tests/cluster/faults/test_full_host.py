@@ -1,5 +1,5 @@
 """Another program has filled the disk of a host's state directory to its last block."""
-import contextlib, glob, os, signal, subprocess, time
+import contextlib, errno, glob, os, signal, subprocess, time
 
 from harness import PAXFS, check, run, skip, test, wait_until
 from test_posix import kernel
@@ -23,7 +23,10 @@ def fill(c):
     """The daemon can free blocks meanwhile, so one pass may not suffice."""
     def fill_once():
         if c.filesystem != "ext4": # a failed fallocate() takes nothing there
-            os.rename(fill_from_outside(c, 3, 0), c.state(3, "filler%d" % time.monotonic_ns()))
+            try:
+                os.rename(fill_from_outside(c, 3, 0), c.state(3, "filler%d" % time.monotonic_ns()))
+            except OSError as e: # a full XFS can refuse the new name
+                check(e.errno == errno.ENOSPC, e)
         run("sh", "-c", 'f=$0$$; fallocate -l 2G "$f"; sync -f "$f"; '
             'head -c 32M /dev/zero | split -b 4k -a 4 - "$f-"; sync -f "$f"', c.state(3, "filler"), expect=None)
         if c.filesystem != "ext4": # statvfs() counts some blocks that no file can get
