@@ -7,6 +7,7 @@
 #include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <sys/vfs.h>
+#include <unistd.h>
 
 #include "base/libc.h"
 
@@ -39,4 +40,14 @@ void in_place_trim(int fd)
     if (is_on_xfs(fd) && fstat(fd, &file) == 0)
         (void)fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE, file.st_size,
                         FAR_OFFSET - file.st_size);
+}
+
+void in_place_count(int fd, uint64_t needed, uint64_t *uncounted)
+{
+    struct statfs disk;
+    if (*uncounted == 0 || fstatfs(fd, &disk) < 0 || disk.f_type != BTRFS_SUPER_MAGIC ||
+        disk.f_bavail * (uint64_t)disk.f_bsize >= needed + *uncounted)
+        return;
+    (void)syncfs(fd);
+    *uncounted = 0;
 }

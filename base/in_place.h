@@ -3,6 +3,8 @@
 #ifndef BASE_IN_PLACE_H
 #define BASE_IN_PLACE_H
 
+#include <stdint.h>
+
 /* Filesystems such as btrfs allocate new blocks for every overwrite, so overwriting preallocated
  * space can fail on a full disk. Sets FS_NOCOW_FL on the empty file @fd, or on the directory @fd
  * for the files created in it later. Filesystems without copy-on-write reject the flag. */
@@ -18,5 +20,10 @@ void in_place_grow_exactly(int fd);
 /* Frees the other blocks that XFS has allocated beyond the end of @fd. The caller must be the
  * file's only writer: data that is appended meanwhile would be lost. */
 void in_place_trim(int fd);
+
+/* Btrfs counts written data as used only when it commits. Call this before checking that @needed
+ * bytes are free, with the bytes written to @fd in @uncounted. If those could change the result,
+ * this commits and resets @uncounted. Can block. */
+void in_place_count(int fd, uint64_t needed, uint64_t *uncounted);
 
 #endif

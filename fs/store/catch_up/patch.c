@@ -87,8 +87,11 @@ static void adopt_numbers(struct meta *m, const struct meta *target)
 static int apply_all(struct patch *p, const struct meta *target)
 {
     struct store *s = p->s;
-    for (int more = 1; more;) {
-        int rc = disk_has_room(s->state_dir, store_import_reserve(s->state_dir) + BATCH_BYTES);
+    uint64_t needed = store_import_reserve(s->state_dir) + BATCH_BYTES;
+    uint64_t uncounted = spool_size(p->spool);
+    for (int more = 1; more; uncounted += BATCH_BYTES) {
+        in_place_count(p->fd, needed, &uncounted);
+        int rc = disk_has_room(s->state_dir, needed);
         if (rc == 0)
             rc = FAULT_STEP("patch", "data.mdb");
         if (rc == 0)

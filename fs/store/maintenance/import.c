@@ -37,6 +37,7 @@ struct store_import {
     int fd;             /* -1: not open */
     uint64_t room_left; /* for others, on the disk */
     uint64_t unsynced;  /* bytes */
+    uint64_t uncounted; /* see in_place_count() */
     char dir[PATH_MAX], path[PATH_MAX];
     struct checkpoint checkpoint; /* metas NULL: not finished */
     bool is_copy;                 /* of s itself */
@@ -153,9 +154,11 @@ int store_import_find_room(const struct store_import *i, uint64_t size)
 int store_import_write(struct store_import *i, const void *bytes, size_t size)
 {
     ASSERT(i->fd >= 0);
+    in_place_count(i->fd, i->room_left + size, &i->uncounted);
     int rc = store_import_find_room(i, size);
     if (rc == 0)
         rc = disk_append(i->fd, i->path, bytes, size);
+    i->uncounted += size;
     i->unsynced += size;
     if (rc || i->unsynced < SYNC_BYTES)
         return rc;

@@ -31,11 +31,8 @@ FULL_DISK_TESTS = (
     test_space.who_is_slow_to_take_the_files_does_not_fill_the_disk_of_who_gives_them,
     test_space.files_on_their_way_make_room_on_a_disk_that_gets_full,
     test_space.a_state_that_was_set_aside_goes_where_the_new_one_has_no_room,
-)
-XFS_ONLY = (
-    # Btrfs reports the space too late to stop this small transfer, so the host is suspended after it instead.
     test_space.a_host_without_room_for_the_files_says_so_and_has_them_once_there_is,
-    # Btrfs leaves this small disk no capacity.
+    test_incremental.a_host_without_room_for_the_changes_replaces_its_store,
     test_thin_leaves.thin_leaves_end_in_enospc_before_the_disk_is_full,
 )
 
@@ -45,6 +42,8 @@ def add_variant(function, filesystem):
     @functools.wraps(function)
     def variant(c):
         c.filesystem = filesystem
+        # A second metadata chunk would take 64 MiB, which is the whole capacity of this test's disk.
+        c.has_mixed_chunks = function is test_thin_leaves.thin_leaves_end_in_enospc_before_the_disk_is_full
         function(c)
     variant.__name__, variant.__module__ = "on_%s_%s" % (filesystem, function.__name__), __name__
     if variant.alone is None:
@@ -52,8 +51,8 @@ def add_variant(function, filesystem):
     globals()[variant.__name__] = variant
 
 
-for filesystem, originals in ("xfs", FULL_DISK_TESTS + XFS_ONLY), ("btrfs", FULL_DISK_TESTS):
-    for original in originals:
+for filesystem in "xfs", "btrfs":
+    for original in FULL_DISK_TESTS:
         add_variant(original, filesystem)
 
 

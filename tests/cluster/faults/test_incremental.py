@@ -145,8 +145,16 @@ def open_files_and_cached_names_follow_an_incremental_transfer(c):
 def a_host_without_room_for_the_changes_replaces_its_store(c):
     victim, other = prepare(c)
     c.stop(victim)
+    if c.filesystem != "ext4":  # their longer log is collected only after a start, which would make room
+        size = len(os.listdir(c.state(victim, "wal")))
+        c.start(victim)
+        wait_until(lambda: len(os.listdir(c.state(victim, "wal"))) < size, 20, "the log is collected")
+        c.stop(victim)
     outrun_logs(c, victim, other)
-    fill_from_outside(c, victim, DISK // 16 + HOT_MIB * MIB * 3 // 2)  # room for the spool only
+    if c.filesystem == "ext4":  # room for the spool only
+        fill_from_outside(c, victim, DISK // 16 + HOT_MIB * MIB * 3 // 2)
+    else:  # these disks are larger than DISK
+        fill_from_outside(c, victim, c.disk_usage(victim).total // 16 + HOT_MIB * MIB * 5 // 4)
     c.start(victim, expect=None)  # the daemon restarts to set its store aside
     wait_until(lambda: "event=quarantine_ended" in c.log(victim), 60, "n%d has a new store" % victim)
     check(re.search(r"event=snapshot_falls_back .*No space", c.log(victim)), "no patch was tried")

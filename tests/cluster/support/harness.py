@@ -173,6 +173,7 @@ class Cluster:
         self.nodes = nodes # to begin with
         self.has_arbiter = False # whether up() makes the third node an arbiter
         self.filesystem = "ext4" # of the disks of give_disk()
+        self.has_mixed_chunks = False # Btrfs keeps data and metadata in the same chunks
         self.port = free_port(nodes + 4)
         self.table = "paxfs_test_%d" % self.port # of nft
         self.killed = {} # node -> (pid, pidfd)
@@ -233,6 +234,8 @@ class Cluster:
             f.truncate(size)
         if self.filesystem == "ext4":
             run("mkfs.ext4", "-q", "-m", "0", "-F", image)
+        elif self.filesystem == "btrfs" and self.has_mixed_chunks:
+            run("mkfs.btrfs", "-q", "--mixed", image)
         else: # their metadata takes about 80 MiB, and mkfs.xfs requires 300 MiB
             os.truncate(image, max(size + (80 << 20), 300 << 20))
             run("mkfs." + self.filesystem, "-q", image)
