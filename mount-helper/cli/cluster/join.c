@@ -15,6 +15,7 @@
 #include "mount-helper/cli/doctor/doctor.h"
 #include "mount-helper/cli/common/host.h"
 #include "mount-helper/cli/cluster/joining.h"
+#include "mount-helper/cli/cluster/moving.h"
 #include "mount-helper/cli/common/naming.h"
 #include "fs/fuse/system/mountinfo.h"
 #include "mount-helper/cli/common/report.h"
@@ -122,8 +123,8 @@ static int choose_endpoint(const struct arguments *a, const char *state_dir,
                            const struct token *token, struct endpoint *e)
 {
     struct config earlier;
-    if (!a->listen && !a->advertise && config_load(state_dir, &earlier, NULL, 0) == 0 &&
-        earlier.local[0]) {
+    bool has_earlier = config_load(state_dir, &earlier, NULL, 0) == 0;
+    if (!a->listen && !a->advertise && has_earlier && earlier.local[0]) {
         *e = endpoint_of(&earlier);
         return 0;
     }
@@ -134,7 +135,13 @@ static int choose_endpoint(const struct arguments *a, const char *state_dir,
     bool translates_port = a->advertise && naming_has_port(a->advertise);
     if (!a->listen || !naming_has_port(a->listen))
         host_choose_port(state_dir, translates_port ? e->local : token->addresses[0], e->local);
-    return endpoint_advertise("join", a->advertise, !a->listen, e);
+    rc = endpoint_advertise("join", a->advertise, !a->listen, e);
+    bool is_member = has_earlier && earlier.has_joined && earlier.member_count > 0 &&
+                     earlier.cluster_id == token->cluster_id &&
+                     strcmp(earlier.name, token->name) == 0;
+    if (rc == 0 && is_member)
+        rc = moving_check_join(state_dir, &earlier, a->listen, a->advertise, e);
+    return rc;
 }
 
 int command_join(int argc, char **argv)

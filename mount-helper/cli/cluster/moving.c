@@ -120,6 +120,30 @@ int moving_first_host(const char *state_dir, const char *name, const struct endp
     return register_address(state_dir, name, e->advertised);
 }
 
+int moving_check_join(const char *state_dir, const struct config *c, const char *listen,
+                      const char *advertise, struct endpoint *e)
+{
+    char text[ENDPOINT_TEXT_SIZE];
+    struct endpoint current = endpoint_of(c);
+    bool is_running = daemon_probe(state_dir) == 0;
+    bool differs = strcmp(e->advertised, current.advertised) != 0 ||
+                   (listen && is_running && strcmp(e->local, current.local) != 0);
+    if (differs && advertise) {
+        complain("join: %s has already joined with the address %s, and nothing was changed; run: "
+                 "paxfs member set-addr %s %s%s--advertise %s",
+                 c->name, endpoint_text(&current, text), c->name, listen ? e->local : "",
+                 listen ? " " : "", advertise);
+        return -EEXIST;
+    }
+    if (differs && listen && is_running)
+        complain("warning: --listen is ignored because %s has already joined; run: paxfs member "
+                 "set-addr %s %s",
+                 c->name, c->name, e->local);
+    if (is_running)
+        *e = current;
+    return 0;
+}
+
 /* Locks the state directory, or returns -errno if a daemon runs. A service manager keeps starting a
  * daemon that cannot listen, and each attempt holds the lock until it fails. */
 static int lock_stopped(const char *state_dir)

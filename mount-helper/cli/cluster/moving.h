@@ -12,6 +12,12 @@
  * Returns 0, or -errno after printing an error. */
 int moving_first_host(const char *state_dir, const char *name, const struct endpoint *e);
 
+/* A repeated join cannot change the addresses of member @c to @e. Returns -EEXIST after printing an
+ * error if --advertise requests that. Otherwise returns 0, and sets @e to the addresses of the
+ * daemon if it is running. @listen and @advertise are the values of the options, or NULL. */
+int moving_check_join(const char *state_dir, const struct config *c, const char *listen,
+                      const char *advertise, struct endpoint *e);
+
 /* Gives this host, of @config, the addresses @e. Returns false if its daemon listens, and the
  * caller must register the address. Otherwise sets the exit code @code. If the host has lost its
  * previous address and has the new one, this also starts the daemon, registers the address with the

@@ -100,8 +100,9 @@ static void judge_rest(struct findings *f, const char *name, const msgpack_objec
     char text[256];
     if (admin_get_text(member, "unreached", text, sizeof text, "")[0])
         findings_add(f, FINDING_WARN, name,
-                     "open this host's port in the firewall, and forward it if its address is "
-                     "translated, or a broken connection may not be reestablished",
+                     "open this host's port in the firewall, or a broken connection may not be "
+                     "reestablished. Behind address translation, forward the port, and run on "
+                     "this host: paxfs member set-addr NAME --advertise ADDR",
                      "it cannot connect to this host, although this host can connect to it: %s",
                      text);
     if (admin_get_text(member, "people", text, sizeof text, "")[0])

@@ -100,6 +100,27 @@ def three_hosts_form_a_cluster_by_their_public_addresses(c):
 
 
 @host_test
+def a_forgotten_option_is_made_up_for_as_advised(c):
+    with Cloud(c, 2) as cloud:
+        first, second = hosts = cloud.hosts
+        join = joining_lines(first.run("paxfs init --advertise 192.0.2.1").output)[0]
+        second.run(join)
+        for before in "true", "paxfs stop":
+            second.run(before)
+            output = second.run(join + " --advertise 192.0.2.2", expect=1).output
+            check("paxfs member set-addr n2 --advertise 192.0.2.2" in output, output)
+        second.run("paxfs start")
+        wait_until(lambda: "set-addr NAME --advertise" in " ".join(second.run("paxfs doctor", expect=None).output.split()),
+                   30, "doctor names the remedy")
+        output = second.run(join + " --listen 10.2.0.2:7700").output
+        check("--listen is ignored" in output and "listening on 10.2.0.2:7600" in output, output)
+        second.run("paxfs member set-addr n2 --advertise 192.0.2.2")
+        await_addresses(hosts, PUBLIC[:2])
+        second.run(join + " --advertise 192.0.2.2")
+        check_doctor(second)
+
+
+@host_test
 def founders_run_the_printed_commands(c):
     with Cloud(c, 3) as cloud:
         first, second, third = hosts = cloud.hosts
