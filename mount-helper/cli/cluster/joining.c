@@ -49,7 +49,8 @@ bool joining_is_local(const struct token *token)
 }
 
 /* What a person can do after @rc and @reason of ask_everyone(). */
-static void complain_of_refusal(const struct token *token, int rc, const char *reason)
+static void complain_of_refusal(const struct token *token, const char *address, int rc,
+                                const char *reason)
 {
     if (rc != -EPERM && joining_is_local(token))
         complain("join: the token contains only loopback addresses (%s), so it does not work from "
@@ -70,6 +71,12 @@ static void complain_of_refusal(const struct token *token, int rc, const char *r
                  "this host, or create a new token on a host of the cluster: paxfs member add NAME, "
                  "with the same options as before",
                  token->name);
+    else if (strstr(reason, membership_reason(MEMBERSHIP_ADDRESS_TAKEN)))
+        complain("join: another member has the address %s (see paxfs member ls on a member); give "
+                 "this host's own address to --listen or --advertise. Hosts that share a public "
+                 "address each need a forwarded port: --advertise ADDR:PORT. The token is still "
+                 "valid",
+                 address);
     else
         complain("join: the cluster rejected the request: %s; try again, or create a new token on "
                  "a member: paxfs member add %s, with the same options as before",
@@ -161,7 +168,7 @@ int joining_join(const char *state_dir, const struct endpoint *e, const struct t
     if (rc == -ENOMEM && !token->plain_text && !tls_check_works())
         complain("join: %s", TLS_CHECK_ADVICE);
     else if (rc < 0)
-        complain_of_refusal(token, rc, reason);
+        complain_of_refusal(token, c.listen, rc, reason);
     if (rc == 0)
         rc = check_cluster(state_dir, &c, &joined);
     if (rc < 0)

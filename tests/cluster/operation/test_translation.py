@@ -82,6 +82,8 @@ def three_hosts_form_a_cluster_by_their_public_addresses(c):
         output = first.run("paxfs init --advertise 192.0.2.1").output
         check("listening on 10.1.0.2:7600 (advertised as 192.0.2.1:7600)" in output, output)
         lines = joining_lines(output)
+        output = second.run(lines[0] + " --advertise 192.0.2.1", expect=1).output
+        check(PUBLIC[0] in output and "--advertise ADDR:PORT" in output, output)
         second.run(lines[0] + " --advertise 192.0.2.2:17600")
         third.run(lines[1])
         mount(hosts)
