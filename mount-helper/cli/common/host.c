@@ -135,6 +135,11 @@ uint64_t host_capacity(const char *dir)
 bool host_can_listen(const char *verb, const char *state_dir, const char *address)
 {
     int rc = host_try_listen(state_dir ? state_dir : HOST_STATE_DIR, address);
+    if (state_dir && rc == -EADDRNOTAVAIL)
+        complain("warning: this host does not have the address %s, which its daemon needs to work. "
+                 "If other hosts dial it through address translation (NAT), give it with "
+                 "--advertise",
+                 address);
     if (rc == 0 || (state_dir && rc != -EADDRINUSE))
         return true;
     complain("%s: this host cannot listen on %s: %s; %s", verb, address, strerror(-rc),

@@ -21,7 +21,7 @@ int host_address(const char *peer, char out[ADDRESS_MAX + 1]);
 /* Returns 0 if the daemon of @state_dir is running or could listen on @address, or -errno. */
 int host_try_listen(const char *state_dir, const char *address);
 /* The same check with an error message for @verb. @state_dir is the value of --state, or NULL. With
- * --state the daemon starts later, so this host need not have the address yet. */
+ * --state the daemon starts later, so a missing address causes only a warning. */
 bool host_can_listen(const char *verb, const char *state_dir, const char *address);
 
 /* Sets the port in @address for a host that joins the cluster of @member ("IP:PORT"): that member's

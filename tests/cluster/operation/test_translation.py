@@ -123,6 +123,13 @@ def a_forgotten_option_is_made_up_for_as_advised(c):
 
 
 @host_test
+def an_address_that_the_host_lacks_causes_a_warning(c):
+    with Cloud(c, 1) as cloud:
+        output = cloud.hosts[0].run("paxfs init --state /root/state --listen 192.0.2.1").output
+        check("does not have the address " + PUBLIC[0] in output and "--advertise" in output, output)
+
+
+@host_test
 def founders_run_the_printed_commands(c):
     with Cloud(c, 3) as cloud:
         first, second, third = hosts = cloud.hosts
