@@ -420,7 +420,7 @@ static void print_made(const struct arguments *a, const struct config *c, bool i
     if (a->plain_text)
         printf("WARNING: traffic between the hosts is in plain text: anyone on their network can "
                "read and modify all files\n");
-    if (c->member_count == 1 && address_is_loopback(self->address))
+    if (c->member_count == 1 && address_is_loopback(self->address) && !a->advertise)
         warn_of_loopback(a, self->name);
     shared_disk_warn(a->state);
     if (!is_begun) /* an existing store and log would count as free space */

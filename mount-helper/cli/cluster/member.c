@@ -15,6 +15,7 @@
 #include "mount-helper/complain.h"
 #include "mount-helper/cli/cluster/joining.h"
 #include "mount-helper/cli/cluster/moving.h"
+#include "mount-helper/cli/common/host.h"
 #include "mount-helper/cli/common/locate.h"
 #include "mount-helper/cli/common/naming.h"
 #include "node/report/render.h"
@@ -197,6 +198,14 @@ static int choose_own(const struct arguments *a, const struct config *own, struc
     return 0;
 }
 
+/* Chooses the address of another member. 0, or -errno after printing an error. */
+static int choose_other(const struct arguments *a, char address[ADDRESS_MAX + 1])
+{
+    if (!a->advertise)
+        return naming_resolve("member set-addr", a->operands[1], false, address);
+    return endpoint_resolve("member set-addr", a->advertise, ":" HOST_PORT, address);
+}
+
 /* What the log gets is an address; a host name is kept on this host. */
 static int set_address(struct arguments *a, const char *state_dir, const struct change *named)
 {
@@ -211,8 +220,7 @@ static int set_address(struct arguments *a, const char *state_dir, const struct 
                  name);
         return EXIT_FAILED;
     }
-    if ((is_own ? choose_own(a, &own, &e)
-                : naming_resolve("member set-addr", given, false, e.advertised)) < 0)
+    if ((is_own ? choose_own(a, &own, &e) : choose_other(a, e.advertised)) < 0)
         return EXIT_FAILED;
     a->operands[1] = e.advertised;
     a->operand_count = 2;

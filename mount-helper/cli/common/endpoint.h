@@ -19,9 +19,13 @@ struct endpoint {
 struct endpoint endpoint_of(const struct config *c);
 bool endpoint_is_translated(const struct endpoint *e);
 
+/* Checks and resolves the value of --advertise. The default port is that of the address @port_of.
+ * Returns 0, or -errno after printing an error prefixed with @verb. */
+int endpoint_resolve(const char *verb, const char *advertise, const char *port_of,
+                     char out[ADDRESS_MAX + 1]);
 /* Completes @e, whose local address is set, from the value of --advertise, which may be NULL. A
- * local address that @is_default gives way to an advertised address that this host has. Returns 0,
- * or -errno after printing an error prefixed with @verb. */
+ * local address that @is_default gives way to an advertised address that this host has. Returns as
+ * above. */
 int endpoint_advertise(const char *verb, const char *advertise, bool is_default,
                        struct endpoint *e);
 /* Fills @e from the values of --listen and --advertise, each of which may be NULL. The default

@@ -130,6 +130,31 @@ def an_address_that_the_host_lacks_causes_a_warning(c):
 
 
 @host_test
+def addresses_that_no_other_host_can_dial_are_refused_or_cause_a_warning(c):
+    with cluster(c, 2, spare=1) as cloud:
+        first, second, third = cloud.hosts
+        for host in first, third:
+            host.run("ip address add 10.99.0.1/24 dev lo")
+        for wrong, cause in (("224.0.0.1", "multicast"), ("[ff02::1]", "multicast"), ("255.255.255.255", "broadcast"),
+                             ("10.99.0.255", "broadcast"), ("192.0.2", "four decimal"), ("", "has no address"),
+                             ("192.0.2.010:7600", "four decimal")):
+            for host, command in (third, "init"), (first, "member set-addr n1"), (first, "member set-addr n2"):
+                output = host.run("paxfs %s --advertise '%s'" % (command, wrong), expect=1).output
+                check(cause in output, output)
+        for host, command in ((third, "init --state /root/a --advertise 127.0.0.1"),
+                              (third, "init --state /root/b --advertise 192.0.2.3 --listen 127.0.0.1"),
+                              (first, "member set-addr n1 --advertise 127.0.0.1")):
+            output = host.run("paxfs " + command).output
+            check(output.count("is a loopback address") == 1, output)
+        first.run("paxfs member set-addr n1 --advertise 192.0.2.1")
+        await_addresses([first, second], PUBLIC[:2])
+        check_doctor(first)
+
+        third.run("paxfs init --listen 224.0.0.1 && paxfs member set-addr n1 --advertise 192.0.2.3")
+        check(third.status()["listen"] == "10.3.0.2:7600", third.status())
+
+
+@host_test
 def founders_run_the_printed_commands(c):
     with Cloud(c, 3) as cloud:
         first, second, third = hosts = cloud.hosts
