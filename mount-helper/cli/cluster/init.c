@@ -139,7 +139,8 @@ static int choose_endpoint(const struct arguments *a, const struct config *forme
     const char *previous = former ? config_local(former) : NULL;
     if (!a->cluster || !a->advertise || naming_has_port(a->advertise) ||
         config_parse_cluster(&listed, a->cluster, a->name, NULL, 0) < 0)
-        return endpoint_choose("init", a->listen, a->advertise, previous, e);
+        return endpoint_choose("init", a->listen,
+                               endpoint_keep_port(a->advertise, former, advertise), previous, e);
     return endpoint_choose("init",
                            a->listen ? naming_with_port(a->listen, listed.listen, listen) : NULL,
                            naming_with_port(a->advertise, listed.listen, advertise),

@@ -21,6 +21,7 @@
 #include "node/report/render.h"
 #include "node/state/advice.h"
 #include "node/state/config.h"
+#include "node/state/known.h"
 #include "rpc/address.h"
 #include "rpc/admin.h"
 
@@ -179,10 +180,10 @@ static int change(const struct arguments *a, const char *state_dir, const struct
 /* Chooses the addresses of this host, of @own. 0, or -errno after printing an error. */
 static int choose_own(const struct arguments *a, const struct config *own, struct endpoint *e)
 {
-    char canonical[ADDRESS_MAX + 1];
+    char canonical[ADDRESS_MAX + 1], text[NAMING_TEXT_SIZE];
     if (a->advertise)
-        return endpoint_choose("member set-addr", a->operands[1], a->advertise, config_local(own),
-                               e);
+        return endpoint_choose("member set-addr", a->operands[1],
+                               endpoint_keep_port(a->advertise, own, text), config_local(own), e);
     int rc = naming_resolve("member set-addr", a->operands[1], false, e->advertised);
     if (rc == 0 && !config_address(e->advertised, canonical)) {
         complain("member set-addr: \"%s\" is not a valid address; use IPV4:PORT or [IPV6]:PORT",
@@ -199,11 +200,19 @@ static int choose_own(const struct arguments *a, const struct config *own, struc
 }
 
 /* Chooses the address of another member. 0, or -errno after printing an error. */
-static int choose_other(const struct arguments *a, char address[ADDRESS_MAX + 1])
+static int choose_other(const struct arguments *a, const char *state_dir,
+                        char address[ADDRESS_MAX + 1])
 {
+    struct membership known;
+    const char *previous = ":" HOST_PORT;
     if (!a->advertise)
         return naming_resolve("member set-addr", a->operands[1], false, address);
-    return endpoint_resolve("member set-addr", a->advertise, ":" HOST_PORT, address);
+    asking_catch_up(state_dir);
+    known_read(state_dir, &known);
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++)
+        if (known.members[i].node && strcmp(known.members[i].name, a->operands[0]) == 0)
+            previous = known.members[i].address;
+    return endpoint_resolve("member set-addr", a->advertise, previous, address);
 }
 
 /* What the log gets is an address; a host name is kept on this host. */
@@ -220,7 +229,7 @@ static int set_address(struct arguments *a, const char *state_dir, const struct 
                  name);
         return EXIT_FAILED;
     }
-    if ((is_own ? choose_own(a, &own, &e) : choose_other(a, e.advertised)) < 0)
+    if ((is_own ? choose_own(a, &own, &e) : choose_other(a, state_dir, e.advertised)) < 0)
         return EXIT_FAILED;
     a->operands[1] = e.advertised;
     a->operand_count = 2;

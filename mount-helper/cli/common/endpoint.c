@@ -24,6 +24,12 @@ bool endpoint_is_translated(const struct endpoint *e)
     return strcmp(e->local, e->advertised) != 0;
 }
 
+const char *endpoint_keep_port(const char *advertise, const struct config *c,
+                               char out[NAMING_TEXT_SIZE])
+{
+    return advertise && c && c->local[0] ? naming_with_port(advertise, c->listen, out) : advertise;
+}
+
 static int check_concrete(const char *verb, const char *address, const char *remedy)
 {
     char canonical[ADDRESS_MAX + 1];

@@ -4,6 +4,7 @@
 
 #include <stdbool.h>
 
+#include "mount-helper/cli/common/naming.h"
 #include "node/state/config.h"
 
 /* The addresses differ only behind address translation. */
@@ -19,6 +20,10 @@ struct endpoint {
 struct endpoint endpoint_of(const struct config *c);
 bool endpoint_is_translated(const struct endpoint *e);
 
+/* Returns @advertise, which may be NULL. If the host of @c (optional) is already behind address
+ * translation, a missing port becomes the one that it advertises. */
+const char *endpoint_keep_port(const char *advertise, const struct config *c,
+                               char out[NAMING_TEXT_SIZE]);
 /* Checks and resolves the value of --advertise. The default port is that of the address @port_of.
  * Returns 0, or -errno after printing an error prefixed with @verb. */
 int endpoint_resolve(const char *verb, const char *advertise, const char *port_of,

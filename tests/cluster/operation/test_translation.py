@@ -80,6 +80,8 @@ def three_hosts_form_a_cluster_by_their_public_addresses(c):
             first.run("! paxfs init %s && test ! -e /var/lib/paxfs" % wrong)
         first.run("paxfs init")
         output = first.run("paxfs init --advertise 192.0.2.1").output
+        third.run("paxfs init --state /root/state --advertise 192.0.2.8:17600")
+        check("192.0.2.9:17600" in third.run("paxfs init --state /root/state --advertise 192.0.2.9").output, "the port is lost")
         check("listening on 10.1.0.2:7600 (advertised as 192.0.2.1:7600)" in output, output)
         lines = joining_lines(output)
         output = second.run(lines[0] + " --advertise 192.0.2.1", expect=1).output
@@ -221,6 +223,11 @@ def the_public_and_the_private_address_change(c):
         cloud.place(second, "10.2.0.2", "192.0.2.22", 17600)
         first.run("paxfs member set-addr n2 --advertise 192.0.2.22:17600")
         settle("192.0.2.22:17600")
+        for host, public, local in ((first, "192.0.2.23", ""), (second, "192.0.2.24", ""),
+                                    (second, "192.0.2.22", "10.2.0.2:7600")):
+            cloud.place(second, "10.2.0.2", public, 17600)
+            host.run("paxfs member set-addr n2 %s --advertise %s" % (local, public))
+            settle(public + ":17600")
 
         for private, before, after in (("10.2.0.3", "true", "true"), ("10.2.0.4", "paxfs stop", "true"),
                                        ("10.2.0.5", "paxfs stop", "paxfs start")):
@@ -232,7 +239,7 @@ def the_public_and_the_private_address_change(c):
 
         second.run("paxfs stop")
         cloud.place(second, "10.2.0.6", "192.0.2.32")
-        second.run("paxfs member set-addr n2 --advertise 192.0.2.32")
+        second.run("paxfs member set-addr n2 --advertise 192.0.2.32:7600")
         settle("192.0.2.32:7600")
 
 
