@@ -6,6 +6,7 @@
 #include <stdbool.h>
 #include <stdio.h>
 #include <sys/stat.h>
+#include <sys/statvfs.h>
 #include <sys/sysmacros.h>
 #include <sys/vfs.h>
 
@@ -18,6 +19,29 @@ static bool is_program(const char *dir, const struct statfs *disk)
 {
     struct stat status;
     return disk->f_type == FUSE_SUPER_MAGIC && stat(dir, &status) == 0 && major(status.st_dev) == 0;
+}
+
+int fitness_measure(const char *dir, struct fitness_space *space)
+{
+    struct statvfs disk;
+    *space = (struct fitness_space){0};
+    if (statvfs(dir, &disk) < 0)
+        return -errno;
+    space->total = (uint64_t)disk.f_blocks * disk.f_frsize;
+    space->available = (uint64_t)disk.f_bavail * disk.f_frsize;
+    space->floor = shares_of(space->total).floor;
+    return 0;
+}
+
+bool fitness_is_full(const char *dir, char *why, size_t room)
+{
+    struct fitness_space space;
+    if (fitness_measure(dir, &space) < 0 || space.available >= space.floor)
+        return false;
+    snprintf(why, room,
+             "the disk of %s is full (%" PRIu64 " MiB are free; the minimum is %" PRIu64 " MiB)",
+             dir, space.available / MIB, space.floor / MIB);
+    return true;
 }
 
 int fitness_check(const char *dir, char *why, size_t room)

@@ -9,6 +9,7 @@
 #include "mount-helper/next_daemon.h"
 #include "node/state/advice.h"
 #include "node/state/config.h"
+#include "node/state/fitness.h"
 #include "node/state/known.h"
 #include "node/state/names.h"
 #include "rpc/address.h"
@@ -64,6 +65,7 @@ const char *asking_problem(const char *state_dir, int rc, char out[ASKING_PROBLE
 {
     struct config c;
     char advice[CONFIG_ADVICE_SIZE], label[HOLDER_LABEL_SIZE], move[CONFIG_MOVE_SIZE];
+    char full[FITNESS_FULL_SIZE];
     pid_t holder = asking_found_none(rc) ? next_daemon_holder(state_dir) : 0;
     if (asking_found_none(rc) && config_load(state_dir, &c, advice, sizeof advice) == -EPERM)
         snprintf(out, ASKING_PROBLEM_SIZE, "no daemon is running, and none can start: %s", advice);
@@ -79,6 +81,10 @@ const char *asking_problem(const char *state_dir, int rc, char out[ASKING_PROBLE
                  "one: %s --state %s. %s",
                  state_dir, config_local(&c), config_advise_move(&c, move), SHELL_WORD(state_dir),
                  config_advise_clone(state_dir, &c, advice));
+    else if (holder != 0 && fitness_is_full(state_dir, full, sizeof full))
+        snprintf(out, ASKING_PROBLEM_SIZE,
+                 "no daemon is running, and %s; free space there, and %s finishes starting one",
+                 full, holder_label(holder, label));
     else if (holder != 0)
         snprintf(out, ASKING_PROBLEM_SIZE,
                  "no daemon is running on %s, but %s is starting one; to wait for it: paxfs start "

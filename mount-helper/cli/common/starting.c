@@ -20,14 +20,17 @@
 #include "mount-helper/mounting.h"
 #include "node/report/render.h"
 #include "node/state/advice.h"
+#include "node/state/fitness.h"
 
 #define CONNECTS_MS 2000 /* time for a new daemon to connect to its peers */
 
 int starting_daemon(const char *verb, const char *state_dir)
 {
-    char log_path[PATH_MAX + 16], error[1024];
+    char log_path[PATH_MAX + 16], error[1024], full[FITNESS_FULL_SIZE];
     snprintf(log_path, sizeof log_path, "%s/paxfsd.log", state_dir);
     struct daemon_launch launch = {.state_dir = state_dir, .log_path = log_path};
+    if (fitness_is_full(state_dir, full, sizeof full) && daemon_probe(state_dir) == -ENOENT)
+        complain("warning: %s; the start may wait until you free space there", full);
     int rc = daemon_ensure(&launch, NULL, error, sizeof error);
     if (rc < 0)
         complain("%s: %s", verb, error);

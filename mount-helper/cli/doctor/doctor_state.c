@@ -7,16 +7,15 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <sys/statvfs.h>
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/limits.h"
 #include "mount-helper/cli/common/bounded.h"
 #include "mount-helper/cli/common/endpoint.h"
 #include "mount-helper/cli/common/host.h"
 #include "fs/fuse/system/mountinfo.h"
 #include "node/state/fitness.h"
-#include "node/state/shares.h"
 #include "rpc/address.h"
 #include "rpc/blocking.h"
 #include "rpc/transport.h"
@@ -75,25 +74,23 @@ static void look_at_filesystem(struct findings *f, const char *dir)
 
 static void look_at_space(struct findings *f, const char *dir)
 {
-    struct statvfs space;
-    if (statvfs(dir, &space) < 0) {
+    struct fitness_space space;
+    int rc = fitness_measure(dir, &space);
+    if (rc < 0) {
         findings_add(f, FINDING_FAIL, "disk", "check the disk and dmesg", "%s: %s", dir,
-                     strerror(errno));
+                     strerror(-rc));
         return;
     }
-    uint64_t total = (uint64_t)space.f_blocks * space.f_frsize;
-    uint64_t free_bytes = (uint64_t)space.f_bavail * space.f_frsize;
-    struct shares shares = shares_of(total);
-    bool is_short = free_bytes < 2 * shares.floor;
+    bool is_short = space.available < 2 * space.floor;
     findings_add(f,
-                 !is_short                   ? FINDING_OK
-                 : free_bytes < shares.floor ? FINDING_FAIL
-                                             : FINDING_WARN,
+                 !is_short                       ? FINDING_OK
+                 : space.available < space.floor ? FINDING_FAIL
+                                                 : FINDING_WARN,
                  "disk",
                  is_short ? "free some space: below the minimum, this host stops participating"
                           : NULL,
                  "%" PRIu64 " of %" PRIu64 " MiB are free; the minimum is %" PRIu64 " MiB",
-                 free_bytes / MIB, total / MIB, shares.floor / MIB);
+                 space.available / MIB, space.total / MIB, space.floor / MIB);
 }
 
 static int compare(const void *a, const void *b)

@@ -1,5 +1,5 @@
 """Another program has filled the disk of a host's state directory to its last block."""
-import contextlib, errno, glob, os, signal, subprocess, time
+import contextlib, errno, glob, os, select, signal, subprocess, time
 
 from harness import PAXFS, check, run, skip, test, wait_until
 from test_posix import kernel
@@ -53,6 +53,23 @@ def surviving_descriptor(c):
         finally:
             free(c)
         check(reader.communicate("\n")[0] == "text", "the descriptor has not survived")
+
+
+def check_start_names_the_disk(c):
+    """Frees the disk, for which the daemon of n3 is waiting."""
+    full = "the disk of %s is full" % c.state(3)
+    with subprocess.Popen([PAXFS, "start", "--state", c.state(3)], stdout=subprocess.DEVNULL, stderr=subprocess.PIPE,
+                          text=True) as start:
+        try:
+            check(select.select([start.stderr], [], [], 30)[0], "paxfs start waits silently")
+            warning = start.stderr.readline()
+            check(full in warning, warning)
+            wait_until(lambda: full in run(PAXFS, "status", "--state", c.state(3), expect=None).output, 10,
+                       "paxfs status names the disk")
+        finally:
+            free(c)
+        errors = start.communicate()[1]
+        check(start.returncode == 0, errors)
 
 
 def crash(c):
@@ -113,6 +130,7 @@ def a_start_that_needs_disk_space_waits_for_it_and_keeps_the_open_files(c):
         fill(c)
         crash(c)
         wait_until(lambda: "event=start_waits" in c.log(3), 10, "the daemon waits")
+        check_start_names_the_disk(c)
 
 
 @test(up=False)
