@@ -91,6 +91,8 @@ static void add_readers(const struct acceptor *a, struct message *m, uint64_t no
     }
 }
 
+#define PAGE_SYNC_NS NS_PER_S /* a page leaves only after the promise is synced */
+
 void acceptor_on_p1a(struct acceptor *a, uint32_t from, const struct message *m, uint64_t decided,
                      uint64_t now_ns, struct outbox *o)
 {
@@ -101,6 +103,10 @@ void acceptor_on_p1a(struct acceptor *a, uint32_t from, const struct message *m,
         return; /* the candidate asks again */
     if (is_recovering(a, now_ns))
         return; /* the page could lack a vote that was reported */
+    if (ballot_cmp(asked, a->promised) == 0 && ballot_cmp(asked, a->page_ballot) == 0 &&
+        m->p1a.slot_first == a->page_first &&
+        transit_is_sending(o->transit, from, a->page_ns + PAGE_SYNC_NS))
+        return; /* the same page is still on its way */
 
     struct message answer = {.kind = MESSAGE_P1B,
                              .p1b = {.asked = asked,
@@ -110,6 +116,11 @@ void acceptor_on_p1a(struct acceptor *a, uint32_t from, const struct message *m,
     if (ballot_cmp(asked, a->promised) == 0) {
         fill_page(a, m, &answer, o);
         add_readers(a, &answer, now_ns, o);
+    }
+    if (answer.p1b.count > 0) {
+        a->page_ballot = asked;
+        a->page_first = m->p1a.slot_first;
+        a->page_ns = now_ns;
     }
     outbox_send_after_persists(o, UINT32_C(1) << from, &answer);
 }

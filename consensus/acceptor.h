@@ -24,6 +24,10 @@ struct acceptor {
     uint64_t first_persist;   /* number of the first PERSIST ever; 0: of a former life */
     uint64_t promise_persist; /* ... of the last promise; 0 likewise */
 
+    /* The last p1b page that had votes. */
+    struct ballot page_ballot;
+    uint64_t page_first, page_ns;
+
     /* p2b answers gathered until the flush, all for one ballot. */
     struct ballot answer_ballot;
     uint32_t answer_count;

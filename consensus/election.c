@@ -8,6 +8,7 @@ enum { LACKING_MAX = WINDOW };
 
 #define SYNC_NS_MAX (3 * NS_PER_S) /* nobody waits for longer on account of slow disks */
 #define DONOR_SILENT_NS (3 * NS_PER_S)
+#define DELAYED_NS_MAX  (10 * NS_PER_S)
 
 void paxos_saw_round(struct paxos *p, struct ballot ballot)
 {
@@ -286,7 +287,8 @@ void election_follow(struct paxos *p, uint32_t from, struct ballot ballot)
         return;
     p->following = ballot;
     p->leader_index = from;
-    requests_resend_all(&p->replica.requests);
+    if (order != 0 || !replica_is_submit_in_transit(&p->replica, from, &p->box))
+        requests_resend_all(&p->replica.requests);
     reader_restart(&p->reader);
     p->lease.ask_ns = p->now_ns;
     if (order != 0)
@@ -470,8 +472,10 @@ static void compare_on_heartbeat(struct paxos *p, const struct message *m)
                        may_run(p) && !lacks_much(p->replica.applied, p->replica.decided);
     struct comparison_view v = {.delay_ns = may_replace ? m->heartbeat.delay_ns : 0,
                                 .sync_ns = sync_pace_ns(&p->syncs),
-                                .peers = others & p->box.others,
+                                .peers = may_replace ? others & p->box.others : 0,
                                 .receivers = configuration_count(p->box.others & p->box.sources),
+                                .leader = p->leader_index,
+                                .transit = p->box.transit,
                                 .now_ns = p->now_ns};
     uint32_t to = comparison_on_heartbeat(&p->comparison, &v) & p->box.others;
     uint32_t measured = may_replace && m->heartbeat.asks_trips ? other_data_voters(p) : 0;
@@ -497,7 +501,7 @@ static void compare_with_peer(struct paxos *p, uint32_t peer, const struct messa
         comparison_on_pong(c, peer, theirs < own ? theirs : own, p->now_ns);
     } else if (m->kind == MESSAGE_DECISIONS) {
         comparison_on_page(c, peer, bytes_of(m->decisions.pvalues, m->decisions.count),
-                           m->decisions.slot_first);
+                           m->decisions.slot_first, p->now_ns);
     }
     struct message fetch = {.kind = MESSAGE_FETCH};
     if (comparison_next_fetch(c, peer, p->now_ns, &fetch.fetch.first, &fetch.fetch.last))
@@ -543,11 +547,19 @@ static void hand_over_if_distant(struct paxos *p)
 
 /* ---- messages and time ---- */
 
+/* Heartbeats can wait behind data. The limit is for a leader that gave up, but is still heard. */
+static bool is_leader_delayed(const struct paxos *p)
+{
+    return transit_is_delayed(p->box.transit, p->leader_index) &&
+           p->now_ns < p->detector.deadline_ns + DELAYED_NS_MAX;
+}
+
 static void on_prevote(struct paxos *p, uint32_t from, const struct message *m)
 {
     struct ballot ballot = m->prevote.ballot;
     uint64_t decided = p->replica.decided;
     bool is_rival = waits_for_candidate(p) && p->candidate.leader != ballot.leader;
+    is_rival |= from != p->leader_index && is_leader_delayed(p);
     bool would_promise = acceptor_would_promise(&p->acceptor, ballot, p->now_ns) && !is_rival &&
                          !lacks_much(m->prevote.decided, decided);
     struct message answer = {.kind = MESSAGE_PREVOTE_ACK,
@@ -562,6 +574,8 @@ static void on_prevote_ack(struct paxos *p, uint32_t from, const struct message 
 {
     distance_on_pong(&p->distances.at[from], p->now_ns);
     paxos_saw_round(p, m->prevote_ack.promised);
+    if (p->role == ROLE_FOLLOWER && p->leader_index != MEMBERS_MAX)
+        return; /* the reply to a ping: what this node lacks is on its way from the leader */
     replica_on_others_decided(&p->replica, from, m->prevote_ack.decided);
     if (replica_needs_snapshot(&p->replica) && m->prevote_ack.decided > p->replica.decided)
         return; /* phase 1 would not report those slots */
@@ -645,7 +659,8 @@ static void lead_on(struct paxos *p)
     hand_over_if_distant(p);
     if (replica_needs_snapshot(&p->replica))
         election_resign(p);
-    else if (paxos_leads(p) && leader_is_stranded(&p->leader, &v))
+    else if (paxos_leads(p) && leader_is_stranded(&p->leader, &v) &&
+             !transit_is_arriving(p->box.transit, p->replica.fetcher.from, p->leader.stranded_ns))
         hand_over_to(p, p->self);
     if (!paxos_leads(p))
         return;
@@ -676,7 +691,7 @@ void election_on_tick(struct paxos *p)
         lead_on(p);
         return;
     }
-    bool is_suspicious = detector_suspects(&p->detector, p->now_ns);
+    bool is_suspicious = detector_suspects(&p->detector, p->now_ns) && !is_leader_delayed(p);
     if (!may_run(p)) {
         stand_back(p);
         if (is_suspicious && !replica_is_stuck(&p->replica))

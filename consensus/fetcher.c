@@ -84,10 +84,13 @@ static void remove_page(struct fetcher *f, uint32_t i)
 }
 
 /* Switches to the next member if the current one has not replied in time. */
-static void check_timeout(struct fetcher *f, const struct fetch_need *need, uint32_t everyone)
+static void check_timeout(struct fetcher *f, const struct fetch_need *need, uint32_t everyone,
+                          const struct transit *transit)
 {
     while (f->request_count > 0 && f->requests[0].last <= need->decided)
         remove_page(f, 0); /* the slots arrived by another path */
+    if (f->request_count > 0 && transit_is_arriving(transit, f->from, f->requests[0].at_ns))
+        f->retry_ns = need->now_ns + f->timeout_ns;
     if (f->request_count == 0 || need->now_ns < f->retry_ns)
         return;
     forget_requests(f);
@@ -104,19 +107,26 @@ static bool may_request_more(const struct fetcher *f)
     return f->request_count < f->depth && pvalue_table_has_room(&f->early, bytes);
 }
 
+static bool has_slot(const struct fetcher *f, const struct fetch_need *need, uint64_t slot)
+{
+    const struct pvalue *vote = need->held ? pvalue_table_get(need->held, slot) : NULL;
+    return fetcher_next(f, slot) || (vote && ballot_cmp(vote->ballot, need->known_at) == 0);
+}
+
 /* Fills the pipeline with requests, starting at the first slot that has not arrived. */
 static void plan_pages(struct fetcher *f, const struct fetch_need *need)
 {
     uint64_t next =
         f->request_count ? f->requests[f->request_count - 1].last + 1 : need->decided + 1;
     while (f->request_count == 0 || may_request_more(f)) {
-        while (next <= need->last && fetcher_next(f, next))
+        while (next <= need->last && has_slot(f, need, next))
             next++;
         if (next > need->last)
             return;
-        uint64_t last = next + f->page - 1;
-        f->requests[f->request_count++] =
-            (struct fetch_page){.first = next, .last = last < need->last ? last : need->last};
+        uint64_t last = next;
+        while (last < next + f->page - 1 && last < need->last && !has_slot(f, need, last + 1))
+            last++;
+        f->requests[f->request_count++] = (struct fetch_page){.first = next, .last = last};
         next = last + 1;
     }
 }
@@ -125,7 +135,7 @@ void fetcher_ask(struct fetcher *f, const struct fetch_need *need, struct outbox
 {
     f->snapshot_ns = 0;
     uint32_t members = o->sources & ~f->short_logs;
-    check_timeout(f, need, members);
+    check_timeout(f, need, members, o->transit);
     if (f->from == MEMBERS_MAX || !(members >> f->from & 1) || f->from == f->self)
         f->from = choose_member(f, need, members);
     if (f->from == f->self)
@@ -173,8 +183,8 @@ static uint64_t size_of(const struct message *m)
     return bytes;
 }
 
-/* @page has arrived up to slot @last. Requests any remainder again, and adapts the page size, the
- * pipeline depth and the timeout to the reply. */
+/* @page has arrived up to slot @last. Leaves any remainder to be requested, and adapts
+ * the page size, the pipeline depth and the timeout to the reply. */
 static void on_page(struct fetcher *f, struct fetch_page *page, const struct message *m,
                     uint64_t last, uint64_t now_ns)
 {
@@ -183,8 +193,9 @@ static void on_page(struct fetcher *f, struct fetch_page *page, const struct mes
     if (f->timeout_ns > TIMEOUT_NS_MAX)
         f->timeout_ns = TIMEOUT_NS_MAX;
     f->page_bytes = size_of(m);
-    if (last < page->last) {
+    if (last < page->last)
         f->page = m->decisions.count;
+    if (last < page->last && page != &f->requests[f->request_count - 1]) {
         page->first = last + 1;
         page->at_ns = 0;
         return;
@@ -205,16 +216,20 @@ bool fetcher_on_reply(struct fetcher *f, uint32_t from, const struct message *m,
     uint64_t last = keep(f, m, decided, &is_new);
     if (m->decisions.count > 0)
         f->timeouts = 0;
-    if (last == 0 || from != f->from)
+    if (m->decisions.count == 0 || from != f->from)
         return is_new;
     uint64_t first = m->decisions.pvalues[0].slot;
     for (uint32_t i = 0; i < f->request_count; i++) {
         if (f->requests[i].first != first)
             continue;
-        on_page(f, &f->requests[i], m, last, now_ns);
+        if (last != 0)
+            on_page(f, &f->requests[i], m, last, now_ns);
+        else if (i > 0) /* without room, the later replies are discarded too: plan them again */
+            f->depth = f->request_count = i;
         break;
     }
-    f->retry_ns = now_ns + f->timeout_ns;
+    if (last != 0)
+        f->retry_ns = now_ns + f->timeout_ns;
     return is_new;
 }
 

@@ -17,9 +17,11 @@ enum { FETCHES_MAX = 16 }; /* outstanding requests */
 
 /* The slots to fetch, and the members that probably have them. */
 struct fetch_need {
-    uint64_t decided; /* the last slot that this node has */
-    uint64_t last;    /* the last slot that it needs and has room for */
-    uint32_t leader;  /* MEMBERS_MAX: none is known */
+    uint64_t decided;                /* the last slot that this node has */
+    uint64_t last;                   /* the last slot that it needs and has room for */
+    const struct pvalue_table *held; /* votes at `known_at` need no fetch; may be NULL */
+    struct ballot known_at;
+    uint32_t leader; /* MEMBERS_MAX: none is known */
     uint32_t known_by;
     uint64_t now_ns;
 };

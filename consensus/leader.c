@@ -91,9 +91,21 @@ bool leader_is_distant(const struct leader *l, uint32_t member, const struct lea
                            majority_trip_ns(l, DISTANCE_MEDIAN, v));
 }
 
+/* On a slow link, data stays in the queues long after it was proposed. */
+static void note_load(struct leader *l, const struct leader_view *v, const struct outbox *o)
+{
+    if (l->delay.mean_bytes >= DISTANCE_QUIET_BYTES)
+        l->busy_ns = l->loaded_ns = v->now_ns;
+    for (uint32_t voters = v->configuration->voters; voters != 0; voters &= voters - 1) {
+        uint32_t i = (uint32_t)__builtin_ctz(voters);
+        if (transit_is_sending(o->transit, i, l->busy_ns) || transit_is_delayed(o->transit, i))
+            l->loaded_ns = v->now_ns;
+    }
+}
+
 static bool asks_trips(const struct leader *l, const struct leader_view *v)
 {
-    return l->delay.mean_bytes < DISTANCE_QUIET_BYTES &&
+    return v->now_ns > l->loaded_ns + HEARTBEAT_NS &&
            majority_trip_ns(l, DISTANCE_BEST, v) > DISTANCE_LEADER_NS;
 }
 
@@ -102,7 +114,8 @@ static void note_distance(struct leader *l, uint32_t from, const struct message 
 {
     distance_on_reply(&l->distances.at[from], m->heartbeat_ack.sent_ns, v->now_ns);
     l->nearer &= ~(UINT32_C(1) << from);
-    if (distance_is_far(majority_trip_ns(l, DISTANCE_BEST, v), m->heartbeat_ack.trip_ns))
+    if (distance_is_far(majority_trip_ns(l, DISTANCE_BEST, v), m->heartbeat_ack.trip_ns) &&
+        asks_trips(l, v))
         l->nearer |= UINT32_C(1) << from;
 }
 
@@ -127,12 +140,19 @@ static void set_lease_refusal(struct leader *l, uint32_t member, enum lease_refu
 
 /* ---- heartbeats and decisions ---- */
 
+static struct log_position position_of(const struct leader *l, uint64_t slot)
+{
+    bool is_in_window = slot < l->slot_in && slot + WINDOW >= l->slot_in;
+    return (struct log_position){slot, is_in_window ? commanders_bytes(&l->commanders, slot) : 0};
+}
+
 static void send_heartbeat(struct leader *l, const struct leader_view *v, struct outbox *o)
 {
     l->heartbeat_ns = v->now_ns + HEARTBEAT_NS;
     l->unanswered++;
+    note_load(l, v, o);
     l->beat_ns = v->now_ns > l->beat_ns ? v->now_ns : l->beat_ns + 1;
-    laggards_on_heartbeat(&l->laggards, l->beat_ns, v->decided);
+    laggards_on_heartbeat(&l->laggards, l->beat_ns, position_of(l, v->decided));
     uint32_t data = o->everyone & ~o->arbiters;
     struct message m = {.kind = MESSAGE_HEARTBEAT,
                         .heartbeat = {.ballot = l->ballot,
@@ -317,8 +337,8 @@ void leader_on_heartbeat_ack(struct leader *l, uint32_t from, const struct messa
 {
     raise(&l->members_decided[from], m->heartbeat_ack.decided_through);
     raise(&l->members_checkpointed[from], m->heartbeat_ack.checkpointed);
-    laggards_on_ack(&l->laggards, from, m->heartbeat_ack.sent_ns, m->heartbeat_ack.decided_through,
-                    v->decided);
+    laggards_on_ack(&l->laggards, from, m->heartbeat_ack.sent_ns,
+                    position_of(l, m->heartbeat_ack.decided_through), position_of(l, v->decided));
     if (v->configuration->arbiters)
         note_standby(l, from, m, v);
     if (l->measures_distance)
@@ -593,6 +613,7 @@ static void send_overdue(struct leader *l, const struct leader_view *v, struct o
     for (uint64_t slot = v->decided + 1; slot < l->slot_sent && members != 0; slot++) {
         uint32_t first = members & lacking(l, slot, v->now_ns);
         members &= ~first;
+        commanders_on_transit(&l->commanders, slot, first, o->transit, v->now_ns);
         uint32_t to = commanders_overdue(&l->commanders, slot, first, v->now_ns);
         uint64_t end = slot + 1;
         while (to != 0 && end < l->slot_sent && (to & lacking(l, end, v->now_ns)))
@@ -600,6 +621,18 @@ static void send_overdue(struct leader *l, const struct leader_view *v, struct o
         if (to != 0)
             send_p2a(l, slot, end, to, v, o);
     }
+}
+
+/* The members whose heartbeats or acknowledgements wait behind data on a slow link. */
+static uint32_t delayed_members(const struct leader_view *v, const struct outbox *o)
+{
+    uint32_t members = 0;
+    for (uint32_t i = 0; i < MEMBERS_MAX && v->now_ns > HEARTBEAT_NS; i++) {
+        if (transit_is_sending(o->transit, i, v->now_ns - HEARTBEAT_NS) ||
+            transit_is_delayed(o->transit, i))
+            members |= UINT32_C(1) << i;
+    }
+    return members;
 }
 
 static bool are_voting(const struct leader *l, const struct leader_view *v)
@@ -621,6 +654,7 @@ bool leader_on_tick(struct leader *l, const struct leader_view *v, struct outbox
         reply_delay_sample(&l->delay, waited_ns(l, v), l->commanders.bytes, v->now_ns);
     lease_length_on_wait(&l->lease_length, unconfirmed_since_ns(l, v), v->now_ns);
     if (v->now_ns >= l->heartbeat_ns) {
+        l->voting |= delayed_members(v, o);
         if (are_voting(l, v))
             l->unanswered = l->voting = 0; /* the answers only queue behind what is voted for */
         if (l->unanswered >= LEADER_UNANSWERED_MAX)

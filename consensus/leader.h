@@ -64,6 +64,8 @@ struct leader {
     bool measures_distance;
     struct distances distances;
     uint32_t nearer; /* mask of the voters that are much closer to a majority than this leader */
+    uint64_t busy_ns;   /* when it last proposed much */
+    uint64_t loaded_ns; /* when a queue could last delay replies */
     uint32_t lease_refusals;
     struct lease_costs lease_costs;
     struct standby standby;

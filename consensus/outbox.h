@@ -6,9 +6,11 @@
 #define CONSENSUS_OUTBOX_H
 
 #include "consensus/effects.h"
+#include "consensus/links/transit.h"
 
 struct outbox {
     struct effects *out; /* of the current step */
+    const struct transit *transit; /* of the current step; may be NULL */
     uint64_t persists;   /* number of the newest PERSIST */
     uint32_t everyone;   /* mask of all with a seat, oneself included */
     uint32_t others;     /* ... without oneself */

@@ -468,7 +468,7 @@ static void on_tick(struct paxos *p)
     replica_on_tick(&p->replica, p->durable, p->now_ns);
     election_on_tick(p);
     if (!paxos_leads(p))
-        requests_resend_lost(&p->replica.requests, p->now_ns);
+        replica_resend_lost(&p->replica, p->leader_index, p->following, p->now_ns, &p->box);
     replica_hint(&p->replica, p->now_ns, &p->box);
     read_lease_on_tick(&p->lease, p->now_ns, &p->box);
 }
@@ -631,6 +631,7 @@ void paxos_step(struct paxos *p, const struct event *event, struct effects *out)
     p->wall_ns = event->wall_ns;
     p->durable = event->durable;
     p->box.out = out;
+    p->box.transit = event->transit;
     if (p->replica.decided < p->recovered)
         replica_recall(&p->replica, p->recovered, &p->box);
     if (!paxos_has_seat(p) && is_for_members(event->kind))

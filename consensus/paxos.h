@@ -11,6 +11,7 @@
 #include "consensus/effects.h"
 #include "consensus/links/lease_demand.h"
 #include "consensus/links/lease_length.h"
+#include "consensus/links/transit.h"
 
 /* Timing; all in nanoseconds of the event's clock. */
 #define CLOCK_RATE_ERROR_PERCENT 1 /* bound on how much faster one clock runs than another */
@@ -82,6 +83,7 @@ struct event {
     uint64_t now_ns;  /* never goes back; CLOCK_BOOTTIME */
     uint64_t wall_ns; /* CLOCK_REALTIME; may do anything */
     uint64_t durable; /* every PERSIST numbered <= it is on disk */
+    const struct transit *transit; /* borrowed; NULL: nothing is in transit */
     union {
         struct {
             uint32_t from;                 /* seat */

@@ -238,11 +238,16 @@ void replica_on_proposal(struct replica *r, uint64_t slot, uint64_t now_ns)
 
 /* The next slot is on its way, as far as one can tell: a leader proposes no further than a window,
  * and sends nothing to who is further behind. */
-static bool is_coming(const struct replica *r, uint32_t leader, uint64_t now_ns)
+static bool is_coming(const struct replica *r, uint32_t leader, uint64_t now_ns,
+                      const struct outbox *o)
 {
     if (leader == MEMBERS_MAX || leader == r->self)
         return false;
+    /* Once slots have been fetched, what arrives is probably more of those. */
+    bool follows_proposals = r->is_behind ? r->decided == r->received : r->decided >= r->received;
     uint64_t since_ns = r->received_ns > r->lacking_ns ? r->received_ns : r->lacking_ns;
+    if (follows_proposals && transit_is_arriving(o->transit, leader, since_ns))
+        return true;
     return r->known - r->decided <= WINDOW && r->decided >= r->received &&
            now_ns < since_ns + r->hold_ns;
 }
@@ -258,7 +263,7 @@ static void look_for_more(struct replica *r, const struct fetch_need *need, stru
     }
     if (r->lacking_ns == 0)
         r->lacking_ns = need->now_ns;
-    if (is_coming(r, need->leader, need->now_ns))
+    if (is_coming(r, need->leader, need->now_ns, o))
         return;
     note_progress(r, true, o);
     fetcher_ask(&r->fetcher, need, o);
@@ -269,6 +274,8 @@ void replica_fetch(struct replica *r, uint32_t leader, uint64_t now_ns, struct o
     uint64_t room = r->applied + SLOTS_HELD_MAX;
     struct fetch_need need = {.decided = r->decided,
                               .last = r->known < room ? r->known : room,
+                              .held = r->held,
+                              .known_at = r->known_at,
                               .leader = leader,
                               .known_by = r->known_by,
                               .now_ns = now_ns};
@@ -326,6 +333,36 @@ bool replica_remember(struct replica *r, uint64_t slot, struct outbox *o)
     r->remembered = r->hinted = r->decided;
     outbox_persist_decided_to_last(o, r->decided);
     return true;
+}
+
+bool replica_is_submit_in_transit(const struct replica *r, uint32_t leader, const struct outbox *o)
+{
+    const struct request *oldest = requests_oldest_sent(&r->requests);
+    return oldest && (transit_is_sending(o->transit, leader, oldest->sent_ns) ||
+                      (!request_is_small(oldest) &&
+                       transit_is_arriving(o->transit, leader, oldest->sent_ns)));
+}
+
+/* A leader keeps a proposal until it is decided, and another leader is sent all commands anyway. */
+static bool is_proposed(const struct replica *r, const struct command *command, struct ballot ballot)
+{
+    for (uint64_t slot = r->decided + 1; slot <= r->held->last; slot++) {
+        const struct pvalue *p = pvalue_table_get(r->held, slot);
+        if (p && ballot_cmp(p->ballot, ballot) == 0 && command_is_same(p->command, command))
+            return true;
+    }
+    return false;
+}
+
+void replica_resend_lost(struct replica *r, uint32_t leader, struct ballot ballot, uint64_t now_ns,
+                         const struct outbox *o)
+{
+    struct requests *own = &r->requests;
+    if (replica_is_submit_in_transit(r, leader, o) ||
+        (requests_is_overdue(own, now_ns) &&
+         is_proposed(r, requests_oldest_sent(own)->command, ballot)))
+        requests_keep_waiting(own, now_ns);
+    requests_resend_lost(own, now_ns);
 }
 
 void replica_forward(struct replica *r, uint32_t leader, uint64_t now_ns, struct outbox *o)

@@ -102,6 +102,11 @@ void replica_hint_for(struct replica *r, uint64_t slot, struct outbox *o);
 /* Hint that @slot is decided, if it is and no hint that lasts has said so: true when it does now,
  * as the newest PERSIST. */
 bool replica_remember(struct replica *r, uint64_t slot, struct outbox *o);
+/* Lets the own commands that @leader, whose ballot is @ballot, has probably lost wait again. */
+void replica_resend_lost(struct replica *r, uint32_t leader, struct ballot ballot, uint64_t now_ns,
+                         const struct outbox *o);
+/* True if the oldest command that was sent to @leader, or its proposal, can still be in transit. */
+bool replica_is_submit_in_transit(const struct replica *r, uint32_t leader, const struct outbox *o);
 /* Forward what waits: at most SUBMITS_MAX commands. */
 void replica_forward(struct replica *r, uint32_t leader, uint64_t now_ns, struct outbox *o);
 

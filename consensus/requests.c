@@ -88,12 +88,20 @@ static void move_first(struct requests *r, struct request **to)
     DL_APPEND(*to, q);
 }
 
+bool request_is_small(const struct request *q)
+{
+    return q->command->size <= AGAIN_BYTES;
+}
+
 /* Former decisions say little of the next one where they were late for another reason, as on a host
  * that had fallen behind. */
-static bool is_overdue(const struct requests *r, const struct request *oldest, uint64_t now_ns)
+bool requests_is_overdue(const struct requests *r, uint64_t now_ns)
 {
+    const struct request *oldest = r->sent;
+    if (!oldest)
+        return false;
     uint64_t since_ns = oldest->sent_ns > r->heard_ns ? oldest->sent_ns : r->heard_ns;
-    bool is_small = oldest->command->size <= AGAIN_BYTES;
+    bool is_small = request_is_small(oldest);
     uint64_t wait_ns = is_small && r->wait_ns > AGAIN_NS_MAX ? AGAIN_NS_MAX : r->wait_ns;
     return now_ns >= since_ns + wait_ns;
 }
@@ -104,7 +112,7 @@ void requests_resend_lost(struct requests *r, uint64_t now_ns)
     struct request *again = NULL;
     while (r->sent && r->sent->sent_ns < r->passed_ns) /* the list is in the order of sending */
         move_first(r, &again);
-    if (!again && r->sent && is_overdue(r, r->sent, now_ns)) {
+    if (!again && requests_is_overdue(r, now_ns)) {
         for (uint64_t bytes = 0; r->sent && bytes < AGAIN_BYTES;) {
             bytes += r->sent->command->size;
             move_first(r, &again);

@@ -40,6 +40,20 @@ void requests_resend_all(struct requests *r);
  * order, so they are when a later one is decided; where none is, the oldest go again, a few at the
  * pace of former decisions: all may only be waiting behind each other on a narrow link. */
 void requests_resend_lost(struct requests *r, uint64_t now_ns);
+/* The oldest that was sent, borrowed; NULL: none. */
+static inline const struct request *requests_oldest_sent(const struct requests *r)
+{
+    return r->sent;
+}
+/* Sending it again costs little on any link. */
+bool request_is_small(const struct request *q);
+/* The timer of the oldest has run out. */
+bool requests_is_overdue(const struct requests *r, uint64_t now_ns);
+/* That one is known not to be lost: its timer begins again. */
+static inline void requests_keep_waiting(struct requests *r, uint64_t now_ns)
+{
+    r->heard_ns = now_ns;
+}
 /* @command was decided: whoever waits for it is done. */
 void requests_decided(struct requests *r, const struct command *command);
 

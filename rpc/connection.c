@@ -32,6 +32,7 @@ uint64_t connection_bytes_received(void)
     return atomic_load(&bytes_received);
 }
 
+#define QUIET_NS     (60 * NS_PER_MS)
 #define URGENT_BYTES MIB /* of the queue are left to urgent frames */
 
 /* ---- frames out ---- */
@@ -110,6 +111,7 @@ struct staging {
     struct connection *connection;
     size_t left;   /* bytes of frames that may yet be staged */
     size_t filled; /* of the next record, in `unsealed` */
+    uint64_t sent_ns; /* of the first frame of `others` that it completes; 0: none */
     int rc;
 };
 
@@ -200,6 +202,8 @@ static void stage_other(struct staging *s)
         return;
     c->others_sent = 0;
     c->is_in_parts = false;
+    if (s->sent_ns == 0)
+        s->sent_ns = c->others.head->sent_ns;
     end_frame(c, &c->others);
 }
 
@@ -221,15 +225,16 @@ static int stage(struct connection *c)
 {
     struct staging s = {.connection = c, .left = c->stage_size};
     c->staged_sent = 0;
-    if (!c->channel) {
+    if (!c->channel || channel_trust(c->channel))
         stage_frames(&s);
-        return s.rc;
+    if (c->channel) {
+        struct buffer *out = channel_out(c->channel), used = c->staged;
+        c->staged = *out;
+        *out = used;
     }
-    if (channel_trust(c->channel))
-        stage_frames(&s);
-    struct buffer *out = channel_out(c->channel), used = c->staged;
-    c->staged = *out;
-    *out = used;
+    c->staged_total += c->staged.size;
+    if (s.sent_ns)
+        delivery_add(&c->delivery, s.sent_ns, c->staged_total);
     return s.rc;
 }
 
@@ -335,6 +340,50 @@ void connection_flush_due(struct connection *list)
     for (struct connection *c = list; c; c = c->next)
         if (c->is_flush_due)
             connection_flush(c);
+}
+
+uint64_t connection_sending_ns(struct connection *c)
+{
+    uint64_t unwritten = c->is_writing ? uv_stream_get_write_queue_size((uv_stream_t *)&c->tcp) : 0;
+    uint64_t sent_ns = delivery_poll(&c->delivery, socket_of(c), c->staged_total - unwritten);
+    return sent_ns || !c->others.head ? sent_ns : c->others.head->sent_ns;
+}
+
+static bool is_amid_frame(const struct connection *c)
+{
+    return c->reader.parted.filled > 0 || c->reader.whole.filled > 0;
+}
+
+uint64_t connection_arriving_ns(const struct connection *c)
+{
+    return is_amid_frame(c) ? c->delivery.previous_lap_ns : 0;
+}
+
+bool connection_is_loaded(const struct connection *c)
+{
+    return c->is_writing || is_amid_frame(c);
+}
+
+bool connection_is_congested(const struct connection *c)
+{
+    return c->delivery.stall_ns > 0 || c->delivery.disordered_ns > c->last_received_ns;
+}
+
+uint64_t connection_heard_ns(const struct connection *c)
+{
+    const struct delivery *d = &c->delivery;
+    return (d->disordered_ns > c->last_received_ns ? d->disordered_ns : c->last_received_ns) +
+           d->stall_ns;
+}
+
+void connection_listen(struct connection *c, bool is_host_loaded, uint64_t now_ns)
+{
+    struct delivery *d = &c->delivery;
+    delivery_tick(d, SEND_QUEUE_BYTES_MAX, is_amid_frame(c), now_ns);
+    if (!is_host_loaded)
+        d->stall_ns = 0;
+    else if (now_ns >= c->last_received_ns + QUIET_NS || d->stall_ns > 0)
+        delivery_poll_path(d, socket_of(c), d->polled_ns > c->last_received_ns, now_ns);
 }
 
 void connection_shutdown(struct connection *c)
@@ -445,6 +494,7 @@ static void on_read(uv_stream_t *stream, ssize_t size, const uv_buf_t *buf)
         c->channel = NULL;
     }
     c->may_be_plain = false;
+    delivery_count(&c->delivery, size > 0 ? (size_t)size : 0);
     int rc = 0;
     if (size < 0) {
         rc = (int)size;
@@ -475,6 +525,7 @@ struct connection *connection_new(uv_loop_t *loop, const struct connection_owner
     c->owner = owner;
     c->stage_size = STAGE_SIZE_MIN;
     c->since_ns = c->last_received_ns = clock_now_ns();
+    delivery_init(&c->delivery, c->since_ns);
     return c;
 }
 

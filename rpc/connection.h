@@ -20,6 +20,7 @@
 #include "base/limits.h"
 #include "rpc/frame.h"
 #include "rpc/security.h"
+#include "rpc/tcp/delivery.h"
 
 enum connection_state {
     CONNECTION_DIALLING, /* TCP handshake under way */
@@ -37,6 +38,7 @@ struct outgoing {
     uint32_t refs;
     bool may_wait;  /* for the next flush of its connection, whatever causes that */
     bool is_urgent;                     /* it passes those that are not */
+    uint64_t sent_ns;                   /* when its sender began to send it */
     struct buffer buffer;               /* with its length prefix */
     struct outgoing *next[MEMBERS_MAX]; /* in the queue of a connection, by its lane */
 };
@@ -87,6 +89,8 @@ struct connection {
     size_t stage_size;       /* so much is staged next */
     uint32_t unsent_size;    /* so much more the kernel takes than it can send */
     bool is_writing;
+    uint64_t staged_total;    /* bytes, including those in `staged` */
+    struct delivery delivery; /* of the frames that are not urgent */
 
     struct frame_reader reader;
     uint64_t received_frames, sent_frames;
@@ -114,6 +118,16 @@ void connection_flush(struct connection *c);
  * and then follow it through the network card. On a follower at 1 Gbit/s and a round trip of 1 ms,
  * sequential writes in calls of 128 KiB gain a fifth. */
 void connection_flush_due(struct connection *list);
+/* The values of consensus/links/transit.h. The first takes a system call. */
+uint64_t connection_sending_ns(struct connection *c);
+uint64_t connection_arriving_ns(const struct connection *c);
+bool connection_is_congested(const struct connection *c);
+/* When data last arrived, even if it cannot be read yet, plus the silence that congestion explains.
+ * connection_listen() polls the socket for both, while any connection of this host is loaded. */
+uint64_t connection_heard_ns(const struct connection *c);
+void connection_listen(struct connection *c, bool is_host_loaded, uint64_t now_ns);
+/* Bulk data is being sent or received. */
+bool connection_is_loaded(const struct connection *c);
 /* End of file for the other side, after all that is queued. */
 void connection_shutdown(struct connection *c);
 /* Idempotent. Drops the queue. */

@@ -3,7 +3,8 @@
  * Members tell each other every ALIVE_NS whom they hear. A member that is silent here, or does not
  * hear us, is sent to through another one that hears it; one that nobody hears is dead, and costs
  * nothing. The lengths make sure of that order: by the time a member counts as silent here, the
- * others have told that they no longer hear it, if so it is. */
+ * others have told that they no longer hear it, if so it is. Congestion can extend the time for
+ * which a member is heard (connection_heard_ns()). */
 #ifndef RPC_RELAY_H
 #define RPC_RELAY_H
 

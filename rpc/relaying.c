@@ -2,15 +2,18 @@
  * forwards such messages for other members. */
 #include <errno.h>
 
+#include "base/clock.h"
 #include "base/log.h"
 #include "rpc/relay.h"
 #include "rpc/transport_internal.h"
 
-static void send_to(const struct transport *t, struct peer *p, const struct peer_message *m)
+static void send_to(const struct transport *t, struct peer *p, const struct peer_message *m,
+                    uint64_t sent_ns)
 {
     struct outgoing *o = p->live ? transport_encode(m, t->level) : NULL;
     if (!o)
         return;
+    o->sent_ns = sent_ns;
     if (!connection_send(p->live, o))
         p->dropped_frames++;
     outgoing_unref(o);
@@ -21,7 +24,7 @@ void relaying_send(struct transport *t, uint32_t target, const struct outgoing *
     struct peer_message m = {.kind = PEER_RELAY,
                              .relay = {.origin = t->node_id, .target = t->peers[target].node_id}};
     m.relay.bytes = outgoing_frame(o, &m.relay.size);
-    send_to(t, &t->peers[t->peers[target].relay], &m);
+    send_to(t, &t->peers[t->peers[target].relay], &m, o->sent_ns);
 }
 
 /* Forwards a relayed message directly to its target. It is never relayed a second time. */
@@ -29,7 +32,7 @@ static void forward(struct transport *t, const struct peer_message *m)
 {
     uint32_t member = seats_by_id(t, m->relay.target);
     if (member != NOBODY)
-        send_to(t, &t->peers[member], m);
+        send_to(t, &t->peers[member], m, clock_now_ns());
 }
 
 void relaying_on_relay(struct transport *t, struct connection *c, struct peer_message *m)
@@ -91,7 +94,7 @@ void relaying_tend(struct transport *t, uint64_t now)
         const struct peer *p = &t->peers[i];
         links[i] = (struct relay_link){
             .is_up = p->live != NULL,
-            .heard_ns = p->live ? p->live->last_received_ns : p->last_received_ns,
+            .heard_ns = p->live ? connection_heard_ns(p->live) : p->last_received_ns,
             .hears = seats_mask(t, &p->alive),
             .is_light = t->config.members[i].is_light,
             .proved = proofs.proved[i],

@@ -326,6 +326,9 @@ static void end_greeting(struct transport *t, struct connection *c)
     transport_end(t, c, reason);
 }
 
+/* Only bulk data explains congestion, so that jitter alone does not delay a failover. */
+#define LOADED_NS (5 * NS_PER_S)
+
 static void check_connection(struct transport *t, struct connection *c, uint64_t now, bool stalled)
 {
     switch (c->state) {
@@ -335,6 +338,9 @@ static void check_connection(struct transport *t, struct connection *c, uint64_t
             end_greeting(t, c);
         break;
     case CONNECTION_UP:
+        if (connection_is_loaded(c))
+            t->loaded_until_ns = now + LOADED_NS;
+        connection_listen(c, now < t->loaded_until_ns, now);
         if (now - c->last_received_ns > PEER_IDLE_NS && !stalled)
             transport_end(t, c, "timed out: no data received");
         else if (now - c->since_ns > BACKOFF_NS_MAX)
@@ -407,7 +413,7 @@ bool transport_flush(struct transport *t)
 
 void transport_send(struct transport *t, uint32_t to, const struct peer_message *m)
 {
-    transport_send_some_later(t, to, 0, m);
+    transport_send_some_later(t, to, 0, m, clock_now_ns());
 }
 
 void transport_send_delayed(struct transport *t)
@@ -417,7 +423,8 @@ void transport_send_delayed(struct transport *t)
 }
 
 /* Encodes @m once, for all members in @to. */
-static void send_to(struct transport *t, uint32_t to, uint32_t later, const struct peer_message *m)
+static void send_to(struct transport *t, uint32_t to, uint32_t later, const struct peer_message *m,
+                    uint64_t sent_ns)
 {
     struct outgoing *o = NULL;
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
@@ -429,6 +436,7 @@ static void send_to(struct transport *t, uint32_t to, uint32_t later, const stru
             o = transport_encode(m, t->level);
         if (!o)
             return;
+        o->sent_ns = sent_ns;
         o->may_wait = later & UINT32_C(1) << i;
         if (p->live && !connection_send(p->live, o))
             p->dropped_frames++;
@@ -441,26 +449,26 @@ static void send_to(struct transport *t, uint32_t to, uint32_t later, const stru
 
 /* True: member @index was sent a copy of @m that names its own commands. */
 static bool send_abridged(struct transport *t, uint32_t index, uint32_t later,
-                          const struct message *m)
+                          const struct message *m, uint64_t sent_ns)
 {
     struct abridged_p2a abridged;
     if (!submitted_abridge(&t->peers[index].submitted, m, &abridged))
         return false;
     const struct peer_message copy = {.kind = PEER_PAXOS, .paxos = abridged.message};
-    send_to(t, UINT32_C(1) << index, later, &copy);
+    send_to(t, UINT32_C(1) << index, later, &copy, sent_ns);
     return true;
 }
 
 void transport_send_some_later(struct transport *t, uint32_t to, uint32_t later,
-                               const struct peer_message *m)
+                               const struct peer_message *m, uint64_t sent_ns)
 {
     if (m->kind == PEER_PAXOS) {
         submitted_add(&t->submitted, &m->paxos, t->node_id);
         for (uint32_t i = 0; i < MEMBERS_MAX; i++)
-            if ((to & UINT32_C(1) << i) && send_abridged(t, i, later, &m->paxos))
+            if ((to & UINT32_C(1) << i) && send_abridged(t, i, later, &m->paxos, sent_ns))
                 to &= ~(UINT32_C(1) << i);
     }
-    send_to(t, to, later, m);
+    send_to(t, to, later, m, sent_ns);
 }
 
 void transport_set_level(struct transport *t, uint32_t level)

@@ -24,6 +24,7 @@
 
 #include <uv.h>
 
+#include "consensus/links/transit.h"
 #include "rpc/address.h"
 #include "rpc/codec.h"
 #include "rpc/security.h"
@@ -134,13 +135,17 @@ void transport_set_cluster(struct transport *t, uint64_t cluster_id);
  * large commands of a submit (rpc/submitted.h). */
 void transport_send(struct transport *t, uint32_t to, const struct peer_message *m);
 /* As transport_send(). For the members in @later, the bytes may wait for the next message to that
- * member, or for transport_send_delayed(). */
+ * member, or for transport_send_delayed(). @sent_ns: the time for transport_transit(). */
 void transport_send_some_later(struct transport *t, uint32_t to, uint32_t later,
-                               const struct peer_message *m);
+                               const struct peer_message *m, uint64_t sent_ns);
 void transport_send_delayed(struct transport *t);
 /* Writes the bytes that would leave when the loop turns. False: a connection has failed, and the
  * loop has to turn to end it. */
 bool transport_flush(struct transport *t);
+
+/* What is in transit; valid until the next call. Only if it @polls the sockets, it updates what is
+ * being sent. */
+const struct transit *transport_transit(struct transport *t, bool polls, uint64_t now_ns);
 
 struct transport_peer_view {
     bool connected;

@@ -70,6 +70,8 @@ struct transport {
     struct join_request *joins;          /* not answered yet */
     uint32_t join_count;
     struct peer peers[MEMBERS_MAX];
+    struct transit transit;
+    uint64_t loaded_until_ns; /* a connection has recently carried bulk data */
     struct member_proof own_proof;
     struct {
         char last[256];

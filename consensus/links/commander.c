@@ -130,7 +130,24 @@ static bool is_overdue(const struct commanders *c, uint64_t slot, uint32_t membe
         return now_ns >= sent.at_ns + MISSED_NS;
     /* A member that is still voting is working through earlier proposals. */
     uint64_t since_ns = voted_ns > sent.at_ns ? voted_ns : sent.at_ns;
+    if (c->members[member].carried_ns > since_ns)
+        since_ns = c->members[member].carried_ns;
     return now_ns >= since_ns + c->members[member].wait_ns;
+}
+
+/* A vote overtakes its member's data, except for what has been passed to the socket. */
+#define VOTE_NS_MAX (2 * NS_PER_S)
+
+void commanders_on_transit(struct commanders *c, uint64_t slot, uint32_t lacking,
+                           const struct transit *transit, uint64_t now_ns)
+{
+    for (; lacking != 0; lacking &= lacking - 1) {
+        uint32_t i = (uint32_t)__builtin_ctz(lacking);
+        if (transit_is_sending(transit, i, sent_to(c, slot, i).at_ns))
+            c->members[i].carried_ns = c->members[i].sending_ns = now_ns;
+        else if (transit_is_delayed(transit, i) && now_ns < c->members[i].sending_ns + VOTE_NS_MAX)
+            c->members[i].carried_ns = now_ns;
+    }
 }
 
 uint32_t commanders_overdue(const struct commanders *c, uint64_t slot, uint32_t lacking,

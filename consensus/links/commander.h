@@ -6,13 +6,13 @@
  * A fixed resend timeout would flood a slow link or disk. So a proposal is resent quickly only if
  * the member has acknowledged the same or a later message without voting for it, which shows that
  * it was lost or rejected. Otherwise the resend interval follows the member's measured response
- * time, with exponential backoff. Pure. */
+ * time, with exponential backoff, and begins when the proposal has arrived (transit.h). Pure. */
 #ifndef CONSENSUS_LINKS_COMMANDER_H
 #define CONSENSUS_LINKS_COMMANDER_H
 
 #include <stdbool.h>
 
-#include "base/limits.h"
+#include "consensus/links/transit.h"
 
 /* The serial number of a p2a and the time when it was sent. */
 struct p2a_sent {
@@ -34,6 +34,8 @@ struct commanders {
         uint64_t latency_ns;               /* latency of its last vote, from the first p2a */
         uint64_t acked;                    /* the highest p2a number that it acknowledged */
         uint64_t voted_ns;                 /* time of its last vote */
+        uint64_t sending_ns;               /* when a missing proposal was last in transit */
+        uint64_t carried_ns;               /* ... or that proposal or the vote for it */
         uint64_t wait_ns;                  /* current resend interval */
         uint64_t resent_first, resent_end; /* the slots that were last resent to it */
         struct p2a_sent resent;            /* the p2a that resent them */
@@ -67,6 +69,14 @@ void commanders_forget(struct commanders *c, uint32_t changed);
  * p2a must be resent now. */
 uint32_t commanders_overdue(const struct commanders *c, uint64_t slot, uint32_t lacking,
                             uint64_t now_ns);
+/* Restarts the timers of the members in @lacking if @slot or the vote can be on its way. */
+void commanders_on_transit(struct commanders *c, uint64_t slot, uint32_t lacking,
+                           const struct transit *transit, uint64_t now_ns);
+/* The total size of this leader's proposals up to @slot, which must be within the window. */
+static inline uint64_t commanders_bytes(const struct commanders *c, uint64_t slot)
+{
+    return c->at[slot % WINDOW].bytes;
+}
 
 /* The vote latency of @member: the latency of its last vote, or the age of its oldest missing vote
  * among the slots @first to @end - 1 if that is greater. 0: unknown. */

@@ -1,8 +1,11 @@
 #include "consensus/links/comparison.h"
 
-#define PAUSE_NS_MIN (2 * NS_PER_S)
-#define PAUSE_NS_MAX (32 * NS_PER_S)
-#define BYTES_MIN    (512 * KIB) /* exceeds the burst that a rate limiter admits on an idle link */
+#include <stddef.h>
+
+#define PAUSE_NS_MIN  (2 * NS_PER_S)
+#define PAUSE_NS_MAX  (32 * NS_PER_S)
+#define PAUSE_NS_SLOW (128 * NS_PER_S) /* after all peers have proved slow */
+#define BYTES_MIN     (512 * KIB) /* exceeds the burst that a rate limiter admits on an idle link */
 
 enum { FACTOR = 4 }; /* a peer must be this many times faster than the leader */
 
@@ -16,16 +19,18 @@ static bool is_compared(const struct comparison *c, uint32_t peer)
     return c->end_ns != 0 && (c->peers >> peer & 1);
 }
 
-/* The receivers share the leader's network interface, and would share a successor's as well. */
-static uint64_t bytes_needed(const struct comparison *c)
+/* The receivers share the leader's network interface, and would share a successor's as well. A
+ * large command can outlast the comparison, so one is counted before it has arrived. */
+static uint64_t bytes_needed(const struct comparison *c, uint64_t leader_bytes)
 {
-    uint64_t bytes = c->leader_bytes * (c->receivers > 2 ? FACTOR * c->receivers / 2 : FACTOR);
+    uint64_t bytes = leader_bytes + (c->has_large_command ? MIB : 0);
+    bytes *= c->receivers > 2 ? FACTOR * c->receivers / 2 : FACTOR;
     return bytes > BYTES_MIN ? bytes : BYTES_MIN;
 }
 
 static bool is_faster(const struct comparison *c, const struct compared_peer *p, uint64_t now_ns)
 {
-    if (p->trips == 0 || p->bytes < bytes_needed(c))
+    if (p->trips == 0 || p->bytes < bytes_needed(c, c->leader_bytes))
         return false;
     uint64_t trip_ns = (p->trips_ns + (p->pinged_ns ? now_ns - p->pinged_ns : 0)) / p->trips;
     return FACTOR * (trip_ns + c->syncs_ns / c->heartbeats) <= c->delays_ns / c->heartbeats;
@@ -40,14 +45,19 @@ static void start(struct comparison *c, const struct comparison_view *v)
                              .receivers = v->receivers};
 }
 
-static void finish(struct comparison *c, uint64_t now_ns)
+static void finish(struct comparison *c, const struct transit *transit, uint64_t now_ns)
 {
     c->faster = 0;
-    for (uint32_t i = 0; i < MEMBERS_MAX; i++)
-        c->faster |= (uint32_t)is_faster(c, &c->at[i], now_ns) << i;
+    bool are_slow = true;
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
+        const struct compared_peer *p = &c->at[i];
+        c->faster |= (uint32_t)is_faster(c, p, now_ns) << i;
+        are_slow &= !is_compared(c, i) || (p->is_fetching && now_ns > p->fetched_ns + NS_PER_S &&
+                                           transit_is_arriving(transit, i, p->fetched_ns));
+    }
     if (c->pause_ns < PAUSE_NS_MAX)
         c->pause_ns = c->pause_ns ? 2 * c->pause_ns : PAUSE_NS_MIN;
-    c->resume_ns = now_ns + c->pause_ns;
+    c->resume_ns = now_ns + (are_slow ? PAUSE_NS_SLOW : c->pause_ns);
     c->end_ns = 0;
 }
 
@@ -65,8 +75,11 @@ static uint32_t ping(struct comparison *c, uint64_t now_ns)
 
 uint32_t comparison_on_heartbeat(struct comparison *c, const struct comparison_view *v)
 {
-    if (v->delay_ns == 0) {
-        c->end_ns = c->faster = 0;
+    if (v->delay_ns == 0)
+        c->faster = 0;
+    /* A comparison outlasts a pause in the delays. Otherwise it would begin again after each. */
+    if (v->delay_ns == 0 && (c->end_ns == 0 || v->peers == 0)) {
+        c->end_ns = 0;
         if (v->now_ns >= c->resume_ns + PAUSE_NS_MAX)
             c->pause_ns = 0;
         return 0;
@@ -75,11 +88,12 @@ uint32_t comparison_on_heartbeat(struct comparison *c, const struct comparison_v
         return 0;
     if (c->end_ns == 0)
         start(c, v);
+    c->has_large_command |= transit_is_arriving(v->transit, v->leader, v->now_ns);
     c->heartbeats++;
     c->delays_ns += v->delay_ns;
     c->syncs_ns += v->sync_ns;
     if (v->now_ns >= c->end_ns)
-        finish(c, v->now_ns);
+        finish(c, v->transit, v->now_ns);
     return ping(c, v->now_ns);
 }
 
@@ -94,13 +108,30 @@ void comparison_on_pong(struct comparison *c, uint32_t peer, uint64_t decided, u
     p->last = decided;
 }
 
-void comparison_on_page(struct comparison *c, uint32_t peer, uint64_t bytes, uint64_t slot_first)
+/* After a third of the time, the rates so far show that the peer will not supply enough. */
+static bool is_no_faster(const struct comparison *c, const struct compared_peer *p, uint64_t now_ns)
+{
+    const uint64_t whole_ms = COMPARISON_NS / NS_PER_MS, fetches_ms = p->fetches_ns / NS_PER_MS;
+    uint64_t elapsed_ms = (now_ns - (c->end_ns - COMPARISON_NS)) / NS_PER_MS;
+    if (p->bytes < BYTES_MIN || elapsed_ms < whole_ms / 3)
+        return false;
+    return p->bytes * whole_ms <
+           bytes_needed(c, c->leader_bytes * whole_ms / elapsed_ms) * fetches_ms;
+}
+
+void comparison_on_page(struct comparison *c, uint32_t peer, uint64_t bytes, uint64_t slot_first,
+                        uint64_t now_ns)
 {
     struct compared_peer *p = &c->at[peer];
     if (!is_compared(c, peer))
         return;
+    p->fetches_ns += p->is_fetching ? now_ns - p->fetched_ns : 0;
     p->is_fetching = false;
     p->bytes += bytes;
+    if (is_no_faster(c, p, now_ns)) /* further fetches would only load a slow link */
+        c->peers &= ~(UINT32_C(1) << peer);
+    if (c->peers == 0)
+        finish(c, NULL, now_ns);
     if (slot_first > p->first)
         p->first = slot_first;
     if (bytes == 0)
@@ -115,9 +146,10 @@ bool comparison_next_fetch(struct comparison *c, uint32_t peer, uint64_t now_ns,
     struct compared_peer *p = &c->at[peer];
     uint64_t lowest = p->first ? p->first : 1;
     if (!is_compared(c, peer) || now_ns >= c->end_ns || p->is_fetching || p->last < lowest ||
-        p->bytes >= bytes_needed(c) / 2 * 3)
+        p->bytes >= bytes_needed(c, c->leader_bytes) / 2 * 3)
         return false;
     p->is_fetching = true;
+    p->fetched_ns = now_ns;
     p->page = p->page == 0 ? 1 : 2 * p->page;
     if (p->page > ENTRIES_MAX)
         p->page = ENTRIES_MAX;

@@ -13,7 +13,7 @@
 
 #include <stdbool.h>
 
-#include "base/limits.h"
+#include "consensus/links/transit.h"
 
 #define COMPARISON_NS (3 * NS_PER_S)
 
@@ -23,6 +23,8 @@ struct compared_peer {
     uint64_t first, last;     /* the slots that the peer can supply */
     uint64_t page;            /* slots in the last fetch */
     uint64_t bytes;           /* supplied so far */
+    uint64_t fetched_ns;      /* when the unanswered fetch was sent */
+    uint64_t fetches_ns;      /* total time of the answered fetches */
     bool is_fetching;
 };
 
@@ -37,14 +39,17 @@ struct comparison {
     uint64_t heartbeats;          /* received during this comparison */
     uint64_t delays_ns, syncs_ns; /* sums over those heartbeats */
     uint64_t leader_bytes;
+    bool has_large_command;               /* a heartbeat has overtaken a part of one */
     struct compared_peer at[MEMBERS_MAX]; /* by member index */
 };
 
 struct comparison_view {
     uint64_t delay_ns; /* from the heartbeat; 0: the leader is not slow */
     uint64_t sync_ns;  /* latency of the local log */
-    uint32_t peers;    /* mask of the voters other than this node and the leader */
+    uint32_t peers; /* mask of the voters other than this node and the leader, if it could lead */
     uint32_t receivers;
+    uint32_t leader;
+    const struct transit *transit; /* may be NULL */
     uint64_t now_ns;
 };
 
@@ -55,7 +60,8 @@ uint32_t comparison_on_heartbeat(struct comparison *c, const struct comparison_v
 /* Records the reply to a ping. Both nodes know that the slots up to @decided are decided. */
 void comparison_on_pong(struct comparison *c, uint32_t peer, uint64_t decided, uint64_t now_ns);
 /* Records the reply to a fetch. The log of @peer has no slot below @slot_first. */
-void comparison_on_page(struct comparison *c, uint32_t peer, uint64_t bytes, uint64_t slot_first);
+void comparison_on_page(struct comparison *c, uint32_t peer, uint64_t bytes, uint64_t slot_first,
+                        uint64_t now_ns);
 static inline void comparison_on_leader_bytes(struct comparison *c, uint64_t bytes)
 {
     c->leader_bytes += bytes;

@@ -109,7 +109,7 @@ static void transmit(void *driver, uint32_t to, const struct message *m)
     struct driver *d = driver;
     d->outgoing.kind = PEER_PAXOS;
     d->outgoing.paxos = *m;
-    transport_send_some_later(d->edges.transport, to, d->later, &d->outgoing);
+    transport_send_some_later(d->edges.transport, to, d->later, &d->outgoing, d->now_ns);
 }
 
 static void send_now(struct driver *d, uint32_t to, const struct message *m)
@@ -316,6 +316,7 @@ static void step(struct driver *d, struct event *event)
     event->now_ns = d->now_ns = clock_now_ns();
     event->wall_ns = clock_wall_ns();
     event->durable = d->durable;
+    event->transit = transport_transit(d->edges.transport, event->kind == EVENT_TICK, d->now_ns);
     if (event->kind == EVENT_MESSAGE)
         history_on_message(d->edges.history, event->message.from, event->message.message,
                            d->now_ns);

@@ -52,6 +52,7 @@ struct snapshot_receive {
     uint64_t from, began_ns;
     uint64_t moved_ns;    /* the last piece came, or there was nothing to wait for */
     uint64_t repeated_ns; /* something was asked for, or came */
+    uint64_t progress_ns; /* the transfer began, or a piece was taken */
     uint64_t received;    /* bytes, in order */
     uint64_t asked;       /* pieces before this offset are asked for */
 
@@ -316,7 +317,7 @@ static void begin(struct snapshot_receive *r, uint64_t from, uint64_t now_ns)
 {
     r->numbers++;
     r->from = from;
-    r->began_ns = r->moved_ns = r->repeated_ns = now_ns;
+    r->began_ns = r->moved_ns = r->repeated_ns = r->progress_ns = now_ns;
     r->received = r->asked = r->piece_offset = 0;
     r->is_diff = r->edges.may_diff && !r->needs_full && diff_is_possible(r->edges.store);
     atomic_store(&r->discards, false);
@@ -411,7 +412,7 @@ static void on_answer_piece(struct snapshot_receive *r, const struct peer_snapsh
     if (!r->question || data->offset != r->piece_offset ||
         queue_count(&r->queue) >= DIFF_ANSWER_MAX / SNAPSHOT_PIECE_MAX)
         return;
-    r->moved_ns = r->repeated_ns = now_ns;
+    r->moved_ns = r->repeated_ns = r->progress_ns = now_ns;
     if (data->size > 0) /* an empty piece only shows that the donor is at work */
         take_piece(r, data);
 }
@@ -441,7 +442,7 @@ void snapshot_receive_on_data(struct snapshot_receive *r, uint64_t from,
     }
     if (data->offset >= r->asked)
         return; /* nobody asked for it: the window is memory */
-    r->moved_ns = r->repeated_ns = now_ns;
+    r->moved_ns = r->repeated_ns = r->progress_ns = now_ns;
     take_piece(r, data);
     if (r->phase == SNAPSHOT_RECEIVING)
         ask_more(r, now_ns);
@@ -578,6 +579,9 @@ static void look_for_stall(struct snapshot_receive *r, uint64_t now_ns)
         r->moved_ns = now_ns; /* the own disk is what one waits for */
         if (r->is_diff)
             tell_progress(r, now_ns);
+    } else if (r->edges.is_arriving &&
+               r->edges.is_arriving(r->edges.context, r->from, r->progress_ns)) {
+        r->moved_ns = r->repeated_ns = now_ns;
     } else if (now_ns - r->moved_ns >= SNAPSHOT_STALL_NS) {
         fail(r, "no response", now_ns);
     } else if (now_ns - r->repeated_ns >= SNAPSHOT_REPEAT_NS) {

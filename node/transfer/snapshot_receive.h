@@ -41,6 +41,9 @@ struct snapshot_receive_edges {
     void (*wake_store)(void *context); /* see struct diff_edges */
     /* To the member with this node id; may be lost. */
     void (*send)(void *context, uint64_t node, const struct peer_message *m);
+    /* Its reply to a request of @sent_ns can be on its way (consensus/links/transit.h). May be
+     * NULL. */
+    bool (*is_arriving)(void *context, uint64_t node, uint64_t sent_ns);
     /* snapshot_receive_drain() is worth a call. From any thread. */
     void (*wake)(void *context);
     /* A connected member that is not @node; 0: none. */

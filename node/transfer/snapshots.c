@@ -74,6 +74,13 @@ static void after_install(void *context, struct store *former)
 
 /* ---- edges ---- */
 
+static bool is_arriving(void *context, uint64_t node, uint64_t sent_ns)
+{
+    const struct host *h = ((const struct snapshots *)context)->host;
+    return transit_is_arriving(transport_transit(h->transport, false, clock_now_ns()),
+                               roster_seat_of(h, node), sent_ns);
+}
+
 static void send_to(void *context, uint64_t node, const struct peer_message *m)
 {
     const struct snapshots *s = context;
@@ -249,6 +256,7 @@ int snapshots_open(struct snapshots *s, bool is_blank)
                                              .node = h->config.node_id,
                                              .may_diff = !getenv("PAXFS_FULL_SNAPSHOTS"),
                                              .is_light = h->config.is_light,
+                                             .is_arriving = is_arriving,
                                              .wake_store = wake_store,
                                              .send = send_to,
                                              .wake = wake,

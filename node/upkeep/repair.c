@@ -113,7 +113,7 @@ static void ask(struct repair *r)
         return;
     }
     r->phase = REPAIR_ASKED;
-    r->asked_ns = clock_now_ns();
+    r->asked_ns = r->awaited_ns = clock_now_ns();
     struct peer_message m = {.kind = PEER_RECORD_GET,
                              .record_get = {.number = ++r->number,
                                             .db = r->record.db,
@@ -218,7 +218,10 @@ void repair_tick(void *repair)
     uint32_t seat;
     bool may_mend =
         next_seat(r, &seat) && (r->failed_ns == 0 || now_ns - r->failed_ns >= REPAIR_REST_NS);
-    if (r->phase == REPAIR_ASKED && now_ns - r->asked_ns >= REPAIR_ANSWER_NS)
+    if (r->phase == REPAIR_ASKED &&
+        transit_is_arriving(transport_transit(h->transport, false, now_ns), r->seat, r->asked_ns))
+        r->awaited_ns = now_ns;
+    if (r->phase == REPAIR_ASKED && now_ns - r->awaited_ns >= REPAIR_ANSWER_NS)
         ask(r);
     if (r->phase == REPAIR_NONE && may_mend)
         begin(r);

@@ -25,6 +25,7 @@ struct repair {
     enum repair_phase phase;
     struct damaged record;
     uint64_t number, asked_ns, began_ns;
+    uint64_t awaited_ns; /* when the record was requested, or could last be on its way */
     uint32_t seat, tries;  /* the member asked, and how many were */
     uint64_t failed_ns;    /* when the last failed repair ended; 0: none did */
     uint64_t count;        /* of records repaired */

@@ -8,7 +8,7 @@
  *   sim --profile swarm|dense|crash|network|lease|delay|burst|members|snapshots|
  *                 reads|unheard|reborn|suspended|learners|stops|
  *                 held-crash|held-leaders|held-members|held-minority|
- *                 arbiter|arbiter-held|arbiter-members|distant|distant-reads|
+ *                 arbiter|arbiter-held|arbiter-members|distant|distant-reads|narrow|
  *                 light|light-members|light-held|light-arbiter
  *   sim --profile delegated-NAME         the profile NAME, in which followers decide slots too
  *   sim --held ...                       only the held-* profiles, in which votes are reported
@@ -26,7 +26,7 @@
 #include "tests/support/seed.h"
 #include "tests/support/simulator/cluster_sim.h"
 
-enum { DEFAULT_COUNT = 3000, DEFAULT_HELD_COUNT = 2000, DEFAULT_SITE_COUNT = 300 };
+enum { DEFAULT_COUNT = 3000, DEFAULT_HELD_COUNT = 2000, DEFAULT_SITE_COUNT = 360 };
 enum { DEFAULT_LIGHT_COUNT = 160 };
 #define DELEGATED    "delegated-"
 #define DEFAULT_SEED UINT64_C(0x9e3779b97f4a7c15)
@@ -138,6 +138,7 @@ static const struct profile profiles[] = {
      150 * NS_PER_MS},
     {"distant", COMMON_FAULTS, false, 500 * NS_PER_MS},
     {"distant-reads", COMMON_FAULTS, false, 500 * NS_PER_MS},
+    {"narrow", (COMMON_FAULTS & ~MEMBER_FAULTS) | 1 << MUFFLE, false, 500 * NS_PER_MS},
     {"light", (COMMON_FAULTS & ~MEMBER_FAULTS) | 1 << MUFFLE | 1U << STOP, false, 150 * NS_PER_MS},
     {"light-members", MEMBER_FAULTS | 1 << CRASH | 1 << ISOLATE | 1 << TINY_LOGS | 1 << EXPIRE, true,
      200 * NS_PER_MS},
@@ -147,7 +148,7 @@ static const struct profile profiles[] = {
 };
 
 enum { LIGHT_PROFILES = 4, LIGHT_FIRST = ARRAY_COUNT(profiles) - LIGHT_PROFILES };
-enum { SITE_PROFILES = 5, SITE_FIRST = LIGHT_FIRST - SITE_PROFILES };
+enum { SITE_PROFILES = 6, SITE_FIRST = LIGHT_FIRST - SITE_PROFILES };
 enum { HELD_PROFILES = 4, HELD_FIRST = SITE_FIRST - HELD_PROFILES };
 
 static bool delegates; /* in the current history */
@@ -823,6 +824,12 @@ static void choose_site(struct history *h, struct cluster_options *o)
     o->counts_reads = strcmp(current_profile->name, "distant-reads") == 0;
     if (o->counts_reads)
         o->delay_ns_max = o->delay_ns_min + o->delay_ns_max / 16; /* the other members are near */
+    if (strcmp(current_profile->name, "narrow") == 0) {
+        o->padding_max = 1000000;
+        o->held_max = o->ahead_max = 0;
+        o->client_ns += 200 * NS_PER_MS;
+        o->outstanding_max = 1 + o->outstanding_max % 2;
+    }
     if (!(h->faults >> ARBITER & 1))
         return;
     o->nodes = h->nodes = 2;
@@ -843,6 +850,11 @@ static void build_site(struct history *h)
         cluster_set_link(h->c, i, distant, 0, delay_ns);
         cluster_set_link(h->c, distant, i, 0, delay_ns);
     }
+    if (strcmp(current_profile->name, "narrow") != 0)
+        return;
+    for (uint32_t i = 0; i < h->nodes * h->nodes; i++) /* 16 to 512 Mbit/s, in each direction */
+        cluster_set_link(h->c, i / h->nodes, i % h->nodes,
+                         UINT64_C(16000000) << prng_below(&h->prng, 6), delay_ns);
 }
 
 /* The others work for long enough that @node may become outdated. */

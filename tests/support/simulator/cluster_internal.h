@@ -45,12 +45,29 @@ struct sim_event {
     bool is_void;       /* ... which ended before that; or another event that was cancelled */
 };
 
+#define VECTOR(type)                                                                               \
+    struct {                                                                                       \
+        type *at;                                                                                  \
+        size_t count, room;                                                                        \
+    }
+
+struct carried {
+    uint64_t sent_ns;            /* by the sender's clock */
+    uint64_t first_ns, last_ns; /* when its first and its last byte arrive */
+};
+
 /* One direction of a pair of nodes: see cluster_link.c. */
 struct link {
     uint64_t bits_per_s;    /* 0: without a bound */
     uint64_t delay_ns;      /* on the way, besides that of the options */
     uint64_t idle_ns;       /* when all that was given to it has left */
     uint64_t light_idle_ns; /* ... and when the messages without commands have */
+    uint64_t bytes;         /* of all commands that it was given */
+    VECTOR(struct carried) carried; /* the messages with commands that are on their way */
+    /* The receiver's view, as in rpc/tcp/delivery.h. */
+    uint64_t lap_bytes, lap_idle_ns, lap_ns, previous_lap_ns, ticked_ns;
+    uint64_t heard_until_ns;
+    bool is_arriving, is_congested;
 };
 
 enum call_state { CALL_OPEN, CALL_DONE, CALL_LOST };
@@ -75,12 +92,6 @@ struct held_effect {
     struct packet *packet; /* NULL: a fetch */
     uint64_t first, last;
 };
-
-#define VECTOR(type)                                                                               \
-    struct {                                                                                       \
-        type *at;                                                                                  \
-        size_t count, room;                                                                        \
-    }
 
 void *vector_grow(void *at, size_t *room, size_t count, size_t size);
 #define vector_push(v, value)                                                                      \
@@ -293,6 +304,8 @@ struct cluster {
     struct sim_node nodes[MEMBERS_MAX];
     bool cut[MEMBERS_MAX][MEMBERS_MAX];
     struct link links[MEMBERS_MAX][MEMBERS_MAX]; /* [from][to] */
+    bool has_slow_link;
+    struct transit transit; /* of the current step */
     struct effects *effects;
     bool (*drop)(void *context, uint32_t from, uint32_t to, const struct message *m);
     void *drop_context;
@@ -337,6 +350,8 @@ bool link_take(struct cluster *c, uint32_t from, uint32_t to, uint64_t bytes, bo
                uint64_t *leaves_ns);
 bool link_take_packet(struct cluster *c, uint32_t from, uint32_t to, const struct packet *p,
                       uint64_t *leaves_ns);
+/* What the transport of @n would report; NULL for a version that does not ask. */
+const struct transit *link_transit(struct cluster *c, const struct sim_node *n);
 uint64_t link_delay_ns(const struct cluster *c, uint32_t from, uint32_t to);
 uint64_t link_waiting_bytes(const struct cluster *c, uint32_t from, uint32_t to);
 /* The connection ends: what has not left is lost, and the next begins with an empty queue. */

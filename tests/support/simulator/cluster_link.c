@@ -1,10 +1,14 @@
 /* Links with limited bandwidth. Each direction between two nodes is one connection with two lanes,
  * as in rpc/transport. Light messages, which carry no commands, overtake queued heavy messages,
  * except for the bytes that are already in the kernel's socket buffer. */
+#include <string.h>
+
 #include "tests/support/simulator/cluster_internal.h"
 
-#define HEADER_BYTES    100        /* of a message, besides its commands */
-#define IN_KERNEL_BYTES (64 * KIB) /* heavy bytes that cannot be overtaken */
+#define HEADER_BYTES    100            /* of a message, besides its commands */
+#define SILENCE_NS      (2 * ALIVE_NS) /* after which nothing is in transit ... */
+#define STALL_NS        (2 * NS_PER_S) /* ... and in addition on a congested link */
+#define IN_KERNEL_BYTES (64 * KIB)     /* heavy bytes that cannot be overtaken */
 
 static uint64_t ns_of(const struct link *l, uint64_t bytes)
 {
@@ -23,6 +27,81 @@ uint64_t link_waiting_bytes(const struct cluster *c, uint32_t from, uint32_t to)
     return l->bits_per_s ? left_of(l->idle_ns, c->now_ns) / 1000 * l->bits_per_s / 8000000 : 0;
 }
 
+static void carry(struct cluster *c, uint32_t from, struct link *l, uint64_t bytes)
+{
+    uint64_t last_ns = l->idle_ns + l->delay_ns;
+    vector_push(&l->carried, ((struct carried){node_clock_ns(c, &c->nodes[from]),
+                                               last_ns - ns_of(l, bytes), last_ns}));
+    l->bytes += bytes;
+    l->lap_bytes += bytes;
+}
+
+/* The oldest message with commands that has not arrived; NULL: none. */
+static const struct carried *oldest_carried(const struct cluster *c, struct link *l)
+{
+    size_t arrived = 0;
+    while (arrived < l->carried.count && l->carried.at[arrived].last_ns <= c->now_ns)
+        arrived++;
+    l->carried.count -= arrived;
+    if (arrived)
+        memmove(l->carried.at, l->carried.at + arrived, l->carried.count * sizeof *l->carried.at);
+    return l->carried.count ? l->carried.at : NULL;
+}
+
+/* A light message waits for over 60 ms. */
+static bool is_congested(const struct cluster *c, const struct link *l)
+{
+    const uint64_t limit_ns = 60 * NS_PER_MS;
+    return l->bits_per_s && ns_of(l, IN_KERNEL_BYTES) > limit_ns &&
+           left_of(l->idle_ns, c->now_ns) > limit_ns;
+}
+
+/* Updates the view of the receiver of @in, whose sender is working. @out is the other direction. */
+static void listen_to(struct cluster *c, struct link *in, const struct link *out)
+{
+    /* Messages without commands have delayed its start here, but not on a real link. */
+    const struct carried *oldest = oldest_carried(c, in);
+    in->lap_idle_ns += in->is_arriving ? 0 : c->now_ns - in->ticked_ns;
+    in->ticked_ns = c->now_ns;
+    in->is_arriving = oldest && oldest->first_ns <= c->now_ns + ns_of(in, IN_KERNEL_BYTES);
+    in->is_congested = is_congested(c, in) || is_congested(c, out);
+    in->heard_until_ns = c->now_ns + SILENCE_NS + (in->is_congested ? STALL_NS : 0);
+    /* The bytes are counted at the sender, a queue ahead. */
+    if (in->lap_bytes > 2 * LINK_QUEUE_BYTES_MAX || in->lap_idle_ns >= NS_PER_S) {
+        in->lap_bytes = in->lap_idle_ns = 0;
+        in->previous_lap_ns = in->lap_ns;
+        in->lap_ns = c->now_ns;
+    }
+}
+
+/* A crash closes the connection. A pause or a cut is noticed only by the silence. */
+const struct transit *link_transit(struct cluster *c, const struct sim_node *n)
+{
+    if (!c->has_slow_link || n->version == VERSION_OLD)
+        return NULL;
+    c->transit = (struct transit){0};
+    uint64_t clock_ns = node_clock_ns(c, n);
+    for (uint32_t i = 0; i < c->count; i++) {
+        const struct sim_node *other = &c->nodes[i];
+        struct link *in = &c->links[i][n->index], *out = &c->links[n->index][i];
+        uint32_t seat = configuration_seat(&n->seats, other->id);
+        if (seat == MEMBERS_MAX || !other->up)
+            continue;
+        if (other->paused_until_ns <= c->now_ns && !c->cut[i][n->index])
+            listen_to(c, in, out);
+        if (c->now_ns > in->heard_until_ns)
+            continue;
+        const struct carried *sent = oldest_carried(c, out);
+        uint64_t age_ns = c->now_ns - in->previous_lap_ns;
+        if (sent)
+            c->transit.sending_ns[seat] = sent->sent_ns;
+        if (in->is_arriving)
+            c->transit.arriving_ns[seat] = clock_ns > age_ns ? clock_ns - age_ns : 1;
+        c->transit.congested |= (uint32_t)in->is_congested << seat;
+    }
+    return &c->transit;
+}
+
 bool link_take(struct cluster *c, uint32_t from, uint32_t to, uint64_t bytes, bool is_heavy,
                uint64_t *leaves_ns)
 {
@@ -35,8 +114,10 @@ bool link_take(struct cluster *c, uint32_t from, uint32_t to, uint64_t bytes, bo
     uint64_t ns = ns_of(l, bytes), waits_ns = left_of(l->idle_ns, c->now_ns);
     l->idle_ns = c->now_ns + waits_ns + ns;
     *leaves_ns = l->idle_ns;
-    if (is_heavy)
+    if (is_heavy) {
+        carry(c, from, l, bytes);
         return true;
+    }
     uint64_t in_kernel_ns = ns_of(l, IN_KERNEL_BYTES);
     uint64_t first_ns = c->now_ns + (waits_ns < in_kernel_ns ? waits_ns : in_kernel_ns);
     l->light_idle_ns = (l->light_idle_ns > first_ns ? l->light_idle_ns : first_ns) + ns;
@@ -60,7 +141,8 @@ void link_break(struct cluster *c, uint32_t from, uint32_t to)
     struct link *l = &c->links[from][to];
     if (l->bits_per_s == 0)
         return;
-    l->idle_ns = l->light_idle_ns = c->now_ns;
+    l->idle_ns = l->light_idle_ns = l->lap_ns = l->previous_lap_ns = c->now_ns;
+    l->carried.count = 0;
     for (size_t i = 0; i < c->heap.count; i++) {
         struct sim_event *e = &c->heap.at[i];
         if (e->kind == SIM_DELIVER && e->from == from && e->node == to && e->leaves_ns > c->now_ns)
@@ -82,6 +164,8 @@ void cluster_set_link(struct cluster *c, uint32_t from, uint32_t to, uint64_t bi
     struct link *l = &c->links[from][to];
     l->bits_per_s = from == to ? 0 : bits_per_s;
     l->delay_ns = from == to ? 0 : delay_ns;
+    l->carried.count = l->bits_per_s ? l->carried.count : 0;
+    c->has_slow_link |= l->bits_per_s != 0;
 }
 
 void cluster_set_links(struct cluster *c, uint64_t bits_per_s, uint64_t round_trip_ns)

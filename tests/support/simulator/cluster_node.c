@@ -218,6 +218,7 @@ void node_step(struct cluster *c, struct sim_node *n, struct event *event)
     event->now_ns = node_clock_ns(c, n);
     event->wall_ns = c->now_ns + (uint64_t)n->wall_offset_ns;
     event->durable = durable_number(n);
+    event->transit = link_transit(c, n);
     c->steps++;
     struct effects *out = c->effects;
     paxos_step(n->paxos, event, out);

@@ -444,6 +444,8 @@ void cluster_free(struct cluster *c)
     }
     for (size_t i = 0; i < c->trace.count; i++)
         free(c->trace.at[i]);
+    for (uint32_t i = 0; i < MEMBERS_MAX * MEMBERS_MAX; i++)
+        free(c->links[i / MEMBERS_MAX][i % MEMBERS_MAX].carried.at);
     free(c->trace.at);
     free(c->governing.at);
     free(c->slots.at);

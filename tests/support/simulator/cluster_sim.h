@@ -13,7 +13,7 @@ struct cluster;
 enum sim_version {
     VERSION_CURRENT,
     VERSION_BELOW_LEVEL, /* understands the length of a lease, but does not send it yet */
-    VERSION_OLD,         /* neither sends nor understands it */
+    VERSION_OLD,         /* neither sends nor understands it; its timers ignore the transport */
 };
 
 struct cluster_options {

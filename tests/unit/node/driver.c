@@ -145,10 +145,16 @@ void transport_send_delayed(struct transport *t)
     delayed_sends++;
 }
 
-void transport_send_some_later(struct transport *t, uint32_t to, uint32_t later,
-                               const struct peer_message *m)
+const struct transit *transport_transit(struct transport *t, bool polls, uint64_t now_ns)
 {
-    (void)t;
+    (void)t, (void)polls, (void)now_ns;
+    return NULL;
+}
+
+void transport_send_some_later(struct transport *t, uint32_t to, uint32_t later,
+                               const struct peer_message *m, uint64_t sent_ns)
+{
+    (void)t, (void)sent_ns;
     sent_later = to & later;
     note("send", to);
     sent = *m;
