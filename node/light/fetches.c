@@ -15,11 +15,23 @@ enum { AHEAD_WINDOW_CHUNKS = FETCH_WINDOW_CHUNKS - FETCH_CHUNKS_MAX, AHEAD_FETCH
 #define LEADER_DISTANCE_NS NS_PER_MS
 /* A member reads in several threads, so requests that are this close can change their order. */
 #define OVERTAKE_NS (50 * NS_PER_MS)
+/* The replies to large reads may occupy a link for this long beyond two round trips, before one
+ * more request is sent. That request is for at most PART_NS of data. */
+#define BACKLOG_NS (40 * NS_PER_MS)
+#define PART_NS    (50 * NS_PER_MS)
+/* The time for one chunk until a link has been measured: 100 Mbit/s. */
+#define CHUNK_NS_FIRST (2600 * UINT64_C(1000))
+
+enum {
+    SMALL_CHUNKS_MAX = 4,    /* of a call that does not wait for large reads */
+    MEASURED_CHUNKS_MIN = 6, /* of a reply that measures its link */
+};
 
 struct fetch {
     struct chunk_span span;
     uint64_t serial; /* counts the fetches */
     bool is_direct;
+    bool is_small; /* it belongs to a call that needs few chunks */
     enum { QUEUED, SENT, STORING } state;
     bool is_stalled; /* it has been STORING for too long, and has left the window */
     struct request *waiters;
@@ -33,6 +45,8 @@ struct fetch {
 
     /* Of the last request; it occupies the window while it has a `reply`. */
     uint64_t number, sent_ns;
+    uint64_t first_chunk_ns;
+    bool is_passed; /* the member has answered a much later request */
     uint32_t member;
     struct chunk_reply *reply;
     bool has_chunk[FETCH_CHUNKS_MAX];
@@ -48,8 +62,10 @@ struct fetches {
     uint64_t window_used; /* chunks */
     uint64_t serial, number;
     uint64_t avoided_until_ns[MEMBERS_MAX];
-    struct request *ready; /* to be resumed when the lock is released */
-    bool may_send;         /* the loop is to be woken then, if a fetch is queued */
+    uint64_t chunk_ns[MEMBERS_MAX]; /* how long one chunk occupies the link; 0: not measured */
+    uint32_t last_member;           /* that was sent a request */
+    struct request *ready;          /* to be resumed when the lock is released */
+    bool may_send;                  /* the loop is to be woken then, if a fetch is queued */
     bool is_closed;
     struct fetch_totals totals;
 };
@@ -137,14 +153,29 @@ static struct fetch *add(struct fetches *all, const struct chunk_span *span, boo
     return f;
 }
 
-/* Adds fetches for those chunks of @span that no fetch covers. */
-static void cover(struct fetches *all, const struct chunk_span *span)
+static uint64_t chunk_ns_of(const struct fetches *all, uint32_t member)
 {
+    return all->chunk_ns[member] ? all->chunk_ns[member] : CHUNK_NS_FIRST;
+}
+
+static uint64_t part_chunks(const struct fetches *all)
+{
+    uint64_t chunks = all->chunk_ns[all->last_member] ? PART_NS / all->chunk_ns[all->last_member]
+                                                      : FETCH_CHUNKS_MAX;
+    if (chunks < MEASURED_CHUNKS_MIN)
+        return MEASURED_CHUNKS_MIN;
+    return chunks < FETCH_CHUNKS_MAX ? chunks : FETCH_CHUNKS_MAX;
+}
+
+/* Adds fetches for those chunks of @span that no fetch covers. */
+static void cover(struct fetches *all, const struct chunk_span *span, bool is_small)
+{
+    const uint64_t part_max = part_chunks(all);
     struct chunk_span part = *span;
     const uint64_t end = span->first + span->count;
     while (part.first < end) {
         uint64_t covered_end = 0;
-        part.count = end - part.first < FETCH_CHUNKS_MAX ? end - part.first : FETCH_CHUNKS_MAX;
+        part.count = end - part.first < part_max ? end - part.first : part_max;
         for (const struct fetch *f = all->list; f && !covered_end; f = f->next) {
             if (!overlaps(f, &part))
                 continue;
@@ -153,8 +184,9 @@ static void cover(struct fetches *all, const struct chunk_span *span)
             else
                 part.count = f->span.first - part.first;
         }
-        if (!covered_end)
-            (void)add(all, &part, false);
+        struct fetch *added = covered_end ? NULL : add(all, &part, false);
+        if (added)
+            added->is_small = is_small;
         part.first = covered_end ? covered_end : part.first + part.count;
     }
 }
@@ -257,8 +289,9 @@ static void send_to(struct fetches *all, struct fetch *f, uint32_t member, uint6
         return; /* it stays queued */
     memset(f->has_chunk, 0, sizeof f->has_chunk);
     f->received = 0;
+    f->is_passed = false;
     f->state = SENT;
-    f->member = member;
+    f->member = all->last_member = member;
     f->number = ++all->number;
     f->sent_ns = f->progress_ns = now_ns;
     all->queued--;
@@ -284,18 +317,35 @@ static void end_round(struct fetches *all, struct fetch *f, const struct fetch_s
     shed_waiters(all, f);
 }
 
+/* The large replies that @member owes will keep its link busy until a new request is answered. */
+static bool is_link_busy(const struct fetches *all, const struct fetch_sources *sources,
+                         uint32_t member)
+{
+    uint64_t chunks = 0;
+    for (const struct fetch *f = all->list; f; f = f->next)
+        if (f->state == SENT && f->member == member && !f->is_small)
+            chunks += f->span.count - f->received;
+    return chunks > 1 &&
+           chunks * chunk_ns_of(all, member) > BACKLOG_NS + 2 * sources->round_trip_ns[member];
+}
+
 /* Sends, in order, the fetches for which calls wait, or else the others. False: one has no room. */
 static bool send_queued(struct fetches *all, const struct fetch_sources *sources, bool are_awaited,
                         uint64_t now_ns)
 {
     const uint64_t window = are_awaited ? FETCH_WINDOW_CHUNKS : AHEAD_WINDOW_CHUNKS;
+    uint32_t busy = 0;
     for (struct fetch *f = all->list; f; f = f->next) {
         uint32_t untried = sources->members & ~f->tried;
         if (f->state != QUEUED || !untried || (f->waiters != NULL) != are_awaited)
             continue;
         if (all->window_used + f->span.count > window)
             return false;
-        send_to(all, f, choose(all, sources, untried, now_ns), now_ns);
+        uint32_t member = choose(all, sources, untried, now_ns);
+        if (!(busy >> member & 1) && is_link_busy(all, sources, member))
+            busy |= UINT32_C(1) << member;
+        if (f->is_small || !(busy >> member & 1))
+            send_to(all, f, member, now_ns);
     }
     return true;
 }
@@ -312,6 +362,9 @@ void fetches_advance(struct fetches *all, const struct fetch_sources *sources, u
     pthread_mutex_lock(&all->lock);
     DL_FOREACH_SAFE(all->list, f, next)
     {
+        if (f->state == SENT && !f->is_passed &&
+            transit_is_arriving(sources->transit, f->member, f->sent_ns))
+            f->progress_ns = now_ns;
         if (f->state == SENT && has_failed(f, sources, now_ns))
             requeue(all, f, now_ns);
         else if (f->state == QUEUED && (sources->members & ~f->tried) == 0)
@@ -340,6 +393,8 @@ static struct fetch *note_progress(struct fetches *all, uint32_t member,
             f->number >= chunk->number || (found && found->sent_ns - f->sent_ns < OVERTAKE_NS);
         if (f->state == SENT && f->member == member && may_follow)
             f->progress_ns = now_ns;
+        else if (f->state == SENT && f->member == member)
+            f->is_passed = true;
     }
     return found;
 }
@@ -378,6 +433,17 @@ static void add_to_reply(struct fetches *all, struct fetch *f, const struct peer
     ASSERT(rc == 0); /* no fetch is SENT once the queue is closed */
 }
 
+/* A member sends the chunks of a reply together, so their spacing does not depend on its disk. */
+static void measure_link(struct fetches *all, struct fetch *f, uint64_t now_ns)
+{
+    if (f->received == 0)
+        f->first_chunk_ns = now_ns;
+    if (f->received + 1 < f->span.count || f->span.count < MEASURED_CHUNKS_MIN)
+        return;
+    uint64_t ns = (now_ns - f->first_chunk_ns) / f->received + 1, *mean = &all->chunk_ns[f->member];
+    *mean = *mean ? (*mean + ns + 1) / 2 : ns;
+}
+
 static void receive(struct fetches *all, struct fetch *f, const struct peer_chunk *chunk,
                     bool is_intact, uint64_t now_ns)
 {
@@ -387,6 +453,7 @@ static void receive(struct fetches *all, struct fetch *f, const struct peer_chun
         f->damaged |= (uint32_t)(chunk->status == CHUNK_DAMAGED) << f->member;
         requeue(all, f, now_ns);
     } else if (belongs_to_reply(f, chunk)) {
+        measure_link(all, f, now_ns);
         add_to_reply(all, f, chunk);
     }
 }
@@ -428,10 +495,12 @@ static void wait_for_direct(struct fetches *all, struct request *r)
 {
     struct fetch *f = add(all, &r->fetch.span, true);
     all->totals.direct_reads++;
-    if (f)
-        attach(r, f);
-    else
+    if (!f) {
         end_wait(all, r, -EIO);
+        return;
+    }
+    f->is_small = r->fetch.span.count <= SMALL_CHUNKS_MAX;
+    attach(r, f);
 }
 
 void fetches_wait(struct fetches *all, struct request *r)
@@ -447,7 +516,7 @@ void fetches_wait(struct fetches *all, struct request *r)
     } else if (is_direct) {
         wait_for_direct(all, r);
     } else {
-        cover(all, &r->fetch.span);
+        cover(all, &r->fetch.span, r->fetch.span.count <= SMALL_CHUNKS_MAX);
         r->fetch.newest = all->serial;
         await_next(all, r);
     }
@@ -471,7 +540,7 @@ void fetches_read_ahead(struct fetches *all, const struct chunk_span *span)
     pthread_mutex_lock(&all->lock);
     all->may_send = true;
     if (!all->is_closed && can_cache(all) && all->count < AHEAD_FETCHES_MAX)
-        cover(all, span);
+        cover(all, span, false);
     unlock_and_resume(all);
 }
 

@@ -4,10 +4,14 @@
  * complete, and then written to the cache. Calls that need the same chunks share a fetch. The end
  * of a wait does not promise that the chunks are cached: the call looks again.
  *
+ * Replies share their connection with small reads and with proposals. Large reads therefore request
+ * only as much as the link carries in a moment, which is measured within each large reply.
+ *
  * The module has no threads, sockets or clock of its own. */
 #ifndef NODE_LIGHT_FETCHES_H
 #define NODE_LIGHT_FETCHES_H
 
+#include "consensus/links/transit.h"
 #include "fs/request.h"
 #include "fs/store/cache/chunk_cache.h"
 #include "rpc/codec.h"
@@ -25,6 +29,7 @@ struct fetch_sources {
     uint32_t leader;  /* likewise */
     uint32_t absent;  /* the other full members */
     uint64_t round_trip_ns[MEMBERS_MAX];
+    const struct transit *transit; /* may be NULL */
 };
 
 struct fetches_edges {

@@ -244,8 +244,16 @@ Test(fetches, direct_reads_other_files_and_snapshots_share_nothing)
 
 enum { WINDOW_FETCHES = FETCH_WINDOW_CHUNKS / FETCH_CHUNKS_MAX };
 
+/* On a link that holds this much, only the window limits the requests. */
+static void lengthen_links(void)
+{
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++)
+        sources.round_trip_ns[i] = NS_PER_S;
+}
+
 static void fill_window(void)
 {
+    lengthen_links();
     for (uint64_t i = 0; i <= WINDOW_FETCHES; i++)
         begin(FETCH_FOR_READ, i * FETCH_CHUNKS_MAX, i < WINDOW_FETCHES ? FETCH_CHUNKS_MAX : 1);
     cr_assert_eq(advance(0), WINDOW_FETCHES);
@@ -288,6 +296,7 @@ Test(fetches, no_call_waits_for_a_cache_whose_disk_hangs)
 Test(fetches, read_ahead_leaves_room_for_a_call_and_yields_to_calls)
 {
     const uint64_t awaited = (uint64_t)2 * FETCH_WINDOW_CHUNKS;
+    lengthen_links();
     read_ahead(0, awaited + FETCH_CHUNKS_MAX);
     cr_assert_eq(advance(0), WINDOW_FETCHES - 1);
     begin_sent(FETCH_FOR_READ, 5000, FETCH_CHUNKS_MAX);
@@ -297,8 +306,39 @@ Test(fetches, read_ahead_leaves_room_for_a_call_and_yields_to_calls)
     cr_expect(advance(0) == 1 && last->get.first == awaited);
 }
 
+/* Delivers the requested chunks in order, one in each @chunk_ns, beside a large read. Returns for
+ * how long the link is then booked. */
+static uint64_t backlog_ns_of_link(uint64_t chunk_ns)
+{
+    uint64_t owed = 0;
+    sources.members = 1;
+    read_ahead(0, FETCH_CHUNKS_MAX);
+    advance(0);
+    for (uint32_t i = 0; i < 20; i++) {
+        cr_assert_lt(i, sent_count, "the link is idle");
+        read_ahead((i + 1) * UINT64_C(1000), UINT64_C(4) * FETCH_CHUNKS_MAX * (i < 4));
+        for (uint64_t k = 0; k < sent[i].get.count; k++) {
+            advance(chunk_ns);
+            receive(chunk_of(&sent[i], sent[i].get.first + k, SLOT));
+        }
+        store_all();
+    }
+    for (uint32_t i = 20; i < sent_count; i++)
+        owed += sent[i].get.count;
+    return owed * chunk_ns;
+}
+
+Test(fetches, a_large_read_books_a_slow_link_briefly_and_a_small_call_passes_it)
+{
+    uint64_t backlog_ns = backlog_ns_of_link(10 * NS_PER_MS);
+    cr_expect(backlog_ns > 0 && backlog_ns < 150 * NS_PER_MS, "%" PRIu64, backlog_ns);
+    begin(FETCH_FOR_READ, 90000, 1);
+    cr_expect(advance(0) >= 1 && sent[sent_count - 1].get.first == 90000);
+}
+
 Test(fetches, queued_read_ahead_is_bounded)
 {
+    lengthen_links();
     for (uint64_t i = 0; i < 200; i++)
         read_ahead(i, 1);
     cr_expect_eq(advance(0), 128);
