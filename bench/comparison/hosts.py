@@ -1,5 +1,5 @@
 """Three or more hosts, each with a network namespace and a host name, and the delayed network between them."""
-import functools, socket, statistics, subprocess
+import functools, json, socket, statistics, subprocess
 from collections.abc import Sequence
 from pathlib import Path
 
@@ -19,6 +19,11 @@ def address(host: int) -> str:
 def on(host: int) -> list[str]:
     """The prefix that runs a command on @host."""
     return ["nsenter", f"--net=/run/net{host}", f"--uts=/run/uts{host}"]
+
+
+def bytes_sent(host: int) -> int:
+    [link] = json.loads(run(*on(host), "ip", "-json", "-statistics", "link", "show", f"port{host}"))
+    return int(link["stats64"]["tx"]["bytes"])
 
 
 def socket_on(host: int) -> socket.socket:

@@ -1,22 +1,24 @@
 """Slow links: heartbeats and election messages must not wait behind file data, and a leader whose own links are
 slow must be replaced."""
-import re, subprocess, time
+import re, shlex, subprocess, time
 
 from harness import check, note, now, test, wait_until
-from hosts import Network
+from hosts import Network, joining_lines
+from test_moving import found
 from test_start import begin
 from writers import Load
 
 MBIT, WRITERS = 100, 12 # Mbit/s of each link; writers on the leader's host
 FULL_S = 8              # long enough to fill any queue behind a link
 REPLY_MAX_S = 5
+MIB = 1 << 20
 
 TIMED = True # these tests run alone
 
 
-def slow_down(host):
+def slow_down(host, mbit=MBIT):
     """Limit the outgoing rate of @host, with a queue as long as that of a typical switch."""
-    host.run("tc qdisc add dev eth0 root tbf rate %dmbit burst 64kb latency 50ms" % MBIT)
+    host.run("tc qdisc add dev eth0 root tbf rate %dmbit burst 64kb latency 50ms" % mbit)
 
 
 def leader_events(network):
@@ -52,6 +54,104 @@ def saturated_links_neither_depose_a_leader_nor_delay_failover(c):
         took = now() - began
         note("returned after %.1f s at %d Mbit/s" % (took, carried))
         check(took < REPLY_MAX_S, "a change took %.1f s after the leader was killed" % took)
+
+
+def by_role(network):
+    """Forms a cluster of the first three hosts, and returns them with the leader first."""
+    found(network.hosts[:3])
+    return sorted(network.hosts[:3], key=lambda host: host.status()["role"] != "leader")
+
+
+def ballots(hosts):
+    return sum(host.log().count(" event=leader ") for host in hosts)
+
+
+def received(host):
+    return int(host.run("cat /sys/class/net/eth0/statistics/rx_bytes").output)
+
+
+def write_random(host, name, mib):
+    host.run("head -c %dM /dev/urandom >/tmp/data && cp /tmp/data /srv/shared/%s && sync -d /srv/shared/%s"
+             % (mib, name, name), timeout=90)
+
+
+def add_fourth(network, options):
+    line, = joining_lines(network.hosts[0].run("paxfs member add n4 " + options).output)
+    network.hosts[3].run(line + " && paxfs mount /srv/shared", timeout=90)
+    return network.hosts[3]
+
+
+def check_copy(c, mbit, mib, writer):
+    with Network(c, 3) as network:
+        hosts = by_role(network)
+        for host in hosts:
+            slow_down(host, mbit)
+        elected, before = ballots(hosts), sum(map(sent, hosts))
+        write_random(hosts[writer], "large", mib)
+        check(len({host.run("cksum /srv/shared/large", timeout=60).output for host in hosts}) == 1, "the copies differ")
+        # Each other host needs a copy. Packets add a share, and each follower may fetch 2 MiB to compare its links.
+        extra_mib = (sum(map(sent, hosts)) - before) / MIB - 2 * mib
+        note("%.1f MiB more than two copies" % extra_mib)
+        check(extra_mib < 0.25 * mib + 4, "%.1f MiB more than two copies were sent" % extra_mib)
+        check(ballots(hosts) == elected, "the copy has caused an election")
+
+
+@test(nodes=1, up=False, verify=False, limit=120)
+def a_copy_by_a_follower_crosses_links_of_10_mbit_once(c):
+    check_copy(c, 10, 12, 1)
+
+
+@test(nodes=1, up=False, verify=False, limit=120)
+def a_copy_by_the_leader_crosses_links_of_2_mbit_once(c):
+    check_copy(c, 2, 4, 0)
+
+
+@test(nodes=1, up=False, verify=False, limit=120)
+def a_returning_and_a_new_host_receive_the_files_once_at_2_mbit(c):
+    with Network(c, 4) as network:
+        leader, follower, absent = by_role(network)
+        absent.run("paxfs stop")
+        write_random(leader, "large", 4)
+        for host in leader, follower:
+            slow_down(host, 2)
+        elected, before = ballots(network.hosts), received(absent)
+        absent.run("paxfs start && cksum /srv/shared/large", timeout=90)
+        check(received(absent) - before < 6 * MIB, "the returning host received %d bytes" % (received(absent) - before))
+        slow_down(absent, 2)
+        new = add_fourth(network, "--learner")
+        new.run("cksum /srv/shared/large", timeout=90)
+        check(received(new) < 6 * MIB, "the new host received %d bytes" % received(new))
+        check(ballots(network.hosts) == elected, "the transfers have caused an election")
+
+
+SMALL_READS = """
+import statistics, time
+def received():
+    return int(open("/sys/class/net/eth0/statistics/rx_bytes").read())
+ahead = []
+for k in range(9):
+    time.sleep(0.1)
+    before = received()
+    open("/srv/shared/small%d" % k, "rb").read()
+    ahead.append(received() - before)
+print(statistics.median(ahead))
+"""
+
+
+@test(nodes=1, up=False, verify=False, limit=60)
+def a_small_read_of_a_light_member_waits_behind_little_of_a_large_one(c):
+    with Network(c, 4) as network:
+        leader = by_role(network)[0]
+        write_random(leader, "large", 150)
+        leader.run("for k in $(seq 0 8); do head -c 20000 /dev/urandom >/srv/shared/small$k; done")
+        light = add_fourth(network, "--light")
+        network.configure("tc", "qdisc", "add", "dev", light.port, "root", "tbf", "rate", "%dmbit" % MBIT,
+                          "burst", "64kb", "latency", "5ms")
+        with subprocess.Popen(light.command("exec cat /srv/shared/large"), stdout=subprocess.DEVNULL) as large:
+            wait_until(lambda: received(light) > 20 * MIB, 20, "the large read is under way")
+            ahead = float(light.run("python3 -c " + shlex.quote(SMALL_READS)).output)
+            check(large.poll() is None, "the large read has ended too early")
+        check(ahead < 0.15 * MBIT * 1e6 / 8, "%d bytes arrived during a small read" % ahead)
 
 
 @test(alone=False)
