@@ -236,9 +236,11 @@ void replica_on_proposal(struct replica *r, uint64_t slot, uint64_t now_ns)
     r->received_ns = now_ns;
 }
 
+#define GAP_NS (600 * NS_PER_MS) /* between two messages on a slow link, which can lose a packet */
+
 /* The next slot is on its way, as far as one can tell: a leader proposes no further than a window,
  * and sends nothing to who is further behind. */
-static bool is_coming(const struct replica *r, uint32_t leader, uint64_t now_ns,
+static bool is_coming(struct replica *r, uint32_t leader, uint64_t now_ns,
                       const struct outbox *o)
 {
     if (leader == MEMBERS_MAX || leader == r->self)
@@ -247,6 +249,8 @@ static bool is_coming(const struct replica *r, uint32_t leader, uint64_t now_ns,
     bool follows_proposals = r->is_behind ? r->decided == r->received : r->decided >= r->received;
     uint64_t since_ns = r->received_ns > r->lacking_ns ? r->received_ns : r->lacking_ns;
     if (follows_proposals && transit_is_arriving(o->transit, leader, since_ns))
+        r->coming_until_ns = now_ns + GAP_NS;
+    if (follows_proposals && now_ns < r->coming_until_ns)
         return true;
     return r->known - r->decided <= WINDOW && r->decided >= r->received &&
            now_ns < since_ns + r->hold_ns;

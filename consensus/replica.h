@@ -40,6 +40,7 @@ struct replica {
     uint64_t received; /* highest slot of a proposal that came ... */
     uint64_t received_ns;
     uint64_t lacking_ns; /* since when more is known to be decided than is here; 0: it is not */
+    uint64_t coming_until_ns; /* a large message from the leader was arriving a moment ago */
     uint64_t hold_ns;    /* how long proposals may take: longer after each question for nothing */
 
     struct fetcher fetcher;
