@@ -83,6 +83,8 @@ static void wait_for_candidate(struct paxos *p, struct ballot candidate)
     if (sync_ns > SYNC_NS_MAX)
         sync_ns = SYNC_NS_MAX;
     detector_wait(&p->detector, p->now_ns + 2 * sync_ns);
+    if (ballot_cmp(candidate, p->candidate) != 0)
+        p->candidate_since_ns = p->now_ns;
     p->candidate = candidate;
     p->candidate_until_ns = p->detector.deadline_ns;
 }
@@ -93,6 +95,18 @@ static void check_promise_on_disk(struct paxos *p)
     bool is_pending = p->acceptor.promise_persist > p->durable;
     if (is_pending && ballot_cmp(p->acceptor.promised, p->following) > 0)
         wait_for_candidate(p, p->acceptor.promised);
+}
+
+/* On a slow link, phase 1 waits behind the data of the former leader's last commands. */
+static void check_link_to_candidate(struct paxos *p)
+{
+    if (!waits_for_candidate(p) || p->now_ns >= p->candidate_since_ns + DELAYED_NS_MAX)
+        return;
+    uint32_t seat = configuration_seat(&p->configuration, p->candidate.leader);
+    if (transit_is_delayed(p->box.transit, seat) ||
+        (p->now_ns > HEARTBEAT_NS &&
+         transit_is_sending(p->box.transit, seat, p->now_ns - HEARTBEAT_NS)))
+        wait_for_candidate(p, p->candidate);
 }
 
 /* Neither leads nor wants to. */
@@ -283,6 +297,7 @@ void election_follow(struct paxos *p, uint32_t from, struct ballot ballot)
     if (p->scout.phase == SCOUT_PREVOTE)
         stand_back(p);
     detector_heard(&p->detector, p->now_ns);
+    p->followed_ns = p->now_ns;
     if (order == 0 && p->leader_index == from)
         return;
     p->following = ballot;
@@ -550,8 +565,10 @@ static void hand_over_if_distant(struct paxos *p)
 /* Heartbeats can wait behind data. The limit is for a leader that gave up, but is still heard. */
 static bool is_leader_delayed(const struct paxos *p)
 {
-    return transit_is_delayed(p->box.transit, p->leader_index) &&
-           p->now_ns < p->detector.deadline_ns + DELAYED_NS_MAX;
+    return ballot_cmp(p->following, p->released) > 0 && p->now_ns < p->followed_ns + DELAYED_NS_MAX &&
+           ballot_cmp(p->following, p->acceptor.promised) >= 0 &&
+           transit_is_delayed(p->box.transit,
+                              configuration_seat(&p->configuration, p->following.leader));
 }
 
 static void on_prevote(struct paxos *p, uint32_t from, const struct message *m)
@@ -559,7 +576,7 @@ static void on_prevote(struct paxos *p, uint32_t from, const struct message *m)
     struct ballot ballot = m->prevote.ballot;
     uint64_t decided = p->replica.decided;
     bool is_rival = waits_for_candidate(p) && p->candidate.leader != ballot.leader;
-    is_rival |= from != p->leader_index && is_leader_delayed(p);
+    is_rival |= ballot.leader != p->following.leader && is_leader_delayed(p);
     bool would_promise = acceptor_would_promise(&p->acceptor, ballot, p->now_ns) && !is_rival &&
                          !lacks_much(m->prevote.decided, decided);
     struct message answer = {.kind = MESSAGE_PREVOTE_ACK,
@@ -687,6 +704,7 @@ static bool leaves_election_to_others(const struct paxos *p)
 void election_on_tick(struct paxos *p)
 {
     check_promise_on_disk(p);
+    check_link_to_candidate(p);
     if (paxos_leads(p)) {
         lead_on(p);
         return;

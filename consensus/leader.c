@@ -91,10 +91,15 @@ bool leader_is_distant(const struct leader *l, uint32_t member, const struct lea
                            majority_trip_ns(l, DISTANCE_MEDIAN, v));
 }
 
+static bool is_supplying(const struct outbox *o)
+{
+    return o->transit && o->transit->is_supplying;
+}
+
 /* On a slow link, data stays in the queues long after it was proposed. */
 static void note_load(struct leader *l, const struct leader_view *v, const struct outbox *o)
 {
-    if (l->delay.mean_bytes >= DISTANCE_QUIET_BYTES)
+    if (l->delay.mean_bytes >= DISTANCE_QUIET_BYTES || is_supplying(o))
         l->busy_ns = l->loaded_ns = v->now_ns;
     for (uint32_t voters = v->configuration->voters; voters != 0; voters &= voters - 1) {
         uint32_t i = (uint32_t)__builtin_ctz(voters);
@@ -651,7 +656,8 @@ bool leader_on_tick(struct leader *l, const struct leader_view *v, struct outbox
     if (update_use_of_arbiter(l, v))
         l->heartbeat_ns = v->now_ns;
     if (v->now_ns >= l->delay.next_ns)
-        reply_delay_sample(&l->delay, waited_ns(l, v), l->commanders.bytes, v->now_ns);
+        reply_delay_sample(&l->delay, is_supplying(o) ? 0 : waited_ns(l, v),
+                           l->commanders.bytes, v->now_ns);
     lease_length_on_wait(&l->lease_length, unconfirmed_since_ns(l, v), v->now_ns);
     if (v->now_ns >= l->heartbeat_ns) {
         l->voting |= delayed_members(v, o);

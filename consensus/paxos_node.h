@@ -28,13 +28,14 @@ struct paxos {
     uint64_t recovered;      /* slots <= it are decided as a restart found them in the log */
     uint64_t round_max;      /* highest round seen anywhere */
     struct ballot following; /* highest ballot known to be adopted; never goes down */
+    uint64_t followed_ns;    /* when that leader was last heard */
     struct ballot released;  /* highest whose leader gave it up: its late messages lead nobody */
     uint32_t leader_index;   /* its leader's seat while it is trusted; MEMBERS_MAX: none */
     uint64_t collect_through;
     uint64_t heard_ns[MEMBERS_MAX];
     uint64_t told_persist;   /* what is told of the slots before a change of voters waits for it */
     struct ballot candidate; /* may win yet: is waited for ... */
-    uint64_t candidate_until_ns; /* ... so long */
+    uint64_t candidate_since_ns, candidate_until_ns; /* ... so long */
     struct sync_pace syncs;
 
     struct pvalue_table held;      /* acceptor and replica */

@@ -6,14 +6,16 @@
 #include "base/log.h"
 #include "rpc/relay.h"
 #include "rpc/transport_internal.h"
+#include "rpc/urgent.h"
 
 static void send_to(const struct transport *t, struct peer *p, const struct peer_message *m,
-                    uint64_t sent_ns)
+                    uint64_t sent_ns, bool is_urgent)
 {
     struct outgoing *o = p->live ? transport_encode(m, t->level) : NULL;
     if (!o)
         return;
     o->sent_ns = sent_ns;
+    o->is_urgent &= is_urgent;
     if (!connection_send(p->live, o))
         p->dropped_frames++;
     outgoing_unref(o);
@@ -24,7 +26,14 @@ void relaying_send(struct transport *t, uint32_t target, const struct outgoing *
     struct peer_message m = {.kind = PEER_RELAY,
                              .relay = {.origin = t->node_id, .target = t->peers[target].node_id}};
     m.relay.bytes = outgoing_frame(o, &m.relay.size);
-    send_to(t, &t->peers[t->peers[target].relay], &m, o->sent_ns);
+    send_to(t, &t->peers[t->peers[target].relay], &m, o->sent_ns, o->is_urgent);
+}
+
+/* A small command that overtook a large one would make its sender repeat the large one. */
+static bool wraps_urgent(struct transport *t, const struct peer_message *m)
+{
+    struct peer_message inner = *m;
+    return urgent_is(m) && codec_unwrap(t->decoder, &inner) == 0 && urgent_is(&inner);
 }
 
 /* Forwards a relayed message directly to its target. It is never relayed a second time. */
@@ -32,7 +41,7 @@ static void forward(struct transport *t, const struct peer_message *m)
 {
     uint32_t member = seats_by_id(t, m->relay.target);
     if (member != NOBODY)
-        send_to(t, &t->peers[member], m, clock_now_ns());
+        send_to(t, &t->peers[member], m, clock_now_ns(), wraps_urgent(t, m));
 }
 
 void relaying_on_relay(struct transport *t, struct connection *c, struct peer_message *m)
@@ -66,6 +75,7 @@ void relaying_set(struct transport *t, uint32_t index, int relay)
     if (relay == p->relay)
         return;
     p->relay = relay;
+    p->relayed.older_ns = p->relayed.newer_ns = p->relayed.noted_ns = clock_now_ns();
     if (relay >= 0)
         log_event(LOG_WARN, "event=relay_started peer=%s by=%s", transport_name_of(t, index),
                   transport_name_of(t, (uint32_t)relay));

@@ -2,7 +2,8 @@
 #include "rpc/relay.h"
 #include "rpc/transport_internal.h"
 
-/* The messages for a relayed member are followed only to the relay. */
+#define SECOND_HOP_NS (8 * NS_PER_S) /* two commands of 1 MiB at 2 Mbit/s */
+
 static struct connection *path_to(const struct transport *t, uint32_t member, uint64_t now_ns)
 {
     const struct peer *p = &t->peers[member];
@@ -10,15 +11,39 @@ static struct connection *path_to(const struct transport *t, uint32_t member, ui
     return c && now_ns <= connection_heard_ns(c) + HEARS_NS ? c : NULL;
 }
 
+/* The link beyond a relay cannot be observed. While bulk data flows, a message and its reply
+ * therefore count as in transit for one or two SECOND_HOP_NS after it has reached the relay. */
+static void add_second_hop(struct transport *t, uint32_t member, bool polls, uint64_t now_ns)
+{
+    struct peer *p = &t->peers[member];
+    uint64_t *sending_ns = &t->transit.sending_ns[member];
+    uint64_t *arriving_ns = &t->transit.arriving_ns[member];
+    if (polls && now_ns >= p->relayed.noted_ns + SECOND_HOP_NS) {
+        p->relayed.older_ns = p->relayed.newer_ns;
+        if (*sending_ns == 0 || *sending_ns > p->relayed.newer_ns)
+            p->relayed.newer_ns = *sending_ns ? *sending_ns : now_ns;
+        p->relayed.noted_ns = now_ns;
+    }
+    if (t->loaded_until_ns == 0 || now_ns >= t->loaded_until_ns + 2 * SECOND_HOP_NS)
+        return;
+    *sending_ns = p->relayed.older_ns;
+    if (*arriving_ns == 0 || *arriving_ns > p->relayed.older_ns)
+        *arriving_ns = p->relayed.older_ns;
+}
+
 const struct transit *transport_transit(struct transport *t, bool polls, uint64_t now_ns)
 {
     t->transit.congested = 0;
+    t->transit.is_supplying = false;
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
         struct connection *c = path_to(t, i, now_ns);
         t->transit.arriving_ns[i] = c ? connection_arriving_ns(c) : 0;
         t->transit.congested |= (uint32_t)(c && connection_is_congested(c)) << i;
         if (polls)
             t->transit.sending_ns[i] = c ? connection_sending_ns(c) : 0;
+        if (c && t->peers[i].relay >= 0)
+            add_second_hop(t, i, polls, now_ns);
+        t->transit.is_supplying |= transit_is_sending(&t->transit, i, t->supplied_ns);
     }
     return &t->transit;
 }

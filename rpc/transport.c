@@ -422,6 +422,14 @@ void transport_send_delayed(struct transport *t)
         c->is_flush_due |= c->unflushed_bytes > 0;
 }
 
+enum { SUPPLY_SIZE_MIN = 32 * 1024 };
+
+static bool has_new_commands(const struct peer_message *m)
+{
+    return m->kind == PEER_PAXOS &&
+           (m->paxos.kind == MESSAGE_P2A || m->paxos.kind == MESSAGE_SUBMIT);
+}
+
 /* Encodes @m once, for all members in @to. */
 static void send_to(struct transport *t, uint32_t to, uint32_t later, const struct peer_message *m,
                     uint64_t sent_ns)
@@ -437,6 +445,8 @@ static void send_to(struct transport *t, uint32_t to, uint32_t later, const stru
         if (!o)
             return;
         o->sent_ns = sent_ns;
+        if (o->buffer.size >= SUPPLY_SIZE_MIN && !has_new_commands(m))
+            t->supplied_ns = sent_ns;
         o->may_wait = later & UINT32_C(1) << i;
         if (p->live && !connection_send(p->live, o))
             p->dropped_frames++;

@@ -38,6 +38,10 @@ struct peer {
     uint64_t missed_ns;      /* when there was a live connection last, or none was missed yet */
     struct peer_alive alive; /* whom it hears, as it said last on this connection */
     int relay;               /* who passes on what goes to it; -1: none */
+    /* The oldest message that had not reached the relay, when that was last noted and before. */
+    struct {
+        uint64_t older_ns, newer_ns, noted_ns;
+    } relayed;
     uint32_t keys_refused;   /* of ours, the newest first, since the last connection */
     struct submitted submitted; /* by it, on the live connection, and not named since */
     struct link_proof proof;
@@ -71,6 +75,7 @@ struct transport {
     uint32_t join_count;
     struct peer peers[MEMBERS_MAX];
     struct transit transit;
+    uint64_t supplied_ns;     /* when it last sent bulk data other than new commands */
     uint64_t loaded_until_ns; /* a connection has recently carried bulk data */
     struct member_proof own_proof;
     struct {

@@ -20,6 +20,9 @@ struct transit {
     uint64_t arriving_ns[MEMBERS_MAX];
     /* Mask of the members whose packets wait in a full queue, which other traffic can fill too. */
     uint32_t congested;
+    /* This host is sending older data, as for a catch-up. Any other host would be as loaded by it.
+     */
+    bool is_supplying;
 };
 
 /* The message with data that was sent to @member at @sent_ns has not arrived. @t may be NULL. */

@@ -107,6 +107,19 @@ def a_copy_by_the_leader_crosses_links_of_2_mbit_once(c):
 
 
 @test(nodes=1, up=False, verify=False, limit=120)
+def a_relayed_copy_reaches_the_leader_once_at_5_mbit(c):
+    with Network(c, 3) as network:
+        hosts = leader, writer, _ = by_role(network)
+        for host in hosts:
+            slow_down(host, 5)
+        leader.run("ip route add blackhole " + writer.address)
+        wait_until(lambda: all("relay_started" in host.log() for host in (leader, writer)), 20, "the relay works")
+        before = received(leader)
+        write_random(writer, "large", 4)
+        check(received(leader) - before < 7 * MIB, "the leader received %d bytes" % (received(leader) - before))
+
+
+@test(nodes=1, up=False, verify=False, limit=120)
 def a_returning_and_a_new_host_receive_the_files_once_at_2_mbit(c):
     with Network(c, 4) as network:
         leader, follower, absent = by_role(network)
