@@ -565,7 +565,8 @@ static void hand_over_if_distant(struct paxos *p)
 /* Heartbeats can wait behind data. The limit is for a leader that gave up, but is still heard. */
 static bool is_leader_delayed(const struct paxos *p)
 {
-    return ballot_cmp(p->following, p->released) > 0 && p->now_ns < p->followed_ns + DELAYED_NS_MAX &&
+    return ballot_cmp(p->following, p->released) > 0 &&
+           p->now_ns < p->followed_ns + DELAYED_NS_MAX &&
            ballot_cmp(p->following, p->acceptor.promised) >= 0 &&
            transit_is_delayed(p->box.transit,
                               configuration_seat(&p->configuration, p->following.leader));
