@@ -41,7 +41,8 @@ void doctor_look_at_updatedb(struct findings *f, const char *dir)
     if (skips)
         findings_add(f, FINDING_OK, "updatedb", NULL, "updatedb skips %s", dir);
     else
-        findings_add(f, FINDING_OK, "updatedb",
-                     "to skip it, add " PAXFS_MOUNT_TYPE " to PRUNEFS in " CONFIGURATION,
-                     "updatedb indexes %s, and waits there while there is no quorum", dir);
+        findings_add(f, FINDING_OK, "updatedb", NULL,
+                     "updatedb indexes %s, and waits there while there is no quorum; to skip it, "
+                     "add " PAXFS_MOUNT_TYPE " to PRUNEFS in " CONFIGURATION,
+                     dir);
 }

@@ -97,7 +97,7 @@ def updatedb_skips_the_mount_after_the_advice_of_doctor_even_without_a_quorum(c)
         host, = network.hosts
         host.run("paxfs init && paxfs mount /srv/shared --update-fstab && touch /srv/shared/needle /srv/local-needle")
         output = host.run("paxfs doctor", expect=None).output
-        check("add fuse.paxfs to PRUNEFS in /etc/updatedb.conf" in output, output)
+        check("add fuse.paxfs to PRUNEFS in /etc/updatedb.conf" in " ".join(output.split()), output)
         host.run("""sed -i 's/^PRUNEFS="/&fuse.paxfs /' /etc/updatedb.conf""")
         check("updatedb skips /srv/shared" in host.run("paxfs doctor", expect=None).output, "the advice remains")
         host.run("paxfs stop && ip address flush dev eth0 && paxfs start")

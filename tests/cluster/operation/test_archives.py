@@ -134,8 +134,8 @@ def check_copy_is_refused(a: Archive) -> None:
     light_member.start_daemon(c, 2)
 
     def is_refused() -> bool:
-        is_connected = any(m["connected"] for m in c.status(1)["members"] if m["name"] == "n2")
-        check(not is_connected, "n1 has accepted an outdated copy of n2")
+        # The copy does the refusing, so the status of n1 can show it as connected for one round trip.
+        check("event=peer_connected" not in c.log(1) + c.log(2), "n1 and an outdated copy of n2 have connected")
         return "event=copied" in c.log(2) and not c.pid(2)
     wait_until(is_refused, 20, "the outdated copy stops")
     os.rename(c.log_path(2), copy + ".log")
