@@ -8,7 +8,8 @@
 #define BACKOFF_NS_MAX NS_PER_S          /* backoff limit before the first reply */
 #define TIMEOUT_NS_MAX (4 * NS_PER_S)    /* timeout limit for a slow member */
 #define QUEUE_NS       (500 * NS_PER_MS) /* slower replies indicate a congested link */
-#define SNAPSHOT_NS    (3 * NS_PER_S)    /* interval between snapshot requests */
+#define CROWDED_NS     (2 * NS_PER_S)
+#define SNAPSHOT_NS    (3 * NS_PER_S) /* interval between snapshot requests */
 
 /* If some logs have dropped the next slot, the other members may miss this many replies in a row,
  * which takes about 4 s. A limit in time would also expire while this node is paused, or has no
@@ -83,13 +84,22 @@ static void remove_page(struct fetcher *f, uint32_t i)
     memmove(&f->requests[i], &f->requests[i + 1], (f->request_count - i) * sizeof f->requests[0]);
 }
 
+/* Proposals have filled the link since the request. Whether its reply is lost or queued behind
+ * them, another member can supply it sooner. */
+static bool is_crowded_out(const struct fetcher *f, const struct fetch_need *need)
+{
+    uint64_t patience_ns = CROWDED_NS << (f->timeouts < 4 ? f->timeouts : 4);
+    return f->from == need->leader && need->proposal_ns > f->requests[0].at_ns + patience_ns;
+}
+
 /* Switches to the next member if the current one has not replied in time. */
 static void check_timeout(struct fetcher *f, const struct fetch_need *need, uint32_t everyone,
                           const struct transit *transit)
 {
     while (f->request_count > 0 && f->requests[0].last <= need->decided)
         remove_page(f, 0); /* the slots arrived by another path */
-    if (f->request_count > 0 && transit_is_arriving(transit, f->from, f->requests[0].at_ns))
+    if (f->request_count > 0 && transit_is_arriving(transit, f->from, f->requests[0].at_ns) &&
+        !is_crowded_out(f, need))
         f->retry_ns = need->now_ns + f->timeout_ns;
     if (f->request_count == 0 || need->now_ns < f->retry_ns)
         return;

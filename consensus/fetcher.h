@@ -23,6 +23,7 @@ struct fetch_need {
     struct ballot known_at;
     uint32_t leader; /* MEMBERS_MAX: none is known */
     uint32_t known_by;
+    uint64_t proposal_ns; /* when a new proposal last arrived */
     uint64_t now_ns;
 };
 

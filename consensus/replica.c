@@ -270,7 +270,12 @@ static void look_for_more(struct replica *r, const struct fetch_need *need, stru
     if (is_coming(r, need->leader, need->now_ns, o))
         return;
     note_progress(r, true, o);
-    fetcher_ask(&r->fetcher, need, o);
+    /* Only the gaps are missing: later proposals can still be queued at the leader. */
+    struct fetch_need gaps = *need;
+    if (r->decided < r->received && r->received < gaps.last &&
+        transit_is_arriving(o->transit, need->leader, r->received_ns))
+        gaps.last = r->received;
+    fetcher_ask(&r->fetcher, &gaps, o);
 }
 
 void replica_fetch(struct replica *r, uint32_t leader, uint64_t now_ns, struct outbox *o)
@@ -280,6 +285,7 @@ void replica_fetch(struct replica *r, uint32_t leader, uint64_t now_ns, struct o
                               .last = r->known < room ? r->known : room,
                               .held = r->held,
                               .known_at = r->known_at,
+                              .proposal_ns = r->received_ns,
                               .leader = leader,
                               .known_by = r->known_by,
                               .now_ns = now_ns};

@@ -164,6 +164,23 @@ Test(bandwidth, a_discarded_message_is_repaired_while_the_links_are_full)
     }
 }
 
+Test(bandwidth, a_lost_page_is_fetched_elsewhere_while_proposals_fill_the_link)
+{
+    struct cluster *c = start(VERSION_CURRENT);
+    struct losing losing = {0, 1, KIND(DECISIONS), 0, 0};
+    uint64_t copying[4] = {0};
+    cluster_set_link(c, 0, 1, 20 * MBIT, NS_PER_MS);
+    cluster_set_link(c, 2, 0, 24 * MBIT, NS_PER_MS);
+    cluster_crash(c, 1);
+    keep_copying(c, copying, NS_PER_S);
+    uint64_t missed = cluster_decided(c);
+    cluster_filter(c, lose, &losing);
+    cluster_restart(c, 1);
+    keep_copying(c, copying, 6 * NS_PER_S);
+    cr_expect_geq(cluster_applied(c, 1), missed);
+    end(c);
+}
+
 Test(bandwidth, a_leader_that_fails_in_a_copy_is_replaced_and_a_silent_one_2_s_later)
 {
     for (uint32_t hangs = 0; hangs < 2; hangs++) {

@@ -1158,7 +1158,10 @@ static void settle(struct history *h)
         cluster_run(h->c, STALL_NS_MAX + STANDBY_FAILED_NS +
                               (h->faults >> REPORTS & 1 ? 3 * NS_PER_S : 0));
     uint64_t start_ns = cluster_now_ns(h->c);
-    if (!cluster_run_until(h->c, SETTLE_NS, is_settled, h))
+    /* On the narrowest link, a member that lacks every slot needs 0.25 s for an average command. */
+    bool is_narrow = strcmp(current_profile->name, "narrow") == 0;
+    uint64_t transfer_ns = is_narrow ? cluster_decided(h->c) * 250 * NS_PER_MS : 0;
+    if (!cluster_run_until(h->c, SETTLE_NS + transfer_ns, is_settled, h))
         cluster_fail(h->c,
                      "liveness: not everything was decided everywhere after the faults ended");
     if (cluster_now_ns(h->c) - start_ns > settle_ns_max)
