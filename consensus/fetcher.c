@@ -86,10 +86,10 @@ static void remove_page(struct fetcher *f, uint32_t i)
 
 /* Proposals have filled the link since the request. Whether its reply is lost or queued behind
  * them, another member can supply it sooner. */
-static bool is_crowded_out(const struct fetcher *f, const struct fetch_need *need)
+static bool is_crowded_out(const struct fetcher *f)
 {
     uint64_t patience_ns = CROWDED_NS << (f->timeouts < 4 ? f->timeouts : 4);
-    return f->from == need->leader && need->proposal_ns > f->requests[0].at_ns + patience_ns;
+    return f->proposal_ns > f->requests[0].at_ns + patience_ns;
 }
 
 /* Switches to the next member if the current one has not replied in time. */
@@ -99,7 +99,7 @@ static void check_timeout(struct fetcher *f, const struct fetch_need *need, uint
     while (f->request_count > 0 && f->requests[0].last <= need->decided)
         remove_page(f, 0); /* the slots arrived by another path */
     if (f->request_count > 0 && transit_is_arriving(transit, f->from, f->requests[0].at_ns) &&
-        !is_crowded_out(f, need))
+        !is_crowded_out(f))
         f->retry_ns = need->now_ns + f->timeout_ns;
     if (f->request_count == 0 || need->now_ns < f->retry_ns)
         return;

@@ -23,7 +23,6 @@ struct fetch_need {
     struct ballot known_at;
     uint32_t leader; /* MEMBERS_MAX: none is known */
     uint32_t known_by;
-    uint64_t proposal_ns; /* when a new proposal last arrived */
     uint64_t now_ns;
 };
 
@@ -38,11 +37,12 @@ struct fetcher {
     uint32_t from;                           /* the member to fetch from; MEMBERS_MAX: none yet */
     struct fetch_page requests[FETCHES_MAX]; /* outstanding, in slot order */
     uint32_t request_count;
-    uint32_t depth;      /* limit on outstanding requests */
-    uint32_t page;       /* slots per request; replies are also limited in bytes */
-    uint64_t page_bytes; /* size of the last reply */
-    uint64_t retry_ns;   /* when to switch members if no reply arrives */
-    uint64_t timeout_ns; /* longest wait between two replies */
+    uint32_t depth;       /* limit on outstanding requests */
+    uint32_t page;        /* slots per request; replies are also limited in bytes */
+    uint64_t page_bytes;  /* size of the last reply */
+    uint64_t retry_ns;    /* when to switch members if no reply arrives */
+    uint64_t proposal_ns; /* when a proposal of any ballot last came from the member asked */
+    uint64_t timeout_ns;  /* longest wait between two replies */
 
     struct pvalue_table early; /* decided values that arrived out of order */
 
@@ -86,5 +86,11 @@ static inline bool fetcher_needs_snapshot(const struct fetcher *f, uint64_t deci
 /* Requests a snapshot periodically: first from the member that reported a truncated log, since its
  * store covers the gap, and then from the other members in turn. */
 void fetcher_ask_for_snapshot(struct fetcher *f, const struct fetch_need *need, struct outbox *o);
+
+static inline void fetcher_on_proposal(struct fetcher *f, uint32_t from, uint64_t now_ns)
+{
+    if (from == f->from)
+        f->proposal_ns = now_ns;
+}
 
 #endif

@@ -285,7 +285,6 @@ void replica_fetch(struct replica *r, uint32_t leader, uint64_t now_ns, struct o
                               .last = r->known < room ? r->known : room,
                               .held = r->held,
                               .known_at = r->known_at,
-                              .proposal_ns = r->received_ns,
                               .leader = leader,
                               .known_by = r->known_by,
                               .now_ns = now_ns};
