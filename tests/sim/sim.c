@@ -1093,11 +1093,12 @@ static bool are_others_idle(const struct cluster *c, const void *context)
     return i == h->nodes;
 }
 
-/* On the narrowest link, a member that lacks every slot needs 0.25 s for an average command. */
-static uint64_t settle_ns(const struct history *h)
+/* The narrowest link needs 0.25 s for an average command. A member can lack every slot, and the
+ * duplicates of an old version can still be queued after all have caught up. */
+static uint64_t transfer_ns(const struct history *h)
 {
     bool is_narrow = strcmp(current_profile->name, "narrow") == 0;
-    return SETTLE_NS + (is_narrow ? cluster_decided(h->c) * 250 * NS_PER_MS : 0);
+    return is_narrow ? cluster_decided(h->c) * 250 * NS_PER_MS : 0;
 }
 
 /* One store hangs, perhaps the leader's; the others answer all the same. */
@@ -1107,7 +1108,7 @@ static void outlive_a_hung_store(struct history *h)
     cluster_hang_store(h->c, h->hung, 100 * NS_PER_S);
     cluster_run(h->c, 4 * NS_PER_S);
     cluster_stop_clients(h->c);
-    if (!cluster_run_until(h->c, settle_ns(h), are_others_idle, h))
+    if (!cluster_run_until(h->c, SETTLE_NS + transfer_ns(h), are_others_idle, h))
         cluster_fail(h->c, "liveness: the store of node %u hangs and so do the others", h->hung);
     cluster_hang_store(h->c, h->hung, 0);
 }
@@ -1165,7 +1166,7 @@ static void settle(struct history *h)
         cluster_run(h->c, STALL_NS_MAX + STANDBY_FAILED_NS +
                               (h->faults >> REPORTS & 1 ? 3 * NS_PER_S : 0));
     uint64_t start_ns = cluster_now_ns(h->c);
-    if (!cluster_run_until(h->c, settle_ns(h), is_settled, h))
+    if (!cluster_run_until(h->c, SETTLE_NS + transfer_ns(h), is_settled, h))
         cluster_fail(h->c,
                      "liveness: not everything was decided everywhere after the faults ended");
     if (cluster_now_ns(h->c) - start_ns > settle_ns_max)
@@ -1182,7 +1183,7 @@ static void settle(struct history *h)
     else
         cluster_run(h->c, 2 * NS_PER_S);
     /* A late heartbeat binds who gets it for another second, also to a leader that is gone. */
-    if (!cluster_run_until(h->c, h->late_ns_max, is_last_done, &id))
+    if (!cluster_run_until(h->c, h->late_ns_max + transfer_ns(h), is_last_done, &id))
         cluster_fail(h->c, "liveness: a last command was not decided");
     cluster_check_passed(h->c, SETTLE_NS);
 }
