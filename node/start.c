@@ -288,8 +288,9 @@ static int open_transport(struct node *n)
 static int open_edges(struct node *n, char *error, size_t error_size)
 {
     struct host *h = &n->host;
-    copies_begin(h);
     int rc = open_transport(n);
+    if (rc == 0)
+        copies_begin(h);
     if (rc == -ENOMEM && h->config.keys.count && !tls_check_works())
         snprintf(error, error_size, "cannot start: %s", TLS_CHECK_ADVICE);
     else if (rc < 0)

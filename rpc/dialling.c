@@ -92,7 +92,7 @@ static void on_connect(uv_connect_t *request, int status)
     note_remote(c, &remote);
     if (c->probed)
         probing_begin(t, c);
-    else
+    else if (!dial_back_ask(t, c))
         greeting_send(t, c);
 }
 

@@ -167,11 +167,18 @@ void greeting_on_hello(struct transport *t, struct connection *c, const struct p
     refuse(t, c, index, reason, h->level);
 }
 
+void greeting_refuse_probe(struct transport *t, struct connection *c)
+{
+    refuse(t, c, NOBODY, "not a member of this cluster", LEVEL_TWELFTH);
+}
+
 void greeting_on_outsider(struct transport *t, struct connection *c, const struct peer_message *m)
 {
     const struct transport_callbacks *cb = &t->config.callbacks;
     const char *reason = m->kind == PEER_HELLO ? cb->on_outsider(cb->context, &m->hello) : NULL;
-    if (reason) {
+    if (m->kind == PEER_PROBE && !c->dialled) {
+        greeting_refuse_probe(t, c);
+    } else if (reason) {
         strangers_note(t, c, m->hello.name, reason);
         refuse(t, c, NOBODY, reason, m->hello.level);
     } else {

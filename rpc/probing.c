@@ -62,11 +62,18 @@ static bool is_expected(const struct connection *c, const struct peer_probe *pro
 
 void probing_on_message(struct transport *t, struct connection *c, const struct peer_message *m)
 {
+    if (m->kind == PEER_REFUSE && c->dialled) {
+        dial_back_on_refuse(t, c);
+        return;
+    }
     bool is_valid =
         m->kind == PEER_PROBE && m->probe.target == t->node_id && is_expected(c, &m->probe);
     uint32_t member = is_valid ? seats_by_id(t, m->probe.origin) : NOBODY;
     if (member == NOBODY || !t->peers[member].live) {
-        transport_end(t, c, "sent an unexpected probe");
+        if (is_valid && m->probe.step == STEP_REQUEST)
+            dial_back_on_request(t, c, &m->probe);
+        else
+            transport_end(t, c, "sent an unexpected probe");
         return;
     }
     c->probed = m->probe.origin;

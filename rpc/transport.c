@@ -105,7 +105,7 @@ static void note_end(struct transport *t, struct connection *c, bool was_live, b
         p->keys_refused++;
     dialling_put_off(t, p, now);
     if (!was_refused) /* else the reason is already told */
-        transport_set_error(t, c->index, reason);
+        transport_set_error(t, c->index, dial_back_on_end(t, c, reason));
     if (was_live)
         t->config.callbacks.on_state(t->config.callbacks.context, c->index, false, reason);
 }
@@ -173,7 +173,11 @@ static void on_frame_greeting(struct transport *t, struct connection *c,
                           "authenticated with an invitation, but sent a message other than join");
         return;
     }
-    if (t->security && (!c->channel || channel_trust(c->channel) == CHANNEL_OUTSIDER))
+    bool is_outsider =
+        t->security && (!c->channel || channel_trust(c->channel) == CHANNEL_OUTSIDER);
+    if (!is_outsider && !c->dialled && (m->kind == PEER_HELLO || m->kind == PEER_PROBE))
+        transport_await_dial_back(t, false);
+    if (is_outsider)
         greeting_on_outsider(t, c, m);
     else if (m->kind == PEER_HELLO)
         greeting_on_hello(t, c, &m->hello);

@@ -116,6 +116,14 @@ void transport_set_members(struct transport *t, const struct transport_member me
 /* Listen on another address; the old one is let go once that works. 0 or -errno as of
  * transport_open(), and nothing has changed. */
 int transport_listen(struct transport *t, const char *address);
+/* While it @awaits, this host says hello to no member. The first connection that a member opens to
+ * it ends the wait (rpc/dial_back.c). */
+void transport_await_dial_back(struct transport *t, bool awaits);
+struct dial_back {
+    bool is_awaited;
+    uint64_t asked_ns; /* when a member first received the request; 0: none has */
+};
+const struct dial_back *transport_dial_back(const struct transport *t);
 /* Replace the keys, by at least one: for connections from now on. Not if there were none. */
 void transport_set_keys(struct transport *t, const struct keyring *keys);
 /* Answer and forget @r; harmless when the asking host has hung up. Once transport_close() is called

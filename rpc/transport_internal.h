@@ -43,6 +43,7 @@ struct peer {
         uint64_t older_ns, newer_ns, noted_ns;
     } relayed;
     uint32_t keys_refused;   /* of ours, the newest first, since the last connection */
+    bool has_refused_probe;  /* it does not know this node as a member */
     struct submitted submitted; /* by it, on the live connection, and not named since */
     struct link_proof proof;
     uint64_t unproved_ns[MEMBERS_MAX]; /* how long its link to each member has lacked a proof */
@@ -65,6 +66,7 @@ struct transport {
     struct submitted submitted;   /* by this node */
 
     struct listener *listener;
+    struct dial_back dial_back;
     uv_timer_t timer;
     uv_prepare_t prepare;
     uint32_t handles; /* libuv still has: timer, prepare, listeners and every connection */
@@ -119,6 +121,16 @@ void dialling_put_off(struct transport *t, struct peer *p, uint64_t now);
 /* Opens a connection for a probe to member @index. */
 void dialling_probe(struct transport *t, uint32_t index);
 
+/* ---- dial_back.c: the wait for a member's connection ---- */
+
+/* Returns false if the newly opened connection @c may begin with a hello. */
+bool dial_back_ask(struct transport *t, struct connection *c);
+/* Returns the reason to report for the end of @c, which this host has opened. */
+const char *dial_back_on_end(struct transport *t, const struct connection *c, const char *reason);
+/* @probe is the first message of a node that is not connected. */
+void dial_back_on_request(struct transport *t, struct connection *c, const struct peer_probe *probe);
+void dial_back_on_refuse(struct transport *t, struct connection *c);
+
 /* ---- probing.c: tests of large packets ---- */
 
 /* The connection of dialling_probe() is open. */
@@ -163,6 +175,7 @@ void greeting_send(struct transport *t, struct connection *c);
 void greeting_on_hello(struct transport *t, struct connection *c, const struct peer_hello *h);
 /* @m is the first message of a peer that has no key of this cluster. */
 void greeting_on_outsider(struct transport *t, struct connection *c, const struct peer_message *m);
+void greeting_refuse_probe(struct transport *t, struct connection *c);
 void greeting_on_refuse(struct transport *t, struct connection *c, const struct peer_refuse *r);
 
 /* ---- strangers.c: who has not shown to be a member yet ---- */

@@ -349,7 +349,7 @@ void comeback_tick(void *comeback)
         return;
     }
     if (!c->asking) {
-        if (!h->address_error)
+        if (!h->address_error && !transport_dial_back(h->transport)->is_awaited)
             ask(c);
         return;
     }

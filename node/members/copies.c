@@ -77,6 +77,7 @@ void copies_begin(struct host *h)
 {
     bool may_be_copy = h->incarnations.count > 0 && !continues_checked_state(h);
     h->unchecked_until_ns = may_be_copy ? clock_now_ns() + CHECK_NS : 0;
+    transport_await_dial_back(h->transport, may_be_copy && h->config.local[0]);
     if (may_be_copy)
         log_event(LOG_INFO, "event=checking_for_copy");
 }
@@ -87,6 +88,8 @@ bool copies_is_checked(struct host *h)
         return false;
     if (h->unchecked_until_ns == 0)
         return true;
+    if (transport_dial_back(h->transport)->is_awaited)
+        h->unchecked_until_ns = clock_now_ns() + CHECK_NS;
     uint32_t voters = roster_voters(h);
     if (roster_connected_of(h, voters) == voters || clock_now_ns() >= h->unchecked_until_ns)
         h->unchecked_until_ns = 0;
@@ -124,7 +127,8 @@ void copies_stop_as_superseded(struct host *h, const char *recovered)
 void copies_send(struct host *h)
 {
     if (h->membership.level < LEVEL_TENTH || h->config.level < LEVEL_TENTH || h->is_copy ||
-        h->stop_phase == STOP_CLOSING || !copies_is_checked(h))
+        h->stop_phase == STOP_CLOSING || !copies_is_checked(h) ||
+        transport_dial_back(h->transport)->is_awaited)
         return;
     struct progress own = own_progress(h);
     if (h->takeover) { /* before any member knows of this progress */

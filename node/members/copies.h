@@ -32,7 +32,8 @@ struct copies {
 struct peer_seen copies_seen(void *host, uint32_t seat);
 /* Stops this host and returns false if its directory lacks what member @seat has @seen of it. */
 bool copies_check(struct host *h, uint32_t seat, const struct peer_seen *seen);
-/* To be called when the host begins to accept connections. */
+/* To be called when the host begins to accept connections. Behind address translation, a possible
+ * copy then waits until a member dials it (node/members/own_address.h). */
 void copies_begin(struct host *h);
 /* Returns false until each voter has connected or has had the time to do so. Until then, this host
  * must not vote or report progress: a member that knows less would record the state of a copy, and

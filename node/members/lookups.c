@@ -104,6 +104,8 @@ static void take_found(struct lookups *l)
         log_event(LOG_INFO, "event=looked_up member=%s name=%s address=%s",
                   h->membership.members[seat].name, l->name, l->found);
         members_try_address(h, seat, l->found);
+        if (seat == h->self) /* the other members do not know this address yet */
+            transport_await_dial_back(h->transport, false);
         l->sought |= UINT32_C(1) << seat;
     }
     l->found[0] = '\0';

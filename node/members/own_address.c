@@ -10,6 +10,8 @@
 #include "node/state/names.h"
 #include "rpc/resolve.h"
 
+#define DIAL_BACK_NS (5 * NS_PER_S) /* version 0.14.1 dials a missing member only after 3 s */
+
 int own_address_listen(struct host *h, const char *address)
 {
     const char *local = h->config.local[0] ? h->config.local : address;
@@ -85,9 +87,17 @@ int own_address_open(struct host *h, char *error, size_t error_size)
     return rc;
 }
 
+bool own_address_is_unreached(const struct host *h)
+{
+    const struct dial_back *d = transport_dial_back(h->transport);
+    return d->is_awaited && d->asked_ns && clock_now_ns() - d->asked_ns > DIAL_BACK_NS;
+}
+
 void own_address_tick(void *host)
 {
     struct host *h = host;
+    if (transport_dial_back(h->transport)->is_awaited)
+        h->recovery.began_ns = clock_now_ns();
     int rc = h->address_error && h->stop_phase == STOP_NOT ? listen_as_registered(h) : 0;
     if (rc < 0)
         set_error(h, rc);
@@ -130,8 +140,10 @@ void own_address_on_request(void *host, struct admin_request *r, const msgpack_o
     admin_get_text(params, "local", local, sizeof local, address);
     int rc = was_waiting ? config_set_addresses(h->state_dir, &h->config, address, local)
                          : move_listener(h, address, local);
-    if (rc == 0)
+    if (rc == 0) {
         own_address_tick(h);
+        transport_await_dial_back(h->transport, false);
+    }
     struct buffer result = {0};
     pack_map(&result, 3);
     pack_key_bool(&result, "was_waiting", was_waiting);

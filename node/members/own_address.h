@@ -5,10 +5,9 @@
  * connection and starts no election, so its mount waits as without a quorum.
  *
  * Behind address translation, the host listens on config.local whatever address is registered, and
- * waits for that one. Only a command on this host changes it. A clone that has the same local
- * address does connect. node/members/copies.h stops it only if it was taken from a stopped host
- * that has started again first. A clone of a running host is not detected (docs/GUARANTEES.md,
- * "A rolled-back state directory"). Loop thread. */
+ * waits for that one. Only a command on this host changes it. A clone can have the same local
+ * address, so the host also waits until a member dials it at the registered address, or until it
+ * gets a new address from a command or from its host name. Loop thread. */
 #ifndef NODE_MEMBERS_OWN_ADDRESS_H
 #define NODE_MEMBERS_OWN_ADDRESS_H
 
@@ -23,6 +22,8 @@ int own_address_listen(struct host *h, const char *address);
 /* To be called when the member list gets a new @address for this host. If that is the local
  * address, the translation ends. */
 void own_address_on_registered(struct host *h, const char *address);
+/* Returns true if the host waits for a member to dial it, and a member has had the time to do so. */
+bool own_address_is_unreached(const struct host *h);
 /* Retries while the host does not listen. Twice a second; @host: a struct host. */
 void own_address_tick(void *host);
 /* The admin method "listen", which gives a waiting host another address, and any host another

@@ -10,6 +10,7 @@
 #include "fs/store/records/damage.h"
 #include "node/host/room.h"
 #include "node/host/roster.h"
+#include "node/members/own_address.h"
 #include "node/members/sizing.h"
 #include "node/quota/quota_summary.h"
 #include "node/report/fence_report.h"
@@ -188,6 +189,17 @@ static void judge_own_address(const struct host *h, struct health *health)
                               "free the port; the daemon then continues automatically");
         snprintf(r->text, sizeof r->text, "this host cannot listen on its address %s: %s", local,
                  strerror(-h->address_error));
+    } else if (own_address_is_unreached(h)) {
+        char clone[CONFIG_ADVICE_SIZE];
+        struct reason *r = health_add_reason(
+            health, IMPACT_HOST, "address_lost",
+            "forward that address to %s. If it has changed, run paxfs member set-addr %s "
+            "--advertise ADDR on this host. %s",
+            local, h->config.name, config_advise_clone(h->state_dir, &h->config, clone));
+        snprintf(r->text, sizeof r->text,
+                 "no member can reach this host at its advertised address %s, so it does not join "
+                 "them",
+                 h->config.listen);
     } else if (h->listen_error) {
         const char *wanted = moves_to[0] ? moves_to : h->membership.members[h->self].address;
         struct reason *r = health_add_reason(
@@ -546,7 +558,8 @@ void health_judge(const struct sources *s, struct health *health)
         snprintf(r->text, sizeof r->text, "the cluster has not formed yet");
     }
     judge_own_address(h, health);
-    if (!h->address_error) { /* otherwise nothing is known of the other hosts */
+    bool is_in_contact = !h->address_error && !own_address_is_unreached(h);
+    if (is_in_contact) { /* otherwise nothing is known of the other hosts */
         judge_members(s, health);
         judge_copies(h, health);
     }
@@ -578,7 +591,7 @@ void health_judge(const struct sources *s, struct health *health)
     add_job_problems(h, health);
     if (view && view->needs_snapshot)
         judge_snapshot(s->snapshots, health);
-    if (view && !h->address_error &&
+    if (view && is_in_contact &&
         (view->leader == 0 || (view->role == ROLE_LEADER && !host_is_serving(h)))) {
         struct reason *r = health_add_reason(
             health, IMPACT_HOST, "no_leader",
@@ -591,7 +604,7 @@ void health_judge(const struct sources *s, struct health *health)
     working_add_reasons(s, health);
     check_data_sources(h, health);
     distant_leader_advise(&s->durations.distant_leader, h, health);
-    if (!h->address_error)
+    if (is_in_contact)
         outage_add_reason(h, health);
     judge_bars(h, health);
     judge_quotas(h, health);

@@ -172,7 +172,10 @@ static int resume(const char *state_dir, const char *name, const struct endpoint
     char text[ENDPOINT_TEXT_SIZE];
     struct config config;
     char error[CONFIG_ADVICE_SIZE];
-    if (starting_daemon("member set-addr", state_dir) < 0)
+    struct listening daemon;
+    /* A new daemon behind a translation waits to be dialled until it is given its address. */
+    if (starting_daemon("member set-addr", state_dir) < 0 ||
+        (endpoint_is_translated(e) && move_daemon("member set-addr", state_dir, e, &daemon) < 0))
         return EXIT_FAILED;
     printf("%s listens on %s\n", name, endpoint_text(e, text));
     fflush(stdout);

@@ -192,13 +192,71 @@ def a_clone_does_not_displace_its_original_even_with_the_same_private_address(c)
         check(opened == ["ActiveOpens", "0"], "the clone has opened connections: %s" % opened)
 
         cloud.hide(clone, original.address)
-        wait_until(lambda: "outdated copy or a clone" in clone.run("paxfs status", expect=None).output, 30,
-                   "the clone stops")
+        await_unreached(clone)
         write(original)
         await_fine(hosts)
         check(original.status()["node"]["pid"] == pid and addresses(hosts[0]) == PUBLIC, "the original was displaced")
         original.run("paxfs restart")
         await_fine(hosts)
+
+
+def await_unreached(host):
+    wait_until(lambda: "no member can reach this host" in str(host.status()["reasons"]), 30, "the host reports it")
+    check([reason["code"] for reason in host.status()["reasons"]] == ["address_lost"], host.status()["reasons"])
+
+
+@host_test
+def a_clone_with_the_same_private_address_does_not_take_the_place_of_a_stopped_original(c):
+    with cluster(c, 3, spare=1) as cloud:
+        *hosts, clone = cloud.hosts
+        original = hosts[0]
+        original.run("paxfs stop")
+        for path in "/var/lib/paxfs", "/etc/fstab":
+            run("cp", "-aT", root_of(original) + path, root_of(clone) + path)
+        cloud.hide(clone, original.address)
+        for command in "mkdir -p /srv/shared && paxfs start", "kill -9 %(pid)s", "paxfs stop && paxfs start":
+            pid = clone.status()["node"]["pid"] if "%" in command else None
+            clone.run(command % {"pid": pid})
+            wait_until(lambda: (clone.status().get("node") or {}).get("pid") not in (None, pid), 30, "the clone runs")
+            await_unreached(clone)
+            write(hosts[1])
+            check(hosts[1].status()["health"] == "degraded", "the clone counts as n1")
+        original.run("paxfs start")
+        await_fine(hosts)
+        check_file(original)
+        await_unreached(clone)
+
+
+@host_test
+def translated_hosts_find_each_other_after_all_have_stopped(c):
+    with cluster(c, 3) as cloud:
+        first, second, third = hosts = cloud.hosts
+        for host in hosts:
+            host.run("paxfs stop")
+        cloud.place(third, third.address, "192.0.2.13")
+        for host in hosts:
+            host.run("paxfs start")
+        write(first)
+        await_unreached(third)
+        third.run("paxfs member set-addr n3 --advertise 192.0.2.13")
+        await_fine(hosts)
+        check_file(third)
+
+
+@host_test
+def a_translated_host_learns_that_it_was_removed_or_superseded(c):
+    with cluster(c, 3) as cloud:
+        first, second, third = cloud.hosts
+        third.run("paxfs stop")
+        first.run("paxfs member remove n3")
+        third.run("paxfs start", expect=None)
+        wait_until(lambda: "removed" in third.run("paxfs status", expect=None).output, 30, "n3 knows of its removal")
+
+        for host in first, second:
+            host.run("paxfs stop")
+        first.run("paxfs recover --force-new-cluster --state /var/lib/paxfs && paxfs start")
+        second.run("paxfs start", expect=None)
+        wait_until(lambda: "recovered" in second.run("paxfs status", expect=None).output, 30, "n2 knows of the recovery")
 
 
 @host_test
@@ -321,6 +379,12 @@ def a_host_follows_its_advertised_name_but_not_to_its_private_address(c):
         await_addresses(hosts, PUBLIC[:2] + ["192.0.2.13:7600"])
         await_fine(hosts)
         check_doctor(third)
+
+        third.run("paxfs stop")
+        cloud.place(third, third.address, "192.0.2.23")
+        third.run("echo 192.0.2.23 web3 >/etc/hosts && paxfs start")
+        await_addresses(hosts, PUBLIC[:2] + ["192.0.2.23:7600"])
+        await_fine(hosts)
 
 
 @host_test
