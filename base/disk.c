@@ -120,7 +120,8 @@ int disk_sync_dir(const char *dir)
     return close_after(fd, fsync(fd) ? -errno : 0);
 }
 
-/* @is_reused: overwrites the blocks that the file has, instead of freeing them first. */
+/* @is_reused: overwrites the blocks that the file has, instead of freeing them first. If its size
+ * stays the same, the sync does not commit the filesystem's journal. */
 static int write_synced(const char *path, const void *bytes, size_t size, bool is_reused)
 {
     int rc = before("write", path);
@@ -129,14 +130,15 @@ static int write_synced(const char *path, const void *bytes, size_t size, bool i
     int fd = open(path, O_WRONLY | O_CREAT | (is_reused ? 0 : O_TRUNC) | O_CLOEXEC, 0600);
     if (fd < 0)
         return -errno;
-    if (is_reused && lseek(fd, 0, SEEK_END) == 0)
+    off_t old_size = lseek(fd, 0, SEEK_END);
+    if (is_reused && old_size == 0)
         in_place_keep(fd);
     rc = lseek(fd, 0, SEEK_SET) < 0 ? -errno : write_all(fd, bytes, size);
-    if (rc == 0 && is_reused && ftruncate(fd, (off_t)size) < 0)
+    if (rc == 0 && old_size > (off_t)size && ftruncate(fd, (off_t)size) < 0)
         rc = -errno;
     if (rc == 0)
         rc = before("sync", path);
-    if (rc == 0 && fsync(fd))
+    if (rc == 0 && (is_reused ? fdatasync(fd) : fsync(fd)))
         rc = -errno;
     return close_after(fd, rc);
 }
@@ -180,7 +182,7 @@ int disk_make(const char *dir, const char *name, const void *bytes, size_t size)
     return put(dir, name, bytes, size, RENAME_NOREPLACE);
 }
 
-int disk_exchange(const char *dir, const char *name, const void *bytes, size_t size)
+int disk_exchange_unsynced(const char *dir, const char *name, const void *bytes, size_t size)
 {
     char spare[PATH_MAX], path[PATH_MAX];
     int rc = join(spare, dir, name, ".spare");
@@ -190,11 +192,17 @@ int disk_exchange(const char *dir, const char *name, const void *bytes, size_t s
         rc = write_synced(spare, bytes, size, true);
     if (rc == 0)
         rc = rename_as(spare, path, access(path, F_OK) == 0 ? RENAME_EXCHANGE : 0);
+    if (rc == 0 && access(spare, F_OK) < 0)
+        (void)write_synced(spare, bytes, size, true); /* it only reserves the space */
+    return rc;
+}
+
+int disk_exchange(const char *dir, const char *name, const void *bytes, size_t size)
+{
+    int rc = disk_exchange_unsynced(dir, name, bytes, size);
     if (rc)
         return rc;
     rc = disk_sync_dir(dir);
-    if (rc == 0 && access(spare, F_OK) < 0)
-        (void)write_synced(spare, bytes, size, true); /* it only reserves the space */
     return rc == -ENOSPC ? -EIO : rc;
 }
 

@@ -21,6 +21,8 @@ int disk_make(const char *dir, const char *name, const void *bytes, size_t size)
 /* Like disk_replace(), but keeps the previous file as @name.spare and overwrites that next time. A
  * call after the first therefore needs no free space, unless the file grows by a block. */
 int disk_exchange(const char *dir, const char *name, const void *bytes, size_t size);
+/* The same, but the caller must sync @dir, at the latest before it replaces that file again. */
+int disk_exchange_unsynced(const char *dir, const char *name, const void *bytes, size_t size);
 int disk_sync_dir(const char *dir);
 /* Returns true if @path has an exclusive flock(). Writes nothing, so a frozen disk cannot block it. */
 bool disk_is_locked(const char *path);

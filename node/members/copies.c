@@ -1,6 +1,7 @@
 #include "node/members/copies.h"
 
 #include "base/clock.h"
+#include "base/disk.h"
 #include "base/level.h"
 #include "base/log.h"
 #include "node/host/roster.h"
@@ -146,12 +147,19 @@ void copies_send(struct host *h)
     }
 }
 
+/* The two files share one sync of the directory, which costs more than both together. */
 static void write_file(uv_work_t *work)
 {
     struct copies *c = container_of(work, struct copies, work);
     c->error = seen_write(c->host->state_dir, &c->written);
-    if (c->error == 0 && c->has_positions)
+    if (c->error < 0)
+        return;
+    if (c->has_positions)
         c->error = positions_write(c->host->state_dir, &c->positions);
+    if (c->error < 0 || !c->has_positions) {
+        int rc = disk_sync_dir(c->host->state_dir);
+        c->error = c->error < 0 ? c->error : rc;
+    }
 }
 
 static void copy_tables(struct copies *c)

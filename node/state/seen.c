@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
+#include "base/disk.h"
 #include "base/note.h"
 
 #define NOTE "seen"
@@ -31,7 +32,7 @@ int seen_write(const char *state_dir, const struct seen *s)
         size += (size_t)snprintf(text + size, sizeof text - size,
                                  "%016" PRIx64 " %016" PRIx64 " %016" PRIx64 "\n", n->node_id,
                                  n->progress.life, n->progress.batch);
-    return note_exchange(state_dir, NOTE, text);
+    return note_put(state_dir, NOTE, text, disk_exchange_unsynced);
 }
 
 static uint32_t index_of(const struct seen *s, uint64_t node_id)

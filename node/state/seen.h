@@ -14,7 +14,7 @@ struct seen {
 
 /* A missing or corrupt file gives an empty table. */
 void seen_read(const char *state_dir, struct seen *s);
-/* Durably. Returns 0 or -errno. Any thread. */
+/* The caller must then sync the directory. Returns 0 or -errno. Any thread. */
 int seen_write(const char *state_dir, const struct seen *s);
 /* Returns zeros for an unknown node. */
 struct progress seen_find(const struct seen *s, uint64_t node_id);
