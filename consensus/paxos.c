@@ -463,10 +463,10 @@ static void on_applied(struct paxos *p, uint64_t applied, uint64_t checkpointed)
     pvalue_table_advance(&p->proposals, p->replica.applied);
 }
 
-static void on_tick(struct paxos *p)
+static void on_tick(struct paxos *p, bool is_store_idle)
 {
     departures_on_tick(&p->departures, p->now_ns);
-    replica_on_tick(&p->replica, p->durable, p->now_ns);
+    replica_on_tick(&p->replica, p->durable, is_store_idle, p->now_ns);
     election_on_tick(p);
     if (!paxos_leads(p))
         replica_resend_lost(&p->replica, p->leader_index, p->following, p->now_ns, &p->box);
@@ -641,7 +641,7 @@ void paxos_step(struct paxos *p, const struct event *event, struct effects *out)
     case EVENT_TICK:
         p->base.log_percent = p->config.is_arbiter ? event->log_percent : 0;
         lease_length_on_tick(&p->leader.lease_length, event->may_shorten_lease, p->now_ns);
-        on_tick(p);
+        on_tick(p, event->is_store_idle);
         read_lease_on_reads(&p->lease, event->user_reads, event->distant_reads, p->now_ns);
         break;
     case EVENT_MESSAGE:

@@ -52,12 +52,12 @@ void replica_on_applied(struct replica *r, uint64_t applied, uint64_t checkpoint
         r->checkpointed = checkpointed;
 }
 
-void replica_on_tick(struct replica *r, uint64_t durable, uint64_t now_ns)
+void replica_on_tick(struct replica *r, uint64_t durable, bool is_store_idle, uint64_t now_ns)
 {
     uint64_t ns = now_ns - r->ticked_ns;
     r->ticked_ns = now_ns;
     r->durable = durable;
-    if (r->applied == r->decided)
+    if (r->applied == r->decided || is_store_idle)
         r->waiting_ns = 0;
     else if (r->decided_after[(r->applied + 1) % SLOTS_HELD_MAX] <= durable)
         r->waiting_ns += ns < TICK_NS_MAX ? ns : TICK_NS_MAX;

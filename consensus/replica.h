@@ -59,8 +59,8 @@ void replica_follow_clocks(struct replica *r, const struct configuration *c);
 
 /* The store applied through @applied, durably through @checkpointed. */
 void replica_on_applied(struct replica *r, uint64_t applied, uint64_t checkpointed);
-/* @durable: newest PERSIST that is on disk. */
-void replica_on_tick(struct replica *r, uint64_t durable, uint64_t now_ns);
+/* @durable: newest PERSIST that is on disk. @is_store_idle: as in struct event. */
+void replica_on_tick(struct replica *r, uint64_t durable, bool is_store_idle, uint64_t now_ns);
 /* The store hangs, though the log has what is to be applied: this node should not lead. */
 bool replica_is_stuck(const struct replica *r);
 

@@ -25,6 +25,7 @@
 #include "node/members/members.h"
 #include "node/members/own_address.h"
 #include "node/node.h"
+#include "node/observers.h"
 #include "node/quota/restore_room.h"
 #include "node/report/health_monitor.h"
 #include "node/report/http.h"
@@ -210,6 +211,7 @@ static void on_tick(uv_timer_t *handle)
         {tick_core, PART(host), WITH_ADDRESS},
         {light_tick, PART(light), TILL_CLOSING},
         {drain, PART(host), TILL_CLOSING},
+        {observers_tick, PART(host), TILL_CLOSING},
         {reaper_tick, PART(reaper), WITH_CORE},
         {pending_space_tick, PART(pending_space), WITH_CORE},
         {repair_tick, PART(repair), WITH_CORE},
@@ -384,6 +386,8 @@ static void on_status(void *node, uint32_t seat, const struct peer_message *m)
 {
     struct node *n = node;
     roster_on_status(&n->host, seat, &m->status);
+    if (n->host.driver)
+        driver_on_report(n->host.driver, m->status.applied);
     forming_on_status(&n->host);
     digests_on_status(&n->digests, seat, &m->status);
 }
@@ -431,6 +435,8 @@ void dispatch_message(void *node, uint32_t seat, const struct peer_message *m)
         return;
     if (n->host.config.is_arbiter ? !(arbiter_messages >> m->kind & 1) : m->kind == PEER_MEMBERS)
         return;
+    if (m->kind == PEER_RECORD_GET || m->kind == PEER_TRACE_GET || m->kind == PEER_REPORT_GET)
+        host_apply_decided(&n->host);
     unsigned needed = (room_is_paused(&n->host) ? ALSO_PAUSED : 0u) |
                       (roster_is_guest(&n->host, seat) ? ALSO_OF_GUESTS : 0u);
     for (size_t i = 0; i < ARRAY_COUNT(handlers); i++)
@@ -582,6 +588,7 @@ void dispatch_request(void *node, struct admin_request *r, const char *method,
     char text[REFUSAL_SIZE];
     if (n->ticks < FRONTEND_EVERY_TICKS) /* the first status must already show a full disk */
         capacity_check_disk(&n->capacity);
+    host_apply_decided(&n->host);
     const struct method *m = find_method(method);
     const char *refusal = refusal_of(&n->host, m, text);
     if (fd >= 0 && (refusal || !m->handle_fd))

@@ -19,6 +19,7 @@
 #include "node/members/own_address.h"
 #include "node/members/recovery.h"
 #include "node/node.h"
+#include "node/observers.h"
 #include "node/state/distant_reads.h"
 #include "node/state/lock_fence.h"
 #include "node/state/tls_check.h"
@@ -79,6 +80,7 @@ static void add_store(struct node *n, struct paxos_config *config, struct driver
     edges->pending = h->pending;
     edges->votes = &h->votes;
     edges->mirror = &h->mirror;
+    edges->gathering = observers_of(n);
     edges->on_read_ready = threads_on_read_ready;
     edges->on_view = threads_on_view;
     edges->on_time = threads_on_time;

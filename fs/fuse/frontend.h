@@ -147,6 +147,11 @@ void frontend_on_ahead(struct frontend *f, pid_t thread, const struct touched *t
 void frontend_on_ending(struct frontend *f);
 /* From the loop: leave to lend ends, perhaps before its time. The kernel asks for all again. */
 void frontend_recall(struct frontend *f);
+/* From the loop: once another host's @change is applied, the kernel may have to be notified, or a
+ * lock request may continue. */
+bool frontend_is_affected(struct frontend *f, const struct fs_command *change);
+/* Programs have recently read below .paxfs/stale. */
+bool frontend_has_stale_readers(const struct frontend *f);
 /* From the store thread: all is told of every slot up to @slot. */
 void frontend_on_applied(struct frontend *f, uint64_t slot);
 

@@ -151,6 +151,21 @@ void frontend_on_pending(struct frontend *f, uint64_t slot, uint64_t author,
     }
 }
 
+bool frontend_is_affected(struct frontend *f, const struct fs_command *change)
+{
+    if (change->op == FS_WRITE)
+        return pages_are_in_use(f->caches.pages, change->ino);
+    if (change->op == FS_LOCK || change->op == FS_UNLOCK)
+        return inode_refs_holds(f->config.inodes, change->ino);
+    const struct touched touched = touched_by(change);
+    for (int i = 0; i < TOUCHED_INOS_MAX; i++) {
+        uint64_t ino = touched.inos[i];
+        if (ino == FS_ROOT_INO || (ino && inode_refs_holds(f->config.inodes, ino)))
+            return true;
+    }
+    return touched.inos[0] == TOUCHED_SNAPSHOTS;
+}
+
 void frontend_on_ahead(struct frontend *f, pid_t thread, const struct touched *touched)
 {
     invalidate_change(f, (struct kcache_change){.is_own = true, .thread = thread}, touched);

@@ -190,6 +190,7 @@ struct frontend {
     struct pid_locks pid_locks;
     struct fence_state fencing;
     struct fallback fallback;
+    _Atomic uint64_t stale_readers_until_ns;
     struct outage_probe outage;
     struct replay_state replay;
     struct core_dumps *core_dumps;

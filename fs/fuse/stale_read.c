@@ -3,7 +3,10 @@
 #include <fcntl.h>
 #include <sys/stat.h>
 
+#include "base/clock.h"
 #include "fs/fuse/frontend_reply.h"
+
+#define READERS_NS (600 * NS_PER_S)
 
 bool stale_read_is_possible(const struct frontend *f)
 {
@@ -22,6 +25,16 @@ bool stale_read_is_monotonic(const struct frontend *f)
 {
     const struct takeover_fallback *kept = f->config.kept_fallback;
     return stale_read_is_possible(f) && !(kept && store_applied(f->config.store) < kept->min_slot);
+}
+
+void stale_read_note(struct frontend *f)
+{
+    atomic_store(&f->stale_readers_until_ns, clock_now_ns() + READERS_NS);
+}
+
+bool frontend_has_stale_readers(const struct frontend *f)
+{
+    return clock_now_ns() < atomic_load(&f->stale_readers_until_ns);
 }
 
 /* Another host may have taken the descriptor's lock. O_RSYNC includes O_DSYNC. */

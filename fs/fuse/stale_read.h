@@ -12,6 +12,8 @@
 bool stale_read_is_possible(const struct frontend *f);
 /* Also false if a crash of the daemon has taken changes from the store that the mount has shown. */
 bool stale_read_is_monotonic(const struct frontend *f);
+/* A program reads below .paxfs/stale; see frontend_has_stale_readers(). */
+void stale_read_note(struct frontend *f);
 /* Returns true if @op, on an ordinary path, must fail instead of being served from @store. */
 bool stale_read_refuses(const struct read_op *op, struct store_reader *store);
 

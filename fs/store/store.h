@@ -95,6 +95,7 @@ struct fs_change {
 struct store_applied {
     enum session_verdict verdict; /* NEW and REPEATED come with an outcome */
     struct fs_outcome outcome;
+    uint64_t gathered_ns; /* set by the store thread: how long the slot has waited for its batch */
 };
 
 /* ---- members ---- */

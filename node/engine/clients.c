@@ -625,14 +625,14 @@ bool clients_are_open(struct clients *c)
 }
 
 static void answer(struct clients *c, struct numbered *n, uint64_t decided_ns,
-                   const struct fs_outcome *outcome)
+                   const struct store_applied *result)
 {
     struct request *r = n->request;
     uint64_t applied_ns = clock_now_ns();
     histogram_add(&c->stages.queue, r->numbered_ns - r->submitted_ns);
     histogram_add(&c->stages.decide, decided_ns - r->numbered_ns);
-    histogram_add(&c->stages.apply, applied_ns - decided_ns);
-    end(c, r, 0, outcome);
+    histogram_add(&c->stages.apply, applied_ns - decided_ns - result->gathered_ns);
+    end(c, r, 0, &result->outcome);
     histogram_add(&c->stages.answer, clock_now_ns() - applied_ns);
     pthread_mutex_lock(&c->lock);
     n->request = NULL;
@@ -675,7 +675,7 @@ bool clients_on_result(struct clients *c, const struct command *command, uint64_
     if (n->request && !again && !is_returned) {
         ASSERT(result->verdict != SESSION_SETTLED); /* the mark never passed it */
         n->request->result_slot = slot;
-        answer(c, n, decided_ns, &result->outcome);
+        answer(c, n, decided_ns, result);
     }
     pthread_mutex_lock(&c->lock);
     bool was_full = !has_window_locked(c), had_heirs = c->heirs.count > 0;

@@ -9,7 +9,6 @@
 #include "base/log.h"
 #include "fs/writebehind/send_delay.h"
 #include "fs/writebehind/sync_delay.h"
-#include "node/engine/gathering.h"
 #include "node/engine/held.h"
 #include "node/engine/light_slots.h"
 #include "node/engine/lock_pairs.h"
@@ -57,7 +56,8 @@ int driver_new(const struct paxos_config *config, const struct paxos_recovered *
     }
     d->edges = *edges;
     d->config = *config;
-    d->node = config->node;
+    d->node = d->gathering.node = config->node;
+    d->gathering.host = edges->gathering;
     d->self = configuration_seat(&config->configuration, config->node);
     d->decided = d->logged = recovered->applied;
     held_list_init(&d->held);
@@ -198,9 +198,23 @@ static void perform_decide(struct driver *d, const struct pvalue *decided)
     ASSERT(d->decided - d->logged <= SLOTS_HELD_MAX); /* the core holds no more than that */
     d->records[d->decided % SLOTS_HELD_MAX] = d->persisted;
     advance_logged(d);
-    if (d->edges.store_thread)
-        store_thread_apply(d->edges.store_thread, decided, d->persisted);
-    gathering_add(&d->gathering, decided->command, d->node);
+    if (!d->edges.store_thread)
+        return;
+    store_thread_apply(d->edges.store_thread, decided, d->persisted);
+    gathering_add(&d->gathering, decided, d->now_ns);
+}
+
+static void pass_to_store(struct driver *d)
+{
+    uint64_t through = gathering_take(&d->gathering, d->now_ns);
+    if (through)
+        store_thread_commit(d->edges.store_thread, through);
+}
+
+/* The store has applied all slots that were passed to it. */
+static bool is_store_idle(const struct driver *d)
+{
+    return d->gathering.count > 0 && d->view.applied >= d->gathering.last - d->gathering.count;
 }
 
 static void perform_persist(struct driver *d, const struct persist *persist)
@@ -266,7 +280,7 @@ static void perform(struct driver *d, const struct effect *e)
         perform_decide(d, &e->decide);
         break;
     case EFFECT_READ_READY:
-        gathering_on_read(&d->gathering);
+        gathering_on_read(&d->gathering, false, d->now_ns);
         d->edges.on_read_ready(d->edges.context, e->read_ready.read, e->read_ready.slot);
         break;
     case EFFECT_FETCH: /* the log thread reads behind all appended so far: `after` is kept */
@@ -294,14 +308,20 @@ static void begin_after(struct driver *d, uint64_t slot)
     wal_thread_collect(d->edges.wal_thread, slot);
 }
 
-static void update_delays(struct driver *d, const struct event *event)
+static void update_delays(struct driver *d, struct event *event)
 {
     lock_pairs_on_event(&d->pairs, event);
     if (event->kind == EVENT_TICK) {
         d->has_ticked = true;
         gathering_on_tick(&d->gathering);
+        event->is_store_idle = is_store_idle(d);
     } else if (event->kind == EVENT_READ) {
-        gathering_on_read(&d->gathering);
+        bool has_lease = d->view.role == ROLE_LEADER || d->now_ns < d->view.lease.until_ns;
+        gathering_on_read(&d->gathering, has_lease, d->now_ns);
+    } else if (event->kind == EVENT_SUBMIT) {
+        gathering_on_submit(&d->gathering, event->submit);
+    } else if (event->kind == EVENT_INSTALLED) {
+        gathering_end(&d->gathering);
     } else if (event->kind == EVENT_MESSAGE) {
         const struct message *m = event->message.message;
         piggyback_on_receive(&d->piggyback, event->message.from, m, d->now_ns);
@@ -335,8 +355,7 @@ static void step(struct driver *d, struct event *event)
         d->edges.on_view(d->edges.context, &d->view); /* first: see reads_is_current() */
     for (uint32_t i = 0; i < d->effects.count; i++)
         perform(d, &d->effects.list[i]);
-    if (gathering_take(&d->gathering) && d->edges.store_thread)
-        store_thread_commit(d->edges.store_thread);
+    pass_to_store(d);
     effects_clear(&d->effects);
 }
 
@@ -387,6 +406,31 @@ void driver_flush(struct driver *d)
 uint64_t driver_flush_wait_ns(const struct driver *d)
 {
     return lock_pairs_wait_ns(&d->pairs, clock_now_ns());
+}
+
+bool driver_is_gathering(const struct driver *d)
+{
+    return d->gathering.count > 0;
+}
+
+void driver_end_batch(struct driver *d)
+{
+    gathering_end(&d->gathering);
+    pass_to_store(d);
+}
+
+void driver_apply_batch(struct driver *d)
+{
+    bool is_quick = is_store_idle(d);
+    driver_end_batch(d);
+    if (is_quick)
+        store_thread_await(d->edges.store_thread, d->decided);
+}
+
+void driver_on_report(struct driver *d, uint64_t slot)
+{
+    gathering_on_report(&d->gathering, slot);
+    pass_to_store(d);
 }
 
 void driver_on_durable(struct driver *d, uint64_t number)

@@ -14,6 +14,7 @@
 
 #include "consensus/paxos.h"
 #include "fs/store/read/pending.h"
+#include "node/engine/gathering.h"
 #include "node/engine/history.h"
 #include "node/wal/wal_mirror.h"
 #include "node/wal/wal_thread.h"
@@ -33,6 +34,7 @@ struct driver_edges {
     struct history *history;
     struct synced_votes *votes; /* or NULL */
     struct wal_mirror *mirror;  /* or NULL: votes are reported without a copy */
+    struct gathering_host gathering;
     bool is_light;              /* the log and the store accept stripped commands */
     void *context;
     /* Reads up to @read may run once @slot is applied. */
@@ -62,6 +64,14 @@ void driver_step(struct driver *d, struct event *event);
 void driver_flush(struct driver *d);
 /* The time for which driver_flush() is better postponed (lock_pairs.h); usually 0. */
 uint64_t driver_flush_wait_ns(const struct driver *d);
+/* True: decided slots have not been passed to the store yet (node/engine/gathering.h). */
+bool driver_is_gathering(const struct driver *d);
+/* Passes them on. */
+void driver_end_batch(struct driver *d);
+/* Passes them on, and blocks for the few milliseconds that an idle store needs to apply them. */
+void driver_apply_batch(struct driver *d);
+/* Another host has applied @slot. */
+void driver_on_report(struct driver *d, uint64_t slot);
 /* The log is durable through PERSIST @number: held messages leave. */
 void driver_on_durable(struct driver *d, uint64_t number);
 /* The log thread read decided slots for member @to; takes the command references. @slot_first: the

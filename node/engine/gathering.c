@@ -1,34 +1,93 @@
 #include "node/engine/gathering.h"
 
+#include "base/cursor.h"
 #include "fs/touched.h"
 
-/* A local access to a changed file waits as a read, which triggers gathering_on_read(). */
-static bool could_wait(const struct gathering *g, const struct command *command, uint64_t node)
+enum wait { NO_WAIT, WAIT_FOR_TICK, WAIT_LONG };
+
+/* The space is reclaimed only after the change is applied, and `df` must show it soon. */
+static bool may_free_space(const struct gathering *g, const struct fs_command *c)
 {
-    struct fs_command c;
-    if (command->node == node || fs_command_decode(command->bytes, command->size, &c) < 0)
-        return false;
-    if (c.op == FS_LOCK || c.op == FS_UNLOCK)
-        return g->lock_ticks == 0;
-    const struct touched touched = touched_by(&c);
-    return c.op == FS_AHEAD || fs_command_asks_sync(&c) ||
-           (touched.inos[0] != 0 && !touched.claimed);
+    (void)g;
+    const struct touched touched = touched_by(c);
+    return touched.names[0].is_hidden || c->op == FS_FALLOCATE ||
+           (c->op == FS_SETATTR && (c->set & FS_SET_SIZE));
 }
 
-void gathering_add(struct gathering *g, const struct command *command, uint64_t node)
+static bool is_cached(const struct gathering *g, const struct fs_command *c)
 {
-    if (command->node == node && (fs_command_has_op(command->bytes, command->size, FS_LOCK) ||
-                                  fs_command_has_op(command->bytes, command->size, FS_LOCK_STANDS)))
-        g->lock_ticks = GATHERING_LOCK_TICKS;
-    if (!could_wait(g, command, node)) {
-        g->is_awaited = true;
-    } else if (g->stream < GATHERING_STREAM) {
-        g->is_awaited = true;
+    return g->host.is_cached(g->host.context, c);
+}
+
+/* Returns true if @holds for @c, or for one of its write-behind changes. */
+static bool any_change(const struct gathering *g, const struct fs_command *c,
+                       bool (*holds)(const struct gathering *, const struct fs_command *))
+{
+    if (c->op != FS_AHEAD)
+        return holds(g, c);
+    struct cursor changes = cursor_of(c->data, c->data_size);
+    struct fs_command change;
+    uint64_t time_ns;
+    while (fs_ahead_take(&changes, &time_ns, &change) == 0) {
+        if (holds(g, &change))
+            return true;
+    }
+    return false;
+}
+
+static enum wait wait_of_own(const struct gathering *g, const struct fs_command *c)
+{
+    bool is_write_behind = c->op == FS_AHEAD || (c->op == FS_FORGET && fs_command_asks_sync(c));
+    bool may_wait = is_write_behind && !g->host.is_watched(g->host.context) &&
+                    !any_change(g, c, may_free_space) &&
+                    g->host.is_answered(g->host.context, g->last, c);
+    return may_wait ? WAIT_LONG : NO_WAIT;
+}
+
+/* A local access to a changed file waits as a read, which triggers gathering_on_read(). */
+static enum wait wait_of_remote(const struct gathering *g, const struct fs_command *c,
+                                uint64_t now_ns)
+{
+    const struct touched touched = touched_by(c);
+    bool may_wait = c->op == FS_LOCK || c->op == FS_UNLOCK
+                        ? g->lock_ticks == 0
+                        : c->op == FS_AHEAD || c->op == FS_FORGET || c->op == FS_READ ||
+                              (touched.inos[0] != 0 && !touched.claimed);
+    if (!may_wait)
+        return NO_WAIT;
+    bool is_observed = now_ns < g->read_until_ns || g->host.is_watched(g->host.context) ||
+                       any_change(g, c, is_cached);
+    return is_observed ? WAIT_FOR_TICK : WAIT_LONG;
+}
+
+void gathering_add(struct gathering *g, const struct pvalue *decided, uint64_t now_ns)
+{
+    const struct command *command = decided->command;
+    struct fs_command c;
+    enum wait wait = NO_WAIT;
+    g->last = decided->slot;
+    if (fs_command_decode(command->bytes, command->size, &c) == 0) {
+        bool is_own = command->node == g->node;
+        if (is_own && (c.op == FS_LOCK || c.op == FS_LOCK_STANDS))
+            g->lock_ticks = GATHERING_LOCK_TICKS;
+        wait = is_own ? wait_of_own(g, &c) : wait_of_remote(g, &c, now_ns);
+    }
+    if (wait == WAIT_FOR_TICK && g->stream < GATHERING_STREAM) {
+        wait = NO_WAIT;
         g->stream++;
     }
-    g->changes += fs_command_changes(command->bytes, command->size);
-    g->bytes += command->size;
+    g->is_awaited |= wait == NO_WAIT;
+    g->ends_with_tick |= wait == WAIT_FOR_TICK;
     g->has_news = true;
+
+    struct gathered slot = {now_ns, fs_command_changes(command->bytes, command->size),
+                            command->size};
+    g->slots[g->last % GATHERING_CHANGES_MAX] = slot;
+    g->count++;
+    g->changes += slot.changes;
+    g->bytes += slot.bytes;
+    g->is_awaited |= g->count >= GATHERING_CHANGES_MAX || g->changes >= GATHERING_CHANGES_MAX ||
+                     g->bytes >= GATHERING_BYTES_MAX;
 }
 
 void gathering_on_tick(struct gathering *g)
@@ -37,20 +96,53 @@ void gathering_on_tick(struct gathering *g)
         g->stream = 0;
     g->has_news = false;
     g->lock_ticks -= g->lock_ticks > 0;
-    g->is_awaited = true;
+    g->is_awaited |= g->ends_with_tick;
 }
 
-void gathering_on_read(struct gathering *g)
+void gathering_on_read(struct gathering *g, bool has_lease, uint64_t now_ns)
 {
+    if (has_lease && g->count > 0)
+        g->read_until_ns = now_ns + GATHERING_READER_NS;
     g->stream = 0;
     g->is_awaited = true;
 }
 
-bool gathering_take(struct gathering *g)
+void gathering_on_submit(struct gathering *g, const struct command *command)
 {
-    if (!g->is_awaited && g->changes < GATHERING_CHANGES_MAX && g->bytes < GATHERING_BYTES_MAX)
-        return false;
-    g->changes = g->bytes = 0;
-    g->is_awaited = false;
-    return true;
+    struct fs_command c;
+    g->is_awaited |= fs_command_has_op(command->bytes, command->size, FS_FORGET) &&
+                     fs_command_decode(command->bytes, command->size, &c) == 0 &&
+                     c.ino_count == 0 && !fs_command_asks_sync(&c);
+}
+
+void gathering_on_report(struct gathering *g, uint64_t slot)
+{
+    if (slot > g->applied_elsewhere)
+        g->applied_elsewhere = slot;
+}
+
+void gathering_end(struct gathering *g)
+{
+    g->is_awaited = true;
+}
+
+uint64_t gathering_take(struct gathering *g, uint64_t now_ns)
+{
+    uint64_t first = g->last + 1 - g->count;
+    bool is_due =
+        g->is_awaited || g->applied_elsewhere >= g->last ||
+        now_ns >= g->slots[first % GATHERING_CHANGES_MAX].decided_ns + GATHERING_WAIT_NS;
+    if (is_due || g->count == 0) {
+        uint64_t through = g->count ? g->last : 0;
+        g->count = g->changes = g->bytes = 0;
+        g->is_awaited = g->ends_with_tick = false;
+        return through;
+    }
+    /* Passing more than the other host has applied would make that host follow in turn. */
+    for (uint64_t slot = first; slot <= g->applied_elsewhere; slot++) {
+        g->count--;
+        g->changes -= g->slots[slot % GATHERING_CHANGES_MAX].changes;
+        g->bytes -= g->slots[slot % GATHERING_CHANGES_MAX].bytes;
+    }
+    return first <= g->applied_elsewhere ? g->applied_elsewhere : 0;
 }

@@ -437,6 +437,15 @@ bool reads_wait_for_store(struct reads *r)
     return wait;
 }
 
+bool reads_need_store(struct reads *r)
+{
+    pthread_mutex_lock(&r->lock);
+    bool any = r->waiting[WAIT_APPLY] || r->waiting[WAIT_DIRECTORY] || r->waiting[WAIT_CLAIM] ||
+               r->waiting[WAIT_REPAIR];
+    pthread_mutex_unlock(&r->lock);
+    return any;
+}
+
 void reads_on_applied(struct reads *r, uint64_t applied)
 {
     struct request *request;

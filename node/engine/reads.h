@@ -125,6 +125,8 @@ uint64_t reads_gather(struct reads *r);
 void reads_on_index(struct reads *r, uint64_t number, uint64_t slot, uint64_t applied);
 /* True when reads wait for the store: reads_on_applied() is worth a call. */
 bool reads_wait_for_store(struct reads *r);
+/* True when a read waits for something that applying a slot may bring about. */
+bool reads_need_store(struct reads *r);
 /* The store can be read, and applied through @applied. */
 void reads_on_applied(struct reads *r, uint64_t applied);
 /* Reads wait for the end of a term: reads_on_terms() is worth a call after each commit. */

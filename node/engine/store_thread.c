@@ -19,13 +19,13 @@ enum {
     BATCH_MAX = 256,           /* slots in one transaction */
     BATCH_BYTES_MAX = 8 << 20, /* command bytes in one transaction */
     BATCH_CHANGES_MAX = 1024,  /* each may write a chunk, which is in memory until then */
-    REPLAYED_MUCH = 1000,      /* slots: some 30 ms of a start */
     BULK_COMMAND_SIZE = 512 << 10,
 };
 
 struct decided {
     struct queue_item item;
     uint64_t slot, time_ns, decided_ns, persisted;
+    uint64_t gathered_ns; /* how long it waited for store_thread_commit() */
     struct command *command; /* NULL: store_thread_tick(), store_thread_pause() */
 };
 
@@ -45,6 +45,8 @@ struct store_thread {
     atomic_bool has_garbage, stops;
     struct store_thread_bounds bounds;
     _Atomic uint64_t transactions, slots;
+    _Atomic uint64_t announced;  /* the callbacks have heard of all slots up to it */
+    _Atomic uint64_t decided_ns; /* of the last store_thread_apply() */
 
     struct damaged damaged; /* the loop's, until it sets the value */
     size_t value_size;
@@ -61,7 +63,7 @@ struct store_thread {
     bool is_ticked; /* store_thread_tick() was called since the last batch */
 
     /* checkpoints */
-    uint64_t last_checkpoint_ns, bytes_since;
+    uint64_t last_checkpoint_ns, bytes_since, changes_since;
     uint64_t bulk_since; /* of bytes_since, those in commands of at least BULK_COMMAND_SIZE */
     uint64_t stripped_since; /* bytes that only the other logs have, and keep until a checkpoint */
     uint64_t persisted;  /* of the last slot applied */
@@ -125,6 +127,7 @@ static int apply_batch(struct store_thread *s, size_t *count)
             store_abort(s->store);
             return rc;
         }
+        s->results[i].gathered_ns = d->gathered_ns;
         s->changes_end[i] = s->change_count;
         if (store_batch_is_full(s->store))
             *count = i + 1;
@@ -145,7 +148,7 @@ static int begin_checkpoint(struct store_thread *s)
     if (s->bulk_since >= s->bounds.commands / 2)
         store_checkpoint_hurry(s->store);
     s->last_checkpoint_ns = clock_now_ns();
-    s->bytes_since = s->bulk_since = s->stripped_since = 0;
+    s->bytes_since = s->changes_since = s->bulk_since = s->stripped_since = 0;
     pthread_mutex_lock(&s->lock);
     s->pending = checkpoint;
     s->pending_persisted = s->persisted;
@@ -231,11 +234,21 @@ static bool has_news(struct store_thread *s)
            (!is_writing_checkpoint(s) && store_checkpointed(s->store) < store_applied(s->store));
 }
 
+static bool is_time_for_checkpoint(struct store_thread *s)
+{
+    uint64_t decided_ns = atomic_load(&s->decided_ns), now_ns = clock_now_ns();
+    bool may_put_off = now_ns - decided_ns < CHECKPOINT_PAUSE_NS && s->last_checkpoint_ns != 0 &&
+                       s->changes_since < CHECKPOINT_PUT_OFF_CHANGES &&
+                       s->bytes_since + s->stripped_since < CHECKPOINT_PUT_OFF_BYTES;
+    return now_ns - s->last_checkpoint_ns >=
+           (may_put_off ? CHECKPOINT_PUT_OFF_NS : CHECKPOINT_INTERVAL_NS);
+}
+
 static int checkpoint_if_due(struct store_thread *s)
 {
     const struct store_thread_bounds *b = &s->bounds;
     bool is_due = s->bytes_since + s->stripped_since >= b->commands ||
-                  clock_now_ns() - s->last_checkpoint_ns >= CHECKPOINT_INTERVAL_NS ||
+                  is_time_for_checkpoint(s) ||
                   store_held_back(s->store) >= b->held_back;
     if (!is_due || !has_news(s) || b->commands == CHECKPOINT_NEVER || !store_has_room(s->store))
         return 0;
@@ -344,6 +357,7 @@ static void count_batch(struct store_thread *s, size_t count)
     for (size_t i = 0; i < count; i++) {
         const struct decided *d = s->batch[i];
         s->bytes_since += d->command->size + 128; /* with what the log adds to it */
+        s->changes_since += fs_command_changes(d->command->bytes, d->command->size);
         s->bulk_since += d->command->size >= BULK_COMMAND_SIZE ? d->command->size : 0;
         s->stripped_since += stripped_bytes(d->command);
         s->persisted = d->persisted;
@@ -383,6 +397,7 @@ static void *store_thread_main(void *argument)
                 announce_batch(s, count);
                 atomic_store(&s->has_garbage, store_has_garbage(s->store));
                 s->callbacks.on_progress(s->callbacks.context);
+                atomic_store(&s->announced, store_applied(s->store));
                 rc = update_sums_if_ticked(s);
             }
             if (rc == 0)
@@ -442,7 +457,7 @@ int store_thread_start(struct store *store, uint64_t node_id,
     s->given_end = &s->given;
     /* A daemon that is killed again and again would replay more each time: much of it is saved
      * soon. */
-    bool has_replayed = store_applied(store) - store_checkpointed(store) > REPLAYED_MUCH;
+    bool has_replayed = store_applied(store) - store_checkpointed(store) > CHECKPOINT_PUT_OFF_CHANGES;
     s->last_checkpoint_ns = has_replayed ? 0 : clock_now_ns();
     queue_init(&s->queue, SIZE_MAX,
                SIZE_MAX); /* the core's SLOTS_HELD_MAX and HELD_BYTES_MAX bound it */
@@ -476,18 +491,34 @@ void store_thread_apply(struct store_thread *s, const struct pvalue *decided, ui
                           .decided_ns = clock_now_ns(),
                           .persisted = persisted,
                           .command = command_ref(decided->command)};
+    atomic_store(&s->decided_ns, d->decided_ns);
     d->item.bytes = d->command->size;
     *s->given_end = &d->item;
     s->given_end = &d->item.next;
 }
 
-void store_thread_commit(struct store_thread *s)
+void store_thread_commit(struct store_thread *s, uint64_t through)
 {
-    struct queue_item *given = s->given;
-    s->given = NULL;
-    s->given_end = &s->given;
+    uint64_t now_ns = clock_now_ns();
+    struct queue_item *given = s->given, **end = &given;
+    for (; *end && container_of(*end, struct decided, item)->slot <= through; end = &(*end)->next) {
+        struct decided *d = container_of(*end, struct decided, item);
+        d->gathered_ns = now_ns - d->decided_ns;
+    }
+    s->given = *end;
+    *end = NULL;
+    if (!s->given)
+        s->given_end = &s->given;
     if (given && queue_push_all(&s->queue, given) < 0) /* stopping */
         free_list(given);
+}
+
+void store_thread_await(struct store_thread *s, uint64_t slot)
+{
+    const struct timespec pause = {.tv_nsec = NS_PER_MS / 10};
+    uint64_t deadline_ns = clock_now_ns() + STORE_AWAIT_NS;
+    while (atomic_load(&s->announced) < slot && clock_now_ns() < deadline_ns)
+        nanosleep(&pause, NULL);
 }
 
 void store_thread_tick(struct store_thread *s)
@@ -538,7 +569,7 @@ bool store_thread_has_garbage(const struct store_thread *s)
 
 void store_thread_stop(struct store_thread *s)
 {
-    store_thread_commit(s);
+    store_thread_commit(s, UINT64_MAX);
     atomic_store(&s->stops, true);
     queue_close(&s->queue);
     store_thread_resume(s);

@@ -13,6 +13,12 @@
 /* With a HELD_BACK_BYTES of 64 MiB, small synced writes cause one checkpoint per second, and take
  * 1.3 ms instead of 0.74 ms (bench/growth). */
 #define CHECKPOINT_INTERVAL_NS (5 * NS_PER_S)
+/* A checkpoint writes about 100 KiB by itself. While slots keep arriving, it is put off until a
+ * restart would have to replay this much, which takes some 30 ms. */
+#define CHECKPOINT_PAUSE_NS        (2 * NS_PER_S) /* without a slot; ends that */
+#define CHECKPOINT_PUT_OFF_NS      (60 * NS_PER_S)
+#define CHECKPOINT_PUT_OFF_CHANGES 1000
+#define CHECKPOINT_PUT_OFF_BYTES   (4 * MIB)
 #define CHECKPOINT_BYTES       (64 * MIB)
 #define HELD_BACK_BYTES        (256 * MIB)
 #define CHECKPOINT_NEVER       UINT64_MAX /* what they cost can be measured so; log and store grow */
@@ -28,6 +34,7 @@ struct store_thread_bounds {
 
 /* On a full disk what is decided waits, and is tried again. */
 #define STORE_AGAIN_MS 100
+#define STORE_AWAIT_NS (20 * NS_PER_MS)
 
 struct store_thread;
 
@@ -69,9 +76,11 @@ int store_thread_start(struct store *s, uint64_t node_id, const struct store_thr
  * what is decided and not applied. @persisted: the PERSISTs of this slot are numbered no higher; a
  * checkpoint that covers it waits for them. */
 void store_thread_apply(struct store_thread *s, const struct pvalue *decided, uint64_t persisted);
-/* Hand over what was given so far: once for all that was decided at once, so that one transaction
+/* Hand over what was given up to slot @through: all at once, so that one transaction
  * has it. With 64 changes in flight, this saves 40 % of the CPU time (bench/stream). */
-void store_thread_commit(struct store_thread *s);
+void store_thread_commit(struct store_thread *s, uint64_t through);
+/* Blocks until @slot is applied and announced, but at most for STORE_AWAIT_NS. */
+void store_thread_await(struct store_thread *s, uint64_t slot);
 /* Look whether a checkpoint is due though nothing is decided. Loop thread, now and then. */
 void store_thread_tick(struct store_thread *s);
 /* Loop thread: be quiet after the batch at hand and the checkpoint under way, then say so

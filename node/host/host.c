@@ -219,6 +219,12 @@ static uint64_t reported_checkpoint(const struct host *h)
     return h->driver ? driver_view(h->driver)->collect_through : 0;
 }
 
+void host_apply_decided(struct host *h)
+{
+    if (h->driver && h->stop_phase != STOP_CLOSING && driver_is_gathering(h->driver))
+        driver_apply_batch(h->driver);
+}
+
 void host_send_status(struct host *h)
 {
     bool has_no_files = h->is_quarantined || h->config.is_arbiter;

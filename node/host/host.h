@@ -222,6 +222,8 @@ struct request *host_submit_in(struct host *h, const struct host_command *c, uin
 /* Runs @done for the commands of host_submit() that are done. */
 void host_drain_submitted(struct host *h);
 
+/* Applies the slots that wait for a larger batch (node/engine/gathering.h), before a report. */
+void host_apply_decided(struct host *h);
 /* Sends this host's status to the members. */
 void host_send_status(struct host *h);
 struct peer_traffic host_traffic(const struct host *h);

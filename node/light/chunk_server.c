@@ -177,6 +177,8 @@ void chunk_server_on_message(void *server, uint32_t seat, const struct peer_mess
     s->chunks[seat] += get->count;
     DL_APPEND(s->early, job);
     release_early(s);
+    if (s->early && s->host->driver)
+        driver_end_batch(s->host->driver);
 }
 
 void chunk_server_drain(struct chunk_server *s)

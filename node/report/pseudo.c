@@ -158,6 +158,8 @@ void pseudo_drain(struct pseudo *p)
 {
     struct text texts[PSEUDO_FILES] = {0};
     struct queue_item *item = queue_take_all(&p->asked);
+    if (item)
+        host_apply_decided(p->sources->host);
     while (item) {
         struct pseudo_text *t = container_of(item, struct pseudo_text, item);
         item = item->next;

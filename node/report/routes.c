@@ -26,6 +26,7 @@ static void answer_init(struct answer *a, const struct sources *s,
                         void (*pack)(const struct sources *s, struct buffer *b))
 {
     a->bytes = (struct buffer){0};
+    host_apply_decided(s->host);
     pack(s, &a->bytes);
     msgpack_unpacked_init(&a->unpacked);
     msgpack_unpack_return rc =

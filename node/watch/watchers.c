@@ -231,6 +231,15 @@ static void join(struct watcher **w)
     *w = NULL;
 }
 
+bool watchers_are_active(const struct watchers *w)
+{
+    for (size_t i = 0; i < WATCHERS_MAX; i++) {
+        if (w->all[i])
+            return true;
+    }
+    return false;
+}
+
 void watchers_tick(void *watchers)
 {
     struct watchers *w = watchers;

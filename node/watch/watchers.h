@@ -26,6 +26,7 @@ struct watchers {
 /* Takes @fd. */
 void watchers_on_request(struct watchers *w, struct admin_request *r, const msgpack_object *params,
                          int fd);
+bool watchers_are_active(const struct watchers *w);
 /* Joins the threads that have ended. */
 void watchers_tick(void *watchers);
 /* Ends all threads, and refuses further requests. */

@@ -228,6 +228,41 @@ void writebehind_drain(struct writebehind *w)
         writebehind_continue(w);
 }
 
+/* An fsync normally returns before its changes are decided. If not, it waits until they are
+ * applied, like every other call in these lists. */
+static bool needs_store(struct writebehind *w)
+{
+    for (const struct request *r = w->behind; r; r = r->passing.next) {
+        const struct barrier_position *b = &r->passing.barrier;
+        bool is_decided = b->generation == w->decided.generation && b->number <= w->decided.number;
+        if (is_decided || !writebehind_awaits_chosen(w, r))
+            return true;
+    }
+    return w->waiting != NULL;
+}
+
+bool writebehind_on_decided(struct writebehind *w, uint64_t slot, const struct fs_command *own)
+{
+    const struct claimer_queue *q = &w->claimer.queue;
+    pthread_mutex_lock(&w->lock);
+    writebehind_note_decided(w, slot);
+    if (own->op == FS_AHEAD)
+        w->decided = (struct barrier_position){own->term, own->number};
+    bool is_confirmed =
+        own->op != FS_AHEAD || (own->term == q->generation && own->number <= q->confirmed);
+    bool may_wait = is_confirmed && !needs_store(w);
+    pthread_mutex_unlock(&w->lock);
+    return may_wait;
+}
+
+bool writebehind_needs_store(struct writebehind *w)
+{
+    pthread_mutex_lock(&w->lock);
+    bool any = needs_store(w);
+    pthread_mutex_unlock(&w->lock);
+    return any;
+}
+
 /* ---- stopping ---- */
 
 bool writebehind_is_sent(struct writebehind *w)

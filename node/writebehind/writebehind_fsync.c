@@ -9,6 +9,11 @@ bool writebehind_syncs_early(struct writebehind *w)
     return store_level(w->edges.store) >= LEVEL_FIFTH && !early_sync_is_paused(&w->early_sync);
 }
 
+bool writebehind_awaits_chosen(struct writebehind *w, const struct request *r)
+{
+    return !r->bytes && r->synced_ino && writebehind_syncs_early(w);
+}
+
 bool writebehind_request_sync(struct writebehind *w, struct barrier_position barrier)
 {
     atomic_store(&w->awaits_chosen, true);
@@ -26,6 +31,15 @@ static void scan(struct writebehind *w, uint64_t through)
         if (!command || !confirmation_step(c, command))
             return;
     }
+}
+
+void writebehind_note_decided(struct writebehind *w, uint64_t slot)
+{
+    if (atomic_load(&w->awaits_chosen)) /* writebehind_scan_chosen() is at work */
+        return;
+    scan(w, slot);
+    const struct barrier_position chosen = {w->chosen.generation, w->chosen.number};
+    early_sync_on_chosen(&w->early_sync, chosen, false);
 }
 
 bool writebehind_scan_chosen(struct writebehind *w, const struct paxos_view *view)

@@ -44,6 +44,7 @@ struct writebehind {
     bool is_closed;
     struct claimer claimer;
     struct confirmation applied, scanned, chosen;
+    struct barrier_position decided; /* the last change that may be waiting for its batch */
     struct early_sync early_sync;
     struct synced_files synced_files;
     struct tree_walk walk;
@@ -84,8 +85,12 @@ void writebehind_lose(struct writebehind *w, uint64_t generation, uint64_t first
 
 /* True: fsync may return once the changes are chosen, before they are applied. */
 bool writebehind_syncs_early(struct writebehind *w);
+/* True: @r is such an fsync. */
+bool writebehind_awaits_chosen(struct writebehind *w, const struct request *r);
 /* Records a sync request for the changes that @barrier covers. False: there is one already. */
 bool writebehind_request_sync(struct writebehind *w, struct barrier_position barrier);
+/* Loop thread. Lets a later fsync of the changes up to @slot return before they are applied. */
+void writebehind_note_decided(struct writebehind *w, uint64_t slot);
 /* Loop thread, without the lock. True: more changes are chosen. */
 bool writebehind_scan_chosen(struct writebehind *w, const struct paxos_view *view);
 

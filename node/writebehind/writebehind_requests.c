@@ -214,7 +214,7 @@ static struct step await_barrier(struct writebehind *w, struct request *r)
         return end_with(-EIO);
     if (!claimer_is_queued(&w->claimer, r->passing.barrier))
         return r->bytes ? (struct step){STEP_SUBMIT, 0} : end_with(0);
-    if (!r->bytes && r->synced_ino && writebehind_syncs_early(w))
+    if (writebehind_awaits_chosen(w, r))
         return await_chosen(w, r);
     struct claimer_effects out = {.count = 0};
     claimer_hurry(&w->claimer, r->passing.barrier, &out);

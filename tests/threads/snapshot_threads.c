@@ -131,7 +131,7 @@ static void decide(struct host *h, uint64_t slot)
         uint64_t next = ++h->decided;
         struct pvalue p = {.slot = next, .time_ns = store_fixture_time(next), .command = &command};
         store_thread_apply(h->store_thread, &p, next);
-        store_thread_commit(h->store_thread);
+        store_thread_commit(h->store_thread, UINT64_MAX);
     }
 }
 

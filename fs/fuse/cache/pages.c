@@ -425,6 +425,13 @@ bool pages_on_change(struct page_table *t, const struct fs_change *change, uint6
     return activates;
 }
 
+bool pages_are_in_use(struct page_table *t, uint64_t ino)
+{
+    LOCK_UNTIL_RETURN(t);
+    const struct file *f = find_file(t, ino, SKIP);
+    return f && f->has_pages && is_open(f);
+}
+
 void pages_on_installed(struct page_table *t)
 {
     LOCK_UNTIL_RETURN(t);

@@ -20,7 +20,7 @@ static void tick(uint64_t ns)
 {
     struct outbox *out = fixture_outbox(3);
     now_ns += ns;
-    replica_on_tick(&replica, 0, now_ns);
+    replica_on_tick(&replica, 0, false, now_ns);
     replica_fetch(&replica, LEADER, now_ns, out);
     const struct send *send = fixture_send(MESSAGE_FETCH, 0);
     if (send && send->to == 1 << FOLLOWER) {

@@ -51,6 +51,22 @@ Test(replica, decides_as_held_only_what_it_holds_at_the_announced_ballot)
     }
 }
 
+Test(replica, is_not_stuck_while_the_driver_withholds_the_slots)
+{
+    struct ballot ballot = {2, 1};
+    uint64_t now_ns = 0;
+    hold(ballot, 1, 1);
+    replica_on_decided(&replica, 1, ballot, 1, out);
+    for (; now_ns < 3 * STUCK_NS; now_ns += 10 * NS_PER_MS)
+        replica_on_tick(&replica, UINT64_MAX, true, now_ns);
+    for (; now_ns < 3 * STUCK_NS + STUCK_NS / 2; now_ns += 10 * NS_PER_MS)
+        replica_on_tick(&replica, UINT64_MAX, false, now_ns);
+    cr_expect_not(replica_is_stuck(&replica));
+    for (; now_ns <= 4 * STUCK_NS; now_ns += 10 * NS_PER_MS)
+        replica_on_tick(&replica, UINT64_MAX, false, now_ns);
+    cr_expect(replica_is_stuck(&replica));
+}
+
 Test(replica, serves_a_fetched_slot_only_once_it_is_in_the_log)
 {
     hold((struct ballot){1, 1}, 1, 1); /* lost: what the disk has of slot 1 */

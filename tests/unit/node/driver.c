@@ -123,9 +123,15 @@ void store_thread_apply(struct store_thread *s, const struct pvalue *decided, ui
     given++;
 }
 
-void store_thread_commit(struct store_thread *s)
+void store_thread_await(struct store_thread *s, uint64_t slot)
 {
     (void)s;
+    note("await", slot);
+}
+
+void store_thread_commit(struct store_thread *s, uint64_t through)
+{
+    (void)s, (void)through;
     if (given)
         note("commit", given);
     given = 0;
@@ -225,6 +231,20 @@ static struct history *history;
 static struct wal_mirror mirror;
 static struct command command = {.node = SELF};
 
+static bool is_watched = true;
+
+static bool get_watched(void *context)
+{
+    (void)context;
+    return is_watched;
+}
+
+static bool never(void *context, const struct fs_command *c)
+{
+    (void)context, (void)c;
+    return false;
+}
+
 static void begin(const struct paxos_recovered *recovered)
 {
     history = history_new();
@@ -235,6 +255,7 @@ static void begin(const struct paxos_recovered *recovered)
                                  .store_thread = (void *)&mock,
                                  .pending = (void *)&mock,
                                  .mirror = &mirror,
+                                 .gathering = {NULL, get_watched, never, NULL},
                                  .on_read_ready = on_read_ready,
                                  .on_view = on_view,
                                  .on_time = on_time,
@@ -391,6 +412,37 @@ Test(driver, another_hosts_stream_goes_to_the_store_with_the_next_tick_or_read)
     flush();
     driver_step(d, &(struct event){.kind = EVENT_READ, .read = 1});
     cr_expect_str_eq(done, "apply 21, commit 1");
+}
+
+static bool tick_says_idle(void)
+{
+    struct event tick = {.kind = EVENT_TICK};
+    done[0] = '\0';
+    driver_step(d, &tick);
+    return tick.is_store_idle;
+}
+
+Test(driver, withheld_slots_count_as_an_idle_store_only_if_it_has_applied_the_others)
+{
+    static uint8_t bytes[KIB];
+    is_watched = false;
+    command.node = OTHER;
+    command.bytes = bytes;
+    command.size = (uint32_t)fs_command_encode(&(struct fs_command){.op = FS_WRITE, .ino = 5},
+                                               bytes, sizeof bytes);
+    view.applied = 10;
+    want_decide(11);
+    flush();
+    cr_expect(tick_says_idle());
+    driver_apply_batch(d);
+    cr_expect_str_eq(done, "commit 1, await 11");
+    cr_expect_not(tick_says_idle());
+
+    want_decide(12);
+    flush();
+    cr_expect_not(tick_says_idle(), "slot 11 is stuck in the store");
+    driver_apply_batch(d);
+    cr_expect_str_eq(done, "commit 1", "a report does not wait for a busy store");
 }
 
 Test(driver, decided_slots_alone_are_given_and_what_the_log_lacks_is_said)

@@ -128,14 +128,14 @@ static void give(uint64_t slot, uint32_t size)
 static void decide_one(uint64_t slot, uint32_t size)
 {
     give(slot, size);
-    store_thread_commit(store_thread);
+    store_thread_commit(store_thread, UINT64_MAX);
 }
 
 static void decide(uint64_t first, uint64_t last)
 {
     for (uint64_t slot = first; slot <= last; slot++)
         give(slot, MIB);
-    store_thread_commit(store_thread);
+    store_thread_commit(store_thread, UINT64_MAX);
 }
 
 static void wait_applied(uint64_t slot)
@@ -289,7 +289,7 @@ Test(store_thread, of_commands_with_many_changes_a_transaction_has_few)
     cr_assert_eq(fs_command_changes(given, size), CHANGES);
     for (uint64_t slot = 1; slot <= SLOTS; slot++)
         give(slot, (uint32_t)size);
-    store_thread_commit(store_thread);
+    store_thread_commit(store_thread, UINT64_MAX);
     wait_applied(SLOTS);
     store_thread_pause(store_thread); /* by then it has counted the last */
     wait_paused(1);
@@ -361,6 +361,22 @@ Test(store_thread, a_checkpoint_is_due_when_much_of_the_file_waits_for_it)
         held_back = store_held_back(f.store);
         cr_assert_lt(held_back, max + commit_max);
     }
+    store_thread_stop(store_thread);
+}
+
+Test(store_thread, a_commit_passes_only_the_slots_up_to_its_limit)
+{
+    for (uint64_t slot = 1; slot <= 3; slot++)
+        give(slot, KIB);
+    store_thread_commit(store_thread, 2);
+    give(4, KIB);
+    wait_applied(2);
+    store_thread_pause(store_thread);
+    wait_paused(1);
+    cr_expect_eq(store_applied(f.store), 2);
+    store_thread_resume(store_thread);
+    store_thread_commit(store_thread, 4);
+    wait_applied(4);
     store_thread_stop(store_thread);
 }
 

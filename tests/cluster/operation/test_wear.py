@@ -1,0 +1,157 @@
+"""Small changes share transactions and checkpoints (node/engine/gathering.h), and nobody notices the wait."""
+import mmap, os, re, sqlite3, time
+
+from harness import check, note, now, test, wait_until
+from test_notify import MODIFY, Watch, await_active, notify
+from test_watch import Watcher
+
+WAIT_S, BATCH, REPORTS_PER_S = 4.5, 64, 2
+HOSTS = 1, 2, 3
+
+
+def metric(c, k, name):
+    with open(c.mnt(k, ".paxfs", "metrics")) as f:
+        return int(re.search(r"^paxfs_%s (\d+)" % name, f.read(), re.M)[1])
+
+
+def transactions_during(c, step, count, per_second):
+    """Returns the store transactions of each host, and the seconds that the steps took."""
+    c.check_equal()
+    ballot = c.status(1)["ballot"]
+    start, before = now(), [metric(c, k, "store_transactions_total") for k in HOSTS]
+    for i in range(count):
+        step(i)
+        time.sleep(1 / per_second)
+    made = [metric(c, k, "store_transactions_total") - n for k, n in zip(HOSTS, before)]
+    note("transactions for %d changes: %s" % (count, made))
+    check(c.status(1)["ballot"] == ballot, "there was an election")
+    return made, now() - start
+
+
+def append_to(path):
+    return open(path, "ab", buffering=0)
+
+
+def claimed_log(c, k, name):
+    log = append_to(os.path.join(c.claim(k, name), "log"))
+    log.write(b"first\n")
+    return log
+
+
+@test()
+def log_lines_share_transactions_on_every_host(c):
+    for writer in c.leader(), c.follower():
+        with claimed_log(c, writer, "d%d" % writer) as log:
+            made, seconds = transactions_during(c, lambda i: log.write(b"x" * 100), 120, 20)
+        check(max(made) <= 2 * (120 / BATCH + seconds / WAIT_S) + 8, "transactions: %s" % made)
+    for k in HOSTS:
+        check(c.status(k)["health"] == "fine", c.status(k)["reasons"])
+        check([os.path.getsize(c.mnt(k, d, "log")) for d in os.listdir(c.mnt(k))] == [12006] * 2, "lines are missing")
+
+
+@test()
+def synchronous_changes_share_transactions_on_the_other_hosts(c):
+    with append_to(c.mnt(2, "log")) as log:
+        made, seconds = transactions_during(c, lambda i: log.write(b"x" * 100), 120, 30)
+    check(made[1] >= 120 and max(made[0], made[2]) <= REPORTS_PER_S * seconds + 8, "transactions: %s" % made)
+
+
+@test()
+def the_inserts_of_sqlite_share_transactions(c):
+    database = sqlite3.connect(os.path.join(c.claim(2, "d"), "db"), isolation_level=None)
+    database.execute("create table t(x)")
+    made, seconds = transactions_during(c, lambda i: database.execute("insert into t values(?)", (i,)), 30, 10)
+    database.close()
+    check(max(made[0], made[2]) <= REPORTS_PER_S * seconds + 30 + 8, "transactions: %s" % made)
+
+
+@test()
+def a_checkpoint_waits_while_few_small_changes_keep_arriving(c):
+    def is_checkpointed():
+        status = c.status(2)
+        return status["slot_checkpointed"] == status["slot_decided"]
+
+    def replayed():
+        status = c.status(2)
+        return status["slot_decided"] - status["slot_checkpointed"]
+    with append_to(c.mnt(2, "log")) as log:
+        def is_put_off():
+            wait_until(is_checkpointed, 30, "a pause leads to a checkpoint")
+            for _ in range(80):
+                log.write(b"x" * 100)
+                time.sleep(0.1)
+            return replayed() >= 70
+        check(any(is_put_off() for _ in range(3)), "there is a checkpoint every 5 s")
+        for _ in range(1000):
+            log.write(b"x" * 100)
+        wait_until(lambda: log.write(b"x") and replayed() < 1000, 8, "the replay is bounded")
+
+
+@test()
+def a_report_includes_the_changes_that_wait_for_a_batch(c):
+    def in_file():
+        with open(c.mnt(3, ".paxfs", "slot")) as f:
+            return int(f.read())
+
+    def includes_write(ask):
+        time.sleep(0.3) # an earlier report has started to apply everything
+        before = ask()
+        log.write(b"x")
+        time.sleep(0.3)
+        return ask() > before
+    with claimed_log(c, 2, "d") as log:
+        for ask in in_file, lambda: c.status(3)["slot_applied"]:
+            wait_until(lambda: all(includes_write(ask) for _ in range(3)), 10, "three reports in a row are current")
+
+
+def check_prompt(c, change, is_noticed, what):
+    """Node 2 makes a change with write-behind. If node 1 lets it wait for a batch, it notices the change only after
+    WAIT_S. On a busy machine, a single attempt can take as long."""
+    for attempt in range(1, 6):
+        time.sleep(10.5) # a read that has waited shortens the waits of its host for 10 s
+        c.claim(2, "d")
+        start = now()
+        change(attempt)
+        wait_until(lambda: is_noticed(attempt), 20, what)
+        if now() - start < WAIT_S / 2:
+            return
+    check(False, "only after a batch: " + what)
+
+
+def open_log(c):
+    os.mkdir(c.mnt(2, "d"))
+    log = open(c.mnt(2, "d", "log"), "wb", buffering=0)
+    log.write(b"\0")
+    return log
+
+
+@test()
+def a_mapping_on_another_host_shows_a_write_without_the_wait(c):
+    with open_log(c) as log, open(c.mnt(1, "d", "log"), "rb") as f, mmap.mmap(f.fileno(), 1, prot=mmap.PROT_READ) as page:
+        check(page[0] == 0, "the mapping differs")
+        check_prompt(c, lambda n: os.pwrite(log.fileno(), bytes([n]), 0), lambda n: page[0] == n, "the mapping changes")
+
+
+@test()
+def the_stale_view_shows_a_write_without_the_wait(c):
+    def size():
+        return os.path.getsize(c.mnt(1, ".paxfs", "stale", "d", "log"))
+    with open_log(c) as log:
+        check(os.path.getsize(c.mnt(1, "d", "log")) == size() == 1, "the size differs")
+        check_prompt(c, lambda n: log.write(b"x"), lambda n: size() == 1 + n, "the file grows")
+
+
+@test()
+def paxfs_watch_reports_a_write_without_the_wait(c):
+    with open_log(c) as log, Watcher(c.mnt(1)) as watcher:
+        check_prompt(c, lambda n: log.write(b"x"),
+                     lambda n: sum(str(change.get("path")).endswith("log") for change in watcher.changes()) >= n,
+                     "the write is reported")
+
+
+@test()
+def inotify_reports_a_write_without_the_wait(c):
+    notify(c, "on")
+    await_active(c)
+    with open_log(c) as log, Watch(c.mnt(1, "d", "log")) as watch:
+        check_prompt(c, lambda n: log.write(b"x"), lambda n: watch.expect((MODIFY, "")), "there is an event")
