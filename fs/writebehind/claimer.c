@@ -152,6 +152,17 @@ static void extend_pause(struct claimer_pause *p, uint64_t now_ns)
     p->until_ns = now_ns + p->length_ns;
 }
 
+/* The recall of @dir may be due to a recent speculative claim. The root directory stands for an
+ * unknown one. Blaming speculation for the recall of an ordinary claim would halve the rate of the
+ * next `chown -R`. */
+static bool is_speculative(const struct claimer *c, uint64_t dir)
+{
+    for (uint64_t i = 0; i < c->speculation.count && i < CLAIMER_SPECULATIVE_KEPT; i++)
+        if (dir == c->speculation.dirs[i] || dir == FS_ROOT_INO)
+            return true;
+    return false;
+}
+
 /* A pause of the root directory applies to all directories. Speculation pauses as a whole, because
  * the other host may need a different directory each time. */
 static void pause(struct claimer *c, uint64_t dir, uint64_t now_ns)
@@ -159,7 +170,7 @@ static void pause(struct claimer *c, uint64_t dir, uint64_t now_ns)
     struct claimer_directory *d = directory_of(c, dir);
     extend_pause(&d->pause, now_ns);
     d->changes = 0;
-    if (c->speculation.is_used)
+    if (is_speculative(c, dir))
         extend_pause(&c->speculation.pause, now_ns);
 }
 
@@ -213,7 +224,7 @@ void claimer_speculate(struct claimer *c, uint64_t dir, uint64_t now_ns,
 {
     if (dir == c->claiming || is_paused(c, dir, now_ns))
         return;
-    c->speculation.is_used = true;
+    c->speculation.dirs[c->speculation.count++ % CLAIMER_SPECULATIVE_KEPT] = dir;
     if (!claimer_has_generation(c)) {
         ASSERT(!c->claiming);
         claim(c, directory_of(c, dir), now_ns, out);
@@ -243,7 +254,7 @@ static void yield_if_due(struct claimer *c, bool is_unknown, uint64_t now_ns,
         return;
     if (c->generation.wanted)
         pause(c, c->generation.wanted, now_ns);
-    c->speculation.is_used = false;
+    c->speculation.count = 0;
     q->yield = q->last + 1; /* [last] */
     add(out, CLAIMER_YIELD, q->generation, q->yield, 0);
 }

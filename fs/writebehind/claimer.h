@@ -34,6 +34,8 @@ enum {
     CLAIMER_EFFECTS_MAX = 6,
     CLAIMER_DIRECTORIES = 64,     /* directories whose recent use is tracked */
     CLAIMER_SPECULATIVE_MAX = 32, /* speculative claims in flight */
+    /* A generation with more speculative claims than this has gained more than its recall costs. */
+    CLAIMER_SPECULATIVE_KEPT = 256,
 };
 /* No change is added to a queue of this size: another host that recalls a claim waits for it. */
 #define CLAIMER_QUEUE_BYTES_MAX (4 * MIB)
@@ -105,8 +107,9 @@ struct claimer {
     } directories[CLAIMER_DIRECTORIES];
 
     struct {
-        uint32_t in_flight; /* CLAIMER_SPECULATE effects without a result */
-        bool is_used;       /* since the last yield */
+        uint32_t in_flight;                      /* CLAIMER_SPECULATE effects without a result */
+        uint64_t count;                          /* speculative claims since the last yield */
+        uint64_t dirs[CLAIMER_SPECULATIVE_KEPT]; /* the latest of them, in a ring */
         struct claimer_pause pause;
     } speculation;
 };

@@ -1,5 +1,5 @@
 """Programs that walk a tree of small directories use write-behind, and leave the claims of other hosts alone."""
-import os, signal, threading
+import os, signal, tempfile, threading
 
 from harness import check, note, run, test, wait_until
 from test_draining import check_no_loss_is_reported, others
@@ -42,6 +42,30 @@ def recursive_commands_use_write_behind_in_small_directories(c):
     check({os.stat(path).st_uid for path in entries(c.mnt(n, "chown/tree"))} == {7}, "an owner is unchanged")
     check({os.stat(path).st_mode & 0o777 for path in entries(c.mnt(n, "chmod/tree"))} == {0o700}, "a mode is unchanged")
     check(os.listdir(c.mnt(n, "rm")) == [], "the tree was not removed")
+
+
+@test()
+def the_recall_of_an_ordinary_claim_does_not_slow_the_next_walk(c):
+    """Each recall would double a suspension of the speculative claims."""
+    k = c.follower()
+    n = others(c, k)[1]
+    names = ["a", "b", "c", "d", "e"]
+    calls = {name: len(prepare(c, k, name + "/tree")) for name in reversed(names)}
+    for name in names:
+        before = c.changes_made(k)
+        run("chown", "-R", "7:7", c.mnt(k, name, "tree"), timeout=100)
+        made = c.changes_made(k) - before
+        note("%s: %d of %d" % (name, made, calls[name]))
+        check(made > calls[name] / 2, "walk %s made only %d of %d changes with write-behind" % (name, made, calls[name]))
+        own, recalls = "own-" + name, c.status(n)["ahead"]["recalls"]
+        os.mkdir(c.mnt(k, own))
+
+        def is_recalled():
+            for _ in range(5):
+                os.close(tempfile.mkstemp(dir=c.mnt(k, own))[0])
+            os.listdir(c.mnt(n, own))
+            return c.status(n)["ahead"]["recalls"] > recalls
+        wait_until(is_recalled, 60, "a recall of " + own)
 
 
 @test()

@@ -338,6 +338,32 @@ Test(claimer, backs_off_from_all_speculation_after_recalls_of_different_director
     }
 }
 
+Test(claimer, continues_to_speculate_after_the_recall_of_an_ordinary_claim)
+{
+    applied((struct claimer_generation){.number = 1});
+    cr_assert(speculates(OTHER, CLAIMER_SPECULATE));
+    claimer_on_speculated(&c);
+    applied((struct claimer_generation){.number = 1, .wanted = DIR});
+    applied((struct claimer_generation){.number = 1, .is_over = true});
+    cr_expect_eq(claimer_speculation_room(&c, now_ns), 1);
+
+    applied((struct claimer_generation){.number = 2, .wanted = OTHER});
+    applied((struct claimer_generation){.number = 2, .is_over = true});
+    cr_expect_eq(claimer_speculation_room(&c, now_ns), 1, "an earlier generation counts");
+}
+
+Test(claimer, backs_off_after_the_recall_of_any_recent_speculative_claim)
+{
+    applied((struct claimer_generation){.number = 1});
+    for (uint64_t i = 0; i < 1000; i++) {
+        cr_assert(speculates(OTHER + i, CLAIMER_SPECULATE));
+        claimer_on_speculated(&c);
+    }
+    applied((struct claimer_generation){.number = 1, .wanted = OTHER + 750});
+    applied((struct claimer_generation){.number = 1, .is_over = true});
+    cr_expect_eq(claimer_speculation_room(&c, now_ns), 0);
+}
+
 Test(claimer, does_not_speculate_on_a_recalled_directory)
 {
     applied((struct claimer_generation){.number = 1, .wanted = DIR});
