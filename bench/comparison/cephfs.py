@@ -48,7 +48,7 @@ class CephFS(Replicated):
         for host in HOSTS: # BlueStore creates a sparse file in place of a disk
             identity = str(uuid.uuid4())
             self.command("osd", "new", identity, str(host))
-            self.data(host).mkdir()
+            self.data(host).mkdir(exist_ok=True)
             run(*on(host), *self.program("ceph-osd", "--id", str(host), "--mkfs", "--osd-uuid", identity))
             self.start_server(host)
         for pool in POOLS:

@@ -37,7 +37,7 @@ class GlusterFS(Replicated):
     def start(self) -> None:
         (self.directory / "glusterd.vol").write_text(MANAGEMENT)
         for host in HOSTS:
-            self.data(host).mkdir()
+            self.data(host).mkdir(exist_ok=True)
             self.spawn("glusterd", host, "unshare", "--mount", "sh", "-ec", GLUSTERD, str(self.data(host)))
         retry(lambda: require(all((self.data(host) / "run/glusterd.socket").exists() for host in HOSTS),
                               "glusterd did not start"))

@@ -1,8 +1,9 @@
 """The workloads of bench/light. Each cluster has its own instance, which works in a copy of the prepared directory."""
-import abc, argparse, contextlib, glob, hashlib, itertools, os, random, re, shutil, sqlite3, tempfile
+import abc, argparse, contextlib, hashlib, itertools, os, random, re, shutil, sqlite3, tempfile
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
+from .databases import run_postgresql
 from .processes import MIB, now, require, run
 from .turns import Turn, once
 
@@ -102,10 +103,7 @@ class Pgbench(Work):
     script, transfers = "tpcb-like", 0
 
     def tool(self, name: str, *arguments: str) -> str:
-        programs = sorted(glob.glob("/usr/lib/postgresql/*/bin/" + name))
-        require(programs, f"{name} is missing; run scripts/install-deps")
-        return run("setpriv", "--reuid=postgres", "--regid=postgres", "--init-groups", "env", "-i", "--chdir=/",
-                   f"PGHOST={self.sockets}", f"PGDATA={self.top}", programs[-1], *arguments)
+        return run_postgresql(self.top, self.sockets, name, *arguments)
 
     @contextlib.contextmanager
     def server(self) -> Iterator[None]:

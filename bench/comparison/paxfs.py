@@ -27,8 +27,11 @@ class Paxfs(Replicated):
     def address(self, host: int) -> str:
         return f"127.0.0.{host}" if self.is_local else address(host)
 
+    def data(self, host: int) -> Path:
+        return self.directory / f"n{host}"
+
     def state(self, host: int) -> str:
-        return f"{self.directory}/n{host}"
+        return str(self.data(host))
 
     def command(self, host: int, *arguments: str) -> str:
         return self.run_on(host, *arguments, "--state", self.state(host))
@@ -91,6 +94,16 @@ class Paxfs(Replicated):
     def calls(self, host: int) -> int:
         counts = re.findall(r'paxfs_operation_duration_seconds_count\{operation="(\w+)"\} (\d+)', self.metrics(host))
         return sum(int(count) for operation, count in counts if operation in COUNTED)
+
+    def slots(self, state: str) -> list[int]:
+        reports = (run(self.program, "status", "--json", "--state", self.state(host), accept=1) for host in HOSTS)
+        return [json.loads(report)["slot_" + state] for report in reports]
+
+    def last_change(self) -> int:
+        return max(self.slots("decided"))
+
+    def has_stored(self, change: int) -> bool:
+        return min(self.slots("checkpointed")) >= change
 
     def check_copies(self, file: str) -> None:
         result = json.loads(self.command(self.leader(), "verify", "--json"))

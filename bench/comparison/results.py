@@ -3,8 +3,8 @@ import collections, statistics, sys
 from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 
+from .catalog import WORKLOADS
 from .stalls import FAULTS
-from .workloads import WORKLOADS
 
 TCP = {"to one host": (2,), "to two hosts at the same time": (2, 3)}
 
@@ -48,7 +48,7 @@ class Results:
 
     def add(self, cell: Cell, sample: Sample) -> None:
         self.samples[cell].append(sample)
-        log(f"{cell.round_trip_ms:4g} ms  {cell.row:12} {cell.system:10} {sample.failure or figure(sample.value)}")
+        log(f"{cell.round_trip_ms:4g} ms  {cell.row:14} {cell.system:10} {sample.failure or figure(sample.value)}")
 
     def has_failures(self) -> bool:
         return any(sample.failure for samples in self.samples.values() for sample in samples)

@@ -5,11 +5,12 @@ from functools import partial
 from typing import TypeVar
 
 from . import stalls
+from .catalog import WORKLOADS
 from .hosts import Network, tcp_mib_per_s
 from .processes import Failure, Task, Timeout, now
 from .results import TCP, Cell, Results, Sample, log
 from .system import Replicated, System
-from .workloads import WORKLOADS, Inputs, Trial
+from .workloads import Inputs, Trial
 
 S = TypeVar("S", bound=System)
 T = TypeVar("T")

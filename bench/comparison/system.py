@@ -45,6 +45,14 @@ class System(abc.ABC):
         """The number of calls on @host that have changed, synced or locked a file, or 0 if they are not counted."""
         return 0
 
+    def last_change(self) -> int:
+        """The position of the latest change in the system's log, or 0 if it is not reported."""
+        return 0
+
+    def has_stored(self, change: int) -> bool:
+        """No host still defers a write for the changes up to the position @change."""
+        return True
+
 
 class Local(System):
     def start(self) -> None:

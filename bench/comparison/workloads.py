@@ -1,13 +1,14 @@
 """The workloads. Each prepares its files, times one step, checks the result, and returns the amount of work done."""
 import contextlib, fcntl, functools, mmap, multiprocessing, os, random, sqlite3
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
-from typing import NamedTuple
+from typing import NamedTuple, TypeVar
 
 from .hosts import HOSTS
 from .processes import MIB, Failure, Task, now, require, retry, run
 from .system import System
 
+T = TypeVar("T")
 PAGE = 4096
 WARM_S = 0.1
 
@@ -23,6 +24,14 @@ def read(path: str | Path) -> bytes:
         return os.read(fd, 2 * PAGE)
     finally:
         os.close(fd)
+
+
+def fill(path: Path, block: bytes, count: int) -> None:
+    """Write a file with @count copies of @block, and sync it."""
+    with open(path, "wb") as f:
+        f.writelines([block] * count)
+        f.flush()
+        os.fsync(f)
 
 
 class Inputs:
@@ -70,19 +79,18 @@ class Trial:
         self.seconds = now() - began
         self.calls = self.system.calls(self.clients[0]) - calls
 
-    def time_both(self, function: Callable[[int, Path], None]) -> None:
-        """Time @function on both clients at the same time, without the start of their processes."""
-        barrier = multiprocessing.Barrier(2)
+    def time_each(self, function: Callable[[int, Path], T], directories: Sequence[Path]) -> list[T]:
+        """Time @function in all @directories at the same time, without the start of their processes."""
+        barrier = multiprocessing.Barrier(len(directories))
 
-        def client(side: int, directory: Path) -> tuple[float, float]:
+        def client(index: int, directory: Path) -> tuple[float, T, float]:
             barrier.wait()
-            began = now()
-            function(side, directory)
-            return began, now()
+            return now(), function(index, directory), now()
         with self.timed():
-            tasks = [Task(functools.partial(client, *pair)) for pair in enumerate((self.here, self.there))]
-            starts, ends = zip(*(task.result() for task in tasks))
+            tasks = [Task(functools.partial(client, *pair)) for pair in enumerate(directories)]
+            starts, results, ends = zip(*(task.result() for task in tasks))
         self.seconds = max(ends) - min(starts)
+        return list(results)
 
     def time_warm(self, function: Callable[[], int]) -> int:
         """Call @function once to fill the caches, and then time its repetitions. Return the sum of their results."""
@@ -157,7 +165,7 @@ def create_shared(t: Trial) -> int:
         for name, data in trees[side].items():
             with open(f"{directory}/{name}", "xb", 0) as f:
                 f.write(data)
-    t.time_both(create)
+    t.time_each(create, (t.here, t.there))
     return retry(lambda: read_tree(t.here, trees[0] | trees[1]), 5) # not every system is coherent
 
 
@@ -174,7 +182,7 @@ def hand_over(t: Trial) -> int:
                 may_request[1 - side].release()
                 fcntl.flock(f, fcntl.LOCK_UN)
     (t.here / "lock").touch()
-    t.time_both(alternate)
+    t.time_each(alternate, (t.here, t.there))
     with open(t.here / "lock", "r+b") as first, open(t.there / "lock", "r+b") as second:
         fcntl.flock(first, fcntl.LOCK_EX)
         with contextlib.suppress(BlockingIOError):
@@ -275,9 +283,10 @@ class Workload(NamedTuple):
     changes: bool = True
     stage: int = 1 # lower stages run first, so that other workloads fill the rests
     role: str = "" # only for systems with a server in this role
+    needs_packages: bool = False # the group `workloads` of scripts/install-deps
 
 
-WORKLOADS = {
+BASIC = {
     "tar": Workload("`tar x`, 50 files in each directory, files/s", functools.partial(untar, "files")),
     "tar-dirs": Workload("`tar x`, one file in each directory, files/s", functools.partial(untar, "dirs"), stage=0),
     "chown": Workload("`chown -R`, one file in each directory, files/s", chown, "tar-dirs", stage=2),

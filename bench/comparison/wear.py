@@ -1,0 +1,191 @@
+"""bench/network --wear: the bytes that light loads write to each host's disk.
+
+Each host of each system has an ext4 on a loop device, whose counter includes the journal. A further device has the
+metadata servers. The systems share no counter, so they run at the same time.
+
+A system may defer a write, for example until its next checkpoint. Each load therefore lies between two rests, and the
+count includes the second one, less the system's idle rate. Every load thus pays for a last, partly filled checkpoint."""
+import argparse, contextlib, os, random, sqlite3, time
+from collections.abc import Callable, Iterator, Sequence
+from functools import partial
+from pathlib import Path
+from typing import NamedTuple
+
+from .hosts import HOSTS, Network
+from .processes import MIB, Failure, Task, now, require, retry, run
+from .results import figure, log, print_header, print_row
+from .schedule import start_system
+from .system import Replicated, System
+from .workloads import PAGE, fill, page
+
+GB_PER_DAY = 86400 / 1e9 # for one byte per second
+WRITEBACK_S = 30 # Linux's default for vm.dirty_expire_centisecs
+AFTERMATH_S = 7 # for the changes that follow a load, such as giving up a claim
+SCATTERED_MIB = 128
+Step = Callable[[int], object]
+
+
+class Disks:
+    def __init__(self, system: System) -> None:
+        hosts = [system.data(host) for host in HOSTS] if isinstance(system, Replicated) else []
+        self.mounts, self.host_count = [system.directory, *hosts], len(hosts) or 1
+        for number, mount in enumerate(self.mounts):
+            image = f"{system.directory}-disk{number}"
+            # Without the last option, the kernel would initialize the filesystem during the count.
+            run("mkfs.ext4", "-q", "-N", "65536", "-J", "size=64", "-E", "lazy_itable_init=0,lazy_journal_init=0",
+                image, "32G")
+            mount.mkdir(exist_ok=True)
+            run("mount", "-n", "-o", "loop", image, str(mount))
+            (mount / "lost+found").rmdir()
+        self.synced_at = now()
+
+    def sync(self) -> None:
+        self.synced_at = now()
+        run("sync", "--file-system", *map(str, self.mounts))
+
+    def sleep_until(self, deadline: float) -> None:
+        """Modified pages are written at least as often as by default, whatever the settings of this machine."""
+        while (due := self.synced_at + WRITEBACK_S) < deadline:
+            time.sleep(max(0, due - now()))
+            self.sync()
+        time.sleep(max(0, deadline - now()))
+
+    def written(self) -> float:
+        """The mean of the bytes that the hosts have written, after a sync."""
+        self.sync()
+        devices = [mount.stat().st_dev for mount in self.mounts]
+        statistics = [Path(f"/sys/dev/block/{os.major(d)}:{os.minor(d)}/stat").read_text().split() for d in devices]
+        return sum(int(fields[6]) * 512 for fields in statistics) / self.host_count
+
+
+# Each load opens its files below the mounts of the two clients, yields its step, and closes them.
+
+def append_lines(names: Sequence[str], mounts: Sequence[Path]) -> Iterator[Step]:
+    """The clients take turns if there is a name for each."""
+    with contextlib.ExitStack() as stack:
+        files = [stack.enter_context(open(mount / name, "ab", 0)) for mount, name in zip(mounts, names)]
+        yield lambda number: files[number % len(files)].write(b"%99d\n" % number)
+
+
+def insert_rows(mounts: Sequence[Path]) -> Iterator[Step]:
+    with contextlib.closing(sqlite3.connect(mounts[0] / "sqlite/db", isolation_level=None)) as db:
+        yield lambda _: db.execute("INSERT INTO t VALUES (random(), randomblob(100))")
+
+
+def write_pages(mounts: Sequence[Path]) -> Iterator[Step]:
+    choose = partial(random.Random(0).randrange, 0, SCATTERED_MIB * MIB, PAGE)
+    fd = os.open(mounts[0] / "random/file", os.O_WRONLY)
+    yield lambda number: os.pwrite(fd, page(number), choose())
+    os.close(fd)
+
+
+class Load(NamedTuple):
+    label: str
+    per_second: int
+    steps: Callable[[Sequence[Path]], Iterator[Step]]
+
+
+LOGS = {"log": ["slow/log"], "log-20": ["fast/log"], "log-top": ["log"], "log-shared": ["shared/a", "shared/b"]}
+BUSY = {
+    "log": Load("One log line per second", 1, partial(append_lines, LOGS["log"])),
+    "log-20": Load("20 log lines per second", 20, partial(append_lines, LOGS["log-20"])),
+    "log-top": Load("20 log lines per second, in the top directory", 20, partial(append_lines, LOGS["log-top"])),
+    "log-shared": Load("20 log lines per second, from two hosts in one directory", 20,
+                       partial(append_lines, LOGS["log-shared"])),
+    "insert": Load("One SQLite insert per second", 1, insert_rows),
+    "random": Load("100 random writes of 4 KiB per second", 100, write_pages),
+}
+LOADS = {"idle": "Idle"} | {row: load.label for row, load in BUSY.items()}
+
+
+class Meter:
+    """Starts @system on new disks, with the files of the small loads."""
+
+    def __init__(self, system: System, window_s: float, rest_s: float) -> None:
+        self.system, self.window_s, self.rest_s = system, window_s, rest_s
+        self.disks = Disks(system)
+        self.version = start_system(system)
+        self.mounts = [system.mount(host) for host in system.clients()]
+        for name in "sqlite/db", "random/file", *(name for names in LOGS.values() for name in names):
+            (self.mounts[0] / name).parent.mkdir(exist_ok=True)
+            (self.mounts[0] / name).touch()
+        with contextlib.closing(sqlite3.connect(self.mounts[0] / "sqlite/db")) as db:
+            db.executescript("CREATE TABLE t (key, data); CREATE INDEX keys ON t (key)")
+
+    def rest(self) -> None:
+        """The rest continues until the system has no deferred writes, if it reports them."""
+        end = now() + self.rest_s
+        self.disks.sleep_until(now() + AFTERMATH_S)
+        change = self.system.last_change()
+        self.disks.sleep_until(end)
+        while not self.system.has_stored(change):
+            require(now() < end + 300, "no checkpoint has covered the load within five minutes")
+            self.disks.sleep_until(now() + 2)
+
+    def idle_rate(self, seconds: float) -> float:
+        before, began = self.disks.written(), now()
+        self.disks.sleep_until(began + seconds)
+        return (self.disks.written() - before) / (now() - began)
+
+    def busy_rate(self, load: Load, idle_rate: float) -> tuple[float, float]:
+        """Return the bytes per second, and the share of the load's pace that the system has reached."""
+        count = round(self.window_s * load.per_second)
+        seconds = count / load.per_second
+        before, began = self.disks.written(), now()
+        for step in load.steps(self.mounts):
+            for number in range(count):
+                step(number)
+                self.disks.sleep_until(began + (number + 1) / load.per_second)
+        pace = seconds / (now() - began)
+        self.rest()
+        return (self.disks.written() - before - idle_rate * (now() - began - seconds)) / seconds, pace
+
+    def measure(self, rows: Sequence[str]) -> dict[str, str]:
+        """Return the cells of the table."""
+        cells = {}
+
+        def record(row: str, rate: float, pace: float = 1) -> None:
+            cells[row] = figure(round(rate * GB_PER_DAY, 2)) + (f" (at {pace:.0%} of the pace)" if pace < 0.9 else "")
+            log(f"{row:14} {self.system.name:10} {cells[row]}")
+
+        self.rest()
+        idle_rate = self.idle_rate(self.window_s if "idle" in rows else self.rest_s)
+        record("idle", idle_rate)
+        for row in filter(rows.__contains__, BUSY):
+            if row == "random": # the last row, because a larger store makes the others dearer
+                fill(self.mounts[0] / "random/file", os.urandom(MIB), SCATTERED_MIB)
+                self.rest()
+            record(row, *self.busy_rate(BUSY[row], idle_rate))
+        self.check_logs(rows)
+        self.system.await_replication()
+        return cells
+
+    def check_logs(self, rows: Sequence[str]) -> None:
+        for row in LOGS.keys() & rows:
+            size = 100 * round(self.window_s * BUSY[row].per_second)
+            retry(lambda: require(sum((self.mounts[1] / name).stat().st_size for name in LOGS[row]) == size,
+                                  f"{row}: lines are missing"), 5)
+
+
+def compare_wear(top: Path, systems: Sequence[System], options: argparse.Namespace) -> int:
+    def measure(system: System) -> tuple[str, dict[str, str]]:
+        meter = Meter(system, options.wear, options.rest)
+        return meter.version, meter.measure(options.workloads)
+
+    network = Network(top, options.bandwidth)
+    measured_ms = network.set_round_trip(options.round_trips[0])
+    limit_s = (len(options.workloads) + 3) * (options.wear + options.rest + 300)
+    columns, notes = [], []
+    for system, task in [(system, Task(partial(measure, system), limit_s)) for system in systems]:
+        try:
+            note, cells = task.result()
+        except Failure as failure:
+            note, cells = " ".join(str(failure).split()), {}
+        columns.append(cells)
+        notes.append(f"- {system.name}: {note}")
+    print_header("GB written to each host's disk per day", *(system.name for system in systems))
+    for row in filter(options.workloads.__contains__, LOADS):
+        print_row(LOADS[row], *(cells.get(row, "FAILED") for cells in columns))
+    print(f"\n- Each load ran for {options.wear:g} s, and later writes were counted for {options.rest:g} s. "
+          f"Round trip: {measured_ms:.2f} ms.", *notes, sep="\n", flush=True)
+    return int(not all(columns))
