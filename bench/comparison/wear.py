@@ -4,7 +4,7 @@ Each host of each system has an ext4 on a loop device, whose counter includes th
 metadata servers. The systems share no counter, so they run at the same time.
 
 A system may defer a write, for example until its next checkpoint. Each load therefore lies between two rests, and the
-count includes the second one, less the system's idle rate. Every load thus pays for a last, partly filled checkpoint."""
+count includes the second one. Subtracting the idle rate for that time could hide writes, because that rate varies."""
 import argparse, contextlib, os, random, sqlite3, time
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
@@ -122,12 +122,12 @@ class Meter:
             require(now() < end + 300, "no checkpoint has covered the load within five minutes")
             self.disks.sleep_until(now() + 2)
 
-    def idle_rate(self, seconds: float) -> float:
+    def idle_rate(self) -> float:
         before, began = self.disks.written(), now()
-        self.disks.sleep_until(began + seconds)
+        self.disks.sleep_until(began + self.window_s)
         return (self.disks.written() - before) / (now() - began)
 
-    def busy_rate(self, load: Load, idle_rate: float) -> tuple[float, float]:
+    def busy_rate(self, load: Load) -> tuple[float, float]:
         """Return the bytes per second, and the share of the load's pace that the system has reached."""
         count = round(self.window_s * load.per_second)
         seconds = count / load.per_second
@@ -138,7 +138,7 @@ class Meter:
                 self.disks.sleep_until(began + (number + 1) / load.per_second)
         pace = seconds / (now() - began)
         self.rest()
-        return (self.disks.written() - before - idle_rate * (now() - began - seconds)) / seconds, pace
+        return (self.disks.written() - before) / seconds, pace
 
     def measure(self, rows: Sequence[str]) -> dict[str, str]:
         """Return the cells of the table."""
@@ -148,14 +148,15 @@ class Meter:
             cells[row] = figure(round(rate * GB_PER_DAY, 2)) + (f" (at {pace:.0%} of the pace)" if pace < 0.9 else "")
             log(f"{row:14} {self.system.name:10} {cells[row]}")
 
-        self.rest()
-        idle_rate = self.idle_rate(self.window_s if "idle" in rows else self.rest_s)
-        record("idle", idle_rate)
+        if set(rows) != {"random"}:
+            self.rest()
+        if "idle" in rows:
+            record("idle", self.idle_rate())
         for row in filter(rows.__contains__, BUSY):
-            if row == "random": # the last row, because a larger store makes the others dearer
+            if row == "random": # the last row, because a larger store raises the cost of the others
                 fill(self.mounts[0] / "random/file", os.urandom(MIB), SCATTERED_MIB)
                 self.rest()
-            record(row, *self.busy_rate(BUSY[row], idle_rate))
+            record(row, *self.busy_rate(BUSY[row]))
         self.check_logs(rows)
         self.system.await_replication()
         return cells
@@ -186,6 +187,6 @@ def compare_wear(top: Path, systems: Sequence[System], options: argparse.Namespa
     print_header("GB written to each host's disk per day", *(system.name for system in systems))
     for row in filter(options.workloads.__contains__, LOADS):
         print_row(LOADS[row], *(cells.get(row, "FAILED") for cells in columns))
-    print(f"\n- Each load ran for {options.wear:g} s, and later writes were counted for {options.rest:g} s. "
-          f"Round trip: {measured_ms:.2f} ms.", *notes, sep="\n", flush=True)
+    print(f"\n- Each load ran for {options.wear:g} s, and later writes were counted for at least "
+          f"{options.rest:g} s. Round trip: {measured_ms:.2f} ms.", *notes, sep="\n", flush=True)
     return int(not all(columns))

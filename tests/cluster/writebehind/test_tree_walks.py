@@ -56,7 +56,7 @@ def the_recall_of_an_ordinary_claim_does_not_slow_the_next_walk(c):
         run("chown", "-R", "7:7", c.mnt(k, name, "tree"), timeout=100)
         made = c.changes_made(k) - before
         note("%s: %d of %d" % (name, made, calls[name]))
-        check(made > calls[name] / 2, "walk %s made only %d of %d changes with write-behind" % (name, made, calls[name]))
+        check(made > calls[name] / 2, "walk %s used write-behind for only %d changes" % (name, made))
         own, recalls = "own-" + name, c.status(n)["ahead"]["recalls"]
         os.mkdir(c.mnt(k, own))
 
