@@ -276,6 +276,7 @@ void frontend_on_applied(struct frontend *f, uint64_t slot)
 {
     bool is_unawaited = f->caches.was_unawaited;
     f->caches.was_unawaited = false;
+    pages_on_announced(f->caches.pages, slot);
     if (kcache_on_applied(f->caches.names, slot, is_unawaited))
         queue_notifications(f);
 }

@@ -62,15 +62,27 @@ static void drop_range(struct frontend *f, const struct job *job)
     kernel_drop_pages(&f->inodes, job->call->u.change.ino, job->from, job->to - job->from);
 }
 
+static void extend(struct frontend *f, const struct fs_attr *attr)
+{
+    if (pages_must_extend(f->caches.pages, attr)) {
+        kernel_extend(&f->inodes, attr->ino, attr->size);
+        pages_on_extended(f->caches.pages, attr->ino, attr->size);
+    }
+}
+
 static void drop_for_write(struct frontend *f, const struct job *job)
 {
     struct fs_attr written = job->outcome.attr;
     written.size = job->to; /* the pages beyond the write were not dropped */
     drop_range(f, job);
-    if (pages_must_extend(f->caches.pages, &written)) {
-        kernel_extend(&f->inodes, written.ino, written.size);
-        pages_on_extended(f->caches.pages, written.ino, written.size);
-    }
+    extend(f, &written);
+    pages_end_write(f->caches.pages, written.ino, true);
+}
+
+static void extend_for_reply(struct frontend *f, const struct job *job)
+{
+    extend(f, &job->outcome.attr);
+    kernel_holds(&f->inodes, job->outcome.attr.ino);
 }
 
 /* A notification makes the kernel discard the attribute replies that it is waiting for. */
@@ -207,6 +219,8 @@ static void submit(uint64_t ino, struct job what)
         return;
     atomic_fetch_sub(&d->count, 1);
     free(job);
+    if (what.drop == drop_for_write)
+        pages_end_write(what.call->frontend->caches.pages, ino, false);
     finish(&what);
 }
 
@@ -256,6 +270,21 @@ static void resume_reply(struct call *c, const struct fs_outcome *outcome)
     call_unref(c);
 }
 
+/* Any notification makes the kernel discard the reply, but stat still returns its contents.
+ * Measured gain: 12 WRITE requests instead of 2,050 for 8 MiB and a stat after a partial msync. */
+static void reply_keeping_pages(struct frontend *f, const struct read_op *op,
+                                const struct fs_attr *attr)
+{
+    if (pages_must_extend(f->caches.pages, attr)) {
+        hold_read(
+            op, attr->ino,
+            (struct job){.drop = extend_for_reply, .resume = resume_reply, .outcome.attr = *attr});
+        return;
+    }
+    kernel_holds(&f->inodes, attr->ino);
+    op->reply(op, &(struct found){.u.attr = *attr});
+}
+
 void reply_after_drop(const struct read_op *op, const struct found *found)
 {
     struct frontend *f = fuse_req_userdata(op->fuse);
@@ -269,6 +298,8 @@ void reply_after_drop(const struct read_op *op, const struct found *found)
         op->reply(op, found);
     else if (verdict == PAGES_REPLY_UNCACHED || !may_drop(f))
         op->reply(op, &(struct found){.u.attr = *attr});
+    else if (verdict == PAGES_KEEP)
+        reply_keeping_pages(f, op, attr);
     else
         hold_read(
             op, attr->ino,
@@ -350,15 +381,41 @@ static bool plan_drop(struct frontend *f, const struct call *c, struct job *job)
     return false;
 }
 
+/* The kernel drops the range of a truncation, fallocate or copy only after the reply, and a
+ * concurrent read can undo a cached write. */
+static bool leaves_old_pages(const struct call *c)
+{
+    if (c->u.change.pages == CHANGE_KEEPS_PAGES)
+        return c->op == FS_WRITE || c->op == FS_FALLOCATE || c->op == FS_COPY ||
+               c->op == FS_SNAPSHOT_COPY;
+    return c->u.change.pages == CHANGE_TRUNCATES || c->u.change.pages == CHANGE_WRITES_CACHED;
+}
+
+/* With write-behind, an outcome can precede the announcement of committed changes. */
+static void record_change(struct frontend *f, const struct call *c, const struct fs_attr *attr)
+{
+    uint64_t slot = c->request.was_ahead ? store_applied(f->config.store) : 0;
+    pages_on_own_change(f->caches.pages, attr, !leaves_old_pages(c), slot);
+}
+
 bool hold_change(struct call *c, const struct fs_outcome *outcome, resume_fn *resume)
 {
     struct frontend *f = c->frontend;
     struct job job = {.resume = resume, .call = c, .outcome = *outcome};
+    if (!S_ISREG(outcome->attr.mode))
+        return false;
+    bool drops = plan_drop(f, c, &job);
+    record_change(f, c, &outcome->attr);
+    if (!drops)
+        return false;
     /* The outcomes that the previous daemon held stay in place until all its requests are resent.
      */
-    if (!S_ISREG(outcome->attr.mode) || !plan_drop(f, c, &job) || c->u.change.is_resent ||
-        (f->kernel.maps_direct && !may_drop(f)) || !keep_outcome(f, &job))
+    if (c->u.change.is_resent || (f->kernel.maps_direct && !may_drop(f)) ||
+        !keep_outcome(f, &job)) {
+        if (job.drop == drop_for_write)
+            pages_end_write(f->caches.pages, outcome->attr.ino, false);
         return false;
+    }
     submit(outcome->attr.ino, job);
     return true;
 }

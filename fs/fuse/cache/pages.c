@@ -1,6 +1,7 @@
 #include "fs/fuse/cache/pages.h"
 
 #include <fcntl.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <uthash.h>
 
@@ -12,6 +13,9 @@
 /* A reply can be overtaken by one with a newer ctime. Beyond this, the clock was set back. */
 #define OVERTAKEN_NS (10 * NS_PER_S)
 
+/* At a round trip of 1 ms, a drop writes 2.4 MiB/s, and ordinary writeback 69 MiB/s. */
+enum { DROP_COST = 32 };
+
 /* A file that is open for reading or has cached pages. */
 struct file {
     UT_hash_handle hh;
@@ -22,16 +26,24 @@ struct file {
     uint64_t truncated_ns;        /* the ctime of the last known truncation */
     uint64_t excess, shrunk_slot; /* the kernel may still have this size from before that slot */
     uint64_t dropped_slot;        /* the changes up to it need no further drop */
-    uint32_t mode, uid, gid;      /* in the last reply that no notification preceded */
-    uint32_t readers, mappers;    /* open descriptors: readable, and of these O_RDWR */
-    uint16_t mapper;              /* the service that opened all O_RDWR ones, or 0 */
-    pid_t reader;                 /* the last thread that read */
+    uint64_t own_mtime_ns, own_ctime_ns; /* after this host's last change; 0: the kernel has them */
+    uint64_t own_slot;                   /* the changes up to it may precede that one */
+    uint64_t mapped_size;      /* filled through O_RDWR descriptors since the last drop began */
+    uint32_t mode, uid, gid;   /* in the last reply that no notification preceded */
+    uint32_t nlink;            /* in the same reply */
+    uint32_t readers, mappers; /* open descriptors: readable, and of these O_RDWR */
+    uint32_t undropped;        /* writes between pages_on_write() and pages_end_write() */
+    uint16_t mapper;           /* the service that opened all O_RDWR ones, or 0 */
+    pid_t reader;              /* the last thread that read */
     uint64_t reader_ns, other_reader_ns;
     bool is_inherited; /* descriptors from before a takeover may be open */
     bool is_unknown;   /* the kernel may have any size */
     bool is_cached;    /* reads depend on the kernel's size */
     bool has_pages;    /* filled since the last drop began */
     bool is_stale;     /* the data has changed, possibly without a new size or mtime */
+    bool is_written;   /* by this host, past the page cache, since the last drop began */
+    bool needs_reply;  /* the kernel may lack new permissions or a smaller size */
+    bool is_extended;  /* the kernel's size was raised for a reply that kept the pages */
     bool is_queued;    /* for a drop from `due_ns` on */
     bool is_polled;    /* a call of pages_poll() will follow */
     bool is_dropping;
@@ -44,6 +56,7 @@ struct page_table {
     size_t polled_count;
     struct inode_refs *refs; /* NULL unless a takeover is complete */
     bool is_takeover;
+    _Atomic uint64_t announced_slot;
     uint32_t sweeps, settled_sweeps;
     struct pages_truncations *shared; /* NULL: there will be no next daemon */
 };
@@ -110,7 +123,7 @@ static void set_polled(struct page_table *t, struct file *f, bool is_polled)
 
 static void remove_if_unused(struct page_table *t, struct file *f)
 {
-    if (!is_open(f) && !f->has_pages && !f->is_dropping) {
+    if (!is_open(f) && !f->has_pages && !f->is_dropping && f->undropped == 0) {
         set_polled(t, f, false);
         HASH_DEL(t->files, f);
         free(f);
@@ -149,6 +162,7 @@ static void record_permissions(struct file *f, const struct fs_attr *attr)
     f->mode = attr->mode;
     f->uid = attr->uid;
     f->gid = attr->gid;
+    f->nlink = attr->nlink;
 }
 
 static bool has_new_permissions(const struct file *f, const struct fs_attr *attr)
@@ -172,7 +186,19 @@ static void record_reader(struct file *f, pid_t thread, uint64_t now_ns)
 
 static bool has_old_pages(const struct file *f, const struct fs_attr *attr)
 {
+    if (f->has_pages && f->is_written)
+        return true;
     return f->has_pages && (f->is_stale || attr->size != f->size || attr->mtime_ns != f->mtime_ns);
+}
+
+/* The file is mapped, and every change up to @attr is in its pages. An inherited file is excluded,
+ * because the commands of the previous daemon have no outcome here. */
+static bool has_current_mapping(const struct page_table *t, const struct file *f,
+                                const struct fs_attr *attr)
+{
+    return f->mapped_size >= PAGES_MAPPED_MIN && !f->is_inherited && !f->is_stale &&
+           !f->is_dropping && f->undropped == 0 && f->own_ctime_ns != 0 &&
+           attr->mtime_ns == f->own_mtime_ns && f->own_slot <= atomic_load(&t->announced_slot);
 }
 
 static bool is_outdated(const struct file *f, const struct fs_attr *attr)
@@ -224,6 +250,7 @@ bool pages_on_open(struct page_table *t, const struct fs_attr *attr, int flags, 
     }
     bool keeps = !f || !(has_old_pages(f, attr) || f->is_dropping);
     if (f) {
+        keeps |= has_current_mapping(t, f, attr);
         f->readers += reads;
         f->mappers += (flags & O_ACCMODE) == O_RDWR;
         f->is_cached |= is_cached && reads;
@@ -253,6 +280,8 @@ void pages_on_release(struct page_table *t, uint64_t ino, int flags)
     if (f) { /* an inherited descriptor was never counted */
         f->readers -= f->readers > 0 && (flags & O_ACCMODE) != O_WRONLY;
         f->mappers -= f->mappers > 0 && (flags & O_ACCMODE) == O_RDWR;
+        if (f->mappers == 0)
+            f->mapped_size = 0;
         remove_if_unused(t, f);
     }
 }
@@ -274,6 +303,37 @@ void pages_on_fill(struct page_table *t, uint64_t ino, pid_t thread, uint64_t no
     struct file *f = find_file(t, ino, ADD);
     f->has_pages = f->is_cached = true;
     record_reader(f, thread, now_ns);
+}
+
+void pages_on_fault(struct page_table *t, uint64_t ino, uint64_t size)
+{
+    LOCK_UNTIL_RETURN(t);
+    struct file *f = find_file(t, ino, SKIP);
+    if (f && (f->mappers > 0 || f->is_inherited))
+        f->mapped_size += size;
+}
+
+bool pages_are_mapped(struct page_table *t, uint64_t ino)
+{
+    LOCK_UNTIL_RETURN(t);
+    const struct file *f = find_file(t, ino, SKIP);
+    return f && f->mapped_size >= PAGES_MAPPED_MIN;
+}
+
+bool pages_hide_holes(struct page_table *t, const struct fs_attr *attr)
+{
+    uint64_t holes = fs_attr_is_sparse(attr) ? attr->size - attr->blocks * 512 : 0;
+    LOCK_UNTIL_RETURN(t);
+    const struct file *f = find_file(t, attr->ino, SKIP);
+    return f && f->mapped_size >= PAGES_MAPPED_MIN && f->mapped_size >= holes / DROP_COST;
+}
+
+void pages_on_new_permissions(struct page_table *t, uint64_t ino)
+{
+    LOCK_UNTIL_RETURN(t);
+    struct file *f = find_file(t, ino, SKIP);
+    if (f)
+        f->needs_reply = true;
 }
 
 bool pages_may_be_dirty(struct page_table *t, uint64_t ino)
@@ -304,6 +364,31 @@ static bool needs_permissions(const struct file *f, const struct fs_attr *attr, 
 static bool may_be_discarded(const struct page_table *t, const struct file *f)
 {
     return t->settled_sweeps != t->sweeps || f->is_dropping || f->is_queued;
+}
+
+/* The kernel needs nothing from a reply with @attr, and accepting it would drop a mapping's pages.
+ */
+static bool may_keep(const struct page_table *t, const struct file *f, const struct fs_attr *attr)
+{
+    return has_current_mapping(t, f, attr) && !f->needs_reply && !has_shrunk(f, attr) &&
+           !has_new_permissions(f, attr) && (attr->nlink == f->nlink || attr->nlink == 0);
+}
+
+/* The size at the open was only assumed, and no further reply may correct it. */
+static enum pages_verdict keep(struct file *f)
+{
+    if (!f->is_extended && f->size > 0)
+        f->size--;
+    f->is_extended = true;
+    return PAGES_KEEP;
+}
+
+/* The kernel will probably accept this reply. */
+static void record_acceptance(struct file *f, const struct fs_attr *attr)
+{
+    f->needs_reply = false;
+    if (attr->mtime_ns == f->own_mtime_ns)
+        f->own_ctime_ns = 0;
 }
 
 static enum pages_verdict decide(struct file *f, const struct fs_attr *attr, bool needs_reply)
@@ -337,7 +422,10 @@ enum pages_verdict pages_on_reply(struct page_table *t, const struct fs_attr *at
     enum pages_verdict verdict = PAGES_REPLY;
     LOCK_UNTIL_RETURN(t);
     struct file *f = find_file(t, attr->ino, SKIP);
-    if (f) {
+    if (f && request != PAGES_FOR_SETATTR && may_keep(t, f, attr)) {
+        verdict = keep(f);
+    } else if (f) {
+        bool has_news = has_shrunk(f, attr) || has_new_permissions(f, attr);
         /* Follow the rule, unless a truncation is known. A short READ lowers a larger size. */
         if (request == PAGES_FOR_READ && may_be_discarded(t, f))
             f->is_unknown &= f->excess > 0;
@@ -345,10 +433,14 @@ enum pages_verdict pages_on_reply(struct page_table *t, const struct fs_attr *at
                          request == PAGES_FOR_OTHER && needs_permissions(f, attr, thread, now_ns));
         if (verdict != PAGES_DROP_FIRST || request == PAGES_FOR_SETATTR)
             record_permissions(f, attr);
-        if (request == PAGES_FOR_READ)
-            record_reader(f, thread, now_ns);
+        if (request != PAGES_FOR_SETATTR && has_news)
+            f->needs_reply = true;
+        else if (request != PAGES_FOR_SETATTR && verdict == PAGES_REPLY && !may_be_discarded(t, f))
+            record_acceptance(f, attr);
         share_excess(t, f->ino, f->excess);
     }
+    if (f && request == PAGES_FOR_READ)
+        record_reader(f, thread, now_ns);
     return verdict;
 }
 
@@ -359,16 +451,58 @@ bool pages_are_outdated(struct page_table *t, const struct fs_attr *attr)
     return f && is_outdated(f, attr);
 }
 
+bool pages_need_notification(struct page_table *t, const struct fs_attr *attr)
+{
+    LOCK_UNTIL_RETURN(t);
+    struct file *f = find_file(t, attr->ino, SKIP);
+    return f && (is_outdated(f, attr) || may_keep(t, f, attr));
+}
+
+/* ---- changes of this host ---- */
+
+void pages_on_own_change(struct page_table *t, const struct fs_attr *attr, bool is_seen,
+                         uint64_t slot)
+{
+    LOCK_UNTIL_RETURN(t);
+    struct file *f = find_file(t, attr->ino, SKIP);
+    if (!f)
+        return;
+    f->is_stale |= f->has_pages && !is_seen;
+    if (is_older(attr, f->own_ctime_ns)) /* the outcomes of two threads can overtake each other */
+        return;
+    f->own_mtime_ns = attr->mtime_ns;
+    f->own_ctime_ns = attr->ctime_ns;
+    f->own_slot = slot;
+}
+
+void pages_on_announced(struct page_table *t, uint64_t slot)
+{
+    atomic_store(&t->announced_slot, slot);
+}
+
 bool pages_on_write(struct page_table *t, uint64_t ino, uint64_t *from)
 {
     LOCK_UNTIL_RETURN(t);
     struct file *f = find_file(t, ino, SKIP);
     bool drops = f && is_open(f) && (f->has_pages || f->is_dropping);
     if (f) {
-        f->is_stale |= f->has_pages;
+        f->is_written |= f->has_pages;
+        f->is_stale |= f->has_pages && !drops;
+        f->undropped += drops;
         *from = f->size < *from ? f->size : *from;
     }
     return drops;
+}
+
+void pages_end_write(struct page_table *t, uint64_t ino, bool is_dropped)
+{
+    LOCK_UNTIL_RETURN(t);
+    struct file *f = find_file(t, ino, SKIP);
+    if (f) {
+        f->is_stale |= f->has_pages && !is_dropped;
+        f->undropped--;
+        remove_if_unused(t, f);
+    }
 }
 
 void pages_on_truncate(struct page_table *t, const struct fs_attr *attr)
@@ -491,7 +625,8 @@ bool pages_begin_drop(struct page_table *t, uint64_t ino, const struct fs_attr *
         ASSERT(!f->is_dropping);
         f->is_queued = false;
         f->is_dropping = f->was_dropped = true;
-        f->has_pages = f->is_stale = false;
+        f->has_pages = f->is_stale = f->is_written = false;
+        f->mapped_size = 0;
     }
     return drops;
 }

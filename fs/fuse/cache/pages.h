@@ -13,6 +13,10 @@
  * no notification until that reply, unless it may be mapped for writing. New permissions yield to
  * the rule while another thread is reading the file.
  *
+ * A drop writes the modified pages of a mapping one by one, and so does the kernel when it accepts
+ * a new mtime. A mapped file whose pages lack no change therefore keeps them: the notification
+ * names only its attributes, so that the kernel discards the reply and keeps its old mtime.
+ *
  * After a takeover or an installation, any file may have shrunk, so its first reply is also sent
  * without them. But both events begin a sweep, which notifies the kernel of every inode and so
  * voids the replies to all waiting requests. Until the sweep has settled, reads follow the rule.
@@ -33,6 +37,9 @@
 #define PAGES_READING_NS (20 * NS_PER_MS) /* a thread counts as reading for this long */
 /* A drop that could void such a reply first leaves this long for it to be sent. */
 #define PAGES_DELAY_NS (6 * NS_PER_MS)
+
+/* A file counts as mapped once O_RDWR descriptors have filled this much of the page cache. */
+#define PAGES_MAPPED_MIN (256 * UINT64_C(1024))
 
 struct fs_change;
 struct inode_refs;
@@ -63,6 +70,14 @@ void pages_on_release(struct page_table *t, uint64_t ino, int flags);
 void pages_on_forget(struct page_table *t, uint64_t ino);
 /* The kernel fills pages. Call this before the data is read from the store. */
 void pages_on_fill(struct page_table *t, uint64_t ino, pid_t thread, uint64_t now_ns);
+/* After pages_on_fill(): @size bytes are filled through an O_RDWR descriptor, as by a mapping. */
+void pages_on_fault(struct page_table *t, uint64_t ino, uint64_t size);
+/* A drop could write many modified pages. */
+bool pages_are_mapped(struct page_table *t, uint64_t ino);
+/* Reporting the holes of @attr as data costs less than the drop that would make them exact. */
+bool pages_hide_holes(struct page_table *t, const struct fs_attr *attr);
+/* The kernel may have missed a change of the permissions before @ino was opened. */
+void pages_on_new_permissions(struct page_table *t, uint64_t ino);
 /* A mapping may hold modified pages that the store lacks. */
 bool pages_may_be_dirty(struct page_table *t, uint64_t ino);
 /* After pages_on_open() with O_RDWR: the descriptor belongs to @service. */
@@ -79,16 +94,29 @@ enum pages_verdict {
     PAGES_REPLY,
     PAGES_REPLY_UNCACHED, /* with a timeout of 0, because the pages are still outdated */
     PAGES_DROP_FIRST,
+    PAGES_KEEP, /* make the kernel discard the reply; raise its size if pages_must_extend() */
 };
 /* A reply to @thread is about to report @attr. */
 enum pages_verdict pages_on_reply(struct page_table *t, const struct fs_attr *attr,
                                   enum pages_request request, pid_t thread, uint64_t now_ns);
 /* Reporting @attr would need a drop. */
 bool pages_are_outdated(struct page_table *t, const struct fs_attr *attr);
+/* Reporting @attr would need a drop or another notification. */
+bool pages_need_notification(struct page_table *t, const struct fs_attr *attr);
+
+/* A change of this host has resulted in @attr. @is_seen: the cached pages have its data, or
+ * pages_on_write() was called. Changes of other hosts up to @slot may not have been announced yet.
+ */
+void pages_on_own_change(struct page_table *t, const struct fs_attr *attr, bool is_seen,
+                         uint64_t slot);
+/* pages_on_change() has been called for all changes up to @slot. */
+void pages_on_announced(struct page_table *t, uint64_t slot);
 /* This host has written at *@from, bypassing the page cache. True: drop the pages from *@from to
  * the end of the write before the reply. *@from is lowered to the kernel's size if that is smaller.
  */
 bool pages_on_write(struct page_table *t, uint64_t ino, uint64_t *from);
+/* After pages_on_write() has returned true: the range was dropped, or will not be. */
+void pages_end_write(struct page_table *t, uint64_t ino, bool is_dropped);
 /* This host has truncated the file. The kernel drops the pages and sets the size itself. */
 void pages_on_truncate(struct page_table *t, const struct fs_attr *attr);
 

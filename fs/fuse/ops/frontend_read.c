@@ -73,12 +73,18 @@ static void look_at_attr(const struct read_op *op, struct store_reader *reader, 
     struct frontend *f = fuse_req_userdata(op->fuse);
     struct claimed by;
     found->error = store_getattr(reader, op->ino, &found->u.attr);
-    found->has_hole = found->error == 0 && !op->is_for_read && fs_attr_is_sparse(&found->u.attr);
     if (found->error == 0 && frontend_cache_is_blocked(f, op->ino, fuse_req_ctx(op->fuse)->pid) &&
         !read_op_is_claimed(op, reader, &found->set, &by))
         frontend_cache_revalidate(f, op->ino, reader);
     if (found->error == 0)
         offer(found, frontend_cache_attr(op, found->timeout_ns, &found->u.attr));
+    if (found->error < 0 || op->is_for_read || !fs_attr_is_sparse(&found->u.attr))
+        return;
+    /* tar --sparse does not read a file without blocks, even if a mapping has modified it. */
+    if (!pages_are_mapped(f->caches.pages, op->ino))
+        found->has_hole = true;
+    else if (found->u.attr.blocks == 0)
+        found->u.attr.blocks = 4096 / 512;
 }
 
 static void reply_getattr(const struct read_op *op, const struct found *found)
@@ -133,6 +139,8 @@ static void reply_opened(const struct read_op *op, const struct found *found)
     }
     struct fuse_file_info file =
         open_file(op->fuse, &found->u.attr, op->open_flags, opener_service(op->fuse, op->open_flags));
+    if (rights_have_just_changed(op->ino))
+        pages_on_new_permissions(f->caches.pages, op->ino);
     if (fuse_reply_open(op->fuse, &file) < 0)
         pages_on_release(f->caches.pages, op->ino, op->open_flags);
 }
@@ -213,6 +221,8 @@ static void on_read(fuse_req_t fuse, fuse_ino_t ino, size_t size, off_t offset,
         pages_on_fill(f->caches.pages, ino, fuse_req_ctx(fuse)->pid, clock_now_ns());
     else if (reply_if_stuck(fuse, ino, file, offset, size))
         return;
+    if (!is_direct && (file->flags & O_ACCMODE) == O_RDWR)
+        pages_on_fault(f->caches.pages, ino, size);
     read_op_serve(&(struct read_op){
         look_at_data,
         reply_data,
@@ -230,10 +240,18 @@ static void on_read(fuse_req_t fuse, fuse_ino_t ino, size_t size, off_t offset,
 static void look_for_offset(const struct read_op *op, struct store_reader *reader,
                             struct found *found)
 {
+    const struct frontend *f = fuse_req_userdata(op->fuse);
+    struct fs_attr attr;
     found->u.offset = store_seek(reader, op->ino, op->offset, op->whence);
+    if (store_getattr(reader, op->ino, &attr) == 0 && op->offset < attr.size &&
+        (found->u.offset >= 0 || found->u.offset == -ENXIO)) {
+        int64_t without_holes = (int64_t)(op->whence == SEEK_HOLE ? attr.size : op->offset);
+        if (pages_hide_holes(f->caches.pages, &attr))
+            found->u.offset = without_holes;
+        found->has_hole = found->u.offset != without_holes;
+    }
     if (found->u.offset < 0)
         found->error = (int)found->u.offset;
-    found->has_hole = op->whence == SEEK_HOLE || found->u.offset != (int64_t)op->offset;
 }
 
 static void reply_offset(const struct read_op *op, const struct found *found)

@@ -40,7 +40,7 @@ static int list_entry(void *context, const struct store_dirent *d)
     struct fuse_entry_param entry = {.attr = {.st_ino = d->ino, .st_mode = d->mode}};
     struct fs_attr attr;
     if (l->op->plus && has_inode(l, d) && store_getattr(l->reader, d->ino, &attr) == 0 &&
-        !pages_are_outdated(f->caches.pages, &attr)) { /* a LOOKUP drops them first */
+        !pages_need_notification(f->caches.pages, &attr)) { /* a LOOKUP sends it first */
         struct lifetime lifetime =
             frontend_cache_entry(l->op, found->timeout_ns, d->name, d->name_size, &attr);
         entry = attr_to_entry(&attr, lifetime);

@@ -24,7 +24,7 @@ void rights_on_change(uint64_t ino)
                  ino << 16 | (uint16_t)(clock_now_ns() / NS_PER_S));
 }
 
-static bool has_just_changed(uint64_t ino)
+bool rights_have_just_changed(uint64_t ino)
 {
     uint64_t entry = atomic_load(&changed[ino % ARRAY_COUNT(changed)]);
     return entry >> 16 == ino && (uint16_t)(clock_now_ns() / NS_PER_S - entry) <= RECHECK_S;
@@ -152,7 +152,8 @@ static void attach_owner(fuse_req_t fuse, struct fs_command *c)
     if (is_privileged || uid == UID_UNKNOWN)
         return;
     if (uid != look_attr(&worker_self()->look, c->ino, NULL, 0).uid &&
-        !((has_just_changed(c->ino) || caller_uses_descriptor(fuse_req_ctx(fuse)->pid, c->ino)) &&
+        !((rights_have_just_changed(c->ino) ||
+           caller_uses_descriptor(fuse_req_ctx(fuse)->pid, c->ino)) &&
           is_kernels_uid(fuse, uid)))
         return;
     c->uid = uid;
@@ -226,7 +227,7 @@ void rights_attach(fuse_req_t fuse, struct fs_command *c)
 bool rights_deny_open(fuse_req_t fuse, uint64_t ino, int flags)
 {
     struct look *look = &worker_self()->look;
-    if (!has_just_changed(ino) || look_begin(look) < 0)
+    if (!rights_have_just_changed(ino) || look_begin(look) < 0)
         return false;
     uint32_t wanted =
         ((flags & O_ACCMODE) != O_WRONLY ? R_OK : 0) | ((flags & O_ACCMODE) != O_RDONLY ? W_OK : 0);

@@ -28,6 +28,8 @@ void rights_attach(fuse_req_t fuse, struct fs_command *command);
 
 /* Another host has changed the permissions, owner or group of @ino. Any thread. */
 void rights_on_change(uint64_t ino);
+/* That happened so recently that the kernel may not know of it. Any thread. */
+bool rights_have_just_changed(uint64_t ino);
 /* The kernel has permitted an open with @flags by permissions that @ino no longer has. */
 bool rights_deny_open(fuse_req_t fuse, uint64_t ino, int flags);
 

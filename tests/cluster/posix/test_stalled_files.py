@@ -63,11 +63,11 @@ def the_write_back_of_a_mapping_delays_no_other_file(c):
     small = open_cached(c.mnt(1, "small"))
     view = mmap.mmap(small, 0, prot=mmap.PROT_READ)
     large = os.open(c.mnt(1, "large"), os.O_RDWR | os.O_CREAT)
-    os.ftruncate(large, 1 << 20)
+    os.ftruncate(large, 1 << 40) # the holes of a smaller file would be reported as data
     pages = mmap.mmap(large, 0)
     with Stalls(c, [c.mnt(1, "large")]) as stalls:
         pages[0] = 1
-        status = stalls.start(os.fstat, large)
+        seek = stalls.start(os.lseek, large, 0, os.SEEK_DATA)
         stalls.await_all()
         put(c.mnt(2, "small"), b"newer")
         check(stalls.complete(os.pread, small, 10, 0) == b"newer", "the read returned old data")
@@ -75,8 +75,8 @@ def the_write_back_of_a_mapping_delays_no_other_file(c):
         wait_until(lambda: view[:] == b"far", 10, "the mapping shows the other host's write")
         stalls.complete(put, c.mnt(1, "small"), b"own")
         check(view[:] == b"own", "the mapping lacks this host's write")
-        check(not status.done(), "fstat did not wait for the write-back")
-    check(status.result().st_blocks > 0, "fstat does not count the modified page")
+        check(not seek.done(), "lseek did not wait for the write-back")
+    check(seek.result() == 0, "SEEK_DATA skips the modified page")
 
 
 @test(up=False)

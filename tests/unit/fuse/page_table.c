@@ -65,6 +65,18 @@ static void drop_for_reply(void)
     pages_end_drop(table, INO, &file);
 }
 
+static void map_file(void)
+{
+    open_and_read(O_RDWR);
+    pages_on_fault(table, INO, PAGES_MAPPED_MIN);
+}
+
+static void change_here(bool is_seen, uint64_t slot)
+{
+    resize(file.size);
+    pages_on_own_change(table, &file, is_seen, slot);
+}
+
 static uint64_t queued(void)
 {
     uint64_t since_ns;
@@ -373,4 +385,72 @@ Test(page_table, the_next_daemon_reports_a_truncation_first_unless_it_has_probed
         cr_expect_eq(reply(), probes ? PAGES_DROP_FIRST : PAGES_REPLY_UNCACHED);
         cr_expect_eq(shared.at[INO].ino, 0);
     }
+}
+
+Test(page_table, a_mapped_file_keeps_its_pages_after_their_writeback)
+{
+    map_file();
+    change_here(true, 0);
+    cr_expect(pages_on_open(table, &file, O_RDONLY, true));
+    cr_expect(pages_need_notification(table, &file));
+    cr_expect_eq(reply(), PAGES_KEEP);
+    cr_expect(pages_must_extend(table, &file), "the kernel's size was only assumed");
+    pages_on_extended(table, INO, file.size);
+    cr_expect_eq(reply(), PAGES_KEEP);
+    cr_expect_not(pages_must_extend(table, &file));
+    cr_expect_eq(reply_to(READER, PAGES_FOR_SETATTR), PAGES_DROP_FIRST);
+    pages_on_release(table, INO, O_RDWR);
+    cr_expect_eq(reply(), PAGES_DROP_FIRST);
+}
+
+Test(page_table, a_mapped_file_is_dropped_for_a_change_that_its_pages_lack)
+{
+    map_file();
+    change_here(true, 0);
+    resize(file.size);
+    cr_expect_eq(reply(), PAGES_DROP_FIRST, "another host's write, before its announcement");
+    (void)change(INO, 0);
+    change_here(true, 0);
+    cr_expect_eq(reply(), PAGES_DROP_FIRST, "the same, followed by a writeback");
+    drop_for_reply();
+
+    map_file();
+    change_here(false, 0);
+    change_here(true, 0);
+    cr_expect_eq(reply(), PAGES_DROP_FIRST, "a punched hole, followed by a writeback");
+    drop_for_reply();
+
+    map_file();
+    change_here(true, 7);
+    cr_expect_eq(reply(), PAGES_DROP_FIRST, "an earlier slot is not announced yet");
+    pages_on_announced(table, 7);
+    cr_expect_eq(reply(), PAGES_KEEP);
+}
+
+Test(page_table, a_mapped_file_keeps_its_pages_only_after_the_drop_of_a_written_range)
+{
+    map_file();
+    for (int is_dropped = 1; is_dropped >= 0; is_dropped--) {
+        uint64_t from = 0;
+        cr_assert(pages_on_write(table, INO, &from));
+        change_here(true, 0);
+        cr_expect_eq(reply(), PAGES_DROP_FIRST);
+        pages_end_write(table, INO, is_dropped);
+        cr_expect_eq(reply(), is_dropped ? PAGES_KEEP : PAGES_DROP_FIRST);
+    }
+}
+
+Test(page_table, a_mapped_file_keeps_its_pages_only_after_the_kernel_has_new_permissions)
+{
+    map_file();
+    change_here(true, 0);
+    file.mode = S_IFREG | 0600;
+    cr_expect_eq(reply_to(READER, PAGES_FOR_OTHER), PAGES_REPLY_UNCACHED);
+    drop_for_reply();
+    map_file();
+    cr_expect_eq(reply(), PAGES_REPLY, "the kernel may have discarded the first reply");
+    change_here(true, 0);
+    cr_expect_eq(reply(), PAGES_KEEP);
+    pages_on_new_permissions(table, INO);
+    cr_expect_eq(reply(), PAGES_DROP_FIRST);
 }
