@@ -4,11 +4,13 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/limits.h"
 #include "base/wait.h"
 #include "fs/store/maintenance/audit.h"
 #include "fs/store/records/damage.h"
 #include "node/engine/scrub_position.h"
+#include "node/engine/scrub_schedule.h"
 
 struct scrubber {
     struct store *store;
@@ -22,6 +24,8 @@ struct scrubber {
     pthread_cond_t stopped;
     _Atomic bool stopping;
     struct scrub shown; /* under lock */
+    uint64_t ended_ns;  /* of the last pass, by scrub_schedule_now_ns(); under lock */
+    uint64_t ended_wall_ns;
 };
 
 /* Wait; false: it is to stop. */
@@ -73,8 +77,13 @@ static bool step(struct scrubber *s, struct store_reader *reader, struct scrub *
     record_step(s, scrub, is_end);
     if (is_end)
         audit_once(s);
+    uint64_t now_ns = scrub_schedule_now_ns();
     pthread_mutex_lock(&s->lock);
     s->shown = *scrub;
+    if (is_end) {
+        s->ended_ns = now_ns;
+        s->ended_wall_ns = clock_wall_ns();
+    }
     pthread_mutex_unlock(&s->lock);
     return is_end;
 }
@@ -86,15 +95,39 @@ static uint64_t step_pause_ns(void)
     return path && access(path, F_OK) == 0 ? 0 : SCRUB_STEP_NS;
 }
 
+/* False: the scrubber is to stop. */
+static bool rest_until(struct scrubber *s, uint64_t due_ns)
+{
+    for (uint64_t ns; (ns = scrub_schedule_sleep_ns(due_ns)) > 0;)
+        if (!rest(s, ns))
+            return false;
+    return true;
+}
+
+/* An audit that was cancelled, or omitted during a repair, must not wait for a week. */
+static void await_next_pass(struct scrubber *s, uint64_t began_ns)
+{
+    uint64_t due_ns = scrub_schedule_next_ns(began_ns, s->ended_ns, scrubber_has_read_all(s));
+    uint64_t retry_ns = s->ended_ns + SCRUB_PAUSE_NS;
+    while (!s->has_audited && retry_ns < due_ns && rest_until(s, retry_ns)) {
+        audit_once(s);
+        retry_ns = scrub_schedule_now_ns() + SCRUB_PAUSE_NS;
+    }
+    (void)rest_until(s, due_ns);
+}
+
 static void *scrubber_main(void *argument)
 {
     struct scrubber *s = argument;
     struct scrub scrub = s->shown;
     struct store_reader *reader = NULL;
-    uint64_t pause_ns = SCRUB_STEP_NS;
-    while (rest(s, pause_ns)) {
+    uint64_t began_ns = scrub_schedule_now_ns();
+    for (uint64_t pause_ns = SCRUB_STEP_NS; rest(s, pause_ns); pause_ns = step_pause_ns()) {
         bool is_ready = reader || store_reader_new(s->store, &reader) == 0;
-        pause_ns = is_ready && step(s, reader, &scrub) ? SCRUB_PAUSE_NS : step_pause_ns();
+        if (is_ready && step(s, reader, &scrub)) {
+            await_next_pass(s, began_ns);
+            began_ns = scrub_schedule_now_ns();
+        }
     }
     save(s, &scrub);
     store_reader_free(reader);
@@ -128,6 +161,18 @@ void scrubber_view(struct scrubber *s, struct scrub *view)
     pthread_mutex_lock(&s->lock);
     *view = s->shown;
     pthread_mutex_unlock(&s->lock);
+}
+
+bool scrubber_last_end(struct scrubber *s, uint64_t *time_s, uint64_t *age_s)
+{
+    if (!s)
+        return false;
+    pthread_mutex_lock(&s->lock);
+    uint64_t ended_ns = s->ended_ns;
+    *time_s = s->ended_wall_ns / NS_PER_S;
+    pthread_mutex_unlock(&s->lock);
+    *age_s = (scrub_schedule_now_ns() - ended_ns) / NS_PER_S;
+    return ended_ns > 0;
 }
 
 bool scrubber_has_read_all(struct scrubber *s)

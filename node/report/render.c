@@ -230,6 +230,17 @@ static void render_backup(FILE *out, const msgpack_object *backup)
     render_line(out, "backup", line);
 }
 
+static void render_scrub(FILE *out, const msgpack_object *integrity)
+{
+    char time[UNITS_TEXT_SIZE], age[TEXT_ROOM], line[2 * TEXT_ROOM];
+    uint64_t time_s = admin_get_u64(integrity, "scrub_end_time_s", UINT64_MAX);
+    if (time_s == UINT64_MAX)
+        return;
+    snprintf(line, sizeof line, "the last pass ended at %s, %s ago", units_time(time_s, time),
+             duration_text(admin_get_u64(integrity, "scrub_end_age_s", 0), age));
+    render_line(out, "scrub", time_s ? line : "no pass has ended since the daemon started");
+}
+
 static void render_restores(FILE *out, const msgpack_object *status)
 {
     char mount[PATH_ROOM], line[2 * PATH_ROOM];
@@ -300,6 +311,7 @@ void render_status(FILE *out, const msgpack_object *status)
         render_space(out, status);
         render_cache(out, admin_get(status, "cache"));
         render_backup(out, admin_get(status, "last_backup"));
+        render_scrub(out, admin_get(status, "integrity"));
         render_restores(out, status);
         render_writebehind(out, status);
     }

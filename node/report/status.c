@@ -500,6 +500,13 @@ static void pack_integrity(struct buffer *b, const struct sources *s)
     pack_key_u64(b, "scrub_bytes", scrub.bytes);
     pack_key_u64(b, "scrub_records", scrub.records);
     pack_key_u64(b, "scrub_errors", scrub.errors);
+    uint64_t time_s, age_s;
+    bool has_ended = scrubber_last_end(h->scrubber, &time_s, &age_s);
+    pack_key_u64(b, "scrub_end_time_s", has_ended ? time_s : 0);
+    if (has_ended)
+        pack_key_u64(b, "scrub_end_age_s", age_s);
+    else
+        pack_key_text(b, "scrub_end_age_s", NULL);
     pack_end_map(b, map);
 }
 

@@ -6,6 +6,7 @@
 
 #include "base/assert.h"
 #include "fs/store/lmdb/calls.h"
+#include "fs/store/lmdb/cold_pages.h"
 #include "fs/store/lmdb/transaction.h"
 
 enum {
@@ -123,6 +124,7 @@ static bool is_intact(const struct search *s, uint64_t number, const uint8_t *by
     __auto_type seen = &recent.pages[number % RECENT_PAGES];
     if (seen->epoch == recent.epoch && seen->number == number && seen->version == version)
         return true;
+    (void)cold_pages_note(bytes, s->guard->page_size);
     /* The values of LMDB's own trees have no checksums. */
     if (!checksums_match_tree(c, number, bytes, s->dbi > TRANSACTION_MAIN_DBI))
         return false;
@@ -260,6 +262,7 @@ static bool add_free_lists(struct search *s, const struct page *leaf, struct wal
                 transaction_page_count(s->txn))
                 return fail(s, n.pages);
             n.value = g->map + n.pages * g->page_size + PAGE_HEAD_SIZE;
+            (void)cold_pages_note(n.value, n.value_size);
             if (!checksums_match_value(g->file.checksums, n.pages, n.value, n.value_size))
                 return fail(s, n.pages);
         }

@@ -5,6 +5,7 @@
 
 #include "fs/store/chunk.h"
 #include "fs/store/digest.h"
+#include "fs/store/lmdb/cold_pages.h"
 #include "fs/store/lmdb/guard.h"
 #include "fs/store/maintenance/recheck.h"
 #include "fs/store/records/damage.h"
@@ -88,7 +89,10 @@ int store_audit(struct store *s, const _Atomic bool *is_cancelled)
                       .txn = reader->txn,
                       .is_cancelled = is_cancelled,
                       .file_size_max = store_file_size(s) + store_import_reserve(s->state_dir) / 2};
+    struct cold_pages cold;
+    cold_pages_begin(&cold, s->env, s->map);
     rc = compare(&a);
+    cold_pages_end(&cold);
     store_look_end(reader);
     return rc;
 }

@@ -5,6 +5,7 @@
 
 #include "base/assert.h"
 #include "fs/store/chunk.h"
+#include "fs/store/lmdb/cold_pages.h"
 #include "fs/store/lmdb/transaction.h"
 #include "fs/store/records/damage.h"
 #include "fs/store/reader.h"
@@ -69,9 +70,8 @@ static bool are_other_trees_sound(struct store_reader *r)
            (!local_exists(r->s) || tree_check(r->s, r->txn, r->s->local[LOCAL_SUMS]) == 0);
 }
 
-bool store_scrub(struct store_reader *r, struct scrub *s, uint64_t bytes)
+static bool scrub_step(struct store_reader *r, struct scrub *s, uint64_t bytes)
 {
-    ASSERT(r->is_open);
     if (s->db == DB_COUNT || s->db == 0)
         *s = (struct scrub){.db = DB_META + 1, .passes = s->passes}; /* that is in the last one */
     while (bytes > 0 && s->db < DB_COUNT) {
@@ -85,4 +85,14 @@ bool store_scrub(struct store_reader *r, struct scrub *s, uint64_t bytes)
     s->errors += !are_other_trees_sound(r);
     s->passes++;
     return true;
+}
+
+bool store_scrub(struct store_reader *r, struct scrub *s, uint64_t bytes)
+{
+    ASSERT(r->is_open);
+    struct cold_pages cold;
+    cold_pages_begin(&cold, r->s->env, r->s->map);
+    bool is_end = scrub_step(r, s, bytes);
+    cold_pages_end(&cold);
+    return is_end;
 }

@@ -5,6 +5,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "fs/store/lmdb/cold_pages.h"
 #include "fs/store/lmdb/page.h"
 
 enum {
@@ -52,8 +53,10 @@ static bool is_header_of(const struct store *s, const uint8_t *header, MDB_val v
 
 bool map_is_header_sound(const struct store *s, MDB_val value)
 {
-    return !map_has_pages(s, value) ||
-           is_header_of(s, (const uint8_t *)value.mv_data - PAGE_HEAD_SIZE, value);
+    if (!map_has_pages(s, value))
+        return true;
+    (void)cold_pages_note(value.mv_data, value.mv_size);
+    return is_header_of(s, (const uint8_t *)value.mv_data - PAGE_HEAD_SIZE, value);
 }
 
 int map_restore_header(const struct store *s, MDB_val piece)
@@ -91,7 +94,7 @@ static void advise(const struct store *s, uint64_t from, uint64_t size)
 
 /* The kernel silently shortens a request to the device's read-ahead or largest transfer, whichever
  * is larger. So the rest of a long run is requested again in parts, which skip the pages that are
- * already being read. mincore() could avoid that, but systemd's system call filter forbids it. */
+ * already being read. */
 static void request_run(const struct store *s, struct page_run run)
 {
     advise(s, run.from, run.end - run.from);
@@ -132,6 +135,11 @@ static int read_run(const struct store *s, const struct iovec *values, size_t co
     }
     int fd;
     off_t at = (off_t)(offset_of(s, values[0].iov_base) - PAGE_HEAD_SIZE);
+    /* A miss would start the file's read-ahead, whose pages the scan could not tell from others. */
+    if (cold_pages_note(s->map + at, total)) {
+        uint64_t padding = (uint64_t)at % (uint64_t)getpagesize();
+        advise(s, (uint64_t)at - padding, padding + total);
+    }
     if (mdb_env_get_fd(s->env, &fd) || preadv(fd, targets, 2 * (int)count, at) != (ssize_t)total)
         return -EIO;
     for (size_t i = 0; i < count; i++)

@@ -33,8 +33,8 @@ void map_want(const struct store *s, struct page_runs *wanted, const struct iove
 /* Starts to read the pages of @wanted that are not in memory, and empties it. */
 void map_prefetch(const struct store *s, struct page_runs *wanted);
 /* Copies @values to @to, one after the other, with system calls: a scan of the store then builds no
- * page tables, and gets the file's read-ahead. Returns 0, -EBADMSG for a corrupt page header, or
- * -EIO. */
+ * page tables, and gets the file's read-ahead unless it uses fs/store/lmdb/cold_pages.h. Returns 0,
+ * -EBADMSG for a corrupt page header, or -EIO. */
 int map_copy(const struct store *s, const struct iovec *values, size_t count, uint8_t *to);
 
 #endif

@@ -1,0 +1,71 @@
+#include "fs/store/lmdb/cold_pages.h"
+
+#include <fcntl.h>
+#include <sys/mman.h>
+#include <unistd.h>
+
+enum { QUERY_PAGES = 32, COLD_BYTES_MAX = 4 << 20 };
+
+static _Thread_local struct cold_pages *scan;
+
+void cold_pages_begin(struct cold_pages *c, MDB_env *env, const uint8_t *map)
+{
+    c->map = map;
+    c->count = c->size = 0;
+    scan = map && mdb_env_get_fd(env, &c->fd) == 0 ? c : NULL;
+}
+
+/* The kernel keeps a page that is mapped. */
+static void drop(struct cold_pages *c)
+{
+    for (const struct cold_run *r = c->runs; r < c->runs + c->count; r++) {
+        (void)madvise((void *)(c->map + r->from), r->end - r->from, MADV_DONTNEED);
+        (void)posix_fadvise(c->fd, (off_t)r->from, (off_t)(r->end - r->from), POSIX_FADV_DONTNEED);
+    }
+    c->count = c->size = 0;
+}
+
+static void add(struct cold_pages *c, struct cold_run page)
+{
+    c->size += page.end - page.from;
+    if (c->count > 0 && c->runs[c->count - 1].end == page.from)
+        c->runs[c->count - 1].end = page.end;
+    else
+        c->runs[c->count++] = page;
+}
+
+static bool is_full(const struct cold_pages *c)
+{
+    return c->count + QUERY_PAGES > COLD_RUNS_MAX || c->size > COLD_BYTES_MAX;
+}
+
+bool cold_pages_note(const void *address, size_t size)
+{
+    struct cold_pages *c = scan;
+    if (!c)
+        return false;
+    uint64_t page_size = (uint64_t)getpagesize(), offset = (uintptr_t)address - (uintptr_t)c->map;
+    bool is_cold = false;
+    for (uint64_t at = offset - offset % page_size; at < offset + size;) {
+        unsigned char states[QUERY_PAGES];
+        uint64_t count = (offset + size - at + page_size - 1) / page_size;
+        count = count < QUERY_PAGES ? count : QUERY_PAGES;
+        if (is_full(c))
+            drop(c);
+        if (mincore((void *)(c->map + at), count * page_size, states))
+            break;
+        for (uint64_t i = 0; i < count; i++, at += page_size) {
+            if (states[i] & 1)
+                continue;
+            add(c, (struct cold_run){at, at + page_size});
+            is_cold = true;
+        }
+    }
+    return is_cold;
+}
+
+void cold_pages_end(struct cold_pages *c)
+{
+    drop(c);
+    scan = NULL;
+}
