@@ -35,6 +35,14 @@ bool dial_back_ask(struct transport *t, struct connection *c)
     return true;
 }
 
+/* A clone may have been given the address of another member. */
+void dial_back_on_first_message(struct transport *t, const struct peer_message *m)
+{
+    if ((m->kind == PEER_HELLO && m->hello.seen.node_id == t->node_id) ||
+        (m->kind == PEER_PROBE && m->probe.target == t->node_id))
+        transport_await_dial_back(t, false);
+}
+
 const char *dial_back_on_end(struct transport *t, const struct connection *c, const char *reason)
 {
     if (!c->probed || (c->channel && !channel_trust(c->channel)))
@@ -51,8 +59,13 @@ void dial_back_on_request(struct transport *t, struct connection *c, const struc
         greeting_refuse_probe(t, c);
         return;
     }
-    t->peers[member].missed_ns = 1;
-    t->peers[member].dial_at_ns = 0;
+    struct peer *p = &t->peers[member];
+    /* An attempt from before the host's boot would have to time out. */
+    if (p->dialing && p->dialing->state == CONNECTION_DIALLING &&
+        p->dialing->since_ns + BACKOFF_NS_MAX < c->since_ns)
+        transport_end(t, p->dialing, "connection timed out");
+    p->wants_dial = true;
+    p->dial_at_ns = 0;
     transport_end(t, c, "asked for a connection");
 }
 

@@ -151,8 +151,9 @@ void dialling_tend(struct transport *t, uint64_t now)
         struct peer *p = &t->peers[i];
         if (p->live || p->missed_ns == 0)
             p->missed_ns = now;
+        p->wants_dial &= !p->live;
         uint64_t patience_ns = p->last_received_ns ? LONELY_NS : FIRST_LONELY_NS;
-        bool is_missed = now - p->missed_ns > patience_ns && t->self != NOBODY;
+        bool is_missed = (p->wants_dial || now - p->missed_ns > patience_ns) && t->self != NOBODY;
         if (i == t->self || !p->has_address || !(seats_dials(t, i) || is_missed))
             continue;
         if (!p->live && !p->dialing && now >= p->dial_at_ns)

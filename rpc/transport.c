@@ -175,8 +175,8 @@ static void on_frame_greeting(struct transport *t, struct connection *c,
     }
     bool is_outsider =
         t->security && (!c->channel || channel_trust(c->channel) == CHANNEL_OUTSIDER);
-    if (!is_outsider && !c->dialled && (m->kind == PEER_HELLO || m->kind == PEER_PROBE))
-        transport_await_dial_back(t, false);
+    if (!is_outsider && !c->dialled)
+        dial_back_on_first_message(t, m);
     if (is_outsider)
         greeting_on_outsider(t, c, m);
     else if (m->kind == PEER_HELLO)

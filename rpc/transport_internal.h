@@ -43,6 +43,7 @@ struct peer {
         uint64_t older_ns, newer_ns, noted_ns;
     } relayed;
     uint32_t keys_refused;   /* of ours, the newest first, since the last connection */
+    bool wants_dial;         /* it has asked to be dialled */
     bool has_refused_probe;  /* it does not know this node as a member */
     struct submitted submitted; /* by it, on the live connection, and not named since */
     struct link_proof proof;
@@ -125,6 +126,8 @@ void dialling_probe(struct transport *t, uint32_t index);
 
 /* Returns false if the newly opened connection @c may begin with a hello. */
 bool dial_back_ask(struct transport *t, struct connection *c);
+/* @m begins a connection that a holder of the cluster's key has opened. */
+void dial_back_on_first_message(struct transport *t, const struct peer_message *m);
 /* Returns the reason to report for the end of @c, which this host has opened. */
 const char *dial_back_on_end(struct transport *t, const struct connection *c, const char *reason);
 /* @probe is the first message of a node that is not connected. */

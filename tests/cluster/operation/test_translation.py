@@ -228,6 +228,22 @@ def a_clone_with_the_same_private_address_does_not_take_the_place_of_a_stopped_o
 
 
 @host_test
+def a_clone_at_the_public_address_of_another_member_stays_silent(c):
+    with cluster(c, 3, spare=1) as cloud:
+        first, second, third, clone = cloud.hosts
+        for host in first, third:
+            host.run("paxfs stop")
+        for path in "/var/lib/paxfs", "/etc/fstab":
+            run("cp", "-aT", root_of(first) + path, root_of(clone) + path)
+        cloud.place(third, third.address, "192.0.2.13")
+        cloud.place(clone, clone.address, "192.0.2.3")
+        cloud.hide(clone, first.address)
+        clone.run("mkdir -p /srv/shared && paxfs start")
+        wait_until(lambda: "a different member is listening" in str(second.status()), 30, "n2 reaches the clone")
+        await_unreached(clone)
+
+
+@host_test
 def translated_hosts_find_each_other_after_all_have_stopped(c):
     with cluster(c, 3) as cloud:
         first, second, third = hosts = cloud.hosts
