@@ -28,7 +28,7 @@ Step = Callable[[int], object]
 class Disks:
     def __init__(self, system: System) -> None:
         hosts = [system.data(host) for host in HOSTS] if isinstance(system, Replicated) else []
-        self.mounts, self.host_count = [system.directory, *hosts], len(hosts) or 1
+        self.mounts = [system.directory, *hosts]
         for number, mount in enumerate(self.mounts):
             image = f"{system.directory}-disk{number}"
             # Without the last option, the kernel would initialize the filesystem during the count.
@@ -50,12 +50,16 @@ class Disks:
             self.sync()
         time.sleep(max(0, deadline - now()))
 
-    def written(self) -> float:
-        """The mean of the bytes that the hosts have written, after a sync."""
+    def written(self) -> list[float]:
+        """The bytes that each host has written, after a sync. The hosts share those of the metadata servers."""
         self.sync()
         devices = [mount.stat().st_dev for mount in self.mounts]
         statistics = [Path(f"/sys/dev/block/{os.major(d)}:{os.minor(d)}/stat").read_text().split() for d in devices]
-        return sum(int(fields[6]) * 512 for fields in statistics) / self.host_count
+        shared, *hosts = (int(fields[6]) * 512 for fields in statistics)
+        return [own + shared / len(hosts) for own in hosts] or [shared]
+
+    def rates(self, before: Sequence[float], seconds: float) -> list[float]:
+        return [(new - old) / seconds for new, old in zip(self.written(), before)]
 
 
 # Each load opens its files below the mounts of the two clients, yields its step, and closes them.
@@ -122,13 +126,13 @@ class Meter:
             require(now() < end + 300, "no checkpoint has covered the load within five minutes")
             self.disks.sleep_until(now() + 2)
 
-    def idle_rate(self) -> float:
+    def idle_rates(self) -> list[float]:
         before, began = self.disks.written(), now()
         self.disks.sleep_until(began + self.window_s)
-        return (self.disks.written() - before) / (now() - began)
+        return self.disks.rates(before, now() - began)
 
-    def busy_rate(self, load: Load) -> tuple[float, float]:
-        """Return the bytes per second, and the share of the load's pace that the system has reached."""
+    def busy_rates(self, load: Load) -> tuple[list[float], float]:
+        """Return each host's bytes per second, and the share of the load's pace that the system has reached."""
         count = round(self.window_s * load.per_second)
         seconds = count / load.per_second
         before, began = self.disks.written(), now()
@@ -138,25 +142,27 @@ class Meter:
                 self.disks.sleep_until(began + (number + 1) / load.per_second)
         pace = seconds / (now() - began)
         self.rest()
-        return (self.disks.written() - before) / seconds, pace
+        return self.disks.rates(before, seconds), pace
 
     def measure(self, rows: Sequence[str]) -> dict[str, str]:
         """Return the cells of the table."""
         cells = {}
 
-        def record(row: str, rate: float, pace: float = 1) -> None:
-            cells[row] = figure(round(rate * GB_PER_DAY, 2)) + (f" (at {pace:.0%} of the pace)" if pace < 0.9 else "")
+        def record(row: str, rates: Sequence[float], pace: float = 1) -> None:
+            mean, most = (round(rate * GB_PER_DAY, 2) for rate in (sum(rates) / len(rates), max(rates)))
+            cells[row] = figure(mean) + (f" ({figure(most)})" if most > 1.15 * mean else "")
+            cells[row] += f" at {pace:.0%} of the pace" if pace < 0.9 else ""
             log(f"{row:14} {self.system.name:10} {cells[row]}")
 
         if set(rows) != {"random"}:
             self.rest()
         if "idle" in rows:
-            record("idle", self.idle_rate())
+            record("idle", self.idle_rates())
         for row in filter(rows.__contains__, BUSY):
             if row == "random": # the last row, because a larger store raises the cost of the others
                 fill(self.mounts[0] / "random/file", os.urandom(MIB), SCATTERED_MIB)
                 self.rest()
-            record(row, *self.busy_rate(BUSY[row]))
+            record(row, *self.busy_rates(BUSY[row]))
         self.check_logs(rows)
         self.system.await_replication()
         return cells
@@ -187,6 +193,7 @@ def compare_wear(top: Path, systems: Sequence[System], options: argparse.Namespa
     print_header("GB written to each host's disk per day", *(system.name for system in systems))
     for row in filter(options.workloads.__contains__, LOADS):
         print_row(LOADS[row], *(cells.get(row, "FAILED") for cells in columns))
-    print(f"\n- Each load ran for {options.wear:g} s, and later writes were counted for at least "
+    print("\n- The mean of the hosts. Parentheses give the busiest host, if it has written 15 % more.")
+    print(f"- Each load ran for {options.wear:g} s, and later writes were counted for at least "
           f"{options.rest:g} s. Round trip: {measured_ms:.2f} ms.", *notes, sep="\n", flush=True)
     return int(not all(columns))
