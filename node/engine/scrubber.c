@@ -108,10 +108,11 @@ static bool rest_until(struct scrubber *s, uint64_t due_ns)
 static void await_next_pass(struct scrubber *s, uint64_t began_ns)
 {
     uint64_t due_ns = scrub_schedule_next_ns(began_ns, s->ended_ns, scrubber_has_read_all(s));
-    uint64_t retry_ns = s->ended_ns + SCRUB_PAUSE_NS;
+    uint64_t pause_ns = SCRUB_PAUSE_NS, retry_ns = s->ended_ns + pause_ns;
     while (!s->has_audited && retry_ns < due_ns && rest_until(s, retry_ns)) {
         audit_once(s);
-        retry_ns = scrub_schedule_now_ns() + SCRUB_PAUSE_NS;
+        pause_ns *= 2; /* heavy writing can cancel every attempt */
+        retry_ns = scrub_schedule_now_ns() + pause_ns;
     }
     (void)rest_until(s, due_ns);
 }
