@@ -435,7 +435,7 @@ void dispatch_message(void *node, uint32_t seat, const struct peer_message *m)
         return;
     if (n->host.config.is_arbiter ? !(arbiter_messages >> m->kind & 1) : m->kind == PEER_MEMBERS)
         return;
-    if (m->kind == PEER_RECORD_GET || m->kind == PEER_TRACE_GET || m->kind == PEER_REPORT_GET)
+    if (m->kind == PEER_TRACE_GET || m->kind == PEER_REPORT_GET)
         host_apply_decided(&n->host);
     unsigned needed = (room_is_paused(&n->host) ? ALSO_PAUSED : 0u) |
                       (roster_is_guest(&n->host, seat) ? ALSO_OF_GUESTS : 0u);

@@ -43,6 +43,7 @@ void observers_tick(void *node)
     if (!h->driver || !driver_is_gathering(h->driver))
         return;
     if (!is_working(h) || is_watched(n) || reads_need_store(&h->reads) ||
-        writebehind_needs_store(h->writebehind) || atomic_load(&n->chunk_server.awaits_store))
+        writebehind_needs_store(h->writebehind) || clients_want_space(&h->clients) ||
+        atomic_load(&n->chunk_server.awaits_store))
         driver_end_batch(h->driver);
 }

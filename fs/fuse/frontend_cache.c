@@ -154,7 +154,7 @@ void frontend_on_pending(struct frontend *f, uint64_t slot, uint64_t author,
 bool frontend_is_affected(struct frontend *f, const struct fs_command *change)
 {
     if (change->op == FS_WRITE)
-        return pages_are_in_use(f->caches.pages, change->ino);
+        return pages_on_decided_write(f->caches.pages, change->ino);
     if (change->op == FS_LOCK || change->op == FS_UNLOCK)
         return inode_refs_holds(f->config.inodes, change->ino);
     const struct touched touched = touched_by(change);

@@ -423,8 +423,10 @@ void driver_apply_batch(struct driver *d)
 {
     bool is_quick = is_store_idle(d);
     driver_end_batch(d);
-    if (is_quick)
-        store_thread_await(d->edges.store_thread, d->decided);
+    if (!is_quick)
+        return;
+    wal_thread_commit(d->edges.wal_thread); /* the wait must not lengthen the delay of a sync */
+    store_thread_await(d->edges.store_thread, d->decided);
 }
 
 void driver_on_report(struct driver *d, uint64_t slot)

@@ -5,7 +5,8 @@
 
 enum wait { NO_WAIT, WAIT_FOR_TICK, WAIT_LONG };
 
-/* The space is reclaimed only after the change is applied, and `df` must show it soon. */
+/* The space is reclaimed only after all hosts have applied the change, and a write that needs it
+ * gives them little time (node/upkeep/pending_space.c). */
 static bool may_free_space(const struct gathering *g, const struct fs_command *c)
 {
     (void)g;
@@ -51,12 +52,13 @@ static enum wait wait_of_remote(const struct gathering *g, const struct fs_comma
     const struct touched touched = touched_by(c);
     bool may_wait = c->op == FS_LOCK || c->op == FS_UNLOCK
                         ? g->lock_ticks == 0
-                        : c->op == FS_AHEAD || c->op == FS_FORGET || c->op == FS_READ ||
+                        : c->op == FS_AHEAD || c->op == FS_READ || fs_command_asks_sync(c) ||
+                              (c->op == FS_FORGET && c->ino_count > 0) ||
                               (touched.inos[0] != 0 && !touched.claimed);
     if (!may_wait)
         return NO_WAIT;
     bool is_observed = now_ns < g->read_until_ns || g->host.is_watched(g->host.context) ||
-                       any_change(g, c, is_cached);
+                       any_change(g, c, is_cached) || any_change(g, c, may_free_space);
     return is_observed ? WAIT_FOR_TICK : WAIT_LONG;
 }
 
@@ -131,7 +133,8 @@ uint64_t gathering_take(struct gathering *g, uint64_t now_ns)
     uint64_t first = g->last + 1 - g->count;
     bool is_due =
         g->is_awaited || g->applied_elsewhere >= g->last ||
-        now_ns >= g->slots[first % GATHERING_CHANGES_MAX].decided_ns + GATHERING_WAIT_NS;
+        now_ns >= g->slots[first % GATHERING_CHANGES_MAX].decided_ns + GATHERING_WAIT_NS ||
+        now_ns >= g->slots[g->last % GATHERING_CHANGES_MAX].decided_ns + GATHERING_PAUSE_NS;
     if (is_due || g->count == 0) {
         uint64_t through = g->count ? g->last : 0;
         g->count = g->changes = g->bytes = 0;

@@ -7,13 +7,13 @@
  * and no host reads another's write-behind changes before their claim generation has ended.
  *
  *   No wait   This host's synchronous commands and removals; claims, membership and the like.
- *   A tick    Other hosts' changes that a program here could notice without making a call, as
- *             through a mapping. The first few after a pause do not wait.
+ *   A tick    Other hosts' removals, and their changes that a program here could notice without
+ *             making a call, as through a mapping. The first few after a pause do not wait.
  *   Seconds   All other changes, including this host's confirmed write-behind changes.
  *
  * A host also applies whatever another host reports as applied, so that none appears to lag.
  *
- * Measured gain (bench/network): see "Disk wear" in docs/BENCHMARKS.md.
+ * Measured gain (bench/network --wear): 20 log lines per second write a sixth of the bytes.
  *
  * Pure; owned by the loop thread. */
 #ifndef NODE_GATHERING_H
@@ -26,8 +26,10 @@
 #include "consensus/pvalue.h"
 #include "fs/command.h"
 
-/* Shorter than CLAIMER_IDLE_NS, so that an idle claimer yields in time. */
 #define GATHERING_WAIT_NS (4500 * NS_PER_MS)
+/* A batch also ends after this long without a slot, in time for the checkpoint that follows a pause
+ * (CHECKPOINT_PAUSE_NS). */
+#define GATHERING_PAUSE_NS (1400 * NS_PER_MS)
 /* After a read that the wait has slowed down, slots wait at most a tick for this long. */
 #define GATHERING_READER_NS (10 * NS_PER_S)
 

@@ -234,14 +234,26 @@ static bool has_news(struct store_thread *s)
            (!is_writing_checkpoint(s) && store_checkpointed(s->store) < store_applied(s->store));
 }
 
+/* If its log is lost, the checkpoint is all that remains. */
+static bool is_only_copy(struct store_thread *s)
+{
+    struct membership m;
+    uint32_t copies = 0;
+    store_membership(s->store, &m);
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++)
+        copies += m.members[i].node != 0 && member_has_files(&m.members[i]);
+    return copies < 2;
+}
+
 static bool is_time_for_checkpoint(struct store_thread *s)
 {
     uint64_t decided_ns = atomic_load(&s->decided_ns), now_ns = clock_now_ns();
     bool may_put_off = now_ns - decided_ns < CHECKPOINT_PAUSE_NS && s->last_checkpoint_ns != 0 &&
                        s->changes_since < CHECKPOINT_PUT_OFF_CHANGES &&
                        s->bytes_since + s->stripped_since < CHECKPOINT_PUT_OFF_BYTES;
-    return now_ns - s->last_checkpoint_ns >=
-           (may_put_off ? CHECKPOINT_PUT_OFF_NS : CHECKPOINT_INTERVAL_NS);
+    uint64_t age_ns = now_ns - s->last_checkpoint_ns;
+    return age_ns >= CHECKPOINT_INTERVAL_NS &&
+           (age_ns >= CHECKPOINT_PUT_OFF_NS || !may_put_off || is_only_copy(s));
 }
 
 static int checkpoint_if_due(struct store_thread *s)

@@ -423,7 +423,8 @@ bool browse_read(fuse_req_t fuse, uint32_t opcode, uint64_t node, const void *bo
     op.name_size = op.name ? strlen(op.name) : 0;
     op.accepts_local = !is_list(node) && op.opcode != FUSE_OPEN;
     if (is_for_stale(&op)) {
-        stale_read_note(fuse_req_userdata(fuse));
+        if (opcode != FUSE_LOOKUP && opcode != FUSE_GETATTR) /* the Docker plugin polls so */
+            stale_read_note(fuse_req_userdata(fuse));
         read_op_serve_stale(&op);
     } else {
         read_op_serve(&op);

@@ -559,10 +559,12 @@ bool pages_on_change(struct page_table *t, const struct fs_change *change, uint6
     return activates;
 }
 
-bool pages_are_in_use(struct page_table *t, uint64_t ino)
+bool pages_on_decided_write(struct page_table *t, uint64_t ino)
 {
     LOCK_UNTIL_RETURN(t);
-    const struct file *f = find_file(t, ino, SKIP);
+    struct file *f = find_file(t, ino, SKIP);
+    if (f && !is_open(f))
+        f->is_stale |= f->has_pages;
     return f && f->has_pages && is_open(f);
 }
 

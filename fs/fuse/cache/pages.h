@@ -123,8 +123,9 @@ void pages_on_truncate(struct page_table *t, const struct fs_attr *attr);
 /* The data has changed without the kernel's knowledge. An open file is queued for a drop; a
  * directory always is. True: call pages_poll() for this file until it returns false. */
 bool pages_on_change(struct page_table *t, const struct fs_change *change, uint64_t now_ns);
-/* A change of the file would queue a drop. */
-bool pages_are_in_use(struct page_table *t, uint64_t ino);
+/* Another host's write is decided, but not applied. True: it will queue a drop. The pages of a
+ * closed file are not kept at its next open. */
+bool pages_on_decided_write(struct page_table *t, uint64_t ino);
 /* Any file may have changed. */
 void pages_on_installed(struct page_table *t);
 enum pages_sweep {

@@ -1,11 +1,11 @@
 """Small changes share transactions and checkpoints (node/engine/gathering.h), and nobody notices the wait."""
 import mmap, os, re, sqlite3, time
 
-from harness import check, note, now, test, wait_until
+from harness import PAXFS, check, note, now, run, test, wait_until
 from test_notify import MODIFY, Watch, await_active, notify
 from test_watch import Watcher
 
-WAIT_S, BATCH, REPORTS_PER_S = 4.5, 64, 2
+WAIT_S, PAUSE_S, BATCH, REPORTS_PER_S = 4.5, 1.4, 64, 2
 HOSTS = 1, 2, 3
 
 
@@ -62,7 +62,7 @@ def the_inserts_of_sqlite_share_transactions(c):
     database.execute("create table t(x)")
     made, seconds = transactions_during(c, lambda i: database.execute("insert into t values(?)", (i,)), 30, 10)
     database.close()
-    check(max(made[0], made[2]) <= REPORTS_PER_S * seconds + 30 + 8, "transactions: %s" % made)
+    check(max(made[0], made[2]) <= REPORTS_PER_S * seconds + 2 * 30 + 8, "transactions: %s" % made)
 
 
 @test()
@@ -87,6 +87,30 @@ def a_checkpoint_waits_while_few_small_changes_keep_arriving(c):
         wait_until(lambda: log.write(b"x") and replayed() < 1000, 8, "the replay is bounded")
 
 
+@test(nodes=1)
+def the_only_copy_is_checkpointed_while_changes_keep_arriving(c):
+    with append_to(c.mnt(1, "log")) as log:
+        for _ in range(2):
+            log.write(b"x")
+            slot, deadline = c.status(1)["slot_applied"], now() + 50
+            while c.status(1)["slot_checkpointed"] < slot:
+                check(now() < deadline, "the checkpoint is put off")
+                log.write(b"x")
+                time.sleep(0.2)
+
+
+@test()
+def a_write_gets_the_space_of_a_file_that_the_other_hosts_have_never_seen(c):
+    directory = c.mnt(2, "quota")
+    os.mkdir(directory)
+    run(PAXFS, "quota", "set", directory, "--bytes", "3M")
+    path, data = os.path.join(directory, "file"), bytes(range(256)) * 8192
+    for _ in range(20):
+        with open(path, "wb") as f:
+            f.write(data)
+        os.unlink(path)
+
+
 @test()
 def a_report_includes_the_changes_that_wait_for_a_batch(c):
     def in_file():
@@ -106,14 +130,14 @@ def a_report_includes_the_changes_that_wait_for_a_batch(c):
 
 def check_prompt(c, change, is_noticed, what):
     """Node 2 makes a change with write-behind. If node 1 lets it wait for a batch, it notices the change only after
-    WAIT_S. On a busy machine, a single attempt can take as long."""
+    PAUSE_S. On a busy machine, a single attempt can take as long."""
     for attempt in range(1, 6):
         time.sleep(10.5) # a read that has waited shortens the waits of its host for 10 s
         c.claim(2, "d")
         start = now()
         change(attempt)
         wait_until(lambda: is_noticed(attempt), 20, what)
-        if now() - start < WAIT_S / 2:
+        if now() - start < PAUSE_S - 0.1:
             return
     check(False, "only after a batch: " + what)
 
@@ -135,7 +159,8 @@ def a_mapping_on_another_host_shows_a_write_without_the_wait(c):
 @test()
 def the_stale_view_shows_a_write_without_the_wait(c):
     def size():
-        return os.path.getsize(c.mnt(1, ".paxfs", "stale", "d", "log"))
+        with open(c.mnt(1, ".paxfs", "stale", "d", "log"), "rb") as f:
+            return len(f.read())
     with open_log(c) as log:
         check(os.path.getsize(c.mnt(1, "d", "log")) == size() == 1, "the size differs")
         check_prompt(c, lambda n: log.write(b"x"), lambda n: size() == 1 + n, "the file grows")

@@ -93,6 +93,17 @@ Test(page_table, a_file_that_was_never_read_needs_no_drop)
     cr_expect_not(pages_on_write(table, INO, &from));
 }
 
+Test(page_table, an_open_after_a_decided_write_does_not_keep_the_pages)
+{
+    open_and_read(O_RDONLY);
+    cr_expect(pages_on_decided_write(table, INO));
+    pages_on_release(table, INO, O_RDONLY);
+    cr_expect(pages_on_open(table, &file, O_RDONLY, true));
+    pages_on_release(table, INO, O_RDONLY);
+    cr_expect_not(pages_on_decided_write(table, INO));
+    cr_expect_not(pages_on_open(table, &file, O_RDONLY, true));
+}
+
 Test(page_table, a_newer_size_or_mtime_waits_for_a_drop)
 {
     open_and_read(O_RDONLY);

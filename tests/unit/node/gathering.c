@@ -96,12 +96,14 @@ static void setup(void)
 /* An FS_AHEAD of @count changes, of which the last is @last. */
 static struct fs_command write_behind(int count, struct fs_command last)
 {
-    static uint8_t changes[16 * KIB];
+    static uint8_t buffers[4][16 * KIB];
+    static size_t used;
+    uint8_t *changes = buffers[used++ % ARRAY_COUNT(buffers)];
     uint8_t change[KIB];
     size_t size = 0;
     for (int i = 1; i <= count; i++) {
         size_t change_size = fs_command_encode(i < count ? &small : &last, change, sizeof change);
-        size = fs_ahead_put(changes, size, sizeof changes, 1, change, change_size);
+        size = fs_ahead_put(changes, size, sizeof buffers[0], 1, change, change_size);
     }
     return (struct fs_command){
         .op = FS_AHEAD, .term = 1, .number = 1, .data = changes, .data_size = (uint32_t)size};
@@ -118,7 +120,10 @@ Test(gathering, only_file_changes_are_delayed_and_only_for_a_tick_if_they_are_wa
     } cases[] = {
         {OTHER, write_behind(1, small), TICK, LATER},
         {OTHER, {.op = FS_WRITE, .ino = FILE_INO, .through = 9}, TICK, LATER},
-        {OTHER, removal, TICK, LATER},
+        {OTHER, removal, TICK, TICK},
+        {OTHER, write_behind(1, removal), TICK, TICK},
+        {OTHER, {.op = FS_FORGET, .inos = data, .ino_count = 1}, TICK, LATER},
+        {OTHER, {.op = FS_FORGET}, NOW, NOW},
         {OTHER, {.op = FS_FORGET, .flags = FS_ASKS_SYNC}, TICK, LATER},
         {OTHER, {.op = FS_WRITE, .ino = CACHED_INO}, TICK, TICK},
         {SELF, small, NOW, NOW},
@@ -194,6 +199,12 @@ Test(gathering, a_batch_is_limited_in_changes_bytes_and_time)
     cr_expect_not(is_flushed(OTHER, small));
     now_ns++;
     cr_expect(takes_all());
+
+    cr_expect_not(is_flushed(OTHER, small));
+    now_ns += GATHERING_PAUSE_NS - 1;
+    cr_expect_not(takes_all());
+    now_ns++;
+    cr_expect(takes_all());
 }
 
 Test(gathering, a_pause_ends_the_stream)
@@ -246,8 +257,8 @@ Test(gathering, exactly_the_slots_that_another_host_has_applied_are_passed_on)
     gathering_on_report(&g, before + 4);
     cr_expect_eq(gathering_take(&g, now_ns), before + 4);
     now_ns += GATHERING_WAIT_NS - 7 * NS_PER_MS;
-    cr_expect_eq(gathering_take(&g, now_ns), 0, "the wait counts from the oldest remaining slot");
-    cr_expect_not(is_flushed(OTHER, write_behind(GATHERING_CHANGES_MAX - 7, small)));
+    cr_expect_not(is_flushed(OTHER, write_behind(GATHERING_CHANGES_MAX - 7, small)),
+                  "the limits count from the oldest remaining slot");
     cr_expect(is_flushed(OTHER, small));
 
     gathering_on_report(&g, slot + 1);
