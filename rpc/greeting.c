@@ -145,6 +145,7 @@ static void establish(struct transport *t, struct connection *c, const struct pe
     c->sends_parts = t->level >= LEVEL_SECOND;
     if (!c->dialled)
         greeting_send(t, c);
+    relaying_on_connected(t, index, c->since_ns);
     t->config.callbacks.on_state(t->config.callbacks.context, index, true, "");
 }
 

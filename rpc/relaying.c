@@ -95,22 +95,45 @@ static void send_alive(struct transport *t, uint32_t hears)
             connection_flush(t->peers[i].live);
 }
 
-void relaying_tend(struct transport *t, uint64_t now)
+/* Silence counts from the start of this host, so that its connections can come first. */
+static uint64_t heard_ns_of(const struct transport *t, const struct peer *p)
 {
-    struct relay_link links[MEMBERS_MAX];
+    if (p->live)
+        return connection_heard_ns(p->live);
+    return p->last_received_ns ? p->last_received_ns : t->opened_ns;
+}
+
+static void describe_links(const struct transport *t, struct relay_link links[MEMBERS_MAX])
+{
     struct proofs proofs;
     transport_proofs(t, &proofs);
     for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
         const struct peer *p = &t->peers[i];
         links[i] = (struct relay_link){
             .is_up = p->live != NULL,
-            .heard_ns = p->live ? connection_heard_ns(p->live) : p->last_received_ns,
+            .heard_ns = heard_ns_of(t, p),
             .hears = seats_mask(t, &p->alive),
             .is_light = t->config.members[i].is_light,
             .proved = proofs.proved[i],
             .is_failing = proofs.failing[t->self] >> i & 1,
         };
     }
+}
+
+void relaying_on_connected(struct transport *t, uint32_t index, uint64_t now)
+{
+    struct relay_link links[MEMBERS_MAX];
+    int relay = t->peers[index].relay;
+    if (relay < 0)
+        return;
+    describe_links(t, links);
+    relaying_set(t, index, relay_choose(links, MEMBERS_MAX, t->self, index, relay, now));
+}
+
+void relaying_tend(struct transport *t, uint64_t now)
+{
+    struct relay_link links[MEMBERS_MAX];
+    describe_links(t, links);
     for (uint32_t i = 0; i < MEMBERS_MAX; i++)
         relaying_set(t, i, relay_choose(links, MEMBERS_MAX, t->self, i, t->peers[i].relay, now));
     if (now < t->alive_at_ns)

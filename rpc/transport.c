@@ -591,7 +591,8 @@ int transport_open(uv_loop_t *loop, const struct transport_config *config, struc
         return -ENOMEM;
     t->loop = loop;
     t->config = *config;
-    t->prng.state = clock_now_ns() ^ (uint64_t)config->self << 56;
+    t->opened_ns = clock_now_ns();
+    t->prng.state = t->opened_ns ^ (uint64_t)config->self << 56;
     int rc = seats_init(t);
     if (rc == 0 && !t->config.listen[0])
         memcpy(t->config.listen, t->config.members[t->self].address, sizeof t->config.listen);

@@ -87,7 +87,7 @@ struct transport {
         uint32_t lines, unsaid; /* since then */
     } refusals;                 /* in the log */
     struct prng prng;
-    uint64_t ticked_ns, alive_at_ns;
+    uint64_t opened_ns, ticked_ns, alive_at_ns;
 
     bool closing;
     void (*closed)(void *context);
@@ -156,6 +156,8 @@ void relaying_send(struct transport *t, uint32_t target, const struct outgoing *
 void relaying_on_relay(struct transport *t, struct connection *c, struct peer_message *m);
 /* From now on @relay passes on messages to member @index; -1: nobody. */
 void relaying_set(struct transport *t, uint32_t index, int relay);
+/* Ends needless relaying to member @index. Until the next tick, messages would take both paths. */
+void relaying_on_connected(struct transport *t, uint32_t index, uint64_t now);
 /* Choose the members that pass on messages, and tell all members whom this node hears. */
 void relaying_tend(struct transport *t, uint64_t now);
 

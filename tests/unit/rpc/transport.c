@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "base/prng.h"
+#include "rpc/relay.h"
 #include "tests/support/net.h"
 
 static struct net net;
@@ -1150,6 +1151,29 @@ Test(transport, a_pair_that_is_not_connected_talks_through_a_third_until_it_is)
     TURN_UNTIL(matched == 1);
     cr_expect_eq(net.nodes[2].received[0], 3, "nothing came twice");
     cr_expect_eq(net.nodes[1].downs + net.nodes[2].downs, 0, "nothing was refused");
+}
+
+/* A returning member requests a page of 1 MiB at once, which would otherwise take both paths. */
+Test(transport, a_new_connection_ends_the_relaying_at_once)
+{
+    open_with_pair_apart();
+    TURN_UNTIL(is_relayed(0, 2) && is_relayed(2, 0));
+    net.nodes[2].refuses = NULL;
+    TURN_UNTIL(net.nodes[2].connected & 1);
+    cr_expect_not(is_relayed(2, 0));
+    TURN_UNTIL(net.nodes[0].connected & 4);
+    cr_expect_not(is_relayed(0, 2));
+}
+
+/* Its connections are about to come, and a relayed reply would then count as lost. */
+Test(transport, a_host_that_has_just_started_does_not_relay)
+{
+    open_with_pair_apart();
+    net_close(&net, 0);
+    uint64_t opened_ns = net.clock.now_ns;
+    net_open(&net, 0);
+    TURN_UNTIL(is_relayed(0, 2));
+    cr_expect_geq(net.clock.now_ns - opened_ns, RELAY_AFTER_NS);
 }
 
 Test(transport, every_message_of_the_core_is_relayed_as_it_was)
