@@ -9,6 +9,7 @@
 #define TIMEOUT_NS_MAX (4 * NS_PER_S)    /* timeout limit for a slow member */
 #define QUEUE_NS       (500 * NS_PER_MS) /* slower replies indicate a congested link */
 #define CROWDED_NS     (2 * NS_PER_S)
+#define CROWDED_BYTES  (64 * KIB)
 #define SNAPSHOT_NS    (3 * NS_PER_S) /* interval between snapshot requests */
 
 /* If some logs have dropped the next slot, the other members may miss this many replies in a row,
@@ -85,11 +86,12 @@ static void remove_page(struct fetcher *f, uint32_t i)
 }
 
 /* Proposals have filled the link since the request. Whether its reply is lost or queued behind
- * them, another member can supply it sooner. */
+ * them, another member can supply it sooner. A few small ones prove nothing: they can have passed
+ * the reply through a relay. */
 static bool is_crowded_out(const struct fetcher *f)
 {
     uint64_t patience_ns = CROWDED_NS << (f->timeouts < 4 ? f->timeouts : 4);
-    return f->proposal_ns > f->requests[0].at_ns + patience_ns;
+    return f->proposed >= CROWDED_BYTES && f->proposal_ns > f->requests[0].at_ns + patience_ns;
 }
 
 /* Switches to the next member if the current one has not replied in time. */
@@ -150,8 +152,10 @@ void fetcher_ask(struct fetcher *f, const struct fetch_need *need, struct outbox
         f->from = choose_member(f, need, members);
     if (f->from == f->self)
         return;
-    if (f->request_count == 0)
+    if (f->request_count == 0) {
         f->retry_ns = need->now_ns + f->timeout_ns;
+        f->proposed = 0;
+    }
     plan_pages(f, need);
     for (uint32_t i = 0; i < f->request_count; i++) {
         struct fetch_page *page = &f->requests[i];
@@ -185,12 +189,20 @@ static uint64_t keep(struct fetcher *f, const struct message *m, uint64_t decide
     return last;
 }
 
-static uint64_t size_of(const struct message *m)
+static uint64_t size_of(const struct pvalue *pvalues, uint32_t count)
 {
     uint64_t bytes = 0;
-    for (uint32_t i = 0; i < m->decisions.count; i++)
-        bytes += m->decisions.pvalues[i].command->size;
+    for (uint32_t i = 0; i < count; i++)
+        bytes += pvalues[i].command->size;
     return bytes;
+}
+
+void fetcher_on_proposal(struct fetcher *f, uint32_t from, const struct message *m, uint64_t now_ns)
+{
+    if (from != f->from)
+        return;
+    f->proposal_ns = now_ns;
+    f->proposed += size_of(m->p2a.pvalues, m->p2a.count);
 }
 
 /* @page has arrived up to slot @last. Leaves any remainder to be requested, and adapts
@@ -202,7 +214,8 @@ static void on_page(struct fetcher *f, struct fetch_page *page, const struct mes
     f->timeout_ns = 2 * took_ns > RETRY_NS ? 2 * took_ns : RETRY_NS;
     if (f->timeout_ns > TIMEOUT_NS_MAX)
         f->timeout_ns = TIMEOUT_NS_MAX;
-    f->page_bytes = size_of(m);
+    f->page_bytes = size_of(m->decisions.pvalues, m->decisions.count);
+    f->proposed = 0;
     if (last < page->last)
         f->page = m->decisions.count;
     if (last < page->last && page != &f->requests[f->request_count - 1]) {

@@ -42,6 +42,7 @@ struct fetcher {
     uint64_t page_bytes;  /* size of the last reply */
     uint64_t retry_ns;    /* when to switch members if no reply arrives */
     uint64_t proposal_ns; /* when a proposal of any ballot last came from the member asked */
+    uint64_t proposed;    /* bytes of such proposals since the wait for the next page began */
     uint64_t timeout_ns;  /* longest wait between two replies */
 
     struct pvalue_table early; /* decided values that arrived out of order */
@@ -87,10 +88,8 @@ static inline bool fetcher_needs_snapshot(const struct fetcher *f, uint64_t deci
  * store covers the gap, and then from the other members in turn. */
 void fetcher_ask_for_snapshot(struct fetcher *f, const struct fetch_need *need, struct outbox *o);
 
-static inline void fetcher_on_proposal(struct fetcher *f, uint32_t from, uint64_t now_ns)
-{
-    if (from == f->from)
-        f->proposal_ns = now_ns;
-}
+/* The p2a @m has arrived from @from. */
+void fetcher_on_proposal(struct fetcher *f, uint32_t from, const struct message *m,
+                         uint64_t now_ns);
 
 #endif

@@ -160,7 +160,7 @@ static void collect(struct paxos *p, uint64_t through)
 
 static void on_p2a(struct paxos *p, uint32_t from, const struct message *m)
 {
-    fetcher_on_proposal(&p->replica.fetcher, from, p->now_ns);
+    fetcher_on_proposal(&p->replica.fetcher, from, m, p->now_ns);
     paxos_saw_round(p, m->p2a.ballot);
     election_follow(p, from, m->p2a.ballot);
     for (uint32_t i = 0; i < m->p2a.count; i++)

@@ -116,3 +116,30 @@ Test(fetcher, asks_the_arbiter_again_while_it_waits_for_a_snapshot_without_a_lea
     cr_expect_eq(send->to, 1 << FOLLOWER);
     cr_expect_eq(send->message.fetch.first, 1);
 }
+
+/* The follower's page arrives for 3 s, and meanwhile it proposes @size bytes. Returns true if the
+ * page is then requested again. */
+static bool is_asked_again_after_proposal(uint32_t size)
+{
+    const struct transit transit = {.arriving_ns[FOLLOWER] = 1};
+    struct command proposed = {.refs = 1, .size = size};
+    struct pvalue p = {.slot = KNOWN + 1, .command = &proposed};
+    const struct message m = fixture_p2a((struct ballot){1, 1}, &p, 1);
+    for (uint64_t ns = 0; ns < 4 * NS_PER_S; ns += STEP_NS) {
+        struct outbox *out = fixture_outbox(3);
+        out->transit = &transit;
+        now_ns += STEP_NS;
+        if (ns == 3 * NS_PER_S)
+            fetcher_on_proposal(&replica.fetcher, FOLLOWER, &m, now_ns);
+        replica_fetch(&replica, LEADER, now_ns, out);
+        if (fixture_send(MESSAGE_FETCH, 0))
+            return true;
+    }
+    return false;
+}
+
+Test(fetcher, only_large_proposals_end_the_wait_for_an_arriving_page)
+{
+    cr_expect_not(is_asked_again_after_proposal(100));
+    cr_expect(is_asked_again_after_proposal(MIB));
+}
