@@ -344,12 +344,21 @@ bool replica_remember(struct replica *r, uint64_t slot, struct outbox *o)
     return true;
 }
 
+/* The link from the leader can be idle for as long as the command takes to get there. */
+static bool may_reply_be_queued(const struct requests *own, uint32_t leader, const struct outbox *o)
+{
+    const struct request *oldest = requests_oldest_sent(own);
+    if (!oldest)
+        return false;
+    uint64_t arrived_ns = own->carried_ns > oldest->sent_ns ? own->carried_ns : oldest->sent_ns;
+    return transit_is_arriving(o->transit, leader, arrived_ns);
+}
+
 bool replica_is_submit_in_transit(const struct replica *r, uint32_t leader, const struct outbox *o)
 {
     const struct request *oldest = requests_oldest_sent(&r->requests);
     return oldest && (transit_is_sending(o->transit, leader, oldest->sent_ns) ||
-                      (!request_is_small(oldest) &&
-                       transit_is_arriving(o->transit, leader, oldest->sent_ns)));
+                      (!request_is_small(oldest) && may_reply_be_queued(&r->requests, leader, o)));
 }
 
 /* A leader keeps a proposal until it is decided, and another leader is sent all commands anyway. */
@@ -367,11 +376,14 @@ void replica_resend_lost(struct replica *r, uint32_t leader, struct ballot ballo
                          const struct outbox *o)
 {
     struct requests *own = &r->requests;
+    const struct request *oldest = requests_oldest_sent(own);
+    if (oldest && transit_is_sending(o->transit, leader, oldest->sent_ns))
+        own->carried_ns = now_ns;
     if (replica_is_submit_in_transit(r, leader, o) ||
         (requests_is_overdue(own, now_ns) &&
          is_proposed(r, requests_oldest_sent(own)->command, ballot)))
         requests_keep_waiting(own, now_ns);
-    requests_resend_lost(own, now_ns);
+    requests_resend_lost(own, may_reply_be_queued(own, leader, o), now_ns);
 }
 
 void replica_forward(struct replica *r, uint32_t leader, uint64_t now_ns, struct outbox *o)

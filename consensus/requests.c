@@ -35,6 +35,7 @@ void requests_submit(struct requests *r, struct command *command)
     ASSERT(q != NULL);
     DL_DELETE(r->unused, q);
     q->command = command_ref(command);
+    q->is_ambiguous = false;
     DL_APPEND(r->waiting, q);
     r->count++;
 }
@@ -106,7 +107,7 @@ bool requests_is_overdue(const struct requests *r, uint64_t now_ns)
     return now_ns >= since_ns + wait_ns;
 }
 
-void requests_resend_lost(struct requests *r, uint64_t now_ns)
+void requests_resend_lost(struct requests *r, bool may_be_queued, uint64_t now_ns)
 {
     r->now_ns = now_ns;
     struct request *again = NULL;
@@ -114,6 +115,9 @@ void requests_resend_lost(struct requests *r, uint64_t now_ns)
         move_first(r, &again);
     if (!again && requests_is_overdue(r, now_ns)) {
         for (uint64_t bytes = 0; r->sent && bytes < AGAIN_BYTES;) {
+            if (may_be_queued && !request_is_small(r->sent))
+                break;
+            r->sent->is_ambiguous |= may_be_queued;
             bytes += r->sent->command->size;
             move_first(r, &again);
         }
@@ -127,7 +131,7 @@ static void note_answer(struct requests *r, const struct request *q)
     uint64_t took_ns = r->now_ns > q->sent_ns ? r->now_ns - q->sent_ns : 0;
     r->wait_ns = 2 * took_ns > WAIT_NS_MIN ? 2 * took_ns : WAIT_NS_MIN;
     r->heard_ns = r->now_ns;
-    if (q->sent_ns > r->passed_ns)
+    if (q->sent_ns > r->passed_ns && !q->is_ambiguous)
         r->passed_ns = q->sent_ns;
 }
 

@@ -11,6 +11,7 @@
 struct request {
     struct command *command; /* one reference */
     uint64_t sent_ns;
+    bool is_ambiguous; /* it was sent again although the first copy may not be lost */
     struct request *prev, *next; /* utlist */
 };
 
@@ -20,6 +21,7 @@ struct requests {
     uint64_t passed_ns; /* one sent then was decided: the earlier ones were lost */
     uint64_t heard_ns;  /* when one was last decided; from then on ... */
     uint64_t wait_ns;   /* ... so long before one goes again unasked */
+    uint64_t carried_ns; /* when the oldest was last seen on its way to the leader */
     struct request *waiting, *sent, *unused;
     struct request pool[SUBMITS_MAX];
 };
@@ -38,8 +40,9 @@ void requests_note(struct requests *r, const struct command *command, uint64_t n
 void requests_resend_all(struct requests *r);
 /* Those that were lost on the way to the leader are to be sent again. It proposes them in their
  * order, so they are when a later one is decided; where none is, the oldest go again, a few at the
- * pace of former decisions: all may only be waiting behind each other on a narrow link. */
-void requests_resend_lost(struct requests *r, uint64_t now_ns);
+ * pace of former decisions: all may only be waiting behind each other on a narrow link.
+ * If @may_be_queued, the replies can be on their way, and the timer repeats only small commands. */
+void requests_resend_lost(struct requests *r, bool may_be_queued, uint64_t now_ns);
 /* The oldest that was sent, borrowed; NULL: none. */
 static inline const struct request *requests_oldest_sent(const struct requests *r)
 {

@@ -7,9 +7,9 @@ enum { NODES = 3, COMMANDS = 12 };
 
 static const uint64_t rates[] = {2 * MBIT, 10 * MBIT, 100 * MBIT, 1000 * MBIT};
 
-static struct cluster *start(enum sim_version version)
+static struct cluster *start(uint32_t nodes, enum sim_version version)
 {
-    struct cluster_options options = cluster_calm(NODES, 42);
+    struct cluster_options options = cluster_calm(nodes, 42);
     options.version = version;
     struct cluster *c = cluster_with_sessions(&options, 0);
     cluster_run(c, NS_PER_S);
@@ -29,21 +29,29 @@ static void copy(struct cluster *c, uint32_t node, uint32_t count, uint32_t dept
 
 static void drain(struct cluster *c)
 {
-    const uint32_t nodes = NODES;
+    const uint32_t nodes = cluster_count(c);
     cr_assert(cluster_run_until(c, RUN_NS, all_equal, &nodes));
+}
+
+/* The size of the commands from slot @first on. */
+static uint64_t size_from(const struct cluster *c, uint64_t first)
+{
+    uint64_t size = 0;
+    for (uint64_t slot = first; slot <= cluster_decided(c); slot++)
+        size += c->slots.at[slot].decided.command->size;
+    return size;
 }
 
 /* The bytes on the busiest link, in percent of the size of the commands from slot @first on. */
 static uint64_t percent_sent(const struct cluster *c, uint64_t first)
 {
-    uint64_t size = 0, most = 0;
-    for (uint64_t slot = first; slot <= cluster_decided(c); slot++)
-        size += c->slots.at[slot].decided.command->size;
-    for (uint32_t i = 0; i < NODES * NODES; i++) {
-        uint64_t bytes = c->links[i / NODES][i % NODES].bytes;
+    uint64_t most = 0;
+    const uint32_t nodes = cluster_count(c);
+    for (uint32_t i = 0; i < nodes * nodes; i++) {
+        uint64_t bytes = c->links[i / nodes][i % nodes].bytes;
         most = bytes > most ? bytes : most;
     }
-    return most * 100 / size;
+    return most * 100 / size_from(c, first);
 }
 
 struct situation {
@@ -52,9 +60,9 @@ struct situation {
     uint32_t from, to; /* the slow direction; ANY: all links */
 };
 
-static uint64_t percent_of_copy(struct situation s, enum sim_version version)
+static uint64_t percent_of_copy(uint32_t nodes, struct situation s, enum sim_version version)
 {
-    struct cluster *c = start(version);
+    struct cluster *c = start(nodes, version);
     struct ballot ballot = cluster_view(c, 0).ballot;
     uint64_t first = cluster_decided(c) + 1;
     if (s.from == ANY)
@@ -71,28 +79,57 @@ static uint64_t percent_of_copy(struct situation s, enum sim_version version)
     return percent;
 }
 
-Test(bandwidth, a_copy_crosses_each_link_once)
+static void expect_single_copies(uint32_t nodes)
 {
     static const uint32_t directions[][2] = {{ANY, ANY}, {0, 1}, {1, 0}, {0, 2}};
     for (size_t i = 0; i < ARRAY_COUNT(rates) * ARRAY_COUNT(directions) * 4; i++) {
         const uint32_t *slow = directions[i / 4 % ARRAY_COUNT(directions)];
         struct situation s = {rates[i / 4 / ARRAY_COUNT(directions)], i % 2, i / 2 % 2 ? 6 : 1,
                               slow[0], slow[1]};
-        uint64_t percent = percent_of_copy(s, VERSION_CURRENT);
+        uint64_t percent = percent_of_copy(nodes, s, VERSION_CURRENT);
         cr_expect_leq(percent, 105, "%lu %% at %lu Mbit/s from %u to %u, writer %u, depth %u",
                       percent, s.rate / MBIT, s.from, s.to, s.writer, s.depth);
     }
 }
 
+Test(bandwidth, a_copy_crosses_each_link_once)
+{
+    expect_single_copies(NODES);
+}
+
+Test(bandwidth, a_copy_crosses_each_link_once_with_five_voters)
+{
+    expect_single_copies(5);
+}
+
+/* The link from the leader is idle during a long upload, and then holds up the replies. */
+Test(bandwidth, a_follower_forwards_large_commands_once_whatever_their_sizes)
+{
+    for (uint32_t i = 0; i < 24; i++) {
+        struct cluster *c = start(NODES, VERSION_CURRENT);
+        copy(c, 1, i / 2, 1); /* advances the random sizes */
+        cluster_run(c, 3 * NS_PER_S);
+        uint64_t first = cluster_decided(c) + 1;
+        cluster_set_links(c, 2 * MBIT, 20 * NS_PER_MS);
+        copy(c, 1, 6, i % 2 ? 6 : 1);
+        drain(c);
+        uint64_t percent = c->links[1][0].bytes * 100 / size_from(c, first);
+        cr_expect_leq(percent, 105, "%lu %% in case %u", percent, i);
+        end(c);
+    }
+}
+
 Test(bandwidth, timers_that_ignore_the_transport_repeat_the_data)
 {
-    cr_expect_gt(percent_of_copy((struct situation){10 * MBIT, 1, 1, ANY, ANY}, VERSION_OLD), 150);
+    const struct situation s = {10 * MBIT, 1, 1, ANY, ANY};
+    cr_expect_gt(percent_of_copy(NODES, s, VERSION_OLD), 150);
+    cr_expect_gt(percent_of_copy(5, s, VERSION_OLD), 150);
 }
 
 Test(bandwidth, a_returning_member_fetches_each_slot_once)
 {
     for (size_t i = 0; i < ARRAY_COUNT(rates); i++) {
-        struct cluster *c = start(VERSION_CURRENT);
+        struct cluster *c = start(NODES, VERSION_CURRENT);
         uint64_t first = cluster_decided(c) + 1;
         cluster_crash(c, 2);
         copy(c, 0, COMMANDS, 1);
@@ -109,7 +146,7 @@ Test(bandwidth, a_returning_member_fetches_each_slot_once)
 /* The others write more than the member's queue and its memory can hold. */
 Test(bandwidth, a_slow_member_beside_a_fast_majority_receives_each_slot_once)
 {
-    struct cluster *c = start(VERSION_CURRENT);
+    struct cluster *c = start(NODES, VERSION_CURRENT);
     uint64_t first = cluster_decided(c) + 1;
     cluster_set_link(c, 0, 2, 20 * MBIT, NS_PER_MS);
     cluster_set_link(c, 1, 2, 20 * MBIT, NS_PER_MS);
@@ -149,7 +186,7 @@ Test(bandwidth, a_discarded_message_is_repaired_while_the_links_are_full)
     const struct losing losses[] = {
         {1, 0, KIND(SUBMIT), 0, 0}, {0, ANY, KIND(P2A), 0, 0}, {ANY, 0, KIND(P2B), 0, 0}};
     for (size_t i = 0; i < ARRAY_COUNT(losses); i++) {
-        struct cluster *c = start(VERSION_CURRENT);
+        struct cluster *c = start(NODES, VERSION_CURRENT);
         struct losing losing = losses[i];
         cluster_set_links(c, 10 * MBIT, 20 * NS_PER_MS);
         uint64_t copying[4] = {0};
@@ -166,7 +203,7 @@ Test(bandwidth, a_discarded_message_is_repaired_while_the_links_are_full)
 
 Test(bandwidth, a_lost_page_is_fetched_elsewhere_while_proposals_fill_the_link)
 {
-    struct cluster *c = start(VERSION_CURRENT);
+    struct cluster *c = start(NODES, VERSION_CURRENT);
     struct losing losing = {0, 1, KIND(DECISIONS), 0, 0};
     uint64_t copying[4] = {0};
     cluster_set_link(c, 0, 1, 20 * MBIT, NS_PER_MS);
@@ -184,7 +221,7 @@ Test(bandwidth, a_lost_page_is_fetched_elsewhere_while_proposals_fill_the_link)
 Test(bandwidth, a_leader_that_fails_in_a_copy_is_replaced_and_a_silent_one_2_s_later)
 {
     for (uint32_t hangs = 0; hangs < 2; hangs++) {
-        struct cluster *c = start(VERSION_CURRENT);
+        struct cluster *c = start(NODES, VERSION_CURRENT);
         cluster_set_links(c, 2 * MBIT, 20 * NS_PER_MS);
         for (uint32_t k = 0; k < 6; k++)
             cluster_increment(c, 0, 0);

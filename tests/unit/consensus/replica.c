@@ -153,10 +153,10 @@ Test(replica, sends_a_request_again_once_a_later_one_is_decided)
         requests_submit(q, fixture_command(i));
         requests_sent(q, i);
     }
-    requests_resend_lost(q, 10);
+    requests_resend_lost(q, false, 10);
     cr_expect_null(requests_peek(q), "they may be on their way");
     requests_decided(q, fixture_command(2));
-    requests_resend_lost(q, 11);
+    requests_resend_lost(q, false, 11);
     cr_expect_eq(requests_peek(q), fixture_command(1));
     requests_sent(q, 11);
     cr_expect_null(requests_peek(q), "the third is none of those");
@@ -172,7 +172,7 @@ Test(replica, sends_only_the_oldest_requests_again_where_nothing_is_decided)
         requests_submit(q, &large[i]);
         requests_sent(q, i + 1);
     }
-    requests_resend_lost(q, 2 * NS_PER_S);
+    requests_resend_lost(q, false, 2 * NS_PER_S);
     cr_expect_eq(requests_peek(q), &large[0]);
     requests_sent(q, 2 * NS_PER_S);
     cr_expect_null(requests_peek(q), "they may stand in line on a narrow link");
