@@ -64,6 +64,7 @@ struct link {
     uint64_t light_idle_ns; /* ... and when the messages without commands have */
     uint64_t bytes;         /* of all commands that it was given */
     VECTOR(struct carried) carried; /* the messages with commands that are on their way */
+    uint64_t supplied_ns;           /* when the last bulk data other than new commands arrives */
     /* The receiver's view, as in rpc/tcp/delivery.h. */
     uint64_t lap_bytes, lap_idle_ns, lap_ns, previous_lap_ns, ticked_ns;
     uint64_t heard_until_ns;
@@ -345,8 +346,9 @@ void cluster_trace(struct cluster *c, const char *format, ...)
 uint64_t cluster_between(struct cluster *c, uint64_t low, uint64_t high);
 
 /* cluster_link.c */
+enum cargo { CARGO_LIGHT, CARGO_NEW_COMMANDS, CARGO_OLDER_DATA };
 /* @bytes are given to the link now; the last leaves the sender at @leaves_ns. False: no room. */
-bool link_take(struct cluster *c, uint32_t from, uint32_t to, uint64_t bytes, bool is_heavy,
+bool link_take(struct cluster *c, uint32_t from, uint32_t to, uint64_t bytes, enum cargo cargo,
                uint64_t *leaves_ns);
 bool link_take_packet(struct cluster *c, uint32_t from, uint32_t to, const struct packet *p,
                       uint64_t *leaves_ns);

@@ -9,6 +9,7 @@
 #define SILENCE_NS      (2 * ALIVE_NS) /* after which nothing is in transit ... */
 #define STALL_NS        (2 * NS_PER_S) /* ... and in addition on a congested link */
 #define IN_KERNEL_BYTES (64 * KIB)     /* heavy bytes that cannot be overtaken */
+#define SUPPLY_BYTES    (32 * KIB)     /* of a message that counts for `is_supplying` */
 
 static uint64_t ns_of(const struct link *l, uint64_t bytes)
 {
@@ -98,11 +99,12 @@ const struct transit *link_transit(struct cluster *c, const struct sim_node *n)
         if (in->is_arriving)
             c->transit.arriving_ns[seat] = clock_ns > age_ns ? clock_ns - age_ns : 1;
         c->transit.congested |= (uint32_t)in->is_congested << seat;
+        c->transit.is_supplying |= c->now_ns < out->supplied_ns;
     }
     return &c->transit;
 }
 
-bool link_take(struct cluster *c, uint32_t from, uint32_t to, uint64_t bytes, bool is_heavy,
+bool link_take(struct cluster *c, uint32_t from, uint32_t to, uint64_t bytes, enum cargo cargo,
                uint64_t *leaves_ns)
 {
     struct link *l = &c->links[from][to];
@@ -114,7 +116,9 @@ bool link_take(struct cluster *c, uint32_t from, uint32_t to, uint64_t bytes, bo
     uint64_t ns = ns_of(l, bytes), waits_ns = left_of(l->idle_ns, c->now_ns);
     l->idle_ns = c->now_ns + waits_ns + ns;
     *leaves_ns = l->idle_ns;
-    if (is_heavy) {
+    if (cargo == CARGO_OLDER_DATA && bytes >= SUPPLY_BYTES)
+        l->supplied_ns = l->idle_ns + l->delay_ns;
+    if (cargo != CARGO_LIGHT) {
         carry(c, from, l, bytes);
         return true;
     }
@@ -128,7 +132,10 @@ bool link_take(struct cluster *c, uint32_t from, uint32_t to, uint64_t bytes, bo
 bool link_take_packet(struct cluster *c, uint32_t from, uint32_t to, const struct packet *p,
                       uint64_t *leaves_ns)
 {
-    return link_take(c, from, to, HEADER_BYTES + p->command_bytes, p->has_commands, leaves_ns);
+    bool is_new = p->message.kind == MESSAGE_P2A || p->message.kind == MESSAGE_SUBMIT;
+    enum cargo heavy = is_new ? CARGO_NEW_COMMANDS : CARGO_OLDER_DATA;
+    return link_take(c, from, to, HEADER_BYTES + p->command_bytes,
+                     p->has_commands ? heavy : CARGO_LIGHT, leaves_ns);
 }
 
 uint64_t link_delay_ns(const struct cluster *c, uint32_t from, uint32_t to)
@@ -142,7 +149,7 @@ void link_break(struct cluster *c, uint32_t from, uint32_t to)
     if (l->bits_per_s == 0)
         return;
     l->idle_ns = l->light_idle_ns = l->lap_ns = l->previous_lap_ns = c->now_ns;
-    l->carried.count = 0;
+    l->carried.count = l->supplied_ns = 0;
     for (size_t i = 0; i < c->heap.count; i++) {
         struct sim_event *e = &c->heap.at[i];
         if (e->kind == SIM_DELIVER && e->from == from && e->node == to && e->leaves_ns > c->now_ns)

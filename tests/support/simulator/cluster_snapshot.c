@@ -49,7 +49,7 @@ static void request_piece(struct cluster *c, struct sim_node *n)
     uint64_t leaves_ns, latency_ns = link_delay_ns(c, n->index, t->donor) + /* for the request */
                                      link_delay_ns(c, t->donor, n->index);  /* for the piece */
     t->asked++;
-    if (link_take(c, t->donor, n->index, bytes, true, &leaves_ns))
+    if (link_take(c, t->donor, n->index, bytes, CARGO_OLDER_DATA, &leaves_ns))
         t->bytes_left -= bytes;
     else
         leaves_ns += RETRY_DELAY_NS;

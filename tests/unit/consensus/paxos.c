@@ -426,3 +426,33 @@ Test(paxos, an_installed_snapshot_ends_the_lease_and_keeps_votes_above_it)
     cr_expect_eq(count_of(EFFECT_DECIDE), 0);
     cr_expect_eq(count_of(EFFECT_COLLECT), 1);
 }
+
+/* Ticks while the transport reports @transit, and returns the time until the node runs. */
+static uint64_t patience_ns(const struct transit *transit)
+{
+    const uint64_t began_ns = now_ns;
+    do {
+        now_ns += 10 * NS_PER_MS;
+        step((struct event){.kind = EVENT_TICK, .transit = transit, .durable = 1});
+    } while (!sent(MESSAGE_PREVOTE) && now_ns < began_ns + 60 * NS_PER_S);
+    return now_ns - began_ns;
+}
+
+Test(paxos, waits_for_10_s_for_a_leader_or_a_candidate_whose_messages_are_delayed)
+{
+    static const struct {
+        struct transit transit;
+        bool explains_silence[2]; /* of a leader, and of a candidate */
+    } cases[] = {{{.arriving_ns[1] = 1}, {true, true}},
+                 {{.congested = 1 << 1}, {true, true}},
+                 {{.sending_ns[1] = 1}, {false, true}},
+                 {{.arriving_ns[2] = 1, .sending_ns[2] = 1, .congested = 1 << 2}, {false, false}}};
+    const struct message first[] = {{.kind = MESSAGE_HEARTBEAT, .heartbeat.ballot = {1, 2}},
+                                    {.kind = MESSAGE_P1A, .p1a = {{1, 2}, 1}}};
+    for (size_t i = 0; i < 2 * ARRAY_COUNT(cases); i++) {
+        start();
+        tell(1, first[i % 2]);
+        uint64_t whole_s = patience_ns(&cases[i / 2].transit) / NS_PER_S;
+        cr_expect_eq(whole_s, cases[i / 2].explains_silence[i % 2] ? 10 : 0, "case %zu", i);
+    }
+}

@@ -336,6 +336,21 @@ Test(fetches, a_large_read_books_a_slow_link_briefly_and_a_small_call_passes_it)
     cr_expect(advance(0) >= 1 && sent[sent_count - 1].get.first == 90000);
 }
 
+Test(fetches, small_calls_that_keep_a_link_busy_do_not_starve_a_large_one)
+{
+    enum { SMALL_CALLS = 32 }; /* their replies take 0.3 s on a link that has not been measured */
+    sources.members = 1;
+    for (uint64_t i = 0; i < SMALL_CALLS; i++)
+        begin_sent(FETCH_FOR_READ, 4 * i, 4);
+    struct call *large = begin(FETCH_FOR_READ, 5000, FETCH_CHUNKS_MAX);
+    for (uint64_t i = 0; i <= SMALL_CALLS; i++) {
+        advance(0);
+        reply(&sent[i], SLOT);
+        begin(FETCH_FOR_READ, 4 * (SMALL_CALLS + i), 4);
+    }
+    cr_expect_eq(large->result, 0);
+}
+
 Test(fetches, queued_read_ahead_is_bounded)
 {
     lengthen_links();
