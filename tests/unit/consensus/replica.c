@@ -178,6 +178,23 @@ Test(replica, sends_only_the_oldest_requests_again_where_nothing_is_decided)
     cr_expect_null(requests_peek(q), "they may stand in line on a narrow link");
 }
 
+Test(replica, repeats_no_large_request_for_a_small_one_whose_reply_may_be_queued)
+{
+    struct requests *q = &replica.requests;
+    static struct command large = {.refs = 1, .size = MIB, .node = 1, .epoch = 1, .sequence = 2};
+    requests_submit(q, fixture_command(1));
+    requests_submit(q, &large);
+    requests_sent(q, 1);
+    requests_sent(q, 2);
+    requests_resend_lost(q, true, 2 * NS_PER_S);
+    cr_expect_eq(requests_peek(q), fixture_command(1));
+    requests_sent(q, 2 * NS_PER_S);
+    cr_expect_null(requests_peek(q));
+    requests_decided(q, fixture_command(1));
+    requests_resend_lost(q, true, 2 * NS_PER_S + 1);
+    cr_expect_null(requests_peek(q), "the decision can belong to the first copy");
+}
+
 Test(reader, an_answer_covers_only_reads_that_began_before_it_was_asked_for)
 {
     struct reader r;
