@@ -8,7 +8,6 @@ enum { LACKING_MAX = WINDOW };
 
 #define SYNC_NS_MAX (3 * NS_PER_S) /* nobody waits for longer on account of slow disks */
 #define DONOR_SILENT_NS (3 * NS_PER_S)
-#define DELAYED_NS_MAX  (10 * NS_PER_S)
 
 void paxos_saw_round(struct paxos *p, struct ballot ballot)
 {
@@ -100,12 +99,10 @@ static void check_promise_on_disk(struct paxos *p)
 /* On a slow link, phase 1 waits behind the data of the former leader's last commands. */
 static void check_link_to_candidate(struct paxos *p)
 {
-    if (!waits_for_candidate(p) || p->now_ns >= p->candidate_since_ns + DELAYED_NS_MAX)
+    if (!waits_for_candidate(p))
         return;
     uint32_t seat = configuration_seat(&p->configuration, p->candidate.leader);
-    if (transit_is_delayed(p->box.transit, seat) ||
-        (p->now_ns > HEARTBEAT_NS &&
-         transit_is_sending(p->box.transit, seat, p->now_ns - HEARTBEAT_NS)))
+    if (voter_links_excuse_candidate(p->box.transit, seat, p->candidate_since_ns, p->now_ns))
         wait_for_candidate(p, p->candidate);
 }
 
@@ -307,7 +304,7 @@ void election_follow(struct paxos *p, uint32_t from, struct ballot ballot)
     reader_restart(&p->reader);
     p->lease.ask_ns = p->now_ns;
     if (order != 0)
-        comparison_reset(&p->comparison);
+        comparison_reset(&p->links.comparison);
     outbox_note(&p->box, NOTE_FOLLOWING, ballot, 0);
 }
 
@@ -391,7 +388,7 @@ static uint32_t choose_among(const struct paxos *p, uint32_t fit)
 static uint32_t choose_successor(const struct paxos *p)
 {
     struct leader_view v = paxos_leader_view(p);
-    uint32_t fit = leader_has_slow_links(&p->leader, &v) ? p->leader.faster : UINT32_MAX;
+    uint32_t fit = leader_has_slow_links(&p->leader, &v) ? p->leader.links.faster : UINT32_MAX;
     uint32_t near = 0;
     for (uint32_t i = 0; i < MEMBERS_MAX; i++)
         near |= (uint32_t)!leader_is_distant(&p->leader, i, &v) << i;
@@ -448,7 +445,7 @@ static void on_release(struct paxos *p, uint32_t from, const struct message *m)
         run_for(p, successor);
 }
 
-/* ---- a leader with slow links ---- */
+/* ---- the messages for links/voter_links.h, and the handovers for links/leader_links.h ---- */
 
 enum { ENTRY_BYTES = 64 }; /* approximate size of a pvalue in a message, besides its command */
 
@@ -473,9 +470,9 @@ static void ping(struct paxos *p, uint32_t to)
 
 uint64_t election_trip_ns(const struct paxos *p)
 {
-    return distances_nearest_ns(&p->distances, other_data_voters(p),
-                                configuration_count(p->configuration.voters) / 2, DISTANCE_MEDIAN,
-                                p->now_ns);
+    struct quorum_peers peers = {other_data_voters(p),
+                                 configuration_count(p->configuration.voters) / 2};
+    return voter_links_trip_ns(&p->links, peers, p->now_ns);
 }
 
 /* A voter whose store lags may itself be the cause of the delay, so it does not compare. */
@@ -492,25 +489,24 @@ static void compare_on_heartbeat(struct paxos *p, const struct message *m)
                                 .leader = p->leader_index,
                                 .transit = p->box.transit,
                                 .now_ns = p->now_ns};
-    uint32_t to = comparison_on_heartbeat(&p->comparison, &v) & p->box.others;
     uint32_t measured = may_replace && m->heartbeat.asks_trips ? other_data_voters(p) : 0;
-    ping(p, to | distances_ping(&p->distances, measured, p->now_ns));
+    ping(p, voter_links_on_heartbeat(&p->links, &v, measured) & p->box.others);
 }
 
 static void compare_with_leader(struct paxos *p, const struct message *m)
 {
+    struct comparison *c = &p->links.comparison;
     if (m->kind == MESSAGE_HEARTBEAT)
         compare_on_heartbeat(p, m);
     else if (m->kind == MESSAGE_P2A)
-        comparison_on_leader_bytes(&p->comparison, bytes_of(m->p2a.pvalues, m->p2a.count));
+        comparison_on_leader_bytes(c, bytes_of(m->p2a.pvalues, m->p2a.count));
     else if (m->kind == MESSAGE_DECISIONS)
-        comparison_on_leader_bytes(&p->comparison,
-                                   bytes_of(m->decisions.pvalues, m->decisions.count));
+        comparison_on_leader_bytes(c, bytes_of(m->decisions.pvalues, m->decisions.count));
 }
 
 static void compare_with_peer(struct paxos *p, uint32_t peer, const struct message *m)
 {
-    struct comparison *c = &p->comparison;
+    struct comparison *c = &p->links.comparison;
     if (m->kind == MESSAGE_PREVOTE_ACK) {
         uint64_t own = p->replica.decided, theirs = m->prevote_ack.decided;
         comparison_on_pong(c, peer, theirs < own ? theirs : own, p->now_ns);
@@ -525,7 +521,7 @@ static void compare_with_peer(struct paxos *p, uint32_t peer, const struct messa
 
 void election_compare_links(struct paxos *p, uint32_t from, const struct message *m)
 {
-    if (p->comparison.end_ns == 0 && m->kind != MESSAGE_HEARTBEAT)
+    if (p->links.comparison.end_ns == 0 && m->kind != MESSAGE_HEARTBEAT)
         return;
     if (from == p->leader_index)
         compare_with_leader(p, m);
@@ -535,7 +531,7 @@ void election_compare_links(struct paxos *p, uint32_t from, const struct message
 
 bool election_has_faster_links(const struct paxos *p)
 {
-    uint32_t faster = p->comparison.faster;
+    uint32_t faster = p->links.comparison.faster;
     return faster != 0 && !paxos_leads(p) &&
            configuration_is_majority(faster | UINT32_C(1) << p->self, p->configuration.voters);
 }
@@ -552,7 +548,7 @@ static void hand_over_if_slow(struct paxos *p)
 
 static void hand_over_if_distant(struct paxos *p)
 {
-    uint32_t fit = p->leader.nearer & ~p->departures.recent;
+    uint32_t fit = p->leader.links.nearer & ~p->departures.recent;
     uint32_t nearer = paxos_leads(p) ? choose_among(p, fit) : MEMBERS_MAX;
     if (nearer == MEMBERS_MAX)
         return;
@@ -562,14 +558,12 @@ static void hand_over_if_distant(struct paxos *p)
 
 /* ---- messages and time ---- */
 
-/* Heartbeats can wait behind data. The limit is for a leader that gave up, but is still heard. */
 static bool is_leader_delayed(const struct paxos *p)
 {
+    uint32_t seat = configuration_seat(&p->configuration, p->following.leader);
     return ballot_cmp(p->following, p->released) > 0 &&
-           p->now_ns < p->followed_ns + DELAYED_NS_MAX &&
            ballot_cmp(p->following, p->acceptor.promised) >= 0 &&
-           transit_is_delayed(p->box.transit,
-                              configuration_seat(&p->configuration, p->following.leader));
+           voter_links_excuse_leader(p->box.transit, seat, p->followed_ns, p->now_ns);
 }
 
 static void on_prevote(struct paxos *p, uint32_t from, const struct message *m)
@@ -590,7 +584,7 @@ static void on_prevote(struct paxos *p, uint32_t from, const struct message *m)
 
 static void on_prevote_ack(struct paxos *p, uint32_t from, const struct message *m)
 {
-    distance_on_pong(&p->distances.at[from], p->now_ns);
+    distance_on_pong(&p->links.distances.at[from], p->now_ns);
     paxos_saw_round(p, m->prevote_ack.promised);
     if (p->role == ROLE_FOLLOWER && p->leader_index != MEMBERS_MAX)
         return; /* the reply to a ping: what this node lacks is on its way from the leader */

@@ -11,6 +11,7 @@
 
 static_assert(LEASE_COUNTED(LEASE_SHORT_NS) > LEASE_GIVEN(READ_LEASE_NS),
               "a new leader's lease outlasts the read leases that it inherits");
+static_assert(TRANSIT_BEAT_NS == HEARTBEAT_NS, "links are judged at each heartbeat");
 static_assert(WINDOW <= SLOTS_HELD_MAX, "the proposals of a window fit the table");
 static_assert(WINDOW + MEMBERS_MAX * ENTRIES_MAX <= EFFECTS_PVALUES_MAX,
               "a step sends each proposal once, or one message again to each member");
@@ -76,52 +77,16 @@ static struct standby_state next_standby_state(struct leader *l, const struct le
     return l->standby.state;
 }
 
-static uint64_t majority_trip_ns(const struct leader *l, enum distance_rank rank,
-                                 const struct leader_view *v)
+static struct quorum_peers peers_of(const struct leader *l, const struct leader_view *v)
 {
     const struct configuration *c = v->configuration;
-    uint32_t peers = c->voters & ~on_standby(l, c->arbiters) & ~(UINT32_C(1) << v->self);
-    return distances_nearest_ns(&l->distances, peers, configuration_count(c->voters) / 2, rank,
-                                v->now_ns);
+    uint32_t mask = c->voters & ~on_standby(l, c->arbiters) & ~(UINT32_C(1) << v->self);
+    return (struct quorum_peers){mask, configuration_count(c->voters) / 2};
 }
 
 bool leader_is_distant(const struct leader *l, uint32_t member, const struct leader_view *v)
 {
-    return distance_is_far(distance_trip_ns(&l->distances.at[member], DISTANCE_BEST, v->now_ns),
-                           majority_trip_ns(l, DISTANCE_MEDIAN, v));
-}
-
-static bool is_supplying(const struct outbox *o)
-{
-    return o->transit && o->transit->is_supplying;
-}
-
-/* On a slow link, data stays in the queues long after it was proposed. */
-static void note_load(struct leader *l, const struct leader_view *v, const struct outbox *o)
-{
-    if (l->delay.mean_bytes >= DISTANCE_QUIET_BYTES || is_supplying(o))
-        l->busy_ns = l->loaded_ns = v->now_ns;
-    for (uint32_t voters = v->configuration->voters; voters != 0; voters &= voters - 1) {
-        uint32_t i = (uint32_t)__builtin_ctz(voters);
-        if (transit_is_sending(o->transit, i, l->busy_ns) || transit_is_delayed(o->transit, i))
-            l->loaded_ns = v->now_ns;
-    }
-}
-
-static bool asks_trips(const struct leader *l, const struct leader_view *v)
-{
-    return v->now_ns > l->loaded_ns + HEARTBEAT_NS &&
-           majority_trip_ns(l, DISTANCE_BEST, v) > DISTANCE_LEADER_NS;
-}
-
-static void note_distance(struct leader *l, uint32_t from, const struct message *m,
-                          const struct leader_view *v)
-{
-    distance_on_reply(&l->distances.at[from], m->heartbeat_ack.sent_ns, v->now_ns);
-    l->nearer &= ~(UINT32_C(1) << from);
-    if (distance_is_far(majority_trip_ns(l, DISTANCE_BEST, v), m->heartbeat_ack.trip_ns) &&
-        asks_trips(l, v))
-        l->nearer |= UINT32_C(1) << from;
+    return leader_links_is_distant(&l->links, member, peers_of(l, v), v->now_ns);
 }
 
 static void note_standby(struct leader *l, uint32_t from, const struct message *m,
@@ -155,7 +120,8 @@ static void send_heartbeat(struct leader *l, const struct leader_view *v, struct
 {
     l->heartbeat_ns = v->now_ns + HEARTBEAT_NS;
     l->unanswered++;
-    note_load(l, v, o);
+    leader_links_note_load(&l->links, v->configuration->voters, o->transit, v->now_ns);
+    bool asks_trips = leader_links_ask_trips(&l->links, peers_of(l, v), v->now_ns);
     l->beat_ns = v->now_ns > l->beat_ns ? v->now_ns : l->beat_ns + 1;
     laggards_on_heartbeat(&l->laggards, l->beat_ns, position_of(l, v->decided));
     uint32_t data = o->everyone & ~o->arbiters;
@@ -163,8 +129,8 @@ static void send_heartbeat(struct leader *l, const struct leader_view *v, struct
                         .heartbeat = {.ballot = l->ballot,
                                       .sent_ns = l->beat_ns,
                                       .decided_through = v->decided,
-                                      .delay_ns = reply_delay_ns(&l->delay),
-                                      .asks_trips = asks_trips(l, v),
+                                      .delay_ns = reply_delay_ns(&l->links.delay),
+                                      .asks_trips = asks_trips,
                                       .lease_refusals = l->lease_refusals,
                                       .standby = next_standby_state(l, v),
                                       .collect_through = leader_collect_through(l, data)}};
@@ -196,9 +162,8 @@ void leader_start(struct leader *l, struct ballot ballot, uint64_t collected, ui
     read_holders_clear(&l->holders);
     wall_init(&l->wall);
     l->laggards = (struct laggards){0};
-    l->delay = (struct reply_delay){0};
-    l->faster = l->nearer = l->lease_refusals = 0;
-    l->distances = (struct distances){0};
+    leader_links_reset(&l->links);
+    l->lease_refusals = 0;
     memset(l->members_decided, 0, sizeof l->members_decided);
     memset(l->members_checkpointed, 0, sizeof l->members_checkpointed);
     intake_clear(&l->intake);
@@ -234,7 +199,6 @@ void leader_configure(struct leader *l, uint32_t changed, const struct leader_vi
         l->members_decided[i] = l->members_checkpointed[i] = 0;
         lease_forget(&l->lease, i);
         wall_forget(&l->wall, i);
-        l->distances.at[i] = (struct distance){0};
         set_lease_refusal(l, i, LEASE_NOT_REFUSED);
         intake_forget(&l->intake, i);
         read_holders_forget(&l->holders, i);
@@ -242,8 +206,7 @@ void leader_configure(struct leader *l, uint32_t changed, const struct leader_vi
     }
     commanders_forget(&l->commanders, changed);
     l->laggards.mask &= ~changed;
-    l->faster &= ~changed;
-    l->nearer &= ~changed;
+    leader_links_forget(&l->links, changed);
     standby_forget(&l->standby, changed, v->now_ns);
     if (v->configuration->clock_from > l->clock_from) {
         l->clock_from = v->configuration->clock_from;
@@ -347,11 +310,11 @@ void leader_on_heartbeat_ack(struct leader *l, uint32_t from, const struct messa
     if (v->configuration->arbiters)
         note_standby(l, from, m, v);
     if (l->measures_distance)
-        note_distance(l, from, m, v);
+        leader_links_on_trip(&l->links, from, m->heartbeat_ack.sent_ns, m->heartbeat_ack.trip_ns,
+                             peers_of(l, v), v->now_ns);
     delegator_on_heartbeat_ack(&l->delegator, from, m);
     wall_heard(&l->wall, from, m->heartbeat_ack.wall_ns, v->now_ns);
-    l->faster &= ~(UINT32_C(1) << from);
-    l->faster |= (uint32_t)m->heartbeat_ack.has_faster_links << from;
+    leader_links_on_comparison(&l->links, from, m->heartbeat_ack.has_faster_links);
     if (!m->heartbeat_ack.granted)
         return;
     uint64_t sent_ns = m->heartbeat_ack.sent_ns, before_ns = leader_confirmed_ns(l, v);
@@ -456,8 +419,7 @@ bool leader_is_outpaced(const struct leader *l, const struct leader_view *v)
 
 bool leader_has_slow_links(const struct leader *l, const struct leader_view *v)
 {
-    return reply_delay_ns(&l->delay) != 0 &&
-           configuration_is_majority(l->faster, v->configuration->voters);
+    return configuration_is_majority(leader_links_faster(&l->links), v->configuration->voters);
 }
 
 /* When the first heartbeat that no majority has granted was due. */
@@ -529,10 +491,10 @@ void leader_on_lease_ask(struct leader *l, uint32_t from, const struct message *
     uint64_t life = m->lease_ask.life;
     if (configuration_is_leaving(v->configuration, from))
         return; /* it stops soon, and every decision would wait until its lease has ended */
-    if (l->measures_distance && l->distances.at[from].count < DISTANCE_SAMPLES &&
+    if (l->measures_distance && l->links.distances.at[from].count < DISTANCE_SAMPLES &&
         !(v->configuration->voters >> from & 1))
         return; /* a learner may be at another site */
-    uint64_t trip_ns = distance_trip_ns(&l->distances.at[from], DISTANCE_BEST, v->now_ns);
+    uint64_t trip_ns = distance_trip_ns(&l->links.distances.at[from], DISTANCE_BEST, v->now_ns);
     lease_costs_update(&l->lease_costs, from, trip_ns, v->now_ns);
     enum lease_refusal refusal = find_refusal(l, from, life, m->lease_ask.demand, v);
     l->holders.at[from].is_withdrawn = refusal == LEASE_DISTANT;
@@ -628,18 +590,6 @@ static void send_overdue(struct leader *l, const struct leader_view *v, struct o
     }
 }
 
-/* The members whose heartbeats or acknowledgements wait behind data on a slow link. */
-static uint32_t delayed_members(const struct leader_view *v, const struct outbox *o)
-{
-    uint32_t members = 0;
-    for (uint32_t i = 0; i < MEMBERS_MAX && v->now_ns > HEARTBEAT_NS; i++) {
-        if (transit_is_sending(o->transit, i, v->now_ns - HEARTBEAT_NS) ||
-            transit_is_delayed(o->transit, i))
-            members |= UINT32_C(1) << i;
-    }
-    return members;
-}
-
 static bool are_voting(const struct leader *l, const struct leader_view *v)
 {
     uint32_t voters = configuration_voters(v->configuration, v->decided + 1);
@@ -655,12 +605,11 @@ bool leader_on_tick(struct leader *l, const struct leader_view *v, struct outbox
     }
     if (update_use_of_arbiter(l, v))
         l->heartbeat_ns = v->now_ns;
-    if (v->now_ns >= l->delay.next_ns)
-        reply_delay_sample(&l->delay, is_supplying(o) ? 0 : waited_ns(l, v),
-                           l->commanders.bytes, v->now_ns);
+    if (leader_links_is_sample_due(&l->links, v->now_ns))
+        leader_links_sample(&l->links, waited_ns(l, v), l->commanders.bytes, o->transit, v->now_ns);
     lease_length_on_wait(&l->lease_length, unconfirmed_since_ns(l, v), v->now_ns);
     if (v->now_ns >= l->heartbeat_ns) {
-        l->voting |= delayed_members(v, o);
+        l->voting |= transit_backed_up(o->transit, v->now_ns);
         if (are_voting(l, v))
             l->unanswered = l->voting = 0; /* the answers only queue behind what is voted for */
         if (l->unanswered >= LEADER_UNANSWERED_MAX)

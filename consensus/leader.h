@@ -10,9 +10,8 @@
 #include "consensus/intake.h"
 #include "consensus/links/laggards.h"
 #include "consensus/lease.h"
-#include "consensus/links/distance.h"
+#include "consensus/links/leader_links.h"
 #include "consensus/links/lease_length.h"
-#include "consensus/links/reply_delay.h"
 #include "consensus/outbox.h"
 #include "consensus/paxos.h"
 #include "consensus/pvalue_table.h"
@@ -59,13 +58,8 @@ struct leader {
     struct intake intake;
     struct read_holders holders;
     struct read_round round;
-    struct reply_delay delay;
-    uint32_t faster; /* mask of members whose last heartbeat_ack reported faster links */
+    struct leader_links links;
     bool measures_distance;
-    struct distances distances;
-    uint32_t nearer; /* mask of the voters that are much closer to a majority than this leader */
-    uint64_t busy_ns;   /* when it last proposed much */
-    uint64_t loaded_ns; /* when a queue could last delay replies */
     uint32_t lease_refusals;
     struct lease_costs lease_costs;
     struct standby standby;

@@ -357,7 +357,7 @@ static void on_departure(struct paxos *p, uint32_t from, uint64_t life)
 static bool is_for_comparison(const struct paxos *p, uint32_t from, const struct message *m)
 {
     uint32_t count = m->decisions.count;
-    return comparison_is_fetching(&p->comparison, from) && count > 0 &&
+    return comparison_is_fetching(&p->links.comparison, from) && count > 0 &&
            m->decisions.pvalues[count - 1].slot <= p->replica.decided;
 }
 

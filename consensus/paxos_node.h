@@ -7,13 +7,13 @@
 #include "consensus/links/departures.h"
 #include "consensus/detector.h"
 #include "consensus/leader.h"
-#include "consensus/links/comparison.h"
 #include "consensus/paxos.h"
 #include "consensus/read_lease.h"
 #include "consensus/reader.h"
 #include "consensus/replica.h"
 #include "consensus/scout.h"
 #include "consensus/links/sync_pace.h"
+#include "consensus/links/voter_links.h"
 #include "consensus/witness.h"
 
 struct paxos {
@@ -50,9 +50,8 @@ struct paxos {
     struct witness witness;
     struct delegation delegation;
     struct departures departures;
-    struct comparison comparison;
-    struct distances distances; /* measured for a distant leader */
-    uint32_t lease_refusals;    /* from the last heartbeat */
+    struct voter_links links;
+    uint32_t lease_refusals; /* from the last heartbeat */
     struct base base;
 };
 

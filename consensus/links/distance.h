@@ -34,6 +34,12 @@ struct distances {
     struct distance at[MEMBERS_MAX]; /* by member index */
 };
 
+/* The members that can form a majority with this node. */
+struct quorum_peers {
+    uint32_t mask;
+    uint32_t needed; /* how many of them */
+};
+
 static inline bool distance_is_far(uint64_t trip_ns, uint64_t other_ns)
 {
     return other_ns != 0 && trip_ns > 2 * other_ns + DISTANCE_MARGIN_NS;

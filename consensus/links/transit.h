@@ -11,6 +11,8 @@
 
 #include "base/limits.h"
 
+#define TRANSIT_BEAT_NS (100 * NS_PER_MS) /* between two heartbeats */
+
 /* By member index. The times are on this host's clock; 0 means that nothing is in transit. */
 struct transit {
     /* When the oldest message with data was sent that the member has not received yet. */
@@ -41,6 +43,22 @@ static inline bool transit_is_arriving(const struct transit *t, uint32_t member,
 static inline bool transit_is_delayed(const struct transit *t, uint32_t member)
 {
     return t && member < MEMBERS_MAX && (t->arriving_ns[member] || (t->congested >> member & 1));
+}
+
+/* Small messages to or from @member can be waiting behind data. @t may be NULL. */
+static inline bool transit_is_backed_up(const struct transit *t, uint32_t member, uint64_t now_ns)
+{
+    return transit_is_delayed(t, member) ||
+           (now_ns > TRANSIT_BEAT_NS && transit_is_sending(t, member, now_ns - TRANSIT_BEAT_NS));
+}
+
+/* The mask of all such members. */
+static inline uint32_t transit_backed_up(const struct transit *t, uint64_t now_ns)
+{
+    uint32_t members = 0;
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++)
+        members |= (uint32_t)transit_is_backed_up(t, i, now_ns) << i;
+    return members;
 }
 
 #endif
