@@ -1,9 +1,10 @@
 """Slow links: heartbeats and election messages must not wait behind file data, and a leader whose own links are
 slow must be replaced."""
-import re, shlex, subprocess, time
+import glob, re, shlex, subprocess, time
 
 from harness import check, note, now, test, wait_until
 from hosts import Network, joining_lines
+from test_integrity import flip_all
 from test_moving import found
 from test_start import begin
 from writers import Load
@@ -129,12 +130,33 @@ def a_returning_and_a_new_host_receive_the_files_once_at_2_mbit(c):
             slow_down(host, 2)
         elected, before = ballots(network.hosts), received(absent)
         absent.run("paxfs start && cksum /srv/shared/large", timeout=90)
-        check(received(absent) - before < 6 * MIB, "the returning host received %d bytes" % (received(absent) - before))
+        check(received(absent) - before < 5 * MIB, "the returning host received %d bytes" % (received(absent) - before))
         slow_down(absent, 2)
         new = add_fourth(network, "--learner")
         new.run("cksum /srv/shared/large", timeout=90)
         check(received(new) < 6 * MIB, "the new host received %d bytes" % received(new))
         check(ballots(network.hosts) == elected, "the transfers have caused an election")
+
+
+@test(nodes=1, up=False, verify=False, limit=120)
+def a_repair_waits_for_its_record_behind_a_copy_at_2_mbit(c):
+    with Network(c, 3) as network:
+        leader, victim, absent = by_role(network)
+        leader.run("seq -f 'line %09g of the damaged file' 5000 >/tmp/lines && cp /tmp/lines /srv/shared/lines")
+        leader.run("sync -d /srv/shared/lines")
+        victim.run("test -s /srv/shared/lines && paxfs stop && paxfs start && test -s /srv/shared/lines")
+        absent.run("paxfs stop") # only the leader can supply the record
+        slow_down(leader, 2)
+        before = received(victim)
+        with subprocess.Popen(leader.command("dd if=/dev/urandom of=/srv/shared/large bs=1M count=3 conv=fsync"),
+                              stderr=subprocess.DEVNULL):
+            wait_until(lambda: received(victim) - before > MIB / 4, 20, "the copy is under way")
+            store, = glob.glob("/proc/%d/root/var/lib/paxfs/store.*/data.mdb" % victim.process.pid)
+            flip_all(store, b"line %09d of" % 2500, 7)
+            read = victim.run("cksum </srv/shared/lines", timeout=60, expect=None).output
+        check("event=not_repaired" not in victim.log(), "the repair was given up")
+        check("event=repaired" in victim.log(), "nothing was repaired")
+        check(read == leader.run("cksum </tmp/lines").output, "the read returned %s" % read)
 
 
 SMALL_READS = """
