@@ -166,3 +166,17 @@ Test(bulk_data, does_not_make_the_leader_seem_distant)
         expect_ballots(&s, 0, "Mbit/s:", cases[i].mbit);
     }
 }
+
+/* The leader has nothing to propose until the first command has arrived. */
+Test(bulk_data, from_all_followers_does_not_make_the_leader_seem_distant)
+{
+    struct site s = {start(3, true), .buffer_ns = 20 * NS_PER_MS};
+    cluster_set_link(s.c, 1, 0, 2 * MBIT, NS_PER_MS);
+    cluster_set_link(s.c, 2, 0, 2 * MBIT, NS_PER_MS);
+    watch(&s);
+    submit_large(s.c, 1, 2);
+    submit_large(s.c, 2, 2);
+    cluster_run(s.c, 4 * NS_PER_S);
+    cr_expect_eq(s.ballots, 0);
+    end(s.c);
+}
