@@ -311,7 +311,8 @@ def coming(c, k):
 @test(up=False, limit=120)
 def who_is_slow_to_take_the_files_does_not_fill_the_disk_of_who_gives_them(c):
     small(c)
-    write_whole(c.mnt(1, "big"), 50)
+    # On Btrfs, the capacity can be just too small for 51 MiB of data, which costs 9/8 of its size.
+    write_whole(c.mnt(1, "big"), min(50, c.status(1)["space"]["capacity"] * 8 // 9 // MIB - 2))
     os.makedirs(c.state(4))
     process = join(c, 4, 10 * MIB)
     try:
