@@ -134,6 +134,7 @@ def check_prompt(c, change, is_noticed, what):
     for attempt in range(1, 6):
         time.sleep(10.5) # a read that has waited shortens the waits of its host for 10 s
         c.claim(2, "d")
+        time.sleep(2) # every host reports the directories that this has removed, which ends its batch
         start = now()
         change(attempt)
         wait_until(lambda: is_noticed(attempt), 20, what)
