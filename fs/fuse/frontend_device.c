@@ -14,6 +14,7 @@
 #include <sys/stat.h>
 #include <sys/uio.h>
 
+#include "base/assert.h"
 #include "base/clock.h"
 #include "base/libc.h"
 #include "base/limits.h"
@@ -27,6 +28,7 @@
 enum { NOTIFY_RESEND = 7 }; /* linux/fuse.h of Debian 12 is older */
 
 static _Thread_local bool has_answered;
+static _Thread_local uint32_t open_flags; /* for this thread's next reply */
 
 bool device_has_answered(void)
 {
@@ -74,6 +76,20 @@ static ssize_t device_read(int fd, void *bytes, size_t room, void *context)
     return size;
 }
 
+void device_add_open_flags(uint32_t flags)
+{
+    open_flags = flags;
+}
+
+/* The replies to OPEN and CREATE both end with a struct fuse_open_out. */
+static void complete_open_reply(const struct iovec *last)
+{
+    ASSERT(last->iov_len >= sizeof(struct fuse_open_out));
+    struct fuse_open_out *end = (void *)((char *)last->iov_base + last->iov_len);
+    end[-1].open_flags |= open_flags;
+    open_flags = 0;
+}
+
 static ssize_t device_writev(int fd, struct iovec *iov, int count, void *context)
 {
     struct frontend *f = context;
@@ -81,6 +97,8 @@ static ssize_t device_writev(int fd, struct iovec *iov, int count, void *context
     if (!is_notice && !atomic_load_explicit(&f->kernel.has_reply, memory_order_relaxed) &&
         !atomic_exchange(&f->kernel.has_reply, true) && init_on_reply(&f->kernel, iov, count))
         return (ssize_t)((struct fuse_out_header *)iov[0].iov_base)->len;
+    if (open_flags && !is_notice)
+        complete_open_reply(&iov[count - 1]);
     ssize_t size = writev(fd, iov, count);
     if (ends_request(iov[0].iov_base))
         atomic_fetch_sub(&f->open_requests, 1);

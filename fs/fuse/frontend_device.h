@@ -6,6 +6,9 @@
 
 /* The INIT answer gets the flags libfuse leaves out. */
 extern const struct fuse_custom_io device_io;
+/* Adds FOPEN_ flags that libfuse 3.14.0 lacks to this thread's next reply, which must be a
+ * successful one to an OPEN or CREATE. */
+void device_add_open_flags(uint32_t flags);
 
 /* The minor number of the mount's device, without asking the filesystem itself. 0 or -errno. */
 int device_minor(const char *mountpoint, uint32_t *minor);

@@ -25,7 +25,8 @@ void reply_nothing(fuse_req_t fuse, uint64_t name_ns);
 void reply_create(struct frontend *f, fuse_req_t fuse, const struct fs_attr *attr, int flags,
                   uint16_t opener);
 
-/* Opens the regular file @attr. If the reply fails, call pages_on_release().
+/* Opens the regular file @attr. The reply must be the next one of this thread. If it fails, call
+ * pages_on_release().
  *
  * A descriptor that writes bypasses the page cache, because the kernel splits a cached write at
  * each page that it has not read, and another host's append could fall between the parts. Before

@@ -88,7 +88,8 @@ static void on_init(void *context, struct fuse_conn_info *connection)
                          FUSE_CAP_PARALLEL_DIROPS | FUSE_CAP_POSIX_ACL | FUSE_CAP_DONT_MASK);
     /* Without ATOMIC_O_TRUNC the kernel truncates by a SETATTR of its own after the open: a change
      * like any other. HANDLE_KILLPRIV would leave suid to us where the caller's capabilities are
-     * not known. ASYNC_DIO sends the pieces of one large append all at once, in no order. */
+     * not known. ASYNC_DIO sends the pieces of one large append all at once, and reports the whole
+     * append as failed if one piece fails (docs/internals/kernel-cache.md). */
     connection->want &=
         ~(unsigned)(FUSE_CAP_ASYNC_DIO | FUSE_CAP_ATOMIC_O_TRUNC | FUSE_CAP_HANDLE_KILLPRIV |
                     FUSE_CAP_WRITEBACK_CACHE | FUSE_CAP_IOCTL_DIR | FUSE_CAP_SPLICE_READ |

@@ -1,11 +1,12 @@
 """Writes enter a light member's cache or outdate it, and direct reads stay linearizable beside them."""
-import os, random
+import functools, os, random
 
 import light_member as light
 import trees
 from harness import check, test, wait_until
 from light_member import CHUNK, LIGHT, MIB, cache, check_read, counting, create
 from snapshots import snapshot
+from unconfirmed import Call
 
 
 def open_direct(c, name, k=LIGHT):
@@ -57,6 +58,17 @@ def prepare_claimed_file(c, size):
     data = bytearray(create(c, "claimed/file", size))
     c.claim(LIGHT, "claimed")
     return open_direct(c, "claimed/file"), data
+
+
+@test(up=False)
+def parallel_writes_to_the_same_uncached_chunks_all_take_effect(c):
+    light.up(c)
+    fd, data = prepare_claimed_file(c, 4 * CHUNK)
+    offsets = range(100, len(data) - 200, CHUNK // 8)
+    for call in [Call("a write", functools.partial(overwrite, fd, data, offset, 100)) for offset in offsets]:
+        call.result()
+    check_read(c, "claimed/file", data)
+    check(trees.read(c.mnt(1, "claimed/file")) == data, "a voter reads wrong data")
 
 
 def check_both_kinds(c, name, data):
