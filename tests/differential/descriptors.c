@@ -2,7 +2,6 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <linux/aio_abi.h>
 #include <linux/io_uring.h>
 #include <pthread.h>
 #include <stdlib.h>
@@ -14,6 +13,7 @@
 #include <xxhash.h>
 
 #include "base/limits.h"
+#include "differential/aio_transfer.h"
 
 enum { PAGE = 4096, STEPS = 200, SIZE_LIMIT = 4 * PAGE, FAILING_SIZE = 1 << 20 };
 /* No step uses this offset. paxfs may refuse io_uring at the file position (EXCEPTIONS.md). */
@@ -51,23 +51,7 @@ static int64_t by_call(const struct transfer *t)
 
 static int64_t by_aio(const struct transfer *t)
 {
-    static aio_context_t context;
-    struct iocb block = {.aio_lio_opcode = t->writes ? IOCB_CMD_PWRITE : IOCB_CMD_PREAD,
-                         .aio_fildes = (uint32_t)t->fd,
-                         .aio_buf = (uintptr_t)t->bytes,
-                         .aio_nbytes = t->size,
-                         .aio_offset = t->offset};
-    struct iocb *list = &block;
-    struct io_event event;
-    if (!context && syscall(SYS_io_setup, 1, &context) < 0)
-        die("set up AIO");
-    if (syscall(SYS_io_submit, context, 1, &list) < 0)
-        return -errno;
-    while (syscall(SYS_io_getevents, context, 1, 1, &event, NULL) != 1) {
-        if (errno != EINTR)
-            die("wait for AIO");
-    }
-    return event.res;
+    return aio_transfer(t->fd, t->writes, t->bytes, t->size, t->offset);
 }
 
 static int new_ring(struct io_uring_params *p)

@@ -2,13 +2,15 @@
  * in memory; after the well-known exerciser of that name. Sizes and places lie around the borders
  * of pages and chunks, and overlap what was there:
  *
- *     fsx [--seconds S] [--seed N] [--files N] MOUNT...
+ *     fsx [--seconds S] [--seed N] [--files N] [--aio] MOUNT...
  *
- * Each file has a process, and a sequence that its seed makes. */
+ * Each file has a process, and a sequence that its seed makes. With --aio, reads and writes use
+ * io_submit(), and some writes use O_DIRECT. SIGUSR1 to the process group ends the run early. */
 #include <errno.h>
 #include <fcntl.h>
 #include <getopt.h>
 #include <inttypes.h>
+#include <signal.h>
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -22,6 +24,7 @@
 #include "base/clock.h"
 #include "base/limits.h"
 #include "base/prng.h"
+#include "tests/differential/aio_transfer.h"
 #include "tests/support/seed.h"
 
 enum {
@@ -55,6 +58,8 @@ static struct {
 } file;
 
 static uint8_t buffer[FILE_SIZE_MAX + PAGE] __attribute__((aligned(PAGE)));
+static bool uses_aio;
+static volatile sig_atomic_t is_ending;
 
 static uint64_t below(uint64_t bound)
 {
@@ -70,8 +75,8 @@ _Noreturn static void fail(const char *what, int64_t at)
                s->host + 1, s->name, s->from, s->to, s->size);
     }
     printf("fsx: %s at %" PRId64 " (%s), the size being %" PRId64 "\nreplay: fsx --seed 0x%" PRIx64
-           " --files 1 MOUNT...\n",
-           what, at, strerror(errno), file.size, file.seed);
+           " --files 1%s MOUNT...\n",
+           what, at, strerror(errno), file.size, file.seed, uses_aio ? " --aio" : "");
     fflush(stdout);
     exit(1);
 }
@@ -126,6 +131,27 @@ static void written(int64_t at, int64_t size)
         file.size = at + size;
 }
 
+/* This host's kernel hears what others did. docs/EXCEPTIONS.md says where that is needed. */
+static void look(const struct step *s)
+{
+    struct stat st = {0};
+    must(fstat(file.fd[s->host][BOTH], &st) == 0 && st.st_size == file.size, "the size differs",
+         st.st_size);
+}
+
+/* An AIO read ends at the kernel's cached size (docs/EXCEPTIONS.md). */
+static ssize_t transfer(const struct step *s, enum way way, bool writes, size_t size)
+{
+    int fd = file.fd[s->host][way];
+    if (!uses_aio)
+        return writes ? pwrite(fd, buffer, size, s->from) : pread(fd, buffer, size, s->from);
+    if (!writes)
+        look(s);
+    int64_t result = aio_transfer(fd, writes, buffer, size, s->from);
+    errno = result < 0 ? (int)-result : 0;
+    return result;
+}
+
 static void do_read(struct step *s, enum way way)
 {
     if (way == DIRECT)
@@ -134,7 +160,7 @@ static void do_read(struct step *s, enum way way)
     if (want < 0)
         want = 0;
     size_t room = way == DIRECT ? (size_t)(s->size + PAGE - 1) / PAGE * PAGE : (size_t)s->size;
-    ssize_t got = pread(file.fd[s->host][way], buffer, room, s->from);
+    ssize_t got = transfer(s, way, false, room);
     must(way == DIRECT ? got >= want : got == want, "a read is short or long", got);
     compare(buffer, s->from, want);
 }
@@ -148,8 +174,7 @@ static void do_write(struct step *s, enum way way)
     if (s->size <= 0)
         return;
     noise(s->size);
-    must(pwrite(file.fd[s->host][way], buffer, (size_t)s->size, s->from) == s->size,
-         "a write fails", s->from);
+    must(transfer(s, way, true, (size_t)s->size) == s->size, "a write fails", s->from);
     written(s->from, s->size);
     /* Its kernel may have thought the end elsewhere, and do so for a moment more (EXCEPTIONS.md).
      */
@@ -157,14 +182,6 @@ static void do_write(struct step *s, enum way way)
          way == APPEND && i < LOOKS_MAX && lseek(file.fd[s->host][BOTH], 0, SEEK_END) != file.size;
          i++) {
     }
-}
-
-/* This host's kernel hears what others did. docs/EXCEPTIONS.md says where that is needed. */
-static void look(const struct step *s)
-{
-    struct stat st = {0};
-    must(fstat(file.fd[s->host][BOTH], &st) == 0 && st.st_size == file.size, "the size differs",
-         st.st_size);
 }
 
 /* A mapping of the whole file. */
@@ -265,7 +282,7 @@ static void do_step(void)
         return;
     case 4:
     case 5:
-        do_write(s, BOTH);
+        do_write(s, uses_aio && which == 5 ? DIRECT : BOTH);
         return;
     case 6:
         do_write(s, ONLY_WRITE);
@@ -326,7 +343,7 @@ static void work(const struct options *o, uint32_t me, atomic_ulong *steps)
         file.fd[i / WAYS][i % WAYS] = -1;
         reopen(i / WAYS, i % WAYS);
     }
-    while (clock_now_ns() < until) {
+    while (clock_now_ns() < until && !is_ending) {
         do_step();
         atomic_fetch_add_explicit(steps, 1, memory_order_relaxed);
     }
@@ -337,8 +354,16 @@ static void work(const struct options *o, uint32_t me, atomic_ulong *steps)
     unlink(file.path[0]);
 }
 
+static void end_early(int number)
+{
+    (void)number;
+    is_ending = true;
+}
+
 static int run(const struct options *o)
 {
+    uint64_t began_ns = clock_now_ns();
+    sigaction(SIGUSR1, &(struct sigaction){.sa_handler = end_early, .sa_flags = SA_RESTART}, NULL);
     atomic_ulong *steps =
         mmap(NULL, sizeof *steps, PROT_READ | PROT_WRITE, MAP_SHARED | MAP_ANONYMOUS, -1, 0);
     if (steps == MAP_FAILED)
@@ -354,7 +379,8 @@ static int run(const struct options *o)
     }
     while (wait(&status) > 0)
         result |= status != 0;
-    printf("fsx: %lu steps, %.0f/s\n", *steps, (double)*steps / o->seconds);
+    printf("fsx: %lu steps, %.0f/s\n", *steps,
+           (double)*steps * 1e9 / (double)(clock_now_ns() - began_ns));
     return result;
 }
 
@@ -363,6 +389,7 @@ int main(int argc, char **argv)
     static const struct option options[] = {{"seconds", required_argument, NULL, 't'},
                                             {"seed", required_argument, NULL, 's'},
                                             {"files", required_argument, NULL, 'f'},
+                                            {"aio", no_argument, NULL, 'a'},
                                             {0}};
     struct options o = {.seed = test_seed(), .seconds = 10, .files = 4};
     for (int c; (c = getopt_long(argc, argv, "", options, NULL)) != -1;) {
@@ -372,13 +399,15 @@ int main(int argc, char **argv)
             o.seed = strtoull(optarg, NULL, 0);
         else if (c == 'f')
             o.files = (uint32_t)strtoul(optarg, NULL, 0);
+        else if (c == 'a')
+            uses_aio = true;
         else
             return 2;
     }
     o.mounts = (const char **)argv + optind;
     o.hosts = (uint32_t)(argc - optind);
     if (o.hosts == 0 || o.hosts > HOSTS_MAX || o.files == 0 || o.files > FILES_MAX) {
-        fputs("usage: fsx [--seconds S] [--seed N] [--files N] MOUNT...\n", stderr);
+        fputs("usage: fsx [--seconds S] [--seed N] [--files N] [--aio] MOUNT...\n", stderr);
         return 2;
     }
     printf("fsx: seed 0x%" PRIx64 "\n", o.seed);

@@ -10,26 +10,30 @@ RECORDS = 50
 
 
 class Disk:
-    """The disk of node 1's state directory."""
+    """The disk of node @k's state directory."""
 
-    def __init__(self, c):
-        self.c, self.image, self.device = c, os.path.join(c.dir, "disk1"), os.path.join(c.dir, "device")
-        self.process = None
-        c.give_disk(1, 256 << 20)
-        run("umount", c.state(1))
+    def __init__(self, c, k=1, size=256 << 20):
+        self.c, self.k, self.process = c, k, None
+        self.image, self.device = (os.path.join(c.dir, "%s%d" % (name, k)) for name in ("disk", "device"))
+        c.give_disk(k, size)
+        run("umount", c.state(k))
         open(self.device, "w").close()
 
     def power_on(self):
         self.process = subprocess.Popen([VOLATILE_DISK, self.image, self.device])
         wait_until(lambda: os.path.getsize(self.device) > 0, 20, "the disk is mounted")
-        run("mount", "-t", "ext4", "-o", "loop", self.device, self.c.state(1))
+        run("mount", "-t", "ext4", "-o", "loop", self.device, self.c.state(self.k))
 
-    def cut_power(self):
-        self.c.signal(1, signal.SIGKILL)
-        self.process.kill()
-        self.process.wait()
-        wait_until(lambda: not self.c.running(), 20, "the daemon exits")
-        for point in self.c.mnt(1), self.c.state(1), self.device:
+
+def cut_power(*disks):
+    c = disks[0].c
+    for disk in disks:
+        c.signal(disk.k, signal.SIGKILL)
+        disk.process.kill()
+    for disk in disks:
+        disk.process.wait()
+        wait_until(lambda k=disk.k: not c.pid(k), 20, "the daemon exits")
+        for point in c.mnt(disk.k), c.state(disk.k), disk.device:
             detach(point)
 
 
@@ -51,7 +55,7 @@ def check_power_cuts(c, ahead, append):
             append(fd, record)
             expected += record
         os.close(fd)
-        disk.cut_power()
+        cut_power(disk)
         disk.power_on()
         c.start(1)
         with open(c.mnt(1, "d", "log"), "rb") as f:
