@@ -189,7 +189,8 @@ static bool is_direct(struct frontend *f, const struct fs_attr *attr, pid_t thre
         return false;
     if (mode == O_RDONLY && (flags & OPEN_TO_EXECUTE || !may_shrink(f, attr)))
         return false;
-    return !f->kernel.guards_uring || !uring_is_used_by(&f->uring_guard, thread, clock_now_ns());
+    bool may_repeat_offset = f->kernel.guards_uring || (flags & O_DIRECT);
+    return !may_repeat_offset || !uring_is_used_by(&f->uring_guard, thread, clock_now_ns());
 }
 
 /* Only with O_DIRECT, as on ext4: a thread's first shared mapping of the file can deadlock with

@@ -29,7 +29,7 @@ enum uring_verdict uring_check(struct uring_guard *g, const struct direct_io *io
         return URING_PROCEED;
     if (io->is_read && missing == io->size)
         return URING_AT_END;
-    /* With O_DIRECT, io_uring does not advance the position on ext4 either. */
+    /* Programs with O_DIRECT often repeat the first block, so they cannot be refused. */
     return !(io->flags & O_DIRECT) && caller_may_be_at(io->thread, io->ino, io->flags, io->offset)
                ? URING_STUCK
                : URING_PROCEED;

@@ -2,7 +2,8 @@
  *
  * Recent kernels (seen in Linux 7.2 and 7.3, not in 6.12) do not advance the offset of an io_uring
  * operation on a FOPEN_DIRECT_IO descriptor. A short read is continued at its original offset, and
- * operations at the file position repeat it, so writes overwrite each other.
+ * operations at the file position repeat it, so writes overwrite each other. With O_DIRECT, older
+ * kernels do the same.
  *
  * A process that has an io_uring instance therefore gets cached descriptors where it can. For the
  * remaining direct ones, the fault shows as a request at the offset of the previous request. Only

@@ -131,7 +131,7 @@ def a_thread_maps_a_file_while_another_one_writes_it(c):
 
 @test(shared=True)
 def io_uring_extends_a_file_at_its_position_with_o_direct(c):
-    """On some kernels, these writes overwrite each other if the descriptor bypasses the page cache."""
+    """These writes overwrite each other if the descriptor bypasses the page cache."""
     (here, there), uring = fresh(c, "position"), ring.Ring()
     write(here + "/f", b"")
     fd = open_as("cached-O_DIRECT", here + "/f")
