@@ -34,13 +34,13 @@ def fio(arguments: str, t: Trial) -> int:
     return int(writes["total_ios"])
 
 
-def write_image(t: Trial) -> int:
+def write_image(aio: str, t: Trial) -> int:
     """Overwrite every fifth page of an allocated image, as a guest that flushes its disk after 250 writes."""
     source, image, count = t.inputs.directory / "raw", str(t.here / "image"), t.inputs.scaled(1500)
     fill(source, t.inputs.block, count * 5 * PAGE // MIB + 1)
     run("qemu-img", "convert", "-t", "writeback", "-f", "raw", "-O", "qcow2", str(source), image)
     with t.timed():
-        run("qemu-img", "bench", "-w", "-f", "qcow2", "-t", "none", "-i", "native", "-d", "16", "-c", str(count),
+        run("qemu-img", "bench", "-w", "-f", "qcow2", "-t", "none", "-i", aio, "-d", "16", "-c", str(count),
             "-s", str(PAGE), "-S", str(5 * PAGE), "--flush-interval=250", f"--pattern={PATTERN}", image)
     with open(source, "r+b", 0) as f:
         for i in range(count):
@@ -98,7 +98,9 @@ PARALLEL = {
     "fio": fio_workload("depth 1", "--ioengine=libaio"),
     "fio-jobs": fio_workload("16 jobs on one file", "--ioengine=psync --numjobs=16"),
     "fio-depth": fio_workload("depth 32", "--ioengine=libaio --iodepth=32"),
-    "qcow2": Workload("A qcow2 image at depth 16, IOPS", write_image, stage=7, needs_packages=True),
+    "qcow2": Workload("A qcow2 image at depth 16, IOPS", partial(write_image, "native"), stage=7, needs_packages=True),
+    "qcow2-threads": Workload("The same with `aio=threads`, IOPS", partial(write_image, "threads"), stage=7,
+                              needs_packages=True),
     "mmap": Workload("Write through a mapping and `msync`, MiB/s", partial(write_mapped, False), stage=7),
     "mmap-ls": Workload("Write through a mapping beside one `ls -l`, MiB/s", partial(write_mapped, True), stage=7),
     "create-one": Workload("16 processes create files in one directory, files/s", partial(create, 1), stage=7),
