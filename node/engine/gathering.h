@@ -26,7 +26,7 @@
 #include "consensus/pvalue.h"
 #include "fs/command.h"
 
-#define GATHERING_WAIT_NS (4500 * NS_PER_MS)
+#define GATHERING_WAIT_NS (9500 * NS_PER_MS)
 /* A batch also ends after this long without a slot, in time for the checkpoint that follows a pause
  * (CHECKPOINT_PAUSE_NS). */
 #define GATHERING_PAUSE_NS (1400 * NS_PER_MS)

@@ -5,7 +5,7 @@ from harness import PAXFS, check, note, now, run, test, wait_until
 from test_notify import MODIFY, Watch, await_active, notify
 from test_watch import Watcher
 
-WAIT_S, PAUSE_S, BATCH, REPORTS_PER_S = 4.5, 1.4, 64, 2
+WAIT_S, PAUSE_S, BATCH, REPORTS_PER_S = 9.5, 1.4, 64, 2
 HOSTS = 1, 2, 3
 
 
