@@ -258,7 +258,10 @@ bool writebehind_on_decided(struct writebehind *w, uint64_t slot, const struct f
 bool writebehind_needs_store(struct writebehind *w)
 {
     pthread_mutex_lock(&w->lock);
-    bool any = needs_store(w);
+    const struct claimer *c = &w->claimer;
+    bool is_yield_due =
+        c->queue.first <= c->queue.last && clock_now_ns() >= c->active_ns + CLAIMER_IDLE_NS;
+    bool any = is_yield_due || needs_store(w);
     pthread_mutex_unlock(&w->lock);
     return any;
 }

@@ -81,7 +81,8 @@ void writebehind_drain(struct writebehind *w);
 /* @slot is decided, with this host's FS_AHEAD or request for a sync. True: no call needs it to be
  * applied. */
 bool writebehind_on_decided(struct writebehind *w, uint64_t slot, const struct fs_command *own);
-/* True: a call waits for something that applying a slot may bring about. */
+/* True: a call, or the yield of an idle claimer, waits for something that applying a slot may
+ * bring about. */
 bool writebehind_needs_store(struct writebehind *w);
 /* After every step of the core: confirms the changes whose slots have passed, and replies. */
 void writebehind_on_view(struct writebehind *w, const struct paxos_view *view);

@@ -87,6 +87,24 @@ def a_checkpoint_waits_while_few_small_changes_keep_arriving(c):
         wait_until(lambda: log.write(b"x") and replayed() < 1000, 8, "the replay is bounded")
 
 
+@test()
+def an_idle_claimer_yields_in_time_while_another_host_keeps_writing(c):
+    def count_until_yield():
+        """The slots between the change of node 2 and its yield. Node 1 adds at most five per second."""
+        with claimed_log(c, 1, "busy") as busy, claimed_log(c, 2, "idle") as idle:
+            time.sleep(2) # every host reports the directories that claim() has removed
+            first = c.status(2)["slot_decided"]
+            idle.write(b"x")
+            for _ in range(60):
+                busy.write(b"x")
+                time.sleep(0.2)
+        for slot in range(first + 1, c.status(2)["slot_decided"] + 1):
+            if re.match(r"slot \d+: yield.* by n2", run(PAXFS, "trace", str(slot), "--state", c.state(2)).output):
+                return slot - first
+        return 60
+    check(any(count_until_yield() <= 35 for _ in range(3)), "the yield waits for the batch")
+
+
 @test(nodes=1)
 def the_only_copy_is_checkpointed_while_changes_keep_arriving(c):
     with append_to(c.mnt(1, "log")) as log:
