@@ -21,7 +21,7 @@ from .workloads import PAGE, fill, page
 GB_PER_DAY = 86400 / 1e9 # for one byte per second
 WRITEBACK_S = 30 # Linux's default for vm.dirty_expire_centisecs
 AFTERMATH_S = 7 # for the changes that follow a load, such as giving up a claim
-SCATTERED_MIB = 128
+SCATTERED_MIB, AGING_MIB = 128, 256
 Step = Callable[[int], object]
 
 
@@ -110,11 +110,18 @@ class Meter:
         self.disks = Disks(system)
         self.version = start_system(system)
         self.mounts = [system.mount(host) for host in system.clients()]
+        self.age()
         for name in "sqlite/db", "random/file", *(name for names in LOGS.values() for name in names):
             (self.mounts[0] / name).parent.mkdir(exist_ok=True)
             (self.mounts[0] / name).touch()
         with contextlib.closing(sqlite3.connect(self.mounts[0] / "sqlite/db")) as db:
             db.executescript("CREATE TABLE t (key, data); CREATE INDEX keys ON t (key)")
+
+    def age(self) -> None:
+        """Overwrites 1 MiB many times. paxfs writes zeros ahead of its log only until it reuses the log's files."""
+        with open(self.mounts[0] / "aging", "wb", 0) as f:
+            for _ in range(AGING_MIB):
+                os.pwrite(f.fileno(), os.urandom(MIB), 0)
 
     def rest(self) -> None:
         """The rest continues until the system has no deferred writes, if it reports them."""
