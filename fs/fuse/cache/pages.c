@@ -13,9 +13,6 @@
 /* A reply can be overtaken by one with a newer ctime. Beyond this, the clock was set back. */
 #define OVERTAKEN_NS (10 * NS_PER_S)
 
-/* At a round trip of 1 ms, a drop writes 2.4 MiB/s, and ordinary writeback 69 MiB/s. */
-enum { DROP_COST = 32 };
-
 /* A file that is open for reading or has cached pages. */
 struct file {
     UT_hash_handle hh;
@@ -313,19 +310,11 @@ void pages_on_fault(struct page_table *t, uint64_t ino, uint64_t size)
         f->mapped_size += size;
 }
 
-bool pages_are_mapped(struct page_table *t, uint64_t ino)
+bool pages_are_only_mapped(struct page_table *t, uint64_t ino)
 {
     LOCK_UNTIL_RETURN(t);
     const struct file *f = find_file(t, ino, SKIP);
-    return f && f->mapped_size >= PAGES_MAPPED_MIN;
-}
-
-bool pages_hide_holes(struct page_table *t, const struct fs_attr *attr)
-{
-    uint64_t holes = fs_attr_is_sparse(attr) ? attr->size - attr->blocks * 512 : 0;
-    LOCK_UNTIL_RETURN(t);
-    const struct file *f = find_file(t, attr->ino, SKIP);
-    return f && f->mapped_size >= PAGES_MAPPED_MIN && f->mapped_size >= holes / DROP_COST;
+    return f && f->mapped_size >= PAGES_MAPPED_MIN && f->readers <= f->mappers;
 }
 
 void pages_on_new_permissions(struct page_table *t, uint64_t ino)

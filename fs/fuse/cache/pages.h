@@ -72,10 +72,8 @@ void pages_on_forget(struct page_table *t, uint64_t ino);
 void pages_on_fill(struct page_table *t, uint64_t ino, pid_t thread, uint64_t now_ns);
 /* After pages_on_fill(): @size bytes are filled through an O_RDWR descriptor, as by a mapping. */
 void pages_on_fault(struct page_table *t, uint64_t ino, uint64_t size);
-/* A drop could write many modified pages. */
-bool pages_are_mapped(struct page_table *t, uint64_t ino);
-/* Reporting the holes of @attr as data costs less than the drop that would make them exact. */
-bool pages_hide_holes(struct page_table *t, const struct fs_attr *attr);
+/* A drop could write many modified pages, and the file has no read-only descriptor. */
+bool pages_are_only_mapped(struct page_table *t, uint64_t ino);
 /* The kernel may have missed a change of the permissions before @ino was opened. */
 void pages_on_new_permissions(struct page_table *t, uint64_t ino);
 /* A mapping may hold modified pages that the store lacks. */

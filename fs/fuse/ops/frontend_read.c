@@ -76,15 +76,16 @@ static void look_at_attr(const struct read_op *op, struct store_reader *reader, 
     if (found->error == 0 && frontend_cache_is_blocked(f, op->ino, fuse_req_ctx(op->fuse)->pid) &&
         !read_op_is_claimed(op, reader, &found->set, &by))
         frontend_cache_revalidate(f, op->ino, reader);
-    if (found->error == 0)
+    found->has_hole = found->error == 0 && !op->is_for_read && fs_attr_is_sparse(&found->u.attr);
+    /* tar --sparse does not read a file without blocks, even if a mapping has modified it. The
+     * kernel must not cache the estimate, because a program that opens the file gets the exact
+     * number. */
+    if (found->has_hole && pages_are_only_mapped(f->caches.pages, op->ino)) {
+        found->has_hole = false;
+        found->u.attr.blocks = found->u.attr.blocks ? found->u.attr.blocks : 4096 / 512;
+    } else if (found->error == 0) {
         offer(found, frontend_cache_attr(op, found->timeout_ns, &found->u.attr));
-    if (found->error < 0 || op->is_for_read || !fs_attr_is_sparse(&found->u.attr))
-        return;
-    /* tar --sparse does not read a file without blocks, even if a mapping has modified it. */
-    if (!pages_are_mapped(f->caches.pages, op->ino))
-        found->has_hole = true;
-    else if (found->u.attr.blocks == 0)
-        found->u.attr.blocks = 4096 / 512;
+    }
 }
 
 static void reply_getattr(const struct read_op *op, const struct found *found)
@@ -240,18 +241,10 @@ static void on_read(fuse_req_t fuse, fuse_ino_t ino, size_t size, off_t offset,
 static void look_for_offset(const struct read_op *op, struct store_reader *reader,
                             struct found *found)
 {
-    const struct frontend *f = fuse_req_userdata(op->fuse);
-    struct fs_attr attr;
     found->u.offset = store_seek(reader, op->ino, op->offset, op->whence);
-    if (store_getattr(reader, op->ino, &attr) == 0 && op->offset < attr.size &&
-        (found->u.offset >= 0 || found->u.offset == -ENXIO)) {
-        int64_t without_holes = (int64_t)(op->whence == SEEK_HOLE ? attr.size : op->offset);
-        if (pages_hide_holes(f->caches.pages, &attr))
-            found->u.offset = without_holes;
-        found->has_hole = found->u.offset != without_holes;
-    }
     if (found->u.offset < 0)
         found->error = (int)found->u.offset;
+    found->has_hole = op->whence == SEEK_HOLE || found->u.offset != (int64_t)op->offset;
 }
 
 static void reply_offset(const struct read_op *op, const struct found *found)

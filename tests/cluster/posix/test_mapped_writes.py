@@ -83,11 +83,13 @@ def ls_of_a_sparse_file_leaves_its_pages_to_msync(c):
 def copies_of_a_sparse_file_have_its_modified_pages(c):
     copies = {"cp": "cp {} {}", "tar": "tar -PScf {1}.tar {0} && tar -PxOf {1}.tar > {1}"}
     for name, command in copies.items():
-        with mapped(c, name, 2 * SIZE) as m:
-            m.fill()
+        with mapped(c, name) as m:
+            m.fill(MIB // 2)
             copy = os.path.join(c.dir, name + ".copy")
-            check_few_requests(c, m, name, lambda: m.run(command.format(m.path, copy)))
+            m.run(command.format(m.path, copy))
             check(read(copy) == m.pages, "the copy by %s differs" % name)
+            stored = os.stat(copy + ".tar" * (name == "tar")).st_blocks * 512
+            check(stored < SIZE // 2, "the copy by %s has lost the hole" % name)
 
 
 @memory.test()
@@ -99,7 +101,7 @@ def tar_finds_a_small_mapped_file_unchanged(c):
 
 
 @memory.test()
-def a_file_with_few_mapped_pages_keeps_its_holes(c):
+def a_mapped_file_keeps_its_holes(c):
     with mapped(c, "holes", 1 << 34) as m:
         m.pages[1 << 33] = 1
         start = os.lseek(m.fd, 0, os.SEEK_DATA)
