@@ -232,6 +232,10 @@ void moving_failed(const char *state_dir, const struct config *previous, const s
     struct listening daemon;
     struct endpoint before = endpoint_of(previous);
     bool has_moved = strcmp(before.local, e->local) != 0;
+    if (is_undecided && !has_moved && endpoint_is_translated(e))
+        complain("member set-addr: if the other members cannot reach this host, run on one of "
+                 "them: paxfs member set-addr %s %s",
+                 previous->name, e->advertised);
     if (previous->local[0] ? !has_moved : !endpoint_is_translated(e))
         return; /* move_daemon() has changed nothing */
     if (!is_undecided && address_is_here(before.local) &&

@@ -79,6 +79,9 @@ const char *remedy_unreachable(const struct host *h, uint32_t index)
     if (h->membership.members[index].is_light)
         return "run paxfs start on that host, or check the network connection to it. If it is "
                "retired, remove it with paxfs member remove";
+    if (h->config.local[0])
+        return "run paxfs start on that host, or check the network connection to it. If its public "
+               "address has changed, run paxfs member set-addr NAME --advertise ADDR here";
     return "run paxfs start on that host, or check the network connection to it";
 }
 

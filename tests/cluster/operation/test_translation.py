@@ -260,6 +260,25 @@ def translated_hosts_find_each_other_after_all_have_stopped(c):
 
 
 @host_test
+def all_public_addresses_change_while_the_hosts_are_stopped(c):
+    with cluster(c, 3) as cloud:
+        first = cloud.hosts[0]
+        for k, host in enumerate(cloud.hosts, 1):
+            host.run("paxfs stop")
+            cloud.place(host, host.address, "192.0.2.1%d" % k)
+        for host in cloud.hosts:
+            host.run("paxfs start")
+        check("set-addr NAME --advertise" in str(first.status()["reasons"]), first.status()["reasons"])
+        output = " ".join(first.run("paxfs member set-addr n1 --advertise 192.0.2.11", expect=1).output.split())
+        check("on one of them: paxfs member set-addr n1 192.0.2.11:7600" in output, output)
+        for k in 2, 3:
+            first.run("paxfs member set-addr n%d --advertise 192.0.2.1%d" % (k, k), expect=None)
+        await_addresses(cloud.hosts, ["192.0.2.1%d:7600" % k for k in (1, 2, 3)])
+        await_fine(cloud.hosts)
+        check_file(first)
+
+
+@host_test
 def a_translated_host_learns_that_it_was_removed_or_superseded(c):
     with cluster(c, 3) as cloud:
         first, second, third = cloud.hosts
