@@ -13,7 +13,7 @@
  *
  * A host also applies whatever another host reports as applied, so that none appears to lag.
  *
- * Measured gain (bench/network --wear): 20 log lines per second write a sixth of the bytes.
+ * Measured gain (bench/network --wear): 20 log lines per second write a ninth of the bytes.
  *
  * Pure; owned by the loop thread. */
 #ifndef NODE_GATHERING_H
