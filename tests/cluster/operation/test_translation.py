@@ -64,6 +64,16 @@ def await_lookups(host):
             check(select.select([events], [], [], 30)[0], "the daemon does not resolve its name")
 
 
+def copy_state(original, clone):
+    for path in "/var/lib/paxfs", "/etc/fstab":
+        run("cp", "-aT", root_of(original) + path, root_of(clone) + path)
+
+
+def await_unreached(host):
+    wait_until(lambda: "no member can reach this host" in str(host.status()["reasons"]), 30, "the host reports it")
+    check([reason["code"] for reason in host.status()["reasons"]] == ["address_lost"], host.status()["reasons"])
+
+
 def advised_move(host):
     status = json.loads(host.run("paxfs status --json 2>/dev/null", expect=None).output)
     return re.search(r"paxfs member set-addr \S+( ADDR:PORT)? --advertise [\d.]+:\d+", str(status["reasons"]))[0]
@@ -179,8 +189,7 @@ def a_clone_does_not_displace_its_original_even_with_the_same_private_address(c)
         *hosts, clone = cloud.hosts
         original = hosts[2]
         original.run("paxfs stop")
-        for path in "/var/lib/paxfs", "/etc/fstab":
-            run("cp", "-aT", root_of(original) + path, root_of(clone) + path)
+        copy_state(original, clone)
         original.run("paxfs start")
         await_fine(hosts)
         pid = original.status()["node"]["pid"]
@@ -200,19 +209,13 @@ def a_clone_does_not_displace_its_original_even_with_the_same_private_address(c)
         await_fine(hosts)
 
 
-def await_unreached(host):
-    wait_until(lambda: "no member can reach this host" in str(host.status()["reasons"]), 30, "the host reports it")
-    check([reason["code"] for reason in host.status()["reasons"]] == ["address_lost"], host.status()["reasons"])
-
-
 @host_test
 def a_clone_with_the_same_private_address_does_not_take_the_place_of_a_stopped_original(c):
     with cluster(c, 3, spare=1) as cloud:
         *hosts, clone = cloud.hosts
         original = hosts[0]
         original.run("paxfs stop")
-        for path in "/var/lib/paxfs", "/etc/fstab":
-            run("cp", "-aT", root_of(original) + path, root_of(clone) + path)
+        copy_state(original, clone)
         cloud.hide(clone, original.address)
         for command in "mkdir -p /srv/shared && paxfs start", "kill -9 %(pid)s", "paxfs stop && paxfs start":
             pid = clone.status()["node"]["pid"] if "%" in command else None
@@ -233,8 +236,7 @@ def a_clone_at_the_public_address_of_another_member_stays_silent(c):
         first, second, third, clone = cloud.hosts
         for host in first, third:
             host.run("paxfs stop")
-        for path in "/var/lib/paxfs", "/etc/fstab":
-            run("cp", "-aT", root_of(first) + path, root_of(clone) + path)
+        copy_state(first, clone)
         cloud.place(third, third.address, "192.0.2.13")
         cloud.place(clone, clone.address, "192.0.2.3")
         cloud.hide(clone, first.address)
