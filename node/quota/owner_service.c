@@ -233,14 +233,16 @@ void owner_service_on_request(void *service, struct admin_request *r, const msgp
 
 /* ---- sessions ---- */
 
-/* The daemon does not know which quotas its host uses, and any of them could bar it. */
+/* Without a session, a mount keeps no deleted file open, and any quota could bar its host. */
 static bool must_reopen(const struct host *h, struct store_reader *reader)
 {
     uint64_t epoch, node = h->config.node_id;
     if (store_session_epoch(reader, node, &epoch) < 0 || epoch != 0)
         return false;
+    if (h->mount.frontend)
+        return true;
     for (struct quota q = {.id = 0}; store_quota_next(reader, q.id, &q) == 0;)
-        if (q.owner.node == node || (h->membership.level >= LEVEL_THIRTEENTH && h->mount.frontend))
+        if (q.owner.node == node)
             return true;
     return false;
 }
@@ -260,7 +262,7 @@ void owner_service_renew(void *service)
     if (h->stop_phase == STOP_NOT && h->membership.level >= LEVEL_THIRTEENTH)
         (void)presence_observe(s->members, h);
     if (s->is_reopening || h->stop_phase != STOP_NOT || h->has_left ||
-        h->membership.level < LEVEL_EIGHTH || store_look(h->store, &reader) < 0)
+        store_look(h->store, &reader) < 0)
         return;
     s->is_reopening = must_reopen(h, reader);
     store_look_end(reader);

@@ -44,8 +44,8 @@ struct owner_service {
 void owner_service_on_request(void *service, struct admin_request *r, const msgpack_object *params);
 /* Submits the requests for which the mount has been drained. Call it after frontend_tick(). */
 void owner_service_tick(void *service);
-/* Reopens the expired session of an idle host, so that other hosts neither take its quotas nor bar
- * it, and observes their sessions. */
+/* Reopens the expired session of an idle host, so that other hosts do not free its open files, take
+ * its quotas or bar it. Also observes their sessions. */
 void owner_service_renew(void *service);
 /* Adds `exclusive`, `owner` and `generation` to a map. */
 void owner_service_pack(struct buffer *b, const struct host *h, const struct quota_owner *owner);
