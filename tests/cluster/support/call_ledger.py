@@ -8,7 +8,7 @@ be applied or not, but not in part, and never disappears once it was seen.
 
 All calls on mounts are made in child processes, because a process with a descriptor on a paused mount
 cannot even start another program."""
-import contextlib, ctypes, errno, fcntl, multiprocessing, os, random, struct, threading, time, traceback
+import contextlib, ctypes, datetime, errno, fcntl, multiprocessing, os, random, re, struct, threading, time, traceback
 
 from call_script import DIRECTORY, LOCK, LOG, SIZE_MAX, Script
 from harness import Failed, check, now, wait_until
@@ -34,6 +34,19 @@ class Ledger(ctypes.Structure):
                 ("visitor_has_read_all", ctypes.c_bool), ("must_stop", ctypes.c_bool)]
 
 
+class FreedWhileOpen(OSError):
+    """A read has failed with ESTALE on a descriptor that has been open since the Unix time @opened."""
+    def __init__(self, name, opened):
+        super().__init__(errno.ESTALE, "Stale file handle in a read", name)
+        self.opened = opened
+
+
+def has_expired_since(cluster, node_id, since):
+    """Whether a leader has expired the session of @node_id after the Unix time @since."""
+    return any(datetime.datetime.fromisoformat(stamp).timestamp() > since for n in cluster.numbers()
+               for stamp in re.findall(r"time=(\S+) .*event=session_expired node=" + node_id, cluster.log(n)))
+
+
 def read_file(directory, name):
     """The contents of a file, DIRECTORY, or None. O_RDWR bypasses the page cache, whose races with
     concurrent writes are listed in the documentation and have tests of their own."""
@@ -43,8 +56,13 @@ def read_file(directory, name):
         return None
     except IsADirectoryError:
         return DIRECTORY
+    opened = time.time()
     try:
         return os.read(fd, SIZE_MAX + 1)
+    except OSError as e:
+        if e.errno == errno.ESTALE:
+            raise FreedWhileOpen(name, opened) from e
+        raise
     finally:
         os.close(fd)
 
@@ -159,7 +177,8 @@ class Writer:
 
 class Reader:
     """A thread that checks what it reads against the scripts of all writers."""
-    def __init__(self, work, role, directory):
+    def __init__(self, work, k, role, directory):
+        self.has_expired_since = lambda since: has_expired_since(work.cluster, work.node_ids["n%d" % k], since)
         self.ledger, self.role, self.directory = work.ledger, role, directory
         self.scripts = [work.script(i) for i in range(len(work.hosts))]
 
@@ -187,7 +206,14 @@ class Reader:
 
     def check_file(self, i, name):
         first = self._firsts()[i]
-        found = read_file(self.directory, name)
+        try:
+            found = read_file(self.directory, name)
+        except FreedWhileOpen as e: # see "Open files without a name" in docs/GUARANTEES.md
+            if not self.has_expired_since(e.opened):
+                raise
+            last = self.ledger.accounts[i].started
+            self._record(i, name, "ESTALE", first, last, self.scripts[i].explain_deletion(name, first, last))
+            return
         last = self.ledger.accounts[i].started
         self._record(i, name, summary(found), first, last,
                      self.scripts[i].explain_contents(name, found, first, last))
@@ -246,6 +272,7 @@ class Work:
         self.ledger = multiprocessing.RawValue(Ledger)
         self.ledger.visit_at = float("inf")
         self.problems = os.path.join(cluster.dir, "problems")
+        self.node_ids = {member["name"]: member["node_id"] for member in cluster.status(claimer)["members"]}
         self.processes = []
         self._spawn(claimer, self._run_claimer)
         self._spawn(visitor, self._run_visitor)
@@ -328,7 +355,7 @@ class Work:
 
     def _run_threads(self, k, role, directory, calls_per_s):
         writers = [Writer(self, i, directory) for i, host in enumerate(self.hosts) if host == k]
-        jobs = [(Reader(self, role, directory).run,)] + [(w.run, calls_per_s / len(writers)) for w in writers]
+        jobs = [(Reader(self, k, role, directory).run,)] + [(w.run, calls_per_s / len(writers)) for w in writers]
         threads = [threading.Thread(target=self._guard, args=(k, *job)) for job in jobs]
         for thread in threads:
             thread.start()
@@ -350,4 +377,4 @@ class Work:
             self._run_threads(self.visitor, VISITOR, self._open(self.visitor), VISITOR_CALLS_PER_S)
 
     def _audit(self, k):
-        Reader(self, AUDITOR, self._open(k)).check_all()
+        Reader(self, k, AUDITOR, self._open(k)).check_all()

@@ -32,6 +32,7 @@ class Script:
         self.names = {}                   # name -> history of its inode; an inode is a history of contents
         self.files, self.directories = {}, {} # name -> inode, after the last generated call
         self.records = []                 # (state, line) for each append to LOG
+        self.deletions = []               # (state, inode) for each unlinked or replaced file
 
     def call(self, index):
         """The call that leads from state @index to the next state."""
@@ -51,6 +52,12 @@ class Script:
             versions = intervals(inode, opened, last) if inode else [(opened, None)]
             states += [state for state, value in versions if value == contents]
         return min(states, default=None)
+
+    def explain_deletion(self, name, first, last):
+        """The file that was opened as @name has lost its last name."""
+        self.call(last)
+        return next((state for _, inode in intervals(self.names[name], first, last)
+                     for state, deleted in self.deletions if deleted is inode and state <= last), None)
 
     def explain_entry(self, name, is_listed, first, last):
         self.call(last)
@@ -109,6 +116,8 @@ class Script:
             return self._change_contents(state, kind, name)
         inode = self.files[name]
         self._bind(state, name, None, self.files)
+        if kind in ("unlink", "replace"):
+            self.deletions.append((state, inode if kind == "unlink" else self.files[other]))
         if kind == "unlink":
             return Call(kind, name, old=inode[-1][1])
         target, old = (other, self.files[other][-1][1]) if kind == "replace" else (new_name, None)
