@@ -8,6 +8,7 @@
 #include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -29,6 +30,10 @@ static const char usage[] =
     "exit 0 on success, even if no operation is blocked; 1 if the daemon does not respond\n";
 
 enum { FDS_MAX = 1024 }; /* looked at, of one process */
+
+/* The inodes that earlier searches have seen, by descriptor. Threads share their descriptors, and a
+ * full search for each of hundreds of threads would take seconds. */
+static uint64_t seen_inodes[FDS_MAX];
 
 /* ---- what /proc knows of the caller: nothing of it asks the mount, which may hang ---- */
 
@@ -53,7 +58,12 @@ static bool is_open_as(int fds, const char *name, const char *mount, uint64_t in
     if (length <= (ssize_t)size || memcmp(out, mount, size) != 0 || out[size] != '/')
         return false;
     out[length] = '\0';
-    if (statx(fds, name, AT_STATX_DONT_SYNC, STATX_INO, &status) < 0 || status.stx_ino != ino)
+    if (statx(fds, name, AT_STATX_DONT_SYNC, STATX_INO, &status) < 0)
+        return false;
+    unsigned long fd = strtoul(name, NULL, 10);
+    if (fd < FDS_MAX)
+        seen_inodes[fd] = status.stx_ino;
+    if (status.stx_ino != ino)
         return false;
     memmove(out, out + size, (size_t)length - size + 1);
     return true;
@@ -67,8 +77,16 @@ static bool find_path(uint64_t pid, const char *mount, uint64_t ino, char *out)
     DIR *dir = pid && mount[0] ? opendir(path) : NULL;
     struct dirent *entry;
     bool found = false;
-    for (int i = 0; dir && !found && i < FDS_MAX && (entry = readdir(dir)); i++)
-        found = is_open_as(dirfd(dir), entry->d_name, mount, ino, out);
+    for (int fd = 0; dir && ino && !found && fd < FDS_MAX; fd++) {
+        if (seen_inodes[fd] != ino)
+            continue;
+        snprintf(path, sizeof path, "%d", fd);
+        found = is_open_as(dirfd(dir), path, mount, ino, out);
+    }
+    char other[PATH_MAX];
+    const bool must_search = dir && !found; /* to the end, for the sake of the other threads */
+    for (int i = 0; must_search && i < FDS_MAX && (entry = readdir(dir)); i++)
+        found |= is_open_as(dirfd(dir), entry->d_name, mount, ino, found ? other : out);
     if (dir)
         closedir(dir);
     return found;

@@ -8,7 +8,7 @@ import contextlib, errno, fcntl, json, mmap, os, signal, threading, time
 import outages
 from failovers import scene
 from file_changes import PAGE, libc, map_page, munmap, open_locked, read, store, write
-from harness import check, test, wait_until
+from harness import PAXFS, check, note, run, test, wait_until
 from services import Services
 from test_quotas import error_of, listed, quota
 
@@ -125,6 +125,24 @@ def hundreds_of_writers_in_a_full_quota_leave_room_for_other_changes(c):
         q.check_still_waiting("mkdir")
         c.signal(q.paused, signal.SIGCONT)
         check(crowd.call(finish_writes) == {errno.EDQUOT}, "a write has not failed with EDQUOT")
+
+
+@test()
+def ps_does_not_search_the_descriptors_again_for_each_waiting_thread(c):
+    count, trace = 200, os.path.join(c.dir, "trace")
+    outages.paxfs(c, 1, "ahead", "off")
+    with Services() as services:
+        crowd = services.new().process()
+        crowd.call(prepare_writes, crowd.call(open_many, c.mnt(1), count))
+        with outages.cut(c, 1):
+            crowd.call(begin_writes, count)
+            wait_until(lambda: len(waits(c, 1, "no_majority")) >= count, 20, "all writes wait")
+            output = run("strace", "-o", trace, "-e", "readlinkat", PAXFS, "ps", "--json", "--state", c.state(1)).output
+        paths = {wait["path"] for wait in json.loads(output)["waits"]}
+        check(paths == {"/%d" % i for i in range(count)}, "ps lists the paths %s" % paths)
+        links = read(trace).count(b"readlinkat(")
+        note("%d links" % links)
+        check(links < 3 * count, "ps has read %d links for %d threads" % (links, count))
 
 
 @test()
