@@ -64,6 +64,12 @@ class FullQuota:
         outages.paxfs(self.c, self.k, "ahead", "off")
         outages.stop_daemon(self.c, self.paused)
         self.bystander.call(write, self.other + "/file", b"x") # outlasts the paused host's lease
+        # The host may have had no lease. Until it counts as silent, a change waits only for 1 s after the deletion.
+        wait_until(self.is_silent, 10, "n%d is silent" % self.paused)
+
+    def is_silent(self):
+        member = next(m for m in self.c.status(self.k)["members"] if m["name"] == "n%d" % self.paused)
+        return not member["connected"] or (member["last_heard_ms"] or 0) > 1500
 
     def await_waiting(self, cause="full"):
         wait_until(lambda: waits(self.c, self.k, cause), 10, "a call waits with the cause " + cause)
