@@ -1,5 +1,25 @@
 #include "fs/request.h"
 
+#include <stdlib.h>
+
+#include "base/assert.h"
+
+/* The size of an encoded command without its names and data is no larger. */
+#define COMMAND_FIXED_MAX 256
+
+int request_encode(struct request *r, const struct fs_command *command)
+{
+    size_t room = COMMAND_FIXED_MAX + command->name_size + command->new_name_size +
+                  command->data_size + 4 * command->group_count;
+    r->bytes = malloc(room);
+    if (!r->bytes)
+        return -ENOMEM;
+    size_t size = fs_command_encode(command, r->bytes, room);
+    ASSERT(size > 0);
+    r->size = (uint32_t)size;
+    return 0;
+}
+
 uint8_t *request_bytes_take(struct request *r)
 {
     uint8_t *bytes = r->bytes;

@@ -24,6 +24,19 @@ struct claimed {
     uint64_t term, dir;
 };
 
+/* The part of a request in buffered writes (fs/writebehind/streams.h). */
+struct request_stream {
+    enum stream_role {
+        STREAM_NONE,       /* it waits for all earlier buffers, and then proceeds as usual */
+        STREAM_WRITE,      /* it may be buffered in a claimed directory */
+        STREAM_CORE_WRITE, /* it may be buffered anywhere */
+        STREAM_FLUSH,      /* it has no bytes, and only waits for all earlier buffers */
+        STREAM_SEND,       /* it writes a buffer */
+    } role;
+    uint64_t handle;  /* the request fails if data of this descriptor was refused; 0: none */
+    uint16_t service; /* of the caller of a write that may be buffered */
+};
+
 /* The state of a request in node/writebehind, which alone changes it. */
 struct passing {
     struct writebehind *writebehind;
@@ -32,6 +45,7 @@ struct passing {
     struct barrier_position barrier;     /* the changes that it waits for */
     struct request **list, *prev, *next; /* the list in which it waits; NULL: none */
     bool has_waited;
+    uint64_t last_buffer;      /* of streams, when it was submitted */
     uint32_t fetches;          /* the chunks for which it has waited, on a light member */
     bool expects_fsync;        /* a write that an fsync will probably follow */
     bool is_inherited;         /* the previous daemon had submitted it as a synchronous change */
@@ -58,6 +72,7 @@ struct request {
     uint64_t synced_ino; /* of an fsync; 0: a barrier that waits for apply; the caller's */
     bool was_ahead;  /* it was made ahead of the log, and ends before its slot; the node's */
     bool holds_changes; /* a read that keeps write-behind waiting until it has run; the node's */
+    struct request_stream stream;
     struct passing passing;
     struct fetch_wait fetch;
     uint64_t call; /* the kernel's number of the call, which a repeat has too; 0: none */
@@ -86,6 +101,8 @@ struct request {
     void (*run)(struct request *r, int error, struct store_reader *reader);
 };
 
+/* The bytes of a change. 0 or -ENOMEM. */
+int request_encode(struct request *r, const struct fs_command *command);
 /* The bytes of a change, which are from now on the caller's to free(). Before its callback. */
 uint8_t *request_bytes_take(struct request *r);
 

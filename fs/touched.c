@@ -66,8 +66,10 @@ struct touched touched_by(const struct fs_command *c)
     case FS_CLAIM: /* from this slot on, write-behind changes there precede their slots */
         t.inos[0] = t.claimed = c->ino;
         return t;
-    case FS_READ:   /* changes only atimes, which may be stale anyway */
     case FS_FORGET: /* affects only inodes that no kernel references */
+        t.is_barrier = c->ino_count == 0 && !fs_command_asks_sync(c);
+        return t;
+    case FS_READ: /* changes only atimes, which may be stale anyway */
     case FS_REAP:
     case FS_SESSION_OPEN:
     case FS_SET_CAPACITY:

@@ -37,6 +37,7 @@ struct touched {
     uint64_t expired; /* a node whose session and claim generation may end; 0: none */
     uint64_t recalled; /* a claim generation that a host waits for; 0: none */
     uint64_t wanted;   /* the directory for which that host waits */
+    bool is_barrier;   /* a no-op, after which its author may take a snapshot or a backup */
 };
 
 struct touched touched_by(const struct fs_command *c);

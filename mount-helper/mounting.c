@@ -237,6 +237,16 @@ static void raise_read_ahead(const char *path)
     write_read_ahead(path, READ_AHEAD_KIB);
 }
 
+/* Returns an option that the daemon's @reply does not confirm, or NULL. */
+static const char *ignored_option(const struct mount_options *o, const msgpack_object *reply)
+{
+    if (o->cache_none && !admin_get_bool(reply, "cache_none", false))
+        return "cache=none";
+    if (o->is_buffered && !admin_get_bool(reply, "buffered", false))
+        return "the option buffered";
+    return o->fallback_ns != admin_get_u64(reply, "fallback_ns", 0) ? "fallback=" : NULL;
+}
+
 /* Give the daemon the mounted descriptor. 0, or -errno with @error. */
 static int hand_over(const struct mounting *m, int fuse_fd, enum name_probe name_probe, char *error,
                      size_t error_size)
@@ -244,13 +254,14 @@ static int hand_over(const struct mounting *m, int fuse_fd, enum name_probe name
     struct buffer params = {0};
     char options[1024];
     options_print(&m->options, options, sizeof options);
-    pack_map(&params, 8);
+    pack_map(&params, 9);
     pack_key_text(&params, "dir", m->dir);
     pack_key_bool(&params, "read_only", (m->options.flags & MS_RDONLY) != 0);
     pack_key_bool(&params, "keeps_atimes", (m->options.flags & (MS_RDONLY | MS_NOATIME)) != 0);
     pack_key_u64(&params, "timeo_ns", m->options.timeo_ns);
     pack_key_u64(&params, "fallback_ns", m->options.fallback_ns);
     pack_key_bool(&params, "cache_none", m->options.cache_none);
+    pack_key_bool(&params, "buffered", m->options.is_buffered);
     pack_key_text(&params, "options", options);
     pack_key_u64(&params, "name_probe", name_probe);
 
@@ -265,15 +276,10 @@ static int hand_over(const struct mounting *m, int fuse_fd, enum name_probe name
     if (response.error[0]) {
         snprintf(error, error_size, "%s", response.error);
         rc = -EIO;
-    } else if (m->options.cache_none && !admin_get_bool(&response.result, "cache_none", false)) {
-        snprintf(
-            error, error_size,
-            "the running daemon is too old for cache=none; run 'paxfs restart' and mount again");
-        rc = -EOPNOTSUPP;
-    } else if (m->options.fallback_ns != admin_get_u64(&response.result, "fallback_ns", 0)) {
-        snprintf(
-            error, error_size,
-            "the running daemon is too old for fallback=; run 'paxfs restart' and mount again");
+    } else if (ignored_option(&m->options, &response.result)) {
+        snprintf(error, error_size,
+                 "the running daemon is too old for %s; run 'paxfs restart' and mount again",
+                 ignored_option(&m->options, &response.result));
         rc = -EOPNOTSUPP;
     }
     admin_response_deinit(&response);
@@ -424,11 +430,11 @@ static int remount(const struct mounting *m)
         complain("only root may remount; unmount and mount again instead");
         return MOUNT_USAGE;
     }
-    if (m->options.cache_given) {
-        complain("cannot remount %s: cache= cannot be changed by a remount; omit it (name both "
+    if (m->options.cache_given || m->options.is_buffered) {
+        complain("cannot remount %s: %s cannot be changed by a remount; omit it (name both "
                  "STATE_DIR and DIR, so that mount(8) adds no options from /etc/fstab), or unmount "
                  "and mount again",
-                 m->dir);
+                 m->dir, m->options.cache_given ? "cache=" : "buffered");
         return MOUNT_FAILED;
     }
     if (m->options.timeo_given || m->options.fallback_given) {

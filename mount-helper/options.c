@@ -195,6 +195,10 @@ static int parse_one(const char *text, size_t size, bool sloppy, struct mount_op
                  (int)size, text);
         return -EINVAL;
     }
+    if (text_is(text, size, "buffered")) {
+        o->is_buffered = true;
+        return 0;
+    }
     if (text_starts_with(text, size, "cache="))
         return parse_cache(text, size, o, error, error_size);
     if (text_starts_with(text, size, "fallback="))
@@ -205,7 +209,7 @@ static int parse_one(const char *text, size_t size, bool sloppy, struct mount_op
         return 0;
     snprintf(error, error_size,
              "unknown mount option '%.*s'; paxfs supports ro, timeo=SECONDS, cache=none, "
-             "fallback=SECONDS, allow_other and the generic options of mount(8)",
+             "fallback=SECONDS, buffered, allow_other and the generic options of mount(8)",
              (int)size, text);
     return -EINVAL;
 }
@@ -255,6 +259,8 @@ void options_print(const struct mount_options *o, char *text, size_t room)
         snprintf(text, room, "timeo=%llu.%09llu%s%s", (unsigned long long)(o->timeo_ns / NS_PER_S),
                  (unsigned long long)(o->timeo_ns % NS_PER_S), o->cache_none ? ",cache=none" : "",
                  o->contexts);
+    if (o->is_buffered && (size_t)size < room)
+        size += snprintf(text + size, room - (size_t)size, ",buffered");
     if (o->fallback_ns > 0 && (size_t)size < room) /* older programs refuse the option */
         size += snprintf(text + size, room - (size_t)size, ",fallback=%llu.%09llu",
                          (unsigned long long)(o->fallback_ns / NS_PER_S),

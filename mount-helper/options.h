@@ -13,6 +13,7 @@ struct mount_options {
     uint64_t timeo_ns;   /* a call that waits longer fails with EIO; 0: waits for ever */
     char contexts[512];  /* the SELinux options, each after a comma */
     bool cache_none;     /* reads bypass the page cache */
+    bool is_buffered;    /* a remount cannot change it */
     bool cache_given;    /* a remount cannot change it */
     bool timeo_given;    /* a remount cannot change it */
     bool fallback_given; /* a remount cannot change it */

@@ -28,7 +28,7 @@ struct mounting {
     struct admin_request *request; /* NULL: the mount of a former daemon goes on */
     int fd;
     char dir[MOUNT_DIR_SIZE];
-    bool read_only, keeps_atimes, is_direct;
+    bool read_only, keeps_atimes, is_direct, is_buffered;
     uint64_t timeo_ns, fallback_ns;
     enum name_probe name_probe;
     char options[MOUNT_OPTIONS_SIZE]; /* as text, to mount as now */
@@ -53,6 +53,7 @@ static void leave_mount(const struct host *h, const struct mounting *m)
     e->mount.is_direct = m->is_direct;
     e->mount.timeo_ns = m->timeo_ns;
     e->name_probe = m->name_probe;
+    e->layout = m->is_buffered ? TAKEOVER_LAYOUT_BUFFERED : TAKEOVER_LAYOUT;
     e->fallback = (struct takeover_fallback){.after_ns = m->fallback_ns};
     holding_keep(m->fd, h->state_dir, m->dir, m->options);
 }
@@ -85,31 +86,33 @@ static int start_frontend(struct node *n, const struct mounting *m)
     if (m->request && h->takeover)
         h->takeover->has_current_services = true;
     bool is_current = !h->takeover || h->takeover->has_current_services;
-    struct frontend_config config = {.store = h->store,
-                                     .layer = writebehind_buffer(h->writebehind),
-                                     .inodes = h->mount.inodes,
-                                     .atimes = m->keeps_atimes ? NULL : &n->inode_reports,
-                                     .operations = &h->mount.operations,
-                                     .fuse_fd = m->fd,
-                                     .mountpoint = m->dir,
-                                     .timeo_ns = m->timeo_ns,
-                                     .fallback_ns = m->fallback_ns,
-                                     .kept_fallback = h->takeover ? &h->takeover->fallback : NULL,
-                                     .lock_policy = &h->mount.lock_policy,
-                                     .service_rules =
-                                         is_current ? SERVICE_RULES_CURRENT : SERVICE_RULES_OLD,
-                                     .name_probe = m->name_probe,
-                                     .workers = FUSE_WORKERS,
-                                     .kept = h->takeover ? &h->takeover->kept : NULL,
-                                     .held = h->takeover ? h->takeover->held : NULL,
-                                     .more_held = h->takeover ? h->takeover->more_held : NULL,
-                                     .truncations = h->takeover ? &h->takeover->truncations : NULL,
-                                     .shrunk_files = h->takeover ? &h->takeover->shrunk_files : NULL,
-                                     .is_direct = m->is_direct,
-                                     .resumes = !m->request,
-                                     .vacated_ns = h->started_ns,
-                                     .node_id = h->config.node_id,
-                                     .backend = threads_backend(n)};
+    struct frontend_config config = {
+        .store = h->store,
+        .layer = writebehind_buffer(h->writebehind),
+        .inodes = h->mount.inodes,
+        .atimes = m->keeps_atimes ? NULL : &n->inode_reports,
+        .operations = &h->mount.operations,
+        .fuse_fd = m->fd,
+        .mountpoint = m->dir,
+        .timeo_ns = m->timeo_ns,
+        .fallback_ns = m->fallback_ns,
+        .kept_fallback = h->takeover ? &h->takeover->fallback : NULL,
+        .lock_policy = &h->mount.lock_policy,
+        .service_rules = is_current ? SERVICE_RULES_CURRENT : SERVICE_RULES_OLD,
+        .name_probe = m->name_probe,
+        .workers = FUSE_WORKERS,
+        .kept = h->takeover ? &h->takeover->kept : NULL,
+        .held = h->takeover ? h->takeover->held : NULL,
+        .more_held = h->takeover ? h->takeover->more_held : NULL,
+        .truncations = h->takeover ? &h->takeover->truncations : NULL,
+        .shrunk_files = h->takeover ? &h->takeover->shrunk_files : NULL,
+        .is_direct = m->is_direct,
+        .is_buffered = m->is_buffered,
+        .streams = writebehind_streams(h->writebehind),
+        .resumes = !m->request,
+        .vacated_ns = h->started_ns,
+        .node_id = h->config.node_id,
+        .backend = threads_backend(n)};
     struct frontend *f;
     root_owner_tick(&n->root_owner);
     if (m->request)
@@ -124,6 +127,7 @@ static int start_frontend(struct node *n, const struct mounting *m)
     }
     memcpy(h->mount.dir, m->dir, sizeof h->mount.dir);
     h->mount.read_only = m->read_only;
+    h->mount.is_buffered = m->is_buffered;
     pthread_mutex_lock(&h->mount.lock);
     h->mount.frontend = f;
     pthread_mutex_unlock(&h->mount.lock);
@@ -140,7 +144,8 @@ static void mount_and_answer(struct node *n, struct mounting *m)
     int rc = start_frontend(n, m);
     snprintf(error, sizeof error, "mount: the FUSE session did not start: %s", strerror(-rc));
     struct buffer result = {0};
-    pack_map(&result, 2);
+    pack_map(&result, 3);
+    pack_key_bool(&result, "buffered", m->is_buffered);
     pack_key_u64(&result, "fallback_ns", m->fallback_ns);
     pack_key_bool(&result, "cache_none", m->is_direct);
     if (rc < 0)
@@ -160,6 +165,7 @@ int mounts_resume(struct node *n, int fd)
                          .read_only = e->mount.read_only,
                          .keeps_atimes = e->mount.keeps_atimes,
                          .is_direct = e->mount.is_direct,
+                         .is_buffered = e->layout == TAKEOVER_LAYOUT_BUFFERED,
                          .fallback_ns = e->fallback.after_ns,
                          .name_probe = e->name_probe,
                          .timeo_ns = e->mount.timeo_ns};
@@ -281,6 +287,7 @@ void mounts_on_request(struct node *n, struct admin_request *r, const msgpack_ob
     m->read_only = admin_get_bool(params, "read_only", false);
     m->keeps_atimes = admin_get_bool(params, "keeps_atimes", false);
     m->is_direct = admin_get_bool(params, "cache_none", false);
+    m->is_buffered = admin_get_bool(params, "buffered", false);
     m->timeo_ns = admin_get_u64(params, "timeo_ns", 0);
     m->fallback_ns = admin_get_u64(params, "fallback_ns", 0);
     m->name_probe = (enum name_probe)admin_get_u64(params, "name_probe", NAME_PROBE_UNKNOWN);

@@ -208,6 +208,7 @@ struct store_thread_callbacks threads_store_callbacks(struct node *n);
 struct wal_thread_callbacks threads_wal_callbacks(struct node *n);
 void threads_on_view(void *node, const struct paxos_view *view);
 void threads_on_time(void *node, uint64_t time_ns);
+uint64_t threads_ack_limit(void *node);
 void threads_on_pending(void *node, uint64_t slot, uint64_t author, const struct touched *touched);
 /* The kernel forgets what it was lent, if leave to lend ends. */
 void threads_recall(struct node *n);

@@ -84,6 +84,7 @@ static void add_store(struct node *n, struct paxos_config *config, struct driver
     edges->on_read_ready = threads_on_read_ready;
     edges->on_view = threads_on_view;
     edges->on_time = threads_on_time;
+    edges->ack_limit = threads_ack_limit;
     edges->on_snapshot = on_snapshot;
 }
 
@@ -329,6 +330,7 @@ static int open_ahead(struct node *n)
     const struct writebehind_edges edges = {.store = h->store,
                                             .clients = &h->clients,
                                             .reads = &h->reads,
+                                            .streams = h->takeover ? &h->takeover->streams : NULL,
                                             .context = n,
                                             .passed_command = threads_passed_command,
                                             .record_loss = threads_record_loss,

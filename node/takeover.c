@@ -13,6 +13,7 @@
 #include "fs/fuse/frontend_device.h"
 #include "node/holder/holder.h"
 #include "node/host/takeover_progress.h"
+#include "node/writebehind/writebehind.h"
 
 /* A change for which the kernel must be notified once the mount is served. */
 struct missed {
@@ -44,7 +45,8 @@ void takeover_open(struct node *n, const struct held *held)
         holding_drop();
         device = -1;
     }
-    bool is_ours = e->layout == TAKEOVER_LAYOUT && e->node_id == n->host.config.node_id;
+    bool is_known = e->layout == TAKEOVER_LAYOUT || e->layout == TAKEOVER_LAYOUT_BUFFERED;
+    bool is_ours = is_known && e->node_id == n->host.config.node_id;
     if (device >= 0 && !is_ours) {
         close(device);
         holding_remount();
@@ -121,6 +123,18 @@ static void notify_missed(struct node *n)
     }
 }
 
+static void inherit_streams(struct node *n)
+{
+    struct writebehind *w = n->host.writebehind;
+    _Atomic uint64_t *cores = n->host.takeover->kept.cores;
+    for (size_t i = 0; i < KEPT_CORES_MAX; i++) {
+        if (cores[i])
+            streams_fail_core(writebehind_streams(w), cores[i]);
+        cores[i] = 0;
+    }
+    writebehind_inherit_streams(w, n->heritage.device >= 0);
+}
+
 void takeover_resume(struct node *n)
 {
     struct host *h = &n->host;
@@ -132,6 +146,7 @@ void takeover_resume(struct node *n)
     bool is_same = n->heritage.device >= 0 && e->node_id == h->config.node_id;
     e->node_id = h->config.node_id;
     h->has_session = clients_keep(&h->clients, &e->session, is_same);
+    inherit_streams(n);
     if (n->heritage.device < 0)
         return;
     int rc = snapshots_find_orphans(h);

@@ -289,6 +289,9 @@ void threads_on_change(void *context, const struct fs_change *change)
         inode_reports_on_change(&n->inode_reports, change);
     if (change->kind == FS_ORPHANED && change->node == 0)
         pending_space_on_deleted(&n->pending_space);
+    if (change->kind == FS_ORPHANED || (change->is_shrink && change->offset == 0))
+        (void)streams_acknowledge(writebehind_streams(n->host.writebehind), change->ino,
+                                  change->slot);
     pthread_mutex_lock(&m->lock);
     if (m->frontend)
         frontend_on_change(m->frontend, change);
@@ -422,6 +425,11 @@ void threads_on_time(void *context, uint64_t time_ns)
 {
     const struct node *n = context;
     writebehind_on_time(n->host.writebehind, time_ns);
+}
+
+uint64_t threads_ack_limit(void *context)
+{
+    return writebehind_ack_limit(((struct node *)context)->host.writebehind);
 }
 
 void threads_on_pending(void *context, uint64_t slot, uint64_t author,

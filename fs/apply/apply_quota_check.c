@@ -10,6 +10,7 @@
 
 #include "base/level.h"
 #include "fs/store/chunk.h"
+#include "fs/writebehind/write_buffer.h"
 
 enum { BLOCK_SIZE = 4096 }; /* the unit in which a chunk adds to st_blocks */
 
@@ -295,6 +296,14 @@ int apply_quota_check_write(struct apply *a, const struct inode *inode, uint64_t
                             uint64_t size)
 {
     return apply_quota_check_copy(a, inode, offset, size, NULL);
+}
+
+bool write_buffer_fits_quotas(struct store *on, uint64_t ino, uint64_t size)
+{
+    struct inode inode;
+    struct apply a = {.s = on,
+                      .term = claims_find_host(on->claims, on->sessions->sessions[0].node)->number};
+    return inode_get(on, ino, &inode) == 0 && apply_quota_check_write(&a, &inode, 0, size) == 0;
 }
 
 int apply_quota_check_allocation(struct apply *a, const struct inode *inode, uint64_t bytes)

@@ -17,6 +17,7 @@
 #include "fs/pin_set.h"
 #include "fs/request.h"
 #include "fs/store/store.h"
+#include "fs/writebehind/streams.h"
 
 struct frontend;
 
@@ -119,6 +120,8 @@ struct frontend_config {
     struct takeover_held *more_held; /* KEPT_MORE_HELD_MAX of them, if `held` is set */
     struct pages_truncations *truncations; /* NULL without `kept` */
     struct shrunk_files *shrunk_files;     /* NULL without `kept` */
+    struct streams *streams;               /* the node's */
+    bool is_buffered;                      /* the mount option */
     bool is_direct;         /* cache=none: read() bypasses the page cache */
     bool resumes;           /* a former daemon has served this mount, and filled `kept` */
     uint64_t vacated_ns;    /* that daemon had ended by this time; 0: not known */

@@ -66,6 +66,16 @@ void call_submit_unlock(struct call *c)
         call_submit(c);
 }
 
+int call_unlock_error(const struct call *c)
+{
+    const struct frontend_config *config = &c->frontend->config;
+    if (!config->is_buffered)
+        return 0;
+    if (streams_first(config->streams) <= c->u.lock.last_buffer)
+        return EIO;
+    return c->op == FS_LOCK_LEAVE ? streams_handle_error(config->streams, c->u.lock.as.handle) : 0;
+}
+
 void unlocks_hold(struct call_lists *l)
 {
     LOCK_UNTIL_RETURN(l);
@@ -205,7 +215,7 @@ static void answer_early(struct call *c, int error)
             hold_unlocks_for(c);
         backend->cancel(backend->context, &c->request);
     }
-    fuse_reply_err(c->fuse, c->is_certain ? 0 : error);
+    fuse_reply_err(c->fuse, c->is_certain ? call_unlock_error(c) : error);
     call_unref(c);
 }
 
@@ -392,19 +402,6 @@ uint32_t frontend_waits(struct frontend *f, struct frontend_wait *list, uint32_t
         if (count++ < room)
             describe(c, &list[count - 1]);
     return count;
-}
-
-int request_encode(struct request *r, const struct fs_command *command)
-{
-    size_t room = COMMAND_FIXED_MAX + command->name_size + command->new_name_size +
-                  command->data_size + 4 * command->group_count;
-    r->bytes = malloc(room);
-    if (!r->bytes)
-        return -ENOMEM;
-    size_t size = fs_command_encode(command, r->bytes, room);
-    ASSERT(size > 0);
-    r->size = (uint32_t)size;
-    return 0;
 }
 
 void calls_restart_reads(struct frontend *f, bool (*is_due)(const struct call *c, uint64_t now_ns),

@@ -17,9 +17,6 @@
 #include "base/limits.h"
 #include "fs/fuse/read_op.h"
 
-/* The size of an encoded command without its names and data is no larger. */
-#define COMMAND_FIXED_MAX 256
-
 #define INTERRUPT_PATIENCE_NS (2 * NS_PER_S) /* the longest stall while a majority is there */
 
 typedef void answer_fn(struct call *c, const struct fs_outcome *outcome);
@@ -96,6 +93,7 @@ struct call {
             struct fs_lock as;
             uint64_t ino, epoch; /* epoch: of the session in which it is queued; 0: it is not */
             uint64_t revocations; /* for locked_renew() */
+            uint64_t last_buffer; /* of streams, when an unlock began */
             uint64_t patience_ns; /* of a request without FS_LOCK_WAIT */
             struct call *change;  /* that follows this PID lock or probe; this call owns it */
             verdict_fn *on_verdict; /* receives `change` */
@@ -148,11 +146,13 @@ bool call_claim_locked(struct call *c);
 void call_disarm(struct call *c);
 /* Move @c into another list of the frontend's. Under calls.lock. */
 void call_move_locked(struct call *c, struct call **list);
-/* The bytes of a change. 0 or -ENOMEM. */
-int request_encode(struct request *r, const struct fs_command *command);
 /* Hand an unlock to the node, once it has ended every change that was answered early: what a
  * process that was killed still had under way must not come after the lock that guarded it. */
 void call_submit_unlock(struct call *c);
+/* The errno with which the unlock @c must end now, although it takes effect: earlier buffered
+ * writes are not confirmed, or it is the close of a descriptor whose data was refused. Otherwise 0.
+ */
+int call_unlock_error(const struct call *c);
 /* The change @c is applied, but its reply waits for a drop of its file's pages. If it is answered
  * early, only the unlocks of that file wait for it from now on. */
 void call_on_applied(struct call *c);

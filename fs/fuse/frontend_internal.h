@@ -21,6 +21,7 @@
 #include "fs/fuse/tables/locked.h"
 #include "fs/fuse/tables/replay_state.h"
 #include "fs/fuse/tables/snapshot_use.h"
+#include "fs/fuse/tables/stream_files.h"
 #include "fs/fuse/look.h"
 #include "fs/fuse/system/io_uring.h"
 #include "fs/fuse/frontend_init.h"
@@ -193,7 +194,7 @@ struct frontend {
     _Atomic uint64_t stale_readers_until_ns;
     struct outage_probe outage;
     struct replay_state replay;
-    struct core_dumps *core_dumps;
+    struct stream_files stream_files;
     struct uring_guard uring_guard;
     struct snapshot_use snapshot_use;
     uint32_t worker_count;

@@ -209,6 +209,13 @@ uint16_t opener_service(fuse_req_t fuse, int flags)
     return service_of_thread(thread, f->config.service_rules).number;
 }
 
+/* After a takeover, a file that the kernel already held may have unknown descriptors. */
+static bool may_buffer(struct frontend *f, uint64_t ino, const struct fuse_file_info *file)
+{
+    return f->config.is_buffered && file->direct_io && atomic_load(&f->caches.may_grant) &&
+           !inode_refs_is_supposed(f->config.inodes, ino);
+}
+
 struct fuse_file_info open_file(fuse_req_t fuse, const struct fs_attr *attr, int flags,
                                 uint16_t opener)
 {
@@ -221,7 +228,16 @@ struct fuse_file_info open_file(fuse_req_t fuse, const struct fs_attr *attr, int
     file.keep_cache = pages_on_open(f->caches.pages, attr, flags, !file.direct_io);
     if ((flags & O_ACCMODE) == O_RDWR)
         pages_on_mapper(f->caches.pages, attr, opener);
+    stream_files_on_open(&f->stream_files, attr, may_buffer(f, attr->ino, &file) ? file.fh : 0,
+                         flags);
     return file;
+}
+
+void close_file(struct frontend *f, uint64_t ino, uint64_t handle, int flags)
+{
+    pages_on_release(f->caches.pages, ino, flags);
+    stream_files_on_release(&f->stream_files, ino, handle, flags);
+    streams_on_release(f->config.streams, handle);
 }
 
 bool reply_if_stuck(fuse_req_t fuse, uint64_t ino, const struct fuse_file_info *file, off_t offset,
@@ -252,7 +268,7 @@ void reply_create(struct frontend *f, fuse_req_t fuse, const struct fs_attr *att
     }
     struct fuse_file_info file = open_file(fuse, attr, flags, opener);
     if (fuse_reply_create(fuse, &entry, &file) < 0) {
-        pages_on_release(f->caches.pages, attr->ino, flags);
+        close_file(f, attr->ino, file.fh, flags);
         inode_refs_put(f->config.inodes, f->mount, attr->ino, 1);
     }
 }

@@ -33,6 +33,8 @@ void reply_create(struct frontend *f, fuse_req_t fuse, const struct fs_attr *att
  * Linux 6.6, a direct descriptor cannot be mapped, so O_RDWR is cached there. */
 struct fuse_file_info open_file(fuse_req_t fuse, const struct fs_attr *attr, int flags,
                                 uint16_t opener);
+/* Undoes open_file(), at a RELEASE or if the reply did not reach the kernel. */
+void close_file(struct frontend *f, uint64_t ino, uint64_t handle, int flags);
 /* Returns the service to record in a handle that is opened with @flags. The writeback of a mapping
  * names no process, so a fence recognizes it by its handle. */
 uint16_t opener_service(fuse_req_t fuse, int flags);

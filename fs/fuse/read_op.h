@@ -28,6 +28,7 @@ struct found {
     bool needs_alias;        /* reply with an alias node ID (fs/fuse/ops/node_ids.h) */
     struct claimed claimed;  /* the claim to wait for; term 0: none */
     bool is_unconfirmed;     /* it depends on a change that a majority may not have */
+    uint64_t buffered_ino;   /* a file whose buffered writes it may lack; 0: none */
     bool needs_index;        /* the result is valid only after a read index */
     bool has_hole;           /* the reply would report a hole */
     bool has_no_slot;        /* the result needs a slot number, so it waits for the log */
@@ -75,6 +76,8 @@ struct read_op {
     size_t size;
     int whence, open_flags;
     uint64_t size_before_fetch; /* the largest size of the file at a cache miss */
+    /* It must include the buffers of streams from this one on. read_op_serve() replaces 0. */
+    uint64_t first_buffer;
     uint32_t repairs;           /* how often it waited for the repair of a record */
     bool is_gate;               /* the reply lets path walks use a directory's cached names */
     bool has_attributes;        /* the reply reports the attributes that were found */

@@ -53,10 +53,11 @@ static bool is_empty(const struct claimer *c)
     return c->queue.first > c->queue.last;
 }
 
-static bool has_room(const struct claimer *c)
+bool claimer_has_room(const struct claimer *c, uint32_t changes, uint64_t bytes)
 {
     const struct claimer_queue *q = &c->queue;
-    return q->last + 1 - q->first < CLAIMER_WINDOW && q->bytes < CLAIMER_QUEUE_BYTES_MAX;
+    return q->last + 1 - q->first + changes < CLAIMER_WINDOW &&
+           q->bytes + bytes < CLAIMER_QUEUE_BYTES_MAX;
 }
 
 static void send(struct claimer *c, struct claimer_effects *out)
@@ -252,6 +253,8 @@ static void yield_if_due(struct claimer *c, bool is_unknown, uint64_t now_ns,
     if (!claimer_has_generation(c) || q->yield || q->sent < q->last ||
         !(c->generation.wanted || is_unknown || is_used_up || is_idle))
         return;
+    if (c->has_streams && !is_unknown)
+        return;
     if (c->generation.wanted)
         pause(c, c->generation.wanted, now_ns);
     c->speculation.count = 0;
@@ -358,13 +361,19 @@ bool claimer_may_read_own(const struct claimer *c)
     return c->is_open && c->applied >= c->ending;
 }
 
+enum claimer_path claimer_choose_reserved(const struct claimer *c, bool may_read,
+                                          const struct claimer_inodes *inodes)
+{
+    if (!may_read || !claimer_may_read_own(c) || !claimer_has_generation(c) || c->queue.yield)
+        return CLAIMER_SYNCHRONOUS;
+    return is_busy(c, inodes) || !claimer_has_room(c, 0, 0) ? CLAIMER_WAIT : CLAIMER_WRITE_BEHIND;
+}
+
 enum claimer_path claimer_choose(const struct claimer *c, bool may_read,
                                  const struct claimer_inodes *inodes)
 {
-    if (!may_read || !claimer_may_read_own(c) || !claimer_has_generation(c) ||
-        c->generation.wanted || c->queue.yield)
-        return CLAIMER_SYNCHRONOUS;
-    return is_busy(c, inodes) || !has_room(c) ? CLAIMER_WAIT : CLAIMER_WRITE_BEHIND;
+    return c->generation.wanted ? CLAIMER_SYNCHRONOUS
+                                : claimer_choose_reserved(c, may_read, inodes);
 }
 
 void claimer_on_buffered(struct claimer *c, uint32_t size, uint64_t now_ns,
@@ -373,7 +382,7 @@ void claimer_on_buffered(struct claimer *c, uint32_t size, uint64_t now_ns,
     struct claimer_queue *q = &c->queue;
     ASSERT(c->is_open && claimer_has_generation(c) && !q->yield);
     ASSERT(q->generation == c->generation.number);
-    DEBUG_ASSERT(!c->generation.wanted && claimer_may_read_own(c)); /* no recall, no proposed end */
+    DEBUG_ASSERT(claimer_may_read_own(c)); /* no proposed end */
     q->last++;
     q->bytes += size;
     c->sizes[q->last % CLAIMER_QUEUE_MAX] = size;

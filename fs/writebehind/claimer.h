@@ -95,6 +95,9 @@ struct claimer {
     bool was_open;                     /* at any time since the daemon started */
     uint64_t active_ns;                /* when the generation began, or last made a change */
     uint64_t claiming;                 /* the directory of the FS_CLAIM in flight; 0: none */
+    /* Returned writes must still enter the queue (streams.h), so it is too early to yield. Set by
+     * the caller. */
+    bool has_streams;
 
     /* [busy] This host's synchronous changes in flight. */
     struct synchronous_change *synchronous;
@@ -151,6 +154,11 @@ enum claimer_path {
 /* @may_read: [lease, bound] this host may serve reads from its own store now. */
 enum claimer_path claimer_choose(const struct claimer *c, bool may_read,
                                  const struct claimer_inodes *inodes);
+/* The same for returned writes, which a recall waits for. */
+enum claimer_path claimer_choose_reserved(const struct claimer *c, bool may_read,
+                                          const struct claimer_inodes *inodes);
+/* The queue would still have room after @changes more, of @bytes in total. */
+bool claimer_has_room(const struct claimer *c, uint32_t changes, uint64_t bytes);
 /* A change of @size bytes was added to the buffer. */
 void claimer_on_buffered(struct claimer *c, uint32_t size, uint64_t now_ns,
                          struct claimer_effects *out);

@@ -34,6 +34,11 @@ struct driver {
     struct gathering gathering;
     struct piggyback piggyback;
     struct lock_pairs pairs;
+    struct {         /* the latest lease_ack, while it exceeds edges.ack_limit() */
+        uint32_t to; /* 0: there is none */
+        uint64_t limit;
+        struct message message;
+    } ack;
     uint64_t batch_first; /* slot of the first vote in `unsent` */
     uint64_t synchronous; /* highest slot with a vote that is not for a write-behind change */
     uint64_t announced;   /* the slot of the last `decided` message */
@@ -121,6 +126,32 @@ static void send_now(struct driver *d, uint32_t to, const struct message *m)
         d->announced = m->decided.through;
 }
 
+/* Sends as much of d->ack as its limit permits. To the core, the rest is on a slow link. */
+static void send_lease_ack(struct driver *d, bool is_new)
+{
+    struct message m = d->ack.message;
+    uint64_t limit = d->edges.ack_limit ? d->edges.ack_limit(d->edges.context) : UINT64_MAX;
+    bool is_whole = m.lease_ack.through <= limit;
+    if (!is_whole)
+        m.lease_ack.through = limit;
+    if (is_new || limit != d->ack.limit)
+        send_now(d, d->ack.to, &m);
+    d->ack.limit = limit;
+    if (is_whole)
+        d->ack.to = 0;
+}
+
+static void send_to_others(struct driver *d, uint32_t to, const struct message *m)
+{
+    if (m->kind != MESSAGE_LEASE_ACK) {
+        send_now(d, to, m);
+        return;
+    }
+    d->ack.to |= to;
+    d->ack.message = *m;
+    send_lease_ack(d, true);
+}
+
 static void perform_send(struct driver *d, const struct send *send)
 {
     if (send->after > d->durable) {
@@ -133,7 +164,7 @@ static void perform_send(struct driver *d, const struct send *send)
     if (send->to & self_bit && held_list_add(&d->to_self, send) < 0)
         log_event(LOG_WARN, "event=message_lost why=no_memory");
     if (send->to & ~self_bit)
-        send_now(d, send->to & ~self_bit, &send->message);
+        send_to_others(d, send->to & ~self_bit, &send->message);
 }
 
 static const char *note_name(enum note_kind kind)
@@ -395,6 +426,8 @@ void driver_flush(struct driver *d)
     do { /* what a node says to itself may be all that the next flush waits for */
         step(d, &flush);
     } while (deliver_to_self(d));
+    if (d->ack.to)
+        send_lease_ack(d, false);
     bool may_be_due = d->unsent.votes > 0 || d->has_ticked;
     if (sync_delay_take(&d->unsent, d->now_ns) && may_be_due)
         transport_send_delayed(d->edges.transport);

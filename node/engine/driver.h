@@ -43,6 +43,8 @@ struct driver_edges {
     void (*on_view)(void *context, const struct paxos_view *view);
     /* A command with this time is held, which nobody else has heard yet. */
     void (*on_time)(void *context, uint64_t time_ns);
+    /* The highest slot that a lease_ack may cover now. May be NULL. */
+    uint64_t (*ack_limit)(void *context);
     /* A snapshot is to be installed, from the member in seat @from; asked for again and again. */
     void (*on_snapshot)(void *context, uint32_t from);
     /* Name of a node id, for the log lines. */

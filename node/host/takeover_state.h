@@ -9,6 +9,7 @@
 #include "fs/fuse/system/name_probe.h"
 #include "fs/fuse/tables/inode_refs.h"
 #include "fs/fuse/tables/takeover_mount.h"
+#include "fs/writebehind/streams.h"
 #include "node/engine/takeover_commands.h"
 #include "node/wal/wal_mirror.h"
 #include "node/wal/wal_summary.h"
@@ -19,6 +20,9 @@
  * and opens a new session. Increment the version when a field changes its offset or meaning, or
  * when the FUSE_INIT reply changes. */
 #define TAKEOVER_LAYOUT (UINT64_C(1) << 32 | offsetof(struct takeover_state, held))
+/* The layout of a mount with the option `buffered`. A daemon that does not know `streams` must not
+ * continue such a mount, because the buffers that it erases would leave holes. */
+#define TAKEOVER_LAYOUT_BUFFERED (UINT64_C(1) << 48 | TAKEOVER_LAYOUT)
 
 /* Increment the version when a field of struct takeover_hints changes its offset or meaning. */
 #define TAKEOVER_HINTS_LAYOUT (UINT64_C(1) << 48 | sizeof(struct takeover_hints))
@@ -41,7 +45,7 @@ struct takeover_checked {
 };
 
 struct takeover_state {
-    _Atomic uint64_t layout;    /* the state is valid only if this is TAKEOVER_LAYOUT */
+    _Atomic uint64_t layout;    /* the state is valid only with one of the two layouts */
     uint64_t node_id;           /* owner of the session */
     _Atomic uint64_t announced; /* the frontend has received all changes through this slot */
     _Atomic uint64_t told;      /* the kernel has been notified through this slot */
@@ -72,6 +76,7 @@ struct takeover_state {
     struct shrunk_files shrunk_files;
     struct takeover_checked checked;
     enum name_probe name_probe;
+    struct streams_memory streams;
 };
 
 #endif

@@ -588,6 +588,7 @@ void health_judge(const struct sources *s, struct health *health)
     judge_fallback(h, health);
     judge_fences(h, health);
     judge_losses(s, health);
+    writebehind_report_add_reason(h, health);
     add_job_problems(h, health);
     if (view && view->needs_snapshot)
         judge_snapshot(s->snapshots, health);

@@ -319,6 +319,7 @@ static void pack_mount(struct buffer *b, const struct host *h)
     size_t map = pack_begin(b, NULL);
     pack_key_text(b, "dir", h->mount.dir);
     pack_key_bool(b, "read_only", h->mount.read_only);
+    pack_key_bool(b, "buffered", h->mount.is_buffered);
     pack_key_bool(b, "fallback", v.has_fallen_back);
     pack_key_bool(b, "detached", !frontend_is_mounted(h->mount.frontend));
     pack_key_u64(b, "waiting", v.waiting);
@@ -594,12 +595,11 @@ static void pack_keys(struct buffer *b, const struct host *h)
     pack_end_map(b, map);
 }
 
-static void pack_status(const struct sources *s, struct buffer *b, bool is_public)
+void status_pack_keys(const struct sources *s, struct buffer *b, bool is_public)
 {
     struct host *h = s->host;
     struct health health;
     health_judge(s, &health);
-    size_t map = pack_begin(b, NULL);
     pack_health(b, &health);
     pack_key_hex(b, "cluster_id", h->config.cluster_id);
     pack_keys(b, h);
@@ -629,19 +629,11 @@ static void pack_status(const struct sources *s, struct buffer *b, bool is_publi
     job_report_pack(b, s->host, is_public);
     writebehind_report_pack(b, s);
     fence_report_pack(b, h);
-    pack_end_map(b, map);
 }
 
 void status_pack(const struct sources *s, struct buffer *b)
 {
-    pack_status(s, b, true);
-}
-
-void status_on_request(void *sources, struct admin_request *r, const msgpack_object *params)
-{
-    (void)params;
-    struct buffer b = {0};
-    pack_status(sources, &b, false);
-    admin_reply(r, &b);
-    buffer_deinit(&b);
+    size_t map = pack_begin(b, NULL);
+    status_pack_keys(s, b, true);
+    pack_end_map(b, map);
 }

@@ -1,5 +1,9 @@
 #include "node/report/writebehind_report.h"
 
+#include <inttypes.h>
+#include <stdio.h>
+#include <string.h>
+
 #include "base/clock.h"
 #include "base/level.h"
 #include "fs/store/read/claim_query.h"
@@ -10,6 +14,22 @@
 bool writebehind_report_is_stopped(const struct host *h)
 {
     return h->mount.frontend && writebehind_is_stopped(h->writebehind);
+}
+
+void writebehind_report_add_reason(const struct host *h, struct health *health)
+{
+    struct stream_refusal list[STREAM_ENTRIES_MAX];
+    uint32_t count = streams_list_refusals(writebehind_streams(h->writebehind), list);
+    if (count == 0)
+        return;
+    struct reason *r = health_add_reason(
+        health, IMPACT_DEGRADED, "write_refused",
+        "remove or rewrite the files that root's status lists as REFUSED; to keep them as they "
+        "are, run paxfs ahead acknowledge");
+    snprintf(r->text, sizeof r->text,
+             "the file with inode %" PRIu64 " lacks its end, because buffered writes were refused "
+             "(%s); affected files: %" PRIu32,
+             list[0].ino, strerror(list[0].error), count);
 }
 
 static void pack_losses(struct buffer *b, const struct sources *s)
@@ -62,6 +82,11 @@ void writebehind_report_pack(struct buffer *b, const struct sources *s)
     pack_key_u64(b, "yields", v.yields_total);
     pack_key_u64(b, "recalls", s->recalls->total);
     pack_key_u64(b, "terms_ended", s->recalls->ended);
+    pack_key_u64(b, "buffered_writes", v.buffered_total);
+    pack_key_u64(b, "buffered_bytes", v.buffered_bytes);
+    pack_key_u64(b, "refused_files",
+                 streams_list_refusals(writebehind_streams(h->writebehind),
+                                       (struct stream_refusal[STREAM_ENTRIES_MAX]){0}));
     pack_losses(b, s);
     pack_end_map(b, map);
 }

@@ -12,6 +12,7 @@
 #include "base/log.h"
 #include "base/note.h"
 #include "node/host/operator.h"
+#include "node/writebehind/writebehind.h"
 
 #define FILE_NAME "losses"
 #define PAUSE_NS  NS_PER_S /* before a failed write or command is retried */
@@ -229,8 +230,10 @@ static void finish_acknowledging(struct losses *l)
         log_event(LOG_INFO, "event=losses_acknowledged losses=%" PRIu32 " changes=%" PRIu64,
                   l->acknowledged.count, l->acknowledged.changes);
     struct buffer b = {0};
-    pack_map(&b, 1);
+    pack_map(&b, 2);
     losses_pack(&b, &l->acknowledged);
+    pack_key_u64(&b, "refused_files",
+                 streams_acknowledge(writebehind_streams(l->host->writebehind), 0, UINT64_MAX));
     deferred_reply(&l->request, &b);
     buffer_deinit(&b);
 }

@@ -2,6 +2,7 @@
 
 #include "base/level.h"
 #include "fs/store/read/claim_query.h"
+#include "node/writebehind/writebehind.h"
 
 /* Runs in a reader thread, or in the thread that ends the read. The store has everything that was
  * decided before the election, which includes the beginning of each generation that was in use. */
@@ -37,6 +38,8 @@ bool returned_are_applied(void *returned, uint64_t *last)
     struct returned *r = returned;
     if (r->host->membership.level < LEVEL_FOURTH)
         return recalls_end(r->recalls, last);
+    if (writebehind_has_late_buffers(r->host->writebehind))
+        return false;
     if (r->recalls->election.count != r->host->elections)
         return false;
     *last = r->recalls->election.last;

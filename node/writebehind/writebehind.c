@@ -22,6 +22,11 @@ struct write_buffer *writebehind_buffer(struct writebehind *w)
     return w->buffer;
 }
 
+struct streams *writebehind_streams(struct writebehind *w)
+{
+    return w->streams.table;
+}
+
 bool writebehind_may_read_own(struct writebehind *w)
 {
     return atomic_load(&w->may_read_own);
@@ -57,6 +62,7 @@ static struct claimer_generation generation_of(const struct writebehind *w, uint
 static void note_applied(struct writebehind *w, struct claimer_generation g, uint64_t applied)
 {
     struct claimer_effects out = {.count = 0};
+    w->claimer.has_streams = writebehind_streams_need_claims(w);
     claimer_on_applied(&w->claimer, applied, &g, is_open(w, applied), clock_now_ns(), &out);
     writebehind_perform(w, &out);
 }
@@ -152,6 +158,7 @@ static void note_recall(struct writebehind *w, const struct touched *touched)
 {
     pthread_mutex_lock(&w->lock);
     claimer_on_recall(&w->claimer, touched->recalled, touched->wanted);
+    writebehind_send_buffers(w);
     pthread_mutex_unlock(&w->lock);
 }
 
@@ -159,6 +166,10 @@ bool writebehind_on_pending(struct writebehind *w, uint64_t slot, const struct t
 {
     if (touched->recalled)
         note_recall(w, touched);
+    if (touched->is_barrier && !streams_are_empty(w->streams.table)) {
+        LOCK_UNTIL_RETURN(w);
+        writebehind_on_barrier(w, slot);
+    }
     bool is_expiry = touched->expired == w->node;
     if (!touched->ended && !is_expiry)
         return false;
@@ -194,6 +205,7 @@ void writebehind_on_mount(struct writebehind *w)
         atomic_store(&w->is_stopped, false);
     pthread_mutex_unlock(&w->lock);
     w->is_stop_announced = false;
+    streams_on_release(w->streams.table, 0);
 }
 
 static void ask_to_end(struct writebehind *w)
@@ -211,6 +223,7 @@ void writebehind_tick(struct writebehind *w)
 {
     pthread_mutex_lock(&w->lock);
     writebehind_retry_removal(w);
+    writebehind_send_buffers(w);
     note_applied(w, w->claimer.generation, w->claimer.applied);
     if (!atomic_load(&w->is_allowed))
         ask_to_end(w);
@@ -271,7 +284,7 @@ bool writebehind_needs_store(struct writebehind *w)
 bool writebehind_is_sent(struct writebehind *w)
 {
     pthread_mutex_lock(&w->lock);
-    bool is_empty = w->claimer.queue.first > w->claimer.queue.last;
+    bool is_empty = w->claimer.queue.first > w->claimer.queue.last && !w->streams.pending;
     pthread_mutex_unlock(&w->lock);
     return is_empty;
 }
@@ -297,6 +310,7 @@ void writebehind_close(struct writebehind *w)
 {
     pthread_mutex_lock(&w->lock);
     w->is_closed = true;
+    writebehind_send_buffers(w);
     if (!write_buffer_is_empty(w->buffer))
         save(w);
     pthread_mutex_unlock(&w->lock);
@@ -348,6 +362,9 @@ int writebehind_new(const struct writebehind_edges *edges, uint64_t node, int me
     if (memory < 0) /* a saved queue must still be sent, and its generation ended */
         memory = w->own_memory = memfd_create("paxfs-ahead", MFD_CLOEXEC);
     int rc = memory >= 0 ? open_buffer(w, memory) : -errno;
+    w->streams.table = streams_new(edges->streams);
+    if (rc == 0 && !w->streams.table)
+        rc = -ENOMEM;
     if (rc < 0) {
         writebehind_free(w);
         return rc;
@@ -361,6 +378,7 @@ void writebehind_free(struct writebehind *w)
     if (!w)
         return;
     write_buffer_close(w->buffer);
+    writebehind_free_streams(w);
     if (w->own_memory >= 0)
         close(w->own_memory);
     pthread_mutex_destroy(&w->lock);
@@ -379,6 +397,7 @@ void writebehind_view(struct writebehind *w, struct writebehind_view *view)
     view->queued = (uint32_t)(q->last + 1 - q->first);
     view->unconfirmed = (uint32_t)(q->last - q->confirmed);
     view->queued_bytes = q->bytes;
+    view->buffered_bytes = writebehind_buffered_bytes(w);
     view->oldest_ns = view->queued ? w->made_ns[q->first % CLAIMER_QUEUE_MAX] : 0;
     pthread_mutex_unlock(&w->lock);
 }

@@ -12,6 +12,7 @@
 #define NODE_WRITEBEHIND_H
 
 #include "fs/request.h"
+#include "fs/writebehind/streams.h"
 #include "fs/writebehind/write_buffer.h"
 #include "node/engine/clients.h"
 #include "node/engine/reads.h"
@@ -24,6 +25,7 @@ struct writebehind_edges {
     struct store *store;
     struct clients *clients;
     struct reads *reads;
+    struct streams_memory *streams; /* NULL: there will be no next daemon */
     void *context;
     /* The command of a slot that has passed, as paxos_command(). Loop thread. */
     const struct command *(*passed_command)(void *context, uint64_t slot);
@@ -54,6 +56,18 @@ void writebehind_on_fetched(struct writebehind *w, struct request *r);
 void writebehind_on_resent(struct writebehind *w, bool is_mount_gone);
 /* The previous daemon had submitted or buffered a change for the resent request @call. */
 bool writebehind_has_call(struct writebehind *w, uint64_t call);
+
+/* ---- buffered writes (fs/writebehind/streams.h); any thread ---- */
+
+struct streams *writebehind_streams(struct writebehind *w);
+/* Sends the previous daemon's buffers or, without its mount, reports them as refused. To be called
+ * once the session is inherited, and before any request. */
+void writebehind_inherit_streams(struct writebehind *w, bool has_mount);
+/* The highest slot that this host may acknowledge as the holder of a read lease. A no-op is decided
+ * only after the earlier buffers have their slots, so a snapshot that follows it has their data. */
+uint64_t writebehind_ack_limit(struct writebehind *w);
+/* A buffer could not use write-behind, so a later command of this host may overtake it. */
+bool writebehind_has_late_buffers(struct writebehind *w);
 
 /* ---- reads; any thread ---- */
 
@@ -97,7 +111,7 @@ void writebehind_on_applied(struct writebehind *w);
 
 /* ---- stopping ---- */
 
-/* The queue is empty. Any thread. */
+/* The queue is empty, and no stream has a buffer. Any thread. */
 bool writebehind_is_sent(struct writebehind *w);
 /* The queue is empty, and this host has no claims. Any thread. */
 bool writebehind_has_left(struct writebehind *w);
@@ -112,8 +126,9 @@ struct writebehind_view {
     uint32_t unconfirmed; /* queued changes that a majority has not confirmed */
     uint64_t queued_bytes;
     uint64_t oldest_ns; /* when the oldest of them was made; 0: there is none */
+    uint64_t buffered_bytes; /* of streams; a majority has not confirmed them */
     /* Since the daemon started. */
-    uint64_t changes_total, bytes_total, yields_total;
+    uint64_t changes_total, bytes_total, yields_total, buffered_total;
 };
 /* Any thread. */
 void writebehind_view(struct writebehind *w, struct writebehind_view *view);

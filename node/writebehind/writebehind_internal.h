@@ -3,6 +3,7 @@
 #ifndef NODE_WRITEBEHIND_INTERNAL_H
 #define NODE_WRITEBEHIND_INTERNAL_H
 
+#include "fs/scoped_lock.h"
 #include "fs/writebehind/claimer.h"
 #include "fs/writebehind/confirmation.h"
 #include "fs/writebehind/early_sync.h"
@@ -18,6 +19,14 @@ struct writebehind_time {
     uint64_t last_ns;                /* of the last change */
     uint64_t slot_ns, slot_clock_ns; /* the timestamp of a slot, and when it was applied */
     bool is_known;                   /* that slot was a recent one */
+};
+
+/* writebehind_streams.c */
+struct writebehind_streams {
+    struct streams *table;
+    struct pending_buffer *pending; /* all buffers, the oldest first */
+    uint64_t window;                /* the limit of their bytes */
+    uint64_t ended_ns;              /* when a buffer last ended */
 };
 
 struct writebehind {
@@ -48,6 +57,7 @@ struct writebehind {
     struct early_sync early_sync;
     struct synced_files synced_files;
     struct tree_walk walk;
+    struct writebehind_streams streams;
     /* The last removal from the buffer, if that failed. No directory is claimed until it has
      * succeeded: in a later generation, the next daemon would count those changes as lost. */
     struct claimer_effect removal;
@@ -99,8 +109,33 @@ bool writebehind_scan_chosen(struct writebehind *w, const struct paxos_view *vie
 /* A change that is typical of a tree walk is made in @dir; 0: the change is of another kind. */
 void writebehind_follow_walk(struct writebehind *w, uint64_t dir, bool is_synchronous);
 
+/* ---- writebehind_streams.c ---- */
+
+enum stream_verdict {
+    STREAM_CONTINUES, /* on the usual path */
+    STREAM_WAITS,     /* ask again after the next event */
+    STREAM_ENDS,      /* with the outcome in the request */
+};
+/* The first step of every request: buffers it, or keeps it behind the earlier buffers. */
+enum stream_verdict writebehind_pass_streams(struct writebehind *w, struct request *r);
+/* Gives all open buffers their requests. */
+void writebehind_send_buffers(struct writebehind *w);
+/* A no-op is proposed for @slot. */
+void writebehind_on_barrier(struct writebehind *w, uint64_t slot);
+/* @r sends a buffer whose room is reserved in the current generation. */
+bool writebehind_is_reserved(const struct writebehind *w, const struct request *r);
+/* @r sends a buffer, and an earlier one of its stream has not ended. */
+bool writebehind_has_predecessor(const struct writebehind *w, const struct request *r);
+/* The value for `has_streams` of the claimer. */
+bool writebehind_streams_need_claims(const struct writebehind *w);
+uint64_t writebehind_buffered_bytes(const struct writebehind *w);
+void writebehind_free_streams(struct writebehind *w);
+
 /* ---- writebehind_requests.c ---- */
 
+enum claimer_path writebehind_choose(struct writebehind *w, const struct claimer_inodes *inodes);
+/* Executes the command @c of a buffer, or leaves its request @r to writebehind_continue(). */
+void writebehind_begin_send(struct writebehind *w, struct request *r, const struct fs_command *c);
 /* The changes from @number on are discarded: the requests that rest on them start again. */
 void writebehind_run_again(struct writebehind *w, uint64_t generation, uint64_t number);
 /* Without the lock, after an event: continues every request that need not wait any longer. */

@@ -167,7 +167,7 @@ static bool is_in_session(const struct writebehind *w, const struct request *r)
     return r->epoch == 0 || (write_buffer_epoch(w->buffer, &epoch) == 0 && epoch == r->epoch);
 }
 
-static enum claimer_path choose(struct writebehind *w, const struct claimer_inodes *inodes)
+enum claimer_path writebehind_choose(struct writebehind *w, const struct claimer_inodes *inodes)
 {
     struct reads *reads = w->edges.reads;
     enum claimer_path path = claimer_choose(&w->claimer, reads_may_begin(reads), inodes);
@@ -178,23 +178,42 @@ static enum claimer_path choose(struct writebehind *w, const struct claimer_inod
     return reads_hold_changes(reads) ? CLAIMER_WAIT : path;
 }
 
+/* A buffer with reserved room holds returned writes, so neither a recall nor a read precedes it. */
+static enum claimer_path choose(struct writebehind *w, const struct request *r,
+                                const struct claimer_inodes *inodes)
+{
+    return writebehind_is_reserved(w, r)
+               ? claimer_choose_reserved(&w->claimer, reads_may_begin(w->edges.reads), inodes)
+               : writebehind_choose(w, inodes);
+}
+
 /* Fills in @d, unless the buffer cannot begin a change. */
 static enum claimer_path try_write_behind(struct writebehind *w, struct request *r,
                                           const struct fs_command *c, struct dependencies *d)
 {
     struct store *on;
-    if (!atomic_load(&w->is_allowed) || atomic_load(&w->is_stopped) || !w->time.is_known ||
-        r->is_durable || !claimer_has_generation(&w->claimer) ||
-        write_buffer_begin(w->buffer, &on) < 0)
+    bool is_allowed = atomic_load(&w->is_allowed) || writebehind_is_reserved(w, r);
+    if (!is_allowed || atomic_load(&w->is_stopped) || !w->time.is_known || r->is_durable ||
+        !claimer_has_generation(&w->claimer) || write_buffer_begin(w->buffer, &on) < 0)
         return CLAIMER_SYNCHRONOUS;
     *d = dependencies_find(on, on->txn, c, write_buffer_extent(w->buffer).generation);
     enum claimer_path path =
-        d->is_claimed && is_in_session(w, r) ? choose(w, &d->inodes) : CLAIMER_SYNCHRONOUS;
+        d->is_claimed && is_in_session(w, r) ? choose(w, r, &d->inodes) : CLAIMER_SYNCHRONOUS;
     if (path != CLAIMER_WRITE_BEHIND) {
         write_buffer_abort(w->buffer);
         return path;
     }
     return execute(w, on, r, c) ? CLAIMER_WRITE_BEHIND : CLAIMER_SYNCHRONOUS;
+}
+
+void writebehind_begin_send(struct writebehind *w, struct request *r, const struct fs_command *c)
+{
+    struct dependencies d;
+    bool is_executed = !w->is_closed && writebehind_pass_streams(w, r) == STREAM_CONTINUES &&
+                       try_write_behind(w, r, c, &d) == CLAIMER_WRITE_BEHIND;
+    r->fetch.span.count = 0;
+    r->passing.barrier = claimer_barrier(&w->claimer);
+    (void)wait_for(w, r, is_executed ? WAIT_CONFIRMATION : WAIT_BUFFER);
 }
 
 /* ---- synchronous changes and fsync ---- */
@@ -263,7 +282,7 @@ static void on_submitted_end(struct request *r, int error, const struct fs_outco
  * True: the latter. Behind queued changes, a synchronous write would wait for the disks twice. */
 static bool anticipate_fsync(struct writebehind *w, struct request *r, const struct fs_command *c)
 {
-    if (c->op != FS_WRITE || r->passing.has_waited ||
+    if (c->op != FS_WRITE || r->passing.has_waited || r->stream.role == STREAM_SEND ||
         !synced_files_on_write(&w->synced_files, c->ino))
         return false;
     r->passing.expects_fsync = c->data_size <= EARLY_SYNC_WRITE_MAX && writebehind_syncs_early(w);
@@ -280,6 +299,15 @@ static struct step start(struct writebehind *w, struct request *r)
         return end_with(-EIO);
     if (write_buffer_extent(w->buffer).former_node) /* it is not known yet whether any is lost */
         return wait_for(w, r, WAIT_BUFFER);
+    switch (writebehind_pass_streams(w, r)) {
+    case STREAM_WAITS:
+        return wait_for(w, r, WAIT_BUFFER);
+    case STREAM_ENDS:
+        r->was_ahead = true;
+        return end_with(0);
+    case STREAM_CONTINUES:
+        break;
+    }
     if (!r->bytes) {
         synced_files_on_fsync(&w->synced_files, r->synced_ino);
         early_sync_on_fsync(&w->early_sync);
@@ -306,6 +334,8 @@ static struct step start(struct writebehind *w, struct request *r)
     }
     if (r->fetch.span.count > 0)
         return (struct step){STEP_FETCH, 0};
+    if (writebehind_has_predecessor(w, r)) /* the log could reorder them, and leave a hole */
+        return wait_for(w, r, WAIT_BUFFER);
     if (!d.dir)
         d = dependencies_find_in_store(w->edges.store, &c);
     if (!r->is_durable)
@@ -369,7 +399,7 @@ static struct request *take_next(struct writebehind *w, struct step *step)
     if (r || !w->waiting)
         return r;
     /* While no change at all can be buffered, each attempt would only cost a transaction. */
-    bool is_full = !w->is_closed && choose(w, &none) == CLAIMER_WAIT;
+    bool is_full = !w->is_closed && writebehind_choose(w, &none) == CLAIMER_WAIT;
     return is_full ? NULL : take_from(w, w->waiting, start, step);
 }
 
@@ -403,8 +433,8 @@ static struct step resume_synchronous(struct writebehind *w, struct request *r)
 
 void writebehind_submit(struct writebehind *w, struct request *r)
 {
-    r->passing = (struct passing){.writebehind = w};
     pthread_mutex_lock(&w->lock);
+    r->passing = (struct passing){.writebehind = w, .last_buffer = streams_last(w->streams.table)};
     struct passing *p = &r->passing;
     struct step step;
     if (r->call && clients_has_heir(w->edges.clients, r->call)) {
@@ -413,8 +443,11 @@ void writebehind_submit(struct writebehind *w, struct request *r)
         p->is_buffered = write_buffer_find_outcome(w->buffer, r->call, &p->outcome, &p->barrier);
         step = p->is_buffered ? await_confirmation(w, r) : start(w, r);
     }
+    bool may_have_late_buffer = w->streams.pending && step.kind == STEP_WAIT;
     pthread_mutex_unlock(&w->lock);
     perform_step(w, r, step);
+    if (may_have_late_buffer)
+        writebehind_continue(w);
 }
 
 void writebehind_on_fetched(struct writebehind *w, struct request *r)

@@ -46,6 +46,7 @@ struct local_backend {
     int fuse_fd;
     struct store *store;
     struct inode_refs *inodes;
+    struct streams *streams;
     struct inode_reports reports;
     struct operations operations;
     struct frontend *frontend; /* NULL: not mounted */
@@ -620,6 +621,7 @@ struct frontend_config local_backend_frontend_config(struct local_backend *b, in
     return (struct frontend_config){
         .store = b->store,
         .inodes = b->inodes,
+        .streams = b->streams,
         .operations = &b->operations,
         .node_id = LOCAL_NODE,
         .fuse_fd = fuse_fd,
@@ -697,6 +699,7 @@ struct local_backend *local_backend_start(const struct local_backend_config *con
     check(store_open(b->state_dir, &b->store, error, sizeof(error)), b->state_dir);
     b->slot = store_applied(b->store);
     b->inodes = inode_refs_new();
+    b->streams = streams_new(NULL);
     ASSERT(b->inodes);
     b->reports =
         (struct inode_reports){.inodes = b->inodes, .submit = backend_submit, .context = b};
@@ -760,6 +763,7 @@ void local_backend_stop(struct local_backend *b)
     queue_deinit(&b->reads);
     store_close(b->store);
     inode_refs_free(b->inodes);
+    streams_free(b->streams);
     pthread_cond_destroy(&b->changed);
     pthread_mutex_destroy(&b->apply_lock);
     pthread_mutex_destroy(&b->lock);

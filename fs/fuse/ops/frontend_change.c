@@ -13,14 +13,13 @@
 #include "base/level.h"
 #include "fs/store/acl.h"
 #include "fs/fuse/system/caller.h"
-#include "fs/fuse/tables/core_dump.h"
 #include "fs/fuse/frontend_call.h"
 #include "fs/fuse/frontend_pages.h"
 #include "fs/fuse/frontend_cache.h"
 #include "fs/fuse/frontend_pseudo.h"
 #include "fs/fuse/frontend_reply.h"
+#include "fs/fuse/ops/buffered.h"
 #include "fs/fuse/ops/fencing.h"
-#include "fs/fuse/ops/frontend_lock.h"
 #include "fs/fuse/ops/pid_files.h"
 #include "fs/fuse/ops/pid_locks.h"
 #include "fs/fuse/ops/refused_handles.h"
@@ -184,6 +183,7 @@ static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *
     }
     bool is_durable =
         handle_is_synced(command->through) || (command->op == FS_WRITE && (open_flags & O_DSYNC));
+    const struct request_stream stream = buffered_classify(fuse, command, open_flags);
     uint64_t epoch = 0, handle = command->through;
     if (handle && (fence(f, command, &epoch) < 0 || refused_handles_fail(f, handle))) {
         drop_written_pages(f, pages_changed_by(command), command->ino);
@@ -210,6 +210,7 @@ static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *
     c->request.call = call_number(f);
     c->request.patient = true;
     c->request.epoch = epoch;
+    c->request.stream = stream;
     c->u.change.answer = answer;
     c->u.change.begin = change_begin;
     c->u.change.ino = command->ino;
@@ -271,6 +272,8 @@ static void answer_create(struct call *c, const struct fs_outcome *outcome)
 
 static void answer_setattr(struct call *c, const struct fs_outcome *outcome)
 {
+    if (c->u.change.pages == CHANGE_TRUNCATES && outcome->attr.size == 0)
+        buffered_on_emptied(c->frontend, outcome->attr.ino);
     reply_attr(c->fuse, &outcome->attr, 0, false);
 }
 
@@ -278,7 +281,7 @@ static void answer_write(struct call *c, const struct fs_outcome *outcome)
 {
     if (c->u.change.pages == CHANGE_WRITES_DIRECT)
         rollback_on_written(c->u.change.ino, c->caller);
-    core_dumps_written(c->frontend->core_dumps, outcome->attr.ino);
+    stream_files_on_reply(&c->frontend->stream_files, outcome->attr.ino, clock_now_ns());
     fuse_reply_write(c->fuse, c->u.change.size);
 }
 
@@ -435,8 +438,9 @@ static void on_write(fuse_req_t fuse, fuse_ino_t ino, const char *bytes, size_t 
     ASSERT(size <= WRITE_SIZE_MAX); /* max_write */
     if (file->lock_owner)
         rollback_on_write(ino, fuse_req_ctx(fuse)->pid);
-    if (core_dumps_is_cut(f->core_dumps, file->fh)) {
-        fuse_reply_err(fuse, EIO);
+    if (worker_self()->asked.is_repeat &&
+        streams_have_call(f->config.streams, file->fh, call_number(f))) {
+        fuse_reply_write(fuse, size);
         return;
     }
     if (file->lock_owner == 0 && !file->writepage)
@@ -453,26 +457,7 @@ static void on_write(fuse_req_t fuse, fuse_ino_t ino, const char *bytes, size_t 
     if (file->lock_owner ? worker_self()->asked.kill_suid
                          : !file->writepage && rights_clear_suid(fuse, ino))
         command.flags |= FS_WRITE_KILL_PRIV;
-    if (core_may_begin(&command, file->flags) && caller_dumps_core(fuse_req_ctx(fuse)->pid))
-        core_dumps_begin(f->core_dumps, &command);
-    if (core_dumps_hold(f->core_dumps, &command))
-        fuse_reply_write(fuse, size);
-    else
-        submit_open(fuse, &command, answer_write, file->flags);
-}
-
-/* What was written through @file may have been held back (fs/fuse/tables/core_dump.h). */
-static void on_flush(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *file)
-{
-    const struct frontend *f = fuse_req_userdata(fuse);
-    struct fs_command command;
-    if (!core_dumps_end(f->core_dumps, file->fh, &command)) {
-        locks_on_flush(fuse, ino, file);
-        return;
-    }
-    void *bytes = (void *)command.data;
-    submit(fuse, &command, answer_done);
-    free(bytes);
+    submit_open(fuse, &command, answer_write, file->flags);
 }
 
 static void on_fallocate(fuse_req_t fuse, fuse_ino_t ino, int mode, off_t offset, off_t size,
@@ -584,7 +569,6 @@ void frontend_change_ops(struct fuse_lowlevel_ops *ops)
     ops->rename = on_rename;
     ops->setattr = on_setattr;
     ops->write = on_write;
-    ops->flush = on_flush;
     ops->fallocate = on_fallocate;
     ops->copy_file_range = on_copy_file_range;
     ops->setxattr = on_setxattr;

@@ -13,7 +13,9 @@
 #include "base/log.h"
 #include "fs/fuse/system/caller.h"
 #include "fs/fuse/frontend_call.h"
+#include "fs/fuse/frontend_reply.h"
 #include "fs/fuse/lock_queue.h"
+#include "fs/fuse/ops/buffered.h"
 #include "fs/fuse/ops/fencing.h"
 #include "fs/fuse/ops/frontend_closes.h"
 #include "fs/fuse/ops/frontend_ops.h"
@@ -271,6 +273,7 @@ static void ask(fuse_req_t fuse, fuse_ino_t ino, const struct fs_lock *lock)
 {
     struct frontend *f = fuse_req_userdata(fuse);
     struct locked_fence fence = locked_look(f->locked, ino, lock->handle);
+    stream_files_exclude(&f->stream_files, ino);
     if (fence.is_lost && !fencing_has_releases(f)) { /* otherwise apply decides */
         fuse_reply_err(fuse, EIO);
         return;
@@ -336,13 +339,14 @@ static void unlock_complete(struct request *request, int error, const struct fs_
     if (error == 0 && outcome->verdict == FS_LOCK_NOTHING_LEFT)
         locked_nothing_left(c->frontend->locked, c->u.lock.ino, c->u.lock.as.handle);
     /* ENOLCK: one range would become two. At a stop all that is held ends. */
-    call_complete(c, error < 0 ? 0 : outcome->error);
+    call_complete(c, error == 0 && outcome->error ? outcome->error : call_unlock_error(c));
 }
 
 static void encode_unlock(struct call *c, enum fs_op op, uint64_t ino, const struct fs_lock *lock)
 {
     c->op = op;
     c->is_certain = true;
+    c->u.lock.last_buffer = streams_last(c->frontend->config.streams);
     c->u.lock.as = *lock;
     c->u.lock.ino = ino;
     c->request.complete = unlock_complete;
@@ -404,7 +408,7 @@ void locks_drop(struct frontend *f, uint64_t ino, uint64_t handle)
         call_submit_unlock(new_unlock(f, FS_LOCK_DROP, ino, &lock));
 }
 
-void locks_on_flush(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *file)
+static void on_flush(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *file)
 {
     struct frontend *f = fuse_req_userdata(fuse);
     fencing_on_close(f, ino, file->lock_owner, 0);
@@ -412,13 +416,16 @@ void locks_on_flush(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *file
     bool may_be_held =
         locked_leave(f->locked, ino, file->lock_owner) || worker_self()->asked.is_repeat;
     struct fs_lock lock = {.owner = file->lock_owner, .handle = file->fh, .id = call_number(f)};
-    unlock(fuse, FS_LOCK_LEAVE, ino, &lock, may_be_held);
+    if (may_be_held)
+        unlock(fuse, FS_LOCK_LEAVE, ino, &lock, true);
+    else
+        buffered_on_flush(fuse, ino, file->fh);
 }
 
 static void on_release(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *file)
 {
     struct frontend *f = fuse_req_userdata(fuse);
-    pages_on_release(f->caches.pages, ino, file->flags);
+    close_file(f, ino, file->fh, file->flags);
     fencing_on_close(f, ino, 0, file->fh);
     bool may_be_held = locked_drop(f->locked, ino, file->fh) || worker_self()->asked.is_repeat;
     const struct fs_lock lock = {.handle = file->fh, .id = call_number(f)};
@@ -547,6 +554,7 @@ void frontend_lock_ops(struct fuse_lowlevel_ops *ops)
     ops->getlk = on_getlk;
     ops->setlk = on_setlk;
     ops->flock = on_flock;
+    ops->flush = on_flush;
     ops->release = on_release;
 }
 

@@ -9,7 +9,6 @@
  * errno or 0 to @on_verdict. Waits for a silent owner to lose its lock. Worker threads. */
 void locks_ask_before(struct call *change, uint64_t ino, const struct fs_lock *lock,
                       verdict_fn *on_verdict);
-void locks_on_flush(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *file);
 /* Ends the locks of @handle, which no descriptor has. */
 void locks_drop(struct frontend *f, uint64_t ino, uint64_t handle);
 /* Reports that this host's locks on @ino are still held, once all closes before @slot are known. */

@@ -143,7 +143,7 @@ static void reply_opened(const struct read_op *op, const struct found *found)
     if (rights_have_just_changed(op->ino))
         pages_on_new_permissions(f->caches.pages, op->ino);
     if (fuse_reply_open(op->fuse, &file) < 0)
-        pages_on_release(f->caches.pages, op->ino, op->open_flags);
+        close_file(f, op->ino, file.fh, op->open_flags);
 }
 
 /* Opens wait for nobody: the LOOKUP before them was as new as its moment, and READ, READDIR,

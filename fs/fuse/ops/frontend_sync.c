@@ -9,8 +9,7 @@
 
 static void sync_complete(struct request *request, int error, const struct fs_outcome *outcome)
 {
-    (void)outcome;
-    call_complete(container_of(request, struct call, request), error < 0 ? EIO : 0);
+    call_complete(container_of(request, struct call, request), error < 0 ? EIO : outcome->error);
 }
 
 /* Never replies ENOSYS: the kernel would stop sending the request on this mount, even to a later
@@ -19,6 +18,7 @@ static void on_fsync(fuse_req_t fuse, fuse_ino_t ino, int datasync, struct fuse_
 {
     struct frontend *f = fuse_req_userdata(fuse);
     (void)datasync;
+    stream_files_exclude(&f->stream_files, ino);
     if (locked_look(f->locked, ino, file->fh).is_lost || exclusive_refuses(f, ino)) {
         fuse_reply_err(fuse, EIO);
         return;
@@ -30,6 +30,7 @@ static void on_fsync(fuse_req_t fuse, fuse_ino_t ino, int datasync, struct fuse_
     c->u.read = (struct read_op){.what = "fsync", .ino = ino};
     c->request.complete = sync_complete;
     c->request.synced_ino = ino;
+    c->request.stream.handle = file->fh;
     if (call_wait(c))
         f->config.backend.sync(f->config.backend.context, &c->request);
 }

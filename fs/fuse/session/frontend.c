@@ -15,7 +15,6 @@
 #include "base/lock_order.h"
 #include "base/log.h"
 #include "base/wait.h"
-#include "fs/fuse/tables/core_dump.h"
 #include "fs/fuse/frontend_call.h"
 #include "fs/fuse/ops/fencing.h"
 #include "fs/fuse/ops/frontend_closes.h"
@@ -63,7 +62,7 @@ static void frontend_free(struct frontend *f)
         free(f->caches.shrunk);
     closes_deinit(&f->closes);
     fencing_deinit(&f->fencing);
-    core_dumps_free(f->core_dumps);
+    stream_files_deinit(&f->stream_files);
     if (!f->inodes.session) /* otherwise the session has closed it */
         close(f->config.fuse_fd);
     pthread_mutex_destroy(&f->calls.lock);
@@ -296,11 +295,11 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
         config->shrunk_files ? config->shrunk_files : calloc(1, sizeof *f->caches.shrunk);
     f->inodes.has_aliases = config->resumes;
     f->caches.may_grant = !config->resumes;
-    f->core_dumps = core_dumps_new(config->kept, config->resumes);
+    stream_files_init(&f->stream_files, config->is_buffered, config->service_rules);
 
     bool has_all = f->config.mountpoint && f->caches.lookups && f->caches.names &&
-                   f->caches.pages && f->locked && f->inodes.notify && f->core_dumps &&
-                   f->caches.dropper.pool && f->caches.shrunk;
+                   f->caches.pages && f->locked && f->inodes.notify && f->caches.dropper.pool &&
+                   f->caches.shrunk;
     int rc = has_all ? 0 : -ENOMEM;
     if (rc == 0 && config->resumes)
         f->device_minor = config->kept->device_minor;
@@ -407,8 +406,6 @@ static enum frontend_pause judge_calls(struct frontend *f)
 
 enum frontend_pause frontend_pause(struct frontend *f, bool on)
 {
-    if (on && !atomic_load(&f->threads.is_paused) && core_dumps_is_any(f->core_dumps))
-        return FRONTEND_ANSWERS; /* it would be cut */
     /* A notice may wait for a call that no worker has read yet, and its thread outlives SIGKILL. */
     bool is_told = notify_hold(f->inodes.notify, on);
     if (on && (!is_told || atomic_load(&f->caches.dropper.count) > 0) &&

@@ -20,7 +20,7 @@ enum {
     KEPT_MORE_HELD_MAX = 1024, /* further ones; normally one per file, or per O_DIRECT writer */
     KEPT_INIT_MAX = 256,       /* bytes; a FUSE_INIT request has 104 and its reply 80 */
     KEPT_LOCKS_MAX = 32768,    /* lock owners, including those that wait for their first lock */
-    KEPT_CORES_MAX = 16,       /* concurrent core dumps (fs/fuse/tables/core_dump.h) */
+    KEPT_CORES_MAX = 16,       /* concurrent core dumps of versions up to 0.14.1 */
     /* Only the latest are saved; the directory of an older entry may get two node IDs. */
     KEPT_NODES_MAX = 4096,
 };
@@ -67,7 +67,7 @@ struct takeover_mount {
     _Atomic bool is_quiet;    /* the previous daemon exited with no reply outstanding */
     _Atomic uint64_t handles; /* the last file handle that was issued */
     struct takeover_init init;
-    _Atomic uint64_t cores[KEPT_CORES_MAX]; /* handles with buffered core dump data; 0: free */
+    _Atomic uint64_t cores[KEPT_CORES_MAX]; /* their handles, whose buffers are lost; 0: free */
     struct takeover_lock locks[KEPT_LOCKS_MAX];
     _Atomic uint32_t node_next; /* index of the next entry to write */
     struct takeover_node nodes[KEPT_NODES_MAX];

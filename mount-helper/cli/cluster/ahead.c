@@ -26,7 +26,7 @@ static const char usage[] =
     "The mount option sync has the same effect for one host.\n"
     "acknowledge: if simultaneous faults have lost changes, every host reports changes_lost until\n"
     "this command is run on any host except an arbiter. It recovers no data, and does not resume\n"
-    "a stopped mount.\n";
+    "a stopped mount. It also ends write_refused, on this host only.\n";
 
 int command_ahead(int argc, char **argv)
 {

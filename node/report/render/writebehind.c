@@ -2,6 +2,7 @@
 #include "node/report/render/internal.h"
 
 #include <inttypes.h>
+#include <limits.h>
 #include <string.h>
 #include <time.h>
 
@@ -69,7 +70,11 @@ void render_acknowledged(FILE *out, const msgpack_object *result)
 {
     char line[LINE_SIZE];
     const msgpack_object_array *losses = array_of(result, "losses");
-    if (!losses || losses->size == 0)
+    uint64_t refused = admin_get_u64(result, "refused_files", 0);
+    if (refused)
+        fprintf(out, "acknowledged the refused writes of %" PRIu64 " %s\n", refused,
+                refused == 1 ? "file" : "files");
+    else if (!losses || losses->size == 0)
         fputs("this host knows of no unacknowledged loss\n", out);
     for (uint32_t i = 0; losses && i < losses->size; i++)
         fprintf(out, "acknowledged the loss of %s\n", loss_text(&losses->ptr[i], line));
@@ -83,6 +88,20 @@ static void render_claims(FILE *out, const msgpack_object *ahead)
     snprintf(line, sizeof line, "held by %s; this host recalled %" PRIu64 " and yielded %" PRIu64,
              names, admin_get_u64(ahead, "recalls", 0), admin_get_u64(ahead, "yields", 0));
     render_line(out, "claims", line);
+}
+
+static void render_refusals(FILE *out, const msgpack_object *status)
+{
+    char dir[PATH_MAX], path[PATH_MAX], cause[TEXT_ROOM];
+    const msgpack_object_array *files = admin_get_array(status, "refused");
+    admin_get_text(admin_get(status, "mount"), "dir", dir, sizeof dir, "");
+    for (uint32_t i = 0; i < files->size; i++) {
+        const msgpack_object *file = &files->ptr[i];
+        admin_get_text(file, "path", path, sizeof path, "");
+        fprintf(out, "  REFUSED %s%s (inode %" PRIu64 "): %s\n", path[0] ? dir : "a file", path,
+                admin_get_u64(file, "inode", 0),
+                admin_get_text(file, "cause", cause, sizeof cause, ""));
+    }
 }
 
 void render_writebehind(FILE *out, const msgpack_object *status)
@@ -110,4 +129,5 @@ void render_writebehind(FILE *out, const msgpack_object *status)
     render_claims(out, ahead);
     for (uint32_t i = 0; losses && i < losses->size; i++)
         render_line(out, "LOST", loss_text(&losses->ptr[i], line));
+    render_refusals(out, status);
 }

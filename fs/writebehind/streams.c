@@ -1,0 +1,348 @@
+#include "fs/writebehind/streams.h"
+
+#include <pthread.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/assert.h"
+#include "fs/scoped_lock.h"
+
+/* In a core dump, a hole up to this size saves little space, and is filled. */
+enum { CORE_GAP_MAX = CHUNK_SIZE };
+
+struct streams {
+    pthread_mutex_t lock; /* of the entries of streams */
+    struct streams_memory *memory, *own_memory;
+    uint64_t evicted; /* the latest buffer of any stream whose entry was reused */
+    _Atomic uint64_t first;
+    _Atomic bool has_errors;
+};
+
+#define FOR_EACH_STREAM(s, t)                                                                      \
+    for (struct stream * (t) = (s)->memory->streams;                                               \
+         (t) < (s)->memory->streams + STREAM_ENTRIES_MAX; (t)++)
+
+/* ---- entries ---- */
+
+static struct stream *find(const struct streams *s, uint64_t handle)
+{
+    FOR_EACH_STREAM(s, t)
+    {
+        if (t->handle == handle)
+            return t;
+    }
+    return NULL;
+}
+
+static bool has_file_error(const struct stream *t)
+{
+    return t->handle && t->error && !t->is_acknowledged;
+}
+
+static bool keeps_error(const struct stream *t)
+{
+    return has_file_error(t) || (t->handle && t->error && !t->is_closed);
+}
+
+static void update_errors(struct streams *s)
+{
+    bool has_errors = false;
+    FOR_EACH_STREAM(s, t)
+    {
+        has_errors |= keeps_error(t);
+    }
+    s->has_errors = has_errors;
+}
+
+static void update_first(struct streams *s)
+{
+    const struct stream_buffer *oldest = streams_next(s, 0);
+    s->first = oldest ? oldest->number : s->memory->last + 1;
+}
+
+/* Reuses the entry that has been idle for the longest time. */
+static struct stream *add(struct streams *s, uint64_t handle, uint64_t ino, bool is_core)
+{
+    struct stream *oldest = NULL;
+    FOR_EACH_STREAM(s, t)
+    {
+        if (t->last < s->first && !keeps_error(t) && (!oldest || t->last < oldest->last))
+            oldest = t;
+    }
+    if (!oldest)
+        return NULL;
+    if (oldest->last > s->evicted)
+        s->evicted = oldest->last;
+    oldest->handle = 0;
+    *oldest = (struct stream){.ino = ino, .is_core = is_core, .is_acknowledged = is_core};
+    oldest->handle = handle;
+    return oldest;
+}
+
+/* The previous daemon may have died while it added a write, which the kernel will resend. */
+static void undo_unfinished_write(struct streams *s, struct stream_buffer *b)
+{
+    const struct stream *t = streams_owner(s, b);
+    if (b->number == t->last && t->call % 2 == 1)
+        b->size = (uint32_t)(t->previous_end - b->offset);
+    if (b->size == 0)
+        b->number = 0;
+}
+
+struct streams *streams_new(struct streams_memory *shared)
+{
+    struct streams *s = calloc(1, sizeof *s);
+    if (!s)
+        return NULL;
+    pthread_mutex_init(&s->lock, NULL);
+    s->own_memory = shared ? NULL : calloc(1, sizeof *s->own_memory);
+    s->memory = shared ? shared : s->own_memory;
+    if (!s->memory) {
+        streams_free(s);
+        return NULL;
+    }
+    for (size_t i = 0; i < STREAM_BUFFERS_MAX; i++)
+        if (s->memory->buffers[i].number)
+            undo_unfinished_write(s, &s->memory->buffers[i]);
+    FOR_EACH_STREAM(s, t)
+    {
+        if (t->call % 2 == 1)
+            t->call = 0;
+    }
+    update_first(s);
+    update_errors(s);
+    return s;
+}
+
+void streams_free(struct streams *s)
+{
+    if (!s)
+        return;
+    pthread_mutex_destroy(&s->lock);
+    free(s->own_memory);
+    free(s);
+}
+
+/* ---- buffers ---- */
+
+static uint8_t *data_of(const struct streams *s, const struct stream_buffer *b)
+{
+    return s->memory->data[b - s->memory->buffers];
+}
+
+/* Prefers low indexes, so that the memory of the other buffers is never touched. */
+static struct stream_buffer *find_free_buffer(const struct streams *s)
+{
+    for (size_t i = 0; i < STREAM_BUFFERS_MAX; i++)
+        if (s->memory->buffers[i].number == 0)
+            return &s->memory->buffers[i];
+    return NULL;
+}
+
+struct stream_buffer *streams_open(struct streams *s, const struct request *r,
+                                   const struct fs_command *write)
+{
+    ASSERT(r->stream.handle && r->call % 2 == 0);
+    LOCK_UNTIL_RETURN(s);
+    struct stream_buffer *b = find_free_buffer(s);
+    struct stream *t = find(s, r->stream.handle);
+    if (b && !t)
+        t = add(s, r->stream.handle, write->ino, r->stream.role == STREAM_CORE_WRITE);
+    if (!b || !t)
+        return NULL;
+    *b = (struct stream_buffer){.call = r->call + 1,
+                                .offset = write->offset,
+                                .stream = (uint32_t)(t - s->memory->streams),
+                                .uid = write->uid,
+                                .gid = write->gid,
+                                .flags = write->flags,
+                                .service = r->stream.service};
+    t->last = ++s->memory->last;
+    b->number = t->last;
+    return b;
+}
+
+uint64_t streams_growth(const struct stream_buffer *b, const struct request *r,
+                        const struct fs_command *write)
+{
+    uint64_t end = b->offset + b->size;
+    uint64_t gap_max = r->stream.role == STREAM_CORE_WRITE ? CORE_GAP_MAX : 0;
+    if (write->offset < end || write->offset - end > gap_max || write->uid != b->uid ||
+        write->flags != b->flags || r->stream.service != b->service)
+        return UINT64_MAX;
+    return write->offset - end + write->data_size;
+}
+
+void streams_append(struct streams *s, struct stream_buffer *b, uint64_t call,
+                    const struct fs_command *write)
+{
+    struct stream *t = &s->memory->streams[b->stream];
+    uint64_t start = write->offset - b->offset, end = start + write->data_size;
+    ASSERT(b->number == t->last && start >= b->size && end <= STREAM_BUFFER_SIZE);
+    memset(data_of(s, b) + b->size, 0, start - b->size);
+    memcpy(data_of(s, b) + start, write->data, write->data_size);
+    t->previous_end = b->offset + b->size;
+    t->call = call + 1;
+    b->size = (uint32_t)end;
+    t->call = call;
+}
+
+struct fs_command streams_command(const struct streams *s, const struct stream_buffer *b)
+{
+    return (struct fs_command){.op = FS_WRITE,
+                               .ino = streams_owner(s, b)->ino,
+                               .offset = b->offset,
+                               .data = data_of(s, b),
+                               .data_size = b->size,
+                               .uid = b->uid,
+                               .gid = b->gid,
+                               .flags = b->flags,
+                               .service = b->service};
+}
+
+const struct stream *streams_owner(const struct streams *s, const struct stream_buffer *b)
+{
+    return &s->memory->streams[b->stream];
+}
+
+/* The error comes first: a close that finds no buffer, and the next daemon, must find the error. */
+void streams_end(struct streams *s, struct stream_buffer *b, int error, uint64_t slot)
+{
+    LOCK_UNTIL_RETURN(s);
+    struct stream *t = &s->memory->streams[b->stream];
+    if (error && !t->error) {
+        t->refused_slot = slot;
+        t->error = error;
+        update_errors(s);
+    }
+    b->number = 0;
+    update_first(s);
+}
+
+struct stream_buffer *streams_next(struct streams *s, uint64_t number)
+{
+    struct stream_buffer *next = NULL;
+    for (size_t i = 0; i < STREAM_BUFFERS_MAX; i++) {
+        struct stream_buffer *b = &s->memory->buffers[i];
+        if (b->number > number && (!next || b->number < next->number))
+            next = b;
+    }
+    return next;
+}
+
+/* ---- queries ---- */
+
+uint64_t streams_first(const struct streams *s)
+{
+    return s->first;
+}
+
+uint64_t streams_last(const struct streams *s)
+{
+    return s->memory->last;
+}
+
+bool streams_are_empty(const struct streams *s)
+{
+    return streams_first(s) > streams_last(s);
+}
+
+bool streams_have(struct streams *s, uint64_t ino, uint64_t first)
+{
+    if (first > streams_last(s))
+        return false;
+    LOCK_UNTIL_RETURN(s);
+    FOR_EACH_STREAM(s, t)
+    {
+        if (t->ino == ino && t->last >= first)
+            return true;
+    }
+    return s->evicted >= first;
+}
+
+bool streams_have_call(struct streams *s, uint64_t handle, uint64_t call)
+{
+    LOCK_UNTIL_RETURN(s);
+    const struct stream *t = find(s, handle);
+    return t && t->call == call;
+}
+
+/* ---- refused data ---- */
+
+bool streams_have_errors(const struct streams *s)
+{
+    return s->has_errors;
+}
+
+int streams_handle_error(struct streams *s, uint64_t handle)
+{
+    if (!s->has_errors || handle == 0)
+        return 0;
+    LOCK_UNTIL_RETURN(s);
+    const struct stream *t = find(s, handle);
+    return t ? t->error : 0;
+}
+
+int streams_file_error(struct streams *s, uint64_t ino)
+{
+    if (!s->has_errors)
+        return 0;
+    LOCK_UNTIL_RETURN(s);
+    FOR_EACH_STREAM(s, t)
+    {
+        if (t->ino == ino && has_file_error(t))
+            return t->error;
+    }
+    return 0;
+}
+
+void streams_fail_core(struct streams *s, uint64_t handle)
+{
+    LOCK_UNTIL_RETURN(s);
+    struct stream *t = find(s, handle);
+    t = t ? t : add(s, handle, 0, true);
+    if (t)
+        t->error = EIO;
+    update_errors(s);
+}
+
+void streams_on_release(struct streams *s, uint64_t handle)
+{
+    if (streams_are_empty(s) && !s->has_errors) /* then no error of @handle can arise */
+        return;
+    LOCK_UNTIL_RETURN(s);
+    FOR_EACH_STREAM(s, t)
+    {
+        t->is_closed |= handle == 0 || t->handle == handle;
+    }
+    update_errors(s);
+}
+
+uint32_t streams_acknowledge(struct streams *s, uint64_t ino, uint64_t slot)
+{
+    uint32_t count = 0;
+    if (!s->has_errors)
+        return 0;
+    LOCK_UNTIL_RETURN(s);
+    FOR_EACH_STREAM(s, t)
+    {
+        if (!has_file_error(t) || (ino && t->ino != ino) || t->refused_slot >= slot)
+            continue;
+        t->is_acknowledged = true;
+        count++;
+    }
+    update_errors(s);
+    return count;
+}
+
+uint32_t streams_list_refusals(struct streams *s, struct stream_refusal list[STREAM_ENTRIES_MAX])
+{
+    uint32_t count = 0;
+    LOCK_UNTIL_RETURN(s);
+    FOR_EACH_STREAM(s, t)
+    {
+        if (has_file_error(t))
+            list[count++] = (struct stream_refusal){t->ino, t->error};
+    }
+    return count;
+}

@@ -1,0 +1,111 @@
+/* fs/writebehind/streams.h: the data of writes that have returned before a majority has them.
+ *
+ * A stream is a descriptor whose small writes are collected in buffers: that of a core dump, or one
+ * that the mount option `buffered` covers (docs/internals/buffered-writes.md). Each buffer becomes
+ * one FS_WRITE, and is freed when that has ended. If it is refused, the stream keeps the error.
+ *
+ * The memory is part of the takeover state, so the daemon can be killed between any two stores.
+ * Only node/writebehind changes buffers, under its own lock. Other functions are thread-safe. */
+#ifndef FS_WRITEBEHIND_STREAMS_H
+#define FS_WRITEBEHIND_STREAMS_H
+
+#include <stdatomic.h>
+#include <stdbool.h>
+
+#include "fs/request.h"
+
+enum {
+    STREAM_ENTRIES_MAX = 128, /* including those that only keep an error */
+    STREAM_BUFFERS_MAX = 32,
+    STREAM_BUFFER_SIZE = WRITE_SIZE_MAX,
+};
+
+struct stream {
+    _Atomic uint64_t handle; /* 0: the entry is free */
+    uint64_t ino;
+    uint64_t last; /* the number of its latest buffer */
+    /* The latest write, which the kernel may resend, and the end of the data before it. FUSE
+     * numbers requests evenly; `call` is odd while the data is being added. */
+    _Atomic uint64_t call;
+    uint64_t previous_end;
+    _Atomic int error; /* an errno, once a buffer was refused */
+    uint64_t refused_slot;
+    bool is_core, is_closed;
+    bool is_acknowledged; /* the error applies only to this descriptor, and no longer to its file */
+};
+
+struct stream_buffer {
+    _Atomic uint64_t number; /* increases in the order of creation; 0: the buffer is free */
+    uint64_t call;           /* identifies its command to the next daemon; no FUSE request has it */
+    uint64_t offset;
+    _Atomic uint32_t size;
+    uint32_t stream; /* an index */
+    uint32_t uid, gid, flags;
+    uint16_t service;
+};
+
+/* All zeros is the initial state. A change must also change TAKEOVER_LAYOUT_BUFFERED. */
+struct streams_memory {
+    _Atomic uint64_t last; /* the number of the latest buffer */
+    struct stream streams[STREAM_ENTRIES_MAX];
+    struct stream_buffer buffers[STREAM_BUFFERS_MAX];
+    uint8_t data[STREAM_BUFFERS_MAX][STREAM_BUFFER_SIZE];
+};
+
+struct streams;
+
+/* @shared: from the previous daemon; NULL: no daemon follows. Returns NULL without memory. */
+struct streams *streams_new(struct streams_memory *shared);
+void streams_free(struct streams *s);
+
+/* ---- buffers ---- */
+
+/* Creates an empty buffer for @write, the command of @r. Returns NULL if none is free, or if there
+ * is no room for another stream. */
+struct stream_buffer *streams_open(struct streams *s, const struct request *r,
+                                   const struct fs_command *write);
+/* Returns the bytes that @write would add to @b, or UINT64_MAX if it does not continue @b. */
+uint64_t streams_growth(const struct stream_buffer *b, const struct request *r,
+                        const struct fs_command *write);
+void streams_append(struct streams *s, struct stream_buffer *b, uint64_t call,
+                    const struct fs_command *write);
+/* The FS_WRITE of @b. It points to the buffer's data. */
+struct fs_command streams_command(const struct streams *s, const struct stream_buffer *b);
+const struct stream *streams_owner(const struct streams *s, const struct stream_buffer *b);
+/* Frees @b, whose command has ended in @slot with the errno @error or 0. */
+void streams_end(struct streams *s, struct stream_buffer *b, int error, uint64_t slot);
+/* Returns the oldest buffer whose number exceeds @number, or NULL. */
+struct stream_buffer *streams_next(struct streams *s, uint64_t number);
+
+/* ---- queries ---- */
+
+/* All buffers with a lower number have ended. Never 0. */
+uint64_t streams_first(const struct streams *s);
+uint64_t streams_last(const struct streams *s);
+bool streams_are_empty(const struct streams *s);
+/* Whether @ino may have, or have had, a buffer with the number @first or above. */
+bool streams_have(struct streams *s, uint64_t ino, uint64_t first);
+/* The previous daemon has buffered the write @call. */
+bool streams_have_call(struct streams *s, uint64_t handle, uint64_t call);
+
+/* ---- refused data; each error is an errno or 0 ---- */
+
+bool streams_have_errors(const struct streams *s);
+int streams_handle_error(struct streams *s, uint64_t handle);
+int streams_file_error(struct streams *s, uint64_t ino);
+/* Fails @handle, because a daemon up to 0.14.1 has lost buffered data of its core dump. */
+void streams_fail_core(struct streams *s, uint64_t handle);
+/* @handle is closed; 0: all are. */
+void streams_on_release(struct streams *s, uint64_t handle);
+/* Ends the errors of the file @ino, or of all files if it is 0, that precede @slot. Returns their
+ * number. Their open descriptors continue to fail. */
+uint32_t streams_acknowledge(struct streams *s, uint64_t ino, uint64_t slot);
+
+struct stream_refusal {
+    uint64_t ino;
+    int error;
+};
+/* Lists the files with an error, and returns their number. */
+uint32_t streams_list_refusals(struct streams *s, struct stream_refusal list[STREAM_ENTRIES_MAX]);
+
+#endif

@@ -1,0 +1,52 @@
+/* The status for an administrator, which unlike the public reports may contain file names. */
+#include "node/report/status.h"
+
+#include <limits.h>
+#include <string.h>
+
+#include "node/writebehind/writebehind.h"
+
+enum { ENTRIES_SEARCHED_MAX = 100000 }; /* the loop must not pause for long */
+
+static void pack_refusal(struct buffer *b, const struct host *h, const struct stream_refusal *r,
+                         uint32_t *entries)
+{
+    char path[PATH_MAX];
+    struct store_reader *reader;
+    int rc = store_look(h->store, &reader);
+    if (rc == 0) {
+        rc = store_path(reader, r->ino, entries, path, sizeof path);
+        store_look_end(reader);
+    }
+    size_t map = pack_begin(b, NULL);
+    pack_key_u64(b, "inode", r->ino);
+    pack_key_name(b, "path", rc == 0 ? path : "");
+    pack_key_text(b, "cause", strerror(r->error));
+    pack_end_map(b, map);
+}
+
+static void pack_refusals(struct buffer *b, const struct host *h)
+{
+    struct stream_refusal list[STREAM_ENTRIES_MAX];
+    uint32_t count = streams_list_refusals(writebehind_streams(h->writebehind), list);
+    uint32_t entries = ENTRIES_SEARCHED_MAX;
+    if (count == 0)
+        return;
+    size_t array = pack_begin(b, "refused");
+    for (uint32_t i = 0; i < count; i++)
+        pack_refusal(b, h, &list[i], &entries);
+    pack_end_array(b, array);
+}
+
+void status_on_request(void *sources, struct admin_request *r, const msgpack_object *params)
+{
+    (void)params;
+    const struct sources *s = sources;
+    struct buffer b = {0};
+    size_t map = pack_begin(&b, NULL);
+    status_pack_keys(s, &b, false);
+    pack_refusals(&b, s->host);
+    pack_end_map(&b, map);
+    admin_reply(r, &b);
+    buffer_deinit(&b);
+}

@@ -1,0 +1,456 @@
+/* Collects the writes of streams in buffers (fs/writebehind/streams.h), sends the buffers, and
+ * keeps all other requests behind them. See docs/internals/buffered-writes.md.
+ *
+ * A buffer is open until it gets its request. It is then late until that request is in the write
+ * buffer, which normally takes no time, and it ends with the request. */
+#include "node/writebehind/writebehind_internal.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+
+#include <utlist.h>
+
+#include "base/assert.h"
+#include "base/clock.h"
+#include "base/level.h"
+#include "base/log.h"
+#include "fs/store/locks.h"
+#include "fs/writebehind/dependencies.h"
+
+/* The window limits the unconfirmed bytes to about those that the links carry in QUICK_NS, because
+ * other hosts wait only briefly for them. The open buffers together take up to half of it. */
+#define WINDOW_MIN (32 * KIB)
+#define WINDOW_MAX (2 * (uint64_t)STREAM_BUFFER_SIZE)
+#define QUICK_NS   (100 * NS_PER_MS)
+#define SLOW_NS    (200 * NS_PER_MS)
+
+/* The most that a buffer needs beyond its data, in a quota or in the write buffer. */
+#define BUFFER_OVERHEAD (CHUNK_SIZE + 4 * KIB)
+
+struct pending_buffer {
+    struct request request; /* unless it is open */
+    struct writebehind *writebehind;
+    struct stream_buffer *buffer;
+    struct pending_buffer *prev, *next;
+    uint64_t generation;   /* in which its room is reserved; 0: none */
+    uint64_t barrier_slot; /* the first no-op that was proposed while it existed; 0: none */
+    uint64_t sent_ns;      /* 0: it is open */
+    bool was_limited;      /* the window was at least a quarter full when it was sent */
+};
+
+struct totals {
+    uint32_t count, open, late;
+    uint64_t bytes, open_bytes;
+};
+
+static const struct stream *stream_of(const struct pending_buffer *p)
+{
+    return streams_owner(p->writebehind->streams.table, p->buffer);
+}
+
+static bool is_late(const struct pending_buffer *p)
+{
+    return p->sent_ns && !p->request.passing.is_buffered;
+}
+
+static struct totals count_buffers(const struct writebehind *w)
+{
+    struct totals t = {0};
+    for (const struct pending_buffer *p = w->streams.pending; p; p = p->next) {
+        t.count++;
+        t.open += !p->sent_ns;
+        t.late += is_late(p);
+        t.bytes += p->buffer->size;
+        t.open_bytes += p->sent_ns ? 0 : p->buffer->size;
+    }
+    return t;
+}
+
+/* ---- the end of a buffer ---- */
+
+static bool has_name(struct store *store, uint64_t ino)
+{
+    struct store_reader *reader;
+    struct fs_attr attr;
+    if (store_look(store, &reader) < 0)
+        return true;
+    int rc = store_getattr(reader, ino, &attr);
+    store_look_end(reader);
+    return rc == 0 ? attr.nlink > 0 : rc != -ESTALE;
+}
+
+static void end_buffer(struct writebehind *w, struct stream_buffer *b, int error, uint64_t slot)
+{
+    const struct stream *t = streams_owner(w->streams.table, b);
+    if (error && !t->error && !t->is_core)
+        log_event(LOG_ERROR,
+                  "event=write_refused ino=%" PRIu64 " offset=%" PRIu64 " error=\"%s\" "
+                  "what_to_do=\"the file may lack its data from this offset on; write it again\"",
+                  t->ino, b->offset, strerror(error));
+    streams_end(w->streams.table, b, error, slot ? slot : store_applied(w->edges.store));
+}
+
+static void adapt_window(struct writebehind_streams *s, const struct pending_buffer *p)
+{
+    s->ended_ns = clock_now_ns();
+    uint64_t took_ns = s->ended_ns - p->sent_ns, size = p->buffer->size;
+    if (took_ns < QUICK_NS && p->was_limited)
+        s->window = MIN(s->window + size, WINDOW_MAX);
+    else if (took_ns > SLOW_NS)
+        s->window = MAX(s->window, WINDOW_MIN + size / 2) - size / 2;
+}
+
+/* Without the lock. The buffer is freed before the node forgets the outcome, so the next daemon
+ * cannot apply it twice. */
+static void on_sent(struct request *r, int error, const struct fs_outcome *outcome)
+{
+    struct pending_buffer *p = container_of(r, struct pending_buffer, request);
+    struct writebehind *w = p->writebehind;
+    int refusal = error ? EIO : outcome->error;
+    pthread_mutex_lock(&w->lock);
+    uint64_t ino = stream_of(p)->ino;
+    adapt_window(&w->streams, p);
+    end_buffer(w, p->buffer, refusal == FS_NEEDS_SERVICE ? EIO : refusal, r->result_slot);
+    DL_DELETE(w->streams.pending, p);
+    pthread_mutex_unlock(&w->lock);
+    if (refusal && r->result_slot && !has_name(w->edges.store, ino))
+        (void)streams_acknowledge(w->streams.table, ino, UINT64_MAX);
+    free(r->bytes);
+    free(p);
+}
+
+/* ---- sending ---- */
+
+static struct pending_buffer *add_pending(struct writebehind *w, struct stream_buffer *b)
+{
+    struct pending_buffer *p = calloc(1, sizeof *p);
+    ASSERT(p);
+    p->writebehind = w;
+    p->buffer = b;
+    DL_APPEND(w->streams.pending, p);
+    return p;
+}
+
+/* The command names its service from the start, because no caller could be examined later. */
+static struct fs_command make_request(struct writebehind *w, struct pending_buffer *p)
+{
+    struct fs_command c = streams_command(w->streams.table, p->buffer);
+    c.has_service = store_level(w->edges.store) >= LEVEL_SEVENTH;
+    p->sent_ns = clock_now_ns();
+    p->request = (struct request){.complete = on_sent,
+                                  .call = p->buffer->call,
+                                  .patient = true,
+                                  .skips_room_wait = true,
+                                  .passing.writebehind = w,
+                                  .stream = {.role = STREAM_SEND, .handle = stream_of(p)->handle}};
+    int rc = request_encode(&p->request, &c);
+    ASSERT(rc == 0); /* the next daemon then sends the buffer */
+    return c;
+}
+
+static const struct pending_buffer *predecessor_of(const struct writebehind *w,
+                                                   const struct request *r)
+{
+    const struct pending_buffer *own = container_of(r, struct pending_buffer, request);
+    const struct pending_buffer *previous = NULL;
+    for (const struct pending_buffer *p = w->streams.pending; p != own; p = p->next)
+        if (p->buffer->stream == own->buffer->stream)
+            previous = p;
+    return previous;
+}
+
+bool writebehind_has_predecessor(const struct writebehind *w, const struct request *r)
+{
+    return r->stream.role == STREAM_SEND && predecessor_of(w, r);
+}
+
+bool writebehind_is_reserved(const struct writebehind *w, const struct request *r)
+{
+    if (r->stream.role != STREAM_SEND)
+        return false;
+    uint64_t generation = container_of(r, struct pending_buffer, request)->generation;
+    return generation != 0 && generation == w->claimer.generation.number;
+}
+
+void writebehind_send_buffers(struct writebehind *w)
+{
+    bool is_limited = count_buffers(w).bytes >= w->streams.window / 4;
+    for (struct pending_buffer *p = w->streams.pending; p; p = p->next) {
+        if (p->sent_ns)
+            continue;
+        const struct fs_command c = make_request(w, p);
+        p->was_limited = is_limited;
+        writebehind_begin_send(w, &p->request, &c);
+    }
+}
+
+/* ---- collecting ---- */
+
+static struct pending_buffer *find_open(const struct writebehind *w, uint64_t handle)
+{
+    struct pending_buffer *p = w->streams.pending;
+    while (p && (p->sent_ns || stream_of(p)->handle != handle))
+        p = p->next;
+    return p;
+}
+
+/* No other host can see the claimed files before this host has yielded or has become silent. */
+static bool has_claims(struct writebehind *w)
+{
+    static const struct claimer_inodes none;
+    return atomic_load(&w->is_allowed) && w->time.is_known &&
+           claimer_choose(&w->claimer, reads_may_begin(w->edges.reads), &none) !=
+               CLAIMER_SYNCHRONOUS;
+}
+
+/* Tries @write without its data in the transaction @on, which the caller aborts. True: it extends a
+ * plain file without locks, and nothing would refuse @room more bytes. */
+static bool would_succeed(struct store *on, struct fs_command write, uint64_t room)
+{
+    struct request empty = {.bytes = NULL};
+    struct fs_outcome outcome;
+    struct lock_table *locks;
+    write.data_size = 0;
+    int rc = request_encode(&empty, &write);
+    if (rc == 0)
+        rc = write_buffer_apply(on, 0, empty.bytes, empty.size, &outcome);
+    free(empty.bytes);
+    return rc == 0 && outcome.error == 0 && outcome.attr.size == write.offset &&
+           !(outcome.attr.mode & (S_ISUID | S_ISGID)) && locks_load(on, write.ino, &locks) == 0 &&
+           locks->held_count == 0 && write_buffer_fits_quotas(on, write.ino, room);
+}
+
+/* Checks that @count open buffers, one of them for @write, could be executed in the write buffer.
+ * That stays true until they are, because every other change sends them first. */
+static enum claimer_path reserve(struct writebehind *w, const struct fs_command *write,
+                                 uint32_t count)
+{
+    struct store *on;
+    if (w->claimer.queue.last + count >= TERM_CHANGES_MAX || write_buffer_begin(w->buffer, &on) < 0)
+        return CLAIMER_SYNCHRONOUS;
+    const struct dependencies d =
+        dependencies_find(on, on->txn, write, w->claimer.generation.number);
+    uint64_t room = STREAM_BUFFER_SIZE + count * BUFFER_OVERHEAD;
+    enum claimer_path path = CLAIMER_SYNCHRONOUS;
+    if (d.is_claimed && would_succeed(on, *write, room))
+        path = writebehind_choose(w, &d.inodes);
+    write_buffer_abort(w->buffer);
+    bool must_wait = path == CLAIMER_WRITE_BEHIND && !claimer_has_room(&w->claimer, count, room);
+    return must_wait ? CLAIMER_WAIT : path;
+}
+
+static enum stream_verdict append(struct writebehind *w, struct pending_buffer *p,
+                                  struct request *r, const struct fs_command *write)
+{
+    streams_append(w->streams.table, p->buffer, r->call, write);
+    w->totals.buffered_total++;
+    r->passing.outcome = (struct fs_outcome){
+        .offset = write->offset,
+        .attr = {.ino = write->ino, .mode = S_IFREG, .size = write->offset + write->data_size}};
+    return STREAM_ENDS;
+}
+
+/* A read records its grant, and then looks for buffers. This does the reverse, so the kernel has no
+ * cached attributes of a file while it has a buffer. */
+static enum stream_verdict open_buffer(struct writebehind *w, struct request *r,
+                                       const struct fs_command *write)
+{
+    const struct totals t = count_buffers(w);
+    bool is_core = r->stream.role == STREAM_CORE_WRITE;
+    if (t.late > 0 || t.count == STREAM_BUFFERS_MAX)
+        return STREAM_WAITS;
+    enum claimer_path path = is_core ? CLAIMER_WRITE_BEHIND : reserve(w, write, t.open + 1);
+    if (path != CLAIMER_WRITE_BEHIND)
+        return path == CLAIMER_WAIT ? STREAM_WAITS : STREAM_CONTINUES;
+    struct stream_buffer *b = streams_open(w->streams.table, r, write);
+    if (!b)
+        return STREAM_CONTINUES;
+    struct pending_buffer *p = add_pending(w, b);
+    p->generation = is_core ? 0 : w->claimer.generation.number;
+    const struct touched touched = touched_by(write);
+    if (r->precede)
+        r->precede(r, &touched);
+    return append(w, p, r, write);
+}
+
+static enum stream_verdict collect(struct writebehind *w, struct request *r)
+{
+    struct writebehind_streams *s = &w->streams;
+    struct fs_command write;
+    bool is_core = r->stream.role == STREAM_CORE_WRITE;
+    if (fs_command_decode(r->bytes, r->size, &write) < 0 || write.through || r->epoch ||
+        (!is_core && !has_claims(w)))
+        return STREAM_CONTINUES;
+    const struct totals t = count_buffers(w);
+    if (t.count == 0 && (s->window == 0 || clock_now_ns() - s->ended_ns > NS_PER_S))
+        s->window = WINDOW_MIN; /* the links may have changed */
+    uint64_t window = is_core ? WINDOW_MAX : s->window;
+    struct pending_buffer *p = find_open(w, r->stream.handle);
+    uint64_t growth = p ? streams_growth(p->buffer, r, &write) : write.data_size;
+    if (growth > window / 2 || t.open_bytes + growth > window / 2) {
+        writebehind_send_buffers(w);
+        p = NULL;
+        growth = write.data_size;
+    }
+    if (t.count > 0 && t.bytes + growth > window)
+        return STREAM_WAITS;
+    return p ? append(w, p, r, &write) : open_buffer(w, r, &write);
+}
+
+/* ---- other requests ---- */
+
+/* A program that ignores the result of close() must not publish an incomplete file. */
+static uint64_t published_by(struct store *store, const struct request *r)
+{
+    struct fs_command c;
+    struct store_reader *reader;
+    struct fs_attr attr;
+    if (!r->bytes || fs_command_decode(r->bytes, r->size, &c) < 0)
+        return r->synced_ino;
+    if (c.op != FS_RENAME || store_look(store, &reader) < 0)
+        return c.op == FS_LINK ? c.ino : 0;
+    int rc = store_lookup(reader, c.parent, c.name, c.name_size, &attr);
+    store_look_end(reader);
+    return rc == 0 ? attr.ino : 0;
+}
+
+/* Returns true if refused data makes @r fail, which then has its outcome. */
+static bool fails(struct writebehind *w, struct request *r)
+{
+    struct streams *table = w->streams.table;
+    if (!streams_have_errors(table))
+        return false;
+    int error = streams_handle_error(table, r->stream.handle);
+    if (error == 0)
+        error = streams_file_error(table, published_by(w->edges.store, r));
+    r->passing.outcome = (struct fs_outcome){.error = error};
+    return error != 0;
+}
+
+/* A change also lets the later buffers go first, so that it cannot take their room or claim. */
+static bool must_wait(struct writebehind *w, const struct request *r)
+{
+    if (r->stream.role == STREAM_SEND) {
+        const struct pending_buffer *previous = predecessor_of(w, r);
+        return previous && is_late(previous);
+    }
+    if (!r->passing.has_waited)
+        writebehind_send_buffers(w);
+    if (streams_first(w->streams.table) <= r->passing.last_buffer)
+        return true;
+    if (!r->bytes)
+        return false;
+    writebehind_send_buffers(w);
+    return count_buffers(w).late > 0;
+}
+
+enum stream_verdict writebehind_pass_streams(struct writebehind *w, struct request *r)
+{
+    enum stream_role role = r->stream.role;
+    if (fails(w, r))
+        return STREAM_ENDS;
+    if (role == STREAM_WRITE || role == STREAM_CORE_WRITE) {
+        enum stream_verdict verdict = collect(w, r);
+        if (verdict != STREAM_CONTINUES)
+            return verdict;
+        r->stream.role = STREAM_NONE;
+    }
+    if (must_wait(w, r))
+        return STREAM_WAITS;
+    return role == STREAM_FLUSH ? STREAM_ENDS : STREAM_CONTINUES;
+}
+
+/* ---- other hosts ---- */
+
+/* A late buffer cannot keep the claims if it may itself be waiting for their end, as a synchronous
+ * change does when a quota needs its grants back. */
+bool writebehind_streams_need_claims(const struct writebehind *w)
+{
+    bool has_late = false;
+    for (const struct pending_buffer *p = w->streams.pending; p; p = p->next) {
+        if (stream_of(p)->is_core)
+            continue;
+        if (!p->sent_ns)
+            return true;
+        has_late |= is_late(p);
+    }
+    return has_late && clients_wait_for(w->edges.clients, w->claimer.generation.number) == 0;
+}
+
+void writebehind_on_barrier(struct writebehind *w, uint64_t slot)
+{
+    writebehind_send_buffers(w);
+    for (struct pending_buffer *p = w->streams.pending; p; p = p->next)
+        if (p->barrier_slot == 0 || slot < p->barrier_slot)
+            p->barrier_slot = slot;
+}
+
+/* A synchronous buffer needs a decision, and so cannot delay one. */
+uint64_t writebehind_ack_limit(struct writebehind *w)
+{
+    uint64_t limit = UINT64_MAX;
+    if (streams_are_empty(w->streams.table))
+        return limit;
+    LOCK_UNTIL_RETURN(w);
+    for (const struct pending_buffer *p = w->streams.pending; p; p = p->next) {
+        if (!p->barrier_slot || !writebehind_is_reserved(w, &p->request))
+            continue;
+        if (p->request.passing.synchronous.is_registered || !claimer_may_read_own(&w->claimer))
+            return UINT64_MAX;
+        limit = MIN(limit, p->barrier_slot - 1);
+    }
+    return limit;
+}
+
+bool writebehind_has_late_buffers(struct writebehind *w)
+{
+    LOCK_UNTIL_RETURN(w);
+    for (const struct pending_buffer *p = w->streams.pending; p; p = p->next)
+        if (is_late(p) && !stream_of(p)->is_core)
+            return true;
+    return false;
+}
+
+uint64_t writebehind_buffered_bytes(const struct writebehind *w)
+{
+    return count_buffers(w).bytes;
+}
+
+/* ---- a takeover ---- */
+
+/* Without the mount, the session ends, and with it the locks that may have guarded the data. */
+void writebehind_inherit_streams(struct writebehind *w, bool has_mount)
+{
+    struct request *requests[STREAM_BUFFERS_MAX];
+    struct stream_buffer *b;
+    size_t count = 0;
+    pthread_mutex_lock(&w->lock);
+    for (uint64_t number = 0; (b = streams_next(w->streams.table, number));) {
+        number = b->number;
+        if (!has_mount) {
+            end_buffer(w, b, ENOTCONN, MAX(w->from_slot, store_applied(w->edges.store)));
+            continue;
+        }
+        struct pending_buffer *p = add_pending(w, b);
+        (void)make_request(w, p);
+        requests[count++] = &p->request;
+    }
+    pthread_mutex_unlock(&w->lock);
+    for (size_t i = 0; i < count; i++)
+        writebehind_submit(w, requests[i]);
+}
+
+void writebehind_free_streams(struct writebehind *w)
+{
+    struct pending_buffer *p, *next;
+    DL_FOREACH_SAFE(w->streams.pending, p, next)
+    {
+        free(p->request.bytes);
+        free(p);
+    }
+    streams_free(w->streams.table);
+}

@@ -1,0 +1,156 @@
+/* Tests of fs/writebehind/streams.h. */
+#include <criterion/criterion.h>
+#include <string.h>
+
+#include "fs/writebehind/streams.h"
+
+enum { INO = 7, HANDLE = 100 };
+
+static struct streams_memory memory;
+static struct streams *streams;
+static struct request request;
+
+static void start(void)
+{
+    streams = streams_new(&memory);
+    request.stream = (struct request_stream){STREAM_WRITE, HANDLE, 5};
+}
+
+static void stop(void)
+{
+    streams_free(streams);
+}
+
+static void restart(void)
+{
+    stop();
+    start();
+}
+
+TestSuite(streams, .init = start, .fini = stop);
+
+static const struct fs_command *write_at(uint64_t offset, const char *text)
+{
+    static struct fs_command c;
+    c = (struct fs_command){.op = FS_WRITE, .ino = INO + request.stream.handle - HANDLE};
+    c.offset = offset;
+    c.data = text;
+    c.data_size = (uint32_t)strlen(text);
+    request.call += 2;
+    return &c;
+}
+
+static void append(struct stream_buffer *b, const struct fs_command *write)
+{
+    streams_append(streams, b, request.call, write);
+}
+
+static struct stream_buffer *open_with(const struct fs_command *write)
+{
+    struct stream_buffer *b = streams_open(streams, &request, write);
+    if (b)
+        append(b, write);
+    return b;
+}
+
+static void expect_data(const struct stream_buffer *b, uint64_t offset, const char *data,
+                        size_t size)
+{
+    const struct fs_command c = streams_command(streams, b);
+    cr_expect(c.op == FS_WRITE && c.ino == INO && c.offset == offset && c.service == 5);
+    cr_assert_eq(c.data_size, size);
+    cr_expect_arr_eq(c.data, data, size);
+}
+
+Test(streams, only_a_contiguous_write_of_the_same_caller_continues_a_buffer)
+{
+    const struct stream_buffer *b = open_with(write_at(10, "abc"));
+    cr_expect_eq(streams_growth(b, &request, write_at(13, "de")), 2);
+    cr_expect_eq(streams_growth(b, &request, write_at(12, "de")), UINT64_MAX);
+    cr_expect_eq(streams_growth(b, &request, write_at(14, "de")), UINT64_MAX);
+    request.stream.service++;
+    cr_expect_eq(streams_growth(b, &request, write_at(13, "de")), UINT64_MAX);
+}
+
+Test(streams, a_short_hole_of_a_core_dump_is_filled_with_zeros_and_a_long_one_stays)
+{
+    request.stream.role = STREAM_CORE_WRITE;
+    streams_end(streams, open_with(write_at(0, "old data")), 0, 1);
+    struct stream_buffer *b = open_with(write_at(8, "a"));
+    cr_expect_eq(streams_growth(b, &request, write_at(11, "b")), 3);
+    append(b, write_at(11, "b"));
+    expect_data(b, 8, "a\0\0b", 4);
+    cr_expect_eq(streams_growth(b, &request, write_at(13 + CHUNK_SIZE, "c")), UINT64_MAX);
+}
+
+Test(streams, the_next_daemon_finds_the_data_and_the_latest_write)
+{
+    append(open_with(write_at(10, "abc")), write_at(13, "de"));
+    restart();
+    expect_data(streams_next(streams, 0), 10, "abcde", 5);
+    cr_expect(streams_have(streams, INO, streams_first(streams)));
+    cr_expect(streams_have_call(streams, HANDLE, request.call));
+    cr_expect_not(streams_have_call(streams, HANDLE, request.call + 2));
+}
+
+Test(streams, a_write_that_a_crash_interrupts_is_undone)
+{
+    struct stream_buffer *b = open_with(write_at(10, "abc"));
+    append(b, write_at(13, "de"));
+    memory.streams[b->stream].call++; /* as before the last store */
+    restart();
+    expect_data(b, 10, "abc", 3);
+    cr_expect_not(streams_have_call(streams, HANDLE, request.call));
+
+    cr_assert(streams_open(streams, &request, write_at(13, "de")));
+    restart();
+    cr_expect_null(streams_next(streams, b->number), "an empty buffer is freed");
+}
+
+Test(streams, a_read_finds_a_buffer_that_has_ended_since_the_read_arrived)
+{
+    struct stream_buffer *b = open_with(write_at(0, "a"));
+    uint64_t first = streams_first(streams);
+    cr_expect_not(streams_have(streams, INO + 1, first));
+    streams_end(streams, b, 0, 1);
+    cr_expect(streams_have(streams, INO, first));
+    cr_expect_not(streams_have(streams, INO, streams_first(streams)));
+    while (++request.stream.handle <= HANDLE + STREAM_ENTRIES_MAX)
+        streams_end(streams, open_with(write_at(0, "a")), 0, 1);
+    cr_expect(streams_have(streams, INO, first), "even if its entry was reused");
+}
+
+Test(streams, an_error_lasts_until_it_is_acknowledged_and_its_descriptor_is_closed)
+{
+    streams_end(streams, open_with(write_at(0, "a")), EDQUOT, 50);
+    streams_end(streams, open_with(write_at(1, "b")), EIO, 51);
+    restart();
+    cr_expect_eq(streams_acknowledge(streams, INO, 49), 0, "a replayed truncation");
+    cr_expect_eq(streams_acknowledge(streams, INO + 1, 60), 0);
+    cr_expect_eq(streams_file_error(streams, INO), EDQUOT);
+    cr_expect_eq(streams_acknowledge(streams, INO, 60), 1);
+    cr_expect_eq(streams_file_error(streams, INO), 0);
+    cr_expect_eq(streams_handle_error(streams, HANDLE), EDQUOT);
+    streams_on_release(streams, HANDLE);
+    cr_expect_not(streams_have_errors(streams));
+}
+
+Test(streams, no_error_is_forgotten_to_make_room)
+{
+    struct stream_refusal list[STREAM_ENTRIES_MAX];
+    for (; request.stream.handle < HANDLE + STREAM_ENTRIES_MAX; request.stream.handle++)
+        streams_end(streams, open_with(write_at(0, "a")), ENOSPC, 1);
+    streams_on_release(streams, 0);
+    cr_expect_null(open_with(write_at(0, "a")));
+    cr_expect_eq(streams_list_refusals(streams, list), STREAM_ENTRIES_MAX);
+}
+
+Test(streams, a_failed_core_dump_fails_only_its_descriptor)
+{
+    request.stream.role = STREAM_CORE_WRITE;
+    streams_end(streams, open_with(write_at(0, "a")), ENOSPC, 1);
+    streams_fail_core(streams, HANDLE + 1);
+    cr_expect_eq(streams_handle_error(streams, HANDLE), ENOSPC);
+    cr_expect_eq(streams_handle_error(streams, HANDLE + 1), EIO);
+    cr_expect_eq(streams_list_refusals(streams, (struct stream_refusal[STREAM_ENTRIES_MAX]){0}), 0);
+}
