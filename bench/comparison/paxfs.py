@@ -15,11 +15,11 @@ class Paxfs(Replicated):
     roles = ("data server", "leader")
 
     def __init__(self, name: str, directory: Path, programs: Path, port: int, init_options: Sequence[str] = (),
-                 is_local: bool = False) -> None:
+                 is_local: bool = False, mount_options: Sequence[str] = ()) -> None:
         """With @is_local, the nodes use the loopback device instead of the delayed network."""
         super().__init__(name, directory)
         self.program, self.port = str(programs / "paxfs"), port
-        self.init_options, self.is_local = init_options, is_local
+        self.init_options, self.is_local, self.mount_options = init_options, is_local, mount_options
 
     def run_on(self, host: int, *arguments: str) -> str:
         return run(*([] if self.is_local else on(host)), self.program, *arguments)
@@ -48,7 +48,7 @@ class Paxfs(Replicated):
         retry(lambda: self.command(HOSTS[0], "upgrade", "finish")) # 0.6.0 can stay at feature level 1 for a minute
 
     def start_server(self, host: int) -> None:
-        self.run_on(host, "mount", self.state(host), str(self.mount(host)))
+        self.run_on(host, "mount", self.state(host), str(self.mount(host)), *self.mount_options)
 
     def join(self, host: int, kind: str) -> None:
         """Add @host as a member of @kind, "light" or "learner", without starting it."""
