@@ -492,6 +492,89 @@ Test(light, a_change_that_is_cancelled_during_its_fetch_has_no_effect)
     cr_expect(c->error == ECANCELED && c->slot == 0);
 }
 
+/* ---- buffered writes ---- */
+
+TestSuite(stream, .init = setup);
+
+static struct sim_stream *buffered_write(size_t index)
+{
+    struct sim_stream *s = sim_stream_call(index, false);
+    cr_assert(!s->is_busy && s->error == 0 && s->passed < s->returned);
+    return s;
+}
+
+static void send_buffers(void)
+{
+    sim_tick(NS_PER_MS);
+    sim_loop();
+}
+
+static void finish_streams(void)
+{
+    sim_finish();
+    for (const struct sim_stream *s = sim.streams; s < sim.streams + SIM_STREAMS; s++)
+        sim_check(!s->is_busy && !s->error && s->passed == s->returned, "a stream is incomplete");
+}
+
+Test(stream, two_streams_do_not_flush_each_other_and_the_next_tick_sends_both)
+{
+    for (size_t i = 0; i < 20; i++)
+        buffered_write(i % 2);
+    send_buffers();
+    cr_expect_eq(sim.sent_count, 2);
+    finish_streams();
+}
+
+Test(stream, a_no_op_is_acknowledged_only_when_the_earlier_buffers_are_confirmed)
+{
+    buffered_write(0);
+    sim_propose_other(&(struct fs_command){.op = FS_FORGET});
+    sim_loop();
+    cr_expect_eq(writebehind_ack_limit(sim.writebehind), sim.proposed - 1);
+    buffered_write(0);
+    pass_all();
+    cr_expect_eq(writebehind_ack_limit(sim.writebehind), UINT64_MAX);
+    finish_streams();
+}
+
+Test(stream, a_full_cluster_accepts_a_buffer_whose_room_is_reserved)
+{
+    buffered_write(0);
+    sim_propose_other(&(struct fs_command){.op = FS_SET_CAPACITY, .capacity = 1});
+    writebehind_allow(sim.writebehind, false);
+    apply_proposed();
+    finish_streams();
+}
+
+Test(stream, a_refused_buffer_ends_the_later_ones_and_fails_the_close)
+{
+    struct sim_stream *s = buffered_write(0);
+    send_buffers();
+    buffered_write(0);
+    sim_propose_expiry();
+    sim_propose_other(&(struct fs_command){
+        .op = FS_UNLINK, .parent = sim.dirs[0], .name = "first", .name_size = 5});
+    sim_propose_other(
+        &(struct fs_command){.op = FS_FORGET, .inos = (const uint8_t *)&s->ino, .ino_count = 1});
+    sim_stream_call(0, true);
+    sim_settle();
+    cr_expect_eq(s->error, ESTALE);
+    sim_restart(SIM_KILL);
+    cr_expect_eq(sim_stream_call(0, false)->error, ESTALE);
+    cr_expect_eq(streams_file_error(writebehind_streams(sim.writebehind), s->ino), 0,
+                 "a deleted file is not reported");
+    sim_finish();
+}
+
+Test(stream, the_buffers_of_a_mount_that_has_ended_are_reported_and_not_written)
+{
+    const struct sim_stream *s = buffered_write(0);
+    sim_restart(SIM_POWER_CUT); /* the simulation keeps the memory of the streams */
+    cr_expect_eq(streams_file_error(writebehind_streams(sim.writebehind), s->ino), ENOTCONN);
+    sim_finish();
+    cr_expect_eq(s->passed, 0);
+}
+
 /* ---- random histories ---- */
 
 enum { STEPS = 4000, HISTORIES = 4, CALLERS = 6 };
@@ -612,11 +695,42 @@ static void run(uint64_t seed, bool forgets, bool is_light)
     sim_finish();
 }
 
-static void run_all(bool forgets)
+static void step_streams(void)
+{
+    for (uint32_t i = below(4); i > 0 && !sim.is_dead; i--)
+        sim_stream_call(below(SIM_STREAMS), chance(40));
+    if (chance(8))
+        step_callers();
+}
+
+static void run_streams(uint64_t seed)
+{
+    prng = (struct prng){seed};
+    sim_init(seed);
+    for (int i = 0; i < STEPS; i++) {
+        step_streams();
+        if (chance(3))
+            step_other_host();
+        if (!sim.is_dead)
+            step_daemon();
+        step_log(false);
+        if (sim.is_dead || chance(300))
+            restart(SIM_KILL);
+        else if (chance(100))
+            sim.kill_in = 1 + below(8);
+    }
+    finish_streams();
+}
+
+static uint64_t count_histories(void)
 {
     const char *histories = getenv("PAXFS_HISTORIES");
-    uint64_t seed = test_seed();
-    uint64_t count = histories ? strtoull(histories, NULL, 0) : HISTORIES;
+    return histories ? strtoull(histories, NULL, 0) : HISTORIES;
+}
+
+static void run_all(bool forgets)
+{
+    uint64_t seed = test_seed(), count = count_histories();
     uint64_t early = 0, errors = 0, held_reads = 0, resent = 0, losses = 0, early_syncs = 0;
     for (uint64_t i = 0; i < count; i++) {
         fprintf(stderr, "writebehind seed=0x%" PRIx64 "\n", seed + i);
@@ -639,6 +753,17 @@ static void run_all(bool forgets)
 Test(random, histories_lose_nothing)
 {
     run_all(false);
+}
+
+Test(random, buffered_writes_are_applied_once_and_in_order)
+{
+    uint64_t merged = 0;
+    for (uint64_t i = 0; i < count_histories(); i++) {
+        run_streams(test_seed() + i);
+        merged += sim.seen.merged;
+    }
+    fprintf(stderr, "merged=%" PRIu64 "\n", merged);
+    cr_expect(count_histories() < HISTORIES || merged > 100, "too little happened");
 }
 
 Test(random, a_light_member_loses_nothing)

@@ -10,6 +10,7 @@
  *   - fsync returns only after all earlier changes are decided. The host sees a decided slot as
  *     chosen, and may reply before it has applied the slot.
  *   - A loss is recorded exactly if sim_forget() took a confirmed change away; all calls then fail.
+ *   - The data of a stream is applied once and in order, and no later call or yield overtakes it.
  *
  * A failed check aborts the program. Link with --wrap=clock_now_ns,--wrap=mdb_txn_commit. */
 #ifndef SUPPORT_WRITEBEHIND_SIM_H
@@ -21,7 +22,8 @@
 enum {
     SIM_HOST = 1,
     SIM_OTHER = 2,
-    SIM_DIRS = 2, /* each has one file */
+    SIM_DIRS = 2,    /* each has one file */
+    SIM_STREAMS = 2, /* further files in the first directory */
     SIM_CALLS_MAX = 8192,
     SIM_SLOTS_MAX = 32768,
     SIM_SENT_MAX = 2048,
@@ -48,6 +50,7 @@ struct sim_call {
     bool is_fetching;
     _Atomic bool is_held; /* a read in WAIT_CONFIRMATION */
     uint64_t size_before; /* of the file in the reference, when a read began */
+    uint64_t streamed[SIM_STREAMS]; /* the returned bytes when it began */
 
     uint64_t slot;               /* in which the reference has applied it; 0: none */
     uint64_t generation, result; /* of its last application: the offset or the inode */
@@ -55,6 +58,15 @@ struct sim_call {
     bool was_forgotten;          /* sim_forget() has taken its slot away */
     bool is_lost;                /* a recorded loss includes it */
     bool is_excused;             /* its loss cannot be detected */
+};
+
+struct sim_stream {
+    struct request request;
+    uint64_t ino, call;
+    uint64_t returned, passed, before_crash; /* bytes */
+    uint64_t earlier[SIM_STREAMS];           /* the returned bytes when its call began */
+    bool is_busy, closes, is_resent;
+    int error; /* of its last call */
 };
 
 struct sim_command {
@@ -90,9 +102,10 @@ struct sim {
 
     struct sim_call calls[SIM_CALLS_MAX]; /* by ID, from 1 */
     uint64_t call_count, first_open;
+    struct sim_stream streams[SIM_STREAMS];
 
     struct {
-        uint64_t buffered, early, errors, held_reads, resent, losses, early_syncs, fetches;
+        uint64_t buffered, early, errors, held_reads, resent, losses, early_syncs, fetches, merged;
     } seen;
 };
 
@@ -180,5 +193,20 @@ void sim_calls_on_applied(const struct fs_command *c, uint64_t generation);
 void sim_calls_on_loss(void *context, uint64_t generation, uint64_t changes);
 void sim_calls_on_fetch(void *context, struct request *r);
 void sim_calls_check_end(void);
+
+/* ---- buffered writes (writebehind_sim_streams.c); not with sim_forget() or a light member ---- */
+
+extern struct streams_memory sim_streams_memory;
+/* Writes to a stream or closes a copy of its descriptor, unless its last call has not returned. */
+struct sim_stream *sim_stream_call(size_t index, bool closes);
+void sim_streams_resend(void);
+void sim_streams_note(uint64_t sizes[SIM_STREAMS]);
+/* Checks that the reference has the @sizes from sim_streams_note(). */
+void sim_streams_check(const uint64_t sizes[SIM_STREAMS]);
+/* Returns false if @c is not the write of a stream. */
+bool sim_streams_on_applied(const struct fs_command *c);
+void sim_streams_on_yield(void);
+void sim_streams_on_death(void);
+void sim_streams_on_stopped(void);
 
 #endif

@@ -71,7 +71,10 @@ static uint64_t id_in(const struct fs_command *c)
 
 void sim_calls_on_applied(const struct fs_command *command, uint64_t generation)
 {
+    if (sim_streams_on_applied(command))
+        return;
     struct sim_call *c = &sim.calls[id_in(command)];
+    sim_streams_check(c->streamed);
     sim_check(c->slot == 0, "a change is applied twice");
     sim_check(!c->is_lost, "a change is applied although it was reported lost");
     sim_check(!c->ended || c->error == 0 || c->error == ENOTCONN || c->was_forgotten,
@@ -143,6 +146,8 @@ static void on_complete(struct request *r, int error, const struct fs_outcome *o
     free(request_bytes_take(r));
     if (sim_dies())
         return;
+    if (error == 0)
+        sim_streams_check(c->streamed);
     sim.seen.early_syncs +=
         error == 0 && c->kind == SIM_FSYNC && !has_earlier_changes(c, sim.own.slot);
     if (error == 0 && c->kind == SIM_FSYNC)
@@ -322,6 +327,7 @@ struct sim_call *sim_call(enum sim_kind kind, int dir)
     c->mount = sim.mount;
     c->began_stopped = is_stopped();
     c->size_before = size_in_reference(c);
+    sim_streams_note(c->streamed);
     submit(c);
     return c;
 }
@@ -351,6 +357,7 @@ void sim_resend(void)
     for (uint64_t id = sim.first_open; id <= sim.call_count; id++)
         if (is_open(&sim.calls[id]))
             submit(&sim.calls[id]);
+    sim_streams_resend();
     sim_on_resent();
 }
 

@@ -81,6 +81,7 @@ bool sim_dies(void)
         return sim.is_dead;
     memory_at_death = copy_memory();
     memcpy(&kept_at_death, &kept, sizeof kept);
+    sim_streams_on_death();
     sim.is_dead = true;
     return true;
 }
@@ -268,6 +269,7 @@ static void start(bool keeps_mount, bool keeps_session)
     const struct writebehind_edges edges = {.store = sim.own.store,
                                             .clients = &clients,
                                             .reads = &reads,
+                                            .streams = &sim_streams_memory,
                                             .passed_command = passed_command,
                                             .record_loss = sim_calls_on_loss,
                                             .on_stopped = ignore,
@@ -287,6 +289,7 @@ static void start(bool keeps_mount, bool keeps_session)
     reads_claim_as(&reads, sim.node, may_read_own, sim.writebehind);
     if (!clients_keep(&clients, &kept, keeps_session))
         send_command(clients_session_open(&clients));
+    writebehind_inherit_streams(sim.writebehind, keeps_mount);
     writebehind_allow(sim.writebehind, true);
     is_resent = !keeps_mount;
     if (!keeps_mount) {
@@ -298,8 +301,10 @@ static void start(bool keeps_mount, bool keeps_session)
 
 static void stop(enum sim_restart how)
 {
-    if (!sim.is_dead)
+    if (!sim.is_dead) {
         memcpy(&kept_at_death, &kept, sizeof kept);
+        sim_streams_on_death();
+    }
     if (!sim.is_dead && how != SIM_STOP)
         memory_at_death = copy_memory();
     sim.is_dead = true;
@@ -318,6 +323,7 @@ static void stop(enum sim_restart how)
     memory = memory_at_death;
     memory_at_death = -1;
     memcpy(&kept, &kept_at_death, sizeof kept);
+    sim_streams_on_stopped();
     sim.is_dead = false;
 }
 
@@ -359,6 +365,7 @@ void sim_init(uint64_t seed)
 void sim_init_with(uint64_t seed, unsigned store_flags)
 {
     memset(&sim, 0, sizeof sim);
+    memset(&sim_streams_memory, 0, offsetof(struct streams_memory, data));
     sim.seed = seed;
     sim.now_ns = 1000 * NS_PER_S;
     sim.first_open = 1;

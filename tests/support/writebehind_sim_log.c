@@ -35,6 +35,8 @@ static void begin_store(struct store_fixture *f, unsigned flags)
         sim.dirs[i] = made(op_mkdir(f, FS_ROOT_INO, i ? "b" : "a", 0777));
         sim.files[i] = made(op_create(f, sim.dirs[i], "file", 0666, 0));
     }
+    for (int i = 0; i < SIM_STREAMS; i++)
+        sim.streams[i].ino = made(op_create(f, sim.dirs[0], i ? "second" : "first", 0666, 0));
     store_fixture_checkpoint(f);
 }
 
@@ -138,6 +140,8 @@ static void pass_next(void)
             sim_calls_on_applied(&change, c.term);
     } else if (error == 0 && (c.op == FS_WRITE || c.op == FS_SYMLINK)) {
         sim_calls_on_applied(&c, 0);
+    } else if (error == 0 && c.op == FS_YIELD) {
+        sim_streams_on_yield();
     }
 }
 

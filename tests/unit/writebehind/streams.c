@@ -85,7 +85,8 @@ Test(streams, a_short_hole_of_a_core_dump_is_filled_with_zeros_and_a_long_one_st
 
 Test(streams, the_next_daemon_finds_the_data_and_the_latest_write)
 {
-    append(open_with(write_at(10, "abc")), write_at(13, "de"));
+    struct stream_buffer *b = open_with(write_at(10, "abc"));
+    append(b, write_at(13, "de"));
     restart();
     expect_data(streams_next(streams, 0), 10, "abcde", 5);
     cr_expect(streams_have(streams, INO, streams_first(streams)));

@@ -1,0 +1,123 @@
+/* The streams of the simulated host. Each writes one byte per call, which is its offset. */
+#include "tests/support/writebehind_sim.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/assert.h"
+
+struct streams_memory sim_streams_memory;
+
+/* A command of the simulated log is small, so only the start of each buffer is used. */
+static void copy_memory(struct streams_memory *to, const struct streams_memory *from)
+{
+    memcpy(to, from, offsetof(struct streams_memory, data));
+    for (size_t i = 0; i < STREAM_BUFFERS_MAX; i++)
+        memcpy(to->data[i], from->data[i], sizeof sim.sent->bytes);
+}
+
+static struct streams_memory memory_at_death;
+
+void sim_streams_on_death(void)
+{
+    copy_memory(&memory_at_death, &sim_streams_memory);
+}
+
+void sim_streams_on_stopped(void)
+{
+    copy_memory(&sim_streams_memory, &memory_at_death);
+    for (struct sim_stream *s = sim.streams; s < sim.streams + SIM_STREAMS; s++) {
+        free(request_bytes_take(&s->request));
+        s->is_resent = s->is_busy;
+        s->before_crash = s->returned + s->is_busy;
+    }
+}
+
+bool sim_streams_on_applied(const struct fs_command *c)
+{
+    for (struct sim_stream *s = sim.streams; s < sim.streams + SIM_STREAMS; s++) {
+        if (c->op != FS_WRITE || c->ino != s->ino)
+            continue;
+        sim_check(c->offset >= s->passed, "buffered data is applied twice");
+        sim_check(c->offset == s->passed, "buffered data leaves a hole");
+        for (uint32_t i = 0; i < c->data_size; i++)
+            sim_check(((const uint8_t *)c->data)[i] == (uint8_t)s->passed++, "a buffer is wrong");
+        sim.seen.merged += c->data_size > 1;
+        return true;
+    }
+    return false;
+}
+
+/* After a crash, the next daemon yields a generation that its write buffer does not know. */
+void sim_streams_on_yield(void)
+{
+    for (const struct sim_stream *s = sim.streams; s < sim.streams + SIM_STREAMS; s++)
+        sim_check(s->passed >= s->returned || s->passed < s->before_crash,
+                  "a yield precedes a returned write");
+}
+
+void sim_streams_note(uint64_t sizes[SIM_STREAMS])
+{
+    for (size_t i = 0; i < SIM_STREAMS; i++)
+        sizes[i] = sim.streams[i].returned;
+}
+
+void sim_streams_check(const uint64_t sizes[SIM_STREAMS])
+{
+    for (size_t i = 0; i < SIM_STREAMS; i++)
+        sim_check(sim.streams[i].passed >= sizes[i], "a call overtakes a buffered write");
+}
+
+static void on_complete(struct request *r, int error, const struct fs_outcome *outcome)
+{
+    struct sim_stream *s = container_of(r, struct sim_stream, request);
+    free(request_bytes_take(r));
+    if (sim_dies())
+        return;
+    s->error = error ? -error : outcome->error;
+    s->is_busy = false;
+    s->returned += !s->closes && !s->error;
+    if (s->closes && !s->error)
+        sim_streams_check(s->earlier);
+}
+
+static void submit(struct sim_stream *s, enum stream_role role)
+{
+    uint8_t byte = (uint8_t)s->returned;
+    const struct fs_command c = {
+        .op = FS_WRITE, .ino = s->ino, .offset = s->returned, .data = &byte, .data_size = 1};
+    s->request = (struct request){.complete = on_complete, .patient = true};
+    s->request.stream = (struct request_stream){s->closes ? STREAM_FLUSH : role, s->ino, 0};
+    if (!s->closes) {
+        s->request.call = s->call;
+        int rc = request_encode(&s->request, &c);
+        ASSERT(rc == 0);
+    }
+    writebehind_submit(sim.writebehind, &s->request);
+}
+
+struct sim_stream *sim_stream_call(size_t index, bool closes)
+{
+    struct sim_stream *s = &sim.streams[index];
+    if (s->is_busy)
+        return s;
+    s->is_busy = true;
+    s->closes = closes;
+    s->call = 2 * (SIM_CALLS_MAX + ++sim.events);
+    sim_streams_note(s->earlier);
+    submit(s, STREAM_WRITE);
+    return s;
+}
+
+void sim_streams_resend(void)
+{
+    for (struct sim_stream *s = sim.streams; s < sim.streams + SIM_STREAMS; s++) {
+        if (!s->is_resent)
+            continue;
+        s->is_resent = false;
+        if (streams_have_call(writebehind_streams(sim.writebehind), s->ino, s->call))
+            on_complete(&s->request, 0, &(struct fs_outcome){.error = 0});
+        else
+            submit(s, STREAM_NONE);
+    }
+}
