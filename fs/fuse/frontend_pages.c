@@ -38,6 +38,21 @@ struct task {
 
 /* ---- drops ---- */
 
+static void raise_size(struct frontend *f, const struct fs_attr *attr)
+{
+    if (pages_must_raise(f->caches.pages, attr, true)) {
+        kernel_raise_size(&f->inodes, attr->ino, attr->size);
+        pages_on_raised(f->caches.pages, attr);
+    }
+}
+
+static void raise_to_reported_size(struct frontend *f, uint64_t ino)
+{
+    uint64_t size = pages_take_reported_size(f->caches.pages, ino);
+    if (size > 0)
+        kernel_raise_size(&f->inodes, ino, size);
+}
+
 static void drop_all(struct frontend *f, uint64_t ino, const struct fs_attr *attr)
 {
     if (pages_begin_drop(f->caches.pages, ino, attr))
@@ -50,6 +65,12 @@ static void drop_all(struct frontend *f, uint64_t ino, const struct fs_attr *att
 static void drop_for_reply(struct frontend *f, const struct job *job)
 {
     drop_all(f, job->outcome.attr.ino, &job->outcome.attr);
+    raise_size(f, &job->outcome.attr);
+}
+
+static void raise_for_reply(struct frontend *f, const struct job *job)
+{
+    raise_size(f, &job->outcome.attr);
 }
 
 static void drop_to_write_back(struct frontend *f, const struct job *job)
@@ -82,6 +103,7 @@ static void drop_for_write(struct frontend *f, const struct job *job)
 static void extend_for_reply(struct frontend *f, const struct job *job)
 {
     extend(f, &job->outcome.attr);
+    raise_size(f, &job->outcome.attr);
     kernel_holds(&f->inodes, job->outcome.attr.ino);
 }
 
@@ -140,8 +162,11 @@ static bool drop_in_background(struct frontend *f, const struct task *task)
     uint64_t ino = task->work.key, due_ns, now_ns = clock_now_ns();
     if (!pages_poll(f->caches.pages, ino, &due_ns))
         return true;
-    if (now_ns >= due_ns && !is_awaited(f, ino) && (now_ns > due_ns + QUIET_WAIT_NS || is_quiet(f)))
+    if (now_ns >= due_ns && !is_awaited(f, ino) &&
+        (now_ns > due_ns + QUIET_WAIT_NS || is_quiet(f))) {
+        raise_to_reported_size(f, ino);
         drop_all(f, ino, NULL);
+    }
     return !pages_poll(f->caches.pages, ino, &due_ns);
 }
 
@@ -174,8 +199,16 @@ void sweep_await_quiet(const struct frontend *f)
 
 bool sweep_must_drop(void *frontend, uint64_t ino)
 {
-    const struct frontend *f = frontend;
-    return pages_on_sweep(f->caches.pages, ino, PAGES_DROP);
+    struct frontend *f = frontend;
+    if (!pages_on_sweep(f->caches.pages, ino, PAGES_DROP))
+        return false;
+    raise_to_reported_size(f, ino);
+    return true;
+}
+
+bool sweep_must_probe(struct frontend *f, uint64_t ino)
+{
+    return !is_awaited(f, ino) && pages_on_sweep(f->caches.pages, ino, PAGES_PROBE);
 }
 
 void sweep_tick(struct frontend *f)
@@ -275,7 +308,7 @@ static void resume_reply(struct call *c, const struct fs_outcome *outcome)
 static void reply_keeping_pages(struct frontend *f, const struct read_op *op,
                                 const struct fs_attr *attr)
 {
-    if (pages_must_extend(f->caches.pages, attr)) {
+    if (pages_must_extend(f->caches.pages, attr) || pages_must_raise(f->caches.pages, attr, true)) {
         hold_read(
             op, attr->ino,
             (struct job){.drop = extend_for_reply, .resume = resume_reply, .outcome.attr = *attr});
@@ -290,11 +323,17 @@ void reply_after_drop(const struct read_op *op, const struct found *found)
     struct frontend *f = fuse_req_userdata(op->fuse);
     const struct fs_attr *attr = &found->u.attr;
     enum pages_verdict verdict = PAGES_REPLY;
+    bool raises = S_ISREG(attr->mode) && op->is_gate && may_drop(f) &&
+                  pages_must_raise(f->caches.pages, attr, op->is_written_back);
     if (S_ISREG(attr->mode) && !found->needs_alias)
         verdict = pages_on_reply(f->caches.pages, attr,
                                  op->is_for_read ? PAGES_FOR_READ : PAGES_FOR_OTHER,
                                  fuse_req_ctx(op->fuse)->pid, clock_now_ns());
-    if (verdict == PAGES_REPLY)
+    if (raises && (verdict == PAGES_REPLY || verdict == PAGES_REPLY_UNCACHED))
+        hold_read(
+            op, attr->ino,
+            (struct job){.drop = raise_for_reply, .resume = resume_reply, .outcome.attr = *attr});
+    else if (verdict == PAGES_REPLY)
         op->reply(op, found);
     else if (verdict == PAGES_REPLY_UNCACHED || !may_drop(f))
         op->reply(op, &(struct found){.u.attr = *attr});
@@ -396,6 +435,9 @@ static void record_change(struct frontend *f, const struct call *c, const struct
 {
     uint64_t slot = c->request.was_ahead ? store_applied(f->config.store) : 0;
     pages_on_own_change(f->caches.pages, attr, !leaves_old_pages(c), slot);
+    /* The kernel raises its size to the end of a write, as it sees it. */
+    if (c->op == FS_WRITE && c->u.change.offset + c->u.change.size == attr->size)
+        pages_on_raised(f->caches.pages, attr);
 }
 
 bool hold_change(struct call *c, const struct fs_outcome *outcome, resume_fn *resume)

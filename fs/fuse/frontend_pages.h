@@ -41,6 +41,8 @@ void drop_soon(struct frontend *f, const struct fs_change *change);
 void sweep_await_quiet(const struct frontend *f);
 /* For notify_run(): the pages of @ino have not been dropped since the installation. */
 bool sweep_must_drop(void *frontend, uint64_t ino);
+/* After a takeover: no reply has updated the attributes of @ino, and no GETATTR is waiting to. */
+bool sweep_must_probe(struct frontend *f, uint64_t ino);
 /* Detects that the sweeps (fs/fuse/cache/pages.h) can void no more replies. */
 void sweep_tick(struct frontend *f);
 

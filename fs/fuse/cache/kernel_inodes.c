@@ -34,15 +34,19 @@ bool kernel_holds(struct kernel_inodes *k, uint64_t ino)
 }
 
 /* FUSE_NOTIFY_STORE raises the size before it copies the data. The address of the byte is invalid,
- * so the copy fails, and cannot overwrite a byte that a mapping has just modified. The empty page
- * that this can leave behind is dropped. */
-void kernel_extend(struct kernel_inodes *k, uint64_t ino, uint64_t size)
+ * so the copy fails, and cannot overwrite a byte that a mapping has just modified. */
+void kernel_raise_size(struct kernel_inodes *k, uint64_t ino, uint64_t size)
 {
     uint64_t nodes[NODES_MAX];
     for (size_t i = 0, count = nodes_of(k, ino, nodes); i < count; i++) {
         struct fuse_bufvec bytes = {.count = 1, .buf = {{.size = 1, .mem = NULL}}};
         (void)fuse_lowlevel_notify_store(k->session, nodes[i], (off_t)size - 1, &bytes, 0);
     }
+}
+
+void kernel_extend(struct kernel_inodes *k, uint64_t ino, uint64_t size)
+{
+    kernel_raise_size(k, ino, size);
     kernel_drop_pages(k, ino, size - 1, 1);
 }
 

@@ -21,7 +21,10 @@ bool kernel_holds(struct kernel_inodes *k, uint64_t ino);
 /* Like kernel_holds(), but also drops the cached pages in a byte range, which may block. @size 0
  * means to the end of the file. */
 bool kernel_drop_pages(struct kernel_inodes *k, uint64_t ino, uint64_t offset, uint64_t size);
-/* Raises the kernel's size of the file to at least @size. May block. */
+/* Raises the kernel's size of the file to at least @size. Replies in flight are discarded only if
+ * it was smaller. May block, and may leave an empty page, which the next read fills. */
+void kernel_raise_size(struct kernel_inodes *k, uint64_t ino, uint64_t size);
+/* Like kernel_raise_size(), but drops that page, so that replies in flight are always discarded. */
 void kernel_extend(struct kernel_inodes *k, uint64_t ino, uint64_t size);
 /* Queues the removal of the dentry that the FS_ENTRY_GONE @change names. While the dentry is
  * cached, the kernel sends no FORGET, and the space of a deleted file cannot be freed. */

@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <stdatomic.h>
 #include <stdlib.h>
+#include <string.h>
 #include <uthash.h>
 
 #include "base/assert.h"
@@ -13,13 +14,17 @@
 /* A reply can be overtaken by one with a newer ctime. Beyond this, the clock was set back. */
 #define OVERTAKEN_NS (10 * NS_PER_S)
 
-/* A file that is open for reading or has cached pages. */
+enum { CHANGED_FILES = 4096 };
+
+/* A file that is open or has cached pages. */
 struct file {
     UT_hash_handle hh;
     uint64_t ino, due_ns;
     /* Invariant: every cached page is at least as new as this state of the file, and the kernel's
      * size is at least this size. */
     uint64_t size, mtime_ns, ctime_ns;
+    uint64_t sure_size;           /* the kernel has at least this, whichever replies it discards */
+    uint64_t reported_size;       /* in a reply that preceded its drop; 0: none */
     uint64_t truncated_ns;        /* the ctime of the last known truncation */
     uint64_t excess, shrunk_slot; /* the kernel may still have this size from before that slot */
     uint64_t dropped_slot;        /* the changes up to it need no further drop */
@@ -29,12 +34,16 @@ struct file {
     uint32_t mode, uid, gid;   /* in the last reply that no notification preceded */
     uint32_t nlink;            /* in the same reply */
     uint32_t readers, mappers; /* open descriptors: readable, and of these O_RDWR */
+    uint32_t writers;          /* open O_WRONLY descriptors */
     uint32_t undropped;        /* writes between pages_on_write() and pages_end_write() */
     uint16_t mapper;           /* the service that opened all O_RDWR ones, or 0 */
     pid_t reader;              /* the last thread that read */
     uint64_t reader_ns, other_reader_ns;
     bool is_inherited; /* descriptors from before a takeover may be open */
     bool is_unknown;   /* the kernel may have any size */
+    bool may_exceed;   /* with `is_unknown`: there may be a truncation that `excess` lacks */
+    bool is_assumed;   /* `sure_size` is from an OPEN, whose reply has no size */
+    bool is_swept;     /* a sweep has dropped the pages since the last change */
     bool is_cached;    /* reads depend on the kernel's size */
     bool has_pages;    /* filled since the last drop began */
     bool is_stale;     /* the data has changed, possibly without a new size or mtime */
@@ -56,6 +65,7 @@ struct page_table {
     _Atomic uint64_t announced_slot;
     uint32_t sweeps, settled_sweeps;
     struct pages_truncations *shared; /* NULL: there will be no next daemon */
+    bool is_changed[CHANGED_FILES];   /* by inode number, since the last assume_size() */
 };
 
 struct page_table *pages_new(bool is_takeover)
@@ -121,6 +131,9 @@ static void set_polled(struct page_table *t, struct file *f, bool is_polled)
 static void remove_if_unused(struct page_table *t, struct file *f)
 {
     if (!is_open(f) && !f->has_pages && !f->is_dropping && f->undropped == 0) {
+        f->is_cached = false;
+        if (f->writers > 0)
+            return;
         set_polled(t, f, false);
         HASH_DEL(t->files, f);
         free(f);
@@ -139,8 +152,23 @@ static bool has_grown(const struct file *f, const struct fs_attr *attr)
     return attr->size > f->size && !is_older(attr, f->truncated_ns);
 }
 
+/* Like has_grown(), but does not assume that the kernel has accepted any reply. */
+static bool may_lack_size(const struct file *f, const struct fs_attr *attr)
+{
+    return attr->size > f->sure_size && !is_older(attr, f->truncated_ns) &&
+           attr->slot >= f->shrunk_slot;
+}
+
+/* The kernel's size may fall to @size. */
+static void limit_size(struct file *f, uint64_t size)
+{
+    f->sure_size = size < f->sure_size ? size : f->sure_size;
+    f->reported_size = size < f->reported_size ? size : f->reported_size;
+}
+
 static void record_truncation(struct file *f, const struct fs_attr *attr)
 {
+    limit_size(f, attr->size);
     f->size = attr->size;
     f->ctime_ns = f->truncated_ns = attr->ctime_ns;
     f->excess = 0;
@@ -236,22 +264,32 @@ static void share_excess(struct page_table *t, uint64_t ino, uint64_t excess)
 
 /* ---- descriptors ---- */
 
+/* The kernel has the size from the path walk, unless another host has changed the file. */
+static void assume_size(struct page_table *t, struct file *f, const struct fs_attr *attr)
+{
+    bool *is_changed = &t->is_changed[f->ino % CHANGED_FILES];
+    f->sure_size = *is_changed ? 0 : attr->size;
+    f->is_assumed = !*is_changed;
+    *is_changed = false;
+}
+
 bool pages_on_open(struct page_table *t, const struct fs_attr *attr, int flags, bool is_cached)
 {
     bool reads = (flags & O_ACCMODE) != O_WRONLY;
     LOCK_UNTIL_RETURN(t);
-    struct file *f = find_file(t, attr->ino, reads ? ADD : SKIP);
-    if (f && !is_open(f) && !f->has_pages) {
+    struct file *f = find_file(t, attr->ino, ADD);
+    if (!is_open(f) && !f->has_pages) {
         record_data(f, attr);
         record_permissions(f, attr);
+        if (f->writers == 0)
+            assume_size(t, f, attr);
     }
-    bool keeps = !f || !(has_old_pages(f, attr) || f->is_dropping);
-    if (f) {
-        keeps |= has_current_mapping(t, f, attr);
-        f->readers += reads;
-        f->mappers += (flags & O_ACCMODE) == O_RDWR;
-        f->is_cached |= is_cached && reads;
-    }
+    bool keeps = !(has_old_pages(f, attr) || f->is_dropping);
+    keeps |= has_current_mapping(t, f, attr);
+    f->readers += reads;
+    f->writers += !reads;
+    f->mappers += (flags & O_ACCMODE) == O_RDWR;
+    f->is_cached |= is_cached && reads;
     return keeps;
 }
 
@@ -276,6 +314,7 @@ void pages_on_release(struct page_table *t, uint64_t ino, int flags)
     struct file *f = find_file(t, ino, SKIP);
     if (f) { /* an inherited descriptor was never counted */
         f->readers -= f->readers > 0 && (flags & O_ACCMODE) != O_WRONLY;
+        f->writers -= f->writers > 0 && (flags & O_ACCMODE) == O_WRONLY;
         f->mappers -= f->mappers > 0 && (flags & O_ACCMODE) == O_RDWR;
         if (f->mappers == 0)
             f->mapped_size = 0;
@@ -420,6 +459,9 @@ enum pages_verdict pages_on_reply(struct page_table *t, const struct fs_attr *at
             f->is_unknown &= f->excess > 0;
         verdict = decide(f, attr,
                          request == PAGES_FOR_OTHER && needs_permissions(f, attr, thread, now_ns));
+        limit_size(f, attr->size);
+        if (verdict == PAGES_REPLY_UNCACHED && may_lack_size(f, attr))
+            f->reported_size = attr->size;
         if (verdict != PAGES_DROP_FIRST || request == PAGES_FOR_SETATTR)
             record_permissions(f, attr);
         if (request != PAGES_FOR_SETATTR && has_news)
@@ -445,6 +487,49 @@ bool pages_need_notification(struct page_table *t, const struct fs_attr *attr)
     LOCK_UNTIL_RETURN(t);
     struct file *f = find_file(t, attr->ino, SKIP);
     return f && (is_outdated(f, attr) || may_keep(t, f, attr));
+}
+
+bool pages_are_truncated(struct page_table *t, const struct fs_attr *attr)
+{
+    LOCK_UNTIL_RETURN(t);
+    const struct file *f = find_file(t, attr->ino, SKIP);
+    return f && (attr->size < f->excess || (f->is_unknown && f->may_exceed));
+}
+
+/* ---- the kernel's size ---- */
+
+bool pages_must_raise(struct page_table *t, const struct fs_attr *attr, bool is_discarded)
+{
+    LOCK_UNTIL_RETURN(t);
+    const struct file *f = find_file(t, attr->ino, SKIP);
+    if (!f || !(is_open(f) || f->writers > 0) || !may_lack_size(f, attr))
+        return false;
+    if (is_discarded || f->is_dropping || (f->is_unknown && f->is_swept))
+        return true;
+    /* The mode is 0 until the first reply after a takeover. */
+    return !has_old_pages(f, attr) && (f->mode == 0 || !has_new_permissions(f, attr));
+}
+
+void pages_on_raised(struct page_table *t, const struct fs_attr *attr)
+{
+    LOCK_UNTIL_RETURN(t);
+    struct file *f = find_file(t, attr->ino, SKIP);
+    if (f && may_lack_size(f, attr)) {
+        f->sure_size = attr->size;
+        f->is_assumed = false;
+    }
+}
+
+uint64_t pages_take_reported_size(struct page_table *t, uint64_t ino)
+{
+    LOCK_UNTIL_RETURN(t);
+    struct file *f;
+    HASH_FIND(hh, t->files, &ino, sizeof ino, f);
+    if (!f)
+        return 0;
+    uint64_t size = f->reported_size > f->sure_size ? f->reported_size : 0;
+    f->reported_size = 0;
+    return size;
 }
 
 /* ---- changes of this host ---- */
@@ -523,11 +608,23 @@ static void record_change(struct file *f, const struct fs_change *change)
     f->is_stale |= f->has_pages;
 }
 
+static void doubt_size(struct file *f, const struct fs_change *change)
+{
+    if (change->is_shrink)
+        limit_size(f, change->offset);
+    if (f->is_assumed) /* the OPEN may have seen this change before its announcement */
+        f->sure_size = 0;
+    f->is_assumed = f->is_swept = false;
+}
+
 bool pages_on_change(struct page_table *t, const struct fs_change *change, uint64_t now_ns)
 {
     bool is_dir = S_ISDIR(change->attr.mode), activates = false;
     LOCK_UNTIL_RETURN(t);
     struct file *f = find_file(t, change->ino, is_dir ? ADD : SKIP);
+    if (f)
+        doubt_size(f, change);
+    t->is_changed[change->ino % CHANGED_FILES] = true;
     if (f && change->slot > f->dropped_slot) {
         record_change(f, change);
         share_excess(t, f->ino, f->excess);
@@ -561,10 +658,13 @@ void pages_on_installed(struct page_table *t)
 {
     LOCK_UNTIL_RETURN(t);
     t->sweeps++;
+    memset(t->is_changed, true, sizeof t->is_changed);
     for (struct file *f = t->files; f; f = f->hh.next) {
         f->is_unknown = f->is_stale = true;
         f->size = f->excess = 0;
-        f->was_dropped = false;
+        f->may_exceed = true;
+        f->was_dropped = f->is_swept = false;
+        limit_size(f, 0);
         share_excess(t, f->ino, 0);
     }
 }
@@ -578,8 +678,10 @@ bool pages_on_sweep(struct page_table *t, uint64_t ino, enum pages_sweep sweep)
         return true;
     if (sweep == PAGES_PROBE ? !f->is_unknown : f->was_dropped && !f->is_dropping)
         return false;
+    f->may_exceed |= f->excess > 0;
     if (f->is_unknown) /* a waiting reply can no longer convey the truncation */
         f->excess = 0;
+    f->is_swept |= sweep == PAGES_DROP;
     return true;
 }
 

@@ -17,6 +17,10 @@
  * a new mtime. A mapped file whose pages lack no change therefore keeps them: the notification
  * names only its attributes, so that the kernel discards the reply and keeps its old mtime.
  *
+ * Some calls use the kernel's size whatever the descriptor, and rely on a preceding fstat. The size
+ * of any open file is therefore raised before a GETATTR reply, even without a drop. This voids the
+ * reply only if the kernel's size was smaller, so it also suits a file that may have shrunk.
+ *
  * After a takeover or an installation, any file may have shrunk, so its first reply is also sent
  * without them. But both events begin a sweep, which notifies the kernel of every inode and so
  * voids the replies to all waiting requests. Until the sweep has settled, reads follow the rule.
@@ -101,6 +105,18 @@ enum pages_verdict pages_on_reply(struct page_table *t, const struct fs_attr *at
 bool pages_are_outdated(struct page_table *t, const struct fs_attr *attr);
 /* Reporting @attr would need a drop or another notification. */
 bool pages_need_notification(struct page_table *t, const struct fs_attr *attr);
+/* The kernel probably needs a reply with @attr to lower its size, and a drop would void it. */
+bool pages_are_truncated(struct page_table *t, const struct fs_attr *attr);
+
+/* The kernel's size of an open file may be below @attr's, and must be raised before the reply.
+ * False if the kernel needs the reply to drop old pages or for new permissions, unless it
+ * @is_discarded anyway. Call this before pages_on_reply(). */
+bool pages_must_raise(struct page_table *t, const struct fs_attr *attr, bool is_discarded);
+/* A notification or a write has made the kernel's size at least @attr's. */
+void pages_on_raised(struct page_table *t, const struct fs_attr *attr);
+/* A drop can void a reply that was sent without raising the size. Returns the size to raise before
+ * the drop, or 0. */
+uint64_t pages_take_reported_size(struct page_table *t, uint64_t ino);
 
 /* A change of this host has resulted in @attr. @is_seen: the cached pages have its data, or
  * pages_on_write() was called. Changes of other hosts up to @slot may not have been announced yet.

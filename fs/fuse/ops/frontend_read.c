@@ -10,6 +10,7 @@
 #include "fs/fuse/tables/inode_reports.h"
 #include "fs/fuse/file_data.h"
 #include "fs/fuse/frontend_cache.h"
+#include "fs/fuse/frontend_pages.h"
 #include "fs/fuse/frontend_reply.h"
 #include "fs/fuse/ops/rights.h"
 #include "fs/store/space.h"
@@ -79,8 +80,10 @@ static void look_at_attr(const struct read_op *op, struct store_reader *reader, 
     found->has_hole = found->error == 0 && !op->is_for_read && fs_attr_is_sparse(&found->u.attr);
     /* tar --sparse does not read a file without blocks, even if a mapping has modified it. The
      * kernel must not cache the estimate, because a program that opens the file gets the exact
-     * number. */
-    if (found->has_hole && pages_are_only_mapped(f->caches.pages, op->ino)) {
+     * number. After a truncation, the drop for that number would void the smaller size. */
+    if (found->has_hole &&
+        (pages_are_only_mapped(f->caches.pages, op->ino) ||
+         (has_dirty_pages(op) && pages_are_truncated(f->caches.pages, &found->u.attr)))) {
         found->has_hole = false;
         found->u.attr.blocks = found->u.attr.blocks ? found->u.attr.blocks : 4096 / 512;
     } else if (found->error == 0) {

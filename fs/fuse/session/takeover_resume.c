@@ -98,8 +98,7 @@ static int probe_inherited(struct frontend *f, uint64_t *probed)
         if (rc < 0)
             return rc;
         for (size_t i = 0; i < count && !atomic_load(&f->stopping); i++, ++*probed)
-            if (pages_on_sweep(f->caches.pages, inos[i], PAGES_PROBE) &&
-                !kernel_holds(&f->inodes, inos[i]))
+            if (sweep_must_probe(f, inos[i]) && !kernel_holds(&f->inodes, inos[i]))
                 inode_refs_deny(f->config.inodes, inos[i]);
         free(inos);
     }

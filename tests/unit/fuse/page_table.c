@@ -465,3 +465,60 @@ Test(page_table, a_mapped_file_keeps_its_pages_only_after_the_kernel_has_new_per
     pages_on_new_permissions(table, INO);
     cr_expect_eq(reply(), PAGES_DROP_FIRST);
 }
+
+static bool must_raise(void)
+{
+    return pages_must_raise(table, &file, false);
+}
+
+Test(page_table, no_reply_is_assumed_to_have_raised_the_size_of_an_open_file)
+{
+    (void)pages_on_open(table, &file, O_WRONLY, false);
+    cr_expect_not(must_raise());
+    resize(200);
+    cr_expect_eq(reply(), PAGES_REPLY);
+    cr_expect(must_raise());
+    pages_on_raised(table, &file);
+    cr_expect_not(must_raise());
+    resize(300);
+    pages_on_release(table, INO, O_WRONLY);
+    cr_expect_not(must_raise());
+}
+
+Test(page_table, the_size_at_an_open_is_not_assumed_after_a_change)
+{
+    (void)pages_on_open(table, &file, O_RDWR, false);
+    (void)change(INO, 0);
+    cr_expect(must_raise(), "announced after the open");
+    pages_on_release(table, INO, O_RDWR);
+    (void)pages_on_open(table, &file, O_RDWR, false);
+    cr_expect(must_raise(), "announced before the open");
+}
+
+Test(page_table, raising_the_size_voids_no_reply_that_the_kernel_needs)
+{
+    (void)pages_on_open(table, &file, O_RDWR, false);
+    resize(200);
+    file.uid++;
+    cr_expect_not(must_raise(), "new permissions");
+    file.uid--;
+    pages_on_fill(table, INO, READER, now_ns);
+    cr_expect_not(must_raise(), "old pages");
+    cr_expect(pages_must_raise(table, &file, true));
+    pages_on_installed(table);
+    cr_expect_not(must_raise());
+    cr_assert(pages_on_sweep(table, INO, PAGES_DROP));
+    cr_expect(must_raise(), "the sweep has dropped them");
+}
+
+Test(page_table, a_drop_raises_the_size_of_an_earlier_reply_up_to_a_truncation)
+{
+    take_over();
+    struct fs_attr longer = file;
+    cr_assert_eq(reply_to(OTHER, PAGES_FOR_OTHER), PAGES_REPLY_UNCACHED);
+    resize(50);
+    (void)change(INO, 100);
+    cr_expect_not(pages_must_raise(table, &longer, true));
+    cr_expect_eq(pages_take_reported_size(table, INO), 50);
+    cr_expect_eq(pages_take_reported_size(table, INO), 0);
+}
