@@ -202,17 +202,6 @@ static void on_barrier(void *context, int error, const struct fs_outcome *outcom
         start_if_whole(b->all);
 }
 
-/* Buffered writes of any host now have their slots (writebehind_ack_limit()). */
-static void on_noop(void *context, int error, const struct fs_outcome *outcome)
-{
-    struct barrier *barrier = context;
-    if (error || !barrier->backup)
-        on_barrier(barrier, error, outcome);
-    else
-        host_submit(barrier->backup->all->host, &(struct fs_command){.op = FS_VERIFY}, on_barrier,
-                    barrier);
-}
-
 /* The reason why no backup can be made; NULL: one can. */
 static const char *why_not(const struct host *h)
 {
@@ -269,7 +258,8 @@ void backups_on_request(struct backups *all, struct admin_request *r, int fd)
     all->current = b;
     h->is_backed_up = true;
     (void)fcntl(fd, F_SETPIPE_SZ, PIPE_SIZE); /* a larger pipe is only faster */
-    host_submit(h, &(struct fs_command){.op = FS_FORGET}, on_noop, barrier);
+    struct fs_command verify = {.op = FS_VERIFY};
+    host_submit_after_writes(h, &verify, on_barrier, barrier);
 }
 
 /* Ends a backup that would take the room which this host needs to take part. Pages that are

@@ -361,7 +361,7 @@ void tree_streams_on_request(struct tree_streams *all, struct admin_request *r,
     t->is_submitted = true;
     (void)fcntl(fd, F_SETPIPE_SZ, PIPE_SIZE); /* a larger pipe is only faster */
     DL_APPEND(all->list, t);
-    host_submit(t->host, &(struct fs_command){.op = FS_VERIFY}, on_barrier, t);
+    host_submit_after_writes(t->host, &(struct fs_command){.op = FS_VERIFY}, on_barrier, t);
 }
 
 static void cancel(struct tree_stream *t, int reason)
