@@ -332,12 +332,13 @@ void calls_fail_changes(struct call_lists *l, uint64_t now_ns, uint64_t limit_ns
 static bool is_given_up(struct call *c, uint64_t now_ns, uint64_t patience_ns)
 {
     struct call_lists *l = &c->frontend->calls;
-    if (!atomic_load(&c->interrupted) || c->signal_round == l->signal_round ||
+    bool is_interrupted = atomic_load(&c->interrupted), is_due = has_waited(c, now_ns, patience_ns);
+    if (!(is_interrupted || (c->is_close && is_due)) || c->signal_round == l->signal_round ||
         l->signal_checks_left == 0)
         return false;
     c->signal_round = l->signal_round;
     l->signal_checks_left--;
-    return (has_waited(c, now_ns, patience_ns) && caller_awaits_handler(c->caller)) ||
+    return (is_interrupted && is_due && caller_awaits_handler(c->caller)) ||
            caller_is_ending(c->caller);
 }
 

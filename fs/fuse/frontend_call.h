@@ -62,6 +62,7 @@ struct call {
     uint32_t signal_round;    /* in which its caller's signals were last read; under calls.lock */
     bool is_lock;
     bool is_sync;      /* neither change nor read, of `u.read`: it waits for what is ahead */
+    bool is_close;     /* a process that was killed closes its files without an INTERRUPT */
     bool is_text;       /* of a pseudo file: it waits for no other host, and is not counted */
     bool awaits_cluster; /* a read whose wait only other hosts can end */
     bool awaits_gate;    /* a GETATTR in WAIT_DIRECTORY, normally for a blocked directory */

@@ -209,7 +209,7 @@ static void on_text(struct pseudo_text *text, char *bytes, size_t size)
         struct fuse_file_info file = {.fh = c->u.pseudo.handle, .direct_io = 1};
         bool is_open = file.fh == 0;
         if (is_open)
-            file.fh = atomic_fetch_add(c->frontend->handles, 1) + 1;
+            file.fh = next_handle(c->frontend, O_RDONLY);
         int error = text_add(p, file.fh, c->u.pseudo.user, bytes, size);
         if (error)
             fuse_reply_err(c->fuse, error);

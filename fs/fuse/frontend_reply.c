@@ -161,15 +161,25 @@ void reply_nothing(fuse_req_t fuse, uint64_t name_ns)
     fuse_reply_entry(fuse, &(struct fuse_entry_param){.entry_timeout = lifetime_seconds(name_ns)});
 }
 
+/* Mounts of versions up to 0.14.1 gave only the first bit a meaning. */
+enum { HANDLE_SYNCED = 1, HANDLE_WRITABLE = 2, HANDLE_KINDS = 4 };
+
 bool handle_is_synced(uint64_t handle)
 {
-    return handle % 2 == 1;
+    return handle & HANDLE_SYNCED;
+}
+
+bool handle_is_writable(uint64_t handle)
+{
+    return handle & HANDLE_WRITABLE;
 }
 
 uint64_t next_handle(const struct frontend *f, int flags)
 {
-    uint64_t first = atomic_fetch_add(f->handles, 2) + 1;
-    return handle_is_synced(first) == ((flags & O_DSYNC) != 0) ? first : first + 1;
+    uint64_t first = atomic_fetch_add(f->handles, HANDLE_KINDS) + 1;
+    uint64_t kind = (flags & O_DSYNC ? HANDLE_SYNCED : 0) |
+                    ((flags & O_ACCMODE) != O_RDONLY ? HANDLE_WRITABLE : 0);
+    return first + (kind - first) % HANDLE_KINDS;
 }
 
 /* An empty file has nothing to cache, and may be a new log. */
@@ -236,7 +246,7 @@ struct fuse_file_info open_file(fuse_req_t fuse, const struct fs_attr *attr, int
 void close_file(struct frontend *f, uint64_t ino, uint64_t handle, int flags)
 {
     pages_on_release(f->caches.pages, ino, flags);
-    stream_files_on_release(&f->stream_files, ino, handle, flags);
+    stream_files_on_release(&f->stream_files, ino, handle);
     streams_on_release(f->config.streams, handle);
 }
 

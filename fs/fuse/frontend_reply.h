@@ -45,5 +45,7 @@ bool reply_if_stuck(fuse_req_t fuse, uint64_t ino, const struct fuse_file_info *
                     size_t size);
 /* It was opened with O_SYNC or O_DSYNC, which the kernel tells with writes alone. */
 bool handle_is_synced(uint64_t handle);
+/* It was opened for writing. Valid only on a mount with the option `buffered`. */
+bool handle_is_writable(uint64_t handle);
 
 #endif

@@ -14,8 +14,8 @@ struct streams {
     pthread_mutex_t lock; /* of the entries of streams */
     struct streams_memory *memory, *own_memory;
     uint64_t evicted; /* the latest buffer of any stream whose entry was reused */
-    _Atomic uint64_t first;
-    _Atomic bool has_errors;
+    _Atomic uint64_t first, last;
+    _Atomic bool has_errors, has_cores;
 };
 
 #define FOR_EACH_STREAM(s, t)                                                                      \
@@ -44,29 +44,35 @@ static bool keeps_error(const struct stream *t)
     return has_file_error(t) || (t->handle && t->error && !t->is_closed);
 }
 
-static void update_errors(struct streams *s)
+static void update_flags(struct streams *s)
 {
-    bool has_errors = false;
+    bool has_errors = false, has_cores = false;
     FOR_EACH_STREAM(s, t)
     {
         has_errors |= keeps_error(t);
+        has_cores |= t->is_core && !t->is_closed;
     }
     s->has_errors = has_errors;
+    s->has_cores = has_cores;
 }
 
 static void update_first(struct streams *s)
 {
     const struct stream_buffer *oldest = streams_next(s, 0);
-    s->first = oldest ? oldest->number : s->memory->last + 1;
+    while (oldest && streams_owner(s, oldest)->is_core)
+        oldest = streams_next(s, oldest->number);
+    s->first = oldest ? oldest->number : s->last + 1;
 }
 
 /* Reuses the entry that has been idle for the longest time. */
 static struct stream *add(struct streams *s, uint64_t handle, uint64_t ino, bool is_core)
 {
+    const struct stream_buffer *first = streams_next(s, 0);
     struct stream *oldest = NULL;
     FOR_EACH_STREAM(s, t)
     {
-        if (t->last < s->first && !keeps_error(t) && (!oldest || t->last < oldest->last))
+        if ((!first || t->last < first->number) && !keeps_error(t) &&
+            (!oldest || t->last < oldest->last))
             oldest = t;
     }
     if (!oldest)
@@ -76,6 +82,7 @@ static struct stream *add(struct streams *s, uint64_t handle, uint64_t ino, bool
     oldest->handle = 0;
     *oldest = (struct stream){.ino = ino, .is_core = is_core, .is_acknowledged = is_core};
     oldest->handle = handle;
+    update_flags(s);
     return oldest;
 }
 
@@ -109,8 +116,9 @@ struct streams *streams_new(struct streams_memory *shared)
         if (t->call % 2 == 1)
             t->call = 0;
     }
+    s->last = s->memory->last;
     update_first(s);
-    update_errors(s);
+    update_flags(s);
     return s;
 }
 
@@ -148,7 +156,7 @@ struct stream_buffer *streams_open(struct streams *s, const struct request *r,
     struct stream *t = find(s, r->stream.handle);
     if (b && !t)
         t = add(s, r->stream.handle, write->ino, r->stream.role == STREAM_CORE_WRITE);
-    if (!b || !t)
+    if (!b || !t || t->ino != write->ino) /* an earlier mount may have had the same handle */
         return NULL;
     *b = (struct stream_buffer){.call = r->call + 1,
                                 .offset = write->offset,
@@ -159,6 +167,8 @@ struct stream_buffer *streams_open(struct streams *s, const struct request *r,
                                 .service = r->stream.service};
     t->last = ++s->memory->last;
     b->number = t->last;
+    if (!t->is_core)
+        s->last = t->last;
     return b;
 }
 
@@ -213,7 +223,7 @@ void streams_end(struct streams *s, struct stream_buffer *b, int error, uint64_t
     if (error && !t->error) {
         t->refused_slot = slot;
         t->error = error;
-        update_errors(s);
+        update_flags(s);
     }
     b->number = 0;
     update_first(s);
@@ -232,6 +242,15 @@ struct stream_buffer *streams_next(struct streams *s, uint64_t number)
 
 /* ---- queries ---- */
 
+bool streams_is_core(struct streams *s, uint64_t handle)
+{
+    if (!s->has_cores)
+        return false;
+    LOCK_UNTIL_RETURN(s);
+    const struct stream *t = find(s, handle);
+    return t && t->is_core && !t->is_closed;
+}
+
 uint64_t streams_first(const struct streams *s)
 {
     return s->first;
@@ -239,7 +258,7 @@ uint64_t streams_first(const struct streams *s)
 
 uint64_t streams_last(const struct streams *s)
 {
-    return s->memory->last;
+    return s->last;
 }
 
 bool streams_are_empty(const struct streams *s)
@@ -254,7 +273,7 @@ bool streams_have(struct streams *s, uint64_t ino, uint64_t first)
     LOCK_UNTIL_RETURN(s);
     FOR_EACH_STREAM(s, t)
     {
-        if (t->ino == ino && t->last >= first)
+        if (t->ino == ino && t->last >= first && !t->is_core)
             return true;
     }
     return s->evicted >= first;
@@ -303,19 +322,19 @@ void streams_fail_core(struct streams *s, uint64_t handle)
     t = t ? t : add(s, handle, 0, true);
     if (t)
         t->error = EIO;
-    update_errors(s);
+    update_flags(s);
 }
 
 void streams_on_release(struct streams *s, uint64_t handle)
 {
-    if (streams_are_empty(s) && !s->has_errors) /* then no error of @handle can arise */
+    if (streams_are_empty(s) && !s->has_errors && !s->has_cores) /* no error can arise */
         return;
     LOCK_UNTIL_RETURN(s);
     FOR_EACH_STREAM(s, t)
     {
         t->is_closed |= handle == 0 || t->handle == handle;
     }
-    update_errors(s);
+    update_flags(s);
 }
 
 uint32_t streams_acknowledge(struct streams *s, uint64_t ino, uint64_t slot)
@@ -331,7 +350,7 @@ uint32_t streams_acknowledge(struct streams *s, uint64_t ino, uint64_t slot)
         t->is_acknowledged = true;
         count++;
     }
-    update_errors(s);
+    update_flags(s);
     return count;
 }
 

@@ -79,6 +79,8 @@ struct stream_buffer *streams_next(struct streams *s, uint64_t number);
 
 /* ---- queries ---- */
 
+/* @handle is that of a core dump. The next four functions ignore core dumps. */
+bool streams_is_core(struct streams *s, uint64_t handle);
 /* All buffers with a lower number have ended. Never 0. */
 uint64_t streams_first(const struct streams *s);
 uint64_t streams_last(const struct streams *s);

@@ -223,7 +223,7 @@ void writebehind_tick(struct writebehind *w)
 {
     pthread_mutex_lock(&w->lock);
     writebehind_retry_removal(w);
-    writebehind_send_buffers(w);
+    writebehind_tick_streams(w);
     note_applied(w, w->claimer.generation, w->claimer.applied);
     if (!atomic_load(&w->is_allowed))
         ask_to_end(w);
@@ -284,7 +284,8 @@ bool writebehind_needs_store(struct writebehind *w)
 bool writebehind_is_sent(struct writebehind *w)
 {
     pthread_mutex_lock(&w->lock);
-    bool is_empty = w->claimer.queue.first > w->claimer.queue.last && !w->streams.pending;
+    bool is_empty =
+        w->claimer.queue.first > w->claimer.queue.last && !w->streams.pending && !w->streams.cores;
     pthread_mutex_unlock(&w->lock);
     return is_empty;
 }

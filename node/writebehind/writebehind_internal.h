@@ -24,8 +24,9 @@ struct writebehind_time {
 /* writebehind_streams.c */
 struct writebehind_streams {
     struct streams *table;
-    struct pending_buffer *pending; /* all buffers, the oldest first */
-    uint64_t window;                /* the limit of their bytes */
+    struct pending_buffer *pending; /* the buffers of the mount option, the oldest first */
+    struct pending_buffer *cores;   /* those of core dumps, which delay no other descriptor */
+    uint64_t window;                /* the limit of the bytes in `pending` */
     uint64_t ended_ns;              /* when a buffer last ended */
 };
 
@@ -118,14 +119,16 @@ enum stream_verdict {
 };
 /* The first step of every request: buffers it, or keeps it behind the earlier buffers. */
 enum stream_verdict writebehind_pass_streams(struct writebehind *w, struct request *r);
-/* Gives all open buffers their requests. */
+/* Gives the open buffers their requests, except those of core dumps. */
 void writebehind_send_buffers(struct writebehind *w);
+/* Also sends those of core dumps that are not being filled. */
+void writebehind_tick_streams(struct writebehind *w);
 /* A no-op is proposed for @slot. */
 void writebehind_on_barrier(struct writebehind *w, uint64_t slot);
 /* @r sends a buffer whose room is reserved in the current generation. */
 bool writebehind_is_reserved(const struct writebehind *w, const struct request *r);
 /* @r sends a buffer, and an earlier one of its stream has not ended. */
-bool writebehind_has_predecessor(const struct writebehind *w, const struct request *r);
+bool writebehind_has_predecessor(const struct request *r);
 /* The value for `has_streams` of the claimer. */
 bool writebehind_streams_need_claims(const struct writebehind *w);
 uint64_t writebehind_buffered_bytes(const struct writebehind *w);

@@ -334,7 +334,7 @@ static struct step start(struct writebehind *w, struct request *r)
     }
     if (r->fetch.span.count > 0)
         return (struct step){STEP_FETCH, 0};
-    if (writebehind_has_predecessor(w, r)) /* the log could reorder them, and leave a hole */
+    if (writebehind_has_predecessor(r)) /* the log could reorder them, and leave a hole */
         return wait_for(w, r, WAIT_BUFFER);
     if (!d.dir)
         d = dependencies_find_in_store(w->edges.store, &c);
@@ -387,6 +387,12 @@ static struct request *take_from(struct writebehind *w, struct request *list,
     return NULL;
 }
 
+/* Only barriers and buffers of streams can continue while no change can be buffered. */
+static struct step start_without_room(struct writebehind *w, struct request *r)
+{
+    return r->bytes && r->stream.role != STREAM_SEND ? (struct step){STEP_WAIT, 0} : start(w, r);
+}
+
 static struct request *take_next(struct writebehind *w, struct step *step)
 {
     static const struct claimer_inodes none;
@@ -400,7 +406,7 @@ static struct request *take_next(struct writebehind *w, struct step *step)
         return r;
     /* While no change at all can be buffered, each attempt would only cost a transaction. */
     bool is_full = !w->is_closed && writebehind_choose(w, &none) == CLAIMER_WAIT;
-    return is_full ? NULL : take_from(w, w->waiting, start, step);
+    return take_from(w, w->waiting, is_full ? start_without_room : start, step);
 }
 
 void writebehind_continue(struct writebehind *w)
@@ -443,7 +449,7 @@ void writebehind_submit(struct writebehind *w, struct request *r)
         p->is_buffered = write_buffer_find_outcome(w->buffer, r->call, &p->outcome, &p->barrier);
         step = p->is_buffered ? await_confirmation(w, r) : start(w, r);
     }
-    bool may_have_late_buffer = w->streams.pending && step.kind == STEP_WAIT;
+    bool may_have_late_buffer = step.kind == STEP_WAIT && (w->streams.pending || w->streams.cores);
     pthread_mutex_unlock(&w->lock);
     perform_step(w, r, step);
     if (may_have_late_buffer)

@@ -35,9 +35,10 @@ struct pending_buffer {
     struct request request; /* unless it is open */
     struct writebehind *writebehind;
     struct stream_buffer *buffer;
-    struct pending_buffer *prev, *next;
+    struct pending_buffer **list, *prev, *next;
     uint64_t generation;   /* in which its room is reserved; 0: none */
     uint64_t barrier_slot; /* the first no-op that was proposed while it existed; 0: none */
+    uint64_t opened_ns;
     uint64_t sent_ns;      /* 0: it is open */
     bool was_limited;      /* the window was at least a quarter full when it was sent */
 };
@@ -113,9 +114,10 @@ static void on_sent(struct request *r, int error, const struct fs_outcome *outco
     int refusal = error ? EIO : outcome->error;
     pthread_mutex_lock(&w->lock);
     uint64_t ino = stream_of(p)->ino;
-    adapt_window(&w->streams, p);
+    if (!stream_of(p)->is_core)
+        adapt_window(&w->streams, p);
     end_buffer(w, p->buffer, refusal == FS_NEEDS_SERVICE ? EIO : refusal, r->result_slot);
-    DL_DELETE(w->streams.pending, p);
+    DL_DELETE(*p->list, p);
     pthread_mutex_unlock(&w->lock);
     if (refusal && r->result_slot && !has_name(w->edges.store, ino))
         (void)streams_acknowledge(w->streams.table, ino, UINT64_MAX);
@@ -131,7 +133,9 @@ static struct pending_buffer *add_pending(struct writebehind *w, struct stream_b
     ASSERT(p);
     p->writebehind = w;
     p->buffer = b;
-    DL_APPEND(w->streams.pending, p);
+    p->opened_ns = clock_now_ns();
+    p->list = stream_of(p)->is_core ? &w->streams.cores : &w->streams.pending;
+    DL_APPEND(*p->list, p);
     return p;
 }
 
@@ -152,20 +156,19 @@ static struct fs_command make_request(struct writebehind *w, struct pending_buff
     return c;
 }
 
-static const struct pending_buffer *predecessor_of(const struct writebehind *w,
-                                                   const struct request *r)
+static const struct pending_buffer *predecessor_of(const struct request *r)
 {
     const struct pending_buffer *own = container_of(r, struct pending_buffer, request);
     const struct pending_buffer *previous = NULL;
-    for (const struct pending_buffer *p = w->streams.pending; p != own; p = p->next)
+    for (const struct pending_buffer *p = *own->list; p != own; p = p->next)
         if (p->buffer->stream == own->buffer->stream)
             previous = p;
     return previous;
 }
 
-bool writebehind_has_predecessor(const struct writebehind *w, const struct request *r)
+bool writebehind_has_predecessor(const struct request *r)
 {
-    return r->stream.role == STREAM_SEND && predecessor_of(w, r);
+    return r->stream.role == STREAM_SEND && predecessor_of(r);
 }
 
 bool writebehind_is_reserved(const struct writebehind *w, const struct request *r)
@@ -176,26 +179,38 @@ bool writebehind_is_reserved(const struct writebehind *w, const struct request *
     return generation != 0 && generation == w->claimer.generation.number;
 }
 
+static void send_if_open(struct writebehind *w, struct pending_buffer *p)
+{
+    if (p->sent_ns)
+        return;
+    const struct fs_command c = make_request(w, p);
+    p->was_limited = count_buffers(w).bytes >= w->streams.window / 4;
+    writebehind_begin_send(w, &p->request, &c);
+}
+
 void writebehind_send_buffers(struct writebehind *w)
 {
-    bool is_limited = count_buffers(w).bytes >= w->streams.window / 4;
-    for (struct pending_buffer *p = w->streams.pending; p; p = p->next) {
-        if (p->sent_ns)
-            continue;
-        const struct fs_command c = make_request(w, p);
-        p->was_limited = is_limited;
-        writebehind_begin_send(w, &p->request, &c);
-    }
+    for (struct pending_buffer *p = w->streams.pending; p; p = p->next)
+        send_if_open(w, p);
+}
+
+void writebehind_tick_streams(struct writebehind *w)
+{
+    writebehind_send_buffers(w);
+    for (struct pending_buffer *p = w->streams.cores; p; p = p->next)
+        if (clock_now_ns() - p->opened_ns > SLOW_NS)
+            send_if_open(w, p);
 }
 
 /* ---- collecting ---- */
 
-static struct pending_buffer *find_open(const struct writebehind *w, uint64_t handle)
+static struct pending_buffer *find_latest(struct pending_buffer *list, uint64_t handle)
 {
-    struct pending_buffer *p = w->streams.pending;
-    while (p && (p->sent_ns || stream_of(p)->handle != handle))
-        p = p->next;
-    return p;
+    struct pending_buffer *latest = NULL;
+    for (struct pending_buffer *p = list; p; p = p->next)
+        if (stream_of(p)->handle == handle)
+            latest = p;
+    return latest;
 }
 
 /* No other host can see the claimed files before this host has yielded or has become silent. */
@@ -260,45 +275,62 @@ static enum stream_verdict open_buffer(struct writebehind *w, struct request *r,
                                        const struct fs_command *write)
 {
     const struct totals t = count_buffers(w);
-    bool is_core = r->stream.role == STREAM_CORE_WRITE;
     if (t.late > 0 || t.count == STREAM_BUFFERS_MAX)
         return STREAM_WAITS;
-    enum claimer_path path = is_core ? CLAIMER_WRITE_BEHIND : reserve(w, write, t.open + 1);
+    enum claimer_path path = reserve(w, write, t.open + 1);
     if (path != CLAIMER_WRITE_BEHIND)
         return path == CLAIMER_WAIT ? STREAM_WAITS : STREAM_CONTINUES;
     struct stream_buffer *b = streams_open(w->streams.table, r, write);
     if (!b)
         return STREAM_CONTINUES;
     struct pending_buffer *p = add_pending(w, b);
-    p->generation = is_core ? 0 : w->claimer.generation.number;
+    p->generation = w->claimer.generation.number;
     const struct touched touched = touched_by(write);
     if (r->precede)
         r->precede(r, &touched);
     return append(w, p, r, write);
 }
 
-static enum stream_verdict collect(struct writebehind *w, struct request *r)
+static enum stream_verdict collect_claimed(struct writebehind *w, struct request *r,
+                                           const struct fs_command *write)
 {
     struct writebehind_streams *s = &w->streams;
-    struct fs_command write;
-    bool is_core = r->stream.role == STREAM_CORE_WRITE;
-    if (fs_command_decode(r->bytes, r->size, &write) < 0 || write.through || r->epoch ||
-        (!is_core && !has_claims(w)))
-        return STREAM_CONTINUES;
     const struct totals t = count_buffers(w);
     if (t.count == 0 && (s->window == 0 || clock_now_ns() - s->ended_ns > NS_PER_S))
         s->window = WINDOW_MIN; /* the links may have changed */
-    uint64_t window = is_core ? WINDOW_MAX : s->window;
-    struct pending_buffer *p = find_open(w, r->stream.handle);
-    uint64_t growth = p ? streams_growth(p->buffer, r, &write) : write.data_size;
-    if (growth > window / 2 || t.open_bytes + growth > window / 2) {
+    struct pending_buffer *p = find_latest(s->pending, r->stream.handle);
+    if ((p && !p->sent_ns && streams_growth(p->buffer, r, write) == UINT64_MAX) ||
+        t.open_bytes + write->data_size > s->window / 2)
         writebehind_send_buffers(w);
-        p = NULL;
-        growth = write.data_size;
-    }
-    if (t.count > 0 && t.bytes + growth > window)
+    if (t.count > 0 && t.bytes + write->data_size > s->window)
         return STREAM_WAITS;
-    return p ? append(w, p, r, &write) : open_buffer(w, r, &write);
+    return p && !p->sent_ns ? append(w, p, r, write) : open_buffer(w, r, write);
+}
+
+/* A core dump has one buffer at a time. */
+static enum stream_verdict collect_core(struct writebehind *w, struct request *r,
+                                        const struct fs_command *write)
+{
+    struct pending_buffer *p = find_latest(w->streams.cores, r->stream.handle);
+    if (!p) {
+        struct stream_buffer *b = streams_open(w->streams.table, r, write);
+        return b ? append(w, add_pending(w, b), r, write) : STREAM_CONTINUES;
+    }
+    if (!p->sent_ns && streams_growth(p->buffer, r, write) <= STREAM_BUFFER_SIZE - p->buffer->size)
+        return append(w, p, r, write);
+    send_if_open(w, p);
+    return STREAM_WAITS;
+}
+
+/* A write that depends on a lock names its handle or its session, which a buffer does not. */
+static enum stream_verdict collect(struct writebehind *w, struct request *r)
+{
+    struct fs_command write;
+    if (fs_command_decode(r->bytes, r->size, &write) < 0 || write.through || r->epoch)
+        return STREAM_CONTINUES;
+    if (r->stream.role == STREAM_CORE_WRITE)
+        return collect_core(w, r, &write);
+    return has_claims(w) ? collect_claimed(w, r, &write) : STREAM_CONTINUES;
 }
 
 /* ---- other requests ---- */
@@ -334,9 +366,14 @@ static bool fails(struct writebehind *w, struct request *r)
 /* A change also lets the later buffers go first, so that it cannot take their room or claim. */
 static bool must_wait(struct writebehind *w, const struct request *r)
 {
-    if (r->stream.role == STREAM_SEND) {
-        const struct pending_buffer *previous = predecessor_of(w, r);
+    struct pending_buffer *core = find_latest(w->streams.cores, r->stream.handle);
+    if (r->stream.role == STREAM_SEND && !core) {
+        const struct pending_buffer *previous = predecessor_of(r);
         return previous && is_late(previous);
+    }
+    if (r->stream.role != STREAM_SEND && core) {
+        send_if_open(w, core);
+        return true;
     }
     if (!r->passing.has_waited)
         writebehind_send_buffers(w);
@@ -372,8 +409,6 @@ bool writebehind_streams_need_claims(const struct writebehind *w)
 {
     bool has_late = false;
     for (const struct pending_buffer *p = w->streams.pending; p; p = p->next) {
-        if (stream_of(p)->is_core)
-            continue;
         if (!p->sent_ns)
             return true;
         has_late |= is_late(p);
@@ -410,7 +445,7 @@ bool writebehind_has_late_buffers(struct writebehind *w)
 {
     LOCK_UNTIL_RETURN(w);
     for (const struct pending_buffer *p = w->streams.pending; p; p = p->next)
-        if (is_late(p) && !stream_of(p)->is_core)
+        if (is_late(p))
             return true;
     return false;
 }
@@ -447,6 +482,7 @@ void writebehind_inherit_streams(struct writebehind *w, bool has_mount)
 void writebehind_free_streams(struct writebehind *w)
 {
     struct pending_buffer *p, *next;
+    DL_CONCAT(w->streams.pending, w->streams.cores);
     DL_FOREACH_SAFE(w->streams.pending, p, next)
     {
         free(p->request.bytes);

@@ -525,6 +525,17 @@ Test(stream, two_streams_do_not_flush_each_other_and_the_next_tick_sends_both)
     finish_streams();
 }
 
+Test(stream, a_core_dump_delays_only_its_own_close)
+{
+    sim.streams[0].is_core = true;
+    const struct sim_stream *s = buffered_write(0);
+    returned_change();
+    sim_settle();
+    cr_expect_eq(s->passed, 0, "the buffer is still being filled");
+    sim_stream_call(0, true);
+    finish_streams();
+}
+
 Test(stream, a_no_op_is_acknowledged_only_when_the_earlier_buffers_are_confirmed)
 {
     buffered_write(0);
@@ -707,6 +718,7 @@ static void run_streams(uint64_t seed)
 {
     prng = (struct prng){seed};
     sim_init(seed);
+    sim.streams[1].is_core = seed % 2;
     for (int i = 0; i < STEPS; i++) {
         step_streams();
         if (chance(3))
@@ -719,6 +731,9 @@ static void run_streams(uint64_t seed)
         else if (chance(100))
             sim.kill_in = 1 + below(8);
     }
+    sim.kill_in = 0;
+    sim_settle();
+    sim_stream_call(1, true);
     finish_streams();
 }
 

@@ -65,7 +65,7 @@ struct sim_stream {
     uint64_t ino, call;
     uint64_t returned, passed, before_crash; /* bytes */
     uint64_t earlier[SIM_STREAMS];           /* the returned bytes when its call began */
-    bool is_busy, closes, is_resent;
+    bool is_core, is_busy, closes, is_resent;
     int error; /* of its last call */
 };
 
@@ -73,7 +73,7 @@ struct sim_command {
     uint64_t node, epoch, sequence, low;
     uint64_t daemon; /* that submitted it; 0: none of this host */
     uint32_t size;
-    uint8_t bytes[160];
+    uint8_t bytes[256];
 };
 
 struct sim {

@@ -52,14 +52,14 @@ bool sim_streams_on_applied(const struct fs_command *c)
 void sim_streams_on_yield(void)
 {
     for (const struct sim_stream *s = sim.streams; s < sim.streams + SIM_STREAMS; s++)
-        sim_check(s->passed >= s->returned || s->passed < s->before_crash,
+        sim_check(s->is_core || s->passed >= s->returned || s->passed < s->before_crash,
                   "a yield precedes a returned write");
 }
 
 void sim_streams_note(uint64_t sizes[SIM_STREAMS])
 {
     for (size_t i = 0; i < SIM_STREAMS; i++)
-        sizes[i] = sim.streams[i].returned;
+        sizes[i] = sim.streams[i].is_core ? 0 : sim.streams[i].returned;
 }
 
 void sim_streams_check(const uint64_t sizes[SIM_STREAMS])
@@ -105,7 +105,8 @@ struct sim_stream *sim_stream_call(size_t index, bool closes)
     s->closes = closes;
     s->call = 2 * (SIM_CALLS_MAX + ++sim.events);
     sim_streams_note(s->earlier);
-    submit(s, STREAM_WRITE);
+    s->earlier[index] = s->returned;
+    submit(s, s->is_core ? STREAM_CORE_WRITE : STREAM_WRITE);
     return s;
 }
 

@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <string.h>
 
+#include "fs/fuse/frontend_reply.h"
 #include "fs/fuse/system/caller.h"
 
 /* The kernel opens a core file with O_NOFOLLOW, and writes the ELF header first. */
@@ -20,7 +21,8 @@ struct request_stream buffered_classify(fuse_req_t fuse, const struct fs_command
     pid_t thread = fuse_req_ctx(fuse)->pid;
     if (command->op != FS_WRITE)
         return (struct request_stream){.handle = command->through};
-    if (begins_core(command, flags, thread))
+    if (begins_core(command, flags, thread) ||
+        (f->config.resumes && streams_is_core(f->config.streams, command->through)))
         stream_files_on_core(&f->stream_files, command->ino, command->through);
     return stream_files_on_write(&f->stream_files, command, flags, thread, clock_now_ns());
 }
@@ -36,28 +38,26 @@ static void on_flushed(struct request *request, int error, const struct fs_outco
     call_complete(container_of(request, struct call, request), error < 0 ? EIO : outcome->error);
 }
 
-/* Closing an unrelated file that was only read is no change. If it waited, a download would slow
- * every reader on this host. */
-static bool must_wait(struct frontend *f, uint64_t ino)
+/* Closing a read-only descriptor is no change. If it waited, a download would slow every reader on
+ * this host, and an outage would block those of .paxfs. */
+static bool must_wait(const struct frontend *f, uint64_t handle)
 {
     struct streams *s = f->config.streams;
-    if (streams_are_empty(s))
-        return false;
-    return streams_have(s, ino, streams_first(s)) ||
-           (f->config.is_buffered && !stream_files_is_only_read(&f->stream_files, ino));
+    return (handle_is_writable(handle) && f->config.is_buffered && !streams_are_empty(s)) ||
+           streams_is_core(s, handle);
 }
 
 void buffered_on_flush(fuse_req_t fuse, uint64_t ino, uint64_t handle)
 {
     struct frontend *f = fuse_req_userdata(fuse);
-    if (!must_wait(f, ino)) {
+    if (!must_wait(f, handle)) {
         fuse_reply_err(fuse, streams_handle_error(f->config.streams, handle));
         return;
     }
     struct call *c = call_new(f, fuse, 0);
     if (!c)
         return;
-    c->is_sync = true;
+    c->is_sync = c->is_close = true;
     c->u.read = (struct read_op){.what = "close", .ino = ino};
     c->request.complete = on_flushed;
     c->request.stream = (struct request_stream){.role = STREAM_FLUSH, .handle = handle};

@@ -14,7 +14,7 @@
 struct stream_file {
     UT_hash_handle hh;
     uint64_t ino;
-    uint32_t descriptors, writers;
+    uint32_t descriptors;
     uint64_t handle; /* the one that may be buffered; 0: none */
     bool is_core;
     uint64_t next_offset, lead, replied_ns;
@@ -80,7 +80,6 @@ void stream_files_on_open(struct stream_files *t, const struct fs_attr *attr, ui
     LOCK_UNTIL_RETURN(t);
     struct stream_file *f = find_or_add(t, attr->ino);
     f->descriptors++;
-    f->writers += (flags & O_ACCMODE) != O_RDONLY;
     if (!permits_buffer(flags))
         return;
     f->handle = handle;
@@ -90,13 +89,12 @@ void stream_files_on_open(struct stream_files *t, const struct fs_attr *attr, ui
 }
 
 /* A descriptor from before a takeover was never counted. */
-void stream_files_on_release(struct stream_files *t, uint64_t ino, uint64_t handle, int flags)
+void stream_files_on_release(struct stream_files *t, uint64_t ino, uint64_t handle)
 {
     struct stream_file *f = lock_file(t, ino);
     if (!f)
         return;
     f->descriptors -= f->descriptors > 0;
-    f->writers -= f->writers > 0 && (flags & O_ACCMODE) != O_RDONLY;
     if (f->handle == handle)
         f->handle = 0;
     if (f->descriptors == 0 && f->handle == 0) {
@@ -196,14 +194,4 @@ void stream_files_on_reply(struct stream_files *t, uint64_t ino, uint64_t now_ns
         return;
     f->replied_ns = now_ns;
     pthread_mutex_unlock(&t->lock);
-}
-
-bool stream_files_is_only_read(struct stream_files *t, uint64_t ino)
-{
-    const struct stream_file *f = lock_file(t, ino);
-    if (!f)
-        return false;
-    bool is_only_read = f->writers == 0;
-    pthread_mutex_unlock(&t->lock);
-    return is_only_read;
 }

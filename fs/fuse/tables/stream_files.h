@@ -35,7 +35,7 @@ void stream_files_deinit(struct stream_files *t);
 /* @handle: 0 if the new descriptor cannot be buffered for reasons other than its @flags. */
 void stream_files_on_open(struct stream_files *t, const struct fs_attr *attr, uint64_t handle,
                           int flags);
-void stream_files_on_release(struct stream_files *t, uint64_t ino, uint64_t handle, int flags);
+void stream_files_on_release(struct stream_files *t, uint64_t ino, uint64_t handle);
 void stream_files_on_core(struct stream_files *t, uint64_t ino, uint64_t handle);
 void stream_files_on_emptied(struct stream_files *t, uint64_t ino);
 /* @ino is being locked or synced. Its present descriptor will not be buffered again. */
@@ -48,8 +48,5 @@ void stream_files_on_read(struct stream_files *t, uint64_t ino);
 struct request_stream stream_files_on_write(struct stream_files *t, const struct fs_command *write,
                                             int flags, pid_t thread, uint64_t now_ns);
 void stream_files_on_reply(struct stream_files *t, uint64_t ino, uint64_t now_ns);
-
-/* @ino is known to have only read-only descriptors. */
-bool stream_files_is_only_read(struct stream_files *t, uint64_t ino);
 
 #endif

@@ -67,7 +67,7 @@ Test(stream_files, other_flags_prevent_buffering_also_if_they_are_set_later)
         open_as(HANDLE, i % 2 ? O_WRONLY : others[i / 2], offset = 0);
         flags = i % 2 ? others[i / 2] : O_WRONLY;
         cr_expect_eq(count_buffered(100, PAGE), 0, "case %zu", i);
-        stream_files_on_release(&files, INO, HANDLE, flags);
+        stream_files_on_release(&files, INO, HANDLE);
     }
     cr_expect_eq(files.count, 0);
 }
@@ -86,11 +86,9 @@ Test(stream_files, a_file_must_be_filled_from_empty_and_sequentially)
 Test(stream_files, a_second_descriptor_suspends_buffering_and_a_lock_ends_it)
 {
     open_as(HANDLE + 2, O_RDONLY, 0);
-    cr_expect(stream_files_is_only_read(&files, INO));
     open_as(HANDLE, flags, 0);
-    cr_expect_not(stream_files_is_only_read(&files, INO));
     cr_expect_eq(count_buffered(100, PAGE), 0);
-    stream_files_on_release(&files, INO, HANDLE + 2, O_RDONLY);
+    stream_files_on_release(&files, INO, HANDLE + 2);
     cr_expect_eq(count_buffered(100, PAGE), 100);
     stream_files_exclude(&files, INO);
     cr_expect_eq(count_buffered(100, PAGE), 0);
@@ -102,8 +100,8 @@ Test(stream_files, without_the_option_only_a_core_dump_is_buffered)
     open_as(HANDLE, flags, 0);
     cr_expect_eq(count_buffered(100, PAGE), 0);
     stream_files_on_core(&files, INO, HANDLE);
-    stream_files_on_release(&files, INO, HANDLE + 2, O_RDONLY);
+    stream_files_on_release(&files, INO, HANDLE + 2);
     cr_expect_eq(count_buffered(100, PAGE), 100);
-    stream_files_on_release(&files, INO, HANDLE, flags);
+    stream_files_on_release(&files, INO, HANDLE);
     cr_expect_eq(files.count, 0);
 }
