@@ -172,6 +172,7 @@ class Cluster:
         self.dir = os.path.join(root, "d")
         self.nodes = nodes # to begin with
         self.has_arbiter = False # whether up() makes the third node an arbiter
+        self.mount_options = None # of the mounts that up() and start() make
         self.filesystem = "ext4" # of the disks of give_disk()
         self.has_mixed_chunks = False # Btrfs keeps data and metadata in the same chunks
         self.port = free_port(nodes + 4)
@@ -212,6 +213,12 @@ class Cluster:
 
     def up(self):
         self.dev("up", *((2, "--arbiter") if self.has_arbiter else (self.nodes,)), "--base", self.port, timeout=60)
+        for k in self.data_hosts() if self.mount_options else ():
+            self.mount_with(k, self.mount_options)
+        return self
+
+    def with_options(self, options):
+        self.mount_options = options
         return self
 
     def with_arbiter(self):
@@ -264,7 +271,10 @@ class Cluster:
         self.dev("kill", "n%d" % k, timeout=20)
 
     def start(self, k, **options):
-        return self.dev("start", "n%d" % k, timeout=40, **options)
+        result = self.dev("start", "n%d" % k, timeout=40, **options)
+        if self.mount_options and not self.is_arbiter(k):
+            self.mount_with(k, self.mount_options)
+        return result
 
     def stop(self, k, **options):
         return self.dev("stop", "n%d" % k, timeout=40, **options)
