@@ -1,0 +1,202 @@
+"""Which files the mount option `buffered` applies to, and on which hosts and links it works."""
+import fcntl, glob, mmap, os, signal, subprocess, sys
+
+import light_member, outages, streams, trees
+from harness import check, skip, test, wait_end, wait_until
+from hosts import Network
+from streams import KIB, MIB, Stream, buffered_stream, buffered_writes, new_directory, stranded
+from test_programs import DIES
+from test_slow_links import by_role, slow_down
+from unconfirmed import fsync
+
+
+@test(up=False)
+def buffered_streams_are_complete_on_every_host(c):
+    streams.up(c)
+    for k in c.leader(), c.follower():
+        group = [buffered_stream(c, k, sizes=(size,)) for size in (4 * KIB, 10001, 128 * KIB)]
+        for stream in group:
+            stream.start(MIB)
+        for stream in group:
+            stream.await_progress(MIB)
+            stream.stop()
+            check(os.stat(stream.path).st_size == stream.returned, "stat lacks returned writes")
+            stream.close()
+        for stream in group:
+            stream.check_complete()
+
+
+@test()
+def nothing_is_buffered_without_the_option_or_without_write_behind(c):
+    def check_unbuffered(k, name):
+        stream = Stream(c, k, name)
+        check(not stream.is_buffered(), "%s is buffered on n%d" % (name, k))
+        stream.close()
+
+    c.mount_with(1, "buffered")
+    buffered_stream(c, 1).close()
+    check_unbuffered(1, "in-the-top-directory")
+    check_unbuffered(2, new_directory(c, 2) + "/on-another-host")
+    directory = new_directory(c, 1)
+    for options in "rw", "buffered,sync":
+        c.mount_with(1, options)
+        check_unbuffered(1, directory + "/" + options)
+    c.mount_with(1, "buffered")
+    outages.paxfs(c, 1, "ahead", "off")
+    check_unbuffered(1, directory + "/ahead-off")
+
+
+def map_file(s):
+    with open(s.path, "rb") as f:
+        s.mapping = mmap.mmap(f.fileno(), 0, prot=mmap.PROT_READ)
+
+
+def rewind(s):
+    s.returned = s.call(os.lseek, s.fd, s.returned - KIB, os.SEEK_SET)
+
+
+def reopen(s, flags=0):
+    s.call(os.close, s.fd)
+    s.fd = s.call(os.open, s.path, os.O_WRONLY | flags)
+    s.returned = s.call(os.lseek, s.fd, 0, os.SEEK_END)
+
+
+# After each of these calls, the file is not buffered.
+EXCLUSIONS = {
+    "flock": lambda s: s.call(fcntl.flock, s.fd, fcntl.LOCK_SH),
+    "lockf": lambda s: s.call(fcntl.lockf, s.fd, fcntl.LOCK_EX),
+    "fsync": lambda s: s.call(os.fsync, s.fd),
+    "fdatasync": lambda s: s.call(os.fdatasync, s.fd),
+    "fsync of another descriptor": lambda s: fsync(s.path),
+    "a reader": lambda s: s.call(os.open, s.path, os.O_RDONLY),
+    "a second writer": lambda s: s.call(os.open, s.path, os.O_WRONLY),
+    "F_SETFL O_APPEND": lambda s: s.call(fcntl.fcntl, s.fd, fcntl.F_SETFL, os.O_APPEND),
+    "F_SETFL O_DIRECT": lambda s: s.call(fcntl.fcntl, s.fd, fcntl.F_SETFL, os.O_DIRECT),
+    "mmap": map_file,
+    "a seek": rewind,
+    "opening it with data": reopen,
+}
+
+
+@test(up=False)
+def only_a_file_that_one_plain_descriptor_fills_is_buffered(c):
+    k, wrong = streams.up(c).follower(), []
+
+    def judge(stream, case):
+        if stream.is_buffered():
+            wrong.append(case)
+        stream.close()
+        stream.check_complete()
+
+    for name in "O_RDWR", "O_APPEND", "O_SYNC", "O_DSYNC", "O_DIRECT":
+        flags = os.O_RDWR if name == "O_RDWR" else os.O_WRONLY | getattr(os, name)
+        judge(Stream(c, k, new_directory(c, k) + "/file", flags), name)
+    for name, exclude in EXCLUSIONS.items():
+        early, late = Stream(c, k, new_directory(c, k) + "/file"), buffered_stream(c, k)
+        exclude(late)
+        early.write()
+        exclude(early)
+        if early.is_buffered():
+            wrong.append(name + " at the start")
+        early.close()
+        judge(late, name)
+    check(not wrong, "files are buffered despite: %s" % ", ".join(wrong))
+
+    slow, before = Stream(c, k, new_directory(c, k) + "/file"), buffered_writes(c, k)
+    slow.start(rate=256 * KIB)
+    slow.await_progress(200 * KIB)
+    slow.stop()
+    check(buffered_writes(c, k) == before, "a slow stream is buffered")
+    wait_until(lambda: reopen(slow, os.O_TRUNC) or slow.is_buffered(), 10, "an emptied file is buffered")
+    slow.close()
+    slow.check_complete()
+
+
+@test(up=False)
+def a_light_member_writes_its_buffers_after_a_cut(c):
+    light_member.add(streams.up(c))
+    with stranded(c, light_member.LIGHT, 1) as stream:
+        pass
+    stream.stop()
+    stream.close()
+    stream.check_complete()
+
+
+@test(up=False)
+def an_ordinary_user_fills_a_read_only_file_through_the_buffer(c):
+    def is_buffered():
+        name, before = new_directory(c, 1), buffered_writes(c, 1)
+        os.chown(c.mnt(1, name), trees.USER, trees.GROUP)
+        trees.as_user("sh", "-c", "umask 277; seq 300000 >file", cwd=c.mnt(1, name))
+        path = c.mnt(2, name, "file")
+        check(trees.read(path) == b"".join(b"%d\n" % n for n in range(1, 300001)), "the contents are wrong")
+        check((os.stat(path).st_uid, os.stat(path).st_mode) == (trees.USER, 0o100400), os.stat(path))
+        return buffered_writes(c, 1) > before
+    streams.up(c)
+    wait_until(is_buffered, 10, "the user's writes are buffered")
+
+
+class Mounts:
+    """Gives a Stream access to the hosts of a Network."""
+
+    def __init__(self, hosts):
+        self.hosts = hosts
+
+    def mnt(self, k, *path):
+        return os.path.join("/proc/%d/root/srv/shared" % self.hosts[k].process.pid, *path)
+
+    def claim(self, k, name):
+        os.mkdir(self.mnt(k, name)) # the first writes make the claim
+
+
+@test(nodes=1, up=False, verify=False, alone=True)
+def reads_and_snapshots_include_buffered_writes_at_10_mbit(c):
+    def take_snapshot(name):
+        hosts[2].run("paxfs snapshot create " + name)
+        return mounts.mnt(2, ".paxfs", "snapshots", name)
+
+    with Network(c, 3) as network:
+        hosts = by_role(network)
+        mounts = Mounts(hosts)
+        for host in hosts:
+            host.run("paxfs umount /srv/shared && paxfs mount /srv/shared -o buffered")
+            slow_down(host, 10)
+        for k in 0, 1:
+            for observe in lambda name: mounts.mnt(2), take_snapshot:
+                stream = buffered_stream(mounts, k, sizes=(32 * KIB,))
+                stream.write(3 * MIB)
+                top = observe("of-%d" % k)
+                size = stream.prefix(top)
+                check(size == stream.returned, "%s has %d of %d bytes of host %d" % (top, size, stream.returned, k))
+                stream.close()
+
+
+def check_core_dump(c):
+    outages.need_takeover()
+    if not trees.read("/proc/sys/kernel/core_pattern").startswith(b"core"):
+        skip("core files are not written to the working directory")
+    k, data, source = c.follower(), os.urandom(32 * MIB), os.path.join(c.dir, "data")
+    trees.write(source, data)
+
+    def is_interrupted():
+        name, before = new_directory(c, k), buffered_writes(c, k)
+        program = subprocess.Popen([sys.executable, "-S", "-c", DIES, c.mnt(k, name), source])
+        wait_until(lambda: buffered_writes(c, k) > before + 2000 or program.poll(), 30, "the dump reaches the data")
+        outages.stop_daemon(c, k)
+        was_running = program.poll() is None
+        outages.crash_daemon(c, k)
+        check(wait_end(program, 60) == -signal.SIGSEGV, "the program has not crashed")
+        core, = glob.glob(c.mnt(k % 3 + 1, name, "core*"))
+        check(data in trees.read(core), "the core file lacks a part of the program's memory")
+        return was_running
+    wait_until(is_interrupted, 10, "the daemon is killed during a buffered dump")
+
+
+@test()
+def a_core_dump_survives_a_daemon_crash_without_the_option(c):
+    check_core_dump(c)
+
+
+@test(up=False)
+def a_core_dump_survives_a_daemon_crash_with_the_option(c):
+    check_core_dump(streams.up(c))

@@ -1,0 +1,185 @@
+"""A lack of space fails the write, not the close. Only a late write can be refused, and that is never silent."""
+import errno, fcntl, os
+
+import outages, streams
+from failovers import scene
+from harness import check, run, test, wait_until
+from outages import paxfs, reasons
+from streams import KIB, MIB, buffered_stream, stranded
+from test_exclusive import make_exclusive, take
+from test_quotas import error_of, quota
+from unconfirmed import fsync
+
+
+def make_quota(c, name, size):
+    os.mkdir(c.mnt(1, name))
+    quota("set", c.mnt(1, name), "--bytes", size)
+
+
+def take_space(directory):
+    with open(directory + "/ballast", "ab", 0) as f:
+        for data in os.urandom(MIB), os.urandom(4 * KIB):
+            while not error_of(f.write, data):
+                pass
+
+
+def check_writes_fail(c, hosts, parent, code, meanwhile=lambda: None):
+    group = [buffered_stream(c, k, parent, sizes=(10 * KIB, 64 * KIB)) for k in hosts]
+    for stream in group:
+        stream.start(1 << 40, rate=100 * MIB)
+    meanwhile()
+    for stream in group:
+        error = error_of(streams.result, stream.background)
+        check(error == code, "a write on n%d failed with %s" % (stream.k, errno.errorcode[error]))
+    for stream in group:
+        check(error_of(stream.close) == 0, "close failed on n%d, with streams on %s" % (stream.k, hosts))
+        stream.check_complete()
+        check("write_refused" not in reasons(c, stream.k), "the status reports a refused write")
+
+
+@test(up=False)
+def a_full_quota_fails_the_write_and_not_the_close(c):
+    streams.up(c)
+    for number, hosts in enumerate(([1], [2, 2, 2], [1, 2, 3, 3])):
+        make_quota(c, "q%d" % number, 32 * MIB)
+        check_writes_fail(c, hosts, "q%d" % number, errno.EDQUOT)
+
+
+@test(up=False)
+def a_quota_that_shrinks_or_is_taken_up_refuses_no_buffered_write(c):
+    streams.up(c)
+    for name, reduce in ("lowered", lambda path: quota("set", path, "--bytes", MIB)), ("taken", take_space):
+        make_quota(c, name, 64 * MIB)
+        check_writes_fail(c, [1, 2], name, errno.EDQUOT, lambda: reduce(c.mnt(3, name)))
+
+
+@test(up=False, limit=300)
+def a_full_cluster_fails_the_write_and_not_the_close(c):
+    streams.up(c.give_disks(outages.WRITE_BEHIND_DISK))
+    check_writes_fail(c, [1, 1, 2], "", errno.ENOSPC, lambda: take_space(c.mnt(3)))
+
+
+def await_report(c, stream):
+    wait_until(lambda: "write_refused" in reasons(c, stream.k), 20, "the status reports write_refused")
+    text = paxfs(c, stream.k, "status", expect=None).output
+    check(stream.name in text, "the status does not name %s: %s" % (stream.name, text))
+    check(c.status(stream.k)["health"] != "fine", "the host is fine")
+
+
+def check_refused(c, stream, other, remove_cause):
+    """The errors and the report outlast their cause and the daemon."""
+    await_report(c, stream)
+    error_of(stream.stop)
+    remove_cause()
+    for interrupt in lambda: None, lambda: outages.crash_daemon(c, stream.k), lambda: paxfs(c, stream.k, "restart"):
+        interrupt()
+        check(error_of(stream.write), "a later write succeeds")
+        check(error_of(fsync, stream.path), "fsync through a new descriptor succeeds")
+        await_report(c, stream)
+    check(error_of(stream.close), "close succeeds")
+    check(error_of(fsync, stream.path), "fsync succeeds after the close")
+    for call in os.rename, os.link:
+        check(error_of(call, stream.path, stream.path + ".new"), "%s succeeds" % call.__name__)
+    sizes = {stream.prefix(c.mnt(k)) for k in c.members()}
+    check(len(sizes) == 1 and stream.visible <= min(sizes) < stream.returned, "wrong sizes: %s" % sizes)
+    check("write_refused" not in reasons(c, other), "another host reports the refusal")
+
+
+def check_report_ends(c, stream):
+    wait_until(lambda: "write_refused" not in reasons(c, stream.k), 20, "the report ends")
+    with open(stream.path, "ab", 0) as f:
+        f.write(b"more")
+        os.fsync(f.fileno())
+    os.rename(stream.path, stream.path + ".new")
+
+
+def writer_and_other(c):
+    outages.need_takeover()
+    outages.prepare(streams.up(c))
+    return c.follower(), c.leader()
+
+
+@test(up=False)
+def a_late_write_to_a_full_quota_is_reported_until_the_file_is_emptied(c):
+    k, other = writer_and_other(c)
+    make_quota(c, "q", 32 * MIB)
+    with stranded(c, k, other, "q") as stream:
+        take_space(c.mnt(other, "q"))
+    check_refused(c, stream, other, lambda: quota("set", c.mnt(other, "q"), "--bytes", "none"))
+    open(stream.path, "w").close()
+    check_report_ends(c, stream)
+
+
+@test(up=False, limit=300)
+def a_late_write_to_a_full_cluster_is_reported_until_the_file_is_removed(c):
+    k, other = writer_and_other(c.give_disks(outages.WRITE_BEHIND_DISK))
+    with stranded(c, k, other) as stream:
+        take_space(c.mnt(other))
+    check_refused(c, stream, other, lambda: os.truncate(c.mnt(other, "ballast"), 0))
+    os.unlink(stream.path)
+    check_report_ends(c, stream)
+
+
+@test(up=False)
+def a_late_write_to_an_exclusive_quota_is_reported_until_another_host_removes_the_file(c):
+    k, other = writer_and_other(c)
+    make_exclusive(c, k, "q")
+    with stranded(c, k, other, "q") as stream:
+        take(c, other, "q", "--force")
+    check_refused(c, stream, other, lambda: quota("share", c.mnt(other, "q")))
+    check(stream.prefix(c.mnt(other)) == stream.visible, "the previous owner has changed the file")
+    os.unlink(c.mnt(other, stream.name))
+    check_report_ends(c, stream)
+
+
+def check_service_fence(c):
+    """The streams are threads, so this process must be in a service of its own."""
+    k, other = c.follower(), c.leader()
+    lock = streams.Stream(c, k, "lock")
+    lock.call(fcntl.flock, lock.fd, fcntl.LOCK_EX)
+    with stranded(c, k, other) as stream:
+        run("flock", c.mnt(other, "lock"), "true")
+    check_refused(c, stream, other, lock.abandon)
+    check(stream.prefix(c.mnt(other)) == stream.visible, "the fenced service has changed the file")
+    paxfs(c, k, "ahead", "acknowledge")
+    check_report_ends(c, stream)
+
+
+@test(up=False)
+def a_late_write_of_a_fenced_service_is_reported_until_it_is_acknowledged(c):
+    outages.need_takeover()
+    with scene(streams.up(c)) as s:
+        s.witness.call(check_service_fence, c)
+
+
+def check_bystander(c, k, other, lock):
+    with stranded(c, k, other) as stream:
+        run("flock", lock, "true")
+    stream.stop()
+    stream.close()
+    stream.check_complete()
+
+
+@test(up=False)
+def the_fence_of_another_service_refuses_no_buffered_write(c):
+    with scene(streams.up(c)) as s:
+        old = s.owner()
+        s.witness.call(check_bystander, c, s.victim, s.other, s.there(old.name))
+        s.check_fenced(old.process, "the previous owner")
+
+
+@test(up=False)
+def a_late_write_of_a_fenced_host_is_refused(c):
+    k, other = writer_and_other(c)
+    with stranded(c, k, other) as stream:
+        paxfs(c, other, "fence", "n%d" % k)
+    error_of(stream.stop)
+    await_report(c, stream)
+    paxfs(c, other, "unfence", "n%d" % k)
+    check(error_of(stream.write) and error_of(stream.close), "a later write or the close succeeds")
+    c.mount_with(k, "buffered")
+    buffered_stream(c, k).close()
+    check(stream.prefix(c.mnt(k)) == stream.visible, "the fenced host has changed the file")
+    check(error_of(fsync, stream.path), "fsync succeeds on the new mount")
+    paxfs(c, k, "ahead", "acknowledge")
+    check_report_ends(c, stream)
