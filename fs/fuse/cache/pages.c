@@ -65,7 +65,9 @@ struct page_table {
     _Atomic uint64_t announced_slot;
     uint32_t sweeps, settled_sweeps;
     struct pages_truncations *shared; /* NULL: there will be no next daemon */
-    bool is_changed[CHANGED_FILES];   /* by inode number, since the last assume_size() */
+    /* The files that have changed since their last assume_size(), by inode number. A collision
+     * replaces the older one. UINT64_MAX: the next one that is opened. */
+    uint64_t changed[CHANGED_FILES];
 };
 
 struct page_table *pages_new(bool is_takeover)
@@ -267,10 +269,11 @@ static void share_excess(struct page_table *t, uint64_t ino, uint64_t excess)
 /* The kernel has the size from the path walk, unless another host has changed the file. */
 static void assume_size(struct page_table *t, struct file *f, const struct fs_attr *attr)
 {
-    bool *is_changed = &t->is_changed[f->ino % CHANGED_FILES];
-    f->sure_size = *is_changed ? 0 : attr->size;
-    f->is_assumed = !*is_changed;
-    *is_changed = false;
+    uint64_t *changed = &t->changed[f->ino % CHANGED_FILES];
+    f->is_assumed = *changed != f->ino && *changed != UINT64_MAX;
+    f->sure_size = f->is_assumed ? attr->size : 0;
+    if (!f->is_assumed)
+        *changed = 0;
 }
 
 bool pages_on_open(struct page_table *t, const struct fs_attr *attr, int flags, bool is_cached)
@@ -624,7 +627,7 @@ bool pages_on_change(struct page_table *t, const struct fs_change *change, uint6
     struct file *f = find_file(t, change->ino, is_dir ? ADD : SKIP);
     if (f)
         doubt_size(f, change);
-    t->is_changed[change->ino % CHANGED_FILES] = true;
+    t->changed[change->ino % CHANGED_FILES] = change->ino;
     if (f && change->slot > f->dropped_slot) {
         record_change(f, change);
         share_excess(t, f->ino, f->excess);
@@ -658,7 +661,7 @@ void pages_on_installed(struct page_table *t)
 {
     LOCK_UNTIL_RETURN(t);
     t->sweeps++;
-    memset(t->is_changed, true, sizeof t->is_changed);
+    memset(t->changed, 0xff, sizeof t->changed);
     for (struct file *f = t->files; f; f = f->hh.next) {
         f->is_unknown = f->is_stale = true;
         f->size = f->excess = 0;

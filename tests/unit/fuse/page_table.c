@@ -491,6 +491,7 @@ Test(page_table, the_size_at_an_open_is_not_assumed_after_a_change)
     (void)change(INO, 0);
     cr_expect(must_raise(), "announced after the open");
     pages_on_release(table, INO, O_RDWR);
+    (void)pages_on_open(table, &(struct fs_attr){.ino = INO + 4096}, O_RDONLY, false);
     (void)pages_on_open(table, &file, O_RDWR, false);
     cr_expect(must_raise(), "announced before the open");
 }
