@@ -15,6 +15,7 @@ class Download(http.server.SimpleHTTPRequestHandler):
 def write_files(command: str, count: int, t: Trial) -> int:
     """Run @count copies of @command, each of which writes the same lines to $OUT. The time includes a sync of the
     files, so that a client's cache hides nothing."""
+    run("ip", "link", "set", "lo", "up") # in the namespace of this run
     mib = t.inputs.scaled(16 // count)
     first = 10**14 # lines of 16 bytes
     numbers = f"{first} {first + mib * MIB // 16 - 1}"
