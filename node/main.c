@@ -18,6 +18,7 @@
 #include "base/log_sink.h"
 #include "base/privileges.h"
 #include "fs/fuse/inotify/replayer.h"
+#include "fs/store/lmdb/cold_pages.h"
 #include "fs/store/lmdb/fault.h"
 #include "node/adoption.h"
 #include "node/full_disk.h"
@@ -350,6 +351,7 @@ int main(int argc, char **argv)
     if (rc < 0)
         return complain(state_dir, strerror(-rc), "");
     umask(0077);
+    cold_pages_probe();
     rc = give_up_privileges(state_dir, notifier_init(&node.notifier, &node.host));
     if (rc < 0)
         return complain(state_dir, "cannot drop privileges", strerror(-rc));

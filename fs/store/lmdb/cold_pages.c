@@ -1,18 +1,37 @@
 #include "fs/store/lmdb/cold_pages.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 enum { QUERY_PAGES = 32, COLD_BYTES_MAX = 4 << 20 };
 
 static _Thread_local struct cold_pages *scan;
+static bool is_forbidden;
+
+void cold_pages_probe(void)
+{
+    if (prctl(PR_GET_SECCOMP) <= 0)
+        return;
+    int status = 0;
+    pid_t child = fork();
+    if (child == 0) {
+        unsigned char state;
+        (void)prctl(PR_SET_DUMPABLE, 0, 0, 0, 0);
+        (void)mincore(&state, 0, &state);
+        _exit(0);
+    }
+    is_forbidden = child < 0 || TEMP_FAILURE_RETRY(waitpid(child, &status, 0)) < 0 || status != 0;
+}
 
 void cold_pages_begin(struct cold_pages *c, MDB_env *env, const uint8_t *map)
 {
     c->map = map;
     c->count = c->size = 0;
-    scan = map && mdb_env_get_fd(env, &c->fd) == 0 ? c : NULL;
+    scan = map && !is_forbidden && mdb_env_get_fd(env, &c->fd) == 0 ? c : NULL;
 }
 
 /* The kernel keeps a page that is mapped. */

@@ -4,14 +4,19 @@
 #include <criterion/criterion.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <linux/filter.h>
+#include <linux/seccomp.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/prctl.h>
+#include <sys/syscall.h>
 #include <unistd.h>
 
 #include "base/limits.h"
 #include "base/note.h"
+#include "fs/store/lmdb/cold_pages.h"
 #include "fs/store/maintenance/audit.h"
 #include "fs/store/records/damage.h"
 #include "node/engine/scrub_position.h"
@@ -223,8 +228,25 @@ Test(scrubber, a_pass_and_an_audit_leave_the_page_cache_as_it_was)
     _Atomic bool is_cancelled = false;
     cr_expect_eq(store_audit(f.store, &is_cancelled), 0);
     cr_expect_leq(find_cached(after), cached + ROOT_PAGES + 16); /* its last paths stay */
-    ;
     for (size_t i = 0; i < PAGES_MAX; i++)
         dropped += before[i] && !after[i];
     cr_expect_eq(dropped, 0);
+}
+
+Test(scrubber, an_audit_survives_the_system_call_filter_of_an_old_unit)
+{
+    struct sock_filter rules[] = {
+        BPF_STMT(BPF_LD | BPF_W | BPF_ABS, offsetof(struct seccomp_data, nr)),
+        BPF_JUMP(BPF_JMP | BPF_JEQ | BPF_K, SYS_mincore, 0, 1),
+        BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_KILL_PROCESS),
+        BPF_STMT(BPF_RET | BPF_K, SECCOMP_RET_ALLOW),
+    };
+    const struct sock_fprog filter = {ARRAY_COUNT(rules), rules};
+    store_fixture_checkpoint(&f);
+    cr_assert_eq(prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0), 0);
+    if (prctl(PR_SET_SECCOMP, SECCOMP_MODE_FILTER, &filter) < 0)
+        cr_skip_test("the kernel or the emulator has no system call filters");
+    cold_pages_probe();
+    _Atomic bool is_cancelled = false;
+    cr_expect_eq(store_audit(f.store, &is_cancelled), 0);
 }
