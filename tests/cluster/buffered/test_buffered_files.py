@@ -7,7 +7,7 @@ from hosts import Network
 from streams import KIB, MIB, Stream, buffered_stream, buffered_writes, new_directory, stranded
 from test_programs import DIES
 from test_slow_links import by_role, slow_down
-from unconfirmed import fsync
+from unconfirmed import Call, fsync
 
 
 @test(up=False)
@@ -15,6 +15,7 @@ def buffered_streams_are_complete_on_every_host(c):
     streams.up(c)
     for k in c.leader(), c.follower():
         group = [buffered_stream(c, k, sizes=(size,)) for size in (4 * KIB, 10001, 128 * KIB)]
+        wait_until(lambda: streams.buffered_bytes(c, k) == 0, 10, "idle buffers are sent")
         for stream in group:
             stream.start(MIB)
         for stream in group:
@@ -120,6 +121,15 @@ def a_light_member_writes_its_buffers_after_a_cut(c):
     stream.stop()
     stream.close()
     stream.check_complete()
+
+
+@test(up=False)
+def reports_are_readable_while_buffered_data_waits(c):
+    with stranded(streams.up(c), 1, 2) as stream:
+        waiting = Call("reading the metrics", lambda: streams.buffered_bytes(c, 1)).result()
+        check(stream.returned - stream.visible <= waiting <= 2 * MIB, "paxfs_buffered_bytes is %d" % waiting)
+    stream.stop()
+    stream.close()
 
 
 @test(up=False)
