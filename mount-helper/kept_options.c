@@ -141,6 +141,15 @@ bool kept_options_last_dir(const char *state_dir, char *dir)
     return read_last(state_dir, &last) && snprintf(dir, PATH_MAX, "%s", last.dir) < PATH_MAX;
 }
 
+bool kept_options_of_last(const char *state_dir, const char *dir, struct mount_options *o)
+{
+    struct last_mount last;
+    if (!read_last(state_dir, &last) || strcmp(last.dir, dir) != 0)
+        return false;
+    *o = kept_options_parse(last.options);
+    return true;
+}
+
 void kept_options_save(const char *state_dir, const char *dir, const struct mount_options *o)
 {
     char options[OPTIONS_TEXT_SIZE], listed[OPTIONS_TEXT_SIZE], text[NOTE_SIZE], saved[NOTE_SIZE];

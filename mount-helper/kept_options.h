@@ -12,6 +12,8 @@
 void kept_options_save(const char *state_dir, const char *dir, const struct mount_options *o);
 /* Sets @dir (PATH_MAX bytes) to the directory of the last mount. False if none is recorded. */
 bool kept_options_last_dir(const char *state_dir, char *dir);
+/* Sets @o to the options of the last mount. False if none on @dir is recorded. */
+bool kept_options_of_last(const char *state_dir, const char *dir, struct mount_options *o);
 
 /* Sets @out to the options of the last mount on @dir or of /etc/fstab, plus the flags of a mount
  * that is still there. Options without an effect on the mount are omitted. */

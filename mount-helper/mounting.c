@@ -419,6 +419,21 @@ static void guard_dir(const struct mounting *m)
                rc == -EPERM ? "it is a shared directory or is not owned by root" : strerror(-rc));
 }
 
+/* mount(8) repeats the options of /etc/fstab, so only a different value is an error. */
+static const char *changed_fixed_option(const struct mounting *m)
+{
+    const struct mount_options *o = &m->options;
+    struct mount_options now = {0};
+    bool is_unknown = !kept_options_of_last(m->launch.state_dir, m->dir, &now);
+    if (o->cache_given && (is_unknown || o->cache_none != now.cache_none))
+        return "cache=";
+    if (o->timeo_given && (is_unknown || o->timeo_ns != now.timeo_ns))
+        return "timeo=";
+    if (o->fallback_given && (is_unknown || o->fallback_ns != now.fallback_ns))
+        return "fallback=";
+    return o->is_buffered && !now.is_buffered ? "buffered" : NULL;
+}
+
 static int remount(const struct mounting *m)
 {
     if (mounting_state(m->dir, m->launch.state_dir) != MOUNT_OURS) {
@@ -430,18 +445,12 @@ static int remount(const struct mounting *m)
         complain("only root may remount; unmount and mount again instead");
         return MOUNT_USAGE;
     }
-    if (m->options.cache_given || m->options.is_buffered) {
+    const char *fixed = changed_fixed_option(m);
+    if (fixed) {
         complain("cannot remount %s: %s cannot be changed by a remount; omit it (name both "
                  "STATE_DIR and DIR, so that mount(8) adds no options from /etc/fstab), or unmount "
                  "and mount again",
-                 m->dir, m->options.cache_given ? "cache=" : "buffered");
-        return MOUNT_FAILED;
-    }
-    if (m->options.timeo_given || m->options.fallback_given) {
-        complain("cannot remount %s: %s= cannot be changed by a remount; omit it (given both "
-                 "STATE_DIR and DIR, mount(8) does not add options from /etc/fstab), or unmount "
-                 "and mount again",
-                 m->dir, m->options.timeo_given ? "timeo" : "fallback");
+                 m->dir, fixed);
         return MOUNT_FAILED;
     }
     if (!m->fake && mount(NULL, m->dir, NULL, m->options.flags, NULL) < 0)

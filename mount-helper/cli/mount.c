@@ -193,12 +193,15 @@ static void inherit_options(const struct mount_arguments *a, bool is_mounted, st
         drop_unlisted_options(m, given, kept);
     kept_options_merge(kept, given, all);
     m->options = kept_options_parse(all);
-    if (is_mounted && !kept_options_have_same_effect(all, kept))
+    if (is_mounted && !kept_options_have_same_effect(all, kept)) {
         complain("warning: -o does not change an existing mount; run paxfs umount %s, then repeat "
                  "this command with --keep-options",
                  SHELL_WORD(m->dir));
-    else if (!is_mounted && !kept_options_have_same_effect(all, given))
+    } else if (!is_mounted && !kept_options_have_same_effect(all, given)) {
+        if (given[0] && strlen(all) > strlen(given))
+            all[strlen(all) - strlen(given) - 1] = '\0'; /* the list ends with the given ones */
         printf("keeping earlier options: %s; -o defaults drops them\n", ESCAPED(all));
+    }
 }
 
 /* The write-behind state of a daemon. Only is_held can be set if it does not reply. */

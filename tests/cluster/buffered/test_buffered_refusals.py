@@ -132,6 +132,16 @@ def a_late_write_to_an_exclusive_quota_is_reported_until_another_host_removes_th
     check_report_ends(c, stream)
 
 
+@test(up=False)
+def stop_warns_of_unconfirmed_data(c):
+    k, other = writer_and_other(c)
+    with stranded(c, k, other) as stream:
+        output = paxfs(c, k, "stop").output
+    check("can lose their ends" in output, "there is no warning: %s" % output)
+    check(error_of(stream.stop), "the writer got no error")
+    stream.abandon()
+
+
 def check_service_fence(c):
     """The streams are threads, so this process must be in a service of its own."""
     k, other = c.follower(), c.leader()
