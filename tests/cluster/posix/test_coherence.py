@@ -206,6 +206,7 @@ def cache_none_survives_the_daemon_and_cannot_be_changed_by_a_remount(c):
             os.kill(c.pid(2), signal.SIGKILL)
             wait_until(lambda: c.log(2).count("cache=none") == 2, 10, "the next daemon's mount")
         with open(c.mnt(2, "file"), "rb") as f:
+            os.posix_fadvise(f.fileno(), 100000 // PAGE * PAGE, 0, os.POSIX_FADV_DONTNEED) # see kernel_raise_size()
             check(f.read() == b"x" * 100000, "the read returns wrong data")
             check(cached_pages(f.fileno()) == 0, "the read has filled pages")
         with open(c.mnt(2, "program"), "rb") as f, mmap.mmap(f.fileno(), 0, prot=mmap.PROT_READ) as pages:
