@@ -261,8 +261,9 @@ def renew_cluster(c):
     c.check_equal()
     c.check_no_assertion()
     check_no_loss(c)
+    has_stalls = "LD_PRELOAD" in c.environment()
     c.down()
-    c.allow_disk_stalls().up()
+    (c.allow_disk_stalls() if has_stalls else c).up()
 
 
 def play(r, event, argument):
@@ -289,7 +290,7 @@ def campaign(c, kinds, repeats=1):
     events = [(event, argument) for event in kinds for argument in kinds[event]] * repeats
     events += random.choices(events, k=max(0, ROUNDS - len(events)))
     random.shuffle(events)
-    streams.up(c.allow_disk_stalls())
+    streams.up(c)
     counts = collections.Counter()
     for number, (event, argument) in enumerate(events):
         seed = random.getrandbits(64)
@@ -330,6 +331,7 @@ def no_outage_of_the_writer_discards_a_buffered_write(c):
 @test(up=False, limit=LIMIT_S)
 def no_other_fault_discards_a_buffered_write(c):
     outages.need_takeover()
+    c.allow_disk_stalls()
     campaign(c, {strand_writer: (faults.cut_sending, faults.cut_until_expiry),
                  disturb_writer: (faults.cut_receiving, faults.cut_one_link, faults.stall_disk,
                                   faults.stall_and_kill_daemon, pause_the_others),
