@@ -1,19 +1,19 @@
 #include "mount-helper/containers.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/disk.h"
 #include "fs/fuse/system/mountinfo.h"
+#include "fs/fuse/system/namespaces.h"
 #include "mount-helper/complain.h"
 #include "mount-helper/mounting.h"
 
-#define NAMESPACES_MAX 1024 /* beyond that, a namespace may be named more than once */
 #define PROBE_MS       200
 #define ENTRY_SIZE     64
 
@@ -89,31 +89,23 @@ static void add_process(struct containers *found, pid_t pid, const struct mounti
 
 bool containers_find(const char *state_dir, struct containers *found)
 {
-    unsigned long long seen[NAMESPACES_MAX] = {identify(0, "ns/mnt", "").inode};
-    size_t count = 1;
+    struct namespaces all;
     struct mountinfo mount;
     *found = (struct containers){0};
     for (unsigned i = 0; mountinfo_paxfs(i, &mount) == 0; i++) {
         if (strcmp(mount.source, state_dir) == 0)
             add(found, mount.dir, mount.dir);
     }
-    DIR *processes = opendir("/proc");
-    if (!processes)
+    if (!namespaces_begin(&all))
         return false;
-    for (const struct dirent *entry; (entry = readdir(processes));) {
-        pid_t pid = (pid_t)strtol(entry->d_name, NULL, 10);
-        unsigned long long space = pid > 0 ? identify(pid, "ns/mnt", "").inode : 0;
-        size_t i = 0;
-        while (i < count && seen[i] != space)
-            i++;
-        if (space == 0 || i < count)
+    namespaces_skip(&all, getpid());
+    for (pid_t pid; (pid = namespaces_next(&all));) {
+        if (!all.id || !find_volume(pid, state_dir, &mount))
             continue;
-        if (count < NAMESPACES_MAX)
-            seen[count++] = space;
-        if (find_volume(pid, state_dir, &mount))
-            add_process(found, pid, &mount);
+        add_process(found, pid, &mount);
+        namespaces_skip(&all, pid);
     }
-    closedir(processes);
+    namespaces_end(&all);
     return found->names[0] != '\0';
 }
 

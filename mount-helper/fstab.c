@@ -14,7 +14,6 @@
 
 #include "base/disk.h"
 #include "base/limits.h"
-#include "fs/fuse/system/mount_table.h"
 
 enum { OPTIONS_SIZE = 4096 };
 
@@ -55,40 +54,10 @@ static struct fields split(const char *line)
 static bool parse(const char *line, size_t size, struct mntent *entry, char *room, int room_size)
 {
     FILE *file = size ? fmemopen((void *)(uintptr_t)line, size, "r") : NULL;
-    bool found = file && mount_table_next(file, entry, room, room_size);
+    bool found = file && fstab_next(file, entry, room, room_size);
     if (file)
         fclose(file);
     return found;
-}
-
-/* Removes repeated and trailing slashes and "." components, without accessing any mount. */
-static void normalize(char *path)
-{
-    char *to = path;
-    if (!path[0])
-        return; /* a missing field may be a string literal */
-    for (const char *from = path; *from; from++) {
-        if (from[0] == '/' && from[1] == '.' && (from[2] == '/' || !from[2]))
-            from++;
-        else if (from[0] != '/' || (from[1] && from[1] != '/'))
-            *to++ = *from;
-    }
-    if (to == path)
-        *to++ = '/';
-    *to = '\0';
-}
-
-static bool is_state_dir(char *source, const char *state_dir)
-{
-    char real[PATH_MAX];
-    normalize(source);
-    return strcmp(source, state_dir) == 0 ||
-           (realpath(source, real) && strcmp(real, state_dir) == 0);
-}
-
-static bool is_paxfs(const struct mntent *entry)
-{
-    return strcmp(entry->mnt_type, "paxfs") == 0 || strcmp(entry->mnt_type, "fuse.paxfs") == 0;
 }
 
 static void put_escaped(FILE *out, const char *text, size_t size)
@@ -177,11 +146,9 @@ static int copy_line(FILE *out, const char *line, size_t size, const struct want
     char room[2 * PATH_MAX + OPTIONS_SIZE], *corrected = NULL;
     struct mntent entry;
     bool found = parse(line, split(line).end[TYPE], &entry, room, sizeof room);
-    if (found)
-        normalize(entry.mnt_dir);
     bool is_there = found && strcmp(entry.mnt_dir, w->dir) == 0;
-    bool is_source = found && is_paxfs(&entry) && is_state_dir(entry.mnt_fsname, w->state_dir);
-    if (is_there && !is_paxfs(&entry))
+    bool is_source = found && fstab_is_paxfs(&entry) && fstab_has_source(&entry, w->state_dir);
+    if (is_there && !fstab_is_paxfs(&entry))
         return -EEXIST;
     if (!is_there && !is_source)
         return fwrite(line, 1, size, out) < size ? -EIO : 0;
@@ -288,78 +255,6 @@ int fstab_update(const char *path, const char *state_dir, const char *dir, const
         return lock;
     int rc = replace(path, &w);
     close(lock);
-    return rc;
-}
-
-static void cut_at_return(char *field)
-{
-    char *found = strchr(field, '\r');
-    if (found)
-        *found = '\0';
-}
-
-int fstab_find(const char *path, const char *state_dir, char *dir)
-{
-    char room[2 * PATH_MAX + OPTIONS_SIZE];
-    struct mntent entry;
-    int rc = -ENOENT;
-    FILE *file = fopen(path, "re");
-    while (file && rc < 0 && mount_table_next(file, &entry, room, sizeof room)) {
-        cut_at_return(entry.mnt_type);
-        cut_at_return(entry.mnt_opts);
-        if (!is_paxfs(&entry) || !is_state_dir(entry.mnt_fsname, state_dir) ||
-            mount_table_has_option(&entry, "noauto"))
-            continue;
-        normalize(entry.mnt_dir);
-        snprintf(dir, PATH_MAX, "%s", entry.mnt_dir);
-        rc = 0;
-    }
-    if (file)
-        fclose(file);
-    return rc;
-}
-
-bool fstab_options(const char *path, const char *state_dir, const char *dir, char *options,
-                   size_t size)
-{
-    char room[2 * PATH_MAX + OPTIONS_SIZE];
-    struct mntent entry;
-    int best = 0;
-    FILE *file = fopen(path, "re");
-    options[0] = '\0';
-    while (file && mount_table_next(file, &entry, room, sizeof room)) {
-        cut_at_return(entry.mnt_type);
-        cut_at_return(entry.mnt_opts);
-        if (!is_paxfs(&entry))
-            continue;
-        normalize(entry.mnt_dir);
-        int rank = 2 * is_state_dir(entry.mnt_fsname, state_dir) + !strcmp(entry.mnt_dir, dir);
-        if (rank <= best)
-            continue;
-        best = rank;
-        snprintf(options, size, "%s", entry.mnt_opts);
-    }
-    if (file)
-        fclose(file);
-    return best > 0;
-}
-
-int fstab_source(const char *path, unsigned index, char *state_dir)
-{
-    char room[2 * PATH_MAX + OPTIONS_SIZE];
-    struct mntent entry;
-    int rc = -ENOENT;
-    FILE *file = fopen(path, "re");
-    while (file && rc < 0 && mount_table_next(file, &entry, room, sizeof room)) {
-        cut_at_return(entry.mnt_type);
-        if (!is_paxfs(&entry) || index-- > 0)
-            continue;
-        normalize(entry.mnt_fsname);
-        snprintf(state_dir, PATH_MAX, "%s", entry.mnt_fsname);
-        rc = 0;
-    }
-    if (file)
-        fclose(file);
     return rc;
 }
 

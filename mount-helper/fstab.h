@@ -5,6 +5,8 @@
 #include <stdbool.h>
 #include <stddef.h>
 
+#include "fs/fuse/system/mount_table.h"
+
 #define FSTAB_OPTIONS "_netdev,nofail,x-systemd.before=remote-fs.target"
 
 enum fstab_change { FSTAB_RIGHT, FSTAB_ADDED, FSTAB_CORRECTED };
@@ -17,18 +19,6 @@ enum fstab_change { FSTAB_RIGHT, FSTAB_ADDED, FSTAB_CORRECTED };
  * An enum fstab_change; -EEXIST: another filesystem is to be mounted on @dir; -EMLINK: several
  * lines could be meant; other -errno. */
 int fstab_update(const char *path, const char *state_dir, const char *dir, const char *options);
-
-/* Where @path has @state_dir mounted at each boot: @dir, of PATH_MAX bytes. 0; -ENOENT: nowhere. */
-int fstab_find(const char *path, const char *state_dir, char *dir);
-
-/* Copies the options of the entry for both @state_dir and @dir, or else for one of them. Without
- * one, returns false and sets @options to "". */
-bool fstab_options(const char *path, const char *state_dir, const char *dir, char *options,
-                   size_t size);
-
-/* Sets @state_dir (PATH_MAX bytes) to the source of paxfs entry number @index in @path, from 0. Returns
- * 0, or -ENOENT if there are fewer entries. */
-int fstab_source(const char *path, unsigned index, char *state_dir);
 
 /* Whether mount(8) finds mount.paxfs, without which it cannot mount the line. */
 bool fstab_has_helper(void);

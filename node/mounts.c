@@ -62,7 +62,8 @@ static void leave_mount(const struct host *h, const struct mounting *m)
 static void look_at_options(struct node *n)
 {
     struct host *h = &n->host;
-    h->mount.is_sync = mounted_is_sync(MOUNTS, h->state_dir);
+    struct mountinfo mount;
+    h->mount.is_sync = mountinfo_find(mounted_has_sync_option, h->state_dir, &mount) == 0;
     permit_update(&n->permit);
 }
 

@@ -2,7 +2,6 @@
  * thousands of mounts, so each search first checks whether its previous result still holds. */
 #include "volumes/volume_internal.h"
 
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <pthread.h>
@@ -18,13 +17,11 @@
 #include "base/escape.h"
 #include "base/hash.h"
 #include "fs/fuse/system/mountinfo.h"
+#include "fs/fuse/system/namespaces.h"
 #include "node/state/config.h"
 #include "volumes/mount_query.h"
 
-enum {
-    NAMESPACES_MAX = 4096, /* further mount namespaces are searched once per process */
-    HINTS = 1 << 16,
-};
+enum { HINTS = 1 << 16 };
 
 /* ---- the paxfs mount ---- */
 
@@ -130,44 +127,6 @@ static bool may_have_mount(pid_t pid, const struct bind_search *s)
     return rc != -ENOENT && rc != -EINVAL && rc != -ESRCH; /* it may have exited */
 }
 
-static ino_t namespace_of(pid_t pid)
-{
-    char path[64];
-    struct stat st;
-    snprintf(path, sizeof path, "/proc/%d/ns/mnt", (int)pid);
-    return stat(path, &st) == 0 ? st.st_ino : 0;
-}
-
-/* The table of a process in a chroot lacks the other mounts of its namespace. */
-static bool sees_whole_namespace(pid_t pid)
-{
-    char path[64], root[2];
-    snprintf(path, sizeof path, "/proc/%d/root", (int)pid);
-    return readlink(path, root, sizeof root) == 1;
-}
-
-/* Returns a process that may have the mount, or 0. */
-static pid_t search_processes(DIR *processes, const struct bind_search *s)
-{
-    ino_t seen[NAMESPACES_MAX];
-    size_t count = 0;
-    for (const struct dirent *entry; (entry = readdir(processes));) {
-        pid_t pid = (pid_t)strtol(entry->d_name, NULL, 10);
-        ino_t space = pid > 0 ? namespace_of(pid) : 0;
-        size_t i = 0;
-        while (i < count && seen[i] != space)
-            i++;
-        if (pid <= 0 || i < count)
-            continue;
-        if (may_have_mount(pid, s))
-            return pid;
-        if (space && count < NAMESPACES_MAX && sees_whole_namespace(pid) &&
-            namespace_of(pid) == space)
-            seen[count++] = space;
-    }
-    return 0;
-}
-
 bool layout_is_bound(const struct volume_job *j, const char *name)
 {
     struct bind_search s = {.device = j->device};
@@ -176,11 +135,13 @@ bool layout_is_bound(const struct volume_job *j, const char *name)
     pid_t pid = atomic_load(hint);
     if (pid && may_have_mount(pid, &s))
         return true;
-    DIR *processes = opendir("/proc");
-    if (!processes)
+    struct namespaces all;
+    if (!namespaces_begin(&all))
         return true;
-    pid = search_processes(processes, &s);
-    closedir(processes);
+    do
+        pid = namespaces_next(&all);
+    while (pid && !may_have_mount(pid, &s));
+    namespaces_end(&all);
     atomic_store(hint, pid);
     return pid != 0;
 }

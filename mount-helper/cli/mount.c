@@ -138,7 +138,9 @@ static int update_fstab(const struct mount_arguments *a, const char *state_dir, 
     kept_options_merge(kept, a->option_list ? a->option_list : "", options);
     int rc =
         fstab_update("/etc/fstab", state_dir, dir, is_listed && !a->option_list ? NULL : options);
-    if (rc >= 0)
+    if (rc >= 0 && mount_table_has_option(options, "noauto"))
+        printf("/etc/fstab %s; with its option noauto, nothing is mounted at boot\n", did[rc]);
+    else if (rc >= 0)
         printf("/etc/fstab %s: the filesystem is mounted at each boot\n", did[rc]);
     else if (rc == -EEXIST)
         complain("/etc/fstab was not changed: it mounts another filesystem on %s; edit that entry",

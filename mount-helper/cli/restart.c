@@ -131,14 +131,9 @@ static bool is_working(const msgpack_object *status)
     /* With these status codes a host may know a leader, but its calls block. */
     static const char *const blocking[] = {"no_majority", "catching_up", "needs_snapshot",
                                            "quarantined"};
-    const msgpack_object_array *reasons = admin_get_array(status, "reasons");
-    char code[32];
-    for (uint32_t i = 0; i < reasons->size; i++) {
-        admin_get_text(&reasons->ptr[i], "code", code, sizeof code, "");
-        for (size_t k = 0; k < ARRAY_COUNT(blocking); k++)
-            if (strcmp(code, blocking[k]) == 0)
-                return false;
-    }
+    for (size_t i = 0; i < ARRAY_COUNT(blocking); i++)
+        if (report_has_reason(status, blocking[i]))
+            return false;
     return report_is_participating(status);
 }
 

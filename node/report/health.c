@@ -400,7 +400,8 @@ static void judge_mount(const struct host *h, struct health *health)
 {
     char dir[MOUNT_DIR_SIZE], command[ADVICE_SIZE];
     enum mounted mounted = mounted_check(h, dir);
-    health->has_lost_mount = mounted != MOUNTED_FINE && mounted != MOUNTED_BIND_DEAD;
+    health->has_lost_mount =
+        mounted != MOUNTED_FINE && mounted != MOUNTED_BIND_DEAD && mounted != MOUNTED_ELSEWHERE;
     if (mounted == MOUNTED_DEAD)
         describe_mount(health_add_reason(health, IMPACT_MOUNT, "mount_dead", "run %s",
                                          remedy_mount(h, dir, command)),
@@ -414,6 +415,11 @@ static void judge_mount(const struct host *h, struct health *health)
                                          "run %s, or remove its line from /etc/fstab",
                                          remedy_mount(h, dir, command)),
                        dir, "is in /etc/fstab but is not mounted");
+    if (mounted == MOUNTED_ELSEWHERE)
+        describe_mount(health_add_reason(health, IMPACT_DEGRADED, "mount_missing",
+                                         "correct /etc/fstab, or run paxfs umount %s, then %s",
+                                         SHELL_WORD(h->mount.dir), remedy_mount(h, dir, command)),
+                       dir, "is in /etc/fstab, but the mount is elsewhere");
     if (mounted == MOUNTED_DETACHED)
         describe_mount(
             health_add_reason(health, IMPACT_MOUNT, "mount_detached",

@@ -7,53 +7,12 @@
 #include <unistd.h>
 
 #include "fs/fuse/system/mount_table.h"
-#include "fs/fuse/system/mountinfo.h"
 
-#define LINE_SIZE 16384 /* two paths and the options */
-
-/* mount(8) accepts both type names; the kernel reports the longer name. */
-static bool is_paxfs(const char *type)
+bool mounted_has_sync_option(const struct mountinfo *mount, const void *state_dir)
 {
-    return strcmp(type, "paxfs") == 0 || strcmp(type, "fuse.paxfs") == 0;
-}
-
-/* /etc/fstab can name a moved state directory by a symbolic link. */
-static bool is_source(const char *source, const char *state_dir)
-{
-    char real[PATH_MAX];
-    return strcmp(source, state_dir) == 0 ||
-           (realpath(source, real) && strcmp(real, state_dir) == 0);
-}
-
-bool mounted_find(const char *table, const char *state_dir, char dir[MOUNT_DIR_SIZE])
-{
-    char line[LINE_SIZE];
-    struct mntent m;
-    FILE *f = fopen(table, "re");
-    bool is_found = false;
-    while (f && !is_found && mount_table_next(f, &m, line, sizeof line)) {
-        is_found = is_paxfs(m.mnt_type) && is_source(m.mnt_fsname, state_dir) &&
-                   !mount_table_has_option(&m, "noauto");
-        if (is_found)
-            snprintf(dir, MOUNT_DIR_SIZE, "%s", m.mnt_dir);
-    }
-    if (f)
-        fclose(f);
-    return is_found;
-}
-
-bool mounted_is_sync(const char *table, const char *state_dir)
-{
-    char line[LINE_SIZE];
-    struct mntent m;
-    FILE *f = fopen(table, "re");
-    bool is_sync = false;
-    while (f && !is_sync && mount_table_next(f, &m, line, sizeof line))
-        is_sync = is_paxfs(m.mnt_type) && strcmp(m.mnt_fsname, state_dir) == 0 &&
-                  (mount_table_has_option(&m, "sync") || mount_table_has_option(&m, "dirsync"));
-    if (f)
-        fclose(f);
-    return is_sync;
+    return strcmp(mount->source, state_dir) == 0 &&
+           (mount_table_has_option(mount->options, "sync") ||
+            mount_table_has_option(mount->options, "dirsync"));
 }
 
 struct wanted {
@@ -84,6 +43,37 @@ bool mounted_is_listed(const struct host *h)
     return mountinfo_at(h->mount.dir, &mount) == 0 && strcmp(mount.source, h->state_dir) == 0;
 }
 
+static bool find_in_fstab(const char *state_dir, char dir[MOUNT_DIR_SIZE])
+{
+    char listed[PATH_MAX];
+    if (fstab_find("/etc/fstab", state_dir, listed) < 0)
+        return false;
+    snprintf(dir, MOUNT_DIR_SIZE, "%.*s", MOUNT_DIR_SIZE - 1, listed);
+    return true;
+}
+
+/* Follows no link and enters no paxfs mount, because this thread would wait for itself. */
+static bool may_lead_to_mount(const char *dir)
+{
+    char prefix[MOUNT_DIR_SIZE], target[1];
+    struct mountinfo mount;
+    for (size_t size = 0; dir[size];) {
+        size += 1 + strcspn(dir + size + 1, "/");
+        snprintf(prefix, sizeof prefix, "%.*s", (int)size, dir);
+        if (strstr(prefix, "/..") ||
+            (mountinfo_at(prefix, &mount) == 0 && strcmp(mount.type, PAXFS_MOUNT_TYPE) == 0) ||
+            readlink(prefix, target, sizeof target) > 0)
+            return true;
+    }
+    return false;
+}
+
+static bool is_elsewhere(const struct host *h, char dir[MOUNT_DIR_SIZE])
+{
+    return find_in_fstab(h->state_dir, dir) && strcmp(dir, h->mount.dir) != 0 &&
+           !may_lead_to_mount(dir);
+}
+
 enum mounted mounted_check(const struct host *h, char dir[MOUNT_DIR_SIZE])
 {
     struct wanted others = {.state_dir = h->state_dir};
@@ -92,14 +82,16 @@ enum mounted mounted_check(const struct host *h, char dir[MOUNT_DIR_SIZE])
         if (mountinfo_at(h->mount.dir, &own) < 0)
             return MOUNTED_FINE;
         others.not_minor = own.minor;
-        return find(others, dir) ? MOUNTED_BIND_DEAD : MOUNTED_FINE;
+        if (find(others, dir))
+            return MOUNTED_BIND_DEAD;
+        return is_elsewhere(h, dir) ? MOUNTED_ELSEWHERE : MOUNTED_FINE;
     }
     if (h->mount.frontend && !mounted_is_listed(h) && find(others, dir))
         return MOUNTED_DETACHED;
     if (!h->mount.frontend &&
         find((struct wanted){.state_dir = h->state_dir, .is_whole = true}, dir))
         return MOUNTED_DEAD;
-    if (mounted_find("/etc/fstab", h->state_dir, dir))
+    if (find_in_fstab(h->state_dir, dir))
         return MOUNTED_MISSING;
     return !h->mount.frontend && find(others, dir) ? MOUNTED_BIND_DEAD : MOUNTED_FINE;
 }

@@ -5,12 +5,14 @@
 #ifndef NODE_REPORT_MOUNTED_H
 #define NODE_REPORT_MOUNTED_H
 
+#include "fs/fuse/system/mountinfo.h"
 #include "node/host/host.h"
 
 enum mounted {
     MOUNTED_FINE,      /* this daemon serves the mount, or no mount is expected */
     MOUNTED_DEAD,      /* a mount exists that this daemon does not serve */
     MOUNTED_MISSING,   /* /etc/fstab lists a mount that does not exist */
+    MOUNTED_ELSEWHERE, /* likewise, but this daemon serves another directory */
     MOUNTED_DETACHED,  /* the mount point was unmounted, but a bind mount remains */
     MOUNTED_BIND_DEAD, /* a bind mount of a previous mount remains */
 };
@@ -21,11 +23,7 @@ bool mounted_is_listed(const struct host *h);
 /* Sets @dir to the affected directory, unless the result is MOUNTED_FINE. Loop thread. */
 enum mounted mounted_check(const struct host *h, char dir[MOUNT_DIR_SIZE]);
 
-/* Finds the first mount of @state_dir in @table, a file like /etc/fstab. Lines with the option
- * noauto are ignored. @dir is truncated if necessary. */
-bool mounted_find(const char *table, const char *state_dir, char dir[MOUNT_DIR_SIZE]);
-
-/* Returns true if a mount of @state_dir in @table has the option `sync` or `dirsync`. */
-bool mounted_is_sync(const char *table, const char *state_dir);
+/* For mountinfo_find(): @mount is one of @state_dir, and has the option `sync` or `dirsync`. */
+bool mounted_has_sync_option(const struct mountinfo *mount, const void *state_dir);
 
 #endif

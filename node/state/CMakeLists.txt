@@ -1,1 +1,1 @@
-paxfs_module(state LINKS base consensus rpc store wal)
+paxfs_module(state LINKS base consensus rpc fuse store wal)

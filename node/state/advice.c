@@ -1,12 +1,14 @@
 #include "node/state/advice.h"
 
 #include <ctype.h>
+#include <errno.h>
 #include <limits.h>
 #include <stdarg.h>
 #include <string.h>
 
 #include "base/escape.h"
 #include "base/limits.h"
+#include "fs/fuse/system/mountinfo.h"
 
 #define PROGRAM     "paxfs "
 #define PUNCTUATION ",;.:)'`"
@@ -142,20 +144,17 @@ static bool is_complete(const char *text, const char *command, const char *end)
 
 /* ---- completing them ---- */
 
+static bool is_further_filesystem(const struct mountinfo *mount, const void *state_dir)
+{
+    return strcmp(mount->source, state_dir) != 0;
+}
+
 /* Without --state, a command prefers a mounted filesystem to the default one. */
 static bool needs_state(void)
 {
-    char line[2 * PATH_MAX];
-    if (strcmp(own_state, HOST_STATE_DIR) != 0)
-        return true;
-    FILE *mounts = fopen("/proc/self/mounts", "re");
-    if (!mounts)
-        return true;
-    bool has_other = false;
-    while (!has_other && fgets(line, sizeof line, mounts))
-        has_other = strstr(line, " fuse.paxfs ") && !starts_with(line, HOST_STATE_DIR " ");
-    (void)fclose(mounts);
-    return has_other;
+    struct mountinfo mount;
+    return strcmp(own_state, HOST_STATE_DIR) != 0 ||
+           mountinfo_find(is_further_filesystem, own_state, &mount) != -ENOENT;
 }
 
 static void append(char out[ADVICE_SIZE], const char *text, size_t size_max)

@@ -54,6 +54,7 @@ struct search {
     const char *dir; /* NULL: paxfs mounts */
     unsigned skip;
     pid_t pid;      /* 0: this process */
+    bool has_any_type;
     bool is_inside; /* the one that holds dir, if nothing is mounted there */
     mountinfo_matches *matches; /* NULL: any paxfs mount */
     const void *context;
@@ -88,7 +89,7 @@ static int search_mounts(struct search search, struct mountinfo *out)
         } else if (search.dir) {
             if (strcmp(line_info->dir, search.dir) != 0)
                 continue;
-        } else if (strcmp(line_info->type, PAXFS_MOUNT_TYPE) != 0 ||
+        } else if ((!search.has_any_type && strcmp(line_info->type, PAXFS_MOUNT_TYPE) != 0) ||
                    (search.matches && !search.matches(line_info, search.context)) ||
                    search.skip-- > 0) {
             continue;
@@ -140,6 +141,18 @@ int mountinfo_find_of(pid_t pid, mountinfo_matches *matches, const void *context
 int mountinfo_paxfs_of(pid_t pid, unsigned index, struct mountinfo *out)
 {
     return search_mounts((struct search){.skip = index, .pid = pid}, out);
+}
+
+static bool is_mounted_below(const struct mountinfo *mount, const void *dir)
+{
+    return mountinfo_is_below(mount->dir, dir);
+}
+
+int mountinfo_below(const char *dir, unsigned index, struct mountinfo *out)
+{
+    const struct search search = {
+        .skip = index, .has_any_type = true, .matches = is_mounted_below, .context = dir};
+    return search_mounts(search, out);
 }
 
 int mountinfo_resolve(const char *path, char *out)

@@ -38,6 +38,8 @@ int mountinfo_find_of(pid_t pid, mountinfo_matches *matches, const void *context
                       struct mountinfo *out);
 /* As mountinfo_paxfs(), among the mounts that process @pid sees. */
 int mountinfo_paxfs_of(pid_t pid, unsigned index, struct mountinfo *out);
+/* As mountinfo_paxfs(), among the mounts of any type on or below @dir. */
+int mountinfo_below(const char *dir, unsigned index, struct mountinfo *out);
 /* @path is @dir, or below it. Both as of mountinfo_resolve(). */
 bool mountinfo_is_below(const char *path, const char *dir);
 /* An absolute path without symlinks, also where its last part is a mount that does not answer.

@@ -10,7 +10,7 @@
 #include <sys/stat.h>
 
 #include "base/escape.h"
-#include "fs/fuse/system/mount_table.h"
+#include "fs/fuse/system/mountinfo.h"
 #include "node/state/config.h"
 
 struct search {
@@ -70,15 +70,11 @@ static bool search_directory(struct search *s, const char *parent)
 /* The source of a paxfs mount is its state directory. */
 static bool search_mounts(struct search *s)
 {
-    FILE *mounts = fopen("/proc/self/mounts", "re");
-    bool is_found = false;
-    char line[3 * PATH_MAX];
-    struct mntent m;
-    while (mounts && !is_found && mount_table_next(mounts, &m, line, sizeof line))
-        is_found = strcmp(m.mnt_type, "fuse.paxfs") == 0 && competes(s, m.mnt_fsname);
-    if (mounts)
-        fclose(mounts);
-    return is_found;
+    struct mountinfo mount;
+    for (unsigned i = 0; mountinfo_paxfs(i, &mount) == 0; i++)
+        if (competes(s, mount.source))
+            return true;
+    return false;
 }
 
 void shared_disk_warn(const char *state)

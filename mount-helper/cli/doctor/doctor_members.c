@@ -5,13 +5,14 @@
 #include <string.h>
 
 #include "base/escape.h"
+#include "mount-helper/cli/common/report.h"
+#include "node/state/known.h"
 #include "rpc/blocking.h"
 
 #define EXAMINE_MS   5000
 #define REACH_NS     NS_PER_S
 #define FAR_MS       50  /* a change takes one or two round trips to the nearer hosts */
 #define CLOCK_MS     500 /* file times are the leader's, and other programs' are not */
-#define FULL_PERCENT 90
 
 /* ---- the daemon ---- */
 
@@ -32,9 +33,9 @@ static void look_at_health(struct findings *f, const msgpack_object *status)
             continue; /* the clocks are looked at below, as they are now */
         if (strcmp(text, "stale_open") == 0)
             continue; /* a suggestion for every upgraded cluster, not a finding */
-        findings_add(f, level, "daemon",
-                     admin_get_text(reason, "what_to_do", todo, sizeof todo, ""), "%s",
-                     admin_get_text(reason, "text", text, sizeof text, "?"));
+        const char *about = strcmp(text, "space_low") == 0 ? "space" : "daemon";
+        findings_add(f, level, about, admin_get_text(reason, "what_to_do", todo, sizeof todo, ""),
+                     "%s", admin_get_text(reason, "text", text, sizeof text, "?"));
     }
 }
 
@@ -42,19 +43,10 @@ static void look_at_capacity(struct findings *f, const msgpack_object *status)
 {
     const msgpack_object *space = admin_get(status, "space");
     uint64_t capacity = admin_get_u64(space, "capacity", 0), used = admin_get_u64(space, "used", 0);
-    if (capacity == 0)
-        return; /* nobody knows it yet */
-    if (capacity == 1) {
-        findings_add(f, FINDING_WARN, "space",
-                     "free space outside paxfs on that disk, or enlarge it",
-                     "the reserve exceeds the free disk space on a data voter");
-        return;
-    }
-    double percent = (double)used * 100 / (double)capacity;
-    bool is_full = percent > FULL_PERCENT;
-    findings_add(f, is_full ? FINDING_WARN : FINDING_OK, "space",
-                 is_full ? "delete files, or give the smallest host a larger disk" : NULL,
-                 "files use %.0f %% of the capacity, which the smallest host determines", percent);
+    if (capacity > 1 && !report_has_reason(status, "space_low"))
+        findings_add(f, FINDING_OK, "space", NULL,
+                     "files use %.0f %% of the capacity, which the smallest host determines",
+                     (double)used * 100 / (double)capacity);
 }
 
 /* ---- the others ---- */
@@ -154,6 +146,22 @@ static void look_at_unconnected(struct doctor *d, const msgpack_object *examined
     }
 }
 
+/* Until the cluster has formed, only `config` lists its members. */
+static void look_at_known_members(struct doctor *d)
+{
+    const struct config *c = &d->config;
+    struct membership known;
+    known_read(d->state_dir, &known);
+    bool is_member = membership_seat(&known, c->node_id) < MEMBERS_MAX;
+    for (const struct member *m = known.members; is_member && m < known.members + MEMBERS_MAX; m++)
+        if (m->node && m->node != c->node_id && m->address[0])
+            doctor_look_at_way(&d->findings, m->name, m->address, config_local(c));
+    for (uint32_t i = 0; !is_member && i < c->member_count; i++)
+        if (i != c->self)
+            doctor_look_at_way(&d->findings, c->members[i].name, c->members[i].address,
+                               config_local(c));
+}
+
 void doctor_look_at_members(struct doctor *d)
 {
     struct findings *f = &d->findings;
@@ -161,10 +169,7 @@ void doctor_look_at_members(struct doctor *d)
     if (!d->daemon) {
         findings_add(f, FINDING_WARN, "daemon", "run paxfs start, and see the daemon's log",
                      "the daemon is not responding, so clocks and user IDs were not compared");
-        for (uint32_t i = 0; i < d->config.member_count; i++)
-            if (i != d->config.self)
-                doctor_look_at_way(f, d->config.members[i].name, d->config.members[i].address,
-                                   config_local(&d->config));
+        look_at_known_members(d);
         return;
     }
     look_at_health(f, &d->status.result);

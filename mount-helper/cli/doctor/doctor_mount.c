@@ -19,24 +19,6 @@
 
 #define ANSWER_MS 1000
 
-/* The directory where /etc/fstab wants the mount. -ENOENT: nowhere. */
-static int wanted_at(const char *state_dir, char dir[PATH_MAX])
-{
-    int rc = -ENOENT;
-    FILE *f = fopen("/etc/fstab", "re");
-    char line[3 * PATH_MAX];
-    struct mntent entry;
-    while (f && rc < 0 && mount_table_next(f, &entry, line, sizeof line)) {
-        if (strcmp(entry.mnt_type, "paxfs") != 0 || strcmp(entry.mnt_fsname, state_dir) != 0)
-            continue;
-        snprintf(dir, PATH_MAX, "%s", entry.mnt_dir);
-        rc = 0;
-    }
-    if (f)
-        fclose(f);
-    return rc;
-}
-
 static int mounted_at(const char *state_dir, struct mountinfo *mount)
 {
     int rc;
@@ -127,8 +109,10 @@ void doctor_look_at_mount(struct doctor *d)
     struct stat st;
     if (mounted_at(d->state_dir, &mount) == 0) {
         look_at_mounted(f, &mount);
-    } else if (wanted_at(d->state_dir, dir) < 0) {
-        findings_add(f, FINDING_OK, "mount", NULL, "not mounted, and not listed in /etc/fstab");
+    } else if (fstab_find("/etc/fstab", d->state_dir, dir) < 0) {
+        bool is_listed = fstab_options("/etc/fstab", d->state_dir, "", dir, sizeof dir);
+        findings_add(f, FINDING_OK, "mount", NULL, "not mounted, and %s in /etc/fstab",
+                     is_listed ? "marked noauto" : "not listed");
     } else if (stat(dir, &st) < 0 || !S_ISDIR(st.st_mode)) {
         findings_add(f, FINDING_FAIL, "mount", "create it with mkdir -p",
                      "%s, the mount point in /etc/fstab, is not a directory", dir);

@@ -7,18 +7,17 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
-#include "fs/fuse/system/mount_table.h"
 #include "fs/fuse/system/mountinfo.h"
+#include "fs/fuse/system/namespaces.h"
 #include "mount-helper/complain.h"
 
-enum { NAMESPACES_MAX = 1024, WARNINGS_MAX = 10, ENTRY_SIZE = 64 };
+enum { WARNINGS_MAX = 10, ENTRY_SIZE = 64 };
 
 struct search {
     const struct place *target;
     const char *previous;
     dev_t device;
-    unsigned found, namespace_count;
-    ino_t namespaces[NAMESPACES_MAX];
+    unsigned found;
 };
 
 static void warn(struct search *s, const char *what, const char *path, pid_t pid)
@@ -31,35 +30,31 @@ static void warn(struct search *s, const char *what, const char *path, pid_t pid
                  s->target->path);
 }
 
-static void find_bind_mounts(struct search *s, pid_t pid)
+static bool find_bind_mounts_of(struct search *s, pid_t pid)
 {
-    char path[ENTRY_SIZE];
-    struct stat space;
     struct mountinfo mount;
-    snprintf(path, sizeof path, "/proc/%d/ns/mnt", (int)pid);
-    if (stat(path, &space) < 0)
-        return;
-    for (unsigned i = 0; i < s->namespace_count; i++)
-        if (s->namespaces[i] == space.st_ino)
-            return;
-    if (s->namespace_count < NAMESPACES_MAX)
-        s->namespaces[s->namespace_count++] = space.st_ino;
+    unsigned before = s->found;
     for (unsigned i = 0; mountinfo_paxfs_of(pid, i, &mount) == 0; i++)
         if (makedev(mount.major, mount.minor) == s->device &&
             mountinfo_is_below(mount.root, s->previous + s->target->mount_size))
             warn(s, "bind mount ", mount.dir, pid);
+    return s->found > before;
 }
 
-static void find_inner_mounts(struct search *s)
+static void find_mounts(struct search *s)
 {
-    char line[4 * PATH_MAX];
-    FILE *mounts = fopen("/proc/self/mounts", "re");
-    if (!mounts)
+    struct mountinfo mount;
+    struct namespaces all;
+    (void)find_bind_mounts_of(s, getpid());
+    for (unsigned i = 0; mountinfo_below(s->previous, i, &mount) == 0; i++)
+        warn(s, "mount ", mount.dir, getpid());
+    if (!namespaces_begin(&all))
         return;
-    for (struct mntent mount; mount_table_next(mounts, &mount, line, sizeof line);)
-        if (mountinfo_is_below(mount.mnt_dir, s->previous))
-            warn(s, "mount ", mount.mnt_dir, getpid());
-    fclose(mounts);
+    namespaces_skip(&all, getpid());
+    for (pid_t pid; (pid = namespaces_next(&all));)
+        if (all.id && find_bind_mounts_of(s, pid))
+            namespaces_skip(&all, pid);
+    namespaces_end(&all);
 }
 
 static void find_working_directory(struct search *s, pid_t pid)
@@ -77,14 +72,11 @@ void left_behind_warn(const struct place *target, const char *previous)
     if (!processes)
         return;
     struct search s = {target, previous, .device = st.st_dev};
-    find_bind_mounts(&s, getpid());
-    find_inner_mounts(&s);
+    find_mounts(&s);
     for (const struct dirent *entry; (entry = readdir(processes));) {
         pid_t pid = (pid_t)strtol(entry->d_name, NULL, 10);
-        if (pid <= 0 || pid == getpid())
-            continue;
-        find_bind_mounts(&s, pid);
-        find_working_directory(&s, pid);
+        if (pid > 0 && pid != getpid())
+            find_working_directory(&s, pid);
     }
     closedir(processes);
     if (s.found > WARNINGS_MAX)

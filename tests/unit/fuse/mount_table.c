@@ -40,8 +40,7 @@ Test(mount_table, only_whole_options_are_found)
     } cases[] = {{"sync", true},   {"rw,sync,nodev", true}, {"async,,sync", true}, {"sync=1", true},
                  {"async", false}, {"syncs,x=sync", false}, {"", false},           {"rw,", false}};
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
-        struct mntent entry = {.mnt_opts = cases[i].options};
-        cr_expect_eq(mount_table_has_option(&entry, "sync"), cases[i].has_sync, "%s",
+        cr_expect_eq(mount_table_has_option(cases[i].options, "sync"), cases[i].has_sync, "%s",
                      cases[i].options);
     }
 }

@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
+#include "fs/fuse/system/mount_table.h"
 #include "node/report/mounted.h"
 
 static const char table[] = "# a comment\n"
@@ -22,17 +23,17 @@ Test(mounted, finds_the_mount_point_of_a_state_directory)
         {"/nfs", NULL},
         {"/dev/sda1", NULL},
     };
-    char path[] = "/tmp/paxfs-fstab-XXXXXX", dir[MOUNT_DIR_SIZE];
+    char path[] = "/tmp/paxfs-fstab-XXXXXX", dir[PATH_MAX];
     int fd = mkstemp(path);
     cr_assert_eq(write(fd, table, sizeof table - 1), (ssize_t)sizeof table - 1);
     close(fd);
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
-        bool is_found = mounted_find(path, cases[i].state_dir, dir);
+        bool is_found = fstab_find(path, cases[i].state_dir, dir) == 0;
         cr_expect_eq(is_found, cases[i].dir != NULL, "%s", cases[i].state_dir);
         if (is_found && cases[i].dir)
             cr_expect_str_eq(dir, cases[i].dir);
     }
-    cr_expect(!mounted_find("/nowhere", "/other", dir));
+    cr_expect_lt(fstab_find("/nowhere", "/other", dir), 0);
     unlink(path);
 }
 
@@ -47,12 +48,10 @@ Test(mounted, detects_the_sync_and_dirsync_options)
                  {"rw,async", false},
                  {"rw,lazysync", false}};
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
-        char path[] = "/tmp/paxfs-mounts-XXXXXX";
-        int fd = mkstemp(path);
-        dprintf(fd, "/state /a\\040b fuse.paxfs %s 0 0\n/other /b fuse.paxfs rw,sync 0 0\n",
-                cases[i].options);
-        close(fd);
-        cr_expect_eq(mounted_is_sync(path, "/state"), cases[i].is_sync, "%s", cases[i].options);
-        unlink(path);
+        struct mountinfo mount = {.source = "/state"};
+        snprintf(mount.options, sizeof mount.options, "%s", cases[i].options);
+        cr_expect_eq(mounted_has_sync_option(&mount, "/state"), cases[i].is_sync, "%s",
+                     cases[i].options);
+        cr_expect_not(mounted_has_sync_option(&mount, "/other"));
     }
 }
