@@ -1,12 +1,15 @@
 #include "base/arguments.h"
 
+#include <errno.h>
 #include <getopt.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 
 #include "base/assert.h"
 #include "base/escape.h"
+#include "base/limits.h"
 
 /* Builds the tables for getopt_long(), which then returns the index in @table for a long option and
  * the letter for a short one. Returns the index of --help. */
@@ -67,4 +70,32 @@ void arguments_read(int argc, char **argv, const struct argument *table, int wro
         if (i > help || take(&table[i]) < 0)
             exit(wrong);
     }
+}
+
+/* ---- spellings ---- */
+
+const char *arguments_verb(const char *word)
+{
+    if (strcmp(word, "ls") == 0)
+        return "list";
+    return strcmp(word, "rm") == 0 || strcmp(word, "delete") == 0 ? "remove" : word;
+}
+
+const char *arguments_switch(const char *word)
+{
+    static const char *const words[] = {"off", "on", "false", "true", "no", "yes", "0", "1"};
+    for (size_t i = 0; i < ARRAY_COUNT(words); i++)
+        if (strcasecmp(word, words[i]) == 0)
+            return words[i % 2];
+    return NULL;
+}
+
+int arguments_next_item(const char **list, char *item, size_t size)
+{
+    static const char separators[] = ", \t\r\n";
+    const char *start = *list + strspn(*list, separators);
+    size_t length = strcspn(start, separators);
+    snprintf(item, size, "%.*s", (int)(length < size ? length : size - 1), start);
+    *list = start + length;
+    return length >= size ? -E2BIG : length > 0;
 }

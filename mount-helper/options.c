@@ -7,6 +7,7 @@
 #include <sys/mount.h>
 
 #include "base/limits.h"
+#include "base/quantity.h"
 
 #define TIMEO_S_MAX UINT64_C(31536000) /* a year: more is a slip of the keyboard */
 
@@ -76,29 +77,13 @@ static bool text_starts_with(const char *text, size_t size, const char *prefix)
     return size >= prefix_size && memcmp(text, prefix, prefix_size) == 0;
 }
 
-/* Seconds, with up to nine decimals, in nanoseconds. No strtod: it takes "inf", "0x" and a comma.
- */
 static int parse_seconds(const char *text, size_t size, uint64_t *ns)
 {
-    uint64_t seconds = 0, fraction = 0, unit = NS_PER_S;
-    size_t i = 0;
-    for (; i < size && isdigit((unsigned char)text[i]); i++) {
-        seconds = seconds * 10 + (uint64_t)(text[i] - '0');
-        if (seconds > TIMEO_S_MAX)
-            return -EINVAL;
-    }
-    if (i == 0)
+    char copy[64];
+    if (snprintf(copy, sizeof copy, "%.*s", (int)size, text) >= (int)sizeof copy ||
+        quantity_parse_time(copy, NS_PER_S, ns) < 0)
         return -EINVAL;
-    if (i < size && text[i] == '.') {
-        for (i++; i < size && isdigit((unsigned char)text[i]) && unit > 1; i++) {
-            unit /= 10;
-            fraction += (uint64_t)(text[i] - '0') * unit;
-        }
-    }
-    if (i != size)
-        return -EINVAL;
-    *ns = seconds * NS_PER_S + fraction;
-    return 0;
+    return *ns / NS_PER_S > TIMEO_S_MAX ? -EINVAL : 0;
 }
 
 static bool apply_flag_option(const char *text, size_t size, struct mount_options *o)

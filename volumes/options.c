@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/arguments.h"
 #include "base/escape.h"
 #include "base/quantity.h"
 
@@ -94,14 +95,9 @@ static bool set_mode(struct volume_options *o, const char *value)
 
 static bool parse_switch(const char *value, bool *is_on)
 {
-    static const char *const words[][2] = {
-        {"false", "true"}, {"no", "yes"}, {"off", "on"}, {"0", "1"}};
-    for (size_t i = 0; i < ARRAY_COUNT(words); i++) {
-        *is_on = !value[0] || strcasecmp(value, words[i][1]) == 0;
-        if (*is_on || strcasecmp(value, words[i][0]) == 0)
-            return true;
-    }
-    return false;
+    const char *state = value[0] ? arguments_switch(value) : "on";
+    *is_on = state && strcmp(state, "on") == 0;
+    return state != NULL;
 }
 
 static bool set_exclusive(struct volume_options *o, const char *value)

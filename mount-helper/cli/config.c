@@ -254,7 +254,7 @@ int command_config(int argc, char **argv)
     const struct argument options[] = {
         {"state", .text = &given}, {"json", .flag = &as_json}, {"help", 'h', .print = usage}};
     arguments_read(argc, argv, options, EXIT_FAILED);
-    const char *verb = optind < argc ? argv[optind++] : "list";
+    const char *verb = optind < argc ? arguments_verb(argv[optind++]) : "list";
     char *name = optind < argc ? argv[optind++] : NULL;
     char *value = optind < argc ? argv[optind++] : NULL;
     bool is_set = strcmp(verb, "set") == 0, is_list = strcmp(verb, "list") == 0 && !name;

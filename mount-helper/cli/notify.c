@@ -135,11 +135,12 @@ int command_notify(int argc, char **argv)
         {"state", .text = &given}, {"json", .flag = &as_json}, {"help", 'h', .print = usage}};
     arguments_read(argc, argv, options, EXIT_FAILED);
     const char *set = optind < argc ? argv[optind++] : NULL;
-    if (optind < argc || (set && strcmp(set, "on") != 0 && strcmp(set, "off") != 0))
+    if (optind < argc || (set && !arguments_switch(set)))
         usage_refuse(usage, EXIT_FAILED);
     struct admin_response response;
     if (locate_state_dir(given, state_dir) < 0 ||
-        (set ? change(state_dir, set, &response) : ask(state_dir, "", &response)) < 0)
+        (set ? change(state_dir, arguments_switch(set), &response)
+             : ask(state_dir, "", &response)) < 0)
         return EXIT_FAILED;
     const msgpack_object *state = &response.result;
     bool has_fault = admin_get_bool(state, "on", false) &&

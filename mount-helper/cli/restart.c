@@ -9,6 +9,7 @@
 #include "base/arguments.h"
 #include "base/clock.h"
 #include "base/limits.h"
+#include "base/quantity.h"
 #include "mount-helper/cli/common/asking.h"
 #include "mount-helper/cli/common/commands.h"
 #include "mount-helper/cli/common/locate.h"
@@ -39,8 +40,8 @@ static const char usage[] =
 
 static int read_timeout(char *text, void *seconds)
 {
-    unsigned long value = strtoul(text, NULL, 10);
-    if (!text[0] || text[strspn(text, "0123456789")] || value > TIMEOUT_S_MAX) {
+    uint64_t value;
+    if (!quantity_parse_seconds(text, 0, TIMEOUT_S_MAX, &value)) {
         complain("restart: invalid --timeout '%s'; expected whole seconds from 0 to %d", text,
                  TIMEOUT_S_MAX);
         return -1;

@@ -7,8 +7,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/arguments.h"
 #include "base/limits.h"
 #include "base/note.h"
+#include "base/quantity.h"
 #include "fs/tree_snapshot.h"
 #include "mount-helper/cli/common/asking.h"
 #include "mount-helper/cli/common/commands.h"
@@ -23,11 +25,6 @@
 #include "node/state/log_level.h"
 
 #define APPLY_MS 10000
-
-static bool is_switch(const char *value)
-{
-    return strcmp(value, "on") == 0 || strcmp(value, "off") == 0;
-}
 
 /* ---- the host ---- */
 
@@ -76,6 +73,8 @@ static int get_http(const char *state_dir, char value[SETTING_VALUE_SIZE])
 
 static int set_http(const char *state_dir, const char *value)
 {
+    if (arguments_switch(value)) /* YAML turns off into false */
+        value = arguments_switch(value);
     if (http_check_choice(value) < 0)
         return -EINVAL;
     return apply(state_dir, "http", value, http_choose(state_dir, value));
@@ -144,7 +143,8 @@ static int get_notify(const char *state_dir, char value[SETTING_VALUE_SIZE])
 
 static int set_notify(const char *state_dir, const char *value)
 {
-    if (!is_switch(value))
+    value = arguments_switch(value);
+    if (!value)
         return -EINVAL;
     if (daemon_probe(state_dir) != -ENOENT)
         return notify_change(state_dir, value) < 0 ? -EIO : SETTING_NOW;
@@ -181,10 +181,8 @@ static bool get_lock_timeout(const msgpack_object *status, char value[SETTING_VA
 
 static int set_lock_timeout(const char *state_dir, const char *value)
 {
-    char *unit;
-    unsigned long seconds = strtoul(value, &unit, 10);
-    if (!isdigit((unsigned char)value[0]) || (unit[0] && strcmp(unit, "s") != 0) ||
-        seconds < LOCK_TIMEOUT_S_MIN || seconds > LOCK_TIMEOUT_S_MAX)
+    uint64_t seconds;
+    if (!quantity_parse_seconds(value, LOCK_TIMEOUT_S_MIN, LOCK_TIMEOUT_S_MAX, &seconds))
         return -EINVAL;
     struct buffer params = {0};
     pack_map(&params, 1);
@@ -214,7 +212,8 @@ static bool get_ahead(const msgpack_object *status, char value[SETTING_VALUE_SIZ
 static int set_ahead(const char *state_dir, const char *value)
 {
     struct buffer params = {0};
-    if (!is_switch(value))
+    value = arguments_switch(value);
+    if (!value)
         return -EINVAL;
     pack_map(&params, 1);
     pack_key_text(&params, "set", value);

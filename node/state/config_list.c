@@ -6,6 +6,7 @@
 #include <string.h>
 #include <xxhash.h>
 
+#include "base/arguments.h"
 #include "base/assert.h"
 #include "base/cursor.h"
 #include "node/state/config_internal.h"
@@ -141,19 +142,14 @@ int config_parse_cluster(struct config *c, const char *cluster, const char *name
     struct config_complaint to = {error, error_size};
     char member[MEMBER_NAME_MAX + ADDRESS_MAX + 66];
     memset(c, 0, sizeof *c);
-    for (const char *at = cluster;;) {
-        size_t size = strcspn(at, ",");
-        if (size >= sizeof member)
+    for (int found;
+         (found = arguments_next_item(&cluster, member, sizeof member)) || !c->member_count;) {
+        if (found < 0)
             return config_complain(&to, -EINVAL, "\"%.64s...\" is too long for NAME=ADDRESS:PORT",
-                                   at);
-        memcpy(member, at, size);
-        member[size] = '\0';
+                                   member);
         int rc = config_add_member(c, member, &to);
         if (rc < 0)
             return rc;
-        if (at[size] == '\0')
-            break;
-        at += size + 1;
     }
     int rc = config_settle_members(c, name, &to);
     if (rc < 0)

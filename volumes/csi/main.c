@@ -12,6 +12,7 @@
 #include "base/exit_codes.h"
 #include "base/descriptor.h"
 #include "base/log.h"
+#include "base/quantity.h"
 #include "mount-helper/complain.h"
 #include "volumes/csi/decode.h"
 #include "volumes/csi/server.h"
@@ -63,9 +64,8 @@ static int read_kubelet_dir(char *value, void *into)
 
 static int read_timeout(char *value, void *into)
 {
-    char *end;
-    long seconds = strtol(value, &end, 10);
-    if (*end || seconds < 1 || seconds > TIMEOUT_S_MAX) {
+    uint64_t seconds;
+    if (!quantity_parse_seconds(value, 1, TIMEOUT_S_MAX, &seconds)) {
         complain("--timeout %s: expected 1 to %d seconds", ESCAPED(value), TIMEOUT_S_MAX);
         return -EINVAL;
     }

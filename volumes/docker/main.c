@@ -16,6 +16,7 @@
 #include "base/escape.h"
 #include "base/exit_codes.h"
 #include "base/descriptor.h"
+#include "base/quantity.h"
 #include "volumes/docker/server.h"
 
 #define DEFAULT_SOCKET "/run/docker/plugins/paxfs.sock"
@@ -40,9 +41,8 @@ static const char usage[] =
 
 static int read_timeout(char *value, void *timeout_ms)
 {
-    char *end = NULL;
-    long seconds = strtol(value, &end, 10);
-    if (*end != '\0' || seconds < 1 || seconds > TIMEOUT_S_MAX) {
+    uint64_t seconds;
+    if (!quantity_parse_seconds(value, 1, TIMEOUT_S_MAX, &seconds)) {
         fprintf(stderr, "paxfs-docker: --timeout takes 1 to %d seconds, not '%s'\n", TIMEOUT_S_MAX,
                 ESCAPED(value));
         return -EINVAL;

@@ -53,6 +53,16 @@ bool backup_dir_owns_snapshot(const struct backup_dir *d, const char *name)
 
 /* ---- settings ---- */
 
+static bool parse_hours(const char *text, uint64_t *hours)
+{
+    const uint64_t hour_ns = 3600 * NS_PER_S;
+    uint64_t ns;
+    if (quantity_parse_time(text, hour_ns, &ns) < 0)
+        return quantity_parse_count(text, hours) == 0; /* releases accept "1k" */
+    *hours = ns / hour_ns;
+    return ns % hour_ns == 0;
+}
+
 int backup_dir_change(struct backup_dir *d, const struct backup_settings *given)
 {
     const char *keep = given->keep, *full_every = given->full_every, *hours = given->overdue_after;
@@ -69,11 +79,12 @@ int backup_dir_change(struct backup_dir *d, const struct backup_settings *given)
                  full_every, BACKUP_CHAIN_MAX);
         return -1;
     }
-    if (hours && (quantity_parse_count(hours, &d->overdue_hours) < 0 ||
-                  d->overdue_hours > BACKUP_OVERDUE_MAX)) {
-        complain("backup: --overdue-after '%s' is invalid; use a number of hours up to %d, or 0 "
-                 "for never",
-                 hours, BACKUP_OVERDUE_MAX);
+    if (hours &&
+        (!parse_hours(hours, &d->overdue_hours) || d->overdue_hours > BACKUP_OVERDUE_MAX)) {
+        complain(
+            "backup: --overdue-after '%s' is invalid; use a whole number of hours up to %d, or 0 "
+            "for never",
+            hours, BACKUP_OVERDUE_MAX);
         return -1;
     }
     d->has_overdue |= hours != NULL;

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/arguments.h"
 #include "base/quantity.h"
 #include "node/snapshots/tree_snapshot_plan.h"
 
@@ -23,14 +24,13 @@ static bool parse_rule(char *text, struct retention *r)
 bool retention_parse(const char *text, struct retention *r)
 {
     const struct retention nothing = {{0}};
-    char copy[RETENTION_TEXT_SIZE], *rest = copy;
+    char rule[RETENTION_TEXT_SIZE];
+    int rc;
     *r = nothing;
-    if (snprintf(copy, sizeof copy, "%s", text) >= (int)sizeof copy)
-        return false;
-    while (rest)
-        if (!parse_rule(strsep(&rest, ","), r))
+    while ((rc = arguments_next_item(&text, rule, sizeof rule)) > 0)
+        if (!parse_rule(rule, r))
             return false;
-    return memcmp(r, &nothing, sizeof nothing) != 0;
+    return rc == 0 && memcmp(r, &nothing, sizeof nothing) != 0;
 }
 
 const char *retention_format(const struct retention *r, char out[RETENTION_TEXT_SIZE])

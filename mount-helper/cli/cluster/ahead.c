@@ -38,8 +38,7 @@ int command_ahead(int argc, char **argv)
     arguments_read(argc, argv, options, EXIT_FAILED);
     const char *set = optind < argc ? argv[optind++] : NULL;
     bool acknowledges = set && strcmp(set, "acknowledge") == 0;
-    if (optind < argc ||
-        (set && !acknowledges && strcmp(set, "on") != 0 && strcmp(set, "off") != 0))
+    if (optind < argc || (set && !acknowledges && !arguments_switch(set)))
         usage_refuse(usage, EXIT_FAILED);
     if (locate_state_dir(given, state_dir) < 0)
         return EXIT_FAILED;
@@ -51,7 +50,7 @@ int command_ahead(int argc, char **argv)
     struct buffer params = {0};
     pack_map(&params, set ? 1 : 0);
     if (set)
-        pack_key_text(&params, "set", set);
+        pack_key_text(&params, "set", arguments_switch(set));
     int status =
         asking_print(state_dir, "ahead", &params, REPLY_MS, as_json ? print_json : render_ahead);
     buffer_deinit(&params);

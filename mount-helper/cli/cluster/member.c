@@ -271,7 +271,7 @@ static void read_arguments(int argc, char **argv, struct arguments *a)
     };
     arguments_read(argc, argv, options, EXIT_FAILED);
     if (optind < argc)
-        a->verb = argv[optind++];
+        a->verb = arguments_verb(argv[optind++]);
     while (optind < argc && a->operand_count < 2)
         a->operands[a->operand_count++] = argv[optind++];
     if (!a->verb || optind < argc)
@@ -309,7 +309,7 @@ int command_member(int argc, char **argv)
     read_arguments(argc, argv, &a);
     if (!options_fit(&a))
         return EXIT_FAILED;
-    if ((strcmp(a.verb, "ls") == 0 || strcmp(a.verb, "list") == 0) && a.operand_count == 0)
+    if (strcmp(a.verb, "list") == 0 && a.operand_count == 0)
         return locate_state_dir(a.state, state_dir) < 0 ? EXIT_FAILED : list(&a, state_dir);
     for (size_t i = 0; i < ARRAY_COUNT(changes); i++) {
         const struct change *c = &changes[i];

@@ -349,7 +349,7 @@ int command_quota(int argc, char **argv)
         {"json", .flag = &as_json},  {"force", .flag = &t.is_forced}, {"help", 'h', .print = usage},
     };
     arguments_read(argc, argv, options, EXIT_FAILED);
-    const char *verb = optind < argc ? argv[optind++] : "list";
+    const char *verb = optind < argc ? arguments_verb(argv[optind++]) : "list";
     t.dir = optind < argc ? argv[optind++] : NULL;
     t.print = as_json ? print_json : print_table;
     usage_end(argc, argv, EXIT_FAILED);

@@ -2,8 +2,10 @@
 
 #include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
+#include "base/arguments.h"
 #include "mount-helper/cli/common/host.h"
 #include "mount-helper/complain.h"
 #include "node/state/names.h"
@@ -36,9 +38,27 @@ static bool is_name_for_others(const char *given)
     return !address_is_loopback(given) && strncmp(given, "localhost", strlen("localhost")) != 0;
 }
 
+/* getaddrinfo() reads 10.0.0.010 as 10.0.0.8. Below 8, a leading zero changes nothing. */
+static bool is_read_as_octal(const char *given)
+{
+    size_t size = strcspn(given, ":");
+    if (strspn(given, "0123456789.") != size)
+        return false;
+    for (size_t i = 0; i < size; i += strcspn(given + i, ".") + 1)
+        if (given[i] == '0' && strtoul(given + i, NULL, 10) >= 8)
+            return true;
+    return false;
+}
+
 int naming_resolve(const char *verb, const char *given, bool is_own, char out[ADDRESS_MAX + 1])
 {
     char text[HOST_NAME_SIZE];
+    if (is_read_as_octal(given)) {
+        complain("%s: \"%.80s\" has a number with a leading zero, which would be read as octal; "
+                 "omit the zero",
+                 verb, given);
+        return -EINVAL;
+    }
     int rc = add_port(given, text) ? resolve(text, is_own, out) : -EINVAL;
     if (rc < 0)
         complain(
@@ -65,45 +85,46 @@ void naming_note(const char *state_dir, const char *member, const char *given)
                  state_dir, strerror(-rc), given);
 }
 
-/* Splits the first "NAME=HOST:PORT" entry of @list. Returns a pointer to the end of the entry, or
- * NULL if it is malformed. */
-static const char *parse_entry(const char *list, char member[MEMBER_NAME_MAX + 1],
-                               char host[HOST_NAME_SIZE])
+/* Takes the next "NAME=HOST:PORT" from @list. Returns 1, 0 at the end, or -E2BIG if it is
+ * malformed.
+ */
+static int next_entry(const char **list, char member[MEMBER_NAME_MAX + 1],
+                      char host[HOST_NAME_SIZE])
 {
-    size_t size = strcspn(list, ","), name_size = strcspn(list, "=,");
-    if (name_size == size || name_size > MEMBER_NAME_MAX || size - name_size > HOST_NAME_SIZE)
-        return NULL;
-    snprintf(member, MEMBER_NAME_MAX + 1, "%.*s", (int)name_size, list);
-    snprintf(host, HOST_NAME_SIZE, "%.*s", (int)(size - name_size - 1), list + name_size + 1);
-    return list + size;
+    char entry[MEMBER_NAME_MAX + 1 + HOST_NAME_SIZE];
+    int rc = arguments_next_item(list, entry, sizeof entry);
+    if (rc <= 0)
+        return rc;
+    size_t name_size = strcspn(entry, "=");
+    if (!entry[name_size] || name_size > MEMBER_NAME_MAX ||
+        snprintf(host, HOST_NAME_SIZE, "%s", entry + name_size + 1) >= HOST_NAME_SIZE)
+        return -E2BIG;
+    snprintf(member, MEMBER_NAME_MAX + 1, "%.*s", (int)name_size, entry);
+    return 1;
 }
 
 int naming_resolve_list(const char *verb, const char *given, const char *own,
                         char out[NAMING_LIST_SIZE])
 {
     char member[MEMBER_NAME_MAX + 1], host[HOST_NAME_SIZE], address[ADDRESS_MAX + 1];
-    const char *at = given;
     size_t size = 0;
-    do {
-        at = parse_entry(at, member, host);
-        if (!at || size + strlen(member) + ADDRESS_MAX + 3 > NAMING_LIST_SIZE)
+    int rc;
+    out[0] = '\0';
+    while ((rc = next_entry(&given, member, host)) > 0) {
+        if (size + strlen(member) + ADDRESS_MAX + 3 > NAMING_LIST_SIZE)
             return -E2BIG;
-        int rc = naming_resolve(verb, host, strcmp(member, own) == 0, address);
+        rc = naming_resolve(verb, host, strcmp(member, own) == 0, address);
         if (rc < 0)
             return rc;
         size += (size_t)snprintf(out + size, NAMING_LIST_SIZE - size, "%s%s=%s", size ? "," : "",
                                  member, address);
-    } while (*at++ == ',');
-    return 0;
+    }
+    return rc;
 }
 
 void naming_note_list(const char *state_dir, const char *given)
 {
     char member[MEMBER_NAME_MAX + 1], host[HOST_NAME_SIZE];
-    const char *at = given;
-    do {
-        at = parse_entry(at, member, host);
-        if (at)
-            naming_note(state_dir, member, host);
-    } while (at && *at++ == ',');
+    while (next_entry(&given, member, host) > 0)
+        naming_note(state_dir, member, host);
 }

@@ -98,15 +98,8 @@ int starting_mount(const char *state_dir)
 /* With these reasons, a host cannot do its part, whether or not the others have a quorum. */
 static bool has_own_problem(const msgpack_object *status)
 {
-    char code[32];
-    const msgpack_object_array *reasons = admin_get_array(status, "reasons");
-    for (uint32_t i = 0; i < reasons->size; i++) {
-        admin_get_text(&reasons->ptr[i], "code", code, sizeof code, "");
-        if (strcmp(code, "disk_short") == 0 || strcmp(code, "quarantined") == 0 ||
-            strcmp(code, "address_lost") == 0)
-            return true;
-    }
-    return false;
+    return report_has_reason(status, "disk_short") || report_has_reason(status, "quarantined") ||
+           report_has_reason(status, "address_lost");
 }
 
 int starting_report(const char *verb, const char *state_dir)

@@ -395,7 +395,7 @@ int command_dev(int argc, char **argv)
     struct dev_arguments a = {.dir = DEFAULT_DIR};
     read_arguments(argc, argv, &a);
     for (size_t i = 0; i < ARRAY_COUNT(verbs); i++) {
-        if (strcmp(a.verb, verbs[i].name) != 0)
+        if (strcmp(arguments_verb(a.verb), verbs[i].name) != 0)
             continue;
         return verbs[i].run(&a);
     }

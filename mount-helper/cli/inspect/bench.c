@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/arguments.h"
+#include "base/quantity.h"
 #include "mount-helper/cli/common/commands.h"
 #include "mount-helper/cli/common/print.h"
 #include "mount-helper/complain.h"
@@ -181,10 +182,7 @@ static int check_room(const char *dir)
 
 static int read_seconds(char *text, void *seconds)
 {
-    char *end;
-    uint64_t given = strtoull(text, &end, 10);
-    *(uint64_t *)seconds = given;
-    if (!*end && given > 0 && given <= SECONDS_MAX)
+    if (quantity_parse_seconds(text, 1, SECONDS_MAX, seconds))
         return 0;
     complain("bench: invalid --seconds %s; use a number from 1 to %d", text, SECONDS_MAX);
     return -EINVAL;

@@ -12,6 +12,7 @@
 
 #include "base/arguments.h"
 #include "base/escape.h"
+#include "base/quantity.h"
 #include "mount-helper/cli/common/asking.h"
 #include "mount-helper/complain.h"
 #include "mount-helper/cli/common/locate.h"
@@ -40,14 +41,14 @@ struct arguments {
 
 static int read_interval(char *text, void *ms)
 {
-    char *end;
-    double seconds = strtod(text, &end);
-    if (end == text || *end || !(seconds >= INTERVAL_S_MIN && seconds <= INTERVAL_S_MAX)) {
+    uint64_t ns;
+    if (quantity_parse_time(text, NS_PER_S, &ns) < 0 || (double)ns / NS_PER_S < INTERVAL_S_MIN ||
+        ns > INTERVAL_S_MAX * NS_PER_S) {
         complain("top: invalid --interval %s; use a number of seconds from %g to %d", text,
                  INTERVAL_S_MIN, INTERVAL_S_MAX);
         return -EINVAL;
     }
-    *(int *)ms = (int)(seconds * 1000);
+    *(int *)ms = (int)(ns / NS_PER_MS);
     return 0;
 }
 

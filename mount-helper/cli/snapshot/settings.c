@@ -6,6 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/arguments.h"
 #include "base/exit_codes.h"
 #include "mount-helper/cli/common/print.h"
 #include "mount-helper/cli/common/usage.h"
@@ -34,9 +35,24 @@ static bool parse_rule(const char *text, uint64_t keep[TREE_SNAPSHOT_RULES])
     return false;
 }
 
+/* Changes the counts that @list names. "off" sets all to 0. */
+static bool parse_rules(const char *list, uint64_t keep[TREE_SNAPSHOT_RULES])
+{
+    const char *state = arguments_switch(list);
+    if (state && strcmp(state, "off") == 0) {
+        memset(keep, 0, TREE_SNAPSHOT_RULES * sizeof *keep);
+        return true;
+    }
+    char rule[32];
+    int rc, count = 0;
+    while ((rc = arguments_next_item(&list, rule, sizeof rule)) > 0 && parse_rule(rule, keep))
+        count++;
+    return rc == 0 && count > 0;
+}
+
 static int read_rule(const char *text, uint64_t keep[TREE_SNAPSHOT_RULES])
 {
-    if (parse_rule(text, keep))
+    if (parse_rules(text, keep))
         return 0;
     complain("snapshot: the rule '%s' is invalid; use hourly, daily, weekly or monthly with a "
              "count from 0 to %d, as in daily=14",
@@ -95,16 +111,8 @@ int snapshot_schedule(int argc, char **argv)
 int snapshot_set_schedule(const char *state_dir, const char *value)
 {
     uint64_t wanted[TREE_SNAPSHOT_RULES] = {0}, previous[TREE_SNAPSHOT_RULES];
-    char rule[32];
-    for (const char *at = strcmp(value, "off") == 0 ? NULL : value; at;) {
-        size_t size = strcspn(at, ",");
-        if (size >= sizeof rule)
-            return -EINVAL;
-        snprintf(rule, sizeof rule, "%.*s", (int)size, at);
-        if (!parse_rule(rule, wanted))
-            return -EINVAL;
-        at = at[size] ? at + size + 1 : NULL;
-    }
+    if (!parse_rules(value, wanted))
+        return -EINVAL;
     /* Without a quorum this fails first, so that nothing changes long after the error. */
     if (fetch_schedule(state_dir, previous) < 0 || snapshot_client_schedule(state_dir, wanted) < 0)
         return -EIO;

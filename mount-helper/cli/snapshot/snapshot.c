@@ -3,6 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/arguments.h"
 #include "base/limits.h"
 #include "mount-helper/cli/common/commands.h"
 #include "mount-helper/cli/common/usage.h"
@@ -15,9 +16,10 @@ int command_snapshot(int argc, char **argv)
         const char *name;
         int (*run)(int argc, char **argv);
     } subcommands[] = {
-        {"create", snapshot_create}, {"list", snapshot_list},         {"ls", snapshot_list},
-        {"delete", snapshot_delete}, {"schedule", snapshot_schedule}, {"keep", snapshot_keep},
-        {"access", snapshot_access}, {"diff", snapshot_diff},         {"restore", snapshot_restore},
+        {"create", snapshot_create},   {"list", snapshot_list},
+        {"remove", snapshot_delete},   {"schedule", snapshot_schedule},
+        {"keep", snapshot_keep},       {"access", snapshot_access},
+        {"diff", snapshot_diff},       {"restore", snapshot_restore},
         {"abandon", snapshot_abandon},
     };
     if (argc < 2)
@@ -27,7 +29,7 @@ int command_snapshot(int argc, char **argv)
         return EXIT_FINE;
     }
     for (size_t i = 0; i < ARRAY_COUNT(subcommands); i++)
-        if (strcmp(argv[1], subcommands[i].name) == 0)
+        if (strcmp(arguments_verb(argv[1]), subcommands[i].name) == 0)
             return subcommands[i].run(argc - 1, argv + 1);
     complain("snapshot: unknown subcommand '%s'; see paxfs snapshot --help", argv[1]);
     return EXIT_FAILED;

@@ -8,6 +8,7 @@
 
 #include "base/arguments.h"
 #include "base/escape.h"
+#include "base/quantity.h"
 #include "base/units.h"
 #include "mount-helper/cli/common/locate.h"
 #include "mount-helper/cli/common/print.h"
@@ -73,16 +74,11 @@ static const struct {
     uint64_t seconds;
 } time_units[] = {{"d", 86400}, {"h", 3600}, {"m", 60}, {"s", 1}};
 
+/* A bare 7 could be meant as days, and would purge volumes after seconds. */
 static bool parse_duration(const char *text, uint64_t *seconds)
 {
-    size_t digits = strspn(text, "0123456789");
-    *seconds = 0;
-    for (size_t i = 0; digits > 0 && digits < 10 && i < ARRAY_COUNT(time_units); i++)
-        if (strcmp(text + digits, time_units[i].suffix) == 0) {
-            *seconds = strtoull(text, NULL, 10) * time_units[i].seconds;
-            return true;
-        }
-    return strcmp(text, "0") == 0;
+    return quantity_parse_seconds(text, 0, UINT64_MAX, seconds) &&
+           (*seconds == 0 || strpbrk(text, "smhd"));
 }
 
 static const char *format_duration(uint64_t seconds, char out[UNITS_TEXT_SIZE])
@@ -301,10 +297,9 @@ static const struct subcommand {
     bool maintains;      /* cleans up afterwards, for clusters that run no volume service */
 } subcommands[] = {
     {"create", run_create, 1, 1, false, true},    {"list", run_list, 0, 1, false, false},
-    {"ls", run_list, 0, 1, false, false},         {"resize", run_resize, 2, 2, false, false},
-    {"access", run_access, 2, 2, false, false},   {"snapshot", run_snapshot, 2, 2, true, true},
-    {"restore", run_restore, 2, 2, true, true},   {"remove", run_remove, 1, 1, true, true},
-    {"rm", run_remove, 1, 1, true, true},         {"undelete", run_undelete, 1, 1, false, false},
+    {"resize", run_resize, 2, 2, false, false},   {"access", run_access, 2, 2, false, false},
+    {"snapshot", run_snapshot, 2, 2, true, true}, {"restore", run_restore, 2, 2, true, true},
+    {"remove", run_remove, 1, 1, true, true},     {"undelete", run_undelete, 1, 1, false, false},
     {"purge", run_purge, 0, 1, false, true},      {"retention", run_retention, 0, 1, false, false},
     {"release", run_release, 2, 2, false, false},
 };
@@ -340,7 +335,7 @@ static const struct subcommand *read_arguments(int argc, char **argv, struct inv
         {"help", 'h', .print = usage},
     };
     arguments_read(argc, argv, options, EXIT_FAILED);
-    const char *name = optind < argc ? argv[optind++] : "list";
+    const char *name = optind < argc ? arguments_verb(argv[optind++]) : "list";
     const struct subcommand *s = subcommands, *end = s + ARRAY_COUNT(subcommands);
     while (s < end && strcmp(s->name, name) != 0)
         s++;
