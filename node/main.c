@@ -33,7 +33,7 @@
 #include "node/node.h"
 #include "node/report/http.h"
 #include "node/state/keyfile.h"
-#include "node/state/log_level.h"
+#include "node/state/setting_table.h"
 #include "node/writebehind/writebehind.h"
 
 struct options {
@@ -59,7 +59,7 @@ static const char usage[] =
 static int set_log_level(char *text, void *into)
 {
     *(const char **)into = text;
-    int level = log_level_parse(text);
+    int level = setting_parse_word(SETTING_LOG_LEVEL, text);
     if (level >= 0) {
         log_set_level((enum log_level)level);
         return 0;
@@ -341,7 +341,7 @@ int main(int argc, char **argv)
         return complain(state_dir, "cannot save the --reads setting",
                         rc == -EINVAL ? "expected leases or majority" : strerror(-rc));
     if (!o.log_level)
-        log_set_level(log_level_load(state_dir));
+        log_set_level(setting_load_word(state_dir, SETTING_LOG_LEVEL));
     log_set_node(node.host.config.name);
     advice_set_arbiter(node.host.config.is_arbiter);
     journal_open();

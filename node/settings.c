@@ -1,13 +1,11 @@
 #include "node/settings.h"
 
-#include <string.h>
-
+#include "base/log.h"
 #include "node/node.h"
 #include "node/report/http.h"
 #include "node/report/routes.h"
-#include "node/state/distant_reads.h"
 #include "node/state/lock_fence.h"
-#include "node/state/log_level.h"
+#include "node/state/setting_table.h"
 
 void settings_reopen_http(struct node *n)
 {
@@ -15,27 +13,30 @@ void settings_reopen_http(struct node *n)
     n->sources.http = http_open(&n->host, route_find, &n->sources);
 }
 
+/* Returns false if the setting needs a restart. */
+static bool apply(struct node *n, enum setting_id id)
+{
+    struct host *h = &n->host;
+    if (id == SETTING_LOG_LEVEL)
+        log_set_level(setting_load_word(h->state_dir, id));
+    else if (id == SETTING_DISTANT_READS)
+        h->reads.distant_reads = setting_load_word(h->state_dir, id);
+    else if (id == SETTING_LOCK_FENCE || id == SETTING_LOCK_SERVERS)
+        lock_fence_apply(h->state_dir, &h->mount.lock_policy);
+    else if (id == SETTING_HTTP && h->stop_phase == STOP_NOT)
+        settings_reopen_http(n);
+    else
+        return false;
+    return true;
+}
+
 void settings_on_request(void *node, struct admin_request *r, const msgpack_object *params)
 {
     struct node *n = node;
     char name[32];
-    bool is_applied = false;
-    int http_errno = 0;
-    admin_get_text(params, "name", name, sizeof name, "");
-    if (strcmp(name, "log-level") == 0) {
-        log_set_level(log_level_load(n->host.state_dir));
-        is_applied = true;
-    } else if (strcmp(name, "distant-reads") == 0) {
-        n->host.reads.distant_reads = distant_reads_load(n->host.state_dir);
-        is_applied = true;
-    } else if (strcmp(name, "lock-fence") == 0 || strcmp(name, "lock-servers") == 0) {
-        lock_fence_apply(n->host.state_dir, &n->host.mount.lock_policy);
-        is_applied = true;
-    } else if (strcmp(name, "http") == 0 && n->host.stop_phase == STOP_NOT) {
-        settings_reopen_http(n);
-        http_errno = -http_error(n->sources.http);
-        is_applied = true;
-    }
+    enum setting_id id = setting_find(admin_get_text(params, "name", name, sizeof name, ""));
+    bool is_applied = apply(n, id);
+    int http_errno = is_applied && id == SETTING_HTTP ? -http_error(n->sources.http) : 0;
     struct buffer result = {0};
     pack_map(&result, 2);
     pack_key_bool(&result, "is_applied", is_applied);

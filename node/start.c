@@ -20,8 +20,8 @@
 #include "node/members/recovery.h"
 #include "node/node.h"
 #include "node/observers.h"
-#include "node/state/distant_reads.h"
 #include "node/state/lock_fence.h"
+#include "node/state/setting_table.h"
 #include "node/state/tls_check.h"
 #include "node/report/http.h"
 #include "node/report/routes.h"
@@ -356,7 +356,7 @@ static int open_threads(struct node *n, char *error, size_t error_size)
     struct store_thread_callbacks store_thread = threads_store_callbacks(n);
     clients_init(&h->clients, h->config.node_id, h->life, threads_wake_for_submit, h);
     int rc = reads_init(&h->reads, h->store, h->pending, host_wake, h);
-    h->reads.distant_reads = distant_reads_load(h->state_dir);
+    h->reads.distant_reads = setting_load_word(h->state_dir, SETTING_DISTANT_READS);
     if (rc == 0)
         rc = open_ahead(n);
     if (rc == 0)

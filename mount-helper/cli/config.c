@@ -19,33 +19,37 @@
 
 #define STATUS_MS 10000
 
-static const char usage[] =
+static const char synopsis[] =
     "usage: paxfs config list            list all settings; the same as paxfs config\n"
     "       paxfs config get [NAME]      print one value, or all names and values\n"
     "       paxfs config set NAME VALUE  change a setting; also NAME=VALUE\n"
     "All forms accept --json and --state DIR|MNT. The filesystem stays mounted.\n"
-    "The value default restores the default, which is listed first below.\n"
-    "Settings of this host:\n"
-    "  http               default, ADDR:PORT or off: the metrics and the status page\n"
-    "  log-level          info, error, warn or debug\n"
-    "  reads              leases or majority; takes effect after paxfs restart\n"
-    "  distant-reads      auto, local or remote: if this host is distant, local slows\n"
-    "                     the others' changes, and remote slows this host's reads\n"
-    "  lock-fence         service, host or file: which changes fail after another\n"
-    "                     host has taken a lock; applies to later locks\n"
-    "  lock-servers       the units of Samba and NFS-Ganesha, other units, or none:\n"
-    "                     servers whose byte-range locks have the scope file\n"
-    "  notify             off or on: inotify events for the changes of other hosts\n"
-    "  cache-size         auto, or 32K to 1T: only on a light member;\n"
-    "                     takes effect after paxfs restart\n"
-    "Settings of the cluster, whose change needs a quorum:\n"
-    "  lock-timeout       10, or 3 to 3600: the seconds for which a host must be\n"
-    "                     silent before other hosts can take its locks\n"
-    "  ahead              on or off: write-behind; see paxfs help ahead\n"
-    "  snapshot-schedule  off, or how many hourly, daily, weekly and monthly snapshots\n"
-    "                     to keep, as in hourly=24,daily=7; other rules are turned off\n"
-    "  snapshot-access    root, group:GROUP or all: who may browse snapshots\n"
-    "  stale-access       root or all: who may enter MNT/.paxfs/stale\n";
+    "The value default restores the default, which is listed first below.\n";
+
+static void print_meanings(FILE *out, bool is_replicated)
+{
+    for (const struct setting *s = setting_table; s < setting_table + SETTINGS_COUNT; s++) {
+        for (const char *line = s->meaning; s->is_replicated == is_replicated && *line;) {
+            int size = (int)strcspn(line, "\n");
+            fprintf(out, "  %-17s  %.*s\n", line == s->meaning ? s->name : "", size, line);
+            line += size + (line[size] == '\n');
+        }
+    }
+}
+
+static const char *make_usage(void)
+{
+    static char text[8192];
+    FILE *out = fmemopen(text, sizeof text - 1, "w");
+    if (!out)
+        return synopsis;
+    fprintf(out, "%sSettings of this host:\n", synopsis);
+    print_meanings(out, false);
+    fputs("Settings of the cluster, whose change needs a quorum:\n", out);
+    print_meanings(out, true);
+    fclose(out);
+    return text;
+}
 
 struct row {
     const struct setting *setting;
@@ -55,10 +59,9 @@ struct row {
 
 static const struct setting *find(const char *name)
 {
-    for (size_t i = 0; i < SETTINGS_COUNT; i++) {
-        if (strcmp(name, setting_table[i].name) == 0)
-            return &setting_table[i];
-    }
+    enum setting_id id = setting_find(name);
+    if (id < SETTINGS_COUNT)
+        return &setting_table[id];
     complain("config: unknown setting '%s'; paxfs config --help lists the settings", name);
     return NULL;
 }
@@ -67,7 +70,7 @@ static const struct setting *find(const char *name)
 
 static bool read_saved(const char *state_dir, struct row *row)
 {
-    int rc = row->setting->get_saved(state_dir, row->value);
+    int rc = setting_get_saved(row->setting, state_dir, row->value);
     if (rc < 0)
         complain("config: cannot read %s in %s: %s; set it again", row->setting->name, state_dir,
                  strerror(-rc));
@@ -89,9 +92,9 @@ static bool read_replicated(const char *state_dir, struct row *rows, size_t coun
         return false;
     }
     for (struct row *row = rows; row < rows + count; row++) {
-        if (!row->setting->get_replicated)
+        if (!row->setting->is_replicated)
             continue;
-        row->is_known = row->setting->get_replicated(&status.result, row->value);
+        row->is_known = setting_get_replicated(row->setting, &status.result, row->value);
         knows_all &= row->is_known;
     }
     if (!knows_all && admin_get_bool(admin_get(&status.result, "node"), "arbiter", false))
@@ -110,8 +113,8 @@ static bool read_replicated(const char *state_dir, struct row *rows, size_t coun
 
 static bool read_one(const char *state_dir, struct row *row)
 {
-    return row->setting->get_saved ? read_saved(state_dir, row)
-                                   : read_replicated(state_dir, row, 1);
+    return row->setting->is_replicated ? read_replicated(state_dir, row, 1)
+                                       : read_saved(state_dir, row);
 }
 
 /* ---- output ---- */
@@ -123,7 +126,7 @@ static const char *value_of(const struct row *row)
 
 static const char *scope_of(const struct row *row)
 {
-    return row->setting->get_saved ? "host" : "cluster";
+    return row->setting->is_replicated ? "cluster" : "host";
 }
 
 static bool is_default(const struct row *row)
@@ -195,7 +198,7 @@ static int list(const char *state_dir, bool as_table, bool as_json)
     int status = EXIT_FINE;
     for (size_t i = 0; i < count; i++) {
         rows[i].setting = &setting_table[i];
-        if (setting_table[i].get_saved && !read_saved(state_dir, &rows[i]))
+        if (!setting_table[i].is_replicated && !read_saved(state_dir, &rows[i]))
             status = EXIT_FAILED;
     }
     (void)read_replicated(state_dir, rows, count);
@@ -224,7 +227,8 @@ static int set(const char *state_dir, const struct setting *s, const char *value
     static const char *const effects[] = {
         [SETTING_NOW] = "now", [SETTING_AT_START] = "start", [SETTING_AFTER_RESTART] = "restart"};
     struct row row = {.setting = s};
-    int effect = s->set(state_dir, strcmp(value, "default") == 0 ? s->default_value : value);
+    int effect =
+        setting_set(s, state_dir, strcmp(value, "default") == 0 ? s->default_value : value);
     if (effect == -EINVAL)
         complain("config: invalid value '%s' for %s; expected %s or default", value, s->name,
                  s->values);
@@ -242,13 +246,13 @@ static int set(const char *state_dir, const struct setting *s, const char *value
     else
         printf("%s is now %s%s%s\n", s->name, row.value,
                strcmp(s->name, "lock-timeout") == 0 ? " s" : "",
-               s->get_saved ? "" : " on all hosts");
+               s->is_replicated ? " on all hosts" : "");
     return EXIT_FINE;
 }
 
 int command_config(int argc, char **argv)
 {
-    const char *given = NULL;
+    const char *given = NULL, *usage = make_usage();
     bool as_json = false;
     char state_dir[PATH_MAX];
     const struct argument options[] = {

@@ -1,6 +1,5 @@
 #include "mount-helper/cli/setting.h"
 
-#include <ctype.h>
 #include <errno.h>
 #include <grp.h>
 #include <inttypes.h>
@@ -20,9 +19,7 @@
 #include "node/report/http.h"
 #include "node/state/cache_size.h"
 #include "node/state/config.h"
-#include "node/state/distant_reads.h"
 #include "node/state/lock_fence.h"
-#include "node/state/log_level.h"
 
 #define APPLY_MS 10000
 
@@ -36,7 +33,8 @@ static int fail_save(const char *state_dir, const char *name, int error)
     return -EIO;
 }
 
-/* Asks the daemon to apply a setting. @saved is the result of saving it. Returns as set() does. */
+/* Asks the daemon to apply a setting. @saved is the result of saving it. Returns as
+ * setting_set() does. */
 static int apply(const char *state_dir, const char *name, const char *value, int saved)
 {
     struct buffer params = {0};
@@ -80,17 +78,6 @@ static int set_http(const char *state_dir, const char *value)
     return apply(state_dir, "http", value, http_choose(state_dir, value));
 }
 
-static int get_log_level(const char *state_dir, char value[SETTING_VALUE_SIZE])
-{
-    snprintf(value, SETTING_VALUE_SIZE, "%s", log_level_name(log_level_load(state_dir)));
-    return 0;
-}
-
-static int set_log_level(const char *state_dir, const char *value)
-{
-    return apply(state_dir, "log-level", value, log_level_save(state_dir, value));
-}
-
 static int get_reads(const char *state_dir, char value[SETTING_VALUE_SIZE])
 {
     struct config config;
@@ -104,28 +91,6 @@ static int set_reads(const char *state_dir, const char *value)
 {
     struct config unused;
     return apply(state_dir, "reads", value, config_choose_reads(state_dir, &unused, value));
-}
-
-static int get_distant_reads(const char *state_dir, char value[SETTING_VALUE_SIZE])
-{
-    snprintf(value, SETTING_VALUE_SIZE, "%s", distant_reads_name(distant_reads_load(state_dir)));
-    return 0;
-}
-
-static int set_distant_reads(const char *state_dir, const char *value)
-{
-    return apply(state_dir, "distant-reads", value, distant_reads_save(state_dir, value));
-}
-
-static int get_lock_fence(const char *state_dir, char value[SETTING_VALUE_SIZE])
-{
-    snprintf(value, SETTING_VALUE_SIZE, "%s", lock_fence_name(lock_fence_load(state_dir)));
-    return 0;
-}
-
-static int set_lock_fence(const char *state_dir, const char *value)
-{
-    return apply(state_dir, "lock-fence", value, lock_fence_save(state_dir, value));
 }
 
 static int set_lock_servers(const char *state_dir, const char *value)
@@ -160,7 +125,7 @@ static int set_cache_size(const char *state_dir, const char *value)
 
 /* ---- the cluster ---- */
 
-/* Sends a change to the cluster, and frees @params. Returns as set() does. */
+/* Sends a change to the cluster, and frees @params. Returns as setting_set() does. */
 static int submit(const char *state_dir, const char *method, struct buffer *params)
 {
     struct admin_response response;
@@ -268,30 +233,52 @@ static int set_stale_access(const char *state_dir, const char *value)
     return submit(state_dir, "stale_access", &params);
 }
 
-static_assert(LOCK_TIMEOUT_S_DEFAULT == 10 && LOCK_TIMEOUT_S_MIN == 3 && LOCK_TIMEOUT_S_MAX == 3600,
-              "the table quotes these limits");
 static_assert(SETTING_NOW == 0, "the functions of snapshot.h return 0");
 
-const struct setting setting_table[SETTINGS_COUNT] = {
-    {"http", "default", "ADDR:PORT (with an IP address), off", get_http, NULL, set_http},
-    {"log-level", "info", "error, warn, info, debug", get_log_level, NULL, set_log_level},
-    {"reads", "leases", "leases, majority", get_reads, NULL, set_reads},
-    {"distant-reads", "auto", "auto, local, remote", get_distant_reads, NULL, set_distant_reads},
-    {"lock-fence", "service", "service, host, file", get_lock_fence, NULL, set_lock_fence},
-    {"lock-servers", LOCK_SERVERS_DEFAULT,
-     "a list such as smbd.service,libpod-1f3e*, in which each name has a suffix or a * and at most "
-     "47 characters; none",
-     lock_servers_load, NULL, set_lock_servers},
-    {"notify", "off", "on, off", get_notify, NULL, set_notify},
-    {"lock-timeout", "10", "whole seconds from 3 to 3600", NULL, get_lock_timeout,
-     set_lock_timeout},
-    {"ahead", "on", "on, off", NULL, get_ahead, set_ahead},
-    {"snapshot-schedule", "off", "rules such as hourly=24,daily=7,weekly=4,monthly=12, off", NULL,
-     get_schedule, snapshot_set_schedule},
-    {"snapshot-access", "root", "root, group:GROUP, all", NULL, get_access, snapshot_set_access},
-    {"stale-access", "root", "root, all", NULL, get_stale_access, set_stale_access},
-    {"cache-size", CACHE_SIZE_AUTO, CACHE_SIZE_VALUES, cache_size_load, NULL, set_cache_size},
+/* For the settings without `words`. */
+static const struct {
+    int (*set)(const char *state_dir, const char *value);
+    int (*get_saved)(const char *state_dir, char value[SETTING_VALUE_SIZE]);
+    bool (*get_replicated)(const msgpack_object *status, char value[SETTING_VALUE_SIZE]);
+} functions[SETTINGS_COUNT] = {
+    [SETTING_HTTP] = {set_http, .get_saved = get_http},
+    [SETTING_READS] = {set_reads, .get_saved = get_reads},
+    [SETTING_LOCK_SERVERS] = {set_lock_servers, .get_saved = lock_servers_load},
+    [SETTING_NOTIFY] = {set_notify, .get_saved = get_notify},
+    [SETTING_LOCK_TIMEOUT] = {set_lock_timeout, .get_replicated = get_lock_timeout},
+    [SETTING_AHEAD] = {set_ahead, .get_replicated = get_ahead},
+    [SETTING_SNAPSHOT_SCHEDULE] = {snapshot_set_schedule, .get_replicated = get_schedule},
+    [SETTING_SNAPSHOT_ACCESS] = {snapshot_set_access, .get_replicated = get_access},
+    [SETTING_STALE_ACCESS] = {set_stale_access, .get_replicated = get_stale_access},
+    [SETTING_CACHE_SIZE] = {set_cache_size, .get_saved = cache_size_load},
 };
+
+static enum setting_id id_of(const struct setting *s)
+{
+    return (enum setting_id)(s - setting_table);
+}
+
+int setting_get_saved(const struct setting *s, const char *state_dir,
+                      char value[SETTING_VALUE_SIZE])
+{
+    if (!s->words[0])
+        return functions[id_of(s)].get_saved(state_dir, value);
+    snprintf(value, SETTING_VALUE_SIZE, "%s", s->words[setting_load_word(state_dir, id_of(s))]);
+    return 0;
+}
+
+bool setting_get_replicated(const struct setting *s, const msgpack_object *status,
+                            char value[SETTING_VALUE_SIZE])
+{
+    return functions[id_of(s)].get_replicated(status, value);
+}
+
+int setting_set(const struct setting *s, const char *state_dir, const char *value)
+{
+    if (!s->words[0])
+        return functions[id_of(s)].set(state_dir, value);
+    return apply(state_dir, s->name, value, setting_save_word(state_dir, id_of(s), value));
+}
 
 size_t setting_count(const char *state_dir)
 {

@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 #include "fs/store/read/lock_query.h"
-#include "node/state/lock_fence.h"
+#include "node/state/setting_table.h"
 
 static struct fences own_fences(const struct host *h)
 {
@@ -31,7 +31,8 @@ void fence_report_pack(struct buffer *b, const struct host *h)
     const struct frontend_view view = view_of(h);
     size_t map = pack_begin(b, "fencing");
     pack_key_u64(b, "lock_timeout_s", membership_lock_timeout_s(&h->membership));
-    pack_key_text(b, "lock_fence", lock_fence_name(h->mount.lock_policy.settings.scope));
+    pack_key_text(b, "lock_fence",
+                  setting_table[SETTING_LOCK_FENCE].words[h->mount.lock_policy.settings.scope]);
     pack_key_bool(b, "host_fenced", own.is_host_fenced || view.is_fenced);
     pack_key_u64(b, "fenced_services", h->mount.frontend ? own.count : 0);
     pack_key_u64(b, "refused_calls", view.fence_refusals);

@@ -6,52 +6,14 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/arguments.h"
 #include "base/limits.h"
 #include "base/note.h"
 #include "fs/lock_table.h"
+#include "node/state/setting_table.h"
 
-#define NOTE         "lock-fence"
 #define SERVERS_NOTE "lock-servers"
 #define NO_SERVERS   "none"
-
-static const char *const names[] = {[LOCK_FENCE_SERVICE] = "service",
-                                    [LOCK_FENCE_HOST] = "host",
-                                    [LOCK_FENCE_FILE] = "file",
-                                    [LOCK_FENCE_DESCRIPTOR] = "descriptor"};
-
-static int parse(const char *name)
-{
-    for (size_t i = 0; i < ARRAY_COUNT(names); i++) {
-        if (strcmp(name, names[i]) == 0)
-            return (int)i;
-    }
-    return -EINVAL;
-}
-
-const char *lock_fence_name(enum lock_fence scope)
-{
-    return names[scope];
-}
-
-int lock_fence_save(const char *state_dir, const char *name)
-{
-    char text[16];
-    if (parse(name) < 0)
-        return -EINVAL;
-    snprintf(text, sizeof text, "%s\n", name);
-    return note_write(state_dir, NOTE, text);
-}
-
-enum lock_fence lock_fence_load(const char *state_dir)
-{
-    char text[64];
-    int rc = note_read(state_dir, NOTE, text, sizeof text);
-    if (rc < 0)
-        return rc == -ENOENT ? LOCK_FENCE_SERVICE : LOCK_FENCE_HOST;
-    text[strcspn(text, "\n")] = '\0';
-    rc = parse(text);
-    return rc < 0 ? LOCK_FENCE_HOST : (enum lock_fence)rc;
-}
 
 /* A longer name could never match, because the names of units are shortened. One without a suffix
  * or a wildcard, such as "smbd", is almost certainly a mistake. */
@@ -64,22 +26,19 @@ static bool is_pattern(const char *text, size_t size)
     return size < LOCK_UNIT_SIZE && strcspn(text, ".*") < size;
 }
 
-static bool is_list(const char *units)
-{
-    size_t size = strcspn(units, ",");
-    while (units[size] == ',' && is_pattern(units, size)) {
-        units += size + 1;
-        size = strcspn(units, ",");
-    }
-    return is_pattern(units, size);
-}
-
 int lock_servers_save(const char *state_dir, const char *units)
 {
-    char text[LOCK_SERVERS_SIZE + 1];
-    if (strlen(units) >= LOCK_SERVERS_SIZE || (strcmp(units, NO_SERVERS) != 0 && !is_list(units)))
+    char text[2 * LOCK_SERVERS_SIZE], unit[LOCK_UNIT_SIZE];
+    bool is_none = strcmp(units, NO_SERVERS) == 0;
+    size_t size = 0;
+    for (int rc; (rc = arguments_next_item(&units, unit, sizeof unit));) {
+        size += (size_t)snprintf(text + size, sizeof text - size, "%s,", unit);
+        if (rc < 0 || size > LOCK_SERVERS_SIZE || !(is_none || is_pattern(unit, strlen(unit))))
+            return -EINVAL;
+    }
+    if (size == 0)
         return -EINVAL;
-    snprintf(text, sizeof text, "%s\n", units);
+    text[size - 1] = '\n';
     return note_write(state_dir, SERVERS_NOTE, text);
 }
 
@@ -94,7 +53,7 @@ int lock_servers_load(const char *state_dir, char units[LOCK_SERVERS_SIZE])
 
 void lock_fence_apply(const char *state_dir, struct lock_policy *policy)
 {
-    struct lock_settings settings = {.scope = lock_fence_load(state_dir)};
+    struct lock_settings settings = {.scope = setting_load_word(state_dir, SETTING_LOCK_FENCE)};
     (void)lock_servers_load(state_dir, settings.servers);
     if (strcmp(settings.servers, NO_SERVERS) == 0)
         settings.servers[0] = '\0';

@@ -5,7 +5,7 @@ from pathlib import Path
 from .source import Mismatch, array, code, output, parse, preprocessed, require_none, string
 from .tables import markdown
 
-SETTINGS = "mount-helper/cli/setting.c"
+SETTINGS = "node/state/setting_table.c"
 OTHER_PROGRAMS = ("paxfsd", "mount.paxfs", "paxfs-docker", "paxfs-csi")
 SUBCOMMANDS_WITH_HELP = {"backup": ["backup run"]}
 

@@ -76,7 +76,7 @@ def array(text: str, name: str) -> list[list[str]]:
     match = re.search(rf"\b{name}\[\w*\] = \{{", text)
     if not match:
         raise Mismatch(f"the array {name} no longer exists")
-    return [items(parse(r"\{(.*\})", element, name)[0], 0) for element in items(text, match.end())]
+    return [items(parse(r"(?:\[\w+\] = )?\{(.*\})", element, name)[0], 0) for element in items(text, match.end())]
 
 
 def string(expression: str) -> str:
