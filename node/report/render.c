@@ -303,23 +303,26 @@ void render_status(FILE *out, const msgpack_object *status)
     render_head(out, status);
     render_reasons(out, status);
     render_cluster(out, status);
-    render_leader(out, status);
+    render_hosts(out, status);
     render_arbiter(out, status);
-    if (!admin_get_bool(admin_get(status, "node"), "arbiter", false)) {
-        render_reads(out, status);
-        render_slots(out, status);
+    bool has_store = !admin_get_bool(admin_get(status, "node"), "arbiter", false);
+    if (has_store) {
         render_mount(out, status);
         render_space(out, status);
         render_cache(out, admin_get(status, "cache"));
         render_backup(out, admin_get(status, "last_backup"));
         render_scrub(out, admin_get(status, "integrity"));
         render_restores(out, status);
-        render_writebehind(out, status);
     }
     render_snapshot(out, status);
     render_compaction(out, status);
     render_http(out, status);
-    render_hosts(out, status);
+    render_leader(out, status);
+    if (has_store) {
+        render_reads(out, status);
+        render_slots(out, status);
+        render_writebehind(out, status);
+    }
     render_members(out, status);
 }
 

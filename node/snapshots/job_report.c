@@ -3,7 +3,6 @@
 #include <string.h>
 
 #include "base/clock.h"
-#include "base/escape.h"
 #include "base/units.h"
 #include "fs/store/read/job_record.h"
 #include "fs/store/read/tree_snapshot_query.h"
@@ -88,7 +87,7 @@ static void describe(const struct host *h, const struct job *job, enum problem p
     else
         snprintf(text, sizeof text, "the restore in place that %s started at %s%s is incomplete",
                  job->host, time, others);
-    escape(text, "", out, JOB_PROBLEM_SIZE);
+    snprintf(out, JOB_PROBLEM_SIZE, "%.*s", JOB_PROBLEM_SIZE - 1, text);
 }
 
 static bool restores_volume(const struct job *job)

@@ -9,13 +9,22 @@
 
 enum { COLUMNS = 80 };
 
+/* A word in shell quotes can contain spaces, and must stay as it is in order to be pasted. */
+static int word_size(const char *text)
+{
+    const char *at = text, *closing;
+    while (text[0] == '\'' && (*at == '\'' || *at == '"') && (closing = strchr(at + 1, *at)))
+        at = closing + 1;
+    return (int)(at - text) + (int)strcspn(at, " ");
+}
+
 void render_wrapped(FILE *out, int indent, const char *raw)
 {
     const char *text = ESCAPED(raw);
     int at = indent;
     bool is_first = true; /* the next word is the first of its line */
     while (*text) {
-        int size = (int)strcspn(text, " ");
+        int size = word_size(text);
         if (!is_first && at + 1 + size > COLUMNS) {
             fprintf(out, "\n%*s", indent, "");
             at = indent;
