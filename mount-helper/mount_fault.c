@@ -10,6 +10,7 @@
 #include "fs/fuse/system/mountinfo.h"
 #include "mount-helper/complain.h"
 #include "mount-helper/mounting.h"
+#include "mount-helper/mountpoint.h"
 #include "node/state/advice.h"
 
 /* The mount learns of the end of a fence one tick later than the store. */
@@ -63,9 +64,9 @@ bool mount_fault_report(const char *prefix, const char *state_dir)
 }
 
 /* Only the part of @path up to the mount point can be resolved. */
-static bool find_mount(const char *path, struct mountinfo *mount)
+static bool resolve_start(const char *path, char resolved[PATH_MAX])
 {
-    char directory[PATH_MAX] = "", whole[2 * PATH_MAX], resolved[PATH_MAX];
+    char directory[PATH_MAX] = "", whole[2 * PATH_MAX];
     if (path[0] != '/' && !getcwd(directory, sizeof directory))
         return false;
     snprintf(whole, sizeof whole, "%s%s%s", directory, directory[0] ? "/" : "", path);
@@ -75,14 +76,28 @@ static bool find_mount(const char *path, struct mountinfo *mount)
             return false;
         *slash = '\0';
     }
-    return mountinfo_of(resolved, mount) == 0 && strcmp(mount->type, PAXFS_MOUNT_TYPE) == 0 &&
-           (mount->user == 0 || mount->user == geteuid());
+    return true;
+}
+
+static bool report_unmounted(const char *prefix, const char *dir)
+{
+    char note[PATH_MAX + sizeof MOUNTPOINT_NOTE];
+    snprintf(note, sizeof note, "%s/" MOUNTPOINT_NOTE, dir);
+    if (access(note, F_OK) < 0)
+        return false;
+    complain("%s: paxfs is not mounted on %s; see paxfs status", prefix, dir);
+    return true;
 }
 
 static bool report_at(const char *prefix, const char *path)
 {
     struct mountinfo mount;
-    if (!find_mount(path, &mount))
+    char resolved[PATH_MAX];
+    if (!resolve_start(path, resolved) || mountinfo_of(resolved, &mount) < 0)
+        return false;
+    if (strcmp(mount.type, PAXFS_MOUNT_TYPE) != 0)
+        return report_unmounted(prefix, resolved);
+    if (mount.user != 0 && mount.user != geteuid())
         return false;
     advice_set_state(mount.source);
     if (mounting_state(mount.dir, mount.source) != MOUNT_DEAD)

@@ -595,7 +595,8 @@ void dispatch_request(void *node, struct admin_request *r, const char *method,
         close(fd);
 
     if (refusal)
-        admin_reply_error(r, refusal);
+        admin_reply_failure(r, m || n->host.config.is_arbiter ? ADMIN_REFUSED : ADMIN_UNKNOWN,
+                            refusal);
     else if (m->handle_fd)
         m->handle_fd(n, r, params, fd);
     else if (m->needs_level)

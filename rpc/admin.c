@@ -43,6 +43,7 @@ struct admin_request {
     uint32_t id;
     uint32_t extra_refs; /* the answer drops the first reference */
     uint64_t arrived_ns;
+    bool is_submitted;
 };
 
 struct admin_server {
@@ -263,9 +264,33 @@ void admin_reply(struct admin_request *r, const struct buffer *result)
     answer(r, NULL, result);
 }
 
+void admin_reply_failure(struct admin_request *r, enum admin_code code, const char *error)
+{
+    struct buffer result = {0};
+    pack_map(&result, 1);
+    pack_key_u64(&result, "code", code);
+    answer(r, error, result.size ? &result : NULL);
+    buffer_deinit(&result);
+}
+
 void admin_reply_error(struct admin_request *r, const char *error)
 {
-    answer(r, error, NULL);
+    admin_reply_failure(r, ADMIN_REFUSED, error);
+}
+
+void admin_reply_early(struct admin_request *r, enum admin_code code, const char *error)
+{
+    admin_reply_failure(admin_request_ref(r), code, error);
+}
+
+void admin_request_set_submitted(struct admin_request *r)
+{
+    r->is_submitted = true;
+}
+
+bool admin_request_is_submitted(const struct admin_request *r)
+{
+    return r->is_submitted;
 }
 
 /* ---- requests ---- */

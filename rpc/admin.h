@@ -28,6 +28,21 @@
 #define ADMIN_REQUEST_SIZE_MAX (64 * 1024)
 #define ADMIN_CLIENTS_MAX      32
 
+/* A request that needs a quorum fails after this time. Clients wait ADMIN_REPLY_MS for that. */
+#define ADMIN_DEADLINE_MS 10000
+#define ADMIN_REPLY_MS    15000
+
+/* The result of an error is {code}. These numbers are sent. */
+enum admin_code {
+    ADMIN_OK,
+    ADMIN_REFUSED,     /* any cause without a code of its own */
+    ADMIN_UNKNOWN,     /* the daemon lacks the method */
+    ADMIN_UNSUPPORTED, /* the feature level is too low */
+    ADMIN_LIMIT,       /* the cluster has the maximum number of such objects */
+    ADMIN_NO_QUORUM,   /* the deadline has passed, and the request will have no effect */
+    ADMIN_UNDECIDED,   /* the deadline has passed, but the request may still take effect */
+};
+
 /* ---- server: loop thread ---- */
 
 struct admin_server;
@@ -47,7 +62,13 @@ int admin_server_open(uv_loop_t *loop, const char *path, const struct admin_call
 /* Answer: @result is packed msgpack, or NULL for nil. The request is gone after either. Answering a
  * client that hung up is harmless. */
 void admin_reply(struct admin_request *r, const struct buffer *result);
-void admin_reply_error(struct admin_request *r, const char *error);
+void admin_reply_failure(struct admin_request *r, enum admin_code code, const char *error);
+void admin_reply_error(struct admin_request *r, const char *error); /* with ADMIN_REFUSED */
+/* Sends the error now, but @r stays valid. Its owner must still answer it, which sends nothing. */
+void admin_reply_early(struct admin_request *r, enum admin_code code, const char *error);
+/* Records that a command for @r may reach the log. */
+void admin_request_set_submitted(struct admin_request *r);
+bool admin_request_is_submitted(const struct admin_request *r);
 /* Keep @r valid for admin_request_is_awaited() after it has been answered. */
 struct admin_request *admin_request_ref(struct admin_request *r);
 void admin_request_unref(struct admin_request *r);
@@ -60,6 +81,7 @@ void admin_server_close(struct admin_server *s, void (*closed)(void *context), v
 struct admin_response {
     msgpack_unpacked unpacked; /* owns result */
     char error[512];           /* "" when it went well */
+    enum admin_code code;
     msgpack_object result;
 };
 

@@ -60,6 +60,19 @@ static void release_frame(void *frame)
     frame_unref(frame);
 }
 
+/* Daemons up to 0.14.1 send no code. Their texts can no longer change. */
+static enum admin_code code_of_release(const char *error)
+{
+    static const char *const phrases[] = {[ADMIN_UNKNOWN] = "unknown method",
+                                          [ADMIN_UNSUPPORTED] = "feature level",
+                                          [ADMIN_LIMIT] = "has the maximum",
+                                          [ADMIN_UNDECIDED] = "may still take effect"};
+    for (size_t code = 0; code < ARRAY_COUNT(phrases); code++)
+        if (phrases[code] && strstr(error, phrases[code]))
+            return (enum admin_code)code;
+    return ADMIN_REFUSED;
+}
+
 /* [1, id, nil or error, result] */
 static int read_response(const msgpack_object *root, struct admin_response *response)
 {
@@ -76,6 +89,8 @@ static int read_response(const msgpack_object *root, struct admin_response *resp
         memcpy(response->error, at[2].via.str.ptr, size);
         if (size == 0)
             strcpy(response->error, "the daemon reported a failure without a reason");
+        response->code =
+            (enum admin_code)admin_get_u64(&at[3], "code", code_of_release(response->error));
     } else if (at[2].type != MSGPACK_OBJECT_NIL) {
         return -EBADMSG;
     }

@@ -28,15 +28,13 @@ int requests_call(struct volume_job *j, const char *method, struct buffer *param
                         "the paxfs daemon did not reply: %s; see paxfs status", strerror(-rc));
     if (!response->error[0])
         return 0;
-    /* The quota requests report their errors only as text. */
-    if (strstr(response->error, "maximum"))
+    if (response->code == ADMIN_LIMIT)
         job_fail(j, VOLUME_NO_SPACE,
                  "the cluster has the maximum of %d quotas, and each volume needs one; remove "
                  "a volume or a quota",
                  QUOTAS_MAX);
     else
-        job_fail(j,
-                 strstr(response->error, "feature level") ? VOLUME_UNSUPPORTED : VOLUME_UNAVAILABLE,
+        job_fail(j, response->code == ADMIN_UNSUPPORTED ? VOLUME_UNSUPPORTED : VOLUME_UNAVAILABLE,
                  "%s", response->error);
     admin_response_deinit(response);
     return -1;

@@ -133,7 +133,7 @@ static bool is_working(const msgpack_object *status)
     static const char *const blocking[] = {"no_majority", "catching_up", "needs_snapshot",
                                            "quarantined"};
     for (size_t i = 0; i < ARRAY_COUNT(blocking); i++)
-        if (report_has_reason(status, blocking[i]))
+        if (asking_has_reason(status, blocking[i]))
             return false;
     return report_is_participating(status);
 }

@@ -129,7 +129,8 @@ static int set_cache_size(const char *state_dir, const char *value)
 static int submit(const char *state_dir, const char *method, struct buffer *params)
 {
     struct admin_response response;
-    int rc = asking_cluster("config", state_dir, method, params, &response);
+    asking_catch_up(state_dir);
+    int rc = asking_call(state_dir, method, params, ADMIN_REPLY_MS, &response);
     buffer_deinit(params);
     if (rc < 0)
         return -EIO;

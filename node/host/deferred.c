@@ -6,8 +6,7 @@
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/limits.h"
-
-#define TIMEOUT_NS (10 * NS_PER_S)
+#include "node/host/operator.h"
 
 void deferred_open(struct deferred *d, struct deferred **list, struct admin_request *request,
                    const char *command, const char *on_timeout)
@@ -16,7 +15,7 @@ void deferred_open(struct deferred *d, struct deferred **list, struct admin_requ
     *d = (struct deferred){.request = request,
                            .command = command,
                            .on_timeout = on_timeout,
-                           .deadline_ns = clock_now_ns() + TIMEOUT_NS,
+                           .deadline_ns = clock_now_ns() + ADMIN_DEADLINE_MS * NS_PER_MS,
                            .list = list};
     LL_PREPEND(*list, d);
 }
@@ -35,13 +34,25 @@ void deferred_reply(struct deferred *d, const struct buffer *result)
         admin_reply(take(d), result);
 }
 
-void deferred_fail(struct deferred *d, const char *why)
+static void fail(struct deferred *d, enum admin_code code, const char *why)
 {
     char text[512];
     if (!deferred_is_open(d))
         return;
     snprintf(text, sizeof text, "%s: %s", d->command, why);
-    admin_reply_error(take(d), text);
+    admin_reply_failure(take(d), code, text);
+}
+
+void deferred_fail(struct deferred *d, const char *why)
+{
+    fail(d, ADMIN_REFUSED, why);
+}
+
+static void time_out(struct deferred *d)
+{
+    enum admin_code code;
+    const char *usual = operator_explain_timeout(d->request, &code);
+    fail(d, code, d->on_timeout ? d->on_timeout : usual);
 }
 
 void deferred_expire(struct deferred **list, bool is_stopping)
@@ -52,6 +63,6 @@ void deferred_expire(struct deferred **list, bool is_stopping)
         if (is_stopping)
             deferred_fail(d, "this host is stopping; run the command on another host");
         else if (clock_now_ns() >= d->deadline_ns)
-            deferred_fail(d, d->on_timeout);
+            time_out(d);
     }
 }

@@ -11,7 +11,7 @@
 struct deferred {
     struct admin_request *request;
     const char *command;    /* begins each error message, for example "upgrade finish" */
-    const char *on_timeout; /* the cause and the remedy */
+    const char *on_timeout; /* the cause and the remedy; NULL: there is no quorum */
     uint64_t deadline_ns;
     struct deferred **list, *next;
 };

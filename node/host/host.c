@@ -164,7 +164,7 @@ void host_submit_after_writes(struct host *h, const struct fs_command *c, host_d
     struct second_command *s = malloc(sizeof *s);
     ASSERT(s);
     *s = (struct second_command){h, host_encode(c), done, context};
-    host_submit(h, &(struct fs_command){.op = FS_FORGET}, submit_second, s);
+    host_submit(h, &FS_BARRIER, submit_second, s);
 }
 
 void host_drain_submitted(struct host *h)

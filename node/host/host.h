@@ -201,6 +201,9 @@ void host_stop(struct host *h, const char *why);
 /* Returns true if this host is the leader and may serve reads. */
 bool host_is_serving(const struct host *h);
 
+/* A no-op. Once it is applied, this host has had a quorum, and has every earlier slot. */
+#define FS_BARRIER ((struct fs_command){.op = FS_FORGET})
+
 /* Receives the outcome of an internal command, on the loop. @error is 0, or a negative errno, in
  * which case @outcome is NULL. */
 typedef void (*host_done)(void *context, int error, const struct fs_outcome *outcome);

@@ -8,14 +8,17 @@
 
 #include "base/assert.h"
 
-#define DEADLINE_NS (10 * NS_PER_S)
+#define DEADLINE_NS (ADMIN_DEADLINE_MS * NS_PER_MS)
+/* A submitted command gets nearly as long as its client waits. */
+#define SUBMITTED_NS (ADMIN_REPLY_MS * NS_PER_MS - NS_PER_S)
 
 struct operator_command {
     struct operator_command *next;
-    struct request *submitted;
+    struct request *submitted; /* NULL while the barrier waits */
     struct host *host;
     struct admin_request *request;
     struct host_command command;
+    bool is_query;
     bool unfences_self;
     bool may_be_late;
     host_done done;
@@ -24,6 +27,7 @@ struct operator_command {
 
 static void finish(struct operator_command *o, int error, const struct fs_outcome *outcome)
 {
+    LL_DELETE(o->host->operator_commands, o);
     o->done(o->context, error, outcome);
     admin_request_unref(o->request);
     free(o);
@@ -54,7 +58,7 @@ static void begin(struct operator_command *o);
 static void on_applied(void *context, int error, const struct fs_outcome *outcome)
 {
     struct operator_command *o = context;
-    LL_DELETE(o->host->operator_commands, o);
+    o->submitted = NULL;
     if (error == -EIO && o->host->stop_phase == STOP_NOT) /* the epoch has ended */
         begin(o);
     else
@@ -63,14 +67,17 @@ static void on_applied(void *context, int error, const struct fs_outcome *outcom
 
 static void submit(struct operator_command *o, uint64_t epoch)
 {
-    LL_PREPEND(o->host->operator_commands, o);
+    admin_request_set_submitted(o->request);
     o->submitted = host_submit_in(o->host, &o->command, epoch, on_applied, o);
 }
 
 static void on_quorum(void *context, int error, const struct fs_outcome *outcome)
 {
-    (void)outcome;
     struct operator_command *o = context;
+    if (o->is_query) {
+        finish(o, error, outcome);
+        return;
+    }
     if (error || o->host->stop_phase != STOP_NOT) {
         finish(o, -EIO, NULL);
         return;
@@ -89,7 +96,7 @@ static void on_quorum(void *context, int error, const struct fs_outcome *outcome
 
 static void begin(struct operator_command *o)
 {
-    host_submit(o->host, &(struct fs_command){.op = FS_FORGET}, on_quorum, o);
+    host_submit(o->host, &FS_BARRIER, on_quorum, o);
 }
 
 void operator_submit(struct host *h, struct admin_request *r, const struct fs_command *c,
@@ -98,22 +105,62 @@ void operator_submit(struct host *h, struct admin_request *r, const struct fs_co
     struct operator_command *o = malloc(sizeof *o);
     ASSERT(o);
     *o = (struct operator_command){.host = h,
-                            .request = admin_request_ref(r),
-                            .command = host_encode(c),
-                            .unfences_self = c->op == FS_UNFENCE && c->node == h->config.node_id,
-                            .may_be_late = c->op == FS_SET_ADDRESS,
+                                   .request = admin_request_ref(r),
+                                   .command = host_encode(c),
+                                   .is_query = c->op == FS_FORGET,
+                                   .unfences_self =
+                                       c->op == FS_UNFENCE && c->node == h->config.node_id,
+                                   .may_be_late = c->op == FS_SET_ADDRESS,
                                    .done = done,
-                            .context = context};
+                                   .context = context};
+    if (o->may_be_late)
+        admin_request_set_submitted(r);
+    LL_PREPEND(h->operator_commands, o);
     begin(o);
+}
+
+const char *operator_explain_timeout(const struct admin_request *r, enum admin_code *code)
+{
+    *code = admin_request_is_submitted(r) ? ADMIN_UNDECIDED : ADMIN_NO_QUORUM;
+    if (*code == ADMIN_NO_QUORUM)
+        return operator_explain(-ETIMEDOUT);
+    return "no majority responded in time; the change may still take effect. Check for a quorum "
+           "with paxfs status, and check the result before you run the command again";
 }
 
 void operator_tick(void *host)
 {
     struct host *h = host;
     for (const struct operator_command *o = h->operator_commands; o; o = o->next) {
-        if (!o->may_be_late && !admin_request_is_awaited(o->request, UINT64_MAX))
+        if (o->may_be_late ||
+            admin_request_is_awaited(o->request, o->submitted ? SUBMITTED_NS : DEADLINE_NS))
+            continue;
+        enum admin_code code;
+        const char *text = operator_explain_timeout(o->request, &code);
+        if (admin_request_is_awaited(o->request, UINT64_MAX))
+            admin_reply_early(o->request, code, text);
+        if (o->submitted)
             clients_cancel(&h->clients, o->submitted);
     }
+}
+
+bool operator_refuses(const struct host *h, struct admin_request *r, const char *command,
+                      uint32_t level)
+{
+    char text[256];
+    bool is_running = h->driver && h->membership.version != 0 && h->stop_phase == STOP_NOT;
+    if (!is_running)
+        snprintf(text, sizeof text,
+                 "%s: this host is starting or stopping; run the command on another host", command);
+    else if (h->membership.level < level)
+        snprintf(text, sizeof text,
+                 "%s: the cluster is at feature level %u, but this needs feature level %u; see "
+                 "paxfs upgrade, and run paxfs upgrade finish when all hosts are upgraded",
+                 command, h->membership.level, level);
+    else
+        return false;
+    admin_reply_failure(r, is_running ? ADMIN_UNSUPPORTED : ADMIN_REFUSED, text);
+    return true;
 }
 
 const char *operator_explain(int error)
@@ -122,8 +169,8 @@ const char *operator_explain(int error)
         return "this host is fenced, so the command had no effect; run it on another host, or end "
                "the fence with paxfs unfence NAME";
     if (error == -ETIMEDOUT)
-        return "no quorum responded within 10 s, so the command had no effect; see paxfs status, "
-               "then run it again";
+        return "no majority responded within 10 s, so the command had no effect; this host has no "
+               "quorum or is catching up, see paxfs status";
     return "the daemon is stopping; run the command on another host";
 }
 
@@ -131,5 +178,5 @@ void operator_reply_error(struct admin_request *r, const char *command, int erro
 {
     char text[256];
     (void)snprintf(text, sizeof text, "%s: %s", command, operator_explain(error));
-    admin_reply_error(r, text);
+    admin_reply_failure(r, error == -ETIMEDOUT ? ADMIN_NO_QUORUM : ADMIN_REFUSED, text);
 }

@@ -14,12 +14,18 @@
 /* Like host_submit(), for the unanswered request @r, which may be answered before @done runs. With
  * the errors -ETIMEDOUT (the caller no longer waits) and -EPERM (this host is fenced), the command
  * had no effect. A fenced host may unfence itself. FS_SET_ADDRESS has no deadline: after several
- * hosts have moved, the quorum returns only when each has a pending change of address. */
+ * hosts have moved, the quorum returns only when each has a pending change of address.
+ * For a query, pass FS_BARRIER, which a fence does not stop. */
 void operator_submit(struct host *h, struct admin_request *r, const struct fs_command *c,
                      host_done done, void *context);
-/* Cancels the commands whose callers have gone while they wait, as for another host's claim.
- * @host: a struct host. */
+/* Answers the requests whose deadline has passed. Cancels the commands whose callers have gone
+ * while they wait, as for another host's claim. @host: a struct host. */
 void operator_tick(void *host);
+/* Answers @r and returns true unless this host runs, in a cluster of at least feature @level. */
+bool operator_refuses(const struct host *h, struct admin_request *r, const char *command,
+                      uint32_t level);
+/* Returns the error for @r at its deadline, which says whether it can still take effect. */
+const char *operator_explain_timeout(const struct admin_request *r, enum admin_code *code);
 /* Returns the cause and the remedy of an error that @done has received. */
 const char *operator_explain(int error);
 /* Answers @r with that text. @command begins the message. */

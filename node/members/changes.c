@@ -19,7 +19,7 @@
 #include "node/state/full_members.h"
 #include "node/state/token.h"
 
-#define ANSWER_NS     (10 * NS_PER_S)
+#define ANSWER_NS     (ADMIN_DEADLINE_MS * NS_PER_MS)
 #define BUSY_AGAIN_NS (100 * NS_PER_MS) /* the earlier change is soon in force */
 #define INVITED_S     UINT64_C(86400)
 #define INVITED_NS    (INVITED_S * NS_PER_S)
@@ -648,6 +648,14 @@ void changes_on_set_address(void *changes, struct admin_request *r, const msgpac
     begin(changes, CHANGE_SET_ADDRESS, r, params);
 }
 
+static void time_out(struct change *c)
+{
+    enum admin_code code;
+    const char *text = operator_explain_timeout(c->request, &code);
+    admin_reply_failure(c->request, code, text);
+    c->request = NULL;
+}
+
 static void tend(struct change *c, uint64_t now)
 {
     const struct host *h = c->host;
@@ -659,8 +667,7 @@ static void tend(struct change *c, uint64_t now)
     if (governs || (c->is_decided && now >= c->deadline_ns))
         answer_done(c, governs);
     else if (now >= c->deadline_ns)
-        refuse(c, "no majority responded in time; " ADVICE_UNDECIDED ". Check paxfs "
-                  "member ls before you run the command again");
+        time_out(c);
     else if (c->again_ns && now >= c->again_ns)
         submit(c);
 }

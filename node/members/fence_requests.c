@@ -49,30 +49,7 @@ static void submit(const struct fence_request *request, const struct fs_command 
     struct fence_request *kept = malloc(sizeof *kept);
     ASSERT(kept);
     *kept = *request;
-    if (command->op == FS_FORGET)
-        host_submit(request->host, command, on_applied, kept);
-    else
-        operator_submit(request->host, request->admin, command, on_applied, kept);
-}
-
-/* Replies with an error and returns false if this host cannot submit a command of @level. */
-static bool may_submit(const struct fence_request *request, uint32_t level)
-{
-    const struct host *h = request->host;
-    char text[ERROR_SIZE];
-    if (!h->driver || h->membership.version == 0 || h->stop_phase != STOP_NOT)
-        snprintf(text, sizeof text,
-                 "%s: this host is starting or stopping; run the command on another host",
-                 request->verb);
-    else if (h->membership.level < level)
-        snprintf(text, sizeof text,
-                 "%s: the cluster is at feature level %u, but this needs feature level %u; see "
-                 "paxfs upgrade",
-                 request->verb, h->membership.level, level);
-    else
-        return true;
-    admin_reply_error(request->admin, text);
-    return false;
+    operator_submit(request->host, request->admin, command, on_applied, kept);
 }
 
 static void pack_change(struct buffer *b, const struct fence_request *request, int result)
@@ -92,7 +69,7 @@ void fence_on_change(void *host, struct admin_request *r, const msgpack_object *
     bool is_on = admin_get_bool(params, "on", true);
     struct fence_request request = {h, r, is_on ? "fence" : "unfence", pack_change, is_on, ""};
     char name[2 * MEMBER_NAME_MAX], names[ROSTER_NAMES_SIZE], text[ERROR_SIZE];
-    if (!may_submit(&request, LEVEL_SEVENTH))
+    if (operator_refuses(host, r, request.verb, LEVEL_SEVENTH))
         return;
     admin_get_text(params, "name", name, sizeof name, "");
     uint32_t seat = membership_seat_by_name(&h->membership, name);
@@ -165,8 +142,8 @@ void fence_on_list(void *host, struct admin_request *r, const msgpack_object *pa
 {
     (void)params;
     const struct fence_request request = {host, r, "fence", pack_list, false, ""};
-    if (may_submit(&request, LEVEL_SEVENTH))
-        submit(&request, &(struct fs_command){.op = FS_FORGET}); /* a no-op */
+    if (!operator_refuses(host, r, request.verb, LEVEL_SEVENTH))
+        submit(&request, &FS_BARRIER);
 }
 
 static void pack_timeout(struct buffer *b, const struct fence_request *request, int result)
@@ -185,7 +162,7 @@ void fence_on_lock_timeout(void *host, struct admin_request *r, const msgpack_ob
         pack_timeout(&b, &request, 0);
         admin_reply(r, &b);
         buffer_deinit(&b);
-    } else if (may_submit(&request, LEVEL_SEVENTH)) {
+    } else if (!operator_refuses(host, r, request.verb, LEVEL_SEVENTH)) {
         submit(&request, &(struct fs_command){.op = FS_SET_LOCK_TIMEOUT, .number = seconds});
     }
 }

@@ -70,7 +70,7 @@ static const char *check_member(struct host *h, uint32_t seat, const struct peer
     /* A clone of an idle host lacks nothing yet. The original logs this no-op, and a later refusal
      * then proves to the clone that it is outdated. */
     if (m->rival_process != hello->process && !h->config.is_arbiter && h->stop_phase == STOP_NOT)
-        host_submit(h, &(struct fs_command){.op = FS_FORGET}, NULL, NULL);
+        host_submit(h, &FS_BARRIER, NULL, NULL);
     m->rival_process = hello->process;
     return "another daemon is connected under this name, so this one runs on a copy of its state "
            "directory";

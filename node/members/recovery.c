@@ -117,7 +117,7 @@ static void continue_as_rival(struct host *h, const char *name, const char *refu
         h->unchecked_until_ns = 0;
     /* A slot with a later time shows the absent members that the cluster works. */
     if (has_leader(h) && !h->config.is_arbiter && h->stop_phase == STOP_NOT)
-        host_submit(h, &(struct fs_command){.op = FS_FORGET}, NULL, NULL);
+        host_submit(h, &FS_BARRIER, NULL, NULL);
 }
 
 /* The members that are running report their positions meanwhile. */

@@ -1,7 +1,5 @@
 #include "node/members/stale_access.h"
 
-#include <stdio.h>
-
 #include "base/level.h"
 #include "node/host/operator.h"
 
@@ -17,20 +15,9 @@ static void on_applied(void *request, int error, const struct fs_outcome *outcom
 
 void stale_access_on_request(void *host, struct admin_request *r, const msgpack_object *params)
 {
-    struct host *h = host;
-    char text[256];
     const struct fs_command command = {
         .op = FS_SET_STALE_ACCESS,
         .number = admin_get_bool(params, "all", false) ? STALE_ACCESS_ALL : STALE_ACCESS_ROOT};
-    if (!h->driver || h->membership.version == 0 || h->stop_phase != STOP_NOT) {
-        admin_reply_error(r, COMMAND ": this host is starting or stopping; use another host");
-    } else if (h->membership.level < LEVEL_TWELFTH) {
-        snprintf(text, sizeof text,
-                 COMMAND
-                 " needs feature level %d; upgrade all hosts, then run paxfs upgrade finish",
-                 LEVEL_TWELFTH);
-        admin_reply_error(r, text);
-    } else {
-        operator_submit(h, r, &command, on_applied, r);
-    }
+    if (!operator_refuses(host, r, COMMAND, LEVEL_TWELFTH))
+        operator_submit(host, r, &command, on_applied, r);
 }

@@ -79,7 +79,7 @@ static void reply_from_store(struct owner_request *r, int error)
 static struct fs_command command_of(const struct owner_request *r)
 {
     if (r->op == FS_FORGET) /* after this no-op, the store has every earlier change of the owner */
-        return (struct fs_command){.op = FS_FORGET};
+        return FS_BARRIER;
     return (struct fs_command){
         .op = r->op, .ino = r->ino, .node = r->node, .flags = r->flags, .number = r->generation};
 }
@@ -124,10 +124,7 @@ static void submit_if_drained(struct owner_request *r)
         return;
     const struct fs_command c = command_of(r);
     r->is_submitted = true;
-    if (c.op == FS_FORGET)
-        host_submit(r->host, &c, on_applied, r);
-    else
-        operator_submit(r->host, r->reply.request, &c, on_applied, r);
+    operator_submit(r->host, r->reply.request, &c, on_applied, r);
 }
 
 void owner_service_tick(void *service)
@@ -209,6 +206,8 @@ void owner_service_on_request(void *service, struct admin_request *r, const msgp
 {
     struct owner_service *s = service;
     struct host *h = s->host;
+    if (operator_refuses(h, r, "exclusive use", 0))
+        return;
     struct owner_request *request = find_unused(s);
     if (!request) {
         admin_reply_error(r, "exclusive use: " NO_QUORUM);
@@ -221,8 +220,6 @@ void owner_service_on_request(void *service, struct admin_request *r, const msgp
     deferred_open(&request->reply, &h->deferred, r, "exclusive use", NO_QUORUM);
     if (request->ino == 0 || !parse_action(params, request))
         deferred_fail(&request->reply, "the request needs an inode and a valid action");
-    else if (!h->driver || h->stop_phase != STOP_NOT)
-        deferred_fail(&request->reply, "this host is starting or stopping; see paxfs status");
     else if (h->membership.level < LEVEL_EIGHTH || h->membership.level < fs_op_level(request->op))
         reply(request, "unsupported", &(struct quota_owner){.node = 0});
     else if (request->op == FS_QUOTA_BAR)
@@ -267,5 +264,5 @@ void owner_service_renew(void *service)
     s->is_reopening = must_reopen(h, reader);
     store_look_end(reader);
     if (s->is_reopening)
-        host_submit(h, &(struct fs_command){.op = FS_FORGET}, on_reopened, s);
+        host_submit(h, &FS_BARRIER, on_reopened, s);
 }

@@ -70,7 +70,7 @@ enum presence_state presence_check(struct presence members[MEMBERS_MAX], struct 
     if (p->asked_ns == 0) {
         p->host = h;
         p->asked_ns = clock_now_ns();
-        host_submit(h, &(struct fs_command){.op = FS_FORGET}, on_asked, p);
+        host_submit(h, &FS_BARRIER, on_asked, p);
     }
     return PRESENCE_UNKNOWN;
 }

@@ -41,20 +41,6 @@ void quota_service_tick(void *service)
 
 /* ---- changes ---- */
 
-/* Replies with an error and returns false if this host cannot serve @r. */
-static bool is_available(const struct host *h, struct admin_request *r)
-{
-    const char *problem = NULL;
-    if (!h->driver || h->stop_phase != STOP_NOT)
-        problem = "quota: this host is starting or stopping; see paxfs status";
-    else if (h->membership.level < LEVEL_SIXTH)
-        problem = "quota: quotas need feature level 6; upgrade all hosts, then run paxfs upgrade "
-                  "finish";
-    if (problem)
-        admin_reply_error(r, problem);
-    return !problem;
-}
-
 static const char *explain(int error)
 {
     static_assert(QUOTAS_MAX == 1024, "is in a message");
@@ -83,7 +69,9 @@ static void on_changed(void *request, int error, const struct fs_outcome *outcom
         return;
     }
     if (error || (outcome->error && outcome->error != EBUSY)) {
-        admin_reply_error(request, explain(error ? 0 : outcome->error));
+        int cause = error ? 0 : outcome->error;
+        admin_reply_failure(request, cause == EOVERFLOW ? ADMIN_LIMIT : ADMIN_REFUSED,
+                            explain(cause));
         return;
     }
     struct buffer b = {0};
@@ -97,7 +85,7 @@ static void submit(struct quota_service *s, struct admin_request *r, const struc
 {
     if (c->ino == 0)
         admin_reply_error(r, "quota: no directory was specified");
-    else if (is_available(s->host, r))
+    else if (!operator_refuses(s->host, r, "quota", LEVEL_SIXTH))
         operator_submit(s->host, r, c, on_changed, r);
 }
 
@@ -188,7 +176,7 @@ void quota_service_on_list(void *service, struct admin_request *r, const msgpack
     uint64_t ino = admin_get_u64(params, "inode", 0), after = admin_get_u64(params, "after", 0);
     struct store_reader *reader;
     struct buffer b = {0};
-    if (!is_available(s->host, r))
+    if (operator_refuses(s->host, r, "quota", LEVEL_SIXTH))
         return;
     int rc = store_look(s->host->store, &reader);
     if (rc == 0) {

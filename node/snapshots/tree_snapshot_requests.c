@@ -14,7 +14,7 @@
 #include "node/members/members.h"
 #include "node/snapshots/tree_snapshot_list.h"
 
-#define REPLY_NS (10 * NS_PER_S)
+#define REPLY_NS (ADMIN_DEADLINE_MS * NS_PER_MS)
 
 static void reply_number(struct admin_request *r, const char *key, uint64_t value)
 {
@@ -190,14 +190,11 @@ static void on_applied(void *context, int error, const struct fs_outcome *outcom
 
 static void submit(struct tree_snapshot_change *change, enum stage stage)
 {
-    static const struct fs_command noop = {.op = FS_FORGET};
     change->stage = stage;
     change->is_submitted = true;
     change->was_freeing = is_freeing(change->host);
-    if (stage == STAGE_NOOP)
-        host_submit(change->host, &noop, on_applied, change);
-    else
-        operator_submit(change->host, change->asked, &change->command, on_applied, change);
+    operator_submit(change->host, change->asked,
+                    stage == STAGE_NOOP ? &FS_BARRIER : &change->command, on_applied, change);
 }
 
 static bool read_keep(struct tree_snapshot_change *change, const msgpack_object *params)
@@ -284,12 +281,23 @@ void tree_snapshot_on_change(void *requests, struct admin_request *r, const msgp
     submit(change, change->command.op == FS_SNAPSHOT ? STAGE_NOOP : STAGE_COMMAND);
 }
 
+static void time_out(struct tree_snapshot_change *change)
+{
+    enum admin_code code;
+    const char *text = operator_explain_timeout(change->asked, &code);
+    if (change->stage == STAGE_SPACE)
+        reply_error(change->asked, ENOSPC);
+    else
+        admin_reply_failure(change->asked, code, text);
+    change->asked = NULL;
+}
+
 static void continue_change(struct tree_snapshot_requests *all, struct tree_snapshot_change *change)
 {
     if (all->host->stop_phase == STOP_CLOSING)
         fail(change, ESHUTDOWN);
     else if (clock_now_ns() >= change->deadline_ns)
-        fail(change, change->stage == STAGE_SPACE ? ENOSPC : ETIMEDOUT);
+        time_out(change);
     else if (change->stage == STAGE_RETURNED
                  ? returned_are_applied(all->returned, &change->last_generation)
                  : change->stage == STAGE_SPACE && !is_freeing(all->host))

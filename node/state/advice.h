@@ -14,9 +14,6 @@
 #include <stdbool.h>
 #include <stdio.h>
 
-/* In the error of a membership change that has timed out, as opposed to one that was refused. */
-#define ADVICE_UNDECIDED "the change may still take effect"
-
 #define HOST_STATE_DIR "/var/lib/paxfs" /* also in packaging/CMakeLists.txt */
 
 enum { ADVICE_SIZE = 4096 };

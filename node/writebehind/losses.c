@@ -275,9 +275,7 @@ void losses_on_acknowledge(void *losses, struct admin_request *r, const msgpack_
                              "host; wait for it, then check 'paxfs status'");
         return;
     }
-    deferred_open(&l->request, &l->host->deferred, r, "ahead acknowledge",
-                  "no majority responded within 10 s; the acknowledgement may still take effect. "
-                  "Check 'paxfs status'.");
+    deferred_open(&l->request, &l->host->deferred, r, "ahead acknowledge", NULL);
 }
 
 void losses_tick(void *losses)

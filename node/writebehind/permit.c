@@ -198,10 +198,9 @@ void permit_on_request(void *permit, struct admin_request *r, const msgpack_obje
     const struct host *h = p->host;
     char set[8], why[256] = "";
     admin_get_text(params, "set", set, sizeof set, "");
-    if (!h->driver || h->membership.version == 0 || h->stop_phase != STOP_NOT)
-        snprintf(why, sizeof why,
-                 "ahead: this host is starting or stopping; run the command on another host");
-    else if (h->membership.level < LEVEL_THIRD)
+    if (operator_refuses(h, r, "ahead", 0))
+        return;
+    if (h->membership.level < LEVEL_THIRD)
         snprintf(why, sizeof why,
                  "ahead: the cluster is at feature level %u, where every change is synchronous; "
                  "write-behind needs feature level %u. See 'paxfs upgrade'.",
@@ -219,9 +218,7 @@ void permit_on_request(void *permit, struct admin_request *r, const msgpack_obje
         buffer_deinit(&b);
         return;
     }
-    deferred_open(&p->request, &p->host->deferred, r, "ahead",
-                  "timed out after 10 s; the setting may still take effect. Check for a majority "
-                  "with 'paxfs status', then run 'paxfs ahead' to see the setting.");
+    deferred_open(&p->request, &p->host->deferred, r, "ahead", NULL);
     p->is_requested = false;
     p->is_wanted = strcmp(set, "on") == 0;
     p->is_decided = false;

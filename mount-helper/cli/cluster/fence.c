@@ -71,8 +71,9 @@ static int ask(const char *given, const char *host, bool is_on, bool as_json)
     pack_map(&params, 2);
     pack_key_text(&params, "name", host);
     pack_key_bool(&params, "on", is_on);
-    int rc = asking_cluster(is_on ? "fence" : "unfence", state_dir, host ? "fence" : "fence_list",
-                            &params, &response);
+    asking_catch_up(state_dir);
+    int rc =
+        asking_call(state_dir, host ? "fence" : "fence_list", &params, ADMIN_REPLY_MS, &response);
     buffer_deinit(&params);
     if (rc < 0)
         return EXIT_FAILED;

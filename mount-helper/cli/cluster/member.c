@@ -163,7 +163,7 @@ static int change(const struct arguments *a, const char *state_dir, const struct
     if (rc == 0)
         rc = asking_call(state_dir, c.method, &params, CHANGE_MS, &response);
     buffer_deinit(&params);
-    *is_undecided = rc < 0 && (!response.error[0] || strstr(response.error, ADVICE_UNDECIDED));
+    *is_undecided = rc < 0 && (!response.error[0] || response.code == ADMIN_UNDECIDED);
     if (rc < 0)
         return EXIT_FAILED;
     admin_get_text(&response.result, "token", token, sizeof token, "");

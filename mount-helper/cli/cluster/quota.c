@@ -49,6 +49,8 @@ struct target {
 static int locate(struct target *t)
 {
     char path[PATH_MAX];
+    if (locate_await_quorum(t->dir) < 0)
+        return -ETIMEDOUT;
     if (!realpath(t->dir, path)) {
         if (!mount_fault_report_at("quota", t->dir))
             complain("quota: %s: %s; check the path", t->dir, strerror(errno));

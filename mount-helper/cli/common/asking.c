@@ -2,7 +2,9 @@
 
 #include <errno.h>
 #include <string.h>
+#include <unistd.h>
 
+#include "base/clock.h"
 #include "base/exit_codes.h"
 #include "mount-helper/complain.h"
 #include "mount-helper/daemon.h"
@@ -14,8 +16,8 @@
 #include "node/state/names.h"
 #include "rpc/address.h"
 
-#define CATCH_UP_MS 3000             /* the daemon answers within 2 s */
-#define UNKNOWN     "unknown method" /* daemons of all versions begin like this */
+#define POLL_US     50000
+#define CATCH_UP_MS 3000 /* the daemon answers within 2 s */
 
 static const char *command_name = "request";
 
@@ -116,19 +118,23 @@ int asking_call_with(const char *state_dir, const char *method, const struct buf
     char problem[ASKING_PROBLEM_SIZE];
     int rc = admin_call(state_dir, method, params, fd, timeout_ms, response);
     if (rc < 0) {
-        complain("%s: %s", command_name, asking_problem(state_dir, rc, problem));
+        bool was_sent = rc == -ETIMEDOUT || rc == -ECONNRESET;
+        complain("%s: %s%s", command_name, asking_problem(state_dir, rc, problem),
+                 was_sent && params ? ". A requested change may still take effect" : "");
         return rc;
     }
     if (response->error[0]) {
         /* The daemon says what was asked, and what to do; but not that it is too old itself. */
-        bool is_unknown = strncmp(response->error, UNKNOWN, strlen(UNKNOWN)) == 0;
         complain("%s%s", response->error,
-                 is_unknown ? "; to start the installed version, run paxfs stop, then paxfs start"
-                            : "");
-        char error[sizeof response->error];
-        memcpy(error, response->error, sizeof error);
+                 response->code == ADMIN_UNKNOWN
+                     ? "; to start the installed version, run paxfs stop, then paxfs start"
+                     : "");
+        if (response->code == ADMIN_REFUSED && asking_lacks_quorum(state_dir))
+            complain("this host has no quorum; see paxfs status");
+        const struct admin_response refusal = *response;
         admin_response_deinit(response);
-        memcpy(response->error, error, sizeof error);
+        memcpy(response->error, refusal.error, sizeof refusal.error);
+        response->code = refusal.code;
         return -EIO;
     }
     return 0;
@@ -156,26 +162,41 @@ bool asking_catch_up(const char *state_dir)
     return is_current;
 }
 
-int asking_cluster(const char *verb, const char *state_dir, const char *method,
-                   const struct buffer *params, struct admin_response *response)
+bool asking_has_reason(const msgpack_object *status, const char *code)
 {
-    enum { QUORUM_S = 15 };
-    char problem[ASKING_PROBLEM_SIZE];
-    asking_catch_up(state_dir);
-    int rc = admin_call(state_dir, method, params, -1, QUORUM_S * 1000, response);
-    if (rc == -ETIMEDOUT) {
-        complain("%s: a majority of the voters did not reply within %d s, and a requested change "
-                 "may still take effect; check for a quorum with paxfs status, then run the "
-                 "command again",
-                 verb, QUORUM_S);
-    } else if (rc < 0) {
-        complain("%s: %s", verb, asking_problem(state_dir, rc, problem));
-    } else if (response->error[0]) {
-        complain("%s", response->error);
-        admin_response_deinit(response);
-        rc = -EIO;
+    const msgpack_object_array *reasons = admin_get_array(status, "reasons");
+    char own[32];
+    for (uint32_t i = 0; i < reasons->size; i++)
+        if (strcmp(admin_get_text(&reasons->ptr[i], "code", own, sizeof own, ""), code) == 0)
+            return true;
+    return false;
+}
+
+bool asking_lacks_quorum(const char *state_dir)
+{
+    struct admin_response status;
+    if (daemon_status(state_dir, &status) < 0)
+        return false;
+    bool lacks = asking_has_reason(&status.result, "no_leader") ||
+                 asking_has_reason(&status.result, "no_majority");
+    admin_response_deinit(&status);
+    return lacks;
+}
+
+int asking_await_quorum(const char *state_dir)
+{
+    uint64_t deadline_ns = clock_now_ns() + ADMIN_DEADLINE_MS * NS_PER_MS;
+    while (!asking_catch_up(state_dir) && asking_lacks_quorum(state_dir)) {
+        usleep(POLL_US);
+        if (clock_now_ns() < deadline_ns)
+            continue;
+        advice_set_state(state_dir);
+        complain("%s: this host has had no quorum for %d s; see paxfs status, then run the command "
+                 "again",
+                 command_name, ADMIN_DEADLINE_MS / 1000);
+        return -ETIMEDOUT;
     }
-    return rc;
+    return 0;
 }
 
 void asking_warn_of_one_copy(const char *state_dir)

@@ -24,10 +24,6 @@ int asking_print(const char *state_dir, const char *method, const struct buffer 
 int asking_call_with(const char *state_dir, const char *method, const struct buffer *params, int fd,
                      int timeout_ms, struct admin_response *response);
 
-/* As asking_call(), for a request that waits for a quorum. Complains on behalf of @verb. */
-int asking_cluster(const char *verb, const char *state_dir, const char *method,
-                   const struct buffer *params, struct admin_response *response);
-
 enum { ASKING_PROBLEM_SIZE = 2 * PATH_MAX + 1536 };
 /* Why admin_call() failed with @rc. Returns @out. */
 const char *asking_problem(const char *state_dir, int rc, char out[ASKING_PROBLEM_SIZE]);
@@ -40,6 +36,11 @@ bool asking_found_none(int rc);
  * knows of all that was acknowledged on any host, as far as that is to be had in a moment.
  * Returns false if the host has not caught up in time. */
 bool asking_catch_up(const char *state_dir);
+
+/* Returns 0, or -ETIMEDOUT after printing an error if the daemon reports no quorum for 10 s. */
+int asking_await_quorum(const char *state_dir);
+bool asking_lacks_quorum(const char *state_dir);
+bool asking_has_reason(const msgpack_object *status, const char *code);
 
 /* Before a daemon stops: prints a warning if its host has the only current copy of the files. */
 void asking_warn_of_one_copy(const char *state_dir);

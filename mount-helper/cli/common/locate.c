@@ -11,6 +11,7 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
+#include "mount-helper/cli/common/asking.h"
 #include "mount-helper/complain.h"
 #include "mount-helper/cli/common/host.h"
 #include "mount-helper/cli/common/own_state.h"
@@ -18,11 +19,40 @@
 #include "fs/fuse/system/mountinfo.h"
 #include "mount-helper/mount_fault.h"
 
+bool locate_mount(const char *path, struct mountinfo *mount)
+{
+    return mountinfo_of(path, mount) == 0 && strcmp(mount->type, PAXFS_MOUNT_TYPE) == 0;
+}
+
+int locate_lazily(const char *given, char path[PATH_MAX])
+{
+    struct mountinfo mount;
+    char next[PATH_MAX];
+    if (given[0] == '\0')
+        return -ENOENT;
+    if (given[0] == '/')
+        memcpy(path, "/", 2);
+    else if (!getcwd(path, PATH_MAX))
+        return -errno;
+    for (size_t size; *(given += strspn(given, "/")); given += size) {
+        size = strcspn(given, "/");
+        if (size == 1 && given[0] == '.')
+            continue;
+        if (snprintf(next, sizeof next, "%s/%.*s", path, (int)size, given) >= PATH_MAX)
+            return -ENAMETOOLONG;
+        bool is_parent = size == 2 && given[0] == '.' && given[1] == '.';
+        if (!is_parent && locate_mount(path, &mount))
+            memcpy(path, next, PATH_MAX);
+        else if (!realpath(next, path))
+            return -errno;
+    }
+    return 0;
+}
+
 bool locate_current(struct mountinfo *mount)
 {
     char dir[PATH_MAX];
-    return getcwd(dir, sizeof dir) && mountinfo_of(dir, mount) == 0 &&
-           strcmp(mount->type, PAXFS_MOUNT_TYPE) == 0;
+    return getcwd(dir, sizeof dir) && locate_mount(dir, mount);
 }
 
 static bool is_candidate(bool own, const struct mountinfo *mount)
@@ -158,11 +188,23 @@ static bool is_number(const char *text, uint64_t *number)
     return text[0] >= '0' && text[0] <= '9' && *end == '\0' && errno == 0 && *number;
 }
 
+int locate_await_quorum(const char *path)
+{
+    char resolved[PATH_MAX];
+    struct mountinfo mount;
+    if (locate_lazily(path, resolved) < 0 || !locate_mount(resolved, &mount) ||
+        (mount.user != 0 && mount.user != geteuid()))
+        return 0;
+    return asking_await_quorum(mount.source);
+}
+
 static int locate_file(const char *verb, const char *file, bool follow, char *state_dir,
                        uint64_t *ino)
 {
     struct stat status;
     struct mountinfo mount;
+    if (locate_await_quorum(file) < 0)
+        return -ETIMEDOUT;
     if (fstatat(AT_FDCWD, file, &status, follow ? 0 : AT_SYMLINK_NOFOLLOW) < 0) {
         int rc = -errno;
         if (!mount_fault_report_at(verb, file))

@@ -17,6 +17,14 @@ int locate_state_dir(const char *given, char *out);
 /* Finds the caller's only paxfs mount, or otherwise HOST_STATE_DIR. With @uses_current, the current
  * directory selects one of several mounts. Returns 0, or -errno after printing an error. */
 int locate_default(bool uses_current, char *out);
+/* Like realpath(), but does not look up the names inside a paxfs mount, which could wait, or recall
+ * the claims of other hosts. Returns 0 or -errno. */
+int locate_lazily(const char *given, char path[PATH_MAX]);
+/* Finds the paxfs mount that contains the resolved @path. */
+bool locate_mount(const char *path, struct mountinfo *mount);
+/* Call this before an access to @path, which would wait indefinitely in a mount without a quorum.
+ * Returns 0, or -ETIMEDOUT after printing an error. */
+int locate_await_quorum(const char *path);
 /* Finds the paxfs mount that contains the current directory, without a call into that mount. */
 bool locate_current(struct mountinfo *mount);
 /* The state directory of the caller's one paxfs that is mounted here or, without one, of the one

@@ -79,16 +79,6 @@ bool report_is_participating(const msgpack_object *status)
     return admin_get_bool(status, "participating", render_status_exit(status) != STATUS_NOT_WORKING);
 }
 
-bool report_has_reason(const msgpack_object *status, const char *code)
-{
-    const msgpack_object_array *reasons = admin_get_array(status, "reasons");
-    char own[32];
-    for (uint32_t i = 0; i < reasons->size; i++)
-        if (strcmp(admin_get_text(&reasons->ptr[i], "code", own, sizeof own, ""), code) == 0)
-            return true;
-    return false;
-}
-
 int report_status(const char *state_dir, bool json)
 {
     struct admin_response response;

@@ -8,7 +8,6 @@
 
 /* Returns true if the daemon has a quorum and can serve calls, in any state of its mount. */
 bool report_is_participating(const msgpack_object *status);
-bool report_has_reason(const msgpack_object *status, const char *code);
 
 int report_status(const char *state_dir, bool json);
 int report_verify(const char *state_dir, bool json);

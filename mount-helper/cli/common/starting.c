@@ -98,8 +98,8 @@ int starting_mount(const char *state_dir)
 /* With these reasons, a host cannot do its part, whether or not the others have a quorum. */
 static bool has_own_problem(const msgpack_object *status)
 {
-    return report_has_reason(status, "disk_short") || report_has_reason(status, "quarantined") ||
-           report_has_reason(status, "address_lost");
+    return asking_has_reason(status, "disk_short") || asking_has_reason(status, "quarantined") ||
+           asking_has_reason(status, "address_lost");
 }
 
 int starting_report(const char *verb, const char *state_dir)

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/escape.h"
-#include "mount-helper/cli/common/report.h"
+#include "mount-helper/cli/common/asking.h"
 #include "node/state/known.h"
 #include "rpc/blocking.h"
 
@@ -43,7 +43,7 @@ static void look_at_capacity(struct findings *f, const msgpack_object *status)
 {
     const msgpack_object *space = admin_get(status, "space");
     uint64_t capacity = admin_get_u64(space, "capacity", 0), used = admin_get_u64(space, "used", 0);
-    if (capacity > 1 && !report_has_reason(status, "space_low"))
+    if (capacity > 1 && !asking_has_reason(status, "space_low"))
         findings_add(f, FINDING_OK, "space", NULL,
                      "files use %.0f %% of the capacity, which the smallest host determines",
                      (double)used * 100 / (double)capacity);

@@ -13,10 +13,12 @@
 #include "base/arguments.h"
 #include "base/quantity.h"
 #include "mount-helper/cli/common/commands.h"
+#include "mount-helper/cli/common/locate.h"
 #include "mount-helper/cli/common/print.h"
 #include "mount-helper/complain.h"
 #include "fs/fuse/system/mountinfo.h"
 #include "mount-helper/cli/inspect/workload.h"
+#include "mount-helper/mount_fault.h"
 #include "rpc/admin.h"
 
 #define SECONDS_DEFAULT 10
@@ -165,7 +167,8 @@ static int check_room(const char *dir)
 {
     struct statvfs space;
     if (statvfs(dir, &space) < 0) {
-        complain("bench: %s: %s; name an existing directory", dir, strerror(errno));
+        if (!mount_fault_report_at("bench", dir))
+            complain("bench: %s: %s; name an existing directory", dir, strerror(errno));
         return -errno;
     }
     uint64_t free_bytes = (uint64_t)space.f_bavail * space.f_frsize;
@@ -204,7 +207,7 @@ int command_bench(int argc, char **argv)
         return EXIT_FAILED;
     }
     a.dir = argv[optind];
-    if (check_room(a.dir) < 0)
+    if (locate_await_quorum(a.dir) < 0 || check_room(a.dir) < 0)
         return EXIT_FAILED;
     if (mountinfo_resolve(a.dir, resolved) == 0)
         (void)mountinfo_of(resolved, &mount);

@@ -13,6 +13,7 @@
 #include "base/limits.h"
 #include "mount-helper/cli/common/asking.h"
 #include "mount-helper/cli/common/commands.h"
+#include "mount-helper/cli/common/locate.h"
 #include "mount-helper/cli/common/usage.h"
 #include "mount-helper/complain.h"
 #include "fs/fuse/system/mountinfo.h"
@@ -41,38 +42,6 @@ struct watch {
 
 /* ---- finding the directory ---- */
 
-static bool is_in_paxfs(const char *path, struct mountinfo *mount)
-{
-    return mountinfo_of(path, mount) == 0 && strcmp(mount->type, PAXFS_MOUNT_TYPE) == 0;
-}
-
-/* As realpath(), but does not look up the names inside a paxfs mount, because that would recall
- * the claims of other hosts. The daemon verifies these names instead. 0 or -errno. */
-static int resolve_lazily(const char *given, char path[PATH_MAX])
-{
-    struct mountinfo mount;
-    char next[PATH_MAX];
-    if (given[0] == '\0')
-        return -ENOENT;
-    if (given[0] == '/')
-        memcpy(path, "/", 2);
-    else if (!getcwd(path, PATH_MAX))
-        return -errno;
-    for (size_t size; *(given += strspn(given, "/")); given += size) {
-        size = strcspn(given, "/");
-        if (size == 1 && given[0] == '.')
-            continue;
-        if (snprintf(next, sizeof next, "%s/%.*s", path, (int)size, given) >= PATH_MAX)
-            return -ENAMETOOLONG;
-        bool is_parent = size == 2 && given[0] == '.' && given[1] == '.';
-        if (!is_parent && is_in_paxfs(path, &mount))
-            memcpy(path, next, PATH_MAX);
-        else if (!realpath(next, path))
-            return -errno;
-    }
-    return 0;
-}
-
 static int resolve_directory(const char *given, char path[PATH_MAX])
 {
     struct stat status;
@@ -85,7 +54,7 @@ static int resolve_directory(const char *given, char path[PATH_MAX])
 static bool choose(struct watch *w, const char *path)
 {
     struct mountinfo mount;
-    if (!is_in_paxfs(path, &mount)) {
+    if (!locate_mount(path, &mount)) {
         complain("watch: %s is not on a paxfs mount; name a directory inside the mount", w->given);
         return false;
     }
@@ -143,7 +112,7 @@ static bool refuse_path(const struct watch *w, int rc)
 static bool subscribe_first(struct watch *w)
 {
     char path[PATH_MAX], problem[ASKING_PROBLEM_SIZE];
-    int rc = resolve_lazily(w->given, path);
+    int rc = locate_lazily(w->given, path);
     if (rc < 0)
         return refuse_path(w, rc);
     if (!choose(w, path))
@@ -160,6 +129,8 @@ static bool subscribe_first(struct watch *w)
     }
     if (rc < 0 && rc != -EPERM)
         complain("%s", asking_problem(w->state_dir, rc, problem));
+    if (rc == 0 && asking_lacks_quorum(w->state_dir))
+        complain("watch: this host has no quorum; the watch continues when it has one again");
     return rc == 0;
 }
 

@@ -90,6 +90,8 @@ int place_find(const char *path, struct place *p)
     char cwd[PATH_MAX] = "", rest[PATH_MAX];
     int rc = 1;
     *p = (struct place){.mount_size = 0};
+    if (locate_await_quorum(path) < 0)
+        return -1;
     if (!path[0] || (path[0] != '/' && !getcwd(cwd, sizeof cwd)))
         rc = path[0] ? -errno : -ENOENT;
     else if (snprintf(rest, sizeof rest, "%s/%s", cwd, path) >= PATH_MAX)

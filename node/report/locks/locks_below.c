@@ -47,5 +47,5 @@ void locks_below_on_request(void *host, struct admin_request *r, const msgpack_o
     struct query *q = malloc(sizeof *q);
     ASSERT(q);
     *q = (struct query){host, r, .top = admin_get_u64(params, "inode", FS_ROOT_INO)};
-    host_submit(host, &(struct fs_command){.op = FS_FORGET}, on_applied, q);
+    host_submit(host, &FS_BARRIER, on_applied, q);
 }

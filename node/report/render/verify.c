@@ -27,10 +27,11 @@ void render_verify(FILE *out, const msgpack_object *result)
     };
     char name[TEXT_ROOM], digest[TEXT_ROOM];
     const msgpack_object_array *members = admin_get_array(result, "members");
+    uint32_t responses = 0;
     for (uint32_t i = 0; i < members->size; i++) {
-        admin_get_text(&members->ptr[i], "digest", digest, sizeof(digest), "no response");
+        responses += admin_get_text(&members->ptr[i], "digest", digest, sizeof digest, "")[0] != 0;
         fprintf(out, "%-8s %s\n", admin_get_text(&members->ptr[i], "name", name, sizeof name, "-"),
-                digest);
+                digest[0] ? digest : "no response");
     }
     members = admin_get_array(result, "light_members");
     for (uint32_t i = 0; i < members->size; i++)
@@ -41,6 +42,11 @@ void render_verify(FILE *out, const msgpack_object *result)
     const char *verdict = verdicts[code];
     if (members->size > 0 && code == VERIFY_NO_ANSWER)
         verdict = "some members were not compared; the others have the same digest";
+    if (code == VERIFY_NO_ANSWER && responses == 0)
+        verdict = "no member responded, so nothing was compared; this host has no quorum or is "
+                  "busy. See paxfs status";
+    else if (code == VERIFY_NO_ANSWER && responses == 1 && members->size == 0)
+        verdict = "the other members did not respond, so nothing was compared. See paxfs status";
     fprintf(out, "slot %" PRIu64 ": %s\n", admin_get_u64(result, "slot", 0), verdict);
 }
 

@@ -1,7 +1,9 @@
 #include "base/arguments.h"
 
 #include <criterion/criterion.h>
+#include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 
 enum { WRONG = 3 };
 
@@ -58,4 +60,15 @@ Test(arguments, an_unknown_option_exits_with_an_error, .exit_code = WRONG)
 Test(arguments, an_invalid_value_exits_with_an_error, .exit_code = WRONG)
 {
     READ("--number", "0", "--help");
+}
+
+Test(arguments, commas_and_white_space_separate_the_items_of_a_list)
+{
+    const char *list = " a=1, b\n\tlong,,c,";
+    char item[4];
+    cr_expect(arguments_next_item(&list, item, sizeof item) == 1 && strcmp(item, "a=1") == 0);
+    cr_expect(arguments_next_item(&list, item, sizeof item) == 1 && strcmp(item, "b") == 0);
+    cr_expect_eq(arguments_next_item(&list, item, sizeof item), -E2BIG);
+    cr_expect(arguments_next_item(&list, item, sizeof item) == 1 && strcmp(item, "c") == 0);
+    cr_expect_eq(arguments_next_item(&list, item, sizeof item), 0);
 }

@@ -66,3 +66,25 @@ Test(quantity, anything_else_is_refused)
     for (size_t i = 0; i < ARRAY_COUNT(too_large); i++)
         cr_expect_eq(quantity_parse_size(too_large[i], &bytes), -ERANGE, "%s", too_large[i]);
 }
+
+Test(quantity, times_have_units_and_a_bare_number_has_the_given_one)
+{
+    static const struct sample samples[] = {
+        {"0", 0},    {"30", 30000},   {"30s", 30000},   {"30 s", 30000},    {"250ms", 250},
+        {".5", 500}, {"1.5m", 90000}, {"2min", 120000}, {"36h", 129600000}, {"7d", 604800000}};
+    static const char *const invalid[] = {"",   ".",   "s",   "-1",   "1M",
+                                          "1w", "1,5", "inf", "0x10", "0.0000000001"};
+    uint64_t value;
+    for (size_t i = 0; i < ARRAY_COUNT(samples); i++) {
+        cr_assert_eq(quantity_parse_time(samples[i].text, NS_PER_S, &value), 0, "%s",
+                     samples[i].text);
+        cr_expect_eq(value, samples[i].value * NS_PER_MS, "%s", samples[i].text);
+    }
+    for (size_t i = 0; i < ARRAY_COUNT(invalid); i++)
+        cr_expect_eq(quantity_parse_time(invalid[i], NS_PER_S, &value), -EINVAL, "%s", invalid[i]);
+    cr_expect_eq(quantity_parse_time("999999d", NS_PER_S, &value), -ERANGE);
+    cr_expect(quantity_parse_seconds("999999999d", 0, UINT64_MAX, &value) &&
+              value == UINT64_C(999999999) * 86400);
+    cr_expect_not(quantity_parse_seconds("1.5", 1, 60, &value));
+    cr_expect_not(quantity_parse_seconds("2m", 1, 60, &value));
+}

@@ -1,0 +1,82 @@
+"""All commands accept the same spellings, and agree about the facts of their host."""
+import contextlib, json, re
+
+from harness import check, test, wait_until
+from hosts import Network, joining_lines
+
+
+@contextlib.contextmanager
+def mounted_host(c):
+    with Network(c, 1) as network:
+        host, = network.hosts
+        host.run("paxfs init && paxfs mount /srv/shared --update-fstab")
+        yield host
+
+
+def check_says(host, line, *phrases, expect=None):
+    output = " ".join(host.run(line, expect=expect).output.split())
+    check(all(phrase in output for phrase in phrases), "%s: %s" % (line, output))
+
+
+@test(nodes=1, up=False, verify=False)
+def times_lists_switches_and_subcommands_have_the_same_spellings(c):
+    with mounted_host(c) as host:
+        for line, name, value in (("config set lock-timeout 1m", "lock-timeout", "60"),
+                                  ("snapshot schedule hourly=24,daily=7", "snapshot-schedule", "hourly=24,daily=7"),
+                                  ("snapshot schedule off", "snapshot-schedule", "off"),
+                                  ("config set snapshot-schedule 'daily=2 weekly=1'", "snapshot-schedule", "daily=2,weekly=1"),
+                                  ("config set lock-servers 'a.service, b*,'", "lock-servers", "a.service,b*"),
+                                  ("config set ahead False", "ahead", "off"), ("ahead TRUE", "ahead", "on"),
+                                  ("config set http false", "http", "off")):
+            host.run("paxfs " + line)
+            check(host.run("paxfs config get " + name).output == value + "\n", line)
+        for setting in json.loads(host.run("paxfs config ls --json").output)["settings"]:
+            host.run("paxfs config set {name} '{value}'".format(**setting))
+        for verb in "remove", "rm", "delete":
+            host.run("paxfs snapshot create a && paxfs snapshot {0} a && paxfs volume create {0} && paxfs volume {0} {0} && "
+                     "paxfs quota set /srv/shared && paxfs quota {0} /srv/shared".format(verb))
+        host.run("paxfs quota ls && paxfs restart --timeout 30s && paxfs top --once --interval 500ms && "
+                 "paxfs backup init /mnt/b --overdue-after 2d --keep 'daily=7, weekly=4'")
+        for line in "config set snapshot-schedule ,", "config set lock-servers ''", "volume retention 7", \
+                "backup init /mnt/b --overdue-after 30m":
+            host.run("paxfs " + line, expect=1)
+        host.run("paxfs init --state /var/lib/b --name a --cluster 'a=10.0.0.1:7610, b=10.0.0.2 c=10.0.0.3:7610,'")
+        check_says(host, "paxfs init --state /var/lib/c --name a --cluster a=10.0.0.1:7620,b=10.0.0.010:7620", "octal", expect=1)
+
+
+@test(nodes=1, up=False, verify=False)
+def all_commands_find_the_same_entry_in_fstab(c):
+    with mounted_host(c) as host:
+        host.run("paxfs stop && mv /var/lib/paxfs /var/lib/moved && ln -s moved /var/lib/paxfs && "
+                 "echo '/var/lib/paxfs/ /srv/shared/ fuse.paxfs defaults' >/etc/fstab")
+        check_says(host, "paxfs doctor", "/srv/shared is listed in /etc/fstab but is not mounted")
+        check_says(host, "paxfs quota set /srv/shared/dir", "not mounted on /srv/shared", expect=1)
+        host.run("sed -i s/fuse.paxfs/paxfs/ /etc/fstab") # only the package installs mount.fuse.paxfs
+        host.run("paxfs start && paxfs status && paxfs umount /srv/shared && paxfs mount /srv/other")
+        check_says(host, "paxfs status", "/srv/shared is in /etc/fstab, but the mount is elsewhere", expect=1)
+        host.run("ln -s other /srv/link && sed -i s/shared/link/ /etc/fstab && paxfs status")
+        check_says(host, "sed -i s/defaults/noauto/ /etc/fstab && paxfs mount /srv/other --update-fstab",
+                   "nothing is mounted at boot", expect=0)
+
+
+@test(nodes=1, up=False, verify=False)
+def doctor_without_a_daemon_tests_the_hosts_that_joined_later(c):
+    with Network(c, 2) as network:
+        first, second = network.hosts
+        second.run(joining_lines(first.run("paxfs init").output)[0])
+        first.run("paxfs stop")
+        check_says(first, "paxfs doctor", "10.0.0.2:7600 accepts connections")
+
+
+@test(nodes=1, up=False, verify=False)
+def a_path_in_the_status_can_be_pasted(c):
+    with mounted_host(c) as host:
+        host.run(r"d=/mnt/$'My  Backup Disk with a long name, which needs a line: donn\xe9es'; mkdir " + '"$d" && '
+                 'mount -t tmpfs -o size=1M,mode=700 none "$d" && paxfs backup init "$d" && '
+                 '! cat /dev/zero >"$d/filler" && ! paxfs backup run "$d"')
+        wait_until(lambda: host.status()["health"] == "degraded", 10, "the failure is reported")
+        output = host.run("paxfs status", expect=1).output
+        path = re.search("'/mnt/.*es'", output)
+        check(path and r"\x5c" not in output, output)
+        host.run("paxfs backup forget " + path[0])
+        wait_until(lambda: host.status()["health"] == "fine", 10, "the report ends")
