@@ -548,6 +548,17 @@ Test(stream, a_no_op_is_acknowledged_only_when_the_earlier_buffers_are_confirmed
     finish_streams();
 }
 
+Test(stream, a_recall_sends_the_buffers_without_a_tick)
+{
+    const struct sim_stream *s = buffered_write(0);
+    sim_propose_other(&(struct fs_command){
+        .op = FS_WANT, .term = sim_generation()->number, .parent = sim.dirs[0]});
+    sim_loop();
+    pass_all();
+    cr_expect_eq(s->passed, s->returned);
+    finish_streams();
+}
+
 Test(stream, a_full_cluster_accepts_a_buffer_whose_room_is_reserved)
 {
     buffered_write(0);
