@@ -80,10 +80,12 @@ static bool text_starts_with(const char *text, size_t size, const char *prefix)
 static int parse_seconds(const char *text, size_t size, uint64_t *ns)
 {
     char copy[64];
+    uint64_t value;
     if (snprintf(copy, sizeof copy, "%.*s", (int)size, text) >= (int)sizeof copy ||
-        quantity_parse_time(copy, NS_PER_S, ns) < 0)
+        quantity_parse_time(copy, NS_PER_S, &value) < 0 || value / NS_PER_S > TIMEO_S_MAX)
         return -EINVAL;
-    return *ns / NS_PER_S > TIMEO_S_MAX ? -EINVAL : 0;
+    *ns = value;
+    return 0;
 }
 
 static bool apply_flag_option(const char *text, size_t size, struct mount_options *o)

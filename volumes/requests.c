@@ -33,6 +33,9 @@ int requests_call(struct volume_job *j, const char *method, struct buffer *param
                  "the cluster has the maximum of %d quotas, and each volume needs one; remove "
                  "a volume or a quota",
                  QUOTAS_MAX);
+    else if (response->code == ADMIN_NO_QUORUM) /* earlier steps or attempts may have succeeded */
+        job_fail(j, VOLUME_UNAVAILABLE,
+                 "this host has no quorum; see paxfs status, then try again");
     else
         job_fail(j, response->code == ADMIN_UNSUPPORTED ? VOLUME_UNSUPPORTED : VOLUME_UNAVAILABLE,
                  "%s", response->error);

@@ -11,7 +11,6 @@
 #include "mount-helper/cli/common/commands.h"
 #include "mount-helper/cli/common/locate.h"
 #include "mount-helper/cli/common/usage.h"
-#include "mount-helper/complain.h"
 #include "mount-helper/mount_fault.h"
 #include "node/state/advice.h"
 
@@ -150,7 +149,7 @@ int command_notify(int argc, char **argv)
         (as_json ? print_json : render)(stdout, state);
     bool succeeds = !has_fault && (is_fine(state) || (!set && has_reason(state, "starting")));
     if (!succeeds && asking_lacks_quorum(state_dir))
-        complain("notify: this host has no quorum; the events begin when it has one again");
+        asking_complain_of_quorum("");
     admin_response_deinit(&response);
     return succeeds ? EXIT_FINE : EXIT_FAILED;
 }

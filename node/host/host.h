@@ -144,7 +144,7 @@ struct host {
     struct reads reads;
     struct writebehind *writebehind;
     struct deferred *deferred;                  /* the open admin requests that can time out */
-    struct operator_command *operator_commands; /* submitted, and without a result */
+    struct operator_command *operator_commands; /* those without a result */
     struct queue submitted;                     /* completed commands of host_submit() */
     struct synced_votes votes;
     struct wal_mirror mirror;

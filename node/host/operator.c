@@ -9,8 +9,6 @@
 #include "base/assert.h"
 
 #define DEADLINE_NS (ADMIN_DEADLINE_MS * NS_PER_MS)
-/* A submitted command gets nearly as long as its client waits. */
-#define SUBMITTED_NS (ADMIN_REPLY_MS * NS_PER_MS - NS_PER_S)
 
 struct operator_command {
     struct operator_command *next;
@@ -124,7 +122,7 @@ const char *operator_explain_timeout(const struct admin_request *r, enum admin_c
     *code = admin_request_is_submitted(r) ? ADMIN_UNDECIDED : ADMIN_NO_QUORUM;
     if (*code == ADMIN_NO_QUORUM)
         return operator_explain(-ETIMEDOUT);
-    return "no majority responded in time; the change may still take effect. Check for a quorum "
+    return "the request timed out; the change may still take effect. Check for a majority "
            "with paxfs status, and check the result before you run the command again";
 }
 
@@ -133,14 +131,14 @@ void operator_tick(void *host)
     struct host *h = host;
     for (const struct operator_command *o = h->operator_commands; o; o = o->next) {
         if (o->may_be_late ||
-            admin_request_is_awaited(o->request, o->submitted ? SUBMITTED_NS : DEADLINE_NS))
+            admin_request_is_awaited(o->request, o->submitted ? UINT64_MAX : DEADLINE_NS))
             continue;
         enum admin_code code;
         const char *text = operator_explain_timeout(o->request, &code);
-        if (admin_request_is_awaited(o->request, UINT64_MAX))
-            admin_reply_early(o->request, code, text);
         if (o->submitted)
             clients_cancel(&h->clients, o->submitted);
+        else if (admin_request_is_awaited(o->request, UINT64_MAX))
+            admin_reply_early(o->request, code, text);
     }
 }
 

@@ -18,8 +18,8 @@
  * For a query, pass FS_BARRIER, which a fence does not stop. */
 void operator_submit(struct host *h, struct admin_request *r, const struct fs_command *c,
                      host_done done, void *context);
-/* Answers the requests whose deadline has passed. Cancels the commands whose callers have gone
- * while they wait, as for another host's claim. @host: a struct host. */
+/* Answers the requests that have had no quorum by their deadline. Cancels the commands whose
+ * callers have gone while they wait, as for another host's claim. @host: a struct host. */
 void operator_tick(void *host);
 /* Answers @r and returns true unless this host runs, in a cluster of at least feature @level. */
 bool operator_refuses(const struct host *h, struct admin_request *r, const char *command,

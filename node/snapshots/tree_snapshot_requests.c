@@ -171,7 +171,8 @@ static void on_applied(void *context, int error, const struct fs_outcome *outcom
     if (!change->asked)
         return;
     if (error == -EPERM || error == -ETIMEDOUT) {
-        admin_reply_error(change->asked, operator_explain(error));
+        admin_reply_failure(change->asked, error == -EPERM ? ADMIN_REFUSED : ADMIN_NO_QUORUM,
+                            operator_explain(error));
         change->asked = NULL;
     } else if (error) {
         fail(change, ESHUTDOWN);

@@ -2,9 +2,7 @@
 
 #include <errno.h>
 #include <string.h>
-#include <unistd.h>
 
-#include "base/clock.h"
 #include "base/exit_codes.h"
 #include "mount-helper/complain.h"
 #include "mount-helper/daemon.h"
@@ -16,7 +14,6 @@
 #include "node/state/names.h"
 #include "rpc/address.h"
 
-#define POLL_US     50000
 #define CATCH_UP_MS 3000 /* the daemon answers within 2 s */
 
 static const char *command_name = "request";
@@ -119,8 +116,11 @@ int asking_call_with(const char *state_dir, const char *method, const struct buf
     int rc = admin_call(state_dir, method, params, fd, timeout_ms, response);
     if (rc < 0) {
         bool was_sent = rc == -ETIMEDOUT || rc == -ECONNRESET;
-        complain("%s: %s%s", command_name, asking_problem(state_dir, rc, problem),
-                 was_sent && params ? ". A requested change may still take effect" : "");
+        if (rc == -ETIMEDOUT && asking_lacks_quorum(state_dir))
+            asking_complain_of_quorum(", and a requested change may still take effect");
+        else
+            complain("%s: %s%s", command_name, asking_problem(state_dir, rc, problem),
+                     was_sent ? ". If you requested a change, it may still take effect" : "");
         return rc;
     }
     if (response->error[0]) {
@@ -130,7 +130,7 @@ int asking_call_with(const char *state_dir, const char *method, const struct buf
                      ? "; to start the installed version, run paxfs stop, then paxfs start"
                      : "");
         if (response->code == ADMIN_REFUSED && asking_lacks_quorum(state_dir))
-            complain("this host has no quorum; see paxfs status");
+            asking_complain_of_quorum("");
         const struct admin_response refusal = *response;
         admin_response_deinit(response);
         memcpy(response->error, refusal.error, sizeof refusal.error);
@@ -183,20 +183,9 @@ bool asking_lacks_quorum(const char *state_dir)
     return lacks;
 }
 
-int asking_await_quorum(const char *state_dir)
+void asking_complain_of_quorum(const char *consequence)
 {
-    uint64_t deadline_ns = clock_now_ns() + ADMIN_DEADLINE_MS * NS_PER_MS;
-    while (!asking_catch_up(state_dir) && asking_lacks_quorum(state_dir)) {
-        usleep(POLL_US);
-        if (clock_now_ns() < deadline_ns)
-            continue;
-        advice_set_state(state_dir);
-        complain("%s: this host has had no quorum for %d s; see paxfs status, then run the command "
-                 "again",
-                 command_name, ADMIN_DEADLINE_MS / 1000);
-        return -ETIMEDOUT;
-    }
-    return 0;
+    complain("%s: this host has no quorum%s; see paxfs status", command_name, consequence);
 }
 
 void asking_warn_of_one_copy(const char *state_dir)

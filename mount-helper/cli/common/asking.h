@@ -37,8 +37,8 @@ bool asking_found_none(int rc);
  * Returns false if the host has not caught up in time. */
 bool asking_catch_up(const char *state_dir);
 
-/* Returns 0, or -ETIMEDOUT after printing an error if the daemon reports no quorum for 10 s. */
-int asking_await_quorum(const char *state_dir);
+/* Prints that this host has no quorum, followed by @consequence. */
+void asking_complain_of_quorum(const char *consequence);
 bool asking_lacks_quorum(const char *state_dir);
 bool asking_has_reason(const msgpack_object *status, const char *code);
 

@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "mount-helper/cli/common/asking.h"
+#include "mount-helper/cli/common/bounded.h"
 #include "mount-helper/complain.h"
 #include "mount-helper/cli/common/host.h"
 #include "mount-helper/cli/common/own_state.h"
@@ -188,6 +189,13 @@ static bool is_number(const char *text, uint64_t *number)
     return text[0] >= '0' && text[0] <= '9' && *end == '\0' && errno == 0 && *number;
 }
 
+static int look_up(void *path)
+{
+    struct stat status;
+    return lstat(path, &status) < 0;
+}
+
+/* Some lookups return without a quorum, as with the option `fallback`. */
 int locate_await_quorum(const char *path)
 {
     char resolved[PATH_MAX];
@@ -195,7 +203,14 @@ int locate_await_quorum(const char *path)
     if (locate_lazily(path, resolved) < 0 || !locate_mount(resolved, &mount) ||
         (mount.user != 0 && mount.user != geteuid()))
         return 0;
-    return asking_await_quorum(mount.source);
+    const struct bounded lookup = {look_up, resolved, sizeof resolved,
+                                   .timeout_s = ADMIN_DEADLINE_MS / 1000};
+    if (asking_catch_up(mount.source) || bounded_run(&lookup) != -ETIMEDOUT ||
+        !asking_lacks_quorum(mount.source))
+        return 0;
+    advice_set_state(mount.source);
+    asking_complain_of_quorum("");
+    return -ETIMEDOUT;
 }
 
 static int locate_file(const char *verb, const char *file, bool follow, char *state_dir,

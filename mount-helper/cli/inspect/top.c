@@ -42,13 +42,16 @@ struct arguments {
 static int read_interval(char *text, void *ms)
 {
     uint64_t ns;
-    if (quantity_parse_time(text, NS_PER_S, &ns) < 0 || (double)ns / NS_PER_S < INTERVAL_S_MIN ||
-        ns > INTERVAL_S_MAX * NS_PER_S) {
+    char *end = strchr(text, '\0');
+    double seconds = quantity_parse_time(text, NS_PER_S, &ns) == 0
+                         ? (double)ns / NS_PER_S
+                         : strtod(text, &end); /* releases accept "2e-1" */
+    if (*end || !(seconds >= INTERVAL_S_MIN && seconds <= INTERVAL_S_MAX)) {
         complain("top: invalid --interval %s; use a number of seconds from %g to %d", text,
                  INTERVAL_S_MIN, INTERVAL_S_MAX);
         return -EINVAL;
     }
-    *(int *)ms = (int)(ns / NS_PER_MS);
+    *(int *)ms = (int)(seconds * 1000);
     return 0;
 }
 

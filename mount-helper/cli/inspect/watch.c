@@ -130,7 +130,7 @@ static bool subscribe_first(struct watch *w)
     if (rc < 0 && rc != -EPERM)
         complain("%s", asking_problem(w->state_dir, rc, problem));
     if (rc == 0 && asking_lacks_quorum(w->state_dir))
-        complain("watch: this host has no quorum; the watch continues when it has one again");
+        asking_complain_of_quorum(", so the watch waits");
     return rc == 0;
 }
 

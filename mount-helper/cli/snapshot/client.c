@@ -61,6 +61,10 @@ static int call(struct call *c, struct admin_response *response)
         complain("snapshot: %s", asking_problem(c->state_dir, rc, problem));
         return -1;
     }
+    if (rc == 0 && response->code == ADMIN_NO_QUORUM && c->is_repeated) {
+        admin_response_deinit(response); /* its text is true only of the last attempt */
+        return ETIMEDOUT;
+    }
     if (rc == 0 && response->error[0]) {
         complain("snapshot: %s", response->error);
         admin_response_deinit(response);

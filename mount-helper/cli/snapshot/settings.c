@@ -35,11 +35,11 @@ static bool parse_rule(const char *text, uint64_t keep[TREE_SNAPSHOT_RULES])
     return false;
 }
 
-/* Changes the counts that @list names. "off" sets all to 0. */
-static bool parse_rules(const char *list, uint64_t keep[TREE_SNAPSHOT_RULES])
+/* Changes the counts that @list names. As the whole schedule, it can also be "off". */
+static bool parse_rules(const char *list, bool is_whole, uint64_t keep[TREE_SNAPSHOT_RULES])
 {
     const char *state = arguments_switch(list);
-    if (state && strcmp(state, "off") == 0) {
+    if (is_whole && state && strcmp(state, "off") == 0) {
         memset(keep, 0, TREE_SNAPSHOT_RULES * sizeof *keep);
         return true;
     }
@@ -50,9 +50,9 @@ static bool parse_rules(const char *list, uint64_t keep[TREE_SNAPSHOT_RULES])
     return rc == 0 && count > 0;
 }
 
-static int read_rule(const char *text, uint64_t keep[TREE_SNAPSHOT_RULES])
+static int read_rule(const char *text, bool is_whole, uint64_t keep[TREE_SNAPSHOT_RULES])
 {
-    if (parse_rules(text, keep))
+    if (parse_rules(text, is_whole, keep))
         return 0;
     complain("snapshot: the rule '%s' is invalid; use hourly, daily, weekly or monthly with a "
              "count from 0 to %d, as in daily=14",
@@ -97,7 +97,7 @@ int snapshot_schedule(int argc, char **argv)
     for (int rule = 0; rule < TREE_SNAPSHOT_RULES; rule++)
         wanted[rule] = TREE_SNAPSHOT_KEEP_SAME;
     for (int i = optind; i < argc; i++)
-        if (read_rule(argv[i], wanted) < 0)
+        if (read_rule(argv[i], argc - optind == 1, wanted) < 0)
             return EXIT_FAILED;
     /* Without a quorum this fails first, so that nothing changes long after the error. */
     if (fetch_schedule(o.state_dir, keep) < 0)
@@ -111,7 +111,7 @@ int snapshot_schedule(int argc, char **argv)
 int snapshot_set_schedule(const char *state_dir, const char *value)
 {
     uint64_t wanted[TREE_SNAPSHOT_RULES] = {0}, previous[TREE_SNAPSHOT_RULES];
-    if (!parse_rules(value, wanted))
+    if (!parse_rules(value, true, wanted))
         return -EINVAL;
     /* Without a quorum this fails first, so that nothing changes long after the error. */
     if (fetch_schedule(state_dir, previous) < 0 || snapshot_client_schedule(state_dir, wanted) < 0)

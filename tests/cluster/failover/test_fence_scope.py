@@ -239,7 +239,7 @@ def the_byte_range_locks_of_a_listed_server_fence_only_their_files(c):
         for old in wide:
             s.check_fenced(old.process, "the owner of " + old.name)
         s.await_states("revoked", client_of_fenced_server)
-        for value in "", "a.b,,c.d", "a.b,", "a b.service", "smbd", "none,a.service", 47 * "x" + "*", \
+        for value in "", ",", "a.b;c.d", "a b.service", "smbd", "none,a.service", 47 * "x" + "*", \
                 ",".join(60 * ["a.service"]):
             output = outages.paxfs(c, 1, "config", "set", "lock-servers", value, expect=1).output
             check("invalid value" in output, output)

@@ -224,7 +224,7 @@ def bad_arguments_are_refused_and_change_nothing(c):
             check_refused("the members are n1, n2", verb, name)
         check(c.state(9) in paxfs(c, 9, verb, "n2", expect=1).output, "a missing state directory is not named")
     wrapping = str((1 << 32) + 5), str((1 << 64) + 5), " -%d" % ((1 << 64) - 5)
-    for value in ("2", "0", "3601", "3.5", "5m", "ten", "", "0x10") + wrapping:
+    for value in ("2", "0", "3601", "3.5", "61m", "ten", "", "0x10") + wrapping:
         check_refused("from 3 to 3600", "config", "set", "lock-timeout", value)
     for value in "", "off", "Host", "service ", "servicex", 5000 * "x":
         check_refused("invalid value", "config", "set", "lock-fence", value)

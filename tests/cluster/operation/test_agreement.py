@@ -36,9 +36,10 @@ def times_lists_switches_and_subcommands_have_the_same_spellings(c):
             host.run("paxfs snapshot create a && paxfs snapshot {0} a && paxfs volume create {0} && paxfs volume {0} {0} && "
                      "paxfs quota set /srv/shared && paxfs quota {0} /srv/shared".format(verb))
         host.run("paxfs quota ls && paxfs restart --timeout 30s && paxfs top --once --interval 500ms && "
+                 "paxfs top --once --interval 2e-1 && "
                  "paxfs backup init /mnt/b --overdue-after 2d --keep 'daily=7, weekly=4'")
         for line in "config set snapshot-schedule ,", "config set lock-servers ''", "volume retention 7", \
-                "backup init /mnt/b --overdue-after 30m":
+                "backup init /mnt/b --overdue-after 30m", "snapshot schedule daily=3 0":
             host.run("paxfs " + line, expect=1)
         host.run("paxfs init --state /var/lib/b --name a --cluster 'a=10.0.0.1:7610, b=10.0.0.2 c=10.0.0.3:7610,'")
         check_says(host, "paxfs init --state /var/lib/c --name a --cluster a=10.0.0.1:7620,b=10.0.0.010:7620", "octal", expect=1)

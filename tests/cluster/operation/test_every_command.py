@@ -72,6 +72,17 @@ def without_a_quorum_every_command_names_that_cause(c):
 
 
 @test(verify=False)
+def a_mount_with_fallback_lists_a_quota_without_a_quorum(c):
+    c.mount_with(1, "fallback=1")
+    os.mkdir(c.mnt(1, "dir"))
+    outages.paxfs(c, 1, "quota", "set", c.mnt(1, "dir"), "--bytes", "7M")
+    c.kill(2)
+    c.kill(3)
+    wait_until(lambda: c.status(1)["mount"]["fallback"], 20, "the mount falls back")
+    check("/dir" in outages.paxfs(c, 1, "quota", "list", c.mnt(1, "dir")).output, "the quota is not listed")
+
+
+@test(verify=False)
 def without_a_daemon_every_command_names_that_cause(c):
     run_all(c, lambda: c.kill(1), "no daemon|daemon is not|not mounted")
 

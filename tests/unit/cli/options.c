@@ -69,11 +69,12 @@ Test(options, timeo_is_seconds_with_decimals)
         {"timeo=99999999999999999999999999", -EINVAL, 0},
         {"timeo=", -EINVAL, 0},
         {"timeo=-1", -EINVAL, 0},
-        {"timeo=.5", -EINVAL, 0},
-        {"timeo=5s", -EINVAL, 0},
+        {"timeo=.5", 0, NS_PER_S / 2},
+        {"timeo=5s", 0, 5 * NS_PER_S},
+        {"timeo=5x", -EINVAL, 0},
         {"timeo=0x10", -EINVAL, 0},
         {"timeo=inf", -EINVAL, 0},
-        {"timeo=1.0000000001", -EINVAL, 0},
+        {"timeo=0.0000000001", -EINVAL, 0},
     };
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
         struct mount_options o = {0};

@@ -93,9 +93,9 @@ Test(retention, a_damaged_chain_displaces_no_good_backup)
 
 Test(retention, refuses_a_rule_that_is_unclear_or_keeps_nothing)
 {
-    const char *const invalid[] = {
-        "",        "7",        "daily",           "daily=",           "daily=0",    "daily=-1",
-        "dayly=7", "daily=7,", "daily=7,daily=1", "daily=7 weekly=4", "last=100001"};
+    const char *const invalid[] = {"",           "7",       "daily", "daily=",          "daily=0",
+                                   "daily=-1",   "dayly=7", ",",     "daily=7,daily=1", "daily= 7",
+                                   "last=100001"};
     for (size_t i = 0; i < ARRAY_COUNT(invalid); i++)
         cr_expect_not(retention_parse(invalid[i], &rule), "%s", invalid[i]);
 }

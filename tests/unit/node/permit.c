@@ -34,6 +34,13 @@ void __wrap_admin_reply_error(struct admin_request *r, const char *error)
     refusals++;
 }
 
+void __wrap_admin_reply_failure(struct admin_request *r, enum admin_code code, const char *error);
+void __wrap_admin_reply_failure(struct admin_request *r, enum admin_code code, const char *error)
+{
+    (void)code;
+    __wrap_admin_reply_error(r, error);
+}
+
 uint64_t __wrap_clock_now_ns(void);
 uint64_t __wrap_clock_now_ns(void)
 {

@@ -168,7 +168,7 @@ Test(admin, an_error_is_what_a_person_reads)
 {
     cr_assert_eq(call("nonsense", NULL, -1), 0);
     cr_expect_str_eq(response.error, "unknown method: asked of an older daemon; upgrade it");
-    cr_expect_eq(response.result.type, MSGPACK_OBJECT_NIL);
+    cr_expect_eq(response.code, ADMIN_REFUSED, "the code must not depend on the text");
 }
 
 Test(admin, an_answer_larger_than_the_socket_arrives_whole)
