@@ -9,7 +9,8 @@
 
 static void sync_complete(struct request *request, int error, const struct fs_outcome *outcome)
 {
-    call_complete(container_of(request, struct call, request), error < 0 ? EIO : outcome->error);
+    int refusal = outcome ? outcome->error : 0;
+    call_complete(container_of(request, struct call, request), error < 0 ? EIO : refusal);
 }
 
 /* Never replies ENOSYS: the kernel would stop sending the request on this mount, even to a later
