@@ -5,6 +5,7 @@
 #include <unistd.h>
 
 #include "base/arguments.h"
+#include "base/clock.h"
 #include "base/escape.h"
 #include "base/limits.h"
 #include "mount-helper/cli/common/asking.h"
@@ -97,7 +98,8 @@ static int change(const char *state_dir, const char *set, struct admin_response 
         admin_response_deinit(response);
         rc = restart_daemon(state_dir) > 0 ? ask(state_dir, "", response) : -1;
     }
-    for (int ms = 0; rc == 0 && !is_settled(&response->result) && ms < SETTLE_MS; ms += POLL_MS) {
+    uint64_t deadline_ns = clock_now_ns() + SETTLE_MS * NS_PER_MS;
+    while (rc == 0 && !is_settled(&response->result) && clock_now_ns() < deadline_ns) {
         if (mount_fault_exists(state_dir))
             break;
         admin_response_deinit(response);

@@ -223,8 +223,8 @@ Test(admin, an_answer_may_come_later)
     close_daemon();                          /* answers what it kept, and stops */
     uint8_t bytes[64];
     ssize_t n = recv(fd, bytes, sizeof bytes, 0);
-    cr_expect_eq(n, 16);
-    cr_expect_eq(memcmp(bytes, "\x0c\0\0\0\x94\x01\x05\xa7stopped\xc0", 16), 0);
+    cr_expect_eq(n, 22);
+    cr_expect_eq(memcmp(bytes, "\x12\0\0\0\x94\x01\x05\xa7stopped\x81\244code\x01", 22), 0);
     close(fd);
     open_in(root);
 }
