@@ -8,6 +8,7 @@ from outages import paxfs, reasons
 from streams import KIB, MIB, buffered_stream, stranded
 from test_exclusive import make_exclusive, take
 from test_quotas import error_of, quota
+from test_reference import Outputs
 from unconfirmed import fsync
 
 
@@ -64,6 +65,10 @@ def await_report(c, stream):
     text = paxfs(c, stream.k, "status", expect=None).output
     check(stream.name in text, "the status does not name %s: %s" % (stream.name, text))
     check(c.status(stream.k)["health"] != "fine", "the host is fine")
+    outputs = Outputs(c)
+    outputs.compare("status", c.status(stream.k))
+    unseen = {row for row in outputs.types if row.startswith("status: refused")} - outputs.seen
+    check(not unseen, "the status lacks %s" % unseen)
 
 
 def check_refused(c, stream, other, remove_cause):

@@ -14,7 +14,8 @@ TYPES = {str: "string", int: "number", float: "number", bool: "boolean", dict: "
 ELEMENTS = {("volume", "volumes"): "volume", ("volume", "snapshots"): "volume",
             ("snapshot restore", "changes"): "snapshot diff"}
 # These appear only after a fault, or briefly. The generator still compares their names with the source.
-NOT_PROVOKED = ("status: ahead.losses.*", "status: jobs.restores.*", "status: compaction.*", "volume: host")
+NOT_PROVOKED = ("status: ahead.losses.*", "status: jobs.restores.*", "status: compaction.*", "volume: host",
+                "status: refused*") # test_buffered_refusals.py compares these
 
 
 class Outputs:
