@@ -1,1 +1,1 @@
-paxfs_module(rpc FOLDERS proof quota tcp LINKS base consensus ${MSGPACK} PkgConfig::UV PkgConfig::OPENSSL)
+paxfs_module(rpc FOLDERS proof tcp LINKS base consensus ${MSGPACK} PkgConfig::UV PkgConfig::OPENSSL)

@@ -12,7 +12,7 @@
 
 #include "fs/tree_snapshot.h"
 #include "rpc/admin.h"
-#include "rpc/quota/ownership.h"
+#include "volumes/ownership.h"
 #include "volumes/volume.h"
 
 #define VOLUMES_DIR   "volumes"
@@ -138,7 +138,7 @@ void requests_catch_up(struct volume_job *j);
 int requests_get_quota(struct volume_job *j, uint64_t ino, struct volume_quota *quota);
 /* Returns once the files are counted. A limit of 0 only counts. */
 int requests_set_quota(struct volume_job *j, uint64_t ino, uint64_t limit_bytes);
-/* Turns the result of a function of rpc/quota/ownership.h into that of a job. */
+/* Turns the result of a function of volumes/ownership.h into that of a job. */
 int requests_check_ownership(struct volume_job *j, int rc, const struct ownership *o);
 /* Whether @host is known not to be a member. */
 bool requests_has_left(struct volume_job *j, const char *host);

@@ -1,4 +1,4 @@
-/* node/quota/owner_service.h: serves the requests of rpc/quota/ownership.h.
+/* node/quota/owner_service.h: serves the requests of volumes/ownership.h.
  *
  *   quota_owner {inode, action, generation, force} -> {result, exclusive, owner, local, generation}
  *

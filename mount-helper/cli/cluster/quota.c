@@ -18,7 +18,7 @@
 #include "mount-helper/cli/common/usage.h"
 #include "mount-helper/complain.h"
 #include "mount-helper/mount_fault.h"
-#include "rpc/quota/ownership.h"
+#include "volumes/ownership.h"
 
 enum { REPLY_MS = 30000, POLL_US = 100000, CELL_SIZE = UNITS_TEXT_SIZE };
 

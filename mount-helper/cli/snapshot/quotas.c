@@ -12,7 +12,7 @@
 #include "fs/mirror/tree.h"
 #include "mount-helper/cli/common/asking.h"
 #include "mount-helper/complain.h"
-#include "rpc/quota/ownership.h"
+#include "volumes/ownership.h"
 
 #define DIRECTORY (O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
 

@@ -1,4 +1,4 @@
-/* rpc/quota/ownership.h: the admin client that moves an exclusive quota between hosts.
+/* volumes/ownership.h: the admin client that moves an exclusive quota between hosts.
  * docs/internals/quotas.md has the rules. Any process and thread, except for the daemon's.
  *
  * @ino is a directory with a quota of its own. Each call needs a quorum, and gives up after about
@@ -8,8 +8,8 @@
  *   -ENOENT      the directory does not exist, or has no quota of its own
  *   -EOPNOTSUPP  the cluster's feature level is too low
  *   -EIO         any other failure, such as no daemon or no quorum; the call can be repeated */
-#ifndef RPC_QUOTA_OWNERSHIP_H
-#define RPC_QUOTA_OWNERSHIP_H
+#ifndef VOLUMES_OWNERSHIP_H
+#define VOLUMES_OWNERSHIP_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -1,4 +1,4 @@
-#include "rpc/quota/ownership.h"
+#include "volumes/ownership.h"
 
 #include <errno.h>
 #include <stdio.h>
