@@ -85,7 +85,7 @@ static bool report_unmounted(const char *prefix, const char *dir)
     snprintf(note, sizeof note, "%s/" MOUNTPOINT_NOTE, dir);
     if (access(note, F_OK) < 0)
         return false;
-    complain("%s: paxfs is not mounted on %s; see paxfs status", prefix, dir);
+    complain("%s: paxfs is not mounted on %s; see %s", prefix, dir, COMMAND("status"));
     return true;
 }
 
@@ -102,7 +102,7 @@ static bool report_at(const char *prefix, const char *path)
     advice_set_state(mount.source);
     if (mounting_state(mount.dir, mount.source) != MOUNT_DEAD)
         return mount_fault_report(prefix, mount.source);
-    complain("%s: no daemon serves the mount on %s; see paxfs status", prefix, mount.dir);
+    complain("%s: no daemon serves the mount on %s; see %s", prefix, mount.dir, COMMAND("status"));
     return true;
 }
 

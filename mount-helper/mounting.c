@@ -278,8 +278,8 @@ static int hand_over(const struct mounting *m, int fuse_fd, enum name_probe name
         rc = -EIO;
     } else if (ignored_option(&m->options, &response.result)) {
         snprintf(error, error_size,
-                 "the running daemon is too old for %s; run 'paxfs restart' and mount again",
-                 ignored_option(&m->options, &response.result));
+                 "the running daemon is too old for %s; run '%s' and mount again",
+                 ignored_option(&m->options, &response.result), COMMAND("restart"));
         rc = -EOPNOTSUPP;
     }
     admin_response_deinit(&response);

@@ -13,6 +13,7 @@
 #include "node/holder/holding.h"
 #include "node/members/stale_access.h"
 #include "node/settings.h"
+#include "node/state/advice.h"
 #include "node/takeover.h"
 #include "node/engine/clock_pause.h"
 #include "node/host/operator.h"
@@ -113,12 +114,6 @@ static void tick_levels(void *node)
     recalls_want_level(&n->recalls, n->levels.wanted);
 }
 
-static void tick_deferred(void *host)
-{
-    struct host *h = host;
-    deferred_expire(&h->deferred, h->stop_phase != STOP_NOT);
-}
-
 static void tick_ahead(void *host)
 {
     writebehind_tick(((struct host *)host)->writebehind);
@@ -204,8 +199,7 @@ static const uint32_t arbiter_messages =
 static void on_tick(uv_timer_t *handle)
 {
     static const struct tick ticks[] = {
-        {tick_deferred, PART(host), ALWAYS},
-        {operator_tick, PART(host), TILL_CLOSING},
+        {operator_tick, PART(host), ALWAYS},
         {founding_tick, PART(founding), ALWAYS},
         {takeover_check_holder, PART(host), WITH_CORE},
         {tick_core, PART(host), WITH_ADDRESS},
@@ -497,40 +491,51 @@ struct method {
     void (*handle_fd)(struct node *n, struct admin_request *r, const msgpack_object *params,
                       int fd);
     const char *light_refusal; /* if it needs file data: the prefix of a light member's error */
-    bool needs_level;          /* the result of `handle` depends on the feature level */
+    const char *command;       /* begins the errors of node/host/operator.h */
+    uint32_t level;            /* not 0: it needs a running host, and at least this feature level */
+    bool needs_level;          /* `handle` examines the feature level itself */
     bool runs_on_arbiter;
 };
 
 static const struct method methods[] = {
     {"adopt", .handle_fd = on_adopt, .runs_on_arbiter = true},
-    {"ahead", .handle = permit_on_request, PART(permit), .needs_level = true},
-    {"ahead_acknowledge", .handle = losses_on_acknowledge, PART(losses)},
+    {"ahead", .handle = permit_on_request, PART(permit), .command = "ahead", .level = LEVEL_FIRST},
+    {"ahead_acknowledge", .handle = losses_on_acknowledge, PART(losses),
+     .command = "ahead acknowledge"},
     {"backup", .handle_fd = on_backup, .light_refusal = "backup"},
     {"catch_up", .handle = catch_up_on_request, PART(catch_ups)},
     {"compact", .handle = compactions_on_request, PART(compactions)},
     {"examine", .handle = examining_on_request, PART(examinations), .runs_on_arbiter = true},
     {"fence", .handle = fence_on_change, PART(host), .needs_level = true},
-    {"fence_list", .handle = fence_on_list, PART(host), .needs_level = true},
-    {"keys_rotate", .handle = keys_on_rotate, PART(keys)},
+    {"fence_list", .handle = fence_on_list, PART(host), .command = "fence", .level = LEVEL_SEVENTH},
+    {"keys_rotate", .handle = keys_on_rotate, PART(keys), .command = "keys rotate",
+     .level = LEVEL_FIRST},
     {"listen", .handle = own_address_on_request, PART(host), .runs_on_arbiter = true},
-    {"lock_break", .handle = locks_on_break, PART(host)},
-    {"lock_timeout", .handle = fence_on_lock_timeout, PART(host), .needs_level = true},
+    {"lock_break", .handle = locks_on_break, PART(host), .command = "locks"},
+    {"lock_timeout", .handle = fence_on_lock_timeout, PART(host), .command = "config: lock-timeout",
+     .needs_level = true},
     {"locks", .handle = locks_on_request, PART(host)},
     {"locks_below", .handle = locks_below_on_request, PART(host)},
-    {"member_add", .handle = changes_on_add, PART(changes)},
+    {"member_add", .handle = changes_on_add, PART(changes), .command = "member add"},
     /* An older daemon refuses this name, but would ignore the parameter "light". */
-    {"member_add_light", .handle = changes_on_add, PART(changes), .needs_level = true},
-    {"member_promote", .handle = changes_on_promote, PART(changes)},
-    {"member_remove", .handle = changes_on_remove, PART(changes)},
-    {"member_replace", .handle = changes_on_replace, PART(changes)},
-    {"member_set_addr", .handle = changes_on_set_address, PART(changes)},
+    {"member_add_light", .handle = changes_on_add, PART(changes), .command = "member add",
+     .needs_level = true},
+    {"member_promote", .handle = changes_on_promote, PART(changes), .command = "member promote"},
+    {"member_remove", .handle = changes_on_remove, PART(changes), .command = "member remove"},
+    {"member_replace", .handle = changes_on_replace, PART(changes), .command = "member replace"},
+    {"member_set_addr", .handle = changes_on_set_address, PART(changes),
+     .command = "member set-addr"},
     {"mount", .handle_fd = mounts_on_request},
     {"notify", .handle = notifier_on_request, PART(notifier), .needs_level = true},
     {"ps", .handle = waits_on_request, PART(host)},
-    {"quota_list", .handle = quota_service_on_list, PART(quotas), .needs_level = true},
-    {"quota_owner", .handle = owner_service_on_request, PART(quota_owners), .needs_level = true},
-    {"quota_remove", .handle = quota_service_on_remove, PART(quotas), .needs_level = true},
-    {"quota_set", .handle = quota_service_on_set, PART(quotas), .needs_level = true},
+    {"quota_list", .handle = quota_service_on_list, PART(quotas), .command = "quota",
+     .level = LEVEL_SIXTH},
+    {"quota_owner", .handle = owner_service_on_request, PART(quota_owners),
+     .command = "exclusive use", .level = LEVEL_FIRST},
+    {"quota_remove", .handle = quota_service_on_remove, PART(quotas), .command = "quota",
+     .level = LEVEL_SIXTH},
+    {"quota_set", .handle = quota_service_on_set, PART(quotas), .command = "quota",
+     .level = LEVEL_SIXTH},
     {"report", .handle = reports_on_request, PART(reports), .runs_on_arbiter = true},
     {"restart", .handle = restart_on_request, PART(restart), .runs_on_arbiter = true},
     {"restore_room", .handle = restore_room_on_request, PART(host), .needs_level = true},
@@ -543,13 +548,14 @@ static const struct method methods[] = {
      .needs_level = true},
     {"snapshot_listing", .handle_fd = on_snapshot_listing,
      .light_refusal = "cannot restore in place"},
-    {"stale_access", .handle = stale_access_on_request, PART(host), .needs_level = true},
+    {"stale_access", .handle = stale_access_on_request, PART(host),
+     .command = "config: stale-access", .level = LEVEL_TWELFTH},
     {"stats", .handle = stats_on_request, PART(sources), .runs_on_arbiter = true},
     {"status", .handle = status_on_request, PART(sources), .runs_on_arbiter = true},
     {"stop", .handle = on_stop, PART(host), .runs_on_arbiter = true},
     {"trace", .handle = trace_on_request, PART(traces)},
     {"transfer", .handle = handover_on_request, PART(handover), .runs_on_arbiter = true},
-    {"upgrade_finish", .handle = levels_on_finish, PART(levels)},
+    {"upgrade_finish", .handle = levels_on_finish, PART(levels), .command = "upgrade finish"},
     {"verify", .handle = digests_on_verify, PART(digests)},
     {"watch", .handle_fd = on_watch},
 };
@@ -562,19 +568,20 @@ static const struct method *find_method(const char *name)
     return NULL;
 }
 
-enum { REFUSAL_SIZE = 2 * FULL_MEMBERS_SIZE };
-
 /* Returns why this member cannot serve @m, or NULL if it can. @m is NULL for an unknown method. */
-static const char *refusal_of(const struct host *h, const struct method *m, char out[REFUSAL_SIZE])
+static const char *refusal_of(const struct host *h, const struct method *m, char out[ADVICE_SIZE])
 {
     if (h->config.is_arbiter && !(m && m->runs_on_arbiter))
         return CONFIG_ARBITER_REFUSAL;
     if (!m)
-        return "unknown method: the daemon and the paxfs command are different versions; "
-               "install the same version of both, then run paxfs restart";
+        return advice_format(
+            out,
+            "unknown method: the daemon and the paxfs command are different versions; "
+            "install the same version of both, then run %s",
+            COMMAND("restart"));
     if (h->config.is_light && m->light_refusal) {
         char names[FULL_MEMBERS_SIZE];
-        snprintf(out, REFUSAL_SIZE, "%s: " LIGHT_REFUSAL "%s", m->light_refusal,
+        snprintf(out, ADVICE_SIZE, "%s: " LIGHT_REFUSAL "%s", m->light_refusal,
                  full_members_list(&h->membership, names));
         return out;
     }
@@ -585,7 +592,7 @@ void dispatch_request(void *node, struct admin_request *r, const char *method,
                       const msgpack_object *params, int fd)
 {
     struct node *n = node;
-    char text[REFUSAL_SIZE];
+    char text[ADVICE_SIZE];
     if (n->ticks < FRONTEND_EVERY_TICKS) /* the first status must already show a full disk */
         capacity_check_disk(&n->capacity);
     host_apply_decided(&n->host);
@@ -593,14 +600,15 @@ void dispatch_request(void *node, struct admin_request *r, const char *method,
     const char *refusal = refusal_of(&n->host, m, text);
     if (fd >= 0 && (refusal || !m->handle_fd))
         close(fd);
+    admin_request_set_command(r, m ? m->command : NULL);
 
     if (refusal)
         admin_reply_failure(r, m || n->host.config.is_arbiter ? ADMIN_REFUSED : ADMIN_UNKNOWN,
                             refusal);
     else if (m->handle_fd)
         m->handle_fd(n, r, params, fd);
-    else if (m->needs_level)
-        founding_dispatch(&n->founding, m->handle, part_of(n, m->part), r, params);
+    else if (m->level || m->needs_level)
+        founding_dispatch(&n->founding, m->handle, part_of(n, m->part), m->level, r, params);
     else
         m->handle(part_of(n, m->part), r, params);
 }

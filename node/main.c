@@ -325,11 +325,13 @@ int main(int argc, char **argv)
         return final_code(&node.host, complain(state_dir, error, ""));
     int lock = holding_is_for_other_daemon(state_dir) ? -EWOULDBLOCK : config_lock(state_dir);
     if (lock < 0)
-        return complain(state_dir,
-                        lock == -EWOULDBLOCK ? "another paxfsd is running on this state directory"
-                                             : strerror(-lock),
-                        lock == -EWOULDBLOCK ? "use the running daemon, or stop it with paxfs stop"
-                                             : "");
+        return complain(
+            state_dir,
+            lock == -EWOULDBLOCK ? "another paxfsd is running on this state directory"
+                                 : strerror(-lock),
+            lock == -EWOULDBLOCK
+                ? FORMATTED("use the running daemon, or stop it with %s", COMMAND("stop"))
+                : "");
     rc = config_load(state_dir, &node.host.config, error, sizeof error); /* again, under the lock */
     if (rc == 0)
         rc = keyfile_read(state_dir, &node.host.config.keys, error, sizeof error);

@@ -10,6 +10,7 @@
 #include "node/holder/holding.h"
 #include "node/host/roster.h"
 #include "node/host/succession.h"
+#include "node/state/advice.h"
 
 /* Each time counts from the beginning of its phase. */
 #define PAUSING_YIELD_NS_MAX  (NS_PER_S / 2)
@@ -64,8 +65,9 @@ void restart_on_request(void *restart, struct admin_request *r, const msgpack_ob
     }
     holding_report_healthy(); /* the send detects a holder that was killed */
     if (!holding_is_there()) {
-        admin_reply_error(r, "restart: this daemon has no paxfs-holder, so a restart would end its "
-                             "mount; run paxfs stop, then paxfs start");
+        admin_reply_error(r, FORMATTED("restart: this daemon has no paxfs-holder, so a restart "
+                                       "would end its mount; run %s, then %s",
+                                       COMMAND("stop"), COMMAND("start")));
         return;
     }
     s->request = r;
@@ -136,7 +138,7 @@ static void refuse(struct restart *s)
 {
     cancel(s);
     if (s->request) {
-        reply(s, "restart: " WOULD_END_MOUNT "; see paxfs ps");
+        reply(s, FORMATTED("restart: " WOULD_END_MOUNT "; see %s", COMMAND("ps")));
         return;
     }
     log_event(LOG_WARN, "event=not_restarted why=\"" WOULD_END_MOUNT "\" what_to_do=\"when paxfs "
@@ -200,7 +202,8 @@ void restart_tick(void *restart)
     struct restart *s = restart;
     if (s->phase != RESTART_NONE && s->host->stop_phase != STOP_NOT) {
         cancel(s);
-        reply(s, "restart: the daemon is stopping instead; run paxfs start afterwards");
+        reply(s, FORMATTED("restart: the daemon is stopping instead; run %s afterwards",
+                           COMMAND("start")));
         return;
     }
     uint64_t now_ns = clock_now_ns();

@@ -7,6 +7,7 @@
 #include <errno.h>
 
 #include "base/clock.h"
+#include "node/host/operator.h"
 #include "node/host/succession.h"
 #include "node/node.h"
 #include "node/report/http.h"
@@ -71,7 +72,7 @@ static void finish(struct node *n)
     host_drain_submitted(h);
     tree_snapshot_requests_drain(&n->tree_snapshot_requests);
     founding_tick(&n->founding);
-    deferred_expire(&h->deferred, true);
+    operator_tick(h);
     changes_stop(&n->changes);
     admission_stop(&n->admissions);
     keys_stop(&n->keys);

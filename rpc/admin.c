@@ -44,6 +44,7 @@ struct admin_request {
     uint32_t extra_refs; /* the answer drops the first reference */
     uint64_t arrived_ns;
     bool is_submitted;
+    const char *command;
 };
 
 struct admin_server {
@@ -229,9 +230,9 @@ void admin_request_unref(struct admin_request *r)
 }
 
 /* The loop may not have seen the hang-up yet, for example after a pause of this process. */
-bool admin_request_is_awaited(const struct admin_request *r, uint64_t limit_ns)
+bool admin_request_is_awaited(const struct admin_request *r)
 {
-    if (!r->client || clock_now_ns() - r->arrived_ns >= limit_ns)
+    if (!r->client)
         return false;
     struct pollfd hang_up = {.fd = r->client->fd, .events = POLLRDHUP};
     return poll(&hang_up, 1, 0) <= 0;
@@ -278,9 +279,19 @@ void admin_reply_error(struct admin_request *r, const char *error)
     admin_reply_failure(r, ADMIN_REFUSED, error);
 }
 
-void admin_reply_early(struct admin_request *r, enum admin_code code, const char *error)
+void admin_request_set_command(struct admin_request *r, const char *command)
 {
-    admin_reply_failure(admin_request_ref(r), code, error);
+    r->command = command;
+}
+
+const char *admin_request_command(const struct admin_request *r)
+{
+    return r->command;
+}
+
+bool admin_request_is_overdue(const struct admin_request *r)
+{
+    return clock_now_ns() - r->arrived_ns >= ADMIN_DEADLINE_MS * NS_PER_MS;
 }
 
 void admin_request_set_submitted(struct admin_request *r)

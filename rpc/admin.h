@@ -27,10 +27,11 @@
 
 #define ADMIN_REQUEST_SIZE_MAX (64 * 1024)
 #define ADMIN_CLIENTS_MAX      32
+#define ADMIN_ERROR_SIZE       1024
 
 /* A request that needs a quorum fails after this time. Clients wait ADMIN_REPLY_MS for that. */
 #define ADMIN_DEADLINE_MS 10000
-#define ADMIN_REPLY_MS    15000
+#define ADMIN_REPLY_MS    20000
 
 /* The result of an error is {code}. These numbers are sent. */
 enum admin_code {
@@ -41,6 +42,8 @@ enum admin_code {
     ADMIN_LIMIT,       /* the cluster has the maximum number of such objects */
     ADMIN_NO_QUORUM,   /* the deadline has passed, and the request will have no effect */
     ADMIN_UNDECIDED,   /* the deadline has passed, but the request may still take effect */
+    ADMIN_STOPPING,    /* the daemon is starting or stopping */
+    ADMIN_NO_REPLY,    /* only from admin_ask(): there is no daemon, or it has not replied */
 };
 
 /* ---- server: loop thread ---- */
@@ -64,28 +67,46 @@ int admin_server_open(uv_loop_t *loop, const char *path, const struct admin_call
 void admin_reply(struct admin_request *r, const struct buffer *result);
 void admin_reply_failure(struct admin_request *r, enum admin_code code, const char *error);
 void admin_reply_error(struct admin_request *r, const char *error); /* with ADMIN_REFUSED */
-/* Sends the error now, but @r stays valid. Its owner must still answer it, which sends nothing. */
-void admin_reply_early(struct admin_request *r, enum admin_code code, const char *error);
+/* The command that the user has typed, such as "upgrade finish", or NULL. It is not copied. */
+void admin_request_set_command(struct admin_request *r, const char *command);
+const char *admin_request_command(const struct admin_request *r);
 /* Records that a command for @r may reach the log. */
 void admin_request_set_submitted(struct admin_request *r);
 bool admin_request_is_submitted(const struct admin_request *r);
-/* Keep @r valid for admin_request_is_awaited() after it has been answered. */
+/* Keep @r valid after it has been answered. A further answer sends nothing. */
 struct admin_request *admin_request_ref(struct admin_request *r);
 void admin_request_unref(struct admin_request *r);
-/* Returns true if @r arrived less than @limit_ns ago, is unanswered, and its client still waits. */
-bool admin_request_is_awaited(const struct admin_request *r, uint64_t limit_ns);
+/* Returns true if @r is unanswered, and its client still waits. */
+bool admin_request_is_awaited(const struct admin_request *r);
+bool admin_request_is_overdue(const struct admin_request *r); /* by ADMIN_DEADLINE_MS */
 void admin_server_close(struct admin_server *s, void (*closed)(void *context), void *context);
 
 /* ---- client: blocking, any process ---- */
 
 struct admin_response {
     msgpack_unpacked unpacked; /* owns result */
-    char error[512];           /* "" when it went well */
+    char error[ADMIN_ERROR_SIZE]; /* "" when it went well */
     enum admin_code code;
+    int cause;        /* the errno of a refused snapshot command or of ADMIN_NO_REPLY, or 0 */
+    bool is_repeated; /* an earlier attempt of admin_ask() may have taken effect */
     msgpack_object result;
 };
 
-/* Ask the daemon of @state_dir. @params: packed msgpack map or NULL; @fd: -1 or one to send along.
+enum admin_flags {
+    ADMIN_UNLIMITED = 1,     /* the reply follows a stream or a long computation */
+    ADMIN_REPEAT = 2,        /* send the request again if the daemon restarts */
+    ADMIN_EXPECT_DAEMON = 4, /* with that: a missing daemon is restarting, even if none was seen */
+};
+
+/* Sends a request, and waits ADMIN_REPLY_MS. Returns 0 with a result, or -1 with `code` and `error`
+ * and nothing to free. The other arguments are those of admin_call(). */
+int admin_ask(const char *state_dir, const char *method, const struct buffer *params, int fd,
+              unsigned flags, struct admin_response *response);
+/* Returns true if the request failed because no daemon runs, or because it starts or stops. */
+bool admin_was_interrupted(const struct admin_response *response);
+
+/* One exchange, for probes that must soon give up on a daemon that hangs.
+ * @params: packed msgpack map or NULL; @fd: -1 or one to send along.
  * 0: answered (look at error); -ENOENT, -ECONNREFUSED: no daemon there; -ETIMEDOUT; -EBADMSG;
  * other -errno. Free with admin_response_deinit() after 0. */
 int admin_call(const char *state_dir, const char *method, const struct buffer *params, int fd,

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <limits.h>
 #include <poll.h>
+#include <stdatomic.h>
 #include <string.h>
 #include <sys/socket.h>
 #include <unistd.h>
@@ -17,6 +18,8 @@ enum {
     REQUEST_ID = 1,
     RESPONSE_ELEMENTS_MAX = 1 << 20,
     CONNECT_RETRY_MS = 10, /* the backlog is full */
+    REPEAT_MS = 20,
+    RESTART_MS = 15000,
 };
 
 static int connect_to(const struct blocking *b, const char *path)
@@ -73,6 +76,20 @@ static enum admin_code code_of_release(const char *error)
     return ADMIN_REFUSED;
 }
 
+/* The snapshot requests fail with the result {error: errno}, which released clients require. */
+static void read_errno(struct admin_response *response)
+{
+    int error = (int)admin_get_u64(&response->result, "error", 0);
+    if (error == 0)
+        return;
+    response->cause = error;
+    response->code = error == ESHUTDOWN         ? ADMIN_STOPPING
+                     : error == EPROTONOSUPPORT ? ADMIN_UNSUPPORTED
+                     : error == ETIMEDOUT       ? ADMIN_UNDECIDED
+                                                : ADMIN_REFUSED;
+    snprintf(response->error, sizeof response->error, "%s", strerror(error));
+}
+
 /* [1, id, nil or error, result] */
 static int read_response(const msgpack_object *root, struct admin_response *response)
 {
@@ -95,6 +112,7 @@ static int read_response(const msgpack_object *root, struct admin_response *resp
         return -EBADMSG;
     }
     response->result = at[3];
+    read_errno(response);
     return 0;
 }
 
@@ -153,6 +171,52 @@ int admin_call(const char *state_dir, const char *method, const struct buffer *p
     }
     buffer_deinit(&request);
     return rc;
+}
+
+static bool is_missing(const struct admin_response *r)
+{
+    return r->code == ADMIN_NO_REPLY && (r->cause == ENOENT || r->cause == ECONNREFUSED);
+}
+
+bool admin_was_interrupted(const struct admin_response *r)
+{
+    return r->code == ADMIN_STOPPING || is_missing(r) ||
+           (r->code == ADMIN_NO_REPLY && (r->cause == ECONNRESET || r->cause == EPIPE));
+}
+
+static void keep_only_error(struct admin_response *response, int rc)
+{
+    msgpack_unpacked_destroy(&response->unpacked);
+    response->result = (msgpack_object){.type = MSGPACK_OBJECT_NIL};
+    if (rc == 0)
+        return;
+    response->code = ADMIN_NO_REPLY;
+    response->cause = -rc;
+    snprintf(response->error, sizeof response->error, "the paxfs daemon did not reply: %s",
+             strerror(-rc));
+}
+
+int admin_ask(const char *state_dir, const char *method, const struct buffer *params, int fd,
+              unsigned flags, struct admin_response *response)
+{
+    static atomic_bool has_seen_daemon;
+    bool is_repeated = false;
+    for (uint64_t until_ns = 0;; poll(NULL, 0, REPEAT_MS)) {
+        int rc = admin_call(state_dir, method, params, fd,
+                            flags & ADMIN_UNLIMITED ? -1 : ADMIN_REPLY_MS, response);
+        response->is_repeated = is_repeated;
+        if (rc < 0 || response->error[0])
+            keep_only_error(response, rc);
+        if (!is_missing(response))
+            has_seen_daemon = is_repeated = true;
+        if (!response->error[0])
+            return 0;
+        if (until_ns == 0)
+            until_ns = clock_now_ns() + RESTART_MS * NS_PER_MS;
+        if (!(flags & ADMIN_REPEAT) || !admin_was_interrupted(response) ||
+            !(has_seen_daemon || (flags & ADMIN_EXPECT_DAEMON)) || clock_now_ns() >= until_ns)
+            return -1;
+    }
 }
 
 void admin_response_deinit(struct admin_response *response)

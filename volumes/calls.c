@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/escape.h"
+#include "node/state/advice.h"
 #include "node/state/config.h"
 
 static void refuse_name(struct volume_job *j, const char *kind, const char *name, int size_max)
@@ -221,8 +222,8 @@ enum volume_code volume_release(struct volumes *v, const char *name, const char 
 {
     struct volume_job j = {.run = users_run_release, .is_change = true};
     if (!config_name_is_valid(host))
-        job_fail(&j, VOLUME_INVALID, "'%.200s' is not a member name; see paxfs volume list",
-                 ESCAPED(host));
+        job_fail(&j, VOLUME_INVALID, "'%.200s' is not a member name; see %s", ESCAPED(host),
+                 COMMAND("volume list"));
     TEXT_COPY(j.member, host);
     set_names(&j, name, NULL);
     return job_run(v, &j, error);

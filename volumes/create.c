@@ -8,6 +8,7 @@
 #include <unistd.h>
 
 #include "fs/mirror/mirror.h"
+#include "node/state/advice.h"
 
 int create_entry(struct volume_job *j, const struct volume_work *w, struct volume_entry *e)
 {
@@ -44,8 +45,10 @@ int create_copy(struct volume_job *j, const struct volume_entry *from,
         !is_limited_from_outside(j, to))
         return job_fail(j, VOLUME_TOO_SMALL, "%s; give the volume a larger size", message);
     if (rc == -EDQUOT || rc == -ENOSPC)
-        return job_fail(j, VOLUME_NO_SPACE, "%s; " NO_SPACE_REMEDY, message);
-    return rc < 0 ? job_fail(j, VOLUME_FAILED, "%s; see paxfs status, and try again", message) : 0;
+        return job_fail(j, VOLUME_NO_SPACE, "%s; %s", message, NO_SPACE_REMEDY);
+    return rc < 0
+               ? job_fail(j, VOLUME_FAILED, "%s; see %s, and try again", message, COMMAND("status"))
+               : 0;
 }
 
 static const char *find_difference(const struct volume_options *wanted,

@@ -14,6 +14,7 @@
 #include "base/clock.h"
 #include "base/escape.h"
 #include "base/units.h"
+#include "node/state/advice.h"
 
 enum { SETTINGS_SIZE = 2048 };
 
@@ -87,8 +88,9 @@ void entry_set_name(const struct volume_job *j, struct volume_info *info, const 
 int entry_fail_missing(struct volume_job *j, const char *name)
 {
     bool is_snapshot = strchr(name, '@') != NULL;
-    volume_error_set(&j->error, VOLUME_NOT_FOUND, "%s '%s' does not exist; see paxfs volume list%s",
-                     is_snapshot ? "snapshot" : "volume", name, is_snapshot ? " --snapshots" : "");
+    volume_error_set(&j->error, VOLUME_NOT_FOUND, "%s '%s' does not exist; see %s",
+                     is_snapshot ? "snapshot" : "volume", name,
+                     COMMAND("volume list%s", is_snapshot ? " --snapshots" : ""));
     return -1;
 }
 
@@ -152,8 +154,10 @@ static int open_parts(struct volume_job *j, int parent, const char *name, struct
         return set_problem(j, parent, name, e,
                            e->info.snapshot[0]
                                ? "has no directory '" DATA_DIR "'; remove the snapshot"
-                               : "has no directory '" DATA_DIR "'; create it with mkdir, and then "
-                                 "run paxfs volume restore if the volume has a snapshot");
+                               : FORMATTED("has no directory '" DATA_DIR
+                                           "'; create it with mkdir, and then "
+                                           "run %s if the volume has a snapshot",
+                                           COMMAND("volume restore NAME@SNAPSHOT")));
     if (fstat(e->dir, &st) == 0 && layout_is_trusted(j, &st))
         return 0;
     return set_problem(j, parent, name, e,
@@ -264,9 +268,8 @@ int entry_check_complete(struct volume_job *j, const struct volume_entry *e)
     if (rc <= 0)
         return rc;
     return job_fail(j, VOLUME_IN_USE,
-                    "a restore of '%s' is running or was interrupted; wait for it, or run paxfs "
-                    "volume restore again",
-                    e->info.name);
+                    "a restore of '%s' is running or was interrupted; wait for it, or run %s again",
+                    e->info.name, COMMAND("volume restore"));
 }
 
 int entry_require_quota(struct volume_job *j, const struct volume_entry *e,

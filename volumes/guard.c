@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "node/state/advice.h"
 
 enum { POLL_US = 50000 };
 /* Shorter than the timeout of a call, so that the error can name the other host. */
@@ -39,7 +40,8 @@ static enum progress request(struct volume_job *j, uint64_t ino, const struct vo
         return job_fail(j, VOLUME_UNAVAILABLE, "its quota has just been removed; try again");
     if (strcmp(result, "fenced") == 0)
         return job_fail(j, VOLUME_UNAVAILABLE,
-                        "this host is fenced, or has just been barred from it; see paxfs status");
+                        "this host is fenced, or has just been barred from it; see %s",
+                        COMMAND("status"));
     if (!other)
         job_fail(j, VOLUME_UNAVAILABLE, "earlier calls of this host are still waiting; try again");
     else if (strcmp(result, "busy") == 0)

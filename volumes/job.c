@@ -17,6 +17,7 @@
 #include <utlist.h>
 
 #include "base/clock.h"
+#include "node/state/advice.h"
 
 enum {
     THREADS_MAX = 1024, /* twice as many for jobs that must finish */
@@ -88,19 +89,21 @@ int job_fail_errno(struct volume_job *j, const char *action)
 {
     int error = errno;
     if (error == ENOSPC || error == EDQUOT)
-        return job_fail(j, VOLUME_NO_SPACE, "cannot %s: %s; " NO_SPACE_REMEDY, action,
-                        strerror(error));
+        return job_fail(j, VOLUME_NO_SPACE, "cannot %s: %s; %s", action, strerror(error),
+                        NO_SPACE_REMEDY);
     bool is_temporary = error == EIO || error == ENOTCONN || error == ECONNABORTED;
     return job_fail(j, is_temporary ? VOLUME_UNAVAILABLE : VOLUME_FAILED, "cannot %s: %s; %s",
                     action, strerror(error),
-                    error == EACCES ? "run the command as root" : "see paxfs status");
+                    error == EACCES ? "run the command as root"
+                                    : FORMATTED("see %s", COMMAND("status")));
 }
 
 static int fail_timeout(struct volume_job *j)
 {
     return job_fail(j, VOLUME_UNAVAILABLE,
                     "paxfs did not respond in time, probably because this host has no quorum; see "
-                    "paxfs status, and try again");
+                    "%s, and try again",
+                    COMMAND("status"));
 }
 
 /* ---- threads ---- */
@@ -167,7 +170,7 @@ static bool check_caller(struct volume_thread *t)
 {
     if (t->caller && is_gone(t->client)) {
         job_fail(t->caller, VOLUME_UNAVAILABLE,
-                 "the caller stopped waiting before paxfs responded; see paxfs status");
+                 "the caller stopped waiting before paxfs responded; see %s", COMMAND("status"));
         *t->is_answered = true;
         t->caller = NULL;
         pthread_cond_broadcast(&t->volumes->changed);
@@ -400,8 +403,8 @@ static void start_and_await(struct volumes *v, struct volume_job *j)
     }
     if (!t || !start_thread(v, run_thread, t)) {
         free(t);
-        job_fail(j, VOLUME_UNAVAILABLE,
-                 "too many calls are waiting, probably for a quorum; see paxfs status");
+        job_fail(j, VOLUME_UNAVAILABLE, "too many calls are waiting, probably for a quorum; see %s",
+                 COMMAND("status"));
         return;
     }
     DL_APPEND(v->threads, t);

@@ -7,10 +7,10 @@
 
 #include "base/clock.h"
 #include "base/limits.h"
+#include "node/state/advice.h"
 #include "rpc/admin.h"
 
-/* The daemon gives up first, and then releases a quota that it takes too late. */
-enum { REPLY_MS = 16000, RETRY_US = 50000 };
+enum { RETRY_US = 50000 };
 #define RETRY_NS_MAX (10 * NS_PER_S)
 
 struct change {
@@ -21,13 +21,13 @@ struct change {
 
 static int fail(struct ownership *o, int rc, const char *text)
 {
-    snprintf(o->error, sizeof o->error, "%s", text);
+    snprintf(o->error, sizeof o->error, "%.*s", (int)sizeof o->error - 1, text);
     return rc;
 }
 
 static int read_reply(const msgpack_object *reply, struct ownership *o)
 {
-    static const struct {
+    const struct {
         const char *result;
         int rc;
         const char *text;
@@ -36,9 +36,11 @@ static int read_reply(const msgpack_object *reply, struct ownership *o)
         {"again", -EAGAIN, "its files are still being counted; try again later"},
         {"changed", -ESTALE, "its owner keeps changing; try again later"},
         {"missing", -ENOENT, "it has no quota of its own; create one with paxfs quota set"},
-        {"fenced", -EIO, "this host is fenced or has been removed; see paxfs status"},
+        {"fenced", -EIO,
+         FORMATTED("this host is fenced or has been removed; see %s", COMMAND("status"))},
         {"unsupported", -EOPNOTSUPP,
-         "exclusive use needs feature level 8; upgrade all hosts, then run paxfs upgrade finish"},
+         FORMATTED("exclusive use needs feature level 8; upgrade all hosts, then run %s",
+                   COMMAND("upgrade finish"))},
     };
     char result[16];
     o->is_exclusive = admin_get_bool(reply, "exclusive", false);
@@ -51,7 +53,8 @@ static int read_reply(const msgpack_object *reply, struct ownership *o)
         if (strcmp(result, results[i].result) == 0)
             return fail(o, results[i].rc, results[i].text);
     if (strcmp(result, "busy") != 0)
-        return fail(o, -EIO, "the daemon's reply is not valid; run paxfs restart");
+        return fail(o, -EIO,
+                    FORMATTED("the daemon's reply is not valid; run %s", COMMAND("restart")));
     snprintf(o->error, sizeof o->error,
              "it is in exclusive use on host %s; end its use there, or wait until that host has "
              "been unreachable for lock-timeout",
@@ -69,14 +72,12 @@ static int call(const char *state_dir, uint64_t ino, struct change change, struc
     pack_key_text(&params, "action", change.action ? change.action : "query");
     pack_key_u64(&params, "generation", change.generation);
     pack_key_bool(&params, "force", change.is_forced);
-    int rc = admin_call(state_dir, "quota_owner", &params, -1, REPLY_MS, &response);
+    /* The daemon gives up first, and then releases a quota that it takes too late. */
+    int rc = admin_ask(state_dir, "quota_owner", &params, -1, 0, &response);
     buffer_deinit(&params);
-    if (rc < 0) {
-        snprintf(o->error, sizeof o->error, "the paxfs daemon did not reply: %s; see paxfs status",
-                 strerror(-rc));
-        return -EIO;
-    }
-    rc = response.error[0] ? fail(o, -EIO, response.error) : read_reply(&response.result, o);
+    if (response.code == ADMIN_NO_REPLY)
+        return fail(o, -EIO, FORMATTED("%s; see %s", response.error, COMMAND("status")));
+    rc = rc < 0 ? fail(o, -EIO, response.error) : read_reply(&response.result, o);
     admin_response_deinit(&response);
     return rc;
 }

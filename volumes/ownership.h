@@ -1,4 +1,4 @@
-/* volumes/ownership.h: the admin client that moves an exclusive quota between hosts.
+/* volumes/ownership.h: the admin requests that move an exclusive quota between hosts.
  * docs/internals/quotas.md has the rules. Any process and thread, except for the daemon's.
  *
  * @ino is a directory with a quota of its own. Each call needs a quorum, and gives up after about

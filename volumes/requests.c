@@ -5,48 +5,55 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/clock.h"
 #include "fs/command.h"
+#include "node/state/advice.h"
 
-enum { REPLY_MS = 30000, DIAGNOSIS_MS = 2000, POLL_US = 20000 };
-#define RESTART_NS (10 * NS_PER_S)
+enum { DIAGNOSIS_MS = 2000, POLL_US = 20000 };
 
 /* Every request is idempotent, and is repeated while the daemon restarts or has too many clients.
  * Frees @params. */
-int requests_call(struct volume_job *j, const char *method, struct buffer *params,
-                  struct admin_response *response)
+static int ask(const struct volume_job *j, const char *method, struct buffer *params,
+               struct admin_response *response)
 {
-    uint64_t deadline_ns = clock_now_ns() + RESTART_NS;
-    int rc;
-    while ((rc = admin_call(j->host.state_dir, method, params, -1, REPLY_MS, response)) < 0 &&
-           rc != -EACCES && clock_now_ns() < deadline_ns)
-        usleep(POLL_US);
+    int rc = admin_ask(j->host.state_dir, method, params, -1, ADMIN_REPEAT | ADMIN_EXPECT_DAEMON,
+                       response);
     if (params)
         buffer_deinit(params);
-    if (rc < 0)
-        return job_fail(j, VOLUME_UNAVAILABLE,
-                        "the paxfs daemon did not reply: %s; see paxfs status", strerror(-rc));
-    if (!response->error[0])
-        return 0;
+    return rc;
+}
+
+static int fail(struct volume_job *j, const struct admin_response *response)
+{
     if (response->code == ADMIN_LIMIT)
         job_fail(j, VOLUME_NO_SPACE,
                  "the cluster has the maximum of %d quotas, and each volume needs one; remove "
                  "a volume or a quota",
                  QUOTAS_MAX);
     else if (response->code == ADMIN_NO_QUORUM) /* earlier steps or attempts may have succeeded */
-        job_fail(j, VOLUME_UNAVAILABLE,
-                 "this host has no quorum; see paxfs status, then try again");
+        job_fail(j, VOLUME_UNAVAILABLE, "this host has no quorum; see %s, then try again",
+                 COMMAND("status"));
+    else if (response->cause)
+        job_fail(j, VOLUME_UNAVAILABLE, "%s%s; see %s",
+                 response->code == ADMIN_NO_REPLY
+                     ? ""
+                     : "the request for a filesystem snapshot failed: ",
+                 response->error, COMMAND("status"));
     else
         job_fail(j, response->code == ADMIN_UNSUPPORTED ? VOLUME_UNSUPPORTED : VOLUME_UNAVAILABLE,
                  "%s", response->error);
-    admin_response_deinit(response);
     return -1;
+}
+
+int requests_call(struct volume_job *j, const char *method, struct buffer *params,
+                  struct admin_response *response)
+{
+    return ask(j, method, params, response) == 0 ? 0 : fail(j, response);
 }
 
 void requests_catch_up(struct volume_job *j)
 {
     struct admin_response response;
-    if (admin_call(j->host.state_dir, "catch_up", NULL, -1, REPLY_MS, &response) == 0)
+    if (admin_ask(j->host.state_dir, "catch_up", NULL, -1, 0, &response) == 0)
         admin_response_deinit(&response);
 }
 
@@ -170,19 +177,13 @@ int requests_check_own_fence(struct volume_job *j)
         return 0;
     return job_fail(j, VOLUME_UNAVAILABLE,
                     "paxfs fence has stopped this host's mount; once the host is unfenced, unmount "
-                    "and mount again, as paxfs status shows");
+                    "and mount again, as %s shows",
+                    COMMAND("status"));
 }
 
 int requests_list_snapshots(struct volume_job *j, struct admin_response *response)
 {
-    if (requests_call(j, "snapshot_list", NULL, response) < 0)
-        return -1;
-    int error = (int)admin_get_u64(&response->result, "error", 0);
-    if (error == 0)
-        return 0;
-    admin_response_deinit(response);
-    return job_fail(j, VOLUME_UNAVAILABLE, "cannot list the snapshots: %s; see paxfs status",
-                    strerror(error));
+    return requests_call(j, "snapshot_list", NULL, response);
 }
 
 /* @harmless is the error of a repeated request. */
@@ -193,17 +194,17 @@ static int change_snapshot(struct volume_job *j, enum fs_op op, const char *name
     pack_map(&params, 2);
     pack_key_u64(&params, "op", op);
     pack_key_text(&params, "name", name);
-    if (requests_call(j, "snapshot_change", &params, &response) < 0)
-        return -1;
-    int error = (int)admin_get_u64(&response.result, "error", 0);
-    admin_response_deinit(&response);
-    if (error == 0 || error == harmless)
+    int rc = ask(j, "snapshot_change", &params, &response);
+    int error = response.code == ADMIN_REFUSED ? response.cause : 0;
+    if (rc == 0 || error == harmless) {
+        admin_response_deinit(&response);
         return 0;
+    }
     if (error == ENOSPC || error == EOVERFLOW)
         return job_fail(j, VOLUME_NO_SPACE,
-                        "there is no room for a temporary filesystem snapshot; " NO_SPACE_REMEDY);
-    return job_fail(j, VOLUME_UNAVAILABLE, "filesystem snapshot %s: %s; see paxfs status", name,
-                    strerror(error));
+                        "there is no room for a temporary filesystem snapshot; %s",
+                        NO_SPACE_REMEDY);
+    return fail(j, &response);
 }
 
 int requests_create_snapshot(struct volume_job *j, const char *name)

@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "node/state/advice.h"
 
 #define RETENTION ".retention"
 enum { RETENTION_DEFAULT_S = 7 * 24 * 3600, EMPTY_BIN_S = 3600 };
@@ -79,8 +80,8 @@ int trash_run_remove(struct volume_job *j)
 
 static int fail_not_removed(struct volume_job *j)
 {
-    return job_fail(j, VOLUME_NOT_FOUND,
-                    "no removed volume has this name or ID; see paxfs volume list --removed");
+    return job_fail(j, VOLUME_NOT_FOUND, "no removed volume has this name or ID; see %s",
+                    COMMAND("volume list --removed"));
 }
 
 static int append(struct volume_job *j, struct volume_bin *bin, void *context)
@@ -172,8 +173,8 @@ static int read_retention(struct volume_job *j)
     j->retention_s = strtoull(text, &end, 10);
     if (end != text && *end == '\n')
         return 0;
-    return job_fail(j, VOLUME_FAILED,
-                    "the stored retention time is invalid; set it with paxfs volume retention");
+    return job_fail(j, VOLUME_FAILED, "the stored retention time is invalid; set it with %s",
+                    COMMAND("volume retention"));
 }
 
 int trash_run_retention(struct volume_job *j)

@@ -17,6 +17,7 @@
 #include "base/clock.h"
 #include "base/disk.h"
 #include "base/hash.h"
+#include "node/state/advice.h"
 #include "volumes/mount_query.h"
 
 #define PENDING  ".pending"
@@ -171,13 +172,11 @@ void users_summarize(const struct volume_users *users, struct volume_info *info)
 int users_fail_in_use(struct volume_job *j, const struct volume_user *user)
 {
     return job_fail(j, VOLUME_IN_USE,
-                    "it is in use on host %s; %s, or if that host has failed, run paxfs volume "
-                    "release %s %s",
-                    user->host,
+                    "it is in use on host %s; %s, or if that host has failed, run %s", user->host,
                     user->flags & USER_RESTORES
                         ? "wait for the restore, repeat it there if it was interrupted"
                         : "stop its containers",
-                    j->name, user->host);
+                    COMMAND("volume release %s %s", j->name, user->host));
 }
 
 /* ---- changing ---- */
@@ -290,8 +289,8 @@ static int release(struct volume_job *j, struct volume_entry *e)
     }
     users_close(&users);
     if (rc == 0 && !is_found)
-        return job_fail(j, VOLUME_NOT_FOUND, "host %s does not use it; see paxfs volume list",
-                        j->member);
+        return job_fail(j, VOLUME_NOT_FOUND, "host %s does not use it; see %s", j->member,
+                        COMMAND("volume list"));
     return rc;
 }
 

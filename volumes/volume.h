@@ -44,7 +44,8 @@ enum volume_code {
     VOLUME_FAILED,      /* any other error */
 };
 
-#define NO_SPACE_REMEDY "delete files or snapshots, or run paxfs volume purge NAME"
+#define NO_SPACE_REMEDY                                                                            \
+    FORMATTED("delete files or snapshots, or run %s", COMMAND("volume purge NAME"))
 
 struct volume_error {
     enum volume_code code;

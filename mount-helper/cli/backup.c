@@ -27,6 +27,7 @@
 #include "mount-helper/cli/common/snapshot_pair.h"
 #include "mount-helper/cli/common/usage.h"
 #include "mount-helper/complain.h"
+#include "node/state/advice.h"
 #include "rpc/admin.h"
 
 static const char usage[] =
@@ -61,8 +62,8 @@ static int tell_of_snapshot(FILE *out, const struct backup_source *from,
     if (!admin_get_bool(&response->result, "behind", false))
         return BACKUP_CURRENT;
     complain("backup: warning: no majority confirmed that this host is up to date. The backup is "
-             "complete, but the name '%s' may belong to a newer snapshot by now; see paxfs status",
-             from->snapshot);
+             "complete, but the name '%s' may belong to a newer snapshot by now; see %s",
+             from->snapshot, COMMAND("status"));
     return BACKUP_BEHIND;
 }
 
@@ -78,9 +79,10 @@ static int tell(FILE *out, const struct backup_source *from, const struct admin_
             admin_get_u64(&response->result, "slot", 0));
     if (!admin_get_bool(&response->result, "behind", false))
         return BACKUP_CURRENT;
-    complain("backup: warning: no majority confirmed that this host is up to date. The backup "
-             "is consistent, but recent changes may be missing, including changes made on this "
-             "host whose calls have returned. Repeat it when 'paxfs status' shows a majority.");
+    complain("backup: warning: no majority confirmed that this host is up to date. The backup is "
+             "consistent, but recent changes may be missing, including changes made on this host "
+             "whose calls have returned. Repeat it when '%s' shows a majority.",
+             COMMAND("status"));
     return BACKUP_BEHIND;
 }
 

@@ -63,7 +63,7 @@ static int compact(const char *state_dir)
     struct admin_response response;
     pthread_t thread;
     bool watches = progress_is_shown() && pthread_create(&thread, NULL, watch, &w) == 0;
-    int rc = asking_call(state_dir, "compact", NULL, INT_MAX, &response);
+    int rc = asking_call_unlimited(state_dir, "compact", NULL, -1, &response);
     atomic_store(&w.is_done, true);
     if (watches)
         pthread_join(thread, NULL);

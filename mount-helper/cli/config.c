@@ -102,11 +102,12 @@ static bool read_replicated(const char *state_dir, struct row *rows, size_t coun
                  "settings; run the command on a host that stores the files");
     else if (!knows_all)
         complain("config: the daemon of %s has not joined its cluster yet, or is too old to report "
-                 "the cluster's settings; see paxfs status, or run paxfs restart",
-                 state_dir);
+                 "the cluster's settings; see %s, or run %s",
+                 state_dir, COMMAND("status"), COMMAND("restart"));
     else if (!report_is_participating(&status.result))
         complain("warning: this host is not working, so the cluster's settings may be out of date; "
-                 "see paxfs status");
+                 "see %s",
+                 COMMAND("status"));
     admin_response_deinit(&status);
     return knows_all;
 }

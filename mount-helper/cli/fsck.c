@@ -107,8 +107,9 @@ int command_fsck(int argc, char **argv)
     int lock = holder_lock_stays(argv[1]) ? -EWOULDBLOCK : config_lock(argv[1]);
     if (lock < 0) {
         complain("fsck: %s: %s", argv[1],
-                 lock == -EWOULDBLOCK ? "a daemon is running on it; stop it first: paxfs stop"
-                                      : strerror(-lock));
+                 lock == -EWOULDBLOCK
+                     ? FORMATTED("a daemon is running on it; stop it first: %s", COMMAND("stop"))
+                     : strerror(-lock));
         return FSCK_UNCHECKED;
     }
     int code = check_parts(argv[1], checks_snapshots);

@@ -25,6 +25,7 @@
 #include "mount-helper/mounting.h"
 #include "mount-helper/next_daemon.h"
 #include "fs/fuse/system/mountinfo.h"
+#include "node/state/advice.h"
 #include "rpc/admin.h"
 
 #define SYNC_MS 5000 /* longer than an election */
@@ -291,17 +292,18 @@ static void sync_before_unmount(const char *dir)
     advice_set_state(mount.source);
     struct buffered buffered = ask_buffered(mount.source);
     if (buffered.is_stopped) {
-        complain("warning: the mount on %s was stopped because it lost changes; see 'paxfs "
-                 "status'. Mounting it again restores access.",
-                 dir);
+        complain("warning: the mount on %s was stopped because it lost changes; see '%s'. Mounting "
+                 "it again restores access.",
+                 dir, COMMAND("status"));
         return;
     }
     int rc = buffered.changes || buffered.is_held ? mounting_sync(dir, SYNC_MS) : 0;
     if (rc < 0)
-        complain("warning: cannot sync %s: %s. Its last changes may not be on the disks of a "
-                 "majority yet; keep this host running until 'paxfs status' shows an empty "
-                 "write-behind buffer.",
-                 dir, rc == -ETIMEDOUT ? "no majority completed it within 5 s" : strerror(-rc));
+        complain(
+            "warning: cannot sync %s: %s. Its last changes may not be on the disks of a majority "
+            "yet; keep this host running until '%s' shows an empty write-behind buffer.",
+            dir, rc == -ETIMEDOUT ? "no majority completed it within 5 s" : strerror(-rc),
+            COMMAND("status"));
 }
 
 int command_umount(int argc, char **argv)

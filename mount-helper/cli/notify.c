@@ -15,7 +15,7 @@
 #include "mount-helper/mount_fault.h"
 #include "node/state/advice.h"
 
-enum { REPLY_MS = 15000, SETTLE_MS = 30000, POLL_MS = 20, WORD_SIZE = 32 };
+enum { SETTLE_MS = 30000, POLL_MS = 20, WORD_SIZE = 32 };
 
 static const char usage[] =
     "usage: paxfs notify [--state DIR|MNT] [--json]          show the setting and its state\n"
@@ -30,19 +30,21 @@ static const char usage[] =
 
 static const struct {
     const char *word, *text;
+    const char *command; /* follows the text */
 } reasons[] = {
-    {"starting", "the replaying process is starting"},
-    {"unmounted", "the filesystem is not mounted; events start with the next mount"},
-    {"restart", "the daemon lacks the necessary capabilities; run paxfs restart"},
-    {"level", "the cluster is below feature level 6; see paxfs upgrade finish"},
-    {"user", "the daemon does not run as root; use paxfs watch instead"},
-    {"read_only", "the mount is read-only; mount it read-write, and give programs a read-only "
-                  "bind mount"},
-    {"namespace", "the daemon and the mount are in different PID namespaces; mount in the "
-                  "daemon's namespace"},
-    {"failed", "the replaying process cannot start; the daemon needs CAP_SYS_ADMIN, "
-               "CAP_DAC_READ_SEARCH, CAP_DAC_OVERRIDE and CAP_FOWNER, and the system calls "
-               "open_tree and open_by_handle_at"},
+    {"starting", .text = "the replaying process is starting"},
+    {"unmounted", .text = "the filesystem is not mounted; events start with the next mount"},
+    {"restart", .text = "the daemon lacks the necessary capabilities; run ", .command = "restart"},
+    {"level", .text = "the cluster is below feature level 6; see ", .command = "upgrade finish"},
+    {"user", .text = "the daemon does not run as root; use paxfs watch instead"},
+    {"read_only", .text =
+                      "the mount is read-only; mount it read-write, and give programs a read-only "
+                      "bind mount"},
+    {"namespace", .text = "the daemon and the mount are in different PID namespaces; mount in the "
+                          "daemon's namespace"},
+    {"failed", .text = "the replaying process cannot start; the daemon needs CAP_SYS_ADMIN, "
+                       "CAP_DAC_READ_SEARCH, CAP_DAC_OVERRIDE and CAP_FOWNER, and the system calls "
+                       "open_tree and open_by_handle_at"},
 };
 
 static bool has_reason(const msgpack_object *state, const char *word)
@@ -60,8 +62,8 @@ static void render(FILE *out, const msgpack_object *state)
         (void)fputs("on: this host raises inotify events for the changes of other hosts", out);
     for (size_t i = 0; i < ARRAY_COUNT(reasons); i++)
         if (has_reason(state, reasons[i].word))
-            (void)fprintf(out, "on, but no events are raised: %s",
-                          ESCAPED(ADVISED(reasons[i].text)));
+            (void)fprintf(out, "on, but no events are raised: %s%s", reasons[i].text,
+                          reasons[i].command ? ESCAPED(COMMAND("%s", reasons[i].command)) : "");
     if (admin_get_text(state, "error", error, sizeof error, "")[0])
         (void)fprintf(out, " (%s)", error);
     (void)fputc('\n', out);
@@ -77,7 +79,7 @@ static int ask(const char *state_dir, const char *set, struct admin_response *re
     struct buffer params = {0};
     pack_map(&params, 1);
     pack_key_text(&params, "set", set);
-    int rc = asking_call(state_dir, "notify", &params, REPLY_MS, response);
+    int rc = asking_call(state_dir, "notify", &params, response);
     buffer_deinit(&params);
     return rc;
 }

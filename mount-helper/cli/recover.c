@@ -55,7 +55,8 @@ int command_recover(int argc, char **argv)
         printf("        this report is saved in %s/RECOVERED-%s\n"
                "        to continue, run %s\n",
                ESCAPED(state), r.date,
-               ESCAPED(ADVISED("paxfs start, and for each new host paxfs member add NAME")));
+               ESCAPED(FORMATTED("%s, and for each new host %s", COMMAND("start"),
+                                 COMMAND("member add NAME"))));
     else
         printf("nothing was changed. If a majority of the voters is permanently lost, and no other "
                "directory has newer data\n"

@@ -22,7 +22,6 @@
 #include "node/report/render.h"
 #include "node/state/advice.h"
 
-#define STOP_MS       15000 /* the daemon exits within 10 s */
 #define START_MS      80000 /* a large store takes long to open */
 #define POLL_US       10000
 #define TIMEOUT_S     60
@@ -74,7 +73,7 @@ int restart_daemon(const char *state_dir)
     pid_t pid = daemon_asked_pid(state_dir);
     if (next_daemon_is_broken(daemon_holder(pid)))
         return 0;
-    if (asking_call(state_dir, "restart", NULL, STOP_MS, &response) < 0)
+    if (asking_call(state_dir, "restart", NULL, &response) < 0)
         return 0;
     admin_response_deinit(&response);
     return await_next(state_dir, pid);
@@ -116,10 +115,10 @@ static bool restart_with_holder(const char *state_dir, bool *is_mount_kept)
         return false;
     printf("restarted: paxfsd now has pid %d\n", (int)pid);
     if (is_service && !service_is_up(&service)) /* started manually or by an older version */
-        advice_print(
-            stdout,
-            "systemd does not manage this daemon yet; it will after the next boot, or after paxfs "
-            "stop, then paxfs start");
+        advice_print(stdout,
+                     "systemd does not manage this daemon yet; it will after the next boot, or "
+                     "after %s, then %s",
+                     COMMAND("stop"), COMMAND("start"));
     fflush(stdout);
     return true;
 }
@@ -198,13 +197,12 @@ int command_restart(int argc, char **argv)
     if (await_working(state_dir, timeout_s))
         return has_lost_mount ? RESTART_NOT_WORKING : RESTART_DONE;
     if (has_worked)
-        complain(
-            "restart: the new daemon of %s runs, but this host does not work again after %u s; "
-            "restart no other host until paxfs status shows that it works",
-            state_dir, timeout_s);
+        complain("restart: the new daemon of %s runs, but this host does not work again after %u "
+                 "s; restart no other host until %s shows that it works",
+                 state_dir, timeout_s, COMMAND("status"));
     else
-        complain("warning: this host did not work before the restart, and still does not; see "
-                 "paxfs status");
+        complain("warning: this host did not work before the restart, and still does not; see %s",
+                 COMMAND("status"));
     print_reasons(state_dir);
     return has_worked || has_lost_mount ? RESTART_NOT_WORKING : RESTART_DONE;
 }

@@ -21,6 +21,7 @@
 #include "mount-helper/cli/common/usage.h"
 #include "mount-helper/complain.h"
 #include "mount-helper/offline/restore.h"
+#include "node/state/advice.h"
 
 static const char usage[] =
     "usage: paxfs restore FILE... --new-cluster [--listen ADDR[:PORT]] [--name NAME] [--state DIR]\n"
@@ -54,7 +55,7 @@ static void tell(const struct restored *r, const char *dir)
            endpoint_text(&e, text), ESCAPED(state));
     host_suggest_mount(state);
     advice_set_state(state);
-    advice_print(stdout, "then add other hosts: paxfs member add NAME");
+    advice_print(stdout, "then add other hosts: %s", COMMAND("member add NAME"));
 }
 
 int command_restore(int argc, char **argv)

@@ -21,8 +21,6 @@
 #include "node/state/config.h"
 #include "node/state/lock_fence.h"
 
-#define APPLY_MS 10000
-
 /* ---- the host ---- */
 
 static int fail_save(const char *state_dir, const char *name, int error)
@@ -43,7 +41,7 @@ static int apply(const char *state_dir, const char *name, const char *value, int
         return fail_save(state_dir, name, saved);
     pack_map(&params, 1);
     pack_key_text(&params, "name", name);
-    int rc = admin_call(state_dir, "setting", &params, -1, APPLY_MS, &response);
+    int rc = admin_call(state_dir, "setting", &params, -1, ADMIN_REPLY_MS, &response);
     buffer_deinit(&params);
     if (rc < 0)
         return asking_found_none(rc) ? SETTING_AT_START : SETTING_AFTER_RESTART;
@@ -130,7 +128,7 @@ static int submit(const char *state_dir, const char *method, struct buffer *para
 {
     struct admin_response response;
     asking_catch_up(state_dir);
-    int rc = asking_call(state_dir, method, params, ADMIN_REPLY_MS, &response);
+    int rc = asking_call(state_dir, method, params, &response);
     buffer_deinit(params);
     if (rc < 0)
         return -EIO;

@@ -21,13 +21,12 @@
 
 #define STOP_MS     15000 /* the daemon exits within 10 s */
 #define HOLDER_MS   2000  /* a holder exits directly after its daemon */
-#define TRANSFER_MS 10000
 
 /* Sends a request and discards the result. Returns 0, or -errno after printing an error. */
-static int request(const char *state_dir, const char *method, int timeout_ms)
+static int request(const char *state_dir, const char *method)
 {
     struct admin_response response;
-    int rc = asking_call(state_dir, method, NULL, timeout_ms, &response);
+    int rc = asking_call(state_dir, method, NULL, &response);
     if (rc == 0)
         admin_response_deinit(&response);
     return rc;
@@ -81,7 +80,7 @@ int command_stop(int argc, char **argv)
         }
         complain("warning: %s. Stopping the service now counts as a crash of this host", starting);
     }
-    if ((pid > 0 || !is_service) && request(state_dir, "stop", STOP_MS) < 0)
+    if ((pid > 0 || !is_service) && request(state_dir, "stop") < 0)
         return EXIT_FAILED;
     if (pid > 0 && daemon_wait_gone(pid, STOP_MS) < 0) {
         complain(
@@ -100,8 +99,8 @@ int command_stop(int argc, char **argv)
     struct containers containers;
     if (containers_find(state_dir, &containers))
         complain("warning: bind mounts or containers still use the filesystem, and their calls now "
-                 "fail: %s. Mount or start them again after paxfs start.",
-                 containers.names);
+                 "fail: %s. Mount or start them again after %s.",
+                 containers.names, COMMAND("start"));
     return EXIT_FINE;
 }
 
@@ -118,8 +117,8 @@ int command_leader(int argc, char **argv)
         complain("leader: expected the subcommand transfer: paxfs leader transfer [--state DIR]");
         return EXIT_FAILED;
     }
-    if (locate_state_dir(given, state_dir) < 0 || request(state_dir, "transfer", TRANSFER_MS) < 0)
+    if (locate_state_dir(given, state_dir) < 0 || request(state_dir, "transfer") < 0)
         return EXIT_FAILED;
-    advice_print(stdout, "leadership was transferred; see: paxfs status");
+    advice_print(stdout, "leadership was transferred; see: %s", COMMAND("status"));
     return EXIT_FINE;
 }

@@ -592,8 +592,9 @@ static int run_locked(const char *state_dir, bool is_forced, struct recovery *r,
     int lock = holder_lock_stays(state_dir) ? -EWOULDBLOCK : config_lock(state_dir);
     if (lock < 0)
         return fail(&w, lock, "%s: %s", state_dir,
-                    lock == -EWOULDBLOCK ? "a daemon is running on it; stop it first: paxfs stop"
-                                         : strerror(-lock));
+                    lock == -EWOULDBLOCK
+                        ? FORMATTED("a daemon is running on it; stop it first: %s", COMMAND("stop"))
+                        : strerror(-lock));
     int rc = run(&w, is_forced);
     close(lock);
     if (rc < 0 && error[0] == '\0')

@@ -18,7 +18,6 @@
 #include "node/engine/driver.h"
 #include "node/engine/reads.h"
 #include "node/engine/scrubber.h"
-#include "node/host/deferred.h"
 #include "node/host/takeover_state.h"
 #include "node/host/waker.h"
 #include "node/state/config.h"
@@ -143,7 +142,7 @@ struct host {
     struct clients clients;
     struct reads reads;
     struct writebehind *writebehind;
-    struct deferred *deferred;                  /* the open admin requests that can time out */
+    struct operator_request *operator_requests; /* the open admin requests that can time out */
     struct operator_command *operator_commands; /* those without a result */
     struct queue submitted;                     /* completed commands of host_submit() */
     struct synced_votes votes;

@@ -7,8 +7,14 @@
 #include <utlist.h>
 
 #include "base/assert.h"
+#include "node/state/advice.h"
 
-#define DEADLINE_NS (ADMIN_DEADLINE_MS * NS_PER_MS)
+struct operator_request {
+    struct operator_request *next;
+    struct admin_request *request;
+    struct admin_request **held; /* differs from `request` once that has its reply */
+    const char *on_timeout;
+};
 
 struct operator_command {
     struct operator_command *next;
@@ -84,7 +90,8 @@ static void on_quorum(void *context, int error, const struct fs_outcome *outcome
     uint64_t epoch = read_epoch(o->host);
     if (is_fenced(o->host) && !o->unfences_self)
         finish(o, -EPERM, NULL);
-    else if (!o->may_be_late && !admin_request_is_awaited(o->request, DEADLINE_NS))
+    else if (!o->may_be_late &&
+             (!admin_request_is_awaited(o->request) || admin_request_is_overdue(o->request)))
         finish(o, -ETIMEDOUT, NULL);
     else if (epoch == 0)
         begin(o);
@@ -117,64 +124,132 @@ void operator_submit(struct host *h, struct admin_request *r, const struct fs_co
     begin(o);
 }
 
-const char *operator_explain_timeout(const struct admin_request *r, enum admin_code *code)
+/* ---- replies ---- */
+
+static void fail(struct admin_request *r, enum admin_code code, const char *why)
 {
-    *code = admin_request_is_submitted(r) ? ADMIN_UNDECIDED : ADMIN_NO_QUORUM;
-    if (*code == ADMIN_NO_QUORUM)
-        return operator_explain(-ETIMEDOUT);
-    return "the request timed out; the change may still take effect. Check for a majority "
-           "with paxfs status, and check the result before you run the command again";
+    const char *command = admin_request_command(r);
+    admin_reply_failure(r, code, command ? FORMATTED("%s: %s", command, why) : why);
+}
+
+static void time_out(struct admin_request *r, const char *cause)
+{
+    if (admin_request_is_submitted(r))
+        fail(r, ADMIN_UNDECIDED,
+             FORMATTED("the request timed out; the change may still take effect. Check for a "
+                       "majority with %s, and check the result before you run the command again",
+                       COMMAND("status")));
+    else if (cause)
+        fail(r, ADMIN_NO_QUORUM, FORMATTED("%s; see %s, then try again", cause, COMMAND("status")));
+    else
+        operator_reply_error(r, -ETIMEDOUT);
+}
+
+void operator_time_out(struct admin_request *r)
+{
+    time_out(r, NULL);
+}
+
+void operator_reply_error(struct admin_request *r, int error)
+{
+    if (error == -EPERM)
+        fail(r, ADMIN_REFUSED,
+             FORMATTED("this host is fenced, so the command had no effect; run it on another host, "
+                       "or end the fence with %s",
+                       COMMAND("unfence NAME")));
+    else if (error == -ETIMEDOUT)
+        fail(r, ADMIN_NO_QUORUM,
+             FORMATTED("no majority responded within 10 s, so the command had no effect; this host "
+                       "has no quorum or is catching up, see %s",
+                       COMMAND("status")));
+    else
+        fail(r, ADMIN_STOPPING,
+             FORMATTED("this host is starting or stopping%s; run the command on another host",
+                       admin_request_is_submitted(r) ? ", but the change may still take effect"
+                                                     : ""));
+}
+
+bool operator_refuses(const struct host *h, struct admin_request *r, uint32_t level)
+{
+    if (!h->driver || h->membership.version == 0 || h->stop_phase != STOP_NOT)
+        operator_reply_error(r, -ESHUTDOWN);
+    else if (h->membership.level < level)
+        fail(r, ADMIN_UNSUPPORTED,
+             FORMATTED("the cluster is at feature level %u, but this needs feature level %u; see "
+                       "%s, and run %s when all hosts are upgraded",
+                       h->membership.level, level, COMMAND("upgrade"), COMMAND("upgrade finish")));
+    else
+        return false;
+    return true;
+}
+
+/* ---- requests of several steps ---- */
+
+void operator_hold(struct host *h, struct admin_request **held, struct admin_request *r,
+                   const char *on_timeout)
+{
+    struct operator_request *o = malloc(sizeof *o);
+    ASSERT(o && !*held);
+    *o = (struct operator_request){NULL, admin_request_ref(r), held, on_timeout};
+    *held = r;
+    LL_PREPEND(h->operator_requests, o);
+}
+
+struct admin_request *operator_take(struct admin_request **held)
+{
+    struct admin_request *r = *held;
+    *held = NULL;
+    return r;
+}
+
+void operator_reply(struct admin_request **held, const struct buffer *result)
+{
+    if (*held)
+        admin_reply(operator_take(held), result);
+}
+
+void operator_refuse(struct admin_request **held, const char *why)
+{
+    if (*held)
+        fail(operator_take(held), ADMIN_REFUSED, why);
+}
+
+void operator_fail(struct admin_request **held, int error)
+{
+    if (*held)
+        operator_reply_error(operator_take(held), error);
+}
+
+/* ---- the deadline ---- */
+
+static void expire_requests(struct host *h)
+{
+    struct operator_request *o, *next;
+    LL_FOREACH_SAFE(h->operator_requests, o, next)
+    {
+        if (*o->held == o->request && h->stop_phase != STOP_NOT)
+            operator_fail(o->held, -ESHUTDOWN);
+        if (*o->held == o->request && admin_request_is_overdue(o->request))
+            time_out(operator_take(o->held), o->on_timeout);
+        if (*o->held == o->request)
+            continue;
+        LL_DELETE(h->operator_requests, o);
+        admin_request_unref(o->request);
+        free(o);
+    }
 }
 
 void operator_tick(void *host)
 {
     struct host *h = host;
+    expire_requests(h);
     for (const struct operator_command *o = h->operator_commands; o; o = o->next) {
-        if (o->may_be_late ||
-            admin_request_is_awaited(o->request, o->submitted ? UINT64_MAX : DEADLINE_NS))
+        if (o->may_be_late || h->stop_phase == STOP_CLOSING)
             continue;
-        enum admin_code code;
-        const char *text = operator_explain_timeout(o->request, &code);
-        if (o->submitted)
+        bool is_awaited = admin_request_is_awaited(o->request);
+        if (o->submitted && !is_awaited)
             clients_cancel(&h->clients, o->submitted);
-        else if (admin_request_is_awaited(o->request, UINT64_MAX))
-            admin_reply_early(o->request, code, text);
+        else if (!o->submitted && is_awaited && admin_request_is_overdue(o->request))
+            operator_time_out(admin_request_ref(o->request)); /* `done` answers again, in vain */
     }
-}
-
-bool operator_refuses(const struct host *h, struct admin_request *r, const char *command,
-                      uint32_t level)
-{
-    char text[256];
-    bool is_running = h->driver && h->membership.version != 0 && h->stop_phase == STOP_NOT;
-    if (!is_running)
-        snprintf(text, sizeof text,
-                 "%s: this host is starting or stopping; run the command on another host", command);
-    else if (h->membership.level < level)
-        snprintf(text, sizeof text,
-                 "%s: the cluster is at feature level %u, but this needs feature level %u; see "
-                 "paxfs upgrade, and run paxfs upgrade finish when all hosts are upgraded",
-                 command, h->membership.level, level);
-    else
-        return false;
-    admin_reply_failure(r, is_running ? ADMIN_UNSUPPORTED : ADMIN_REFUSED, text);
-    return true;
-}
-
-const char *operator_explain(int error)
-{
-    if (error == -EPERM)
-        return "this host is fenced, so the command had no effect; run it on another host, or end "
-               "the fence with paxfs unfence NAME";
-    if (error == -ETIMEDOUT)
-        return "no majority responded within 10 s, so the command had no effect; this host has no "
-               "quorum or is catching up, see paxfs status";
-    return "the daemon is stopping; run the command on another host";
-}
-
-void operator_reply_error(struct admin_request *r, const char *command, int error)
-{
-    char text[256];
-    (void)snprintf(text, sizeof text, "%s: %s", command, operator_explain(error));
-    admin_reply_failure(r, error == -ETIMEDOUT ? ADMIN_NO_QUORUM : ADMIN_REFUSED, text);
 }

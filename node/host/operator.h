@@ -21,14 +21,27 @@ void operator_submit(struct host *h, struct admin_request *r, const struct fs_co
 /* Answers the requests that have had no quorum by their deadline. Cancels the commands whose
  * callers have gone while they wait, as for another host's claim. @host: a struct host. */
 void operator_tick(void *host);
-/* Answers @r and returns true unless this host runs, in a cluster of at least feature @level. */
-bool operator_refuses(const struct host *h, struct admin_request *r, const char *command,
-                      uint32_t level);
-/* Returns the error for @r at its deadline, which says whether it can still take effect. */
-const char *operator_explain_timeout(const struct admin_request *r, enum admin_code *code);
-/* Returns the cause and the remedy of an error that @done has received. */
-const char *operator_explain(int error);
-/* Answers @r with that text. @command begins the message. */
-void operator_reply_error(struct admin_request *r, const char *command, int error);
+
+/* These answer @r. Each error begins with the `command` of its row in node/dispatch.c. */
+
+/* Answers only if this host does not run, or the feature level is below @level; returns true then.
+ */
+bool operator_refuses(const struct host *h, struct admin_request *r, uint32_t level);
+/* @error is one that @done has received. */
+void operator_reply_error(struct admin_request *r, int error);
+/* The error says whether the request can still take effect. */
+void operator_time_out(struct admin_request *r);
+
+/* For a request of several steps: stores @r in *@held, which must last as long as the host. At the
+ * deadline, or when the host begins to stop, the request fails and *@held becomes NULL. @on_timeout
+ * is a constant with the likely cause; NULL means that there is no quorum. */
+void operator_hold(struct host *h, struct admin_request **held, struct admin_request *r,
+                   const char *on_timeout);
+/* Returns *@held, and clears it. */
+struct admin_request *operator_take(struct admin_request **held);
+/* These answer *@held, unless it is NULL, and clear it. */
+void operator_reply(struct admin_request **held, const struct buffer *result);
+void operator_refuse(struct admin_request **held, const char *why);
+void operator_fail(struct admin_request **held, int error);
 
 #endif

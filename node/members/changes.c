@@ -24,7 +24,7 @@
 #define INVITED_S     UINT64_C(86400)
 #define INVITED_NS    (INVITED_S * NS_PER_S)
 
-enum { SENTENCE_SIZE = 512 };
+enum { SENTENCE_SIZE = ADMIN_ERROR_SIZE };
 
 enum change_kind { CHANGE_ADD, CHANGE_REMOVE, CHANGE_PROMOTE, CHANGE_REPLACE, CHANGE_SET_ADDRESS };
 
@@ -125,9 +125,9 @@ static void describe_move(const struct change *c, char out[SENTENCE_SIZE])
     int size = snprintf(out, SENTENCE_SIZE, "the address of %s is now %s", c->name, c->address);
     if (seat < MEMBERS_MAX)
         snprintf(out + size, SENTENCE_SIZE - (size_t)size,
-                 ", and that of %s is now %s; if that is wrong, run: paxfs member set-addr %s "
-                 "ADDR:PORT",
-                 m->members[seat].name, m->members[seat].address, m->members[seat].name);
+                 ", and that of %s is now %s; if that is wrong, run: %s", m->members[seat].name,
+                 m->members[seat].address,
+                 COMMAND("member set-addr %s ADDR:PORT", m->members[seat].name));
 }
 
 static void tell_what_it_did(const struct change *c, char out[SENTENCE_SIZE])
@@ -161,6 +161,7 @@ static void answer_done(struct change *c, bool governs)
 {
     const struct host *h = c->host;
     char did[SENTENCE_SIZE];
+    char text[ADVICE_SIZE];
     const char *missing = NULL;
     if (c->kind == CHANGE_ADD) {
         answer_token(c, INVITED_S);
@@ -169,10 +170,15 @@ static void answer_done(struct change *c, bool governs)
     tell_what_it_did(c, did);
     uint32_t seat = membership_seat_by_name(&h->membership, c->name);
     if (!governs)
-        missing = "the change is committed but not yet in effect; check with paxfs member ls";
+        missing =
+            advice_format(text, "the change is committed but not yet in effect; check with %s",
+                          COMMAND("member ls"));
     else if (c->kind == CHANGE_SET_ADDRESS && seat == h->self && h->listen_error)
-        missing = "this host cannot listen on the new address yet; assign the address to it, then "
-                  "check paxfs status";
+        missing = advice_format(
+            text,
+            "this host cannot listen on the new address yet; assign the address to it, then "
+            "check %s",
+            COMMAND("status"));
     else if (c->kind == CHANGE_SET_ADDRESS && seat < MEMBERS_MAX && !roster_is_up(h, seat))
         missing = "the member is not connected; check that it listens on the new address. If its "
                   "daemon does not start, run the same command on that host";
@@ -181,20 +187,24 @@ static void answer_done(struct change *c, bool governs)
 
 static void answer_verdict(struct change *c, uint32_t verdict)
 {
-    const char *why = membership_reason(verdict), *what = "see paxfs member ls";
+    char text[ADVICE_SIZE];
+    const char *why = membership_reason(verdict), *what = FORMATTED("see %s", COMMAND("member ls"));
     if (verdict == MEMBERSHIP_VOTERS_FULL)
-        what = "keep it as a learner, or replace a voter with paxfs member replace OLD NEW";
+        what = advice_format(text, "keep it as a learner, or replace a voter with %s",
+                             COMMAND("member replace OLD NEW"));
     else if (verdict == MEMBERSHIP_LAST_VOTER)
-        what = "add another voter first with paxfs member add NAME";
+        what = advice_format(text, "add another voter first with %s", COMMAND("member add NAME"));
     else if (verdict == MEMBERSHIP_ARBITER)
-        what = "see paxfs member ls. To convert between three copies and two with an arbiter, use "
-               "paxfs member replace OLD NEW [--arbiter]";
+        what = advice_format(
+            text, "see %s. To convert between three copies and two with an arbiter, use %s",
+            COMMAND("member ls"), COMMAND("member replace OLD NEW [--arbiter]"));
     else if (verdict == MEMBERSHIP_TOO_MANY)
         what = "use the open invitations, or wait until they expire";
     else if (verdict == MEMBERSHIP_NAME_TAKEN)
         what = "choose another name";
     else if (verdict == MEMBERSHIP_ADDRESS_TAKEN)
-        what = "first give that member an unused port with paxfs member set-addr";
+        what = advice_format(text, "first give that member an unused port with %s",
+                             COMMAND("member set-addr NAME ADDR:PORT"));
     else if (verdict == MEMBERSHIP_BUSY)
         what = "run the command again";
     refuse(c, "%s; %s", why, what);
@@ -214,7 +224,7 @@ static void on_decided(void *context, int error, const struct fs_outcome *outcom
     if (!c->request)
         return;
     if (error) {
-        refuse(c, "%s", operator_explain(error));
+        operator_fail(&c->request, error);
     } else if (outcome->verdict == MEMBERSHIP_BUSY) {
         c->again_ns = clock_now_ns() + BUSY_AGAIN_NS;
     } else if (outcome->verdict == MEMBERSHIP_DONE && c->command.op == FS_JOIN) {
@@ -260,7 +270,7 @@ static bool find(struct change *c, const char *name, uint32_t *seat)
     *seat = membership_seat_by_name(&h->membership, name);
     if (*seat < MEMBERS_MAX)
         return true;
-    return refuse(c, "there is no member named \"%s\"; see paxfs member ls", name);
+    return refuse(c, "there is no member named \"%s\"; see %s", name, COMMAND("member ls"));
 }
 
 /* Refuses a change after which no majority of @voters would be up: the cluster could stop, and
@@ -278,14 +288,17 @@ static bool keeps_quorum(struct change *c, uint32_t voters)
     if (configuration_is_majority(ready, voters) && quorum_is_proving(h))
         return refuse(c, "the links between the voters are being tested; try again in 10 s");
     if (configuration_is_majority(ready, voters))
-        return refuse(c, "the cluster would lose its quorum: too few of the remaining voters have "
-                         "a proved disk, proved links and current files; first solve the problems "
-                         "that paxfs status reports, or accept the risk with --force");
+        return refuse(c,
+                      "the cluster would lose its quorum: too few of the remaining voters have a "
+                      "proved disk, proved links and current files; first solve the problems that "
+                      "%s reports, or accept the risk with --force",
+                      COMMAND("status"));
     const char *down = h->membership.members[__builtin_ctz(voters & ~ready)].name;
     return refuse(c,
                   "the cluster would lose its quorum: only %d of %d voters would be up and caught "
-                  "up; start %s, or replace it with paxfs member replace %s NEW",
-                  __builtin_popcount(ready), __builtin_popcount(voters), down, down);
+                  "up; start %s, or replace it with %s",
+                  __builtin_popcount(ready), __builtin_popcount(voters), down,
+                  COMMAND("member replace %s NEW", down));
 }
 
 static bool has_caught_up(struct change *c, uint32_t seat)
@@ -295,8 +308,8 @@ static bool has_caught_up(struct change *c, uint32_t seat)
     bool has_state = roster_has_copy(h, seat) || h->membership.members[seat].is_arbiter;
     if (c->force || (roster_ready(h, bit) && has_state) || seat == h->self)
         return true;
-    return refuse(c, "%s has not caught up yet; wait until paxfs member ls shows that it has",
-                  h->membership.members[seat].name);
+    return refuse(c, "%s has not caught up yet; wait until %s shows that it has",
+                  h->membership.members[seat].name, COMMAND("member ls"));
 }
 
 static bool keeps_capacity(struct change *c, uint32_t seat)
@@ -326,8 +339,9 @@ static bool can_vote(struct change *c, const struct member *m)
         return true;
     return refuse(c,
                   "%s is a light member, which has no file data; only a full member%s can vote. "
-                  "Add one with paxfs member add NAME",
-                  m->name, full_members_list(&c->host->membership, names));
+                  "Add one with %s",
+                  m->name, full_members_list(&c->host->membership, names),
+                  COMMAND("member add NAME"));
 }
 
 /* Finds the member that is to be replaced. */
@@ -338,9 +352,10 @@ static bool find_replaced(struct change *c, uint32_t *seat)
     if (!c->host->membership.members[*seat].is_light)
         return true;
     return refuse(c,
-                  "%s is a light member, which has no vote or data to hand over; run paxfs member "
-                  "remove %s, and invite any new host with paxfs member add NAME [--light]",
-                  c->other, c->other);
+                  "%s is a light member, which has no vote or data to hand over; run %s, and "
+                  "invite any new host with %s",
+                  c->other, COMMAND("member remove %s", c->other),
+                  COMMAND("member add NAME [--light]"));
 }
 
 /* A voter that rejoins or is replaced needs a second member index for a while. */
@@ -354,8 +369,8 @@ static bool leaves_room_for_voter(struct change *c)
         return true;
     return refuse(c,
                   "the cluster has %d members and invitations, and the last of its %d places is "
-                  "needed to replace a voter; first remove one with paxfs member remove NAME",
-                  count, MEMBERS_MAX);
+                  "needed to replace a voter; first remove one with %s",
+                  count, MEMBERS_MAX, COMMAND("member remove NAME"));
 }
 
 static bool look_at_add(struct change *c)
@@ -368,8 +383,8 @@ static bool look_at_add(struct change *c)
             c, "\"%s\" is not a valid member name; use 1 to %d characters from a-z, 0-9, _ and -",
             c->name, MEMBER_NAME_MAX);
     if (membership_seat_by_name(&h->membership, c->name) < MEMBERS_MAX)
-        return refuse(c, "%s is already a member; choose another name, or see paxfs member ls",
-                      c->name);
+        return refuse(c, "%s is already a member; choose another name, or see %s", c->name,
+                      COMMAND("member ls"));
     if (c->other[0]) {
         if (!c->votes)
             return refuse(
@@ -379,10 +394,11 @@ static bool look_at_add(struct change *c)
         replaces = h->membership.members[seat].node;
     }
     if (c->is_arbiter && h->membership.level < LEVEL_EIGHTH)
-        return refuse(c, "an arbiter needs feature level %d; see paxfs upgrade", LEVEL_EIGHTH);
+        return refuse(c, "an arbiter needs feature level %d; see %s", LEVEL_EIGHTH,
+                      COMMAND("upgrade"));
     if (c->is_light && h->membership.level < LEVEL_FOURTEENTH)
-        return refuse(c, "a light member needs feature level %d; see paxfs upgrade",
-                      LEVEL_FOURTEENTH);
+        return refuse(c, "a light member needs feature level %d; see %s", LEVEL_FOURTEENTH,
+                      COMMAND("upgrade"));
     if (c->votes && !membership_admits_voter(&h->membership, c->is_arbiter, replaces)) {
         answer_verdict(c, MEMBERSHIP_ARBITER);
         return false;
@@ -497,17 +513,15 @@ static bool look_at_replace(struct change *c)
     if (old == new)
         return refuse(c,
                       "the replacement needs a new name, because both hosts are members until it "
-                      "has caught up. To keep the name, run paxfs member remove %s, then paxfs "
-                      "member add %s%s",
-                      c->name, c->name,
-                      m->is_arbiter                                 ? " --arbiter"
-                      : m->role == MEMBER_LEARNER && !m->wants_vote ? " --learner"
-                                                                    : "");
+                      "has caught up. To keep the name, run %s, then %s",
+                      COMMAND("member remove %s", c->name),
+                      COMMAND("member add %s%s", c->name,
+                              m->is_arbiter                                 ? " --arbiter"
+                              : m->role == MEMBER_LEARNER && !m->wants_vote ? " --learner"
+                                                                            : ""));
     if (m->role == MEMBER_VOTER)
-        return refuse(c,
-                      "%s is already a voter; name a learner or a new host, or run paxfs member "
-                      "remove %s",
-                      c->name, c->other);
+        return refuse(c, "%s is already a voter; name a learner or a new host, or run %s", c->name,
+                      COMMAND("member remove %s", c->other));
     c->command = (struct fs_command){
         .op = FS_REPLACE, .node = h->membership.members[old].node, .learner = m->node};
     uint32_t voters = (roster_voters(h) & ~(UINT32_C(1) << old)) | UINT32_C(1) << new;
@@ -648,14 +662,6 @@ void changes_on_set_address(void *changes, struct admin_request *r, const msgpac
     begin(changes, CHANGE_SET_ADDRESS, r, params);
 }
 
-static void time_out(struct change *c)
-{
-    enum admin_code code;
-    const char *text = operator_explain_timeout(c->request, &code);
-    admin_reply_failure(c->request, code, text);
-    c->request = NULL;
-}
-
 static void tend(struct change *c, uint64_t now)
 {
     const struct host *h = c->host;
@@ -667,7 +673,7 @@ static void tend(struct change *c, uint64_t now)
     if (governs || (c->is_decided && now >= c->deadline_ns))
         answer_done(c, governs);
     else if (now >= c->deadline_ns)
-        time_out(c);
+        operator_time_out(operator_take(&c->request));
     else if (c->again_ns && now >= c->again_ns)
         submit(c);
 }

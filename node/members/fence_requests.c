@@ -19,7 +19,6 @@ enum { ERROR_SIZE = 1024 };
 struct fence_request {
     struct host *host;
     struct admin_request *admin;
-    const char *verb;
     void (*pack)(struct buffer *b, const struct fence_request *request, int result);
     bool is_on;
     char name[MEMBER_NAME_MAX + 1];
@@ -28,12 +27,10 @@ struct fence_request {
 static void on_applied(void *context, int error, const struct fs_outcome *outcome)
 {
     struct fence_request *request = context;
-    char text[ERROR_SIZE];
-    if (error || (outcome->error && outcome->error != EALREADY)) {
-        snprintf(text, sizeof text, "%s: %s", request->verb,
-                 error ? operator_explain(error)
-                       : "the members have just changed; run the command again");
-        admin_reply_error(request->admin, text);
+    if (error) {
+        operator_reply_error(request->admin, error);
+    } else if (outcome->error && outcome->error != EALREADY) {
+        operator_refuse(&request->admin, "the members have just changed; run the command again");
     } else {
         struct buffer b = {0};
         members_follow(request->host);
@@ -67,16 +64,17 @@ void fence_on_change(void *host, struct admin_request *r, const msgpack_object *
 {
     struct host *h = host;
     bool is_on = admin_get_bool(params, "on", true);
-    struct fence_request request = {h, r, is_on ? "fence" : "unfence", pack_change, is_on, ""};
+    struct fence_request request = {h, r, pack_change, is_on, ""};
     char name[2 * MEMBER_NAME_MAX], names[ROSTER_NAMES_SIZE], text[ERROR_SIZE];
-    if (operator_refuses(host, r, request.verb, LEVEL_SEVENTH))
+    admin_request_set_command(r, is_on ? "fence" : "unfence");
+    if (operator_refuses(host, r, LEVEL_SEVENTH))
         return;
     admin_get_text(params, "name", name, sizeof name, "");
     uint32_t seat = membership_seat_by_name(&h->membership, name);
     if (seat == MEMBERS_MAX || strlen(name) > MEMBER_NAME_MAX) {
-        snprintf(text, sizeof text, "%s: there is no member \"%.128s\"; the members are %s",
-                 request.verb, ESCAPED_IN_QUOTES(name), roster_names(h, roster_everyone(h), names));
-        admin_reply_error(r, text);
+        snprintf(text, sizeof text, "there is no member \"%.128s\"; the members are %s",
+                 ESCAPED_IN_QUOTES(name), roster_names(h, roster_everyone(h), names));
+        operator_refuse(&r, text);
         return;
     }
     const struct member *member = &h->membership.members[seat];
@@ -141,9 +139,8 @@ static void pack_list(struct buffer *b, const struct fence_request *request, int
 void fence_on_list(void *host, struct admin_request *r, const msgpack_object *params)
 {
     (void)params;
-    const struct fence_request request = {host, r, "fence", pack_list, false, ""};
-    if (!operator_refuses(host, r, request.verb, LEVEL_SEVENTH))
-        submit(&request, &FS_BARRIER);
+    const struct fence_request request = {host, r, pack_list, false, ""};
+    submit(&request, &FS_BARRIER);
 }
 
 static void pack_timeout(struct buffer *b, const struct fence_request *request, int result)
@@ -155,14 +152,14 @@ static void pack_timeout(struct buffer *b, const struct fence_request *request, 
 
 void fence_on_lock_timeout(void *host, struct admin_request *r, const msgpack_object *params)
 {
-    const struct fence_request request = {host, r, "config: lock-timeout", pack_timeout, false, ""};
+    const struct fence_request request = {host, r, pack_timeout, false, ""};
     uint64_t seconds = admin_get_u64(params, "seconds", 0);
     if (seconds == 0) {
         struct buffer b = {0};
         pack_timeout(&b, &request, 0);
         admin_reply(r, &b);
         buffer_deinit(&b);
-    } else if (!operator_refuses(host, r, request.verb, LEVEL_SEVENTH)) {
+    } else if (!operator_refuses(host, r, LEVEL_SEVENTH)) {
         submit(&request, &(struct fs_command){.op = FS_SET_LOCK_TIMEOUT, .number = seconds});
     }
 }

@@ -6,6 +6,7 @@
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/level.h"
+#include "node/host/operator.h"
 #include "node/host/room.h"
 #include "node/state/choice.h"
 
@@ -15,6 +16,7 @@ struct waiting_request {
     struct waiting_request *next;
     founding_handler handle;
     void *part;
+    uint32_t level;
     struct admin_request *request;
     msgpack_sbuffer params;
 };
@@ -42,13 +44,20 @@ static bool must_wait(struct founding *f)
     return clock_now_ns() < f->until_ns;
 }
 
-static void resume(struct waiting_request *w)
+static void serve(const struct founding *f, const struct waiting_request *w,
+                  const msgpack_object *params)
+{
+    if (w->level == 0 || !operator_refuses(f->levels->host, w->request, w->level))
+        w->handle(w->part, w->request, params);
+}
+
+static void resume(const struct founding *f, struct waiting_request *w)
 {
     msgpack_unpacked params;
     msgpack_unpacked_init(&params);
     if (msgpack_unpack_next(&params, w->params.data, w->params.size, NULL) ==
         MSGPACK_UNPACK_SUCCESS)
-        w->handle(w->part, w->request, &params.data);
+        serve(f, w, &params.data);
     else
         admin_reply_error(w->request, "the daemon is out of memory; run the command again");
     msgpack_unpacked_destroy(&params);
@@ -66,20 +75,22 @@ void founding_tick(void *founding)
     while (!is_due && f->waiting) {
         struct waiting_request *w = f->waiting;
         LL_DELETE(f->waiting, w);
-        resume(w);
+        resume(f, w);
     }
 }
 
-void founding_dispatch(struct founding *f, founding_handler handle, void *part,
+void founding_dispatch(struct founding *f, founding_handler handle, void *part, uint32_t level,
                        struct admin_request *r, const msgpack_object *params)
 {
+    const struct waiting_request request = {
+        .handle = handle, .part = part, .level = level, .request = r};
     if (!must_wait(f)) {
-        handle(part, r, params);
+        serve(f, &request, params);
         return;
     }
     struct waiting_request *w = calloc(1, sizeof *w);
     ASSERT(w);
-    *w = (struct waiting_request){.handle = handle, .part = part, .request = r};
+    *w = request;
     msgpack_packer packer;
     msgpack_packer_init(&packer, &w->params, msgpack_sbuffer_write);
     (void)msgpack_pack_object(&packer, *params); /* resume() detects an incomplete copy */

@@ -23,8 +23,9 @@ struct founding {
 void founding_init(struct founding *f, struct levels *levels);
 /* Every tick, and when the host stops; @founding: a struct founding. */
 void founding_tick(void *founding);
-/* Calls @handle, now or as soon as the feature level is final. */
-void founding_dispatch(struct founding *f, founding_handler handle, void *part,
+/* Calls @handle, now or as soon as the feature level is final. Unless @level is 0, the request
+ * must first pass operator_refuses(). */
+void founding_dispatch(struct founding *f, founding_handler handle, void *part, uint32_t level,
                        struct admin_request *r, const msgpack_object *params);
 
 #endif

@@ -6,6 +6,7 @@
 #include "base/level.h"
 #include "node/host/room.h"
 #include "node/host/roster.h"
+#include "node/state/advice.h"
 
 #define SUCCESSOR_WAIT_NS (5 * NS_PER_S)
 
@@ -43,10 +44,11 @@ void handover_on_request(void *handover, struct admin_request *r, const msgpack_
     const char *name = roster_name(h, leader);
     char why[128];
     if (o->request) {
-        admin_reply_error(r,
-                          "leader transfer: a transfer is already in progress; see paxfs status");
+        admin_reply_error(r, FORMATTED("leader transfer: a transfer is already in progress; see %s",
+                                       COMMAND("status")));
     } else if (!name) {
-        admin_reply_error(r, "leader transfer: this host knows of no leader; see paxfs status");
+        admin_reply_error(r, FORMATTED("leader transfer: this host knows of no leader; see %s",
+                                       COMMAND("status")));
     } else if (leader != h->config.node_id && !pass_on(h, leader)) {
         snprintf(why, sizeof why,
                  "leader transfer: cannot reach the leader, %s; run the command on that host",
@@ -93,8 +95,10 @@ void handover_tick(void *handover)
     if (is_own ? led && !leads(h) : leader != 0 && leader != o->leader)
         end(o, NULL);
     else if (is_own && !led)
-        end(o, "leader transfer: this host is no longer the leader; see paxfs status");
+        end(o, FORMATTED("leader transfer: this host is no longer the leader; see %s",
+                         COMMAND("status")));
     else if (h->stop_phase != STOP_NOT || clock_now_ns() >= o->deadline_ns)
-        end(o, "leader transfer: no other voter can take over; check with paxfs member ls that "
-               "another voter is up and has caught up");
+        end(o, FORMATTED("leader transfer: no other voter can take over; check with %s that "
+                         "another voter is up and has caught up",
+                         COMMAND("member ls")));
 }

@@ -152,12 +152,12 @@ void keys_on_rotate(void *keys, struct admin_request *r, const msgpack_object *p
     const struct host *h = k->host;
     struct keyring next = h->config.keys;
     const char *why = NULL;
+    if (h->membership.members[h->self].fences.is_host_fenced) {
+        operator_reply_error(r, -EPERM);
+        return;
+    }
     if (next.count == 0)
         why = "this cluster is not encrypted, so it has no key";
-    else if (!h->driver || h->membership.version == 0 || h->stop_phase != STOP_NOT)
-        why = "this host is starting or stopping; run the command on another host";
-    else if (h->membership.members[h->self].fences.is_host_fenced)
-        why = operator_explain(-EPERM);
     else if (k->request || k->is_writing)
         why = "a key change is already in progress on this host; wait for it, then run the command "
               "again";

@@ -11,6 +11,7 @@
 #include "fs/store/store.h"
 #include "node/host/operator.h"
 #include "node/host/roster.h"
+#include "node/state/advice.h"
 
 #define ABLE_NS     (60 * NS_PER_S) /* delay before the level is raised automatically */
 #define SEND_NS     (500 * NS_PER_MS)
@@ -148,9 +149,8 @@ static bool find_missing(const struct host *h, uint32_t level, char *text, size_
             continue;
         if (known == 0)
             snprintf(text, size,
-                     "%s is not connected; start it, or first remove or replace it "
-                     "(paxfs member remove %s)",
-                     name, name);
+                     "%s is not connected; start it, or first remove or replace it (%s)", name,
+                     COMMAND("member remove %s", name));
         else
             snprintf(text, size, "%s runs paxfs %s; upgrade it first", name,
                      h->peers[i].host.version[0] ? h->peers[i].host.version : "0.1.0");
@@ -166,7 +166,7 @@ static void reply(struct levels *l)
     struct buffer b = {0};
     pack_map(&b, 1);
     pack_key_u64(&b, "level", levels_now(l->host));
-    deferred_reply(&l->request, &b);
+    operator_reply(&l->request, &b);
     buffer_deinit(&b);
 }
 
@@ -176,7 +176,7 @@ static void on_decided(void *context, int error, const struct fs_outcome *outcom
     struct levels *l = context;
     l->is_under_way = false;
     if (error == -EPERM)
-        deferred_fail(&l->request, operator_explain(error));
+        operator_fail(&l->request, error);
 }
 
 static void submit(struct levels *l)
@@ -193,7 +193,7 @@ static void submit(struct levels *l)
     l->is_under_way = true;
     l->submitted_ns = clock_now_ns();
     if (l->is_requested)
-        operator_submit(h, l->request.request, &c, on_decided, l);
+        operator_submit(h, l->request, &c, on_decided, l);
     else
         host_submit(h, &c, on_decided, l);
 }
@@ -248,11 +248,11 @@ static void advance(struct levels *l, uint64_t now_ns)
         reply(l);
         return;
     }
-    char missing[256];
+    char missing[ADMIN_ERROR_SIZE];
     if (find_missing(l->host, l->wanted, missing, sizeof missing)) {
-        deferred_fail(&l->request, missing);
+        operator_refuse(&l->request, missing);
         l->wanted = 0;
-    } else if (l->is_requested && !deferred_is_open(&l->request)) {
+    } else if (l->is_requested && !l->request) {
         l->wanted = 0; /* the request has timed out */
     } else if (!l->is_under_way && now_ns - l->submitted_ns >= RESUBMIT_NS &&
                have_all_promised(l)) {
@@ -294,21 +294,22 @@ void levels_on_finish(void *levels, struct admin_request *r, const msgpack_objec
     (void)params;
     struct levels *l = levels;
     struct host *h = l->host;
-    if (deferred_is_open(&l->request)) {
-        admin_reply_error(r, "upgrade finish: already in progress; check the result with paxfs "
-                             "upgrade");
+    if (l->request) {
+        admin_reply_error(r,
+                          FORMATTED("upgrade finish: already in progress; check the result with %s",
+                                    COMMAND("upgrade")));
         return;
     }
-    deferred_open(&l->request, &h->deferred, r, "upgrade finish",
-                  "not all members responded; see paxfs status, then try again");
+    operator_hold(h, &l->request, r, "not all members responded");
     if (!h->driver || h->membership.level == 0 || h->stop_phase != STOP_NOT) {
-        deferred_fail(&l->request,
-                      "this host is not an active member yet; see paxfs status, then try again");
+        operator_refuse(&l->request,
+                        FORMATTED("this host is not an active member yet; see %s, then try again",
+                                  COMMAND("status")));
         return;
     }
-    char missing[256];
+    char missing[ADMIN_ERROR_SIZE];
     if (find_missing(h, level_known(), missing, sizeof missing)) {
-        deferred_fail(&l->request, missing);
+        operator_refuse(&l->request, missing);
         return;
     }
     l->is_requested = true;

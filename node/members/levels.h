@@ -24,7 +24,7 @@ struct levels {
     uint64_t told_ns;
     bool is_under_way;       /* the raise command is in flight */
     uint64_t submitted_ns;   /* when the raise command was last submitted */
-    struct deferred request; /* `paxfs upgrade finish` */
+    struct admin_request *request; /* `paxfs upgrade finish` */
     bool is_requested;       /* `wanted` is that of a request, and ends with it */
     struct {
         uv_work_t work;

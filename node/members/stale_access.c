@@ -1,14 +1,11 @@
 #include "node/members/stale_access.h"
 
-#include "base/level.h"
 #include "node/host/operator.h"
-
-#define COMMAND "config: stale-access"
 
 static void on_applied(void *request, int error, const struct fs_outcome *outcome)
 {
     if (error || outcome->error)
-        operator_reply_error(request, COMMAND, error ? error : -outcome->error);
+        operator_reply_error(request, error ? error : -outcome->error);
     else
         admin_reply(request, NULL);
 }
@@ -18,6 +15,5 @@ void stale_access_on_request(void *host, struct admin_request *r, const msgpack_
     const struct fs_command command = {
         .op = FS_SET_STALE_ACCESS,
         .number = admin_get_bool(params, "all", false) ? STALE_ACCESS_ALL : STALE_ACCESS_ROOT};
-    if (!operator_refuses(host, r, COMMAND, LEVEL_TWELFTH))
-        operator_submit(host, r, &command, on_applied, r);
+    operator_submit(host, r, &command, on_applied, r);
 }

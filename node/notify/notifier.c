@@ -11,6 +11,7 @@
 #include "base/log.h"
 #include "base/note.h"
 #include "base/privileges.h"
+#include "node/state/advice.h"
 
 #define NOTE "notify"
 
@@ -127,8 +128,8 @@ void notifier_on_request(void *notifier, struct admin_request *r, const msgpack_
     if (on && level < LEVEL_SIXTH)
         (void)snprintf(error, sizeof error,
                        "notify: the cluster is at feature level %u, and this command needs feature "
-                       "level %u; upgrade all hosts, then run paxfs upgrade finish",
-                       level, LEVEL_SIXTH);
+                       "level %u; upgrade all hosts, then run %s",
+                       level, LEVEL_SIXTH, COMMAND("upgrade finish"));
     else if (on && geteuid() != 0)
         (void)snprintf(error, sizeof error,
                        "notify: this daemon does not run as root, so it cannot raise inotify "

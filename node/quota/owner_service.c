@@ -11,9 +11,9 @@
 #include "fs/store/read/quota_query.h"
 #include "node/host/operator.h"
 #include "node/host/roster.h"
+#include "node/state/advice.h"
 
-#define NO_QUORUM                                                                                  \
-    "this host has no quorum, or its earlier calls are still waiting; see paxfs status"
+#define NO_QUORUM "this host has no quorum, or its earlier calls are still waiting"
 
 /* ---- replies ---- */
 
@@ -33,7 +33,7 @@ static void reply(struct owner_request *r, const char *result, const struct quot
     pack_key_bool(&b, "restarted", owner->has_restarted);
     owner_service_pack(&b, r->host, owner);
     pack_end_map(&b, map);
-    deferred_reply(&r->reply, &b);
+    operator_reply(&r->reply, &b);
     buffer_deinit(&b);
 }
 
@@ -67,7 +67,8 @@ static void reply_from_store(struct owner_request *r, int error)
     if (rc == -ENODATA || rc == -ESTALE)
         reply(r, result_of(ENOENT), &(struct quota_owner){.node = 0});
     else if (rc && rc != -EAGAIN)
-        deferred_fail(&r->reply, "cannot read this host's store; see paxfs status");
+        operator_refuse(&r->reply,
+                        FORMATTED("cannot read this host's store; see %s", COMMAND("status")));
     else if (error == EBUSY && r->op == FS_QUOTA_OWNER && q.owner.generation != r->generation)
         reply(r, result_of(ECANCELED), &q.owner);
     else
@@ -93,7 +94,7 @@ static void on_taken(struct owner_request *r, uint64_t generation)
         .op = FS_QUOTA_OWNER, .ino = r->ino, .flags = FS_OWNER_RELEASE, .number = generation};
     log_event(LOG_INFO, "event=quota_taken inode=%" PRIu64 " generation=%" PRIu64, r->ino,
               generation);
-    if (deferred_is_open(&r->reply))
+    if (r->reply)
         reply(r, result_of(0), &owner);
     else if (r->host->stop_phase == STOP_NOT) /* the caller has received an error */
         host_submit(r->host, &release, NULL, NULL);
@@ -109,10 +110,10 @@ static void on_applied(void *request, int error, const struct fs_outcome *outcom
     if (error == -EPERM)
         reply(r, result_of(EPERM), &(struct quota_owner){.node = 0});
     else if (error)
-        deferred_fail(&r->reply, operator_explain(error));
+        operator_fail(&r->reply, error);
     else if (outcome->error == 0 && (r->flags & FS_OWNER_TAKE))
         on_taken(r, outcome->offset);
-    else if (deferred_is_open(&r->reply))
+    else if (r->reply)
         reply_from_store(r, outcome->error);
 }
 
@@ -124,14 +125,14 @@ static void submit_if_drained(struct owner_request *r)
         return;
     const struct fs_command c = command_of(r);
     r->is_submitted = true;
-    operator_submit(r->host, r->reply.request, &c, on_applied, r);
+    operator_submit(r->host, r->reply, &c, on_applied, r);
 }
 
 void owner_service_tick(void *service)
 {
     struct owner_service *s = service;
     for (size_t i = 0; s->host->stop_phase == STOP_NOT && i < OWNER_REQUESTS_MAX; i++)
-        if (deferred_is_open(&s->requests[i].reply) && !s->requests[i].is_submitted)
+        if (s->requests[i].reply && !s->requests[i].is_submitted)
             submit_if_drained(&s->requests[i]);
 }
 
@@ -197,7 +198,7 @@ static void bar_if_silent(struct owner_service *s, struct owner_request *r,
 static struct owner_request *find_unused(struct owner_service *s)
 {
     for (size_t i = 0; i < OWNER_REQUESTS_MAX; i++)
-        if (!deferred_is_open(&s->requests[i].reply) && !s->requests[i].is_submitted)
+        if (!s->requests[i].reply && !s->requests[i].is_submitted)
             return &s->requests[i];
     return NULL;
 }
@@ -206,20 +207,18 @@ void owner_service_on_request(void *service, struct admin_request *r, const msgp
 {
     struct owner_service *s = service;
     struct host *h = s->host;
-    if (operator_refuses(h, r, "exclusive use", 0))
-        return;
     struct owner_request *request = find_unused(s);
     if (!request) {
-        admin_reply_error(r, "exclusive use: " NO_QUORUM);
+        operator_refuse(&r, FORMATTED(NO_QUORUM "; see %s", COMMAND("status")));
         return;
     }
     *request = (struct owner_request){.host = h,
                                       .ino = admin_get_u64(params, "inode", 0),
                                       .generation = admin_get_u64(params, "generation", 0),
                                       .since_ns = clock_now_ns()};
-    deferred_open(&request->reply, &h->deferred, r, "exclusive use", NO_QUORUM);
+    operator_hold(h, &request->reply, r, NO_QUORUM);
     if (request->ino == 0 || !parse_action(params, request))
-        deferred_fail(&request->reply, "the request needs an inode and a valid action");
+        operator_refuse(&request->reply, "the request needs an inode and a valid action");
     else if (h->membership.level < LEVEL_EIGHTH || h->membership.level < fs_op_level(request->op))
         reply(request, "unsupported", &(struct quota_owner){.node = 0});
     else if (request->op == FS_QUOTA_BAR)

@@ -26,7 +26,7 @@ enum { OWNER_REQUESTS_MAX = 2 * ADMIN_CLIENTS_MAX };
 /* A request is in use while its reply or its command is outstanding. */
 struct owner_request {
     struct host *host;
-    struct deferred reply;
+    struct admin_request *reply;
     bool is_submitted;
     enum fs_op op;  /* FS_FORGET: a query */
     uint32_t flags; /* of FS_QUOTA_OWNER */

@@ -10,6 +10,7 @@
 #include "node/host/operator.h"
 #include "node/host/roster.h"
 #include "node/quota/owner_service.h"
+#include "node/state/advice.h"
 
 /* Finding a path searches each directory above it, and delays the loop. */
 enum { PATH_ENTRIES_MAX = 200000, REPLY_ENTRIES_MAX = 20000 };
@@ -41,12 +42,13 @@ void quota_service_tick(void *service)
 
 /* ---- changes ---- */
 
-static const char *explain(int error)
+static const char *explain(int error, char out[ADVICE_SIZE])
 {
     static_assert(QUOTAS_MAX == 1024, "is in a message");
     switch (error) {
     case ENOENT:
-        return "quota: the directory has no quota of its own; see paxfs quota list";
+        return advice_format(out, "quota: the directory has no quota of its own; see %s",
+                             COMMAND("quota list"));
     case EPERM:
         return "quota: the quota is exclusive, and its removal would let every host write; run "
                "paxfs quota share first";
@@ -57,21 +59,21 @@ static const char *explain(int error)
     case EOVERFLOW:
         return "quota: the cluster has the maximum of 1024 quotas; remove one first";
     default:
-        return "quota: the change was interrupted, and may have taken effect; see paxfs status and "
-               "paxfs quota list";
+        return advice_format(out, "quota: the change failed: %s; see %s", strerror(error),
+                             COMMAND("status"));
     }
 }
 
 static void on_changed(void *request, int error, const struct fs_outcome *outcome)
 {
-    if (error == -EPERM || error == -ETIMEDOUT) {
-        operator_reply_error(request, "quota", error);
+    if (error) {
+        operator_reply_error(request, error);
         return;
     }
-    if (error || (outcome->error && outcome->error != EBUSY)) {
-        int cause = error ? 0 : outcome->error;
+    if (outcome->error && outcome->error != EBUSY) {
+        int cause = outcome->error;
         admin_reply_failure(request, cause == EOVERFLOW ? ADMIN_LIMIT : ADMIN_REFUSED,
-                            explain(cause));
+                            explain(cause, (char[ADVICE_SIZE]){0}));
         return;
     }
     struct buffer b = {0};
@@ -85,7 +87,7 @@ static void submit(struct quota_service *s, struct admin_request *r, const struc
 {
     if (c->ino == 0)
         admin_reply_error(r, "quota: no directory was specified");
-    else if (!operator_refuses(s->host, r, "quota", LEVEL_SIXTH))
+    else
         operator_submit(s->host, r, c, on_changed, r);
 }
 
@@ -176,8 +178,6 @@ void quota_service_on_list(void *service, struct admin_request *r, const msgpack
     uint64_t ino = admin_get_u64(params, "inode", 0), after = admin_get_u64(params, "after", 0);
     struct store_reader *reader;
     struct buffer b = {0};
-    if (operator_refuses(s->host, r, "quota", LEVEL_SIXTH))
-        return;
     int rc = store_look(s->host->store, &reader);
     if (rc == 0) {
         size_t map = pack_begin(&b, NULL), list = pack_begin(&b, "quotas");
@@ -194,8 +194,9 @@ void quota_service_on_list(void *service, struct admin_request *r, const msgpack
         store_look_end(reader);
     }
     if (rc)
-        admin_reply_error(r, "quota: cannot read this host's store; see paxfs status, or use "
-                             "another host");
+        admin_reply_error(
+            r, FORMATTED("quota: cannot read this host's store; see %s, or use another host",
+                         COMMAND("status")));
     else
         admin_reply(r, &b);
     buffer_deinit(&b);

@@ -6,6 +6,7 @@
 #include "fs/store/read/quota_query.h"
 #include "fs/store/read/room_query.h"
 #include "node/host/host.h"
+#include "node/state/advice.h"
 #include "node/upkeep/pending_space.h"
 
 static int pack_cluster(struct buffer *b, const struct host *h, struct store_reader *reader)
@@ -60,8 +61,10 @@ void restore_room_on_request(void *host, struct admin_request *r, const msgpack_
         store_look_end(reader);
     }
     if (rc)
-        admin_reply_error(r, "snapshot restore: cannot read this host's store; see paxfs status, "
-                             "or use another host");
+        admin_reply_error(
+            r, FORMATTED(
+                   "snapshot restore: cannot read this host's store; see %s, or use another host",
+                   COMMAND("status")));
     else
         admin_reply(r, &b);
     buffer_deinit(&b);

@@ -73,9 +73,9 @@ static void judge_learner_size(const struct host *h, struct health *health, uint
     const struct member *m = &h->membership.members[seat];
     if (m->wants_vote && !membership_admits_voter(&h->membership, m->is_arbiter, m->replaces)) {
         struct reason *r = health_add_reason(health, IMPACT_DEGRADED, "member_not_admitted",
-                                             "let it replace a voter with paxfs member replace OLD "
-                                             "%s, or remove it with paxfs member remove %s",
-                                             m->name, m->name);
+                                             "let it replace a voter with %s, or remove it with %s",
+                                             STORE_COMMAND("member replace OLD %s", m->name),
+                                             STORE_COMMAND("member remove %s", m->name));
         snprintf(r->text, sizeof r->text, "%s does not vote: %s", m->name,
                  membership_reason(MEMBERSHIP_ARBITER));
     }
@@ -83,11 +83,8 @@ static void judge_learner_size(const struct host *h, struct health *health, uint
         return;
     struct reason *r = health_add_reason(
         health, IMPACT_DEGRADED, "member_too_small",
-        m->replaces ? "give that host a larger disk, or accept the smaller capacity with paxfs "
-                      "member replace OLD %s --shrink"
-                    : "give that host a larger disk, or accept the smaller capacity with paxfs "
-                      "member promote %s --shrink",
-        m->name);
+        "give that host a larger disk, or accept the smaller capacity with %s",
+        STORE_COMMAND("member %s %s --shrink", m->replaces ? "replace OLD" : "promote", m->name));
     snprintf(r->text, sizeof r->text, "%s does not vote: %s", m->name, why);
 }
 
@@ -132,16 +129,16 @@ static void judge_member(const struct sources *s, struct health *health, uint32_
     struct transport_peer_view peer;
     const struct member *m = &h->membership.members[seat], *successor = find_successor(h, seat);
     if (successor) {
-        struct reason *r =
-            health_add_reason(health, IMPACT_DEGRADED, "member_comes_back",
-                              "keep that host running: it copies the store, then votes "
-                              "again. To replace it permanently, run paxfs member replace %s NEW%s",
-                              m->name, m->is_arbiter ? " --arbiter" : "");
+        struct reason *r = health_add_reason(
+            health, IMPACT_DEGRADED, "member_comes_back",
+            "keep that host running: it copies the store, then votes again. To replace it "
+            "permanently, run %s",
+            STORE_COMMAND("member replace %s NEW%s", m->name, m->is_arbiter ? " --arbiter" : ""));
         snprintf(r->text, sizeof r->text, "%s lost its log and no longer votes as %s",
                  successor->name, m->name);
     } else if (!roster_connected(h, seat, &peer) && is_absence_reported(s, seat)) {
         struct reason *r = health_add_reason(health, IMPACT_DEGRADED, "member_unreachable", "%s",
-                                             remedy_unreachable(h, seat));
+                                             remedy_unreachable(h, seat, (char[ADVICE_SIZE]){0}));
         snprintf(r->text, sizeof r->text, "%s is not connected: %s", m->name, peer.last_error);
     }
     if (h->peers[seat].diverged) {
@@ -193,20 +190,20 @@ static void judge_own_address(const struct host *h, struct health *health)
         char clone[CONFIG_ADVICE_SIZE];
         struct reason *r = health_add_reason(
             health, IMPACT_HOST, "address_lost",
-            "forward that address to %s. If it has changed, run paxfs member set-addr %s "
-            "--advertise ADDR on this host. %s",
-            local, h->config.name, config_advise_clone(h->state_dir, &h->config, clone));
+            "forward that address to %s. If it has changed, run %s on this host. %s", local,
+            COMMAND("member set-addr %s --advertise ADDR", h->config.name),
+            config_advise_clone(h->state_dir, &h->config, clone));
         snprintf(r->text, sizeof r->text,
                  "no member can reach this host at its advertised address %s, so it does not join "
                  "them",
                  h->config.listen);
     } else if (h->listen_error) {
         const char *wanted = moves_to[0] ? moves_to : h->membership.members[h->self].address;
-        struct reason *r = health_add_reason(
-            health, IMPACT_DEGRADED, "listen_failed",
-            "assign the address to this host, or free the port. If it is translated, run "
-            "paxfs member set-addr %s --advertise %s on this host",
-            h->config.name, wanted);
+        struct reason *r =
+            health_add_reason(health, IMPACT_DEGRADED, "listen_failed",
+                              "assign the address to this host, or free the port. If it is "
+                              "translated, run %s on this host",
+                              COMMAND("member set-addr %s --advertise %s", h->config.name, wanted));
         snprintf(r->text, sizeof r->text, "this host cannot listen on its new address %s: %s",
                  wanted, strerror(-h->listen_error));
     } else if (!address_is_here(local)) {
@@ -230,10 +227,11 @@ static void judge_copies(const struct host *h, struct health *health)
     if (!health->has_one_copy)
         return;
     struct reason *r = health_add_reason(
-        health, IMPACT_DEGRADED, "one_copy",
+        health, IMPACT_DEGRADED, "one_copy", "%s",
         outdated ? "start both data hosts, and stop neither until this reason has gone. If one is "
                    "lost, see docs/SITES.md"
-                 : "add a second host that stores the files with paxfs member add NAME");
+                 : FORMATTED("add a second host that stores the files with %s",
+                             STORE_COMMAND("member add NAME")));
     if (outdated && !(outdated >> h->self & 1) && !h->peers[__builtin_ctz(outdated)].told_ns)
         snprintf(r->text, sizeof r->text,
                  "new data has only one copy, as far as is known: the arbiter's log does not reach "
@@ -263,10 +261,11 @@ static void judge_state(const struct sources *s, struct health *health)
     struct store_damage damage;
     if (h->is_quarantined) {
         struct reason *r = health_add_reason(
-            health, IMPACT_HOST, "quarantined",
+            health, IMPACT_HOST, "quarantined", "%s",
             h->keeps_damaged
-                ? "start the other hosts; if none of them has the files, run paxfs stop, then "
-                  "paxfs fsck STATE_DIR, or restore a backup (see docs/BACKUPS.md)"
+                ? FORMATTED("start the other hosts; if none of them has the files, run %s, then "
+                            "paxfs fsck %s, or restore a backup (see docs/BACKUPS.md)",
+                            COMMAND("stop"), SHELL_WORD(h->state_dir))
                 : "check this host's disk and memory; it copies the store from "
                   "another host and then resumes automatically");
         snprintf(r->text, sizeof r->text, "%s: %s",
@@ -314,13 +313,13 @@ static void judge_space(const struct host *h, struct health *health)
         snprintf(held, sizeof held, ", of which snapshots take %llu MiB",
                  (unsigned long long)((snapshots.held + snapshots.reserve) / MIB));
     struct reason *r = health_add_reason(
-        health, IMPACT_DEGRADED, "space_low",
+        health, IMPACT_DEGRADED, "space_low", "%s 100 %%, writes fail with ENOSPC on all hosts",
         snapshots.count > 0
-            ? "delete snapshots (see paxfs snapshot list) and files, or free space on the voter "
-              "with the least free disk space; a deleted file keeps its space while a snapshot has "
-              "it. At 100 %%, writes fail with ENOSPC on all hosts"
-            : "delete files, or free space on the voter with the least free disk space; at 100 %%, "
-              "writes fail with ENOSPC on all hosts");
+            ? FORMATTED(
+                  "delete snapshots (see %s) and files, or free space on the voter with the least "
+                  "free disk space; a deleted file keeps its space while a snapshot has it. At",
+                  STORE_COMMAND("snapshot list"))
+            : "delete files, or free space on the voter with the least free disk space; at");
     snprintf(r->text, sizeof r->text, "the filesystem is %s (%.0f %%): %llu of %llu MiB are used%s",
              usage.space > usage.capacity ? "over capacity" : "running out of space",
              100 * (double)usage.space / (double)usage.capacity,
@@ -334,10 +333,10 @@ static void judge_schedule(const struct tree_snapshot_schedule *s, struct health
         int error = tree_snapshot_schedule_error(s, rule);
         if (error == 0)
             continue;
-        struct reason *r =
-            health_add_reason(health, IMPACT_DEGRADED, "schedule_failing",
-                              "delete snapshots (see paxfs snapshot list), or free space; "
-                              "the schedule tries again within a minute");
+        struct reason *r = health_add_reason(
+            health, IMPACT_DEGRADED, "schedule_failing",
+            "delete snapshots (see %s), or free space; the schedule tries again within a minute",
+            STORE_COMMAND("snapshot list"));
         snprintf(r->text, sizeof r->text, "the %s snapshot cannot be created: %s",
                  tree_snapshot_rule_name(rule),
                  error == ENOSPC ? "the filesystem has no room for the snapshot reserve"
@@ -361,11 +360,11 @@ static void judge_comeback(const struct comeback *c, struct health *health)
 {
     struct reason *r = health_add_reason(
         health, IMPACT_HOST, "comes_back",
-        "make sure that a majority of the other hosts is up; this host "
-        "then rejoins automatically. If half or more of the voters lost their logs, or the only "
-        "current data host did, run paxfs stop, then compare the reports of "
-        "paxfs recover on all hosts that store the files (see "
-        "docs/TROUBLESHOOTING.md)");
+        "make sure that a majority of the other hosts is up; this host then rejoins automatically. "
+        "If half or more of the voters lost their logs, or the only current data host did, run %s, "
+        "then compare the reports of paxfs recover on all hosts that store the files (see "
+        "docs/TROUBLESHOOTING.md)",
+        COMMAND("stop"));
     snprintf(r->text, sizeof r->text,
              "this host lost its log (%.90s) and is waiting to rejoin: %.100s", c->reason,
              c->answer[0] ? c->answer : "no member has replied yet");
@@ -496,8 +495,9 @@ static void judge_fences(const struct host *h, struct health *health)
     bool fences_all = h->membership.members[h->self].fences.services[0] == SERVICE_ANY;
     struct reason *r =
         health_add_reason(health, fences_all ? IMPACT_MOUNT : IMPACT_DEGRADED, "service_fenced",
-                          "stop or restart that service; the fence ends when it has unlocked "
-                          "or closed its revoked locks. See paxfs locks");
+                          "stop or restart that service; the fence ends when it has unlocked or "
+                          "closed its revoked locks. See %s",
+                          STORE_COMMAND("locks"));
     memcpy(r->text, text, sizeof text);
 }
 
@@ -517,10 +517,10 @@ static void judge_losses(const struct sources *s, struct health *health)
         snprintf(count, sizeof count, "%llu", (unsigned long long)newest->changes);
     if (view.count > 1)
         snprintf(earlier, sizeof earlier, " (the latest of %u losses)", view.count);
-    struct reason *r =
-        health_add_reason(health, IMPACT_DEGRADED, "changes_lost",
-                          "check and repeat what programs on that host wrote shortly "
-                          "before it failed, then run: paxfs ahead acknowledge");
+    struct reason *r = health_add_reason(
+        health, IMPACT_DEGRADED, "changes_lost",
+        "check and repeat what programs on that host wrote shortly before it failed, then run: %s",
+        STORE_COMMAND("ahead acknowledge"));
     snprintf(r->text, sizeof r->text, "%s lost %s %s whose calls had returned, detected at %s%s",
              newest->host, count, newest->changes == 1 ? "change" : "changes", when, earlier);
 }
@@ -530,10 +530,10 @@ static void judge_bars(const struct host *h, struct health *health)
     char text[sizeof health->reasons[0].text];
     if (!quota_summary_bars(h, text, sizeof text))
         return;
-    struct reason *r =
-        health_add_reason(health, IMPACT_DEGRADED, "volume_barred",
-                          "stop all containers that write to that volume on this host, which ends "
-                          "the bar. For its name, see paxfs volume list");
+    struct reason *r = health_add_reason(health, IMPACT_DEGRADED, "volume_barred",
+                                         "stop all containers that write to that volume on this "
+                                         "host, which ends the bar. For its name, see %s",
+                                         STORE_COMMAND("volume list"));
     memcpy(r->text, text, sizeof text);
 }
 
@@ -543,11 +543,11 @@ static void judge_quotas(const struct host *h, struct health *health)
     char text[sizeof health->reasons[0].text];
     if (!quota_summary_warn(h, text, sizeof text))
         return;
-    struct reason *r =
-        health_add_reason(health, IMPACT_NONE, "quota_low",
-                          "delete files there, or raise the limit with paxfs quota set DIR --bytes "
-                          "SIZE, or --inodes COUNT; at "
-                          "100 %%, changes there fail with EDQUOT. See paxfs quota list");
+    struct reason *r = health_add_reason(
+        health, IMPACT_NONE, "quota_low",
+        "delete files there, or raise the limit with paxfs quota set DIR --bytes SIZE, or --inodes "
+        "COUNT; at 100 %%, changes there fail with EDQUOT. See %s",
+        STORE_COMMAND("quota list"));
     memcpy(r->text, text, sizeof text);
 }
 
@@ -618,10 +618,10 @@ void health_judge(const struct sources *s, struct health *health)
     late_events_add_reason(s->notifier, health);
     remedy_suggest_stale_access(h, health);
     if (http_error(s->http)) {
-        struct reason *r =
-            health_add_reason(health, IMPACT_NONE, "http_failed",
-                              "choose another address, or off, with paxfs config set http "
-                              "ADDR:PORT, or free the port and run paxfs restart");
+        struct reason *r = health_add_reason(
+            health, IMPACT_NONE, "http_failed",
+            "choose another address, or off, with %s, or free the port and run %s",
+            COMMAND("config set http ADDR:PORT"), COMMAND("restart"));
         snprintf(r->text, sizeof r->text,
                  "metrics and the status page are unavailable: cannot listen on %s: %s",
                  http_address(s->http), strerror(-http_error(s->http)));

@@ -144,7 +144,8 @@ static void render_head(FILE *out, const msgpack_object *status)
             admin_get_u64(node, "pid", 0), duration_text(admin_get_u64(node, "uptime_s", 0), up));
 }
 
-/* Prints each problem, then what to do about it. */
+/* Prints each problem, then what to do about it. A remedy is not wrapped, so that its commands can
+ * be pasted. */
 void render_reasons(FILE *out, const msgpack_object *status)
 {
     char code[TEXT_ROOM], text[2 * TEXT_ROOM], todo[ADVICE_SIZE], line[4 * TEXT_ROOM];
@@ -155,8 +156,8 @@ void render_reasons(FILE *out, const msgpack_object *status)
                  admin_get_text(reason, "text", text, sizeof text, "-"));
         fputs("  ! ", out);
         render_wrapped(out, 4, line);
-        fputs("    -> ", out);
-        render_wrapped(out, 7, admin_get_text(reason, "what_to_do", todo, sizeof todo, "-"));
+        advice_print(out, "    -> %s",
+                     admin_get_text(reason, "what_to_do", todo, sizeof todo, "-"));
     }
     if (reasons && reasons->size)
         fputc('\n', out);
@@ -213,9 +214,9 @@ static void render_space(FILE *out, const msgpack_object *status)
                         units_bytes(admin_get_u64(space, "disk_total", 0), b),
                         units_bytes(admin_get_u64(space, "store_bytes", 0), c));
     if (unused >= GIB)
-        snprintf(line + size, sizeof line - (size_t)size, ", of which paxfs compact can free %s",
-                 units_bytes(unused, a));
-    render_line(out, "disk", line);
+        snprintf(line + size, sizeof line - (size_t)size, ", of which %s can free %s",
+                 COMMAND("compact"), units_bytes(unused, a));
+    render_whole_line(out, "disk", line);
 }
 
 static void render_backup(FILE *out, const msgpack_object *backup)

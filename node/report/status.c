@@ -39,7 +39,7 @@ static void pack_health(struct buffer *b, const struct health *h)
         size_t map = pack_begin(b, NULL);
         pack_key_text(b, "code", h->reasons[i].code);
         pack_key_text(b, "text", h->reasons[i].text);
-        pack_key_text(b, "what_to_do", ADVISED(h->reasons[i].what_to_do));
+        pack_key_text(b, "what_to_do", h->reasons[i].what_to_do);
         pack_end_map(b, map);
     }
 }

@@ -11,6 +11,7 @@
 #include "node/host/quorum.h"
 #include "node/host/roster.h"
 #include "node/light/light.h"
+#include "node/state/advice.h"
 
 #define CAUSE_SIZE 512
 
@@ -211,7 +212,8 @@ static void explain(struct host *h, const struct waits *w, const struct frontend
         explain_numbered(h, wait, c);
         break;
     case WAIT_SPACE:
-        say(c, "full", "deleted files to be freed: the cluster or a quota is full; see paxfs status");
+        say(c, "full", "deleted files to be freed: the cluster or a quota is full; see %s",
+            COMMAND("status"));
         break;
     case WAIT_LOCK:
         explain_lock(w, wait, c);

@@ -5,6 +5,7 @@
 
 #include "base/clock.h"
 #include "node/host/roster.h"
+#include "node/state/advice.h"
 
 /* A longer wait is an outage. A failover or a burst of writes causes a much shorter one. */
 #define WAIT_MAX_NS (10 * NS_PER_S)
@@ -37,9 +38,10 @@ static void add_waiting_calls(const struct host *h, struct health *health)
     bool has_timed_out = view.timed_out_ns && clock_now_ns() - view.timed_out_ns < WAIT_MAX_NS;
     if (view.oldest_ns < WAIT_MAX_NS && !has_timed_out)
         return;
-    struct reason *r = health_add_reason(health, IMPACT_MOUNT, "calls_wait",
-                                         "find the cause with paxfs ps, and check the disks and "
-                                         "the network of the hosts that it names");
+    struct reason *r = health_add_reason(
+        health, IMPACT_MOUNT, "calls_wait",
+        "find the cause with %s, and check the disks and the network of the hosts that it names",
+        COMMAND("ps"));
     if (has_timed_out)
         snprintf(r->text, sizeof r->text,
                  "a call on this host's mount has just waited for longer than timeo, and failed");

@@ -8,6 +8,7 @@
 #include "base/level.h"
 #include "fs/store/read/claim_query.h"
 #include "node/host/roster.h"
+#include "node/state/advice.h"
 #include "node/writebehind/writebehind.h"
 #include "rpc/admin.h"
 
@@ -22,10 +23,10 @@ void writebehind_report_add_reason(const struct host *h, struct health *health)
     uint32_t count = streams_list_refusals(writebehind_streams(h->writebehind), list);
     if (count == 0)
         return;
-    struct reason *r = health_add_reason(
-        health, IMPACT_DEGRADED, "write_refused",
-        "remove or rewrite the files that root's status lists as REFUSED; to keep them as they "
-        "are, run paxfs ahead acknowledge");
+    struct reason *r = health_add_reason(health, IMPACT_DEGRADED, "write_refused",
+                                         "remove or rewrite the files that root's status lists as "
+                                         "REFUSED; to keep them as they are, run %s",
+                                         COMMAND("ahead acknowledge"));
     snprintf(r->text, sizeof r->text,
              "the file with inode %" PRIu64 " lacks its end, because buffered writes were refused "
              "(%s); affected files: %" PRIu32,

@@ -7,8 +7,9 @@
 #include "fs/store/read/job_record.h"
 #include "fs/store/read/tree_snapshot_query.h"
 #include "node/host/roster.h"
+#include "node/state/advice.h"
 
-#define FORGET "If you have given up the directory, run paxfs backup forget %.900s --host %s"
+#define FORGET "If you have given up the directory, run %s"
 
 enum problem { BACKUP_FAILED, BACKUP_LOST, BACKUP_OVERDUE, RESTORE_INCOMPLETE };
 
@@ -101,13 +102,12 @@ static void advise(const struct host *h, const struct job *job, enum problem pro
     const char *dir = SHELL_WORD(job->path), *host = job->host;
     if (job->kind == JOB_BACKUP && has_left(h, job))
         snprintf(out, ADVICE_SIZE,
-                 "%s is no longer a member: schedule backups on another host, and run paxfs backup "
-                 "forget %.900s --host %s",
-                 host, dir, host);
+                 "%s is no longer a member: schedule backups on another host, and run %s", host,
+                 COMMAND("backup forget %.900s --host %s", dir, host));
     else if (problem == BACKUP_FAILED)
         snprintf(out, ADVICE_SIZE,
                  "on %s, correct the cause and run paxfs backup run %.900s. " FORGET, host, dir,
-                 dir, host);
+                 COMMAND("backup forget %.900s --host %s", dir, host));
     else if (problem == BACKUP_LOST)
         snprintf(out, ADVICE_SIZE,
                  "on %s, check the backup disk, and see paxfs backup list %.900s. Put back good "
@@ -118,18 +118,19 @@ static void advise(const struct host *h, const struct job *job, enum problem pro
         snprintf(out, ADVICE_SIZE,
                  "on %s, run paxfs backup run %.900s and check its timer, or permit more time with "
                  "paxfs backup init %.900s --overdue-after HOURS. " FORGET,
-                 host, dir, dir, dir, host);
+                 host, dir, dir, COMMAND("backup forget %.900s --host %s", dir, host));
     else if (restores_volume(job))
         snprintf(out, ADVICE_SIZE,
-                 "paxfs status shows root the volume and its snapshots. To complete or undo it, on "
-                 "%s, run paxfs volume restore NAME@SNAPSHOT. If you have removed the volume, run "
-                 "paxfs snapshot abandon PATH",
-                 host);
+                 "%s shows root the volume and its snapshots. To complete or undo it, on %s, run "
+                 "paxfs volume restore NAME@SNAPSHOT. If you have removed the volume, run paxfs "
+                 "snapshot abandon PATH",
+                 COMMAND("status"), host);
     else
         snprintf(out, ADVICE_SIZE,
-                 "paxfs status shows root the path and the snapshots. Complete or undo it with "
-                 "paxfs snapshot restore NAME PATH --in-place, or accept the files as they are "
-                 "with paxfs snapshot abandon PATH");
+                 "%s shows root the path and the snapshots. Complete or undo it with paxfs "
+                 "snapshot restore NAME PATH --in-place, or accept the files as they are with "
+                 "paxfs snapshot abandon PATH",
+                 COMMAND("status"));
 }
 
 size_t job_report_problems(const struct host *h, struct job_problem problems[JOB_PROBLEMS])

@@ -142,7 +142,6 @@ struct tree_snapshot_change {
     struct tree_snapshot_change *prev, *next;
     struct host *host;
     struct admin_request *asked; /* NULL: it has its reply */
-    uint64_t deadline_ns;
     enum stage stage;
     bool is_submitted;
     bool was_freeing;         /* when it was submitted */
@@ -171,9 +170,7 @@ static void on_applied(void *context, int error, const struct fs_outcome *outcom
     if (!change->asked)
         return;
     if (error == -EPERM || error == -ETIMEDOUT) {
-        admin_reply_failure(change->asked, error == -EPERM ? ADMIN_REFUSED : ADMIN_NO_QUORUM,
-                            operator_explain(error));
-        change->asked = NULL;
+        operator_fail(&change->asked, error);
     } else if (error) {
         fail(change, ESHUTDOWN);
     } else if (change->stage == STAGE_NOOP) {
@@ -277,19 +274,16 @@ void tree_snapshot_on_change(void *requests, struct admin_request *r, const msgp
         return;
     }
     change->asked = r;
-    change->deadline_ns = clock_now_ns() + REPLY_NS;
     DL_APPEND(all->changes, change);
     submit(change, change->command.op == FS_SNAPSHOT ? STAGE_NOOP : STAGE_COMMAND);
 }
 
 static void time_out(struct tree_snapshot_change *change)
 {
-    enum admin_code code;
-    const char *text = operator_explain_timeout(change->asked, &code);
     if (change->stage == STAGE_SPACE)
         reply_error(change->asked, ENOSPC);
     else
-        admin_reply_failure(change->asked, code, text);
+        operator_time_out(change->asked);
     change->asked = NULL;
 }
 
@@ -297,7 +291,7 @@ static void continue_change(struct tree_snapshot_requests *all, struct tree_snap
 {
     if (all->host->stop_phase == STOP_CLOSING)
         fail(change, ESHUTDOWN);
-    else if (clock_now_ns() >= change->deadline_ns)
+    else if (admin_request_is_overdue(change->asked))
         time_out(change);
     else if (change->stage == STAGE_RETURNED
                  ? returned_are_applied(all->returned, &change->last_generation)

@@ -118,7 +118,7 @@ int config_load_any_copy(const char *dir, struct config *c, char *error, size_t 
 int config_mark_copy(const char *dir);
 /* The same, because the member @name was recovered as a new cluster. */
 int config_mark_superseded(const char *dir, const char *name);
-enum { CONFIG_ADVICE_SIZE = 768 };
+enum { CONFIG_ADVICE_SIZE = 1024 };
 /* Returns what an administrator can do about the copy @dir of member @c. */
 const char *config_advise_copy(const char *dir, const struct config *c, char out[CONFIG_ADVICE_SIZE]);
 /* Returns how a clone of member @c, with the state directory @dir, becomes a member. */
@@ -163,7 +163,7 @@ int config_set_addresses(const char *dir, struct config *c, const char *advertis
                          const char *local);
 /* Returns the address on which the daemon listens, and which this host must have. */
 const char *config_local(const struct config *c);
-enum { CONFIG_MOVE_SIZE = MEMBER_NAME_MAX + ADDRESS_MAX + 64 };
+enum { CONFIG_MOVE_SIZE = 768 };
 /* Returns the command that replaces that address. */
 const char *config_advise_move(const struct config *c, char out[CONFIG_MOVE_SIZE]);
 /* Set the kind of reads, as `paxfsd --reads` does: "leases" or "majority". Durably, and in @c. 0;

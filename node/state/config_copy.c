@@ -3,6 +3,7 @@
 
 #include "base/disk.h"
 #include "base/note.h"
+#include "node/state/advice.h"
 #include "node/state/config.h"
 
 int config_mark_copy(const char *dir)
@@ -50,10 +51,10 @@ const char *config_advise_copy(const char *dir, const struct config *c,
                        c->name);
     (void)snprintf(out, CONFIG_ADVICE_SIZE,
                    "%.200s is an outdated copy or a clone: the cluster has seen a later state of "
-                   "%s. If the current one is on an unmounted disk, mount it and run paxfs start. "
-                   "Otherwise move this one aside, and get a join token on a member: paxfs member "
+                   "%s. If the current one is on an unmounted disk, mount it and run %s. Otherwise "
+                   "move this one aside, and get a join token on a member: paxfs member "
                    "%s",
-                   dir, c->name, steps);
+                   dir, c->name, COMMAND("start"), steps);
     return out;
 }
 

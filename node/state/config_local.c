@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/note.h"
+#include "node/state/advice.h"
 #include "node/state/config_internal.h"
 
 #define NOTE "local-address"
@@ -52,7 +53,8 @@ const char *config_local(const struct config *c)
 
 const char *config_advise_move(const struct config *c, char out[CONFIG_MOVE_SIZE])
 {
-    (void)snprintf(out, CONFIG_MOVE_SIZE, "paxfs member set-addr %s ADDR:PORT%s%s", c->name,
-                   c->local[0] ? " --advertise " : "", c->local[0] ? c->listen : "");
+    (void)snprintf(out, CONFIG_MOVE_SIZE, "%s",
+                   COMMAND("member set-addr %s ADDR:PORT%s%s", c->name,
+                           c->local[0] ? " --advertise " : "", c->local[0] ? c->listen : ""));
     return out;
 }

@@ -13,6 +13,7 @@
 #include "base/disk.h"
 #include "base/level.h"
 #include "base/note.h"
+#include "node/state/advice.h"
 #include "node/state/config_internal.h"
 #include "node/state/fitness.h"
 #include "node/state/keyfile.h"
@@ -122,11 +123,10 @@ int config_init(const char *dir, struct config *c, char *error, size_t error_siz
     if (rc == 0)
         rc = config_write(dir, c, replaces ? note_write : note_make);
     if (rc == -EEXIST)
-        return config_complain(
-            &to, rc,
-            "%s is already a state directory and was not changed; if you no longer need it, run "
-            "paxfs stop, move it away, then run this command again",
-            dir);
+        return config_complain(&to, rc,
+                               "%s is already a state directory and was not changed; if you no "
+                               "longer need it, run %s, move it away, then run this command again",
+                               dir, COMMAND("stop"));
     if (rc == -ENOTEMPTY)
         return config_complain(&to, rc, "%s is not empty; specify a new or empty directory", dir);
     if (rc < 0)
@@ -142,17 +142,17 @@ static int refuse_join(const char *dir, const struct config *wanted, const struc
                        const struct config_complaint *to)
 {
     if (there->cluster_id == wanted->cluster_id)
-        return config_complain(
-            to, -EEXIST,
-            "the token is for %s, but this host is already %s in that cluster; run the command on "
-            "the host that is to become %s. If %s is no longer a member, run paxfs stop, move %s "
-            "away, then run this command again",
-            wanted->name, there->name, wanted->name, there->name, dir);
+        return config_complain(to, -EEXIST,
+                               "the token is for %s, but this host is already %s in that cluster; "
+                               "run the command on the host that is to become %s. If %s is no "
+                               "longer a member, run %s, move %s away, then run this command again",
+                               wanted->name, there->name, wanted->name, there->name,
+                               COMMAND("stop"), dir);
     return config_complain(to, -EEXIST,
                            "%s is the state directory of %s in another cluster, %016" PRIx64
-                           ", and was not changed; if you no longer need it, run paxfs stop, move "
-                           "it away, then run this command again",
-                           dir, there->name, there->cluster_id);
+                           ", and was not changed; if you no longer need it, run %s, move it away, "
+                           "then run this command again",
+                           dir, there->name, there->cluster_id, COMMAND("stop"));
 }
 
 /* Resumes a former try with its identity, since the cluster may know it already. A try with another

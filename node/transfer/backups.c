@@ -19,6 +19,7 @@
 #include "fs/store/maintenance/backup.h"
 #include "fs/store/records/damage.h"
 #include "node/host/room.h"
+#include "node/state/advice.h"
 #include "node/transfer/export.h"
 
 #define BARRIER_NS     (5 * NS_PER_S)
@@ -26,8 +27,7 @@
 
 enum { PIPE_SIZE = 1 << 20 };
 
-static const char damaged_text[] =
-    "backup: this host's store is damaged (see paxfs status); run the backup on another host";
+#define DAMAGED "backup: this host's store is damaged (see %s); run the backup on another host"
 
 /* A command on its way through the log. It may outlive a backup that waits for it no more. */
 struct barrier {
@@ -108,7 +108,7 @@ static void *backup_main(void *argument)
 
 static void answer_error(struct backup *b)
 {
-    char text[256];
+    char text[ADMIN_ERROR_SIZE];
     if (b->rc == -ETIMEDOUT)
         snprintf(text, sizeof text,
                  "backup: aborted because the output was blocked for %d s; write the backup to a "
@@ -119,7 +119,7 @@ static void answer_error(struct backup *b)
                  "backup: aborted because this host's disk is running out of space; write the "
                  "backup to a faster disk, or run it on another host");
     else if (b->rc == -EBADMSG)
-        snprintf(text, sizeof text, "%s", damaged_text);
+        snprintf(text, sizeof text, DAMAGED, COMMAND("status"));
     else if (b->rc == -ECANCELED)
         snprintf(text, sizeof text, "backup: the daemon is stopping; start it, then try again");
     else
@@ -203,7 +203,7 @@ static void on_barrier(void *context, int error, const struct fs_outcome *outcom
 }
 
 /* The reason why no backup can be made; NULL: one can. */
-static const char *why_not(const struct host *h)
+static const char *why_not(const struct host *h, char out[ADVICE_SIZE])
 {
     if (h->is_backed_up)
         return "backup: another backup is in progress; wait for it to finish";
@@ -219,7 +219,7 @@ static const char *why_not(const struct host *h)
         return "backup: the cluster has not formed yet; start paxfsd on every host";
     struct store_damage damage;
     if (h->is_quarantined || store_damage(h->store, &damage))
-        return damaged_text;
+        return advice_format(out, DAMAGED, COMMAND("status"));
     if (store_membership_version(h->store) == 0)
         return "backup: this host has joined but has no files yet; wait, or run the backup on "
                "another host";
@@ -235,10 +235,14 @@ static bool is_pipe(int fd)
 void backups_on_request(struct backups *all, struct admin_request *r, int fd)
 {
     struct host *h = all->host;
-    const char *why = why_not(h);
+    char text[ADVICE_SIZE];
+    const char *why = why_not(h, text);
     if (!why && (!is_pipe(fd) || fcntl(fd, F_SETFL, O_NONBLOCK) < 0))
-        why = "backup: the request has no pipe because the paxfs command and the daemon are "
-              "different versions; run paxfs restart";
+        why = advice_format(
+            text,
+            "backup: the request has no pipe because the paxfs command and the daemon are "
+            "different versions; run %s",
+            COMMAND("restart"));
     if (why) {
         if (fd >= 0)
             close(fd);

@@ -10,6 +10,7 @@
 #include "base/log.h"
 #include "fs/store/read/light_query.h"
 #include "fs/store/records/damage.h"
+#include "node/state/advice.h"
 #include "node/transfer/compactor.h"
 
 enum quiet { QUIET_NOT, QUIET_ASKED, QUIET_TOLD, QUIET_OVER };
@@ -43,7 +44,7 @@ static void publish(struct compactions *all, struct compaction *c)
 }
 
 /* The reason why no compaction can begin; NULL: one can. */
-static const char *why_not(const struct compactions *all)
+static const char *why_not(const struct compactions *all, char out[ADVICE_SIZE])
 {
     const struct host *h = all->host;
     if (all->current)
@@ -56,7 +57,9 @@ static const char *why_not(const struct compactions *all)
         return "compact: the cluster has not formed yet; start paxfsd on every host";
     struct store_damage damage;
     if (h->is_quarantined || store_damage(h->store, &damage))
-        return "compact: this host's store is damaged; follow the advice of paxfs status first";
+        return advice_format(out,
+                             "compact: this host's store is damaged; follow the advice of %s first",
+                             COMMAND("status"));
     struct snapshot_receive_view snapshot;
     snapshot_receive_view(all->receive, &snapshot);
     if (snapshot.phase != SNAPSHOT_NONE || driver_view(h->driver)->needs_snapshot ||
@@ -87,7 +90,7 @@ void compactions_on_request(void *compactions, struct admin_request *r,
     struct compactions *all = compactions;
     struct host *h = all->host;
     char text[4500];
-    const char *why = why_not(all);
+    const char *why = why_not(all, text);
     if (!why && !has_room(h, text, sizeof text))
         why = text;
     if (why) {
@@ -113,12 +116,12 @@ void compactions_on_request(void *compactions, struct admin_request *r,
 
 static void answer_error(struct compaction *c, const struct compactor_result *result)
 {
-    char text[256];
+    char text[ADMIN_ERROR_SIZE];
     if (result->error == -ECANCELED)
-        snprintf(
-            text, sizeof text,
-            "compact: aborted because the daemon is stopping, needs a state transfer, or has too "
-            "little disk space; see paxfs status");
+        snprintf(text, sizeof text,
+                 "compact: aborted because the daemon is stopping, needs a state transfer, or has "
+                 "too little disk space; see %s",
+                 COMMAND("status"));
     else if (result->error == -EOVERFLOW)
         snprintf(text, sizeof text,
                  "compact: aborted because the copy fell more than %d MiB behind the store; try "

@@ -19,6 +19,7 @@
 #include "fs/store/snapshot_diff/tree_diff.h"
 #include "fs/store/snapshot_diff/tree_listing.h"
 #include "node/host/room.h"
+#include "node/state/advice.h"
 
 #define BARRIER_NS (5 * NS_PER_S)
 
@@ -218,10 +219,8 @@ static void explain(const struct tree_stream *t, char *text, size_t room)
 {
     const char *old = t->names[TREE_OLD], *new = t->names[TREE_NEW];
     if (t->rc == -ENOENT && store_level(t->host->store) < LEVEL_SIXTH)
-        snprintf(
-            text, room,
-            "snapshots need feature level %d; upgrade all hosts, then run paxfs upgrade finish",
-            LEVEL_SIXTH);
+        snprintf(text, room, "snapshots need feature level %d; upgrade all hosts, then run %s",
+                 LEVEL_SIXTH, COMMAND("upgrade finish"));
     else if (t->rc == -ENOENT)
         snprintf(text, room, "snapshot '%s' does not exist%s; see paxfs %s", t->names[t->missing],
                  t->is_behind ? " on this host, which has no quorum" : "",
@@ -229,8 +228,8 @@ static void explain(const struct tree_stream *t, char *text, size_t room)
     else if (t->rc == -EIDRM)
         snprintf(text, room,
                  "snapshot '%s' was deleted during the backup, so the output is incomplete; use "
-                 "another snapshot, and protect a scheduled one with paxfs snapshot keep",
-                 t->names[t->missing]);
+                 "another snapshot, and protect a scheduled one with %s",
+                 t->names[t->missing], COMMAND("snapshot keep"));
     else if (t->rc == -ERANGE)
         snprintf(text, room, "snapshot '%s' is not older than '%s'; %s", old, new,
                  t->is_diff ? "name the older one first" : "name an older one with --since");
@@ -241,7 +240,8 @@ static void explain(const struct tree_stream *t, char *text, size_t room)
     else if (t->rc == -EBUSY)
         snprintf(text, room, "this host is completing a state transfer; wait, or use another host");
     else if (t->rc == -EBADMSG)
-        snprintf(text, room, "this host's store is damaged (see paxfs status); use another host");
+        snprintf(text, room, "this host's store is damaged (see %s); use another host",
+                 COMMAND("status"));
     else
         snprintf(text, room, "cannot read the snapshot or write the output: %s; try again",
                  strerror(-t->rc));
@@ -249,7 +249,7 @@ static void explain(const struct tree_stream *t, char *text, size_t room)
 
 static void refuse(struct admin_request *r, bool is_diff, const char *why)
 {
-    char text[512];
+    char text[ADMIN_ERROR_SIZE];
     snprintf(text, sizeof text, "%s: %s", command_of(is_diff), why);
     admin_reply_error(r, text);
 }
@@ -305,7 +305,7 @@ static void on_barrier(void *stream, int error, const struct fs_outcome *outcome
 }
 
 /* Returns NULL if the request can be served. */
-static const char *why_not(const struct tree_streams *all, int fd)
+static const char *why_not(const struct tree_streams *all, int fd, char out[ADVICE_SIZE])
 {
     const struct host *h = all->backups->host;
     const struct tree_stream *t;
@@ -322,7 +322,8 @@ static const char *why_not(const struct tree_streams *all, int fd)
     if (!h->driver)
         return "the cluster has not formed yet; start paxfsd on every host";
     if (h->is_quarantined)
-        return "this host's store is damaged (see paxfs status); use another host";
+        return advice_format(out, "this host's store is damaged (see %s); use another host",
+                             COMMAND("status"));
     if (store_membership_version(h->store) == 0)
         return "this host has joined but has no files yet; wait, or use another host";
     return NULL;
@@ -337,9 +338,11 @@ void tree_streams_on_request(struct tree_streams *all, struct admin_request *r,
     ASSERT(t);
     admin_get_text(params, "old", t->names[TREE_OLD], sizeof t->names[0], "");
     admin_get_text(params, "new", t->names[TREE_NEW], sizeof t->names[0], "");
-    const char *why = why_not(all, fd);
+    char text[ADVICE_SIZE];
+    const char *why = why_not(all, fd, text);
     if (!t->names[is_diff ? TREE_OLD : TREE_NEW][0])
-        why = "the request names no snapshot; see paxfs snapshot list";
+        why =
+            advice_format(text, "the request names no snapshot; see %s", COMMAND("snapshot list"));
     if (why) {
         if (fd >= 0)
             close(fd);

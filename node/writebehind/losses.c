@@ -12,6 +12,7 @@
 #include "base/log.h"
 #include "base/note.h"
 #include "node/host/operator.h"
+#include "node/state/advice.h"
 #include "node/writebehind/writebehind.h"
 
 #define FILE_NAME "losses"
@@ -222,8 +223,8 @@ static void replicate(struct losses *l)
 static void finish_acknowledging(struct losses *l)
 {
     if (!close_own(l, l->acknowledged.losses, l->acknowledged.count)) {
-        deferred_fail(&l->request, "cannot write the file 'losses' in the state directory; check "
-                                   "its disk and its free space, then run the command again");
+        operator_refuse(&l->request, "cannot write the file 'losses' in the state directory; check "
+                                     "its disk and its free space, then run the command again");
         return;
     }
     if (l->acknowledged.count > 0)
@@ -234,7 +235,7 @@ static void finish_acknowledging(struct losses *l)
     losses_pack(&b, &l->acknowledged);
     pack_key_u64(&b, "refused_files",
                  streams_acknowledge(writebehind_streams(l->host->writebehind), 0, UINT64_MAX));
-    deferred_reply(&l->request, &b);
+    operator_reply(&l->request, &b);
     buffer_deinit(&b);
 }
 
@@ -242,11 +243,10 @@ static void on_acknowledged(void *losses, int error, const struct fs_outcome *ou
 {
     struct losses *l = losses;
     l->is_submitted = false;
-    if (deferred_is_open(&l->request) && error == 0 &&
-        (outcome->error == 0 || outcome->error == EALREADY))
+    if (l->request && error == 0 && (outcome->error == 0 || outcome->error == EALREADY))
         finish_acknowledging(l);
     else if (error == -EPERM)
-        deferred_fail(&l->request, operator_explain(error));
+        operator_fail(&l->request, error);
 }
 
 /* Covers only the losses that are visible now, and the reply lists them. A loss that is recorded
@@ -262,7 +262,7 @@ static void acknowledge(struct losses *l)
         finish_acknowledging(l);
     } else if (can_submit(l->host)) {
         l->is_submitted = true;
-        operator_submit(l->host, l->request.request, &c, on_acknowledged, l);
+        operator_submit(l->host, l->request, &c, on_acknowledged, l);
     }
 }
 
@@ -270,12 +270,13 @@ void losses_on_acknowledge(void *losses, struct admin_request *r, const msgpack_
 {
     struct losses *l = losses;
     (void)params;
-    if (deferred_is_open(&l->request)) {
-        admin_reply_error(r, "ahead acknowledge: another acknowledgement is in progress on this "
-                             "host; wait for it, then check 'paxfs status'");
+    if (l->request) {
+        admin_reply_error(r, FORMATTED("ahead acknowledge: another acknowledgement is in progress "
+                                       "on this host; wait for it, then check '%s'",
+                                       COMMAND("status")));
         return;
     }
-    deferred_open(&l->request, &l->host->deferred, r, "ahead acknowledge", NULL);
+    operator_hold(l->host, &l->request, r, NULL);
 }
 
 void losses_tick(void *losses)
@@ -283,7 +284,7 @@ void losses_tick(void *losses)
     struct losses *l = losses;
     if (l->is_submitted || l->host->stop_phase != STOP_NOT)
         return;
-    if (deferred_is_open(&l->request))
+    if (l->request)
         acknowledge(l);
     else if (clock_now_ns() >= l->next_try_ns)
         replicate(l);

@@ -34,7 +34,7 @@ struct losses {
     uint64_t next_try_ns;
 
     /* `paxfs ahead acknowledge` */
-    struct deferred request;
+    struct admin_request *request;
     struct losses_view acknowledged; /* the losses that the request covers */
 };
 

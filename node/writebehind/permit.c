@@ -12,6 +12,7 @@
 #include "node/host/operator.h"
 #include "node/host/room.h"
 #include "node/host/roster.h"
+#include "node/state/advice.h"
 #include "node/writebehind/writebehind.h"
 
 #define UPDATE_NS (250 * NS_PER_MS)
@@ -107,17 +108,17 @@ static void on_decided(void *context, int error, const struct fs_outcome *outcom
     if (!error && (outcome->error == 0 || outcome->error == EALREADY) && p->is_requested)
         p->is_decided = true;
     if (error == -EPERM && p->is_requested)
-        deferred_fail(&p->request, operator_explain(error));
+        operator_fail(&p->request, error);
 }
 
 static void submit(struct permit *p, uint32_t flags)
 {
     struct fs_command c = {.op = FS_WORK_AHEAD, .flags = flags};
     p->is_submitted = true;
-    p->is_requested = deferred_is_open(&p->request);
+    p->is_requested = p->request != NULL;
     p->is_decided = false;
     if (p->is_requested)
-        operator_submit(p->host, p->request.request, &c, on_decided, p);
+        operator_submit(p->host, p->request, &c, on_decided, p);
     else
         host_submit(p->host, &c, on_decided, p);
 }
@@ -187,7 +188,7 @@ static void continue_request(struct permit *p)
         submit(p, p->is_wanted ? FS_WORK_ON : 0);
     } else if (p->is_decided && is_set && (p->is_wanted || recalls_end(p->recalls, &p->last))) {
         struct buffer b = current_state(p);
-        deferred_reply(&p->request, &b);
+        operator_reply(&p->request, &b);
         buffer_deinit(&b);
     }
 }
@@ -196,16 +197,14 @@ void permit_on_request(void *permit, struct admin_request *r, const msgpack_obje
 {
     struct permit *p = permit;
     const struct host *h = p->host;
-    char set[8], why[256] = "";
+    char set[8], why[ADMIN_ERROR_SIZE] = "";
     admin_get_text(params, "set", set, sizeof set, "");
-    if (operator_refuses(h, r, "ahead", 0))
-        return;
     if (h->membership.level < LEVEL_THIRD)
         snprintf(why, sizeof why,
                  "ahead: the cluster is at feature level %u, where every change is synchronous; "
-                 "write-behind needs feature level %u. See 'paxfs upgrade'.",
-                 h->membership.level, LEVEL_FOURTH);
-    else if (set[0] && deferred_is_open(&p->request))
+                 "write-behind needs feature level %u. See '%s'.",
+                 h->membership.level, LEVEL_FOURTH, COMMAND("upgrade"));
+    else if (set[0] && p->request)
         snprintf(why, sizeof why,
                  "ahead: the setting is already being changed; run the command again");
     if (why[0]) {
@@ -218,7 +217,7 @@ void permit_on_request(void *permit, struct admin_request *r, const msgpack_obje
         buffer_deinit(&b);
         return;
     }
-    deferred_open(&p->request, &p->host->deferred, r, "ahead", NULL);
+    operator_hold(p->host, &p->request, r, NULL);
     p->is_requested = false;
     p->is_wanted = strcmp(set, "on") == 0;
     p->is_decided = false;
@@ -234,12 +233,12 @@ void permit_tick(void *permit)
         writebehind_allow(h->writebehind, false);
         return;
     }
-    if (deferred_is_open(&p->request))
+    if (p->request)
         continue_request(p);
     if (!atomic_exchange(&p->is_stale, false) && now_ns - p->updated_ns < UPDATE_NS)
         return;
     permit_update(p);
-    if (!deferred_is_open(&p->request))
+    if (!p->request)
         settle(p);
     if (p->is_removal_due)
         p->is_removal_due =

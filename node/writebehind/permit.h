@@ -33,7 +33,7 @@ struct permit {
     uv_work_t removal;
     int removal_error;
     /* `paxfs ahead on|off` */
-    struct deferred request;
+    struct admin_request *request;
     bool is_requested; /* the command in flight is that of this request */
     bool is_wanted;    /* the request is for `on` */
     bool is_decided;   /* its command is applied; `off` then waits for the open generations */

@@ -84,10 +84,10 @@ int backup_stream(const struct backup_source *from, int to, const char *where,
         return rc;
     }
     if (from->snapshot)
-        rc = asking_call_with(from->state_dir, "snapshot_backup", &from->params, ends[1], INT_MAX,
-                              response);
+        rc = asking_call_unlimited(from->state_dir, "snapshot_backup", &from->params, ends[1],
+                                   response);
     else
-        rc = asking_call_with(from->state_dir, "backup", NULL, ends[1], INT_MAX, response);
+        rc = asking_call_unlimited(from->state_dir, "backup", NULL, ends[1], response);
     close(ends[1]);
     pthread_join(d.thread, NULL);
     progress_erase();

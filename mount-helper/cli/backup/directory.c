@@ -27,7 +27,7 @@
 #define SETTINGS_FILE "paxfs-backups"
 #define LOCK_FILE     "paxfs-backups.lock"
 
-enum { SETTINGS_SIZE = ESCAPED_SIZE + 512, STATUS_MS = 30000 };
+enum { SETTINGS_SIZE = ESCAPED_SIZE + 512 };
 
 int backup_dir_fail(const struct backup_dir *d, const char *action, const char *name, int rc)
 {
@@ -222,13 +222,14 @@ int backup_dir_check_cluster(struct backup_dir *d)
     struct admin_response status;
     char id[BACKUP_ID_SIZE + 1] = "";
     advice_set_state(d->state_dir);
-    if (asking_call(d->state_dir, "status", NULL, STATUS_MS, &status) < 0)
+    if (asking_call(d->state_dir, "status", NULL, &status) < 0)
         return -1;
     admin_get_text(&status.result, "cluster_id", id, sizeof id, "");
     d->recorded_slot = admin_get_u64(admin_get(&status.result, "last_backup"), "slot", 0);
     admin_response_deinit(&status);
     if (strtoull(id, NULL, 16) == 0) {
-        complain("backup: the daemon of %s has no cluster yet; see paxfs status", d->state_dir);
+        complain("backup: the daemon of %s has no cluster yet; see %s", d->state_dir,
+                 COMMAND("status"));
         return -1;
     }
     if (!d->cluster_id[0])

@@ -14,6 +14,7 @@
 #include "mount-helper/cli/snapshot/client.h"
 #include "mount-helper/cli/snapshot/jobs.h"
 #include "mount-helper/complain.h"
+#include "node/state/advice.h"
 
 static const char usage[] =
     "usage: paxfs backup init DIR [--keep RULES] [--full-every N] [--overdue-after HOURS]\n"
@@ -61,9 +62,9 @@ static int init(int argc, char **argv)
     int rc = backup_dir_init(&d, read_operand(argc, argv, options), &given);
     if (rc == 0 && d.has_overdue &&
         jobs_expect_backups(d.state_dir, d.path, backup_dir_overdue_s(&d)) < 0)
-        complain("backup: warning: the settings are stored, but paxfs status may not use them "
-                 "until the next run in %s",
-                 d.path);
+        complain("backup: warning: the settings are stored, but %s may not use them until the next "
+                 "run in %s",
+                 COMMAND("status"), d.path);
     return rc < 0 ? EXIT_FAILED : EXIT_FINE;
 }
 
@@ -186,8 +187,8 @@ static int forget(int argc, char **argv)
         rc = jobs_forget(state_dir, JOB_BACKUP, resolved, host);
     if (rc > 0)
         complain("backup: the cluster has no record of %s on %s; use the path and the --host that "
-                 "paxfs status shows",
-                 resolved, host ? host : "this host");
+                 "%s shows",
+                 resolved, host ? host : "this host", COMMAND("status"));
     if (rc != 0)
         return EXIT_FAILED;
     printf("paxfs status no longer shows %s on %s; disable any timer that remains there\n"

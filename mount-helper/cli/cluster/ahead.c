@@ -12,8 +12,6 @@
 #include "mount-helper/cli/common/usage.h"
 #include "node/report/render.h"
 
-#define REPLY_MS 15000 /* the daemon replies within 10 s */
-
 static const char usage[] =
     "usage: paxfs ahead [--state DIR|MNT] [--json]               show the write-behind setting\n"
     "       paxfs ahead on|off [--state DIR|MNT] [--json]        change it for all hosts\n"
@@ -45,14 +43,13 @@ int command_ahead(int argc, char **argv)
     if (!set || acknowledges)
         asking_catch_up(state_dir);
     if (acknowledges)
-        return asking_print(state_dir, "ahead_acknowledge", NULL, REPLY_MS,
+        return asking_print(state_dir, "ahead_acknowledge", NULL,
                             as_json ? print_json : render_acknowledged);
     struct buffer params = {0};
     pack_map(&params, set ? 1 : 0);
     if (set)
         pack_key_text(&params, "set", arguments_switch(set));
-    int status =
-        asking_print(state_dir, "ahead", &params, REPLY_MS, as_json ? print_json : render_ahead);
+    int status = asking_print(state_dir, "ahead", &params, as_json ? print_json : render_ahead);
     buffer_deinit(&params);
     return status;
 }

@@ -32,8 +32,8 @@ static void print_change(FILE *out, const msgpack_object *result)
     bool is_changed = admin_get_bool(result, "changed", false);
     admin_get_text(result, "name", name, sizeof name, "");
     if (admin_get_bool(result, "fenced", false))
-        advice_print(out, "%s is %s: none of its changes take effect until paxfs unfence %s", name,
-                     is_changed ? "fenced" : "already fenced", name);
+        advice_print(out, "%s is %s: none of its changes take effect until %s", name,
+                     is_changed ? "fenced" : "already fenced", COMMAND("unfence %s", name));
     else if (is_changed)
         fprintf(
             out,
@@ -72,8 +72,7 @@ static int ask(const char *given, const char *host, bool is_on, bool as_json)
     pack_key_text(&params, "name", host);
     pack_key_bool(&params, "on", is_on);
     asking_catch_up(state_dir);
-    int rc =
-        asking_call(state_dir, host ? "fence" : "fence_list", &params, ADMIN_REPLY_MS, &response);
+    int rc = asking_call(state_dir, host ? "fence" : "fence_list", &params, &response);
     buffer_deinit(&params);
     if (rc < 0)
         return EXIT_FAILED;

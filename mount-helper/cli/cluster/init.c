@@ -23,12 +23,11 @@
 #include "mount-helper/cli/common/secret_input.h"
 #include "mount-helper/cli/common/shared_disk.h"
 #include "mount-helper/cli/common/usage.h"
+#include "node/state/advice.h"
 #include "node/state/config.h"
 #include "node/state/keyfile.h"
 #include "node/state/shares.h"
 #include "rpc/address.h"
-
-#define INVITE_MS 15000 /* the daemon answers within 10 s */
 
 enum { SENSIBLE_VOTERS = 3 };
 
@@ -150,7 +149,7 @@ static int choose_endpoint(const struct arguments *a, const struct config *forme
 /* Options that were not given are as a former run had them, else as this host is. */
 static int fill_in(struct arguments *a, struct config *former, struct addresses *addresses)
 {
-    char error[512];
+    char error[ADVICE_SIZE];
     bool has_former = config_load(a->state, former, error, sizeof(error)) == 0;
     if (!has_former)
         *former = (struct config){0}; /* the part that could be read */
@@ -223,7 +222,7 @@ static int find_key(const struct arguments *a, struct keyring *keys, char *error
 /* Did a former run make the same? Then this one goes on with it, and its keys. */
 static bool is_begun(const struct arguments *a, const struct config *former, struct config *c)
 {
-    char error[512];
+    char error[ADVICE_SIZE];
     struct keyring given = {0}, keys;
     if (former->has_joined || config_cluster_id(former) != c->cluster_id ||
         strcmp(former->name, c->name) != 0 ||
@@ -297,7 +296,7 @@ static int invite(const char *name)
     char token[4096];
     pack_map(&params, 1);
     pack_key_text(&params, "name", name);
-    int rc = asking_call(HOST_STATE_DIR, "member_add", &params, INVITE_MS, &response);
+    int rc = asking_call(HOST_STATE_DIR, "member_add", &params, &response);
     buffer_deinit(&params);
     if (rc < 0)
         return rc;
@@ -313,7 +312,7 @@ static int invite_others(void)
 {
     struct admin_response response;
     char name[MEMBER_NAME_MAX + 1];
-    int rc = asking_call(HOST_STATE_DIR, "status", NULL, INVITE_MS, &response);
+    int rc = asking_call(HOST_STATE_DIR, "status", NULL, &response);
     if (rc < 0)
         return rc;
     uint32_t count = admin_get_array(&response.result, "members")->size;
@@ -337,7 +336,7 @@ static int invite_others(void)
 static void raise_level(void)
 {
     struct admin_response response;
-    if (admin_call(HOST_STATE_DIR, "upgrade_finish", NULL, -1, INVITE_MS, &response) == 0)
+    if (admin_call(HOST_STATE_DIR, "upgrade_finish", NULL, -1, ADMIN_REPLY_MS, &response) == 0)
         admin_response_deinit(&response);
 }
 
@@ -366,14 +365,15 @@ static int start(const struct arguments *a, const struct config *c, bool is_new)
 static void print_durable(const struct arguments *a, const struct config *c, bool is_begun)
 {
     if (is_begun && a->durable)
-        advice_print(stdout,
-                     "--durable is ignored because the cluster already exists; use: paxfs ahead %s",
-                     choice_parse(a->durable) == CHOICE_RETURN ? "off" : "on");
+        advice_print(stdout, "--durable is ignored because the cluster already exists; use: %s",
+                     COMMAND("ahead %s", choice_parse(a->durable) == CHOICE_RETURN ? "off" : "on"));
     if (is_begun)
         return;
     if (c->durable == CHOICE_RETURN)
-        advice_print(stdout, "every change is on the disks of a majority before its call returns; "
-                             "to enable write-behind, which is faster: paxfs ahead on");
+        advice_print(stdout,
+                     "every change is on the disks of a majority before its call returns; to "
+                     "enable write-behind, which is faster: %s",
+                     COMMAND("ahead on"));
     else
         printf("write-behind is on: a returned change survives the failure of a minority of the "
                "voters, and after fsync a power cut of all hosts; see: paxfs ahead --help\n");
@@ -387,7 +387,8 @@ static void warn_of_loopback(const struct arguments *a, const char *name)
     if (a->starts)
         printf("paxfs init --listen ADDR%s\n", a->plain_text ? " --insecure-plain-text" : "");
     else
-        advice_print(stdout, "paxfs start, then paxfs member set-addr %s ADDR:PORT", name);
+        advice_print(stdout, "%s, then %s", COMMAND("start"),
+                     COMMAND("member set-addr %s ADDR:PORT", name));
 }
 
 static void warn_of_no_capacity(const char *state)
@@ -451,7 +452,7 @@ static struct endpoint settle_endpoint(const struct arguments *a, const struct c
 static int make(const struct arguments *a, const struct config *former, struct config *c,
                 bool *goes_on)
 {
-    char error[512];
+    char error[ADVICE_SIZE];
     int rc = read_members(a, c, error, sizeof(error));
     bool moves = rc == 0 && is_begun_elsewhere(a, former, c);
     *goes_on = moves || (rc == 0 && is_begun(a, former, c));
@@ -460,16 +461,16 @@ static int make(const struct arguments *a, const struct config *former, struct c
         !host_can_listen("init", a->starts ? NULL : a->state, e.local))
         return -EADDRNOTAVAIL;
     if (moves && !a->starts && daemon_probe(a->state) == -ENOENT)
-        complain("warning: to register the new address, run paxfs start, then paxfs member "
-                 "set-addr %s %s%s",
-                 c->name, c->local[0] ? "--advertise " : "", e.advertised);
+        complain("warning: to register the new address, run %s, then %s", COMMAND("start"),
+                 COMMAND("member set-addr %s %s%s", c->name, c->local[0] ? "--advertise " : "",
+                         e.advertised));
     if (moves || (*goes_on && strcmp(e.local, config_local(former)) != 0))
         return moving_first_host(a->state, c->name, &e);
     if (rc == 0 && former->has_joined) {
         snprintf(error, sizeof(error),
                  "this host is already member %s of a cluster, with its state in %s; nothing was "
-                 "changed. See paxfs status",
-                 former->name, a->state);
+                 "changed. See %s",
+                 former->name, a->state, COMMAND("status"));
         rc = -EEXIST;
     }
     if (rc == 0 && !*goes_on)

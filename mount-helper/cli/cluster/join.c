@@ -20,6 +20,7 @@
 #include "fs/fuse/system/mountinfo.h"
 #include "mount-helper/cli/common/report.h"
 #include "mount-helper/cli/common/secret_input.h"
+#include "node/state/advice.h"
 #include "node/state/config.h"
 
 #define VOTES_MS 5000 /* to fetch what a new cluster has */
@@ -96,10 +97,8 @@ static void print_done(const struct arguments *a, const struct token *token, con
         snprintf(state, sizeof state, "%s", a->state);
     printf("%s is a %s; its state is in %s\n", token->name, kind, ESCAPED(state));
     host_suggest_mount(state);
-    advice_print(
-        stdout,
-        "the daemon first copies the %s from the cluster; for progress, run: paxfs status",
-        is_light ? "metadata" : "files");
+    advice_print(stdout, "the daemon first copies the %s from the cluster; for progress, run: %s",
+                 is_light ? "metadata" : "files", COMMAND("status"));
 }
 
 /* The address at which others reach this host: the one that it has towards the first of them that

@@ -8,6 +8,7 @@
 #include "mount-helper/cli/common/host.h"
 #include "mount-helper/complain.h"
 #include "mount-helper/daemon.h"
+#include "node/state/advice.h"
 #include "node/state/config.h"
 #include "node/state/known.h"
 #include "node/state/tls_check.h"
@@ -129,18 +130,17 @@ static int check_cluster(const char *state_dir, const struct config *c,
 {
     if (!is_of_former_cluster(state_dir, c, joined))
         return 0;
-    complain(
-        "join: %s is the state directory of %s in a previous cluster that was created on the same "
-        "host, and was not changed. If it is no longer needed, run paxfs stop and move it away, "
-        "then run on a host of the cluster: paxfs member remove %s, and paxfs member add %s",
-        state_dir, c->name, c->name, c->name);
+    complain("join: %s is the state directory of %s in a previous cluster that was created on the "
+             "same host, and was not changed. If it is no longer needed, run %s and move it away, "
+             "then run on a host of the cluster: paxfs member remove %s, and paxfs member add %s",
+             state_dir, c->name, COMMAND("stop"), c->name, c->name);
     return -EEXIST;
 }
 
 /* A former run got as far as a daemon: the directory is that one's now. */
 static bool has_joined(const char *state_dir, const struct token *token, struct config *c)
 {
-    char error[512];
+    char error[ADVICE_SIZE];
     return config_load(state_dir, c, error, sizeof error) == 0 && c->has_joined &&
            c->cluster_id == token->cluster_id && strcmp(c->name, token->name) == 0 &&
            daemon_probe(state_dir) == 0;
@@ -150,7 +150,7 @@ int joining_join(const char *state_dir, const struct endpoint *e, const struct t
 {
     struct config c = {.cluster_id = token->cluster_id}, there;
     struct peer_joined joined;
-    char error[512], reason[REASON_SIZE] = "";
+    char error[ADVICE_SIZE], reason[REASON_SIZE] = "";
     if (has_joined(state_dir, token, &there))
         return ask_in(token, &there, 0, &joined, reason) < 0
                    ? 0

@@ -16,8 +16,6 @@
 #include "mount-helper/cli/common/usage.h"
 #include "node/state/advice.h"
 
-#define ROTATE_MS 20000 /* the daemon answers within 10 s */
-
 static const char usage[] =
     "usage: paxfs keys rotate [--state DIR|MNT]\n"
     "Generate a new cluster key and distribute it to all members, without interrupting service.\n"
@@ -31,12 +29,11 @@ static void print_done(FILE *out, const msgpack_object *result)
     uint64_t number = admin_get_u64(result, "number", 0);
     admin_get_text(result, "missing", missing, sizeof missing, "");
     if (missing[0])
-        advice_print(
-            out,
-            "key %" PRIu64
-            " is in use; %s will receive it after reconnecting, and the previous key stays "
-            "valid until then. If a host will not return, run: paxfs member remove NAME",
-            number, missing);
+        advice_print(out,
+                     "key %" PRIu64
+                     " is in use; %s will receive it after reconnecting, and the previous key "
+                     "stays valid until then. If a host will not return, run: %s",
+                     number, missing, COMMAND("member remove NAME"));
     else
         fprintf(out,
                 "key %" PRIu64
@@ -53,5 +50,5 @@ int command_keys(int argc, char **argv)
         usage_refuse(usage, EXIT_FAILED);
     if (locate_state_dir(state, state_dir) < 0)
         return EXIT_FAILED;
-    return asking_print(state_dir, "keys_rotate", NULL, ROTATE_MS, print_done);
+    return asking_print(state_dir, "keys_rotate", NULL, print_done);
 }

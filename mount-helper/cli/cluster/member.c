@@ -25,8 +25,6 @@
 #include "rpc/address.h"
 #include "rpc/admin.h"
 
-#define CHANGE_MS 15000 /* the daemon answers within 10 s */
-
 static const char usage[] =
     "usage: paxfs member ls [--json]                       list the members and their roles\n"
     "       paxfs member add NAME [--learner]              invite a host and print its join token\n"
@@ -80,14 +78,11 @@ static void print_token(const struct arguments *a, const msgpack_object *result,
     if (token_parse(token, &parsed) == 0 && joining_is_local(&parsed))
         advice_print(stdout,
                      "WARNING: the token works only on this machine, because the members use "
-                     "loopback addresses (%s); to change them, run: paxfs member set-addr NAME "
-                     "ADDR:PORT",
-                     parsed.addresses[0]);
+                     "loopback addresses (%s); to change them, run: %s",
+                     parsed.addresses[0], COMMAND("member set-addr NAME ADDR:PORT"));
     if (a->learner)
-        advice_print(
-            stdout,
-            "it joins as a learner, and does not vote until you run: paxfs member promote %s",
-            a->operands[0]);
+        advice_print(stdout, "it joins as a learner, and does not vote until you run: %s",
+                     COMMAND("member promote %s", a->operands[0]));
     else if (a->light)
         puts("it joins as a light member, which stores no file data and never votes");
     else if (a->arbiter)
@@ -133,7 +128,7 @@ static int resolve(const struct arguments *a, const char *state_dir, struct chan
     struct admin_response response;
     if (strcmp(c->verb, "replace") != 0)
         return 0;
-    int rc = asking_call(state_dir, "status", NULL, CHANGE_MS, &response);
+    int rc = asking_call(state_dir, "status", NULL, &response);
     if (rc < 0)
         return rc;
     if (!render_has_member(&response.result, a->operands[1]))
@@ -161,7 +156,7 @@ static int change(const struct arguments *a, const char *state_dir, const struct
     if (rc == 0)
         rc = pack_request(a, &c, &params);
     if (rc == 0)
-        rc = asking_call(state_dir, c.method, &params, CHANGE_MS, &response);
+        rc = asking_call(state_dir, c.method, &params, &response);
     buffer_deinit(&params);
     *is_undecided = rc < 0 && (!response.error[0] || response.code == ADMIN_UNDECIDED);
     if (rc < 0)
@@ -256,7 +251,7 @@ static int list(const struct arguments *a, const char *state_dir)
 {
     asking_catch_up(state_dir);
     advice_set_arbiter(config_is_arbiter(state_dir));
-    return asking_print(state_dir, "status", NULL, CHANGE_MS,
+    return asking_print(state_dir, "status", NULL,
                         a->json ? print_members_json : render_membership);
 }
 

@@ -10,10 +10,10 @@
 #include "mount-helper/cli/common/starting.h"
 #include "mount-helper/complain.h"
 #include "mount-helper/daemon.h"
+#include "node/state/advice.h"
 #include "node/state/config.h"
 #include "rpc/address.h"
 
-#define REPLY_MS 15000 /* the daemon replies within 10 s */
 #define START_MS 80000 /* a large store takes long to open */
 #define POLL_US  20000
 
@@ -29,7 +29,7 @@ static int check_move(const char *state_dir, const char *name, const struct endp
 {
     const char *address = e->advertised;
     struct admin_response response;
-    int rc = asking_call(state_dir, "status", NULL, REPLY_MS, &response);
+    int rc = asking_call(state_dir, "status", NULL, &response);
     if (rc < 0)
         return rc;
     const msgpack_object_array *members = admin_get_array(&response.result, "members");
@@ -38,9 +38,10 @@ static int check_move(const char *state_dir, const char *name, const struct endp
             is_text(&members->ptr[i], "address", address))
             rc = 1;
     if (rc == 0 && members->size > 1) {
-        complain("init: cannot change the address of %s because other hosts have joined; run: "
-                 "paxfs member set-addr %s %s%s",
-                 name, name, endpoint_is_translated(e) ? "--advertise " : "", address);
+        complain("init: cannot change the address of %s because other hosts have joined; run: %s",
+                 name,
+                 COMMAND("member set-addr %s %s%s", name,
+                         endpoint_is_translated(e) ? "--advertise " : "", address));
         rc = -EBUSY;
     }
     admin_response_deinit(&response);
@@ -55,7 +56,7 @@ static int register_address(const char *state_dir, const char *name, const char 
     pack_map(&params, 2);
     pack_key_text(&params, "name", name);
     pack_key_text(&params, "address", address);
-    int rc = asking_call(state_dir, "member_set_addr", &params, REPLY_MS, &response);
+    int rc = asking_call(state_dir, "member_set_addr", &params, &response);
     buffer_deinit(&params);
     if (rc == 0)
         admin_response_deinit(&response);
@@ -77,7 +78,7 @@ static int move_daemon(const char *verb, const char *state_dir, const struct end
     pack_map(&params, 2);
     pack_key_text(&params, "address", e->advertised);
     pack_key_text(&params, "local", e->local);
-    int rc = admin_call(state_dir, "listen", &params, -1, REPLY_MS, &response);
+    int rc = admin_call(state_dir, "listen", &params, -1, ADMIN_REPLY_MS, &response);
     buffer_deinit(&params);
     if (rc < 0) {
         complain("%s: %s", verb, asking_problem(state_dir, rc, problem));
@@ -92,8 +93,8 @@ static int move_daemon(const char *verb, const char *state_dir, const struct end
     }
     admin_response_deinit(&response);
     if (is_older && endpoint_is_translated(e)) {
-        complain("%s: the running daemon does not support --advertise; run paxfs restart first",
-                 verb);
+        complain("%s: the running daemon does not support --advertise; run %s first", verb,
+                 COMMAND("restart"));
         return -ENOTSUP;
     }
     if (rc < 0)
@@ -114,7 +115,7 @@ int moving_first_host(const char *state_dir, const char *name, const struct endp
     if (rc < 0 || is_registered)
         return rc;
     if (!daemon.is_listening) {
-        complain("init: cannot listen on %s; see paxfs status", e->local);
+        complain("init: cannot listen on %s; see %s", e->local, COMMAND("status"));
         return -EADDRNOTAVAIL;
     }
     return register_address(state_dir, name, e->advertised);
@@ -129,16 +130,16 @@ int moving_check_join(const char *state_dir, const struct config *c, const char 
     bool differs = strcmp(e->advertised, current.advertised) != 0 ||
                    (listen && is_running && strcmp(e->local, current.local) != 0);
     if (differs && advertise) {
-        complain("join: %s has already joined with the address %s, and nothing was changed; run: "
-                 "paxfs member set-addr %s %s%s--advertise %s",
-                 c->name, endpoint_text(&current, text), c->name, listen ? e->local : "",
-                 listen ? " " : "", advertise);
+        complain(
+            "join: %s has already joined with the address %s, and nothing was changed; run: %s",
+            c->name, endpoint_text(&current, text),
+            COMMAND("member set-addr %s %s%s--advertise %s", c->name, listen ? e->local : "",
+                    listen ? " " : "", advertise));
         return -EEXIST;
     }
     if (differs && listen && is_running)
-        complain("warning: --listen is ignored because %s has already joined; run: paxfs member "
-                 "set-addr %s %s",
-                 c->name, c->name, e->local);
+        complain("warning: --listen is ignored because %s has already joined; run: %s", c->name,
+                 COMMAND("member set-addr %s %s", c->name, e->local));
     if (is_running)
         *e = current;
     return 0;
@@ -219,8 +220,10 @@ bool moving_this_host(const char *state_dir, struct config *config, const struct
     if (lock >= 0 ? has_moved : daemon.is_listening) {
         *code = resume(state_dir, config->name, e);
     } else {
-        printf("%s will listen on %s %s\n", config->name, endpoint_text(e, text),
-               lock >= 0 ? "from its next start" : "as soon as that is possible; see paxfs status");
+        advice_print(stdout, "%s will listen on %s %s", config->name, endpoint_text(e, text),
+                     lock >= 0
+                         ? "from its next start"
+                         : FORMATTED("as soon as that is possible; see %s", COMMAND("status")));
         suggest_other_member(config->name, e->advertised);
     }
     return true;
@@ -244,8 +247,9 @@ void moving_failed(const char *state_dir, const struct config *previous, const s
             (void)fprintf(stderr, "%s listens on %s again\n", previous->name, before.local);
     } else if (has_moved) {
         complain("member set-addr: the listener has moved to %s, so the other members may not "
-                 "reach %s. If paxfs member ls does not show %s, correct the cause and run the "
-                 "command again, or run on another member: paxfs member set-addr %s %s",
-                 e->local, previous->name, e->advertised, previous->name, e->advertised);
+                 "reach %s. If %s does not show %s, correct the cause and run the command again, "
+                 "or run on another member: paxfs member set-addr %s %s",
+                 e->local, previous->name, COMMAND("member ls"), e->advertised, previous->name,
+                 e->advertised);
     }
 }

@@ -18,9 +18,10 @@
 #include "mount-helper/cli/common/usage.h"
 #include "mount-helper/complain.h"
 #include "mount-helper/mount_fault.h"
+#include "node/state/advice.h"
 #include "volumes/ownership.h"
 
-enum { REPLY_MS = 30000, POLL_US = 100000, CELL_SIZE = UNITS_TEXT_SIZE };
+enum { POLL_US = 100000, CELL_SIZE = UNITS_TEXT_SIZE };
 
 static const char usage[] =
     "usage: paxfs quota set DIR [--bytes SIZE|none] [--inodes COUNT|none] [--json]\n"
@@ -138,7 +139,7 @@ static int ask_list(const struct target *t, const char *key, uint64_t value,
     struct buffer params = {0};
     pack_map(&params, 1);
     pack_key_u64(&params, key, value);
-    int rc = asking_call(t->state_dir, "quota_list", &params, REPLY_MS, response);
+    int rc = asking_call(t->state_dir, "quota_list", &params, response);
     buffer_deinit(&params);
     return rc;
 }
@@ -181,7 +182,7 @@ static int list_one(const struct target *t, bool waits)
             print_quotas(t, list->ptr, 1);
         admin_response_deinit(&response);
         if (!exists)
-            complain("quota: %s has no quota of its own; see paxfs quota list", t->dir);
+            complain("quota: %s has no quota of its own; see %s", t->dir, COMMAND("quota list"));
         if (is_done)
             return exists ? EXIT_FINE : EXIT_FAILED;
         if (polls == 20)
@@ -207,7 +208,7 @@ static int change(const struct target *t, const char *method, struct buffer *par
     struct admin_response response;
     int rc;
     for (uint32_t polls = 0;; polls++) {
-        rc = asking_call(t->state_dir, method, params, REPLY_MS, &response);
+        rc = asking_call(t->state_dir, method, params, &response);
         if (rc < 0)
             break;
         bool is_busy = admin_get_bool(&response.result, "busy", false);
@@ -280,7 +281,7 @@ static int release(const struct target *t, struct ownership *o)
     int rc = ownership_query(t->state_dir, t->ino, o);
     if (rc || o->is_exclusive)
         return rc ? rc : ownership_release(t->state_dir, t->ino, o->generation, o);
-    snprintf(o->error, sizeof o->error, "it is not exclusive; see paxfs quota list");
+    snprintf(o->error, sizeof o->error, "it is not exclusive; see %s", COMMAND("quota list"));
     return -EINVAL;
 }
 

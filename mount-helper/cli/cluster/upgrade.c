@@ -16,8 +16,6 @@
 #include "node/state/advice.h"
 #include "rpc/admin.h"
 
-#define REPLY_MS 15000 /* the daemon replies within 10 s */
-
 static const char usage[] =
     "usage: paxfs upgrade [--state DIR|MNT]          show the version that each host runs\n"
     "       paxfs upgrade finish [--state DIR|MNT]   raise the feature level now\n"
@@ -37,20 +35,18 @@ static void print_versions(FILE *out, const msgpack_object *status)
     admin_get_text(admin_get(status, "node"), "version", running, sizeof running, PAXFS_VERSION);
     render_versions(out, status);
     if (strcmp(running, PAXFS_VERSION) != 0)
-        advice_print(
-            out,
-            "this host has " PAXFS_VERSION
-            " installed, but its daemon still runs version %s; run paxfs restart or, if that "
-            "fails, paxfs stop, then paxfs start",
-            running);
+        advice_print(out,
+                     "this host has " PAXFS_VERSION " installed, but its daemon still runs version "
+                                                    "%s; run %s or, if that fails, %s, then %s",
+                     running, COMMAND("restart"), COMMAND("stop"), COMMAND("start"));
     if (level >= level_known())
         return;
     advice_set_arbiter(admin_get_bool(admin_get(status, "node"), "arbiter", false));
-    advice_print(out,
-                 "when all hosts are up and run " PAXFS_VERSION
-                 ", the feature level rises to %u within a minute; to raise it immediately, run: "
-                 "paxfs upgrade finish",
-                 level_known());
+    advice_print(
+        out,
+        "when all hosts are up and run " PAXFS_VERSION
+        ", the feature level rises to %u within a minute; to raise it immediately, run: %s",
+        level_known(), STORE_COMMAND("upgrade finish"));
     fputs("until then, a host can be downgraded to the previous version\n", out);
 }
 
@@ -66,6 +62,6 @@ int command_upgrade(int argc, char **argv)
     }
     if (locate_state_dir(given, state_dir) < 0)
         return EXIT_FAILED;
-    return finishes ? asking_print(state_dir, "upgrade_finish", NULL, REPLY_MS, print_finished)
-                    : asking_print(state_dir, "status", NULL, REPLY_MS, print_versions);
+    return finishes ? asking_print(state_dir, "upgrade_finish", NULL, print_finished)
+                    : asking_print(state_dir, "status", NULL, print_versions);
 }

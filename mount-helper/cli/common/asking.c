@@ -76,9 +76,8 @@ const char *asking_problem(const char *state_dir, int rc, char out[ASKING_PROBLE
     else if (asking_found_none(rc) && asking_has_lost_address(state_dir, &c))
         snprintf(out, ASKING_PROBLEM_SIZE,
                  "no daemon is running on %s, and none can work, because this host does not have "
-                 "its address %s. Assign that address and run paxfs start, or register the new "
-                 "one: %s --state %s. %s",
-                 state_dir, config_local(&c), config_advise_move(&c, move), SHELL_WORD(state_dir),
+                 "its address %s. Assign that address and run %s, or register the new one: %s. %s",
+                 state_dir, config_local(&c), COMMAND("start"), config_advise_move(&c, move),
                  config_advise_clone(state_dir, &c, advice));
     else if (holder != 0 && fitness_is_full(state_dir, full, sizeof full))
         snprintf(out, ASKING_PROBLEM_SIZE,
@@ -103,48 +102,51 @@ const char *asking_problem(const char *state_dir, int rc, char out[ASKING_PROBLE
     return out;
 }
 
-int asking_call(const char *state_dir, const char *method, const struct buffer *params,
-                int timeout_ms, struct admin_response *response)
-{
-    return asking_call_with(state_dir, method, params, -1, timeout_ms, response);
-}
-
-int asking_call_with(const char *state_dir, const char *method, const struct buffer *params, int fd,
-                     int timeout_ms, struct admin_response *response)
+void asking_complain(const char *state_dir, const struct admin_response *response)
 {
     char problem[ASKING_PROBLEM_SIZE];
-    int rc = admin_call(state_dir, method, params, fd, timeout_ms, response);
-    if (rc < 0) {
-        bool was_sent = rc == -ETIMEDOUT || rc == -ECONNRESET;
-        if (rc == -ETIMEDOUT && asking_lacks_quorum(state_dir))
-            asking_complain_of_quorum(", and a requested change may still take effect");
-        else
-            complain("%s: %s%s", command_name, asking_problem(state_dir, rc, problem),
-                     was_sent ? ". If you requested a change, it may still take effect" : "");
-        return rc;
-    }
-    if (response->error[0]) {
-        /* The daemon says what was asked, and what to do; but not that it is too old itself. */
-        complain("%s%s", response->error,
-                 response->code == ADMIN_UNKNOWN
-                     ? "; to start the installed version, run paxfs stop, then paxfs start"
-                     : "");
-        if (response->code == ADMIN_REFUSED && asking_lacks_quorum(state_dir))
-            asking_complain_of_quorum("");
-        const struct admin_response refusal = *response;
-        admin_response_deinit(response);
-        memcpy(response->error, refusal.error, sizeof refusal.error);
-        response->code = refusal.code;
-        return -EIO;
-    }
-    return 0;
+    int cause = response->cause;
+    bool was_sent = cause == ETIMEDOUT || cause == ECONNRESET || response->is_repeated;
+    if (response->code == ADMIN_UNKNOWN) /* an old daemon may lack paxfs restart */
+        complain("%s; to start the installed version, run %s, then %s", response->error,
+                 COMMAND("stop"), COMMAND("start"));
+    else if (response->code != ADMIN_NO_REPLY)
+        complain("%s", response->error);
+    else if (cause == ETIMEDOUT && asking_lacks_quorum(state_dir))
+        asking_complain_of_quorum(", and a requested change may still take effect");
+    else
+        complain("%s: %s%s", command_name, asking_problem(state_dir, -cause, problem),
+                 was_sent ? ". If you requested a change, it may still take effect" : "");
+    if (response->code == ADMIN_REFUSED && asking_lacks_quorum(state_dir))
+        asking_complain_of_quorum("");
+}
+
+static int ask(const char *state_dir, const char *method, const struct buffer *params, int fd,
+               unsigned flags, struct admin_response *response)
+{
+    if (admin_ask(state_dir, method, params, fd, flags, response) == 0)
+        return 0;
+    asking_complain(state_dir, response);
+    return response->code == ADMIN_NO_REPLY ? -response->cause : -EIO;
+}
+
+int asking_call(const char *state_dir, const char *method, const struct buffer *params,
+                struct admin_response *response)
+{
+    return ask(state_dir, method, params, -1, 0, response);
+}
+
+int asking_call_unlimited(const char *state_dir, const char *method, const struct buffer *params,
+                          int fd, struct admin_response *response)
+{
+    return ask(state_dir, method, params, fd, ADMIN_UNLIMITED, response);
 }
 
 int asking_print(const char *state_dir, const char *method, const struct buffer *params,
-                 int timeout_ms, print_value *print)
+                 print_value *print)
 {
     struct admin_response response;
-    if (asking_call(state_dir, method, params, timeout_ms, &response) < 0)
+    if (asking_call(state_dir, method, params, &response) < 0)
         return EXIT_FAILED;
     print(stdout, &response.result);
     admin_response_deinit(&response);
@@ -185,7 +187,7 @@ bool asking_lacks_quorum(const char *state_dir)
 
 void asking_complain_of_quorum(const char *consequence)
 {
-    complain("%s: this host has no quorum%s; see paxfs status", command_name, consequence);
+    complain("%s: this host has no quorum%s; see %s", command_name, consequence, COMMAND("status"));
 }
 
 void asking_warn_of_one_copy(const char *state_dir)
@@ -195,6 +197,7 @@ void asking_warn_of_one_copy(const char *state_dir)
         return;
     if (admin_get_bool(&status.result, "one_copy", false))
         complain("warning: only one host has a current copy of the files, and calls wait while "
-                 "that host or the arbiter is down; see paxfs status");
+                 "that host or the arbiter is down; see %s",
+                 COMMAND("status"));
     admin_response_deinit(&status);
 }

@@ -16,13 +16,15 @@ void asking_set_command(const char *name);
  * admin_response_deinit(); else -errno, with a refusal in @response->error.
  * @params: packed map or NULL. */
 int asking_call(const char *state_dir, const char *method, const struct buffer *params,
-                int timeout_ms, struct admin_response *response);
+                struct admin_response *response);
 /* The same, and prints the answer on stdout. Returns an exit code. */
 int asking_print(const char *state_dir, const char *method, const struct buffer *params,
-                 int timeout_ms, print_value *print);
-/* As asking_call(), and passes the descriptor @fd along. */
-int asking_call_with(const char *state_dir, const char *method, const struct buffer *params, int fd,
-                     int timeout_ms, struct admin_response *response);
+                 print_value *print);
+/* As asking_call(), without a time limit. Passes the descriptor @fd along, unless it is -1. */
+int asking_call_unlimited(const char *state_dir, const char *method, const struct buffer *params,
+                          int fd, struct admin_response *response);
+/* Prints the failure of admin_ask(). */
+void asking_complain(const char *state_dir, const struct admin_response *response);
 
 enum { ASKING_PROBLEM_SIZE = 2 * PATH_MAX + 1536 };
 /* Why admin_call() failed with @rc. Returns @out. */

@@ -28,7 +28,6 @@
 
 #define STATUS_MS 5000
 #define HUNG_S    8 /* for a step of `paxfs status`, if the disk or the mount hangs */
-#define VERIFY_MS 30000
 #define POLL_US   50000
 #define CONNECT_S 2 /* time for a new daemon to connect to its peers */
 
@@ -51,7 +50,7 @@ static void print_no_daemon(const char *state_dir)
 {
     struct config c;
     struct buffer b = {0};
-    char text[512], move[CONFIG_MOVE_SIZE];
+    char text[ADVICE_SIZE], move[CONFIG_MOVE_SIZE];
     size_t map = pack_begin(&b, NULL);
     pack_key_text(&b, "health", "no daemon");
     if (asking_has_lost_address(state_dir, &c)) {
@@ -64,10 +63,10 @@ static void print_no_daemon(const char *state_dir)
                  config_local(&c));
         pack_key_text(&b, "text", text);
         snprintf(text, sizeof text,
-                 "assign that address and run paxfs start, or run on this host: %s. A clone must "
-                 "instead join as a new member",
-                 config_advise_move(&c, move));
-        pack_key_text(&b, "what_to_do", ADVISED(text));
+                 "assign that address and run %s, or run on this host: %s. A clone must instead "
+                 "join as a new member",
+                 COMMAND("start"), config_advise_move(&c, move));
+        pack_key_text(&b, "what_to_do", text);
     }
     pack_end_map(&b, map);
     print_packed(stdout, &b, print_json);
@@ -103,16 +102,15 @@ int report_verify(const char *state_dir, bool json)
 {
     struct admin_response response;
     char problem[ASKING_PROBLEM_SIZE];
-    int rc = admin_call(state_dir, "verify", NULL, -1, VERIFY_MS, &response);
+    int rc = admin_call(state_dir, "verify", NULL, -1, ADMIN_REPLY_MS, &response);
     if (rc == 0)
         return print_answer("verify", &response, json ? print_json : render_verify,
                             render_verify_exit, VERIFY_NO_ANSWER);
     if (asking_found_none(rc))
         complain("verify: %s", asking_problem(state_dir, rc, problem));
     else
-        complain(
-            "verify: no reply from the daemon of %s: %s; run paxfs status to check for a quorum",
-            state_dir, strerror(-rc));
+        complain("verify: no reply from the daemon of %s: %s; run %s to check for a quorum",
+                 state_dir, strerror(-rc), COMMAND("status"));
     return VERIFY_NO_ANSWER;
 }
 
@@ -153,8 +151,8 @@ static bool is_fetching(const msgpack_object *status)
 static void print_joined(FILE *out, const msgpack_object *status)
 {
     if (is_fetching(status))
-        advice_print(out,
-                     "the daemon is still copying the files; for its progress, run: paxfs status");
+        advice_print(out, "the daemon is still copying the files; for its progress, run: %s",
+                     COMMAND("status"));
     else if (!is_settled(status))
         render_reasons(out, status);
     render_quorum(out, status);

@@ -5,11 +5,12 @@
 
 #include "fs/tree_snapshot.h"
 #include "mount-helper/complain.h"
+#include "node/state/advice.h"
 
 static bool pack_snapshot(struct buffer *params, const char *key, const char *name)
 {
     if (name && !tree_snapshot_is_name(name, strlen(name))) {
-        complain("'%s' is not a snapshot name; see paxfs snapshot list", name);
+        complain("'%s' is not a snapshot name; see %s", name, COMMAND("snapshot list"));
         return false;
     }
     pack_key_text(params, key, name);

@@ -16,7 +16,6 @@
 #include "mount-helper/cli/dev/dev_cluster.h"
 #include "node/state/token.h"
 
-#define CHANGE_MS   15000
 #define PROMOTED_NS (120 * NS_PER_S) /* the newcomer fetches everything first */
 #define POLL_MS     100
 
@@ -30,7 +29,7 @@ static int ask(const struct dev_node *n, const char *method, const char *const p
     pack_key_bool(&params, "arbiter", is_arbiter);
     for (uint32_t i = 0; i < 2 * count; i++)
         pack_text(&params, pairs[i]);
-    int rc = params.bytes ? asking_call(n->state, method, &params, CHANGE_MS, response) : -ENOMEM;
+    int rc = params.bytes ? asking_call(n->state, method, &params, response) : -ENOMEM;
     buffer_deinit(&params);
     return rc;
 }
@@ -40,7 +39,7 @@ static int votes(const struct dev_node *by, const char *name)
 {
     char text[64];
     struct admin_response response;
-    int rc = asking_call(by->state, "status", NULL, CHANGE_MS, &response);
+    int rc = asking_call(by->state, "status", NULL, &response);
     if (rc < 0)
         return rc;
     const msgpack_object_array *members = admin_get_array(&response.result, "members");

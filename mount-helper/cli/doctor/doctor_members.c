@@ -6,6 +6,7 @@
 
 #include "base/escape.h"
 #include "mount-helper/cli/common/asking.h"
+#include "node/state/advice.h"
 #include "node/state/known.h"
 #include "rpc/blocking.h"
 
@@ -92,9 +93,10 @@ static void judge_rest(struct findings *f, const char *name, const msgpack_objec
     char text[256];
     if (admin_get_text(member, "unreached", text, sizeof text, "")[0])
         findings_add(f, FINDING_WARN, name,
-                     "open this host's port in the firewall, or a broken connection may not be "
-                     "reestablished. Behind address translation, forward the port, and run on "
-                     "this host: paxfs member set-addr NAME --advertise ADDR",
+                     FORMATTED("open this host's port in the firewall, or a broken connection may "
+                               "not be reestablished. Behind address translation, forward the "
+                               "port, and run on this host: %s",
+                               COMMAND("member set-addr NAME --advertise ADDR")),
                      "it cannot connect to this host, although this host can connect to it: %s",
                      text);
     if (admin_get_text(member, "people", text, sizeof text, "")[0])
@@ -167,7 +169,8 @@ void doctor_look_at_members(struct doctor *d)
     struct findings *f = &d->findings;
     struct admin_response examined;
     if (!d->daemon) {
-        findings_add(f, FINDING_WARN, "daemon", "run paxfs start, and see the daemon's log",
+        findings_add(f, FINDING_WARN, "daemon",
+                     FORMATTED("run %s, and see the daemon's log", COMMAND("start")),
                      "the daemon is not responding, so clocks and user IDs were not compared");
         look_at_known_members(d);
         return;

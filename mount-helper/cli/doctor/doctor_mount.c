@@ -90,11 +90,12 @@ static void look_at_mounted(struct findings *f, const struct mountinfo *mount)
                      advise_mount(mount->source, mount->dir, (char[ADVICE_SIZE]){0}),
                      "the daemon that served %s has exited", mount->dir);
     else if (rc == -ETIMEDOUT)
-        findings_add(f, FINDING_FAIL, "mount", "to find the cause, run: paxfs status",
+        findings_add(f, FINDING_FAIL, "mount",
+                     FORMATTED("to find the cause, run: %s", COMMAND("status")),
                      "calls on %s are blocked", mount->dir);
     else if (rc < 0)
-        findings_add(f, FINDING_FAIL, "mount", "see paxfs status", "cannot access %s: %s",
-                     mount->dir, strerror(-rc));
+        findings_add(f, FINDING_FAIL, "mount", FORMATTED("see %s", COMMAND("status")),
+                     "cannot access %s: %s", mount->dir, strerror(-rc));
     else
         findings_add(f, FINDING_OK, "mount", NULL, "%s is responding", mount->dir);
     look_under(f, mount->dir, open_under(mount->dir), true);

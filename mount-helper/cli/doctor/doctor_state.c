@@ -15,6 +15,7 @@
 #include "mount-helper/cli/common/endpoint.h"
 #include "mount-helper/cli/common/host.h"
 #include "fs/fuse/system/mountinfo.h"
+#include "node/state/advice.h"
 #include "node/state/fitness.h"
 #include "rpc/address.h"
 #include "rpc/blocking.h"
@@ -149,13 +150,14 @@ static void look_at_syncs(struct findings *f, const char *dir)
 static void look_at_running_address(struct findings *f, const struct config *c)
 {
     uint64_t ns;
-    char move[CONFIG_MOVE_SIZE], remedy[CONFIG_MOVE_SIZE + 80], text[ENDPOINT_TEXT_SIZE];
+    char move[CONFIG_MOVE_SIZE], remedy[ADVICE_SIZE], text[ENDPOINT_TEXT_SIZE];
     struct endpoint e = endpoint_of(c);
     int rc = blocking_reach(e.local, "", REACH_NS, &ns);
     bool is_here = address_is_here(e.local);
     snprintf(remedy, sizeof remedy, "%s: %s",
-             is_here ? "see paxfs status; if this host's address has changed, run"
-                     : "restore the address, or set the new address",
+             is_here
+                 ? FORMATTED("see %s; if this host's address has changed, run", COMMAND("status"))
+                 : "restore the address, or set the new address",
              config_advise_move(c, move));
     if (!is_here)
         findings_add(f, FINDING_FAIL, "address", remedy, "this host does not have its address %s",
@@ -177,13 +179,14 @@ void doctor_look_at_free_address(struct findings *f, const char *address)
         findings_add(f, FINDING_OK, "address", NULL,
                      "%s belongs to this host, and the port is free", address);
     } else {
-        findings_add(f, FINDING_FAIL, "address",
-                     fd == -EADDRINUSE
-                         ? "stop the program that uses the port (see ss -ltnp)"
-                         : "assign that address to this host, or set the new address with paxfs "
-                           "member set-addr NAME ADDR:PORT on this host; behind address "
-                           "translation, add --advertise",
-                     "the daemon cannot listen on %s: %s", address, strerror(-fd));
+        findings_add(
+            f, FINDING_FAIL, "address",
+            fd == -EADDRINUSE
+                ? "stop the program that uses the port (see ss -ltnp)"
+                : FORMATTED("assign that address to this host, or set the new address with %s on "
+                            "this host; behind address translation, add --advertise",
+                            COMMAND("member set-addr NAME ADDR:PORT")),
+            "the daemon cannot listen on %s: %s", address, strerror(-fd));
     }
 }
 
@@ -194,10 +197,10 @@ static void look_at_loopback(struct findings *f, const struct config *c)
     for (uint32_t i = 0; address_is_loopback(own) && i < c->member_count; i++) {
         if (address_is_loopback(c->members[i].address))
             continue;
-        findings_add(
-            f, FINDING_FAIL, "address",
-            "run paxfs stop, and paxfs member set-addr NAME ADDR:PORT on this host and on another",
-            "%s is a loopback address, which %s cannot reach", own, c->members[i].name);
+        findings_add(f, FINDING_FAIL, "address",
+                     FORMATTED("run %s, and %s on this host and on another", COMMAND("stop"),
+                               COMMAND("member set-addr NAME ADDR:PORT")),
+                     "%s is a loopback address, which %s cannot reach", own, c->members[i].name);
         return;
     }
 }

@@ -18,7 +18,7 @@ void findings_add(struct findings *f, enum finding_level level, const char *abou
     struct finding *at = &f->list[f->count++];
     at->level = level;
     snprintf(at->about, sizeof at->about, "%s", about);
-    snprintf(at->what_to_do, sizeof at->what_to_do, "%s", what_to_do ? ADVISED(what_to_do) : "");
+    snprintf(at->what_to_do, sizeof at->what_to_do, "%s", what_to_do ? what_to_do : "");
     va_list arguments;
     va_start(arguments, format);
     vsnprintf(at->text, sizeof at->text, format, arguments);

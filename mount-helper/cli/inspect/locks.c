@@ -13,8 +13,6 @@
 #include "mount-helper/cli/common/usage.h"
 #include "node/report/render.h"
 
-#define LOCKS_MS 15000
-
 static const char usage[] =
     "usage: paxfs locks [--json]           list the held and awaited locks of all hosts\n"
     "       paxfs locks --break FILE       revoke all locks on a file (path or inode number); the\n"
@@ -28,7 +26,7 @@ static int break_locks(const char *state_dir, uint64_t ino)
     struct buffer params = {0};
     pack_map(&params, 1);
     pack_key_u64(&params, "inode", ino);
-    int rc = asking_call(state_dir, "lock_break", &params, LOCKS_MS, &response);
+    int rc = asking_call(state_dir, "lock_break", &params, &response);
     buffer_deinit(&params);
     if (rc < 0)
         return EXIT_FAILED;
@@ -59,5 +57,5 @@ int command_locks(int argc, char **argv)
     if (!asking_catch_up(state_dir) && !json)
         complain("warning: this host has no quorum or is behind, so the list may be out of date; "
                  "run the command on another host");
-    return asking_print(state_dir, "locks", NULL, LOCKS_MS, json ? print_json : render_locks);
+    return asking_print(state_dir, "locks", NULL, json ? print_json : render_locks);
 }

@@ -21,8 +21,6 @@
 #include "mount-helper/cli/inspect/render_waits.h"
 #include "mount-helper/cli/common/usage.h"
 
-#define PS_MS 5000
-
 static const char usage[] =
     "usage: paxfs ps [--state DIR|MNT] [--json]\n"
     "List the blocked file operations on this host's mount, with the age and the cause of each "
@@ -149,8 +147,7 @@ int command_ps(int argc, char **argv)
         {"state", .text = &state}, {"json", .flag = &json}, {"help", 'h', .print = usage}};
     arguments_read(argc, argv, options, EXIT_FAILED);
     usage_end(argc, argv, EXIT_FAILED);
-    if (locate_state_dir(state, state_dir) < 0 ||
-        asking_call(state_dir, "ps", NULL, PS_MS, &response) < 0)
+    if (locate_state_dir(state, state_dir) < 0 || asking_call(state_dir, "ps", NULL, &response) < 0)
         return EXIT_FAILED;
     pack_waits(&waits, &response.result);
     admin_response_deinit(&response);

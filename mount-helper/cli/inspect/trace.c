@@ -14,8 +14,6 @@
 #include "mount-helper/cli/common/locate.h"
 #include "mount-helper/cli/inspect/render_trace.h"
 
-#define TRACE_MS 5000
-
 static const char usage[] =
     "usage: paxfs trace SLOT                   show when a log slot was proposed, accepted, "
     "decided\n"
@@ -59,8 +57,7 @@ int command_trace(int argc, char **argv)
     pack_map(&params, number ? 1 : 0);
     if (number)
         pack_key_u64(&params, is_file ? "inode" : "slot", number);
-    int code =
-        asking_print(state_dir, "trace", &params, TRACE_MS, json ? print_json : render_trace);
+    int code = asking_print(state_dir, "trace", &params, json ? print_json : render_trace);
     buffer_deinit(&params);
     return code;
 }

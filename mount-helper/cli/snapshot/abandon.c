@@ -10,6 +10,7 @@
 #include "mount-helper/cli/snapshot/snapshot.h"
 #include "mount-helper/cli/snapshot/usage.h"
 #include "mount-helper/complain.h"
+#include "node/state/advice.h"
 
 int snapshot_abandon(int argc, char **argv)
 {
@@ -22,15 +23,16 @@ int snapshot_abandon(int argc, char **argv)
     if (place_find(argv[optind], &place) < 0)
         return EXIT_FAILED;
     if (!place.mount_size) {
-        complain("%s is not below a paxfs mount point; give the path that paxfs status shows",
-                 place.path);
+        complain("%s is not below a paxfs mount point; give the path that %s shows", place.path,
+                 COMMAND("status"));
         return EXIT_FAILED;
     }
     if (place_state_dir(&place, state_dir) < 0)
         return EXIT_FAILED;
     int rc = jobs_forget(state_dir, JOB_RESTORE, place.path + place.mount_size, NULL);
     if (rc > 0)
-        complain("there is no incomplete restore at or below %s; see paxfs status", place.path);
+        complain("there is no incomplete restore at or below %s; see %s", place.path,
+                 COMMAND("status"));
     if (rc == 0)
         printf("abandoned the restore of %s; its files stay as they are\n", ESCAPED(place.path));
     return rc ? EXIT_FAILED : EXIT_FINE;

@@ -3,74 +3,42 @@
 #include <errno.h>
 #include <string.h>
 #include <time.h>
-#include <unistd.h>
 
-#include "base/clock.h"
 #include "base/level.h"
 #include "fs/command.h"
 #include "mount-helper/cli/common/asking.h"
 #include "mount-helper/complain.h"
+#include "node/state/advice.h"
 
-#define REPLY_MS   30000 /* the daemon replies within 10 s */
-#define RESTART_NS (15 * NS_PER_S)
-#define RETRY_US   50000
+enum { DELETE_ATTEMPTS = 5 };
 
 struct call {
     const char *state_dir, *method;
     struct buffer params;
-    int timeout_ms;
-    bool is_single;   /* the caller decides whether to repeat it */
+    unsigned flags;   /* for admin_ask() */
     bool is_repeated; /* an earlier attempt may have taken effect */
 };
 
-static bool has_reached_daemon; /* so a missing daemon is probably being restarted */
-
-/* Sends the request until a running daemon replies, and frees its parameters. Returns 0 with
- * @response, the positive errno of the reply, or -1 after printing the error. A single request that
- * no running daemon answers returns ESHUTDOWN. */
+/* Frees the parameters. Returns 0 with @response, the positive errno of the reply, or -1 after
+ * printing the error. Without ADMIN_REPEAT, a restart of the daemon returns ESHUTDOWN. */
 static int call(struct call *c, struct admin_response *response)
 {
-    uint64_t deadline_ns = 0;
-    int rc;
-    for (;;) {
-        rc = admin_call(c->state_dir, c->method, &c->params, -1, c->timeout_ms, response);
-        if (rc == 0 && response->error[0])
-            break;
-        if (rc == 0)
-            rc = (int)admin_get_u64(&response->result, "error", 0);
-        if (rc > 0)
-            admin_response_deinit(response);
-        bool is_interrupted = rc == ESHUTDOWN || rc == -ECONNRESET || rc == -EPIPE;
-        has_reached_daemon |= rc >= 0 || is_interrupted;
-        c->is_repeated |= is_interrupted;
-        if (!is_interrupted && !(has_reached_daemon && asking_found_none(rc)))
-            break;
-        if (c->is_single) {
-            rc = ESHUTDOWN;
-            break;
-        }
-        if (deadline_ns == 0)
-            deadline_ns = clock_now_ns() + RESTART_NS;
-        if (clock_now_ns() >= deadline_ns)
-            break;
-        usleep(RETRY_US);
-    }
+    int rc = admin_ask(c->state_dir, c->method, &c->params, -1, c->flags, response);
     buffer_deinit(&c->params);
-    char problem[ASKING_PROBLEM_SIZE];
-    if (rc < 0) {
-        complain("snapshot: %s", asking_problem(c->state_dir, rc, problem));
-        return -1;
-    }
-    if (rc == 0 && response->code == ADMIN_NO_QUORUM && c->is_repeated) {
-        admin_response_deinit(response); /* its text is true only of the last attempt */
-        return ETIMEDOUT;
-    }
-    if (rc == 0 && response->error[0]) {
+    c->is_repeated = response->is_repeated;
+    if (rc == 0)
+        return 0;
+    if (!(c->flags & ADMIN_REPEAT) && admin_was_interrupted(response))
+        return ESHUTDOWN;
+    if (response->code == ADMIN_NO_QUORUM && c->is_repeated)
+        return ETIMEDOUT; /* its text is true only of the last attempt */
+    if (response->code == ADMIN_NO_REPLY)
+        asking_complain(c->state_dir, response);
+    else if (response->cause)
+        return response->cause;
+    else
         complain("snapshot: %s", response->error);
-        admin_response_deinit(response);
-        return -1;
-    }
-    return rc;
+    return -1;
 }
 
 /* Prints the errors that any request can have. @error is a result of call(). */
@@ -78,18 +46,17 @@ static int fail(int error, bool is_change)
 {
     const char *doubt = is_change ? ", but the change may still take effect" : "";
     if (error == EPROTONOSUPPORT)
-        complain("snapshot: snapshots need feature level %d; upgrade all hosts, then run paxfs "
-                 "upgrade finish",
-                 LEVEL_SIXTH);
+        complain("snapshot: snapshots need feature level %d; upgrade all hosts, then run %s",
+                 LEVEL_SIXTH, COMMAND("upgrade finish"));
     else if (error == ETIMEDOUT)
-        complain("snapshot: timed out after 10 s%s; this host has no quorum or is catching up, see "
-                 "paxfs status",
-                 doubt);
+        complain(
+            "snapshot: timed out after 10 s%s; this host has no quorum or is catching up, see %s",
+            doubt, COMMAND("status"));
     else if (error == ESHUTDOWN)
         complain("snapshot: this host is starting or stopping%s; run the command on another host",
                  doubt);
     else if (error > 0)
-        complain("snapshot: the request failed: %s; see paxfs status", strerror(error));
+        complain("snapshot: the request failed: %s; see %s", strerror(error), COMMAND("status"));
     return error ? -1 : 0;
 }
 
@@ -98,7 +65,8 @@ static int fail(int error, bool is_change)
 static int list_with(const char *state_dir, const uint64_t *slots, size_t count,
                      struct admin_response *list)
 {
-    struct call c = {state_dir, "snapshot_list", .timeout_ms = count ? -1 : REPLY_MS};
+    struct call c = {state_dir, "snapshot_list",
+                     .flags = ADMIN_REPEAT | (count ? ADMIN_UNLIMITED : 0)};
     pack_map(&c.params, 1);
     pack_text(&c.params, "slots");
     pack_array(&c.params, (uint32_t)count);
@@ -135,7 +103,7 @@ static const msgpack_object *lookup(const struct admin_response *list, const cha
 
 static int fail_missing(const char *name)
 {
-    complain("snapshot '%s' does not exist; see paxfs snapshot list", name);
+    complain("snapshot '%s' does not exist; see %s", name, COMMAND("snapshot list"));
     return -1;
 }
 
@@ -163,7 +131,7 @@ int snapshot_client_find_slot(const char *state_dir, const char *name, uint64_t 
 /* The caller adds @pairs more parameters. */
 static struct call begin_change(const char *state_dir, enum fs_op op, uint32_t pairs)
 {
-    struct call c = {state_dir, "snapshot_change", .timeout_ms = REPLY_MS};
+    struct call c = {state_dir, "snapshot_change", .flags = ADMIN_REPEAT};
     pack_map(&c.params, 1 + pairs);
     pack_key_u64(&c.params, "op", op);
     return c;
@@ -246,19 +214,16 @@ int snapshot_client_create_dated(const char *state_dir, const char *prefix,
  * restarting. It is therefore repeated only if the name still belongs to @slot. */
 int snapshot_client_delete(const char *state_dir, const char *name, uint64_t slot)
 {
-    for (uint64_t deadline_ns = 0;;) {
+    for (int attempt = 1;; attempt++) {
         struct call c = begin_change(state_dir, FS_SNAPSHOT_DELETE, 1);
-        c.is_single = true;
+        c.flags = 0;
         pack_key_text(&c.params, "name", name);
         int rc = change(&c, NULL);
-        if (deadline_ns == 0)
-            deadline_ns = clock_now_ns() + RESTART_NS;
-        if (rc != ESHUTDOWN || clock_now_ns() >= deadline_ns)
+        if (rc != ESHUTDOWN || attempt == DELETE_ATTEMPTS)
             return rc == ENOENT ? 0 : fail(rc, true);
-        usleep(RETRY_US);
         uint64_t current;
         if (snapshot_client_find_slot(state_dir, name, &current) < 0) {
-            complain("snapshot '%s' may have been deleted; see paxfs snapshot list", name);
+            complain("snapshot '%s' may have been deleted; see %s", name, COMMAND("snapshot list"));
             return -1;
         }
         if (current != slot)
@@ -319,8 +284,8 @@ int snapshot_client_backed_up(const char *state_dir, const char *name)
     if (!is_unsupported(rc))
         return rc == ENOENT ? fail_missing(name) : fail(rc, true);
     complain("backup: paxfs status shows backups only from feature level %d on; upgrade all hosts, "
-             "then run paxfs upgrade finish",
-             LEVEL_EIGHTH);
+             "then run %s",
+             LEVEL_EIGHTH, COMMAND("upgrade finish"));
     return 1;
 }
 

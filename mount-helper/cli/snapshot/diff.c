@@ -13,6 +13,7 @@
 #include "mount-helper/cli/snapshot/snapshot.h"
 #include "mount-helper/cli/snapshot/usage.h"
 #include "mount-helper/complain.h"
+#include "node/state/advice.h"
 
 struct differences {
     struct buffer received;
@@ -89,7 +90,8 @@ int snapshot_diff(int argc, char **argv)
         rc = differences_receive(o.state_dir, "snapshot_diff", &params, &d.received);
     if (rc == 1)
         complain("snapshot diff: warning: no majority confirmed that this host is up to date, so "
-                 "recent changes may be missing; see paxfs status");
+                 "recent changes may be missing; see %s",
+                 COMMAND("status"));
     if (rc >= 0)
         rc = parse(&d);
     if (rc == 0)

@@ -62,7 +62,7 @@ int differences_receive(const char *state_dir, const char *method, const struct 
         close(ends[1]);
         return fail(rc);
     }
-    rc = asking_call_with(state_dir, method, params, ends[1], INT_MAX, &response);
+    rc = asking_call_unlimited(state_dir, method, params, ends[1], &response);
     close(ends[1]);
     pthread_join(thread, NULL);
     bool is_behind = rc == 0 && admin_get_bool(&response.result, "behind", false);

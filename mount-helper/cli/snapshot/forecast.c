@@ -17,8 +17,6 @@
 #include "mount-helper/cli/snapshot/quota_usage.h"
 #include "mount-helper/complain.h"
 
-enum { REPLY_MS = 30000 };
-
 /* ---- the quota of each file ---- */
 
 static int mark_quota(void *tree, const msgpack_object *quota)
@@ -75,7 +73,7 @@ static int limits_temporaries(const char *state_dir)
     struct admin_response status;
     if (!mirror_may_exceed_quotas())
         return 1;
-    if (asking_call(state_dir, "status", NULL, REPLY_MS, &status) < 0)
+    if (asking_call(state_dir, "status", NULL, &status) < 0)
         return -1;
     uint64_t level = admin_get_u64(admin_get(&status.result, "membership"), "level", LEVEL_FIRST);
     admin_response_deinit(&status);

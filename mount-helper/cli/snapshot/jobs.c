@@ -12,11 +12,11 @@
 #include "mount-helper/cli/common/asking.h"
 #include "mount-helper/cli/snapshot/client.h"
 #include "mount-helper/complain.h"
+#include "node/state/advice.h"
 
 #define BUSY_NS   (15 * NS_PER_S) /* by default, the session of a dead host has expired by then */
 #define RETRY_US  100000
-#define REPLY_MS  30000
-#define DISPLACED "this restore was abandoned or replaced by another one; see paxfs status"
+#define DISPLACED "this restore was abandoned or replaced by another one; see %s"
 
 static void copy_truncated(char *to, size_t room, const char *text)
 {
@@ -38,8 +38,8 @@ static int add(const char *state_dir, enum job_step step, const struct job *job)
     int rc = snapshot_client_job(state_dir, step, job);
     if (rc == EOVERFLOW)
         complain("warning: paxfs status will not show %s, because it already lists %d backup "
-                 "directories and restores; see paxfs backup forget and paxfs snapshot abandon",
-                 job->path, JOBS_MAX);
+                 "directories and restores; see %s and paxfs snapshot abandon",
+                 job->path, JOBS_MAX, COMMAND("backup forget"));
     return rc;
 }
 
@@ -73,7 +73,8 @@ static int begin(struct running_job *j, const char *state_dir, struct job job)
         close(j->lock);
     if (rc == EBUSY)
         complain("another restore in place of these files is running; wait for it, or stop it on "
-                 "the host that paxfs status names");
+                 "the host that %s names",
+                 COMMAND("status"));
     return rc < 0 || rc == EBUSY ? -1 : 0;
 }
 
@@ -89,7 +90,7 @@ static int find_restore(const char *state_dir, const char *path, const char *sna
     struct admin_response status;
     uint64_t slot;
     if (snapshot_client_find_slot(state_dir, snapshot, &slot) < 0 || /* makes the store current */
-        asking_call_with(state_dir, "status", NULL, -1, REPLY_MS, &status) < 0)
+        asking_call(state_dir, "status", NULL, &status) < 0)
         return -1;
     const msgpack_object_array *all =
         admin_get_array(admin_get(&status.result, "jobs"), "restores");
@@ -127,9 +128,9 @@ int jobs_change_files(struct running_job *j, const char *snapshot, const char *d
     j->confirmed_ns = clock_now_ns();
     int rc = snapshot_client_job(j->state_dir, JOB_CHANGE, &j->job);
     if (rc == ESTALE)
-        complain("snapshot '%s' has been deleted; see paxfs snapshot list", snapshot);
+        complain("snapshot '%s' has been deleted; see %s", snapshot, COMMAND("snapshot list"));
     else if (rc > 0)
-        complain(DISPLACED);
+        complain(DISPLACED, COMMAND("status"));
     return rc ? -1 : 0;
 }
 
@@ -142,7 +143,7 @@ int jobs_confirm(struct running_job *j)
     if (rc == 0)
         j->confirmed_ns = clock_now_ns();
     if (rc == ENOENT)
-        complain(DISPLACED);
+        complain(DISPLACED, COMMAND("status"));
     return rc == ENOENT ? -1 : 0;
 }
 

@@ -8,6 +8,7 @@
 #include "fs/store/snapshot_diff/tree_listing.h"
 #include "mount-helper/cli/snapshot/differences.h"
 #include "mount-helper/complain.h"
+#include "node/state/advice.h"
 
 static int fail(int rc)
 {
@@ -77,8 +78,8 @@ int listing_fetch(const struct listing_request *request, struct mirror_plan *p)
     pack_key_bool(&params, "complete", request->is_complete);
     int rc = differences_receive(request->state_dir, "snapshot_listing", &params, &received);
     if (rc == 1 && !request->new[0]) /* two snapshots cannot be out of date */
-        complain("snapshot restore: no majority confirmed that this host is up to date; see paxfs "
-                 "status");
+        complain("snapshot restore: no majority confirmed that this host is up to date; see %s",
+                 COMMAND("status"));
     else if (rc >= 0)
         rc = parse(&received, p);
     buffer_deinit(&params);

@@ -10,7 +10,7 @@
 #include "mount-helper/cli/snapshot/wrappers.h"
 #include "rpc/admin.h"
 
-enum { QUORUM_MS = 15000, LINE_SIZE = 1024 };
+enum { LINE_SIZE = 1024 };
 
 static int fail(struct lock_list *list, const char *cause)
 {
@@ -59,7 +59,7 @@ static int ask_daemon(const char *state_dir, uint64_t ino, struct lock_list *lis
     struct buffer params = {0};
     pack_map(&params, 1);
     pack_key_u64(&params, "inode", ino);
-    int rc = admin_call(state_dir, "locks_below", &params, -1, QUORUM_MS, &response);
+    int rc = admin_call(state_dir, "locks_below", &params, -1, ADMIN_REPLY_MS, &response);
     buffer_deinit(&params);
     if (rc < 0)
         return rc == -ETIMEDOUT ? fail(list, "no quorum has replied") : 1;

@@ -11,9 +11,10 @@
 
 #include "mount-helper/cli/snapshot/lock_list.h"
 #include "mount-helper/complain.h"
+#include "node/state/advice.h"
 #include "rpc/admin.h"
 
-enum { SHOWN_MAX = 10, BREAK_MS = 15000 };
+enum { SHOWN_MAX = 10 };
 
 /* What a search does with a PID lock, which is the lock of a directory. */
 enum pid_lock_action {
@@ -48,10 +49,11 @@ static int by_inode_and_host(const void *left, const void *right)
 static void report(const struct search *s, const struct listed_lock *l)
 {
     bool is_silent = strcmp(l->state, "silent") == 0;
-    complain("%.1500s has %s %s lock of process %d on host %s%s%s", s->path,
+    complain("%.1500s has %s %s lock of process %d on host %s%s", s->path,
              l->is_exclusive ? "an exclusive" : "a shared", l->kind, (int)l->pid, l->host,
-             is_silent ? ", which is unresponsive; if it has failed, run paxfs fence " : "",
-             is_silent ? l->host : "");
+             is_silent ? FORMATTED(", which is unresponsive; if it has failed, run %s",
+                                   COMMAND("fence %s", l->host))
+                       : "");
 }
 
 static const struct listed_lock *first_lock(const struct search *s, uint64_t ino)
@@ -80,7 +82,7 @@ static void break_lock(const struct search *s, uint64_t ino)
     struct buffer params = {0};
     pack_map(&params, 1);
     pack_key_u64(&params, "inode", ino);
-    if (admin_call(s->state_dir, "lock_break", &params, -1, BREAK_MS, &response) == 0)
+    if (admin_call(s->state_dir, "lock_break", &params, -1, ADMIN_REPLY_MS, &response) == 0)
         admin_response_deinit(&response);
     buffer_deinit(&params);
 }
@@ -202,14 +204,14 @@ int locks_in_use_check(const struct place *target, bool is_dry_run)
     }
     close(parent);
     if (s.found > SHOWN_MAX)
-        complain("more locks are not shown; see paxfs locks");
+        complain("more locks are not shown; see %s", COMMAND("locks"));
     if (s.found > 0)
         complain("cannot restore %s: it is in use; stop the programs that hold these locks, or use "
                  "--ignore-locks, which can corrupt their files",
                  target->path);
     else if (problem)
-        complain("cannot check %.1500s for locks: %s; try again as root when paxfs status shows a "
-                 "quorum, or stop its programs and use --ignore-locks",
-                 s.path, problem);
+        complain("cannot check %.1500s for locks: %s; try again as root when %s shows a quorum, or "
+                 "stop its programs and use --ignore-locks",
+                 s.path, problem, COMMAND("status"));
     return s.found > 0 || problem ? -1 : 0;
 }

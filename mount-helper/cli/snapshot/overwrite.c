@@ -14,16 +14,20 @@
 #include "mount-helper/cli/snapshot/rights_forecast.h"
 #include "mount-helper/cli/snapshot/space_forecast.h"
 #include "mount-helper/complain.h"
+#include "node/state/advice.h"
 
 enum { ERRORS_SHOWN_MAX = 20 };
 
 /* ---- errors and progress ---- */
 
-static const char *remedy_for(int error)
+static const char *remedy_for(int error, char out[ADVICE_SIZE])
 {
     if (error == EROFS)
-        return "; this mount is read-only, or the directory is exclusive and this host does not "
-               "own it (see paxfs quota list)";
+        return advice_format(
+            out,
+            "; this mount is read-only, or the directory is exclusive and this host does not "
+            "own it (see %s)",
+            COMMAND("quota list"));
     if (error == EDQUOT)
         return "; raise the limit with paxfs quota set";
     if (error == ENOSPC)
@@ -44,7 +48,8 @@ static void on_error(void *overwrite, const char *verb, const struct mirror_entr
     const char *cause = o->is_volume && error == EMLINK
                             ? "its other name is in another quota; see paxfs quota remove"
                             : mirror_strerror(error);
-    complain("cannot %s %.1500s: %s%s", verb, path ? path : e->name, cause, remedy_for(error));
+    complain("cannot %s %.1500s: %s%s", verb, path ? path : e->name, cause,
+             remedy_for(error, (char[ADVICE_SIZE]){0}));
     free(path);
 }
 

@@ -15,6 +15,7 @@
 #include "mount-helper/cli/common/locate.h"
 #include "mount-helper/complain.h"
 #include "mount-helper/mount_fault.h"
+#include "node/state/advice.h"
 
 #define DIRECTORY (O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
 
@@ -176,9 +177,10 @@ int place_open_parent(const struct place *p, const char *snapshot)
     if (dir >= 0)
         return descend(dir, p, snapshot ? p->mount_size : 0, snapshot);
     if (errno == ENOENT)
-        complain("snapshot '%s' does not exist; see paxfs snapshot list", snapshot);
+        complain("snapshot '%s' does not exist; see %s", snapshot, COMMAND("snapshot list"));
     else
         complain("cannot open %s: %s%s", root, strerror(errno),
-                 errno == EACCES ? "; run as root, or see paxfs snapshot access" : "");
+                 errno == EACCES ? FORMATTED("; run as root, or see %s", COMMAND("snapshot access"))
+                                 : "");
     return -1;
 }

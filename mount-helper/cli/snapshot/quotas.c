@@ -16,12 +16,12 @@
 
 #define DIRECTORY (O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
 
-enum { REPLY_MS = 30000, POLL_US = 100000, SETTLE_POLLS = 15 };
+enum { POLL_US = 100000, SETTLE_POLLS = 15 };
 
 bool quotas_are_accessible(const char *state_dir)
 {
     struct admin_response response;
-    if (admin_call(state_dir, "quota_list", NULL, -1, REPLY_MS, &response) < 0)
+    if (admin_call(state_dir, "quota_list", NULL, -1, ADMIN_REPLY_MS, &response) < 0)
         return false;
     bool is_served = !response.error[0];
     admin_response_deinit(&response);
@@ -34,7 +34,7 @@ static int list(const char *state_dir, const char *key, uint64_t value,
     struct buffer params = {0};
     pack_map(&params, 1);
     pack_key_u64(&params, key, value);
-    int rc = asking_call(state_dir, "quota_list", &params, REPLY_MS, response);
+    int rc = asking_call(state_dir, "quota_list", &params, response);
     buffer_deinit(&params);
     return rc < 0 ? -1 : 0;
 }
@@ -222,7 +222,7 @@ static int set_like(const char *state_dir, uint64_t ino, const msgpack_object *q
     pack_key_u64(&params, "inode", ino);
     pack_key_u64(&params, "bytes", admin_get_u64(quota, "limit_bytes", 0));
     pack_key_u64(&params, "inodes", admin_get_u64(quota, "limit_inodes", 0));
-    while (waits && asking_call(state_dir, "quota_set", &params, REPLY_MS, &response) == 0) {
+    while (waits && asking_call(state_dir, "quota_set", &params, &response) == 0) {
         waits = admin_get_bool(&response.result, "busy", false);
         admin_response_deinit(&response);
         usleep(POLL_US);

@@ -28,6 +28,7 @@
 #include "mount-helper/cli/snapshot/volume_guard.h"
 #include "mount-helper/cli/snapshot/usage.h"
 #include "mount-helper/complain.h"
+#include "node/state/advice.h"
 
 enum { SUFFIX_SIZE = 48, ATTEMPTS_MAX = 100 };
 
@@ -201,7 +202,7 @@ static int find_places(struct restore *r, const char *path, const char *to, bool
     if (place_find(path, &r->source) < 0 || place_find(to ? to : path, &r->target) < 0)
         return -1;
     if (!tree_snapshot_is_name(r->snapshot, strlen(r->snapshot)))
-        complain("snapshot '%s' does not exist; see paxfs snapshot list", r->snapshot);
+        complain("snapshot '%s' does not exist; see %s", r->snapshot, COMMAND("snapshot list"));
     else if (!r->source.mount_size)
         complain("%s is not below a paxfs mount point; give the file's path in the mount", path);
     else if (!place_name(&r->target)[0] && !is_in_place)

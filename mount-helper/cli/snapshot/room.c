@@ -5,8 +5,6 @@
 #include "mount-helper/cli/common/asking.h"
 #include "mount-helper/complain.h"
 
-enum { REPLY_MS = 30000 };
-
 static int ask(const char *state_dir, uint64_t ino, uint64_t start, uint64_t end,
                struct admin_response *response)
 {
@@ -16,7 +14,7 @@ static int ask(const char *state_dir, uint64_t ino, uint64_t start, uint64_t end
     pack_key_u64(&params, "inode", ino);
     pack_key_u64(&params, "start", start);
     pack_key_u64(&params, "end", end);
-    int rc = admin_call(state_dir, "restore_room", &params, -1, REPLY_MS, response);
+    int rc = admin_call(state_dir, "restore_room", &params, -1, ADMIN_REPLY_MS, response);
     buffer_deinit(&params);
     if (rc == 0 && (!response->error[0] || strstr(response->error, "unknown method")))
         return 0;

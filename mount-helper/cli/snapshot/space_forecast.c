@@ -19,6 +19,7 @@
 #include "fs/store/versions.h"
 #include "fs/tree_snapshot.h"
 #include "mount-helper/complain.h"
+#include "node/state/advice.h"
 
 enum { POLL_US = 100000, SETTLE_POLLS = 15 };
 enum { CHANGE_PRICE_MAX = 5 * XATTR_TOTAL_MAX_BYTES }; /* without the file's data */
@@ -266,8 +267,8 @@ int space_forecast_check(const char *state_dir, struct mirror_plan *p, const cha
     if (room_of_cluster(state_dir, &f.room) < 0)
         return -1;
     if (!f.room.is_known)
-        complain("warning: the running daemon is too old to check the space for a restore; run "
-                 "paxfs restart");
+        complain("warning: the running daemon is too old to check the space for a restore; run %s",
+                 COMMAND("restart"));
     if (has_undo && f.room.snapshot_count >= TREE_SNAPSHOTS_MAX) {
         complain("cannot create the undo snapshot: there are too many snapshots; delete one, or "
                  "use --in-place --no-undo");

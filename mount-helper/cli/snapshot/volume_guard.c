@@ -7,6 +7,7 @@
 
 #include "fs/fuse/system/mountinfo.h"
 #include "mount-helper/complain.h"
+#include "node/state/advice.h"
 #include "volumes/volume.h"
 
 /* @path is relative to the mount, and is empty for its root. */
@@ -48,8 +49,9 @@ int volume_guard_check(const struct place *target, bool is_in_place)
         if (v->user_count == 0 || !affects(path, v->name, is_in_place))
             continue;
         complain("cannot restore %s: volume '%s' is in use on host %s; stop its containers, or if "
-                 "that host has failed, run paxfs volume release %s %s",
-                 target->path, v->name, v->hosts[0], v->name, v->hosts[0]);
+                 "that host has failed, run %s",
+                 target->path, v->name, v->hosts[0],
+                 COMMAND("volume release %s %s", v->name, v->hosts[0]));
         rc = -1;
     }
     free(list.items);

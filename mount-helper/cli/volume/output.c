@@ -4,6 +4,7 @@
 
 #include "base/escape.h"
 #include "base/units.h"
+#include "node/state/advice.h"
 
 void volume_output_pack(struct buffer *b, const struct volume_info *info, enum volume_listing kind)
 {
@@ -52,7 +53,7 @@ static void print_use(const struct volume_info *info)
     for (uint32_t i = 0; i < info->barred.count; i++)
         printf(" (%s is barred)", ESCAPED(info->barred.names[i]));
     if (info->is_unprotected)
-        fputs(" (not protected until paxfs upgrade finish)", stdout);
+        printf(" (not protected until %s)", ESCAPED(COMMAND("upgrade finish")));
     puts(info->is_restoring ? " (unfinished restore)" : "");
 }
 

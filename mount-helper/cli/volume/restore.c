@@ -6,6 +6,7 @@
 #include <sys/param.h>
 
 #include "mount-helper/cli/snapshot/overwrite.h"
+#include "node/state/advice.h"
 
 struct restore {
     struct overwrite run; /* first, so that a step can convert its argument */
@@ -60,13 +61,15 @@ static int fail_shortage(const struct restore *r)
     const struct shortage *s = &r->run.shortage;
     enum volume_code code = s->quota ? VOLUME_TOO_SMALL : VOLUME_NO_SPACE;
     char message[VOLUME_MESSAGE_SIZE];
+    char text[ADVICE_SIZE];
     const char *remedy = "raise the limit with paxfs quota set";
     if (s->quota == r->run.plan.target.entries[0]->file->ino)
         remedy = "give the volume a larger size";
     else if (!s->quota && !s->is_quota)
-        remedy = NO_SPACE_REMEDY;
+        remedy = advice_format(text, "%s", NO_SPACE_REMEDY);
     else if (!s->quota)
-        remedy = "raise the limit above the volumes with paxfs quota set, " NO_SPACE_REMEDY;
+        remedy = advice_format(text, "raise the limit above the volumes with paxfs quota set, %s",
+                               NO_SPACE_REMEDY);
     snprintf(message, sizeof message, "%.600s; %s; %s%s", s->cause, describe_refusal(r), remedy,
              !s->quota && r->run.has_undo ? "; --no-undo needs less space" : "");
     if (!s->quota && !s->lacks_inodes)

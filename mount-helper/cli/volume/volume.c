@@ -175,7 +175,9 @@ static bool run_access(struct invocation *c)
         return false;
     volume_output_pack(&c->json, &c->info, LISTING_VOLUMES);
     report(c, "volume %s is now %s%s\n", c->first, c->second,
-           c->info.is_unprotected ? ", but not protected until paxfs upgrade finish" : "");
+           c->info.is_unprotected
+               ? FORMATTED(", but not protected until %s", COMMAND("upgrade finish"))
+               : "");
     return true;
 }
 
@@ -236,8 +238,9 @@ static bool run_remove(struct invocation *c)
         return false;
     report(c, "removed volume %s\n", c->first);
     if (retention_s && !c->as_json)
-        advice_print(stdout, "to recover it within %s, run paxfs volume undelete %s",
-                     format_duration(retention_s, duration), c->first);
+        advice_print(stdout, "to recover it within %s, run %s",
+                     format_duration(retention_s, duration),
+                     COMMAND("volume undelete %s", c->first));
     return true;
 }
 
@@ -372,7 +375,7 @@ int command_volume(int argc, char **argv)
     pack_end_map(&c.json, map);
     if (!is_done) /* complain() would escape the message again */
         fprintf(stderr, "paxfs: %s\n",
-                escape_line(ADVISED(c.error.message), (char[ESCAPED_SIZE]){0}, ESCAPED_SIZE));
+                escape_line(c.error.message, (char[ESCAPED_SIZE]){0}, ESCAPED_SIZE));
     if (is_done && c.as_json)
         is_done = print_packed(stdout, &c.json, print_json) == 0;
     else

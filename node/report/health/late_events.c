@@ -30,8 +30,10 @@ static void add_oldest(const struct notify_thread *t, uint64_t seconds, struct h
     bool is_in_use = atomic_load(&t->is_oldest_in_use);
     struct reason *r = health_add_reason(
         health, IMPACT_NONE, "notify_waits", "%s. To see the name, run: find %s -inum %" PRIu64,
-        is_in_use ? "close all files, mounts and working directories at or below that name"
-                  : "end the blocked call that paxfs ps shows, or resume the process paxfs-notify",
+        is_in_use
+            ? "close all files, mounts and working directories at or below that name"
+            : FORMATTED("end the blocked call that %s shows, or resume the process paxfs-notify",
+                        STORE_COMMAND("ps")),
         SHELL_WORD(t->host->mount.dir), ino);
     (void)snprintf(r->text, sizeof r->text,
                    "the inotify events for inode %" PRIu64 " have waited for %" PRIu64

@@ -7,6 +7,7 @@
 #include "node/host/roster.h"
 #include "node/members/hello.h"
 #include "node/members/recovery.h"
+#include "node/state/advice.h"
 #include "rpc/security.h"
 
 /* The mask of the disconnected members whose last error contains @text. */
@@ -55,7 +56,7 @@ uint32_t remedy_lost_logs(const struct host *h)
     return failed_with(h, HELLO_LOST_LOG);
 }
 
-const char *remedy_unreachable(const struct host *h, uint32_t index)
+const char *remedy_unreachable(const struct host *h, uint32_t index, char out[ADVICE_SIZE])
 {
     if (failed_with(h, RECOVERY_REFUSAL) >> index & 1)
         return "follow the advice under second_cluster";
@@ -76,13 +77,15 @@ const char *remedy_unreachable(const struct host *h, uint32_t index)
     if (remedy_suspects_recovery(h, roster_everyone(h)))
         return "if another member now runs a recovered cluster, leave that host stopped. Otherwise "
                "run paxfs start on that host, or check the network connection to it";
-    if (h->membership.members[index].is_light)
-        return "run paxfs start on that host, or check the network connection to it. If it is "
-               "retired, remove it with paxfs member remove";
+    const struct member *m = &h->membership.members[index];
+    const char *start = "run paxfs start on that host, or check the network connection to it";
+    if (m->is_light)
+        return advice_format(out, "%s. If it is retired, remove it with %s", start,
+                             STORE_COMMAND("member remove %s", m->name));
     if (h->config.local[0])
-        return "run paxfs start on that host, or check the network connection to it. If its public "
-               "address has changed, run paxfs member set-addr NAME --advertise ADDR here";
-    return "run paxfs start on that host, or check the network connection to it";
+        return advice_format(out, "%s. If its public address has changed, run %s", start,
+                             STORE_COMMAND("member set-addr %s --advertise ADDR", m->name));
+    return start;
 }
 
 const char *remedy_mount(const struct host *h, const char *dir, char out[ADVICE_SIZE])
@@ -111,10 +114,10 @@ const char *remedy_fence(const struct host *h, uint32_t index, char out[ADVICE_S
         snprintf(steps, sizeof steps,
                  "on %s, unmount and mount again; paxfs status there shows the commands", m->name);
     if (m->is_arbiter)
-        snprintf(out, ADVICE_SIZE, "run paxfs unfence %s", m->name);
+        snprintf(out, ADVICE_SIZE, "run %s", STORE_COMMAND("unfence %s", m->name));
     else if (m->fences.is_host_fenced)
-        snprintf(out, ADVICE_SIZE, "stop the old services of %s, and run paxfs unfence %s%s%.3000s",
-                 m->name, m->name, steps[0] ? "; then " : "", steps);
+        snprintf(out, ADVICE_SIZE, "stop the old services of %s, and run %s%s%.3000s", m->name,
+                 STORE_COMMAND("unfence %s", m->name), steps[0] ? "; then " : "", steps);
     else
         snprintf(out, ADVICE_SIZE, "%s", steps);
     return out;
@@ -123,11 +126,12 @@ const char *remedy_fence(const struct host *h, uint32_t index, char out[ADVICE_S
 const char *remedy_replace(const struct member *m, char out[ADVICE_SIZE])
 {
     if (m->role == MEMBER_LEARNER && !m->wants_vote)
-        snprintf(out, ADVICE_SIZE, "paxfs member remove %s, then paxfs member add %s %s", m->name,
-                 m->name, m->is_light ? "--light" : "--learner");
+        snprintf(out, ADVICE_SIZE, "%s, then %s", STORE_COMMAND("member remove %s", m->name),
+                 STORE_COMMAND("member add %s %s", m->name, m->is_light ? "--light" : "--learner"));
     else
-        snprintf(out, ADVICE_SIZE, "paxfs member replace %s NEW%s", m->name,
-                 m->is_arbiter ? " --arbiter" : "");
+        snprintf(
+            out, ADVICE_SIZE, "%s",
+            STORE_COMMAND("member replace %s NEW%s", m->name, m->is_arbiter ? " --arbiter" : ""));
     return out;
 }
 
@@ -136,9 +140,9 @@ void remedy_suggest_stale_access(const struct host *h, struct health *health)
     if (h->config.is_arbiter || h->membership.level < LEVEL_TWELFTH ||
         h->membership.stale_access != STALE_ACCESS_UNDECIDED)
         return;
-    struct reason *r = health_add_reason(
-        health, IMPACT_NONE, "stale_open",
-        "run paxfs config set stale-access root, or set it to all if other users need that view");
+    struct reason *r = health_add_reason(health, IMPACT_NONE, "stale_open",
+                                         "run %s, or set it to all if other users need that view",
+                                         COMMAND("config set stale-access root"));
     snprintf(r->text, sizeof r->text,
              "all users can enter .paxfs/stale, a second path to every file, which bypasses rules "
              "for paths such as those of a web server");

@@ -14,7 +14,7 @@ uint32_t remedy_lost_logs(const struct host *h);
 /* Adds `second_cluster` on either side of a recovery (node/members/recovery.h). */
 void remedy_report_second_cluster(const struct host *h, struct health *health);
 /* The steps for the member at @index, which is not connected. */
-const char *remedy_unreachable(const struct host *h, uint32_t index);
+const char *remedy_unreachable(const struct host *h, uint32_t index, char out[ADVICE_SIZE]);
 /* The command that mounts this filesystem on @dir, with its earlier options. */
 const char *remedy_mount(const struct host *h, const char *dir, char out[ADVICE_SIZE]);
 /* The steps that replace this host's mount. */

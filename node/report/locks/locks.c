@@ -9,6 +9,7 @@
 #include "fs/store/read/lock_query.h"
 #include "node/host/operator.h"
 #include "node/host/roster.h"
+#include "node/state/advice.h"
 
 struct listing {
     const struct host *host;
@@ -103,9 +104,9 @@ void locks_on_request(void *host, struct admin_request *r, const msgpack_object 
     struct buffer b = {0};
     int rc = locks_pack(host, &b);
     if (rc < 0) {
-        char error[128];
-        snprintf(error, sizeof error, "locks: cannot read the lock table: %s; see paxfs status",
-                 strerror(-rc));
+        char error[ADMIN_ERROR_SIZE];
+        snprintf(error, sizeof error, "locks: cannot read the lock table: %s; see %s",
+                 strerror(-rc), COMMAND("status"));
         admin_reply_error(r, error);
     } else {
         admin_reply(r, &b);
@@ -118,7 +119,7 @@ static void on_broken(void *context, int error, const struct fs_outcome *outcome
     struct admin_request *r = context;
     struct buffer b = {0};
     if (error || outcome->error) {
-        operator_reply_error(r, "locks", error);
+        operator_reply_error(r, error);
         return;
     }
     pack_map(&b, 1);

@@ -30,6 +30,8 @@ static inline const msgpack_object_array *array_of(const msgpack_object *map, co
 void render_wrapped(FILE *out, int indent, const char *raw);
 /* Prints a line of the status with the label @what. */
 void render_line(FILE *out, const char *what, const char *text);
+/* The same without wrapping, for a text that may contain a command to be pasted. */
+void render_whole_line(FILE *out, const char *what, const char *text);
 /* Formats the milliseconds in @key for 6 columns. Returns "-" if @key is missing. */
 const char *render_elapsed(const msgpack_object *map, const char *key, char *out);
 

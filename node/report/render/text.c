@@ -9,22 +9,13 @@
 
 enum { COLUMNS = 80 };
 
-/* A word in shell quotes can contain spaces, and must stay as it is in order to be pasted. */
-static int word_size(const char *text)
-{
-    const char *at = text, *closing;
-    while (text[0] == '\'' && (*at == '\'' || *at == '"') && (closing = strchr(at + 1, *at)))
-        at = closing + 1;
-    return (int)(at - text) + (int)strcspn(at, " ");
-}
-
 void render_wrapped(FILE *out, int indent, const char *raw)
 {
     const char *text = ESCAPED(raw);
     int at = indent;
     bool is_first = true; /* the next word is the first of its line */
     while (*text) {
-        int size = word_size(text);
+        int size = (int)strcspn(text, " ");
         if (!is_first && at + 1 + size > COLUMNS) {
             fprintf(out, "\n%*s", indent, "");
             at = indent;
@@ -41,7 +32,12 @@ void render_wrapped(FILE *out, int indent, const char *raw)
 void render_line(FILE *out, const char *what, const char *text)
 {
     fprintf(out, "  %-8s", what);
-    render_wrapped(out, 10, ADVISED(text));
+    render_wrapped(out, 10, text);
+}
+
+void render_whole_line(FILE *out, const char *what, const char *text)
+{
+    advice_print(out, "  %-8s%s", what, text);
 }
 
 const char *render_elapsed(const msgpack_object *map, const char *key, char *out)

@@ -22,7 +22,7 @@ void render_verify(FILE *out, const msgpack_object *result)
 {
     static const char *const verdicts[] = {
         "all members have the same digest",
-        "some members did not respond; the others have the same digest. See paxfs status",
+        "some members did not respond; the others have the same digest",
         ("THE REPLICAS DIFFER: " ADVICE_DIGEST_DIFFERS),
     };
     char name[TEXT_ROOM], digest[TEXT_ROOM];
@@ -44,10 +44,11 @@ void render_verify(FILE *out, const msgpack_object *result)
         verdict = "some members were not compared; the others have the same digest";
     if (code == VERIFY_NO_ANSWER && responses == 0)
         verdict = "no member responded, so nothing was compared; this host has no quorum or is "
-                  "busy. See paxfs status";
+                  "busy";
     else if (code == VERIFY_NO_ANSWER && responses == 1 && members->size == 0)
-        verdict = "the other members did not respond, so nothing was compared. See paxfs status";
-    fprintf(out, "slot %" PRIu64 ": %s\n", admin_get_u64(result, "slot", 0), verdict);
+        verdict = "the other members did not respond, so nothing was compared";
+    advice_print(out, "slot %" PRIu64 ": %s%s", admin_get_u64(result, "slot", 0), verdict,
+                 code == VERIFY_NO_ANSWER ? FORMATTED(". See %s", COMMAND("status")) : "");
 }
 
 /* A difference takes precedence over a missing answer, and over the daemon's own result. */

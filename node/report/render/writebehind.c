@@ -13,13 +13,14 @@
 enum { LINE_SIZE = 2 * TEXT_ROOM };
 
 /* Why write-behind is not in effect on this host although it is on, or NULL. */
-static const char *inactive_reason(const msgpack_object *ahead)
+static const char *inactive_reason(const msgpack_object *ahead, char out[ADVICE_SIZE])
 {
     char why[TEXT_ROOM];
     admin_get_text(ahead, "why_not", why, sizeof why, "");
     if (strcmp(why, "level") == 0)
-        return "write-behind needs feature level 4; upgrade all hosts, then run paxfs "
-               "upgrade finish";
+        return advice_format(out,
+                             "write-behind needs feature level 4; upgrade all hosts, then run %s",
+                             COMMAND("upgrade finish"));
     if (strcmp(why, "sync") == 0)
         return "the mount has the option sync";
     if (strcmp(why, "reads") == 0)
@@ -27,8 +28,9 @@ static const char *inactive_reason(const msgpack_object *ahead)
     if (strcmp(why, "arbiter") == 0)
         return "the arbiter votes in place of a host that stores the files";
     if (strcmp(why, "holder") == 0)
-        return "the daemon has no paxfs-holder, or an outdated one; run paxfs stop, then "
-               "paxfs start";
+        return advice_format(out,
+                             "the daemon has no paxfs-holder, or an outdated one; run %s, then %s",
+                             COMMAND("stop"), COMMAND("start"));
     return strcmp(why, "space") == 0
                ? "the cluster or the local disk has too little free space, or the capacity is not "
                  "known yet"
@@ -38,7 +40,7 @@ static const char *inactive_reason(const msgpack_object *ahead)
 void render_ahead(FILE *out, const msgpack_object *ahead)
 {
     bool is_on = admin_get_bool(ahead, "on", false);
-    const char *why = is_on ? inactive_reason(ahead) : NULL;
+    const char *why = is_on ? inactive_reason(ahead, (char[ADVICE_SIZE]){0}) : NULL;
     fputs(is_on ? "on: write-behind is enabled. A returned change survives the failure of a "
                   "minority of\n"
                   "the voters; after fsync it also survives a power cut of all hosts.\n"
@@ -47,8 +49,8 @@ void render_ahead(FILE *out, const msgpack_object *ahead)
     if (why)
         advice_print(out, "not in effect on this host, where every change is synchronous: %s", why);
     if (!is_on && !admin_get_bool(ahead, "decided", true))
-        advice_print(
-            out, "this is the default after an upgrade; to enable write-behind: paxfs ahead on");
+        advice_print(out, "this is the default after an upgrade; to enable write-behind: %s",
+                     COMMAND("ahead on"));
 }
 
 static const char *loss_text(const msgpack_object *loss, char out[LINE_SIZE])
@@ -112,7 +114,7 @@ void render_writebehind(FILE *out, const msgpack_object *status)
     if (!is_map(ahead))
         return;
     uint64_t changes = admin_get_u64(ahead, "changes", 0);
-    const char *why = inactive_reason(ahead);
+    const char *why = inactive_reason(ahead, (char[ADVICE_SIZE]){0});
     if (changes)
         snprintf(line, sizeof line, "%" PRIu64 " changes (%s) are in the write-behind buffer",
                  changes, units_bytes(admin_get_u64(ahead, "bytes", 0), bytes));
@@ -124,8 +126,8 @@ void render_writebehind(FILE *out, const msgpack_object *status)
         snprintf(line, sizeof line, "off%s",
                  admin_get_bool(ahead, "decided", true)
                      ? ""
-                     : " by default; to enable write-behind: paxfs ahead on");
-    render_line(out, "ahead", line);
+                     : FORMATTED(" by default; to enable write-behind: %s", COMMAND("ahead on")));
+    render_whole_line(out, "ahead", line);
     render_claims(out, ahead);
     for (uint32_t i = 0; losses && i < losses->size; i++)
         render_line(out, "LOST", loss_text(&losses->ptr[i], line));

@@ -1,56 +1,39 @@
-/* The completion of advised commands, and the merging of mount options. */
+/* Advised commands, and the merging of mount options. */
 #include <criterion/criterion.h>
+#include <string.h>
 
 #include "base/limits.h"
 #include "mount-helper/kept_options.h"
 #include "node/state/advice.h"
 
-static void expect_completed(const char *text, const char *wanted)
-{
-    const char *found = ADVISED(text);
-    cr_expect_str_eq(found, wanted, "%s", found);
-    found = ADVISED(wanted);
-    cr_expect_str_eq(found, wanted, "completed twice: %s", found);
-}
+#define EXPECT_TEXT(found, wanted) cr_expect(strcmp(found, wanted) == 0, "%s", found)
 
 Test(advice, commands_name_the_state_directory)
 {
+    EXPECT_TEXT(COMMAND("stop"), "paxfs stop");
     advice_set_state("/s");
-    expect_completed("run paxfs stop, then paxfs start",
-                     "run paxfs stop --state /s, then paxfs start --state /s");
-    expect_completed("(paxfs member remove n2). See 'paxfs status'.",
-                     "(paxfs member remove n2 --state /s). See 'paxfs status --state /s'.");
-    expect_completed("paxfs backup forget DIR --host NAME if so",
-                     "paxfs backup forget DIR --host NAME --state /s if so");
-    expect_completed("on n2, free space. Then run paxfs ps",
-                     "on n2, free space. Then run paxfs ps --state /s");
+    EXPECT_TEXT(COMMAND("member remove %s", "there"), "paxfs member remove there --state /s");
+    EXPECT_TEXT(STORE_COMMAND("ps"), "paxfs ps --state /s");
     advice_set_state("/it's mine");
-    expect_completed("paxfs start", "paxfs start --state '/it'\"'\"'s mine'");
+    EXPECT_TEXT(COMMAND("start"), "paxfs start --state '/it'\"'\"'s mine'");
 }
 
 Test(advice, other_text_stays)
 {
-    static const char *const texts[] = {"on n2, run paxfs stop, then paxfs start",
-                                        "run on another host: paxfs member add n3",
-                                        "run paxfs start on n2",
-                                        "see paxfs status there",
-                                        "see paxfs ahead --help",
-                                        "/srv/paxfs status",
-                                        "paxfs stopped",
-                                        "paxfs umount /mnt",
-                                        "paxfs "};
+    char text[64] = "";
+    FILE *out = fmemopen(text, sizeof text, "w");
     advice_set_state("/s");
-    for (size_t i = 0; i < ARRAY_COUNT(texts); i++)
-        expect_completed(texts[i], texts[i]);
+    advice_print(out, "cannot read %s", "old paxfs status.txt");
+    fclose(out);
+    EXPECT_TEXT(text, "cannot read old paxfs status.txt\n");
 }
 
 Test(advice, an_arbiter_refers_to_another_host)
 {
     advice_set_state("/s");
     advice_set_arbiter(true);
-    expect_completed(
-        "paxfs unfence n2, or paxfs restart",
-        "paxfs unfence n2 on a host that stores the files, or paxfs restart --state /s");
+    EXPECT_TEXT(STORE_COMMAND("unfence n2"), "paxfs unfence n2 on a host that stores the files");
+    EXPECT_TEXT(COMMAND("restart"), "paxfs restart --state /s");
 }
 
 Test(kept_options, given_options_override_only_their_own_kind)

@@ -343,7 +343,7 @@ Test(render, versions_are_said_of_hosts_that_are_down_too_if_they_are_known)
     answer_close(&a);
 }
 
-/* A path has a line of its own, whatever its length: it is to be copied. */
+/* A path or a remedy stays on one line, whatever its length: it is to be copied. */
 Test(render, no_line_is_wider_than_a_terminal_and_no_word_is_cut)
 {
     struct answer a = {0};
@@ -360,15 +360,15 @@ Test(render, no_line_is_wider_than_a_terminal_and_no_word_is_cut)
     pack_key_text(&a.packed, "text",
                   "the disk of /var/lib/paxfs has 12 MiB left, less than 100: this host takes no "
                   "part until there is more of it");
-    pack_key_text(&a.packed, "what_to_do",
-                  "make room there; it then goes on by itself, and calls "
-                  "on its mount wait until then");
+    const char *remedy =
+        "free space on that disk, or else run paxfs member replace n2 NEW --state '/my  state'";
+    pack_key_text(&a.packed, "what_to_do", remedy);
     FILE *out = open_memstream(&text, &(size_t){0});
     render_status(out, answer_open(&a));
     fclose(out);
-    cr_expect(strstr(text, path), "%s", text);
+    cr_expect(strstr(text, path) && strstr(text, remedy), "%s", text);
     for (char *line = strtok(text, "\n"); line; line = strtok(NULL, "\n"))
-        cr_expect(strlen(line) <= 80 || strstr(line, path), "%s", line);
+        cr_expect(strlen(line) <= 80 || strstr(line, path) || strstr(line, remedy), "%s", line);
     free(text);
     answer_close(&a);
 }
