@@ -14,7 +14,7 @@ enum {
     STATUS_FINE = 0,        /* fine */
     STATUS_DEGRADED = 1,    /* degraded */
     STATUS_NOT_WORKING = 2, /* not working */
-    STATUS_NO_DAEMON = 3,   /* no daemon, or a wrong option */
+    STATUS_NO_DAEMON = 3,   /* no daemon, no access to it, or a wrong option */
 };
 
 /* paxfs verify */

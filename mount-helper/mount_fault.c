@@ -16,28 +16,28 @@
 /* The mount learns of the end of a fence one tick later than the store. */
 enum { CHECKS = 10, CHECK_US = 50000 };
 
-/* The status also has a reason `host_fenced` for each other fenced host, which its text names. */
-static bool is_own_fault(const msgpack_object *reason, const char *own_name)
+/* The status also has a reason `host_fenced` for each other fenced host. Up to version 0.14.1, a
+ * reason has no `member`. */
+static bool is_own_fault(const msgpack_object *status, const msgpack_object *reason)
 {
-    char code[32], text[ADVICE_SIZE];
+    char code[32], own[MEMBER_NAME_MAX + 1], member[MEMBER_NAME_MAX + 1];
+    bool is_fenced = admin_get_bool(admin_get(status, "fencing"), "host_fenced", false);
+    admin_get_text(admin_get(status, "node"), "name", own, sizeof own, "");
     admin_get_text(reason, "code", code, sizeof code, "");
-    admin_get_text(reason, "text", text, sizeof text, "");
-    text[strcspn(text, " ")] = '\0';
+    admin_get_text(reason, "member", member, sizeof member, is_fenced ? own : "");
     return strcmp(code, "mount_stopped") == 0 ||
-           (strcmp(code, "host_fenced") == 0 && strcmp(text, own_name) == 0);
+           (strcmp(code, "host_fenced") == 0 && strcmp(member, own) == 0);
 }
 
 static bool find_fault(const char *state_dir, char text[ADVICE_SIZE], char remedy[ADVICE_SIZE])
 {
     struct admin_response status;
-    char name[MEMBER_NAME_MAX + 1];
     if (daemon_status(state_dir, &status) < 0)
         return false;
-    admin_get_text(admin_get(&status.result, "node"), "name", name, sizeof name, "");
     const msgpack_object_array *reasons = admin_get_array(&status.result, "reasons");
     bool is_found = false;
     for (uint32_t i = 0; i < reasons->size && !is_found; i++) {
-        is_found = is_own_fault(&reasons->ptr[i], name);
+        is_found = is_own_fault(&status.result, &reasons->ptr[i]);
         admin_get_text(&reasons->ptr[i], "text", text, ADVICE_SIZE, "");
         admin_get_text(&reasons->ptr[i], "what_to_do", remedy, ADVICE_SIZE, "");
     }

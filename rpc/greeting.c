@@ -45,6 +45,7 @@ static void refuse(struct transport *t, struct connection *c, uint32_t index, co
         char text[sizeof t->peers[0].last_error];
         snprintf(text, sizeof text, "refused by this host: %s", reason);
         transport_set_error(t, c->index, text);
+        t->peers[c->index].failure = PEER_REFUSED;
     }
 }
 
@@ -161,9 +162,11 @@ void greeting_on_hello(struct transport *t, struct connection *c, const struct p
     }
     if (!c->dialled) {
         strangers_note(t, c, h->name, reason);
-        if (index != NOBODY && !t->peers[index].live)
+        if (index != NOBODY && !t->peers[index].live) {
+            t->peers[index].failure = PEER_REFUSED;
             snprintf(t->peers[index].last_error, sizeof t->peers[index].last_error,
                      "refused by this host: %s", reason);
+        }
     }
     refuse(t, c, index, reason, h->level);
 }
@@ -187,12 +190,22 @@ void greeting_on_outsider(struct transport *t, struct connection *c, const struc
     }
 }
 
+static enum peer_failure failure_of(const struct peer_refuse *r)
+{
+    if (strncmp(r->reason, RECOVERY_REFUSAL, strlen(RECOVERY_REFUSAL)) == 0)
+        return PEER_WAS_RECOVERED;
+    return strcmp(r->reason, HELLO_LOST_LOG) == 0 ? PEER_HAS_LOST_LOG : PEER_REFUSED;
+}
+
 void greeting_on_refuse(struct transport *t, struct connection *c, const struct peer_refuse *r)
 {
     char reason[sizeof t->peers[0].last_error];
     uint32_t index = c->index;
     snprintf(reason, sizeof reason, "refused by the peer: %.138s", r->reason);
+    bool was_probe = c->probed;
     transport_end(t, c, reason);
+    if (index != NOBODY && !was_probe && !t->peers[index].live)
+        t->peers[index].failure = failure_of(r);
     if (index == NOBODY || t->closing || !t->config.callbacks.on_refused)
         return; /* a stranger's word counts for nothing */
     t->config.callbacks.on_refused(t->config.callbacks.context, index,

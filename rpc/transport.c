@@ -42,6 +42,7 @@ void transport_set_error(struct transport *t, uint32_t index, const char *reason
     struct peer *p = &t->peers[index];
     bool is_new = p->announced || strcmp(p->last_error, reason) != 0;
     p->announced = false;
+    p->failure = PEER_FAILED_OTHERWISE;
     snprintf(p->last_error, sizeof p->last_error, "%s", reason);
     if (is_new)
         log_event(LOG_WARN, "event=peer_down peer=%s reason=\"%s\"", transport_name_of(t, index),
@@ -55,6 +56,7 @@ static void announce(struct transport *t, struct connection *c)
         return;
     p->announced = true;
     p->last_error[0] = '\0';
+    p->failure = PEER_FAILED_OTHERWISE;
     log_event(LOG_INFO, "event=peer_connected peer=%s remote=%s dialled=%d",
               transport_name_of(t, c->index), c->remote, c->dialled);
 }
@@ -101,11 +103,13 @@ static void note_end(struct transport *t, struct connection *c, bool was_live, b
         p->backoff_ns = BACKOFF_NS_MIN;
         p->expected_until_ns = now + EXPECTED_NS;
     }
-    if (c->channel && channel_was_refused(c->channel))
-        p->keys_refused++;
-    dialling_put_off(t, p, now);
     if (!was_refused) /* else the reason is already told */
         transport_set_error(t, c->index, dial_back_on_end(t, c, reason));
+    if (c->channel && channel_was_refused(c->channel)) {
+        p->keys_refused++;
+        p->failure = PEER_REJECTED_KEY;
+    }
+    dialling_put_off(t, p, now);
     if (was_live)
         t->config.callbacks.on_state(t->config.callbacks.context, c->index, false, reason);
 }
@@ -528,6 +532,7 @@ void transport_view(const struct transport *t, uint32_t index, struct transport_
     };
     if (!c)
         memcpy(view->last_error, p->last_error, sizeof view->last_error);
+    view->failure = p->failure;
 }
 
 static int allocate(struct transport *t)

@@ -155,6 +155,18 @@ bool transport_flush(struct transport *t);
  * being sent. */
 const struct transit *transport_transit(struct transport *t, bool polls, uint64_t now_ns);
 
+/* These refusals have no flag in PEER_REFUSE, so their beginnings are part of the wire format. */
+#define HELLO_LOST_LOG   "this host lost its log and is waiting to rejoin under a new node ID"
+#define RECOVERY_REFUSAL "this member was recovered as cluster "
+
+enum peer_failure {
+    PEER_FAILED_OTHERWISE,
+    PEER_REJECTED_KEY,
+    PEER_HAS_LOST_LOG,
+    PEER_WAS_RECOVERED,
+    PEER_REFUSED, /* by either side, for another reason */
+};
+
 struct transport_peer_view {
     bool connected;
     uint64_t queued_bytes, sent_frames, received_frames, dropped_frames;
@@ -164,6 +176,7 @@ struct transport_peer_view {
     uint64_t round_trip_us; /* the least of the last 5 minutes; 0: not known */
     const char *relayed_by; /* the member that passes on what goes to it; NULL: none */
     char last_error[160];   /* why it is not connected, as a person reads it */
+    enum peer_failure failure;
 };
 void transport_view(const struct transport *t, uint32_t index, struct transport_peer_view *view);
 

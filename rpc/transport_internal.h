@@ -50,6 +50,7 @@ struct peer {
     uint64_t unproved_ns[MEMBERS_MAX]; /* how long its link to each member has lacked a proof */
     bool announced;          /* that it is connected was logged */
     char last_error[sizeof((struct transport_peer_view){0}.last_error)];
+    enum peer_failure failure;
 };
 
 struct transport {

@@ -318,8 +318,8 @@ int command_umount(int argc, char **argv)
         return EXIT_FAILED;
     }
     int rc = mountinfo_resolve(argv[optind], dir);
+    struct mountinfo mount = {.user = 0};
     if (rc == 0) {
-        struct mountinfo mount;
         bool is_listed = mountinfo_at(dir, &mount) == 0;
         sync_before_unmount(dir);
         rc = mounting_unmount(dir, lazily);
@@ -335,7 +335,7 @@ int command_umount(int argc, char **argv)
     else if (rc == -EBUSY)
         complain("%s is in use; stop the programs that use it, or detach it: paxfs umount -l %s",
                  dir, SHELL_WORD(dir));
-    else if (rc == -EPERM && geteuid() != 0)
+    else if (rc == -EPERM && geteuid() != 0 && mount.user == geteuid())
         complain("fusermount3 did not unmount %s; if it is in use: paxfs umount -l %s", dir,
                  SHELL_WORD(dir));
     else

@@ -41,10 +41,10 @@ static int apply(const char *state_dir, const char *name, const char *value, int
         return fail_save(state_dir, name, saved);
     pack_map(&params, 1);
     pack_key_text(&params, "name", name);
-    int rc = admin_call(state_dir, "setting", &params, -1, ADMIN_REPLY_MS, &response);
+    int rc = admin_ask(state_dir, "setting", &params, -1, 0, &response);
     buffer_deinit(&params);
     if (rc < 0)
-        return asking_found_none(rc) ? SETTING_AT_START : SETTING_AFTER_RESTART;
+        return asking_found_none(-response.cause) ? SETTING_AT_START : SETTING_AFTER_RESTART;
     bool is_applied = admin_get_bool(&response.result, "is_applied", false);
     int error = (int)admin_get_u64(&response.result, "errno", 0);
     admin_response_deinit(&response);

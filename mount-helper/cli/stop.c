@@ -8,12 +8,14 @@
 
 #include "base/escape.h"
 #include "base/limits.h"
+#include "fs/fuse/system/mountinfo.h"
 #include "mount-helper/cli/common/asking.h"
 #include "mount-helper/cli/common/locate.h"
 #include "mount-helper/cli/common/usage.h"
 #include "mount-helper/complain.h"
 #include "mount-helper/containers.h"
 #include "mount-helper/daemon.h"
+#include "mount-helper/kept_options.h"
 #include "mount-helper/mounting.h"
 #include "mount-helper/next_daemon.h"
 #include "mount-helper/service.h"
@@ -36,7 +38,7 @@ static const char stop_usage[] =
     "usage: paxfs stop [--state DIR|MNT]\n"
     "Unmount and stop the daemon within 10 s. A leader first transfers leadership, so that the\n"
     "other hosts do not have to wait for a failover. If the daemon is starting, the command first\n"
-    "waits up to 15 s for it.\n";
+    "waits up to 15 s for it. If the daemon has died, the command removes its mount.\n";
 
 static void warn_if_needed(const char *state_dir)
 {
@@ -50,6 +52,15 @@ static void warn_if_needed(const char *state_dir)
         complain("warning: open files have buffered writes that no majority has confirmed, and "
                  "can lose their ends; see the events write_refused in the daemon's log");
     admin_response_deinit(&status);
+}
+
+/* Returns true if a killed daemon had left its mount on @dir. */
+static bool remove_dead_mount(const char *state_dir, char dir[PATH_MAX])
+{
+    struct mountinfo mount;
+    return kept_options_last_dir(state_dir, dir) && mountinfo_at(dir, &mount) == 0 &&
+           strcmp(mount.source, state_dir) == 0 && mounting_state(dir, state_dir) == MOUNT_DEAD &&
+           mounting_detach_dead(dir) == 0;
 }
 
 int command_stop(int argc, char **argv)
@@ -80,7 +91,12 @@ int command_stop(int argc, char **argv)
         }
         complain("warning: %s. Stopping the service now counts as a crash of this host", starting);
     }
-    if ((pid > 0 || !is_service) && request(state_dir, "stop") < 0)
+    bool was_dead = pid <= 0 && !was_mounted && remove_dead_mount(state_dir, dir);
+    if (pid <= 0 && !is_service && !was_dead && daemon_probe(state_dir) == -ENOENT) {
+        complain("stop: no daemon is running on %s, so there is nothing to stop", state_dir);
+        return EXIT_FAILED;
+    }
+    if ((pid > 0 || !(is_service || was_dead)) && request(state_dir, "stop") < 0)
         return EXIT_FAILED;
     if (pid > 0 && daemon_wait_gone(pid, STOP_MS) < 0) {
         complain(
@@ -94,7 +110,7 @@ int command_stop(int argc, char **argv)
     }
     if (holder > 0) /* its lock would make the next holder exit */
         (void)daemon_wait_gone(holder, HOLDER_MS);
-    printf(was_mounted ? "stopped; %s is unmounted\n" : "stopped\n", ESCAPED(dir));
+    printf(was_mounted || was_dead ? "stopped; %s is unmounted\n" : "stopped\n", ESCAPED(dir));
     fflush(stdout);
     struct containers containers;
     if (containers_find(state_dir, &containers))

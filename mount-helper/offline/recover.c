@@ -581,6 +581,8 @@ static int run_locked(const char *state_dir, bool is_forced, struct recovery *r,
 {
     struct work w = {.dir = state_dir, .r = r, .error = error, .error_size = error_size};
     *r = (struct recovery){.kept = 0};
+    if (access(state_dir, X_OK) < 0 && errno == EACCES)
+        return fail(&w, -EACCES, "%s: %s; run the command as root", state_dir, strerror(EACCES));
     if (!is_there(&w, "config") && !is_there(&w, journal_name))
         return fail(&w, -ENOENT, "%s is not a state directory (it has no file `config`)",
                     state_dir);

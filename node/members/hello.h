@@ -5,9 +5,6 @@
 
 #include "node/host/host.h"
 
-/* The status of the refused host recognizes this text, also across versions. */
-#define HELLO_LOST_LOG "this host lost its log and is waiting to rejoin under a new node ID"
-
 void hello_fill(void *host, struct peer_hello *hello);
 /* Checks a daemon that has the name of member @seat. Returns the reason to refuse it, or NULL. */
 const char *hello_check(void *host, uint32_t seat, const struct peer_hello *hello);

@@ -11,9 +11,6 @@
 #include "node/host/host.h"
 #include "node/host/roster.h"
 
-/* How the refusal begins. The refused host recognizes this text, also across versions. */
-#define RECOVERY_REFUSAL "this member was recovered as cluster "
-
 /* Prepares both sides, before the transport opens with @config and before the core runs. */
 void recovery_begin(struct host *h, struct transport_config *config);
 /* Member @seat has refused this host for @reason. Does nothing if it is another reason. */

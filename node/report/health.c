@@ -250,8 +250,12 @@ static void judge_copies(const struct host *h, struct health *health)
 static void judge_members(const struct sources *s, struct health *health)
 {
     const struct host *h = s->host;
-    EACH_SEAT (h, i)
+    EACH_SEAT (h, i) {
+        uint32_t first = health->reason_count;
         judge_member(s, health, i);
+        for (uint32_t k = first; k < health->reason_count && health->omitted_count == 0; k++)
+            remedy_name_member(h, i, &health->reasons[k]);
+    }
     redundancy_add_reasons(h, health);
 }
 
@@ -485,6 +489,7 @@ static void judge_fences(const struct host *h, struct health *health)
         struct reason *r = health_add_reason(
             health, seat == h->self && !m->is_arbiter ? IMPACT_MOUNT : IMPACT_DEGRADED,
             "host_fenced", "%s", remedy_fence(h, seat, (char[ADVICE_SIZE]){0}));
+        remedy_name_member(h, seat, r);
         snprintf(r->text, sizeof r->text, "%s %s, %s", m->name,
                  m->fences.is_host_fenced ? "is fenced" : "was fenced",
                  m->is_arbiter ? "but it is an arbiter, which has no mount and still votes"
@@ -541,7 +546,7 @@ static void judge_bars(const struct host *h, struct health *health)
 static void judge_quotas(const struct host *h, struct health *health)
 {
     char text[sizeof health->reasons[0].text];
-    if (!quota_summary_warn(h, text, sizeof text))
+    if (!quota_summary_warn(h, false, text, sizeof text))
         return;
     struct reason *r = health_add_reason(
         health, IMPACT_NONE, "quota_low",
@@ -549,6 +554,13 @@ static void judge_quotas(const struct host *h, struct health *health)
         "COUNT; at 100 %%, changes there fail with EDQUOT. See %s",
         STORE_COMMAND("quota list"));
     memcpy(r->text, text, sizeof text);
+}
+
+void health_add_paths(const struct host *h, struct health *health)
+{
+    for (struct reason *r = health->reasons; r < health->reasons + health->reason_count; r++)
+        if (strcmp(r->code, "quota_low") == 0)
+            (void)quota_summary_warn(h, true, r->text, sizeof r->text);
 }
 
 void health_judge(const struct sources *s, struct health *health)

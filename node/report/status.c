@@ -40,6 +40,8 @@ static void pack_health(struct buffer *b, const struct health *h)
         pack_key_text(b, "code", h->reasons[i].code);
         pack_key_text(b, "text", h->reasons[i].text);
         pack_key_text(b, "what_to_do", h->reasons[i].what_to_do);
+        if (h->reasons[i].member)
+            pack_key_text(b, "member", h->reasons[i].member);
         pack_end_map(b, map);
     }
 }
@@ -600,6 +602,8 @@ void status_pack_keys(const struct sources *s, struct buffer *b, bool is_public)
     struct host *h = s->host;
     struct health health;
     health_judge(s, &health);
+    if (!is_public)
+        health_add_paths(h, &health);
     pack_health(b, &health);
     pack_key_hex(b, "cluster_id", h->config.cluster_id);
     pack_keys(b, h);

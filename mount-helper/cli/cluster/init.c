@@ -336,7 +336,7 @@ static int invite_others(void)
 static void raise_level(void)
 {
     struct admin_response response;
-    if (admin_call(HOST_STATE_DIR, "upgrade_finish", NULL, -1, ADMIN_REPLY_MS, &response) == 0)
+    if (admin_ask(HOST_STATE_DIR, "upgrade_finish", NULL, -1, 0, &response) == 0)
         admin_response_deinit(&response);
 }
 

@@ -74,17 +74,17 @@ static int move_daemon(const char *verb, const char *state_dir, const struct end
 {
     struct buffer params = {0};
     struct admin_response response;
-    char problem[ASKING_PROBLEM_SIZE];
     pack_map(&params, 2);
     pack_key_text(&params, "address", e->advertised);
     pack_key_text(&params, "local", e->local);
-    int rc = admin_call(state_dir, "listen", &params, -1, ADMIN_REPLY_MS, &response);
+    int rc = admin_ask(state_dir, "listen", &params, -1, 0, &response);
     buffer_deinit(&params);
-    if (rc < 0) {
-        complain("%s: %s", verb, asking_problem(state_dir, rc, problem));
-        return rc;
+    if (response.code == ADMIN_NO_REPLY) {
+        asking_complain(state_dir, &response);
+        return -response.cause;
     }
-    bool is_older = response.error[0] != '\0';
+    bool is_older = rc < 0;
+    rc = 0;
     *out = (struct listening){.is_listening = true};
     if (!is_older) {
         rc = -(int)admin_get_u64(&response.result, "errno", 0);

@@ -108,8 +108,9 @@ void asking_complain(const char *state_dir, const struct admin_response *respons
     int cause = response->cause;
     bool was_sent = cause == ETIMEDOUT || cause == ECONNRESET || response->is_repeated;
     if (response->code == ADMIN_UNKNOWN) /* an old daemon may lack paxfs restart */
-        complain("%s; to start the installed version, run %s, then %s", response->error,
-                 COMMAND("stop"), COMMAND("start"));
+        complain("%s: unknown method, because the daemon is older than this command; to start the "
+                 "installed version, run %s or, if that fails, %s, then %s",
+                 command_name, COMMAND("restart"), COMMAND("stop"), COMMAND("start"));
     else if (response->code != ADMIN_NO_REPLY)
         complain("%s", response->error);
     else if (cause == ETIMEDOUT && asking_lacks_quorum(state_dir))

@@ -95,22 +95,15 @@ int report_status(const char *state_dir, bool json)
     if (asking_found_none(rc) && json)
         print_no_daemon(state_dir);
     complain("%s", asking_problem(state_dir, rc, problem));
-    return asking_found_none(rc) ? STATUS_NO_DAEMON : STATUS_NOT_WORKING;
+    return asking_found_none(rc) || rc == -EACCES ? STATUS_NO_DAEMON : STATUS_NOT_WORKING;
 }
 
 int report_verify(const char *state_dir, bool json)
 {
     struct admin_response response;
-    char problem[ASKING_PROBLEM_SIZE];
-    int rc = admin_call(state_dir, "verify", NULL, -1, ADMIN_REPLY_MS, &response);
-    if (rc == 0)
+    if (asking_call(state_dir, "verify", NULL, &response) == 0)
         return print_answer("verify", &response, json ? print_json : render_verify,
                             render_verify_exit, VERIFY_NO_ANSWER);
-    if (asking_found_none(rc))
-        complain("verify: %s", asking_problem(state_dir, rc, problem));
-    else
-        complain("verify: no reply from the daemon of %s: %s; run %s to check for a quorum",
-                 state_dir, strerror(-rc), COMMAND("status"));
     return VERIFY_NO_ANSWER;
 }
 
@@ -269,7 +262,7 @@ static int watch_on_screen(struct target *t)
             continue;
         run_step(print_status, t, out);
         if (fclose(out) == 0)
-            screen_show(text);
+            screen_show(text, true);
         free(text);
     } while (screen_wait(1000));
     screen_close();
@@ -293,7 +286,7 @@ static const char status_usage[] =
     "usage: paxfs status [--state DIR|MNT] [--json] [--watch]\n"
     "Show the state of the cluster as this host sees it; no quorum is needed.\n"
     "--watch refreshes the output every second.\n"
-    "exit 0 fine, 1 degraded, 2 not working, 3 no daemon, or a wrong option\n";
+    "exit 0 fine, 1 degraded, 2 not working, 3 no daemon, no access to it, or a wrong option\n";
 
 int command_status(int argc, char **argv)
 {

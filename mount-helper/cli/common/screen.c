@@ -21,6 +21,7 @@ static struct {
     int signals; /* a signalfd: so nothing here runs inside a signal handler */
     struct termios before;
     char *text; /* shown last */
+    bool folds;
 } screen = {.signals = -1};
 
 static void take_terminal(void)
@@ -79,6 +80,8 @@ static void draw(void)
     const char *line = screen.text ? screen.text : "";
     for (int row = 0; row < rows && *line; row++) {
         int length = (int)strcspn(line, "\n");
+        if (screen.folds && length >= columns)
+            length = columns - 1;
         /* The last frame is erased line by line: clearing all of it flickers. The last column stays
          * free: behind it, some terminals would erase the character in it. */
         printf("%s%.*s\033[K", row ? "\n" : "", length < columns ? length : columns - 1, line);
@@ -88,8 +91,9 @@ static void draw(void)
     fflush(stdout);
 }
 
-void screen_show(const char *text)
+void screen_show(const char *text, bool folds)
 {
+    screen.folds = folds;
     free(screen.text);
     screen.text = strdup(text);
     draw();

@@ -9,8 +9,9 @@
 bool screen_open(void);
 void screen_close(void);
 
-/* Show @text, as much of it as fits. */
-void screen_show(const char *text);
+/* Show @text, as much of it as fits.
+ * @folds: a long line continues in the next row. */
+void screen_show(const char *text, bool folds);
 /* Wait for @ms milliseconds. false: the person wants to leave: q, Ctrl-C, or a signal that ends
  * programs. Meanwhile what is shown follows the size of the window, and Ctrl-Z works. */
 bool screen_wait(int ms);

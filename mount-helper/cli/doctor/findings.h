@@ -22,7 +22,7 @@ struct findings {
     enum finding_level worst;
     struct finding {
         enum finding_level level;
-        char about[32], text[512], what_to_do[1024];
+        char about[32], text[512], what_to_do[1536];
     } list[FINDINGS_MAX];
 };
 

@@ -107,15 +107,6 @@ static int look(struct top *t, struct rates *r)
     return rc;
 }
 
-/* Prints problem, reason and remedy on a line each: a longer line would be cut. */
-static void print_problem(FILE *out, const char *raw)
-{
-    const char *problem = ESCAPED(raw);
-    for (const char *end; (end = strstr(problem, "; ")) != NULL; problem = end + 2)
-        fprintf(out, "%.*s\n", (int)(end - problem), problem);
-    fprintf(out, "%s\n", problem);
-}
-
 /* Shows the rates until the person leaves. Without a daemon it waits for one. */
 static int run_on_screen(struct top *t, int interval_ms)
 {
@@ -132,9 +123,9 @@ static int run_on_screen(struct top *t, int interval_ms)
         if (rc == 0)
             rates_render(out, &rates);
         else
-            print_problem(out, t->problem);
+            fprintf(out, "%s\n", ESCAPED(t->problem));
         fclose(out);
-        screen_show(text);
+        screen_show(text, rc != 0);
         free(text);
     }
     screen_close();

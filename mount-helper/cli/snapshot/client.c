@@ -175,8 +175,10 @@ int snapshot_client_create(const char *state_dir, const char *name, uint64_t *sl
         return -1;
     }
     /* Without a quorum this fails first, so that no snapshot appears long after the error. */
-    if (snapshot_client_find_slot(state_dir, name, slot) < 0)
+    if (snapshot_client_find_slot(state_dir, name, slot) < 0) {
+        complain("snapshot '%s' was not created", name);
         return -1;
+    }
     if (*slot != 0)
         return fail_create(name, EEXIST);
     struct call c = begin_change(state_dir, FS_SNAPSHOT, 1);

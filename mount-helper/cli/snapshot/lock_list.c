@@ -2,6 +2,7 @@
 
 #include <ctype.h>
 #include <errno.h>
+#include <json-c/json.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -59,11 +60,11 @@ static int ask_daemon(const char *state_dir, uint64_t ino, struct lock_list *lis
     struct buffer params = {0};
     pack_map(&params, 1);
     pack_key_u64(&params, "inode", ino);
-    int rc = admin_call(state_dir, "locks_below", &params, -1, ADMIN_REPLY_MS, &response);
+    int rc = admin_ask(state_dir, "locks_below", &params, -1, 0, &response);
     buffer_deinit(&params);
     if (rc < 0)
-        return rc == -ETIMEDOUT ? fail(list, "no quorum has replied") : 1;
-    rc = response.error[0] ? 1 : add_reply(list, &response.result);
+        return response.cause == ETIMEDOUT ? fail(list, "no quorum has replied") : 1;
+    rc = add_reply(list, &response.result);
     admin_response_deinit(&response);
     return rc;
 }
@@ -77,7 +78,8 @@ static FILE *open_report(const char *mount, const char *name)
     return fopen(path, "re");
 }
 
-/* @line is a row of render_locks(). */
+/* @line is a row of render_locks(). That public table is all that a released daemon offers to an
+ * ordinary user. */
 static int add_line(struct lock_list *list, const char *line)
 {
     char ino[LOCK_WORD_SIZE], mode[LOCK_WORD_SIZE], pid[LOCK_WORD_SIZE];
@@ -120,15 +122,13 @@ static int read_mount(const char *mount, struct lock_list *list)
 /* Leaves @name unchanged after an error. */
 static void read_host_name(const char *mount, char name[LOCK_WORD_SIZE])
 {
-    char *text = NULL;
-    size_t room = 0;
     FILE *file = open_report(mount, "status.json");
     if (!file)
         return;
-    const char *node = getdelim(&text, &room, '\0', file) > 0 ? strstr(text, "\"node\": {") : NULL;
-    if (node)
-        (void)sscanf(node, "\"node\": { \"name\": \"%63[^\"]", name);
-    free(text);
+    json_object *status = json_object_from_fd(fileno(file)), *value = NULL;
+    if (json_pointer_get(status, "/node/name", &value) == 0 && value)
+        snprintf(name, LOCK_WORD_SIZE, "%s", json_object_get_string(value));
+    json_object_put(status);
     fclose(file);
 }
 

@@ -82,7 +82,7 @@ static void break_lock(const struct search *s, uint64_t ino)
     struct buffer params = {0};
     pack_map(&params, 1);
     pack_key_u64(&params, "inode", ino);
-    if (admin_call(s->state_dir, "lock_break", &params, -1, ADMIN_REPLY_MS, &response) == 0)
+    if (admin_ask(s->state_dir, "lock_break", &params, -1, 0, &response) == 0)
         admin_response_deinit(&response);
     buffer_deinit(&params);
 }

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "fs/attr.h"
+#include "fs/fuse/system/mountinfo.h"
 #include "fs/tree_snapshot.h"
 #include "mount-helper/cli/common/locate.h"
 #include "mount-helper/complain.h"
@@ -105,6 +106,10 @@ int place_find(const char *path, struct place *p)
         complain("cannot resolve the path '%s': %s", path, strerror(-rc));
     else if (!p->mount_size && mount_fault_report_at("snapshot", p->path))
         return -1;
+    struct mountinfo mount;
+    if (rc == 0 && p->mount_size && mountinfo_of(p->path, &mount) == 0 &&
+        strcmp(mount.type, PAXFS_MOUNT_TYPE) == 0)
+        advice_set_state(mount.source);
     return rc < 0 ? -1 : 0;
 }
 

@@ -21,11 +21,10 @@ enum { POLL_US = 100000, SETTLE_POLLS = 15 };
 bool quotas_are_accessible(const char *state_dir)
 {
     struct admin_response response;
-    if (admin_call(state_dir, "quota_list", NULL, -1, ADMIN_REPLY_MS, &response) < 0)
+    if (admin_ask(state_dir, "quota_list", NULL, -1, 0, &response) < 0)
         return false;
-    bool is_served = !response.error[0];
     admin_response_deinit(&response);
-    return is_served;
+    return true;
 }
 
 static int list(const char *state_dir, const char *key, uint64_t value,

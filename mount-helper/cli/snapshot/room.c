@@ -1,26 +1,20 @@
 #include "mount-helper/cli/snapshot/room.h"
 
-#include <string.h>
-
 #include "mount-helper/cli/common/asking.h"
-#include "mount-helper/complain.h"
 
 static int ask(const char *state_dir, uint64_t ino, uint64_t start, uint64_t end,
                struct admin_response *response)
 {
-    char problem[ASKING_PROBLEM_SIZE];
     struct buffer params = {0};
     pack_map(&params, 3);
     pack_key_u64(&params, "inode", ino);
     pack_key_u64(&params, "start", start);
     pack_key_u64(&params, "end", end);
-    int rc = admin_call(state_dir, "restore_room", &params, -1, ADMIN_REPLY_MS, response);
+    int rc = admin_ask(state_dir, "restore_room", &params, -1, 0, response);
     buffer_deinit(&params);
-    if (rc == 0 && (!response->error[0] || strstr(response->error, "unknown method")))
+    if (rc == 0 || response->code == ADMIN_UNKNOWN)
         return 0;
-    complain("%s", rc ? asking_problem(state_dir, rc, problem) : response->error);
-    if (rc == 0)
-        admin_response_deinit(response);
+    asking_complain(state_dir, response);
     return -1;
 }
 

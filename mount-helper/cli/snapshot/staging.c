@@ -6,6 +6,7 @@
 #include <limits.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/random.h>
@@ -17,7 +18,10 @@
 #include "base/escape.h"
 #include "fs/mirror/mirror.h"
 #include "fs/store/acl.h"
+#include "mount-helper/cli/common/progress.h"
 #include "mount-helper/complain.h"
+
+enum { PROGRESS_NS = 250 * 1000 * 1000 };
 
 static sigset_t awaited_signals(void)
 {
@@ -33,9 +37,25 @@ static sigset_t awaited_signals(void)
     return set;
 }
 
-/* Waits for @child, a result of fork(). Returns 0; -EINTR if @may_stop and a signal came; or
+/* The kernel counts the bytes that @child has written or copied, whichever program it is. */
+static void show_progress(pid_t child)
+{
+    static const char label[] = "wchar:";
+    char line[64];
+    uint64_t bytes = 0;
+    snprintf(line, sizeof line, "/proc/%d/io", (int)child);
+    FILE *file = fopen(line, "re");
+    while (file && fgets(line, sizeof line, file))
+        if (strncmp(line, label, strlen(label)) == 0)
+            bytes = strtoull(line + strlen(label), NULL, 10);
+    if (file)
+        fclose(file);
+    progress_update("restoring", bytes, 0);
+}
+
+/* Waits for @child, a result of fork(). Returns 0; -EINTR if @is_copy and a signal came; or
  * another -errno. The child prints its own errors. */
-static int await(pid_t child, bool may_stop)
+static int await(pid_t child, bool is_copy)
 {
     const sigset_t signals = awaited_signals();
     if (child < 0)
@@ -43,8 +63,10 @@ static int await(pid_t child, bool may_stop)
     bool is_stopped = false;
     int status = 1;
     while (waitpid(child, &status, WNOHANG) == 0) {
-        int number = sigwaitinfo(&signals, NULL);
-        if (may_stop && number > 0 && number != SIGCHLD) {
+        if (is_copy && progress_is_shown())
+            show_progress(child);
+        int number = sigtimedwait(&signals, NULL, &(struct timespec){.tv_nsec = PROGRESS_NS});
+        if (is_copy && number > 0 && number != SIGCHLD) {
             kill(child, SIGKILL);
             is_stopped = true;
         }
@@ -53,11 +75,11 @@ static int await(pid_t child, bool may_stop)
 }
 
 /* Runs a program in the directory @cwd; it inherits the descriptor @kept. */
-static int run(const char *const argv[], int cwd, int kept, bool may_stop)
+static int run(const char *const argv[], int cwd, int kept, bool is_copy)
 {
     pid_t child = fork();
     if (child != 0)
-        return await(child, may_stop);
+        return await(child, is_copy);
     if (prctl(PR_SET_PDEATHSIG, SIGKILL) == 0 && fchdir(cwd) == 0 && fcntl(kept, F_SETFD, 0) == 0)
         execvp(argv[0], (char *const *)argv);
     complain("cannot run %s: %s", argv[0], strerror(errno));
@@ -132,9 +154,11 @@ int staging_copy(struct staging *s, int from, const char *name)
     struct stat source, target;
     bool is_exact = geteuid() == 0 && fstat(from, &source) == 0 && fstat(s->fd, &target) == 0 &&
                     source.st_dev == target.st_dev;
+    progress_update("restoring", 0, 0); /* before the fork, so that the child's errors erase it */
     int rc = is_exact ? copy_shared(s, from, name) : run(cp, from, s->fd, true);
     if (rc == 0 && staging_sync(s) < 0)
         rc = -errno;
+    progress_erase();
     if (rc == -EINTR)
         complain("interrupted; nothing was restored");
     else if (rc < 0)

@@ -19,8 +19,9 @@ enum impact {
 
 struct reason {
     const char *code;
+    const char *member; /* the name of the one member that it concerns, or NULL */
     enum impact impact;
-    char text[512], what_to_do[1024];
+    char text[512], what_to_do[1536];
 };
 
 struct health {

@@ -5,25 +5,23 @@
 
 #include "base/level.h"
 #include "node/host/roster.h"
-#include "node/members/hello.h"
 #include "node/members/recovery.h"
 #include "node/state/advice.h"
-#include "rpc/security.h"
 
-/* The mask of the disconnected members whose last error contains @text. */
-static uint32_t failed_with(const struct host *h, const char *text)
+/* The mask of the disconnected members whose last connection ended with @failure. */
+static uint32_t failed_with(const struct host *h, enum peer_failure failure)
 {
     struct transport_peer_view peer;
     uint32_t mask = 0;
     EACH_SEAT (h, i)
-        if (!roster_connected(h, i, &peer) && strstr(peer.last_error, text))
+        if (!roster_connected(h, i, &peer) && peer.failure == failure)
             mask |= UINT32_C(1) << i;
     return mask;
 }
 
 bool remedy_suspects_recovery(const struct host *h, uint32_t members)
 {
-    return ((failed_with(h, CHANNEL_KEY_REJECTED) | failed_with(h, RECOVERY_REFUSAL)) & members) !=
+    return ((failed_with(h, PEER_REJECTED_KEY) | failed_with(h, PEER_WAS_RECOVERED)) & members) !=
            0;
 }
 
@@ -35,7 +33,7 @@ void remedy_report_second_cluster(const struct host *h, struct health *health)
         "paxfs stop on each host of the other one, move its state directory aside, and add it as a "
         "new member; see docs/TROUBLESHOOTING.md";
     char names[ROSTER_NAMES_SIZE];
-    uint32_t recovered = failed_with(h, RECOVERY_REFUSAL);
+    uint32_t recovered = failed_with(h, PEER_WAS_RECOVERED);
     if (recovered) {
         struct reason *r = health_add_reason(health, IMPACT_DEGRADED, "second_cluster", advice);
         (void)snprintf(r->text, sizeof r->text,
@@ -53,12 +51,12 @@ void remedy_report_second_cluster(const struct host *h, struct health *health)
 
 uint32_t remedy_lost_logs(const struct host *h)
 {
-    return failed_with(h, HELLO_LOST_LOG);
+    return failed_with(h, PEER_HAS_LOST_LOG);
 }
 
 const char *remedy_unreachable(const struct host *h, uint32_t index, char out[ADVICE_SIZE])
 {
-    if (failed_with(h, RECOVERY_REFUSAL) >> index & 1)
+    if (failed_with(h, PEER_WAS_RECOVERED) >> index & 1)
         return "follow the advice under second_cluster";
     if (remedy_suspects_recovery(h, UINT32_C(1) << index))
         return "a daemon runs at that address; compare the cluster IDs in the status of both "
@@ -67,7 +65,7 @@ const char *remedy_unreachable(const struct host *h, uint32_t index, char out[AD
     if (remedy_lost_logs(h) >> index & 1)
         return "that host is running, and rejoins automatically if the others have a quorum; keep "
                "its state directory";
-    if (failed_with(h, "refused by ") >> index & 1)
+    if (failed_with(h, PEER_REFUSED) >> index & 1)
         return "a daemon runs at that address; if the refusal persists, see the status and the log "
                "of both hosts";
     struct transport_peer_view peer;
@@ -86,6 +84,17 @@ const char *remedy_unreachable(const struct host *h, uint32_t index, char out[AD
         return advice_format(out, "%s. If its public address has changed, run %s", start,
                              STORE_COMMAND("member set-addr %s --advertise ADDR", m->name));
     return start;
+}
+
+void remedy_name_member(const struct host *h, uint32_t index, struct reason *r)
+{
+    char own[HOST_NAME_TEXT_MAX + 1];
+    const char *host = h->peers[index].host.name;
+    size_t size = strlen(r->what_to_do);
+    r->member = h->membership.members[index].name;
+    if (host[0] && strcmp(host, r->member) != 0 && strcmp(host, host_own_name(own)) != 0)
+        snprintf(r->what_to_do + size, sizeof r->what_to_do - size, "; %s is the host %s",
+                 r->member, host);
 }
 
 const char *remedy_mount(const struct host *h, const char *dir, char out[ADVICE_SIZE])

@@ -25,5 +25,7 @@ const char *remedy_fence(const struct host *h, uint32_t index, char out[ADVICE_S
 const char *remedy_replace(const struct member *m, char out[ADVICE_SIZE]);
 /* Adds the reason `stale_open` until the administrator has chosen a value for `stale-access`. */
 void remedy_suggest_stale_access(const struct host *h, struct health *health);
+/* Sets the member of @r. Adds its host name to the remedy, if that helps to find the machine. */
+void remedy_name_member(const struct host *h, uint32_t index, struct reason *r);
 
 #endif

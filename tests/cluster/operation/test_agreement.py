@@ -1,8 +1,9 @@
 """All commands accept the same spellings, and agree about the facts of their host."""
-import contextlib, json, re
+import contextlib, json, os, re, sys
 
-from harness import check, test, wait_until
+from harness import PAXFS, check, run, test, wait_until
 from hosts import Network, joining_lines
+from terminal import on_terminal
 
 
 @contextlib.contextmanager
@@ -81,3 +82,50 @@ def a_path_in_the_status_can_be_pasted(c):
         check(path and r"\x5c" not in output, output)
         host.run("paxfs backup forget " + path[0])
         wait_until(lambda: host.status()["health"] == "fine", 10, "the report ends")
+
+
+@test(nodes=1)
+def a_message_does_not_change_a_file_name(c):
+    path = c.mnt(1, "old paxfs status.txt")
+    run(PAXFS, "snapshot", "create", "s", "--state", c.state(1))
+    for words in ("restore", "s"), ("abandon",):
+        output = run(PAXFS, "snapshot", *words, path, expect=1).output
+        check(path in output, output)
+
+
+@test(nodes=1)
+def a_restore_by_copying_shows_its_progress(c):
+    run("cp", sys.executable, c.mnt(1, "f"))
+    run(PAXFS, "snapshot", "create", "s", "--state", c.state(1))
+    for options in (), ("--to", os.path.join(c.dir, "copy")):
+        output = on_terminal(PAXFS, "snapshot", "restore", "s", c.mnt(1, "f"), *options)
+        check(re.search(r"\rrestoring: .*\r\x1b\[Krestored", output), repr(output))
+
+
+@test(nodes=1, up=False, verify=False)
+def stop_removes_a_dead_mount(c):
+    with Network(c, 1) as network:
+        host, = network.hosts
+        host.run("paxfs dev up 1 --dir /tmp/c && paxfs dev kill n1 --dir /tmp/c && grep /tmp/c/n1/mnt /proc/mounts")
+        check_says(host, "paxfs stop /tmp/c/n1/state", "/tmp/c/n1/mnt is unmounted", expect=0)
+        host.run("! grep /tmp/c/n1/mnt /proc/mounts")
+
+
+@test(nodes=1, up=False, verify=False)
+def the_status_is_unknown_to_a_user_who_can_reach_neither_daemon_nor_mount(c):
+    with Network(c, 1) as network:
+        host, = network.hosts
+        host.run("paxfs init && install $(command -v paxfs) /tmp/paxfs")
+        check_says(host, "setpriv --reuid 65534 --regid 65534 --clear-groups /tmp/paxfs status", "as root", expect=3)
+
+
+@test(nodes=1, up=False, verify=False)
+def a_remedy_names_the_machine_of_a_member(c):
+    with Network(c, 2) as network:
+        first, second = network.hosts
+        line = joining_lines(first.run("paxfs init").output)[0]
+        second.run("unshare --uts sh -c 'hostname rack7 && %s'" % line)
+        wait_until(lambda: "rack7" in str(first.status()["members"]), 10, "the host name is known")
+        second.run("paxfs stop")
+        reason, = wait_until(lambda: [r for r in first.status()["reasons"] if r.get("member") == "n2"], 10, "n2 is missed")
+        check("n2 is the host rack7" in reason["what_to_do"], str(reason))

@@ -151,7 +151,7 @@ def the_command_df_and_status_show_a_quota(c):
     check(usage(top) == (960 * 1024, 2), str(usage(top)))
     wait_until(lambda: c.status(1)["health"] == "fine", 10, "n1 is fine")
     printed = run(PAXFS, "status", "--state", c.state(1)).output
-    check("the quota of inode %d has used 94 %% of its byte limit" % os.stat(top).st_ino in printed, printed)
+    check("the quota of %s has used 94 %% of its byte limit" % top in " ".join(printed.split()), printed)
     with open(c.mnt(1, ".paxfs", "metrics")) as f:
         metrics = f.read().splitlines()
     check({"paxfs_quotas 1", "paxfs_quotas_nearly_full 1", "paxfs_quota_fullest_ratio 0.9375"} <= set(metrics),

@@ -126,6 +126,15 @@ Test(render_trace, ps_has_a_line_for_each_call_that_waits)
     expect("... and 298 more\n");
 }
 
+Test(render_trace, ps_has_one_line_for_the_requests_of_one_call)
+{
+    pack_waits(4, 4);
+    print_with(render_waits);
+    expect("n2 (3 requests)\n");
+    const char *row = strstr(text, "inode 7");
+    cr_expect(row && !strstr(row + 1, "inode 7"), "%s", text);
+}
+
 Test(render_trace, ps_says_that_nothing_waits)
 {
     pack_waits(0, 0);
