@@ -1,13 +1,15 @@
 """Runs every line of `paxfs help all` where it cannot work. It must succeed, or end with the true cause."""
-import concurrent.futures, itertools, os, re, shutil, subprocess, tempfile
+import itertools, json, os, re, shutil, subprocess, tempfile, threading
+from concurrent.futures import ThreadPoolExecutor
 
 import outages
-from harness import PAXFS, check, run, test, wait_until
+from harness import BIN, PAXFS, Cluster, check, free_port, run, test, wait_until
 
-# These create, start or stop what the other commands need, or do not use a daemon.
-OTHERS = re.compile(r"(init|join|u?mount|start|stop|restart|restore|recover|dev|fsck|backup (ls|extract|verify))\b")
-WAITING = ("watch",) # by design
-RESTARTING = ["notify", "on"]
+# These change the situation of the other commands, or lock the state directory, so each gets its own cluster.
+SEPARATE = re.compile(r"(join|u?mount|start|stop|restart|fsck|recover|notify on|dev (?!status|verify))\b")
+STATELESS = re.compile(r"(umount|fsck|backup (ls|extract|verify))\b") # these refuse --state with their usage
+CREATING = ("init", "join", "restore") # a new state directory
+WAITING = ("watch",)                   # by design
 LIMIT_S = 60
 
 
@@ -15,60 +17,106 @@ def synopses():
     """Yields each form of each command, without its optional parts except for subcommands."""
     for line in re.findall(r"^  (\S.*?)  ", run(PAXFS, "help", "all").output, re.M):
         line = re.sub(r"\|-(?!-)", "", line).replace("group GROUP|", "").replace("...", "")
-        line = re.sub(r"\[(--once|--break FILE|[a-z|]+)\]", r"\1", line)
-        line = re.sub(r" ?\[.*?\]", "", line).replace(" | ", "|")
-        if not OTHERS.match(line):
-            yield from itertools.product(*(word.split("|") for word in line.split()))
+        line = re.sub(r"\[(--once|--break FILE|nK|[a-z|]+)\]", r"\1", line)
+        line = re.sub(r" ?\[.*?\]| --state DIR", "", line).replace(" | ", "|")
+        for words in itertools.product(*(word.split("|") for word in line.split())):
+            yield words[:2] if words[:2] == ("dev", "add") else words
 
 
 def command_line(c, top, number, words):
+    """Fills in the placeholders, and replaces the default directories and addresses with those of the test."""
+    new, backup, address = "%s/%d" % (top, number), top + "/backup", "127.0.0.4:%d" % c.port
     values = {"NAME": "old", "SNAPSHOT": "old", "NAME@SNAPSHOT": "old@s", "HOST": "n2", "OLD": "n2", "NEW": "n9",
-              "SIZE": "9M", "SLOT": "1", "VALUE": "30", "ADDR:PORT": "127.0.0.2:%d" % c.port,
-              "DIR": c.mnt(1, "dir"), "PATH": c.mnt(1, "dir"), "FILE": c.mnt(1, "dir")}
-    values.update({"member": {"NAME": "n8" if "add" in words else "n2"}, "config": {"NAME": "lock-timeout"},
-                   "backup": {"DIR": "%s/%s" % (top, words[1:2] and words[1]), "FILE": "%s/%d" % (top, number)},
-                   }.get(words[0], {}))
-    return [values[word] if word[0].isupper() else word for word in words]
+              "SIZE": "9M", "SLOT": "1", "VALUE": "30", "ADDR:PORT": "127.0.0.2:%d" % c.port, "N": "3", "nK": "n1",
+              "DIR": c.mnt(1, "dir"), "PATH": c.mnt(1, "dir"), "FILE": c.mnt(1, "dir"), "STATE_DIR": c.state(1)}
+    special = {"member": {"NAME": "n2"}, "member add": {"NAME": "n8"}, "config": {"NAME": "lock-timeout"},
+               "backup": {"DIR": os.path.join(top, *words[1:2]), "FILE": new}, "restore": {"FILE": backup},
+               "backup ls": {"FILE": backup}, "backup verify": {"FILE": backup},
+               "backup extract": {"FILE": backup, "PATH": "/dir"}, "init": {"LIST": "old=" + address},
+               "mount": {"DIR": c.mnt(1)}, "umount": {"DIR": c.mnt(1)},
+               "dev remove": {"nK": "n2"}, "dev replace": {"nK": "n2"}}
+    for length in 1, 2:
+        values.update(special.get(" ".join(words[:length]), {}))
+    if "TOKEN" in words:
+        values["TOKEN"] = json.loads(c.member(1, "add", "n4", "--json").output)["token"]
+    line = [word if word.islower() else values[word] for word in words]
+    if words[0] in CREATING: # as with /var/lib, only root can write to the parent directory
+        listen = [] if "--cluster" in words else ["--listen", address]
+        return [*line, *listen, "--state", "%s/state%d" % (c.dir, number)]
+    if words[0] == "mount":
+        return ["mount", c.state(1), *line[1:]]
+    if words[0] == "dev":
+        return [*line, "--dir", c.dir] + (["--base", str(c.port)] if "up" in words else [])
+    return line if STATELESS.match(" ".join(words)) else [*line, "--state", c.state(1)]
 
 
-def run_all(c, prepare, cause, user=()):
-    def attempt(words):
-        limit = 15 if words[0] in WAITING else LIMIT_S
-        for state in ["--state", c.state(1)], []:
-            done = subprocess.run(["timeout", "-k2", str(limit), *user, program, *words, *state], cwd=top, text=True,
+def create_operands(c, top):
+    os.mkdir(c.mnt(1, "dir"))
+    for kind in "snapshot", "volume":
+        outages.paxfs(c, 1, kind, "create", "old")
+    outages.paxfs(c, 1, "backup", os.path.join(top, "backup"))
+    for name in "run", "list", "prune", "forget", "verify":
+        outages.paxfs(c, 1, "backup", "init", os.path.join(top, name))
+        run(PAXFS, "backup", "run", os.path.join(top, name))
+
+
+def run_all(c, prepare, cause, special, user=()):
+    """@prepare puts n1 of the cluster that it receives into the situation that the pattern @cause names.
+    @special maps the start of a command to another pattern, where the true cause differs."""
+    def attempt(line):
+        limit = 15 if line[0] in WAITING else LIMIT_S
+        for words in line, line[:-2]:
+            done = subprocess.run(["timeout", "-k2", str(limit), *user, program, *words], cwd=top, text=True,
                                   stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
             if "option '--state' is not valid" not in done.stdout:
                 break
-        has_ended = done.returncode < 124 or words[0] in WAITING
-        if done.returncode != 0 and not (has_ended and re.search(cause, " ".join(done.stdout.split()))):
+        has_ended = 0 <= done.returncode < 124 or words[0] in WAITING
+        expected = next((special[start] for start in special if re.match(start, " ".join(words))), cause)
+        names_cause = re.search(expected, " ".join(done.stdout.split())) and "usage: paxfs" not in done.stdout
+        if done.returncode != 0 and not (has_ended and names_cause):
             return "paxfs %s: exit %d: %s" % (" ".join(words), done.returncode, done.stdout[:400])
         return None
 
+    def attempt_separately(words):
+        own = Cluster(tempfile.mkdtemp(dir=c.dir))
+        try:
+            with starting:
+                own.port = free_port(own.nodes + 1)
+                own.up()
+            line = command_line(own, top, 0, words)
+            if words[0] == "mount":
+                run(PAXFS, "umount", own.mnt(1))
+            prepare(own)
+            problem = attempt(line)
+            own.check_no_assertion()
+            return problem
+        finally:
+            own.down()
+
+    starting = threading.Lock() # two clusters must not choose the same port
+    forms = list(synopses())
+    check(len(forms) > 80, "only %d commands were found" % len(forms))
+    separate = [words for words in forms if SEPARATE.match(" ".join(words))]
     with tempfile.TemporaryDirectory() as top:
         os.chmod(top, 0o1777)
-        program = shutil.copy(PAXFS, top)
-        os.mkdir(c.mnt(1, "dir"))
-        for kind in "snapshot", "volume":
-            outages.paxfs(c, 1, kind, "create", "old")
-        for name in "run", "list", "prune", "forget":
-            outages.paxfs(c, 1, "backup", "init", os.path.join(top, name))
-            run(PAXFS, "backup", "run", os.path.join(top, name))
-        commands = [command_line(c, top, *numbered) for numbered in enumerate(synopses())]
-        check(len(commands) > 60, "only %d commands were found" % len(commands))
-        prepare()
-        with concurrent.futures.ThreadPoolExecutor(16) as pool: # the daemon accepts 32 clients
-            problems = list(pool.map(attempt, [words for words in commands if words != RESTARTING]))
-        problems.append(attempt(RESTARTING))
+        for name in "paxfs", "paxfsd", "paxfs-holder", "mount.paxfs": # the user may have no access to the build
+            shutil.copy(os.path.join(BIN, name), top)
+        program = os.path.join(top, "paxfs")
+        create_operands(c, top)
+        lines = [command_line(c, top, number, words) for number, words in enumerate(forms) if words not in separate]
+        prepare(c)
+        with ThreadPoolExecutor(16) as clients, ThreadPoolExecutor(4) as clusters: # the daemon accepts 32 clients
+            problems = list(itertools.chain(clients.map(attempt, lines), clusters.map(attempt_separately, separate)))
     check(not any(problems), "\n".join(filter(None, problems)))
 
 
 @test(verify=False, limit=400)
 def without_a_quorum_every_command_names_that_cause(c):
-    def end_quorum():
+    def end_quorum(c):
         c.kill(2)
         c.kill(3)
         wait_until(lambda: "no_leader" in outages.reasons(c, 1), 20, "n1 has no quorum")
-    run_all(c, end_quorum, "quorum|majority")
+    run_all(c, end_quorum, "quorum|majority", {"fsck|recover": "daemon is (running|using)"})
 
 
 @test(verify=False)
@@ -84,14 +132,16 @@ def a_mount_with_fallback_lists_a_quota_without_a_quorum(c):
 
 @test(verify=False)
 def without_a_daemon_every_command_names_that_cause(c):
-    run_all(c, lambda: c.kill(1), "no daemon|daemon is not|not mounted")
+    run_all(c, lambda cluster: cluster.kill(1), "no daemon|daemon is not|not mounted",
+            {"dev": "no daemon|n1 is not running|n1 no response|start n1"})
 
 
 @test(verify=False)
 def for_an_ordinary_user_every_command_names_that_cause(c):
-    def open_directories():
+    def open_directories(c):
         path = c.node(1)
         while path not in (tempfile.gettempdir(), "/"): # those of the test runner
             os.chmod(path, os.stat(path).st_mode | 0o111)
             path = os.path.dirname(path)
-    run_all(c, open_directories, "root|Permission denied", ("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"))
+    run_all(c, open_directories, "root|Permission denied", {"dev": r"\bown"},
+            ("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups"))
