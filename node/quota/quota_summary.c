@@ -7,8 +7,6 @@
 
 #define NEARLY_FULL 0.9
 
-enum { PATH_SIZE = 256, ENTRIES_SEARCHED_MAX = 100000 };
-
 struct summary {
     uint32_t count, nearly_full;
     uint32_t barring;     /* the quotas from which this host's mount is barred */
@@ -63,18 +61,12 @@ void quota_summary_pack(struct buffer *b, const struct host *h)
     pack_end_map(b, map);
 }
 
-static bool find_path(const struct host *h, uint64_t ino, char path[PATH_SIZE])
+uint64_t quota_summary_fullest(const struct host *h)
 {
-    struct store_reader *reader;
-    uint32_t entries = ENTRIES_SEARCHED_MAX;
-    if (store_look(h->store, &reader) < 0)
-        return false;
-    int rc = store_path(reader, ino, &entries, path, PATH_SIZE);
-    store_look_end(reader);
-    return rc == 0;
+    return summarize(h).dir;
 }
 
-bool quota_summary_warn(const struct host *h, bool names_path, char *text, size_t room)
+bool quota_summary_warn(const struct host *h, const char *path, char *text, size_t room)
 {
     const struct summary s = summarize(h);
     char others[48] = "";
@@ -82,14 +74,10 @@ bool quota_summary_warn(const struct host *h, bool names_path, char *text, size_
         return false;
     if (s.nearly_full > 1)
         snprintf(others, sizeof others, "; %" PRIu32 " quotas are nearly full", s.nearly_full);
-    char path[PATH_SIZE], name[PATH_SIZE + 128];
-    if (names_path && find_path(h, s.dir, path))
-        snprintf(name, sizeof name, "%.127s%s", h->mount.frontend ? h->mount.dir : "",
-                 path[0] ? path : "/");
-    else
-        snprintf(name, sizeof name, "inode %" PRIu64, s.dir);
-    snprintf(text, room, "the quota of %s has used %.0f %% of its %s limit%s", name, 100 * s.ratio,
-             s.which == QUOTA_BYTES ? "byte" : "inode", others);
+    char inode[32];
+    snprintf(inode, sizeof inode, "inode %" PRIu64, s.dir);
+    snprintf(text, room, "the quota of %.400s has used %.0f %% of its %s limit%s",
+             path ? path : inode, 100 * s.ratio, s.which == QUOTA_BYTES ? "byte" : "inode", others);
     return true;
 }
 

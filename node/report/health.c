@@ -211,7 +211,9 @@ static void judge_own_address(const struct host *h, struct health *health)
             health, IMPACT_DEGRADED, "address_lost",
             "assign the address to this host again, or register its new "
             "address with %s%s",
-            config_advise_move(&h->config, move), h->config.local[0] ? " on this host" : "");
+            h->config.local[0] ? config_advise_move(&h->config, move)
+                               : STORE_COMMAND("member set-addr %s ADDR:PORT", h->config.name),
+            h->config.local[0] ? " on this host" : "");
         snprintf(r->text, sizeof r->text,
                  "this host no longer has its address %s, so other hosts cannot connect to it",
                  local);
@@ -546,7 +548,7 @@ static void judge_bars(const struct host *h, struct health *health)
 static void judge_quotas(const struct host *h, struct health *health)
 {
     char text[sizeof health->reasons[0].text];
-    if (!quota_summary_warn(h, false, text, sizeof text))
+    if (!quota_summary_warn(h, NULL, text, sizeof text))
         return;
     struct reason *r = health_add_reason(
         health, IMPACT_NONE, "quota_low",
@@ -554,13 +556,6 @@ static void judge_quotas(const struct host *h, struct health *health)
         "COUNT; at 100 %%, changes there fail with EDQUOT. See %s",
         STORE_COMMAND("quota list"));
     memcpy(r->text, text, sizeof text);
-}
-
-void health_add_paths(const struct host *h, struct health *health)
-{
-    for (struct reason *r = health->reasons; r < health->reasons + health->reason_count; r++)
-        if (strcmp(r->code, "quota_low") == 0)
-            (void)quota_summary_warn(h, true, r->text, sizeof r->text);
 }
 
 void health_judge(const struct sources *s, struct health *health)

@@ -7,7 +7,5 @@
 #include "node/report/sources.h"
 
 void health_judge(const struct sources *s, struct health *health);
-/* Adds the paths that only an administrator may see. */
-void health_add_paths(const struct host *h, struct health *health);
 
 #endif

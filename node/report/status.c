@@ -597,14 +597,11 @@ static void pack_keys(struct buffer *b, const struct host *h)
     pack_end_map(b, map);
 }
 
-void status_pack_keys(const struct sources *s, struct buffer *b, bool is_public)
+void status_pack_keys(const struct sources *s, const struct health *health, struct buffer *b,
+                      bool is_public)
 {
     struct host *h = s->host;
-    struct health health;
-    health_judge(s, &health);
-    if (!is_public)
-        health_add_paths(h, &health);
-    pack_health(b, &health);
+    pack_health(b, health);
     pack_key_hex(b, "cluster_id", h->config.cluster_id);
     pack_keys(b, h);
     pack_node(b, h);
@@ -616,9 +613,9 @@ void status_pack_keys(const struct sources *s, struct buffer *b, bool is_public)
     pack_members(b, s);
     pack_membership(b, h);
     pack_arbiter(b, h);
-    pack_key_bool(b, "one_copy", health.has_one_copy);
+    pack_key_bool(b, "one_copy", health->has_one_copy);
     pack_mount(b, h);
-    pack_key_bool(b, "mount_lost", health.has_lost_mount);
+    pack_key_bool(b, "mount_lost", health->has_lost_mount);
     pack_log(b, h);
     pack_memory(b, h, s->light->cache);
     pack_snapshot(b, s);
@@ -637,7 +634,9 @@ void status_pack_keys(const struct sources *s, struct buffer *b, bool is_public)
 
 void status_pack(const struct sources *s, struct buffer *b)
 {
+    struct health health;
+    health_judge(s, &health);
     size_t map = pack_begin(b, NULL);
-    status_pack_keys(s, b, true);
+    status_pack_keys(s, &health, b, true);
     pack_end_map(b, map);
 }

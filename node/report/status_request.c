@@ -4,20 +4,38 @@
 #include <limits.h>
 #include <string.h>
 
+#include "node/quota/quota_summary.h"
+#include "node/state/advice.h"
 #include "node/writebehind/writebehind.h"
 
 enum { ENTRIES_SEARCHED_MAX = 100000 }; /* the loop must not pause for long */
+
+static int find_path(const struct host *h, uint64_t ino, uint32_t *entries, char path[PATH_MAX])
+{
+    struct store_reader *reader;
+    int rc = store_look(h->store, &reader);
+    if (rc == 0) {
+        rc = store_path(reader, ino, entries, path, PATH_MAX);
+        store_look_end(reader);
+    }
+    return rc;
+}
+
+static void name_quota(const struct host *h, struct reason *r)
+{
+    char path[PATH_MAX];
+    uint32_t entries = ENTRIES_SEARCHED_MAX;
+    if (find_path(h, quota_summary_fullest(h), &entries, path) == 0)
+        (void)quota_summary_warn(
+            h, FORMATTED("%s%s", h->mount.frontend ? h->mount.dir : "", path[0] ? path : "/"),
+            r->text, sizeof r->text);
+}
 
 static void pack_refusal(struct buffer *b, const struct host *h, const struct stream_refusal *r,
                          uint32_t *entries)
 {
     char path[PATH_MAX];
-    struct store_reader *reader;
-    int rc = store_look(h->store, &reader);
-    if (rc == 0) {
-        rc = store_path(reader, r->ino, entries, path, sizeof path);
-        store_look_end(reader);
-    }
+    int rc = find_path(h, r->ino, entries, path);
     size_t map = pack_begin(b, NULL);
     pack_key_u64(b, "inode", r->ino);
     pack_key_name(b, "path", rc == 0 ? path : "");
@@ -43,8 +61,13 @@ void status_on_request(void *sources, struct admin_request *r, const msgpack_obj
     (void)params;
     const struct sources *s = sources;
     struct buffer b = {0};
+    struct health health;
+    health_judge(s, &health);
+    for (uint32_t i = 0; i < health.reason_count; i++)
+        if (strcmp(health.reasons[i].code, "quota_low") == 0)
+            name_quota(s->host, &health.reasons[i]);
     size_t map = pack_begin(&b, NULL);
-    status_pack_keys(s, &b, false);
+    status_pack_keys(s, &health, &b, false);
     pack_refusals(&b, s->host);
     pack_end_map(&b, map);
     admin_reply(r, &b);

@@ -111,6 +111,9 @@ static int locate_only_mount(bool uses_current, char *out)
         complain("several paxfs filesystems are mounted on this host; select one with --state DIR");
     else if (rc < 0 && own_state_is_unmounted())
         complain(OWN_STATE_UNMOUNTED);
+    else if (rc < 0 && access(HOST_STATE_DIR, X_OK) < 0 && errno == EACCES)
+        complain("no paxfs is mounted on this host, and you have no access to " HOST_STATE_DIR
+                 "; run the command as root, or specify your own state directory with --state DIR");
     else if (rc < 0)
         complain(
             "no paxfs is mounted on this host, and there is no state directory at " HOST_STATE_DIR

@@ -203,7 +203,7 @@ static void render_invited(FILE *out, const msgpack_object *status)
         advice_print(out, "%-10s is invited, expires in %" PRIu64 " min; to cancel: %s",
                      text_of(&invited->ptr[i], "name", name),
                      admin_get_u64(&invited->ptr[i], "open_for_s", 0) / 60,
-                     STORE_COMMAND("member remove %s", name));
+                     STORE_COMMAND("member remove %s", text_of(&invited->ptr[i], "name", name)));
 }
 
 void render_membership(FILE *out, const msgpack_object *status)

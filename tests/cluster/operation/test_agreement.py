@@ -78,7 +78,7 @@ def a_path_in_the_status_can_be_pasted(c):
                  '! cat /dev/zero >"$d/filler" && ! paxfs backup run "$d"')
         wait_until(lambda: host.status()["health"] == "degraded", 10, "the failure is reported")
         output = host.run("paxfs status", expect=1).output
-        path = re.search("'/mnt/.*es'", output)
+        path = re.search("'/mnt/[^'\n]*es'", output)
         check(path and r"\x5c" not in output, output)
         host.run("paxfs backup forget " + path[0])
         wait_until(lambda: host.status()["health"] == "fine", 10, "the report ends")
