@@ -162,6 +162,8 @@ void greeting_on_hello(struct transport *t, struct connection *c, const struct p
     }
     if (!c->dialled) {
         strangers_note(t, c, h->name, reason);
+        if (index == NOBODY && reason != transport_retired)
+            strangers_note_foreigner(t, c);
         if (index != NOBODY && !t->peers[index].live) {
             t->peers[index].failure = PEER_REFUSED;
             snprintf(t->peers[index].last_error, sizeof t->peers[index].last_error,

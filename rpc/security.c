@@ -17,6 +17,8 @@ enum {
 };
 
 static const uint8_t session_use[] = {'p', 'a', 'x', 'f', 's'}; /* of sessions */
+enum { KIND_KEY = 'k' };                                        /* begins the ID of a cluster key */
+
 static const char not_proved[] = "the peer failed to authenticate with the key";
 
 struct secrets {
@@ -37,7 +39,7 @@ struct channel {
     SSL *ssl;
     struct secret secret;      /* of the end that dials */
     enum channel_trust proved; /* what the secret shows, once the handshake is over */
-    bool is_ready, has_begun, was_refused;
+    bool is_ready, has_begun, was_refused, has_foreign_key;
     const uint8_t *in;
     size_t in_size;
     struct buffer out;
@@ -74,7 +76,7 @@ static void make_secret(char kind, const char *id_purpose, const char *psk_purpo
 
 void secret_of_key(const struct cluster_key *key, struct secret *out)
 {
-    make_secret('k', "paxfs 1 key id ", "paxfs 1 key psk ", key->bytes, KEY_SIZE, out);
+    make_secret(KIND_KEY, "paxfs 1 key id ", "paxfs 1 key psk ", key->bytes, KEY_SIZE, out);
 }
 
 void secret_of_invitation(const uint8_t invitation[SECRET_SIZE], struct secret *out)
@@ -140,8 +142,10 @@ static int on_dialled(SSL *ssl, const uint8_t *id, size_t id_size, SSL_SESSION *
     struct secret secret;
     struct channel *c = SSL_get_app_data(ssl);
     *session = NULL;
-    if (id_size != SECRET_ID_SIZE || !find_secret(c, id, &secret))
+    if (id_size != SECRET_ID_SIZE || !find_secret(c, id, &secret)) {
+        c->has_foreign_key = id_size == SECRET_ID_SIZE && id[0] == KIND_KEY;
         return 1;
+    }
     *session = session_of(ssl, &secret);
     OPENSSL_cleanse(&secret, sizeof secret);
     return *session != NULL;
@@ -420,6 +424,11 @@ bool channel_is_greeting(const uint8_t *bytes)
 {
     return (bytes[0] == RECORD_HANDSHAKE || bytes[0] == RECORD_ALERT) &&
            bytes[1] == TLS1_VERSION_MAJOR;
+}
+
+bool channel_has_foreign_key(const struct channel *c)
+{
+    return c->has_foreign_key;
 }
 
 bool channel_was_refused(const struct channel *c)

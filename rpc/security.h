@@ -82,5 +82,8 @@ const char *channel_error(const struct channel *c);
 bool channel_is_greeting(const uint8_t *bytes);
 /* Has the other end refused the secret, rather than gone away? Another secret may do. */
 bool channel_was_refused(const struct channel *c);
+/* Returns true if the dialling end has named an unknown cluster key, as opposed to an invitation.
+ */
+bool channel_has_foreign_key(const struct channel *c);
 
 #endif

@@ -9,6 +9,7 @@
 #include "rpc/transport_internal.h"
 
 #define LOG_EVERY_NS (10 * NS_PER_S)
+#define FOREIGNER_NS (5 * BACKOFF_NS_MAX) /* the longest pause in a series of attempts */
 
 enum { LOG_LINES_MAX = 5 }; /* in LOG_EVERY_NS */
 
@@ -52,14 +53,36 @@ static bool may_log(struct transport *t)
     return false;
 }
 
+static void print_ip(const struct connection *c, char *ip, size_t size)
+{
+    const char *port = strrchr(c->remote, ':');
+    snprintf(ip, size, "%.*s", port ? (int)(port - c->remote) : (int)size - 1, c->remote);
+}
+
+void strangers_note_foreigner(struct transport *t, const struct connection *c)
+{
+    uint64_t now = clock_now_ns();
+    if (t->foreigner.last_ns == 0 || now - t->foreigner.last_ns > FOREIGNER_NS) {
+        t->foreigner.first_ns = now;
+        print_ip(c, t->foreigner.ip, sizeof t->foreigner.ip);
+    }
+    t->foreigner.last_ns = now;
+}
+
+const char *transport_foreigner(const struct transport *t)
+{
+    bool persists = t->foreigner.last_ns - t->foreigner.first_ns >= BACKOFF_NS_MAX;
+    return persists && clock_now_ns() - t->foreigner.last_ns <= FOREIGNER_NS ? t->foreigner.ip
+                                                                             : NULL;
+}
+
 void strangers_note(struct transport *t, const struct connection *c, const char *name,
                     const char *reason)
 {
     char ip[sizeof c->remote], text[sizeof t->refusals.last];
-    snprintf(ip, sizeof ip, "%s", c->remote);
-    char *port = strrchr(ip, ':');
-    if (port)
-        *port = '\0';
+    if (c->channel && channel_has_foreign_key(c->channel))
+        strangers_note_foreigner(t, c);
+    print_ip(c, ip, sizeof ip);
     snprintf(text, sizeof text, "remote=%s name=\"%s\" reason=\"%s\"", ip, name, reason);
     if (strcmp(text, t->refusals.last) == 0 || !may_log(t))
         return;

@@ -179,6 +179,9 @@ struct transport_peer_view {
     enum peer_failure failure;
 };
 void transport_view(const struct transport *t, uint32_t index, struct transport_peer_view *view);
+/* While members of another cluster keep connecting, returns the IP address of one, and otherwise
+ * NULL. They are not authenticated, so this must affect nothing but reports. */
+const char *transport_foreigner(const struct transport *t);
 
 /* Sets the result of this host's own tests, which the members then receive. */
 void transport_set_proof(struct transport *t, enum disk_proof disk, bool has_store);

@@ -87,6 +87,10 @@ struct transport {
         uint64_t since_ns;
         uint32_t lines, unsaid; /* since then */
     } refusals;                 /* in the log */
+    struct {
+        char ip[ADDRESS_MAX + 1];
+        uint64_t first_ns, last_ns;
+    } foreigner; /* the connection attempts of another cluster */
     struct prng prng;
     uint64_t opened_ns, ticked_ns, alive_at_ns;
 
@@ -192,6 +196,8 @@ bool strangers_admit(struct transport *t, struct connection *c,
                      const struct sockaddr_storage *from);
 /* @c has ended, or is a member's now. */
 void strangers_leave(struct transport *t, const struct connection *c);
+/* Records that @c comes from a member of another cluster. */
+void strangers_note_foreigner(struct transport *t, const struct connection *c);
 /* Log that somebody who is no member yet was not let in; not a repetition, and never many lines. */
 void strangers_note(struct transport *t, const struct connection *c, const char *name,
                     const char *reason);

@@ -54,7 +54,7 @@ static const char *make_usage(void)
 struct row {
     const struct setting *setting;
     char value[SETTING_VALUE_SIZE];
-    bool is_known;
+    bool is_known, is_changed;
 };
 
 static const struct setting *find(const char *name)
@@ -148,8 +148,10 @@ static void pack_row(struct buffer *b, const struct row *row, const char *takes_
         pack_bool(b, is_default(row));
     else
         pack_nil(b);
-    if (takes_effect)
+    if (takes_effect) {
         pack_key_text(b, "takes_effect", takes_effect);
+        pack_key_bool(b, "changed", row->is_changed);
+    }
     pack_end_map(b, map);
 }
 
@@ -228,6 +230,8 @@ static int set(const char *state_dir, const struct setting *s, const char *value
     static const char *const effects[] = {
         [SETTING_NOW] = "now", [SETTING_AT_START] = "start", [SETTING_AFTER_RESTART] = "restart"};
     struct row row = {.setting = s};
+    char previous[SETTING_VALUE_SIZE];
+    setting_peek(s, state_dir, previous);
     int effect =
         setting_set(s, state_dir, strcmp(value, "default") == 0 ? s->default_value : value);
     if (effect == -EINVAL)
@@ -237,6 +241,7 @@ static int set(const char *state_dir, const struct setting *s, const char *value
         return EXIT_FAILED;
     if (!read_one(state_dir, &row)) /* for the canonical form; the change has succeeded anyway */
         snprintf(row.value, sizeof row.value, "%s", value);
+    row.is_changed = strcmp(previous, row.value) != 0;
     if (as_json)
         return print_row_json(&row, effects[effect]);
     if (effect == SETTING_AT_START)
@@ -248,6 +253,7 @@ static int set(const char *state_dir, const struct setting *s, const char *value
         printf("%s is now %s%s%s\n", s->name, row.value,
                strcmp(s->name, "lock-timeout") == 0 ? " s" : "",
                s->is_replicated ? " on all hosts" : "");
+    print_if_unchanged(row.is_changed);
     return EXIT_FINE;
 }
 

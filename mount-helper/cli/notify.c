@@ -142,14 +142,22 @@ int command_notify(int argc, char **argv)
     if (optind < argc || (set && !arguments_switch(set)))
         usage_refuse(usage, EXIT_FAILED);
     struct admin_response response;
-    if (locate_state_dir(given, state_dir) < 0 ||
-        (set ? change(state_dir, arguments_switch(set), &response)
-             : ask(state_dir, "", &response)) < 0)
+    if (locate_state_dir(given, state_dir) < 0)
+        return EXIT_FAILED;
+    if (ask(state_dir, "", &response) < 0)
+        return EXIT_FAILED;
+    bool was_on = admin_get_bool(&response.result, "on", false);
+    if (set)
+        admin_response_deinit(&response);
+    if (set && change(state_dir, arguments_switch(set), &response) < 0)
         return EXIT_FAILED;
     const msgpack_object *state = &response.result;
     bool has_fault = admin_get_bool(state, "on", false) &&
                      mount_fault_report("notify is on, but no events are raised", state_dir);
-    if (as_json || !has_fault)
+    if (set && (as_json || !has_fault))
+        print_setting(as_json ? print_json : render, state,
+                      was_on != admin_get_bool(state, "on", false));
+    else if (as_json || !has_fault)
         (as_json ? print_json : render)(stdout, state);
     bool succeeds = !has_fault && (is_fine(state) || (!set && has_reason(state, "starting")));
     if (!succeeds && asking_lacks_quorum(state_dir))

@@ -283,3 +283,15 @@ size_t setting_count(const char *state_dir)
 {
     return config_is_light(state_dir) ? SETTINGS_COUNT : SETTINGS_COUNT - 1;
 }
+
+void setting_peek(const struct setting *s, const char *state_dir, char value[SETTING_VALUE_SIZE])
+{
+    struct admin_response status;
+    bool is_known = !s->is_replicated && setting_get_saved(s, state_dir, value) == 0;
+    if (s->is_replicated && asking_catch_up(state_dir) && daemon_status(state_dir, &status) == 0) {
+        is_known = setting_get_replicated(s, &status.result, value);
+        admin_response_deinit(&status);
+    }
+    if (!is_known)
+        value[0] = '\0';
+}

@@ -19,6 +19,8 @@ int setting_get_saved(const struct setting *s, const char *state_dir,
 /* For a setting of the cluster. Returns false if @status does not have the value. */
 bool setting_get_replicated(const struct setting *s, const msgpack_object *status,
                             char value[SETTING_VALUE_SIZE]);
+/* Reads any setting without a message. @value is "" if it is unknown. */
+void setting_peek(const struct setting *s, const char *state_dir, char value[SETTING_VALUE_SIZE]);
 /* Returns an enum setting_effect; -EINVAL if @value is invalid; or -EIO after printing an error. */
 int setting_set(const struct setting *s, const char *state_dir, const char *value);
 /* The number of entries that apply to a host. Only a light member has the last one. */

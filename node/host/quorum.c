@@ -68,6 +68,15 @@ bool quorum_can_spare_self(const struct host *h)
     return tolerance_served(&t, UINT32_C(1) << h->self) != 0;
 }
 
+bool quorum_can_stop_self(const struct host *h)
+{
+    struct topology t = proved_topology(h);
+    t.able &= roster_ready(h, roster_everyone(h)) & ~roster_outdated(h);
+    EACH_SEAT (h, i)
+        t.candidates &= ~((uint32_t)h->peers[i].diverged << i);
+    return h->driver && tolerance_served(&t, UINT32_C(1) << h->self) != 0;
+}
+
 bool quorum_would_form(const struct host *h, uint32_t voters)
 {
     struct topology t = proved_topology(h);

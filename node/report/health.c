@@ -159,7 +159,7 @@ static void judge_member(const struct sources *s, struct health *health, uint32_
     judge_reads(h, health, seat);
     if (h->peers[seat].is_stranger) {
         struct reason *r = health_add_reason(health, IMPACT_DEGRADED, "identity_changed",
-                                             "put its original state directory back, or run %s",
+                                             "put its original state directory back, or %s",
                                              remedy_replace(m, (char[ADVICE_SIZE]){0}));
         snprintf(r->text, sizeof r->text, "%s connected with a recreated state directory", m->name);
     }
@@ -565,9 +565,12 @@ void health_judge(const struct sources *s, struct health *health)
     if (h->is_asking_back) {
         judge_comeback(s->comeback, health);
     } else if (!h->driver) {
-        struct reason *r = health_add_reason(
-            health, IMPACT_HOST, "not_formed",
-            "run paxfs start on every host; all members must connect once to form the cluster");
+        struct reason *r =
+            health_add_reason(health, IMPACT_HOST, "not_formed",
+                              "run paxfs start on every host; all members must connect once to "
+                              "form the cluster, with the same --cluster and key. If the cluster "
+                              "exists and this host was reinstalled, %s",
+                              remedy_rejoin(h, (char[ADVICE_SIZE]){0}));
         snprintf(r->text, sizeof r->text, "the cluster has not formed yet");
     }
     judge_own_address(h, health);
@@ -577,6 +580,7 @@ void health_judge(const struct sources *s, struct health *health)
         judge_copies(h, health);
     }
     remedy_report_second_cluster(h, health);
+    remedy_report_other_cluster(h, health);
     if (h->room.is_short) {
         struct reason *r =
             health_add_reason(health, IMPACT_HOST, "disk_short",

@@ -6,8 +6,10 @@
 
 #include "base/escape.h"
 #include "base/exit_codes.h"
+#include "base/level.h"
 #include "base/limits.h"
 #include "base/units.h"
+#include "fs/tree_snapshot.h"
 #include "node/report/render/internal.h"
 #include "node/snapshots/job_report.h"
 #include "node/snapshots/tree_snapshot_summary.h"
@@ -232,6 +234,20 @@ static void render_backup(FILE *out, const msgpack_object *backup)
     render_line(out, "backup", line);
 }
 
+bool render_lacks_undo(const msgpack_object *status)
+{
+    const msgpack_object *snapshots = admin_get(status, "snapshots");
+    if (!is_map(snapshots) ||
+        admin_get_u64(admin_get(status, "membership"), "level", 0) < LEVEL_SIXTH ||
+        admin_get_bool(admin_get(status, "node"), "arbiter", false))
+        return false;
+    for (enum tree_snapshot_rule rule = TREE_SNAPSHOT_HOURLY; rule < TREE_SNAPSHOT_RULES; rule++)
+        if (admin_get_u64(admin_get(snapshots, "schedule"), tree_snapshot_rule_name(rule), 0) > 0)
+            return false;
+    return admin_get_u64(snapshots, "count", 0) == 0 &&
+           admin_get_u64(admin_get(status, "last_backup"), "slot", 0) == 0;
+}
+
 static void render_scrub(FILE *out, const msgpack_object *integrity)
 {
     char time[UNITS_TEXT_SIZE], age[TEXT_ROOM], line[2 * TEXT_ROOM];
@@ -312,6 +328,8 @@ void render_status(FILE *out, const msgpack_object *status)
         render_space(out, status);
         render_cache(out, admin_get(status, "cache"));
         render_backup(out, admin_get(status, "last_backup"));
+        if (render_lacks_undo(status))
+            render_whole_line(out, "undo", FORMATTED(ADVICE_NO_UNDO "; run %s", ADVICE_SCHEDULE));
         render_scrub(out, admin_get(status, "integrity"));
         render_restores(out, status);
     }

@@ -23,4 +23,7 @@ const char *render_progress(uint64_t bytes, uint64_t total, uint64_t elapsed_ms,
 /* The exit code of `paxfs status`. */
 int render_status_exit(const msgpack_object *status);
 
+/* Returns true if there is no snapshot, no schedule and no recorded backup. */
+bool render_lacks_undo(const msgpack_object *status);
+
 #endif

@@ -282,6 +282,9 @@ static void pack_invited(struct buffer *b, const struct host *h)
         pack_key_text(b, "name", open[i]->name);
         pack_key_u64(b, "open_for_s", roster_open_for_s(h, open[i]));
         pack_key_bool(b, "is_awaited", open[i]->wants_vote && open[i]->replaces == 0);
+        pack_key_bool(b, "wants_vote", open[i]->wants_vote);
+        pack_key_bool(b, "arbiter", open[i]->is_arbiter);
+        pack_key_bool(b, "light", open[i]->is_light);
         pack_end_map(b, map);
     }
 }
@@ -303,6 +306,7 @@ static void pack_membership(struct buffer *b, const struct host *h)
     pack_key_u64(b, "can_lose", quorum_may_fail(h));
     pack_key_bool(b, "has_quorum", has_quorum);
     pack_key_bool(b, "is_needed", has_quorum && has_others && !quorum_can_spare_self(h));
+    pack_key_bool(b, "can_stop", quorum_can_stop_self(h));
     pack_key_bool(b, "is_proving", quorum_is_proving(h));
     pack_key_bool(b, "change_pending", is_pending);
     pack_invited(b, h);

@@ -37,6 +37,9 @@ void advice_print(FILE *out, const char *format, ...) __attribute__((format(prin
 /* For a command that an arbiter refuses, in a message that an arbiter can print. */
 #define STORE_COMMAND(...) advice_command((char[ADVICE_SIZE]){0}, true, "paxfs " __VA_ARGS__)
 
+#define ADVICE_NO_UNDO  "no snapshots and no recorded backup, so a deletion is final"
+#define ADVICE_SCHEDULE COMMAND("snapshot schedule hourly=24 daily=7")
+
 #define ADVICE_DIGEST_DIFFERS                                                                      \
     "a host that differs from a majority of the voters gets a state transfer automatically. "      \
     "Without such a majority, find and replace the faulty host, and keep its state directory; "    \

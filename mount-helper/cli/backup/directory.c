@@ -129,19 +129,26 @@ static int read_settings(struct backup_dir *d)
     return rc;
 }
 
-int backup_dir_save(const struct backup_dir *d)
+static const char *format_settings(const struct backup_dir *d, char text[SETTINGS_SIZE])
 {
-    char text[SETTINGS_SIZE], keep[RETENTION_TEXT_SIZE], overdue[48] = "";
+    char keep[RETENTION_TEXT_SIZE], overdue[48] = "";
     if (d->has_overdue)
         snprintf(overdue, sizeof overdue, "overdue-after=%" PRIu64 "\n", d->overdue_hours);
-    snprintf(text, sizeof text, "id=%s\ncluster=%s\nstate=%s\nkeep=%s\nfull-every=%" PRIu64 "\n%s",
-             d->id, d->cluster_id, ESCAPED(d->state_dir), retention_format(&d->retention, keep),
+    snprintf(text, SETTINGS_SIZE,
+             "id=%s\ncluster=%s\nstate=%s\nkeep=%s\nfull-every=%" PRIu64 "\n%s", d->id,
+             d->cluster_id, ESCAPED(d->state_dir), retention_format(&d->retention, keep),
              d->full_every, overdue);
-    int rc = full_disk_write_note(SETTINGS_FILE, text);
+    return text;
+}
+
+int backup_dir_save(const struct backup_dir *d)
+{
+    char text[SETTINGS_SIZE], keep[RETENTION_TEXT_SIZE];
+    int rc = full_disk_write_note(SETTINGS_FILE, format_settings(d, text));
     if (rc < 0)
         return backup_dir_fail(d, "write", SETTINGS_FILE, rc);
-    printf("%s: keeps %s; one backup in %" PRIu64 " is full\n", ESCAPED(d->path), keep,
-           d->full_every);
+    printf("%s: keeps %s; one backup in %" PRIu64 " is full\n", ESCAPED(d->path),
+           retention_format(&d->retention, keep), d->full_every);
     return 0;
 }
 
@@ -274,6 +281,9 @@ static int update(struct backup_dir *d, const char *state_dir, const struct back
 {
     if (lock(d) < 0 || (has_settings() ? read_settings(d) : choose_id(d)) < 0)
         return -1;
+    char previous[SETTINGS_SIZE] = "", text[SETTINGS_SIZE];
+    if (has_settings())
+        (void)format_settings(d, previous);
     if (state_dir[0])
         snprintf(d->state_dir, sizeof d->state_dir, "%s", state_dir);
     else
@@ -286,7 +296,10 @@ static int update(struct backup_dir *d, const char *state_dir, const struct back
                  d->path, d->cluster_id, d->state_dir);
     else if (backup_dir_check_cluster(d) < 0)
         return -1;
-    return backup_dir_change(d, given) < 0 || backup_dir_save(d) < 0 ? -1 : is_offline;
+    if (backup_dir_change(d, given) < 0 || backup_dir_save(d) < 0)
+        return -1;
+    print_if_unchanged(strcmp(previous, format_settings(d, text)) != 0);
+    return is_offline;
 }
 
 static bool is_initialized(const char *path)

@@ -10,6 +10,7 @@
 #include "mount-helper/cli/common/asking.h"
 #include "mount-helper/cli/common/locate.h"
 #include "mount-helper/cli/common/usage.h"
+#include "mount-helper/cli/setting.h"
 #include "node/report/render.h"
 
 static const char usage[] =
@@ -25,6 +26,23 @@ static const char usage[] =
     "acknowledge: if simultaneous faults have lost changes, every host reports changes_lost until\n"
     "this command is run on any host except an arbiter. It recovers no data, and does not resume\n"
     "a stopped mount. It also ends write_refused, on this host only.\n";
+
+static int change(const char *state_dir, const char *value, print_value *print)
+{
+    char previous[SETTING_VALUE_SIZE];
+    struct admin_response response;
+    struct buffer params = {0};
+    setting_peek(&setting_table[SETTING_AHEAD], state_dir, previous);
+    pack_map(&params, 1);
+    pack_key_text(&params, "set", value);
+    int rc = asking_call(state_dir, "ahead", &params, &response);
+    buffer_deinit(&params);
+    if (rc < 0)
+        return EXIT_FAILED;
+    print_setting(print, &response.result, strcmp(previous, value) != 0);
+    admin_response_deinit(&response);
+    return EXIT_FINE;
+}
 
 int command_ahead(int argc, char **argv)
 {
@@ -45,11 +63,7 @@ int command_ahead(int argc, char **argv)
     if (acknowledges)
         return asking_print(state_dir, "ahead_acknowledge", NULL,
                             as_json ? print_json : render_acknowledged);
-    struct buffer params = {0};
-    pack_map(&params, set ? 1 : 0);
-    if (set)
-        pack_key_text(&params, "set", arguments_switch(set));
-    int status = asking_print(state_dir, "ahead", &params, as_json ? print_json : render_ahead);
-    buffer_deinit(&params);
-    return status;
+    print_value *print = as_json ? print_json : render_ahead;
+    return set ? change(state_dir, arguments_switch(set), print)
+               : asking_print(state_dir, "ahead", NULL, print);
 }

@@ -26,6 +26,7 @@
 #include "node/state/advice.h"
 #include "node/state/config.h"
 #include "node/state/keyfile.h"
+#include "node/state/known.h"
 #include "node/state/shares.h"
 #include "rpc/address.h"
 
@@ -38,6 +39,7 @@ static const char usage[] =
     "hosts. With --cluster, all listed hosts create the cluster together, and the first host "
     "prints\n"
     "the commands for the others. After a failure, it is safe to run the same command again.\n"
+    "With --cluster and a key, the command changes nothing on a host that is already that member.\n"
     "  --listen ADDR[:PORT]      address or host name at which other hosts reach this host;\n"
     "                            default: its own address, port " HOST_PORT "\n" ENDPOINT_USAGE
     "                            With --cluster, it must be this host's address in the list.\n"
@@ -340,6 +342,19 @@ static void raise_level(void)
         admin_response_deinit(&response);
 }
 
+static void suggest_snapshots(const char *state, bool is_new)
+{
+    struct admin_response status;
+    bool lacks_undo = is_new;
+    if (!is_new && daemon_status(state, &status) == 0) {
+        lacks_undo = render_lacks_undo(&status.result);
+        admin_response_deinit(&status);
+    }
+    if (lacks_undo)
+        advice_print(stdout, ADVICE_NO_UNDO "; when the cluster runs, run on one host: %s",
+                     ADVICE_SCHEDULE);
+}
+
 static int start(const struct arguments *a, const struct config *c, bool is_new)
 {
     struct endpoint e = endpoint_of(c);
@@ -356,6 +371,7 @@ static int start(const struct arguments *a, const struct config *c, bool is_new)
         printf("\non a host that is also behind address translation, add: --advertise ADDR\n");
     printf("\nnext, on every host, including this one:\n\n"
            "  paxfs mount /srv/shared --update-fstab\n\n");
+    suggest_snapshots(a->state, is_new);
     fflush(stdout);
     report_quorum(HOST_STATE_DIR, 0);
     return 0;
@@ -430,8 +446,11 @@ static void print_made(const struct arguments *a, const struct config *c, bool i
     print_durable(a, c, is_begun);
     if (c->member_count > 1 && !a->has_key)
         print_others(a, c);
-    if (!a->starts)
-        host_suggest_mount(state);
+    if (a->starts)
+        return;
+    advice_set_state(state);
+    suggest_snapshots(state, !is_begun);
+    host_suggest_mount(state);
 }
 
 /* Sets the addresses in @c, whose own member entry is final. Options that name an address which
@@ -484,6 +503,60 @@ static int make(const struct arguments *a, const struct config *former, struct c
     return rc == 0 && !*goes_on ? endpoint_save("init", a->state, c, &e) : rc;
 }
 
+/* ---- a repetition on a member ---- */
+
+/* Returns true if the list has no other host, or names another present or founding member. */
+static bool lists_own_cluster(const char *list, const struct config *c,
+                              const struct membership *known)
+{
+    char name[NAMING_TEXT_SIZE];
+    bool has_others = false;
+    while (arguments_next_item(&list, name, sizeof name) > 0) {
+        name[strcspn(name, "=")] = '\0';
+        if (strcmp(name, c->name) == 0)
+            continue;
+        has_others = true;
+        if (membership_seat_by_name(known, name) < MEMBERS_MAX)
+            return true;
+        for (uint32_t i = 0; i < c->member_count; i++)
+            if (strcmp(name, c->members[i].name) == 0)
+                return true;
+    }
+    return !has_others;
+}
+
+/* The list and the key only found a cluster, which may have changed both since. A different
+ * --listen still moves the listener, and a run without a key prints the key again. */
+static bool is_member_already(const struct arguments *a, struct config *c)
+{
+    struct membership known;
+    struct keyring keys;
+    char text[ADVICE_SIZE], listen[ADDRESS_MAX + 1];
+    if (!a->cluster || !(a->has_key || a->plain_text) ||
+        config_load(a->state, c, text, sizeof text) < 0 || strcmp(c->name, a->name) != 0 ||
+        keyfile_read(a->state, &keys, text, sizeof text) < 0 || (keys.count == 0) != a->plain_text)
+        return false;
+    known_read(a->state, &known);
+    if (membership_seat(&known, c->node_id) == MEMBERS_MAX ||
+        !lists_own_cluster(a->cluster, c, &known))
+        return false;
+    return !a->listen || (naming_resolve("init", naming_with_port(a->listen, config_local(c), text),
+                                         true, listen) == 0 &&
+                          strcmp(listen, config_local(c)) == 0);
+}
+
+static int confirm_member(const struct arguments *a, const struct config *c)
+{
+    bool is_stopped = a->starts && daemon_probe(a->state) < 0;
+    if (a->starts && host_start_daemon() < 0)
+        return EXIT_FAILED;
+    advice_print(stdout, "%s has already %s a cluster, and its state is in %s; %s", c->name,
+                 c->has_joined ? "joined" : "created", a->state,
+                 is_stopped ? "its daemon was started" : "nothing was changed");
+    suggest_snapshots(a->state, false);
+    return EXIT_FINE;
+}
+
 int command_init(int argc, char **argv)
 {
     struct arguments a = {0};
@@ -493,8 +566,11 @@ int command_init(int argc, char **argv)
     bool goes_on;
     read_arguments(argc, argv, &a);
     advice_set_state(a.state ? a.state : HOST_STATE_DIR);
-    if (check_arguments(&a) < 0 || (a.starts && !host_is_for_user("init")) ||
-        fill_in(&a, &former, &addresses) < 0 || make(&a, &former, &c, &goes_on) < 0)
+    if (check_arguments(&a) < 0 || (a.starts && !host_is_for_user("init")))
+        return EXIT_FAILED;
+    if (is_member_already(&a, &former))
+        return confirm_member(&a, &former);
+    if (fill_in(&a, &former, &addresses) < 0 || make(&a, &former, &c, &goes_on) < 0)
         return EXIT_FAILED;
     if (a.given_listen)
         naming_note(a.state, c.name, naming_with_port(a.given_listen, a.listen, given));

@@ -130,10 +130,12 @@ static int check_cluster(const char *state_dir, const struct config *c,
 {
     if (!is_of_former_cluster(state_dir, c, joined))
         return 0;
-    complain("join: %s is the state directory of %s in a previous cluster that was created on the "
-             "same host, and was not changed. If it is no longer needed, run %s and move it away, "
-             "then run on a host of the cluster: paxfs member remove %s, and paxfs member add %s",
-             state_dir, c->name, COMMAND("stop"), c->name, c->name);
+    complain(
+        "join: %s is the state directory of %s in a previous cluster that was created on the "
+        "same host, and was not changed. If that host was reinstalled, keep this directory, which "
+        "has the files, and follow %s. If it is no longer needed, run %s and move it away, "
+        "then run on a host of the cluster: paxfs member remove %s, and paxfs member add %s",
+        state_dir, c->name, COMMAND("status"), COMMAND("stop"), c->name, c->name);
     return -EEXIST;
 }
 

@@ -10,6 +10,7 @@
 
 #include "base/arguments.h"
 #include "base/limits.h"
+#include "mount-helper/cli/cluster/same_name.h"
 #include "mount-helper/cli/common/asking.h"
 #include "mount-helper/cli/common/usage.h"
 #include "mount-helper/complain.h"
@@ -31,6 +32,9 @@ static const char usage[] =
     "       paxfs member replace OLD NEW [--shrink]        replace OLD with the learner NEW; if "
     "NEW\n"
     "                                                      is not a member, invite it first\n"
+    "       paxfs member replace NAME NAME                 remove an unreachable member, and "
+    "invite\n"
+    "                                                      a host with the same name and role\n"
     "       paxfs member promote NAME [--shrink]           make a learner a voter\n"
     "       paxfs member remove NAME [--force]             remove a member permanently, or cancel\n"
     "                                                      its invitation\n"
@@ -95,7 +99,7 @@ static void print_token(const struct arguments *a, const msgpack_object *result,
 
 static void print_done(const msgpack_object *result)
 {
-    char did[512], missing[512];
+    char did[ADVICE_SIZE], missing[ADVICE_SIZE];
     advice_print(stdout, "%s", admin_get_text(result, "did", did, sizeof did, "done"));
     admin_get_text(result, "missing", missing, sizeof missing, "");
     if (missing[0])
@@ -170,6 +174,32 @@ static int change(const struct arguments *a, const char *state_dir, const struct
         print_done(&response.result);
     admin_response_deinit(&response);
     return EXIT_FINE;
+}
+
+static int replace_in_name(const struct arguments *a, const char *state_dir)
+{
+    struct invited_role role;
+    bool is_undecided;
+    if (a->arbiter || a->shrink) {
+        complain("member replace: with the same name, the role stays the same; omit --%s",
+                 a->arbiter ? "arbiter" : "shrink");
+        return EXIT_FAILED;
+    }
+    if (same_name_free(state_dir, a->operands[0], &role) < 0)
+        return EXIT_FAILED;
+    const struct arguments add = {.verb = "add",
+                                  .operands = {a->operands[0]},
+                                  .operand_count = 1,
+                                  .json = a->json,
+                                  .learner = role.is_learner,
+                                  .arbiter = role.is_arbiter,
+                                  .light = role.is_light};
+    if (!a->json)
+        advice_print(stdout, "the previous %s is no longer a member", a->operands[0]);
+    int code = change(&add, state_dir, &changes[0], &is_undecided);
+    if (code != EXIT_FINE)
+        same_name_advise(a->operands[0], &role);
+    return code;
 }
 
 /* Chooses the addresses of this host, of @own. 0, or -errno after printing an error. */
@@ -317,6 +347,8 @@ int command_member(int argc, char **argv)
         }
         if (locate_state_dir(a.state, state_dir) < 0)
             return EXIT_FAILED;
+        if (strcmp(a.verb, "replace") == 0 && strcmp(a.operands[0], a.operands[1]) == 0)
+            return replace_in_name(&a, state_dir);
         return strcmp(a.verb, "set-addr") == 0 ? set_address(&a, state_dir, c)
                                                : change(&a, state_dir, c, &is_undecided);
     }

@@ -41,6 +41,7 @@ struct target {
     const char *dir, *state, *bytes, *inodes; /* as they were typed, or NULL */
     bool is_forced;
     print_value *print;
+    const msgpack_object_array *previous; /* for `set`: the quota before it, if there was one */
     /* Set by locate(). */
     char state_dir[PATH_MAX];
     uint64_t ino;
@@ -122,13 +123,24 @@ static void print_table(FILE *out, const msgpack_object *result)
     }
 }
 
+static bool limits_differ(const msgpack_object *a, const msgpack_object *b)
+{
+    return admin_get_u64(a, "limit_bytes", 0) != admin_get_u64(b, "limit_bytes", 0) ||
+           admin_get_u64(a, "limit_inodes", 0) != admin_get_u64(b, "limit_inodes", 0);
+}
+
 /* Prints {"quotas": [...]} with the @count maps in @quotas. */
 static void print_quotas(const struct target *t, msgpack_object *quotas, uint32_t count)
 {
     msgpack_object_kv pair = {
         .key = {.type = MSGPACK_OBJECT_STR, .via.str = {sizeof "quotas" - 1, "quotas"}},
         .val = {.type = MSGPACK_OBJECT_ARRAY, .via.array = {count, quotas}}};
-    t->print(stdout, &(msgpack_object){.type = MSGPACK_OBJECT_MAP, .via.map = {1, &pair}});
+    const msgpack_object map = {.type = MSGPACK_OBJECT_MAP, .via.map = {1, &pair}};
+    if (t->previous)
+        print_setting(t->print, &map,
+                      t->previous->size == 0 || limits_differ(t->previous->ptr, quotas));
+    else
+        t->print(stdout, &map);
 }
 
 /* ---- list ---- */
@@ -244,18 +256,28 @@ static bool pack_limit(struct buffer *params, const char *key, const char *text)
     return true;
 }
 
+static int ask_previous(const struct target *t, struct admin_response *response)
+{
+    asking_catch_up(t->state_dir);
+    return ask_list(t, "inode", t->ino, response);
+}
+
 static int set_quota(struct target *t)
 {
     struct buffer params = {0};
+    struct admin_response before;
     size_t map = pack_begin(&params, NULL);
     if (!pack_limit(&params, "bytes", t->bytes) || !pack_limit(&params, "inodes", t->inodes) ||
-        locate(t) < 0) {
+        locate(t) < 0 || ask_previous(t, &before) < 0) {
         buffer_deinit(&params);
         return EXIT_FAILED;
     }
     pack_key_u64(&params, "inode", t->ino);
     pack_end_map(&params, map);
-    return change(t, "quota_set", &params) < 0 ? EXIT_FAILED : list_one(t, true);
+    t->previous = admin_get_array(&before.result, "quotas");
+    int code = change(t, "quota_set", &params) < 0 ? EXIT_FAILED : list_one(t, true);
+    admin_response_deinit(&before);
+    return code;
 }
 
 static int remove_quota(struct target *t)

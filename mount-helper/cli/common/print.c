@@ -3,6 +3,8 @@
 #include <errno.h>
 #include <string.h>
 
+#include "base/assert.h"
+#include "base/limits.h"
 #include "mount-helper/complain.h"
 
 void print_json(FILE *out, const msgpack_object *value)
@@ -22,6 +24,27 @@ int print_packed(FILE *out, struct buffer *packed, print_value *print)
     msgpack_unpacked_destroy(&whole);
     buffer_deinit(packed);
     return is_whole ? 0 : -ENOMEM;
+}
+
+void print_setting(print_value *print, const msgpack_object *value, bool is_changed)
+{
+    msgpack_object_kv pairs[32];
+    uint32_t count = value->type == MSGPACK_OBJECT_MAP ? value->via.map.size : 0;
+    ASSERT(count < ARRAY_COUNT(pairs));
+    for (uint32_t i = 0; i < count; i++)
+        pairs[i] = value->via.map.ptr[i];
+    pairs[count] = (msgpack_object_kv){
+        .key = {.type = MSGPACK_OBJECT_STR, .via.str = {sizeof "changed" - 1, "changed"}},
+        .val = {.type = MSGPACK_OBJECT_BOOLEAN, .via.boolean = is_changed}};
+    print(stdout, &(msgpack_object){.type = MSGPACK_OBJECT_MAP, .via.map = {count + 1, pairs}});
+    if (print != print_json)
+        print_if_unchanged(is_changed);
+}
+
+void print_if_unchanged(bool is_changed)
+{
+    if (!is_changed)
+        complain("nothing was changed");
 }
 
 int print_finish(const char *command)

@@ -12,6 +12,10 @@ typedef void print_value(FILE *out, const msgpack_object *value);
 void print_json(FILE *out, const msgpack_object *value);
 /* Print the value in @packed, and free the buffer. Returns 0 or -ENOMEM. */
 int print_packed(FILE *out, struct buffer *packed, print_value *print);
+/* For a command that has set something: prints the map @value, with the key `changed` in JSON. */
+void print_setting(print_value *print, const msgpack_object *value, bool is_changed);
+/* The same report for text. It goes to stderr, because scripts parse stdout. */
+void print_if_unchanged(bool is_changed);
 /* Flushes stdout. If any output was lost, complains on behalf of @command and returns -errno. */
 int print_finish(const char *command);
 

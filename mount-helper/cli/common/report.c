@@ -11,6 +11,8 @@
 #include "base/clock.h"
 #include "base/escape.h"
 #include "base/limits.h"
+#include "base/quantity.h"
+#include "mount-helper/cli/common/can_stop.h"
 #include "mount-helper/cli/common/commands.h"
 #include "mount-helper/cli/common/asking.h"
 #include "mount-helper/cli/common/bounded.h"
@@ -28,6 +30,7 @@
 
 #define STATUS_MS 5000
 #define HUNG_S    8 /* for a step of `paxfs status`, if the disk or the mount hangs */
+#define WAIT_POLL_US 250000
 #define POLL_US   50000
 #define CONNECT_S 2 /* time for a new daemon to connect to its peers */
 
@@ -78,12 +81,15 @@ bool report_is_participating(const msgpack_object *status)
     return admin_get_bool(status, "participating", render_status_exit(status) != STATUS_NOT_WORKING);
 }
 
-int report_status(const char *state_dir, bool json)
+static int ask_status(const char *state_dir, bool json, bool can_stop)
 {
     struct admin_response response;
     char problem[ASKING_PROBLEM_SIZE];
     advice_set_state(state_dir);
     int rc = admin_call(state_dir, "status", NULL, -1, STATUS_MS, &response);
+    if (rc == 0 && can_stop)
+        return print_answer("status", &response, json ? print_json : can_stop_print, can_stop_exit,
+                            STATUS_NOT_WORKING);
     if (rc == 0) {
         int code = print_answer("status", &response, json ? print_json : render_status,
                                 render_status_exit, STATUS_NOT_WORKING);
@@ -96,6 +102,11 @@ int report_status(const char *state_dir, bool json)
         print_no_daemon(state_dir);
     complain("%s", asking_problem(state_dir, rc, problem));
     return asking_found_none(rc) || rc == -EACCES ? STATUS_NO_DAEMON : STATUS_NOT_WORKING;
+}
+
+int report_status(const char *state_dir, bool json)
+{
+    return ask_status(state_dir, json, false);
 }
 
 int report_verify(const char *state_dir, bool json)
@@ -189,17 +200,16 @@ void report_joined(const char *state_dir, int wait_ms)
 }
 
 struct arguments {
-    const char *state;
-    bool json, watch;
+    const char *state, *wait;
+    bool json, watch, can_stop;
 };
 
 static void read_arguments(int argc, char **argv, const char *usage, int wrong, struct arguments *a)
 {
     const struct argument options[] = {
-        {"state", .text = &a->state},
-        {"json", .flag = &a->json},
-        {"watch", .flag = &a->watch},
-        {"help", 'h', .print = usage},
+        {"state", .text = &a->state},       {"json", .flag = &a->json},
+        {"watch", .flag = &a->watch},       {"wait", .text = &a->wait},
+        {"can-stop", .flag = &a->can_stop}, {"help", 'h', .print = usage},
     };
     arguments_read(argc, argv, options, wrong);
     usage_take_state(argc, argv, &a->state, wrong);
@@ -227,6 +237,11 @@ static int print_status(void *target)
     const struct target *t = target;
     struct mountinfo mount;
     char dir[PATH_MAX];
+    if (t->is_public && t->arguments.can_stop) {
+        complain("status: --can-stop needs access to the daemon of %s; run the command as root",
+                 t->dir);
+        return STATUS_NO_DAEMON;
+    }
     if (t->is_public)
         return public_status_print(stdout, t->dir, t->arguments.json);
     if (access(t->dir, X_OK) < 0 && errno == EACCES && fstab_find("/etc/fstab", t->dir, dir) == 0 &&
@@ -236,7 +251,7 @@ static int print_status(void *target)
                  dir);
         return STATUS_NOT_WORKING;
     }
-    return report_status(t->dir, t->arguments.json);
+    return ask_status(t->dir, t->arguments.json, t->arguments.can_stop);
 }
 
 /* Returns the exit code. @out is as in struct bounded. */
@@ -282,20 +297,60 @@ static int watch_status(struct target *t, bool json)
     }
 }
 
+/* Only the last attempt prints anything. During a boot, the target too can appear late. */
+static int check_until(struct target *t, uint64_t deadline_ns)
+{
+    for (; clock_now_ns() < deadline_ns; usleep(WAIT_POLL_US)) {
+        char *text = NULL;
+        size_t size;
+        FILE *out = open_memstream(&text, &size);
+        if (!out)
+            break;
+        int code = run_step(find_target, t, out);
+        rewind(out); /* its remarks must not precede the JSON */
+        if (code == STATUS_FINE)
+            code = run_step(print_status, t, out);
+        bool is_done = fclose(out) == 0 && code == STATUS_FINE;
+        if (is_done)
+            fwrite(text, 1, size, stdout);
+        free(text);
+        if (is_done)
+            return STATUS_FINE;
+    }
+    int code = run_step(find_target, t, NULL);
+    return code == STATUS_FINE ? run_step(print_status, t, NULL) : code;
+}
+
 static const char status_usage[] =
-    "usage: paxfs status [--state DIR|MNT] [--json] [--watch]\n"
+    "usage: paxfs status [--state DIR|MNT] [--json] [--watch] [--can-stop] [--wait SECONDS]\n"
     "Show the state of the cluster as this host sees it; no quorum is needed.\n"
     "--watch refreshes the output every second.\n"
+    "--can-stop exits with 0 only if the other hosts have a proved quorum and a current copy\n"
+    "without this host, and otherwise with 1, whatever the verdict. It takes about 3 s.\n"
+    "--wait first waits up to SECONDS until the exit code would be 0.\n"
     "exit 0 fine, 1 degraded, 2 not working, 3 no daemon, no access to it, or a wrong option\n";
 
 int command_status(int argc, char **argv)
 {
     struct target t = {0};
     read_arguments(argc, argv, status_usage, STATUS_NO_DAEMON, &t.arguments);
-    int code = run_step(find_target, &t, NULL);
-    if (code != STATUS_FINE)
-        return code;
-    return t.arguments.watch ? watch_status(&t, t.arguments.json) : run_step(print_status, &t, NULL);
+    const struct arguments *a = &t.arguments;
+    uint64_t wait_s = 0, began_ns = clock_now_ns();
+    if (a->wait && !quantity_parse_seconds(a->wait, 0, UINT32_MAX, &wait_s)) {
+        complain("status: --wait '%s' is not a time; write, for example, 90 or 5m", a->wait);
+        return STATUS_NO_DAEMON;
+    }
+    if (a->watch && (a->wait || a->can_stop)) {
+        complain("status: --watch never ends, so it excludes --wait and --can-stop; omit it");
+        return STATUS_NO_DAEMON;
+    }
+    if (a->watch) {
+        int code = run_step(find_target, &t, NULL);
+        return code == STATUS_FINE ? watch_status(&t, a->json) : code;
+    }
+    if (a->can_stop)
+        can_stop_await_evidence();
+    return check_until(&t, began_ns + wait_s * NS_PER_S);
 }
 
 static const char verify_usage[] =
@@ -308,8 +363,10 @@ int command_verify(int argc, char **argv)
     struct arguments a = {0};
     char state_dir[PATH_MAX];
     read_arguments(argc, argv, verify_usage, EXIT_FAILED, &a);
-    if (a.watch) {
-        complain("verify: --watch applies only to status; omit it");
+    if (a.watch || a.wait || a.can_stop) {
+        complain("verify: --%s applies only to status; omit it", a.watch  ? "watch"
+                                                                 : a.wait ? "wait"
+                                                                          : "can-stop");
         return EXIT_FAILED;
     }
     if (locate_state_dir(a.state, state_dir) < 0)

@@ -14,6 +14,7 @@
 #include "mount-helper/cli/common/locate.h"
 #include "mount-helper/cli/common/own_state.h"
 #include "mount-helper/cli/common/usage.h"
+#include "node/report/render.h"
 #include "node/state/advice.h"
 
 #define STATUS_MS 2000
@@ -61,6 +62,10 @@ static void look_at_paxfs(struct doctor *d)
     if (!d->config.is_arbiter)
         doctor_look_at_mount(d);
     doctor_look_at_members(d);
+    if (d->daemon &&
+        render_lacks_undo(&d->status.result)) /* a warning would change the exit code */
+        findings_add(&d->findings, FINDING_OK, "undo", FORMATTED("run %s", ADVICE_SCHEDULE),
+                     ADVICE_NO_UNDO);
 }
 
 struct checks {

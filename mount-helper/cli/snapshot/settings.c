@@ -60,11 +60,13 @@ static int read_rule(const char *text, bool is_whole, uint64_t keep[TREE_SNAPSHO
     return -1;
 }
 
-static int print_schedule(const uint64_t keep[TREE_SNAPSHOT_RULES], bool as_json)
+/* @is_changed is NULL for a query. */
+static int print_schedule(const uint64_t keep[TREE_SNAPSHOT_RULES], const bool *is_changed,
+                          bool as_json)
 {
     struct buffer b = {0};
     if (as_json)
-        pack_map(&b, TREE_SNAPSHOT_RULES - 1);
+        pack_map(&b, TREE_SNAPSHOT_RULES - 1 + (is_changed != NULL));
     for (enum tree_snapshot_rule rule = TREE_SNAPSHOT_HOURLY; rule < TREE_SNAPSHOT_RULES; rule++) {
         const char *name = tree_snapshot_rule_name(rule);
         if (as_json)
@@ -74,6 +76,10 @@ static int print_schedule(const uint64_t keep[TREE_SNAPSHOT_RULES], bool as_json
         else
             printf("%-8s off\n", name);
     }
+    if (is_changed && as_json)
+        pack_key_bool(&b, "changed", *is_changed);
+    else if (is_changed)
+        print_if_unchanged(*is_changed);
     return as_json && print_packed(stdout, &b, print_json) < 0 ? EXIT_FAILED : EXIT_FINE;
 }
 
@@ -102,10 +108,12 @@ int snapshot_schedule(int argc, char **argv)
     /* Without a quorum this fails first, so that nothing changes long after the error. */
     if (fetch_schedule(o.state_dir, keep) < 0)
         return EXIT_FAILED;
-    if (optind < argc && (snapshot_client_schedule(o.state_dir, wanted) < 0 ||
-                          fetch_schedule(o.state_dir, keep) < 0))
+    if (optind == argc)
+        return print_schedule(keep, NULL, o.as_json);
+    uint64_t now[TREE_SNAPSHOT_RULES] = {0};
+    if (snapshot_client_schedule(o.state_dir, wanted) < 0 || fetch_schedule(o.state_dir, now) < 0)
         return EXIT_FAILED;
-    return print_schedule(keep, o.as_json);
+    return print_schedule(now, &(bool){memcmp(keep, now, sizeof now) != 0}, o.as_json);
 }
 
 int snapshot_set_schedule(const char *state_dir, const char *value)
@@ -140,14 +148,18 @@ static enum tree_snapshot_access read_access(const char *text)
     usage_refuse(snapshot_usage, EXIT_FAILED);
 }
 
-static int print_access(enum tree_snapshot_access access, uint64_t gid, bool as_json)
+/* @is_changed is NULL for a query. */
+static int print_access(enum tree_snapshot_access access, uint64_t gid, const bool *is_changed,
+                        bool as_json)
 {
     if (as_json) {
         struct buffer b = {0};
-        pack_map(&b, access == TREE_SNAPSHOT_GROUP ? 2 : 1);
+        pack_map(&b, 1U + (access == TREE_SNAPSHOT_GROUP) + (is_changed != NULL));
         pack_key_text(&b, "access", tree_snapshot_access_name(access));
         if (access == TREE_SNAPSHOT_GROUP)
             pack_key_u64(&b, "gid", gid);
+        if (is_changed)
+            pack_key_bool(&b, "changed", *is_changed);
         return print_packed(stdout, &b, print_json) < 0 ? EXIT_FAILED : EXIT_FINE;
     }
     const struct group *group = access == TREE_SNAPSHOT_GROUP ? getgrgid((gid_t)gid) : NULL;
@@ -158,6 +170,7 @@ static int print_access(enum tree_snapshot_access access, uint64_t gid, bool as_
     else
         printf("%s may browse snapshots\n",
                access == TREE_SNAPSHOT_ALL ? "all users" : "only root");
+    print_if_unchanged(!is_changed || *is_changed);
     return EXIT_FINE;
 }
 
@@ -170,10 +183,10 @@ int snapshot_access(int argc, char **argv)
     if (snapshot_client_list(o.state_dir, &list) < 0)
         return EXIT_FAILED;
     admin_get_text(&list.result, "access", text, sizeof text, "");
-    uint64_t gid = admin_get_u64(&list.result, "gid", 0);
+    uint64_t gid = admin_get_u64(&list.result, "gid", 0), previous_gid = gid;
     admin_response_deinit(&list);
     if (optind == argc)
-        return print_access(read_access(text), gid, o.as_json);
+        return print_access(read_access(text), gid, NULL, o.as_json);
     enum tree_snapshot_access access = read_access(argv[optind]);
     if (argc - optind != (access == TREE_SNAPSHOT_GROUP ? 2 : 1))
         usage_refuse(snapshot_usage, EXIT_FAILED);
@@ -181,7 +194,8 @@ int snapshot_access(int argc, char **argv)
         return EXIT_FAILED;
     if (snapshot_client_access(o.state_dir, access, gid) < 0)
         return EXIT_FAILED;
-    return print_access(access, gid, o.as_json);
+    bool is_changed = access != read_access(text) || gid != previous_gid;
+    return print_access(access, gid, &is_changed, o.as_json);
 }
 
 int snapshot_set_access(const char *state_dir, const char *value)

@@ -149,17 +149,28 @@ static bool run_list(struct invocation *c)
     return true;
 }
 
+static bool report_change(struct invocation *c, bool is_changed)
+{
+    pack_key_bool(&c->json, "changed", is_changed);
+    if (!c->as_json)
+        print_if_unchanged(is_changed);
+    return true;
+}
+
 static bool run_resize(struct invocation *c)
 {
     struct volume_options o = {0};
     char size[UNITS_TEXT_SIZE];
     if (volume_options_set(&o, "size", c->second, &c->error) ||
-        volume_resize(c->volumes, c->first, o.size_bytes, false, &c->info, &c->error))
+        volume_get(c->volumes, c->first, &c->info, &c->error))
+        return false;
+    bool is_changed = c->info.options.size_bytes != o.size_bytes;
+    if (volume_resize(c->volumes, c->first, o.size_bytes, false, &c->info, &c->error))
         return false;
     volume_output_pack(&c->json, &c->info, LISTING_VOLUMES);
     report(c, "the size of volume %s is now %s\n", c->first,
            o.size_bytes ? units_bytes(o.size_bytes, size) : "unlimited");
-    return true;
+    return report_change(c, is_changed);
 }
 
 static bool run_access(struct invocation *c)
@@ -171,6 +182,9 @@ static bool run_access(struct invocation *c)
                          ESCAPED(c->second));
         return false;
     }
+    if (volume_get(c->volumes, c->first, &c->info, &c->error))
+        return false;
+    bool is_changed = c->info.options.is_shared != is_shared;
     if (volume_set_shared(c->volumes, c->first, is_shared, &c->info, &c->error))
         return false;
     volume_output_pack(&c->json, &c->info, LISTING_VOLUMES);
@@ -178,7 +192,7 @@ static bool run_access(struct invocation *c)
            c->info.is_unprotected
                ? FORMATTED(", but not protected until %s", COMMAND("upgrade finish"))
                : "");
-    return true;
+    return report_change(c, is_changed);
 }
 
 static bool run_snapshot(struct invocation *c)
@@ -273,11 +287,15 @@ static bool run_retention(struct invocation *c)
                          ESCAPED(c->first));
         return false;
     }
+    uint64_t previous = 0; /* a stored value that is invalid can still be replaced */
+    bool is_known = c->first && volumes_retention(c->volumes, NULL, &previous, &c->error) == 0;
+    if (c->first && !is_known && c->error.code == VOLUME_UNAVAILABLE)
+        return false;
     if (volumes_retention(c->volumes, c->first ? &seconds : NULL, &seconds, &c->error))
         return false;
     pack_key_u64(&c->json, "retention_s", seconds);
     report(c, "the retention time of removed volumes is %s\n", format_duration(seconds, duration));
-    return true;
+    return !c->first || report_change(c, !is_known || previous != seconds);
 }
 
 static bool run_release(struct invocation *c)

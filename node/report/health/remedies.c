@@ -49,6 +49,37 @@ void remedy_report_second_cluster(const struct host *h, struct health *health)
     }
 }
 
+const char *remedy_rejoin(const struct host *h, char out[ADVICE_SIZE])
+{
+    return advice_format(
+        out,
+        "run %s, and move %s aside. On a member that has the files, run paxfs member replace %s %s "
+        "(or with this host's previous name), and then its join command here",
+        COMMAND("stop"), SHELL_WORD(h->state_dir), h->config.name, h->config.name);
+}
+
+/* A host that once had other members has its own files, and a removed one may lack the key. */
+void remedy_report_other_cluster(const struct host *h, struct health *health)
+{
+    const char *ip = transport_foreigner(h->transport);
+    uint32_t self = UINT32_C(1) << h->self;
+    if (!ip || roster_voters(h) != self || roster_connected_of(h, roster_everyone(h)) != self)
+        return;
+    for (size_t i = 0; i < RETIRED_MAX; i++)
+        if (h->membership.retired[i])
+            return;
+    struct reason *r = health_add_reason(
+        health, IMPACT_DEGRADED, "other_cluster",
+        "if this host was reinstalled, the other hosts have the files; keep them running. To "
+        "rejoin, save any new files of this host, %s. If this host is meant to be separate, remove "
+        "it from the other cluster, or stop a cluster that you have given up",
+        remedy_rejoin(h, (char[ADVICE_SIZE]){0}));
+    snprintf(r->text, sizeof r->text,
+             "this host has a filesystem of its own, without a replica, but another cluster (%s) "
+             "keeps connecting to it as to a member",
+             ip);
+}
+
 uint32_t remedy_lost_logs(const struct host *h)
 {
     return failed_with(h, PEER_HAS_LOST_LOG);
@@ -56,18 +87,28 @@ uint32_t remedy_lost_logs(const struct host *h)
 
 const char *remedy_unreachable(const struct host *h, uint32_t index, char out[ADVICE_SIZE])
 {
+    const struct member *m = &h->membership.members[index];
     if (failed_with(h, PEER_WAS_RECOVERED) >> index & 1)
         return "follow the advice under second_cluster";
+    if (!h->driver &&
+        (failed_with(h, PEER_REJECTED_KEY) | failed_with(h, PEER_REFUSED)) >> index & 1)
+        return "a daemon runs at that address, but refuses this host; follow the advice under "
+               "not_formed";
     if (remedy_suspects_recovery(h, UINT32_C(1) << index))
-        return "a daemon runs at that address; compare the cluster IDs in the status of both "
-               "hosts. If that host was recovered or restored as a new cluster, stop all hosts of "
-               "the old one, or the files will diverge; see docs/TROUBLESHOOTING.md";
+        return advice_format(out,
+                             "a daemon of another cluster runs at that address. If that host was "
+                             "reinstalled, keep this cluster, which has the files: %s. Only if it "
+                             "was recovered or restored as a new cluster, stop all hosts of the "
+                             "old one, or the files will diverge; see docs/TROUBLESHOOTING.md",
+                             remedy_replace(m, (char[ADVICE_SIZE]){0}));
     if (remedy_lost_logs(h) >> index & 1)
         return "that host is running, and rejoins automatically if the others have a quorum; keep "
                "its state directory";
     if (failed_with(h, PEER_REFUSED) >> index & 1)
-        return "a daemon runs at that address; if the refusal persists, see the status and the log "
-               "of both hosts";
+        return advice_format(out,
+                             "a daemon runs at that address; if the refusal persists, see the "
+                             "status and the log of both hosts. If that host was reinstalled: %s",
+                             remedy_replace(m, (char[ADVICE_SIZE]){0}));
     struct transport_peer_view peer;
     if (!roster_connected(h, index, &peer) && peer.relayed_by)
         return "that host is running, and this one reaches it through a third; check the network "
@@ -75,7 +116,6 @@ const char *remedy_unreachable(const struct host *h, uint32_t index, char out[AD
     if (remedy_suspects_recovery(h, roster_everyone(h)))
         return "if another member now runs a recovered cluster, leave that host stopped. Otherwise "
                "run paxfs start on that host, or check the network connection to it";
-    const struct member *m = &h->membership.members[index];
     const char *start = "run paxfs start on that host, or check the network connection to it";
     if (m->is_light)
         return advice_format(out, "%s. If it is retired, remove it with %s", start,
@@ -134,14 +174,10 @@ const char *remedy_fence(const struct host *h, uint32_t index, char out[ADVICE_S
 
 const char *remedy_replace(const struct member *m, char out[ADVICE_SIZE])
 {
-    if (m->role == MEMBER_LEARNER && !m->wants_vote)
-        snprintf(out, ADVICE_SIZE, "%s, then %s", STORE_COMMAND("member remove %s", m->name),
-                 STORE_COMMAND("member add %s %s", m->name, m->is_light ? "--light" : "--learner"));
-    else
-        snprintf(
-            out, ADVICE_SIZE, "%s",
-            STORE_COMMAND("member replace %s NEW%s", m->name, m->is_arbiter ? " --arbiter" : ""));
-    return out;
+    return advice_format(out,
+                         "run %s; on that host, run paxfs stop, move its state directory aside, "
+                         "and run the join command",
+                         STORE_COMMAND("member replace %s %s", m->name, m->name));
 }
 
 void remedy_suggest_stale_access(const struct host *h, struct health *health)

@@ -21,11 +21,15 @@ const char *remedy_mount(const struct host *h, const char *dir, char out[ADVICE_
 const char *remedy_new_mount(const struct host *h, char out[ADVICE_SIZE]);
 /* The remaining steps for the member at @index, which is or was fenced. */
 const char *remedy_fence(const struct host *h, uint32_t index, char out[ADVICE_SIZE]);
-/* The commands that replace @m with a member of the same role. */
+/* The steps that replace @m, whose host was reinstalled. */
 const char *remedy_replace(const struct member *m, char out[ADVICE_SIZE]);
 /* Adds the reason `stale_open` until the administrator has chosen a value for `stale-access`. */
 void remedy_suggest_stale_access(const struct host *h, struct health *health);
 /* Sets the member of @r. Adds its host name to the remedy, if that helps to find the machine. */
 void remedy_name_member(const struct host *h, uint32_t index, struct reason *r);
+/* The steps by which this host rejoins its cluster after it was reinstalled. */
+const char *remedy_rejoin(const struct host *h, char out[ADVICE_SIZE]);
+/* Adds `other_cluster` if this host is alone, but another cluster expects a member here. */
+void remedy_report_other_cluster(const struct host *h, struct health *health);
 
 #endif

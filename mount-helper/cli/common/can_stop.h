@@ -1,0 +1,13 @@
+/* mount-helper/cli/common/can_stop.h: `paxfs status --can-stop`. */
+#ifndef MOUNT_HELPER_CLI_COMMON_CAN_STOP_H
+#define MOUNT_HELPER_CLI_COMMON_CAN_STOP_H
+
+#include "rpc/admin.h"
+
+/* Waits until no host that failed before this call still counts as up. */
+void can_stop_await_evidence(void);
+/* Returns 0 if the other hosts can spare this one, and otherwise 1. */
+int can_stop_exit(const msgpack_object *status);
+void can_stop_print(FILE *out, const msgpack_object *status);
+
+#endif
