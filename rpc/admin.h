@@ -88,6 +88,7 @@ struct admin_response {
     char error[ADMIN_ERROR_SIZE]; /* "" when it went well */
     enum admin_code code;
     int cause;        /* the errno of a refused snapshot command or of ADMIN_NO_REPLY, or 0 */
+    bool is_old;      /* the error is from version 0.14.1 or older, so its commands lack --state */
     bool is_repeated; /* an earlier attempt of admin_ask() may have taken effect */
     msgpack_object result;
 };

@@ -106,6 +106,7 @@ static int read_response(const msgpack_object *root, struct admin_response *resp
         memcpy(response->error, at[2].via.str.ptr, size);
         if (size == 0)
             strcpy(response->error, "the daemon reported a failure without a reason");
+        response->is_old = !admin_get(&at[3], "code");
         response->code =
             (enum admin_code)admin_get_u64(&at[3], "code", code_of_release(response->error));
     } else if (at[2].type != MSGPACK_OBJECT_NIL) {

@@ -204,7 +204,7 @@ void greeting_on_refuse(struct transport *t, struct connection *c, const struct 
     char reason[sizeof t->peers[0].last_error];
     uint32_t index = c->index;
     snprintf(reason, sizeof reason, "refused by the peer: %.138s", r->reason);
-    bool was_probe = c->probed;
+    bool was_probe = c->probed && (!c->channel || channel_trust(c->channel));
     transport_end(t, c, reason);
     if (index != NOBODY && !was_probe && !t->peers[index].live)
         t->peers[index].failure = failure_of(r);

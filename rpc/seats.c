@@ -72,8 +72,10 @@ static int read_address(struct transport *t, uint32_t index)
         return 0;
     int rc = address_parse(m->address, &p->address);
     p->has_address = rc == 0;
-    if (rc < 0)
+    if (rc < 0) {
         snprintf(p->last_error, sizeof p->last_error, "its address is invalid");
+        p->failure = PEER_FAILED_OTHERWISE;
+    }
     return rc;
 }
 

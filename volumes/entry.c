@@ -269,7 +269,7 @@ int entry_check_complete(struct volume_job *j, const struct volume_entry *e)
         return rc;
     return job_fail(j, VOLUME_IN_USE,
                     "a restore of '%s' is running or was interrupted; wait for it, or run %s again",
-                    e->info.name, COMMAND("volume restore"));
+                    e->info.name, COMMAND("volume restore %s@SNAPSHOT", e->info.name));
 }
 
 int entry_require_quota(struct volume_job *j, const struct volume_entry *e,

@@ -147,9 +147,8 @@ static int set_shared(struct volume_job *j, struct volume_entry *e)
 {
     if (e->info.options.is_exclusive)
         return job_fail(j, VOLUME_INVALID,
-                        "an exclusive volume cannot change its access; copy it with paxfs volume "
-                        "create NEW --shared --from %s",
-                        j->name);
+                        "an exclusive volume cannot change its access; copy it with %s",
+                        COMMAND("volume create NEW --shared --from %s", j->name));
     e->info.options.has_shared = true;
     e->info.options.is_shared = j->options.is_shared;
     return job_check_wanted(j) < 0 || entry_save(j, e) < 0 ? -1 : entry_describe(j, e);

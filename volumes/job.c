@@ -101,8 +101,9 @@ int job_fail_errno(struct volume_job *j, const char *action)
 static int fail_timeout(struct volume_job *j)
 {
     return job_fail(j, VOLUME_UNAVAILABLE,
-                    "paxfs did not respond in time, probably because this host has no quorum; see "
-                    "%s, and try again",
+                    "paxfs did not respond in time, probably because this host has no quorum%s; "
+                    "see %s, and try again",
+                    j->is_change ? ", and the change may have taken effect, wholly or in part" : "",
                     COMMAND("status"));
 }
 

@@ -18,6 +18,7 @@
 #include "base/hash.h"
 #include "fs/fuse/system/mountinfo.h"
 #include "fs/fuse/system/namespaces.h"
+#include "node/state/advice.h"
 #include "node/state/config.h"
 #include "volumes/mount_query.h"
 
@@ -34,8 +35,9 @@ static struct found_mount {
 
 int layout_fail_not_mounted(struct volume_job *j, const char *place)
 {
-    return job_fail(j, VOLUME_NOT_MOUNTED, "%s%spaxfs is not mounted; mount it with paxfs mount",
-                    ESCAPED(place), place[0] ? ": " : "");
+    return job_fail(j, VOLUME_NOT_MOUNTED,
+                    "%s%spaxfs is not mounted; mount it with paxfs mount, as %s shows",
+                    ESCAPED(place), place[0] ? ": " : "", COMMAND("status"));
 }
 
 static bool is_candidate(const struct mountinfo *m, const void *found)

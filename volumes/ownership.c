@@ -76,7 +76,10 @@ static int call(const char *state_dir, uint64_t ino, struct change change, struc
     int rc = admin_ask(state_dir, "quota_owner", &params, -1, 0, &response);
     buffer_deinit(&params);
     if (response.code == ADMIN_NO_REPLY)
-        return fail(o, -EIO, FORMATTED("%s; see %s", response.error, COMMAND("status")));
+        return fail(o, -EIO,
+                    response.cause == EACCES
+                        ? FORMATTED("%s; run the command as root", response.error)
+                        : FORMATTED("%s; see %s", response.error, COMMAND("status")));
     rc = rc < 0 ? fail(o, -EIO, response.error) : read_reply(&response.result, o);
     admin_response_deinit(&response);
     return rc;

@@ -174,7 +174,7 @@ static int read_retention(struct volume_job *j)
     if (end != text && *end == '\n')
         return 0;
     return job_fail(j, VOLUME_FAILED, "the stored retention time is invalid; set it with %s",
-                    COMMAND("volume retention"));
+                    COMMAND("volume retention TIME"));
 }
 
 int trash_run_retention(struct volume_job *j)

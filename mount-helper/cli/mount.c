@@ -26,6 +26,7 @@
 #include "mount-helper/next_daemon.h"
 #include "fs/fuse/system/mountinfo.h"
 #include "node/state/advice.h"
+#include "node/state/config.h"
 #include "rpc/admin.h"
 
 #define SYNC_MS 5000 /* longer than an election */
@@ -97,6 +98,10 @@ static int resolve_mount(const struct mount_arguments *a, char *state_dir, char 
     int status = mounting_check_state(state_dir);
     if (status != MOUNT_OK)
         return status;
+    if (config_is_arbiter(state_dir)) {
+        complain("mount: " CONFIG_ARBITER_REFUSAL);
+        return MOUNT_FAILED;
+    }
     *is_made = mkdir(a->dir, 0755) == 0;
     if (*is_made)
         printf("created %s\n", ESCAPED(a->dir));

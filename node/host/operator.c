@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include <utlist.h>
 
@@ -162,6 +163,8 @@ void operator_reply_error(struct admin_request *r, int error)
              FORMATTED("no majority responded within 10 s, so the command had no effect; this host "
                        "has no quorum or is catching up, see %s",
                        COMMAND("status")));
+    else if (error != -ESHUTDOWN && error != -EIO)
+        fail(r, ADMIN_REFUSED, FORMATTED("%s; see %s", strerror(-error), COMMAND("status")));
     else
         fail(r, ADMIN_STOPPING,
              FORMATTED("this host is starting or stopping%s; run the command on another host",

@@ -19,7 +19,6 @@
 #include "node/state/full_members.h"
 #include "node/state/token.h"
 
-#define ANSWER_NS     (ADMIN_DEADLINE_MS * NS_PER_MS)
 #define BUSY_AGAIN_NS (100 * NS_PER_MS) /* the earlier change is soon in force */
 #define INVITED_S     UINT64_C(86400)
 #define INVITED_NS    (INVITED_S * NS_PER_S)
@@ -34,7 +33,6 @@ struct change {
     struct recalls *recalls;
     enum change_kind kind;
     struct admin_request *request; /* NULL: answered */
-    uint64_t deadline_ns;
     bool is_under_way; /* its command is not decided yet */
     bool is_decided;
     bool has_begun; /* the first of two commands has been applied */
@@ -54,12 +52,6 @@ struct change {
     struct fs_command command; /* points to the above */
 };
 
-static const char *const verbs[] = {[CHANGE_ADD] = "add",
-                                    [CHANGE_REMOVE] = "remove",
-                                    [CHANGE_PROMOTE] = "promote",
-                                    [CHANGE_REPLACE] = "replace",
-                                    [CHANGE_SET_ADDRESS] = "set-addr"};
-
 /* ---- answers ---- */
 
 static bool refuse(struct change *c, const char *format, ...) __attribute__((format(printf, 2, 3)));
@@ -67,15 +59,12 @@ static bool refuse(struct change *c, const char *format, ...) __attribute__((for
 /* Answers with an error. Always false. */
 static bool refuse(struct change *c, const char *format, ...)
 {
-    char why[SENTENCE_SIZE], sentence[SENTENCE_SIZE + 32];
+    char why[SENTENCE_SIZE];
     va_list arguments;
     va_start(arguments, format);
     vsnprintf(why, sizeof why, format, arguments);
     va_end(arguments);
-    snprintf(sentence, sizeof sentence, "member %s: %s",
-             verbs[c->other[0] ? CHANGE_REPLACE : c->kind], why);
-    admin_reply_error(c->request, sentence);
-    c->request = NULL;
+    operator_refuse(&c->request, why);
     return false;
 }
 
@@ -582,11 +571,10 @@ static bool look_at_address(struct change *c)
 /* Checks the change and makes its command. False: the request is answered already. */
 static bool look_at(struct change *c)
 {
-    const struct host *h = c->host;
-    if (!h->driver || h->membership.version == 0)
-        return refuse(c, "this host is not an active member yet; run the command on another host");
-    if (h->stop_phase != STOP_NOT)
-        return refuse(c, "the daemon is stopping; run the command on another host");
+    if (operator_refuses(c->host, c->request, 0)) {
+        c->request = NULL;
+        return false;
+    }
     switch (c->kind) {
     case CHANGE_ADD:
         return look_at_add(c);
@@ -626,8 +614,9 @@ static void begin(struct changes *all, enum change_kind kind, struct admin_reque
     c->recalls = all->recalls;
     c->kind = kind;
     c->request = r;
-    c->deadline_ns = clock_now_ns() + ANSWER_NS;
     read_params(c, params);
+    if (c->other[0])
+        admin_request_set_command(r, "member replace");
     if (!look_at(c)) {
         free(c);
         return;
@@ -670,9 +659,9 @@ static void tend(struct change *c, uint64_t now)
         look_there(c);
     if (!c->request)
         return;
-    if (governs || (c->is_decided && now >= c->deadline_ns))
+    if (governs || (c->is_decided && admin_request_is_overdue(c->request)))
         answer_done(c, governs);
-    else if (now >= c->deadline_ns)
+    else if (admin_request_is_overdue(c->request))
         operator_time_out(operator_take(&c->request));
     else if (c->again_ns && now >= c->again_ns)
         submit(c);
@@ -698,7 +687,9 @@ void changes_tick(void *changes)
 void changes_stop(struct changes *all)
 {
     for (struct change *c = all->list; c; c = c->next)
-        if (c->request)
-            refuse(c, "the daemon is stopping; run the command on another host");
+        if (c->request && c->is_decided)
+            answer_done(c, false);
+        else
+            operator_fail(&c->request, -ESHUTDOWN);
     changes_tick(all);
 }

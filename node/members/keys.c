@@ -11,8 +11,6 @@
 #include "node/host/operator.h"
 #include "node/host/roster.h"
 
-#define ANSWER_NS (10 * NS_PER_S)
-
 /* ---- changes of the keys ---- */
 
 /* The member in @seat has told that it has the newest key. */
@@ -168,7 +166,6 @@ void keys_on_rotate(void *keys, struct admin_request *r, const msgpack_object *p
         return;
     }
     k->request = r;
-    k->deadline_ns = clock_now_ns() + ANSWER_NS;
     k->wanted = next.keys[next.count - 1].number;
     if (next.count > h->config.keys.count) /* else an unfinished rotation goes on */
         write_next(k, &next);
@@ -185,7 +182,7 @@ void keys_tick(void *keys)
     follow(k);
     if (!k->request)
         return;
-    bool is_late = clock_now_ns() >= k->deadline_ns;
+    bool is_late = admin_request_is_overdue(k->request);
     bool is_written = r->keys[r->count - 1].number >= k->wanted;
     if (is_written && (r->count == 1 || (is_with_all_up(h) && !k->is_writing) || is_late))
         answer(k);

@@ -300,13 +300,9 @@ void levels_on_finish(void *levels, struct admin_request *r, const msgpack_objec
                                     COMMAND("upgrade")));
         return;
     }
-    operator_hold(h, &l->request, r, "not all members responded");
-    if (!h->driver || h->membership.level == 0 || h->stop_phase != STOP_NOT) {
-        operator_refuse(&l->request,
-                        FORMATTED("this host is not an active member yet; see %s, then try again",
-                                  COMMAND("status")));
+    if (operator_refuses(h, r, LEVEL_FIRST))
         return;
-    }
+    operator_hold(h, &l->request, r, "not all members responded");
     char missing[ADMIN_ERROR_SIZE];
     if (find_missing(h, level_known(), missing, sizeof missing)) {
         operator_refuse(&l->request, missing);

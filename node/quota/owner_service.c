@@ -209,7 +209,8 @@ void owner_service_on_request(void *service, struct admin_request *r, const msgp
     struct host *h = s->host;
     struct owner_request *request = find_unused(s);
     if (!request) {
-        operator_refuse(&r, FORMATTED(NO_QUORUM "; see %s", COMMAND("status")));
+        admin_reply_failure(r, ADMIN_NO_QUORUM,
+                            FORMATTED("exclusive use: " NO_QUORUM "; see %s", COMMAND("status")));
         return;
     }
     *request = (struct owner_request){.host = h,

@@ -174,7 +174,7 @@ static void render_mount(FILE *out, const msgpack_object *status)
     if (!is_map(mount)) {
         admin_get_text(admin_get(status, "node"), "state_dir", dir, sizeof dir, "STATE");
         snprintf(line, sizeof line, "not mounted; run paxfs mount %s DIR --keep-options", SHELL_WORD(dir));
-        render_line(out, "mount", line);
+        render_whole_line(out, "mount", line);
         return;
     }
     uint64_t waiting = admin_get_u64(mount, "waiting", 0);
@@ -187,7 +187,7 @@ static void render_mount(FILE *out, const msgpack_object *status)
         snprintf(line + size, sizeof line - (size_t)size,
                  "; waiting calls: %" PRIu64 ", the oldest for %s", waiting,
                  render_elapsed(mount, "oldest_wait_ms", for_ms));
-    render_line(out, "mount", line);
+    render_whole_line(out, "mount", line);
 }
 
 static void render_space(FILE *out, const msgpack_object *status)
@@ -265,8 +265,8 @@ static void render_restores(FILE *out, const msgpack_object *status)
     const msgpack_object_array *all = admin_get_array(admin_get(status, "jobs"), "restores");
     admin_get_text(admin_get(status, "mount"), "dir", mount, sizeof mount, "MNT");
     for (uint32_t i = 0; i < all->size; i++)
-        render_line(out, "restore",
-                    job_report_restore_line(&all->ptr[i], mount, line, sizeof line));
+        render_whole_line(out, "restore",
+                          job_report_restore_line(&all->ptr[i], mount, line, sizeof line));
 }
 
 /* Prints how far the snapshot is that comes from another member. */

@@ -122,9 +122,11 @@ static void advise(const struct host *h, const struct job *job, enum problem pro
     else if (restores_volume(job))
         snprintf(out, ADVICE_SIZE,
                  "%s shows root the volume and its snapshots. To complete or undo it, on %s, run "
-                 "paxfs volume restore NAME@SNAPSHOT. If you have removed the volume, run paxfs "
+                 "%s. If you have removed the volume, run paxfs "
                  "snapshot abandon PATH",
-                 COMMAND("status"), host);
+                 COMMAND("status"), host,
+                 strcmp(host, h->config.name) == 0 ? COMMAND("volume restore NAME@SNAPSHOT")
+                                                   : "paxfs volume restore NAME@SNAPSHOT");
     else
         snprintf(out, ADVICE_SIZE,
                  "%s shows root the path and the snapshots. Complete or undo it with paxfs "

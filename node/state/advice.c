@@ -32,7 +32,7 @@ static bool is_further_filesystem(const struct mountinfo *mount, const void *sta
 
 /* Without --state, a command prefers a mounted filesystem to the default one. A daemon words its
  * remedies several times a second, so it reads the mount table only once a second. */
-static bool needs_state(void)
+bool advice_needs_state(void)
 {
     static _Atomic uint64_t valid_until_ns;
     static atomic_bool has_further;
@@ -75,7 +75,7 @@ const char *advice_command(char out[ADVICE_SIZE], bool needs_store, const char *
     va_end(arguments);
     if (is_on_arbiter && needs_store) {
         append(out, " on a host that stores the files", ADVICE_SIZE);
-    } else if (needs_state()) {
+    } else if (advice_needs_state()) {
         append(out, " --state ", ADVICE_SIZE);
         append(out, SHELL_WORD(own_state), ADVICE_SIZE);
     }

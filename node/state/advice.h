@@ -19,6 +19,8 @@ enum { ADVICE_SIZE = 4096 };
 /* Sets the state directory that this process works on. Until then, commands lack --state. */
 void advice_set_state(const char *state_dir);
 void advice_set_arbiter(bool is_arbiter);
+/* Returns true if a command needs --state to select this filesystem. */
+bool advice_needs_state(void);
 
 /* These return @out. Use them through the macros below. */
 const char *advice_command(char out[ADVICE_SIZE], bool needs_store, const char *format, ...)

@@ -222,14 +222,14 @@ static void explain(const struct tree_stream *t, char *text, size_t room)
         snprintf(text, room, "snapshots need feature level %d; upgrade all hosts, then run %s",
                  LEVEL_SIXTH, COMMAND("upgrade finish"));
     else if (t->rc == -ENOENT)
-        snprintf(text, room, "snapshot '%s' does not exist%s; see paxfs %s", t->names[t->missing],
+        snprintf(text, room, "snapshot '%s' does not exist%s; see %s", t->names[t->missing],
                  t->is_behind ? " on this host, which has no quorum" : "",
-                 t->is_behind ? "status" : "snapshot list");
+                 COMMAND("%s", t->is_behind ? "status" : "snapshot list"));
     else if (t->rc == -EIDRM)
         snprintf(text, room,
                  "snapshot '%s' was deleted during the backup, so the output is incomplete; use "
                  "another snapshot, and protect a scheduled one with %s",
-                 t->names[t->missing], COMMAND("snapshot keep"));
+                 t->names[t->missing], COMMAND("snapshot keep NAME"));
     else if (t->rc == -ERANGE)
         snprintf(text, room, "snapshot '%s' is not older than '%s'; %s", old, new,
                  t->is_diff ? "name the older one first" : "name an older one with --since");

@@ -163,9 +163,10 @@ static int enter(struct backup_dir *d, const char *path)
 {
     if (chdir(path) == 0 && getcwd(d->path, sizeof d->path))
         return 0;
-    complain("backup: cannot open %s: %s; check the path and that its disk is mounted. A new "
-             "directory needs paxfs backup init",
-             path, strerror(errno));
+    complain("backup: cannot open %s: %s; %s", path, strerror(errno),
+             errno == EACCES ? "run the command as root"
+                             : "check the path and that its disk is mounted. A new directory needs "
+                               "paxfs backup init");
     return -1;
 }
 

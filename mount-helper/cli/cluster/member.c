@@ -162,7 +162,8 @@ static int change(const struct arguments *a, const char *state_dir, const struct
     if (rc == 0)
         rc = asking_call(state_dir, c.method, &params, &response);
     buffer_deinit(&params);
-    *is_undecided = rc < 0 && (!response.error[0] || response.code == ADMIN_UNDECIDED);
+    *is_undecided = rc < 0 && (response.code == ADMIN_NO_REPLY ||
+                               response.code == ADMIN_UNDECIDED || response.code == ADMIN_STOPPING);
     if (rc < 0)
         return EXIT_FAILED;
     admin_get_text(&response.result, "token", token, sizeof token, "");

@@ -1,7 +1,10 @@
 #include "mount-helper/cli/common/asking.h"
 
 #include <errno.h>
+#include <pthread.h>
+#include <signal.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/exit_codes.h"
 #include "mount-helper/complain.h"
@@ -15,6 +18,7 @@
 #include "rpc/address.h"
 
 #define CATCH_UP_MS 3000 /* the daemon answers within 2 s */
+#define ELECTION_S  4    /* a shorter outage is not worth a message */
 
 static const char *command_name = "request";
 
@@ -118,6 +122,8 @@ void asking_complain(const char *state_dir, const struct admin_response *respons
     else
         complain("%s: %s%s", command_name, asking_problem(state_dir, -cause, problem),
                  was_sent ? ". If you requested a change, it may still take effect" : "");
+    if (response->is_old && response->code != ADMIN_UNKNOWN && advice_needs_state())
+        complain("add --state %s to the commands that you run on this host", SHELL_WORD(state_dir));
     if (response->code == ADMIN_REFUSED && asking_lacks_quorum(state_dir))
         asking_complain_of_quorum("");
 }
@@ -189,6 +195,31 @@ bool asking_lacks_quorum(const char *state_dir)
 void asking_complain_of_quorum(const char *consequence)
 {
     complain("%s: this host has no quorum%s; see %s", command_name, consequence, COMMAND("status"));
+}
+
+static void *watch_quorum(void *state_dir)
+{
+    for (unsigned missing_s = 0;; sleep(1)) {
+        missing_s = asking_lacks_quorum(state_dir) ? missing_s + 1 : 0;
+        if (missing_s == ELECTION_S)
+            asking_complain_of_quorum(", so the command is waiting");
+    }
+    return NULL;
+}
+
+void asking_watch_quorum(const char *state_dir)
+{
+    static char watched[PATH_MAX];
+    sigset_t all, previous;
+    pthread_t thread;
+    if (watched[0])
+        return;
+    snprintf(watched, sizeof watched, "%s", state_dir);
+    sigfillset(&all);
+    pthread_sigmask(SIG_SETMASK, &all, &previous);
+    if (pthread_create(&thread, NULL, watch_quorum, watched) == 0)
+        pthread_detach(thread);
+    pthread_sigmask(SIG_SETMASK, &previous, NULL);
 }
 
 void asking_warn_of_one_copy(const char *state_dir)

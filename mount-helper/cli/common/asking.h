@@ -41,6 +41,9 @@ bool asking_catch_up(const char *state_dir);
 
 /* Prints that this host has no quorum, followed by @consequence. */
 void asking_complain_of_quorum(const char *consequence);
+/* Until the process exits, reports each loss of the quorum, during which calls on the mount wait.
+ */
+void asking_watch_quorum(const char *state_dir);
 bool asking_lacks_quorum(const char *state_dir);
 bool asking_has_reason(const msgpack_object *status, const char *code);
 

@@ -112,7 +112,7 @@ static int locate_only_mount(bool uses_current, char *out)
     else if (rc < 0 && own_state_is_unmounted())
         complain(OWN_STATE_UNMOUNTED);
     else if (rc < 0 && access(HOST_STATE_DIR, X_OK) < 0 && errno == EACCES)
-        complain("no paxfs is mounted on this host, and you have no access to " HOST_STATE_DIR
+        complain("you have no access to " HOST_STATE_DIR
                  "; run the command as root, or specify your own state directory with --state DIR");
     else if (rc < 0)
         complain(
@@ -167,7 +167,7 @@ int locate_state_dir(const char *given, char *out)
     int rc = mountinfo_resolve(given, out);
     if (rc < 0) {
         complain("state directory %s: %s; check the path, or create it: paxfs init --state %s",
-                 given, strerror(-rc), given);
+                 given, strerror(-rc), SHELL_WORD(given));
         return rc;
     }
     /* Before any look inside: in a mount without a quorum that look would wait. */

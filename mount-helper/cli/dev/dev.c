@@ -176,7 +176,7 @@ static void print_page(const struct dev_node *n)
 static void finish_upgrade(const struct dev_node *n)
 {
     struct admin_response response;
-    if (admin_call(n->state, "upgrade_finish", NULL, -1, UP_MS, &response) == 0)
+    if (admin_ask(n->state, "upgrade_finish", NULL, -1, 0, &response) == 0)
         admin_response_deinit(&response);
 }
 

@@ -32,8 +32,10 @@ static const char usage[] =
  * -errno, complained about. */
 static int find_state(const char *given, char state_dir[PATH_MAX])
 {
-    if (!given && locate_mounted(state_dir) == -ENOENT && !own_state_default(state_dir))
-        return -ENOENT;
+    if (!given && locate_mounted(state_dir) == -ENOENT && !own_state_default(state_dir)) {
+        snprintf(state_dir, PATH_MAX, HOST_STATE_DIR);
+        return access(state_dir, X_OK) < 0 && errno == EACCES ? 0 : -ENOENT;
+    }
     return locate_state_dir(given, state_dir) < 0 ? -EINVAL : 0;
 }
 

@@ -19,7 +19,7 @@
 
 static void look_at_health(struct findings *f, const msgpack_object *status)
 {
-    char health[32], text[512], todo[1024];
+    char health[32], text[512], todo[ADVICE_SIZE];
     admin_get_text(status, "health", health, sizeof health, "?");
     const msgpack_object_array *reasons = admin_get_array(status, "reasons");
     bool is_fine = strcmp(health, "fine") == 0;
@@ -35,8 +35,10 @@ static void look_at_health(struct findings *f, const msgpack_object *status)
         if (strcmp(text, "stale_open") == 0)
             continue; /* a suggestion for every upgraded cluster, not a finding */
         const char *about = strcmp(text, "space_low") == 0 ? "space" : "daemon";
+        const char *label =
+            strcmp(text, "newest_data") == 0 ? "newest_data: " : ""; /* remedies refer to it */
         findings_add(f, level, about, admin_get_text(reason, "what_to_do", todo, sizeof todo, ""),
-                     "%s", admin_get_text(reason, "text", text, sizeof text, "?"));
+                     "%s%s", label, admin_get_text(reason, "text", text, sizeof text, "?"));
     }
 }
 

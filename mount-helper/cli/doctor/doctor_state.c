@@ -197,10 +197,12 @@ static void look_at_loopback(struct findings *f, const struct config *c)
     for (uint32_t i = 0; address_is_loopback(own) && i < c->member_count; i++) {
         if (address_is_loopback(c->members[i].address))
             continue;
-        findings_add(f, FINDING_FAIL, "address",
-                     FORMATTED("run %s, and %s on this host and on another", COMMAND("stop"),
-                               COMMAND("member set-addr NAME ADDR:PORT")),
-                     "%s is a loopback address, which %s cannot reach", own, c->members[i].name);
+        findings_add(
+            f, FINDING_FAIL, "address",
+            FORMATTED(
+                "run %s, and %s on this host, then paxfs member set-addr NAME ADDR:PORT on another",
+                COMMAND("stop"), COMMAND("member set-addr NAME ADDR:PORT")),
+            "%s is a loopback address, which %s cannot reach", own, c->members[i].name);
         return;
     }
 }

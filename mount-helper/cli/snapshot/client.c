@@ -37,7 +37,8 @@ static int call(struct call *c, struct admin_response *response)
     else if (response->cause)
         return response->cause;
     else
-        complain("snapshot: %s", response->error);
+        complain("snapshot: %s%s", response->error,
+                 c->is_repeated ? ". An earlier attempt may have taken effect" : "");
     return -1;
 }
 

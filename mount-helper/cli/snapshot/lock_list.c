@@ -58,12 +58,15 @@ static int ask_daemon(const char *state_dir, uint64_t ino, struct lock_list *lis
 {
     struct admin_response response;
     struct buffer params = {0};
-    pack_map(&params, 1);
+    pack_map(&params, 2);
+    pack_key_bool(&params, "has_deadline", true);
     pack_key_u64(&params, "inode", ino);
     int rc = admin_ask(state_dir, "locks_below", &params, -1, 0, &response);
     buffer_deinit(&params);
     if (rc < 0)
-        return response.cause == ETIMEDOUT ? fail(list, "no quorum has replied") : 1;
+        return response.code == ADMIN_NO_QUORUM || response.cause == ETIMEDOUT
+                   ? fail(list, "no quorum has replied")
+                   : 1;
     rc = add_reply(list, &response.result);
     admin_response_deinit(&response);
     return rc;

@@ -7,6 +7,7 @@
 
 #include "base/exit_codes.h"
 #include "fs/mirror/execute.h"
+#include "mount-helper/cli/common/asking.h"
 #include "mount-helper/cli/common/progress.h"
 #include "mount-helper/cli/snapshot/forecast.h"
 #include "mount-helper/cli/snapshot/locks_in_use.h"
@@ -103,6 +104,7 @@ enum overwrite_result overwrite_execute(struct overwrite *o)
 {
     if (o->ignores_locks && o->plan.total.changes > 0)
         locks_in_use_break_pid_locks(o->place, o->state_dir);
+    asking_watch_quorum(o->state_dir);
     o->error = -mirror_execute(&o->plan);
     progress_erase();
     if (o->error == 0)

@@ -187,10 +187,13 @@ int snapshot_access(int argc, char **argv)
     admin_response_deinit(&list);
     if (optind == argc)
         return print_access(read_access(text), gid, NULL, o.as_json);
+    char *group = argv[optind + 1];
+    if (!group && (group = strchr(argv[optind], ':')))
+        *group++ = '\0';
     enum tree_snapshot_access access = read_access(argv[optind]);
-    if (argc - optind != (access == TREE_SNAPSHOT_GROUP ? 2 : 1))
+    if ((group != NULL) != (access == TREE_SNAPSHOT_GROUP))
         usage_refuse(snapshot_usage, EXIT_FAILED);
-    if (access == TREE_SNAPSHOT_GROUP && read_group(argv[optind + 1], &gid) < 0)
+    if (group && read_group(group, &gid) < 0)
         return EXIT_FAILED;
     if (snapshot_client_access(o.state_dir, access, gid) < 0)
         return EXIT_FAILED;

@@ -18,6 +18,7 @@
 #include "mount-helper/cli/volume/restore.h"
 #include "mount-helper/complain.h"
 #include "node/state/advice.h"
+#include "node/state/config.h"
 
 static const char usage[] =
     "usage: paxfs volume create NAME [--size SIZE] [--owner UID[:GID]] [--mode MODE]\n"
@@ -383,6 +384,10 @@ int command_volume(int argc, char **argv)
     const struct subcommand *s = read_arguments(argc, argv, &c);
     if (!s || locate_state_dir(c.state, state_dir) < 0)
         return EXIT_FAILED;
+    if (config_is_arbiter(state_dir)) {
+        complain("volume: " CONFIG_ARBITER_REFUSAL);
+        return EXIT_FAILED;
+    }
     c.volumes = volumes_open(&(struct volumes_config){state_dir, .waits_for_copies = true});
     if (!c.volumes) {
         complain("volume: out of memory");
@@ -391,6 +396,7 @@ int command_volume(int argc, char **argv)
     size_t map = pack_begin(&c.json, NULL);
     bool is_done = s->run(&c);
     pack_end_map(&c.json, map);
+    complain_erase_open_line();
     if (!is_done) /* complain() would escape the message again */
         fprintf(stderr, "paxfs: %s\n",
                 escape_line(c.error.message, (char[ESCAPED_SIZE]){0}, ESCAPED_SIZE));

@@ -4,6 +4,7 @@
 
 #include "base/assert.h"
 #include "fs/store/read/name_query.h"
+#include "node/host/operator.h"
 #include "node/report/locks/locks.h"
 
 enum { LOOKUPS_MAX = 1 << 17 }; /* bounds the delay of the loop; the remaining files are listed */
@@ -33,7 +34,7 @@ static void on_applied(void *query, int error, const struct fs_outcome *outcome)
     struct query *q = query;
     struct buffer b = {0};
     if (error)
-        admin_reply_error(q->request, "the daemon is stopping");
+        operator_reply_error(q->request, error);
     else if (locks_pack_some(q->host, may_be_below, q, &b) < 0)
         admin_reply_error(q->request, "the daemon cannot read the lock table");
     else
@@ -47,5 +48,9 @@ void locks_below_on_request(void *host, struct admin_request *r, const msgpack_o
     struct query *q = malloc(sizeof *q);
     ASSERT(q);
     *q = (struct query){host, r, .top = admin_get_u64(params, "inode", FS_ROOT_INO)};
-    host_submit(host, &FS_BARRIER, on_applied, q);
+    /* After an error, a released client would read the mount instead, and wait there for ever. */
+    if (admin_get_bool(params, "has_deadline", false))
+        operator_submit(host, r, &FS_BARRIER, on_applied, q);
+    else
+        host_submit(host, &FS_BARRIER, on_applied, q);
 }

@@ -24,7 +24,7 @@ void render_wrapped(FILE *out, int indent, const char *raw)
         at += fprintf(out, "%s%.*s", is_first ? "" : " ", size, text);
         is_first = false;
         text += size;
-        text += strspn(text, " ");
+        text += *text == ' '; /* further spaces may belong to a file name */
     }
     fputc('\n', out);
 }

@@ -1,7 +1,7 @@
 """All commands accept the same spellings, and agree about the facts of their host."""
-import contextlib, json, os, re, sys
+import contextlib, json, os, re, signal, subprocess, sys
 
-from harness import PAXFS, check, run, test, wait_until
+from harness import PAXFS, check, run, test, wait_end, wait_until
 from hosts import Network, joining_lines
 from terminal import on_terminal
 
@@ -28,6 +28,7 @@ def times_lists_switches_and_subcommands_have_the_same_spellings(c):
                                   ("config set snapshot-schedule 'daily=2 weekly=1'", "snapshot-schedule", "daily=2,weekly=1"),
                                   ("config set lock-servers 'a.service, b*,'", "lock-servers", "a.service,b*"),
                                   ("config set ahead False", "ahead", "off"), ("ahead TRUE", "ahead", "on"),
+                                  ("snapshot access group:adm", "snapshot-access", "group:adm"),
                                   ("config set http false", "http", "off")):
             host.run("paxfs " + line)
             check(host.run("paxfs config get " + name).output == value + "\n", line)
@@ -117,6 +118,7 @@ def the_status_is_unknown_to_a_user_who_can_reach_neither_daemon_nor_mount(c):
         host, = network.hosts
         host.run("paxfs init && install $(command -v paxfs) /tmp/paxfs")
         check_says(host, "setpriv --reuid 65534 --regid 65534 --clear-groups /tmp/paxfs status", "as root", expect=3)
+        check_says(host, "setpriv --reuid 65534 --regid 65534 --clear-groups /tmp/paxfs doctor", "or as root", expect=2)
 
 
 @test(nodes=1, up=False, verify=False)
@@ -129,3 +131,41 @@ def a_remedy_names_the_machine_of_a_member(c):
         second.run("paxfs stop")
         reason, = wait_until(lambda: [r for r in first.status()["reasons"] if r.get("member") == "n2"], 10, "n2 is missed")
         check("n2 is the host rack7" in reason["what_to_do"], str(reason))
+
+
+@test(nodes=1, up=False, verify=False)
+def paths_with_several_spaces_are_printed_unchanged(c):
+    with Network(c, 1) as network:
+        host, = network.hosts
+        state = " --state '/srv/my  state'"
+        host.run(re.search("paxfs init.*", host.run("paxfs status" + state, expect=3).output)[0] + " && paxfs start" + state)
+        host.run(re.search("paxfs mount.*", host.run("paxfs status --wait 20" + state).output)[0].replace("DIR", "'/srv/a  b'"))
+        output = host.run("cd '/srv/a  b' && mkdir q && paxfs quota set q --inodes 1 && paxfs status").output
+        check("quota of /srv/a  b/q " in output and "mount   /srv/a  b\n" in output, output)
+
+
+@test()
+def a_restore_in_place_reports_the_loss_of_the_quorum(c):
+    top, log = c.mnt(1, "d"), os.path.join(c.dir, "restore.log")
+    run("sh", "-c", 'mkdir "$0" && cd "$0" && seq 300 | xargs touch', top)
+    run(PAXFS, "snapshot", "create", "s", "--state", c.state(1))
+    run("find", top, "-type", "f", "-delete")
+    with open(log, "w") as errors:
+        restore = subprocess.Popen([PAXFS, "snapshot", "restore", "s", top, "--in-place"], stderr=errors)
+    try:
+        def has_begun():
+            restore.send_signal(signal.SIGCONT)
+            os.listdir(top)
+            restore.send_signal(signal.SIGSTOP)
+            return os.listdir(top)
+        while not has_begun():
+            check(restore.poll() is None, "the restore has ended")
+        c.kill(2)
+        c.kill(3)
+        restore.send_signal(signal.SIGCONT)
+        wait_until(lambda: "no quorum, so the command is waiting" in run("cat", log).output, 30, "the wait is explained")
+        c.start(2)
+        c.start(3)
+        check(wait_end(restore, 60) == 0 and len(os.listdir(top)) == 300, "the restore is incomplete")
+    finally:
+        restore.kill()
