@@ -102,7 +102,7 @@ _paxfs() {
         *:mount) words='-o --update-fstab --keep-options' ;;
         *:umount) words='-l' ;;
         *:fsck) words='--snapshots' ;;
-        *:status) words='--state --json --watch' ;;
+        *:status) words='--state --json --watch --wait --can-stop' ;;
         *:top) words='--state --interval --once --json' ;;
         *:trace) words='--last --json --state' ;;
         *:watch) words='--since --json' ;;
