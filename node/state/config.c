@@ -12,6 +12,7 @@
 #include "base/assert.h"
 #include "base/level.h"
 #include "base/note.h"
+#include "node/state/advice.h"
 #include "node/state/config_internal.h"
 #include "node/wal/wal.h"
 
@@ -148,7 +149,7 @@ static int read_failed(const struct config_complaint *to, const char *dir, int r
                                "%s is not a state directory (it has no file `config`); if it is on "
                                "another disk, mount that. Otherwise create one with `paxfs init "
                                "--state %s ...`",
-                               dir, dir);
+                               dir, SHELL_WORD(dir));
     if (rc == -EBADMSG)
         return config_complain(
             to, rc,

@@ -119,7 +119,7 @@ static void on_broken(void *context, int error, const struct fs_outcome *outcome
     struct admin_request *r = context;
     struct buffer b = {0};
     if (error || outcome->error) {
-        operator_reply_error(r, error);
+        operator_reply_error(r, error ? error : -outcome->error);
         return;
     }
     pack_map(&b, 1);
