@@ -323,7 +323,7 @@ static int mount_by_kernel(const struct mounting *m, int *fuse_fd)
 
 static int mount_on(const struct mounting *m)
 {
-    char path[96] = "", error[512];
+    char path[96] = "", error[ADMIN_ERROR_SIZE];
     int fuse_fd;
     enum name_probe name_probe = name_probe_run();
     int status =
