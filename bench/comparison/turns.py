@@ -10,6 +10,7 @@ from .workloads import read
 
 TURN_S = 0.2
 HAND_OVERS = 100
+CALLERS = 16
 MS_REMOUNT = 32
 
 
@@ -60,6 +61,16 @@ def shared(v: Variant) -> Turn:
     with ThreadPoolExecutor(3) as pool:
         amounts, seconds = zip(*pool.map(create_on, v.tops))
     return Turn(sum(amounts), max(seconds))
+
+
+def parallel(v: Variant) -> Turn:
+    """Concurrent callers on one host overwrite 4 KiB, each in its own file."""
+    def overwrite(caller: int) -> Turn:
+        with open("%s/created/caller%d" % (v.top, caller), "wb", 0) as f:
+            return repeat(lambda: os.pwrite(f.fileno(), PAGE, 0))
+    with ThreadPoolExecutor(CALLERS) as pool:
+        began = now()
+        return Turn(sum(turn.amount for turn in pool.map(overwrite, range(CALLERS))), now() - began)
 
 
 def temporaries(v: Variant) -> Turn:
@@ -168,4 +179,4 @@ def copies(v: Variant) -> Turn:
 
 
 WORKS = {work.__name__: work for work in (stats, misses, reads, cold, writes, appends, inserts, renames, temporaries,
-                                          creates, shared, locks, untars, large, aligned, copies)}
+                                          creates, shared, parallel, locks, untars, large, aligned, copies)}
