@@ -121,8 +121,9 @@ const char *remedy_unreachable(const struct host *h, uint32_t index, char out[AD
         return advice_format(out, "%s. If it is retired, remove it with %s", start,
                              STORE_COMMAND("member remove %s", m->name));
     if (h->config.local[0])
-        return advice_format(out, "%s. If its public address has changed, run %s", start,
-                             STORE_COMMAND("member set-addr %s --advertise ADDR", m->name));
+        return advice_format(out, "%s. If its public address has changed, run %s%s", start,
+                             STORE_COMMAND("member set-addr %s --advertise ADDR", m->name),
+                             h->config.is_arbiter ? "" : " here");
     return start;
 }
 

@@ -270,7 +270,7 @@ def all_public_addresses_change_while_the_hosts_are_stopped(c):
             cloud.place(host, host.address, "192.0.2.1%d" % k)
         for host in cloud.hosts:
             host.run("paxfs start")
-        check("set-addr NAME --advertise" in str(first.status()["reasons"]), first.status()["reasons"])
+        check("set-addr n2 --advertise ADDR here" in str(first.status()["reasons"]), first.status()["reasons"])
         output = " ".join(first.run("paxfs member set-addr n1 --advertise 192.0.2.11", expect=1).output.split())
         check("on one of them: paxfs member set-addr n1 192.0.2.11:7600" in output, output)
         for k in 2, 3:

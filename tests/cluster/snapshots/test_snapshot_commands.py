@@ -69,7 +69,7 @@ def wrong_snapshot_commands_name_the_cause_and_change_nothing(cluster):
 def the_access_rule_is_the_same_on_every_host(cluster):
     for arguments, expected in ((["all"], {"access": "all"}), (["group", "4321"], {"access": "group", "gid": 4321}),
                                 (["group", "root"], {"access": "group", "gid": 0}), (["root"], {"access": "root"})):
-        check(snapshot_json(cluster, 1, "access", *arguments) == expected, "wrong reply to %s" % arguments)
+        check(snapshot_json(cluster, 1, "access", *arguments) == dict(expected, changed=True), "wrong reply to %s" % arguments)
         check(snapshot_json(cluster, 2, "access") == expected, "n2 does not show %s" % arguments)
 
 

@@ -39,7 +39,7 @@ def the_schedule_survives_leader_changes_and_wrong_clocks(c):
     snapshot(c, 2, "schedule", "daily=3")
     taken = wait_until(lambda: snapshot_names(c, 1)[1:], 20, "the daily snapshot")[0]
     check(taken.startswith("daily-2031-03-06."), "the name is %s" % taken)
-    check(snapshot_json(c, 3, "schedule", "hourly=2") == {"hourly": 2, "daily": 3, "weekly": 0, "monthly": 0},
+    check(snapshot_json(c, 3, "schedule", "hourly=2") == {"hourly": 2, "daily": 3, "weekly": 0, "monthly": 0, "changed": True},
           "setting one rule changed another")
     await_names("daily-2031-03-06", taken, "hourly-2031-03-06-01")
     snapshot(c, 2, "schedule", "daily=0")

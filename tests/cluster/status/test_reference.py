@@ -103,11 +103,11 @@ def watch_changes(c, outputs):
 
 
 def inspect(c, outputs):
-    for command in "config list", "doctor", "notify", "verify", "bench --seconds 1 ..":
+    for command in "config list", "doctor", "notify", "notify off", "verify", "bench --seconds 1 ..":
         outputs.run(command)
     outputs.run("config set log-level info", prefix="settings.")
     outputs.run("member ls", "status", "members.")
-    for command in "ahead", "ahead acknowledge":
+    for command in "ahead", "ahead on", "ahead acknowledge":
         outputs.run(command, "status", "ahead.")
     with light_member.repeating(Path(c.mnt(1, "busy")).touch):
         wait_until(lambda: all(map(outputs.run("top --once").get, ("stages", "operations"))), 20, "top shows calls")
