@@ -35,6 +35,12 @@ install(CODE "configure_file([[${CMAKE_CURRENT_SOURCE_DIR}/paxfs-backup@.service
   [[${CMAKE_CURRENT_BINARY_DIR}/paxfs-backup@.service]] @ONLY)")
 install(FILES ${CMAKE_CURRENT_BINARY_DIR}/paxfs-backup@.service paxfs-backup@.timer
         DESTINATION lib/systemd/system)
+install(PROGRAMS paxfs-check DESTINATION ${CMAKE_INSTALL_SBINDIR})
+install(FILES man/paxfs-check.8 DESTINATION ${CMAKE_INSTALL_MANDIR}/man8)
+install(CODE "configure_file([[${CMAKE_CURRENT_SOURCE_DIR}/paxfs-check.service.in]]
+  [[${CMAKE_CURRENT_BINARY_DIR}/paxfs-check.service]] @ONLY)")
+install(FILES ${CMAKE_CURRENT_BINARY_DIR}/paxfs-check.service paxfs-check.timer
+        DESTINATION lib/systemd/system)
 install(FILES completion.bash DESTINATION ${CMAKE_INSTALL_DATADIR}/bash-completion/completions
         RENAME paxfs)
 install(FILES prometheus/paxfs.rules.yml prometheus/grafana.json

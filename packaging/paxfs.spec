@@ -86,6 +86,7 @@ rm %{buildroot}%{_datadir}/doc/paxfs/copyright
 %{_sbindir}/mount.fuse.paxfs
 %{_sbindir}/mount.paxfs
 %{_sbindir}/paxfs
+%{_sbindir}/paxfs-check
 %{_sbindir}/paxfs-docker
 %{_sbindir}/paxfs-holder
 %{_sbindir}/paxfs-csi
@@ -96,6 +97,8 @@ rm %{buildroot}%{_datadir}/doc/paxfs/copyright
 %{_unitdir}/paxfs-docker.socket
 %{_unitdir}/paxfs-backup@.service
 %{_unitdir}/paxfs-backup@.timer
+%{_unitdir}/paxfs-check.service
+%{_unitdir}/paxfs-check.timer
 %{_unitdir}/paxfs-monitor@.service
 %{_unitdir}/paxfsd.service
 %{_unitdir}/paxfsd@.service

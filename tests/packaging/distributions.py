@@ -27,6 +27,7 @@ def check_installation(machine, prefix):
                 "echo kept >/srv/shared/file".format(prefix))
     machine.reboot()
     machine.run("systemctl is-active paxfsd && systemctl is-active srv-shared.mount && grep kept /srv/shared/file")
+    machine.run("systemctl start paxfs-check && systemctl start paxfs-check")
     machine.run("mount -o remount,ro /srv/shared && ! touch /srv/shared/file && mount -o remount,rw /srv/shared")
     check(prefix + "/sbin/paxfsd " in service(machine, "ExecStart")[0], "the unit runs another program")
 
@@ -86,6 +87,7 @@ def the_rpm_package_is_built_installed_upgraded_and_removed(package):
             printed = machine.run("rpm --install --nodeps paxfs.rpm && rpm --verify --nodeps paxfs").output
             check("scriptlet" not in printed, printed)
             check_installation(machine, "/usr")
+            machine.run("systemctl is-active paxfs-check.timer")
 
             printed = machine.run("exec 5>/srv/shared/open && rpm --upgrade --nodeps later.rpm && echo x >&5").output
             check("restarted: paxfsd now has pid %d" % machine.daemon() in printed, "not restarted: %s" % printed)
