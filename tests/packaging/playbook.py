@@ -1,0 +1,280 @@
+#!/usr/bin/python3
+"""Follow docs/AUTOMATION.md with Ansible, over ssh and sudo, on machines with systemd: playbook.py PACKAGE.deb
+
+The steps share one cluster, so the first failure ends the run. Needs root, ansible-core, openssh-server and sudo."""
+import contextlib, glob, os, re, shlex, sys, threading, time, traceback
+
+import yaml
+
+import services # first: it finds the next ones
+from failover_recipes import code_blocks
+from harness import REPOSITORY, check, wait_until
+
+PAGE = "AUTOMATION.md"
+INVENTORY, SET_UP = code_blocks("Setting up", PAGE)
+MAKE_KEY, CREATE = SET_UP.splitlines()
+APPLY, REPLACE, UPGRADE, USER_DATA = (code_blocks(heading, PAGE)[0].strip() for heading in (
+    "Adding a host", "Replacing a host", "Upgrading and rebooting", "cloud-init"))
+
+CONTROLLER = """set -e
+ssh-keygen -q -t ed25519 -N '' -f /root/test-key
+for k in 1 2 3 4; do printf 'Host web%d\n HostName 10.0.0.%d\n' $k $k; done >ssh.conf
+printf 'Host *\n User deploy\n IdentityFile /root/test-key\n StrictHostKeyChecking accept-new\n' >>ssh.conf
+printf ' UserKnownHostsFile /root/known\n' >>ssh.conf
+printf '[defaults]\ntimeout=60\n[ssh_connection]\nssh_common_args=-F /root/ssh.conf\n' >ansible.cfg
+cat test-key.pub
+"""
+# Ansible recognizes a reboot by the boot ID, which the machines would share with the real kernel.
+# The wrapper records the arguments that paxfs may erase before they are sampled.
+HOST = r"""set -e
+rm -f paxfs.deb later.deb /etc/ssh/ssh_host_* /var/lib/apt/lists/*_*
+ssh-keygen -q -t ed25519 -N '' -f /etc/ssh/ssh_host_ed25519_key
+useradd -m deploy
+echo %s | install -D /dev/stdin ~deploy/.ssh/authorized_keys
+echo 'deploy ALL=(ALL) NOPASSWD: ALL' >/etc/sudoers.d/deploy
+install /dev/stdin /usr/local/sbin/paxfs <<'END'
+#!/bin/sh
+echo "$*" >>/root/arguments
+exec /usr/sbin/paxfs "$@"
+END
+cat >/etc/systemd/system/boot-id.service <<'END'
+[Unit]
+Before=ssh.service
+[Service]
+Type=oneshot
+RemainAfterExit=yes
+ExecStart=sh -ec 'cd /proc/sys/kernel/random; cat uuid >/run/boot-id; mount --bind /run/boot-id boot_id'
+[Install]
+WantedBy=multi-user.target
+END
+mkdir /var/log/journal && journalctl --flush
+systemctl enable --now boot-id ssh
+"""
+ERASE = "paxfs stop && rm -r /var/lib/paxfs && sed -i /paxfs/d /etc/fstab"
+# Appends through one descriptor, and prints the number of lines.
+WRITER = """set -e; mkdir /srv/shared/written; cd /srv/shared/written; exec 5>lines; n=0
+until [ -e /tmp/enough ]; do n=$((n + 1)); echo $n >&5; echo $n >new; sync new; mv new last; sleep 0.1; done
+sync lines; echo $n"""
+
+
+class Site:
+    """The machine that runs Ansible, the hosts of the inventory, and a spare host."""
+
+    def __init__(self, machines):
+        self.machines = machines
+        *self.hosts, self.spare, self.controller = machines
+        self.output, self.arguments = "", set()
+        for machine in machines:
+            machine.await_boot()
+        services.run_on_all(machines[:-1], HOST % shlex.quote(self.controller.run(CONTROLLER).output))
+        self.controller.put(os.path.join(REPOSITORY, "packaging/ansible/paxfs.yml"), "paxfs.yml")
+        self.controller.run("echo %s >inventory && %s" % (shlex.quote(INVENTORY), MAKE_KEY))
+        self.key = self.controller.run("cat paxfs.key").output.strip()
+
+    def sample_arguments(self, done):
+        while not done.wait(0.2):
+            for machine in self.machines:
+                for path in glob.glob("/proc/%d/root/proc/[0-9]*/cmdline" % machine.inside().pid):
+                    with contextlib.suppress(OSError), open(path, errors="replace") as f:
+                        self.arguments.add(f.read())
+
+    def play(self, command, refusal=None):
+        """Returns the names of the changed hosts. With @refusal, the last task must fail and print that text."""
+        done = threading.Event()
+        sampler = threading.Thread(target=self.sample_arguments, args=(done,))
+        sampler.start()
+        try:
+            result = self.controller.run("LC_ALL=C.UTF-8 ANSIBLE_VERBOSITY=3 " + command, timeout=900, expect=None)
+        finally:
+            done.set()
+            sampler.join()
+        self.output += result.output
+        last = result.output.split("\nTASK ")[-1]
+        check(result.code != 0 and refusal in last if refusal else result.code == 0,
+              "%s: exit %d: %s" % (command, result.code, re.sub(r"(?m)^<.*\n", "", last)))
+        return re.findall(r"^(web\d) +: ok=\d+ +changed=[1-9]", last, re.M)
+
+    def members(self):
+        return {member["name"]: member["node_id"] for member in self.hosts[1].status()["members"]}
+
+    def boots(self):
+        return [host.inside().pid for host in self.hosts]
+
+    def versions(self):
+        return services.run_on_all(self.hosts, "dpkg-query --show paxfs")
+
+    def check_cluster(self):
+        for host in self.hosts:
+            wait_until(lambda: host.status()["membership"]["voters_up"] == len(self.hosts), 60, "all hosts vote")
+            host.run("paxfs status --wait 60 && grep -x kept /srv/shared/file && findmnt --fstab /srv/shared && "
+                     "paxfs snapshot schedule | grep 'hourly.*24'", timeout=90)
+
+
+def start_cloud_init(site, host):
+    """Perform the two sections of the user data. cloud-init itself does not run."""
+    data = yaml.safe_load(USER_DATA.replace("--name web1", "--name web%d" % (site.hosts.index(host) + 1)))
+    for entry in data["write_files"]:
+        host.run("echo %s | install -m %s /dev/stdin %s"
+                 % (entry["content"].replace("KEY", site.key), entry["permissions"], entry["path"]))
+    return host.start("\n".join(["set -e"] + data["runcmd"]))
+
+
+def a_cluster_is_created_only_on_request_with_all_hosts_and_a_key(site):
+    check(not site.play(APPLY, "No host of this run is a member"), "a host was changed")
+    check(not site.play(CREATE + " --limit web1,web2", "No host of this run is a member"), "a host was changed")
+    site.controller.run("mv paxfs.key moved")
+    site.play(CREATE, "could not locate file")
+    site.controller.run("mv moved paxfs.key")
+
+
+def the_playbook_creates_a_cluster_and_a_second_run_changes_nothing(site):
+    check(site.play(CREATE) == ["web1", "web2", "web3"], "a host reports no change")
+    site.hosts[0].run("echo kept >/srv/shared/file")
+    site.check_cluster()
+    check(not site.play(CREATE), "the second run reports a change")
+
+
+def a_missing_state_disk_or_a_stopped_daemon_replaces_no_member(site):
+    members, both = site.members(), REPLACE + " -e paxfs_create=true"
+    services.run_on_all(site.hosts, "paxfs stop && mv /var/lib/paxfs /var/lib/disk && mkdir /var/lib/paxfs")
+    check(not site.play(both, "mount its disk"), "a host was changed")
+    services.run_on_all(site.hosts, "mv -T /var/lib/disk /var/lib/paxfs")
+    site.play(both)
+    site.check_cluster()
+    check(site.members() == members, "the members have changed")
+
+
+def a_reinstalled_first_host_creates_no_cluster_and_removes_no_member(site):
+    first, members = site.hosts[0], site.members()
+    first.run("paxfs keys rotate && %s && dpkg --purge paxfs" % ERASE)
+    site.play(CREATE + " --limit web1", "No host of this run is a member")
+    site.controller.run("sed '/^web[23]/s/$/ ansible_port=23/' inventory >closed")
+    site.play(CREATE.replace("inventory", "closed"), "UNREACHABLE")
+    site.play(CREATE, "add -e paxfs_replace=web1")
+    first.run("test ! -e /var/lib/paxfs/config")
+    check(site.members() == members, "the members have changed")
+
+
+def a_host_in_another_cluster_is_refused(site):
+    site.hosts[0].run("paxfs init --name web1")
+    check(not site.play(REPLACE, "Report a failure of paxfs init"), "a host was changed")
+    site.hosts[0].run(ERASE)
+
+
+def the_first_host_is_replaced_once_after_a_key_rotation(site):
+    before = site.members()
+    check(site.play(REPLACE) == ["web1"], "the wrong hosts were changed")
+    site.check_cluster()
+    after = site.members()
+    check([name for name in before if before[name] != after[name]] == ["web1"], after)
+    site.controller.run("cp later.deb paxfs.deb") # only the upgrade may install it on a member
+    check(not site.play(REPLACE) and site.members() == after, "the second run has changed the cluster")
+
+
+def the_rolling_reboot_stops_if_a_host_is_down(site):
+    before = site.boots(), site.versions()
+    site.hosts[2].run("paxfs stop")
+    site.play(UPGRADE + " -e paxfs_wait=5", "Require that all voters work")
+    check((site.boots(), site.versions()) == before, "a host was upgraded or rebooted")
+    site.hosts[2].run("paxfs start")
+
+
+def a_writer_sees_no_error_while_the_other_hosts_are_upgraded_and_rebooted(site):
+    host, before = site.hosts[2], site.boots()
+    writer = host.start(WRITER)
+    site.play(UPGRADE + " --limit web1,web2")
+    host.run("touch /tmp/enough")
+    count = writer.communicate(timeout=60)[0].strip()
+    check(writer.returncode == 0 and int(count) > 10, "the writer printed: %s" % count)
+    check([old != new for old, new in zip(before, site.boots())] == [True, True, False], "the wrong hosts rebooted")
+    services.run_on_all(site.hosts, "cd /srv/shared/written && seq {0} | cmp - lines && grep -x {0} last".format(count))
+
+
+def a_failed_backup_does_not_stop_the_upgrade_of_all_hosts(site):
+    first, before = site.hosts[0], site.boots()
+    first.run("paxfs backup init /root/backups && paxfs backup run /root/backups && "
+              "mount -o bind,ro backups backups && ! paxfs backup run /root/backups")
+    wait_until(lambda: first.status()["health"] == "degraded", 30, "the failure is reported")
+    site.play(UPGRADE)
+    check(not set(before) & set(site.boots()), "a host was not rebooted")
+    check(all("+later" in version for version in site.versions()), site.versions())
+    first.run("paxfs backup run /root/backups && paxfs verify")
+    site.check_cluster()
+
+
+def a_failed_addition_shows_its_cause_and_can_be_repeated(site):
+    site.controller.run("sed -i '/^web3/a web4 paxfs_address=10.0.0.4:7600' inventory")
+    site.spare.run("for k in 1 2 3; do ip route add unreachable 10.0.0.$k; done")
+    site.play(APPLY + " --limit web2,web4", "cannot reach any host")
+    site.spare.run("ip route flush type unreachable")
+    check(site.play(APPLY) == ["web4"], "the wrong hosts were changed")
+    site.hosts.append(site.spare)
+    site.check_cluster()
+    check(not site.play(APPLY), "the second run reports a change")
+
+
+def the_playbook_completes_a_cluster_that_the_user_data_has_begun(site):
+    services.run_on_all(site.hosts, ERASE)
+    site.hosts.remove(site.spare)
+    site.controller.run("sed -i /^web4/d inventory")
+    scripts = [start_cloud_init(site, host) for host in site.hosts[:2]]
+    for host, script in zip(site.hosts, scripts):
+        wait_until(lambda: script.poll() is not None or host.run("findmnt --fstab /srv/shared", expect=None).code == 0,
+                   60, "the host mounts")
+    site.play(CREATE)
+    for script in scripts:
+        output = script.communicate(timeout=120)[0]
+        check(script.returncode == 0, output)
+        site.output += output
+    site.hosts[0].run("echo kept >/srv/shared/file")
+    site.check_cluster()
+
+
+def no_log_or_process_list_has_a_secret(site):
+    hosts = site.machines[:-1]
+    for name, text, expected in (
+            ("Ansible's output", site.output, "SSH: EXEC"),
+            ("the process lists", "\n".join(site.arguments), "BECOME-SUCCESS"),
+            ("the arguments of paxfs", "".join(services.run_on_all(hosts, "cat arguments")), "join --listen"),
+            ("the journals", "".join(services.run_on_all(hosts, "journalctl --merge --all -o verbose")),
+             "Invoked with")):
+        check(expected in text, "%s: nothing was recorded" % name)
+        check(site.key not in text and "paxfs-join-1:" not in text, "there is a secret in %s" % name)
+
+
+STEPS = [a_cluster_is_created_only_on_request_with_all_hosts_and_a_key,
+         the_playbook_creates_a_cluster_and_a_second_run_changes_nothing,
+         a_missing_state_disk_or_a_stopped_daemon_replaces_no_member,
+         a_reinstalled_first_host_creates_no_cluster_and_removes_no_member,
+         a_host_in_another_cluster_is_refused,
+         the_first_host_is_replaced_once_after_a_key_rotation,
+         the_rolling_reboot_stops_if_a_host_is_down,
+         a_writer_sees_no_error_while_the_other_hosts_are_upgraded_and_rebooted,
+         a_failed_backup_does_not_stop_the_upgrade_of_all_hosts,
+         a_failed_addition_shows_its_cause_and_can_be_repeated,
+         the_playbook_completes_a_cluster_that_the_user_data_has_begun,
+         no_log_or_process_list_has_a_secret]
+
+
+def main():
+    if len(sys.argv) != 2:
+        sys.exit(__doc__)
+    passed, failed, name = 0, 0, "the machines start"
+    try:
+        with services.network(5, sys.argv[1]) as machines:
+            site = Site(machines)
+            for step in STEPS:
+                start, name = time.monotonic(), step.__name__.replace("_", " ")
+                step(site)
+                passed += 1
+                print("ok     %5.1f s  %s" % (time.monotonic() - start, name), flush=True)
+    except Exception:
+        traceback.print_exc(file=sys.stdout)
+        print("FAILED  %s" % name)
+        failed = 1
+    print("%d passed, %d failed" % (passed, failed))
+    return failed
+
+
+if __name__ == "__main__":
+    sys.exit(main())
