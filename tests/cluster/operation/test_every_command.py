@@ -3,7 +3,7 @@ import itertools, json, os, re, shutil, subprocess, tempfile, threading
 from concurrent.futures import ThreadPoolExecutor
 
 import outages
-from harness import BIN, PAXFS, Cluster, check, free_port, run, test, wait_until
+from harness import BIN, PATIENCE, PAXFS, Cluster, check, free_port, run, test, wait_until
 
 # These change the situation of the other commands, or lock the state directory, so each gets its own cluster.
 SEPARATE = re.compile(r"(join|u?mount|start|stop|restart|fsck|recover|notify on|dev (?!status|verify))\b")
@@ -64,7 +64,7 @@ def run_all(c, prepare, cause, special, user=()):
     """@prepare puts n1 of the cluster that it receives into the situation that the pattern @cause names.
     @special maps the start of a command to another pattern, where the true cause differs."""
     def attempt(line):
-        limit = 15 if line[0] in WAITING else LIMIT_S
+        limit = 15 if line[0] in WAITING else LIMIT_S * PATIENCE
         for words in line, line[:-2]:
             done = subprocess.run(["timeout", "-k2", str(limit), *user, program, *words], cwd=top, text=True,
                                   stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)

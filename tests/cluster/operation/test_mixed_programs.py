@@ -147,7 +147,8 @@ def the_current_commands_work_with_a_daemon_of_version_0_14(c):
     output = check_without_quorum(c, PAXFS)["ahead on"]
     # code_of_release() must return ADMIN_UNDECIDED. A refusal would be followed by a second error about the quorum.
     check_cause(output, "may still take effect")
-    check(output.count("paxfs: ") == 1, "the timeout was treated as a refusal: " + output)
+    check(output.splitlines()[1:] == ["paxfs: add --state %s to the commands that you run on this host" % c.state(1)],
+          "the timeout was treated as a refusal, or the state directory is not named: " + output)
 
 
 # The other results of code_of_release() in rpc/admin_client.c
