@@ -7,7 +7,7 @@ file(COPY_FILE ${CMAKE_CURRENT_LIST_DIR}/copyright ${license})
 string(TIMESTAMP now "%a, %d %b %Y %H:%M:%S +0000" UTC) # or SOURCE_DATE_EPOCH, if that is set
 file(WRITE ${docs}/changelog "paxfs (${CPACK_PACKAGE_VERSION}) unstable; urgency=medium
 
-  * The changes of each version are in /usr/share/doc/paxfs/docs/UPGRADING.md.
+  * The changes of each version are in /usr/share/doc/paxfs/CHANGELOG.md.
 
  -- ${CPACK_PACKAGE_CONTACT}  ${now}
 ")

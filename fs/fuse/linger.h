@@ -20,8 +20,8 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* On one core, polling costs 2 %. With sched_yield, creates on a busy machine run at half speed
- * (bench/everyday). Standing by alone makes small changes 5 to 10 % faster (bench/beside). */
+/* On one core, polling costs 2 %. With sched_yield, creates on a busy machine run at half speed.
+ * Standing by alone makes small changes 5 to 10 % faster (bench/beside). */
 enum {
     LINGER_NS = 50000,
     LINGER_MISS = 3,             /* this many successful polls offset one failure */

@@ -13,7 +13,7 @@
 #include "base/limits.h"
 #include "consensus/command.h"
 
-/* Creates and renames are 10 % faster than with 4 ms or 32 votes (bench/everyday). */
+/* Creates and renames are 10 % faster than with 4 ms or 32 votes. */
 #define SYNC_DELAY_NS    (8 * NS_PER_MS)
 #define SYNC_DELAY_BYTES (256 * KIB)
 enum { SYNC_DELAY_VOTES = 64 };

@@ -159,8 +159,8 @@ static void judge_member(const struct sources *s, struct health *health, uint32_
     judge_reads(h, health, seat);
     if (h->peers[seat].is_stranger) {
         struct reason *r = health_add_reason(health, IMPACT_DEGRADED, "identity_changed",
-                                             "put its original state directory back, or %s",
-                                             remedy_replace(m, (char[ADVICE_SIZE]){0}));
+                                             "put its original state directory back; otherwise %s",
+                                             remedy_replace(h, m, (char[ADVICE_SIZE]){0}));
         snprintf(r->text, sizeof r->text, "%s connected with a recreated state directory", m->name);
     }
 }

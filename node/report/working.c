@@ -5,6 +5,7 @@
 
 #include "base/clock.h"
 #include "node/host/roster.h"
+#include "node/report/health/remedies.h"
 #include "node/state/advice.h"
 
 /* A longer wait is an outage. A failover or a burst of writes causes a much shorter one. */
@@ -62,6 +63,7 @@ static void add_failing_members(const struct host *h, struct health *health)
         struct reason *r = health_add_reason(health, IMPACT_DEGRADED, "member_not_working",
                                              "on %s, run paxfs status", m->name);
         snprintf(r->text, sizeof r->text, "calls on the mount of %s fail or wait", m->name);
+        remedy_name_member(h, seat, r);
     }
 }
 

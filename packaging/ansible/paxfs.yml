@@ -21,6 +21,7 @@
         fi
         if [ -e /usr/sbin/paxfs ]; then echo installed; fi
         if [ -e /var/lib/paxfs/members ]; then echo member; fi
+        if [ -e /var/lib/paxfs/config ] && ! grep -qx joined=1 /var/lib/paxfs/config; then echo founder; fi
       register: host
       changed_when: false
 
@@ -75,6 +76,10 @@
       vars:
         replaces: "{{ inventory_hostname in statuses[0].members | map(attribute='name') }}"
       block:
+        - name: Refuse a host that could not join
+          ansible.builtin.fail: {msg: "paxfs init has run on this host. Run paxfs stop, and move /var/lib/paxfs aside."}
+          when: "'founder' in host.stdout"
+
         - name: Refuse to replace a member by mistake
           ansible.builtin.fail:
             msg: This member has no state. If that is lost permanently, add -e paxfs_replace={{ inventory_hostname }}.

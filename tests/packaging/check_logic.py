@@ -85,6 +85,11 @@ def the_check_mails_each_lasting_problem_once_a_day():
         host.expect(FAILED, MAILED)
         host.time -= 365 * DAY
         host.expect(MAILED, FAILED)
+    with new_host() as host:
+        for voters, result in (1, QUIET), (3, QUIET), (2, MAILED):
+            host.set("", 0)
+            host.write("var/lib/paxfs/status--json", json.dumps({"voters": voters, "invited": [{"is_awaited": True}]}))
+            host.expect(QUIET, result)
 
 
 def the_check_ignores_reboots_and_notices():

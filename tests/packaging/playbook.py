@@ -156,6 +156,11 @@ def a_reinstalled_first_host_creates_no_cluster_and_removes_no_member(site):
 
 
 def a_host_in_another_cluster_is_refused(site):
+    members = site.members()
+    site.hosts[0].run("paxfs init --name web1 --cluster web1=10.0.0.1,web2=10.0.0.2,web3=10.0.0.3")
+    site.play(REPLACE, "paxfs init has run on this host")
+    check(site.members() == members, "the members have changed")
+    site.hosts[0].run(ERASE)
     site.hosts[0].run("paxfs init --name web1")
     check(not site.play(REPLACE, "Report a failure of paxfs init"), "a host was changed")
     site.hosts[0].run(ERASE)

@@ -505,24 +505,27 @@ static int make(const struct arguments *a, const struct config *former, struct c
 
 /* ---- a repetition on a member ---- */
 
-/* Returns true if the list has no other host, or names another present or founding member. */
+/* Returns true if the list names this host, alone or with a present or founding member. */
 static bool lists_own_cluster(const char *list, const struct config *c,
                               const struct membership *known)
 {
     char name[NAMING_TEXT_SIZE];
-    bool has_others = false;
+    bool has_self = false, has_others = false, has_known = false;
     while (arguments_next_item(&list, name, sizeof name) > 0) {
-        name[strcspn(name, "=")] = '\0';
-        if (strcmp(name, c->name) == 0)
+        char *address = strchr(name, '=');
+        if (!address)
+            return false;
+        *address = '\0';
+        if (strcmp(name, c->name) == 0) {
+            has_self = true;
             continue;
+        }
         has_others = true;
-        if (membership_seat_by_name(known, name) < MEMBERS_MAX)
-            return true;
+        has_known |= membership_seat_by_name(known, name) < MEMBERS_MAX;
         for (uint32_t i = 0; i < c->member_count; i++)
-            if (strcmp(name, c->members[i].name) == 0)
-                return true;
+            has_known |= strcmp(name, c->members[i].name) == 0;
     }
-    return !has_others;
+    return has_self && (has_known || !has_others);
 }
 
 /* The list and the key only found a cluster, which may have changed both since. A different
@@ -530,9 +533,9 @@ static bool lists_own_cluster(const char *list, const struct config *c,
 static bool is_member_already(const struct arguments *a, struct config *c)
 {
     struct membership known;
-    struct keyring keys;
+    struct keyring keys, given = {0};
     char text[ADVICE_SIZE], listen[ADDRESS_MAX + 1];
-    if (!a->cluster || !(a->has_key || a->plain_text) ||
+    if (!a->cluster || !(a->has_key ? keyfile_parse(a->key, &given) == 0 : a->plain_text) ||
         config_load(a->state, c, text, sizeof text) < 0 || strcmp(c->name, a->name) != 0 ||
         keyfile_read(a->state, &keys, text, sizeof text) < 0 || (keys.count == 0) != a->plain_text)
         return false;
@@ -550,9 +553,10 @@ static int confirm_member(const struct arguments *a, const struct config *c)
     bool is_stopped = a->starts && daemon_probe(a->state) < 0;
     if (a->starts && host_start_daemon() < 0)
         return EXIT_FAILED;
-    advice_print(stdout, "%s has already %s a cluster, and its state is in %s; %s", c->name,
-                 c->has_joined ? "joined" : "created", a->state,
+    advice_print(stdout, "%s has already %s a cluster, with the address %s; its state is in %s; %s",
+                 c->name, c->has_joined ? "joined" : "created", c->listen, a->state,
                  is_stopped ? "its daemon was started" : "nothing was changed");
+    print_durable(a, c, true);
     suggest_snapshots(a->state, false);
     return EXIT_FINE;
 }

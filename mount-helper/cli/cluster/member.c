@@ -196,7 +196,10 @@ static int replace_in_name(const struct arguments *a, const char *state_dir)
                                   .arbiter = role.is_arbiter,
                                   .light = role.is_light};
     if (!a->json)
-        advice_print(stdout, "the previous %s is no longer a member", a->operands[0]);
+        advice_print(stdout,
+                     "%s is not a member until it has joined, and the status does not count it as "
+                     "a failed host",
+                     a->operands[0]);
     int code = change(&add, state_dir, &changes[0], &is_undecided);
     if (code != EXIT_FINE)
         same_name_advise(a->operands[0], &role);

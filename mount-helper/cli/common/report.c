@@ -207,9 +207,14 @@ struct arguments {
 static void read_arguments(int argc, char **argv, const char *usage, int wrong, struct arguments *a)
 {
     const struct argument options[] = {
-        {"state", .text = &a->state},       {"json", .flag = &a->json},
-        {"watch", .flag = &a->watch},       {"wait", .text = &a->wait},
-        {"can-stop", .flag = &a->can_stop}, {"help", 'h', .print = usage},
+        {"state", .text = &a->state},
+        {"json", .flag = &a->json},
+        {"watch", .flag = &a->watch},
+        {"w", .flag = &a->watch}, /* these abbreviations are older than --wait */
+        {"wa", .flag = &a->watch},
+        {"wait", .text = &a->wait},
+        {"can-stop", .flag = &a->can_stop},
+        {"help", 'h', .print = usage},
     };
     arguments_read(argc, argv, options, wrong);
     usage_take_state(argc, argv, &a->state, wrong);

@@ -4,6 +4,7 @@
 
 #include "node/host/quorum.h"
 #include "node/host/roster.h"
+#include "node/report/health/remedies.h"
 
 static const struct {
     const char *problem, *remedy;
@@ -39,6 +40,7 @@ static void add_disk(const struct host *h, struct health *health, uint32_t membe
                           "on %s, %s", name, disk_faults[disk].remedy);
     snprintf(r->text, sizeof r->text, "the state directory of %s %s", name,
              disk_faults[disk].problem);
+    remedy_name_member(h, member, r);
 }
 
 /* A permanent learner needs only the members that can lead. */
@@ -65,6 +67,7 @@ static void add_links(const struct host *h, struct health *health, uint32_t memb
                                              "check the firewalls and routes between those hosts");
         snprintf(r->text, sizeof r->text, "%s is up, but is not connected to %.300s", name,
                  roster_names(h, failing & ~p->connected[member], names));
+        r->member = name;
     }
     if (failing & p->connected[member]) {
         struct reason *r = health_add_reason(
@@ -74,6 +77,7 @@ static void add_links(const struct host *h, struct health *health, uint32_t memb
         snprintf(r->text, sizeof r->text,
                  "%s is connected to %.300s, but large test messages do not arrive", name,
                  roster_names(h, failing & p->connected[member], names));
+        r->member = name;
     }
 }
 

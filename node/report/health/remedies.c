@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/level.h"
+#include "node/host/quorum.h"
 #include "node/host/roster.h"
 #include "node/members/recovery.h"
 #include "node/state/advice.h"
@@ -70,9 +71,11 @@ void remedy_report_other_cluster(const struct host *h, struct health *health)
             return;
     struct reason *r = health_add_reason(
         health, IMPACT_DEGRADED, "other_cluster",
-        "if this host was reinstalled, the other hosts have the files; keep them running. To "
+        "if this host was restored from a backup or recovered, keep it, and stop the hosts of the "
+        "old cluster. If it was reinstalled, and paxfs init created this filesystem by mistake, "
+        "the other hosts have the files; keep them running. To "
         "rejoin, save any new files of this host, %s. If this host is meant to be separate, remove "
-        "it from the other cluster, or stop a cluster that you have given up",
+        "it from the other cluster",
         remedy_rejoin(h, (char[ADVICE_SIZE]){0}));
     snprintf(r->text, sizeof r->text,
              "this host has a filesystem of its own, without a replica, but another cluster (%s) "
@@ -97,10 +100,10 @@ const char *remedy_unreachable(const struct host *h, uint32_t index, char out[AD
     if (remedy_suspects_recovery(h, UINT32_C(1) << index))
         return advice_format(out,
                              "a daemon of another cluster runs at that address. If that host was "
-                             "reinstalled, keep this cluster, which has the files: %s. Only if it "
+                             "reinstalled and is empty, keep this cluster: %s. Only if it "
                              "was recovered or restored as a new cluster, stop all hosts of the "
                              "old one, or the files will diverge; see docs/TROUBLESHOOTING.md",
-                             remedy_replace(m, (char[ADVICE_SIZE]){0}));
+                             remedy_replace(h, m, (char[ADVICE_SIZE]){0}));
     if (remedy_lost_logs(h) >> index & 1)
         return "that host is running, and rejoins automatically if the others have a quorum; keep "
                "its state directory";
@@ -108,7 +111,7 @@ const char *remedy_unreachable(const struct host *h, uint32_t index, char out[AD
         return advice_format(out,
                              "a daemon runs at that address; if the refusal persists, see the "
                              "status and the log of both hosts. If that host was reinstalled: %s",
-                             remedy_replace(m, (char[ADVICE_SIZE]){0}));
+                             remedy_replace(h, m, (char[ADVICE_SIZE]){0}));
     struct transport_peer_view peer;
     if (!roster_connected(h, index, &peer) && peer.relayed_by)
         return "that host is running, and this one reaches it through a third; check the network "
@@ -173,8 +176,10 @@ const char *remedy_fence(const struct host *h, uint32_t index, char out[ADVICE_S
     return out;
 }
 
-const char *remedy_replace(const struct member *m, char out[ADVICE_SIZE])
+const char *remedy_replace(const struct host *h, const struct member *m, char out[ADVICE_SIZE])
 {
+    if (!quorum_is_reachable(h))
+        return "a replacement needs a quorum, so follow the advice under newest_data";
     return advice_format(out,
                          "run %s; on that host, run paxfs stop, move its state directory aside, "
                          "and run the join command",

@@ -22,7 +22,7 @@ const char *remedy_new_mount(const struct host *h, char out[ADVICE_SIZE]);
 /* The remaining steps for the member at @index, which is or was fenced. */
 const char *remedy_fence(const struct host *h, uint32_t index, char out[ADVICE_SIZE]);
 /* The steps that replace @m, whose host was reinstalled. */
-const char *remedy_replace(const struct member *m, char out[ADVICE_SIZE]);
+const char *remedy_replace(const struct host *h, const struct member *m, char out[ADVICE_SIZE]);
 /* Adds the reason `stale_open` until the administrator has chosen a value for `stale-access`. */
 void remedy_suggest_stale_access(const struct host *h, struct health *health);
 /* Sets the member of @r. Adds its host name to the remedy, if that helps to find the machine. */

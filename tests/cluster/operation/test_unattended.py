@@ -47,9 +47,10 @@ def the_static_setup_can_be_repeated_after_any_change(c):
             await_voters(network.hosts)
             first.run("paxfs keys rotate")
         check(UNCHANGED in static_init(third, hosts=4), "a longer list is refused")
+        third.run("paxfs init --key zz --cluster web3=10.0.0.3 --name web3", expect=1)
         third.run("paxfs stop")
         check("daemon was started" in static_init(third), "the start is not reported")
-        for options in "web3=10.0.0.3,x=10.0.0.9 --name web3", "web1=10.0.0.1,x=10.0.0.3 --name x":
+        for options in "web3=10.0.0.3,x=10.0.0.9 --name web3", "web1=10.0.0.1,x=10.0.0.3 --name x", "web1,x --name web3":
             third.run("paxfs init --key %s --cluster %s" % ("ab" * 32, options), expect=1)
 
 
@@ -176,6 +177,7 @@ def a_host_can_stop_only_if_the_others_can_spare_it(c):
     check(json.loads(status(1, "--can-stop", "--wait", 30, "--json"))["membership"]["can_stop"], "no key")
     for options in ("--wait", "soon"), ("--wait", 1, "--watch"):
         status(1, *options, expect=3)
+    check("never ends" in status(1, "--wa", "--can-stop", expect=3), "--wa no longer means --watch")
 
 
 @test()
