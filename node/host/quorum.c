@@ -72,8 +72,11 @@ bool quorum_can_stop_self(const struct host *h)
 {
     struct topology t = proved_topology(h);
     t.able &= roster_ready(h, roster_everyone(h)) & ~roster_outdated(h);
-    EACH_SEAT (h, i)
-        t.candidates &= ~((uint32_t)h->peers[i].diverged << i);
+    EACH_SEAT (h, i) {
+        const struct peer *p = &h->peers[i];
+        t.able &= ~((uint32_t)(p->stalled_ns > UP_NS) << i);
+        t.candidates &= ~((uint32_t)(p->diverged || p->status.is_damaged) << i);
+    }
     return h->driver && tolerance_served(&t, UINT32_C(1) << h->self) != 0;
 }
 

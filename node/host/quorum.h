@@ -16,7 +16,7 @@ bool quorum_is_reachable(const struct host *h);
 uint32_t quorum_may_fail(const struct host *h);
 /* Returns true if the other voters have a proved quorum without this host. */
 bool quorum_can_spare_self(const struct host *h);
-/* The same, counting only voters that have responded within UP_NS and have caught up. */
+/* The same, counting only voters that have caught up, and that respond and apply within UP_NS. */
 bool quorum_can_stop_self(const struct host *h);
 /* Returns true if those of @voters that have caught up would be a proved quorum of @voters. */
 bool quorum_would_form(const struct host *h, uint32_t voters);

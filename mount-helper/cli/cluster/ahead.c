@@ -10,7 +10,6 @@
 #include "mount-helper/cli/common/asking.h"
 #include "mount-helper/cli/common/locate.h"
 #include "mount-helper/cli/common/usage.h"
-#include "mount-helper/cli/setting.h"
 #include "node/report/render.h"
 
 static const char usage[] =
@@ -29,10 +28,13 @@ static const char usage[] =
 
 static int change(const char *state_dir, const char *value, print_value *print)
 {
-    char previous[SETTING_VALUE_SIZE];
     struct admin_response response;
     struct buffer params = {0};
-    setting_peek(&setting_table[SETTING_AHEAD], state_dir, previous);
+    asking_catch_up(state_dir);
+    if (asking_call(state_dir, "ahead", NULL, &response) < 0)
+        return EXIT_FAILED;
+    const char *previous = admin_get_bool(&response.result, "on", false) ? "on" : "off";
+    admin_response_deinit(&response);
     pack_map(&params, 1);
     pack_key_text(&params, "set", value);
     int rc = asking_call(state_dir, "ahead", &params, &response);

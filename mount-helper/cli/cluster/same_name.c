@@ -54,7 +54,8 @@ static enum presence examine(const msgpack_object *status, const char *name,
     if (!member && invitation)
         return PRESENCE_INVITED;
     if (!member)
-        complain("member replace: there is no member named \"%s\"; see %s, or invite it with %s",
+        complain("member replace: there is no member named \"%s\"; see %s, or invite it with %s, "
+                 "adding --arbiter, --learner or --light for that role",
                  name, COMMAND("member ls"), COMMAND("member add %s", name));
     else if (admin_get_bool(member, "connected", true) || !has_text(member, "relayed_by", ""))
         complain("member replace: %s is running, so its replacement needs a new name. To keep the "

@@ -3,15 +3,23 @@
 #include <poll.h>
 
 #include "base/exit_codes.h"
-#include "node/host/roster.h"
+#include "base/limits.h"
 #include "node/report/render.h"
 #include "node/state/advice.h"
 
-enum { TRANSIT_MS = 500 }; /* for the last message of a failed host */
+enum { TRANSIT_MS = 1500, BARRIER_MS = 1000 };
+
+/* This query commits a no-op. Without a reply, the status shows the cause. */
+void can_stop_test_disks(const char *state_dir)
+{
+    struct admin_response response;
+    if (admin_call(state_dir, "fence_list", NULL, -1, BARRIER_MS, &response) == 0)
+        admin_response_deinit(&response);
+}
 
 void can_stop_await_evidence(void)
 {
-    poll(NULL, 0, UP_NS / NS_PER_MS + TRANSIT_MS);
+    poll(NULL, 0, PEER_IDLE_NS / NS_PER_MS + TRANSIT_MS);
 }
 
 int can_stop_exit(const msgpack_object *status)
@@ -34,6 +42,6 @@ void can_stop_print(FILE *out, const msgpack_object *status)
         advice_print(out, "%s cannot stop: without it, no proved quorum of hosts has caught up",
                      name);
         render_reasons(out, status);
-        render_quorum(out, status);
+        render_membership(out, status);
     }
 }

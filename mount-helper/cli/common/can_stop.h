@@ -4,7 +4,9 @@
 
 #include "rpc/admin.h"
 
-/* Waits until no host that failed before this call still counts as up. */
+/* Gives the stores a slot to apply, so that one with a hung disk stalls even in an idle cluster. */
+void can_stop_test_disks(const char *state_dir);
+/* Waits until no host or link that failed before this call still counts as up. */
 void can_stop_await_evidence(void);
 /* Returns 0 if the other hosts can spare this one, and otherwise 1. */
 int can_stop_exit(const msgpack_object *status);

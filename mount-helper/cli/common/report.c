@@ -302,6 +302,24 @@ static int watch_status(struct target *t, bool json)
     }
 }
 
+static int test_disks(void *target)
+{
+    const struct target *t = target;
+    if (find_target(target) == STATUS_FINE && !t->is_public)
+        can_stop_test_disks(t->dir);
+    return STATUS_FINE;
+}
+
+/* The check that follows prints any error. */
+static void gather_evidence(struct target *t)
+{
+    FILE *discarded = fopen("/dev/null", "we");
+    (void)run_step(test_disks, t, discarded);
+    if (discarded)
+        fclose(discarded);
+    can_stop_await_evidence();
+}
+
 /* Only the last attempt prints anything. During a boot, the target too can appear late. */
 static int check_until(struct target *t, uint64_t deadline_ns)
 {
@@ -331,7 +349,7 @@ static const char status_usage[] =
     "Show the state of the cluster as this host sees it; no quorum is needed.\n"
     "--watch refreshes the output every second.\n"
     "--can-stop exits with 0 only if the other hosts have a proved quorum and a current copy\n"
-    "without this host, and otherwise with 1, whatever the verdict. It takes about 3 s.\n"
+    "without this host, and with 1 if they have not, whatever the verdict. It takes about 7 s.\n"
     "--wait first waits up to SECONDS until the exit code would be 0.\n"
     "exit 0 fine, 1 degraded, 2 not working, 3 no daemon, no access to it, or a wrong option\n";
 
@@ -354,7 +372,7 @@ int command_status(int argc, char **argv)
         return code == STATUS_FINE ? watch_status(&t, a->json) : code;
     }
     if (a->can_stop)
-        can_stop_await_evidence();
+        gather_evidence(&t);
     return check_until(&t, began_ns + wait_s * NS_PER_S);
 }
 

@@ -52,11 +52,13 @@ void remedy_report_second_cluster(const struct host *h, struct health *health)
 
 const char *remedy_rejoin(const struct host *h, char out[ADVICE_SIZE])
 {
-    return advice_format(
-        out,
-        "run %s, and move %s aside. On a member that has the files, run paxfs member replace %s %s "
-        "(or with this host's previous name), and then its join command here",
-        COMMAND("stop"), SHELL_WORD(h->state_dir), h->config.name, h->config.name);
+    const char *name =
+        h->config.member_count > 1 ? h->config.name : "NAME"; /* not the default, n1 */
+    return advice_format(out,
+                         "run %s, and move %s aside. On a member that has the files, run paxfs "
+                         "member replace %s %s, with the name that paxfs member ls shows for this "
+                         "host's address, and then its join command here",
+                         COMMAND("stop"), SHELL_WORD(h->state_dir), name, name);
 }
 
 /* A host that once had other members has its own files, and a removed one may lack the key. */

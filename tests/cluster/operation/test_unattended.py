@@ -62,7 +62,7 @@ def check_reinstalled_first_host(c, option):
         await_voters(network.hosts)
         second.run("paxfs mount /srv/shared && echo text >/srv/shared/file")
         first.run(WIPE + " && paxfs init%s && paxfs mount /srv/shared" % option)
-        check(re.search("reinstalled.*paxfs member replace n1 n1", remedy(first, "other_cluster")), str(first.status()))
+        check(re.search("reinstalled.*paxfs member replace NAME NAME", remedy(first, "other_cluster")), str(first.status()))
         first.run("paxfs status", expect=1)
         rejoin_as_advised(first, second, "n1")
         await_voters(network.hosts)
@@ -178,6 +178,20 @@ def a_host_can_stop_only_if_the_others_can_spare_it(c):
     for options in ("--wait", "soon"), ("--wait", 1, "--watch"):
         status(1, *options, expect=3)
     check("never ends" in status(1, "--wa", "--can-stop", expect=3), "--wa no longer means --watch")
+
+
+@test(up=False)
+def a_host_cannot_stop_just_after_the_disk_or_the_link_of_another_has_failed(c):
+    c.give_disk(3, 512 << 20)
+    c.up()
+    command = PAXFS, "status", "--state", c.state(1), "--can-stop"
+    for fail, repair in (lambda: c.freeze_disk(3), lambda: c.thaw_disk(3)), (lambda: c.cut(2, 3), c.heal):
+        run(*command, "--wait", 50)
+        fail()
+        try:
+            run(*command, expect=1)
+        finally:
+            repair()
 
 
 @test()
