@@ -13,7 +13,7 @@ import contextlib, ctypes, datetime, errno, fcntl, multiprocessing, os, random, 
 from call_script import DIRECTORY, LOCK, LOG, SIZE_MAX, Script
 from harness import Failed, check, now, wait_until
 
-WRITERS_MAX, READERS_MAX, NODES_MAX = 4, 3, 32
+WRITERS_MAX, READERS_MAX, NODES_MAX = 4, 3, 64
 CLAIMER_CALLS_PER_S, VISITOR_CALLS_PER_S, READS_PER_S = 150, 30, 40
 LOCK_SAFE_S = 9 # a host that is silent for 10 s loses its locks
 CLAIMER, VISITOR, AUDITOR = range(READERS_MAX)

@@ -1,0 +1,157 @@
+"""Real programs whose files have a bounded size, and depend only on the number of completed steps (the version).
+
+The same check therefore applies to a mount, a snapshot and an extracted backup. Only child processes use the mounts,
+for the reason given in call_ledger.py."""
+import hashlib, os, random
+
+import light_member, load, trees
+from harness import Failed, check, run
+
+
+class CommandFailed(Failed):
+    """A program has reported an error, as opposed to returning wrong data or hanging."""
+
+
+def shell(directory, script, *arguments):
+    """Returns the output. The caller's git configuration has no effect."""
+    done = run("sh", "-ec", 'cd "$0"; ' + script, directory, *arguments, expect=None,
+               env={"PATH": os.environ["PATH"], "LC_ALL": "C", "GIT_CONFIG_NOSYSTEM": "1", "GIT_DIR": ".git"})
+    if done.code:
+        raise CommandFailed("exit %d in %s: %s\n%s" % (done.code, directory, script, done.output[-2000:]))
+    return done.output
+
+
+class Program:
+    """A subclass has write(directory, version), and read(directory), which checks the files and returns the version."""
+    SETUP = ""  # shell commands before the first step
+    REPAIR = "" # shell commands after a step whose host has lost its mount
+    DAMAGE = "" # a pattern of files in which read() must detect wrong bytes
+
+    def __init__(self, top):
+        self.name = type(self).__name__.lower()
+        self.returned = self.started = self.checks = 0
+        shell(top, 'mkdir "$1"; cd "$1"; ' + self.SETUP, self.name)
+        self.step([top])
+
+    def directory(self, top):
+        return os.path.join(top, self.name)
+
+    def step(self, tops):
+        """@tops: the directory of all programs, on each host that may write now."""
+        self.started += 1
+        self.write(self.directory(tops[0]), self.started)
+        self.returned = self.started
+
+    def verify(self, top, bounds=None):
+        first, last = bounds or (self.returned, self.started)
+        found = self.read(self.directory(top))
+        check(first <= found <= last, "%s has version %d, but %d steps had returned and %d had started" % (
+            self.directory(top), found, first, last))
+        self.checks += 1
+        return found
+
+    def settle(self, top):
+        """An interrupted step may have taken effect or not. From now on, all hosts must agree on that."""
+        if self.started > self.returned:
+            self.returned = self.started = self.verify(top)
+            shell(self.directory(top), self.REPAIR)
+
+
+class Git(Program):
+    FILES, HISTORY = 12, 20
+    SETUP = """git init -q --template=; git config core.bare false; git config core.logAllRefUpdates false
+               git config user.name soak; git config user.email soak@example.org; git config maintenance.auto false"""
+    REPAIR = "find .git -name '*.lock' -delete -o -name '.tmp-*' -delete; git reset -q --hard"
+    DAMAGE = "$(find .git/objects -type f)"
+
+    def write(self, directory, version):
+        shell(directory, 'printf %s "$1" >$2; git add -A; git commit -qm $3',
+              load.content(version).decode(), "f%d" % (version % self.FILES), version)
+        if version % self.HISTORY == 0:
+            shell(directory, "git rev-parse HEAD~5 >.git/cut; mv .git/cut .git/shallow; git repack -adq; git prune")
+
+    def read(self, directory):
+        subject, *entries = shell(directory, "git log -1 --format=%s; git ls-tree HEAD").splitlines()
+        version = int(subject)
+        wanted = {"100644 blob %s\tf%d" % (hashlib.sha1(b"blob %d\0%s" % (len(data), data)).hexdigest(), i % self.FILES)
+                  for i in range(1, version + 1)[-self.FILES:] for data in [load.content(i)]}
+        check(set(entries) == wanted, "%s: commit %d has the wrong files: %s" % (directory, version, entries))
+        shell(directory, "git fsck --strict")
+        return version
+
+
+class Sqlite(Program):
+    ROWS = 100
+    SETUP = "sqlite3 db 'CREATE TABLE t(n INTEGER PRIMARY KEY, body); CREATE INDEX bodies ON t(body)'"
+    DAMAGE = "db"
+    BODY = "replace(hex(zeroblob(n * 7919 % 500 + 1)), '0', printf('%06d', n))"
+
+    def _query(self, directory, sql):
+        return shell(directory, 'sqlite3 -init /dev/null -bail -cmd ".timeout 600000" db "$1"', sql)
+
+    def step(self, tops):
+        """All hosts write concurrently, so a fault of the locks would lose a row."""
+        self.started += len(tops)
+        for future in [light_member.start(self.write, self.directory(top), None) for top in tops]:
+            future.result()
+            self.returned += 1
+
+    def write(self, directory, _):
+        self._query(directory, """BEGIN IMMEDIATE;
+            INSERT INTO t SELECT n, %s FROM (SELECT coalesce(max(n), 0) + 1 AS n FROM t);
+            DELETE FROM t WHERE n <= (SELECT max(n) FROM t) - %d; COMMIT""" % (self.BODY, self.ROWS))
+
+    def read(self, directory):
+        verdict, *rows = self._query(directory, "PRAGMA integrity_check; SELECT iif(body = %s, n, -n) FROM t ORDER BY n"
+                                     % self.BODY).splitlines()
+        check(verdict == "ok" and rows and list(map(int, rows)) == list(range(1, int(rows[-1]) + 1)[-self.ROWS:]),
+              "%s: integrity: %s; rows: %s" % (directory, verdict, rows))
+        return int(rows[-1])
+
+
+class Log(Program):
+    RECORDS = 100 # in each file
+    DAMAGE = "*"
+
+    def _record(self, version):
+        return "%d %s\n" % (version, load.content(version)[:900].decode())
+
+    def write(self, directory, version):
+        number = version // self.RECORDS
+        shell(directory, 'printf %s "$1" >>$2; rm -f ./$3', self._record(version), "%06d" % number,
+              "%06d" % (number - 3))
+
+    def read(self, directory):
+        text = shell(directory, "cat *")
+        first = int(text.partition(" ")[0])
+        version = first + text.count("\n") - 1
+        check(first <= max(1, (version // self.RECORDS - 2) * self.RECORDS) and
+              text == "".join(map(self._record, range(first, version + 1))), "%s has wrong records" % directory)
+        return version
+
+
+class Copy(Program):
+    """Copies a tree into the mount, and again within it, which shares the chunks."""
+    TREES, SIZES = 5, (0, 100, 5000, 40000, 300000)
+    REPAIR = "rm -rf .new"
+    DAMAGE = "*/second/40000"
+
+    def __init__(self, top, sources):
+        self.sources = [os.path.join(sources, str(i)) for i in range(self.TREES)]
+        for source in self.sources:
+            os.makedirs(source)
+            for size in self.SIZES:
+                trees.write(os.path.join(source, str(size)), random.randbytes(size))
+        super().__init__(top)
+
+    def write(self, directory, version):
+        shell(directory, """mkdir .new; cp -a "$1" .new/first; cp -a .new/first .new/second; mv -T .new $2
+                            for old in *; do [ $old = $2 ] || rm -r $old; done""",
+              self.sources[version % self.TREES], version)
+
+    def read(self, directory):
+        version = max(map(int, shell(directory, "ls").split()), default=0)
+        wanted = shell(self.sources[version % self.TREES], "md5sum *")
+        found = shell(directory, "cd $1/first; md5sum *; cd ../second; md5sum *", version)
+        check(found == 2 * wanted, "%s: copy %d differs from its source" % (directory, version))
+        return version

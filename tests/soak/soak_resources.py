@@ -1,0 +1,88 @@
+"""Samples the resources of one daemon, and checks that they level off."""
+import collections, contextlib, glob, os, statistics
+
+from harness import check
+from trees import MIB, read
+
+LEGEND = """Sizes are in MiB. Resident memory: private, mapped (the store), shared (with paxfs-holder), files (all others).
+From paxfs status: buffers (slots, changes and messages), watchers (including snapshot comparisons).
+On disk: store, wal, and disk (the whole state directory)."""
+# The permitted rise of each median from the second third of the run to the last: an amount, plus a share.
+RISES = {"private": (1, 0.05), "mapped": (4, 0.1), "shared": (1, 0.05), "files": (1, 0), "buffers": (1, 0),
+         "watchers": (1, 0), "threads": (2, 0), "fds": (2, 0), "store": (4, 0.1), "wal": (16, 0), "disk": (16, 0.05)}
+MINUTES_MIN = 30 # in a shorter run, the log and the caches are still filling
+TABLE_ROWS = 12
+
+
+def processor_seconds():
+    """The time used by all processes of this PID namespace, including those that have ended."""
+    ticks = 0
+    for path in glob.glob("/proc/[0-9]*/stat"):
+        with contextlib.suppress(OSError):
+            ticks += sum(map(int, read(path).rpartition(b")")[2].split()[11:15]))
+    return ticks / os.sysconf("SC_CLK_TCK")
+
+
+def resident_bytes(pid):
+    sizes = collections.Counter()
+    for line in read("/proc/%d/smaps" % pid).decode().splitlines():
+        key, value = line.split()[:2]
+        if not key.endswith(":"):
+            kind = "mapped" if "/data.mdb" in line else "shared" if "/memfd:" in line else "files"
+        elif key == "Rss:":
+            sizes[kind] += 1024 * int(value)
+        elif key in ("Anonymous:", "Swap:"): # Rss includes the first
+            sizes["private"] += 1024 * int(value)
+            sizes[kind] -= 1024 * int(value) * (key == "Anonymous:")
+    return sizes
+
+
+def allocated_bytes(pattern):
+    total = 0
+    for path in glob.glob(pattern):
+        with contextlib.suppress(FileNotFoundError):
+            total += 512 * os.stat(path).st_blocks
+    return total
+
+
+class Resources:
+    def __init__(self, c, k):
+        self.c, self.k, self.pid, self.samples = c, k, c.pid(k), []
+
+    def sample(self, **progress):
+        """@progress: the first columns, which must include `minute`."""
+        c, k = self.c, self.k
+        check(c.pid(k) == self.pid, "the daemon of n%d has restarted" % k)
+        memory = c.status(k)["memory"]
+        sizes = dict(resident_bytes(self.pid),
+                     buffers=memory["bytes_held"] + memory["bytes_clients"] + memory["bytes_queued"],
+                     watchers=memory["bound_parts"]["watchers"] + memory["bound_parts"]["diffs"],
+                     store=allocated_bytes(c.state(k, "store.*", "*")), wal=allocated_bytes(c.state(k, "wal", "*")),
+                     disk=c.disk_usage(k).used)
+        values = dict({name: size / MIB for name, size in sizes.items()},
+                      threads=len(os.listdir("/proc/%d/task" % self.pid)), fds=len(os.listdir("/proc/%d/fd" % self.pid)))
+        self.samples.append({name: round(value, 1) for name, value in
+                             [*progress.items(), *((name, values[name]) for name in RISES)]})
+        print("   ", *("%s=%s" % item for item in self.samples[-1].items()))
+
+    def print_table(self):
+        if self.samples:
+            print("\nThe daemon of n%d. %s" % (self.k, LEGEND))
+            rows = sorted({i * (len(self.samples) - 1) // TABLE_ROWS for i in range(TABLE_ROWS + 1)})
+            for cells in [self.samples[0].keys()] + [self.samples[i].values() for i in rows]:
+                print(*("%8s" % cell for cell in cells))
+
+    def check_level(self):
+        minutes = self.samples[-1]["minute"]
+        if minutes < MINUTES_MIN:
+            print("NOT CHECKED: whether the resources level off; that needs %d minutes" % MINUTES_MIN)
+            return
+        rising, third = [], len(self.samples) // 3
+        for name, (amount, share) in RISES.items():
+            before, after = (statistics.median(sample[name] for sample in part)
+                             for part in (self.samples[-2 * third:-third], self.samples[-third:]))
+            limit = before * (1 + share) + amount
+            print("%8s: median %.1f in the second third, %.1f in the last; limit %.1f" % (name, before, after, limit))
+            if after > limit:
+                rising.append(name)
+        check(not rising, "these resources of n%d do not level off: %s" % (self.k, ", ".join(rising)))
