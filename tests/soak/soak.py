@@ -19,19 +19,20 @@ SURVIVOR = 1 # the voter whose daemon is never restarted
 CORES = 0.5  # a pause after each round keeps the average use of the processors at this level
 CALM_S, STEP_PAUSE_S = 3, 0.5 # how long the programs run before and after a fault; their mean pause
 KEPT_ROUNDS = 4               # the snapshot and the directories of a round expire after this many rounds
+DISK = 3072 * MIB             # write-behind needs 320 MiB of free space per member
 ROUNDS_PER_BACKUP, CHAIN_LENGTH = 4, 3
 BALLAST_MIB, COLD_MIB = 4, 16 # a file that is rewritten to fill the log; a file that never changes
 call_ledger.CLAIMER_CALLS_PER_S, call_ledger.VISITOR_CALLS_PER_S, call_ledger.READS_PER_S = 40, 10, 10
 
 
 class SoakCluster(harness.Cluster):
-    """Each voter has a small disk, whose log retains 128 MiB."""
+    """Each voter has a small disk, so that its log retains little."""
     def voters(self):
         return sorted(set(self.members()) - set(light_members(self)))
 
     def dev(self, verb, *arguments, **options):
         if verb in ("add", "replace"):
-            self.give_disk(self.numbers()[-1] + 1, outages.WRITE_BEHIND_DISK)
+            self.give_disk(self.numbers()[-1] + 1, DISK)
         return super().dev(verb, *arguments, **options)
 
     def discard_disk(self, k):
@@ -106,10 +107,11 @@ class Soak:
         self.faults, self.counts = collections.Counter(), collections.Counter()
         self.kept = collections.deque() # (name, round, the versions in its snapshot)
         self.backups, self.scratch = os.path.join(c.dir, "backups"), os.path.join(c.dir, "scratch")
-        c.allow_disk_stalls().give_disks(outages.WRITE_BEHIND_DISK).up()
+        c.allow_disk_stalls().give_disks(DISK).up()
         fill_membership(c)
         for k in c.members():
             outages.paxfs(c, k, "notify", "on")
+        c.await_ahead(SURVIVOR)
         outages.paxfs(c, SURVIVOR, "backup", "init", self.backups, "--keep", "last=2", "--full-every", CHAIN_LENGTH)
         self.cold = light_member.create(c, "cold", COLD_MIB * MIB)
         top = self._top(SURVIVOR)
@@ -139,6 +141,7 @@ class Soak:
         finally:
             self._report(now() - began)
         self.resources.check_level()
+        check(self.counts["faults during write-behind"], "no fault has hit a host that was using write-behind")
 
     def _shuffled_faults(self):
         while True:
