@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/assert.h"
 #include "base/lock_order.h"
 #include "base/queue.h"
 #include "base/tally.h"
@@ -12,6 +13,7 @@
 
 enum {
     BUCKET_BITS = 14,
+    PRUNE_GROWTH_MIN = 1024,
     READS_PER_TRANSACTION = 4096, /* a few milliseconds; an open transaction makes the store grow */
 };
 
@@ -40,7 +42,7 @@ struct watch_names {
     struct watch_log *log;
     struct store *store;
     const atomic_bool *is_cancelled;
-    size_t count;
+    size_t count, count_after_pruning;
     struct entry **open; /* the entries that are not RESOLVED */
     size_t open_count, open_room;
     uint64_t slot_read; /* of the latest read transaction */
@@ -149,7 +151,27 @@ void watch_names_clear(struct watch_names *n)
             tally_free(TALLY_WATCHERS, e);
         }
     }
-    n->count = n->open_count = 0;
+    n->count = n->count_after_pruning = n->open_count = 0;
+}
+
+void watch_names_prune(struct watch_names *n)
+{
+    ASSERT(n->open_count == 0);
+    if (n->count < 2 * n->count_after_pruning + PRUNE_GROWTH_MIN)
+        return;
+    for (size_t i = 0; i < ARRAY_COUNT(n->buckets); i++) {
+        for (struct entry **link = &n->buckets[i]; *link;) {
+            struct entry *e = *link;
+            if (e->names || e->ino == FS_ROOT_INO) {
+                link = &e->next;
+                continue;
+            }
+            *link = e->next;
+            tally_free(TALLY_WATCHERS, e);
+            n->count--;
+        }
+    }
+    n->count_after_pruning = n->count;
 }
 
 void watch_names_free(struct watch_names *n)

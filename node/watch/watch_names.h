@@ -32,6 +32,9 @@ struct watch_names *watch_names_new(struct watch_log *log, struct store *store,
 void watch_names_free(struct watch_names *n);
 /* Empties the cache. This is required after a jump of the position, and after any error. */
 void watch_names_clear(struct watch_names *n);
+/* Drops the inodes without a name, if the cache has grown enough to justify a pass. Call it only
+ * between two batches of events, because the dropped inodes must be requested again. */
+void watch_names_prune(struct watch_names *n);
 /* The number of cached inodes and names. */
 size_t watch_names_count(const struct watch_names *n);
 

@@ -105,6 +105,7 @@ int watch_reader_poll(struct watch_reader *r)
     r->count = 0;
     if (!fs_position_is_before(r->position, r->last))
         return 0;
+    watch_names_prune(r->names);
     if (watch_names_count(r->names) > CACHE_MAX)
         watch_names_clear(r->names);
 

@@ -12,6 +12,7 @@
 
 #include "base/level.h"
 #include "base/prng.h"
+#include "base/tally.h"
 #include "node/watch/watch_records.h"
 #include "rpc/admin.h"
 #include "tests/support/store_ops.h"
@@ -217,6 +218,29 @@ Test(watch_reader, finds_names_in_a_large_directory)
     }
     store_fixture_commit(&f);
     expect(w, wanted);
+}
+
+Test(watch_reader, does_not_accumulate_deleted_files)
+{
+    uint64_t dir = made(op_mkdir(&f, ROOT, "d", 0755));
+    struct watcher *w = watch("", now());
+    uint64_t kept = made(op_create(&f, dir, "kept", 0644, 0));
+    size_t before = tally_bytes(TALLY_WATCHERS);
+    for (int batch = 0; batch < 20; batch++) {
+        store_fixture_begin(&f);
+        for (int i = 0; i < 500; i++) {
+            made(op_create(&f, dir, "temporary", 0644, 0));
+            made(op_unlink(&f, dir, "temporary"));
+        }
+        store_fixture_commit(&f);
+        (void)text_of(w);
+    }
+    cr_expect_lt(tally_bytes(TALLY_WATCHERS) - before, 128 * KIB);
+    cr_expect_not_null(watch_reader_names(w->reader, kept));
+    made(op_chmod(&f, kept, 0600));
+    w->size = 0;
+    memset(w->text, 0, sizeof w->text);
+    expect(w, "attrib d/kept;");
 }
 
 struct mover {
