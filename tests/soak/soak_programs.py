@@ -21,6 +21,12 @@ def shell(directory, script, *arguments):
     return done.output
 
 
+def change(directory, script, *arguments):
+    """Any output is an error. git only warns if it cannot remove a lock file, which makes its next run fail."""
+    if output := shell(directory, script, *arguments):
+        raise CommandFailed("a warning in %s: %s\n%s" % (directory, script, output))
+
+
 class Program:
     """A subclass has write(directory, version), and read(directory), which checks the files and returns the version."""
     SETUP = ""  # shell commands before the first step
@@ -65,10 +71,10 @@ class Git(Program):
     DAMAGE = "$(find .git/objects -type f)"
 
     def write(self, directory, version):
-        shell(directory, 'printf %s "$1" >$2; git add -A; git commit -qm $3',
-              load.content(version).decode(), "f%d" % (version % self.FILES), version)
+        change(directory, 'printf %s "$1" >$2; git add -A; git commit -qm $3',
+               load.content(version).decode(), "f%d" % (version % self.FILES), version)
         if version % self.HISTORY == 0:
-            shell(directory, "git rev-parse HEAD~5 >.git/cut; mv .git/cut .git/shallow; git repack -adq; git prune")
+            change(directory, "git rev-parse HEAD~5 >.git/cut; mv .git/cut .git/shallow; git repack -adq; git prune")
 
     def read(self, directory):
         subject, *entries = shell(directory, "git log -1 --format=%s; git ls-tree HEAD").splitlines()
@@ -118,8 +124,8 @@ class Log(Program):
 
     def write(self, directory, version):
         number = version // self.RECORDS
-        shell(directory, 'printf %s "$1" >>$2; rm -f ./$3', self._record(version), "%06d" % number,
-              "%06d" % (number - 3))
+        change(directory, 'printf %s "$1" >>$2; rm -f ./$3', self._record(version), "%06d" % number,
+               "%06d" % (number - 3))
 
     def read(self, directory):
         text = shell(directory, "cat *")
@@ -145,9 +151,9 @@ class Copy(Program):
         super().__init__(top)
 
     def write(self, directory, version):
-        shell(directory, """mkdir .new; cp -a "$1" .new/first; cp -a .new/first .new/second; mv -T .new $2
-                            for old in *; do [ $old = $2 ] || rm -r $old; done""",
-              self.sources[version % self.TREES], version)
+        change(directory, """mkdir .new; cp -a "$1" .new/first; cp -a .new/first .new/second; mv -T .new $2
+                             for old in *; do [ $old = $2 ] || rm -r $old; done""",
+               self.sources[version % self.TREES], version)
 
     def read(self, directory):
         version = max(map(int, shell(directory, "ls").split()), default=0)
