@@ -270,12 +270,13 @@ class Soak:
     def _report(self, seconds):
         self.resources.print_table()
         print("\n%.0f minutes at %.2f cores" % (seconds / 60, processor_seconds() / seconds))
-        print("%d faults: %s" % (self.faults.total(), ", ".join("%s %d" % item for item in sorted(self.faults.items()))))
+        print(self.faults.total(), "faults:", ", ".join("%s %d" % item for item in sorted(self.faults.items())))
         for name, count in sorted(self.counts.items()):
             print("%s: %d" % (name, count))
         for program in self.programs:
             print("%s: %d steps, %d checks" % (program.name, program.returned, program.checks))
         transfers = [text.partition("\n")[0] for k in self.c.numbers()
-                     for text in self.c.log(k).split("event=snapshot_receive ")[1:] if "event=snapshot_installed" in text]
+                     for text in self.c.log(k).split("event=snapshot_receive ")[1:]
+                     if "event=snapshot_installed" in text]
         print("state transfers: %d, of which %d incremental" % (
             len(transfers), sum("incremental=1" in line for line in transfers)))

@@ -4,7 +4,8 @@ import collections, contextlib, glob, os, statistics
 from harness import check
 from trees import MIB, read
 
-LEGEND = """Sizes are in MiB. Resident memory: private, mapped (the store), shared (with paxfs-holder), files (all others).
+LEGEND = """Sizes are in MiB.
+Resident memory: private, mapped (the store), shared (with paxfs-holder), files (all others).
 From paxfs status: buffers (slots, changes and messages), watchers (including snapshot comparisons).
 On disk: store, wal, and disk (the whole state directory)."""
 # The permitted rise of each median from the second third of the run to the last: an amount, plus a share.
@@ -60,7 +61,8 @@ class Resources:
                      store=allocated_bytes(c.state(k, "store.*", "*")), wal=allocated_bytes(c.state(k, "wal", "*")),
                      disk=c.disk_usage(k).used)
         values = dict({name: size / MIB for name, size in sizes.items()},
-                      threads=len(os.listdir("/proc/%d/task" % self.pid)), fds=len(os.listdir("/proc/%d/fd" % self.pid)))
+                      threads=len(os.listdir("/proc/%d/task" % self.pid)),
+                      fds=len(os.listdir("/proc/%d/fd" % self.pid)))
         self.samples.append({name: round(value, 1) for name, value in
                              [*progress.items(), *((name, values[name]) for name in RISES)]})
         print("   ", *("%s=%s" % item for item in self.samples[-1].items()))
