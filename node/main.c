@@ -26,6 +26,7 @@
 #include "node/holder/holding.h"
 #include "node/holder/log_rotation.h"
 #include "node/holder/manager.h"
+#include "node/host/allocator.h"
 #include "node/state/advice.h"
 #include "node/takeover.h"
 #include "node/journal.h"
@@ -305,6 +306,7 @@ int main(int argc, char **argv)
     /* First: its descriptors have their numbers. */
     if (holding_begin(sizeof(struct takeover_state), &held))
         node.host.takeover = held.memory;
+    allocator_limit_retention();
     log_rotation_follow();
     parse(argc, argv, &o);
     if (o.foreground) {
