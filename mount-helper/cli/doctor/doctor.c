@@ -66,8 +66,8 @@ static void look_at_paxfs(struct doctor *d)
     doctor_look_at_members(d);
     if (d->daemon &&
         render_lacks_undo(&d->status.result)) /* a warning would change the exit code */
-        findings_add(&d->findings, FINDING_OK, "undo", FORMATTED("run %s", ADVICE_SCHEDULE),
-                     ADVICE_NO_UNDO);
+        findings_add(&d->findings, FINDING_OK, "undo", NULL, ADVICE_NO_UNDO "; run %s",
+                     ADVICE_SCHEDULE);
 }
 
 struct checks {
