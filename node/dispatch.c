@@ -16,6 +16,7 @@
 #include "node/state/advice.h"
 #include "node/takeover.h"
 #include "node/engine/clock_pause.h"
+#include "node/host/allocator.h"
 #include "node/host/operator.h"
 #include "node/host/room.h"
 #include "node/host/roster.h"
@@ -233,6 +234,8 @@ static void on_tick(uv_timer_t *handle)
     };
     struct node *n = handle->data;
     clock_pause_tick();
+    if (n->ticks % (ALLOCATOR_RELEASE_MS / TICK_MS) == 0)
+        allocator_release();
     if (n->ticks++ % ALIVE_EVERY_TICKS == 0)
         holding_notify("WATCHDOG=1");
     if (n->host.config.is_arbiter)
