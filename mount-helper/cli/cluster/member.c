@@ -48,8 +48,8 @@ static const char usage[] =
     "--arbiter, with add or replace, invites a third voter that stores no files.\n"
     "--force lets set-addr exchange addresses with a member that is running.\n"
     "--shrink confirms a new voter whose small disk sharply reduces the capacity.\n"
-    "All subcommands accept --state DIR|MNT, and can be repeated. An arbiter can run\n"
-    "only ls.\n";
+    "All subcommands accept --state DIR|MNT, and can be repeated. If replace NAME NAME was\n"
+    "interrupted after the removal, finish it with add. An arbiter can run only ls.\n";
 
 struct arguments {
     const char *state, *verb, *advertise;
