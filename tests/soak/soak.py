@@ -2,7 +2,7 @@
 
 A program may fail only on a host that has lost its mount (docs/GUARANTEES.md, "Consistency"). call_ledger.py has the
 rules for the single calls."""
-import collections, contextlib, functools, glob, os, random, shutil, time
+import collections, contextlib, functools, glob, os, random, re, shutil, signal, time
 
 import call_ledger, harness, light_member, outages, seeds, trees
 import minority_faults as faults
@@ -22,6 +22,7 @@ KEPT_ROUNDS = 4               # the snapshot and the directories of a round expi
 DISK = 3072 * MIB             # write-behind needs 320 MiB of free space per member
 ROUNDS_PER_BACKUP, CHAIN_LENGTH = 4, 3
 BALLAST_MIB, COLD_MIB = 4, 16 # a file that is rewritten to fill the log; a file that never changes
+EXPECTED_ENDS = {signal.SIGKILL, 111 << 8} # the wait statuses of an injected kill, and of a planned restart
 call_ledger.CLAIMER_CALLS_PER_S, call_ledger.VISITOR_CALLS_PER_S, call_ledger.READS_PER_S = 40, 10, 10
 
 
@@ -133,6 +134,7 @@ class Soak:
                     self._expire(KEPT_ROUNDS)
                     time.sleep(max(0, began + processor_seconds() / CORES - now()))
                     self.resources.sample(minute=(now() - began) / 60, faults=self.faults.total(),
+                                          hits=self.counts["faults during write-behind"],
                                           calls=self.counts["checked calls"],
                                           steps=sum(program.returned for program in self.programs))
             self._expire(0)
@@ -141,7 +143,11 @@ class Soak:
         finally:
             self._report(now() - began)
         self.resources.check_level()
-        check(self.counts["faults during write-behind"], "no fault has hit a host that was using write-behind")
+        hits = [sample["hits"] for sample in self.resources.samples]
+        check(hits[-1] > hits[len(hits) // 2], "no fault of the second half has hit a host that was using write-behind")
+        for k in self.c.numbers(): # the holder hides a crash from the programs
+            ends = set(map(int, re.findall(r"daemon_ended number=(\d+)", self.c.log(k)))) - EXPECTED_ENDS
+            check(not ends, "a daemon of n%d has ended with the wait status %s" % (k, ends))
 
     def _shuffled_faults(self):
         while True:

@@ -82,6 +82,9 @@ class Git(Program):
         wanted = {"100644 blob %s\tf%d" % (hashlib.sha1(b"blob %d\0%s" % (len(data), data)).hexdigest(), i % self.FILES)
                   for i in range(1, version + 1)[-self.FILES:] for data in [load.content(i)]}
         check(set(entries) == wanted, "%s: commit %d has the wrong files: %s" % (directory, version, entries))
+        settled = range(1, version + 1)[1 - self.FILES:] # the next step may have begun to rewrite the oldest file
+        found = shell(directory, 'cat "$@"', *("f%d" % (i % self.FILES) for i in settled))
+        check(found == b"".join(map(load.content, settled)).decode(), "%s: the working tree has wrong data" % directory)
         shell(directory, "git fsck --strict")
         return version
 
@@ -96,7 +99,7 @@ class Sqlite(Program):
         return shell(directory, 'sqlite3 -init /dev/null -bail -cmd ".timeout 600000" db "$1"', sql)
 
     def step(self, tops):
-        """All hosts write concurrently, so a fault of the locks would lose a row."""
+        """The given hosts write concurrently, so a fault of the locks would lose a row."""
         self.started += len(tops)
         for future in [light_member.start(self.write, self.directory(top), None) for top in tops]:
             future.result()

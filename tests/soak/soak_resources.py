@@ -4,7 +4,7 @@ import collections, contextlib, glob, os, statistics
 from harness import check
 from trees import MIB, read
 
-LEGEND = """Sizes are in MiB.
+LEGEND = """Sizes are in MiB. Hits are the faults of a host that was using write-behind.
 Resident memory: private, mapped (the store), shared (with paxfs-holder), files (all others).
 From paxfs status: buffers (slots, changes and messages), watchers (including snapshot comparisons).
 On disk: store, wal, and disk (the whole state directory)."""
