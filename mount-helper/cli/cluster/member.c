@@ -49,7 +49,8 @@ static const char usage[] =
     "--force lets set-addr exchange addresses with a member that is running.\n"
     "--shrink confirms a new voter whose small disk sharply reduces the capacity.\n"
     "All subcommands accept --state DIR|MNT, and can be repeated. If replace NAME NAME was\n"
-    "interrupted after the removal, finish it with add. An arbiter can run only ls.\n";
+    "interrupted after the removal, use add with the option for that role.\n"
+    "An arbiter can run only ls.\n";
 
 struct arguments {
     const char *state, *verb, *advertise;
