@@ -189,14 +189,23 @@ static void look_at_data(const struct read_op *op, struct store_reader *reader, 
     found->error = file_data_read(reader, op->ino, op->offset, op->size, found);
 }
 
+/* A short reply lowers the kernel's size to its end, unless the attributes have changed since the
+ * request. If the size stays too large, reads return zeros. A failed read-ahead is harmless,
+ * because the kernel then requests single pages. */
+static bool could_leave_zeros(const struct read_op *op, uint64_t size)
+{
+    bool was_truncated_during_fetch = size < op->offset + op->size && size < op->size_before_fetch;
+    /* An empty reply would set the size to its offset, and void the reply that has the true end. */
+    bool is_ahead_of_end = size < op->offset && op->size > (size_t)sysconf(_SC_PAGESIZE);
+    return !op->handle && (was_truncated_during_fetch || is_ahead_of_end);
+}
+
 static void reply_data(const struct read_op *op, const struct found *found)
 {
     struct frontend *f = fuse_req_userdata(op->fuse);
     const struct iovec *pieces = found->u.data.pieces;
     uint64_t end = op->offset + op->size, size = found->u.data.attr.size;
-    /* The file was truncated during a fetch. The kernel may ignore the size that a short reply
-     * implies, and return zeros. It repeats a failed read-ahead instead. */
-    if (!op->handle && size < end && size < op->size_before_fetch) {
+    if (could_leave_zeros(op, size)) {
         fuse_reply_err(op->fuse, EINTR);
         return;
     }

@@ -237,6 +237,29 @@ def without_a_source_a_read_waits_until_one_returns(c):
 
 
 @test(up=False)
+def a_truncation_is_not_hidden_by_a_read_ahead_beyond_the_new_end(c):
+    """sendfile requests no attributes, so only a short READ lowers the kernel's size. The same holds for a read whose
+    attributes the kernel has discarded, as after a state transfer. The requests beyond the end need no fetch."""
+    def open_truncated(name):
+        data = create(c, name, 3 * MIB)[:CHUNK + 5]
+        fd = os.open(c.mnt(LIGHT, name), os.O_RDONLY)
+        os.truncate(c.mnt(1, name), len(data))
+        return fd, data
+
+    def send(fd, offset):
+        copy = os.memfd_create("copy")
+        return os.pread(copy, os.sendfile(copy, fd, offset, 4 * MIB), 0)
+    light.up(c)
+    for number in range(5):
+        fd, data = open_truncated("file%d" % number)
+        os.posix_fadvise(fd, 0, 3 * MIB, os.POSIX_FADV_WILLNEED)
+        found = send(fd, 0)
+        check(found == data, "a file of %d bytes has returned %d" % (len(data), len(found)))
+    fd, _ = open_truncated("beyond")
+    check(send(fd, MIB) == b"", "a call beyond the end has returned data")
+
+
+@test(up=False)
 def a_truncation_during_a_fetch_adds_no_zeros_to_a_read(c):
     light.up(c)
     kept = create(c, "file", CHUNK)[:CHUNK // 2 + 100] # still too large to arrive
