@@ -42,8 +42,6 @@ def add_variant(function, filesystem):
     @functools.wraps(function)
     def variant(c):
         c.filesystem = filesystem
-        # A second metadata chunk would take 64 MiB, which is the whole capacity of this test's disk.
-        c.has_mixed_chunks = function is test_thin_leaves.thin_leaves_end_in_enospc_before_the_disk_is_full
         function(c)
     variant.__name__, variant.__module__ = "on_%s_%s" % (filesystem, function.__name__), __name__
     if variant.alone is None:

@@ -338,6 +338,7 @@ def files_on_their_way_make_room_on_a_disk_that_gets_full(c):
         size = coming(c, 4)
         with open(c.state(4, "filler"), "wb") as f:
             os.posix_fallocate(f.fileno(), 0, c.disk_usage(4).free - 10 * MIB)
+        run("sync", "-f", c.state(4)) # Btrfs counts the filler only when it commits
         wait_until(lambda: "event=disk_short" in c.log(4), 3, "n4 is short of room")
         for k in (1, 2, 3):
             c.signal(k, signal.SIGCONT)

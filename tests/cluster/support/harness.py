@@ -166,6 +166,22 @@ def holder_of(pid):
         return None
 
 
+def fix_btrfs_chunks(image, mount):
+    """Btrfs can add a metadata chunk of 64 MiB at any time, which is the whole capacity of a small disk. Give all
+    space to data chunks instead, and keep them allocated with files outside the mounted subvolume."""
+    run("btrfs", "subvolume", "create", mount + "/state")
+    run("btrfs", "subvolume", "set-default", mount + "/state")
+    size = 128 << 10
+    paths = ["%s/%d" % (mount, i) for i in range(shutil.disk_usage(mount).free // size - 16)]
+    for path in paths:
+        with open(path, "wb") as f:
+            os.posix_fallocate(f.fileno(), 0, size)
+    for path in set(paths) - set(paths[::-128]):
+        os.unlink(path)
+    run("umount", mount)
+    run("mount", "-o", "loop", image, mount)
+
+
 class Cluster:
     def __init__(self, root, nodes=3):
         self.crashes_caused = 0 # the SIGABRT and SIGSEGV signals that the test sends
@@ -174,7 +190,6 @@ class Cluster:
         self.has_arbiter = False # whether up() makes the third node an arbiter
         self.mount_options = None # of the mounts that up() and start() make
         self.filesystem = "ext4" # of the disks of give_disk()
-        self.has_mixed_chunks = False # Btrfs keeps data and metadata in the same chunks
         self.port = free_port(nodes + 4)
         self.table = "paxfs_test_%d" % self.port # of nft
         self.killed = {} # node -> (pid, pidfd)
@@ -241,14 +256,14 @@ class Cluster:
             f.truncate(size)
         if self.filesystem == "ext4":
             run("mkfs.ext4", "-q", "-m", "0", "-F", image)
-        elif self.filesystem == "btrfs" and self.has_mixed_chunks:
-            run("mkfs.btrfs", "-q", "--mixed", image)
         else: # their metadata takes about 80 MiB, and mkfs.xfs requires 300 MiB
             os.truncate(image, max(size + (80 << 20), 300 << 20))
             run("mkfs." + self.filesystem, "-q", image)
         run("mount", "-o", "loop", image, self.state(k))
         if self.filesystem == "ext4":
             os.rmdir(self.state(k, "lost+found"))
+        elif self.filesystem == "btrfs":
+            fix_btrfs_chunks(image, self.state(k))
 
     def disk_usage(self, k):
         """Of node @k's disk. Btrfs counts blocks only when it commits."""
