@@ -339,8 +339,10 @@ static int open_ahead(struct node *n)
     int rc = writebehind_new(&edges, h->config.node_id, n->heritage.ahead, &h->writebehind);
     if (rc == 0)
         reads_claim_as(&h->reads, h->config.node_id, may_read_own, h->writebehind);
-    if (rc == 0 && n->heritage.device < 0)
+    if (rc == 0 && n->heritage.device < 0) {
         writebehind_on_resent(h->writebehind, true);
+        writebehind_drop_inherited_locks(h->writebehind);
+    }
     return rc;
 }
 

@@ -38,6 +38,7 @@ void takeover_open(struct node *n, const struct held *held)
     struct takeover_state *e = n->host.takeover;
     int device = held->device;
     n->heritage.ahead = e ? held->ahead : -1;
+    n->heritage.device = -1;
     if (!e)
         return;
     if (device >= 0 && !device_is_connected(device)) { /* unmounted while no daemon was running */

@@ -175,7 +175,7 @@ struct frontend {
     _Atomic uint64_t *handles; /* the last number that an open file got: each has its own */
     _Atomic uint64_t requests;
     _Atomic uint32_t open_requests; /* read from the device, and their replies are not written */
-    struct request first; /* waits for earlier changes: of locks_begin(), or else of the sweep */
+    struct request first;           /* makes the sweep wait for earlier changes */
 
     struct kernel_features kernel;
     struct kernel_inodes inodes;

@@ -320,16 +320,58 @@ void writebehind_close(struct writebehind *w)
 
 /* ---- setup ---- */
 
-/* New changes must get later timestamps than the inherited ones. */
-static void inherit_time(struct writebehind *w, uint64_t last)
+static int read_change(struct writebehind *w, uint64_t number, uint64_t *time_ns,
+                       struct fs_command *c)
 {
     const void *bytes;
     size_t size;
-    struct fs_command c;
-    if (write_buffer_command(w->buffer, last, &bytes, &size) < 0)
-        return;
+    int rc = write_buffer_command(w->buffer, number, &bytes, &size);
+    if (rc < 0)
+        return rc;
     struct cursor data = cursor_of(bytes, size);
-    (void)fs_ahead_take(&data, &w->time.last_ns, &c);
+    return fs_ahead_take(&data, time_ns, c);
+}
+
+/* New changes must get later timestamps than the inherited ones. */
+static void inherit_time(struct writebehind *w, uint64_t last)
+{
+    struct fs_command c;
+    (void)read_change(w, last, &w->time.last_ns, &c);
+}
+
+static void free_drop(struct request *r, int error, const struct fs_outcome *outcome)
+{
+    (void)error, (void)outcome;
+    free(r->bytes);
+    free(r);
+}
+
+/* Returns a request that undoes change @number, or NULL if that takes no lock. */
+static struct request *new_drop(struct writebehind *w, uint64_t number)
+{
+    LOCK_UNTIL_RETURN(w);
+    uint64_t time_ns;
+    struct fs_command c;
+    if (read_change(w, number, &time_ns, &c) < 0 || c.op != FS_LOCK)
+        return NULL;
+    const struct fs_command drop = {.op = FS_LOCK_DROP, .ino = c.ino, .lock.handle = c.lock.handle};
+    struct request *r = calloc(1, sizeof *r);
+    ASSERT(r);
+    r->complete = free_drop;
+    int rc = request_encode(r, &drop);
+    ASSERT(rc == 0);
+    return r;
+}
+
+/* Like any synchronous change, each request waits until the queue is applied or discarded. */
+void writebehind_drop_inherited_locks(struct writebehind *w)
+{
+    struct write_buffer_extent e = write_buffer_extent(w->buffer);
+    for (uint64_t number = e.first; number <= e.last; number++) {
+        struct request *r = new_drop(w, number);
+        if (r)
+            writebehind_submit(w, r);
+    }
 }
 
 static int open_buffer(struct writebehind *w, int memory)

@@ -44,6 +44,9 @@ struct writebehind_edges {
 int writebehind_new(const struct writebehind_edges *edges, uint64_t node, int memory,
                     struct writebehind **out);
 void writebehind_free(struct writebehind *w);
+/* For a daemon that takes over no mount, before its session opens. The new session frees this
+ * host's locks, but the inherited queue is applied later. This frees the locks that it takes. */
+void writebehind_drop_inherited_locks(struct writebehind *w);
 
 /* ---- requests; any thread ---- */
 

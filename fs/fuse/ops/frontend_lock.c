@@ -786,22 +786,3 @@ void locks_end_dead(struct frontend *f)
 {
     end_leftovers(f, true);
 }
-
-static void on_all_sent(struct request *request, int error, const struct fs_outcome *outcome)
-{
-    (void)error, (void)outcome;
-    struct frontend *f = container_of(request, struct frontend, first);
-    if (!atomic_load(&f->stopping)) /* else the locks are those of the next mount */
-        locks_settle(f);
-    frontend_unref(f);
-}
-
-void locks_begin(struct frontend *f)
-{
-    const struct frontend_backend *backend = &f->config.backend;
-    if (!f->config.layer || write_buffer_is_empty(f->config.layer))
-        return;
-    f->first.complete = on_all_sent;
-    frontend_ref(f);
-    backend->sync(backend->context, &f->first);
-}

@@ -26,9 +26,6 @@ void locks_interrupt(struct frontend *f);
 void locks_settle(struct frontend *f);
 /* Only the part of that for revoked and broken locks. For a new mount, once its store is current. */
 void locks_end_dead(struct frontend *f);
-/* The mount is new. What was locked through the last one may only now be on its way to the log: give
- * it back. */
-void locks_begin(struct frontend *f);
 /* Drop every lock that is still held through this frontend. */
 void locks_end(struct frontend *f);
 

@@ -332,8 +332,6 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
         frontend_stop(f);
         return rc;
     }
-    if (!config->resumes)
-        locks_begin(f);
     *out = f;
     return 0;
 }

@@ -2,7 +2,7 @@
 import errno, fcntl, functools, os, random, signal, time
 
 import harness
-from harness import check, note, test, wait_until
+from harness import MOUNT, PAXFSD, check, note, run, test, wait_until
 from test_locks import COUNTER, locks, place, python
 from unconfirmed import (LEASE_S, Call, check_no_loss, check_waiting, cut_off_during, end_generation, other_than,
                          read, start, write)
@@ -140,6 +140,28 @@ def a_stopped_host_leaves_no_lock_behind_in_its_saved_queue(c):
     fd = open_lock(c, other_than(c, k), directory, "f")
     Call("the lock on another host", lambda: fcntl.flock(fd, fcntl.LOCK_EX)).result()
     check(len(locks(c, k, "held")) == 1, "held: %s" % locks(c, k, "held"))
+
+
+@test()
+@ends_faults
+def the_locks_in_a_saved_queue_are_freed_without_a_mount(c):
+    k = c.follower()
+
+    def prepare(directory):
+        fds = {kind: open_lock(c, k, directory, kind) for kind in KINDS}
+        return {kind: lambda kind=kind: KINDS[kind](fds[kind], TRY) for kind in KINDS}
+    directory, calls = cut_off_during(c, k, "unmounted", prepare)
+    c.stop(k)
+    for call in calls.values():
+        call.check_fails(errno.EIO, errno.ENOTCONN, errno.ECONNABORTED)
+    check(os.path.exists(c.state(k, "ahead")), "the queue was not saved")
+    c.heal()
+    run(PAXFSD, "--state", c.state(k), "--pid-file", os.path.join(c.node(k), "paxfsd.pid"))
+    wait_until(lambda: not os.path.exists(c.state(k, "ahead")), 20, "the saved queue is applied")
+    for kind, lock in KINDS.items():
+        fd = open_lock(c, other_than(c, k), directory, kind)
+        Call("%s on another host" % kind, functools.partial(lock, fd, fcntl.LOCK_EX)).result()
+    run(MOUNT, c.state(k), c.mnt(k))
 
 
 @test(limit=120, alone=True) # other hosts wait only briefly for the next daemon
