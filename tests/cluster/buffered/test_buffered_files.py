@@ -10,11 +10,10 @@ from test_slow_links import by_role, slow_down
 from unconfirmed import Call, fsync
 
 
-@test(up=False)
-def buffered_streams_are_complete_on_every_host(c):
+def check_streams_are_complete(c, write_sizes):
     streams.up(c)
     for k in c.leader(), c.follower():
-        group = [buffered_stream(c, k, sizes=(size,)) for size in (4 * KIB, 10001, 128 * KIB)]
+        group = [buffered_stream(c, k, sizes=(size,)) for size in write_sizes]
         wait_until(lambda: streams.buffered_bytes(c, k) == 0, 10, "idle buffers are sent")
         for stream in group:
             stream.start(MIB)
@@ -25,6 +24,18 @@ def buffered_streams_are_complete_on_every_host(c):
             stream.close()
         for stream in group:
             stream.check_complete()
+
+
+@test(up=False)
+def buffered_streams_are_complete_on_every_host(c):
+    check_streams_are_complete(c, (4 * KIB, 10001, 128 * KIB))
+
+
+@test(up=False)
+def streams_of_larger_writes_are_complete_on_every_host(c):
+    """For the thread sanitizer. Writes of 4 KiB are buffered only if the daemon reads each within 4 ms of its reply to
+    the previous one."""
+    check_streams_are_complete(c, (64 * KIB, 100001, 128 * KIB))
 
 
 @test()
