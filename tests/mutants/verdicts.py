@@ -5,13 +5,14 @@ import collections, re
 import journal
 
 Outcome = collections.namedtuple("Outcome", "result message") # a result of journal.py
+NOT_RUN = Outcome(journal.ERROR, "no test has that name, or it was skipped")
 
 
 def of_criterion_run(code, output):
     """@code is None if the program reached the runner's time limit."""
     if code == 0:
         ran = re.search(r"Synthesis: Tested: (\d+)", output)
-        return Outcome(journal.PASSED, "") if ran and int(ran[1]) else Outcome(journal.ERROR, "no test has that name")
+        return Outcome(journal.PASSED, "") if ran and int(ran[1]) else NOT_RUN
     # A failed check of Criterion, of the tests' own models, or of the product.
     check = re.search(r"^\[----\] \S+:\d+: Assertion Failed.*(\n\[----\].*){0,3}|^FAILED.*|^.*assertion.*", output, re.M)
     if check:
