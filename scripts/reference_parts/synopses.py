@@ -10,6 +10,8 @@ from .source import require_none
 
 PAGE = "packaging/man/paxfs.8"
 ITEMS = re.compile(r'^(\.\\" Usage of (.*)\n)(?:\.It .*\n)*', re.M)
+# The alternatives of one argument, as in DIR|MNT, stay together.
+TOKEN = re.compile(r"[A-Z]+(?:\|(?!--)[^][|\s]+)+|[^][|\s]+(?:\[[:@][A-Z]+\])?|\S")
 BRACKETS = {"[": "Oo", "]": "Oc"}
 
 
@@ -40,7 +42,7 @@ def all_forms(programs: Path) -> list[str]:
 
 def list_item(form: str) -> str:
     words, previous = [".It"], ""
-    for token in re.findall(r"[^][|\s]+(?:\[[:@][A-Z]+\])?|\S", form):
+    for token in TOKEN.findall(form):
         if token == "|":
             words.append(token)
         elif token in BRACKETS:
