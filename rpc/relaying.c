@@ -115,7 +115,7 @@ static void describe_links(const struct transport *t, struct relay_link links[ME
             .hears = seats_mask(t, &p->alive),
             .is_light = t->config.members[i].is_light,
             .proved = proofs.proved[i],
-            .is_failing = proofs.failing[t->self] >> i & 1,
+            .is_failing = t->self != NOBODY && proofs.failing[t->self] >> i & 1,
         };
     }
 }
