@@ -655,5 +655,12 @@ Test(fetches, every_call_ends_once_despite_lost_repeated_and_reordered_messages)
     cr_expect(chunk_cache_totals(cache).hits > 0 && chunk_cache_totals(cache).errors == 0);
     cr_expect_eq(fetches_totals(all).waiting, 0);
     call_count++; /* the next call may be cancelled already */
-    fill_window();
+
+    /* The whole window is free again. The links may have been measured as slow, which would divide
+     * the requests of cached reads, and delay requests unless the round trip is long. */
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++)
+        sources.round_trip_ns[i] = 3600 * NS_PER_S;
+    for (uint64_t i = 0; i <= WINDOW_FETCHES; i++)
+        begin(FETCH_DIRECT, 0, i < WINDOW_FETCHES ? FETCH_CHUNKS_MAX : 1);
+    cr_expect_eq(advance(0), WINDOW_FETCHES);
 }

@@ -684,11 +684,19 @@ static void step(void)
         read_some(SYMLINK, 0, last_symlink);
 }
 
+static bool has_seen_every_case(void)
+{
+    for (int view = 0; view < VIEWS; view++)
+        if (seen.hits[view] == 0 || seen.misses[view] == 0)
+            return false;
+    return seen.own && seen.foreign && seen.copied && seen.buffer_misses && seen.refusals;
+}
+
 static void run(uint64_t seed, uint64_t deletions_max)
 {
     open_stores(RANDOM_CELLS, deletions_max);
     tree_snapshot_history_init(&h, test_seed_from(seed));
-    for (int i = 0; i < STEPS; i++)
+    for (int i = 0; i < STEPS || (i < 4 * STEPS && !has_seen_every_case()); i++)
         step();
     for (size_t i = 0; i < ARRAY_COUNT(in_flight); i++)
         free(in_flight[i].reply);
@@ -696,10 +704,7 @@ static void run(uint64_t seed, uint64_t deletions_max)
     store_fixture_scan(&newest, UINT64_MAX);
     cr_expect(same_light_digest(&newest, &light));
     cr_expect_eq(chunk_cache_totals(cache).errors, 0);
-    for (int view = 0; view < VIEWS; view++)
-        cr_expect(seen.hits[view] > 0 && seen.misses[view] > 0, "too few reads of view %d", view);
-    cr_expect(seen.own && seen.foreign && seen.copied && seen.buffer_misses && seen.refusals,
-              "too little happened");
+    cr_expect(has_seen_every_case(), "too little happened");
 }
 
 TestSuite(random, .fini = close_stores);

@@ -13,6 +13,9 @@
 
 enum { QUEUE_BYTES = 1000 };
 
+/* Criterion leaks memory if concurrent tests have different timeouts. */
+TestSuite(delivery, .timeout = 120);
+
 Test(delivery, a_message_is_in_transit_until_the_socket_holds_none_of_it)
 {
     struct delivery d;
@@ -91,7 +94,7 @@ static void lose_segments(int fd, char byte)
     cr_assert_eq(setsockopt(fd, SOL_SOCKET, SO_ATTACH_FILTER, &program, sizeof program), 0);
 }
 
-Test(delivery, data_behind_a_lost_packet_is_noticed_although_it_cannot_be_read, .timeout = 60)
+Test(delivery, data_behind_a_lost_packet_is_noticed_although_it_cannot_be_read)
 {
     struct delivery d, after_read;
     struct ends e = connect_ends();
@@ -115,7 +118,7 @@ Test(delivery, data_behind_a_lost_packet_is_noticed_although_it_cannot_be_read, 
     close(e.reads);
 }
 
-Test(delivery, a_path_is_congested_while_other_traffic_fills_its_queue, .timeout = 120)
+Test(delivery, a_path_is_congested_while_other_traffic_fills_its_queue)
 {
     enum { QUEUED_DATAGRAMS = 20, ROUNDS_MAX = 40 }; /* 160 ms at 1 Mbit/s */
     cr_assert_eq(unshare(CLONE_NEWNET), 0);
