@@ -22,6 +22,7 @@ KEPT_ROUNDS = 4               # the snapshot and the directories of a round expi
 DISK = 3072 * MIB             # write-behind needs 320 MiB of free space per member
 ROUNDS_PER_BACKUP, CHAIN_LENGTH = 4, 3
 BALLAST_MIB, COLD_MIB = 4, 16 # a file that is rewritten to fill the log; a file that never changes
+MIRROR_MIB = 16
 EXPECTED_ENDS = {signal.SIGKILL, 111 << 8} # the wait statuses of an injected kill, and of a planned restart
 call_ledger.CLAIMER_CALLS_PER_S, call_ledger.VISITOR_CALLS_PER_S, call_ledger.READS_PER_S = 40, 10, 10
 
@@ -118,7 +119,17 @@ class Soak:
         top = self._top(SURVIVOR)
         os.mkdir(top)
         self.programs = [Git(top), Sqlite(top), Log(top), Copy(top, os.path.join(c.dir, "sources"))]
+        self._fill_mirror()
         self.resources = Resources(c, SURVIVOR)
+
+    def _fill_mirror(self):
+        """The ring of unsynced votes (node/wal/wal_mirror.h) has a fixed size, but is resident only as far as its
+        longest backlog has reached. Unless all of it is resident from the start, a late backlog resembles a leak."""
+        c = self.c
+        c.stall_disk(SURVIVOR)
+        for _ in range(MIRROR_MIB // BALLAST_MIB + 2):
+            run("dd", "if=/dev/urandom", "of=" + c.mnt(c.voters()[-1], "ballast"), "bs=1M", "count=%d" % BALLAST_MIB)
+        c.release_disk(SURVIVOR)
 
     def _top(self, k):
         return self.c.mnt(k, "programs")
