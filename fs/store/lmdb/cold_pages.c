@@ -24,7 +24,10 @@ void cold_pages_probe(void)
         (void)mincore(&state, 0, &state);
         _exit(0);
     }
-    is_forbidden = child < 0 || TEMP_FAILURE_RETRY(waitpid(child, &status, 0)) < 0 || status != 0;
+    pid_t ended = -1;
+    while (child > 0 && (ended = waitpid(child, &status, 0)) < 0 && errno == EINTR)
+        continue;
+    is_forbidden = ended < 0 || status != 0;
 }
 
 void cold_pages_begin(struct cold_pages *c, MDB_env *env, const uint8_t *map)
