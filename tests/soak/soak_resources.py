@@ -8,7 +8,7 @@ LEGEND = """Sizes are in MiB. Hits are the faults of a host that was using write
 Resident memory: private, mapped (the store), shared (with paxfs-holder), files (all others).
 From paxfs status: buffers (slots, changes and messages), watchers (including snapshot comparisons).
 On disk: store, wal, and disk (the whole state directory)."""
-# The permitted rise of each median from the second third of the run to the last: an amount, plus a share.
+# The permitted rise of each resource from the second third of the run to the last: an amount, plus a share.
 RISES = {"private": (1, 0.05), "mapped": (4, 0.1), "shared": (1, 0.05), "files": (1, 0), "buffers": (1, 0),
          "watchers": (1, 0), "threads": (2, 0), "fds": (2, 0), "store": (4, 0.1), "wal": (16, 0), "disk": (16, 0.05)}
 MINUTES_MIN = 30 # in a shorter run, the log and the caches are still filling
@@ -81,10 +81,13 @@ class Resources:
             return
         rising, third = [], len(self.samples) // 3
         for name, (amount, share) in RISES.items():
-            before, after = (statistics.median(sample[name] for sample in part)
+            # The kernel evicts pages of the store at any time, so their median depends on the rest of the machine.
+            level = max if name == "mapped" else statistics.median
+            before, after = (level(sample[name] for sample in part)
                              for part in (self.samples[-2 * third:-third], self.samples[-third:]))
             limit = before * (1 + share) + amount
-            print("%8s: median %.1f in the second third, %.1f in the last; limit %.1f" % (name, before, after, limit))
+            print("%8s: %s %.1f in the second third, %.1f in the last; limit %.1f" % (
+                name, level.__name__, before, after, limit))
             if after > limit:
                 rising.append(name)
         check(not rising, "these resources of n%d do not level off: %s" % (self.k, ", ".join(rising)))
