@@ -111,6 +111,7 @@ static int start_frontend(struct node *n, const struct mounting *m)
         .is_buffered = m->is_buffered,
         .streams = writebehind_streams(h->writebehind),
         .resumes = !m->request,
+        .has_new_node_id = h->takeover && h->takeover->node_id != h->config.node_id,
         .vacated_ns = h->started_ns,
         .node_id = h->config.node_id,
         .backend = threads_backend(n)};

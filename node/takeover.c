@@ -143,9 +143,11 @@ void takeover_resume(struct node *n)
     if (!e)
         return;
     page_check_tick(&n->page_check);
-    /* A host that lost its log rejoins under a new node ID, which owns none of the locks. */
+    /* A host that lost its log rejoins under a new node ID, which owns none of the locks. A mount
+     * keeps the previous ID until its resent changes have failed, so an earlier crash ends it. */
     bool is_same = n->heritage.device >= 0 && e->node_id == h->config.node_id;
-    e->node_id = h->config.node_id;
+    if (n->heritage.device < 0)
+        e->node_id = h->config.node_id;
     h->has_session = clients_keep(&h->clients, &e->session, is_same);
     inherit_streams(n);
     if (n->heritage.device < 0)

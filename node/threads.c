@@ -197,6 +197,7 @@ static void backend_describe(void *context, struct pseudo_text *t)
 static void backend_resumed(void *context)
 {
     struct host *h = &((struct node *)context)->host;
+    h->takeover->node_id = h->config.node_id;
     clients_on_repeated(&h->clients);
     writebehind_on_resent(h->writebehind, false);
 }

@@ -124,6 +124,7 @@ struct frontend_config {
     bool is_buffered;                      /* the mount option */
     bool is_direct;         /* cache=none: read() bypasses the page cache */
     bool resumes;           /* a former daemon has served this mount, and filled `kept` */
+    bool has_new_node_id;   /* that daemon had another one, because the log was lost */
     uint64_t vacated_ns;    /* that daemon had ended by this time; 0: not known */
     const char *mountpoint; /* copied */
     uint64_t timeo_ns;      /* calls that waited this long fail with EIO; 0: wait for ever */

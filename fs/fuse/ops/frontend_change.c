@@ -167,6 +167,15 @@ static void change_begin(struct call *c)
         fencing_submit(c);
 }
 
+/* The session of a previous node ID cannot tell whether a resent change took effect. Pages of a
+ * mapping are written again nevertheless, because the kernel would discard them after an error. */
+static bool could_execute_twice(const struct frontend *f)
+{
+    const struct worker *w = worker_self();
+    return f->config.has_new_node_id && w->asked.is_repeat && !w->asked.is_written_back &&
+           !held_outcome(f, call_number(f));
+}
+
 static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *answer,
                         int open_flags)
 {
@@ -185,7 +194,8 @@ static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *
         handle_is_synced(command->through) || (command->op == FS_WRITE && (open_flags & O_DSYNC));
     const struct request_stream stream = buffered_classify(fuse, command, open_flags);
     uint64_t epoch = 0, handle = command->through;
-    if (handle && (fence(f, command, &epoch) < 0 || refused_handles_fail(f, handle))) {
+    if (could_execute_twice(f) ||
+        (handle && (fence(f, command, &epoch) < 0 || refused_handles_fail(f, handle)))) {
         drop_written_pages(f, pages_changed_by(command), command->ino);
         fuse_reply_err(fuse, EIO);
         return;

@@ -211,6 +211,53 @@ def a_host_that_rejoins_with_its_mount_fences_the_owners_of_its_locks(c):
             s.check_unfenced(old.process, "the owner of " + old.name)
 
 
+def check_rejoin_repeats_no_append(c, s):
+    """The victim sends an append but receives no reply, and then loses its log."""
+    process = s.witness
+    name = s.new_file(process, "data")
+    fd = process.call(os.open, s.here(name), os.O_WRONLY | os.O_APPEND)
+    node_id = member(c, s.other, "n%d" % s.victim)["node_id"]
+    expected = ORIGINAL
+
+    def loses_reply(): # on a slow machine, the victim may give up on the leader before it sends the write
+        nonlocal expected
+        process.call(os.write, fd, CHANGED)
+        expected += 2 * CHANGED
+        with outages.deafness(c, s.victim):
+            process.begin(os.write, fd, CHANGED)
+            wait_until(lambda: c.status(s.victim)["mount"]["waiting"], 10, "the write waits")
+            os.mkdir(s.there(s.new_name("later"))) # returns when the victim's read lease has ended
+            if read(s.there(name)) == expected:
+                outages.stop_daemon(c, s.victim)
+                shutil.rmtree(c.state(s.victim, "wal"))
+                s.crash_daemon()
+                return True
+        check(process.errno() == 0, "a delayed write has failed")
+        return False
+    wait_until(loses_reply, 20, "a write is applied while its host receives nothing")
+    await_back(c, s.victim, s.other, node_id)
+    error = process.errno()
+    check(read(s.there(name)) == expected, "the write was not applied exactly once")
+    check(error == errno.EIO, "a write with an unknown outcome returned %s" % errno.errorcode.get(error))
+    s.crash_daemon()
+    process.call(os.write, fd, CHANGED)
+    check(read(s.there(name)) == expected + CHANGED, "the descriptor does not survive the next crash")
+
+
+@test(limit=150)
+def a_rejoin_repeats_no_synchronous_append(c):
+    outages.need_takeover()
+    with scene(c, write_behind=False) as s:
+        check_rejoin_repeats_no_append(c, s)
+
+
+@test(limit=150)
+def a_rejoin_repeats_no_write_behind_append(c):
+    outages.need_takeover()
+    with scene(c) as s:
+        check_rejoin_repeats_no_append(c, s)
+
+
 @test(limit=150)
 def a_host_that_rejoins_after_a_crash_has_no_dead_lock(c):
     with scene(c) as s:
