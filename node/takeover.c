@@ -144,7 +144,7 @@ void takeover_resume(struct node *n)
         return;
     page_check_tick(&n->page_check);
     /* A host that lost its log rejoins under a new node ID, which owns none of the locks. A mount
-     * keeps the previous ID until its resent changes have failed, so an earlier crash ends it. */
+     * keeps the previous ID until its resent changes have failed, so no later daemon runs them. */
     bool is_same = n->heritage.device >= 0 && e->node_id == h->config.node_id;
     if (n->heritage.device < 0)
         e->node_id = h->config.node_id;

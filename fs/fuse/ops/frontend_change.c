@@ -423,7 +423,7 @@ static void on_setattr(fuse_req_t fuse, fuse_ino_t ino, struct stat *st, int to_
     if ((command.set & FS_SET_SIZE) &&
         !permits_truncation(fuse, ino, file && command.set == FS_SET_SIZE)) {
         /* The kernel ignores the result of a rollback. A program can repeat its call. */
-        fuse_reply_err(fuse, EINTR);
+        fuse_reply_err(fuse, could_execute_twice(fuse_req_userdata(fuse)) ? EIO : EINTR);
         return;
     }
     if ((command.set & FS_SET_SIZE) && rights_clear_suid(fuse, ino))
@@ -492,7 +492,8 @@ static void answer_copy(struct call *c, const struct fs_outcome *outcome)
 void submit_copy(fuse_req_t fuse, struct fs_command *command)
 {
     command->flags = rights_clear_suid(fuse, command->ino) ? FS_WRITE_KILL_PRIV : 0;
-    if (rights_are_unknown(fuse) && rights_may_have(fuse, command->ino, S_ISUID | S_ISGID)) {
+    if (!could_execute_twice(fuse_req_userdata(fuse)) && rights_are_unknown(fuse) &&
+        rights_may_have(fuse, command->ino, S_ISUID | S_ISGID)) {
         fuse_reply_err(fuse, EOPNOTSUPP); /* the kernel then uses WRITE, which has kill_suid */
         return;
     }

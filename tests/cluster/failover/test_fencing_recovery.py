@@ -211,7 +211,7 @@ def a_host_that_rejoins_with_its_mount_fences_the_owners_of_its_locks(c):
             s.check_unfenced(old.process, "the owner of " + old.name)
 
 
-def check_rejoin_repeats_no_append(c, s):
+def check_rejoin_repeats_no_append(c, s, write_behind):
     """The victim sends an append but receives no reply, and then loses its log."""
     process = s.witness
     name = s.new_file(process, "data")
@@ -221,13 +221,16 @@ def check_rejoin_repeats_no_append(c, s):
 
     def loses_reply(): # on a slow machine, the victim may give up on the leader before it sends the write
         nonlocal expected
+        if write_behind:
+            c.claim(s.victim, os.path.dirname(name))
         process.call(os.write, fd, CHANGED)
         expected += 2 * CHANGED
+        made = c.changes_made(s.victim)
         with outages.deafness(c, s.victim):
             process.begin(os.write, fd, CHANGED)
             wait_until(lambda: c.status(s.victim)["mount"]["waiting"], 10, "the write waits")
             os.mkdir(s.there(s.new_name("later"))) # returns when the victim's read lease has ended
-            if read(s.there(name)) == expected:
+            if read(s.there(name)) == expected and (c.changes_made(s.victim) > made) == write_behind:
                 outages.stop_daemon(c, s.victim)
                 shutil.rmtree(c.state(s.victim, "wal"))
                 s.crash_daemon()
@@ -248,14 +251,14 @@ def check_rejoin_repeats_no_append(c, s):
 def a_rejoin_repeats_no_synchronous_append(c):
     outages.need_takeover()
     with scene(c, write_behind=False) as s:
-        check_rejoin_repeats_no_append(c, s)
+        check_rejoin_repeats_no_append(c, s, False)
 
 
 @test(limit=150)
 def a_rejoin_repeats_no_write_behind_append(c):
     outages.need_takeover()
     with scene(c) as s:
-        check_rejoin_repeats_no_append(c, s)
+        check_rejoin_repeats_no_append(c, s, True)
 
 
 @test(limit=150)
