@@ -472,6 +472,8 @@ static int go_on(struct work *w)
         rc = replace_state(w, &c);
     if (rc == 0)
         rc = write_record(w);
+    if (rc == 0) /* the daemon would otherwise resume a rejoin of the previous cluster */
+        rc = note_remove(w->dir, "comeback");
     if (rc == 0)
         rc = config_finish_join(w->dir, &c);
     return rc < 0 ? rc : finish(w);

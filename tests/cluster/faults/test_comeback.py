@@ -165,6 +165,30 @@ def two_damaged_hosts_of_three_wait_and_lose_nothing(c):
         check(f.read() == "x" * 100000, "not what was there")
 
 
+@test(limit=120, verify=False)
+def a_host_that_stopped_just_after_its_rejoin_can_be_recovered(c):
+    """The daemon removes its record of the rejoin up to a second after it has the files."""
+    with open(c.mnt(1, "file"), "w") as f:
+        f.write("kept")
+    former, saved = member(c, 1, "n2")["node_id"], os.path.join(c.dir, "comeback")
+    c.stop(2)
+    shutil.rmtree(c.state(2, "wal"))
+    c.isolate(2)
+    kill_when(c, 2, lambda: os.path.exists(c.state(2, "comeback")), "the rejoin begins")
+    shutil.copy(c.state(2, "comeback"), saved)
+    c.heal()
+    c.start(2)
+    await_back(c, 2, 1, former)
+    for k in c.members():
+        c.stop(k)
+    shutil.copy(saved, c.state(2, "comeback"))
+    run(PAXFS, "recover", "--force-new-cluster", "--state", c.state(2))
+    c.start(2)
+    check(not os.path.exists(c.state(2, "former")), "the daemon has set the recovered files aside")
+    with open(c.mnt(2, "file")) as f:
+        check(f.read() == "kept", "the file has changed")
+
+
 @test(nodes=1, limit=120)
 def a_host_alone_with_a_damaged_log_says_how_to_go_on(c):
     with open(c.mnt(1, "file"), "w") as f:
