@@ -141,9 +141,11 @@ void store_import_abort(struct store_import *i)
 }
 
 /* If need be, delete the damaged state that was set aside: the import is worth more. */
-int store_import_find_room(const struct store_import *i, uint64_t size)
+int store_import_find_room(struct store_import *i, uint64_t size)
 {
     uint64_t bytes = i->room_left + size;
+    in_place_count(i->fd, bytes, &i->uncounted);
+    i->uncounted += size;
     int rc = disk_has_room(i->s->state_dir, bytes);
     if (rc != -ENOSPC || !i->s->is_placeholder)
         return rc;
@@ -154,11 +156,9 @@ int store_import_find_room(const struct store_import *i, uint64_t size)
 int store_import_write(struct store_import *i, const void *bytes, size_t size)
 {
     ASSERT(i->fd >= 0);
-    in_place_count(i->fd, i->room_left + size, &i->uncounted);
     int rc = store_import_find_room(i, size);
     if (rc == 0)
         rc = disk_append(i->fd, i->path, bytes, size);
-    i->uncounted += size;
     i->unsynced += size;
     if (rc || i->unsynced < SYNC_BYTES)
         return rc;

@@ -11,6 +11,6 @@ struct store_import;
  * calling store_import_write(). */
 const char *store_import_directory(const struct store_import *i);
 /* Such a caller calls this before it writes @size bytes. Returns 0, -ENOSPC or another -errno. */
-int store_import_find_room(const struct store_import *i, uint64_t size);
+int store_import_find_room(struct store_import *i, uint64_t size);
 
 #endif

@@ -23,7 +23,7 @@ static inline MDB_dbi dump_dbi(const struct store *s, unsigned table)
 }
 
 struct loader {
-    const struct store_import *import;
+    struct store_import *import;
     struct store *store; /* has only its environment and tables */
     uint64_t batch_bytes;
     uint64_t loaded[DUMP_TABLES];
