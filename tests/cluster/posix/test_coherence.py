@@ -24,10 +24,10 @@ def read(path):
         return f.read()
 
 
-def cached_pages(fd):
-    """By cachestat(2), because mapping a direct descriptor for mincore(2) would drop them."""
-    whole, counts = (ctypes.c_uint64 * 2)(), (ctypes.c_uint64 * 5)()
-    if ctypes.CDLL(None).syscall(451, fd, whole, counts, 0) < 0:
+def cached_pages(fd, size=0):
+    """By cachestat(2), because mapping a direct descriptor for mincore(2) would drop them. @size 0: the whole file."""
+    span, counts = (ctypes.c_uint64 * 2)(0, size), (ctypes.c_uint64 * 5)()
+    if ctypes.CDLL(None).syscall(451, fd, span, counts, 0) < 0:
         skip("cachestat needs Linux 6.5")
     return counts[0]
 
@@ -206,9 +206,9 @@ def cache_none_survives_the_daemon_and_cannot_be_changed_by_a_remount(c):
             os.kill(c.pid(2), signal.SIGKILL)
             wait_until(lambda: c.log(2).count("cache=none") == 2, 10, "the next daemon's mount")
         with open(c.mnt(2, "file"), "rb") as f:
-            os.posix_fadvise(f.fileno(), 100000 // PAGE * PAGE, 0, os.POSIX_FADV_DONTNEED) # see kernel_raise_size()
             check(f.read() == b"x" * 100000, "the read returns wrong data")
-            check(cached_pages(f.fileno()) == 0, "the read has filled pages")
+            # After a takeover, kernel_raise_size() can add an empty last page at any time.
+            check(cached_pages(f.fileno(), 100000 // PAGE * PAGE) == 0, "the read has filled pages")
         with open(c.mnt(2, "program"), "rb") as f, mmap.mmap(f.fileno(), 0, prot=mmap.PROT_READ) as pages:
             check(pages[1:4] == b"ELF", "a mapping shows wrong data")
         run(c.mnt(2, "program"))

@@ -100,7 +100,7 @@ def waits_for_claim(c, n):
     return any(w["cause"] == "claimed" for w in waits)
 
 
-@test()
+@test(alone=True) # it must see and kill the calls before the recall times out
 def a_caller_that_waits_for_a_recall_can_be_killed_and_so_can_its_daemon(c):
     k = c.follower()
     n = others(k, c.leader())[0]
