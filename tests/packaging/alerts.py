@@ -3,7 +3,7 @@
 
 Debian's Postfix and Exim are downloaded, and installed only in the test machines (machines.py), which have no route
 to other networks. NAME is part of a test's name. The last line is "N passed, N failed"."""
-import glob, os, re, shlex, sys, tempfile, time, traceback
+import glob, os, re, shlex, signal, sys, tempfile, time, traceback
 
 from services import form_cluster, network, run_on_all # first: it finds the next ones
 from failover_recipes import code_blocks
@@ -219,4 +219,5 @@ def main(package, *names):
 
 
 if __name__ == "__main__":
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
     sys.exit(main(*sys.argv[1:]) if sys.argv[1:] else __doc__)

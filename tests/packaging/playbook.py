@@ -2,7 +2,7 @@
 """Follow docs/AUTOMATION.md with Ansible, over ssh and sudo, on machines with systemd: playbook.py PACKAGE.deb
 
 The steps share one cluster, so the first failure ends the run. Needs root, ansible-core, openssh-server and sudo."""
-import contextlib, glob, os, re, shlex, sys, threading, time, traceback
+import contextlib, glob, os, re, shlex, signal, sys, threading, time, traceback
 
 import yaml
 
@@ -282,4 +282,5 @@ def main():
 
 
 if __name__ == "__main__":
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
     sys.exit(main())
