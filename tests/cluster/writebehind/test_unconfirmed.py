@@ -231,7 +231,7 @@ class Observers:
         return {name: call.result() for name, call in self.calls.items()}
 
 
-@test()
+@test(alone=True) # all changes and observers must start within one lease
 def reads_and_errors_never_show_an_unconfirmed_change_that_is_discarded(c):
     k = c.follower()
     observers = Observers(c, k)
@@ -247,7 +247,7 @@ def reads_and_errors_never_show_an_unconfirmed_change_that_is_discarded(c):
     check_no_loss(c)
 
 
-@test()
+@test(alone=True) # all changes and observers must start within one lease
 def reads_and_errors_show_an_unconfirmed_change_once_it_is_confirmed(c):
     k = c.follower()
     observers = Observers(c, k)
