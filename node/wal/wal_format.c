@@ -12,7 +12,7 @@
 
 #define OUT        "paxfs-log version=%" PRIu32 " salt=%016" PRIx64 " segment_size=%" PRIu64 "\n"
 #define IN         "paxfs-log version=%" SCNu32 " salt=%16" SCNx64 " segment_size=%" SCNu64
-#define IN_VERSION "paxfs-log version=%" SCNu32
+#define IN_VERSION "paxfs-log version=%" SCNu32 "%1[ ]"
 
 size_t wal_format_write(const struct wal_format *f, char text[WAL_FORMAT_SIZE])
 {
@@ -24,9 +24,9 @@ size_t wal_format_write(const struct wal_format *f, char text[WAL_FORMAT_SIZE])
 /* NOLINTBEGIN(cert-err34-c): the result is formatted again and compared */
 int wal_format_read(const char *text, struct wal_format *f)
 {
-    char again[WAL_FORMAT_SIZE];
+    char again[WAL_FORMAT_SIZE], space[2];
     *f = (struct wal_format){0};
-    if (sscanf(text, IN_VERSION, &f->level) == 1 && f->level > level_known())
+    if (sscanf(text, IN_VERSION, &f->level, space) == 2 && f->level > level_known())
         return -EPROTO;
     if (sscanf(text, IN, &f->level, &f->salt, &f->segment_size) != 3 || f->level < LEVEL_FIRST)
         return -EBADMSG;

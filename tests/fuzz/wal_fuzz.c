@@ -3,7 +3,7 @@
  *   fuzz_wal_fuzz [--seed S] [--images N]     (with -DPAXFS_LIBFUZZER: LLVMFuzzerTestOneInput
  * alone)
  *
- * Opening and reading end with 0 or -EBADMSG; what comes back was written, with the slot, ballot,
+ * Opening and reading may refuse the log; what comes back was written, with the slot, ballot,
  * time and bytes it was written with. One image in four gets its checksums put right after the
  * damage, as by someone who knows the salt: then anything may come back, and nothing may crash. */
 #include <errno.h>
@@ -13,6 +13,7 @@
 #include <string.h>
 
 #include "base/assert.h"
+#include "base/level.h"
 #include "base/prng.h"
 #include "node/wal/wal_internal.h"
 #include "tests/support/memdisk.h"
@@ -45,12 +46,23 @@ static uint8_t byte_of(uint32_t index, uint32_t at)
     return (uint8_t)(index * 31 + at * 7);
 }
 
+/* Damage can leave a well-formed version field, which is indistinguishable from a newer log's. */
+static bool states_newer_level(struct memdisk *d)
+{
+    static const char prefix[] = "paxfs-log version=";
+    char text[WAL_FORMAT_SIZE] = "", *end;
+    struct wal_io io = memdisk_io(d);
+    io.read_file(io.context, "wal/format", text, sizeof text - 1);
+    return strncmp(text, prefix, sizeof prefix - 1) == 0 &&
+           strtoul(text + sizeof prefix - 1, &end, 10) > level_known() && *end == ' ';
+}
+
 static int open_log(struct memdisk *d, struct wal **w, struct wal_recovered *recovered)
 {
     char error[512] = "";
     struct wal_io io = memdisk_io(d);
     int rc = wal_open_with(&io, "wal", SEGMENT, w, recovered, error, sizeof error);
-    CHECK(rc == 0 || (rc == -EBADMSG && error[0] != '\0'));
+    CHECK(rc == 0 || (rc == (states_newer_level(d) ? -EPROTO : -EBADMSG) && error[0] != '\0'));
     return rc;
 }
 

@@ -678,8 +678,7 @@ Test(wal, a_format_file_that_changed_is_reported)
                 continue; /* the file of another level, whose log reads the same */
             format[i] ^= (uint8_t)(1u << bit);
             int rc = log_try_open(&l, l.disk); /* or it looks like a later version's */
-            cr_assert(rc == -EBADMSG || (rc == -EPROTO && (i == 18 || i == 19)), "byte %zu bit %u",
-                      i, bit);
+            cr_assert(rc == -EBADMSG || (rc == -EPROTO && i == 18), "byte %zu bit %u", i, bit);
             cr_assert_neq(l.error[0], '\0');
             format[i] ^= (uint8_t)(1u << bit);
         }
