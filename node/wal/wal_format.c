@@ -10,9 +10,9 @@
 #include "base/level.h"
 #include "node/wal/wal_internal.h"
 
-#define OUT        "paxfs-log version=%" PRIu32 " salt=%016" PRIx64 " segment_size=%" PRIu64 "\n"
-#define IN         "paxfs-log version=%" SCNu32 " salt=%16" SCNx64 " segment_size=%" SCNu64
-#define IN_VERSION "paxfs-log version=%" SCNu32 "%1[ ]"
+#define OUT_VERSION "paxfs-log version=%" PRIu32 " "
+#define OUT         OUT_VERSION "salt=%016" PRIx64 " segment_size=%" PRIu64 "\n"
+#define IN          "paxfs-log version=%" SCNu32 " salt=%16" SCNx64 " segment_size=%" SCNu64
 
 size_t wal_format_write(const struct wal_format *f, char text[WAL_FORMAT_SIZE])
 {
@@ -24,11 +24,13 @@ size_t wal_format_write(const struct wal_format *f, char text[WAL_FORMAT_SIZE])
 /* NOLINTBEGIN(cert-err34-c): the result is formatted again and compared */
 int wal_format_read(const char *text, struct wal_format *f)
 {
-    char again[WAL_FORMAT_SIZE], space[2];
+    char again[WAL_FORMAT_SIZE];
     *f = (struct wal_format){0};
-    if (sscanf(text, IN_VERSION, &f->level, space) == 2 && f->level > level_known())
+    int fields = sscanf(text, IN, &f->level, &f->salt, &f->segment_size);
+    snprintf(again, sizeof again, OUT_VERSION, f->level);
+    if (f->level > level_known() && strncmp(text, again, strlen(again)) == 0)
         return -EPROTO;
-    if (sscanf(text, IN, &f->level, &f->salt, &f->segment_size) != 3 || f->level < LEVEL_FIRST)
+    if (fields != 3 || f->level < LEVEL_FIRST)
         return -EBADMSG;
     wal_format_write(f, again);
     return strcmp(text, again) == 0 ? 0 : -EBADMSG;

@@ -53,8 +53,9 @@ static bool states_newer_level(struct memdisk *d)
     char text[WAL_FORMAT_SIZE] = "", *end;
     struct wal_io io = memdisk_io(d);
     io.read_file(io.context, "wal/format", text, sizeof text - 1);
-    return strncmp(text, prefix, sizeof prefix - 1) == 0 &&
-           strtoul(text + sizeof prefix - 1, &end, 10) > level_known() && *end == ' ';
+    const char *number = text + sizeof prefix - 1;
+    return strncmp(text, prefix, sizeof prefix - 1) == 0 && *number >= '1' && *number <= '9' &&
+           strtoul(number, &end, 10) > level_known() && *end == ' ';
 }
 
 static int open_log(struct memdisk *d, struct wal **w, struct wal_recovered *recovered)

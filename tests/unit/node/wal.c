@@ -685,6 +685,16 @@ Test(wal, a_format_file_that_changed_is_reported)
     }
 }
 
+Test(wal, only_a_well_formed_version_is_a_newer_level)
+{
+    struct wal_format f;
+    cr_expect_eq(wal_format_read("paxfs-log version=99 other=1\n", &f), -EPROTO);
+    cr_expect_eq(f.level, 99);
+    cr_expect_eq(wal_format_read("paxfs-log version=140salt=1\n", &f), -EBADMSG);
+    cr_expect_eq(wal_format_read("paxfs-log version=-4 salt=1\n", &f), -EBADMSG);
+    cr_expect_eq(wal_format_read("paxfs-log\tversion=99 salt=1\n", &f), -EBADMSG);
+}
+
 Test(wal, damage_that_came_after_the_start_is_found_by_the_read)
 {
     accept_batches(l.wal, 1, 40, 300);
