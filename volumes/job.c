@@ -265,8 +265,7 @@ static void attempt(struct volume_thread *t, int (*run)(struct volume_job *j))
             drop_list(j);
         return;
     }
-    bool is_open = layout_open(j) == 0;
-    int rc = is_open ? job_check_wanted(j) : -1;
+    int rc = layout_open(j) == 0 ? job_check_wanted(j) : -1;
     if (rc == 0)
         rc = room_run(j, run);
     if (rc == 0 && j->is_change && fsync(j->mount) < 0)
@@ -278,7 +277,7 @@ static void attempt(struct volume_thread *t, int (*run)(struct volume_job *j))
         j->error = (struct volume_error){.code = VOLUME_OK};
         return;
     }
-    if (!is_open && j->error.code == VOLUME_UNAVAILABLE && !t->is_retrying)
+    if (j->error.code == VOLUME_UNAVAILABLE && !t->is_retrying)
         (void)requests_check_own_fence(j);
     drop_list(j);
 }

@@ -115,13 +115,30 @@ static bool is_current(const struct frontend *f)
     return atomic_load(f->config.resumes ? &f->caches.may_grant : &f->fencing.is_current);
 }
 
+static bool stops_mount(const struct fences *own, bool is_new_mount)
+{
+    return own->is_host_fenced || (own->needs_mount && !is_new_mount);
+}
+
+bool fencing_is_mount_fenced(struct frontend *f)
+{
+    struct membership m;
+    if (!is_current(f))
+        return false;
+    /* Read before the membership, because the flag is cleared after `needs_mount`. */
+    bool is_new_mount = atomic_load(&f->fencing.is_new_mount);
+    store_membership(f->config.store, &m);
+    const struct fences own = fencing_own_fences(f, &m);
+    return stops_mount(&own, is_new_mount);
+}
+
 /* Returns true if `paxfs fence` has just stopped the mount. */
 static bool follow_host_fence(struct frontend *f, const struct fences *own)
 {
     struct fence_state *s = &f->fencing;
     if (!own->needs_mount)
         atomic_store(&s->is_new_mount, false);
-    bool stops = own->is_host_fenced || (own->needs_mount && !atomic_load(&s->is_new_mount));
+    bool stops = stops_mount(own, atomic_load(&s->is_new_mount));
     bool was_stopped = atomic_exchange(&s->is_stopped, stops);
     if (stops && !was_stopped)
         log_event(LOG_WARN, "event=host_fenced");

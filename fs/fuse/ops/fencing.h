@@ -22,6 +22,8 @@ void fencing_deinit(struct fence_state *s);
 /* Loop thread, about ten times a second. Returns true if `paxfs fence` has just stopped the mount.
  */
 bool fencing_tick(struct frontend *f);
+/* Whether `paxfs fence` applies to this mount, even if no tick has stopped it yet. */
+bool fencing_is_mount_fenced(struct frontend *f);
 
 /* Returns true if the cluster has LEVEL_SEVENTH. */
 bool fencing_is_supported(struct frontend *f);

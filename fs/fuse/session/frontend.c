@@ -563,7 +563,7 @@ void frontend_view(struct frontend *f, struct frontend_view *view)
                                    .requests = atomic_load(&f->requests),
                                    .notify_queued = notify_count(f->inodes.notify)};
     view->fence_refusals = atomic_load(&f->fencing.refused_count);
-    view->is_fenced = atomic_load(&f->fencing.is_stopped);
+    view->is_fenced = atomic_load(&f->fencing.is_stopped) || fencing_is_mount_fenced(f);
     view->has_fallen_back = has_fallen_back(f);
     view->is_taken_over = f->config.resumes;
     view->kernel.is_known = atomic_load(&f->kernel.has_reply);

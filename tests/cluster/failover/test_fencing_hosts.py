@@ -241,3 +241,15 @@ def fence_fails_without_a_quorum(c):
     c.kill(1)
     c.heal()
     check(fenced_hosts(c, 2) == [], "a host without a quorum has fenced another")
+
+
+@test()
+def the_status_reports_a_stopped_mount_immediately_after_a_brief_fence(c):
+    for attempt in range(10): # only some fences end before the mount's next tick
+        os.mkdir(c.mnt(3, str(attempt)))
+        check(not c.status(3)["fencing"]["host_fenced"], "a new mount is reported as fenced")
+        paxfs(c, 1, "fence", "n3")
+        paxfs(c, 3, "unfence", "n3")
+        check(c.status(3)["fencing"]["host_fenced"], "the stopped mount is not reported")
+        c.stop(3)
+        c.start(3)
