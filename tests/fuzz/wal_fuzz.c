@@ -54,8 +54,9 @@ static bool states_newer_level(struct memdisk *d)
     struct wal_io io = memdisk_io(d);
     io.read_file(io.context, "wal/format", text, sizeof text - 1);
     const char *number = text + sizeof prefix - 1;
+    uint64_t level = strtoull(number, &end, 10);
     return strncmp(text, prefix, sizeof prefix - 1) == 0 && *number >= '1' && *number <= '9' &&
-           strtoul(number, &end, 10) > level_known() && *end == ' ';
+           level > level_known() && level <= UINT32_MAX && *end == ' ';
 }
 
 static int open_log(struct memdisk *d, struct wal **w, struct wal_recovered *recovered)
