@@ -263,6 +263,9 @@ def a_truncation_is_not_hidden_by_a_read_ahead_beyond_the_new_end(c):
 def a_truncation_during_a_fetch_adds_no_zeros_to_a_read(c):
     light.up(c)
     kept = create(c, "file", CHUNK)[:CHUNK // 2 + 100] # still too large to arrive
+    # The first stat of an open file can raise the kernel's size, which would wait for the page that is being read.
+    os.open(c.mnt(LIGHT, "file"), os.O_RDONLY)
+    run("stat", "--cached=never", c.mnt(LIGHT, "file"))
     with waiting_reader(c) as reader:
         run("stat", "--cached=never", c.mnt(LIGHT, "file")) # the kernel then ignores the size of a short reply
         os.truncate(c.mnt(1, "file"), len(kept))
