@@ -186,6 +186,10 @@ static int parse_one(const char *text, size_t size, bool sloppy, struct mount_op
         o->is_buffered = true;
         return 0;
     }
+    if (text_is(text, size, "parallel")) {
+        o->is_parallel = true;
+        return 0;
+    }
     if (text_starts_with(text, size, "cache="))
         return parse_cache(text, size, o, error, error_size);
     if (text_starts_with(text, size, "fallback="))
@@ -196,7 +200,8 @@ static int parse_one(const char *text, size_t size, bool sloppy, struct mount_op
         return 0;
     snprintf(error, error_size,
              "unknown mount option '%.*s'; paxfs supports ro, timeo=SECONDS, cache=none, "
-             "fallback=SECONDS, buffered, allow_other and the generic options of mount(8)",
+             "fallback=SECONDS, buffered, parallel, allow_other and the generic options of "
+             "mount(8)",
              (int)size, text);
     return -EINVAL;
 }
@@ -248,6 +253,8 @@ void options_print(const struct mount_options *o, char *text, size_t room)
                  o->contexts);
     if (o->is_buffered && (size_t)size < room)
         size += snprintf(text + size, room - (size_t)size, ",buffered");
+    if (o->is_parallel && (size_t)size < room)
+        size += snprintf(text + size, room - (size_t)size, ",parallel");
     if (o->fallback_ns > 0 && (size_t)size < room) /* older programs refuse the option */
         size += snprintf(text + size, room - (size_t)size, ",fallback=%llu.%09llu",
                          (unsigned long long)(o->fallback_ns / NS_PER_S),

@@ -28,7 +28,7 @@ struct mounting {
     struct admin_request *request; /* NULL: the mount of a former daemon goes on */
     int fd;
     char dir[MOUNT_DIR_SIZE];
-    bool read_only, keeps_atimes, is_direct, is_buffered;
+    bool read_only, keeps_atimes, is_direct, is_buffered, is_parallel;
     uint64_t timeo_ns, fallback_ns;
     enum name_probe name_probe;
     char options[MOUNT_OPTIONS_SIZE]; /* as text, to mount as now */
@@ -53,6 +53,7 @@ static void leave_mount(const struct host *h, const struct mounting *m)
     e->mount.is_direct = m->is_direct;
     e->mount.timeo_ns = m->timeo_ns;
     e->name_probe = m->name_probe;
+    e->is_parallel = m->is_parallel;
     e->layout = m->is_buffered ? TAKEOVER_LAYOUT_BUFFERED : TAKEOVER_LAYOUT;
     e->fallback = (struct takeover_fallback){.after_ns = m->fallback_ns};
     holding_keep(m->fd, h->state_dir, m->dir, m->options);
@@ -109,6 +110,7 @@ static int start_frontend(struct node *n, const struct mounting *m)
         .shrunk_files = h->takeover ? &h->takeover->shrunk_files : NULL,
         .is_direct = m->is_direct,
         .is_buffered = m->is_buffered,
+        .is_parallel = m->is_parallel,
         .streams = writebehind_streams(h->writebehind),
         .resumes = !m->request,
         .has_new_node_id = h->takeover && h->takeover->node_id != h->config.node_id,
@@ -130,6 +132,7 @@ static int start_frontend(struct node *n, const struct mounting *m)
     memcpy(h->mount.dir, m->dir, sizeof h->mount.dir);
     h->mount.read_only = m->read_only;
     h->mount.is_buffered = m->is_buffered;
+    h->mount.is_parallel = m->is_parallel;
     pthread_mutex_lock(&h->mount.lock);
     h->mount.frontend = f;
     pthread_mutex_unlock(&h->mount.lock);
@@ -146,8 +149,9 @@ static void mount_and_answer(struct node *n, struct mounting *m)
     int rc = start_frontend(n, m);
     snprintf(error, sizeof error, "mount: the FUSE session did not start: %s", strerror(-rc));
     struct buffer result = {0};
-    pack_map(&result, 3);
+    pack_map(&result, 4);
     pack_key_bool(&result, "buffered", m->is_buffered);
+    pack_key_bool(&result, "parallel", m->is_parallel);
     pack_key_u64(&result, "fallback_ns", m->fallback_ns);
     pack_key_bool(&result, "cache_none", m->is_direct);
     if (rc < 0)
@@ -168,6 +172,7 @@ int mounts_resume(struct node *n, int fd)
                          .keeps_atimes = e->mount.keeps_atimes,
                          .is_direct = e->mount.is_direct,
                          .is_buffered = e->layout == TAKEOVER_LAYOUT_BUFFERED,
+                         .is_parallel = e->is_parallel,
                          .fallback_ns = e->fallback.after_ns,
                          .name_probe = e->name_probe,
                          .timeo_ns = e->mount.timeo_ns};
@@ -290,6 +295,7 @@ void mounts_on_request(struct node *n, struct admin_request *r, const msgpack_ob
     m->keeps_atimes = admin_get_bool(params, "keeps_atimes", false);
     m->is_direct = admin_get_bool(params, "cache_none", false);
     m->is_buffered = admin_get_bool(params, "buffered", false);
+    m->is_parallel = admin_get_bool(params, "parallel", false);
     m->timeo_ns = admin_get_u64(params, "timeo_ns", 0);
     m->fallback_ns = admin_get_u64(params, "fallback_ns", 0);
     m->name_probe = (enum name_probe)admin_get_u64(params, "name_probe", NAME_PROBE_UNKNOWN);

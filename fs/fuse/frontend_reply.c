@@ -203,13 +203,13 @@ static bool is_direct(struct frontend *f, const struct fs_attr *attr, pid_t thre
     return !may_repeat_offset || !uring_is_used_by(&f->uring_guard, thread, clock_now_ns());
 }
 
-/* Only with O_DIRECT, as on ext4: a thread's first shared mapping of the file can deadlock with
- * another thread's parallel write (docs/internals/kernel-cache.md). Before Linux 6.9, the kernel
- * does not keep such writes apart from the writeback of mappings.
+/* Only with the mount option: a thread's first shared mapping of the file can deadlock with another
+ * thread's parallel write (docs/internals/kernel-cache.md). Only with O_DIRECT, as on ext4. Before
+ * Linux 6.9, the kernel does not keep such writes apart from the writeback of mappings.
  * Measured gain: 16 threads overwrite one file 3 to 4 times as fast. */
 static bool writes_in_parallel(const struct frontend *f, int flags)
 {
-    return (flags & O_DIRECT) && f->kernel.can_repeat;
+    return f->config.is_parallel && (flags & O_DIRECT) && f->kernel.can_repeat;
 }
 
 uint16_t opener_service(fuse_req_t fuse, int flags)

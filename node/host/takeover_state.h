@@ -77,6 +77,10 @@ struct takeover_state {
     struct takeover_checked checked;
     enum name_probe name_probe;
     struct streams_memory streams;
+    /* The mount option. Versions up to 0.14.2 erase this, which turns it off. */
+    bool is_parallel;
 };
+static_assert(offsetof(struct takeover_state, is_parallel) % _Alignof(struct takeover_state) == 0,
+              "version 0.14.2 would not erase a field in its padding");
 
 #endif

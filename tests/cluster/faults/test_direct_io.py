@@ -1,6 +1,7 @@
 """Programs that use O_DIRECT and asynchronous I/O keep their data through crashes and power cuts.
 
-The programs run on the node HOME. All disks lose their unflushed writes in a power cut."""
+The programs run on the node HOME, with the mount option `parallel`.
+All disks lose their unflushed writes in a power cut."""
 import contextlib, os, re, signal, subprocess
 
 import harness, memory, outages, seeds
@@ -16,7 +17,7 @@ PROGRESS = 100 # writes between two faults
 class Hosts:
     def __init__(self, c):
         outages.need_takeover()
-        self.c, self.disks = c, {k: Disk(c, k, 2 << 30) for k in (1, 2, 3)}
+        self.c, self.disks = c.with_options("parallel"), {k: Disk(c, k, 2 << 30) for k in (1, 2, 3)}
         self.power_on()
         os.mkdir(c.mnt(HOME, "d"))
 

@@ -1,8 +1,9 @@
-"""O_DIRECT writes to one file run in parallel. Other writes keep the order and the results that they have alone."""
+"""With the mount option `parallel`, O_DIRECT writes to one file run in parallel. Other writes keep the order and the
+results that they have alone."""
 import concurrent.futures, errno, fcntl, functools, os, subprocess, sys
 
 import outages, ring
-from harness import PAXFS, check, run, skip, test, wait_end, wait_until
+from harness import MOUNT, PAXFS, check, run, skip, test, wait_end, wait_until
 from io_ways import Buffer, Interfaces, call, libc, open_as
 from test_posix import fresh, kernel, read, write
 from unconfirmed import Call, cut_off_during, start
@@ -15,8 +16,8 @@ CLONE_FILES = 0x400
 # The kernel needs the lock of the address space for each piece of the write, because the buffer has no pages yet.
 MAP_BESIDE_WRITE = """
 import mmap, os, sys, threading
-here, there = sys.argv[1:]
-fd, buffer = os.open(here, os.O_RDWR), mmap.mmap(-1, 16 << 20, mmap.MAP_PRIVATE)
+here, there, flags = sys.argv[1:]
+fd, buffer = os.open(here, int(flags)), mmap.mmap(-1, 16 << 20, mmap.MAP_PRIVATE)
 writer = threading.Thread(target=os.pwrite, args=(fd, buffer, 0))
 writer.start()
 with open(there, "rb", 0) as file:
@@ -25,6 +26,11 @@ with open(there, "rb", 0) as file:
 mmap.mmap(fd, 4096)
 writer.join()
 """
+
+
+def up(c):
+    c.with_options("parallel").up()
+    return c
 
 
 def need_parallel_writes():
@@ -64,9 +70,10 @@ def check_written(c, calls, *path):
         check(read(c.mnt(n, *path)) == b"".join(BLOCKS), "n%d reads wrong data" % n)
 
 
-@test()
+@test(up=False)
 def buffered_direct_writes_run_in_parallel_and_survive_a_takeover(c):
     need_parallel_writes()
+    up(c)
     k = c.follower()
 
     def prepare(directory):
@@ -88,9 +95,10 @@ def start_synchronous_writes(c, k, file):
     return calls
 
 
-@test()
+@test(up=False)
 def synchronous_direct_writes_run_in_parallel_and_survive_a_takeover(c):
     need_parallel_writes()
+    up(c)
     k = c.follower()
     file = File(c.mnt(k, "f")) # the reply to CREATE has the flag too
     file.run(os.write, OLD)
@@ -101,9 +109,10 @@ def synchronous_direct_writes_run_in_parallel_and_survive_a_takeover(c):
     check_written(c, calls, "f")
 
 
-@test()
+@test(up=False)
 def all_parallel_writes_fail_if_their_lock_is_broken_meanwhile(c):
     need_parallel_writes()
+    up(c)
     k, other = c.follower(), c.leader()
     write(c.mnt(k, "f"), OLD)
     file = File(c.mnt(k, "f"))
@@ -116,23 +125,53 @@ def all_parallel_writes_fail_if_their_lock_is_broken_meanwhile(c):
     check(read(c.mnt(other, "f")) == OLD, "a write was applied without its lock")
 
 
-@test(shared=True)
-def a_thread_maps_a_file_while_another_one_writes_it(c):
-    """This deadlocks in the kernel if writes without O_DIRECT run in parallel."""
+@test()
+def the_option_parallel_survives_the_daemon_and_cannot_be_added_by_a_remount(c):
+    need_parallel_writes()
+    k = c.follower()
+    refusal = run(MOUNT, c.state(k), c.mnt(k), "-o", "remount,parallel", expect=32).output
+    check("parallel cannot be changed" in refusal and not c.status(k)["mount"]["parallel"], refusal)
+    c.mount_with(k, "parallel")
+    for options in "remount,noexec", "remount,parallel":
+        run(MOUNT, c.state(k), c.mnt(k), "-o", options)
+    outages.crash_daemon(c, k)
+    write(c.mnt(k, "f"), OLD)
+    check(", parallel" in run(PAXFS, "status", c.state(k), expect=None).output, "the status lacks the option")
+    calls = start_synchronous_writes(c, k, File(c.mnt(k, "f")))
+    c.heal()
+    check_written(c, calls, "f")
+    c.mount_with(k, "rw")
+    outages.crash_daemon(c, k)
+    write(c.mnt(k, "g"), OLD)
+    check(not c.status(k)["mount"]["parallel"], "a new mount has inherited the option")
+
+
+def map_beside_write(c, flags):
+    """This deadlocks in the kernel if the write runs in parallel."""
     here, there = fresh(c, "mapped")
     write(here + "/f", b"o")
     os.truncate(here + "/f", 16 * MIB)
-    program = subprocess.Popen([sys.executable, "-c", MAP_BESIDE_WRITE, here + "/f", there + "/f"])
+    program = subprocess.Popen([sys.executable, "-c", MAP_BESIDE_WRITE, here + "/f", there + "/f", str(flags)])
     try:
         check(wait_end(program, 30) == 0, "the program has failed")
     finally:
         program.kill()
 
 
-@test(shared=True)
+@test(up=False)
+def a_thread_maps_a_file_while_another_one_writes_it(c):
+    map_beside_write(up(c), os.O_RDWR)
+
+
+@test()
+def a_thread_maps_a_file_beside_a_direct_write_with_the_default_options(c):
+    map_beside_write(c, os.O_RDWR | os.O_DIRECT)
+
+
+@test(up=False)
 def io_uring_extends_a_file_at_its_position_with_o_direct(c):
     """These writes overwrite each other if the descriptor bypasses the page cache."""
-    (here, there), uring = fresh(c, "position"), ring.Ring()
+    (here, there), uring = fresh(up(c), "position"), ring.Ring()
     write(here + "/f", b"")
     fd = open_as("cached-O_DIRECT", here + "/f")
     for buffer in map(Buffer, BLOCKS):
@@ -151,9 +190,9 @@ def asynchronous_writes():
     return [(name, writes[name]) for name in ("AIO", "io_uring")]
 
 
-@test(shared=True)
+@test(up=False)
 def a_large_asynchronous_append_keeps_its_order(c):
-    (here, there), data = fresh(c, "order"), Buffer(os.urandom(8 * MIB))
+    (here, there), data = fresh(up(c), "order"), Buffer(os.urandom(8 * MIB))
     for name, perform in asynchronous_writes():
         fd = open_to_append(here + "/" + name)
         for _ in range(2):
@@ -161,9 +200,10 @@ def a_large_asynchronous_append_keeps_its_order(c):
         check(read(there + "/" + name) == data.bytes[:] * 2, "%s: the file has wrong data" % name)
 
 
-@test(shared=True)
+@test(up=False)
 def a_large_asynchronous_append_that_fails_halfway_returns_its_size(c):
     """After an error, a program would append the same data again."""
+    up(c)
     data = Buffer(os.urandom(8 * MIB))
     for name, perform in asynchronous_writes():
         here, there = fresh(c, "halfway-" + name)
@@ -173,9 +213,10 @@ def a_large_asynchronous_append_that_fails_halfway_returns_its_size(c):
               "%s: the append returns %d, and the file has %d bytes" % (name, size, os.stat(there + "/f").st_size))
 
 
-@test()
+@test(up=False)
 def a_large_aio_append_keeps_its_order_across_a_takeover(c):
     outages.need_takeover()
+    up(c)
     k, data, perform = c.follower(), Buffer(os.urandom(8 * MIB)), Interfaces().writes["AIO"]
     file = File(c.mnt(k, "f"), os.O_WRONLY | os.O_APPEND)
     c.isolate(k)
