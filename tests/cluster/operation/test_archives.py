@@ -18,8 +18,9 @@ from test_volume import Service, data, files, write
 RELEASES = {11: test_compat.ELEVENTH, 12: test_compat.TWELFTH, 13: test_compat.THIRTEENTH, 14: test_compat.FOURTEENTH}
 
 
-def archive_name(kind: str, old_level: int) -> str:
-    return os.path.join(kind, RELEASES[old_level])
+def archive_name(kind: str, old_level: int, commit: str = "") -> str:
+    """@commit selects another release of that feature level."""
+    return os.path.join(kind, commit or RELEASES[old_level])
 
 
 def differences(old: object, new: object, path: str, ignored: tuple[str, ...]) -> list[str]:
@@ -44,9 +45,9 @@ def pick(entries: list[dict], *keys: str) -> list[dict]:
 class Archive:
     """An extracted cluster, and the reports of its release."""
 
-    def __init__(self, c: harness.Cluster, kind: str, old_level: int) -> None:
+    def __init__(self, c: harness.Cluster, kind: str, old_level: int, commit: str) -> None:
         self.c, self.level = c, old_level
-        extract(c, archive_name(kind, old_level))
+        extract(c, archive_name(kind, old_level, commit))
         c.port = PORT
         for k in c.numbers():
             os.mkdir(c.mnt(k))
@@ -294,8 +295,8 @@ def check_no_store_was_replaced(c: harness.Cluster) -> None:
 
 # ---- the tests
 
-def open_records(c: harness.Cluster, old_level: int) -> None:
-    a = Archive(c, "records", old_level)
+def open_records(c: harness.Cluster, old_level: int, commit: str = "") -> None:
+    a = Archive(c, "records", old_level, commit)
     check_stopped_hosts(a)
     check_checkpoint(a)
     check_copy_is_refused(a)
@@ -326,9 +327,9 @@ def open_records(c: harness.Cluster, old_level: int) -> None:
     check_no_store_was_replaced(c)
 
 
-def open_arbiter(c: harness.Cluster, old_level: int) -> None:
+def open_arbiter(c: harness.Cluster, old_level: int, commit: str = "") -> None:
     """n2 gets the changes that it has missed, including its own fence, from the log of the arbiter."""
-    a = Archive(c, "arbiter", old_level)
+    a = Archive(c, "arbiter", old_level, commit)
     check_stopped_hosts(a)
     check_members(a, a.start_daemon(1))
     c.stop(1)
@@ -382,6 +383,16 @@ def data_stored_by_version_0_14_keeps_the_meaning_of_its_records(c: harness.Clus
 @test(up=False)
 def data_stored_by_version_0_14_with_an_arbiter_opens_intact(c: harness.Cluster) -> None:
     open_arbiter(c, 14)
+
+
+@test(up=False)
+def data_stored_by_version_0_14_2_keeps_the_meaning_of_its_records(c: harness.Cluster) -> None:
+    open_records(c, 14, test_compat.LAST)
+
+
+@test(up=False)
+def data_stored_by_version_0_14_2_with_an_arbiter_opens_intact(c: harness.Cluster) -> None:
+    open_arbiter(c, 14, test_compat.LAST)
 
 
 @test(nodes=1, up=False)

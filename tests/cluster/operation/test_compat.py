@@ -30,6 +30,7 @@ ELEVENTH = "95d182cc"   # version 0.11.0, which also contains feature level 10
 TWELFTH = "e2be76a3"    # version 0.12.0
 THIRTEENTH = "114db5c5" # version 0.13.0
 FOURTEENTH = "b361ef29" # version 0.14.1
+LAST = "edefc6f0"       # version 0.14.2, the last release
 LEVEL = 14           # the current feature level
 # These versions can leave a renamed directory empty in their kernel (fs/fuse/cache/renamed_dirs.h).
 KEEP_DEAD_DIRECTORIES = ("0.4.0", "0.5.0")
@@ -207,6 +208,12 @@ def data_stored_by_version_0_14_opens_intact(c: harness.Cluster) -> None:
     open_stored(c, FOURTEENTH)
 
 
+@test(up=False, alone=False)
+def data_stored_by_version_0_14_2_opens_intact(c: harness.Cluster) -> None:
+    open_stored(c, LAST)
+    check(len(os.listdir(os.path.join(c.dir, "backups"))) == 2, "the archive lacks its backups")
+
+
 @contextlib.contextmanager
 def fetching(c: harness.Cluster, is_wanted: bool) -> Iterator[None]:
     """The light member keeps reading a file that exceeds its cache."""
@@ -271,6 +278,11 @@ def upgrade_one_by_one(c: harness.Cluster, commit: str, refusal: str, has_light:
     if has_light:
         check_light_member(c)
     check_no_quarantine(c)
+
+
+@test(up=False)
+def version_0_14_2_is_upgraded_under_load_with_a_light_member(c: harness.Cluster) -> None:
+    upgrade_one_by_one(c, LAST, "upgrade paxfs on this host", has_light=True)
 
 
 @test(up=False)
@@ -496,9 +508,8 @@ def version_0_13_is_upgraded_with_write_behind_in_effect_and_its_mounts_kept(c: 
     upgrade_with_write_behind(c, THIRTEENTH, 13)
 
 
-@test(up=False, alone=False)
-def version_0_14_is_upgraded_with_a_light_member_and_its_mounts_kept(c: harness.Cluster) -> None:
-    upgrade = Upgrade(c, FOURTEENTH, "0.14.1", has_light=True)
+def upgrade_with_light_member(c: harness.Cluster, commit: str, version: str) -> None:
+    upgrade = Upgrade(c, commit, version, has_light=True)
     hosts, crashed = upgrade.hosts, upgrade.crashed
     works = {k: Changes(c, k, "work%d" % k, syncs_each=50, pause_s=0.005) for k in hosts}
 
@@ -527,6 +538,16 @@ def version_0_14_is_upgraded_with_a_light_member_and_its_mounts_kept(c: harness.
         crash(LIGHT)
     upgrade.finish_under_load(works)
     check_light_member(c)
+
+
+@test(up=False, alone=False)
+def version_0_14_is_upgraded_with_a_light_member_and_its_mounts_kept(c: harness.Cluster) -> None:
+    upgrade_with_light_member(c, FOURTEENTH, "0.14.1")
+
+
+@test(up=False, alone=False)
+def version_0_14_2_is_upgraded_with_a_light_member_and_its_mounts_kept(c: harness.Cluster) -> None:
+    upgrade_with_light_member(c, LAST, "0.14.2")
 
 
 @test(up=False, alone=False)
@@ -626,15 +647,24 @@ def names_with_light_member(c: harness.Cluster, programs: Programs) -> set[str]:
     return names | {"light: " + name for name in public_names(c, programs.paxfs, "light", LIGHT)}
 
 
-@test(up=False, alone=False)
-def the_json_keys_and_metrics_of_version_0_14_still_exist(c: harness.Cluster) -> None:
-    old = names_with_light_member(c, released_programs(c, FOURTEENTH))
+def check_names_with_light_member(c: harness.Cluster, commit: str) -> None:
+    old = names_with_light_member(c, released_programs(c, commit))
     check({"status.jobs.backups[].result", "quota list.quotas[].barred", "light: status.cache.hits"} <= old and
           any("paxfs_cache" in name for name in old), "the names were not collected: %s" % sorted(old))
     c.down()
     missing = old - names_with_light_member(c, Programs(c, harness.BIN))
     check(not missing, "missing: %s" % sorted(missing))
     note("%d names" % len(old))
+
+
+@test(up=False, alone=False)
+def the_json_keys_and_metrics_of_version_0_14_still_exist(c: harness.Cluster) -> None:
+    check_names_with_light_member(c, FOURTEENTH)
+
+
+@test(up=False, alone=False)
+def the_json_keys_and_metrics_of_version_0_14_2_still_exist(c: harness.Cluster) -> None:
+    check_names_with_light_member(c, LAST)
 
 
 @test(up=False)

@@ -4,7 +4,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import outages
 from harness import PAXFS, check, run, test, wait_until
-from test_compat import FIFTH, FOURTEENTH, NINTH, extract, released_programs
+from test_compat import FIFTH, FOURTEENTH, LAST, NINTH, extract, released_programs
 from test_csi import Driver
 from test_volume import data, equal, read, write
 from test_volume_room import QUOTAS_MAX
@@ -131,6 +131,20 @@ def check_without_quorum(c, program):
 def check_with_quorum(c, program):
     for step in check_status_and_settings, check_snapshots, check_quotas, check_volumes, check_locks_and_fences:
         step(c, Commands(c, program, 1), Commands(c, program, 2))
+
+
+@test(verify=False)
+def the_commands_of_the_last_release_work_with_the_current_daemon(c):
+    program = released_programs(c, LAST).paxfs
+    check_with_quorum(c, program)
+    check_without_quorum(c, program)
+
+
+@test(up=False, verify=False)
+def the_current_commands_work_with_a_daemon_of_the_last_release(c):
+    released_programs(c, LAST).up()
+    check_with_quorum(c, PAXFS)
+    check_without_quorum(c, PAXFS)
 
 
 @test(verify=False)
