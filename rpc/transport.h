@@ -158,6 +158,8 @@ const struct transit *transport_transit(struct transport *t, bool polls, uint64_
 /* These refusals have no flag in PEER_REFUSE, so their beginnings are part of the wire format. */
 #define HELLO_LOST_LOG   "this host lost its log and is waiting to rejoin under a new node ID"
 #define RECOVERY_REFUSAL "this member was recovered as cluster "
+/* Begins the part of that reason that changes over time, and is therefore not logged. */
+#define RECOVERY_DETAILS " (last change "
 
 enum peer_failure {
     PEER_FAILED_OTHERWISE,

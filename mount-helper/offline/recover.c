@@ -523,7 +523,8 @@ static int note_predecessor(const struct work *w)
         count += m.members[i].node != 0;
     if (count <= 1 && is_there(w, "predecessor"))
         return 0;
-    return predecessor_write(w->dir, w->config.cluster_id, clock_wall_ns() / NS_PER_MS);
+    uint64_t last_change_ns = positions_latest_ns(&w->r->positions, w->r->kept, w->r->time_ns);
+    return predecessor_write(w->dir, w->config.cluster_id, last_change_ns / NS_PER_MS);
 }
 
 static int begin(struct work *w)

@@ -35,6 +35,12 @@ void host_fail(void *host, const char *doing, int error)
     waker_wake(&h->waker);
 }
 
+bool host_has_leader(const struct host *h)
+{
+    const struct paxos_view *view = h->driver ? driver_view(h->driver) : NULL;
+    return view && view->leader && (view->role != ROLE_LEADER || host_is_serving(h));
+}
+
 bool host_is_serving(const struct host *h)
 {
     if (!h->driver)

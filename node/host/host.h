@@ -65,7 +65,9 @@ struct guest {
 struct recovery_view {
     /* On the recovered host: */
     uint64_t old_cluster_id; /* 0: none */
-    char refusal[128];
+    uint64_t recovered_ms, last_change_ms; /* as in node/state/predecessor.h */
+    uint64_t age_offset_ms;                /* the recovery's age minus clock_now_ns() */
+    char refusal[160];
     struct old_host {
         char name[MEMBER_NAME_MAX + 1];
         uint64_t process, first_ns, last_ns; /* its daemon, and when that has said hello */
@@ -106,6 +108,7 @@ struct mount {
     bool read_only, is_buffered, is_parallel;
     bool is_sync;    /* each change must be durable before its call returns */
     bool is_failing; /* calls fail or wait; reported to the members */
+    bool awaits_first_quorum;
     struct lock_policy lock_policy;
     struct inode_refs *inodes; /* inodes that the kernel holds */
     struct operations operations;
@@ -199,6 +202,8 @@ void host_depart(struct host *h);
 void host_stop(struct host *h, const char *why);
 /* Returns true if this host is the leader and may serve reads. */
 bool host_is_serving(const struct host *h);
+/* Returns true if this host is serving, or follows a leader. */
+bool host_has_leader(const struct host *h);
 
 /* A no-op. Once it is applied, this host has had a quorum, and has every earlier slot. */
 #define FS_BARRIER ((struct fs_command){.op = FS_FORGET})

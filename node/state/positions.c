@@ -84,6 +84,14 @@ uint64_t positions_decided(const struct positions *p)
     return slot;
 }
 
+uint64_t positions_latest_ns(const struct positions *p, uint64_t slot, uint64_t time_ns)
+{
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++)
+        if (p->at[i].last.slot > slot && p->at[i].last.time_ns > time_ns)
+            time_ns = p->at[i].last.time_ns;
+    return time_ns;
+}
+
 uint32_t positions_arbiter(const struct positions *p)
 {
     uint32_t i = 0;

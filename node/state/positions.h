@@ -28,6 +28,9 @@ bool positions_merge(struct positions *p, uint64_t sender, const struct peer_pos
 
 /* The last slot that any member has known to be decided. */
 uint64_t positions_decided(const struct positions *p);
+/* The time of the latest known slot: @time_ns, that of this host's @slot, unless a member was
+ * further. */
+uint64_t positions_latest_ns(const struct positions *p, uint64_t slot, uint64_t time_ns);
 /* The index of the arbiter that votes, or MEMBERS_MAX. */
 uint32_t positions_arbiter(const struct positions *p);
 /* The base of that arbiter, or 0. */

@@ -1,7 +1,8 @@
 """Hosts with wrong clocks: the timestamps of files, and the reports in `paxfs status`."""
 import os, re, signal, struct, subprocess, time
 
-from harness import PAXFS, PAXFSD, REPOSITORY, check, now, run, test, wait_until
+from clocks import wrong_clock
+from harness import PAXFS, PAXFSD, check, now, run, test, wait_until
 from test_metrics import ask
 
 HOUR = 3600
@@ -15,13 +16,7 @@ def set_clock(c, k, ahead_s, lost_s=0):
 
 
 def start_with_clock(c, k, ahead_s=0):
-    library, clock = os.path.join(c.dir, "settable_clock.so"), os.path.join(c.dir, "clock%d" % k)
-    if not os.path.exists(library):
-        run("cc", "-shared", "-fPIC", "-o", library,
-            os.path.join(REPOSITORY, "tests", "cluster", "support", "settable_clock.c"))
-    with open(clock, "wb") as f:
-        f.write(struct.pack("dd", ahead_s, 0))
-    c.start(k, env=dict(os.environ, LD_PRELOAD=library, PAXFS_TEST_CLOCK=clock))
+    c.start(k, env=wrong_clock(c, k, ahead_s))
 
 
 def leads(c, k):

@@ -1,6 +1,7 @@
 """The hosts that `paxfs recover` left behind stop, unless their cluster has worked since. Then both sides report it."""
-import os, subprocess
+import os, subprocess, time
 
+from clocks import wrong_clock
 from harness import PAXFS, check, run, test, wait_until
 from outages import paxfs, reasons
 from test_copies import read, votes, write
@@ -12,10 +13,10 @@ def recover(c, k):
     start(c, k)
 
 
-def start(c, *nodes):
+def start(c, *nodes, env=None):
     """Boots the hosts together. `paxfs dev start` would wait for the other members."""
     commands = [["start", "--state", c.state(k)] if c.is_arbiter(k) else ["mount", c.state(k), c.mnt(k)] for k in nodes]
-    for boot in [subprocess.Popen([PAXFS, *words], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL)
+    for boot in [subprocess.Popen([PAXFS, *words], stdout=subprocess.DEVNULL, stderr=subprocess.DEVNULL, env=env)
                  for words in commands]:
         boot.wait(120)
 
@@ -141,3 +142,72 @@ def old_hosts_with_changes_from_after_the_recovery_keep_running(c):
     start(c, 2, 3)
     await_reports(c, 1, (2, 3))
     run("cmp", c.mnt(2, "later"), c.mnt(3, "later"))
+
+
+def recover_with_clocks(c, before=0, recovering=0, recovered=0, after=0, works=False):
+    """Recovers n1, which has missed a change, and boots the others. With @works, that change follows the recovery.
+    The numbers are the seconds by which clocks are ahead: all until the outage, that of n1 during and after the
+    recovery, and those of the old hosts at their boot."""
+    def change_and_stop():
+        write(c, 2, "missed")
+        await_copy(c, 3, 2)
+        c.stop(2), c.stop(3)
+
+    c.dev("up", 3, "--base", c.port, env=wrong_clock(c, 0, before), timeout=60)
+    write(c, 1, "before")
+    c.stop(1)
+    if not works:
+        change_and_stop()
+    paxfs(c, 1, "recover", "--force-new-cluster", env=wrong_clock(c, 1, recovering))
+    if works:
+        time.sleep(3) # a delay of the refusal makes the recovery seem that much later
+        change_and_stop()
+    start(c, 1, env=wrong_clock(c, 1, recovered))
+    start(c, 2, 3, env=wrong_clock(c, 2, after))
+    if works:
+        await_reports(c, 1, (2, 3))
+        write(c, 2, "again")
+    else:
+        await_stop(c, 2, 1), await_stop(c, 3, 1)
+
+
+@test(up=False, verify=False)
+def old_hosts_stop_after_a_recovery_with_a_slow_clock(c):
+    recover_with_clocks(c, recovering=-600, recovered=-600)
+
+
+@test(up=False, verify=False)
+def old_hosts_stop_although_their_clocks_are_fast(c):
+    recover_with_clocks(c, before=600, after=600)
+
+
+@test(up=False, verify=False)
+def old_hosts_stop_although_all_clocks_went_back_in_the_outage(c):
+    recover_with_clocks(c, before=600)
+
+
+@test(up=False, verify=False)
+def old_hosts_that_worked_after_a_recovery_with_a_slow_clock_keep_running(c):
+    recover_with_clocks(c, recovering=-600, works=True)
+
+
+@test(up=False, verify=False)
+def old_hosts_that_worked_after_a_recovery_with_a_fast_clock_keep_running(c):
+    recover_with_clocks(c, recovering=600, recovered=600, works=True)
+
+
+@test(up=False, verify=False)
+def old_hosts_that_worked_after_a_recovery_keep_running_with_fast_clocks(c):
+    recover_with_clocks(c, after=600, works=True)
+
+
+@test(nodes=1, verify=False)
+def a_sole_voter_that_elects_itself_stops_after_a_recovery_with_a_slow_clock(c):
+    learner = add_learner(c)
+    write(c, 1, "before")
+    await_copy(c, learner, 1)
+    c.stop(1), paxfs(c, learner, "stop")
+    paxfs(c, learner, "recover", "--force-new-cluster", env=wrong_clock(c, learner, -600))
+    start(c, learner)
+    start(c, 1, env=wrong_clock(c, 1, 600))
+    await_stop(c, 1, learner)
