@@ -79,6 +79,8 @@ struct takeover_state {
     struct streams_memory streams;
     /* The mount option. Versions up to 0.14.2 erase this, which turns it off. */
     bool is_parallel;
+    /* As in struct mount. Versions up to 0.14.2 erase this. */
+    bool awaits_first_quorum;
 };
 static_assert(offsetof(struct takeover_state, is_parallel) % _Alignof(struct takeover_state) == 0,
               "version 0.14.2 would not erase a field in its padding");

@@ -62,8 +62,9 @@ void catch_up_drain(struct catch_ups *all)
         if (h->driver)
             members_follow(h);
         struct buffer result = {0};
-        pack_map(&result, 1);
+        pack_map(&result, 2);
         pack_key_bool(&result, "is_current", c->is_current);
+        pack_key_bool(&result, "awaits_first_quorum", h->mount.awaits_first_quorum);
         admin_reply(c->asked, &result);
         buffer_deinit(&result);
         DL_DELETE(all->list, c);

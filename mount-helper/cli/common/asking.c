@@ -160,15 +160,21 @@ int asking_print(const char *state_dir, const char *method, const struct buffer 
     return EXIT_FINE;
 }
 
-bool asking_catch_up(const char *state_dir)
+enum asking_progress asking_progress(const char *state_dir)
 {
     struct admin_response response;
     int rc = admin_call(state_dir, "catch_up", NULL, -1, CATCH_UP_MS, &response);
     if (rc < 0)
-        return rc != -ETIMEDOUT;
+        return rc == -ETIMEDOUT ? ASKING_BEHIND : ASKING_CURRENT;
     bool is_current = admin_get_bool(&response.result, "is_current", true);
+    bool is_first = admin_get_bool(&response.result, "awaits_first_quorum", false);
     admin_response_deinit(&response);
-    return is_current;
+    return is_current ? ASKING_CURRENT : is_first ? ASKING_BEFORE_FIRST_QUORUM : ASKING_BEHIND;
+}
+
+bool asking_catch_up(const char *state_dir)
+{
+    return asking_progress(state_dir) == ASKING_CURRENT;
 }
 
 bool asking_has_reason(const msgpack_object *status, const char *code)

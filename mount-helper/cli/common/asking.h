@@ -39,6 +39,10 @@ bool asking_found_none(int rc);
  * Returns false if the host has not caught up in time. */
 bool asking_catch_up(const char *state_dir);
 
+enum asking_progress { ASKING_CURRENT, ASKING_BEHIND, ASKING_BEFORE_FIRST_QUORUM };
+/* The same, but also tells if the host is behind because its mount has never had a quorum. */
+enum asking_progress asking_progress(const char *state_dir);
+
 /* Prints that this host has no quorum, followed by @consequence. */
 void asking_complain_of_quorum(const char *consequence);
 /* Until the process exits, reports each loss of the quorum, during which calls on the mount wait.

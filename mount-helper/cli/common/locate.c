@@ -9,6 +9,7 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #include "mount-helper/cli/common/asking.h"
@@ -19,6 +20,8 @@
 #include "mount-helper/cli/common/unmounted.h"
 #include "fs/fuse/system/mountinfo.h"
 #include "mount-helper/mount_fault.h"
+
+#define SILENT_WAIT_S 4 /* a shorter wait for a quorum is not worth a message */
 
 bool locate_mount(const char *path, struct mountinfo *mount)
 {
@@ -198,6 +201,23 @@ static int look_up(void *path)
     return lstat(path, &status) < 0;
 }
 
+/* Unlike lstat(), this also waits at a mount point. */
+static int read_slot(void *path)
+{
+    return lgetxattr(path, "paxfs.slot", NULL, 0) < 0;
+}
+
+/* Waits in a call on the mount, so that the options `timeo` and `fallback` apply. */
+static void await_first_quorum(const char *state_dir, char path[PATH_MAX])
+{
+    const struct bounded call = {read_slot, path, PATH_MAX, .timeout_s = SILENT_WAIT_S};
+    if (bounded_run(&call) >= 0)
+        return;
+    advice_set_state(state_dir);
+    asking_complain_of_quorum(", so the command is waiting");
+    (void)read_slot(path);
+}
+
 /* Some lookups return without a quorum, as with the option `fallback`. */
 int locate_await_quorum(const char *path)
 {
@@ -208,8 +228,15 @@ int locate_await_quorum(const char *path)
         return 0;
     const struct bounded lookup = {look_up, resolved, sizeof resolved,
                                    .timeout_s = ADMIN_DEADLINE_MS / 1000};
-    if (asking_catch_up(mount.source) || bounded_run(&lookup) != -ETIMEDOUT ||
-        !asking_lacks_quorum(mount.source))
+    enum asking_progress progress = asking_progress(mount.source);
+    if (progress == ASKING_BEHIND) {
+        if (bounded_run(&lookup) != -ETIMEDOUT || !asking_lacks_quorum(mount.source))
+            return 0;
+        progress = asking_progress(mount.source); /* a starting daemon may not have replied */
+    }
+    if (progress == ASKING_BEFORE_FIRST_QUORUM)
+        await_first_quorum(mount.source, resolved);
+    if (progress != ASKING_BEHIND)
         return 0;
     advice_set_state(mount.source);
     asking_complain_of_quorum("");

@@ -23,6 +23,7 @@ int locate_lazily(const char *given, char path[PATH_MAX]);
 /* Finds the paxfs mount that contains the resolved @path. */
 bool locate_mount(const char *path, struct mountinfo *mount);
 /* Call this before an access to @path, which would wait indefinitely in a mount without a quorum.
+ * Only the mount's first quorum is awaited without a limit, because hosts boot at different times.
  * Returns 0, or -ETIMEDOUT after printing an error. */
 int locate_await_quorum(const char *path);
 /* Finds the paxfs mount that contains the current directory, without a call into that mount. */

@@ -1,9 +1,9 @@
 """Runs every line of `paxfs help all` where it cannot work. It must succeed, or end with the true cause."""
-import itertools, json, os, re, shutil, subprocess, tempfile, threading
+import contextlib, itertools, json, os, re, shutil, subprocess, tempfile, threading
 from concurrent.futures import ThreadPoolExecutor
 
 import outages
-from harness import BIN, PATIENCE, PAXFS, Cluster, check, free_port, run, test, wait_until
+from harness import BIN, PATIENCE, PAXFS, Cluster, check, free_port, run, test, wait_end, wait_until
 
 # These change the situation of the other commands, or lock the state directory, so each gets its own cluster.
 SEPARATE = re.compile(r"(join|u?mount|start|stop|restart|fsck|recover|notify on|dev (?!status|verify))\b")
@@ -117,6 +117,49 @@ def without_a_quorum_every_command_names_that_cause(c):
         c.kill(3)
         wait_until(lambda: "no_leader" in outages.reasons(c, 1), 20, "n1 has no quorum")
     run_all(c, end_quorum, "quorum|majority", {"fsck|recover": "daemon is (running|using)"})
+
+
+@test(verify=False, limit=240)
+def commands_with_a_path_wait_only_for_the_first_quorum_of_a_mount(c):
+    def restart():
+        outages.paxfs(c, 1, "restart", "--timeout", 0, expect=None)
+
+    def begin(*words):
+        command = subprocess.Popen([PAXFS, *words], stdout=subprocess.DEVNULL, stderr=subprocess.PIPE, text=True)
+        cleanup.callback(command.kill)
+        return command
+
+    def check_waiting(*commands):
+        for command in commands:
+            said = command.stderr.readline()
+            check("no quorum, so the command is waiting" in said, "%s: %s" % (command.args, said))
+        outages.paxfs(c, 1, "snapshot", "create", "refused", expect=1) # the usual deadline passes
+        check(all(command.poll() is None for command in commands), "a command has ended without a quorum")
+        c.start(2)
+        for command in commands:
+            check(wait_end(command, 60) == 0, "%s: %s" % (command.args, command.stderr.read()))
+
+    outages.need_takeover()
+    taken, limited, plain = (c.mnt(1, name) for name in ("taken", "limited", "plain"))
+    run("mkdir", taken, limited, plain)
+    run(PAXFS, "quota", "set", taken, "--inodes", 100)
+    outages.paxfs(c, 1, "snapshot", "create", "old")
+    for k in 1, 2, 3:
+        c.kill(k)
+    run(PAXFS, "mount", c.state(1), c.mnt(1))
+    restart()
+    with contextlib.ExitStack() as cleanup:
+        check_waiting(begin("quota", "take", taken), begin("quota", "set", limited, "--inodes", "9"),
+                      begin("locks", "--break", c.mnt(1)), begin("quota", "list", taken),
+                      begin("snapshot", "restore", "old", plain, "--to", plain + ".old"),
+                      begin("bench", c.mnt(1), "--seconds", "1"))
+        c.kill(2)
+        restart()
+        said = run(PAXFS, "quota", "share", taken, expect=1).output
+        check("no quorum" in said and "waiting" not in said, said)
+
+        c.mount_with(1, "rw")
+        check_waiting(begin("quota", "share", taken))
 
 
 @test(verify=False)
