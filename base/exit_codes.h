@@ -80,7 +80,7 @@ enum mount_exit {
     MOUNT_SYSTEM = 2,      /* system error */
     MOUNT_INTERRUPTED = 8, /* interrupted */
     MOUNT_FSTAB = 16,      /* mounted, but /etc/fstab not updated */
-    MOUNT_FAILED = 32,     /* not mounted */
+    MOUNT_FAILED = 32,     /* not mounted, or the mount cannot work */
 };
 
 #endif

@@ -70,8 +70,11 @@ static bool may_lead_to_mount(const char *dir)
 
 static bool is_elsewhere(const struct host *h, char dir[MOUNT_DIR_SIZE])
 {
-    return find_in_fstab(h->state_dir, dir) && strcmp(dir, h->mount.dir) != 0 &&
-           !may_lead_to_mount(dir);
+    char listed[PATH_MAX];
+    for (unsigned i = 0; fstab_mount_point("/etc/fstab", h->state_dir, i, listed) == 0; i++)
+        if (strcmp(listed, h->mount.dir) == 0 || may_lead_to_mount(listed))
+            return false;
+    return find_in_fstab(h->state_dir, dir);
 }
 
 enum mounted mounted_check(const struct host *h, char dir[MOUNT_DIR_SIZE])

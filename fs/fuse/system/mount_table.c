@@ -162,6 +162,25 @@ int fstab_find(const char *path, const char *state_dir, char *dir)
     return find(path, &s) ? copy_path(dir, s.found.mnt_dir) : -ENOENT;
 }
 
+int fstab_mount_point(const char *path, const char *state_dir, unsigned index, char *dir)
+{
+    struct search s = {.state_dir = state_dir, .skip = index};
+    return find(path, &s) ? copy_path(dir, s.found.mnt_dir) : -ENOENT;
+}
+
+int fstab_find_in_use(const char *path, const char *state_dir, char *dir)
+{
+    char listed[PATH_MAX];
+    char real[PATH_MAX];
+    struct mountinfo mount;
+    int rc = fstab_find(path, state_dir, dir);
+    for (unsigned i = 0; rc == 0 && fstab_mount_point(path, state_dir, i, listed) == 0; i++)
+        if (mountinfo_resolve(listed, real) == 0 && mountinfo_at(real, &mount) == 0 &&
+            strcmp(mount.source, state_dir) == 0)
+            return copy_path(dir, real);
+    return rc;
+}
+
 bool fstab_options(const char *path, const char *state_dir, const char *dir, char *options,
                    size_t size)
 {

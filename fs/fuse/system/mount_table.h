@@ -26,6 +26,12 @@ bool fstab_has_source(const struct mntent *entry, const char *state_dir);
 
 /* Sets @dir to where @state_dir is mounted at each boot. Returns 0 or -ENOENT. */
 int fstab_find(const char *path, const char *state_dir, char *dir);
+/* Sets @dir to the mount point of entry number @index of @state_dir, from 0, even if that entry has
+ * `noauto`. Returns 0 or -ENOENT. */
+int fstab_mount_point(const char *path, const char *state_dir, unsigned index, char *dir);
+/* Like fstab_find(), but prefers an entry at which @state_dir has a mount, even a dead one. It
+ * follows links, so the daemon must not call it. */
+int fstab_find_in_use(const char *path, const char *state_dir, char *dir);
 /* Copies the options of the entry for both @state_dir and @dir, or else for one of them. Without
  * one, returns false and sets @options to "". */
 bool fstab_options(const char *path, const char *state_dir, const char *dir, char *options,

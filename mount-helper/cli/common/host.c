@@ -5,6 +5,7 @@
 #include <net/if.h>
 #include <netdb.h>
 #include <netinet/in.h>
+#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -96,6 +97,38 @@ int host_address(const char *peer, char out[ADDRESS_MAX + 1])
     snprintf(out, ADDRESS_MAX + 1, found.ss_family == AF_INET6 ? "[%s]:%s" : "%s:%s", ip,
              HOST_PORT);
     return 0;
+}
+
+/* DHCPv6 assigns addresses with a prefix of 128 bits, so at most 64 bits are compared. */
+static bool is_in_network(const struct sockaddr_storage *address, const struct ifaddrs *i)
+{
+    bool is_v6 = address->ss_family == AF_INET6;
+    size_t start =
+        is_v6 ? offsetof(struct sockaddr_in6, sin6_addr) : offsetof(struct sockaddr_in, sin_addr);
+    const uint8_t *wanted = (const uint8_t *)address, *own = (const uint8_t *)i->ifa_addr;
+    const uint8_t *mask = (const uint8_t *)i->ifa_netmask;
+    for (size_t k = start; k < start + (is_v6 ? 8 : 4); k++)
+        if ((wanted[k] ^ own[k]) & mask[k])
+            return false;
+    return true;
+}
+
+bool host_has_replaced(const char *address)
+{
+    struct sockaddr_storage wanted, own = {0};
+    struct ifaddrs *all;
+    bool has_same = false, has_other = false;
+    if (address_parse(address, &wanted) < 0 || getifaddrs(&all) < 0)
+        return false;
+    for (const struct ifaddrs *i = all; i; i = i->ifa_next) {
+        if (!i->ifa_addr || !i->ifa_netmask || i->ifa_addr->sa_family != wanted.ss_family)
+            continue;
+        memcpy(&own, i->ifa_addr, address_size(&wanted));
+        has_same |= address_is_same_ip(&own, &wanted); /* also a tentative IPv6 address */
+        has_other |= is_for_others(i->ifa_addr) && is_in_network(&wanted, i);
+    }
+    freeifaddrs(all);
+    return has_other && !has_same;
 }
 
 int host_try_listen(const char *state_dir, const char *address)

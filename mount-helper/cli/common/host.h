@@ -18,6 +18,9 @@ bool host_has_state(void);
  * that others can dial. */
 int host_address(const char *peer, char out[ADDRESS_MAX + 1]);
 
+/* Returns true if this host lacks the IP of @address, but has another one in the same network. */
+bool host_has_replaced(const char *address);
+
 /* Returns 0 if the daemon of @state_dir is running or could listen on @address, or -errno. */
 int host_try_listen(const char *state_dir, const char *address);
 /* The same check with an error message for @verb. @state_dir is the value of --state, or NULL. With

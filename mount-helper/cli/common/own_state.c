@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <limits.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -31,14 +32,24 @@ static bool find_same_node(char *out)
     return false;
 }
 
-bool own_state_default(char *out)
+static bool find_only_source(char *out)
 {
     struct config c;
     char source[PATH_MAX];
+    char real[PATH_MAX];
+    if (fstab_source(FSTAB, 0, source) < 0 || !load(source, &c) || !realpath(source, out))
+        return false;
+    for (unsigned i = 1; fstab_source(FSTAB, i, source) == 0; i++)
+        if (!realpath(source, real) || strcmp(real, out) != 0)
+            return false;
+    return true;
+}
+
+bool own_state_default(char *out)
+{
     if (host_has_state())
         return find_same_node(out) || realpath(HOST_STATE_DIR, out);
-    return fstab_source(FSTAB, 1, source) == -ENOENT && fstab_source(FSTAB, 0, source) == 0 &&
-           load(source, &c) && realpath(source, out);
+    return find_only_source(out);
 }
 
 /* @wanted has the cluster ID, and a node ID unless that is 0. */

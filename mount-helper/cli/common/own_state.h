@@ -8,8 +8,8 @@
 #include <stdint.h>
 
 /* Finds the default state directory. That is HOST_STATE_DIR, unless /etc/fstab mounts the same node
- * from another directory, or HOST_STATE_DIR has no state and /etc/fstab has exactly one paxfs
- * entry. Returns false if there is none. */
+ * from another directory, or HOST_STATE_DIR has no state and /etc/fstab names exactly one state
+ * directory. Returns false if there is none. */
 bool own_state_default(char *out);
 
 /* Finds the state directory of cluster @cluster_id among the caller's mounts, the entries of

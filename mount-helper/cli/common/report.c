@@ -249,8 +249,8 @@ static int print_status(void *target)
     }
     if (t->is_public)
         return public_status_print(stdout, t->dir, t->arguments.json);
-    if (access(t->dir, X_OK) < 0 && errno == EACCES && fstab_find("/etc/fstab", t->dir, dir) == 0 &&
-        mountinfo_at(dir, &mount) < 0) {
+    if (access(t->dir, X_OK) < 0 && errno == EACCES &&
+        fstab_find_in_use("/etc/fstab", t->dir, dir) == 0 && mountinfo_at(dir, &mount) < 0) {
         complain("status: %s is in /etc/fstab but is not mounted; for the remedy, run the command "
                  "as root",
                  dir);

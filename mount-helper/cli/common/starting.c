@@ -10,6 +10,7 @@
 
 #include "base/escape.h"
 #include "mount-helper/cli/common/asking.h"
+#include "mount-helper/cli/common/host.h"
 #include "mount-helper/cli/common/report.h"
 #include "mount-helper/complain.h"
 #include "mount-helper/containers.h"
@@ -78,7 +79,7 @@ int starting_mount(const char *state_dir)
 {
     char dir[PATH_MAX];
     bool is_listed = geteuid() == 0 && !config_is_arbiter(state_dir) &&
-                     fstab_find("/etc/fstab", state_dir, dir) == 0;
+                     fstab_find_in_use("/etc/fstab", state_dir, dir) == 0;
     bool has_dir = is_listed || kept_options_last_dir(state_dir, dir);
     enum mount_state state = has_dir ? mounting_state(dir, state_dir) : MOUNT_NONE;
     bool mounts = is_listed ? state != MOUNT_OURS : state == MOUNT_DEAD;
@@ -102,6 +103,22 @@ static bool has_own_problem(const msgpack_object *status)
            asking_has_reason(status, "address_lost");
 }
 
+/* Prints an error and returns true if the host cannot work because its address was replaced. */
+static bool report_changed_address(const char *verb, const char *state_dir,
+                                   const msgpack_object *status)
+{
+    struct config config;
+    char move[CONFIG_MOVE_SIZE];
+    if (!asking_has_reason(status, "address_lost") || report_is_participating(status) ||
+        !asking_has_lost_address(state_dir, &config) || !host_has_replaced(config_local(&config)))
+        return false;
+    fflush(stdout);
+    complain("%s: cannot listen on %s, because this host now has another address in that network; "
+             "assign the previous address, or register the new one: %s",
+             verb, config_local(&config), config_advise_move(&config, move));
+    return true;
+}
+
 int starting_report(const char *verb, const char *state_dir)
 {
     struct admin_response status;
@@ -111,7 +128,10 @@ int starting_report(const char *verb, const char *state_dir)
     bool is_impaired = has_own_problem(&status.result);
     if (is_impaired)
         render_reasons(stdout, &status.result);
+    bool has_moved = report_changed_address(verb, state_dir, &status.result);
     admin_response_deinit(&status);
+    if (has_moved)
+        return -EADDRNOTAVAIL;
     if (!is_impaired && report_quorum(state_dir, CONNECTS_MS))
         (void)asking_catch_up(state_dir); /* it may have been fenced while it was down */
     char dir[PATH_MAX];

@@ -7,7 +7,8 @@
 int starting_daemon(const char *verb, const char *state_dir);
 /* Mounts the entry of @state_dir in /etc/fstab, or replaces its dead mount, and then reports. */
 int starting_mount(const char *state_dir);
-/* Prints the state of a host that has just started. Fails if every call on its mount fails. */
+/* Prints the state of a host that has just started. Fails if every call on its mount fails, or if
+ * its address has changed. The daemon and the mount then stay, because the address may return. */
 int starting_report(const char *verb, const char *state_dir);
 
 #endif

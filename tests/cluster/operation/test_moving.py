@@ -53,7 +53,7 @@ def a_clone_is_told_how_to_join_and_cannot_take_the_place_of_its_original(c):
             run("cp", "-aT", root_of(original) + path, root_of(clone) + path)
         original.run("paxfs start")
         await_fine([first, second, original])
-        for command, code in ("paxfs status", 3), ("mkdir -p /srv/shared && paxfs start", 0), ("paxfs status", 2):
+        for command, code in ("paxfs status", 3), ("mkdir -p /srv/shared && paxfs start", 1), ("paxfs status", 2):
             output = " ".join(clone.run(command, expect=code).output.split())
             check("If this host is a clone of n3" in output and "paxfs member add NEW" in output, output)
         clone.run("timeout -s KILL 2 cat /srv/shared/file", expect=137)
@@ -85,6 +85,49 @@ def a_host_mounts_before_it_has_its_address_and_works_when_the_address_arrives(c
 
 
 @host_test
+def start_and_mount_fail_if_the_address_has_changed_but_not_if_it_is_late(c):
+    with cluster(c, 2) as (first, second):
+        second.run("paxfs stop")
+        set_address(second, "10.0.1.2") # another network, as before a VPN is up
+        second.run("paxfs start && paxfs mount /srv/shared && paxfs stop")
+        set_address(second, "10.0.0.12")
+        for command, code in ("paxfs start", 1), ("paxfs start", 1), ("paxfs stop && paxfs mount /srv/shared", 32):
+            output = second.run(command, expect=code).output
+            check("cannot listen on 10.0.0.2:7600" in output, output)
+        second.run("paxfs stop; paxfs start || paxfs member set-addr n2 10.0.0.12:7600")
+        check(second.run("cat /srv/shared/file").output == "hello\n", "the host has not returned")
+        check("10.0.0.12:7600" in first.run("paxfs member ls").output, "the address is not registered")
+        second.run("paxfs start")
+
+
+@host_test
+def start_fails_if_an_ipv6_address_has_changed_but_not_if_it_is_tentative(c):
+    with Network(c, 1) as network:
+        host, = network.hosts
+        host.run("ip address add fd00::1/64 dev eth0 nodad")
+        found([host], "--listen '[fd00::1]:7600'")
+        host.run("paxfs stop && ip address del fd00::1/64 dev eth0 && ip address add fd00::2/128 dev eth0 nodad")
+        host.run("paxfs start", expect=1)
+        host.run("echo 1000 >/proc/sys/net/ipv6/conf/eth0/dad_transmits && ip address add fd00::1/64 dev eth0")
+        check("address_lost" in host.run("paxfs start").output, "the address is not tentative")
+        host.run("ip address del fd00::1/64 dev eth0; paxfs start || paxfs member set-addr n1 '[fd00::2]:7600'")
+        host.run("touch /srv/shared/moved")
+
+
+@host_test
+def any_entry_of_a_state_directory_in_fstab_may_be_the_mounted_one(c):
+    with cluster(c, 1) as (host,):
+        host.run("mkdir /srv/first && echo '/var/lib/paxfs /srv/first paxfs _netdev 0 0' >/etc/fstab")
+        wait_until(lambda: host.status()["health"] == "degraded", 10, "the unlisted mount is reported")
+        host.run("echo '/var/lib/paxfs /srv/shared paxfs _netdev 0 0' >>/etc/fstab")
+        await_fine([host])
+        check("/srv/shared is mounted" in host.run("paxfs start").output, "start has chosen the first entry")
+
+        host.run("paxfs stop && mv /var/lib/paxfs /mnt/state && sed -i 's,/var/lib/paxfs,/mnt/state,' /etc/fstab")
+        host.run("paxfs start && cat /srv/first/file")
+
+
+@host_test
 def a_sole_voter_without_its_address_accepts_no_change_and_waits_for_its_port(c):
     with cluster(c, 1) as (host,):
         host.run("paxfs stop && ip address flush dev eth0 && paxfs start")
@@ -96,7 +139,8 @@ def a_sole_voter_without_its_address_accepts_no_change_and_waits_for_its_port(c)
             wait_until(lambda: "listen_failed" in str(host.status()["reasons"]), 10, "the port is reported")
         check(host.run("cat /srv/shared/file").output == "hello\n", "the file is missing")
 
-        host.run("paxfs stop && ip address flush dev eth0 && ip address add 10.0.0.11/24 dev eth0 && paxfs start")
+        host.run("paxfs stop && ip address flush dev eth0 && ip address add 10.0.0.11/24 dev eth0")
+        host.run("paxfs start", expect=1)
         host.run("paxfs init --listen 10.0.0.11 && touch /srv/shared/moved")
 
 

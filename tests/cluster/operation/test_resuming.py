@@ -38,7 +38,7 @@ def boot_with_address(host, address):
     host.run("paxfs stop && ip address flush dev eth0 && ip address add %s/24 dev eth0" % address)
     status = json.loads(host.run("paxfs status --json 2>/dev/null", expect=3).output)
     check(status["health"] == "no daemon" and status["reasons"][0]["code"] == "address_lost", status)
-    check("set-addr" in host.run("paxfs start").output, "the daemon names no remedy")
+    check("set-addr" in host.run("paxfs start", expect=1).output, "the daemon names no remedy")
 
 
 @test(nodes=1, up=False, verify=False)

@@ -270,6 +270,6 @@ def an_arbiter_follows_the_advice_from_its_join_to_a_new_address(c):
         await_arbiter("10.0.0.23:7600")
         arbiter.paxfs(3, "stop")
         arbiter.sh("ip address flush dev eth0 && ip address add 10.0.0.33/24 dev eth0")
-        arbiter.paxfs(3, "start")
+        arbiter.paxfs(3, "start", 1)
         set_address(first, set_address(arbiter, arbiter.remedy(3, "address_lost"), "10.0.0.33:7600"), "")
         await_arbiter("10.0.0.33:7600")
