@@ -7,6 +7,7 @@
 #include "base/clock.h"
 #include "base/exit_codes.h"
 #include "mount-helper/cli/common/asking.h"
+#include "mount-helper/cli/common/print.h"
 #include "mount-helper/cli/common/starting.h"
 #include "mount-helper/complain.h"
 #include "mount-helper/daemon.h"
@@ -137,7 +138,7 @@ int moving_check_join(const char *state_dir, const struct config *c, const char 
                     listen ? " " : "", advertise));
         return -EEXIST;
     }
-    if (differs && listen && is_running)
+    if (differs && listen && is_running && !print_is_discarded())
         complain("warning: --listen is ignored because %s has already joined; run: %s", c->name,
                  COMMAND("member set-addr %s %s", c->name, e->local));
     if (is_running)
@@ -195,7 +196,8 @@ static bool finish_running(const struct config *previous, const struct endpoint 
 {
     if (!previous->local[0] && !endpoint_is_translated(e))
         return false;
-    (void)fprintf(stderr, "%s listens on %s\n", previous->name, e->local); /* stdout may be JSON */
+    if (!print_is_discarded()) /* stdout may be JSON */
+        (void)fprintf(stderr, "%s listens on %s\n", previous->name, e->local);
     if (previous->is_arbiter)
         suggest_other_member(previous->name, e->advertised);
     return previous->is_arbiter;

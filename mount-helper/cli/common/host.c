@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "base/escape.h"
+#include "mount-helper/cli/common/print.h"
 #include "mount-helper/complain.h"
 #include "mount-helper/daemon.h"
 #include "fs/fuse/system/mountinfo.h"
@@ -165,10 +166,18 @@ uint64_t host_capacity(const char *dir)
     return bytes ? bytes : 1;
 }
 
+static bool is_quiet_repetition(const char *state_dir, const char *address)
+{
+    struct config earlier;
+    char error[CONFIG_ADVICE_SIZE];
+    return print_is_discarded() && config_load(state_dir, &earlier, error, sizeof error) == 0 &&
+           strcmp(config_local(&earlier), address) == 0;
+}
+
 bool host_can_listen(const char *verb, const char *state_dir, const char *address)
 {
     int rc = host_try_listen(state_dir ? state_dir : HOST_STATE_DIR, address);
-    if (state_dir && rc == -EADDRNOTAVAIL)
+    if (state_dir && rc == -EADDRNOTAVAIL && !is_quiet_repetition(state_dir, address))
         complain("warning: this host does not have the address %s, which its daemon needs to work. "
                  "If other hosts dial it through address translation (NAT), give it with "
                  "--advertise",

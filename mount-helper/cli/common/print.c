@@ -2,6 +2,8 @@
 
 #include <errno.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/assert.h"
 #include "base/limits.h"
@@ -41,9 +43,16 @@ void print_setting(print_value *print, const msgpack_object *value, bool is_chan
         print_if_unchanged(is_changed);
 }
 
+bool print_is_discarded(void)
+{
+    struct stat out, null;
+    return fstat(STDOUT_FILENO, &out) == 0 && S_ISCHR(out.st_mode) &&
+           stat("/dev/null", &null) == 0 && out.st_rdev == null.st_rdev;
+}
+
 void print_if_unchanged(bool is_changed)
 {
-    if (!is_changed)
+    if (!is_changed && !print_is_discarded())
         complain("nothing was changed");
 }
 

@@ -16,6 +16,9 @@ int print_packed(FILE *out, struct buffer *packed, print_value *print);
 void print_setting(print_value *print, const msgpack_object *value, bool is_changed);
 /* The same report for text. It goes to stderr, because scripts parse stdout. */
 void print_if_unchanged(bool is_changed);
+/* Returns true if stdout is /dev/null. A successful repetition then omits its remarks on stderr,
+ * which cron would mail. */
+bool print_is_discarded(void);
 /* Flushes stdout. If any output was lost, complains on behalf of @command and returns -errno. */
 int print_finish(const char *command);
 

@@ -131,6 +131,9 @@ def a_forgotten_option_is_made_up_for_as_advised(c):
         second.run("paxfs member set-addr n2 --advertise 192.0.2.2")
         await_addresses(hosts, PUBLIC[:2])
         second.run(join + " --advertise 192.0.2.2")
+        for line in join + " --listen 10.2.0.2:7700", "paxfs member set-addr n2 --advertise 192.0.2.2":
+            output = second.run(line + " >/dev/null").output
+            check(not output, "cron would mail: " + output)
         check_doctor(second)
 
 
@@ -139,6 +142,9 @@ def an_address_that_the_host_lacks_causes_a_warning(c):
     with Cloud(c, 1) as cloud:
         output = cloud.hosts[0].run("paxfs init --state /root/state --listen 192.0.2.1").output
         check("does not have the address " + PUBLIC[0] in output and "--advertise" in output, output)
+        first, repeated = (cloud.hosts[0].run("paxfs init --state /root/other --listen 192.0.2.1 >/dev/null").output
+                           for _ in range(2))
+        check("does not have the address" in first and not repeated, first + repeated)
 
 
 @host_test

@@ -160,6 +160,22 @@ def commands_that_set_something_report_whether_it_changed(c):
     check(reports == [False, True, False], str(reports))
 
 
+@test(nodes=1)
+def a_repeated_command_is_silent_if_its_output_is_discarded(c):
+    def mail(words):
+        return run("sh", "-c", '"$@" >/dev/null', "sh", PAXFS, *words.split(), "--state", c.state(1)).output
+
+    os.mkdir(c.mnt(1, "d"))
+    run("mount", "--mkdir", "-t", "tmpfs", "none", c.dir + "/disk")
+    for words in ("volume create v", "volume resize v 1G", "volume access v shared", "volume retention 2d",
+                  "config set lock-timeout 60", "config set log-level warn", "quota set %s --bytes 1G" % c.mnt(1, "d"),
+                  "snapshot schedule daily=2", "snapshot access group 1", "ahead off", "notify off", "upgrade finish",
+                  "start", "backup init %s/disk/backups" % c.dir):
+        mail(words)
+        text = mail(words)
+        check(not text, "%s prints: %s" % (words, text))
+
+
 @test()
 def a_host_can_stop_only_if_the_others_can_spare_it(c):
     def status(k, *options, expect=0):
