@@ -56,7 +56,7 @@ enum {
 enum {
     BACKUP_RUN_DONE = 0,    /* success */
     BACKUP_RUN_FAILED = 1,  /* no backup was added, or prune could not run */
-    BACKUP_RUN_WARNING = 2, /* done, but a problem was found; run counts each loss only once */
+    BACKUP_RUN_WARNING = 2, /* done, but a problem was found; run counts damage only once */
 };
 
 /* paxfs backup verify, paxfs backup list */

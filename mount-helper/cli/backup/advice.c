@@ -30,6 +30,20 @@ size_t advice_on_losses(const struct catalog *c)
     return lost;
 }
 
+bool advice_on_missing(const struct catalog *c)
+{
+    bool has_missing = false;
+    for (size_t i = 0; i < c->count; i++)
+        has_missing |= c->entries[i].is_kept && c->entries[i].is_missing;
+    if (has_missing)
+        complain("backup: the new backup is good, but every run exits with 2 while a kept backup "
+                 "is missing, so that a script that mirrors %s does not delete the last copy. To "
+                 "end this, fetch that backup from the mirror, or give it up with the prune "
+                 "command above",
+                 c->dir->path);
+    return has_missing;
+}
+
 static bool has_expired_file(const struct catalog *c)
 {
     for (size_t i = 0; i < c->count; i++)

@@ -6,7 +6,6 @@
 #include <unistd.h>
 
 #include "base/disk.h"
-#include "mount-helper/complain.h"
 
 #define SUFFIX ".lost"
 
@@ -54,10 +53,6 @@ bool known_losses_update(const struct catalog *c)
             continue;
         has_new = true;
         catalog_create_mark(c, mark);
-        if (i < c->count && c->entries[i].is_missing)
-            complain("backup: warning: later runs will succeed without %s. If a script mirrors %s, "
-                     "fetch that backup from the mirror before the script deletes it there",
-                     c->entries[i].name, c->dir->path);
     }
     return has_new;
 }

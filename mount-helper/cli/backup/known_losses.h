@@ -1,8 +1,9 @@
 /* mount-helper/cli/backup/known_losses.h: the lost backups that a run has already reported.
  *
- * Only the run that finds a loss fails. Otherwise one damaged file would stop whatever depends on a
+ * Only the run that finds damage fails. Otherwise one damaged file would stop whatever depends on a
  * successful run, such as the copy of all new backups to another site. An empty file NAME.lost
- * records the report, for as long as the backup NAME is kept and cannot be restored. */
+ * records the report, for as long as the backup NAME is kept and cannot be restored. A missing
+ * file fails every run, but has a mark too, because mirror scripts read the marks. */
 #ifndef MOUNT_HELPER_CLI_BACKUP_KNOWN_LOSSES_H
 #define MOUNT_HELPER_CLI_BACKUP_KNOWN_LOSSES_H
 

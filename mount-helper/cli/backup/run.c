@@ -283,6 +283,7 @@ static int perform(struct run *r, bool is_full)
     if (rc < 0)
         return BACKUP_RUN_FAILED;
     c->has_found_damage |= known_losses_update(c);
+    has_problem |= advice_on_missing(c);
     r->cause = "a backup was added, but a later step failed";
     return has_problem || c->has_found_damage ? BACKUP_RUN_WARNING : BACKUP_RUN_DONE;
 }

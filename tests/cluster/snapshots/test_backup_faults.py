@@ -150,7 +150,7 @@ def a_run_reports_a_full_disk_at_whichever_step_it_fills(c):
 
 
 @test(nodes=1)
-def only_the_run_that_finds_a_lost_backup_fails_and_the_status_keeps_reporting_it(c):
+def only_the_run_that_finds_damage_fails_but_every_run_that_misses_a_file(c):
     d = Directory(c, "--keep", "last=99")
     for arguments in (), (), ("--full",), ("--full",):
         d.back_up(*arguments)
@@ -162,7 +162,7 @@ def only_the_run_that_finds_a_lost_backup_fails_and_the_status_keeps_reporting_i
         spoil(file)
         before = tree_of(d.path)
         check(d.listed()[index]["state"] == state and tree_of(d.path) == before, d.listed())
-        for code in 2, 0, 0:
+        for code in (2, 2, 2) if state == "missing" else (2, 0, 0):
             check_says(d.back_up(expect=code), "%s is %s" % (file, state))
             await_report(c, 1, d, True)
         shutil.copy(saved, file)
@@ -185,7 +185,7 @@ def only_the_run_that_finds_a_lost_backup_fails_and_the_status_keeps_reporting_i
     d.check_clean()
 
     for file in d.files()[0], d.files()[-1]: # a second loss is new too
-        os.unlink(file)
+        flip(file, 3000)
         d.back_up(expect=2)
         d.back_up()
 

@@ -59,12 +59,75 @@ def the_rclone_recipe_copies_new_backups_and_keeps_the_copies_of_lost_ones(c):
     os.truncate(d.files()[2], 100)
     os.unlink(d.files()[0])
     check_says(d.back_up(expect=2), "fetch that backup from the mirror")
-    d.back_up()
+    d.back_up(expect=2)
     recipe.run(0)
     recipe.run(1)
     d.path, = glob.glob(c.dir + "/fetched/*")
     d.check_has("1.0 1.1 2.0 3.0 3.1")
     run(PAXFS, "backup", "verify", d.path)
+
+
+# The recipe in the manual of 0.14.1.
+UNFILTERED_MIRROR = """cd paxfs
+id=$(sed -n 's/^id=//p' paxfs-backups)
+flock paxfs-backups.lock rclone sync --immutable --include '/*.pax' . "offsite:paxfs/${id:?}"
+"""
+
+
+def check_mirror_of_missing_files(c, script=None):
+    recipe = Recipe(c, "Remote copies with rclone")
+    recipe.environment.update(RCLONE_CONFIG_OFFSITE_TYPE="alias", RCLONE_CONFIG_OFFSITE_REMOTE=c.dir + "/remote")
+    d = Directory(c, "--keep", "last=99", "--full-every", 1, name="paxfs")
+
+    def run_service(*codes):
+        for code in codes:
+            result = d.back_up(expect=code)
+            if code == 0:
+                recipe.shell(script or recipe.blocks[0], expect=None)
+        return result
+
+    def copies_of(file):
+        return glob.glob("%s/remote/paxfs/*/%s" % (c.dir, os.path.basename(file)))
+
+    run_service(0, 0)
+    fetched, abandoned = d.files()
+    os.unlink(fetched)
+    pathlib.Path(fetched + ".lost").touch() # as 0.14.2 leaves it
+    check_says(run_service(2, 2), fetched + " is missing", "every run exits with 2")
+    d.check_has("2.0 3.0 4.0")
+    run("cp", "-p", *copies_of(fetched), fetched)
+    run_service(0)
+    d.check_clean()
+
+    os.truncate(abandoned, 3000)
+    run_service(2, 0)
+    os.unlink(abandoned)
+    run_service(2)
+    d.command("prune", expect=2)
+    check_says(run_service(2), "paxfs backup prune %s --lost" % d.path)
+    run(PAXFS, "backup", "verify", *copies_of(abandoned))
+    d.command("prune", "--lost")
+    run_service(0)
+    d.check_clean()
+
+    expiring = d.files()[-1]
+    os.unlink(expiring)
+    d.command("init", "--keep", "last=3")
+    run_service(2, 2)
+    run(PAXFS, "backup", "verify", *copies_of(expiring))
+    run_service(0)
+    d.check_clean()
+    check(not copies_of(expiring) and all(map(copies_of, d.files())), "the mirror has not caught up")
+
+
+@test(nodes=1)
+def the_rclone_recipe_pauses_until_a_missing_backup_is_back_given_up_or_expired(c):
+    check_mirror_of_missing_files(c)
+
+
+@test(nodes=1)
+def the_rclone_recipe_of_0_14_1_keeps_the_copy_of_a_missing_backup(c):
+    check_mirror_of_missing_files(c, UNFILTERED_MIRROR)
 
 
 def back_up_twice_and_restore(c, program, init):

@@ -174,7 +174,7 @@ class Simulation:
             check(result.code == 1 and (fault in ("unmounted", "stopped") or self.is_full), result)
         elif lost:
             check(all(name in result.output for name in lost), result)
-            if lost - reported:
+            if lost - reported or lost - self.present():
                 check(result.code == 2, result)
             elif not fault and not self.is_full and self.last_code != 1: # no damage since the last complete run
                 check(result.code == 0, result)
