@@ -22,6 +22,7 @@ BuildRequires:  pkgconfig(libmicrohttpd)
 BuildRequires:  pkgconfig(json-c)
 BuildRequires:  pkgconfig(libnghttp2)
 BuildRequires:  pkgconfig(libprotobuf-c)
+BuildRequires:  pkgconfig(libseccomp)
 BuildRequires:  protobuf-c-compiler
 BuildRequires:  pkgconfig(libuv)
 BuildRequires:  pkgconfig(libxxhash)

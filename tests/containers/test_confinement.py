@@ -1,9 +1,9 @@
-"""The jobs of the plugin and the driver that need the capabilities and system calls that their units allow."""
+"""The plugin and the driver confine themselves, can still do their jobs, and leave the commands of drop-ins alone."""
 import contextlib
 
 from testbed import cluster, test # first: it finds the next ones
 from csi_client import Client, capability
-from harness import check
+from harness import check, wait_until
 from test_plugin_protocol import call, use_volume
 
 VOLUMES = "/srv/shared/volumes"
@@ -17,6 +17,18 @@ mknod device c 1 3; mkfifo pipe; ln -s pipe link; chown -h 1000 link; ln set-ids
 """
 DESCRIBE = ("find . -mindepth 1 | sort | xargs stat -c '%n %F %a %u %g %h %t:%T %Y' && "
             "getfattr -hd -m - $(find * | sort)")
+COMMANDS = """[Service]
+ExecStartPre=mount -t tmpfs none /mnt
+ExecStartPre=+touch /mnt/privileged
+ExecStartPre=chroot / setpriv --reuid 1000 renice -n 1 -p 0
+ExecStartPre=cp /proc/self/status /mnt/status
+ExecStopPost=umount /mnt
+"""
+OWN_FILTER = "[Service]\nSystemCallFilter=~capset seccomp\n"
+
+
+def status_field(host, directory, name):
+    return host.run("grep ^%s: %s/status" % (name, directory)).output.split()[1]
 
 
 def check_copy(host, name):
@@ -30,12 +42,19 @@ def host_with_unit(unit):
     with cluster(1) as network:
         host, = network.hosts
         host.run("set -e; paxfs volume create source --size 10M; cd %s/source/data; %s" % (VOLUMES, FILES))
-        host.run("systemctl start " + unit)
+        host.write("/etc/systemd/system/%s.service.d/test.conf" % unit, COMMANDS)
+        host.run("systemctl daemon-reload && systemctl start " + unit)
+        check(status_field(host, "/mnt", "CapBnd") == status_field(host, "/proc/1", "CapBnd"),
+              "the command of a drop-in lacks capabilities")
         process = "/proc/$(systemctl show -P MainPID %s)" % unit
         host.run("test %s/ns/mnt -ef /proc/1/ns/mnt" % process)
-        mask = int(host.run("grep CapBnd %s/status" % process).output.split()[1], 16)
-        check(bin(mask).count("1") <= 9, "the capabilities are %x" % mask)
+        inherited = int(status_field(host, "/mnt", "Seccomp_filters"))
+        wait_until(lambda: int(status_field(host, process, "Seccomp_filters")) > inherited, 10, "it adds a filter")
+        for name in "CapBnd", "CapPrm":
+            mask = int(status_field(host, process, name), 16)
+            check(bin(mask).count("1") <= 9, "the capabilities are %x" % mask)
         yield host
+        host.run("systemctl stop %s && test ! -e /mnt/status" % unit)
 
 
 @test
@@ -66,3 +85,14 @@ def the_confined_driver_copies_every_kind_of_file_and_mounts_for_a_group():
             driver.call("DeleteVolume", "FAILED_PRECONDITION", volume_id="clone")
             driver.call("NodeUnpublishVolume", volume_id="clone", target_path=target)
         driver.call("DeleteVolume", volume_id="clone")
+
+
+@test
+def the_plugin_runs_under_a_filter_that_prevents_its_confinement():
+    with cluster(1) as network:
+        host, = network.hosts
+        for name, action in ("killing", ""), ("refusing", "SystemCallErrorNumber=EPERM\n"):
+            host.write("/etc/systemd/system/paxfs-docker.service.d/test.conf", OWN_FILTER + action)
+            host.run("systemctl daemon-reload && systemctl restart paxfs-docker")
+            use_volume(host, name)
+        wait_until(lambda: host.log().count("cannot drop capabilities") == 2, 10, "each start warns")

@@ -453,7 +453,9 @@ User=root
 Environment=RCLONE_CONFIG_OFFSITE_TYPE=alias RCLONE_CONFIG_OFFSITE_REMOTE=/root/remote
 ExecStartPre=mount --bind /root/disk /home/user
 ExecStartPost=/root/copy
-ExecStartPost=bash -c 'echo >/dev/tcp/127.0.0.1/7601 && ! grep -qx Seccomp:.0 /proc/self/status'
+ExecStartPost=bash -c 'echo >/dev/tcp/127.0.0.1/7601 && grep -qx Seccomp:.0 /proc/self/status'
+ExecStartPost=bash -c 'cmp <(grep CapBnd /proc/1/status) <(grep CapBnd /proc/self/status)'
+ExecStartPost=setarch --addr-no-randomize true
 ExecStartPost=+grep -qx Seccomp:.0 /proc/self/status
 ExecStopPost=umount /home/user
 """
@@ -471,6 +473,10 @@ def the_confined_backup_service_writes_below_home_and_runs_the_commands_of_a_dro
         machine.run("systemctl daemon-reload && systemctl start {0} || ! journalctl -u {0}".format(unit))
         machine.run("! mountpoint /home/user && paxfs backup extract remote/paxfs/*/*.pax /file --to out && "
                     "grep saved out/file")
+        machine.run("rm disk/paxfs/*.pax && ! systemctl start {0} && ! systemctl start {0} && "
+                    "test $(systemctl show -P ExecMainStatus {0}) = 2".format(unit))
+        machine.run("cp -p remote/paxfs/*/000001-*.pax disk/paxfs && systemctl start %s && "
+                    "ls remote/paxfs/*/000002-002-*.pax" % unit)
 
 
 def a_path_unit_reacts_to_an_edit_on_another_host(package):

@@ -14,6 +14,7 @@
 #include "base/log.h"
 #include "base/quantity.h"
 #include "mount-helper/complain.h"
+#include "volumes/confinement.h"
 #include "volumes/csi/decode.h"
 #include "volumes/csi/server.h"
 
@@ -145,6 +146,7 @@ int main(int argc, char **argv)
     int stop_fd = open_stop_signals();
     if (!read_settings(argc, argv, &settings) || !open_endpoint(&settings.listeners[0]))
         return EXIT_FAILED;
+    confinement_enter("paxfs-csi", CONFINEMENT_BIND_MOUNTS);
     struct csi_calls calls = {
         .driver = &settings.driver,
         .timeout_ns = ((uint64_t)settings.volumes.timeout_ms + GRACE_MS) * 1000000,

@@ -17,6 +17,7 @@
 #include "base/exit_codes.h"
 #include "base/descriptor.h"
 #include "base/quantity.h"
+#include "volumes/confinement.h"
 #include "volumes/docker/server.h"
 
 #define DEFAULT_SOCKET "/run/docker/plugins/paxfs.sock"
@@ -210,6 +211,7 @@ int main(int argc, char **argv)
                                         : "run as root, or pass another --socket");
         return EXIT_FAILED;
     }
+    confinement_enter("paxfs-docker", CONFINEMENT_NO_MOUNTS);
     if (!serve(config, listener, name_cache)) {
         fprintf(stderr,
                 "paxfs-docker: cannot start; check its limits on memory, threads and files\n");

@@ -1,10 +1,12 @@
 #include "mount-helper/cli/backup/verbs.h"
 
 #include <string.h>
+#include <sys/prctl.h>
 
 #include "base/arguments.h"
 #include "base/escape.h"
 #include "base/exit_codes.h"
+#include "base/privileges.h"
 #include "mount-helper/cli/backup/advice.h"
 #include "mount-helper/cli/backup/list.h"
 #include "mount-helper/cli/backup/monitoring.h"
@@ -68,6 +70,18 @@ static int init(int argc, char **argv)
     return rc < 0 ? EXIT_FAILED : EXIT_FINE;
 }
 
+/* Under an administrator's system call filter, capset could kill the process. A failure must not
+ * prevent the backup. */
+static void drop_capabilities(void)
+{
+    const uint64_t unused = PRIVILEGE(CAP_AUDIT_CONTROL) | PRIVILEGE(CAP_AUDIT_READ) |
+                            PRIVILEGE(CAP_MAC_ADMIN) | PRIVILEGE(CAP_MAC_OVERRIDE) |
+                            PRIVILEGE(CAP_SYS_PACCT) | PRIVILEGE(CAP_SYS_RAWIO) |
+                            PRIVILEGE(CAP_SYS_TTY_CONFIG);
+    if (prctl(PR_GET_SECCOMP, 0, 0, 0, 0) <= 0)
+        (void)privileges_restrict(~unused, ~unused);
+}
+
 static int run(int argc, char **argv)
 {
     const char *state = NULL;
@@ -79,6 +93,7 @@ static int run(int argc, char **argv)
         {"help", 'h', .print = usage},
     };
     const char *path = read_operand(argc, argv, options);
+    drop_capabilities();
     if (state && locate_state_dir(state, state_dir) < 0)
         return BACKUP_RUN_FAILED;
     struct backup_dir d;
