@@ -46,6 +46,7 @@ struct passing {
     struct request **list, *prev, *next; /* the list in which it waits; NULL: none */
     bool has_waited;
     uint64_t last_buffer;      /* of streams, when it was submitted */
+    uint32_t load_size;        /* its part of the load (fs/writebehind/own_load.h) */
     uint32_t fetches;          /* the chunks for which it has waited, on a light member */
     bool expects_fsync;        /* a write that an fsync will probably follow */
     bool is_inherited;         /* the previous daemon had submitted it as a synchronous change */

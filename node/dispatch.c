@@ -213,7 +213,9 @@ static void on_tick(uv_timer_t *handle)
         {changes_tick, PART(changes), WITH_CORE},
         {admission_tick, PART(admissions), WITH_CORE},
         {tick_levels, PART(host), WITH_CORE},
+        {buffer_inquiry_tick, PART(recalls.inquiry), WITH_CORE},
         {returned_tick, PART(returned), WITH_CORE},
+        {returned_continue, PART(returned), ALWAYS},
         {permit_tick, PART(permit), WITH_CORE},
         {tick_ahead, PART(host), WITH_CORE},
         {flush_core, PART(host), WITH_CORE},
@@ -426,6 +428,7 @@ void dispatch_message(void *node, uint32_t seat, const struct peer_message *m)
         {PEER_TRACE, trace_on_message, PART(traces), 0},
         {PEER_REPORT_GET, reports_on_message, PART(reports), 0},
         {PEER_REPORT, reports_on_message, PART(reports), 0},
+        {PEER_REPORT, buffer_inquiry_on_report, PART(recalls.inquiry), ALSO_PAUSED},
     };
     struct node *n = node;
     if (n->host.is_copy)

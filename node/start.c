@@ -190,8 +190,8 @@ void node_init(struct node *n)
     n->pending_space.reports = &n->inode_reports;
     n->permit.recalls = n->changes.recalls = n->promotion.recalls = &n->recalls;
     n->returned = (struct returned){.host = h, .recalls = &n->recalls};
-    n->backups.end_terms = returned_are_applied;
-    n->backups.context = &n->returned;
+    n->recalls.inquiry.host = h;
+    n->backups.returned = &n->returned;
     n->tree_streams.backups = &n->backups;
     n->jobs = (struct job_service){.host = h, .streams = &n->tree_streams};
     n->tree_snapshot_requests.returned = n->tree_snapshot_schedule.returned = &n->returned;

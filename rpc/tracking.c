@@ -47,3 +47,10 @@ const struct transit *transport_transit(struct transport *t, bool polls, uint64_
     }
     return &t->transit;
 }
+
+uint64_t transport_stall_ns(const struct transport *t, uint32_t member)
+{
+    const struct connection *c = t->peers[member].live;
+    int fd;
+    return c && uv_fileno((const uv_handle_t *)&c->tcp, &fd) == 0 ? delivery_stall_ns(fd) : 0;
+}

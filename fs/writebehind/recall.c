@@ -2,6 +2,8 @@
 
 #include <stddef.h>
 
+#include "base/assert.h"
+
 static struct recall_entry *find(struct recall *r, uint64_t term)
 {
     for (uint32_t i = 0; i < SESSIONS_MAX; i++)
@@ -26,6 +28,8 @@ static enum recall_step submit(struct recall_entry *entry, enum recall_step step
 {
     entry->is_in_flight = true;
     entry->submitted_ns = now_ns;
+    if (step == RECALL_END && entry->due_ns == 0)
+        entry->due_ns = now_ns;
     return step;
 }
 
@@ -66,6 +70,21 @@ enum recall_step recall_next(struct recall *r, const struct recalled *t, uint64_
         return submit(entry, has_fresh_result(entry, t, now_ns) ? RECALL_END : RECALL_WANT, now_ns);
     bool is_due = now_ns - entry->submitted_ns >= RECALL_AGAIN_NS;
     return is_due ? submit(entry, RECALL_WANT, now_ns) : RECALL_WAIT;
+}
+
+uint64_t recall_due_ns(struct recall *r, uint64_t term)
+{
+    const struct recall_entry *entry = find(r, term);
+    ASSERT(entry);
+    return entry->due_ns;
+}
+
+enum recall_step recall_postpone(struct recall *r, uint64_t term, uint64_t now_ns)
+{
+    struct recall_entry *entry = find(r, term);
+    ASSERT(entry);
+    entry->is_in_flight = now_ns - entry->answered_ns >= RECALL_AGAIN_NS;
+    return entry->is_in_flight ? RECALL_WANT : RECALL_WAIT;
 }
 
 void recall_on_answer(struct recall *r, uint64_t term, uint64_t now_ns)

@@ -51,6 +51,7 @@ struct recall {
         uint64_t submitted_ns; /* when the last command was submitted, or the entry was made */
         uint64_t answered_ns;  /* when the last result arrived */
         uint64_t took_ns;      /* how long the last command took */
+        uint64_t due_ns;       /* of the first RECALL_END; 0: there was none */
         bool is_in_flight;     /* a command is in flight */
         bool was_disconnected; /* the connection to its host has been closed */
         bool has_reconnected;  /* a reconnection counts as progress, but only once */
@@ -59,6 +60,10 @@ struct recall {
 
 /* To be called several times a second while a call waits for the generation. */
 enum recall_step recall_next(struct recall *r, const struct recalled *t, uint64_t now_ns);
+/* After RECALL_END: when that step was first returned for @term. */
+uint64_t recall_due_ns(struct recall *r, uint64_t term);
+/* After RECALL_END: returns the step to take instead, if the generation must not end yet. */
+enum recall_step recall_postpone(struct recall *r, uint64_t term, uint64_t now_ns);
 /* The command that was submitted for @term is applied here. */
 void recall_on_answer(struct recall *r, uint64_t term, uint64_t now_ns);
 

@@ -146,33 +146,6 @@ void host_submit(struct host *h, const struct fs_command *c, host_done done, voi
     (void)host_submit_in(h, &encoded, 0, done, context);
 }
 
-struct second_command {
-    struct host *host;
-    struct host_command command;
-    host_done done;
-    void *context;
-};
-
-static void submit_second(void *context, int error, const struct fs_outcome *outcome)
-{
-    struct second_command *s = context;
-    (void)outcome;
-    if (error == 0 && s->host->stop_phase != STOP_CLOSING)
-        (void)host_submit_in(s->host, &s->command, 0, s->done, s->context);
-    else if (s->done)
-        s->done(s->context, error ? error : -EIO, NULL);
-    free(s);
-}
-
-void host_submit_after_writes(struct host *h, const struct fs_command *c, host_done done,
-                              void *context)
-{
-    struct second_command *s = malloc(sizeof *s);
-    ASSERT(s);
-    *s = (struct second_command){h, host_encode(c), done, context};
-    host_submit(h, &FS_BARRIER, submit_second, s);
-}
-
 void host_drain_submitted(struct host *h)
 {
     struct queue_item *item = queue_take_all(&h->submitted);

@@ -213,10 +213,6 @@ bool host_has_leader(const struct host *h);
 typedef void (*host_done)(void *context, int error, const struct fs_outcome *outcome);
 /* Submits the internal command @c to the log. @done, which may be NULL, runs once. */
 void host_submit(struct host *h, const struct fs_command *c, host_done done, void *context);
-/* The same after a no-op, which gives the buffered writes of all hosts earlier slots than @c
- * (docs/internals/buffered-writes.md). */
-void host_submit_after_writes(struct host *h, const struct fs_command *c, host_done done,
-                              void *context);
 
 enum { OWN_COMMAND_SIZE_MAX = 512 };
 

@@ -146,6 +146,7 @@ struct tree_snapshot_change {
     bool is_submitted;
     bool was_freeing;         /* when it was submitted */
     uint64_t last_generation; /* for returned_are_applied() */
+    uint64_t since_ns;        /* for returned_are_confirmed() */
     struct fs_command command;
     char name[TREE_SNAPSHOT_NAME_MAX + 2];
     uint8_t keep[2 * (TREE_SNAPSHOT_RULES - 1)];
@@ -275,6 +276,8 @@ void tree_snapshot_on_change(void *requests, struct admin_request *r, const msgp
     }
     change->asked = r;
     DL_APPEND(all->changes, change);
+    if (change->command.op == FS_SNAPSHOT)
+        change->since_ns = returned_begin(all->returned);
     submit(change, change->command.op == FS_SNAPSHOT ? STAGE_NOOP : STAGE_COMMAND);
 }
 
@@ -294,7 +297,8 @@ static void continue_change(struct tree_snapshot_requests *all, struct tree_snap
     else if (admin_request_is_overdue(change->asked))
         time_out(change);
     else if (change->stage == STAGE_RETURNED
-                 ? returned_are_applied(all->returned, &change->last_generation)
+                 ? returned_are_applied(all->returned, &change->last_generation) &&
+                       returned_are_confirmed(all->returned, change->since_ns)
                  : change->stage == STAGE_SPACE && !is_freeing(all->host))
         submit(change, STAGE_COMMAND);
 }

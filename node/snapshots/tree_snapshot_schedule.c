@@ -46,7 +46,7 @@ static void submit_if_due(struct tree_snapshot_schedule *s, struct store_reader 
                            .number = period};
     tree_snapshot_plan_on_attempt(&s->plans[rule], now_ns);
     s->submitted++;
-    host_submit_after_writes(s->host, &c, on_done, s);
+    returned_submit(s->returned, &c, on_done, s);
 }
 
 /* After an election, a snapshot could overtake changes that a claimer is about to send again.

@@ -22,7 +22,6 @@
 #include "node/state/advice.h"
 #include "node/transfer/export.h"
 
-#define BARRIER_NS     (5 * NS_PER_S)
 #define BACKUP_IDLE_NS (60 * NS_PER_S)
 
 enum { PIPE_SIZE = 1 << 20 };
@@ -181,7 +180,7 @@ static void start(struct backups *all)
 
 static void start_if_whole(struct backups *all)
 {
-    if (all->end_terms(all->context, &all->current->last_term))
+    if (returned_are_applied(all->returned, &all->current->last_term))
         start(all);
 }
 
@@ -263,7 +262,7 @@ void backups_on_request(struct backups *all, struct admin_request *r, int fd)
     h->is_backed_up = true;
     (void)fcntl(fd, F_SETPIPE_SZ, PIPE_SIZE); /* a larger pipe is only faster */
     struct fs_command verify = {.op = FS_VERIFY};
-    host_submit_after_writes(h, &verify, on_barrier, barrier);
+    returned_submit(all->returned, &verify, on_barrier, barrier);
 }
 
 /* Ends a backup that would take the room which this host needs to take part. Pages that are
@@ -291,7 +290,7 @@ void backups_tick(void *backups)
         end(all);
         return;
     }
-    if (clock_now_ns() - b->began_ns < BARRIER_NS) {
+    if (!returned_is_overdue(all->returned, b->began_ns)) {
         if (!b->barrier)
             start_if_whole(all);
         return;

@@ -11,13 +11,11 @@
 #ifndef NODE_TRANSFER_BACKUPS_H
 #define NODE_TRANSFER_BACKUPS_H
 
-#include "node/host/host.h"
+#include "node/writebehind/returned.h"
 
 struct backups {
     struct host *host;
-    /* Ends the claim generations that the no-op may have overtaken: returned_are_applied(). */
-    bool (*end_terms)(void *context, uint64_t *last);
-    void *context;
+    struct returned *returned;
     struct backup *current; /* NULL: none */
 };
 

@@ -21,8 +21,6 @@
 #include "node/host/room.h"
 #include "node/state/advice.h"
 
-#define BARRIER_NS (5 * NS_PER_S)
-
 enum { STREAMS_MAX = 8, PIPE_SIZE = 1 << 20, BUFFER_SIZE = 64 << 10, POLL_MS = 100 };
 
 struct tree_stream {
@@ -364,7 +362,11 @@ void tree_streams_on_request(struct tree_streams *all, struct admin_request *r,
     t->is_submitted = true;
     (void)fcntl(fd, F_SETPIPE_SZ, PIPE_SIZE); /* a larger pipe is only faster */
     DL_APPEND(all->list, t);
-    host_submit_after_writes(t->host, &(struct fs_command){.op = FS_VERIFY}, on_barrier, t);
+    const struct fs_command verify = {.op = FS_VERIFY};
+    if (t->names[TREE_NEW][0])
+        host_submit(t->host, &verify, on_barrier, t);
+    else
+        returned_submit(all->backups->returned, &verify, on_barrier, t);
 }
 
 static void cancel(struct tree_stream *t, int reason)
@@ -375,10 +377,10 @@ static void cancel(struct tree_stream *t, int reason)
 
 static void start_if_ready(struct tree_streams *all, struct tree_stream *t)
 {
-    const struct backups *b = all->backups;
+    struct returned *r = all->backups->returned;
     bool reads_present = !t->names[TREE_NEW][0];
-    t->is_behind = !t->is_confirmed || (reads_present && !b->end_terms(b->context, &t->last_term));
-    if (t->is_behind && clock_now_ns() - t->began_ns < BARRIER_NS)
+    t->is_behind = !t->is_confirmed || (reads_present && !returned_are_applied(r, &t->last_term));
+    if (t->is_behind && !returned_is_overdue(r, t->began_ns))
         return;
     t->room_before = room_mark(t->host);
     atomic_store(&t->is_comparing, t->is_diff);

@@ -5,10 +5,10 @@
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/level.h"
-#include "base/level.h"
 #include "base/log.h"
 #include "fs/store/read/claim_query.h"
 #include "node/host/roster.h"
+#include "node/writebehind/writebehind.h"
 
 /* ---- one claim generation ---- */
 
@@ -69,6 +69,16 @@ static void ask(struct recalls *r, const struct host_term *t, const struct fs_co
     host_submit(r->host, c, on_answer, asked);
 }
 
+/* The late buffers of two hosts can wait for each other's generation, for the grants of a quota. */
+static bool awaits_buffers(struct recalls *r, const struct host_term *t)
+{
+    struct host *h = r->host;
+    if (clients_wait_for(&h->clients, t->number) > 0 &&
+        writebehind_has_late_buffers(h->writebehind))
+        return false;
+    return buffer_inquiry_must_wait(&r->inquiry, t->node, recall_due_ns(&r->recall, t->number));
+}
+
 static void recall(struct recalls *r, const struct host_term *t, uint64_t dir)
 {
     const struct host *h = r->host;
@@ -80,7 +90,10 @@ static void recall(struct recalls *r, const struct host_term *t, uint64_t dir)
     const struct fs_command want = {
         .op = FS_WANT, .term = t->number, .parent = dir ? dir : FS_ROOT_INO};
     const struct fs_command end = {.op = FS_END, .term = t->number, .number = t->ahead};
-    switch (recall_next(&r->recall, &recalled, clock_now_ns())) {
+    enum recall_step step = recall_next(&r->recall, &recalled, clock_now_ns());
+    if (step == RECALL_END && !is_own && awaits_buffers(r, t))
+        step = recall_postpone(&r->recall, t->number, clock_now_ns());
+    switch (step) {
     case RECALL_WAIT:
         return;
     case RECALL_WANT:
@@ -99,7 +112,7 @@ static bool wants_all(const struct recalls *r)
     return r->wanted_level > LEVEL_THIRD && r->wanted_level > r->host->membership.level;
 }
 
-static int see_terms(struct host *h, struct claims *terms)
+int recalls_read_claims(struct host *h, struct claims *terms)
 {
     struct store_reader *reader;
     int rc = store_look(h->store, &reader);
@@ -157,7 +170,7 @@ void recalls_drain(struct recalls *r)
     bool waits = reads_wait_for_terms(&h->reads) || clients_wait_for_terms(&h->clients);
     /* Set before looking: the store thread commits, then reads the flag, so no end is missed. */
     atomic_store(&r->waits, waits);
-    if ((!waits && r->count == 0 && !wants_all(r)) || see_terms(h, &terms))
+    if ((!waits && r->count == 0 && !wants_all(r)) || recalls_read_claims(h, &terms))
         return;
     reads_on_terms(&h->reads, &terms);
     clients_on_terms(&h->clients, &terms);
@@ -180,7 +193,7 @@ static bool end_through(struct recalls *r, uint64_t node, uint64_t *last)
 {
     struct claims terms;
     bool are_over = true;
-    if (see_terms(r->host, &terms))
+    if (recalls_read_claims(r->host, &terms))
         return false;
     if (*last == 0)
         *last = terms.last;
@@ -211,7 +224,7 @@ void recalls_tick(void *recalls)
     struct host *h = r->host;
     struct claims terms;
     if (h->membership.level < LEVEL_THIRD || h->stop_phase != STOP_NOT || !host_is_serving(h) ||
-        see_terms(h, &terms))
+        recalls_read_claims(h, &terms))
         return;
     for (uint32_t i = 0; i < terms.count; i++)
         if (!terms.terms[i].is_over && membership_has_retired(&h->membership, terms.terms[i].node))

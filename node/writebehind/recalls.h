@@ -11,6 +11,7 @@
 #include "base/histogram.h"
 #include "fs/writebehind/recall.h"
 #include "node/host/host.h"
+#include "node/writebehind/buffer_inquiry.h"
 
 /* An open generation that blocks calls on this host. */
 struct recalls_term {
@@ -24,6 +25,7 @@ struct recalls {
     struct host *host;
     _Atomic bool waits; /* a call waits, so each commit must wake the loop */
     struct recall recall;
+    struct buffer_inquiry inquiry;
     uint32_t wanted_level; /* see recalls_want_level() */
     struct {               /* set by returned_tick() after each election */
         uint64_t count;    /* as in struct host */
@@ -38,6 +40,8 @@ struct recalls {
     struct histogram took; /* from the first blocked call to the end of the generation */
 };
 
+/* Reads the generations from the local store. 0 or -errno. */
+int recalls_read_claims(struct host *h, struct claims *terms);
 /* Resumes the calls whose generation has ended, and recalls the other generations. Call it after
  * each commit and several times a second; it returns immediately if no call waits. */
 void recalls_drain(struct recalls *r);

@@ -7,7 +7,9 @@
  * The exception is a crash of a majority, which can forget such a slot. The claimer then sends the
  * change again, and the no-op may overtake it. A forgotten slot is filled only by a new leader, so
  * this concerns only the claim generations that began before the latest election. They are
- * recalled, as by a read of their files. This happens at most once per election. */
+ * recalled, as by a read of their files. This happens at most once per election.
+ *
+ * A buffered write returns before it has a slot, so the claimers are asked (buffer_inquiry.h). */
 #ifndef NODE_WRITEBEHIND_RETURNED_H
 #define NODE_WRITEBEHIND_RETURNED_H
 
@@ -23,16 +25,33 @@ struct returned {
     uint64_t read_elections, read_last;
     int read_error;
     _Atomic bool is_read; /* set last by another thread */
+
+    struct later_command *commands; /* of returned_submit() */
+    uint64_t delayed_ns;            /* when one of them last waited for buffers or behind data */
 };
 
 /* Every tick; @returned: a struct returned. */
 void returned_tick(void *returned);
 /* The caller has submitted a no-op, and the store has applied it. Returns true once the store has
  * every change that had returned before the no-op was submitted. Call it every tick. *@last must be
- * 0 at the first call, and is kept between calls. @returned: a struct returned. */
-bool returned_are_applied(void *returned, uint64_t *last);
+ * 0 at the first call, and is kept between calls. */
+bool returned_are_applied(struct returned *r, uint64_t *last);
 /* Returns true if a generation that began before the latest election may still be open. Recalls
  * nothing. */
 bool returned_are_in_doubt(struct returned *r);
+
+/* Call it before submitting the no-op, so that the claimers reply meanwhile. Returns the time for
+ * returned_are_confirmed(). */
+uint64_t returned_begin(struct returned *r);
+/* The no-op is applied. Returns true once a new command would follow the buffered writes that had
+ * returned at @since_ns, on all hosts that respond. Call it every tick. */
+bool returned_are_confirmed(struct returned *r, uint64_t since_ns);
+/* As host_submit(), but after a no-op and that wait. @done must not be NULL. */
+void returned_submit(struct returned *r, const struct fs_command *command, host_done done,
+                     void *context);
+/* Continues those commands. Every tick; @returned: a struct returned. */
+void returned_continue(void *returned);
+/* A backup that was requested at @began_ns should stop waiting, and report that it is behind. */
+bool returned_is_overdue(const struct returned *r, uint64_t began_ns);
 
 #endif

@@ -440,7 +440,7 @@ void writebehind_view(struct writebehind *w, struct writebehind_view *view)
     view->queued = (uint32_t)(q->last + 1 - q->first);
     view->unconfirmed = (uint32_t)(q->last - q->confirmed);
     view->queued_bytes = q->bytes;
-    view->buffered_bytes = writebehind_buffered_bytes(w);
+    writebehind_view_buffers(w, view);
     view->oldest_ns = view->queued ? w->made_ns[q->first % CLAIMER_QUEUE_MAX] : 0;
     pthread_mutex_unlock(&w->lock);
 }

@@ -128,8 +128,9 @@ struct writebehind_view {
     uint32_t queued;      /* changes that are not applied yet */
     uint32_t unconfirmed; /* queued changes that a majority has not confirmed */
     uint64_t queued_bytes;
-    uint64_t oldest_ns; /* when the oldest of them was made; 0: there is none */
-    uint64_t buffered_bytes; /* of streams; a majority has not confirmed them */
+    uint64_t oldest_ns;        /* when the oldest of them was made; 0: there is none */
+    uint64_t buffered_bytes;   /* of streams; a majority has not confirmed them */
+    uint64_t oldest_buffer_ns; /* when the oldest of their buffers was opened; 0: there is none */
     /* Since the daemon started. */
     uint64_t changes_total, bytes_total, yields_total, buffered_total;
 };

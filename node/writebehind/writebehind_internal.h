@@ -4,6 +4,7 @@
 #define NODE_WRITEBEHIND_INTERNAL_H
 
 #include "fs/scoped_lock.h"
+#include "fs/writebehind/own_load.h"
 #include "fs/writebehind/claimer.h"
 #include "fs/writebehind/confirmation.h"
 #include "fs/writebehind/early_sync.h"
@@ -28,6 +29,7 @@ struct writebehind_streams {
     struct pending_buffer *cores;   /* those of core dumps, which delay no other descriptor */
     uint64_t window;                /* the limit of the bytes in `pending` */
     uint64_t ended_ns;              /* when a buffer last ended */
+    struct own_load load;           /* of the other requests */
 };
 
 struct writebehind {
@@ -131,7 +133,7 @@ bool writebehind_is_reserved(const struct writebehind *w, const struct request *
 bool writebehind_has_predecessor(const struct request *r);
 /* The value for `has_streams` of the claimer. */
 bool writebehind_streams_need_claims(const struct writebehind *w);
-uint64_t writebehind_buffered_bytes(const struct writebehind *w);
+void writebehind_view_buffers(const struct writebehind *w, struct writebehind_view *view);
 void writebehind_free_streams(struct writebehind *w);
 
 /* ---- writebehind_requests.c ---- */

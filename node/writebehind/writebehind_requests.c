@@ -74,6 +74,23 @@ static bool is_refused(struct writebehind *w, const struct request *r)
            c.op != FS_LOCK_CANCEL && c.op != FS_LOCK_STANDS;
 }
 
+static void enter_load(struct writebehind *w, struct request *r)
+{
+    if (r->stream.role != STREAM_NONE || r->size < OWN_LOAD_CHANGE_MIN)
+        return;
+    r->passing.load_size = r->size;
+    own_load_add(&w->streams.load, r->size, clock_now_ns());
+}
+
+/* Without the lock. */
+static void leave_load(struct writebehind *w, const struct request *r)
+{
+    if (r->passing.load_size == 0)
+        return;
+    LOCK_UNTIL_RETURN(w);
+    own_load_remove(&w->streams.load, r->passing.load_size, clock_now_ns());
+}
+
 /* ---- write-behind ---- */
 
 static bool is_without_effect(const struct fs_outcome *outcome)
@@ -266,6 +283,7 @@ static void on_synchronous_end(struct request *r, int error, const struct fs_out
     writebehind_perform(w, &out);
     pthread_mutex_unlock(&w->lock);
     r->passing.intercept = NULL;
+    leave_load(w, r);
     r->complete(r, error, outcome);
 }
 
@@ -347,6 +365,7 @@ static void reply(struct writebehind *w, struct request *r, int error)
 {
     const struct fs_outcome outcome = r->passing.outcome; /* complete() may free @r */
     uint64_t call = r->passing.is_buffered ? r->call : 0;
+    leave_load(w, r);
     if (call)
         (void)FAULT_STEP("answer", "ahead");
     r->complete(r, error, error ? NULL : &outcome);
@@ -443,6 +462,7 @@ void writebehind_submit(struct writebehind *w, struct request *r)
     r->passing = (struct passing){.writebehind = w, .last_buffer = streams_last(w->streams.table)};
     struct passing *p = &r->passing;
     struct step step;
+    enter_load(w, r);
     if (r->call && clients_has_heir(w->edges.clients, r->call)) {
         step = resume_synchronous(w, r);
     } else {

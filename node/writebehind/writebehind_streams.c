@@ -23,7 +23,7 @@
 #include "fs/writebehind/dependencies.h"
 
 /* The window limits the unconfirmed bytes to about those that the links carry in QUICK_NS, because
- * other hosts wait only briefly for them. The open buffers together take up to half of it. */
+ * other hosts may have to wait for them. The open buffers together take up to half of it. */
 #define WINDOW_MIN (32 * KIB)
 #define WINDOW_MAX (2 * (uint64_t)STREAM_BUFFER_SIZE)
 #define QUICK_NS   (100 * NS_PER_MS)
@@ -276,6 +276,8 @@ static enum stream_verdict open_buffer(struct writebehind *w, struct request *r,
                                        const struct fs_command *write)
 {
     const struct totals t = count_buffers(w);
+    if (own_load_is_heavy(&w->streams.load, clock_now_ns()))
+        return STREAM_CONTINUES;
     if (t.late > 0 || t.count == STREAM_BUFFERS_MAX)
         return STREAM_WAITS;
     enum claimer_path path = reserve(w, write, t.open + 1);
@@ -451,9 +453,10 @@ bool writebehind_has_late_buffers(struct writebehind *w)
     return false;
 }
 
-uint64_t writebehind_buffered_bytes(const struct writebehind *w)
+void writebehind_view_buffers(const struct writebehind *w, struct writebehind_view *view)
 {
-    return count_buffers(w).bytes;
+    view->buffered_bytes = count_buffers(w).bytes;
+    view->oldest_buffer_ns = w->streams.pending ? w->streams.pending->opened_ns : 0;
 }
 
 /* ---- a takeover ---- */

@@ -22,6 +22,13 @@ static uint64_t stall_ns(const struct tcp_info *info)
     return STALL_TRIPS * trip_ns < STALL_NS_MAX ? STALL_TRIPS * trip_ns : STALL_NS_MAX;
 }
 
+uint64_t delivery_stall_ns(int fd)
+{
+    struct tcp_info info = {0};
+    socklen_t size = sizeof info;
+    return getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &size) < 0 ? 0 : stall_ns(&info);
+}
+
 /* Without room, the message joins the last group, and counts as delivered a little late. */
 void delivery_add(struct delivery *d, uint64_t sent_ns, uint64_t end)
 {

@@ -44,5 +44,7 @@ uint64_t delivery_poll(struct delivery *d, int fd, uint64_t written);
 /* Updates `stall_ns`, and `disordered_ns` if nothing was read since the last poll (@is_quiet).
  * While TCP repairs a loss, data arrives that the program cannot read yet. */
 void delivery_poll_path(struct delivery *d, int fd, bool is_quiet, uint64_t now_ns);
+/* The value that `stall_ns` would get now. */
+uint64_t delivery_stall_ns(int fd);
 
 #endif

@@ -1,12 +1,12 @@
 """Which files the mount option `buffered` applies to, and on which hosts and links it works."""
-import fcntl, glob, mmap, os, signal, subprocess, sys
+import contextlib, fcntl, glob, mmap, os, signal, subprocess, sys
 
 import light_member, outages, streams, trees
-from harness import check, skip, test, wait_end, wait_until
+from harness import check, note, skip, test, wait_end, wait_until
 from hosts import Network
 from streams import KIB, MIB, Stream, buffered_stream, buffered_writes, new_directory, stranded
 from test_programs import DIES
-from test_slow_links import by_role, slow_down
+from test_slow_links import by_role, sent, slow_down
 from unconfirmed import Call, fsync
 
 
@@ -180,7 +180,7 @@ def reads_and_snapshots_include_buffered_writes_at_10_mbit(c):
         hosts = by_role(network)
         mounts = Mounts(hosts)
         for host in hosts:
-            host.run("paxfs umount /srv/shared && paxfs mount /srv/shared -o buffered")
+            mount_buffered(host)
             slow_down(host, 10)
         for k in 0, 1:
             for observe in lambda name: mounts.mnt(2), take_snapshot:
@@ -190,6 +190,93 @@ def reads_and_snapshots_include_buffered_writes_at_10_mbit(c):
                 size = stream.prefix(top)
                 check(size == stream.returned, "%s has %d of %d bytes of host %d" % (top, size, stream.returned, k))
                 stream.close()
+
+
+# ---- slow links with other traffic
+
+def mount_buffered(host):
+    host.run("paxfs umount /srv/shared && paxfs mount /srv/shared -o buffered")
+
+
+def limit_link(host):
+    """With a longer queue, the host would lose its read lease, and then buffer nothing."""
+    host.run("tc qdisc add dev eth0 root tbf rate 2mbit burst 4kb limit 20kb")
+
+
+def seen_by_read(host, name):
+    return "/srv/shared"
+
+
+def seen_by_snapshot(host, name):
+    """Returns None if the command reports that its time has run out."""
+    result = host.run("paxfs snapshot create " + name, timeout=60, expect=None)
+    check(result.code == 0 or "within 10 s" in result.output or "timed out" in result.output, result.output)
+    return "/srv/shared/.paxfs/snapshots/" + name if result.code == 0 else None
+
+
+def seen_by_backup(host, name):
+    host.run("paxfs backup /tmp/{0} && paxfs backup extract /tmp/{0} / --to /tmp/{0}.files".format(name), timeout=90)
+    return "/tmp/%s.files" % name
+
+
+def check_observers(c, load):
+    """Host 2 observes streams of the other follower, within the context load(hosts, stream). That limits the
+    writer's link, and must not pause the stream for long, which would end the buffering."""
+    with Network(c, 3) as network:
+        hosts, missed = by_role(network), []
+        mount_buffered(hosts[1])
+        for observe in seen_by_snapshot, seen_by_backup, seen_by_read:
+            stream = buffered_stream(Mounts(hosts), 1, sizes=(32 * KIB,))
+            with load(hosts, stream):
+                returned = stream.returned
+                top = observe(hosts[2], os.path.dirname(stream.name))
+                if not top:
+                    note("the snapshot has timed out")
+                elif (size := stream.prefix("/proc/%d/root%s" % (hosts[2].process.pid, top))) < returned:
+                    missed.append("%s has %d of %d bytes" % (top, size, returned))
+                hosts[1].run("tc qdisc del dev eth0 root")
+            stream.close()
+        check(not missed, "; ".join(missed))
+
+
+def beside_large_write(suffix):
+    """The path of the large file is that of the stream's directory, followed by @suffix."""
+    @contextlib.contextmanager
+    def load(hosts, stream):
+        large = Stream(stream.c, 1, os.path.dirname(stream.name) + suffix)
+        limit_link(hosts[1])
+        stream.start()
+        stream.await_progress()
+        before = sent(hosts[1])
+        writing = large.thread.submit(os.write, large.fd, bytes(1000 * KIB))
+        wait_until(lambda: sent(hosts[1]) > before + 200 * KIB, 30, "the large write has begun")
+        yield
+        stream.stop()
+        streams.result(writing)
+        large.close()
+    return load
+
+
+@test(nodes=1, up=False, verify=False, alone=True, limit=240)
+def buffered_writes_are_seen_beside_a_large_write_at_2_mbit(c):
+    check_observers(c, beside_large_write("/large"))
+
+
+@test(nodes=1, up=False, verify=False, alone=True, limit=240)
+def buffered_writes_are_seen_beside_a_synchronous_write_at_2_mbit(c):
+    check_observers(c, beside_large_write("-in-the-top-directory"))
+
+
+@test(nodes=1, up=False, verify=False, alone=True, limit=240)
+def buffered_writes_are_seen_after_the_link_falls_to_2_mbit(c):
+    """The window is still that of the fast link, as when any other traffic begins."""
+    @contextlib.contextmanager
+    def load(hosts, stream):
+        stream.write(4 * MIB)
+        limit_link(hosts[1])
+        stream.write(768 * KIB)
+        yield
+    check_observers(c, load)
 
 
 def check_core_dump(c):

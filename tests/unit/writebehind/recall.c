@@ -155,3 +155,18 @@ Test(recall, a_caller_that_polls_twice_a_second_also_ends_the_generation)
     now_ns += NS_PER_S / 2;
     cr_expect_eq(next(t), RECALL_END);
 }
+
+Test(recall, a_postponed_end_stays_due_and_does_not_flood_the_log)
+{
+    struct recalled t = wanted;
+    t.term = GENERATION;
+    cr_assert_lt(ended_after_ms(t, 2000), 2000);
+    uint64_t due_ns = recall_due_ns(&r, GENERATION);
+    cr_assert_eq(recall_next(&r, &t, now_ns), RECALL_END);
+    cr_expect_eq(recall_postpone(&r, GENERATION, now_ns), RECALL_WAIT);
+    now_ns += RECALL_AGAIN_NS;
+    cr_assert_eq(recall_next(&r, &t, now_ns), RECALL_END);
+    cr_expect_eq(recall_postpone(&r, GENERATION, now_ns), RECALL_WANT);
+    cr_expect_eq(recall_next(&r, &t, now_ns), RECALL_WAIT);
+    cr_expect_eq(recall_due_ns(&r, GENERATION), due_ns);
+}

@@ -1,0 +1,123 @@
+#include "node/writebehind/buffer_inquiry.h"
+
+#include <sys/param.h>
+
+#include "base/clock.h"
+#include "fs/writebehind/recall.h"
+#include "node/host/roster.h"
+#include "node/writebehind/writebehind.h"
+#include "rpc/msgpack_check.h"
+
+/* A host counts as failed after any of these times, although its messages arrive. */
+#define REPLY_NS (2 * NS_PER_S)   /* without a reply on a free link */
+#define STALL_NS (30 * NS_PER_S)  /* without an applied slot, as with a frozen disk */
+#define WAIT_NS  (300 * NS_PER_S) /* in total; a full send queue takes 200 s at 2 Mbit/s */
+
+static bool is_delayed(const struct host *h, uint32_t seat, uint64_t now_ns)
+{
+    return transit_is_delayed(transport_transit(h->transport, false, now_ns), seat);
+}
+
+static bool responds(const struct host *h, uint32_t seat, const struct transport_peer_view *peer,
+                     uint64_t now_ns)
+{
+    if (!peer->connected || h->peers[seat].status.disk_short)
+        return false;
+    uint64_t silence_ns = RECALL_SILENCE_NS + transport_stall_ns(h->transport, seat);
+    return now_ns < peer->last_received_ns + silence_ns || peer->relayed_by ||
+           is_delayed(h, seat, now_ns);
+}
+
+static bool is_stalled(struct inquired_member *m, uint64_t applied, uint64_t since_ns,
+                       uint64_t now_ns)
+{
+    if (applied != m->applied) {
+        m->applied = applied;
+        m->applied_ns = now_ns;
+    }
+    return now_ns >= MAX(since_ns, m->applied_ns) + STALL_NS;
+}
+
+static void ask(struct buffer_inquiry *q, uint32_t seat, uint64_t now_ns)
+{
+    const struct peer_message get = {.kind = PEER_REPORT_GET, .report_get = {.number = now_ns}};
+    q->members[seat].asked_ns = q->members[seat].delayed_ns = now_ns;
+    transport_send(q->host->transport, UINT32_C(1) << seat, &get);
+}
+
+static bool has_own_buffers(const struct host *h, uint64_t since_ns)
+{
+    struct writebehind_view own;
+    writebehind_view(h->writebehind, &own);
+    return own.oldest_buffer_ns != 0 && own.oldest_buffer_ns < since_ns;
+}
+
+bool buffer_inquiry_must_wait(struct buffer_inquiry *q, uint64_t node, uint64_t since_ns)
+{
+    const struct host *h = q->host;
+    uint32_t seat = roster_seat_of(h, node);
+    uint64_t now_ns = clock_now_ns();
+    if (seat == MEMBERS_MAX || now_ns >= since_ns + WAIT_NS)
+        return false;
+    if (node == h->config.node_id)
+        return has_own_buffers(h, since_ns);
+
+    struct inquired_member *m = &q->members[seat];
+    struct transport_peer_view peer;
+    transport_view(h->transport, seat, &peer);
+    if (m->node != node)
+        *m = (struct inquired_member){.node = node};
+    if (m->confirmed_ns >= since_ns || !responds(h, seat, &peer, now_ns) ||
+        is_stalled(m, h->peers[seat].status.applied, since_ns, now_ns))
+        return false;
+
+    bool is_asked = m->asked_ns > peer.connected_ns;
+    bool is_unanswered = is_asked && now_ns >= m->delayed_ns + REPLY_NS;
+    if (is_unanswered && m->asked_ns >= since_ns)
+        return false;
+    if (is_unanswered || (!is_asked && now_ns >= m->next_ns))
+        ask(q, seat, now_ns);
+    return true;
+}
+
+/* Versions up to 0.14.2 do not report the age, and so count as having no buffers. */
+static uint64_t read_age_ms(const void *bytes, uint32_t size)
+{
+    uint64_t age_ms = 0;
+    msgpack_unpacked report;
+    msgpack_unpacked_init(&report);
+    if (msgpack_check(bytes, size, size) == 0 &&
+        msgpack_unpack_next(&report, bytes, size, NULL) == MSGPACK_UNPACK_SUCCESS)
+        age_ms = admin_get_u64(admin_get(admin_get(&report.data, "status"), "ahead"),
+                               "buffered_oldest_ms", 0);
+    msgpack_unpacked_destroy(&report);
+    return age_ms;
+}
+
+void buffer_inquiry_on_report(void *inquiry, uint32_t seat, const struct peer_message *m)
+{
+    struct inquired_member *member = &((struct buffer_inquiry *)inquiry)->members[seat];
+    uint64_t asked_ns = member->asked_ns, now_ns = clock_now_ns();
+    if (asked_ns == 0 || m->report.number != asked_ns)
+        return;
+    const uint64_t longest_ms_ns = NS_PER_MS / 100 * (100 + CLOCK_RATE_ERROR_PERCENT);
+    uint64_t age_ms = read_age_ms(m->report.bytes, m->report.size);
+    uint64_t age_ns = MIN(age_ms, asked_ns / longest_ms_ns) * longest_ms_ns;
+    /* The report was made after the request, so the oldest buffer is no older than this. */
+    member->confirmed_ns = MAX(member->confirmed_ns, asked_ns - age_ns);
+    /* The reports compete with the buffers for the link. */
+    member->next_ns = now_ns + MIN(age_ns / 2, NS_PER_S);
+    member->asked_ns = 0;
+}
+
+void buffer_inquiry_tick(void *inquiry)
+{
+    struct buffer_inquiry *q = inquiry;
+    uint64_t now_ns = clock_now_ns();
+    for (uint32_t seat = 0; seat < MEMBERS_MAX; seat++) {
+        struct inquired_member *m = &q->members[seat];
+        if (m->asked_ns != 0 && now_ns < m->delayed_ns + REPLY_NS &&
+            (is_delayed(q->host, seat, now_ns) || transport_stall_ns(q->host->transport, seat) > 0))
+            m->delayed_ns = now_ns;
+    }
+}
