@@ -178,14 +178,6 @@ void greeting_refuse_probe(struct transport *t, struct connection *c)
     refuse(t, c, NOBODY, "not a member of this cluster", LEVEL_TWELFTH);
 }
 
-static const char *without_details(char *reason)
-{
-    char *details = strstr(reason, RECOVERY_DETAILS);
-    if (details)
-        *details = '\0';
-    return reason;
-}
-
 void greeting_on_outsider(struct transport *t, struct connection *c, const struct peer_message *m)
 {
     const struct transport_callbacks *cb = &t->config.callbacks;
@@ -193,9 +185,7 @@ void greeting_on_outsider(struct transport *t, struct connection *c, const struc
     if (m->kind == PEER_PROBE && !c->dialled) {
         greeting_refuse_probe(t, c);
     } else if (reason) {
-        char logged[sizeof m->refuse.reason];
-        snprintf(logged, sizeof logged, "%s", reason);
-        strangers_note(t, c, m->hello.name, without_details(logged));
+        strangers_note(t, c, m->hello.name, reason);
         refuse(t, c, NOBODY, reason, m->hello.level);
     } else {
         transport_end_bad(t, c, c->channel ? "has the key of another cluster" : CHANNEL_PLAIN_TEXT);
@@ -215,7 +205,7 @@ void greeting_on_refuse(struct transport *t, struct connection *c, const struct 
     uint32_t index = c->index;
     snprintf(reason, sizeof reason, "refused by the peer: %.138s", r->reason);
     bool was_probe = c->probed && (!c->channel || channel_trust(c->channel));
-    transport_end(t, c, without_details(reason));
+    transport_end(t, c, reason);
     if (index != NOBODY && !was_probe && !t->peers[index].live)
         t->peers[index].failure = failure_of(r);
     if (index == NOBODY || t->closing || !t->config.callbacks.on_refused)

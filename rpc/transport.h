@@ -161,8 +161,6 @@ uint64_t transport_stall_ns(const struct transport *t, uint32_t member);
 /* These refusals have no flag in PEER_REFUSE, so their beginnings are part of the wire format. */
 #define HELLO_LOST_LOG   "this host lost its log and is waiting to rejoin under a new node ID"
 #define RECOVERY_REFUSAL "this member was recovered as cluster "
-/* Begins the part of that reason that changes over time, and is therefore not logged. */
-#define RECOVERY_DETAILS " (last change "
 
 enum peer_failure {
     PEER_FAILED_OTHERWISE,

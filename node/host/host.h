@@ -65,9 +65,7 @@ struct guest {
 struct recovery_view {
     /* On the recovered host: */
     uint64_t old_cluster_id; /* 0: none */
-    uint64_t recovered_ms, last_change_ms; /* as in node/state/predecessor.h */
-    uint64_t age_offset_ms;                /* the recovery's age minus clock_now_ns() */
-    char refusal[160];
+    char refusal[128];
     struct old_host {
         char name[MEMBER_NAME_MAX + 1];
         uint64_t process, first_ns, last_ns; /* its daemon, and when that has said hello */

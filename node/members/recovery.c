@@ -16,11 +16,7 @@
 #define LISTENING_NS  (1500 * NS_PER_MS) /* a running member connects and reports in this time */
 #define STAYING_NS    (5 * NS_PER_S)     /* an old host that dials for this long has not stopped */
 
-#define AGREEING_MS 1000  /* a smaller difference between two clocks can be a message's delay */
-#define PROMPT_MS   60000 /* a wrong clock is unlikely to be this near to the last change */
-
 static const char time_label[] = " at time ";
-static const char age_label[] = ", age ";
 static const char rival_name[] = "rival"; /* has the refusal that this host got while it worked */
 
 /* The time of the latest slot that this host has applied, or knows another member to have. */
@@ -48,29 +44,13 @@ static void note_old_host(struct recovery_view *r, const struct peer_hello *hell
     memcpy(host->name, hello->name, sizeof host->name);
 }
 
-/* Version 0.14.2 uses only the first time, and expects the first 138 characters to be constant. */
-static const char *format_refusal(struct recovery_view *r, uint64_t cluster_id)
-{
-    uint64_t time_ms = r->recovered_ms > r->last_change_ms ? r->recovered_ms : r->last_change_ms;
-    uint64_t age_ms = clock_now_ns() / NS_PER_MS + r->age_offset_ms;
-    int size =
-        snprintf(r->refusal, sizeof r->refusal,
-                 RECOVERY_REFUSAL "%016" PRIx64 "%s%" PRIu64 "; stop the hosts of the old one",
-                 cluster_id, time_label, time_ms);
-    if (r->last_change_ms)
-        (void)snprintf(r->refusal + size, sizeof r->refusal - (size_t)size,
-                       RECOVERY_DETAILS "%" PRIu64 "%s%" PRIu64 ")", r->last_change_ms, age_label,
-                       age_ms);
-    return r->refusal;
-}
-
 static const char *refuse_old_host(void *host, const struct peer_hello *hello)
 {
     struct host *h = host;
     if (hello->cluster_id != h->recovery.old_cluster_id || !config_name_is_valid(hello->name))
         return NULL;
     note_old_host(&h->recovery, hello);
-    return format_refusal(&h->recovery, h->config.cluster_id);
+    return h->recovery.refusal;
 }
 
 bool recovery_list_old_hosts(const struct host *h, char names[ROSTER_NAMES_SIZE])
@@ -99,50 +79,21 @@ void recovery_begin(struct host *h, struct transport_config *config)
     if (old.cluster_id == 0 || old.cluster_id == h->config.cluster_id)
         return;
     r->old_cluster_id = old.cluster_id;
-    r->recovered_ms = old.recovered_ms;
-    r->last_change_ms = old.last_change_ms;
-    r->age_offset_ms = old.age_ms - clock_now_ns() / NS_PER_MS;
+    (void)snprintf(r->refusal, sizeof r->refusal,
+                   RECOVERY_REFUSAL "%016" PRIx64 "%s%" PRIu64 "; stop the hosts of the old one",
+                   h->config.cluster_id, time_label, old.recovered_ms);
     config->outsider_keys = old.keys;
     config->callbacks.on_outsider = refuse_old_host;
 }
 
 /* ---- the old hosts ---- */
 
-static uint64_t number_after(const char *refusal, const char *label)
-{
-    const char *at = strstr(refusal, label);
-    return at ? strtoull(at + strlen(label), NULL, 10) : 0;
-}
-
-/* Returns the time of the recovery as the slots count it, or UINT64_MAX if neither host's clock can
- * tell. @changed_ms: the time of the latest slot. */
-static uint64_t date_recovery(const char *refusal, uint64_t changed_ms)
-{
-    uint64_t known_ms = number_after(refusal, RECOVERY_DETAILS);
-    uint64_t theirs_ms = number_after(refusal, time_label);
-    uint64_t age_ms = number_after(refusal, age_label);
-    uint64_t now_ms = clock_wall_ns() / NS_PER_MS;
-    /* A clock that is behind a slot of the past is wrong. */
-    bool has_theirs = theirs_ms > known_ms;
-    bool has_own = known_ms && now_ms + AGREEING_MS > changed_ms && now_ms > known_ms + age_ms;
-    if (!has_own)
-        return has_theirs ? theirs_ms : UINT64_MAX;
-    uint64_t own_ms = now_ms - age_ms;
-    if (!has_theirs)
-        return own_ms;
-    uint64_t early_ms = own_ms < theirs_ms ? own_ms : theirs_ms;
-    uint64_t late_ms = own_ms < theirs_ms ? theirs_ms : own_ms;
-    if (late_ms - early_ms < AGREEING_MS)
-        return theirs_ms;
-    bool is_late_fast = early_ms - known_ms < PROMPT_MS && late_ms - early_ms > PROMPT_MS;
-    return is_late_fast ? early_ms : late_ms;
-}
-
 /* The file covers clocks that differ, and a crash before the next checkpoint. */
 static bool has_worked_since(const struct host *h, const char *refusal, uint64_t changed_ms)
 {
     char known[sizeof h->recovery.refusal + NOTE_CHECK_SIZE + 1];
-    if (changed_ms > date_recovery(refusal, changed_ms))
+    const char *time = strstr(refusal, time_label);
+    if (time && changed_ms > strtoull(time + strlen(time_label), NULL, 10))
         return true;
     return note_read(h->state_dir, rival_name, known, sizeof known) == 0 &&
            strncmp(known, refusal, strcspn(known, "\n")) == 0;
@@ -151,9 +102,7 @@ static bool has_worked_since(const struct host *h, const char *refusal, uint64_t
 static void continue_as_rival(struct host *h, const char *name, const char *refusal)
 {
     char line[sizeof h->recovery.refusal + 1];
-    const char *details = strstr(refusal, RECOVERY_DETAILS);
-    int size = details ? (int)(details - refusal) : (int)sizeof line - 2;
-    (void)snprintf(line, sizeof line, "%.*s\n", size, refusal);
+    (void)snprintf(line, sizeof line, "%.*s\n", (int)sizeof line - 2, refusal);
     int rc = note_write(h->state_dir, rival_name, line);
     log_event(LOG_WARN, "event=second_cluster member=%s noted=%d", name, rc == 0);
     h->recovery.is_rival = true;

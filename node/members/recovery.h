@@ -4,13 +4,7 @@
  * The recovered host accepts their keys only to refuse their `hello`, with the new cluster's ID and
  * the time of the recovery. A refused host stops as outdated (node/members/copies.h), unless its
  * cluster has worked since then. Such a cluster has changes of its own, and the recovery may have
- * been a mistake, so both sides only report the other.
- *
- * Slot numbers cannot tell that, because the survivor may have been behind. The recovery is dated
- * twice instead: by the survivor's clock, and by the refused host's clock minus the recovery's age.
- * A date that contradicts the slots is discarded, and without a date the host stops. Of two dates
- * the later one counts, because a stop can be undone, unless only the earlier one closely follows
- * the survivor's last slot. */
+ * been a mistake, so both sides only report the other. */
 #ifndef NODE_MEMBERS_RECOVERY_H
 #define NODE_MEMBERS_RECOVERY_H
 

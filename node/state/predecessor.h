@@ -3,7 +3,7 @@
  * are outdated (node/members/recovery.h).
  *
  *   cluster_id=16 hexadecimal digits
- *   recovered=TIME LAST_CHANGE UPTIME BOOT_ID; in milliseconds. Version 0.14.2 has only TIME
+ *   recovered=the time of the recovery, in milliseconds since 1970
  *   the lines of that cluster's STATE/keys */
 #ifndef NODE_STATE_PREDECESSOR_H
 #define NODE_STATE_PREDECESSOR_H
@@ -12,17 +12,19 @@
 
 #include "rpc/keyring.h"
 
+/* The time of a recovery whose clock was behind the cluster's last known slot. No slot is later, so
+ * the changes that the survivor missed cannot pass for work after the recovery. */
+#define PREDECESSOR_UNDATED UINT64_MAX
+
 struct predecessor_cluster {
     uint64_t cluster_id; /* 0: there is none */
-    uint64_t recovered_ms;   /* by this host's clock at that moment */
-    uint64_t last_change_ms; /* the time of the latest slot that this host knew of; 0: unknown */
-    uint64_t age_ms;         /* of the recovery; depends on the wall clock only after a reboot */
+    uint64_t recovered_ms;
     struct keyring keys; /* none: it uses plain text */
 };
 
-/* Records that @state_dir leaves @cluster_id now, with its present keys. Does nothing if they
- * cannot be read. 0 or -errno. */
-int predecessor_write(const char *state_dir, uint64_t cluster_id, uint64_t last_change_ms);
+/* Records the present keys of @state_dir as those of @cluster_id. Does nothing if they cannot be
+ * read. 0 or -errno. */
+int predecessor_write(const char *state_dir, uint64_t cluster_id, uint64_t recovered_ms);
 /* A missing or corrupt file counts as none. */
 void predecessor_read(const char *state_dir, struct predecessor_cluster *p);
 

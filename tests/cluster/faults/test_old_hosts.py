@@ -1,5 +1,5 @@
 """The hosts that `paxfs recover` left behind stop, unless their cluster has worked since. Then both sides report it."""
-import os, subprocess, time
+import os, subprocess
 
 from clocks import wrong_clock
 from harness import PAXFS, check, run, test, wait_until
@@ -160,7 +160,6 @@ def recover_with_clocks(c, before=0, recovering=0, recovered=0, after=0, works=F
         change_and_stop()
     paxfs(c, 1, "recover", "--force-new-cluster", env=wrong_clock(c, 1, recovering))
     if works:
-        time.sleep(3) # a delay of the refusal makes the recovery seem that much later
         change_and_stop()
     start(c, 1, env=wrong_clock(c, 1, recovered))
     start(c, 2, 3, env=wrong_clock(c, 2, after))
@@ -186,14 +185,18 @@ def old_hosts_stop_although_all_clocks_went_back_in_the_outage(c):
     recover_with_clocks(c, before=600)
 
 
-@test(up=False, verify=False)
-def old_hosts_that_worked_after_a_recovery_with_a_slow_clock_keep_running(c):
-    recover_with_clocks(c, recovering=-600, works=True)
-
-
-@test(up=False, verify=False)
-def old_hosts_that_worked_after_a_recovery_with_a_fast_clock_keep_running(c):
-    recover_with_clocks(c, recovering=600, recovered=600, works=True)
+@test(verify=False)
+def a_running_cluster_continues_after_a_recovery_with_a_slow_clock(c):
+    write(c, 1, "before")
+    c.stop(1)
+    write(c, 2, "missed")
+    paxfs(c, 1, "recover", "--force-new-cluster", env=wrong_clock(c, 1, -600))
+    start(c, 1)
+    await_reports(c, 1, (2, 3))
+    c.stop(2), c.stop(3)
+    start(c, 2, 3)
+    await_reports(c, 1, (2, 3))
+    write(c, 2, "again")
 
 
 @test(up=False, verify=False)
