@@ -83,8 +83,12 @@ int starting_mount(const char *state_dir)
     bool has_dir = is_listed || kept_options_last_dir(state_dir, dir);
     enum mount_state state = has_dir ? mounting_state(dir, state_dir) : MOUNT_NONE;
     bool mounts = is_listed ? state != MOUNT_OURS : state == MOUNT_DEAD;
-    if (mounts && mount_as_before(state_dir, dir, is_listed) < 0)
+    if (mounts && mount_as_before(state_dir, dir, is_listed) < 0) {
+        struct config config;
+        if (asking_has_lost_address(state_dir, &config)) /* the greater problem, as on a clone */
+            (void)starting_report("start", state_dir);
         return -EIO;
+    }
     if (mounts || state == MOUNT_OURS)
         printf("paxfsd is running; %s is mounted\n", ESCAPED(dir));
     else if (has_dir && state == MOUNT_NONE)

@@ -53,7 +53,8 @@ def a_clone_is_told_how_to_join_and_cannot_take_the_place_of_its_original(c):
             run("cp", "-aT", root_of(original) + path, root_of(clone) + path)
         original.run("paxfs start")
         await_fine([first, second, original])
-        for command, code in ("paxfs status", 3), ("mkdir -p /srv/shared && paxfs start", 1), ("paxfs status", 2):
+        for command, code in (("paxfs status", 3), ("paxfs start", 1), ("mkdir -p /srv/shared && paxfs start", 1),
+                              ("paxfs status", 2)):
             output = " ".join(clone.run(command, expect=code).output.split())
             check("If this host is a clone of n3" in output and "paxfs member add NEW" in output, output)
         clone.run("timeout -s KILL 2 cat /srv/shared/file", expect=137)
