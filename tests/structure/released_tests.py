@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Check which tests the suite `last-release` runs, and how it counts them, in a repository with a stand-in runner."""
-import os, shutil, subprocess, tempfile
+import os, re, shutil, subprocess, tempfile
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[2]
@@ -35,6 +35,9 @@ def check_totals(code, totals, may_fail="", **environment):
     assert (found, lines[-1]) == (code, totals), lines
 
 
+last = re.search(r"(?m)^released=\(.* (\w+)\)", (ROOT / "scripts/suite").read_text())[1]
+assert last + " superseded" not in (ROOT / "tests/compat/may-fail").read_text(), "nothing supersedes the last release"
+
 with tempfile.TemporaryDirectory() as tree:
     os.chdir(tree)
     for path, text in {"cluster/run": RUNNER, "cluster/test_a.py": TESTS, "cluster/shared.py": SHARED,
@@ -53,7 +56,7 @@ with tempfile.TemporaryDirectory() as tree:
                                                .replace("return 1", "return 2").replace("removed", "added"))
     assert suite("--list") == (0, ["a.edited", "a.removed", "a.imports", "a.qualifies", "a.reads"])
 
-    entry = "HEAD a.edited\n    internals: a reason\n"
+    entry = "HEAD internals: a reason\n    a.edited\n"
     check_totals(1, "4 passed, 1 failed, 0 skipped", entry, BAD="removed")
     check_totals(0, "4 passed, 0 failed, 1 skipped", entry, BAD="edited")
     check_totals(1, "4 passed, 1 failed, 0 skipped", entry, LOST="edited")
