@@ -68,24 +68,10 @@ static void look_at_options(struct node *n)
     permit_update(&n->permit);
 }
 
-static void set_awaits_first_quorum(struct host *h, bool awaits)
-{
-    h->mount.awaits_first_quorum = awaits;
-    if (h->takeover)
-        h->takeover->awaits_first_quorum = awaits;
-}
-
-void mounts_note_quorum(struct node *n)
-{
-    struct host *h = &n->host;
-    if (h->mount.awaits_first_quorum && host_has_leader(h) && clients_are_open(&h->clients))
-        set_awaits_first_quorum(h, false);
-}
-
 void mounts_tick(void *node)
 {
     struct node *n = node;
-    mounts_note_quorum(n);
+    host_note_quorum(&n->host);
     if (n->host.membership.level < LEVEL_THIRD)
         return;
     bool is_first = n->mounts <= 0; /* poll() reports only the changes after open() */
@@ -136,8 +122,8 @@ static int start_frontend(struct node *n, const struct mounting *m)
     root_owner_tick(&n->root_owner);
     if (m->request)
         writebehind_on_mount(h->writebehind);
-    set_awaits_first_quorum(h, m->request || h->takeover->awaits_first_quorum);
-    mounts_note_quorum(n);
+    h->mount.awaits_first_quorum = m->request || h->takeover->awaits_first_quorum;
+    host_note_quorum(h);
     leave_mount(h, m);
     look_at_options(n);
     int rc = frontend_start(&config, &f);

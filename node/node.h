@@ -236,8 +236,6 @@ int mounts_resume(struct node *n, int fd);
 void mounts_tick(void *node);
 /* Takes a frontend's message that its mount is gone. */
 void mounts_on_unmounted(struct node *n);
-/* Clears mount.awaits_first_quorum if the host has a quorum. */
-void mounts_note_quorum(struct node *n);
 /* Unmounts, if there is a mount; @done (may be NULL) runs once it is gone. */
 void mounts_release(struct node *n, void (*done)(struct node *n));
 

@@ -619,7 +619,7 @@ void threads_drain(struct node *n)
         return;
     }
     pseudo_drain(&n->pseudo);
-    mounts_note_quorum(n);
+    host_note_quorum(&n->host);
     catch_up_drain(&n->catch_ups);
     tree_snapshot_requests_drain(&n->tree_snapshot_requests);
     compactions_drain(&n->compactions); /* also on a short disk: the store must not stay paused */

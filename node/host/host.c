@@ -41,6 +41,15 @@ bool host_has_leader(const struct host *h)
     return view && view->leader && (view->role != ROLE_LEADER || host_is_serving(h));
 }
 
+void host_note_quorum(struct host *h)
+{
+    if (!h->mount.awaits_first_quorum)
+        return;
+    h->mount.awaits_first_quorum = !host_has_leader(h) || !clients_are_open(&h->clients);
+    if (h->takeover)
+        h->takeover->awaits_first_quorum = h->mount.awaits_first_quorum;
+}
+
 bool host_is_serving(const struct host *h)
 {
     if (!h->driver)

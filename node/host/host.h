@@ -202,6 +202,8 @@ void host_stop(struct host *h, const char *why);
 bool host_is_serving(const struct host *h);
 /* Returns true if this host is serving, or follows a leader. */
 bool host_has_leader(const struct host *h);
+/* Clears mount.awaits_first_quorum if the host has a quorum, and saves it for the next daemon. */
+void host_note_quorum(struct host *h);
 
 /* A no-op. Once it is applied, this host has had a quorum, and has every earlier slot. */
 #define FS_BARRIER ((struct fs_command){.op = FS_FORGET})
