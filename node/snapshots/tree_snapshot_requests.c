@@ -138,6 +138,10 @@ enum stage {
     STAGE_SPACE, /* it did not fit, but deleted files or snapshots are still being freed */
 };
 
+/* Buffered writes on a slow link can outlast a request's deadline. A caller that sends `waited_ns`
+ * gets EAGAIN after this time instead, and continues the wait with another request. */
+#define ATTEMPT_NS (2 * NS_PER_S)
+
 struct tree_snapshot_change {
     struct tree_snapshot_change *prev, *next;
     struct host *host;
@@ -147,6 +151,7 @@ struct tree_snapshot_change {
     bool was_freeing;         /* when it was submitted */
     uint64_t last_generation; /* for returned_are_applied() */
     uint64_t since_ns;        /* for returned_are_confirmed() */
+    uint64_t attempt_end_ns;  /* 0: the caller does not repeat its request */
     struct fs_command command;
     char name[TREE_SNAPSHOT_NAME_MAX + 2];
     uint8_t keep[2 * (TREE_SNAPSHOT_RULES - 1)];
@@ -278,6 +283,11 @@ void tree_snapshot_on_change(void *requests, struct admin_request *r, const msgp
     DL_APPEND(all->changes, change);
     if (change->command.op == FS_SNAPSHOT)
         change->since_ns = returned_begin(all->returned);
+    uint64_t waited_ns = admin_get_u64(params, "waited_ns", UINT64_MAX);
+    if (waited_ns < change->since_ns) {
+        change->attempt_end_ns = change->since_ns + ATTEMPT_NS;
+        change->since_ns -= waited_ns;
+    }
     submit(change, change->command.op == FS_SNAPSHOT ? STAGE_NOOP : STAGE_COMMAND);
 }
 
@@ -290,16 +300,25 @@ static void time_out(struct tree_snapshot_change *change)
     change->asked = NULL;
 }
 
+static void await_returned(struct returned *returned, struct tree_snapshot_change *change)
+{
+    if (!returned_are_applied(returned, &change->last_generation))
+        return;
+    if (returned_are_confirmed(returned, change->since_ns))
+        submit(change, STAGE_COMMAND);
+    else if (change->attempt_end_ns && clock_now_ns() >= change->attempt_end_ns)
+        fail(change, EAGAIN);
+}
+
 static void continue_change(struct tree_snapshot_requests *all, struct tree_snapshot_change *change)
 {
     if (all->host->stop_phase == STOP_CLOSING)
         fail(change, ESHUTDOWN);
     else if (admin_request_is_overdue(change->asked))
         time_out(change);
-    else if (change->stage == STAGE_RETURNED
-                 ? returned_are_applied(all->returned, &change->last_generation) &&
-                       returned_are_confirmed(all->returned, change->since_ns)
-                 : change->stage == STAGE_SPACE && !is_freeing(all->host))
+    else if (change->stage == STAGE_RETURNED)
+        await_returned(all->returned, change);
+    else if (change->stage == STAGE_SPACE && !is_freeing(all->host))
         submit(change, STAGE_COMMAND);
 }
 

@@ -4,6 +4,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "base/clock.h"
 #include "base/level.h"
 #include "fs/command.h"
 #include "mount-helper/cli/common/asking.h"
@@ -150,6 +151,22 @@ static int change(struct call *c, uint64_t *slot)
     return rc;
 }
 
+/* Returns as call() does. The daemon replies EAGAIN for as long as it waits for buffered writes. */
+static int create(const char *state_dir, const char *name, uint64_t *slot, bool *is_repeated)
+{
+    uint64_t began_ns = clock_now_ns();
+    int rc = EAGAIN;
+    *is_repeated = false;
+    while (rc == EAGAIN) {
+        struct call c = begin_change(state_dir, FS_SNAPSHOT, 2);
+        pack_key_text(&c.params, "name", name);
+        pack_key_u64(&c.params, "waited_ns", clock_now_ns() - began_ns);
+        rc = change(&c, slot);
+        *is_repeated |= c.is_repeated;
+    }
+    return rc;
+}
+
 static int fail_create(const char *name, int error)
 {
     if (error == EEXIST)
@@ -182,10 +199,9 @@ int snapshot_client_create(const char *state_dir, const char *name, uint64_t *sl
     }
     if (*slot != 0)
         return fail_create(name, EEXIST);
-    struct call c = begin_change(state_dir, FS_SNAPSHOT, 1);
-    pack_key_text(&c.params, "name", name);
-    int rc = change(&c, slot);
-    if (rc == EEXIST && c.is_repeated) {
+    bool is_repeated;
+    int rc = create(state_dir, name, slot, &is_repeated);
+    if (rc == EEXIST && is_repeated) {
         if (snapshot_client_find_slot(state_dir, name, slot) < 0)
             return -1;
         return *slot ? 0 : fail_missing(name);
@@ -206,9 +222,8 @@ int snapshot_client_create_dated(const char *state_dir, const char *prefix,
             snprintf(name, TREE_SNAPSHOT_NAME_MAX + 1, "%.40s-%s", prefix, date);
         else
             snprintf(name, TREE_SNAPSHOT_NAME_MAX + 1, "%.40s-%s-%d", prefix, date, attempt);
-        struct call c = begin_change(state_dir, FS_SNAPSHOT, 1);
-        pack_key_text(&c.params, "name", name);
-        rc = change(&c, slot);
+        bool is_repeated;
+        rc = create(state_dir, name, slot, &is_repeated);
     }
     return fail_create(name, rc);
 }

@@ -2,7 +2,7 @@
 import contextlib, fcntl, glob, mmap, os, signal, subprocess, sys
 
 import light_member, outages, streams, trees
-from harness import check, note, skip, test, wait_end, wait_until
+from harness import check, skip, test, wait_end, wait_until
 from hosts import Network
 from streams import KIB, MIB, Stream, buffered_stream, buffered_writes, new_directory, stranded
 from test_programs import DIES
@@ -208,10 +208,8 @@ def seen_by_read(host, name):
 
 
 def seen_by_snapshot(host, name):
-    """Returns None if the command reports that its time has run out."""
-    result = host.run("paxfs snapshot create " + name, timeout=60, expect=None)
-    check(result.code == 0 or "within 10 s" in result.output or "timed out" in result.output, result.output)
-    return "/srv/shared/.paxfs/snapshots/" + name if result.code == 0 else None
+    host.run("paxfs snapshot create " + name)
+    return "/srv/shared/.paxfs/snapshots/" + name
 
 
 def seen_by_backup(host, name):
@@ -230,9 +228,7 @@ def check_observers(c, load):
             with load(hosts, stream):
                 returned = stream.returned
                 top = observe(hosts[2], os.path.dirname(stream.name))
-                if not top:
-                    note("the snapshot has timed out")
-                elif (size := stream.prefix("/proc/%d/root%s" % (hosts[2].process.pid, top))) < returned:
+                if (size := stream.prefix("/proc/%d/root%s" % (hosts[2].process.pid, top))) < returned:
                     missed.append("%s has %d of %d bytes" % (top, size, returned))
                 hosts[1].run("tc qdisc del dev eth0 root")
             stream.close()
