@@ -173,6 +173,15 @@ void kept_options_save(const char *state_dir, const char *dir, const struct moun
                  state_dir, strerror(-rc), dir);
 }
 
+void kept_options_note_fstab(const char *state_dir, const char *dir, const char *listed)
+{
+    struct last_mount last;
+    struct mount_options o = kept_options_parse(listed);
+    if (read_last(state_dir, &last) && strcmp(last.dir, dir) == 0 &&
+        kept_options_have_same_effect(last.options, listed))
+        kept_options_save(state_dir, dir, &o);
+}
+
 void kept_options_of_kernel(const char *state_dir, const char *dir, char out[OPTIONS_TEXT_SIZE])
 {
     struct mountinfo mount;

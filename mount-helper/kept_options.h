@@ -10,6 +10,9 @@
 
 /* Records a mount or a remount. A failure only prints a warning. */
 void kept_options_save(const char *state_dir, const char *dir, const struct mount_options *o);
+/* The entry now has the options @listed. If they are those of the last mount, it is recorded, so
+ * that undoing the edit counts as a change. */
+void kept_options_note_fstab(const char *state_dir, const char *dir, const char *listed);
 /* Sets @dir (PATH_MAX bytes) to the directory of the last mount. False if none is recorded. */
 bool kept_options_last_dir(const char *state_dir, char *dir);
 /* Sets @o to the options of the last mount. False if none on @dir is recorded. */

@@ -160,9 +160,11 @@ static int update_fstab(const struct mount_arguments *a, const char *state_dir, 
         complain("cannot update /etc/fstab: %s; add this line: %s %s paxfs %s%s" FSTAB_OPTIONS
                  " 0 0",
                  strerror(-rc), state_dir, dir, options, options[0] ? "," : "");
-    if (rc >= 0)
-        prepare_boot(state_dir);
-    return rc < 0 ? MOUNT_FSTAB : MOUNT_OK;
+    if (rc < 0)
+        return MOUNT_FSTAB;
+    kept_options_note_fstab(state_dir, dir, options);
+    prepare_boot(state_dir);
+    return MOUNT_OK;
 }
 
 /* paxfs-holder mounts again with the options of the first mount. A remount may have changed them.

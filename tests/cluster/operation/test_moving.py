@@ -116,6 +116,14 @@ def start_fails_if_an_ipv6_address_has_changed_but_not_if_it_is_tentative(c):
 
 
 @host_test
+def an_option_ends_when_it_is_removed_from_fstab_again(c):
+    with cluster(c, 1) as (host,):
+        host.run("paxfs umount /srv/shared && paxfs mount /srv/shared -o noexec --update-fstab")
+        host.run("sed -i 's/noexec,//' /etc/fstab && ! grep noexec /etc/fstab && paxfs stop && paxfs start")
+        check("noexec" not in host.run("grep /srv/shared /proc/mounts").output, "the option was kept")
+
+
+@host_test
 def any_entry_of_a_state_directory_in_fstab_may_be_the_mounted_one(c):
     with cluster(c, 1) as (host,):
         host.run("mkdir /srv/first && echo '/var/lib/paxfs /srv/first paxfs _netdev 0 0' >/etc/fstab")
