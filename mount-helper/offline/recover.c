@@ -523,7 +523,7 @@ static int note_predecessor(const struct work *w)
         count += m.members[i].node != 0;
     if (count <= 1 && is_there(w, "predecessor"))
         return 0;
-    uint64_t last_change_ns = positions_latest_ns(&w->r->positions, w->r->kept, w->r->time_ns);
+    uint64_t last_change_ns = positions_latest_ns(&w->r->positions, 0, w->r->time_ns);
     uint64_t now_ns = clock_wall_ns();
     return predecessor_write(w->dir, w->config.cluster_id,
                              now_ns > last_change_ns ? now_ns / NS_PER_MS : PREDECESSOR_UNDATED);
