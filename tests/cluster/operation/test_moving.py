@@ -119,7 +119,7 @@ def start_fails_if_an_ipv6_address_has_changed_but_not_if_it_is_tentative(c):
 def an_option_ends_when_it_is_removed_from_fstab_again(c):
     with cluster(c, 1) as (host,):
         host.run("paxfs umount /srv/shared && paxfs mount /srv/shared -o noexec --update-fstab")
-        host.run("sed -i 's/noexec,//' /etc/fstab && ! grep noexec /etc/fstab && paxfs stop && paxfs start")
+        host.run("sed -i 's/noexec/defaults/' /etc/fstab && ! grep noexec /etc/fstab && paxfs stop && paxfs start")
         check("noexec" not in host.run("grep /srv/shared /proc/mounts").output, "the option was kept")
 
 
