@@ -193,8 +193,9 @@ def check_snapshots(a: Archive) -> None:
     old = a.reports["snapshot list"]["snapshots"]
     check_same(pick(old, "name", "slot", "time_s", "rule"), report(a.c, 1, "snapshot list")["snapshots"], "snapshots")
     if a.level >= JOBS_LEVEL:
-        # Since version 0.14.2, the interrupted restore of a volume keeps its snapshot too.
-        wanted = {"browsed", "interrupted", "running"} | {s["name"] for s in old if s["in_use"]}
+        wanted = {"browsed", "interrupted", "running"}
+        if any(job["path"].startswith("/volumes/") for job in a.status["jobs"]["restores"]): # from version 0.14.2 on
+            wanted |= {s["name"] for s in old if s["name"].startswith("volume-copy:")}
         wait_until(lambda: snapshots_in_use(a.c) == wanted, 10, "a reader and the restores keep their snapshots in use")
 
 
