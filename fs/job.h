@@ -72,4 +72,7 @@ bool job_is_overdue(const struct job *job, uint64_t now_ns);
 int job_list_step(struct job_list *list, enum job_step step, const struct job *given,
                   uint64_t now_ns);
 
+/* The snapshot of a restore in a report, which can have the form VOLUME@NAME. */
+enum { SNAPSHOT_NAME_SIZE = JOB_PATH_MAX + JOB_DETAIL_MAX + 2 };
+
 #endif

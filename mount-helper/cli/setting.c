@@ -16,9 +16,9 @@
 #include "mount-helper/cli/snapshot/snapshot.h"
 #include "mount-helper/complain.h"
 #include "mount-helper/daemon.h"
-#include "node/report/http.h"
 #include "node/state/cache_size.h"
 #include "node/state/config.h"
+#include "node/state/http_choice.h"
 #include "node/state/lock_fence.h"
 
 /* ---- the host ---- */
@@ -58,7 +58,7 @@ static int apply(const char *state_dir, const char *name, const char *value, int
 
 static int get_http(const char *state_dir, char value[SETTING_VALUE_SIZE])
 {
-    int rc = note_read(state_dir, "http", value, SETTING_VALUE_SIZE);
+    int rc = note_read(state_dir, CHOICE_NOTE, value, SETTING_VALUE_SIZE);
     if (rc == -ENOENT)
         snprintf(value, SETTING_VALUE_SIZE, "default");
     else if (rc < 0)

@@ -10,8 +10,6 @@
 #include "fs/store/read/pending.h"
 #include "fs/store/store.h"
 
-/* With a HELD_BACK_BYTES of 64 MiB, small synced writes cause one checkpoint per second, and take
- * 1.3 ms instead of 0.74 ms (bench/growth). */
 #define CHECKPOINT_INTERVAL_NS (5 * NS_PER_S)
 /* A checkpoint writes about 100 KiB by itself. While slots keep arriving, it is put off until a
  * restart would have to replay this much, which takes some 30 ms. */
@@ -19,8 +17,6 @@
 #define CHECKPOINT_PUT_OFF_NS      (60 * NS_PER_S)
 #define CHECKPOINT_PUT_OFF_CHANGES 1000
 #define CHECKPOINT_PUT_OFF_BYTES   (4 * MIB)
-#define CHECKPOINT_BYTES       (64 * MIB)
-#define HELD_BACK_BYTES        (256 * MIB)
 #define CHECKPOINT_NEVER       UINT64_MAX /* what they cost can be measured so; log and store grow */
 
 /* Bytes. The more often there is a checkpoint, the more it is in the way of the log's syncs; the

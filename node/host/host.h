@@ -17,7 +17,6 @@
 #include "node/engine/clients.h"
 #include "node/engine/driver.h"
 #include "node/engine/reads.h"
-#include "node/engine/scrubber.h"
 #include "node/host/takeover_state.h"
 #include "node/host/waker.h"
 #include "node/state/config.h"
@@ -25,6 +24,8 @@
 #include "node/state/seen.h"
 #include "node/state/shares.h"
 #include "rpc/admin.h"
+
+struct scrubber;
 
 /* A member's promise to support a feature level (node/members/levels.h). */
 struct promise {

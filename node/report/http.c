@@ -14,6 +14,7 @@
 #include "base/note.h"
 #include "node/host/roster.h"
 #include "node/report/page.h"
+#include "node/state/http_choice.h"
 #include "rpc/address.h"
 
 enum {
@@ -43,25 +44,6 @@ struct http {
 };
 
 /* ---- the address ---- */
-
-#define CHOICE_NOTE "http"
-
-int http_check_choice(const char *choice)
-{
-    struct sockaddr_storage address;
-    if (strcmp(choice, "off") == 0 || strcmp(choice, "default") == 0)
-        return 0;
-    return address_parse(choice, &address);
-}
-
-int http_choose(const char *state_dir, const char *choice)
-{
-    char line[ADDRESS_MAX + 2];
-    if (strcmp(choice, "default") == 0)
-        return note_remove(state_dir, CHOICE_NOTE);
-    snprintf(line, sizeof line, "%s\n", choice);
-    return note_write(state_dir, CHOICE_NOTE, line);
-}
 
 static uint16_t *port_of(struct sockaddr_storage *address)
 {

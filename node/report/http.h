@@ -15,11 +15,6 @@
 
 #include "node/host/host.h"
 
-/* Checks a value of `paxfsd --http`: ADDR:PORT, "off", or "default". 0; -EINVAL. */
-int http_check_choice(const char *choice);
-/* Keeps the choice in the state directory, for this start and all later ones. 0 or -errno. */
-int http_choose(const char *state_dir, const char *choice);
-
 struct route {
     const char *path, *type;
     /* Writes the answer to @out; returns its HTTP status. */

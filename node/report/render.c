@@ -9,9 +9,9 @@
 #include "base/level.h"
 #include "base/limits.h"
 #include "base/units.h"
+#include "fs/job.h"
 #include "fs/tree_snapshot.h"
 #include "node/report/render/internal.h"
-#include "node/snapshots/job_report.h"
 #include "node/snapshots/tree_snapshot_summary.h"
 #include "node/state/advice.h"
 #include "rpc/admin.h"
@@ -261,14 +261,30 @@ static void render_scrub(FILE *out, const msgpack_object *integrity)
     render_line(out, "scrub", time_s ? line : "no pass has ended since the daemon started");
 }
 
+/* Formats one entry of `jobs.restores`. @mount is the mount point. */
+static const char *restore_line(const msgpack_object *restore, const char *mount, char *out,
+                                size_t room)
+{
+    char host[MEMBER_NAME_MAX + 1], path[4 * JOB_PATH_MAX + 1];
+    char source[SNAPSHOT_NAME_SIZE], undo[SNAPSHOT_NAME_SIZE];
+    admin_get_text(restore, "path", path, sizeof path, "");
+    admin_get_text(restore, "snapshot", source, sizeof source, "");
+    admin_get_text(restore, "undo_snapshot", undo, sizeof undo, "");
+    snprintf(out, room, "%s on %s%s%s%s%s%s%s%s",
+             admin_get_bool(restore, "running", false) ? "running" : "interrupted",
+             admin_get_text(restore, "host", host, sizeof host, "?"), path[0] ? ": " : "",
+             path[0] ? mount : "", path, source[0] ? " from snapshot " : "", source,
+             undo[0] ? "; the previous state is in snapshot " : "", undo);
+    return out;
+}
+
 static void render_restores(FILE *out, const msgpack_object *status)
 {
     char mount[PATH_ROOM], line[2 * PATH_ROOM];
     const msgpack_object_array *all = admin_get_array(admin_get(status, "jobs"), "restores");
     admin_get_text(admin_get(status, "mount"), "dir", mount, sizeof mount, "MNT");
     for (uint32_t i = 0; i < all->size; i++)
-        render_whole_line(out, "restore",
-                          job_report_restore_line(&all->ptr[i], mount, line, sizeof line));
+        render_whole_line(out, "restore", restore_line(&all->ptr[i], mount, line, sizeof line));
 }
 
 /* Prints how far the snapshot is that comes from another member. */

@@ -13,6 +13,7 @@
 #include "fs/store/records/damage.h"
 #include "node/state/advice.h"
 #include "node/transfer/compactor.h"
+#include "node/engine/scrubber.h"
 #include "node/host/quorum.h"
 #include "node/host/room.h"
 #include "node/host/roster.h"

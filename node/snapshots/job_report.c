@@ -152,8 +152,6 @@ size_t job_report_problems(const struct host *h, struct job_problem problems[JOB
     return found;
 }
 
-enum { SNAPSHOT_NAME_SIZE = JOB_PATH_MAX + JOB_DETAIL_MAX + 2 };
-
 /* Returns VOLUME@SNAPSHOT for the "@SNAPSHOT" at @part, or NULL. The path is /volumes/VOLUME/data.
  */
 static const char *volume_snapshot_name(const struct job *job, const char *part,
@@ -241,20 +239,4 @@ void job_report_pack(struct buffer *b, const struct host *h, bool is_public)
     pack_list(b, h, &record.list, JOB_BACKUP, is_public);
     pack_list(b, h, &record.list, JOB_RESTORE, is_public);
     pack_end_map(b, map);
-}
-
-const char *job_report_restore_line(const msgpack_object *restore, const char *mount, char *out,
-                                    size_t room)
-{
-    char host[MEMBER_NAME_MAX + 1], path[4 * JOB_PATH_MAX + 1];
-    char source[SNAPSHOT_NAME_SIZE], undo[SNAPSHOT_NAME_SIZE];
-    admin_get_text(restore, "path", path, sizeof path, "");
-    admin_get_text(restore, "snapshot", source, sizeof source, "");
-    admin_get_text(restore, "undo_snapshot", undo, sizeof undo, "");
-    snprintf(out, room, "%s on %s%s%s%s%s%s%s%s",
-             admin_get_bool(restore, "running", false) ? "running" : "interrupted",
-             admin_get_text(restore, "host", host, sizeof host, "?"), path[0] ? ": " : "",
-             path[0] ? mount : "", path, source[0] ? " from snapshot " : "", source,
-             undo[0] ? "; the previous state is in snapshot " : "", undo);
-    return out;
 }

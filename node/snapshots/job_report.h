@@ -17,8 +17,5 @@ struct job_problem {
 size_t job_report_problems(const struct host *h, struct job_problem problems[JOB_PROBLEMS]);
 /* Packs the key `jobs`. With @is_public, restores have no paths and names. Loop thread. */
 void job_report_pack(struct buffer *b, const struct host *h, bool is_public);
-/* Formats one entry of `jobs.restores`. @mount is the mount point. */
-const char *job_report_restore_line(const msgpack_object *restore, const char *mount, char *out,
-                                    size_t room);
 
 #endif

@@ -1,7 +1,6 @@
 #include "node/state/shares.h"
 
 #include "base/limits.h"
-#include "node/engine/store_thread.h"
 #include "node/wal/wal.h"
 
 #define SEGMENT_MIN (4 * MIB)

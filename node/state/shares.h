@@ -6,6 +6,11 @@
 
 #include "base/limits.h"
 
+/* With a HELD_BACK_BYTES of 64 MiB, small synced writes cause one checkpoint per second, and take
+ * 1.3 ms instead of 0.74 ms (bench/growth). */
+#define CHECKPOINT_BYTES (64 * MIB)
+#define HELD_BACK_BYTES  (256 * MIB)
+
 struct shares {
     uint64_t segment;    /* of the log: the size of its files */
     uint64_t log;        /* the log is dropped beyond that, whoever lags; and no more is applied

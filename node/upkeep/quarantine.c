@@ -14,6 +14,7 @@
 #include "fs/store/lmdb/fault.h"
 #include "fs/store/maintenance/placeholder.h"
 #include "base/note.h"
+#include "node/engine/scrubber.h"
 #include "node/host/quorum.h"
 #include "node/host/roster.h"
 #include "node/state/known.h"
