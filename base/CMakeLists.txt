@@ -1,4 +1,4 @@
-paxfs_module(base LINKS Threads::Threads PkgConfig::XXHASH)
+paxfs_module(base FOLDERS linux text LINKS Threads::Threads PkgConfig::XXHASH)
 if(CMAKE_BUILD_TYPE STREQUAL Debug)
   add_subdirectory(debug)
 endif()

@@ -23,7 +23,7 @@
 #include "base/cursor.h"
 #include "base/prng.h"
 #include "fs/store/store.h"
-#include "node/state/config.h"
+#include "state/config.h"
 
 #define FILL_NODE       UINT64_C(0x66696c6c) /* ends the sessions; not a member */
 #define TOP             "filled"

@@ -1,5 +1,4 @@
 paxfs_module(mount-helper MAINS mount.paxfs.c LINKS base holding rpc fuse state)
 add_executable(mount.paxfs mount.paxfs.c)
 target_link_libraries(mount.paxfs PRIVATE mount-helper)
-add_subdirectory(offline)
-add_subdirectory(cli)
+add_subdirectory(holder)

@@ -9,9 +9,9 @@
 #include <unistd.h>
 
 #include "base/disk.h"
-#include "fs/fuse/system/mountinfo.h"
-#include "fs/fuse/system/namespaces.h"
-#include "mount-helper/complain.h"
+#include "base/linux/mountinfo.h"
+#include "base/linux/namespaces.h"
+#include "base/text/complain.h"
 #include "mount-helper/mounting.h"
 
 #define PROBE_MS       200

@@ -18,10 +18,10 @@
 #include "base/libc.h"
 #include "base/limits.h"
 #include "base/programs.h"
-#include "node/holder/holding.h"
+#include "mount-helper/holder/holding.h"
 #include "mount-helper/next_daemon.h"
 #include "mount-helper/service.h"
-#include "node/state/config.h"
+#include "state/config.h"
 #include "rpc/admin.h"
 
 #define ANSWER_S    80 /* a large store is read first; systemd gives a mount 90 s */

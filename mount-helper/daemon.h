@@ -49,7 +49,7 @@ pid_t daemon_asked_pid(const char *state_dir);
 pid_t daemon_pid(const char *pid_path, const char *state_dir);
 /* Returns the parent of any process, or 0 if it is unknown. */
 pid_t daemon_parent_of(pid_t pid);
-/* The process that would start another daemon after @pid (node/holder/holder.h); 0: none. */
+/* The process that would start another daemon after @pid (mount-helper/holder/holder.h); 0: none. */
 pid_t daemon_holder(pid_t pid);
 /* Wait until @pid has ended. 0 or -ETIMEDOUT. */
 int daemon_wait_gone(pid_t pid, int timeout_ms);

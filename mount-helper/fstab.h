@@ -5,7 +5,7 @@
 #include <stdbool.h>
 #include <stddef.h>
 
-#include "fs/fuse/system/mount_table.h"
+#include "base/linux/mount_table.h"
 
 #define FSTAB_OPTIONS "_netdev,nofail,x-systemd.before=remote-fs.target"
 

@@ -7,8 +7,8 @@
 
 #include "base/escape.h"
 #include "base/note.h"
-#include "fs/fuse/system/mountinfo.h"
-#include "mount-helper/complain.h"
+#include "base/linux/mountinfo.h"
+#include "base/text/complain.h"
 #include "mount-helper/fstab.h"
 
 #define NOTE "mount-options"

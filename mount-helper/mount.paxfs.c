@@ -7,13 +7,13 @@
 #include <sys/mount.h>
 #include <unistd.h>
 
-#include "base/arguments.h"
+#include "base/text/arguments.h"
 #include "base/limits.h"
-#include "mount-helper/complain.h"
+#include "base/text/complain.h"
 #include "mount-helper/containers.h"
 #include "mount-helper/mount_fault.h"
 #include "mount-helper/mounting.h"
-#include "fs/fuse/system/mountinfo.h"
+#include "base/linux/mountinfo.h"
 
 static const char usage[] =
     "usage: mount.paxfs STATE_DIR DIR [-sfnv] [-o OPTIONS]\n"

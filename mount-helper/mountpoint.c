@@ -14,7 +14,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "node/state/advice.h"
+#include "base/text/advice.h"
 
 /* Opens no mount: somebody else may just have made one, and all hosts would have the change. */
 static int open_directory(const char *dir)

@@ -14,7 +14,7 @@
 
 #include "base/clock.h"
 #include "base/limits.h"
-#include "mount-helper/complain.h"
+#include "base/text/complain.h"
 
 enum { TRIAL_S = 10, POLL_US = 1000, PROC_PATH_SIZE = 64, CAUSE_SIZE = 128 };
 

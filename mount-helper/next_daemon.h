@@ -6,7 +6,7 @@
 #include <stdbool.h>
 #include <sys/types.h>
 
-#include "node/holder/holder_lock.h"
+#include "mount-helper/holder/holder_lock.h"
 
 /* Returns true, after printing an error, if the program of @holder fails to print its version. The
  * program of another user or of another mount namespace is not trusted, and is not tried. */

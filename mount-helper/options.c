@@ -7,7 +7,7 @@
 #include <sys/mount.h>
 
 #include "base/limits.h"
-#include "base/quantity.h"
+#include "base/text/quantity.h"
 
 #define TIMEO_S_MAX UINT64_C(31536000) /* a year: more is a slip of the keyboard */
 

@@ -15,7 +15,7 @@
 
 #include "base/disk.h"
 #include "base/escape.h"
-#include "node/holder/holder.h"
+#include "mount-helper/holder/holder.h"
 
 #define DEFAULT_UNIT        "paxfsd"
 #define INSTANCE_PREFIX     "/var/lib/paxfs-" /* also in packaging/CMakeLists.txt */

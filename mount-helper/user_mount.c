@@ -7,8 +7,8 @@
 #include <sys/mount.h>
 
 #include "base/limits.h"
-#include "fs/fuse/system/fusermount.h"
-#include "mount-helper/complain.h"
+#include "base/linux/fusermount.h"
+#include "base/text/complain.h"
 
 /* fusermount3 lets an ordinary user give others a way in only where this line is there. */
 static bool may_allow_other(void)

@@ -1,6 +1,3 @@
-add_subdirectory(holder)
-add_subdirectory(wal)
-add_subdirectory(state)
 add_subdirectory(engine)
 add_subdirectory(watch)
 add_subdirectory(host)

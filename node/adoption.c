@@ -11,10 +11,10 @@
 
 #include "base/disk.h"
 #include "base/log.h"
-#include "node/holder/holder.h"
-#include "node/holder/holding.h"
-#include "node/holder/manager.h"
-#include "node/state/config.h"
+#include "mount-helper/holder/holder.h"
+#include "mount-helper/holder/holding.h"
+#include "mount-helper/holder/manager.h"
+#include "state/config.h"
 #include "rpc/admin.h"
 
 #define REPLY_MS    45000 /* as long as the holder's watchdog waits */

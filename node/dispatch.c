@@ -9,11 +9,11 @@
 #include "base/clock.h"
 #include "base/level.h"
 #include "node/adoption.h"
-#include "node/holder/holder.h"
-#include "node/holder/holding.h"
+#include "mount-helper/holder/holder.h"
+#include "mount-helper/holder/holding.h"
 #include "node/members/stale_access.h"
 #include "node/settings.h"
-#include "node/state/advice.h"
+#include "base/text/advice.h"
 #include "node/takeover.h"
 #include "node/engine/clock_pause.h"
 #include "node/host/allocator.h"
@@ -36,7 +36,7 @@
 #include "node/report/stats.h"
 #include "node/report/status.h"
 #include "node/report/waits.h"
-#include "node/state/full_members.h"
+#include "state/full_members.h"
 #include "node/writebehind/writebehind.h"
 
 #define FRONTEND_EVERY_TICKS 10

@@ -11,7 +11,7 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/note.h"
-#include "node/holder/holding.h"
+#include "mount-helper/holder/holding.h"
 #include "node/host/room.h"
 
 #define PROBE   "space-probe"

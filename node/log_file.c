@@ -13,7 +13,7 @@
 #include "base/log.h"
 #include "base/log_sink.h"
 #include "base/wait.h"
-#include "node/holder/log_rotation.h"
+#include "mount-helper/holder/log_rotation.h"
 
 #define WAIT_NS  (100 * NS_PER_MS)
 #define FLUSH_NS NS_PER_S

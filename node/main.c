@@ -9,7 +9,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/arguments.h"
+#include "base/text/arguments.h"
 #include "base/assert.h"
 #include "base/escape.h"
 #include "base/exit_codes.h"
@@ -22,19 +22,19 @@
 #include "fs/store/lmdb/fault.h"
 #include "node/adoption.h"
 #include "node/full_disk.h"
-#include "node/holder/holder.h"
-#include "node/holder/holding.h"
-#include "node/holder/log_rotation.h"
-#include "node/holder/manager.h"
+#include "mount-helper/holder/holder.h"
+#include "mount-helper/holder/holding.h"
+#include "mount-helper/holder/log_rotation.h"
+#include "mount-helper/holder/manager.h"
 #include "node/host/allocator.h"
-#include "node/state/advice.h"
-#include "node/state/http_choice.h"
+#include "base/text/advice.h"
+#include "state/http_choice.h"
 #include "node/takeover.h"
 #include "node/journal.h"
 #include "node/log_file.h"
 #include "node/node.h"
-#include "node/state/keyfile.h"
-#include "node/state/setting_table.h"
+#include "state/keyfile.h"
+#include "state/setting_table.h"
 #include "node/writebehind/writebehind.h"
 
 struct options {

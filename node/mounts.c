@@ -11,7 +11,7 @@
 #include "base/escape.h"
 #include "base/level.h"
 #include "base/log.h"
-#include "node/holder/holding.h"
+#include "mount-helper/holder/holding.h"
 #include "node/node.h"
 #include "node/report/mounted.h"
 #include "node/writebehind/writebehind.h"

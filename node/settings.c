@@ -4,8 +4,8 @@
 #include "node/node.h"
 #include "node/report/http.h"
 #include "node/report/routes.h"
-#include "node/state/lock_fence.h"
-#include "node/state/setting_table.h"
+#include "state/lock_fence.h"
+#include "state/setting_table.h"
 
 void settings_reopen_http(struct node *n)
 {

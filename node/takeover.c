@@ -11,7 +11,7 @@
 #include "base/log.h"
 #include "base/log_sink.h"
 #include "fs/fuse/frontend_device.h"
-#include "node/holder/holder.h"
+#include "mount-helper/holder/holder.h"
 #include "node/host/takeover_progress.h"
 #include "node/writebehind/writebehind.h"
 

@@ -16,11 +16,11 @@
 #ifndef NODE_TAKEOVER_H
 #define NODE_TAKEOVER_H
 
-#include "node/holder/holding.h"
+#include "mount-helper/holder/holding.h"
 #include "node/node.h"
 
 void takeover_open(struct node *n, const struct held *held);
-/* Appends the previous daemon's unsynced votes to @wal (node/wal/wal_mirror.h). Call before the log
+/* Appends the previous daemon's unsynced votes to @wal (state/wal/wal_mirror.h). Call before the log
  * is read and the next incarnation begins. Waits while the disk is full. Returns 0 or -errno. */
 int takeover_restore_votes(struct node *n, struct wal *wal, char *error, size_t error_size);
 /* Updates whether this daemon's unsynced votes would survive its crash. Every tick; @node: a struct

@@ -5,11 +5,12 @@ if(PAXFS_LIBFUZZER)
   # The programs of fuzz/ without their main(). To keep the build short, it compiles little more than the
   # sources that they use.
   file(GLOB sources CONFIGURE_DEPENDS ${CMAKE_CURRENT_SOURCE_DIR}/fuzz/*.c)
-  file(GLOB code CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/base/*.c ${CMAKE_SOURCE_DIR}/fs/*.c
+  file(GLOB code CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/base/*.c ${CMAKE_SOURCE_DIR}/base/text/*.c
+    ${CMAKE_SOURCE_DIR}/fs/*.c
     ${CMAKE_SOURCE_DIR}/fs/store/*.c ${CMAKE_SOURCE_DIR}/fs/store/*/*.c
     ${CMAKE_SOURCE_DIR}/fs/apply/*.c ${CMAKE_SOURCE_DIR}/rpc/*.c
     ${CMAKE_SOURCE_DIR}/backup/format/*.c ${CMAKE_SOURCE_DIR}/backup/salvage/*.c
-    ${CMAKE_SOURCE_DIR}/node/wal/wal*.c ${CMAKE_SOURCE_DIR}/backup/read/chain.c
+    ${CMAKE_SOURCE_DIR}/state/wal/wal*.c ${CMAKE_SOURCE_DIR}/backup/read/chain.c
     ${CMAKE_SOURCE_DIR}/backup/read/whole_backup.c)
   set(unused note pending repair request scrub address admin_client blocking connection
     dialling greeting join_client joining probing relay relaying resolve seats sharing strangers transport)

@@ -5,8 +5,8 @@
 #include <string.h>
 
 #include "base/escape.h"
-#include "node/state/advice.h"
-#include "node/state/config.h"
+#include "base/text/advice.h"
+#include "state/config.h"
 
 static void refuse_name(struct volume_job *j, const char *kind, const char *name, int size_max)
 {

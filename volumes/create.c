@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "fs/mirror/mirror.h"
-#include "node/state/advice.h"
+#include "base/text/advice.h"
 
 int create_entry(struct volume_job *j, const struct volume_work *w, struct volume_entry *e)
 {

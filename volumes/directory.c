@@ -9,7 +9,7 @@
 
 #include "base/assert.h"
 #include "base/libc.h"
-#include "node/state/config.h"
+#include "state/config.h"
 
 void text_copy(char *to, size_t room, const char *text)
 {

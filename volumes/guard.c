@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "node/state/advice.h"
+#include "base/text/advice.h"
 
 enum { POLL_US = 50000 };
 /* Shorter than the timeout of a call, so that the error can name the other host. */

@@ -17,7 +17,7 @@
 #include <utlist.h>
 
 #include "base/clock.h"
-#include "node/state/advice.h"
+#include "base/text/advice.h"
 
 enum {
     THREADS_MAX = 1024, /* twice as many for jobs that must finish */

@@ -10,7 +10,7 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
-#include "fs/fuse/system/mountinfo.h"
+#include "base/linux/mountinfo.h"
 
 /* The parts of statx(2) and statmount(2) that the headers of Linux 6.1 lack. New system calls have
  * the same order on all architectures. */

@@ -16,10 +16,10 @@
 
 #include "base/escape.h"
 #include "base/hash.h"
-#include "fs/fuse/system/mountinfo.h"
-#include "fs/fuse/system/namespaces.h"
-#include "node/state/advice.h"
-#include "node/state/config.h"
+#include "base/linux/mountinfo.h"
+#include "base/linux/namespaces.h"
+#include "base/text/advice.h"
+#include "state/config.h"
 #include "volumes/mount_query.h"
 
 enum { HINTS = 1 << 16 };

@@ -5,9 +5,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/arguments.h"
+#include "base/text/arguments.h"
 #include "base/escape.h"
-#include "base/quantity.h"
+#include "base/text/quantity.h"
 
 #define ALPHANUMERIC "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789"
 #define ID_MAX       (UINT32_MAX - 1) /* chown() ignores -1 */

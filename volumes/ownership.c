@@ -7,7 +7,7 @@
 
 #include "base/clock.h"
 #include "base/limits.h"
-#include "node/state/advice.h"
+#include "base/text/advice.h"
 #include "rpc/admin.h"
 
 enum { RETRY_US = 50000 };

@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "fs/command.h"
-#include "node/state/advice.h"
+#include "base/text/advice.h"
 
 enum { DIAGNOSIS_MS = 2000, POLL_US = 20000 };
 

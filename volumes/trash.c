@@ -14,7 +14,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
-#include "node/state/advice.h"
+#include "base/text/advice.h"
 
 #define RETENTION ".retention"
 enum { RETENTION_DEFAULT_S = 7 * 24 * 3600, EMPTY_BIN_S = 3600 };

@@ -17,7 +17,7 @@
 #include "base/clock.h"
 #include "base/disk.h"
 #include "base/hash.h"
-#include "node/state/advice.h"
+#include "base/text/advice.h"
 #include "volumes/mount_query.h"
 
 #define PENDING  ".pending"

@@ -16,7 +16,7 @@
 #include "fs/store/xattr.h"
 
 /* Only a checkpoint makes freed pages reusable, and the file never shrinks. They must therefore
- * stay within the part of the disk that the daemon allows for them (node/state/shares.h). */
+ * stay within the part of the disk that the daemon allows for them (state/shares.h). */
 #define CHECKPOINT_BYTES     (256 * MIB)
 #define CHECKPOINT_DISK_PART 32
 #define UNLIMITED            (UINT64_C(1) << 40)

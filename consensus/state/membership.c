@@ -400,7 +400,7 @@ enum membership_verdict membership_join(struct membership *m, uint64_t time_ns,
 /* ---- coming back ---- */
 
 /* What a voter is called while a new node of its host, which has its name, is to replace it: no
- * name a person can give (node/state/config.h). */
+ * name a person can give (state/config.h). */
 static void name_of_former(const char *name, char former[MEMBER_NAME_MAX + 1])
 {
     uint32_t length = membership_length_of(name, MEMBER_NAME_MAX - 1);

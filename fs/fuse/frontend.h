@@ -10,7 +10,7 @@
 
 #include "fs/fuse/system/name_probe.h"
 #include "fs/fuse/system/service.h"
-#include "fs/fuse/tables/lock_policy.h"
+#include "fs/lock_policy.h"
 #include "fs/fuse/tables/takeover_mount.h"
 #include "fs/fuse/tables/operations.h"
 #include "fs/store/read/pending.h"

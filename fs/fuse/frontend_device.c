@@ -20,7 +20,7 @@
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/privileges.h"
-#include "fs/fuse/system/fusermount.h"
+#include "base/linux/fusermount.h"
 
 #define READAHEAD_KIB 4096
 #define READ_ROOM     (WRITE_SIZE_MAX + 4096) /* a read must have room for the largest request */

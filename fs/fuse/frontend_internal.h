@@ -25,7 +25,7 @@
 #include "fs/fuse/look.h"
 #include "fs/fuse/system/io_uring.h"
 #include "fs/fuse/frontend_init.h"
-#include "fs/scoped_lock.h"
+#include "base/scoped_lock.h"
 
 #define OPEN_TO_EXECUTE 040 /* FMODE_EXEC, in the flags of an OPEN for execve() */
 

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/assert.h"
-#include "fs/scoped_lock.h"
+#include "base/scoped_lock.h"
 
 /* In a core dump, a hole up to this size saves little space, and is filled. */
 enum { CORE_GAP_MAX = CHUNK_SIZE };

@@ -15,7 +15,7 @@
 #include "base/log.h"
 #include "base/log_sink.h"
 #include "fs/store/records/damage.h"
-#include "node/holder/holding.h"
+#include "mount-helper/holder/holding.h"
 #include "node/host/room.h"
 #include "node/host/roster.h"
 

@@ -19,10 +19,10 @@
 #include "node/engine/reads.h"
 #include "node/host/takeover_state.h"
 #include "node/host/waker.h"
-#include "node/state/config.h"
-#include "node/state/positions.h"
-#include "node/state/seen.h"
-#include "node/state/shares.h"
+#include "state/config.h"
+#include "state/positions.h"
+#include "state/seen.h"
+#include "state/shares.h"
 #include "rpc/admin.h"
 
 struct scrubber;

@@ -8,7 +8,7 @@
 #include <utlist.h>
 
 #include "base/assert.h"
-#include "node/state/advice.h"
+#include "base/text/advice.h"
 
 struct operator_request {
     struct operator_request *next;

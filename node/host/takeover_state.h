@@ -1,6 +1,6 @@
 /* node/host/takeover_state.h: the state that a daemon leaves to the next daemon (node/takeover.h).
  * The daemon can be killed at any time, so it keeps this state up to date in shared memory that the
- * holder owns (node/holder/holding.h). */
+ * holder owns (mount-helper/holder/holding.h). */
 #ifndef NODE_HOST_TAKEOVER_STATE_H
 #define NODE_HOST_TAKEOVER_STATE_H
 
@@ -11,8 +11,8 @@
 #include "fs/fuse/tables/takeover_mount.h"
 #include "fs/writebehind/streams.h"
 #include "node/engine/takeover_commands.h"
-#include "node/wal/wal_mirror.h"
-#include "node/wal/wal_summary.h"
+#include "state/wal/wal_mirror.h"
+#include "state/wal/wal_summary.h"
 
 #define MOUNT_DIR_SIZE 4096 /* maximum size of a mount point's path */
 

@@ -6,7 +6,7 @@
 #include <utlist.h>
 
 #include "base/assert.h"
-#include "fs/scoped_lock.h"
+#include "base/scoped_lock.h"
 #include "fs/store/records/chunk_checksum.h"
 
 /* Read-ahead leaves room for the fetch of a call, and is dropped while this many fetches exist. */

@@ -10,7 +10,7 @@
 #include "base/log.h"
 #include "fs/store/read/light_query.h"
 #include "node/host/roster.h"
-#include "node/state/cache_size.h"
+#include "state/cache_size.h"
 #include "node/writebehind/writebehind.h"
 
 #define FIT_INTERVAL_NS (100 * NS_PER_MS)

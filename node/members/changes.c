@@ -15,9 +15,9 @@
 #include "node/host/roster.h"
 #include "node/members/members.h"
 #include "node/members/sizing.h"
-#include "node/state/advice.h"
-#include "node/state/full_members.h"
-#include "node/state/token.h"
+#include "base/text/advice.h"
+#include "state/full_members.h"
+#include "state/token.h"
 
 #define BUSY_AGAIN_NS (100 * NS_PER_MS) /* the earlier change is soon in force */
 #define INVITED_S     UINT64_C(86400)

@@ -12,7 +12,7 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/note.h"
-#include "node/state/former.h"
+#include "state/former.h"
 #include "node/members/members.h"
 #include "rpc/join_client.h"
 

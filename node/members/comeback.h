@@ -5,7 +5,7 @@
  * again under its old id. Each step is durable before the next, and a restart goes on from it:
  *
  *   1. STATE/comeback names the old id, the new one, and the members to ask.
- *   2. All files are set aside (node/state/former.h); an empty store and log take their place.
+ *   2. All files are set aside (state/former.h); an empty store and log take their place.
  *   3. The host asks the members to let it back in, until one has put that into the log
  *      (FS_RETURN). Asking again changes nothing. No core runs before, and calls on the mount wait.
  *   4. `config` gets the new id and the members. The host has joined now, and gets a snapshot. Once

@@ -2,9 +2,9 @@
  * a node has forgotten votes, so a majority that includes it can lose decided changes. Loop thread.
  *
  * From LEVEL_TENTH on, each member reports its progress to the others twice a second: its
- * incarnation, and its last synced log batch. They store it (node/state/seen.h), and return it in
+ * incarnation, and its last synced log batch. They store it (state/seen.h), and return it in
  * `hello`, `refuse` and their own reports, together with the incarnation of the member's session in
- * their store. The member compares that with its history (node/state/incarnations.h) before it
+ * their store. The member compares that with its history (state/incarnations.h) before it
  * accepts the connection. A copy thus neither votes on that connection nor replaces the other
  * host's record, and the current directory still works when it returns.
  *

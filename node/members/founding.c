@@ -8,7 +8,7 @@
 #include "base/level.h"
 #include "node/host/operator.h"
 #include "node/host/room.h"
-#include "node/state/choice.h"
+#include "state/choice.h"
 
 #define WAIT_NS (5 * NS_PER_S)
 

@@ -6,7 +6,7 @@
 #include "base/level.h"
 #include "node/host/room.h"
 #include "node/host/roster.h"
-#include "node/state/advice.h"
+#include "base/text/advice.h"
 
 #define SUCCESSOR_WAIT_NS (5 * NS_PER_S)
 

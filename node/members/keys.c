@@ -7,7 +7,7 @@
 #include "base/assert.h"
 #include "base/clock.h"
 #include "base/log.h"
-#include "node/state/keyfile.h"
+#include "state/keyfile.h"
 #include "node/host/operator.h"
 #include "node/host/roster.h"
 

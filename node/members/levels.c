@@ -11,7 +11,7 @@
 #include "fs/store/store.h"
 #include "node/host/operator.h"
 #include "node/host/roster.h"
-#include "node/state/advice.h"
+#include "base/text/advice.h"
 
 #define ABLE_NS     (60 * NS_PER_S) /* delay before the level is raised automatically */
 #define SEND_NS     (500 * NS_PER_MS)

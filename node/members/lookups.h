@@ -1,4 +1,4 @@
-/* node/members/lookups.h: tracks members that were configured by host name (node/state/names.h). If
+/* node/members/lookups.h: tracks members that were configured by host name (state/names.h). If
  * such a member is not connected, or this host has lost its address, the name is resolved again and
  * the new address is tried. Once the member connects there, the address is committed to the log, as
  * by `paxfs member set-addr`. Loop thread, except for name resolution, which can block. */
@@ -6,7 +6,7 @@
 #define NODE_MEMBERS_LOOKUPS_H
 
 #include "node/host/host.h"
-#include "node/state/names.h"
+#include "state/names.h"
 
 struct lookups {
     struct host *host;

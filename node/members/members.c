@@ -8,7 +8,7 @@
 #include "node/host/roster.h"
 #include "node/host/room.h"
 #include "node/members/own_address.h"
-#include "node/state/known.h"
+#include "state/known.h"
 
 void members_for_transport(const struct host *h, const struct membership *membership,
                            struct transport_member members[MEMBERS_MAX])

@@ -9,7 +9,7 @@
 #include "base/log.h"
 #include "base/note.h"
 #include "node/members/copies.h"
-#include "node/state/predecessor.h"
+#include "state/predecessor.h"
 
 #define STARTING_NS   (3 * NS_PER_S)     /* a leader of this age may have been elected just now */
 #define LEADERLESS_NS (10 * NS_PER_S)    /* longer than the election of a working cluster */

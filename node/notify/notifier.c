@@ -11,7 +11,7 @@
 #include "base/log.h"
 #include "base/note.h"
 #include "base/privileges.h"
-#include "node/state/advice.h"
+#include "base/text/advice.h"
 
 #define NOTE "notify"
 

@@ -11,7 +11,7 @@
 #include "fs/store/read/quota_query.h"
 #include "node/host/operator.h"
 #include "node/host/roster.h"
-#include "node/state/advice.h"
+#include "base/text/advice.h"
 
 #define NO_QUORUM "this host has no quorum, or its earlier calls are still waiting"
 

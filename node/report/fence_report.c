@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 #include "fs/store/read/lock_query.h"
-#include "node/state/setting_table.h"
+#include "state/setting_table.h"
 
 static struct fences own_fences(const struct host *h)
 {

@@ -25,7 +25,7 @@
 #include "node/report/writebehind_report.h"
 #include "node/snapshots/job_report.h"
 #include "node/snapshots/tree_snapshot_list.h"
-#include "node/state/advice.h"
+#include "base/text/advice.h"
 
 #define LEARNER_ABSENT_NS (30 * NS_PER_S)
 

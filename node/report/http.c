@@ -14,7 +14,7 @@
 #include "base/note.h"
 #include "node/host/roster.h"
 #include "node/report/page.h"
-#include "node/state/http_choice.h"
+#include "state/http_choice.h"
 #include "rpc/address.h"
 
 enum {

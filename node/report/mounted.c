@@ -6,7 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "fs/fuse/system/mount_table.h"
+#include "base/linux/mount_table.h"
 
 bool mounted_has_sync_option(const struct mountinfo *mount, const void *state_dir)
 {

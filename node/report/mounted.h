@@ -5,7 +5,7 @@
 #ifndef NODE_REPORT_MOUNTED_H
 #define NODE_REPORT_MOUNTED_H
 
-#include "fs/fuse/system/mountinfo.h"
+#include "base/linux/mountinfo.h"
 #include "node/host/host.h"
 
 enum mounted {

@@ -8,7 +8,7 @@
 
 #include "base/assert.h"
 #include "node/report/locks/locks.h"
-#include "node/report/render.h"
+#include "rpc/render/render.h"
 #include "node/report/routes.h"
 #include "node/report/status.h"
 #include "node/upkeep/digests.h"

@@ -6,7 +6,7 @@
 
 #include "base/clock.h"
 #include "base/level.h"
-#include "fs/fuse/tables/errno_name.h"
+#include "base/text/errno_name.h"
 #include "node/host/roster.h"
 #include "rpc/connection.h"
 

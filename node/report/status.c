@@ -11,7 +11,7 @@
 #include "fs/fuse/cache/kcache.h"
 #include "fs/store/locks.h"
 #include "fs/store/records/damage.h"
-#include "node/state/advice.h"
+#include "base/text/advice.h"
 #include "node/transfer/compactor.h"
 #include "node/engine/scrubber.h"
 #include "node/host/quorum.h"

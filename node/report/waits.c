@@ -11,7 +11,7 @@
 #include "node/host/quorum.h"
 #include "node/host/roster.h"
 #include "node/light/light.h"
-#include "node/state/advice.h"
+#include "base/text/advice.h"
 
 #define CAUSE_SIZE 512
 

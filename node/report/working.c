@@ -6,7 +6,7 @@
 #include "base/clock.h"
 #include "node/host/roster.h"
 #include "node/report/health/remedies.h"
-#include "node/state/advice.h"
+#include "base/text/advice.h"
 
 /* A longer wait is an outage. A failover or a burst of writes causes a much shorter one. */
 #define WAIT_MAX_NS (10 * NS_PER_S)

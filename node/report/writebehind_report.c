@@ -8,7 +8,7 @@
 #include "base/level.h"
 #include "fs/store/read/claim_query.h"
 #include "node/host/roster.h"
-#include "node/state/advice.h"
+#include "base/text/advice.h"
 #include "node/writebehind/writebehind.h"
 #include "rpc/admin.h"
 

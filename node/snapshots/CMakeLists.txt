@@ -1,1 +1,1 @@
-paxfs_module(tree_snapshots LINKS base rpc fs store state engine host members transfer writebehind)
+paxfs_module(tree_snapshots LINKS base rpc render fs store state engine host members transfer writebehind)

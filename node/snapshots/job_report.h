@@ -4,7 +4,7 @@
 #define NODE_SNAPSHOTS_JOB_REPORT_H
 
 #include "node/host/host.h"
-#include "node/state/advice.h"
+#include "base/text/advice.h"
 
 enum { JOB_PROBLEMS = 4, JOB_PROBLEM_SIZE = 512 };
 

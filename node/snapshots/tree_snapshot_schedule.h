@@ -7,7 +7,7 @@
 #ifndef NODE_SNAPSHOTS_TREE_SNAPSHOT_SCHEDULE_H
 #define NODE_SNAPSHOTS_TREE_SNAPSHOT_SCHEDULE_H
 
-#include "node/snapshots/tree_snapshot_plan.h"
+#include "fs/tree_snapshot_plan.h"
 #include "node/writebehind/returned.h"
 
 struct tree_snapshot_schedule {

@@ -19,7 +19,7 @@
 #include "fs/store/maintenance/backup.h"
 #include "fs/store/records/damage.h"
 #include "node/host/room.h"
-#include "node/state/advice.h"
+#include "base/text/advice.h"
 #include "node/transfer/export.h"
 
 #define BACKUP_IDLE_NS (60 * NS_PER_S)

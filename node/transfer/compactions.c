@@ -10,7 +10,7 @@
 #include "base/log.h"
 #include "fs/store/read/light_query.h"
 #include "fs/store/records/damage.h"
-#include "node/state/advice.h"
+#include "base/text/advice.h"
 #include "node/transfer/compactor.h"
 
 enum quiet { QUIET_NOT, QUIET_ASKED, QUIET_TOLD, QUIET_OVER };

@@ -6,7 +6,7 @@
 #define NODE_TRANSFER_INSTALL_NOTE_H
 
 #include "fs/store/store.h"
-#include "node/wal/wal.h"
+#include "state/wal/wal.h"
 
 /* Records durably that the snapshot of @slot is about to be installed. Returns 0 or -errno. */
 int install_note_write(const char *state_dir, const struct store *store, uint64_t slot);

@@ -19,7 +19,7 @@
 #include "fs/store/snapshot_diff/tree_diff.h"
 #include "fs/store/snapshot_diff/tree_listing.h"
 #include "node/host/room.h"
-#include "node/state/advice.h"
+#include "base/text/advice.h"
 
 enum { STREAMS_MAX = 8, PIPE_SIZE = 1 << 20, BUFFER_SIZE = 64 << 10, POLL_MS = 100 };
 

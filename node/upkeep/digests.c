@@ -10,7 +10,7 @@
 #include "base/log.h"
 #include "node/host/room.h"
 #include "node/host/roster.h"
-#include "node/state/advice.h"
+#include "base/text/advice.h"
 
 #define DIGEST_EVERY_SLOTS 4096 /* the leader asks for a comparison this often */
 #define VERIFY_TIMEOUT_NS  (5 * NS_PER_S)

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/log.h"
-#include "node/wal/wal_probe.h"
+#include "state/wal/wal_probe.h"
 
 enum {
     WRITE_TICKS = 60, /* 30 s: an idle host writes 2,880 blocks a day */

@@ -17,7 +17,7 @@
 #include "node/engine/scrubber.h"
 #include "node/host/quorum.h"
 #include "node/host/roster.h"
-#include "node/state/known.h"
+#include "state/known.h"
 
 enum { NOTE_SIZE_MAX = 512 + 2 * MEMBERSHIP_ENCODED_MAX };
 

@@ -12,7 +12,7 @@
 #include "base/log.h"
 #include "base/note.h"
 #include "node/host/operator.h"
-#include "node/state/advice.h"
+#include "base/text/advice.h"
 #include "node/writebehind/writebehind.h"
 
 #define FILE_NAME "losses"

@@ -8,11 +8,11 @@
 #include "base/level.h"
 #include "base/log.h"
 #include "fs/writebehind/claimer.h"
-#include "node/holder/holding.h"
+#include "mount-helper/holder/holding.h"
 #include "node/host/operator.h"
 #include "node/host/room.h"
 #include "node/host/roster.h"
-#include "node/state/advice.h"
+#include "base/text/advice.h"
 #include "node/writebehind/writebehind.h"
 
 #define UPDATE_NS (250 * NS_PER_MS)

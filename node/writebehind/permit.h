@@ -1,7 +1,7 @@
 /* node/writebehind/permit.h: decides whether this host may use write-behind. Loop thread.
  *
  * A replicated setting (FS_WORK_AHEAD) enables write-behind for the whole cluster. A new cluster
- * takes it from `paxfs init` (node/state/choice.h); an upgraded one keeps it until an administrator
+ * takes it from `paxfs init` (state/choice.h); an upgraded one keeps it until an administrator
  * runs `paxfs ahead`. Even when it is on, a host takes no claims, and yields those that it has,
  * while one of the conditions in enum permit_verdict holds. */
 #ifndef NODE_WRITEBEHIND_PERMIT_H

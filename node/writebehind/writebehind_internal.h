@@ -3,7 +3,7 @@
 #ifndef NODE_WRITEBEHIND_INTERNAL_H
 #define NODE_WRITEBEHIND_INTERNAL_H
 
-#include "fs/scoped_lock.h"
+#include "base/scoped_lock.h"
 #include "fs/writebehind/own_load.h"
 #include "fs/writebehind/claimer.h"
 #include "fs/writebehind/confirmation.h"

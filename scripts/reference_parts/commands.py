@@ -5,7 +5,7 @@ from pathlib import Path
 from .source import Mismatch, array, code, output, parse, preprocessed, require_none, string
 from .tables import markdown
 
-SETTINGS = "node/state/setting_table.c"
+SETTINGS = "state/setting_table.c"
 OTHER_PROGRAMS = ("paxfsd", "mount.paxfs", "paxfs-docker", "paxfs-csi")
 SUBCOMMANDS_WITH_HELP = {"backup": ["backup run"]}
 
@@ -17,7 +17,7 @@ def groups(programs: Path) -> dict[str, list[str]]:
         title, lines = parse(r"([^\n]+):\n(.*)", paragraph, "paxfs help all")
         verbs = dict.fromkeys(parse(r"  ([a-z]+) .*", line, "paxfs help all")[0] for line in lines.splitlines())
         found[title] = [name for verb in verbs for name in (verb, *SUBCOMMANDS_WITH_HELP.get(verb, []))]
-    known = {string(name) for name, _ in array(code("mount-helper/cli/paxfs.c"), "verbs")}
+    known = {string(name) for name, _ in array(code("cli/paxfs.c"), "verbs")}
     require_none(known.difference(*found.values()), "`paxfs help all` omits")
     return {title: ["paxfs " + name for name in names] for title, names in found.items()}
 

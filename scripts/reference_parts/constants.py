@@ -37,4 +37,4 @@ def render_exit_codes() -> str:
             rows.append(("" if index else commands, value, meaning))
     rows.append(("paxfsd under a service manager", "{HOLDER_EXIT_REMOVED}",
                  "this host was removed, or its state directory is an outdated copy"))
-    return substitute(markdown(("Command", "Code", "Meaning"), rows), ["node/holder/holder.h"])
+    return substitute(markdown(("Command", "Code", "Meaning"), rows), ["mount-helper/holder/holder.h"])

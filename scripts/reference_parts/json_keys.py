@@ -17,7 +17,7 @@ from typing import Iterator
 from .source import c_files, calls, code, parse, require_none, string
 from .tables import cells, lines, markdown, quoted
 
-TABLES = ("node/report/status.table", "mount-helper/cli/json.table")
+TABLES = ("node/report/status.table", "cli/json.table")
 OWN_TABLE_ROWS = 4  # an object with this many rows gets a heading
 
 

@@ -7,7 +7,7 @@ from pathlib import Path
 from typing import Iterable, Iterator
 
 ROOT = Path(__file__).resolve().parents[2]
-FOLDERS = ("backup", "base", "consensus", "fs", "mount-helper", "node", "rpc", "volumes")
+FOLDERS = ("backup", "base", "cli", "consensus", "fs", "mount-helper", "node", "rpc", "state", "volumes")
 COMPILER = ("cc", "-I.", "-D_GNU_SOURCE")
 STRING = r'"(?:\\.|[^"\\\n])*"'
 QUOTED = STRING + r"|'(?:\\.|[^'\\\n])+'"

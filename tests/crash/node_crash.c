@@ -36,7 +36,7 @@
 #include "fs/store/catch_up/diff.h"
 #include "node/node.h"
 #include "node/transfer/install_note.h"
-#include "node/wal/wal.h"
+#include "state/wal/wal.h"
 #include "tests/crash/recorder/recorder.h"
 #include "tests/support/seed.h"
 #include "tests/support/store_copy.h"

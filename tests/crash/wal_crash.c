@@ -13,7 +13,7 @@
 #include <string.h>
 
 #include "base/prng.h"
-#include "node/wal/wal_internal.h"
+#include "state/wal/wal_internal.h"
 #include "tests/support/memdisk.h"
 #include "tests/support/seed.h"
 

@@ -15,7 +15,7 @@
 #include "base/assert.h"
 #include "base/level.h"
 #include "base/prng.h"
-#include "node/wal/wal_internal.h"
+#include "state/wal/wal_internal.h"
 #include "tests/support/memdisk.h"
 #include "tests/support/seed.h"
 

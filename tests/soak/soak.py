@@ -123,7 +123,7 @@ class Soak:
         self.resources = Resources(c, SURVIVOR)
 
     def _fill_mirror(self):
-        """The ring of unsynced votes (node/wal/wal_mirror.h) has a fixed size, but is resident only as far as its
+        """The ring of unsynced votes (state/wal/wal_mirror.h) has a fixed size, but is resident only as far as its
         longest backlog has reached. Unless all of it is resident from the start, a late backlog resembles a leak."""
         c = self.c
         c.stall_disk(SURVIVOR)

@@ -7,7 +7,7 @@
 #define TESTS_SUPPORT_MEMDISK_H
 
 #include "base/prng.h"
-#include "node/wal/wal_io.h"
+#include "state/wal/wal_io.h"
 
 struct memdisk;
 

@@ -14,7 +14,7 @@
 #include "base/prng.h"
 #include "base/wait.h"
 #include "fs/store/records/damage.h"
-#include "node/state/shares.h"
+#include "state/shares.h"
 #include "node/transfer/snapshot_receive.h"
 #include "node/transfer/snapshot_send.h"
 #include "node/engine/store_thread.h"

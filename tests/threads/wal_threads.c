@@ -8,8 +8,8 @@
 
 #include "base/assert.h"
 #include "base/prng.h"
-#include "node/wal/wal_thread.h"
-#include "node/wal/wal_internal.h"
+#include "state/wal/wal_thread.h"
+#include "state/wal/wal_internal.h"
 #include "tests/support/store_fixture.h"
 
 enum { RECORDS = 3000, SEGMENT = 256 * 1024, PAYLOAD_MAX = 5000 };

@@ -13,6 +13,6 @@ target_include_directories(csi_messages SYSTEM PUBLIC ${generated})
 target_link_libraries(csi_messages PUBLIC PkgConfig::PROTOBUFC)
 
 paxfs_module(csi MAINS main.c
-  LINKS base rpc fuse mount-helper volumes csi_messages PkgConfig::NGHTTP2 PkgConfig::OPENSSL)
+  LINKS base rpc fuse volumes csi_messages PkgConfig::NGHTTP2 PkgConfig::OPENSSL)
 add_executable(paxfs-csi main.c)
 target_link_libraries(paxfs-csi PRIVATE csi)

@@ -3,7 +3,7 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 
-#include "fs/scoped_lock.h"
+#include "base/scoped_lock.h"
 
 enum { PLACES = 1024 };
 

@@ -14,7 +14,7 @@
 #include "base/queue.h"
 #include "fs/fuse/cache/work_pool.h"
 #include "fs/fuse/tables/inode_refs.h"
-#include "fs/scoped_lock.h"
+#include "base/scoped_lock.h"
 
 #define HASH_NONFATAL_OOM          1
 #define uthash_nonfatal_oom(entry) ((entry)->unlisted = true)

@@ -2,7 +2,7 @@
 
 #include <xxhash.h>
 
-#include "fs/scoped_lock.h"
+#include "base/scoped_lock.h"
 #include "fs/store/store.h"
 
 uint64_t renamed_dirs_key(uint64_t parent, const char *name, size_t size)

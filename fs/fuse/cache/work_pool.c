@@ -5,7 +5,7 @@
 
 #include "base/assert.h"
 #include "base/wait.h"
-#include "fs/scoped_lock.h"
+#include "base/scoped_lock.h"
 
 #define IDLE_NS (2 * NS_PER_S) /* after this time without work, all idle threads but one end */
 

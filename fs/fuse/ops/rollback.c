@@ -4,7 +4,7 @@
 #include <stddef.h>
 
 #include "fs/fuse/system/caller.h"
-#include "fs/scoped_lock.h"
+#include "base/scoped_lock.h"
 
 enum { SETS = 1021, WAYS = 8 };
 

@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "fs/fuse/system/caller.h"
-#include "fs/fuse/system/mountinfo.h"
+#include "base/linux/mountinfo.h"
 
 struct target {
     uint32_t device;

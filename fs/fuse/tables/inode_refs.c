@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "base/assert.h"
-#include "fs/scoped_lock.h"
+#include "base/scoped_lock.h"
 
 /* uthash would exit() where memory ends; this way it leaves the entry out, with a NULL hh.tbl. */
 #define HASH_NONFATAL_OOM              1

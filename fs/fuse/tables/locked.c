@@ -8,7 +8,7 @@
 #include <utlist.h>
 
 #include "base/assert.h"
-#include "fs/scoped_lock.h"
+#include "base/scoped_lock.h"
 
 enum { BUCKETS = 4093 }; /* a prime, so that inode numbers with any stride spread */
 

@@ -6,7 +6,7 @@
 #include <uthash.h>
 
 #include "base/assert.h"
-#include "fs/scoped_lock.h"
+#include "base/scoped_lock.h"
 
 #define LEAD_MAX       (2 * STREAM_LEAD_MIN)
 #define NOT_SEQUENTIAL UINT64_MAX

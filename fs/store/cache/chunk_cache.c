@@ -14,7 +14,7 @@
 
 #include "base/assert.h"
 #include "base/in_place.h"
-#include "fs/scoped_lock.h"
+#include "base/scoped_lock.h"
 #include "fs/store/records/chunk_checksum.h"
 
 struct cell {

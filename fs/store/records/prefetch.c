@@ -2,7 +2,7 @@
 
 #include <stdlib.h>
 
-#include "fs/scoped_lock.h"
+#include "base/scoped_lock.h"
 #include "fs/store/records/chunk_reference.h"
 #include "fs/store/records/map.h"
 #include "fs/store/records/head.h"

@@ -4,7 +4,7 @@
 #include <stdio.h>
 
 #include "base/clock.h"
-#include "node/state/advice.h"
+#include "base/text/advice.h"
 
 enum { LATE_S = 60 };
 

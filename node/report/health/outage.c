@@ -9,7 +9,7 @@
 #include "node/host/roster.h"
 #include "node/members/gossip.h"
 #include "node/report/health/remedies.h"
-#include "node/state/advice.h"
+#include "base/text/advice.h"
 
 enum { OUTAGE_TEXT_SIZE = sizeof((struct reason){0}.text) };
 

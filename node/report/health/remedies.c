@@ -7,7 +7,7 @@
 #include "node/host/quorum.h"
 #include "node/host/roster.h"
 #include "node/members/recovery.h"
-#include "node/state/advice.h"
+#include "base/text/advice.h"
 
 /* The mask of the disconnected members whose last connection ended with @failure. */
 static uint32_t failed_with(const struct host *h, enum peer_failure failure)

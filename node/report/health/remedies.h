@@ -5,7 +5,7 @@
 
 #include "node/host/host.h"
 #include "node/report/health/reasons.h"
-#include "node/state/advice.h"
+#include "base/text/advice.h"
 
 /* Whether a member in the bit set @members rejects this host's key, as after `paxfs recover`. */
 bool remedy_suspects_recovery(const struct host *h, uint32_t members);

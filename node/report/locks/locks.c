@@ -9,7 +9,7 @@
 #include "fs/store/read/lock_query.h"
 #include "node/host/operator.h"
 #include "node/host/roster.h"
-#include "node/state/advice.h"
+#include "base/text/advice.h"
 
 struct listing {
     const struct host *host;

@@ -3,7 +3,7 @@
 #include <errno.h>
 
 #include "base/limits.h"
-#include "base/quantity.h"
+#include "base/text/quantity.h"
 
 struct sample {
     const char *text;

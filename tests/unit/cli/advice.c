@@ -4,7 +4,7 @@
 
 #include "base/limits.h"
 #include "mount-helper/kept_options.h"
-#include "node/state/advice.h"
+#include "base/text/advice.h"
 
 #define EXPECT_TEXT(found, wanted) cr_expect(strcmp(found, wanted) == 0, "%s", found)
 

@@ -1,4 +1,4 @@
-#include "mount-helper/cli/doctor/doctor.h"
+#include "cli/doctor/doctor.h"
 
 #include <criterion/criterion.h>
 #include <string.h>

@@ -1,5 +1,5 @@
 /* Secrets in texts that are given away. */
-#include "mount-helper/cli/inspect/mask.h"
+#include "cli/inspect/mask.h"
 
 #include <criterion/criterion.h>
 #include <stdlib.h>

@@ -1,5 +1,5 @@
 /* What `paxfs top` makes of two answers to `stats`. */
-#include "mount-helper/cli/inspect/rates.h"
+#include "cli/inspect/rates.h"
 
 #include <criterion/criterion.h>
 #include <errno.h>

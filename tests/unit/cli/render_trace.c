@@ -1,11 +1,11 @@
 /* What `paxfs trace` and `paxfs ps` make of a daemon's answer. */
-#include "mount-helper/cli/inspect/render_trace.h"
+#include "cli/inspect/render_trace.h"
 
 #include <criterion/criterion.h>
 #include <stdlib.h>
 #include <string.h>
 
-#include "mount-helper/cli/inspect/render_waits.h"
+#include "cli/inspect/render_waits.h"
 #include "rpc/admin.h"
 
 static struct buffer b;

@@ -1,5 +1,5 @@
 /* The backups that a directory keeps, over months of runs with outages, wrong clocks and damage. */
-#include "mount-helper/cli/backup/retention.h"
+#include "cli/backup/retention.h"
 
 #include <stdio.h>
 

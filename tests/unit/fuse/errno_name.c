@@ -2,7 +2,7 @@
 #include <criterion/criterion.h>
 #include <string.h>
 
-#include "fs/fuse/tables/errno_name.h"
+#include "base/text/errno_name.h"
 #include "fs/fuse/tables/operations.h"
 
 Test(errno_name, the_names_are_those_of_glibc)

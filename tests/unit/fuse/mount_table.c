@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "base/limits.h"
-#include "fs/fuse/system/mount_table.h"
+#include "base/linux/mount_table.h"
 
 Test(mount_table, entries_are_parsed_as_by_glibc)
 {

@@ -8,10 +8,10 @@
 #include "base/disk.h"
 #include "base/level.h"
 #include "base/note.h"
-#include "node/state/cache_size.h"
-#include "node/state/config.h"
-#include "node/state/full_members.h"
-#include "node/state/known.h"
+#include "state/cache_size.h"
+#include "state/config.h"
+#include "state/full_members.h"
+#include "state/known.h"
 #include "rpc/codec.h"
 
 static char dir[] = "/tmp/paxfs-light-XXXXXX", error[512];

@@ -9,7 +9,7 @@
 
 #include "base/level.h"
 #include "base/note.h"
-#include "node/state/config.h"
+#include "state/config.h"
 #include "tests/support/store_fixture.h"
 
 #define CLUSTER "n2=10.0.0.2:7600,n1=10.0.0.1:7600,n3=[fe80::1]:7600"

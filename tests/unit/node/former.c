@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "base/limits.h"
-#include "node/state/former.h"
+#include "state/former.h"
 #include "tests/support/cut_short.h"
 #include "tests/support/store_fixture.h"
 

@@ -1,4 +1,4 @@
-#include "node/state/incarnations.h"
+#include "state/incarnations.h"
 
 #include <criterion/criterion.h>
 #include <errno.h>
@@ -6,7 +6,7 @@
 
 #include "base/disk.h"
 #include "base/level.h"
-#include "node/state/seen.h"
+#include "state/seen.h"
 
 static char dir[] = "/dev/shm/paxfs-incarnations-XXXXXX";
 static struct config config = {.level = LEVEL_TENTH, .node_id = 7};

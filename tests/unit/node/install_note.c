@@ -5,7 +5,7 @@
 
 #include "base/disk.h"
 #include "node/transfer/install_note.h"
-#include "node/wal/wal_internal.h"
+#include "state/wal/wal_internal.h"
 #include "tests/support/memdisk.h"
 #include "tests/support/store_fixture.h"
 #include "tests/support/store_ops.h"

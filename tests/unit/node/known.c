@@ -1,4 +1,4 @@
-/* node/state/known: a host's saved copy of the last known membership. */
+/* state/known: a host's saved copy of the last known membership. */
 #include <criterion/criterion.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -6,7 +6,7 @@
 #include <sys/stat.h>
 
 #include "base/disk.h"
-#include "node/state/known.h"
+#include "state/known.h"
 
 static ino_t file_of(const char *dir)
 {

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <unistd.h>
 
-#include "fs/fuse/system/mount_table.h"
+#include "base/linux/mount_table.h"
 #include "node/report/mounted.h"
 
 static const char table[] = "# a comment\n"

@@ -1,11 +1,11 @@
-/* node/state/names, rpc/resolve: members that are addressed by host name. */
+/* state/names, rpc/resolve: members that are addressed by host name. */
 #include <criterion/criterion.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "base/disk.h"
-#include "node/state/names.h"
+#include "state/names.h"
 
 static char dir[] = "/tmp/paxfs-names-XXXXXX";
 

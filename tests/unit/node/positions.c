@@ -2,7 +2,7 @@
 #include <criterion/criterion.h>
 #include <string.h>
 
-#include "mount-helper/offline/recover_loss.h"
+#include "cli/offline/recover_loss.h"
 #include "tests/support/store_ops.h"
 
 /* n2 is outdated, and the last report of n1 is older than the arbiter's. */

@@ -11,9 +11,9 @@
 #include "base/cursor.h"
 #include "base/level.h"
 #include "base/note.h"
-#include "node/state/config.h"
-#include "mount-helper/offline/recover.h"
-#include "node/wal/wal.h"
+#include "state/config.h"
+#include "cli/offline/recover.h"
+#include "state/wal/wal.h"
 #include "tests/support/cut_short.h"
 #include "tests/support/store_ops.h"
 

@@ -1,5 +1,5 @@
 /* What `paxfs status` and `paxfs verify` make of a daemon's answer. */
-#include "node/report/render.h"
+#include "rpc/render/render.h"
 
 #include <criterion/criterion.h>
 #include <stdlib.h>

@@ -2,8 +2,8 @@
 #include <criterion/criterion.h>
 
 #include "base/limits.h"
-#include "node/state/shares.h"
-#include "node/wal/wal.h"
+#include "state/shares.h"
+#include "state/wal/wal.h"
 
 Test(shares, leave_files_a_good_part_of_any_disk)
 {

@@ -14,7 +14,7 @@
 #include "fs/store/lmdb/guard.h"
 #include "fs/store/records/state.h"
 #include "node/engine/store_thread.h"
-#include "node/state/shares.h"
+#include "state/shares.h"
 #include "tests/support/store_fixture.h"
 #include "tests/support/store_ops.h"
 

@@ -1,10 +1,10 @@
-/* node/state/token: the word that carries a host into a cluster. */
+/* state/token: the word that carries a host into a cluster. */
 #include <criterion/criterion.h>
 #include <errno.h>
 #include <stdio.h>
 #include <string.h>
 
-#include "node/state/token.h"
+#include "state/token.h"
 
 /* As version 0.1.0 wrote them, without a check. */
 static const char good[] = "paxfs-join-1:00000000000000ff:000102030405060708090a0b0c0d0e0f:n4:"

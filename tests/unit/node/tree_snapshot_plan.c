@@ -1,5 +1,5 @@
 /* The snapshot schedule across elections, restarts and wrong clocks. */
-#include "node/snapshots/tree_snapshot_plan.h"
+#include "fs/tree_snapshot_plan.h"
 
 #include <string.h>
 

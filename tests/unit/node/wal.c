@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "base/level.h"
-#include "node/wal/wal_internal.h"
+#include "state/wal/wal_internal.h"
 #include "tests/support/memdisk.h"
 #include "tests/support/store_fixture.h"
 

@@ -3,8 +3,8 @@
 
 #include <string.h>
 
-#include "node/wal/wal_internal.h"
-#include "node/wal/wal_mirror.h"
+#include "state/wal/wal_internal.h"
+#include "state/wal/wal_mirror.h"
 #include "tests/support/memdisk.h"
 
 enum { NODE = 7, LIFE = 3, SEGMENT = 4 << 20, SLOTS = 128, LARGE = 1000 * 1000 };

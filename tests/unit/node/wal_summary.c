@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "node/wal/wal_internal.h"
+#include "state/wal/wal_internal.h"
 #include "tests/support/memdisk.h"
 
 /* Each batch holds one slot and fills one block. Slot 16 begins the second segment. */

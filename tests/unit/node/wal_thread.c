@@ -9,8 +9,8 @@
 #include <unistd.h>
 
 #include "base/assert.h"
-#include "node/wal/wal_thread.h"
-#include "node/wal/wal_internal.h"
+#include "state/wal/wal_thread.h"
+#include "state/wal/wal_internal.h"
 #include "tests/support/memdisk.h"
 
 enum { SEGMENT = 256 * 1024, PAYLOAD = 100 };

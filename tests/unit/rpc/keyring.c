@@ -10,7 +10,7 @@
 
 #include "base/prng.h"
 #include "base/note.h"
-#include "node/state/keyfile.h"
+#include "state/keyfile.h"
 
 Test(keyring, a_key_comes_back_as_it_was_printed)
 {

@@ -17,7 +17,7 @@
 #include "fs/store/maintenance/scrub.h"
 #include "fs/store/read/tree_snapshot_query.h"
 #include "fs/store/versions.h"
-#include "mount-helper/offline/restore.h"
+#include "cli/offline/restore.h"
 #include "tests/support/model/tree_image.h"
 #include "tests/support/store_copy.h"
 #include "tests/support/store_ops.h"

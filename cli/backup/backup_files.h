@@ -1,0 +1,13 @@
+/* cli/backup/backup_files.h: `paxfs backup ls` and `paxfs backup extract`. They need
+ * no cluster: the backup is unpacked into a temporary store, which is read with the usual queries.
+ * Both functions print their errors, and return an exit code. */
+#ifndef MOUNT_HELPER_CLI_BACKUP_FILES_H
+#define MOUNT_HELPER_CLI_BACKUP_FILES_H
+
+#include <stdbool.h>
+
+/* @words: the backup files, then a path, which is optional for `ls`. */
+int backup_files_list(char **words, int count, bool is_recursive, bool salvages);
+int backup_files_extract(char **words, int count, const char *to, bool salvages);
+
+#endif

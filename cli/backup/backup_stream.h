@@ -1,0 +1,21 @@
+/* cli/backup/backup_stream.h: fetches a backup from the daemon. The data passes
+ * through a pipe, so that the daemon never blocks on a slow destination or on its own mount. */
+#ifndef MOUNT_HELPER_CLI_BACKUP_STREAM_H
+#define MOUNT_HELPER_CLI_BACKUP_STREAM_H
+
+#include <limits.h>
+
+#include "rpc/admin.h"
+
+struct backup_source {
+    char state_dir[PATH_MAX];
+    const char *snapshot, *since; /* NULL: the whole store; a full backup */
+    struct buffer params;         /* from snapshot_pair_pack() */
+};
+
+/* Writes the backup to @to, which messages call @where. Returns 0 with the daemon's @response, or
+ * -errno after printing the error. */
+int backup_stream(const struct backup_source *from, int to, const char *where,
+                  struct admin_response *response);
+
+#endif

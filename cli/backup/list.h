@@ -1,0 +1,11 @@
+/* cli/backup/list.h: `paxfs backup list`. It changes nothing and takes no lock, so
+ * it works on a read-only disk, and never makes a scheduled run fail. */
+#ifndef MOUNT_HELPER_CLI_BACKUP_LIST_H
+#define MOUNT_HELPER_CLI_BACKUP_LIST_H
+
+#include <stdbool.h>
+
+/* Verifies the checksums in the directory @path, and prints its backups. Returns the exit code. */
+int backup_list(const char *path, bool as_json);
+
+#endif

@@ -1,0 +1,11 @@
+/* cli/backup/verbs.h: the verbs of `paxfs backup` for scheduled backups. */
+#ifndef MOUNT_HELPER_CLI_BACKUP_VERBS_H
+#define MOUNT_HELPER_CLI_BACKUP_VERBS_H
+
+#include <stdbool.h>
+
+bool backup_verbs_has(const char *name);
+/* argv[0] is the verb. Returns the exit code. */
+int backup_verbs_run(int argc, char **argv);
+
+#endif

@@ -1,0 +1,22 @@
+/* cli/backup/verify.h: checks that backups would restore, by unpacking them into a
+ * temporary store with the code of a restore. Prints nothing. */
+#ifndef MOUNT_HELPER_CLI_VERIFY_H
+#define MOUNT_HELPER_CLI_VERIFY_H
+
+#include "backup/read/chain.h"
+
+enum { VERIFY_ERROR_SIZE = 1024 };
+
+struct verification {
+    size_t culprit;                /* after -EBADMSG: the index of the file at fault */
+    char error[VERIFY_ERROR_SIZE]; /* the cause and the remedy */
+};
+
+/* @names: at least one file, in the order that a restore takes. The temporary store is created in
+ * the directory @scratch_parent, or in scratch_default_parent() if that is NULL. @progress may be
+ * NULL. Returns 0; -EBADMSG if the chain would not restore; or another -errno if it could not be
+ * checked. */
+int verify_chain(const char *const *names, size_t count, const char *scratch_parent,
+                 chain_progress *progress, struct verification *out);
+
+#endif

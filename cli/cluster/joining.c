@@ -1,0 +1,184 @@
+#include "cli/cluster/joining.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "consensus/state/membership.h"
+#include "cli/common/host.h"
+#include "base/text/complain.h"
+#include "mount-helper/daemon.h"
+#include "base/text/advice.h"
+#include "state/config.h"
+#include "state/known.h"
+#include "state/tls_check.h"
+#include "rpc/join_client.h"
+#include "rpc/address.h"
+
+enum { REASON_SIZE = 384 };
+
+/* Asks until one lets us in. @reason gets what the last one said or, where nobody answered, why. */
+static int ask_everyone(const struct token *token, const struct peer_join *join,
+                        struct peer_joined *joined, char reason[REASON_SIZE])
+{
+    int rc = -EHOSTUNREACH;
+    bool is_refused = false;
+    struct secret proof;
+    secret_of_invitation(token->secret, &proof);
+    for (uint32_t i = 0; i < token->address_count; i++) {
+        const char *address = token->addresses[i];
+        rc = join_client_ask(address, token->plain_text ? NULL : &proof, join, joined);
+        if (rc == 0 && !joined->refused[0])
+            return 0;
+        if (rc == 0)
+            snprintf(reason, REASON_SIZE, "%s replied: %s", address, joined->refused);
+        else if (!is_refused)
+            snprintf(reason, REASON_SIZE, "%s: %s", address, strerror(-rc));
+        is_refused |= rc == 0;
+        if (rc == 0 && strstr(joined->refused, JOIN_TOO_SMALL))
+            break; /* a member of an older version would not check */
+    }
+    return is_refused ? -EPERM : rc;
+}
+
+bool joining_is_local(const struct token *token)
+{
+    uint32_t i = 0;
+    while (i < token->address_count && address_is_loopback(token->addresses[i]))
+        i++;
+    return i == token->address_count;
+}
+
+/* What a person can do after @rc and @reason of ask_everyone(). */
+static void complain_of_refusal(const struct token *token, const char *address, int rc,
+                                const char *reason)
+{
+    if (rc != -EPERM && joining_is_local(token))
+        complain("join: the token contains only loopback addresses (%s), so it does not work from "
+                 "another machine; to get a new token, run on the cluster's first host: paxfs init "
+                 "--listen ADDR",
+                 token->addresses[0]);
+    else if (rc != -EPERM)
+        complain("join: cannot reach any host of the cluster: %s; check that paxfsd is running "
+                 "there and that no firewall blocks its port, then try again. A host behind "
+                 "address translation needs --advertise",
+                 reason);
+    else if (strstr(reason, JOIN_TOO_SMALL))
+        complain("join: %s; free some space or use a larger disk, then run the command again. The "
+                 "token is still valid",
+                 strstr(reason, JOIN_TOO_SMALL));
+    else if (strstr(reason, membership_reason(MEMBERSHIP_USED)))
+        complain("join: another host has joined as %s with this token; use the token meant for "
+                 "this host, or create a new token on a host of the cluster: paxfs member add NAME, "
+                 "with the same options as before",
+                 token->name);
+    else if (strstr(reason, membership_reason(MEMBERSHIP_ADDRESS_TAKEN)))
+        complain("join: another member has the address %s (see paxfs member ls on a member); give "
+                 "this host's own address to --listen or --advertise. Hosts that share a public "
+                 "address each need a forwarded port: --advertise ADDR:PORT. The token is still "
+                 "valid",
+                 address);
+    else
+        complain("join: the cluster rejected the request: %s; try again, or create a new token on "
+                 "a member: paxfs member add %s, with the same options as before",
+                 reason, token->name);
+}
+
+/* Asks for a seat for the host of @c. @reason as of ask_everyone(). */
+static int ask_in(const struct token *token, const struct config *c, uint64_t capacity,
+                  struct peer_joined *joined, char reason[REASON_SIZE])
+{
+    struct peer_join join = {
+        .cluster_id = token->cluster_id, .node_id = c->node_id, .capacity = capacity};
+    memcpy(join.secret, token->secret, SECRET_SIZE);
+    memcpy(join.name, token->name, sizeof join.name);
+    memcpy(join.address, c->listen, sizeof join.address);
+    return ask_everyone(token, &join, joined, reason);
+}
+
+static bool has_member(const struct peer_joined *joined, uint64_t node)
+{
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++)
+        if (joined->members[i].node_id == node)
+            return true;
+    return false;
+}
+
+/* None of the other members that @state_dir, of @c, knows is in the cluster that let this host in.
+ * That one was begun anew: its first host has the name and the address of then, which make the
+ * cluster's id. */
+static bool is_of_former_cluster(const char *state_dir, const struct config *c,
+                                 const struct peer_joined *joined)
+{
+    struct membership known;
+    bool has_others = false;
+    known_read(state_dir, &known);
+    for (uint32_t i = 0; i < MEMBERS_MAX; i++) {
+        uint64_t node = known.members[i].node;
+        if (node == 0 || node == c->node_id)
+            continue;
+        if (has_member(joined, node))
+            return false;
+        has_others = true;
+    }
+    return has_others;
+}
+
+/* 0, or -EEXIST with a complaint: @state_dir is not of the cluster that let this host in. */
+static int check_cluster(const char *state_dir, const struct config *c,
+                         const struct peer_joined *joined)
+{
+    if (!is_of_former_cluster(state_dir, c, joined))
+        return 0;
+    complain(
+        "join: %s is the state directory of %s in a previous cluster that was created on the "
+        "same host, and was not changed. If that host was reinstalled, keep this directory, which "
+        "has the files, and follow %s. If it is no longer needed, run %s and move it away, "
+        "then run on a host of the cluster: paxfs member remove %s, and paxfs member add %s",
+        state_dir, c->name, COMMAND("status"), COMMAND("stop"), c->name, c->name);
+    return -EEXIST;
+}
+
+/* A former run got as far as a daemon: the directory is that one's now. */
+static bool has_joined(const char *state_dir, const struct token *token, struct config *c)
+{
+    char error[ADVICE_SIZE];
+    return config_load(state_dir, c, error, sizeof error) == 0 && c->has_joined &&
+           c->cluster_id == token->cluster_id && strcmp(c->name, token->name) == 0 &&
+           daemon_probe(state_dir) == 0;
+}
+
+int joining_join(const char *state_dir, const struct endpoint *e, const struct token *token)
+{
+    struct config c = {.cluster_id = token->cluster_id}, there;
+    struct peer_joined joined;
+    char error[ADVICE_SIZE], reason[REASON_SIZE] = "";
+    if (has_joined(state_dir, token, &there))
+        return ask_in(token, &there, 0, &joined, reason) < 0
+                   ? 0
+                   : check_cluster(state_dir, &there, &joined);
+    int rc = config_begin_join(state_dir, token->name, e->advertised, token->cluster_id, &c, error,
+                               sizeof error);
+    if (rc < 0) {
+        complain("join: %s", error);
+        return rc;
+    }
+    rc = endpoint_save("join", state_dir, &c, e);
+    if (rc < 0)
+        return rc;
+    rc = ask_in(token, &c, host_capacity(state_dir), &joined, reason);
+    if (rc == -ENOMEM && !token->plain_text && !tls_check_works())
+        complain("join: %s", TLS_CHECK_ADVICE);
+    else if (rc < 0)
+        complain_of_refusal(token, c.listen, rc, reason);
+    if (rc == 0)
+        rc = check_cluster(state_dir, &c, &joined);
+    if (rc < 0)
+        return rc;
+    config_note_members(&c, &joined);
+    rc = config_finish_join(state_dir, &c);
+    if (rc < 0)
+        complain("join: cannot write %s: %s; free some space, then try again", state_dir,
+                 strerror(-rc));
+    return rc;
+}

@@ -1,0 +1,47 @@
+#include "cli/common/can_stop.h"
+
+#include <poll.h>
+
+#include "base/exit_codes.h"
+#include "base/limits.h"
+#include "rpc/render/render.h"
+#include "base/text/advice.h"
+
+enum { TRANSIT_MS = 1500, BARRIER_MS = 1000 };
+
+/* This query commits a no-op. Without a reply, the status shows the cause. */
+void can_stop_test_disks(const char *state_dir)
+{
+    struct admin_response response;
+    if (admin_call(state_dir, "fence_list", NULL, -1, BARRIER_MS, &response) == 0)
+        admin_response_deinit(&response);
+}
+
+void can_stop_await_evidence(void)
+{
+    poll(NULL, 0, PEER_IDLE_NS / NS_PER_MS + TRANSIT_MS);
+}
+
+int can_stop_exit(const msgpack_object *status)
+{
+    return admin_get_bool(admin_get(status, "membership"), "can_stop", false) ? EXIT_FINE
+                                                                              : EXIT_FAILED;
+}
+
+void can_stop_print(FILE *out, const msgpack_object *status)
+{
+    char name[MEMBER_NAME_MAX + 1];
+    admin_get_text(admin_get(status, "node"), "name", name, sizeof name, "this host");
+    if (can_stop_exit(status) == EXIT_FINE) {
+        advice_print(out, "%s can stop: the other hosts have a proved quorum and a current copy",
+                     name);
+    } else if (!admin_get(admin_get(status, "membership"), "can_stop")) {
+        advice_print(out, "the daemon of %s is too old for --can-stop; run %s", name,
+                     COMMAND("restart"));
+    } else {
+        advice_print(out, "%s cannot stop: without it, no proved quorum of hosts has caught up",
+                     name);
+        render_reasons(out, status);
+        render_membership(out, status);
+    }
+}

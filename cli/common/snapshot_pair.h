@@ -1,0 +1,11 @@
+/* cli/common/snapshot_pair.h: the parameters of the requests snapshot_backup and
+ * snapshot_diff (node/transfer/tree_streams.h). */
+#ifndef MOUNT_HELPER_SNAPSHOT_PAIR_H
+#define MOUNT_HELPER_SNAPSHOT_PAIR_H
+
+#include "rpc/admin.h"
+
+/* Either name may be NULL. Returns 0, or -EINVAL after printing that a name is invalid. */
+int snapshot_pair_pack(struct buffer *params, const char *old, const char *new);
+
+#endif

@@ -1,0 +1,146 @@
+#include "cli/common/starting.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <spawn.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#include "base/escape.h"
+#include "cli/common/asking.h"
+#include "cli/common/host.h"
+#include "cli/common/report.h"
+#include "base/text/complain.h"
+#include "mount-helper/containers.h"
+#include "mount-helper/daemon.h"
+#include "mount-helper/fstab.h"
+#include "mount-helper/kept_options.h"
+#include "mount-helper/mount_fault.h"
+#include "mount-helper/mounting.h"
+#include "rpc/render/render.h"
+#include "base/text/advice.h"
+#include "state/fitness.h"
+
+#define CONNECTS_MS 2000 /* time for a new daemon to connect to its peers */
+
+int starting_daemon(const char *verb, const char *state_dir)
+{
+    char log_path[PATH_MAX + 16], error[1024], full[FITNESS_FULL_SIZE];
+    snprintf(log_path, sizeof log_path, "%s/paxfsd.log", state_dir);
+    struct daemon_launch launch = {.state_dir = state_dir, .log_path = log_path};
+    if (fitness_is_full(state_dir, full, sizeof full) && daemon_probe(state_dir) == -ENOENT)
+        complain("warning: %s; the start may wait until you free space there", full);
+    int rc = daemon_ensure(&launch, NULL, error, sizeof error);
+    if (rc < 0)
+        complain("%s: %s", verb, error);
+    return rc;
+}
+
+/* Runs mount(8), which takes the options from /etc/fstab. Returns 0, or -EIO after an error was
+ * printed. */
+static int mount_by_fstab(const char *state_dir, const char *dir)
+{
+    char *arguments[] = {(char *)"mount", (char *)dir, NULL};
+    pid_t child;
+    int status = -1;
+    fflush(NULL);
+    int rc = posix_spawnp(&child, arguments[0], NULL, NULL, arguments, environ);
+    if (rc != 0)
+        complain("cannot run mount(8): %s; run instead: paxfs mount %s %s", strerror(rc),
+                 SHELL_WORD(state_dir), SHELL_WORD(dir));
+    else if (waitpid(child, &status, 0) == child && status == 0)
+        return 0;
+    else if (!fstab_has_helper())
+        complain("mount(8) cannot find /sbin/mount.paxfs; link it there, or run: paxfs mount %s %s",
+                 SHELL_WORD(state_dir), SHELL_WORD(dir));
+    return -EIO;
+}
+
+static int mount_as_before(const char *state_dir, const char *dir, bool is_listed)
+{
+    char kept[OPTIONS_TEXT_SIZE], listed[OPTIONS_TEXT_SIZE], log_path[PATH_MAX + 16];
+    kept_options_find(state_dir, dir, kept);
+    (void)fstab_options("/etc/fstab", state_dir, dir, listed, sizeof listed);
+    if (is_listed && kept_options_have_same_effect(kept, listed))
+        return mount_by_fstab(state_dir, dir);
+    if (containers_prevent_mount(state_dir))
+        return -EBUSY;
+    printf("keeping earlier options: %s\n", kept[0] ? ESCAPED(kept) : "defaults");
+    snprintf(log_path, sizeof log_path, "%s/paxfsd.log", state_dir);
+    const struct mounting m = {.launch = {.state_dir = state_dir, .log_path = log_path},
+                               .dir = dir,
+                               .options = kept_options_parse(kept)};
+    return mounting_mount(&m) == MOUNT_OK ? 0 : -EIO;
+}
+
+int starting_mount(const char *state_dir)
+{
+    char dir[PATH_MAX];
+    bool is_listed = geteuid() == 0 && !config_is_arbiter(state_dir) &&
+                     fstab_find_in_use("/etc/fstab", state_dir, dir) == 0;
+    bool has_dir = is_listed || kept_options_last_dir(state_dir, dir);
+    enum mount_state state = has_dir ? mounting_state(dir, state_dir) : MOUNT_NONE;
+    bool mounts = is_listed ? state != MOUNT_OURS : state == MOUNT_DEAD;
+    if (mounts && mount_as_before(state_dir, dir, is_listed) < 0) {
+        struct config config;
+        if (asking_has_lost_address(state_dir, &config)) /* the greater problem, as on a clone */
+            (void)starting_report("start", state_dir);
+        return -EIO;
+    }
+    if (mounts || state == MOUNT_OURS)
+        printf("paxfsd is running; %s is mounted\n", ESCAPED(dir));
+    else if (has_dir && state == MOUNT_NONE)
+        advice_print(stdout,
+                     "paxfsd is running; to mount as before, run: paxfs mount %s %s --keep-options",
+                     SHELL_WORD(state_dir), SHELL_WORD(dir));
+    else
+        printf("paxfsd is running\n");
+    return starting_report("start", state_dir);
+}
+
+/* With these reasons, a host cannot do its part, whether or not the others have a quorum. */
+static bool has_own_problem(const msgpack_object *status)
+{
+    return asking_has_reason(status, "disk_short") || asking_has_reason(status, "quarantined") ||
+           asking_has_reason(status, "address_lost");
+}
+
+/* Prints an error and returns true if the host cannot work because its address was replaced. */
+static bool report_changed_address(const char *verb, const char *state_dir,
+                                   const msgpack_object *status)
+{
+    struct config config;
+    char move[CONFIG_MOVE_SIZE];
+    if (!asking_has_reason(status, "address_lost") || report_is_participating(status) ||
+        !asking_has_lost_address(state_dir, &config) || !host_has_replaced(config_local(&config)))
+        return false;
+    fflush(stdout);
+    complain("%s: cannot listen on %s, because this host now has another address in that network; "
+             "assign the previous address, or register the new one: %s",
+             verb, config_local(&config), config_advise_move(&config, move));
+    return true;
+}
+
+int starting_report(const char *verb, const char *state_dir)
+{
+    struct admin_response status;
+    fflush(stdout);
+    if (daemon_status(state_dir, &status) < 0)
+        return 0;
+    bool is_impaired = has_own_problem(&status.result);
+    if (is_impaired)
+        render_reasons(stdout, &status.result);
+    bool has_moved = report_changed_address(verb, state_dir, &status.result);
+    admin_response_deinit(&status);
+    if (has_moved)
+        return -EADDRNOTAVAIL;
+    if (!is_impaired && report_quorum(state_dir, CONNECTS_MS))
+        (void)asking_catch_up(state_dir); /* it may have been fenced while it was down */
+    char dir[PATH_MAX];
+    if (mounting_of_daemon(state_dir, dir) == DAEMON_MOUNTED)
+        return mount_fault_report(verb, state_dir) ? -EIO : 0;
+    (void)mount_fault_report("warning", state_dir);
+    return 0;
+}

@@ -1,0 +1,14 @@
+/* cli/common/starting.h: the steps of `paxfs start`. All return 0, or -errno
+ * after printing an error. */
+#ifndef MOUNT_HELPER_STARTING_H
+#define MOUNT_HELPER_STARTING_H
+
+/* Starts the daemon of @state_dir, unless it is running. An error is prefixed with @verb. */
+int starting_daemon(const char *verb, const char *state_dir);
+/* Mounts the entry of @state_dir in /etc/fstab, or replaces its dead mount, and then reports. */
+int starting_mount(const char *state_dir);
+/* Prints the state of a host that has just started. Fails if every call on its mount fails, or if
+ * its address has changed. The daemon and the mount then stay, because the address may return. */
+int starting_report(const char *verb, const char *state_dir);
+
+#endif

@@ -1,0 +1,9 @@
+/* cli/help.h: the lists of commands. tests/packaging/run compares them with the usage
+ * of each command, with paxfs(8) and with the completion. */
+#ifndef MOUNT_HELPER_HELP_H
+#define MOUNT_HELPER_HELP_H
+
+extern const char help_summary[]; /* `paxfs --help`: at most 23 lines of 80 columns */
+extern const char help_all[];     /* `paxfs help all` */
+
+#endif

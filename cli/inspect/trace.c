@@ -1,0 +1,63 @@
+/* cli/inspect/trace.c: `paxfs trace`: who proposed a slot, voted for it, decided and
+ * applied it, and when, on each host. */
+#include "cli/common/commands.h"
+
+#include <errno.h>
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+#include <sys/xattr.h>
+
+#include "base/text/arguments.h"
+#include "cli/common/asking.h"
+#include "base/text/complain.h"
+#include "cli/common/locate.h"
+#include "cli/inspect/render_trace.h"
+
+static const char usage[] =
+    "usage: paxfs trace SLOT                   show when a log slot was proposed, accepted, "
+    "decided\n"
+    "                                          and applied on each host\n"
+    "       paxfs trace FILE                   trace the file's last change (write ./12 for a "
+    "file\n"
+    "                                          whose name is a number)\n"
+    "       paxfs trace --last                 trace the last slot that this host applied\n"
+    "All forms accept --json and --state DIR|MNT, and work on any host except an arbiter.\n";
+
+/* Until the last change of a file has its slot: it may still be in the write-behind buffer. */
+static void await_slot(const char *path)
+{
+    (void)lgetxattr(path, "paxfs.slot", NULL, 0);
+}
+
+int command_trace(int argc, char **argv)
+{
+    const char *state = NULL;
+    bool json = false, last = false;
+    char state_dir[PATH_MAX];
+    uint64_t number;
+    struct buffer params = {0};
+    const struct argument options[] = {
+        {"state", .text = &state},
+        {"json", .flag = &json},
+        {"last", .flag = &last},
+        {"help", 'h', .print = usage},
+    };
+    arguments_read(argc, argv, options, EXIT_FAILED);
+    const char *what = argv[optind];
+    if (argc - optind > 1 || last == (what != NULL)) {
+        complain("trace: give one slot or file, or --last; see paxfs trace --help");
+        return EXIT_FAILED;
+    }
+    int is_file = locate_named("trace", what, state, false, state_dir, &number);
+    if (is_file < 0)
+        return EXIT_FAILED;
+    if (is_file)
+        await_slot(what);
+    pack_map(&params, number ? 1 : 0);
+    if (number)
+        pack_key_u64(&params, is_file ? "inode" : "slot", number);
+    int code = asking_print(state_dir, "trace", &params, json ? print_json : render_trace);
+    buffer_deinit(&params);
+    return code;
+}

@@ -1,0 +1,66 @@
+/* paxfs: the command a person types. */
+#include <stdbool.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/escape.h"
+#include "base/limits.h"
+#include "cli/common/asking.h"
+#include "cli/common/commands.h"
+#include "cli/help.h"
+#include "base/text/complain.h"
+
+static bool is_help(const char *word)
+{
+    return strcmp(word, "--help") == 0 || strcmp(word, "-h") == 0 || strcmp(word, "help") == 0;
+}
+
+int main(int argc, char **argv)
+{
+    static const struct {
+        const char *name;
+        int (*run)(int argc, char **argv);
+    } verbs[] = {
+        {"init", command_init},       {"mount", command_mount},     {"umount", command_umount},
+        {"stop", command_stop},       {"leader", command_leader},   {"status", command_status},
+        {"verify", command_verify},   {"member", command_member},   {"join", command_join},
+        {"dev", command_dev},         {"backup", command_backup},   {"restore", command_restore},
+        {"recover", command_recover}, {"fsck", command_fsck},       {"keys", command_keys},
+        {"locks", command_locks},     {"compact", command_compact}, {"bench", command_bench},
+        {"doctor", command_doctor},   {"top", command_top},         {"ps", command_ps},
+        {"trace", command_trace},     {"debug", command_debug},     {"restart", command_restart},
+        {"upgrade", command_upgrade}, {"start", command_start},     {"ahead", command_ahead},
+        {"config", command_config},   {"notify", command_notify},   {"snapshot", command_snapshot},
+        {"watch", command_watch},     {"volume", command_volume},
+        {"quota", command_quota},     {"fence", command_fence},     {"unfence", command_unfence},
+    };
+
+    if (argc < 2) {
+        fputs(help_summary, stderr);
+        return EXIT_FAILED;
+    }
+    if (is_help(argv[1])) {
+        if (argc == 2 || is_help(argv[2]) || strcmp(argv[2], "all") == 0) {
+            fputs(argc > 2 && !is_help(argv[2]) ? help_all : help_summary, stdout);
+            return EXIT_FINE;
+        }
+        argv[1] = argv[2]; /* `paxfs help COMMAND` is `paxfs COMMAND --help` */
+        argv[2] = (char *)"--help";
+        argv[3] = NULL;
+        argc = 3;
+    }
+    if (strcmp(argv[1], "--version") == 0 || strcmp(argv[1], "version") == 0) {
+        puts("paxfs " PAXFS_VERSION);
+        return EXIT_FINE;
+    }
+    for (int i = 2; i < argc; i++)
+        escape_read_path(argv[i]); /* every command accepts a path as it was printed */
+    for (size_t i = 0; i < ARRAY_COUNT(verbs); i++) {
+        if (strcmp(argv[1], verbs[i].name) != 0)
+            continue;
+        asking_set_command(verbs[i].name);
+        return verbs[i].run(argc - 1, argv + 1);
+    }
+    complain("unknown command '%s'; see paxfs --help, or paxfs help all", argv[1]);
+    return EXIT_FAILED;
+}

@@ -1,0 +1,21 @@
+/* cli/snapshot/snapshot.h: the subcommands of `paxfs snapshot`. Each takes its
+ * arguments, where argv[0] is the subcommand, and returns an exit code. */
+#ifndef MOUNT_HELPER_SNAPSHOT_H
+#define MOUNT_HELPER_SNAPSHOT_H
+
+int snapshot_create(int argc, char **argv);   /* create.c */
+int snapshot_keep(int argc, char **argv);     /* create.c */
+int snapshot_list(int argc, char **argv);     /* list.c */
+int snapshot_abandon(int argc, char **argv);  /* abandon.c */
+int snapshot_delete(int argc, char **argv);   /* delete.c */
+int snapshot_restore(int argc, char **argv);  /* restore.c */
+int snapshot_diff(int argc, char **argv);     /* diff.c */
+int snapshot_schedule(int argc, char **argv); /* settings.c */
+int snapshot_access(int argc, char **argv);   /* settings.c */
+
+/* For `paxfs config set`. The schedule is "off" or all its rules, as in "hourly=24,daily=7"; the
+ * access is "root", "group:GROUP" or "all". Return 0, -EINVAL, or -EIO after printing an error. */
+int snapshot_set_schedule(const char *state_dir, const char *value);
+int snapshot_set_access(const char *state_dir, const char *value);
+
+#endif

@@ -1,0 +1,46 @@
+#include "cli/snapshot/usage.h"
+
+#include <stdlib.h>
+
+#include "base/text/arguments.h"
+#include "base/exit_codes.h"
+#include "cli/common/locate.h"
+#include "cli/common/usage.h"
+
+const char snapshot_usage[] =
+    "usage: paxfs snapshot create NAME                 create a snapshot of the whole filesystem\n"
+    "       paxfs snapshot list                        list the snapshots, oldest first\n"
+    "       paxfs snapshot delete NAME... [--dry-run]  delete them, or show what that would free\n"
+    "       paxfs snapshot restore NAME PATH [--to NEW] [--ignore-locks]\n"
+    "                                                  copy PATH back; keep what it replaces\n"
+    "       paxfs snapshot restore NAME PATH --in-place [--dry-run] [--no-undo] [--ignore-locks]\n"
+    "                                                  create an undo snapshot, then change only\n"
+    "                                                  what differs; mounts and quotas stay\n"
+    "       paxfs snapshot abandon PATH                accept an incomplete restore as it is\n"
+    "       paxfs snapshot diff NAME [LATER]           list the changes until LATER, or until now\n"
+    "       paxfs snapshot schedule [RULE=COUNT...]    show or change the schedule\n"
+    "       paxfs snapshot keep NAME                   exempt a snapshot from the schedule\n"
+    "       paxfs snapshot access [root|group GROUP|all]\n"
+    "                                                  show or change who may browse snapshots\n"
+    "All forms work on any host except an arbiter. A light member refuses diff and\n"
+    "restore --in-place.\n"
+    "All but abandon accept --json, and all but restore and abandon accept --state DIR|MNT.\n"
+    "A snapshot is a read-only copy of all files, in MNT/.paxfs/snapshots/NAME on every host.\n"
+    "RULE is hourly, daily, weekly or monthly. A rule creates one snapshot per period, and keeps\n"
+    "its newest COUNT; 0 turns it off. Rules that are not named stay as they are.\n";
+
+void snapshot_read_options(int argc, char **argv, int least, int most, bool *is_dry_run,
+                           struct snapshot_options *o)
+{
+    const char *state = NULL;
+    o->as_json = false;
+    const struct argument options[] = {{"dry-run", .flag = is_dry_run},
+                                       {"state", .text = &state},
+                                       {"json", .flag = &o->as_json},
+                                       {"help", 'h', .print = snapshot_usage}};
+    arguments_read(argc, argv, is_dry_run ? options : options + 1, EXIT_FAILED);
+    if (argc - optind < least || argc - optind > most)
+        usage_refuse(snapshot_usage, EXIT_FAILED);
+    if (locate_state_dir(state, o->state_dir) < 0)
+        exit(EXIT_FAILED);
+}

@@ -1,0 +1,140 @@
+/* cli/stop.c: `paxfs stop` and `paxfs leader transfer`. */
+#include "cli/common/commands.h"
+
+#include <limits.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/escape.h"
+#include "base/limits.h"
+#include "base/linux/mountinfo.h"
+#include "cli/common/asking.h"
+#include "cli/common/locate.h"
+#include "cli/common/usage.h"
+#include "base/text/complain.h"
+#include "mount-helper/containers.h"
+#include "mount-helper/daemon.h"
+#include "mount-helper/kept_options.h"
+#include "mount-helper/mounting.h"
+#include "mount-helper/next_daemon.h"
+#include "mount-helper/service.h"
+#include "base/text/advice.h"
+
+#define STOP_MS     15000 /* the daemon exits within 10 s */
+#define HOLDER_MS   2000  /* a holder exits directly after its daemon */
+
+/* Sends a request and discards the result. Returns 0, or -errno after printing an error. */
+static int request(const char *state_dir, const char *method)
+{
+    struct admin_response response;
+    int rc = asking_call(state_dir, method, NULL, &response);
+    if (rc == 0)
+        admin_response_deinit(&response);
+    return rc;
+}
+
+static const char stop_usage[] =
+    "usage: paxfs stop [--state DIR|MNT]\n"
+    "Unmount and stop the daemon within 10 s. A leader first transfers leadership, so that the\n"
+    "other hosts do not have to wait for a failover. If the daemon is starting, the command first\n"
+    "waits up to 15 s for it. If the daemon has died, the command removes its mount.\n";
+
+static void warn_if_needed(const char *state_dir)
+{
+    struct admin_response status;
+    if (daemon_status(state_dir, &status) < 0)
+        return;
+    if (admin_get_bool(admin_get(&status.result, "membership"), "is_needed", false))
+        complain("warning: the other hosts have no proved quorum without this host, so their calls "
+                 "may wait until you start it again");
+    if (admin_get_u64(admin_get(&status.result, "ahead"), "buffered_bytes", 0) > 0)
+        complain("warning: open files have buffered writes that no majority has confirmed, and "
+                 "can lose their ends; see the events write_refused in the daemon's log");
+    admin_response_deinit(&status);
+}
+
+/* Returns true if a killed daemon had left its mount on @dir. */
+static bool remove_dead_mount(const char *state_dir, char dir[PATH_MAX])
+{
+    struct mountinfo mount;
+    return kept_options_last_dir(state_dir, dir) && mountinfo_at(dir, &mount) == 0 &&
+           strcmp(mount.source, state_dir) == 0 && mounting_state(dir, state_dir) == MOUNT_DEAD &&
+           mounting_detach_dead(dir) == 0;
+}
+
+int command_stop(int argc, char **argv)
+{
+    const char *given = NULL;
+    char state_dir[PATH_MAX], dir[PATH_MAX];
+    usage_read_state(argc, argv, stop_usage, &given);
+    if (optind < argc)
+        given = argv[optind];
+    /* This command detaches the current directory, so a repetition would stop another filesystem.
+     */
+    if ((given ? locate_state_dir(given, state_dir) : locate_default(false, state_dir)) < 0)
+        return EXIT_FAILED;
+    char starting[256];
+    bool is_starting = !daemon_await_takeover(state_dir, starting, sizeof starting);
+    asking_warn_of_one_copy(state_dir);
+    warn_if_needed(state_dir);
+    bool was_mounted = mounting_of_daemon(state_dir, dir) == DAEMON_MOUNTED;
+    pid_t pid = daemon_asked_pid(state_dir); /* to wait for its exit */
+    pid_t holder = next_daemon_holder(state_dir);
+    /* The service also counts as up while it is in a restart loop, with no daemon running. */
+    struct service service;
+    bool is_service = service_find(state_dir, &service) && service_is_up(&service);
+    if (is_starting && pid == 0) {
+        if (!is_service) {
+            complain("stop: %s", starting);
+            return EXIT_FAILED;
+        }
+        complain("warning: %s. Stopping the service now counts as a crash of this host", starting);
+    }
+    bool was_dead = pid <= 0 && !was_mounted && remove_dead_mount(state_dir, dir);
+    if (pid <= 0 && !is_service && !was_dead && daemon_probe(state_dir) == -ENOENT) {
+        complain("stop: no daemon is running on %s, so there is nothing to stop", state_dir);
+        return EXIT_FAILED;
+    }
+    if ((pid > 0 || !(is_service || was_dead)) && request(state_dir, "stop") < 0)
+        return EXIT_FAILED;
+    if (pid > 0 && daemon_wait_gone(pid, STOP_MS) < 0) {
+        complain(
+            "stop: paxfsd (pid %d) is still running after %d s; see its log, or run: kill -9 %d",
+            (int)pid, STOP_MS / 1000, (int)pid);
+        return EXIT_FAILED;
+    }
+    if (is_service && service_stop(&service) < 0) {
+        complain("stop: the service is still running; see: systemctl status %s", service.unit);
+        return EXIT_FAILED;
+    }
+    if (holder > 0) /* its lock would make the next holder exit */
+        (void)daemon_wait_gone(holder, HOLDER_MS);
+    printf(was_mounted || was_dead ? "stopped; %s is unmounted\n" : "stopped\n", ESCAPED(dir));
+    fflush(stdout);
+    struct containers containers;
+    if (containers_find(state_dir, &containers))
+        complain("warning: bind mounts or containers still use the filesystem, and their calls now "
+                 "fail: %s. Mount or start them again after %s.",
+                 containers.names, COMMAND("start"));
+    return EXIT_FINE;
+}
+
+static const char leader_usage[] =
+    "usage: paxfs leader transfer [--state DIR|MNT]\n"
+    "Transfer leadership to another voter, without the pause of a failover.\n";
+
+int command_leader(int argc, char **argv)
+{
+    const char *given = NULL;
+    char state_dir[PATH_MAX];
+    usage_read_state(argc, argv, leader_usage, &given);
+    if (argc - optind != 1 || strcmp(argv[optind], "transfer") != 0) {
+        complain("leader: expected the subcommand transfer: paxfs leader transfer [--state DIR]");
+        return EXIT_FAILED;
+    }
+    if (locate_state_dir(given, state_dir) < 0 || request(state_dir, "transfer") < 0)
+        return EXIT_FAILED;
+    advice_print(stdout, "leadership was transferred; see: %s", COMMAND("status"));
+    return EXIT_FINE;
+}

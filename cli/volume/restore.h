@@ -1,0 +1,13 @@
+/* cli/volume/restore.h: the steps of `paxfs volume restore` for
+ * cli/snapshot/overwrite.h. The plan comes from a scan, because a volume and its
+ * snapshot have no inode in common. */
+#ifndef MOUNT_HELPER_VOLUME_RESTORE_H
+#define MOUNT_HELPER_VOLUME_RESTORE_H
+
+#include "volumes/volume.h"
+
+/* A volume_restorer. The caller has checked the locks. */
+int volume_overwrite(struct volume_restore *volume);
+int volume_overwrite_ignoring_locks(struct volume_restore *volume);
+
+#endif

@@ -1,5 +1,0 @@
-paxfs_module(cli MAINS paxfs.c FOLDERS backup common doctor inspect cluster dev snapshot volume
-  LINKS base rpc store mirror backup wal state holding report tree_snapshots mount-helper offline volumes
-  PkgConfig::JSONC)
-add_executable(paxfs paxfs.c)
-target_link_libraries(paxfs PRIVATE cli)

@@ -1,0 +1,56 @@
+#include "mount-helper/holder/log_rotation.h"
+
+#include <ctype.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdbool.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/in_place.h"
+
+#define LOG_NAME "/paxfsd.log"
+
+/* Sets @path to "" unless stderr is the log. A daemon can inherit an already rotated file from an
+ * older holder: paxfsd.log.1, paxfsd.log-20261229 or a deleted one. */
+static void find_path(char path[PATH_MAX])
+{
+    ssize_t size = readlink("/proc/self/fd/2", path, PATH_MAX - 1);
+    path[size < 0 ? 0 : size] = '\0';
+    char *name = strrchr(path, '/');
+    if (!name || strncmp(name, LOG_NAME, strlen(LOG_NAME)) != 0) {
+        path[0] = '\0';
+        return;
+    }
+    char *suffix = name + strlen(LOG_NAME);
+    bool is_rotated = (suffix[0] == '.' || suffix[0] == '-') && isdigit((unsigned char)suffix[1]);
+    if (is_rotated || strcmp(suffix, " (deleted)") == 0)
+        suffix[0] = '\0';
+    if (suffix[0])
+        path[0] = '\0';
+}
+
+static bool is_same_file(const struct stat *a, const struct stat *b)
+{
+    return a->st_dev == b->st_dev && a->st_ino == b->st_ino;
+}
+
+void log_rotation_follow(void)
+{
+    static char path[PATH_MAX];
+    struct stat used, named, out;
+    if (!path[0])
+        find_path(path);
+    if (!path[0] || fstat(STDERR_FILENO, &used) < 0 ||
+        (stat(path, &named) == 0 && is_same_file(&named, &used)))
+        return;
+    int fd = open(path, O_WRONLY | O_CREAT | O_APPEND | O_NOFOLLOW | O_CLOEXEC, 0600);
+    if (fd < 0)
+        return; /* the lines go to the previous file until a later call succeeds */
+    in_place_grow_exactly(fd);
+    if (fstat(STDOUT_FILENO, &out) == 0 && is_same_file(&out, &used))
+        dup2(fd, STDOUT_FILENO);
+    dup2(fd, STDERR_FILENO);
+    close(fd);
+}

@@ -1,1 +1,0 @@
-paxfs_module(state LINKS base consensus rpc fuse store wal)

@@ -1,0 +1,1 @@
+paxfs_module(render LINKS base fs rpc)

@@ -1,0 +1,11 @@
+/* rpc/render/tree_snapshot_summary.h: the line about snapshots in `paxfs status`. */
+#ifndef NODE_SNAPSHOTS_TREE_SNAPSHOT_SUMMARY_H
+#define NODE_SNAPSHOTS_TREE_SNAPSHOT_SUMMARY_H
+
+#include "rpc/admin.h"
+
+/* Formats the status key `snapshots`, which may be NULL. Returns false if there is nothing to
+ * report. */
+bool tree_snapshot_summary(const msgpack_object *snapshots, char *out, size_t room);
+
+#endif

@@ -1,0 +1,26 @@
+/* state/fitness.h: checks whether a directory is suitable as a state directory. */
+#ifndef NODE_FITNESS_H
+#define NODE_FITNESS_H
+
+#include <limits.h>
+#include <stdbool.h>
+#include <stddef.h>
+#include <stdint.h>
+
+/* Checks the disk of the existing directory @dir. Returns 0, -ENOSPC if it is too small, or
+ * -ENOTSUP if it is not a local disk. On error, @why describes the cause and the remedy. */
+int fitness_check(const char *dir, char *why, size_t room);
+
+struct fitness_space {
+    uint64_t total, available; /* bytes */
+    uint64_t floor;            /* a host needs this many available bytes to participate */
+};
+
+/* Measures the disk of @dir. Returns 0 or -errno. */
+int fitness_measure(const char *dir, struct fitness_space *space);
+
+enum { FITNESS_FULL_SIZE = PATH_MAX + 128 };
+/* Returns true, with the figures in @why, if the disk of @dir has less than that minimum. */
+bool fitness_is_full(const char *dir, char *why, size_t room);
+
+#endif

@@ -1,0 +1,38 @@
+/* state/token.h: what `paxfs member add` prints and `paxfs join` takes: one word with all a
+ * new host needs to know.
+ *
+ *   paxfs-join-1:<cluster id, 16 hex>:<secret, 32 hex>:<name>:check-<8 hex>,<address>,<address>,...
+ *
+ * The digits after `check-` are a checksum of all the rest: they tell a word that was cut or
+ * mistyped. Version 0.1.0 takes them for one more address, at which nobody answers; its own words
+ * have none, and are taken as they are.
+ *
+ * The secret is the invitation's (consensus/state/membership.h): whoever has it can join once. It also is
+ * what the new host and the cluster prove to each other before the cluster's key is handed over. Of
+ * a cluster that speaks plain text the word begins with paxfs-join-1-plain-text. Pure. */
+#ifndef NODE_TOKEN_H
+#define NODE_TOKEN_H
+
+#include <stddef.h>
+
+#include "consensus/state/membership.h"
+
+struct token {
+    bool plain_text;
+    uint64_t cluster_id;
+    uint8_t secret[SECRET_SIZE];
+    char name[MEMBER_NAME_MAX + 1]; /* of the host that is to join */
+    uint32_t address_count;
+    char addresses[MEMBERS_MAX][ADDRESS_MAX + 1]; /* of members, to knock at */
+};
+
+#define TOKEN_SIZE_MAX (24 + 17 + 33 + MEMBER_NAME_MAX + 1 + MEMBERS_MAX * (ADDRESS_MAX + 1) + 1)
+
+/* @out gets the word, NUL-terminated. Of MEMBERS_MAX addresses it lacks the last one, since there
+ * never were more between the commas. */
+void token_format(const struct token *t, char out[TOKEN_SIZE_MAX]);
+/* Text before the word is ignored, as of a whole command, and so is white space. 0; -EINVAL: there
+ * is no token in @text; -EBADMSG: it was cut or mistyped. */
+int token_parse(const char *text, struct token *t);
+
+#endif
