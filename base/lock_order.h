@@ -22,7 +22,7 @@ enum lock_rank {
     LOCK_FENCES,      /* fs/fuse/tables/fence_state.h */
     LOCK_SWAP_WRITE,  /* `swap` in fs/store/records/state.h, the only read-write lock */
     LOCK_SWAP_READ,
-    LOCK_CLOSES, /* fs/fuse/ops/frontend_closes.c */
+    LOCK_CLOSES, /* fs/fuse/locks/frontend_closes.c */
     LOCK_READS,  /* node/engine/reads.h */
     LOCK_LEAF,   /* every other mutex */
 };

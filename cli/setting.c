@@ -96,7 +96,7 @@ static int set_lock_servers(const char *state_dir, const char *value)
     return apply(state_dir, "lock-servers", value, lock_servers_save(state_dir, value));
 }
 
-/* As in the daemon (node/notify/notifier.h), an unreadable file means off. */
+/* As in the daemon (node/inotify/notifier.h), an unreadable file means off. */
 static int get_notify(const char *state_dir, char value[SETTING_VALUE_SIZE])
 {
     bool is_on = note_read(state_dir, "notify", value, SETTING_VALUE_SIZE) == 0;

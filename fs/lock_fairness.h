@@ -1,5 +1,5 @@
 /* fs/lock_fairness.h: decides whether a shared lock request should let a waiting writer go first.
- * Pure. The result only delays the request (fs/fuse/ops/lock_yield.h); apply does not use it. */
+ * Pure. The result only delays the request (fs/fuse/locks/lock_yield.h); apply does not use it. */
 #ifndef FS_LOCK_FAIRNESS_H
 #define FS_LOCK_FAIRNESS_H
 

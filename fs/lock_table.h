@@ -33,7 +33,7 @@ enum fs_lock_flags {
     FS_LOCK_PROBE = 1 << 6,
     /* From LEVEL_SEVENTH on, like the owner's service in the upper 16 bits. */
     FS_LOCK_NO_FENCE = 1 << 7, /* its revocation does not fence its service */
-    FS_LOCK_ONE_HOST = 1 << 8, /* it revokes shared locks too (fs/fuse/ops/host_memory.h) */
+    FS_LOCK_ONE_HOST = 1 << 8, /* it revokes shared locks too (fs/fuse/locks/host_memory.h) */
     FS_LOCK_FLAGS = 0xf | FS_LOCK_TRY | FS_LOCK_PROBE | FS_LOCK_NO_FENCE | FS_LOCK_ONE_HOST,
     /* Of a record alone. It was taken away by an operator: it is in nobody's way, and stays until
      * the file is closed, so that nothing is written through its handle any more. */

@@ -37,9 +37,9 @@ enum wait_reason {
 
     /* The frontend; the node does not have the request. */
     WAIT_PAGES,       /* until the kernel has dropped cached pages (fs/fuse/frontend_pages.h) */
-    WAIT_FENCE,       /* for the end of a fence (fs/fuse/ops/fencing.h) */
+    WAIT_FENCE,       /* for the end of a fence (fs/fuse/locks/fencing.h) */
     WAIT_ABANDONED,   /* an unlock, for the end of the changes whose callers have gone */
-    WAIT_LOCK_WRITER, /* behind an exclusive request (fs/fuse/ops/lock_yield.h) */
+    WAIT_LOCK_WRITER, /* behind an exclusive request (fs/fuse/locks/lock_yield.h) */
     WAIT_LOCK_TURN,   /* behind other lock commands for the file (fs/fuse/lock_queue.h) */
     WAIT_LOCK,        /* until another owner releases a lock */
 };

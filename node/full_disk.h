@@ -1,6 +1,6 @@
 /* node/full_disk.h: waits for disk space when a start has failed without it.
  *
- * A start normally allocates nothing, and the daemon then suspends itself (node/upkeep/capacity.h).
+ * A start normally allocates nothing, and the daemon then suspends itself (node/space/capacity.h).
  * It does need space after an upgrade, after a crash that lost the end of the store, on a
  * copy-on-write filesystem, and on XFS, which cannot even create a socket without free blocks. If
  * the daemon exited, its holder would give up the mount. */

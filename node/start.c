@@ -10,7 +10,7 @@
 #include "base/log.h"
 #include "fs/store/maintenance/placeholder.h"
 #include "fs/writebehind/sync_delay.h"
-#include "node/engine/scrubber.h"
+#include "node/integrity/scrubber.h"
 #include "node/takeover.h"
 #include "node/host/roster.h"
 #include "node/members/forming.h"

@@ -7,7 +7,7 @@
 #include <errno.h>
 
 #include "base/clock.h"
-#include "node/engine/scrubber.h"
+#include "node/integrity/scrubber.h"
 #include "node/host/operator.h"
 #include "node/host/succession.h"
 #include "node/node.h"

@@ -24,19 +24,19 @@
  *   reads       "majority", where `paxfsd --reads` chose that. A file of its own: earlier versions
  *               refuse a key in `config` that they do not know
  *   cache-size  the setting of a light member (state/cache_size.h)
- *   notify, notify.*  the setting and progress of `paxfs notify` (node/notify/notifier.h)
+ *   notify, notify.*  the setting and progress of `paxfs notify` (node/inotify/notifier.h)
  *   mountpoints directories that paxfs made or guards (mount-helper/mountpoint.h)
  *   mount-options  the options of the last mount (mount-helper/kept_options.h)
  *   admin.sock  admin requests (rpc/admin.h)
  *   wal/        the log (state/wal/wal.h)
  *   comeback    it lost its log, and comes back as another node (node/members/comeback.h)
  *   former/     what it had as the one before (state/former.h)
- *   quarantine  its state is wrong, and another host's is awaited (node/upkeep/quarantine.h)
+ *   quarantine  its state is wrong, and another host's is awaited (node/integrity/quarantine.h)
  *   ahead       what this host had answered, and the log had not, when it was stopped
  *               (fs/writebehind/saved.h)
  *   losses      the changes that this host lost after their calls had returned
  *               (node/writebehind/losses.h)
- *   scrub       the position of an unfinished scrub (node/engine/scrub_position.h)
+ *   scrub       the position of an unfinished scrub (node/integrity/scrub_position.h)
  *   fault       why the last process ended by itself (fs/store/lmdb/fault.h)
  *   fault.forgiven      one that did
  *   snapshot-installed  the slots for which the log has no records (node/transfer/snapshots.c)

@@ -24,7 +24,7 @@ struct shares {
     uint64_t watch;      /* the history of change events (node/watch/watch_log.h) */
     uint64_t reserve;    /* for others, and for what a full filesystem still does */
     uint64_t
-        floor; /* with less than that free the host takes no part; see node/upkeep/capacity.c */
+        floor; /* with less than that free the host takes no part; see node/space/capacity.c */
 };
 
 /* What hosts change ahead of the log is answered before anybody looks for room: so much is set

@@ -1,5 +1,5 @@
 /* cli/common/snapshot_pair.h: the parameters of the requests snapshot_backup and
- * snapshot_diff (node/transfer/tree_streams.h). */
+ * snapshot_diff (node/backup/tree_streams.h). */
 #ifndef MOUNT_HELPER_SNAPSHOT_PAIR_H
 #define MOUNT_HELPER_SNAPSHOT_PAIR_H
 

@@ -1,5 +1,5 @@
 /* cli/snapshot/diff.c: `paxfs snapshot diff`. The daemon sends the differences through
- * a pipe (node/transfer/tree_streams.h). The command reads all of them before it sorts and prints
+ * a pipe (node/backup/tree_streams.h). The command reads all of them before it sorts and prints
  * them, so a pager never makes the daemon wait. */
 #include <errno.h>
 #include <stdlib.h>

@@ -6,7 +6,7 @@
 #include "fs/store/snapshot_diff/tree_diff.h"
 #include "rpc/admin.h"
 
-/* Sends a request of node/transfer/tree_streams.h, and reads all its output into @out. Returns 0; 1
+/* Sends a request of node/backup/tree_streams.h, and reads all its output into @out. Returns 0; 1
  * if this host may be behind; or -errno after printing the error. */
 int differences_receive(const char *state_dir, const char *method, const struct buffer *params,
                         struct buffer *out);

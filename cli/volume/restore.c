@@ -5,7 +5,7 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "cli/snapshot/overwrite.h"
+#include "cli/snapshot/restore/overwrite.h"
 #include "base/text/advice.h"
 
 struct restore {

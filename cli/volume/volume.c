@@ -13,7 +13,7 @@
 #include "cli/common/locate.h"
 #include "cli/common/print.h"
 #include "cli/common/usage.h"
-#include "cli/snapshot/locks_in_use.h"
+#include "cli/snapshot/restore/locks_in_use.h"
 #include "cli/volume/output.h"
 #include "cli/volume/restore.h"
 #include "base/text/complain.h"

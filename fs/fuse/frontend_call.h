@@ -9,7 +9,7 @@
  * handlers get their turn. A signal without a handler, such as SIGSTOP, never makes a call fail.
  *
  * Two references: whoever answers drops one, the node's callback the other. A lock that is queued
- * has only the one: its answer comes with another slot (fs/fuse/ops/frontend_lock.c). */
+ * has only the one: its answer comes with another slot (fs/fuse/locks/frontend_lock.c). */
 #ifndef FS_FRONTEND_CALL_H
 #define FS_FRONTEND_CALL_H
 
@@ -32,7 +32,7 @@ enum change_pages {
     CHANGE_TRUNCATES,
 };
 
-/* The state of a change or a lock request in fs/fuse/ops/fencing.h. */
+/* The state of a change or a lock request in fs/fuse/locks/fencing.h. */
 struct call_fence {
     bool applies;      /* a fence can refuse this kind of call */
     bool is_writeback; /* it has no caller, so `service` is that of its handle */
@@ -100,7 +100,7 @@ struct call {
             verdict_fn *on_verdict; /* receives `change` */
             char unit[LOCK_UNIT_SIZE];
             bool cancelling;
-            bool is_memorys; /* refused while another host has it (fs/fuse/ops/host_memory.h) */
+            bool is_memorys; /* refused while another host has it (fs/fuse/locks/host_memory.h) */
             uint64_t log;    /* the file that is written under it; 0: none */
             bool is_repeat;  /* a former daemon asked for it too */
             void (*abandoned)(struct call *c, uint64_t epoch); /* answered early: nobody waits */

@@ -112,17 +112,17 @@ struct call_lists {
 struct lock_queue {
     pthread_mutex_t lock;
     struct queued_file *files;
-    struct yielding *yielding; /* requests that are not queued yet (fs/fuse/ops/lock_yield.h) */
+    struct yielding *yielding; /* requests that are not queued yet (fs/fuse/locks/lock_yield.h) */
 };
 
-/* The waits for closes (fs/fuse/ops/frontend_closes.h). */
+/* The waits for closes (fs/fuse/locks/frontend_closes.h). */
 struct closes {
     pthread_mutex_t lock;
     struct question *open;
     _Atomic uint32_t count;
 };
 
-/* The thread that examines the owners of PID locks (fs/fuse/ops/pid_locks.h). */
+/* The thread that examines the owners of PID locks (fs/fuse/locks/pid_locks.h). */
 struct pid_locks {
     struct queue tasks;
     _Atomic bool is_polling; /* a task for all locks is queued or running */

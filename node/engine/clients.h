@@ -16,7 +16,7 @@
  * that is bound to an epoch (fs/request.h) ends with it: -EIO.
  *
  * A change that finds the cluster full changes nothing, and waits for clients_on_space(), to be
- * numbered anew: deleted files may be about to give space back (node/upkeep/pending_space.h). So
+ * numbered anew: deleted files may be about to give space back (node/space/pending_space.h). So
  * does one that is refused for what another host has claimed, until that term is over
  * (fs/store/claims.h). Both are for patient ones: others end with the error, but for those that say
  * that they await terms. */

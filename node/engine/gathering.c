@@ -6,7 +6,7 @@
 enum wait { NO_WAIT, WAIT_FOR_TICK, WAIT_LONG };
 
 /* The space is reclaimed only after all hosts have applied the change, and a write that needs it
- * gives them little time (node/upkeep/pending_space.c). */
+ * gives them little time (node/space/pending_space.c). */
 static bool may_free_space(const struct gathering *g, const struct fs_command *c)
 {
     (void)g;

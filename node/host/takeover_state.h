@@ -32,7 +32,7 @@
  * it, because each daemon truncates the shared memory to the size that it knows. */
 struct takeover_hints {
     _Atomic uint64_t layout; /* the hints are valid only if this is TAKEOVER_HINTS_LAYOUT */
-    _Atomic bool is_store_checked, has_crashed; /* node/upkeep/page_check.h */
+    _Atomic bool is_store_checked, has_crashed; /* node/integrity/page_check.h */
     _Atomic bool are_votes_synced;              /* node/engine/synced_votes.h */
     struct wal_summaries log;
     struct inode_refs_shared inodes;

@@ -1,5 +1,5 @@
 /* node/members/sizing.h: compares the disk of a new host with the cluster's data and capacity. The
- * smallest voter determines the capacity (node/upkeep/capacity.h), so one small disk could
+ * smallest voter determines the capacity (node/space/capacity.h), so one small disk could
  * otherwise make writes fail on all hosts. Loop thread. */
 #ifndef NODE_MEMBERS_SIZING_H
 #define NODE_MEMBERS_SIZING_H

@@ -1,1 +1,1 @@
-paxfs_module(quota LINKS base consensus rpc fs store fuse engine host upkeep)
+paxfs_module(quota LINKS base consensus rpc fs store fuse engine host space)

@@ -7,7 +7,7 @@
 #include "fs/store/read/room_query.h"
 #include "node/host/host.h"
 #include "base/text/advice.h"
-#include "node/upkeep/pending_space.h"
+#include "node/space/pending_space.h"
 
 static int pack_cluster(struct buffer *b, const struct host *h, struct store_reader *reader)
 {

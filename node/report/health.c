@@ -13,7 +13,7 @@
 #include "node/members/own_address.h"
 #include "node/members/sizing.h"
 #include "node/quota/quota_summary.h"
-#include "node/report/fence_report.h"
+#include "node/locks/fence_report.h"
 #include "node/report/health/distant_leader.h"
 #include "node/report/health/late_events.h"
 #include "node/report/health/outage.h"

@@ -7,11 +7,11 @@
 #include <string.h>
 
 #include "base/assert.h"
-#include "node/report/locks/locks.h"
+#include "node/locks/locks.h"
 #include "rpc/render/render.h"
 #include "node/report/routes.h"
 #include "node/report/status.h"
-#include "node/upkeep/digests.h"
+#include "node/integrity/digests.h"
 
 static const char readme[] =
     "This directory shows the state of this host and of the cluster. Its files are read-only and "

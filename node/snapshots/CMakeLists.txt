@@ -1,1 +1,1 @@
-paxfs_module(tree_snapshots LINKS base rpc render fs store state engine host members transfer writebehind)
+paxfs_module(tree_snapshots LINKS base rpc render fs store state engine host members transfer node_backup writebehind)

@@ -7,7 +7,7 @@
 #define NODE_SNAPSHOTS_JOB_SERVICE_H
 
 #include "fs/store/read/job_record.h"
-#include "node/transfer/tree_streams.h"
+#include "node/backup/tree_streams.h"
 
 struct job_service {
     struct host *host;

@@ -15,7 +15,7 @@
 #include "fs/fuse/file_data.h"
 #include "fs/fuse/frontend_pseudo.h"
 #include "fs/fuse/frontend_reply.h"
-#include "fs/fuse/ops/frontend_ops.h"
+#include "fs/fuse/frontend_ops.h"
 #include "fs/fuse/stale_read.h"
 #include "fs/store/read/tree_snapshot_query.h"
 

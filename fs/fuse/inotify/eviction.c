@@ -7,7 +7,7 @@
 #include <linux/fuse.h>
 
 #include "fs/fuse/inotify/replay_internal.h"
-#include "fs/fuse/ops/frontend_ops.h"
+#include "fs/fuse/frontend_ops.h"
 
 enum {
     NOTIFY_PRUNE = 9,

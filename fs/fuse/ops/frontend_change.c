@@ -1,5 +1,5 @@
 /* Operations that change something: encoded, handed to the node, answered when applied. */
-#include "fs/fuse/ops/frontend_ops.h"
+#include "fs/fuse/frontend_ops.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -18,11 +18,11 @@
 #include "fs/fuse/frontend_cache.h"
 #include "fs/fuse/frontend_pseudo.h"
 #include "fs/fuse/frontend_reply.h"
-#include "fs/fuse/ops/buffered.h"
-#include "fs/fuse/ops/fencing.h"
-#include "fs/fuse/ops/pid_files.h"
-#include "fs/fuse/ops/pid_locks.h"
-#include "fs/fuse/ops/refused_handles.h"
+#include "fs/fuse/buffered.h"
+#include "fs/fuse/locks/fencing.h"
+#include "fs/fuse/locks/pid_files.h"
+#include "fs/fuse/locks/pid_locks.h"
+#include "fs/fuse/locks/refused_handles.h"
 #include "fs/fuse/ops/rights.h"
 #include "fs/fuse/ops/rollback.h"
 

@@ -1,5 +1,5 @@
 /* Names, attributes, data and statfs, as they are read. */
-#include "fs/fuse/ops/frontend_ops.h"
+#include "fs/fuse/frontend_ops.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,5 +1,5 @@
 /* READDIR and READDIRPLUS. */
-#include "fs/fuse/ops/frontend_ops.h"
+#include "fs/fuse/frontend_ops.h"
 
 #include <errno.h>
 #include <stdlib.h>

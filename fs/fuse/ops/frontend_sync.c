@@ -1,11 +1,11 @@
 /* FSYNC and FSYNCDIR return once all earlier changes of this host are on the disks of a majority.
  */
-#include "fs/fuse/ops/frontend_ops.h"
+#include "fs/fuse/frontend_ops.h"
 
 #include <errno.h>
 
 #include "fs/fuse/frontend_call.h"
-#include "fs/fuse/ops/exclusive.h"
+#include "fs/fuse/locks/exclusive.h"
 
 static void sync_complete(struct request *request, int error, const struct fs_outcome *outcome)
 {

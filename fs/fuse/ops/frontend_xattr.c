@@ -1,12 +1,12 @@
 /* GETXATTR and LISTXATTR, for stored attributes and the virtual paxfs.* attributes. */
-#include "fs/fuse/ops/frontend_ops.h"
+#include "fs/fuse/frontend_ops.h"
 
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 
 #include "base/clock.h"
-#include "fs/fuse/ops/pid_files.h"
+#include "fs/fuse/locks/pid_files.h"
 #include "fs/fuse/ops/rights.h"
 #include "fs/fuse/ops/rollback.h"
 #include "fs/store/acl.h"

@@ -1,7 +1,7 @@
 /* fs/fuse/ops/small_copy.c: copy_file_range() of a small file as a read and a write. FS_COPY is
  * synchronous, because another host may change the source until it is applied, but a write can use
  * write-behind. `cp -r` within a mount copies every file this way. */
-#include "fs/fuse/ops/frontend_ops.h"
+#include "fs/fuse/frontend_ops.h"
 
 #include <stdlib.h>
 #include <unistd.h>

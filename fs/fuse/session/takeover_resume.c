@@ -10,7 +10,7 @@
 #include "base/log.h"
 #include "fs/fuse/frontend_device.h"
 #include "fs/fuse/frontend_pages.h"
-#include "fs/fuse/ops/frontend_lock.h"
+#include "fs/fuse/locks/frontend_lock.h"
 #include "fs/fuse/session/dispatch.h"
 
 #define INODES_PER_BATCH 1024 /* an open read transaction keeps LMDB from reusing pages */

@@ -1,4 +1,4 @@
-/* fs/fuse/tables/fence_state.h: the state of fs/fuse/ops/fencing.h within a mount. */
+/* fs/fuse/tables/fence_state.h: the state of fs/fuse/locks/fencing.h within a mount. */
 #ifndef FS_FUSE_TABLES_FENCE_STATE_H
 #define FS_FUSE_TABLES_FENCE_STATE_H
 
@@ -17,7 +17,7 @@ struct revoked_lock {
     uint64_t released_by; /* the number of the call that released it; UINT64_MAX: none has */
 };
 
-/* fs/fuse/ops/refused_handles.h */
+/* fs/fuse/locks/refused_handles.h */
 struct refused_handles {
     pthread_mutex_t lock; /* never held across a call out */
     _Atomic size_t count; /* mostly 0, and then nobody takes the lock */
@@ -35,7 +35,7 @@ struct fence_ending {
 
 enum { DRAINS_MAX = 256 };
 
-/* fs/fuse/ops/drain.h. Only the loop thread changes it, except for `steps`. */
+/* fs/fuse/locks/drain.h. Only the loop thread changes it, except for `steps`. */
 struct drain {
     enum { DRAIN_ENDED, DRAIN_REQUESTED, DRAIN_WRITEBACK, DRAIN_CALLS } phase;
     _Atomic uint32_t steps; /* unfinished steps of DRAIN_WRITEBACK */

@@ -22,7 +22,7 @@ struct locked_key {
  * service that opened it. */
 enum { HANDLE_NUMBER_BITS = 48 };
 #define HANDLE_NUMBER(handle) ((handle) & ((UINT64_C(1) << HANDLE_NUMBER_BITS) - 1))
-/* No descriptor has these bits in its handle. They mark a PID lock (fs/fuse/ops/pid_locks.h). */
+/* No descriptor has these bits in its handle. They mark a PID lock (fs/fuse/locks/pid_locks.h). */
 #define HANDLE_PID_LOCK            (UINT64_C(3) << (HANDLE_NUMBER_BITS - 2))
 #define HANDLE_IS_PID_LOCK(handle) (((handle) & HANDLE_PID_LOCK) == HANDLE_PID_LOCK)
 

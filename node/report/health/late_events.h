@@ -3,7 +3,7 @@
 #ifndef NODE_REPORT_HEALTH_LATE_EVENTS_H
 #define NODE_REPORT_HEALTH_LATE_EVENTS_H
 
-#include "node/notify/notifier.h"
+#include "node/inotify/notifier.h"
 #include "node/report/health/reasons.h"
 
 /* Every user can read the status, so the reason names a file only by its inode number. */

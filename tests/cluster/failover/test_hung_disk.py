@@ -7,7 +7,7 @@ from file_changes import CHANGED, ORIGINAL, open_locked, read, write
 from harness import check, note, now, test, wait_until
 from test_frozen_disk import frozen
 
-REPORT_S, EXPIRY_S = 20, 60 # STALL_REPORT_NS in node/host/roster.h, and STALL_NS in node/members/expiry.c
+REPORT_S, EXPIRY_S = 20, 60 # STALL_REPORT_NS in node/host/roster.h, and STALL_NS in node/locks/expiry.c
 MARGIN_S = 3 # on a busy machine, the store can stall before the freeze
 SNAPSHOT_S = 15
 

@@ -7,7 +7,7 @@ from file_changes import (CHANGES, ORIGINAL, begin_changes, describe, finish_cha
 from harness import check, now, wait_until
 from services import Services
 
-HOLD_S = 5 # HOLD_NS_MAX in fs/fuse/ops/fencing_calls.c
+HOLD_S = 5 # HOLD_NS_MAX in fs/fuse/locks/fencing_calls.c
 SOME_CHANGES = "write", "cached-write", "append", "msync", "ftruncate", "mkdir", "rename", "unlink"
 
 

@@ -10,7 +10,7 @@
 #include <sys/wait.h>
 
 #include "base/level.h"
-#include "fs/fuse/ops/host_memory.h"
+#include "fs/fuse/locks/host_memory.h"
 #include "fs/store/records/state.h"
 #include "tests/support/local_backend.h"
 

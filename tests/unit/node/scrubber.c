@@ -1,5 +1,5 @@
 /* tests/unit/node/scrubber.c: when the scrubber makes its passes, and what they leave in memory. */
-#include "node/engine/scrubber.h"
+#include "node/integrity/scrubber.h"
 
 #include <criterion/criterion.h>
 #include <fcntl.h>
@@ -19,8 +19,8 @@
 #include "fs/store/lmdb/cold_pages.h"
 #include "fs/store/maintenance/audit.h"
 #include "fs/store/records/damage.h"
-#include "node/engine/scrub_position.h"
-#include "node/engine/scrub_schedule.h"
+#include "node/integrity/scrub_position.h"
+#include "node/integrity/scrub_schedule.h"
 #include "tests/support/store_ops.h"
 
 enum { FILE_MIB = 6 };

@@ -1,0 +1,11 @@
+/* cli/snapshot/restore/left_behind.h: finds the mounts and working directories on this host
+ * that stay on the previous version after a restore has exchanged it. */
+#ifndef MOUNT_HELPER_SNAPSHOT_LEFT_BEHIND_H
+#define MOUNT_HELPER_SNAPSHOT_LEFT_BEHIND_H
+
+#include "cli/snapshot/restore/place.h"
+
+/* Prints warnings, for all mount namespaces. @previous is the new path of the previous version. */
+void left_behind_warn(const struct place *target, const char *previous);
+
+#endif

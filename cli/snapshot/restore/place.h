@@ -1,0 +1,32 @@
+/* cli/snapshot/restore/place.h: resolves the paths of `paxfs snapshot restore`.
+ *
+ * Root restores files in directories that other users can change at any time. Each directory is
+ * therefore opened once. Symbolic links are followed only outside the mount, and only if root or
+ * the caller owns them.
+ *
+ * Functions return 0 or a descriptor, or -1 after they have printed the error. */
+#ifndef MOUNT_HELPER_SNAPSHOT_PLACE_H
+#define MOUNT_HELPER_SNAPSHOT_PLACE_H
+
+#include <limits.h>
+#include <stddef.h>
+
+/* A file that need not exist. */
+struct place {
+    char path[PATH_MAX]; /* absolute, without "." and ".." */
+    size_t mount_size;   /* the length of the paxfs mount point at its start; 0: there is none */
+};
+
+int place_find(const char *path, struct place *p);
+/* The last component; "" for the root directory of the mount. */
+const char *place_name(const struct place *p);
+/* Finds the state directory of the mount, which has PATH_MAX bytes. */
+int place_state_dir(const struct place *p, char *state_dir);
+/* Opens the directory that contains the file, in the live tree or in @snapshot, with O_PATH. For
+ * the root directory of the mount, it opens the root of @snapshot. */
+int place_open_parent(const struct place *p, const char *snapshot);
+/* Opens the root of @snapshot, which keeps the schedule from deleting it until the descriptor is
+ * closed. Prints no error. */
+int place_pin_snapshot(const struct place *p, const char *snapshot);
+
+#endif

@@ -1,0 +1,13 @@
+/* cli/snapshot/restore/volume_guard.h: keeps a restore away from the volumes in use. */
+#ifndef MOUNT_HELPER_CLI_SNAPSHOT_VOLUME_GUARD_H
+#define MOUNT_HELPER_CLI_SNAPSHOT_VOLUME_GUARD_H
+
+#include <stdbool.h>
+
+#include "cli/snapshot/restore/place.h"
+
+/* Prints an error and returns -1 if restoring @target would replace the user records or the root
+ * directory of a volume in use. It could then be removed, or get a second writer. */
+int volume_guard_check(const struct place *target, bool is_in_place);
+
+#endif

@@ -1,0 +1,223 @@
+/* fs/fuse/locks/fencing_calls.c: names the service of a call, and holds it while a fence ends. */
+#include "fs/fuse/locks/fencing_internal.h"
+
+#include <stdlib.h>
+#include <string.h>
+
+#include <utlist.h>
+
+#include "base/assert.h"
+#include "base/level.h"
+#include "base/lock_order.h"
+#include "fs/fuse/locks/frontend_closes.h"
+#include "fs/fuse/locks/refused_handles.h"
+#include "fs/fuse/system/service.h"
+
+/* A held call can block the writeback that the end of its fence waits for. */
+#define HOLD_NS_MAX (5 * NS_PER_S)
+
+/* ---- services ---- */
+
+static const struct service *locking_service(const struct call *c)
+{
+    struct worker *w = worker_self();
+    uint64_t handle = c->u.lock.as.handle;
+    struct locking_thread *known = &w->locking_threads[handle % ARRAY_COUNT(w->locking_threads)];
+    if (known->handle != handle || known->thread != c->caller)
+        *known = (struct locking_thread){
+            handle, c->caller, service_of_thread(c->caller, c->frontend->config.service_rules)};
+    return &known->service;
+}
+
+void fencing_name_owner(struct call *c)
+{
+    struct frontend *f = c->frontend;
+    struct fs_lock *l = &c->u.lock.as;
+    if (!fencing_is_supported(f))
+        return;
+    const struct service *owner = locking_service(c);
+    bool fences_files = fencing_has_releases(f);
+    bool may_be_for_client = fences_files && !(l->flags & FS_LOCK_FLOCK);
+    enum lock_fence scope =
+        lock_policy_scope(f->config.lock_policy, may_be_for_client ? owner->unit : "");
+    bool is_file = scope == LOCK_FENCE_FILE || scope == LOCK_FENCE_DESCRIPTOR;
+    /* SQLite and LMDB write other files under the lock of their shared memory. */
+    if (c->u.lock.is_memorys)
+        l->flags |= FS_LOCK_ONE_HOST;
+    else if (is_file && !HANDLE_IS_PID_LOCK(l->handle)) /* it stands for a whole database */
+        l->flags |= FS_LOCK_NO_FENCE;
+    if (scope != LOCK_FENCE_HOST && (fences_files || !(l->flags & FS_LOCK_NO_FENCE)))
+        l->flags |= (uint32_t)owner->number << FS_LOCK_SERVICE_SHIFT;
+    if (fences_files)
+        memcpy(c->u.lock.unit, owner->unit, sizeof owner->unit);
+}
+
+/* A change by an unidentified caller, such as a loop device, belongs to the opener of its handle.
+ * An identified caller takes precedence, because descriptors are passed between services. */
+static void name_service(struct call *c)
+{
+    struct fs_command command;
+    uint8_t *bytes = c->request.bytes;
+    int rc = fs_command_decode(bytes, c->request.size, &command);
+    ASSERT(rc == 0);
+    pid_t caller = c->fence.is_writeback ? 0 : c->caller;
+    uint16_t service = service_of_thread(caller, c->frontend->config.service_rules).number;
+    if (service != SERVICE_ANY)
+        c->fence.service = service;
+    command.has_service = c->fence.is_named = true;
+    command.service = c->fence.service;
+    atomic_store(&c->fence.named_service, command.service);
+    rc = request_encode(&c->request, &command);
+    ASSERT(rc == 0); /* the command cannot be submitted otherwise */
+    free(bytes);
+}
+
+/* ---- held calls ---- */
+
+/* Returns true if every fence that would refuse @c is about to end, and @c began after its cause
+ * was gone. */
+static bool awaits_end_locked(struct frontend *f, const struct call *c)
+{
+    const struct fence_state *s = &f->fencing;
+    if (s->own.is_host_fenced || s->own.needs_mount)
+        return !s->own.is_host_fenced && atomic_load(&s->is_new_mount);
+    bool awaits = false;
+    for (uint16_t i = 0; i < s->own.count; i++) {
+        uint16_t fenced = s->own.services[i];
+        if (c->fence.service != SERVICE_ANY && !fence_covers(fenced, c->fence.service))
+            continue;
+        if (c->fence.number <= fencing_closed_by_locked(f, fenced))
+            return false;
+        awaits = true;
+    }
+    return awaits;
+}
+
+static bool stays_held_locked(struct frontend *f, struct call *c, uint64_t now_ns)
+{
+    if (atomic_load(&f->stopping) || !atomic_load(&c->is_claimable) ||
+        now_ns > c->fence.held_ns + HOLD_NS_MAX)
+        return false;
+    if (!c->fence.are_closes_known)
+        return true;
+    bool awaits = awaits_end_locked(f, c);
+    atomic_store(&c->fence.awaits_end, awaits);
+    return awaits;
+}
+
+/* Submits the held calls that need not wait any longer. All closes are known that came before the
+ * calls which were held up to the time @known_ns. */
+static void release_held(struct frontend *f, uint64_t ino, uint64_t known_ns)
+{
+    (void)ino;
+    struct fence_state *s = &f->fencing;
+    struct call *released = NULL, *c, *next;
+    uint64_t now_ns = clock_now_ns();
+    pthread_mutex_lock(&s->lock);
+    if (s->held && !atomic_load(&f->stopping))
+        fencing_follow_store_locked(f);
+    LL_FOREACH_SAFE2(s->held, c, next, later)
+    {
+        c->fence.are_closes_known |= c->fence.held_ns <= known_ns;
+        if (stays_held_locked(f, c, now_ns))
+            continue;
+        LL_DELETE2(s->held, c, later);
+        LL_APPEND2(released, c, later);
+    }
+    pthread_mutex_unlock(&s->lock);
+    LL_FOREACH_SAFE2(released, c, next, later)
+    {
+        c->later = NULL;
+        c->request.skips_room_wait = true;
+        atomic_store(&c->fence.awaits_end, false);
+        call_submit(c);
+    }
+}
+
+void fencing_release_held(struct frontend *f)
+{
+    release_held(f, 0, 0);
+}
+
+/* Returns false if no fence applies to @c, or if it is certain to be refused. */
+static bool hold(struct frontend *f, struct call *c, uint64_t now_ns)
+{
+    struct fence_state *s = &f->fencing;
+    LOCK_UNTIL_RETURN(s);
+    fencing_follow_membership_locked(f);
+    if (atomic_load(&f->stopping) || c->fence.number == 0 ||
+        !fences_refuse(&s->own, c->fence.service))
+        return false;
+    c->fence.held_ns = now_ns;
+    c->fence.are_closes_known = false;
+    LL_APPEND2(s->held, c, later);
+    request_set_wait(&c->request, WAIT_FENCE);
+    return true;
+}
+
+static void submit_with_service(struct call *c)
+{
+    struct frontend *f = c->frontend;
+    uint64_t now_ns = clock_now_ns();
+    frontend_ref(f); /* another thread may end the call as soon as it is held */
+    if (hold(f, c, now_ns))
+        closes_await(f, 0, now_ns, release_held); /* a different worker may have read the close */
+    else
+        call_submit(c);
+    frontend_unref(f);
+}
+
+void fencing_submit(struct call *c)
+{
+    if (!atomic_load(&fencing_follow_membership(c->frontend)->is_any)) {
+        call_submit(c);
+        return;
+    }
+    name_service(c);
+    submit_with_service(c);
+}
+
+/* ---- results ---- */
+
+static bool was_file_fenced(const struct call *c, const struct fs_outcome *outcome)
+{
+    uint16_t fenced = (uint16_t)(outcome->from - FS_FENCED_SERVICE);
+    return outcome->from != 0 &&
+           (c->fence.service == SERVICE_ANY || fence_covers(fenced, c->fence.service));
+}
+
+/* Not for a fence of the whole host or of one file, which also stops unrelated programs. */
+static void note_refusal(const struct call *c)
+{
+    struct fence_state *s = &c->frontend->fencing;
+    struct membership m;
+    atomic_fetch_add(&s->refused_count, 1);
+    if (c->fence.handle == 0 || c->fence.service == SERVICE_ANY)
+        return;
+    store_membership(c->frontend->config.store, &m);
+    const struct fences own = fencing_own_fences(c->frontend, &m);
+    if (m.level >= LEVEL_ELEVENTH && fences_cover(&own, c->fence.service))
+        refused_handles_add(&s->refused_handles, c->fence.handle, c->fence.service);
+}
+
+bool fencing_on_result(struct call *c, int error, const struct fs_outcome **outcome)
+{
+    static const struct fs_outcome refused = {.error = EIO};
+    struct fence_state *s = &c->frontend->fencing;
+    if (error < 0)
+        return false;
+    if ((*outcome)->error == FS_NEEDS_SERVICE) {
+        name_service(c);
+        if (!was_file_fenced(c, *outcome)) {
+            c->request.skips_room_wait = true;
+            submit_with_service(c);
+            return true;
+        }
+        *outcome = &refused;
+    }
+    if ((*outcome)->error == 0 && atomic_load(&s->is_new_mount)) /* the host was not fenced */
+        atomic_store(&s->is_new_mount, false);
+    if ((*outcome)->error == EIO && c->fence.is_named)
+        note_refusal(c);
+    return false;
+}

@@ -1,0 +1,71 @@
+#include "fs/fuse/locks/host_memory.h"
+
+#include <string.h>
+
+#include "base/limits.h"
+#include "fs/fuse/system/caller.h"
+#include "fs/store/read/lock_query.h"
+#include "fs/store/store.h"
+
+enum { SQLITE_BYTE = 128, LMDB_BYTE = 0 }; /* UNIX_SHM_DMS; see mdb_env_excl_lock() */
+
+static const struct {
+    const char *name; /* the end of the path */
+    const char *log;  /* its replacement in the path of the file written under the lock */
+    uint64_t offset;  /* the locked byte */
+} memories[] = {
+    {"-shm", "-wal", SQLITE_BYTE},
+    {"/lock.mdb", "/data.mdb", LMDB_BYTE},
+    {"-lock", "", LMDB_BYTE}, /* MDB_NOSUBDIR */
+};
+
+/* If @path is that of shared memory, turns it into the path of the log, which is no longer. */
+static bool to_log_path(char *path, uint64_t offset)
+{
+    for (size_t i = 0; i < ARRAY_COUNT(memories); i++) {
+        size_t size = strlen(path), end = strlen(memories[i].name);
+        if (offset == memories[i].offset && size >= end &&
+            strcmp(path + size - end, memories[i].name) == 0) {
+            memcpy(path + size - end, memories[i].log, strlen(memories[i].log) + 1);
+            return true;
+        }
+    }
+    return false;
+}
+
+/* /proc is tried first, because the store has to scan the directory for the name. */
+bool host_memory_is_asked(struct look *look, pid_t thread, uint64_t ino, const struct fs_lock *lock,
+                          uint64_t *log)
+{
+    char path[PATH_MAX];
+    uint64_t dir;
+    struct fs_attr attr;
+    bool is_memory = lock->start == SQLITE_BYTE; /* if the name is unknown; many lock byte 0 */
+    *log = 0;
+    if ((lock->flags & (FS_LOCK_EXCLUSIVE | FS_LOCK_FLOCK | FS_LOCK_OPEN_FILE)) ||
+        lock->start != lock->end || (lock->start != SQLITE_BYTE && lock->start != LMDB_BYTE))
+        return false;
+    if (caller_locked_path(thread, path)) {
+        is_memory = to_log_path(path, lock->start);
+        *log = is_memory ? caller_open_ino(thread, path) : 0;
+    } else if (look_begin(look) == 0) {
+        if (store_name(look->both, ino, &dir, path) == 0)
+            is_memory = to_log_path(path, lock->start);
+        if (is_memory && path[0] && path[1] &&
+            store_lookup(look->both, dir, path + 1, strlen(path + 1), &attr) == 0)
+            *log = attr.ino;
+        look_end(look);
+    }
+    return is_memory;
+}
+
+bool host_memory_is_elsewhere(struct store *s, uint64_t node, uint64_t ino, uint64_t offset)
+{
+    struct store_reader *reader;
+    struct lock first = {.node = 0};
+    if (store_look(s, &reader) < 0)
+        return true;
+    int rc = store_lock_first(reader, ino, offset, &first);
+    store_look_end(reader);
+    return rc < 0 || (first.node != 0 && first.node != node);
+}

@@ -1,0 +1,32 @@
+/* fs/fuse/locks/host_memory.h: files that the processes of one host map as shared memory.
+ *
+ * SQLite in WAL mode keeps an index in FILE-shm, and LMDB its readers and mutex in lock.mdb or
+ * FILE-lock. Mapped pages reach other hosts late and overwrite whole pages, so two hosts that used
+ * one such file would silently lose commits.
+ *
+ * The file therefore belongs to the first host that opens it. Each process holds a shared lock on
+ * one particular byte while it maps the file. Other hosts get EAGAIN for that lock; SQLite then
+ * reports a locked database and waits.
+ *
+ * SQLite writes FILE-wal, and LMDB its data file, without locking them. A host that has lost its
+ * locks must stop these writes too, so they are bound to the lock on the shared memory. Where the
+ * name comes from /proc, this covers only the first LMDB process of a host: later ones take the
+ * lock before they open the data file. */
+#ifndef FS_HOST_MEMORY_H
+#define FS_HOST_MEMORY_H
+
+#include <stdbool.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+#include "fs/fuse/look.h"
+#include "fs/lock_table.h"
+
+/* @lock on @ino is that of shared memory. Sets *@log to the file that @thread writes under the
+ * lock, or to 0. */
+bool host_memory_is_asked(struct look *look, pid_t thread, uint64_t ino, const struct fs_lock *lock,
+                          uint64_t *log);
+/* Another host locked byte @offset of @ino before @node did. */
+bool host_memory_is_elsewhere(struct store *s, uint64_t node, uint64_t ino, uint64_t offset);
+
+#endif

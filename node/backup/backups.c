@@ -1,0 +1,316 @@
+#include "node/backup/backups.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <inttypes.h>
+#include <pthread.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "backup/format/dump.h"
+#include "base/assert.h"
+#include "base/clock.h"
+#include "base/level.h"
+#include "base/log.h"
+#include "fs/store/maintenance/audit.h"
+#include "fs/store/maintenance/backup.h"
+#include "fs/store/records/damage.h"
+#include "node/host/room.h"
+#include "base/text/advice.h"
+#include "node/transfer/export.h"
+
+#define BACKUP_IDLE_NS (60 * NS_PER_S)
+
+enum { PIPE_SIZE = 1 << 20 };
+
+#define DAMAGED "backup: this host's store is damaged (see %s); run the backup on another host"
+
+/* A command on its way through the log. It may outlive a backup that waits for it no more. */
+struct barrier {
+    struct backup *backup; /* NULL: nobody waits */
+};
+
+struct backup {
+    struct backups *all;
+    struct admin_request *request;
+    int out;
+    uint64_t began_ns;
+    struct room_mark room_before;
+    bool wants_room;
+    struct barrier *barrier; /* NULL: passed, or given up */
+    uint64_t last_term;      /* which is to end after that */
+    bool is_behind;          /* one of both was given up */
+
+    bool is_running;
+    pthread_t thread;
+    struct backup_header header;
+    uint64_t size;
+    int rc;
+    _Atomic bool is_cancelled, is_done;
+};
+
+/* ---- threads ---- */
+
+struct checked_export {
+    struct export export;
+    struct view view;
+    const _Atomic bool *is_cancelled;
+};
+
+/* The backup gets its trailer only if this succeeds. */
+static int finish_export(void *context)
+{
+    struct checked_export *e = context;
+    int rc = export_join(&e->export);
+    int found = audit_after_export(&e->view, e->is_cancelled); /* which may explain a failure */
+    return found ? found : rc;
+}
+
+static int run(struct backup *b)
+{
+    struct checked_export e = {.is_cancelled = &b->is_cancelled};
+    struct store *store = b->all->host->store;
+    struct backup_patience patience = {.idle_ns = BACKUP_IDLE_NS, .is_cancelled = &b->is_cancelled};
+    int from = -1;
+    int rc = audit_before_export(store, &b->is_cancelled, &e.view);
+    if (rc < 0)
+        return rc;
+    b->header = (struct backup_header){.level = b->header.level,
+                                       .cluster_id = b->all->host->config.cluster_id,
+                                       .slot = e.view.meta.applied,
+                                       .time_ns = e.view.meta.time_ns};
+    if (b->header.level >= LEVEL_EIGHTH) {
+        rc = dump_write(&e.view, b->out, &b->header, &patience, &b->size);
+    } else if ((rc = export_begin(&e.export, store, &from)) == 0) {
+        rc = backup_write(from, b->out, &b->header, &patience, finish_export, &e, &b->size);
+        close(from); /* ends an export that still runs */
+        export_join(&e.export);
+    }
+    view_close(&e.view);
+    return rc;
+}
+
+static void *backup_main(void *argument)
+{
+    struct backup *b = argument;
+    b->rc = run(b);
+    close(b->out);
+    b->out = -1;
+    atomic_store(&b->is_done, true);
+    return NULL;
+}
+
+/* ---- answers ---- */
+
+static void answer_error(struct backup *b)
+{
+    char text[ADMIN_ERROR_SIZE];
+    if (b->rc == -ETIMEDOUT)
+        snprintf(text, sizeof text,
+                 "backup: aborted because the output was blocked for %d s; write the backup to a "
+                 "faster disk",
+                 (int)(BACKUP_IDLE_NS / NS_PER_S));
+    else if (b->rc == -ECANCELED && b->wants_room)
+        snprintf(text, sizeof text,
+                 "backup: aborted because this host's disk is running out of space; write the "
+                 "backup to a faster disk, or run it on another host");
+    else if (b->rc == -EBADMSG)
+        snprintf(text, sizeof text, DAMAGED, COMMAND("status"));
+    else if (b->rc == -ECANCELED)
+        snprintf(text, sizeof text, "backup: the daemon is stopping; start it, then try again");
+    else
+        snprintf(text, sizeof text, "backup: cannot export the store: %s; try again",
+                 strerror(-b->rc));
+    admin_reply_error(b->request, text);
+}
+
+static void answer(struct backup *b)
+{
+    struct buffer result = {0};
+    if (b->rc < 0) {
+        answer_error(b);
+        return;
+    }
+    pack_map(&result, 3);
+    pack_text(&result, "slot");
+    pack_u64(&result, b->header.slot);
+    pack_text(&result, "bytes");
+    pack_u64(&result, b->size);
+    pack_text(&result, "behind");
+    pack_bool(&result, b->is_behind);
+    admin_reply(b->request, &result);
+    buffer_deinit(&result);
+}
+
+static void end(struct backups *all)
+{
+    struct backup *b = all->current;
+    if (b->barrier)
+        b->barrier->backup = NULL;
+    if (b->out >= 0)
+        close(b->out);
+    log_event(b->rc < 0 ? LOG_WARN : LOG_INFO,
+              "event=backup slot=%" PRIu64 " bytes=%" PRIu64 " ms=%" PRIu64 " error=\"%s\"",
+              b->header.slot, b->size, (clock_now_ns() - b->began_ns) / NS_PER_MS,
+              b->rc < 0 ? strerror(-b->rc) : "");
+    answer(b);
+    free(b);
+    all->current = NULL;
+    all->host->is_backed_up = false;
+}
+
+/* ---- on the loop ---- */
+
+static void start(struct backups *all)
+{
+    struct backup *b = all->current;
+    b->header.level = all->host->config.level; /* no lower than the state's */
+    int rc = -pthread_create(&b->thread, NULL, backup_main, b);
+    if (rc < 0) {
+        b->rc = rc; /* otherwise it belongs to the thread, which may already have failed */
+        end(all);
+        return;
+    }
+    pthread_setname_np(b->thread, "backup");
+    b->is_running = true;
+}
+
+static void start_if_whole(struct backups *all)
+{
+    if (returned_are_applied(all->returned, &all->current->last_term))
+        start(all);
+}
+
+static void on_barrier(void *context, int error, const struct fs_outcome *outcome)
+{
+    (void)outcome;
+    struct barrier *barrier = context;
+    struct backup *b = barrier->backup;
+    free(barrier);
+    if (!b)
+        return;
+    ASSERT(b == b->all->current);
+    b->barrier = NULL;
+    b->is_behind = error != 0;
+    if (error)
+        start(b->all);
+    else
+        start_if_whole(b->all);
+}
+
+/* The reason why no backup can be made; NULL: one can. */
+static const char *why_not(const struct host *h, char out[ADVICE_SIZE])
+{
+    if (h->is_backed_up)
+        return "backup: another backup is in progress; wait for it to finish";
+    if (h->is_compacting)
+        return "backup: a compaction is in progress; wait for it to finish";
+    if (h->is_patching)
+        return "backup: this host is completing a state transfer; wait, or run the backup on "
+               "another "
+               "host";
+    if (h->stop_phase != STOP_NOT)
+        return "backup: the daemon is stopping; start it, then try again";
+    if (!h->driver)
+        return "backup: the cluster has not formed yet; start paxfsd on every host";
+    struct store_damage damage;
+    if (h->is_quarantined || store_damage(h->store, &damage))
+        return advice_format(out, DAMAGED, COMMAND("status"));
+    if (store_membership_version(h->store) == 0)
+        return "backup: this host has joined but has no files yet; wait, or run the backup on "
+               "another host";
+    return NULL;
+}
+
+static bool is_pipe(int fd)
+{
+    struct stat s;
+    return fd >= 0 && fstat(fd, &s) == 0 && S_ISFIFO(s.st_mode);
+}
+
+void backups_on_request(struct backups *all, struct admin_request *r, int fd)
+{
+    struct host *h = all->host;
+    char text[ADVICE_SIZE];
+    const char *why = why_not(h, text);
+    if (!why && (!is_pipe(fd) || fcntl(fd, F_SETFL, O_NONBLOCK) < 0))
+        why = advice_format(
+            text,
+            "backup: the request has no pipe because the paxfs command and the daemon are "
+            "different versions; run %s",
+            COMMAND("restart"));
+    if (why) {
+        if (fd >= 0)
+            close(fd);
+        admin_reply_error(r, why);
+        return;
+    }
+    struct backup *b = calloc(1, sizeof *b);
+    struct barrier *barrier = malloc(sizeof *barrier);
+    ASSERT(b && barrier);
+    barrier->backup = b;
+    b->all = all;
+    b->request = r;
+    b->out = fd;
+    b->began_ns = clock_now_ns();
+    b->room_before = room_mark(h);
+    b->barrier = barrier;
+    all->current = b;
+    h->is_backed_up = true;
+    (void)fcntl(fd, F_SETPIPE_SZ, PIPE_SIZE); /* a larger pipe is only faster */
+    struct fs_command verify = {.op = FS_VERIFY};
+    returned_submit(all->returned, &verify, on_barrier, barrier);
+}
+
+/* Ends a backup that would take the room which this host needs to take part. Pages that are
+ * overwritten while it reads are kept for it, so the store's file grows. */
+static void look_at_room(struct backup *b)
+{
+    const struct host *h = b->all->host;
+    if (!room_is_needed(h, b->room_before))
+        return;
+    b->wants_room = true;
+    atomic_store(&b->is_cancelled, true);
+}
+
+void backups_tick(void *backups)
+{
+    struct backups *all = backups;
+    struct backup *b = all->current;
+    if (!b)
+        return;
+    if (b->is_running) {
+        look_at_room(b);
+        if (!atomic_load(&b->is_done))
+            return;
+        pthread_join(b->thread, NULL);
+        end(all);
+        return;
+    }
+    if (!returned_is_overdue(all->returned, b->began_ns)) {
+        if (!b->barrier)
+            start_if_whole(all);
+        return;
+    }
+    if (b->barrier)
+        b->barrier->backup = NULL;
+    b->barrier = NULL;
+    b->is_behind = true;
+    start(all);
+}
+
+void backups_stop(struct backups *all)
+{
+    struct backup *b = all->current;
+    if (!b)
+        return;
+    atomic_store(&b->is_cancelled, true);
+    if (b->is_running)
+        pthread_join(b->thread, NULL);
+    else
+        b->rc = -ECANCELED;
+    end(all);
+}

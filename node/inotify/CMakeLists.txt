@@ -1,0 +1,1 @@
+paxfs_module(inotify LINKS base fs store fuse rpc host watch)

@@ -1,0 +1,1 @@
+paxfs_module(locks LINKS base consensus rpc fs store fuse state engine host members writebehind)

@@ -1,0 +1,138 @@
+#include "node/locks/locks.h"
+
+#include <errno.h>
+#include <stdio.h>
+#include <string.h>
+
+#include "base/clock.h"
+#include "base/log.h"
+#include "fs/store/read/lock_query.h"
+#include "node/host/operator.h"
+#include "node/host/roster.h"
+#include "base/text/advice.h"
+
+struct listing {
+    const struct host *host;
+    locks_filter *filter; /* may be NULL */
+    void *context;
+    struct store_reader *reader;
+    struct buffer entries;
+    uint32_t count;  /* LOCKS_MAX at most: one answer has room for all */
+    uint64_t now_ns; /* wall clock, as in the time of a lock */
+};
+
+static const char *kind_of(const struct lock *l)
+{
+    if (l->as.flags & FS_LOCK_FLOCK)
+        return "flock";
+    return l->as.flags & FS_LOCK_OPEN_FILE ? "ofd" : "fcntl";
+}
+
+static const char *state_of(const struct lock *l, bool is_held)
+{
+    if (l->as.flags & FS_LOCK_REVOKED)
+        return "revoked";
+    if (l->as.flags & FS_LOCK_SILENT)
+        return "silent";
+    if (l->as.flags & FS_LOCK_BROKEN)
+        return "broken";
+    return is_held ? "held" : "waiting";
+}
+
+static void list_one(void *context, uint64_t ino, const struct lock *l, bool is_held)
+{
+    struct listing *list = context;
+    struct buffer *b = &list->entries;
+    if (list->filter && !list->filter(list->context, list->reader, ino))
+        return;
+    list->count++;
+    pack_map(b, 12);
+    pack_key_u64(b, "inode", ino);
+    pack_key_text(b, "state", state_of(l, is_held));
+    pack_key_text(b, "kind", kind_of(l));
+    pack_key_bool(b, "exclusive", l->as.flags & FS_LOCK_EXCLUSIVE);
+    pack_key_u64(b, "start", l->as.start);
+    pack_text(b, "end"); /* the last byte; nil: the end of the file, wherever it is */
+    if (l->as.end == LOCK_END_MAX)
+        pack_nil(b);
+    else
+        pack_u64(b, l->as.end);
+    pack_key_text(b, "host", roster_name(list->host, l->node));
+    pack_key_hex(b, "node_id", l->node);
+    pack_key_u64(b, "pid", l->as.pid);
+    pack_key_u64(b, "since_s",
+                 list->now_ns > l->time_ns ? (list->now_ns - l->time_ns) / NS_PER_S : 0);
+    pack_key_u64(b, "slot", l->slot);
+    pack_key_text(b, "unit", l->unit[0] ? l->unit : NULL);
+}
+
+static int read_locks(struct listing *list)
+{
+    struct store_reader *reader;
+    int rc = store_look(list->host->store, &reader);
+    if (rc < 0)
+        return rc;
+    list->reader = reader;
+    rc = store_locks(reader, list_one, list);
+    store_look_end(reader);
+    return rc;
+}
+
+int locks_pack(const struct host *h, struct buffer *b)
+{
+    return locks_pack_some(h, NULL, NULL, b);
+}
+
+int locks_pack_some(const struct host *h, locks_filter *filter, void *context, struct buffer *b)
+{
+    struct listing list = {h, filter, context, .now_ns = clock_wall_ns()};
+    int rc = read_locks(&list);
+    if (rc == 0) {
+        pack_map(b, 1);
+        pack_text(b, "locks");
+        pack_array(b, list.count);
+        if (list.entries.size)
+            buffer_append(b, list.entries.bytes, list.entries.size);
+    }
+    buffer_deinit(&list.entries);
+    return rc;
+}
+
+void locks_on_request(void *host, struct admin_request *r, const msgpack_object *params)
+{
+    (void)params;
+    struct buffer b = {0};
+    int rc = locks_pack(host, &b);
+    if (rc < 0) {
+        char error[ADMIN_ERROR_SIZE];
+        snprintf(error, sizeof error, "locks: cannot read the lock table: %s; see %s",
+                 strerror(-rc), COMMAND("status"));
+        admin_reply_error(r, error);
+    } else {
+        admin_reply(r, &b);
+    }
+    buffer_deinit(&b);
+}
+
+static void on_broken(void *context, int error, const struct fs_outcome *outcome)
+{
+    struct admin_request *r = context;
+    struct buffer b = {0};
+    if (error || outcome->error) {
+        operator_reply_error(r, error ? error : -outcome->error);
+        return;
+    }
+    pack_map(&b, 1);
+    pack_key_u64(&b, "broken", outcome->offset);
+    admin_reply(r, &b);
+    buffer_deinit(&b);
+}
+
+void locks_on_break(void *host, struct admin_request *r, const msgpack_object *params)
+{
+    struct fs_command c = {.op = FS_LOCK_BREAK, .ino = admin_get_u64(params, "inode", 0)};
+    if (c.ino == 0)
+        admin_reply_error(r, "locks: no file was specified");
+    else
+        operator_submit(host, r, &c, on_broken, r);
+}

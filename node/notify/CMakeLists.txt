@@ -1,1 +1,0 @@
-paxfs_module(notify LINKS base fs store fuse rpc host watch)

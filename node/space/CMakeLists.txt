@@ -1,0 +1,1 @@
+paxfs_module(space LINKS base consensus rpc fs store wal state engine host transfer writebehind)

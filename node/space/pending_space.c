@@ -1,0 +1,93 @@
+#include "node/space/pending_space.h"
+
+#include "base/clock.h"
+#include "node/host/roster.h"
+
+#define LET_GO_NS NS_PER_S /* time for all hosts to release a deleted file */
+/* Hosts send a message five times a second. One that fails at the time of a deletion must count as
+ * silent before LET_GO_NS ends. */
+#define SILENT_NS (LET_GO_NS / 2)
+/* A longer interval between two ticks was a pause of this process. */
+#define TICK_NS_MAX (20 * NS_PER_MS)
+/* Stalls extend the wait at most until this time after the deletion. */
+#define STALLS_NS_MAX (15 * NS_PER_S)
+
+void pending_space_on_deleted(struct pending_space *v)
+{
+    atomic_store(&v->until_ns, atomic_load(&v->running_ns) + LET_GO_NS);
+    atomic_store(&v->deleted_ns, clock_now_ns());
+}
+
+static bool is_deletion_recent(const struct pending_space *v)
+{
+    uint64_t deleted_ns = atomic_load(&v->deleted_ns);
+    return deleted_ns && clock_now_ns() - deleted_ns < STALLS_NS_MAX;
+}
+
+static bool is_silent(const struct host *h, uint32_t seat)
+{
+    struct transport_peer_view peer;
+    return seat != h->self && (!roster_connected(h, seat, &peer) ||
+                               clock_now_ns() - peer.last_received_ns > SILENT_NS);
+}
+
+static bool holds_orphans(const struct host *h, uint32_t seat, struct store_reader *reader)
+{
+    uint64_t ino;
+    return store_orphans(reader, h->membership.members[seat].node, 0, &ino, 1) > 0;
+}
+
+/* The session of a silent host expires after lock-timeout, which releases its open files. */
+bool pending_space_is_held(const struct host *h, struct store_reader *reader)
+{
+    EACH_SEAT (h, seat) {
+        if (is_silent(h, seat) && holds_orphans(h, seat, reader))
+            return true;
+    }
+    return false;
+}
+
+static void advance(struct pending_space *v)
+{
+    const uint64_t now_ns = clock_now_ns(), elapsed_ns = now_ns - v->tick_ns;
+    v->tick_ns = now_ns;
+    if (!atomic_load(&v->reports->forget.in_flight))
+        atomic_fetch_add(&v->running_ns, elapsed_ns < TICK_NS_MAX ? elapsed_ns : TICK_NS_MAX);
+    EACH_SEAT (v->host, seat) {
+        if (is_deletion_recent(v) && is_silent(v->host, seat))
+            v->peer_until_ns[seat] = atomic_load(&v->running_ns) + LET_GO_NS;
+    }
+}
+
+/* Whether a host has had too little time to release the deleted files. */
+static bool awaits_release(const struct pending_space *v, struct store_reader *reader)
+{
+    const uint64_t running_ns = atomic_load(&v->running_ns);
+    if (!is_deletion_recent(v))
+        return false;
+    if (running_ns < atomic_load(&v->until_ns))
+        return true;
+    EACH_SEAT (v->host, seat) {
+        if (running_ns < v->peer_until_ns[seat] && holds_orphans(v->host, seat, reader))
+            return true;
+    }
+    return false;
+}
+
+void pending_space_tick(void *pending_space)
+{
+    struct pending_space *v = pending_space;
+    struct host *h = v->host;
+    struct store_usage usage;
+    struct store_reader *reader;
+    advance(v);
+    /* Before the read transaction, which then includes all space that has been freed. */
+    bool is_freeing = store_thread_has_garbage(h->store_thread);
+    if (!clients_want_space(&h->clients) || store_look(h->store, &reader) < 0)
+        return;
+    bool is_to_come = is_freeing || awaits_release(v, reader) || pending_space_is_held(h, reader);
+    int rc = store_usage(reader, &usage);
+    store_look_end(reader);
+    uint64_t space = rc == 0 && usage.capacity > usage.space ? usage.capacity - usage.space : 0;
+    clients_on_space(&h->clients, space, is_to_come);
+}
