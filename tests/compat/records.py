@@ -12,7 +12,7 @@ from light_member import CHUNK, LIGHT
 from outages import paxfs
 from services import Services
 from snapshots import paused
-from test_copies import knows_more, take_copy
+from state_copies import knows_more, take_copy
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 REPORTS = ("status", "locks", "fence --list", "config list", "quota list", "snapshot list", "volume list",

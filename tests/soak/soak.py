@@ -6,12 +6,12 @@ import collections, contextlib, functools, glob, os, random, re, shutil, signal,
 
 import call_ledger, harness, light_member, outages, seeds, trees
 import minority_faults as faults
+from fault_campaign import Round
 from harness import PAXFS, Failed, check, now, run, wait_until
+from light_hosts import fill_membership, light_members
 from snapshots import snapshot, snapshot_names
 from soak_programs import CommandFailed, Copy, Git, Log, Sqlite, shell
 from soak_resources import Resources, processor_seconds
-from test_light_workloads import fill_membership, light_members
-from test_returned_calls import Round
 from trees import MIB
 from watchers import CREATED, Inotifywait
 

@@ -3,10 +3,10 @@ import contextlib, fcntl, glob, mmap, os, signal, subprocess, sys
 
 import light_member, outages, streams, trees
 from harness import check, skip, test, wait_end, wait_until
+from host_clusters import by_role, sent, slow_down
 from hosts import Network
+from lock_users import DIES
 from streams import KIB, MIB, Stream, buffered_stream, buffered_writes, new_directory, stranded
-from test_programs import DIES
-from test_slow_links import by_role, sent, slow_down
 from unconfirmed import Call, fsync
 
 

@@ -3,11 +3,10 @@ import contextlib, itertools, os, random, sqlite3, time
 
 import harness, light_member, memory, outages, streams
 import minority_faults as faults
-import test_differential, test_postgresql_failover
-from harness import check, note, run, test, wait_until
+from harness import TESTS, check, note, run, test, wait_until
 from services import Services
 from streams import MIB, Stream, buffered_writes
-from test_tools import GIT
+from tool_trees import GIT
 from trees import read, write
 
 
@@ -44,27 +43,27 @@ def run_workload(c, workload):
 
 @test(up=False, limit=900)
 def fsx_passes_on_buffered_mounts(c):
-    run_workload(c, test_differential.files_changed_in_every_way_from_all_hosts_in_turn_have_the_bytes_of_a_model)
+    run_workload(c, TESTS["differential.files_changed_in_every_way_from_all_hosts_in_turn_have_the_bytes_of_a_model"])
 
 
 @test(up=False, limit=900)
 def calls_on_buffered_mounts_are_linearizable(c):
-    run_workload(c, test_differential.what_any_process_sees_is_never_behind_what_has_returned_on_any_host)
+    run_workload(c, TESTS["differential.what_any_process_sees_is_never_behind_what_has_returned_on_any_host"])
 
 
 @test(up=False, limit=900)
 def concurrent_calls_on_buffered_mounts_leave_one_tree(c):
-    run_workload(c, test_differential.many_processes_on_all_hosts_in_one_directory_leave_one_tree)
+    run_workload(c, TESTS["differential.many_processes_on_all_hosts_in_one_directory_leave_one_tree"])
 
 
 @test(up=False, limit=400)
 def buffered_mounts_behave_like_a_local_disk(c):
-    test_differential.random_operations_on_random_hosts_do_what_a_local_disk_does(c.with_options("buffered"))
+    TESTS["differential.random_operations_on_random_hosts_do_what_a_local_disk_does"](c.with_options("buffered"))
 
 
 @test(up=False, limit=600)
 def postgresql_loses_no_commit_on_buffered_mounts(c):
-    test_postgresql_failover.postgresql_loses_no_commit_in_failovers_of_every_kind(streams.up(c))
+    TESTS["postgresql_failover.postgresql_loses_no_commit_in_failovers_of_every_kind"](streams.up(c))
 
 
 def contents(number):

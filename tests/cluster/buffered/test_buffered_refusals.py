@@ -3,12 +3,12 @@ import errno, fcntl, os
 
 import outages, streams
 from failovers import scene
+from files import error_of
 from harness import check, run, test, wait_until
+from json_outputs import Outputs
 from outages import paxfs, reasons
+from quota_commands import make_exclusive, quota, take
 from streams import KIB, MIB, buffered_stream, stranded
-from test_exclusive import make_exclusive, take
-from test_quotas import error_of, quota
-from test_reference import Outputs
 from unconfirmed import fsync
 
 

@@ -4,27 +4,16 @@ PAXFS_SEED repeats the choices of the random test, and PAXFS_FAULTS sets its num
 import contextlib, errno, itertools, json, mmap, os, random, shutil, struct, time
 
 import outages, seeds
+from backups import Restored, backup
 from failovers import Changes, Mapping, scene
 from file_changes import CHANGED, ORIGINAL, map_page, msync, read, store, write
+from files import error_of
 from harness import PAXFS, check, note, run, test, wait_until
+from quota_commands import listed, make_exclusive, quota, take
+from rejoining import await_back, member
 from services import Services
-from test_backup import Restored, backup
-from test_comeback import await_back, member
-from test_quotas import error_of, listed, quota
 
 HOSTS = 1, 2, 3
-
-
-def take(c, k, name, *options):
-    """Repeats the command, as a container engine does."""
-    wait_until(lambda: run(PAXFS, "quota", "take", c.mnt(k, name), *options, expect=None).code == 0, outages.EXPIRY_S,
-               "n%d takes %s" % (k, name))
-
-
-def make_exclusive(c, k, name):
-    os.makedirs(c.mnt(k, name), exist_ok=True)
-    quota("set", c.mnt(k, name))
-    take(c, k, name)
 
 
 def check_fails(text, *arguments):

@@ -5,8 +5,8 @@ import harness, outages
 from failovers import scene
 from file_changes import CHANGED, LOCK_KINDS, ORIGINAL, lock, open_locked, range_command, read, unlock, write
 from harness import check, run, test, wait_until
+from releases import NINTH, Upgrade, finish
 from services import Services
-from test_compat import NINTH, Upgrade, finish
 
 ONE, TWO = "1" * 64, "2" * 64
 SLURM = "system.slice/slurmstepd.scope"

@@ -8,8 +8,8 @@ from failovers import Changes, Mapping, scene
 from file_changes import (CHANGED, LOCK_KINDS, ORIGINAL, load, msync, open_locked, range_command, read, store_and_sync,
                           unlock, write)
 from harness import check, test, wait_until
+from postgresql import Server
 from services import Exited
-from test_postgresql import Server
 
 NEW = b"newowner"
 databases = {} # of the calling process, by path

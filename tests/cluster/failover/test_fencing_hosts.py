@@ -6,22 +6,14 @@ from failovers import Changes, Mapping, scene
 from file_changes import CHANGES, read
 from harness import check, test, wait_until
 from outages import paxfs, reasons
-from test_comeback import await_back, member
-from test_metrics import ask
+from rejoining import await_back, member
+from reports import await_metrics, fenced_hosts, metrics
 
 UNMAPPED = tuple(kind for kind in CHANGES if kind != "msync") # on a stopped mount, a page fault raises SIGBUS
 
 
 def fence(s, verb="fence", by=None):
     paxfs(s.c, by or s.other, verb, "n%d" % s.victim)
-
-
-def fenced_hosts(c, k):
-    """The names in the list of node @k, which must be the same in both formats."""
-    members = json.loads(paxfs(c, k, "fence", "--list", "--json").output)["members"]
-    names, words = [m["name"] for m in members if m["fenced"]], paxfs(c, k, "fence", "--list").output.split()
-    check(names == words, "the two lists differ: %s and %s" % (names, words))
-    return names
 
 
 def mount_again(s):
@@ -142,17 +134,6 @@ def a_host_stays_fenced_after_a_reboot_and_a_rejoin(c):
         c.stop(s.victim)
         c.start(s.victim)
         s.check_works(s.witness, "a service after unfence and a reboot")
-
-
-def metrics(c, k):
-    """{name with labels: value}"""
-    lines = (line.rpartition(" ") for line in ask(c, k, "/metrics")[1].splitlines() if not line.startswith("#"))
-    return {name: float(value) for name, _, value in lines if name}
-
-
-def await_metrics(c, k, **expected):
-    wait_until(lambda: all(metrics(c, k)["paxfs_" + name] == value for name, value in expected.items()), 10,
-               "the metrics of n%d are %s" % (k, expected))
 
 
 def states_in_table(c, k):

@@ -5,7 +5,7 @@ import outages
 from failovers import Changes, Mapping, scene
 from file_changes import CHANGED, LOCK_KINDS, ORIGINAL, load, lock, read, write
 from harness import check, test, wait_until
-from test_comeback import await_back, member
+from rejoining import await_back, member
 
 
 def nothing():

@@ -5,7 +5,8 @@ import outages
 from failovers import Changes, scene
 from file_changes import CHANGED, ORIGINAL, open_locked, read, write
 from harness import check, note, now, test, wait_until
-from test_frozen_disk import frozen
+from outages import frozen
+from reports import await_fine, await_slowly
 
 REPORT_S, EXPIRY_S = 20, 60 # STALL_REPORT_NS in node/host/roster.h, and STALL_NS in node/locks/expiry.c
 MARGIN_S = 3 # on a busy machine, the store can stall before the freeze
@@ -28,16 +29,6 @@ def start_instances(s):
     wait_until(lambda: any(record["state"] == "waiting" for record in outages.locks(s.c, s.third)), 10,
                "the standby waits")
     return owner, writer
-
-
-def await_fine(c):
-    for k in c.running():
-        wait_until(lambda: (c.status(k) or {}).get("reasons") == [], 30, "n%d reports no problem" % k)
-
-
-def await_slowly(condition, seconds, what):
-    """A long wait, which leaves the processors to other tests."""
-    return wait_until(lambda: condition() or time.sleep(0.5), seconds, what)
 
 
 def hang_disk(c, of_leader):

@@ -5,7 +5,7 @@ import outages
 from file_changes import open_locked, write
 from harness import PAXFS, check, test, wait_until
 from outages import paxfs
-from test_fencing_hosts import fenced_hosts
+from reports import fenced_hosts
 
 
 @contextlib.contextmanager

@@ -7,7 +7,7 @@ import outages
 from failovers import scene
 from file_changes import read, write
 from harness import PAXFS, check, run, test, wait_until
-from test_postgresql import Server
+from postgresql import Server
 
 PID_FILE = "postmaster.pid"
 

@@ -6,8 +6,8 @@ import collections, configparser, contextlib, glob, os, shlex, signal, socket, s
 
 import failover_recipes, harness, outages
 from harness import check, note, now, run, test, wait_end, wait_until
+from postgresql import PARTS_OF_A_TRANSFER, Server
 from services import Services, write_control
-from test_postgresql import PARTS_OF_A_TRANSFER, Server
 
 CLIENTS = 4
 COMMITS_PER_STEP = 100

@@ -6,9 +6,9 @@ import contextlib, os, time
 import outages
 from durable_servers import KINDS, Instance
 from harness import check, note, test, wait_until
+from outages import frozen
 from servers import await_return, showing_output
 from services import Services, write_control
-from test_frozen_disk import frozen
 
 KEYS_PER_STEP = 5
 FAILOVER_S = 70

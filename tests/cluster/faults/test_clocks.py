@@ -1,30 +1,9 @@
 """Hosts with wrong clocks: the timestamps of files, and the reports in `paxfs status`."""
-import os, re, signal, struct, subprocess, time
+import os, re, signal, subprocess, time
 
-from clocks import wrong_clock
+from clocks import HOUR, leads, set_clock, start_with_clock
 from harness import PAXFS, PAXFSD, check, now, run, test, wait_until
-from test_metrics import ask
-
-HOUR = 3600
-
-
-def set_clock(c, k, ahead_s, lost_s=0):
-    """Set the clocks of node @k, which start_with_clock() must have started. @lost_s is the time that its
-    CLOCK_BOOTTIME has missed."""
-    with open(os.path.join(c.dir, "clock%d" % k), "r+b") as f:
-        f.write(struct.pack("dd", ahead_s, lost_s))
-
-
-def start_with_clock(c, k, ahead_s=0):
-    c.start(k, env=wrong_clock(c, k, ahead_s))
-
-
-def leads(c, k):
-    """Return whether node @k is the leader. If it is not, request a leader transfer."""
-    leader = c.leader()
-    if leader != k:
-        run(PAXFS, "leader", "transfer", "--state", c.state(leader), expect=None)
-    return leader == k
+from reports import ask
 
 
 def wrong_clocks(c, by):

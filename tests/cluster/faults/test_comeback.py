@@ -1,8 +1,9 @@
 """A host whose log is damaged or gone votes no more under its id, and comes back by itself as another."""
-import glob, os, shutil, signal, subprocess
+import glob, os, shutil, signal
 
+from corruption import await_rebuilt
 from harness import PAXFS, PAXFSD, check, note, now, run, test, wait_until
-from test_integrity import await_rebuilt
+from rejoining import await_back, codes, daemon, member
 from writers import Load
 
 
@@ -22,25 +23,6 @@ def flip_middle_of_log(c, k):
         byte = f.read(1)
         f.seek(end // 2)
         f.write(bytes([byte[0] ^ 0x10]))
-
-
-def member(c, by, name):
-    """As node @by sees it, or None."""
-    return next((m for m in (c.status(by) or {"members": []})["members"] if m["name"] == name), None)
-
-
-def codes(c, k):
-    return [reason["code"] for reason in (c.status(k) or {"reasons": []})["reasons"]]
-
-
-def await_back(c, k, by, former):
-    """It votes, as another node than it was, and nothing of that one is left."""
-    def is_back():
-        m = member(c, by, "n%d" % k)
-        return m and m["role"] == "voter" and m["node_id"] != former and len(c.status(by)["members"]) == 3
-    wait_until(is_back, 40, "n%d votes again" % k)
-    wait_until(lambda: not os.path.exists(c.state(k, "comeback")), 10, "what was set aside is gone")
-    check(not os.path.exists(c.state(k, "former")), "the former state is still there")
 
 
 @test(limit=240)
@@ -83,13 +65,6 @@ def a_host_that_knows_only_the_former_selves_of_the_others_finds_them(c):
     await_rebuilt(c, 1)
     with open(c.mnt(1, "file")) as f:
         check(f.read() == "of those who came back", "not what was written")
-
-
-def daemon(state, log):
-    """One that is not started by `paxfs dev`: it need not get anywhere."""
-    with open(log, "a") as out:
-        return subprocess.Popen([PAXFSD, "--state", state, "--foreground"], stdin=subprocess.DEVNULL,
-                                stdout=out, stderr=out)
 
 
 def node_id(c, k):

@@ -1,8 +1,9 @@
 """A host that stops or restarts gives up its read lease, its leadership and its claims first."""
 import errno, os, re, signal, time
 
-from harness import check, check_in_time, holder_of, test, wait_until
-from test_draining import check_files, check_no_loss_is_reported, others, write_files
+from buffer_checks import check_files, check_no_loss_is_reported, others, write_files
+from harness import check, holder_of, test, wait_until
+from outages import signal_and_await
 
 FILES = 5
 
@@ -17,15 +18,6 @@ def await_leases(c):
     leader = c.leader()
     for k in others(c, leader):
         wait_until(lambda k=k: metric(c, leader, 'member_lease_seconds{member="n%d"}' % k), 70, "a read lease")
-
-
-def signal_and_await(c, k, number, event):
-    """Polls often, so that the kernel's cache has not expired on return."""
-    size, deadline = len(c.log(k)), time.monotonic() + 30
-    os.kill(c.pid(k), number)
-    while "event=" + event not in c.log(k)[size:]:
-        check_in_time(time.monotonic() < deadline, "n%d has not logged %s" % (k, event))
-        time.sleep(0.005)
 
 
 def check_departure(c, k, number, event):

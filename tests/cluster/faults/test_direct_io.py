@@ -6,8 +6,8 @@ import contextlib, os, re, signal, subprocess
 
 import harness, memory, outages, seeds
 from harness import PAXFS, check, note, run, test, wait_end, wait_until
+from power_cuts import Disk, cut_power
 from servers import ENVIRONMENT, need_programs
-from test_write_cache import Disk, cut_power
 
 HOME, OTHER = 3, 2 # a leader prefers node 1 as its successor, so the programs leave it free
 ROUNDS = 5 if harness.LONG else 1

@@ -2,20 +2,15 @@
 import errno, os, random, signal, subprocess, time
 
 import harness
-from harness import Failed, STALL_MAX_S, check, mounts_below, note, now, run, test, wait_end, wait_until
-from test_space import MIB, fill_from_outside, small
-from writers import Load
+from files import MIB
+from full_disks import fill_from_outside, small
+from harness import Failed, check, mounts_below, note, now, run, test, wait_end, wait_until
+from writers import Load, check_stall
 
 ROUNDS = 20
 KILLS_OF_ALL = 50 # in a long run
 
 TIMED = True # run by themselves, but for those that say otherwise
-
-
-def check_stall(load, nodes=None):
-    stall = load.longest_stall(nodes)
-    note("longest stall %.2f s, %d operations" % (stall, load.operations()))
-    check(stall <= STALL_MAX_S, "a call on a surviving mount took %.2f s" % stall)
 
 
 @test(limit=300)

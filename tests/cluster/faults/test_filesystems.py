@@ -3,42 +3,41 @@ growing file (base/in_place.h)."""
 import contextlib, fcntl, functools, glob, os, stat, struct, time
 
 import light_member as light
-import test_backup, test_capacity, test_catch_up, test_faults, test_full_host, test_incremental, test_light_faults
-import test_light_transfer, test_space, test_thin_leaves
-from harness import PAXFS, check, run, test, wait_until
-from test_compat import FOURTEENTH, released_programs
-from test_incremental import MIB, write
+from files import MIB
+from harness import PAXFS, TESTS, check, run, test, wait_until
+from releases import FOURTEENTH, released_programs
+from transfers import await_patch, outrun_logs, prepare, write
 
 EXCESS_MAX = 5 * MIB # a write in progress reserves up to 4 MiB before it raises the size
 
 FULL_DISK_TESTS = (
-    test_backup.a_slow_backup_takes_no_room_that_its_host_needs,
-    test_capacity.a_nearly_full_filesystem_is_degraded_until_files_are_deleted,
-    test_catch_up.a_joining_host_that_hangs_does_not_fill_the_disks_of_other_hosts,
-    test_faults.a_host_whose_disk_is_filled_waits_alone_and_comes_back_by_itself,
-    test_full_host.a_daemon_that_restarts_on_a_full_disk_is_suspended_and_keeps_its_open_files,
-    test_full_host.a_host_that_boots_with_a_full_disk_mounts_and_resumes_by_itself,
-    test_full_host.a_start_that_needs_disk_space_waits_for_it_and_keeps_the_open_files,
-    test_full_host.a_host_that_started_on_a_full_disk_can_do_so_again,
-    test_light_faults.the_cache_leaves_space_on_its_disk_and_gives_way_to_other_files,
-    test_light_faults.the_cache_gives_way_to_a_compaction_and_is_bypassed_without_space,
-    test_light_transfer.a_transfer_that_does_not_fit_succeeds_once_there_is_space,
-    test_space.a_full_cluster_says_so_on_every_host_and_deletes_make_room,
-    test_space.who_deletes_a_file_of_a_full_cluster_can_write_another,
-    test_space.a_host_with_a_small_disk_catches_up_without_filling_it,
-    test_space.a_host_without_room_for_two_states_gets_the_one_it_needs,
-    test_space.a_host_whose_own_log_fills_its_disk_comes_back_by_itself,
-    test_space.who_is_slow_to_take_the_files_does_not_fill_the_disk_of_who_gives_them,
-    test_space.files_on_their_way_make_room_on_a_disk_that_gets_full,
-    test_space.a_state_that_was_set_aside_goes_where_the_new_one_has_no_room,
-    test_space.a_host_without_room_for_the_files_says_so_and_has_them_once_there_is,
-    test_incremental.a_host_without_room_for_the_changes_replaces_its_store,
-    test_thin_leaves.thin_leaves_end_in_enospc_before_the_disk_is_full,
+    "backup.a_slow_backup_takes_no_room_that_its_host_needs",
+    "capacity.a_nearly_full_filesystem_is_degraded_until_files_are_deleted",
+    "catch_up.a_joining_host_that_hangs_does_not_fill_the_disks_of_other_hosts",
+    "faults.a_host_whose_disk_is_filled_waits_alone_and_comes_back_by_itself",
+    "full_host.a_daemon_that_restarts_on_a_full_disk_is_suspended_and_keeps_its_open_files",
+    "full_host.a_host_that_boots_with_a_full_disk_mounts_and_resumes_by_itself",
+    "full_host.a_start_that_needs_disk_space_waits_for_it_and_keeps_the_open_files",
+    "full_host.a_host_that_started_on_a_full_disk_can_do_so_again",
+    "light_faults.the_cache_leaves_space_on_its_disk_and_gives_way_to_other_files",
+    "light_faults.the_cache_gives_way_to_a_compaction_and_is_bypassed_without_space",
+    "light_transfer.a_transfer_that_does_not_fit_succeeds_once_there_is_space",
+    "space.a_full_cluster_says_so_on_every_host_and_deletes_make_room",
+    "space.who_deletes_a_file_of_a_full_cluster_can_write_another",
+    "space.a_host_with_a_small_disk_catches_up_without_filling_it",
+    "space.a_host_without_room_for_two_states_gets_the_one_it_needs",
+    "space.a_host_whose_own_log_fills_its_disk_comes_back_by_itself",
+    "space.who_is_slow_to_take_the_files_does_not_fill_the_disk_of_who_gives_them",
+    "space.files_on_their_way_make_room_on_a_disk_that_gets_full",
+    "space.a_state_that_was_set_aside_goes_where_the_new_one_has_no_room",
+    "space.a_host_without_room_for_the_files_says_so_and_has_them_once_there_is",
+    "incremental.a_host_without_room_for_the_changes_replaces_its_store",
+    "thin_leaves.thin_leaves_end_in_enospc_before_the_disk_is_full",
 )
 
 
-def add_variant(function, filesystem):
-    """Adds a copy of the test @function whose disks have @filesystem."""
+def variant_of(function, filesystem):
+    """A copy of the test @function whose disks have @filesystem."""
     @functools.wraps(function)
     def variant(c):
         c.filesystem = filesystem
@@ -46,12 +45,12 @@ def add_variant(function, filesystem):
     variant.__name__, variant.__module__ = "on_%s_%s" % (filesystem, function.__name__), __name__
     if variant.alone is None:
         variant.alone = function.__globals__.get("TIMED", False)
-    globals()[variant.__name__] = variant
+    return variant
 
 
-for filesystem in "xfs", "btrfs":
-    for original in FULL_DISK_TESTS:
-        add_variant(original, filesystem)
+def variants():
+    """The runner calls this when it has loaded all test files."""
+    return [variant_of(TESTS[name], filesystem) for filesystem in ("xfs", "btrfs") for name in FULL_DISK_TESTS]
 
 
 def excess(c, k):
@@ -112,7 +111,7 @@ def transfers_compactions_and_caches_on_xfs_take_no_more_than_their_size(c):
     def watching(k):
         return light.repeating(lambda: (check_no_excess(c, k), time.sleep(0.005)))
     c.filesystem = "xfs"
-    victim, other = test_incremental.prepare(c, 600 * MIB)
+    victim, other = prepare(c, 600 * MIB)
     c.give_disk(light.LIGHT, 600 * MIB)
     light.add(c, light.LIGHT, 64 * MIB)
     with watching(light.LIGHT):
@@ -120,11 +119,11 @@ def transfers_compactions_and_caches_on_xfs_take_no_more_than_their_size(c):
     with watching(victim), light.repeating(lambda: write(c.mnt(other, "hot"), 8)):
         run(PAXFS, "compact", "--state", c.state(victim), timeout=120)
     c.stop(victim)
-    test_incremental.outrun_logs(c, victim, other)
+    outrun_logs(c, victim, other)
     before = len(c.log(victim))
     c.start(victim, expect=None)
     with watching(victim):
-        test_incremental.await_patch(c, victim, before)
+        await_patch(c, victim, before)
 
 
 def has_extent_beyond_end(path):

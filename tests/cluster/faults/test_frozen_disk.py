@@ -1,20 +1,12 @@
 """A frozen disk does not block the daemon's loop, on which the host's session and locks depend."""
-import contextlib, os, shutil, subprocess
+import os, shutil, subprocess
 
 from harness import MOUNT, PAXFS, PAXFSD, check, now, run, test, wait_end, wait_until
-from test_compat import LEVEL, SIXTH, level, released_programs
+from outages import frozen
+from releases import LEVEL, SIXTH, level, released_programs
 from unconfirmed import read, write
 
 DISK = 1 << 30
-
-
-@contextlib.contextmanager
-def frozen(c, k):
-    c.freeze_disk(k)
-    try:
-        yield
-    finally:
-        c.thaw_disk(k)
 
 
 def await_founding(c):

@@ -1,45 +1,9 @@
 """Another program has filled the disk of a host's state directory to its last block."""
-import contextlib, errno, glob, os, select, signal, subprocess, time
+import contextlib, glob, os, select, signal, subprocess
 
+from full_disks import fill, free, is_suspended, prepare
 from harness import PAXFS, check, run, skip, test, wait_until
-from test_posix import kernel
-from test_space import fill_from_outside
-
-
-def prepare(c):
-    c.give_disk(3, 1 << 30)
-    c.up()
-    open(c.state(3, "paxfsd.log"), "a").close() # `paxfs dev` logs elsewhere, and a full XFS cannot create files
-    with open(c.mnt(1, "file"), "w") as f:
-        f.write("text")
-    check(os.path.exists(c.mnt(3, "file")), "n3 lacks the file")
-
-
-def is_suspended(c):
-    return any(reason["code"] == "disk_short" for reason in (c.status(3) or {}).get("reasons", ()))
-
-
-def fill(c):
-    """The daemon can free blocks meanwhile, so one pass may not suffice."""
-    def fill_once():
-        if c.filesystem != "ext4": # a failed fallocate() takes nothing there
-            try:
-                os.rename(fill_from_outside(c, 3, 0), c.state(3, "filler%d" % time.monotonic_ns()))
-            except OSError as e: # a full XFS can refuse the new name
-                check(e.errno == errno.ENOSPC, e)
-        run("sh", "-c", 'f=$0$$; fallocate -l 2G "$f"; sync -f "$f"; '
-            'head -c 32M /dev/zero | split -b 4k -a 4 - "$f-"; sync -f "$f"', c.state(3, "filler"), expect=None)
-        if c.filesystem != "ext4": # statvfs() counts some blocks that no file can get
-            return run("sh", "-c", 'head -c 4k /dev/zero >"$0$$"', c.state(3, "filler-probe"), expect=None).code != 0
-        return os.statvfs(c.state(3)).f_bavail == 0
-    wait_until(fill_once, 10, "the disk is full")
-    wait_until(lambda: is_suspended(c), 10, "n3 is suspended")
-    check("suspended until" in str(c.status(3)["reasons"]), "the status does not say when n3 resumes")
-
-
-def free(c):
-    for path in glob.glob(c.state(3, "filler*")):
-        os.unlink(path)
+from kernels import kernel
 
 
 @contextlib.contextmanager

@@ -1,68 +1,12 @@
 """A host whose disk, or whose state, turns out to be wrong gives nothing wrong out and repairs itself."""
 import glob, os, signal, time
 
-import harness
-from harness import PAXFS, PAXFSD, TOOLS, check, note, now, run, test, wait_until
+from corruption import (LINES, STORE_EDIT, await_rebuilt, await_repaired, codes, environment, flip_all, read_or_error,
+                        write_file)
+from harness import PAXFS, PAXFSD, check, note, now, run, test, wait_until
 
 MIB = 1 << 20
 HINT_S = 0.1 # HINT_NS in consensus/replica.c
-# One of the tests' own programs, made by: cmake --build --preset release --target store_edit
-STORE_EDIT = os.path.join(TOOLS, "store_edit")
-
-
-LINES = b"".join(b"line %09d of the file that is damaged\n" % i for i in range(20000))
-
-
-def write_file(c, content):
-    with open(c.mnt(1, "file"), "wb") as f:
-        f.write(content)
-    c.check_equal()
-
-
-def environment(c, k):
-    """The data file of node @k's store."""
-    files = [f for f in glob.glob(c.state(k, "store.*", "data.mdb")) if ".bad/" not in f]
-    check(len(files) == 1, "not one store: %s" % files)
-    return files[0]
-
-
-def flip_all(path, pattern, at):
-    """As a disk that gives other bytes than it got, wherever @pattern is."""
-    with open(path, "r+b") as f:
-        content = f.read()
-        count, found = 0, content.find(pattern)
-        while found >= 0:
-            f.seek(found + at)
-            f.write(bytes([content[found + at] ^ 0x04]))
-            count, found = count + 1, content.find(pattern, found + 1)
-    check(count > 0, "the pattern is nowhere in %s" % path)
-
-
-def read_or_error(path):
-    try:
-        with open(path, "rb") as f:
-            return f.read()
-    except OSError as e:
-        return e
-
-
-def await_rebuilt(c, k):
-    wait_until(lambda: "event=quarantine_ended" in c.log(k), 40, "n%d has its state anew" % k)
-    check("event=quarantined" in c.log(k), "no word of the quarantine in the log")
-    check(not os.path.exists(c.state(k, "quarantine")), "the quarantine's file is still there")
-    check(glob.glob(c.state(k, "store.*.bad")), "what was damaged is not set aside")
-    c.check_equal()
-
-
-def codes(c, k):
-    status = c.status(k)
-    return [reason["code"] for reason in status["reasons"]] if status else []
-
-
-def await_repaired(c, k):
-    wait_until(lambda: "event=repaired" in c.log(k), 40, "n%d has the damaged record anew" % k)
-    check("event=quarantine" not in c.log(k), "it fetched everything for one record")
-    c.check_equal()
 
 
 @test(limit=120)

@@ -1,10 +1,10 @@
 """Without a quorum, only programs that use the files wait. tests/packaging/booting.py has the tests with systemd."""
 import contextlib, errno, os, subprocess, sys
 
+from files import errno_of, write
 from harness import check, run, test, wait_end, wait_until
 from hosts import Network
 from outages import cut
-from test_posix import errno_of, write
 
 EXAMINE = """
 import os, sys

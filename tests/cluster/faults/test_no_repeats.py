@@ -3,8 +3,9 @@
 test_holder.py covers later kernels. scripts/kernels runs this test on an older kernel."""
 import errno, os, signal
 
+from files import errno_of, read, write
 from harness import PAXFS, check, note, now, run, skip, test, wait_until
-from test_posix import errno_of, kernel, read, write
+from kernels import kernel
 
 LOST = errno.ENOTCONN, errno.ECONNABORTED
 

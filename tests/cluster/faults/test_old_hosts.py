@@ -3,9 +3,9 @@ import os, subprocess
 
 from clocks import wrong_clock
 from harness import PAXFS, check, run, test, wait_until
+from lone_daemons import add_learner, await_copy
 from outages import paxfs, reasons
-from test_copies import read, votes, write
-from test_outage import add_learner, await_copy
+from state_copies import read, votes, write
 
 
 def recover(c, k):

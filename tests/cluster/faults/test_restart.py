@@ -1,30 +1,15 @@
 """The work of a restart does not depend on the size of the store. The tests count work, not time."""
 import os, re, signal, subprocess, time
 
-from harness import PAXFS, check, run, skip, test, wait_end, wait_until
+from corruption import await_rebuilt, environment, flip_all
+from harness import PAXFS, check, run, test, wait_end, wait_until
+from kernels import need_resend
+from outages import restart
 from snapshots import snapshot
-from test_integrity import await_rebuilt, environment, flip_all
-from test_posix import kernel
 from unconfirmed import LEASE_S
 
 FILES = 300
 MIB = 1 << 20
-
-
-def need_resend():
-    if kernel() < (6, 9):
-        skip("needs FUSE_NOTIFY_RESEND (Linux 6.9)")
-
-
-def restart(c, k, number=None):
-    """Ends the daemon with signal @number, or with `paxfs restart`. Returns a function that reads its successor's log."""
-    size = len(c.log(k))
-    if number:
-        os.kill(c.pid(k), number)
-    else:
-        run(PAXFS, "restart", "--state", c.state(k))
-    wait_until(lambda: "event=swept" in c.log(k)[size:], 30, "the next daemon has taken over")
-    return lambda: c.log(k)[size:]
 
 
 def probed(log, event):

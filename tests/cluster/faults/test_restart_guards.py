@@ -1,9 +1,9 @@
 """What a restart or a stop checks, and waits for, before the daemon gives up its work."""
 import contextlib, datetime, os, re, shutil, signal, time
 
+from buffer_checks import check_files, others, write_files
 from harness import BIN, PAXFS, check, holder_of, run, skip, test, wait_until
-from test_departures import signal_and_await
-from test_draining import check_files, others, write_files
+from outages import signal_and_await
 
 SILENCE_S = 1 # of a restarted voter
 DEPARTURE_S = 2 # for how long a leader remembers that a voter has exited

@@ -1,8 +1,8 @@
 """Pages of the store are damaged while its host runs. tests/unit/store/open_pages.c tries every page."""
 import os, struct
 
+from corruption import LINES, await_rebuilt, environment, flip_all, read_or_error
 from harness import PAXFS, check, run, test, wait_until
-from test_integrity import LINES, await_rebuilt, environment, flip_all, read_or_error
 
 PAGE = 4096
 

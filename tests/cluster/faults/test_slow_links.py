@@ -2,14 +2,12 @@
 slow must be replaced."""
 import glob, re, shlex, subprocess, time
 
+from corruption import flip_all
 from harness import check, note, now, test, wait_until
+from host_clusters import MBIT, WRITERS, begin, by_role, sent, slow_down
 from hosts import Network, joining_lines
-from test_integrity import flip_all
-from test_moving import found
-from test_start import begin
 from writers import Load
 
-MBIT, WRITERS = 100, 12 # Mbit/s of each link; writers on the leader's host
 FULL_S = 8              # long enough to fill any queue behind a link
 REPLY_MAX_S = 5
 MIB = 1 << 20
@@ -17,19 +15,10 @@ MIB = 1 << 20
 TIMED = True # these tests run alone
 
 
-def slow_down(host, mbit=MBIT):
-    """Limit the outgoing rate of @host, with a queue as long as that of a typical switch."""
-    host.run("tc qdisc add dev eth0 root tbf rate %dmbit burst 64kb latency 50ms" % mbit)
-
-
 def leader_events(network):
     """The log lines that report a lost leader lease or a new leader."""
     return [line for host in network.hosts for line in host.log().splitlines()
             if re.search("event=(lease_lost|leader) ", line)]
-
-
-def sent(host):
-    return int(host.run("cat /sys/class/net/eth0/statistics/tx_bytes").output)
 
 
 @test(nodes=1, up=False, verify=False, limit=60)
@@ -55,12 +44,6 @@ def saturated_links_neither_depose_a_leader_nor_delay_failover(c):
         took = now() - began
         note("returned after %.1f s at %d Mbit/s" % (took, carried))
         check(took < REPLY_MAX_S, "a change took %.1f s after the leader was killed" % took)
-
-
-def by_role(network):
-    """Forms a cluster of the first three hosts, and returns them with the leader first."""
-    found(network.hosts[:3])
-    return sorted(network.hosts[:3], key=lambda host: host.status()["role"] != "leader")
 
 
 def ballots(hosts):

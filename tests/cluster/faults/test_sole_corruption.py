@@ -2,8 +2,8 @@
 import os, re
 
 import trees
+from corruption import environment, flip_all
 from harness import PAXFS, check, run, test, wait_until
-from test_integrity import environment, flip_all
 
 
 def check_recovery(c, offset, change):

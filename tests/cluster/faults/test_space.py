@@ -1,33 +1,11 @@
 """Small disks: what is full is agreed, deletes always work, and a host without room waits alone."""
-import errno, glob, json, os, signal, threading, time
+import glob, json, os, signal, threading, time
 
-from harness import PAXFS, Failed, check, note, now, run, test, wait_until
-from test_comeback import daemon
+from files import MIB
+from full_disks import check_all_take_part, check_df, expect_full, fill_from_outside, small, write_until_full
+from harness import PAXFS, check, note, now, run, test, wait_until
+from rejoining import daemon
 from writers import Load
-
-KIB, MIB = 1 << 10, 1 << 20
-DISK = 200 * MIB
-
-
-def small(c, size=DISK):
-    c.give_disks(size).up()
-    wait_until(lambda: c.status(1)["space"]["capacity"], 20, "a capacity")
-    return c
-
-
-def write_until_full(path, sizes, failures):
-    """Files of @sizes in turn until there is no room; any other error is a failure."""
-    os.makedirs(path, exist_ok=True)
-    count = 0
-    try:
-        while True:
-            size = sizes[count % len(sizes)]
-            with open(os.path.join(path, "f%d" % count), "wb", buffering=0) as f:
-                f.write(os.urandom(size))
-            count += 1
-    except OSError as e:
-        if e.errno != errno.ENOSPC:
-            failures.append("%s: %s" % (path, e))
 
 
 def write(path, count):
@@ -48,30 +26,6 @@ def fill(c, name, sizes):
     for t in threads:
         t.join()
     check(not failures, "; ".join(failures))
-
-
-def expect_full(path):
-    try:
-        with open(path, "wb", buffering=0) as f:
-            f.write(bytes(MIB))
-    except OSError as e:
-        check(e.errno == errno.ENOSPC, "%s: %s" % (path, e))
-        return
-    raise Failed("%s could be written" % path)
-
-
-def check_df(c):
-    """The same numbers on every host, once all have applied the same."""
-    def numbers():
-        seen = [os.statvfs(c.mnt(k)) for k in (1, 2, 3)]
-        return len({(s.f_blocks, s.f_bavail, s.f_files) for s in seen}) == 1 and seen[0]
-    return wait_until(numbers, 5, "one df everywhere")
-
-
-def check_all_take_part(c):
-    for k in (1, 2, 3):
-        check("disk_short" not in c.log(k) and "_waits why" not in c.log(k),
-              "the disk of n%d was fuller than the capacity says" % k)
 
 
 def empty(c, name):
@@ -149,21 +103,6 @@ def a_host_with_a_small_disk_catches_up_without_filling_it(c):
                "n3 has caught up")
     note("its log took %d MiB" % most)
     check("disk_short" not in c.log(3) and "_waits why" not in c.log(3), "its disk was full")
-
-
-def fill_from_outside(c, k, left):
-    """A file beside the state that takes all but @left bytes."""
-    path = c.state(k, "filler")
-    with open(path, "wb", buffering=0) as f:
-        try:
-            while (more := c.disk_usage(k).free - left) > 0:
-                if c.filesystem == "ext4":
-                    f.write(bytes(256 * KIB))
-                else: # XFS would allocate more than is written
-                    os.posix_fallocate(f.fileno(), f.seek(0, os.SEEK_END), max(more // 2, 256 * KIB))
-        except OSError as e:
-            check(e.errno == errno.ENOSPC, str(e))
-    return path
 
 
 @test(limit=240)

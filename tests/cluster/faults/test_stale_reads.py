@@ -4,9 +4,9 @@ from pathlib import Path
 
 import harness
 from harness import BIN, MOUNT, PAXFS, check, run, skip, test, wait_end, wait_until
+from kernels import kernel
+from releases import SIXTH, Installation, released_programs
 from ring import Ring
-from test_compat import SIXTH, Installation, released_programs
-from test_posix import kernel
 from unconfirmed import Call, check_waiting, cut_off_during, fsync, read, write
 
 MAPPER = """

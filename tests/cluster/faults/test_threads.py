@@ -2,9 +2,9 @@
 thread sanitizer, so nothing here may depend on the speed of a daemon."""
 import contextlib, os, signal, subprocess, threading
 
+from busy_programs import Programs
 from harness import PAXFS, check, run, skip, test, wait_until
-from test_holder import Programs
-from test_posix import kernel
+from kernels import kernel
 
 
 def add_write_behind(programs, path):

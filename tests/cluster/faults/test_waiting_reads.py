@@ -2,9 +2,9 @@
 import contextlib, os, signal, subprocess, sys
 
 from harness import check, holder_of, skip, test
-from test_departures import signal_and_await
-from test_incremental import HOT_MIB, await_patch, outrun_logs, prepare, write
-from test_posix import kernel
+from kernels import kernel
+from outages import signal_and_await
+from transfers import HOT_MIB, await_patch, outrun_logs, prepare, write
 
 OLD = b"o" * 6000
 NEW = {"overwritten": b"n" * 6000, "grown": OLD + b"n" * 6000, "shrunk": OLD[:100]}

@@ -1,16 +1,16 @@
 """The commands that add, configure and report a light member, and those that it refuses."""
 import os, re, shutil, tempfile
 
-import light_member as light
 import outages, trees
+import light_member as light
 from harness import MOUNT, PAXFS, check, run, test, wait_until
+from light_hosts import restart_daemon
 from light_member import CHUNK, LIGHT, MIB, cache, check_read, create
 from outages import paxfs
+from rejoining import member
+from reports import size_finding
+from setting_commands import listed
 from snapshots import snapshot, snapshot_names
-from test_capacity import size_finding
-from test_comeback import member
-from test_light_faults import restart_daemon
-from test_settings import listed
 
 USE_FULL = "use a full member (n1, n2, n3)"
 

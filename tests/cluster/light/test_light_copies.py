@@ -1,14 +1,13 @@
 """When the other full members are lost, no light member is taken for a copy of the files."""
 import errno, os, shutil, time
 
-import light_member as light
 import outages, trees
+import light_member as light
+from corruption import DECISION_S, check_not_set_aside, corrupt_checkpoint, environment, flip_all, up_with_file
+from files import errno_of
 from harness import check, run, test, wait_until
 from light_member import CHUNK, LIGHT, MIB, await_log, create
 from outages import paxfs
-from test_integrity import environment, flip_all
-from test_light_store import DECISION_S, check_not_set_aside, corrupt_checkpoint, up_with_file
-from test_posix import errno_of
 
 LIGHTS = LIGHT, LIGHT + 1
 GUEST_S = 5 # NEWS_NS in node/members/guest.c

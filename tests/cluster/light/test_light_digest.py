@@ -2,11 +2,12 @@
 import json, os
 
 import memory
-import test_incremental as transfer
+from backups import Restored, backup
+from files import read
 from harness import PAXFS, check, run, test, wait_until
 from light_member import CHUNK, create, repeating
-from test_backup import Restored, backup
-from test_compat import NINTH, released_programs
+from releases import NINTH, released_programs
+from transfers import await_patch, outrun_logs, prepare
 
 SCAN_STEP = 4096 # LIGHT_SCAN_STEP
 
@@ -62,13 +63,13 @@ def light_digests_agree_after_scans_under_load(c):
 
 @test(up=False)
 def the_light_digest_follows_an_incremental_transfer(c):
-    victim, other = transfer.prepare(c)
+    victim, other = prepare(c)
     check_light_digests(c.state(other))
     c.stop(victim)
-    transfer.outrun_logs(c, victim, other)
+    outrun_logs(c, victim, other)
     before = len(c.log(victim))
     c.start(victim)
-    transfer.await_patch(c, victim, before)
+    await_patch(c, victim, before)
     check_light_digests(c.state(other))
 
 
@@ -80,7 +81,7 @@ def a_restored_cluster_has_a_light_digest(c):
     restored = Restored(c, path)
     try:
         check_light_digests(restored.mount().state)
-        check(transfer.read(os.path.join(restored.mnt, "file")) == data, "the restored file differs")
+        check(read(os.path.join(restored.mnt, "file")) == data, "the restored file differs")
     finally:
         restored.stop()
     run(PAXFS, "fsck", restored.state)

@@ -1,12 +1,13 @@
 """Faults of a light member's sources, of its cache and of its daemon."""
 import contextlib, errno, functools, glob, os, re, signal, subprocess
 
-import light_member as light
 import outages, status_faults, trees
+import light_member as light
+from corruption import environment, flip_all
+from files import errno_of
 from harness import check, run, test, wait_end, wait_until
+from light_hosts import restart_daemon
 from light_member import CHUNK, LIGHT, MIB, VOTERS, cache, check_read, counting, create
-from test_integrity import environment, flip_all
-from test_posix import errno_of
 
 ATTEMPTS = 8 # the light member can change its source just before a fault
 
@@ -308,12 +309,6 @@ def paxfs_stop_ends_the_wait_for_a_source(c):
         outages.paxfs(c, LIGHT, "stop", timeout=15)
         check(wait_end(reader, 5) == 1 and not reader.stdout.read(), "the read does not fail")
         wait_until(lambda: not c.pid(LIGHT), 5, "the daemon exits")
-
-
-def restart_daemon(c, k):
-    pid = c.pid(k)
-    outages.paxfs(c, k, "restart", "--timeout", 0, expect=None)
-    wait_until(lambda: c.pid(k) not in (None, pid) and c.status(k), 20, "a new daemon runs on n%d" % k)
 
 
 @test(up=False)

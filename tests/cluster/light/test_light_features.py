@@ -1,16 +1,16 @@
 """Snapshots, volumes, quotas, fences and notifications work on a light member."""
 import errno, os
 
-import light_member as light
 import outages, trees
+import light_member as light
+from csi_driver import ONCE, Driver, write_error
 from failovers import Changes, Scene
 from harness import PAXFS, check, run, test, wait_until
+from inotify import CREATE, MODIFY, MOVED_FROM, Watch
 from light_member import CHUNK, LIGHT, MIB, check_read, create
 from outages import paxfs
 from services import Services
 from snapshots import snapshot
-from test_csi import ONCE, Driver, write_error
-from test_notify import CREATE, MODIFY, MOVED_FROM, Watch
 
 
 @test(shared=True, up=False)

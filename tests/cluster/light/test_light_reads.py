@@ -1,12 +1,12 @@
 """A light member reads every kind of data through its cache: docs/internals/light-members.md."""
 import errno, mmap, os, shutil
 
-import light_member as light
 import outages, trees
+import light_member as light
+from files import errno_of
 from harness import check, run, test, wait_until
 from light_member import CHUNK, LIGHT, MIB, cache, check_read, counting, create
 from snapshots import snapshot
-from test_posix import errno_of
 
 
 @test(up=False)

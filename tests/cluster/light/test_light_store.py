@@ -1,40 +1,24 @@
 """A light store is repaired or replaced like a full one, but never counts as a copy of the files."""
-import contextlib, ctypes, errno, glob, os, re, shutil, struct, subprocess, time
+import contextlib, ctypes, errno, os, re, shutil, struct, subprocess, time
 
-import light_member as light
 import outages, trees
+import light_member as light
+from corruption import (DECISION_S, STORE_EDIT, check_not_set_aside, corrupt_checkpoint, environment, flip_all,
+                        up_with_file)
+from files import errno_of
 from harness import PAXFS, check, run, test, wait_until
+from light_hosts import restart_daemon
 from light_member import CHUNK, LIGHT, MIB, VOTERS, await_log, await_verdict, check_read, check_store, create
 from outages import paxfs
+from rejoining import member
+from releases import NINTH, released_programs
 from snapshots import snapshot
-from test_comeback import member
-from test_compat import NINTH, released_programs
-from test_integrity import STORE_EDIT, environment, flip_all
-from test_light_faults import restart_daemon
-from test_posix import errno_of
-
-DECISION_S = 3 # a host that sees another copy sets its corrupt store aside within this time
-
-
-def up_with_file(c):
-    """Returns the contents of `file`."""
-    light.up(c)
-    data = create(c, "file", MIB)
-    await_verdict(c, 1, "equal", 0)
-    return data
 
 
 def write_with_checksum(path, text):
     xxh3 = ctypes.CDLL("libxxhash.so.0").XXH3_64bits
     xxh3.argtypes, xxh3.restype = (ctypes.c_char_p, ctypes.c_size_t), ctypes.c_uint64
     trees.write(path, text + b"check=%016x\n" % xxh3(text, len(text)), 0o600)
-
-
-def corrupt_checkpoint(c, k):
-    """Returns the intact contents."""
-    intact = trees.read(c.state(k, "checkpoint"))
-    trees.write(c.state(k, "checkpoint"), bytes(len(intact)))
-    return intact
 
 
 def check_replaced(c, data):
@@ -137,11 +121,6 @@ def a_light_member_is_not_compared_with_an_incomplete_scan(c):
         check("light member: not compared" in paxfs(c, k, "verify", expect=1).output, "verify gives no reason")
         check("event=digest_differs" not in c.log(k) and "event=quarantine" not in c.log(k), "n%d has compared" % k)
     check_read(c, "file", data)
-
-
-def check_not_set_aside(c, k=1):
-    check(not os.path.exists(c.state(k, "quarantine")) and not glob.glob(c.state(k, "store.*.bad")),
-          "the last full copy was set aside")
 
 
 @test(nodes=1, up=False, verify=False)

@@ -1,15 +1,15 @@
 """A light member joins and catches up through a transfer of stubs."""
 import os, re, shutil
 
-import light_member as light
 import outages, trees
+import light_member as light
+from corruption import environment, flip_all
 from harness import check, run, test, wait_until
+from inotify import ATTRIB, Watch
 from light_member import CHUNK, LIGHT, MIB, await_log, check_read, check_store, counting, create
+from releases import NINTH, released_programs
 from snapshots import snapshot
-from test_compat import NINTH, released_programs
-from test_incremental import sizes
-from test_integrity import environment, flip_all
-from test_notify import ATTRIB, Watch
+from transfers import sizes
 from writers import Load
 
 XATTR_SIZE = 32 << 10

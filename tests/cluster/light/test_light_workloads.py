@@ -1,12 +1,13 @@
 """The random workloads of the other tests, with a cache that is much smaller than their data."""
 import random, subprocess, time
 
-import harness, memory, outages, trees
+import harness, memory, outages
 import light_member as light
 import minority_faults as faults
+from fault_campaign import LIMIT_S, Campaign, Round
 from harness import check, note, run, test
+from light_hosts import fill_membership, light_members
 from light_member import CHUNK, LIGHT, cache, counting
-from test_returned_calls import LIMIT_S, Campaign, Round
 
 SECONDS = 300 if harness.LONG else 8
 
@@ -51,18 +52,6 @@ def calls_on_a_light_member_are_linearizable_under_faults(c):
                 fetched = cache(c)["fetched_bytes"]
         check(harness.wait_end(looks, SECONDS + 60) == 0, "a call returned an outdated result")
         check(cache(c)["fetched_bytes"] > fetched, "nothing was fetched after the fault %s" % fault.__name__)
-
-
-def light_members(c):
-    return [k for k in c.members() if b"light=1" in trees.read(c.state(k, "config"))]
-
-
-def fill_membership(c):
-    """Adds members until there are three voters and two light members."""
-    if len(c.members()) - len(light_members(c)) < c.nodes:
-        c.add()
-    while len(light_members(c)) < 2:
-        light.add(c, c.numbers()[-1] + 1, 2 * CHUNK)
 
 
 class LightRound(Round):

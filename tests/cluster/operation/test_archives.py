@@ -3,19 +3,20 @@
 The clocks of the daemons are set back to the time of the archive, so that its age has no effect."""
 import errno, json, os, re, struct, sys, time
 
-import harness, light_member, outages, test_compat, trees
+import harness, light_member, outages, trees
 from archives import BARS_LEVEL, JOBS_LEVEL, LIGHT_LEVEL, OVERDUE_HOURS, PLACE, PORT, report
+from backups import Restored
+from clocks import HOUR
 from harness import PAXFS, REPOSITORY, check, run, test, wait_until
 from light_member import CHUNK, LIGHT
 from outages import paxfs
-from test_backup import Restored
-from test_clocks import HOUR
-from test_compat import COMPAT, check_no_quarantine, extract, finish, level
-from test_copies import life
-from test_volume import Service, data, files, write
+from releases import (COMPAT, ELEVENTH, FOURTEENTH, LAST, THIRTEENTH, TWELFTH, check_no_quarantine, extract, finish,
+                      level)
+from state_copies import life
+from volumes import Service, data, files, write
 
 # The release of each feature level. Version 0.11.0 also contains feature level 10.
-RELEASES = {11: test_compat.ELEVENTH, 12: test_compat.TWELFTH, 13: test_compat.THIRTEENTH, 14: test_compat.FOURTEENTH}
+RELEASES = {11: ELEVENTH, 12: TWELFTH, 13: THIRTEENTH, 14: FOURTEENTH}
 
 
 def archive_name(kind: str, old_level: int, commit: str = "") -> str:
@@ -389,12 +390,12 @@ def data_stored_by_version_0_14_with_an_arbiter_opens_intact(c: harness.Cluster)
 
 @test(up=False)
 def data_stored_by_version_0_14_2_keeps_the_meaning_of_its_records(c: harness.Cluster) -> None:
-    open_records(c, 14, test_compat.LAST)
+    open_records(c, 14, LAST)
 
 
 @test(up=False)
 def data_stored_by_version_0_14_2_with_an_arbiter_opens_intact(c: harness.Cluster) -> None:
-    open_arbiter(c, 14, test_compat.LAST)
+    open_arbiter(c, 14, LAST)
 
 
 @test(nodes=1, up=False)
@@ -403,10 +404,10 @@ def the_finished_feature_level_has_archives_and_tests_that_open_them(c: harness.
     finished = level(c.up(), 1)
     remedy = "; run tests/compat/store.py on the commit that finishes it, as CONTRIBUTING.md describes"
     check(finished in RELEASES, "RELEASES lacks feature level %d%s" % (finished, remedy))
-    for kind, tests, ending in (("", vars(test_compat), "opens_intact"),
-                                ("records", globals(), "keeps_the_meaning_of_its_records"),
-                                ("arbiter", globals(), "with_an_arbiter_opens_intact")):
+    for kind, file, ending in (("", "compat", "opens_intact"),
+                               ("records", "archives", "keeps_the_meaning_of_its_records"),
+                               ("arbiter", "archives", "with_an_arbiter_opens_intact")):
         path = os.path.join(COMPAT, archive_name(kind, finished) + ".tar.zst")
         check(os.path.exists(path), "feature level %d lacks the archive %s%s" % (finished, path, remedy))
-        name = "data_stored_by_version_0_%d_%s" % (finished, ending)
-        check(name in tests, "no test opens %s; add %s" % (path, name))
+        name = "%s.data_stored_by_version_0_%d_%s" % (file, finished, ending)
+        check(name in harness.TESTS, "no test opens %s; add %s" % (path, name))

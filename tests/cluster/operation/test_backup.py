@@ -1,75 +1,11 @@
 """Backups of a cluster at work, restored into another one; what is left of a lost one, recovered."""
-import hashlib, os, shutil, stat, subprocess, time
+import os, shutil, stat, subprocess
 
-import harness
-from harness import PAXFS, PAXFSD, check, note, run, test, wait_end, wait_until
-from test_members import check_filled, fill
+from backups import Restored, backup, check_same_tree, fill_tree, tree_of
+from files import MIB
+from harness import PAXFS, check, note, run, test, wait_end, wait_until
+from joining import check_filled, fill
 from writers import Load
-
-MIB = 1 << 20
-
-
-def tree_of(directory, but=()):
-    """What is below a directory: {path: (type and mode, size, target or digest of the contents)}."""
-    found = {}
-    for parent, names, files in os.walk(directory):
-        names[:] = sorted(n for n in names if os.path.relpath(os.path.join(parent, n), directory)
-                          not in but)
-        for name in names + files:
-            path = os.path.join(parent, name)
-            s = os.lstat(path)
-            if stat.S_ISLNK(s.st_mode):
-                what = os.readlink(path)
-            elif stat.S_ISREG(s.st_mode):
-                with open(path, "rb") as f:
-                    what = hashlib.file_digest(f, "sha256").hexdigest()
-            else:
-                what = None
-            found[os.path.relpath(path, directory)] = (s.st_mode, s.st_size if what else 0, what)
-    return found
-
-
-def fill_tree(directory):
-    os.makedirs(os.path.join(directory, "a/b/c"))
-    for i in range(40):
-        with open(os.path.join(directory, "a/b/f%d" % i), "wb") as f:
-            f.write(os.urandom(1 + 3000 * i))
-    os.symlink("b/f3", os.path.join(directory, "a/link"))
-    os.chmod(os.path.join(directory, "a/b/f1"), 0o4751)
-    with open(os.path.join(directory, "a/sparse"), "wb") as f:
-        f.truncate(5 * MIB)
-        f.seek(3 * MIB)
-        f.write(b"in the middle")
-
-
-def check_same_tree(wanted, directory):
-    found = tree_of(directory)
-    differ = [p for p in wanted if found.get(p) != wanted[p]]
-    check(not differ, "not as it was: %s" % [(p, wanted[p], found.get(p)) for p in differ[:4]])
-
-
-class Restored:
-    """A cluster of one restored host, mounted, on an address that no node of @c has."""
-
-    def __init__(self, c, backup, name="r", incrementals=()):
-        self.root = os.path.join(c.dir, name) # so that down() detaches the mount
-        self.state, self.mnt = os.path.join(self.root, "state"), os.path.join(self.root, "mnt")
-        self.address = "127.0.0.%d:%d" % (c.nodes + 3, c.port)
-        os.makedirs(self.mnt)
-        self.result = run(PAXFS, "restore", backup, *incrementals, "--new-cluster", "--state", self.state,
-                          "--listen", self.address, "--name", "r1")
-
-    def mount(self):
-        run(PAXFS, "mount", self.state, self.mnt, timeout=30)
-        return self
-
-    def stop(self):
-        run(PAXFS, "umount", "-l", self.mnt, expect=None)
-        run(PAXFS, "stop", "--state", self.state, expect=None)
-
-
-def backup(c, k, path, **options):
-    return run(PAXFS, "backup", path, "--state", c.state(k), timeout=90, **options)
 
 
 @test(limit=240)

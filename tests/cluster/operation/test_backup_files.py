@@ -1,41 +1,11 @@
 """`paxfs backup ls` and `paxfs backup extract` read a backup without a cluster."""
-import os, shutil, signal, socket, stat, subprocess
+import os, shutil, signal, stat, subprocess
 
+from backups import attributes_of, backup, fill_every_kind, tree_of
+from files import MIB
 from harness import PAXFS, check, run, test, wait_end, wait_until
-from test_backup import MIB, backup, fill_tree, tree_of
 
 NOBODY = 65534
-ODD_NAME = "new\nline \x1b[31m"
-
-
-def attributes_of(top):
-    """{path: attributes} of @top and the files below it. Reads no file, so the access times stay."""
-    found, first_names = {}, {}
-    paths = [top] + sorted(os.path.join(parent, name) for parent, dirs, files in os.walk(top) for name in dirs + files)
-    for path in paths:
-        s, name = os.lstat(path), os.path.relpath(path, top)
-        xattrs = {x: os.getxattr(path, x, follow_symlinks=False) for x in os.listxattr(path, follow_symlinks=False)}
-        found[name] = (s.st_mode, s.st_uid, s.st_gid, s.st_rdev, s.st_mtime_ns, xattrs,
-                       s.st_atime_ns if stat.S_ISREG(s.st_mode) else 0, 0 if stat.S_ISDIR(s.st_mode) else s.st_nlink,
-                       first_names.setdefault(s.st_ino, name))
-    return found
-
-
-def fill_every_kind(root):
-    fill_tree(root)
-    run("bash", "-ec", """
-        head -c 7000001 /dev/urandom >large; touch empty "$0"
-        mkfifo fifo; mknod device c 259 70000; ln -s /nowhere dangling; ln -s b current
-        ln b/f2 second; ln b/f2 b/c/third; ln -P link link2
-        chown -h 1234:5678 b/f1 b/f4 b/c dangling fifo; chmod 6751 b/f1
-        setfattr -n security.capability -v 0sAQAAAgAgAAAAAAAAAAAAAAAAAAA= b/f4
-        setfattr -n user.note -v text b/f5 b; setfattr -h -n trusted.note -v text dangling
-        setfacl -m u:77:r b/f5; chmod 440 b/f5; setfacl -m g:88:rx,d:g:88:rwx b; chmod 1555 b/c
-        touch -h -d '1969-12-31 23:59:58.25Z' empty dangling; touch -d '2001-02-03 04:05:06.789Z' large b/c b .
-        find -type f -exec touch -a -d '+2 days' {} + # so that reading does not change the access times
-        """, ODD_NAME, cwd=os.path.join(root, "a"))
-    with socket.socket(socket.AF_UNIX) as s:
-        s.bind(os.path.join(root, "a/socket"))
 
 
 class Backup:

@@ -2,8 +2,9 @@
 import json, os, re
 
 from harness import PAXFS, check, run, test, wait_until
-from test_comeback import daemon
-from test_members import fill, join
+from joining import fill, join
+from rejoining import daemon
+from reports import size_finding
 
 MIB = 1 << 20
 
@@ -67,13 +68,6 @@ def a_join_that_cannot_work_is_refused_before_the_token_is_spent(c):
     check(c.role("n2", 1) is None, "n2 became a member")
     join(c, other, 2, token)
     check(c.role("n2", 1) == "learner", "the token no longer works")
-
-
-def size_finding(mib, token):
-    printed = run("unshare", "--mount", "sh", "-ec", 'mount -t tmpfs -o size=%dm none /var/lib; exec "$@"' % mib,
-                  "sh", PAXFS, "doctor", token, "--json", expect=None).output
-    finding, = (f for f in json.loads(printed)["findings"] if f["about"] == "capacity")
-    return finding
 
 
 @test(nodes=2)

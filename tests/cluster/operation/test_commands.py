@@ -1,12 +1,12 @@
 """What the commands print, on terminals and for ordinary users, and which input they accept."""
 import contextlib, json, os, re, shutil, socket, subprocess, tempfile
 
+from backups import backup
 from harness import MOUNT, PAXFS, check, run, test, wait_until
 from hosts import Network, joining_lines
+from joining import check_filled, fill, join
+from rejoining import daemon
 from terminal import on_terminal
-from test_backup import backup
-from test_comeback import daemon
-from test_members import check_filled, fill, join
 
 MIB = 1 << 20
 SIZE = r"[\d.]+ (?:B|KiB|MiB|GiB)"

@@ -2,93 +2,25 @@
 
 PAXFS_SEED=N reproduces the order in which hosts are upgraded, and which of them are killed instead of
 stopped."""
-import contextlib, ctypes, errno, fcntl, glob, json, os, random, shutil, signal, subprocess, sys, time
+import contextlib, errno, fcntl, glob, json, os, random, signal, subprocess, sys, time
 from collections.abc import Callable, Iterator
 
 import harness, light_member, memory, outages, seeds
 from changes import Changes
-from harness import check, note, run, skip, test, wait_until
-from light_member import CHUNK, LIGHT, VOTERS
-from test_faults import check_stall
-from test_metrics import ask
-from test_posix import kernel
-from unconfirmed import ATTEMPTS, check_no_loss, fsync, is_soon
-from writers import Load
+from harness import check, note, run, test, wait_until
+from light_member import CHUNK, LIGHT
+from releases import (CACHE_SIZE, COMPAT, ELEVENTH, FIFTH, FOURTEENTH, FOURTH, LAST, LEVEL, NINTH, PREVIOUS, RELEASED,
+                      SECOND, SEVENTH, SIXTH, THIRTEENTH, TWELFTH, Programs, Upgrade, await_write_behind,
+                      check_no_quarantine, extract, finish, level, next_programs, released_programs)
+from reports import ask
+from unconfirmed import ATTEMPTS, fsync, is_soon
+from writers import Load, check_stall
 
 TIMED = True # tests run alone unless they set alone=False
 
-RELEASED = "f9b9dab" # version 0.1.0
-SECOND = "cf21b02"   # version 0.2.0
 CLAIMS = "748500f"   # the first commit of version 0.3.0 with claims; same formats as PREVIOUS
-PREVIOUS = "e6ee6f5" # version 0.3.0
-FOURTH = "41e1a5a"   # version 0.4.0
-FIFTH = "709cacdd"   # version 0.5.0
-SIXTH = "c3310ed5"   # version 0.6.0
-SEVENTH = "4558a28c" # version 0.7.0
-NINTH = "c86b1343"   # version 0.9.0, which also contains feature level 8
-ELEVENTH = "95d182cc"   # version 0.11.0, which also contains feature level 10
-TWELFTH = "e2be76a3"    # version 0.12.0
-THIRTEENTH = "114db5c5" # version 0.13.0
-FOURTEENTH = "b361ef29" # version 0.14.1
-LAST = "edefc6f0"       # version 0.14.2, the last release
-LEVEL = 14           # the current feature level
 # These versions can leave a renamed directory empty in their kernel (fs/fuse/cache/renamed_dirs.h).
 KEEP_DEAD_DIRECTORIES = ("0.4.0", "0.5.0")
-COMPAT = os.path.join(harness.REPOSITORY, "tests", "compat")
-CLONE_NEWNET = 0x40000000
-CACHE_SIZE = 4 * CHUNK # of a light member
-
-
-class Programs:
-    """The programs of a different version, for use on individual nodes of a cluster."""
-
-    def __init__(self, c: harness.Cluster, folder: str, **environment: str) -> None:
-        self.c, self.paxfs = c, os.path.join(folder, "paxfs")
-        self.environment = dict(os.environ, **environment)
-
-    def dev(self, *arguments: object, expect: int = 0) -> str:
-        return harness.run_dev(self.paxfs, *arguments, "--dir", self.c.dir, timeout=150, env=self.environment,
-                               expect=expect).output
-
-    def command(self, k: int, *arguments: object) -> str:
-        return run(self.paxfs, *arguments, "--state", self.c.state(k), env=self.environment).output
-
-    def up(self, has_light: bool = False) -> None:
-        self.dev("up", self.c.nodes, "--base", self.c.port)
-        if has_light:
-            self.add_light()
-
-    def add_light(self) -> None:
-        c = self.c
-        token = json.loads(self.command(1, "member", "add", "n%d" % LIGHT, "--light", "--json"))["token"]
-        light_member.prepare_node(c, LIGHT)
-        self.command(LIGHT, "join", token, "--listen", "127.0.0.%d:%d" % (LIGHT, c.port))
-        self.command(LIGHT, "config", "set", "cache-size", CACHE_SIZE)
-        self.start(LIGHT)
-
-    def start(self, k: int, expect: int = 0) -> str:
-        return self.dev("start", "n%d" % k, expect=expect)
-
-    def add(self) -> None:
-        self.dev("add")
-
-    def runs(self, k: int) -> bool:
-        return os.path.samefile("/proc/%d/exe" % self.c.pid(k), self.paxfs + "d")
-
-
-def released_programs(c: harness.Cluster, commit: str = RELEASED) -> Programs:
-    output = run(os.path.join(COMPAT, "build"), commit, timeout=100).output
-    return Programs(c, output.splitlines()[-1])
-
-
-def next_programs(c: harness.Cluster) -> Programs:
-    """The programs of a version with one more feature level (tests/compat/next_level.c)."""
-    return Programs(c, os.path.join(harness.REPOSITORY, "build", "release", "next"), PAXFS_UNFINISHED="1")
-
-
-def check_no_quarantine(c: harness.Cluster) -> None:
-    for k in c.numbers():
-        check("event=quarantined" not in c.log(k), "n%d was in quarantine" % k)
 
 
 def do_everything(c: harness.Cluster) -> None:
@@ -98,14 +30,6 @@ def do_everything(c: harness.Cluster) -> None:
         version = wait_until(lambda k=k: c.status(k), 10, "the status of n%d" % k)["node"]["version"]
         mounts += "--old-mount" if version in KEEP_DEAD_DIRECTORIES else "--mount", c.mnt(k)
     run(memory.DIFFERENTIAL, "--together", "--old-daemons", *mounts, "--workers", 3, "--seconds", 1)
-
-
-def finish(c: harness.Cluster, k: int, expect: int = 0) -> str:
-    return run(harness.PAXFS, "upgrade", "finish", "--state", c.state(k), expect=expect, timeout=30).output
-
-
-def level(c: harness.Cluster, k: int) -> int:
-    return c.status(k)["membership"]["level"]
 
 
 def check_stored(c: harness.Cluster, stored: list[str]) -> None:
@@ -124,14 +48,6 @@ def check_stored_backups(c: harness.Cluster) -> None:
         found = run(sys.executable, os.path.join(COMPAT, "manifest.py"), "--copy", folder + "/tree").output
         with open(folder + "/manifest") as f:
             check(found == f.read(), "the files of the backup %s differ:\n%s" % (folder, found))
-
-
-def extract(c: harness.Cluster, archive: str) -> None:
-    # The stored addresses use port 7600, which another cluster on this machine may be using.
-    check(ctypes.CDLL(None).unshare(CLONE_NEWNET) == 0, "cannot create a network namespace")
-    run("ip", "link", "set", "lo", "up")
-    os.mkdir(c.dir)
-    run("tar", "--zstd", "-xf", os.path.join(COMPAT, archive + ".tar.zst"), "-C", c.dir)
 
 
 def open_stored(c: harness.Cluster, commit: str) -> None:
@@ -305,33 +221,6 @@ def version_0_1_is_upgraded_under_load_and_can_be_downgraded_until_the_finish(c:
     upgrade_one_by_one(c, RELEASED, "start a later one")
 
 
-class Installation(Programs):
-    """The programs of one node, which install() replaces as a package manager does."""
-
-    def __init__(self, c: harness.Cluster, k: int, folder: str) -> None:
-        super().__init__(c, os.path.join(c.node(k), "bin"))
-        self.k = k
-        os.mkdir(os.path.dirname(self.paxfs))
-        self.install(folder)
-        c.stop(k)
-        self.start(k)
-
-    def install(self, folder: str) -> None:
-        for name in "paxfs", "paxfsd", "mount.paxfs", "paxfs-holder":
-            path = os.path.join(os.path.dirname(self.paxfs), name)
-            os.rename(shutil.copy(os.path.join(folder, name), path + ".new"), path)
-
-    def restart(self, folder: str) -> None:
-        self.install(folder)
-        run(self.paxfs, "restart", "--state", self.c.state(self.k))
-        check(self.runs(self.k), "n%d does not run the installed daemon" % self.k)
-
-
-def await_write_behind(c: harness.Cluster, k: int) -> None:
-    before = c.changes_made(k)
-    wait_until(lambda: c.changes_made(k) > before + 20, 20, "n%d uses write-behind" % k)
-
-
 def check_synchronous(c: harness.Cluster, k: int, work: Changes) -> None:
     work.await_more(50)
     found = c.status(k)["ahead"]
@@ -359,54 +248,6 @@ def crash_with_queue(c: harness.Cluster, k: int) -> None:
             return
         c.heal()
     check(False, "n%d never replied while it was cut off" % k)
-
-
-class Upgrade:
-    """A cluster of a released version whose hosts keep their mounts while they are upgraded. One follower is
-    upgraded by a restart, the other by a crash, and the leader last."""
-
-    def __init__(self, c: harness.Cluster, commit: str, version: str, has_light: bool = False) -> None:
-        if kernel() < (6, 9):
-            skip("needs FUSE_NOTIFY_RESEND (Linux 6.9)")
-        self.c, self.version = c, version
-        self.raises_level = int(version.split(".")[1]) < LEVEL
-        self.previous = released_programs(c, commit)
-        self.old = os.path.dirname(self.previous.paxfs)
-        self.previous.up(has_light)
-        self.hosts = {k: Installation(c, k, self.old) for k in c.numbers()}
-        self.devices = [os.stat(c.mnt(k)).st_dev for k in self.hosts]
-        self.leader = c.leader()
-        self.restarted, self.crashed = random.sample([k for k in VOTERS if k != self.leader], 2)
-
-    def check_only_leader_is_old(self) -> None:
-        check(self.hosts[self.crashed].runs(self.crashed), "n%d does not run the installed daemon" % self.crashed)
-        if not self.raises_level:
-            return
-        wanted = "n%d runs paxfs %s; upgrade it" % (self.leader, self.version)
-        # Until the new daemon has connected to both other hosts, the refusal may name the one that is missing.
-        wait_until(lambda: wanted in finish(self.c, self.crashed, expect=1), 20, "the old host is named")
-
-    def finish_under_load(self, works: dict[int, Changes]) -> None:
-        """All hosts are upgraded. Raise the feature level, end the load, and check that nothing was lost."""
-        c = self.c
-        leader = c.leader()
-        wait_until(lambda: all(m["connected"] for m in c.status(leader)["members"]), 20, "all are connected")
-        finish(c, leader)
-        for k in works:
-            wait_until(lambda k=k: level(c, k) == LEVEL, 20, "n%d has the new level" % k)
-            await_write_behind(c, k)
-        for work in works.values():
-            work.end()
-        for k, work in works.items():
-            work.kept(k % len(works) + 1)
-        note("%d changes" % sum(work.done for work in works.values()))
-        check([os.stat(c.mnt(k)).st_dev for k in works] == self.devices, "a filesystem was mounted again")
-        c.stop(leader)
-        if self.raises_level:
-            check("upgrade paxfs on this host" in self.previous.start(leader, expect=1), "the remedy is not named")
-        c.start(leader)
-        check_no_loss(c)
-        check_no_quarantine(c)
 
 
 @test(up=False, alone=False, limit=240)

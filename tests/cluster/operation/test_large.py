@@ -3,7 +3,7 @@ import glob, os, re
 
 import harness
 from harness import PAXFS, REPOSITORY, check, run, skip, test
-from test_members import fill
+from joining import fill
 
 MIB = 1 << 20
 WEEK_MS = 7 * 24 * 3600 * 1000

@@ -1,37 +1,14 @@
 """Hosts join, leave and replace each other while the mounts are used; laggards get snapshots."""
-import fcntl, json, os, re, shutil, signal, socket, subprocess, time
+import fcntl, json, os, re, signal, socket, subprocess, time
 
 import harness
-from harness import (PAXFS, PAXFSD, Failed, check, mounts_below, note, now, run, test, wait_end,
-                     wait_until)
-from test_faults import check_stall
-from writers import Load
-
-MIB = 1 << 20
+from files import MIB
+from harness import PAXFS, PAXFSD, check, note, now, run, test, wait_end, wait_until
+from joining import check_filled, fill, join
+from writers import Load, check_stall
 
 TIMED = True # run by themselves, but for those that say otherwise
 CATCH_UP_S = 2 # after so long `member` and `locks` go by what their host has
-
-
-def fill(path, size):
-    """A file of @size bytes that do not repeat within a MiB. Returns its first MiB."""
-    block = os.urandom(MIB)
-    with open(path, "wb") as f:
-        for _ in range(size // MIB):
-            f.write(block)
-    return block
-
-
-def check_filled(path, size, block):
-    with open(path, "rb") as f:
-        for i in range(size // MIB):
-            check(f.read(MIB) == block, "%s differs in MiB %d" % (path, i))
-        check(f.read(1) == b"", "%s is longer than %d" % (path, size))
-
-
-def join(c, state, k, token, **options):
-    return run(PAXFS, "join", "--state", state, "--listen", "127.0.0.%d:%d" % (k, c.port), token,
-               timeout=60, **options)
 
 
 def voters(c, by):

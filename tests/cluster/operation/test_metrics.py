@@ -1,20 +1,10 @@
 """What a host tells over HTTP: to probes, to browsers, and to a real Prometheus."""
-import contextlib, http.client, json, os, re, signal, socket, subprocess, urllib.parse
+import contextlib, json, os, re, signal, socket
 
-import harness
-from harness import REPOSITORY, PAXFSD, check, free_port, run, test, wait_until
+from harness import PAXFSD, REPOSITORY, check, free_port, run, test, wait_until
+from reports import RULES, Prometheus, ask
 
-RULES = os.path.join(REPOSITORY, "packaging", "prometheus", "paxfs.rules.yml")
 BOARD = os.path.join(REPOSITORY, "packaging", "prometheus", "grafana.json")
-
-
-def ask(c, k, path, method="GET", **headers):
-    """(status, body) of node k's HTTP port."""
-    connection = http.client.HTTPConnection("127.0.0.%d" % k, c.port + 1, timeout=60)
-    with contextlib.closing(connection):
-        connection.request(method, path, headers=headers)
-        answer = connection.getresponse()
-        return answer.status, answer.read().decode()
 
 
 def operations(c, k):
@@ -131,48 +121,6 @@ def a_port_that_is_taken_stops_nothing_and_another_one_is_kept(c):
 
 
 # ---- Prometheus
-
-class Prometheus:
-    """A real one that asks all nodes five times a second, and judges by the rules as they are shipped,
-    but at once."""
-    def __init__(self, c):
-        self.port, directory = free_port(1), os.path.join(os.path.dirname(c.dir), "prometheus")
-        os.makedirs(directory)
-        with open(RULES) as rules, open(os.path.join(directory, "rules.yml"), "w") as f:
-            f.write(re.sub(r"\n +for: .*", "", rules.read()))
-        targets = ", ".join('"127.0.0.%d:%d"' % (k, c.port + 1) for k in (1, 2, 3))
-        with open(os.path.join(directory, "prometheus.yml"), "w") as f:
-            f.write("global: {scrape_interval: 200ms, evaluation_interval: 200ms}\n"
-                    "rule_files: [rules.yml]\n"
-                    "scrape_configs: [{job_name: paxfs, static_configs: [{targets: [%s]}]}]\n" % targets)
-        with open(os.path.join(directory, "log"), "w") as log:
-            self.process = subprocess.Popen(
-                ["prometheus", "--config.file=" + os.path.join(directory, "prometheus.yml"),
-                 "--storage.tsdb.path=" + os.path.join(directory, "data"),
-                 "--web.listen-address=127.0.0.1:%d" % self.port], stdout=log, stderr=log)
-
-    def __enter__(self):
-        return self
-
-    def __exit__(self, *_):
-        self.process.kill()
-        self.process.wait()
-
-    def get(self, path, **arguments):
-        connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=60)
-        with contextlib.closing(connection):
-            try:
-                connection.request("GET", "/api/v1/%s?%s" % (path, urllib.parse.urlencode(arguments)))
-                answer = json.load(connection.getresponse())
-            except (ConnectionError, ValueError): # it is starting
-                return None
-        check(answer["status"] == "success", "%s %s: %s" % (path, arguments, answer))
-        return answer["data"]
-
-    def firing(self):
-        alerts = (self.get("alerts") or {"alerts": []})["alerts"]
-        return {(a["labels"]["alertname"], a["labels"].get("member")) for a in alerts
-                if a["state"] == "firing"}
 
 
 def board_queries():

@@ -3,11 +3,11 @@ import errno, fcntl, json, os, re
 from concurrent.futures import ThreadPoolExecutor
 
 import outages
+from csi_driver import Driver
+from files import read
 from harness import PAXFS, check, run, test, wait_until
-from test_compat import FIFTH, FOURTEENTH, LAST, NINTH, extract, released_programs
-from test_csi import Driver
-from test_volume import data, equal, read, write
-from test_volume_room import QUOTAS_MAX
+from releases import FIFTH, FOURTEENTH, LAST, NINTH, extract, released_programs
+from volumes import QUOTAS_MAX, data, equal, write
 
 
 class Commands:

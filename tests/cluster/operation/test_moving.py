@@ -1,31 +1,9 @@
 """Hosts that get new addresses, are cloned or reinstalled, move their state directories, or rotate their logs."""
-import contextlib, os, re
+import os, re
 
 from harness import PAXFS, REPOSITORY, check, run, test, wait_until
+from host_clusters import await_fine, cluster, found, host_test, root_of
 from hosts import Network, joining_lines
-
-
-def found(hosts, options=""):
-    for host, line in zip(hosts[1:], joining_lines(hosts[0].run("paxfs init " + options.format(1)).output)):
-        host.run(line + " " + options.format(hosts.index(host) + 1))
-    for host in hosts:
-        host.run("paxfs mount /srv/shared --update-fstab")
-    await_fine(hosts)
-
-
-def await_fine(hosts):
-    def is_fine(host):
-        result = host.run("paxfs status", expect=None)
-        return result.code == 0 and "%d of %d voters are up" % (len(hosts), len(hosts)) in result.output
-    wait_until(lambda: all(map(is_fine, hosts)), 20, "all hosts are fine")
-
-
-@contextlib.contextmanager
-def cluster(c, count, spare=0):
-    with Network(c, count + spare) as network:
-        found(network.hosts[:count])
-        network.hosts[0].run("echo hello >/srv/shared/file && sync -d /srv/shared/file")
-        yield network.hosts
 
 
 def set_address(host, address):
@@ -35,14 +13,6 @@ def set_address(host, address):
 def forget_neighbors(hosts):
     for host in hosts:
         host.run("ip neighbor flush all")
-
-
-def root_of(host):
-    return "/proc/%d/root" % host.process.pid
-
-
-def host_test(function):
-    return test(nodes=1, up=False, verify=False)(function)
 
 
 @host_test

@@ -2,17 +2,7 @@
 import json, os, shutil, signal, stat, subprocess
 
 from harness import PAXFS, PAXFSD, check, detach, mounts_below, run, test, wait_end, wait_until
-
-
-def doctor(c, k, code=None):
-    """{about: [(level, text)]}, but for how fast the others answer: that is this machine's affair."""
-    said = run(PAXFS, "doctor", "--json", "--state", c.state(k), expect=code)
-    found = {}
-    for line in json.loads(said.output)["findings"]:
-        check((line["level"] == "ok") == (line["what_to_do"] is None), "what to do? %s" % line)
-        if not line["text"].startswith("round-trip time"):
-            found.setdefault(line["about"], []).append((line["level"], line["text"]))
-    return found
+from reports import doctor
 
 
 @test(shared=True)

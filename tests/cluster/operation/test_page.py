@@ -4,6 +4,7 @@ import contextlib, json, os, pty, re, select, signal, subprocess, termios, threa
 import light_member
 from browser import Browser
 from harness import PATIENCE, PAXFS, check, check_in_time, free_port, note, now, run, test, wait_end, wait_until
+from reports import text_of
 
 SEEN_MAX_S = 3.0  # from the end of a node until the page of another one says so
 
@@ -80,10 +81,6 @@ def an_unsupported_ioctl_is_not_counted_as_an_error(c):
     with urllib.request.urlopen("http://%s/stats.json" % c.status(1)["http"]) as reply:
         ioctl, = (o for o in json.load(reply)["operations"] if o["name"] == "ioctl")
     check(ioctl["errors"] >= 2 and ioctl["failures"] == 0, ioctl)
-
-
-def text_of(page, selector):
-    return page.value("[...document.querySelectorAll(%s)].map((node) => node.textContent)" % json.dumps(selector))
 
 
 def heights(page, chart):

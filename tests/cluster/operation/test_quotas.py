@@ -2,17 +2,11 @@
 import errno, json, os, subprocess
 from concurrent.futures import ThreadPoolExecutor
 
+from files import error_of
 from harness import PAXFS, check, now, run, test, wait_until
+from quota_commands import listed, quota
 
 BLOCK, MIB = 4096, 1 << 20
-
-
-def quota(*arguments, **options):
-    return run(PAXFS, "quota", *arguments, **options).output
-
-
-def listed(c, k):
-    return {q["path"]: q for q in json.loads(quota("list", "--json", "--state", c.state(k)))["quotas"]}
 
 
 def usage(path):
@@ -29,14 +23,6 @@ def recount(path):
 def write(path, size):
     with open(path, "ab", buffering=0) as f:
         check(f.write(b"x" * size) == size, "a short write")
-
-
-def error_of(call, *arguments):
-    try:
-        call(*arguments)
-    except OSError as error:
-        return error.errno
-    return 0
 
 
 def until_refused(call):

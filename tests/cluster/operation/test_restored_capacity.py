@@ -1,12 +1,9 @@
 """A cluster that is restored or recovered on a disk of the same size has the capacity of the original."""
-import contextlib
-import json
-import os
-import shutil
+import contextlib, json, os, shutil
 
+from backups import check_same_tree, tree_of
+from full_disks import write_until_full
 from harness import PAXFS, check, note, run, test, wait_until
-from test_backup import check_same_tree, tree_of
-from test_space import write_until_full
 from trees import MIB, write
 
 DISK = 256 * MIB

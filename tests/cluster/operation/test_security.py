@@ -1,8 +1,8 @@
 """Hosts prove to each other that they belong, and nobody else learns or changes anything."""
 import json, os, random, re, resource, shutil, socket, subprocess, threading, time
 
-from harness import PAXFS, PAXFSD, check, now, run, test, wait_until
-from test_systems import system
+from harness import PAXFS, PAXFSD, check, run, test, wait_until
+from kernels import system
 from writers import Load
 
 MARK = b"The quick brown fox speaks in clear. "

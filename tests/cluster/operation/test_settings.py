@@ -1,7 +1,8 @@
 """`paxfs config` lists, shows and changes the settings of the host and of the cluster."""
 import grp, json
 
-from harness import PAXFS, check, run, test, wait_until
+from harness import check, test, wait_until
+from setting_commands import listed, paxfs
 
 # name: scope, default, another value
 SETTINGS = {
@@ -18,15 +19,6 @@ SETTINGS = {
     "snapshot-access": ("cluster", "root", "group:" + grp.getgrgid(0).gr_name),
     "stale-access": ("cluster", "root", "all"),
 }
-
-
-def paxfs(c, k, *words, expect=0):
-    return run(PAXFS, *words, "--state", c.state(k), expect=expect).output
-
-
-def listed(c, k):
-    """{name: its JSON object}. Warnings on standard error precede the JSON."""
-    return {s["name"]: s for s in json.loads(paxfs(c, k, "config", "--json").splitlines()[-1])["settings"]}
 
 
 def check_listed(c, k, changed_scopes):

@@ -3,28 +3,8 @@ import subprocess, time
 
 from failover_recipes import code_blocks
 from harness import check, note, now, test, wait_end, wait_until
-from hosts import Network, commands_of_readme, joining_lines
-
-
-def begin(network):
-    """The first section's commands, with which host each is for."""
-    first, others = network.hosts[0], network.hosts[1:]
-    lines, said = [], []
-    for command, comment in commands_of_readme("On three hosts"):
-        if "on the first host" in comment:
-            said.append(first.run(command).output)
-            lines = joining_lines(said[-1])
-            check(len(lines) == len(others), "not a line for each other host: %s" % said[-1])
-        elif "on each other host" in comment:
-            for host, line in zip(others, lines):
-                check(line.startswith(command.replace("TOKEN", "")), "%s, and not %s" % (line, command))
-                said.append(host.run(line).output)
-        elif "on any one host" in comment:
-            others[0].run(command)
-        else:
-            check("on all three" in comment, "the README does not say where: %s" % command)
-            said += [host.run(command).output for host in network.hosts]
-    return lines, said
+from host_clusters import begin
+from hosts import Network, joining_lines
 
 
 @test(nodes=1, up=False, verify=False)

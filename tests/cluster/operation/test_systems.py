@@ -1,21 +1,10 @@
 """Systems with large memory pages, a small address space or another kernel (support/other_system.c)."""
 import errno, glob, os, shutil, struct, time
 
-from harness import PAXFS, REPOSITORY, check, run, test, wait_until
-from test_posix import kernel
+from harness import PAXFS, check, run, test, wait_until
+from kernels import kernel, system
 
 KIB, MIB, GIB = 1 << 10, 1 << 20, 1 << 30
-
-
-def system(c, **settings):
-    """Return the environment for a program on a system with these settings."""
-    library = os.path.join(c.dir, "other_system.so")
-    if not os.path.exists(library):
-        os.makedirs(c.dir, exist_ok=True)
-        run("cc", "-shared", "-fPIC", "-o", library,
-            os.path.join(REPOSITORY, "tests", "cluster", "support", "other_system.c"))
-    variables = {"PAXFS_TEST_" + name.upper(): str(value) for name, value in settings.items()}
-    return dict(os.environ, LD_PRELOAD=library, **variables)
 
 
 def up(c, env):

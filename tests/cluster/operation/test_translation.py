@@ -3,9 +3,9 @@ import contextlib, ctypes, json, os, re, select
 
 from cloud import Cloud
 from harness import BIN, check, run, wait_until
+from host_clusters import await_fine, host_test, root_of
 from hosts import joining_lines
-from test_compat import FOURTEENTH, released_programs
-from test_moving import await_fine, host_test, root_of
+from releases import FOURTEENTH, released_programs
 
 PUBLIC = ["192.0.2.%d:7600" % k for k in (1, 2, 3)]
 

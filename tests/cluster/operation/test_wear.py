@@ -2,16 +2,12 @@
 import mmap, os, re, sqlite3, time
 
 from harness import PAXFS, check, note, now, run, test, wait_until
-from test_notify import MODIFY, Watch, await_active, notify
-from test_watch import Watcher
+from inotify import MODIFY, Watch, await_active, notify
+from reports import metric
+from watch_command import Watcher
 
 WAIT_S, PAUSE_S, BATCH, REPORTS_PER_S = 9.5, 1.4, 64, 2
 HOSTS = 1, 2, 3
-
-
-def metric(c, k, name):
-    with open(c.mnt(k, ".paxfs", "metrics")) as f:
-        return int(re.search(r"^paxfs_%s (\d+)" % name, f.read(), re.M)[1])
 
 
 def transactions_during(c, step, count, per_second):

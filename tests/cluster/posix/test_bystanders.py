@@ -8,9 +8,10 @@ import contextlib, errno, fcntl, json, mmap, os, signal, threading, time
 import outages
 from failovers import scene
 from file_changes import PAGE, libc, map_page, munmap, open_locked, read, store, write
+from files import error_of
 from harness import PAXFS, check, note, run, test, wait_until
+from quota_commands import listed, quota
 from services import Services
-from test_quotas import error_of, listed, quota
 
 QUOTA_BYTES = 64 << 10
 write_errors = []

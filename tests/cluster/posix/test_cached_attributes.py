@@ -1,37 +1,19 @@
 """The calls in which the kernel uses its cached size, mode or times, after another host has changed them.
 
 docs/EXCEPTIONS.md lists those that can act on an old value. They must be exact after an fstat."""
-import errno, fcntl, mmap, os, resource, signal, struct, termios
+import errno, fcntl, mmap, os, resource, signal, struct
 
+from cached_files import MORE, NEW, OLD, Files, grow, readable
+from files import PAGE, as_user, mode_of, read
 from harness import check, test
 from io_ways import DESCRIPTORS, Buffer, Interfaces, open_as
-from test_posix import as_user, fresh, mode_of, read, write
 
-PAGE = mmap.PAGESIZE
-OLD, MORE, NEW = b"o" * 2 * PAGE, b"m" * PAGE, b"n" * PAGE
 USER = 1000
-
-
-def grow(path):
-    write(path, MORE, os.O_APPEND)
-    return OLD + MORE
 
 
 def shrink(path):
     os.truncate(path, PAGE)
     return OLD[:PAGE]
-
-
-class Files:
-    def __init__(self, c, name):
-        (self.here, self.there), self.count = fresh(c, name), 0
-
-    def open(self, kind):
-        """A descriptor on one host, and the file's path on another."""
-        self.count += 1
-        path = "%s/%d" % (self.there, self.count)
-        write(path, OLD)
-        return open_as(kind, "%s/%d" % (self.here, self.count)), path
 
 
 @test(shared=True)
@@ -87,10 +69,6 @@ def copied(fd, path):
         size = os.copy_file_range(fd, target.fileno(), 4 * PAGE, 0, 0)
     check(read(path + ".copy") == read(path)[:size], "the copy has wrong contents")
     return size
-
-
-def readable(fd, _):
-    return struct.unpack("i", fcntl.ioctl(fd, termios.FIONREAD, bytes(4)))[0]
 
 
 def locked_from(fd, path):

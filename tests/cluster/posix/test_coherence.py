@@ -1,35 +1,12 @@
 """Reads return what was written, through the page cache and with the mount option cache=none."""
-import ctypes, errno, mmap, os, signal, subprocess
+import errno, mmap, os, signal, subprocess
 
 import harness, memory
-from harness import MOUNT, check, note, run, skip, test, wait_until
+from files import PAGE, read
+from harness import MOUNT, check, note, run, test, wait_until
+from kernels import kernel, require_cache_none
+from page_cache import cached_pages, write
 from ring import Ring
-from test_posix import kernel
-
-PAGE = mmap.PAGESIZE
-
-
-def require_cache_none():
-    if kernel() < (6, 6):
-        skip("cache=none needs Linux 6.6")
-
-
-def write(path, data):
-    with open(path, "wb") as f:
-        f.write(data)
-
-
-def read(path):
-    with open(path, "rb") as f:
-        return f.read()
-
-
-def cached_pages(fd, size=0):
-    """By cachestat(2), because mapping a direct descriptor for mincore(2) would drop them. @size 0: the whole file."""
-    span, counts = (ctypes.c_uint64 * 2)(0, size), (ctypes.c_uint64 * 5)()
-    if ctypes.CDLL(None).syscall(451, fd, span, counts, 0) < 0:
-        skip("cachestat needs Linux 6.5")
-    return counts[0]
 
 
 def coherence(c, reader, seconds, *words):

@@ -1,36 +1,11 @@
 """Filesystem features that container runtimes need for volumes and image layers."""
-import contextlib, ctypes, errno, os, stat, struct, subprocess, tempfile, time
+import contextlib, errno, os, stat, struct, tempfile, time
 
+from files import as_user, errno_of, fresh, mode_of, read, write
 from harness import check, run, skip, test, wait_until
-from test_posix import as_user, errno_of, fresh, kernel, libc, mode_of, read, write
-
-OPEN_TREE, MOVE_MOUNT, MOUNT_SETATTR = 428, 429, 442 # system call numbers
-AT_FDCWD, AT_EMPTY_PATH, OPEN_TREE_CLONE, MOVE_MOUNT_F_EMPTY_PATH, MOUNT_ATTR_IDMAP = -100, 0x1000, 1, 4, 0x100000
-FIRST = 100000 # the host user ID that corresponds to root in an ID-mapped volume
-
-
-def syscall(number, *arguments):
-    result = libc.syscall(*[ctypes.c_long(a) if isinstance(a, int) else a for a in (number,) + arguments])
-    if result < 0:
-        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
-    return result
-
-
-@contextlib.contextmanager
-def mapped_namespace():
-    """A descriptor of a user namespace whose ids begin at FIRST."""
-    keeper = subprocess.Popen(["unshare", "-U", "sleep", "1000"])
-    own = os.readlink("/proc/self/ns/user")
-    try:
-        wait_until(lambda: os.readlink("/proc/%d/ns/user" % keeper.pid) != own, 10, "a user namespace")
-        for name in ("uid_map", "gid_map"):
-            with open("/proc/%d/%s" % (keeper.pid, name), "w") as f:
-                f.write("0 %d 65536" % FIRST)
-        with open("/proc/%d/ns/user" % keeper.pid) as namespace:
-            yield namespace.fileno()
-    finally:
-        keeper.kill()
-        keeper.wait()
+from kernels import kernel
+from user_namespaces import (AT_EMPTY_PATH, AT_FDCWD, FIRST, MOUNT_ATTR_IDMAP, MOUNT_SETATTR, MOVE_MOUNT,
+                             MOVE_MOUNT_F_EMPTY_PATH, OPEN_TREE, OPEN_TREE_CLONE, mapped_namespace, syscall)
 
 
 @contextlib.contextmanager

@@ -2,9 +2,9 @@
 import errno, fcntl, os, random, subprocess
 
 import harness, memory
+from files import errno_of, write
 from harness import PAXFS, check, note, run, test, wait_until
 from ring import Ring
-from test_posix import errno_of, write
 
 MIB = 1 << 20
 

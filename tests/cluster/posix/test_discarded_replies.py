@@ -5,9 +5,9 @@ import contextlib, mmap, operator, os, signal, threading, types
 from concurrent.futures import ThreadPoolExecutor
 
 import outages
+from cached_files import OLD, Files, grow, readable
+from files import PAGE, write
 from harness import check, test, wait_until
-from test_cached_attributes import OLD, PAGE, Files, grow, readable
-from test_posix import write
 
 
 def check_size(fd, size, case):

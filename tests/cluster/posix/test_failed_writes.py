@@ -2,11 +2,12 @@
 import errno, fcntl, functools, glob, os, resource, signal, subprocess
 
 import ring
+from files import errno_of, fresh, read, write
 from harness import PAXFS, check, run, skip, test, wait_until
 from io_ways import DESCRIPTORS, INVALID_ADDRESS, Buffer, Interfaces, call, libc, open_as
-from test_posix import errno_of, fresh, kernel, read, write
-from test_rights import contained
+from kernels import kernel
 from unconfirmed import Call, cut_off_during
+from user_namespaces import contained
 
 OLD, APPENDED = b"o" * 4096, b"a" * 8192
 SIZE = 1 << 17

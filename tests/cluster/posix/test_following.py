@@ -1,14 +1,9 @@
 """One process reads a file through an open descriptor while the file is written and other processes access
 it."""
-import mmap
-import os
-import signal
-import threading
-import time
+import mmap, os, signal, threading, time
 
 from harness import check, check_in_time, note, now, run, skip, test, wait_until
-from test_coherence import require_cache_none
-from test_posix import kernel
+from kernels import kernel, require_cache_none
 
 RECORD = 10 # bytes; does not divide the page size
 

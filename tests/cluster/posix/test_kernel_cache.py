@@ -1,10 +1,8 @@
 """Permission checks for which the kernel does not refresh its cached attributes."""
-import errno
-import os
-import time
+import errno, os, time
 
+from files import as_user
 from harness import check, test
-from test_posix import as_user
 
 USER = 1000
 

@@ -1,26 +1,9 @@
 """Locks between hosts: processes on different mounts, and daemons that hang."""
-import errno, fcntl, json, os, signal, sqlite3, struct, subprocess, sys
+import errno, fcntl, os, signal, sqlite3, struct, subprocess
 
 from harness import PAXFS, check, note, now, run, test, wait_end, wait_until
+from lock_users import COUNTER, locks, place, python
 from services import Services
-
-# Adds 1 to the number in a file, again and again, each time under a lock. The descriptor stays open.
-COUNTER = """
-import fcntl, os, struct, sys
-fd, way, times = os.open(sys.argv[1], os.O_RDWR), sys.argv[2], int(sys.argv[3])
-def lock(kind):
-    if way == "flock":
-        fcntl.flock(fd, kind)
-    elif way == "fcntl":
-        fcntl.lockf(fd, kind)
-    else: # F_OFD_SETLKW
-        fcntl.fcntl(fd, 38, struct.pack("hhqqi4x", 2 if kind == fcntl.LOCK_UN else 1, 0, 0, 0, 0))
-for _ in range(times):
-    lock(fcntl.LOCK_EX)
-    n = int(os.pread(fd, 20, 0))
-    os.pwrite(fd, b"%d" % (n + 1), 0)
-    lock(fcntl.LOCK_UN)
-"""
 
 # Takes a flock, says so, and does what it is told by lines: write (says what became of it) or end.
 HOLDER = """
@@ -37,11 +20,6 @@ for line in sys.stdin:
 """
 
 
-def python(program, *arguments, **options):
-    return subprocess.Popen([sys.executable, "-S", "-c", program] + [str(a) for a in arguments],
-                            text=True, **options)
-
-
 def holder(path, text):
     return python(HOLDER, path, text, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
 
@@ -50,16 +28,6 @@ def tell(process, line):
     process.stdin.write(line + "\n")
     process.stdin.flush()
     return process.stdout.readline().strip()
-
-
-def place(c, name, by=1):
-    """A new empty file, as path(host). @by has its directory for itself so far, and may work ahead there."""
-    c.await_ahead(by)
-    os.mkdir(c.mnt(by, name + ".d"))
-    for other in "abcd":
-        open(c.mnt(by, name + ".d", other), "w").close()
-    open(c.mnt(by, name + ".d", name), "w").close()
-    return lambda k: c.mnt(k, name + ".d", name)
 
 
 @test(shared=True)
@@ -151,11 +119,6 @@ def the_fencing_token_of_a_lock_grows_with_each_grant(c):
             token = int(os.getxattr(f.fileno(), "paxfs.lock_slot"))
             check(last < token < 1 << 62, "%d after %d" % (token, last))
             last = token
-
-
-def locks(c, k, state):
-    answer = json.loads(run(PAXFS, "locks", "--state", c.state(k), "--json").output)
-    return [l for l in answer["locks"] if l["state"] == state]
 
 
 @test(shared=True)

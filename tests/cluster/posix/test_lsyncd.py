@@ -6,8 +6,9 @@ import contextlib, os, random, signal, stat, time
 
 import harness, seeds
 from harness import Failed, check, note, now, run, test, wait_until
+from inotify import await_active, notify
+from kernels import need_resend
 from random_trees import AT_FDCWD, LIBC, RENAME_EXCHANGE, Changer, check_call
-from test_notify import await_active, need_resend, notify
 from trees import describe, differences
 from watchers import Lsyncd
 

@@ -2,9 +2,9 @@
 import contextlib, ctypes, mmap, os, re, subprocess
 
 import memory
+from files import PAGE, read
 from harness import check, note, skip, wait_until
-from test_coherence import PAGE, read
-from test_posix import kernel
+from kernels import kernel
 
 MIB = 1 << 20
 SIZE = 8 * MIB

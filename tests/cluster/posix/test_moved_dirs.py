@@ -1,16 +1,17 @@
 """A directory that another host renames stays the same directory on this host.
 
 Node 1 uses the directory and node 2 renames it, within its parent or into another directory."""
-import concurrent.futures, contextlib, ctypes, errno, fcntl, mmap, os, select, struct, subprocess, sys, threading
+import concurrent.futures, contextlib, errno, fcntl, os, struct, subprocess, sys, threading
 
 import harness
+from cached_files import inode_locked, opened
+from files import errno_of, fresh, libc, read, write
 from harness import check, skip, test, wait_until
-from test_compat import PREVIOUS, Installation, released_programs
-from test_posix import errno_of, fresh, kernel, libc, read, write
+from kernels import kernel
+from releases import PREVIOUS, Installation, released_programs
 
 NEW_NAMES = ("from/e", "to/d")
 IN_CREATE, IN_ISDIR = 0x100, 0x40000000
-USERFAULTFD_IOC_NEW, UFFDIO_API, UFFDIO_REGISTER, UFFD_API, MODE_MISSING = 0xaa00, 0xc018aa3f, 0xc020aa00, 0xaa, 1
 # Keeps the lock of the directory argv[1], and the filesystem's rename mutex, most of the time.
 RENAMES = """
 import os, sys
@@ -30,15 +31,6 @@ def each_move(c, name):
         for directory in "from/d", "to":
             os.makedirs(os.path.join(there, directory))
         yield here + "/", there + "/", new
-
-
-@contextlib.contextmanager
-def opened(path):
-    fd = os.open(path, os.O_RDONLY)
-    try:
-        yield fd
-    finally:
-        os.close(fd)
 
 
 def is_locked(path):
@@ -167,26 +159,6 @@ def the_former_parent_of_a_directory_is_found_inside_it(c):
                 os.stat(name, dir_fd=alias)
                 unlink(c, mount + "to/d/from/" + name)
             await_freed(c, "the files that were looked up under the alias")
-
-
-@contextlib.contextmanager
-def inode_locked(pool, fd, call=libc.getdents64):
-    """Holds the kernel's lock of @fd, with a listing or another @call that waits for a page of its buffer."""
-    if not os.path.exists("/dev/userfaultfd"):
-        skip("needs /dev/userfaultfd (Linux 6.1)")
-    page = mmap.mmap(-1, mmap.PAGESIZE, mmap.MAP_PRIVATE)
-    address = ctypes.addressof(ctypes.c_char.from_buffer(page))
-    with opened("/dev/userfaultfd") as device:
-        faults = fcntl.ioctl(device, USERFAULTFD_IOC_NEW, os.O_CLOEXEC | os.O_NONBLOCK)
-    try:
-        fcntl.ioctl(faults, UFFDIO_API, struct.pack("3Q", UFFD_API, 0, 0))
-        fcntl.ioctl(faults, UFFDIO_REGISTER, struct.pack("4Q", address, len(page), MODE_MISSING, 0))
-        listing = pool.submit(call, fd, ctypes.c_void_p(address), ctypes.c_size_t(len(page)))
-        wait_until(lambda: select.select([faults], [], [], 0)[0], 10, "the listing waits for its buffer")
-        yield
-    finally:
-        os.close(faults)
-    listing.result()
 
 
 def race(fd, local, remote):

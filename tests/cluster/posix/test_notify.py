@@ -1,114 +1,18 @@
 """`paxfs notify`: node 1 raises inotify events for the changes of node 2.
 
 PAXFS_NOTIFY_KILLS sets the number of kills in the test that kills the daemon and the replayer."""
-import contextlib, ctypes, errno, glob, itertools, json, os, random, re, select, shutil, signal, struct, subprocess
-import threading, time
+import contextlib, ctypes, errno, glob, itertools, os, random, re, select, shutil, signal, subprocess, time
 
-from harness import PAXFS, Failed, check, check_in_time, detach, note, now, run, skip, test, wait_until
-from test_clocks import set_clock, start_with_clock
-from test_incremental import HOT_MIB, outrun_logs, prepare, sizes, write as write_mib
-from test_posix import errno_of, fresh, kernel, libc, read, write
+from clocks import set_clock, start_with_clock
+from files import errno_of, libc, read, write
+from harness import PAXFS, check, check_in_time, detach, note, now, run, skip, test, wait_until
+from inotify import (ATTRIB, CREATE, DELETE_SELF, ISDIR, MODIFY, MOVED_FROM, MOVED_TO, Watch, await_active, drain,
+                     notify, paused_replayer, repeating, state_of, watched_dir)
+from kernels import need_resend
+from transfers import HOT_MIB, outrun_logs, prepare, sizes, write as write_mib
 
-MODIFY, ATTRIB, CREATE, DELETE_SELF, ISDIR = 0x2, 0x4, 0x100, 0x400, 0x40000000
-MOVED_FROM, MOVED_TO, DELETE = 0x40, 0x80, 0x200
-CHANGES = 0xfce # all events except IN_ACCESS, IN_CLOSE_NOWRITE and IN_OPEN
 KILLS = int(os.environ.get("PAXFS_NOTIFY_KILLS", 12))
 RESERVED_MTIME_NS, RESERVED_MODE = 0x7061786673 * 10**9 + 706178667, 0o1052
-
-
-def notify(c, *arguments, **options):
-    return json.loads(run(PAXFS, "notify", *arguments, "--json", "--state", c.state(1), **options).output)
-
-
-def await_active(c, other_than=0):
-    """Returns the process ID of the replayer."""
-    def pid():
-        result = run(PAXFS, "notify", "--json", "--state", c.state(1), expect=None)
-        state = json.loads(result.output) if result.code == 0 else {}
-        return state.get("active") and state["pid"] != other_than and state["pid"]
-    return wait_until(pid, 20, "a replayer is running")
-
-
-def need_resend():
-    """Without it, no watch survives a kill of the daemon."""
-    if kernel() < (6, 9):
-        skip("needs FUSE_NOTIFY_RESEND (Linux 6.9)")
-
-
-def watched_dir(c, name):
-    notify(c, "on")
-    return fresh(c, name)
-
-
-class Watch(contextlib.AbstractContextManager):
-    def __init__(self, path):
-        self.fd, self.events = libc.inotify_init1(os.O_NONBLOCK), []
-        check(libc.inotify_add_watch(self.fd, os.fsencode(path), CHANGES) > 0, "cannot watch " + path)
-
-    def __exit__(self, *_):
-        os.close(self.fd)
-
-    def poll(self):
-        """All events so far, as (mask, name)."""
-        with contextlib.suppress(BlockingIOError):
-            while data := os.read(self.fd, 65536):
-                while data:
-                    _, mask, _, size = struct.unpack_from("iIII", data)
-                    self.events.append((mask, os.fsdecode(data[16:16 + size].rstrip(b"\0"))))
-                    data = data[16 + size:]
-        return self.events
-
-    def expect(self, *events):
-        """Waits for @events. Returns and forgets all events so far."""
-        with contextlib.suppress(Failed):
-            wait_until(lambda: set(events) <= set(self.poll()), 30, "")
-        seen, self.events = self.events, []
-        check(set(events) <= set(seen), "missing %s in %s" % (sorted(set(events) - set(seen))[:9], seen[:30]))
-        return seen
-
-
-def drain(c, *watches):
-    """Waits until the changes of node 2 are replayed. Returns and forgets the events of the first watch."""
-    name = "barrier%d" % random.getrandbits(60)
-    with Watch(c.mnt(1)) as root:
-        os.mkfifo(c.mnt(2, name))
-        root.expect((CREATE, name))
-    wait_until(lambda: notify(c)["queued"] == 0, 30, "the queue is empty")
-    return [watch.expect() for watch in watches][0]
-
-
-@contextlib.contextmanager
-def paused_replayer(c):
-    pid = await_active(c)
-    os.kill(pid, signal.SIGSTOP)
-    try:
-        yield pid
-    finally:
-        with contextlib.suppress(ProcessLookupError):
-            os.kill(pid, signal.SIGCONT)
-
-
-@contextlib.contextmanager
-def repeating(*bodies):
-    """Calls each body with 0, 1, 2 and so on, on a thread of its own."""
-    stop, failures = threading.Event(), []
-
-    def repeat(body):
-        try:
-            for i in itertools.takewhile(lambda _: not stop.is_set(), itertools.count()):
-                body(i)
-        except Exception as e:
-            failures.append(e)
-    threads = [threading.Thread(target=repeat, args=(body,)) for body in bodies]
-    for thread in threads:
-        thread.start()
-    try:
-        yield
-    finally:
-        stop.set()
-        for thread in threads:
-            thread.join()
-    check(not failures, repr(failures))
 
 
 @test(shared=True)
@@ -404,14 +308,6 @@ def the_status_reports_events_that_have_waited_for_a_minute(c):
     check("no inotify events have been raised" in text and "paxfs notify" in remedy, text)
     notify(c, "off")
     check(not reasons(), "the report remains")
-
-
-def state_of(directory, names):
-    """The directory's entries, and the last slot that changed it and each of @names. The store's digest
-    would not do: it includes the sessions, which `paxfs verify` and a restart change."""
-    paths = {name: os.path.join(directory, name) for name in names}
-    return (sorted(os.listdir(directory)), os.getxattr(directory, "paxfs.slot"),
-            {name: (os.getxattr(path, "paxfs.slot"), os.stat(path).st_mtime_ns) for name, path in paths.items()})
 
 
 @test(limit=120 + 3 * KILLS)

@@ -1,18 +1,18 @@
 """`paxfs notify`: the events that node 1 raises for the removals and renames of node 2.
 
 PAXFS_SEED=N reproduces the random changes, and PAXFS_NOTIFY_ROUNDS sets their amount."""
-import concurrent.futures, contextlib, ctypes, errno, itertools, os, random, resource, select, shutil, signal
-import struct, subprocess, time
+import concurrent.futures, contextlib, ctypes, errno, itertools, os, random, resource, select, shutil, signal, struct
+import subprocess, time
 
 import seeds
+from cached_files import Stalls, allow_stalls, inode_locked, is_unlinked, opened
+from files import errno_of, libc, read, write
 from harness import BIN, PAXFS, Failed, check, detach, note, run, test, wait_until
-from test_compat import NINTH, Installation, released_programs
-from test_incremental import HOT_MIB, outrun_logs, prepare, sizes, write as write_mib
-from test_moved_dirs import inode_locked, opened
-from test_notify import (ATTRIB, CREATE, DELETE, DELETE_SELF, ISDIR, MODIFY, MOVED_FROM, MOVED_TO, Watch, await_active,
-                         drain, need_resend, notify, paused_replayer, repeating, state_of, watched_dir)
-from test_posix import errno_of, kernel, libc, read, write
-from test_stalled_files import Stalls, allow_stalls, is_unlinked
+from inotify import (ATTRIB, CREATE, DELETE, DELETE_SELF, ISDIR, MODIFY, MOVED_FROM, MOVED_TO, Watch, await_active,
+                     drain, notify, paused_replayer, repeating, state_of, watched_dir)
+from kernels import kernel, need_resend
+from releases import NINTH, Installation, released_programs
+from transfers import HOT_MIB, outrun_logs, prepare, sizes, write as write_mib
 
 ARRIVAL, REMOVAL, OVERFLOW, ONLYDIR = CREATE | MOVED_TO, DELETE | MOVED_FROM, 0x4000, 0x1000000
 ROUNDS = int(os.environ.get("PAXFS_NOTIFY_ROUNDS", 8))

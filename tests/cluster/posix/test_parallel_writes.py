@@ -3,9 +3,10 @@ results that they have alone."""
 import concurrent.futures, errno, fcntl, functools, os, subprocess, sys
 
 import outages, ring
+from files import fresh, read, write
 from harness import MOUNT, PAXFS, check, run, skip, test, wait_end, wait_until
 from io_ways import Buffer, Interfaces, call, libc, open_as
-from test_posix import fresh, kernel, read, write
+from kernels import kernel
 from unconfirmed import Call, cut_off_during, start
 
 MIB, BLOCK, WRITERS = 1 << 20, 4096, 16

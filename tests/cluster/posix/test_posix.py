@@ -1,55 +1,9 @@
 """What docs/POSIX.md promises, through real kernels: one thing done on one host, looked at from another."""
 import ctypes, errno, fcntl, mmap, os, shutil, socket, stat, struct, subprocess, time
+
+from files import ACL_ACCESS, ACL_DEFAULT, as_user, errno_of, fresh, libc, mode_of, read, write
 from harness import check, run, skip, test, wait_until
-
-ACL_ACCESS, ACL_DEFAULT = "system.posix_acl_access", "system.posix_acl_default"
-libc = ctypes.CDLL(None, use_errno=True)
-
-
-def fresh(c, name):
-    """A new directory, as node 1 and node 2 see it."""
-    os.mkdir(c.mnt(1, name))
-    os.chmod(c.mnt(1, name), 0o777)
-    return c.mnt(1, name), c.mnt(2, name)
-
-
-def errno_of(call, *arguments, **options):
-    """0, or the errno it failed with."""
-    try:
-        call(*arguments, **options)
-        return 0
-    except OSError as e:
-        return e.errno
-
-
-def as_user(uid, directory, call, groups=()):
-    """The errno (0: none) of a call by another user, in a process of its own. It works in @directory,
-    whose path only root may walk."""
-    pid = os.fork()
-    if pid == 0:
-        os.chdir(directory)
-        os.setgroups(groups)
-        os.setgid(uid)
-        os.setuid(uid)
-        os._exit(errno_of(call))
-    return os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1])
-
-
-def write(path, data, flags=0, mode=0o644):
-    fd = os.open(path, os.O_WRONLY | os.O_CREAT | flags, mode)
-    try:
-        return os.write(fd, data)
-    finally:
-        os.close(fd)
-
-
-def read(path):
-    with open(path, "rb") as f:
-        return f.read()
-
-
-def mode_of(path):
-    return stat.S_IMODE(os.lstat(path).st_mode)
+from kernels import kernel
 
 
 # ---- ACLs
@@ -121,10 +75,6 @@ def tar_and_rsync_keep_acls(c):
 
 def has_tmpfile(directory):
     return errno_of(lambda: os.close(os.open(directory, os.O_TMPFILE | os.O_RDWR))) != errno.EOPNOTSUPP
-
-
-def kernel():
-    return tuple(int(n) for n in os.uname().release.split(".")[:2])
 
 
 @test(shared=True)

@@ -3,7 +3,8 @@ import ctypes, errno, os, shutil, signal, sqlite3, sys, tempfile
 
 import harness, memory
 from harness import check, note, now, run, skip
-from test_tools import GIT, check_same, make_tree, scratch
+from lock_users import DIES
+from tool_trees import GIT, check_same, make_tree, scratch
 
 
 def needs(*programs):
@@ -224,16 +225,6 @@ def a_tree_of_thousands_of_small_files_is_made_found_and_removed(c):
     check(found == packages * 10, "grep on n2 finds %d files" % found)
     run("rm", "-r", c.mnt(3, "modules"), timeout=300)
     check(not os.path.exists(c.mnt(1, "modules")), "something is left")
-
-
-DIES = """
-import os, resource, signal, sys
-os.chdir(sys.argv[1])
-resource.setrlimit(resource.RLIMIT_CORE, (resource.RLIM_INFINITY,) * 2)
-with open(sys.argv[2], "rb") as f:
-    kept = f.read()
-os.kill(os.getpid(), signal.SIGSEGV)
-"""
 
 
 @memory.test()

@@ -2,9 +2,10 @@
 import collections, concurrent.futures, mmap, os, subprocess
 
 import light_member, outages
+from files import read
 from harness import PAXFS, check, note, now, run, skip, test, wait_until
-from test_coherence import cached_pages, read, write
-from test_posix import kernel
+from kernels import kernel
+from page_cache import cached_pages, write
 
 LINES = [b"short\n", b"a much longer line than that\n", b"a middle one\n"]
 WRITER = 'while :; do for line; do printf %s "$line" >"$0"; done; done'

@@ -1,35 +1,14 @@
 """Callers whose credentials the daemon cannot read in the usual way, and attributes that another host has changed."""
-import contextlib, ctypes, errno, fcntl, os, signal, struct, subprocess, threading
+import ctypes, errno, fcntl, os, signal, struct, subprocess, threading
 
-from harness import PAXFS, check, test
-from test_containers import AT_EMPTY_PATH, AT_FDCWD, FIRST, MOUNT_ATTR_IDMAP, MOUNT_SETATTR, OPEN_TREE, \
-    OPEN_TREE_CLONE, mapped_namespace, syscall
-from test_posix import ACL_ACCESS, as_user, errno_of, fresh, kernel, mode_of, write
+from files import ACL_ACCESS, as_user, errno_of, fresh, mode_of, write
+from harness import check, test
+from kernels import kernel
+from user_namespaces import (AT_EMPTY_PATH, AT_FDCWD, FIRST, MOUNT_ATTR_IDMAP, MOUNT_SETATTR, OPEN_TREE,
+                             OPEN_TREE_CLONE, contained, mapped_namespace, syscall)
 
 USER, GROUP = 1000, 2000
 MDB_NOSUBDIR = 0x4000
-
-# The first process of a pid namespace, with its own /proc. Its other mounts propagate to the test.
-CONTAINER = """
-mount --make-private /proc && mount -t proc proc /proc || exit
-"$0" dev up 2 --base "$2" --dir "$1" >&2 && echo up && read -r line
-"$0" dev down --dir "$1" >&2
-"""
-
-
-@contextlib.contextmanager
-def contained(c):
-    """Runs the daemons in a pid namespace, where every process of the test has pid 0."""
-    os.makedirs(c.dir, exist_ok=True)
-    subprocess.run(["mount", "--bind", "--make-shared", c.dir, c.dir], check=True)
-    try:
-        with subprocess.Popen(["unshare", "--pid", "--kill-child", "--mount", "--propagation", "unchanged",
-                               "sh", "-c", CONTAINER, PAXFS, c.dir, str(c.port)],
-                              stdin=subprocess.PIPE, stdout=subprocess.PIPE) as container:
-            check(container.stdout.readline() == b"up\n", "the cluster did not start")
-            yield
-    finally:
-        subprocess.run(["umount", "-l", c.dir], check=True)
 
 
 def check_lmdb_is_for_one_host(c, name, flags):

@@ -2,9 +2,9 @@
 import ctypes, os, struct
 
 import memory
+from files import errno_of, write
 from harness import check, test
 from io_ways import Buffer, Interfaces, checked, libc, open_as
-from test_posix import errno_of, write
 
 CAP_CHOWN, CAP_FOWNER, CAP_FSETID = 0, 3, 4
 CAPABILITY_VERSION_3, PR_SET_KEEPCAPS, CLONE_NEWUSER = 0x20080522, 8, 0x10000000

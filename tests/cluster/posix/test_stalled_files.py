@@ -1,46 +1,10 @@
 """A notification that the kernel blocks for one file or directory delays no other one."""
-import mmap, os, signal, tempfile
-from concurrent.futures import ThreadPoolExecutor
+import mmap, os, signal
 
-from harness import REPOSITORY, check, run, test, wait_until
-from test_incremental import HOT_MIB, await_patch, outrun_logs, prepare, write
-from test_posix import kernel
-
-
-def allow_stalls(c):
-    os.makedirs(c.dir, exist_ok=True)
-    library = os.path.join(c.dir, "stalled_notifications.so")
-    run("cc", "-shared", "-fPIC", "-o", library,
-        os.path.join(REPOSITORY, "tests/cluster/support/stalled_notifications.c"))
-    c.environment = lambda: dict(os.environ, LD_PRELOAD=library, STALLS=os.path.join(c.dir, "stalls"))
-    return c
-
-
-class Stalls:
-    """Blocks the notifications for @paths. The calls of start() may wait for the end of the block."""
-
-    def __init__(self, c, paths):
-        self.dir = os.path.join(c.dir, "stalls")
-        self.flags = [os.path.join(self.dir, str(os.stat(path).st_ino)) for path in paths]
-        self.threads = ThreadPoolExecutor(len(paths) + 1)
-        self.start = self.threads.submit
-
-    def __enter__(self):
-        for flag in self.flags:
-            os.makedirs(flag)
-        return self
-
-    def __exit__(self, *_):
-        os.rename(self.dir, tempfile.mkdtemp(dir=os.path.dirname(self.dir)))
-        self.threads.shutdown()
-
-    def await_all(self):
-        wait_until(lambda: all(os.listdir(flag) for flag in self.flags), 10, "each inode's notification has begun")
-
-    def complete(self, function, *arguments):
-        call = self.start(function, *arguments)
-        wait_until(call.done, 10, "%s of another file returns" % function.__name__)
-        return call.result()
+from cached_files import Stalls, allow_stalls, is_unlinked
+from harness import check, test, wait_until
+from kernels import kernel
+from transfers import HOT_MIB, await_patch, outrun_logs, prepare, write
 
 
 def put(path, data):
@@ -96,11 +60,6 @@ def a_hundred_writes_wait_for_their_drops_and_survive_a_crash(c):
     check(all(call.result() == 1 for call in writes), "a write was short")
     contents = {os.pread(fd, 10, 0) for fd in readers}
     check(contents == {b"old+"}, "the files contain %r" % contents)
-
-
-def is_unlinked(fd):
-    """Whether the kernel has dropped the dentry. This sends no request."""
-    return os.readlink("/proc/self/fd/%d" % fd).endswith(" (deleted)")
 
 
 @test(up=False)

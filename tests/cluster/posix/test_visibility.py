@@ -1,6 +1,7 @@
 """A change that completed on one mount is there for the next operation on every other, each time."""
 import errno, mmap, os
 
+from files import read
 from harness import check, note, now, test
 
 ROUNDS = 1000
@@ -23,11 +24,6 @@ def each_round(c, change, look):
     seen = 2 * ROUNDS - len(stale)
     note("%d of %d, %.0f rounds/s" % (seen, 2 * ROUNDS, ROUNDS / (now() - began)))
     check(not stale, "%d stale looks, the first: %s" % (len(stale), stale[:3]))
-
-
-def read(path):
-    with open(path, "rb") as f:
-        return f.read()
 
 
 def directory(c, name):

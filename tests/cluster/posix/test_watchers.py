@@ -5,7 +5,7 @@ import contextlib, itertools, os, time
 
 import watchers
 from harness import Failed, check, run, test, wait_until
-from test_notify import await_active, notify
+from inotify import await_active, notify
 from trees import write
 from watchers import CHANGED, CREATED, REMOVED
 

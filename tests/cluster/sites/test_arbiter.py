@@ -2,38 +2,14 @@
 import errno, os, shutil, signal, subprocess, time
 
 import harness, memory
+from arbiters import (SMALL_DISK, W, await_standby, begin, begin_with_different_stores, check_blocks, destroy,
+                      make_outdated, recover, write_blocks)
+from corruption import LINES, codes, environment, flip_all, read_or_error, write_file
+from files import MIB
 from harness import PAXFS, check, note, run, test, wait_until
-from test_compat import finish, level, next_programs, released_programs
-from test_integrity import LINES, STORE_EDIT, codes, environment, flip_all, read_or_error, write_file
-from test_operator import doctor
+from releases import finish, level, next_programs, released_programs
+from reports import doctor
 from writers import Load
-
-MIB = 1 << 20
-W = 3                  # the arbiter
-SMALL_DISK = 256 * MIB # its log is then limited to 16 MiB
-BLOCK = os.urandom(MIB)
-
-
-def begin(c, small_disk=False):
-    """Returns the data hosts A, which leads, and B."""
-    if small_disk:
-        c.give_disk(W, SMALL_DISK)
-    a = c.with_arbiter().up().leader()
-    await_standby(c, a)
-    wait_until(lambda: c.status(W)["arbiter"], 10, "the arbiter knows of its promotion")
-    return a, 3 - a
-
-
-def await_standby(c, k):
-    def is_ready():
-        status = c.status(k)
-        return status and status["health"] == "fine" and not status["arbiter"]["voting"]
-    wait_until(is_ready, 30, "n%d is fine, and the arbiter is on standby" % k)
-
-
-def destroy(c, k):
-    c.kill(k)
-    shutil.rmtree(c.state(k))
 
 
 def start_without_waiting(c, k):
@@ -41,17 +17,6 @@ def start_without_waiting(c, k):
     starting = subprocess.Popen([PAXFS, "dev", "start", "n%d" % k, "--dir", c.dir], stdout=subprocess.DEVNULL)
     wait_until(lambda: c.status(k), 10, "the daemon of n%d runs" % k)
     return starting
-
-
-def write_blocks(c, k, name, count):
-    with open(c.mnt(k, name), "wb", buffering=0) as f:
-        for _ in range(count):
-            f.write(BLOCK)
-        os.fsync(f.fileno())
-
-
-def check_blocks(c, k, name, count):
-    check(read_or_error(c.mnt(k, name)) == BLOCK * count, "%s has other data on n%d" % (name, k))
 
 
 def disk_used(c):
@@ -63,22 +28,10 @@ def bytes_read(c, k):
         return int(f.readline().split()[1])
 
 
-def make_outdated(c, a, b):
-    write_blocks(c, a, "old", 1)
-    c.stop(a)
-    write_blocks(c, b, "new", 80)
-    wait_until(lambda: "one_copy" in codes(c, b), 10, "the status reports one copy")
-
-
 def check_nobody_leads(c):
     for _ in range(10):
         time.sleep(0.25)
         check(not any((c.status(k) or {}).get("serving") for k in c.running()), "an outdated host serves its files")
-
-
-def recover(c, k):
-    run(PAXFS, "recover", "--force-new-cluster", "--state", c.state(k))
-    c.start(k)
 
 
 @test(up=False)
@@ -274,17 +227,6 @@ def an_arbiter_gets_a_new_address(c):
     await_standby(c, a)
     c.kill(a)
     write_blocks(c, b, "file", 1)
-
-
-def begin_with_different_stores(c):
-    a, b = begin(c)
-    write_file(c, LINES)
-    c.stop(b)
-    run(STORE_EDIT, c.state(b))
-    c.start(b)
-    wait_until(lambda: c.dev("verify", expect=None) and all("digest_differs" in codes(c, k) for k in (a, b)), 20,
-               "both hosts report the difference")
-    return a, b
 
 
 @test(up=False, verify=False)

@@ -1,76 +1,15 @@
 """`paxfs backup init`, `run`, `list`, `prune` and `record`, and the age of the last good backup."""
-import fcntl, glob, itertools, json, os, shlex, shutil, tempfile, time
+import fcntl, itertools, os, shutil, time
 
 import harness
+from backup_directories import Directory, flip
+from backups import Restored, check_says, tree_of
+from clocks import HOUR, set_clock, start_with_clock
+from files import MIB
 from harness import PAXFS, REPOSITORY, check, run, test, wait_until
+from releases import SIXTH, level, released_programs
+from reports import ask
 from snapshots import snapshot, snapshot_names
-from test_backup import MIB, Restored, tree_of
-from test_clocks import HOUR, set_clock, start_with_clock
-from test_compat import SIXTH, level, released_programs
-from test_metrics import ask
-from test_snapshot_backup import check_says
-
-SETTINGS = {"paxfs-backups", "paxfs-backups.list", "paxfs-backups.lock"}
-
-
-class Directory:
-    """A backup directory of node 1."""
-
-    def __init__(self, c, *settings, name="backups", program=PAXFS):
-        self.c, self.path, self.program = c, os.path.join(c.dir, name), program
-        self.command("init", "--state", c.state(1), *settings)
-
-    def command(self, verb, *arguments, **options):
-        return run(self.program, "backup", verb, self.path, *arguments, **options)
-
-    def back_up(self, *arguments, size=5000, **options):
-        """First changes a file."""
-        with open(self.c.mnt(1, "changing"), "wb") as f:
-            f.write(os.urandom(size))
-        return self.command("run", *arguments, **options)
-
-    def files(self, prefix=""):
-        return sorted(glob.glob("%s/%s*.pax" % (self.path, prefix)))
-
-    def listed(self):
-        result = self.command("list", "--json", expect=None)
-        found = json.loads(result.output)
-        is_lost = any(b["kept"] and b["state"] != "good" for b in found["backups"])
-        check((result.code, found["restorable"]) == ((2, False) if is_lost else (0, True)), result)
-        return found["backups"]
-
-    def check_states(self, wanted):
-        found = " ".join(b["state"] for b in self.listed())
-        check(found == wanted, "the backups are %s, not %s" % (found, wanted))
-
-    def check_has(self, wanted):
-        """@wanted: CHAIN.INDEX of each file."""
-        found = " ".join("%d.%d" % tuple(map(int, os.path.basename(f).split("-")[:2])) for f in self.files())
-        check(found == wanted, "the backups are %s, not %s" % (found, wanted))
-
-    def check_current(self):
-        chain = self.files(os.path.basename(self.files()[-1])[:6])
-        with tempfile.TemporaryDirectory(dir=self.c.dir) as to:
-            run(PAXFS, "backup", "extract", *chain, "/", "--to", to)
-            check(tree_of(to) == tree_of(self.c.mnt(1)), "the newest backup differs from the files")
-
-    def check_clean(self):
-        left = {name for name in os.listdir(self.path) if not name.endswith(".pax")} - SETTINGS
-        snapshots = snapshot_names(self.c, 1)
-        check(not left and len(snapshots) == 1, "left behind: %s, %s" % (left, snapshots))
-
-
-def follow_advice(result, word, **options):
-    """Runs the command that @result advises and that contains @word, as it is printed."""
-    commands = [line.partition(": paxfs ")[2] for line in result.output.splitlines()]
-    found = [command for command in commands if word in command]
-    check(len(found) == 1, "no advice with '%s': %s" % (word, result))
-    return run(PAXFS, *shlex.split(found[0]), **options)
-
-
-def flip(path, offset):
-    with open(path, "r+b") as f:
-        os.pwrite(f.fileno(), bytes([os.pread(f.fileno(), 1, offset)[0] ^ 1]), offset)
 
 
 @test()

@@ -1,58 +1,12 @@
 """Backup directories with a full cluster, a full backup disk, and backups that get lost."""
-import errno, itertools, os, shutil
+import itertools, os, shutil
 
+from backup_directories import (NO_TMPDIR, Directory, await_report, fill, fill_bytes, fill_inodes, flip, follow_advice,
+                                mount_disk)
+from backups import check_says, tree_of
+from files import MIB
 from harness import PAXFS, check, run, test, wait_until
 from snapshots import snapshot_json, snapshot_names
-from test_backup import MIB, tree_of
-from test_backup_directory import Directory, flip, follow_advice
-from test_snapshot_backup import check_says
-
-NO_TMPDIR = dict(os.environ, TMPDIR="") # the temporary store is then on the backup disk
-
-
-def mount_disk(c, kind, size=32 * MIB, inodes=128):
-    disk = os.path.join(c.dir, kind)
-    os.mkdir(disk)
-    if kind == "tmpfs":
-        run("mount", "-t", "tmpfs", "-o", "size=%d,nr_inodes=%d" % (size, inodes), "none", disk)
-    else:
-        run("mkfs.ext4", "-q", "-m", 0, "-b", 4096, "-N", inodes, disk + ".image", size // 4096)
-        run("mount", "-o", "loop", disk + ".image", disk)
-    return disk
-
-
-def fill(directory, size):
-    """Adds files of @size bytes until one does not fit."""
-    os.makedirs(directory, exist_ok=True)
-    try:
-        for number in itertools.count(len(os.listdir(directory))):
-            with open(os.path.join(directory, str(number)), "wb") as f:
-                f.write(os.urandom(size))
-    except OSError as e:
-        check(e.errno == errno.ENOSPC, e)
-
-
-def fill_bytes(disk, free=0):
-    with open(disk + "/filler", "ab", buffering=0) as f:
-        # On ext4, a fifth extent needs a further block, so a file with four could not take the last free one.
-        if f.seek(0, os.SEEK_END) == 0:
-            for block in range(0, 10, 2):
-                os.posix_fallocate(f.fileno(), block * 4096, 4096)
-        for size in MIB, 4096, 4096:
-            try:
-                while True:
-                    os.posix_fallocate(f.fileno(), f.seek(0, os.SEEK_END), size)
-            except OSError as e:
-                check(e.errno == errno.ENOSPC, e)
-            os.fsync(f.fileno())
-        check(os.statvfs(disk).f_bavail == 0, "the disk is not full")
-        f.truncate(max(0, f.seek(0, os.SEEK_END) - free))
-        os.fsync(f.fileno())
-
-
-def fill_inodes(disk):
-    fill(disk + "/empty", 0)
-    check(os.statvfs(disk).f_favail == 0, "the disk has free inodes")
 
 
 @test(nodes=1, up=False)
@@ -205,11 +159,6 @@ def a_loss_is_reported_without_an_intact_inventory(c):
     for code in 2, 0:
         check_says(d.back_up(expect=code), "ignoring " + d.files()[0])
         await_report(c, 1, d, True)
-
-
-def await_report(c, k, d, is_wanted):
-    wait_until(lambda: (d.path in str(c.status(k)["reasons"])) == is_wanted, 10,
-               "n%d reports %s problem with %s" % (k, "a" if is_wanted else "no", d.path))
 
 
 @test()

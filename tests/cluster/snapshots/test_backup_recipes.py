@@ -1,12 +1,11 @@
 """Runs the manual's recipes for rclone, restic, borg and Samba."""
 import contextlib, glob, os, pathlib, re, signal, subprocess, time
 
+from backup_directories import Directory
+from backups import check_says, fill_tree, tree_of
 from failover_recipes import code_blocks
 from harness import PAXFS, Failed, check, free_port, run, test, wait_until
 from snapshots import snapshot, snapshot_json, snapshot_names
-from test_backup import fill_tree, tree_of
-from test_backup_directory import Directory
-from test_snapshot_backup import check_says
 
 
 class Recipe:

@@ -1,14 +1,11 @@
 """Backups and backup directories that the programs of released versions have written."""
 import os, time
 
-import test_compat
+from backup_directories import Directory, await_report, fill_bytes, mount_disk
+from backups import Restored, check_says, fill_tree, tree_of
+from clocks import HOUR, set_clock, start_with_clock
 from harness import PAXFS, check, run, test, wait_until
-from test_backup import Restored, fill_tree, tree_of
-from test_backup_directory import Directory
-from test_backup_faults import await_report, fill_bytes, mount_disk
-from test_clocks import HOUR, set_clock, start_with_clock
-from test_compat import NINTH, level, released_programs
-from test_snapshot_backup import check_says
+from releases import FIFTH, FOURTH, NINTH, PREVIOUS, RELEASED, SECOND, SEVENTH, SIXTH, level, released_programs
 
 
 def check_restores(c, wanted, name, *files):
@@ -44,42 +41,42 @@ def restore_backups_of(c, commit, feature_level):
 
 @test(nodes=1, up=False, verify=False)
 def backups_of_version_0_1_restore(c):
-    restore_backups_of(c, test_compat.RELEASED, 1)
+    restore_backups_of(c, RELEASED, 1)
 
 
 @test(nodes=1, up=False, verify=False)
 def backups_of_version_0_2_restore(c):
-    restore_backups_of(c, test_compat.SECOND, 2)
+    restore_backups_of(c, SECOND, 2)
 
 
 @test(nodes=1, up=False, verify=False)
 def backups_of_version_0_3_restore(c):
-    restore_backups_of(c, test_compat.PREVIOUS, 3)
+    restore_backups_of(c, PREVIOUS, 3)
 
 
 @test(nodes=1, up=False, verify=False)
 def backups_of_version_0_4_restore(c):
-    restore_backups_of(c, test_compat.FOURTH, 4)
+    restore_backups_of(c, FOURTH, 4)
 
 
 @test(nodes=1, up=False, verify=False)
 def backups_of_version_0_5_restore(c):
-    restore_backups_of(c, test_compat.FIFTH, 5)
+    restore_backups_of(c, FIFTH, 5)
 
 
 @test(nodes=1, up=False, verify=False)
 def backups_of_version_0_6_restore(c):
-    restore_backups_of(c, test_compat.SIXTH, 6)
+    restore_backups_of(c, SIXTH, 6)
 
 
 @test(nodes=1, up=False, verify=False)
 def backups_of_version_0_7_restore(c):
-    restore_backups_of(c, test_compat.SEVENTH, 7)
+    restore_backups_of(c, SEVENTH, 7)
 
 
 @test(nodes=1, up=False, verify=False)
 def backups_of_version_0_9_restore(c):
-    restore_backups_of(c, test_compat.NINTH, 9)
+    restore_backups_of(c, NINTH, 9)
 
 
 @test(nodes=1, up=False)

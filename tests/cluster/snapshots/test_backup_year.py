@@ -4,11 +4,12 @@ PAXFS_SEED repeats the random choices."""
 import collections, os, random, tempfile, time
 
 import seeds
+from backup_directories import (NO_TMPDIR, Directory, await_report, fill_bytes, fill_inodes, flip, follow_advice,
+                                mount_disk)
+from backups import tree_of
+from clocks import HOUR, set_clock, start_with_clock
+from files import MIB
 from harness import PAXFS, check, note, run, test, wait_until
-from test_backup import MIB, tree_of
-from test_backup_directory import Directory, flip, follow_advice
-from test_backup_faults import NO_TMPDIR, await_report, fill_bytes, fill_inodes, mount_disk
-from test_clocks import HOUR, set_clock, start_with_clock
 
 KEEP = "last=2,daily=4,weekly=3,monthly=4"
 PERIODS = {"daily": "%F", "weekly": "%G-%V", "monthly": "%Y-%m"}

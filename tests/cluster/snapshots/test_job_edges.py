@@ -1,10 +1,10 @@
 """Restores and backup runs that meet another restore, another host or another filesystem."""
 import os, signal
 
+from backups import tree_of
 from harness import PAXFS, check, run, test
+from job_reports import await_problems, fill, restore_command
 from snapshots import paused, snapshot
-from test_backup import tree_of
-from test_jobs import await_problems, fill, restore_command
 
 
 @test()

@@ -2,15 +2,13 @@
 import os, signal, subprocess, time
 
 import outages
+from backups import tree_of
+from clocks import HOUR, set_clock, start_with_clock
+from files import MIB
 from harness import PAXFS, check, run, test, wait_until
-from snapshots import paused, snapshot, snapshot_json, snapshot_names
-from test_backup import MIB, tree_of
-from test_clocks import HOUR, set_clock, start_with_clock
-from test_snapshot_schedule import MORNING, TICKS_S
+from job_reports import await_problems, fill, restore_command, status_text
+from snapshots import MORNING, TICKS_S, paused, snapshot, snapshot_json, snapshot_names
 from trees import read
-
-METRICS = {"backup_failed": "paxfs_backup_directories_failed", "backup_lost": "paxfs_backup_directories_damaged",
-           "backup_overdue": "paxfs_backup_directories_overdue", "restore_incomplete": "paxfs_restores_incomplete"}
 
 
 class Clocks:
@@ -34,35 +32,10 @@ class Clocks:
         return wait_until(lambda: set(snapshot_names(self.c, 1)) - before, 30, "an hourly snapshot").pop()
 
 
-def fill(directory, count, size=100):
-    os.makedirs(directory, exist_ok=True)
-    for i in range(count):
-        with open("%s/%d" % (directory, i), "wb") as f:
-            f.write(os.urandom(size))
-
-
 def await_in_use(c, *names):
     def in_use():
         return [s["name"] for s in snapshot_json(c, 1, "list")["snapshots"] if s["in_use"]]
     wait_until(lambda: in_use() == list(names), 20, "exactly %s are in use" % (names,))
-
-
-def await_problems(c, *codes):
-    def reports(k):
-        status, metrics = c.status(k), read(c.mnt(k, ".paxfs", "metrics")).decode()
-        return ({r["code"] for r in status["reasons"]} & set(METRICS) == set(codes) and
-                (not codes or status["health"] == "degraded") and
-                all("\n%s %d\n" % (metric, code in codes) in metrics for code, metric in METRICS.items()))
-    for k in c.running():
-        wait_until(lambda: reports(k), 20, "n%d reports exactly %s" % (k, codes))
-
-
-def status_text(c, k):
-    return " ".join(run(PAXFS, "status", "--state", c.state(k), expect=None).output.split())
-
-
-def restore_command(c, k, name):
-    return [PAXFS, "snapshot", "restore", name, c.mnt(k, "secret"), "--in-place"]
 
 
 @test()

@@ -1,31 +1,13 @@
 """A restore refuses while a program on any host has a lock below its path."""
-import contextlib
-import fcntl
-import os
-import shutil
-import signal
-import sqlite3
-import struct
-import subprocess
+import contextlib, fcntl, os, shutil, signal, sqlite3, subprocess
 
 from harness import PAXFS, check, run, test, wait_until
+from restores import locked
 from snapshots import paused, snapshot, snapshot_names
 from trees import USER, as_user, read, write
 
 FORMS = ("--in-place",), ("--in-place", "--dry-run"), ("--in-place", "--no-undo"), ()
 STRACE = "strace", "-E", "ASAN_OPTIONS=detect_leaks=0"
-TAKE = {
-    "flock": lambda f: fcntl.flock(f, fcntl.LOCK_SH),
-    "fcntl": lambda f: fcntl.lockf(f, fcntl.LOCK_EX),
-    "ofd": lambda f: fcntl.fcntl(f, fcntl.F_OFD_SETLK, struct.pack("hhqqi4x", fcntl.F_WRLCK, 0, 0, 0, 0)),
-}
-
-
-@contextlib.contextmanager
-def locked(path, kind="fcntl"):
-    with open(path, "r+") as f:
-        TAKE[kind](f)
-        yield f
 
 
 def start(c, name):

@@ -1,21 +1,13 @@
 """A restore in place that is killed or lacks room leaves each file whole, and --dry-run predicts its outcome.
 PAXFS_SEED repeats the random test, and PAXFS_FAULTS sets its rounds."""
-import collections
-import contextlib
-import errno
-import itertools
-import json
-import os
-import random
-import shutil
-import stat
+import collections, contextlib, itertools, json, os, random, shutil, stat
 
 import harness, seeds
+from full_disks import small
 from harness import PAXFS, check, note, run, test, wait_until
 from random_trees import CHUNK, Changer, check_tree, describe_exactly
+from restores import check_refused, check_restored, check_says, command, fill, restore, set_quota, start
 from snapshots import paused, snapshot, snapshot_names
-from test_snapshot_in_place import check_restored, check_says, command, restore, start
-from test_space import small
 from trees import MIB, all_paths, read, write
 
 CALLS = "unlinkat", "renameat,renameat2", "copy_file_range", "ftruncate,fallocate", "mkdirat,linkat", "utimensat"
@@ -61,30 +53,6 @@ def kill_at(arguments, calls, number):
     with paused(arguments, calls, number) as process:
         process.kill()
     return process.returncode, process.output
-
-
-def set_quota(path, *options):
-    run(PAXFS, "quota", "set", path, *options)
-
-
-def check_refused(c, top, arguments, *messages):
-    before, names = describe_exactly(top), snapshot_names(c, 1)
-    for options in ["--dry-run"], []:
-        check_says(run(*arguments, *options, expect=1).output, *messages)
-    check_tree(before, top)
-    check(snapshot_names(c, 1) == names, "a refusal has left a snapshot")
-
-
-def fill(directory, sizes=(4 * MIB, 100000, 4000, 0)):
-    """Empty files also spend the restore reserve."""
-    os.makedirs(directory, exist_ok=True)
-    for size in sizes:
-        try:
-            while True:
-                with open(os.path.join(directory, random.randbytes(100).hex()), "wb", 0) as f:
-                    f.write(b"x" * size)
-        except OSError as error:
-            check(error.errno == errno.ENOSPC, str(error))
 
 
 @test(shared=True)

@@ -1,12 +1,11 @@
 """`--salvage` and `paxfs backup verify` on damaged backups. tests/model/salvage.c damages them at random."""
 import json, os, pathlib, shutil
 
+from backups import attributes_of, back_up, backup, check_says, fill_every_kind, shell, tree_of
+from files import MIB
 from harness import PAXFS, check, run, test, wait_until
+from releases import SIXTH, level, released_programs
 from snapshots import snapshot
-from test_backup import MIB, backup, tree_of
-from test_backup_files import attributes_of, fill_every_kind
-from test_compat import SIXTH, level, released_programs
-from test_snapshot_backup import back_up, check_says, shell
 
 PARTIAL = 3
 

@@ -1,9 +1,10 @@
 """Data that copies and snapshots share is charged and stored once."""
 import os, shutil
 
+from files import KIB, MIB
+from full_disks import check_all_take_part, small
 from harness import PAXFS, check, free_port, run, test, wait_until
 from snapshots import snapshot, snapshot_json
-from test_space import KIB, MIB, check_all_take_part, small
 
 
 def room_below(c, percent):

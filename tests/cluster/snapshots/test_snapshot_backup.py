@@ -1,28 +1,12 @@
 """`paxfs snapshot diff`, and backups of snapshots: full, incremental, listed, extracted and restored."""
 import contextlib, fcntl, json, os, signal, socket, struct, subprocess
 
+from backups import Restored, attributes_of, back_up, backup, check_says, fill_every_kind, shell, tree_of
+from files import KIB, MIB
+from full_disks import small, write_until_full
 from harness import PAXFS, check, run, test, wait_end, wait_until
 from snapshots import snapshot, snapshot_names
-from test_backup import MIB, Restored, backup, tree_of
-from test_backup_files import attributes_of, fill_every_kind
-from test_space import KIB, small, write_until_full
-from test_watch import memory_part
-
-
-def shell(directory, script):
-    run("bash", "-ec", script, cwd=directory)
-
-
-def back_up(c, k, name, since=None, **options):
-    """Returns the path of the backup, or the command's result if it is expected to fail."""
-    path = os.path.join(os.path.dirname(c.dir), "%s-since-%s.pax" % (name, since))
-    result = run(PAXFS, "backup", path, "--snapshot", name, *(["--since", since] if since else []),
-                 "--state", c.state(k), **options)
-    return result if options else path
-
-
-def check_says(result, *phrases):
-    check(all(phrase in result.output for phrase in phrases), "expected %s: %s" % (phrases, result))
+from watch_command import memory_part
 
 
 @test()

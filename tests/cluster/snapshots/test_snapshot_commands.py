@@ -2,8 +2,8 @@
 import concurrent.futures, os, select, shutil, signal, socket, tempfile, threading, time
 
 from harness import PAXFS, REPOSITORY, check, run, test, wait_until
+from releases import FIFTH, released_programs
 from snapshots import snapshot, snapshot_json, snapshot_names
-from test_compat import FIFTH, released_programs
 
 MIB = 1 << 20
 

@@ -1,50 +1,18 @@
 """`paxfs snapshot restore --in-place`. PAXFS_SEED repeats the random test, and PAXFS_FAULTS sets its rounds."""
-import json
-import os
-import random
-import shutil
-import signal
-import subprocess
+import json, os, random, shutil, signal, subprocess
 
 import harness, seeds
+from full_disks import small
 from harness import PAXFS, check, detach, run, test, wait_end
 from random_trees import CHUNK, Changer, check_tree, describe_exactly
+from restores import check_restored, check_says, command, restore, start
 from snapshots import paused, snapshot, snapshot_names
 from terminal import on_terminal
-from test_space import small
 from trees import MIB, USER, build_tree, read, write
-
-
-def command(name, path, *options):
-    return PAXFS, "snapshot", "restore", name, path, "--in-place", *options
-
-
-def restore(name, path, *options):
-    return json.loads(run(*command(name, path, "--json", *options)).output.splitlines()[-1])
 
 
 def counts(result):
     return [result[key] for key in ("removed", "added", "renamed", "modified", "copied_bytes")]
-
-
-def check_says(text, *messages):
-    check(all(message in text for message in messages), "not all of %s in: %s" % (messages, text))
-
-
-def start(c, name, files):
-    """Creates the directory @name with @files, and the snapshot @name. Returns its path and description."""
-    top = c.mnt(1, name)
-    for path, size in files.items():
-        os.makedirs(os.path.dirname(os.path.join(top, path)), exist_ok=True)
-        write(os.path.join(top, path), os.urandom(size))
-    snapshot(c, 1, "create", name)
-    return top, describe_exactly(top)
-
-
-def check_restored(expected, name, top):
-    check_tree(expected, top)
-    left = restore(name, top, "--dry-run")["changes"]
-    check(not left, "a second run would change %s" % left)
 
 
 @test(shared=True)

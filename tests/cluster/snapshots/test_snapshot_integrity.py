@@ -1,10 +1,10 @@
 """A snapshot survives repair, compaction, a state transfer, a full backup and recovery."""
 import os, shutil
 
+from backups import Restored, backup, fill_tree, tree_of
+from corruption import LINES, await_rebuilt, await_repaired, environment, flip_all, read_or_error
 from harness import PAXFS, check, run, test, wait_until
 from snapshots import snapshot
-from test_backup import Restored, backup, fill_tree, tree_of
-from test_integrity import LINES, await_rebuilt, await_repaired, environment, flip_all, read_or_error
 
 OLD = os.path.join(".paxfs", "snapshots", "old")
 

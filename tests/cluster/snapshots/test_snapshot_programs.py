@@ -3,8 +3,8 @@ import concurrent.futures, glob, os, signal, subprocess, threading
 
 import harness
 from harness import check, note, run, test, wait_until
+from postgresql import PARTS_OF_A_TRANSFER, Server
 from snapshots import snapshot
-from test_postgresql import PARTS_OF_A_TRANSFER, Server
 
 SNAPSHOTS_PER_KILL = 10
 FILES = 10

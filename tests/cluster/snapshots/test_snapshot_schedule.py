@@ -1,13 +1,11 @@
 """Scheduled snapshots: retention, changes of the leader, and wrong clocks."""
 import time
 
+from clocks import HOUR, leads, set_clock, start_with_clock
 from harness import check, test, wait_until
-from snapshots import snapshot, snapshot_json, snapshot_names
-from test_clocks import HOUR, leads, set_clock, start_with_clock
+from snapshots import MORNING, TICKS_S, snapshot, snapshot_json, snapshot_names
 
 YEAR = 365 * 24 * HOUR
-MORNING = 1930525800 # 2031-03-06 01:10:00 UTC
-TICKS_S = 1.2        # the schedule is examined twice a second
 
 
 @test()

@@ -1,9 +1,10 @@
 """Snapshots on a full cluster, and the reports of their space."""
 import errno, os, shutil
 
+from files import KIB, MIB
+from full_disks import check_df, expect_full, small, write_until_full
 from harness import PAXFS, Failed, check, run, test, wait_until
 from snapshots import snapshot, snapshot_json, snapshot_names
-from test_space import KIB, MIB, check_df, expect_full, small, write_until_full
 
 
 def reasons(c, k):

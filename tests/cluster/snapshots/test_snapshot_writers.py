@@ -1,11 +1,11 @@
 """Snapshots and backups contain every returned change, and leave write-behind in effect."""
 import os, signal, subprocess, threading
 
+from backups import backup
+from buffer_checks import others, start_in_order
 from harness import PAXFS, check, run, test, wait_end, wait_until
+from outages import holder_stopped
 from snapshots import snapshot
-from test_backup import backup
-from test_draining import others, start_in_order
-from test_losses import holder_stopped
 
 ROUNDS = 12
 

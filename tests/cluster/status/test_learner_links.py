@@ -1,6 +1,6 @@
 """A learner needs links only to the data voters."""
 from harness import check, test, wait_until
-from test_proofs import await_reason, await_spare, join
+from redundancy import await_reason, await_spare, join
 
 
 def is_connected(c, k, name):

@@ -1,10 +1,11 @@
 """States in which the usual verdict, value or remedy would be wrong."""
 import os, shutil
 
+from arbiters import begin_with_different_stores
+from files import MIB
 from harness import PAXFS, check, run, test, wait_until
-from test_arbiter import begin_with_different_stores
-from test_outage import start_daemon, stop_daemon
-from test_proofs import MIB, await_reason, await_spare, begin_with_idle_arbiter, write
+from lone_daemons import start_daemon, stop_daemon
+from redundancy import await_reason, await_spare, begin_with_idle_arbiter, write
 
 
 def paxfs(c, k, *words, expect=0):

@@ -1,36 +1,13 @@
 """The disk and link tests behind "may fail": docs/internals/proofs.md."""
-import contextlib, fcntl, itertools, json, os, shutil, signal, struct, time
+import contextlib, fcntl, itertools, os, shutil, signal, struct, time
 
+from files import MIB
 from harness import PAXFS, check, check_in_time, now, run, test, wait_until
-from test_compat import released_programs
+from redundancy import await_reason, await_spare, begin_with_idle_arbiter, has_spare, join, texts, write
+from releases import released_programs
 
-MIB = 1 << 20
 IDLE_WRITE_S = 30
 EXT4_IOC_SHUTDOWN, NO_LOG_FLUSH = 0x8004587D, 2
-
-
-def texts(status, code):
-    return " ".join(r["text"] for r in status["reasons"] if r["code"] == code)
-
-
-def has_spare(status):
-    return status and status["health"] == "fine" and status["membership"]["can_lose"] == 1
-
-
-def await_spare(c):
-    wait_until(lambda: all(has_spare(c.status(k)) for k in c.members()), 15, "all are fine, and 1 may fail")
-
-
-def await_reason(c, hosts, code, text, seconds=15, can_lose=0):
-    def is_reported(status):
-        return (text in texts(status, code) and status["health"] != "fine"
-                and status["membership"]["can_lose"] == can_lose)
-    for k in hosts:
-        wait_until(lambda: is_reported(c.status(k)), seconds, "n%d reports %s: %s" % (k, code, text))
-
-
-def write(c, k):
-    run("dd", "if=/dev/zero", "of=" + c.mnt(k, "file"), "bs=10", "count=1", "conv=fsync", timeout=10)
 
 
 def check_removal_is_refused(c, by, k):
@@ -56,18 +33,6 @@ def a_hung_log_is_no_spare_and_no_part_of_a_majority(c):
     c.release_disk(hung)
     c.start(other)
     await_spare(c)
-
-
-def begin_with_idle_arbiter(c):
-    c.give_disk(3, 256 * MIB)
-    c.with_arbiter().up()
-    await_spare(c)
-
-    def is_idle():
-        syncs = c.status(3)["log"]["syncs"]
-        time.sleep(2) # the leader uses the arbiter for 1 s after a change of voters
-        return c.status(3)["log"]["syncs"] == syncs and not c.status(c.leader())["arbiter"]["voting"]
-    wait_until(is_idle, 10, "the arbiter is on standby, and has stopped writing its log")
 
 
 @test(up=False)
@@ -157,13 +122,6 @@ def a_cut_between_two_hosts_makes_the_third_essential(c):
     check([c.status(k)["membership"]["is_needed"] for k in (1, 2, 3)] == [True, False, False], "only n1 is needed")
     check_removal_is_refused(c, 1, 1)
     check("no proved quorum without this host" in stop(c, 1), "stop does not warn")
-
-
-def join(c, k, *options):
-    token = json.loads(c.member(1, "add", "n%d" % k, *options, "--json").output)["token"]
-    os.mkdir(c.node(k))
-    run(PAXFS, "join", "--state", c.state(k), "--listen", "127.0.0.%d:%d" % (k, c.port), token)
-    run(PAXFS, "start", "--state", c.state(k))
 
 
 @test(nodes=1, verify=False)

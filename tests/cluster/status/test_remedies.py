@@ -1,9 +1,9 @@
 """Each remedy works when it is typed as printed: in every role, beside other filesystems, and with a space in the paths."""
 import contextlib, json, re, shlex, socket
 
+from full_disks import fill, free, prepare
 from harness import PAXFS, check, run, test, wait_until
 from hosts import Network
-from test_full_host import fill, free, prepare
 
 DIRECTORY = "/tmp/my cluster"
 VOTER, ARBITER, LEARNER = 2, 3, 4

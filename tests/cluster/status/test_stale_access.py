@@ -3,7 +3,7 @@ import os
 from pathlib import Path
 
 from harness import PAXFS, check, run, test, wait_until
-from test_compat import NINTH, finish, released_programs
+from releases import NINTH, finish, released_programs
 
 
 def as_user(directory, *command):

@@ -3,10 +3,9 @@ import fcntl, os, shutil, signal, subprocess, tempfile, time
 
 import outages, status_faults
 from harness import PAXFS, PAXFSD, check, now, run, test, wait_end, wait_until
+from host_clusters import cluster, host_test
 from outages import MIB, paxfs, reasons
-from test_hung_disk import await_fine, await_slowly
-from test_metrics import RULES, ask
-from test_moving import cluster, host_test
+from reports import RULES, ask, await_fine, await_slowly
 
 WAIT_MAX_S = 10 # WAIT_MAX_NS in node/report/working.c
 NOBODY = ["setpriv", "--reuid", "65534", "--regid", "65534", "--clear-groups"]

@@ -1,7 +1,9 @@
 """Processes with a wrong clock."""
 import os, struct
 
-from harness import REPOSITORY, run
+from harness import PAXFS, REPOSITORY, run
+
+HOUR = 3600
 
 
 def wrong_clock(c, k, ahead_s):
@@ -15,3 +17,22 @@ def wrong_clock(c, k, ahead_s):
         f.write(struct.pack("dd", ahead_s, 0))
     os.replace(clock + ".new", clock)
     return dict(os.environ, LD_PRELOAD=library, PAXFS_TEST_CLOCK=clock)
+
+
+def set_clock(c, k, ahead_s, lost_s=0):
+    """Set the clocks of node @k, which start_with_clock() must have started. @lost_s is the time that its
+    CLOCK_BOOTTIME has missed."""
+    with open(os.path.join(c.dir, "clock%d" % k), "r+b") as f:
+        f.write(struct.pack("dd", ahead_s, lost_s))
+
+
+def start_with_clock(c, k, ahead_s=0):
+    c.start(k, env=wrong_clock(c, k, ahead_s))
+
+
+def leads(c, k):
+    """Return whether node @k is the leader. If it is not, request a leader transfer."""
+    leader = c.leader()
+    if leader != k:
+        run(PAXFS, "leader", "transfer", "--state", c.state(leader), expect=None)
+    return leader == k

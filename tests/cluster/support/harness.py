@@ -15,6 +15,7 @@ STALL_MAX_S = 2.0     # docs/GUARANTEES.md, "Availability"
 PATIENCE = 5          # a machine may be so many times slower than the limits for what must come
 lane = 0              # of tests/cluster/run --lanes: which this process is
 LONG = False          # run --long: the sizes of the promises rather than those of CI
+TESTS = {}            # FILE.FUNCTION -> function, for a test that repeats another one under other conditions
 
 now = time.monotonic
 

@@ -1,8 +1,9 @@
 """Outages of one host that outlast its session, and the reports that show their progress."""
-import contextlib, json, os, signal
+import contextlib, json, os, signal, time
 
-from harness import PAXFS, run, skip, wait_until
-from test_posix import kernel
+import harness
+from harness import PAXFS, check_in_time, run, skip, wait_until
+from kernels import kernel
 
 MIB = 1 << 20
 FENCING_LEVEL = 7
@@ -129,3 +130,44 @@ def outrun_logs(c, k, process):
     process.call(write_ballast, c.mnt(others[0], "ballast"))
     missed = c.status(others[0])["slot_applied"]
     wait_until(are_collected, 60, "the logs are collected")
+
+
+def restart(c, k, number=None):
+    """Ends the daemon with signal @number, or with `paxfs restart`. Returns a function that reads its successor's log."""
+    size = len(c.log(k))
+    if number:
+        os.kill(c.pid(k), number)
+    else:
+        run(PAXFS, "restart", "--state", c.state(k))
+    wait_until(lambda: "event=swept" in c.log(k)[size:], 30, "the next daemon has taken over")
+    return lambda: c.log(k)[size:]
+
+
+def signal_and_await(c, k, number, event):
+    """Polls often, so that the kernel's cache has not expired on return."""
+    size, deadline = len(c.log(k)), time.monotonic() + 30
+    os.kill(c.pid(k), number)
+    while "event=" + event not in c.log(k)[size:]:
+        check_in_time(time.monotonic() < deadline, "n%d has not logged %s" % (k, event))
+        time.sleep(0.005)
+
+
+@contextlib.contextmanager
+def holder_stopped(c, k):
+    """Prevent the start of the next daemon. The mount and the write-behind buffer survive."""
+    holder = harness.holder_of(c.pid(k))
+    os.kill(holder, signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(holder, signal.SIGCONT)
+
+
+@contextlib.contextmanager
+def frozen(c, k):
+    c.freeze_disk(k)
+    try:
+        yield
+    finally:
+        c.thaw_disk(k)

@@ -1,13 +1,11 @@
 """Runs `paxfs snapshot` on the nodes of a test cluster."""
-import contextlib
-import json
-import os
-import signal
-import subprocess
-import tempfile
+import contextlib, json, os, signal, subprocess, tempfile
 
 from harness import PAXFS, run, wait_until
 from trees import read
+
+MORNING = 1930525800 # 2031-03-06 01:10:00 UTC
+TICKS_S = 1.2        # the schedule is examined twice a second
 
 
 def snapshot(cluster, k, *arguments, **options):

@@ -2,7 +2,7 @@
 import concurrent.futures, contextlib, ctypes, itertools, os, random, time
 
 from harness import PATIENCE, Failed, check, check_in_time, wait_until
-from test_wear import metric
+from reports import metric
 from trees import read
 
 KIB, MIB = 1 << 10, 1 << 20

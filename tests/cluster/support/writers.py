@@ -2,7 +2,7 @@
 import itertools, os, subprocess, sys
 
 import load
-from harness import PATIENCE, Failed, TimedOut, check, wait_until
+from harness import PATIENCE, STALL_MAX_S, Failed, TimedOut, check, note, wait_until
 
 numbers = itertools.count(1) # a test may run several loads: names are never used twice
 HERE = os.path.dirname(os.path.abspath(__file__))
@@ -136,3 +136,9 @@ class Load:
         """Of writers whose nodes were never killed under them."""
         return max((w.read()[4] for w, killed in self.ended
                     if not killed and (nodes is None or w.node in nodes)), default=0.0)
+
+
+def check_stall(load, nodes=None):
+    stall = load.longest_stall(nodes)
+    note("longest stall %.2f s, %d operations" % (stall, load.operations()))
+    check(stall <= STALL_MAX_S, "a call on a surviving mount took %.2f s" % stall)

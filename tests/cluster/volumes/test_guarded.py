@@ -2,12 +2,13 @@
 import contextlib, errno, os
 
 import outages
+from backups import Restored, backup
 from failovers import Changes, Mapping, scene
 from file_changes import ORIGINAL
+from files import read
 from harness import PAXFS, check, run, test, wait_until
-from test_backup import Restored, backup
-from test_fencing_hosts import await_metrics
-from test_volume import READ_ONLY, Service, container, data, described, equal, read, refused, volume, write
+from reports import await_metrics
+from volumes import READ_ONLY, Service, container, data, described, equal, refused, volume, write
 
 
 @contextlib.contextmanager

@@ -1,9 +1,9 @@
 """Calls to the volume plugin and the CSI driver that meet an outage, are abandoned, or are too many or too large."""
 import contextlib, os, resource, shutil, signal, socket, struct
 
+from csi_driver import ONCE, Driver
 from docker_client import PODMAN, PODMAN_ID, Plugin
 from harness import PATIENCE, PAXFS, check, mounts_below, run, test, wait_until
-from test_csi import ONCE, Driver
 
 DATA, HEADERS, RST_STREAM, SETTINGS, PING = 0, 1, 3, 4, 6
 END_STREAM, END_HEADERS = 1, 4

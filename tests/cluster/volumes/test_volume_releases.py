@@ -2,14 +2,15 @@
 import errno, json, os, stat
 from unittest import mock
 
-import docker_client, test_csi
+import csi_driver, docker_client
+from csi_driver import MANY, ONCE, Driver, pairs
+from files import MIB
 from harness import run, test, wait_until
 from random_trees import check_tree
-from test_compat import COMPAT, NINTH, Programs, finish
-from test_csi import MANY, ONCE, Driver, pairs
-from test_snapshot_in_place import check_says
-from test_volume import MIB, Service, data, equal, files, refused, volume, write
-from test_volume_restore import attempt, restore, start_volume, write_files
+from releases import COMPAT, NINTH, Programs, finish
+from restores import check_says
+from volume_restores import attempt, restore, start_volume, write_files
+from volumes import Service, data, equal, files, refused, volume, write
 
 # The size, owner, group and mode of each volume, and whether it is exclusive.
 PLAIN, FULL = (None, 0, 0, 0o755, False), (MIB, 7, 8, 0o2750, True)
@@ -63,7 +64,7 @@ def the_volumes_of_version_0_9_keep_their_options_and_meaning(c):
     for line in ("snapshot full@s", *CREATIONS, "create resized --size 1M", "resize resized 2M", "retention 3d",
                  "create gone", "remove gone", "create gone --from full", "remove gone"):
         old(line)
-    with mock.patch.object(docker_client, "BIN", folder), mock.patch.object(test_csi, "PROGRAM", folder + "/paxfs-csi"):
+    with mock.patch.object(docker_client, "BIN", folder), mock.patch.object(csi_driver, "PROGRAM", folder + "/paxfs-csi"):
         replies = create_through_engines(c)
         with docker_client.Plugin(c, 1) as plugin:
             plugin.call("Mount", Name="docker-full", ID=docker_client.PODMAN_ID)

@@ -3,17 +3,16 @@ PAXFS_SEED repeats the random test, and PAXFS_FAULTS sets its rounds."""
 import collections, json, os, random, re, signal, stat
 
 import harness, seeds
+from files import MIB
+from full_disks import small
 from harness import PAXFS, check, note, run, test
+from job_reports import await_problems, status_text
 from random_trees import Changer, check_tree, describe_exactly
-from snapshots import paused, snapshot, snapshot_names
-from test_jobs import await_problems, status_text
-from test_restore_locks import locked
-from test_restore_safety import check_refused, fill, set_quota
-from test_snapshot_in_place import check_restored, check_says, command, start
-from test_space import small
-from test_volume import MIB, data, equal, volume
-from test_volume_room import create_with_file, purged_by, removed
+from restores import check_refused, check_restored, check_says, command, fill, locked, set_quota, start
+from snapshots import paused, snapshot
 from trees import all_paths, write
+from volume_restores import attempt, restore, start_volume, write_files
+from volumes import create_with_file, data, equal, purged_by, removed, volume
 
 # As in an unprivileged LXC container, the group of restores is not mapped.
 IN_CONTAINER = "unshare", "--map-root-user"
@@ -22,40 +21,8 @@ WITHOUT_GROUP = "setpriv", "--bounding-set=-setgid", "--inh-caps=-all"
 KIB, BLOCK = 1024, 4096
 
 
-def restore(c, *arguments):
-    return PAXFS, "volume", "restore", *arguments, "--state", c.state(1)
-
-
-def write_files(directory, names, size):
-    for name in names:
-        write(os.path.join(directory, str(name)), os.urandom(size))
-
-
-def start_volume(c, name, count, size, *options):
-    """Creates a volume with @count files, and its snapshot `good`. Returns its path and description."""
-    top = volume(c, 1, "create", name, *options)["path"]
-    write_files(top, range(count), size)
-    volume(c, 1, "snapshot", name + "@good")
-    return top, describe_exactly(top)
-
-
 def empty(top):
     run("find", top, "-mindepth", "1", "-delete")
-
-
-def attempt(c, top, arguments):
-    """Returns None if the restore succeeds. Otherwise checks that nothing has changed, and returns the output."""
-    def state():
-        return (snapshot_names(c, 1), os.listdir(c.mnt(1, "volumes/.snapshots")), c.status(1).get("jobs"),
-                sorted(os.listdir(os.path.dirname(top))))
-
-    files, before = describe_exactly(top), state()
-    result = run(*arguments, expect=None)
-    if result.code == 0:
-        return None
-    check(describe_exactly(top) == files, "a failed restore has changed files: %s" % result)
-    equal(state(), before)
-    return result.output
 
 
 def missing_in(output):

@@ -3,21 +3,14 @@ import errno, glob, itertools, os, re, shutil, signal, time
 from concurrent.futures import ThreadPoolExecutor
 
 import outages
+from csi_driver import Driver, write_error
 from docker_client import Plugin
+from files import MIB, read
 from harness import PAXFS, check, run, test, wait_until
-from test_csi import Driver, write_error
-from test_volume import EXCLUSIVE, MIB, Service, check_no_remains, data, equal, read, refused, volume, write
+from volumes import (EXCLUSIVE, QUOTAS_MAX, Service, check_no_remains, create_with_file, data, equal, purged_by,
+                     refused, removed, volume, write)
 
-QUOTAS_MAX = 1024
 PAUSE_S = 2    # longer than the time in which hosts must release a deleted file
-
-
-def removed(c):
-    return [v["name"] for v in volume(c, 1, "list", "--removed")["volumes"]]
-
-
-def create_with_file(c, name, size):
-    equal(write(os.path.join(volume(c, 1, "create", name)["path"], "f"), os.urandom(size)), 0)
 
 
 def fill(directory, error=errno.ENOSPC):
@@ -26,11 +19,6 @@ def fill(directory, error=errno.ENOSPC):
         while (result := write(os.path.join(directory, str(next(names))), b"x" * size)) == 0:
             pass
         equal(result, error)
-
-
-def purged_by(c, *arguments):
-    output = run(PAXFS, "volume", *arguments, "--state", c.state(1)).output
-    return re.findall(r"event=volume_purged_early volume=(\S+) .* reason=(\w+)", output)
 
 
 @test(nodes=1)

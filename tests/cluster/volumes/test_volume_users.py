@@ -2,10 +2,11 @@
 import contextlib, glob, os, platform, re, subprocess
 
 from csi_client import capability
+from csi_driver import MANY, ONCE, Driver, pairs, write_error
 from docker_client import PODMAN_ID, Plugin
+from files import read
 from harness import PAXFS, check, run, skip, test, wait_until
-from test_csi import MANY, ONCE, Driver, pairs, write_error
-from test_volume import Service, container, data, described, equal, read, refused, volume, write
+from volumes import Service, container, data, described, equal, refused, volume, write
 
 
 def age_records(c, name):

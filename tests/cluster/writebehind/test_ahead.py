@@ -4,8 +4,8 @@ import errno, json, mmap, os, random, signal, threading, time
 
 import harness
 from changes import Changes, check_times
+from files import as_user, read
 from harness import PAXFS, check, note, now, run, test, wait_until
-from test_posix import as_user
 from unconfirmed import check_no_loss
 
 
@@ -19,11 +19,6 @@ def errno_of(call, *arguments):
     except OSError as e:
         return e.errno
     return 0
-
-
-def read(path):
-    with open(path, "rb") as f:
-        return f.read()
 
 
 def others(k):

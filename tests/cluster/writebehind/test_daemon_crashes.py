@@ -1,9 +1,9 @@
 """A crash of a daemon alone loses no vote that a returned call depends on."""
 import os, signal
 
+from buffer_checks import check_files, check_no_loss_is_reported, others, write_files
 from harness import PAXFS, check, run, test, wait_until
-from test_draining import check_files, check_no_loss_is_reported, others, write_files
-from test_restart import need_resend
+from kernels import need_resend
 from unconfirmed import Call, check_waiting
 
 FILES = 5

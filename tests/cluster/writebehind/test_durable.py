@@ -2,9 +2,9 @@
 import json, os
 
 import harness
+from backups import Restored, backup
 from harness import check, run, test, wait_until
-from test_backup import Restored, backup
-from test_compat import LEVEL, SECOND, released_programs
+from releases import LEVEL, SECOND, released_programs
 
 
 def ahead(c, k, *words, **options):

@@ -3,9 +3,9 @@ import errno, fcntl, functools, os, random, signal, time
 
 import harness
 from harness import MOUNT, PAXFSD, check, note, run, test, wait_until
-from test_locks import COUNTER, locks, place, python
-from unconfirmed import (LEASE_S, Call, check_no_loss, check_waiting, cut_off_during, end_generation, other_than,
-                         read, start, write)
+from lock_users import COUNTER, locks, place, python
+from unconfirmed import (LEASE_S, Call, check_no_loss, check_waiting, cut_off_during, end_generation, other_than, read,
+                         start, write)
 
 # Locks that belong to the open file and to the process. Each mount is a filesystem of its own to the kernel,
 # so one process can contend with itself through two of them.

@@ -3,14 +3,14 @@ The mount must stop, and every host must report the loss until it is acknowledge
 import contextlib, errno, fcntl, json, os, re, shutil, signal, subprocess, sys, time
 
 import harness
+from backups import Restored, backup
 from browser import Browser
+from buffer_checks import check_files, check_no_loss_is_reported, others, start_in_order, write_files
 from harness import PAXFS, PAXFSD, check, run, test, wait_until
-from test_backup import Restored, backup
-from test_comeback import await_back, codes, member
-from test_compat import released_programs
-from test_draining import check_files, check_no_loss_is_reported, others, start_in_order, write_files
-from test_metrics import Prometheus, ask
-from test_page import text_of
+from outages import holder_stopped
+from rejoining import await_back, codes, member
+from releases import released_programs
+from reports import Prometheus, ask, text_of
 
 WITHOUT_QUORUM = "e6ee6f5" # version 0.3.0, whose write-behind replies before any other host has a change
 LOST = 3                   # changes that lose_changes() loses
@@ -86,18 +86,6 @@ class Program:
     def end(self):
         self.process.stdin.close()
         harness.wait_end(self.process, 10)
-
-
-@contextlib.contextmanager
-def holder_stopped(c, k):
-    """Prevent the start of the next daemon. The mount and the write-behind buffer survive."""
-    holder = harness.holder_of(c.pid(k))
-    os.kill(holder, signal.SIGSTOP)
-    try:
-        yield
-    finally:
-        with contextlib.suppress(ProcessLookupError):
-            os.kill(holder, signal.SIGCONT)
 
 
 def prepare(c):

@@ -1,9 +1,10 @@
 """Programs that walk a tree of small directories use write-behind, and leave the claims of other hosts alone."""
 import os, signal, tempfile, threading
 
+from buffer_checks import check_no_loss_is_reported, others
 from harness import check, note, run, test, wait_until
-from test_draining import check_no_loss_is_reported, others
-from test_restart import need_resend, restart
+from kernels import need_resend
+from outages import restart
 from unconfirmed import Call
 
 

@@ -3,9 +3,9 @@ wait, and each takes effect exactly once, whether or not another host ends the c
 import errno, fcntl, os, signal, struct, subprocess, sys, time
 
 from harness import PAXFS, check, run, skip, test, wait_until
-from test_posix import kernel
-from unconfirmed import (LEASE_S, Call, check_no_loss, check_waiting, cut_off_during, end_generation,
-                         is_soon, other_than, read, start, write)
+from kernels import kernel
+from unconfirmed import (LEASE_S, Call, check_no_loss, check_waiting, cut_off_during, end_generation, is_soon,
+                         other_than, read, start, write)
 
 FLOCK = "hhqqi4x" # struct flock
 

@@ -3,9 +3,9 @@ import ctypes, errno, json, os, signal, subprocess, threading
 
 from changes import Changes
 from harness import PAXFS, check, note, run, test, wait_end, wait_until
-from test_postgresql import Server
-from unconfirmed import (LEASE_S, Call, check_no_loss, check_waiting, cut_off_during, end_generation, fsync,
-                         other_than, read, start, write)
+from postgresql import Server
+from unconfirmed import (LEASE_S, Call, check_no_loss, check_waiting, cut_off_during, end_generation, fsync, other_than,
+                         read, start, write)
 
 MIB = 1 << 20
 IDLE_S = 5 # CLAIMER_IDLE_NS in fs/writebehind/claimer.h

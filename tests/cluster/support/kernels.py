@@ -1,0 +1,29 @@
+"""The features of the running kernel, and imitations of other systems."""
+import os
+
+from harness import REPOSITORY, run, skip
+
+
+def kernel():
+    return tuple(int(n) for n in os.uname().release.split(".")[:2])
+
+
+def require_cache_none():
+    if kernel() < (6, 6):
+        skip("cache=none needs Linux 6.6")
+
+
+def need_resend():
+    if kernel() < (6, 9):
+        skip("needs FUSE_NOTIFY_RESEND (Linux 6.9)")
+
+
+def system(c, **settings):
+    """Return the environment for a program on a system with these settings."""
+    library = os.path.join(c.dir, "other_system.so")
+    if not os.path.exists(library):
+        os.makedirs(c.dir, exist_ok=True)
+        run("cc", "-shared", "-fPIC", "-o", library,
+            os.path.join(REPOSITORY, "tests", "cluster", "support", "other_system.c"))
+    variables = {"PAXFS_TEST_" + name.upper(): str(value) for name, value in settings.items()}
+    return dict(os.environ, LD_PRELOAD=library, **variables)
