@@ -8,7 +8,8 @@ RUNNERS = ["scripts/lint", "scripts/libfuzzer", "tests/arm64/run", "tests/cluste
            "tests/packaging/run", "tests/packaging/on-debian-13", "tests/mutants/check-patches", "tests/mutants/run",
            "tests/mutants/run-storage", "tests/mutants/run-named", "tests/packaging/alerts.py",
            "tests/packaging/playbook.py", "tests/compat/released-tests", "bin/ctest"]
-TOOLS = ["scripts/build", "scripts/install-deps", "scripts/package", "tests/compat/build", "bin/cmake", "bin/cpack"]
+TOOLS = ["scripts/build", "scripts/install-deps", "scripts/package", "tests/compat/build", "bin/cmake", "bin/cpack",
+         "scripts/can-mount"]
 # Records its call. The files `hang` and `fail` contain a part of the calls that should do so.
 RUNNER = """#!/bin/bash
 call="$PAXFS_SEED ${0#$PWD/} $*"
@@ -27,7 +28,7 @@ def make_tree():
         Path(path).write_text(RUNNER if path in RUNNERS else "#!/bin/sh\necho 0\n") # `id` reports root
         os.chmod(path, 0o755)
     os.symlink("/bin/false", "bin/chrt") # at idle priority, a busy machine would starve this test
-    for name in "test", "suite", "root.bash", "journal.bash":
+    for name in "test", "suite", "root.bash", "journal.bash", "progress.bash":
         shutil.copy(ROOT / "scripts" / name, "scripts")
     Path("tests/seeds").write_text("")
     Path(".gitignore").write_text("build/\n")
@@ -68,6 +69,13 @@ def check_gate():
     assert test("--gate")[2:] == (seeds, calls), "the gate depends on the commit"
 
 
+def check_without_mounts():
+    Path("scripts/can-mount").write_text('#!/bin/sh\n[ "$1" = --why ] && echo the cause\n')
+    for option in "--gate", "--all":
+        code, output, _, calls = test(option)
+        assert code == 1 and not calls and output.endswith("the cause\n0 passed, 1 failed\n"), output
+
+
 def check_all():
     """A program fails, and its step is interrupted. It passes in the continuation, which is interrupted too."""
     Path("fail").write_text("debug -j 2 -L ^(unit)")
@@ -99,3 +107,4 @@ with tempfile.TemporaryDirectory() as tree:
     make_tree()
     check_gate()
     check_all()
+    check_without_mounts()
