@@ -1,4 +1,4 @@
-/* cli/help.h: the lists of commands. tests/packaging/run compares them with the usage
+/* cli/help.h: the lists of commands. tests/packaging/test_help.py compares them with the usage
  * of each command, with paxfs(8) and with the completion. */
 #ifndef MOUNT_HELPER_HELP_H
 #define MOUNT_HELPER_HELP_H

@@ -9,7 +9,7 @@
 #   SUITE.steps    "PASSED FAILED SKIPPED COMMAND" for each finished command of the suite
 #   SUITE.totals   the suite's last line, once all its commands have finished
 #
-# The failure of a cluster test, a named mutant or a C program is final, so it cannot pass through repetition. Other
+# The failure of a Python test, a named mutant or a C program is final, so it cannot pass through repetition. Other
 # tests have a result only when their command has finished.
 
 # Print the folder for the present contents of the tree. Commits do not matter. Neither do tests/seeds, which a run
@@ -77,11 +77,11 @@ print_remaining() {
 }
 
 # keep_failed_seeds JOURNAL SUITE...: add each failed test to tests/seeds, once. The mutants always use the default
-# seed, and a name with "@" has a kept seed already.
+# seed, the tests on hosts have no entries there, and a name with "@" has a kept seed already.
 keep_failed_seeds() {
     local journal=$1 suite test
     for suite in "${@:2}"; do
-        [[ $suite != mutants-* ]] || continue
+        [[ ! $suite =~ ^(mutants-.*|install|packaging|unattended|containers|arm64)$ ]] || continue
         for test in $(failed_tests "$journal" "$suite"); do
             test=${test%_second_half}
             [[ ! $test =~ @|^(structure|exhaust)_[a-z_]*$|^sim_found$ ]] || continue

@@ -2,7 +2,7 @@
 swarm of the real machine."""
 import json, os, re
 
-import testbed # first: it finds the next one
+import testbed
 from harness import check
 
 DOCKER = {"data-root": "/var/lib/test/docker", "storage-driver": "vfs", "bridge": "none", "iptables": False,

@@ -1,9 +1,8 @@
 """Container images, made from the programs of this machine because the test hosts reach no registry.
 Each is a tar file for `docker load`, `podman load` and `ctr images import`."""
-import functools, glob, hashlib, json, os, shutil, tempfile
+import functools, glob, hashlib, json, os, shutil
 
-from testbed import SCRATCH # first: it finds the next one
-from harness import run
+from harness import run, scratch_directory
 
 BASE = r"""
 mkdir -p bin etc tmp; chmod 755 .; chmod 1777 tmp
@@ -17,7 +16,7 @@ for name in $(busybox --list | grep -vx busybox); do ln -s busybox "bin/$name"; 
 
 def build(tag, script, **config):
     """An image with BusyBox and the files that @script adds to its working directory."""
-    top = tempfile.mkdtemp(dir=SCRATCH.name)
+    top = scratch_directory()
     os.mkdir(top + "/root")
     run("bash", "-ec", BASE + script + "\ntar -cf ../layer.tar .", cwd=top + "/root")
     shutil.rmtree(top + "/root")

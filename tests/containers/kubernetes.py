@@ -1,7 +1,7 @@
 """A Kubernetes cluster of one node, inside a test host."""
 import json, os, shlex, shutil
 
-import images # first: it finds the next one
+import images
 from harness import REPOSITORY, run, skip, wait_until
 
 PROGRAMS = "etcd", "kube-apiserver", "kube-controller-manager", "kube-scheduler", "kubelet", "kubectl"

@@ -1,10 +1,10 @@
 """The plugin and the driver confine themselves, can still do their jobs, and leave the commands of drop-ins alone."""
 import contextlib
 
-from testbed import cluster, test # first: it finds the next ones
 from csi_client import Client, capability
-from harness import check, wait_until
-from test_plugin_protocol import call, use_volume
+from harness import check, nothing, test, wait_until
+from plugin_client import call, use_volume
+from testbed import cluster
 
 VOLUMES = "/srv/shared/volumes"
 FILES = """
@@ -57,7 +57,7 @@ def host_with_unit(unit):
         host.run("systemctl stop %s && test ! -e /mnt/status" % unit)
 
 
-@test
+@test(needs=nothing, limit=240)
 def the_confined_plugin_copies_every_kind_of_file():
     with host_with_unit("paxfs-docker") as host:
         host.run("test -s /etc/containers/containers.conf.d/paxfs.conf")
@@ -66,7 +66,7 @@ def the_confined_plugin_copies_every_kind_of_file():
         use_volume(host, "other")
 
 
-@test
+@test(needs=nothing, limit=240)
 def the_confined_driver_copies_every_kind_of_file_and_mounts_for_a_group():
     target = "/var/lib/kubelet/pod/mount"
     with host_with_unit("paxfs-csi") as host, \
@@ -87,7 +87,7 @@ def the_confined_driver_copies_every_kind_of_file_and_mounts_for_a_group():
         driver.call("DeleteVolume", volume_id="clone")
 
 
-@test
+@test(needs=nothing, limit=240)
 def the_plugin_runs_under_a_filter_that_prevents_its_confinement():
     with cluster(1) as network:
         host, = network.hosts

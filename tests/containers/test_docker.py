@@ -1,11 +1,12 @@
 """The volume plugin with Docker, Compose and podman."""
 import json
 
-from testbed import cluster, code_blocks, require, run_on_all, test # first: it finds the next ones
 import engines, images
 import harness
 from engines import follow, refused, users
-from harness import check, wait_until
+from harness import check, nothing, test, wait_until
+from machines import run_on_all
+from testbed import cluster, code_blocks, require
 
 VOLUMES = "/srv/shared/volumes"
 LOADED_DRIVERS = "docker info --format {{.Plugins.Volume}}"
@@ -43,7 +44,7 @@ def check_options(first, second):
     refused(first, "docker volume create -d paxfs ../outside", "not a valid volume name")
 
 
-@test
+@test(needs=nothing, limit=240)
 def the_commands_of_the_manual_work_and_no_engine_removes_a_volume_that_another_host_uses():
     require("dockerd", "podman")
     with cluster(2) as network:
@@ -91,7 +92,7 @@ def check_unavailable(host, cause):
     check(not left, "Docker has created a local volume: " + left)
 
 
-@test
+@test(needs=nothing, limit=240)
 def without_the_mount_or_a_quorum_the_engines_report_the_cause_and_use_no_local_disk():
     require("dockerd", "podman")
     with cluster(3) as network:
@@ -120,7 +121,7 @@ def without_the_mount_or_a_quorum_the_engines_report_the_cause_and_use_no_local_
         other.run("test -e %s/unseen/data/file" % VOLUMES)
 
 
-@test
+@test(needs=nothing, limit=240)
 def a_container_keeps_its_volume_through_restarts_of_the_plugin_paxfsd_dockerd_and_the_host():
     require("dockerd")
     with cluster(2) as network:

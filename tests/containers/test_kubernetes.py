@@ -2,11 +2,11 @@
 the test makes their calls, with the permissions that the manifest gives them."""
 import contextlib
 
-from testbed import cluster, code_blocks, require, test # first: it finds the next ones
 import kubernetes
 from csi_client import Client, capability
-from harness import check
+from harness import check, nothing, test
 from kubernetes import await_success, get, quote
+from testbed import cluster, code_blocks, require
 
 SIDECAR = "kubectl --as system:serviceaccount:kube-system:paxfs-csi "
 # Appends consecutive numbers through one descriptor, and stops at the first error.
@@ -83,7 +83,7 @@ def use_claim(host):
         driver.call("DeleteVolume", volume_id=volume)
 
 
-@test
+@test(needs=nothing, limit=240)
 def pod_uses_a_claim_through_restarts_and_an_expansion():
     require("containerd", "runc")
     kubernetes.install()

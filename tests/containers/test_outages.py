@@ -1,10 +1,10 @@
 """The commands of docs/CONTAINERS.md and VOLUMES.md on a host without a quorum, and on one without the mount."""
 import concurrent.futures, json, os, re
 
-from testbed import cluster, code_blocks, require, test # first: it finds the next ones
 import engines, images
 from engines import commands, refused
-from harness import REPOSITORY, check, wait_until
+from harness import REPOSITORY, check, nothing, test, wait_until
+from testbed import cluster, code_blocks, require
 
 VOLUMES = "/srv/shared/volumes"
 NAMES = ["web", "notes", "site_pages", "shop_data", "db", "db-test", "unused"]
@@ -115,7 +115,7 @@ def check_recovery(host, missing):
     wait_until(lambda: engines.users(host, "shop_data") == [], 60, "the service stops")
 
 
-@test
+@test(needs=nothing, limit=240)
 def each_name_means_the_same_data_after_all_commands_of_the_manual_ran_in_an_outage():
     require("dockerd", "podman")
     check_scripts_cover_the_manual()

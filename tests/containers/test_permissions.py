@@ -1,12 +1,12 @@
 """Containers that do not run as root, on a paxfs volume and on a local one."""
-from testbed import cluster, require, test # first: it finds the next ones
 import engines, images
-from harness import check
+from harness import check, nothing, test
+from testbed import cluster, require
 
 DIRECTORIES = "install -d -o 1000 -g 1000 -m 700 empty filled; install -o 1000 /dev/null filled/old"
 
 
-@test
+@test(needs=nothing, limit=240)
 def a_user_other_than_root_can_write_as_on_a_local_volume():
     def can_write(engine, volume, place):
         script = "cd %s && touch new && echo >>old" % place.removesuffix(":U")

@@ -1,11 +1,11 @@
 """Requests to the volume plugin that no engine would send."""
-import concurrent.futures, http.client, json, socket
+import concurrent.futures
 
-from testbed import cluster, test # first: it finds the next ones
 from engines import refused
-from harness import check
+from harness import check, nothing, test
+from plugin_client import SOCKET, call, connect, use_volume
+from testbed import cluster
 
-SOCKET = "/run/docker/plugins/paxfs.sock"
 MALFORMED = [b"", b"{", b"[]", b"null\n", b'"a"', b"\xff", b"[" * 10000, b'{"Name":"a"} x', b'{"Name":"a"}\0',
              {"Name": 1}, {"Name": "a", "Opts": []}, {"Name": "a", "Opts": {"size": 1}},
              {"Name": "a", "Opts": {"size": "-1"}}, {"Name": "a", "Opts": {"from": "../a"}},
@@ -17,32 +17,7 @@ s = socket.socket(socket.AF_UNIX); s.connect(sys.argv[1])
 s.sendall(b"POST /VolumeDriver.List HTTP/1.0\\r\\n\\r\\n"); sys.exit(s.makefile().read())' """
 
 
-def connect(host):
-    connection = socket.socket(socket.AF_UNIX)
-    connection.connect("/proc/%d/root%s" % (host.inside().pid, SOCKET))
-    connection.settimeout(120)
-    return connection
-
-
-def call(host, name, body, status=200, method="POST"):
-    client = http.client.HTTPConnection("localhost")
-    with connect(host) as client.sock:
-        client.request(method, "/VolumeDriver." + name, json.dumps(body) if isinstance(body, dict) else body)
-        response = client.getresponse()
-        reply = json.load(response)
-    check(response.status == status and bool(reply["Err"]) == (status != 200),
-          "%s %.100r: %d %s" % (name, body, response.status, reply))
-    return reply
-
-
-def use_volume(host, name):
-    """Every call is made twice, as after a lost reply."""
-    for step in "Create", "Mount", "Path", "Unmount", "Remove":
-        for _ in range(2):
-            call(host, step, {"Name": name, "ID": "../id"})
-
-
-@test
+@test(needs=nothing, limit=240)
 def the_plugin_refuses_bad_requests_and_other_users_and_loses_no_request_in_a_restart():
     with cluster(1) as network:
         host, = network.hosts

@@ -1,9 +1,9 @@
 """PostgreSQL, which takes no lock, as a Swarm service on an exclusive or a guarded volume."""
 import shlex
 
-from testbed import cluster, code_blocks, require, test # first: it finds the next ones
 import engines, images
-from harness import check, wait_end, wait_until
+from harness import check, nothing, test, wait_end, wait_until
+from testbed import cluster, code_blocks, require
 
 # Commits numbered rows until the first error. psql prints a number only after its commit was acknowledged.
 CLIENT = r"""seq $1 $(($1 + 999999)) | sed 's/.*/insert into commits values (&) returning n;\n\\! usleep 20000/' |
@@ -88,12 +88,12 @@ def check_failover(stack):
         manager.run("paxfs verify")
 
 
-@test
+@test(needs=nothing, limit=240)
 def swarm_moves_postgresql_from_a_cut_off_host_and_no_acknowledged_commit_is_lost():
     check_failover(code_blocks("Swarm")[0])
 
 
-@test
+@test(needs=nothing, limit=240)
 def swarm_loses_no_commit_on_a_volume_without_options():
     stack, _ = code_blocks("Swarm")[0].split("    driver_opts:")
     check_failover(stack)

@@ -1,12 +1,10 @@
 """Test machines: hosts (tests/cluster/support/hosts.py) in namespaces, with systemd as process 1 as on any
 Debian system. They have the package but none of the real machine's services, and can be rebooted.
 Their disks are overlays on the real machine's root, or on the directory PAXFS_MACHINE_ROOT."""
-import json, os, shlex, shutil, subprocess, sys, types
+import contextlib, fcntl, json, os, shlex, shutil, subprocess, types
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "cluster",
-                                "support"))
-import hosts # pylint: disable=wrong-import-position
-from harness import wait_until # pylint: disable=wrong-import-position
+import hosts
+from harness import check, scratch_directory, wait_until
 
 # The disk and the network survive a reboot.
 POWER = r"""
@@ -60,8 +58,9 @@ exec unshare --cgroup bash -ec '
         /lib/systemd/systemd --show-status=no' "$root"
 """
 
-# Removes the cgroups of stopped machines, retrying while their processes exit. Cgroups in use stay.
+# At the end of its input, removes the cgroups of stopped machines, retrying while their processes exit.
 REMOVE_GROUPS = """
+read -r
 mount -t cgroup2 none /mnt
 for k in $(seq 30); do
     find /mnt -mindepth 1 -depth -path "/mnt/paxfs-test-*" -type d -exec rmdir {} + 2>/dev/null
@@ -131,5 +130,41 @@ def quietly(find):
     return attempt
 
 
-def remove_groups():
-    subprocess.run(["unshare", "--mount", "bash", "-c", REMOVE_GROUPS], check=False)
+@contextlib.contextmanager
+def powered(count, kind=Machine):
+    """A hosts.Network of machines. Their cgroups are removed even if the test is killed."""
+    with open(__file__) as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX) # that removal would disturb the machines of a concurrent test
+        with subprocess.Popen(["unshare", "--mount", "bash", "-c", REMOVE_GROUPS], stdin=subprocess.PIPE,
+                              pass_fds=[lock.fileno()], start_new_session=True), \
+                hosts.Network(types.SimpleNamespace(dir=scratch_directory() + "/test"), count, kind) as network:
+            yield network
+
+
+@contextlib.contextmanager
+def bare_network(count):
+    """Machines without paxfs."""
+    with powered(count) as network:
+        yield network.hosts
+
+
+def run_on_all(cluster, line):
+    """Run @line on all machines concurrently. Returns their outputs."""
+    children = [machine.start(line) for machine in cluster]
+    printed = [child.communicate(timeout=300)[0] for child in children]
+    for child, text in zip(children, printed):
+        check(child.returncode == 0, "%s: exit %d: %s" % (line, child.returncode, text))
+    return printed
+
+
+def service(machine, *properties):
+    printed = machine.run("systemctl show %s paxfsd" % " ".join("-p " + p for p in properties)).output
+    values = dict(line.split("=", 1) for line in printed.splitlines())
+    return [values[p] for p in properties]
+
+
+def form_cluster(cluster):
+    lines = hosts.joining_lines(cluster[0].run("paxfs init").output)
+    for machine, line in zip(cluster[1:], lines):
+        machine.run(line)
+    run_on_all(cluster, "paxfs mount /srv/shared --update-fstab")

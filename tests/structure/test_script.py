@@ -4,10 +4,9 @@ import os, shutil, subprocess, tempfile, time
 from pathlib import Path
 
 ROOT = Path(__file__).resolve().parent.parent.parent
-RUNNERS = ["scripts/lint", "scripts/libfuzzer", "tests/arm64/run", "tests/cluster/run", "tests/containers/run",
-           "tests/packaging/run", "tests/packaging/on-debian-13", "tests/mutants/check-patches", "tests/mutants/run",
-           "tests/mutants/run-storage", "tests/mutants/run-named", "tests/packaging/alerts.py",
-           "tests/packaging/playbook.py", "tests/compat/released-tests", "bin/ctest"]
+RUNNERS = ["scripts/lint", "scripts/libfuzzer", "tests/cluster/run", "tests/compat/released-tests",
+           "tests/packaging/on-debian-13", "tests/mutants/check-patches", "tests/mutants/run",
+           "tests/mutants/run-storage", "tests/mutants/run-named", "bin/ctest"]
 TOOLS = ["scripts/build", "scripts/install-deps", "scripts/package", "tests/compat/build", "bin/cmake", "bin/cpack",
          "scripts/can-mount"]
 # Records its call. The files `hang` and `fail` contain a part of the calls that should do so.

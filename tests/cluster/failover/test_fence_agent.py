@@ -1,4 +1,4 @@
-"""fence_paxfs follows the fence agent API. tests/packaging/failover.py runs it under Pacemaker."""
+"""fence_paxfs follows the fence agent API. tests/packaging/test_failover.py runs it under Pacemaker."""
 import os, tempfile
 from xml.etree import ElementTree
 

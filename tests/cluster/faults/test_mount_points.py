@@ -1,4 +1,4 @@
-"""Without a quorum, only programs that use the files wait. tests/packaging/booting.py has the tests with systemd."""
+"""Without a quorum, only programs that use the files wait. tests/packaging/test_booting.py has the tests with systemd."""
 import contextlib, errno, os, subprocess, sys
 
 from files import errno_of, write

@@ -13,7 +13,7 @@ KINDS = [re.compile(pattern) for pattern in (
 
 def describe(error, text):
     frames = [f for f in traceback.extract_tb(error.__traceback__)
-              if os.path.basename(f.filename) not in ("run", "harness.py")]
+              if os.path.basename(f.filename) not in ("child.py", "lane.py", "harness.py")]
     places = ", ".join("%s:%d" % (os.path.basename(f.filename), f.lineno) for f in frames)
     return "%sat %s: %s" % (MARK, places or "the start or the final checks", text)
 

@@ -15,6 +15,7 @@ STALL_MAX_S = 2.0     # docs/GUARANTEES.md, "Availability"
 PATIENCE = 5          # a machine may be so many times slower than the limits for what must come
 lane = 0              # of tests/cluster/run --lanes: which this process is
 LONG = False          # run --long: the sizes of the promises rather than those of CI
+KEEP = False          # run --keep
 TESTS = {}            # FILE.FUNCTION -> function, for a test that repeats another one under other conditions
 
 now = time.monotonic
@@ -579,15 +580,32 @@ class Cluster:
 
 # ---- what a test declares
 
-def test(shared=False, nodes=3, up=True, verify=True, limit=120, alone=None):
+# The values of a file's STEPS. Its tests then run in one process, in order, and share the value of their `needs`.
+CONSECUTIVE = "each step depends on all earlier ones"
+AFTER_FIRST = "each step depends only on the first one"
+
+
+def nothing(_):
+    """The `needs` of a test without an argument."""
+    return contextlib.nullcontext()
+
+
+def scratch_directory():
+    """A new directory, which the runner removes even if it kills the test."""
+    return tempfile.mkdtemp(dir=os.environ["PAXFS_TEST_DIR"])
+
+
+def test(shared=False, nodes=3, up=True, verify=True, limit=120, alone=None, needs=None):
     """A test is a function of one Cluster; its name is the sentence it proves.
     shared: one cluster for all shared tests of a file. limit: seconds, then it has failed; as of
     wait_until().
     verify: at the end the replicas must be equal, where all nodes run.
     alone: whether no other test may run meanwhile, as it judges how long something takes, or changes
-    this machine; None: what its file says by TIMED."""
+    this machine; None: what its file says by TIMED.
+    needs: a function that takes the Cluster, which is not started, and returns a context manager. The test then
+    receives the value of that context manager instead."""
     def mark(function):
-        function.is_test = True
+        function.is_test, function.needs = True, needs
         function.shared, function.nodes, function.up = shared, nodes, up
         function.verify, function.limit, function.alone = verify, limit, alone
         return function

@@ -1,7 +1,7 @@
 """Hosts of their own, on this machine: each has its network address, its processes and its root: an
 overlay over this one's, so that /var/lib/paxfs, /etc/fstab and the like are its own. paxfs is installed
 there. All are namespaces that end with the process that holds them, and so with the test."""
-import ctypes, ipaddress, json, os, re, socket, subprocess, threading
+import ctypes, ipaddress, json, os, re, shlex, socket, subprocess, threading
 
 import harness
 from harness import Failed, check, run
@@ -32,7 +32,7 @@ def hold(script, *arguments):
     return subprocess.Popen(
         ["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--propagation", "slave",
          "bash", "-c", script, "hold", *arguments], stdin=subprocess.DEVNULL, stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT, text=True)
+        stderr=subprocess.STDOUT, text=True, start_new_session=harness.KEEP)
 
 
 def await_ready(process):
@@ -116,6 +116,11 @@ class Network:
                 print("\n".join(log.splitlines()[-25:]))
             else:
                 check("assertion" not in log.lower() and "Sanitizer" not in log, log)
+        if kind and harness.KEEP:
+            for host in self.hosts:
+                print("to enter %s: %s" % (host.address, shlex.join(host.command("bash"))))
+            print("to remove the hosts: kill -9", self.switch.pid, *(host.process.pid for host in self.hosts))
+            return
         for host in self.hosts: # calls that wait for a daemon which is killed could wait for ever
             host.run("grep fuse.paxfs /proc/mounts | cut -d' ' -f2 | xargs -r -n1 umount -f", expect=None)
         for process in [host.process for host in self.hosts] + [self.switch]:

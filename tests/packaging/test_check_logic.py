@@ -2,6 +2,8 @@
 import contextlib, email, json, re, shutil, subprocess, tempfile
 from pathlib import Path
 
+from harness import nothing, test
+
 TOP = Path(__file__).resolve().parent.parent.parent
 SCRIPT = TOP / "packaging/paxfs-check"
 # The script finds no other program, and so never the real sendmail.
@@ -69,6 +71,7 @@ def new_host():
         yield Host(Path(temp))
 
 
+@test(needs=nothing)
 def the_check_mails_each_lasting_problem_once_a_day():
     with new_host() as host:
         host.has(N2, QUIET, MAILED, FAILED)
@@ -92,6 +95,7 @@ def the_check_mails_each_lasting_problem_once_a_day():
             host.expect(QUIET, result)
 
 
+@test(needs=nothing)
 def the_check_ignores_reboots_and_notices():
     table = (TOP / "node/report/health/codes.table").read_text()
     notices = "notices='%s'" % "|".join(re.findall(r"^(\w+) \| fine \|", table, re.M))
@@ -110,6 +114,7 @@ def the_check_ignores_reboots_and_notices():
             host.has("space_low " + problem, FAILED)
 
 
+@test(needs=nothing)
 def the_check_reports_a_host_whose_codes_keep_changing():
     for first, second in ("catching_up", "damaged"), (N2, "store_stalled:n2"):
         with new_host() as host:
@@ -126,6 +131,7 @@ def the_check_reports_a_host_whose_codes_keep_changing():
             host.expect(QUIET, MAILED, FAILED)
 
 
+@test(needs=nothing)
 def the_check_retries_a_failed_mail_and_needs_no_writable_var():
     with new_host() as host:
         host.write("var/lib/misc", "not a directory")
@@ -141,6 +147,7 @@ def the_check_retries_a_failed_mail_and_needs_no_writable_var():
         host.expect(MAILED, FAILED, command=["/bin/sh", "-c", r"cat >mail; printf '\0' >>mail"])
 
 
+@test(needs=nothing)
 def the_check_reports_a_missing_daemon_only_if_it_should_run():
     for active, enabled, code, files, result in (
             ("inactive", "disabled", 0, "", QUIET), ("inactive", "enabled", 0, "", QUIET),
@@ -158,6 +165,7 @@ def the_check_reports_a_missing_daemon_only_if_it_should_run():
             assert result != QUIET or not host.output, host.output
 
 
+@test(needs=nothing)
 def the_check_covers_each_filesystem():
     with new_host() as host:
         host.write("etc/fstab", "{0}/a /a paxfs nofail\n{0}/b /b paxfs noauto\n".format(host.root))
@@ -167,6 +175,7 @@ def the_check_covers_each_filesystem():
         host.expect(QUIET, (1, 3), FAILED)
 
 
+@test(needs=nothing)
 def the_check_treats_names_as_text():
     name = '$(:>ran)`:>ran`%s\\n\rBcc: other'
     with new_host() as host:
@@ -179,6 +188,3 @@ def the_check_treats_names_as_text():
         assert len(mail.keys()) == 6 and mail["Subject"].endswith("degraded (damaged:__:_ran__)"), text
         assert "é" in text and not re.search(r"^[.~]|^Bcc|[\r\x1b]|.{999}", text, re.M), text
         assert not (host.root / "ran").exists()
-
-
-TESTS = [test for name, test in list(globals().items()) if name.startswith("the_check_")]

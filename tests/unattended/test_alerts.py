@@ -1,13 +1,13 @@
-#!/usr/bin/env python3
-"""Test paxfs-check on hosts with systemd: tests/packaging/alerts.py PACKAGE [NAME...]
+"""paxfs-check on hosts with systemd.
 
 Debian's Postfix and Exim are downloaded, and installed only in the test machines (machines.py), which have no route
-to other networks. NAME is part of a test's name. The last line is "N passed, N failed"."""
-import glob, os, re, shlex, signal, sys, tempfile, time, traceback
+to other networks."""
+import glob, os, re, shlex, tempfile
 
-from services import form_cluster, network, run_on_all # first: it finds the next ones
 from failover_recipes import code_blocks
-from harness import REPOSITORY, check, run, wait_until
+from harness import REPOSITORY, check, run, test, wait_until
+from machines import form_cluster, run_on_all
+from packages import network, package
 
 PREVIOUS = "2a15d29c" # version 0.14.1, which has no check
 POSTFIX, EXIM = ["postfix"], ["exim4-config", "exim4-base", "exim4-daemon-light"]
@@ -77,6 +77,7 @@ def set_link(machine, state):
     machine.run("ip link set eth0 " + state)
 
 
+@test(needs=package, limit=600)
 def a_dead_host_a_failed_backup_and_a_lost_quorum_are_mailed_once_and_a_reboot_is_not(package):
     with network(3, package) as cluster:
         first, second, third = cluster
@@ -135,6 +136,7 @@ def a_dead_host_a_failed_backup_and_a_lost_quorum_are_mailed_once_and_a_reboot_i
         expect_mail(cluster)
 
 
+@test(needs=package, limit=600)
 def the_timer_runs_the_command_of_the_manual_once_even_with_a_full_disk(package):
     def await_failures():
         machine.run(": >failures; systemctl start paxfs-check.timer")
@@ -177,6 +179,7 @@ def the_timer_runs_the_command_of_the_manual_once_even_with_a_full_disk(package)
         machine.run("kill -CONT %d; grep 'paxfs-b: not working' reports" % pid)
 
 
+@test(needs=package, limit=600)
 def an_upgrade_enables_the_timer_unless_the_administrator_has_turned_it_off(package):
     with network(1, package) as (machine,), tempfile.TemporaryDirectory() as temp:
         run("bash", "-ec", """dpkg-deb -R "$0" old; find old -name 'paxfs-check*' -delete; rm old/DEBIAN/md5sums
@@ -194,30 +197,3 @@ def an_upgrade_enables_the_timer_unless_the_administrator_has_turned_it_off(pack
         machine.run("paxfs start && systemctl start paxfs-check && dpkg -P paxfs")
         check(not (left := machine.run("find /etc /run /var/lib -name '*paxfs-check*'").output), "left behind: " + left)
         machine.run("systemctl mask paxfs-check.timer && dpkg -i paxfs.deb && dpkg -i later.deb && " + IS_OFF)
-
-
-TESTS = [a_dead_host_a_failed_backup_and_a_lost_quorum_are_mailed_once_and_a_reboot_is_not,
-         the_timer_runs_the_command_of_the_manual_once_even_with_a_full_disk,
-         an_upgrade_enables_the_timer_unless_the_administrator_has_turned_it_off]
-
-
-def main(package, *names):
-    passed = failed = 0
-    for test in TESTS:
-        if names and not any(name in test.__name__ for name in names):
-            continue
-        start = time.monotonic()
-        try:
-            test(os.path.abspath(package))
-            passed, word = passed + 1, "ok    "
-        except Exception:
-            traceback.print_exc(file=sys.stdout)
-            failed, word = failed + 1, "FAILED"
-        print("%s %5.1f s  %s" % (word, time.monotonic() - start, test.__name__.replace("_", " ")), flush=True)
-    print("%d passed, %d failed" % (passed, failed))
-    return 1 if failed or not passed else 0
-
-
-if __name__ == "__main__":
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
-    sys.exit(main(*sys.argv[1:]) if sys.argv[1:] else __doc__)

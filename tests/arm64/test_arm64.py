@@ -1,15 +1,13 @@
-#!/usr/bin/env python3
 """Run the programs of the arm64 package under qemu-user, in a cluster with two native hosts.
 
-Needs root, scripts/build and `scripts/package arm64`. The last line is "N passed, N failed". Emulation shows
-neither weak memory ordering nor large pages; tests/cluster/operation/test_systems.py imitates the latter."""
-import glob, os, shlex, shutil, signal, sys, tempfile, time, traceback
+Needs root, scripts/build and `scripts/package arm64`. Emulation shows neither weak memory ordering nor large pages;
+tests/cluster/operation/test_systems.py imitates the latter."""
+import contextlib, glob, os, shlex, shutil, signal
 
-sys.dont_write_bytecode = True
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "cluster", "support"))
 import harness
-from harness import PAXFS, REPOSITORY, check, run, wait_until
+from harness import CONSECUTIVE, PAXFS, REPOSITORY, check, run, test, wait_until
 
+STEPS = CONSECUTIVE
 SYSROOT = os.path.join(REPOSITORY, "build", "arm64-sysroot")
 ARM = 3 # the number of the emulated host
 DATA = os.urandom(300000)
@@ -47,6 +45,10 @@ class Host:
         check("qemu-aarch64" in program, "the daemon is %s" % program)
 
 
+def emulated_host(c):
+    return contextlib.nullcontext(Host(c, harness.scratch_directory()))
+
+
 def write(c, k, name):
     with open(c.mnt(k, name), "wb") as f:
         f.write(DATA)
@@ -61,7 +63,8 @@ def check_file(c, k, name):
     check(os.getxattr(c.mnt(k, name), "user.name") == name.encode(), "%s has another attribute on n%d" % (name, k))
 
 
-def the_package_is_for_arm64_and_names_its_libraries(_, arm):
+@test(needs=emulated_host)
+def the_package_is_for_arm64_and_names_its_libraries(arm):
     fields = run("dpkg-deb", "--field", package(), "Architecture", "Depends", "Built-Using").output
     for word in "Architecture: arm64", "libc6", "libfuse3-", "Built-Using: lmdb (= ", "libssl3", "fuse3, mount":
         check(word in fields, "%s is missing in %s" % (word, fields))
@@ -69,7 +72,9 @@ def the_package_is_for_arm64_and_names_its_libraries(_, arm):
         check("aarch64" in run("file", "--brief", os.path.join(arm.programs, program)).output, program)
 
 
-def an_arm64_daemon_opens_the_store_and_log_of_a_native_one(c, arm):
+@test(needs=emulated_host)
+def an_arm64_daemon_opens_the_store_and_log_of_a_native_one(arm):
+    c = arm.c
     c.up()
     write(c, ARM, "before")
     c.stop(ARM)
@@ -79,7 +84,9 @@ def an_arm64_daemon_opens_the_store_and_log_of_a_native_one(c, arm):
     check_file(c, ARM, "meanwhile")
 
 
-def changes_pass_in_both_directions(c, _):
+@test(needs=emulated_host)
+def changes_pass_in_both_directions(arm):
+    c = arm.c
     for writer, reader in (ARM, 1), (2, ARM):
         name = "from%d" % writer
         write(c, writer, "new")
@@ -89,14 +96,18 @@ def changes_pass_in_both_directions(c, _):
         check(not os.path.exists(c.mnt(reader, "new")), "the old name still exists on n%d" % reader)
 
 
-def the_arm64_host_completes_a_majority(c, _):
+@test(needs=emulated_host)
+def the_arm64_host_completes_a_majority(arm):
+    c = arm.c
     c.stop(1)
     write(c, 2, "majority")
     c.start(1)
     check_file(c, 1, "majority")
 
 
-def it_compacts_its_store_and_recovers_from_a_crash(c, arm):
+@test(needs=emulated_host)
+def it_compacts_its_store_and_recovers_from_a_crash(arm):
+    c = arm.c
     arm.paxfs("compact", "--state", c.state(ARM))
     write(c, ARM, "compacted")
     c.signal(ARM, signal.SIGKILL)
@@ -106,7 +117,9 @@ def it_compacts_its_store_and_recovers_from_a_crash(c, arm):
     c.check_equal()
 
 
-def backups_and_stores_are_portable(c, arm):
+@test(needs=emulated_host)
+def backups_and_stores_are_portable(arm):
+    c = arm.c
     for k, make, restore in (ARM, arm.paxfs, lambda *words: run(PAXFS, *words)), \
                             (1, lambda *words: run(PAXFS, *words), arm.paxfs):
         backup, state = os.path.join(c.dir, "backup%d" % k), os.path.join(c.dir, "restored%d" % k)
@@ -120,7 +133,9 @@ def backups_and_stores_are_portable(c, arm):
     c.check_no_assertion()
 
 
-def an_arm64_arbiter_completes_a_majority(c, arm):
+@test(needs=emulated_host)
+def an_arm64_arbiter_completes_a_majority(arm):
+    c = arm.c
     k = c.replace(ARM, "--arbiter")
     c.stop(k)
     arm.start(k)
@@ -129,35 +144,3 @@ def an_arm64_arbiter_completes_a_majority(c, arm):
     c.kill(2)
     c.start(1)
     check_file(c, 1, "arbiter")
-
-
-# Each test continues with the cluster of the previous one.
-TESTS = [the_package_is_for_arm64_and_names_its_libraries, an_arm64_daemon_opens_the_store_and_log_of_a_native_one,
-         changes_pass_in_both_directions, the_arm64_host_completes_a_majority,
-         it_compacts_its_store_and_recovers_from_a_crash, backups_and_stores_are_portable,
-         an_arm64_arbiter_completes_a_majority]
-
-
-def main():
-    signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))
-    root = tempfile.mkdtemp(prefix="paxfs-")
-    c, passed = harness.Cluster(root), 0
-    try:
-        arm = Host(c, root)
-        for test in TESTS:
-            start = time.monotonic()
-            test(c, arm)
-            passed += 1
-            print("ok    %5.1f s  %s" % (time.monotonic() - start, test.__name__.replace("_", " ")), flush=True)
-    except Exception:
-        traceback.print_exc(file=sys.stdout)
-        print(c.log_tails())
-    finally:
-        c.down()
-        if not harness.mounts_below(root):
-            harness.remove(root)
-    print("%d passed, %d failed" % (passed, len(TESTS) - passed))
-    return 0 if passed == len(TESTS) else 1
-
-
-sys.exit(main())

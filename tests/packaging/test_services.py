@@ -1,10 +1,11 @@
 """The package under systemd, on test machines (machines.py)."""
-import contextlib, fcntl, json, os, re, tempfile, types
+import json, os, re, tempfile
 
-import machines # first: it finds the next ones
 import hosts, seeds
 from failover_recipes import code_blocks
-from harness import REPOSITORY, check, run, wait_until
+from harness import REPOSITORY, check, run, test, wait_until
+from machines import form_cluster, run_on_all, service
+from packages import network, package
 
 # Copies files repeatedly until /tmp/enough exists. No copy may fail or differ.
 COPY = """
@@ -69,55 +70,7 @@ def as_previous_version(package, directory):
     return directory + "/old.deb"
 
 
-def as_later_version(package, directory):
-    """Repack @package with a higher version number."""
-    later = os.path.join(directory, "later.deb")
-    run("dpkg-deb", "-R", package, directory + "/new")
-    run("sed", "-i", "s/^Version: .*/&+later/", directory + "/new/DEBIAN/control")
-    run("dpkg-deb", "--root-owner-group", "-Znone", "-b", directory + "/new", later)
-    return later
-
-
-@contextlib.contextmanager
-def bare_network(count):
-    """Machines without paxfs."""
-    with tempfile.TemporaryDirectory() as temp, open(machines.__file__) as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX) # remove_groups() would disturb the machines of a concurrent runner
-        os.mkdir(temp + "/test")
-        try:
-            with hosts.Network(types.SimpleNamespace(dir=temp + "/test"), count, machines.Machine) as net:
-                yield net.hosts
-        finally:
-            machines.remove_groups()
-
-
-@contextlib.contextmanager
-def network(count, package):
-    """Machines with the package in /root, as paxfs.deb and, with a higher version, as later.deb."""
-    with tempfile.TemporaryDirectory() as temp:
-        later = as_later_version(package, temp)
-        with bare_network(count) as cluster:
-            for machine in cluster:
-                machine.put(package, "paxfs.deb")
-                machine.put(later, "later.deb")
-            yield cluster
-
-
-def run_on_all(cluster, line):
-    """Run @line on all machines concurrently. Returns their outputs."""
-    children = [machine.start(line) for machine in cluster]
-    printed = [child.communicate(timeout=300)[0] for child in children]
-    for child, text in zip(children, printed):
-        check(child.returncode == 0, "%s: exit %d: %s" % (line, child.returncode, text))
-    return printed
-
-
-def service(machine, *properties):
-    printed = machine.run("systemctl show %s paxfsd" % " ".join("-p " + p for p in properties)).output
-    values = dict(line.split("=", 1) for line in printed.splitlines())
-    return [values[p] for p in properties]
-
-
+@test(needs=package, limit=600)
 def two_servers_and_an_arbiter_without_fuse_follow_the_manual(package):
     with network(3, package) as cluster:
         first, second, small = cluster
@@ -142,6 +95,7 @@ def two_servers_and_an_arbiter_without_fuse_follow_the_manual(package):
         check(first.run("cat /srv/shared/file").output == "hello\n", "the file has other data")
 
 
+@test(needs=package, limit=600)
 def three_hosts_are_installed_upgraded_rebooted_and_removed_while_files_are_copied(package):
     with network(3, package) as cluster:
         first, second, third = cluster
@@ -202,6 +156,7 @@ def three_hosts_are_installed_upgraded_rebooted_and_removed_while_files_are_copi
               "the other hosts do not continue")
 
 
+@test(needs=package, limit=600)
 def the_service_tracks_the_daemon_however_it_is_started_and_stopped(package):
     with network(1, package) as (machine,):
         machine.run("dpkg -i paxfs.deb && paxfs init")
@@ -236,6 +191,7 @@ def the_service_tracks_the_daemon_however_it_is_started_and_stopped(package):
         check(service(machine, "ActiveState") == ["inactive"], "the start is retried after a stop")
 
 
+@test(needs=package, limit=600)
 def custom_units_work_and_a_daemon_without_a_holder_is_left_running(package):
     with network(1, package) as (machine,):
         machine.run("dpkg -i paxfs.deb && paxfs init --state /srv/other --listen 10.0.0.1:7600")
@@ -265,6 +221,7 @@ def custom_units_work_and_a_daemon_without_a_holder_is_left_running(package):
               "not left running, or without advice: %s" % printed)
 
 
+@test(needs=package, limit=600)
 def the_daemon_runs_under_the_system_call_filter_of_version_0_3_0(package):
     """An administrator's copy of the unit is not upgraded, and its filter kills the daemon."""
     unit = run("git", "-c", "safe.directory=" + REPOSITORY, "-C", REPOSITORY, "show",
@@ -279,13 +236,6 @@ def the_daemon_runs_under_the_system_call_filter_of_version_0_3_0(package):
         check(machine.daemon() == pid, "the daemon was killed")
 
 
-def form_cluster(cluster):
-    lines = hosts.joining_lines(cluster[0].run("paxfs init").output)
-    for machine, line in zip(cluster[1:], lines):
-        machine.run(line)
-    run_on_all(cluster, "paxfs mount /srv/shared --update-fstab")
-
-
 def finish(cluster, children):
     run_on_all(cluster, "touch /tmp/enough")
     for child in children:
@@ -297,6 +247,7 @@ def check_systemd_has_no_mount(machine):
     check("/dev/fuse" not in machine.run("ls -l /proc/1/fd", expect=None).output, "process 1 has /dev/fuse open")
 
 
+@test(needs=package, limit=600)
 def systemd_can_use_the_mount_while_the_service_restarts_and_at_boot(package):
     with network(1, package) as (machine,):
         machine.run("dpkg -i paxfs.deb && paxfs init && paxfs mount /srv/shared --update-fstab && " + APP_UNIT)
@@ -320,6 +271,7 @@ def systemd_can_use_the_mount_while_the_service_restarts_and_at_boot(package):
         check(machine.run("cat stopped started").output == "A=1\nstart 1\n", "a unit ran without the mount")
 
 
+@test(needs=package, limit=600)
 def a_cluster_of_version_0_3_0_is_upgraded_under_load_and_a_removed_member_stays_stopped(package):
     with network(2, package) as cluster, tempfile.TemporaryDirectory() as temp:
         first, second = cluster
@@ -352,6 +304,7 @@ def a_cluster_of_version_0_3_0_is_upgraded_under_load_and_a_removed_member_stays
             second.run("paxfs start", expect=1)
 
 
+@test(needs=package, limit=600)
 def three_hosts_of_version_0_3_0_are_upgraded_one_by_one_without_an_error_or_a_hang(package):
     with network(3, package) as cluster, tempfile.TemporaryDirectory() as temp:
         previous = as_previous_version(package, temp)
@@ -402,6 +355,7 @@ def three_hosts_of_version_0_3_0_are_upgraded_one_by_one_without_an_error_or_a_h
         cluster[0].run("paxfs verify")
 
 
+@test(needs=package, limit=600)
 def a_second_filesystem_has_its_own_unit_and_is_upgraded_and_removed_too(package):
     with network(1, package) as (machine,):
         machine.run("dpkg -i paxfs.deb && paxfs init && paxfs mount /srv/shared --update-fstab && "
@@ -428,6 +382,7 @@ def a_second_filesystem_has_its_own_unit_and_is_upgraded_and_removed_too(package
         check(not left, "left behind: %s" % left)
 
 
+@test(needs=package, limit=600)
 def the_backup_timer_of_the_manual_runs_and_survives_a_reinstallation(package):
     def status(machine):
         return json.loads(machine.run("paxfs status --json", expect=None).output)
@@ -461,6 +416,7 @@ ExecStopPost=umount /home/user
 """
 
 
+@test(needs=package, limit=600)
 def the_confined_backup_service_writes_below_home_and_runs_the_commands_of_a_drop_in(package):
     directory, unit = "/home/user/paxfs", "paxfs-backup@home-user-paxfs.service"
     script = code_blocks("Remote copies with rclone", "RECIPES.md")[0].replace("/mnt/backup/paxfs", directory)
@@ -479,6 +435,7 @@ def the_confined_backup_service_writes_below_home_and_runs_the_commands_of_a_dro
                     "ls remote/paxfs/*/000002-002-*.pax" % unit)
 
 
+@test(needs=package, limit=600)
 def a_path_unit_reacts_to_an_edit_on_another_host(package):
     with network(2, package) as cluster:
         first, second = cluster
@@ -495,17 +452,3 @@ def a_path_unit_reacts_to_an_edit_on_another_host(package):
         wait_until(lambda: is_loaded("echo 2 >new && mv new site", "2\n"), 10, "the unit starts after a rename")
         first.run("paxfs stop")
         check(not first.run("pgrep -a paxfs", expect=None).output, "a process remains")
-
-
-TESTS = [a_path_unit_reacts_to_an_edit_on_another_host,
-         systemd_can_use_the_mount_while_the_service_restarts_and_at_boot,
-         a_cluster_of_version_0_3_0_is_upgraded_under_load_and_a_removed_member_stays_stopped,
-         three_hosts_of_version_0_3_0_are_upgraded_one_by_one_without_an_error_or_a_hang,
-         a_second_filesystem_has_its_own_unit_and_is_upgraded_and_removed_too,
-         the_backup_timer_of_the_manual_runs_and_survives_a_reinstallation,
-         the_confined_backup_service_writes_below_home_and_runs_the_commands_of_a_drop_in,
-         two_servers_and_an_arbiter_without_fuse_follow_the_manual,
-         three_hosts_are_installed_upgraded_rebooted_and_removed_while_files_are_copied,
-         the_service_tracks_the_daemon_however_it_is_started_and_stopped,
-         the_daemon_runs_under_the_system_call_filter_of_version_0_3_0,
-         custom_units_work_and_a_daemon_without_a_holder_is_left_running]

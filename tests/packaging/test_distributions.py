@@ -2,8 +2,9 @@
 (machines.py)."""
 import glob, os, shlex, tempfile
 
-from services import bare_network, network, service # first: it finds the next one
-from harness import REPOSITORY, check, run
+from harness import REPOSITORY, check, run, test
+from machines import bare_network, service
+from packages import network, package
 
 # Debian's rpm lacks these macros of Fedora. The build is not optimized, which saves a minute.
 RPM_MACROS = ["cmake cmake -B out -G Ninja -DCMAKE_INSTALL_PREFIX=%{_prefix} -DBUILD_SHARED_LIBS=ON "
@@ -32,6 +33,7 @@ def check_installation(machine, prefix):
     check(prefix + "/sbin/paxfsd " in service(machine, "ExecStart")[0], "the unit runs another program")
 
 
+@test(needs=package, limit=600)
 def cmake_install_alone_gives_a_working_installation(package):
     tree = build_tree(package)
     install = "cmake --install " + shlex.quote(tree)
@@ -74,6 +76,7 @@ def build_rpms(version, temp):
             for release in ("1", "1.later")]
 
 
+@test(needs=package, limit=600)
 def the_rpm_package_is_built_installed_upgraded_and_removed(package):
     version = run("dpkg-deb", "--field", package, "Version").output.strip()
     with open(os.path.join(REPOSITORY, "packaging/paxfs.spec")) as spec:
@@ -102,13 +105,10 @@ def the_rpm_package_is_built_installed_upgraded_and_removed(package):
             machine.run("rpm --install --nodeps later.rpm && grep kept /srv/shared/file")
 
 
+@test(needs=package, limit=600)
 def the_package_is_purged_on_a_system_without_chattr(package):
     """A minimal Debian 13 has no e2fsprogs."""
     with network(1, package) as (machine,):
         printed = machine.run("dpkg -i paxfs.deb && paxfs init && paxfs mount /srv/shared --update-fstab && "
                               "rm /usr/bin/chattr && dpkg -P paxfs && ! grep paxfs /etc/fstab").output
         check("chattr -i /srv/shared" in printed, "no remedy: %s" % printed)
-
-
-TESTS = [cmake_install_alone_gives_a_working_installation, the_rpm_package_is_built_installed_upgraded_and_removed,
-         the_package_is_purged_on_a_system_without_chattr]

@@ -1,10 +1,11 @@
 """The recipes of docs/FAILOVER.md under systemd, on test machines (machines.py)."""
 import contextlib, json, os, re, shlex, shutil, subprocess, tempfile
 
-from services import form_cluster, network, run_on_all # first: it finds the next ones
 import harness
 from failover_recipes import code_blocks
-from harness import check, now, wait_until
+from harness import check, now, test, wait_until
+from machines import form_cluster, run_on_all
+from packages import network, package
 
 COROSYNC = """
 totem {
@@ -111,6 +112,7 @@ def query(machine, text):
     return machine.run("cd / && runuser -u postgres -- psql -qAt -c " + shlex.quote(text)).output
 
 
+@test(needs=package, limit=600)
 def the_script_needs_only_flock_and_sleep_and_explains_its_usage(package):
     with tempfile.TemporaryDirectory() as temp:
         harness.run("dpkg-deb", "--extract", package, temp)
@@ -135,6 +137,7 @@ def the_script_needs_only_flock_and_sleep_and_explains_its_usage(package):
         check((done.returncode, done.stdout, done.stderr) == (7, "--help me\n", ""), done)
 
 
+@test(needs=package, limit=600)
 def a_standby_unit_takes_over_and_the_old_instance_becomes_the_standby(package):
     """n1 follows the manual, and n2 has the copies from version 0.9.0. Each of them goes through every event."""
     with three_hosts(package, "app", "app@srv-shared") as (first, second, third):
@@ -184,6 +187,7 @@ def a_standby_unit_takes_over_and_the_old_instance_becomes_the_standby(package):
         await_roles(third, "n2", "n1")
 
 
+@test(needs=package, limit=600)
 def postgresql_fails_over_under_systemd(package):
     with three_hosts(package, "pg@srv-shared") as (first, second, third):
         create, unit, enable, test_failover, test_result = code_blocks("PostgreSQL")
@@ -241,6 +245,7 @@ def await_mount(machine):
                "the host is unfenced and has mounted")
 
 
+@test(needs=package, limit=600)
 def pacemaker_fences_a_host_and_unfences_it_after_a_reboot(package):
     with three_hosts(package, "pacemaker", "corosync") as cluster:
         hosts = start_pacemaker(cluster, WRITER_UNIT)
@@ -299,6 +304,7 @@ def fence_requests(machine):
     return len(re.findall(request, machine.run("sleep 0.2; journalctl -b -u pacemaker").output))
 
 
+@test(needs=package, limit=600)
 def pacemaker_survives_partitions_in_which_both_sides_fence(package):
     """Pacemaker has two nodes, so each of them keeps its quorum and fences the other. n3 is only a paxfs host."""
     with three_hosts(package, "pacemaker", "corosync") as (*machines, witness):
@@ -340,9 +346,3 @@ def pacemaker_survives_partitions_in_which_both_sides_fence(package):
             if harness.LONG:
                 print("partition %d, of %s: %s survives (%.0f s)" % (number + 1, kind, survivor, now() - began),
                       flush=True)
-
-
-TESTS = [the_script_needs_only_flock_and_sleep_and_explains_its_usage,
-         a_standby_unit_takes_over_and_the_old_instance_becomes_the_standby, postgresql_fails_over_under_systemd,
-         pacemaker_fences_a_host_and_unfences_it_after_a_reboot,
-         pacemaker_survives_partitions_in_which_both_sides_fence]

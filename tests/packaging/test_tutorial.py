@@ -1,9 +1,10 @@
 """Follow docs/TUTORIAL.md on three machines with systemd: type each command, and compare its output."""
 import os, re
 
-import services # first: it finds the next ones
 import hosts
-from harness import REPOSITORY, Failed, check, wait_until
+from harness import REPOSITORY, Failed, check, test, wait_until
+from machines import bare_network
+from packages import package
 
 # The steps that the tutorial describes in bold type instead of as commands. All are on web1.
 MANUAL_STEPS = {
@@ -51,8 +52,9 @@ def type_command(machine, command, expected):
     return outputs[-1]
 
 
+@test(needs=package, limit=600)
 def the_tutorial_works_as_printed(package):
-    with services.bare_network(3) as cluster:
+    with bare_network(3) as cluster:
         prompts = {"all": cluster}
         for number, machine in enumerate(cluster, 1):
             prompts["web%d" % number] = [machine]
@@ -69,6 +71,3 @@ def the_tutorial_works_as_printed(package):
         timer = "paxfs-backup@mnt-backup-paxfs.timer"
         first.run("systemctl is-active {0} && systemctl start $(systemctl show -P Unit {0})".format(timer))
         first.run("ls /mnt/backup/paxfs/000001-002-*-incr.pax && paxfs verify")
-
-
-TESTS = [the_tutorial_works_as_printed]

@@ -1,9 +1,10 @@
 """Hosts with systemd that lack a quorum or their address, or have an older kernel or a hand-written fstab."""
 import shlex, tempfile
 
-from services import network, run_on_all # first: it finds the next ones
 import hosts
-from harness import REPOSITORY, check, run, wait_until
+from harness import REPOSITORY, check, run, test, wait_until
+from machines import run_on_all
+from packages import network, package
 
 # Process 1 examines the source of a bind mount, and reads an EnvironmentFile.
 DEPENDENTS = """
@@ -23,6 +24,7 @@ def found(cluster):
     wait_until(lambda: cluster[0].status()["membership"]["voters"] == len(cluster), 20, "all hosts vote")
 
 
+@test(needs=package, limit=600)
 def systemd_reloads_boots_and_shuts_down_without_a_quorum(package):
     with network(2, package) as (first, second):
         found([first, second])
@@ -45,6 +47,7 @@ def systemd_reloads_boots_and_shuts_down_without_a_quorum(package):
         wait_until(lambda: first.run("cat /var/www/index", expect=None).output == "page\n", 30, "the bind mount works")
 
 
+@test(needs=package, limit=600)
 def a_hand_written_fstab_boots_before_the_address_and_without_the_state(package):
     with network(1, package) as (machine,):
         machine.run("dpkg -i paxfs.deb && paxfs init && mkdir -p /srv/shared /var/www && "
@@ -75,6 +78,7 @@ ENTRIES = {
 }
 
 
+@test(needs=package, limit=600)
 def fstab_entries_that_depend_on_paxfs_are_mounted_with_it_and_form_no_cycle(package):
     with network(1, package) as (machine,):
         machine.run("dpkg -i paxfs.deb")
@@ -87,6 +91,7 @@ def fstab_entries_that_depend_on_paxfs_are_mounted_with_it_and_form_no_cycle(pac
                   "%s: remote-fs.target has %s" % (entries, remote))
 
 
+@test(needs=package, limit=600)
 def before_linux_6_9_a_restart_of_a_standby_is_refused_and_changes_nothing(package):
     with network(1, package) as (machine,), tempfile.TemporaryDirectory() as temp:
         run("cc", "-shared", "-fPIC", "-o", temp + "/system.so", REPOSITORY + "/tests/cluster/support/other_system.c")
@@ -107,9 +112,3 @@ def before_linux_6_9_a_restart_of_a_standby_is_refused_and_changes_nothing(packa
         check(machine.daemon() == pid, "the daemon has restarted at the failover")
         machine.run("systemctl restart paxfsd")
         check(machine.daemon() != pid and machine.status()["mount"]["taken_over"], "an idle daemon was not restarted")
-
-
-TESTS = [systemd_reloads_boots_and_shuts_down_without_a_quorum,
-         a_hand_written_fstab_boots_before_the_address_and_without_the_state,
-         fstab_entries_that_depend_on_paxfs_are_mounted_with_it_and_form_no_cycle,
-         before_linux_6_9_a_restart_of_a_standby_is_refused_and_changes_nothing]

@@ -1,16 +1,14 @@
-#!/usr/bin/env python3
-"""Take one member through real boots: tests/kernels/boot [12] [13] [NAME...]. Start it with `scripts/kernels boot`.
+"""Take one member through real boots. `scripts/kernels boot` runs these steps.
 
-The member is a virtual machine with that Debian release, and the two others are namespaces. NAME is part of a step's
-name; the first step always runs. After each step, an ordinary user logs in with ssh. After each step with a quorum,
-all synced files are compared. The last line is "N passed, N failed"."""
-import os, re, sys, tempfile, types
+The member is a virtual machine with a Debian release of $PAXFS_DEBIAN, and the two others are namespaces. After each
+step, an ordinary user logs in with ssh. After each step with a quorum, all synced files are compared."""
+import contextlib, functools, os, re
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.dirname(os.path.abspath(__file__))), "cluster", "support"))
 import hosts
-from harness import REPOSITORY, Failed, check, now, run
+from harness import AFTER_FIRST, REPOSITORY, Failed, check, note, run, scratch_directory, test
 from virtual_machine import FSTAB, MEMBER, VirtualMachine, end
 
+STEPS = AFTER_FIRST
 PROMPT_S = 60 # shorter than the 90 s after which systemd gives up on a generator or a unit
 LATE_S = 120  # the earliest uptime at which a late address arrives
 # systemd omits the unit of this line if its generator hangs at the paxfs line before it.
@@ -27,6 +25,7 @@ class Cluster:
         self.first, self.second = net.hosts
         self.synced = "" # as md5sum prints it
         self.has_quorum = True
+        self.has_failed = False # the previous step
 
     def set_quorum(self, has_quorum):
         self.has_quorum = has_quorum
@@ -83,6 +82,48 @@ class Cluster:
             self.repair()
 
 
+@contextlib.contextmanager
+def debian(version, c):
+    run(os.path.join(REPOSITORY, "tests/kernels/prepare"), version, timeout=720)
+    files = os.path.join(REPOSITORY, "build/kernels/debian-" + version)
+    with hosts.Network(c, 2) as net, VirtualMachine(net, files, scratch_directory()) as machine:
+        yield Cluster(net, machine)
+
+
+RELEASES = {version: functools.partial(debian, version) for version in (os.environ.get("PAXFS_DEBIAN") or "12 13").split()}
+
+
+def attempt(c, function):
+    must_recover, c.has_failed = c.has_failed, True
+    try:
+        if must_recover:
+            c.recover()
+        elif not c.machine.qemu and function not in (joins_and_mounts, boots_without_a_quorum):
+            c.set_quorum(True)
+            c.boot()
+        function(c)
+        if c.machine.qemu:
+            c.log_in()
+        if c.has_quorum:
+            c.check_files()
+        c.has_failed = False
+    except Failed:
+        console = c.machine.console() if c.machine.qemu else ""
+        print("---- the end of the console\n" + "\n".join(console.splitlines()[-40:]))
+        print("---- the status of the first host\n" + c.first.run("paxfs status", expect=None).output, end="")
+        raise
+
+
+def step(function):
+    """Declares a test for each release."""
+    for version, needs in RELEASES.items():
+        variant = test(needs=needs, limit=1200)(lambda c: attempt(c, function))
+        variant.__name__ = "Debian_%s_%s" % (version, function.__name__)
+        globals()[variant.__name__] = variant
+    return function
+
+
+@step
 def joins_and_mounts(c):
     lines = hosts.joining_lines(c.first.run("paxfs init").output)
     c.second.run(lines[0])
@@ -99,14 +140,16 @@ def joins_and_mounts(c):
     c.machine.run("systemctl daemon-reload")
     c.check_systemd()
     c.machine.save_root()
-    print(c.machine.run("uname -r; dpkg-query -W systemd 'libfuse3-[0-9]'; "
-                        "paxfs doctor | grep -E '^\\S+ +(kernel|state) '").output, end="")
+    note(c.machine.run("uname -r; dpkg-query -W systemd 'libfuse3-[0-9]'; "
+                       "paxfs doctor | grep -E '^\\S+ +(kernel|state) '").output.strip())
 
 
+@step
 def writes_and_syncs_files(c):
     c.synced += c.machine.run(WRITE % 10).output
 
 
+@step
 def keeps_synced_files_through_a_reset(c):
     """The second host misses the files, and the first is absent after the reset. Only the machine can supply them."""
     c.net.plug(c.second, False)
@@ -123,6 +166,7 @@ def keeps_synced_files_through_a_reset(c):
     c.set_quorum(True)
 
 
+@step
 def boots_with_a_late_address(c):
     c.machine.shut_down()
     c.machine.stop_dhcp()
@@ -134,12 +178,14 @@ def boots_with_a_late_address(c):
     c.await_address()
 
 
+@step
 def reloads_systemd_without_a_quorum(c):
     c.set_quorum(False)
     c.machine.run("systemctl daemon-reload", PROMPT_S)
     c.check_systemd()
 
 
+@step
 def reexecutes_systemd_without_a_quorum(c):
     c.set_quorum(False)
     before = c.reexecutions()
@@ -148,11 +194,13 @@ def reexecutes_systemd_without_a_quorum(c):
     check(c.reexecutions() > before, "systemd was not re-executed")
 
 
+@step
 def lists_the_parent_directory_without_a_quorum(c):
     c.set_quorum(False)
     check(re.search(r"^d[rwx-]{9}.* shared$", c.machine.run("ls -l /srv", 30).output, re.M), "ls omits the mount point")
 
 
+@step
 def reinstalls_libc_without_a_quorum(c):
     c.set_quorum(False)
     before = c.reexecutions()
@@ -161,6 +209,7 @@ def reinstalls_libc_without_a_quorum(c):
     check(c.reexecutions() > before, "the installation did not re-execute systemd")
 
 
+@step
 def shuts_down_without_a_quorum(c):
     """A program is waiting in the mount."""
     c.set_quorum(False)
@@ -170,6 +219,7 @@ def shuts_down_without_a_quorum(c):
     check(seconds < PROMPT_S, "the shutdown took %d s" % seconds)
 
 
+@step
 def boots_without_a_quorum(c):
     c.set_quorum(False)
     if c.machine.qemu:
@@ -180,6 +230,7 @@ def boots_without_a_quorum(c):
     c.set_quorum(True)
 
 
+@step
 def upgrades_from_the_last_release_with_an_open_file(c):
     c.set_quorum(True)
     c.machine.run("paxfs stop && dpkg -i previous.deb && paxfs start", 300)
@@ -204,72 +255,11 @@ def boot_with_entry(c, entry, has_quorum):
     c.check_systemd()
 
 
+@step
 def boots_with_a_handwritten_entry(c):
     boot_with_entry(c, "/var/lib/paxfs /srv/shared paxfs defaults 0 0", has_quorum=True)
 
 
+@step
 def boots_with_a_handwritten_entry_that_asks_for_fsck_and_no_quorum(c):
     boot_with_entry(c, "/var/lib/paxfs /srv/shared paxfs defaults 0 2", has_quorum=False)
-
-
-STEPS = [joins_and_mounts, writes_and_syncs_files, keeps_synced_files_through_a_reset, boots_with_a_late_address,
-         reloads_systemd_without_a_quorum, reexecutes_systemd_without_a_quorum,
-         lists_the_parent_directory_without_a_quorum, reinstalls_libc_without_a_quorum,
-         shuts_down_without_a_quorum, boots_without_a_quorum, upgrades_from_the_last_release_with_an_open_file,
-         boots_with_a_handwritten_entry, boots_with_a_handwritten_entry_that_asks_for_fsck_and_no_quorum]
-
-
-def attempt(c, step, must_recover):
-    """Returns whether @step passed."""
-    try:
-        if must_recover:
-            c.recover()
-        elif not c.machine.qemu and step not in (joins_and_mounts, boots_without_a_quorum):
-            c.set_quorum(True)
-            c.boot()
-        step(c)
-        if c.machine.qemu:
-            c.log_in()
-        if c.has_quorum:
-            c.check_files()
-        return True
-    except Failed as failure:
-        console = c.machine.console() if c.machine.qemu else ""
-        print("%s\n---- the end of the console\n%s" % (failure, "\n".join(console.splitlines()[-40:])))
-        print("---- the status of the first host\n" + c.first.run("paxfs status", expect=None).output, end="")
-        return False
-
-
-def run_steps(version, steps):
-    """Returns the number of steps that passed."""
-    print("-- Debian %s" % version, flush=True)
-    run(os.path.join(REPOSITORY, "tests/kernels/prepare"), version, timeout=720)
-    files = os.path.join(REPOSITORY, "build/kernels/debian-" + version)
-    results = []
-    with tempfile.TemporaryDirectory() as temp, hosts.Network(types.SimpleNamespace(dir=temp + "/test"), 2) as net, \
-            VirtualMachine(net, files, temp) as machine:
-        c = Cluster(net, machine)
-        for step in steps:
-            began = now()
-            results.append(attempt(c, step, must_recover=results[-1:] == [False]))
-            print("%s %5.1f s  Debian %s %s" % ("ok    " if results[-1] else "FAILED", now() - began, version,
-                                                step.__name__.replace("_", " ")), flush=True)
-            if not results[0]:
-                break
-    return sum(results)
-
-
-def main():
-    versions = [word for word in sys.argv[1:] if word in ("12", "13")] or ["12", "13"]
-    names = [word for word in sys.argv[1:] if word not in versions]
-    for name in names:
-        if not any(name in step.__name__ for step in STEPS):
-            sys.exit("no step matches %s; the steps are: %s" % (name, " ".join(step.__name__ for step in STEPS)))
-    steps = STEPS[:1] + [step for step in STEPS[1:] if not names or any(name in step.__name__ for name in names)]
-    passed = sum(run_steps(version, steps) for version in versions)
-    failed = len(versions) * len(steps) - passed
-    print("%d passed, %d failed" % (passed, failed))
-    return 1 if failed else 0
-
-
-sys.exit(main())

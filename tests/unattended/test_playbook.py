@@ -1,15 +1,14 @@
-#!/usr/bin/python3
-"""Follow docs/AUTOMATION.md with Ansible, over ssh and sudo, on machines with systemd: playbook.py PACKAGE.deb
+"""Follow docs/AUTOMATION.md with Ansible, over ssh and sudo, on machines with systemd.
 
-The steps share one cluster, so the first failure ends the run. Needs root, ansible-core, openssh-server and sudo."""
-import contextlib, glob, os, re, shlex, signal, sys, threading, time, traceback
+Needs ansible-core, openssh-server and sudo."""
+import contextlib, glob, json, os, re, shlex, threading
 
-import yaml
-
-import services # first: it finds the next ones
 from failover_recipes import code_blocks
-from harness import REPOSITORY, check, wait_until
+from harness import CONSECUTIVE, REPOSITORY, check, test, wait_until
+from machines import run_on_all
+from packages import network, package
 
+STEPS = CONSECUTIVE
 PAGE = "AUTOMATION.md"
 INVENTORY, SET_UP = code_blocks("Setting up", PAGE)
 MAKE_KEY, CREATE = SET_UP.splitlines()
@@ -66,7 +65,7 @@ class Site:
         self.output, self.arguments = "", set()
         for machine in machines:
             machine.await_boot()
-        services.run_on_all(machines[:-1], HOST % shlex.quote(self.controller.run(CONTROLLER).output))
+        run_on_all(machines[:-1], HOST % shlex.quote(self.controller.run(CONTROLLER).output))
         self.controller.put(os.path.join(REPOSITORY, "packaging/ansible/paxfs.yml"), "paxfs.yml")
         self.controller.run("echo %s >inventory && %s" % (shlex.quote(INVENTORY), MAKE_KEY))
         self.key = self.controller.run("cat paxfs.key").output.strip()
@@ -101,7 +100,7 @@ class Site:
         return [host.inside().pid for host in self.hosts]
 
     def versions(self):
-        return services.run_on_all(self.hosts, "dpkg-query --show paxfs")
+        return run_on_all(self.hosts, "dpkg-query --show paxfs")
 
     def check_cluster(self):
         for host in self.hosts:
@@ -110,15 +109,24 @@ class Site:
                      "paxfs snapshot schedule | grep 'hourly.*24'", timeout=90)
 
 
+@contextlib.contextmanager
+def site(c):
+    with package(c) as path, network(5, path) as machines:
+        yield Site(machines)
+
+
 def start_cloud_init(site, host):
     """Perform the two sections of the user data. cloud-init itself does not run."""
-    data = yaml.safe_load(USER_DATA.replace("--name web1", "--name web%d" % (site.hosts.index(host) + 1)))
+    text = USER_DATA.replace("--name web1", "--name web%d" % (site.hosts.index(host) + 1))
+    convert = "import json, sys, yaml; print(json.dumps(yaml.safe_load(sys.argv[1])))" # Ansible's Python has yaml
+    data = json.loads(site.controller.run(shlex.join(["python3", "-c", convert, text])).output)
     for entry in data["write_files"]:
         host.run("echo %s | install -m %s /dev/stdin %s"
                  % (entry["content"].replace("KEY", site.key), entry["permissions"], entry["path"]))
     return host.start("\n".join(["set -e"] + data["runcmd"]))
 
 
+@test(needs=site, limit=600)
 def a_cluster_is_created_only_on_request_with_all_hosts_and_a_key(site):
     check(not site.play(APPLY, "No host of this run is a member"), "a host was changed")
     check(not site.play(CREATE + " --limit web1,web2", "No host of this run is a member"), "a host was changed")
@@ -127,6 +135,7 @@ def a_cluster_is_created_only_on_request_with_all_hosts_and_a_key(site):
     site.controller.run("mv moved paxfs.key")
 
 
+@test(needs=site, limit=600)
 def the_playbook_creates_a_cluster_and_a_second_run_changes_nothing(site):
     check(site.play(CREATE) == ["web1", "web2", "web3"], "a host reports no change")
     site.hosts[0].run("echo kept >/srv/shared/file")
@@ -134,16 +143,18 @@ def the_playbook_creates_a_cluster_and_a_second_run_changes_nothing(site):
     check(not site.play(CREATE), "the second run reports a change")
 
 
+@test(needs=site, limit=600)
 def a_missing_state_disk_or_a_stopped_daemon_replaces_no_member(site):
     members, both = site.members(), REPLACE + " -e paxfs_create=true"
-    services.run_on_all(site.hosts, "paxfs stop && mv /var/lib/paxfs /var/lib/disk && mkdir /var/lib/paxfs")
+    run_on_all(site.hosts, "paxfs stop && mv /var/lib/paxfs /var/lib/disk && mkdir /var/lib/paxfs")
     check(not site.play(both, "mount its disk"), "a host was changed")
-    services.run_on_all(site.hosts, "mv -T /var/lib/disk /var/lib/paxfs")
+    run_on_all(site.hosts, "mv -T /var/lib/disk /var/lib/paxfs")
     site.play(both)
     site.check_cluster()
     check(site.members() == members, "the members have changed")
 
 
+@test(needs=site, limit=600)
 def a_reinstalled_first_host_creates_no_cluster_and_removes_no_member(site):
     first, members = site.hosts[0], site.members()
     first.run("paxfs keys rotate && %s && dpkg --purge paxfs" % ERASE)
@@ -155,6 +166,7 @@ def a_reinstalled_first_host_creates_no_cluster_and_removes_no_member(site):
     check(site.members() == members, "the members have changed")
 
 
+@test(needs=site, limit=600)
 def a_host_in_another_cluster_is_refused(site):
     members = site.members()
     site.hosts[0].run("paxfs init --name web1 --cluster web1=10.0.0.1,web2=10.0.0.2,web3=10.0.0.3")
@@ -166,6 +178,7 @@ def a_host_in_another_cluster_is_refused(site):
     site.hosts[0].run(ERASE)
 
 
+@test(needs=site, limit=600)
 def the_first_host_is_replaced_once_after_a_key_rotation(site):
     before = site.members()
     check(site.play(REPLACE) == ["web1"], "the wrong hosts were changed")
@@ -176,6 +189,7 @@ def the_first_host_is_replaced_once_after_a_key_rotation(site):
     check(not site.play(REPLACE) and site.members() == after, "the second run has changed the cluster")
 
 
+@test(needs=site, limit=600)
 def the_rolling_reboot_stops_if_a_host_is_down(site):
     before = site.boots(), site.versions()
     site.hosts[2].run("paxfs stop")
@@ -184,6 +198,7 @@ def the_rolling_reboot_stops_if_a_host_is_down(site):
     site.hosts[2].run("paxfs start")
 
 
+@test(needs=site, limit=600)
 def a_writer_sees_no_error_while_the_other_hosts_are_upgraded_and_rebooted(site):
     host, before = site.hosts[2], site.boots()
     writer = host.start(WRITER)
@@ -192,9 +207,10 @@ def a_writer_sees_no_error_while_the_other_hosts_are_upgraded_and_rebooted(site)
     count = writer.communicate(timeout=60)[0].strip()
     check(writer.returncode == 0 and int(count) > 10, "the writer printed: %s" % count)
     check([old != new for old, new in zip(before, site.boots())] == [True, True, False], "the wrong hosts rebooted")
-    services.run_on_all(site.hosts, "cd /srv/shared/written && seq {0} | cmp - lines && grep -x {0} last".format(count))
+    run_on_all(site.hosts, "cd /srv/shared/written && seq {0} | cmp - lines && grep -x {0} last".format(count))
 
 
+@test(needs=site, limit=600)
 def a_failed_backup_does_not_stop_the_upgrade_of_all_hosts(site):
     first, before = site.hosts[0], site.boots()
     first.run("paxfs backup init /root/backups && paxfs backup run /root/backups && "
@@ -207,6 +223,7 @@ def a_failed_backup_does_not_stop_the_upgrade_of_all_hosts(site):
     site.check_cluster()
 
 
+@test(needs=site, limit=600)
 def a_failed_addition_shows_its_cause_and_can_be_repeated(site):
     site.controller.run("sed -i '/^web3/a web4 paxfs_address=10.0.0.4:7600' inventory")
     site.spare.run("for k in 1 2 3; do ip route add unreachable 10.0.0.$k; done")
@@ -218,8 +235,9 @@ def a_failed_addition_shows_its_cause_and_can_be_repeated(site):
     check(not site.play(APPLY), "the second run reports a change")
 
 
+@test(needs=site, limit=600)
 def the_playbook_completes_a_cluster_that_the_user_data_has_begun(site):
-    services.run_on_all(site.hosts, ERASE)
+    run_on_all(site.hosts, ERASE)
     site.hosts.remove(site.spare)
     site.controller.run("sed -i /^web4/d inventory")
     scripts = [start_cloud_init(site, host) for host in site.hosts[:2]]
@@ -235,52 +253,14 @@ def the_playbook_completes_a_cluster_that_the_user_data_has_begun(site):
     site.check_cluster()
 
 
+@test(needs=site, limit=600)
 def no_log_or_process_list_has_a_secret(site):
     hosts = site.machines[:-1]
     for name, text, expected in (
             ("Ansible's output", site.output, "SSH: EXEC"),
             ("the process lists", "\n".join(site.arguments), "BECOME-SUCCESS"),
-            ("the arguments of paxfs", "".join(services.run_on_all(hosts, "cat arguments")), "join --listen"),
-            ("the journals", "".join(services.run_on_all(hosts, "journalctl --merge --all -o verbose")),
+            ("the arguments of paxfs", "".join(run_on_all(hosts, "cat arguments")), "join --listen"),
+            ("the journals", "".join(run_on_all(hosts, "journalctl --merge --all -o verbose")),
              "Invoked with")):
         check(expected in text, "%s: nothing was recorded" % name)
         check(site.key not in text and "paxfs-join-1:" not in text, "there is a secret in %s" % name)
-
-
-STEPS = [a_cluster_is_created_only_on_request_with_all_hosts_and_a_key,
-         the_playbook_creates_a_cluster_and_a_second_run_changes_nothing,
-         a_missing_state_disk_or_a_stopped_daemon_replaces_no_member,
-         a_reinstalled_first_host_creates_no_cluster_and_removes_no_member,
-         a_host_in_another_cluster_is_refused,
-         the_first_host_is_replaced_once_after_a_key_rotation,
-         the_rolling_reboot_stops_if_a_host_is_down,
-         a_writer_sees_no_error_while_the_other_hosts_are_upgraded_and_rebooted,
-         a_failed_backup_does_not_stop_the_upgrade_of_all_hosts,
-         a_failed_addition_shows_its_cause_and_can_be_repeated,
-         the_playbook_completes_a_cluster_that_the_user_data_has_begun,
-         no_log_or_process_list_has_a_secret]
-
-
-def main():
-    if len(sys.argv) != 2:
-        sys.exit(__doc__)
-    passed, failed, name = 0, 0, "the machines start"
-    try:
-        with services.network(5, sys.argv[1]) as machines:
-            site = Site(machines)
-            for step in STEPS:
-                start, name = time.monotonic(), step.__name__.replace("_", " ")
-                step(site)
-                passed += 1
-                print("ok     %5.1f s  %s" % (time.monotonic() - start, name), flush=True)
-    except Exception:
-        traceback.print_exc(file=sys.stdout)
-        print("FAILED  %s" % name)
-        failed = 1
-    print("%d passed, %d failed" % (passed, failed))
-    return failed
-
-
-if __name__ == "__main__":
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
-    sys.exit(main())
