@@ -12,7 +12,6 @@
 #include "node/engine/held.h"
 #include "node/engine/light_slots.h"
 #include "node/engine/lock_pairs.h"
-#include "node/engine/piggyback.h"
 
 struct driver {
     struct paxos *paxos;
@@ -32,7 +31,6 @@ struct driver {
     struct sync_delay unsent;         /* votes since the delayed messages last left */
     struct send_delay fan_out;
     struct gathering gathering;
-    struct piggyback piggyback;
     struct lock_pairs pairs;
     struct {         /* the latest lease_ack, while it exceeds edges.ack_limit() */
         uint32_t to; /* 0: there is none */
@@ -119,8 +117,7 @@ static void transmit(void *driver, uint32_t to, const struct message *m)
 
 static void send_now(struct driver *d, uint32_t to, const struct message *m)
 {
-    d->later = piggyback_on_send(&d->piggyback, &d->view.configuration, d->self, m, d->now_ns);
-    d->later |= may_wait(d, m);
+    d->later = may_wait(d, m);
     light_slots_send(&d->view.configuration, to, m, transmit, d);
     if (m->kind == MESSAGE_DECIDED)
         d->announced = m->decided.through;
@@ -355,7 +352,6 @@ static void update_delays(struct driver *d, struct event *event)
         gathering_end(&d->gathering);
     } else if (event->kind == EVENT_MESSAGE) {
         const struct message *m = event->message.message;
-        piggyback_on_receive(&d->piggyback, event->message.from, m, d->now_ns);
         if (m->kind == MESSAGE_HELD)
             send_delay_on_report(&d->fan_out, &d->view.configuration, d->self, event->message.from,
                                  m->held.through, m->held.is_synced);
