@@ -6,8 +6,9 @@ import subprocess
 from pathlib import Path
 from typing import Iterable, Iterator
 
+from .layers import SOURCE_FOLDERS
+
 ROOT = Path(__file__).resolve().parents[2]
-FOLDERS = ("backup", "base", "cli", "consensus", "fs", "mount-helper", "node", "rpc", "state", "volumes")
 COMPILER = ("cc", "-I.", "-D_GNU_SOURCE")
 STRING = r'"(?:\\.|[^"\\\n])*"'
 QUOTED = STRING + r"|'(?:\\.|[^'\\\n])+'"
@@ -38,7 +39,8 @@ def output(*command: str | Path, stdin: str = "") -> str:
 
 
 def c_files() -> list[str]:
-    return sorted(str(path.relative_to(ROOT)) for folder in FOLDERS for path in (ROOT / folder).rglob("*.c"))
+    return sorted(str(path.relative_to(ROOT)) for folder in SOURCE_FOLDERS
+                  for path in (ROOT / folder).rglob("*.c"))
 
 
 @functools.cache

@@ -2,8 +2,8 @@
 """Find dependency cycles: tests/structure/circles.py BUILD_DIR [--calls FROM TO]
 
 Calls and includes between folders, which are libraries, must be acyclic, and so must calls between files. Files
-that share a header named *_internal.h form one module and may call each other freely. A part that is listed in
-MAY_USE may use only the parts named there. Exits with 1 if a rule is broken.
+that share a header named *_internal.h form one module and may call each other freely. A top-level folder may use only
+those that MAY_USE names for it, so no other one uses node/. Exits with 1 if a rule is broken.
 
 --calls FROM TO   list the functions of TO that FROM calls (folders or files), to show where to cut a cycle"""
 import argparse
@@ -15,14 +15,16 @@ from collections import defaultdict
 from typing import Iterable, Iterator
 
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
-PARTS = ("base", "consensus", "rpc", "volumes", "fs", "backup", "node", "mount-helper")
-MAY_USE = {"backup": {"base", "consensus", "fs"}}
+sys.dont_write_bytecode = True
+sys.path.append(os.path.join(ROOT, "scripts"))
+from reference_parts.layers import MAY_USE, OTHER_FOLDERS, SOURCE_FOLDERS
+
 Graph = dict[str, set[str]]
 
 
 def objects(build: str) -> Iterator[tuple[str, str]]:
     """Yield each object file with its source file, such as fs/store/chunk.c."""
-    for part in PARTS:
+    for part in SOURCE_FOLDERS:
         for folder, _, names in os.walk(os.path.join(build, part)):
             for name in names:
                 found = re.search(r"(.*)/CMakeFiles/[^/]*\.dir(/.*|)$", os.path.relpath(folder, build))
@@ -61,14 +63,14 @@ def read_calls(build: str) -> tuple[dict[tuple[str, str], set[str]], set[str]]:
 def read_includes() -> Graph:
     """The project headers that each source file includes."""
     includes = {}
-    for part in PARTS:
+    for part in SOURCE_FOLDERS:
         for folder, _, names in os.walk(os.path.join(ROOT, part)):
             for name in names:
                 if name.endswith((".c", ".h")):
                     with open(os.path.join(folder, name)) as f:
                         found = re.findall(r'^#include "([^"]+)"', f.read(), re.M)
                     source = os.path.relpath(os.path.join(folder, name), ROOT)
-                    includes[source] = {i for i in found if i.split("/")[0] in PARTS}
+                    includes[source] = {i for i in found if i.split("/")[0] in SOURCE_FOLDERS}
     return includes
 
 
@@ -120,11 +122,15 @@ def report(what: str, count: int, found: list[list[str]]) -> bool:
 
 
 def report_layers(uses: Iterable[tuple[str, str]]) -> bool:
-    """Print each use that MAY_USE forbids, including the use of a listed part by a part below it."""
-    is_broken = False
+    """Print each use that MAY_USE forbids, and each folder of the build that it lacks."""
+    with open(os.path.join(ROOT, "CMakeLists.txt")) as f:
+        unknown = set(re.findall(r"add_subdirectory\(([\w-]+)", f.read())) - {*SOURCE_FOLDERS, *OTHER_FOLDERS}
+    for folder in sorted(unknown):
+        print("%s/ has no place in the order; add it to scripts/reference_parts/layers.py" % folder)
+    is_broken = bool(unknown)
     for source, target in sorted(uses):
         user, used = source.split("/")[0], target.split("/")[0]
-        if user != used and (used not in MAY_USE.get(user, PARTS) or user in MAY_USE.get(used, ())):
+        if user != used and not any(target.startswith(folder + "/") for folder in MAY_USE[user]):
             print("%s uses %s, but %s/ may not depend on %s/" % (source, target, user, used))
             is_broken = True
     return is_broken

@@ -8,7 +8,10 @@ from pathlib import Path
 from typing import Iterator
 
 ROOT = Path(__file__).resolve().parents[2]
-SOURCE_FOLDERS = ("backup", "base", "consensus", "fs", "mount-helper", "node", "rpc", "volumes")
+sys.dont_write_bytecode = True
+sys.path.append(str(ROOT / "scripts"))
+from reference_parts.layers import SOURCE_FOLDERS
+
 EVENTS = "docs/reference/log-events.md"
 ERRORS = "docs/reference/errors.md"
 # Events whose name is not in the format string of their log_event() call.

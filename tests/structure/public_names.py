@@ -26,7 +26,7 @@ def main() -> int:
             if caller != source:
                 continue
             problems += [f"{' -> '.join(paths[source])} calls {name}()" for name in sorted(functions & PRIVATE)]
-            if callee.startswith("node/") and callee not in paths:
+            if callee.startswith(("node/", "state/", "rpc/render/")) and callee not in paths:
                 paths[callee] = paths[source] + [callee]
                 pending.append(callee)
     print("\n".join(problems))

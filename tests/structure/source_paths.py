@@ -8,8 +8,11 @@ from pathlib import Path
 from typing import Iterator
 
 ROOT = Path(__file__).resolve().parents[2]
-FOLDERS = ("backup", "base", "bench", "consensus", "fs", "mount-helper", "node", "packaging", "rpc", "volumes",
-           "scripts", "tests")
+sys.dont_write_bytecode = True
+sys.path.append(str(ROOT / "scripts"))
+from reference_parts.layers import OTHER_FOLDERS, SOURCE_FOLDERS
+
+FOLDERS = SOURCE_FOLDERS + OTHER_FOLDERS
 SOURCE_PATH = re.compile(rf"(?<![\w/.-])(?:{'|'.join(FOLDERS)})/[\w/.*-]*")
 PAGE = re.compile(r"\bdocs/[\w/-]+\.md\b")
 PLACEHOLDER = re.compile(r"/[A-Z]+\b")  # as in tests/KIND/NAME.c
