@@ -117,6 +117,11 @@ target_link_options(unit_permit PRIVATE -Wl,--wrap=clock_now_ns,--wrap=host_subm
 target_link_options(unit_transport PRIVATE -Wl,--wrap=clock_now_ns)
 target_sources(unit_stale_rule PRIVATE differential/stale_rule.c)
 paxfs_tests(scenario CRITERION)
+# scripts/suite skips these if it cannot mount, or cannot act as other users.
+set(as_other_users unit_frontend_cache unit_frontend_mount unit_frontend_pseudo unit_mountpoint unit_rights)
+set_property(TEST ${as_other_users} unit_fstab APPEND PROPERTY LABELS needs-users)
+set_property(TEST ${as_other_users} unit_browse unit_delivery unit_dropper unit_frontend_lock unit_frontend_pause
+  unit_frontend_syncfs unit_frontend_writebehind unit_host_memory APPEND PROPERTY LABELS needs-mount)
 paxfs_tests(model CRITERION)
 # The simulated host has its own clock, and can fail or be killed at any commit.
 target_link_options(model_writebehind PRIVATE -Wl,--wrap=clock_now_ns,--wrap=mdb_txn_commit)
