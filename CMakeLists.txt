@@ -19,6 +19,10 @@ add_compile_options(-Wall -Wextra -Wshadow -Wconversion -Wstrict-prototypes -Wmi
 if(PAXFS_WERROR)
   add_compile_options(-Werror)
 endif()
+if(CMAKE_C_COMPILER_ID STREQUAL GNU AND CMAKE_C_FLAGS_DEBUG MATCHES -Og)
+  # These are often false with so little analysis. The release build keeps them.
+  add_compile_options(-Wno-maybe-uninitialized -Wno-format-truncation)
+endif()
 add_compile_definitions(_GNU_SOURCE PAXFS_VERSION="${PROJECT_VERSION}")
 include_directories(${CMAKE_SOURCE_DIR})
 # musl takes the stack size of threads from the program; its default of 128 KiB is too small.

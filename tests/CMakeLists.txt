@@ -81,9 +81,10 @@ function(paxfs_tests kind)
     target_link_libraries(${name} PRIVATE test_support)
     if(ARG_CRITERION)
       target_link_libraries(${name} PRIVATE PkgConfig::CRITERION)
-      if("address" IN_LIST PAXFS_SANITIZE) # optimising these takes longer than running them
-        target_compile_options(${name} PRIVATE -O0)
-      endif()
+      # Optimising these takes longer than running them. Tracking Criterion's macros is slow too, but without
+      # that GCC warns about the comparisons in them.
+      target_compile_options(${name} PRIVATE
+        "$<$<CONFIG:Debug>:-O0;$<$<C_COMPILER_ID:GNU>:-ftrack-macro-expansion=0;-Wno-sign-compare>>")
     endif()
     add_test(NAME ${name} COMMAND ${name} ${${name}_ARGUMENTS})
     set(tests ${name})
@@ -117,6 +118,8 @@ target_link_options(unit_permit PRIVATE -Wl,--wrap=clock_now_ns,--wrap=host_subm
 target_link_options(unit_transport PRIVATE -Wl,--wrap=clock_now_ns)
 target_sources(unit_stale_rule PRIVATE differential/stale_rule.c)
 paxfs_tests(scenario CRITERION)
+set_tests_properties(unit_frontend_mount unit_open_pages unit_snapshot unit_store_import unit_transport unit_recover
+  scenario_mix scenario_join scenario_slow_leader PROPERTIES COST 100) # the longest tests start first
 # scripts/suite skips these if it cannot mount, or cannot act as other users.
 set(as_other_users unit_frontend_cache unit_frontend_mount unit_frontend_pseudo unit_mountpoint unit_rights)
 set_property(TEST ${as_other_users} unit_fstab APPEND PROPERTY LABELS needs-users)
