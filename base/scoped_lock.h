@@ -1,6 +1,6 @@
 /* base/scoped_lock.h: a mutex that is released on every return from a function. */
-#ifndef FS_SCOPED_LOCK_H
-#define FS_SCOPED_LOCK_H
+#ifndef BASE_SCOPED_LOCK_H
+#define BASE_SCOPED_LOCK_H
 
 #include <pthread.h>
 

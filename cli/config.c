@@ -4,18 +4,18 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/text/arguments.h"
 #include "base/escape.h"
+#include "base/text/advice.h"
+#include "base/text/arguments.h"
+#include "base/text/complain.h"
 #include "cli/common/asking.h"
 #include "cli/common/commands.h"
 #include "cli/common/locate.h"
 #include "cli/common/report.h"
 #include "cli/common/usage.h"
 #include "cli/setting.h"
-#include "base/text/complain.h"
 #include "mount-helper/mounting.h"
 #include "rpc/render/render.h"
-#include "base/text/advice.h"
 
 #define STATUS_MS 10000
 

@@ -4,16 +4,16 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/text/arguments.h"
 #include "base/clock.h"
 #include "base/escape.h"
 #include "base/limits.h"
+#include "base/text/advice.h"
+#include "base/text/arguments.h"
 #include "cli/common/asking.h"
 #include "cli/common/commands.h"
 #include "cli/common/locate.h"
 #include "cli/common/usage.h"
 #include "mount-helper/mount_fault.h"
-#include "base/text/advice.h"
 
 enum { SETTLE_MS = 30000, POLL_MS = 20, WORD_SIZE = 32 };
 

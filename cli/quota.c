@@ -8,17 +8,17 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/text/arguments.h"
 #include "base/escape.h"
 #include "base/limits.h"
+#include "base/text/advice.h"
+#include "base/text/arguments.h"
+#include "base/text/complain.h"
 #include "base/text/quantity.h"
 #include "base/text/units.h"
 #include "cli/common/asking.h"
 #include "cli/common/locate.h"
 #include "cli/common/usage.h"
-#include "base/text/complain.h"
 #include "mount-helper/mount_fault.h"
-#include "base/text/advice.h"
 #include "volumes/ownership.h"
 
 enum { POLL_US = 100000, CELL_SIZE = UNITS_TEXT_SIZE };

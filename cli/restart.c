@@ -6,21 +6,21 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/text/arguments.h"
 #include "base/clock.h"
 #include "base/limits.h"
+#include "base/text/advice.h"
+#include "base/text/arguments.h"
+#include "base/text/complain.h"
 #include "base/text/quantity.h"
 #include "cli/common/asking.h"
 #include "cli/common/commands.h"
 #include "cli/common/locate.h"
 #include "cli/common/report.h"
-#include "base/text/complain.h"
 #include "mount-helper/daemon.h"
 #include "mount-helper/mounting.h"
 #include "mount-helper/next_daemon.h"
 #include "mount-helper/service.h"
 #include "rpc/render/render.h"
-#include "base/text/advice.h"
 
 #define START_MS      80000 /* a large store takes long to open */
 #define POLL_US       10000

@@ -6,15 +6,15 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/text/arguments.h"
 #include "base/limits.h"
 #include "base/note.h"
+#include "base/text/arguments.h"
+#include "base/text/complain.h"
 #include "base/text/quantity.h"
-#include "fs/tree_snapshot.h"
 #include "cli/common/asking.h"
 #include "cli/common/commands.h"
 #include "cli/snapshot/snapshot.h"
-#include "base/text/complain.h"
+#include "fs/tree_snapshot.h"
 #include "mount-helper/daemon.h"
 #include "state/cache_size.h"
 #include "state/config.h"

@@ -2,11 +2,11 @@
  *
  * A setting of the cluster is read from the status of the local daemon, which needs no quorum, and
  * is changed through the log. A value is printed as one word, which setting_set() accepts. */
-#ifndef MOUNT_HELPER_SETTING_H
-#define MOUNT_HELPER_SETTING_H
+#ifndef CLI_SETTING_H
+#define CLI_SETTING_H
 
-#include "state/setting_table.h"
 #include "rpc/admin.h"
+#include "state/setting_table.h"
 
 enum { SETTING_VALUE_SIZE = 512 };
 

@@ -3,12 +3,12 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/text/arguments.h"
 #include "base/limits.h"
+#include "base/text/arguments.h"
+#include "base/text/complain.h"
 #include "cli/common/commands.h"
 #include "cli/common/usage.h"
 #include "cli/snapshot/usage.h"
-#include "base/text/complain.h"
 
 int command_snapshot(int argc, char **argv)
 {

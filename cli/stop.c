@@ -9,17 +9,17 @@
 #include "base/escape.h"
 #include "base/limits.h"
 #include "base/linux/mountinfo.h"
+#include "base/text/advice.h"
+#include "base/text/complain.h"
 #include "cli/common/asking.h"
 #include "cli/common/locate.h"
 #include "cli/common/usage.h"
-#include "base/text/complain.h"
 #include "mount-helper/containers.h"
 #include "mount-helper/daemon.h"
 #include "mount-helper/kept_options.h"
 #include "mount-helper/mounting.h"
 #include "mount-helper/next_daemon.h"
 #include "mount-helper/service.h"
-#include "base/text/advice.h"
 
 #define STOP_MS     15000 /* the daemon exits within 10 s */
 #define HOLDER_MS   2000  /* a holder exits directly after its daemon */

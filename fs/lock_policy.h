@@ -1,7 +1,7 @@
 /* fs/lock_policy.h: the settings that select what the revocation of a lock fences. The
  * loop changes them while the workers read them. */
-#ifndef FS_FUSE_TABLES_LOCK_POLICY_H
-#define FS_FUSE_TABLES_LOCK_POLICY_H
+#ifndef FS_LOCK_POLICY_H
+#define FS_LOCK_POLICY_H
 
 #include <pthread.h>
 

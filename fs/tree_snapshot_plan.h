@@ -9,8 +9,8 @@
  * If the latest snapshot is in the future, either its clock was wrong or the present one is. The
  * rule goes on after the same pause, or an hour after the daemon started; otherwise one wrong clock
  * could stop it for years. Pure. */
-#ifndef NODE_SNAPSHOTS_TREE_SNAPSHOT_PLAN_H
-#define NODE_SNAPSHOTS_TREE_SNAPSHOT_PLAN_H
+#ifndef FS_TREE_SNAPSHOT_PLAN_H
+#define FS_TREE_SNAPSHOT_PLAN_H
 
 #include <stdint.h>
 

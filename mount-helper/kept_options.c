@@ -6,8 +6,8 @@
 #include <sys/mount.h>
 
 #include "base/escape.h"
-#include "base/note.h"
 #include "base/linux/mountinfo.h"
+#include "base/note.h"
 #include "base/text/complain.h"
 #include "mount-helper/fstab.h"
 

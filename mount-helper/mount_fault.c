@@ -8,10 +8,10 @@
 
 #include "base/limits.h"
 #include "base/linux/mountinfo.h"
+#include "base/text/advice.h"
 #include "base/text/complain.h"
 #include "mount-helper/mounting.h"
 #include "mount-helper/mountpoint.h"
-#include "base/text/advice.h"
 
 /* The mount learns of the end of a fence one tick later than the store. */
 enum { CHECKS = 10, CHECK_US = 50000 };

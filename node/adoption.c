@@ -14,8 +14,8 @@
 #include "mount-helper/holder/holder.h"
 #include "mount-helper/holder/holding.h"
 #include "mount-helper/holder/manager.h"
-#include "state/config.h"
 #include "rpc/admin.h"
+#include "state/config.h"
 
 #define REPLY_MS    45000 /* as long as the holder's watchdog waits */
 #define POLL_US     20000

@@ -6,11 +6,11 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "base/log_sink.h"
+#include "base/text/advice.h"
 #include "mount-helper/holder/holder.h"
 #include "mount-helper/holder/holding.h"
 #include "node/host/roster.h"
 #include "node/host/succession.h"
-#include "base/text/advice.h"
 
 /* Each time counts from the beginning of its phase. */
 #define PAUSING_YIELD_NS_MAX  (NS_PER_S / 2)

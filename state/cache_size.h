@@ -1,7 +1,7 @@
 /* state/cache_size.h: the setting `cache-size` of a light member, which `paxfs config` saves
  * in the state directory. */
-#ifndef NODE_STATE_CACHE_SIZE_H
-#define NODE_STATE_CACHE_SIZE_H
+#ifndef STATE_CACHE_SIZE_H
+#define STATE_CACHE_SIZE_H
 
 #include <stdint.h>
 

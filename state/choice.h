@@ -2,8 +2,8 @@
  * state directory holds the choice until the cluster has committed it (node/writebehind/permit.h).
  * The file is absent if the host joined an existing cluster, or if the directory is older than this
  * option. */
-#ifndef NODE_STATE_CHOICE_H
-#define NODE_STATE_CHOICE_H
+#ifndef STATE_CHOICE_H
+#define STATE_CHOICE_H
 
 enum choice {
     CHOICE_NONE,

@@ -1,6 +1,6 @@
 /* state/fitness.h: checks whether a directory is suitable as a state directory. */
-#ifndef NODE_FITNESS_H
-#define NODE_FITNESS_H
+#ifndef STATE_FITNESS_H
+#define STATE_FITNESS_H
 
 #include <limits.h>
 #include <stdbool.h>

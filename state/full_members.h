@@ -1,6 +1,6 @@
 /* state/full_members.h: tells the user of a light member where the file data is. */
-#ifndef NODE_STATE_FULL_MEMBERS_H
-#define NODE_STATE_FULL_MEMBERS_H
+#ifndef STATE_FULL_MEMBERS_H
+#define STATE_FULL_MEMBERS_H
 
 #include "consensus/state/membership.h"
 

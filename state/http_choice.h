@@ -1,6 +1,6 @@
 /* state/http_choice.h: the setting `http`, which is the address of the status page. */
-#ifndef NODE_STATE_HTTP_CHOICE_H
-#define NODE_STATE_HTTP_CHOICE_H
+#ifndef STATE_HTTP_CHOICE_H
+#define STATE_HTTP_CHOICE_H
 
 #define CHOICE_NOTE "http" /* the file in the state directory; absent for "default" */
 

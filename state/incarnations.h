@@ -10,8 +10,8 @@
  * A start first writes the list and then the number, both durably, before it uses the number. A
  * crash at any point thus leaves every number that another host can know in one of the two files.
  * Both are replaced without allocating disk space, so that a daemon can start on a full disk. */
-#ifndef NODE_STATE_INCARNATIONS_H
-#define NODE_STATE_INCARNATIONS_H
+#ifndef STATE_INCARNATIONS_H
+#define STATE_INCARNATIONS_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -1,8 +1,8 @@
 /* state/known.h: the file `members` in the state directory, a copy of the last known member
  * list. `config` lists only the founding members, and the store may be damaged. Without this file,
  * the founder of a cluster would then assume that it is alone, and would not fetch a snapshot. */
-#ifndef NODE_KNOWN_H
-#define NODE_KNOWN_H
+#ifndef STATE_KNOWN_H
+#define STATE_KNOWN_H
 
 #include "consensus/state/membership.h"
 

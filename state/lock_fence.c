@@ -6,9 +6,9 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "base/text/arguments.h"
 #include "base/limits.h"
 #include "base/note.h"
+#include "base/text/arguments.h"
 #include "fs/lock_table.h"
 #include "state/setting_table.h"
 

@@ -1,7 +1,7 @@
 /* state/lock_fence.h: the settings `lock-fence` and `lock-servers`, which `paxfs config` saves
  * in the state directory. */
-#ifndef NODE_STATE_LOCK_FENCE_H
-#define NODE_STATE_LOCK_FENCE_H
+#ifndef STATE_LOCK_FENCE_H
+#define STATE_LOCK_FENCE_H
 
 #include "fs/lock_policy.h"
 

@@ -1,8 +1,8 @@
 /* state/names.h: the file `names` in the state directory. It lists the members that were
  * configured by host name on this host, as lines NAME=HOST:PORT. The replicated member list has
  * only IP addresses. */
-#ifndef NODE_NAMES_H
-#define NODE_NAMES_H
+#ifndef STATE_NAMES_H
+#define STATE_NAMES_H
 
 #include "base/limits.h"
 #include "rpc/resolve.h"

@@ -1,7 +1,7 @@
 /* state/positions.h: the file `positions` in the state directory, which has the last known
  * position of each member in the log (node/members/gossip.h). Any thread. */
-#ifndef NODE_STATE_POSITIONS_H
-#define NODE_STATE_POSITIONS_H
+#ifndef STATE_POSITIONS_H
+#define STATE_POSITIONS_H
 
 #include "rpc/codec.h"
 

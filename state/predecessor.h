@@ -5,8 +5,8 @@
  *   cluster_id=16 hexadecimal digits
  *   recovered=the time of the recovery, in milliseconds since 1970
  *   the lines of that cluster's STATE/keys */
-#ifndef NODE_STATE_PREDECESSOR_H
-#define NODE_STATE_PREDECESSOR_H
+#ifndef STATE_PREDECESSOR_H
+#define STATE_PREDECESSOR_H
 
 #include <stdint.h>
 

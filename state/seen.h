@@ -1,7 +1,7 @@
 /* state/seen.h: the file `seen` in the state directory, which has the latest state that each
  * other member has reported of itself (node/members/copies.h). */
-#ifndef NODE_STATE_SEEN_H
-#define NODE_STATE_SEEN_H
+#ifndef STATE_SEEN_H
+#define STATE_SEEN_H
 
 #include "state/incarnations.h"
 

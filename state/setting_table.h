@@ -2,8 +2,8 @@
  *
  * A setting of the host is a file of that name in the state directory, so it can be read and
  * changed while the daemon is stopped. A setting of the cluster is replicated state. Any thread. */
-#ifndef NODE_STATE_SETTING_TABLE_H
-#define NODE_STATE_SETTING_TABLE_H
+#ifndef STATE_SETTING_TABLE_H
+#define STATE_SETTING_TABLE_H
 
 #include <stdbool.h>
 

@@ -1,7 +1,7 @@
 /* state/tls_check.h: rpc/ returns -ENOMEM if OpenSSL rejects its TLS settings. This check
  * distinguishes that case from a failed allocation elsewhere. */
-#ifndef NODE_STATE_TLS_CHECK_H
-#define NODE_STATE_TLS_CHECK_H
+#ifndef STATE_TLS_CHECK_H
+#define STATE_TLS_CHECK_H
 
 #include <stdbool.h>
 

@@ -7,8 +7,8 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
-#include "fs/mirror/mirror.h"
 #include "base/text/advice.h"
+#include "fs/mirror/mirror.h"
 
 int create_entry(struct volume_job *j, const struct volume_work *w, struct volume_entry *e)
 {

@@ -13,8 +13,8 @@
 
 #include "base/clock.h"
 #include "base/escape.h"
-#include "base/text/units.h"
 #include "base/text/advice.h"
+#include "base/text/units.h"
 
 enum { SETTINGS_SIZE = 2048 };
 

@@ -5,8 +5,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "fs/command.h"
 #include "base/text/advice.h"
+#include "fs/command.h"
 
 enum { DIAGNOSIS_MS = 2000, POLL_US = 20000 };
 

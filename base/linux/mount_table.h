@@ -3,8 +3,8 @@
  *
  * The functions of <mntent.h> differ between C libraries. In musl, getmntent_r() ignores a last
  * line without a newline and fails at a long line, and hasmntopt() finds "sync" in "async". */
-#ifndef FS_FUSE_MOUNT_TABLE_H
-#define FS_FUSE_MOUNT_TABLE_H
+#ifndef BASE_LINUX_MOUNT_TABLE_H
+#define BASE_LINUX_MOUNT_TABLE_H
 
 #include <mntent.h>
 #include <stdbool.h>

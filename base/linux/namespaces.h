@@ -2,8 +2,8 @@
  *
  * That is normally one process of each mount namespace. The table of a process in a chroot lacks
  * the other mounts of its namespace, so such a process does not count for it. Any thread. */
-#ifndef FS_FUSE_SYSTEM_NAMESPACES_H
-#define FS_FUSE_SYSTEM_NAMESPACES_H
+#ifndef BASE_LINUX_NAMESPACES_H
+#define BASE_LINUX_NAMESPACES_H
 
 #include <dirent.h>
 #include <stdbool.h>

@@ -6,8 +6,8 @@
  * text.
  *
  * Any thread, except for the two setters, which must run before other threads print. */
-#ifndef NODE_STATE_ADVICE_H
-#define NODE_STATE_ADVICE_H
+#ifndef BASE_TEXT_ADVICE_H
+#define BASE_TEXT_ADVICE_H
 
 #include <stdbool.h>
 #include <stdio.h>

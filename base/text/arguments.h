@@ -1,7 +1,7 @@
 /* base/text/arguments.h: table-driven parsing of command-line options with getopt_long(), and the
  * spellings that all commands share. For numbers and times, see quantity.h. */
-#ifndef BASE_ARGUMENTS_H
-#define BASE_ARGUMENTS_H
+#ifndef BASE_TEXT_ARGUMENTS_H
+#define BASE_TEXT_ARGUMENTS_H
 
 #include <stdbool.h>
 #include <unistd.h> /* optind */

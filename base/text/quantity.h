@@ -1,6 +1,6 @@
 /* base/text/quantity.h: parses the sizes, counts and times that people type, such as "1.5T" or "30s". */
-#ifndef BASE_QUANTITY_H
-#define BASE_QUANTITY_H
+#ifndef BASE_TEXT_QUANTITY_H
+#define BASE_TEXT_QUANTITY_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -1,6 +1,6 @@
 /* base/text/units.h: formats sizes and times for people. Each function returns @out. */
-#ifndef BASE_UNITS_H
-#define BASE_UNITS_H
+#ifndef BASE_TEXT_UNITS_H
+#define BASE_TEXT_UNITS_H
 
 #include <stdint.h>
 

@@ -1,6 +1,6 @@
 /* cli/backup/advice.h: prints the remedies for lost backups and a full disk. */
-#ifndef MOUNT_HELPER_CLI_BACKUP_ADVICE_H
-#define MOUNT_HELPER_CLI_BACKUP_ADVICE_H
+#ifndef CLI_BACKUP_ADVICE_H
+#define CLI_BACKUP_ADVICE_H
 
 #include "cli/backup/catalog.h"
 

@@ -14,9 +14,9 @@
 #include "base/escape.h"
 #include "base/exit_codes.h"
 #include "base/limits.h"
+#include "base/text/complain.h"
 #include "cli/backup/salvage_report.h"
 #include "cli/common/progress.h"
-#include "base/text/complain.h"
 #include "cli/offline/restore.h"
 
 /* An unpacked backup, and a file in it. */

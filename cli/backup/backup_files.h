@@ -1,8 +1,8 @@
 /* cli/backup/backup_files.h: `paxfs backup ls` and `paxfs backup extract`. They need
  * no cluster: the backup is unpacked into a temporary store, which is read with the usual queries.
  * Both functions print their errors, and return an exit code. */
-#ifndef MOUNT_HELPER_CLI_BACKUP_FILES_H
-#define MOUNT_HELPER_CLI_BACKUP_FILES_H
+#ifndef CLI_BACKUP_BACKUP_FILES_H
+#define CLI_BACKUP_BACKUP_FILES_H
 
 #include <stdbool.h>
 

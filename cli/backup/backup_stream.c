@@ -8,9 +8,9 @@
 #include <unistd.h>
 
 #include "base/disk.h"
+#include "base/text/complain.h"
 #include "cli/common/asking.h"
 #include "cli/common/progress.h"
-#include "base/text/complain.h"
 
 enum {
     STATUS_MS = 5000,

@@ -1,7 +1,7 @@
 /* cli/backup/backup_stream.h: fetches a backup from the daemon. The data passes
  * through a pipe, so that the daemon never blocks on a slow destination or on its own mount. */
-#ifndef MOUNT_HELPER_CLI_BACKUP_STREAM_H
-#define MOUNT_HELPER_CLI_BACKUP_STREAM_H
+#ifndef CLI_BACKUP_BACKUP_STREAM_H
+#define CLI_BACKUP_BACKUP_STREAM_H
 
 #include <limits.h>
 

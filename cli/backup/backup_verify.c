@@ -11,11 +11,11 @@
 #include "base/assert.h"
 #include "base/escape.h"
 #include "base/exit_codes.h"
-#include "fs/store/maintenance/backup.h"
+#include "base/text/complain.h"
 #include "cli/backup/verify.h"
 #include "cli/common/print.h"
 #include "cli/common/progress.h"
-#include "base/text/complain.h"
+#include "fs/store/maintenance/backup.h"
 #include "rpc/admin.h"
 
 enum result { RESULT_PENDING, RESULT_OK, RESULT_FAILED, RESULT_SKIPPED };

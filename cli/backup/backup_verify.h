@@ -1,6 +1,6 @@
 /* cli/backup/backup_verify.h: `paxfs backup verify`. */
-#ifndef MOUNT_HELPER_CLI_BACKUP_VERIFY_H
-#define MOUNT_HELPER_CLI_BACKUP_VERIFY_H
+#ifndef CLI_BACKUP_BACKUP_VERIFY_H
+#define CLI_BACKUP_BACKUP_VERIFY_H
 
 #include <stdbool.h>
 

@@ -13,8 +13,8 @@
 #include "backup/read/chain.h"
 #include "base/disk.h"
 #include "base/escape.h"
-#include "cli/backup/inventory.h"
 #include "base/text/complain.h"
+#include "cli/backup/inventory.h"
 
 #define TIME_FORMAT "%Y%m%dT%H%M%SZ"
 #define MARK_SUFFIX ".damaged"

@@ -6,8 +6,8 @@
  * changed. An empty file NAME.damaged records that NAME has failed a check.
  *
  * Functions return 0, or a negative number after they have printed the error. */
-#ifndef MOUNT_HELPER_CLI_BACKUP_CATALOG_H
-#define MOUNT_HELPER_CLI_BACKUP_CATALOG_H
+#ifndef CLI_BACKUP_CATALOG_H
+#define CLI_BACKUP_CATALOG_H
 
 #include "cli/backup/directory.h"
 

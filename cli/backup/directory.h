@@ -5,8 +5,8 @@
  * on that disk even after a lazy unmount.
  *
  * Functions return 0, or a negative number after they have printed the error. */
-#ifndef MOUNT_HELPER_CLI_BACKUP_DIRECTORY_H
-#define MOUNT_HELPER_CLI_BACKUP_DIRECTORY_H
+#ifndef CLI_BACKUP_DIRECTORY_H
+#define CLI_BACKUP_DIRECTORY_H
 
 #include <limits.h>
 

@@ -1,7 +1,7 @@
 /* cli/backup/full_disk.h: writes the small files of a backup directory on a disk
  * that may have no free block or inode. */
-#ifndef MOUNT_HELPER_CLI_BACKUP_FULL_DISK_H
-#define MOUNT_HELPER_CLI_BACKUP_FULL_DISK_H
+#ifndef CLI_BACKUP_FULL_DISK_H
+#define CLI_BACKUP_FULL_DISK_H
 
 #include <stdbool.h>
 

@@ -6,8 +6,8 @@
  * one that was pruned has expired.
  *
  * Functions return 0 or -errno, and print nothing. */
-#ifndef MOUNT_HELPER_CLI_BACKUP_INVENTORY_H
-#define MOUNT_HELPER_CLI_BACKUP_INVENTORY_H
+#ifndef CLI_BACKUP_INVENTORY_H
+#define CLI_BACKUP_INVENTORY_H
 
 #include "cli/backup/directory.h"
 

@@ -4,8 +4,8 @@
  * successful run, such as the copy of all new backups to another site. An empty file NAME.lost
  * records the report, for as long as the backup NAME is kept and cannot be restored. A missing
  * file fails every run, but has a mark too, because mirror scripts read the marks. */
-#ifndef MOUNT_HELPER_CLI_BACKUP_KNOWN_LOSSES_H
-#define MOUNT_HELPER_CLI_BACKUP_KNOWN_LOSSES_H
+#ifndef CLI_BACKUP_KNOWN_LOSSES_H
+#define CLI_BACKUP_KNOWN_LOSSES_H
 
 #include "cli/backup/catalog.h"
 

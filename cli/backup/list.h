@@ -1,7 +1,7 @@
 /* cli/backup/list.h: `paxfs backup list`. It changes nothing and takes no lock, so
  * it works on a read-only disk, and never makes a scheduled run fail. */
-#ifndef MOUNT_HELPER_CLI_BACKUP_LIST_H
-#define MOUNT_HELPER_CLI_BACKUP_LIST_H
+#ifndef CLI_BACKUP_LIST_H
+#define CLI_BACKUP_LIST_H
 
 #include <stdbool.h>
 

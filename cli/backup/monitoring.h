@@ -1,7 +1,7 @@
 /* cli/backup/monitoring.h: finds the cluster's record of a backup directory that
  * cannot be opened, usually because its disk is not mounted (cli/snapshot/jobs.h). */
-#ifndef MOUNT_HELPER_CLI_BACKUP_MONITORING_H
-#define MOUNT_HELPER_CLI_BACKUP_MONITORING_H
+#ifndef CLI_BACKUP_MONITORING_H
+#define CLI_BACKUP_MONITORING_H
 
 #include <limits.h>
 

@@ -3,8 +3,8 @@
  * A rule such as daily=7 keeps the last backup of each of the last 7 days that have one. The
  * present time is never used, and the order is that of creation. An outage therefore expires
  * nothing, and a backup with a wrong time displaces at most one other backup per rule. Pure. */
-#ifndef MOUNT_HELPER_CLI_BACKUP_RETENTION_H
-#define MOUNT_HELPER_CLI_BACKUP_RETENTION_H
+#ifndef CLI_BACKUP_RETENTION_H
+#define CLI_BACKUP_RETENTION_H
 
 #include "backup/format/tree_format.h"
 

@@ -11,6 +11,7 @@
 #include "base/disk.h"
 #include "base/escape.h"
 #include "base/exit_codes.h"
+#include "base/text/complain.h"
 #include "base/text/units.h"
 #include "cli/backup/advice.h"
 #include "cli/backup/backup_stream.h"
@@ -21,7 +22,6 @@
 #include "cli/common/snapshot_pair.h"
 #include "cli/snapshot/client.h"
 #include "cli/snapshot/jobs.h"
-#include "base/text/complain.h"
 
 enum { FILE_SIZE = BACKUP_WORK_DIR_SIZE + TREE_SNAPSHOT_NAME_MAX + 1 };
 enum { EXPIRE_ATTEMPTS = 40, EXPIRE_RETRY_US = 50000 };

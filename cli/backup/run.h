@@ -11,8 +11,8 @@
  *
  * Only the rename commits, so a run can be killed at any point. The snapshot of the newest backup
  * stays, as the base of the next one. */
-#ifndef MOUNT_HELPER_CLI_BACKUP_RUN_H
-#define MOUNT_HELPER_CLI_BACKUP_RUN_H
+#ifndef CLI_BACKUP_RUN_H
+#define CLI_BACKUP_RUN_H
 
 #include "cli/backup/directory.h"
 

@@ -1,6 +1,6 @@
 /* cli/backup/salvage_report.h: prints the losses of --salvage to stderr. */
-#ifndef MOUNT_HELPER_CLI_BACKUP_SALVAGE_REPORT_H
-#define MOUNT_HELPER_CLI_BACKUP_SALVAGE_REPORT_H
+#ifndef CLI_BACKUP_SALVAGE_REPORT_H
+#define CLI_BACKUP_SALVAGE_REPORT_H
 
 #include <stdbool.h>
 

@@ -3,10 +3,12 @@
 #include <string.h>
 #include <sys/prctl.h>
 
-#include "base/text/arguments.h"
 #include "base/escape.h"
 #include "base/exit_codes.h"
 #include "base/privileges.h"
+#include "base/text/advice.h"
+#include "base/text/arguments.h"
+#include "base/text/complain.h"
 #include "cli/backup/advice.h"
 #include "cli/backup/list.h"
 #include "cli/backup/monitoring.h"
@@ -15,8 +17,6 @@
 #include "cli/common/usage.h"
 #include "cli/snapshot/client.h"
 #include "cli/snapshot/jobs.h"
-#include "base/text/complain.h"
-#include "base/text/advice.h"
 
 static const char usage[] =
     "usage: paxfs backup init DIR [--keep RULES] [--full-every N] [--overdue-after HOURS]\n"

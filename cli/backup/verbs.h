@@ -1,6 +1,6 @@
 /* cli/backup/verbs.h: the verbs of `paxfs backup` for scheduled backups. */
-#ifndef MOUNT_HELPER_CLI_BACKUP_VERBS_H
-#define MOUNT_HELPER_CLI_BACKUP_VERBS_H
+#ifndef CLI_BACKUP_VERBS_H
+#define CLI_BACKUP_VERBS_H
 
 #include <stdbool.h>
 

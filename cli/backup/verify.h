@@ -1,7 +1,7 @@
 /* cli/backup/verify.h: checks that backups would restore, by unpacking them into a
  * temporary store with the code of a restore. Prints nothing. */
-#ifndef MOUNT_HELPER_CLI_VERIFY_H
-#define MOUNT_HELPER_CLI_VERIFY_H
+#ifndef CLI_BACKUP_VERIFY_H
+#define CLI_BACKUP_VERIFY_H
 
 #include "backup/read/chain.h"
 

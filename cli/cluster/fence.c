@@ -4,12 +4,12 @@
 #include <limits.h>
 #include <unistd.h>
 
-#include "base/text/arguments.h"
 #include "base/limits.h"
+#include "base/text/advice.h"
+#include "base/text/arguments.h"
 #include "cli/common/asking.h"
 #include "cli/common/locate.h"
 #include "cli/common/usage.h"
-#include "base/text/advice.h"
 
 static const char fence_usage[] =
     "usage: paxfs fence HOST [--state DIR|MNT] [--json]     stop all changes by a host\n"

@@ -6,14 +6,14 @@
 
 #include "base/clock.h"
 #include "base/exit_codes.h"
+#include "base/text/advice.h"
+#include "base/text/complain.h"
 #include "cli/common/asking.h"
 #include "cli/common/print.h"
 #include "cli/common/starting.h"
-#include "base/text/complain.h"
 #include "mount-helper/daemon.h"
-#include "base/text/advice.h"
-#include "state/config.h"
 #include "rpc/address.h"
+#include "state/config.h"
 
 #define START_MS 80000 /* a large store takes long to open */
 #define POLL_US  20000

@@ -1,7 +1,7 @@
 /* cli/cluster/moving.h: change this host's own address, when `paxfs init` is run again
  * with a different --listen or --advertise, or by `paxfs member set-addr` on that host. */
-#ifndef MOUNT_HELPER_MOVING_H
-#define MOUNT_HELPER_MOVING_H
+#ifndef CLI_CLUSTER_MOVING_H
+#define CLI_CLUSTER_MOVING_H
 
 #include <stdbool.h>
 

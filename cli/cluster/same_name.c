@@ -3,9 +3,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cli/common/asking.h"
-#include "base/text/complain.h"
 #include "base/text/advice.h"
+#include "base/text/complain.h"
+#include "cli/common/asking.h"
 
 /* A daemon that has just started connects to a running member within this time. */
 enum { ABSENT_S = 3 };

@@ -1,7 +1,7 @@
 /* cli/cluster/same_name.h: the first step of `paxfs member replace NAME NAME`. Two
  * members cannot share a name, so the old one is removed before the new one is invited. */
-#ifndef MOUNT_HELPER_CLI_CLUSTER_SAME_NAME_H
-#define MOUNT_HELPER_CLI_CLUSTER_SAME_NAME_H
+#ifndef CLI_CLUSTER_SAME_NAME_H
+#define CLI_CLUSTER_SAME_NAME_H
 
 #include <stdbool.h>
 

@@ -7,14 +7,14 @@
 #include <unistd.h>
 
 #include "base/level.h"
+#include "base/text/advice.h"
+#include "base/text/complain.h"
 #include "cli/common/asking.h"
 #include "cli/common/commands.h"
 #include "cli/common/locate.h"
 #include "cli/common/usage.h"
-#include "base/text/complain.h"
-#include "rpc/render/render.h"
-#include "base/text/advice.h"
 #include "rpc/admin.h"
+#include "rpc/render/render.h"
 
 static const char usage[] =
     "usage: paxfs upgrade [--state DIR|MNT]          show the version that each host runs\n"

@@ -3,8 +3,8 @@
  * Not even SIGKILL ends a system call on a hung disk or mount, so the function runs in a child
  * process that can be abandoned. The child keeps none of the caller's descriptors; otherwise a
  * program that reads the command's output through a pipe would wait for the child. */
-#ifndef MOUNT_HELPER_BOUNDED_H
-#define MOUNT_HELPER_BOUNDED_H
+#ifndef CLI_COMMON_BOUNDED_H
+#define CLI_COMMON_BOUNDED_H
 
 #include <stddef.h>
 #include <stdio.h>

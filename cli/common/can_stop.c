@@ -4,8 +4,8 @@
 
 #include "base/exit_codes.h"
 #include "base/limits.h"
-#include "rpc/render/render.h"
 #include "base/text/advice.h"
+#include "rpc/render/render.h"
 
 enum { TRANSIT_MS = 1500, BARRIER_MS = 1000 };
 

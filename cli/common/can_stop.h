@@ -1,6 +1,6 @@
 /* cli/common/can_stop.h: `paxfs status --can-stop`. */
-#ifndef MOUNT_HELPER_CLI_COMMON_CAN_STOP_H
-#define MOUNT_HELPER_CLI_COMMON_CAN_STOP_H
+#ifndef CLI_COMMON_CAN_STOP_H
+#define CLI_COMMON_CAN_STOP_H
 
 #include "rpc/admin.h"
 

@@ -6,9 +6,9 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/text/complain.h"
 #include "cli/common/host.h"
 #include "cli/common/naming.h"
-#include "base/text/complain.h"
 #include "rpc/address.h"
 
 struct endpoint endpoint_of(const struct config *c)

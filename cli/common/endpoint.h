@@ -1,6 +1,6 @@
 /* cli/common/endpoint.h: this host's two addresses, from --listen and --advertise. */
-#ifndef MOUNT_HELPER_ENDPOINT_H
-#define MOUNT_HELPER_ENDPOINT_H
+#ifndef CLI_COMMON_ENDPOINT_H
+#define CLI_COMMON_ENDPOINT_H
 
 #include <stdbool.h>
 

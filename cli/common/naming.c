@@ -6,10 +6,10 @@
 #include <string.h>
 
 #include "base/text/arguments.h"
-#include "cli/common/host.h"
 #include "base/text/complain.h"
-#include "state/names.h"
+#include "cli/common/host.h"
 #include "rpc/address.h"
+#include "state/names.h"
 
 /* "10.0.0.1" and "[fe80::1]" have no port. "fe80::1" is rejected later, by the parser. */
 bool naming_has_port(const char *text)

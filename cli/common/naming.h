@@ -1,8 +1,8 @@
 /* cli/common/naming.h: resolve the addresses and host names given on the command line.
  * The cluster stores only IP addresses. A host name is saved in the state directory, so that the
  * daemon can resolve it again (node/members/lookups.h). */
-#ifndef MOUNT_HELPER_NAMING_H
-#define MOUNT_HELPER_NAMING_H
+#ifndef CLI_COMMON_NAMING_H
+#define CLI_COMMON_NAMING_H
 
 #include <stdbool.h>
 #include <stddef.h>

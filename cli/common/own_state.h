@@ -1,8 +1,8 @@
 /* cli/common/own_state.h: finds a state directory of this host, also after it was
  * moved. Nothing is printed. Each @out has PATH_MAX bytes, and receives a path without symbolic
  * links. */
-#ifndef MOUNT_HELPER_OWN_STATE_H
-#define MOUNT_HELPER_OWN_STATE_H
+#ifndef CLI_COMMON_OWN_STATE_H
+#define CLI_COMMON_OWN_STATE_H
 
 #include <stdbool.h>
 #include <stdint.h>

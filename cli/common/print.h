@@ -1,8 +1,8 @@
 /* cli/common/print.h: print a MessagePack value, either a daemon's reply or a value
  * that the command built. Each command has a print_value function for text, and uses print_json()
  * with --json. */
-#ifndef MOUNT_HELPER_PRINT_H
-#define MOUNT_HELPER_PRINT_H
+#ifndef CLI_COMMON_PRINT_H
+#define CLI_COMMON_PRINT_H
 
 #include "rpc/admin.h"
 

@@ -8,8 +8,8 @@
 #include "base/clock.h"
 #include "base/limits.h"
 #include "base/text/complain.h"
-#include "rpc/render/render.h"
 #include "rpc/admin.h"
+#include "rpc/render/render.h"
 
 #define REDRAW_NS (200 * NS_PER_MS)
 

@@ -1,7 +1,7 @@
 /* cli/common/progress.h: the progress line of a long command. It is shown on stderr,
  * and only if stderr is a terminal. There is one line per process, used by one thread at a time. */
-#ifndef MOUNT_HELPER_PROGRESS_H
-#define MOUNT_HELPER_PROGRESS_H
+#ifndef CLI_COMMON_PROGRESS_H
+#define CLI_COMMON_PROGRESS_H
 
 #include <msgpack.h>
 #include <stdbool.h>

@@ -6,9 +6,9 @@
 #include <unistd.h>
 
 #include "base/exit_codes.h"
-#include "cli/common/locate.h"
-#include "base/text/complain.h"
 #include "base/linux/mountinfo.h"
+#include "base/text/complain.h"
+#include "cli/common/locate.h"
 
 /* Only root's mounts are trusted: any user can mount a filesystem of this type. */
 static bool is_public(const struct mountinfo *mount)

@@ -1,7 +1,7 @@
 /* cli/common/public_status.h: `paxfs status` for a user who may not connect to the
  * daemon. The status is read from MNT/.paxfs, where every user of the mount can read it. */
-#ifndef MOUNT_HELPER_PUBLIC_STATUS_H
-#define MOUNT_HELPER_PUBLIC_STATUS_H
+#ifndef CLI_COMMON_PUBLIC_STATUS_H
+#define CLI_COMMON_PUBLIC_STATUS_H
 
 #include <limits.h>
 #include <stdbool.h>

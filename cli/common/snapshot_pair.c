@@ -3,9 +3,9 @@
 #include <errno.h>
 #include <string.h>
 
-#include "fs/tree_snapshot.h"
-#include "base/text/complain.h"
 #include "base/text/advice.h"
+#include "base/text/complain.h"
+#include "fs/tree_snapshot.h"
 
 static bool pack_snapshot(struct buffer *params, const char *key, const char *name)
 {

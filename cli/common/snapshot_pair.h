@@ -1,7 +1,7 @@
 /* cli/common/snapshot_pair.h: the parameters of the requests snapshot_backup and
  * snapshot_diff (node/backup/tree_streams.h). */
-#ifndef MOUNT_HELPER_SNAPSHOT_PAIR_H
-#define MOUNT_HELPER_SNAPSHOT_PAIR_H
+#ifndef CLI_COMMON_SNAPSHOT_PAIR_H
+#define CLI_COMMON_SNAPSHOT_PAIR_H
 
 #include "rpc/admin.h"
 

@@ -9,10 +9,11 @@
 #include <unistd.h>
 
 #include "base/escape.h"
+#include "base/text/advice.h"
+#include "base/text/complain.h"
 #include "cli/common/asking.h"
 #include "cli/common/host.h"
 #include "cli/common/report.h"
-#include "base/text/complain.h"
 #include "mount-helper/containers.h"
 #include "mount-helper/daemon.h"
 #include "mount-helper/fstab.h"
@@ -20,7 +21,6 @@
 #include "mount-helper/mount_fault.h"
 #include "mount-helper/mounting.h"
 #include "rpc/render/render.h"
-#include "base/text/advice.h"
 #include "state/fitness.h"
 
 #define CONNECTS_MS 2000 /* time for a new daemon to connect to its peers */

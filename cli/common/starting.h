@@ -1,7 +1,7 @@
 /* cli/common/starting.h: the steps of `paxfs start`. All return 0, or -errno
  * after printing an error. */
-#ifndef MOUNT_HELPER_STARTING_H
-#define MOUNT_HELPER_STARTING_H
+#ifndef CLI_COMMON_STARTING_H
+#define CLI_COMMON_STARTING_H
 
 /* Starts the daemon of @state_dir, unless it is running. An error is prefixed with @verb. */
 int starting_daemon(const char *verb, const char *state_dir);

@@ -1,6 +1,6 @@
 /* cli/common/unmounted.h: recognizes a mount point on which nothing is mounted. */
-#ifndef MOUNT_HELPER_UNMOUNTED_H
-#define MOUNT_HELPER_UNMOUNTED_H
+#ifndef CLI_COMMON_UNMOUNTED_H
+#define CLI_COMMON_UNMOUNTED_H
 
 #include <limits.h>
 #include <stdbool.h>

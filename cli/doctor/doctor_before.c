@@ -4,9 +4,9 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "cli/doctor/doctor.h"
 #include "cli/common/host.h"
 #include "cli/common/own_state.h"
+#include "cli/doctor/doctor.h"
 #include "rpc/blocking.h"
 #include "rpc/join_client.h"
 

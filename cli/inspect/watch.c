@@ -9,16 +9,16 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/text/arguments.h"
 #include "base/limits.h"
+#include "base/linux/mountinfo.h"
+#include "base/text/advice.h"
+#include "base/text/arguments.h"
+#include "base/text/complain.h"
 #include "cli/common/asking.h"
 #include "cli/common/commands.h"
 #include "cli/common/locate.h"
 #include "cli/common/usage.h"
-#include "base/text/complain.h"
-#include "base/linux/mountinfo.h"
 #include "mount-helper/mount_fault.h"
-#include "base/text/advice.h"
 
 enum { ASK_MS = 30000, RETRY_MS = 200, READ_SIZE = 64 * 1024, POSITION_SIZE = 64 };
 

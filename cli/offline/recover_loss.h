@@ -1,7 +1,7 @@
 /* cli/offline/recover_loss.h: the part of the report of `paxfs recover` that compares this
  * host with the last known positions of the other members. */
-#ifndef MOUNT_HELPER_OFFLINE_RECOVER_LOSS_H
-#define MOUNT_HELPER_OFFLINE_RECOVER_LOSS_H
+#ifndef CLI_OFFLINE_RECOVER_LOSS_H
+#define CLI_OFFLINE_RECOVER_LOSS_H
 
 #include "state/positions.h"
 

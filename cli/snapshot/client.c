@@ -6,10 +6,10 @@
 
 #include "base/clock.h"
 #include "base/level.h"
-#include "fs/command.h"
-#include "cli/common/asking.h"
-#include "base/text/complain.h"
 #include "base/text/advice.h"
+#include "base/text/complain.h"
+#include "cli/common/asking.h"
+#include "fs/command.h"
 
 enum { DELETE_ATTEMPTS = 5 };
 

@@ -6,8 +6,8 @@
  * reported as an error.
  *
  * Functions return 0, or -1 after they have printed the error. */
-#ifndef MOUNT_HELPER_SNAPSHOT_CLIENT_H
-#define MOUNT_HELPER_SNAPSHOT_CLIENT_H
+#ifndef CLI_SNAPSHOT_CLIENT_H
+#define CLI_SNAPSHOT_CLIENT_H
 
 #include "fs/job.h"
 #include "fs/tree_snapshot.h"

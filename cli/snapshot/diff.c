@@ -7,13 +7,13 @@
 #include <unistd.h>
 
 #include "base/exit_codes.h"
+#include "base/text/advice.h"
+#include "base/text/complain.h"
 #include "cli/common/print.h"
 #include "cli/common/snapshot_pair.h"
 #include "cli/snapshot/differences.h"
 #include "cli/snapshot/snapshot.h"
 #include "cli/snapshot/usage.h"
-#include "base/text/complain.h"
-#include "base/text/advice.h"
 
 struct differences {
     struct buffer received;

@@ -7,8 +7,8 @@
 #include <unistd.h>
 
 #include "base/escape.h"
-#include "cli/common/asking.h"
 #include "base/text/complain.h"
+#include "cli/common/asking.h"
 
 enum { PIECE_SIZE = 256 << 10 };
 

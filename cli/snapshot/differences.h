@@ -1,7 +1,7 @@
 /* cli/snapshot/differences.h: receives a comparison from the daemon, and formats
  * differences. `paxfs snapshot diff` and a restore in place share it. */
-#ifndef MOUNT_HELPER_SNAPSHOT_DIFFERENCES_H
-#define MOUNT_HELPER_SNAPSHOT_DIFFERENCES_H
+#ifndef CLI_SNAPSHOT_DIFFERENCES_H
+#define CLI_SNAPSHOT_DIFFERENCES_H
 
 #include "fs/store/snapshot_diff/tree_diff.h"
 #include "rpc/admin.h"

@@ -9,10 +9,10 @@
 
 #include "base/clock.h"
 #include "base/escape.h"
+#include "base/text/advice.h"
+#include "base/text/complain.h"
 #include "cli/common/asking.h"
 #include "cli/snapshot/client.h"
-#include "base/text/complain.h"
-#include "base/text/advice.h"
 
 #define BUSY_NS   (15 * NS_PER_S) /* by default, the session of a dead host has expired by then */
 #define RETRY_US  100000

@@ -4,8 +4,8 @@
  * recorded and the calls succeed.
  *
  * Functions return 0, or -1 after they have printed the error. */
-#ifndef MOUNT_HELPER_SNAPSHOT_JOBS_H
-#define MOUNT_HELPER_SNAPSHOT_JOBS_H
+#ifndef CLI_SNAPSHOT_JOBS_H
+#define CLI_SNAPSHOT_JOBS_H
 
 #include "fs/job.h"
 

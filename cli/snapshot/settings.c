@@ -6,14 +6,14 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "base/text/arguments.h"
 #include "base/exit_codes.h"
+#include "base/text/arguments.h"
+#include "base/text/complain.h"
 #include "cli/common/print.h"
 #include "cli/common/usage.h"
 #include "cli/snapshot/client.h"
 #include "cli/snapshot/snapshot.h"
 #include "cli/snapshot/usage.h"
-#include "base/text/complain.h"
 
 static bool read_number(const char *text, uint64_t most, uint64_t *number)
 {

@@ -1,7 +1,7 @@
 /* cli/snapshot/snapshot.h: the subcommands of `paxfs snapshot`. Each takes its
  * arguments, where argv[0] is the subcommand, and returns an exit code. */
-#ifndef MOUNT_HELPER_SNAPSHOT_H
-#define MOUNT_HELPER_SNAPSHOT_H
+#ifndef CLI_SNAPSHOT_SNAPSHOT_H
+#define CLI_SNAPSHOT_SNAPSHOT_H
 
 int snapshot_create(int argc, char **argv);   /* create.c */
 int snapshot_keep(int argc, char **argv);     /* create.c */

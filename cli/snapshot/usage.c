@@ -2,8 +2,8 @@
 
 #include <stdlib.h>
 
-#include "base/text/arguments.h"
 #include "base/exit_codes.h"
+#include "base/text/arguments.h"
 #include "cli/common/locate.h"
 #include "cli/common/usage.h"
 

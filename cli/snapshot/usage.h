@@ -1,6 +1,6 @@
 /* cli/snapshot/usage.h: the help text and the common options of `paxfs snapshot`. */
-#ifndef MOUNT_HELPER_SNAPSHOT_USAGE_H
-#define MOUNT_HELPER_SNAPSHOT_USAGE_H
+#ifndef CLI_SNAPSHOT_USAGE_H
+#define CLI_SNAPSHOT_USAGE_H
 
 #include <limits.h>
 #include <stdbool.h>

@@ -3,8 +3,8 @@
 #include <string.h>
 
 #include "base/escape.h"
-#include "base/text/units.h"
 #include "base/text/advice.h"
+#include "base/text/units.h"
 
 void volume_output_pack(struct buffer *b, const struct volume_info *info, enum volume_listing kind)
 {

@@ -1,6 +1,6 @@
 /* cli/volume/output.h: prints volumes and their snapshots. */
-#ifndef MOUNT_HELPER_VOLUME_OUTPUT_H
-#define MOUNT_HELPER_VOLUME_OUTPUT_H
+#ifndef CLI_VOLUME_OUTPUT_H
+#define CLI_VOLUME_OUTPUT_H
 
 #include "rpc/admin.h"
 #include "volumes/volume.h"

@@ -5,8 +5,8 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "cli/snapshot/restore/overwrite.h"
 #include "base/text/advice.h"
+#include "cli/snapshot/restore/overwrite.h"
 
 struct restore {
     struct overwrite run; /* first, so that a step can convert its argument */

@@ -1,8 +1,8 @@
 /* cli/volume/restore.h: the steps of `paxfs volume restore` for
  * cli/snapshot/restore/overwrite.h. The plan comes from a scan, because a volume and its
  * snapshot have no inode in common. */
-#ifndef MOUNT_HELPER_VOLUME_RESTORE_H
-#define MOUNT_HELPER_VOLUME_RESTORE_H
+#ifndef CLI_VOLUME_RESTORE_H
+#define CLI_VOLUME_RESTORE_H
 
 #include "volumes/volume.h"
 

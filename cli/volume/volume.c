@@ -6,8 +6,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "base/text/arguments.h"
 #include "base/escape.h"
+#include "base/text/advice.h"
+#include "base/text/arguments.h"
+#include "base/text/complain.h"
 #include "base/text/quantity.h"
 #include "base/text/units.h"
 #include "cli/common/locate.h"
@@ -16,8 +18,6 @@
 #include "cli/snapshot/restore/locks_in_use.h"
 #include "cli/volume/output.h"
 #include "cli/volume/restore.h"
-#include "base/text/complain.h"
-#include "base/text/advice.h"
 #include "state/config.h"
 
 static const char usage[] =

@@ -1,7 +1,7 @@
 /* fs/fuse/buffered.h: the mount's part in buffered writes (docs/internals/buffered-writes.md).
  * It marks the writes that the node may buffer, and makes a close wait for them. Worker threads. */
-#ifndef FS_FUSE_OPS_BUFFERED_H
-#define FS_FUSE_OPS_BUFFERED_H
+#ifndef FS_FUSE_BUFFERED_H
+#define FS_FUSE_BUFFERED_H
 
 #include "fs/fuse/frontend_call.h"
 

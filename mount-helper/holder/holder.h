@@ -4,8 +4,8 @@
  * (mount-helper/holder/paxfs-holder.c) is a small process that starts the daemon and keeps a copy of that
  * descriptor. When the daemon crashes or exits to restart, the holder starts the next daemon and
  * passes it the descriptor and the shared memory. */
-#ifndef HOLDER_HOLDER_H
-#define HOLDER_HOLDER_H
+#ifndef MOUNT_HELPER_HOLDER_HOLDER_H
+#define MOUNT_HELPER_HOLDER_HOLDER_H
 
 /* Set for a daemon that has a holder: "mount" if HOLDER_DEVICE is open, otherwise "none". */
 #define HOLDER_VARIABLE "PAXFS_HELD"

@@ -4,8 +4,8 @@
  * under any path, for any user and in any namespace. It is a POSIX record lock, because no child
  * inherits that kind, and because F_GETLK names its owner without taking it. The daemon's file
  * `lock` is not used: on some filesystems, its flock() would conflict with a record lock. */
-#ifndef HOLDER_HOLDER_LOCK_H
-#define HOLDER_HOLDER_LOCK_H
+#ifndef MOUNT_HELPER_HOLDER_HOLDER_LOCK_H
+#define MOUNT_HELPER_HOLDER_HOLDER_LOCK_H
 
 #include <stdbool.h>
 #include <sys/types.h>

@@ -1,7 +1,7 @@
 /* mount-helper/holder/holding.h: the daemon's side of the holder protocol (mount-helper/holder/holder.h). A daemon
  * that was started by hand has no holder, and most of these functions then do nothing. */
-#ifndef HOLDER_HOLDING_H
-#define HOLDER_HOLDING_H
+#ifndef MOUNT_HELPER_HOLDER_HOLDING_H
+#define MOUNT_HELPER_HOLDER_HOLDING_H
 
 #include <stdbool.h>
 #include <stddef.h>

@@ -1,8 +1,8 @@
 /* mount-helper/holder/manager.h: the sd_notify(3) interface to a service manager such as systemd. The
  * manager receives the state of the service, and stores descriptors across its restarts. If
  * $NOTIFY_SOCKET is not set, there is no manager and these functions do nothing. */
-#ifndef HOLDER_MANAGER_H
-#define HOLDER_MANAGER_H
+#ifndef MOUNT_HELPER_HOLDER_MANAGER_H
+#define MOUNT_HELPER_HOLDER_MANAGER_H
 
 #include <stdbool.h>
 

@@ -8,8 +8,8 @@
  * One thread exports the store into an internal pipe; a second thread copies the data into the
  * command's pipe and adds a header and a trailer. Only one backup runs at a time. The export
  * prevents the reuse of store pages, so its duration is bounded. Loop thread. */
-#ifndef NODE_TRANSFER_BACKUPS_H
-#define NODE_TRANSFER_BACKUPS_H
+#ifndef NODE_BACKUP_BACKUPS_H
+#define NODE_BACKUP_BACKUPS_H
 
 #include "node/writebehind/returned.h"
 

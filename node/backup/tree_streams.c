@@ -15,11 +15,11 @@
 #include "base/level.h"
 #include "base/log.h"
 #include "base/tally.h"
+#include "base/text/advice.h"
 #include "fs/store/catch_up/view.h"
 #include "fs/store/snapshot_diff/tree_diff.h"
 #include "fs/store/snapshot_diff/tree_listing.h"
 #include "node/host/room.h"
-#include "base/text/advice.h"
 
 enum { STREAMS_MAX = 8, PIPE_SIZE = 1 << 20, BUFFER_SIZE = 64 << 10, POLL_MS = 100 };
 

@@ -12,8 +12,8 @@
  *
  * No read transaction is open while a thread waits for its pipe. A request changes nothing in the
  * store, and ends when the pipe's reader is gone. Loop thread. */
-#ifndef NODE_TRANSFER_TREE_STREAMS_H
-#define NODE_TRANSFER_TREE_STREAMS_H
+#ifndef NODE_BACKUP_TREE_STREAMS_H
+#define NODE_BACKUP_TREE_STREAMS_H
 
 #include "node/backup/backups.h"
 

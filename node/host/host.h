@@ -19,11 +19,11 @@
 #include "node/engine/reads.h"
 #include "node/host/takeover_state.h"
 #include "node/host/waker.h"
+#include "rpc/admin.h"
 #include "state/config.h"
 #include "state/positions.h"
 #include "state/seen.h"
 #include "state/shares.h"
-#include "rpc/admin.h"
 
 struct scrubber;
 

@@ -1,7 +1,7 @@
 /* node/inotify/notifier.h: the setting of `paxfs notify`, which is the file STATE/notify. Runs the
  * replay thread whenever the setting and the host allow it. Loop thread. */
-#ifndef NODE_NOTIFIER_H
-#define NODE_NOTIFIER_H
+#ifndef NODE_INOTIFY_NOTIFIER_H
+#define NODE_INOTIFY_NOTIFIER_H
 
 #include "node/inotify/notify_thread.h"
 #include "rpc/admin.h"

@@ -1,6 +1,6 @@
 /* node/inotify/notify_events.h: translates change events into inotify events. Replay thread. */
-#ifndef NODE_NOTIFY_EVENTS_H
-#define NODE_NOTIFY_EVENTS_H
+#ifndef NODE_INOTIFY_NOTIFY_EVENTS_H
+#define NODE_INOTIFY_NOTIFY_EVENTS_H
 
 #include "node/inotify/notify_queue.h"
 

@@ -3,8 +3,8 @@
  * The history has no events for them, so they are derived from the difference between the two
  * stores, in the directories that the kernel holds. They wait in STATE/notify.missed, where they
  * survive a restart of the daemon. */
-#ifndef NODE_NOTIFY_MISSED_H
-#define NODE_NOTIFY_MISSED_H
+#ifndef NODE_INOTIFY_NOTIFY_MISSED_H
+#define NODE_INOTIFY_NOTIFY_MISSED_H
 
 #include "node/host/host.h"
 #include "node/inotify/notify_queue.h"

@@ -3,8 +3,8 @@
  * Events are merged into jobs. A job has either all removals and arrivals of one inode, which keeps
  * the halves of a rename together, or the other changes of one name. A job that keeps failing is
  * deferred: it is retried at growing intervals, and no other job waits for it. Replay thread. */
-#ifndef NODE_NOTIFY_QUEUE_H
-#define NODE_NOTIFY_QUEUE_H
+#ifndef NODE_INOTIFY_NOTIFY_QUEUE_H
+#define NODE_INOTIFY_NOTIFY_QUEUE_H
 
 #include "fs/event.h"
 #include "fs/fuse/inotify/replay.h"

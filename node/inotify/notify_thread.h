@@ -1,7 +1,7 @@
 /* node/inotify/notify_thread.h: the replay thread, which reads the change events of other hosts and
  * raises them on one mount. No other thread waits for it; its backlog is the event history. */
-#ifndef NODE_NOTIFY_THREAD_H
-#define NODE_NOTIFY_THREAD_H
+#ifndef NODE_INOTIFY_NOTIFY_THREAD_H
+#define NODE_INOTIFY_NOTIFY_THREAD_H
 
 #include <stdatomic.h>
 

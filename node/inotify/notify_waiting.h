@@ -2,8 +2,8 @@
  *
  * A name can stay in use for longer than the history reaches, and a restart must not repeat all
  * events since its arrival. The file is not synced, because no watch survives a reboot. */
-#ifndef NODE_NOTIFY_WAITING_H
-#define NODE_NOTIFY_WAITING_H
+#ifndef NODE_INOTIFY_NOTIFY_WAITING_H
+#define NODE_INOTIFY_NOTIFY_WAITING_H
 
 #include "node/inotify/notify_queue.h"
 

@@ -1,8 +1,8 @@
 /* node/integrity/digests.h: digests of the whole state. Every replica computes a digest at each
  * FS_VERIFY in the log, and the hosts compare the digests. `paxfs verify` submits an FS_VERIFY, and
  * the leader does so periodically. Loop thread, unless noted. */
-#ifndef NODE_UPKEEP_DIGESTS_H
-#define NODE_UPKEEP_DIGESTS_H
+#ifndef NODE_INTEGRITY_DIGESTS_H
+#define NODE_INTEGRITY_DIGESTS_H
 
 #include "node/host/host.h"
 #include "node/integrity/quarantine.h"

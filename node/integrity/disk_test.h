@@ -2,8 +2,8 @@
  * find, and passes the result to the transport. See docs/internals/proofs.md. Loop thread.
  *
  * Times are counted in ticks, so that a pause of the process does not look like a hung disk. */
-#ifndef NODE_UPKEEP_DISK_TEST_H
-#define NODE_UPKEEP_DISK_TEST_H
+#ifndef NODE_INTEGRITY_DISK_TEST_H
+#define NODE_INTEGRITY_DISK_TEST_H
 
 #include "node/host/host.h"
 

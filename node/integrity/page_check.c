@@ -6,9 +6,9 @@
 
 #include "base/clock.h"
 #include "base/log.h"
-#include "fs/store/records/damage.h"
 #include "fs/store/lmdb/fault.h"
 #include "fs/store/maintenance/recheck.h"
+#include "fs/store/records/damage.h"
 #include "node/host/room.h"
 
 #define POSTPONED_NS (60 * NS_PER_S)

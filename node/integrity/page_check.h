@@ -10,8 +10,8 @@
  * The evidence is in the holder's memory, so every start after a reboot makes the check first. So
  * does a start after a failed start, a fault, a crash by SIGSEGV or SIGABRT, or a corrupt record.
  * Loop thread. */
-#ifndef NODE_UPKEEP_PAGE_CHECK_H
-#define NODE_UPKEEP_PAGE_CHECK_H
+#ifndef NODE_INTEGRITY_PAGE_CHECK_H
+#define NODE_INTEGRITY_PAGE_CHECK_H
 
 #include "node/host/host.h"
 

@@ -1,7 +1,7 @@
 /* node/integrity/scrub_position.h: the file STATE/scrub, from which an interrupted pass of the
  * scrubber continues. The position is a key, so it stays meaningful when the store is replaced. */
-#ifndef NODE_ENGINE_SCRUB_POSITION_H
-#define NODE_ENGINE_SCRUB_POSITION_H
+#ifndef NODE_INTEGRITY_SCRUB_POSITION_H
+#define NODE_INTEGRITY_SCRUB_POSITION_H
 
 #include "fs/store/maintenance/scrub.h"
 

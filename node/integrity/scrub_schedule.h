@@ -3,8 +3,8 @@
  * Every daemon begins with a pass, so no time is stored, and a restart postpones nothing. The clock
  * includes suspends. A test can advance it by the size, in seconds, of the file that
  * PAXFS_TEST_SCRUB_CLOCK names. */
-#ifndef NODE_ENGINE_SCRUB_SCHEDULE_H
-#define NODE_ENGINE_SCRUB_SCHEDULE_H
+#ifndef NODE_INTEGRITY_SCRUB_SCHEDULE_H
+#define NODE_INTEGRITY_SCRUB_SCHEDULE_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -10,8 +10,8 @@
 #include "base/log.h"
 #include "fs/store/read/light_query.h"
 #include "node/host/roster.h"
-#include "state/cache_size.h"
 #include "node/writebehind/writebehind.h"
+#include "state/cache_size.h"
 
 #define FIT_INTERVAL_NS (100 * NS_PER_MS)
 #define LOG_INTERVAL_NS (60 * NS_PER_S)

@@ -5,8 +5,8 @@
  * end of its last pause at the earliest, because it received no messages before that. The expiry
  * command carries the host's highest applied sequence number, so a host that has been active since
  * then keeps its session. A host that returns opens a new session. */
-#ifndef NODE_MEMBERS_EXPIRY_H
-#define NODE_MEMBERS_EXPIRY_H
+#ifndef NODE_LOCKS_EXPIRY_H
+#define NODE_LOCKS_EXPIRY_H
 
 #include "node/host/host.h"
 

@@ -1,7 +1,7 @@
 /* node/locks/fence_report.h: fences in the status. Every user can read the status, so it names a
  * file only by its inode number. Loop thread. */
-#ifndef NODE_REPORT_FENCE_REPORT_H
-#define NODE_REPORT_FENCE_REPORT_H
+#ifndef NODE_LOCKS_FENCE_REPORT_H
+#define NODE_LOCKS_FENCE_REPORT_H
 
 #include "node/host/host.h"
 

@@ -1,8 +1,8 @@
 /* node/locks/fence_requests.h: the admin requests of `paxfs fence`, `paxfs unfence` and the
  * setting `lock-timeout`. Each replies once its command is applied, however long that takes.
  * Loop thread. @host: a struct host. */
-#ifndef NODE_MEMBERS_FENCE_REQUESTS_H
-#define NODE_MEMBERS_FENCE_REQUESTS_H
+#ifndef NODE_LOCKS_FENCE_REQUESTS_H
+#define NODE_LOCKS_FENCE_REQUESTS_H
 
 #include "node/host/host.h"
 

@@ -6,8 +6,8 @@
  *
  * The list omits the files that are known not to be at or below the inode. It keeps those that do
  * not record their directory, so the caller must still find their names. */
-#ifndef NODE_REPORT_LOCKS_BELOW_H
-#define NODE_REPORT_LOCKS_BELOW_H
+#ifndef NODE_LOCKS_LOCKS_BELOW_H
+#define NODE_LOCKS_LOCKS_BELOW_H
 
 #include "node/host/host.h"
 

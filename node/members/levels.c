@@ -8,10 +8,10 @@
 #include "base/cursor.h"
 #include "base/level.h"
 #include "base/log.h"
+#include "base/text/advice.h"
 #include "fs/store/store.h"
 #include "node/host/operator.h"
 #include "node/host/roster.h"
-#include "base/text/advice.h"
 
 #define ABLE_NS     (60 * NS_PER_S) /* delay before the level is raised automatically */
 #define SEND_NS     (500 * NS_PER_MS)

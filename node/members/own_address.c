@@ -7,8 +7,8 @@
 #include "base/clock.h"
 #include "base/log.h"
 #include "node/members/copies.h"
-#include "state/names.h"
 #include "rpc/resolve.h"
+#include "state/names.h"
 
 #define DIAL_BACK_NS (5 * NS_PER_S) /* version 0.14.1 dials a missing member only after 3 s */
 

@@ -7,11 +7,11 @@
 #include "base/clock.h"
 #include "base/level.h"
 #include "base/log.h"
+#include "base/text/advice.h"
 #include "fs/store/read/lock_query.h"
 #include "fs/store/read/quota_query.h"
 #include "node/host/operator.h"
 #include "node/host/roster.h"
-#include "base/text/advice.h"
 
 #define NO_QUORUM "this host has no quorum, or its earlier calls are still waiting"
 

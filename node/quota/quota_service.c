@@ -6,11 +6,11 @@
 #include <string.h>
 
 #include "base/level.h"
+#include "base/text/advice.h"
 #include "fs/store/read/quota_query.h"
 #include "node/host/operator.h"
 #include "node/host/roster.h"
 #include "node/quota/owner_service.h"
-#include "base/text/advice.h"
 
 /* Finding a path searches each directory above it, and delays the loop. */
 enum { PATH_ENTRIES_MAX = 200000, REPLY_ENTRIES_MAX = 20000 };

@@ -3,10 +3,10 @@
 #include <errno.h>
 
 #include "base/level.h"
+#include "base/text/advice.h"
 #include "fs/store/read/quota_query.h"
 #include "fs/store/read/room_query.h"
 #include "node/host/host.h"
-#include "base/text/advice.h"
 #include "node/space/pending_space.h"
 
 static int pack_cluster(struct buffer *b, const struct host *h, struct store_reader *reader)

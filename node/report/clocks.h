@@ -5,8 +5,8 @@
  *
  * If all clocks were ahead and are then set back, new files would get future timestamps until the
  * clocks catch up. The leader therefore submits a command that sets the cluster's time back. */
-#ifndef NODE_UPKEEP_CLOCKS_H
-#define NODE_UPKEEP_CLOCKS_H
+#ifndef NODE_REPORT_CLOCKS_H
+#define NODE_REPORT_CLOCKS_H
 
 #include "consensus/wall.h"
 #include "node/host/host.h"

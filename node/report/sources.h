@@ -3,14 +3,14 @@
 #define NODE_REPORT_SOURCES_H
 
 #include "node/host/host.h"
+#include "node/inotify/notifier.h"
+#include "node/integrity/quarantine.h"
 #include "node/light/light.h"
 #include "node/members/comeback.h"
-#include "node/inotify/notifier.h"
+#include "node/report/clocks.h"
 #include "node/report/health/distant_leader.h"
 #include "node/snapshots/tree_snapshot_schedule.h"
 #include "node/transfer/snapshots.h"
-#include "node/report/clocks.h"
-#include "node/integrity/quarantine.h"
 #include "node/writebehind/losses.h"
 #include "node/writebehind/permit.h"
 

@@ -4,8 +4,8 @@
 #include <limits.h>
 #include <string.h>
 
-#include "node/quota/quota_summary.h"
 #include "base/text/advice.h"
+#include "node/quota/quota_summary.h"
 #include "node/writebehind/writebehind.h"
 
 enum { ENTRIES_SEARCHED_MAX = 100000 }; /* the loop must not pause for long */

@@ -4,9 +4,9 @@
 #include <stdio.h>
 
 #include "base/clock.h"
+#include "base/text/advice.h"
 #include "node/host/roster.h"
 #include "node/report/health/remedies.h"
-#include "base/text/advice.h"
 
 /* A longer wait is an outage. A failover or a burst of writes causes a much shorter one. */
 #define WAIT_MAX_NS (10 * NS_PER_S)

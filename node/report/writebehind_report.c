@@ -6,9 +6,9 @@
 
 #include "base/clock.h"
 #include "base/level.h"
+#include "base/text/advice.h"
 #include "fs/store/read/claim_query.h"
 #include "node/host/roster.h"
-#include "base/text/advice.h"
 #include "node/writebehind/writebehind.h"
 #include "rpc/admin.h"
 

@@ -3,11 +3,11 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/text/advice.h"
 #include "base/text/units.h"
 #include "fs/store/read/job_record.h"
 #include "fs/store/read/tree_snapshot_query.h"
 #include "node/host/roster.h"
-#include "base/text/advice.h"
 
 #define FORGET "If you have given up the directory, run %s"
 

@@ -3,8 +3,8 @@
 #ifndef NODE_SNAPSHOTS_JOB_REPORT_H
 #define NODE_SNAPSHOTS_JOB_REPORT_H
 
-#include "node/host/host.h"
 #include "base/text/advice.h"
+#include "node/host/host.h"
 
 enum { JOB_PROBLEMS = 4, JOB_PROBLEM_SIZE = 512 };
 

@@ -16,11 +16,11 @@
  * segment, the store after aborting its transaction, and a checkpoint before its file is renamed. A
  * write that may have partly reached the disk is never retried: if a log batch or a sync fails for
  * any reason, the daemon stops. */
-#ifndef NODE_UPKEEP_CAPACITY_H
-#define NODE_UPKEEP_CAPACITY_H
+#ifndef NODE_SPACE_CAPACITY_H
+#define NODE_SPACE_CAPACITY_H
 
-#include "node/transfer/snapshots.h"
 #include "node/integrity/quarantine.h"
+#include "node/transfer/snapshots.h"
 #include "node/writebehind/permit.h"
 
 struct capacity {

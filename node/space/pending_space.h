@@ -10,8 +10,8 @@
  * must not use up that second, because a false ENOSPC makes volumes/room.c purge a volume. The time
  * therefore counts only while this daemon runs and has no FS_FORGET in flight, and a silent host
  * gets another second when it returns. These extensions end 15 s after the deletion. */
-#ifndef NODE_UPKEEP_PENDING_SPACE_H
-#define NODE_UPKEEP_PENDING_SPACE_H
+#ifndef NODE_SPACE_PENDING_SPACE_H
+#define NODE_SPACE_PENDING_SPACE_H
 
 #include "fs/fuse/tables/inode_reports.h"
 #include "node/host/host.h"

@@ -1,7 +1,7 @@
 /* node/space/reaper.h: the leader frees the remaining data of deleted files, in small steps. Loop
  * thread. */
-#ifndef NODE_UPKEEP_REAPER_H
-#define NODE_UPKEEP_REAPER_H
+#ifndef NODE_SPACE_REAPER_H
+#define NODE_SPACE_REAPER_H
 
 #include "node/host/host.h"
 

@@ -11,8 +11,8 @@
 #include "base/level.h"
 #include "base/log.h"
 #include "base/note.h"
-#include "node/host/operator.h"
 #include "base/text/advice.h"
+#include "node/host/operator.h"
 #include "node/writebehind/writebehind.h"
 
 #define FILE_NAME "losses"

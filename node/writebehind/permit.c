@@ -7,12 +7,12 @@
 #include "base/clock.h"
 #include "base/level.h"
 #include "base/log.h"
+#include "base/text/advice.h"
 #include "fs/writebehind/claimer.h"
 #include "mount-helper/holder/holding.h"
 #include "node/host/operator.h"
 #include "node/host/room.h"
 #include "node/host/roster.h"
-#include "base/text/advice.h"
 #include "node/writebehind/writebehind.h"
 
 #define UPDATE_NS (250 * NS_PER_MS)

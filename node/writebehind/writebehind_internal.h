@@ -4,10 +4,10 @@
 #define NODE_WRITEBEHIND_INTERNAL_H
 
 #include "base/scoped_lock.h"
-#include "fs/writebehind/own_load.h"
 #include "fs/writebehind/claimer.h"
 #include "fs/writebehind/confirmation.h"
 #include "fs/writebehind/early_sync.h"
+#include "fs/writebehind/own_load.h"
 #include "fs/writebehind/synced_files.h"
 #include "fs/writebehind/tree_walk.h"
 #include "node/writebehind/writebehind.h"

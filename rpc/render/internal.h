@@ -1,9 +1,9 @@
 /* rpc/render/internal.h: shared by the files that implement rpc/render/render.h. */
-#ifndef NODE_REPORT_RENDER_INTERNAL_H
-#define NODE_REPORT_RENDER_INTERNAL_H
+#ifndef RPC_RENDER_INTERNAL_H
+#define RPC_RENDER_INTERNAL_H
 
-#include "rpc/render/parts.h"
 #include "rpc/admin.h"
+#include "rpc/render/parts.h"
 
 enum { TEXT_ROOM = 256 }; /* the size of each `char *out` */
 

@@ -4,8 +4,8 @@
 #include <inttypes.h>
 #include <string.h>
 
-#include "base/text/units.h"
 #include "base/text/advice.h"
+#include "base/text/units.h"
 
 /* Returns "-" if @key is missing. */
 static const char *number_text(const msgpack_object *map, const char *key, char *out)

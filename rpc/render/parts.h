@@ -1,6 +1,6 @@
 /* rpc/render/parts.h: the reports of rpc/render/render.h other than the whole status. */
-#ifndef NODE_REPORT_RENDER_PARTS_H
-#define NODE_REPORT_RENDER_PARTS_H
+#ifndef RPC_RENDER_PARTS_H
+#define RPC_RENDER_PARTS_H
 
 #include <msgpack.h>
 #include <stdbool.h>

@@ -1,6 +1,6 @@
 /* rpc/render/tree_snapshot_summary.h: the line about snapshots in `paxfs status`. */
-#ifndef NODE_SNAPSHOTS_TREE_SNAPSHOT_SUMMARY_H
-#define NODE_SNAPSHOTS_TREE_SNAPSHOT_SUMMARY_H
+#ifndef RPC_RENDER_TREE_SNAPSHOT_SUMMARY_H
+#define RPC_RENDER_TREE_SNAPSHOT_SUMMARY_H
 
 #include "rpc/admin.h"
 

@@ -3,8 +3,8 @@
 #include <string.h>
 
 #include "base/exit_codes.h"
-#include "rpc/render/internal.h"
 #include "base/text/advice.h"
+#include "rpc/render/internal.h"
 
 static const char *describe_light_result(const msgpack_object *member)
 {

@@ -7,8 +7,8 @@
 #include <time.h>
 
 #include "base/limits.h"
-#include "base/text/units.h"
 #include "base/text/advice.h"
+#include "base/text/units.h"
 
 enum { LINE_SIZE = 2 * TEXT_ROOM };
 

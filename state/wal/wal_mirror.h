@@ -11,8 +11,8 @@
  *
  * The daemon can be killed between any two writes. A record is copied before `end` includes it, and
  * is overwritten only after `first` excludes it. Loop thread. */
-#ifndef NODE_WAL_MIRROR_H
-#define NODE_WAL_MIRROR_H
+#ifndef STATE_WAL_WAL_MIRROR_H
+#define STATE_WAL_WAL_MIRROR_H
 
 #include <stdatomic.h>
 

@@ -3,8 +3,8 @@
  * The test writes its own file. A failed write to the log itself would stop the daemon, which could
  * otherwise still serve reads, relay messages and report the fault. One thread calls all functions,
  * and only wal_probe_open() accesses the disk. */
-#ifndef NODE_WAL_PROBE_H
-#define NODE_WAL_PROBE_H
+#ifndef STATE_WAL_WAL_PROBE_H
+#define STATE_WAL_WAL_PROBE_H
 
 #include <stdbool.h>
 #include <stdint.h>

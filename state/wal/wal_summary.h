@@ -5,8 +5,8 @@
  * that outlives the daemon (node/host/takeover_state.h). A full segment never changes, so its
  * summary stays true until the segment is recycled. A segment without a valid summary is read in
  * full. */
-#ifndef NODE_WAL_SUMMARY_H
-#define NODE_WAL_SUMMARY_H
+#ifndef STATE_WAL_WAL_SUMMARY_H
+#define STATE_WAL_WAL_SUMMARY_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -7,13 +7,13 @@
 #include <sys/signalfd.h>
 #include <sys/stat.h>
 
-#include "base/text/arguments.h"
+#include "base/descriptor.h"
 #include "base/escape.h"
 #include "base/exit_codes.h"
-#include "base/descriptor.h"
 #include "base/log.h"
-#include "base/text/quantity.h"
+#include "base/text/arguments.h"
 #include "base/text/complain.h"
+#include "base/text/quantity.h"
 #include "volumes/confinement.h"
 #include "volumes/csi/decode.h"
 #include "volumes/csi/server.h"

@@ -10,8 +10,8 @@
 
 #include "base/clock.h"
 #include "base/escape.h"
-#include "base/log.h"
 #include "base/linux/mountinfo.h"
+#include "base/log.h"
 #include "volumes/csi/target.h"
 
 static bool fail_on_path(struct grpc_reply *reply, const char *action, const char *path, int rc)

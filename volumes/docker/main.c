@@ -12,10 +12,10 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "base/text/arguments.h"
+#include "base/descriptor.h"
 #include "base/escape.h"
 #include "base/exit_codes.h"
-#include "base/descriptor.h"
+#include "base/text/arguments.h"
 #include "base/text/quantity.h"
 #include "volumes/confinement.h"
 #include "volumes/docker/server.h"

@@ -1,16 +1,16 @@
 /* cli/snapshot/restore/abandon.c: `paxfs snapshot abandon`. */
 #include <unistd.h>
 
-#include "base/text/arguments.h"
 #include "base/escape.h"
 #include "base/exit_codes.h"
+#include "base/text/advice.h"
+#include "base/text/arguments.h"
+#include "base/text/complain.h"
 #include "cli/common/usage.h"
 #include "cli/snapshot/jobs.h"
 #include "cli/snapshot/restore/place.h"
 #include "cli/snapshot/snapshot.h"
 #include "cli/snapshot/usage.h"
-#include "base/text/complain.h"
-#include "base/text/advice.h"
 
 int snapshot_abandon(int argc, char **argv)
 {

@@ -11,11 +11,11 @@
 #include <unistd.h>
 
 #include "base/level.h"
+#include "base/text/complain.h"
 #include "base/text/units.h"
-#include "fs/mirror/execute.h"
 #include "cli/common/asking.h"
 #include "cli/snapshot/restore/quota_usage.h"
-#include "base/text/complain.h"
+#include "fs/mirror/execute.h"
 
 /* ---- the quota of each file ---- */
 

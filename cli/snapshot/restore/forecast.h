@@ -1,10 +1,10 @@
 /* cli/snapshot/restore/forecast.h: finds out how quotas and mounts affect a restore in place,
  * before it changes anything. Functions return 0, or -1 after they have printed the errors. */
-#ifndef MOUNT_HELPER_SNAPSHOT_FORECAST_H
-#define MOUNT_HELPER_SNAPSHOT_FORECAST_H
+#ifndef CLI_SNAPSHOT_RESTORE_FORECAST_H
+#define CLI_SNAPSHOT_RESTORE_FORECAST_H
 
-#include "fs/mirror/plan.h"
 #include "cli/snapshot/restore/room.h"
+#include "fs/mirror/plan.h"
 
 /* Sets `quota` in the files of the target. Call before mirror_plan_make(). */
 int forecast_find_quotas(const char *state_dir, struct mirror_plan *p);

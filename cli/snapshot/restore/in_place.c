@@ -7,15 +7,15 @@
 
 #include "base/escape.h"
 #include "base/libc.h"
-#include "base/text/units.h"
 #include "base/linux/mountinfo.h"
-#include "fs/mirror/mirror.h"
+#include "base/text/complain.h"
+#include "base/text/units.h"
 #include "cli/common/print.h"
 #include "cli/snapshot/client.h"
 #include "cli/snapshot/differences.h"
 #include "cli/snapshot/restore/listing.h"
 #include "cli/snapshot/restore/overwrite.h"
-#include "base/text/complain.h"
+#include "fs/mirror/mirror.h"
 
 #define DIRECTORY (O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
 

@@ -2,8 +2,8 @@
  *
  * It follows overwrite.h. Its undo snapshot is a filesystem snapshot, and its plan comes from the
  * daemon, which compares the two snapshots. A second run finds what still differs. */
-#ifndef MOUNT_HELPER_SNAPSHOT_IN_PLACE_H
-#define MOUNT_HELPER_SNAPSHOT_IN_PLACE_H
+#ifndef CLI_SNAPSHOT_RESTORE_IN_PLACE_H
+#define CLI_SNAPSHOT_RESTORE_IN_PLACE_H
 
 #include <stdbool.h>
 

@@ -1,7 +1,7 @@
 /* cli/snapshot/restore/left_behind.h: finds the mounts and working directories on this host
  * that stay on the previous version after a restore has exchanged it. */
-#ifndef MOUNT_HELPER_SNAPSHOT_LEFT_BEHIND_H
-#define MOUNT_HELPER_SNAPSHOT_LEFT_BEHIND_H
+#ifndef CLI_SNAPSHOT_RESTORE_LEFT_BEHIND_H
+#define CLI_SNAPSHOT_RESTORE_LEFT_BEHIND_H
 
 #include "cli/snapshot/restore/place.h"
 

@@ -4,11 +4,11 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/text/advice.h"
+#include "base/text/complain.h"
+#include "cli/snapshot/differences.h"
 #include "fs/fuse/tables/inode_refs.h"
 #include "fs/store/snapshot_diff/tree_listing.h"
-#include "cli/snapshot/differences.h"
-#include "base/text/complain.h"
-#include "base/text/advice.h"
 
 static int fail(int rc)
 {

@@ -1,7 +1,7 @@
 /* cli/snapshot/restore/listing.h: builds the plan of a restore in place from the daemon's
  * listing, and presents the plan as differences. */
-#ifndef MOUNT_HELPER_SNAPSHOT_LISTING_H
-#define MOUNT_HELPER_SNAPSHOT_LISTING_H
+#ifndef CLI_SNAPSHOT_RESTORE_LISTING_H
+#define CLI_SNAPSHOT_RESTORE_LISTING_H
 
 #include "fs/mirror/plan.h"
 #include "fs/store/snapshot_diff/tree_diff.h"

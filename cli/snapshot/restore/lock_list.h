@@ -6,8 +6,8 @@
  * Users without access to the admin socket, and those of an older daemon, read MNT/.paxfs/locks.
  * That file can lack a lock that another host was granted with write-behind in the last few
  * milliseconds, unless this host has made a change since. */
-#ifndef MOUNT_HELPER_CLI_SNAPSHOT_LOCK_LIST_H
-#define MOUNT_HELPER_CLI_SNAPSHOT_LOCK_LIST_H
+#ifndef CLI_SNAPSHOT_RESTORE_LOCK_LIST_H
+#define CLI_SNAPSHOT_RESTORE_LOCK_LIST_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -9,9 +9,9 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
-#include "cli/snapshot/restore/lock_list.h"
-#include "base/text/complain.h"
 #include "base/text/advice.h"
+#include "base/text/complain.h"
+#include "cli/snapshot/restore/lock_list.h"
 #include "rpc/admin.h"
 
 enum { SHOWN_MAX = 10 };

@@ -6,8 +6,8 @@
  * overwriting it: the program keeps its open files, but creates and deletes files in the new tree.
  *
  * The check takes no lock, so it does not stop a program that starts later. */
-#ifndef MOUNT_HELPER_CLI_SNAPSHOT_LOCKS_IN_USE_H
-#define MOUNT_HELPER_CLI_SNAPSHOT_LOCKS_IN_USE_H
+#ifndef CLI_SNAPSHOT_RESTORE_LOCKS_IN_USE_H
+#define CLI_SNAPSHOT_RESTORE_LOCKS_IN_USE_H
 
 #include <stdbool.h>
 

@@ -6,7 +6,8 @@
 #include <stdlib.h>
 
 #include "base/exit_codes.h"
-#include "fs/mirror/execute.h"
+#include "base/text/advice.h"
+#include "base/text/complain.h"
 #include "cli/common/asking.h"
 #include "cli/common/progress.h"
 #include "cli/snapshot/restore/forecast.h"
@@ -14,8 +15,7 @@
 #include "cli/snapshot/restore/quotas.h"
 #include "cli/snapshot/restore/rights_forecast.h"
 #include "cli/snapshot/restore/space_forecast.h"
-#include "base/text/complain.h"
-#include "base/text/advice.h"
+#include "fs/mirror/execute.h"
 
 enum { ERRORS_SHOWN_MAX = 20 };
 

@@ -6,13 +6,13 @@
  * snapshot.
  *
  * Errors are printed, except for a shortage, whose remedy depends on the command. */
-#ifndef MOUNT_HELPER_SNAPSHOT_OVERWRITE_H
-#define MOUNT_HELPER_SNAPSHOT_OVERWRITE_H
+#ifndef CLI_SNAPSHOT_RESTORE_OVERWRITE_H
+#define CLI_SNAPSHOT_RESTORE_OVERWRITE_H
 
-#include "fs/mirror/plan.h"
 #include "cli/snapshot/jobs.h"
 #include "cli/snapshot/restore/place.h"
 #include "cli/snapshot/restore/room.h"
+#include "fs/mirror/plan.h"
 
 enum overwrite_result {
     OVERWRITE_COMPLETE,

@@ -10,13 +10,13 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
-#include "fs/attr.h"
 #include "base/linux/mountinfo.h"
-#include "fs/tree_snapshot.h"
-#include "cli/common/locate.h"
-#include "base/text/complain.h"
-#include "mount-helper/mount_fault.h"
 #include "base/text/advice.h"
+#include "base/text/complain.h"
+#include "cli/common/locate.h"
+#include "fs/attr.h"
+#include "fs/tree_snapshot.h"
+#include "mount-helper/mount_fault.h"
 
 #define DIRECTORY (O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)
 

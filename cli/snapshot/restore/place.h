@@ -5,8 +5,8 @@
  * the caller owns them.
  *
  * Functions return 0 or a descriptor, or -1 after they have printed the error. */
-#ifndef MOUNT_HELPER_SNAPSHOT_PLACE_H
-#define MOUNT_HELPER_SNAPSHOT_PLACE_H
+#ifndef CLI_SNAPSHOT_RESTORE_PLACE_H
+#define CLI_SNAPSHOT_RESTORE_PLACE_H
 
 #include <limits.h>
 #include <stddef.h>

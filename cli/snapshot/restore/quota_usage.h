@@ -1,10 +1,10 @@
 /* cli/snapshot/restore/quota_usage.h: predicts how the steps of a restore change the usage of
  * each quota. It follows the order of fs/mirror/execute.c, and makes no system call. */
-#ifndef MOUNT_HELPER_SNAPSHOT_QUOTA_USAGE_H
-#define MOUNT_HELPER_SNAPSHOT_QUOTA_USAGE_H
+#ifndef CLI_SNAPSHOT_RESTORE_QUOTA_USAGE_H
+#define CLI_SNAPSHOT_RESTORE_QUOTA_USAGE_H
 
-#include "fs/mirror/plan.h"
 #include "cli/snapshot/restore/quotas.h"
+#include "fs/mirror/plan.h"
 
 /* Relative to the usage before the restore. */
 struct quota_usage {

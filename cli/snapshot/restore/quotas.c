@@ -6,12 +6,12 @@
 
 #include "base/escape.h"
 #include "base/libc.h"
-#include "fs/attr.h"
 #include "base/linux/mountinfo.h"
+#include "base/text/complain.h"
+#include "cli/common/asking.h"
+#include "fs/attr.h"
 #include "fs/mirror/attributes.h"
 #include "fs/mirror/tree.h"
-#include "cli/common/asking.h"
-#include "base/text/complain.h"
 #include "volumes/ownership.h"
 
 #define DIRECTORY (O_PATH | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC)

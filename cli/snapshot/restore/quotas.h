@@ -1,7 +1,7 @@
 /* cli/snapshot/restore/quotas.h: the quotas around and inside the target of a restore.
  * Functions return -1 after they have printed an error. */
-#ifndef MOUNT_HELPER_SNAPSHOT_QUOTAS_H
-#define MOUNT_HELPER_SNAPSHOT_QUOTAS_H
+#ifndef CLI_SNAPSHOT_RESTORE_QUOTAS_H
+#define CLI_SNAPSHOT_RESTORE_QUOTAS_H
 
 #include <stdbool.h>
 #include <stdint.h>

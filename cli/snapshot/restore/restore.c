@@ -10,25 +10,25 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "base/text/arguments.h"
 #include "base/escape.h"
 #include "base/exit_codes.h"
 #include "base/libc.h"
-#include "fs/tree_snapshot.h"
+#include "base/text/advice.h"
+#include "base/text/arguments.h"
+#include "base/text/complain.h"
 #include "cli/common/print.h"
 #include "cli/common/usage.h"
-#include "cli/snapshot/restore/in_place.h"
 #include "cli/snapshot/jobs.h"
+#include "cli/snapshot/restore/in_place.h"
 #include "cli/snapshot/restore/left_behind.h"
 #include "cli/snapshot/restore/locks_in_use.h"
 #include "cli/snapshot/restore/place.h"
 #include "cli/snapshot/restore/quotas.h"
-#include "cli/snapshot/snapshot.h"
 #include "cli/snapshot/restore/staging.h"
 #include "cli/snapshot/restore/volume_guard.h"
+#include "cli/snapshot/snapshot.h"
 #include "cli/snapshot/usage.h"
-#include "base/text/complain.h"
-#include "base/text/advice.h"
+#include "fs/tree_snapshot.h"
 
 enum { SUFFIX_SIZE = 48, ATTEMPTS_MAX = 100 };
 

@@ -1,8 +1,8 @@
 /* cli/snapshot/restore/rights_forecast.h: finds the files that root cannot restore in an
  * unprivileged container: devices, files with extended attributes in the namespace `trusted`, and
  * files that need an owner, group or ACL entry that the container does not map. */
-#ifndef MOUNT_HELPER_SNAPSHOT_RIGHTS_FORECAST_H
-#define MOUNT_HELPER_SNAPSHOT_RIGHTS_FORECAST_H
+#ifndef CLI_SNAPSHOT_RESTORE_RIGHTS_FORECAST_H
+#define CLI_SNAPSHOT_RESTORE_RIGHTS_FORECAST_H
 
 #include "fs/mirror/plan.h"
 

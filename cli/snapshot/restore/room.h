@@ -2,8 +2,8 @@
  *
  * A daemon of an earlier version does not know the request; all figures are then 0. Functions
  * return 0, or -1 after they have printed the error. */
-#ifndef MOUNT_HELPER_SNAPSHOT_ROOM_H
-#define MOUNT_HELPER_SNAPSHOT_ROOM_H
+#ifndef CLI_SNAPSHOT_RESTORE_ROOM_H
+#define CLI_SNAPSHOT_RESTORE_ROOM_H
 
 #include <stdbool.h>
 #include <stdint.h>

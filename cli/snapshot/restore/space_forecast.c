@@ -10,6 +10,8 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#include "base/text/advice.h"
+#include "base/text/complain.h"
 #include "base/text/units.h"
 #include "fs/fuse/tables/inode_refs.h"
 #include "fs/mirror/attributes.h"
@@ -18,8 +20,6 @@
 #include "fs/store/space.h"
 #include "fs/store/versions.h"
 #include "fs/tree_snapshot.h"
-#include "base/text/complain.h"
-#include "base/text/advice.h"
 
 enum { POLL_US = 100000, SETTLE_POLLS = 15 };
 enum { CHANGE_PRICE_MAX = 5 * XATTR_TOTAL_MAX_BYTES }; /* without the file's data */

@@ -16,10 +16,10 @@
 #include <unistd.h>
 
 #include "base/escape.h"
+#include "base/text/complain.h"
+#include "cli/common/progress.h"
 #include "fs/mirror/mirror.h"
 #include "fs/store/acl.h"
-#include "cli/common/progress.h"
-#include "base/text/complain.h"
 
 enum { PROGRESS_NS = 250 * 1000 * 1000 };
 

@@ -2,8 +2,8 @@
  * which the copy is built. No other user can enter it and interfere.
  *
  * Functions return 0, or -1 after they have printed the error. */
-#ifndef MOUNT_HELPER_SNAPSHOT_STAGING_H
-#define MOUNT_HELPER_SNAPSHOT_STAGING_H
+#ifndef CLI_SNAPSHOT_RESTORE_STAGING_H
+#define CLI_SNAPSHOT_RESTORE_STAGING_H
 
 struct staging {
     int parent, fd;

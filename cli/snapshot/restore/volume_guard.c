@@ -6,8 +6,8 @@
 #include <unistd.h>
 
 #include "base/linux/mountinfo.h"
-#include "base/text/complain.h"
 #include "base/text/advice.h"
+#include "base/text/complain.h"
 #include "volumes/volume.h"
 
 /* @path is relative to the mount, and is empty for its root. */

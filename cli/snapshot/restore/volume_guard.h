@@ -1,6 +1,6 @@
 /* cli/snapshot/restore/volume_guard.h: keeps a restore away from the volumes in use. */
-#ifndef MOUNT_HELPER_CLI_SNAPSHOT_VOLUME_GUARD_H
-#define MOUNT_HELPER_CLI_SNAPSHOT_VOLUME_GUARD_H
+#ifndef CLI_SNAPSHOT_RESTORE_VOLUME_GUARD_H
+#define CLI_SNAPSHOT_RESTORE_VOLUME_GUARD_H
 
 #include <stdbool.h>
 

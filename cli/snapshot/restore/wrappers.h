@@ -3,8 +3,8 @@
  * With `flock FILE COMMAND`, the locking process is this one or an ancestor. With `flock 9`, it has
  * exited, and this process or an ancestor has the file open. A lock that cannot be traced through
  * /proc counts as another program's. */
-#ifndef MOUNT_HELPER_CLI_SNAPSHOT_WRAPPERS_H
-#define MOUNT_HELPER_CLI_SNAPSHOT_WRAPPERS_H
+#ifndef CLI_SNAPSHOT_RESTORE_WRAPPERS_H
+#define CLI_SNAPSHOT_RESTORE_WRAPPERS_H
 
 #include <stdbool.h>
 #include <stdint.h>

@@ -9,9 +9,9 @@
 #include "base/clock.h"
 #include "fs/fuse/browse/browse_read.h"
 #include "fs/fuse/browse/browse_times.h"
+#include "fs/fuse/frontend_ops.h"
 #include "fs/fuse/frontend_pseudo.h"
 #include "fs/fuse/frontend_translate.h"
-#include "fs/fuse/frontend_ops.h"
 
 static bool is_snapshot(uint64_t node)
 {

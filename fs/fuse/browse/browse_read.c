@@ -13,9 +13,9 @@
 #include "fs/fuse/browse/browse_access.h"
 #include "fs/fuse/browse/browse_times.h"
 #include "fs/fuse/file_data.h"
+#include "fs/fuse/frontend_ops.h"
 #include "fs/fuse/frontend_pseudo.h"
 #include "fs/fuse/frontend_reply.h"
-#include "fs/fuse/frontend_ops.h"
 #include "fs/fuse/stale_read.h"
 #include "fs/store/read/tree_snapshot_query.h"
 

@@ -7,9 +7,9 @@
 #include <sys/stat.h>
 
 #include "base/assert.h"
+#include "base/scoped_lock.h"
 #include "fs/fuse/cache/dentries.h"
 #include "fs/fuse/cache/kcache.h"
-#include "base/scoped_lock.h"
 
 #define DENTRY_NS (KCACHE_TIMEOUT_NS + 100 * NS_PER_MS) /* no dentry or block lasts longer */
 #define BUSY_NS   (1 * NS_PER_S) /* a changed directory grants nothing for this long */

@@ -7,8 +7,8 @@
 #include <uthash.h>
 
 #include "base/assert.h"
-#include "fs/fuse/tables/inode_refs.h"
 #include "base/scoped_lock.h"
+#include "fs/fuse/tables/inode_refs.h"
 #include "fs/writebehind/write_buffer.h"
 
 /* A reply can be overtaken by one with a newer ctime. Beyond this, the clock was set back. */

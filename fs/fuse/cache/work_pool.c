@@ -4,8 +4,8 @@
 #include <utlist.h>
 
 #include "base/assert.h"
-#include "base/wait.h"
 #include "base/scoped_lock.h"
+#include "base/wait.h"
 
 #define IDLE_NS (2 * NS_PER_S) /* after this time without work, all idle threads but one end */
 

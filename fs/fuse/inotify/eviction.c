@@ -6,8 +6,8 @@
 
 #include <linux/fuse.h>
 
-#include "fs/fuse/inotify/replay_internal.h"
 #include "fs/fuse/frontend_ops.h"
+#include "fs/fuse/inotify/replay_internal.h"
 
 enum {
     NOTIFY_PRUNE = 9,

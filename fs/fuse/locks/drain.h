@@ -5,8 +5,8 @@
  * run independently, and each waits only for the files and calls of its quota or its services.
  *
  * Loop thread. frontend_drain() requests the drain of a quota. */
-#ifndef FS_FUSE_OPS_DRAIN_H
-#define FS_FUSE_OPS_DRAIN_H
+#ifndef FS_FUSE_LOCKS_DRAIN_H
+#define FS_FUSE_LOCKS_DRAIN_H
 
 #include "fs/fuse/frontend_internal.h"
 

@@ -10,8 +10,8 @@
  * kernel must write back all modified pages, and all earlier calls must end, so that the fence
  * refuses them. A call that began after the release is held until the fence has ended: it may
  * belong to the service's next instance, which must not fail. */
-#ifndef FS_FUSE_OPS_FENCING_H
-#define FS_FUSE_OPS_FENCING_H
+#ifndef FS_FUSE_LOCKS_FENCING_H
+#define FS_FUSE_LOCKS_FENCING_H
 
 #include "fs/fuse/frontend_call.h"
 

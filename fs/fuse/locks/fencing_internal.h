@@ -1,8 +1,8 @@
 /* fs/fuse/locks/fencing_internal.h: shared by the files that implement fencing.h.
  *
  * A function whose name ends in _locked requires the lock of struct fence_state. */
-#ifndef FS_FUSE_OPS_FENCING_INTERNAL_H
-#define FS_FUSE_OPS_FENCING_INTERNAL_H
+#ifndef FS_FUSE_LOCKS_FENCING_INTERNAL_H
+#define FS_FUSE_LOCKS_FENCING_INTERNAL_H
 
 #include "fs/fuse/locks/fencing.h"
 

@@ -12,8 +12,8 @@
  * locks must stop these writes too, so they are bound to the lock on the shared memory. Where the
  * name comes from /proc, this covers only the first LMDB process of a host: later ones take the
  * lock before they open the data file. */
-#ifndef FS_HOST_MEMORY_H
-#define FS_HOST_MEMORY_H
+#ifndef FS_FUSE_LOCKS_HOST_MEMORY_H
+#define FS_FUSE_LOCKS_HOST_MEMORY_H
 
 #include <stdbool.h>
 #include <stdint.h>

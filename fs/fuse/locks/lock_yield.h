@@ -7,8 +7,8 @@
  * locks affects only its length.
  *
  * All functions are thread-safe. The caller must hold a reference to the frontend. */
-#ifndef FS_FUSE_OPS_LOCK_YIELD_H
-#define FS_FUSE_OPS_LOCK_YIELD_H
+#ifndef FS_FUSE_LOCKS_LOCK_YIELD_H
+#define FS_FUSE_LOCKS_LOCK_YIELD_H
 
 #include "fs/fuse/frontend_call.h"
 

@@ -7,8 +7,8 @@
  * truncate the file wait for a probe of the lock, so a failed start leaves the file intact.
  *
  * fs/fuse/locks/pid_locks.h ends the lock. */
-#ifndef FS_FUSE_OPS_PID_FILES_H
-#define FS_FUSE_OPS_PID_FILES_H
+#ifndef FS_FUSE_LOCKS_PID_FILES_H
+#define FS_FUSE_LOCKS_PID_FILES_H
 
 #include "fs/fuse/frontend_call.h"
 

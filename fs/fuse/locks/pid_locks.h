@@ -4,8 +4,8 @@
  * (fs/fuse/system/process.h), so a daemon that takes over the mount finds all that it needs in
  * fs/fuse/tables/locked.h. A separate thread examines these processes at each tick, and when
  * another request meets the lock. */
-#ifndef FS_FUSE_OPS_PID_LOCKS_H
-#define FS_FUSE_OPS_PID_LOCKS_H
+#ifndef FS_FUSE_LOCKS_PID_LOCKS_H
+#define FS_FUSE_LOCKS_PID_LOCKS_H
 
 #include "fs/fuse/frontend_call.h"
 

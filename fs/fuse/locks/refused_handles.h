@@ -6,8 +6,8 @@
  * is granted a lock knows the current state again. The list does not survive a takeover.
  *
  * Any thread. */
-#ifndef FS_FUSE_OPS_REFUSED_HANDLES_H
-#define FS_FUSE_OPS_REFUSED_HANDLES_H
+#ifndef FS_FUSE_LOCKS_REFUSED_HANDLES_H
+#define FS_FUSE_LOCKS_REFUSED_HANDLES_H
 
 #include "fs/fuse/frontend_call.h"
 

@@ -7,8 +7,8 @@
 
 #include "base/clock.h"
 #include "fs/fuse/frontend_cache.h"
-#include "fs/fuse/frontend_reply.h"
 #include "fs/fuse/frontend_ops.h"
+#include "fs/fuse/frontend_reply.h"
 #include "fs/fuse/system/caller.h"
 
 /* After this time, a system call that looks the same is taken to be another one. */

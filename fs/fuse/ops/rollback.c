@@ -3,8 +3,8 @@
 #include <pthread.h>
 #include <stddef.h>
 
-#include "fs/fuse/system/caller.h"
 #include "base/scoped_lock.h"
+#include "fs/fuse/system/caller.h"
 
 enum { SETS = 1021, WAYS = 8 };
 

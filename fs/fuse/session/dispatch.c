@@ -8,9 +8,9 @@
 #include "fs/fuse/frontend_device.h"
 #include "fs/fuse/frontend_pseudo.h"
 #include "fs/fuse/frontend_translate.h"
+#include "fs/fuse/inotify/replay_requests.h"
 #include "fs/fuse/locks/frontend_closes.h"
 #include "fs/fuse/ops/node_ids.h"
-#include "fs/fuse/inotify/replay_requests.h"
 
 static bool is_always_served(uint32_t opcode)
 {

@@ -2,8 +2,8 @@
 
 #include <string.h>
 
-#include "fs/fuse/system/caller.h"
 #include "base/linux/mountinfo.h"
+#include "fs/fuse/system/caller.h"
 
 struct target {
     uint32_t device;

@@ -4,8 +4,8 @@
 
 #include "base/scoped_lock.h"
 #include "fs/store/records/chunk_reference.h"
-#include "fs/store/records/map.h"
 #include "fs/store/records/head.h"
+#include "fs/store/records/map.h"
 #include "fs/store/records/overlay.h"
 #include "fs/store/records/record_internal.h"
 #include "fs/store/records/tree.h"

@@ -5,11 +5,11 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/text/advice.h"
 #include "node/host/quorum.h"
 #include "node/host/roster.h"
 #include "node/members/gossip.h"
 #include "node/report/health/remedies.h"
-#include "base/text/advice.h"
 
 enum { OUTAGE_TEXT_SIZE = sizeof((struct reason){0}.text) };
 

@@ -4,10 +4,10 @@
 #include <string.h>
 
 #include "base/level.h"
+#include "base/text/advice.h"
 #include "node/host/quorum.h"
 #include "node/host/roster.h"
 #include "node/members/recovery.h"
-#include "base/text/advice.h"
 
 /* The mask of the disconnected members whose last connection ended with @failure. */
 static uint32_t failed_with(const struct host *h, enum peer_failure failure)

@@ -3,9 +3,9 @@
 #ifndef NODE_REPORT_HEALTH_REMEDIES_H
 #define NODE_REPORT_HEALTH_REMEDIES_H
 
+#include "base/text/advice.h"
 #include "node/host/host.h"
 #include "node/report/health/reasons.h"
-#include "base/text/advice.h"
 
 /* Whether a member in the bit set @members rejects this host's key, as after `paxfs recover`. */
 bool remedy_suspects_recovery(const struct host *h, uint32_t members);

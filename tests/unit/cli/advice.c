@@ -3,8 +3,8 @@
 #include <string.h>
 
 #include "base/limits.h"
-#include "mount-helper/kept_options.h"
 #include "base/text/advice.h"
+#include "mount-helper/kept_options.h"
 
 #define EXPECT_TEXT(found, wanted) cr_expect(strcmp(found, wanted) == 0, "%s", found)
 

@@ -8,11 +8,11 @@
 #include "base/disk.h"
 #include "base/level.h"
 #include "base/note.h"
+#include "rpc/codec.h"
 #include "state/cache_size.h"
 #include "state/config.h"
 #include "state/full_members.h"
 #include "state/known.h"
-#include "rpc/codec.h"
 
 static char dir[] = "/tmp/paxfs-light-XXXXXX", error[512];
 

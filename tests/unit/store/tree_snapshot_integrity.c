@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/level.h"
+#include "cli/offline/restore.h"
 #include "fs/store/inode.h"
 #include "fs/store/maintenance/backup.h"
 #include "fs/store/maintenance/fsck.h"
@@ -17,7 +18,6 @@
 #include "fs/store/maintenance/scrub.h"
 #include "fs/store/read/tree_snapshot_query.h"
 #include "fs/store/versions.h"
-#include "cli/offline/restore.h"
 #include "tests/support/model/tree_image.h"
 #include "tests/support/store_copy.h"
 #include "tests/support/store_ops.h"
