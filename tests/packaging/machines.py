@@ -1,15 +1,15 @@
 """Test machines: hosts (tests/cluster/support/hosts.py) in namespaces, with systemd as process 1 as on any
 Debian system. They have the package but none of the real machine's services, and can be rebooted.
 Their disks are overlays on the real machine's root, or on the directory PAXFS_MACHINE_ROOT."""
-import contextlib, fcntl, json, os, shlex, shutil, subprocess, types
+import contextlib, json, os, shlex, shutil, subprocess, types
 
-import hosts
+import harness, hosts
 from harness import check, scratch_directory, wait_until
 
 # The disk and the network survive a reboot.
 POWER = r"""
 set -e
-top=$1 root=$1/root boot=$2 system=$3
+top=$1 root=$1/root boot=$2 system=$3 prefix=$4
 mount -t tmpfs tmpfs "$top"
 mkdir "$root" "$top/upper" "$top/work" "$top/groups"
 mount -t overlay overlay -o "lowerdir=$system,upperdir=$top/upper,workdir=$top/work" "$root"
@@ -26,7 +26,7 @@ for unit in systemd-udevd.service systemd-udev-trigger.service systemd-modules-l
 done
 echo "# as the installer left it" >"$root/etc/fstab"
 ip link set lo up
-group=$(mktemp -d "$top/groups/paxfs-test-XXXXXX")
+group=$(mktemp -d "$top/groups/$prefix-XXXXXX")
 echo ready
 status=129
 while [ "$status" = 129 ]; do # the kernel reports a reboot request as SIGHUP
@@ -58,23 +58,28 @@ exec unshare --cgroup bash -ec '
         /lib/systemd/systemd --show-status=no' "$root"
 """
 
-# At the end of its input, removes the cgroups of stopped machines, retrying while their processes exit.
+# At the end of its input, kills the machines whose cgroups begin with $0, and removes those cgroups.
 REMOVE_GROUPS = """
 read -r
 mount -t cgroup2 none /mnt
-for k in $(seq 30); do
-    find /mnt -mindepth 1 -depth -path "/mnt/paxfs-test-*" -type d -exec rmdir {} + 2>/dev/null
-    compgen -G "/mnt/paxfs-test-*" >/dev/null || break
+for k in $(seq 300); do
+    compgen -G "/mnt/$0-*" >/dev/null || break
+    for group in "/mnt/$0"-*; do echo 1 >"$group/cgroup.kill"; done
+    find "/mnt/$0"-* -depth -type d -exec rmdir {} +
     sleep 0.1
-done
+done 2>/dev/null
 """
+
+
+def group_prefix():
+    return "paxfs-test-" + os.path.basename(os.environ["PAXFS_TEST_DIR"])
 
 
 class Machine(hosts.Host):
     directory = "/root"
 
     def __init__(self, top): # pylint: disable=super-init-not-called
-        self.process = hosts.hold(POWER, top, BOOT, os.environ.get("PAXFS_MACHINE_ROOT", "/"))
+        self.process = hosts.hold(POWER, top, BOOT, os.environ.get("PAXFS_MACHINE_ROOT", "/"), group_prefix())
         self.address = None
 
     def inside(self):
@@ -133,12 +138,15 @@ def quietly(find):
 @contextlib.contextmanager
 def powered(count, kind=Machine):
     """A hosts.Network of machines. Their cgroups are removed even if the test is killed."""
-    with open(__file__) as lock:
-        fcntl.flock(lock, fcntl.LOCK_EX) # that removal would disturb the machines of a concurrent test
-        with subprocess.Popen(["unshare", "--mount", "bash", "-c", REMOVE_GROUPS], stdin=subprocess.PIPE,
-                              pass_fds=[lock.fileno()], start_new_session=True), \
-                hosts.Network(types.SimpleNamespace(dir=scratch_directory() + "/test"), count, kind) as network:
-            yield network
+    with subprocess.Popen(["unshare", "--mount", "bash", "-c", REMOVE_GROUPS, group_prefix()], stdin=subprocess.PIPE,
+                          start_new_session=True) as remover:
+        try:
+            with hosts.Network(types.SimpleNamespace(dir=scratch_directory() + "/test"), count, kind) as network:
+                yield network
+        except Exception:
+            if harness.KEEP:
+                remover.kill()
+            raise
 
 
 @contextlib.contextmanager

@@ -344,5 +344,4 @@ def pacemaker_survives_partitions_in_which_both_sides_fence(package):
             check(running == [active], "%s writes, but the service runs on %s" % (active, running))
             check(not fenced_hosts(witness), "a host is still fenced")
             if harness.LONG:
-                print("partition %d, of %s: %s survives (%.0f s)" % (number + 1, kind, survivor, now() - began),
-                      flush=True)
+                harness.note("partition %d, of %s: %s survives (%.0f s)" % (number + 1, kind, survivor, now() - began))

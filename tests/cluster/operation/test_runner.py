@@ -85,3 +85,12 @@ def a_step_runs_only_after_the_steps_that_it_depends_on():
                                  ("AFTER_FIRST", "a.", "ok FAILED ok")):
         output = run(RUN, "--in", folder_with(STEPS_FILE % kind), name, expect=int("FAILED" in expected)).output
         check(re.findall(r"(?m)^(\w+) +[0-9.]+ s  a: ", output) == expected.split(), output)
+
+
+@test(needs=nothing)
+def a_continued_run_counts_a_repeated_step_once_and_keeps_its_failure():
+    folder = folder_with(STEPS_FILE % "AFTER_FIRST")
+    (folder / "journal").write_text("failed a.first\n")
+    for _ in range(2):
+        output = run(RUN, "--in", folder, "--journal", folder / "journal", "third", expect=1).output
+        check(output.endswith("\n1 passed, 1 failed\n"), output)

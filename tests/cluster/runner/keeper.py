@@ -86,15 +86,11 @@ def connections_of(pid):
             if " - fuse.paxfs " in line}
 
 
-def end_descendants(foreign):
-    """Returns those that remain. A process that waits in a mount ends only when that connection is aborted."""
-    own = set().union(*map(connections_of, descendants(os.getpid()))) - foreign - connections_of(os.getpid())
-    if own:
-        subprocess.run(["unshare", "--mount", "sh", "-c", 'mount -t fusectl none /mnt && for n; do echo 1 >"/mnt/$n/abort"; done',
-                        "abort", *own], stderr=subprocess.DEVNULL)
-    began = time.monotonic()
-    while (left := descendants(os.getpid())) and time.monotonic() < began + KILL_S:
-        for pid in left if time.monotonic() > began + GRACE_S else ():
+def await_descendants(seconds, kills=False):
+    """Returns those that remain."""
+    deadline = time.monotonic() + seconds
+    while (left := descendants(os.getpid())) and time.monotonic() < deadline:
+        for pid in left if kills else ():
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGKILL)
         time.sleep(0.02)
@@ -102,8 +98,18 @@ def end_descendants(foreign):
     return left
 
 
-def run(function, keep):
-    """Calls @function in the keeper. Returns whether it has finished and, without @keep, has left no process."""
+def end_descendants(foreign):
+    """Returns those that remain. A killed process that waits in a mount ends only when that connection is aborted."""
+    await_descendants(GRACE_S)
+    stuck = await_descendants(GRACE_S, kills=True)
+    if own := set().union(*map(connections_of, stuck)) - foreign - connections_of(os.getpid()):
+        script = 'mount -t fusectl none /mnt && for n; do echo 1 >"/mnt/$n/abort"; done'
+        subprocess.run(["unshare", "--mount", "sh", "-c", script, "abort", *own], stderr=subprocess.DEVNULL)
+    return await_descendants(KILL_S, kills=True)
+
+
+def run(function, clean_up, keep):
+    """Calls @function in the keeper. Without @keep, then ends all processes and calls @clean_up. Returns success."""
     def work():
         os.setpgid(0, 0)
         os.dup2(os.open(os.devnull, os.O_RDONLY), 0)
@@ -113,6 +119,8 @@ def run(function, keep):
             function()
         finally:
             left = [] if keep else end_descendants(foreign)
+            if not keep:
+                clean_up()
         if left:
             print("FAILED  these processes of the tests cannot be killed: %s" % left)
         return 1 if left else 0

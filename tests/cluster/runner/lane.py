@@ -58,9 +58,10 @@ class Sequence:
     def run_with_needs(self, function):
         is_first = function is self.functions[0]
         if is_first:
+            tempfile.tempdir = harness.scratch_directory()
             value = self.context.enter_context(function.needs(self.cluster))
             self.arguments = [] if value is None else [value]
-        harness.check(self.arguments is not None, "an earlier step has failed")
+        harness.check(self.arguments is not None, "an earlier step has not passed")
         try:
             function(*self.arguments)
         except BaseException:
@@ -124,10 +125,19 @@ class Lane:
                 lines += ["---- the whole output of the test", printed]
             lines += [self.cluster.log_tails(), "run it alone: " + self.replay_command(function)]
         print("\n".join(lines) + "\n", end="", flush=True) # in one write, because other lanes print too
-        self.results.add(full_name(module, function), result)
+        self.record(full_name(module, function), result)
+        return bool(why)
+
+    def record(self, name, result):
+        """A continued run repeats the steps before an unfinished one. Only a new failure changes their results."""
+        earlier = self.results.earlier.get(name)
+        if earlier and (count_index(earlier) == FAILED or count_index(result) != FAILED):
+            return
+        self.results.add(name, result)
         with self.counts.get_lock():
             self.counts[count_index(result)] += 1
-        return bool(why)
+            if earlier:
+                self.counts[count_index(earlier)] -= 1
 
     def run_sequence(self, module, functions):
         keeper.check_interrupt()
