@@ -18,9 +18,9 @@ def require(*programs):
 
 @functools.cache
 def installation():
-    """A tar file with the result of `cmake --install`."""
+    """A tar file with the result of `cmake --install`. That also writes to the build directory, so it takes a lock."""
     root = os.path.join(scratch_directory(), "installation")
-    run("cmake", "--install", BUILD, "--prefix", "/usr", env=dict(os.environ, DESTDIR=root))
+    run("flock", BUILD, "cmake", "--install", BUILD, "--prefix", "/usr", env=dict(os.environ, DESTDIR=root))
     run("tar", "-C", root, "-cf", root + ".tar", *os.listdir(root))
     return root + ".tar"
 
