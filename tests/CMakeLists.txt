@@ -118,8 +118,11 @@ target_link_options(unit_permit PRIVATE -Wl,--wrap=clock_now_ns,--wrap=host_subm
 target_link_options(unit_transport PRIVATE -Wl,--wrap=clock_now_ns)
 target_sources(unit_stale_rule PRIVATE differential/stale_rule.c)
 paxfs_tests(scenario CRITERION)
-set_tests_properties(unit_frontend_mount unit_open_pages unit_snapshot unit_store_import unit_transport unit_recover
-  scenario_mix scenario_join scenario_slow_leader PROPERTIES COST 100) # the longest tests start first
+# Most of these repeat a fault at every byte or step. They start first, and the suites KIND-short omit them.
+set(long unit_codec unit_diff unit_frontend_mount unit_open_pages unit_pages unit_recover unit_snapshot
+  unit_store_import unit_stub_transfer unit_transport scenario_join scenario_mix scenario_slow_leader)
+set_tests_properties(${long} PROPERTIES COST 100)
+set_property(TEST ${long} APPEND PROPERTY LABELS long)
 # scripts/suite skips these if it cannot mount, or cannot act as other users.
 set(as_other_users unit_frontend_cache unit_frontend_mount unit_frontend_pseudo unit_mountpoint unit_rights)
 set_property(TEST ${as_other_users} unit_fstab APPEND PROPERTY LABELS needs-users)

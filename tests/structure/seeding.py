@@ -19,6 +19,6 @@ for line in (TESTS / "seeds").read_text().splitlines():
     entry = line.partition("#")[0].strip()
     if entry and not re.fullmatch(r"[a-z0-9_.]+ +[0-9]+", entry):
         problems.append("tests/seeds: '%s' is not a test and a decimal seed" % entry)
-    elif entry and "." not in entry and not Path(sys.argv[1], "bin", entry.split()[0]).exists():
+    elif entry and "." not in entry and not any(TESTS.glob(entry.split()[0].replace("_", "/**/", 1) + ".c")):
         problems.append("tests/seeds: %s is not a test program" % entry.split()[0])
 sys.exit("\n".join(problems) or 0)

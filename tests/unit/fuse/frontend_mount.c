@@ -391,7 +391,7 @@ static void do_directory_of_thousands(const struct local_backend_config *config)
     for (int i = 0; i < MANY; i++) {
         char name[16];
         snprintf(name, sizeof(name), "%d", i);
-        write_whole(name, "");
+        cr_assert_eq(mknod(name, S_IFREG | 0644, 0), 0);
     }
     cr_expect_eq(list(seen, false), MANY);
     cr_expect_eq(list(seen_again, true), MANY);
