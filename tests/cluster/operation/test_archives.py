@@ -7,7 +7,7 @@ import harness, light_member, outages, trees
 from archives import BARS_LEVEL, JOBS_LEVEL, LIGHT_LEVEL, OVERDUE_HOURS, PLACE, PORT, report
 from backups import Restored
 from clocks import HOUR
-from harness import PAXFS, REPOSITORY, check, run, test, wait_until
+from harness import PAXFS, check, compile_preload, run, test, wait_until
 from light_member import CHUNK, LIGHT
 from outages import paxfs
 from releases import (COMPAT, ELEVENTH, FOURTEENTH, LAST, THIRTEENTH, TWELFTH, check_no_quarantine, extract, finish,
@@ -57,7 +57,7 @@ class Archive:
         check(self.status["membership"]["level"] == old_level, "the archive has a different feature level")
 
         library, self.clock = os.path.join(c.dir, "settable_clock.so"), os.path.join(c.dir, "clock")
-        run("cc", "-shared", "-fPIC", "-o", library, os.path.join(REPOSITORY, "tests/cluster/support/settable_clock.c"))
+        compile_preload(library)
         self.offset_s = os.stat(os.path.join(c.dir, "reports.json")).st_mtime + 10 - time.time()
         trees.write(self.clock, struct.pack("dd", self.offset_s, 0))
         c.environment = lambda: dict(os.environ, LD_PRELOAD=library, PAXFS_TEST_CLOCK=self.clock)

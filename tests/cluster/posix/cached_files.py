@@ -3,7 +3,7 @@ import contextlib, ctypes, fcntl, mmap, os, select, struct, tempfile, termios
 from concurrent.futures import ThreadPoolExecutor
 
 from files import PAGE, fresh, libc, write
-from harness import REPOSITORY, run, skip, wait_until
+from harness import compile_preload, skip, wait_until
 from io_ways import open_as
 
 OLD, MORE, NEW = b"o" * 2 * PAGE, b"m" * PAGE, b"n" * PAGE
@@ -34,8 +34,7 @@ def readable(fd, _):
 def allow_stalls(c):
     os.makedirs(c.dir, exist_ok=True)
     library = os.path.join(c.dir, "stalled_notifications.so")
-    run("cc", "-shared", "-fPIC", "-o", library,
-        os.path.join(REPOSITORY, "tests/cluster/support/stalled_notifications.c"))
+    compile_preload(library)
     c.environment = lambda: dict(os.environ, LD_PRELOAD=library, STALLS=os.path.join(c.dir, "stalls"))
     return c
 

@@ -1,7 +1,7 @@
 """Processes with a wrong clock."""
 import os, struct
 
-from harness import PAXFS, REPOSITORY, run
+from harness import PAXFS, compile_preload, run
 
 HOUR = 3600
 
@@ -11,8 +11,7 @@ def wrong_clock(c, k, ahead_s):
     library, clock = os.path.join(c.dir, "settable_clock.so"), os.path.join(c.dir, "clock%d" % k)
     if not os.path.exists(library):
         os.makedirs(c.dir, exist_ok=True)
-        run("cc", "-shared", "-fPIC", "-o", library,
-            os.path.join(REPOSITORY, "tests", "cluster", "support", "settable_clock.c"))
+        compile_preload(library)
     with open(clock + ".new", "wb") as f: # an exiting process may still map the previous file
         f.write(struct.pack("dd", ahead_s, 0))
     os.replace(clock + ".new", clock)

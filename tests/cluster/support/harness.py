@@ -83,6 +83,14 @@ def run(*arguments, timeout=60, cwd=None, env=None, expect=0, stdin=None):
     return result
 
 
+def compile_preload(library):
+    """Makes the file @library, NAME.so, from support/NAME.c, for LD_PRELOAD."""
+    if "INTERP" not in run("readelf", "--program-headers", os.path.join(BIN, "paxfsd")).output:
+        skip("static programs cannot preload a library")
+    name = os.path.basename(library).removesuffix(".so")
+    run("cc", "-shared", "-fPIC", "-o", library, os.path.join(REPOSITORY, "tests/cluster/support", name + ".c"))
+
+
 def run_dev(paxfs, verb, *arguments, **options):
     try:
         return run(paxfs, "dev", verb, *arguments, **options)
@@ -493,8 +501,7 @@ class Cluster:
     def allow_disk_stalls(self):
         """Call before up(): stall_disk() affects only daemons that are started afterwards."""
         os.makedirs(self.dir, exist_ok=True)
-        run("cc", "-shared", "-fPIC", "-o", self._stall_library(),
-            os.path.join(REPOSITORY, "tests", "cluster", "support", "stalled_disk.c"))
+        compile_preload(self._stall_library())
         return self
 
     def stall_disk(self, k):

@@ -1,7 +1,7 @@
 """The features of the running kernel, and imitations of other systems."""
 import os
 
-from harness import REPOSITORY, run, skip
+from harness import compile_preload, skip
 
 
 def kernel():
@@ -23,7 +23,6 @@ def system(c, **settings):
     library = os.path.join(c.dir, "other_system.so")
     if not os.path.exists(library):
         os.makedirs(c.dir, exist_ok=True)
-        run("cc", "-shared", "-fPIC", "-o", library,
-            os.path.join(REPOSITORY, "tests", "cluster", "support", "other_system.c"))
+        compile_preload(library)
     variables = {"PAXFS_TEST_" + name.upper(): str(value) for name, value in settings.items()}
     return dict(os.environ, LD_PRELOAD=library, **variables)
