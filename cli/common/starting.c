@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/escape.h"
+#include "base/programs.h"
 #include "base/text/advice.h"
 #include "base/text/complain.h"
 #include "cli/common/asking.h"
@@ -38,24 +39,23 @@ int starting_daemon(const char *verb, const char *state_dir)
     return rc;
 }
 
-/* Runs mount(8), which takes the options from /etc/fstab. Returns 0, or -EIO after an error was
- * printed. */
-static int mount_by_fstab(const char *state_dir, const char *dir)
+/* Runs mount(8), which takes the @options from /etc/fstab, or the helper that it would not find.
+ * Returns 0, or -EIO after an error was printed. */
+static int mount_by_fstab(const char *state_dir, const char *dir, char *options)
 {
-    char *arguments[] = {(char *)"mount", (char *)dir, NULL};
+    char helper[PATH_MAX];
+    char *by_mount[] = {(char *)"mount", (char *)dir, NULL};
+    char *by_helper[] = {helper, (char *)state_dir, (char *)dir, (char *)"-o", options, NULL};
+    char **arguments = fstab_has_helper() ? by_mount : by_helper;
     pid_t child;
     int status = -1;
+    programs_find("mount.paxfs", helper, sizeof helper);
     fflush(NULL);
     int rc = posix_spawnp(&child, arguments[0], NULL, NULL, arguments, environ);
     if (rc != 0)
-        complain("cannot run mount(8): %s; run instead: paxfs mount %s %s", strerror(rc),
+        complain("cannot run %s: %s; run instead: paxfs mount %s %s", arguments[0], strerror(rc),
                  SHELL_WORD(state_dir), SHELL_WORD(dir));
-    else if (waitpid(child, &status, 0) == child && status == 0)
-        return 0;
-    else if (!fstab_has_helper())
-        complain("mount(8) cannot find /sbin/mount.paxfs; link it there, or run: paxfs mount %s %s",
-                 SHELL_WORD(state_dir), SHELL_WORD(dir));
-    return -EIO;
+    return rc == 0 && waitpid(child, &status, 0) == child && status == 0 ? 0 : -EIO;
 }
 
 static int mount_as_before(const char *state_dir, const char *dir, bool is_listed)
@@ -64,7 +64,7 @@ static int mount_as_before(const char *state_dir, const char *dir, bool is_liste
     kept_options_find(state_dir, dir, kept);
     (void)fstab_options("/etc/fstab", state_dir, dir, listed, sizeof listed);
     if (is_listed && kept_options_have_same_effect(kept, listed))
-        return mount_by_fstab(state_dir, dir);
+        return mount_by_fstab(state_dir, dir, listed);
     if (containers_prevent_mount(state_dir))
         return -EBUSY;
     printf("keeping earlier options: %s\n", kept[0] ? ESCAPED(kept) : "defaults");
