@@ -121,7 +121,7 @@ static void prepare_boot(const char *state_dir)
     struct service service;
     fflush(stdout);
     programs_find("mount.paxfs", helper, sizeof helper);
-    if (!fstab_has_helper())
+    if (!fstab_has_helper() && !fstab_needs_no_helper())
         complain("warning: mount(8) cannot find mount.paxfs, so the mount will fail at boot; run: "
                  "ln -s %s /sbin/mount.paxfs",
                  helper);

@@ -268,3 +268,8 @@ bool fstab_has_helper(void)
     }
     return false;
 }
+
+bool fstab_needs_no_helper(void)
+{
+    return access("/etc/paxfs-archive", F_OK) == 0;
+}

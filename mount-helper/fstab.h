@@ -23,4 +23,8 @@ int fstab_update(const char *path, const char *state_dir, const char *dir, const
 /* Whether mount(8) finds mount.paxfs, without which it cannot mount the line. */
 bool fstab_has_helper(void);
 
+/* Whether the line is mounted at boot without that helper: by a service of paxfs-fstab-generator,
+ * or by `paxfs start`, as the installer of the static archive advises. */
+bool fstab_needs_no_helper(void);
+
 #endif

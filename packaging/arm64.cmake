@@ -1,4 +1,4 @@
-# The CMake toolchain file of `scripts/package arm64`. scripts/arm64-sysroot creates the sysroot.
+# The CMake toolchain file of `scripts/package arm64`. scripts/sysroot creates the sysroot.
 set(CMAKE_SYSTEM_NAME Linux)
 set(CMAKE_SYSTEM_PROCESSOR aarch64)
 set(CMAKE_C_COMPILER aarch64-linux-gnu-gcc)

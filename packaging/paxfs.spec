@@ -36,9 +36,9 @@ BuildRequires:  pkgconfig(lmdb) >= 0.9.24
 Provides:       bundled(lmdb)
 Requires:       fuse3
 Requires:       util-linux
-Requires(post): coreutils util-linux
-Requires(preun): coreutils util-linux
-Requires(postun): util-linux
+Requires(post): coreutils gawk grep util-linux
+Requires(preun): coreutils gawk grep
+Requires(postun): gawk grep
 # For chattr, which clears the immutable flag of a mount point.
 Recommends:     e2fsprogs
 
@@ -62,6 +62,7 @@ of the hosts crashes, hangs or is partitioned.
 scriptlet() {
     { echo "$2"; sed -e 1d -e 's/%%/%%%%/g' "packaging/$1"; } >"$1.scriptlet"
 }
+scriptlet preinst 'set -- install'
 scriptlet postinst 'set -- configure'
 scriptlet prerm '[ "$1" -eq 0 ] || exit 0; set -- remove'
 scriptlet postrm '[ "$1" -eq 0 ] || exit 0; set -- remove'
@@ -69,6 +70,8 @@ scriptlet postrm '[ "$1" -eq 0 ] || exit 0; set -- remove'
 %install
 %cmake_install
 rm %{buildroot}%{_datadir}/doc/paxfs/copyright
+
+%pre -f preinst.scriptlet
 
 %post -f postinst.scriptlet
 

@@ -4,6 +4,8 @@
   become: true
   gather_facts: false
   any_errors_fatal: true
+  environment: &environment
+    PATH: "{{ paxfs_prefix | default('/opt/paxfs') }}/sbin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
   vars:
     ansible_pipelining: true  # keeps the secrets out of temporary files on the hosts
     members: "{{ ansible_play_hosts | map('extract', hostvars) | selectattr('host.stdout', 'search', 'member')
@@ -19,7 +21,7 @@
           echo "/var/lib/paxfs is missing: mount its disk, or remove the outdated entry from /etc/fstab" >&2
           exit 1
         fi
-        if [ -e /usr/sbin/paxfs ]; then echo installed; fi
+        if command -v paxfsd >/dev/null; then echo installed; fi
         if [ -e /var/lib/paxfs/members ]; then echo member; fi
         if [ -e /var/lib/paxfs/config ] && ! grep -qx joined=1 /var/lib/paxfs/config; then echo founder; fi
       register: host
@@ -38,9 +40,20 @@
     - when: "'installed' not in host.stdout"  # an upgrade here would restart all daemons at the same time
       block: &install
         - name: Copy the package
-          ansible.builtin.copy: {src: "{{ paxfs_package }}", dest: /var/cache/paxfs.deb, mode: "644"}
+          ansible.builtin.copy: {src: "{{ paxfs_package }}", mode: "644",
+                                 dest: "/var/cache/paxfs.{{ 'tar.gz' if paxfs_package.endswith('gz') else 'deb' }}"}
+          register: copied
         - name: Install the package
-          ansible.builtin.apt: {deb: /var/cache/paxfs.deb}
+          ansible.builtin.apt: {deb: "{{ copied.dest }}"}
+          when: copied.dest.endswith('deb')
+        - name: Install the archive
+          ansible.builtin.shell: |
+            set -e
+            folder=$(mktemp -d)
+            trap 'rm -r "$folder"' EXIT
+            tar -xzf {{ copied.dest | quote }} -C "$folder"
+            sh "$folder"/*/install {{ '--prefix ' + paxfs_prefix | quote if paxfs_prefix is defined else '' }}
+          when: copied.dest.endswith('gz')
 
     - name: Create the cluster, or start a stopped member
       ansible.builtin.command:
@@ -135,6 +148,7 @@
   gather_facts: false
   any_errors_fatal: true
   serial: 1
+  environment: *environment
   vars:
     ansible_pipelining: true
     quorum: "{{ (status.stdout | from_json).membership }}"

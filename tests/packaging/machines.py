@@ -51,6 +51,7 @@ mount -t devpts -o newinstance,ptmxmode=0666 devpts "$root/dev/pts"
 ln -s pts/ptmx "$root/dev/ptmx"
 ln -s /proc/self/fd "$root/dev/fd"
 for dir in /run /tmp /dev/shm; do mount -t tmpfs tmpfs "$root$dir"; done
+[ ! -e "$root/etc/read-only-usr" ] || for dir in /sbin /usr; do mount -o bind,ro "$root$dir" "$root$dir"; done
 exec unshare --cgroup bash -ec '
     mount -t cgroup2 none "$0/sys/fs/cgroup"
     cd "$0"; pivot_root . mnt; umount -l /mnt
@@ -92,6 +93,17 @@ class Machine(hosts.Host):
             with open("/proc/%d/comm" % pid) as f:
                 return pid if f.read() == "systemd\n" else 0
         return types.SimpleNamespace(pid=wait_until(quietly(find), 20, "systemd starts"))
+
+    def command(self, line):
+        """With the PATH of a login, which includes an installation from the archive."""
+        return super().command("[ ! -e /etc/profile.d/paxfs.sh ] || . /etc/profile.d/paxfs.sh; " + line)
+
+    def protect_usr(self):
+        """From now on, /usr and /sbin are read-only."""
+        self.await_boot()
+        self.run("touch /etc/read-only-usr")
+        self.reboot()
+        self.run("! touch /usr/local/file && ! touch /sbin/file")
 
     def log(self):
         return self.run("journalctl --no-pager -u paxfsd", expect=None).output
@@ -169,6 +181,32 @@ def service(machine, *properties):
     printed = machine.run("systemctl show %s paxfsd" % " ".join("-p " + p for p in properties)).output
     values = dict(line.split("=", 1) for line in printed.splitlines())
     return [values[p] for p in properties]
+
+
+# Appends through one descriptor until /tmp/enough exists, and prints the number of lines.
+WRITER = """set -e; mkdir /srv/shared/$0; cd /srv/shared/$0; exec 5>lines; n=0
+until [ -e /tmp/enough ]; do n=$((n + 1)); echo $n >&5; echo $n >new; sync new; mv new last; sleep 0.1; done
+rm /tmp/enough; sync lines; echo $n"""
+
+
+@contextlib.contextmanager
+def writing(machine, readers, name="written"):
+    """A program on @machine writes meanwhile. It must see no error, and @readers must then see all its data."""
+    writer = machine.start(WRITER, name)
+
+    def await_lines():
+        start = lines()
+        wait_until(lambda: writer.poll() is not None or lines() > start + 5, 60, "the writer continues")
+
+    def lines():
+        return int(machine.run("cat /srv/shared/%s/last 2>/dev/null || echo 0" % name).output)
+    await_lines()
+    yield
+    await_lines()
+    machine.run("touch /tmp/enough")
+    count = writer.communicate(timeout=60)[0].strip()
+    check(writer.returncode == 0 and int(count) > 10, "the writer printed: %s" % count)
+    run_on_all(readers, "cd /srv/shared/{1} && seq {0} | cmp - lines && grep -x {0} last".format(count, name))
 
 
 def form_cluster(cluster):

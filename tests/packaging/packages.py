@@ -1,7 +1,7 @@
-"""The Debian package under test, and machines that have a copy of it."""
+"""The Debian package and the static archive under test, and machines that have a copy of them."""
 import contextlib, glob, os, subprocess
 
-from harness import REPOSITORY, run, scratch_directory
+from harness import REPOSITORY, check, run, scratch_directory
 from machines import bare_network
 
 
@@ -20,6 +20,26 @@ def package(_):
         architecture = run("dpkg", "--print-architecture").output.strip()
         path, = glob.glob(os.path.join(REPOSITORY, "build/package/*_%s.deb" % architecture))
     yield os.path.abspath(path)
+
+
+def archive_path(architecture=None):
+    """The archive in the folder of $PAXFS_PACKAGE, or else the result of `scripts/package static`."""
+    folder = os.path.dirname(os.environ.get("PAXFS_PACKAGE", os.path.join(REPOSITORY, "build/package/")))
+    architecture = architecture or run("dpkg", "--print-architecture").output.strip()
+    paths = glob.glob(os.path.join(os.path.abspath(folder), "paxfs-*-linux-%s.tar.gz" % architecture))
+    check(paths, "%s has no archive; run: scripts/package static %s" % (folder, architecture))
+    return paths[0]
+
+
+def archive(_):
+    """For a test's `needs`."""
+    return contextlib.nullcontext(archive_path())
+
+
+def unpack(machine, archive, name="archive"):
+    """Unpacks @archive as the directory /root/@name."""
+    machine.put(archive, name + ".tar.gz")
+    machine.run("mkdir {0} && tar -xf {0}.tar.gz -C {0} --strip-components=1".format(name))
 
 
 def as_later_version(package, directory):

@@ -8,7 +8,7 @@ RUNNERS = ["scripts/lint", "scripts/libfuzzer", "tests/cluster/run", "tests/comp
            "tests/packaging/on-debian-13", "tests/mutants/check-patches", "tests/mutants/run",
            "tests/mutants/run-storage", "tests/mutants/run-named", "bin/ctest"]
 TOOLS = ["scripts/build", "scripts/install-deps", "scripts/package", "tests/compat/build", "bin/cmake", "bin/cpack",
-         "scripts/can-mount"]
+         "scripts/can-mount", "packaging/static/build", "bin/tar"]
 # Records its call. The files `hang` and `fail` contain a part of the calls that should do so.
 RUNNER = """#!/bin/bash
 call="$PAXFS_SEED ${0#$PWD/} $*"

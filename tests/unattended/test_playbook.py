@@ -5,8 +5,8 @@ import contextlib, glob, json, os, re, shlex, threading
 
 from failover_recipes import code_blocks
 from harness import CONSECUTIVE, REPOSITORY, check, test, wait_until
-from machines import run_on_all
-from packages import network, package
+from machines import run_on_all, writing
+from packages import archive_path, network, package
 
 STEPS = CONSECUTIVE
 PAGE = "AUTOMATION.md"
@@ -50,10 +50,6 @@ mkdir /var/log/journal && journalctl --flush
 systemctl enable --now boot-id ssh
 """
 ERASE = "paxfs stop && rm -r /var/lib/paxfs && sed -i /paxfs/d /etc/fstab"
-# Appends through one descriptor, and prints the number of lines.
-WRITER = """set -e; mkdir /srv/shared/written; cd /srv/shared/written; exec 5>lines; n=0
-until [ -e /tmp/enough ]; do n=$((n + 1)); echo $n >&5; echo $n >new; sync new; mv new last; sleep 0.1; done
-sync lines; echo $n"""
 
 
 class Site:
@@ -68,6 +64,7 @@ class Site:
         run_on_all(machines[:-1], HOST % shlex.quote(self.controller.run(CONTROLLER).output))
         self.controller.put(os.path.join(REPOSITORY, "packaging/ansible/paxfs.yml"), "paxfs.yml")
         self.controller.run("echo %s >inventory && %s" % (shlex.quote(INVENTORY), MAKE_KEY))
+        self.controller.run("sed -i s/=paxfs.tar.gz/=paxfs.deb/ inventory") # the last test uses the archive
         self.key = self.controller.run("cat paxfs.key").output.strip()
 
     def sample_arguments(self, done):
@@ -201,13 +198,9 @@ def the_rolling_reboot_stops_if_a_host_is_down(site):
 @test(needs=site, limit=600)
 def a_writer_sees_no_error_while_the_other_hosts_are_upgraded_and_rebooted(site):
     host, before = site.hosts[2], site.boots()
-    writer = host.start(WRITER)
-    site.play(UPGRADE + " --limit web1,web2")
-    host.run("touch /tmp/enough")
-    count = writer.communicate(timeout=60)[0].strip()
-    check(writer.returncode == 0 and int(count) > 10, "the writer printed: %s" % count)
+    with writing(host, site.hosts):
+        site.play(UPGRADE + " --limit web1,web2")
     check([old != new for old, new in zip(before, site.boots())] == [True, True, False], "the wrong hosts rebooted")
-    run_on_all(site.hosts, "cd /srv/shared/written && seq {0} | cmp - lines && grep -x {0} last".format(count))
 
 
 @test(needs=site, limit=600)
@@ -264,3 +257,21 @@ def no_log_or_process_list_has_a_secret(site):
              "Invoked with")):
         check(expected in text, "%s: nothing was recorded" % name)
         check(site.key not in text and "paxfs-join-1:" not in text, "there is a secret in %s" % name)
+
+
+@test(needs=site, limit=600)
+def the_playbook_installs_and_upgrades_the_archive_without_apt(site):
+    site.controller.put(archive_path(), "paxfs.tar.gz")
+    site.controller.run("echo %s >inventory" % shlex.quote(INVENTORY))
+    site.play(UPGRADE, "apt remove paxfs")
+    run_on_all(site.hosts, ERASE + " && dpkg --purge paxfs && rm /usr/local/sbin/paxfs /usr/bin/{apt,apt-get,dpkg}")
+    site.hosts[0].protect_usr()
+    check(site.play(CREATE) == ["web1", "web2", "web3"], "a host reports no change")
+    site.hosts[0].run("echo kept >/srv/shared/file && test -e /opt/paxfs/sbin/paxfsd")
+    check(not site.play(APPLY), "the second run reports a change")
+
+    site.hosts[0].run("ln /opt/paxfs/sbin/paxfsd previous")
+    with writing(site.hosts[2], site.hosts):
+        site.play(UPGRADE + " --limit web1")
+    site.hosts[0].run("! test previous -ef /opt/paxfs/sbin/paxfsd")
+    site.check_cluster()
