@@ -22,6 +22,7 @@
 #include "base/linux/fusermount.h"
 #include "base/text/complain.h"
 #include "base/linux/mountinfo.h"
+#include "fs/fuse/frontend_init.h"
 #include "fs/fuse/system/name_probe.h"
 #include "mount-helper/kept_options.h"
 #include "mount-helper/mountpoint.h"
@@ -518,15 +519,19 @@ static int check_device(void)
     return is_forbidden ? MOUNT_USAGE : MOUNT_SYSTEM;
 }
 
+/* Distributions backport features, so the version decides only if the probe cannot run. */
 static bool kernel_supports(const struct mount_options *options)
 {
     char error[256];
     struct utsname kernel;
-    if (uname(&kernel) < 0 ||
-        options_check_kernel(options, kernel.release, error, sizeof error) == 0)
+    uint64_t offered = options->cache_none ? name_probe_init_flags() : 0;
+    if ((offered & INIT_DIRECT_IO_ALLOW_MMAP) || uname(&kernel) < 0)
         return true;
-    complain("%s", error);
-    return false;
+    int rc = offered ? options_refuse_cache_none(kernel.release, error, sizeof error)
+                     : options_check_kernel(options, kernel.release, error, sizeof error);
+    if (rc < 0)
+        complain("%s", error);
+    return rc == 0;
 }
 
 int mounting_mount(const struct mounting *m)

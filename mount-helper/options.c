@@ -226,6 +226,11 @@ int options_check_kernel(const struct mount_options *o, const char *release, cha
 {
     if (!o->cache_none || strverscmp(release, "6.6") >= 0)
         return 0;
+    return options_refuse_cache_none(release, error, error_size);
+}
+
+int options_refuse_cache_none(const char *release, char *error, size_t error_size)
+{
     snprintf(error, error_size,
              "mount option 'cache=none' needs Linux 6.6 or later, and this host runs %s, where it "
              "would disable shared mappings; upgrade the kernel or omit the option",

@@ -39,6 +39,8 @@ size_t options_first_size(const char *text);
 /* Checks that the kernel with the uname(2) @release supports @o. 0, or -EOPNOTSUPP with @error. */
 int options_check_kernel(const struct mount_options *o, const char *release, char *error,
                          size_t error_size);
+/* Sets @error for a kernel that does not support cache=none. Returns -EOPNOTSUPP. */
+int options_refuse_cache_none(const char *release, char *error, size_t error_size);
 
 /* Returns the flags for mount(2) that produce the options that the kernel shows as @shown. */
 unsigned long options_flags_of(const char *shown);

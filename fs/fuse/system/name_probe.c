@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <poll.h>
 #include <signal.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/uio.h>
@@ -15,8 +16,10 @@
 #include "base/libc.h"
 #include "base/limits.h"
 #include "fs/fuse/system/caller.h"
+#include "fs/fuse/system/process.h"
 
 #define PATIENCE_NS (5 * NS_PER_S)
+#define BLOCKED_NS  (100 * NS_PER_MS)
 
 enum { POLL_NS = 100000, NEGATIVE_ENTRY_S = 3600, PROTOCOL_MINOR = 31 };
 
@@ -25,6 +28,14 @@ static const char probed_name[] = "probe";
 struct probe {
     int device, root;
     uint64_t deadline_ns;
+};
+
+struct request {
+    struct fuse_in_header header;
+    union {
+        struct fuse_init_in init;
+        char bytes[2 * FUSE_MIN_READ_BUFFER];
+    };
 };
 
 /* ---- the connection ---- */
@@ -52,6 +63,18 @@ static int mount_detached(int device)
     return root;
 }
 
+static bool open_connection(struct probe *p)
+{
+    p->deadline_ns = clock_now_ns() + PATIENCE_NS;
+    p->device = open("/dev/fuse", O_RDWR | O_CLOEXEC);
+    if (p->device < 0)
+        return false;
+    p->root = mount_detached(p->device);
+    if (p->root < 0)
+        close(p->device);
+    return p->root >= 0;
+}
+
 /* Waits for a moment. */
 static bool has_request(const struct probe *p)
 {
@@ -64,18 +87,20 @@ static bool has_time(const struct probe *p)
     return clock_now_ns() < p->deadline_ns;
 }
 
-/* Waits for a request with @opcode, and sends it @reply. */
-static bool serve(const struct probe *p, uint32_t opcode, void *reply, size_t size)
+static bool receive(const struct probe *p, uint32_t opcode, struct request *request)
 {
-    union {
-        struct fuse_in_header header;
-        char bytes[2 * FUSE_MIN_READ_BUFFER];
-    } request;
     while (!has_request(p))
         if (!has_time(p))
             return false;
-    if (read(p->device, &request, sizeof request) < (ssize_t)sizeof request.header ||
-        request.header.opcode != opcode)
+    return read(p->device, request, sizeof *request) >= (ssize_t)sizeof request->header &&
+           request->header.opcode == opcode;
+}
+
+/* Waits for a request with @opcode, and sends it @reply. */
+static bool serve(const struct probe *p, uint32_t opcode, void *reply, size_t size)
+{
+    struct request request;
+    if (!receive(p, opcode, &request))
         return false;
     struct fuse_out_header header = {.len = (uint32_t)(sizeof header + size),
                                      .unique = request.header.unique};
@@ -124,6 +149,24 @@ static bool has_exited(pid_t child)
     return waitid(P_PID, (id_t)child, &info, WEXITED | WNOHANG | WNOWAIT) < 0 || info.si_pid != 0;
 }
 
+/* Yama can deny `syscall` even to root. The state of a process is always readable, but is the same
+ * during a page fault, so it must last. */
+static bool is_waiting_for_lock(pid_t child)
+{
+    char *call = caller_read_file(child, "syscall");
+    if (call) {
+        free(call);
+        return caller_reads_or_writes(child);
+    }
+    uint64_t until_ns = clock_now_ns() + BLOCKED_NS;
+    while (clock_now_ns() < until_ns) {
+        if (!process_is_blocked(child))
+            return false;
+        nanosleep(&(struct timespec){.tv_nsec = POLL_NS}, NULL);
+    }
+    return process_is_blocked(child);
+}
+
 static void reap(pid_t child)
 {
     while (child > 0 && waitpid(child, NULL, 0) < 0 && errno == EINTR) {
@@ -162,7 +205,7 @@ static enum name_probe test_lookup_in_progress(const struct probe *p, pid_t chil
         nanosleep(&(struct timespec){.tv_nsec = POLL_NS}, NULL);
         if (has_exited(children[INVALIDATION]))
             return has_exited(children[SECOND_LOOKUP]) ? NAME_PROBE_UNKNOWN : NAME_PROBE_FAILED;
-        if (caller_reads_or_writes(children[INVALIDATION]))
+        if (is_waiting_for_lock(children[INVALIDATION]))
             return NAME_PROBE_PASSED;
     }
     return NAME_PROBE_UNKNOWN;
@@ -170,15 +213,13 @@ static enum name_probe test_lookup_in_progress(const struct probe *p, pid_t chil
 
 enum name_probe name_probe_run(void)
 {
-    struct probe p = {.device = open("/dev/fuse", O_RDWR | O_CLOEXEC),
-                      .deadline_ns = clock_now_ns() + PATIENCE_NS};
-    if (p.device < 0)
+    struct probe p;
+    if (!open_connection(&p))
         return NAME_PROBE_UNKNOWN;
     pid_t children[CHILDREN] = {0};
     enum name_probe result = NAME_PROBE_UNKNOWN;
     struct fuse_init_out init = {.major = FUSE_KERNEL_VERSION, .minor = PROTOCOL_MINOR};
-    p.root = mount_detached(p.device);
-    if (p.root >= 0 && serve(&p, FUSE_INIT, &init, sizeof init))
+    if (serve(&p, FUSE_INIT, &init, sizeof init))
         result = test_negative_entry(&p, children);
     if (result == NAME_PROBE_PASSED)
         result = test_lookup_in_progress(&p, children);
@@ -188,9 +229,20 @@ enum name_probe name_probe_run(void)
             kill(children[i], SIGKILL);
         reap(children[i]);
     }
-    if (p.root >= 0)
-        close(p.root);
+    close(p.root);
     return result;
+}
+
+uint64_t name_probe_init_flags(void)
+{
+    struct probe p;
+    struct request request = {0}; /* an old kernel sends no flags2 */
+    if (!open_connection(&p))
+        return 0;
+    bool is_received = receive(&p, FUSE_INIT, &request);
+    close(p.device);
+    close(p.root);
+    return is_received ? request.init.flags | (uint64_t)request.init.flags2 << 32 : 0;
 }
 
 bool name_probe_allows_caching(enum name_probe result, const char *release)

@@ -7,6 +7,7 @@
 #define FS_FUSE_SYSTEM_NAME_PROBE_H
 
 #include <stdbool.h>
+#include <stdint.h>
 
 /* The values are sent to the daemon, and kept in the takeover state. */
 enum name_probe { NAME_PROBE_UNKNOWN, NAME_PROBE_PASSED, NAME_PROBE_FAILED };
@@ -14,6 +15,9 @@ enum name_probe { NAME_PROBE_UNKNOWN, NAME_PROBE_PASSED, NAME_PROBE_FAILED };
 /* Takes a few milliseconds. The result is unknown without the right to mount. Starts processes, so
  * the caller must have only one thread. */
 enum name_probe name_probe_run(void);
+/* Returns the flags that the kernel offers in the FUSE_INIT of such a connection, or 0 without the
+ * right to mount. */
+uint64_t name_probe_init_flags(void);
 /* Whether names may be cached. If @result is unknown, the kernel's @release decides. */
 bool name_probe_allows_caching(enum name_probe result, const char *release);
 

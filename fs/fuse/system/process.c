@@ -112,6 +112,14 @@ bool process_is_running(uint64_t process)
     return is_same && (has_main_thread || find_task(threads, is_running_thread, NULL));
 }
 
+bool process_is_blocked(pid_t thread)
+{
+    char *status = caller_read_file(thread, "status");
+    bool is_blocked = status && strstr(status, "\nState:\tD");
+    free(status);
+    return is_blocked;
+}
+
 static bool file_begins_with(pid_t pid, const char *file, const char *prefix)
 {
     char *text = caller_read_file(pid, file);

@@ -18,6 +18,8 @@ bool process_has_thread(uint64_t process, pid_t thread);
 /* Returns false once all threads of @process have begun to exit, which is before its files are
  * closed. */
 bool process_is_running(uint64_t process);
+/* Returns true if @thread is in an uninterruptible sleep. */
+bool process_is_blocked(pid_t thread);
 bool process_is_postgresql(pid_t thread);
 /* Returns true if a child of a PostgreSQL server has the working directory @ino, on the filesystem
  * whose st_dev has the minor @device. */

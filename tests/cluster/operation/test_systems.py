@@ -1,8 +1,8 @@
 """Systems with large memory pages, a small address space or another kernel (support/other_system.c)."""
 import errno, glob, os, shutil, struct, time
 
-from harness import PAXFS, check, run, test, wait_until
-from kernels import kernel, system
+from harness import MOUNT, PAXFS, check, run, test, wait_until
+from kernels import kernel, require_cache_none, system
 
 KIB, MIB, GIB = 1 << 10, 1 << 20, 1 << 30
 
@@ -159,3 +159,28 @@ def doctor_names_the_limits_of_the_kernel_that_the_daemon_has_found(c):
     findings = kernel_findings(c, 1)
     check("was tested" in findings and ("crash" in findings) == (kernel() < (6, 9)), findings)
     check((6, 19) <= kernel() <= (7, 1) or "no names" not in findings, findings)
+
+
+@test(nodes=1)
+def the_probe_of_names_has_the_same_results_under_yama(c):
+    """A probe that reaches its time limit has no result."""
+    def results():
+        found = wait_until(lambda: c.status(1)["mount"].get("kernel"), 10, "FUSE_INIT")
+        return found["names_probed"], found["caches_names"]
+
+    for fault, expected in (0, results()), (2, (True, False)):
+        c.stop(1)
+        c.start(1, env=system(c, no_attach=1, names=fault))
+        check(results() == expected, "with fault %d: %s" % (fault, results()))
+
+
+@test(nodes=1)
+def cache_none_depends_on_the_kernels_flag_and_without_the_probe_on_its_version(c):
+    require_cache_none()
+    run("umount", c.mnt(1))
+    mount = MOUNT, c.state(1), c.mnt(1), "-o", "cache=none"
+    for refused in (run(*mount, env=system(c, no_mmap=1), expect=1),
+                    run("setarch", "--uname-2.6", "setpriv", "--bounding-set", "-sys_admin", *mount, expect=1)):
+        check("needs Linux 6.6" in refused.output, refused.output)
+    run("setarch", "--uname-2.6", *mount)
+    os.mkdir(c.mnt(1, "dir"))

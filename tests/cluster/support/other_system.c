@@ -3,6 +3,9 @@
  *   PAXFS_TEST_PAGE_SIZE   The size of a memory page. It applies to sysconf(), to the length of a
  *                          fixed mapping, and, as on OpenZFS, to the alignment of direct I/O.
  *   PAXFS_TEST_NO_RESEND   FUSE_INIT does not offer FUSE_HAS_RESEND, as before Linux 6.9.
+ *   PAXFS_TEST_NO_MMAP     It does not offer FUSE_DIRECT_IO_ALLOW_MMAP, as before Linux 6.6.
+ *   PAXFS_TEST_NO_ATTACH   /proc/PID/syscall and stack cannot be read, as with Yama at 3.
+ *   PAXFS_TEST_NO_MINCORE  mincore() fails, as under a system call filter.
  *   PAXFS_TEST_NAMES       1: FUSE_NOTIFY_INVAL_ENTRY has no effect. 2: it has none while a request
  *                          is unread, so it does not wait for that lookup.
  *   PAXFS_TEST_NO_X25519   If 1, OpenSSL finds no provider of X25519, as in FIPS mode.
@@ -13,9 +16,11 @@
 #include <dlfcn.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <openssl/evp.h>
 #include <poll.h>
 #include <stdbool.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <strings.h>
 #include <sys/mman.h>
@@ -76,17 +81,44 @@ static bool is_fuse_device(int fd)
     return fstat(fd, &st) == 0 && S_ISCHR(st.st_mode) && st.st_rdev == makedev(10, 229);
 }
 
+static bool is_denied(int fd)
+{
+    char link[32], path[64] = "";
+    if (!number_in("PAXFS_TEST_NO_ATTACH"))
+        return false;
+    (void)snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
+    if (readlink(link, path, sizeof path - 1) < 0 ||
+        (fnmatch("/proc/*/syscall", path, 0) != 0 && fnmatch("/proc/*/stack", path, 0) != 0))
+        return false;
+    errno = EPERM;
+    return true;
+}
+
+ssize_t getdelim(char **lineptr, size_t *n, int delimiter, FILE *stream)
+{
+    return is_denied(fileno(stream)) ? -1 : REAL(getdelim)(lineptr, n, delimiter, stream);
+}
+
+int mincore(void *start, size_t len, unsigned char *vec)
+{
+    if (!number_in("PAXFS_TEST_NO_MINCORE"))
+        return REAL(mincore)(start, len, vec);
+    errno = EPERM;
+    return -1;
+}
+
 ssize_t read(int fd, void *buf, size_t nbytes)
 {
-    const uint32_t has_resend = 1 << (39 - 32);
+    uint32_t hidden = (number_in("PAXFS_TEST_NO_RESEND") ? 1U << (39 - 32) : 0) |
+                      (number_in("PAXFS_TEST_NO_MMAP") ? 1U << (36 - 32) : 0);
     struct {
         struct fuse_in_header header;
         struct fuse_init_in init;
     } *request = buf;
-    ssize_t size = REAL(read)(fd, buf, nbytes);
-    if (size >= (ssize_t)sizeof *request && number_in("PAXFS_TEST_NO_RESEND") &&
-        is_fuse_device(fd) && request->header.opcode == FUSE_INIT)
-        request->init.flags2 &= ~has_resend;
+    ssize_t size = is_denied(fd) ? -1 : REAL(read)(fd, buf, nbytes);
+    if (size >= (ssize_t)sizeof *request && hidden && is_fuse_device(fd) &&
+        request->header.opcode == FUSE_INIT)
+        request->init.flags2 &= ~hidden;
     return size;
 }
 
