@@ -29,6 +29,7 @@
 #include "node/node.h"
 #include "node/observers.h"
 #include "node/quota/restore_room.h"
+#include "node/report/denials.h"
 #include "node/report/health_monitor.h"
 #include "node/report/http.h"
 #include "node/report/stats.h"
@@ -483,6 +484,13 @@ static void on_snapshot_listing(struct node *n, struct admin_request *r,
     tree_streams_on_request(&n->tree_streams, r, TREE_STREAM_LISTING, params, fd);
 }
 
+static void on_denials(struct node *n, struct admin_request *r, const msgpack_object *params,
+                       int fd)
+{
+    (void)params;
+    denials_on_request(&n->host, r, fd);
+}
+
 static void on_watch(struct node *n, struct admin_request *r, const msgpack_object *params, int fd)
 {
     watchers_on_request(&n->watchers, r, params, fd);
@@ -511,6 +519,7 @@ static const struct method methods[] = {
     {"backup", .handle_fd = on_backup, .light_refusal = "backup"},
     {"catch_up", .handle = catch_up_on_request, PART(catch_ups)},
     {"compact", .handle = compactions_on_request, PART(compactions)},
+    {"denials", .handle_fd = on_denials},
     {"examine", .handle = examining_on_request, PART(examinations), .runs_on_arbiter = true},
     {"fence", .handle = fence_on_change, PART(host), .needs_level = true},
     {"fence_list", .handle = fence_on_list, PART(host), .command = "fence", .level = LEVEL_SEVENTH},

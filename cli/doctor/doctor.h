@@ -22,6 +22,8 @@ struct doctor {
 void doctor_look_at_host(struct findings *f, pid_t daemon);
 /* doctor_kernel.c */
 void doctor_look_at_kernel(struct doctor *d);
+/* doctor_denials.c */
+void doctor_look_at_denials(struct doctor *d);
 /* doctor_updatedb.c. @dir: the mount point. */
 void doctor_look_at_updatedb(struct findings *f, const char *dir);
 /* doctor_state.c: the state directory, its disk, and the address that it names */

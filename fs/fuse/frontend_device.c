@@ -16,11 +16,15 @@
 
 #include "base/assert.h"
 #include "base/clock.h"
+#include "base/disk.h"
 #include "base/libc.h"
 #include "base/limits.h"
 #include "base/log.h"
 #include "base/privileges.h"
 #include "base/linux/fusermount.h"
+
+#define READAHEAD_PATH "/sys/class/bdi/0:%u/read_ahead_kb"
+#define ABORT_PATH     "/sys/fs/fuse/connections/%u/abort"
 
 #define READAHEAD_KIB 4096
 #define READ_ROOM     (WRITE_SIZE_MAX + 4096) /* a read must have room for the largest request */
@@ -148,17 +152,33 @@ static int write_sysfs(const char *path, const char *text)
 void device_raise_readahead(uint32_t minor)
 {
     char path[64], text[16];
-    snprintf(path, sizeof(path), "/sys/class/bdi/0:%u/read_ahead_kb", minor);
+    snprintf(path, sizeof(path), READAHEAD_PATH, minor);
     snprintf(text, sizeof(text), "%d", READAHEAD_KIB);
     int rc = write_sysfs(path, text);
     if (rc < 0)
         log_event(LOG_INFO, "event=readahead_unchanged error=%d", rc);
 }
 
+bool device_has_small_readahead(uint32_t minor)
+{
+    char path[64], text[32] = "";
+    size_t size;
+    snprintf(path, sizeof(path), READAHEAD_PATH, minor);
+    return disk_read_all(path, text, sizeof(text) - 1, &size) == 0 &&
+           strtoul(text, NULL, 10) < READAHEAD_KIB;
+}
+
+bool device_can_abort(uint32_t minor)
+{
+    char path[64];
+    snprintf(path, sizeof(path), ABORT_PATH, minor);
+    return access(path, W_OK) == 0;
+}
+
 void device_abort(uint32_t minor)
 {
     char path[64];
-    snprintf(path, sizeof(path), "/sys/fs/fuse/connections/%u/abort", minor);
+    snprintf(path, sizeof(path), ABORT_PATH, minor);
     int rc = write_sysfs(path, "1");
     if (rc < 0 && rc != -ENOENT) /* ENOENT: it is gone, or fusectl is not mounted */
         log_event(LOG_INFO, "event=abort_failed error=%d", rc);

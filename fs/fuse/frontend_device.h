@@ -15,8 +15,11 @@ int device_minor(const char *mountpoint, uint32_t *minor);
 /* Let the kernel read ahead as far as INIT allowed. After INIT; needs root, else it stays as it is.
  */
 void device_raise_readahead(uint32_t minor);
+/* Returns false also if /sys does not show the read-ahead. */
+bool device_has_small_readahead(uint32_t minor);
 /* End every call that the kernel still has, and every read of the device. */
 void device_abort(uint32_t minor);
+bool device_can_abort(uint32_t minor);
 /* False: the kernel has ended the session: no mount and no call is left of it. Does not block. */
 bool device_is_connected(int fd);
 /* Let the kernel send again what it has no answer to. 0; -EOPNOTSUPP: it cannot (before Linux 6.9).

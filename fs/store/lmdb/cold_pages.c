@@ -30,6 +30,12 @@ void cold_pages_probe(void)
     is_forbidden = ended < 0 || status != 0;
 }
 
+bool cold_pages_is_permitted(void)
+{
+    unsigned char state;
+    return !is_forbidden && (mincore(NULL, 0, &state) == 0 || errno == ENOMEM);
+}
+
 void cold_pages_begin(struct cold_pages *c, MDB_env *env, const uint8_t *map)
 {
     c->map = map;

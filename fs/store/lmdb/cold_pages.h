@@ -25,6 +25,8 @@ struct cold_pages {
  * have such a system call filter, and the first daemon after an upgrade inherits it. Call this
  * before the store is opened. */
 void cold_pages_probe(void);
+/* Returns false if a system call filter denies mincore(). */
+bool cold_pages_is_permitted(void);
 /* @map is that of @env, or NULL. The calling thread has a read transaction until the end. */
 void cold_pages_begin(struct cold_pages *c, MDB_env *env, const uint8_t *map);
 /* This thread is about to read @size bytes at @address, which is in the map. Returns true if it is
