@@ -90,7 +90,7 @@ def a_bad_archive_prefix_or_disk_is_refused_and_changes_nothing(machine):
                          ("archive/files/sbin/paxfs-uninstall", "not installed")):
         refused(machine, line, reason)
     check_nothing_left(machine)
-    check(not machine.run("find /mnt -mindepth 2").output, "files remain in a refused prefix")
+    check(not machine.run("find /mnt/{small,noexec} -mindepth 1").output, "files remain in a refused prefix")
 
     # As on Fedora, sbin is a link to bin. The first attempt is killed while it moves the files.
     machine.run("mkdir -p /opt/p/bin stub && ln -s bin /opt/p/sbin && echo %s | install /dev/stdin stub/mv"
@@ -147,7 +147,7 @@ def a_host_with_only_busybox_installs_upgrades_and_starts_as_advised(machine):
         printed = machine.run("chroot /r /bin/sh -ec " + shlex.quote(line)).output
         check(not re.search("not found|BusyBox|No such file", printed), printed)
         return printed
-    advice = dict(re.findall(r"^  (at \w+).*: +(.*)", inside("tar -xf archive.tar.gz; paxfs-*/install"), re.M))
+    advice = dict(re.findall(r"^  (at \w+).*: +(.*)", inside("tar -xzf archive.tar.gz; paxfs-*/install"), re.M))
     inside("paxfs init; paxfs mount /srv/shared --update-fstab")
     check("restarted" in inside("exec 5>/srv/shared/file; paxfs-*/install; echo kept >&5"), "no restart")
     inside("%s; test ! -e /srv/shared/file; %s; grep kept /srv/shared/file" % (advice["at shutdown"], advice["at boot"]))
