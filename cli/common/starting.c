@@ -40,13 +40,14 @@ int starting_daemon(const char *verb, const char *state_dir)
 }
 
 /* Runs mount(8), which takes the @options from /etc/fstab, or the helper that it would not find.
+ * A host with the archive may have the mount of BusyBox, which passes no flags such as ro to it.
  * Returns 0, or -EIO after an error was printed. */
 static int mount_by_fstab(const char *state_dir, const char *dir, char *options)
 {
     char helper[PATH_MAX];
     char *by_mount[] = {(char *)"mount", (char *)dir, NULL};
     char *by_helper[] = {helper, (char *)state_dir, (char *)dir, (char *)"-o", options, NULL};
-    char **arguments = fstab_has_helper() ? by_mount : by_helper;
+    char **arguments = fstab_has_helper() && !fstab_needs_no_helper() ? by_mount : by_helper;
     pid_t child;
     int status = -1;
     programs_find("mount.paxfs", helper, sizeof helper);

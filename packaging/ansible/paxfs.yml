@@ -21,7 +21,9 @@
           echo "/var/lib/paxfs is missing: mount its disk, or remove the outdated entry from /etc/fstab" >&2
           exit 1
         fi
-        if command -v paxfsd >/dev/null; then echo installed; fi
+        if command -v paxfsd >/dev/null && [ ! -e "$(cat /etc/paxfs-archive 2>/dev/null)/.paxfs-incomplete" ]; then
+          echo installed
+        fi
         if [ -e /var/lib/paxfs/members ]; then echo member; fi
         if [ -e /var/lib/paxfs/config ] && ! grep -qx joined=1 /var/lib/paxfs/config; then echo founder; fi
       register: host
@@ -47,6 +49,7 @@
           ansible.builtin.apt: {deb: "{{ copied.dest }}"}
           when: copied.dest.endswith('deb')
         - name: Install the archive
+          throttle: 1  # completing an interrupted installation restarts the daemon
           ansible.builtin.shell: |
             set -e
             folder=$(mktemp -d)

@@ -36,7 +36,7 @@ done
 """
 
 BOOT = r"""
-root=$1/root
+root=$1/root PATH=$PATH:/sbin:/bin
 echo $$ >"$2/cgroup.procs"
 mount -t proc proc "$root/proc"
 mount -o bind,ro /proc/sys "$root/proc/sys"

@@ -68,7 +68,7 @@ def an_upgrade_keeps_open_files_and_edited_units_and_a_removal_keeps_the_data(ma
     machine.run("mount -o remount,ro /srv/shared && ! touch /srv/shared/file && mount -o remount,rw /srv/shared")
 
     check("still lists /srv/shared" in machine.run("cd /srv/shared && exec paxfs-uninstall").output, "no warning")
-    machine.run("! pgrep paxfs && rm /etc/systemd/system/{paxfs-check.timer,paxfs-csi.service}")
+    machine.run("! pgrep paxfs && rm /etc/systemd/system/{paxfs-check.timer.save,paxfs-csi.service}")
     machine.run("archive/install && grep kept /srv/shared/file")
     machine.run("paxfs-uninstall --purge && ! grep paxfs /etc/fstab && test -e /var/lib/paxfs/config")
     check_nothing_left(machine)
@@ -76,13 +76,14 @@ def an_upgrade_keeps_open_files_and_edited_units_and_a_removal_keeps_the_data(ma
 
 @test(needs=host, limit=600)
 def a_bad_archive_prefix_or_disk_is_refused_and_changes_nothing(machine):
-    machine.run("mkdir /mnt/{small,noexec} && mount -t tmpfs -o size=2m none /mnt/small && "
-                "mount -t tmpfs -o noexec none /mnt/noexec && cp -a archive /tmp/cut && "
+    machine.run("mkdir /mnt/{small,noexec} && mount -t tmpfs -o mode=755,size=2m none /mnt/small && "
+                "mount -t tmpfs -o mode=755,noexec none /mnt/noexec && cp -a archive /tmp/cut && "
                 "truncate -s 1M /tmp/cut/files/sbin/paxfsd")
     for line, reason in (("/tmp/cut/install", "unpack the archive again"),
                          ("runuser -u nobody /tmp/cut/install", "use sudo"),
                          ("archive/install --prefix /mnt/small", "free 20 MB"),
                          ("archive/install --prefix /mnt/noexec", "noexec"),
+                         ("archive/install --prefix /tmp/p", "another user"),
                          ("archive/install --prefix /usr/", "system's packages"),
                          ("archive/install --prefix '/opt/a b'", "absolute path"),
                          ("archive/install --prefix ''", "unexpected"),
@@ -148,9 +149,10 @@ def a_host_with_only_busybox_installs_upgrades_and_starts_as_advised(machine):
         check(not re.search("not found|BusyBox|No such file", printed), printed)
         return printed
     advice = dict(re.findall(r"^  (at \w+).*: +(.*)", inside("tar -xzf archive.tar.gz; paxfs-*/install"), re.M))
-    inside("paxfs init; paxfs mount /srv/shared --update-fstab")
+    inside("paxfs init; paxfs mount /srv/shared -o noexec --update-fstab")
     check("restarted" in inside("exec 5>/srv/shared/file; paxfs-*/install; echo kept >&5"), "no restart")
     inside("%s; test ! -e /srv/shared/file; %s; grep kept /srv/shared/file" % (advice["at shutdown"], advice["at boot"]))
+    inside("grep 'fuse.paxfs.*noexec' /proc/mounts")
     inside("paxfs snapshot create s; rm /srv/shared/file; paxfs snapshot restore s /srv/shared/file; "
            "grep kept /srv/shared/file")
     inside("paxfs-uninstall --purge; test -e /var/lib/paxfs/config -a ! -e /opt/paxfs -a ! -s /etc/fstab")
@@ -179,7 +181,7 @@ def names_resolve_without_the_modules_of_the_host(machine):
     machine.run("unshare --mount sh -exc " + shlex.quote("""
         mount --bind nsswitch.conf /etc/nsswitch.conf; export OPENSSL_CONF=/root/openssl.cnf
         if getent group root; then exit 1; fi
-        paxfs init --state /root/a --listen missing..name:7620 || test $? = 1
+        paxfs init --state /root/a --listen missing..name:7620 && exit 1 || test $? = 1
         paxfs init --state /root/b --listen served.test:7610 | grep 10.0.0.1:7610
         paxfs init --listen listed:7600 | grep 10.0.0.1:7600
         paxfs mount /srv/shared; paxfs status --wait 20
