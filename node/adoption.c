@@ -50,14 +50,30 @@ static pid_t find_listener(const char *state_dir)
     return peer.pid;
 }
 
+/* @cgroups is the text of /proc/self/cgroup. */
+static bool is_listed_in(const char *cgroups, pid_t pid)
+{
+    char path[CGROUP_SIZE + 32], line[32], pids[CGROUP_SIZE] = "\n";
+    size_t size = 0;
+    const char *unified = strstr(cgroups, "0::/");
+    if (!unified)
+        return false;
+    const char *name = strchr(unified, '/');
+    snprintf(path, sizeof path, "/sys/fs/cgroup%.*s/cgroup.procs", (int)strcspn(name, "\n"), name);
+    snprintf(line, sizeof line, "\n%d\n", (int)pid);
+    return disk_read_all(path, pids + 1, sizeof pids - 2, &size) == 0 && strstr(pids, line);
+}
+
 static bool is_in_this_service(pid_t pid)
 {
-    char path[64], own[CGROUP_SIZE], other[CGROUP_SIZE];
-    size_t own_size = 0, other_size = 0;
+    char path[64], own[CGROUP_SIZE] = "", other[CGROUP_SIZE] = "";
+    size_t size = 0;
+    if (disk_read_all("/proc/self/cgroup", own, sizeof own - 1, &size) < 0)
+        return false;
     snprintf(path, sizeof path, "/proc/%d/cgroup", (int)pid);
-    return disk_read_all("/proc/self/cgroup", own, sizeof own, &own_size) == 0 &&
-           disk_read_all(path, other, sizeof other, &other_size) == 0 && own_size == other_size &&
-           memcmp(own, other, own_size) == 0;
+    if (disk_read_all(path, other, sizeof other - 1, &size) < 0) /* as with hidepid */
+        return is_listed_in(own, pid);
+    return strcmp(own, other) == 0;
 }
 
 /* Returns 0 if the daemon @pid now uses the new socket, or -errno. */

@@ -249,12 +249,14 @@ static const struct {
     {"disk.txt", "df -B1 -- \"$1\"; df -i -- \"$1\"; findmnt -T \"$1\""},
     {"mounts.txt", "grep -e ' - fuse.paxfs ' /proc/self/mountinfo; ls /sys/fs/fuse/connections"},
     {"versions.txt",
-     "uname -a; cat /etc/os-release; fusermount3 --version; for p in paxfs fuse3 libfuse3-3 "
+     "uname -a; cat /etc/os-release; fusermount3 --version; [ ! -e /etc/paxfs-archive ] || "
+     "exec grep -H . \"$(cat /etc/paxfs-archive)/share/doc/paxfs/licenses/VERSIONS\"; "
+     "for p in paxfs fuse3 libfuse3-3 "
      "liblmdb0 libuv1 libmsgpackc2 libssl3 libc6; do dpkg-query -W \"$p\"; done"},
     {"system.txt",
      "cat /proc/uptime /proc/loadavg /proc/meminfo; head /proc/pressure/*; ulimit -a; "
      "sysctl -a 2>/dev/null | grep -e '^fs\\.fuse' -e '^vm\\.dirty'"},
-    {"journal.txt", "journalctl --no-pager -o short-iso-precise -n 20000 -u paxfsd"},
+    {"journal.txt", "journalctl --no-pager -o short-iso-precise -n 20000 -u paxfsd -u 'paxfs-mount-*'"},
     {"kernel.txt", "dmesg --time-format iso | tail -n 2000"},
 };
 

@@ -112,3 +112,15 @@ def before_linux_6_9_a_restart_of_a_standby_is_refused_and_changes_nothing(packa
         check(machine.daemon() == pid, "the daemon has restarted at the failover")
         machine.run("systemctl restart paxfsd")
         check(machine.daemon() != pid and machine.status()["mount"]["taken_over"], "an idle daemon was not restarted")
+
+
+@test(needs=package, limit=600)
+def the_service_restarts_although_proc_hides_its_daemon(package):
+    with network(1, package) as (machine,):
+        machine.run("mkdir /etc/systemd/system/paxfsd.service.d && mount -o remount,hidepid=2,gid=77 /proc && "
+                    "printf '[Service]\\nCapabilityBoundingSet=~CAP_SYS_PTRACE\\n' "
+                    ">/etc/systemd/system/paxfsd.service.d/hardened.conf")
+        found([machine])
+        pid = machine.daemon()
+        machine.run("exec 5>/srv/shared/file && systemctl restart paxfsd && echo kept >&5")
+        check(machine.daemon() != pid and machine.status()["mount"]["taken_over"], "the daemon was not restarted")

@@ -132,6 +132,8 @@ def with_a_read_only_usr_the_entries_of_fstab_are_mounted(machine):
                  "systemctl stop srv-shared.mount && systemctl start srv-shared.mount",
                  "archive/install | grep -c ^restarted | grep -x 2"):
         machine.run(line + " && grep kept /srv/shared/file && ! systemctl --failed | grep -e paxfs -e srv-")
+    machine.run("paxfs debug --state /var/lib/paxfs && tar -xOf paxfs-debug*.gz >bundle && grep -a VERSIONS:openssl bundle && "
+                "grep -a 'paxfs mount helper' bundle && man -w paxfsd")
     machine.run("paxfs mount /srv/shared -o remount,ro && ! touch /srv/shared/file")
     machine.run("paxfs-uninstall --purge")
     check_nothing_left(machine)
