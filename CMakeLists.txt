@@ -51,7 +51,7 @@ endif()
 # objects also contain machine code, which keeps the linking of all other programs fast.
 if(CMAKE_C_COMPILER_ID STREQUAL GNU AND NOT CMAKE_BUILD_TYPE STREQUAL Debug AND NOT PAXFS_SANITIZE)
   set(LTO_COMPILE_OPTIONS -flto -ffat-lto-objects -fno-plt)
-  add_link_options("$<IF:$<STREQUAL:$<TARGET_PROPERTY:NAME>,paxfsd>,-flto=auto,-fno-lto>")
+  add_link_options("$<IF:$<BOOL:$<TARGET_PROPERTY:PAXFS_LTO>>,-flto=auto,-fno-lto>")
 endif()
 
 find_package(PkgConfig REQUIRED)

@@ -18,6 +18,7 @@ paxfs_module(node MAINS main.c
         watch transfer tree_snapshots node_backup integrity space locks quota report inotify light)
 add_executable(paxfsd main.c)
 target_link_libraries(paxfsd PRIVATE node)
+set_target_properties(paxfsd PROPERTIES PAXFS_LTO ON)
 foreach(hooks lock_hooks tsan_hooks) # see base/debug
   if(TARGET ${hooks})
     target_link_libraries(paxfsd PRIVATE ${hooks})

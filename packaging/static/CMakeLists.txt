@@ -28,6 +28,7 @@ list(APPEND modules csi_messages)
 list(TRANSFORM modules REPLACE .+ $<TARGET_FILE:\\0>)
 target_link_libraries(static_paxfs PRIVATE -Wl,--whole-archive ${modules} -Wl,--no-whole-archive lmdb
   -lfuse3 -luv -lmsgpack-c -lxxhash -lssl -lcrypto -lmicrohttpd -ljson-c -lnghttp2 -lprotobuf-c -lseccomp -lz -lzstd)
-if(NOT BUILD_TESTING) # for the gate, this would take too long
-  target_link_options(static_paxfs PRIVATE -flto=auto)
+# The gate saves this time, except on arm64, where glibc could not address the larger global offset table.
+if(NOT BUILD_TESTING OR CMAKE_SYSTEM_PROCESSOR STREQUAL aarch64)
+  set_target_properties(static_paxfs PROPERTIES PAXFS_LTO ON)
 endif()
