@@ -10,7 +10,7 @@ from harness import PAXFS, REPOSITORY, check, note, run, test, wait_until
 from transfers import DISK, HOT_MIB, await_patch, outrun_logs, prepare, sizes, write
 
 DEBUG = os.path.join(REPOSITORY, "build", "debug", "bin")
-STEPS = 3  # of all there are, in a run that is not long
+FAULTS = 3  # of all there are, in a run that is not long
 READER = """import sys
 with open(sys.argv[1], "rb", buffering=0) as f:
     f.read()
@@ -159,7 +159,7 @@ def a_host_that_fails_at_any_step_of_an_incremental_transfer_comes_back_equal(c)
     seed = seeds.current()
     faults = ["%s,%d%s" % (name, count, error) for name, count in places
               for error in ("", ",5", ",28")]  # killed, EIO, ENOSPC
-    for fault in faults if harness.LONG else random.Random(seed).sample(faults, STEPS):
+    for fault in faults if harness.LONG else random.Random(seed).sample(faults, FAULTS):
         print(fault, flush=True)
         run_with_fault(c, victim, other, fault)
         c.start(victim)

@@ -10,7 +10,7 @@ from harness import REPOSITORY, check, note, run, test, wait_until
 MIB = 1 << 20
 DISK = 400 * MIB # of so small a one the log's files are small too: a new one is soon needed
 DEBUG = os.path.join(REPOSITORY, "build", "debug", "bin")
-STEPS = 4        # of all there are, in a run that is not long
+FAULTS = 4        # of all there are, in a run that is not long
 
 
 def steps_of(c, k):
@@ -100,7 +100,7 @@ def a_host_killed_at_any_step_of_what_it_writes_comes_back_equal(c):
     faults = [(name, chance.randint(1, max(1, names.count(name) // 2)) if chance.random() < 0.5 else 1)
               for name in places]
     if not harness.LONG:
-        faults = chance.sample(faults, STEPS)
+        faults = chance.sample(faults, FAULTS)
     happened = 0
     for name, count in faults:
         for error in ([0, 5] if harness.LONG else [0]): # killed; EIO

@@ -17,6 +17,8 @@ def collect(folder):
     for name in sorted(map(os.path.basename, glob.glob(folder + "/**/*.py", recursive=True))):
         if name.startswith("test_") and name.endswith(".py"):
             module = importlib.import_module(name[:-3])
+            if declared(name[5:-3], "STEPS") not in (None, harness.CONSECUTIVE, harness.AFTER_FIRST):
+                refuse("STEPS in %s is not CONSECUTIVE or AFTER_FIRST; rename that variable" % name)
             tests += [(name[5:-3], f) for f in vars(module).values()
                       if getattr(f, "is_test", False) and f.__module__ == name[:-3]]
     harness.TESTS.update({full_name(*test): test[1] for test in tests})
