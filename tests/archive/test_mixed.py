@@ -34,7 +34,7 @@ def a_mixed_cluster_upgrades_under_load(archive):
         packaged.put(released_package(), "paxfs.deb")
         invitations = hosts.joining_lines(packaged.run("dpkg -i paxfs.deb && paxfs init").output)
         native.run("archive/install && " + invitations[0])
-        arm.run("archive/install && %s --state /var/lib/arm" % invitations[1])
+        arm.run("archive/install && %s --state /var/lib/arm && paxfs start --state /var/lib/arm" % invitations[1])
         run_on_all([packaged, native], "paxfs mount /srv/shared --update-fstab")
         arm.run(QEMU + " arm64/files/sbin/paxfs mount /var/lib/arm /srv/shared --update-fstab")
         wait_until(lambda: native.status()["membership"]["voters_up"] == 3, 60, "all hosts vote")
