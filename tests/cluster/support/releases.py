@@ -71,7 +71,7 @@ def released_programs(c: harness.Cluster, commit: str = RELEASED) -> Programs:
 
 def next_programs(c: harness.Cluster) -> Programs:
     """The programs of a version with one more feature level (tests/compat/next_level.c)."""
-    return Programs(c, os.path.join(harness.REPOSITORY, "build", "release", "next"), PAXFS_UNFINISHED="1")
+    return Programs(c, os.path.join(os.path.dirname(harness.TOOLS), "next"), PAXFS_UNFINISHED="1")
 
 
 def check_no_quarantine(c: harness.Cluster) -> None:
