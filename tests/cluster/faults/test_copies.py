@@ -6,12 +6,17 @@ import contextlib, os, random, shutil, signal
 import harness, seeds
 from harness import PAXFS, PAXFSD, check, run, test, wait_until
 from outages import crash_daemon, need_takeover
-from state_copies import knows_more, read, take_copy, votes, write
+from state_copies import knows_more, last_batch, life, read, take_copy, votes, write
 
 
 def await_witnesses(c, k, copy, witnesses):
-    for name in "a", "b", "c":
-        write(c, witnesses[0], name)
+    def has_advanced():
+        """A node that was paused for the copy can log all these writes in one batch."""
+        for name in "a", "b", "c":
+            write(c, witnesses[0], name)
+        with contextlib.suppress(FileNotFoundError): # a segment was recycled
+            return life(c.state(k)) > life(copy) or last_batch(c.state(k)) > last_batch(copy) + 1
+    wait_until(has_advanced, 10, "n%d has a later state than the copy" % k)
     wait_until(lambda: all(knows_more(c, w, k, copy) for w in witnesses), 10, "the later state is recorded")
 
 
