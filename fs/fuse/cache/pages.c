@@ -422,7 +422,8 @@ static void record_acceptance(struct file *f, const struct fs_attr *attr)
         f->own_ctime_ns = 0;
 }
 
-static enum pages_verdict decide(struct file *f, const struct fs_attr *attr, bool needs_reply)
+static enum pages_verdict decide(struct file *f, const struct fs_attr *attr, bool needs_reply,
+                                 uint64_t now_ns)
 {
     bool shrinks = has_shrunk(f, attr);
     if (!is_outdated(f, attr)) {
@@ -435,7 +436,7 @@ static enum pages_verdict decide(struct file *f, const struct fs_attr *attr, boo
         return PAGES_DROP_FIRST;
     /* The kernel drops the pages itself, and a queued drop could make it discard this reply. */
     if (!f->is_unknown && (shrinks || attr->size != f->size || attr->mtime_ns != f->mtime_ns)) {
-        f->is_queued = false;
+        f->due_ns = now_ns + PAGES_LATE_NS;
         record_drop(f, attr);
     }
     bool was_unknown = f->is_unknown;
@@ -461,7 +462,8 @@ enum pages_verdict pages_on_reply(struct page_table *t, const struct fs_attr *at
         if (request == PAGES_FOR_READ && may_be_discarded(t, f))
             f->is_unknown &= f->excess > 0;
         verdict = decide(f, attr,
-                         request == PAGES_FOR_OTHER && needs_permissions(f, attr, thread, now_ns));
+                         request == PAGES_FOR_OTHER && needs_permissions(f, attr, thread, now_ns),
+                         now_ns);
         limit_size(f, attr->size);
         if (verdict == PAGES_REPLY_UNCACHED && may_lack_size(f, attr))
             f->reported_size = attr->size;
@@ -620,6 +622,16 @@ static void doubt_size(struct file *f, const struct fs_change *change)
     f->is_assumed = f->is_swept = false;
 }
 
+/* True: the polling of the file must begin. */
+static bool queue_drop(struct page_table *t, struct file *f, uint64_t due_ns)
+{
+    bool activates = !f->is_polled;
+    f->due_ns = f->is_queued && f->due_ns < due_ns ? f->due_ns : due_ns;
+    f->is_queued = true;
+    set_polled(t, f, true);
+    return activates;
+}
+
 bool pages_on_change(struct page_table *t, const struct fs_change *change, uint64_t now_ns)
 {
     bool is_dir = S_ISDIR(change->attr.mode), activates = false;
@@ -636,12 +648,11 @@ bool pages_on_change(struct page_table *t, const struct fs_change *change, uint6
         bool can_void = f->excess > 0 || has_new_permissions(f, &change->attr);
         if (f->excess > 0 && !is_writable) {
             f->is_queued = false;
-        } else if (f->has_pages && (is_open(f) || is_dir) && !f->is_queued) {
-            f->due_ns = now_ns + (can_void ? PAGES_DELAY_NS : 0);
-            f->is_queued = true;
-            activates = !f->is_polled;
-            set_polled(t, f, true);
+        } else if (f->has_pages && (is_open(f) || is_dir)) {
+            activates = queue_drop(t, f, now_ns + (can_void ? PAGES_DELAY_NS : 0));
         }
+    } else if (f && f->has_pages && f->is_stale && is_open(f) && !change->is_shrink) {
+        activates = queue_drop(t, f, now_ns + PAGES_LATE_NS);
     }
     if (f)
         remove_if_unused(t, f);

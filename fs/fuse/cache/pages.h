@@ -41,6 +41,8 @@
 #define PAGES_READING_NS (20 * NS_PER_MS) /* a thread counts as reading for this long */
 /* A drop that could void such a reply first leaves this long for it to be sent. */
 #define PAGES_DELAY_NS (6 * NS_PER_MS)
+/* After such a reply, the drop waits this long. It is needed if the kernel discards the reply. */
+#define PAGES_LATE_NS (100 * NS_PER_MS)
 
 /* A file counts as mapped once O_RDWR descriptors have filled this much of the page cache. */
 #define PAGES_MAPPED_MIN (256 * UINT64_C(1024))

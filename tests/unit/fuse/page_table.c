@@ -83,6 +83,12 @@ static uint64_t queued(void)
     return pages_poll(table, INO, &since_ns) ? INO : 0;
 }
 
+static bool is_queued_late(void)
+{
+    uint64_t due_ns;
+    return pages_poll(table, INO, &due_ns) && due_ns == now_ns + PAGES_LATE_NS;
+}
+
 Test(page_table, a_file_that_was_never_read_needs_no_drop)
 {
     cr_expect(pages_on_open(table, &file, O_RDWR, false));
@@ -193,7 +199,7 @@ Test(page_table, a_smaller_size_is_reported_without_a_notification)
     resize(10);
     (void)change(INO, 0);
     cr_expect_eq(reply(), PAGES_REPLY_UNCACHED);
-    cr_expect_eq(queued(), 0);
+    cr_expect(is_queued_late());
     cr_expect_eq(reply(), PAGES_DROP_FIRST, "the kernel may not have dropped the pages yet");
 }
 
@@ -301,7 +307,7 @@ Test(page_table, a_truncated_file_is_not_queued_until_it_has_its_old_size)
     cr_expect(pages_must_extend(table, &file), "a short READ may have lowered the size");
 }
 
-Test(page_table, a_change_that_a_reply_has_conveyed_is_not_queued)
+Test(page_table, a_change_that_a_reply_has_conveyed_is_dropped_late)
 {
     open_and_read(O_RDONLY);
     file.mode = S_IFREG | 0600;
@@ -309,7 +315,10 @@ Test(page_table, a_change_that_a_reply_has_conveyed_is_not_queued)
     file.slot++;
     cr_assert_eq(reply_to(READER, PAGES_FOR_OTHER), PAGES_REPLY_UNCACHED);
     file.slot--;
-    cr_expect_not(change(INO, 0));
+    cr_expect(change(INO, 0));
+    cr_expect(is_queued_late());
+    (void)change(INO, 0);
+    cr_expect_not(is_queued_late(), "a further change");
 }
 
 Test(page_table, a_drop_leaves_time_for_a_reply_with_new_permissions)
