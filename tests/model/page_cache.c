@@ -1,0 +1,120 @@
+/* Every short history of the page cache (tests/model/page_cache/model.h). Each test states exactly
+ * which documented exceptions its events cause. PAXFS_DEEPER adds one event to the histories. */
+#include <criterion/criterion.h>
+#include <stdlib.h>
+
+#include "tests/model/page_cache/model.h"
+
+#define READ       BIT(READ_FIRST)
+#define STAT       BIT(FSTAT)
+#define WRITES     (BIT(OVERWRITE) | BIT(APPEND))
+#define TRUNCATION (BIT(READ_DURING_TRUNCATION) | BIT(OLD_MAPPING) | BIT(OLD_SIZE_DURING_RACE))
+
+static void expect(unsigned expected, struct scenario s)
+{
+    s.name = criterion_current_test->name;
+    s.depth += getenv("PAXFS_DEEPER") != NULL;
+    unsigned found = explore(&s, expected);
+    cr_assert_eq(found, expected, "found %#x instead of %#x", found, expected);
+}
+
+Test(page_cache, reads_beside_writes_are_exact)
+{
+    expect(0, (struct scenario){.events = READ | STAT | WRITES | BIT(OVERWRITE_KEEPING_MTIME),
+                                .depth = 3});
+}
+
+Test(page_cache, reads_beside_appends_are_exact)
+{
+    expect(0, (struct scenario){.events = BIT(READ_SECOND) | BIT(SEEK_TO_END) | BIT(APPEND),
+                                .depth = 3});
+}
+
+Test(page_cache, reads_beside_own_writes_are_exact)
+{
+    expect(0, (struct scenario){.events =
+                                    READ | STAT | BIT(OWN_APPEND) | BIT(OWN_PWRITE) | BIT(APPEND),
+                                .depth = 3,
+                                .is_writable = true});
+}
+
+Test(page_cache, an_open_keeps_no_old_pages)
+{
+    expect(0, (struct scenario){
+                  .events = READ | STAT | BIT(REOPEN) | WRITES, .depth = 4, .is_serial = true});
+}
+
+Test(page_cache, fstat_raises_the_size_of_a_direct_descriptor)
+{
+    expect(0, (struct scenario){.events = STAT | BIT(REOPEN) | BIT(APPEND) | BIT(OWN_APPEND),
+                                .depth = 4,
+                                .is_writable = true});
+}
+
+Test(page_cache, a_preempted_read_can_copy_padding)
+{
+    expect(BIT(PREEMPTED_READ),
+           (struct scenario){.events = READ | STAT | BIT(APPEND), .depth = 3, .preempts = true});
+}
+
+Test(page_cache, a_truncation_races_with_two_threads)
+{
+    expect(TRUNCATION,
+           (struct scenario){.events = READ | STAT | BIT(TRUNCATE) | BIT(APPEND), .depth = 3});
+}
+
+Test(page_cache, a_truncation_races_with_one_thread)
+{
+    expect(TRUNCATION, (struct scenario){.events = READ | BIT(SEEK_TO_END) | BIT(TRUNCATE) | WRITES,
+                                         .depth = 4,
+                                         .is_serial = true});
+}
+
+Test(page_cache, a_writable_mapping_gets_each_write)
+{
+    expect(BIT(OLD_MAPPING) | BIT(OLD_SIZE_DURING_RACE),
+           (struct scenario){
+               .events = STAT | BIT(TRUNCATE) | BIT(OVERWRITE), .depth = 4, .is_writable = true});
+}
+
+Test(page_cache, a_mapping_keeps_only_current_pages)
+{
+    expect(BIT(OLD_MAPPING), (struct scenario){.events = STAT | BIT(LOAD) | BIT(STORE) | WRITES,
+                                               .depth = 4,
+                                               .is_writable = true,
+                                               .is_serial = true});
+}
+
+Test(page_cache, new_permissions_delay_a_drop)
+{
+    expect(BIT(OLD_MAPPING) | BIT(OLD_PERMISSIONS),
+           (struct scenario){.events = STAT | BIT(OVERWRITE) | BIT(CHMOD), .depth = 4});
+}
+
+Test(page_cache, new_permissions_cause_no_wrong_read)
+{
+    expect(BIT(OLD_MAPPING) | BIT(OLD_PERMISSIONS) | BIT(OLD_SIZE_DURING_RACE),
+           (struct scenario){.events = READ | STAT | BIT(APPEND) | BIT(CHMOD),
+                             .depth = 4,
+                             .once = READ | BIT(APPEND)});
+}
+
+Test(page_cache, a_late_setattr_reply_lowers_the_size)
+{
+    expect(BIT(LATE_SETATTR), (struct scenario){.events = READ | BIT(OWN_CHMOD) | BIT(APPEND),
+                                                .depth = 3,
+                                                .is_writable = true});
+}
+
+Test(page_cache, an_own_truncation_races_with_fstat)
+{
+    expect(BIT(OLD_SIZE_DURING_RACE),
+           (struct scenario){
+               .events = STAT | BIT(OWN_TRUNCATE) | BIT(APPEND), .depth = 4, .is_writable = true});
+}
+
+Test(page_cache, a_transfer_races_with_fstat)
+{
+    expect(BIT(FSTAT_DURING_SWEEP),
+           (struct scenario){.events = STAT | BIT(INSTALL_LONGER), .depth = 4, .is_serial = true});
+}
