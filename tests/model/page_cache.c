@@ -113,8 +113,30 @@ Test(page_cache, an_own_truncation_races_with_fstat)
                .events = STAT | BIT(OWN_TRUNCATE) | BIT(APPEND), .depth = 4, .is_writable = true});
 }
 
-Test(page_cache, a_transfer_races_with_fstat)
+Test(page_cache, a_file_that_grew_in_a_transfer_is_exact)
 {
-    expect(BIT(FSTAT_DURING_SWEEP),
-           (struct scenario){.events = STAT | BIT(INSTALL_LONGER), .depth = 4, .is_serial = true});
+    expect(0, (struct scenario){.events = READ | STAT | BIT(INSTALL_LONGER), .depth = 3});
+}
+
+Test(page_cache, a_truncation_races_with_a_sweep)
+{
+    expect(BIT(OLD_MAPPING) | BIT(OLD_SIZE_DURING_RACE),
+           (struct scenario){.events = STAT | BIT(SEEK_TO_END) | BIT(TRUNCATE) |
+                                       BIT(INSTALL_SHORTER) | BIT(TAKEOVER),
+                             .depth = 4,
+                             .is_serial = true});
+}
+
+Test(page_cache, the_first_read_after_a_takeover_can_lose_a_race)
+{
+    expect(BIT(FIRST_CALL_AFTER_OUTAGE) | BIT(PREEMPTED_READ),
+           (struct scenario){.events = READ | BIT(APPEND) | BIT(TAKEOVER), .depth = 4});
+}
+
+Test(page_cache, the_first_fstat_after_a_takeover_can_lose_a_race)
+{
+    expect(BIT(FIRST_CALL_AFTER_OUTAGE), (struct scenario){.events = STAT | WRITES | BIT(TAKEOVER),
+                                                           .depth = 4,
+                                                           .is_writable = true,
+                                                           .is_serial = true});
 }

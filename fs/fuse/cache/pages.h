@@ -25,8 +25,9 @@
  * without them. But both events begin a sweep, which notifies the kernel of every inode and so
  * voids the replies to all waiting requests. Until the sweep has settled, reads follow the rule.
  *
- * This module keeps the state; fs/fuse/frontend_pages.h sends the notifications. All functions are
- * thread-safe, but only one thread at a time may drop the pages of a given file. */
+ * This module keeps a struct old_pages and a struct kernel_size for each file, and orders replies
+ * and drops; fs/fuse/frontend_pages.h sends the notifications. All functions are thread-safe, but
+ * only one thread at a time may drop the pages of a given file. */
 #ifndef FS_FUSE_CACHE_PAGES_H
 #define FS_FUSE_CACHE_PAGES_H
 
@@ -98,7 +99,7 @@ enum pages_verdict {
     PAGES_REPLY,
     PAGES_REPLY_UNCACHED, /* with a timeout of 0, because the pages are still outdated */
     PAGES_DROP_FIRST,
-    PAGES_KEEP, /* make the kernel discard the reply; raise its size if pages_must_extend() */
+    PAGES_KEEP, /* make the kernel discard the reply; raise its size if necessary */
 };
 /* A reply to @thread is about to report @attr. */
 enum pages_verdict pages_on_reply(struct page_table *t, const struct fs_attr *attr,

@@ -82,6 +82,8 @@ void check_change(struct world *w, const struct version *next)
     for (const struct thread *t = w->threads; t < w->threads + THREADS; t++)
         if ((t->call == OWN_CHMOD || t->call == OWN_TRUNCATE) && t->request.stage > SENT)
             w->setattr.is_pending |= next->size > w->versions[w->now].size;
+    for (struct thread *t = w->threads; t < w->threads + THREADS; t++)
+        t->is_contested |= t->call && w->is_inherited;
     if (is_busy(w)) {
         note_race(&w->truncation);
         note_race(&w->permissions);
@@ -93,7 +95,7 @@ void check_outage(struct world *w, enum event e)
     w->has_installed |= e != TAKEOVER;
     for (struct thread *t = w->threads; t < w->threads + THREADS; t++) {
         t->is_preempted |= t->request.stage > SENT;
-        t->meets_sweep |= t->call == FSTAT && t->request.is_void;
+        t->is_contested |= t->call == FSTAT && t->request.is_void;
     }
 }
 
@@ -103,58 +105,72 @@ static bool meets_read_ahead(const struct world *w)
     return w->threads[0].request.stage == SENT && memchr(w->pages, LOCKED, PAGES);
 }
 
-/* A state transfer announces no truncation, and a probe makes the daemon forget it. */
+/* A read follows the rule if a sweep or a drop can void its reply, and no truncation is known. */
 static bool hides_truncation(const struct world *w)
 {
-    return w->sweep == SWEPT || (w->sweep != SETTLED && w->has_installed);
+    return w->sweep == SWEPT || ((w->sweep != SETTLED || w->is_polled) && w->has_installed);
 }
 
 static void note_races(struct world *w)
 {
     unsigned calls = count_calls(w);
+    if (calls == 0)
+        return;
+    bool meets_call = calls > 1 || meets_read_ahead(w);
+    bool meets_sweep = is_notifying(&w->sweeper), meets_drop = w->job == IN_BACKGROUND;
     bool may_be_mapped = scenario->is_writable || w->is_inherited;
-    bool has_race = calls > 1 || meets_read_ahead(w) || (calls > 0 && is_notifying(&w->sweeper));
-    bool meets_drop = calls > 0 && w->job == IN_BACKGROUND;
-    for (struct thread *t = w->threads; t < w->threads + THREADS; t++)
-        t->meets_sweep |=
-            t->call == FSTAT && (is_notifying(&w->sweeper) || (calls > 1 && w->sweeps > 0));
-    if (calls > 1)
+    for (struct thread *t = w->threads; t < w->threads + THREADS; t++) {
+        t->is_contested |= t->call && meets_call && w->is_inherited;
+        t->is_contested |= t->call == FSTAT && meets_sweep;
+        t->is_contested |=
+            t->call == FSTAT && meets_drop && w->sweeps > 0 && t->request.stage < HELD;
+    }
+    if (meets_call)
         note_race(&w->setattr);
-    if (has_race || (meets_drop && may_be_mapped) || (calls > 0 && hides_truncation(w)))
+    if (meets_call || meets_sweep || (meets_drop && may_be_mapped) || hides_truncation(w))
         note_race(&w->truncation);
-    if (has_race || meets_drop)
+    if (meets_call || meets_sweep || meets_drop)
         note_race(&w->permissions);
 }
 
 /* ---- checks ---- */
 
+/* Classifies a wrong result of @t. @in_race applies to a truncation or new permissions. */
+static enum finding cause_of(const struct world *w, const struct thread *t, enum finding in_race)
+{
+    if (w->truncation.excused_calls || (w->permissions.excused_calls && t->call == FSTAT))
+        return in_race;
+    if (t->is_early && t->is_contested)
+        return FIRST_CALL_AFTER_OUTAGE;
+    return w->setattr.excused_calls ? LATE_SETATTR : FAULT;
+}
+
+static void use_excuse(struct news *n)
+{
+    if (n->excused_calls > 0)
+        n->excused_calls--;
+}
+
 void check_call(struct world *w, const struct thread *t)
 {
-    bool races_truncation = w->truncation.excused_calls > 0;
-    bool races_chmod = w->permissions.excused_calls > 0;
-    bool has_race = races_truncation || (races_chmod && t->call == FSTAT);
-    bool races_setattr = w->setattr.excused_calls > 0;
-    enum finding otherwise = races_setattr ? LATE_SETATTR : FAULT;
     if ((t->call == READ_FIRST || t->call == READ_SECOND) && !is_read_right(w, t))
         find(w, scenario->preempts || t->is_preempted ? PREEMPTED_READ
-                : races_truncation                    ? READ_DURING_TRUNCATION
-                                                      : otherwise);
+                                                      : cause_of(w, t, READ_DURING_TRUNCATION));
     if ((t->call == SEEK_TO_END || t->call == FSTAT) && !is_size_right(w, t->first))
-        find(w, has_race                                                      ? OLD_SIZE_DURING_RACE
-                : t->meets_sweep && (w->is_inherited || !scenario->is_serial) ? FSTAT_DURING_SWEEP
-                                                                              : otherwise);
+        find(w, cause_of(w, t, OLD_SIZE_DURING_RACE));
     if ((t->call == FSTAT || t->call == REOPEN) && !are_pages_right(w, t->first))
-        find(w, has_race ? OLD_MAPPING : t->meets_sweep ? FSTAT_DURING_SWEEP : FAULT);
+        find(w, cause_of(w, t, OLD_MAPPING));
     if (t->call == FSTAT && w->kernel.mode < w->versions[t->first].mode)
-        find(w, races_chmod ? OLD_PERMISSIONS : FAULT);
+        find(w, w->permissions.excused_calls ? OLD_PERMISSIONS : FAULT);
     if ((t->call == LOAD || t->call == LOCK) && !are_pages_right(w, t->first))
         find(w, OLD_MAPPING);
-    if (t->call <= REOPEN && t->first >= w->truncated && !races_truncation)
+
+    if (t->call <= REOPEN && t->first >= w->truncated && !w->truncation.excused_calls)
         w->truncated = 0;
     if (t->call <= FSTAT && count_calls(w) == 1) {
-        w->setattr.excused_calls -= races_setattr;
-        w->truncation.excused_calls -= races_truncation;
-        w->permissions.excused_calls -= races_chmod;
+        use_excuse(&w->setattr);
+        use_excuse(&w->truncation);
+        use_excuse(&w->permissions);
     }
 }
 

@@ -235,6 +235,7 @@ static const char *serve_attributes(struct world *w, struct thread *t, const str
     enum pages_request request = t->call <= SEEK_TO_END ? PAGES_FOR_READ : PAGES_FOR_OTHER;
     bool raises = pages_must_raise(table_of(w), attr, false);
     enum pages_verdict verdict = pages_on_reply(table_of(w), attr, request, pid_of(w, t), NOW_NS);
+    t->is_early = verdict == PAGES_REPLY_UNCACHED && w->sweeps > 0;
     if (verdict == PAGES_REPLY || verdict == PAGES_REPLY_UNCACHED)
         return reply_after(t, raises ? FOR_SIZE : NO_JOB);
     return reply_after(t, verdict == PAGES_KEEP ? FOR_KEEPING : FOR_REPLY);

@@ -50,7 +50,9 @@ struct thread {
     uint8_t offset, from, to; /* of a write: the kernel's offset, and the range to drop */
     uint8_t drops;            /* BIT(page) */
     uint8_t page[PAGE_BYTES]; /* the page that a read has found */
-    bool meets_sweep;
+    bool
+        is_early; /* its reply leaves the drop to the kernel, after a takeover or an installation */
+    bool is_contested; /* something else can void that reply */
     bool is_preempted; /* after its reply, throughout a takeover or an installation */
     bool is_opening;   /* REOPEN has finished its path walk */
 };
@@ -95,7 +97,7 @@ struct world {
     bool has_installed;
     uint8_t findings;
 
-    uint8_t table[320];
+    uint8_t table[344];
 };
 
 extern const struct scenario *scenario;

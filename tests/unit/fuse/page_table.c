@@ -414,9 +414,10 @@ Test(page_table, a_mapped_file_keeps_its_pages_after_their_writeback)
     cr_expect(pages_on_open(table, &file, O_RDONLY, true));
     cr_expect(pages_need_notification(table, &file));
     cr_expect_eq(reply(), PAGES_KEEP);
-    cr_expect(pages_must_extend(table, &file), "the kernel's size was only assumed");
-    pages_on_extended(table, INO, file.size);
+    cr_expect(pages_must_raise(table, &file, true), "the kernel's size was only assumed");
+    pages_on_raised(table, &file);
     cr_expect_eq(reply(), PAGES_KEEP);
+    cr_expect_not(pages_must_raise(table, &file, true));
     cr_expect_not(pages_must_extend(table, &file));
     cr_expect_eq(reply_to(READER, PAGES_FOR_SETATTR), PAGES_DROP_FIRST);
     pages_on_release(table, INO, O_RDWR);
