@@ -1,5 +1,6 @@
 #include "fs/fuse/frontend_pages.h"
 
+#include <errno.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <time.h>
@@ -19,10 +20,13 @@ struct job {
     struct work work; /* its key is the inode number */
     struct queue_item item;
     void (*drop)(struct frontend *f, const struct job *job);
+    /* Optional; runs where calls are resumed. True: it has submitted another job for the call. */
+    bool (*continues)(struct frontend *f, struct job *job);
     resume_fn *resume;
     struct call *call;
     struct fs_outcome outcome;
     uint64_t from, to;     /* the bytes to drop */
+    uint64_t change;       /* for pages_end_refresh() */
     _Atomic bool *is_used; /* of its place among the held outcomes; NULL: it has none */
 };
 
@@ -274,7 +278,8 @@ static void *resume_main(void *context)
     struct queue_item *item;
     while ((item = queue_take_one_wait(&f->caches.dropper.resumes))) {
         struct job *job = container_of(item, struct job, item);
-        finish(job);
+        if (!job->continues || !job->continues(f, job))
+            finish(job);
         free(job);
     }
     frontend_thread_ends(f);
@@ -356,6 +361,83 @@ void write_back_first(const struct read_op *op, resume_fn *resume)
     hold_read(op, op->ino, (struct job){.drop = drop_to_write_back, .resume = resume});
 }
 
+/* ---- locks ---- */
+
+static void drop_for_lock(struct frontend *f, const struct job *job)
+{
+    drop_for_reply(f, job);
+    pages_end_refresh(f->caches.pages, job->work.key, job->change);
+}
+
+static void wait_to_retry(struct frontend *f, const struct job *job)
+{
+    (void)f;
+    (void)job;
+    nanosleep(&(struct timespec){.tv_nsec = NS_PER_MS}, NULL);
+}
+
+static int read_attr(const struct frontend *f, uint64_t ino, struct fs_attr *attr)
+{
+    struct look look;
+    int rc = look_init(&look, f->config.store, f->config.layer);
+    if (rc == 0)
+        rc = look_begin(&look);
+    if (rc == 0) {
+        rc = store_getattr(look.both, ino, attr);
+        look_end(&look);
+    }
+    look_deinit(&look);
+    return rc;
+}
+
+/* During a pause, the lock is left to the next daemon. If the kernel cannot resend it, the pause
+ * waits for the drop instead. */
+static bool is_left_open(struct frontend *f, struct call *c)
+{
+    LOCK_UNTIL_RETURN(&f->calls);
+    c->awaits_gate = f->kernel.can_repeat && !may_drop(f);
+    return c->awaits_gate;
+}
+
+/* The store has every change before the grant, so this read needs no quorum. */
+static bool plan_lock(struct frontend *f, struct job *job)
+{
+    struct call *c = job->call;
+    struct job next = {.drop = drop_for_lock, .resume = job->resume, .call = c};
+    if (!atomic_load(&c->is_claimable))
+        return false;
+    next.change = pages_begin_refresh(f->caches.pages, c->u.lock.ino);
+    int rc = is_left_open(f, c) ? -EAGAIN : read_attr(f, c->u.lock.ino, &next.outcome.attr);
+    if (rc < 0 && rc != -EAGAIN)
+        return false;
+    submit(c->u.lock.ino, rc == 0 ? next : *job);
+    return true;
+}
+
+/* With write-behind, a grant can precede the announcement of committed changes. The granting thread
+ * may hold the lock of the write buffer, so another one reads the attributes. */
+bool hold_lock(struct call *c, resume_fn *resume)
+{
+    struct frontend *f = c->frontend;
+    uint64_t slot = c->request.was_ahead ? store_applied(f->config.store) : 0;
+    if (!pages_need_refresh(f->caches.pages, c->u.lock.ino, slot))
+        return false;
+    struct job *job = malloc(sizeof *job);
+    ASSERT(job); /* without the drop, a mapping would keep old data */
+    *job = (struct job){.drop = wait_to_retry,
+                        .continues = plan_lock,
+                        .resume = resume,
+                        .call = c,
+                        .outcome.error = EIO};
+    request_set_wait(&c->request, WAIT_PAGES);
+    frontend_ref(f); /* another thread can end the call immediately */
+    int rc = queue_push(&f->caches.dropper.resumes, &job->item, 0);
+    frontend_unref(f);
+    if (rc < 0) /* the mount is ending */
+        free(job);
+    return rc == 0;
+}
+
 /* ---- changes ---- */
 
 enum { HELD_MAX = KEPT_HELD_MAX + KEPT_MORE_HELD_MAX };
@@ -434,10 +516,10 @@ static bool leaves_old_pages(const struct call *c)
 static void record_change(struct frontend *f, const struct call *c, const struct fs_attr *attr)
 {
     uint64_t slot = c->request.was_ahead ? store_applied(f->config.store) : 0;
-    pages_on_own_change(f->caches.pages, attr, !leaves_old_pages(c), slot);
     /* The kernel raises its size to the end of a write, as it sees it. */
     if (c->op == FS_WRITE && c->u.change.offset + c->u.change.size == attr->size)
         pages_on_raised(f->caches.pages, attr);
+    pages_on_own_change(f->caches.pages, attr, !leaves_old_pages(c), slot);
 }
 
 bool hold_change(struct call *c, const struct fs_outcome *outcome, resume_fn *resume)

@@ -28,6 +28,9 @@ typedef void written_back_fn(struct frontend *f, uint64_t ino, uint64_t token);
 void write_back_file(struct frontend *f, uint64_t ino, written_back_fn *done, uint64_t token);
 /* The change @c was applied. True: @resume replies after a drop. */
 bool hold_change(struct call *c, const struct fs_outcome *outcome, resume_fn *resume);
+/* The lock @c is granted. True: @resume replies once the kernel has the file's earlier changes. The
+ * outcome has EIO if the file cannot be read. */
+bool hold_lock(struct call *c, resume_fn *resume);
 /* The outcome of the resent request @call, if the previous daemon held its reply; otherwise NULL.
  */
 const struct fs_outcome *held_outcome(const struct frontend *f, uint64_t call);

@@ -140,3 +140,33 @@ Test(page_cache, the_first_fstat_after_a_takeover_can_lose_a_race)
                                                            .is_writable = true,
                                                            .is_serial = true});
 }
+Test(page_cache, a_lock_shows_earlier_writes)
+{
+    expect(BIT(OLD_MAPPING),
+           (struct scenario){.events = BIT(LOCK) | BIT(LOAD) | WRITES | BIT(OWN_APPEND),
+                             .depth = 3,
+                             .is_writable = true});
+}
+
+Test(page_cache, a_lock_shows_writes_after_a_truncation)
+{
+    expect(BIT(OLD_MAPPING) | BIT(OLD_SIZE_DURING_RACE),
+           (struct scenario){.events = BIT(LOCK) | STAT | BIT(APPEND) | BIT(TRUNCATE),
+                             .depth = 4,
+                             .is_writable = true});
+}
+
+Test(page_cache, a_lock_shows_writes_after_an_outage)
+{
+    expect(0, (struct scenario){.events = BIT(LOCK) | BIT(REOPEN) | BIT(APPEND) | BIT(TAKEOVER) |
+                                          BIT(INSTALL_LONGER),
+                                .depth = 4,
+                                .is_writable = true,
+                                .is_serial = true});
+}
+Test(page_cache, a_lock_raises_the_size_after_appends_of_two_hosts)
+{
+    expect(0, (struct scenario){.events = BIT(LOCK) | BIT(APPEND) | BIT(OWN_APPEND),
+                                .depth = 4,
+                                .is_writable = true});
+}

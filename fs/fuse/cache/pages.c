@@ -3,7 +3,6 @@
 #include <fcntl.h>
 #include <stdatomic.h>
 #include <stdlib.h>
-#include <string.h>
 #include <sys/param.h>
 #include <uthash.h>
 
@@ -31,8 +30,9 @@ struct file {
     struct kernel_size size;
 
     /* Drops. */
-    uint64_t due_ns;       /* of the queued one; 0: none */
-    uint64_t dropped_slot; /* a drop or a reply has conveyed the changes up to it */
+    uint64_t due_ns;        /* of the queued one; 0: none */
+    uint64_t dropped_slot;  /* a drop or a reply has conveyed the changes up to it */
+    uint64_t unseen_change; /* the next lock must show it; 0: none */
     enum last_drop last_drop;
     bool is_polled; /* a call of pages_poll() will follow */
 
@@ -57,10 +57,11 @@ struct page_table {
     struct inode_refs *refs; /* NULL unless a takeover is complete */
     bool is_takeover;
     _Atomic uint64_t announced_slot;
+    uint64_t changes; /* the last unseen_change of any file */
     uint32_t sweeps, settled_sweeps;
     struct pages_truncations *shared; /* NULL: there will be no next daemon */
     /* The files that have changed since their last assume_size(), by inode number. A collision
-     * replaces the older one. UINT64_MAX: the next one that is opened. */
+     * replaces the older one. */
     uint64_t changed[CHANGED_FILES];
 };
 
@@ -117,6 +118,7 @@ static struct file *find_file(struct page_table *t, uint64_t ino, enum if_missin
         f->is_inherited = f->is_cached = true;
         f->pages.age = AGE_STALE;
         f->size = kernel_size_inherited(0);
+        f->unseen_change = ++t->changes;
     }
     HASH_ADD(hh, t->files, ino, sizeof ino, f);
     return f;
@@ -247,10 +249,12 @@ static void assume_size(struct page_table *t, struct file *f, const struct fs_at
 {
     uint64_t *changed = &t->changed[f->ino % CHANGED_FILES];
     kernel_size_assume(&f->size, attr->size);
-    if (*changed == f->ino || *changed == UINT64_MAX) {
+    if (*changed == f->ino || is_sweeping(t)) {
         kernel_size_end_assumption(&f->size);
-        *changed = 0;
+        f->unseen_change = ++t->changes;
     }
+    if (*changed == f->ino && !is_sweeping(t))
+        *changed = 0;
 }
 
 bool pages_on_open(struct page_table *t, const struct fs_attr *attr, int flags, bool is_cached)
@@ -490,6 +494,33 @@ uint64_t pages_take_reported_size(struct page_table *t, uint64_t ino)
     return f ? kernel_size_take_owed(&f->size) : 0;
 }
 
+/* ---- locks ---- */
+
+bool pages_need_refresh(struct page_table *t, uint64_t ino, uint64_t slot)
+{
+    LOCK_UNTIL_RETURN(t);
+    const struct file *f = find_file(t, ino, SKIP);
+    return f && (f->unseen_change != 0 || slot > atomic_load(&t->announced_slot));
+}
+
+uint64_t pages_begin_refresh(struct page_table *t, uint64_t ino)
+{
+    LOCK_UNTIL_RETURN(t);
+    struct file *f = find_file(t, ino, SKIP);
+    if (!f)
+        return 0;
+    kernel_size_end_assumption(&f->size);
+    return f->unseen_change;
+}
+
+void pages_end_refresh(struct page_table *t, uint64_t ino, uint64_t change)
+{
+    LOCK_UNTIL_RETURN(t);
+    struct file *f = find_entry(t, ino);
+    if (f && f->unseen_change == change)
+        f->unseen_change = 0;
+}
+
 /* ---- changes of this host ---- */
 
 void pages_on_own_change(struct page_table *t, const struct fs_attr *attr, bool is_seen,
@@ -500,6 +531,8 @@ void pages_on_own_change(struct page_table *t, const struct fs_attr *attr, bool 
     if (!f)
         return;
     kernel_size_observe(&f->size, attr->size);
+    if (kernel_size_may_be_below(&f->size, attr)) /* as after an append at an outdated offset */
+        f->unseen_change = ++t->changes;
     if (!is_seen)
         old_pages_on_change(&f->pages);
     /* The outcomes of two threads can overtake each other. */
@@ -598,6 +631,8 @@ bool pages_on_change(struct page_table *t, const struct fs_change *change, uint6
     if (is_dir)
         old_pages_on_fill(&f->pages);
     uint64_t due_ns = record_change(f, change, now_ns);
+    if (old_pages_exist(&f->pages) || change->attr.size > f->size.least)
+        f->unseen_change = ++t->changes;
     share_excess(t, f->ino, f->size.excess);
     if (due_ns != 0 && has_pages(f) && (is_open(f) || is_dir))
         return queue_drop(t, f, due_ns);
@@ -618,10 +653,10 @@ void pages_on_installed(struct page_table *t)
 {
     LOCK_UNTIL_RETURN(t);
     t->sweeps++;
-    memset(t->changed, 0xff, sizeof t->changed);
     for (struct file *f = t->files; f; f = f->hh.next) {
         old_pages_on_change(&f->pages);
         kernel_size_on_installed(&f->size);
+        f->unseen_change = ++t->changes;
         f->last_drop = DROP_NONE;
         share_excess(t, f->ino, 0);
     }
@@ -631,6 +666,8 @@ bool pages_on_sweep(struct page_table *t, uint64_t ino, enum pages_sweep sweep)
 {
     LOCK_UNTIL_RETURN(t);
     struct file *f = find_entry(t, ino);
+    if (sweep == PAGES_DROP)
+        t->changed[ino % CHANGED_FILES] = ino;
     if (!f)
         return true;
     bool is_dropped = f->last_drop == DROP_BY_DROPPER && !f->pages.is_dropping;

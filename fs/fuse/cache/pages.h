@@ -121,6 +121,14 @@ void pages_on_raised(struct page_table *t, const struct fs_attr *attr);
  * the drop, or 0. */
 uint64_t pages_take_reported_size(struct page_table *t, uint64_t ino);
 
+/* A lock of @ino is granted, and the kernel may lack another host's change. The changes up to @slot
+ * may not have been announced yet. */
+bool pages_need_refresh(struct page_table *t, uint64_t ino, uint64_t slot);
+/* Between these calls, read the attributes, and then drop the pages and raise the size as for a
+ * reply. @change is the result of the first call. */
+uint64_t pages_begin_refresh(struct page_table *t, uint64_t ino);
+void pages_end_refresh(struct page_table *t, uint64_t ino, uint64_t change);
+
 /* A change of this host has resulted in @attr. @is_seen: the cached pages have its data, or
  * pages_on_write() was called. Changes of other hosts up to @slot may not have been announced yet.
  */

@@ -13,6 +13,7 @@
 #include "base/log.h"
 #include "fs/fuse/system/caller.h"
 #include "fs/fuse/frontend_call.h"
+#include "fs/fuse/frontend_pages.h"
 #include "fs/fuse/frontend_reply.h"
 #include "fs/fuse/lock_queue.h"
 #include "fs/fuse/buffered.h"
@@ -231,6 +232,30 @@ static int errno_of(int error, const struct fs_outcome *outcome)
     return outcome->verdict == FS_LOCK_GRANTED ? 0 : EAGAIN;
 }
 
+static void reply_granted(struct call *c, const struct fs_outcome *refresh)
+{
+    bool is_awaited = call_claim(c);
+    if (!is_awaited || refresh->error)
+        give_back(c->frontend, c->u.lock.ino, &c->u.lock.as);
+    if (is_awaited)
+        reply_lock(c, refresh->error);
+    call_unref(c);
+}
+
+/* Takes the node's reference to @c. The call can still be interrupted while its reply is held. */
+static void end_lock(struct call *c, int error, uint64_t epoch)
+{
+    bool guards_data = !c->u.lock.change && !(c->u.lock.as.flags & FS_LOCK_PROBE);
+    error = record_verdict(c, error, epoch);
+    if (error) {
+        if (call_claim(c))
+            reply_lock(c, error);
+        call_unref(c);
+    } else if (!guards_data || !hold_lock(c, reply_granted)) {
+        reply_granted(c, &(struct fs_outcome){0});
+    }
+}
+
 static void lock_complete(struct request *request, int error, const struct fs_outcome *outcome)
 {
     struct call *c = container_of(request, struct call, request);
@@ -242,14 +267,10 @@ static void lock_complete(struct request *request, int error, const struct fs_ou
             abandon(c, outcome->epoch);
         else if (c->u.lock.is_repeat) /* queued long ago perhaps, and granted since */
             ask_again(c->frontend, true);
+        call_unref(c);
     } else {
-        error = record_verdict(c, errno_of(error, outcome), error ? 0 : outcome->epoch);
-        if (call_claim(c))
-            reply_lock(c, error);
-        else if (error == 0)
-            give_back(c->frontend, c->u.lock.ino, &c->u.lock.as);
+        end_lock(c, errno_of(error, outcome), error ? 0 : outcome->epoch);
     }
-    call_unref(c);
 }
 
 /* NULL: no memory, which @fuse was answered. */
@@ -568,23 +589,26 @@ static struct call *find_lock_call(struct call *list, uint64_t id)
     return list;
 }
 
-/* The right to answer a queued lock. NULL: nobody waits for it any more. */
-static struct call *claim_queued(struct frontend *f, uint64_t id)
+/* Undoes queue_call(), and returns the call with a reference. NULL: its caller has gone. */
+static struct call *unqueue_call(struct frontend *f, uint64_t id, uint64_t *epoch)
 {
     LOCK_UNTIL_RETURN(&f->calls);
     struct call *c = find_lock_call(f->calls.queued, id);
-    return c && call_claim_locked(c) ? c : NULL;
+    if (!c)
+        return NULL;
+    *epoch = c->u.lock.epoch;
+    c->u.lock.epoch = 0;
+    atomic_fetch_add(&c->refs, 1);
+    call_move_locked(c, &f->calls.waiting);
+    return c;
 }
 
 static void answer_queued(struct frontend *f, uint64_t id, int error)
 {
-    struct call *c = claim_queued(f, id);
-    if (!c)
-        return;
-    error = record_verdict(c, error, c->u.lock.epoch);
-    call_disarm(c);
-    reply_lock(c, error);
-    call_unref(c);
+    uint64_t epoch;
+    struct call *c = unqueue_call(f, id, &epoch);
+    if (c)
+        end_lock(c, error, epoch);
 }
 
 /* Tell the others that this host has told of all that was closed here before @slot: the locks that

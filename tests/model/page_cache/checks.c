@@ -145,6 +145,22 @@ static enum finding cause_of(const struct world *w, const struct thread *t, enum
     return w->setattr.excused_calls ? LATE_SETATTR : FAULT;
 }
 
+/* No race excuses a lock, but it need not show a change whose call is still running. */
+static void check_lock(struct world *w, const struct thread *t)
+{
+    unsigned first = t->first;
+    for (const struct thread *other = w->threads; other < w->threads + THREADS; other++)
+        if (is_own_change(other->call) && other->first < first)
+            first = other->first;
+    bool is_being_truncated = w->truncated > first;
+    if (!are_pages_right(w, first))
+        find(w, FAULT);
+    if (is_size_too_small(w, first))
+        find(w, is_being_truncated      ? OLD_SIZE_DURING_RACE
+                : w->setattr.is_pending ? LATE_SETATTR
+                                        : FAULT);
+}
+
 static void use_excuse(struct news *n)
 {
     if (n->excused_calls > 0)
@@ -162,7 +178,9 @@ void check_call(struct world *w, const struct thread *t)
         find(w, cause_of(w, t, OLD_MAPPING));
     if (t->call == FSTAT && w->kernel.mode < w->versions[t->first].mode)
         find(w, w->permissions.excused_calls ? OLD_PERMISSIONS : FAULT);
-    if ((t->call == LOAD || t->call == LOCK) && !are_pages_right(w, t->first))
+    if (t->call == LOCK)
+        check_lock(w, t);
+    if (t->call == LOAD && !are_pages_right(w, t->first))
         find(w, OLD_MAPPING);
 
     if (t->call <= REOPEN && t->first >= w->truncated && !w->truncation.excused_calls)

@@ -188,9 +188,9 @@ bool daemon_write_back(struct world *w)
     if (!prepare(w, STORE))
         return false;
     const struct fs_attr attr = attr_of(w, ++w->now);
-    pages_on_own_change(table_of(w), &attr, true, 0);
     if (attr.size == (w->kernel.size < PAGE_BYTES ? w->kernel.size : PAGE_BYTES))
         pages_on_raised(table_of(w), &attr);
+    pages_on_own_change(table_of(w), &attr, true, 0);
     return true;
 }
 
@@ -223,9 +223,9 @@ static const char *serve_change(struct world *w, struct thread *t)
                PAGES_DROP_FIRST) {
         job = FOR_REPLY;
     }
-    pages_on_own_change(table, &attr, t->call != OWN_TRUNCATE, 0);
     if (t->offset + 1 == t->to)
         pages_on_raised(table, &attr);
+    pages_on_own_change(table, &attr, t->call != OWN_TRUNCATE, 0);
     return reply_after(t, job);
 }
 
@@ -239,6 +239,16 @@ static const char *serve_attributes(struct world *w, struct thread *t, const str
     if (verdict == PAGES_REPLY || verdict == PAGES_REPLY_UNCACHED)
         return reply_after(t, raises ? FOR_SIZE : NO_JOB);
     return reply_after(t, verdict == PAGES_KEEP ? FOR_KEEPING : FOR_REPLY);
+}
+
+/* hold_lock(). As with write-behind, the grant can precede an announcement. */
+static const char *serve_lock(struct world *w, struct thread *t)
+{
+    t->first = t->request.version = w->now;
+    if (!pages_need_refresh(table_of(w), INO, w->announcement == AFTER_COMMIT))
+        return reply_after(t, NO_JOB);
+    t->change = (uint8_t)pages_begin_refresh(table_of(w), INO);
+    return reply_after(t, FOR_LOCK);
 }
 
 /* A read waits for a pending change. */
@@ -261,7 +271,7 @@ const char *daemon_serve(struct world *w, struct thread *t)
     if (is_own_change(t->call))
         return serve_change(w, t);
     if (t->call == LOCK)
-        return w->announcement == ANNOUNCED ? reply_after(t, NO_JOB) : NULL;
+        return serve_lock(w, t);
     if (t->request.stage == SENT)
         return read_store(w, &t->request);
     const struct fs_attr attr = attr_of(w, t->request.version);
@@ -291,6 +301,7 @@ enum action {
     RAISE, /* likewise for RAISED */
     RAISED,
     INVALIDATE,
+    REFRESHED,
 };
 
 static const enum action jobs[][8] = {
@@ -298,6 +309,7 @@ static const enum action jobs[][8] = {
     [FOR_SIZE] = {RAISE, RAISED},
     [FOR_KEEPING] = {EXTEND, EXTENDED, RAISE, RAISED, INVALIDATE},
     [FOR_WRITE] = {DROP_RANGE, EXTEND, EXTENDED, END_WRITE},
+    [FOR_LOCK] = {BEGIN_DROP, EXTEND, END_DROP, RAISE, RAISED, REFRESHED},
     [IN_BACKGROUND] = {RAISE_TO_REPORTED, BEGIN_DROP, END_DROP},
 };
 
@@ -353,6 +365,9 @@ static void act(struct world *w)
         break;
     case INVALIDATE:
         w->dropper.voids = true;
+        break;
+    case REFRESHED:
+        pages_end_refresh(table, INO, t->change);
         break;
     case END:
         if (reported)

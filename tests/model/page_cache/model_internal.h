@@ -47,6 +47,7 @@ struct thread {
     uint8_t call;  /* enum event */
     uint8_t first; /* the version at the start of the call */
     uint8_t job;
+    uint8_t change;           /* for pages_end_refresh() */
     uint8_t offset, from, to; /* of a write: the kernel's offset, and the range to drop */
     uint8_t drops;            /* BIT(page) */
     uint8_t page[PAGE_BYTES]; /* the page that a read has found */
@@ -64,7 +65,7 @@ struct notifications {
     uint8_t drops;
 };
 
-enum job { NO_JOB, FOR_REPLY, FOR_SIZE, FOR_KEEPING, FOR_WRITE, IN_BACKGROUND };
+enum job { NO_JOB, FOR_REPLY, FOR_SIZE, FOR_KEEPING, FOR_WRITE, FOR_LOCK, IN_BACKGROUND };
 enum announcement { ANNOUNCED, BEFORE_COMMIT, AFTER_COMMIT };
 enum sweep { SETTLED, WILL_PROBE, WILL_DROP, SWEPT };
 
@@ -97,7 +98,7 @@ struct world {
     bool has_installed;
     uint8_t findings;
 
-    uint8_t table[344];
+    uint8_t table[360];
 };
 
 extern const struct scenario *scenario;

@@ -1,6 +1,8 @@
 /* Copies the real table into and out of a state, which needs its private types. */
 #include "fs/fuse/cache/pages.c" /* NOLINT(bugprone-suspicious-include) */
 
+#include <string.h>
+
 #include "tests/model/page_cache/model_internal.h"
 
 #define TABLE_FROM offsetof(struct page_table, polled_count)

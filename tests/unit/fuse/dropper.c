@@ -4,12 +4,15 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <signal.h>
 #include <stdio.h>
 #include <string.h>
 #include <unistd.h>
 
+#include <sys/file.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
+#include <sys/wait.h>
 
 #include "base/assert.h"
 #include "fs/command.h"
@@ -226,6 +229,60 @@ Test(dropper, a_slow_read_delays_no_drop_of_another_file)
     local_backend_hold(backend, false);
     munmap(map, PAGE);
     close(fd);
+    close(file);
+}
+
+static _Atomic bool is_blocking;
+
+static void block_drops(struct frontend *f, uint64_t ino, uint64_t token)
+{
+    (void)f;
+    (void)ino;
+    (void)token;
+    while (is_blocking)
+        usleep(100);
+}
+
+static void await_reason(enum wait_reason reason)
+{
+    struct frontend_wait wait;
+    while (frontend_waits(local_backend_frontend(backend), &wait, 1) == 0 || wait.reason != reason)
+        usleep(100);
+}
+
+Test(dropper, a_lock_waits_for_no_drop_unless_another_host_has_written)
+{
+    uint64_t ino = fill(3);
+    cr_assert_eq(set_size(ino, 100).error, 0);
+    cr_assert_eq(flock(file, LOCK_EX), 0);
+    cr_expect_eq(cached_size(), 100);
+    is_blocking = true;
+    write_back_file(local_backend_frontend(backend), ino, block_drops, 0);
+    cr_assert_eq(pwrite(file, "own", 3, 200), 3);
+    cr_expect_eq(flock(file, LOCK_SH), 0);
+    is_blocking = false;
+    close(file);
+}
+
+Test(dropper, a_lock_is_released_if_its_caller_is_killed_during_the_drop)
+{
+    uint64_t ino = fill(3);
+    int other = open_to_write();
+    cr_assert_eq(flock(other, LOCK_EX), 0);
+    pid_t child = local_backend_fork(backend);
+    if (child == 0)
+        _exit(flock(file, LOCK_EX));
+    await_reason(WAIT_LOCK);
+    is_blocking = true;
+    write_back_file(local_backend_frontend(backend), ino, block_drops, 0);
+    cr_assert_eq(set_size(ino, 100).error, 0);
+    cr_assert_eq(flock(other, LOCK_UN), 0);
+    await_reason(WAIT_PAGES);
+    kill(child, SIGKILL);
+    cr_assert_eq(waitpid(child, NULL, 0), child);
+    is_blocking = false;
+    cr_expect_eq(flock(other, LOCK_EX), 0);
+    close(other);
     close(file);
 }
 
