@@ -365,6 +365,8 @@ void write_back_first(const struct read_op *op, resume_fn *resume)
 
 static void drop_for_lock(struct frontend *f, const struct job *job)
 {
+    if (pages_doubt_size(f->caches.pages, job->work.key))
+        kernel_holds(&f->inodes, job->work.key);
     drop_for_reply(f, job);
     pages_end_refresh(f->caches.pages, job->work.key, job->change);
 }

@@ -35,6 +35,11 @@ bool kernel_size_may_be_above(const struct kernel_size *k, const struct fs_attr 
            (attr->size < k->likely && !attr_is_older(attr, k->ctime_ns));
 }
 
+bool kernel_size_may_fall(const struct kernel_size *k)
+{
+    return k->truncated_ns != 0 || k->shrunk_slot != 0;
+}
+
 /* ---- doubts ---- */
 
 struct kernel_size kernel_size_inherited(uint64_t excess)

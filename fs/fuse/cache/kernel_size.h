@@ -36,6 +36,9 @@ bool kernel_size_is_below(const struct kernel_size *k, const struct fs_attr *att
 bool kernel_size_may_be_below(const struct kernel_size *k, const struct fs_attr *attr);
 bool kernel_size_is_above(const struct kernel_size *k, const struct fs_attr *attr);
 bool kernel_size_may_be_above(const struct kernel_size *k, const struct fs_attr *attr);
+/* A reply in flight may lower the size, even below `least`. A NOTIFY_STORE that finds the size from
+ * before the truncation does not void that reply. */
+bool kernel_size_may_fall(const struct kernel_size *k);
 
 struct kernel_size kernel_size_inherited(uint64_t excess);
 void kernel_size_on_installed(struct kernel_size *k);

@@ -513,6 +513,16 @@ uint64_t pages_begin_refresh(struct page_table *t, uint64_t ino)
     return f->unseen_change;
 }
 
+bool pages_doubt_size(struct page_table *t, uint64_t ino)
+{
+    LOCK_UNTIL_RETURN(t);
+    struct file *f = find_entry(t, ino);
+    bool may_fall = f && kernel_size_may_fall(&f->size);
+    if (may_fall)
+        kernel_size_limit(&f->size, 0);
+    return may_fall;
+}
+
 void pages_end_refresh(struct page_table *t, uint64_t ino, uint64_t change)
 {
     LOCK_UNTIL_RETURN(t);
@@ -631,7 +641,8 @@ bool pages_on_change(struct page_table *t, const struct fs_change *change, uint6
     if (is_dir)
         old_pages_on_fill(&f->pages);
     uint64_t due_ns = record_change(f, change, now_ns);
-    if (old_pages_exist(&f->pages) || change->attr.size > f->size.least)
+    if (old_pages_exist(&f->pages) || change->attr.size > f->size.least ||
+        kernel_size_may_fall(&f->size))
         f->unseen_change = ++t->changes;
     share_excess(t, f->ino, f->size.excess);
     if (due_ns != 0 && has_pages(f) && (is_open(f) || is_dir))

@@ -128,6 +128,8 @@ bool pages_need_refresh(struct page_table *t, uint64_t ino, uint64_t slot);
  * reply. @change is the result of the first call. */
 uint64_t pages_begin_refresh(struct page_table *t, uint64_t ino);
 void pages_end_refresh(struct page_table *t, uint64_t ino, uint64_t change);
+/* Before the drop of a refresh. True: void the replies in flight, which could lower the size. */
+bool pages_doubt_size(struct page_table *t, uint64_t ino);
 
 /* A change of this host has resulted in @attr. @is_seen: the cached pages have its data, or
  * pages_on_write() was called. Changes of other hosts up to @slot may not have been announced yet.

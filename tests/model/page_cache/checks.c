@@ -118,8 +118,15 @@ static void note_races(struct world *w)
         return;
     bool meets_call = calls > 1 || meets_read_ahead(w);
     bool meets_sweep = is_notifying(&w->sweeper), meets_drop = w->job == IN_BACKGROUND;
-    bool may_be_mapped = scenario->is_writable || w->is_inherited;
+    /* After a truncation, a drop runs only for a writable mapping, or if it had already begun. */
+    bool may_drop = scenario->is_writable || w->is_inherited || w->truncation.excused_calls;
     for (struct thread *t = w->threads; t < w->threads + THREADS; t++) {
+        unsigned self = (unsigned)(t - w->threads);
+        if (t->call == READ_FIRST && (scenario->events & BIT(CHMOD)))
+            w->readers |= (uint8_t)BIT(self);
+        if (t->call == FSTAT && (w->readers & ~BIT(self)))
+            note_race(&w->permissions);
+        t->is_early |= t->call && t->first < w->now && w->threads[!self].is_early;
         t->is_contested |= t->call && meets_call && w->is_inherited;
         t->is_contested |= t->call == FSTAT && meets_sweep;
         t->is_contested |=
@@ -127,7 +134,7 @@ static void note_races(struct world *w)
     }
     if (meets_call)
         note_race(&w->setattr);
-    if (meets_call || meets_sweep || (meets_drop && may_be_mapped) || hides_truncation(w))
+    if (meets_call || meets_sweep || (meets_drop && may_drop) || hides_truncation(w))
         note_race(&w->truncation);
     if (meets_call || meets_sweep || meets_drop)
         note_race(&w->permissions);
@@ -203,8 +210,8 @@ void check_state(struct world *w)
     bool may_stay = w->truncated && !(scenario->is_writable && w->is_written);
     if (!is_right)
         find(w, may_stay ? OLD_MAPPING : FAULT);
-    if (is_right && w->kernel.size == v->size)
+    if (is_right && w->kernel.size == v->size && !w->truncated)
         w->truncation = w->setattr = (struct news){0};
-    if (w->kernel.mode == v->mode)
+    if (w->kernel.mode == v->mode && !w->permissions.excused_calls)
         w->permissions = (struct news){0};
 }

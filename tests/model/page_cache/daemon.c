@@ -235,7 +235,7 @@ static const char *serve_attributes(struct world *w, struct thread *t, const str
     enum pages_request request = t->call <= SEEK_TO_END ? PAGES_FOR_READ : PAGES_FOR_OTHER;
     bool raises = pages_must_raise(table_of(w), attr, false);
     enum pages_verdict verdict = pages_on_reply(table_of(w), attr, request, pid_of(w, t), NOW_NS);
-    t->is_early = verdict == PAGES_REPLY_UNCACHED && w->sweeps > 0;
+    t->is_early |= verdict == PAGES_REPLY_UNCACHED && w->sweeps > 0;
     if (verdict == PAGES_REPLY || verdict == PAGES_REPLY_UNCACHED)
         return reply_after(t, raises ? FOR_SIZE : NO_JOB);
     return reply_after(t, verdict == PAGES_KEEP ? FOR_KEEPING : FOR_REPLY);
@@ -301,6 +301,7 @@ enum action {
     RAISE, /* likewise for RAISED */
     RAISED,
     INVALIDATE,
+    DOUBT_SIZE,
     REFRESHED,
 };
 
@@ -309,7 +310,7 @@ static const enum action jobs[][8] = {
     [FOR_SIZE] = {RAISE, RAISED},
     [FOR_KEEPING] = {EXTEND, EXTENDED, RAISE, RAISED, INVALIDATE},
     [FOR_WRITE] = {DROP_RANGE, EXTEND, EXTENDED, END_WRITE},
-    [FOR_LOCK] = {BEGIN_DROP, EXTEND, END_DROP, RAISE, RAISED, REFRESHED},
+    [FOR_LOCK] = {DOUBT_SIZE, BEGIN_DROP, EXTEND, END_DROP, RAISE, RAISED, REFRESHED},
     [IN_BACKGROUND] = {RAISE_TO_REPORTED, BEGIN_DROP, END_DROP},
 };
 
@@ -365,6 +366,9 @@ static void act(struct world *w)
         break;
     case INVALIDATE:
         w->dropper.voids = true;
+        break;
+    case DOUBT_SIZE:
+        w->dropper.voids = pages_doubt_size(table, INO);
         break;
     case REFRESHED:
         pages_end_refresh(table, INO, t->change);

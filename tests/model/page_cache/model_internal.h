@@ -51,8 +51,7 @@ struct thread {
     uint8_t offset, from, to; /* of a write: the kernel's offset, and the range to drop */
     uint8_t drops;            /* BIT(page) */
     uint8_t page[PAGE_BYTES]; /* the page that a read has found */
-    bool
-        is_early; /* its reply leaves the drop to the kernel, after a takeover or an installation */
+    bool is_early;     /* after an outage, its reply or one that overtook it precedes the drop */
     bool is_contested; /* something else can void that reply */
     bool is_preempted; /* after its reply, throughout a takeover or an installation */
     bool is_opening;   /* REOPEN has finished its path walk */
@@ -96,6 +95,7 @@ struct world {
     uint8_t truncated;   /* the version of a truncation that no later call has asked for; 0: none */
     bool is_written;     /* by another host, since the last truncation */
     bool has_installed;
+    uint8_t readers; /* BIT(thread) of those that have read; only with CHMOD */
     uint8_t findings;
 
     uint8_t table[360];
