@@ -182,34 +182,39 @@ uint64_t next_handle(const struct frontend *f, int flags)
     return first + (kind - first) % HANDLE_KINDS;
 }
 
-/* An empty file has nothing to cache, and may be a new log. */
-static bool may_shrink(const struct frontend *f, const struct fs_attr *attr)
+static unsigned facts_of_flags(int flags)
 {
-    return attr->size == 0 || shrunk_files_has(f->caches.shrunk, attr->ino, clock_now_ns());
+    return ((flags & O_ACCMODE) != O_WRONLY ? OPEN_READS : 0) |
+           ((flags & O_ACCMODE) != O_RDONLY ? OPEN_WRITES : 0) |
+           (flags & O_APPEND ? OPEN_APPENDS : 0) | (flags & O_DIRECT ? OPEN_O_DIRECT : 0) |
+           (flags & OPEN_TO_EXECUTE ? OPEN_EXECUTES : 0);
 }
 
-static bool is_direct(struct frontend *f, const struct fs_attr *attr, pid_t thread, int flags)
+static unsigned facts_of_mount(const struct frontend *f)
 {
-    int mode = flags & O_ACCMODE;
-    if (f->config.is_direct && f->kernel.maps_direct)
-        return !(flags & OPEN_TO_EXECUTE);
-    if (flags & O_APPEND)
-        return true;
-    if (mode != O_WRONLY && !f->kernel.maps_direct)
-        return false;
-    if (mode == O_RDONLY && (flags & OPEN_TO_EXECUTE || !may_shrink(f, attr)))
-        return false;
-    bool may_repeat_offset = f->kernel.guards_uring || (flags & O_DIRECT);
-    return !may_repeat_offset || !uring_is_used_by(&f->uring_guard, thread, clock_now_ns());
+    return (f->config.is_direct ? OPTION_CACHE_NONE : 0) |
+           (f->config.is_parallel ? OPTION_PARALLEL : 0) |
+           (f->kernel.maps_direct ? KERNEL_MAPS_DIRECT : 0) |
+           (f->kernel.can_repeat ? KERNEL_ORDERS_WRITES : 0) |
+           (f->kernel.guards_uring ? KERNEL_LOSES_OFFSET : 0);
 }
 
-/* Only with the mount option: a thread's first shared mapping of the file can deadlock with another
- * thread's parallel write (docs/internals/kernel-cache.md). Only with O_DIRECT, as on ext4. Before
- * Linux 6.9, the kernel does not keep such writes apart from the writeback of mappings.
- * Measured gain: 16 threads overwrite one file 3 to 4 times as fast. */
-static bool writes_in_parallel(const struct frontend *f, int flags)
+static unsigned facts_of_file(const struct frontend *f, const struct fs_attr *attr)
 {
-    return f->config.is_parallel && (flags & O_DIRECT) && f->kernel.can_repeat;
+    if (attr->size == 0)
+        return FILE_IS_EMPTY;
+    return shrunk_files_has(f->caches.shrunk, attr->ino, clock_now_ns()) ? FILE_HAS_SHRUNK : 0;
+}
+
+enum descriptor_mode mode_of_open(fuse_req_t fuse, int flags, unsigned file_facts)
+{
+    struct frontend *f = fuse_req_userdata(fuse);
+    pid_t thread = fuse_req_ctx(fuse)->pid;
+    unsigned facts = facts_of_flags(flags) | facts_of_mount(f) | file_facts;
+    if (descriptor_depends_on(facts, OPENER_USES_URING) &&
+        uring_is_used_by(&f->uring_guard, thread, clock_now_ns()))
+        facts |= OPENER_USES_URING;
+    return descriptor_decide(facts);
 }
 
 uint16_t opener_service(fuse_req_t fuse, int flags)
@@ -232,8 +237,9 @@ struct fuse_file_info open_file(fuse_req_t fuse, const struct fs_attr *attr, int
     struct frontend *f = fuse_req_userdata(fuse);
     struct fuse_file_info file = {.fh = next_handle(f, flags) | (uint64_t)opener
                                                                     << HANDLE_NUMBER_BITS};
-    file.direct_io = is_direct(f, attr, fuse_req_ctx(fuse)->pid, flags);
-    if (file.direct_io && writes_in_parallel(f, flags))
+    enum descriptor_mode mode = mode_of_open(fuse, flags, facts_of_file(f, attr));
+    file.direct_io = mode != DESCRIPTOR_CACHED;
+    if (mode == DESCRIPTOR_PARALLEL)
         device_add_open_flags(OPEN_PARALLEL_DIRECT_WRITES);
     file.keep_cache = pages_on_open(f->caches.pages, attr, flags, !file.direct_io);
     if ((flags & O_ACCMODE) == O_RDWR)

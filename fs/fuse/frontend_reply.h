@@ -3,6 +3,7 @@
 #ifndef FS_FRONTEND_REPLY_H
 #define FS_FRONTEND_REPLY_H
 
+#include "fs/fuse/descriptor.h"
 #include "fs/fuse/frontend_cache.h"
 
 /* Times as 64-bit two's complement: years 1677 to 2262. */
@@ -25,12 +26,10 @@ void reply_nothing(fuse_req_t fuse, uint64_t name_ns);
 void reply_create(struct frontend *f, fuse_req_t fuse, const struct fs_attr *attr, int flags,
                   uint16_t opener);
 
+/* Adds the facts of the request @fuse to @file_facts, and returns descriptor_decide() of them. */
+enum descriptor_mode mode_of_open(fuse_req_t fuse, int flags, unsigned file_facts);
 /* Opens the regular file @attr. The reply must be the next one of this thread. If it fails, call
- * pages_on_release().
- *
- * A descriptor that writes bypasses the page cache, because the kernel splits a cached write at
- * each page that it has not read, and another host's append could fall between the parts. Before
- * Linux 6.6, a direct descriptor cannot be mapped, so O_RDWR is cached there. */
+ * close_file(). */
 struct fuse_file_info open_file(fuse_req_t fuse, const struct fs_attr *attr, int flags,
                                 uint16_t opener);
 /* Undoes open_file(), at a RELEASE or if the reply did not reach the kernel. */

@@ -338,10 +338,9 @@ static void reply_open(const struct read_op *op, const struct fs_attr *attr)
 {
     struct frontend *f = fuse_req_userdata(op->fuse);
     struct fuse_file_info file = {.fh = attr->slot, .keep_cache = !browse_is_stale(op->node)};
-    if (!file.keep_cache && S_ISREG(attr->mode) && !(op->open_flags & OPEN_TO_EXECUTE))
-        file.direct_io =
-            !f->kernel.guards_uring ||
-            !uring_is_used_by(&f->uring_guard, fuse_req_ctx(op->fuse)->pid, clock_now_ns());
+    unsigned place = browse_is_stale(op->node) ? FILE_IN_STALE_VIEW : FILE_IN_SNAPSHOT;
+    if (S_ISREG(attr->mode))
+        file.direct_io = mode_of_open(op->fuse, op->open_flags, place) != DESCRIPTOR_CACHED;
     snapshot_use_note(&f->snapshot_use, file.fh, 1, clock_now_ns());
     if (fuse_reply_open(op->fuse, &file) < 0)
         snapshot_use_note(&f->snapshot_use, file.fh, -1, clock_now_ns());
