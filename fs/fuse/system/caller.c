@@ -308,6 +308,7 @@ struct search {
     int access_mode;
     bool has_ino; /* such a file was found at some position */
     bool has_flock; /* instead of a position, it must have an exclusive flock */
+    bool skips_libuv; /* with the `path` of an io_uring instance */
     bool is_incomplete; /* a descriptor could not be examined */
 };
 
@@ -324,10 +325,25 @@ static bool has_flock(pid_t thread, unsigned long fd, struct search *s)
            locked == s->ino;
 }
 
+static bool link_begins_with(pid_t thread, unsigned long fd, const char *prefix)
+{
+    char file[32], path[PATH_MAX];
+    snprintf(file, sizeof(file), "fd/%lu", fd);
+    return read_link(thread, file, path) && strncmp(path, prefix, strlen(prefix)) == 0;
+}
+
+/* An event loop of libuv creates its epoll instance, a ring for epoll_ctl(), and a pipe for
+ * signals, in this order. For files, it would create a second ring. */
+static bool is_ring_of_libuv(pid_t thread, unsigned long fd)
+{
+    return link_begins_with(thread, fd - 1, "anon_inode:[eventpoll]") &&
+           link_begins_with(thread, fd + 1, "pipe:");
+}
+
 static bool matches(pid_t thread, unsigned long fd, const char *path, struct search *s)
 {
     if (s->path)
-        return strcmp(path, s->path) == 0;
+        return strcmp(path, s->path) == 0 && !(s->skips_libuv && is_ring_of_libuv(thread, fd));
     /* The fdinfo of an io_uring instance waits for a lock that the caller holds. */
     if (s->has_flock)
         return path[0] == '/' && has_flock(thread, fd, s);
@@ -380,9 +396,10 @@ bool caller_lacks_flock(pid_t thread, uint64_t ino)
     return find_descriptor(thread, INT_MAX, &s) < 0 && !s.is_incomplete;
 }
 
-bool caller_has_io_uring(pid_t thread)
+bool caller_has_io_uring(pid_t thread, enum caller_rings rings)
 {
-    return find_descriptor(thread, 256, &(struct search){.path = "anon_inode:[io_uring]"}) >= 0;
+    struct search s = {.path = "anon_inode:[io_uring]", .skips_libuv = rings == RINGS_FOR_FILES};
+    return find_descriptor(thread, 256, &s) >= 0;
 }
 
 bool caller_may_be_at(pid_t thread, uint64_t ino, int flags, uint64_t offset)
@@ -502,13 +519,17 @@ bool caller_examined_path(pid_t thread, char path[CALLER_PATH_SIZE])
     return true;
 }
 
-bool caller_reads_or_writes(pid_t thread)
+enum caller_io caller_io_kind(pid_t thread)
 {
-    static const long calls[] = {SYS_read,  SYS_pread64,  SYS_readv,  SYS_preadv,  SYS_preadv2,
-                                 SYS_write, SYS_pwrite64, SYS_writev, SYS_pwritev, SYS_pwritev2};
+    static const long calls[] = {SYS_read,      SYS_pread64,        SYS_readv,     SYS_preadv,
+                                 SYS_preadv2,   SYS_write,          SYS_pwrite64,  SYS_writev,
+                                 SYS_pwritev,   SYS_pwritev2,       SYS_io_submit, SYS_splice,
+                                 SYS_sendfile,  SYS_copy_file_range};
     struct syscall call = syscall_of(thread);
-    return !call.is_copied &&
-           (call.number == SYS_io_submit || is_among(call.number, calls, ARRAY_COUNT(calls)));
+    if (call.id == 0)
+        return CALLER_IO_UNKNOWN;
+    bool is_ordinary = !call.is_copied && is_among(call.number, calls, ARRAY_COUNT(calls));
+    return is_ordinary ? CALLER_IO_ORDINARY : CALLER_IO_OTHER;
 }
 
 /* Only the kernel stack shows the operation of an io_uring worker. */

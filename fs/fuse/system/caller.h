@@ -65,10 +65,13 @@ bool caller_is_init(pid_t thread);
 /* @thread has died, and the kernel writes its core. False also where nobody can tell. */
 bool caller_dumps_core(pid_t thread);
 
-/* The process of @thread has an io_uring instance among its first 256 descriptors. */
-bool caller_has_io_uring(pid_t thread);
-/* @thread waits in read(), write(), one of their variants, or io_submit(). */
-bool caller_reads_or_writes(pid_t thread);
+/* The process of @thread has an io_uring instance among its first 256 descriptors. RINGS_FOR_FILES
+ * omits those that libuv, and so every Node.js, seems to have created only for epoll. */
+enum caller_rings { RINGS_ALL, RINGS_FOR_FILES };
+bool caller_has_io_uring(pid_t thread, enum caller_rings rings);
+/* CALLER_IO_ORDINARY: @thread waits in a system call that reads or writes without io_uring. */
+enum caller_io { CALLER_IO_UNKNOWN, CALLER_IO_ORDINARY, CALLER_IO_OTHER };
+enum caller_io caller_io_kind(pid_t thread);
 /* The operation in which @thread has sent a SETATTR with a size. */
 enum caller_resize { CALLER_RESIZE_UNKNOWN, CALLER_RESIZE_TRUNCATES, CALLER_RESIZE_WRITES };
 enum caller_resize caller_resize_kind(pid_t thread);

@@ -12,10 +12,19 @@ bool uring_is_used_by(struct uring_guard *g, pid_t thread, uint64_t now_ns)
     uint64_t key = now_ns / NS_PER_S << 33 | (uint64_t)(uint32_t)thread << 1;
     uint64_t known = atomic_load(entry);
     if ((known & ~UINT64_C(1)) != key) {
-        known = key | caller_has_io_uring(thread);
+        known = key | caller_has_io_uring(thread, RINGS_FOR_FILES);
         atomic_store(entry, known);
     }
     return known & 1;
+}
+
+/* The system call exposes a ring that was mistaken for libuv's. If that call is unknown, counting
+ * such rings would fail the ordinary calls of Node.js. */
+static bool may_be_in_uring(pid_t thread)
+{
+    enum caller_io kind = caller_io_kind(thread);
+    return kind != CALLER_IO_ORDINARY &&
+           caller_has_io_uring(thread, kind == CALLER_IO_UNKNOWN ? RINGS_FOR_FILES : RINGS_ALL);
 }
 
 enum uring_verdict uring_check(struct uring_guard *g, const struct direct_io *io)
@@ -24,8 +33,7 @@ enum uring_verdict uring_check(struct uring_guard *g, const struct direct_io *io
     bool is_same_handle = atomic_exchange(&last->handle, io->handle) == io->handle;
     bool is_same_offset = atomic_exchange(&last->offset, io->offset) == io->offset;
     uint64_t missing = atomic_exchange(&last->missing, 0);
-    if (!is_same_handle || !is_same_offset || caller_reads_or_writes(io->thread) ||
-        !caller_has_io_uring(io->thread))
+    if (!is_same_handle || !is_same_offset || !may_be_in_uring(io->thread))
         return URING_PROCEED;
     if (io->is_read && missing == io->size)
         return URING_AT_END;

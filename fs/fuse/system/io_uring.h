@@ -25,7 +25,7 @@ struct uring_guard {
     _Atomic uint64_t threads[URING_THREADS]; /* second << 33 | thread << 1 | has an instance */
 };
 
-/* The process of @thread had an io_uring instance within the last second. */
+/* The process of @thread had an io_uring instance for files within the last second. */
 bool uring_is_used_by(struct uring_guard *g, pid_t thread, uint64_t now_ns);
 
 /* A READ or WRITE on a direct descriptor. */

@@ -8,6 +8,14 @@ READ, WRITE, FTRUNCATE = 22, 23, 55
 AT_POSITION = 2**64 - 1
 
 libc = ctypes.CDLL(None, use_errno=True)
+libc.mmap.restype = ctypes.c_void_p
+
+
+def map_ring(fd, size, offset):
+    """The module mmap would duplicate the descriptor."""
+    address = libc.mmap(None, ctypes.c_size_t(size), mmap.PROT_READ | mmap.PROT_WRITE, mmap.MAP_SHARED, fd,
+                        ctypes.c_long(offset))
+    return memoryview((ctypes.c_char * size).from_address(address)).cast("B")
 
 
 class Ring:
@@ -19,8 +27,8 @@ class Ring:
         self.completions, = struct.unpack_from("I", parameters, 4)
         self.submitted_at, = struct.unpack_from("I", parameters, 44)
         self.taken_at, self.completed_at, _, _, _, self.results_at = struct.unpack_from("6I", parameters, 80)
-        self.words = memoryview(mmap.mmap(self.fd, 4096)).cast("i")
-        self.entry = mmap.mmap(self.fd, 64, offset=0x10000000)
+        self.words = map_ring(self.fd, 4096, 0).cast("i")
+        self.entry = map_ring(self.fd, 64, 0x10000000)
 
     def run(self, opcode, fd, address, size, offset):
         words = self.words

@@ -1,0 +1,67 @@
+"""The mode of a descriptor depends on the program that opens it, and on the kernel (fs/fuse/descriptor.c)."""
+import errno, os, select
+
+from files import PAGE, errno_of, read, write
+from harness import check, test
+from kernels import require_cache_none, system
+from page_cache import cached_pages
+from ring import Ring
+
+
+def libuv_loop():
+    """The descriptors of an event loop of Node.js. Returns its io_uring instance."""
+    for _ in range(20):
+        os.dup(0) # fills the gaps
+    epoll, ring, _ = select.epoll(), Ring(), os.pipe()
+    ring.epoll = epoll
+    return ring
+
+
+def is_direct(path):
+    """Whether a new writable descriptor bypasses the page cache."""
+    fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_EXCL)
+    os.write(fd, bytes(PAGE))
+    pages = cached_pages(fd)
+    os.close(fd)
+    return pages == 0
+
+
+def check_writes_at_position(ring, path):
+    fd = os.open(path, os.O_WRONLY | os.O_CREAT)
+    for word in b"one ", b"two ", b"end":
+        ring.write(fd, word)
+    os.close(fd)
+    check(read(path) == b"one two end", "the file has %r" % read(path))
+
+
+@test(nodes=1)
+def node_js_gets_direct_descriptors_and_a_wrong_guess_loses_nothing(c):
+    require_cache_none()
+    ring = libuv_loop()
+    check(is_direct(c.mnt(1, "new")), "the kernel splits the writes of Node.js")
+    write(c.mnt(1, "new"), b"rewritten", os.O_TRUNC)
+    with open(c.mnt(1, "new"), "rb", 0) as f:
+        check(f.read() and cached_pages(f.fileno()) == 0, "Node.js reads a rewritten file through the page cache")
+    check(errno_of(check_writes_at_position, ring, c.mnt(1, "file")) in (0, errno.EOPNOTSUPP), "an unexpected error")
+
+
+@test(nodes=1)
+def io_uring_works_beside_epoll_and_beside_the_instance_of_libuv(c):
+    loop = libuv_loop()
+    with loop.epoll, select.epoll():
+        check_writes_at_position(Ring(), c.mnt(1, "file"))
+
+
+@test(nodes=1)
+def node_js_can_repeat_an_offset_even_if_its_system_call_is_hidden(c):
+    loop, sink = libuv_loop(), os.memfd_create("sink")
+    write(c.mnt(1, "file"), b"data")
+    for is_hidden in 1, 0:
+        c.stop(1)
+        c.start(1, env=system(c, no_attach=is_hidden))
+        with open(c.mnt(1, "file"), "a+b", 0) as f:
+            f.seek(0)
+            for _ in range(3):
+                check(os.pread(f.fileno(), 8, 0) == b"data", "a wrong read")
+                check(os.sendfile(sink, f.fileno(), 0, 4) == 4, "a short sendfile")
+    loop.epoll.close()
