@@ -2,7 +2,7 @@
  *
  * The kernel may cache names only if FUSE_NOTIFY_INVAL_ENTRY drops a negative dentry, and waits for
  * a lookup in progress. Linux 6.19 to 7.1.3 do neither, and distributions backport both the fault
- * and its fix. The probe uses a FUSE connection of its own, which is attached to no directory. */
+ * and its fix. */
 #ifndef FS_FUSE_SYSTEM_NAME_PROBE_H
 #define FS_FUSE_SYSTEM_NAME_PROBE_H
 
