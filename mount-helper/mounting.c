@@ -24,6 +24,7 @@
 #include "base/linux/mountinfo.h"
 #include "fs/fuse/frontend_init.h"
 #include "fs/fuse/system/name_probe.h"
+#include "fs/fuse/system/uring_probe.h"
 #include "mount-helper/kept_options.h"
 #include "mount-helper/mountpoint.h"
 #include "mount-helper/next_daemon.h"
@@ -251,13 +252,13 @@ static const char *ignored_option(const struct mount_options *o, const msgpack_o
 }
 
 /* Give the daemon the mounted descriptor. 0, or -errno with @error. */
-static int hand_over(const struct mounting *m, int fuse_fd, enum name_probe name_probe, char *error,
-                     size_t error_size)
+static int hand_over(const struct mounting *m, int fuse_fd, enum name_probe name_probe,
+                     enum uring_probe uring_probe, char *error, size_t error_size)
 {
     struct buffer params = {0};
     char options[1024];
     options_print(&m->options, options, sizeof options);
-    pack_map(&params, 10);
+    pack_map(&params, 11);
     pack_key_text(&params, "dir", m->dir);
     pack_key_bool(&params, "read_only", (m->options.flags & MS_RDONLY) != 0);
     pack_key_bool(&params, "keeps_atimes", (m->options.flags & (MS_RDONLY | MS_NOATIME)) != 0);
@@ -268,6 +269,7 @@ static int hand_over(const struct mounting *m, int fuse_fd, enum name_probe name
     pack_key_bool(&params, "parallel", m->options.is_parallel);
     pack_key_text(&params, "options", options);
     pack_key_u64(&params, "name_probe", name_probe);
+    pack_key_u64(&params, "uring_probe", uring_probe);
 
     struct admin_response response;
     int rc = admin_call(m->launch.state_dir, "mount", &params, fuse_fd, HAND_OVER_MS, &response);
@@ -330,13 +332,14 @@ static int mount_on(const struct mounting *m)
     char path[96] = "", error[ADMIN_ERROR_SIZE];
     int fuse_fd;
     enum name_probe name_probe = name_probe_run();
+    enum uring_probe uring_probe = uring_probe_run();
     int status =
         geteuid() == 0 ? mount_by_kernel(m, &fuse_fd) : user_mount(m, contexts_of(m), &fuse_fd);
     if (status != MOUNT_OK)
         return status;
     if (read_ahead_path(m->dir, path, sizeof(path)) == 0)
         write_read_ahead(path, READ_AHEAD_MARK);
-    int rc = hand_over(m, fuse_fd, name_probe, error, sizeof(error));
+    int rc = hand_over(m, fuse_fd, name_probe, uring_probe, error, sizeof(error));
     close(fuse_fd);
     if (rc < 0) {
         (void)take_away(m->dir, true);

@@ -31,6 +31,7 @@ struct mounting {
     bool read_only, keeps_atimes, is_direct, is_buffered, is_parallel;
     uint64_t timeo_ns, fallback_ns;
     enum name_probe name_probe;
+    enum uring_probe uring_probe;
     char options[MOUNT_OPTIONS_SIZE]; /* as text, to mount as now */
 };
 
@@ -53,6 +54,7 @@ static void leave_mount(const struct host *h, const struct mounting *m)
     e->mount.is_direct = m->is_direct;
     e->mount.timeo_ns = m->timeo_ns;
     e->name_probe = m->name_probe;
+    e->uring_probe = m->uring_probe;
     e->is_parallel = m->is_parallel;
     e->layout = m->is_buffered ? TAKEOVER_LAYOUT_BUFFERED : TAKEOVER_LAYOUT;
     e->fallback = (struct takeover_fallback){.after_ns = m->fallback_ns};
@@ -103,6 +105,7 @@ static int start_frontend(struct node *n, const struct mounting *m)
         .lock_policy = &h->mount.lock_policy,
         .service_rules = is_current ? SERVICE_RULES_CURRENT : SERVICE_RULES_OLD,
         .name_probe = m->name_probe,
+        .uring_probe = m->uring_probe,
         .workers = FUSE_WORKERS,
         .kept = h->takeover ? &h->takeover->kept : NULL,
         .held = h->takeover ? h->takeover->held : NULL,
@@ -178,6 +181,7 @@ int mounts_resume(struct node *n, int fd)
                          .is_parallel = e->is_parallel,
                          .fallback_ns = e->fallback.after_ns,
                          .name_probe = e->name_probe,
+                         .uring_probe = e->uring_probe,
                          .timeo_ns = e->mount.timeo_ns};
     memcpy(m.dir, e->mount.dir, sizeof m.dir);
     return start_frontend(n, &m);
@@ -302,6 +306,7 @@ void mounts_on_request(struct node *n, struct admin_request *r, const msgpack_ob
     m->timeo_ns = admin_get_u64(params, "timeo_ns", 0);
     m->fallback_ns = admin_get_u64(params, "fallback_ns", 0);
     m->name_probe = (enum name_probe)admin_get_u64(params, "name_probe", NAME_PROBE_UNKNOWN);
+    m->uring_probe = (enum uring_probe)admin_get_u64(params, "uring_probe", URING_PROBE_UNKNOWN);
     admin_get_text(params, "options", m->options, sizeof m->options, "");
     try_mount(n, m);
 }

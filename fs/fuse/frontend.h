@@ -9,6 +9,7 @@
 #define FS_FRONTEND_H
 
 #include "fs/fuse/system/name_probe.h"
+#include "fs/fuse/system/uring_probe.h"
 #include "fs/fuse/system/service.h"
 #include "fs/lock_policy.h"
 #include "fs/fuse/tables/takeover_mount.h"
@@ -133,6 +134,7 @@ struct frontend_config {
     struct lock_policy *lock_policy; /* for new locks; NULL: each fences its service */
     enum service_rules service_rules;
     enum name_probe name_probe;
+    enum uring_probe uring_probe;
     uint32_t workers;
     struct frontend_backend backend;
 };

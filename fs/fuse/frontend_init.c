@@ -1,6 +1,7 @@
 #include "fs/fuse/frontend_init.h"
 
 #include <string.h>
+#include <sys/utsname.h>
 
 #include <linux/fuse.h>
 
@@ -10,7 +11,6 @@
 #define INIT_CREATE_SUPP_GROUP (UINT64_C(1) << 34)
 #define INIT_OVER_IO_URING     (UINT64_C(1) << 41)
 
-#define MINOR_OF_6_12          41
 #define MINOR_COUNTS_EVICTIONS 42 /* Linux 6.14 */
 
 /* The reply that the kernel received from the first daemon. */
@@ -45,7 +45,9 @@ static void record_features(struct kernel_features *k, const struct fuse_buf *re
     uint64_t offered = in.flags | (in.flags & FUSE_INIT_EXT ? (uint64_t)in.flags2 << 32 : 0);
     k->setxattr_ext = offered & FUSE_SETXATTR_EXT;
     k->maps_direct = offered & INIT_DIRECT_IO_ALLOW_MMAP;
-    k->guards_uring = in.minor > MINOR_OF_6_12;
+    struct utsname system;
+    k->guards_uring =
+        uname(&system) < 0 || uring_probe_needs_guard(k->uring_probe, system.release, in.minor);
     k->can_repeat = offered & INIT_HAS_RESEND;
     /* Version 0.3.0 declined FUSE_SYNCFS, and a takeover must reproduce the first reply. */
     uint64_t allowed = k->is_takeover ? (uint64_t)reply_of(k->kept).flags2 << 32 : UINT64_MAX;

@@ -4,6 +4,7 @@
 #ifndef FS_FRONTEND_INIT_H
 #define FS_FRONTEND_INIT_H
 
+#include "fs/fuse/system/uring_probe.h"
 #include "fs/fuse/tables/takeover_mount.h"
 
 /* Shared mappings of descriptors without page cache, since Linux 6.6: linux/fuse.h of Debian 12 is
@@ -25,6 +26,7 @@ struct iovec;
 /* Constant once the reply is sent. */
 struct kernel_features {
     struct takeover_init *kept; /* NULL: no daemon will follow this one */
+    enum uring_probe uring_probe;
     bool is_takeover;
     _Atomic bool has_reply;
     bool has_same_reply;   /* in all that init_can_continue() compares */

@@ -7,6 +7,7 @@
 #include "fs/fuse/cache/pages.h"
 #include "fs/fuse/cache/shrunk_files.h"
 #include "fs/fuse/system/name_probe.h"
+#include "fs/fuse/system/uring_probe.h"
 #include "fs/fuse/tables/inode_refs.h"
 #include "fs/fuse/tables/takeover_mount.h"
 #include "fs/writebehind/streams.h"
@@ -81,6 +82,8 @@ struct takeover_state {
     bool is_parallel;
     /* As in struct mount. Versions up to 0.14.2 erase this. */
     bool awaits_first_quorum;
+    /* An older daemon may erase or keep this. The kernel stays the same, so both are safe. */
+    enum uring_probe uring_probe;
 };
 static_assert(offsetof(struct takeover_state, is_parallel) % _Alignof(struct takeover_state) == 0,
               "version 0.14.2 would not erase a field in its padding");

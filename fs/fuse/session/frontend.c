@@ -252,6 +252,7 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
     f->config = *config;
     f->kernel.kept = config->kept ? &config->kept->init : NULL;
     f->kernel.is_takeover = config->resumes;
+    f->kernel.uring_probe = config->uring_probe;
     struct utsname system;
     f->kernel.forgets_names =
         uname(&system) == 0 && name_probe_allows_caching(config->name_probe, system.release);

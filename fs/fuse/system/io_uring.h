@@ -1,6 +1,6 @@
 /* fs/fuse/system/io_uring.h: keeps io_uring from returning wrong data on direct descriptors.
  *
- * Recent kernels (seen in Linux 7.2 and 7.3, not in 6.12) do not advance the offset of an io_uring
+ * Kernels from 6.13 on (fs/fuse/system/uring_probe.h) do not advance the offset of an io_uring
  * operation on a FOPEN_DIRECT_IO descriptor. A short read is continued at its original offset, and
  * operations at the file position repeat it, so writes overwrite each other. With O_DIRECT, older
  * kernels do the same.

@@ -2,7 +2,7 @@
 import errno, os, select
 
 from files import PAGE, errno_of, read, write
-from harness import check, test
+from harness import PAXFS, check, run, test
 from kernels import require_cache_none, system
 from page_cache import cached_pages
 from ring import Ring
@@ -65,3 +65,22 @@ def node_js_can_repeat_an_offset_even_if_its_system_call_is_hidden(c):
                 check(os.pread(f.fileno(), 8, 0) == b"data", "a wrong read")
                 check(os.sendfile(sink, f.fileno(), 0, 4) == 4, "a short sendfile")
     loop.epoll.close()
+
+
+@test(nodes=1, up=False)
+def a_backport_of_the_io_uring_fault_is_detected_and_survives_a_restart(c):
+    c.environment = lambda: system(c, as_6_12=1)
+    c.up()
+    ring = Ring()
+    check_writes_at_position(ring, c.mnt(1, "before"))
+    run(PAXFS, "restart", "--state", c.state(1))
+    check_writes_at_position(ring, c.mnt(1, "after"))
+
+
+@test(nodes=1, up=False)
+def a_kernel_without_the_io_uring_fault_gets_no_workaround(c):
+    require_cache_none()
+    c.environment = lambda: system(c, uring_works=1)
+    c.up()
+    Ring()
+    check(is_direct(c.mnt(1, "file")), "a process with an io_uring instance gets a cached descriptor")

@@ -4,6 +4,8 @@
  *                          fixed mapping, and, as on OpenZFS, to the alignment of direct I/O.
  *   PAXFS_TEST_NO_RESEND   FUSE_INIT does not offer FUSE_HAS_RESEND, as before Linux 6.9.
  *   PAXFS_TEST_NO_MMAP     It does not offer FUSE_DIRECT_IO_ALLOW_MMAP, as before Linux 6.6.
+ *   PAXFS_TEST_AS_6_12     uname() and FUSE_INIT report the versions of Linux 6.12.
+ *   PAXFS_TEST_URING_WORKS The probe of io_uring gets a cached descriptor, and so finds no fault.
  *   PAXFS_TEST_NO_ATTACH   /proc/PID/syscall and stack cannot be read, as with Yama at 3.
  *   PAXFS_TEST_NO_MINCORE  mincore() fails, as under a system call filter.
  *   PAXFS_TEST_NAMES       1: FUSE_NOTIFY_INVAL_ENTRY has no effect. 2: it has none while a request
@@ -27,6 +29,7 @@
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
 #include <sys/uio.h>
+#include <sys/utsname.h>
 #include <unistd.h>
 
 #include <linux/fuse.h>
@@ -116,10 +119,22 @@ ssize_t read(int fd, void *buf, size_t nbytes)
         struct fuse_init_in init;
     } *request = buf;
     ssize_t size = is_denied(fd) ? -1 : REAL(read)(fd, buf, nbytes);
-    if (size >= (ssize_t)sizeof *request && hidden && is_fuse_device(fd) &&
-        request->header.opcode == FUSE_INIT)
-        request->init.flags2 &= ~hidden;
+    bool is_older = number_in("PAXFS_TEST_AS_6_12");
+    if (size < (ssize_t)sizeof *request || !(hidden || is_older) || !is_fuse_device(fd) ||
+        request->header.opcode != FUSE_INIT)
+        return size;
+    request->init.flags2 &= ~hidden;
+    if (is_older && request->init.minor > 41)
+        request->init.minor = 41;
     return size;
+}
+
+int uname(struct utsname *name)
+{
+    int rc = REAL(uname)(name);
+    if (number_in("PAXFS_TEST_AS_6_12"))
+        (void)snprintf(name->release, sizeof name->release, "6.12.0");
+    return rc;
 }
 
 static bool ignores_invalidation(int fd)
@@ -135,6 +150,12 @@ ssize_t writev(int fd, const struct iovec *iovec, int count)
         ignores_invalidation(fd)) {
         errno = ENOENT;
         return -1;
+    }
+    if (header && number_in("PAXFS_TEST_URING_WORKS") &&
+        iovec[1].iov_len == sizeof(struct fuse_open_out)) {
+        struct fuse_open_out *opened = iovec[1].iov_base;
+        if (opened->fh == 0 && opened->open_flags == FOPEN_DIRECT_IO)
+            opened->open_flags = 0;
     }
     return REAL(writev)(fd, iovec, count);
 }
