@@ -15,6 +15,7 @@
 #include "fs/synchronous_change.h"
 #include "fs/wait_reason.h"
 
+struct request;
 struct store_reader;
 struct touched;
 
@@ -35,6 +36,13 @@ struct request_stream {
     } role;
     uint64_t handle;  /* the request fails if data of this descriptor was refused; 0: none */
     uint16_t service; /* of the caller of a write that may be buffered */
+};
+
+/* A write that may have RWF_APPEND (fs/fuse/ops/append.h). All zeros for any other request. */
+struct request_append {
+    /* Called when the write becomes synchronous, without a lock. May replace its bytes. */
+    void (*examine)(struct request *r);
+    const _Atomic bool *is_doubted; /* the kernel may have an outdated size of the file */
 };
 
 /* The state of a request in node/writebehind, which alone changes it. */
@@ -74,6 +82,7 @@ struct request {
     bool was_ahead;  /* it was made ahead of the log, and ends before its slot; the node's */
     bool holds_changes; /* a read that keeps write-behind waiting until it has run; the node's */
     struct request_stream stream;
+    struct request_append append;
     struct passing passing;
     struct fetch_wait fetch;
     uint64_t call; /* the kernel's number of the call, which a repeat has too; 0: none */

@@ -28,8 +28,9 @@ static const struct {
      "io_uring can use a wrong offset",
      "give it CAP_SYS_PTRACE, and allow ptrace in its AppArmor or SELinux policy"},
     {"syscall", "read /proc/PID/syscall or mem of this command",
-     "for such processes, a write with RWF_NOAPPEND appends, a failed write can rarely truncate "
-     "its file, and .paxfs and ls -l of the mount's parent directory wait for a quorum",
+     "for such processes, a write with RWF_NOAPPEND appends, one with RWF_APPEND can overwrite "
+     "another host's data, a failed write can rarely truncate its file, and .paxfs and ls -l of "
+     "the mount's parent directory wait for a quorum",
      "it needs the right to attach a debugger: CAP_SYS_PTRACE and kernel.yama.ptrace_scope below "
      "3, or 0 without root"},
     {"stack", "read /proc/PID/stack",

@@ -196,6 +196,7 @@ struct frontend {
     struct replay_state replay;
     struct stream_files stream_files;
     struct uring_guard uring_guard;
+    _Atomic bool doubted_sizes[262139]; /* fs/fuse/ops/append.h; a prime: inodes come in runs */
     struct snapshot_use snapshot_use;
     uint32_t worker_count;
     struct worker workers[];

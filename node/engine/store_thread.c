@@ -107,6 +107,8 @@ static void announce_early(struct store_thread *s)
 {
     for (size_t i = 0; i < s->change_count; i++) {
         const struct fs_change *change = &s->changes[i].change;
+        if (change->kind == FS_DATA && s->callbacks.before_data)
+            s->callbacks.before_data(s->callbacks.context, change);
         if (change->is_shrink || (change->kind == FS_MTIME_SET && S_ISREG(change->attr.mode)))
             s->callbacks.on_change(s->callbacks.context, change);
     }

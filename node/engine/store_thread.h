@@ -49,6 +49,8 @@ struct store_thread_callbacks {
     /* A file's FS_MTIME_SET or truncation also comes before the commit, which may yet fail: no read
      * may find the new state before the frontend knows of it (fs/fuse/cache/pages.h). */
     void (*on_change)(void *context, const struct fs_change *change);
+    /* Each FS_DATA, before its commit. May be NULL. */
+    void (*before_data)(void *context, const struct fs_change *change);
     /* All is told of every slot up to @slot. From the store thread; may be NULL. */
     void (*on_told)(void *context, uint64_t slot);
     /* store_applied() or store_checkpointed() moved. From either thread. */

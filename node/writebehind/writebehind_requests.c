@@ -15,6 +15,7 @@
 #include "base/debug_assert.h"
 #include "base/fault.h"
 #include "base/level.h"
+#include "fs/store/inode.h"
 #include "fs/writebehind/dependencies.h"
 
 /* A change can need the old bytes of its first and its last chunk. After more misses, or after a
@@ -27,6 +28,7 @@ struct step {
         STEP_END,    /* with `error`, or with the outcome in the request */
         STEP_SUBMIT, /* as a synchronous change */
         STEP_FETCH,  /* the chunk in r->fetch, and then start again */
+        STEP_ASK,    /* whether the write appends, and then await its barrier */
     } kind;
     int error;
 };
@@ -204,6 +206,15 @@ static enum claimer_path choose(struct writebehind *w, const struct request *r,
                : writebehind_choose(w, inodes);
 }
 
+/* @write could be an append to an earlier end of its file. */
+static bool needs_examination(struct store *on, const struct request *r,
+                              const struct fs_command *write)
+{
+    struct inode inode;
+    return r->append.examine && atomic_load(r->append.is_doubted) &&
+           (inode_get(on, write->ino, &inode) < 0 || inode.attr.size != write->offset);
+}
+
 /* Fills in @d, unless the buffer cannot begin a change. */
 static enum claimer_path try_write_behind(struct writebehind *w, struct request *r,
                                           const struct fs_command *c, struct dependencies *d)
@@ -216,6 +227,8 @@ static enum claimer_path try_write_behind(struct writebehind *w, struct request 
     *d = dependencies_find(on, on->txn, c, write_buffer_extent(w->buffer).generation);
     enum claimer_path path =
         d->is_claimed && is_in_session(w, r) ? choose(w, r, &d->inodes) : CLAIMER_SYNCHRONOUS;
+    if (path == CLAIMER_WRITE_BEHIND && needs_examination(on, r, c))
+        path = CLAIMER_SYNCHRONOUS;
     if (path != CLAIMER_WRITE_BEHIND) {
         write_buffer_abort(w->buffer);
         return path;
@@ -264,7 +277,15 @@ static struct step begin_synchronous(struct writebehind *w, struct request *r,
     r->passing.barrier = claimer_begin(&w->claimer, &r->passing.synchronous, &d->inodes);
     bool skips_claim = d->is_claim_useless && store_level(w->edges.store) >= LEVEL_NINTH;
     r->passing.dir = skips_claim ? 0 : d->dir;
-    return await_barrier(w, r);
+    return r->append.examine ? (struct step){STEP_ASK, 0} : await_barrier(w, r);
+}
+
+/* Without the lock. This precedes the barrier, so that it normally delays only a FUSE worker. */
+static struct step examine(struct writebehind *w, struct request *r)
+{
+    r->append.examine(r);
+    LOCK_UNTIL_RETURN(w);
+    return r->cancelled ? end_with(-ECANCELED) : await_barrier(w, r);
 }
 
 static void on_synchronous_end(struct request *r, int error, const struct fs_outcome *outcome)
@@ -375,6 +396,8 @@ static void reply(struct writebehind *w, struct request *r, int error)
 
 static void perform_step(struct writebehind *w, struct request *r, struct step step)
 {
+    if (step.kind == STEP_ASK)
+        step = examine(w, r);
     if (step.kind == STEP_SUBMIT) {
         r->passing.intercept = on_submitted_end;
         clients_submit(w->edges.clients, r);

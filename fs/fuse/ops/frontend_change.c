@@ -12,7 +12,6 @@
 #include "base/clock.h"
 #include "base/level.h"
 #include "fs/store/acl.h"
-#include "fs/fuse/system/caller.h"
 #include "fs/fuse/frontend_call.h"
 #include "fs/fuse/frontend_pages.h"
 #include "fs/fuse/frontend_cache.h"
@@ -23,6 +22,7 @@
 #include "fs/fuse/locks/pid_files.h"
 #include "fs/fuse/locks/pid_locks.h"
 #include "fs/fuse/locks/refused_handles.h"
+#include "fs/fuse/ops/append.h"
 #include "fs/fuse/ops/rights.h"
 #include "fs/fuse/ops/rollback.h"
 
@@ -40,6 +40,8 @@ static void answer_change(struct call *c, bool is_awaited, int error,
             fuse_reply_err(c->fuse, outcome->error);
         else
             c->u.change.answer(c, outcome);
+    } else {
+        append_doubt_size(c->frontend, c->u.change.ino);
     }
     call_unref(c);
 }
@@ -211,7 +213,6 @@ static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *
         return;
     if (name_size > 0)
         memcpy(c->name, command->name, name_size);
-    mark_if_unstable(f, command);
     c->op = command->op;
     rights_attach(fuse, command);
     c->request.complete = change_complete;
@@ -242,6 +243,9 @@ static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *
     c->fence.number = c->fence.is_writeback || c->u.change.is_resent ? 0 : c->request.call;
     if (c->u.change.look_again)
         command->flags = O_EXCL;
+    if (c->u.change.pages == CHANGE_WRITES_DIRECT || c->u.change.pages == CHANGE_WRITES_CACHED)
+        append_prepare(c, command);
+    mark_if_unstable(f, command);
     if (request_encode(&c->request, command) < 0) {
         call_discard(c, ENOMEM);
         return;
@@ -457,10 +461,6 @@ static void on_write(fuse_req_t fuse, fuse_ino_t ino, const char *bytes, size_t 
         pages_on_fill(f->caches.pages, ino, fuse_req_ctx(fuse)->pid, clock_now_ns());
     else if (file->lock_owner && reply_if_stuck(fuse, ino, file, offset, size))
         return;
-    /* The descriptor's flags now. Pages written back for a mapping know their place: no append. */
-    if ((file->flags & O_APPEND) && !file->writepage &&
-        !caller_writes_in_place(fuse_req_ctx(fuse)->pid))
-        command.flags |= FS_WRITE_APPEND;
     if (file->writepage && store_level(f->config.store) >= LEVEL_SEVENTH)
         command.flags |= FS_WRITE_MAPPED;
     /* The kernel has cleared suid by a SETATTR of its own; a chmod may have come in between. */

@@ -25,6 +25,7 @@
 #include "fs/fuse/frontend_ops.h"
 #include "fs/fuse/locks/lock_yield.h"
 #include "fs/fuse/locks/pid_locks.h"
+#include "fs/fuse/ops/append.h"
 #include "fs/fuse/ops/rights.h"
 #include "fs/fuse/frontend_pages.h"
 #include "fs/fuse/frontend_pseudo.h"
@@ -453,6 +454,12 @@ bool frontend_stop(struct frontend *f)
 
 /* ---- from the node ---- */
 
+void frontend_before_foreign_data(struct frontend *f, uint64_t ino)
+{
+    if (inode_refs_holds(f->config.inodes, ino))
+        append_doubt_size(f, ino);
+}
+
 void frontend_on_change(struct frontend *f, const struct fs_change *change)
 {
     /* News to our own kernel. The rest it did itself. */
@@ -520,6 +527,8 @@ void frontend_on_installed(struct frontend *f)
         log_event(LOG_WARN, "event=notices_dropped why=no_memory");
         return;
     }
+    for (size_t i = 0; i < count; i++)
+        append_doubt_size(f, inos[i]);
     for (size_t i = 0; i < count; i++)
         if (notify_inode(f->inodes.notify, inos[i]) < 0)
             log_event(LOG_WARN, "event=notice_dropped ino=%lu", inos[i]);

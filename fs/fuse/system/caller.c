@@ -11,8 +11,10 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
+#include <time.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/hash.h"
 #include "base/limits.h"
 #include "base/privileges.h"
@@ -21,6 +23,8 @@
 #define STATUS_SIZE_MAX   4096
 #define SYSCALL_LOOKS_MAX 100
 #define WRITE_IN_PLACE    0x20 /* RWF_NOAPPEND, of Linux 6.9: linux/fs.h of Debian 12 is older */
+#define WRITE_APPENDS     0x10 /* RWF_APPEND */
+#define SLEEP_WAIT_NS     NS_PER_S
 #define LOOKING           CALLER_PRIVILEGES
 
 static uint64_t bit_of(int signal_number)
@@ -178,6 +182,7 @@ struct syscall {
     long number; /* -1: none, or nobody can tell */
     uint64_t arguments[6];
     uint64_t id;    /* of caller_syscall_id() */
+    bool is_running;
     bool is_copied; /* an io_uring worker shows the call of its creator, with the address 0 */
 };
 
@@ -193,7 +198,7 @@ static struct syscall read_syscall(pid_t thread, int looks)
     }
     struct syscall call = {.number = strtol(text, &end, 10)};
     if (end == text)
-        return (struct syscall){.number = -1};
+        return (struct syscall){.number = -1, .is_running = text[0] == 'r'};
     for (size_t i = 0; i < ARRAY_COUNT(call.arguments); i++)
         call.arguments[i] = strtoull(end, &end, 16);
     (void)strtoull(end, &end, 16); /* the stack pointer */
@@ -225,10 +230,27 @@ enum caller_lock caller_lock_kind(pid_t thread)
                                                              : CALLER_LOCK_OF_PROCESS;
 }
 
+/* The flags of pwritev2(). They decide where the data goes, so this waits even for a caller that
+ * was preempted on another CPU. */
+static uint64_t write_flags_of(pid_t thread)
+{
+    uint64_t until_ns = clock_now_ns() + SLEEP_WAIT_NS;
+    struct syscall call = read_syscall(thread, 2);
+    while (call.is_running && clock_now_ns() < until_ns) {
+        nanosleep(&(struct timespec){.tv_nsec = 1000}, NULL);
+        call = read_syscall(thread, 1);
+    }
+    return call.number == SYS_pwritev2 && !call.is_copied ? call.arguments[5] : 0;
+}
+
 bool caller_writes_in_place(pid_t thread)
 {
-    struct syscall call = syscall_of(thread);
-    return call.number == SYS_pwritev2 && (call.arguments[5] & WRITE_IN_PLACE);
+    return write_flags_of(thread) & WRITE_IN_PLACE;
+}
+
+bool caller_appends(pid_t thread)
+{
+    return write_flags_of(thread) & WRITE_APPENDS;
 }
 
 static bool read_link(pid_t thread, const char *file, char path[PATH_MAX])

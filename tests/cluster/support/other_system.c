@@ -7,6 +7,7 @@
  *   PAXFS_TEST_AS_6_12     uname() and FUSE_INIT report the versions of Linux 6.12.
  *   PAXFS_TEST_URING_WORKS The probe of io_uring gets a cached descriptor, and so finds no fault.
  *   PAXFS_TEST_NO_ATTACH   /proc/PID/syscall and stack cannot be read, as with Yama at 3.
+ *   PAXFS_TEST_QUERIES     An existing file, which grows by a byte at each read of those two.
  *   PAXFS_TEST_NO_MINCORE  mincore() fails, as under a system call filter.
  *   PAXFS_TEST_NAMES       1: FUSE_NOTIFY_INVAL_ENTRY has no effect. 2: it has none while a request
  *                          is unread, so it does not wait for that lookup.
@@ -84,14 +85,25 @@ static bool is_fuse_device(int fd)
     return fstat(fd, &st) == 0 && S_ISCHR(st.st_mode) && st.st_rdev == makedev(10, 229);
 }
 
-static bool is_denied(int fd)
+static bool needs_attach(int fd)
 {
     char link[32], path[64] = "";
-    if (!number_in("PAXFS_TEST_NO_ATTACH"))
-        return false;
     (void)snprintf(link, sizeof link, "/proc/self/fd/%d", fd);
-    if (readlink(link, path, sizeof path - 1) < 0 ||
-        (fnmatch("/proc/*/syscall", path, 0) != 0 && fnmatch("/proc/*/stack", path, 0) != 0))
+    return readlink(link, path, sizeof path - 1) > 0 &&
+           (fnmatch("/proc/*/syscall", path, 0) == 0 || fnmatch("/proc/*/stack", path, 0) == 0);
+}
+
+static void count_query(int fd)
+{
+    const char *path = getenv("PAXFS_TEST_QUERIES");
+    int record = path && needs_attach(fd) ? open(path, O_WRONLY | O_APPEND | O_CLOEXEC) : -1;
+    if (record >= 0 && (write(record, "q", 1) != 1 || close(record) < 0))
+        abort();
+}
+
+static bool is_denied(int fd)
+{
+    if (!number_in("PAXFS_TEST_NO_ATTACH") || !needs_attach(fd))
         return false;
     errno = EPERM;
     return true;
@@ -118,6 +130,7 @@ ssize_t read(int fd, void *buf, size_t nbytes)
         struct fuse_in_header header;
         struct fuse_init_in init;
     } *request = buf;
+    count_query(fd);
     ssize_t size = is_denied(fd) ? -1 : REAL(read)(fd, buf, nbytes);
     bool is_older = number_in("PAXFS_TEST_AS_6_12");
     if (size < (ssize_t)sizeof *request || !(hidden || is_older) || !is_fuse_device(fd) ||

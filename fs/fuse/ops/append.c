@@ -1,0 +1,82 @@
+#include "fs/fuse/ops/append.h"
+
+#include <fcntl.h>
+#include <stdlib.h>
+
+#include "base/assert.h"
+#include "fs/fuse/system/caller.h"
+
+/* A collision only costs queries. */
+static _Atomic bool *doubt_of(struct frontend *f, uint64_t ino)
+{
+    return &f->doubted_sizes[ino % ARRAY_COUNT(f->doubted_sizes)];
+}
+
+void append_doubt_size(struct frontend *f, uint64_t ino)
+{
+    atomic_store(doubt_of(f, ino), true);
+}
+
+static int read_attr(const struct frontend *f, uint64_t ino, struct fs_attr *attr)
+{
+    struct store_reader *reader;
+    struct look view;
+    bool is_empty = write_buffer_is_empty(f->config.layer); /* first, as in look_begin() */
+    int rc = store_look(f->config.store, &reader);
+    if (rc < 0)
+        return rc;
+    rc = look_from(&view, reader, is_empty ? NULL : f->config.layer);
+    if (rc == 0) {
+        rc = store_getattr(view.both, ino, attr);
+        look_from_end(&view);
+    }
+    store_look_end(reader);
+    return rc;
+}
+
+/* The doubt is recorded before the commit, so it is read after the store. */
+static bool may_be_at_cached_size(const struct call *c)
+{
+    struct fs_attr attr;
+    return read_attr(c->frontend, c->u.change.ino, &attr) != 0 || attr.size == c->u.change.offset ||
+           atomic_load(c->request.append.is_doubted);
+}
+
+/* A call is cancelled before an early reply, so a wrong result after that reply has no effect. */
+static void examine(struct request *r)
+{
+    const struct call *c = container_of(r, struct call, request);
+    if (!may_be_at_cached_size(c) || !caller_appends(c->caller))
+        return;
+    struct fs_command write;
+    uint8_t *bytes = r->bytes;
+    int rc = fs_command_decode(bytes, r->size, &write);
+    ASSERT(rc == 0);
+    write.flags |= FS_WRITE_APPEND;
+    rc = request_encode(r, &write);
+    ASSERT(rc == 0); /* the write would overwrite data otherwise */
+    free(bytes);
+}
+
+static bool is_inherited(struct frontend *f, uint64_t ino)
+{
+    return f->config.resumes &&
+           (!atomic_load(&f->caches.may_grant) || inode_refs_is_supposed(f->config.inodes, ino));
+}
+
+void append_prepare(struct call *c, struct fs_command *write)
+{
+    struct frontend *f = c->frontend;
+    if (c->u.change.open_flags & O_APPEND) {
+        write->flags |= caller_writes_in_place(c->caller) ? 0 : FS_WRITE_APPEND;
+        return;
+    }
+    if (is_inherited(f, write->ino))
+        append_doubt_size(f, write->ino);
+    /* An examined write can use write-behind despite the doubt. A stream is buffered only at the
+     * end of its file. */
+    if (atomic_load(doubt_of(f, write->ino)) && c->request.stream.role == STREAM_NONE)
+        write->flags |= caller_appends(c->caller) ? FS_WRITE_APPEND : 0;
+    else
+        c->request.append = (struct request_append){examine, doubt_of(f, write->ino)};
+}
