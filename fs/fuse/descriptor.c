@@ -30,6 +30,10 @@ static const struct rule {
     {DESCRIPTOR_DIRECT, .with = FILE_IS_EMPTY},
     /* The file is likely to shrink again, and a cached read could then return zeros. */
     {DESCRIPTOR_DIRECT, .with = FILE_HAS_SHRUNK},
+    /* A shell reads byte by byte, or passes the descriptor to a program that may use io_uring. */
+    {DESCRIPTOR_CACHED, .with = FILE_IS_LOG | OPENER_IS_SHELL},
+    /* A shipper keeps its descriptor through logrotate's `copytruncate`. */
+    {DESCRIPTOR_DIRECT, .with = FILE_IS_LOG},
     /* Most files are written once. */
     {DESCRIPTOR_CACHED, .with = 0},
 };

@@ -23,8 +23,10 @@ enum descriptor_fact {
     FILE_IN_STALE_VIEW = 1 << 11,
     FILE_IS_EMPTY = 1 << 12,
     FILE_HAS_SHRUNK = 1 << 13,
-    OPENER_USES_URING = 1 << 14,
-    DESCRIPTOR_ALL_FACTS = (1 << 15) - 1,
+    FILE_IS_LOG = 1 << 14,
+    OPENER_USES_URING = 1 << 15,
+    OPENER_IS_SHELL = 1 << 16,
+    DESCRIPTOR_ALL_FACTS = (1 << 17) - 1,
 };
 
 enum descriptor_mode {

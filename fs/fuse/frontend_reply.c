@@ -10,6 +10,7 @@
 #include "base/clock.h"
 #include "base/limits.h"
 #include "fs/fuse/frontend_device.h"
+#include "fs/fuse/system/caller.h"
 #include "fs/fuse/system/service.h"
 
 /* The size that stdio and others take for their buffers: large, for fewer requests, but below
@@ -203,7 +204,10 @@ static unsigned facts_of_file(const struct frontend *f, const struct fs_attr *at
 {
     if (attr->size == 0)
         return FILE_IS_EMPTY;
-    return shrunk_files_has(f->caches.shrunk, attr->ino, clock_now_ns()) ? FILE_HAS_SHRUNK : 0;
+    uint64_t now_ns = clock_now_ns();
+    if (!shrunk_files_has(f->caches.shrunk, attr->ino, now_ns))
+        return 0;
+    return shrunk_files_is_log(f->caches.shrunk, attr->ino, now_ns) ? FILE_IS_LOG : FILE_HAS_SHRUNK;
 }
 
 enum descriptor_mode mode_of_open(fuse_req_t fuse, int flags, unsigned file_facts)
@@ -211,6 +215,8 @@ enum descriptor_mode mode_of_open(fuse_req_t fuse, int flags, unsigned file_fact
     struct frontend *f = fuse_req_userdata(fuse);
     pid_t thread = fuse_req_ctx(fuse)->pid;
     unsigned facts = facts_of_flags(flags) | facts_of_mount(f) | file_facts;
+    if (descriptor_depends_on(facts, OPENER_IS_SHELL) && caller_is_shell(thread))
+        facts |= OPENER_IS_SHELL;
     if (descriptor_depends_on(facts, OPENER_USES_URING) &&
         uring_is_used_by(&f->uring_guard, thread, clock_now_ns()))
         facts |= OPENER_USES_URING;

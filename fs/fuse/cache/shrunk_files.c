@@ -53,12 +53,23 @@ void shrunk_files_add_log(struct shrunk_files *t, uint64_t ino, uint64_t now_ns)
     add(t, ino, now_ns, SHRUNK_FILES_HOURS - SHRUNK_FILES_LOG_HOURS);
 }
 
-bool shrunk_files_has(const struct shrunk_files *t, uint64_t ino, uint64_t now_ns)
+static int age_of_file(const struct shrunk_files *t, uint64_t ino, uint64_t now_ns)
 {
+    int age = INT16_MAX;
     for (int way = 0; way < SHRUNK_FILES_WAYS; way++) {
         uint64_t entry = atomic_load(&t->entries[set_of(ino)][way]);
-        if (entry >> HOUR_BITS == ino && age_of(entry, now_ns) <= SHRUNK_FILES_HOURS)
-            return true;
+        if (entry >> HOUR_BITS == ino && age_of(entry, now_ns) < age)
+            age = age_of(entry, now_ns);
     }
-    return false;
+    return age;
+}
+
+bool shrunk_files_has(const struct shrunk_files *t, uint64_t ino, uint64_t now_ns)
+{
+    return age_of_file(t, ino, now_ns) <= SHRUNK_FILES_HOURS;
+}
+
+bool shrunk_files_is_log(const struct shrunk_files *t, uint64_t ino, uint64_t now_ns)
+{
+    return age_of_file(t, ino, now_ns) >= SHRUNK_FILES_HOURS - SHRUNK_FILES_LOG_HOURS;
 }

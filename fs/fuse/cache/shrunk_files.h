@@ -32,5 +32,7 @@ void shrunk_files_add(struct shrunk_files *t, uint64_t ino, uint64_t now_ns);
  * which would outlast it. */
 void shrunk_files_add_log(struct shrunk_files *t, uint64_t ino, uint64_t now_ns);
 bool shrunk_files_has(const struct shrunk_files *t, uint64_t ino, uint64_t now_ns);
+/* The mark of @ino is that of an append, or that of a truncation in its last two hours. */
+bool shrunk_files_is_log(const struct shrunk_files *t, uint64_t ino, uint64_t now_ns);
 
 #endif

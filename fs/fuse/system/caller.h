@@ -64,6 +64,9 @@ uint64_t caller_syscall_id(pid_t thread);
 /* @thread is systemd's process 1 or one of its generators: they run in the cgroup /init.scope. */
 bool caller_is_init(pid_t thread);
 
+/* @thread is known to run a shell. */
+bool caller_is_shell(pid_t thread);
+
 /* @thread has died, and the kernel writes its core. False also where nobody can tell. */
 bool caller_dumps_core(pid_t thread);
 

@@ -1,5 +1,5 @@
 """The mode of a descriptor depends on the program that opens it, and on the kernel (fs/fuse/descriptor.c)."""
-import errno, os, select
+import errno, os, select, sys
 
 from files import PAGE, errno_of, read, write
 from harness import PAXFS, check, run, test
@@ -84,3 +84,26 @@ def a_kernel_without_the_io_uring_fault_gets_no_workaround(c):
     c.up()
     Ring()
     check(is_direct(c.mnt(1, "file")), "a process with an io_uring instance gets a cached descriptor")
+
+
+def redirect(c, shell, path, statement):
+    """Runs a Python @statement from a script of @shell, with the input @path. Returns its output."""
+    script = os.path.join(c.dir, "script")
+    write(script, b'#!%s\n"$1" -Bc "$2" <"$3"\n' % shell.encode(), os.O_TRUNC, 0o755)
+    return run(script, sys.executable, "import os, page_cache, ring; " + statement, path,
+               env=dict(os.environ, PYTHONPATH=":".join(sys.path))).output
+
+
+@test(nodes=1)
+def a_shell_opens_a_log_as_cached_but_not_a_rewritten_file(c):
+    require_cache_none()
+    Ring()
+    count_pages = "os.read(0, 1); print(page_cache.cached_pages(0))"
+    for shell in "/bin/sh", "/bin/bash":
+        log = c.mnt(1, os.path.basename(shell))
+        write(log, b"0123456789", os.O_APPEND)
+        check(redirect(c, shell, log, count_pages) == "1\n", "each read of %s is a request" % shell)
+        output = redirect(c, shell, log, "r = ring.Ring(); print(r.read(0, 4) + r.read(0, 4))")
+        check(output == "b'01234567'\n", "io_uring reads " + output)
+        write(log, b"new", os.O_APPEND | os.O_TRUNC)
+        check(redirect(c, shell, log, count_pages) == "0\n", "%s caches a rewritten file" % shell)

@@ -16,7 +16,8 @@ static bool should_be_direct(unsigned facts)
     if (facts & FILE_IN_STALE_VIEW)
         return !loses_offset;
     bool is_forced = facts & OPEN_APPENDS || has_all(facts, OPTION_CACHE_NONE | KERNEL_MAPS_DIRECT);
-    bool is_useful = facts & (OPEN_WRITES | FILE_IS_EMPTY | FILE_HAS_SHRUNK);
+    bool may_be_shipped = facts & FILE_IS_LOG && !(facts & OPENER_IS_SHELL);
+    bool is_useful = may_be_shipped || facts & (OPEN_WRITES | FILE_IS_EMPTY | FILE_HAS_SHRUNK);
     bool breaks_mmap = facts & OPEN_READS && !(facts & KERNEL_MAPS_DIRECT);
     bool breaks_uring = loses_offset || has_all(facts, OPENER_USES_URING | OPEN_O_DIRECT);
     return is_forced || (is_useful && !breaks_mmap && !breaks_uring);
@@ -41,7 +42,8 @@ Test(descriptor, every_combination_of_facts_has_its_documented_mode)
 Test(descriptor, the_opener_never_matters_for_a_descriptor_that_is_cached_anyway)
 {
     for (unsigned facts = 0; facts <= DESCRIPTOR_ALL_FACTS; facts++) {
-        bool matters = descriptor_depends_on(facts, OPENER_USES_URING);
+        bool matters = descriptor_depends_on(facts, OPENER_USES_URING) ||
+                       descriptor_depends_on(facts, OPENER_IS_SHELL);
         if (matters && descriptor_decide(facts) == DESCRIPTOR_CACHED)
             cr_assert_fail("facts %#x", facts);
     }
