@@ -5,6 +5,7 @@
 #include "base/level.h"
 #include "fs/apply/apply.h"
 #include "fs/apply/apply_quota.h"
+#include "fs/mark.h"
 #include "fs/store/cache/cache_writes.h"
 #include "fs/store/chunk.h"
 #include "fs/store/records/prefetch.h"
@@ -42,6 +43,12 @@ static int check_room(struct apply *a, const struct inode *inode, uint64_t offse
     uint64_t growth;
     int rc = chunk_growth(a->s, inode->data, offset, size, &growth);
     return rc ? rc : space_check(&a->s->meta, growth);
+}
+
+static void mark(const struct apply *a, struct inode *inode, enum mark_kind kind)
+{
+    if (a->s->membership.level >= LEVEL_MARKS)
+        inode->attr.mark = mark_renew(inode->attr.mark, kind, a->time_ns);
 }
 
 /* The number of bytes that a write at @offset stores. */
@@ -83,6 +90,8 @@ int apply_write(struct apply *a)
             return rc;
         if (offset + size > inode.attr.size)
             inode.attr.size = offset + size;
+        if (a->c->flags & FS_WRITE_APPEND)
+            mark(a, &inode, MARK_LOG);
         rc = apply_put_modified(a, &inode);
         apply_emit_data(a, &inode.attr, offset, size);
     }
@@ -156,6 +165,8 @@ int apply_size(struct apply *a, struct inode *inode, uint64_t size, uint64_t gro
     if (rc)
         return rc;
     inode->attr.size = size;
+    if (size < old)
+        mark(a, inode, MARK_SHRUNK);
     apply_emit_data(a, &inode->attr, size < old ? size : old,
                     size < old ? old - size : size - old);
     return 0;

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/fuse.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
 
@@ -200,14 +201,22 @@ static unsigned facts_of_mount(const struct frontend *f)
            (f->kernel.guards_uring ? KERNEL_LOSES_OFFSET : 0);
 }
 
+static unsigned facts_of_table(const struct shrunk_files *t, uint64_t ino)
+{
+    uint64_t now_ns = clock_now_ns();
+    if (!shrunk_files_has(t, ino, now_ns))
+        return 0;
+    return shrunk_files_is_log(t, ino, now_ns) ? FILE_IS_LOG : FILE_HAS_SHRUNK;
+}
+
 static unsigned facts_of_file(const struct frontend *f, const struct fs_attr *attr)
 {
-    if (attr->size == 0)
-        return FILE_IS_EMPTY;
-    uint64_t now_ns = clock_now_ns();
-    if (!shrunk_files_has(f->caches.shrunk, attr->ino, now_ns))
-        return 0;
-    return shrunk_files_is_log(f->caches.shrunk, attr->ino, now_ns) ? FILE_IS_LOG : FILE_HAS_SHRUNK;
+    /* The store's time stops while the cluster is idle, and this host's clock may be behind. */
+    uint64_t store_ns = store_time_ns(f->config.store), wall_ns = clock_wall_ns();
+    enum mark_kind mark = mark_kind_at(attr->mark, MAX(store_ns, wall_ns));
+    return (attr->size == 0 ? FILE_IS_EMPTY : 0) | (mark == MARK_LOG ? FILE_IS_LOG : 0) |
+           (mark == MARK_SHRUNK ? FILE_HAS_SHRUNK : 0) |
+           facts_of_table(f->caches.shrunk, attr->ino);
 }
 
 enum descriptor_mode mode_of_open(fuse_req_t fuse, int flags, unsigned file_facts)

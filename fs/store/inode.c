@@ -15,8 +15,9 @@ enum {
     INODE_VERSION = 1,
     CLAIMED_VERSION = 2, /* `claim` follows */
     QUOTA_VERSION = 3,   /* `claim`, which may be 0, and `quota` follow */
+    MARKED_VERSION = 4,  /* both, which may be 0, and the mark follow */
     INODE_SIZE = 1 + 7 * 4 + 11 * 8,
-    INODE_SIZE_MAX = INODE_SIZE + 2 * 8,
+    INODE_SIZE_MAX = INODE_SIZE + 2 * 8 + 4,
     CACHE_SIZE = 1024, /* a power of two */
 };
 
@@ -66,8 +67,11 @@ int inode_cache_load(struct store *s)
 static size_t inode_encode(const struct inode *i, uint8_t bytes[INODE_SIZE_MAX])
 {
     struct writer w = writer_of(bytes, INODE_SIZE_MAX);
-    uint8_t version = i->claim ? CLAIMED_VERSION : INODE_VERSION;
-    write_u8(&w, i->quota ? QUOTA_VERSION : version);
+    uint8_t version = i->attr.mark ? MARKED_VERSION
+                      : i->quota   ? QUOTA_VERSION
+                      : i->claim   ? CLAIMED_VERSION
+                                   : INODE_VERSION;
+    write_u8(&w, version);
     write_u32(&w, i->attr.mode);
     write_u32(&w, i->attr.nlink);
     write_u32(&w, i->attr.uid);
@@ -87,10 +91,12 @@ static size_t inode_encode(const struct inode *i, uint8_t bytes[INODE_SIZE_MAX])
     write_u64(&w, i->author);
     write_u64(&w, i->attr.ino);
     ASSERT(w.size == INODE_SIZE);
-    if (i->claim || i->quota)
+    if (version >= CLAIMED_VERSION)
         write_u64(&w, i->claim);
-    if (i->quota)
+    if (version >= QUOTA_VERSION)
         write_u64(&w, i->quota);
+    if (version >= MARKED_VERSION)
+        write_u32(&w, i->attr.mark);
     ASSERT(!w.failed);
     return w.size;
 }
@@ -99,7 +105,7 @@ static int inode_decode(MDB_val value, uint64_t ino, struct inode *i)
 {
     struct cursor c = cursor_of(value.mv_data, value.mv_size);
     uint8_t version = cursor_u8(&c);
-    if (version < INODE_VERSION || version > QUOTA_VERSION)
+    if (version < INODE_VERSION || version > MARKED_VERSION)
         return -EBADMSG;
     i->attr.mode = cursor_u32(&c);
     i->attr.nlink = cursor_u32(&c);
@@ -121,6 +127,7 @@ static int inode_decode(MDB_val value, uint64_t ino, struct inode *i)
     i->attr.ino = cursor_u64(&c);
     i->claim = version >= CLAIMED_VERSION ? cursor_u64(&c) : 0;
     i->quota = version >= QUOTA_VERSION ? cursor_u64(&c) : 0;
+    i->attr.mark = version >= MARKED_VERSION ? cursor_u32(&c) : 0;
     return cursor_done(&c) && i->attr.ino == ino ? 0 : -EBADMSG;
 }
 

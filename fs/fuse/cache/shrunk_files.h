@@ -7,6 +7,8 @@
  * to shrink again, so its later descriptors bypass the page cache. So is a log, whose readers keep
  * their descriptors through logrotate's `copytruncate`.
  *
+ * The table is needed for the changes below LEVEL_MARKS, which leave no mark in the inode.
+ *
  * The table has no pointers and no lock, and zeroed memory is an empty table, so it can be part of
  * the takeover state. Any thread. */
 #ifndef FS_FUSE_CACHE_SHRUNK_FILES_H
@@ -16,11 +18,13 @@
 #include <stdbool.h>
 #include <stdint.h>
 
+#include "fs/mark.h"
+
 enum {
     SHRUNK_FILES_SETS = 8192,
-    SHRUNK_FILES_WAYS = 8,       /* a full set forgets the file that shrank longest ago */
-    SHRUNK_FILES_HOURS = 8 * 24, /* outlasts the interval of a weekly job */
-    SHRUNK_FILES_LOG_HOURS = 1,  /* after the hour of the last append */
+    SHRUNK_FILES_WAYS = 8, /* a full set forgets the file that shrank longest ago */
+    SHRUNK_FILES_HOURS = MARK_SHRUNK_HOURS,
+    SHRUNK_FILES_LOG_HOURS = MARK_LOG_HOURS,
 };
 
 struct shrunk_files {

@@ -46,6 +46,26 @@ def only_a_log_or_a_file_that_has_shrunk_bypasses_the_page_cache_also_after_a_re
     check_all()
 
 
+@test(up=False)
+def stored_marks_reach_a_rebooted_host_and_a_new_light_member(c):
+    need_direct_mappings()
+    os.environ["PAXFS_UNFINISHED"] = "1"
+    c.up()
+    wait_until(lambda: c.status(1)["membership"]["level"] >= 15, 20, "feature level 15")
+    for top in c.mnt(1), c.claim(1, "claimed"):
+        run("sh", "-ec", "for f in once log status; do echo first >$f; done; echo more >>log; echo new >status", cwd=top)
+    run(PAXFS, "snapshot", "create", "marked", "--state", c.state(1))
+    os.chmod(c.mnt(2, "claimed", "log"), 0o600)
+    c.stop(2)
+    run(PAXFS, "fsck", c.state(2))
+    c.start(2)
+    light_member.add(c)
+    for k in 2, light_member.LIGHT:
+        for top in c.mnt(k), c.mnt(k, "claimed"):
+            direct = {name for name in ("once", "log", "status") if not is_cached(os.path.join(top, name))}
+            check(direct == {"log", "status"}, "not cached in %s: %s" % (top, direct))
+
+
 @test(nodes=1)
 def a_rewritten_file_can_be_mapped_sent_and_executed(c):
     need_direct_mappings()
