@@ -102,6 +102,9 @@ def a_bad_archive_prefix_or_disk_is_refused_and_changes_nothing(machine):
     check(not machine.run("find /opt/p -type f").output, "files remain")
     check_nothing_left(machine)
 
+    machine.run("export PATH=$PATH:/root/archive/files/sbin && paxfs init && paxfs mount /srv/shared")
+    refused(machine, "archive/install --prefix /srv/shared/programs", "missing at boot")
+
 
 @test(needs=package, limit=600)
 def the_archive_and_the_package_refuse_each_other_and_their_advice_works(package):
@@ -159,6 +162,7 @@ def a_host_with_only_busybox_installs_upgrades_and_starts_as_advised(machine):
            "grep kept /srv/shared/file")
     inside("paxfs-uninstall --purge; test -e /var/lib/paxfs/config -a ! -e /opt/paxfs -a ! -s /etc/fstab")
     wait_until(lambda: machine.run("pgrep paxfs", expect=None).code, 10, "the daemon ends")
+    inside("mkdir -p /opt/paxfs/state/empty; paxfs-*/install; /opt/paxfs/sbin/paxfs-uninstall; rmdir /opt/paxfs/state/empty")
 
 
 # Answers each query for an IPv4 address with 10.0.0.1.
