@@ -15,6 +15,7 @@
 #include "fs/synchronous_change.h"
 #include "fs/wait_reason.h"
 
+struct doubted_sizes;
 struct request;
 struct store_reader;
 struct touched;
@@ -42,7 +43,7 @@ struct request_stream {
 struct request_append {
     /* Called when the write becomes synchronous, without a lock. May replace its bytes. */
     void (*examine)(struct request *r);
-    const _Atomic bool *is_doubted; /* the kernel may have an outdated size of the file */
+    const struct doubted_sizes *doubted;
 };
 
 /* The state of a request in node/writebehind, which alone changes it. */

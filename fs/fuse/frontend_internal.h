@@ -8,6 +8,7 @@
 #include <pthread.h>
 #include <stdatomic.h>
 
+#include "fs/doubted_sizes.h"
 #include "fs/fuse/cache/lookups.h"
 #include "fs/fuse/cache/pages.h"
 #include "fs/fuse/cache/renamed_dirs.h"
@@ -196,7 +197,7 @@ struct frontend {
     struct replay_state replay;
     struct stream_files stream_files;
     struct uring_guard uring_guard;
-    _Atomic bool doubted_sizes[262139]; /* fs/fuse/ops/append.h; a prime: inodes come in runs */
+    struct doubted_sizes doubted_sizes; /* for fs/fuse/ops/append.h */
     struct snapshot_use snapshot_use;
     uint32_t worker_count;
     struct worker workers[];

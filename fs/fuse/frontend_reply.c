@@ -227,7 +227,7 @@ enum descriptor_mode mode_of_open(fuse_req_t fuse, int flags, unsigned file_fact
     if (descriptor_depends_on(facts, OPENER_IS_SHELL) && caller_is_shell(thread))
         facts |= OPENER_IS_SHELL;
     if (descriptor_depends_on(facts, OPENER_USES_URING) &&
-        uring_is_used_by(&f->uring_guard, thread, clock_now_ns()))
+        uring_is_used_by(&f->uring_guard, thread, flags, clock_now_ns()))
         facts |= OPENER_USES_URING;
     return descriptor_decide(facts);
 }

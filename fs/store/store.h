@@ -298,6 +298,7 @@ int64_t store_listxattr(struct store_reader *r, uint64_t ino, char *list, size_t
 int64_t store_seek(struct store_reader *r, uint64_t ino, uint64_t offset, int whence);
 
 struct store_usage {
+    uint64_t next_ino; /* above all inode numbers, including those reserved for write-behind */
     uint64_t inodes, bytes;         /* in the state: the same on every replica */
     uint64_t disk_total, disk_free; /* of this host's state directory */
     uint64_t orphans;

@@ -15,6 +15,7 @@
 #include "base/debug_assert.h"
 #include "base/fault.h"
 #include "base/level.h"
+#include "fs/doubted_sizes.h"
 #include "fs/store/inode.h"
 #include "fs/writebehind/dependencies.h"
 
@@ -211,7 +212,7 @@ static bool needs_examination(struct store *on, const struct request *r,
                               const struct fs_command *write)
 {
     struct inode inode;
-    return r->append.examine && atomic_load(r->append.is_doubted) &&
+    return r->append.examine && doubted_sizes_has(r->append.doubted, write->ino) &&
            (inode_get(on, write->ino, &inode) < 0 || inode.attr.size != write->offset);
 }
 

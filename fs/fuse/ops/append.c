@@ -6,15 +6,15 @@
 #include "base/assert.h"
 #include "fs/fuse/system/caller.h"
 
-/* A collision only costs queries. */
-static _Atomic bool *doubt_of(struct frontend *f, uint64_t ino)
+void append_on_installed(struct frontend *f)
 {
-    return &f->doubted_sizes[ino % ARRAY_COUNT(f->doubted_sizes)];
-}
-
-void append_doubt_size(struct frontend *f, uint64_t ino)
-{
-    atomic_store(doubt_of(f, ino), true);
+    struct store_reader *reader;
+    struct store_usage usage = {.next_ino = UINT64_MAX};
+    if (store_look(f->config.store, &reader) == 0) {
+        (void)store_usage(reader, &usage);
+        store_look_end(reader);
+    }
+    doubted_sizes_set_limit(&f->doubted_sizes, usage.next_ino);
 }
 
 static int read_attr(const struct frontend *f, uint64_t ino, struct fs_attr *attr)
@@ -39,14 +39,14 @@ static bool may_be_at_cached_size(const struct call *c)
 {
     struct fs_attr attr;
     return read_attr(c->frontend, c->u.change.ino, &attr) != 0 || attr.size == c->u.change.offset ||
-           atomic_load(c->request.append.is_doubted);
+           doubted_sizes_has(&c->frontend->doubted_sizes, c->u.change.ino);
 }
 
 /* A call is cancelled before an early reply, so a wrong result after that reply has no effect. */
 static void examine(struct request *r)
 {
     const struct call *c = container_of(r, struct call, request);
-    if (!may_be_at_cached_size(c) || !caller_appends(c->caller))
+    if (!may_be_at_cached_size(c) || !caller_appends(c->caller, &c->is_claimable))
         return;
     struct fs_command write;
     uint8_t *bytes = r->bytes;
@@ -72,11 +72,11 @@ void append_prepare(struct call *c, struct fs_command *write)
         return;
     }
     if (is_inherited(f, write->ino))
-        append_doubt_size(f, write->ino);
+        doubted_sizes_add(&f->doubted_sizes, write->ino);
     /* An examined write can use write-behind despite the doubt. A stream is buffered only at the
      * end of its file. */
-    if (atomic_load(doubt_of(f, write->ino)) && c->request.stream.role == STREAM_NONE)
-        write->flags |= caller_appends(c->caller) ? FS_WRITE_APPEND : 0;
+    if (doubted_sizes_has(&f->doubted_sizes, write->ino) && c->request.stream.role == STREAM_NONE)
+        write->flags |= caller_appends(c->caller, NULL) ? FS_WRITE_APPEND : 0;
     else
-        c->request.append = (struct request_append){examine, doubt_of(f, write->ino)};
+        c->request.append = (struct request_append){examine, &f->doubted_sizes};
 }

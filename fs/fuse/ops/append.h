@@ -19,7 +19,7 @@
 /* Sets FS_WRITE_APPEND in @write, or lets the node have it set later. Call it before @write is
  * encoded for @c. Worker threads. */
 void append_prepare(struct call *c, struct fs_command *write);
-/* From now on, the kernel may have an outdated size of @ino. Any thread. */
-void append_doubt_size(struct frontend *f, uint64_t ino);
+/* Doubts the sizes of all existing files, but not those of later ones. Any thread. */
+void append_on_installed(struct frontend *f);
 
 #endif

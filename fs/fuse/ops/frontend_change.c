@@ -41,7 +41,7 @@ static void answer_change(struct call *c, bool is_awaited, int error,
         else
             c->u.change.answer(c, outcome);
     } else {
-        append_doubt_size(c->frontend, c->u.change.ino);
+        doubted_sizes_add(&c->frontend->doubted_sizes, c->u.change.ino);
     }
     call_unref(c);
 }

@@ -456,8 +456,8 @@ bool frontend_stop(struct frontend *f)
 
 void frontend_before_foreign_data(struct frontend *f, uint64_t ino)
 {
-    if (inode_refs_holds(f->config.inodes, ino))
-        append_doubt_size(f, ino);
+    /* Also if the kernel does not hold it: a reply with the old size may be under way. */
+    doubted_sizes_add(&f->doubted_sizes, ino);
 }
 
 void frontend_on_change(struct frontend *f, const struct fs_change *change)
@@ -521,14 +521,13 @@ void frontend_on_installed(struct frontend *f)
     kcache_block_all(f->caches.names, clock_now_ns()); /* which names are others nobody tells */
     pages_on_installed(f->caches.pages);
     locks_on_installed(f);
+    append_on_installed(f);
     uint64_t *inos;
     size_t count;
     if (inode_refs_list(f->config.inodes, &inos, &count) < 0) {
         log_event(LOG_WARN, "event=notices_dropped why=no_memory");
         return;
     }
-    for (size_t i = 0; i < count; i++)
-        append_doubt_size(f, inos[i]);
     for (size_t i = 0; i < count; i++)
         if (notify_inode(f->inodes.notify, inos[i]) < 0)
             log_event(LOG_WARN, "event=notice_dropped ino=%lu", inos[i]);

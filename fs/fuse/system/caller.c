@@ -232,11 +232,11 @@ enum caller_lock caller_lock_kind(pid_t thread)
 
 /* The flags of pwritev2(). They decide where the data goes, so this waits even for a caller that
  * was preempted on another CPU. */
-static uint64_t write_flags_of(pid_t thread)
+static uint64_t write_flags_of(pid_t thread, const _Atomic bool *is_waiting)
 {
     uint64_t until_ns = clock_now_ns() + SLEEP_WAIT_NS;
     struct syscall call = read_syscall(thread, 2);
-    while (call.is_running && clock_now_ns() < until_ns) {
+    while (call.is_running && (!is_waiting || *is_waiting) && clock_now_ns() < until_ns) {
         nanosleep(&(struct timespec){.tv_nsec = 1000}, NULL);
         call = read_syscall(thread, 1);
     }
@@ -245,12 +245,12 @@ static uint64_t write_flags_of(pid_t thread)
 
 bool caller_writes_in_place(pid_t thread)
 {
-    return write_flags_of(thread) & WRITE_IN_PLACE;
+    return write_flags_of(thread, NULL) & WRITE_IN_PLACE;
 }
 
-bool caller_appends(pid_t thread)
+bool caller_appends(pid_t thread, const _Atomic bool *is_waiting)
 {
-    return write_flags_of(thread) & WRITE_APPENDS;
+    return write_flags_of(thread, is_waiting) & WRITE_APPENDS;
 }
 
 static bool read_link(pid_t thread, const char *file, char path[PATH_MAX])
@@ -375,12 +375,14 @@ static bool link_begins_with(pid_t thread, unsigned long fd, const char *prefix)
     return read_link(thread, file, path) && strncmp(path, prefix, strlen(prefix)) == 0;
 }
 
-/* An event loop of libuv creates its epoll instance, a ring for epoll_ctl(), and a pipe for
- * signals, in this order. For files, it would create a second ring. */
+/* An event loop of libuv creates its epoll instance, a ring for epoll_ctl(), one or two pipes for
+ * signals, and an eventfd, in this order. For files, it would create a second ring. */
 static bool is_ring_of_libuv(pid_t thread, unsigned long fd)
 {
     return link_begins_with(thread, fd - 1, "anon_inode:[eventpoll]") &&
-           link_begins_with(thread, fd + 1, "pipe:");
+           link_begins_with(thread, fd + 1, "pipe:") &&
+           (link_begins_with(thread, fd + 3, "anon_inode:[eventfd]") ||
+            link_begins_with(thread, fd + 5, "anon_inode:[eventfd]"));
 }
 
 static bool matches(pid_t thread, unsigned long fd, const char *path, struct search *s)

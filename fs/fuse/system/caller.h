@@ -29,8 +29,9 @@ enum caller_lock caller_lock_kind(pid_t thread);
 /* @thread writes by pwritev2(RWF_NOAPPEND): where it says, also through a descriptor that appends.
  * musl's pwrite() does. False also where nobody can tell. */
 bool caller_writes_in_place(pid_t thread);
-/* @thread is known to be in pwritev2(RWF_APPEND). */
-bool caller_appends(pid_t thread);
+/* @thread is known to be in pwritev2(RWF_APPEND). Waits until it sleeps, for at most a second, and
+ * only while *@is_waiting; NULL if no other thread can answer its call. */
+bool caller_appends(pid_t thread, const _Atomic bool *is_waiting);
 /* The inode number of what @thread has open by @path; 0: nothing, or nobody can tell (before Linux
  * 5.14). */
 uint64_t caller_open_ino(pid_t thread, const char *path);

@@ -6,13 +6,15 @@
 #include "base/limits.h"
 #include "fs/fuse/system/caller.h"
 
-bool uring_is_used_by(struct uring_guard *g, pid_t thread, uint64_t now_ns)
+bool uring_is_used_by(struct uring_guard *g, pid_t thread, int flags, uint64_t now_ns)
 {
+    /* With O_DIRECT, uring_check() would not expose a ring that was mistaken for libuv's. */
+    enum caller_rings rings = flags & O_DIRECT ? RINGS_ALL : RINGS_FOR_FILES;
     _Atomic uint64_t *entry = &g->threads[(uint32_t)thread % URING_THREADS];
-    uint64_t key = now_ns / NS_PER_S << 33 | (uint64_t)(uint32_t)thread << 1;
+    uint64_t key = now_ns / NS_PER_S << 34 | (uint64_t)(uint32_t)thread << 2 | rings << 1;
     uint64_t known = atomic_load(entry);
     if ((known & ~UINT64_C(1)) != key) {
-        known = key | caller_has_io_uring(thread, RINGS_FOR_FILES);
+        known = key | caller_has_io_uring(thread, rings);
         atomic_store(entry, known);
     }
     return known & 1;

@@ -22,11 +22,12 @@ struct uring_guard {
     struct uring_last_io {
         _Atomic uint64_t handle, offset, missing;
     } last[URING_HANDLES];
-    _Atomic uint64_t threads[URING_THREADS]; /* second << 33 | thread << 1 | has an instance */
+    _Atomic uint64_t threads[URING_THREADS]; /* second << 34 | thread << 2 | rings << 1 | result */
 };
 
-/* The process of @thread had an io_uring instance for files within the last second. */
-bool uring_is_used_by(struct uring_guard *g, pid_t thread, uint64_t now_ns);
+/* The process of @thread, which opens a file with @flags, had an io_uring instance for files within
+ * the last second. */
+bool uring_is_used_by(struct uring_guard *g, pid_t thread, int flags, uint64_t now_ns);
 
 /* A READ or WRITE on a direct descriptor. */
 struct direct_io {

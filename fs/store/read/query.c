@@ -491,6 +491,7 @@ int store_usage(struct store_reader *r, struct store_usage *usage)
     if (statvfs(r->s->state_dir, &disk))
         return -errno;
     *usage = (struct store_usage){
+        .next_ino = meta.next_ino,
         .inodes = meta.inodes,
         .bytes = meta.bytes,
         .disk_total = (uint64_t)disk.f_blocks * disk.f_frsize,

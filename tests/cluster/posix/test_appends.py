@@ -1,5 +1,5 @@
 """RWF_APPEND, which a FUSE request does not show (fs/fuse/ops/append.h)."""
-import concurrent.futures, os
+import concurrent.futures, operator, os, types
 
 import outages
 from cached_files import NEW, OLD, Files, grow
@@ -60,6 +60,18 @@ def hosts_that_use_rwf_append_together_lose_no_line(c):
             list(pool.map(append_lines, [c.mnt(k, name, "file") for k in lines], lines.values()))
             found = read(c.mnt(1, name, "file")).splitlines(True)
             check(sorted(found) == sorted(sum(lines.values(), [])), "the file has %d lines" % len(found))
+
+
+@test(up=False)
+def rwf_append_sees_a_write_that_arrives_in_a_state_transfer(c):
+    outages.prepare(c, write_behind=False, transfers=True)
+    fd, path = Files(c, "transfer").open("write-only")
+    with outages.cut(c, 1):
+        expected = grow(path) + NEW
+        outages.outrun_logs(c, 1, types.SimpleNamespace(call=operator.call))
+    wait_until(lambda: outages.transfers(c, 1), 60, "the state transfer")
+    append(fd, NEW)
+    check(read(path) == expected, "the other host's data is overwritten")
 
 
 @test(nodes=1, up=False)

@@ -8,12 +8,18 @@ from page_cache import cached_pages
 from ring import Ring
 
 
-def libuv_loop():
-    """The descriptors of an event loop of Node.js. Returns its io_uring instance."""
+def ring_between_epoll_and_a_pipe():
     for _ in range(20):
         os.dup(0) # fills the gaps
     epoll, ring, _ = select.epoll(), Ring(), os.pipe()
     ring.epoll = epoll
+    return ring
+
+
+def libuv_loop():
+    """The descriptors of an event loop of Node.js. Returns its io_uring instance."""
+    ring = ring_between_epoll_and_a_pipe()
+    os.eventfd(0)
     return ring
 
 
@@ -26,8 +32,8 @@ def is_direct(path):
     return pages == 0
 
 
-def check_writes_at_position(ring, path):
-    fd = os.open(path, os.O_WRONLY | os.O_CREAT)
+def check_writes_at_position(ring, path, flags=0):
+    fd = os.open(path, os.O_WRONLY | os.O_CREAT | flags)
     for word in b"one ", b"two ", b"end":
         ring.write(fd, word)
     os.close(fd)
@@ -35,7 +41,7 @@ def check_writes_at_position(ring, path):
 
 
 @test(nodes=1)
-def node_js_gets_direct_descriptors_and_a_wrong_guess_loses_nothing(c):
+def node_js_gets_direct_descriptors_and_a_wrong_guess_is_reported(c):
     require_cache_none()
     ring = libuv_loop()
     check(is_direct(c.mnt(1, "new")), "the kernel splits the writes of Node.js")
@@ -50,6 +56,16 @@ def io_uring_works_beside_epoll_and_beside_the_instance_of_libuv(c):
     loop = libuv_loop()
     with loop.epoll, select.epoll():
         check_writes_at_position(Ring(), c.mnt(1, "file"))
+
+
+@test(nodes=1)
+def io_uring_works_between_epoll_and_a_pipe(c):
+    check_writes_at_position(ring_between_epoll_and_a_pipe(), c.mnt(1, "file"))
+
+
+@test(nodes=1)
+def with_o_direct_io_uring_works_even_if_it_looks_like_libuv(c):
+    check_writes_at_position(libuv_loop(), c.mnt(1, "file"), os.O_DIRECT)
 
 
 @test(nodes=1)
