@@ -230,9 +230,8 @@ enum caller_lock caller_lock_kind(pid_t thread)
                                                              : CALLER_LOCK_OF_PROCESS;
 }
 
-/* The flags of pwritev2(). They decide where the data goes, so this waits even for a caller that
- * was preempted on another CPU. */
-static uint64_t write_flags_of(pid_t thread, const _Atomic bool *is_waiting)
+/* Like syscall_of(), but waits even for a caller that was preempted on another CPU. */
+static struct syscall await_syscall(pid_t thread, const _Atomic bool *is_waiting)
 {
     uint64_t until_ns = clock_now_ns() + SLEEP_WAIT_NS;
     struct syscall call = read_syscall(thread, 2);
@@ -240,6 +239,12 @@ static uint64_t write_flags_of(pid_t thread, const _Atomic bool *is_waiting)
         nanosleep(&(struct timespec){.tv_nsec = 1000}, NULL);
         call = read_syscall(thread, 1);
     }
+    return call;
+}
+
+static uint64_t write_flags_of(pid_t thread, const _Atomic bool *is_waiting)
+{
+    struct syscall call = await_syscall(thread, is_waiting);
     return call.number == SYS_pwritev2 && !call.is_copied ? call.arguments[5] : 0;
 }
 
@@ -344,6 +349,11 @@ bool caller_ids_may_be_mapped(pid_t thread, uint32_t device)
     return is_mapped || !has_used || !has_device;
 }
 
+struct ring_count {
+    unsigned rings, epolls;
+    bool has_libuv;
+};
+
 /* A search among the descriptors of a thread. */
 struct search {
     const char *path; /* NULL: any file with the inode number `ino`, at the position `offset` */
@@ -351,7 +361,7 @@ struct search {
     int access_mode;
     bool has_ino; /* such a file was found at some position */
     bool has_flock; /* instead of a position, it must have an exclusive flock */
-    bool skips_libuv; /* with the `path` of an io_uring instance */
+    struct ring_count *count; /* if set, nothing matches */
     bool is_incomplete; /* a descriptor could not be examined */
 };
 
@@ -387,8 +397,15 @@ static bool is_ring_of_libuv(pid_t thread, unsigned long fd)
 
 static bool matches(pid_t thread, unsigned long fd, const char *path, struct search *s)
 {
+    if (s->count) {
+        bool is_ring = strcmp(path, "anon_inode:[io_uring]") == 0;
+        s->count->rings += is_ring;
+        s->count->epolls += strcmp(path, "anon_inode:[eventpoll]") == 0;
+        s->count->has_libuv = s->count->has_libuv || (is_ring && is_ring_of_libuv(thread, fd));
+        return false;
+    }
     if (s->path)
-        return strcmp(path, s->path) == 0 && !(s->skips_libuv && is_ring_of_libuv(thread, fd));
+        return strcmp(path, s->path) == 0;
     /* The fdinfo of an io_uring instance waits for a lock that the caller holds. */
     if (s->has_flock)
         return path[0] == '/' && has_flock(thread, fd, s);
@@ -441,10 +458,19 @@ bool caller_lacks_flock(pid_t thread, uint64_t ino)
     return find_descriptor(thread, INT_MAX, &s) < 0 && !s.is_incomplete;
 }
 
+/* The later event loops of libuv have scattered descriptors, but each ring of theirs has an epoll
+ * instance. A scan can miss that of a loop which is just beginning, so it is repeated. */
 bool caller_has_io_uring(pid_t thread, enum caller_rings rings)
 {
-    struct search s = {.path = "anon_inode:[io_uring]", .skips_libuv = rings == RINGS_FOR_FILES};
-    return find_descriptor(thread, 256, &s) >= 0;
+    for (int scans = 0; scans < 3; scans++) {
+        struct ring_count count = {0};
+        (void)find_descriptor(thread, 256, &(struct search){.count = &count});
+        if (rings == RINGS_ALL || !count.has_libuv)
+            return count.rings > 0;
+        if (count.rings <= count.epolls)
+            return false;
+    }
+    return true;
 }
 
 bool caller_may_be_at(pid_t thread, uint64_t ino, int flags, uint64_t offset)
@@ -570,7 +596,7 @@ enum caller_io caller_io_kind(pid_t thread)
                                  SYS_preadv2,   SYS_write,          SYS_pwrite64,  SYS_writev,
                                  SYS_pwritev,   SYS_pwritev2,       SYS_io_submit, SYS_splice,
                                  SYS_sendfile,  SYS_copy_file_range};
-    struct syscall call = syscall_of(thread);
+    struct syscall call = await_syscall(thread, NULL);
     if (call.id == 0)
         return CALLER_IO_UNKNOWN;
     bool is_ordinary = !call.is_copied && is_among(call.number, calls, ARRAY_COUNT(calls));

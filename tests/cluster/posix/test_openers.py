@@ -52,10 +52,18 @@ def node_js_gets_direct_descriptors_and_a_wrong_guess_is_reported(c):
 
 
 @test(nodes=1)
-def io_uring_works_beside_epoll_and_beside_the_instance_of_libuv(c):
-    loop = libuv_loop()
-    with loop.epoll, select.epoll():
+def io_uring_works_beside_the_instance_of_libuv(c):
+    with libuv_loop().epoll:
         check_writes_at_position(Ring(), c.mnt(1, "file"))
+
+
+@test(nodes=1)
+def node_js_keeps_direct_descriptors_while_it_creates_another_event_loop(c):
+    require_cache_none()
+    with libuv_loop().epoll, select.epoll():
+        os.dup(0)
+        Ring()
+        check(is_direct(c.mnt(1, "new")), "the second loop counts as a user of io_uring")
 
 
 @test(nodes=1)
