@@ -1,8 +1,9 @@
 /* Copies the real table into and out of a state, which needs its private types. */
-#include "fs/fuse/cache/pages.c" /* NOLINT(bugprone-suspicious-include) */
-
+#include <stdlib.h>
 #include <string.h>
 
+#include "base/assert.h"
+#include "fs/fuse/cache/pages_internal.h"
 #include "tests/model/page_cache/model_internal.h"
 
 #define TABLE_FROM offsetof(struct page_table, polled_count)
@@ -26,7 +27,7 @@ struct page_table *table_of(const struct world *w)
         return table;
     is_loaded = true;
     memcpy(&image, w->table, sizeof image);
-    struct file *f = table->files ? table->files : find_file(table, INO, ADD);
+    struct file *f = table->files ? table->files : pages_find_or_add(table, INO);
     memcpy((char *)f + FILE_FROM, image.file, sizeof image.file);
     if (!image.has_file) {
         HASH_DEL(table->files, f);
