@@ -165,6 +165,8 @@ void frontend_on_applied(struct frontend *f, uint64_t slot);
 void frontend_before_foreign_data(struct frontend *f, uint64_t ino);
 /* From the store thread, in slot order, after the commit; a slot's own completion comes first. */
 void frontend_on_change(struct frontend *f, const struct fs_change *change);
+/* A transferred state is about to replace the store, whose thread is paused. */
+void frontend_before_install(struct frontend *f);
 /* Another state is in the place of the store, and nobody tells which files are different: the
  * kernel drops the pages of all it holds. Any thread. */
 void frontend_on_installed(struct frontend *f);

@@ -416,13 +416,11 @@ static bool plan_lock(struct frontend *f, struct job *job)
     return true;
 }
 
-/* With write-behind, a grant can precede the announcement of committed changes. The granting thread
- * may hold the lock of the write buffer, so another one reads the attributes. */
+/* The granting thread may hold the write buffer's lock, so another one reads the attributes. */
 bool hold_lock(struct call *c, resume_fn *resume)
 {
     struct frontend *f = c->frontend;
-    uint64_t slot = c->request.was_ahead ? store_applied(f->config.store) : 0;
-    if (!pages_need_refresh(f->caches.pages, c->u.lock.ino, slot))
+    if (!pages_need_refresh(f->caches.pages, c->u.lock.ino))
         return false;
     struct job *job = malloc(sizeof *job);
     ASSERT(job); /* without the drop, a mapping would keep old data */

@@ -22,6 +22,11 @@ enum { ORPHANS_PER_LOOK = 256 };
 static int before_install(void *context, uint64_t slot)
 {
     const struct snapshots *s = context;
+    struct mount *m = &s->host->mount;
+    pthread_mutex_lock(&m->lock);
+    if (m->frontend)
+        frontend_before_install(m->frontend);
+    pthread_mutex_unlock(&m->lock);
     return install_note_write(s->host->state_dir, s->host->store, slot);
 }
 

@@ -121,9 +121,12 @@ void pages_on_raised(struct page_table *t, const struct fs_attr *attr);
  * the drop, or 0. */
 uint64_t pages_take_reported_size(struct page_table *t, uint64_t ino);
 
-/* A lock of @ino is granted, and the kernel may lack another host's change. The changes up to @slot
- * may not have been announced yet. */
-bool pages_need_refresh(struct page_table *t, uint64_t ino, uint64_t slot);
+/* A lock of @ino is granted, and the kernel may lack another host's change. */
+bool pages_need_refresh(struct page_table *t, uint64_t ino);
+/* The store is about to get another host's change of @ino, or a transferred state. A grant can
+ * precede its announcement, so the affected files need a refresh until pages_on_announced(). */
+void pages_before_change(struct page_table *t, uint64_t ino);
+void pages_before_install(struct page_table *t);
 /* Between these calls, read the attributes, and then drop the pages and raise the size as for a
  * reply. @change is the result of the first call. */
 uint64_t pages_begin_refresh(struct page_table *t, uint64_t ino);

@@ -127,9 +127,23 @@ bool pages_on_decided_write(struct page_table *t, uint64_t ino)
     return f && has_pages(f) && is_open(f);
 }
 
+void pages_before_change(struct page_table *t, uint64_t ino)
+{
+    LOCK_UNTIL_RETURN(t);
+    t->changing |= changing_bit(ino);
+}
+
+void pages_before_install(struct page_table *t)
+{
+    LOCK_UNTIL_RETURN(t);
+    t->changing = UINT64_MAX;
+}
+
 void pages_on_announced(struct page_table *t, uint64_t slot)
 {
-    atomic_store(&t->announced_slot, slot);
+    LOCK_UNTIL_RETURN(t);
+    t->announced_slot = slot;
+    t->changing = 0;
 }
 
 void pages_on_new_permissions(struct page_table *t, uint64_t ino)

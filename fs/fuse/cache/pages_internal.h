@@ -4,7 +4,6 @@
 #ifndef FS_FUSE_CACHE_PAGES_INTERNAL_H
 #define FS_FUSE_CACHE_PAGES_INTERNAL_H
 
-#include <stdatomic.h>
 #include <uthash.h>
 
 #include "base/scoped_lock.h"
@@ -56,8 +55,9 @@ struct page_table {
     size_t polled_count;
     struct inode_refs *refs; /* NULL unless a takeover is complete */
     bool is_takeover;
-    _Atomic uint64_t announced_slot;
-    uint64_t changes; /* the last unseen_change of any file */
+    uint64_t announced_slot;
+    uint64_t changes;  /* the last unseen_change of any file */
+    uint64_t changing; /* changing_bit() of the files that may have an unannounced change */
     uint32_t sweeps, settled_sweeps;
     struct pages_truncations *shared; /* NULL: there will be no next daemon */
     /* The files that have changed since their last assume_size(), by inode number. A collision
@@ -74,6 +74,11 @@ struct file *pages_find_or_add(struct page_table *t, uint64_t ino);
 void pages_remove_if_unused(struct page_table *t, struct file *f);
 /* Records kernel_size.excess for the next daemon. */
 void pages_share_excess(struct page_table *t, uint64_t ino, uint64_t excess);
+
+static inline uint64_t changing_bit(uint64_t ino)
+{
+    return UINT64_C(1) << (ino % 64);
+}
 
 static inline bool is_open(const struct file *f)
 {
@@ -106,7 +111,7 @@ static inline bool has_current_mapping(const struct page_table *t, const struct 
                                        const struct fs_attr *attr)
 {
     return f->pages.mapped_size >= PAGES_MAPPED_MIN && !f->is_inherited &&
-           old_pages_have_own_changes(&f->pages, attr, atomic_load(&t->announced_slot));
+           old_pages_have_own_changes(&f->pages, attr, t->announced_slot);
 }
 
 static inline void set_polled(struct page_table *t, struct file *f, bool is_polled)

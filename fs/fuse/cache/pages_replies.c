@@ -161,11 +161,11 @@ uint64_t pages_take_reported_size(struct page_table *t, uint64_t ino)
 
 /* ---- locks ---- */
 
-bool pages_need_refresh(struct page_table *t, uint64_t ino, uint64_t slot)
+bool pages_need_refresh(struct page_table *t, uint64_t ino)
 {
     LOCK_UNTIL_RETURN(t);
     const struct file *f = pages_find(t, ino);
-    return f && (f->unseen_change != 0 || slot > atomic_load(&t->announced_slot));
+    return f && (f->unseen_change != 0 || (t->changing & changing_bit(ino)));
 }
 
 uint64_t pages_begin_refresh(struct page_table *t, uint64_t ino)

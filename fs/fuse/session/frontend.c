@@ -456,8 +456,14 @@ bool frontend_stop(struct frontend *f)
 
 void frontend_before_foreign_data(struct frontend *f, uint64_t ino)
 {
+    pages_before_change(f->caches.pages, ino);
     /* Also if the kernel does not hold it: a reply with the old size may be under way. */
     doubted_sizes_add(&f->doubted_sizes, ino);
+}
+
+void frontend_before_install(struct frontend *f)
+{
+    pages_before_install(f->caches.pages);
 }
 
 void frontend_on_change(struct frontend *f, const struct fs_change *change)

@@ -123,7 +123,14 @@ const char *daemon_announce(struct world *w)
         w->announcement = AFTER_COMMIT;
         return "commits";
     }
-    announce(w, w->now);
+    if (w->announcement == AFTER_INSTALL) {
+        pages_on_installed(table_of(w));
+        w->sweep = WILL_DROP;
+        w->sweeps++;
+    } else {
+        announce(w, w->now);
+    }
+    pages_on_announced(table_of(w), 0);
     w->announcement = ANNOUNCED;
     return "announces";
 }
@@ -167,6 +174,10 @@ bool daemon_begin(struct world *w, enum event e)
         return take_over(w);
     if (!prepare(w, e))
         return false;
+    if (installs)
+        pages_before_install(table_of(w));
+    else if (e != CHMOD)
+        pages_before_change(table_of(w), INO);
     if (e == TRUNCATE || e == OVERWRITE_KEEPING_MTIME) {
         announce(w, w->now + 1U);
         w->announcement = BEFORE_COMMIT;
@@ -174,9 +185,9 @@ bool daemon_begin(struct world *w, enum event e)
     }
     w->now++;
     if (installs) {
-        pages_on_installed(table_of(w));
-        w->sweep = WILL_DROP;
-        w->sweeps++;
+        w->announcement = AFTER_INSTALL;
+        if (!(scenario->events & BIT(LOCK))) /* the transferred state can contain a grant */
+            (void)daemon_announce(w);
     } else if (e != CHMOD) {
         w->announcement = AFTER_COMMIT;
     }
@@ -245,7 +256,7 @@ static const char *serve_attributes(struct world *w, struct thread *t, const str
 static const char *serve_lock(struct world *w, struct thread *t)
 {
     t->first = t->request.version = w->now;
-    if (!pages_need_refresh(table_of(w), INO, w->announcement == AFTER_COMMIT))
+    if (!pages_need_refresh(table_of(w), INO))
         return reply_after(t, NO_JOB);
     t->change = (uint8_t)pages_begin_refresh(table_of(w), INO);
     return reply_after(t, FOR_LOCK);

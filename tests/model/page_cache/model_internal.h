@@ -65,7 +65,7 @@ struct notifications {
 };
 
 enum job { NO_JOB, FOR_REPLY, FOR_SIZE, FOR_KEEPING, FOR_WRITE, FOR_LOCK, IN_BACKGROUND };
-enum announcement { ANNOUNCED, BEFORE_COMMIT, AFTER_COMMIT };
+enum announcement { ANNOUNCED, BEFORE_COMMIT, AFTER_COMMIT, AFTER_INSTALL };
 enum sweep { SETTLED, WILL_PROBE, WILL_DROP, SWEPT };
 
 /* A change that only a reply can convey: a truncation, or new permissions. */

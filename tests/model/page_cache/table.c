@@ -1,4 +1,5 @@
 /* Copies the real table into and out of a state, which needs its private types. */
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 

@@ -264,6 +264,20 @@ Test(dropper, a_lock_waits_for_no_drop_unless_another_host_has_written)
     close(file);
 }
 
+/* The kernel and the table know nothing of the new size, as in a transferred state. */
+Test(dropper, a_lock_that_a_transfer_grants_raises_the_size)
+{
+    struct frontend *f = local_backend_frontend(backend);
+    uint64_t ino = fill(3);
+    cr_assert_eq(set_size(ino, 100).error, 0);
+    pages_end_refresh(f->caches.pages, ino, pages_begin_refresh(f->caches.pages, ino));
+    cr_assert_eq(cached_size(), 3);
+    frontend_before_install(f);
+    cr_assert_eq(flock(file, LOCK_EX), 0);
+    cr_expect_eq(cached_size(), 100);
+    close(file);
+}
+
 Test(dropper, a_lock_is_released_if_its_caller_is_killed_during_the_drop)
 {
     uint64_t ino = fill(3);

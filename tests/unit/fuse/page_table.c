@@ -476,6 +476,17 @@ Test(page_table, a_mapped_file_keeps_its_pages_only_after_the_kernel_has_new_per
     cr_expect_eq(reply(), PAGES_DROP_FIRST);
 }
 
+Test(page_table, a_change_of_another_file_costs_a_lock_nothing)
+{
+    map_file();
+    pages_before_change(table, INO + 1);
+    cr_expect_not(pages_need_refresh(table, INO));
+    pages_before_change(table, INO);
+    cr_expect(pages_need_refresh(table, INO));
+    pages_on_announced(table, 1);
+    cr_expect_not(pages_need_refresh(table, INO));
+}
+
 static bool must_raise(void)
 {
     return pages_must_raise(table, &file, false);
