@@ -296,9 +296,12 @@ static void answer_due(struct call_lists *l, is_due_fn *is_due, uint64_t now_ns,
 }
 
 /* Never true of a queued lock. It waits for another process, not for a majority; and after a signal
- * locks_interrupt() tells its caller whether it has the lock. */
+ * locks_interrupt() tells its caller whether it has the lock. Nor of a granted lock, because its
+ * owner's previous lock could not be restored. */
 static bool has_waited(const struct call *c, uint64_t now_ns, uint64_t limit_ns)
 {
+    if (c->is_lock && atomic_load(&c->request.wait.reason) == WAIT_PAGES)
+        return false;
     return c->list != &c->frontend->calls.queued && now_ns >= c->since_ns &&
            now_ns - c->since_ns >= limit_ns;
 }

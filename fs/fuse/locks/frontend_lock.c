@@ -242,7 +242,7 @@ static void reply_granted(struct call *c, const struct fs_outcome *refresh)
     call_unref(c);
 }
 
-/* Takes the node's reference to @c. The call can still be interrupted while its reply is held. */
+/* Takes the node's reference to @c. A fatal signal can end the call while its reply is held. */
 static void end_lock(struct call *c, int error, uint64_t epoch)
 {
     bool guards_data = !c->u.lock.change && !(c->u.lock.as.flags & FS_LOCK_PROBE);

@@ -300,6 +300,30 @@ Test(dropper, a_lock_is_released_if_its_caller_is_killed_during_the_drop)
     close(file);
 }
 
+static void *lock_file(void *unused)
+{
+    (void)unused;
+    return (void *)(intptr_t)flock(file, LOCK_EX);
+}
+
+Test(dropper, a_granted_lock_does_not_time_out_during_the_drop)
+{
+    void *rc;
+    pthread_t caller;
+    struct frontend *f = local_backend_frontend(backend);
+    uint64_t ino = fill(3);
+    is_blocking = true;
+    write_back_file(f, ino, block_drops, 0);
+    cr_assert_eq(set_size(ino, 100).error, 0);
+    cr_assert_eq(pthread_create(&caller, NULL, lock_file, NULL), 0);
+    await_reason(WAIT_PAGES);
+    calls_fail(&f->calls, clock_now_ns() + NS_PER_S, NS_PER_S);
+    is_blocking = false;
+    cr_assert_eq(pthread_join(caller, &rc), 0);
+    cr_expect_null(rc);
+    close(file);
+}
+
 Test(dropper, the_outcome_of_a_held_write_is_kept_for_the_next_daemon)
 {
     static struct takeover_held held[KEPT_HELD_MAX], more_held[KEPT_MORE_HELD_MAX];
