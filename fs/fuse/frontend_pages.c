@@ -409,11 +409,13 @@ static bool plan_lock(struct frontend *f, struct job *job)
     if (!atomic_load(&c->is_claimable))
         return false;
     next.change = pages_begin_refresh(f->caches.pages, c->u.lock.ino);
+    atomic_fetch_add(&f->caches.dropper.count, 1); /* delays a pause until the job is counted */
     int rc = is_left_open(f, c) ? -EAGAIN : read_attr(f, c->u.lock.ino, &next.outcome.attr);
-    if (rc < 0 && rc != -EAGAIN)
-        return false;
-    submit(c->u.lock.ino, rc == 0 ? next : *job);
-    return true;
+    bool continues = rc == 0 || rc == -EAGAIN;
+    if (continues)
+        submit(c->u.lock.ino, rc == 0 ? next : *job);
+    atomic_fetch_sub(&f->caches.dropper.count, 1);
+    return continues;
 }
 
 /* The granting thread may hold the write buffer's lock, so another one reads the attributes. */
