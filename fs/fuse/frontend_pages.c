@@ -518,9 +518,8 @@ static bool leaves_old_pages(const struct call *c)
 static void record_change(struct frontend *f, const struct call *c, const struct fs_attr *attr)
 {
     uint64_t slot = c->request.was_ahead ? store_applied(f->config.store) : 0;
-    /* The kernel raises its size to the end of a write, as it sees it. */
-    if (c->op == FS_WRITE && c->u.change.offset + c->u.change.size == attr->size)
-        pages_on_raised(f->caches.pages, attr);
+    if (c->op == FS_WRITE)
+        pages_on_written(f->caches.pages, attr, c->u.change.offset + c->u.change.size);
     pages_on_own_change(f->caches.pages, attr, !leaves_old_pages(c), slot);
 }
 

@@ -118,6 +118,14 @@ void kernel_size_on_write(struct kernel_size *k, uint64_t slot, uint64_t size)
         k->excess = 0;
 }
 
+void kernel_size_on_own_write(struct kernel_size *k, const struct fs_attr *attr, uint64_t end)
+{
+    if (end == attr->size)
+        kernel_size_on_raised(k, attr);
+    if (end > attr->size) /* an append after another host's truncation */
+        k->most = MAX(k->most, end);
+}
+
 /* ---- replies and notifications ---- */
 
 void kernel_size_on_lowered(struct kernel_size *k, const struct fs_attr *attr)

@@ -57,6 +57,8 @@ void kernel_size_limit(struct kernel_size *k, uint64_t size);
 /* Another host's change in @slot, without a reply so far. */
 void kernel_size_on_shrink(struct kernel_size *k, uint64_t slot, uint64_t from, uint64_t to);
 void kernel_size_on_write(struct kernel_size *k, uint64_t slot, uint64_t size);
+/* A write of this host, which ends at @end according to the kernel. */
+void kernel_size_on_own_write(struct kernel_size *k, const struct fs_attr *attr, uint64_t end);
 
 /* A reply reports @attr: as a truncation; with current pages; before the drop of old pages. */
 void kernel_size_on_lowered(struct kernel_size *k, const struct fs_attr *attr);

@@ -115,8 +115,11 @@ bool pages_are_truncated(struct page_table *t, const struct fs_attr *attr);
  * False if the kernel needs the reply to drop old pages or for new permissions, unless it
  * @is_discarded anyway. Call this before pages_on_reply(). */
 bool pages_must_raise(struct page_table *t, const struct fs_attr *attr, bool is_discarded);
-/* A notification or a write has made the kernel's size at least @attr's. */
+/* A notification has made the kernel's size at least @attr's. */
 void pages_on_raised(struct page_table *t, const struct fs_attr *attr);
+/* A write has resulted in @attr. The kernel raises its size to @end, where it believes that the
+ * write has ended. Call this before pages_on_own_change(). */
+void pages_on_written(struct page_table *t, const struct fs_attr *attr, uint64_t end);
 /* A drop can void a reply that was sent without raising the size. Returns the size to raise before
  * the drop, or 0. */
 uint64_t pages_take_reported_size(struct page_table *t, uint64_t ino);

@@ -5,6 +5,14 @@
 
 /* ---- changes of this host ---- */
 
+void pages_on_written(struct page_table *t, const struct fs_attr *attr, uint64_t end)
+{
+    LOCK_UNTIL_RETURN(t);
+    struct file *f = pages_find(t, attr->ino);
+    if (f)
+        kernel_size_on_own_write(&f->size, attr, end);
+}
+
 void pages_on_own_change(struct page_table *t, const struct fs_attr *attr, bool is_seen,
                          uint64_t slot)
 {

@@ -199,8 +199,7 @@ bool daemon_write_back(struct world *w)
     if (!prepare(w, STORE))
         return false;
     const struct fs_attr attr = attr_of(w, ++w->now);
-    if (attr.size == (w->kernel.size < PAGE_BYTES ? w->kernel.size : PAGE_BYTES))
-        pages_on_raised(table_of(w), &attr);
+    pages_on_written(table_of(w), &attr, w->kernel.size < PAGE_BYTES ? w->kernel.size : PAGE_BYTES);
     pages_on_own_change(table_of(w), &attr, true, 0);
     return true;
 }
@@ -230,12 +229,11 @@ static const char *serve_change(struct world *w, struct thread *t)
         job = pages_on_write(table, INO, &from) ? FOR_WRITE : NO_JOB;
         t->from = (uint8_t)from;
         t->to = (uint8_t)attr.size;
+        pages_on_written(table, &attr, t->offset + 1U);
     } else if (pages_on_reply(table, &attr, PAGES_FOR_SETATTR, pid_of(w, t), NOW_NS) ==
                PAGES_DROP_FIRST) {
         job = FOR_REPLY;
     }
-    if (t->offset + 1 == t->to)
-        pages_on_raised(table, &attr);
     pages_on_own_change(table, &attr, t->call != OWN_TRUNCATE, 0);
     return reply_after(t, job);
 }

@@ -487,6 +487,19 @@ Test(page_table, a_change_of_another_file_costs_a_lock_nothing)
     cr_expect_not(pages_need_refresh(table, INO));
 }
 
+Test(page_table, an_append_can_raise_the_kernels_size_above_any_size_of_the_file)
+{
+    open_and_read(O_RDONLY);
+    resize(0);
+    (void)change(INO, 100);
+    resize(50);
+    pages_on_written(table, &file, 150);
+    resize(120);
+    pages_on_installed(table);
+    pages_on_settled(table, 1);
+    cr_expect_eq(reply(), PAGES_REPLY_UNCACHED);
+}
+
 static bool must_raise(void)
 {
     return pages_must_raise(table, &file, false);
