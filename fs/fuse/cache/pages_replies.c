@@ -33,6 +33,13 @@ static bool may_keep(const struct page_table *t, const struct file *f, const str
            (attr->nlink == f->nlink || attr->nlink == 0);
 }
 
+/* pages_must_raise() leaves this size to the reply, on which a read or SEEK_END cannot rely. */
+static bool grows_with_permissions(const struct file *f, const struct fs_attr *attr)
+{
+    return f->mode != 0 && has_new_permissions(f, attr) &&
+           kernel_size_may_be_below(&f->size, attr) && !kernel_size_may_be_above(&f->size, attr);
+}
+
 static enum pages_verdict decide(struct file *f, const struct fs_attr *attr, bool needs_reply,
                                  uint64_t now_ns)
 {
@@ -78,7 +85,9 @@ enum pages_verdict pages_on_reply(struct page_table *t, const struct fs_attr *at
     if (request == PAGES_FOR_READ && (may_be_discarded(t, f) || is_refilled))
         kernel_size_end_doubt(&f->size, is_sweeping(t));
     bool needs_reply = request == PAGES_FOR_OTHER && needs_permissions(f, attr, thread, now_ns);
-    enum pages_verdict verdict = decide(f, attr, needs_reply, now_ns);
+    bool raises_first = request == PAGES_FOR_READ && grows_with_permissions(f, attr);
+    enum pages_verdict verdict =
+        raises_first ? PAGES_DROP_FIRST : decide(f, attr, needs_reply, now_ns);
     pages_share_excess(t, f->ino, f->size.excess);
     if (verdict != PAGES_DROP_FIRST || request == PAGES_FOR_SETATTR)
         record_permissions(f, attr);
