@@ -30,6 +30,12 @@ Test(page_cache, reads_beside_appends_are_exact)
                                 .depth = 3});
 }
 
+Test(page_cache, an_overtaken_reply_delays_no_drop)
+{
+    expect(0, (struct scenario){
+                  .events = READ | STAT | WRITES, .depth = 4, .once = READ | STAT | WRITES});
+}
+
 Test(page_cache, reads_beside_own_writes_are_exact)
 {
     expect(0, (struct scenario){.events =
@@ -99,6 +105,11 @@ Test(page_cache, new_permissions_cause_no_wrong_read)
                              .once = READ | BIT(APPEND)});
 }
 
+Test(page_cache, new_permissions_hide_no_append_from_a_seek)
+{
+    expect(0, (struct scenario){.events = BIT(SEEK_TO_END) | BIT(APPEND) | BIT(CHMOD), .depth = 4});
+}
+
 Test(page_cache, a_late_setattr_reply_lowers_the_size)
 {
     expect(BIT(LATE_SETATTR), (struct scenario){.events = READ | BIT(OWN_CHMOD) | BIT(APPEND),
@@ -116,6 +127,20 @@ Test(page_cache, an_own_truncation_races_with_fstat)
 Test(page_cache, a_file_that_grew_in_a_transfer_is_exact)
 {
     expect(0, (struct scenario){.events = READ | STAT | BIT(INSTALL_LONGER), .depth = 3});
+}
+
+Test(page_cache, an_open_makes_up_for_a_first_reply_that_was_discarded)
+{
+    expect(
+        BIT(OLD_SIZE_DURING_RACE),
+        (struct scenario){.events = BIT(STAT_AND_REOPEN) | BIT(APPEND) | BIT(INSTALL_OVERWRITTEN),
+                          .depth = 3});
+}
+
+Test(page_cache, the_first_call_after_a_transfer_can_lose_a_race)
+{
+    expect(BIT(FIRST_CALL_AFTER_OUTAGE),
+           (struct scenario){.events = STAT | BIT(APPEND) | BIT(INSTALL_OVERWRITTEN), .depth = 3});
 }
 
 Test(page_cache, a_truncation_races_with_a_sweep)
@@ -140,6 +165,16 @@ Test(page_cache, the_first_fstat_after_a_takeover_can_lose_a_race)
                                                            .is_writable = true,
                                                            .is_serial = true});
 }
+
+Test(page_cache, the_first_call_after_a_takeover_finds_an_unrecorded_truncation)
+{
+    expect(BIT(OLD_MAPPING) | BIT(OLD_SIZE_DURING_RACE),
+           (struct scenario){.events = BIT(SEEK_TO_END) | BIT(TRUNCATE) | BIT(LOSE_RECORD) |
+                                       BIT(TAKEOVER),
+                             .depth = 4,
+                             .is_serial = true});
+}
+
 Test(page_cache, a_lock_shows_earlier_writes)
 {
     expect(BIT(OLD_MAPPING),
@@ -164,6 +199,7 @@ Test(page_cache, a_lock_shows_writes_after_an_outage)
                                 .is_writable = true,
                                 .is_serial = true});
 }
+
 Test(page_cache, a_lock_raises_the_size_after_appends_of_two_hosts)
 {
     expect(0, (struct scenario){.events = BIT(LOCK) | BIT(APPEND) | BIT(OWN_APPEND),

@@ -50,12 +50,17 @@ static bool is_size_too_small(const struct world *w, unsigned first)
     return !had_byte(w, first, w->kernel.size, NO_BYTE);
 }
 
-static bool is_size_right(const struct world *w, unsigned first)
+static bool had_size(const struct world *w, unsigned first, uint8_t least)
 {
     for (const struct version *v = w->versions + first; v <= w->versions + w->now; v++)
-        if (w->kernel.size <= v->size)
-            return !is_size_too_small(w, first);
+        if (v->size >= least)
+            return true;
     return false;
+}
+
+static bool is_size_right(const struct world *w, unsigned first)
+{
+    return had_size(w, first, w->kernel.size) && !is_size_too_small(w, first);
 }
 
 /* ---- races ---- */
@@ -83,7 +88,7 @@ void check_change(struct world *w, const struct version *next)
         if ((t->call == OWN_CHMOD || t->call == OWN_TRUNCATE) && t->request.stage > SENT)
             w->setattr.is_pending |= next->size > w->versions[w->now].size;
     for (struct thread *t = w->threads; t < w->threads + THREADS; t++)
-        t->is_contested |= t->call && w->is_inherited;
+        t->is_contested |= t->call && w->sweeps > 0;
     if (is_busy(w)) {
         note_race(&w->truncation);
         note_race(&w->permissions);
@@ -92,7 +97,7 @@ void check_change(struct world *w, const struct version *next)
 
 void check_outage(struct world *w, enum event e)
 {
-    w->has_installed |= e != TAKEOVER;
+    w->lacks_record |= e != TAKEOVER;
     for (struct thread *t = w->threads; t < w->threads + THREADS; t++) {
         t->is_preempted |= t->request.stage > SENT;
         t->is_contested |= t->call == FSTAT && t->request.is_void;
@@ -108,7 +113,7 @@ static bool meets_read_ahead(const struct world *w)
 /* A read follows the rule if a sweep or a drop can void its reply, and no truncation is known. */
 static bool hides_truncation(const struct world *w)
 {
-    return w->sweep == SWEPT || ((w->sweep != SETTLED || w->is_polled) && w->has_installed);
+    return w->sweep == SWEPT || ((w->sweep != SETTLED || w->is_polled) && w->lacks_record);
 }
 
 static void note_races(struct world *w)
@@ -122,15 +127,16 @@ static void note_races(struct world *w)
     bool may_drop = scenario->is_writable || w->is_inherited || w->truncation.excused_calls;
     for (struct thread *t = w->threads; t < w->threads + THREADS; t++) {
         unsigned self = (unsigned)(t - w->threads);
-        if (t->call == READ_FIRST && (scenario->events & BIT(CHMOD)))
+        if (t->call && t->call <= SEEK_TO_END && (scenario->events & BIT(CHMOD)))
             w->readers |= (uint8_t)BIT(self);
         if (t->call == FSTAT && (w->readers & ~BIT(self)))
             note_race(&w->permissions);
         t->is_early |= t->call && t->first < w->now && w->threads[!self].is_early;
-        t->is_contested |= t->call && meets_call && w->is_inherited;
+        t->is_contested |= t->call && meets_call && w->sweeps > 0;
         t->is_contested |= t->call == FSTAT && meets_sweep;
-        t->is_contested |=
-            t->call == FSTAT && meets_drop && w->sweeps > 0 && t->request.stage < HELD;
+        bool needs_reply = t->call == FSTAT || (t->call && w->lacks_record);
+        t->is_contested |= needs_reply && meets_drop && w->sweeps > 0 && t->request.stage < HELD;
+        t->meets_drop |= t->call == REOPEN && meets_drop;
     }
     if (meets_call)
         note_race(&w->setattr);
@@ -197,6 +203,31 @@ void check_call(struct world *w, const struct thread *t)
         use_excuse(&w->truncation);
         use_excuse(&w->permissions);
     }
+}
+
+/* A drop voids the reply to a path walk, so it must also raise the size of a closed file. */
+void check_walk(struct world *w, const struct thread *t)
+{
+    if ((scenario->events & BIT(STAT_AND_REOPEN)) && t->call == REOPEN &&
+        is_size_too_small(w, t->first))
+        find(w, t->meets_drop ? OLD_SIZE_DURING_RACE : FAULT);
+}
+
+/* Only a notification that is already on its way may undo a truncation of this host. */
+void check_extension(struct world *w, uint8_t size)
+{
+    if (!had_size(w, w->own_truncation, size))
+        find(w, FAULT);
+}
+
+/* Writes alone never leave old pages for PAGES_LATE_NS. */
+void check_late_drop(struct world *w)
+{
+    for (const struct version *v = w->versions; v < w->versions + w->now; v++)
+        if (v[1].size < v->size || v[1].mode != v->mode)
+            return;
+    if (w->sweeps == 0 && w->announcement == ANNOUNCED && !are_pages_right(w, w->now))
+        find(w, FAULT);
 }
 
 void check_state(struct world *w)

@@ -164,11 +164,15 @@ static bool take_over(struct world *w)
 
 bool daemon_begin(struct world *w, enum event e)
 {
-    bool installs = e == INSTALL_LONGER || e == INSTALL_SHORTER;
+    bool installs = e >= INSTALL_LONGER && e <= INSTALL_OVERWRITTEN;
     if (installs || e == TAKEOVER) {
         if (is_serving(w) || w->sweep != SETTLED)
             return false;
         check_outage(w, e);
+    }
+    if (e == LOSE_RECORD) {
+        w->lacks_record = true;
+        return table_lose_record(w);
     }
     if (e == TAKEOVER)
         return take_over(w);
@@ -224,6 +228,7 @@ static const char *serve_change(struct world *w, struct thread *t)
     enum job job = NO_JOB;
     if (t->call == OWN_TRUNCATE) {
         pages_on_truncate(table, &attr);
+        w->own_truncation = w->now;
     } else if (t->call != OWN_CHMOD) {
         uint64_t from = t->offset < attr.size ? t->offset : attr.size - 1;
         job = pages_on_write(table, INO, &from) ? FOR_WRITE : NO_JOB;
@@ -383,6 +388,8 @@ static void act(struct world *w)
         pages_end_refresh(table, INO, t->change);
         break;
     case END:
+        if (w->job == FOR_REPLY)
+            check_walk(w, t);
         if (reported)
             (void)reply_after(t, NO_JOB);
         w->job = w->job_step = w->job_thread = 0;
@@ -401,12 +408,16 @@ const char *daemon_drop(struct world *w)
         w->is_polled = pages_poll(table_of(w), INO, &due_ns);
         if (!w->is_polled)
             return "stops polling";
-        if (due_ns >= NOW_NS + PAGES_LATE_NS && count_calls(w) > 0)
-            return NULL;
+        if (due_ns >= NOW_NS + PAGES_LATE_NS) {
+            if (count_calls(w) > 0)
+                return NULL;
+            check_late_drop(w);
+        }
         w->job = IN_BACKGROUND;
     }
     while (w->job && !is_notifying(&w->dropper))
         act(w);
+    check_extension(w, w->dropper.size);
     return w->job ? "prepares a notification" : "ends a job";
 }
 

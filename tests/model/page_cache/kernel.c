@@ -95,6 +95,9 @@ const char *kernel_end_fill(struct world *w, unsigned page)
 
 bool kernel_begin(struct world *w, struct thread *t, enum event call)
 {
+    bool stats_first = call == STAT_AND_REOPEN;
+    if (stats_first)
+        call = REOPEN;
     for (const struct thread *other = w->threads; other < w->threads + THREADS; other++) {
         bool needs_inode_lock = is_own_change(call) && is_own_change(other->call);
         if (other->call && (needs_inode_lock || call == REOPEN || other->call == REOPEN))
@@ -105,7 +108,7 @@ bool kernel_begin(struct world *w, struct thread *t, enum event call)
             return false;
         daemon_close(w);
     }
-    *t = (struct thread){.call = (uint8_t)call, .first = w->now};
+    *t = (struct thread){.call = (uint8_t)call, .first = w->now, .stats_first = stats_first};
     t->request.stage = call == LOAD || call == STORE ? FINDING : SENT;
     t->offset = call == OWN_APPEND ? w->kernel.size : call == OWN_PWRITE ? BYTES - 1 : 0;
     return t->offset < BYTES;
@@ -123,6 +126,8 @@ static void end_request(struct world *w, struct thread *t)
         t->request = (struct message){.stage = DROPPING};
     } else if (t->call == READ_FIRST || t->call == READ_SECOND) {
         t->request = (struct message){.stage = FINDING};
+    } else if (t->stats_first) {
+        *t = (struct thread){.request.stage = SENT, .call = REOPEN, .first = w->now};
     } else if (t->call == REOPEN && !t->is_opening) {
         t->request = (struct message){.stage = SENT};
         t->is_opening = true;

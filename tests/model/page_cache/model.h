@@ -22,6 +22,7 @@ enum event {
     SEEK_TO_END,
     FSTAT,
     REOPEN,
+    STAT_AND_REOPEN, /* with a stat of the closed file */
     LOCK,
     LOAD,  /* from the first page of a mapping */
     STORE, /* into that page, with msync */
@@ -38,7 +39,9 @@ enum event {
     /* Events of the daemon. */
     INSTALL_LONGER,
     INSTALL_SHORTER,
+    INSTALL_OVERWRITTEN,
     TAKEOVER,
+    LOSE_RECORD, /* a collision in struct pages_truncations */
     EVENTS,
 };
 

@@ -54,6 +54,8 @@ struct thread {
     bool is_early;     /* after an outage, its reply or one that overtook it precedes the drop */
     bool is_contested; /* something else can void that reply */
     bool is_preempted; /* after its reply, throughout a takeover or an installation */
+    bool meets_drop;   /* REOPEN overlaps a drop from before its close */
+    bool stats_first;  /* REOPEN has a further path walk to make */
     bool is_opening;   /* REOPEN has finished its path walk */
 };
 
@@ -94,8 +96,9 @@ struct world {
     struct news setattr; /* the file has changed while the reply to a SETATTR was in flight */
     uint8_t truncated;   /* the version of a truncation that no later call has asked for; 0: none */
     bool is_written;     /* by another host, since the last truncation */
-    bool has_installed;
-    uint8_t readers; /* BIT(thread) of those that have read; only with CHMOD */
+    bool lacks_record;   /* the daemon may not know of a truncation */
+    uint8_t own_truncation; /* the version of the last one; 0: none */
+    uint8_t readers;        /* BIT(thread) of those that have read; only with CHMOD */
     uint8_t findings;
 
     uint8_t table[360];
@@ -143,12 +146,16 @@ const char *daemon_sweep(struct world *w);
 /* The real table, in the state that @w has. Call table_save() at the end of the step. */
 struct page_table *table_of(const struct world *w);
 void table_save(struct world *w);
+bool table_lose_record(const struct world *w);
 void table_replace(const struct world *w, bool is_takeover);
 
 /* checks.c */
 void check_change(struct world *w, const struct version *next);
 void check_outage(struct world *w, enum event e);
 void check_call(struct world *w, const struct thread *t);
+void check_walk(struct world *w, const struct thread *t);
+void check_extension(struct world *w, uint8_t size);
+void check_late_drop(struct world *w);
 void check_state(struct world *w);
 
 #endif

@@ -23,13 +23,39 @@ enum {
 };
 enum { STEPS_MAX = 400 };
 
-static const char *const names[] = {
-    "",           "read page 0",  "read page 1",  "SEEK_END",       "fstat",
-    "reopen",     "lock",         "load",         "store",          "own append",
-    "own pwrite", "own truncate", "own chmod",    "overwrite",      "overwrite, utimes",
-    "append",     "truncate",     "chmod",        "install longer", "install shorter",
-    "takeover",   "thread 0",     "thread 1",     "thread 0",       "thread 1",
-    "READ 0",     "READ 1",       "store thread", "dropper",        "sweep"};
+static const char *const names[] = {"",
+                                    "read page 0",
+                                    "read page 1",
+                                    "SEEK_END",
+                                    "fstat",
+                                    "reopen",
+                                    "stat, reopen",
+                                    "lock",
+                                    "load",
+                                    "store",
+                                    "own append",
+                                    "own pwrite",
+                                    "own truncate",
+                                    "own chmod",
+                                    "overwrite",
+                                    "overwrite, utimes",
+                                    "append",
+                                    "truncate",
+                                    "chmod",
+                                    "install longer",
+                                    "install shorter",
+                                    "install overwritten",
+                                    "takeover",
+                                    "lose record",
+                                    "thread 0",
+                                    "thread 1",
+                                    "thread 0",
+                                    "thread 1",
+                                    "READ 0",
+                                    "READ 1",
+                                    "store thread",
+                                    "dropper",
+                                    "sweep"};
 static_assert(sizeof names / sizeof *names == MOVES, "one name for each move");
 
 struct frame {

@@ -56,6 +56,12 @@ void table_save(struct world *w)
     memcpy(w->table, &image, sizeof image);
 }
 
+bool table_lose_record(const struct world *w)
+{
+    (void)table_of(w);
+    return atomic_exchange(&truncations.at[INO].ino, 0) != 0;
+}
+
 void table_replace(const struct world *w, bool is_takeover)
 {
     pages_free(is_takeover ? table_of(w) : table);
