@@ -464,6 +464,7 @@ void frontend_before_foreign_data(struct frontend *f, uint64_t ino)
 void frontend_before_install(struct frontend *f)
 {
     pages_before_install(f->caches.pages);
+    doubted_sizes_set_limit(&f->doubted_sizes, UINT64_MAX);
 }
 
 void frontend_on_change(struct frontend *f, const struct fs_change *change)
