@@ -121,7 +121,7 @@ def a_program_that_is_killed_in_a_write_dumps_its_core(c):
     if not pattern.startswith("core") or resource.getrlimit(resource.RLIMIT_CORE)[1] == 0:
         skip("core files are not written to the working directory")
     here, there = fresh(c, "core")
-    with subprocess.Popen(["sh", "-c", "ulimit -c $(ulimit -Hc) && exec yes"], cwd=here,
+    with subprocess.Popen(["sh", "-c", "ulimit -c $(ulimit -Hc) && exec env --default-signal yes"], cwd=here,
                           stdout=subprocess.PIPE) as program:
         program.stdout.read(1)
         wait_until(lambda: b") S " in read("/proc/%d/stat" % program.pid), 10, "the pipe is full")
