@@ -1,0 +1,333 @@
+"""SQLite in WAL mode under random faults: no confirmed commit is lost, no query is stale, and the database stays intact.
+
+One host at a time runs a service of several processes. Each commit takes the next number and stores a random token,
+which the process records outside the mount once the commit has returned. PAXFS_SEED repeats the random choices, but
+not the scheduling. PAXFS_FAULTS sets the number of faults; by default, each kind occurs once."""
+import contextlib, fcntl, mmap, os, random, signal, sqlite3, time
+
+import light_member, outages, seeds
+from harness import PAXFS, check, note, run, test, wait_until
+from services import Exited, Services
+
+ROWS, PROCESSES, COMMITS_MAX = 300, 3, 1 << 18
+BUSY = "database is locked", "locking protocol"
+LIMIT_S = 60 + 20 * int(os.environ.get("PAXFS_FAULTS", 9))
+# Older versions lose commits on any filesystem: if a checkpoint runs beside another process's commit (the "WAL-reset
+# bug"), and in a recovery after ROLLBACK TO has undone overwritten frames.
+HAS_OWN_FAULTS = sqlite3.sqlite_version_info < (3, 51, 3)
+
+
+class Ledger:
+    """Memory that the test shares with its processes."""
+
+    def __init__(self):
+        self.tokens, self.latest, self.refusals, self.stops = (
+            memoryview(mmap.mmap(-1, 8 * count)).cast("q") for count in (COMMITS_MAX, PROCESSES, 1, 1))
+
+    def confirm(self, process, number, token):
+        check(not self.tokens[number], "commit %d was confirmed twice, so one of them is lost" % number)
+        self.tokens[number], self.latest[process] = token, max(number, self.latest[process])
+
+    def last(self):
+        return max(self.latest)
+
+
+ledger = client = None
+
+
+class Client:
+    """One process, with two connections."""
+
+    def __init__(self, path, guard, index, seed):
+        self.guard = open(guard, "w") # outside the mount
+        self.index, self.random, self.pending = index, random.Random(seed), None
+        uri = "file:%s?psow=%d" % (path, index != 1) # without psow, a synced commit frame is repeated as padding
+        self.db, self.other = (sqlite3.connect(uri, uri=True, isolation_level=None, timeout=0.2) for _ in range(2))
+
+    def one(self, sql):
+        return self.db.execute(sql).fetchall()[0][0]
+
+    def update(self, count):
+        first = self.random.randrange(ROWS - count + 1)
+        self.db.execute("UPDATE t SET version = version + 1, body = randomblob(?) WHERE id >= ? AND id < ?",
+                        (self.random.randrange(500, 5000), first, first + count))
+        self.db.execute("UPDATE total SET versions = versions + ?", (count,))
+
+    def begin(self, synchronous, cache_pages, counts):
+        """With a small cache, frames are written early, read again and overwritten."""
+        self.db.executescript("PRAGMA synchronous = %s; PRAGMA cache_size = %d; PRAGMA wal_autocheckpoint = 0;"
+                              "BEGIN IMMEDIATE" % (synchronous, cache_pages))
+        for count in counts:
+            self.db.execute("SAVEPOINT s")
+            self.update(count)
+            if self.random.random() < 0.2 and not (HAS_OWN_FAULTS and cache_pages < ROWS):
+                self.db.execute("ROLLBACK TO s")
+        self.pending = self.one("SELECT count(*) + 1 FROM commits"), self.random.getrandbits(62) + 1
+        self.db.execute("INSERT INTO commits VALUES (?, ?)", self.pending)
+
+    def commit(self):
+        self.db.execute("COMMIT")
+        ledger.confirm(self.index, *self.pending)
+
+    def transaction(self):
+        choose = self.random.choice
+        self.begin(choose(("OFF", "NORMAL", "FULL")), choose((10, 2000)),
+                   [choose((1, 1, 1, 1, 1, 5, 5, 5, 20, 20, 40, ROWS)) for _ in range(choose((1, 1, 3)))])
+        if self.random.random() < 0.3:
+            self.query()
+        if self.random.random() < 0.8:
+            self.commit()
+
+    def query(self):
+        floor = ledger.last()
+        (count, excess), = self.other.execute("SELECT (SELECT count(*) FROM commits), (SELECT sum(version) FROM t) - "
+                                              "versions FROM total").fetchall()
+        check(count >= floor, "a stale query found %d commits after %d were confirmed" % (count, floor))
+        check(excess == 0, "a query found a part of a transaction")
+
+    def checkpoint(self):
+        self.one("PRAGMA wal_checkpoint(%s)" % self.random.choice(("PASSIVE", "FULL", "RESTART", "TRUNCATE")))
+
+    def vacuum(self):
+        self.db.executescript("PRAGMA wal_autocheckpoint = 0; VACUUM")
+
+    def verify(self):
+        confirmed = ledger.tokens[:ledger.last() + 1].tolist()
+        stored = dict(self.db.execute("SELECT * FROM commits"))
+        lost = [number for number, token in enumerate(confirmed) if token and stored.get(number) != token]
+        check(not lost, "confirmed commits are lost: %s" % lost)
+        verdict = self.one("PRAGMA integrity_check")
+        check(verdict == "ok", "the database is corrupt: " + verdict)
+        self.query()
+
+    def attempt(self, step, may_be_full=False):
+        """Returns whether the step has succeeded."""
+        if HAS_OWN_FAULTS and step in ("transaction", "vacuum", "checkpoint"):
+            fcntl.flock(self.guard, fcntl.LOCK_EX if step == "checkpoint" else fcntl.LOCK_SH)
+        try:
+            getattr(self, step)()
+            return True
+        except sqlite3.OperationalError as e:
+            if str(e) not in BUSY:
+                if not may_be_full:
+                    raise
+                ledger.refusals[0] += 1
+            return False
+        finally:
+            self.db.rollback()
+            fcntl.flock(self.guard, fcntl.LOCK_UN)
+
+    def work(self, stops, may_be_full):
+        while ledger.stops[0] == stops:
+            step, = self.random.choices(("transaction", "query", "checkpoint", "vacuum", "verify"), (50, 40, 5, 1, 2))
+            self.attempt(step, may_be_full)
+
+
+def connect(*arguments):
+    global client
+    client = Client(*arguments)
+
+
+def do(method, *arguments):
+    return getattr(client, method)(*arguments)
+
+
+def create(path, page_size):
+    with contextlib.closing(sqlite3.connect(path)) as db, db:
+        db.executescript("""PRAGMA page_size = %d; PRAGMA journal_mode = WAL;
+            CREATE TABLE commits (number INTEGER PRIMARY KEY, token); CREATE TABLE total AS SELECT 0 AS versions;
+            CREATE TABLE t (id INTEGER PRIMARY KEY, version, body); CREATE INDEX versions ON t (version)""" % page_size)
+        db.executemany("INSERT INTO t VALUES (?, 0, '')", [(i,) for i in range(ROWS)])
+
+
+class Run:
+    def __init__(self, c, services, home):
+        self.c, self.services, self.random, self.home = c, services, random.Random(seeds.current()), home
+        os.mkdir(c.mnt(home, "d"))
+        create(c.mnt(home, "d/db"), self.random.choice((2048, 4096, 65536)))
+        self.start(home)
+
+    def start(self, k):
+        """A new instance recovers the database from the files alone."""
+        self.k, self.service = k, self.services.new()
+        self.processes = [self.service.process() for _ in range(PROCESSES)]
+        for index in range(PROCESSES):
+            self.connect(index)
+
+    def connect(self, index):
+        process = self.processes[index]
+        process.call(connect, self.c.mnt(self.k, "d/db"), self.c.node(self.k) + "/guard", index, self.random.random())
+        wait_until(lambda: process.call(do, "attempt", "verify"), 60, "n%d opens the database" % self.k)
+
+    def begin_load(self, may_be_full=False):
+        for process in self.processes:
+            process.begin(do, "work", ledger.stops[0], may_be_full)
+
+    def wait(self, condition, what):
+        def is_done():
+            for process in self.processes:
+                if process.has_returned():
+                    process.result() # raises its error
+            return condition()
+        wait_until(is_done, 60, what)
+
+    def await_commits(self):
+        goal = ledger.last() + self.random.randint(2, 8)
+        self.wait(lambda: ledger.last() >= goal, "n%d commits" % self.k)
+
+    @contextlib.contextmanager
+    def load(self, may_be_full=False):
+        self.begin_load(may_be_full)
+        self.await_commits()
+        yield
+        self.await_commits()
+        ledger.stops[0] += 1
+        for process in self.processes:
+            process.result()
+
+    def commit_once(self):
+        self.processes[0].call(do, "begin", "OFF", 2000, [1])
+        self.processes[0].call(do, "commit")
+
+    def successor(self):
+        return self.home if self.k != self.home else self.random.choice([k for k in self.c.numbers() if k != self.k])
+
+
+def end_instance(service, processes):
+    """The calls of an instance that has lost the database may fail, but must not break a check."""
+    for process in processes:
+        with contextlib.suppress(sqlite3.DatabaseError, Exited): # SIGBUS in the mapping of FILE-shm
+            process.result()
+    service.end()
+
+
+# ---- faults
+
+def fail_over_under_load(r, outage):
+    old = r.service, r.processes
+    r.begin_load()
+    r.await_commits()
+    with outage(r.c, r.k):
+        r.start(r.successor())
+        r.commit_once()
+    end_instance(*old)
+
+
+def cut(r):
+    fail_over_under_load(r, outages.cut)
+
+
+def pause(r):
+    fail_over_under_load(r, outages.pause)
+
+
+def fence(r):
+    @contextlib.contextmanager
+    def fenced(c, k):
+        outages.paxfs(c, k % 3 + 1, "fence", "n%d" % k)
+        yield
+        outages.paxfs(c, k % 3 + 1, "unfence", "n%d" % k)
+    k = r.k
+    fail_over_under_load(r, fenced)
+    wait_until(lambda: "host_fenced" in outages.reasons(r.c, k), 20, "the old mount stops")
+    r.c.mount_with(k, "rw")
+
+
+def cut_before_commit(r):
+    """Without a sync, the write of the commit frame is the only call that can fail the commit."""
+    service, writer = r.service, r.processes[0]
+    writer.call(do, "one", "PRAGMA wal_checkpoint(TRUNCATE)")
+    r.commit_once()
+    writer.call(do, "begin", r.random.choice(("OFF", "NORMAL")), 2000, [5])
+    with outages.cut(r.c, r.k):
+        writer.begin(do, "commit")
+        r.start(r.successor())
+        r.commit_once()
+    end_instance(service, [writer])
+
+
+def cut_before_query(r):
+    """SQLite has all pages in its own cache, so the lock is the only call that can stop the query."""
+    service, reader = r.service, r.processes[1]
+    r.commit_once()
+    reader.call(do, "query")
+    r.c.check_equal()
+    os.listdir(r.c.mnt(r.successor(), "d")) # recalls the claim, which would also stop the query
+    reader.call(do, "query")
+    with outages.cut(r.c, r.k):
+        k = r.k
+        r.start(r.successor())
+        r.commit_once()
+        reader.begin(do, "query")
+        wait_until(lambda: reader.has_returned() or str(reader.pid) in outages.paxfs(r.c, k, "ps").output, 20,
+                   "the query waits or ends")
+    end_instance(service, [reader])
+
+
+def crashes(r):
+    with r.load():
+        for number in signal.SIGKILL, None, signal.SIGKILL:
+            outages.restart(r.c, r.k, number)
+            r.await_commits()
+
+
+def short_outage(r):
+    with r.load(), r.random.choice((outages.cut, outages.pause))(r.c, r.k):
+        time.sleep(r.random.uniform(0.2, 1.5))
+
+
+def killed_processes(r):
+    with r.load():
+        for index in range(PROCESSES):
+            r.processes[index].end()
+            r.processes[index] = r.service.process()
+            r.connect(index)
+            r.processes[index].begin(do, "work", ledger.stops[0], False)
+            r.await_commits()
+
+
+def full_quota(r):
+    top = r.c.mnt(r.k, "d")
+    with r.load(may_be_full=True):
+        goal = ledger.refusals[0] + 10
+        run(PAXFS, "quota", "set", top, "--bytes", os.path.getsize(top + "/db") + r.random.randrange(300000))
+        r.wait(lambda: ledger.refusals[0] >= goal, "the quota refuses writes")
+        run(PAXFS, "quota", "set", top, "--bytes", "1G")
+
+
+FAULTS = cut, pause, fence, cut_before_commit, cut_before_query, crashes, short_outage, killed_processes, full_quota
+
+
+def check_faults(c, home):
+    """Every second instance runs on the node @home."""
+    global ledger
+    outages.need_takeover()
+    ledger, count = Ledger(), int(os.environ.get("PAXFS_FAULTS", len(FAULTS)))
+    with Services() as services:
+        r = Run(c, services, home)
+        for fault in [fault for _ in range(count) for fault in r.random.sample(FAULTS, len(FAULTS))][:count]:
+            print("%s on n%d" % (fault.__name__, r.k), flush=True)
+            fault(r)
+            r.processes[0].call(do, "verify")
+        r.service.end()
+        r.start(r.successor())
+    note("%d commits" % ledger.last())
+
+
+@test(limit=LIMIT_S)
+def commits_survive_faults_with_write_behind(c):
+    outages.prepare(c)
+    check_faults(c, 2)
+
+
+@test(limit=LIMIT_S)
+def commits_survive_faults_without_write_behind(c):
+    outages.prepare(c, write_behind=False)
+    check_faults(c, 2)
+
+
+@test(up=False, limit=LIMIT_S)
+def commits_survive_faults_on_a_light_member(c):
+    light_member.up(c)
+    outages.prepare(c)
+    check_faults(c, light_member.LIGHT)
