@@ -11,7 +11,6 @@
 #include "base/assert.h"
 #include "base/level.h"
 #include "base/log.h"
-#include "fs/fuse/system/caller.h"
 #include "fs/fuse/frontend_call.h"
 #include "fs/fuse/frontend_pages.h"
 #include "fs/fuse/frontend_reply.h"
@@ -21,6 +20,7 @@
 #include "fs/fuse/locks/frontend_closes.h"
 #include "fs/fuse/frontend_ops.h"
 #include "fs/fuse/locks/host_memory.h"
+#include "fs/fuse/locks/lock_request.h"
 #include "fs/fuse/locks/lock_yield.h"
 #include "fs/fuse/locks/refused_handles.h"
 #include "fs/store/read/lock_query.h"
@@ -455,42 +455,13 @@ static void on_release(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *f
 
 /* ---- what the kernel asks ---- */
 
-static struct fs_lock lock_of(const struct frontend *f, const struct fuse_file_info *file,
-                              const struct flock *range)
-{
-    uint64_t start = (uint64_t)range->l_start, size = (uint64_t)range->l_len;
-    return (struct fs_lock){
-        .owner = file->lock_owner,
-        .handle = file->fh,
-        .id = call_number(f),
-        .start = start,
-        .end = size ? start + size - 1 : LOCK_END_MAX,
-        .pid = (uint32_t)range->l_pid,
-        .flags = range->l_type == F_WRLCK ? FS_LOCK_EXCLUSIVE : 0,
-    };
-}
-
-/* To look at the caller takes as long as the lock itself, and SQLite takes five for each row. An
- * owner that was a process never is the open file behind the same handle. */
-static bool is_of_open_file(fuse_req_t fuse, const struct fs_lock *lock)
-{
-    struct worker *w = worker_self();
-    struct locker *known = &w->lockers[lock->handle % ARRAY_COUNT(w->lockers)];
-    if (known->handle == lock->handle && known->owner == lock->owner)
-        return false;
-    enum caller_lock kind = caller_lock_kind(fuse_req_ctx(fuse)->pid);
-    if (kind == CALLER_LOCK_OF_PROCESS)
-        *known = (struct locker){lock->handle, lock->owner};
-    return kind == CALLER_LOCK_OF_OPEN_FILE;
-}
-
 static void on_setlk(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *file,
                      struct flock *range, int sleeps)
 {
     struct frontend *f = fuse_req_userdata(fuse);
-    struct fs_lock lock = lock_of(f, file, range);
+    struct fs_lock lock = lock_request_of(f, file, range);
     lock.flags |= sleeps ? FS_LOCK_WAIT : FS_LOCK_TRY;
-    if (range->l_type != F_UNLCK && is_of_open_file(fuse, &lock))
+    if (range->l_type != F_UNLCK && lock_request_is_of_open_file(fuse, &lock))
         lock.flags |= FS_LOCK_OPEN_FILE;
     if (range->l_type != F_UNLCK)
         ask(fuse, ino, &lock);
@@ -566,7 +537,7 @@ static void find_conflict(fuse_req_t fuse, uint64_t ino, const struct fs_lock *l
 static void on_getlk(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *file,
                      struct flock *range)
 {
-    const struct fs_lock lock = lock_of(fuse_req_userdata(fuse), file, range);
+    const struct fs_lock lock = lock_request_of(fuse_req_userdata(fuse), file, range);
     find_conflict(fuse, ino, &lock);
 }
 
