@@ -108,6 +108,7 @@ static int start_frontend(struct node *n, const struct mounting *m)
         .uring_probe = m->uring_probe,
         .workers = FUSE_WORKERS,
         .kept = h->takeover ? &h->takeover->kept : NULL,
+        .layout = h->takeover ? &h->takeover->layout : NULL,
         .held = h->takeover ? h->takeover->held : NULL,
         .more_held = h->takeover ? h->takeover->more_held : NULL,
         .truncations = h->takeover ? &h->takeover->truncations : NULL,
@@ -177,7 +178,8 @@ int mounts_resume(struct node *n, int fd)
                          .read_only = e->mount.read_only,
                          .keeps_atimes = e->mount.keeps_atimes,
                          .is_direct = e->mount.is_direct,
-                         .is_buffered = e->layout == TAKEOVER_LAYOUT_BUFFERED,
+                         .is_buffered =
+                             (e->layout & ~TAKEOVER_HAS_SQLITE) == TAKEOVER_LAYOUT_BUFFERED,
                          .is_parallel = e->is_parallel,
                          .fallback_ns = e->fallback.after_ns,
                          .name_probe = e->name_probe,

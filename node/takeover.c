@@ -46,7 +46,8 @@ void takeover_open(struct node *n, const struct held *held)
         holding_drop();
         device = -1;
     }
-    bool is_known = e->layout == TAKEOVER_LAYOUT || e->layout == TAKEOVER_LAYOUT_BUFFERED;
+    uint64_t layout = e->layout & ~TAKEOVER_HAS_SQLITE;
+    bool is_known = layout == TAKEOVER_LAYOUT || layout == TAKEOVER_LAYOUT_BUFFERED;
     bool is_ours = is_known && e->node_id == n->host.config.node_id;
     if (device >= 0 && !is_ours) {
         close(device);

@@ -117,6 +117,7 @@ struct frontend_config {
     int fuse_fd;                   /* /dev/fuse, mounted already; the frontend closes it, always */
     struct takeover_mount
         *kept; /* what the next daemon is to know of the mount; NULL: there will be none */
+    _Atomic uint64_t *layout; /* receives TAKEOVER_HAS_SQLITE; NULL without `kept` */
     struct takeover_held *held; /* KEPT_HELD_MAX of them; NULL without `kept` */
     struct takeover_held *more_held; /* KEPT_MORE_HELD_MAX of them, if `held` is set */
     struct pages_truncations *truncations; /* NULL without `kept` */
@@ -215,6 +216,14 @@ struct frontend_wait {
 /* List the calls that wait, at most @room of them, the oldest first, queued locks last. Returns how
  * many there are in all. */
 uint32_t frontend_waits(struct frontend *f, struct frontend_wait *list, uint32_t room);
+
+typedef void frontend_lock_fn(void *context, uint64_t ino, const struct lock *l, bool is_held);
+/* Lists the locks that only this host knows, and that depend on the held lock @stored. They get its
+ * slot and time. */
+void frontend_list_local_locks(struct frontend *f, uint64_t ino, const struct lock *stored,
+                               frontend_lock_fn *each, void *context);
+/* Lists the requests that wait for such locks. */
+void frontend_list_local_waits(struct frontend *f, frontend_lock_fn *each, void *context);
 
 /* The kernel is yet to be told of changes that came by frontend_on_change(). */
 bool frontend_has_news(const struct frontend *f);

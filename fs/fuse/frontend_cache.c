@@ -138,6 +138,8 @@ void frontend_on_pending(struct frontend *f, uint64_t slot, uint64_t author,
                          const struct touched *touched)
 {
     bool is_own = author == f->config.node_id;
+    if (touched->expired == f->config.node_id && slot > atomic_load(&f->sqlite.expiry_slot))
+        atomic_store(&f->sqlite.expiry_slot, slot);
     invalidate_change(f, (struct kcache_change){.slot = slot, .is_own = is_own}, touched);
     if (touched->claimed && is_own) {
         kcache_on_claim(f->caches.names, touched->claimed);

@@ -100,6 +100,7 @@ struct call {
             verdict_fn *on_verdict; /* receives `change` */
             char unit[LOCK_UNIT_SIZE];
             bool cancelling;
+            bool awaits_local; /* it is queued only on this host (fs/fuse/sqlite/locks.h) */
             bool is_memorys; /* refused while another host has it (fs/fuse/locks/host_memory.h) */
             uint64_t log;    /* the file that is written under it; 0: none */
             bool is_repeat;  /* a former daemon asked for it too */

@@ -116,6 +116,17 @@ struct lock_queue {
     struct yielding *yielding; /* requests that are not queued yet (fs/fuse/locks/lock_yield.h) */
 };
 
+/* fs/fuse/sqlite/ */
+struct sqlite_state {
+    /* Calls into fs/fuse/locks/, which itself depends on that folder. */
+    void (*submit)(struct call *c);
+
+    /* Replicated lock requests that overlap a transaction lock; under calls.lock. */
+    uint64_t admitted;            /* their number so far */
+    struct call *delayed;         /* those that are not submitted yet, linked by `later` */
+    _Atomic uint64_t expiry_slot; /* the highest one proposed to end this host's session */
+};
+
 /* The waits for closes (fs/fuse/locks/frontend_closes.h). */
 struct closes {
     pthread_mutex_t lock;
@@ -188,6 +199,7 @@ struct frontend {
     struct lingering linger;
     struct locked *locked;
     struct lock_queue lock_queue;
+    struct sqlite_state sqlite;
     struct closes closes;
     struct pid_locks pid_locks;
     struct fence_state fencing;

@@ -46,7 +46,7 @@ struct takeover_checked {
 };
 
 struct takeover_state {
-    _Atomic uint64_t layout;    /* the state is valid only with one of the two layouts */
+    _Atomic uint64_t layout;    /* one of the two layouts, perhaps with TAKEOVER_HAS_SQLITE */
     uint64_t node_id;           /* owner of the session */
     _Atomic uint64_t announced; /* the frontend has received all changes through this slot */
     _Atomic uint64_t told;      /* the kernel has been notified through this slot */

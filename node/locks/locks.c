@@ -66,6 +66,20 @@ static void list_one(void *context, uint64_t ino, const struct lock *l, bool is_
     pack_key_text(b, "unit", l->unit[0] ? l->unit : NULL);
 }
 
+static void list_local(void *context, uint64_t ino, const struct lock *l, bool is_held)
+{
+    const struct listing *list = context;
+    if (list->count < LOCKS_MAX)
+        list_one(context, ino, l, is_held);
+}
+
+static void list_dependents(void *context, uint64_t ino, const struct lock *l, bool is_held)
+{
+    const struct listing *list = context;
+    if (is_held)
+        frontend_list_local_locks(list->host->mount.frontend, ino, l, list_local, context);
+}
+
 static int read_locks(struct listing *list)
 {
     struct store_reader *reader;
@@ -74,6 +88,10 @@ static int read_locks(struct listing *list)
         return rc;
     list->reader = reader;
     rc = store_locks(reader, list_one, list);
+    if (rc == 0 && list->host->mount.frontend) {
+        rc = store_locks(reader, list_dependents, list);
+        frontend_list_local_waits(list->host->mount.frontend, list_local, list);
+    }
     store_look_end(reader);
     return rc;
 }

@@ -23,6 +23,7 @@
 #include "fs/fuse/locks/lock_request.h"
 #include "fs/fuse/locks/lock_yield.h"
 #include "fs/fuse/locks/refused_handles.h"
+#include "fs/fuse/sqlite/locks.h"
 #include "fs/store/read/lock_query.h"
 
 #define TRY_NS_MAX (1500 * NS_PER_MS) /* until a lock that may be closed is taken for held */
@@ -183,7 +184,7 @@ static void ask_again(struct frontend *f, bool repeats)
     pthread_mutex_lock(&f->calls.lock);
     DL_FOREACH_SAFE(f->calls.queued, c, after)
     {
-        if (repeats && !c->u.lock.is_repeat)
+        if ((repeats && !c->u.lock.is_repeat) || c->u.lock.awaits_local)
             continue;
         call_move_locked(c, &f->calls.waiting);
         c->u.lock.is_repeat = false;
@@ -217,6 +218,8 @@ static void reply_lock(struct call *c, int error)
     }
     if (error == 0)
         locked_tell(c->frontend->locked, key_of(c));
+    if (error == 0 && !(c->u.lock.as.flags & FS_LOCK_PROBE))
+        sqlite_locks_on_granted(c->frontend, c->u.lock.ino, &c->u.lock.as);
     if (c->u.lock.as.flags & FS_LOCK_PROBE)
         find_conflict(c->fuse, c->u.lock.ino, &c->u.lock.as);
     else
@@ -303,7 +306,7 @@ static void ask(fuse_req_t fuse, fuse_ino_t ino, const struct fs_lock *lock)
         fuse_reply_err(fuse, EROFS); /* after ENOLCK, some programs continue without the lock */
         return;
     }
-    struct call *c = new_lock_call(fuse, ino, lock);
+    struct call *c = sqlite_locks_grant(fuse, ino, lock) ? NULL : new_lock_call(fuse, ino, lock);
     if (!c)
         return;
     c->u.lock.is_repeat = worker_self()->asked.is_repeat;
@@ -316,10 +319,10 @@ static void ask(fuse_req_t fuse, fuse_ino_t ino, const struct fs_lock *lock)
     struct locked_key key = key_of(c);
     if (locked_ask(f->locked, key) < 0)
         call_discard(c, ENOLCK);
-    else if (call_wait(c))
-        lock_yield_submit(encode_lock(c), &worker_self()->look);
-    else
+    else if (!call_wait(c))
         locked_answer(f->locked, key, 0);
+    else if (sqlite_locks_admit(encode_lock(c)))
+        lock_yield_submit(c, &worker_self()->look);
 }
 
 /* The request has no call number, which identifies @change after a takeover. */
@@ -433,6 +436,7 @@ static void on_flush(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *fil
 {
     struct frontend *f = fuse_req_userdata(fuse);
     fencing_on_close(f, ino, file->lock_owner, 0);
+    sqlite_locks_release(f, ino, &(struct fs_lock){.owner = file->lock_owner, .end = LOCK_END_MAX});
     /* A repeat: the daemon that read it first may have forgotten the lock, but not unlocked. */
     bool may_be_held =
         locked_leave(f->locked, ino, file->lock_owner) || worker_self()->asked.is_repeat;
@@ -465,6 +469,8 @@ static void on_setlk(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *fil
         lock.flags |= FS_LOCK_OPEN_FILE;
     if (range->l_type != F_UNLCK)
         ask(fuse, ino, &lock);
+    else if (sqlite_locks_release(f, ino, &lock))
+        fuse_reply_err(fuse, 0);
     else
         unlock(fuse, FS_UNLOCK, ino, &lock, locked_has_owner(f->locked, ino, lock.owner));
 }
@@ -494,6 +500,7 @@ static void look_for_conflict(const struct read_op *op, struct store_reader *rea
     const struct frontend *f = fuse_req_userdata(op->fuse);
     const struct lock asked = {.as = op->lock, .node = f->config.node_id};
     found->error = store_lock_conflict(reader, op->ino, &asked, &found->u.lock);
+    sqlite_locks_find(f, op->ino, &op->lock, &found->u.lock);
 }
 
 /* The kernel sends RELEASE after close() has returned, so an OFD lock in the store may be closed
@@ -678,7 +685,8 @@ void locks_interrupt(struct frontend *f)
     for (struct call *c = f->calls.queued; c; c = c->next) {
         /* A signal must not make the change after a PID lock fail. */
         bool is_interrupted = atomic_load(&c->interrupted) && !c->u.lock.change;
-        if (c->u.lock.cancelling || !(is_interrupted || is_overdue(c, now_ns)))
+        if (c->u.lock.cancelling || c->u.lock.awaits_local ||
+            !(is_interrupted || is_overdue(c, now_ns)))
             continue;
         c->u.lock.cancelling = true;
         struct fs_command cancel = {

@@ -3,18 +3,19 @@
 #include <string.h>
 
 #include "base/limits.h"
+#include "fs/fuse/sqlite/format.h"
 #include "fs/fuse/system/caller.h"
 #include "fs/store/read/lock_query.h"
 #include "fs/store/store.h"
 
-enum { SQLITE_BYTE = 128, LMDB_BYTE = 0 }; /* UNIX_SHM_DMS; see mdb_env_excl_lock() */
+enum { LMDB_BYTE = 0 }; /* see mdb_env_excl_lock() */
 
 static const struct {
     const char *name; /* the end of the path */
     const char *log;  /* its replacement in the path of the file written under the lock */
     uint64_t offset;  /* the locked byte */
 } memories[] = {
-    {"-shm", "-wal", SQLITE_BYTE},
+    {SQLITE_SHM_SUFFIX, SQLITE_WAL_SUFFIX, SQLITE_OPEN_BYTE},
     {"/lock.mdb", "/data.mdb", LMDB_BYTE},
     {"-lock", "", LMDB_BYTE}, /* MDB_NOSUBDIR */
 };
@@ -40,10 +41,10 @@ bool host_memory_is_asked(struct look *look, pid_t thread, uint64_t ino, const s
     char path[PATH_MAX];
     uint64_t dir;
     struct fs_attr attr;
-    bool is_memory = lock->start == SQLITE_BYTE; /* if the name is unknown; many lock byte 0 */
+    bool is_memory = lock->start == SQLITE_OPEN_BYTE; /* if the name is unknown; many lock byte 0 */
     *log = 0;
     if ((lock->flags & (FS_LOCK_EXCLUSIVE | FS_LOCK_FLOCK | FS_LOCK_OPEN_FILE)) ||
-        lock->start != lock->end || (lock->start != SQLITE_BYTE && lock->start != LMDB_BYTE))
+        lock->start != lock->end || (lock->start != SQLITE_OPEN_BYTE && lock->start != LMDB_BYTE))
         return false;
     if (caller_locked_path(thread, path)) {
         is_memory = to_log_path(path, lock->start);

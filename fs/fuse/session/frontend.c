@@ -34,6 +34,7 @@
 #include "fs/fuse/session/fallback.h"
 #include "fs/fuse/session/outage.h"
 #include "fs/fuse/session/overdue.h"
+#include "fs/fuse/sqlite/locks.h"
 
 /* Requests the kernel may have out without a caller waiting for each. */
 #define BACKGROUND_MAX 256
@@ -260,6 +261,7 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
     f->inodes.refs = config->inodes;
     f->config.mountpoint = strdup(config->mountpoint);
     f->locked = locked_new(config->kept);
+    f->sqlite.submit = fencing_submit;
     atomic_init(&f->refs, 1);
     f->free = frontend_free;
     pthread_mutex_init(&f->snapshot_use.lock, NULL);
@@ -430,6 +432,7 @@ bool frontend_stop(struct frontend *f)
     replay_state_wake(&f->replay);
     calls_fail(&f->calls, 0, 0);
     lock_yield_tick(f);
+    sqlite_locks_wake(f);
     fencing_stop(f);
     outage_stop(f);
     notify_stop(f->inodes.notify);
@@ -562,6 +565,7 @@ void frontend_tick(struct frontend *f, uint64_t now_ns)
     calls_interrupt(&f->calls, now_ns);
     locks_interrupt(f);
     lock_yield_tick(f);
+    sqlite_locks_wake(f);
     pid_locks_tick(f);
     closes_tick(f);
     if (fencing_tick(f))

@@ -87,6 +87,7 @@ static void remove_entry(struct locked *l, struct entry *e)
     DL_DELETE(l->buckets[e->is->ino % BUCKETS], e);
     if (HANDLE_IS_PID_LOCK(e->is->handle))
         LL_DELETE2(l->pid_locks, e, next_pid_lock);
+    e->is->local = 0;
     atomic_store(&e->is->ino, 0);
     atomic_store(&e->is->is_taken, false);
     free(e);
@@ -119,6 +120,7 @@ static struct entry *add_entry(struct locked *l, struct locked_key key)
     e->is->owner = key.owner;
     e->is->handle = key.handle;
     e->is->epoch = 0;
+    e->is->local = 0;
     e->is->is_told = e->is->is_lost = false;
     atomic_store(&e->is->ino, key.ino);
     link_entry(l, e);
@@ -208,7 +210,7 @@ void locked_nothing_left(struct locked *l, uint64_t ino, uint64_t handle)
             return;
     for (struct entry *e = first_of(l, ino), *next; e; e = next) {
         next = next_of(e);
-        if (e->is->handle == handle && !e->is->is_lost)
+        if (e->is->handle == handle && !e->is->is_lost && !e->is->local)
             remove_entry(l, e);
     }
 }
@@ -273,6 +275,79 @@ void locked_free(struct locked *l)
     }
     pthread_mutex_destroy(&l->lock);
     free(l);
+}
+
+/* ---- local locks ---- */
+
+static struct local_locks local_of(const struct entry *e)
+{
+    if (!e || e->is->is_lost)
+        return (struct local_locks){0};
+    uint16_t masks = e->is->local;
+    return (struct local_locks){e->is->owner, e->is->local_pid, (uint8_t)masks,
+                                (uint8_t)(masks >> 8)};
+}
+
+static uint16_t pack_masks(uint8_t held, uint8_t exclusive)
+{
+    return (uint16_t)(exclusive << 8 | held);
+}
+
+static struct local_locks find_local(struct locked *l, uint64_t ino, struct local_locks asked)
+{
+    for (const struct entry *e = first_of(l, ino); e; e = next_of(e)) {
+        struct local_locks other = local_of(e);
+        if (other.owner != asked.owner &&
+            ((other.held & asked.exclusive) || (other.exclusive & asked.held)))
+            return other;
+    }
+    return (struct local_locks){0};
+}
+
+bool locked_is_settled(struct locked *l, struct locked_key key)
+{
+    LOCK_UNTIL_RETURN(l);
+    const struct entry *e = find_entry(l, key);
+    return e && e->is->is_told && e->asking == 0;
+}
+
+bool locked_take_local(struct locked *l, struct locked_key key, struct local_locks asked)
+{
+    LOCK_UNTIL_RETURN(l);
+    struct entry *own = find_entry(l, key);
+    if (!own || own->is->is_lost || find_local(l, key.ino, asked).held)
+        return false;
+    uint16_t others = (uint16_t)~pack_masks(asked.held, asked.held);
+    own->is->local_pid = asked.pid;
+    own->is->local = (own->is->local & others) | pack_masks(asked.held, asked.exclusive);
+    for (struct entry *e = first_of(l, key.ino); e; e = next_of(e))
+        if (e != own && e->is->owner == key.owner)
+            e->is->local &= others;
+    return true;
+}
+
+uint8_t locked_free_local(struct locked *l, uint64_t ino, uint64_t owner, uint8_t mask)
+{
+    uint8_t freed = 0;
+    if (mask == 0 || locked_is_empty(l))
+        return 0;
+    LOCK_UNTIL_RETURN(l);
+    for (struct entry *e = first_of(l, ino); e; e = next_of(e))
+        if (e->is->owner == owner)
+            freed |= (uint8_t)atomic_fetch_and(&e->is->local, (uint16_t)~pack_masks(mask, mask));
+    return freed & mask;
+}
+
+struct local_locks locked_find_local(struct locked *l, uint64_t ino, struct local_locks asked)
+{
+    LOCK_UNTIL_RETURN(l);
+    return find_local(l, ino, asked);
+}
+
+struct local_locks locked_get_local(struct locked *l, struct locked_key key)
+{
+    LOCK_UNTIL_RETURN(l);
+    return local_of(find_entry(l, key));
 }
 
 /* ---- PID locks ---- */
@@ -358,6 +433,7 @@ void locked_break(struct locked *l, uint64_t ino, uint64_t handle, uint32_t flag
         if (e->is->handle != handle)
             continue;
         e->is->is_lost = true;
+        e->is->local = 0;
         if (e->lost_at != UINT64_MAX && !(flags & FS_LOCK_RELEASED))
             e->lost_at = flags & FS_LOCK_REVOKED ? count : UINT64_MAX;
     }

@@ -68,6 +68,23 @@ bool locked_drop(struct locked *l, uint64_t ino, uint64_t handle);
 /* Take any entry that is left out of the table, into @key. False: there is none. */
 bool locked_take(struct locked *l, struct locked_key *key);
 
+/* One owner's locks on eight bytes, which the store does not have (fs/fuse/sqlite/locks.h). They end
+ * with their entry, or when it is lost. */
+struct local_locks {
+    uint64_t owner;
+    uint32_t pid;
+    uint8_t held, exclusive; /* a bit for each byte; `exclusive` is a subset of `held` */
+};
+/* @key has been granted a lock, and has no request in progress. */
+bool locked_is_settled(struct locked *l, struct locked_key key);
+/* Adds or converts the locks @asked. False: they conflict, or the entry is gone or lost. */
+bool locked_take_local(struct locked *l, struct locked_key key, struct local_locks asked);
+/* Frees the bytes in @mask, and returns those that @owner held. */
+uint8_t locked_free_local(struct locked *l, uint64_t ino, uint64_t owner, uint8_t mask);
+/* Returns all local locks of an entry that conflicts with @asked, or zeros. */
+struct local_locks locked_find_local(struct locked *l, uint64_t ino, struct local_locks asked);
+struct local_locks locked_get_local(struct locked *l, struct locked_key key);
+
 /* A PID lock on @dir is held or requested. With @dir 0, these two cover all directories. */
 bool locked_has_pid_lock(struct locked *l, uint64_t dir);
 /* Returns the number of granted PID locks, and sets *@keys to their list, which the caller frees. */

@@ -8,6 +8,7 @@
 #ifndef FS_FUSE_TABLES_TAKEOVER_MOUNT_H
 #define FS_FUSE_TABLES_TAKEOVER_MOUNT_H
 
+#include <assert.h>
 #include <stdatomic.h>
 #include <stdbool.h>
 #include <stdint.h>
@@ -32,7 +33,14 @@ struct takeover_lock {
     uint64_t owner, handle;
     _Atomic uint64_t epoch;
     _Atomic bool is_told, is_lost;
+    _Atomic uint16_t local; /* the masks of struct local_locks; `exclusive` is the upper byte */
+    uint32_t local_pid;
 };
+static_assert(sizeof(struct takeover_lock) == 48, "the local locks are in the padding of 0.14.2");
+
+/* Added to the layout number once the mount has state of fs/fuse/sqlite/. Versions up to 0.14.2
+ * would ignore that state, so they must not continue the mount. */
+#define TAKEOVER_HAS_SQLITE (UINT64_C(1) << 49)
 
 /* A directory that has got a new node ID (fs/fuse/tables/inode_refs.h). */
 struct takeover_node {

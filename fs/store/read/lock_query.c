@@ -128,3 +128,15 @@ int store_locks(struct store_reader *r,
     free(table);
     return rc;
 }
+
+int store_file_locks(struct store_reader *r, uint64_t ino,
+                     void (*each)(void *context, uint64_t ino, const struct lock *l, bool is_held),
+                     void *context)
+{
+    struct lock_table *table;
+    int rc = read_locks(r, ino, &table);
+    if (rc == 0)
+        rc = list_locks(&(struct locks_listing){each, context}, ino, table);
+    free(table);
+    return rc;
+}

@@ -23,5 +23,9 @@ int store_lock_has_successor(struct store_reader *r, uint64_t node, uint16_t ser
 int store_locks(struct store_reader *r,
                 void (*each)(void *context, uint64_t ino, const struct lock *l, bool is_held),
                 void *context);
+/* The same for the file @ino. */
+int store_file_locks(struct store_reader *r, uint64_t ino,
+                     void (*each)(void *context, uint64_t ino, const struct lock *l, bool is_held),
+                     void *context);
 
 #endif

@@ -1,0 +1,23 @@
+/* fs/fuse/sqlite/format.h: the parts of SQLite's published file formats that paxfs relies on.
+ *
+ * Sources: https://sqlite.org/fileformat2.html and https://sqlite.org/walformat.html. Pure. */
+#ifndef FS_FUSE_SQLITE_FORMAT_H
+#define FS_FUSE_SQLITE_FORMAT_H
+
+#include "fs/lock_table.h"
+
+#define SQLITE_SHM_SUFFIX "-shm"
+#define SQLITE_WAL_SUFFIX "-wal"
+
+/* The locked bytes of FILE-shm. The eight before SQLITE_OPEN_BYTE are the transaction locks. */
+enum {
+    SQLITE_WRITE_BYTE = 120, /* the first of them; exclusive during a write transaction */
+    SQLITE_OPEN_BYTE = 128,  /* shared by every process that has the database open */
+};
+
+/* The transaction locks in the range of @l, as a mask whose lowest bit is SQLITE_WRITE_BYTE. */
+uint8_t sqlite_lock_mask(const struct fs_lock *l);
+/* The range of @l has no other bytes. */
+bool sqlite_is_transaction_lock(const struct fs_lock *l);
+
+#endif
