@@ -13,6 +13,7 @@
 #include "fs/fuse/frontend_pages.h"
 #include "fs/fuse/frontend_reply.h"
 #include "fs/fuse/ops/rights.h"
+#include "fs/fuse/sqlite/main_file.h"
 #include "fs/store/space.h"
 
 /* ---- lookup, attributes ---- */
@@ -114,6 +115,8 @@ static void look_at_opened(const struct read_op *op, struct store_reader *reader
                            struct found *found)
 {
     found->error = store_getattr(reader, op->ino, &found->u.attr);
+    found->is_database = found->error == 0 && (op->open_flags & (O_ACCMODE | O_DIRECT)) == O_RDWR &&
+                         sqlite_is_main_file(reader, &found->u.attr);
 }
 
 /* The kernel keeps the listing of a directory that has not changed since it was read. */
@@ -142,7 +145,8 @@ static void reply_opened(const struct read_op *op, const struct found *found)
         return;
     }
     struct fuse_file_info file =
-        open_file(op->fuse, &found->u.attr, op->open_flags, opener_service(op->fuse, op->open_flags));
+        open_file(op->fuse, &found->u.attr, op->open_flags,
+                  opener_service(op->fuse, op->open_flags), found->is_database);
     if (rights_have_just_changed(op->ino))
         pages_on_new_permissions(f->caches.pages, op->ino);
     if (fuse_reply_open(op->fuse, &file) < 0)
@@ -234,7 +238,7 @@ static void on_read(fuse_req_t fuse, fuse_ino_t ino, size_t size, off_t offset,
         pages_on_fill(f->caches.pages, ino, fuse_req_ctx(fuse)->pid, clock_now_ns());
     else if (reply_if_stuck(fuse, ino, file, offset, size))
         return;
-    if (!is_direct && (file->flags & O_ACCMODE) == O_RDWR)
+    if (!is_direct && (file->flags & O_ACCMODE) == O_RDWR && !handle_is_database(file->fh))
         pages_on_fault(f->caches.pages, ino, size);
     read_op_serve(&(struct read_op){
         look_at_data,

@@ -1,5 +1,12 @@
 #include "fs/fuse/sqlite/format.h"
 
+#include <string.h>
+
+bool sqlite_begins_database(const void *bytes, size_t size)
+{
+    return size >= SQLITE_MAGIC_SIZE && memcmp(bytes, "SQLite format 3", SQLITE_MAGIC_SIZE) == 0;
+}
+
 uint8_t sqlite_lock_mask(const struct fs_lock *l)
 {
     uint8_t mask = 0;

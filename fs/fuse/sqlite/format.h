@@ -9,6 +9,11 @@
 #define SQLITE_SHM_SUFFIX "-shm"
 #define SQLITE_WAL_SUFFIX "-wal"
 
+enum { SQLITE_MAGIC_SIZE = 16, SQLITE_PAGE_MIN = 512 };
+
+/* The first @size bytes of a file are those of a main database file. */
+bool sqlite_begins_database(const void *bytes, size_t size);
+
 /* The locked bytes of FILE-shm. The eight before SQLITE_OPEN_BYTE are the transaction locks. */
 enum {
     SQLITE_WRITE_BYTE = 120, /* the first of them; exclusive during a write transaction */
