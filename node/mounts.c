@@ -113,6 +113,7 @@ static int start_frontend(struct node *n, const struct mounting *m)
         .more_held = h->takeover ? h->takeover->more_held : NULL,
         .truncations = h->takeover ? &h->takeover->truncations : NULL,
         .shrunk_files = h->takeover ? &h->takeover->shrunk_files : NULL,
+        .sqlite = h->takeover ? &h->takeover->sqlite : NULL,
         .is_direct = m->is_direct,
         .is_buffered = m->is_buffered,
         .is_parallel = m->is_parallel,

@@ -120,7 +120,11 @@ struct lock_queue {
 struct sqlite_state {
     /* Calls into fs/fuse/locks/, which itself depends on that folder. */
     void (*submit)(struct call *c);
+    bool (*on_result)(struct call *c, int error, const struct fs_outcome **outcome);
+    bool (*is_shared_memory)(struct look *look, pid_t thread, uint64_t ino,
+                             const struct fs_lock *lock, uint64_t *log);
 
+    struct sqlite_frames *frames;
     /* Replicated lock requests that overlap a transaction lock; under calls.lock. */
     uint64_t admitted;            /* their number so far */
     struct call *delayed;         /* those that are not submitted yet, linked by `later` */

@@ -25,6 +25,7 @@
 #include "fs/fuse/ops/append.h"
 #include "fs/fuse/ops/rights.h"
 #include "fs/fuse/ops/rollback.h"
+#include "fs/fuse/sqlite/frames.h"
 
 /* ESTALE makes the kernel look the name up again and open what it finds, as open(2) of an existing
  * file; once: who makes and removes the file all the time could make it fail. */
@@ -165,7 +166,7 @@ static void change_begin(struct call *c)
         answer_held(c, held);
     else if (c->u.change.pages == CHANGE_WRITES_DIRECT && !f->kernel.maps_direct)
         submit_after_drop(c);
-    else
+    else if (!sqlite_frames_delay(c))
         fencing_submit(c);
 }
 
@@ -241,6 +242,8 @@ static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *
     c->fence.is_writeback = c->u.change.pages == CHANGE_WRITES_BACK;
     c->fence.service = (uint16_t)(handle >> HANDLE_NUMBER_BITS);
     c->fence.number = c->fence.is_writeback || c->u.change.is_resent ? 0 : c->request.call;
+    if (sqlite_frames_collect(c, command))
+        return;
     if (c->u.change.look_again)
         command->flags = O_EXCL;
     if (c->u.change.pages == CHANGE_WRITES_DIRECT || c->u.change.pages == CHANGE_WRITES_CACHED)

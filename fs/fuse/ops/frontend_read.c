@@ -13,6 +13,7 @@
 #include "fs/fuse/frontend_pages.h"
 #include "fs/fuse/frontend_reply.h"
 #include "fs/fuse/ops/rights.h"
+#include "fs/fuse/sqlite/frames.h"
 #include "fs/fuse/sqlite/main_file.h"
 #include "fs/store/space.h"
 
@@ -108,7 +109,7 @@ static void on_getattr(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *f
     op.through = file ? file->fh : 0;
     op.is_statx = worker_self()->asked.statx;
     op.overdue = file ? OVERDUE_STALE_FOR_INIT : OVERDUE_STALE_FOR_MOUNT_POINT;
-    read_op_serve(&op);
+    sqlite_frames_serve(&op);
 }
 
 static void look_at_opened(const struct read_op *op, struct store_reader *reader,
@@ -240,7 +241,7 @@ static void on_read(fuse_req_t fuse, fuse_ino_t ino, size_t size, off_t offset,
         return;
     if (!is_direct && (file->flags & O_ACCMODE) == O_RDWR && !handle_is_database(file->fh))
         pages_on_fault(f->caches.pages, ino, size);
-    read_op_serve(&(struct read_op){
+    sqlite_frames_serve(&(struct read_op){
         look_at_data,
         reply_data,
         fuse,
@@ -271,9 +272,9 @@ static void reply_offset(const struct read_op *op, const struct found *found)
 static void on_lseek(fuse_req_t fuse, fuse_ino_t ino, off_t offset, int whence,
                      struct fuse_file_info *file)
 {
-    read_op_serve(&(struct read_op){look_for_offset, reply_offset, fuse, .what = "lseek",
-                                    .ino = ino, .through = file->fh, .offset = (uint64_t)offset,
-                                    .whence = whence});
+    sqlite_frames_serve(&(struct read_op){look_for_offset, reply_offset, fuse, .what = "lseek",
+                                          .ino = ino, .through = file->fh,
+                                          .offset = (uint64_t)offset, .whence = whence});
 }
 
 /* ---- statfs ---- */

@@ -6,6 +6,7 @@
 
 #include "fs/fuse/frontend_call.h"
 #include "fs/fuse/locks/exclusive.h"
+#include "fs/fuse/sqlite/frames.h"
 
 static void sync_complete(struct request *request, int error, const struct fs_outcome *outcome)
 {
@@ -32,7 +33,7 @@ static void on_fsync(fuse_req_t fuse, fuse_ino_t ino, int datasync, struct fuse_
     c->request.complete = sync_complete;
     c->request.synced_ino = ino;
     c->request.stream.handle = file->fh;
-    if (call_wait(c))
+    if (call_wait(c) && !sqlite_frames_delay(c))
         f->config.backend.sync(f->config.backend.context, &c->request);
 }
 

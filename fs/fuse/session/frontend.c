@@ -23,6 +23,7 @@
 #include "fs/fuse/frontend_cache.h"
 #include "fs/fuse/locks/frontend_lock.h"
 #include "fs/fuse/frontend_ops.h"
+#include "fs/fuse/locks/host_memory.h"
 #include "fs/fuse/locks/lock_yield.h"
 #include "fs/fuse/locks/pid_locks.h"
 #include "fs/fuse/ops/append.h"
@@ -34,6 +35,7 @@
 #include "fs/fuse/session/fallback.h"
 #include "fs/fuse/session/outage.h"
 #include "fs/fuse/session/overdue.h"
+#include "fs/fuse/sqlite/frames.h"
 #include "fs/fuse/sqlite/locks.h"
 
 /* Requests the kernel may have out without a caller waiting for each. */
@@ -50,6 +52,7 @@ static void frontend_free(struct frontend *f)
     if (f->locked)
         locks_end(f);
     locked_free(f->locked);
+    sqlite_frames_free(f->sqlite.frames);
     pseudo_free_texts(&f->pseudo);
     notify_free(f->inodes.notify);
     work_pool_free(f->caches.dropper.pool);
@@ -262,6 +265,9 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
     f->config.mountpoint = strdup(config->mountpoint);
     f->locked = locked_new(config->kept);
     f->sqlite.submit = fencing_submit;
+    f->sqlite.on_result = fencing_on_result;
+    f->sqlite.is_shared_memory = host_memory_is_asked;
+    f->sqlite.frames = sqlite_frames_new(config, sqlite_locks_wake);
     atomic_init(&f->refs, 1);
     f->free = frontend_free;
     pthread_mutex_init(&f->snapshot_use.lock, NULL);
@@ -303,7 +309,7 @@ int frontend_start(const struct frontend_config *config, struct frontend **out)
 
     bool has_all = f->config.mountpoint && f->caches.lookups && f->caches.names &&
                    f->caches.pages && f->locked && f->inodes.notify && f->caches.dropper.pool &&
-                   f->caches.shrunk;
+                   f->caches.shrunk && f->sqlite.frames;
     int rc = has_all ? 0 : -ENOMEM;
     if (rc == 0 && config->resumes)
         f->device_minor = config->kept->device_minor;
@@ -433,6 +439,7 @@ bool frontend_stop(struct frontend *f)
     calls_fail(&f->calls, 0, 0);
     lock_yield_tick(f);
     sqlite_locks_wake(f);
+    sqlite_frames_stop(f);
     fencing_stop(f);
     outage_stop(f);
     notify_stop(f->inodes.notify);

@@ -12,6 +12,7 @@
 #include "fs/fuse/frontend_pages.h"
 #include "fs/fuse/locks/frontend_lock.h"
 #include "fs/fuse/session/dispatch.h"
+#include "fs/fuse/sqlite/frames.h"
 
 #define INODES_PER_BATCH 1024 /* an open read transaction keeps LMDB from reusing pages */
 
@@ -156,6 +157,7 @@ void resume_repeats(struct worker *w)
     struct frontend *f = w->frontend;
     uint64_t count = 0;
     bool goes_on = true;
+    sqlite_frames_resume(f);
     while (goes_on && !atomic_load(&f->stopping) && device_has_request(f->config.fuse_fd)) {
         int rc = dispatch_next(w);
         goes_on = rc > 0 ? may_precede_a_repeat(w) : rc == -EINTR || rc == -EAGAIN;

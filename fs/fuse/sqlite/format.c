@@ -20,3 +20,49 @@ bool sqlite_is_transaction_lock(const struct fs_lock *l)
 {
     return l->start >= SQLITE_WRITE_BYTE && l->end < SQLITE_OPEN_BYTE;
 }
+
+/* In a FILE-wal with pages of @size bytes, one begins at @offset. */
+static bool is_page(uint64_t offset, size_t size)
+{
+    const uint64_t first = SQLITE_WAL_HEADER_SIZE + SQLITE_FRAME_HEADER_SIZE;
+    return size >= SQLITE_PAGE_MIN && size <= SQLITE_PAGE_MAX && (size & (size - 1)) == 0 &&
+           offset >= first && (offset - first) % (SQLITE_FRAME_HEADER_SIZE + size) == 0;
+}
+
+static bool is_frame_header(uint64_t offset, size_t size)
+{
+    for (size_t page = SQLITE_PAGE_MIN; page <= SQLITE_PAGE_MAX; page *= 2)
+        if (size == SQLITE_FRAME_HEADER_SIZE && is_page(offset + size, page))
+            return true;
+    return false;
+}
+
+/* Bytes 4 to 7 have the size of the database in a commit frame, and zeros in any other. */
+static bool is_commit_header(const uint8_t *header)
+{
+    return header[4] || header[5] || header[6] || header[7];
+}
+
+/* After the commit frame, SQLite may rewrite checksums or add padding. Those writes look like new
+ * frames, but the commit depends on them. */
+enum sqlite_write sqlite_classify_write(struct sqlite_writer *w, uint64_t offset, const void *bytes,
+                                        size_t size)
+{
+    const struct sqlite_writer before = *w;
+    *w = (struct sqlite_writer){.is_uncommitted = false};
+    if (!before.is_uncommitted)
+        return SQLITE_OTHER_WRITE;
+    if (before.page_offset) {
+        if (offset != before.page_offset || !is_page(offset, size))
+            return SQLITE_OTHER_WRITE;
+        w->is_uncommitted = !before.is_commit;
+        return before.is_commit ? SQLITE_COMMIT_WRITE : SQLITE_UNCOMMITTED_WRITE;
+    }
+    if (is_frame_header(offset, size)) {
+        *w = (struct sqlite_writer){true, is_commit_header(bytes), offset + size};
+        return SQLITE_UNCOMMITTED_WRITE;
+    }
+    /* A transaction can also restart the file, and overwrite the pages of its own frames. */
+    w->is_uncommitted = (offset == 0 && size == SQLITE_WAL_HEADER_SIZE) || is_page(offset, size);
+    return SQLITE_OTHER_WRITE;
+}

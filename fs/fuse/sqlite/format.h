@@ -25,4 +25,24 @@ uint8_t sqlite_lock_mask(const struct fs_lock *l);
 /* The range of @l has no other bytes. */
 bool sqlite_is_transaction_lock(const struct fs_lock *l);
 
+/* FILE-wal has a header, and then frames. SQLite writes a frame's header and its page separately.
+ */
+enum { SQLITE_WAL_HEADER_SIZE = 32, SQLITE_FRAME_HEADER_SIZE = 24, SQLITE_PAGE_MAX = 65536 };
+
+/* Follows the writes to FILE-wal, from the grant of the write lock on. */
+struct sqlite_writer {
+    bool is_uncommitted;  /* all writes were understood, and no commit frame is complete */
+    bool is_commit;       /* the previous write was the header of a commit frame */
+    uint64_t page_offset; /* the end of the previous write, if that was a frame's header; or 0 */
+};
+
+enum sqlite_write {
+    SQLITE_OTHER_WRITE,
+    SQLITE_UNCOMMITTED_WRITE, /* a part of a frame that readers and recovery still ignore */
+    SQLITE_COMMIT_WRITE,      /* it completes the first commit frame */
+};
+
+enum sqlite_write sqlite_classify_write(struct sqlite_writer *w, uint64_t offset, const void *bytes,
+                                        size_t size);
+
 #endif

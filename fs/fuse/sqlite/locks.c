@@ -6,6 +6,7 @@
 #include <utlist.h>
 
 #include "fs/fuse/sqlite/format.h"
+#include "fs/fuse/sqlite/frames.h"
 #include "fs/store/read/lock_query.h"
 
 enum { DEADLOCK_STEPS_MAX = 10 }; /* as on Linux */
@@ -26,6 +27,37 @@ static bool is_open_lock(const struct frontend *f, const struct lock *l)
 {
     return l->node == f->config.node_id && l->as.start == SQLITE_OPEN_BYTE &&
            (l->as.flags & (FS_LOCK_ONE_HOST | FS_LOCK_BROKEN)) == FS_LOCK_ONE_HOST;
+}
+
+/* ---- write transactions ---- */
+
+static bool is_write_lock(const struct fs_lock *l)
+{
+    return is_exclusive(l) && l->start == SQLITE_WRITE_BYTE && l->end == SQLITE_WRITE_BYTE;
+}
+
+static bool covers(const struct fs_lock *l, uint64_t byte)
+{
+    return l->start <= byte && byte <= l->end;
+}
+
+static void find_wal(fuse_req_t fuse, uint64_t ino, const struct fs_lock *open_lock)
+{
+    struct frontend *f = fuse_req_userdata(fuse);
+    const struct locked_key key = locked_key_of(ino, open_lock);
+    uint64_t wal = locked_get_log(f->locked, key);
+    if (wal == 0 && f->sqlite.is_shared_memory(&worker_self()->look, fuse_req_ctx(fuse)->pid, ino,
+                                               open_lock, &wal))
+        locked_set_log(f->locked, key, wal);
+}
+
+/* @named is a lock of the writer that names its service. */
+static void begin_transaction(struct frontend *f, uint64_t ino, const struct fs_lock *named)
+{
+    const struct locked_key key = locked_key_of(ino, named);
+    uint64_t wal = locked_get_log(f->locked, key);
+    if (wal)
+        sqlite_frames_begin(f, key, (uint16_t)(named->flags >> FS_LOCK_SERVICE_SHIFT), wal);
 }
 
 /* ---- local grants ---- */
@@ -105,9 +137,13 @@ bool sqlite_locks_grant(fuse_req_t fuse, uint64_t ino, const struct fs_lock *loc
     if (!sqlite_is_transaction_lock(lock) || worker_self()->asked.is_repeat ||
         !locked_is_settled(f->locked, locked_key_of(ino, lock)))
         return false;
-    if (!calls_permit(f, ino, lock, &admitted) || !store_permits(f, ino, &survey) ||
-        pages_need_refresh(f->caches.pages, ino) || !take(f, ino, lock, admitted))
+    bool is_permitted = calls_permit(f, ino, lock, &admitted) && store_permits(f, ino, &survey);
+    if (is_write_lock(lock) && survey.open_lock.handle) /* for a replicated grant too */
+        find_wal(fuse, ino, &survey.open_lock);
+    if (!is_permitted || pages_need_refresh(f->caches.pages, ino) || !take(f, ino, lock, admitted))
         return false;
+    if (is_write_lock(lock))
+        begin_transaction(f, ino, &survey.open_lock);
     fuse_reply_err(fuse, 0);
     sqlite_locks_wake(f); /* a shared lock may have replaced an exclusive one */
     return true;
@@ -115,6 +151,10 @@ bool sqlite_locks_grant(fuse_req_t fuse, uint64_t ino, const struct fs_lock *loc
 
 bool sqlite_locks_release(struct frontend *f, uint64_t ino, const struct fs_lock *unlock)
 {
+    if (covers(unlock, SQLITE_WRITE_BYTE) || covers(unlock, SQLITE_OPEN_BYTE))
+        sqlite_frames_end(f, ino, unlock->owner);
+    if (covers(unlock, SQLITE_OPEN_BYTE) && unlock->handle)
+        locked_set_log(f->locked, locked_key_of(ino, unlock), 0);
     uint8_t mask = sqlite_lock_mask(unlock);
     uint8_t freed = locked_free_local(f->locked, ino, unlock->owner, mask);
     if (freed)
@@ -126,6 +166,8 @@ bool sqlite_locks_release(struct frontend *f, uint64_t ino, const struct fs_lock
 void sqlite_locks_on_granted(struct frontend *f, uint64_t ino, const struct fs_lock *lock)
 {
     (void)locked_free_local(f->locked, ino, lock->owner, sqlite_lock_mask(lock));
+    if (is_write_lock(lock))
+        begin_transaction(f, ino, lock);
 }
 
 /* ---- replicated requests ---- */

@@ -21,6 +21,7 @@ struct entry {
     struct entry *next_pid_lock;
     uint32_t asking;          /* requests under way */
     uint64_t lost_at;         /* `revocations` at the last one; UINT64_MAX: broken by an operator */
+    uint64_t log;             /* see locked_get_log() */
     struct takeover_lock *is; /* in memory that is kept, or `own` */
     struct takeover_lock own;
 };
@@ -348,6 +349,21 @@ struct local_locks locked_get_local(struct locked *l, struct locked_key key)
 {
     LOCK_UNTIL_RETURN(l);
     return local_of(find_entry(l, key));
+}
+
+uint64_t locked_get_log(struct locked *l, struct locked_key key)
+{
+    LOCK_UNTIL_RETURN(l);
+    const struct entry *e = find_entry(l, key);
+    return e ? e->log : 0;
+}
+
+void locked_set_log(struct locked *l, struct locked_key key, uint64_t log)
+{
+    LOCK_UNTIL_RETURN(l);
+    struct entry *e = find_entry(l, key);
+    if (e)
+        e->log = log;
 }
 
 /* ---- PID locks ---- */

@@ -84,6 +84,9 @@ uint8_t locked_free_local(struct locked *l, uint64_t ino, uint64_t owner, uint8_
 /* Returns all local locks of an entry that conflicts with @asked, or zeros. */
 struct local_locks locked_find_local(struct locked *l, uint64_t ino, struct local_locks asked);
 struct local_locks locked_get_local(struct locked *l, struct locked_key key);
+/* The inode of the file that is written under the locks of @key; 0: unknown, as after a takeover. */
+uint64_t locked_get_log(struct locked *l, struct locked_key key);
+void locked_set_log(struct locked *l, struct locked_key key, uint64_t log);
 
 /* A PID lock on @dir is held or requested. With @dir 0, these two cover all directories. */
 bool locked_has_pid_lock(struct locked *l, uint64_t dir);

@@ -27,9 +27,9 @@ def slots(c, k, function, *arguments):
 class User:
     """A process with a descriptor of db-shm. If @is_open, it holds the lock of an open database."""
 
-    def __init__(self, c, k, services, is_open=True):
+    def __init__(self, c, k, services, is_open=True, directory=""):
         self.c, self.k, self.process = c, k, services.new().process()
-        self.wal, self.fd = (self.process.call(os.open, c.mnt(k, name), os.O_RDWR | os.O_CREAT)
+        self.wal, self.fd = (self.process.call(os.open, c.mnt(k, directory, name), os.O_RDWR | os.O_CREAT)
                              for name in ("db-wal", "db-shm"))
         if is_open:
             self.lock(fcntl.F_RDLCK, OPEN_BYTE)
