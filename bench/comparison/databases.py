@@ -1,9 +1,10 @@
-"""The workloads of databases: pgbench, and warm reads through a descriptor that is open for reading and writing."""
+"""The workloads of databases: pgbench, SQLite, and warm reads through an O_RDWR descriptor."""
 import contextlib, glob, os, random, re, shutil, sqlite3
 from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
 
+from . import wal
 from .processes import MIB, require, run
 from .workloads import PAGE, Trial, Workload, page
 
@@ -110,6 +111,15 @@ def scan(mmap_size: int, t: Trial) -> int:
     return count
 
 
+def repeat_in_wal(step: wal.Step, count: int, t: Trial) -> int:
+    with wal.database(t.here / "db") as db:
+        step(db)
+        with t.timed():
+            for _ in range(t.inputs.scaled(count)):
+                step(db)
+    return t.inputs.scaled(count)
+
+
 DATABASES = {
     "pgbench-init": Workload("`pgbench -i` and a checkpoint, rows/s", initialize, stage=6, needs_packages=True),
     "pgbench": Workload("`pgbench -N`, 1 client, per s", partial(transact, 1), "pgbench-init", stage=6,
@@ -120,4 +130,6 @@ DATABASES = {
     "scan": Workload("SQLite scans of 30 MiB, warm, per s", partial(scan, 0), changes=False, stage=7),
     "scan-mmap": Workload("SQLite scans with `PRAGMA mmap_size`, per s", partial(scan, 1024 * MIB), changes=False,
                           stage=7),
+    **{name: Workload(label, partial(repeat_in_wal, step, count), changes=False, stage=7)
+       for name, (label, step, count) in wal.ROWS.items()},
 }

@@ -2,8 +2,10 @@
 import contextlib, fcntl, functools, mmap, multiprocessing, os, sqlite3
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
 from typing import NamedTuple
 
+from . import wal
 from .processes import MIB, Task, libc, now, run
 from .variant import ARCHIVED, FILES, LARGE_MIB, PAGE, PAGES, Variant, write_file
 from .workloads import read
@@ -115,6 +117,11 @@ def inserts(v: Variant) -> Turn:
     return turn
 
 
+def repeat_in_wal(step: wal.Step, v: Variant) -> Turn:
+    with wal.database(Path(v.top, "database/wal")) as db:
+        return repeat(lambda: step(db))
+
+
 def locks(v: Variant) -> Turn:
     """A host requests the lock as soon as the other one has it, and the other one then releases it."""
     may_request = multiprocessing.Semaphore(1), multiprocessing.Semaphore(0)
@@ -178,5 +185,8 @@ def copies(v: Variant) -> Turn:
     return once(lambda: (run("cp", v.place + "/large", path), run("sync", "-d", path)), LARGE_MIB)
 
 
-WORKS = {work.__name__: work for work in (stats, misses, reads, cold, writes, appends, inserts, renames, temporaries,
-                                          creates, shared, parallel, locks, untars, large, aligned, copies)}
+WORKS: dict[str, Callable[[Variant], Turn]] = {
+    **{work.__name__: work for work in (stats, misses, reads, cold, writes, appends, inserts, renames, temporaries,
+                                        creates, shared, parallel, locks, untars, large, aligned, copies)},
+    **{name: functools.partial(repeat_in_wal, step) for name, (_, step, _) in wal.ROWS.items()},
+}
