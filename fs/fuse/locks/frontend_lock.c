@@ -497,7 +497,7 @@ static void on_flock(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *fil
 static void look_for_conflict(const struct read_op *op, struct store_reader *reader,
                               struct found *found)
 {
-    const struct frontend *f = fuse_req_userdata(op->fuse);
+    struct frontend *f = fuse_req_userdata(op->fuse);
     const struct lock asked = {.as = op->lock, .node = f->config.node_id};
     found->error = store_lock_conflict(reader, op->ino, &asked, &found->u.lock);
     sqlite_locks_find(f, op->ino, &op->lock, &found->u.lock);

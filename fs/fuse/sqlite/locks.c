@@ -170,6 +170,30 @@ void sqlite_locks_on_granted(struct frontend *f, uint64_t ino, const struct fs_l
         begin_transaction(f, ino, lock);
 }
 
+/* ---- opening a database ---- */
+
+/* SQLite rebuilds FILE-shm only if F_GETLK finds no open lock. If it has found another host's, its
+ * request must fail even if that lock has just ended, because a failed host leaves an outdated
+ * index. SQLite then starts again. The entry holds such an owner between its two calls. */
+static _Atomic uint64_t *latecomer_of(struct frontend *f, uint64_t ino, uint64_t owner)
+{
+    return &f->sqlite.latecomers[(ino + owner) % ARRAY_COUNT(f->sqlite.latecomers)];
+}
+
+static bool forget_latecomer(struct frontend *f, uint64_t ino, uint64_t owner)
+{
+    return atomic_compare_exchange_strong(latecomer_of(f, ino, owner), &(uint64_t){owner}, 0);
+}
+
+static void note_latecomer(struct frontend *f, uint64_t ino, uint64_t owner,
+                           const struct lock *found)
+{
+    if (found->node != f->config.node_id && (found->as.flags & FS_LOCK_ONE_HOST))
+        atomic_store(latecomer_of(f, ino, owner), owner);
+    else
+        (void)forget_latecomer(f, ino, owner);
+}
+
 /* ---- replicated requests ---- */
 
 /* Returns the owner of a local lock that is in the way of @c, or 0. */
@@ -227,6 +251,10 @@ bool sqlite_locks_admit(struct call *c)
 {
     struct frontend *f = c->frontend;
     const struct frontend_backend *backend = &f->config.backend;
+    if (c->u.lock.is_memorys && forget_latecomer(f, c->u.lock.ino, c->u.lock.as.owner)) {
+        refuse(c, EAGAIN);
+        return false;
+    }
     if (sqlite_lock_mask(&c->u.lock.as) == 0 ||
         (c->u.lock.is_repeat && backend->has_heir(backend->context, c->request.call)))
         return true;
@@ -285,9 +313,11 @@ static bool take_range(struct local_locks *local, struct fs_lock *l)
     return true;
 }
 
-void sqlite_locks_find(const struct frontend *f, uint64_t ino, const struct fs_lock *asked,
+void sqlite_locks_find(struct frontend *f, uint64_t ino, const struct fs_lock *asked,
                        struct lock *found)
 {
+    if (asked->start == SQLITE_OPEN_BYTE)
+        note_latecomer(f, ino, asked->owner, found);
     struct local_locks other = locked_find_local(f->locked, ino, as_local(asked));
     struct lock l = {.node = f->config.node_id};
     while (take_range(&other, &l.as))

@@ -26,7 +26,7 @@ bool sqlite_locks_release(struct frontend *f, uint64_t ino, const struct fs_lock
 void sqlite_locks_on_granted(struct frontend *f, uint64_t ino, const struct fs_lock *lock);
 /* For F_GETLK. Sets @found to a local lock that conflicts with @asked, unless it has a lower one.
  */
-void sqlite_locks_find(const struct frontend *f, uint64_t ino, const struct fs_lock *asked,
+void sqlite_locks_find(struct frontend *f, uint64_t ino, const struct fs_lock *asked,
                        struct lock *found);
 /* Continues or ends the requests that need not wait any longer. Call it at each tick and stop. */
 void sqlite_locks_wake(struct frontend *f);

@@ -81,6 +81,19 @@ def transaction_locks_conflict_with_all_programs_of_the_host(c):
         second.lock_locally(F_WRLCK, WRITE_BYTE, 8)
 
 
+@test()
+def an_opener_that_has_seen_another_host_starts_again(c):
+    """It would otherwise use the index that the other host has left in db-shm."""
+    with Services() as services:
+        first, second = User(c, 1, services), User(c, 2, services, is_open=False)
+        check(second.process.call(conflict, second.fd, F_WRLCK, OPEN_BYTE, 1), "F_GETLK misses the open lock")
+        first.process.end()
+        check(second.errno(F_RDLCK, OPEN_BYTE) == errno.EAGAIN, "the opener has joined a host that is gone")
+        check(not second.process.call(conflict, second.fd, F_WRLCK, OPEN_BYTE, 1), "a lock is left")
+        second.lock(F_WRLCK, OPEN_BYTE)
+        second.lock(F_RDLCK, OPEN_BYTE)
+
+
 def interrupt(*_):
     raise OSError(errno.EINTR, "interrupted")
 
