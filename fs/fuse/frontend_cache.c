@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <sched.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 #include <time.h>
 
@@ -32,8 +33,29 @@ static bool may_grant(const struct frontend *f, uint64_t timeout_ns)
     return timeout_ns > 0 && atomic_load_explicit(&f->caches.may_grant, memory_order_relaxed);
 }
 
+/* A descriptor causes no LOOKUP, so the record of its file's name expires during a pause. Without a
+ * new one, each cached read would send a GETATTR. The read set need not have the name, because a
+ * pending command that removes it also touches the inode. */
+static bool record_name(struct kcache *c, struct store_reader *reader, uint64_t ino)
+{
+    struct kcache_name_hint hint;
+    struct fs_attr attr;
+    char path[FILE_NAME_MAX + 2];
+    if (!kcache_needs_name(c, ino, clock_now_ns(), &hint))
+        return false;
+    struct touched_name name = {hint.parent, hint.name, hint.size, false};
+    if (name.size == 0 || store_lookup(reader, name.parent, name.name, name.size, &attr) < 0 ||
+        attr.ino != ino) {
+        if (!hint.entries || store_name_among(reader, ino, hint.entries, &name.parent, path) < 0)
+            return false;
+        name.name = path + 1;
+        name.size = (uint32_t)strlen(name.name);
+    }
+    return kcache_record_name(c, &name, ino, clock_now_ns());
+}
+
 struct lifetime frontend_cache_attr(const struct read_op *op, uint64_t timeout_ns,
-                                    const struct fs_attr *attr)
+                                    const struct fs_attr *attr, struct store_reader *reader)
 {
     struct frontend *f = fuse_req_userdata(op->fuse);
     struct lifetime life = {0};
@@ -45,7 +67,10 @@ struct lifetime frontend_cache_attr(const struct read_op *op, uint64_t timeout_n
     if (S_ISDIR(attr->mode) ? has_alias(f, attr->ino) : attr->nlink != 1)
         return life;
     bool is_new = !inode_refs_holds(f->config.inodes, attr->ino);
-    struct kcache_attr reported = {attr->ino, attr->slot, is_new, fuse_req_ctx(op->fuse)->pid};
+    bool is_named =
+        op->is_for_read && S_ISREG(attr->mode) && record_name(f->caches.names, reader, attr->ino);
+    struct kcache_attr reported = {attr->ino, attr->slot, is_new, fuse_req_ctx(op->fuse)->pid,
+                                   is_named};
     if (kcache_grant_attr(f->caches.names, &reported, clock_now_ns(), &life.offer))
         life.attributes_ns = timeout_ns;
     return life;
@@ -65,7 +90,7 @@ struct lifetime frontend_cache_entry(const struct read_op *op, uint64_t timeout_
     /* Before Linux 6.14, evicting an inode erases the effect of an invalidation on replies in
      * flight. */
     if (attr && f->kernel.counts_evictions)
-        life = frontend_cache_attr(op, timeout_ns, attr);
+        life = frontend_cache_attr(op, timeout_ns, attr, NULL);
     life.name_ns = is_granted ? timeout_ns : 0;
     return life;
 }

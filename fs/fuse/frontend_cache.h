@@ -9,9 +9,10 @@
  * NULL for a missing name. Call before checking the read against the pending commands. */
 struct lifetime frontend_cache_entry(const struct read_op *op, uint64_t timeout_ns,
                                      const char *name, size_t size, const struct fs_attr *attr);
-/* The timeout for a GETATTR reply, under the same condition. */
+/* The timeout for a GETATTR reply, under the same condition. @reader: the snapshot of @attr, which
+ * is needed only if op->is_for_read. */
 struct lifetime frontend_cache_attr(const struct read_op *op, uint64_t timeout_ns,
-                                    const struct fs_attr *attr);
+                                    const struct fs_attr *attr, struct store_reader *reader);
 /* Call before every reply to @thread that reports @attr. */
 void frontend_cache_on_reply(struct frontend *f, pid_t thread, const struct fs_attr *attr);
 /* A write-behind change has succeeded after its caller received an error. */

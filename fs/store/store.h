@@ -260,6 +260,9 @@ bool store_goes_with(struct store_reader *r, uint64_t ino, uint64_t dir);
 int store_path(struct store_reader *r, uint64_t ino, uint32_t *entries, char *out, size_t room);
 /* The last component of that path, with its slash, and its directory. Scans the directory. */
 int store_name(struct store_reader *r, uint64_t ino, uint64_t *dir, char out[FILE_NAME_MAX + 2]);
+/* The same, but -E2BIG if the name is not among the first @entries. */
+int store_name_among(struct store_reader *r, uint64_t ino, uint32_t entries, uint64_t *dir,
+                     char out[FILE_NAME_MAX + 2]);
 /* The @dir of store_name(), without reading its entries. 0, -ENOTDIR (it is unknown), -ESTALE. */
 int store_parent(struct store_reader *r, uint64_t ino, uint64_t *dir);
 /* The slot in which @ino was last changed, and the node id whose command that was (0: nobody's). 0,

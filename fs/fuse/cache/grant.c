@@ -9,6 +9,9 @@
  * kernel has already received the same ones, so a discarded reply contains nothing new. */
 #include "fs/fuse/cache/kcache_internal.h"
 
+#include <string.h>
+
+enum { ENTRIES_PER_REQUEST = 128 }; /* a scan of so many names costs about as much as a GETATTR */
 #define RECEIVED_NS (1 * NS_PER_S) /* the kernel is assumed to process a reply within this time */
 
 static bool may_grant_in(struct kcache *c, uint64_t dir, uint64_t now_ns)
@@ -41,15 +44,64 @@ bool kcache_grant_entry(struct kcache *c, const struct touched_name *name,
 
 /* Commands such as unlink identify an inode by name, so its dentry record must live as long as the
  * grant. An expired record cannot be renewed, because it may have missed a rename. */
+static struct dentry *find_renewable(struct kcache *c, const struct cached_inode *inode,
+                                     uint64_t now_ns)
+{
+    struct dentry *d = dentries_get(&c->dentries, inode->key);
+    return is_within(inode->recorded_ns, RECORD_NS, now_ns) && d && d->ino == inode->ino ? d : NULL;
+}
+
 static bool renew_records(struct kcache *c, struct cached_inode *inode, uint64_t now_ns)
 {
     if (inode->ino != FS_ROOT_INO) {
-        struct dentry *d = dentries_get(&c->dentries, inode->key);
-        if (!is_within(inode->recorded_ns, RECORD_NS, now_ns) || !d || d->ino != inode->ino)
+        struct dentry *d = find_renewable(c, inode, now_ns);
+        if (!d)
             return false;
         d->recorded_ns = now_ns;
     }
     inode->recorded_ns = now_ns;
+    return true;
+}
+
+/* Each scan is twice as long as the previous one and comes after twice as many requests, so the
+ * scans of a large directory cost about as much as the requests that have found no name. */
+bool kcache_needs_name(struct kcache *c, uint64_t ino, uint64_t now_ns,
+                       struct kcache_name_hint *hint)
+{
+    LOCK_UNTIL_RETURN(c);
+    struct cached_inode *inode = kcache_put_inode(c, ino, now_ns);
+    if (!inode || find_renewable(c, inode, now_ns))
+        return false;
+    /* The caller's snapshot may miss a rename, so its name must not serve any later reply. */
+    inode->key = (XXH128_hash_t){0};
+    inode->recorded_ns = now_ns;
+    uint32_t misses = ++inode->misses;
+    bool is_scan_due = misses > 1 && (misses & (misses - 1)) == 0;
+    *hint = (struct kcache_name_hint){.entries = is_scan_due ? misses * ENTRIES_PER_REQUEST : 0};
+    const struct dentry *latest = NULL;
+    for (struct dentry *d = NULL; (d = dentries_next_of(&c->dentries, ino, d));)
+        if (!latest || d->recorded_ns > latest->recorded_ns)
+            latest = d;
+    if (latest) {
+        hint->parent = latest->parent;
+        hint->size = latest->size;
+        memcpy(hint->name, latest->name, latest->size);
+    }
+    return true;
+}
+
+bool kcache_record_name(struct kcache *c, const struct touched_name *name, uint64_t ino,
+                        uint64_t now_ns)
+{
+    LOCK_UNTIL_RETURN(c);
+    struct cached_inode *inode = kcache_find_inode(c, ino);
+    const struct dentry *d = dentries_find(&c->dentries, name);
+    /* A grant from a newer snapshot may depend on that record. */
+    bool is_taken = d && d->ino != ino && is_within(d->recorded_ns, RECORD_NS, now_ns) &&
+                    (d->ino != 0 || is_cached(d, now_ns));
+    if (!inode || is_taken || !dentries_put(&c->dentries, name, ino, false, now_ns))
+        return false;
+    inode->misses = 0;
     return true;
 }
 
@@ -70,7 +122,7 @@ bool kcache_grant_attr(struct kcache *c, const struct kcache_attr *attr, uint64_
                                                           : kcache_find_inode(c, attr->ino);
     if (!inode || !(attr->is_new || is_received(&inode->report, attr, now_ns)))
         return false;
-    if (!may_grant_in(c, attr->ino, now_ns) || !renew_records(c, inode, now_ns))
+    if (!may_grant_in(c, attr->ino, now_ns) || !(attr->is_named || renew_records(c, inode, now_ns)))
         return false;
     inode->open_grants++;
     *grant = (struct kcache_grant){attr->ino, inode->invalidations};

@@ -50,6 +50,7 @@ struct kcache_attr {
     uint64_t slot; /* of the inode's last change */
     bool is_new;   /* the kernel does not hold the inode */
     pid_t thread;  /* that sent the request */
+    bool is_named; /* kcache_record_name() has succeeded for this reply */
 };
 /* A grant of attributes whose reply has not been sent yet. */
 struct kcache_grant {
@@ -60,6 +61,21 @@ struct kcache_grant {
 /* Record a lookup result. Returns true if @wanted is set and the kernel may cache the dentry. */
 bool kcache_grant_entry(struct kcache *c, const struct touched_name *name,
                         const struct kcache_target *target, bool wanted, uint64_t now_ns);
+
+/* Where to look for the name of a file that is used only through a descriptor. */
+struct kcache_name_hint {
+    uint64_t parent;
+    uint32_t size;    /* of the last recorded name; 0: there is none */
+    uint32_t entries; /* how many entries of the directory are worth a scan */
+    char name[FILE_NAME_MAX];
+};
+/* Returns true if the attributes of @ino can be granted only after kcache_record_name(). */
+bool kcache_needs_name(struct kcache *c, uint64_t ino, uint64_t now_ns,
+                       struct kcache_name_hint *hint);
+/* Record the @name that @ino has in the snapshot of one reply. Returns false if that fails. */
+bool kcache_record_name(struct kcache *c, const struct touched_name *name, uint64_t ino,
+                        uint64_t now_ns);
+
 /* Returns true if the kernel may cache @attr. The caller must then end @grant. */
 bool kcache_grant_attr(struct kcache *c, const struct kcache_attr *attr, uint64_t now_ns,
                        struct kcache_grant *grant);

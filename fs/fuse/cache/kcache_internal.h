@@ -33,6 +33,7 @@ struct cached_inode {
     bool is_granted;      /* stays set after the timeout, since a reply may be processed late */
     uint32_t open_grants; /* begun and not ended */
     uint32_t invalidations;
+    uint32_t misses; /* requests that have needed its name since that was last recorded */
     struct report report;
     uint64_t pages_slot; /* the kernel's pages are no older than this; 0 if unknown */
     uint64_t listed_ns;

@@ -89,7 +89,7 @@ static void look_at_attr(const struct read_op *op, struct store_reader *reader, 
         found->has_hole = false;
         found->u.attr.blocks = found->u.attr.blocks ? found->u.attr.blocks : 4096 / 512;
     } else if (found->error == 0) {
-        offer(found, frontend_cache_attr(op, found->timeout_ns, &found->u.attr));
+        offer(found, frontend_cache_attr(op, found->timeout_ns, &found->u.attr, reader));
     }
 }
 

@@ -183,7 +183,12 @@ int store_parent(struct store_reader *r, uint64_t ino, uint64_t *dir)
 
 int store_name(struct store_reader *r, uint64_t ino, uint64_t *dir, char out[FILE_NAME_MAX + 2])
 {
-    uint32_t entries = UINT32_MAX;
+    return store_name_among(r, ino, UINT32_MAX, dir, out);
+}
+
+int store_name_among(struct store_reader *r, uint64_t ino, uint32_t entries, uint64_t *dir,
+                     char out[FILE_NAME_MAX + 2])
+{
     struct path p = {ino, &entries, out, .at = FILE_NAME_MAX + 1, .rc = -ESTALE};
     out[p.at] = '\0';
     int rc = store_parent(r, ino, dir);

@@ -1,8 +1,8 @@
-"""Permission checks for which the kernel does not refresh its cached attributes."""
-import errno, os, time
+"""Permission checks for which the kernel does not refresh its cached attributes, and the caching of open files."""
+import errno, os, re, time
 
 from files import as_user
-from harness import check, test
+from harness import check, test, wait_until
 
 USER = 1000
 
@@ -62,3 +62,38 @@ def special_mode_bits_take_effect_immediately_on_other_hosts(c):
 @test(shared=True)
 def special_mode_bits_take_effect_immediately_in_a_claimed_directory(c):
     check_after_remote_change(c, "special-claimed", True)
+
+
+@test(shared=True)
+def cached_reads_through_an_idle_descriptor_send_no_requests(c):
+    def requests():
+        with open(c.mnt(2, ".paxfs", "metrics")) as metrics:
+            return int(re.search(r'duration_seconds_count\{operation="getattr"\} (\d+)', metrics.read())[1])
+
+    def is_cached():
+        before = requests()
+        for number in range(500):
+            os.pread(f.fileno(), 4096, number * 4096)
+        return requests() - before <= 50
+
+    def check_cached(when):
+        check(any(is_cached() or time.sleep(0.5) for _ in range(20)), "each read sends a GETATTR " + when)
+    os.mkdir(c.mnt(3, "idle"))
+    for number in range(600): # more than the first scans read
+        os.mknod(c.mnt(3, "idle", str(number)))
+    old, new = c.mnt(3, "idle", "old"), c.mnt(3, "idle", "new")
+    with open(old, "wb") as f:
+        f.write(bytes(500 * 4096))
+    with open(c.mnt(2, "idle", "old"), "rb", 0) as f:
+        wait_until(lambda: os.stat(f.name) and is_cached(), 20, "the file is cached")
+        time.sleep(2.5) # the record of the name expires
+        check_cached("after a pause")
+        with open(old, "r+b") as other:
+            other.write(b"x")
+        check(os.pread(f.fileno(), 1, 0) == b"x", "the read is stale")
+        os.rename(old, new)
+        check_cached("after a rename")
+        os.fstat(f.fileno())
+        check_cached("after fstat")
+        os.unlink(c.mnt(1, "idle", "new")) # a claim of node 3 would invalidate the file anyway
+        check(os.fstat(f.fileno()).st_nlink == 0, "fstat misses the removal")

@@ -743,3 +743,42 @@ Test(kcache, revalidation_detects_that_a_local_chown_was_undone)
     change_inode(true, chown_command);
     cr_expect(is_blocked_after_claim(0, 0644, false));
 }
+
+Test(kcache, a_name_that_is_recorded_for_a_descriptor_serves_one_reply)
+{
+    struct kcache_name_hint hint;
+    struct kcache_grant grant;
+    const struct kcache_attr attr = {A_FILE, 1, .thread = THREAD, .is_named = true};
+    cr_assert(grant_name(DIR, "f", A_FILE) && reply(A_FILE, 1, THREAD, true));
+    cr_expect_not(kcache_needs_name(cache, A_FILE, now_ns, &hint));
+    pass(3000);
+    cr_assert(kcache_needs_name(cache, A_FILE, now_ns, &hint));
+    cr_expect(hint.parent == DIR && hint.size == 1 && hint.name[0] == 'f');
+    cr_assert(kcache_record_name(cache, &(struct touched_name){DIR, "f", 1, false}, A_FILE, now_ns));
+    cr_assert(kcache_grant_attr(cache, &attr, now_ns, &grant));
+    kcache_end_grants(cache, &grant, 1, true);
+    cr_expect_not(reply(A_FILE, 1, THREAD, false));
+    cr_expect_eq(remove_name(2, false, DIR, "f").inos[0], A_FILE);
+}
+
+Test(kcache, a_descriptor_does_not_take_the_record_of_another_file)
+{
+    struct kcache_name_hint hint;
+    const struct touched_name name = {DIR, "f", 1, false};
+    cr_assert(grant_name(DIR, "f", OTHER_FILE) && reply(OTHER_FILE, 1, THREAD, true));
+    cr_assert(kcache_needs_name(cache, A_FILE, now_ns, &hint));
+    cr_expect_not(kcache_record_name(cache, &name, A_FILE, now_ns));
+    cr_expect_eq(remove_name(2, false, DIR, "f").inos[0], OTHER_FILE);
+}
+
+Test(kcache, the_scans_for_a_name_grow_with_the_requests)
+{
+    struct kcache_name_hint hint;
+    uint32_t total = 0;
+    for (uint32_t requests = 1; requests <= 1024; requests++) {
+        cr_assert(kcache_needs_name(cache, A_FILE, now_ns, &hint));
+        total += hint.entries;
+        cr_assert_leq(total, 256 * requests);
+    }
+    cr_expect_geq(hint.entries, 100000);
+}
