@@ -12,10 +12,10 @@ static bool is_watched(void *node)
            (f && (n->notifier.is_on || frontend_has_stale_readers(f)));
 }
 
-static bool is_cached(void *node, const struct fs_command *change)
+static bool is_cached(void *node, const struct fs_command *change, bool is_write_behind)
 {
     struct frontend *f = ((struct node *)node)->host.mount.frontend;
-    return f && frontend_is_affected(f, change);
+    return f && frontend_is_affected(f, change, is_write_behind);
 }
 
 static bool is_answered(void *node, uint64_t slot, const struct fs_command *own)

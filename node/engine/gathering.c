@@ -17,7 +17,12 @@ static bool may_free_space(const struct gathering *g, const struct fs_command *c
 
 static bool is_cached(const struct gathering *g, const struct fs_command *c)
 {
-    return g->host.is_cached(g->host.context, c);
+    return g->host.is_cached(g->host.context, c, false);
+}
+
+static bool is_cached_under_claim(const struct gathering *g, const struct fs_command *c)
+{
+    return g->host.is_cached(g->host.context, c, true);
 }
 
 /* Returns true if @holds for @c, or for one of its write-behind changes. */
@@ -36,11 +41,46 @@ static bool any_change(const struct gathering *g, const struct fs_command *c,
     return false;
 }
 
+static bool releases_orphans(const struct fs_command *c)
+{
+    return c->op == FS_FORGET && c->ino_count > 0;
+}
+
+/* The batch had @slot before its newest one, which is not counted yet. */
+static bool has_earlier(const struct gathering *g, uint64_t slot)
+{
+    return slot >= g->last - g->count;
+}
+
+static void count_removals(struct gathering *g, const struct fs_command *c, uint64_t now_ns)
+{
+    if (now_ns >= g->series_until_ns)
+        g->removals = 0;
+    if (c->op != FS_AHEAD || !any_change(g, c, may_free_space))
+        return;
+    g->removals++;
+    g->series_until_ns = now_ns + GATHERING_SERIES_NS;
+    g->removal_slot = g->last;
+}
+
+/* A change that lacks space is synchronous, so any such change may need the waiting removals. */
+static bool is_space_due(const struct gathering *g, const struct fs_command *c)
+{
+    if (c->op == FS_AHEAD)
+        return g->removal_slot == g->last && g->removals <= GATHERING_REMOVALS;
+    return may_free_space(g, c) || (touched_by(c).inos[0] != 0 && has_earlier(g, g->removal_slot));
+}
+
 static enum wait wait_of_own(const struct gathering *g, const struct fs_command *c)
 {
+    /* Applying it would apply further removals, which need another FS_FORGET. Only two can be in
+     * flight (fs/fuse/tables/inode_reports.h), so the second one must not wait. */
+    if (releases_orphans(c))
+        return g->removals > GATHERING_REMOVALS && !has_earlier(g, g->forget_slot) ? WAIT_LONG
+                                                                                   : NO_WAIT;
     bool is_write_behind = c->op == FS_AHEAD || (c->op == FS_FORGET && fs_command_asks_sync(c));
     bool may_wait = is_write_behind && !g->host.is_watched(g->host.context) &&
-                    !any_change(g, c, may_free_space) &&
+                    !is_space_due(g, c) &&
                     g->host.is_answered(g->host.context, g->last, c);
     return may_wait ? WAIT_LONG : NO_WAIT;
 }
@@ -53,12 +93,13 @@ static enum wait wait_of_remote(const struct gathering *g, const struct fs_comma
     bool may_wait = c->op == FS_LOCK || c->op == FS_UNLOCK
                         ? g->lock_ticks == 0
                         : c->op == FS_AHEAD || c->op == FS_READ || fs_command_asks_sync(c) ||
-                              (c->op == FS_FORGET && c->ino_count > 0) ||
+                              releases_orphans(c) ||
                               (touched.inos[0] != 0 && !touched.claimed);
     if (!may_wait)
         return NO_WAIT;
     bool is_observed = now_ns < g->read_until_ns || g->host.is_watched(g->host.context) ||
-                       any_change(g, c, is_cached) || any_change(g, c, may_free_space);
+                       any_change(g, c, c->op == FS_AHEAD ? is_cached_under_claim : is_cached) ||
+                       is_space_due(g, c);
     return is_observed ? WAIT_FOR_TICK : WAIT_LONG;
 }
 
@@ -72,7 +113,10 @@ void gathering_add(struct gathering *g, const struct pvalue *decided, uint64_t n
         bool is_own = command->node == g->node;
         if (is_own && (c.op == FS_LOCK || c.op == FS_LOCK_STANDS))
             g->lock_ticks = GATHERING_LOCK_TICKS;
+        count_removals(g, &c, now_ns);
         wait = is_own ? wait_of_own(g, &c) : wait_of_remote(g, &c, now_ns);
+        if (is_own && releases_orphans(&c))
+            g->forget_slot = g->last;
     }
     if (wait == WAIT_FOR_TICK && g->stream < GATHERING_STREAM) {
         wait = NO_WAIT;

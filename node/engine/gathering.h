@@ -9,11 +9,13 @@
  *   No wait   This host's synchronous commands and removals; claims, membership and the like.
  *   A tick    Other hosts' removals, and their changes that a program here could notice without
  *             making a call, as through a mapping. The first few after a pause do not wait.
- *   Seconds   All other changes, including this host's confirmed write-behind changes.
+ *   Seconds   All other changes, including this host's confirmed write-behind changes. So do the
+ *             write-behind removals of a long series, and the FS_FORGET that follows them.
  *
  * A host also applies whatever another host reports as applied, so that none appears to lag.
  *
- * Measured gain (bench/network --wear): 20 log lines per second write a ninth of the bytes.
+ * Measured gain (bench/network --wear): 20 log lines per second write a ninth of the bytes, and
+ * 10 replacements by rename per second a seventh.
  *
  * Pure; owned by the loop thread. */
 #ifndef NODE_GATHERING_H
@@ -32,8 +34,12 @@
 #define GATHERING_PAUSE_NS (1400 * NS_PER_MS)
 /* After a read that the wait has slowed down, slots wait at most a tick for this long. */
 #define GATHERING_READER_NS (10 * NS_PER_S)
+/* A series of write-behind removals ends after this long without one. */
+#define GATHERING_SERIES_NS (10 * NS_PER_S)
 
 enum {
+    /* So many write-behind removals of a series free their space without a long wait. */
+    GATHERING_REMOVALS = 8,
     /* The wait for a tick starts after this many remote slots without a pause or a read. */
     GATHERING_STREAM = 8,
     /* A batch of this size is worth a transaction; a larger batch would delay reads. */
@@ -50,7 +56,7 @@ struct gathering_host {
     /* A program follows all changes, as `paxfs watch` does. */
     bool (*is_watched)(void *context);
     /* The kernel has something that another host's @change makes outdated. */
-    bool (*is_cached)(void *context, const struct fs_command *change);
+    bool (*is_cached)(void *context, const struct fs_command *change, bool is_write_behind);
     /* No call waits for @own, this host's write-behind change or request for a sync in @slot. */
     bool (*is_answered)(void *context, uint64_t slot, const struct fs_command *own);
 };
@@ -74,6 +80,11 @@ struct gathering {
     bool has_news;       /* a slot was decided since the last tick */
     uint32_t lock_ticks; /* until lock commands may wait again */
     uint64_t read_until_ns;
+
+    uint64_t removals;        /* write-behind slots of the current series that may free space */
+    uint64_t series_until_ns; /* when that series ends */
+    uint64_t removal_slot;    /* the latest of them */
+    uint64_t forget_slot;     /* the latest in which this host has released orphans */
 };
 
 /* Adds the next decided slot to the batch. */

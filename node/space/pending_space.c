@@ -51,7 +51,7 @@ static void advance(struct pending_space *v)
 {
     const uint64_t now_ns = clock_now_ns(), elapsed_ns = now_ns - v->tick_ns;
     v->tick_ns = now_ns;
-    if (!atomic_load(&v->reports->forget.in_flight))
+    if (!inode_reports_are_releasing(v->reports))
         atomic_fetch_add(&v->running_ns, elapsed_ns < TICK_NS_MAX ? elapsed_ns : TICK_NS_MAX);
     EACH_SEAT (v->host, seat) {
         if (is_deletion_recent(v) && is_silent(v->host, seat))

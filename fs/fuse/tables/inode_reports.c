@@ -85,8 +85,13 @@ static void send_report(struct inode_reports *r, struct inode_report *report, en
     r->submit(r->context, &report->request);
 }
 
+bool inode_reports_are_releasing(const struct inode_reports *r)
+{
+    return atomic_load(&r->forgets[0].in_flight) || atomic_load(&r->forgets[1].in_flight);
+}
+
 void inode_reports_tick(struct inode_reports *r)
 {
-    send_report(r, &r->forget, FS_FORGET);
+    send_report(r, &r->forgets[atomic_load(&r->forgets[0].in_flight) ? 1 : 0], FS_FORGET);
     send_report(r, &r->read, FS_READ);
 }

@@ -1,5 +1,6 @@
 /* fs/fuse/tables/inode_reports.h: the commands by which a host reports its use of inodes. No caller
- * waits for them, and at most one of each kind is in flight.
+ * waits for them, and one FS_READ and two FS_FORGET can be in flight. The first FS_FORGET may wait
+ * for a batch (node/engine/gathering.h), which must not delay the release of further orphans.
  *
  * FS_FORGET releases the orphans that inode_refs has gathered. It is sent even while nothing is
  * mounted, because an orphan waits for every host that has a session.
@@ -27,7 +28,7 @@ struct inode_reports {
         _Atomic bool in_flight;
         enum fs_op op;
         struct request request;
-    } forget, read;
+    } forgets[2], read;
     struct {
         _Atomic uint64_t ino, mtime_ns; /* mtime_ns is set first; a mixed pair delays the atime */
     } reads[INODE_REPORTS_READS];       /* indexed by inode number; ino 0: none */
@@ -38,6 +39,8 @@ struct inode_reports {
 void inode_reports_on_change(struct inode_reports *r, const struct fs_change *change);
 /* The file with the attributes @attr was read. Any thread; does not wait. */
 void inode_reports_on_read(struct inode_reports *r, const struct fs_attr *attr);
+/* An FS_FORGET is in flight. */
+bool inode_reports_are_releasing(const struct inode_reports *r);
 /* Call about ten times a second, always from the same thread. */
 void inode_reports_tick(struct inode_reports *r);
 

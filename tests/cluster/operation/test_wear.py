@@ -1,8 +1,8 @@
 """Small changes share transactions and checkpoints (node/engine/gathering.h), and nobody notices the wait."""
-import mmap, os, re, sqlite3, time
+import contextlib, mmap, os, re, sqlite3, time
 
 from harness import PAXFS, check, note, now, run, test, wait_until
-from inotify import MODIFY, Watch, await_active, notify
+from inotify import DELETE_SELF, MODIFY, Watch, await_active, notify
 from reports import metric
 from watch_command import Watcher
 
@@ -59,6 +59,46 @@ def the_inserts_of_sqlite_share_transactions(c):
     made, seconds = transactions_during(c, lambda i: database.execute("insert into t values(?)", (i,)), 30, 10)
     database.close()
     check(max(made[0], made[2]) <= REPORTS_PER_S * seconds + 2 * 30 + 8, "transactions: %s" % made)
+
+
+def publish(temporary, path, syncs=False):
+    with open(temporary, "wb", buffering=0) as f:
+        f.write(b"x" * 200)
+        if syncs:
+            os.fsync(f.fileno())
+    os.rename(temporary, path)
+
+
+@test()
+def replacements_by_rename_and_mail_deliveries_share_transactions(c):
+    def replace(i):
+        publish(c.mnt(2, "d", "next"), c.mnt(2, "d", "status"))
+
+    def deliver(i):
+        publish(c.mnt(2, "d", "tmp", str(i)), c.mnt(2, "d", "new", str(i)), syncs=True)
+    os.mkdir(c.mnt(1, "d")) # this kernel holds the directory, but none of its files
+    for step in replace, deliver:
+        for name in "d", "d/tmp", "d/new":
+            c.claim(2, name)
+        made, _ = transactions_during(c, step, 80, 10)
+        check(max(made) <= 25, "transactions: %s" % made)
+    check(len(os.listdir(c.mnt(3, "d", "new"))) == 80, "mails are missing")
+
+
+@test()
+def a_write_on_any_host_gets_the_space_of_a_removal_in_a_series(c):
+    os.makedirs(c.mnt(2, "quota", "other"))
+    run(PAXFS, "quota", "set", c.mnt(2, "quota"), "--bytes", "3M")
+    for number, (k, pause_s) in enumerate([(2, 0), (3, 0), (2, 1.5), (3, 2.5)]):
+        name = "quota/%d" % number
+        os.mkdir(c.mnt(2, name))
+        for path in c.mnt(2, name, "file"), c.mnt(k, "quota", "other", "file"):
+            with open(path, "wb") as f:
+                f.write(b"x" * (2 << 20))
+            for _ in range(3):
+                c.claim(2, name) # makes four removals
+            os.unlink(path)
+            time.sleep(pause_s)
 
 
 @test()
@@ -142,12 +182,13 @@ def a_report_includes_the_changes_that_wait_for_a_batch(c):
             wait_until(lambda: all(includes_write(ask) for _ in range(3)), 10, "three reports in a row are current")
 
 
-def check_prompt(c, change, is_noticed, what):
+def check_prompt(c, change, is_noticed, what, claims=1):
     """Node 2 makes a change with write-behind. If node 1 lets it wait for a batch, it notices the change only after
-    PAUSE_S. On a busy machine, a single attempt can take as long."""
+    PAUSE_S. On a busy machine, a single attempt can take as long. Each of @claims makes four removals."""
     for attempt in range(1, 6):
         time.sleep(10.5) # a read that has waited shortens the waits of its host for 10 s
-        c.claim(2, "d")
+        for _ in range(claims):
+            c.claim(2, "d")
         time.sleep(2) # every host reports the directories that this has removed, which ends its batch
         start = now()
         change(attempt)
@@ -195,3 +236,14 @@ def inotify_reports_a_write_without_the_wait(c):
     await_active(c)
     with open_log(c) as log, Watch(c.mnt(1, "d", "log")) as watch:
         check_prompt(c, lambda n: log.write(b"x"), lambda n: watch.expect((MODIFY, "")), "there is an event")
+
+
+@test()
+def a_removal_in_a_series_reaches_a_kernel_that_holds_the_file_without_the_wait(c):
+    os.mkdir(c.mnt(2, "d"))
+    for n in range(6):
+        os.mknod(c.mnt(2, "d", str(n)))
+    with contextlib.ExitStack() as stack:
+        watches = [stack.enter_context(Watch(c.mnt(1, "d", str(n)))) for n in range(6)]
+        check_prompt(c, lambda n: os.unlink(c.mnt(2, "d", str(n))), lambda n: watches[n].expect((DELETE_SELF, "")),
+                     "the kernel drops the file", claims=3)

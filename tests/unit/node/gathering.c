@@ -22,9 +22,9 @@ static bool get_watched(void *context)
     return is_watched;
 }
 
-static bool get_cached(void *context, const struct fs_command *change)
+static bool get_cached(void *context, const struct fs_command *change, bool is_write_behind)
 {
-    (void)context;
+    (void)context, (void)is_write_behind;
     return change->ino == CACHED_INO;
 }
 
@@ -264,4 +264,44 @@ Test(gathering, exactly_the_slots_that_another_host_has_applied_are_passed_on)
     gathering_on_report(&g, slot + 1);
     cr_expect(is_flushed(OTHER, small), "this host is behind");
     cr_expect_not(is_flushed(OTHER, small));
+}
+
+static const struct fs_command forget = {.op = FS_FORGET, .inos = data, .ino_count = 1};
+
+static void begin_removals(void)
+{
+    for (int i = 0; i < GATHERING_REMOVALS; i++) {
+        cr_assert(is_flushed(SELF, write_behind(1, removal)));
+        cr_assert(is_flushed(SELF, forget));
+    }
+    cr_assert_eq(ending_of(SELF, write_behind(1, removal)), LATER);
+}
+
+Test(gathering, only_the_write_behind_removals_of_a_series_wait_long)
+{
+    begin_removals();
+    cr_expect_eq(ending_of(OTHER, write_behind(1, removal)), LATER);
+    cr_expect_eq(ending_of(OTHER, removal), TICK);
+    cr_expect_eq(ending_of(SELF, removal), NOW);
+    now_ns += GATHERING_SERIES_NS;
+    begin_removals();
+}
+
+Test(gathering, a_synchronous_change_ends_the_wait_of_removals)
+{
+    begin_removals();
+    cr_expect_eq(ending_of(OTHER, small), LATER);
+    cr_expect_not(is_flushed(OTHER, write_behind(1, removal)));
+    cr_expect_eq(ending_of(OTHER, forget), LATER);
+    cr_expect_not(is_flushed(OTHER, write_behind(1, removal)));
+    cr_expect_eq(ending_of(OTHER, small), TICK);
+}
+
+Test(gathering, only_one_release_of_orphans_waits)
+{
+    begin_removals();
+    for (int i = 0; i < 2; i++) {
+        cr_expect_not(is_flushed(SELF, forget));
+        cr_expect(is_flushed(SELF, forget));
+    }
 }
