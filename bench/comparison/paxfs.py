@@ -15,11 +15,12 @@ class Paxfs(Replicated):
     roles = ("data server", "leader")
 
     def __init__(self, name: str, directory: Path, programs: Path, port: int, init_options: Sequence[str] = (),
-                 is_local: bool = False, mount_options: Sequence[str] = ()) -> None:
+                 is_local: bool = False, mount_options: Sequence[str] = (), notifies: bool = False) -> None:
         """With @is_local, the nodes use the loopback device instead of the delayed network."""
         super().__init__(name, directory)
         self.program, self.port = str(programs / "paxfs"), port
         self.init_options, self.is_local, self.mount_options = init_options, is_local, mount_options
+        self.notifies = notifies
 
     def run_on(self, host: int, *arguments: str) -> str:
         return run(*([] if self.is_local else on(host)), self.program, *arguments)
@@ -46,6 +47,8 @@ class Paxfs(Replicated):
         for host in HOSTS:
             self.start_server(host)
         retry(lambda: self.command(HOSTS[0], "upgrade", "finish")) # 0.6.0 can stay at feature level 1 for a minute
+        for host in HOSTS if self.notifies else ():
+            self.command(host, "notify", "on")
 
     def start_server(self, host: int) -> None:
         self.run_on(host, "mount", self.state(host), str(self.mount(host)), *self.mount_options)

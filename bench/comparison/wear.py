@@ -76,6 +76,22 @@ def insert_rows(mounts: Sequence[Path]) -> Iterator[Step]:
         yield lambda _: db.execute("INSERT INTO t VALUES (random(), randomblob(100))")
 
 
+def replace_file(mounts: Sequence[Path]) -> Iterator[Step]:
+    def replace(number: int) -> None:
+        (mounts[0] / "status/next").write_bytes(b"%199d\n" % number)
+        os.rename(mounts[0] / "status/next", mounts[0] / "status/file")
+    yield replace
+
+
+def deliver_mails(mounts: Sequence[Path]) -> Iterator[Step]:
+    def deliver(number: int) -> None:
+        with open(mounts[0] / f"mail/tmp/{number}", "xb", 0) as f:
+            f.write(page(number))
+            os.fsync(f.fileno())
+        os.rename(mounts[0] / f"mail/tmp/{number}", mounts[0] / f"mail/new/{number}")
+    yield deliver
+
+
 def write_pages(mounts: Sequence[Path]) -> Iterator[Step]:
     choose = partial(random.Random(0).randrange, 0, SCATTERED_MIB * MIB, PAGE)
     fd = os.open(mounts[0] / "random/file", os.O_WRONLY)
@@ -96,6 +112,8 @@ BUSY = {
     "log-top": Load("20 log lines per second, in the top directory", 20, partial(append_lines, LOGS["log-top"])),
     "log-shared": Load("20 log lines per second, from two hosts in one directory", 20,
                        partial(append_lines, LOGS["log-shared"])),
+    "replace": Load("10 replacements of a small file per second", 10, replace_file),
+    "deliver": Load("10 mail deliveries per second", 10, deliver_mails),
     "insert": Load("One SQLite insert per second", 1, insert_rows),
     "random": Load("100 random writes of 4 KiB per second", 100, write_pages),
 }
@@ -111,6 +129,8 @@ class Meter:
         self.version = start_system(system)
         self.mounts = [system.mount(host) for host in system.clients()]
         self.age()
+        for name in "status", "mail/tmp", "mail/new":
+            (self.mounts[0] / name).mkdir(parents=True)
         for name in "sqlite/db", "random/file", *(name for names in LOGS.values() for name in names):
             (self.mounts[0] / name).parent.mkdir(exist_ok=True)
             (self.mounts[0] / name).touch()
