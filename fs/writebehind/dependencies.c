@@ -53,10 +53,11 @@ struct dependencies dependencies_find(const struct store *s, MDB_txn *txn,
         if (ino == 0)
             continue;
         int rc = claims_place(s, txn, ino, &dir, &claimed_in);
+        bool has_source = c->op == FS_RENAME && d.is_claimed; /* then the target needs a claim */
         d.is_claimed &= rc == 0 && claimed_in == generation;
         d.inodes.inos[2 * i] = ino;
         d.inodes.inos[2 * i + 1] = rc ? 0 : dir;
-        if (rc == 0 && d.dir == 0)
+        if (rc == 0 && (d.dir == 0 || (has_source && !d.is_claimed)))
             d.dir = dir;
     }
     d.is_claimed = d.is_claimed && !is_exposed_by_parent(s, txn, &touched, generation);

@@ -61,11 +61,10 @@ def the_inserts_of_sqlite_share_transactions(c):
     check(max(made[0], made[2]) <= REPORTS_PER_S * seconds + 2 * 30 + 8, "transactions: %s" % made)
 
 
-def publish(temporary, path, syncs=False):
+def publish(temporary, path):
+    """Without fsync, which waits for the store if the disk is slow (fs/writebehind/early_sync.h)."""
     with open(temporary, "wb", buffering=0) as f:
         f.write(b"x" * 200)
-        if syncs:
-            os.fsync(f.fileno())
     os.rename(temporary, path)
 
 
@@ -75,14 +74,18 @@ def replacements_by_rename_and_mail_deliveries_share_transactions(c):
         publish(c.mnt(2, "d", "next"), c.mnt(2, "d", "status"))
 
     def deliver(i):
-        publish(c.mnt(2, "d", "tmp", str(i)), c.mnt(2, "d", "new", str(i)), syncs=True)
+        publish(c.mnt(2, "d", "tmp", str(i)), c.mnt(2, "d", "new", str(i)))
     os.mkdir(c.mnt(1, "d")) # this kernel holds the directory, but none of its files
+    for name in "tmp", "new":
+        os.mkdir(c.mnt(1, "d", name))
+    c.await_ahead(2)
     for step in replace, deliver:
-        for name in "d", "d/tmp", "d/new":
-            c.claim(2, name)
+        for i in range(80, 100): # until the directories are claimed
+            step(i)
+            time.sleep(0.02)
         made, _ = transactions_during(c, step, 80, 10)
         check(max(made) <= 25, "transactions: %s" % made)
-    check(len(os.listdir(c.mnt(3, "d", "new"))) == 80, "mails are missing")
+    check(len(os.listdir(c.mnt(3, "d", "new"))) == 100, "mails are missing")
 
 
 @test()
