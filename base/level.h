@@ -78,9 +78,10 @@ enum {
      * data (docs/internals/light-members.md). */
     LEVEL_FOURTEENTH = 14, /* version 0.14.0 */
     LEVEL_FINISHED = LEVEL_FOURTEENTH,
-    /* A truncation or an append marks its inode (fs/mark.h). */
+    /* A truncation or an append marks its inode (fs/mark.h). FS_CLAIM accepts a regular file. */
     LEVEL_BEGUN = LEVEL_FINISHED + 1,
     LEVEL_MARKS = LEVEL_BEGUN,
+    LEVEL_FILE_CLAIMS = LEVEL_BEGUN,
 };
 
 /* The highest feature level that this program supports. LEVEL_BEGUN counts only if PAXFS_UNFINISHED

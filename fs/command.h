@@ -84,14 +84,15 @@ enum fs_op {
     FS_CLAIM = 43, /* ino(a directory, not the root) number(of this host's term, which the directory
                       belongs to from now on; 0: of a new one) offset(a cookie, behind which strays
                       are taken in; outcome.offset is where to go on, 0: from the start). ESTALE:
-                      the term is another one; EPERM: hosts are not to (FS_WORK_AHEAD) */
+                      the term is another one; EPERM: hosts are not to (FS_WORK_AHEAD). From
+                      LEVEL_FILE_CLAIMS on, ino may be a regular file that has a `parent` */
     FS_AHEAD = 44, /* term number(of the first) data(changes, see fs_ahead_put()): what this host
                       has answered already. EAGAIN: that is not the next one of the term, or a later
                       one needs a slot of its own, with all behind it; ESTALE: the term is over. Any
                       other error ends it; the changes before the one that cannot be made are made
                       in each case */
     FS_YIELD = 45, /* term number: as FS_AHEAD, and the term is over */
-    FS_WANT = 46,  /* term parent(a directory that it has claimed): its host is to yield */
+    FS_WANT = 46,  /* term parent(an inode that it has claimed): its host is to yield */
     FS_END = 47,   /* term number(of the last change that was applied of it): it is over, unless
                       there was another one since, which is EAGAIN */
     FS_WORK_AHEAD = 48, /* flags(FS_WORK_*): whether hosts may claim anything from now on. EALREADY:

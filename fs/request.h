@@ -20,7 +20,7 @@ struct request;
 struct store_reader;
 struct touched;
 
-/* A directory that a host has claimed, in its term: who wants to see it waits until that is over.
+/* An inode that a host has claimed, in its term: who wants to see it waits until that is over.
  */
 struct claimed {
     uint64_t term, dir;
@@ -51,6 +51,7 @@ struct passing {
     struct writebehind *writebehind;
     struct synchronous_change synchronous;
     uint64_t dir; /* in which it changes something */
+    uint64_t file; /* that it writes, if a claim of that file could help; otherwise 0 */
     struct barrier_position barrier;     /* the changes that it waits for */
     struct request **list, *prev, *next; /* the list in which it waits; NULL: none */
     bool has_waited;

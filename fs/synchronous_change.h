@@ -14,6 +14,9 @@ enum { CLAIMER_INODES_MAX = 8 }; /* inodes per change, including their directori
  * inodes behind the names that it removes. 0: none. */
 struct claimer_inodes {
     uint64_t inos[CLAIMER_INODES_MAX];
+    bool has_names; /* the change adds or removes names */
+    /* It changes only the file inos[0], which is claimed without its directory inos[1]. */
+    bool is_single;
 };
 
 struct synchronous_change {

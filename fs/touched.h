@@ -28,7 +28,7 @@ struct touched {
     uint64_t inos[TOUCHED_INOS_MAX]; /* inode numbers; 0: unused */
     struct touched_name names[TOUCHED_NAMES_MAX];
     bool makes;       /* creates an inode, whose number is not known yet */
-    uint64_t claimed; /* a directory in which any entry or file may change; 0: none */
+    uint64_t claimed; /* a file, or a directory whose entries and files may change; 0: none */
     uint64_t given;   /* an inode whose owner, group or ACL may change; 0: none */
     uint64_t masked;  /* an inode whose mode, and therefore ACL, may change; 0: none */
     uint32_t mode;    /* the new mode of `masked` */
@@ -36,7 +36,7 @@ struct touched {
     uint64_t ended;   /* a claim generation that may end; 0: none */
     uint64_t expired; /* a node whose session and claim generation may end; 0: none */
     uint64_t recalled; /* a claim generation that a host waits for; 0: none */
-    uint64_t wanted;   /* the directory for which that host waits */
+    uint64_t wanted;   /* the directory or file for which that host waits */
     bool is_barrier;   /* a no-op, after which its author may take a snapshot or a backup */
 };
 

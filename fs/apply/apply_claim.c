@@ -21,7 +21,8 @@ static int note_entry(void *context, const struct dirent *d, const char *name, s
     return e->count == CLAIM_ENTRIES_MAX;
 }
 
-/* Sets `parent` in the unparented files among the next entries of @dir. Programs see no change. */
+/* Among the next entries of @dir, takes in the files that are unparented or whose own claim has
+ * ended. Programs see no change. */
 static int adopt_strays(struct apply *a, uint64_t dir)
 {
     struct entries e = {.count = 0};
@@ -29,7 +30,7 @@ static int adopt_strays(struct apply *a, uint64_t dir)
     for (uint32_t i = 0; rc == 0 && i < e.count; i++) {
         struct inode inode;
         rc = inode_get(a->s, e.inos[i], &inode);
-        if (rc || !inode_is_stray(&inode))
+        if (rc || !(inode_is_stray(&inode) || claims_rejoin(a->s->claims, &inode)))
             continue;
         inode.parent = dir;
         rc = inode_put(a->s, &inode);
@@ -54,6 +55,20 @@ static int check_unclaimed(struct apply *a)
     return ERESTART;
 }
 
+/* EALREADY: the author has the file, and may have buffered its inode without the new claim. */
+static int find_target(struct apply *a, struct inode *inode)
+{
+    struct host_term *t;
+    uint64_t holder;
+    int rc = apply_dir(a, a->c->ino, inode);
+    if (rc != ENOTDIR || a->s->membership.level < LEVEL_FILE_CLAIMS)
+        return rc;
+    if (!inode_is_file(inode) || inode_claimed_with(inode) == 0)
+        return EINVAL;
+    rc = claims_of(a->s, inode, &t, &holder);
+    return rc == 0 && t ? EALREADY : rc;
+}
+
 int apply_claim(struct apply *a)
 {
     struct inode inode;
@@ -61,7 +76,7 @@ int apply_claim(struct apply *a)
         return EPERM;
     int rc = a->s->membership.level >= LEVEL_NINTH ? check_unclaimed(a) : 0;
     if (rc == 0)
-        rc = apply_dir(a, a->c->ino, &inode);
+        rc = find_target(a, &inode);
     if (rc)
         return rc;
     if (inode.attr.ino == FS_ROOT_INO) /* every path leads through it */
@@ -78,7 +93,7 @@ int apply_claim(struct apply *a)
         return EUSERS;
     inode.claim = t->number;
     rc = inode_put(a->s, &inode);
-    return rc ? rc : adopt_strays(a, inode.attr.ino);
+    return rc || !inode_is_dir(&inode) ? rc : adopt_strays(a, inode.attr.ino);
 }
 
 /* Finds the generation of the command, and checks that the command is its next change. */

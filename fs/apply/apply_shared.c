@@ -13,7 +13,7 @@ static int check_claim(struct apply *a, struct inode *inode)
     int rc = claims_of(a->s, inode, &term, &dir);
     if (rc)
         return rc;
-    if (!term)
+    if (!term && inode_is_dir(inode))
         inode->claim = 0; /* its generation has ended */
     if (a->term)
         return term && term->number == a->term ? 0 : ERESTART;
@@ -69,6 +69,8 @@ void apply_named_in(const struct apply *a, struct inode *inode, uint64_t dir, bo
 {
     if (a->s->membership.level >= LEVEL_THIRD)
         inode->parent = is_only || inode->parent == dir ? dir : 0;
+    if (inode->parent == 0) /* the claimer must know where the file can lose a name */
+        inode->claim = 0;
 }
 
 int apply_absent(struct apply *a, const struct dirent_name *n)
@@ -85,6 +87,7 @@ int apply_put_changed(struct apply *a, struct inode *inode)
     inode->attr.ctime_ns = a->time_ns;
     inode->slot = a->slot;
     inode->author = a->author;
+    (void)claims_rejoin(a->s->claims, inode);
     return inode_put(a->s, inode);
 }
 

@@ -198,27 +198,44 @@ struct host_term *claims_begin(struct store *s, uint64_t node)
     return t;
 }
 
+static uint64_t holder_of(const struct inode *inode)
+{
+    return inode_has_own_claim(inode) ? inode->attr.ino : inode_claimed_with(inode);
+}
+
 int claims_of(struct store *s, const struct inode *inode, struct host_term **term, uint64_t *dir)
 {
     *term = NULL;
-    *dir = inode_claimed_with(inode);
+    *dir = holder_of(inode);
     if (s->claims->last == 0 || *dir == 0)
         return 0;
     struct inode of_dir = *inode;
-    int rc = inode_is_dir(inode) ? 0 : inode_get(s, *dir, &of_dir);
+    int rc = *dir == inode->attr.ino ? 0 : inode_get(s, *dir, &of_dir);
     if (rc == 0)
         *term = claims_find(s->claims, of_dir.claim);
     return rc == -ENOENT ? -EIO : rc; /* the parent of a linked file must exist */
 }
 
-int claims_place(const struct store *s, MDB_txn *txn, uint64_t ino, uint64_t *dir, uint64_t *term)
+bool claims_rejoin(struct claims *c, struct inode *inode)
+{
+    if (!inode_has_own_claim(inode) || claims_find(c, inode->claim))
+        return false;
+    inode->claim = 0;
+    return true;
+}
+
+int claims_place(const struct store *s, MDB_txn *txn, uint64_t ino, struct claim_place *place)
 {
     struct inode inode;
+    *place = (struct claim_place){.dir = 0};
     int rc = inode_read(s, txn, ino, &inode);
-    *dir = rc ? 0 : inode_claimed_with(&inode);
-    if (*dir && *dir != ino)
-        rc = inode_read(s, txn, *dir, &inode);
-    *term = rc || *dir == 0 ? 0 : inode.claim;
+    if (rc)
+        return rc;
+    place->dir = inode_claimed_with(&inode);
+    place->holder = holder_of(&inode);
+    if (place->holder && place->holder != ino)
+        rc = inode_read(s, txn, place->holder, &inode);
+    place->term = rc || place->holder == 0 ? 0 : inode.claim;
     return rc;
 }
 

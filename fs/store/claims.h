@@ -1,4 +1,4 @@
-/* fs/store/claims.h: the directories that each host has claimed for write-behind.
+/* fs/store/claims.h: the directories and files that each host has claimed for write-behind.
  *
  * A host's claims form its current claim generation (struct host_term), whose number is never
  * reused. The inode of a claimed directory stores that number, and the claim is valid until the
@@ -6,6 +6,11 @@
  * in struct inode). An inode without a name is never claimed. An unparented file ("stray") has one
  * name but no `parent`, because it is older than claims or once had names in several directories.
  * Claiming its directory sets `parent`.
+ *
+ * From LEVEL_FILE_CLAIMS on, a regular file that has a `parent` can store a generation number too,
+ * which alone then counts. When that generation ends, the file is unclaimed. It rejoins its
+ * directory only with a command that delays its reads on all hosts: a synchronous change, or a
+ * claim of the directory.
  *
  * A write-behind change is executed twice, in the buffer and later in the store, and must allocate
  * the same inode number and directory offset (cookie) both times. Each generation therefore has a
@@ -31,7 +36,7 @@ struct host_term {
     uint64_t node;
     uint64_t number;
     uint64_t ahead; /* how many of its changes have been applied */
-    /* A claimed directory that another host waits for. The root stands for all; 0 for none. */
+    /* A claimed inode that another host waits for. The root stands for all; 0 for none. */
     uint64_t wanted;
     uint64_t ino, cookie; /* each reserved range starts just above this number */
     uint64_t numbers;     /* the size of both ranges */
@@ -65,12 +70,19 @@ const struct host_term *claims_last(const struct claims *c, uint64_t node);
  * generations or no numbers are left. */
 struct host_term *claims_begin(struct store *s, uint64_t node);
 /* Sets *@term to the generation that has claimed @inode, or NULL, and *@dir to the directory
- * through which @inode is claimed. */
+ * through which @inode is claimed, or to the file if it has its own claim. */
 int claims_of(struct store *s, const struct inode *inode, struct host_term **term, uint64_t *dir);
-/* Sets *@dir to the directory through which @ino would be claimed (0 if none), and *@term to the
- * generation number stored in it, which may have ended. Reads from a snapshot or the batch. */
-int claims_place(const struct store *s, MDB_txn *txn, uint64_t ino, uint64_t *dir, uint64_t *term);
-/* Recalls @term because another host waits for @dir. Only the first such directory is recorded. */
+/* Removes the own claim of a file from @inode if it has ended, and then returns true. */
+bool claims_rejoin(struct claims *c, struct inode *inode);
+
+struct claim_place {
+    uint64_t dir;    /* inode_claimed_with() */
+    uint64_t holder; /* the inode whose claim counts: `dir`, or a file with its own claim */
+    uint64_t term;   /* the generation number stored in it, which may have ended */
+};
+/* Finds the claim of @ino in a snapshot or the batch. */
+int claims_place(const struct store *s, MDB_txn *txn, uint64_t ino, struct claim_place *place);
+/* Recalls @term because another host waits for @dir. Only the first such inode is recorded. */
 void claims_want(struct claims *c, struct host_term *term, uint64_t dir);
 /* Recalls all open generations. Returns false if there are none. */
 bool claims_want_all(struct claims *c);

@@ -20,7 +20,7 @@ struct inode {
     uint32_t xattr_bytes; /* of names and values */
     uint64_t slot;        /* of the last change */
     uint64_t author;      /* node id whose command that was */
-    uint64_t claim;       /* number of the term that claimed the directory (fs/store/claims.h); 0:
+    uint64_t claim;       /* number of the term that claimed the inode (fs/store/claims.h); 0:
                              none */
     uint64_t quota;       /* ID of the innermost quota (fs/store/records/quota.h); 0: none */
 };
@@ -47,7 +47,13 @@ static inline bool inode_is_stray(const struct inode *i)
     return !inode_is_dir(i) && i->attr.nlink == 1 && i->parent == 0;
 }
 
-/* The directory whose claim is the inode's, too; 0: none. */
+/* A file for which the claim of its directory does not count, even if its own has ended. */
+static inline bool inode_has_own_claim(const struct inode *i)
+{
+    return inode_is_file(i) && i->claim != 0 && i->attr.nlink > 0;
+}
+
+/* The directory whose claim is the inode's, too, unless inode_has_own_claim(); 0: none. */
 static inline uint64_t inode_claimed_with(const struct inode *i)
 {
     if (i->attr.nlink == 0)

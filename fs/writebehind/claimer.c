@@ -13,7 +13,8 @@
 #define PAUSE_MAX_NS    (60 * NS_PER_S)
 #define PAUSE_FORGET_NS (120 * NS_PER_S)
 
-enum { CHANGES_TO_CLAIM = 2 };
+/* The claim of a file takes a slot and helps no other file, so short files get none. */
+enum { CHANGES_TO_CLAIM = 2, WRITES_TO_CLAIM = 8 };
 
 static void check_queue(const struct claimer_queue *q)
 {
@@ -133,7 +134,7 @@ void claimer_hurry(struct claimer *c, struct barrier_position barrier, struct cl
     add(out, CLAIMER_HURRY, q->generation, 0, 0);
 }
 
-/* ---- which directories to claim ---- */
+/* ---- which directories and files to claim ---- */
 
 /* The entry of @dir. It evicts the entry of another directory with the same hash. */
 static struct claimer_directory *directory_of(struct claimer *c, uint64_t dir)
@@ -142,6 +143,25 @@ static struct claimer_directory *directory_of(struct claimer *c, uint64_t dir)
     if (d->dir != dir)
         *d = (struct claimer_directory){.dir = dir};
     return d;
+}
+
+static struct claimer_file *find_file(struct claimer *c, uint64_t ino)
+{
+    for (struct claimer_file *f = c->files; f < c->files + CLAIMER_FILES; f++)
+        if (f->ino == ino)
+            return f;
+    return NULL;
+}
+
+/* Evicts the least recently used entry. With a hash, two logs could evict each other forever. */
+static struct claimer_file *add_file(struct claimer *c, uint64_t ino)
+{
+    struct claimer_file *oldest = c->files;
+    for (struct claimer_file *f = c->files; f < c->files + CLAIMER_FILES; f++)
+        if (f->used_ns < oldest->used_ns)
+            oldest = f;
+    *oldest = (struct claimer_file){.ino = ino};
+    return oldest;
 }
 
 static void extend_pause(struct claimer_pause *p, uint64_t now_ns)
@@ -164,10 +184,24 @@ static bool is_speculative(const struct claimer *c, uint64_t dir)
     return false;
 }
 
+/* The first recall of a file pauses all files, because another host may read each new one. */
+static void pause_file(struct claimer *c, struct claimer_file *f, uint64_t now_ns)
+{
+    if (f->pause.length_ns == 0)
+        extend_pause(&c->files_pause, now_ns);
+    extend_pause(&f->pause, now_ns);
+    f->writes = 0;
+}
+
 /* A pause of the root directory applies to all directories. Speculation pauses as a whole, because
  * the other host may need a different directory each time. */
 static void pause(struct claimer *c, uint64_t dir, uint64_t now_ns)
 {
+    struct claimer_file *f = find_file(c, dir);
+    if (f) {
+        pause_file(c, f, now_ns);
+        return;
+    }
     struct claimer_directory *d = directory_of(c, dir);
     extend_pause(&d->pause, now_ns);
     d->changes = 0;
@@ -190,14 +224,19 @@ static bool may_claim(const struct claimer *c, uint64_t now_ns)
     return c->is_open && !is_ending && !is_paused(c, FS_ROOT_INO, now_ns);
 }
 
+static void request_claim(struct claimer *c, uint64_t ino, uint64_t cookie, uint64_t now_ns,
+                          struct claimer_effects *out)
+{
+    c->claiming = ino;
+    c->active_ns = now_ns;
+    add(out, CLAIMER_CLAIM, claimer_has_generation(c) ? c->generation.number : 0, ino, cookie);
+}
+
 static void claim(struct claimer *c, struct claimer_directory *d, uint64_t now_ns,
                   struct claimer_effects *out)
 {
     d->changes = 0;
-    c->claiming = d->dir;
-    c->active_ns = now_ns;
-    add(out, CLAIMER_CLAIM, claimer_has_generation(c) ? c->generation.number : 0, d->dir,
-        d->cookie);
+    request_claim(c, d->dir, d->cookie, now_ns, out);
 }
 
 static void consider_claim(struct claimer *c, uint64_t dir, uint64_t now_ns,
@@ -209,6 +248,21 @@ static void consider_claim(struct claimer *c, uint64_t dir, uint64_t now_ns,
     if (++d->changes >= CHANGES_TO_CLAIM && !c->claiming && may_claim(c, now_ns) &&
         !is_paused(c, dir, now_ns))
         claim(c, d, now_ns, out);
+}
+
+void claimer_on_written(struct claimer *c, uint64_t file, uint64_t dir, uint64_t now_ns,
+                        struct claimer_effects *out)
+{
+    if (dir != FS_ROOT_INO && !is_paused(c, dir, now_ns))
+        return;
+    struct claimer_file *f = find_file(c, file);
+    f = f ? f : add_file(c, file);
+    f->used_ns = now_ns;
+    if (++f->writes < WRITES_TO_CLAIM || c->claiming || !may_claim(c, now_ns) ||
+        now_ns < f->pause.until_ns || now_ns < c->files_pause.until_ns)
+        return;
+    f->writes = 0;
+    request_claim(c, file, 0, now_ns, out);
 }
 
 uint32_t claimer_speculation_room(const struct claimer *c, uint64_t now_ns)
@@ -329,7 +383,8 @@ void claimer_on_result(struct claimer *c, uint64_t generation, uint64_t number, 
 
 void claimer_on_claimed(struct claimer *c, uint64_t cookie, uint64_t now_ns)
 {
-    directory_of(c, c->claiming)->cookie = cookie;
+    if (!find_file(c, c->claiming))
+        directory_of(c, c->claiming)->cookie = cookie;
     c->claiming = 0;
     c->active_ns = now_ns;
 }
@@ -348,11 +403,22 @@ static bool contains(const struct claimer_inodes *inodes, uint64_t ino)
  * after a change that is buffered now. */
 static bool is_busy(const struct claimer *c, const struct claimer_inodes *inodes)
 {
+    int count = inodes->is_single ? 1 : CLAIMER_INODES_MAX;
     for (const struct synchronous_change *s = c->synchronous; s; s = s->next) {
-        for (int k = 0; k < CLAIMER_INODES_MAX; k++)
+        for (int k = 0; k < count; k++)
             if (inodes->inos[k] && contains(&s->inodes, inodes->inos[k]))
                 return true;
     }
+    return false;
+}
+
+/* [busy] A change of names in flight may reach any file of @dir, because other hosts can have
+ * renamed the file before its claim. Such changes can overlap forever, so no call waits for them. */
+static bool has_busy_names(const struct claimer *c, uint64_t dir)
+{
+    for (const struct synchronous_change *s = c->synchronous; s; s = s->next)
+        if (s->inodes.has_names && contains(&s->inodes, dir))
+            return true;
     return false;
 }
 
@@ -365,6 +431,8 @@ enum claimer_path claimer_choose_reserved(const struct claimer *c, bool may_read
                                           const struct claimer_inodes *inodes)
 {
     if (!may_read || !claimer_may_read_own(c) || !claimer_has_generation(c) || c->queue.yield)
+        return CLAIMER_SYNCHRONOUS;
+    if (inodes->is_single && has_busy_names(c, inodes->inos[1]))
         return CLAIMER_SYNCHRONOUS;
     return is_busy(c, inodes) || !claimer_has_room(c, 0, 0) ? CLAIMER_WAIT : CLAIMER_WRITE_BEHIND;
 }

@@ -1,6 +1,6 @@
 /* fs/writebehind/claimer.h: the decisions of a host that uses write-behind.
  *
- * A host claims the directories that it alone uses; together they form its claim generation
+ * A host claims the directories and files that it alone uses; they form its claim generation
  * (struct host_term in fs/store/claims.h). It executes a change there in its write buffer, gives
  * the change the next number of the generation, and sends it to the log. The change then has three
  * stages, which the queue passes in order:
@@ -33,6 +33,7 @@ enum {
     CLAIMER_QUEUE_MAX = TERM_UNAPPLIED_MAX,
     CLAIMER_EFFECTS_MAX = 6,
     CLAIMER_DIRECTORIES = 64,     /* directories whose recent use is tracked */
+    CLAIMER_FILES = 64,           /* files whose recent writes are tracked */
     CLAIMER_SPECULATIVE_MAX = 32, /* speculative claims in flight */
     /* A generation with more speculative claims than this has gained more than its recall costs. */
     CLAIMER_SPECULATIVE_KEPT = 256,
@@ -46,7 +47,7 @@ enum {
 struct claimer_generation {
     uint64_t number;  /* 0: the host never had one */
     uint64_t applied; /* changes */
-    uint64_t wanted;  /* a directory that another host waits for; 0: none */
+    uint64_t wanted;  /* a directory or file that another host waits for; 0: none */
     bool is_over;
 };
 
@@ -54,7 +55,7 @@ enum claimer_effect_kind {
     CLAIMER_SEND,      /* submit one FS_AHEAD for each of the changes `number` to `last` */
     CLAIMER_HURRY,     /* submit a no-op, which makes all hosts sync their logs without delay */
     CLAIMER_YIELD,     /* submit FS_YIELD as change `number` */
-    CLAIMER_CLAIM,     /* submit FS_CLAIM of the directory `number`, from the cookie `last` */
+    CLAIMER_CLAIM,     /* submit FS_CLAIM of the inode `number`, from the cookie `last` */
     CLAIMER_SPECULATE, /* as CLAIMER_CLAIM, but the result goes to claimer_on_speculated() */
     CLAIMER_DROP,      /* the changes up to `number` are applied: remove them from the buffer */
     CLAIMER_LOST,      /* the confirmed changes `number` to `last` will never be applied */
@@ -94,7 +95,7 @@ struct claimer {
     bool is_open;                      /* see claimer_on_applied() */
     bool was_open;                     /* at any time since the daemon started */
     uint64_t active_ns;                /* when the generation began, or last made a change */
-    uint64_t claiming;                 /* the directory of the FS_CLAIM in flight; 0: none */
+    uint64_t claiming;                 /* the inode of the FS_CLAIM in flight; 0: none */
     /* Returned writes must still enter the queue (streams.h), so it is too early to yield. Set by
      * the caller. */
     bool has_streams;
@@ -108,6 +109,13 @@ struct claimer {
         uint32_t changes; /* synchronous changes since the last claim */
         struct claimer_pause pause;
     } directories[CLAIMER_DIRECTORIES];
+
+    struct claimer_file {
+        uint64_t ino, used_ns;
+        uint32_t writes; /* synchronous writes since the last claim */
+        struct claimer_pause pause;
+    } files[CLAIMER_FILES];
+    struct claimer_pause files_pause; /* of all claims of files */
 
     struct {
         uint32_t in_flight;                      /* CLAIMER_SPECULATE effects without a result */
@@ -169,6 +177,10 @@ struct barrier_position claimer_begin(struct claimer *c, struct synchronous_chan
 /* @change was applied, or never will be. @dir: a candidate for a claim; 0: none. */
 void claimer_end(struct claimer *c, struct synchronous_change *change, uint64_t dir,
                  uint64_t now_ns, struct claimer_effects *out);
+/* A synchronous write to @file in @dir has ended. The file is a candidate for a claim if its
+ * directory is the root, or was recalled recently. */
+void claimer_on_written(struct claimer *c, uint64_t file, uint64_t dir, uint64_t now_ns,
+                        struct claimer_effects *out);
 
 /* ---- speculative claims, of directories that a program is expected to change ---- */
 

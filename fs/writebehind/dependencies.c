@@ -17,20 +17,35 @@ static bool is_lock(enum fs_op op)
     return (op >= FS_LOCK && op <= FS_LOCK_BREAK) || op == FS_LOCK_STANDS;
 }
 
-/* Other hosts' kernels may use the owner, ACL and sticky bit of a directory through a cached dentry
+static bool has_directory(const struct store *s, MDB_txn *txn, uint64_t dir, uint64_t generation)
+{
+    struct claim_place place;
+    return claims_place(s, txn, dir, &place) == 0 && place.term == generation;
+}
+
+/* Other hosts' kernels may use the owner, ACL and special mode of an inode through a cached dentry
  * in its parent. Only a synchronous change or a claim of the parent blocks that dentry
  * (kcache_invalidate_owner() in fs/fuse/cache/kcache.h). */
 static bool is_exposed_by_parent(const struct store *s, MDB_txn *txn, const struct touched *t,
                                  uint64_t generation)
 {
     struct inode inode;
-    uint64_t dir, claimed_in;
     if ((!t->given && !t->masked) || inode_read(s, txn, t->inos[0], &inode) < 0 ||
         !inode_is_dir(&inode))
         return false;
     if (!t->given && inode.xattr_count == 0 && !((inode.attr.mode ^ t->mode) & S_ISVTX))
         return false;
-    return claims_place(s, txn, inode.parent, &dir, &claimed_in) < 0 || claimed_in != generation;
+    return !has_directory(s, txn, inode.parent, generation);
+}
+
+/* The same for a file that is claimed without its directory. */
+static bool is_file_exposed(const struct store *s, MDB_txn *txn, const struct touched *t)
+{
+    struct inode inode;
+    if (t->given || t->masked)
+        return true;
+    return t->drops_setuid &&
+           (inode_read(s, txn, t->inos[0], &inode) < 0 || (inode.attr.mode & (S_ISUID | S_ISGID)));
 }
 
 /* Recursive commands remove files or change their attributes. A program that creates a tree needs
@@ -49,18 +64,25 @@ struct dependencies dependencies_find(const struct store *s, MDB_txn *txn,
     if (is_lock(c->op))
         touched.inos[0] = c->ino;
     for (size_t i = 0; i < TOUCHED_INOS_MAX; i++) {
-        uint64_t ino = touched.inos[i], dir, claimed_in;
+        uint64_t ino = touched.inos[i];
+        struct claim_place place;
         if (ino == 0)
             continue;
-        int rc = claims_place(s, txn, ino, &dir, &claimed_in);
+        int rc = claims_place(s, txn, ino, &place);
         bool has_source = c->op == FS_RENAME && d.is_claimed; /* then the target needs a claim */
-        d.is_claimed &= rc == 0 && claimed_in == generation;
+        d.is_claimed &= rc == 0 && place.term == generation;
         d.inodes.inos[2 * i] = ino;
-        d.inodes.inos[2 * i + 1] = rc ? 0 : dir;
+        d.inodes.inos[2 * i + 1] = rc ? 0 : place.dir;
         if (rc == 0 && (d.dir == 0 || (has_source && !d.is_claimed)))
-            d.dir = dir;
+            d.dir = place.dir;
+        if (i == 0 && d.is_claimed && place.holder != place.dir)
+            d.inodes.is_single = !has_directory(s, txn, place.dir, generation);
     }
-    d.is_claimed = d.is_claimed && !is_exposed_by_parent(s, txn, &touched, generation);
+    d.inodes.has_names = touched.names[0].size > 0;
+    if (d.is_claimed)
+        d.is_claimed = d.inodes.is_single ? !is_file_exposed(s, txn, &touched)
+                                          : !is_exposed_by_parent(s, txn, &touched, generation);
+    d.file = c->op == FS_WRITE && !d.is_claimed ? c->ino : 0;
     /* A change of such a file that is in flight may have found it in another directory. */
     uint64_t *behind = &d.inodes.inos[CLAIMER_INODES_MAX - TOUCHED_NAMES_MAX];
     for (size_t i = 0; i < TOUCHED_NAMES_MAX; i++) {

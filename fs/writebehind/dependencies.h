@@ -12,6 +12,7 @@
 struct dependencies {
     struct claimer_inodes inodes;
     uint64_t dir;    /* the directory of the change, or the one that a rename lacks; 0: unknown */
+    uint64_t file;   /* the unclaimed file of a write; otherwise 0 */
     bool is_claimed; /* all inodes belong to the given generation */
     /* The directory that a tree walk has reached if it makes this change; 0: no walk would. */
     uint64_t visited;

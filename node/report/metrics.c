@@ -129,9 +129,9 @@ static const struct number of_status[] = {
     {"paxfs_buffered_refused_files", GAUGE, "ahead.refused_files",
      "Files that lack their end because buffered writes of this host were refused.", 0},
     {"paxfs_claims_yielded_total", COUNTER, "ahead.yields",
-     "Times that this host has given up its directory claims.", 0},
+     "Times that this host has given up its claims.", 0},
     {"paxfs_terms_ended_total", COUNTER, "ahead.terms_ended",
-     "Times that this host has revoked the directory claims of an unresponsive host.", 0},
+     "Times that this host has revoked the claims of an unresponsive host.", 0},
     {"paxfs_changes_lost_total", COUNTER, "ahead.lost_changes",
      "Changes that this host lost after their calls had returned; survives restarts.", 0},
     {"paxfs_losses_unacknowledged", GAUGE, "ahead.unacknowledged_losses",
@@ -362,7 +362,7 @@ static void print_stages(FILE *out, const msgpack_object *stats)
         {"sync", "paxfs_log_sync_seconds",
          "Duration of one write and fdatasync of the write-ahead log."},
         {"recall", "paxfs_recall_seconds",
-         "Time that calls on this host waited for other hosts to yield their directory claims."},
+         "Time that calls on this host waited for other hosts to yield their claims."},
     };
     const msgpack_object *list = admin_get(stats, "stages");
     for (uint32_t i = 0; i < list->via.array.size; i++) {

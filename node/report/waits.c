@@ -124,7 +124,7 @@ static void explain_claimed(const struct waits *w, const struct frontend_wait *w
     if (w->reader && store_claims(w->reader, &claims) == 0)
         t = claims_find(&claims, wait->generation);
     const char *host = t ? roster_name(w->host, t->node) : NULL;
-    say(c, "claimed", "%s to yield its claim on the directory", host ? host : "another host");
+    say(c, "claimed", "%s to yield its claim on the directory or file", host ? host : "another host");
 }
 
 /* Names the holder of the lock that is in the way; it may have gone meanwhile. */

@@ -278,6 +278,8 @@ static struct step begin_synchronous(struct writebehind *w, struct request *r,
     r->passing.barrier = claimer_begin(&w->claimer, &r->passing.synchronous, &d->inodes);
     bool skips_claim = d->is_claim_useless && store_level(w->edges.store) >= LEVEL_NINTH;
     r->passing.dir = skips_claim ? 0 : d->dir;
+    bool claims_files = store_level(w->edges.store) >= LEVEL_FILE_CLAIMS;
+    r->passing.file = claims_files && d->dir && !r->is_durable ? d->file : 0;
     return r->append.examine ? (struct step){STEP_ASK, 0} : await_barrier(w, r);
 }
 
@@ -302,6 +304,8 @@ static void on_synchronous_end(struct request *r, int error, const struct fs_out
     may_claim &= !w->is_removal_due;
     claimer_end(&w->claimer, &r->passing.synchronous, may_claim ? r->passing.dir : 0,
                 clock_now_ns(), &out);
+    if (may_claim && r->passing.file)
+        claimer_on_written(&w->claimer, r->passing.file, r->passing.dir, clock_now_ns(), &out);
     writebehind_perform(w, &out);
     pthread_mutex_unlock(&w->lock);
     r->passing.intercept = NULL;

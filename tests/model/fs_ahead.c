@@ -177,6 +177,8 @@ static void change_snapshots(void)
     cr_assert_eq(store_fixture_apply(&f, &c).error, 0, REPLAY, seed);
 }
 
+static uint64_t claim_count; /* of the inodes that changes name, which are mostly files */
+
 static void step(void)
 {
     uint64_t chance = prng_below(&h.prng, 400);
@@ -192,6 +194,8 @@ static void step(void)
         compare(0);
     else if (chance < 34 && store_level(f.store) >= LEVEL_SIXTH)
         change_snapshots();
+    else if (chance < 200 && c.ino && store_level(f.store) >= LEVEL_FILE_CLAIMS)
+        claim_count += op_claim(&f, c.ino).error == 0;
     if (unsent() > 0 && chance % 6 == 0)
         send(1 + prng_below(&h.prng, unsent()));
     if (c.op == FS_REAP) { /* may run at any time, and has no visible effect */
@@ -206,13 +210,13 @@ static void step(void)
     compare(h.inos[0]);
 }
 
-Test(fs_ahead, matches_synchronous_execution)
+static void run(uint32_t level)
 {
     seed = test_seed();
     fprintf(stderr, "fs_ahead seed=0x%" PRIx64 "\n", seed);
     store_fixture_init_cluster(&f, 1);
     light_twin_attach(&f, seed);
-    store_fixture_raise(&f, LEVEL_FOURTH + (uint32_t)(seed % 3));
+    store_fixture_raise(&f, level);
     m = model_new();
     model_raise_level(m);
     model_session(m, HOST, false);
@@ -242,4 +246,16 @@ Test(fs_ahead, matches_synchronous_execution)
     light_twin_detach();
     model_free(m);
     store_fixture_deinit(&f);
+}
+
+Test(fs_ahead, matches_synchronous_execution)
+{
+    run(LEVEL_FOURTH + (uint32_t)(test_seed() % 3));
+}
+
+Test(fs_ahead, matches_synchronous_execution_with_claims_of_files)
+{
+    setenv("PAXFS_UNFINISHED", "1", 1);
+    run(LEVEL_FILE_CLAIMS);
+    cr_expect_gt(claim_count, 10, REPLAY, seed);
 }

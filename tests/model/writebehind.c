@@ -781,7 +781,7 @@ Test(random, histories_lose_nothing)
     run_all(false);
 }
 
-Test(random, buffered_writes_are_applied_once_and_in_order)
+static void run_all_streams(void)
 {
     uint64_t merged = 0;
     for (uint64_t i = 0; i < count_histories(); i++) {
@@ -790,6 +790,20 @@ Test(random, buffered_writes_are_applied_once_and_in_order)
     }
     fprintf(stderr, "merged=%" PRIu64 "\n", merged);
     cr_expect(count_histories() < HISTORIES || merged > 100, "too little happened");
+}
+
+Test(random, buffered_writes_are_applied_once_and_in_order)
+{
+    run_all_streams();
+}
+
+Test(random, claims_of_files_lose_nothing)
+{
+    setenv("PAXFS_UNFINISHED", "1", 1);
+    sim_claims_files = true;
+    run_all(true);
+    run_all_streams(); /* which requires merged writes, and therefore claims */
+    run(test_seed(), false, true);
 }
 
 Test(random, a_light_member_loses_nothing)

@@ -110,6 +110,8 @@ struct sim {
 };
 
 extern struct sim sim;
+/* Set before sim_init(): the files are in the root directory, at LEVEL_FILE_CLAIMS. */
+extern bool sim_claims_files;
 
 void sim_check(bool condition, const char *what);
 

@@ -26,17 +26,22 @@ void sim_check(bool condition, const char *what)
     abort();
 }
 
+bool sim_claims_files;
+
 static void begin_store(struct store_fixture *f, unsigned flags)
 {
     store_fixture_init_cluster_with(f, 2, flags);
     store_fixture_as(f, SIM_OTHER);
-    store_fixture_raise(f, sim.seed % 4 == 3 ? LEVEL_FOURTH : LEVEL_FIFTH);
+    uint32_t level = sim.seed % 4 == 3 ? LEVEL_FOURTH : LEVEL_FIFTH;
+    store_fixture_raise(f, sim_claims_files ? LEVEL_FILE_CLAIMS : level);
     for (int i = 0; i < SIM_DIRS; i++) {
         sim.dirs[i] = made(op_mkdir(f, FS_ROOT_INO, i ? "b" : "a", 0777));
-        sim.files[i] = made(op_create(f, sim.dirs[i], "file", 0666, 0));
+        uint64_t home = sim_claims_files ? FS_ROOT_INO : sim.dirs[i];
+        sim.files[i] = made(op_create(f, home, i ? "g" : "f", 0666, 0));
     }
+    uint64_t home = sim_claims_files ? FS_ROOT_INO : sim.dirs[0];
     for (int i = 0; i < SIM_STREAMS; i++)
-        sim.streams[i].ino = made(op_create(f, sim.dirs[0], i ? "second" : "first", 0666, 0));
+        sim.streams[i].ino = made(op_create(f, home, i ? "second" : "first", 0666, 0));
     store_fixture_checkpoint(f);
 }
 

@@ -8,6 +8,7 @@
 
 #include "base/clock.h"
 #include "fs/fuse/frontend_reply.h"
+#include "fs/store/read/claim_query.h"
 
 /* A reply that is being built. */
 struct listing {
@@ -18,8 +19,8 @@ struct listing {
     struct kcache_grant *offers;
 };
 
-/* An entry of READDIRPLUS that fits into the reply includes its attributes, unless it is a
- * directory that another host has claimed: a listing of the parent must not wait for that claim. */
+/* An entry of READDIRPLUS that fits into the reply includes its attributes, unless another host
+ * has claimed it: a listing of the parent must not wait for that claim. */
 static bool has_inode(const struct listing *l, const struct store_dirent *d)
 {
     struct read_set set = {.inos = {d->ino}};
@@ -28,7 +29,8 @@ static bool has_inode(const struct listing *l, const struct store_dirent *d)
         return false;
     size_t size = FUSE_DIRENT_ALIGN(FUSE_NAME_OFFSET_DIRENTPLUS + strlen(d->name));
     return l->found->u.view.size + size <= l->op->size && !is_dots(d->name) &&
-           !(S_ISDIR(d->mode) && read_op_is_claimed(l->op, l->reader, &set, &by));
+           !(store_may_have_own_claim(l->reader, d->ino) &&
+             read_op_is_claimed(l->op, l->reader, &set, &by));
 }
 
 /* Each entry with an inode is a lookup that the kernel will forget. */

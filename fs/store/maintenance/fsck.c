@@ -419,7 +419,8 @@ static void judge_inode(struct check *k, const struct seen *seen)
         say(k, "inode %" PRIu64 " has names outside its recorded parent directory %" PRIu64, ino,
             i->parent);
     if (i->claim > k->claims.last)
-        say(k, "directory %" PRIu64 " refers to a claim generation that never existed", ino);
+        say(k, "%s %" PRIu64 " refers to a claim generation that never existed",
+            inode_is_dir(i) ? "directory" : "file", ino);
     if (names != i->attr.nlink)
         say(k, "inode %" PRIu64 " has %" PRIu64 " links, but its link count is %" PRIu32, ino,
             names, i->attr.nlink);

@@ -3,6 +3,7 @@
 #include <errno.h>
 
 #include "base/assert.h"
+#include "fs/store/inode.h"
 #include "fs/store/reader.h"
 
 bool store_may_be_claimed(struct store_reader *r)
@@ -14,6 +15,12 @@ bool store_may_be_claimed(struct store_reader *r)
     return through == UINT64_MAX || (through > 0 && store_read_slot(r) <= through);
 }
 
+bool store_may_have_own_claim(struct store_reader *r, uint64_t ino)
+{
+    struct inode inode;
+    return store_may_be_claimed(r) && (inode_read(r->s, r->txn, ino, &inode) < 0 || inode.claim);
+}
+
 int store_claims(const struct store_reader *r, struct claims *claims)
 {
     return claims_read(r->s, r->txn, claims);
@@ -22,9 +29,11 @@ int store_claims(const struct store_reader *r, struct claims *claims)
 static int check_inode(const struct store_reader *r, struct claims *claims, uint64_t ino,
                        struct claimed *by)
 {
-    int rc = ino ? claims_place(r->s, r->txn, ino, &by->dir, &by->term) : -ENOENT;
+    struct claim_place place;
+    int rc = ino ? claims_place(r->s, r->txn, ino, &place) : -ENOENT;
     if (rc)
         return rc == -ENOENT ? 0 : rc;
+    *by = (struct claimed){place.term, place.holder};
     return claims_find(claims, by->term) != NULL;
 }
 

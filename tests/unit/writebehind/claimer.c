@@ -13,7 +13,7 @@ enum { DIR = 50, OTHER = 51 };
 static struct claimer c;
 static struct claimer_effects out;
 static uint64_t now_ns;
-static const struct claimer_inodes inodes = {{7, DIR}};
+static const struct claimer_inodes inodes = {.inos = {7, DIR}};
 
 /* The store applies a slot, and then has @generation. */
 static void applied(struct claimer_generation generation)
@@ -193,8 +193,8 @@ Test(claimer, buffers_no_change_of_an_inode_with_a_synchronous_change_in_flight)
     struct synchronous_change change;
     begin_with(2);
     cr_expect_eq(claimer_begin(&c, &change, &inodes).number, 2);
-    cr_expect_eq(claimer_choose(&c, true, &(struct claimer_inodes){{8, DIR}}), CLAIMER_WAIT);
-    cr_expect_eq(claimer_choose(&c, true, &(struct claimer_inodes){{8, OTHER}}),
+    cr_expect_eq(claimer_choose(&c, true, &(struct claimer_inodes){.inos = {8, DIR}}), CLAIMER_WAIT);
+    cr_expect_eq(claimer_choose(&c, true, &(struct claimer_inodes){.inos = {8, OTHER}}),
                  CLAIMER_WRITE_BEHIND);
     claimer_end(&c, &change, 0, now_ns, &out);
     buffer(1, 100);
@@ -371,4 +371,73 @@ Test(claimer, does_not_speculate_on_a_recalled_directory)
     cr_assert_eq(claimer_speculation_room(&c, now_ns), 1);
     cr_expect_not(speculates(DIR, CLAIMER_CLAIM));
     cr_expect(speculates(OTHER, CLAIMER_CLAIM));
+}
+
+/* ---- single files ---- */
+
+/* Returns the number of synchronous writes after which @file is claimed, or 0. */
+static int writes_until_claim(uint64_t file, uint64_t dir)
+{
+    out.count = 0;
+    for (int writes = 1; writes < 20; writes++) {
+        claimer_on_written(&c, file, dir, now_ns, &out);
+        if (out.count == 0)
+            continue;
+        cr_expect(out.all[0].kind == CLAIMER_CLAIM && out.all[0].number == file);
+        claimer_on_claimed(&c, 0, now_ns);
+        return writes;
+    }
+    return 0;
+}
+
+static void recall(uint64_t ino)
+{
+    uint64_t number = c.generation.number + 1;
+    applied((struct claimer_generation){.number = number, .wanted = ino});
+    applied((struct claimer_generation){.number = number, .is_over = true});
+}
+
+Test(claimer, claims_a_file_only_if_it_cannot_claim_the_directory)
+{
+    cr_expect_eq(writes_until_claim(7, FS_ROOT_INO), 8);
+    cr_expect_eq(writes_until_claim(8, DIR), 0);
+    recall(DIR);
+    cr_expect_eq(writes_until_claim(DIR + CLAIMER_DIRECTORIES, DIR), 8);
+    cr_expect_eq(writes_until_claim(8, DIR), 8, "a file does not evict the pause of a directory");
+}
+
+Test(claimer, only_the_first_recall_of_a_file_pauses_the_other_files)
+{
+    cr_assert(writes_until_claim(7, FS_ROOT_INO));
+    recall(7);
+    cr_expect_not(writes_until_claim(8, FS_ROOT_INO));
+    now_ns += NS_PER_S;
+    cr_assert(writes_until_claim(7, FS_ROOT_INO));
+    recall(7);
+    cr_expect(writes_until_claim(8, FS_ROOT_INO));
+    now_ns += NS_PER_S;
+    cr_expect_not(writes_until_claim(7, FS_ROOT_INO));
+    now_ns += NS_PER_S;
+    cr_expect(writes_until_claim(7, FS_ROOT_INO));
+}
+
+Test(claimer, a_single_file_depends_on_itself_and_on_the_names_of_its_directory)
+{
+    const struct claimer_inodes single = {.inos = {7, DIR}, .is_single = true};
+    const struct {
+        struct claimer_inodes in_flight;
+        enum claimer_path path;
+    } cases[] = {
+        {{.inos = {7, DIR}}, CLAIMER_WAIT},
+        {{.inos = {8, DIR}}, CLAIMER_WRITE_BEHIND},
+        {{.inos = {DIR}, .has_names = true}, CLAIMER_SYNCHRONOUS},
+        {{.inos = {OTHER}, .has_names = true}, CLAIMER_WRITE_BEHIND},
+    };
+    applied((struct claimer_generation){.number = 1});
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++) {
+        struct synchronous_change change;
+        (void)claimer_begin(&c, &change, &cases[i].in_flight);
+        cr_expect_eq(claimer_choose(&c, true, &single), cases[i].path, "%zu", i);
+        claimer_end(&c, &change, 0, now_ns, &out);
+    }
 }

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <linux/fs.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/assert.h"
@@ -566,4 +567,97 @@ Test(claims, end_with_an_expired_session_at_level_4)
 {
     cr_expect(outlives_expiry(LEVEL_FOURTH, f.sequence - 1), "the session has not expired");
     cr_expect_not(outlives_expiry(LEVEL_FOURTH, f.sequence));
+}
+
+/* ---- single files ---- */
+
+/* Host 1 has claimed only `file`. */
+static void setup_file(void)
+{
+    setenv("PAXFS_UNFINISHED", "1", 1);
+    setup();
+    cr_assert_eq(op_yield(&f, generation++, 1).error, 0);
+    store_fixture_raise(&f, LEVEL_FILE_CLAIMS - 1);
+    cr_assert_eq(op_claim(&f, file).error, ENOTDIR);
+    store_fixture_raise(&f, LEVEL_FILE_CLAIMS);
+    cr_assert_eq(op_claim(&f, file).error, 0);
+}
+
+TestSuite(file_claims, .init = setup_file, .fini = teardown);
+
+/* The host for which a read of @ino waits, or 0. */
+static uint64_t claimer_of(uint64_t ino)
+{
+    struct claimed by;
+    cr_assert_eq(store_read_begin(f.reader), 0);
+    int rc = store_is_claimed(f.reader, f.store->claims, &(struct read_set){.inos = {ino}}, &by);
+    store_read_end(f.reader);
+    return rc ? claims_find(f.store->claims, by.term)->node : 0;
+}
+
+/* [single] */
+Test(file_claims, precede_the_claim_of_the_directory)
+{
+    const struct fs_command write = {.op = FS_WRITE, .ino = file, .data = "x", .data_size = 1};
+    struct fs_command link = named(FS_LINK, dir, "again");
+    link.ino = file;
+    const struct fs_command cases[] = {
+        write,
+        link,
+        named(FS_CREATE, dir, "file"),
+        named(FS_UNLINK, dir, "file"),
+        renamed(dir, "file", dir, "moved"),
+        renamed(free_dir, "other", dir, "file"),
+        {.op = FS_COPY, .ino = other, .from_ino = file, .size = 1},
+        {.op = FS_LOCK, .ino = file, .lock = {.end = 1, .handle = 1}},
+    };
+    store_fixture_as(&f, 2);
+    cr_assert_eq(op_claim(&f, dir).error, 0);
+    cr_expect(claimer_of(file) == 1 && claimer_of(dir) == 2 && !generation_of(1)->wanted);
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++)
+        cr_expect_eq(store_fixture_apply(&f, &cases[i]).error, ERESTART, "%zu", i);
+    cr_expect_eq(generation_of(1)->wanted, file);
+    cr_expect_eq(write_behind(1, write), 0);
+}
+
+/* [ended] */
+Test(file_claims, pass_to_the_directory_only_with_a_command_that_delays_reads)
+{
+    uint64_t second = made(op_create(&f, dir, "second", 0666, 0));
+    cr_assert_eq(op_claim(&f, second).error, 0);
+    store_fixture_as(&f, 2);
+    cr_assert_eq(op_claim(&f, dir).error, 0);
+    cr_assert_eq(op_end(&f, generation, 0).error, 0);
+    cr_expect(claimer_of(file) == 0 && claimer_of(second) == 0);
+    cr_assert_eq(op_chmod(&f, file, 0600).error, 0);
+    cr_expect(claimer_of(file) == 2 && claimer_of(second) == 0);
+    cr_assert_eq(op_claim(&f, dir).error, 0);
+    cr_expect_eq(claimer_of(second), 2);
+}
+
+/* [taken] */
+Test(file_claims, are_refused_in_a_claimed_directory)
+{
+    cr_assert_eq(op_claim(&f, free_dir).error, 0);
+    cr_expect_eq(op_claim(&f, other).error, EALREADY);
+    store_fixture_as(&f, 2);
+    cr_expect_eq(op_claim(&f, other).error, ERESTART);
+    cr_expect_eq(op_claim(&f, file).error, ERESTART);
+    cr_expect_eq(generation_of(1)->wanted, 0);
+}
+
+Test(file_claims, last_while_one_directory_has_all_names)
+{
+    struct fs_command move = renamed(dir, "file", ROOT, "moved"), link = named(FS_LINK, dir, "l");
+    link.ino = file;
+    cr_assert_eq(store_fixture_apply(&f, &move).error, 0);
+    cr_expect_eq(claimer_of(file), 1);
+    cr_assert_eq(store_fixture_apply(&f, &link).error, 0);
+    cr_expect_eq(claimer_of(file), 0);
+    cr_expect_eq(op_claim(&f, file).error, EINVAL);
+
+    cr_assert_eq(op_claim(&f, other).error, 0);
+    cr_assert_eq(op_unlink(&f, free_dir, "other").error, 0);
+    cr_expect_eq(claimer_of(other), 0);
+    cr_expect_eq(op_claim(&f, other).error, EINVAL);
 }

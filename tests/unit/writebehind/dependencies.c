@@ -2,6 +2,8 @@
 
 #include <criterion/criterion.h>
 
+#include <stdlib.h>
+
 #include "base/level.h"
 #include "fs/store/claims.h"
 #include "fs/store/reader.h"
@@ -109,4 +111,29 @@ Test(dependencies, name_the_directory_that_a_walk_has_reached)
     cr_expect_not(find(removal, 0).is_claim_useless || find(attributes, 0).is_claim_useless);
     attributes.ino = other;
     cr_expect(find(attributes, generation).is_claim_useless);
+}
+
+Test(dependencies, the_permissions_of_a_claimed_file_need_its_directory)
+{
+    setenv("PAXFS_UNFINISHED", "1", 1);
+    cr_assert_eq(op_yield(&f, generation++, 1).error, 0);
+    store_fixture_raise(&f, LEVEL_FILE_CLAIMS);
+    cr_assert_eq(op_claim(&f, file).error, 0);
+    const struct fs_command cases[] = {
+        {.op = FS_WRITE, .ino = file, .flags = FS_WRITE_KILL_PRIV},
+        {.op = FS_SETATTR, .ino = file, .set = FS_SET_MODE},
+        {.op = FS_SETATTR, .ino = file, .set = FS_SET_UID},
+        {.op = FS_SET_ACL, .ino = file},
+        {.op = FS_UNLINK, .parent = dir, .name = "f", .name_size = 1},
+    };
+    const struct dependencies d = find(cases[0], generation);
+    cr_expect(d.is_claimed && d.inodes.is_single && d.inodes.inos[1] == dir);
+    cr_expect(!d.inodes.has_names && find(cases[4], generation).inodes.has_names);
+    cr_expect_eq(find(cases[1], generation).visited, dir);
+    cr_assert_eq(op_chmod(&f, file, 04777).error, 0);
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++)
+        cr_expect_not(find(cases[i], generation).is_claimed, "%zu", i);
+    cr_assert_eq(op_claim(&f, dir).error, 0);
+    for (size_t i = 0; i < ARRAY_COUNT(cases); i++)
+        cr_expect(find(cases[i], generation).is_claimed, "%zu", i);
 }

@@ -58,11 +58,11 @@ static uint64_t generation(void)
 
 static bool is_claimed(uint64_t dir)
 {
-    uint64_t place, number;
+    struct claim_place place;
     cr_assert_eq(store_read_begin(f.reader), 0);
-    cr_assert_eq(claims_place(f.store, f.reader->txn, dir, &place, &number), 0);
+    cr_assert_eq(claims_place(f.store, f.reader->txn, dir, &place), 0);
     store_read_end(f.reader);
-    return number && number == generation();
+    return place.term && place.term == generation();
 }
 
 /* Reports a change in @dir, and applies the planned claims, which must all be new and succeed. */
