@@ -129,7 +129,7 @@ struct sqlite_state {
     uint64_t admitted;            /* their number so far */
     struct call *delayed;         /* those that are not submitted yet, linked by `later` */
     _Atomic uint64_t expiry_slot; /* the highest one proposed to end this host's session */
-    _Atomic uint64_t latecomers[1021]; /* see latecomer_of() in fs/fuse/sqlite/locks.c */
+    struct latecomer *latecomers; /* under calls.lock */
 };
 
 /* The waits for closes (fs/fuse/locks/frontend_closes.h). */

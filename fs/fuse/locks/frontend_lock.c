@@ -452,6 +452,7 @@ static void on_release(fuse_req_t fuse, fuse_ino_t ino, struct fuse_file_info *f
     struct frontend *f = fuse_req_userdata(fuse);
     close_file(f, ino, file->fh, file->flags);
     fencing_on_close(f, ino, 0, file->fh);
+    sqlite_locks_on_release(f, ino, file->fh);
     bool may_be_held = locked_drop(f->locked, ino, file->fh) || worker_self()->asked.is_repeat;
     const struct fs_lock lock = {.handle = file->fh, .id = call_number(f)};
     unlock(fuse, FS_LOCK_DROP, ino, &lock, may_be_held);

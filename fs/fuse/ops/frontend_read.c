@@ -95,8 +95,13 @@ static void look_at_attr(const struct read_op *op, struct store_reader *reader, 
 
 static void reply_getattr(const struct read_op *op, const struct found *found)
 {
-    frontend_cache_on_reply(fuse_req_userdata(op->fuse), fuse_req_ctx(op->fuse)->pid,
-                            &found->u.attr);
+    struct frontend *f = fuse_req_userdata(op->fuse);
+    /* A read that finds its pages in the cache does not reach the check in on_read(). */
+    if (handle_is_database(op->through) && locked_look(f->locked, op->ino, op->through).is_lost) {
+        fuse_reply_err(op->fuse, EIO);
+        return;
+    }
+    frontend_cache_on_reply(f, fuse_req_ctx(op->fuse)->pid, &found->u.attr);
     reply_attr(op->fuse, &found->u.attr, found->life.attributes_ns, op->is_statx);
 }
 

@@ -52,6 +52,7 @@ static void frontend_free(struct frontend *f)
     if (f->locked)
         locks_end(f);
     locked_free(f->locked);
+    sqlite_locks_deinit(f);
     sqlite_frames_free(f->sqlite.frames);
     pseudo_free_texts(&f->pseudo);
     notify_free(f->inodes.notify);

@@ -2,9 +2,13 @@
 
 #include <string.h>
 
-bool sqlite_begins_database(const void *bytes, size_t size)
+uint32_t sqlite_page_size(const uint8_t *bytes, size_t size)
 {
-    return size >= SQLITE_MAGIC_SIZE && memcmp(bytes, "SQLite format 3", SQLITE_MAGIC_SIZE) == 0;
+    static const char magic[] = "SQLite format 3";
+    if (size < SQLITE_PREFIX_SIZE || memcmp(bytes, magic, sizeof magic) != 0)
+        return 0;
+    uint32_t stored = (uint32_t)bytes[sizeof magic] << 8 | bytes[sizeof magic + 1];
+    return stored == 1 ? SQLITE_PAGE_MAX : stored;
 }
 
 uint8_t sqlite_lock_mask(const struct fs_lock *l)

@@ -9,10 +9,10 @@
 #define SQLITE_SHM_SUFFIX "-shm"
 #define SQLITE_WAL_SUFFIX "-wal"
 
-enum { SQLITE_MAGIC_SIZE = 16, SQLITE_PAGE_MIN = 512 };
+enum { SQLITE_PREFIX_SIZE = 18, SQLITE_PAGE_MIN = 512 };
 
-/* The first @size bytes of a file are those of a main database file. */
-bool sqlite_begins_database(const void *bytes, size_t size);
+/* The page size in the first @size bytes of a main database file; 0 for any other file. */
+uint32_t sqlite_page_size(const uint8_t *bytes, size_t size);
 
 /* The locked bytes of FILE-shm. The eight before SQLITE_OPEN_BYTE are the transaction locks. */
 enum {

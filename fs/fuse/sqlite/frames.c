@@ -228,13 +228,20 @@ static void submit(struct call *send)
         on_sent(&send->request, -EIO, NULL);
 }
 
+/* Only the writer's descriptor starts a send. Its lock may be broken without this host's knowledge,
+ * and the frames of an idle or dead writer would then overwrite the commits of its successor. */
+static bool must_follow(const struct transaction *t, uint64_t handle)
+{
+    return t && (t->send || t->buffer->handle == handle);
+}
+
 /* Sends the buffer of @wal, and then continues @c. */
 static void send_before(struct call *c, uint64_t wal)
 {
     struct sqlite_frames *s = c->frontend->sqlite.frames;
     pthread_mutex_lock(&s->lock);
     struct transaction *t = find_locked(s, wal);
-    if (t && t->buffer->size > 0) {
+    if (must_follow(t, handle_of(c)) && t->buffer->size > 0) {
         struct call *send = prepare_send_locked(c->frontend, t);
         LL_APPEND2(t->waiters, c, later);
         request_set_wait(&c->request, WAIT_CONFIRMATION);
@@ -266,49 +273,71 @@ void sqlite_frames_begin(struct frontend *f, struct locked_key lock, uint16_t se
     s->count++;
 }
 
-/* The frames of a rollback or of a killed process must not land on those of the next writer. */
-static struct call *send_rest_locked(struct frontend *f, struct transaction *t)
+static void discard_locked(struct frontend *f, struct sqlite_buffer *b)
 {
-    if (t->buffer->is_unlocked && t->buffer->size > 0 && !t->holds_unlocks) {
+    if (b->size > 0)
+        doubted_sizes_add(&f->doubted_sizes, b->wal);
+    b->size = 0;
+}
+
+/* The frames of a rollback or of a killed process must not land on those of the next writer. */
+static void end_locked(struct frontend *f, struct transaction *t)
+{
+    t->buffer->is_unlocked = true;
+    t->writer.is_uncommitted = false;
+    if (!t->send) {
+        discard_locked(f, t->buffer);
+        free_if_ended_locked(f->sqlite.frames, t->buffer);
+    } else if (!t->holds_unlocks) {
         t->holds_unlocks = true;
         unlocks_hold(&f->calls);
     }
-    t->writer.is_uncommitted = false;
-    free_if_ended_locked(f->sqlite.frames, t->buffer);
-    return prepare_send_locked(f, t);
 }
 
-static struct call *end_transaction(struct frontend *f, uint64_t shm, uint64_t owner)
+void sqlite_frames_end(struct frontend *f, uint64_t shm, uint64_t owner, bool may_commit)
 {
     struct sqlite_frames *s = f->sqlite.frames;
+    if (s->count == 0)
+        return;
     LOCK_UNTIL_RETURN(s);
-    for (size_t i = 0; i < SQLITE_BUFFERS_MAX && !s->is_stopped; i++) {
-        struct sqlite_buffer *b = s->all[i].buffer;
-        if (b->wal && b->lock.ino == shm && b->lock.owner == owner) {
-            b->is_unlocked = true;
-            return send_rest_locked(f, &s->all[i]);
-        }
+    for (struct transaction *t = s->all; t < s->all + SQLITE_BUFFERS_MAX && !s->is_stopped; t++) {
+        const struct sqlite_buffer *b = t->buffer;
+        if (!b->wal || b->lock.ino != shm || b->lock.owner != owner)
+            continue;
+        if (may_commit && b->size > 0 && !t->send && !has_lost_lock(f, b))
+            t->writer.is_uncommitted = false;
+        else
+            end_locked(f, t);
     }
-    return NULL;
 }
 
-void sqlite_frames_end(struct frontend *f, uint64_t shm, uint64_t owner)
+void sqlite_frames_on_release(struct frontend *f, uint64_t ino, uint64_t handle)
 {
-    if (f->sqlite.frames->count > 0)
-        submit(end_transaction(f, shm, owner));
+    struct sqlite_frames *s = f->sqlite.frames;
+    if (s->count == 0)
+        return;
+    LOCK_UNTIL_RETURN(s);
+    struct transaction *t = find_locked(s, ino);
+    if (t && t->buffer->handle == handle)
+        end_locked(f, t);
 }
 
 static struct call *inherit(struct frontend *f, struct transaction *t)
 {
+    const struct frontend_backend *backend = &f->config.backend;
     struct sqlite_buffer *b = t->buffer;
+    bool was_submitted = b->wal && b->size > 0 && backend->has_heir(backend->context, b->call);
     LOCK_UNTIL_RETURN(f->sqlite.frames);
     if (f->sqlite.frames->is_stopped || b->wal == 0)
         return NULL;
     if (f->config.has_new_node_id && b->size > 0) { /* the locks belonged to the previous ID */
         b->error = EIO;
-        b->size = 0;
+        discard_locked(f, b);
     }
-    return send_rest_locked(f, t);
+    struct call *send = was_submitted ? prepare_send_locked(f, t) : NULL;
+    if (b->is_unlocked)
+        end_locked(f, t);
+    return send;
 }
 
 void sqlite_frames_resume(struct frontend *f)
@@ -403,21 +432,22 @@ bool sqlite_frames_collect(struct call *c, const struct fs_command *command)
     return collected != COLLECTED_NOT;
 }
 
-/* The store lacks data that was written to @ino below the offset @end. */
-static bool lacks_data(struct sqlite_frames *s, uint64_t ino, uint64_t end)
+/* The store lacks data of @ino below the offset @end, which a call through @handle must follow. */
+static bool lacks_data(struct sqlite_frames *s, uint64_t ino, uint64_t handle, uint64_t end)
 {
     if (s->count == 0 || ino == 0)
         return false;
     LOCK_UNTIL_RETURN(s);
     const struct transaction *t = find_locked(s, ino);
-    return t && (t->buffer->size > 0 || t->buffer->error) && t->buffer->offset < end;
+    return must_follow(t, handle) && (t->buffer->size > 0 || t->buffer->error) &&
+           t->buffer->offset < end;
 }
 
 bool sqlite_frames_delay(struct call *c)
 {
     const struct frontend_backend *backend = &c->frontend->config.backend;
     uint64_t ino = c->op ? c->u.change.ino : c->u.read.ino;
-    if (!lacks_data(c->frontend->sqlite.frames, ino, UINT64_MAX))
+    if (!lacks_data(c->frontend->sqlite.frames, ino, handle_of(c), UINT64_MAX))
         return false;
     /* The previous daemon's command keeps its sequence number only if it is submitted now. */
     if (c->op && c->u.change.is_resent && backend->has_heir(backend->context, c->request.call))
@@ -429,7 +459,8 @@ bool sqlite_frames_delay(struct call *c)
 void sqlite_frames_serve(const struct read_op *op)
 {
     const struct frontend *f = fuse_req_userdata(op->fuse);
-    if (!lacks_data(f->sqlite.frames, op->ino, op->size ? op->offset + op->size : UINT64_MAX)) {
+    uint64_t end = op->size ? op->offset + op->size : UINT64_MAX;
+    if (!lacks_data(f->sqlite.frames, op->ino, op->through, end)) {
         read_op_serve(op);
         return;
     }

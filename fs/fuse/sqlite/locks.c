@@ -1,10 +1,12 @@
 #include "fs/fuse/sqlite/locks.h"
 
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include <utlist.h>
 
+#include "base/assert.h"
 #include "fs/fuse/sqlite/format.h"
 #include "fs/fuse/sqlite/frames.h"
 #include "fs/store/read/lock_query.h"
@@ -127,6 +129,18 @@ static bool take(struct frontend *f, uint64_t ino, const struct fs_lock *lock, u
     return locked_take_local(f->locked, locked_key_of(ino, lock), as_local(lock));
 }
 
+/* The previous daemon has ended between take() and its reply. A replicated request could fail, and
+ * would leave a lock that its owner does not know of. */
+static bool was_granted(struct frontend *f, uint64_t ino, const struct fs_lock *lock)
+{
+    const struct frontend_backend *backend = &f->config.backend;
+    struct local_locks own = locked_get_local(f->locked, locked_key_of(ino, lock));
+    struct local_locks asked = as_local(lock);
+    return (own.held & asked.held) == asked.held &&
+           (own.exclusive & asked.held) == asked.exclusive &&
+           !backend->has_heir(backend->context, call_number(f));
+}
+
 /* A replicated request leaves the lists only after the store has its lock, so the lists are checked
  * first. A resent request may be in the log already. */
 bool sqlite_locks_grant(fuse_req_t fuse, uint64_t ino, const struct fs_lock *lock)
@@ -134,9 +148,15 @@ bool sqlite_locks_grant(fuse_req_t fuse, uint64_t ino, const struct fs_lock *loc
     struct frontend *f = fuse_req_userdata(fuse);
     struct survey survey = {.frontend = f, .asked = lock};
     uint64_t admitted;
-    if (!sqlite_is_transaction_lock(lock) || worker_self()->asked.is_repeat ||
+    if (!sqlite_is_transaction_lock(lock) ||
         !locked_is_settled(f->locked, locked_key_of(ino, lock)))
         return false;
+    if (worker_self()->asked.is_repeat) {
+        bool is_held = was_granted(f, ino, lock);
+        if (is_held)
+            fuse_reply_err(fuse, 0);
+        return is_held;
+    }
     bool is_permitted = calls_permit(f, ino, lock, &admitted) && store_permits(f, ino, &survey);
     if (is_write_lock(lock) && survey.open_lock.handle) /* for a replicated grant too */
         find_wal(fuse, ino, &survey.open_lock);
@@ -152,7 +172,7 @@ bool sqlite_locks_grant(fuse_req_t fuse, uint64_t ino, const struct fs_lock *loc
 bool sqlite_locks_release(struct frontend *f, uint64_t ino, const struct fs_lock *unlock)
 {
     if (covers(unlock, SQLITE_WRITE_BYTE) || covers(unlock, SQLITE_OPEN_BYTE))
-        sqlite_frames_end(f, ino, unlock->owner);
+        sqlite_frames_end(f, ino, unlock->owner, !sqlite_is_transaction_lock(unlock));
     if (covers(unlock, SQLITE_OPEN_BYTE) && unlock->handle)
         locked_set_log(f->locked, locked_key_of(ino, unlock), 0);
     uint8_t mask = sqlite_lock_mask(unlock);
@@ -175,23 +195,51 @@ void sqlite_locks_on_granted(struct frontend *f, uint64_t ino, const struct fs_l
 /* SQLite rebuilds FILE-shm only if F_GETLK finds no open lock. If it has found another host's, its
  * request must fail even if that lock has just ended, because a failed host leaves an outdated
  * index. SQLite then starts again. The entry holds such an owner between its two calls. */
-static _Atomic uint64_t *latecomer_of(struct frontend *f, uint64_t ino, uint64_t owner)
+struct latecomer {
+    struct latecomer *next;
+    uint64_t handle, owner;
+};
+
+/* With @owner 0, it forgets all owners. Returns whether there was an entry. */
+static bool forget_latecomer(struct frontend *f, uint64_t handle, uint64_t owner)
 {
-    return &f->sqlite.latecomers[(ino + owner) % ARRAY_COUNT(f->sqlite.latecomers)];
+    bool is_found = false;
+    LOCK_UNTIL_RETURN(&f->calls);
+    for (struct latecomer **at = &f->sqlite.latecomers, *l; (l = *at);) {
+        if (l->handle == handle && (owner == 0 || l->owner == owner)) {
+            *at = l->next;
+            free(l);
+            is_found = true;
+        } else {
+            at = &l->next;
+        }
+    }
+    return is_found;
 }
 
-static bool forget_latecomer(struct frontend *f, uint64_t ino, uint64_t owner)
-{
-    return atomic_compare_exchange_strong(latecomer_of(f, ino, owner), &(uint64_t){owner}, 0);
-}
-
-static void note_latecomer(struct frontend *f, uint64_t ino, uint64_t owner,
+static void note_latecomer(struct frontend *f, const struct fs_lock *asked,
                            const struct lock *found)
 {
-    if (found->node != f->config.node_id && (found->as.flags & FS_LOCK_ONE_HOST))
-        atomic_store(latecomer_of(f, ino, owner), owner);
-    else
-        (void)forget_latecomer(f, ino, owner);
+    (void)forget_latecomer(f, asked->handle, asked->owner);
+    if (found->node == f->config.node_id || !(found->as.flags & FS_LOCK_ONE_HOST))
+        return;
+    struct latecomer *l = malloc(sizeof *l);
+    ASSERT(l); /* without the entry, commits could be lost */
+    *l = (struct latecomer){.handle = asked->handle, .owner = asked->owner};
+    LOCK_UNTIL_RETURN(&f->calls);
+    LL_PREPEND(f->sqlite.latecomers, l);
+}
+
+void sqlite_locks_on_release(struct frontend *f, uint64_t ino, uint64_t handle)
+{
+    (void)forget_latecomer(f, handle, 0);
+    sqlite_frames_on_release(f, ino, handle);
+}
+
+void sqlite_locks_deinit(struct frontend *f)
+{
+    for (struct latecomer *l; (l = f->sqlite.latecomers); free(l))
+        f->sqlite.latecomers = l->next;
 }
 
 /* ---- replicated requests ---- */
@@ -251,7 +299,8 @@ bool sqlite_locks_admit(struct call *c)
 {
     struct frontend *f = c->frontend;
     const struct frontend_backend *backend = &f->config.backend;
-    if (c->u.lock.is_memorys && forget_latecomer(f, c->u.lock.ino, c->u.lock.as.owner)) {
+    if (c->u.lock.is_memorys && forget_latecomer(f, c->u.lock.as.handle, c->u.lock.as.owner) &&
+        !(c->u.lock.as.flags & FS_LOCK_WAIT)) { /* SQLite does not wait for this lock */
         refuse(c, EAGAIN);
         return false;
     }
@@ -317,7 +366,7 @@ void sqlite_locks_find(struct frontend *f, uint64_t ino, const struct fs_lock *a
                        struct lock *found)
 {
     if (asked->start == SQLITE_OPEN_BYTE)
-        note_latecomer(f, ino, asked->owner, found);
+        note_latecomer(f, asked, found);
     struct local_locks other = locked_find_local(f->locked, ino, as_local(asked));
     struct lock l = {.node = f->config.node_id};
     while (take_range(&other, &l.as))

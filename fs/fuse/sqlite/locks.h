@@ -19,6 +19,8 @@ bool sqlite_locks_grant(fuse_req_t fuse, uint64_t ino, const struct fs_lock *loc
 bool sqlite_locks_admit(struct call *c);
 /* Frees the local locks in the range of @unlock. Returns true if they covered the whole range. */
 bool sqlite_locks_release(struct frontend *f, uint64_t ino, const struct fs_lock *unlock);
+/* The last descriptor with @handle is closed. */
+void sqlite_locks_on_release(struct frontend *f, uint64_t ino, uint64_t handle);
 
 /* ---- any thread ---- */
 
@@ -30,5 +32,6 @@ void sqlite_locks_find(struct frontend *f, uint64_t ino, const struct fs_lock *a
                        struct lock *found);
 /* Continues or ends the requests that need not wait any longer. Call it at each tick and stop. */
 void sqlite_locks_wake(struct frontend *f);
+void sqlite_locks_deinit(struct frontend *f);
 
 #endif

@@ -4,7 +4,8 @@
 
 #include "fs/store/store.h"
 
-/* Never waits: returns false if this host cannot read the beginning of the file. */
+/* Never waits: returns false if this host cannot read the beginning of the file. Also false if the
+ * database has smaller pages than the kernel, because a read could undo their cached writes. */
 bool sqlite_is_main_file(struct store_reader *reader, const struct fs_attr *attr);
 
 #endif

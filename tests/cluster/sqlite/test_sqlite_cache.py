@@ -1,7 +1,9 @@
 """The main file of an SQLite database uses the page cache."""
-import os, shutil
+import errno, fcntl, mmap, os, shutil
 
-from harness import check, test, wait_until
+from harness import PAXFS, check, run, skip, test, wait_until
+from kernels import kernel
+from services import Services
 from sqlite_users import connect, requests
 
 ROWS = 40000 # about 3,000 pages
@@ -42,3 +44,50 @@ def scans_are_cached_again_after_a_checkpoint(c):
         db.executescript("UPDATE t SET number = 2 WHERE rowid = 100; PRAGMA wal_checkpoint")
         check(db.execute("SELECT count(*) FROM t").fetchall() == [(ROWS,)], "a scan has a wrong result")
         check_scans(c, db, ROWS + 1)
+
+
+def refill(path, offset):
+    """Does the same to a page as another connection's GETATTR and read-ahead."""
+    fd = os.open(path, os.O_RDONLY)
+    other = os.open(path, os.O_RDWR)
+    while True:
+        os.fstat(other)
+        os.posix_fadvise(fd, offset, mmap.PAGESIZE, os.POSIX_FADV_WILLNEED)
+        os.pread(fd, 1, offset)
+
+
+def check_written_pages(c, page_size):
+    path, offset = create(c, "page_size = %d" % page_size), 65536
+    with Services() as services:
+        for _ in range(2):
+            services.new().process().begin(refill, path, offset)
+        with open(path, "r+b", 0) as f, mmap.mmap(f.fileno(), 0, prot=mmap.PROT_READ) as mapping:
+            fcntl.lockf(f, fcntl.LOCK_SH)
+            for number in range(500):
+                page = os.urandom(page_size)
+                os.pwrite(f.fileno(), page, offset)
+                check(mapping[offset:offset + page_size] == page, "the mapping lacks write %d" % number)
+
+
+@test()
+def read_ahead_does_not_undo_a_written_page(c):
+    check_written_pages(c, mmap.PAGESIZE)
+
+
+@test()
+def read_ahead_does_not_undo_a_small_written_page(c):
+    if kernel() < (6, 6):
+        skip("needs direct O_RDWR descriptors (Linux 6.6)")
+    check_written_pages(c, 2048)
+
+
+@test()
+def cached_reads_fail_after_the_lock_is_lost(c):
+    path = create(c, "journal_mode = WAL")
+    with Services() as services:
+        process = services.new().process()
+        fd = process.call(os.open, path, os.O_RDWR)
+        process.call(fcntl.lockf, fd, fcntl.LOCK_SH)
+        process.call(os.pread, fd, 1, 0)
+        run(PAXFS, "locks", "--break", path)
+        wait_until(lambda: process.errno(os.pread, fd, 1, 0) == errno.EIO, 10, "a cached read fails")

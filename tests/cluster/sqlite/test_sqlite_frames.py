@@ -70,13 +70,11 @@ def other_calls_send_the_collected_frames_first(c):
     with Services() as services:
         w = Writer(c, services)
         calls = {"read": lambda: w.process.call(os.pread, w.wal, 1, len(w.written) - 1),
-                 "another reader": lambda: check(trees.read(c.mnt(2, w.name)) == w.written, "wrong cached data"),
-                 "fstat": lambda: check(w.process.call(os.fstat, w.wal).st_size == len(w.written), "a wrong size"),
+                 "lseek": lambda: check(w.process.call(os.lseek, w.wal, 0, os.SEEK_END) == len(w.written), "a wrong size"),
                  "fsync": lambda: w.process.call(os.fsync, w.wal),
                  "ftruncate": lambda: w.process.call(os.ftruncate, w.wal, len(w.written)),
                  "an overwrite": lambda: w.write(os.urandom(PAGE), len(w.written) - PAGE),
                  "a rollback to a savepoint": lambda: w.write_header(len(w.written) - FRAME),
-                 "a rollback": w.begin_again,
                  "a commit": lambda: w.append(True),
                  "a new checksum": lambda: (w.append(True), w.write_header(HEADER)),
                  "a frame after the commit": lambda: (w.append(True), w.append()),
@@ -88,8 +86,60 @@ def other_calls_send_the_collected_frames_first(c):
             check(trees.read(c.mnt(2, w.name)) == w.written, "the page cache has old data after " + name)
             w.begin_again()
         w.collect()
+        w.process.call(os.close, w.process.call(os.dup, w.fd)) # frees the locks without SQLite's knowledge
+        w.append(True)
+        check(w.is_sent(), "a commit frame follows a hole")
+
+
+@test()
+def the_frames_of_a_rollback_or_a_killed_writer_are_discarded(c):
+    prepare(c)
+    with Services() as services:
+        w = Writer(c, services)
+        for end in w.begin_again, w.process.end:
+            w.collect()
+            end()
+            del w.written[HEADER:]
+            check(w.is_sent() and trees.read(c.mnt(2, w.name)) == w.written, "the frames are in the file")
+        Writer(c, services).collect()
+
+
+def check_successor(c, event):
+    """The idle writer's host does not know of the broken lock at the time of @event."""
+    prepare(c)
+    with Services() as services:
+        w = Writer(c, services)
+        other = w.process.fork()
+        w.collect()
+        commits = os.urandom(len(w.written))
+        with outages.cut(c, 2):
+            run(PAXFS, "locks", "--break", c.mnt(3, "db-shm"))
+            with open(c.mnt(3, w.name), "r+b") as f:
+                f.write(commits)
+            event(w, other)
         w.process.end()
-        check(w.is_sent(), "the locks were freed before the frames were sent")
+        os.mkdir(c.mnt(2, "later"))
+        check(trees.read(c.mnt(3, w.name)) == commits, "old frames have overwritten the commits of the successor")
+
+
+def await_call(c, process):
+    wait_until(lambda: str(process.pid) in outages.paxfs(c, 2, "ps").output, 20, "the call waits")
+
+
+@test()
+def a_kill_sends_no_frames_after_a_broken_lock(c):
+    check_successor(c, lambda w, _: (w.process.kill(), await_call(c, w.process)))
+
+
+@test()
+def stat_sends_no_frames_after_a_broken_lock(c):
+    check_successor(c, lambda w, other: (other.begin(os.fstat, w.wal), await_call(c, other)))
+
+
+@test()
+def a_restart_sends_no_frames_after_a_broken_lock(c):
+    outages.need_takeover()
+    check_successor(c, lambda *_: outages.signal_and_await(c, 2, signal.SIGKILL, "resumed"))
 
 
 @test()
@@ -101,6 +151,7 @@ def refused_frames_fail_their_transaction_and_no_other(c):
         run(PAXFS, "quota", "set", c.mnt(2, "d"), "--bytes", "100K")
         for _ in range(50):
             w.append()
+        check(w.process.errno(os.fsync, w.wal) == errno.EDQUOT, "fsync does not report the refusal")
         check(len(trees.read(c.mnt(2, w.name))) == HEADER, "the quota has not refused the frames")
         run(PAXFS, "quota", "set", c.mnt(2, "d"), "--bytes", "1G")
         check(w.process.errno(os.pread, w.wal, PAGE, HEADER) == errno.EDQUOT, "the read does not report the refusal")

@@ -94,6 +94,35 @@ def an_opener_that_has_seen_another_host_starts_again(c):
         second.lock(F_RDLCK, OPEN_BYTE)
 
 
+def probe_files(directory, count):
+    for number in range(count):
+        with open(os.path.join(directory, str(number)), "w") as f:
+            conflict(f, F_WRLCK, OPEN_BYTE, 1)
+
+
+@test()
+def tests_of_other_files_do_not_admit_a_late_opener(c):
+    with Services() as services:
+        first, second = User(c, 1, services), User(c, 2, services, is_open=False)
+        check(second.process.call(conflict, second.fd, F_WRLCK, OPEN_BYTE, 1), "F_GETLK misses the open lock")
+        first.process.end()
+        second.process.call(probe_files, c.mnt(2), 1100)
+        check(second.errno(F_RDLCK, OPEN_BYTE) == errno.EAGAIN, "the opener has joined a host that is gone")
+
+
+@test()
+def an_earlier_test_fails_neither_a_blocking_lock_nor_a_new_descriptor(c):
+    with Services() as services:
+        first, waiter, reopener = User(c, 1, services), *(User(c, 2, services, is_open=False) for _ in range(2))
+        for user in waiter, reopener:
+            check(user.process.call(conflict, user.fd, F_WRLCK, OPEN_BYTE, 1), "F_GETLK misses the open lock")
+        first.process.end()
+        check(waiter.errno(F_RDLCK, OPEN_BYTE, 1, fcntl.F_SETLKW) == 0, "F_SETLKW has failed")
+        reopener.process.call(os.close, reopener.fd)
+        reopener.fd = reopener.process.call(os.open, c.mnt(2, "db-shm"), os.O_RDWR)
+        reopener.lock(F_RDLCK, OPEN_BYTE)
+
+
 def interrupt(*_):
     raise OSError(errno.EINTR, "interrupted")
 

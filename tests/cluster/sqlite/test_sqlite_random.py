@@ -79,6 +79,7 @@ class Client:
             self.commit()
 
     def query(self):
+        self.other.execute("PRAGMA mmap_size = %d" % (self.index and 1 << 30)).fetchall()
         floor = ledger.last()
         (count, excess), = self.other.execute("SELECT (SELECT count(*) FROM commits), (SELECT sum(version) FROM t) - "
                                               "versions FROM total").fetchall()
@@ -87,6 +88,18 @@ class Client:
 
     def checkpoint(self):
         self.one("PRAGMA wal_checkpoint(%s)" % self.random.choice(("PASSIVE", "FULL", "RESTART", "TRUNCATE")))
+
+    def partial_checkpoint(self):
+        """A reader holds back the last frames, so the checkpoint ends without a sync or truncation of the main file."""
+        self.other.execute("BEGIN")
+        try:
+            self.other.execute("SELECT * FROM total").fetchall()
+            self.begin("OFF", 2000, [1])
+            self.commit()
+            self.one("PRAGMA wal_checkpoint(PASSIVE)")
+        finally:
+            self.other.rollback()
+        self.query()
 
     def vacuum(self):
         self.db.executescript("PRAGMA wal_autocheckpoint = 0; VACUUM")
@@ -102,8 +115,8 @@ class Client:
 
     def attempt(self, step, may_be_full=False):
         """Returns whether the step has succeeded."""
-        if HAS_OWN_FAULTS and step in ("transaction", "vacuum", "checkpoint"):
-            fcntl.flock(self.guard, fcntl.LOCK_EX if step == "checkpoint" else fcntl.LOCK_SH)
+        if HAS_OWN_FAULTS and step in ("transaction", "vacuum", "checkpoint", "partial_checkpoint"):
+            fcntl.flock(self.guard, fcntl.LOCK_EX if step.endswith("checkpoint") else fcntl.LOCK_SH)
         try:
             getattr(self, step)()
             return True
@@ -119,7 +132,8 @@ class Client:
 
     def work(self, stops, may_be_full):
         while ledger.stops[0] == stops:
-            step, = self.random.choices(("transaction", "query", "checkpoint", "vacuum", "verify"), (50, 40, 5, 1, 2))
+            step, = self.random.choices(("transaction", "query", "checkpoint", "partial_checkpoint", "vacuum", "verify"),
+                                        (50, 40, 5, 8, 1, 2))
             self.attempt(step, may_be_full)
 
 
