@@ -1,8 +1,9 @@
 """The main file of an SQLite database uses the page cache."""
-import errno, fcntl, mmap, os, shutil
+import errno, fcntl, itertools, mmap, os, shutil, signal
 
+import light_member, outages
 from harness import PAXFS, check, run, skip, test, wait_until
-from kernels import kernel
+from kernels import kernel, system
 from services import Services
 from sqlite_users import connect, requests
 
@@ -56,14 +57,14 @@ def refill(path, offset):
         os.pread(fd, 1, offset)
 
 
-def check_written_pages(c, page_size):
-    path, offset = create(c, "page_size = %d" % page_size), 65536
+def check_written_pages(path, page_size, numbers=range(500)):
+    offset = 65536
     with Services() as services:
         for _ in range(2):
             services.new().process().begin(refill, path, offset)
         with open(path, "r+b", 0) as f, mmap.mmap(f.fileno(), 0, prot=mmap.PROT_READ) as mapping:
             fcntl.lockf(f, fcntl.LOCK_SH)
-            for number in range(500):
+            for number in numbers:
                 page = os.urandom(page_size)
                 os.pwrite(f.fileno(), page, offset)
                 check(mapping[offset:offset + page_size] == page, "the mapping lacks write %d" % number)
@@ -71,14 +72,36 @@ def check_written_pages(c, page_size):
 
 @test()
 def read_ahead_does_not_undo_a_written_page(c):
-    check_written_pages(c, mmap.PAGESIZE)
+    check_written_pages(create(c, "page_size = %d" % mmap.PAGESIZE), mmap.PAGESIZE)
+
+
+@test()
+def written_pages_survive_restarts(c):
+    outages.need_takeover()
+    path = create(c, "page_size = %d" % mmap.PAGESIZE)
+
+    def during_restarts():
+        restarts = light_member.start(lambda: [outages.restart(c, 2, number) for number in (None, signal.SIGKILL) * 2])
+        yield from itertools.takewhile(lambda _: not restarts.done(), itertools.count())
+        light_member.result(restarts)
+    check_written_pages(path, mmap.PAGESIZE, during_restarts())
+
+
+@test()
+def before_linux_6_6_read_ahead_undoes_no_whole_page_of_any_file(c):
+    c.stop(2)
+    c.start(2, env=system(c, no_mmap=1, no_resend=1))
+    with open(c.mnt(2, "file"), "w+b", 0) as f:
+        f.truncate(1 << 20)
+        f.write(b"a part of a page, which stays locked")
+    check_written_pages(c.mnt(2, "file"), mmap.PAGESIZE)
 
 
 @test()
 def read_ahead_does_not_undo_a_small_written_page(c):
     if kernel() < (6, 6):
         skip("needs direct O_RDWR descriptors (Linux 6.6)")
-    check_written_pages(c, 2048)
+    check_written_pages(create(c, "page_size = 2048"), 2048)
 
 
 @test()
