@@ -15,6 +15,8 @@
 
 /* The claim of a file takes a slot and helps no other file, so short files get none. */
 enum { CHANGES_TO_CLAIM = 2, WRITES_TO_CLAIM = 8 };
+/* The other entries remain for new files, which would otherwise evict each other forever. */
+enum { FILES_KEPT = CLAIMER_FILES * 3 / 4 };
 
 static void check_queue(const struct claimer_queue *q)
 {
@@ -153,20 +155,35 @@ static struct claimer_file *find_file(struct claimer *c, uint64_t ino)
     return NULL;
 }
 
-/* Evicts the least recently used entry. With a hash, two logs could evict each other forever. */
-static struct claimer_file *add_file(struct claimer *c, uint64_t ino)
+static bool is_remembered(const struct claimer_pause *p, uint64_t now_ns)
 {
-    struct claimer_file *oldest = c->files;
+    return p->length_ns && now_ns < p->until_ns + PAUSE_FORGET_NS;
+}
+
+static bool is_kept(const struct claimer_file *f, uint64_t now_ns)
+{
+    return f->is_claimed || is_remembered(&f->pause, now_ns);
+}
+
+/* Evicts the least recently used entry, but spares FILES_KEPT claimed or recalled files. With a
+ * hash, two logs could evict each other forever. */
+static struct claimer_file *add_file(struct claimer *c, uint64_t ino, uint64_t now_ns)
+{
+    struct claimer_file *oldest = NULL;
+    int kept = 0;
+    for (int i = 0; i < CLAIMER_FILES; i++)
+        kept += is_kept(&c->files[i], now_ns);
     for (struct claimer_file *f = c->files; f < c->files + CLAIMER_FILES; f++)
-        if (f->used_ns < oldest->used_ns)
+        if ((kept > FILES_KEPT || !is_kept(f, now_ns)) && (!oldest || f->used_ns < oldest->used_ns))
             oldest = f;
+    ASSERT(oldest);
     *oldest = (struct claimer_file){.ino = ino};
     return oldest;
 }
 
 static void extend_pause(struct claimer_pause *p, uint64_t now_ns)
 {
-    bool is_repeated = p->length_ns && now_ns < p->until_ns + PAUSE_FORGET_NS;
+    bool is_repeated = is_remembered(p, now_ns);
     p->length_ns = is_repeated ? 2 * p->length_ns : PAUSE_NS;
     if (p->length_ns > PAUSE_MAX_NS)
         p->length_ns = PAUSE_MAX_NS;
@@ -256,12 +273,13 @@ void claimer_on_written(struct claimer *c, uint64_t file, uint64_t dir, uint64_t
     if (dir != FS_ROOT_INO && !is_paused(c, dir, now_ns))
         return;
     struct claimer_file *f = find_file(c, file);
-    f = f ? f : add_file(c, file);
+    f = f ? f : add_file(c, file, now_ns);
     f->used_ns = now_ns;
     if (++f->writes < WRITES_TO_CLAIM || c->claiming || !may_claim(c, now_ns) ||
         now_ns < f->pause.until_ns || now_ns < c->files_pause.until_ns)
         return;
     f->writes = 0;
+    f->is_claimed = true;
     request_claim(c, file, 0, now_ns, out);
 }
 
@@ -311,6 +329,8 @@ static void yield_if_due(struct claimer *c, bool is_unknown, uint64_t now_ns,
         return;
     if (c->generation.wanted)
         pause(c, c->generation.wanted, now_ns);
+    for (int i = 0; i < CLAIMER_FILES; i++)
+        c->files[i].is_claimed = false;
     c->speculation.count = 0;
     q->yield = q->last + 1; /* [last] */
     add(out, CLAIMER_YIELD, q->generation, q->yield, 0);

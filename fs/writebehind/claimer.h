@@ -113,6 +113,7 @@ struct claimer {
     struct claimer_file {
         uint64_t ino, used_ns;
         uint32_t writes; /* synchronous writes since the last claim */
+        bool is_claimed; /* a claim was requested since the last yield */
         struct claimer_pause pause;
     } files[CLAIMER_FILES];
     struct claimer_pause files_pause; /* of all claims of files */

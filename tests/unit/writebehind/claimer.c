@@ -441,3 +441,31 @@ Test(claimer, a_single_file_depends_on_itself_and_on_the_names_of_its_directory)
         claimer_end(&c, &change, 0, now_ns, &out);
     }
 }
+
+static void write_short_files(void)
+{
+    for (uint64_t file = 1000; file < 1000 + 2 * CLAIMER_FILES; file++)
+        claimer_on_written(&c, file, FS_ROOT_INO, ++now_ns, &out);
+}
+
+Test(claimer, short_files_evict_no_claimed_or_recalled_file)
+{
+    const uint64_t file = DIR + CLAIMER_DIRECTORIES;
+    for (int i = 0; i < 2; i++, now_ns += NS_PER_S) {
+        cr_assert(writes_until_claim(file, FS_ROOT_INO));
+        write_short_files();
+        recall(file);
+        write_short_files();
+    }
+    cr_expect_not(writes_until_claim(file, FS_ROOT_INO), "the second pause lasts 2 s");
+}
+
+Test(claimer, claimed_files_leave_room_for_two_new_logs)
+{
+    for (uint64_t file = 100; file < 100 + CLAIMER_FILES; file++, now_ns++)
+        cr_assert(writes_until_claim(file, FS_ROOT_INO));
+    out.count = 0;
+    for (uint64_t i = 0; i < 16; i++)
+        claimer_on_written(&c, 7 + i % 2, FS_ROOT_INO, ++now_ns, &out);
+    cr_expect_eq(out.count, 1);
+}
