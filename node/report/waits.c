@@ -124,7 +124,11 @@ static void explain_claimed(const struct waits *w, const struct frontend_wait *w
     if (w->reader && store_claims(w->reader, &claims) == 0)
         t = claims_find(&claims, wait->generation);
     const char *host = t ? roster_name(w->host, t->node) : NULL;
-    say(c, "claimed", "%s to yield its claim on the directory or file", host ? host : "another host");
+    struct fs_attr attr;
+    bool is_file = t && t->wanted && store_getattr(w->reader, t->wanted, &attr) == 0 &&
+                   S_ISREG(attr.mode);
+    say(c, "claimed", "%s to yield its claim on the %s", host ? host : "another host",
+        is_file ? "file" : "directory");
 }
 
 /* Names the holder of the lock that is in the way; it may have gone meanwhile. */
