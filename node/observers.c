@@ -1,8 +1,15 @@
 #include "node/observers.h"
 
+#include <errno.h>
+
+#include "base/cursor.h"
+#include "base/level.h"
+#include "fs/touched.h"
 #include "node/host/room.h"
 #include "node/node.h"
 #include "node/writebehind/writebehind.h"
+
+enum { SMALL_FILE_BYTES = 64 * KIB };
 
 static bool is_watched(void *node)
 {
@@ -12,10 +19,10 @@ static bool is_watched(void *node)
            (f && (n->notifier.is_on || frontend_has_stale_readers(f)));
 }
 
-static bool is_cached(void *node, const struct fs_command *change, bool is_write_behind)
+static bool is_cached(void *node, const struct fs_command *change)
 {
     struct frontend *f = ((struct node *)node)->host.mount.frontend;
-    return f && frontend_is_affected(f, change, is_write_behind);
+    return f && frontend_is_affected(f, change);
 }
 
 static bool is_answered(void *node, uint64_t slot, const struct fs_command *own)
@@ -23,9 +30,64 @@ static bool is_answered(void *node, uint64_t slot, const struct fs_command *own)
     return writebehind_on_decided(((struct node *)node)->host.writebehind, slot, own);
 }
 
+static bool is_small(const struct fs_attr *attr)
+{
+    return attr->size <= SMALL_FILE_BYTES && attr->blocks <= SMALL_FILE_BYTES / 512;
+}
+
+/* A file that the store lacks was created by the latest slots. */
+static bool is_small_inode(struct store_reader *reader, uint64_t ino)
+{
+    struct fs_attr attr;
+    int rc = store_getattr(reader, ino, &attr);
+    return rc == 0 ? is_small(&attr) : rc == -ESTALE;
+}
+
+static bool are_small_orphans(struct store_reader *reader, const struct fs_command *forget)
+{
+    struct cursor inos = cursor_of(forget->inos, forget->ino_count * sizeof(uint64_t));
+    for (uint32_t i = 0; i < forget->ino_count; i++) {
+        if (!is_small_inode(reader, cursor_u64(&inos)))
+            return false;
+    }
+    return true;
+}
+
+static bool may_defer_name(const struct host *h, struct store_reader *reader,
+                           const struct touched_name *name, bool is_own)
+{
+    struct fs_attr attr;
+    if (!name->is_hidden)
+        return true;
+    int rc = store_lookup(reader, name->parent, name->name, name->size, &attr);
+    if (rc)
+        return rc == -ENOENT || rc == -ESTALE;
+    return is_small(&attr) && (is_own || !inode_refs_holds(h->mount.inodes, attr.ino));
+}
+
+/* A host of an earlier release expects all hosts to release a removed file within a second. */
+static bool may_defer(void *node, const struct fs_command *removal, bool is_own)
+{
+    const struct host *h = &((struct node *)node)->host;
+    const struct touched touched = touched_by(removal);
+    struct store_reader *reader;
+    bool may_wait;
+    if (store_level(h->store) < LEVEL_FILE_CLAIMS || store_look(h->store, &reader) < 0)
+        return false;
+    if (removal->op == FS_FORGET)
+        may_wait = are_small_orphans(reader, removal);
+    else if (touched.names[0].is_hidden)
+        may_wait = may_defer_name(h, reader, &touched.names[0], is_own) &&
+                   may_defer_name(h, reader, &touched.names[1], is_own);
+    else
+        may_wait = removal->op == FS_SETATTR && is_small_inode(reader, removal->ino);
+    store_look_end(reader);
+    return may_wait;
+}
+
 struct gathering_host observers_of(struct node *n)
 {
-    return (struct gathering_host){n, is_watched, is_cached, is_answered};
+    return (struct gathering_host){n, is_watched, is_cached, is_answered, may_defer};
 }
 
 /* Without a leader, the store serves stale reads, and may become the base of a recovery. */

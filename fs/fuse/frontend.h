@@ -157,8 +157,7 @@ void frontend_on_ending(struct frontend *f);
 void frontend_recall(struct frontend *f);
 /* From the loop: once another host's @change is applied, the kernel may have to be notified, or a
  * lock request may continue. */
-bool frontend_is_affected(struct frontend *f, const struct fs_command *change,
-                          bool is_write_behind);
+bool frontend_is_affected(struct frontend *f, const struct fs_command *change);
 /* Programs have recently read below .paxfs/stale. */
 bool frontend_has_stale_readers(const struct frontend *f);
 /* From the store thread: all is told of every slot up to @slot. */

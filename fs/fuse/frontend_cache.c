@@ -178,30 +178,13 @@ void frontend_on_pending(struct frontend *f, uint64_t slot, uint64_t author,
     }
 }
 
-/* The store lacks the slots that still wait. But the first of them that removes a name of an inode
- * uses the name that the store has, and ends the wait. */
-static bool holds_target(struct frontend *f, const struct touched_name *name)
-{
-    struct store_reader *reader;
-    struct fs_attr attr;
-    if (!name->is_hidden || !inode_refs_holds(f->config.inodes, name->parent))
-        return false;
-    if (store_look(f->config.store, &reader) < 0)
-        return true;
-    int rc = store_lookup(reader, name->parent, name->name, name->size, &attr);
-    store_look_end(reader);
-    return rc == 0 ? inode_refs_holds(f->config.inodes, attr.ino) : rc != -ENOENT;
-}
-
-bool frontend_is_affected(struct frontend *f, const struct fs_command *change, bool is_write_behind)
+bool frontend_is_affected(struct frontend *f, const struct fs_command *change)
 {
     if (change->op == FS_WRITE)
         return pages_on_decided_write(f->caches.pages, change->ino);
     if (change->op == FS_LOCK || change->op == FS_UNLOCK)
         return inode_refs_holds(f->config.inodes, change->ino);
     const struct touched touched = touched_by(change);
-    if (is_write_behind && touched.names[0].size > 0) /* the claim has invalidated the directory */
-        return holds_target(f, &touched.names[0]) || holds_target(f, &touched.names[1]);
     for (int i = 0; i < TOUCHED_INOS_MAX; i++) {
         uint64_t ino = touched.inos[i];
         if (ino == FS_ROOT_INO || (ino && inode_refs_holds(f->config.inodes, ino)))

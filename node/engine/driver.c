@@ -229,6 +229,7 @@ static void perform_decide(struct driver *d, const struct pvalue *decided)
     if (!d->edges.store_thread)
         return;
     store_thread_apply(d->edges.store_thread, decided, d->persisted);
+    d->gathering.applied = d->view.applied;
     gathering_add(&d->gathering, decided, d->now_ns);
 }
 

@@ -17,12 +17,28 @@ static bool may_free_space(const struct gathering *g, const struct fs_command *c
 
 static bool is_cached(const struct gathering *g, const struct fs_command *c)
 {
-    return g->host.is_cached(g->host.context, c, false);
+    return g->host.is_cached(g->host.context, c);
 }
 
+static bool is_in_series(const struct gathering *g)
+{
+    return g->removals > GATHERING_REMOVALS;
+}
+
+/* The claim has invalidated the directory, and follow_series() checks the files that lose names. */
 static bool is_cached_under_claim(const struct gathering *g, const struct fs_command *c)
 {
-    return g->host.is_cached(g->host.context, c, true);
+    return !(is_in_series(g) && touched_by(c).names[0].size > 0) && is_cached(g, c);
+}
+
+static bool is_urgent_own(const struct gathering *g, const struct fs_command *c)
+{
+    return may_free_space(g, c) && !g->host.may_defer(g->host.context, c, true);
+}
+
+static bool is_urgent_remote(const struct gathering *g, const struct fs_command *c)
+{
+    return may_free_space(g, c) && !g->host.may_defer(g->host.context, c, false);
 }
 
 /* Returns true if @holds for @c, or for one of its write-behind changes. */
@@ -52,32 +68,56 @@ static bool has_earlier(const struct gathering *g, uint64_t slot)
     return slot >= g->last - g->count;
 }
 
-static void count_removals(struct gathering *g, const struct fs_command *c, uint64_t now_ns)
+static bool is_due_anyway(const struct gathering *g)
+{
+    return g->is_awaited || g->ends_with_tick || g->host.is_watched(g->host.context);
+}
+
+/* Sets removal_slot if @c has removals that may wait long. The store lacks the latest slots, but a
+ * large or held file still has its name there if all renames among them have passed this check. */
+static void follow_series(struct gathering *g, const struct fs_command *c, bool is_own,
+                          uint64_t now_ns)
 {
     if (now_ns >= g->series_until_ns)
         g->removals = 0;
-    if (c->op != FS_AHEAD || !any_change(g, c, may_free_space))
+    if (!any_change(g, c, may_free_space))
         return;
-    g->removals++;
     g->series_until_ns = now_ns + GATHERING_SERIES_NS;
-    g->removal_slot = g->last;
+    if (c->op != FS_AHEAD) {
+        g->removals = 0;
+    } else if (g->removals < GATHERING_REMOVALS) {
+        g->removals++;
+    } else if (g->applied >= g->unchecked_slot && !is_due_anyway(g)) {
+        if (!any_change(g, c, is_own ? is_urgent_own : is_urgent_remote)) {
+            g->removals++;
+            g->removal_slot = g->last;
+            return;
+        }
+        g->removals = 0;
+    }
+    g->unchecked_slot = g->last;
 }
 
 /* A change that lacks space is synchronous, so any such change may need the waiting removals. */
 static bool is_space_due(const struct gathering *g, const struct fs_command *c)
 {
     if (c->op == FS_AHEAD)
-        return g->removal_slot == g->last && g->removals <= GATHERING_REMOVALS;
+        return g->unchecked_slot == g->last;
     return may_free_space(g, c) || (touched_by(c).inos[0] != 0 && has_earlier(g, g->removal_slot));
+}
+
+/* Applying an FS_FORGET would apply further removals, which need another one. Only two can be in
+ * flight (fs/fuse/tables/inode_reports.h), so the second one must not wait. */
+static bool may_release_wait(const struct gathering *g, const struct fs_command *c)
+{
+    return is_in_series(g) && !has_earlier(g, g->forget_slot) && !is_due_anyway(g) &&
+           c->ino_count <= GATHERING_CHANGES_MAX && g->host.may_defer(g->host.context, c, true);
 }
 
 static enum wait wait_of_own(const struct gathering *g, const struct fs_command *c)
 {
-    /* Applying it would apply further removals, which need another FS_FORGET. Only two can be in
-     * flight (fs/fuse/tables/inode_reports.h), so the second one must not wait. */
     if (releases_orphans(c))
-        return g->removals > GATHERING_REMOVALS && !has_earlier(g, g->forget_slot) ? WAIT_LONG
-                                                                                   : NO_WAIT;
+        return may_release_wait(g, c) ? WAIT_LONG : NO_WAIT;
     bool is_write_behind = c->op == FS_AHEAD || (c->op == FS_FORGET && fs_command_asks_sync(c));
     bool may_wait = is_write_behind && !g->host.is_watched(g->host.context) &&
                     !is_space_due(g, c) &&
@@ -113,7 +153,7 @@ void gathering_add(struct gathering *g, const struct pvalue *decided, uint64_t n
         bool is_own = command->node == g->node;
         if (is_own && (c.op == FS_LOCK || c.op == FS_LOCK_STANDS))
             g->lock_ticks = GATHERING_LOCK_TICKS;
-        count_removals(g, &c, now_ns);
+        follow_series(g, &c, is_own, now_ns);
         wait = is_own ? wait_of_own(g, &c) : wait_of_remote(g, &c, now_ns);
         if (is_own && releases_orphans(&c))
             g->forget_slot = g->last;
@@ -132,6 +172,8 @@ void gathering_add(struct gathering *g, const struct pvalue *decided, uint64_t n
     g->count++;
     g->changes += slot.changes;
     g->bytes += slot.bytes;
+    if (g->bytes >= GATHERING_BYTES_MAX) /* a file may have become large */
+        g->unchecked_slot = g->last;
     g->is_awaited |= g->count >= GATHERING_CHANGES_MAX || g->changes >= GATHERING_CHANGES_MAX ||
                      g->bytes >= GATHERING_BYTES_MAX;
 }

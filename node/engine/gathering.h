@@ -9,8 +9,9 @@
  *   No wait   This host's synchronous commands and removals; claims, membership and the like.
  *   A tick    Other hosts' removals, and their changes that a program here could notice without
  *             making a call, as through a mapping. The first few after a pause do not wait.
- *   Seconds   All other changes, including this host's confirmed write-behind changes. So do the
- *             write-behind removals of a long series, and the FS_FORGET that follows them.
+ *   Seconds   All other changes, including this host's confirmed write-behind changes. From feature
+ *             level 15 on, so do a long series of write-behind removals of small files, and the
+ *             FS_FORGET that follows them.
  *
  * A host also applies whatever another host reports as applied, so that none appears to lag.
  *
@@ -38,7 +39,7 @@
 #define GATHERING_SERIES_NS (10 * NS_PER_S)
 
 enum {
-    /* So many write-behind removals of a series free their space without a long wait. */
+    /* So many slots with write-behind removals, of any host, precede the long wait of a series. */
     GATHERING_REMOVALS = 8,
     /* The wait for a tick starts after this many remote slots without a pause or a read. */
     GATHERING_STREAM = 8,
@@ -56,14 +57,18 @@ struct gathering_host {
     /* A program follows all changes, as `paxfs watch` does. */
     bool (*is_watched)(void *context);
     /* The kernel has something that another host's @change makes outdated. */
-    bool (*is_cached)(void *context, const struct fs_command *change, bool is_write_behind);
+    bool (*is_cached)(void *context, const struct fs_command *change);
     /* No call waits for @own, this host's write-behind change or request for a sync in @slot. */
     bool (*is_answered)(void *context, uint64_t slot, const struct fs_command *own);
+    /* @removal, a write-behind change or an FS_FORGET, frees little space and concerns no program
+     * here. Reads the store. */
+    bool (*may_defer)(void *context, const struct fs_command *removal, bool is_own);
 };
 
 struct gathering {
     uint64_t node; /* this host's node ID */
     struct gathering_host host;
+    uint64_t applied; /* readers of the store see this slot; set by the caller */
 
     uint64_t last;           /* the newest decided slot */
     uint64_t count;          /* the batch: so many slots up to `last` */
@@ -83,7 +88,8 @@ struct gathering {
 
     uint64_t removals;        /* write-behind slots of the current series that may free space */
     uint64_t series_until_ns; /* when that series ends */
-    uint64_t removal_slot;    /* the latest of them */
+    uint64_t removal_slot;    /* the latest of them that may wait long */
+    uint64_t unchecked_slot;  /* the store must have this slot before may_defer() is reliable */
     uint64_t forget_slot;     /* the latest in which this host has released orphans */
 };
 

@@ -61,6 +61,14 @@ def the_inserts_of_sqlite_share_transactions(c):
     check(max(made[0], made[2]) <= REPORTS_PER_S * seconds + 2 * 30 + 8, "transactions: %s" % made)
 
 
+def up_at_level(c, level):
+    os.environ.pop("PAXFS_UNFINISHED", None)
+    if level == 15:
+        os.environ["PAXFS_UNFINISHED"] = "1"
+    c.up()
+    wait_until(lambda: all(c.status(k)["membership"]["level"] == level for k in HOSTS), 20, "feature level %d" % level)
+
+
 def publish(temporary, path):
     """Without fsync, which waits for the store if the disk is slow (fs/writebehind/early_sync.h)."""
     with open(temporary, "wb", buffering=0) as f:
@@ -68,8 +76,9 @@ def publish(temporary, path):
     os.rename(temporary, path)
 
 
-@test()
+@test(up=False)
 def replacements_by_rename_and_mail_deliveries_share_transactions(c):
+    up_at_level(c, 15)
     def replace(i):
         publish(c.mnt(2, "d", "next"), c.mnt(2, "d", "status"))
 
@@ -88,8 +97,9 @@ def replacements_by_rename_and_mail_deliveries_share_transactions(c):
     check(len(os.listdir(c.mnt(3, "d", "new"))) == 100, "mails are missing")
 
 
-@test()
+@test(up=False)
 def a_write_on_any_host_gets_the_space_of_a_removal_in_a_series(c):
+    up_at_level(c, 15)
     os.makedirs(c.mnt(2, "quota", "other"))
     run(PAXFS, "quota", "set", c.mnt(2, "quota"), "--bytes", "3M")
     for number, (k, pause_s) in enumerate([(2, 0), (3, 0), (2, 1.5), (3, 2.5)]):
@@ -102,6 +112,50 @@ def a_write_on_any_host_gets_the_space_of_a_removal_in_a_series(c):
                 c.claim(2, name) # makes four removals
             os.unlink(path)
             time.sleep(pause_s)
+
+
+def check_df_beside_replacements(c, size, ways):
+    """Counts the replacements of a status file until df shows the space of a removed file. A batch holds about 20."""
+    def replace(pause_s):
+        publish(c.mnt(2, "d", "next"), c.mnt(2, "d", "status"))
+        time.sleep(pause_s)
+
+    def free():
+        return os.statvfs(c.mnt(2, "quota")).f_bfree
+
+    def is_prompt(way):
+        path = os.path.join(c.claim(2, "quota"), "file")
+        with open(path, "wb", buffering=0) as f:
+            f.write(b"x" * size)
+            os.fsync(f.fileno())
+            if way == "close":
+                os.unlink(path)
+            else:
+                f.close()
+            for _ in range(12):
+                replace(0.05)
+            c.status(2) # begins a new batch
+            before = free()
+            if way != "close":
+                os.unlink(path) if way == "unlink" else os.truncate(path, 0)
+        return any(replace(0.25) or free() >= before + size // 8192 for _ in range(8))
+    os.mkdir(c.mnt(2, "quota"))
+    run(PAXFS, "quota", "set", c.mnt(2, "quota"), "--bytes", "30M")
+    c.claim(2, "d")
+    late = [way for way in ways if not any(is_prompt(way) for _ in range(2))]
+    check(not late, "df shows the space only after a batch: %s" % late)
+
+
+@test(up=False)
+def df_shows_the_space_of_a_large_file_during_a_series_of_removals(c):
+    up_at_level(c, 15)
+    check_df_beside_replacements(c, 2 << 20, ["unlink", "truncate", "close"])
+
+
+@test(up=False)
+def no_removal_waits_for_a_batch_at_level_14(c):
+    up_at_level(c, 14)
+    check_df_beside_replacements(c, 60 << 10, ["unlink"])
 
 
 @test()
@@ -241,8 +295,9 @@ def inotify_reports_a_write_without_the_wait(c):
         check_prompt(c, lambda n: log.write(b"x"), lambda n: watch.expect((MODIFY, "")), "there is an event")
 
 
-@test()
+@test(up=False)
 def a_removal_in_a_series_reaches_a_kernel_that_holds_the_file_without_the_wait(c):
+    up_at_level(c, 15)
     os.mkdir(c.mnt(2, "d"))
     for n in range(6):
         os.mknod(c.mnt(2, "d", str(n)))

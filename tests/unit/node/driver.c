@@ -255,7 +255,7 @@ static void begin(const struct paxos_recovered *recovered)
                                  .store_thread = (void *)&mock,
                                  .pending = (void *)&mock,
                                  .mirror = &mirror,
-                                 .gathering = {NULL, get_watched, never, NULL},
+                                 .gathering = {NULL, get_watched, never, NULL, NULL},
                                  .on_read_ready = on_read_ready,
                                  .on_view = on_view,
                                  .on_time = on_time,

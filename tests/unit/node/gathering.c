@@ -9,7 +9,8 @@ enum ending { NOW, TICK, LATER };
 
 static struct gathering g;
 static uint64_t slot, now_ns = NS_PER_S;
-static bool is_watched, is_answered = true;
+static bool is_watched, is_answered = true, is_deferrable = true, is_store_stalled;
+static int lookups;
 static uint8_t data[GATHERING_BYTES_MAX];
 static const struct fs_command small = {
     .op = FS_WRITE, .ino = FILE_INO, .data = data, .data_size = 1};
@@ -22,10 +23,10 @@ static bool get_watched(void *context)
     return is_watched;
 }
 
-static bool get_cached(void *context, const struct fs_command *change, bool is_write_behind)
+static bool get_cached(void *context, const struct fs_command *change)
 {
-    (void)context, (void)is_write_behind;
-    return change->ino == CACHED_INO;
+    (void)context;
+    return change->ino == CACHED_INO || change->parent == CACHED_INO;
 }
 
 static bool get_answered(void *context, uint64_t decided, const struct fs_command *own)
@@ -33,6 +34,13 @@ static bool get_answered(void *context, uint64_t decided, const struct fs_comman
     (void)context, (void)own;
     cr_expect_eq(decided, slot);
     return is_answered;
+}
+
+static bool get_deferrable(void *context, const struct fs_command *change, bool is_own)
+{
+    (void)context, (void)change, (void)is_own;
+    lookups++;
+    return is_deferrable;
 }
 
 static struct command *command_of(uint64_t node, struct fs_command c)
@@ -54,6 +62,8 @@ static bool takes_all(void)
 {
     uint64_t through = gathering_take(&g, now_ns);
     cr_assert(through == 0 || through == slot);
+    if (through && !is_store_stalled)
+        g.applied = through;
     return through != 0;
 }
 
@@ -89,7 +99,8 @@ static void begin_stream(void)
 
 static void setup(void)
 {
-    g = (struct gathering){.node = SELF, .host = {NULL, get_watched, get_cached, get_answered}};
+    g = (struct gathering){.node = SELF,
+                           .host = {NULL, get_watched, get_cached, get_answered, get_deferrable}};
     begin_stream();
 }
 
@@ -283,6 +294,7 @@ Test(gathering, only_the_write_behind_removals_of_a_series_wait_long)
     cr_expect_eq(ending_of(OTHER, write_behind(1, removal)), LATER);
     cr_expect_eq(ending_of(OTHER, removal), TICK);
     cr_expect_eq(ending_of(SELF, removal), NOW);
+    begin_removals();
     now_ns += GATHERING_SERIES_NS;
     begin_removals();
 }
@@ -304,4 +316,37 @@ Test(gathering, only_one_release_of_orphans_waits)
         cr_expect_not(is_flushed(SELF, forget));
         cr_expect(is_flushed(SELF, forget));
     }
+}
+
+Test(gathering, a_large_or_held_file_ends_the_series)
+{
+    begin_removals();
+    is_deferrable = false;
+    cr_expect_eq(ending_of(SELF, forget), NOW);
+    cr_expect_eq(ending_of(OTHER, write_behind(3, removal)), TICK);
+    is_deferrable = true;
+    begin_removals();
+}
+
+Test(gathering, no_series_begins_if_the_host_defers_nothing)
+{
+    struct fs_command creation = {.op = FS_MKDIR, .parent = CACHED_INO, .name = "d", .name_size = 1};
+    is_deferrable = false;
+    for (int i = 0; i < 3 * GATHERING_REMOVALS; i++) {
+        cr_expect_eq(ending_of(SELF, write_behind(1, removal)), NOW);
+        cr_expect_eq(ending_of(SELF, forget), NOW);
+        cr_expect_eq(ending_of(OTHER, write_behind(1, creation)), TICK);
+    }
+}
+
+Test(gathering, the_store_is_read_only_if_it_is_current_and_the_removal_could_wait)
+{
+    begin_removals();
+    is_store_stalled = true;
+    gathering_end(&g);
+    for (int i = 0; i < 3 * GATHERING_REMOVALS; i++)
+        cr_expect_eq(ending_of(SELF, write_behind(1, removal)), NOW);
+    cr_expect_eq(lookups, 1);
+    g.applied = slot;
+    cr_expect_eq(ending_of(SELF, write_behind(1, removal)), LATER);
 }

@@ -137,3 +137,18 @@ Test(dependencies, the_permissions_of_a_claimed_file_need_its_directory)
     for (size_t i = 0; i < ARRAY_COUNT(cases); i++)
         cr_expect(find(cases[i], generation).is_claimed, "%zu", i);
 }
+
+Test(dependencies, a_rename_counts_for_its_target_only_from_level_15_on)
+{
+    struct fs_command c = {.op = FS_RENAME, .parent = dir, .name = "f", .name_size = 1};
+    c.new_parent = other;
+    c.new_name = "g";
+    c.new_name_size = 1;
+    setenv("PAXFS_UNFINISHED", "1", 1);
+    for (uint32_t level = LEVEL_FILE_CLAIMS - 1; level <= LEVEL_FILE_CLAIMS; level++) {
+        cr_assert_eq(op_yield(&f, generation++, 1).error, 0);
+        store_fixture_raise(&f, level);
+        cr_assert_eq(op_claim(&f, dir).error, 0);
+        cr_expect_eq(find(c, generation).dir, level < LEVEL_FILE_CLAIMS ? dir : other);
+    }
+}
