@@ -392,7 +392,7 @@ static int read_attr(const struct frontend *f, uint64_t ino, struct fs_attr *att
     return rc;
 }
 
-/* During a pause, the call is left to the next daemon. If the kernel cannot resend it, the pause
+/* During a pause, the lock is left to the next daemon. If the kernel cannot resend it, the pause
  * waits for the drop instead. */
 static bool is_left_open(struct frontend *f, struct call *c)
 {
@@ -523,23 +523,6 @@ static void record_change(struct frontend *f, const struct call *c, const struct
     pages_on_own_change(f->caches.pages, attr, !leaves_old_pages(c), slot);
 }
 
-/* The outcome is not kept, so after a restart the next daemon repeats the write and its drop. */
-static bool submit_repeatable(struct frontend *f, struct job *job)
-{
-    struct job next = *job;
-    frontend_ref(f);                               /* another thread can end the call immediately */
-    atomic_fetch_add(&f->caches.dropper.count, 1); /* delays a pause until the job is counted */
-    bool waits = is_left_open(f, job->call);
-    next.drop = waits ? wait_to_retry : drop_range;
-    next.from = job->call->u.change.offset;
-    next.to = next.from + job->call->u.change.size;
-    next.continues = waits ? submit_repeatable : NULL;
-    submit(job->outcome.attr.ino, next);
-    atomic_fetch_sub(&f->caches.dropper.count, 1);
-    frontend_unref(f);
-    return true;
-}
-
 bool hold_change(struct call *c, const struct fs_outcome *outcome, resume_fn *resume)
 {
     struct frontend *f = c->frontend;
@@ -548,8 +531,6 @@ bool hold_change(struct call *c, const struct fs_outcome *outcome, resume_fn *re
         return false;
     bool drops = plan_drop(f, c, &job);
     record_change(f, c, &outcome->attr);
-    if (c->u.change.drops_written && outcome->offset == c->u.change.offset)
-        return submit_repeatable(f, &job);
     if (!drops)
         return false;
     /* The outcomes that the previous daemon held stay in place until all its requests are resent.

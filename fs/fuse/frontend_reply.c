@@ -163,8 +163,8 @@ void reply_nothing(fuse_req_t fuse, uint64_t name_ns)
     fuse_reply_entry(fuse, &(struct fuse_entry_param){.entry_timeout = lifetime_seconds(name_ns)});
 }
 
-/* Mounts of versions up to 0.14.1 gave only the first bit a meaning, and 0.14.2 two bits. */
-enum { HANDLE_SYNCED = 1, HANDLE_WRITABLE = 2, HANDLE_DATABASE = 4, HANDLE_KINDS = 8 };
+/* Mounts of versions up to 0.14.1 gave only the first bit a meaning. */
+enum { HANDLE_SYNCED = 1, HANDLE_WRITABLE = 2, HANDLE_KINDS = 4 };
 
 bool handle_is_synced(uint64_t handle)
 {
@@ -176,22 +176,12 @@ bool handle_is_writable(uint64_t handle)
     return handle & HANDLE_WRITABLE;
 }
 
-bool handle_is_database(uint64_t handle)
-{
-    return handle & HANDLE_DATABASE;
-}
-
-static uint64_t new_handle(const struct frontend *f, int flags, bool is_database)
-{
-    uint64_t first = atomic_fetch_add(f->handles, HANDLE_KINDS) + 1;
-    uint64_t kind = (flags & O_DSYNC ? HANDLE_SYNCED : 0) | (is_database ? HANDLE_DATABASE : 0) |
-                    ((flags & O_ACCMODE) != O_RDONLY ? HANDLE_WRITABLE : 0);
-    return first + (kind - first) % HANDLE_KINDS;
-}
-
 uint64_t next_handle(const struct frontend *f, int flags)
 {
-    return new_handle(f, flags, false);
+    uint64_t first = atomic_fetch_add(f->handles, HANDLE_KINDS) + 1;
+    uint64_t kind = (flags & O_DSYNC ? HANDLE_SYNCED : 0) |
+                    ((flags & O_ACCMODE) != O_RDONLY ? HANDLE_WRITABLE : 0);
+    return first + (kind - first) % HANDLE_KINDS;
 }
 
 static unsigned facts_of_flags(int flags)
@@ -257,13 +247,12 @@ static bool may_buffer(struct frontend *f, uint64_t ino, const struct fuse_file_
 }
 
 struct fuse_file_info open_file(fuse_req_t fuse, const struct fs_attr *attr, int flags,
-                                uint16_t opener, bool is_database)
+                                uint16_t opener)
 {
     struct frontend *f = fuse_req_userdata(fuse);
-    struct fuse_file_info file = {.fh = new_handle(f, flags, is_database) |
-                                        (uint64_t)opener << HANDLE_NUMBER_BITS};
-    enum descriptor_mode mode =
-        mode_of_open(fuse, flags, facts_of_file(f, attr) | (is_database ? FILE_IS_DATABASE : 0));
+    struct fuse_file_info file = {.fh = next_handle(f, flags) | (uint64_t)opener
+                                                                    << HANDLE_NUMBER_BITS};
+    enum descriptor_mode mode = mode_of_open(fuse, flags, facts_of_file(f, attr));
     file.direct_io = mode != DESCRIPTOR_CACHED;
     if (mode == DESCRIPTOR_PARALLEL)
         device_add_open_flags(OPEN_PARALLEL_DIRECT_WRITES);
@@ -308,7 +297,7 @@ void reply_create(struct frontend *f, fuse_req_t fuse, const struct fs_attr *att
         fuse_reply_err(fuse, ENOMEM);
         return;
     }
-    struct fuse_file_info file = open_file(fuse, attr, flags, opener, false);
+    struct fuse_file_info file = open_file(fuse, attr, flags, opener);
     if (fuse_reply_create(fuse, &entry, &file) < 0) {
         close_file(f, attr->ino, file.fh, flags);
         inode_refs_put(f->config.inodes, f->mount, attr->ino, 1);

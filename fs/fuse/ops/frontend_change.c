@@ -7,7 +7,6 @@
 #include <stdlib.h>
 
 #include <sys/stat.h>
-#include <unistd.h>
 
 #include "base/assert.h"
 #include "base/clock.h"
@@ -138,24 +137,6 @@ static enum change_pages pages_changed_by(const struct fs_command *command)
     return command->lock.owner ? CHANGE_WRITES_DIRECT : CHANGE_WRITES_CACHED;
 }
 
-/* The kernel unlocks the pages of a cached write before it sends the request, so they can be
- * dropped and refilled with the old data. A page can stay locked if it is partly written or has the
- * end of the file, and its drop would deadlock. The next daemon applies a held write again, so the
- * kernel must be too old to resend it, or SQLite's locks must exclude other writers. */
-static bool must_drop_written(const struct call *c)
-{
-    const struct frontend *f = c->frontend;
-    uint64_t ino = c->u.change.ino;
-    if (c->u.change.pages != CHANGE_WRITES_CACHED || !f->kernel.unlocks_written)
-        return false;
-    if (f->kernel.maps_direct &&
-        !(handle_is_database(c->fence.handle) && locked_has_file(f->locked, ino)))
-        return false;
-    uint64_t page_size = (uint64_t)sysconf(_SC_PAGESIZE);
-    return c->u.change.offset % page_size == 0 && c->u.change.size % page_size == 0 &&
-           look_attr(&worker_self()->look, ino, NULL, 0).size % page_size == 0;
-}
-
 /* With write-behind, readers on this host see a change before its slot is applied. */
 static void mark_if_unstable(struct frontend *f, const struct fs_command *command)
 {
@@ -261,7 +242,6 @@ static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *
     c->fence.is_writeback = c->u.change.pages == CHANGE_WRITES_BACK;
     c->fence.service = (uint16_t)(handle >> HANDLE_NUMBER_BITS);
     c->fence.number = c->fence.is_writeback || c->u.change.is_resent ? 0 : c->request.call;
-    c->u.change.drops_written = must_drop_written(c);
     if (sqlite_frames_collect(c, command))
         return;
     if (c->u.change.look_again)

@@ -14,7 +14,6 @@
 #include "fs/fuse/frontend_reply.h"
 #include "fs/fuse/ops/rights.h"
 #include "fs/fuse/sqlite/frames.h"
-#include "fs/fuse/sqlite/main_file.h"
 #include "fs/store/space.h"
 
 /* ---- lookup, attributes ---- */
@@ -95,13 +94,8 @@ static void look_at_attr(const struct read_op *op, struct store_reader *reader, 
 
 static void reply_getattr(const struct read_op *op, const struct found *found)
 {
-    struct frontend *f = fuse_req_userdata(op->fuse);
-    /* A read that finds its pages in the cache does not reach the check in on_read(). */
-    if (handle_is_database(op->through) && locked_look(f->locked, op->ino, op->through).is_lost) {
-        fuse_reply_err(op->fuse, EIO);
-        return;
-    }
-    frontend_cache_on_reply(f, fuse_req_ctx(op->fuse)->pid, &found->u.attr);
+    frontend_cache_on_reply(fuse_req_userdata(op->fuse), fuse_req_ctx(op->fuse)->pid,
+                            &found->u.attr);
     reply_attr(op->fuse, &found->u.attr, found->life.attributes_ns, op->is_statx);
 }
 
@@ -121,8 +115,6 @@ static void look_at_opened(const struct read_op *op, struct store_reader *reader
                            struct found *found)
 {
     found->error = store_getattr(reader, op->ino, &found->u.attr);
-    found->is_database = found->error == 0 && (op->open_flags & (O_ACCMODE | O_DIRECT)) == O_RDWR &&
-                         sqlite_is_main_file(reader, &found->u.attr);
 }
 
 /* The kernel keeps the listing of a directory that has not changed since it was read. */
@@ -151,8 +143,7 @@ static void reply_opened(const struct read_op *op, const struct found *found)
         return;
     }
     struct fuse_file_info file =
-        open_file(op->fuse, &found->u.attr, op->open_flags,
-                  opener_service(op->fuse, op->open_flags), found->is_database);
+        open_file(op->fuse, &found->u.attr, op->open_flags, opener_service(op->fuse, op->open_flags));
     if (rights_have_just_changed(op->ino))
         pages_on_new_permissions(f->caches.pages, op->ino);
     if (fuse_reply_open(op->fuse, &file) < 0)
@@ -244,7 +235,7 @@ static void on_read(fuse_req_t fuse, fuse_ino_t ino, size_t size, off_t offset,
         pages_on_fill(f->caches.pages, ino, fuse_req_ctx(fuse)->pid, clock_now_ns());
     else if (reply_if_stuck(fuse, ino, file, offset, size))
         return;
-    if (!is_direct && (file->flags & O_ACCMODE) == O_RDWR && !handle_is_database(file->fh))
+    if (!is_direct && (file->flags & O_ACCMODE) == O_RDWR)
         pages_on_fault(f->caches.pages, ino, size);
     sqlite_frames_serve(&(struct read_op){
         look_at_data,

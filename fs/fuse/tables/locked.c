@@ -216,12 +216,6 @@ void locked_nothing_left(struct locked *l, uint64_t ino, uint64_t handle)
     }
 }
 
-bool locked_has_file(struct locked *l, uint64_t ino)
-{
-    LOCK_UNTIL_RETURN(l);
-    return first_of(l, ino) != NULL;
-}
-
 bool locked_has_owner(struct locked *l, uint64_t ino, uint64_t owner)
 {
     LOCK_UNTIL_RETURN(l);
