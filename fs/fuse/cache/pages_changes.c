@@ -21,8 +21,7 @@ void pages_on_own_change(struct page_table *t, const struct fs_attr *attr, bool 
     if (!f)
         return;
     kernel_size_observe(&f->size, attr->size);
-    /* The size is too small after an append at an outdated offset. */
-    if (kernel_size_may_be_below(&f->size, attr) || (!is_seen && old_pages_exist(&f->pages)))
+    if (kernel_size_may_be_below(&f->size, attr)) /* as after an append at an outdated offset */
         f->unseen_change = ++t->changes;
     if (!is_seen)
         old_pages_on_change(&f->pages);

@@ -487,15 +487,6 @@ Test(page_table, a_change_of_another_file_costs_a_lock_nothing)
     cr_expect_not(pages_need_refresh(table, INO));
 }
 
-Test(page_table, a_lock_shows_an_own_write_that_a_read_may_have_undone)
-{
-    map_file();
-    change_here(true, 0);
-    cr_expect_not(pages_need_refresh(table, INO));
-    change_here(false, 0);
-    cr_expect(pages_need_refresh(table, INO));
-}
-
 Test(page_table, an_append_can_raise_the_kernels_size_above_any_size_of_the_file)
 {
     open_and_read(O_RDONLY);
