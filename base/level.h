@@ -78,10 +78,15 @@ enum {
      * data (docs/internals/light-members.md). */
     LEVEL_FOURTEENTH = 14, /* version 0.14.0 */
     LEVEL_FINISHED = LEVEL_FOURTEENTH,
-    /* A truncation or an append marks its inode (fs/mark.h). FS_CLAIM accepts a regular file. */
+    /* A truncation or an append marks its inode (fs/mark.h). FS_CLAIM accepts a regular file.
+     * Administrative commands carry their conditions. The log records the closing of a written
+     * file. Members report their incidents, and which members they cannot connect to. */
     LEVEL_BEGUN = LEVEL_FINISHED + 1,
     LEVEL_MARKS = LEVEL_BEGUN,
     LEVEL_FILE_CLAIMS = LEVEL_BEGUN,
+    LEVEL_CONDITIONS = LEVEL_BEGUN,
+    LEVEL_CLOSE_EVENTS = LEVEL_BEGUN,
+    LEVEL_INCIDENTS = LEVEL_BEGUN,
 };
 
 /* The highest feature level that this program supports. LEVEL_BEGUN counts only if PAXFS_UNFINISHED
