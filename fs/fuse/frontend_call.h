@@ -65,7 +65,7 @@ struct call {
     bool is_close;     /* a process that was killed closes its files without an INTERRUPT */
     bool is_text;       /* of a pseudo file: it waits for no other host, and is not counted */
     bool awaits_cluster; /* a read whose wait only other hosts can end */
-    bool awaits_gate;    /* a GETATTR in WAIT_DIRECTORY, or a granted lock during a pause */
+    bool awaits_gate;    /* a GETATTR in WAIT_DIRECTORY, or a held reply during a pause */
     bool is_abandoned;  /* answered before the node has ended it */
     _Atomic bool holds_unlocks; /* it is counted in calls.abandoned */
     _Atomic bool is_applied;    /* see call_on_applied() */
@@ -88,6 +88,7 @@ struct call {
             uint16_t opener;  /* of a CREATE: the service for its handle */
             bool look_again;  /* EEXIST becomes ESTALE */
             bool is_resent;
+            bool locks_no_page; /* a cached WRITE whose reply can wait for a drop */
             enum change_pages pages;
         } change;
         struct {

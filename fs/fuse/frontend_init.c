@@ -44,6 +44,7 @@ static void record_features(struct kernel_features *k, const struct fuse_buf *re
     struct fuse_init_in in = init_of(request);
     uint64_t offered = in.flags | (in.flags & FUSE_INIT_EXT ? (uint64_t)in.flags2 << 32 : 0);
     k->setxattr_ext = offered & FUSE_SETXATTR_EXT;
+    k->unlocks_written = k->setxattr_ext; /* both came with the same release */
     k->maps_direct = offered & INIT_DIRECT_IO_ALLOW_MMAP;
     struct utsname system;
     k->guards_uring =

@@ -36,6 +36,7 @@ struct kernel_features {
     bool counts_evictions; /* a reply for an inode evicted since the request is not cached (6.14) */
     bool forgets_names;    /* fs/fuse/system/name_probe.h */
     bool maps_direct;      /* direct descriptors can be mapped (Linux 6.6) */
+    bool unlocks_written;  /* whole pages are not locked during a cached WRITE (Linux 5.13) */
     bool guards_uring;     /* fs/fuse/system/io_uring.h applies */
 };
 

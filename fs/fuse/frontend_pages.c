@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "base/assert.h"
 #include "fs/fuse/frontend_call.h"
@@ -392,7 +393,7 @@ static int read_attr(const struct frontend *f, uint64_t ino, struct fs_attr *att
     return rc;
 }
 
-/* During a pause, the lock is left to the next daemon. If the kernel cannot resend it, the pause
+/* During a pause, the call is left to the next daemon. If the kernel cannot resend it, the pause
  * waits for the drop instead. */
 static bool is_left_open(struct frontend *f, struct call *c)
 {
@@ -450,6 +451,13 @@ static struct takeover_held *held_at(const struct frontend *f, size_t i)
     return i < KEPT_HELD_MAX ? &f->config.held[i] : &f->config.more_held[i - KEPT_HELD_MAX];
 }
 
+/* The outcomes that the previous daemon held stay in place until all its requests are resent. */
+static bool may_replace(const struct takeover_held *kept, const struct call *c)
+{
+    uint64_t call = atomic_load(&kept->call);
+    return !c->u.change.is_resent || call == 0 || call == c->request.call;
+}
+
 /* The node forgets an outcome when its request completes. If the daemon were killed before the
  * reply, the next one would apply the resent request again. False: there is no room. */
 static bool keep_outcome(struct frontend *f, struct job *job)
@@ -457,10 +465,13 @@ static bool keep_outcome(struct frontend *f, struct job *job)
     if (!f->config.held || !f->kernel.can_repeat)
         return true;
     for (size_t i = 0; i < HELD_MAX; i++) {
-        if (atomic_exchange(&f->caches.dropper.is_held_used[i], true))
+        struct takeover_held *kept = held_at(f, i);
+        if (!may_replace(kept, job->call) ||
+            atomic_exchange(&f->caches.dropper.is_held_used[i], true))
             continue;
         job->is_used = &f->caches.dropper.is_held_used[i];
-        struct takeover_held *kept = held_at(f, i);
+        if (atomic_load(&kept->call) == job->call->request.call)
+            return true;
         atomic_store(&kept->call, 0);
         kept->outcome = job->outcome;
         atomic_store(&kept->call, job->call->request.call);
@@ -523,6 +534,51 @@ static void record_change(struct frontend *f, const struct call *c, const struct
     pages_on_own_change(f->caches.pages, attr, !leaves_old_pages(c), slot);
 }
 
+/* The kernel keeps the last page of a cached write locked until the reply if it is partly written
+ * or contains the end of the file. */
+bool write_locks_no_page(const struct call *c, struct look *look)
+{
+    if (c->u.change.pages != CHANGE_WRITES_CACHED || !c->frontend->kernel.unlocks_written)
+        return false;
+    uint64_t page_size = (uint64_t)sysconf(_SC_PAGESIZE);
+    uint64_t end = c->u.change.offset + c->u.change.size;
+    if (end % page_size != 0 || c->u.change.size < page_size)
+        return false;
+    uint64_t size = look_attr(look, c->u.change.ino, NULL, 0).size;
+    return size >= end || size <= end - page_size;
+}
+
+static bool plan_cached_write(struct frontend *f, struct job *job)
+{
+    struct job next = *job;
+    frontend_ref(f);                               /* another thread can end the call immediately */
+    atomic_fetch_add(&f->caches.dropper.count, 1); /* delays a pause until the job is counted */
+    bool waits = is_left_open(f, job->call);
+    next.drop = waits ? wait_to_retry : drop_range;
+    next.continues = waits ? plan_cached_write : NULL;
+    submit(job->outcome.attr.ino, next);
+    atomic_fetch_sub(&f->caches.dropper.count, 1);
+    frontend_unref(f);
+    return true;
+}
+
+/* The kernel unlocks written pages before it sends the request, so they can be dropped and refilled
+ * with the old data. Unlike after a direct write, the kernel does not drop them again. */
+static bool hold_cached_write(struct frontend *f, struct job *job)
+{
+    const struct call *c = job->call;
+    job->from = c->u.change.offset;
+    job->to = job->from + c->u.change.size;
+    if (job->outcome.offset != job->from || !atomic_load(&c->is_claimable))
+        return false; /* the caller drops all pages */
+    if (!pages_on_cached_write(f->caches.pages, c->u.change.ino))
+        return false;
+    if (c->u.change.locks_no_page && keep_outcome(f, job))
+        return plan_cached_write(f, job);
+    pages_refresh_at_lock(f->caches.pages, c->u.change.ino);
+    return false;
+}
+
 bool hold_change(struct call *c, const struct fs_outcome *outcome, resume_fn *resume)
 {
     struct frontend *f = c->frontend;
@@ -531,10 +587,10 @@ bool hold_change(struct call *c, const struct fs_outcome *outcome, resume_fn *re
         return false;
     bool drops = plan_drop(f, c, &job);
     record_change(f, c, &outcome->attr);
+    if (c->u.change.pages == CHANGE_WRITES_CACHED)
+        return hold_cached_write(f, &job);
     if (!drops)
         return false;
-    /* The outcomes that the previous daemon held stay in place until all its requests are resent.
-     */
     if (c->u.change.is_resent || (f->kernel.maps_direct && !may_drop(f)) ||
         !keep_outcome(f, &job)) {
         if (job.drop == drop_for_write)

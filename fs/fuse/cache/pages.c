@@ -59,7 +59,7 @@ struct file *pages_find(struct page_table *t, uint64_t ino)
     if (f || !is_inherited(t, ino))
         return f;
     f = add(t, ino);
-    f->is_inherited = f->is_cached = true;
+    f->is_inherited = f->is_cached = f->is_refilled = true;
     f->pages.age = AGE_STALE;
     f->size = kernel_size_inherited(0);
     f->unseen_change = ++t->changes;

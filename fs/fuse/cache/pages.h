@@ -77,6 +77,10 @@ void pages_on_release(struct page_table *t, uint64_t ino, int flags);
 void pages_on_forget(struct page_table *t, uint64_t ino);
 /* The kernel fills pages. Call this before the data is read from the store. */
 void pages_on_fill(struct page_table *t, uint64_t ino, pid_t thread, uint64_t now_ns);
+/* After pages_on_fill(): the data comes from a READ, not from a write. */
+void pages_on_read_request(struct page_table *t, uint64_t ino);
+/* After pages_on_open(): the file is a database, so pages_on_fault() ignores it. */
+void pages_on_database(struct page_table *t, uint64_t ino);
 /* After pages_on_fill(): @size bytes are filled through an O_RDWR descriptor, as by a mapping. */
 void pages_on_fault(struct page_table *t, uint64_t ino, uint64_t size);
 /* A drop could write many modified pages, and the file has no read-only descriptor. */
@@ -150,6 +154,10 @@ void pages_on_announced(struct page_table *t, uint64_t slot);
 bool pages_on_write(struct page_table *t, uint64_t ino, uint64_t *from);
 /* After pages_on_write() has returned true: the range was dropped, or will not be. */
 void pages_end_write(struct page_table *t, uint64_t ino, bool is_dropped);
+/* A write through the page cache was applied. True: a READ may have replaced its pages with the old
+ * data. Drop them before the reply, or else call pages_refresh_at_lock(). */
+bool pages_on_cached_write(struct page_table *t, uint64_t ino);
+void pages_refresh_at_lock(struct page_table *t, uint64_t ino);
 /* This host has truncated the file. The kernel drops the pages and sets the size itself. */
 void pages_on_truncate(struct page_table *t, const struct fs_attr *attr);
 

@@ -55,6 +55,24 @@ void pages_end_write(struct page_table *t, uint64_t ino, bool is_dropped)
     }
 }
 
+bool pages_on_cached_write(struct page_table *t, uint64_t ino)
+{
+    LOCK_UNTIL_RETURN(t);
+    struct file *f = pages_find(t, ino);
+    if (!f || !f->is_refilled)
+        return false;
+    f->is_refilled = false;
+    return true;
+}
+
+void pages_refresh_at_lock(struct page_table *t, uint64_t ino)
+{
+    LOCK_UNTIL_RETURN(t);
+    struct file *f = pages_find(t, ino);
+    if (f)
+        f->unseen_change = ++t->changes;
+}
+
 void pages_on_truncate(struct page_table *t, const struct fs_attr *attr)
 {
     LOCK_UNTIL_RETURN(t);

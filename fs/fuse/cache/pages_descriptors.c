@@ -87,11 +87,23 @@ void pages_on_fill(struct page_table *t, uint64_t ino, pid_t thread, uint64_t no
     record_reader(f, thread, now_ns);
 }
 
+void pages_on_read_request(struct page_table *t, uint64_t ino)
+{
+    LOCK_UNTIL_RETURN(t);
+    pages_find_or_add(t, ino)->is_refilled = true;
+}
+
+void pages_on_database(struct page_table *t, uint64_t ino)
+{
+    LOCK_UNTIL_RETURN(t);
+    pages_find_or_add(t, ino)->is_database = true;
+}
+
 void pages_on_fault(struct page_table *t, uint64_t ino, uint64_t size)
 {
     LOCK_UNTIL_RETURN(t);
     struct file *f = pages_find(t, ino);
-    if (f && may_be_mapped(f))
+    if (f && may_be_mapped(f) && !f->is_database)
         old_pages_on_fault(&f->pages, size);
 }
 

@@ -33,7 +33,8 @@ struct file {
     uint64_t dropped_slot;  /* a drop or a reply has conveyed the changes up to it */
     uint64_t unseen_change; /* the next lock must show it; 0: none */
     enum last_drop last_drop;
-    bool is_polled; /* a call of pages_poll() will follow */
+    bool is_polled;   /* a call of pages_poll() will follow */
+    bool is_refilled; /* a READ may have filled pages since the last cached write */
 
     /* The last reply that no notification preceded. */
     uint32_t mode, uid, gid, nlink;
@@ -45,6 +46,7 @@ struct file {
     uint16_t mapper;           /* the service that opened all O_RDWR ones, or 0 */
     bool is_inherited;         /* others from before a takeover may be open */
     bool is_cached;            /* reads depend on the kernel's size */
+    bool is_database;          /* reads through O_RDWR are no sign of a mapping */
     pid_t reader;              /* the last thread that read */
     uint64_t reader_ns, other_reader_ns;
 };

@@ -156,6 +156,13 @@ static uint64_t removed_by(const struct fs_command *command)
     return 0;
 }
 
+/* The previous daemon may not have dropped the pages of a cached write. */
+static void answer_resent(struct call *c, const struct fs_outcome *held)
+{
+    if (c->u.change.pages != CHANGE_WRITES_CACHED || !holds_reply(c, held))
+        answer_held(c, held);
+}
+
 static void change_begin(struct call *c)
 {
     const struct frontend *f = c->frontend;
@@ -163,7 +170,7 @@ static void change_begin(struct call *c)
         return;
     const struct fs_outcome *held = c->u.change.is_resent ? held_outcome(f, c->request.call) : NULL;
     if (held)
-        answer_held(c, held);
+        answer_resent(c, held);
     else if (c->u.change.pages == CHANGE_WRITES_DIRECT && !f->kernel.maps_direct)
         submit_after_drop(c);
     else if (!sqlite_frames_delay(c))
@@ -234,6 +241,7 @@ static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *
     c->u.change.open_flags = open_flags;
     c->u.change.is_resent = worker_self()->asked.is_repeat;
     c->u.change.pages = pages_changed_by(command);
+    c->u.change.locks_no_page = write_locks_no_page(c, &worker_self()->look);
     c->u.change.look_again = has_to_look_again(command);
     if (command->op == FS_CREATE || command->op == FS_TMPFILE)
         c->u.change.opener = opener_service(fuse, open_flags);

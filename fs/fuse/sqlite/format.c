@@ -1,5 +1,16 @@
 #include "fs/fuse/sqlite/format.h"
 
+#include <string.h>
+
+uint32_t sqlite_page_size(const uint8_t *bytes, size_t size)
+{
+    static const char magic[] = "SQLite format 3";
+    if (size < SQLITE_PREFIX_SIZE || memcmp(bytes, magic, sizeof magic) != 0)
+        return 0;
+    uint32_t stored = (uint32_t)bytes[sizeof magic] << 8 | bytes[sizeof magic + 1];
+    return stored == 1 ? SQLITE_PAGE_MAX : stored;
+}
+
 uint8_t sqlite_lock_mask(const struct fs_lock *l)
 {
     uint8_t mask = 0;

@@ -9,6 +9,11 @@
 #define SQLITE_SHM_SUFFIX "-shm"
 #define SQLITE_WAL_SUFFIX "-wal"
 
+enum { SQLITE_PREFIX_SIZE = 18, SQLITE_PAGE_MIN = 512 };
+
+/* The page size in the first @size bytes of a main database file; 0 for any other file. */
+uint32_t sqlite_page_size(const uint8_t *bytes, size_t size);
+
 /* The locked bytes of FILE-shm. The eight before SQLITE_OPEN_BYTE are the transaction locks. */
 enum {
     SQLITE_WRITE_BYTE = 120, /* the first of them; exclusive during a write transaction */
@@ -22,8 +27,7 @@ bool sqlite_is_transaction_lock(const struct fs_lock *l);
 
 /* FILE-wal has a header, and then frames. SQLite writes a frame's header and its page separately.
  */
-enum { SQLITE_WAL_HEADER_SIZE = 32, SQLITE_FRAME_HEADER_SIZE = 24 };
-enum { SQLITE_PAGE_MIN = 512, SQLITE_PAGE_MAX = 65536 };
+enum { SQLITE_WAL_HEADER_SIZE = 32, SQLITE_FRAME_HEADER_SIZE = 24, SQLITE_PAGE_MAX = 65536 };
 
 /* Follows the writes to FILE-wal, from the grant of the write lock on. */
 struct sqlite_writer {

@@ -557,3 +557,12 @@ Test(page_table, a_drop_raises_the_size_of_an_earlier_reply_up_to_a_truncation)
     cr_expect_eq(pages_take_reported_size(table, INO), 50);
     cr_expect_eq(pages_take_reported_size(table, INO), 0);
 }
+
+Test(page_table, only_a_read_request_can_undo_a_cached_write)
+{
+    map_file();
+    cr_expect_not(pages_on_cached_write(table, INO));
+    pages_on_read_request(table, INO);
+    cr_expect(pages_on_cached_write(table, INO));
+    cr_expect_not(pages_on_cached_write(table, INO));
+}

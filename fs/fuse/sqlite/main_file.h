@@ -1,0 +1,11 @@
+/* fs/fuse/sqlite/main_file.h: recognizes the main file of a database, which uses the page cache. */
+#ifndef FS_FUSE_SQLITE_MAIN_FILE_H
+#define FS_FUSE_SQLITE_MAIN_FILE_H
+
+#include "fs/store/store.h"
+
+/* Never waits: returns false if this host cannot read the beginning of the file. Also false if the
+ * database has smaller pages than the kernel, because a read could undo their cached writes. */
+bool sqlite_is_main_file(struct store_reader *reader, const struct fs_attr *attr);
+
+#endif
