@@ -57,7 +57,7 @@ def refill(path, offset):
         os.pread(fd, 1, offset)
 
 
-def check_written_pages(path, page_size, numbers=range(500), locks_again=False):
+def check_written_pages(path, page_size, numbers=range(500)):
     offset = 65536
     with Services() as services:
         for _ in range(2):
@@ -67,8 +67,6 @@ def check_written_pages(path, page_size, numbers=range(500), locks_again=False):
             for number in numbers:
                 page = os.urandom(page_size)
                 os.pwrite(f.fileno(), page, offset)
-                if locks_again:
-                    fcntl.lockf(f, fcntl.LOCK_SH)
                 check(mapping[offset:offset + page_size] == page, "the mapping lacks write %d" % number)
 
 
@@ -97,11 +95,6 @@ def before_linux_6_6_read_ahead_undoes_no_whole_page_of_any_file(c):
         f.truncate(1 << 20)
         f.write(b"a part of a page, which stays locked")
     check_written_pages(c.mnt(2, "file"), mmap.PAGESIZE)
-
-
-@test()
-def a_lock_shows_a_cached_write_of_a_part_of_a_page(c):
-    check_written_pages(create(c, "page_size = %d" % mmap.PAGESIZE), 100, locks_again=True)
 
 
 @test()

@@ -264,6 +264,28 @@ Test(dropper, a_lock_waits_for_no_drop_unless_another_host_has_written)
     close(file);
 }
 
+/* The daemon cannot tell whether a READ came before the write, or has undone it. */
+Test(dropper, a_cached_write_after_a_read_is_dropped_by_its_reply_or_the_next_lock)
+{
+    static const char page[PAGE] = "new";
+    uint64_t ino = fill(PAGE);
+    cr_assert_eq(flock(file, LOCK_SH), 0);
+    kernel_drop_pages(&local_backend_frontend(backend)->inodes, ino, 0, 0);
+    char *map = mmap(NULL, PAGE, PROT_READ, MAP_SHARED, file, 0);
+    cr_assert(map != MAP_FAILED && map[0] == 'o');
+    cr_assert_eq(pwrite(file, page, PAGE, 0), PAGE);
+    cr_expect_not(is_resident(map));
+    cr_assert_eq(flock(file, LOCK_EX), 0);
+    cr_assert(lseek(file, 0, SEEK_END) == PAGE && lseek(file, 0, SEEK_END) == PAGE);
+    cr_assert_eq(map[0], 'n');
+    cr_assert_eq(pwrite(file, "own", 3, 0), 3);
+    cr_assert(is_resident(map));
+    cr_assert_eq(flock(file, LOCK_SH), 0);
+    cr_expect_not(is_resident(map));
+    munmap(map, PAGE);
+    close(file);
+}
+
 /* The kernel and the table know nothing of the new size, as in a transferred state. */
 Test(dropper, a_lock_that_a_transfer_grants_raises_the_size)
 {
