@@ -31,6 +31,8 @@
 #define DEFAULT_PORT 7600
 #define UP_MS        30000
 #define ANSWER_MS    2000
+#define SETTLE_MS    3000
+#define POLL_US      20000
 
 static const char usage[] =
     "usage: paxfs dev up N [--dir D] [--base PORT]   start N nodes on 127.0.0.1 to 127.0.0.N\n"
@@ -180,6 +182,31 @@ static void finish_upgrade(const struct dev_node *n)
         admin_response_deinit(&response);
 }
 
+static bool lacks_settings(const struct dev_node *n)
+{
+    struct admin_response status;
+    if (admin_call(n->state, "status", NULL, -1, ANSWER_MS, &status) < 0)
+        return false;
+    bool lacks = !admin_get_bool(admin_get(&status.result, "ahead"), "decided", true) ||
+                 admin_get_u64(admin_get(&status.result, "space"), "capacity", 1) == 0;
+    admin_response_deinit(&status);
+    return lacks;
+}
+
+/* Write-behind needs its setting and the capacity, which a new cluster decides within about 0.5 s.
+ * The request `ahead` makes a node act on them immediately. A timeout costs only speed. */
+static void await_settings(const struct dev_node *nodes, int count)
+{
+    uint64_t deadline_ns = clock_now_ns() + SETTLE_MS * NS_PER_MS;
+    for (int k = 0; k < count; k++) {
+        struct admin_response response;
+        while (clock_now_ns() < deadline_ns && lacks_settings(&nodes[k]))
+            usleep(POLL_US);
+        if (admin_call(nodes[k].state, "ahead", NULL, -1, ANSWER_MS, &response) == 0)
+            admin_response_deinit(&response);
+    }
+}
+
 static int up(const struct dev_arguments *a, struct dev_node *nodes)
 {
     struct dev_cluster c = {0};
@@ -191,8 +218,10 @@ static int up(const struct dev_arguments *a, struct dev_node *nodes)
         rc = up_await(&c, nodes, count);
     if (rc < 0)
         return EXIT_FAILED;
-    if (is_new)
+    if (is_new) {
         finish_upgrade(&nodes[0]);
+        await_settings(nodes, count);
+    }
     if (a->arbiter && c.count == 2 &&
         (dev_add(a) != EXIT_FINE || dev_cluster_load(&c) < 0 || (count = up_nodes(&c, nodes)) < 0))
         return EXIT_FAILED;

@@ -235,7 +235,8 @@ void permit_tick(void *permit)
     }
     if (p->request)
         continue_request(p);
-    if (!atomic_exchange(&p->is_stale, false) && now_ns - p->updated_ns < UPDATE_NS)
+    bool is_new = p->choice != CHOICE_NONE; /* the feature level and the setting are imminent */
+    if (!atomic_exchange(&p->is_stale, false) && !is_new && now_ns - p->updated_ns < UPDATE_NS)
         return;
     permit_update(p);
     if (!p->request)
