@@ -15,6 +15,9 @@
 
 /* The claim of a file takes a slot and helps no other file, so short files get none. */
 enum { CHANGES_TO_CLAIM = 2, WRITES_TO_CLAIM = 8 };
+/* While another host recalls new files, their claims and recalls add at most a tenth to the slots.
+ */
+enum { WRITES_TO_CLAIM_CONTENDED = 32 };
 /* The other entries remain for new files, which would otherwise evict each other forever. */
 enum { FILES_KEPT = CLAIMER_FILES * 3 / 4 };
 
@@ -201,13 +204,18 @@ static bool is_speculative(const struct claimer *c, uint64_t dir)
     return false;
 }
 
-/* The first recall of a file pauses all files, because another host may read each new one. */
+/* A claim that has lasted as long as a pause needs none: such recalls are rare enough. The first
+ * early recall of a file also delays the claims of new files, which another host may all read. */
 static void pause_file(struct claimer *c, struct claimer_file *f, uint64_t now_ns)
 {
+    f->writes = 0;
+    if (now_ns >= f->claimed_ns + PAUSE_NS) {
+        f->pause = (struct claimer_pause){0};
+        return;
+    }
     if (f->pause.length_ns == 0)
         extend_pause(&c->files_pause, now_ns);
     extend_pause(&f->pause, now_ns);
-    f->writes = 0;
 }
 
 /* A pause of the root directory applies to all directories. Speculation pauses as a whole, because
@@ -275,11 +283,13 @@ void claimer_on_written(struct claimer *c, uint64_t file, uint64_t dir, uint64_t
     struct claimer_file *f = find_file(c, file);
     f = f ? f : add_file(c, file, now_ns);
     f->used_ns = now_ns;
-    if (++f->writes < WRITES_TO_CLAIM || c->claiming || !may_claim(c, now_ns) ||
-        now_ns < f->pause.until_ns || now_ns < c->files_pause.until_ns)
+    bool is_contended = !f->claimed_ns && now_ns < c->files_pause.until_ns;
+    uint32_t needed = is_contended ? WRITES_TO_CLAIM_CONTENDED : WRITES_TO_CLAIM;
+    if (++f->writes < needed || c->claiming || !may_claim(c, now_ns) || now_ns < f->pause.until_ns)
         return;
     f->writes = 0;
     f->is_claimed = true;
+    f->claimed_ns = now_ns;
     request_claim(c, file, 0, now_ns, out);
 }
 
@@ -433,7 +443,8 @@ static bool is_busy(const struct claimer *c, const struct claimer_inodes *inodes
 }
 
 /* [busy] A change of names in flight may reach any file of @dir, because other hosts can have
- * renamed the file before its claim. Such changes can overlap forever, so no call waits for them. */
+ * renamed the file before its claim. Such changes can overlap forever, so no call waits for them.
+ */
 static bool has_busy_names(const struct claimer *c, uint64_t dir)
 {
     for (const struct synchronous_change *s = c->synchronous; s; s = s->next)

@@ -112,11 +112,12 @@ struct claimer {
 
     struct claimer_file {
         uint64_t ino, used_ns;
-        uint32_t writes; /* synchronous writes since the last claim */
-        bool is_claimed; /* a claim was requested since the last yield */
+        uint64_t claimed_ns; /* when its last claim was requested; 0: never */
+        uint32_t writes;     /* synchronous writes since the last claim */
+        bool is_claimed;     /* a claim was requested since the last yield */
         struct claimer_pause pause;
     } files[CLAIMER_FILES];
-    struct claimer_pause files_pause; /* of all claims of files */
+    struct claimer_pause files_pause; /* during it, a first claim needs more writes */
 
     struct {
         uint32_t in_flight;                      /* CLAIMER_SPECULATE effects without a result */

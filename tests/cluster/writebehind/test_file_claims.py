@@ -75,6 +75,30 @@ def two_hosts_write_their_logs_in_one_directory_with_write_behind(c):
 
 
 @test(up=False)
+def logs_and_long_files_keep_write_behind_after_recalls(c):
+    def is_claimed_soon(f):
+        return any(uses_write_behind(f) for _ in range(5))
+    up(c)
+    log = claimed(c, 2, "log")
+    for i in range(4):
+        time.sleep(1.1) # an earlier recall would pause the file
+        run("ls", "-l", c.mnt(3))
+        check(is_claimed_soon(log), "the log is synchronous after listing %d" % i)
+    for i in range(4):
+        f = Stream(c, 2, "file%d" % i, sizes=(100,))
+        check(is_claimed_soon(f), "%s is synchronous" % f.name)
+        f.check_complete()
+    log.check_complete()
+
+
+@test(up=False)
+def write_behind_is_allowed_when_dev_up_returns(c):
+    c.up()
+    reasons = [c.status(k)["ahead"]["why_not"] for k in c.numbers()]
+    check(not any(reasons), reasons)
+
+
+@test(up=False)
 def other_hosts_see_the_data_owner_locks_and_events_of_a_claimed_file(c):
     up(c)
     notify(c, "on")

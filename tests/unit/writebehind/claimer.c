@@ -421,6 +421,30 @@ Test(claimer, only_the_first_recall_of_a_file_pauses_the_other_files)
     cr_expect(writes_until_claim(7, FS_ROOT_INO));
 }
 
+Test(claimer, recalls_of_new_files_stop_neither_a_log_nor_a_long_file)
+{
+    cr_assert(writes_until_claim(7, FS_ROOT_INO));
+    for (uint64_t file = 100; file < 110; file++) {
+        cr_assert(writes_until_claim(file, FS_ROOT_INO) || writes_until_claim(file, FS_ROOT_INO));
+        recall(file);
+        cr_expect_eq(writes_until_claim(7, FS_ROOT_INO), 8);
+    }
+    cr_expect_not(writes_until_claim(8, FS_ROOT_INO), "a short file gets no claim");
+}
+
+Test(claimer, a_claim_of_a_file_that_lasts_a_second_resets_its_backoff)
+{
+    for (int i = 0; i < 5; i++) {
+        cr_assert_eq(writes_until_claim(7, FS_ROOT_INO), 8);
+        recall(7);
+        cr_assert_not(writes_until_claim(7, FS_ROOT_INO));
+        now_ns += NS_PER_S;
+        cr_assert(writes_until_claim(7, FS_ROOT_INO));
+        now_ns += NS_PER_S;
+        recall(7);
+    }
+}
+
 Test(claimer, a_single_file_depends_on_itself_and_on_the_names_of_its_directory)
 {
     const struct claimer_inodes single = {.inos = {7, DIR}, .is_single = true};
