@@ -47,6 +47,8 @@ def nothing_is_buffered_without_the_option_or_without_write_behind(c):
 
     c.mount_with(1, "buffered")
     buffered_stream(c, 1).close()
+    os.mknod(c.mnt(1, "in-the-top-directory")) # with names in two directories, it gets no claim of its own
+    os.link(c.mnt(1, "in-the-top-directory"), c.mnt(1, new_directory(c, 1), "link"))
     check_unbuffered(1, "in-the-top-directory")
     check_unbuffered(2, new_directory(c, 2) + "/on-another-host")
     directory = new_directory(c, 1)

@@ -47,6 +47,7 @@ def log_lines_share_transactions_on_every_host(c):
 
 @test()
 def synchronous_changes_share_transactions_on_the_other_hosts(c):
+    run(PAXFS, "ahead", "off", "--state", c.state(2))
     with append_to(c.mnt(2, "log")) as log:
         made, seconds = transactions_during(c, lambda i: log.write(b"x" * 100), 120, 30)
     check(made[1] >= 120 and max(made[0], made[2]) <= REPORTS_PER_S * seconds + 8, "transactions: %s" % made)
@@ -167,6 +168,7 @@ def a_checkpoint_waits_while_few_small_changes_keep_arriving(c):
     def replayed():
         status = c.status(2)
         return status["slot_decided"] - status["slot_checkpointed"]
+    run(PAXFS, "ahead", "off", "--state", c.state(2))
     with append_to(c.mnt(2, "log")) as log:
         def is_put_off():
             wait_until(is_checkpointed, 30, "a pause leads to a checkpoint")
@@ -200,6 +202,7 @@ def an_idle_claimer_yields_in_time_while_another_host_keeps_writing(c):
 
 @test(nodes=1)
 def the_only_copy_is_checkpointed_while_changes_keep_arriving(c):
+    run(PAXFS, "ahead", "off", "--state", c.state(1))
     with append_to(c.mnt(1, "log")) as log:
         for _ in range(2):
             log.write(b"x")

@@ -88,7 +88,7 @@ def buffered_direct_writes_run_in_parallel_and_survive_a_takeover(c):
 
 
 def start_synchronous_writes(c, k, file):
-    """The top directory has no write-behind. Node @k stays cut off."""
+    """The first writes to a file in the top directory are synchronous. Node @k stays cut off."""
     file.run(os.fstat)
     c.isolate(k)
     calls = start(file.writers())

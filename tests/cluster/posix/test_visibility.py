@@ -72,10 +72,10 @@ def an_overwrite_is_read_through_a_descriptor_opened_long_before(c):
 
 @test(shared=True)
 def the_last_of_many_changes_is_there_for_hosts_that_only_watched_them(c):
-    """Nobody claims the top directory."""
+    """Nobody claims the top directory, or a file that is written with O_DSYNC."""
     at = lambda k, name: c.mnt(k, "stream-%s" % name)
     open(at(1, 0), "w").close()
-    held = {k: os.open(at(k, 0), os.O_RDWR) for k in (1, 2, 3)}
+    held = {k: os.open(at(k, 0), os.O_RDWR | os.O_DSYNC) for k in (1, 2, 3)}
     for turn in range(60):
         k, kind = turn % 3 + 1, turn // 3 % 2
         for i in range(30):

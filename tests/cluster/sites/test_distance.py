@@ -44,11 +44,12 @@ def a_distant_voter_has_no_lease_does_not_lead_and_reads_current_data(c):
 def the_leader_reads_a_change_that_a_follower_has_decided_before_it(c):
     with Distance(c, 2, 60):
         c.up()
+        run(PAXFS, "ahead", "off", "--state", c.state(1))
 
         def is_decided_by_follower():
             leader = c.leader()
             follower, text = 3 - leader, os.urandom(8).hex()
-            with open(c.mnt(follower, "file"), "wb", buffering=0) as f: # the root is never claimed
+            with open(c.mnt(follower, "file"), "wb", buffering=0) as f:
                 check(os.stat(c.mnt(leader, "file")).st_size == 0, "the leader has an outdated size")
                 f.write(text.encode())
                 with open(c.mnt(leader, "file")) as g:
