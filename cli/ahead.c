@@ -16,7 +16,7 @@ static const char usage[] =
     "usage: paxfs ahead [--state DIR|MNT] [--json]               show the write-behind setting\n"
     "       paxfs ahead on|off [--state DIR|MNT] [--json]        change it for all hosts\n"
     "       paxfs ahead acknowledge [--state DIR|MNT] [--json]   clear the reported losses\n"
-    "on: enable write-behind. In a directory that only one host is using, a call returns once a\n"
+    "on: enable write-behind. In a directory or file that only one host uses, a call returns once a\n"
     "majority of the voters has the change in memory. The change is never lost while only a\n"
     "minority of the voters crashes, loses power, hangs or is cut off. After fsync it also\n"
     "survives a power cut of all hosts. Write-behind needs feature level 4.\n"
