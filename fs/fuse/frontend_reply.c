@@ -252,6 +252,9 @@ struct fuse_file_info open_file(fuse_req_t fuse, const struct fs_attr *attr, int
     struct frontend *f = fuse_req_userdata(fuse);
     struct fuse_file_info file = {.fh = next_handle(f, flags) | (uint64_t)opener
                                                                     << HANDLE_NUMBER_BITS};
+    /* A write is in the page cache until it is refused, and no successor may read it there. */
+    is_database = is_database && !locked_has_lost(f->locked, attr->ino) &&
+                  pages_admit_database(f->caches.pages, attr, opener);
     enum descriptor_mode mode =
         mode_of_open(fuse, flags, facts_of_file(f, attr) | (is_database ? FILE_IS_DATABASE : 0));
     file.direct_io = mode != DESCRIPTOR_CACHED;

@@ -79,8 +79,10 @@ void pages_on_forget(struct page_table *t, uint64_t ino);
 void pages_on_fill(struct page_table *t, uint64_t ino, pid_t thread, uint64_t now_ns);
 /* After pages_on_fill(): the data comes from a READ, not from a write. */
 void pages_on_read_request(struct page_table *t, uint64_t ino);
-/* After pages_on_open(): the file is a database, so pages_on_fault() ignores it. */
-void pages_on_database(struct page_table *t, uint64_t ino);
+/* Before pages_on_open(): @service opens a database with O_RDWR. False: the descriptor must not be
+ * cached, because those of another service are. pages_on_fault() ignores a database. */
+bool pages_admit_database(struct page_table *t, const struct fs_attr *attr, uint16_t service);
+bool pages_is_database(struct page_table *t, uint64_t ino);
 /* After pages_on_fill(): @size bytes are filled through an O_RDWR descriptor, as by a mapping. */
 void pages_on_fault(struct page_table *t, uint64_t ino, uint64_t size);
 /* A drop could write many modified pages, and the file has no read-only descriptor. */
@@ -119,6 +121,8 @@ bool pages_are_truncated(struct page_table *t, const struct fs_attr *attr);
  * False if the kernel needs the reply to drop old pages or for new permissions, unless it
  * @is_discarded anyway. Call this before pages_on_reply(). */
 bool pages_must_raise(struct page_table *t, const struct fs_attr *attr, bool is_discarded);
+/* A lower bound of the kernel's size. */
+uint64_t pages_least_size(struct page_table *t, uint64_t ino);
 /* A notification has made the kernel's size at least @attr's. */
 void pages_on_raised(struct page_table *t, const struct fs_attr *attr);
 /* A write has resulted in @attr. The kernel raises its size to @end, where it believes that the

@@ -138,6 +138,13 @@ bool pages_must_raise(struct page_table *t, const struct fs_attr *attr, bool is_
     return !old_pages_lack(&f->pages, attr) && (f->mode == 0 || !has_new_permissions(f, attr));
 }
 
+uint64_t pages_least_size(struct page_table *t, uint64_t ino)
+{
+    LOCK_UNTIL_RETURN(t);
+    const struct file *f = pages_find_entry(t, ino);
+    return f ? f->size.least : 0;
+}
+
 void pages_on_raised(struct page_table *t, const struct fs_attr *attr)
 {
     LOCK_UNTIL_RETURN(t);

@@ -79,9 +79,10 @@ static void look_at_attr(const struct read_op *op, struct store_reader *reader, 
     if (found->error == 0 && frontend_cache_is_blocked(f, op->ino, fuse_req_ctx(op->fuse)->pid) &&
         !read_op_is_claimed(op, reader, &found->set, &by))
         frontend_cache_revalidate(f, op->ino, reader);
-    /* This request is the only one that precedes an access to cached pages. */
+    /* This request is the only one that precedes a read of cached pages. */
     if (found->error == 0 && op->through && locked_look(f->locked, op->ino, op->through).is_lost &&
-        sqlite_is_main_file(reader, &found->u.attr))
+        (pages_is_database(f->caches.pages, op->ino) ||
+         sqlite_is_main_file(reader, &found->u.attr)))
         found->error = -ENOLCK;
     found->has_hole = found->error == 0 && !op->is_for_read && fs_attr_is_sparse(&found->u.attr);
     /* tar --sparse does not read a file without blocks, even if a mapping has modified it. The
@@ -152,8 +153,6 @@ static void reply_opened(const struct read_op *op, const struct found *found)
     struct fuse_file_info file =
         open_file(op->fuse, &found->u.attr, op->open_flags,
                   opener_service(op->fuse, op->open_flags), found->is_database);
-    if (found->is_database)
-        pages_on_database(f->caches.pages, op->ino);
     if (rights_have_just_changed(op->ino))
         pages_on_new_permissions(f->caches.pages, op->ino);
     if (fuse_reply_open(op->fuse, &file) < 0)

@@ -116,5 +116,28 @@ def cached_reads_fail_after_the_lock_is_lost(c):
         wait_until(lambda: process.errno(os.pread, fd, 1, 0) == errno.EIO, 10, "a cached read fails")
         with open(path, "rb", 0) as other: # its reads would keep the attributes cached
             for _ in range(200):
-                check(os.pread(other.fileno(), 6, 0) == b"SQLite", "a refused write is in the cache")
+                check(os.pread(other.fileno(), 6, 0) == b"SQLite", "another descriptor cannot read")
                 check(process.errno(os.pread, fd, 1, 0) == errno.EIO, "a cached read succeeds again")
+
+
+@test()
+def a_possible_successor_on_the_same_host_does_not_read_the_cache(c):
+    if kernel() < (6, 6):
+        skip("needs direct O_RDWR descriptors (Linux 6.6)")
+    path = create(c, "journal_mode = WAL")
+
+    def is_direct(process):
+        fd, before = process.call(os.open, path, os.O_RDWR), requests(c, 2, "read")
+        for _ in range(50):
+            process.call(os.pread, fd, 1, 0)
+        return requests(c, 2, "read") - before >= 50
+    with Services() as services:
+        service = services.new()
+        first = service.process()
+        check(not is_direct(first) and not is_direct(service.process()), "the first service is not cached")
+        check(is_direct(services.new().process()), "a second service is cached")
+        fd = first.call(os.open, path, os.O_RDWR)
+        first.call(fcntl.lockf, fd, fcntl.LOCK_SH)
+        run(PAXFS, "locks", "--break", path)
+        wait_until(lambda: first.errno(os.pread, fd, 1, 0) == errno.EIO, 10, "the lock is lost")
+        check(is_direct(service.process()), "a successor is cached")
