@@ -155,7 +155,10 @@ static void backend_count_read(void *context)
 static enum pending_verdict backend_read_verdict(void *context, struct store_reader *reader,
                                                  const struct read_set *set)
 {
-    return reads_verdict(&((struct node *)context)->host.reads, reader, set);
+    struct node *n = context;
+    if (owner_service_lacks_session(&n->quota_owners, reader))
+        return PENDING_TOUCHED;
+    return reads_verdict(&n->host.reads, reader, set);
 }
 
 static bool backend_is_stopped(void *context)
@@ -493,22 +496,24 @@ void threads_on_view(void *context, const struct paxos_view *view)
 }
 
 /* The slot up to which the store can be read. In quarantine the placeholder has a slot too, but no
- * files: reads wait for another host's state. */
-static uint64_t readable(const struct host *h)
+ * files: reads wait for another host's state. They also wait for the session, which keeps the files
+ * that programs then open. */
+static uint64_t readable(struct node *n)
 {
-    return h->is_quarantined ? 0 : store_applied(h->store);
+    uint64_t applied = store_applied(n->host.store); /* first, so that the check covers this slot */
+    return n->host.is_quarantined || owner_service_await_session(&n->quota_owners) ? 0 : applied;
 }
 
 void threads_on_read_ready(void *context, uint64_t read, uint64_t slot)
 {
     struct node *n = context;
     struct host *h = &n->host;
-    reads_on_index(&h->reads, read, slot, readable(h));
+    reads_on_index(&h->reads, read, slot, readable(n));
     if (!reads_wait_for_store(&h->reads))
         return;
     /* Set before looking: the store thread applies, then reads the flag, so no slot is missed. */
     atomic_store(&n->wants_progress, true);
-    reads_on_applied(&h->reads, readable(h));
+    reads_on_applied(&h->reads, readable(n));
 }
 
 /* ---- taken by the loop ---- */
@@ -518,15 +523,16 @@ static uint64_t min_u64(uint64_t a, uint64_t b)
     return a < b ? a : b;
 }
 
-static void drain_progress(struct host *h)
+static void drain_progress(struct node *n)
 {
+    struct host *h = &n->host;
     bool moved = atomic_exchange(&h->has_progressed, false);
     /* Read in this order: a checkpointed slot was applied before. */
     uint64_t checkpointed = host_checkpointed(h);
     uint64_t stored = store_applied(h->store);
     uint64_t applied = min_u64(stored, driver_logged(h->driver));
-    if (moved)
-        reads_on_applied(&h->reads, readable(h));
+    if (moved && reads_wait_for_store(&h->reads))
+        reads_on_applied(&h->reads, readable(n));
     if (h->is_installing)
         return;        /* the snapshot may change the members, which the core has yet to hear of */
     members_follow(h); /* after store_applied(), so that the members are never of an older slot */
@@ -648,7 +654,7 @@ void threads_drain(struct node *n)
     heed_refusal(h);
     drain_durable(n);
     snapshots_drain(&n->snapshots);
-    drain_progress(h);
+    drain_progress(n);
     drain_log_answers(n);
     digests_drain(&n->digests);
     host_drain_submitted(h);

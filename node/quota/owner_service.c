@@ -134,6 +134,7 @@ void owner_service_tick(void *service)
     for (size_t i = 0; s->host->stop_phase == STOP_NOT && i < OWNER_REQUESTS_MAX; i++)
         if (s->requests[i].reply && !s->requests[i].is_submitted)
             submit_if_drained(&s->requests[i]);
+    (void)owner_service_await_session(s);
 }
 
 static bool parse_action(const msgpack_object *params, struct owner_request *r)
@@ -230,14 +231,12 @@ void owner_service_on_request(void *service, struct admin_request *r, const msgp
 
 /* ---- sessions ---- */
 
-/* Without a session, a mount keeps no deleted file open, and any quota could bar its host. */
+/* Without a session, other hosts could take this host's quotas. */
 static bool must_reopen(const struct host *h, struct store_reader *reader)
 {
     uint64_t epoch, node = h->config.node_id;
     if (store_session_epoch(reader, node, &epoch) < 0 || epoch != 0)
         return false;
-    if (h->mount.frontend)
-        return true;
     for (struct quota q = {.id = 0}; store_quota_next(reader, q.id, &q) == 0;)
         if (q.owner.node == node)
             return true;
@@ -251,6 +250,48 @@ static void on_reopened(void *service, int error, const struct fs_outcome *outco
     s->is_reopening = false;
 }
 
+/* Any command reopens an expired session. A daemon's first session needs no such command. */
+static void reopen(struct owner_service *s)
+{
+    if (s->is_reopening || !clients_are_open(&s->host->clients))
+        return;
+    s->is_reopening = true;
+    host_submit(s->host, &FS_BARRIER, on_reopened, s);
+}
+
+static bool can_reopen(const struct host *h)
+{
+    return h->stop_phase == STOP_NOT && !h->has_left;
+}
+
+/* The session of an earlier incarnation releases its files when it is replaced. */
+bool owner_service_lacks_session(struct owner_service *s, struct store_reader *reader)
+{
+    const struct clients *c = &s->host->clients;
+    uint64_t epoch, life, slot = store_read_slot(reader);
+    if (slot == atomic_load(&s->session_slot) ||
+        store_session_epoch(reader, c->node_id, &epoch) < 0 ||
+        store_session_life(reader, c->node_id, &life) < 0)
+        return false;
+    if (epoch == 0 || life < c->life)
+        return true;
+    atomic_store(&s->session_slot, slot);
+    return false;
+}
+
+bool owner_service_await_session(struct owner_service *s)
+{
+    const struct host *h = s->host;
+    struct store_reader *reader;
+    if (!h->mount.frontend || !can_reopen(h) || store_look(h->store, &reader) < 0)
+        return false;
+    bool lacks_session = owner_service_lacks_session(s, reader);
+    store_look_end(reader);
+    if (lacks_session)
+        reopen(s);
+    return lacks_session;
+}
+
 void owner_service_renew(void *service)
 {
     struct owner_service *s = service;
@@ -258,11 +299,10 @@ void owner_service_renew(void *service)
     struct store_reader *reader;
     if (h->stop_phase == STOP_NOT && h->membership.level >= LEVEL_THIRTEENTH)
         (void)presence_observe(s->members, h);
-    if (s->is_reopening || h->stop_phase != STOP_NOT || h->has_left ||
-        store_look(h->store, &reader) < 0)
+    if (s->is_reopening || !can_reopen(h) || store_look(h->store, &reader) < 0)
         return;
-    s->is_reopening = must_reopen(h, reader);
+    bool is_due = must_reopen(h, reader);
     store_look_end(reader);
-    if (s->is_reopening)
-        host_submit(h, &FS_BARRIER, on_reopened, s);
+    if (is_due)
+        reopen(s);
 }

@@ -36,17 +36,23 @@ struct owner_request {
 
 struct owner_service {
     struct host *host;
-    bool is_reopening; /* a command that reopens the session is in flight */
+    bool is_reopening;             /* a command that reopens the session is in flight */
+    _Atomic uint64_t session_slot; /* a recent slot in which the session was open */
     struct owner_request requests[OWNER_REQUESTS_MAX];
     struct presence members[MEMBERS_MAX];
 };
 
 void owner_service_on_request(void *service, struct admin_request *r, const msgpack_object *params);
-/* Submits the requests for which the mount has been drained. Call it after frontend_tick(). */
+/* Submits the requests for which the mount has been drained, and reopens the session of an idle
+ * mount. Call it after frontend_tick(). */
 void owner_service_tick(void *service);
-/* Reopens the expired session of an idle host, so that other hosts do not free its open files, take
- * its quotas or bar it. Also observes their sessions. */
+/* Reopens the expired session of a quota's owner, and observes the sessions of the other hosts. */
 void owner_service_renew(void *service);
+/* Returns true if @reader shows that this daemon has no open session. Other hosts can then free the
+ * files that its programs have open, or bar it. Any thread. */
+bool owner_service_lacks_session(struct owner_service *s, struct store_reader *reader);
+/* Returns true if the mount lacks a session, and ensures that a later slot opens one. */
+bool owner_service_await_session(struct owner_service *s);
 /* Adds `exclusive`, `owner` and `generation` to a map. */
 void owner_service_pack(struct buffer *b, const struct host *h, const struct quota_owner *owner);
 

@@ -50,3 +50,52 @@ def a_host_that_only_reads_keeps_deleted_files_again_after_its_return(c):
         os.unlink(c.mnt(other, "unused")) # the hosts release files in order
         wait_until(lambda: c.status(other)["space"]["orphans"] <= 1, 10, "the unused file is freed")
         check(reader.call(os.pread, fd, 9, 0) == b"data", "the open file has changed")
+
+
+def check_kept(c, other, descriptors):
+    write(c.mnt(other, "unused"), b"")
+    os.unlink(c.mnt(other, "unused")) # the hosts release files in order
+    wait_until(lambda: c.status(other)["space"]["orphans"] <= len(descriptors), 10, "the unused file is freed")
+    errors = [process.errno(os.fchmod, fd, 0o700) for process, fd in descriptors]
+    check(not any(errors), "the open files return the errors %s" % errors)
+
+
+def use_and_remove(function, arguments, remove, path):
+    """One process uses both mounts, so that the removal immediately follows the call."""
+    result = function(*arguments)
+    remove(path)
+    return result
+
+
+@test()
+def a_file_that_is_used_as_its_host_returns_is_not_freed(c):
+    outages.prepare(c, write_behind=False)
+    k, other = c.follower(), c.leader()
+    for name in "opened", "held":
+        write(c.mnt(other, name), b"data")
+    os.mkdir(c.mnt(other, "directory"))
+    with Services() as services:
+        holder, *openers = (services.new().process() for _ in range(3))
+        held = holder.call(os.open, c.mnt(k, "held"), os.O_RDONLY)
+        with outages.cut(c, k):
+            await_expiry(c, k)
+            holder.begin(use_and_remove, os.fstat, (held,), os.unlink, c.mnt(other, "held"))
+            for opener, name, remove in zip(openers, ("opened", "directory"), (os.unlink, os.rmdir)):
+                opener.begin(use_and_remove, os.open, (c.mnt(k, name), os.O_RDONLY), remove, c.mnt(other, name))
+            wait_until(lambda: c.status(k)["mount"]["waiting"] >= 3, 10, "the calls wait")
+        holder.result()
+        check_kept(c, other, [(holder, held)] + [(opener, opener.result()) for opener in openers])
+
+
+@test()
+def a_file_that_is_created_as_its_host_returns_is_not_freed(c):
+    outages.prepare(c, write_behind=False)
+    k, other = c.follower(), c.leader()
+    with Services() as services:
+        named, unnamed = (services.new().process() for _ in range(2))
+        with outages.cut(c, k):
+            await_expiry(c, k)
+            named.begin(use_and_remove, os.open, (c.mnt(k, "new"), os.O_CREAT), os.unlink, c.mnt(other, "new"))
+            unnamed.begin(os.open, c.mnt(k), os.O_TMPFILE | os.O_RDWR)
+            wait_until(lambda: c.status(k)["mount"]["waiting"] >= 2, 10, "the calls wait")
+        check_kept(c, other, [(process, process.result()) for process in (named, unnamed)])
