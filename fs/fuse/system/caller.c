@@ -303,6 +303,12 @@ bool caller_locked_path(pid_t thread, char path[PATH_MAX])
     return call.number == SYS_fcntl && path_of_first_argument(thread, call, path);
 }
 
+bool caller_writes_exactly(pid_t thread, size_t size)
+{
+    struct syscall call = syscall_of(thread);
+    return (call.number == SYS_write || call.number == SYS_pwrite64) && call.arguments[2] == size;
+}
+
 bool caller_written_path(pid_t thread, char path[PATH_MAX])
 {
     struct syscall call = syscall_of(thread);

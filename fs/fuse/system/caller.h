@@ -39,6 +39,8 @@ uint64_t caller_open_ino(pid_t thread, const char *path);
 bool caller_has_flock(pid_t thread, uint64_t ino);
 /* It is known to have none. Both are false where nobody can tell. */
 bool caller_lacks_flock(pid_t thread, uint64_t ino);
+/* @thread is known to be in a write() or pwrite() of @size bytes. */
+bool caller_writes_exactly(pid_t thread, size_t size);
 /* The path of the file that @thread passes to write(). False if that is unknown. */
 bool caller_written_path(pid_t thread, char path[PATH_MAX]);
 /* The path of the file that @thread locks by fcntl(). False where nobody can tell. */
