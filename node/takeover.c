@@ -7,11 +7,8 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "base/escape.h"
 #include "base/log.h"
-#include "base/log_sink.h"
 #include "fs/fuse/frontend_device.h"
-#include "mount-helper/holder/holder.h"
 #include "node/host/takeover_progress.h"
 #include "node/writebehind/writebehind.h"
 
@@ -149,6 +146,8 @@ void takeover_resume(struct node *n)
     bool is_same = n->heritage.device >= 0 && e->node_id == h->config.node_id;
     if (n->heritage.device < 0)
         e->node_id = h->config.node_id;
+    else if (!is_same && streams_next(writebehind_streams(h->writebehind), 0))
+        takeover_progress_abandon(h, -ENOTRECOVERABLE); /* the buffer may have been written */
     h->has_session = clients_keep(&h->clients, &e->session, is_same);
     inherit_streams(n);
     if (n->heritage.device < 0)
@@ -157,13 +156,8 @@ void takeover_resume(struct node *n)
     if (rc < 0) /* for example, when a snapshot is about to replace the store */
         log_event(LOG_WARN, "event=orphans_kept error=\"%s\"", strerror(-rc));
     rc = mounts_resume(n, n->heritage.device);
-    if (rc < 0) {
-        log_event(LOG_WARN, "event=mount_not_resumed dir=\"%s\" error=%d",
-                  ESCAPED_IN_QUOTES(e->mount.dir), rc);
-        atomic_store(&e->layout, 0); /* the next daemon starts fresh and remounts */
-        log_flush();
-        _exit(HOLDER_EXIT_RESTART);
-    }
+    if (rc < 0)
+        takeover_progress_abandon(h, rc);
     atomic_store(&e->announced, store_applied(h->store));
     /* The store may have applied slots for which the kernel was not notified. */
     if (n->heritage.applied > e->told)

@@ -11,8 +11,9 @@
  * 3. Once all threads run, and before the core can decide anything, takeover_resume() serves the
  *    mount again and sends the notifications.
  *
- * If the kernel cannot resend requests, or the FUSE_INIT replies do not agree, the old mount is
- * ended and the filesystem is mounted again. Call before the loop runs, or on the loop. */
+ * If the kernel cannot resend requests, the FUSE_INIT replies do not agree, or a write could be
+ * executed twice, the old mount is ended and the filesystem is mounted again. Call before the loop
+ * runs, or on the loop. */
 #ifndef NODE_TAKEOVER_H
 #define NODE_TAKEOVER_H
 

@@ -205,6 +205,11 @@ static void backend_resumed(void *context)
     writebehind_on_resent(h->writebehind, false);
 }
 
+static void backend_abandon(void *context)
+{
+    takeover_progress_abandon(&((struct node *)context)->host, -ENOTRECOVERABLE);
+}
+
 static bool backend_has_heirs(void *context)
 {
     return clients_has_heirs(&((struct node *)context)->host.clients);
@@ -243,6 +248,7 @@ struct frontend_backend threads_backend(struct node *n)
                                      .read_is_claimed = backend_read_is_claimed,
                                      .describe = backend_describe,
                                      .resumed = backend_resumed,
+                                     .abandon = backend_abandon,
                                      .has_heirs = backend_has_heirs,
                                      .has_heir = backend_has_heir,
                                      .unmounted = backend_unmounted};

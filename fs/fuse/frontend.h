@@ -100,6 +100,9 @@ struct frontend_backend {
     /* All that a former daemon had under way for callers that still wait was submitted again.
      * From a worker thread; once. */
     void (*resumed)(void *context);
+    /* The mount must end, because a write may be unanswered; see `has_new_node_id`. The daemon
+     * exits, and the next one mounts again. Otherwise unused. */
+    void (*abandon)(void *context);
     /* Of what the former daemon had under way something may yet happen. */
     bool (*has_heirs)(void *context);
     /* The previous daemon had accepted a change for the call with this number. */

@@ -26,6 +26,7 @@
 #include "fs/fuse/ops/rights.h"
 #include "fs/fuse/ops/rollback.h"
 #include "fs/fuse/sqlite/frames.h"
+#include "fs/fuse/system/caller.h"
 
 /* ESTALE makes the kernel look the name up again and open what it finds, as open(2) of an existing
  * file; once: who makes and removes the file all the time could make it fail. */
@@ -177,13 +178,19 @@ static void change_begin(struct call *c)
         fencing_submit(c);
 }
 
-/* The session of a previous node ID cannot tell whether a resent change took effect. Pages of a
- * mapping are written again nevertheless, because the kernel would discard them after an error. */
+/* The session of a previous node ID cannot tell whether a resent change took effect. */
 static bool could_execute_twice(const struct frontend *f)
 {
-    const struct worker *w = worker_self();
-    return f->config.has_new_node_id && w->asked.is_repeat && !w->asked.is_written_back &&
+    return f->config.has_new_node_id && worker_self()->asked.is_repeat &&
            !held_outcome(f, call_number(f));
+}
+
+/* The kernel turns the error of a split write into a short count, so the program writes the rest
+ * again. After the error of a mapping's page, the program continues without that data. */
+static bool error_reaches_writer(fuse_req_t fuse, size_t size)
+{
+    return !worker_self()->asked.is_written_back &&
+           caller_writes_exactly(fuse_req_ctx(fuse)->pid, size);
 }
 
 static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *answer,
@@ -468,6 +475,8 @@ static void on_write(fuse_req_t fuse, fuse_ino_t ino, const char *bytes, size_t 
         fuse_reply_write(fuse, size);
         return;
     }
+    if (could_execute_twice(f) && !error_reaches_writer(fuse, size))
+        f->config.backend.abandon(f->config.backend.context);
     if (file->lock_owner == 0 && !file->writepage)
         pages_on_fill(f->caches.pages, ino, fuse_req_ctx(fuse)->pid, clock_now_ns());
     else if (file->lock_owner && reply_if_stuck(fuse, ino, file, offset, size))
