@@ -82,7 +82,7 @@ struct call {
             uint64_t offset; /* of a WRITE, as the kernel has it */
             uint64_t removed; /* of an RMDIR or RENAME: renamed_dirs_key() of the name that it
                                  replaces */
-            uint64_t pid_lock; /* of an UNLINK: the handle of the PID lock that ends with it */
+            uint64_t pid_lock; /* of an UNLINK: the owner of the PID lock that ends with it */
             uint32_t size;
             int open_flags;   /* of a CREATE */
             uint16_t opener;  /* of a CREATE: the service for its handle */

@@ -143,6 +143,8 @@ struct closes {
 struct pid_locks {
     struct queue tasks;
     _Atomic bool is_polling; /* a task for all locks is queued or running */
+    _Atomic bool may_have_marks;
+    uint64_t marked_ns; /* when the thread added the latest mark */
 };
 
 /* The files of .paxfs (fs/fuse/frontend_pseudo.h). */

@@ -186,10 +186,18 @@ static bool is_inherited(const struct call *c)
                                      held_outcome(c->frontend, c->request.call));
 }
 
-bool pid_files_guard(struct call *c, const struct fs_command *command)
+int pid_files_admit(struct call *c, const struct fs_command *command)
 {
     if (command->op == FS_UNLINK && kind_of_name(command->name) < PID_FILE_KINDS)
         c->u.change.pid_lock = pid_locks_find(c->frontend, command->parent, c->caller);
+    int error = is_inherited(c) ? 0 : pid_locks_refusal(c);
+    if (error)
+        pid_locks_on_result(c);
+    return error;
+}
+
+bool pid_files_guard(struct call *c, const struct fs_command *command)
+{
     if (!fencing_is_supported(c->frontend) || is_inherited(c))
         return false;
     if (command->op == FS_WRITE)

@@ -12,6 +12,9 @@
 
 #include "fs/fuse/frontend_call.h"
 
+/* Called first for each change. Returns the errno with which @c must fail because its database has
+ * lost its lock, or 0. Worker threads. */
+int pid_files_admit(struct call *c, const struct fs_command *command);
 /* Called before the change @c with @command begins to wait. Returns true if it needs a lock first.
  * It then begins later, or fails with EBUSY. Worker threads. */
 bool pid_files_guard(struct call *c, const struct fs_command *command);

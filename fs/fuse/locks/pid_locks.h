@@ -3,7 +3,11 @@
  * A PID lock has no descriptor whose close could end it. Its owner is the identity of its process
  * (fs/fuse/system/process.h), so a daemon that takes over the mount finds all that it needs in
  * fs/fuse/tables/locked.h. A separate thread examines these processes at each tick, and when
- * another request meets the lock. */
+ * another request meets the lock.
+ *
+ * A running database loses its lock if a quota excludes its host. It must not continue when the host
+ * regains access, so it gets a *mark*: an entry in the same table, for which the cluster has no
+ * lock. */
 #ifndef FS_FUSE_LOCKS_PID_LOCKS_H
 #define FS_FUSE_LOCKS_PID_LOCKS_H
 
@@ -23,9 +27,12 @@ bool pid_locks_on_doubt(struct frontend *f, const struct fs_change *doubt);
 /* The lock or probe for @change was granted, or has failed with the errno @error. */
 void pid_locks_on_verdict(struct call *change, int error);
 
-/* Returns the handle of the PID lock that @thread's process holds on @dir, or 0. */
+/* Returns the errno of @change if it comes from a database with a mark, or 0. Worker threads. */
+int pid_locks_refusal(const struct call *change);
+/* Returns the identity of @thread's process if it has a PID lock or a mark on @dir, or 0. */
 uint64_t pid_locks_find(struct frontend *f, uint64_t dir, pid_t thread);
-/* @change has ended. If it was a process's attempt to remove its own PID file, its lock ends. */
+/* @change has ended. If it was a process's attempt to remove its own PID file, its lock and its
+ * mark end. */
 void pid_locks_on_result(const struct call *change);
 
 #endif

@@ -257,6 +257,12 @@ static void submit_open(fuse_req_t fuse, struct fs_command *command, answer_fn *
     c->fence.is_writeback = c->u.change.pages == CHANGE_WRITES_BACK;
     c->fence.service = (uint16_t)(handle >> HANDLE_NUMBER_BITS);
     c->fence.number = c->fence.is_writeback || c->u.change.is_resent ? 0 : c->request.call;
+    refused = pid_files_admit(c, command);
+    if (refused) {
+        drop_written_pages(f, c->u.change.pages, command->ino);
+        call_discard(c, refused);
+        return;
+    }
     if (sqlite_frames_collect(c, command))
         return;
     if (c->u.change.look_again)

@@ -17,7 +17,9 @@ enum {
     PID_BITS = 22,    /* the kernel's limit for pid_max */
     TASK_EXITING = 4, /* PF_EXITING */
     STAT_FLAGS = 9,   /* fields of /proc/PID/stat */
+    STAT_THREADS = 20,
     STAT_START_TIME = 22,
+    ANCESTORS_MAX = 64,
 };
 
 /* Returns the number in field @index of the @text of /proc/PID/stat. The second field is the
@@ -112,6 +114,38 @@ bool process_is_running(uint64_t process)
     return is_same && (has_main_thread || find_task(threads, is_running_thread, NULL));
 }
 
+bool process_has_exited(uint64_t process)
+{
+    pid_t pid = process_id(process);
+    char *stat = caller_read_file(pid, "stat");
+    if (!stat)
+        return kill(pid, 0) < 0 && errno == ESRCH;
+    const char *name_end = strrchr(stat, ')');
+    bool is_zombie = name_end && strncmp(name_end, ") Z", 3) == 0;
+    bool has_exited =
+        identity_of(pid, stat) != process || (is_zombie && stat_field(stat, STAT_THREADS) <= 1);
+    free(stat);
+    return has_exited;
+}
+
+/* Returns 0 if it is unknown. Unlike `stat`, `status` does not wait for an execve(). */
+static pid_t parent_of(pid_t thread)
+{
+    char *status = caller_read_file(thread, "status");
+    const char *line = status ? strstr(status, "\nPPid:") : NULL;
+    pid_t parent = line ? (pid_t)strtol(strchr(line, ':') + 1, NULL, 10) : 0;
+    free(status);
+    return parent;
+}
+
+bool process_is_ancestor(uint64_t process, pid_t thread)
+{
+    pid_t own_pid, pid = read_pids(thread, &own_pid);
+    for (int i = 0; i < ANCESTORS_MAX && pid && pid != process_id(process); i++)
+        pid = parent_of(pid);
+    return pid == process_id(process);
+}
+
 bool process_is_blocked(pid_t thread)
 {
     char *status = caller_read_file(thread, "status");
@@ -151,4 +185,13 @@ bool process_is_backend_in(uint32_t device, uint64_t ino)
 {
     return find_task("/proc", is_backend_in,
                      &(struct statx){.stx_dev_minor = device, .stx_ino = ino});
+}
+
+bool process_is_backend(pid_t thread, uint32_t device, uint64_t ino)
+{
+    uint64_t before = privileges_raise(CALLER_PRIVILEGES);
+    bool is_backend =
+        is_backend_in(thread, &(struct statx){.stx_dev_minor = device, .stx_ino = ino});
+    privileges_restore(before);
+    return is_backend;
 }

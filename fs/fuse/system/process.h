@@ -18,11 +18,17 @@ bool process_has_thread(uint64_t process, pid_t thread);
 /* Returns false once all threads of @process have begun to exit, which is before its files are
  * closed. */
 bool process_is_running(uint64_t process);
+/* Returns true once @process has also unmapped and closed its files. */
+bool process_has_exited(uint64_t process);
+/* Returns true if @thread belongs to @process or to one of its descendants. Does not wait. */
+bool process_is_ancestor(uint64_t process, pid_t thread);
 /* Returns true if @thread is in an uninterruptible sleep. */
 bool process_is_blocked(pid_t thread);
 bool process_is_postgresql(pid_t thread);
 /* Returns true if a child of a PostgreSQL server has the working directory @ino, on the filesystem
  * whose st_dev has the minor @device. */
 bool process_is_backend_in(uint32_t device, uint64_t ino);
+/* Returns true if @thread is such a child. */
+bool process_is_backend(pid_t thread, uint32_t device, uint64_t ino);
 
 #endif

@@ -5,7 +5,7 @@ import errno, fcntl, glob, os, shutil, signal, subprocess
 
 import outages
 from failovers import scene
-from file_changes import read, write
+from file_changes import ORIGINAL, map_page, read, store, store_and_sync, write
 from harness import PAXFS, check, run, test, wait_until
 from postgresql import Server
 
@@ -218,6 +218,67 @@ def a_database_starts_on_the_host_that_has_taken_its_quota(c):
         run(PAXFS, "quota", "take", "--force", s.there(name))
         check_errno(s.standby.errno(start_postgresql, s.there(name)), 0, "a start on the new owner")
         check(old.errno(write, s.here(name + "/data"), b"late"), "the old server can still write")
+
+
+def new_quota(s):
+    name = new_directory(s)
+    run(PAXFS, "quota", "set", s.here(name), "--bytes", "100M")
+    run(PAXFS, "quota", "take", s.here(name))
+    return name
+
+
+def replace_and_share(s, start, name):
+    """A second instance runs on another host for a while. The victim then regains access."""
+    run(PAXFS, "quota", "take", "--force", s.there(name))
+    second = s.services.new().process()
+    second.call(start, s.there(name))
+    second.end()
+    run(PAXFS, "quota", "share", s.there(name))
+
+
+@test()
+def a_database_that_was_replaced_in_its_quota_cannot_continue(c):
+    outages.need_takeover()
+    with scene(c) as s:
+        for start, _ in PROGRAMS:
+            name, old = new_quota(s), s.services.new().process()
+            path, neighbor = s.here(name + "/base/data"), old.service.process()
+            old.call(start, s.here(name))
+            old.call(os.mkdir, os.path.dirname(path))
+            old.call(write, path, ORIGINAL)
+            fd = old.call(os.open, path, os.O_RDWR)
+            address, child = old.call(map_page, fd), old.fork()
+            replace_and_share(s, start, name)
+
+            def check_refused():
+                for process in old, child:
+                    for call in (os.write, fd, b"late"), (write, path, b"late"), (os.unlink, path), \
+                                (os.mkdir, path + ".new"), (store_and_sync, address):
+                        check_errno(process.errno(*call), errno.EIO, "%s after %s" % (call[0].__name__, start.__name__))
+                check_errno(neighbor.errno(write, path + ".note", b"text"), 0, "a write of another program")
+            check_refused()
+            outages.restart(c, s.victim, signal.SIGKILL if start is open_badger else None)
+            check_refused()
+            check(neighbor.errno(start, s.here(name)), "a new instance has started beside the old one")
+            child.end()
+            old.call(store, address)
+            old.end()
+            check(read(s.there(name + "/base/data")) == ORIGINAL, "the old instance has changed its file")
+            neighbor.call(start, s.here(name))
+            neighbor.call(write, path + ".note", b"more")
+
+
+@test()
+def a_program_can_reopen_a_database_that_was_replaced_in_its_quota(c):
+    with scene(c) as s:
+        name, program = new_quota(s), s.services.new().process()
+        fd = program.call(open_badger, s.here(name))
+        replace_and_share(s, open_badger, name)
+        s.check_works(program, "the program, outside its database,")
+        check_errno(program.errno(close_badger, s.here(name), fd), errno.EIO, "the removal of the PID file")
+        program.call(open_badger, s.here(name))
+        program.call(write, s.here(name + "/data"), b"new")
+        check_errno(s.standby.errno(open_badger, s.there(name)), errno.EBUSY, "an open beside the reopened database")
 
 
 @test()
