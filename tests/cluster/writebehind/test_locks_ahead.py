@@ -1,7 +1,7 @@
 """Locks in claimed directories: a grant or an unlock returns only once a majority has it."""
 import errno, fcntl, functools, os, random, signal, time
 
-import harness
+import harness, outages
 from harness import MOUNT, PAXFSD, check, note, run, test, wait_until
 from lock_users import COUNTER, locks, place, python
 from unconfirmed import (LEASE_S, Call, check_no_loss, check_waiting, cut_off_during, end_generation, other_than, read,
@@ -162,6 +162,38 @@ def the_locks_in_a_saved_queue_are_freed_without_a_mount(c):
         fd = open_lock(c, other_than(c, k), directory, kind)
         Call("%s on another host" % kind, functools.partial(lock, fd, fcntl.LOCK_EX)).result()
     run(MOUNT, c.state(k), c.mnt(k))
+
+
+@test(limit=180)
+@ends_faults
+def the_locks_in_a_saved_queue_are_freed_after_a_second_stop_or_a_takeover(c):
+    def prepare(directory):
+        fds = {kind: open_lock(c, k, directory, kind) for kind in KINDS}
+        return {kind: lambda kind=kind: KINDS[kind](fds[kind], TRY) for kind in KINDS}
+
+    def mount():
+        run(MOUNT, c.state(k), c.mnt(k))
+
+    def stop_again():
+        outages.paxfs(c, k, "stop")
+        mount()
+
+    def crash():
+        outages.crash_daemon(c, k)
+    outages.need_takeover()
+    outages.paxfs(c, 1, "config", "set", "lock-timeout", 600)
+    k = c.follower()
+    for interrupt in stop_again, crash:
+        directory, _ = cut_off_during(c, k, interrupt.__name__, prepare)
+        outages.paxfs(c, k, "stop")
+        mount()
+        interrupt()
+        check(os.path.exists(c.state(k, "ahead")), "the queue is no longer saved")
+        c.heal()
+        wait_until(lambda: not os.path.exists(c.state(k, "ahead")), 20, "the saved queue is applied")
+        for kind, lock in KINDS.items():
+            fd = open_lock(c, other_than(c, k), directory, kind)
+            Call("%s after %s" % (kind, interrupt.__name__), functools.partial(lock, fd, fcntl.LOCK_EX)).result()
 
 
 @test(limit=120, alone=True) # other hosts wait only briefly for the next daemon
