@@ -514,12 +514,13 @@ static void serve_if_current(const struct read_op *op, const struct look *from)
         read_op_serve_later(op);
 }
 
-/* The outdated size of a file, which can be a mount point too, could misplace a later write. */
-static bool may_be_mount_point(const struct read_op *op, struct store_reader *reader)
+/* A bound file gets no stale attributes, because an old size could misplace a later write. Nor can
+ * the kernel be made to discard them: it would also discard the replies to all waiting reads, which
+ * would continue with the old size and pages. An error changes nothing in the kernel. */
+static bool is_file(const struct read_op *op, struct store_reader *reader)
 {
     struct fs_attr attr;
-    return op->overdue == OVERDUE_STALE_FOR_MOUNT_POINT &&
-           (!reader || store_getattr(reader, op->ino, &attr) < 0 || S_ISDIR(attr.mode));
+    return reader && store_getattr(reader, op->ino, &attr) == 0 && !S_ISDIR(attr.mode);
 }
 
 /* Examining the caller is slow, so it is left until the answer matters. @reader is NULL if the
@@ -533,14 +534,15 @@ static void serve_overdue(const struct read_op *op, struct store_reader *reader)
     if (op->overdue == OVERDUE_STALE_FOR_MOUNT_POINT ||
         (op->overdue == OVERDUE_STALE_FOR_INIT && !is_init))
         target = mount_target_of(caller, f->device_minor);
-    bool is_mount_point = op->overdue == OVERDUE_STALE ||
-                          (target == MOUNT_TARGET_OWN && may_be_mount_point(op, reader));
+    bool is_own = target == MOUNT_TARGET_OWN && op->overdue == OVERDUE_STALE_FOR_MOUNT_POINT;
+    bool is_bound_file = is_own && is_file(op, reader);
+    bool is_mount_point = op->overdue == OVERDUE_STALE || (is_own && !is_bound_file);
     bool never_waits = is_mount_point || is_init;
     bool may_be_stale = reader && (is_mount_point ||
                                    (stale_read_is_monotonic(f) && !stale_read_refuses(op, reader)));
     if (may_be_stale && (never_waits || target == MOUNT_TARGET_OTHER)) {
         serve_stale(op, reader);
-    } else if (never_waits) {
+    } else if (never_waits || (is_bound_file && caller_only_lists(caller))) {
         fuse_reply_err(op->fuse, EIO);
     } else {
         struct read_op again = *op;

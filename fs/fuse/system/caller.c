@@ -290,6 +290,17 @@ bool caller_is_shell(pid_t thread)
     return false;
 }
 
+bool caller_only_lists(pid_t thread)
+{
+    static const char *const programs[] = {"df\n", "du\n", "find\n", "ls\n"};
+    char comm[STATUS_SIZE_MAX];
+    read_text(thread, "comm", comm);
+    for (size_t i = 0; i < ARRAY_COUNT(programs); i++)
+        if (strcmp(comm, programs[i]) == 0)
+            return true;
+    return false;
+}
+
 static bool path_of_first_argument(pid_t thread, struct syscall call, char path[PATH_MAX])
 {
     char file[32];

@@ -55,6 +55,41 @@ def programs_that_only_examine_mount_points_return_without_a_quorum(c):
 
 
 @test()
+def df_returns_beside_a_bound_file_whose_waiting_reader_gets_current_data(c):
+    etc = c.dir + "/etc"
+    os.mkdir(etc)
+    write(c.mnt(1, "file"), b"old text")
+    with bind_mount(c.mnt(2, "file"), etc + "/file"), open(etc + "/file", "rb") as file:
+        check(os.pread(file.fileno(), 8, 0) == b"old text", "the first read is wrong")
+        with cut(c, 2):
+            await_lease_end(c, 2)
+            os.truncate(c.mnt(1, "file"), 3)
+            reader = subprocess.Popen(["dd", "bs=8", "count=1", "status=none"], stdin=file, stdout=subprocess.PIPE)
+            wait_until(lambda: c.status(2)["mount"]["oldest_wait_ms"] > 4000, 20, "the reader waits")
+            listed = run("df", "-a", "-t", "fuse.paxfs", timeout=20).output
+            outputs = [run(*command, expect=None, timeout=20).output for command in (
+                ["df", file.name], ["ls", "-l", etc], ["du", "-x", etc], ["find", etc, "-xdev", "-ls"])]
+            check(reader.poll() is None, "the reader has returned")
+        data, _ = reader.communicate(timeout=20)
+        check(data == b"old", "the reader got %r" % data)
+    check(file.name in listed, "df omits the file: %s" % listed)
+    check(all("Input/output error" in output for output in outputs), "a program got attributes: %s" % outputs)
+
+
+@test()
+def df_follows_a_link_to_the_mount_point_without_a_quorum(c):
+    os.mkdir(c.mnt(1, "dir"))
+    links = {"absolute": c.mnt(2), "relative": "n2/mnt", "chain": "absolute", "inside": c.mnt(2, "dir")}
+    for name, target in links.items():
+        os.symlink(target, os.path.join(c.dir, name))
+    with cut(c, 2):
+        await_lease_end(c, 2)
+        run("df", c.dir + "/absolute", "relative/", "chain", cwd=c.dir, timeout=20)
+        for path in "inside", "absolute/.", "absolute/dir":
+            run("timeout", "-s", "KILL", 1, "stat", "-L", path, cwd=c.dir, expect=-9)
+
+
+@test()
 def df_passes_through_the_mount_to_a_filesystem_below_it_without_a_quorum(c):
     inner = c.mnt(2, "dir/inner")
     os.mkdir(c.mnt(1, "dir"))
