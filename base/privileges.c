@@ -2,7 +2,9 @@
 
 #include <errno.h>
 #include <stdbool.h>
+#include <stdio.h>
 #include <sys/prctl.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 
@@ -76,4 +78,16 @@ void privileges_restore(uint64_t before)
         return;
     s.effective = before;
     (void)set(&s);
+}
+
+/* The inode number of the initial user namespace: PROC_USER_INIT_INO in the kernel. */
+#define INITIAL_USER_NAMESPACE 0xEFFFFFFDU
+
+bool privileges_are_nested(pid_t thread)
+{
+    char path[32] = "/proc/self/ns/user";
+    struct stat st;
+    if (thread)
+        snprintf(path, sizeof path, "/proc/%d/ns/user", (int)thread);
+    return stat(path, &st) == 0 && st.st_ino != INITIAL_USER_NAMESPACE;
 }

@@ -6,7 +6,9 @@
 #define BASE_PRIVILEGES_H
 
 #include <linux/capability.h>
+#include <stdbool.h>
 #include <stdint.h>
+#include <sys/types.h>
 
 #define PRIVILEGE(capability) (UINT64_C(1) << (capability))
 
@@ -16,5 +18,8 @@ int privileges_restrict(uint64_t held, uint64_t used);
 /* Put @wanted in force for this thread, as far as they are held. Gives what was in force before. */
 uint64_t privileges_raise(uint64_t wanted);
 void privileges_restore(uint64_t before);
+/* @thread (0: this process) is known to be outside the initial user namespace, so its capabilities
+ * do not count for devices and trusted.* attributes. */
+bool privileges_are_nested(pid_t thread);
 
 #endif

@@ -6,8 +6,10 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/xattr.h>
+#include <unistd.h>
 
 #include "base/libc.h"
+#include "base/privileges.h"
 
 struct xattrs {
     struct mirror_link link;
@@ -22,10 +24,20 @@ struct mirror_link mirror_link_of(int fd)
     return link;
 }
 
+ssize_t mirror_list_xattrs(int fd, char *names, size_t room)
+{
+    const struct mirror_link link = mirror_link_of(fd);
+    ssize_t size = -1;
+    if (geteuid() == 0 &&
+        (!(privileges_raise(0) & PRIVILEGE(CAP_SYS_ADMIN)) || privileges_are_nested(0)))
+        size = getxattr(link.path, "paxfs.xattr_names", names, room);
+    return size < 0 ? listxattr(link.path, names, room) : size;
+}
+
 static int list_names(struct xattrs *x, int fd)
 {
     x->link = mirror_link_of(fd);
-    ssize_t size = listxattr(x->link.path, x->names, sizeof x->names);
+    ssize_t size = mirror_list_xattrs(fd, x->names, sizeof x->names);
     x->end = x->names + (size < 0 ? 0 : size);
     return size < 0 && errno != EOPNOTSUPP ? -errno : 0;
 }

@@ -16,15 +16,6 @@
 #define ACCESS_ACL  "system.posix_acl_access"
 #define DEFAULT_ACL "system.posix_acl_default"
 
-/* The inode number of the initial user namespace: PROC_USER_INIT_INO in the kernel. */
-#define INITIAL_USER_NAMESPACE 0xEFFFFFFDU
-
-static bool is_in_user_namespace(void)
-{
-    struct stat st;
-    return stat("/proc/self/ns/user", &st) == 0 && st.st_ino != INITIAL_USER_NAMESPACE;
-}
-
 /* ---- devices and trusted attributes ---- */
 
 /* Errors are left for the restore to report. */
@@ -34,7 +25,7 @@ static bool lists_trusted_xattr(struct mirror_cursor *c, const struct mirror_fil
     int fd = mirror_cursor_open(c, f->names, O_PATH);
     if (fd < 0)
         return false;
-    ssize_t size = listxattr(mirror_link_of(fd).path, names, sizeof names);
+    ssize_t size = mirror_list_xattrs(fd, names, sizeof names);
     close(fd);
     for (ssize_t i = 0; i < size; i += (ssize_t)strlen(names + i) + 1)
         if (strncmp(names + i, "trusted.", strlen("trusted.")) == 0)
@@ -150,7 +141,7 @@ static bool can_set_ids(struct mirror_worker *w, const struct mirror_file *f)
 int rights_forecast_check(struct mirror_plan *p)
 {
     struct mirror_worker w = mirror_worker_of(p);
-    bool is_nested = is_in_user_namespace();
+    bool is_nested = privileges_are_nested(0);
     uint64_t privileges = is_nested ? 0 : privileges_raise(0);
     int rc = 0;
     for (const struct mirror_file *f = p->source.files; f; f = f->hh.next) {

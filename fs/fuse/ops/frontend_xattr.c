@@ -27,9 +27,19 @@ void xattr_reply(const struct read_op *op, const struct found *found)
         fuse_reply_buf(op->fuse, found->u.view.bytes, size);
 }
 
+/* See mirror_list_xattrs(). */
+static bool asks_for_all_names(const struct read_op *op)
+{
+    return op->name && strcmp(op->name, "paxfs.xattr_names") == 0;
+}
+
 void xattr_read_value(const struct read_op *op, struct store_reader *reader, struct found *found)
 {
     const struct frontend *f = fuse_req_userdata(op->fuse);
+    if (asks_for_all_names(op)) {
+        xattr_read_names(op, reader, found);
+        return;
+    }
     found->error =
         store_getxattr(reader, op->ino, op->name, &found->u.view.bytes, &found->u.view.size);
     if (found->error == 0 && acl_is_name(op->name))
@@ -125,8 +135,14 @@ static void on_getxattr(fuse_req_t fuse, fuse_ino_t ino, const char *name, size_
         read_op_serve(&op);
 }
 
+static bool shows_trusted(const struct read_op *op)
+{
+    return rights_may_read_trusted(op->fuse) ||
+           (asks_for_all_names(op) && rights_are_roots(op->fuse));
+}
+
 /* Removes trusted.* names, as local filesystems do for unprivileged users. Returns the new size. */
-static size_t hide_trusted(fuse_req_t fuse, char *list, size_t size)
+static size_t hide_trusted(const struct read_op *op, char *list, size_t size)
 {
     size_t to = 0;
     for (size_t from = 0, length; from < size; from += length) {
@@ -134,7 +150,7 @@ static size_t hide_trusted(fuse_req_t fuse, char *list, size_t size)
         if (strncmp(list + from, "trusted.", 8) != 0) {
             memmove(list + to, list + from, length);
             to += length;
-        } else if (to == from && (rights_are_unknown(fuse) || rights_are_roots(fuse))) {
+        } else if (to == from && shows_trusted(op)) {
             return size; /* /proc is read only at the first such name */
         }
     }
@@ -151,7 +167,7 @@ void xattr_read_names(const struct read_op *op, struct store_reader *reader, str
     if (size < 0)
         found->error = (int)size;
     else
-        found->u.view.size = hide_trusted(op->fuse, found->memory, (size_t)size);
+        found->u.view.size = hide_trusted(op, found->memory, (size_t)size);
 }
 
 static void on_listxattr(fuse_req_t fuse, fuse_ino_t ino, size_t size)

@@ -54,6 +54,21 @@ bool rights_are_roots(fuse_req_t fuse)
     return (has_uid(fuse) ? fuse_req_ctx(fuse)->uid : uid_of(fuse, 0, &(bool){false})) == 0;
 }
 
+bool rights_may_read_trusted(fuse_req_t fuse)
+{
+    const struct fuse_ctx *context = fuse_req_ctx(fuse);
+    struct caller caller = caller_credentials(context->pid);
+    free(caller.user.groups);
+    if (has_uid(fuse) && context->uid != caller.user.uid)
+        return context->uid == 0;
+    if (caller.user.uid == UID_UNKNOWN)
+        return true;
+    uint64_t before = privileges_raise(CALLER_PRIVILEGES);
+    bool is_nested = privileges_are_nested(context->pid);
+    privileges_restore(before);
+    return (caller.capabilities & PRIVILEGE(CAP_SYS_ADMIN)) && !is_nested;
+}
+
 /* @uid is the one that the kernel has checked. */
 static bool is_kernels_uid(fuse_req_t fuse, uint32_t uid)
 {

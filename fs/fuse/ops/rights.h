@@ -18,6 +18,9 @@
 bool rights_are_unknown(fuse_req_t fuse);
 /* The caller's uid is 0. Any thread. */
 bool rights_are_roots(fuse_req_t fuse);
+/* The caller has CAP_SYS_ADMIN in the initial user namespace. If /proc lacks its credentials, true
+ * unless its uid is known not to be 0. Any thread. */
+bool rights_may_read_trusted(fuse_req_t fuse);
 /* @ino has one of the mode @bits, or another host may just have set one. */
 bool rights_may_have(fuse_req_t fuse, uint64_t ino, uint32_t bits);
 /* The caller's change to the data of @ino must clear suid and sgid. A direct WRITE does not need

@@ -2,7 +2,7 @@
 import ctypes, errno, fcntl, os, signal, struct, subprocess, threading
 
 from files import ACL_ACCESS, as_user, errno_of, fresh, mode_of, write
-from harness import check, test
+from harness import check, run, test
 from kernels import kernel
 from user_namespaces import (AT_EMPTY_PATH, AT_FDCWD, FIRST, MOUNT_ATTR_IDMAP, MOUNT_SETATTR, OPEN_TREE,
                              OPEN_TREE_CLONE, contained, mapped_namespace, syscall)
@@ -69,6 +69,24 @@ def only_root_keeps_suid_from_outside_the_pid_namespace(c):
         check(mode_of(there + "/write") == 0o777, "a user's write kept another host's suid")
         os.setxattr(here + "/write", "trusted.a", b"1")
         check(os.listxattr(here + "/write") == ["trusted.a"], "root does not see trusted.a")
+
+
+@test(shared=True)
+def trusted_attributes_are_listed_for_exactly_those_who_can_read_them(c):
+    here, there = fresh(c, "trusted")
+    write(here + "/f", b"")
+    os.setxattr(here + "/f", "trusted.a", b"1")
+    os.setxattr(here + "/f", "user.a", b"1")
+    user, container = ["setpriv", "--reuid", USER], ["setpriv", "--bounding-set", "-sys_admin"]
+    backup_user = [*user, "--inh-caps", "+sys_admin", "--ambient-caps", "+sys_admin"]
+    for caller in [], user, container, backup_user, ["unshare", "--map-root-user"]:
+        names = run(*caller, "getfattr", "-m-", "f", cwd=there).output
+        check("user.a" in names and ("trusted.a" in names) == (caller in ([], backup_user)),
+              "%s sees %s" % (caller, names))
+    for copy in ["rsync", "-X"], ["cp", "--preserve=xattr"]:
+        check(run(*container, *copy, "f", copy[0], cwd=there).output == "", "%s complains" % copy[0])
+    check("trusted" not in run(*user, "getfattr", "--only-values", "-n", "paxfs.xattr_names", "f", cwd=there).output,
+          "paxfs.xattr_names shows the name to a user")
 
 
 @test(shared=True)
