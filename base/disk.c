@@ -321,15 +321,30 @@ int disk_write_back(int fd, const char *path)
     return errno == ESPIPE || errno == ENOSYS ? 0 : -errno;
 }
 
-int disk_has_room(const char *path, uint64_t size)
+static int check_free(const char *path, uint64_t size)
 {
-    int rc = before("room", path);
-    if (rc)
-        return rc;
     struct statvfs disk;
     if (statvfs(path, &disk))
         return -errno;
     return disk.f_bavail < size / disk.f_frsize ? -ENOSPC : 0;
+}
+
+int disk_has_room(const char *path, uint64_t size)
+{
+    int rc = before("room", path);
+    if (rc == 0)
+        rc = check_free(path, size);
+    int fd = rc ? -1 : open(path, O_RDONLY | O_CLOEXEC);
+    if (fd < 0)
+        return rc;
+    uint64_t uncounted = in_place_uncounted(fd);
+    rc = check_free(path, size + uncounted);
+    if (rc == -ENOSPC && uncounted > 0) { /* it may be overwrites, which take no space */
+        (void)syncfs(fd);
+        rc = check_free(path, size);
+    }
+    close(fd);
+    return rc;
 }
 
 uint64_t disk_size(const char *path)

@@ -48,7 +48,8 @@ int disk_sync(int fd, const char *path);
  * An error counts as that of a sync, because the kernel reports it only once. */
 enum { DISK_WRITE_BACK_BYTES = 4 << 20 };
 int disk_write_back(int fd, const char *path);
-/* -ENOSPC: the disk of @path has less than @size bytes left for users other than root. */
+/* -ENOSPC: the disk of @path has less than @size bytes left for users other than root. On
+ * Btrfs, waits for a commit if uncommitted data could change the result. */
 int disk_has_room(const char *path, uint64_t size);
 /* Bytes of the whole disk of @path; UINT64_MAX: it does not say. */
 uint64_t disk_size(const char *path);

@@ -21,9 +21,8 @@ void in_place_grow_exactly(int fd);
  * file's only writer: data that is appended meanwhile would be lost. */
 void in_place_trim(int fd);
 
-/* Btrfs counts written data as used only when it commits. Call this before checking that @needed
- * bytes are free, with the bytes written to @fd in @uncounted. If those could change the result,
- * this commits and resets @uncounted. Can block. */
-void in_place_count(int fd, uint64_t needed, uint64_t *uncounted);
+/* Btrfs can count written data as free until it commits. Returns an upper bound of such bytes on
+ * the disk of @fd, whoever wrote them; 0 on other filesystems. Call it before statvfs(). */
+uint64_t in_place_uncounted(int fd);
 
 #endif

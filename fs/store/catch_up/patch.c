@@ -88,9 +88,7 @@ static int apply_all(struct patch *p, const struct meta *target)
 {
     struct store *s = p->s;
     uint64_t needed = store_import_reserve(s->state_dir) + BATCH_BYTES;
-    uint64_t uncounted = spool_size(p->spool);
-    for (int more = 1; more; uncounted += BATCH_BYTES) {
-        in_place_count(p->fd, needed, &uncounted);
+    for (int more = 1; more;) {
         int rc = disk_has_room(s->state_dir, needed);
         if (rc == 0)
             rc = FAULT_STEP("patch", "data.mdb");

@@ -42,7 +42,6 @@ struct spool {
     char dir[PATH_MAX], path[PATH_MAX];
     int fd;
     uint64_t size, unsynced; /* of the file */
-    uint64_t uncounted;      /* see in_place_count() */
     uint64_t next;           /* offset of the next entry to apply */
     struct indexed *index;   /* sorted by hash */
     size_t index_count, index_room;
@@ -194,24 +193,17 @@ void spool_delete(const char *state_dir)
 
 /* ---- writing ---- */
 
-uint64_t spool_size(const struct spool *p)
-{
-    return p->size;
-}
-
 int spool_flush(struct spool *p)
 {
     if (p->buffered == 0)
         return 0;
     uint64_t needed = store_import_reserve(p->dir) + p->buffered;
-    in_place_count(p->fd, needed, &p->uncounted);
     int rc = disk_has_room(p->dir, needed);
     if (rc == 0)
         rc = disk_append(p->fd, p->path, p->buffer, p->buffered);
     if (rc)
         return rc;
     p->size += p->buffered;
-    p->uncounted += p->buffered;
     p->unsynced += p->buffered;
     p->buffered = 0;
     if (p->unsynced < SYNC_BYTES)

@@ -31,8 +31,6 @@ int spool_remove(struct spool *p, enum db db, MDB_val key);
 int spool_reuse(struct spool *p, enum db db, MDB_val key, uint64_t hash);
 /* Writes the buffered entries to the file. */
 int spool_flush(struct spool *p);
-/* Returns the size of the file. */
-uint64_t spool_size(const struct spool *p);
 /* Reads the next change of this attempt, after spool_flush(). It is valid until the next call.
  * -ENOENT: there is no more. -EBADMSG: the file is corrupt. */
 int spool_next(struct spool *p, struct spool_change *change);

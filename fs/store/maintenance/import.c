@@ -37,7 +37,6 @@ struct store_import {
     int fd;             /* -1: not open */
     uint64_t room_left; /* for others, on the disk */
     uint64_t unsynced;  /* bytes */
-    uint64_t uncounted; /* see in_place_count() */
     char dir[PATH_MAX], path[PATH_MAX];
     struct checkpoint checkpoint; /* metas NULL: not finished */
     bool is_copy;                 /* of s itself */
@@ -144,8 +143,6 @@ void store_import_abort(struct store_import *i)
 int store_import_find_room(struct store_import *i, uint64_t size)
 {
     uint64_t bytes = i->room_left + size;
-    in_place_count(i->fd, bytes, &i->uncounted);
-    i->uncounted += size;
     int rc = disk_has_room(i->s->state_dir, bytes);
     if (rc != -ENOSPC || !i->s->is_placeholder)
         return rc;

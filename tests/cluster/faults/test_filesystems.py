@@ -144,3 +144,19 @@ def backup_files_on_xfs_have_no_block_beyond_their_end(c):
     check(files, "the backup has no files")
     for path in files:
         check(not has_extent_beyond_end(path), "%s has a block beyond its end" % path)
+
+
+@test(nodes=1, up=False)
+def a_compaction_on_btrfs_counts_uncommitted_data(c):
+    c.filesystem = "btrfs"
+    c.give_disks(400 * MIB)
+    run("mount", "-o", "remount,commit=300", c.state(1))
+    c.up()
+    write(c.mnt(1, "file"), 1)
+    filler = c.state(1, "filler")
+    run("dd", "if=/dev/zero", "of=" + filler, "bs=1M", "count=%d" % (c.disk_usage(1).free // MIB - 24))
+    output = run(PAXFS, "compact", "--state", c.state(1), expect=1).output # it must leave 1/16 of the disk
+    check("space" in output, "the compaction has failed for another reason: %s" % output)
+    os.unlink(filler)
+    c.disk_usage(1)
+    wait_until(lambda: run(PAXFS, "compact", "--state", c.state(1), expect=None).code == 0, 20, "a compaction fits")
