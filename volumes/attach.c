@@ -174,22 +174,36 @@ static const struct volume_user *find_lingering(const struct volume_users *users
     return NULL;
 }
 
-/* After `docker cp`, Docker detaches a container that is still running. One record therefore
- * lingers for all detached containers of this host, until the last mount of the volume is gone. */
+/* Whether another record has the effect of @u, and will remain while @u may have a mount. */
+static bool has_substitute(const struct volume_users *users, const struct volume_user *u)
+{
+    for (size_t i = 0; i < users->count; i++) {
+        const struct volume_user *other = &users->items[i];
+        if (other != u && other->is_local && !other->is_pending && !other->is_released &&
+            (other->flags | USER_LINGERS) == (u->flags | USER_LINGERS) &&
+            (other->flags & USER_LINGERS || other->writes_at_target))
+            return true;
+    }
+    return false;
+}
+
+/* Docker detaches a running container after `docker cp`, and an orchestrator can unpublish the
+ * target of one. One record therefore lingers for all such containers of this host, until their
+ * last mount is gone. */
 static int detach_locked(struct volume_job *j, const struct volume_entry *e,
                          struct volume_users *users)
 {
-    const struct volume_user *u = users_find(j, users), *lingering = find_lingering(users);
-    if (u && u->flags & VOLUME_EXPIRES && layout_is_bound(j, j->name)) {
-        if (u == lingering || u->is_released)
-            return 0;
-        if (!lingering)
-            return users_record(j, users, u->flags | USER_LINGERS, u->generation);
-    }
+    const struct volume_user *u = users_find(j, users);
+    bool may_linger = u && (u->flags & VOLUME_EXPIRES || u->writes_at_target) &&
+                      (u->is_released || !has_substitute(users, u));
+    if (may_linger && layout_is_bound(j, j->name, u))
+        return u->is_released || u->flags & USER_LINGERS
+                   ? 0
+                   : users_record(j, users, u->flags | USER_LINGERS, u->generation);
     if (u && end_use(j, e, users, u) < 0)
         return -1;
-    lingering = find_lingering(users);
-    return lingering && !layout_is_bound(j, j->name) ? end_use(j, e, users, lingering) : 0;
+    u = find_lingering(users);
+    return u && !layout_is_bound(j, j->name, u) ? end_use(j, e, users, u) : 0;
 }
 
 static int detach(struct volume_job *j, struct volume_entry *e)

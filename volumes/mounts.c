@@ -111,6 +111,7 @@ int layout_find_mount(struct volume_job *j, const char *given)
 struct bind_search {
     dev_t device;
     char root[PATH_MAX];
+    bool needs_writable;
 };
 
 /* By the hash of a volume's name, a process that last had a mount of it, or 0. */
@@ -119,7 +120,8 @@ static _Atomic pid_t hints[HINTS];
 static bool is_wanted(const struct mountinfo *m, const void *search)
 {
     const struct bind_search *s = search;
-    return makedev(m->major, m->minor) == s->device && mountinfo_is_below(m->root, s->root);
+    return makedev(m->major, m->minor) == s->device && mountinfo_is_below(m->root, s->root) &&
+           (!s->needs_writable || strncmp(m->options, "rw", 2) == 0);
 }
 
 static bool may_have_mount(pid_t pid, const struct bind_search *s)
@@ -129,9 +131,9 @@ static bool may_have_mount(pid_t pid, const struct bind_search *s)
     return rc != -ENOENT && rc != -EINVAL && rc != -ESRCH; /* it may have exited */
 }
 
-bool layout_is_bound(const struct volume_job *j, const char *name)
+bool layout_is_bound(const struct volume_job *j, const char *name, const struct volume_user *u)
 {
-    struct bind_search s = {.device = j->device};
+    struct bind_search s = {.device = j->device, .needs_writable = u->writes_at_target};
     snprintf(s.root, sizeof s.root, "/" VOLUMES_DIR "/%s/" DATA_DIR, name);
     _Atomic pid_t *hint = &hints[XXH3_64bits(name, strlen(name)) % HINTS];
     pid_t pid = atomic_load(hint);

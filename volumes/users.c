@@ -44,6 +44,11 @@ static void name_record(const struct volume_job *j, char file[FILE_NAME_SIZE])
 
 /* ---- reading ---- */
 
+static bool names_target(const char *id)
+{
+    return *id == '/' || strncmp(id, HASHED, strlen(HASHED)) == 0;
+}
+
 /* Returns 0, or -1 with errno. */
 static int read_record(const struct volume_job *j, int dir, const char *file, struct volume_user *u)
 {
@@ -61,6 +66,7 @@ static int read_record(const struct volume_job *j, int dir, const char *file, st
         u->flags = (unsigned)strtoul(rest, &rest, 10);
         u->generation = strtoull(rest, &rest, 10);
         u->since_s = strtoull(rest, &rest, 10);
+        u->writes_at_target = *rest && names_target(rest + 1) && !(u->flags & VOLUME_READ_ONLY);
     }
     return 0;
 }
@@ -234,7 +240,7 @@ static bool may_have_lost_target(const struct volume_job *j, int dir, const stru
         return false;
     strsep(&id, "\n");
     if (!id || *id != '/')
-        return id && strncmp(id, HASHED, strlen(HASHED)) == 0;
+        return id && names_target(id);
     id[strlen(id) - 1] = '\0';
     return mount_query_identity(id, &target) < 0 || target.device != j->device;
 }
@@ -249,7 +255,7 @@ static bool is_stale_here(const struct volume_job *j, const char *name, const ch
     bool needs_mount = u->is_released || u->flags & USER_LINGERS ||
                        (u->flags & VOLUME_EXPIRES && now_s > u->since_s + EXPIRY_S) ||
                        (now_s > u->since_s + VOLUME_BIND_S && may_have_lost_target(j, dir, u));
-    return needs_mount && !layout_is_bound(j, name) && layout_sees_host(j);
+    return needs_mount && !layout_is_bound(j, name, u) && layout_sees_host(j);
 }
 
 int users_prune(struct volume_job *j, const char *name, struct volume_users *users)

@@ -113,8 +113,10 @@ int layout_find_mount(struct volume_job *j, const char *given);
 int layout_fail_not_mounted(struct volume_job *j, const char *place);
 int layout_open(struct volume_job *j);
 void layout_close(struct volume_job *j);
-/* Whether any process of this host has a bind mount of the volume, or of a part of it. */
-bool layout_is_bound(const struct volume_job *j, const char *name);
+/* Whether any process of this host has a bind mount of the volume, or of a part of it, that can
+ * belong to @u. */
+struct volume_user;
+bool layout_is_bound(const struct volume_job *j, const char *name, const struct volume_user *u);
 /* Whether a directory is in the mount, and only root or the caller can replace its entries. */
 bool layout_is_trusted(const struct volume_job *j, const struct stat *st);
 /* False in a container, where layout_is_bound() misses the host's other processes. */
@@ -218,7 +220,8 @@ struct volume_user {
     uint64_t generation; /* of the ownership; without USER_OWNS, the epoch of its host's session */
     uint64_t since_s;    /* on the host's boot clock */
     bool is_local, is_pending;
-    bool is_released; /* by an administrator, or for as long as its host is fenced */
+    bool writes_at_target; /* its ID names a bind mount, which is writable */
+    bool is_released;      /* by an administrator, or for as long as its host is fenced */
 };
 
 struct volume_users {

@@ -171,6 +171,8 @@ bool csi_unpublish(const struct csi_driver *driver, const void *message, struct 
     int rc = target.state == CSI_TARGET_FREE ? 0 : csi_target_unmount(&target);
     if (rc < 0)
         return fail_on_path(reply, "unmount", target.path, rc);
+    /* This also ends the target's copies in other mount namespaces, which would defer the detach. */
+    rc = rmdir(target.path) < 0 ? -errno : 0;
 
     char hash[CSI_ID_SIZE];
     struct volume_error error;
@@ -180,10 +182,10 @@ bool csi_unpublish(const struct csi_driver *driver, const void *message, struct 
     if (code != VOLUME_OK && code != VOLUME_NOT_FOUND)
         log_event(LOG_WARN, "event=csi_detach_deferred error=\"%s\"",
                   ESCAPED_IN_QUOTES(error.message));
-    if (rmdir(target.path) == 0)
+    if (rc == 0)
         return true;
-    if (errno != ENOENT)
-        return fail_on_path(reply, "remove", target.path, -errno);
+    if (rc != -ENOENT)
+        return fail_on_path(reply, "remove", target.path, rc);
     return code != VOLUME_NOT_FOUND || csi_fail(reply, &error);
 }
 

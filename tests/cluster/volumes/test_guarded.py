@@ -3,6 +3,7 @@ import contextlib, errno, os
 
 import outages
 from backups import Restored, backup
+from csi_driver import Driver
 from failovers import Changes, Mapping, scene
 from file_changes import ORIGINAL
 from files import read
@@ -74,6 +75,21 @@ def a_new_writer_bars_a_silent_host_until_its_containers_have_stopped(c):
         changes.check_no_effect()
         old.expect("ok", "attach", "db", "further", 0)
         new.expect("ok", "attach", "db", "further", 0)
+
+
+@test()
+def a_pod_that_is_unpublished_early_is_barred_until_it_ends(c):
+    with scene(c) as s, services(c, s.other) as (new,), Driver(c, s.victim) as old:
+        volume(c, s.other, "create", "db")
+        old.publish("db", "pod")
+        with container(c, s.victim, "db"):
+            old.unpublish("db", "pod")
+            with outages.cut(c, s.victim):
+                start(new, "db", "replacement")
+            old.unpublish("db", "pod")
+            equal(writers(c, "db"), {s.other, s.third})
+        old.publish("db", "next")
+        equal(writers(c, "db"), {1, 2, 3})
 
 
 @test()

@@ -56,6 +56,35 @@ def a_pod_is_forgotten_only_after_its_last_mount(c):
 
 
 @test(shared=True)
+def a_pod_that_is_unpublished_early_keeps_its_volume_until_it_ends(c):
+    with Driver(c, 1) as a, Driver(c, 2) as b:
+        a.create("early", mode=ONCE)
+        a.publish("early", "reader", ONCE, readonly=True)
+        for name in "first", "second":
+            a.publish("early", name, ONCE)
+        with container(c, 1, "early"):
+            for name in "first", "second", "second":
+                a.unpublish("early", name)
+            a.crash()
+            equal(users_after_cleanup(c, "early"), 2)
+            b.publish("early", "pod", ONCE, "FAILED_PRECONDITION")
+        equal(users_after_cleanup(c, "early"), 1)
+        equal(write_error(b.publish("early", "pod", ONCE) / "f"), 0)
+
+
+@test(shared=True)
+def readers_and_copies_of_the_target_do_not_delay_a_move(c):
+    with Driver(c, 1) as a, Driver(c, 2) as b:
+        for name in "moving", "unrelated":
+            a.create(name, mode=ONCE)
+        a.publish("moving", "reader", ONCE, readonly=True)
+        a.publish("moving", "pod", ONCE)
+        with container(c, 1, "unrelated"): # its namespace has private copies of all mounts
+            a.unpublish("moving", "pod")
+            equal(write_error(b.publish("moving", "pod", ONCE) / "f"), 0)
+
+
+@test(shared=True)
 def a_process_in_a_chroot_hides_no_mount_of_its_container(c):
     jailed = "import os\nif os.fork(): os.chroot('/usr'); os.write(1, b'ready')\nos.read(0, 1)"
     volume(c, 1, "create", "jail")
