@@ -161,12 +161,23 @@ static void set_patching(struct snapshots *s, bool is_patching)
         snapshot_send_end(s->send, "installing");
 }
 
+static bool is_needed(const struct host *h)
+{
+    return driver_view(h->driver)->needs_snapshot || guest_snapshot_is_needed(h);
+}
+
 /* Waits for the end of a compaction, which was cancelled: it pauses the store thread for itself. */
 static void ask_for_quiet(struct snapshots *s)
 {
     const struct host *h = s->host;
     if (!s->is_whole || h->is_compacting)
         return;
+    if (h->is_patching && !is_needed(h)) { /* an arbiter has supplied the slots meanwhile */
+        s->is_whole = false;
+        set_patching(s, false);
+        snapshot_receive_abort(s->receive, "not_needed");
+        return;
+    }
     if (h->is_patching && (h->is_backed_up || snapshot_send_reads_store(s->send)))
         return;
     s->is_whole = false;
@@ -177,7 +188,7 @@ static void on_whole(void *context, uint32_t level)
 {
     struct snapshots *s = context;
     struct host *h = s->host;
-    if (!driver_view(h->driver)->needs_snapshot && !guest_snapshot_is_needed(h)) {
+    if (!is_needed(h)) {
         snapshot_receive_abort(s->receive, "not_needed");
         return;
     }

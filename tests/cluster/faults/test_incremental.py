@@ -7,7 +7,7 @@ import harness, seeds
 from files import MIB, read
 from full_disks import fill_from_outside
 from harness import PAXFS, REPOSITORY, check, note, run, test, wait_until
-from transfers import DISK, HOT_MIB, await_patch, outrun_logs, prepare, sizes, write
+from transfers import COLD_MIB, DISK, HOT_MIB, await_patch, outrun_logs, prepare, sizes, write
 
 DEBUG = os.path.join(REPOSITORY, "build", "debug", "bin")
 FAULTS = 3  # of all there are, in a run that is not long
@@ -60,6 +60,36 @@ def an_incremental_transfer_waits_for_a_backup_of_the_receiver(c):
         _, errors = backup.communicate()
     check(backup.returncode == 0, "the backup failed: %s" % errors)
     check("busy" not in await_patch(c, victim, before), "the installation failed")
+
+
+@test(up=False, limit=120)
+def a_transfer_that_waits_for_a_backup_ends_when_its_host_becomes_the_leader(c):
+    for k in 1, 2:
+        c.give_disk(k, DISK)
+    donor = c.with_arbiter().up().leader()
+    victim, arbiter = 3 - donor, 3
+    write(c.mnt(donor, "cold"), COLD_MIB)
+    c.check_equal()
+    with subprocess.Popen([PAXFS, "backup", "-", "--state", c.state(victim)], stdout=subprocess.PIPE) as backup:
+        backup.stdout.read(MIB)
+        c.isolate(victim)
+        for _ in range(7):
+            write(c.mnt(donor, "hot"), HOT_MIB)
+        outrun_logs(c, victim, donor)
+        data = read(c.mnt(donor, "hot"))
+        c.stop(arbiter) # it has the missing slots
+        c.heal()
+        backup.stdout.read(8 * MIB)
+        wait_until(lambda: any("until a backup has finished" in r["text"] for r in c.status(victim)["reasons"]),
+                   30, "the transfer waits for the backup")
+        c.kill(donor)
+        c.start(arbiter)
+        backup.stdout.read(8 * MIB)
+        check(read(c.mnt(victim, "hot")) == data, "the new leader lacks a change")
+        check("why=not_needed" in c.log(victim), "the transfer still waits")
+        backup.communicate()
+    check(backup.returncode == 0, "the backup failed")
+    c.start(donor)
 
 
 @test(up=False, limit=90)

@@ -33,7 +33,7 @@ def outrun_logs(c, victim, other):
 
     def are_collected():
         write(c.mnt(other, "hot"), HOT_MIB)
-        return all(c.status(k)["log"]["slot_first"] > missed for k in (1, 2, 3) if k != victim)
+        return all(c.status(k)["log"]["slot_first"] > missed for k in c.data_hosts() if k != victim)
     wait_until(are_collected, 60, "the logs are collected")
 
 
