@@ -1,9 +1,11 @@
 """`paxfs fence` stops a whole host, and the reports and settings of fencing."""
 import json, os, shutil
 
+import light_member as light
 import outages
 from failovers import Changes, Mapping, scene
 from file_changes import CHANGES, read
+from files import errno_of
 from harness import check, test, wait_until
 from outages import paxfs, reasons
 from rejoining import await_back, member
@@ -234,3 +236,19 @@ def the_status_reports_a_stopped_mount_immediately_after_a_brief_fence(c):
         check(c.status(3)["fencing"]["host_fenced"], "the stopped mount is not reported")
         c.stop(3)
         c.start(3)
+
+
+@test(up=False)
+def a_brief_fence_is_reported_on_a_light_member_and_after_a_takeover(c):
+    outages.need_takeover()
+    light.up(c)
+    for k in light.LIGHT, 3:
+        os.mkdir(c.mnt(k, str(k)))
+        paxfs(c, 1, "fence", "n%d" % k)
+        paxfs(c, k, "unfence", "n%d" % k)
+        check(c.status(k)["fencing"]["host_fenced"], "n%d does not report its stopped mount" % k)
+        outages.crash_daemon(c, k)
+        check(errno_of(os.mkdir, c.mnt(k, "late")), "the takeover has ended the fence of n%d" % k)
+        wait_until(lambda: c.status(k)["fencing"]["host_fenced"], 10, "the next daemon reports the stopped mount")
+        c.stop(k)
+        c.start(k)

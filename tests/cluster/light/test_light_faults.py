@@ -277,6 +277,22 @@ def a_truncation_during_a_fetch_adds_no_zeros_to_a_read(c):
 
 
 @test(up=False)
+def a_stat_behind_a_read_without_a_source_delays_no_other_file_and_ends_with_the_read(c):
+    light.up(c)
+    data = create(c, "file", CHUNK // 2 + 100)
+    create(c, "other", 1)
+    with waiting_reader(c, "count=1") as reader:
+        os.truncate(c.mnt(1, "file"), len(data) + 1) # the new end is in a page that is being read
+        stat = subprocess.Popen(["stat", "--cached=never", "--printf=%s", c.mnt(LIGHT, "file")],
+                                stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+        failures = cache(c)["fetch_failures"]
+        wait_until(lambda: cache(c)["fetch_failures"] > failures + len(VOTERS), 15, "the sources are asked again")
+        run("stat", "--cached=never", c.mnt(LIGHT, "other"))
+    check_output(stat, b"%d" % (len(data) + 1))
+    check(wait_end(reader, 20) == 0 and reader.stdout.read() in (data, data + b"\0"), "the read returns wrong data")
+
+
+@test(up=False)
 def timeo_ends_the_wait_for_a_source(c):
     light.up(c)
     c.mount_with(LIGHT, "timeo=3")
