@@ -215,6 +215,42 @@ static bool is_reserved(const char *word)
     return backup_verbs_has(word);
 }
 
+/* Returns the remedy if @word is a verb of another command, or else NULL. */
+static const char *advise_on_guess(const char *word)
+{
+    static const struct {
+        const char *words, *remedy;
+    } guesses[] = {
+        {" restore recover ", "to get files back, use paxfs backup extract FILE PATH --to DIR; "
+                              "for a whole cluster, use paxfs restore FILE --new-cluster"},
+        {" rm remove delete purge ", "delete a single backup file with rm, and the expired backups "
+                                     "of a directory with paxfs backup prune DIR"},
+        {" create add take start snapshot ",
+         "to write a backup, use paxfs backup FILE, or paxfs backup run DIR"},
+        {" schedule retention keep config set ",
+         "to set up a backup directory, use paxfs backup init DIR"},
+        {" abandon access acknowledge diff down finish get kill mount off on promote release "
+         "replace resize restart rotate share stop transfer umount undelete up watch ",
+         "see paxfs backup --help"},
+    };
+    for (size_t i = 0; !strchr(word, ' ') && i < ARRAY_COUNT(guesses); i++)
+        if (strstr(guesses[i].words, FORMATTED(" %s ", word)))
+            return guesses[i].remedy;
+    return NULL;
+}
+
+/* A script may name its backup like a verb, so a single word is refused only at a terminal. */
+static bool refuse_guess(char **words, int count)
+{
+    const char *remedy = count > 0 ? advise_on_guess(words[0]) : NULL;
+    if (!remedy || (count == 1 && !(isatty(STDIN_FILENO) && isatty(STDOUT_FILENO))))
+        return false;
+    complain("backup: '%s' is not a subcommand; %s. To write a backup to a file of that name, "
+             "use ./%s",
+             words[0], remedy, words[0]);
+    return true;
+}
+
 int command_backup(int argc, char **argv)
 {
     if (argc > 1 && backup_verbs_has(argv[1]))
@@ -242,6 +278,8 @@ int command_backup(int argc, char **argv)
                  words[0], words[0]);
         return EXIT_FAILED;
     }
+    if (refuse_guess(words, count))
+        return EXIT_FAILED;
     bool may_read = count > 1 && !given && !is_strict && !from.snapshot && !from.since;
     if (may_read && strcmp(words[0], "verify") == 0 && !to && !is_recursive && !salvages)
         return backup_verify(words + 1, count - 1, as_json);
