@@ -17,6 +17,7 @@
 #include "cli/cluster/moving.h"
 #include "cli/common/naming.h"
 #include "base/linux/mountinfo.h"
+#include "cli/common/starting.h"
 #include "mount-helper/daemon.h"
 #include "rpc/render/render.h"
 #include "cli/common/report.h"
@@ -373,8 +374,8 @@ static int start(const struct arguments *a, const struct config *c, bool is_new)
            "  paxfs mount /srv/shared --update-fstab\n\n");
     suggest_snapshots(a->state, is_new);
     fflush(stdout);
-    report_quorum(HOST_STATE_DIR, 0);
-    return 0;
+    report_quorum(HOST_STATE_DIR, is_new ? 0 : CONNECTS_MS);
+    return asking_report_exclusion(HOST_STATE_DIR) ? -EPERM : 0;
 }
 
 /* States the durability guarantee of the new cluster, and how to change it. */
@@ -553,6 +554,10 @@ static int confirm_member(const struct arguments *a, const struct config *c)
     bool is_stopped = a->starts && daemon_probe(a->state) < 0;
     if (a->starts && host_start_daemon() < 0)
         return EXIT_FAILED;
+    if (is_stopped) /* it may have been removed while it was down */
+        report_quorum(a->state, CONNECTS_MS);
+    if (asking_report_exclusion(a->state))
+        return EXIT_FAILED;
     advice_print(stdout, "%s has already %s a cluster, with the address %s; its state is in %s; %s",
                  c->name, c->has_joined ? "joined" : "created", c->listen, a->state,
                  is_stopped ? "its daemon was started" : "nothing was changed");
@@ -570,7 +575,8 @@ int command_init(int argc, char **argv)
     bool goes_on;
     read_arguments(argc, argv, &a);
     advice_set_state(a.state ? a.state : HOST_STATE_DIR);
-    if (check_arguments(&a) < 0 || (a.starts && !host_is_for_user("init")))
+    if (check_arguments(&a) < 0 || (a.starts && !host_is_for_user("init")) ||
+        asking_report_exclusion(a.state))
         return EXIT_FAILED;
     if (is_member_already(&a, &former))
         return confirm_member(&a, &former);

@@ -106,6 +106,18 @@ const char *asking_problem(const char *state_dir, int rc, char out[ASKING_PROBLE
     return out;
 }
 
+bool asking_report_exclusion(const char *state_dir)
+{
+    struct config c;
+    char problem[ASKING_PROBLEM_SIZE];
+    if (config_load(state_dir, &c, problem, sizeof problem) != -EPERM &&
+        !was_removed(state_dir, &c))
+        return false;
+    fflush(stdout);
+    complain("%s: %s", command_name, asking_problem(state_dir, -ENOENT, problem));
+    return true;
+}
+
 void asking_complain(const char *state_dir, const struct admin_response *response)
 {
     char problem[ASKING_PROBLEM_SIZE];

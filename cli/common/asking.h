@@ -27,6 +27,9 @@ int asking_call_unlimited(const char *state_dir, const char *method, const struc
 void asking_complain(const char *state_dir, const struct admin_response *response);
 
 enum { ASKING_PROBLEM_SIZE = 2 * PATH_MAX + 1536 };
+/* Prints an error and returns true if this host was removed, or its state is known to be outdated.
+ * Its daemon then stops by itself, so the start of one proves nothing. */
+bool asking_report_exclusion(const char *state_dir);
 /* Why admin_call() failed with @rc. Returns @out. */
 const char *asking_problem(const char *state_dir, int rc, char out[ASKING_PROBLEM_SIZE]);
 /* Whether no daemon can start on @state_dir because this host lacks its address. Loads @c. */

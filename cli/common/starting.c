@@ -24,8 +24,6 @@
 #include "rpc/render/render.h"
 #include "state/fitness.h"
 
-#define CONNECTS_MS 2000 /* time for a new daemon to connect to its peers */
-
 int starting_daemon(const char *verb, const char *state_dir)
 {
     char log_path[PATH_MAX + 16], error[1024], full[FITNESS_FULL_SIZE];
@@ -129,7 +127,7 @@ int starting_report(const char *verb, const char *state_dir)
     struct admin_response status;
     fflush(stdout);
     if (daemon_status(state_dir, &status) < 0)
-        return 0;
+        return asking_report_exclusion(state_dir) ? -EPERM : 0;
     bool is_impaired = has_own_problem(&status.result);
     if (is_impaired)
         render_reasons(stdout, &status.result);
@@ -139,6 +137,8 @@ int starting_report(const char *verb, const char *state_dir)
         return -EADDRNOTAVAIL;
     if (!is_impaired && report_quorum(state_dir, CONNECTS_MS))
         (void)asking_catch_up(state_dir); /* it may have been fenced while it was down */
+    if (asking_report_exclusion(state_dir))
+        return -EPERM;
     char dir[PATH_MAX];
     if (mounting_of_daemon(state_dir, dir) == DAEMON_MOUNTED)
         return mount_fault_report(verb, state_dir) ? -EIO : 0;

@@ -3,12 +3,15 @@
 #ifndef CLI_COMMON_STARTING_H
 #define CLI_COMMON_STARTING_H
 
+#define CONNECTS_MS 2000 /* time for a new daemon to connect to its peers */
+
 /* Starts the daemon of @state_dir, unless it is running. An error is prefixed with @verb. */
 int starting_daemon(const char *verb, const char *state_dir);
 /* Mounts the entry of @state_dir in /etc/fstab, or replaces its dead mount, and then reports. */
 int starting_mount(const char *state_dir);
 /* Prints the state of a host that has just started. Fails if every call on its mount fails, or if
- * its address has changed. The daemon and the mount then stay, because the address may return. */
+ * its address has changed. The daemon and the mount then stay, because the address may return.
+ * It also fails if the daemon has learned that this host was removed or is outdated. */
 int starting_report(const char *verb, const char *state_dir);
 
 #endif
