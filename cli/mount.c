@@ -276,6 +276,8 @@ int command_mount(int argc, char **argv)
         inherit_options(&a, is_mounted, &m);
     if (is_mounted)
         printf("%s is already mounted on %s\n", ESCAPED(state_dir), ESCAPED(dir));
+    else
+        starting_warn_of_full_disk(state_dir);
     status = is_mounted ? MOUNT_OK : mounting_mount(&m);
     if (status != MOUNT_OK)
         return status;

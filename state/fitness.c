@@ -62,7 +62,8 @@ int fitness_check(const char *dir, char *why, size_t room)
         return 0;
     snprintf(why, room,
              "the disk of %s has %" PRIu64
-             " MiB, but a host needs at least 1 GiB; use a larger disk",
+             " MiB, which the log and the reserve alone would fill; use a larger disk, preferably "
+             "of at least 1 GiB",
              dir, total / MIB);
     return -ENOSPC;
 }

@@ -11,6 +11,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/text/advice.h"
+
 #define SNAPSHOT_PREFIX "volume-copy:"
 
 /* Adds a locked entry: the directory @name of @parent, or a new one if @name is NULL. Returns 0, or
@@ -76,9 +78,15 @@ static int delete_entry(struct volume_job *j, const char *name)
         rc = ownership_clear(j->host.state_dir, st.st_ino, OWNERSHIP_FORCE, &o);
     if (rc < 0)
         return requests_check_ownership(j, rc, &o);
-    if (directory_delete(j->work, name) < 0 && !directory_is_gone())
+    if (directory_delete(j->work, name) == 0 || directory_is_gone())
+        return 0;
+    if (errno != EBUSY)
         return job_fail_errno(j, "delete files in " VOLUMES_DIR "/" WORK_DIR);
-    return 0;
+    return job_fail(j, VOLUME_FAILED,
+                    "cannot delete files in " VOLUMES_DIR "/" WORK_DIR ": %s, because a database "
+                    "or a mount still uses them; stop or unmount it (%s names a database's host). "
+                    "The next creation or removal of a volume on this host deletes the rest",
+                    strerror(EBUSY), COMMAND("locks"));
 }
 
 /* Deletes the entry under a new name, so that a delayed rename cannot publish a part of it. */

@@ -24,13 +24,21 @@
 #include "rpc/render/render.h"
 #include "state/fitness.h"
 
-int starting_daemon(const char *verb, const char *state_dir)
+enum { POLL_MS = 50 };
+
+void starting_warn_of_full_disk(const char *state_dir)
 {
-    char log_path[PATH_MAX + 16], error[1024], full[FITNESS_FULL_SIZE];
-    snprintf(log_path, sizeof log_path, "%s/paxfsd.log", state_dir);
-    struct daemon_launch launch = {.state_dir = state_dir, .log_path = log_path};
+    char full[FITNESS_FULL_SIZE];
     if (fitness_is_full(state_dir, full, sizeof full) && daemon_probe(state_dir) == -ENOENT)
         complain("warning: %s; the start may wait until you free space there", full);
+}
+
+int starting_daemon(const char *verb, const char *state_dir)
+{
+    char log_path[PATH_MAX + 16], error[1024];
+    snprintf(log_path, sizeof log_path, "%s/paxfsd.log", state_dir);
+    struct daemon_launch launch = {.state_dir = state_dir, .log_path = log_path};
+    starting_warn_of_full_disk(state_dir);
     int rc = daemon_ensure(&launch, NULL, error, sizeof error);
     if (rc < 0)
         complain("%s: %s", verb, error);
@@ -122,11 +130,24 @@ static bool report_changed_address(const char *verb, const char *state_dir,
     return true;
 }
 
+/* Until it has connected, a daemon with a corrupt store reports that it knows no other copy. */
+static int await_status(const char *state_dir, struct admin_response *status)
+{
+    for (int waited_ms = 0;; waited_ms += POLL_MS) {
+        int rc = daemon_status(state_dir, status);
+        if (rc < 0 || waited_ms >= CONNECTS_MS ||
+            !asking_has_reason(&status->result, "quarantined"))
+            return rc;
+        admin_response_deinit(status);
+        usleep(POLL_MS * 1000);
+    }
+}
+
 int starting_report(const char *verb, const char *state_dir)
 {
     struct admin_response status;
     fflush(stdout);
-    if (daemon_status(state_dir, &status) < 0)
+    if (await_status(state_dir, &status) < 0)
         return asking_report_exclusion(state_dir) ? -EPERM : 0;
     bool is_impaired = has_own_problem(&status.result);
     if (is_impaired)

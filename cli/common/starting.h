@@ -5,6 +5,8 @@
 
 #define CONNECTS_MS 2000 /* time for a new daemon to connect to its peers */
 
+/* Warns if no daemon runs, and a new one may have to wait for disk space. */
+void starting_warn_of_full_disk(const char *state_dir);
 /* Starts the daemon of @state_dir, unless it is running. An error is prefixed with @verb. */
 int starting_daemon(const char *verb, const char *state_dir);
 /* Mounts the entry of @state_dir in /etc/fstab, or replaces its dead mount, and then reports. */
