@@ -475,8 +475,8 @@ static bool lock_state_dir(const char *state_dir, bool *has_lock)
     if (rc == -EWOULDBLOCK && !getenv(HOLDER_ADOPTED_VARIABLE)) {
         dprintf(STDERR_FILENO,
                 HOLDER_NAME ": %s: another %s is running on this state directory; use its daemon, "
-                            "or stop it with paxfs stop\n",
-                state_dir, holder_label(holder_lock_owner(state_dir), other));
+                            "or stop it with paxfs stop --state '%s'\n",
+                state_dir, holder_label(holder_lock_owner(state_dir), other), state_dir);
         return false;
     }
     if (rc < 0 && rc != -ENOENT)

@@ -9,6 +9,7 @@
 #include "base/clock.h"
 #include "base/escape.h"
 #include "base/log.h"
+#include "base/text/advice.h"
 #include "volumes/csi/decode.h"
 
 enum { CALLS_MAX = 256 };
@@ -107,12 +108,16 @@ void csi_calls_start(struct csi_calls *calls, struct grpc *connection,
         finish(call);
 }
 
+static void respond_timeout(struct csi_call *call)
+{
+    struct grpc_reply timeout = {.status = GRPC_DEADLINE_EXCEEDED};
+    snprintf(timeout.error, sizeof timeout.error,
+             "paxfs did not respond in time, and may have no quorum; run %s", COMMAND("status"));
+    respond(call, &timeout);
+}
+
 void csi_calls_collect(struct csi_calls *calls)
 {
-    static const struct grpc_reply timeout = {
-        .status = GRPC_DEADLINE_EXCEEDED,
-        .error = "paxfs did not respond in time, and may have no quorum; run paxfs status",
-    };
     eventfd_t count;
     eventfd_read(calls->finished_fd, &count);
     for (struct csi_call **link = &calls->running, *call; (call = *link);) {
@@ -125,7 +130,7 @@ void csi_calls_collect(struct csi_calls *calls)
         if (call->connection && !grpc_is_open(call->connection, call->stream))
             call->connection = NULL;
         if (call->connection && clock_now_ns() > call->deadline_ns)
-            respond(call, &timeout);
+            respond_timeout(call);
         link = &call->next;
     }
 }

@@ -11,6 +11,7 @@
 #include "base/escape.h"
 #include "base/exit_codes.h"
 #include "base/log.h"
+#include "base/text/advice.h"
 #include "base/text/arguments.h"
 #include "base/text/complain.h"
 #include "base/text/quantity.h"
@@ -146,6 +147,8 @@ int main(int argc, char **argv)
     int stop_fd = open_stop_signals();
     if (!read_settings(argc, argv, &settings) || !open_endpoint(&settings.listeners[0]))
         return EXIT_FAILED;
+    if (settings.volumes.mount) /* --state also accepts a mount point */
+        advice_set_state(settings.volumes.mount);
     confinement_enter("paxfs-csi", CONFINEMENT_BIND_MOUNTS);
     struct csi_calls calls = {
         .driver = &settings.driver,

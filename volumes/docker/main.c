@@ -15,6 +15,7 @@
 #include "base/descriptor.h"
 #include "base/escape.h"
 #include "base/exit_codes.h"
+#include "base/text/advice.h"
 #include "base/text/arguments.h"
 #include "base/text/quantity.h"
 #include "volumes/confinement.h"
@@ -158,6 +159,8 @@ static bool serve(struct volumes_config config, int listener, int name_cache)
 
     static struct docker_plugin plugin; /* the threads use both until the process exits */
     static struct watcher watcher;
+    if (config.mount) /* --state also accepts a mount point */
+        advice_set_state(config.mount);
     plugin.name_cache = name_cache;
     plugin.volumes = volumes_open(&config);
     plugin.lookups = volumes_open(&(struct volumes_config){

@@ -15,6 +15,7 @@
 #include "base/assert.h"
 #include "base/cursor.h"
 #include "base/limits.h"
+#include "base/text/advice.h"
 #include "fs/store/checkpoint.h"
 #include "fs/store/chunk.h"
 #include "fs/store/claims.h"
@@ -512,10 +513,11 @@ static void judge_sums(struct check *k)
     uint64_t wrong;
     if (k->f->problems == 0 && (sums_check(&from, &wrong) || wrong > 0))
         say(k, "the range sums for incremental state transfers are wrong; no file is affected, and "
-               "'paxfs compact' rebuilds them");
+               "'%s' rebuilds them",
+            COMMAND("compact"));
     if (k->f->problems == 0 && light_digest_check(k->s, k->txn, &k->meta.light))
-        say(k, "the digest for light members is wrong; no file is affected, and 'paxfs compact' "
-               "rebuilds it");
+        say(k, "the digest for light members is wrong; no file is affected, and '%s' rebuilds it",
+            COMMAND("compact"));
 }
 
 static void judge_snapshots(struct check *k)
