@@ -12,10 +12,11 @@
 #include "base/escape.h"
 #include "base/linux/mountinfo.h"
 #include "state/config.h"
+#include "state/known.h"
 
 struct search {
     struct statx own;
-    uint64_t cluster_id;
+    struct config config;
     char found[PATH_MAX];
 };
 
@@ -26,27 +27,30 @@ static bool examine(const char *path, int flags, struct statx *status)
                  status) == 0;
 }
 
-static bool read_cluster_id(const char *dir, uint64_t *id)
+/* Returns true if @dir is the state of a member whose disk counts as capacity. */
+static bool read_full_member(const char *dir, struct config *config)
 {
-    struct config config;
+    struct membership known;
     struct statx status;
     char path[PATH_MAX], error[512];
     if (snprintf(path, sizeof path, "%s/config", dir) >= (int)sizeof path ||
         !examine(path, AT_SYMLINK_NOFOLLOW, &status) || !S_ISREG(status.stx_mode) ||
-        config_load(dir, &config, error, sizeof error) < 0)
+        config_load(dir, config, error, sizeof error) < 0)
         return false;
-    *id = config.cluster_id;
-    return true;
+    known_read(dir, &known);
+    return !config->is_arbiter && !config->is_light &&
+           !membership_has_retired(&known, config->node_id);
 }
 
+/* A directory with the same address cannot run at the same time: it was moved aside. */
 static bool competes(struct search *s, const char *dir)
 {
     struct statx status;
-    uint64_t id;
+    struct config other;
     if (!examine(dir, AT_SYMLINK_NOFOLLOW, &status) || !S_ISDIR(status.stx_mode) ||
         status.stx_dev_major != s->own.stx_dev_major ||
-        status.stx_dev_minor != s->own.stx_dev_minor || !read_cluster_id(dir, &id) ||
-        id == s->cluster_id)
+        status.stx_dev_minor != s->own.stx_dev_minor || !read_full_member(dir, &other) ||
+        other.cluster_id == s->config.cluster_id || strcmp(other.listen, s->config.listen) == 0)
         return false;
     (void)snprintf(s->found, sizeof s->found, "%s", dir);
     return true;
@@ -82,7 +86,7 @@ void shared_disk_warn(const char *state)
     struct search s;
     char parent[PATH_MAX];
     if (!realpath(state, parent) || !examine(state, 0, &s.own) ||
-        !read_cluster_id(state, &s.cluster_id))
+        !read_full_member(state, &s.config))
         return;
     *strrchr(parent, '/') = '\0';
     if (search_directory(&s, parent) || search_directory(&s, "/var/lib") || search_mounts(&s))
