@@ -474,6 +474,8 @@ static int go_on(struct work *w)
         rc = write_record(w);
     if (rc == 0) /* the daemon would otherwise resume a rejoin of the previous cluster */
         rc = note_remove(w->dir, "comeback");
+    if (rc == 0) /* like the log, it is kept: it may have changes that the recovery has lost */
+        rc = set_aside(w, "former");
     if (rc == 0)
         rc = config_finish_join(w->dir, &c);
     return rc < 0 ? rc : finish(w);

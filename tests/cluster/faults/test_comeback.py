@@ -157,7 +157,9 @@ def a_host_that_stopped_just_after_its_rejoin_can_be_recovered(c):
     for k in c.members():
         c.stop(k)
     shutil.copy(saved, c.state(2, "comeback"))
+    os.makedirs(c.state(2, "former", "wal"))
     run(PAXFS, "recover", "--force-new-cluster", "--state", c.state(2))
+    check(any(name.startswith("former.before-recover-") for name in os.listdir(c.state(2))), "former/ is not set aside")
     c.start(2)
     check(not os.path.exists(c.state(2, "former")), "the daemon has set the recovered files aside")
     with open(c.mnt(2, "file")) as f:
