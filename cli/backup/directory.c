@@ -141,10 +141,16 @@ static const char *format_settings(const struct backup_dir *d, char text[SETTING
     return text;
 }
 
+int backup_dir_save_quietly(const struct backup_dir *d)
+{
+    char text[SETTINGS_SIZE];
+    return full_disk_write_note(SETTINGS_FILE, format_settings(d, text));
+}
+
 int backup_dir_save(const struct backup_dir *d)
 {
-    char text[SETTINGS_SIZE], keep[RETENTION_TEXT_SIZE];
-    int rc = full_disk_write_note(SETTINGS_FILE, format_settings(d, text));
+    char keep[RETENTION_TEXT_SIZE];
+    int rc = backup_dir_save_quietly(d);
     if (rc < 0)
         return backup_dir_fail(d, "write", SETTINGS_FILE, rc);
     printf("%s: keeps %s; one backup in %" PRIu64 " is full\n", ESCAPED(d->path),

@@ -50,6 +50,8 @@ int backup_dir_init(struct backup_dir *d, const char *path, const struct backup_
 /* Applies @given, except for `state`, to the settings in memory. */
 int backup_dir_change(struct backup_dir *d, const struct backup_settings *given);
 int backup_dir_save(const struct backup_dir *d);
+/* Prints nothing, and returns 0 or -errno. */
+int backup_dir_save_quietly(const struct backup_dir *d);
 
 /* Enters and locks the directory. Call backup_dir_close() even after a failure. */
 int backup_dir_open(struct backup_dir *d, const char *path);

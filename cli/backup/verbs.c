@@ -139,7 +139,8 @@ struct prune_options {
     bool is_dry_run, deletes_lost;
 };
 
-/* Files are deleted before any is written, because the disk may be full. */
+/* New rules are saved first, so that after an interruption the deleted files count as expired, not
+ * as missing. On a full disk, saving may succeed only after the deletion. */
 static int check_and_prune(struct catalog *c, const struct prune_options *given)
 {
     bool has_problem = !given->is_dry_run && backup_dir_remove_work(c->dir) < 0;
@@ -155,6 +156,8 @@ static int check_and_prune(struct catalog *c, const struct prune_options *given)
                  c->dir->path);
         return BACKUP_RUN_FAILED;
     }
+    if (given->settings.keep)
+        (void)backup_dir_save_quietly(c->dir);
     has_problem |= catalog_prune(c) < 0;
     has_problem |= given->settings.keep && backup_dir_save(c->dir) < 0;
     has_problem |= catalog_save(c) < 0;

@@ -182,3 +182,14 @@ def a_backup_directory_continues_its_chain_during_an_upgrade(c):
 @test(nodes=1, up=False, verify=False)
 def the_backup_alerts_fire_for_an_old_or_missing_backup(c):
     run("promtool", "test", "rules", os.path.join(REPOSITORY, "packaging", "prometheus", "paxfs.rules.test.yml"))
+
+
+@test(nodes=1)
+def a_killed_prune_with_new_rules_leaves_no_missing_backup(c):
+    d = Directory(c, "--keep", "last=3", "--full-every", "1")
+    for _ in range(3):
+        d.back_up()
+    run("strace", "-o", os.devnull, "-P", os.path.basename(d.files()[0]), "-e", "inject=?unlink,unlinkat:signal=KILL",
+        PAXFS, "backup", "prune", d.path, "--keep", "last=1", expect=-9)
+    d.check_has("1.0 3.0")
+    d.command("list")
