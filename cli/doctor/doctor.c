@@ -94,7 +94,7 @@ static int run_checks(void *data)
     if (rc == 0)
         ask_daemon(d);
     if (rc < 0 || !config_is_arbiter(c->state_dir)) {
-        doctor_look_at_host(&d->findings, d->daemon);
+        doctor_look_at_host(&d->findings, d->state_dir, d->daemon);
         doctor_look_at_kernel(d);
         doctor_look_at_denials(d);
     }

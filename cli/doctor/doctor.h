@@ -19,7 +19,7 @@ struct doctor {
 };
 
 /* doctor_host.c: this host, paxfs or not. @daemon: whose limits count; 0: this process's. */
-void doctor_look_at_host(struct findings *f, pid_t daemon);
+void doctor_look_at_host(struct findings *f, const char *state_dir, pid_t daemon);
 /* doctor_kernel.c */
 void doctor_look_at_kernel(struct doctor *d);
 /* doctor_denials.c */

@@ -6,6 +6,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "base/text/advice.h"
+
 #define ABOUT "hardening"
 
 enum { REPLY_MS = 2000 };
@@ -61,8 +63,9 @@ static void report(struct findings *f, const msgpack_object *denied)
     uint32_t before = f->count;
     for (size_t i = 0; i < ARRAY_COUNT(denials); i++)
         if (admin_get_bool(denied, denials[i].key, false))
-            findings_add(f, FINDING_OK, ABOUT, NULL, "the daemon cannot %s, so %s; %s",
-                         denials[i].denied, denials[i].cost, denials[i].remedy);
+            findings_note(f, ABOUT,
+                          FORMATTED("the daemon cannot %s, so %s; %s", denials[i].denied,
+                                    denials[i].cost, denials[i].remedy));
     if (f->count == before)
         findings_add(f, FINDING_OK, ABOUT, NULL, "no restriction of the daemon was found");
 }

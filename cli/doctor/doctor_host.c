@@ -1,9 +1,11 @@
 #include "cli/doctor/doctor.h"
 
+#include <errno.h>
 #include <inttypes.h>
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #define FILES_WANTED 512 /* connections, files of the log, snapshots, people who ask */
@@ -36,7 +38,18 @@ static bool has_program(const char *name)
     return false;
 }
 
-static void look_at_fuse(struct findings *f)
+/* The mode of the device matters only to a user who mounts a filesystem of their own. */
+static const char *advise_on_device(int error, const char *state_dir)
+{
+    struct stat state;
+    if (error != EACCES || geteuid() == 0)
+        return "allow the device in the container's configuration, or in the security policy";
+    if (stat(state_dir, &state) == 0 ? state.st_uid != geteuid() : errno == EACCES)
+        return "only the owner of the state directory needs it; run this as that user, or as root";
+    return "use paxfs as root; or, to let every user mount, run as root: chmod 666 /dev/fuse";
+}
+
+static void look_at_fuse(struct findings *f, const char *state_dir)
 {
     bool needs_helper = geteuid() != 0;
     bool has_helper = has_program("fusermount3");
@@ -45,7 +58,7 @@ static void look_at_fuse(struct findings *f)
                      "load the module: modprobe fuse; in a container, pass the device through",
                      "/dev/fuse does not exist");
     else if (access("/dev/fuse", R_OK | W_OK) < 0)
-        findings_add(f, FINDING_FAIL, "fuse", "run as root: chmod 666 /dev/fuse",
+        findings_add(f, FINDING_FAIL, "fuse", advise_on_device(errno, state_dir),
                      "this user cannot open /dev/fuse");
     else if (!has_helper)
         findings_add(f, needs_helper ? FINDING_FAIL : FINDING_OK, "fuse",
@@ -110,8 +123,8 @@ static void look_at_limits(struct findings *f, pid_t process)
                      "the limits on open files and address space are sufficient");
 }
 
-void doctor_look_at_host(struct findings *f, pid_t daemon)
+void doctor_look_at_host(struct findings *f, const char *state_dir, pid_t daemon)
 {
-    look_at_fuse(f);
+    look_at_fuse(f, state_dir);
     look_at_limits(f, daemon ? daemon : getpid());
 }

@@ -16,7 +16,7 @@ void findings_add(struct findings *f, enum finding_level level, const char *abou
     if (f->count == FINDINGS_MAX)
         return;
     struct finding *at = &f->list[f->count++];
-    at->level = level;
+    *at = (struct finding){.level = level};
     snprintf(at->about, sizeof at->about, "%s", about);
     snprintf(at->what_to_do, sizeof at->what_to_do, "%s", what_to_do ? what_to_do : "");
     va_list arguments;
@@ -25,13 +25,21 @@ void findings_add(struct findings *f, enum finding_level level, const char *abou
     va_end(arguments);
 }
 
+void findings_note(struct findings *f, const char *about, const char *text)
+{
+    if (f->count == FINDINGS_MAX)
+        return;
+    findings_add(f, FINDING_OK, about, NULL, "%s", text);
+    f->list[f->count - 1].is_note = true;
+}
+
 void findings_print(FILE *out, const struct findings *f)
 {
     uint32_t counts[3] = {0};
     for (uint32_t i = 0; i < f->count; i++) {
         const struct finding *at = &f->list[i];
-        fprintf(out, "%-4s  %-10s  %s%s%s\n", levels[at->level], at->about, ESCAPED(at->text),
-                at->what_to_do[0] ? "; " : "", ESCAPED(at->what_to_do));
+        fprintf(out, "%-4s  %-10s  %s%s%s\n", at->is_note ? "note" : levels[at->level], at->about,
+                ESCAPED(at->text), at->what_to_do[0] ? "; " : "", ESCAPED(at->what_to_do));
         counts[at->level]++;
     }
     if (f->worst == FINDING_OK)

@@ -3,6 +3,7 @@
 #ifndef MOUNT_HELPER_FINDINGS_H
 #define MOUNT_HELPER_FINDINGS_H
 
+#include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
 
@@ -22,6 +23,7 @@ struct findings {
     enum finding_level worst;
     struct finding {
         enum finding_level level;
+        bool is_note;
         char about[32], text[512], what_to_do[1536];
     } list[FINDINGS_MAX];
 };
@@ -30,6 +32,8 @@ struct findings {
 void findings_add(struct findings *f, enum finding_level level, const char *about,
                   const char *what_to_do, const char *format, ...)
     __attribute__((format(printf, 5, 6)));
+/* Adds a line marked `note`. For scripts it is FINDING_OK, in the exit code and in JSON. */
+void findings_note(struct findings *f, const char *about, const char *text);
 void findings_print(FILE *out, const struct findings *f);
 void findings_print_json(FILE *out, const struct findings *f);
 

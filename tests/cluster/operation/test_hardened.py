@@ -16,6 +16,8 @@ def check_denials(c, *expected):
     text = "\n".join(line for _, line in findings)
     check({words for words in DENIALS if words in text} == set(expected), "expected %s in: %s" % (expected, text))
     check(("no restriction" in text) == (not expected), text)
+    printed = run(PAXFS, "doctor", "--state", c.state(1), expect=None).output
+    check(set(re.findall(r"^(\w+) +hardening", printed, re.M)) == {"note" if expected else "ok"}, printed)
 
 
 def stop_unrestricted(c):
