@@ -133,6 +133,14 @@ static void give_back(struct lock_table *t, const struct lock *l)
     }
 }
 
+/* Programs repeat a flock to test it, which must not reset its age. Call after give_back(). */
+static void keep_time(const struct lock_table *t, struct lock *l)
+{
+    for (uint32_t i = 0; i < t->held_count; i++)
+        if (lock_is_same_owner(&t->held[i], l))
+            l->time_ns = t->held[i].time_ns;
+}
+
 static void ask_host_of(struct apply *a, const struct lock *holder)
 {
     apply_emit(a,
@@ -193,6 +201,8 @@ int apply_lock(struct apply *a)
         return answer(a, FS_LOCK_QUEUED);
     if (l.as.flags & FS_LOCK_FLOCK)
         give_back(t, &l);
+    if ((l.as.flags & FS_LOCK_FLOCK) && a->s->membership.level >= LEVEL_CONDITIONS)
+        keep_time(t, &l);
     enum fs_lock_verdict verdict = FS_LOCK_GRANTED;
     if (!lock_table_take(t, &l)) {
         if (a->term)
