@@ -32,6 +32,7 @@ def check_boot(machine, prefix):
     machine.run("for unit in paxfsd srv-shared.mount paxfs-check.timer; do systemctl is-active $unit || exit; done; "
                 "systemctl is-enabled paxfsd && grep kept /srv/shared/file")
     check("path=%s/sbin/paxfsd " % prefix in service(machine, "ExecStart")[0], "the unit runs another program")
+    machine.run("! find /etc/systemd/system -name 'paxfs*' -xtype l | grep .")
     journal = machine.run("journalctl -b; systemctl --failed").output
     check(not re.search(r"ordering cycle|(paxfs|srv-shared)\S* +loaded failed", journal), journal)
 
@@ -104,6 +105,18 @@ def a_bad_archive_prefix_or_disk_is_refused_and_changes_nothing(machine):
 
     machine.run("export PATH=$PATH:/root/archive/files/sbin && paxfs init && paxfs mount /srv/shared")
     refused(machine, "archive/install --prefix /srv/shared/programs", "missing at boot")
+
+
+@test(needs=host, limit=600)
+def the_installer_repairs_the_links_of_a_package_and_fails_after_a_failed_restart(machine):
+    link = "/etc/systemd/system/multi-user.target.wants/paxfsd@other.service"
+    machine.run("ln -s /lib/systemd/system/paxfsd@.service {0} && archive/install && test -f {0}".format(link))
+    create_filesystem(machine)
+    machine.run("cp archive/files/sbin/paxfs real && echo %s | install /dev/stdin archive/files/sbin/paxfs"
+                % shlex.quote('#!/bin/bash\n[ "$1" != restart ] && exec -a paxfs /root/real "$@"'))
+    machine.run(MAKE_LATER)
+    refused(machine, "later/install", "a restart failed")
+    machine.run("grep kept /srv/shared/file && paxfs-uninstall")
 
 
 @test(needs=package, limit=600)
