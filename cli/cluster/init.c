@@ -549,6 +549,22 @@ static bool is_member_already(const struct arguments *a, struct config *c)
                           strcmp(listen, config_local(c)) == 0);
 }
 
+/* The member may have moved since the list was written, so a difference is not an error. */
+static void warn_of_other_address(const char *list, const struct config *c)
+{
+    char item[NAMING_TEXT_SIZE], listed[ADDRESS_MAX + 1];
+    size_t size = strlen(c->name);
+    while (arguments_next_item(&list, item, sizeof item) > 0)
+        if (strncmp(item, c->name, size) == 0 && item[size] == '=' &&
+            naming_resolve("warning", item + size + 1, true, listed) == 0 &&
+            strcmp(listed, c->listen) != 0)
+            complain("warning: --cluster lists %s at %s, but it keeps its address %s; correct the "
+                     "list, or move the member: %s",
+                     c->name, listed, c->listen,
+                     COMMAND("member set-addr %s %s%s", c->name, c->local[0] ? "--advertise " : "",
+                             listed));
+}
+
 static int confirm_member(const struct arguments *a, const struct config *c)
 {
     bool is_stopped = a->starts && daemon_probe(a->state) < 0;
@@ -561,6 +577,7 @@ static int confirm_member(const struct arguments *a, const struct config *c)
     advice_print(stdout, "%s has already %s a cluster, with the address %s; its state is in %s; %s",
                  c->name, c->has_joined ? "joined" : "created", c->listen, a->state,
                  is_stopped ? "its daemon was started" : "nothing was changed");
+    warn_of_other_address(a->cluster, c);
     print_durable(a, c, true);
     suggest_snapshots(a->state, false);
     return EXIT_FINE;
