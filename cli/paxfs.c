@@ -15,6 +15,17 @@ static bool is_help(const char *word)
     return strcmp(word, "--help") == 0 || strcmp(word, "-h") == 0 || strcmp(word, "help") == 0;
 }
 
+/* Returns true if the words differ by one wrong, missing or extra letter, or by one exchange. */
+static bool is_typo(const char *a, const char *b)
+{
+    while (*a && *a == *b)
+        a++, b++;
+    if (!*a || !*b)
+        return strlen(a) + strlen(b) == 1;
+    return strcmp(a + 1, b + 1) == 0 || strcmp(a + 1, b) == 0 || strcmp(a, b + 1) == 0 ||
+           (a[0] == b[1] && a[1] == b[0] && strcmp(a + 2, b + 2) == 0);
+}
+
 int main(int argc, char **argv)
 {
     static const struct {
@@ -62,5 +73,8 @@ int main(int argc, char **argv)
         return verbs[i].run(argc - 1, argv + 1);
     }
     complain("unknown command '%s'; see paxfs --help, or paxfs help all", argv[1]);
+    for (size_t i = 0; i < ARRAY_COUNT(verbs); i++)
+        if (is_typo(argv[1], verbs[i].name))
+            complain("did you mean 'paxfs %s'?", verbs[i].name);
     return EXIT_FAILED;
 }

@@ -76,6 +76,13 @@ int command_restore(int argc, char **argv)
     arguments_read(argc, argv, options, EXIT_FAILED);
     if (argc - optind < 1)
         usage_refuse(usage, EXIT_FAILED);
+    if (!is_new && argc - optind == 2 && !strchr(argv[optind], '/') &&
+        strcmp(argv[optind], "-") != 0 && access(argv[optind], F_OK) < 0) {
+        complain("restore: there is no backup file %s; to restore from a snapshot, run: "
+                 "paxfs snapshot restore %s %s",
+                 argv[optind], SHELL_WORD(argv[optind]), SHELL_WORD(argv[optind + 1]));
+        return EXIT_FAILED;
+    }
     if (!is_new) {
         complain("restore: a backup can be restored only as a new cluster, not into a running "
                  "cluster; confirm with --new-cluster");

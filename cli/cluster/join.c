@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <limits.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/text/arguments.h"
@@ -64,8 +65,11 @@ static void read_arguments(int argc, char **argv, struct arguments *a)
         {"help", 'h', .print = usage},
     };
     arguments_read(argc, argv, options, EXIT_FAILED);
-    if (take_token(a, argc - optind, argv + optind) < 0)
+    int rc = take_token(a, argc - optind, argv + optind);
+    if (rc == -EINVAL || rc == -E2BIG)
         usage_refuse(usage, EXIT_FAILED);
+    if (rc < 0) /* the file's problem was printed */
+        exit(EXIT_FAILED);
 }
 
 static void print_done(const struct arguments *a, const struct token *token, const char *address)
