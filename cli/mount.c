@@ -23,6 +23,7 @@
 #include "cli/common/host.h"
 #include "cli/common/own_state.h"
 #include "mount-helper/mounting.h"
+#include "mount-helper/mountpoint.h"
 #include "mount-helper/next_daemon.h"
 #include "base/linux/mountinfo.h"
 #include "base/text/advice.h"
@@ -236,6 +237,17 @@ static struct buffered ask_buffered(const char *state_dir)
     return b;
 }
 
+/* Removes a mount point that this command has created. Returns @status. */
+static int abandon(const struct mounting *m, int status)
+{
+    if (!m->has_made_dir)
+        return status;
+    mountpoint_release(m->dir);
+    if (rmdir(m->dir) == 0)
+        printf("removed %s again\n", ESCAPED(m->dir));
+    return status;
+}
+
 int command_mount(int argc, char **argv)
 {
     struct mount_arguments a = {0};
@@ -257,7 +269,7 @@ int command_mount(int argc, char **argv)
     if (daemon_holder(getpid()))
         keep_current_flags(state_dir, dir, &m.options);
     else if (!(a.options.flags & MS_REMOUNT) && containers_prevent_mount(state_dir))
-        return MOUNT_FAILED;
+        return abandon(&m, MOUNT_FAILED);
     bool is_mounted =
         !(a.options.flags & MS_REMOUNT) && mounting_state(dir, state_dir) == MOUNT_OURS;
     if (is_mounted && !daemon_await_takeover(state_dir, starting, sizeof starting)) {
@@ -280,7 +292,7 @@ int command_mount(int argc, char **argv)
         starting_warn_of_full_disk(state_dir);
     status = is_mounted ? MOUNT_OK : mounting_mount(&m);
     if (status != MOUNT_OK)
-        return status;
+        return abandon(&m, status);
     if (a.updates_fstab)
         status = update_fstab(&a, state_dir, dir);
     return starting_report("mount", state_dir) < 0 ? MOUNT_FAILED : status;
