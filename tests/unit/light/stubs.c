@@ -10,8 +10,10 @@
 #include "base/disk.h"
 #include "base/level.h"
 #include "base/prng.h"
+#include "base/text/advice.h"
 #include "fs/store/light_digest.h"
 #include "fs/store/maintenance/audit.h"
+#include "fs/store/maintenance/fsck.h"
 #include "fs/store/maintenance/repair.h"
 #include "fs/store/records/chunk_stub.h"
 #include "fs/store/snapshot_diff/tree_diff.h"
@@ -287,6 +289,24 @@ Test(digest, fsck_reports_a_wrong_sum_and_compaction_rebuilds_it)
     store_copy_compact(full.store);
     expect_sum(&full, (struct light_sum){.next = {0, 0}});
     expect_agreement(&full);
+}
+
+static void expect_state(void *context, const char *sentence)
+{
+    (void)context;
+    cr_expect_not_null(strstr(sentence, "paxfs compact --state /s"), "%s", sentence);
+}
+
+Test(digest, fsck_advises_compaction_of_the_checked_filesystem)
+{
+    struct store_fsck fsck = {.say = expect_state};
+    falsify_sum();
+    store_fixture_checkpoint(&full);
+    advice_set_state("/s");
+    cr_expect_eq(store_fsck(full.dir, &fsck), 0);
+    cr_expect_eq(fsck.problems, 1);
+    store_fixture_reopen(&full);
+    store_copy_compact(full.store);
 }
 
 /* Leaves `second` behind, after changes, removals and additions of chunks. */
