@@ -2,6 +2,7 @@
 
 #include <fcntl.h>
 
+#include "base/level.h"
 #include "base/limits.h"
 
 /* A name that is too long is omitted, because apply rejects the command. */
@@ -66,6 +67,9 @@ struct touched touched_by(const struct fs_command *c)
     case FS_CLAIM: /* from this slot on, write-behind changes there precede their slots */
         t.inos[0] = t.claimed = c->ino;
         return t;
+    case FS_RAISE_LEVEL: /* dates the root directory of a new cluster */
+        t.inos[0] = c->level >= LEVEL_CONDITIONS ? FS_ROOT_INO : 0;
+        return t;
     case FS_FORGET: /* affects only inodes that no kernel references */
         t.is_barrier = c->ino_count == 0 && !fs_command_asks_sync(c);
         return t;
@@ -93,7 +97,6 @@ struct touched touched_by(const struct fs_command *c)
     case FS_QUOTA_OWNER:
     case FS_QUOTA_BAR:
     case FS_QUOTA_UNBAR:
-    case FS_RAISE_LEVEL:
     case FS_FOLLOW_CLOCKS:
     case FS_AHEAD: /* only the claimer may read these files, and it has the change */
     case FS_YIELD:

@@ -33,6 +33,19 @@ static void record_freed_epochs(struct store *s)
     }
 }
 
+/* Every founder creates the root directory without a time, so that the replicas are equal. Its
+ * ctime equals its btime until it is changed (node/members/root_owner.h). */
+static int date_root(struct apply *a)
+{
+    struct inode root;
+    int rc = inode_get(a->s, FS_ROOT_INO, &root);
+    if (rc || root.attr.mtime_ns != 0)
+        return rc;
+    root.attr.btime_ns = root.attr.ctime_ns ? root.attr.ctime_ns : a->time_ns;
+    root.attr.atime_ns = a->time_ns;
+    return apply_put_modified(a, &root);
+}
+
 int apply_raise_level(struct apply *a)
 {
     struct membership *m = &a->s->membership;
@@ -53,6 +66,9 @@ int apply_raise_level(struct apply *a)
     /* A new cluster starts at LEVEL_FIRST, where no program can have used the stale view. */
     if (m->level == LEVEL_FIRST && a->c->level >= LEVEL_TWELFTH)
         m->stale_access = STALE_ACCESS_ROOT;
+    int rc = m->level == LEVEL_FIRST && a->c->level >= LEVEL_CONDITIONS ? date_root(a) : 0;
+    if (rc)
+        return rc;
     membership_raise_level(m, a->c->level);
     return members_put(a->s);
 }

@@ -36,7 +36,8 @@ static int check_entry(struct apply *a, const struct touched_name *name)
 
 int apply_quota_check_owner(struct apply *a)
 {
-    if (a->term || a->s->membership.level < LEVEL_EIGHTH)
+    /* FS_RAISE_LEVEL changes the root directory only before quotas exist. */
+    if (a->term || a->s->membership.level < LEVEL_EIGHTH || a->c->op == FS_RAISE_LEVEL)
         return 0;
     const struct touched t = touched_by(a->c);
     int rc = a->c->op == FS_TMPFILE ? check_inode(a, a->c->parent) : 0;

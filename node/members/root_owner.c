@@ -8,7 +8,7 @@ static bool is_as_made(struct host *h)
     struct fs_attr root;
     if (store_look(h->store, &reader) < 0)
         return false;
-    bool is_new = store_getattr(reader, FS_ROOT_INO, &root) == 0 && root.ctime_ns == 0;
+    bool is_new = store_getattr(reader, FS_ROOT_INO, &root) == 0 && root.ctime_ns == root.btime_ns;
     store_look_end(reader);
     return is_new;
 }

@@ -216,6 +216,7 @@ static void run(uint32_t level)
     fprintf(stderr, "fs_ahead seed=0x%" PRIx64 "\n", seed);
     store_fixture_init_cluster(&f, 1);
     light_twin_attach(&f, seed);
+    store_fixture_raise(&f, LEVEL_SECOND); /* as in the model, the root directory gets no date */
     store_fixture_raise(&f, level);
     m = model_new();
     model_raise_level(m);

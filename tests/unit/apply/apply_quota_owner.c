@@ -4,6 +4,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdlib.h>
 #include <linux/fs.h>
 
 #include "base/level.h"
@@ -449,4 +450,17 @@ Test(quota_bar, can_end_in_a_recovered_cluster)
     f.slot++;
     store_fixture_session(&f, OLD, 2);
     cr_expect(!apply(OLD, unbar_command()) && !write_as(OLD, file));
+}
+
+Test(quota_owner, of_the_root_directory_does_not_prevent_an_upgrade)
+{
+    setenv("PAXFS_UNFINISHED", "1", 1);
+    store_fixture_deinit(&f);
+    store_fixture_init_cluster(&f, 3);
+    (void)as(NEW);
+    store_fixture_raise(as(THIRD), LEVEL_FOURTEENTH);
+    cr_assert_eq(set_quota(FS_ROOT_INO), 0);
+    cr_assert_eq(move(OLD, FS_ROOT_INO, FS_OWNER_TAKE), 0);
+    store_fixture_raise(as(THIRD), LEVEL_CONDITIONS);
+    cr_expect_eq(store_level(f.store), LEVEL_CONDITIONS);
 }
