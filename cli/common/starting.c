@@ -8,6 +8,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/clock.h"
 #include "base/escape.h"
 #include "base/programs.h"
 #include "base/text/advice.h"
@@ -24,7 +25,10 @@
 #include "rpc/render/render.h"
 #include "state/fitness.h"
 
-enum { POLL_MS = 50 };
+enum {
+    POLL_US = 50000,
+    OLD_HOST_STOPS_MS = 12000, /* after a recovered host has refused it (node/members/recovery.h) */
+};
 
 void starting_warn_of_full_disk(const char *state_dir)
 {
@@ -130,16 +134,18 @@ static bool report_changed_address(const char *verb, const char *state_dir,
     return true;
 }
 
-/* Until it has connected, a daemon with a corrupt store reports that it knows no other copy. */
-static int await_status(const char *state_dir, struct admin_response *status)
+/* Waits for up to @limit_ms while the host does not work, and its status has the reason @code. */
+static void wait_while(const char *state_dir, const char *code, uint64_t limit_ms)
 {
-    for (int waited_ms = 0;; waited_ms += POLL_MS) {
-        int rc = daemon_status(state_dir, status);
-        if (rc < 0 || waited_ms >= CONNECTS_MS ||
-            !asking_has_reason(&status->result, "quarantined"))
-            return rc;
-        admin_response_deinit(status);
-        usleep(POLL_MS * 1000);
+    struct admin_response status;
+    uint64_t deadline_ns = clock_now_ns() + limit_ms * NS_PER_MS;
+    while (clock_now_ns() < deadline_ns && daemon_status(state_dir, &status) == 0) {
+        bool lasts =
+            asking_has_reason(&status.result, code) && !report_is_participating(&status.result);
+        admin_response_deinit(&status);
+        if (!lasts)
+            return;
+        usleep(POLL_US);
     }
 }
 
@@ -147,7 +153,9 @@ int starting_report(const char *verb, const char *state_dir)
 {
     struct admin_response status;
     fflush(stdout);
-    if (await_status(state_dir, &status) < 0)
+    /* Until it has connected, a daemon with a corrupt store knows of no other copy. */
+    wait_while(state_dir, "quarantined", CONNECTS_MS);
+    if (daemon_status(state_dir, &status) < 0)
         return asking_report_exclusion(state_dir) ? -EPERM : 0;
     bool is_impaired = has_own_problem(&status.result);
     if (is_impaired)
@@ -158,6 +166,7 @@ int starting_report(const char *verb, const char *state_dir)
         return -EADDRNOTAVAIL;
     if (!is_impaired && report_quorum(state_dir, CONNECTS_MS))
         (void)asking_catch_up(state_dir); /* it may have been fenced while it was down */
+    wait_while(state_dir, "second_cluster", OLD_HOST_STOPS_MS);
     if (asking_report_exclusion(state_dir))
         return -EPERM;
     char dir[PATH_MAX];
