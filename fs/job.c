@@ -3,6 +3,8 @@
 #include <errno.h>
 #include <string.h>
 
+#include "base/level.h"
+
 #define PIN_NS (NS_PER_S * 14 * 24 * 3600) /* time to notice an interrupted restore */
 
 static void write_text(struct writer *w, const char *text)
@@ -67,9 +69,21 @@ static bool contains(const struct job *outer, const struct job *inner)
             strncmp(outer->path, inner->path, size) == 0 && inner->path[size] == '/');
 }
 
-bool job_overlaps(const struct job *a, const struct job *b)
+/* This is only a suspicion, so it must not end the report of an incomplete restore. */
+static bool may_be_nested(const struct job *truncated, const struct job *other)
 {
-    return a->kind == JOB_RESTORE && (contains(a, b) || contains(b, a));
+    const size_t recorded = JOB_PATH_MAX - strlen(JOB_ELLIPSIS);
+    return strlen(truncated->path) == JOB_PATH_MAX &&
+           strcmp(truncated->path + recorded, JOB_ELLIPSIS) == 0 &&
+           strncmp(truncated->path, other->path, recorded) == 0;
+}
+
+bool job_overlaps(const struct job *a, const struct job *b, uint32_t level)
+{
+    if (a->kind != JOB_RESTORE || b->kind != JOB_RESTORE)
+        return false;
+    return contains(a, b) || contains(b, a) ||
+           (level >= LEVEL_CONDITIONS && (may_be_nested(a, b) || may_be_nested(b, a)));
 }
 
 /* A time in the future, from a clock that was wrong, must not extend a limit for years. */
@@ -125,25 +139,26 @@ static int add_or_update(struct job_list *list, const struct job *given, uint64_
     return 0;
 }
 
-static bool is_unused(const struct job *given, const struct job *entry)
+/* The restores of silent hosts must stop if those hosts return. Only the ones that have changed
+ * files stay in the list. */
+static void displace_overlapping(struct job_list *list, const struct job *given, uint32_t level)
 {
-    return job_overlaps(given, entry) && entry->result == JOB_NO_RESULT;
-}
-
-/* The restores of silent hosts must stop if those hosts return. */
-static void displace_overlapping(struct job_list *list, const struct job *given)
-{
-    (void)remove_all(list, given, is_unused);
-    for (uint32_t i = 0; i < list->count; i++)
-        if (job_overlaps(given, &list->jobs[i]))
-            list->jobs[i].token = 0;
+    uint32_t count = list->count;
+    list->count = 0;
+    for (struct job *job = list->jobs; job < list->jobs + count; job++) {
+        bool overlaps = job_overlaps(given, job, level);
+        if (overlaps)
+            job->token = 0;
+        if (!overlaps || job->result != JOB_NO_RESULT)
+            memmove(&list->jobs[list->count++], job, sizeof *job);
+    }
 }
 
 int job_list_step(struct job_list *list, enum job_step step, const struct job *given,
-                  uint64_t now_ns)
+                  uint64_t now_ns, uint32_t level)
 {
     if (step == JOB_BEGIN)
-        displace_overlapping(list, given);
+        displace_overlapping(list, given, level);
     if (step == JOB_EXPECT || step == JOB_BEGIN)
         return add_or_update(list, given, now_ns);
     if (step == JOB_FORGET)

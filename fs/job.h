@@ -16,6 +16,7 @@ enum {
     JOB_SIZE_MAX = 2 + 6 * 8 + 3 + MEMBER_NAME_MAX + JOB_PATH_MAX + JOB_DETAIL_MAX,
 };
 
+#define JOB_ELLIPSIS  "..."               /* ends a text that was truncated */
 #define JOB_TOKEN_MAX (UINT64_C(1) << 62) /* a token is also an offset of a file lock */
 
 enum job_kind { JOB_RESTORE = 0, JOB_BACKUP = 1 };
@@ -63,14 +64,15 @@ struct job_list {
 void job_encode(struct writer *w, const struct job *job);
 bool job_decode(struct cursor *c, struct job *job);
 
-/* Returns true if both are restores, and one's path contains the other's. */
-bool job_overlaps(const struct job *a, const struct job *b);
+/* Returns true if both are restores, and one's path contains the other's. From the feature @level
+ * LEVEL_CONDITIONS on, a truncated path overlaps all paths that begin with its recorded part. */
+bool job_overlaps(const struct job *a, const struct job *b, uint32_t level);
 /* Returns true if @job protects its source from automatic deletion at @now_ns. */
 bool job_pins_snapshot(const struct job *job, uint64_t now_ns);
 bool job_is_overdue(const struct job *job, uint64_t now_ns);
 /* Returns 0; ENOENT if there is no such entry, or another command has it; or EOVERFLOW. */
 int job_list_step(struct job_list *list, enum job_step step, const struct job *given,
-                  uint64_t now_ns);
+                  uint64_t now_ns, uint32_t level);
 
 /* The snapshot of a restore in a report, which can have the form VOLUME@NAME. */
 enum { SNAPSHOT_NAME_SIZE = JOB_PATH_MAX + JOB_DETAIL_MAX + 2 };

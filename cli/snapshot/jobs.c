@@ -21,7 +21,7 @@
 static void copy_truncated(char *to, size_t room, const char *text)
 {
     if ((size_t)snprintf(to, room, "%s", text) >= room)
-        memcpy(to + room - sizeof "...", "...", sizeof "...");
+        memcpy(to + room - sizeof JOB_ELLIPSIS, JOB_ELLIPSIS, sizeof JOB_ELLIPSIS);
 }
 
 static struct job job_of(enum job_kind kind, const char *path, uint64_t overdue_s)

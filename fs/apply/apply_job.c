@@ -22,8 +22,8 @@ static bool has_session(const struct store *s, const char *host)
 static bool is_busy(const struct store *s, const struct job_list *list, const struct job *given)
 {
     for (const struct job *job = list->jobs; job < list->jobs + list->count; job++)
-        if (job->token && job->token != given->token && job_overlaps(job, given) &&
-            has_session(s, job->host))
+        if (job->token && job->token != given->token &&
+            job_overlaps(job, given, s->membership.level) && has_session(s, job->host))
             return true;
     return false;
 }
@@ -44,7 +44,7 @@ int apply_job(struct apply *a)
         return rc == -ENOENT ? ESTALE : rc;
     if (step == JOB_BEGIN && is_busy(a->s, &record.list, &given))
         return EBUSY;
-    rc = job_list_step(&record.list, step, &given, a->time_ns);
+    rc = job_list_step(&record.list, step, &given, a->time_ns, a->s->membership.level);
     return rc || step == JOB_CONFIRM ? rc : job_record_write(a->s, &record);
 }
 

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <xxhash.h>
 
@@ -20,6 +21,7 @@ static struct job_record record;
 
 static void setup(void)
 {
+    setenv("PAXFS_UNFINISHED", "1", 1);
     store_fixture_init_cluster(&f, 1);
     store_fixture_raise(&f, LEVEL_TWELFTH);
     struct fs_command one_hourly = {
@@ -76,7 +78,8 @@ static int step(enum job_step step, const char *path, struct job job)
 {
     uint8_t data[JOB_SIZE_MAX];
     struct writer w = writer_of(data, sizeof data);
-    snprintf(job.path, sizeof job.path, "%s", path);
+    if (snprintf(job.path, sizeof job.path, "%s", path) > JOB_PATH_MAX)
+        memcpy(job.path + sizeof job.path - sizeof JOB_ELLIPSIS, JOB_ELLIPSIS, sizeof JOB_ELLIPSIS);
     if (!job.host[0])
         memcpy(job.host, f.store->membership.members[0].name, sizeof job.host);
     job.path_hash = XXH3_64bits(path, strlen(path));
@@ -166,6 +169,46 @@ Test(apply_job, restores_of_the_same_files_exclude_each_other)
     cr_expect_eq(step(JOB_BEGIN, "/a", (struct job){.token = 3}), EBUSY);
     cr_expect_eq(step(JOB_BEGIN, "/a/b/c", (struct job){.token = 3}), EBUSY);
     cr_expect_eq(step(JOB_BEGIN, "/a/bc", (struct job){.token = 3}), 0);
+}
+
+/* Returns the result of beginning a restore of @second while one of @first is running. */
+static int begin_beside(const char *first, const char *second)
+{
+    cr_assert_eq(step(JOB_BEGIN, first, (struct job){.token = 1}), 0);
+    int error = step(JOB_BEGIN, second, (struct job){.token = 2});
+    cr_assert_eq(step(JOB_FORGET, "", (struct job){0}), 0);
+    return error;
+}
+
+Test(apply_job, nested_restores_exclude_each_other_below_a_path_of_any_length)
+{
+    char outer[2 * JOB_PATH_MAX], inner[3 * JOB_PATH_MAX];
+    snprintf(outer, sizeof outer, "/%0*d", JOB_PATH_MAX, 0);
+    snprintf(inner, sizeof inner, "%s/inner", outer);
+    cr_expect_eq(begin_beside(outer, inner), 0, "a finished feature level has changed");
+    store_fixture_raise(&f, LEVEL_CONDITIONS);
+    for (int size = JOB_PATH_MAX - 10; size < JOB_PATH_MAX + 3; size++) {
+        snprintf(outer, sizeof outer, "/%0*d", size, 0);
+        snprintf(inner, sizeof inner, "%s/inner", outer);
+        cr_expect_eq(begin_beside(outer, inner), EBUSY, "%d", size);
+        cr_expect_eq(begin_beside(inner, outer), EBUSY, "%d", size);
+        outer[1] = 'x';
+        cr_expect_eq(begin_beside(outer, inner), 0, "%d", size);
+    }
+}
+
+Test(apply_job, a_truncated_path_displaces_a_similar_restore_but_does_not_complete_it)
+{
+    char path[2 * JOB_PATH_MAX], other[2 * JOB_PATH_MAX];
+    snprintf(path, sizeof path, "/%0*d/a", JOB_PATH_MAX, 0);
+    snprintf(other, sizeof other, "/%0*d/b", JOB_PATH_MAX, 0);
+    store_fixture_raise(&f, LEVEL_CONDITIONS);
+    const struct job silent = {.token = 1, .host = "removed", .snapshot = create_hourly_after(0)};
+    cr_assert_eq(step(JOB_BEGIN, path, silent), 0);
+    cr_assert_eq(step(JOB_CHANGE, path, silent), 0);
+    restore(other, silent.snapshot, JOB_GOOD);
+    cr_expect_eq(step(JOB_CONFIRM, path, silent), ENOENT);
+    cr_expect_eq(record.list.count, 1);
 }
 
 Test(apply_job, a_restore_displaces_the_overlapping_ones_of_a_silent_host)
