@@ -36,6 +36,7 @@ enum {
     INO_IS_TERM = 1 << 22,
     MAY_HAVE_GROUPS = 1 << 23, /* after all other fields, and only if there are any */
     MAY_HAVE_UNIT = 1 << 24,   /* likewise: name */
+    MAY_HAVE_SLOT = 1 << 27,   /* likewise: slot */
     MAY_ASK_SYNC = 1 << 28, /* after all other fields, and only if it does: flags(FS_ASKS_SYNC) */
     /* Groups that are as one. */
     HAS_LOCKED = HAS_INO | NEEDS_INO | HAS_LOCK,
@@ -115,11 +116,11 @@ static const struct layout {
                         LEVEL_FOURTH},
     [FS_ACKNOWLEDGE_LOSSES] = {"acknowledge-losses", HAS_NONCE, LEVEL_FOURTH},
     [FS_SNAPSHOT] = {"snapshot", HAS_NAME | HAS_FLAGS | HAS_SIZE, LEVEL_SIXTH},
-    [FS_SNAPSHOT_DELETE] = {"snapshot-delete", HAS_NAME, LEVEL_SIXTH},
+    [FS_SNAPSHOT_DELETE] = {"snapshot-delete", HAS_NAME | MAY_HAVE_SLOT, LEVEL_SIXTH},
     [FS_SNAPSHOT_KEEP] = {"snapshot-keep", HAS_NAME, LEVEL_SIXTH},
     [FS_SNAPSHOT_BACKED_UP] = {"snapshot-backed-up", HAS_NAME, LEVEL_EIGHTH},
     [FS_SNAPSHOT_PIN] = {"snapshot-pin", HAS_DATA, LEVEL_TWELFTH},
-    [FS_SNAPSHOT_EXPIRE] = {"snapshot-expire", HAS_NAME, LEVEL_TWELFTH},
+    [FS_SNAPSHOT_EXPIRE] = {"snapshot-expire", HAS_NAME | MAY_HAVE_SLOT, LEVEL_TWELFTH},
     [FS_JOB] = {"job", HAS_FLAGS | HAS_DATA, LEVEL_TWELFTH},
     [FS_SNAPSHOT_SCHEDULE] = {"snapshot-schedule", HAS_DATA, LEVEL_SIXTH},
     [FS_SNAPSHOT_ACCESS] = {"snapshot-access", HAS_FLAGS | HAS_SIZE, LEVEL_SIXTH},
@@ -191,6 +192,8 @@ bool fs_command_asks_sync(const struct fs_command *c)
 
 uint32_t fs_command_level(const struct fs_command *c)
 {
+    if ((c->op == FS_SNAPSHOT_DELETE || c->op == FS_SNAPSHOT_EXPIRE) && c->slot)
+        return LEVEL_CONDITIONS;
     if (c->op == FS_LOCK && c->name_size)
         return LEVEL_ELEVENTH;
     if (c->has_service || c->lock.flags >= FS_LOCK_NO_FENCE)
@@ -260,7 +263,7 @@ static void put_fields(struct writer *w, const struct fs_command *c, unsigned ha
         write_u64(w, c->from_ino);
         write_u64(w, c->from_offset);
     }
-    if (has & HAS_NONCE)
+    if ((has & HAS_NONCE) || ((has & MAY_HAVE_SLOT) && c->slot))
         write_u64(w, c->nonce);
     if (has & HAS_DATA) {
         write_u32(w, c->data_size);
@@ -361,6 +364,10 @@ static void get_fields(struct cursor *r, struct fs_command *c, unsigned has)
     }
     if (has & HAS_NONCE)
         c->nonce = cursor_u64(r);
+    if ((has & MAY_HAVE_SLOT) && r->left > 0) {
+        c->slot = cursor_u64(r);
+        r->failed |= c->slot == 0;
+    }
     if (has & HAS_DATA) {
         c->data_size = cursor_u32(r);
         c->data = c->is_stripped ? NULL : cursor_bytes(r, c->data_size);

@@ -107,7 +107,7 @@ enum fs_op {
      * Deletes the rule's oldest snapshots beyond its count. EEXIST; ENOSPC; EOVERFLOW: there are
      * too many; EALREADY: the rule is off, or its latest snapshot had that period */
     FS_SNAPSHOT = 51,
-    FS_SNAPSHOT_DELETE = 52,   /* name */
+    FS_SNAPSHOT_DELETE = 52,   /* name; from LEVEL_CONDITIONS on, slot(that it must have, or 0) */
     FS_SNAPSHOT_KEEP = 53,     /* name: the schedule will not delete it */
     FS_SNAPSHOT_SCHEDULE = 54, /* data(how many to keep, as a little-endian u16 for each rule from
                                   TREE_SNAPSHOT_HOURLY on, or TREE_SNAPSHOT_KEEP_SAME). EOVERFLOW:

@@ -228,13 +228,14 @@ int snapshot_client_create_dated(const char *state_dir, const char *prefix,
     return fail_create(name, rc);
 }
 
-/* The command has only a name, which may have passed to a newer snapshot while the daemon was
- * restarting. It is therefore repeated only if the name still belongs to @slot. */
+/* Below LEVEL_CONDITIONS, the daemon ignores @slot, and the name may have passed to a newer snapshot
+ * during a restart. The request is therefore repeated only if the name still belongs to @slot. */
 int snapshot_client_delete(const char *state_dir, const char *name, uint64_t slot)
 {
     for (int attempt = 1;; attempt++) {
-        struct call c = begin_change(state_dir, FS_SNAPSHOT_DELETE, 1);
+        struct call c = begin_change(state_dir, FS_SNAPSHOT_DELETE, 2);
         c.flags = 0;
+        pack_key_u64(&c.params, "slot", slot);
         pack_key_text(&c.params, "name", name);
         int rc = change(&c, NULL);
         if (rc != ESHUTDOWN || attempt == DELETE_ATTEMPTS)
@@ -257,7 +258,8 @@ static bool is_unsupported(int error)
 
 int snapshot_client_expire(const char *state_dir, const char *name, uint64_t slot)
 {
-    struct call c = begin_change(state_dir, FS_SNAPSHOT_EXPIRE, 1);
+    struct call c = begin_change(state_dir, FS_SNAPSHOT_EXPIRE, 2);
+    pack_key_u64(&c.params, "slot", slot);
     pack_key_text(&c.params, "name", name);
     int rc = change(&c, NULL);
     if (is_unsupported(rc))

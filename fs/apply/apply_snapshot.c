@@ -10,12 +10,14 @@
 #include "fs/store/space.h"
 #include "fs/store/versions.h"
 
-/* ENOENT: there is none. */
+/* ENOENT: there is none, or the name has passed to another snapshot than that of the command. */
 static int find(struct apply *a, struct tree_snapshot *t)
 {
     int rc = tree_snapshots_flush(a->s);
     if (rc == 0)
         rc = tree_snapshot_by_name(a->s, a->s->txn, a->c->name, a->c->name_size, t);
+    if (rc == 0 && a->c->slot && a->c->slot != tree_snapshot_slot(t))
+        return ENOENT;
     return rc == -ENOENT ? ENOENT : rc;
 }
 

@@ -257,6 +257,8 @@ static bool read_command(struct tree_snapshot_change *change, const msgpack_obje
         c->number = admin_get_u64(params, "number", 0);
         return true;
     }
+    if (change->host->membership.level >= LEVEL_CONDITIONS)
+        c->slot = admin_get_u64(params, "slot", 0);
     c->name = admin_get_text(params, "name", change->name, sizeof change->name, "");
     c->name_size = (uint32_t)strlen(c->name);
     return tree_snapshot_is_name(c->name, c->name_size);

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/assert.h"
@@ -31,6 +32,7 @@ static void setup_at(uint32_t level)
 
 static void setup(void)
 {
+    setenv("PAXFS_UNFINISHED", "1", 1);
     setup_at(LEVEL_SIXTH);
 }
 
@@ -258,4 +260,22 @@ Test(apply_snapshot, the_newest_backup_is_recorded_from_the_eighth_level_on)
     cr_expect_eq(named(FS_SNAPSHOT_DELETE, "new", TREE_SNAPSHOT_MANUAL, 0).error, 0);
     cr_expect_eq(named(FS_SNAPSHOT_BACKED_UP, "old", TREE_SNAPSHOT_MANUAL, 0).error, 0);
     cr_expect_eq(backup_slot(), slot);
+}
+
+Test(apply_snapshot, a_late_deletion_spares_a_new_snapshot_of_the_same_name)
+{
+    const enum fs_op ops[] = {FS_SNAPSHOT_DELETE, FS_SNAPSHOT_EXPIRE};
+    struct fs_command c = {.op = FS_SNAPSHOT_DELETE, .name = "s", .name_size = 1};
+    store_fixture_raise(&f, LEVEL_FOURTEENTH);
+    c.slot = named(FS_SNAPSHOT, "s", TREE_SNAPSHOT_MANUAL, 0).offset;
+    cr_expect_eq(store_fixture_apply(&f, &c).error, EINVAL);
+    store_fixture_raise(&f, LEVEL_CONDITIONS);
+    for (size_t i = 0; i < ARRAY_COUNT(ops); i++) {
+        c.op = ops[i];
+        cr_expect_eq(store_fixture_apply(&f, &c).error, 0);
+        uint64_t newer = named(FS_SNAPSHOT, "s", TREE_SNAPSHOT_MANUAL, 0).offset;
+        cr_expect_eq(store_fixture_apply(&f, &c).error, ENOENT);
+        c.slot = newer;
+    }
+    cr_expect_eq(delete_snapshot("s"), 0, "an older client sends no slot");
 }
