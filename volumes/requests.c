@@ -186,17 +186,20 @@ int requests_list_snapshots(struct volume_job *j, struct admin_response *respons
     return requests_call(j, "snapshot_list", NULL, response);
 }
 
-/* @harmless is the error of a repeated request. */
-static int change_snapshot(struct volume_job *j, enum fs_op op, const char *name, int harmless)
+/* @harmless is the error of a repeated request. Sends *@slot, and replaces it with the reply's. */
+static int change_snapshot(struct volume_job *j, enum fs_op op, const char *name, uint64_t *slot,
+                           int harmless)
 {
     struct admin_response response;
     struct buffer params = {0};
-    pack_map(&params, 2);
+    pack_map(&params, 3);
     pack_key_u64(&params, "op", op);
+    pack_key_u64(&params, "slot", *slot);
     pack_key_text(&params, "name", name);
     int rc = ask(j, "snapshot_change", &params, &response);
     int error = response.code == ADMIN_REFUSED ? response.cause : 0;
     if (rc == 0 || error == harmless) {
+        *slot = rc == 0 ? admin_get_u64(&response.result, "slot", 0) : 0;
         admin_response_deinit(&response);
         return 0;
     }
@@ -207,12 +210,13 @@ static int change_snapshot(struct volume_job *j, enum fs_op op, const char *name
     return fail(j, &response);
 }
 
-int requests_create_snapshot(struct volume_job *j, const char *name)
+int requests_create_snapshot(struct volume_job *j, const char *name, uint64_t *slot)
 {
-    return change_snapshot(j, FS_SNAPSHOT, name, EEXIST);
+    *slot = 0;
+    return change_snapshot(j, FS_SNAPSHOT, name, slot, EEXIST);
 }
 
-int requests_delete_snapshot(struct volume_job *j, const char *name)
+int requests_delete_snapshot(struct volume_job *j, const char *name, uint64_t slot)
 {
-    return change_snapshot(j, FS_SNAPSHOT_DELETE, name, ENOENT);
+    return change_snapshot(j, FS_SNAPSHOT_DELETE, name, &slot, ENOENT);
 }

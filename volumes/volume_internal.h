@@ -150,8 +150,9 @@ bool requests_is_fenced(struct volume_job *j, const char *host);
 int requests_check_own_fence(struct volume_job *j);
 /* Lists, creates and deletes snapshots of the whole filesystem. All need a quorum. */
 int requests_list_snapshots(struct volume_job *j, struct admin_response *response);
-int requests_create_snapshot(struct volume_job *j, const char *name);
-int requests_delete_snapshot(struct volume_job *j, const char *name);
+/* @slot is 0 if the reply was lost. The deletion then relies on the name, which is random. */
+int requests_create_snapshot(struct volume_job *j, const char *name, uint64_t *slot);
+int requests_delete_snapshot(struct volume_job *j, const char *name, uint64_t slot);
 
 /* ---- entry.c: the directory of a volume, a removed volume or a snapshot ---- */
 
@@ -284,6 +285,7 @@ struct volume_work {
     int dir;
     char name[MEMBER_NAME_MAX + 1 + VOLUME_ID_MAX + 1];
     char snapshot[TREE_SNAPSHOT_NAME_MAX + 1]; /* of work_freeze(); "": none */
+    uint64_t snapshot_slot;
 };
 
 int work_begin(struct volume_job *j, struct volume_work *w);

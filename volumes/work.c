@@ -47,7 +47,7 @@ int work_freeze(struct volume_job *j, struct volume_work *w, const char *source,
 {
     char path[PATH_MAX];
     snprintf(w->snapshot, sizeof w->snapshot, SNAPSHOT_PREFIX "%s", w->name);
-    if (job_begin_long(j) < 0 || requests_create_snapshot(j, w->snapshot) < 0)
+    if (job_begin_long(j) < 0 || requests_create_snapshot(j, w->snapshot, &w->snapshot_slot) < 0)
         return -1;
     snprintf(path, sizeof path, ".paxfs/" TREE_SNAPSHOT_DIR "/%s/" VOLUMES_DIR "%s", w->snapshot,
              strchr(source, '@') ? "/" SNAPSHOTS_DIR : "");
@@ -116,7 +116,7 @@ void work_end(struct volume_job *j, struct volume_work *w)
 {
     struct volume_error error = j->error;
     if (w->snapshot[0])
-        (void)requests_delete_snapshot(j, w->snapshot);
+        (void)requests_delete_snapshot(j, w->snapshot, w->snapshot_slot);
     (void)discard(j, j->work, w->name);
     directory_close(w->dir);
     j->error = error;
@@ -152,7 +152,7 @@ static int collect_snapshots(struct volume_job *j)
         admin_get_text(&list->ptr[i], "name", name, sizeof name, "");
         if (strncmp(name, SNAPSHOT_PREFIX, prefix) == 0 &&
             fstatat(j->work, name + prefix, &st, AT_SYMLINK_NOFOLLOW) < 0 && errno == ENOENT)
-            rc = requests_delete_snapshot(j, name);
+            rc = requests_delete_snapshot(j, name, admin_get_u64(&list->ptr[i], "slot", 0));
     }
     admin_response_deinit(&response);
     return rc;
