@@ -231,9 +231,10 @@ static int set(const char *state_dir, const struct setting *s, const char *value
         [SETTING_NOW] = "now", [SETTING_AT_START] = "start", [SETTING_AFTER_RESTART] = "restart"};
     struct row row = {.setting = s};
     char previous[SETTING_VALUE_SIZE];
+    enum fs_set_verdict verdict;
     setting_peek(s, state_dir, previous);
-    int effect =
-        setting_set(s, state_dir, strcmp(value, "default") == 0 ? s->default_value : value);
+    int effect = setting_set(s, state_dir, strcmp(value, "default") == 0 ? s->default_value : value,
+                             &verdict);
     if (effect == -EINVAL)
         complain("config: invalid value '%s' for %s; expected %s or default", value, s->name,
                  s->values);
@@ -241,7 +242,7 @@ static int set(const char *state_dir, const struct setting *s, const char *value
         return EXIT_FAILED;
     if (!read_one(state_dir, &row)) /* for the canonical form; the change has succeeded anyway */
         snprintf(row.value, sizeof row.value, "%s", value);
-    row.is_changed = strcmp(previous, row.value) != 0;
+    row.is_changed = changed_or(verdict, strcmp(previous, row.value) != 0);
     if (as_json)
         return print_row_json(&row, effects[effect]);
     if (effect == SETTING_AT_START)

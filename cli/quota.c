@@ -16,6 +16,7 @@
 #include "base/text/quantity.h"
 #include "base/text/units.h"
 #include "cli/common/asking.h"
+#include "cli/common/changed.h"
 #include "cli/common/locate.h"
 #include "cli/common/usage.h"
 #include "mount-helper/mount_fault.h"
@@ -42,6 +43,7 @@ struct target {
     bool is_forced;
     print_value *print;
     const msgpack_object_array *previous; /* for `set`: the quota before it, if there was one */
+    enum fs_set_verdict verdict;          /* of the change */
     /* Set by locate(). */
     char state_dir[PATH_MAX];
     uint64_t ino;
@@ -138,7 +140,8 @@ static void print_quotas(const struct target *t, msgpack_object *quotas, uint32_
     const msgpack_object map = {.type = MSGPACK_OBJECT_MAP, .via.map = {1, &pair}};
     if (t->previous)
         print_setting(t->print, &map,
-                      t->previous->size == 0 || limits_differ(t->previous->ptr, quotas));
+                      changed_or(t->verdict, t->previous->size == 0 ||
+                                                 limits_differ(t->previous->ptr, quotas)));
     else
         t->print(stdout, &map);
 }
@@ -215,7 +218,7 @@ static int list_quotas(struct target *t)
 /* ---- set and remove ---- */
 
 /* Repeats the request while the cluster counts the files of another quota. Frees @params. */
-static int change(const struct target *t, const char *method, struct buffer *params)
+static int change(struct target *t, const char *method, struct buffer *params)
 {
     struct admin_response response;
     int rc;
@@ -223,6 +226,7 @@ static int change(const struct target *t, const char *method, struct buffer *par
         rc = asking_call(t->state_dir, method, params, &response);
         if (rc < 0)
             break;
+        t->verdict = changed_verdict(&response);
         bool is_busy = admin_get_bool(&response.result, "busy", false);
         admin_response_deinit(&response);
         if (!is_busy)

@@ -124,7 +124,8 @@ static int set_cache_size(const char *state_dir, const char *value)
 /* ---- the cluster ---- */
 
 /* Sends a change to the cluster, and frees @params. Returns as setting_set() does. */
-static int submit(const char *state_dir, const char *method, struct buffer *params)
+static int submit(const char *state_dir, const char *method, struct buffer *params,
+                  enum fs_set_verdict *verdict)
 {
     struct admin_response response;
     asking_catch_up(state_dir);
@@ -132,6 +133,7 @@ static int submit(const char *state_dir, const char *method, struct buffer *para
     buffer_deinit(params);
     if (rc < 0)
         return -EIO;
+    *verdict = changed_verdict(&response);
     admin_response_deinit(&response);
     return SETTING_NOW;
 }
@@ -143,7 +145,7 @@ static bool get_lock_timeout(const msgpack_object *status, char value[SETTING_VA
     return seconds != 0;
 }
 
-static int set_lock_timeout(const char *state_dir, const char *value)
+static int set_lock_timeout(const char *state_dir, const char *value, enum fs_set_verdict *verdict)
 {
     uint64_t seconds;
     if (!quantity_parse_seconds(value, LOCK_TIMEOUT_S_MIN, LOCK_TIMEOUT_S_MAX, &seconds))
@@ -151,7 +153,7 @@ static int set_lock_timeout(const char *state_dir, const char *value)
     struct buffer params = {0};
     pack_map(&params, 1);
     pack_key_u64(&params, "seconds", seconds);
-    return submit(state_dir, "lock_timeout", &params);
+    return submit(state_dir, "lock_timeout", &params, verdict);
 }
 
 /* A host that is still joining has not read the cluster's settings. */
@@ -173,7 +175,7 @@ static bool get_ahead(const msgpack_object *status, char value[SETTING_VALUE_SIZ
     return is_member(status);
 }
 
-static int set_ahead(const char *state_dir, const char *value)
+static int set_ahead(const char *state_dir, const char *value, enum fs_set_verdict *verdict)
 {
     struct buffer params = {0};
     value = arguments_switch(value);
@@ -181,7 +183,7 @@ static int set_ahead(const char *state_dir, const char *value)
         return -EINVAL;
     pack_map(&params, 1);
     pack_key_text(&params, "set", value);
-    return submit(state_dir, "ahead", &params);
+    return submit(state_dir, "ahead", &params, verdict);
 }
 
 static bool get_schedule(const msgpack_object *status, char value[SETTING_VALUE_SIZE])
@@ -222,14 +224,14 @@ static bool get_stale_access(const msgpack_object *status, char value[SETTING_VA
     return is_member(status);
 }
 
-static int set_stale_access(const char *state_dir, const char *value)
+static int set_stale_access(const char *state_dir, const char *value, enum fs_set_verdict *verdict)
 {
     struct buffer params = {0};
     if (strcmp(value, "root") != 0 && strcmp(value, "all") != 0)
         return -EINVAL;
     pack_map(&params, 1);
     pack_key_bool(&params, "all", strcmp(value, "all") == 0);
-    return submit(state_dir, "stale_access", &params);
+    return submit(state_dir, "stale_access", &params, verdict);
 }
 
 static_assert(SETTING_NOW == 0, "the functions of snapshot.h return 0");
@@ -238,17 +240,18 @@ static_assert(SETTING_NOW == 0, "the functions of snapshot.h return 0");
 static const struct {
     int (*set)(const char *state_dir, const char *value);
     int (*get_saved)(const char *state_dir, char value[SETTING_VALUE_SIZE]);
+    int (*submit)(const char *state_dir, const char *value, enum fs_set_verdict *verdict);
     bool (*get_replicated)(const msgpack_object *status, char value[SETTING_VALUE_SIZE]);
 } functions[SETTINGS_COUNT] = {
     [SETTING_HTTP] = {set_http, .get_saved = get_http},
     [SETTING_READS] = {set_reads, .get_saved = get_reads},
     [SETTING_LOCK_SERVERS] = {set_lock_servers, .get_saved = lock_servers_load},
     [SETTING_NOTIFY] = {set_notify, .get_saved = get_notify},
-    [SETTING_LOCK_TIMEOUT] = {set_lock_timeout, .get_replicated = get_lock_timeout},
-    [SETTING_AHEAD] = {set_ahead, .get_replicated = get_ahead},
-    [SETTING_SNAPSHOT_SCHEDULE] = {snapshot_set_schedule, .get_replicated = get_schedule},
-    [SETTING_SNAPSHOT_ACCESS] = {snapshot_set_access, .get_replicated = get_access},
-    [SETTING_STALE_ACCESS] = {set_stale_access, .get_replicated = get_stale_access},
+    [SETTING_LOCK_TIMEOUT] = {.submit = set_lock_timeout, .get_replicated = get_lock_timeout},
+    [SETTING_AHEAD] = {.submit = set_ahead, .get_replicated = get_ahead},
+    [SETTING_SNAPSHOT_SCHEDULE] = {.submit = snapshot_set_schedule, .get_replicated = get_schedule},
+    [SETTING_SNAPSHOT_ACCESS] = {.submit = snapshot_set_access, .get_replicated = get_access},
+    [SETTING_STALE_ACCESS] = {.submit = set_stale_access, .get_replicated = get_stale_access},
     [SETTING_CACHE_SIZE] = {set_cache_size, .get_saved = cache_size_load},
 };
 
@@ -272,8 +275,12 @@ bool setting_get_replicated(const struct setting *s, const msgpack_object *statu
     return functions[id_of(s)].get_replicated(status, value);
 }
 
-int setting_set(const struct setting *s, const char *state_dir, const char *value)
+int setting_set(const struct setting *s, const char *state_dir, const char *value,
+                enum fs_set_verdict *verdict)
 {
+    *verdict = FS_VALUE_UNKNOWN;
+    if (s->is_replicated)
+        return functions[id_of(s)].submit(state_dir, value, verdict);
     if (!s->words[0])
         return functions[id_of(s)].set(state_dir, value);
     return apply(state_dir, s->name, value, setting_save_word(state_dir, id_of(s), value));

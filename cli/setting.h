@@ -5,6 +5,7 @@
 #ifndef CLI_SETTING_H
 #define CLI_SETTING_H
 
+#include "cli/common/changed.h"
 #include "rpc/admin.h"
 #include "state/setting_table.h"
 
@@ -21,8 +22,10 @@ bool setting_get_replicated(const struct setting *s, const msgpack_object *statu
                             char value[SETTING_VALUE_SIZE]);
 /* Reads any setting without a message. @value is "" if it is unknown. */
 void setting_peek(const struct setting *s, const char *state_dir, char value[SETTING_VALUE_SIZE]);
-/* Returns an enum setting_effect; -EINVAL if @value is invalid; or -EIO after printing an error. */
-int setting_set(const struct setting *s, const char *state_dir, const char *value);
+/* Returns an enum setting_effect; -EINVAL if @value is invalid; or -EIO after printing an error.
+ * Only a setting of the cluster can have a @verdict. */
+int setting_set(const struct setting *s, const char *state_dir, const char *value,
+                enum fs_set_verdict *verdict);
 /* The number of entries that apply to a host. Only a light member has the last one. */
 size_t setting_count(const char *state_dir);
 

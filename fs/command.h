@@ -196,6 +196,13 @@ enum {
     FS_WORK_UNLESS_DECIDED = 1 << 1,
 };
 
+/* The verdict of FS_QUOTA_SET, and of the commands that set a setting of the cluster. */
+enum fs_set_verdict {
+    FS_VALUE_UNKNOWN = 0, /* below LEVEL_CONDITIONS */
+    FS_VALUE_SAME = 1,
+    FS_VALUE_CHANGED = 2,
+};
+
 enum fs_lock_verdict {
     FS_LOCK_GRANTED = 1,
     FS_LOCK_QUEUED = 2,    /* it waits; FS_LOCK_GIVEN or FS_LOCK_DENIED will tell */
@@ -322,7 +329,7 @@ struct fs_outcome {
     struct fs_attr attr; /* of the object made, found, changed or written; when error is 0 */
     uint64_t offset;     /* FS_WRITE: where the data went; FS_COPY: bytes copied */
     uint64_t epoch;      /* FS_SESSION_OPEN, FS_LOCK: of the session */
-    uint32_t verdict;    /* enum membership_verdict, or fs_lock_verdict */
+    uint32_t verdict;    /* enum membership_verdict, fs_lock_verdict or fs_set_verdict */
     uint64_t from;       /* membership: the slot from which a change of voters governs; 0: none;
                             ERESTART: the term that is to end first;
                             EDQUOT: 1 if deleted data may be about to be freed;

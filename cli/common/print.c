@@ -8,6 +8,7 @@
 #include "base/assert.h"
 #include "base/limits.h"
 #include "base/text/complain.h"
+#include "rpc/admin.h"
 
 void print_json(FILE *out, const msgpack_object *value)
 {
@@ -35,6 +36,8 @@ void print_setting(print_value *print, const msgpack_object *value, bool is_chan
     ASSERT(count < ARRAY_COUNT(pairs));
     for (uint32_t i = 0; i < count; i++)
         pairs[i] = value->via.map.ptr[i];
+    if (admin_get(value, "changed")) /* the daemon puts it last */
+        count--;
     pairs[count] = (msgpack_object_kv){
         .key = {.type = MSGPACK_OBJECT_STR, .via.str = {sizeof "changed" - 1, "changed"}},
         .val = {.type = MSGPACK_OBJECT_BOOLEAN, .via.boolean = is_changed}};

@@ -18,6 +18,7 @@ struct call {
     struct buffer params;
     unsigned flags;   /* for admin_ask() */
     bool is_repeated; /* an earlier attempt may have taken effect */
+    enum fs_set_verdict verdict;
 };
 
 /* Frees the parameters. Returns 0 with @response, the positive errno of the reply, or -1 after
@@ -144,11 +145,13 @@ static int change(struct call *c, uint64_t *slot)
 {
     struct admin_response response;
     int rc = call(c, &response);
-    if (rc == 0 && slot)
+    if (rc)
+        return rc;
+    if (slot)
         *slot = admin_get_u64(&response.result, "slot", 0);
-    if (rc == 0)
-        admin_response_deinit(&response);
-    return rc;
+    c->verdict = changed_verdict(&response);
+    admin_response_deinit(&response);
+    return 0;
 }
 
 /* Returns as call() does. The daemon replies EAGAIN for as long as it waits for buffered writes. */
@@ -228,8 +231,9 @@ int snapshot_client_create_dated(const char *state_dir, const char *prefix,
     return fail_create(name, rc);
 }
 
-/* Below LEVEL_CONDITIONS, the daemon ignores @slot, and the name may have passed to a newer snapshot
- * during a restart. The request is therefore repeated only if the name still belongs to @slot. */
+/* Below LEVEL_CONDITIONS, the daemon ignores @slot, and the name may have passed to a newer
+ * snapshot during a restart. The request is therefore repeated only if the name still belongs to
+ * @slot. */
 int snapshot_client_delete(const char *state_dir, const char *name, uint64_t slot)
 {
     for (int attempt = 1;; attempt++) {
@@ -309,7 +313,8 @@ int snapshot_client_backed_up(const char *state_dir, const char *name)
     return 1;
 }
 
-int snapshot_client_schedule(const char *state_dir, const uint64_t keep[TREE_SNAPSHOT_RULES])
+int snapshot_client_schedule(const char *state_dir, const uint64_t keep[TREE_SNAPSHOT_RULES],
+                             enum fs_set_verdict *verdict)
 {
     struct call c = begin_change(state_dir, FS_SNAPSHOT_SCHEDULE, 1);
     pack_text(&c.params, "keep");
@@ -317,6 +322,7 @@ int snapshot_client_schedule(const char *state_dir, const uint64_t keep[TREE_SNA
     for (int rule = TREE_SNAPSHOT_HOURLY; rule < TREE_SNAPSHOT_RULES; rule++)
         pack_u64(&c.params, keep[rule]);
     int rc = change(&c, NULL);
+    *verdict = c.verdict;
     if (rc != EOVERFLOW)
         return fail(rc, true);
     complain("snapshot: the schedule would keep more than the limit of %d snapshots; use lower "
@@ -325,10 +331,13 @@ int snapshot_client_schedule(const char *state_dir, const uint64_t keep[TREE_SNA
     return -1;
 }
 
-int snapshot_client_access(const char *state_dir, enum tree_snapshot_access access, uint64_t gid)
+int snapshot_client_access(const char *state_dir, enum tree_snapshot_access access, uint64_t gid,
+                           enum fs_set_verdict *verdict)
 {
     struct call c = begin_change(state_dir, FS_SNAPSHOT_ACCESS, 2);
     pack_key_u64(&c.params, "flags", access);
     pack_key_u64(&c.params, "number", gid);
-    return fail(change(&c, NULL), true);
+    int rc = change(&c, NULL);
+    *verdict = c.verdict;
+    return fail(rc, true);
 }

@@ -9,6 +9,7 @@
 #ifndef CLI_SNAPSHOT_CLIENT_H
 #define CLI_SNAPSHOT_CLIENT_H
 
+#include "cli/common/changed.h"
 #include "fs/job.h"
 #include "fs/tree_snapshot.h"
 #include "rpc/admin.h"
@@ -38,11 +39,14 @@ int snapshot_client_expire(const char *state_dir, const char *name, uint64_t slo
 /* Also returns, without a message, the positive errors of FS_JOB, or EPROTONOSUPPORT. */
 int snapshot_client_job(const char *state_dir, enum job_step step, const struct job *job);
 int snapshot_client_keep(const char *state_dir, const char *name);
-/* Records that @name has a good backup. Returns 1, after a message, if the feature level is too low.
+/* Records that @name has a good backup. Returns 1, after a message, if the feature level is too
+ * low.
  */
 int snapshot_client_backed_up(const char *state_dir, const char *name);
 /* @keep is indexed by rule, and may contain TREE_SNAPSHOT_KEEP_SAME. */
-int snapshot_client_schedule(const char *state_dir, const uint64_t keep[TREE_SNAPSHOT_RULES]);
-int snapshot_client_access(const char *state_dir, enum tree_snapshot_access access, uint64_t gid);
+int snapshot_client_schedule(const char *state_dir, const uint64_t keep[TREE_SNAPSHOT_RULES],
+                             enum fs_set_verdict *verdict);
+int snapshot_client_access(const char *state_dir, enum tree_snapshot_access access, uint64_t gid,
+                           enum fs_set_verdict *verdict);
 
 #endif

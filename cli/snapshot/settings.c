@@ -111,18 +111,22 @@ int snapshot_schedule(int argc, char **argv)
     if (optind == argc)
         return print_schedule(keep, NULL, o.as_json);
     uint64_t now[TREE_SNAPSHOT_RULES] = {0};
-    if (snapshot_client_schedule(o.state_dir, wanted) < 0 || fetch_schedule(o.state_dir, now) < 0)
+    enum fs_set_verdict verdict;
+    if (snapshot_client_schedule(o.state_dir, wanted, &verdict) < 0 ||
+        fetch_schedule(o.state_dir, now) < 0)
         return EXIT_FAILED;
-    return print_schedule(now, &(bool){memcmp(keep, now, sizeof now) != 0}, o.as_json);
+    bool is_changed = changed_or(verdict, memcmp(keep, now, sizeof now) != 0);
+    return print_schedule(now, &is_changed, o.as_json);
 }
 
-int snapshot_set_schedule(const char *state_dir, const char *value)
+int snapshot_set_schedule(const char *state_dir, const char *value, enum fs_set_verdict *verdict)
 {
     uint64_t wanted[TREE_SNAPSHOT_RULES] = {0}, previous[TREE_SNAPSHOT_RULES];
     if (!parse_rules(value, true, wanted))
         return -EINVAL;
     /* Without a quorum this fails first, so that nothing changes long after the error. */
-    if (fetch_schedule(state_dir, previous) < 0 || snapshot_client_schedule(state_dir, wanted) < 0)
+    if (fetch_schedule(state_dir, previous) < 0 ||
+        snapshot_client_schedule(state_dir, wanted, verdict) < 0)
         return -EIO;
     return 0;
 }
@@ -195,13 +199,14 @@ int snapshot_access(int argc, char **argv)
         usage_refuse(snapshot_usage, EXIT_FAILED);
     if (group && read_group(group, &gid) < 0)
         return EXIT_FAILED;
-    if (snapshot_client_access(o.state_dir, access, gid) < 0)
+    enum fs_set_verdict verdict;
+    if (snapshot_client_access(o.state_dir, access, gid, &verdict) < 0)
         return EXIT_FAILED;
-    bool is_changed = access != read_access(text) || gid != previous_gid;
+    bool is_changed = changed_or(verdict, access != read_access(text) || gid != previous_gid);
     return print_access(access, gid, &is_changed, o.as_json);
 }
 
-int snapshot_set_access(const char *state_dir, const char *value)
+int snapshot_set_access(const char *state_dir, const char *value, enum fs_set_verdict *verdict)
 {
     static const char prefix[] = "group:";
     struct admin_response list;
@@ -214,5 +219,5 @@ int snapshot_set_access(const char *state_dir, const char *value)
         return -EIO;
     admin_response_deinit(&list);
     enum tree_snapshot_access access = is_group ? TREE_SNAPSHOT_GROUP : read_access(value);
-    return snapshot_client_access(state_dir, access, gid) < 0 ? -EIO : 0;
+    return snapshot_client_access(state_dir, access, gid, verdict) < 0 ? -EIO : 0;
 }

@@ -3,6 +3,8 @@
 #ifndef CLI_SNAPSHOT_SNAPSHOT_H
 #define CLI_SNAPSHOT_SNAPSHOT_H
 
+#include "fs/command.h"
+
 int snapshot_create(int argc, char **argv);   /* create.c */
 int snapshot_keep(int argc, char **argv);     /* create.c */
 int snapshot_list(int argc, char **argv);     /* list.c */
@@ -15,7 +17,7 @@ int snapshot_access(int argc, char **argv);   /* settings.c */
 
 /* For `paxfs config set`. The schedule is "off" or all its rules, as in "hourly=24,daily=7"; the
  * access is "root", "group:GROUP" or "all". Return 0, -EINVAL, or -EIO after printing an error. */
-int snapshot_set_schedule(const char *state_dir, const char *value);
-int snapshot_set_access(const char *state_dir, const char *value);
+int snapshot_set_schedule(const char *state_dir, const char *value, enum fs_set_verdict *verdict);
+int snapshot_set_access(const char *state_dir, const char *value, enum fs_set_verdict *verdict);
 
 #endif

@@ -4,6 +4,7 @@
 #include "base/level.h"
 #include "fs/apply/apply.h"
 #include "fs/apply/apply_quota.h"
+#include "fs/apply/apply_setting.h"
 #include "fs/store/members.h"
 
 struct entries {
@@ -208,6 +209,7 @@ int apply_work_ahead(struct apply *a)
     bool is_on = a->c->flags & FS_WORK_ON, is_kept = a->c->flags & FS_WORK_UNLESS_DECIDED;
     if (membership_is_empty(m))
         return EINVAL;
+    apply_setting_verdict(a, is_on != (m->ahead == AHEAD_ON));
     if ((is_kept && m->ahead != AHEAD_UNDECIDED) ||
         !membership_set_ahead(m, is_on ? AHEAD_ON : AHEAD_OFF))
         return EALREADY;

@@ -5,6 +5,7 @@
 
 #include "base/level.h"
 #include "fs/apply/apply_quota.h"
+#include "fs/apply/apply_setting.h"
 #include "fs/store/locks.h"
 #include "fs/store/members.h"
 #include "fs/store/orphan.h"
@@ -305,6 +306,7 @@ int apply_set_lock_timeout(struct apply *a)
 {
     if (a->c->number < LOCK_TIMEOUT_S_MIN || a->c->number > LOCK_TIMEOUT_S_MAX)
         return ERANGE;
+    apply_setting_verdict(a, membership_lock_timeout_s(&a->s->membership) != a->c->number);
     a->s->membership.lock_timeout_s = (uint32_t)a->c->number;
     return put_membership(a);
 }

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/level.h"
+#include "fs/apply/apply_setting.h"
 
 enum { SCAN_ENTRIES_MAX = 128 }; /* per slot; their pages stay below BATCH_PAGES_MAX */
 
@@ -260,6 +261,13 @@ static int create(struct apply *a, uint64_t dir, uint64_t outer)
     return rc ? rc : apply_quota_scan(a);
 }
 
+static bool changes_limits(const struct fs_command *c, const struct quota *q)
+{
+    struct quota after = *q;
+    (void)take_limits(c, &after);
+    return memcmp(after.limit, q->limit, sizeof q->limit) != 0;
+}
+
 int apply_quota_set(struct apply *a)
 {
     struct quota q;
@@ -269,6 +277,7 @@ int apply_quota_set(struct apply *a)
     int rc = find_innermost(a, &q, &setup);
     if (rc)
         return rc;
+    apply_setting_verdict(a, q.root != a->c->ino || changes_limits(a->c, &q));
     if (q.root != a->c->ino)
         return setup.scanning ? EBUSY : create(a, a->c->ino, q.id);
     if (take_limits(a->c, &q) && !setup.scanning)

@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "fs/apply/apply.h"
+#include "fs/apply/apply_setting.h"
 #include "fs/store/read/job_record.h"
 #include "fs/store/space.h"
 #include "fs/store/versions.h"
@@ -160,6 +161,7 @@ int apply_snapshot_schedule(struct apply *a)
         return EINVAL;
     if (sum > TREE_SNAPSHOTS_MAX)
         return EOVERFLOW;
+    apply_setting_verdict(a, memcmp(a->s->snapshots->totals.keep, keep, sizeof keep) != 0);
     memcpy(a->s->snapshots->totals.keep, keep, sizeof keep);
     a->s->snapshots->is_changed = true;
     return 0;
@@ -169,8 +171,11 @@ int apply_snapshot_access(struct apply *a)
 {
     if (a->c->flags > TREE_SNAPSHOT_ALL)
         return EINVAL;
-    a->s->snapshots->totals.access = a->c->flags;
-    a->s->snapshots->totals.group = a->c->flags == TREE_SNAPSHOT_GROUP ? a->c->number : 0;
+    struct tree_snapshot_totals *totals = &a->s->snapshots->totals;
+    uint64_t group = a->c->flags == TREE_SNAPSHOT_GROUP ? a->c->number : 0;
+    apply_setting_verdict(a, totals->access != a->c->flags || totals->group != group);
+    totals->access = a->c->flags;
+    totals->group = group;
     a->s->snapshots->is_changed = true;
     return 0;
 }

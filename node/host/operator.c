@@ -256,3 +256,9 @@ void operator_tick(void *host)
             operator_time_out(admin_request_ref(o->request)); /* `done` answers again, in vain */
     }
 }
+
+void operator_pack_changed(struct buffer *b, enum fs_set_verdict verdict)
+{
+    if (verdict != FS_VALUE_UNKNOWN)
+        pack_key_bool(b, "changed", verdict == FS_VALUE_CHANGED);
+}

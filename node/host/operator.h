@@ -22,6 +22,9 @@ void operator_submit(struct host *h, struct admin_request *r, const struct fs_co
  * callers have gone while they wait, as for another host's claim. @host: a struct host. */
 void operator_tick(void *host);
 
+/* Adds the key `changed` to an open map, unless @verdict is FS_VALUE_UNKNOWN. */
+void operator_pack_changed(struct buffer *b, enum fs_set_verdict verdict);
+
 /* These answer @r. Each error begins with the `command` of its row in node/dispatch.c. */
 
 /* Answers only if this host does not run, or the feature level is below @level; returns true then.

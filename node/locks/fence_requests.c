@@ -22,6 +22,7 @@ struct fence_request {
     void (*pack)(struct buffer *b, const struct fence_request *request, int result);
     bool is_on;
     char name[MEMBER_NAME_MAX + 1];
+    enum fs_set_verdict verdict;
 };
 
 static void on_applied(void *context, int error, const struct fs_outcome *outcome)
@@ -34,6 +35,7 @@ static void on_applied(void *context, int error, const struct fs_outcome *outcom
     } else {
         struct buffer b = {0};
         members_follow(request->host);
+        request->verdict = outcome->verdict;
         request->pack(&b, request, outcome->error);
         admin_reply(request->admin, &b);
         buffer_deinit(&b);
@@ -64,7 +66,7 @@ void fence_on_change(void *host, struct admin_request *r, const msgpack_object *
 {
     struct host *h = host;
     bool is_on = admin_get_bool(params, "on", true);
-    struct fence_request request = {h, r, pack_change, is_on, ""};
+    struct fence_request request = {h, r, pack_change, .is_on = is_on};
     char name[2 * MEMBER_NAME_MAX], names[ROSTER_NAMES_SIZE], text[ERROR_SIZE];
     admin_request_set_command(r, is_on ? "fence" : "unfence");
     if (operator_refuses(host, r, LEVEL_SEVENTH))
@@ -139,20 +141,22 @@ static void pack_list(struct buffer *b, const struct fence_request *request, int
 void fence_on_list(void *host, struct admin_request *r, const msgpack_object *params)
 {
     (void)params;
-    const struct fence_request request = {host, r, pack_list, false, ""};
+    const struct fence_request request = {host, r, .pack = pack_list};
     submit(&request, &FS_BARRIER);
 }
 
 static void pack_timeout(struct buffer *b, const struct fence_request *request, int result)
 {
     (void)result;
-    pack_map(b, 1);
+    size_t map = pack_begin(b, NULL);
     pack_key_u64(b, "seconds", membership_lock_timeout_s(&request->host->membership));
+    operator_pack_changed(b, request->verdict);
+    pack_end_map(b, map);
 }
 
 void fence_on_lock_timeout(void *host, struct admin_request *r, const msgpack_object *params)
 {
-    const struct fence_request request = {host, r, pack_timeout, false, ""};
+    const struct fence_request request = {host, r, .pack = pack_timeout};
     uint64_t seconds = admin_get_u64(params, "seconds", 0);
     if (seconds == 0) {
         struct buffer b = {0};

@@ -4,10 +4,16 @@
 
 static void on_applied(void *request, int error, const struct fs_outcome *outcome)
 {
-    if (error || outcome->error)
+    if (error || outcome->error) {
         operator_reply_error(request, error ? error : -outcome->error);
-    else
-        admin_reply(request, NULL);
+        return;
+    }
+    struct buffer b = {0};
+    size_t map = pack_begin(&b, NULL);
+    operator_pack_changed(&b, outcome->verdict);
+    pack_end_map(&b, map);
+    admin_reply(request, &b);
+    buffer_deinit(&b);
 }
 
 void stale_access_on_request(void *host, struct admin_request *r, const msgpack_object *params)

@@ -77,8 +77,10 @@ static void on_changed(void *request, int error, const struct fs_outcome *outcom
         return;
     }
     struct buffer b = {0};
-    pack_map(&b, 1);
+    size_t map = pack_begin(&b, NULL);
     pack_key_bool(&b, "busy", outcome->error == EBUSY);
+    operator_pack_changed(&b, outcome->verdict);
+    pack_end_map(&b, map);
     admin_reply(request, &b);
     buffer_deinit(&b);
 }

@@ -16,18 +16,24 @@
 
 #define REPLY_NS (ADMIN_DEADLINE_MS * NS_PER_MS)
 
-static void reply_number(struct admin_request *r, const char *key, uint64_t value)
+static void reply_outcome(struct admin_request *r, const struct fs_outcome *outcome)
 {
     struct buffer b = {0};
-    pack_map(&b, 1);
-    pack_key_u64(&b, key, value);
+    size_t map = pack_begin(&b, NULL);
+    pack_key_u64(&b, "slot", outcome->offset);
+    operator_pack_changed(&b, outcome->verdict);
+    pack_end_map(&b, map);
     admin_reply(r, &b);
     buffer_deinit(&b);
 }
 
 static void reply_error(struct admin_request *r, int error)
 {
-    reply_number(r, "error", (uint64_t)error);
+    struct buffer b = {0};
+    pack_map(&b, 1);
+    pack_key_u64(&b, "error", (uint64_t)error);
+    admin_reply(r, &b);
+    buffer_deinit(&b);
 }
 
 static bool is_running(const struct host *h)
@@ -187,7 +193,7 @@ static void on_applied(void *context, int error, const struct fs_outcome *outcom
     } else if (outcome->error) {
         fail(change, outcome->error);
     } else {
-        reply_number(change->asked, "slot", outcome->offset);
+        reply_outcome(change->asked, outcome);
         change->asked = NULL;
     }
 }
