@@ -8,6 +8,7 @@
 
 #include "base/text/arguments.h"
 #include "cli/common/asking.h"
+#include "cli/common/changed.h"
 #include "cli/common/locate.h"
 #include "cli/common/usage.h"
 #include "rpc/render/render.h"
@@ -41,7 +42,8 @@ static int change(const char *state_dir, const char *value, print_value *print)
     buffer_deinit(&params);
     if (rc < 0)
         return EXIT_FAILED;
-    print_setting(print, &response.result, strcmp(previous, value) != 0);
+    print_setting(print, &response.result,
+                  changed_or(changed_verdict(&response), strcmp(previous, value) != 0));
     admin_response_deinit(&response);
     return EXIT_FINE;
 }

@@ -105,8 +105,10 @@ static void on_decided(void *context, int error, const struct fs_outcome *outcom
 {
     struct permit *p = context;
     p->is_submitted = false;
-    if (!error && (outcome->error == 0 || outcome->error == EALREADY) && p->is_requested)
+    if (!error && (outcome->error == 0 || outcome->error == EALREADY) && p->is_requested) {
         p->is_decided = true;
+        p->change = outcome->error ? FS_VALUE_SAME : outcome->verdict;
+    }
     if (error == -EPERM && p->is_requested)
         operator_fail(&p->request, error);
 }
@@ -169,12 +171,13 @@ void permit_pack(struct buffer *b, const struct permit *p)
     pack_key_text(b, "why_not", lacks_lease ? "reads" : why_not(p->verdict));
 }
 
-static struct buffer current_state(struct permit *p)
+static struct buffer current_state(struct permit *p, enum fs_set_verdict change)
 {
     struct buffer b = {0};
     permit_update(p);
     size_t map = pack_begin(&b, NULL);
     permit_pack(&b, p);
+    operator_pack_changed(&b, change);
     pack_end_map(&b, map);
     return b;
 }
@@ -187,7 +190,7 @@ static void continue_request(struct permit *p)
     if (!p->is_decided && !p->is_submitted) {
         submit(p, p->is_wanted ? FS_WORK_ON : 0);
     } else if (p->is_decided && is_set && (p->is_wanted || recalls_end(p->recalls, &p->last))) {
-        struct buffer b = current_state(p);
+        struct buffer b = current_state(p, p->change);
         operator_reply(&p->request, &b);
         buffer_deinit(&b);
     }
@@ -212,7 +215,7 @@ void permit_on_request(void *permit, struct admin_request *r, const msgpack_obje
         return;
     }
     if (!set[0]) {
-        struct buffer b = current_state(p);
+        struct buffer b = current_state(p, FS_VALUE_UNKNOWN);
         admin_reply(r, &b);
         buffer_deinit(&b);
         return;

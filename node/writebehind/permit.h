@@ -38,6 +38,7 @@ struct permit {
     bool is_wanted;    /* the request is for `on` */
     bool is_decided;   /* its command is applied; `off` then waits for the open generations */
     uint64_t last;     /* for recalls_end() */
+    enum fs_set_verdict change;
 };
 
 /* Every tick; @permit: a struct permit. */
