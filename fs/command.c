@@ -77,6 +77,8 @@ static const struct layout {
     [FS_SESSION_OPEN] = {"session-open", HAS_NONCE},
     [FS_VERIFY] = {"verify", HAS_NONCE},
     [FS_INVITE] = {"invite", HAS_MEMBER | HAS_FLAGS | HAS_SIZE | HAS_NONCE | HAS_SECRET},
+    [FS_REINVITE] = {"reinvite", HAS_MEMBER | HAS_SIZE | HAS_NODE | HAS_SECRET, LEVEL_CONDITIONS},
+    [FS_UNINVITE] = {"uninvite", HAS_SECRET, LEVEL_CONDITIONS},
     [FS_JOIN] = {"join", HAS_MEMBER | HAS_ADDRESS | HAS_NODE | HAS_SECRET},
     [FS_PROMOTE] = {"promote", HAS_NODE},
     [FS_REPLACE] = {"replace", HAS_INO | NEEDS_INO | HAS_NODE},

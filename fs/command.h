@@ -43,6 +43,8 @@ enum fs_op {
     /* Membership (consensus/state/membership.h). Their outcome's error is 0; `verdict` tells. */
     FS_INVITE = 18, /* name data(secret) flags(FS_INVITE_*) good_for_ns replaces(a voter, or 0) */
     FS_JOIN = 19,   /* node data(secret) name address level(that its program knows; 0: the first) */
+    FS_REINVITE = 80, /* node name data(secret) good_for_ns. From LEVEL_CONDITIONS on */
+    FS_UNINVITE = 81, /* data(secret). From LEVEL_CONDITIONS on */
     FS_PROMOTE = 20,        /* node */
     FS_REPLACE = 21,        /* node(the voter) learner */
     FS_REMOVE = 22,         /* node */

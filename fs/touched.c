@@ -79,6 +79,8 @@ struct touched touched_by(const struct fs_command *c)
     case FS_SET_CAPACITY:
     case FS_VERIFY:
     case FS_INVITE:
+    case FS_REINVITE:
+    case FS_UNINVITE:
     case FS_JOIN:
     case FS_PROMOTE:
     case FS_REPLACE:

@@ -48,8 +48,8 @@ static const char usage[] =
     "--arbiter, with add or replace, invites a third voter that stores no files.\n"
     "--force lets set-addr exchange addresses with a member that is running.\n"
     "--shrink confirms a new voter whose small disk sharply reduces the capacity.\n"
-    "All subcommands accept --state DIR|MNT, and can be repeated. If replace NAME NAME was\n"
-    "interrupted after the removal, use add with the option for that role.\n"
+    "All subcommands accept --state DIR|MNT, and can be repeated. Below feature level 15, if\n"
+    "replace NAME NAME was interrupted after the removal, use add with the option for that role.\n"
     "An arbiter can run only ls.\n";
 
 struct arguments {
@@ -57,6 +57,7 @@ struct arguments {
     const char *operands[2];
     int operand_count;
     bool json, learner, force, shrink, arbiter, light;
+    uint64_t absent; /* see struct invited_role */
 };
 
 /* A change of the members: its verb, the daemon's method, and its operands. */
@@ -111,7 +112,9 @@ static int pack_request(const struct arguments *a, const struct change *c, struc
 {
     uint32_t pairs =
         (uint32_t)a->operand_count + a->learner + a->force + a->shrink + a->arbiter + a->light;
-    pack_map(params, pairs);
+    pack_map(params, pairs + (a->absent != 0));
+    if (a->absent)
+        pack_key_u64(params, "absent", a->absent);
     for (int i = 0; i < a->operand_count; i++)
         pack_key_text(params, c->keys[i], a->operands[i]);
     if (a->learner)
@@ -187,7 +190,7 @@ static int replace_in_name(const struct arguments *a, const char *state_dir)
                  a->arbiter ? "arbiter" : "shrink");
         return EXIT_FAILED;
     }
-    if (same_name_free(state_dir, a->operands[0], &role) < 0)
+    if (same_name_prepare(state_dir, a->operands[0], &role) < 0)
         return EXIT_FAILED;
     const struct arguments add = {.verb = "add",
                                   .operands = {a->operands[0]},
@@ -195,7 +198,10 @@ static int replace_in_name(const struct arguments *a, const char *state_dir)
                                   .json = a->json,
                                   .learner = role.is_learner,
                                   .arbiter = role.is_arbiter,
-                                  .light = role.is_light};
+                                  .light = role.is_light,
+                                  .absent = role.absent};
+    if (role.is_one_step)
+        return change(&add, state_dir, &changes[0], &is_undecided);
     if (!a->json)
         advice_print(stdout,
                      "%s is not a member until it has joined, and the status does not count it as "

@@ -1,8 +1,10 @@
 #include "cli/cluster/same_name.h"
 
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "base/level.h"
 #include "base/text/advice.h"
 #include "base/text/complain.h"
 #include "cli/common/asking.h"
@@ -32,8 +34,9 @@ static struct invited_role role_of(const msgpack_object *entry)
 {
     bool is_light = admin_get_bool(entry, "light", false);
     bool votes = has_text(entry, "role", "voter") || admin_get_bool(entry, "wants_vote", true);
-    return (struct invited_role){!votes && !is_light, admin_get_bool(entry, "arbiter", false),
-                                 is_light};
+    return (struct invited_role){.is_learner = !votes && !is_light,
+                                 .is_arbiter = admin_get_bool(entry, "arbiter", false),
+                                 .is_light = is_light};
 }
 
 static const char *option_of(const struct invited_role *role)
@@ -46,11 +49,15 @@ static const char *option_of(const struct invited_role *role)
 static enum presence examine(const msgpack_object *status, const char *name,
                              struct invited_role *role)
 {
-    char own[MEMBER_NAME_MAX + 1];
+    char own[MEMBER_NAME_MAX + 1], node[32];
     admin_get_text(admin_get(status, "node"), "name", own, sizeof own, "");
     const msgpack_object *member = find(status, "members", name);
     const msgpack_object *invitation = find(admin_get(status, "membership"), "invited", name);
     *role = role_of(member ? member : invitation);
+    role->is_one_step =
+        admin_get_u64(admin_get(status, "membership"), "level", 0) >= LEVEL_CONDITIONS;
+    if (member && role->is_one_step)
+        role->absent = strtoull(admin_get_text(member, "node_id", node, sizeof node, ""), NULL, 16);
     if (!member && invitation)
         return PRESENCE_INVITED;
     if (!member)
@@ -89,7 +96,7 @@ void same_name_advise(const char *name, const struct invited_role *role)
              COMMAND("member add %s%s", name, option_of(role)));
 }
 
-int same_name_free(const char *state_dir, const char *name, struct invited_role *role)
+int same_name_prepare(const char *state_dir, const char *name, struct invited_role *role)
 {
     enum presence presence = ask_presence(state_dir, name, role);
     for (int waited_s = 0; presence == PRESENCE_ABSENT && waited_s < ABSENT_S; waited_s++) {
@@ -98,6 +105,8 @@ int same_name_free(const char *state_dir, const char *name, struct invited_role 
     }
     if (presence != PRESENCE_ABSENT)
         return presence == PRESENCE_INVITED ? 0 : -1;
+    if (role->is_one_step)
+        return 0;
     struct admin_response response;
     struct buffer params = {0};
     pack_map(&params, 1);

@@ -281,7 +281,7 @@ static struct invitation *find_room(struct membership *m, uint64_t time_ns)
     struct invitation *used = NULL;
     for (uint32_t i = 0; i < INVITATIONS_MAX; i++) {
         struct invitation *v = &m->invitations[i];
-        if (v->expires_ns <= time_ns)
+        if (v->expires_ns <= time_ns && !v->is_vacancy)
             return v;
         if (v->used_by != 0 && !used)
             used = v;
@@ -297,6 +297,15 @@ static bool is_name_promised(const struct membership *m, const char *name, uint6
             return true;
     }
     return false;
+}
+
+const struct invitation *membership_vacancy(const struct membership *m, const char *name)
+{
+    for (const struct invitation *v = m->invitations; v < m->invitations + INVITATIONS_MAX; v++) {
+        if (v->is_vacancy && is_text(v->name, name, MEMBER_NAME_MAX))
+            return v;
+    }
+    return NULL;
 }
 
 bool membership_has_valid_kind(const struct invitation *v)
@@ -323,10 +332,13 @@ enum membership_verdict membership_invite(struct membership *m, const struct inv
         if (m->members[seat].role != MEMBER_VOTER)
             return MEMBERSHIP_NOT_VOTER;
     }
-    struct invitation *room = find_room(m, time_ns);
+    const struct invitation *vacancy = membership_vacancy(m, invitation->name);
+    struct invitation *room =
+        vacancy ? &m->invitations[vacancy - m->invitations] : find_room(m, time_ns);
     if (!room)
         return MEMBERSHIP_TOO_MANY;
     memset(room, 0, sizeof *room);
+    room->is_vacancy = vacancy != NULL;
     memcpy(room->secret, invitation->secret, SECRET_SIZE);
     room->expires_ns = invitation->expires_ns;
     set_text(room->name, MEMBER_NAME_MAX, invitation->name);
@@ -334,6 +346,39 @@ enum membership_verdict membership_invite(struct membership *m, const struct inv
     room->is_arbiter = invitation->is_arbiter;
     room->is_light = invitation->is_light;
     room->replaces = invitation->replaces;
+    m->version++;
+    return MEMBERSHIP_DONE;
+}
+
+enum membership_verdict membership_reinvite(struct membership *m, uint64_t slot, uint64_t node,
+                                            const struct invitation *token, uint64_t time_ns)
+{
+    if (membership_find_invitation(m, token->secret))
+        return MEMBERSHIP_ALREADY;
+    if (token->expires_ns <= time_ns)
+        return MEMBERSHIP_EXPIRED;
+    uint32_t index = membership_seat_by_name(m, token->name);
+    const struct member *old = m->members + index;
+    if (index == MEMBERS_MAX || old->node != node || old->role == MEMBER_LEAVING)
+        return MEMBERSHIP_UNKNOWN;
+    struct invitation vacancy = *token, *room = find_room(m, time_ns);
+    vacancy.is_vacancy = true;
+    vacancy.wants_vote = old->role == MEMBER_VOTER || old->wants_vote;
+    vacancy.is_arbiter = old->is_arbiter;
+    vacancy.is_light = old->is_light;
+    vacancy.replaces = old->replaces;
+    enum membership_verdict verdict = room ? membership_remove(m, slot, node) : MEMBERSHIP_TOO_MANY;
+    if (verdict == MEMBERSHIP_DONE)
+        *room = vacancy;
+    return verdict;
+}
+
+enum membership_verdict membership_uninvite(struct membership *m, const uint8_t secret[SECRET_SIZE])
+{
+    struct invitation *v = membership_find_invitation(m, secret);
+    if (!v || v->used_by != 0)
+        return v ? MEMBERSHIP_USED : MEMBERSHIP_ALREADY;
+    memset(v, 0, sizeof *v);
     m->version++;
     return MEMBERSHIP_DONE;
 }
@@ -357,6 +402,7 @@ static void take_seat(struct membership *m, uint32_t seat, uint64_t node,
     set_text(member->name, MEMBER_NAME_MAX, invitation->name);
     set_text(member->address, ADDRESS_MAX, address);
     invitation->used_by = node;
+    invitation->is_vacancy = false;
     m->version++;
 }
 

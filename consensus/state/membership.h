@@ -61,6 +61,9 @@ struct invitation {
     bool wants_vote;
     bool is_arbiter;
     bool is_light;
+    /* Its member was removed for it, and no host has joined yet. It is kept after it has expired,
+     * and a new invitation of the name continues it. From LEVEL_CONDITIONS on. */
+    bool is_vacancy;
     uint64_t replaces;
     uint64_t used_by; /* node id; 0: not yet. The same node may come again */
 };
@@ -128,6 +131,15 @@ bool membership_advance(struct membership *m, uint64_t slot);
 /* Ask @invitation in (used_by 0); one with the same secret is ALREADY. Expired ones make room. */
 enum membership_verdict membership_invite(struct membership *m, const struct invitation *invitation,
                                           uint64_t time_ns);
+/* Removes @node, and invites a host with its role, or does neither. @token has the secret, the
+ * expiry time, and the name that @node must still have. */
+enum membership_verdict membership_reinvite(struct membership *m, uint64_t slot, uint64_t node,
+                                            const struct invitation *token, uint64_t time_ns);
+/* Cancels an invitation that no host has used. */
+enum membership_verdict membership_uninvite(struct membership *m,
+                                            const uint8_t secret[SECRET_SIZE]);
+/* Returns the unfinished replacement of the member @name, or NULL. */
+const struct invitation *membership_vacancy(const struct membership *m, const char *name);
 /* @node comes with @secret: becomes a learner. The same node again: ALREADY; its address is set.
  * @name is the invitation's. Whoever is to replace a member may have that one's address. */
 enum membership_verdict membership_join(struct membership *m, uint64_t time_ns,

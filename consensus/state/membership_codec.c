@@ -21,6 +21,7 @@ enum {
     FLAG_ARBITER = 4, /* of a member or an invitation, from LEVEL_EIGHTH on */
     FLAG_LIGHT = 8,   /* likewise, from LEVEL_FOURTEENTH on */
     FLAG_INVITED_VOTER = 1,
+    FLAG_VACANCY = 2, /* from LEVEL_CONDITIONS on */
     FLAG_HOST_FENCED = 1,
     FLAG_NEEDS_MOUNT = 2,
 };
@@ -63,6 +64,7 @@ static void encode_invitation(struct writer *w, const struct invitation *v)
     write_bytes(w, v->secret, SECRET_SIZE);
     write_text(w, v->name, MEMBER_NAME_MAX);
     write_u8(w, (uint8_t)((v->wants_vote ? FLAG_INVITED_VOTER : 0) |
+                          (v->is_vacancy ? FLAG_VACANCY : 0) |
                           (v->is_arbiter ? FLAG_ARBITER : 0) | (v->is_light ? FLAG_LIGHT : 0)));
     write_u64(w, v->replaces);
     write_u64(w, v->used_by);
@@ -203,12 +205,14 @@ static bool decode_invitation(struct cursor *c, struct membership *m, uint32_t i
     memcpy(v->secret, secret, SECRET_SIZE);
     uint8_t flags = cursor_u8(c);
     v->wants_vote = flags & FLAG_INVITED_VOTER;
+    v->is_vacancy = flags & FLAG_VACANCY;
     v->is_arbiter = flags & FLAG_ARBITER;
     v->is_light = flags & FLAG_LIGHT;
     v->replaces = cursor_u64(c);
     v->used_by = cursor_u64(c);
     v->expires_ns = expires_ns;
-    return !c->failed && are_known(m, flags, FLAG_INVITED_VOTER) && membership_has_valid_kind(v);
+    unsigned known = FLAG_INVITED_VOTER | (m->level >= LEVEL_CONDITIONS ? FLAG_VACANCY : 0);
+    return !c->failed && are_known(m, flags, known) && membership_has_valid_kind(v);
 }
 
 static bool decode_retired(struct cursor *c, struct membership *m)

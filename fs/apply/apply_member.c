@@ -26,7 +26,14 @@ static enum membership_verdict invite(struct apply *a)
     };
     memcpy(invitation.secret, c->data, sizeof invitation.secret);
     copy_text(invitation.name, sizeof invitation.name, c->name, c->name_size);
+    if (c->op == FS_REINVITE)
+        return membership_reinvite(&a->s->membership, a->slot, c->node, &invitation, a->time_ns);
     return membership_invite(&a->s->membership, &invitation, a->time_ns);
+}
+
+static enum membership_verdict uninvite(struct apply *a)
+{
+    return membership_uninvite(&a->s->membership, a->c->data);
 }
 
 /* Nothing that a host of an older program would do with the log is what the others do. */
@@ -86,6 +93,7 @@ static enum membership_verdict (*const changes[])(struct apply *a) = {
     [FS_INVITE] = invite,        [FS_JOIN] = join,
     [FS_PROMOTE] = promote,      [FS_REPLACE] = replace,
     [FS_REMOVE] = remove_member, [FS_SET_ADDRESS] = set_address,
+    [FS_REINVITE] = invite,      [FS_UNINVITE] = uninvite,
     [FS_RETURN] = come_back,
 };
 
@@ -93,7 +101,7 @@ static enum membership_verdict (*const changes[])(struct apply *a) = {
 static int update_locks(struct apply *a, uint64_t predecessor)
 {
     const struct fs_command *c = a->c;
-    if (c->op == FS_REMOVE || c->op == FS_REPLACE)
+    if (c->op == FS_REMOVE || c->op == FS_REPLACE || c->op == FS_REINVITE)
         return apply_member_left(a, c->node);
     if (c->op != FS_RETURN)
         return 0;

@@ -47,6 +47,7 @@ struct change {
     bool ends_invitation; /* REMOVE: of an invitation that nobody used */
     char name[MEMBER_NAME_MAX + 2], other[MEMBER_NAME_MAX + 2]; /* other: the member to replace */
     char address[ADDRESS_MAX + 1];
+    uint64_t absent;    /* ADD: the member that has the name, and is removed; 0: none */
     uint64_t displaced; /* SET_ADDRESS: the member that had the address; 0: none */
     uint8_t secret[SECRET_SIZE];
     struct fs_command command; /* points to the above */
@@ -237,7 +238,7 @@ static void on_decided(void *context, int error, const struct fs_outcome *outcom
 static void submit(struct change *c)
 {
     struct host *h = c->host;
-    bool retires = c->command.op == FS_REMOVE || c->command.op == FS_REPLACE;
+    bool retires = c->command.op == FS_REMOVE || c->command.op == FS_REPLACE || c->absent;
     if (retires && !recalls_end_host(c->recalls, c->command.node, &c->last_generation)) {
         c->again_ns = clock_now_ns();
         return;
@@ -362,11 +363,39 @@ static bool leaves_room_for_voter(struct change *c)
                   count, MEMBERS_MAX, COMMAND("member remove NAME"));
 }
 
+/* `member replace NAME NAME`. Another host may have run the same command just before. */
+static bool look_at_reinvite(struct change *c)
+{
+    const struct host *h = c->host;
+    const struct invitation *open = find_invitation(c);
+    uint32_t seat = membership_seat_by_name(&h->membership, c->name);
+    if (open) {
+        memcpy(c->secret, open->secret, SECRET_SIZE);
+        answer_token(c, roster_open_for_s(h, open));
+        return false;
+    }
+    if (seat == MEMBERS_MAX || h->membership.members[seat].node != c->absent)
+        return refuse(c, "%s has just been removed or replaced; see %s", c->name,
+                      COMMAND("member ls"));
+    if (getrandom(c->secret, SECRET_SIZE, 0) != SECRET_SIZE)
+        return refuse(c, "cannot get random bytes from the kernel; run the command again");
+    c->command = (struct fs_command){.op = FS_REINVITE,
+                                     .node = c->absent,
+                                     .name = c->name,
+                                     .name_size = (uint32_t)strlen(c->name),
+                                     .data = c->secret,
+                                     .data_size = SECRET_SIZE,
+                                     .good_for_ns = INVITED_NS};
+    return h->membership.members[seat].role != MEMBER_VOTER ||
+           keeps_quorum(c, roster_voters(h) & ~(UINT32_C(1) << seat));
+}
+
 static bool look_at_add(struct change *c)
 {
     const struct host *h = c->host;
     uint32_t seat;
-    uint64_t replaces = 0;
+    const struct invitation *vacancy = membership_vacancy(&h->membership, c->name);
+    uint64_t replaces = vacancy && c->votes ? vacancy->replaces : 0;
     if (!config_name_is_valid(c->name))
         return refuse(
             c, "\"%s\" is not a valid member name; use 1 to %d characters from a-z, 0-9, _ and -",
@@ -421,8 +450,17 @@ static bool look_at_add(struct change *c)
     return true;
 }
 
-/* Ends an invitation. Only its use does that, so a member that does not exist joins by it and is
- * removed: members of all versions know how. Nothing is ever sent to its address (RFC 6666). */
+static bool cancel(struct change *c, const struct invitation *v)
+{
+    memcpy(c->secret, v->secret, SECRET_SIZE);
+    c->ends_invitation = true;
+    c->command =
+        (struct fs_command){.op = FS_UNINVITE, .data = c->secret, .data_size = SECRET_SIZE};
+    return true;
+}
+
+/* Below LEVEL_CONDITIONS, only its use ends an invitation, so a member that does not exist joins by
+ * it and is removed. Nothing is ever sent to its address (RFC 6666). */
 static bool use_up(struct change *c, const struct invitation *open)
 {
     uint64_t nobody;
@@ -449,8 +487,11 @@ static bool look_at_remove(struct change *c)
     const struct host *h = c->host;
     uint32_t seat = membership_seat_by_name(&h->membership, c->name);
     const struct invitation *open = find_invitation(c);
+    const struct invitation *vacancy = membership_vacancy(&h->membership, c->name);
+    if (vacancy)
+        return cancel(c, vacancy);
     if (seat == MEMBERS_MAX && open)
-        return use_up(c, open);
+        return h->membership.level >= LEVEL_CONDITIONS ? cancel(c, open) : use_up(c, open);
     if (seat == MEMBERS_MAX) {
         char did[SENTENCE_SIZE + ROSTER_NAMES_SIZE], names[ROSTER_NAMES_SIZE];
         snprintf(did, sizeof did,
@@ -571,13 +612,13 @@ static bool look_at_address(struct change *c)
 /* Checks the change and makes its command. False: the request is answered already. */
 static bool look_at(struct change *c)
 {
-    if (operator_refuses(c->host, c->request, 0)) {
+    if (operator_refuses(c->host, c->request, c->absent ? LEVEL_CONDITIONS : 0)) {
         c->request = NULL;
         return false;
     }
     switch (c->kind) {
     case CHANGE_ADD:
-        return look_at_add(c);
+        return c->absent ? look_at_reinvite(c) : look_at_add(c);
     case CHANGE_REMOVE:
         return look_at_remove(c);
     case CHANGE_PROMOTE:
@@ -598,6 +639,7 @@ static void read_params(struct change *c, const msgpack_object *params)
     admin_get_text(params, is_replace ? "new" : "name", c->name, sizeof c->name, "");
     admin_get_text(params, is_replace ? "old" : "replaces", c->other, sizeof c->other, "");
     admin_get_text(params, "address", c->address, sizeof c->address, "");
+    c->absent = c->kind == CHANGE_ADD ? admin_get_u64(params, "absent", 0) : 0;
     c->force = admin_get_bool(params, "force", false);
     c->shrinks = admin_get_bool(params, "shrink", false);
     c->is_arbiter = admin_get_bool(params, "arbiter", false);
@@ -615,7 +657,7 @@ static void begin(struct changes *all, enum change_kind kind, struct admin_reque
     c->kind = kind;
     c->request = r;
     read_params(c, params);
-    if (c->other[0])
+    if (c->other[0] || c->absent)
         admin_request_set_command(r, "member replace");
     if (!look_at(c)) {
         free(c);

@@ -858,6 +858,8 @@ static int dispatch(struct model *m)
     case FS_VERIFY:
         return 0;
     case FS_INVITE:
+    case FS_REINVITE:
+    case FS_UNINVITE:
     case FS_JOIN:
     case FS_PROMOTE:
     case FS_REPLACE:
