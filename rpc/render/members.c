@@ -199,11 +199,14 @@ static void render_invited(FILE *out, const msgpack_object *status)
 {
     char name[TEXT_ROOM];
     const msgpack_object_array *invited = array_of(admin_get(status, "membership"), "invited");
-    for (uint32_t i = 0; invited && i < invited->size; i++)
-        advice_print(out, "%-10s is invited, expires in %" PRIu64 " min; to cancel: %s",
+    for (uint32_t i = 0; invited && i < invited->size; i++) {
+        uint64_t left_s = admin_get_u64(&invited->ptr[i], "open_for_s", 0);
+        advice_print(out, "%-10s is invited, %s; to cancel: %s",
                      text_of(&invited->ptr[i], "name", name),
-                     admin_get_u64(&invited->ptr[i], "open_for_s", 0) / 60,
+                     left_s ? FORMATTED("expires in %" PRIu64 " min", left_s / 60)
+                            : "but its token has expired",
                      STORE_COMMAND("member remove %s", text_of(&invited->ptr[i], "name", name)));
+    }
 }
 
 void render_membership(FILE *out, const msgpack_object *status)

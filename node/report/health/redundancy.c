@@ -2,6 +2,7 @@
 
 #include <stdio.h>
 
+#include "base/text/advice.h"
 #include "node/host/quorum.h"
 #include "node/host/roster.h"
 #include "node/report/health/remedies.h"
@@ -94,6 +95,23 @@ static void add_no_majority(const struct host *h, struct health *health)
              stuck ? ", but the log cannot be written on " : "", roster_names(h, stuck, names));
 }
 
+static void add_vacancies(const struct host *h, struct health *health)
+{
+    for (uint32_t i = 0; i < INVITATIONS_MAX; i++) {
+        const struct invitation *v = &h->membership.invitations[i];
+        if (!v->is_vacancy)
+            continue;
+        struct reason *r = health_add_reason(
+            health, IMPACT_DEGRADED, "replacement_unfinished",
+            "print the join command for the new host with %s, or cancel the replacement with %s",
+            STORE_COMMAND("member replace %s %s", v->name, v->name),
+            STORE_COMMAND("member remove %s", v->name));
+        snprintf(r->text, sizeof r->text, "%s was removed, and its replacement has not joined",
+                 v->name);
+        r->member = v->name;
+    }
+}
+
 void redundancy_add_reasons(const struct host *h, struct health *health)
 {
     struct proofs p;
@@ -104,4 +122,5 @@ void redundancy_add_reasons(const struct host *h, struct health *health)
     }
     if (!quorum_is_reachable(h))
         add_no_majority(h, health);
+    add_vacancies(h, health);
 }
