@@ -274,7 +274,8 @@ static void pack_invited(struct buffer *b, const struct host *h)
     const struct invitation *open[INVITATIONS_MAX];
     uint32_t count = 0;
     for (uint32_t i = 0; i < INVITATIONS_MAX; i++)
-        if (roster_open_for_s(h, &h->membership.invitations[i]) > 0)
+        if (roster_open_for_s(h, &h->membership.invitations[i]) > 0 ||
+            h->membership.invitations[i].is_vacancy)
             open[count++] = &h->membership.invitations[i];
     pack_text(b, "invited");
     pack_array(b, count);
