@@ -8,6 +8,7 @@
 #include "base/text/advice.h"
 #include "base/text/arguments.h"
 #include "cli/common/asking.h"
+#include "cli/common/host_name.h"
 #include "cli/common/locate.h"
 #include "cli/common/usage.h"
 
@@ -74,6 +75,8 @@ static int ask(const char *given, const char *host, bool is_on, bool as_json)
     asking_catch_up(state_dir);
     int rc = asking_call(state_dir, host ? "fence" : "fence_list", &params, &response);
     buffer_deinit(&params);
+    if (rc < 0 && host && response.code == ADMIN_REFUSED)
+        host_name_explain(state_dir, host);
     if (rc < 0)
         return EXIT_FAILED;
     print_value *print_text = host ? print_change : print_list;

@@ -12,6 +12,7 @@
 #include "base/limits.h"
 #include "cli/cluster/same_name.h"
 #include "cli/common/asking.h"
+#include "cli/common/host_name.h"
 #include "cli/common/usage.h"
 #include "base/text/complain.h"
 #include "cli/cluster/joining.h"
@@ -130,18 +131,24 @@ static int pack_request(const struct arguments *a, const struct change *c, struc
     return params->bytes ? 0 : -ENOMEM;
 }
 
-/* Turns `replace` into an invitation if the new host is no member yet. 0 or -errno. */
+/* Refuses a host name in place of a member. Turns `replace` into an invitation if the new host is no
+ * member yet. 0 or -errno. */
 static int resolve(const struct arguments *a, const char *state_dir, struct change *c)
 {
     struct admin_response response;
-    if (strcmp(c->verb, "replace") != 0)
+    if (strcmp(c->verb, "add") == 0)
         return 0;
     int rc = asking_call(state_dir, "status", NULL, &response);
     if (rc < 0)
         return rc;
-    if (!render_has_member(&response.result, a->operands[1]))
+    /* When a finished replacement is repeated, OLD can be the host name of NEW. */
+    const char *successor = strcmp(c->verb, "replace") == 0 ? a->operands[1] : NULL;
+    bool is_host = host_name_refuse(&response.result, a->operands[0], successor);
+    if (successor && !render_has_member(&response.result, successor))
         *c = (struct change){"replace", "member_add", 2, {"replaces", "name"}};
     admin_response_deinit(&response);
+    if (is_host)
+        return -EINVAL;
     if (!a->shrink || strcmp(c->method, "member_add") != 0)
         return 0;
     complain("member replace: --shrink applies only after %s has joined; omit it for now",

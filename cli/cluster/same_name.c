@@ -8,6 +8,7 @@
 #include "base/text/advice.h"
 #include "base/text/complain.h"
 #include "cli/common/asking.h"
+#include "cli/common/host_name.h"
 
 /* A daemon that has just started connects to a running member within this time. */
 enum { ABSENT_S = 3 };
@@ -60,6 +61,8 @@ static enum presence examine(const msgpack_object *status, const char *name,
         role->absent = strtoull(admin_get_text(member, "node_id", node, sizeof node, ""), NULL, 16);
     if (!member && invitation)
         return PRESENCE_INVITED;
+    if (host_name_refuse(status, name, NULL))
+        return PRESENCE_ERROR;
     if (!member)
         complain("member replace: there is no member named \"%s\"; see %s, or invite it with %s, "
                  "adding --arbiter, --learner or --light for that role",

@@ -12,6 +12,7 @@
 #include "base/text/complain.h"
 #include "base/text/quantity.h"
 #include "base/text/units.h"
+#include "cli/common/host_name.h"
 #include "cli/common/locate.h"
 #include "cli/common/print.h"
 #include "cli/common/usage.h"
@@ -400,6 +401,8 @@ int command_volume(int argc, char **argv)
     if (!is_done) /* complain() would escape the message again */
         fprintf(stderr, "paxfs: %s\n",
                 escape_line(c.error.message, (char[ESCAPED_SIZE]){0}, ESCAPED_SIZE));
+    if (!is_done && s->run == run_release && c.error.code != VOLUME_UNAVAILABLE)
+        host_name_explain(state_dir, c.second);
     if (is_done && c.as_json)
         is_done = print_packed(stdout, &c.json, print_json) == 0;
     else

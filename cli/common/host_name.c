@@ -1,0 +1,56 @@
+#include "cli/common/host_name.h"
+
+#include <string.h>
+#include <strings.h>
+
+#include "base/text/complain.h"
+#include "mount-helper/daemon.h"
+#include "rpc/codec.h"
+
+static bool has_name(const msgpack_object_array *list, const char *name)
+{
+    char other[MEMBER_NAME_MAX + 1];
+    for (uint32_t i = 0; i < list->size; i++)
+        if (strcmp(admin_get_text(&list->ptr[i], "name", other, sizeof other, ""), name) == 0)
+            return true;
+    return false;
+}
+
+/* Either name may lack the domain. */
+static bool is_same_host(const char *a, const char *b)
+{
+    size_t size = strnlen(a, strlen(b));
+    return size > 0 && strncasecmp(a, b, size) == 0 &&
+           (a[size] == b[size] || a[size] == '.' || b[size] == '.');
+}
+
+bool host_name_refuse(const msgpack_object *status, const char *name, const char *except)
+{
+    const msgpack_object_array *members = admin_get_array(status, "members");
+    bool is_host = false;
+    if (has_name(members, name) ||
+        has_name(admin_get_array(admin_get(status, "membership"), "invited"), name))
+        return false;
+    for (uint32_t i = 0; i < members->size; i++) {
+        char host[HOST_NAME_TEXT_MAX + 1], member[MEMBER_NAME_MAX + 1];
+        admin_get_text(&members->ptr[i], "host_name", host, sizeof host, "");
+        admin_get_text(&members->ptr[i], "name", member, sizeof member, "");
+        bool is_connected = admin_get_bool(&members->ptr[i], "connected", false);
+        if (!is_same_host(host, name) || (except && is_connected && strcmp(member, except) == 0))
+            continue;
+        complain("%s is not a member, but the host of the member %s; if you mean that member, "
+                 "write %s",
+                 name, member, member);
+        is_host = true;
+    }
+    return is_host;
+}
+
+void host_name_explain(const char *state_dir, const char *name)
+{
+    struct admin_response status;
+    if (daemon_status(state_dir, &status) < 0)
+        return;
+    (void)host_name_refuse(&status.result, name, NULL);
+    admin_response_deinit(&status);
+}

@@ -1,0 +1,16 @@
+/* cli/common/host_name.h: recognizes a host name that was given in place of a member name.
+ *
+ * No command accepts one. Otherwise, repeating the removal of the member web3 would remove its
+ * successor on the host web3. */
+#ifndef CLI_COMMON_HOST_NAME_H
+#define CLI_COMMON_HOST_NAME_H
+
+#include "rpc/admin.h"
+
+/* Returns true, after printing an error that names the member, if @status shows @name as a host but
+ * not as a member or an invitation. The member @except, if not NULL, is ignored while connected. */
+bool host_name_refuse(const msgpack_object *status, const char *name, const char *except);
+/* Prints the same error, if it applies, after a command has failed to find the member @name. */
+void host_name_explain(const char *state_dir, const char *name);
+
+#endif
