@@ -13,6 +13,7 @@
 #include "cli/backup/list.h"
 #include "cli/backup/monitoring.h"
 #include "cli/backup/run.h"
+#include "cli/common/host_name.h"
 #include "cli/common/locate.h"
 #include "cli/common/usage.h"
 #include "cli/snapshot/client.h"
@@ -207,6 +208,8 @@ static int forget(int argc, char **argv)
         complain("backup: the cluster has no record of %s on %s; use the path and the --host that "
                  "%s shows",
                  resolved, host ? host : "this host", COMMAND("status"));
+    if (rc > 0 && host)
+        host_name_explain(state_dir, host);
     if (rc != 0)
         return EXIT_FAILED;
     printf("paxfs status no longer shows %s on %s; disable any timer that remains there\n"
