@@ -89,10 +89,8 @@ def the_check_mails_each_lasting_problem_once_a_day():
         host.time -= 365 * DAY
         host.expect(MAILED, FAILED)
     with new_host() as host:
-        for voters, result in (1, QUIET), (3, QUIET), (2, MAILED):
-            host.set("", 0)
-            host.write("var/lib/paxfs/status--json", json.dumps({"voters": voters, "invited": [{"is_awaited": True}]}))
-            host.expect(QUIET, result)
+        host.set("replacement_unfinished:n3")
+        host.expect(QUIET, MAILED)
 
 
 @test(needs=nothing)
