@@ -1,0 +1,158 @@
+"""Administrative commands carry their conditions (feature level 15), and take no host name for a member."""
+import concurrent.futures, json, os, select, socket
+
+from clocks import wrong_clock
+from harness import PAXFS, check, run, test, wait_until
+from snapshots import snapshot_names
+
+UNFINISHED = "replacement_unfinished"
+
+
+def up(c):
+    os.environ["PAXFS_UNFINISHED"] = "1"
+    c.up()
+    wait_until(lambda: all(c.status(k)["membership"]["level"] >= 15 for k in c.numbers()), 20, "feature level 15")
+
+
+def paxfs(c, k, line, **options):
+    return run(PAXFS, *line.split(), "--state", c.state(k), **options).output
+
+
+def run_late(c, line, marker, meanwhile):
+    """Runs @line on n1, and delays its request that contains @marker until @meanwhile has returned."""
+    path, moved, delayed = c.state(1, "admin.sock"), c.state(1, "moved.sock"), []
+
+    def relay(client):
+        with client, socket.socket(socket.AF_UNIX) as daemon:
+            daemon.connect(moved)
+            while True:
+                source = select.select([client, daemon], [], [])[0][0]
+                data = source.recv(1 << 16)
+                if not data:
+                    return
+                if source is client and marker in data and not delayed:
+                    delayed.append(meanwhile())
+                (daemon if source is client else client).sendall(data)
+
+    os.rename(path, moved)
+    try:
+        with concurrent.futures.ThreadPoolExecutor() as pool, socket.socket(socket.AF_UNIX) as listener:
+            listener.bind(path)
+            listener.listen()
+            command = pool.submit(paxfs, c, 1, line)
+            while not command.done():
+                if select.select([listener], [], [], 0.01)[0]:
+                    relay(listener.accept()[0])
+    finally:
+        os.rename(moved, path)
+    output = command.result()
+    check(delayed, "%s: no request was delayed" % line)
+    return delayed[0], output
+
+
+def unfinished(c, k):
+    return [r["member"] for r in c.status(k)["reasons"] if r["code"] == UNFINISHED]
+
+
+def kill_third(c):
+    c.kill(3)
+    for k in 1, 2:
+        wait_until(lambda: any(r["code"] == "member_unreachable" for r in c.status(k)["reasons"]), 20, "n3 is missed")
+
+
+def replace_third(c, k):
+    return json.loads(paxfs(c, k, "member replace n3 n3 --json"))["token"]
+
+
+@test(nodes=2, up=False)
+def a_late_deletion_spares_a_new_snapshot_of_the_same_name(c):
+    up(c)
+    paxfs(c, 1, "snapshot create nightly")
+    run_late(c, "snapshot delete nightly", b"snapshot_change",
+             lambda: [paxfs(c, 2, "snapshot %s nightly" % verb) for verb in ("delete", "create")])
+    check(snapshot_names(c, 2) == ["nightly"], "the new snapshot was deleted")
+    paxfs(c, 1, "snapshot delete nightly")
+    check(snapshot_names(c, 2) == [], "the snapshot was not deleted")
+
+
+@test(nodes=2, up=False)
+def only_one_of_two_equal_commands_reports_a_change(c):
+    up(c)
+    c.await_ahead(1)
+    os.mkdir(c.mnt(1, "dir"))
+    paxfs(c, 1, "config set stale-access root")
+    for line, marker in (("config set lock-timeout 20", b"lock_timeout"),
+                         ("config set stale-access all", b"stale_access"),
+                         ("config set snapshot-access all", b"snapshot_change"),
+                         ("config set snapshot-schedule daily=2", b"snapshot_change"),
+                         ("config set ahead off", b"set"),
+                         ("ahead on", b"set"),
+                         ("snapshot access root", b"snapshot_change"),
+                         ("snapshot schedule daily=3", b"snapshot_change"),
+                         ("quota set {}/dir --bytes 1M", b"quota_set")):
+        outputs = run_late(c, line.format(c.mnt(1)) + " --json", marker,
+                           lambda: paxfs(c, 2, line.format(c.mnt(2)) + " --json"))
+        reports = [(json.loads(text)["changed"], text.count('"changed"')) for text in outputs]
+        check(reports == [(True, 1), (False, 1)], "%s: %s" % (line, outputs))
+
+
+@test(up=False, verify=False)
+def a_replacement_is_one_step_and_is_degraded_until_the_host_joins(c):
+    def meanwhile():
+        check(c.role("n3", 2) == "voter", "n3 was removed before its invitation")
+        return replace_third(c, 2)
+
+    up(c)
+    address, = (m["address"] for m in c.status(1)["members"] if m["name"] == "n3")
+    kill_third(c)
+    token, second = run_late(c, "member replace n3 n3 --json", b"member_add", meanwhile)
+    check(json.loads(second)["token"] == token == replace_third(c, 1), "a repetition prints another token")
+    check(c.role("n3", 1) is None and unfinished(c, 1) == ["n3"], str(c.status(1)["reasons"]))
+    paxfs(c, 1, "status", expect=1)
+    os.rename(c.state(3), c.state(3) + ".old")
+    paxfs(c, 3, "join %s --listen %s" % (token, address))
+    c.start(3)
+    wait_until(lambda: c.role("n3", 1) == "voter", 30, "n3 votes")
+    paxfs(c, 1, "status --wait 30")
+
+
+@test(up=False, verify=False)
+def a_replacement_outlasts_its_token_until_it_is_cancelled(c):
+    def restart_on_day(day):
+        for k in 1, 2:
+            c.kill(k)
+            c.start(k, env=wrong_clock(c, k, day * 86400))
+        os.mkdir(c.mnt(1, "day%d" % day))
+        check("token has expired" in paxfs(c, 1, "member ls"), "the expiry is not shown")
+        check(unfinished(c, 1) == ["n3"], "the replacement was forgotten")
+
+    up(c.with_arbiter())
+    kill_third(c)
+    token = replace_third(c, 1)
+    restart_on_day(2)
+    check(replace_third(c, 1) != token, "the token was not renewed")
+    check([v["arbiter"] for v in c.status(1)["membership"]["invited"]] == [True], "the role was lost")
+    restart_on_day(4)
+    paxfs(c, 1, "member remove n3")
+    check(not unfinished(c, 1) and not c.status(1)["membership"]["invited"], "the invitation remains")
+
+
+@test(up=False, verify=False)
+def a_host_name_is_refused_with_the_name_of_its_member(c):
+    c.up()
+    c.stop(3)
+    run("unshare", "--uts", "sh", "-c", 'hostname web3.example && exec "$@"', "sh",
+        PAXFS, "dev", "start", "n3", "--dir", c.dir)
+    wait_until(lambda: c.status(1)["members"][2]["host_name"] == "web3.example", 20, "the host name is known")
+    paxfs(c, 1, "volume create data")
+    paxfs(c, 1, "member replace web3 n3") # as if n3 had replaced a member that was named after its host
+    kill_third(c)
+    for line in ("member remove web3", "member remove WEB3.example", "member promote web3", "member replace web3 n4",
+                 "member replace web3 n3", "member replace web3 web3", "member set-addr web3 127.0.0.1:1",
+                 "fence web3", "unfence web3", "volume release data web3", "backup forget /backups --host web3"):
+        check("host of the member n3" in paxfs(c, 1, line, expect=1), "%s does not name n3" % line)
+    for line in "remove web", "add web3", "remove web3":
+        paxfs(c, 1, "member " + line)
+    check(c.role("n3", 1) == "voter", "n3 was removed")
+    for _ in range(2):
+        paxfs(c, 1, "member remove n3")
