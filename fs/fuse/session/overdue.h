@@ -9,7 +9,7 @@
  * - Any read by systemd's process 1 or its generators, for which logins and all units would wait.
  *
  * The kernel does not cache these replies. If the mount point is a file, the request instead fails
- * for df, du, find and ls. Others wait, because they could mistake an error for its absence. */
+ * for df, du and ls. Others wait, because they could mistake an error for its absence. */
 #ifndef FS_FUSE_SESSION_OVERDUE_H
 #define FS_FUSE_SESSION_OVERDUE_H
 

@@ -292,7 +292,7 @@ bool caller_is_shell(pid_t thread)
 
 bool caller_only_lists(pid_t thread)
 {
-    static const char *const programs[] = {"df\n", "du\n", "find\n", "ls\n"};
+    static const char *const programs[] = {"df\n", "du\n", "ls\n"};
     char comm[STATUS_SIZE_MAX];
     read_text(thread, "comm", comm);
     for (size_t i = 0; i < ARRAY_COUNT(programs); i++)

@@ -69,7 +69,7 @@ bool caller_is_init(pid_t thread);
 
 /* @thread is known to run a shell. */
 bool caller_is_shell(pid_t thread);
-/* @thread is known to run df, du, find or ls, which continue after an error for one file. */
+/* @thread is known to run df, du or ls, which continue after an error for one file. */
 bool caller_only_lists(pid_t thread);
 
 /* @thread has died, and the kernel writes its core. False also where nobody can tell. */

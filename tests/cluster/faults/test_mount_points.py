@@ -68,7 +68,8 @@ def df_returns_beside_a_bound_file_whose_waiting_reader_gets_current_data(c):
             wait_until(lambda: c.status(2)["mount"]["oldest_wait_ms"] > 4000, 20, "the reader waits")
             listed = run("df", "-a", "-t", "fuse.paxfs", timeout=20).output
             outputs = [run(*command, expect=None, timeout=20).output for command in (
-                ["df", file.name], ["ls", "-l", etc], ["du", "-x", etc], ["find", etc, "-xdev", "-ls"])]
+                ["df", file.name], ["ls", "-l", etc], ["du", "-x", etc])]
+            run("timeout", "-s", "KILL", 1, "find", etc, "-xdev", "-ls", expect=-9)
             check(reader.poll() is None, "the reader has returned")
         data, _ = reader.communicate(timeout=20)
         check(data == b"old", "the reader got %r" % data)
