@@ -238,9 +238,11 @@ void chunk_cache_fit(struct chunk_cache *c, uint64_t reserve)
 {
     struct stat file;
     struct statvfs disk;
+    uint64_t uncounted = in_place_uncounted(c->fd); /* disk_has_room() would commit at each call */
     if (fstat(c->fd, &file) < 0 || fstatvfs(c->fd, &disk) < 0)
         return;
     uint64_t room = (uint64_t)file.st_blocks * 512 + (uint64_t)disk.f_bavail * disk.f_frsize;
+    room = room > uncounted ? room - uncounted : 0;
     uint64_t fitting = room > reserve ? (room - reserve) / CHUNK_SIZE : 0;
     set_capacity(c, fitting < c->cell_count ? fitting : c->cell_count);
     off_t end = offset_of(c, c->cells + c->capacity);

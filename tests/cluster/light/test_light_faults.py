@@ -117,6 +117,23 @@ def the_cache_leaves_space_on_its_disk_and_gives_way_to_other_files(c):
 
 
 @test(up=False)
+def the_cache_gives_way_to_uncommitted_data_on_btrfs(c):
+    c.give_disks(outages.SMALL_DISK)
+    c.filesystem = "btrfs"
+    c.give_disk(LIGHT, 400 * MIB)
+    run("mount", "-o", "remount,commit=300", c.state(LIGHT))
+    light.up(c, 8 * MIB)
+    data, fd = create(c, "file", 8 * MIB), open_cache_file(c)
+    check_read(c, "file", data)
+    check(os.fstat(fd).st_size == len(data), "the cache is not full")
+    run("fallocate", "-l", c.disk_usage(LIGHT).free - 110 * MIB, c.state(LIGHT, "committed")) # the reserve is 88 MiB
+    check(c.disk_usage(LIGHT).free > 100 * MIB, "the committed data has taken too much")
+    run("dd", "if=/dev/zero", "of=" + c.state(LIGHT, "filler"), "bs=1M", "count=40")
+    wait_until(lambda: os.fstat(fd).st_size == 0, 5, "the cache shrinks")
+    os.unlink(c.state(LIGHT, "filler"))
+
+
+@test(up=False)
 def the_cache_gives_way_to_a_compaction_and_is_bypassed_without_space(c):
     c.give_disk(LIGHT, 800 * MIB)
     light.up(c.give_disks(outages.SMALL_DISK), 64 * MIB)
