@@ -540,7 +540,8 @@ static void serve_overdue(const struct read_op *op, struct store_reader *reader)
     bool never_waits = is_mount_point || is_init;
     bool may_be_stale = reader && (is_mount_point ||
                                    (stale_read_is_monotonic(f) && !stale_read_refuses(op, reader)));
-    if (may_be_stale && (never_waits || target == MOUNT_TARGET_OTHER)) {
+    if (may_be_stale && (never_waits || target == MOUNT_TARGET_OTHER) &&
+        !stale_read_would_spread(op, reader)) {
         serve_stale(op, reader);
     } else if (never_waits || (is_bound_file && caller_only_lists(caller))) {
         fuse_reply_err(op->fuse, EIO);

@@ -4,6 +4,7 @@
 #include <sys/stat.h>
 
 #include "base/clock.h"
+#include "fs/fuse/frontend_call.h"
 #include "fs/fuse/frontend_reply.h"
 
 #define READERS_NS (600 * NS_PER_S)
@@ -83,4 +84,19 @@ bool stale_read_refuses(const struct read_op *op, struct store_reader *store)
     bool refuses = !op->node && (may_miss_own_change(op, &view) || has_buffer(f, op, store));
     look_from_end(&view);
     return refuses;
+}
+
+bool stale_read_would_spread(const struct read_op *op, struct store_reader *store)
+{
+    struct frontend *f = fuse_req_userdata(op->fuse);
+    if (!op->has_attributes || op->node)
+        return false;
+    const struct fs_attr attr = target_of(op, store);
+    if (!S_ISREG(attr.mode))
+        return false;
+    LOCK_UNTIL_RETURN(&f->calls);
+    for (const struct call *c = f->calls.waiting; c; c = c->next)
+        if (c->awaits_cluster && c->u.read.is_for_read && c->u.read.ino == attr.ino)
+            return true;
+    return false;
 }

@@ -16,5 +16,8 @@ bool stale_read_is_monotonic(const struct frontend *f);
 void stale_read_note(struct frontend *f);
 /* Returns true if @op, on an ordinary path, must fail instead of being served from @store. */
 bool stale_read_refuses(const struct read_op *op, struct store_reader *store);
+/* Returns true if another read waits for the attributes that @op would report. The kernel would
+ * discard the later reply, and let that read continue with the old size and pages. */
+bool stale_read_would_spread(const struct read_op *op, struct store_reader *store);
 
 #endif

@@ -5,6 +5,7 @@ from files import errno_of, write
 from harness import check, run, test, wait_end, wait_until
 from hosts import Network
 from outages import cut
+from services import Services, write_control
 
 EXAMINE = """
 import os, sys
@@ -75,6 +76,41 @@ def df_returns_beside_a_bound_file_whose_waiting_reader_gets_current_data(c):
         check(data == b"old", "the reader got %r" % data)
     check(file.name in listed, "df omits the file: %s" % listed)
     check(all("Input/output error" in output for output in outputs), "a program got attributes: %s" % outputs)
+
+
+@contextlib.contextmanager
+def like_systemd(process):
+    """The daemon tests how the line in /proc/PID/cgroup ends, so the machine's own init.scope is not needed."""
+    home = os.path.join(process.service.root, process.service.path)
+    scope = home + "/0::/init.scope"
+    process.call(write_control, "/proc/self", "comm", "systemd")
+    os.makedirs(scope)
+    try:
+        write_control(scope, "cgroup.procs", str(process.pid))
+        yield process
+    finally:
+        write_control(home, "cgroup.procs", str(process.pid))
+        os.rmdir(scope)
+        os.rmdir(os.path.dirname(scope))
+
+
+@test()
+def a_stat_by_systemd_gives_no_old_data_to_a_waiting_reader(c):
+    for name in "file", "other":
+        write(c.mnt(1, name), b"old text")
+    with Services() as services, like_systemd(services.new().process()) as systemd:
+        reader = services.new().process()
+        fd = reader.call(os.open, c.mnt(2, "file"), os.O_RDONLY)
+        check(reader.call(os.pread, fd, 8, 0) == b"old text", "the first read is wrong")
+        with cut(c, 2):
+            await_lease_end(c, 2)
+            os.truncate(c.mnt(1, "file"), 3)
+            reader.begin(os.pread, fd, 8, 0)
+            wait_until(lambda: c.status(2)["mount"]["oldest_wait_ms"] > 4000, 20, "the reader waits")
+            errors = [systemd.errno(os.stat, c.mnt(2, name)) for name in ("file", "other")]
+        data = reader.result()
+        check(data == b"old", "the reader got %r" % data)
+        check(errors == [errno.EIO, 0], "systemd got the errors %s" % errors)
 
 
 @test()
