@@ -4,13 +4,11 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <time.h>
-#include <unistd.h>
 
 #include "base/assert.h"
 #include "fs/fuse/frontend_call.h"
 #include "fs/fuse/frontend_device.h"
 #include "fs/fuse/cache/kernel_inodes.h"
-#include "fs/fuse/sqlite/main_file.h"
 
 /* A drop for another host's write waits at most this long for a pause between requests. */
 #define QUIET_WAIT_NS (4 * NS_PER_MS)
@@ -533,32 +531,6 @@ static void record_change(struct frontend *f, const struct call *c, const struct
     if (c->op == FS_WRITE)
         pages_on_written(f->caches.pages, attr, c->u.change.offset + c->u.change.size);
     pages_on_own_change(f->caches.pages, attr, !leaves_old_pages(c), slot);
-}
-
-static bool is_database(const struct frontend *f, struct look *look, uint64_t ino)
-{
-    struct fs_attr attr;
-    if (pages_is_database(f->caches.pages, ino))
-        return true;
-    if (look_begin(look) < 0)
-        return false;
-    bool is = store_getattr(look->both, ino, &attr) == 0 && sqlite_is_main_file(look->both, &attr);
-    look_end(look);
-    return is;
-}
-
-/* The kernel can keep the last page of a cached write locked until the reply, if it is partly
- * written or the cached size ends within it. The size of a database is a multiple of a page. */
-bool write_locks_no_page(const struct call *c, struct look *look)
-{
-    if (c->u.change.pages != CHANGE_WRITES_CACHED || !c->frontend->kernel.unlocks_written)
-        return false;
-    uint64_t page_size = (uint64_t)sysconf(_SC_PAGESIZE);
-    uint64_t end = c->u.change.offset + c->u.change.size;
-    if (end % page_size != 0 || c->u.change.size < page_size)
-        return false;
-    return end <= pages_least_size(c->frontend->caches.pages, c->u.change.ino) ||
-           is_database(c->frontend, look, c->u.change.ino);
 }
 
 static bool plan_cached_write(struct frontend *f, struct job *job)

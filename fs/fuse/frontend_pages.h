@@ -26,9 +26,6 @@ typedef void written_back_fn(struct frontend *f, uint64_t ino, uint64_t token);
 /* Has the kernel write back and drop the pages of @ino, and then calls @done in a thread of the
  * pool, unless the mount ends first. Does not wait. */
 void write_back_file(struct frontend *f, uint64_t ino, written_back_fn *done, uint64_t token);
-/* @c is a cached write whose pages can be dropped before its reply. Call this before it is applied.
- */
-bool write_locks_no_page(const struct call *c, struct look *look);
 /* The change @c was applied. True: @resume replies after a drop. */
 bool hold_change(struct call *c, const struct fs_outcome *outcome, resume_fn *resume);
 /* The lock @c is granted. True: @resume replies once the kernel has the file's earlier changes. The

@@ -23,6 +23,7 @@
 #include "fs/fuse/locks/pid_locks.h"
 #include "fs/fuse/locks/refused_handles.h"
 #include "fs/fuse/ops/append.h"
+#include "fs/fuse/ops/cached_write.h"
 #include "fs/fuse/ops/rights.h"
 #include "fs/fuse/ops/rollback.h"
 #include "fs/fuse/sqlite/frames.h"
