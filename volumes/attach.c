@@ -187,6 +187,13 @@ static bool has_substitute(const struct volume_users *users, const struct volume
     return false;
 }
 
+static bool is_bound_after_detach(const struct volume_job *j, const struct volume_user *u)
+{
+    struct volume_user detached = *u;
+    detached.flags |= USER_LINGERS;
+    return layout_is_bound(j, j->name, &detached);
+}
+
 /* Docker detaches a running container after `docker cp`, and an orchestrator can unpublish the
  * target of one. One record therefore lingers for all such containers of this host, until their
  * last mount is gone. */
@@ -196,7 +203,7 @@ static int detach_locked(struct volume_job *j, const struct volume_entry *e,
     const struct volume_user *u = users_find(j, users);
     bool may_linger = u && (u->flags & VOLUME_EXPIRES || u->writes_at_target) &&
                       (u->is_released || !has_substitute(users, u));
-    if (may_linger && layout_is_bound(j, j->name, u))
+    if (may_linger && is_bound_after_detach(j, u))
         return u->is_released || u->flags & USER_LINGERS
                    ? 0
                    : users_record(j, users, u->flags | USER_LINGERS, u->generation);

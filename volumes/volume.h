@@ -224,7 +224,7 @@ enum volume_attach_flag {
  *
  * A @user that is an absolute path, or "sha256-" and its hash, names the caller's bind mount. It is
  * stale if, after VOLUME_BIND_S, this host has no mount of the volume in any mount namespace. For
- * a writer, only writable mounts count, and they also defer its detach.
+ * a writer, only writable mounts count, and those of containers also defer its detach.
  *
  * An exclusive volume moves to this host, unless a reachable host is writing to it, or a user on
  * this host remains from before it moved away. Both give VOLUME_IN_USE.

@@ -85,6 +85,24 @@ def readers_and_copies_of_the_target_do_not_delay_a_move(c):
 
 
 @test(shared=True)
+def a_plain_bind_mount_of_the_host_is_not_taken_for_a_pod(c):
+    with Driver(c, 1) as a, Driver(c, 2) as b:
+        a.create("exported", mode=ONCE)
+        run("mount", "--mkdir", "--bind", data(c, 1, "exported"), a.dir / "export")
+        with subprocess.Popen(["unshare", "--mount", "sh", "-c", 'mount --rbind / /mnt && echo && exec cat'],
+                              stdin=subprocess.PIPE, stdout=subprocess.PIPE) as monitor:
+            equal(monitor.stdout.readline(), b"\n")
+            a.publish("exported", "early", ONCE)
+            with container(c, 1, "exported"):
+                a.unpublish("exported", "early")
+                equal(users_after_cleanup(c, "exported"), 1)
+            equal(users_after_cleanup(c, "exported"), 0)
+            a.publish("exported", "pod", ONCE)
+            a.unpublish("exported", "pod")
+            equal(write_error(b.publish("exported", "pod", ONCE) / "f"), 0)
+
+
+@test(shared=True)
 def a_process_in_a_chroot_hides_no_mount_of_its_container(c):
     jailed = "import os\nif os.fork(): os.chroot('/usr'); os.write(1, b'ready')\nos.read(0, 1)"
     volume(c, 1, "create", "jail")
