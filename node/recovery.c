@@ -5,8 +5,10 @@
 #include <sys/random.h>
 
 #include "base/assert.h"
+#include "base/escape.h"
 #include "base/level.h"
 #include "base/log.h"
+#include "base/text/advice.h"
 #include "fs/store/lmdb/fault.h"
 #include "node/takeover.h"
 #include "node/host/room.h"
@@ -246,8 +248,10 @@ static int open_store(struct node *n, char *error, size_t error_size)
     if (rc < 0)
         return rc;
     if (h->store && store_has_large_pages(h->store))
-        log_event(LOG_WARN, "event=large_pages what_to_do=\"run paxfs compact on this host to "
-                            "convert its store to 4 KiB pages\"");
+        log_event(LOG_WARN,
+                  "event=large_pages what_to_do=\"run %s on this host to convert its store to "
+                  "4 KiB pages\"",
+                  ESCAPED_IN_QUOTES(COMMAND("compact")));
     if (h->store && config_is_formed(&h->config))
         rc = forming_begin_membership(h);
     if (rc < 0)

@@ -3,7 +3,9 @@
 #include <errno.h>
 #include <string.h>
 
+#include "base/escape.h"
 #include "base/log.h"
+#include "base/text/advice.h"
 #include "state/wal/wal_probe.h"
 
 enum {
@@ -92,8 +94,9 @@ void disk_test_tick(void *disk_test)
     if (proof != d->proof && proof == DISK_PROVED)
         log_event(LOG_INFO, "event=disk_test_passed");
     else if (proof != d->proof && !d->host->room.is_short)
-        log_event(LOG_ERROR, "event=disk_test_failed error=\"%s\" what_to_do=\"see paxfs status\"",
-                  proof == DISK_HUNG ? "no response" : strerror(-d->error));
+        log_event(LOG_ERROR, "event=disk_test_failed error=\"%s\" what_to_do=\"see %s\"",
+                  proof == DISK_HUNG ? "no response" : strerror(-d->error),
+                  ESCAPED_IN_QUOTES(COMMAND("status")));
     d->proof = proof;
     publish(d);
 }

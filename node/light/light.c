@@ -7,7 +7,9 @@
 
 #include "base/assert.h"
 #include "base/clock.h"
+#include "base/escape.h"
 #include "base/log.h"
+#include "base/text/advice.h"
 #include "fs/store/read/light_query.h"
 #include "node/host/roster.h"
 #include "node/writebehind/writebehind.h"
@@ -67,8 +69,8 @@ static uint64_t cache_size(const struct host *h)
     if (rc)
         log_event(LOG_WARN,
                   "event=cache_size_unreadable error=\"%s\" what_to_do=\"the default size applies; "
-                  "run paxfs config set cache-size SIZE\"",
-                  strerror(-rc));
+                  "run %s\"",
+                  strerror(-rc), ESCAPED_IN_QUOTES(COMMAND("config set cache-size SIZE")));
     rc = cache_size_parse(rc ? CACHE_SIZE_AUTO : text, &size);
     ASSERT(rc == 0);
     return cache_size_on_disk(size, h->room.total);

@@ -10,8 +10,10 @@
 
 #include "base/assert.h"
 #include "base/clock.h"
+#include "base/escape.h"
 #include "base/log.h"
 #include "base/note.h"
+#include "base/text/advice.h"
 #include "node/host/roster.h"
 #include "node/report/page.h"
 #include "state/http_choice.h"
@@ -99,8 +101,8 @@ static int find_address(const struct host *host, struct sockaddr_storage *out)
     if (rc != -ENOENT)
         log_event(LOG_WARN,
                   "event=http_choice_unread file=%s/" CHOICE_NOTE
-                  " error=\"%s\" what_to_do=\"set the address again with paxfs config set http\"",
-                  host->state_dir, strerror(-rc));
+                  " error=\"%s\" what_to_do=\"set the address again with %s\"",
+                  host->state_dir, strerror(-rc), ESCAPED_IN_QUOTES(COMMAND("config set http ADDR")));
     return find_default(host, out);
 }
 

@@ -1,6 +1,8 @@
 #include "fs/fuse/session/fallback.h"
 
+#include "base/escape.h"
 #include "base/log.h"
+#include "base/text/advice.h"
 #include "fs/fuse/frontend_call.h"
 #include "fs/fuse/session/outage.h"
 #include "fs/fuse/stale_read.h"
@@ -27,8 +29,8 @@ static void set_active(struct frontend *f, bool is_active)
     if (is_active)
         log_event(LOG_WARN,
                   "event=fallback_began slot=%lu what_to_do=\"the mount is read-only and may be "
-                  "outdated until this host has a quorum; see paxfs status\"",
-                  store_applied(f->config.store));
+                  "outdated until this host has a quorum; see %s\"",
+                  store_applied(f->config.store), ESCAPED_IN_QUOTES(COMMAND("status")));
     else
         log_event(LOG_INFO, "event=fallback_ended slot=%lu", store_applied(f->config.store));
 }

@@ -15,9 +15,9 @@ static uint64_t waited_s(uint64_t since_ns)
 
 static void add_inactive(uint64_t seconds, struct health *health)
 {
-    struct reason *r = health_add_reason(
-        health, IMPACT_NONE, "notify_waits",
-        "for the cause and its remedy, run paxfs notify; or run paxfs notify off");
+    struct reason *r = health_add_reason(health, IMPACT_NONE, "notify_waits",
+                                         "for the cause and its remedy, run %s; or run %s",
+                                         COMMAND("notify"), COMMAND("notify off"));
     (void)snprintf(r->text, sizeof r->text,
                    "no inotify events have been raised for %" PRIu64
                    " s, because the process paxfs-notify is not running",

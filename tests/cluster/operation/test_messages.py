@@ -136,6 +136,14 @@ def mount_with_a_corrupt_store_does_not_deny_the_other_copies(c):
     says(run(PAXFS, "mount", c.state(3), c.mnt(3)), "mounted on", "no other copy")
 
 
+@test(nodes=1)
+def the_log_advises_a_command_for_its_own_filesystem(c):
+    c.stop(1)
+    os.mkdir(c.state(1, "http")) # makes the setting unreadable
+    c.start(1)
+    check("paxfs config set http ADDR --state " + c.state(1) in c.log(1), c.log(1))
+
+
 def relay_without_members(listener, path):
     """Hides the key `member` in replies, which a daemon of 0.14.1 does not send."""
     while True:

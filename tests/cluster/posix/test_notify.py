@@ -306,6 +306,7 @@ def the_status_reports_events_that_have_waited_for_a_minute(c):
     wait_until(lambda: 'why="read_only"' in c.log(1), 20, "no events are raised")
     text, remedy = after_a_minute()
     check("no inotify events have been raised" in text and "paxfs notify" in remedy, text)
+    check(remedy.count("--state " + c.state(1)) == 2, remedy)
     notify(c, "off")
     check(not reasons(), "the report remains")
 
