@@ -4,6 +4,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/escape.h"
 #include "base/log.h"
 #include "base/log_sink.h"
 #include "base/text/advice.h"
@@ -141,8 +142,10 @@ static void refuse(struct restart *s)
         reply(s, FORMATTED("restart: " WOULD_END_MOUNT "; see %s", COMMAND("ps")));
         return;
     }
-    log_event(LOG_WARN, "event=not_restarted why=\"" WOULD_END_MOUNT "\" what_to_do=\"when paxfs "
-                        "ps lists no call, run paxfs restart\"");
+    log_event(LOG_WARN,
+              "event=not_restarted why=\"" WOULD_END_MOUNT
+              "\" what_to_do=\"when %s lists no call, run %s\"",
+              ESCAPED_IN_QUOTES(COMMAND("ps")), ESCAPED_IN_QUOTES(COMMAND("restart")));
     holding_notify("READY=1\nSTATUS=paxfsd was not restarted: " WOULD_END_MOUNT);
 }
 

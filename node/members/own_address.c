@@ -5,7 +5,9 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/escape.h"
 #include "base/log.h"
+#include "base/text/advice.h"
 #include "node/members/copies.h"
 #include "rpc/resolve.h"
 #include "state/names.h"
@@ -55,8 +57,8 @@ static void set_error(struct host *h, int error)
     if (error != h->address_error)
         log_event(LOG_WARN,
                   "event=address_awaited address=%s error=\"%s\" what_to_do=\"calls wait until "
-                  "the daemon can listen on this address; see paxfs status\"",
-                  config_local(&h->config), strerror(-error));
+                  "the daemon can listen on this address; see %s\"",
+                  config_local(&h->config), strerror(-error), ESCAPED_IN_QUOTES(COMMAND("status")));
     h->address_error = error;
 }
 
