@@ -91,7 +91,7 @@ const char help_all[] =
     "\n"
     "Snapshots:\n"
     "  snapshot create NAME                    make a read-only copy of all files\n"
-    "  snapshot list                           list the snapshots\n"
+    "  snapshot list [PATH]                    list snapshots, or versions of PATH\n"
     "  snapshot delete NAME...                 delete snapshots\n"
     "  snapshot restore NAME PATH              copy a file or tree back\n"
     "  snapshot abandon PATH                   accept an incomplete restore\n"

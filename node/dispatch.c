@@ -29,6 +29,7 @@
 #include "node/node.h"
 #include "node/observers.h"
 #include "node/quota/restore_room.h"
+#include "node/report/busiest.h"
 #include "node/report/denials.h"
 #include "node/report/health_monitor.h"
 #include "node/report/http.h"
@@ -518,6 +519,7 @@ static const struct method methods[] = {
     {"ahead_acknowledge", .handle = losses_on_acknowledge, PART(losses),
      .command = "ahead acknowledge"},
     {"backup", .handle_fd = on_backup, .light_refusal = "backup"},
+    {"busiest", .handle = busiest_on_request, PART(host)},
     {"catch_up", .handle = catch_up_on_request, PART(catch_ups)},
     {"compact", .handle = compactions_on_request, PART(compactions)},
     {"denials", .handle_fd = on_denials},
@@ -543,6 +545,7 @@ static const struct method methods[] = {
      .command = "member set-addr"},
     {"mount", .handle_fd = mounts_on_request},
     {"notify", .handle = notifier_on_request, PART(notifier), .needs_level = true},
+    {"port_test", .handle = own_address_on_test, PART(host), .runs_on_arbiter = true},
     {"ps", .handle = waits_on_request, PART(host)},
     {"quota_list", .handle = quota_service_on_list, PART(quotas), .command = "quota",
      .level = LEVEL_SIXTH},

@@ -305,6 +305,7 @@ struct member_proof {
 struct peer_proofs {
     uint32_t count;
     struct member_proof members[MEMBERS_MAX];
+    uint32_t port; /* the sender's enum port_proof; from LEVEL_INCIDENTS on */
 };
 
 /* The fields after `number` are those of struct chunk_span in fs/fetch.h. */

@@ -39,8 +39,10 @@ bool dial_back_ask(struct transport *t, struct connection *c)
 void dial_back_on_first_message(struct transport *t, const struct peer_message *m)
 {
     if ((m->kind == PEER_HELLO && m->hello.seen.node_id == t->node_id) ||
-        (m->kind == PEER_PROBE && m->probe.target == t->node_id))
+        (m->kind == PEER_PROBE && m->probe.target == t->node_id)) {
         transport_await_dial_back(t, false);
+        port_test_on_reached(t);
+    }
 }
 
 const char *dial_back_on_end(struct transport *t, const struct connection *c, const char *reason)

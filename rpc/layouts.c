@@ -417,6 +417,7 @@ static const struct field probe[] = {
 static const struct field proofs[] = {
     {ARRAY, AT(proofs.members), MEMBERS_MAX, AT(proofs.count),
      ENTRIES(struct member_proof, member_proof)},
+    {U32, AT(proofs.port), .level = LEVEL_INCIDENTS},
 };
 
 static const struct field chunk_get[] = {
@@ -527,7 +528,7 @@ static bool complete_proofs(struct peer_message *m)
     for (uint32_t i = 0; i < m->proofs.count; i++)
         if (m->proofs.members[i].disk >= DISK_PROOF_COUNT)
             return false;
-    return true;
+    return m->proofs.port <= PORT_CLOSED;
 }
 
 static bool complete_chunk_get(struct peer_message *m)

@@ -98,7 +98,8 @@ void probing_tend(struct transport *t, uint64_t now, uint64_t elapsed_ns)
         if (proof->age_ns > VALID_NS)
             proof->has_large = false;
         uint64_t due_ns = (proof->has_large ? RENEW_NS : 0) + (p->live->dialled ? 0 : YIELD_NS);
-        if (proof->age_ns >= due_ns && now >= proof->retry_ns && p->has_address) {
+        bool is_due = proof->age_ns >= due_ns || proof->report.port != PORT_OPEN;
+        if (is_due && now >= proof->retry_ns && p->has_address) {
             proof->retry_ns = now + RETRY_NS;
             dialling_probe(t, i);
         }

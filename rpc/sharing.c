@@ -30,7 +30,7 @@ static struct member_proof describe(const struct transport *t, uint32_t member)
 
 static struct peer_proofs own_report(const struct transport *t)
 {
-    struct peer_proofs report = {0};
+    struct peer_proofs report = {.port = port_test_result(t)};
     for (uint32_t i = 0; i < MEMBERS_MAX; i++)
         if (is_near(t, i))
             report.members[report.count++] = describe(t, i);
@@ -63,6 +63,7 @@ static struct link_view read_report(const struct transport *t, uint32_t reporter
         return view_of_older(proof);
     const struct peer_proofs report = is_own ? own_report(t) : proof->report;
     struct link_view view = {0};
+    all->with_closed_port |= (uint32_t)(report.port == PORT_CLOSED) << reporter;
     for (uint32_t k = 0; k < report.count; k++) {
         const struct member_proof *entry = &report.members[k];
         uint32_t i = seats_by_id(t, entry->node);
@@ -126,7 +127,7 @@ static bool is_same_report(const struct peer_proofs *a, const struct peer_proofs
             x->has_large != y->has_large)
             return false;
     }
-    return a->count == b->count;
+    return a->count == b->count && a->port == b->port;
 }
 
 static void send_changes(struct transport *t)

@@ -388,6 +388,7 @@ static void on_tick(uv_timer_t *timer)
         relaying_tend(t, now);
     if (!t->closing && !stalled) {
         probing_tend(t, now, pause);
+        port_test_tend(t, pause);
         sharing_tend(t, pause);
     }
 }

@@ -189,6 +189,12 @@ const char *transport_foreigner(const struct transport *t);
 /* Sets the result of this host's own tests, which the members then receive. */
 void transport_set_proof(struct transport *t, enum disk_proof disk, bool has_store);
 void transport_proofs(const struct transport *t, struct proofs *all);
+/* Only a host behind address translation tests its port (rpc/port_test.c). */
+void transport_set_translated(struct transport *t, bool is_translated);
+/* Begins that test immediately, unless it is running. */
+void transport_test_port(struct transport *t);
+/* Returns true if the test has run for 5 s without a connection from a member. */
+bool transport_port_is_unproved(const struct transport *t);
 
 /* Returns true if member @index is connected from the IP address of @address. */
 bool transport_is_at(const struct transport *t, uint32_t index, const char *address);

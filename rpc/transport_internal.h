@@ -53,6 +53,12 @@ struct peer {
     enum peer_failure failure;
 };
 
+struct port_test {
+    uint64_t valid_ns;       /* the time until the next test */
+    uint64_t waited_ns;      /* the duration of the running test */
+    uint64_t uncongested_ns; /* the part of it in which a probe could not have starved */
+};
+
 struct transport {
     uv_loop_t *loop;
     struct transport_config config; /* its members and `listen` are the current ones */
@@ -82,6 +88,8 @@ struct transport {
     uint64_t supplied_ns;     /* when it last sent bulk data other than new commands */
     uint64_t loaded_until_ns; /* a connection has recently carried bulk data */
     struct member_proof own_proof;
+    bool is_translated;
+    struct port_test port_test;
     struct {
         char last[256];
         uint64_t since_ns;
@@ -147,6 +155,13 @@ void probing_on_message(struct transport *t, struct connection *c, const struct 
 /* A large message has arrived from @p. */
 void probing_on_large(struct peer *p);
 void probing_tend(struct transport *t, uint64_t now, uint64_t elapsed_ns);
+
+/* ---- port_test.c: the test of the advertised address ---- */
+
+/* A member has opened a connection to this host. */
+void port_test_on_reached(struct transport *t);
+void port_test_tend(struct transport *t, uint64_t elapsed_ns);
+enum port_proof port_test_result(const struct transport *t);
 
 /* ---- sharing.c: the test results of all members ---- */
 

@@ -9,12 +9,18 @@
 
 enum { TRANSIT_MS = 1500, BARRIER_MS = 1000 };
 
-/* This query commits a no-op. Without a reply, the status shows the cause. */
-void can_stop_test_disks(const char *state_dir)
+/* Without a reply, the status shows the cause. */
+static void send_request(const char *state_dir, const char *method)
 {
     struct admin_response response;
-    if (admin_call(state_dir, "fence_list", NULL, -1, BARRIER_MS, &response) == 0)
+    if (admin_call(state_dir, method, NULL, -1, BARRIER_MS, &response) == 0)
         admin_response_deinit(&response);
+}
+
+void can_stop_begin_tests(const char *state_dir)
+{
+    send_request(state_dir, "port_test");
+    send_request(state_dir, "fence_list"); /* this query commits a no-op */
 }
 
 void can_stop_await_evidence(void)
@@ -38,6 +44,12 @@ void can_stop_print(FILE *out, const msgpack_object *status)
     } else if (!admin_get(admin_get(status, "membership"), "can_stop")) {
         advice_print(out, "the daemon of %s is too old for --can-stop; run %s", name,
                      COMMAND("restart"));
+    } else if (admin_get_bool(admin_get(status, "membership"), "port_unproved", false)) {
+        advice_print(out,
+                     "%s cannot stop: no member can connect to its advertised address, so it could "
+                     "not rejoin; open that port, or see %s",
+                     name, COMMAND("doctor"));
+        render_reasons(out, status);
     } else {
         advice_print(out, "%s cannot stop: without it, no proved quorum of hosts has caught up",
                      name);

@@ -4,11 +4,12 @@
 
 #include "rpc/admin.h"
 
-/* Gives the stores a slot to apply, so that one with a hung disk stalls even in an idle cluster. */
-void can_stop_test_disks(const char *state_dir);
+/* Gives the stores a slot to apply, so that one with a hung disk stalls even in an idle cluster.
+ * Also asks the members to connect to this host's advertised address. */
+void can_stop_begin_tests(const char *state_dir);
 /* Waits until no host or link that failed before this call still counts as up. */
 void can_stop_await_evidence(void);
-/* Returns 0 if the other hosts can spare this one, and otherwise 1. */
+/* Returns 0 if the other hosts can spare this one and it could rejoin them, and otherwise 1. */
 int can_stop_exit(const msgpack_object *status);
 void can_stop_print(FILE *out, const msgpack_object *status);
 

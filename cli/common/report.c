@@ -302,11 +302,11 @@ static int watch_status(struct target *t, bool json)
     }
 }
 
-static int test_disks(void *target)
+static int begin_tests(void *target)
 {
     const struct target *t = target;
     if (find_target(target) == STATUS_FINE && !t->is_public)
-        can_stop_test_disks(t->dir);
+        can_stop_begin_tests(t->dir);
     return STATUS_FINE;
 }
 
@@ -314,7 +314,7 @@ static int test_disks(void *target)
 static void gather_evidence(struct target *t)
 {
     FILE *discarded = fopen("/dev/null", "we");
-    (void)run_step(test_disks, t, discarded);
+    (void)run_step(begin_tests, t, discarded);
     if (discarded)
         fclose(discarded);
     can_stop_await_evidence();
@@ -350,6 +350,7 @@ static const char status_usage[] =
     "--watch refreshes the output every second.\n"
     "--can-stop exits with 0 only if the other hosts have a proved quorum and a current copy\n"
     "without this host, and with 1 if they have not, whatever the verdict. It takes about 7 s.\n"
+    "It also exits with 1 if it finds the advertised port closed.\n"
     "--wait first waits up to SECONDS until the exit code would be 0.\n"
     "exit 0 fine, 1 degraded, 2 not working, 3 no daemon, no access to it, or a wrong option\n";
 

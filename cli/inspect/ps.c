@@ -3,14 +3,10 @@
  */
 #include "cli/common/commands.h"
 
-#include <dirent.h>
-#include <fcntl.h>
-#include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/text/arguments.h"
@@ -18,6 +14,7 @@
 #include "cli/common/print.h"
 #include "base/text/complain.h"
 #include "cli/common/locate.h"
+#include "cli/inspect/callers.h"
 #include "cli/inspect/render_waits.h"
 #include "cli/common/usage.h"
 
@@ -27,82 +24,17 @@ static const char usage[] =
     "wait.\n"
     "exit 0 on success, even if no operation is blocked; 1 if the daemon does not respond\n";
 
-enum { FDS_MAX = 1024 }; /* looked at, of one process */
-
-/* The inodes that earlier searches have seen, by descriptor. Threads share their descriptors, and a
- * full search for each of hundreds of threads would take seconds. */
-static uint64_t seen_inodes[FDS_MAX];
-
-/* ---- what /proc knows of the caller: nothing of it asks the mount, which may hang ---- */
-
-static void read_name(uint64_t pid, char *out, size_t room)
-{
-    char path[64];
-    snprintf(path, sizeof path, "/proc/%" PRIu64 "/comm", pid);
-    FILE *f = pid ? fopen(path, "re") : NULL;
-    if (!f || !fgets(out, (int)room, f))
-        out[0] = '\0';
-    out[strcspn(out, "\n")] = '\0';
-    if (f)
-        fclose(f);
-}
-
-/* The path, below @mount, of the descriptor @name if it is of @ino. */
-static bool is_open_as(int fds, const char *name, const char *mount, uint64_t ino, char *out)
-{
-    struct statx status;
-    size_t size = strlen(mount);
-    ssize_t length = readlinkat(fds, name, out, PATH_MAX - 1);
-    if (length <= (ssize_t)size || memcmp(out, mount, size) != 0 || out[size] != '/')
-        return false;
-    out[length] = '\0';
-    if (statx(fds, name, AT_STATX_DONT_SYNC, STATX_INO, &status) < 0)
-        return false;
-    unsigned long fd = strtoul(name, NULL, 10);
-    if (fd < FDS_MAX)
-        seen_inodes[fd] = status.stx_ino;
-    if (status.stx_ino != ino)
-        return false;
-    memmove(out, out + size, (size_t)length - size + 1);
-    return true;
-}
-
-/* The path of a file that the caller has open: the state knows none. */
-static bool find_path(uint64_t pid, const char *mount, uint64_t ino, char *out)
-{
-    char path[64];
-    snprintf(path, sizeof path, "/proc/%" PRIu64 "/fd", pid);
-    DIR *dir = pid && mount[0] ? opendir(path) : NULL;
-    struct dirent *entry;
-    bool found = false;
-    for (int fd = 0; dir && ino && !found && fd < FDS_MAX; fd++) {
-        if (seen_inodes[fd] != ino)
-            continue;
-        snprintf(path, sizeof path, "%d", fd);
-        found = is_open_as(dirfd(dir), path, mount, ino, out);
-    }
-    char other[PATH_MAX];
-    const bool must_search = dir && !found; /* to the end, for the sake of the other threads */
-    for (int i = 0; must_search && i < FDS_MAX && (entry = readdir(dir)); i++)
-        found |= is_open_as(dirfd(dir), entry->d_name, mount, ino, found ? other : out);
-    if (dir)
-        closedir(dir);
-    return found;
-}
-
-/* ---- the answer, with that ---- */
-
 static void pack_wait(struct buffer *b, const msgpack_object *wait, const char *mount)
 {
     char text[PATH_MAX], command[64];
     uint64_t pid = admin_get_u64(wait, "pid", 0), ino = admin_get_u64(wait, "inode", 0);
-    read_name(pid, command, sizeof command);
+    callers_name(pid, command, sizeof command);
     pack_map(b, 9);
     pack_key_text(b, "operation", admin_get_text(wait, "operation", text, sizeof text, "-"));
     pack_key_u64(b, "inode", ino);
     if (admin_get_text(wait, "path", text, sizeof text, "")[0])
         pack_key_text(b, "path", text);
-    else if (find_path(pid, mount, ino, text))
+    else if (callers_find_path(pid, mount, ino, text))
         pack_key_name(b, "path", text);
     else
         pack_key_text(b, "path", NULL);

@@ -215,8 +215,10 @@ void rates_render(FILE *out, const struct rates *r)
         fprintf(out, "daemon   %.0f%% CPU; %.1f MiB resident, of which %.1f MiB private\n",
                 r->cpu_percent, (double)r->resident_bytes / MIB, (double)r->private_bytes / MIB);
     }
+    loads_render_summary(out, &r->loads);
     render_table(out, "STAGE", r->stages, r->stage_count);
     render_table(out, "OPERATION", r->operations, r->operation_count);
+    loads_render(out, &r->loads);
 }
 
 static void pack_double_of(struct buffer *b, const char *key, double value)
@@ -243,7 +245,7 @@ static void pack_rates(struct buffer *b, const char *key, const struct rate *rat
 void rates_print_json(FILE *out, const struct rates *r)
 {
     struct buffer b = {0};
-    pack_map(&b, r->has_usage ? 17 : 14);
+    pack_map(&b, (r->has_usage ? 17 : 14) + LOADS_KEYS);
     pack_key_text(&b, "node", r->node);
     pack_key_text(&b, "health", r->health);
     pack_key_text(&b, "leader", r->leader);
@@ -263,5 +265,6 @@ void rates_print_json(FILE *out, const struct rates *r)
     }
     pack_rates(&b, "stages", r->stages, r->stage_count);
     pack_rates(&b, "operations", r->operations, r->operation_count);
+    loads_pack(&b, &r->loads);
     print_packed(out, &b, print_json);
 }

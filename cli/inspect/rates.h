@@ -7,6 +7,8 @@
 #include <stdint.h>
 #include <stdio.h>
 
+#include "cli/inspect/loads.h"
+
 enum { RATES_MAX = 64, RATES_NAME_SIZE = 64 };
 
 struct rate {
@@ -29,6 +31,7 @@ struct rates {
     uint32_t stage_count, operation_count;
     struct rate stages[RATES_MAX];     /* in the order that a change goes through them */
     struct rate operations[RATES_MAX]; /* those that came in this time, the most frequent first */
+    struct loads loads;                /* rates_read() leaves them empty */
 };
 
 /* The rates from @before to @after, or since the daemon's start if that was later. @status: its

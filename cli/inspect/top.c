@@ -3,14 +3,15 @@
 
 #include <errno.h>
 #include <limits.h>
+#include <poll.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "base/text/arguments.h"
+#include "base/clock.h"
 #include "base/escape.h"
 #include "base/text/quantity.h"
 #include "cli/common/asking.h"
@@ -19,9 +20,11 @@
 #include "cli/inspect/rates.h"
 #include "cli/common/screen.h"
 #include "cli/common/usage.h"
+#include "fs/fuse/tables/activity.h"
 #include "rpc/admin.h"
 
 #define ANSWER_MS      2000
+#define RENEW_MS       (ACTIVITY_EXPIRY_MS / 5)
 #define INTERVAL_S_MIN 0.1
 #define INTERVAL_S_MAX 3600
 
@@ -29,7 +32,8 @@ static const char usage[] =
     "usage: paxfs top [--interval SECONDS] [--once] [--json] [--state DIR|MNT]\n"
     "Show the rate and latency (p50, p99, maximum) of each operation and replication stage on "
     "this\n"
-    "host. On a terminal, press q to quit. Otherwise, print one report per interval (default 1 "
+    "host, the throughput of each host, and this host's busiest programs and files.\n"
+    "On a terminal, press q to quit. Otherwise, print one report per interval (default 1 "
     "s),\n"
     "or a single report with --once. With --json, each report is one line.\n";
 
@@ -76,7 +80,47 @@ struct top {
     bool has_before;
     struct admin_response before;      /* to `stats` */
     char problem[ASKING_PROBLEM_SIZE]; /* why there are no rates */
+    uint64_t viewer;                   /* identifies this command in `busiest` */
+    struct loads loads;
 };
+
+enum viewing { VIEW_RENEW, VIEW_TAKE, VIEW_LEAVE };
+
+static void view_busiest(struct top *t, enum viewing step)
+{
+    struct buffer params = {0};
+    struct admin_response reply;
+    pack_map(&params, 3);
+    pack_key_u64(&params, "viewer", t->viewer);
+    pack_key_bool(&params, "takes", step == VIEW_TAKE);
+    pack_key_bool(&params, "leaves", step == VIEW_LEAVE);
+    int rc = admin_call(t->state_dir, "busiest", &params, -1, ANSWER_MS, &reply);
+    buffer_deinit(&params);
+    if (rc < 0 || reply.error[0])
+        snprintf(t->loads.problem, sizeof t->loads.problem, "%.255s",
+                 rc < 0 ? strerror(-rc) : reply.error);
+    else if (step == VIEW_TAKE)
+        loads_read_busiest(&t->loads, &reply.result);
+    if (rc == 0)
+        admin_response_deinit(&reply);
+}
+
+static bool sleep_ms(int ms)
+{
+    poll(NULL, 0, ms);
+    return true;
+}
+
+/* Keeps the daemon counting for @ms. Returns false as soon as @wait does. */
+static bool pass_interval(struct top *t, int ms, bool (*wait)(int ms))
+{
+    for (; ms > RENEW_MS; ms -= RENEW_MS) {
+        if (!wait(RENEW_MS))
+            return false;
+        view_busiest(t, VIEW_RENEW);
+    }
+    return wait(ms);
+}
 
 static void forget(struct top *t)
 {
@@ -100,6 +144,11 @@ static int look(struct top *t, struct rates *r)
     if (rc == -EPROTO)
         snprintf(t->problem, sizeof t->problem,
                  "the daemon and this command have different versions; restart the daemon");
+    view_busiest(t, VIEW_TAKE);
+    if (rc == 0) {
+        loads_read_hosts(&t->loads, &t->before.result, &stats.result, &status.result);
+        r->loads = t->loads;
+    }
     admin_response_deinit(&status);
     forget(t);
     t->before = stats;
@@ -112,7 +161,7 @@ static int run_on_screen(struct top *t, int interval_ms)
 {
     struct rates rates;
     int wait_ms = 0;
-    while (screen_wait(wait_ms)) {
+    while (pass_interval(t, wait_ms, screen_wait)) {
         char *text = NULL;
         size_t size;
         int rc = look(t, &rates);
@@ -135,11 +184,9 @@ static int run_on_screen(struct top *t, int interval_ms)
 static int run_as_lines(struct top *t, const struct arguments *a)
 {
     struct rates rates;
-    const struct timespec interval = {.tv_sec = a->interval_ms / 1000,
-                                      .tv_nsec = a->interval_ms % 1000 * 1000000L};
     int rc = look(t, &rates);
     while (rc == 0 || rc == -EAGAIN) {
-        nanosleep(&interval, NULL);
+        pass_interval(t, a->interval_ms, sleep_ms);
         rc = look(t, &rates);
         if (rc < 0)
             break;
@@ -158,7 +205,7 @@ int command_top(int argc, char **argv)
 {
     struct arguments a = {.interval_ms = 1000};
     char state_dir[PATH_MAX];
-    struct top t = {.state_dir = state_dir};
+    struct top t = {.state_dir = state_dir, .viewer = clock_now_ns() ^ (uint64_t)getpid() << 40};
     const struct argument options[] = {
         {"state", .text = &a.state},   {"interval", .read = read_interval, .into = &a.interval_ms},
         {"once", .flag = &a.once},     {"json", .flag = &a.json},
@@ -170,6 +217,8 @@ int command_top(int argc, char **argv)
         return EXIT_FAILED;
     int status = !a.once && !a.json && screen_open() ? run_on_screen(&t, a.interval_ms)
                                                      : run_as_lines(&t, &a);
+    if (t.has_before)
+        view_busiest(&t, VIEW_LEAVE);
     forget(&t);
     return status;
 }

@@ -3,11 +3,15 @@
 #include <string.h>
 
 #include "base/exit_codes.h"
+#include "base/text/arguments.h"
 #include "base/text/units.h"
+#include "cli/common/locate.h"
 #include "cli/common/print.h"
+#include "cli/common/usage.h"
 #include "cli/snapshot/client.h"
 #include "cli/snapshot/snapshot.h"
 #include "cli/snapshot/usage.h"
+#include "cli/snapshot/versions.h"
 
 static void print_list(FILE *out, const msgpack_object *list)
 {
@@ -34,14 +38,27 @@ static void print_list(FILE *out, const msgpack_object *list)
     }
 }
 
+static int list_snapshots(const char *state, bool as_json)
+{
+    char state_dir[PATH_MAX];
+    struct admin_response list;
+    if (locate_state_dir(state, state_dir) < 0 || snapshot_client_list(state_dir, &list) < 0)
+        return -1;
+    (as_json ? print_json : print_list)(stdout, &list.result);
+    admin_response_deinit(&list);
+    return 0;
+}
+
 int snapshot_list(int argc, char **argv)
 {
-    struct snapshot_options o;
-    struct admin_response list;
-    snapshot_read_options(argc, argv, 0, 0, NULL, &o);
-    if (snapshot_client_list(o.state_dir, &list) < 0)
-        return EXIT_FAILED;
-    (o.as_json ? print_json : print_list)(stdout, &list.result);
-    admin_response_deinit(&list);
-    return print_finish("snapshot list") < 0 ? EXIT_FAILED : EXIT_FINE;
+    const char *state = NULL;
+    bool as_json = false;
+    const struct argument options[] = {{"state", .text = &state},
+                                       {"json", .flag = &as_json},
+                                       {"help", 'h', .print = snapshot_usage}};
+    arguments_read(argc, argv, options, EXIT_FAILED);
+    if (argc - optind > (state ? 0 : 1)) /* a path selects the filesystem itself */
+        usage_refuse(snapshot_usage, EXIT_FAILED);
+    int rc = optind < argc ? versions_list(argv[optind], as_json) : list_snapshots(state, as_json);
+    return rc < 0 || print_finish("snapshot list") < 0 ? EXIT_FAILED : EXIT_FINE;
 }

@@ -9,7 +9,7 @@
 
 const char snapshot_usage[] =
     "usage: paxfs snapshot create NAME                 create a snapshot of the whole filesystem\n"
-    "       paxfs snapshot list                        list the snapshots, oldest first\n"
+    "       paxfs snapshot list [PATH]                 list the snapshots, or the versions of PATH\n"
     "       paxfs snapshot delete NAME... [--dry-run]  delete them, or show what that would free\n"
     "       paxfs snapshot restore NAME PATH [--to NEW] [--ignore-locks]\n"
     "                                                  copy PATH back; keep what it replaces\n"
@@ -24,7 +24,7 @@ const char snapshot_usage[] =
     "                                                  show or change who may browse snapshots\n"
     "All forms work on any host except an arbiter. A light member refuses diff and\n"
     "restore --in-place.\n"
-    "All but abandon accept --json, and all but restore and abandon accept --state DIR|MNT.\n"
+    "All but abandon accept --json, and all forms without PATH accept --state DIR|MNT.\n"
     "A snapshot is a read-only copy of all files, in MNT/.paxfs/snapshots/NAME on every host.\n"
     "RULE is hourly, daily, weekly or monthly. A rule creates one snapshot per period, and keeps\n"
     "its newest COUNT; 0 turns it off. Rules that are not named stay as they are.\n";

@@ -76,7 +76,7 @@ static ssize_t device_read(int fd, void *bytes, size_t room, void *context)
     const struct fuse_in_header *in = bytes;
     if (needs_reply(in->opcode))
         atomic_fetch_add(&f->open_requests, 1);
-    in_flight_begin(&f->in_flight, in->unique, in->opcode);
+    in_flight_begin(&f->in_flight, in);
     return size;
 }
 

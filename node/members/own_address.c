@@ -98,6 +98,7 @@ bool own_address_is_unreached(const struct host *h)
 void own_address_tick(void *host)
 {
     struct host *h = host;
+    transport_set_translated(h->transport, h->config.local[0] != '\0');
     if (transport_dial_back(h->transport)->is_awaited)
         h->recovery.began_ns = clock_now_ns();
     int rc = h->address_error && h->stop_phase == STOP_NOT ? listen_as_registered(h) : 0;
@@ -130,6 +131,14 @@ static int move_listener(struct host *h, const char *address, const char *local)
     if (rc < 0)
         (void)own_address_listen(h, h->config.listen);
     return rc;
+}
+
+void own_address_on_test(void *host, struct admin_request *r, const msgpack_object *params)
+{
+    (void)params;
+    const struct host *h = host;
+    transport_test_port(h->transport);
+    admin_reply(r, NULL);
 }
 
 void own_address_on_request(void *host, struct admin_request *r, const msgpack_object *params)

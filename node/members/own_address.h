@@ -29,5 +29,7 @@ void own_address_tick(void *host);
 /* The admin method "listen", which gives a waiting host another address, and any host another
  * local address. The caller then registers the address. */
 void own_address_on_request(void *host, struct admin_request *r, const msgpack_object *params);
+/* The request `port_test`: begins a test of the advertised address. The status has the result. */
+void own_address_on_test(void *host, struct admin_request *r, const msgpack_object *params);
 
 #endif

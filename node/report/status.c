@@ -308,7 +308,9 @@ static void pack_membership(struct buffer *b, const struct host *h)
     pack_key_u64(b, "can_lose", quorum_may_fail(h));
     pack_key_bool(b, "has_quorum", has_quorum);
     pack_key_bool(b, "is_needed", has_quorum && has_others && !quorum_can_spare_self(h));
-    pack_key_bool(b, "can_stop", quorum_can_stop_self(h));
+    bool is_port_unproved = transport_port_is_unproved(h->transport);
+    pack_key_bool(b, "can_stop", quorum_can_stop_self(h) && !is_port_unproved);
+    pack_key_bool(b, "port_unproved", is_port_unproved);
     pack_key_bool(b, "is_proving", quorum_is_proving(h));
     pack_key_bool(b, "change_pending", is_pending);
     pack_invited(b, h);

@@ -21,9 +21,17 @@ enum disk_proof {
     DISK_PROOF_COUNT
 };
 
+/* Whether members can connect to a host's advertised address. The numbers are sent too. */
+enum port_proof {
+    PORT_OPEN,    /* or it is not being tested */
+    PORT_TESTING, /* in this state and the next, the host asks the members for probes */
+    PORT_CLOSED,
+};
+
 struct proofs {
     enum disk_proof disks[MEMBERS_MAX];
     uint32_t with_store; /* the members that need no state transfer */
+    uint32_t with_closed_port;
     /* Symmetric relations: for each member, the other ends of its links. */
     uint32_t connected[MEMBERS_MAX];
     uint32_t proved[MEMBERS_MAX];  /* large messages arrive in both directions */

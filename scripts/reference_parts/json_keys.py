@@ -125,7 +125,7 @@ def wrapped(text: str) -> str:
 def render() -> str:
     outputs, internal = read()
     check(outputs, internal)
-    blocks = [wrapped(", ".join(f"[{o.command}](#paxfs-{o.command.replace(' ', '-')})" for o in outputs))]
+    blocks = [wrapped(", ".join(f"[{o.command}](#paxfs-{o.command.lower().replace(' ', '-')})" for o in outputs))]
     for output in outputs:
         blocks += [f"## paxfs {output.command}", *map(wrapped, output.introduction)]
         if small := [row for row in output.rows if len(list(walk(row.children, []))) < OWN_TABLE_ROWS]:

@@ -310,7 +310,7 @@ static void fill_report(struct wire_samples *s, uint32_t size, struct prng *r)
     m[WIRE_PROBE].probe = (struct peer_probe){UINT64_MAX, 2, 3, 7, (const uint8_t *)"padding"};
     m[WIRE_PROOFS].kind = PEER_PROOFS;
     m[WIRE_PROOFS].proofs = (struct peer_proofs){
-        2, {{UINT64_MAX, DISK_PROVED, true, false}, {2, DISK_DISPLACED, false, true}}};
+        2, {{UINT64_MAX, DISK_PROVED, true, false}, {2, DISK_DISPLACED, false, true}}, PORT_OPEN};
     m[WIRE_CHUNK_GET].kind = PEER_CHUNK_GET;
     m[WIRE_CHUNK_GET].chunk_get =
         (struct peer_chunk_get){UINT64_MAX, 2, 3, 4, INT64_MAX / CHUNK_SIZE, FETCH_CHUNKS_MAX};

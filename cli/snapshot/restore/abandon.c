@@ -8,7 +8,7 @@
 #include "base/text/complain.h"
 #include "cli/common/usage.h"
 #include "cli/snapshot/jobs.h"
-#include "cli/snapshot/restore/place.h"
+#include "cli/snapshot/place.h"
 #include "cli/snapshot/snapshot.h"
 #include "cli/snapshot/usage.h"
 

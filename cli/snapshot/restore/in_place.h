@@ -7,7 +7,7 @@
 
 #include <stdbool.h>
 
-#include "cli/snapshot/restore/place.h"
+#include "cli/snapshot/place.h"
 
 struct in_place_options {
     bool is_dry_run, skips_undo, ignores_locks, as_json;

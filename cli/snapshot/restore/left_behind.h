@@ -3,7 +3,7 @@
 #ifndef CLI_SNAPSHOT_RESTORE_LEFT_BEHIND_H
 #define CLI_SNAPSHOT_RESTORE_LEFT_BEHIND_H
 
-#include "cli/snapshot/restore/place.h"
+#include "cli/snapshot/place.h"
 
 /* Prints warnings, for all mount namespaces. @previous is the new path of the previous version. */
 void left_behind_warn(const struct place *target, const char *previous);

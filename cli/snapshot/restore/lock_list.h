@@ -14,7 +14,7 @@
 #include <sys/stat.h>
 #include <sys/types.h>
 
-#include "cli/snapshot/restore/place.h"
+#include "cli/snapshot/place.h"
 
 enum { LOCK_WORD_SIZE = 64 };
 

@@ -11,7 +11,7 @@
 
 #include <stdbool.h>
 
-#include "cli/snapshot/restore/place.h"
+#include "cli/snapshot/place.h"
 
 /* Returns 0 if no program on any host, other than a wrapper of this command, has a lock at or below
  * @target. Otherwise, or if that cannot be determined, prints the reason and returns -1. Unless

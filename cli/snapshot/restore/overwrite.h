@@ -10,7 +10,7 @@
 #define CLI_SNAPSHOT_RESTORE_OVERWRITE_H
 
 #include "cli/snapshot/jobs.h"
-#include "cli/snapshot/restore/place.h"
+#include "cli/snapshot/place.h"
 #include "cli/snapshot/restore/room.h"
 #include "fs/mirror/plan.h"
 

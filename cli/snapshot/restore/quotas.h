@@ -6,7 +6,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "cli/snapshot/restore/place.h"
+#include "cli/snapshot/place.h"
 #include "rpc/admin.h"
 
 #define QUOTA_NO_NEED INT64_MIN

@@ -22,12 +22,13 @@
 #include "cli/snapshot/restore/in_place.h"
 #include "cli/snapshot/restore/left_behind.h"
 #include "cli/snapshot/restore/locks_in_use.h"
-#include "cli/snapshot/restore/place.h"
+#include "cli/snapshot/place.h"
 #include "cli/snapshot/restore/quotas.h"
 #include "cli/snapshot/restore/staging.h"
 #include "cli/snapshot/restore/volume_guard.h"
 #include "cli/snapshot/snapshot.h"
 #include "cli/snapshot/usage.h"
+#include "cli/snapshot/versions.h"
 #include "fs/tree_snapshot.h"
 
 enum { SUFFIX_SIZE = 48, ATTEMPTS_MAX = 100 };
@@ -274,12 +275,16 @@ int snapshot_restore(int argc, char **argv)
     if (is_refused && !o.is_dry_run) /* a dry run still lists the changes */
         return EXIT_FAILED;
     int pin = place_pin_snapshot(&r.source, r.snapshot);
+    /* After a failure, the mount may lack the quorum for this lookup. */
+    bool is_missing = versions_is_missing(&r.source, r.snapshot);
     int rc = is_in_place ? 1 : restore(&r);
     if (rc == 1 && !is_in_place)
         complain("a quota has no room for a separate copy of %s; restoring it in place",
                  r.target.path);
     if (rc >= 0)
         rc = rc == 1 ? in_place_restore(r.snapshot, &r.target, &o) : print_result(&r, o.as_json);
+    if (rc < 0 && is_missing)
+        versions_suggest(&r.source);
     if (pin >= 0)
         close(pin);
     return rc < 0 || is_refused ? EXIT_FAILED : EXIT_FINE;

@@ -4,7 +4,7 @@
 
 #include <stdbool.h>
 
-#include "cli/snapshot/restore/place.h"
+#include "cli/snapshot/place.h"
 
 /* Prints an error and returns -1 if restoring @target would replace the user records or the root
  * directory of a volume in use. It could then be removed, or get a second writer. */

@@ -10,8 +10,6 @@
 #include "fs/fuse/frontend_internal.h"
 #include "fs/tree_snapshot.h"
 
-#define NODE_SNAPSHOT (UINT64_C(1) << 63)
-
 #define BROWSE_STALE_DIR "stale"
 
 /* Returns true if @node is MNT/.paxfs/stale or a file below it. */

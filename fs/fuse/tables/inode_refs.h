@@ -29,6 +29,7 @@
 #define NODE_INO_BITS  48
 #define NODE_INO(node) ((node) & ((UINT64_C(1) << NODE_INO_BITS) - 1))
 #define NODE_TWIN      (UINT64_C(1) << 62)
+#define NODE_SNAPSHOT  (UINT64_C(1) << 63) /* fs/fuse/browse/browse.h */
 
 enum { INODE_ALIASES_MAX = 63, INODE_NODES_MAX = INODE_ALIASES_MAX + 2 };
 

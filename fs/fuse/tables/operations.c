@@ -8,6 +8,8 @@
 
 #include "base/clock.h"
 #include "base/limits.h"
+#include "fs/fuse/tables/activity.h"
+#include "fs/fuse/tables/inode_refs.h"
 
 #define PROBES  16
 #define CLAIMED 1 /* no request has an odd number: those are their interrupts' */
@@ -72,8 +74,10 @@ static uint32_t place(uint64_t unique, uint32_t probe)
     return (uint32_t)((unique / 2 + probe) % IN_FLIGHT_MAX);
 }
 
-void in_flight_begin(struct in_flight *f, uint64_t unique, uint32_t opcode)
+void in_flight_begin(struct in_flight *f, const struct fuse_in_header *in)
 {
+    uint64_t unique = in->unique;
+    uint32_t opcode = in->opcode;
     uint32_t kind = opcode < OPERATION_KINDS && counted_as[opcode] ? counted_as[opcode] : opcode;
     if (!operation_name(kind))
         return;
@@ -84,6 +88,8 @@ void in_flight_begin(struct in_flight *f, uint64_t unique, uint32_t opcode)
             continue;
         f->calls[i].since_ns = clock_now_ns();
         f->calls[i].opcode = kind;
+        f->calls[i].node = in->nodeid;
+        f->calls[i].thread = in->pid;
         if (kind == FUSE_LOOKUP || kind == FUSE_GETATTR)
             atomic_fetch_add(&f->for_attributes, 1);
         atomic_store_explicit(&f->calls[i].unique, unique, memory_order_release);
@@ -113,7 +119,7 @@ static bool is_everyday(uint32_t kind, uint32_t error)
 }
 
 static void count_answer(struct operations *o, uint32_t kind, const struct iovec *answer,
-                         int pieces)
+                         int pieces, struct activity_entry *call)
 {
     const struct fuse_out_header *out = answer[0].iov_base;
     uint32_t error = (uint32_t)-out->error;
@@ -122,9 +128,11 @@ static void count_answer(struct operations *o, uint32_t kind, const struct iovec
         count(&o->kinds[kind].failures, !is_everyday(kind, error));
         count(&o->errnos[error < ERRNOS_MAX ? error : 0], 1);
     } else if (kind == FUSE_READ) {
-        count(&o->bytes_read, out->len - sizeof *out);
+        call->bytes_read = out->len - sizeof *out;
+        count(&o->bytes_read, call->bytes_read);
     } else if (kind == FUSE_WRITE && pieces > 1) {
         const struct fuse_write_out *write = answer[1].iov_base;
+        call->bytes_written = write->size;
         count(&o->bytes_written, write->size);
     }
 }
@@ -138,12 +146,17 @@ void in_flight_end(struct in_flight *f, struct operations *o, const struct iovec
         if (atomic_load_explicit(&f->calls[i].unique, memory_order_acquire) != unique)
             continue;
         uint32_t kind = f->calls[i].opcode;
-        uint64_t since_ns = f->calls[i].since_ns;
+        uint64_t since_ns = f->calls[i].since_ns, node = f->calls[i].node;
+        struct activity_entry call = {.thread = f->calls[i].thread,
+                                      .ino = node & NODE_SNAPSHOT ? 0 : NODE_INO(node),
+                                      .calls = 1};
         atomic_store_explicit(&f->calls[i].unique, 0, memory_order_release);
         if (kind == FUSE_LOOKUP || kind == FUSE_GETATTR)
             atomic_fetch_sub(&f->for_attributes, 1);
-        histogram_add(&o->kinds[kind].took, clock_now_ns() - since_ns);
-        count_answer(o, kind, answer, pieces);
+        uint64_t now_ns = clock_now_ns();
+        histogram_add(&o->kinds[kind].took, now_ns - since_ns);
+        count_answer(o, kind, answer, pieces, &call);
+        activity_count(&call, now_ns);
         return;
     }
 }

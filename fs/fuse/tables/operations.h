@@ -12,6 +12,7 @@
 
 #include "base/histogram.h"
 
+struct fuse_in_header;
 struct iovec;
 
 enum { OPCODE_STATX = 52, OPCODE_COPY_FILE_RANGE_64 = 53 }; /* not in linux/fuse.h of Debian 12 */
@@ -36,8 +37,8 @@ struct operations {
 struct in_flight {
     struct {
         _Atomic uint64_t unique; /* the kernel's number; 0: free */
-        uint64_t since_ns;
-        uint32_t opcode;
+        uint64_t since_ns, node;
+        uint32_t opcode, thread;
     } calls[IN_FLIGHT_MAX];
     _Atomic uint32_t for_attributes; /* how many of them are LOOKUP or GETATTR */
 };
@@ -46,7 +47,7 @@ struct in_flight {
 const char *operation_name(uint32_t opcode);
 
 /* A request was read off the device. */
-void in_flight_begin(struct in_flight *f, uint64_t unique, uint32_t opcode);
+void in_flight_begin(struct in_flight *f, const struct fuse_in_header *in);
 /* @answer, a struct fuse_out_header and what follows, was written. */
 void in_flight_end(struct in_flight *f, struct operations *o, const struct iovec *answer,
                    int pieces);

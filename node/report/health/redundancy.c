@@ -44,6 +44,21 @@ static void add_disk(const struct host *h, struct health *health, uint32_t membe
     remedy_name_member(h, member, r);
 }
 
+static void add_closed_port(const struct host *h, struct health *health, uint32_t member)
+{
+    const char *name = h->membership.members[member].name;
+    struct reason *r = health_add_reason(
+        health, IMPACT_DEGRADED, "port_closed",
+        "before you stop or reboot %s, open that port in the firewalls and forward it to the host. "
+        "If the address has changed, run there: paxfs member set-addr %s --advertise ADDR",
+        name, name);
+    snprintf(r->text, sizeof r->text,
+             "no member can connect to %s at its advertised address %s, so it could not rejoin "
+             "after a stop",
+             name, h->membership.members[member].address);
+    remedy_name_member(h, member, r);
+}
+
 /* A permanent learner needs only the members that can lead. */
 static uint32_t needed_by(const struct host *h, uint32_t member)
 {
@@ -119,6 +134,8 @@ void redundancy_add_reasons(const struct host *h, struct health *health)
     EACH_SEAT (h, i) {
         add_disk(h, health, i, p.disks[i]);
         add_links(h, health, i, &p);
+        if (p.with_closed_port >> i & 1)
+            add_closed_port(h, health, i);
     }
     if (!quorum_is_reachable(h))
         add_no_majority(h, health);

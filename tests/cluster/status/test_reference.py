@@ -20,6 +20,7 @@ def use_snapshots(c, outputs):
         outputs.run("snapshot " + command)
     os.rename(c.mnt(1, "dir/file"), c.mnt(1, "dir/renamed"))
     outputs.run("snapshot list", "snapshot list")
+    outputs.run("snapshot list dir", "snapshot list PATH")
     outputs.run("snapshot diff s", "snapshot diff")
     for options in "--in-place --dry-run", "--in-place", "--to copy":
         outputs.run("snapshot restore s dir " + options, "snapshot restore")

@@ -25,10 +25,15 @@ static void answer_with(uint64_t unique, int error, void *bytes, size_t size)
     in_flight_end(&in_flight, &operations, iov, size ? 2 : 1);
 }
 
+static void begin(uint64_t unique, uint32_t opcode)
+{
+    in_flight_begin(&in_flight, &(struct fuse_in_header){.unique = unique, .opcode = opcode});
+}
+
 Test(operations, are_counted_when_they_are_answered_and_once)
 {
-    in_flight_begin(&in_flight, 2, FUSE_MKDIR);
-    in_flight_begin(&in_flight, 4, FUSE_RENAME2);
+    begin(2, FUSE_MKDIR);
+    begin(4, FUSE_RENAME2);
     cr_expect_eq(calls(FUSE_MKDIR), 0);
     answer_with(4, 0, NULL, 0);
     answer_with(2, EEXIST, NULL, 0);
@@ -42,9 +47,9 @@ Test(operations, are_counted_when_they_are_answered_and_once)
 
 Test(operations, failed_unless_their_errno_is_what_was_asked_for)
 {
-    in_flight_begin(&in_flight, 2, FUSE_GETXATTR);
-    in_flight_begin(&in_flight, 4, FUSE_LOOKUP);
-    in_flight_begin(&in_flight, 6, FUSE_LOOKUP);
+    begin(2, FUSE_GETXATTR);
+    begin(4, FUSE_LOOKUP);
+    begin(6, FUSE_LOOKUP);
     answer_with(2, ENODATA, NULL, 0);
     answer_with(4, ENOENT, NULL, 0);
     answer_with(6, EIO, NULL, 0);
@@ -57,9 +62,9 @@ Test(operations, tell_how_much_was_read_and_written)
 {
     char data[1000] = {0};
     struct fuse_write_out written = {.size = 4096};
-    in_flight_begin(&in_flight, 2, FUSE_READ);
-    in_flight_begin(&in_flight, 4, FUSE_WRITE);
-    in_flight_begin(&in_flight, 6, FUSE_WRITE);
+    begin(2, FUSE_READ);
+    begin(4, FUSE_WRITE);
+    begin(6, FUSE_WRITE);
     answer_with(2, 0, data, sizeof data);
     answer_with(4, 0, &written, sizeof written);
     answer_with(6, ENOSPC, NULL, 0);
@@ -71,10 +76,10 @@ Test(operations, find_their_own_beginning_among_thousands_that_wait)
 {
     /* All but a few places are taken by calls that go on waiting, as locks do. */
     for (uint64_t unique = 2; unique <= 2 * (IN_FLIGHT_MAX - 8); unique += 2)
-        in_flight_begin(&in_flight, unique, FUSE_SETLKW);
+        begin(unique, FUSE_SETLKW);
     uint64_t late = 2 * (IN_FLIGHT_MAX - 8) + 2;
     for (uint64_t i = 0; i < 10000; i++) {
-        in_flight_begin(&in_flight, late, FUSE_GETATTR);
+        begin(late, FUSE_GETATTR);
         answer_with(late, 0, NULL, 0);
         late += 2;
     }
@@ -89,9 +94,9 @@ Test(operations, find_their_own_beginning_among_thousands_that_wait)
 Test(operations, without_an_answer_take_no_place)
 {
     for (uint64_t unique = 2; unique < 10 * IN_FLIGHT_MAX; unique += 2)
-        in_flight_begin(&in_flight, unique, FUSE_FORGET);
-    in_flight_begin(&in_flight, 2, FUSE_READ);
-    in_flight_begin(&in_flight, 4, 4096); /* of which we know nothing */
+        begin(unique, FUSE_FORGET);
+    begin(2, FUSE_READ);
+    begin(4, 4096); /* of which we know nothing */
     answer_with(2, 0, NULL, 0);
     answer_with(4, ENOSYS, NULL, 0);
     cr_expect_eq(calls(FUSE_READ), 1);

@@ -1,4 +1,4 @@
-#include "cli/snapshot/restore/place.h"
+#include "cli/snapshot/place.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,12 +1,12 @@
-/* cli/snapshot/restore/place.h: resolves the paths of `paxfs snapshot restore`.
+/* cli/snapshot/place.h: resolves the paths of `paxfs snapshot restore` and `list`.
  *
  * Root restores files in directories that other users can change at any time. Each directory is
  * therefore opened once. Symbolic links are followed only outside the mount, and only if root or
  * the caller owns them.
  *
  * Functions return 0 or a descriptor, or -1 after they have printed the error. */
-#ifndef CLI_SNAPSHOT_RESTORE_PLACE_H
-#define CLI_SNAPSHOT_RESTORE_PLACE_H
+#ifndef CLI_SNAPSHOT_PLACE_H
+#define CLI_SNAPSHOT_PLACE_H
 
 #include <limits.h>
 #include <stddef.h>
