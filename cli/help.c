@@ -78,6 +78,7 @@ const char help_all[] =
     "\n"
     "Monitoring and diagnosis:\n"
     "  status [--watch]                        show the health of the cluster\n"
+    "  incidents acknowledge                   clear this host's survived failures\n"
     "  verify                                  compare all replicas\n"
     "  doctor                                  check this host and its peers\n"
     "  top [--once]                            show live rates and latencies\n"

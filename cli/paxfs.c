@@ -42,7 +42,7 @@ int main(int argc, char **argv)
         {"trace", command_trace},     {"debug", command_debug},     {"restart", command_restart},
         {"upgrade", command_upgrade}, {"start", command_start},     {"ahead", command_ahead},
         {"config", command_config},   {"notify", command_notify},   {"snapshot", command_snapshot},
-        {"watch", command_watch},     {"volume", command_volume},
+        {"watch", command_watch},     {"volume", command_volume},   {"incidents", command_incidents},
         {"quota", command_quota},     {"fence", command_fence},     {"unfence", command_unfence},
     };
 

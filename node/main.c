@@ -244,6 +244,13 @@ static int final_code(const struct host *h, int code)
     return (h->has_left || h->is_copy) && manager_is_there() ? HOLDER_EXIT_REMOVED : code;
 }
 
+/* A stop for a failed disk is an incident, unless it is already counted as a quarantine. */
+static bool is_exit_planned(const struct host *h)
+{
+    int failure = atomic_load(&h->failure);
+    return failure == 0 || failure == -EPROTONOSUPPORT || h->restarts;
+}
+
 static int serve(struct node *n, const struct options *o)
 {
     struct host *h = &n->host;
@@ -259,6 +266,8 @@ static int serve(struct node *n, const struct options *o)
         remove_pid_file(o->pid_file); /* there is one, if this process began anew */
         return final_code(h, complain(o->state_dir, error, ""));
     }
+    incidents_open(&h->incidents, &h->loop, h->state_dir,
+                   n->comeback.is_on ? n->comeback.former : 0);
     full_disk_prepare(&n->full_disk, h);
     write_pid_file(o->pid_file);
     log_event(LOG_INFO, "event=started version=%s pid=%ld applied=%llu formed=%d", PAXFS_VERSION,
@@ -270,6 +279,8 @@ static int serve(struct node *n, const struct options *o)
     given = *o;
     fault_set_restart(begin_anew_after_fault);
     uv_run(&h->loop, UV_RUN_DEFAULT);
+    if (is_exit_planned(h))
+        incidents_plan_exit(&h->incidents);
     copies_save(&n->copies);
     const char *pid_file = h->restarts ? NULL : o->pid_file; /* execv() keeps the pid */
     if (n->threads_left) { /* hung workers may still use all this: free nothing */

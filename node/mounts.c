@@ -258,6 +258,11 @@ static void release(struct node *n, struct mounting *next, void (*done)(struct n
     u->frontend = h->mount.frontend;
     h->mount.frontend = NULL;
     pthread_mutex_unlock(&h->mount.lock);
+    if (u->frontend) {
+        struct frontend_view last;
+        frontend_view(u->frontend, &last);
+        h->mount.earlier_fence_refusals += last.fence_refusals;
+    }
     u->has_timed_out = u->frontend && !next && !done && has_long_wait(u->frontend);
     u->node = n;
     u->next = next;

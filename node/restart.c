@@ -115,6 +115,7 @@ static void exit_for_restart(struct host *h)
     transport_send_delayed(h->transport);
     (void)transport_flush(h->transport);
     alarm(SYNCING_S_MAX);
+    incidents_plan_exit(&h->incidents);
     wal_thread_stop(h->wal_thread);
     if (!atomic_load(&h->failure)) {
         synced_votes_on_durable(&h->votes, UINT64_MAX);
@@ -192,7 +193,8 @@ static void tick_pausing(struct restart *s, uint64_t passed_ns)
 static void tick_departing(struct restart *s, uint64_t passed_ns)
 {
     bool needs_leader = !is_led(s->host) && has_other_voter(s->host);
-    if (passed_ns < (needs_leader ? DEPARTING_NS_MAX : DEPARTING_NS_MIN))
+    bool has_to_wait = needs_leader || s->host->incidents.is_writing;
+    if (passed_ns < (has_to_wait ? DEPARTING_NS_MAX : DEPARTING_NS_MIN))
         return;
     if (cancel_if_holder_is_gone(s))
         return;

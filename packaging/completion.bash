@@ -50,7 +50,7 @@ _paxfs() {
     local word=${COMP_WORDS[COMP_CWORD]} before=${COMP_WORDS[COMP_CWORD - 1]} words=
     local commands='init join member keys mount umount start stop restart config fence unfence leader upgrade ahead
         notify quota compact status verify top locks ps trace watch fsck doctor debug bench snapshot backup restore
-        recover volume dev'
+        recover volume dev incidents'
     COMPREPLY=()
     case $before in
     --state | --dir | --key-file | --token-file | --break | --to)
@@ -72,6 +72,7 @@ _paxfs() {
         2:member) words='ls add remove replace promote set-addr' ;;
         2:backup) words='init run list prune forget record ls extract verify --snapshot --since --state --strict' ;;
         2:snapshot) words='create list delete restore abandon diff schedule keep access' ;;
+        2:incidents) words='acknowledge' ;;
         2:keys) words='rotate' ;;
         2:leader) words='transfer' ;;
         2:upgrade) words='finish --state' ;;
@@ -96,7 +97,7 @@ _paxfs() {
             replace) words+=' --shrink --arbiter' ;;
             esac
             ;;
-        *:keys | *:leader | *:upgrade | *:start | *:stop | *:compact | *:debug) words='--state' ;;
+        *:keys | *:leader | *:upgrade | *:start | *:stop | *:compact | *:debug | *:incidents) words='--state' ;;
         *:restart) words='--state --timeout' ;;
         *:backup) words='--keep --full-every --overdue-after --lost --host --full --dry-run --snapshot --since --state --strict --recursive --to --json --salvage' ;;
         *:mount) words='-o --update-fstab --keep-options' ;;

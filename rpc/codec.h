@@ -128,6 +128,21 @@ struct peer_traffic {
     uint64_t calls, bytes_read, bytes_written;
 };
 
+enum incident_kind {
+    INCIDENT_REPAIR,
+    INCIDENT_QUARANTINE,
+    INCIDENT_LOST_LOG,
+    INCIDENT_EXIT,
+    INCIDENT_KINDS
+};
+
+/* The failures that a host has survived (node/host/incidents.h). */
+struct incident_record {
+    uint64_t total;                  /* including the acknowledged ones */
+    uint64_t last_time_s;            /* Unix time at which the latest was counted */
+    uint64_t counts[INCIDENT_KINDS]; /* not yet acknowledged */
+};
+
 struct peer_host {
     uint64_t disk_total, disk_free;     /* bytes, where its state is */
     char version[VERSION_TEXT_MAX + 1]; /* of the program */
@@ -135,6 +150,7 @@ struct peer_host {
     uint64_t snapshot_size; /* estimated bytes of a snapshot of its store */
     char name[HOST_NAME_TEXT_MAX + 1];
     struct peer_traffic traffic;
+    struct incident_record incidents; /* from LEVEL_INCIDENTS on */
 };
 
 /* Node ids, none 0: what is a seat here may be another one there. */

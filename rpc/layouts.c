@@ -384,6 +384,12 @@ static const struct field host[] = {
     {U64, AT(host.traffic.calls), .level = LEVEL_FOURTH},
     {U64, AT(host.traffic.bytes_read), .level = LEVEL_FOURTH},
     {U64, AT(host.traffic.bytes_written), .level = LEVEL_FOURTH},
+    {U64, AT(host.incidents.total), .level = LEVEL_INCIDENTS},
+    {U64, AT(host.incidents.last_time_s), .level = LEVEL_INCIDENTS},
+    {U64, AT(host.incidents.counts[INCIDENT_REPAIR]), .level = LEVEL_INCIDENTS},
+    {U64, AT(host.incidents.counts[INCIDENT_QUARANTINE]), .level = LEVEL_INCIDENTS},
+    {U64, AT(host.incidents.counts[INCIDENT_LOST_LOG]), .level = LEVEL_INCIDENTS},
+    {U64, AT(host.incidents.counts[INCIDENT_EXIT]), .level = LEVEL_INCIDENTS},
 };
 
 static const struct field handover[] = {

@@ -37,6 +37,7 @@ int command_unfence(int argc, char **argv);
 int command_notify(int argc, char **argv);  /* notify.c */
 int command_quota(int argc, char **argv);   /* quota.c */
 int command_config(int argc, char **argv);  /* config.c */
+int command_incidents(int argc, char **argv);
 int command_snapshot(int argc, char **argv);
 int command_volume(int argc, char **argv);
 int command_dev(int argc, char **argv);     /* dev.c */

@@ -40,6 +40,11 @@ static void look_at_health(struct findings *f, const msgpack_object *status)
         findings_add(f, level, about, admin_get_text(reason, "what_to_do", todo, sizeof todo, ""),
                      "%s%s", label, admin_get_text(reason, "text", text, sizeof text, "?"));
     }
+    const msgpack_object_array *hosts = admin_get_array(admin_get(status, "incidents"), "hosts");
+    for (uint32_t i = 0; i < hosts->size; i++) /* a warning would change the exit code */
+        findings_add(f, FINDING_OK, "incidents", NULL, "%s; see %s",
+                     admin_get_text(&hosts->ptr[i], "text", text, sizeof text, "?"),
+                     COMMAND("status"));
 }
 
 static void look_at_capacity(struct findings *f, const msgpack_object *status)

@@ -264,7 +264,8 @@ static void fill(const struct bundle *b)
 {
     static const char *const notes[] = {"positions", "mount-options", "config",
                                         "life",      "seen",          "quarantine",
-                                        "fault",     "losses",        "paxfsd.log"};
+                                        "fault",     "losses",        "incidents",
+                                        "paxfsd.log"};
     char log[PATH_MAX + 64], self[PATH_MAX] = "";
     add_line(b, "about.txt", "paxfs %s, state directory %s\n", PAXFS_VERSION, b->state_dir);
     add_daemons(b);

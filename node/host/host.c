@@ -218,7 +218,8 @@ static void send_host_info(struct host *h)
                                       .disk_free = h->room.available,
                                       .version = PAXFS_VERSION,
                                       .snapshot_size = room_snapshot_size(h),
-                                      .traffic = host_traffic(h)}};
+                                      .traffic = host_traffic(h),
+                                      .incidents = h->incidents.record}};
     host_own_name(m.host.name);
     EACH_SEAT (h, seat)
         to |= (uint32_t)roster_may_ask(h, seat) << seat;

@@ -2,6 +2,7 @@
  * connections and consensus core, and its view of the members. Loop thread, unless noted.
  *
  *   host.c               waking the loop, internal commands, failing and stopping
+ *   incidents.h          the failures that this host has survived
  *   operator.h           the commands of an administrator
  *   roster.h             the members, their roles and their liveness
  *   room.h               free space on the local disk
@@ -17,6 +18,7 @@
 #include "node/engine/clients.h"
 #include "node/engine/driver.h"
 #include "node/engine/reads.h"
+#include "node/host/incidents.h"
 #include "node/host/takeover_state.h"
 #include "node/host/waker.h"
 #include "rpc/admin.h"
@@ -111,6 +113,7 @@ struct mount {
     struct lock_policy lock_policy;
     struct inode_refs *inodes; /* inodes that the kernel holds */
     struct operations operations;
+    uint64_t earlier_fence_refusals; /* on the previous mounts of this daemon */
 };
 
 enum stop_phase { STOP_NOT, STOP_DRAINING, STOP_UNMOUNTING, STOP_SENDING, STOP_CLOSING };
@@ -164,6 +167,7 @@ struct host {
     uint64_t applied_told, checkpointed_told; /* slots last reported to the core */
     struct room room;
     struct mount mount;
+    struct incidents incidents;
     uint64_t digest_slot, digest[2], digest_nonce; /* the latest local digest, sent to the peers */
     uint64_t light_digest[2];                      /* of the same slot; zero: not known */
 

@@ -107,6 +107,8 @@ static int note(const struct quarantine *q, int rc)
 {
     if (rc == 0)
         rc = save(q->host->state_dir, q);
+    if (rc == 0)
+        incidents_add(&q->host->incidents, INCIDENT_QUARANTINE);
     if (rc < 0)
         log_event(LOG_ERROR, "event=quarantine_failed error=\"%s\" reason=\"%s\"", strerror(-rc),
                   q->reason);

@@ -185,7 +185,7 @@ static void take_result(struct repair *r)
               text, h->membership.members[r->seat].name,
               (unsigned long long)((clock_now_ns() - r->began_ns) / NS_PER_MS));
     r->phase = REPAIR_NONE;
-    r->count++;
+    incidents_add(&r->host->incidents, INCIDENT_REPAIR);
 }
 
 static void begin(struct repair *r)

@@ -28,7 +28,6 @@ struct repair {
     uint64_t awaited_ns; /* when the record was requested, or could last be on its way */
     uint32_t seat, tries;  /* the member asked, and how many were */
     uint64_t failed_ns;    /* when the last failed repair ended; 0: none did */
-    uint64_t count;        /* of records repaired */
     _Atomic bool may_mend; /* a read of a damaged record may wait for its repair */
     _Atomic int result;    /* of the store thread's repair; 1: none yet */
     struct queue served;   /* records looked up for others */

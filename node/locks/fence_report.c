@@ -36,6 +36,7 @@ void fence_report_pack(struct buffer *b, const struct host *h)
     pack_key_bool(b, "host_fenced", own.is_host_fenced || view.is_fenced);
     pack_key_u64(b, "fenced_services", h->mount.frontend ? own.count : 0);
     pack_key_u64(b, "refused_calls", view.fence_refusals);
+    pack_key_u64(b, "refused_calls_total", h->mount.earlier_fence_refusals + view.fence_refusals);
     pack_end_map(b, map);
 }
 

@@ -63,8 +63,16 @@ static const struct number of_status[] = {
      "State transfers from other hosts that have replaced this host's store.", 0},
     {"paxfs_quarantined", GAUGE, "integrity.quarantined", "1 if this host's store is quarantined.",
      0},
-    {"paxfs_damaged_records_total", COUNTER, "integrity.damaged",
-     "Corrupt records detected in this host's store.", 0},
+    {"paxfs_damaged_records_total", COUNTER, "integrity.damaged_total",
+     "Corrupt records detected in this host's store; a record can count repeatedly.", 0},
+    {"paxfs_unacknowledged_repairs", GAUGE, "incidents.repairs",
+     "Repairs of corrupt data on this host since `paxfs incidents acknowledge`.", 0},
+    {"paxfs_unacknowledged_quarantines", GAUGE, "incidents.quarantines",
+     "Quarantines of this host's store since `paxfs incidents acknowledge`.", 0},
+    {"paxfs_unacknowledged_lost_logs", GAUGE, "incidents.lost_logs",
+     "Losses of this host's log since `paxfs incidents acknowledge`.", 0},
+    {"paxfs_unacknowledged_exits", GAUGE, "incidents.unplanned_exits",
+     "Unplanned exits of this host's daemon since `paxfs incidents acknowledge`.", 0},
     {"paxfs_scrub_passes_total", COUNTER, "integrity.scrub_passes",
      "Completed passes of the scrubber, which verifies the checksums of all stored records.", 0},
     {"paxfs_scrub_end_timestamp_seconds", GAUGE, "integrity.scrub_end_time_s",
@@ -144,8 +152,8 @@ static const struct number of_status[] = {
      "Number of services on this host whose changes fail because a lock was revoked.", 0},
     {"paxfs_barred_volumes", GAUGE, "quotas.barred",
      "Number of volumes in which this host's changes fail because it is barred.", 0},
-    {"paxfs_fence_refusals_total", COUNTER, "fencing.refused_calls",
-     "Changes and lock requests on this mount that a fence has refused.", 0},
+    {"paxfs_fence_refusals_total", COUNTER, "fencing.refused_calls_total",
+     "Changes and lock requests on this host that a fence has refused.", 0},
     {"paxfs_lock_timeout_seconds", GAUGE, "fencing.lock_timeout_s",
      "Time for which a host must be silent before other hosts can take its locks.", 0},
 };
@@ -392,6 +400,28 @@ static void print_queues(FILE *out, const msgpack_object *stats)
     }
 }
 
+/* Prints the number of reasons with each code. */
+static void print_codes(FILE *out, const char *name, const msgpack_object *reasons,
+                        bool only_degrading)
+{
+    for (uint32_t i = 0; i < reasons->via.array.size; i++) {
+        if (only_degrading && !admin_get_bool(&reasons->via.array.ptr[i], "degrades", false))
+            continue;
+        char code[32], other[32];
+        uint32_t same = 0;
+        bool is_first = true;
+        admin_get_text(&reasons->via.array.ptr[i], "code", code, sizeof code, "");
+        for (uint32_t k = 0; k < reasons->via.array.size; k++) {
+            admin_get_text(&reasons->via.array.ptr[k], "code", other, sizeof other, "");
+            bool is_same = strcmp(code, other) == 0;
+            is_first = is_first && !(is_same && k < i);
+            same += is_same;
+        }
+        if (is_first)
+            fprintf(out, "%s{code=\"%s\"} %u\n", name, code, same);
+    }
+}
+
 static void print_health(FILE *out, const msgpack_object *status)
 {
     char health[32], role[32];
@@ -413,20 +443,13 @@ static void print_health(FILE *out, const msgpack_object *status)
     fprintf(out, "paxfs_leader %d\n", strcmp(role, "leader") == 0);
     print_head(out, "paxfs_problem", GAUGE,
                "Number of problems with this code that `paxfs status` reports.");
-    for (uint32_t i = 0; i < reasons->via.array.size; i++) {
-        char code[32], other[32];
-        uint32_t same = 0;
-        bool is_first = true;
-        admin_get_text(&reasons->via.array.ptr[i], "code", code, sizeof code, "");
-        for (uint32_t k = 0; k < reasons->via.array.size; k++) {
-            admin_get_text(&reasons->via.array.ptr[k], "code", other, sizeof other, "");
-            bool is_same = strcmp(code, other) == 0;
-            is_first = is_first && !(is_same && k < i);
-            same += is_same;
-        }
-        if (is_first)
-            fprintf(out, "paxfs_problem{code=\"%s\"} %u\n", code, same);
-    }
+    print_codes(out, "paxfs_problem", reasons, false);
+    print_head(out, "paxfs_degraded", GAUGE,
+               "Number of problems with this code that keep the status from being `fine`; 0, with "
+               "an empty code, if there is none.");
+    print_codes(out, "paxfs_degraded", reasons, true);
+    if (strcmp(health, "fine") == 0)
+        fputs("paxfs_degraded{code=\"\"} 0\n", out);
 }
 
 void metrics_print(FILE *out, const msgpack_object *status, const msgpack_object *stats)

@@ -24,6 +24,7 @@
 #include "node/report/health.h"
 #include "node/report/health/outage.h"
 #include "node/report/http.h"
+#include "node/report/incident_report.h"
 #include "node/report/writebehind_report.h"
 #include "node/snapshots/job_report.h"
 #include "node/snapshots/tree_snapshot_list.h"
@@ -43,6 +44,7 @@ static void pack_health(struct buffer *b, const struct health *h)
         pack_key_text(b, "what_to_do", h->reasons[i].what_to_do);
         if (h->reasons[i].member)
             pack_key_text(b, "member", h->reasons[i].member);
+        pack_key_bool(b, "degrades", h->reasons[i].impact != IMPACT_NONE);
         pack_end_map(b, map);
     }
 }
@@ -507,6 +509,7 @@ static void pack_integrity(struct buffer *b, const struct sources *s)
     pack_key_bool(b, "quarantined", h->is_quarantined);
     pack_key_text(b, "reason", h->is_quarantined ? s->quarantine->reason : NULL);
     pack_key_u64(b, "damaged", damage.count);
+    pack_key_u64(b, "damaged_total", damage.total);
     pack_key_text(b, "first_damage", is_damaged ? damage.first : NULL);
     pack_key_u64(b, "scrub_passes", scrub.passes);
     pack_key_u64(b, "scrub_bytes", scrub.bytes);
@@ -630,6 +633,7 @@ void status_pack_keys(const struct sources *s, const struct health *health, stru
     pack_snapshot(b, s);
     pack_compaction(b, s);
     pack_integrity(b, s);
+    incident_report_pack(b, h);
     pack_latency(b, h);
     pack_space(b, h);
     if (s->light->fetches)

@@ -148,13 +148,13 @@ static void render_head(FILE *out, const msgpack_object *status)
 
 /* Prints each problem, then what to do about it. A remedy is not wrapped, so that its commands can
  * be pasted. */
-void render_reasons(FILE *out, const msgpack_object *status)
+static void render_problems(FILE *out, const msgpack_object_array *reasons, const char *no_code)
 {
     char code[TEXT_ROOM], text[2 * TEXT_ROOM], todo[ADVICE_SIZE], line[4 * TEXT_ROOM];
-    const msgpack_object_array *reasons = array_of(status, "reasons");
     for (uint32_t i = 0; reasons && i < reasons->size; i++) {
         const msgpack_object *reason = &reasons->ptr[i];
-        snprintf(line, sizeof line, "%s: %s", text_of(reason, "code", code),
+        snprintf(line, sizeof line, "%s: %s",
+                 admin_get_text(reason, "code", code, sizeof code, no_code),
                  admin_get_text(reason, "text", text, sizeof text, "-"));
         fputs("  ! ", out);
         render_wrapped(out, 4, line);
@@ -163,6 +163,16 @@ void render_reasons(FILE *out, const msgpack_object *status)
     }
     if (reasons && reasons->size)
         fputc('\n', out);
+}
+
+void render_reasons(FILE *out, const msgpack_object *status)
+{
+    render_problems(out, array_of(status, "reasons"), "-");
+}
+
+void render_incidents(FILE *out, const msgpack_object *status)
+{
+    render_problems(out, admin_get_array(admin_get(status, "incidents"), "hosts"), "incidents");
 }
 
 /* ---- this host ---- */
@@ -337,6 +347,7 @@ void render_status(FILE *out, const msgpack_object *status)
 {
     render_head(out, status);
     render_reasons(out, status);
+    render_incidents(out, status);
     render_cluster(out, status);
     render_hosts(out, status);
     render_arbiter(out, status);

@@ -13,6 +13,8 @@
 void render_status(FILE *out, const msgpack_object *status);
 /* Prints each problem in the status, with its remedy. */
 void render_reasons(FILE *out, const msgpack_object *status);
+/* Prints each member's unacknowledged incidents in the same way. */
+void render_incidents(FILE *out, const msgpack_object *status);
 
 enum { RENDER_PROGRESS_SIZE = 192 };
 /* Formats "1.0 GiB of 4.0 GiB (25 %), 80.0 MiB/s, 39 s left". @total is an estimate; 0: unknown.

@@ -8,10 +8,11 @@ from .tables import markdown
 SOURCE = "node/report/metrics.c"
 # The labels that appear only in format strings.
 LABELS = {"paxfs_info": "node,version,cluster", "paxfs_problem": "code", "paxfs_queue_length": "queue",
-          "paxfs_operation_duration_seconds": "operation"}
+          "paxfs_operation_duration_seconds": "operation", "paxfs_degraded": "code"}
 # A metric belongs to the first subject whose pattern occurs in its name.
 SUBJECTS = {
-    "Health": "_(info|uptime|working|problem|leader|serving|elections|voters|arbiter|one_copy)",
+    "Health": "_(info|uptime|working|problem|degraded|leader|serving|elections|voters|arbiter|one_copy)",
+    "Incidents": "paxfs_unacknowledged_",
     "Members": "_member_",
     "The mount": "paxfs_(mount|calls|read|written|operation|errors)",
     "Locks and fences": "_(fence|barred|lock)",

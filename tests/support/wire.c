@@ -322,7 +322,8 @@ static void fill_report(struct wire_samples *s, uint32_t size, struct prng *r)
     m[WIRE_LEVEL].level = (struct peer_level){2, UINT32_MAX, UINT64_MAX};
     m[WIRE_HOST].kind = PEER_HOST;
     m[WIRE_HOST].host = (struct peer_host){any_u64(r), any_u64(r), "1.22.333",
-                                           UINT64_MAX, "web1",     {1, UINT32_MAX, UINT64_MAX, 4}};
+                                           UINT64_MAX, "web1",     {1, UINT32_MAX, UINT64_MAX, 4},
+                                           {0}};
     m[WIRE_REPORT_GET].kind = PEER_REPORT_GET;
     m[WIRE_REPORT_GET].report_get.number = any_u64(r);
     m[WIRE_REPORT].kind = PEER_REPORT;

@@ -11,7 +11,7 @@
 #include "fs/store/records/record.h"
 
 struct damage {
-    _Atomic uint64_t count;
+    _Atomic uint64_t count, total;
     pthread_mutex_t lock;
     char first[DAMAGE_TEXT_SIZE];
     struct damaged records[DAMAGED_MAX]; /* each once */
@@ -40,6 +40,7 @@ static void note_locked(struct damage *d, const char *text)
     if (atomic_load(&d->count) == 0)
         snprintf(d->first, sizeof d->first, "%s", text);
     atomic_fetch_add(&d->count, 1);
+    atomic_fetch_add(&d->total, 1);
 }
 
 static void forget_locked(struct damage *d)
@@ -189,6 +190,7 @@ bool store_damage(const struct store *s, struct store_damage *damage)
 {
     struct damage *d = s->damage;
     *damage = (struct store_damage){.count = atomic_load(&d->count)};
+    damage->total = atomic_load(&d->total);
     if (damage->count == 0)
         return false;
     pthread_mutex_lock(&d->lock);

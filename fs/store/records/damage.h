@@ -13,6 +13,7 @@ enum { DAMAGE_TEXT_SIZE = 160 };
 
 struct store_damage {
     uint64_t count; /* how often something was; the same may come again */
+    uint64_t total; /* like `count`, but a repair does not reset it */
     char first[DAMAGE_TEXT_SIZE];
 };
 
