@@ -66,6 +66,13 @@ static void show(const struct service *s, const char *property, char *value, siz
     run(command, value, room);
 }
 
+bool service_property(const char *unit, const char *property, char *value, size_t room)
+{
+    const char *const command[] = {"timeout",    "2",      "systemctl", "show", "--value",
+                                   "--property", property, unit,        NULL};
+    return access("/run/systemd/system", F_OK) == 0 && run(command, value, room) == 0;
+}
+
 static bool is_same_file(const char *one, const char *other)
 {
     struct stat a, b;

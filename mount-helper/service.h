@@ -32,5 +32,8 @@ bool service_has_old_holder(const struct service *s, pid_t holder);
 /* Replaces such a holder, which also restarts the daemon. May return before the new daemon is
  * ready. Returns 0 or -errno. */
 int service_replace_holder(const struct service *s, pid_t holder);
+/* Sets @value to the @property of any @unit. Returns false if systemd does not run, or does not
+ * reply within 2 s, as while it waits for a mount. */
+bool service_property(const char *unit, const char *property, char *value, size_t room);
 
 #endif

@@ -64,6 +64,7 @@ set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
 set(CPACK_DEBIAN_PACKAGE_SECTION admin)
 set(CPACK_DEBIAN_PACKAGE_DEPENDS "fuse3, mount")
 set(CPACK_DEBIAN_PACKAGE_RECOMMENDS "e2fsprogs") # for chattr, which clears the immutable flag of a mount point
+set(CPACK_DEBIAN_PACKAGE_SUGGESTS "default-mta | mail-transport-agent, curl") # for the reports of paxfs-check
 if(CMAKE_CROSSCOMPILING) # by scripts/package, which finds the packages of the libraries
   set(CPACK_DEBIAN_PACKAGE_ARCHITECTURE arm64)
   string(APPEND CPACK_DEBIAN_PACKAGE_DEPENDS ", ${PAXFS_CROSS_DEPENDS}")

@@ -41,6 +41,8 @@ Requires(preun): coreutils gawk grep
 Requires(postun): gawk grep
 # For chattr, which clears the immutable flag of a mount point.
 Recommends:     e2fsprogs
+# For the reports of paxfs-check.
+Suggests:       /usr/sbin/sendmail curl
 
 %description
 Every host mounts paxfs through FUSE and normally stores a full copy. Changes

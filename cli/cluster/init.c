@@ -1,3 +1,4 @@
+#include "cli/common/alerts.h"
 #include "cli/common/commands.h"
 
 #include <errno.h>
@@ -445,6 +446,7 @@ static void print_made(const struct arguments *a, const struct config *c, bool i
     if (!is_begun) /* an existing store and log would count as free space */
         warn_of_no_capacity(a->state);
     print_durable(a, c, is_begun);
+    puts(alerts_describe());
     if (c->member_count > 1 && !a->has_key)
         print_others(a, c);
     if (a->starts)

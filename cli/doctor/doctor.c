@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/text/arguments.h"
+#include "cli/common/alerts.h"
 #include "cli/common/bounded.h"
 #include "cli/common/commands.h"
 #include "base/text/complain.h"
@@ -64,6 +65,7 @@ static void look_at_paxfs(struct doctor *d)
     if (!d->config.is_arbiter)
         doctor_look_at_mount(d);
     doctor_look_at_members(d);
+    findings_add(&d->findings, FINDING_OK, "alerts", NULL, "%s", alerts_describe());
     if (d->daemon &&
         render_lacks_undo(&d->status.result)) /* a warning would change the exit code */
         findings_add(&d->findings, FINDING_OK, "undo", NULL, ADVICE_NO_UNDO "; run %s",

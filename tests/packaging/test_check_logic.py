@@ -1,74 +1,12 @@
-"""The decisions of packaging/paxfs-check, with stand-ins for paxfs, systemctl, sendmail and the clock."""
-import contextlib, email, json, re, shutil, subprocess, tempfile
-from pathlib import Path
+"""The decisions of packaging/paxfs-check."""
+import email, json, re
 
+from check_script import FAILED, MAILED, QUIET, SCRIPT, TOP, new_host
 from harness import nothing, test
 
-TOP = Path(__file__).resolve().parent.parent.parent
-SCRIPT = TOP / "packaging/paxfs-check"
-# The script finds no other program, and so never the real sendmail.
-TOOLS = "cat cksum cut dd dirname findmnt fold grep head install mkdir paste rm sed sort timeout tr".split()
-STAND_INS = {
-    "paxfs": '[ -e "$3/code" ] || exit 3; cat "$3/status$4"; exit "$(cat "$3/code")"',
-    "systemctl": 'cat "$4"',
-    "sendmail": '[ "$*" = "-i root" ] && [ ! -e refuse ] && cat >>mail && printf "\\0" >>mail',
-    "date": "cat time",
-    "uname": "cat hostname",
-}
-QUIET, MAILED, FAILED = (0, 0), (1, 1), (1, 0) # the exit code of a check, and the number of its mails
 DAY = 86400
 N2, N3 = "member_unreachable:n2", "member_unreachable:n3"
-
-
-class Host:
-    def __init__(self, root):
-        self.root, self.time, self.mails, self.output = root, 1800000000, [], ""
-        self.write("hostname", "web1")
-        for name, text in STAND_INS.items():
-            self.write("bin/" + name, "#!/bin/sh\n" + text).chmod(0o755)
-        for name in TOOLS:
-            (root / "bin" / name).symlink_to(shutil.which(name))
-        shutil.copy(SCRIPT, root / "bin")
-
-    def write(self, name, text):
-        path = self.root / name
-        path.parent.mkdir(parents=True, exist_ok=True)
-        path.write_text(text)
-        return path
-
-    def set(self, problems, code=1, state="var/lib/paxfs", text=""):
-        """@problems: words CODE or CODE:MEMBER."""
-        text += " for %d s" % self.time
-        reasons = [dict(code=name, text=text, what_to_do=text, **({"member": member} if member else {}))
-                   for name, _, member in (word.partition(":") for word in problems.split())]
-        self.write(state + "/status--json", json.dumps({"reasons": reasons, "other": {"member": str(self.time)}}))
-        self.write(state + "/status", text + "\n")
-        self.write(state + "/code", str(code))
-
-    def expect(self, *results, command=()):
-        for result in results:
-            self.time += 300
-            self.write("time", str(self.time))
-            mailbox = self.write("mail", "")
-            done = subprocess.run([self.root / "bin/paxfs-check", *command], cwd=self.root, timeout=120, text=True,
-                                  env={"PATH": str(self.root / "bin"), "PAXFS_CHECK_ROOT": str(self.root)},
-                                  stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False)
-            self.output, self.mails = done.stdout, mailbox.read_bytes().decode().split("\0")[:-1]
-            assert (done.returncode, len(self.mails)) == result, (result, done, self.mails)
-
-    def has(self, problems, *results):
-        for result in results:
-            self.set(problems, 1 if problems else 0)
-            self.expect(result)
-
-    def reboot(self):
-        shutil.rmtree(self.root / "run")
-
-
-@contextlib.contextmanager
-def new_host():
-    with tempfile.TemporaryDirectory() as temp:
-        yield Host(Path(temp))
+ONLY_MAILED = (0, 1)
 
 
 @test(needs=nothing)
@@ -186,3 +124,59 @@ def the_check_treats_names_as_text():
         assert len(mail.keys()) == 6 and mail["Subject"].endswith("degraded (damaged:__:_ran__)"), text
         assert "é" in text and not re.search(r"^[.~]|^Bcc|[\r\x1b]|.{999}", text, re.M), text
         assert not (host.root / "ran").exists()
+
+
+@test(needs=nothing)
+def the_check_reports_changing_codes_beside_another_problem():
+    for first, second in (N3, "member_not_working:n3"), ("catching_up", "damaged"):
+        with new_host() as host:
+            host.has("backup_lost", QUIET, MAILED)
+            host.has("backup_lost " + first, FAILED)
+            host.has("backup_lost " + second, MAILED)
+            assert second in host.mails[0], host.mails
+            host.has("backup_lost " + first, FAILED)
+            host.has("backup_lost " + second, FAILED, FAILED)
+
+
+@test(needs=nothing)
+def the_check_reports_each_increase_of_incidents_once():
+    def has(*results, **totals):
+        host.set("", 0)
+        hosts = [dict(member=name, total=total, last_time_s=7) for name, total in totals.items()]
+        host.write("var/lib/paxfs/status--json", json.dumps({"incidents": {"hosts": hosts}}))
+        host.expect(*results)
+
+    with new_host() as host:
+        has(ONLY_MAILED, QUIET, n1=1)
+        has(ONLY_MAILED, QUIET, n1=1, n2=1)
+        has(ONLY_MAILED, n1=2)
+        host.reboot()
+        host.time += 2 * DAY
+        has(QUIET, n1=2, n2=1)
+        assert not host.output and "incidents on n1 n2" in (host.root / "run/motd.d/paxfs").read_text(), host.output
+        refusal = host.write("refuse", "")
+        has(QUIET, n1=3)
+        refusal.unlink()
+        has(ONLY_MAILED, QUIET, n1=3)
+        (host.root / "bin/sendmail").rename(host.root / "sendmail")
+        for is_logged in True, False:
+            has(QUIET, n1=4)
+            assert ("incidents on n1" in host.output) == is_logged, host.output
+        (host.root / "sendmail").rename(host.root / "bin/sendmail")
+        has(ONLY_MAILED, n1=4)
+        has(QUIET)
+        assert not (host.root / "run/motd.d/paxfs").exists()
+
+
+@test(needs=nothing)
+def the_check_lets_no_trial_suppress_a_report():
+    with new_host() as host:
+        host.set(N2)
+        host.expect(ONLY_MAILED, ONLY_MAILED, command=["--test"])
+        assert "Subject: paxfs on web1: test message" in host.mails[0], host.mails
+        host.expect(FAILED, command=["--test", "missing"])
+        host.expect(QUIET, FAILED, command=["cat"])
+        assert "repeated once a day" in host.output, host.output
+        host.expect(MAILED, FAILED)
+        host.expect(MAILED, FAILED, INVOCATION_ID="1")
+        host.expect(FAILED, INVOCATION_ID="2")
