@@ -29,6 +29,15 @@ groups:
           summary: "calls on the mount of {{ $labels.instance }} fail or wait"
           description: "`paxfs status` on that host shows the cause and the remedy."
 
+      # Covers every status code. The rules below report the urgent ones sooner.
+      - alert: PaxfsDegraded
+        expr: paxfs_degraded > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} reports the problem {{ $labels.code }}"
+          description: "`paxfs status` on that host shows the cause and the remedy."
+
       - alert: PaxfsArbiterNotWorking
         expr: paxfs_working == 0 and paxfs_arbiter == 1
         for: 1m
@@ -241,6 +250,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} found corrupt data on its disk, and is repairing it from another host"
           description: "Check its disk and memory."
+
+      - alert: PaxfsStorageIncidents
+        expr: paxfs_unacknowledged_repairs + paxfs_unacknowledged_quarantines + paxfs_unacknowledged_lost_logs > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} had to repair or replace its data"
+          description: "Check its disk and memory, then run `paxfs incidents acknowledge` on that host."
 
       - alert: PaxfsRestarts
         expr: resets(paxfs_uptime_seconds[30m]) > 2
