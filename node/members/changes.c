@@ -400,6 +400,8 @@ static bool look_at_add(struct change *c)
         return refuse(
             c, "\"%s\" is not a valid member name; use 1 to %d characters from a-z, 0-9, _ and -",
             c->name, MEMBER_NAME_MAX);
+    if (c->absent)
+        return look_at_reinvite(c);
     if (membership_seat_by_name(&h->membership, c->name) < MEMBERS_MAX)
         return refuse(c, "%s is already a member; choose another name, or see %s", c->name,
                       COMMAND("member ls"));
@@ -618,7 +620,7 @@ static bool look_at(struct change *c)
     }
     switch (c->kind) {
     case CHANGE_ADD:
-        return c->absent ? look_at_reinvite(c) : look_at_add(c);
+        return look_at_add(c);
     case CHANGE_REMOVE:
         return look_at_remove(c);
     case CHANGE_PROMOTE:
