@@ -1,5 +1,7 @@
 #include "node/members/arbiter.h"
 
+#include <string.h>
+
 #include "fs/store/maintenance/placeholder.h"
 #include "node/host/roster.h"
 #include "node/members/levels.h"
@@ -40,6 +42,9 @@ void arbiter_on_members(void *host, uint32_t seat, const struct peer_message *m)
     if (!h->driver || h->has_left || h->stop_phase != STOP_NOT ||
         membership_decode(m->members.bytes, m->members.size, &next) < 0)
         return;
+    /* After a restart, the record comes from state/known.h, which omits the invitations. */
+    if (next.version == h->membership.version)
+        memcpy(h->membership.invitations, next.invitations, sizeof next.invitations);
     /* A removed arbiter receives no records. It stops when the members refuse its connections. */
     if (next.version > h->membership.version &&
         membership_seat(&next, h->config.node_id) < MEMBERS_MAX && levels_note(h, next.level) == 0)
