@@ -131,6 +131,16 @@ static int pack_request(const struct arguments *a, const struct change *c, struc
     return params->bytes ? 0 : -ENOMEM;
 }
 
+/* A removed member may have been named after the host on which its successor runs. */
+static bool may_repeat_removal(const struct change *c, const char *state_dir, const char *name)
+{
+    struct membership known;
+    if (strcmp(c->method, "member_remove") != 0 && strcmp(c->method, "member_replace") != 0)
+        return false;
+    known_read(state_dir, &known);
+    return membership_may_have_retired(&known, name);
+}
+
 /* Refuses a host name in place of a member. Turns `replace` into an invitation if the new host is no
  * member yet. 0 or -errno. */
 static int resolve(const struct arguments *a, const char *state_dir, struct change *c)
@@ -141,11 +151,13 @@ static int resolve(const struct arguments *a, const char *state_dir, struct chan
     int rc = asking_call(state_dir, "status", NULL, &response);
     if (rc < 0)
         return rc;
-    /* When a finished replacement is repeated, OLD can be the host name of NEW. */
-    const char *successor = strcmp(c->verb, "replace") == 0 ? a->operands[1] : NULL;
-    bool is_host = host_name_refuse(&response.result, a->operands[0], successor);
-    if (successor && !render_has_member(&response.result, successor))
+    if (strcmp(c->verb, "replace") == 0 && !render_has_member(&response.result, a->operands[1]))
         *c = (struct change){"replace", "member_add", 2, {"replaces", "name"}};
+    bool is_host = false;
+    if (!may_repeat_removal(c, state_dir, a->operands[0]))
+        is_host = host_name_refuse(&response.result, a->operands[0]);
+    else if (!a->json)
+        host_name_mention(&response.result, a->operands[0]);
     admin_response_deinit(&response);
     if (is_host)
         return -EINVAL;

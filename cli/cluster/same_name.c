@@ -61,7 +61,7 @@ static enum presence examine(const msgpack_object *status, const char *name,
         role->absent = strtoull(admin_get_text(member, "node_id", node, sizeof node, ""), NULL, 16);
     if (!member && invitation)
         return PRESENCE_INVITED;
-    if (host_name_refuse(status, name, NULL))
+    if (host_name_refuse(status, name))
         return PRESENCE_ERROR;
     if (!member)
         complain("member replace: there is no member named \"%s\"; see %s, or invite it with %s, "

@@ -3,6 +3,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/text/advice.h"
 #include "base/text/complain.h"
 #include "mount-helper/daemon.h"
 #include "rpc/codec.h"
@@ -24,7 +25,7 @@ static bool is_same_host(const char *a, const char *b)
            (a[size] == b[size] || a[size] == '.' || b[size] == '.');
 }
 
-bool host_name_refuse(const msgpack_object *status, const char *name, const char *except)
+static bool print_members(const msgpack_object *status, const char *name, bool is_error)
 {
     const msgpack_object_array *members = admin_get_array(status, "members");
     bool is_host = false;
@@ -35,15 +36,28 @@ bool host_name_refuse(const msgpack_object *status, const char *name, const char
         char host[HOST_NAME_TEXT_MAX + 1], member[MEMBER_NAME_MAX + 1];
         admin_get_text(&members->ptr[i], "host_name", host, sizeof host, "");
         admin_get_text(&members->ptr[i], "name", member, sizeof member, "");
-        bool is_connected = admin_get_bool(&members->ptr[i], "connected", false);
-        if (!is_same_host(host, name) || (except && is_connected && strcmp(member, except) == 0))
+        if (!is_same_host(host, name))
             continue;
-        complain("%s is not a member, but the host of the member %s; if you mean that member, "
-                 "write %s",
-                 name, member, member);
+        const char *text = FORMATTED(
+            "%s is not a member, but the host of the member %s; if you mean that member, write %s",
+            name, member, member);
+        if (is_error)
+            complain("%s", text);
+        else
+            advice_print(stdout, "%s", text);
         is_host = true;
     }
     return is_host;
+}
+
+bool host_name_refuse(const msgpack_object *status, const char *name)
+{
+    return print_members(status, name, true);
+}
+
+void host_name_mention(const msgpack_object *status, const char *name)
+{
+    (void)print_members(status, name, false);
 }
 
 void host_name_explain(const char *state_dir, const char *name)
@@ -51,6 +65,6 @@ void host_name_explain(const char *state_dir, const char *name)
     struct admin_response status;
     if (daemon_status(state_dir, &status) < 0)
         return;
-    (void)host_name_refuse(&status.result, name, NULL);
+    (void)host_name_refuse(&status.result, name);
     admin_response_deinit(&status);
 }

@@ -8,8 +8,10 @@
 #include "rpc/admin.h"
 
 /* Returns true, after printing an error that names the member, if @status shows @name as a host but
- * not as a member or an invitation. The member @except, if not NULL, is ignored while connected. */
-bool host_name_refuse(const msgpack_object *status, const char *name, const char *except);
+ * not as a member or an invitation. */
+bool host_name_refuse(const msgpack_object *status, const char *name);
+/* Prints the same text on stdout, for a command that may be repeating the removal of @name. */
+void host_name_mention(const msgpack_object *status, const char *name);
 /* Prints the same error, if it applies, after a command has failed to find the member @name. */
 void host_name_explain(const char *state_dir, const char *name);
 

@@ -99,6 +99,15 @@ bool membership_has_retired(const struct membership *m, uint64_t node)
     return false;
 }
 
+bool membership_may_have_retired(const struct membership *m, const char *name)
+{
+    for (uint32_t i = 0; i < RETIRED_MAX && m->retired[i] != 0; i++) {
+        if (m->retired_names[i][0] == '\0' || is_text(m->retired_names[i], name, MEMBER_NAME_MAX))
+            return true;
+    }
+    return false;
+}
+
 uint32_t membership_seat(const struct membership *m, uint64_t node)
 {
     uint32_t seat = 0;
@@ -212,7 +221,7 @@ static void forget_replacement(struct membership *m, uint64_t node)
     }
 }
 
-static void remember_retired(struct membership *m, uint64_t node)
+static void remember_retired(struct membership *m, uint64_t node, const char *name)
 {
     uint32_t count = 0;
     while (count < RETIRED_MAX && m->retired[count] != 0)
@@ -220,20 +229,23 @@ static void remember_retired(struct membership *m, uint64_t node)
     if (count == RETIRED_MAX) {
         count--;
         memmove(m->retired, m->retired + 1, count * sizeof m->retired[0]);
+        memmove(m->retired_names, m->retired_names + 1, count * sizeof m->retired_names[0]);
     }
     m->retired[count] = node;
+    /* Lower levels store no name, so a host that has restarted would differ after the rise. */
+    set_text(m->retired_names[count], MEMBER_NAME_MAX, m->level >= LEVEL_CONDITIONS ? name : "");
 }
 
 static void leave(struct membership *m, uint32_t seat)
 {
     uint64_t node = m->members[seat].node;
+    remember_retired(m, node, m->members[seat].name);
     memset(&m->members[seat], 0, sizeof m->members[seat]);
     for (uint32_t i = 0; i < INVITATIONS_MAX; i++) {
         if (m->invitations[i].used_by == node)
             memset(&m->invitations[i], 0, sizeof m->invitations[i]);
     }
     forget_replacement(m, node);
-    remember_retired(m, node);
 }
 
 void membership_retire(struct membership *m, uint64_t node)
@@ -242,7 +254,7 @@ void membership_retire(struct membership *m, uint64_t node)
     if (seat < MEMBERS_MAX)
         leave(m, seat);
     else if (!membership_has_retired(m, node))
-        remember_retired(m, node);
+        remember_retired(m, node, "");
 }
 
 bool membership_advance(struct membership *m, uint64_t slot)
@@ -538,6 +550,9 @@ enum membership_verdict membership_return(struct membership *m, uint64_t former,
     set_text(next.name, MEMBER_NAME_MAX, name);
     set_text(next.address, ADDRESS_MAX, address);
     m->members[seat] = next;
+    const struct invitation *vacancy = membership_vacancy(m, name);
+    if (vacancy)
+        (void)membership_uninvite(m, vacancy->secret);
     m->version++;
     return MEMBERSHIP_DONE;
 }

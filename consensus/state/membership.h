@@ -92,6 +92,8 @@ struct membership {
     struct member members[MEMBERS_MAX];  /* by seat */
     struct invitation invitations[INVITATIONS_MAX];
     uint64_t retired[RETIRED_MAX]; /* newest last; 0: none */
+    /* Their names; "" for those that have left below LEVEL_CONDITIONS. */
+    char retired_names[RETIRED_MAX][MEMBER_NAME_MAX + 1];
 };
 
 enum membership_verdict {
@@ -189,6 +191,8 @@ void membership_shift_time(struct membership *m, uint64_t by_ns);
 uint32_t membership_lock_timeout_s(const struct membership *m);
 
 bool membership_has_retired(const struct membership *m, uint64_t node);
+/* Returns true if a retired member had @name, or if the name of one was not recorded. */
+bool membership_may_have_retired(const struct membership *m, const char *name);
 /* @node has left for good: another host says so, and the log has not told it here. */
 void membership_retire(struct membership *m, uint64_t node);
 /* Seat; MEMBERS_MAX: none. */

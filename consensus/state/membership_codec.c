@@ -11,7 +11,8 @@ enum {
     FORMAT_SECOND = 2,
     FORMAT_THIRD = 3,  /* from LEVEL_THIRD: adds `ahead` */
     FORMAT_FOURTH = 4, /* from LEVEL_SEVENTH: appends the lock timeout and the fences */
-    FORMAT = 5,        /* from LEVEL_TWELFTH: appends `stale_access` */
+    FORMAT_FIFTH = 5,  /* from LEVEL_TWELFTH: appends `stale_access` */
+    FORMAT = 6,        /* from LEVEL_CONDITIONS: appends the names of the retired members */
     FENCES_SIZE_MAX = 8 + 1 + 1 + 2 * FENCED_SERVICES_MAX,
     LEVEL_SIZE = 4 + 8 + 8 + 1, /* level, clock_from, clock_ns, ahead */
     MEMBER_SIZE_MAX = 8 + 1 + 1 + 8 + 1 + MEMBER_NAME_MAX + 1 + ADDRESS_MAX,
@@ -28,7 +29,7 @@ enum {
 
 static_assert(1 + 8 + 8 + LEVEL_SIZE + MEMBERS_MAX * MEMBER_SIZE_MAX +
                       INVITATIONS_MAX * INVITATION_SIZE_MAX + 1 + RETIRED_MAX * 8 + 4 +
-                      MEMBERS_MAX * FENCES_SIZE_MAX + 1 <=
+                      MEMBERS_MAX * FENCES_SIZE_MAX + 1 + RETIRED_MAX * (1 + MEMBER_NAME_MAX) <=
                   MEMBERSHIP_ENCODED_MAX,
               "the longest membership fits");
 static_assert(RETIRED_MAX <= UINT8_MAX, "their count is one byte");
@@ -78,7 +79,9 @@ static uint8_t format_of(uint32_t level)
         return FORMAT_SECOND;
     if (level < LEVEL_SEVENTH)
         return FORMAT_THIRD;
-    return level < LEVEL_TWELFTH ? FORMAT_FOURTH : FORMAT;
+    if (level < LEVEL_TWELFTH)
+        return FORMAT_FOURTH;
+    return level < LEVEL_CONDITIONS ? FORMAT_FIFTH : FORMAT;
 }
 
 static void encode_fencing(struct writer *w, const struct membership *m)
@@ -124,6 +127,8 @@ size_t membership_encode(const struct membership *m, void *bytes)
         encode_fencing(&w, m);
     if (m->level >= LEVEL_TWELFTH)
         write_u8(&w, (uint8_t)m->stale_access);
+    for (uint32_t i = 0; m->level >= LEVEL_CONDITIONS && i < count; i++)
+        write_text(&w, m->retired_names[i], MEMBER_NAME_MAX);
     ASSERT(!w.failed);
     return w.size;
 }
@@ -227,6 +232,15 @@ static bool decode_retired(struct cursor *c, struct membership *m)
     return count <= RETIRED_MAX;
 }
 
+static bool decode_retired_names(struct cursor *c, struct membership *m)
+{
+    for (uint32_t i = 0; i < RETIRED_MAX && m->retired[i] != 0; i++) {
+        if (!read_text(c, m->retired_names[i], 0, MEMBER_NAME_MAX))
+            return false;
+    }
+    return true;
+}
+
 static bool decode_fences(struct cursor *c, struct fences *f)
 {
     f->freed_epoch = cursor_u64(c);
@@ -279,8 +293,10 @@ static bool decode_all(struct cursor *c, struct membership *m)
     bool has_voter = membership_voter_count(m) > 0;
     if (!decode_retired(c, m) || (format >= FORMAT_FOURTH && !decode_fencing(c, m)))
         return false;
-    uint8_t access = format < FORMAT ? STALE_ACCESS_UNDECIDED : cursor_u8(c);
+    uint8_t access = format < FORMAT_FIFTH ? STALE_ACCESS_UNDECIDED : cursor_u8(c);
     m->stale_access = (enum stale_access)access;
+    if (format >= FORMAT && !decode_retired_names(c, m))
+        return false;
     return access <= STALE_ACCESS_ALL && cursor_done(c) && has_voter == (m->version > 0);
 }
 

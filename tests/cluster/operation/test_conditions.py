@@ -3,6 +3,7 @@ import concurrent.futures, json, os, select, socket
 
 from clocks import wrong_clock
 from harness import PAXFS, check, run, test, wait_until
+from joining import join
 from snapshots import snapshot_names
 
 UNFINISHED = "replacement_unfinished"
@@ -58,6 +59,18 @@ def kill_third(c):
     c.kill(3)
     for k in 1, 2:
         wait_until(lambda: any(r["code"] == "member_unreachable" for r in c.status(k)["reasons"]), 20, "n3 is missed")
+
+
+def move_third_to_web3(c):
+    c.stop(3)
+    run("unshare", "--uts", "sh", "-c", 'hostname web3.example && exec "$@"', "sh",
+        PAXFS, "dev", "start", "n3", "--dir", c.dir)
+    wait_until(lambda: c.status(1)["members"][2]["host_name"] == "web3.example", 20, "the host name is known")
+
+
+def add_learner(c, name):
+    token = json.loads(paxfs(c, 1, "member add %s --learner --json" % name))["token"]
+    join(c, os.path.join(c.dir, "learner-" + name), 4, token)
 
 
 def replace_third(c, k):
@@ -140,12 +153,8 @@ def a_replacement_outlasts_its_token_until_it_is_cancelled(c):
 @test(up=False, verify=False)
 def a_host_name_is_refused_with_the_name_of_its_member(c):
     c.up()
-    c.stop(3)
-    run("unshare", "--uts", "sh", "-c", 'hostname web3.example && exec "$@"', "sh",
-        PAXFS, "dev", "start", "n3", "--dir", c.dir)
-    wait_until(lambda: c.status(1)["members"][2]["host_name"] == "web3.example", 20, "the host name is known")
+    move_third_to_web3(c)
     paxfs(c, 1, "volume create data")
-    paxfs(c, 1, "member replace web3 n3") # as if n3 had replaced a member that was named after its host
     kill_third(c)
     for line in ("member remove web3", "member remove WEB3.example", "member promote web3", "member replace web3 n4",
                  "member replace web3 n3", "member replace web3 web3", "member set-addr web3 127.0.0.1:1",
@@ -156,3 +165,32 @@ def a_host_name_is_refused_with_the_name_of_its_member(c):
     check(c.role("n3", 1) == "voter", "n3 was removed")
     for _ in range(2):
         paxfs(c, 1, "member remove n3")
+
+
+@test(up=False, verify=False)
+def a_removal_can_be_repeated_although_a_host_has_that_name(c):
+    def join_and_remove(name):
+        add_learner(c, name)
+        paxfs(c, 1, "member remove " + name)
+
+    up(c)
+    move_third_to_web3(c)
+    join_and_remove("other")
+    paxfs(c, 1, "member remove web3", expect=1)
+    join_and_remove("web3")
+    for line in "member remove web3", "member replace web3 n3":
+        check("host of the member n3" in paxfs(c, 2, line), "%s does not name n3" % line)
+        check("nothing was changed" in json.loads(paxfs(c, 1, line + " --json"))["did"], line)
+    check("host of the member n3" in paxfs(c, 1, "member replace web3 n4", expect=1), "n3 is not named")
+    check(c.role("n3", 1) == "voter", "n3 was removed")
+
+
+@test(up=False, verify=False)
+def a_restarted_arbiter_reports_an_unfinished_replacement(c):
+    up(c.with_arbiter())
+    add_learner(c, "n4")
+    paxfs(c, 1, "member replace n4 n4")
+    wait_until(lambda: unfinished(c, 3) == ["n4"], 20, "the arbiter reports it")
+    c.stop(3)
+    c.start(3)
+    wait_until(lambda: unfinished(c, 3) == ["n4"], 20, "the arbiter reports it again")

@@ -138,3 +138,14 @@ Test(apply_reinvite, a_vacancy_is_stored_only_from_its_feature_level_on)
     copy.level--;
     cr_expect_eq(membership_decode(bytes, membership_encode(&copy, bytes), &copy), -EBADMSG);
 }
+
+Test(apply_reinvite, a_host_that_rejoins_by_itself_ends_the_vacancy)
+{
+    struct membership copy = *m;
+    struct invitation token = {.secret = {1}, .expires_ns = 1};
+    memcpy(token.name, old.name, sizeof token.name);
+    cr_assert_eq(membership_return(&copy, old.node, 8, old.name, ""), MEMBERSHIP_DONE);
+    cr_assert_eq(membership_reinvite(&copy, f.slot, 8, &token, 0), MEMBERSHIP_DONE);
+    cr_assert_eq(membership_return(&copy, old.node, 9, old.name, ""), MEMBERSHIP_DONE);
+    cr_expect_null(membership_vacancy(&copy, old.name));
+}

@@ -395,6 +395,9 @@ Test(membership, has_a_format_for_each_level)
     m.level = LEVEL_TWELFTH;
     cr_assert_eq(membership_decode(bytes, membership_encode(&m, bytes), &copy), 0);
     cr_expect(bytes[0] == 5 && copy.stale_access == STALE_ACCESS_ALL);
+    m.level = LEVEL_CONDITIONS;
+    cr_assert_eq(membership_decode(bytes, membership_encode(&m, bytes), &copy), 0);
+    cr_expect(bytes[0] == 6 && copy.stale_access == STALE_ACCESS_ALL);
     bytes[0]++;
     cr_expect_eq(membership_decode(bytes, sizeof bytes, &copy), -EPROTONOSUPPORT);
 }
@@ -533,4 +536,32 @@ Test(membership, names_of_the_longest_kind_come_back_too_and_a_full_cluster_says
     before = m;
     cr_expect_eq(membership_decode(bytes, size, &m), 0);
     cr_expect(is_unchanged());
+}
+
+static void add_and_remove(uint64_t node)
+{
+    struct invitation v = {.expires_ns = 1};
+    snprintf(v.name, sizeof v.name, "web%d", (int)node);
+    cr_assert_eq(membership_invite(&m, &v, 0), MEMBERSHIP_DONE);
+    cr_assert_eq(membership_join(&m, 0, v.secret, node, v.name, ""), MEMBERSHIP_DONE);
+    cr_assert_eq(membership_remove(&m, 1, node), MEMBERSHIP_DONE);
+}
+
+Test(membership, records_the_names_of_retired_members_from_their_level_on)
+{
+    static uint8_t bytes[MEMBERSHIP_ENCODED_MAX];
+    m.level = LEVEL_CONDITIONS - 1;
+    cr_expect_not(membership_may_have_retired(&m, "web9"));
+    add_and_remove(9);
+    membership_raise_level(&m, LEVEL_CONDITIONS);
+    for (uint64_t node = 10; node < 10 + RETIRED_MAX; node++) {
+        cr_expect(membership_may_have_retired(&m, "other"), "the first name is unknown");
+        add_and_remove(node);
+        size_t size = membership_encode(&m, bytes);
+        cr_assert_eq(membership_decode(bytes, size - 1, &m), -EBADMSG);
+        cr_assert_eq(membership_decode(bytes, size, &m), 0);
+    }
+    cr_expect_not(membership_may_have_retired(&m, "other"));
+    cr_expect(membership_may_have_retired(&m, "web10"));
+    cr_expect_str_eq(m.retired_names[RETIRED_MAX - 1], "web73");
 }
